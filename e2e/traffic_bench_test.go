@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -114,6 +115,36 @@ func (e *engine) compareTraffic(b *testing.B, kind string, tcp, udp float64) {
 		b.ReportMetric(r.ratio("theirs", "ours"), "udp-ours/builtin")
 		atMost(b, kind+": UDP round trip between containers of one host", udp, r.ratio("theirs", "ours"))
 	}
+}
+
+// BenchmarkPublished asks a published port from the LAN, on one connection and on a new one each time. The built-in
+// bridge has a host without weft: on one host, its packets would pass weft's rules too.
+func BenchmarkPublished(b *testing.B) {
+	l := newLAN(b)
+	e := l.host(b, "ours", []string{host4 + "/24"}, nil, func(*engine) {})
+	e.installPlugin(b)
+	e.oursNetwork(b, "site")
+	plain := l.host(b, "theirs", []string{second4 + "/24"}, nil, func(*engine) {})
+	plain.must(b, "network", "create", "-d", builtin, "site")
+	kept, fresh := map[string]func() *exec.Cmd{}, map[string]func() *exec.Cmd{}
+	for h, at := range map[*engine]string{e: host4 + ":8080", plain: second4 + ":8080"} {
+		// Client and server have processors of their own, as in comparePolicies.
+		h.run(b, "web", "--network", "site", "-p", "8080:80", "--cpuset-cpus", strconv.Itoa(runtime.NumCPU()-1))
+		h.sees(b, l.client, at, "web from "+client4)
+		kept[h.name] = func() *exec.Cmd { return onCPU("0", l.client.inNet(suite.probe, "rounds", "-tcp", at, "400ms")) }
+		fresh[h.name] = func() *exec.Cmd { return onCPU("0", l.client.inNet(suite.probe, "calls", at, "400ms")) }
+	}
+	for b.Loop() {
+		for how, commands := range map[string]map[string]func() *exec.Cmd{"kept": kept, "new": fresh} {
+			r := takeTurns(b, 25, commands)
+			for n := range r {
+				b.ReportMetric(r.median(n), how+"-"+n+"/s")
+			}
+			atLeast(b, "requests at a published port, "+how+" connections", 1.1, r.ratio("ours", "theirs"))
+		}
+	}
+	e.removeAll(b)
+	e.checkClean(b)
 }
 
 // BenchmarkRun measures from docker run until the host has an answer from the container, on a network of

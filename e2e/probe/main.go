@@ -23,7 +23,7 @@ func main() {
 
 func run(args []string, out io.Writer) error {
 	if len(args) == 0 {
-		return errors.New("usage: probe init|serve|dial|stream|flow|send|rounds|carry|ping|beat|hear|shout|ask|knock|forge|sniff|advertise|facts|free|site|get")
+		return errors.New("usage: probe init|serve|dial|stream|flow|send|rounds|calls|carry|ping|beat|hear|shout|ask|knock|forge|sniff|advertise|facts|free|site|get")
 	}
 	switch cmd, args := args[0], args[1:]; cmd {
 	case "init":
@@ -40,6 +40,8 @@ func run(args []string, out io.Writer) error {
 		return send(args, out)
 	case "rounds":
 		return rounds(args, out)
+	case "calls":
+		return calls(args, out)
 	case "advertise":
 		return advertise(args)
 	case "carry":

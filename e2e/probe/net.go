@@ -386,6 +386,43 @@ func rounds(args []string, out io.Writer) error {
 	return err
 }
 
+// calls makes one TCP connection after another for some time, asks one question on each, and prints the answers per
+// second.
+func calls(args []string, out io.Writer) error {
+	if len(args) != 2 {
+		return errors.New("usage: probe calls address:port duration")
+	}
+	d, err := time.ParseDuration(args[1])
+	if err != nil {
+		return err
+	}
+	start, total := time.Now(), 0
+	for ; time.Since(start) < d; total++ {
+		if err := call(args[0]); err != nil {
+			return err
+		}
+	}
+	_, err = fmt.Fprintf(out, "%.0f\n", float64(total)/time.Since(start).Seconds())
+	return err
+}
+
+// call asks one question on a new connection. It ends with a reset, so that no port stays in TIME-WAIT.
+func call(addr string) error {
+	c, err := net.DialTimeout("tcp", addr, 5*time.Second)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }() // nothing can be lost
+	if err := errors.Join(c.(*net.TCPConn).SetLinger(0), c.SetDeadline(time.Now().Add(5*time.Second))); err != nil {
+		return err
+	}
+	if _, err := io.WriteString(c, who); err != nil {
+		return err
+	}
+	_, err = c.Read(make([]byte, 128))
+	return err
+}
+
 // free reports whether a program could listen on proto and address now.
 func free(args []string, out io.Writer) error {
 	if len(args) != 2 {
