@@ -47,20 +47,21 @@ func (x *exchange) anyOffer(want netip.Addr) func(answer) (bool, error) {
 }
 
 // best requests an offer, want unless that is the zero Addr. Over IPv6, it waits for those of all servers during the first
-// attempt, and takes that of the highest preference (RFC 8415, 18.2.1). The next offer of that server on the link is taken at
-// once, so that only the first container waits.
+// attempt, and takes that of the highest preference (RFC 8415, 18.2.1). Later on that link, the wait ends with the offer of that
+// server, so that only the first container waits.
 func (x *exchange) best(want netip.Addr) (Lease, error) {
 	suits, asked := x.anyOffer(want), time.Now().UTC()
 	var best answer
 	l, err := x.ask(discover, Lease{Address: hostPrefix(want)}, func(a answer) (bool, error) {
 		done, err := suits(a)
-		if !done || !x.within.Addr().Is6() || x.attempt > 0 || a.preference == mostPreferred || x.client.prefers(x.link, a.lease.ServerDUID) {
+		if !done || !x.within.Addr().Is6() || x.attempt > 0 || a.preference == mostPreferred {
 			return done, err
 		}
-		if !best.lease.Address.IsValid() || a.preference > best.preference {
+		known := x.client.prefers(x.link, a.lease.ServerDUID)
+		if !best.lease.Address.IsValid() || a.preference > best.preference || known && a.preference == best.preference {
 			best = a
 		}
-		return false, errLater
+		return known, errLater
 	})
 	if err != nil && best.lease.Address.IsValid() && x.ctx.Err() == nil {
 		l, err = best.lease, nil
@@ -75,7 +76,7 @@ func (x *exchange) best(want netip.Addr) (Lease, error) {
 // mostPreferred is the preference of a server whose offer is taken at once.
 const mostPreferred = 255
 
-// errLater marks an offer that is taken unless a better one arrives.
+// errLater marks an offer that is taken unless another server has a better one.
 var errLater = errors.New("other servers may answer")
 
 // answerTo accepts the answer to a request for exactly this lease. With same, only the server that

@@ -92,7 +92,8 @@ func TestPreferredServer(t *testing.T) {
 		{"the next one", func() {}, "fd77::2", false},
 		{"the server is gone", func() { gone.Store(true) }, "fd77::3", true},
 		{"the next one", func() {}, "fd77::3", false},
-		{"after a restart, with the highest preference", func() { gone.Store(false); highest.Store(255); c = &Client{waits: c.waits} }, "fd77::2", false},
+		{"the server is back", func() { gone.Store(false) }, "fd77::2", false},
+		{"after a restart, with the highest preference", func() { highest.Store(255); c = &Client{waits: c.waits} }, "fd77::2", false},
 	} {
 		step.do()
 		n++
