@@ -380,7 +380,9 @@ func TestMaskOfMany(t *testing.T) {
 func TestMaskOfTheHost(t *testing.T) {
 	l := newLeasing(t, nil)
 	l.addressed = func(_ context.Context, link string) ([]netip.Prefix, error) {
-		return map[string][]netip.Prefix{"lan2": {netip.MustParsePrefix("10.77.0.5/24")}, "lan3": {netip.MustParsePrefix("10.77.0.5/26")}}[link], nil
+		return map[string][]netip.Prefix{
+			"lan2": {netip.MustParsePrefix("10.77.0.5/24")}, "lan3": {netip.MustParsePrefix("10.77.0.5/26")}, "lan4": {netip.MustParsePrefix("10.88.0.5/24")},
+		}[link], nil
 	}
 	for _, mask := range []int{8, 16, 24, 31, 32} {
 		l.server.mask = mask
@@ -400,6 +402,10 @@ func TestMaskOfTheHost(t *testing.T) {
 	// The driver asks for the host's subnet here, too, but the offer is outside.
 	l.server.mask = 24
 	if _, err := l.pooled("10.77.0.0/26", map[string]string{"dhcp": "lan3"}); err == nil || !strings.Contains(err.Error(), "offered 10.77.0.100/24, but this host has 10.77.0.5/26 there; correct the mask of one of them") {
+		t.Error(err)
+	}
+	// No mask is wrong here: the host is in another subnet, and the driver accepts the server's.
+	if _, err := l.pooled("10.88.0.0/24", map[string]string{"dhcp": "lan4"}); err == nil || !strings.Contains(err.Error(), "set --subnet "+leasedSubnet) {
 		t.Error(err)
 	}
 }

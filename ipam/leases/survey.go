@@ -45,7 +45,7 @@ func (h *Host) Survey(ctx context.Context, link string, nobody dhcp.Station, giv
 		case p.IsSingleIP():
 		case p.Contains(a):
 			subnet = p.Masked()
-		case p.Masked() == given:
+		case p.Masked() == given && (p.Overlaps(l.Address) || l.Address.Bits() > 30):
 			return subnet, router, fmt.Errorf("ipam option dhcp=%s: the DHCP server %s offered %s, but this host has %s there; correct the mask of one of them", link, l.Server, l.Address, p)
 		}
 	}
