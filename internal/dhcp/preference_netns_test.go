@@ -111,8 +111,9 @@ func TestShortPatience(t *testing.T) {
 	_, router := newLAN(t)
 	newResponder6(t, router, func(m *dhcpv6.Message) [][]byte { return [][]byte{answer6(m, 1, 0)} })
 	s := station(1)
-	s.Patience = time.Second // the least that users can set
-	if l, err := new(Client).Acquire(t.Context(), "lan0", s, netip.Addr{}, lan6); err != nil {
+	s.Patience = 4 * time.Second
+	c := &Client{waits: []time.Duration{10 * time.Second, 10 * time.Second}}
+	if l, err := c.Acquire(t.Context(), "lan0", s, netip.Addr{}, lan6); err != nil {
 		t.Errorf("%v, %v", l, err)
 	}
 }

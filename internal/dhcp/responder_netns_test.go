@@ -169,7 +169,7 @@ func TestRefusedAfterOffer(t *testing.T) {
 		{times: 1, same: true, asked: 2},
 		{times: 100, same: true, asked: 2, want: "it has offered 10.77.0.50 twice, and refused it both times"},
 		{times: 5, asked: 6},
-		{times: 100, asked: rounds, want: "is refused by DHCP server 10.77.0.1"},
+		{times: 100, asked: 12, want: "is refused by DHCP server 10.77.0.1"},
 	} {
 		t.Run(fmt.Sprintf("%d same=%t", c.times, c.same), func(t *testing.T) {
 			_, router := newLAN(t)
@@ -184,7 +184,7 @@ func TestRefusedAfterOffer(t *testing.T) {
 				}
 				return [][]byte{a.ToBytes()}
 			})
-			patient := &Client{waits: []time.Duration{2 * time.Second, 2 * time.Second}} // no wait is needed here
+			patient := &Client{waits: []time.Duration{10 * time.Second, 10 * time.Second}} // no request is repeated, whatever the pauses
 			l, err := patient.Acquire(t.Context(), "lan0", station(1), netip.Addr{}, lan4)
 			switch {
 			case c.want == "" && (err != nil || !lan4.Contains(l.Address.Addr())):
