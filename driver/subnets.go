@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"context"
 	"net/netip"
 	"slices"
 
@@ -51,18 +52,40 @@ func (d *Driver) Used(p netip.Prefix) (by func(netip.Addr) string, ok bool) {
 	return func(a netip.Addr) string { return used[a] }, ok && len(d.unowned.Veths) == 0 && !d.recordsLost
 }
 
-// Holds reports whether a container of weft's network with exactly this subnet has an address, and keeps it.
-func (d *Driver) Holds(p netip.Prefix, a netip.Addr) bool {
+// Holds reports whether a container of weft's network with exactly this subnet has an address, and keeps it. The record
+// of an endpoint does not prove that: the engine's calls to delete it may never have arrived. Then its link is gone, or
+// back on the host since before the start.
+func (d *Driver) Holds(ctx context.Context, p netip.Prefix, a netip.Addr) bool {
+	n, e := d.holderIn(p, a)
+	if e == nil {
+		return false
+	}
+	d.mu.Lock()
+	rec, joined, loaded := e.rec, e.joined, e.loaded
+	d.mu.Unlock()
+	if !joined && !loaded { // its link may be yet to come
+		return true
+	}
+	have, err := d.kernel.Owned(ctx)
+	if err != nil {
+		return true // an address that stays assigned does less harm than one that two containers have
+	}
+	at := n.place(have, rec)
+	return at == inContainer || at == onHost && joined
+}
+
+// holderIn returns the endpoint that has an address in a network with exactly this subnet, or nil.
+func (d *Driver) holderIn(p netip.Prefix, a netip.Addr) (*network, *endpoint) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, n := range d.networks {
 		if s, ok := n.rec.Subnet(a); ok && s.Pool == p && !n.doomed {
 			if e := n.holders[a.String()]; e != nil && e.holds() {
-				return true
+				return n, e
 			}
 		}
 	}
-	return false
+	return nil, nil
 }
 
 // Lost returns the addresses of endpoints that have lost their link since the engine joined them to a

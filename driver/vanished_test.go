@@ -313,14 +313,44 @@ func TestStoppedMeanwhile(t *testing.T) {
 	r.kernel.mu.Unlock()
 	r.start()
 	r.idle()
-	if r.d.Holds(netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")) {
+	if r.d.Holds(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")) {
 		t.Error("it still has its address")
 	}
 	r.must("CreateEndpoint", createEndpoint(net1, ep3, "10.1.0.2/24", "fd00:1::2/64"))
 	r.must("Join", joinBody(net1, ep3))
 	r.must("ProgramExternalConnectivity", program(net1, ep3, binding(6, 80, "", 8080, 8080)))
-	if !r.d.Holds(netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")) {
+	if !r.d.Holds(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")) {
 		t.Error("it does not have its address")
 	}
 	r.idle()
+}
+
+// TestReleasedWithoutDeletion: the engine ends a container, and of its calls only ReleaseAddress arrives. The address is
+// not another container's.
+func TestReleasedWithoutDeletion(t *testing.T) {
+	for name, c := range map[string]struct {
+		do   func(r *rig)
+		want bool
+	}{
+		"running":               {func(*rig) {}, true},
+		"running since a start": {func(r *rig) { r.restart() }, true},
+		"link gone":             {func(r *rig) { r.kernel.cut(veth1) }, false},
+		"stopped before a start": {func(r *rig) {
+			r.stop()
+			r.kernel.die()
+			r.kernel.mu.Lock()
+			r.kernel.home[veth1] = true // the engine has moved it back
+			r.kernel.mu.Unlock()
+			r.start()
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRunningRig(t)
+			c.do(r)
+			if got := r.d.Holds(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")); got != c.want {
+				t.Errorf("a container has the address: %t, want %t", got, c.want)
+			}
+			r.must("DeleteEndpoint", ids(net1, ep1))
+		})
+	}
 }

@@ -198,7 +198,7 @@ func (i *IPAM) ReleaseAddress(ctx context.Context, req ipam.ReleaseAddressReques
 	}
 	// The engine deletes an endpoint before it releases its address. So this is the address of a former one, which weft
 	// had forgotten and given to another container.
-	if i.holds != nil && !id.Global() && i.holds(id.Prefix, a) {
+	if i.holds != nil && !id.Global() && i.holds(ctx, id.Prefix, a) {
 		i.log.WithField("pool", id.Prefix.String()).Infof("address %s: not released, because another container has it by now", a)
 		return plugin.Empty{}, nil
 	}

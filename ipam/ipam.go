@@ -52,7 +52,7 @@ type Config struct {
 	Used func(netip.Prefix) (by func(netip.Addr) string, ok bool)
 	// Holds reports whether an endpoint has an address of weft's network with exactly this subnet, and the engine has not
 	// begun to delete it. nil: none has.
-	Holds func(netip.Prefix, netip.Addr) bool
+	Holds func(context.Context, netip.Prefix, netip.Addr) bool
 	// Lost returns the addresses of endpoints that have lost their link, in weft's networks with exactly
 	// this subnet. nil: there are none.
 	Lost func(netip.Prefix) map[netip.Addr]bool
@@ -93,7 +93,7 @@ type IPAM struct {
 	vet       func(context.Context, netip.Prefix, netip.Addr) error
 	probe     func(context.Context, string, netip.Addr) (string, bool, error)
 	used      func(netip.Prefix) (func(netip.Addr) string, bool)
-	holds     func(netip.Prefix, netip.Addr) bool
+	holds     func(context.Context, netip.Prefix, netip.Addr) bool
 	lost      func(netip.Prefix) map[netip.Addr]bool
 	far       func(netip.Prefix) func(netip.Addr) (string, bool)
 	log       logrus.FieldLogger

@@ -249,7 +249,7 @@ func TestStoppedMeanwhile(t *testing.T) {
 func TestReleasedForAnother(t *testing.T) {
 	h := newHouse(t)
 	held := true
-	h.more = func(c *Config) { c.Holds = func(netip.Prefix, netip.Addr) bool { return held } }
+	h.more = func(c *Config) { c.Holds = func(context.Context, netip.Prefix, netip.Addr) bool { return held } }
 	h.restart()
 	id := h.do("pool local 10.1.0.0/24")
 	h.do("addr " + id + " 10.1.0.2")
