@@ -583,6 +583,23 @@ func TestVetElsewhere(t *testing.T) {
 	}
 }
 
+// TestSameMACElsewhere: a container on another host has the MAC address that weft would derive for an address here.
+func TestSameMACElsewhere(t *testing.T) {
+	r, c := newSpanningRig(t)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
+	far, mac := netip.MustParseAddr("10.1.0.9"), record.EndpointMACs("", prefixes("10.1.0.2/24"))[0]
+	c.elsewhere = map[netip.Addr]string{far: "two"}
+	c.remote = datapath.State{Neighbors: []datapath.Neighbor{{Link: record.BridgeName(net1), Addr: far, MAC: mac}}}
+	if err := r.d.Follow(t.Context(), 4242); err != nil {
+		t.Fatal(err)
+	}
+	if got := r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", "")); strings.Contains(got, mac.String()) || !strings.Contains(got, `"MacAddress":"`) {
+		t.Errorf("with the MAC address of a container on another host: %s", got)
+	}
+	chosen := fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":"10.1.0.3/24","MacAddress":%q}}`, net1, ep2, mac)
+	r.refused("CreateEndpoint", chosen, "MAC address "+mac.String()+" is in use on host two", "--mac-address")
+}
+
 // TestSourceRecorded: the advertisement of a host's own network includes the range from which the
 // host chooses addresses, and the address space. They stay the same if the network is created again.
 func TestSourceRecorded(t *testing.T) {
