@@ -15,8 +15,8 @@ const (
 	// CreateEndpoint may follow, each with 10 s, and one repeat.
 	awaitTime = 45 * time.Second
 	// awaitStart is how long after a start an address is checked although an endpoint has it.
-	// If the engine removed an endpoint while the plugin was down, the driver needs a minute,
-	// and the time until it next reconciles, to notice.
+	// If the engine removed an endpoint while the plugin was down, the driver needs up to a
+	// minute, and the time until it next reconciles, to notice.
 	awaitStart = 2 * time.Minute
 	// StrandedAfter is how long an address may be assigned without an endpoint.
 	StrandedAfter = 10 * time.Minute
