@@ -452,8 +452,8 @@ func TestBridgeKeepsItsMTU(t *testing.T) {
 	}
 }
 
-// TestRemoveVethWhosePeerIsInAContainer: the engine has the container's end while Leave deletes the
-// host's.
+// TestRemoveVethWhosePeerIsInAContainer: a veth pair can be deleted at the host's end while
+// the other one is in a container.
 func TestRemoveVethWhosePeerIsInAContainer(t *testing.T) {
 	k, _ := newKernel(t)
 	s := network()

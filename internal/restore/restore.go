@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -219,7 +220,7 @@ func (r *Restorer) create(ctx context.Context, n Network) (pools []string, err e
 	req := network.CreateNetworkRequest{NetworkID: n.ID, Options: options}
 	for _, s := range n.IPAM.Config {
 		v6 := strings.Contains(s.Subnet, ":")
-		s.Subnet, s.Gateway = n.subnet(s.Subnet), cmp.Or(s.Gateway, n.gateway(s.Subnet))
+		s.Subnet, s.Gateway = n.subnet(s.Subnet), cmp.Or(s.Gateway, n.gateway(s))
 		skips := s.Gateway == "" && (v6 && skip.SkipIPv6 || !v6 && skip.SkipIPv4)
 		var data *network.IPAMData
 		if n.IPAM.Driver == n.Plugin {
@@ -337,11 +338,13 @@ func (n Network) subnet(s string) string {
 }
 
 // gateway returns the gateway in a subnet that a running container has: the engine does not say which one an IPAM chose.
-func (n Network) gateway(subnet string) string {
-	p, err := netip.ParsePrefix(subnet)
+// An auxiliary address is never that one, though containers may have it as their router (DefaultGatewayIPv4).
+func (n Network) gateway(s engine.Subnet) string {
+	p, err := netip.ParsePrefix(s.Subnet)
+	auxiliary := slices.Collect(maps.Values(s.AuxiliaryAddresses))
 	for _, c := range n.Containers {
 		for _, g := range []string{c.Gateway4, c.Gateway6} {
-			if a, gerr := netip.ParseAddr(g); err == nil && gerr == nil && p.Contains(a) {
+			if a, gerr := netip.ParseAddr(g); err == nil && gerr == nil && p.Contains(a) && !slices.Contains(auxiliary, g) {
 				return g
 			}
 		}
