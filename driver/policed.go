@@ -53,16 +53,19 @@ func (d *Driver) Admits(client netip.Addr, proto datapath.Proto, to netip.AddrPo
 	defer d.mu.Unlock()
 	for _, n := range d.networks {
 		e := n.holders[to.Addr().String()]
-		if e == nil {
+		if e == nil || !e.holds() { // another network on the same LAN may have the address now
 			continue
 		}
 		from := policy.Party{Addr: client}
-		if c := n.holders[client.String()]; c != nil {
+		if c := n.holders[client.String()]; c != nil && c.holds() {
 			from = policy.Party{Member: true, Groups: c.rec.Groups}
 		}
 		return n.rec.Options.Policy.Decide(from, policy.Party{Member: true, Groups: e.rec.Groups}, proto, to.Port()).Allowed
 	}
-	return false // its port is about to be released
+	// The container has no record, or its port is about to be released. Of a lost policy, only the kernel has the rules.
+	leads := func(s datapath.Socket) bool { return s.To.Addr() == to.Addr() }
+	policed := func(e datapath.Element) bool { return e.Set == datapath.SetMember && e.Net.Addr() == to.Addr() }
+	return slices.ContainsFunc(d.unowned.Sockets, leads) && !slices.ContainsFunc(d.unowned.Elements, policed)
 }
 
 // police makes the kernel apply a network's policy to the containers that are there now. who has those on other hosts that
