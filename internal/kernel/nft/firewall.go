@@ -402,9 +402,11 @@ func (f *Firewall) rebuildLocked(deadline time.Time, want map[datapath.Element]b
 	if err != nil {
 		return err
 	}
-	asked, err := f.rememberedLocked(deadline)
+	began := time.Now()
+	asked, err := f.rememberedLocked(began.Add(rememberTime))
+	deadline = deadline.Add(time.Since(began))
 	if err != nil {
-		f.log.WithError(err).Debug("the new nft tables do not know who asked before")
+		f.log.WithError(err).Debug("the new nft tables do not know everybody who asked before")
 		f.hangUpLocked()
 		if err := f.dialLocked(); err != nil {
 			return err
@@ -438,10 +440,15 @@ func (f *Firewall) rebuildLocked(deadline time.Time, want map[datapath.Element]b
 	return f.flushLocked(deadline)
 }
 
-// mostRemembered is how many elements of a set that remembers get into a new table. There may be a million.
-const mostRemembered = 1 << 14
+const (
+	// mostRemembered is how many elements of a set that remembers get into a new table. There may be a million.
+	mostRemembered = 1 << 14
+	// rememberTime limits the time to read them. The kernel may need longer to list a full set than a transaction has.
+	rememberTime = 2 * time.Second
+)
 
 // rememberedLocked returns what the tables remember, by the names of the sets, as far as they have the expected form.
+// With an error, it returns the sets that it has read until then.
 func (f *Firewall) rememberedLocked(deadline time.Time) (map[string][]nftables.SetElement, error) {
 	if err := f.sock.SetDeadline(deadline); err != nil {
 		return nil, err
@@ -456,11 +463,11 @@ func (f *Firewall) rememberedLocked(deadline time.Time) (map[string][]nftables.S
 			continue
 		}
 		if err != nil {
-			return nil, err
+			return all, err
 		}
 		els, err := f.conn.GetSetElements(s)
 		if err != nil {
-			return nil, err
+			return all, err
 		}
 		els = els[:min(len(els), mostRemembered)]
 		for i, e := range els {
