@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/allowlist"
 	"github.com/weftnet/weft/internal/kernel/origin"
 	"github.com/weftnet/weft/internal/kernel/ports"
@@ -42,7 +41,7 @@ func (n *network) take(ctx context.Context, c *client, web *web) {
 	var server *net.TCPConn
 	var said []byte
 	switch {
-	case n.allowed.Addr(policy.Behind(to.Addr()), to.Port()): // what is allowed at all ports does not come here
+	case n.listed(to.Addr(), to.Port()): // what is allowed at all ports does not come here
 		server, err = n.dial(ctx, to.Port(), to.Addr())
 	case to.Port() == allowlist.HTTP:
 		web.take(c, to.Addr())

@@ -93,7 +93,9 @@ func (n *network) lookup(ctx context.Context, name string, from netip.Addr) (ans
 			switch {
 			case n.reachable(ctx, a):
 				all = append(all, a)
-			case slices.ContainsFunc(n.allowed, func(e allowlist.Entry) bool { return e.Port != 0 && e.Net.Contains(policy.Behind(a)) }):
+			case slices.ContainsFunc(n.allowed, func(e allowlist.Entry) bool {
+				return e.Port != 0 && (e.Net.Contains(a) || e.Net.Contains(policy.Behind(a)))
+			}):
 				some = append(some, a)
 			default:
 				n.refuse(from, name, fmt.Sprintf("leads to %s, which is not on the internet; to allow that, add the address", a))
@@ -133,15 +135,23 @@ func (n *network) reachable(ctx context.Context, a netip.Addr) bool {
 	if a.Is4In6() {
 		return false
 	}
-	a = policy.Behind(a)
-	near, own, err := n.Local(ctx, a)
-	switch {
-	case err != nil || a.IsLoopback() || a.IsUnspecified():
-		return false
-	case own:
+	alone := func(a netip.Addr) bool {
 		return slices.Contains(n.allowed, allowlist.Entry{Net: netip.PrefixFrom(a, a.BitLen())})
 	}
-	return !policy.Private(a) && !near || n.allowed.Addr(a, 0)
+	behind := policy.Behind(a)
+	near, own, err := n.Local(ctx, behind)
+	switch {
+	case err != nil || behind.IsLoopback() || behind.IsUnspecified():
+		return false
+	case own:
+		return alone(a) || alone(behind)
+	}
+	return !policy.Private(a) && !near || n.listed(a, 0)
+}
+
+// listed reports whether an address is listed with a port, or with none (0). One of NAT64 may be listed in either form.
+func (n *network) listed(a netip.Addr, port uint16) bool {
+	return n.allowed.Addr(a, port) || n.allowed.Addr(policy.Behind(a), port)
 }
 
 func (n *network) remember(name string, all, some []netip.Addr, ttl time.Duration) answer {

@@ -36,7 +36,9 @@ func TestReachable(t *testing.T) {
 		"a.example,10.1.0.1":             "8.8.8.8 10.1.0.1 64:ff9b::808:808 64:ff9b::a01:1",
 		"a.example,10.1.0.1:80":          "8.8.8.8 64:ff9b::808:808",
 		"a.example,0.0.0.0/0,::/0":       "8.8.8.8 10.1.0.2 10.2.0.1 169.254.169.254 64:ff9b::808:808 64:ff9b::a02:1",
-		"a.example,169.254.169.254,::/0": "8.8.8.8 169.254.169.254 64:ff9b::808:808",
+		"a.example,169.254.169.254,::/0": "8.8.8.8 169.254.169.254 64:ff9b::808:808 64:ff9b::a02:1",
+		"a.example,64:ff9b::/96":         "8.8.8.8 64:ff9b::808:808 64:ff9b::a02:1",
+		"a.example,64:ff9b::a01:1":       "8.8.8.8 64:ff9b::808:808 64:ff9b::a01:1",
 	} {
 		var got []string
 		for _, a := range []string{"8.8.8.8", "10.1.0.1", "10.1.0.2", "10.2.0.1", "127.0.0.1", "127.0.0.9", "0.0.0.0", "::", "::1", "::ffff:127.0.0.1", "::ffff:8.8.8.8", "169.254.169.254", "64:ff9b::808:808", "64:ff9b::a01:1", "64:ff9b::a02:1"} {
@@ -106,5 +108,14 @@ func TestRefusedText(t *testing.T) {
 	n.refuse(netip.Addr{}, "a\n\x1b[2Jb\xff\tc", "TLS server name not allowed")
 	if got := n.refused.list[0].To; got != "a??[2Jb??c" {
 		t.Errorf("%q", got)
+	}
+}
+
+// TestListedNAT64: an address of NAT64 is listed as it is written, or by the IPv4 address in it.
+func TestListedNAT64(t *testing.T) {
+	for allow, want := range map[string]bool{"[64:ff9b::808:808]:853": true, "8.8.8.8:853": true, "8.8.8.8:53": false, "8.8.4.4:853": false} {
+		if got := of(t, allow).listed(netip.MustParseAddr("64:ff9b::808:808"), 853); got != want {
+			t.Errorf("%s: %t, want %t", allow, got, want)
+		}
 	}
 }
