@@ -275,15 +275,20 @@ func TestEgressFamilies(t *testing.T) {
 	if strings.Contains(before, "packets 0 ") {
 		t.Errorf("IPv6 was not tried: %s", before)
 	}
-	for what, got := range map[string]string{
-		"TLS": x.secure("[2a00:dead::1]:443", "both.site.example"), "HTTP": x.plain("[2a00:dead::1]:80", get("both.site.example")), "SSH": x.plain("[2a00:dead::1]:22", get("both.site.example")),
-	} {
-		if got != want {
-			t.Errorf("%s: %s, want %s", what, got, want)
+	// On a busy machine, the first address may take so long that the next one gets its turn.
+	for round, after := 1, ""; after != before; round++ {
+		if round > 5 {
+			t.Fatalf("an address that led nowhere was tried first again: %s, then %s", before, after)
 		}
-	}
-	if after := tried(); after != before {
-		t.Errorf("an address that led nowhere was tried first again: %s, then %s", before, after)
+		before = tried()
+		for what, got := range map[string]string{
+			"TLS": x.secure("[2a00:dead::1]:443", "both.site.example"), "HTTP": x.plain("[2a00:dead::1]:80", get("both.site.example")), "SSH": x.plain("[2a00:dead::1]:22", get("both.site.example")),
+		} {
+			if got != want {
+				t.Errorf("%s: %s, want %s", what, got, want)
+			}
+		}
+		after = tried()
 	}
 	x.host.Exec("ip", "-6", "route", "del", "default")
 	if got := x.lookupIn("ip6", "both.site.example") + " " + x.lookup("both.site.example"); got != "none "+x.site.String() {

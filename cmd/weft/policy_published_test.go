@@ -82,17 +82,25 @@ func TestPolicyPublishedIPv6(t *testing.T) {
 		t.Cleanup(func() { _ = c.Close() })
 		return c
 	}
+	var word byte // another one each time: answers to earlier ones may still be there
 	answered := func(c net.Conn, expected bool) bool {
+		word++
 		end := time.Now().Add(400 * time.Millisecond)
 		if expected {
 			end = time.Now().Add(20 * time.Second)
 		}
 		for c != nil && time.Now().Before(end) {
 			_ = c.SetDeadline(time.Now().Add(300 * time.Millisecond))
-			_, werr := c.Write([]byte("x"))
-			if n, err := c.Read(make([]byte, 1)); n == 1 {
+			b := []byte{word}
+			_, werr := c.Write(b)
+			n, err := c.Read(b)
+			for n == 1 && b[0] != word {
+				n, err = c.Read(b)
+			}
+			if n == 1 {
 				return true
-			} else if _, udp := c.(*net.UDPConn); !udp && (werr != nil || !os.IsTimeout(err)) {
+			}
+			if _, udp := c.(*net.UDPConn); !udp && (werr != nil || !os.IsTimeout(err)) {
 				return false
 			}
 		}
