@@ -82,3 +82,28 @@ func TestDividedReturnsForBlocks(t *testing.T) {
 		})
 	}
 }
+
+// TestDividedLeaveFromBackup: a host that comes back from a backup and removes the network does not give back a single
+// address that it has given to a third host since.
+func TestDividedLeaveFromBackup(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 3)
+		play(t, l, all, div24, `
+			gamma: pool local 10.44.0.0/24 space=blue -> P
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P 10.44.0.9 -> 10.44.0.9/24
+			beta: free P 10.44.0.9 -> ok`)
+		disk := all[1].save()
+		play(t, l, all, div24, `
+			alpha: addr P 10.44.0.9 -> 10.44.0.9/24`)
+		all[1].boot++
+		all[1].restore(disk)
+		play(t, l, all, div24, `
+			beta: unpool P -> ok`)
+		time.Sleep(3 * time.Minute)
+		play(t, l, all, div24, `
+			gamma: addr P 10.44.0.9 -> error: …host alpha uses it…`)
+	})
+}

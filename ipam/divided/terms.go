@@ -44,7 +44,9 @@ func (l *Ledger) Join(ctx context.Context, t *networks.Terms) error {
 func (l *Ledger) Leave(ctx context.Context) error {
 	return l.change(ctx, func(h *holding) error {
 		h.Left, l.news = true, true
-		h.Map = h.Map.Return(l.host, func(netip.Addr) bool { return false })
+		if l.vouched { // an old record may have addresses that this host has given to a third one since
+			h.Map = h.Map.Return(l.host, func(netip.Addr) bool { return false })
+		}
 		return nil
 	})
 }
