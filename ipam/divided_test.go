@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/report"
@@ -456,6 +457,28 @@ func TestDividedLateAnswer(t *testing.T) {
 		beta: addr P 10.44.0.8 -> 10.44.0.8/24
 		beta: free P 10.44.0.9 -> ok
 		beta: addr P -> 10.44.0.253/24`)
+}
+
+// TestDividedAnswerThenGone: the owner gives an address, the answer is lost, and the owner is cut off before it is asked
+// again. The address goes to no other container when the news of it arrives.
+func TestDividedAnswerThenGone(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P`)
+		l.set(func() { l.lost = func(from string, answer bool) bool { return answer == (from == "beta") } })
+		time.AfterFunc(500*time.Millisecond, func() { l.part("alpha") })
+		play(t, l, all, div24, `
+			beta: addr P 10.44.0.9 -> error: …host alpha does not answer…`)
+		l.set(func() { l.lost = nil })
+		l.part()
+		time.Sleep(2 * time.Minute)
+		play(t, l, all, div24, `
+			beta: addr P -> 10.44.0.251/24
+			beta: addr P 10.44.0.9 -> 10.44.0.9/24`)
+	})
 }
 
 // TestDividedClone: a copy of a host assigns nothing while the original runs.

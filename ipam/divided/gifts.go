@@ -72,9 +72,9 @@ func (l *Ledger) obtain(ctx context.Context, q question) error {
 	if l.asked.at.After(start) && l.asked.of == q && !got(l.state().Map) {
 		return l.asked.err
 	}
-	err := l.askOwners(ctx, q, got)
+	err := l.askOwners(ctx, q, got, false)
 	for errors.Is(err, ErrSilent) && time.Since(start) < l.in.Hello && pause(ctx) {
-		err = l.askOwners(ctx, q, got)
+		err = l.askOwners(ctx, q, got, true)
 	}
 	if ctx.Err() == nil {
 		l.asked = outcome{q, time.Now(), err}
@@ -85,8 +85,8 @@ func (l *Ledger) obtain(ctx context.Context, q question) error {
 // ErrSilent means that a host is there, but has not answered. It may have given addresses.
 var ErrSilent = errors.New("try again")
 
-// askOwners asks one host after the other, until this one has got addresses.
-func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map) bool) error {
+// askOwners asks one host after the other, until this one has got addresses. again: the try before had no answer.
+func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map) bool, again bool) error {
 	hosts, _, err := l.in.Peers.Hosts()
 	if err != nil {
 		return err
@@ -120,6 +120,7 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 		asked[id] = true
 		if hosts[id] == "" {
 			refused, away = append(refused, m.Name(id)+" does not answer"), append(away, m.Name(id))
+			silent = silent || again && q.Want.IsValid() // it may have given the address before it went
 			continue
 		}
 		a, err := l.askHost(ctx, id, q)
