@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"time"
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/book"
@@ -52,6 +53,11 @@ func (d dividedSpace) take(ctx context.Context, p *pool, r addressRequest) (a ne
 	}
 	var refused error
 	r.relist = func(ctx context.Context, p *pool) error {
+		if end, ok := ctx.Deadline(); ok { // hosts that hang leave time to record a kept address
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithDeadline(ctx, end.Add(-time.Second))
+			defer cancel()
+		}
 		refused = p.blocks.More(ctx, r.id.Sub, false)
 		return nil // there may still be addresses that are kept for a name
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go4.org/netipx"
@@ -135,6 +136,31 @@ func TestDividedManyBlocks(t *testing.T) {
 			t.Fatalf("%s: %s", a, got)
 		}
 	}
+}
+
+// TestDividedAllHang: while all other hosts hang, a host whose blocks are full has time left to assign an address that it
+// has kept.
+func TestDividedAllHang(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 3)
+		all[1].hello = 0 // as usual
+		play(t, l, all, div24, `
+			beta: again
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			gamma: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P 10.44.0.251 -> 10.44.0.251/24
+			beta: addr P -> 10.44.0.252/24
+			beta: addr P -> 10.44.0.253/24
+			beta: addr P -> 10.44.0.254/24
+			beta: free P 10.44.0.251 -> ok`)
+		time.Sleep(2 * time.Minute) // beta hears that gamma has addresses
+		hang := func(ctx context.Context, _ string, _ []byte) []byte { <-ctx.Done(); return nil }
+		l.set(func() { all[0].port.answer, all[2].port.answer = hang, hang })
+		play(t, l, all, div24, `
+			beta: addr P -> 10.44.0.251/24`)
+	})
 }
 
 // TestDividedSilentOwner: a host that hangs is asked for addresses after the others.
