@@ -72,6 +72,26 @@ func TestForget(t *testing.T) {
 	within(t, 15*time.Second, "it is back", func() bool { return a.sees(5, back, 3) && records() == 2 })
 }
 
+// TestForgetUnrecorded: members are recorded only from time to time. Before that, too, their address names them.
+func TestForgetUnrecorded(t *testing.T) {
+	t.Parallel()
+	g, err := New(newWires().host(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := advertise(1, 5)
+	p.Version = 1
+	g.table.Set(advertise(0, 5))
+	g.table.Heard(p.Host, p.Name)
+	if fresh, err := g.table.Merge(cluster.Report{Advertisement: p}); err != nil || !fresh {
+		t.Fatalf("accepted: %t, error %v", fresh, err)
+	}
+	g.table.Unreachable(p.Host)
+	if err := g.Forget(t.Context(), p.VTEP.String()); err != nil || g.table.Knows(p.Host) {
+		t.Errorf("known: %t, error %v", g.table.Knows(p.Host), err)
+	}
+}
+
 // hearAll has a host hear all that another one knows.
 func (x *node) hearAll(t *testing.T, of *node) {
 	t.Helper()

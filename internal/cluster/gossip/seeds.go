@@ -391,7 +391,7 @@ func (g *Gossip) gone(host string) (ids []string, err error) {
 		}
 	}
 	for _, h := range g.table.Peers() {
-		if (host == h.ID || host == h.Name) && !slices.Contains(ids, h.ID) {
+		if (host == h.ID || host == h.Name || host == h.VTEP.String()) && !slices.Contains(ids, h.ID) {
 			ids = append(ids, h.ID)
 		}
 	}
