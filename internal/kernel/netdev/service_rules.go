@@ -33,8 +33,8 @@ func (p servicePort) flows() string    { return "flows_" + p.Link }
 func (p servicePort) slots() string    { return "slots_" + p.Tunnel }
 func (p servicePort) stations() string { return "stations_" + p.Tunnel }
 
-// serviceTag marks the rules. The container's address and its tunnel follow. It must change with the
-// rules' contents.
+// serviceTag marks the rules. The container's address and its tunnel follow. It must change when the
+// rules do something else.
 const serviceTag = "weft service 3 "
 
 func (p servicePort) tag() string { return serviceTag + p.Addr.String() + " " + p.Tunnel }
@@ -260,14 +260,15 @@ func (p servicePort) behindOf(address expr.Any) []any {
 
 // renameError lets an error quote a packet as the container sent it, to the service address. Or the container
 // would not know of what the path carries, or that nobody listens. Behind the 8 bytes of the error is the
-// quoted packet, whose own checksum makes up for the change.
+// quoted packet. The error's checksum makes up for the change: Linux does not check that of the quoted
+// header, and newer kernels refuse a rule that writes a checksum there.
 func (p servicePort) renameError() []any {
 	const quoted, itsPorts = 8, 8 + 20
 	return slices.Concat([]any{load(transport, quoted+9, 1, there), load(transport, itsPorts+2, 2, there+1), load(transport, itsPorts, 2, there+2)},
 		p.behindOf(load(transport, quoted+16, 4, service)),
 		[]any{&expr.Payload{
 			OperationType: expr.PayloadWrite, Base: transport, Offset: quoted + 16, Len: 4, SourceRegister: register(task),
-			CsumType: expr.CsumTypeInet, CsumOffset: quoted + 10,
+			CsumType: expr.CsumTypeInet, CsumOffset: 2,
 		}})
 }
 
