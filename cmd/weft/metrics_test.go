@@ -47,7 +47,7 @@ func TestPrometheus(t *testing.T) {
 	if data := get("http://localhost:9793/data"); !strings.Contains(data, `"f00df00df00d`) || !strings.Contains(data, `"receivedBytes":`) {
 		t.Errorf("the page shows no network or no traffic: %s", data)
 	}
-	check := exec.Command("promtool", "check", "metrics")
+	check := exec.Command(netnstest.Program(t, "promtool"), "check", "metrics")
 	check.Stdin = strings.NewReader(scrape)
 	if out, err := check.CombinedOutput(); err != nil {
 		t.Errorf("promtool check metrics: %v\n%s", err, out)
@@ -138,7 +138,7 @@ func dashboard(t *testing.T) (list []string) {
 // TestAlerts runs the tests of the alert rules, with their real times.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
-	if out, err := exec.Command("promtool", "test", "rules", contrib+"alerts_test.yml").CombinedOutput(); err != nil {
+	if out, err := exec.Command(netnstest.Program(t, "promtool"), "test", "rules", contrib+"alerts_test.yml").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
