@@ -83,12 +83,12 @@ func (p program) facts(ctx context.Context, find func() ([]string, error)) (doct
 	}
 	socket, err := engine.Path(p.env("DOCKER_HOST"))
 	if err == nil {
+		f.EngineSocket = socket
 		f.Engine, err = engine.Ask(ctx, socket)
 	}
 	if err != nil {
 		f.Silent = err.Error()
 	} else {
-		f.EngineSocket = socket
 		var errs [3]error
 		f.Backend, errs[0] = f.Engine.Firewall(ctx)
 		f.Drivers, errs[1] = f.Engine.Drivers(ctx)

@@ -31,7 +31,7 @@ type Facts struct {
 	Backend string            // of the engine's firewall; may be unknown
 	Drivers map[string]string // names of the engine's managed plugins, by their IDs
 	Silent  string            // why the engine does not answer
-	// EngineSocket is where the engine answers, or "" if it does not.
+	// EngineSocket is where the engine is asked, whether it answers or not; "" if that is on another host.
 	EngineSocket string
 	Roots        []string // data directories of the engines on this host
 	Mounts       []Mount

@@ -43,10 +43,11 @@ func (f Facts) missing(root, path string) string {
 	if path == os.DevNull || f.EngineSocket != "" && real == resolve(f.EngineSocket) {
 		return ""
 	}
-	if _, err := os.Stat(path); err != nil {
-		if f.Engine == nil && real == resolve(engine.Socket) {
-			return "" // it comes with the engine
-		}
+	_, err := os.Stat(path)
+	if real == resolve(engine.Socket) && (err == nil || f.Engine == nil) {
+		return "" // it comes with the engine, or before it from systemd
+	}
+	if err != nil {
 		return "it does not exist"
 	}
 	at, kind := mountOf(filepath.Join(root, "proc/self/mountinfo"), real)
@@ -107,7 +108,11 @@ func missingMounts(f Facts) (list []health.Finding) {
 			continue
 		}
 		name := strings.TrimSuffix(m.Plugin, ":latest")
-		do := "docker plugin disable -f " + name + "; docker plugin set " + name + " engine.source=" + engine.Socket + "; docker plugin enable " + name
+		socket := engine.Socket
+		if resolve(m.Path) == resolve(socket) { // the engine answers elsewhere
+			socket = f.EngineSocket
+		}
+		do := "docker plugin disable -f " + name + "; docker plugin set " + name + " engine.source=" + socket + "; docker plugin enable " + name
 		if f.Engine == nil {
 			do = "mkdir -p " + filepath.Dir(m.Path) + "; touch " + m.Path + "; start Docker; then " + do
 		}

@@ -63,3 +63,25 @@ func TestMissingMounts(t *testing.T) {
 		t.Errorf("a disabled plugin, which the engine does not start: %v", m)
 	}
 }
+
+// TestOwnSocket: the engine's own socket is safe also while the engine is down, when systemd may hold it in /run. Advice
+// names that socket, wherever it is.
+func TestOwnSocket(t *testing.T) {
+	t.Parallel()
+	root := t.TempDir()
+	if err := os.MkdirAll(filepath.Join(root, "proc/self"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(root, "proc/self/mountinfo"), []byte("22 1 0:1 / / rw - tmpfs none rw\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for _, own := range []string{"", "/elsewhere.sock"} {
+		if why := (Facts{EngineSocket: own}).missing(root, engine.Socket); why != "" {
+			t.Errorf("the usual socket, and no answer at %q: %s", own, why)
+		}
+	}
+	f := Facts{Engine: &engine.Engine{}, EngineSocket: "/elsewhere.sock", Mounts: []Mount{{"weft:latest", engine.Socket, "it does not exist"}}}
+	if list := missingMounts(f); len(list) != 1 || !strings.Contains(list[0].Do, "set weft engine.source=/elsewhere.sock;") {
+		t.Errorf("an engine with another socket: %+v", list)
+	}
+}
