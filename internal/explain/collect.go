@@ -79,14 +79,8 @@ func (c *collector) sides(ctx context.Context, e *engine.Engine, q Question) (bo
 	if c.From, from, err = side(e, q.From); err != nil {
 		return false, QuestionError{err}
 	}
-	if c.To, to, err = side(e, q.To); err != nil {
-		s, container, ok, serr := site(ctx, e, q.To, q.IPv6)
-		if !ok {
-			return false, QuestionError{err}
-		}
-		if c.To, to = s, container; serr != nil {
-			return false, serr
-		}
+	if c.To, to, err = sideOrSite(ctx, e, q.To, q.IPv6); err != nil {
+		return false, QuestionError{err}
 	}
 	for _, s := range []Side{c.From, c.To} {
 		if s.Kind == Container && s.State != "running" {

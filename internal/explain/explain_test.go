@@ -1,6 +1,8 @@
 package explain
 
 import (
+	"context"
+	"errors"
 	"net/netip"
 	"strings"
 	"testing"
@@ -67,6 +69,19 @@ func TestBehind(t *testing.T) {
 	f.Port = 8081
 	if got, ok := f.behind(); ok {
 		t.Errorf("port 8081 leads to %v", got)
+	}
+}
+
+// TestNoSite: a name with a dot that means no single container is a wrong argument, like one without.
+func TestNoSite(t *testing.T) {
+	e := &engine.Engine{Containers: []engine.Container{{Name: "a", Service: "web.v2"}, {Name: "b", Service: "web.v2"}}}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // no DNS server is asked
+	for to, want := range map[string]string{"web.v2": "stands for a and b", "web.invalid": "no such container", "10.0.0.300": "no such container"} {
+		_, err := Collect(ctx, Sources{Engine: e}, Question{From: "host", To: to})
+		if !errors.As(err, new(QuestionError)) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %T %[2]v, want a QuestionError with %q", to, err, want)
+		}
 	}
 }
 

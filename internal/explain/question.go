@@ -2,6 +2,7 @@ package explain
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -47,15 +48,19 @@ func Parse(from, to string) (Question, error) {
 	return q, nil
 }
 
-// site looks up a name that no container has, as this host does. It returns false if the word can be none.
-func site(ctx context.Context, e *engine.Engine, word string, v6 bool) (s Side, c *engine.Container, ok bool, err error) {
+// errNoContainer means that no container has a name.
+var errNoContainer = errors.New("no such container")
+
+// sideOrSite is side for the receiver: it looks up a name with a dot that no container has, as this host does.
+func sideOrSite(ctx context.Context, e *engine.Engine, word string, v6 bool) (Side, *engine.Container, error) {
+	s, c, err := side(e, word)
 	name := strings.TrimSuffix(strings.ToLower(word), ".")
-	if !strings.Contains(name, ".") || !allowlist.IsName(name) {
-		return s, nil, false, nil
+	if !errors.Is(err, errNoContainer) || !strings.Contains(name, ".") || !allowlist.IsName(name) {
+		return s, c, err
 	}
 	list, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name+".")
 	if err != nil {
-		return s, nil, true, fmt.Errorf("%s: no container has this name, and this host finds no address for it: %w", word, err)
+		return s, nil, fmt.Errorf("%s: %w, and this host finds no address for the name: %w", word, errNoContainer, err)
 	}
 	a := list[0].Unmap()
 	if i := slices.IndexFunc(list, func(a netip.Addr) bool { return a.Unmap().Is6() == v6 }); i >= 0 {
@@ -64,7 +69,7 @@ func site(ctx context.Context, e *engine.Engine, word string, v6 bool) (s Side, 
 	if s, c, err = side(e, a.String()); s.Kind == Address {
 		s.Name, s.Named = name, true
 	}
-	return s, c, true, err
+	return s, c, err
 }
 
 // side finds out who a word means.
@@ -99,5 +104,5 @@ func side(e *engine.Engine, word string) (Side, *engine.Container, error) {
 	case err == nil:
 		return Side{Kind: Address, Name: addr.String(), Addr: addr}, nil, nil
 	}
-	return Side{}, nil, fmt.Errorf("%s: no such container; `docker ps -a` lists names; for this host write \"host\", for everything else an IP address or, as the receiver, a name with a dot", word)
+	return Side{}, nil, fmt.Errorf("%s: %w; `docker ps -a` lists names; for this host write \"host\", for everything else an IP address or, as the receiver, a name with a dot", word, errNoContainer)
 }
