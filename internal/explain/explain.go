@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/allowlist"
 	"github.com/weftnet/weft/internal/kernel/look"
 )
@@ -54,8 +55,11 @@ func Explain(f Facts) Answer {
 	case w.stop != nil:
 		a.Differs = "a probe was answered, although " + w.stop.why
 	}
-	if by, list := f.confined(); by != "" && !f.listed(list) && !f.site() && a.Reachable && f.Port != 0 && a.Differs == "" {
+	if by, list := f.confined(); by != "" && !f.listed(list) && a.Reachable && f.Port != 0 && a.Differs == "" {
 		a.Differs = fmt.Sprintf("egress_allow of network %s decides later, by the name that a program sends: weft status refused", by)
+		if f.site() {
+			a.Differs = fmt.Sprintf("egress_allow of network %s allows it, but weft itself answered the probe; to try the site: weft explain host %s", by, a.To)
+		}
 	}
 	switch {
 	case !a.Reachable || f.Fits == 0:
@@ -77,6 +81,9 @@ func (f *Facts) confined() (string, allowlist.List) {
 	n, ok := f.network(from.Network)
 	if !ok || n.Options["egress_allow"] == "" || to.Network == from.Network {
 		return "", nil
+	}
+	if f.To.Kind == Address && slices.ContainsFunc(n.Subnets, func(s status.Subnet) bool { return s.Pool.Contains(f.To.Addr) }) {
+		return "", nil // a container of this network on another host
 	}
 	list, _ := allowlist.Parse(n.Options["egress_allow"]) // the plugin has written it
 	return from.NetworkName, list

@@ -141,6 +141,15 @@ func TestExplain(t *testing.T) {
 			f.Networks[0].Options = map[string]string{"egress_allow": "github.com," + far.String()}
 			f.To, f.Port = Side{Kind: Address, Name: far.String(), Addr: far}, 443
 		}, "reachable", "a reaches 192.0.2.9:443"},
+		"egress by name, a container of the network on another host": {func(f *Facts) {
+			f.Networks[0].Options = map[string]string{"egress_allow": "github.com"}
+			f.Networks[0].Subnets = []status.Subnet{{Pool: netip.PrefixFrom(addr2, 24).Masked()}}
+			f.To, f.Port = Side{Kind: Address, Name: addr2.String(), Addr: addr2}, 5432
+		}, "reachable", "a reaches 10.1.0.3:5432"},
+		"egress by name, an allowed site": {func(f *Facts) {
+			f.Networks[0].Options = map[string]string{"egress_allow": "github.com"}
+			f.To, f.Port = Side{Kind: Address, Name: "github.com", Named: true, Addr: far}, 443
+		}, "reachable", "to try the site: weft explain host github.com:443"},
 		"no trace": {func(f *Facts) { f.Outcome, f.Trace = look.Silent, "operation not supported" }, "unexplained", "without a trace"},
 		"arrived and ignored": {func(f *Facts) {
 			f.Outcome, f.Seen = look.Silent, map[Where][]look.Seen{AtTo: passes(false, "arrived", "receiving", "received")}
