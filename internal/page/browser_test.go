@@ -171,6 +171,9 @@ func useToken(b *browser) {
 	b.keys(strings.Split(c.Token, "")...)
 	b.keys("Enter")
 	b.wait("document.querySelector('#summary').textContent.includes('17 endpoints')")
+	if got := b.eval("document.querySelector('#trouble').textContent"); strings.Contains(got, "weft does not answer") {
+		b.t.Errorf("after the login: %s", got)
+	}
 	b.complaints = slices.DeleteFunc(b.complaints, func(c string) bool { return strings.Contains(c, "401") })
 
 	b.open(c, "#token="+c.Token)

@@ -16,7 +16,11 @@ export class Graph {
     // The whole picture stays in view until somebody chooses another part.
     this.cy.on('dragpan scrollzoom pinchzoom', () => { this.moved = true; });
     this.cy.on('zoom', () => this.names());
-    new ResizeObserver(() => { this.cy.resize(); if (!this.moved) this.fit(); }).observe(container);
+    new ResizeObserver(() => {
+      this.cy.resize();
+      if (this.last) this.draw(...this.last); // another form may suit the window now
+      if (!this.moved) this.fit();
+    }).observe(container);
     this.open = new Set(); // networks with all their endpoints, or true
     this.dropped = new Set();
     this.drawn = new Map(); // elements as text, by ID
@@ -26,6 +30,7 @@ export class Graph {
 
   // draw makes the picture that of a moment. Only a new structure moves nodes.
   draw(moment, selected, found) {
+    this.last = [moment, selected, found];
     // Who dropped packets once stays visible: nodes that come and go would move the others.
     for (const [id, r] of moment.rates) if (r.dropped > 0 && this.dropped.size < 50) this.dropped.add(id);
     const {picture} = moment, again = this.reshape(picture) && !this.moved;
@@ -62,7 +67,7 @@ export class Graph {
   reshape({hosts, networks, endpoints}) {
     const [width, height] = [this.cy.width(), this.cy.height()];
     const key = [width, height, this.open === true || [...this.open], hosts.map(h => h.id), networks.map(n => n.id)].join();
-    if (key === this.shaped || !width) return false;
+    if (key === this.shaped || !width && this.form) return false; // hidden, also just after a login
     const was = this.form;
     this.form = shape({hosts, networks, endpoints}, this.open, width, height);
     this.shaped = key;
