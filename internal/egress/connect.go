@@ -117,7 +117,7 @@ func hello(ctx context.Context, c net.Conn) (name string, said []byte, err error
 	_ = c.SetDeadline(time.Time{})
 	switch {
 	case len(l.said) == 0 && !errors.Is(err, os.ErrDeadlineExceeded):
-		return "", nil, errSilent
+		return "", nil, fmt.Errorf("%w: %w", errSilent, err)
 	case !errors.Is(err, heard):
 		return "", nil, fmt.Errorf("TLS: %w", err)
 	case name == "":
