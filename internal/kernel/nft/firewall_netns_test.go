@@ -486,14 +486,6 @@ func TestFirewallListing(t *testing.T) {
 	if t.Failed() {
 		t.Log(out)
 	}
-	// nft can read its own listing of the table, and creates the same table from it.
-	ns2 := netnstest.New(t)
-	file := t.TempDir() + "/weft.nft"
-	ns.Exec("sh", "-c", "nft -s list table inet weft > "+file)
-	ns2.Exec("nft", "-f", file)
-	if d := cmp.Diff(sortedLines(out), sortedLines(ns2.Exec("nft", "-s", "list", "table", "inet", "weft"))); d != "" {
-		t.Errorf("nft makes something else of it:\n%s", d)
-	}
 }
 
 // portElements returns n published ports, each of another container.
@@ -699,16 +691,28 @@ func TestGenerationOfNothing(t *testing.T) {
 	wantOwned(t, f, []datapath.Element{b, c})
 }
 
-// TestSavedTable: a host that saves its rules with nft, as Debian does at a shutdown, can load them again.
+// TestSavedTable: a host that saves its rules with nft, as Debian does at a shutdown, can load them again, and they are the same.
 func TestSavedTable(t *testing.T) {
-	ns := netnstest.Enter(t)
-	f := openFirewall(t)
-	els := append(policySample(), datapath.Element{Set: datapath.SetEncrypted, Port: 4794}, datapath.Element{Set: datapath.SetTunnels, Port: 4793})
-	mustAdd(t, f, els...)
-	saved := filepath.Join(t.TempDir(), "nftables.conf")
-	ns.Exec("sh", "-ec", "nft list ruleset >"+saved+"; nft flush ruleset; nft -f "+saved)
-	if out := ns.Exec("nft", "list", "set", "inet", "weft", "encrypted"); !strings.Contains(out, "4794") {
-		t.Errorf("loaded again:\n%s", out)
+	// nft 1.0.6 asks the kernel to swap the bytes of the protocol, which has one. Newer kernels refuse that.
+	const ranges = "table inet t { set s { type inet_proto . inet_service; flags interval; }; chain c { meta l4proto . th dport @s; }; }"
+	if _, err := netnstest.New(t).Output("nft", ranges); err != nil {
+		netnstest.Lacks(t, "byte swaps as this nft asks for them", err)
 	}
-	wantOwned(t, f, els)
+	for name, els := range map[string][]datapath.Element{
+		"ports":    sample(),
+		"policies": append(policySample(), datapath.Element{Set: datapath.SetEncrypted, Port: 4794}, datapath.Element{Set: datapath.SetTunnels, Port: 4793}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			ns := netnstest.Enter(t)
+			f := openFirewall(t)
+			mustAdd(t, f, els...)
+			list := func() []string { return sortedLines(ns.Exec("nft", "-s", "list", "table", "inet", "weft")) }
+			before, saved := list(), filepath.Join(t.TempDir(), "nftables.conf")
+			ns.Exec("sh", "-ec", "nft list ruleset >"+saved+"; nft flush ruleset; nft -f "+saved)
+			if d := cmp.Diff(before, list()); d != "" {
+				t.Errorf("nft makes something else of it:\n%s", d)
+			}
+			wantOwned(t, f, els)
+		})
+	}
 }
