@@ -356,7 +356,8 @@ func TestOverlayAnswersForOthers(t *testing.T) {
 			t.Errorf("%s is known as %q, want %s", addr, got, mac(2))
 		}
 	}
-	if got := heard(2); strings.Contains(got, "ARP") || strings.Contains(got, "neighbor solicitation") {
+	// The container may still be asking whether anybody else has its own link-local address.
+	if got := heard(2); strings.Contains(got, "ARP") || strings.Contains(got, "who has fd07::2") {
 		t.Errorf("asked the other host:\n%s", got)
 	}
 	// Requests for an unknown address go to the other host.
