@@ -215,6 +215,9 @@ func TestStatusFindsPlugins(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "weft a: recovering\n\n") || !strings.Contains(out, "weft b: recovering\n") || strings.Count(out, adminSocket+":\n") != 2 {
 		t.Errorf("two: exit %d, %s got:\n%s", code, errs, out)
 	}
+	if code, _, errs := weft(t, root, "logs", "--instance", "local"); code != 2 || strings.Count(errs, adminSocket) != 2 {
+		t.Errorf("two of one instance: exit %d, %s", code, errs)
+	}
 	// Without digits: the engine's name of each, and the instance.
 	for c, instance := range map[string]string{"a": "", "b": "global"} {
 		dir := filepath.Join(root, "plugins", strings.Repeat(c, 64))

@@ -65,7 +65,8 @@ func (p program) socketsFlags(fs *pflag.FlagSet) func() ([]string, error) {
 	}
 }
 
-// instances returns the names of the plugins behind sockets. One that does not answer has its socket instead.
+// instances returns the names of the plugins behind sockets. One that does not answer has its socket instead, and so
+// have two with one name.
 func (p program) instances(sockets []string) (names []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), mostAsking)
 	defer cancel()
@@ -76,6 +77,12 @@ func (p program) instances(sockets []string) (names []string) {
 			continue
 		}
 		names = append(names, cmp.Or(h.Instance, datapath.DefaultInstance))
+	}
+	said := slices.Clone(names)
+	for i, name := range said {
+		if first := slices.Index(said, name); first < i {
+			names[first], names[i] = sockets[first], sockets[i]
+		}
 	}
 	return names
 }
