@@ -3,8 +3,6 @@
 package e2e
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -14,16 +12,18 @@ import (
 func TestMountMissing(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, nil)
-	file := filepath.Join(e.dir, "proxy.sock")
-	if err := os.WriteFile(file, nil, 0o644); err != nil {
-		t.Fatal(err)
+	const file = "/run/containerd/proxy.sock" // each host has this directory to itself, in memory
+	sh := func(script string) {
+		t.Helper()
+		if out, err := output(e.inside("sh", "-ec", script)); err != nil {
+			t.Fatal(err, out)
+		}
 	}
+	sh("touch " + file)
 	e.installPlugin(t, "engine.source="+file)
 	e.oursNetwork(t, "net1")
 	// This is where the command looks for the engine's files while Docker is down.
-	if out, err := output(e.inside("sh", "-ec", `mkdir -p /etc/docker; mount -t tmpfs none /etc/docker; echo '{"data-root":"`+e.data()+`"}' > /etc/docker/daemon.json`)); err != nil {
-		t.Fatal(err, out)
-	}
+	sh(`mkdir -p /etc/docker; mount -t tmpfs none /etc/docker; echo '{"data-root":"` + e.data() + `"}' > /etc/docker/daemon.json`)
 	doctor := func(want string) {
 		t.Helper()
 		out, _ := output(e.inside("env", "DOCKER_HOST=unix://"+e.socket(), suite.weft, "doctor")) // the machine's kernel may lack something
@@ -33,13 +33,9 @@ func TestMountMissing(t *testing.T) {
 	}
 	doctor("may be missing when Docker starts (engine.source=" + file)
 	e.stop(t)
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
+	sh("rm " + file)
 	doctor("touch " + file + "; start Docker; then docker plugin disable -f weft; docker plugin set weft engine.source=")
-	if err := os.WriteFile(file, nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	sh("touch " + file)
 	e.start(t)
 	e.must(t, "plugin", "disable", "-f", pluginName)
 	e.must(t, "plugin", "set", pluginName, "engine.source="+e.socket())
