@@ -34,6 +34,9 @@ type addressRequest struct {
 	who   string // the container's full name, for the history; "" if unknown
 	// far returns the other host that has an address; nil: there is none.
 	far func(netip.Addr) (host string, ok bool)
+	// used names the uses of addresses in this host's network, in a shared space. An auxiliary one may have no claim:
+	// that ends with the network of the host that wrote it.
+	used func(netip.Addr) string
 	// blocks says which addresses this host owns; nil: all.
 	blocks *divided.Ledger
 	// relist reads the addresses of other hosts, or gets some of them, before a name loses its
@@ -49,10 +52,10 @@ func (r addressRequest) holder(a netip.Addr) (host string, ok bool) {
 	return r.far(a)
 }
 
-// elsewhere reports whether another host has an address.
+// elsewhere reports whether another host has an address, or had it for all hosts as an auxiliary one.
 func (r addressRequest) elsewhere(a netip.Addr) bool {
 	_, ok := r.holder(a)
-	return ok || r.blocks != nil && !r.blocks.Owns(a)
+	return ok || auxiliary(r.used, a) || r.blocks != nil && !r.blocks.Owns(a)
 }
 
 // search returns the addresses that may be chosen for the request.
@@ -289,6 +292,9 @@ func (i *IPAM) explicit(ctx context.Context, p *pool, r addressRequest) (again b
 		case r.blocks != nil && !r.blocks.Assigns(r.want, r.kind):
 			p.mu.Unlock()
 			return false, &divided.NotOwnedError{Addr: r.want}
+		case auxiliary(r.used, r.want) && p.claims.Mine(r.want) == 0:
+			defer p.mu.Unlock()
+			return false, p.refuse(r)
 		case b != nil && !b.queued:
 			p.mu.Unlock()
 			if err := p.written(ctx, r.want, b); err != nil {
@@ -341,7 +347,7 @@ func (p *pool) refuse(r addressRequest) error {
 	if n, _ := p.Resting(); n > 0 {
 		free = fmt.Sprintf("%d are in quarantine or kept for a name", n)
 	}
-	if a, ok := p.Next(addressRequest{id: r.id, blocks: r.blocks}.search(), time.Time{}); ok {
+	if a, ok := p.Next(addressRequest{id: r.id, blocks: r.blocks, used: r.used}.search(), time.Time{}); ok {
 		free = "next free is " + a.String()
 	}
 	why := "is in use"

@@ -90,6 +90,9 @@ func (i *IPAM) again(ctx context.Context, p *pool, r options.Request) error {
 	defer func() { i.forgetNames(ctx, p, lost) }()
 	defer p.mu.Unlock()
 	p.adopted = p.adopted || !joins
+	if p.Shared() {
+		p.repeated = map[netip.Addr]bool{}
+	}
 	switch {
 	case p.Global(): // see epoch.go
 	case !joins:

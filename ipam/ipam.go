@@ -101,7 +101,8 @@ type IPAM struct {
 	known     atomic.Bool // this host's pools in shared spaces were read
 	// unreadable has the errors of spaces with invalid records, which known leaves out. mu guards it.
 	unreadable map[string]error
-	feed       feed // nil without a cluster
+	feed       feed          // nil without a cluster
+	asideTime  time.Duration // see the constant
 	divided    *divided.Host
 	divides    bool // there are hosts to divide spaces with
 	dhcp       *leases.Host
@@ -158,6 +159,7 @@ func New(c Config) (*IPAM, error) {
 		},
 	})
 	i.dhcp = leases.New(c.DHCP, c.Store, c.Log, i.clock, i.books)
+	i.asideTime = asideTime
 	i.shared = claims.NewHost(c.HostID, c.HostName, c.Shared, c.Store)
 	for n := range i.chores {
 		i.chores[n].wake, i.changes[n] = make(chan struct{}, 1), make(chan struct{}, 1)

@@ -24,6 +24,8 @@ type pool struct {
 	unsure bool            // writing its record failed, and the record may differ
 	// busy holds the addresses that are being written. All of them are taken.
 	busy map[netip.Addr]*busy
+	// repeated has the auxiliary addresses that the engine has requested since it requested a shared pool again; nil: it has not.
+	repeated map[netip.Addr]bool
 	// adopted: a network requested the pool when it existed, and gets the gateway that it has. The
 	// network took over a pool that had none, or is a swarm's, which a crash does not end.
 	adopted bool

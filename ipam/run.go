@@ -98,6 +98,7 @@ func (i *IPAM) Loops() map[string]func(context.Context) error {
 	}
 	if i.feed != nil {
 		all["following the address spaces of the cluster"] = i.follow
+		all["marking auxiliary addresses"] = i.markAuxiliary
 	}
 	return all
 }

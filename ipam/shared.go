@@ -42,6 +42,9 @@ func (c sharedSpace) take(ctx context.Context, p *pool, r addressRequest) (a net
 		return a, false, err
 	}
 	r.relist = c.relist // releases of other hosts may not be known yet
+	if r.used, _ = c.used(p.Prefix); c.setsAside(p, r) {
+		return c.setAside(ctx, p, r)
+	}
 	return c.pick(ctx, p, r)
 }
 

@@ -207,7 +207,11 @@ func (i *IPAM) restore(ctx context.Context, c cleanup) error {
 	b := p.begin(c.addr)
 	owner := p.At(c.addr).Name
 	p.mu.Unlock()
-	rev, err := i.shared.Take(ctx, p.Pool, c.addr, claims.Grant{As: book.Explicit, Name: owner})
+	g := claims.Grant{As: book.Explicit, Name: owner}
+	if used, _ := i.used(p.Prefix); auxiliary(used, c.addr) {
+		g.As = book.Auxiliary
+	}
+	rev, err := i.shared.Take(ctx, p.Pool, c.addr, g)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	close(b.done)

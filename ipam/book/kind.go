@@ -10,4 +10,6 @@ const (
 	Explicit Kind = "explicit" // --ip, --aux-address, or a repeated request of the engine
 	Named    Kind = "named"    // kept or reserved for the container's name
 	Kept     Kind = "kept"     // no host has it: in a shared space, it is kept for a name
+	// Auxiliary replaces Explicit in a claim when its host's network is known to have it as an --aux-address.
+	Auxiliary Kind = "auxiliary"
 )

@@ -39,6 +39,9 @@ func (e *HeldError) Error() string {
 	if e.Kind == book.Kept {
 		return "is kept for " + e.Owner
 	}
+	if e.Kind == book.Auxiliary {
+		return "is an --aux-address of host " + cmp.Or(e.Name, e.Host)
+	}
 	return "is held by host " + cmp.Or(e.Name, e.Host)
 }
 

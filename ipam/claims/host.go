@@ -261,6 +261,24 @@ func (s *Host) GiveBack(ctx context.Context, k space.Pool, a netip.Addr) error {
 	return s.Forget(ctx, claimKey(k, a))
 }
 
+// MarkAuxiliary says in this host's claim that the address is an --aux-address, unless the claim has
+// changed since a revision.
+func (s *Host) MarkAuxiliary(ctx context.Context, k space.Pool, a netip.Addr, rev uint64) error {
+	r, err := s.store.Get(ctx, claimKey(k, a))
+	if err != nil {
+		return err
+	}
+	c := Decode(r)
+	switch {
+	case c.Kind == book.Auxiliary:
+		return nil
+	case c.Rev != rev, c.Host != s.ID, c.Kind == book.Gateway:
+		return store.ErrConflict
+	}
+	c.Kind = book.Auxiliary
+	return s.rewrite(ctx, r, c.Claim)
+}
+
 // Evict takes an address from another host, unless the claim has changed since it was read. If a
 // name keeps the address, it still does.
 func (s *Host) Evict(ctx context.Context, k space.Pool, a netip.Addr, h Held) error {

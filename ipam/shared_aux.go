@@ -1,0 +1,110 @@
+package ipam
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"time"
+
+	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/space"
+)
+
+const (
+	// asideTime is how long a host waits for another one to mark its claim as auxiliary. It is less than sharedTime.
+	asideTime = 4 * time.Second
+	// asideEvery is the time between its attempts.
+	asideEvery = 250 * time.Millisecond
+)
+
+// setsAside reports whether a request may be for an --aux-address: containers request addresses only once the network
+// exists. If the engine has requested the pool again, it also requests each auxiliary address once more.
+func (c sharedSpace) setsAside(p *pool, r addressRequest) bool {
+	if r.kind != book.Explicit || r.who != "" {
+		return false
+	}
+	if _, exists := c.holder(p.Prefix); !exists {
+		return true
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.repeated == nil || p.repeated[r.want] || !auxiliary(r.used, r.want) {
+		return false
+	}
+	p.repeated[r.want] = true
+	return true
+}
+
+// setAside claims an address, or leaves it with a host that has it as an --aux-address too. If that host is just
+// creating its network, its claim does not say so at first.
+func (c sharedSpace) setAside(ctx context.Context, p *pool, r addressRequest) (netip.Addr, bool, error) {
+	r.used = nil
+	for start := time.Now(); ; {
+		a, reserved, err := c.pick(ctx, p, r)
+		if !errors.As(err, new(takenError)) {
+			return a, reserved, err
+		}
+		p.mu.Lock()
+		h, _ := p.claims.Other(r.want)
+		p.mu.Unlock()
+		if h.Kind == book.Auxiliary {
+			return r.want, false, nil
+		}
+		if h.Kind != book.Explicit || time.Since(start) >= c.asideTime {
+			return a, false, err
+		}
+		select {
+		case <-time.After(asideEvery):
+		case <-ctx.Done():
+			return a, false, err
+		}
+	}
+}
+
+// markAuxiliary marks this host's claims to auxiliary addresses, until ctx ends. The request for one cannot be told from
+// that of a container on another driver's network, so this has to wait until the network exists.
+func (i *IPAM) markAuxiliary(ctx context.Context) error {
+	tick := time.NewTicker(retryEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			for _, p := range i.where(space.Pool.Shared) {
+				i.markAwaited(ctx, p)
+			}
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// markAwaited marks the auxiliary addresses among those that were just assigned, or found at the start.
+func (i *IPAM) markAwaited(ctx context.Context, p *pool) {
+	revs := map[netip.Addr]uint64{}
+	p.mu.Lock()
+	awaited := p.Awaited("")
+	for a := range awaited {
+		revs[a] = p.claims.Mine(a)
+	}
+	p.mu.Unlock()
+	if len(revs) == 0 {
+		return
+	}
+	ctx, cancel := within(ctx, p.Pool)
+	defer cancel()
+	used, _ := i.used(p.Prefix) // without the lock: it calls the driver
+	for a, rev := range revs {
+		if !auxiliary(used, a) {
+			continue
+		}
+		if err := i.shared.MarkAuxiliary(ctx, p.Pool, a, rev); err != nil {
+			i.log.WithField("pool", p.Prefix.String()).WithError(err).Debugf("address %s cannot be marked as auxiliary yet", a)
+			continue
+		}
+		p.mu.Lock()
+		if p.Since(a).Equal(awaited[a]) {
+			p.Arrived(a)
+		}
+		p.mu.Unlock()
+	}
+}
