@@ -24,6 +24,7 @@ var ofEveryKind = []network{
 		{name: "six-auto", args: "-p 8083:80"},
 		{name: "six-fixed", args: "--ip 10.201.0.77 --ip6 fd20:1::77 --mac-address 02:00:00:00:02:77"},
 	}},
+	{name: "router", args: "--subnet 10.219.0.0/24 --aux-address DefaultGatewayIPv4=10.219.0.254", run: []container{{name: "router1"}}},
 	{name: "inside", args: "--subnet 10.202.0.0/24 --internal", run: []container{{name: "inside1"}}},
 	{name: "existing", args: "--subnet 192.168.70.0/24 --ip-range 192.168.70.128/25 --gateway 192.168.70.1", options: []string{"bridge=exbr"},
 		run: []container{{name: "existing1", args: "-p 8084:80"}}},
@@ -225,6 +226,7 @@ func ofEtcd(n int) []network {
 		{name: "shared", args: "--subnet 10.67.0.0/24", ipam: []string{"space=lan"}, run: []container{{name: name("shared")}}},
 	}
 	if n == 6 {
+		list[0].args += " --aux-address old=10.64.0.5"
 		list[0].ipam = append(list[0].ipam, "keep=24h", "quarantine=30s", "reserve.db=10.64.0.20,02:00:0a:40:00:14")
 		list[0].run = append(list[0].run, container{name: "db", args: "--ip 10.64.0.20"})
 	}
