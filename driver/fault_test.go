@@ -265,7 +265,7 @@ const steps = `CreateNetwork: write network; write network, done; ensure; make r
 Follow: ensure; make entries; ensured; remove; drop entries; removed
 Expose: write network; write network, done; ensure; set bridge; ensured; remove; removed
 CreateEndpoint: write endpoint; write endpoint, done; ensure; make veth; make child; make entries; forward; ensured
-Join: write network; write network, done; write endpoint; write endpoint, done; ensure; make rules; make child; make route; forward; hook; ensured
+Join: write network; write network, done; write endpoint; write endpoint, done; ensure; make rules; make child; make route; make veth; forward; hook; ensured
 ProgramExternalConnectivity: reserve port; write endpoint; write endpoint, done; ensure; make veth; hold port; open ports; ensured
 RevokeExternalConnectivity: remove; close ports; let go of port; removed; write endpoint; write endpoint, done
 Leave: remove; close ports; let go of port; drop entries; drop route; drop rules; removed; write endpoint; write endpoint, done
@@ -334,7 +334,10 @@ func killStep(t *testing.T, s story, i, k int, late bool, then func(*rig, story,
 	if hit == "" {
 		return ""
 	}
-	// Everything from answered calls is there.
+	// Everything from answered calls is there, but for the flag of former ports: Join after Leave clears it.
+	if s.acts[i].method == "Join" && s.acts[i-1].method == "Leave" {
+		before = strings.Replace(before, "bridge link set dev "+veth1+" hairpin on\n", "", 1)
+	}
 	if after := r.kernel.text(); !s.acts[i].undoes && !s.slow {
 		for line := range strings.Lines(before) {
 			if !strings.Contains(after, line) {

@@ -100,8 +100,8 @@ type Endpoint struct {
 	Sandbox string `json:",omitempty"`
 	// Programmed is set while the endpoint has its container's default route.
 	Programmed bool `json:",omitempty"`
-	// Hairpin is set with the first published port and stays until Leave: clearing it at every
-	// Revoke, just before the link goes, would only cost a needless change of the link.
+	// Hairpin is set with the first published port and stays until a Join after Leave: clearing it at
+	// every Revoke or Leave, just before the link goes, would only cost a needless change of the link.
 	Hairpin bool `json:",omitempty"`
 	// Joined is set from Join to Leave, on a parent: the sub-interface is in the container and
 	// not visible on the host.
