@@ -11,7 +11,8 @@ import (
 // answered CreateEndpoint: no container has joined them, and the container's end, if any, is still
 // in the host's namespace. Or it ended while the engine was deleting them. An endpoint is in a
 // container joinTime after its creation, or never, so that older ones are found at the start. A link
-// that is gone does not show that its container has ended: the engine has joinTime to say so.
+// that is gone does not show that its container has ended: the engine has joinTime to say so. It has
+// as long to take back an interface that is still in its container after Leave.
 func (d *Driver) forgotten(have datapath.State) []wanted {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -19,7 +20,7 @@ func (d *Driver) forgotten(have datapath.State) []wanted {
 	for _, n := range d.networks {
 		for _, e := range n.endpoints {
 			at := n.place(have, e.rec)
-			if e.doomed || !e.orphan(at) || at == nowhere && d.now().Sub(d.started) < joinTime {
+			if e.doomed || !e.orphan(at) || at != onHost && d.now().Sub(d.started) < joinTime {
 				continue
 			}
 			if d.now().Sub(e.rec.Created) >= joinTime {

@@ -302,6 +302,29 @@ func TestLeftLinkIsDeleted(t *testing.T) {
 	}
 }
 
+// TestLeftLinkWaitsForEngine: the process ends after Leave of a container that has run for a while, before the engine has
+// taken the interface back.
+func TestLeftLinkWaitsForEngine(t *testing.T) {
+	r := newRig(t)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", "{}"))
+	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
+	r.must("Join", ids(net1, ep1))
+	r.kernel.moveIn(veth1)
+	r.clock.pass(2 * joinTime)
+	r.must("Leave", ids(net1, ep1))
+	r.restart()
+	r.idle()
+	if !strings.Contains(r.kernel.text(), veth1) {
+		t.Error("the engine does not find the link")
+	}
+	r.clock.pass(joinTime)
+	r.reconcile()
+	if got := r.kernel.text(); strings.Contains(got, veth1) {
+		t.Errorf("the engine has given up, and there is\n%s", got)
+	}
+	r.idle()
+}
+
 // TestStoppedMeanwhile: a container with a port was stopped while the plugin was disabled, and is started again at once.
 func TestStoppedMeanwhile(t *testing.T) {
 	r := newRunningRig(t)
