@@ -28,7 +28,8 @@ type machine struct {
 	d         *Driver
 	kernel    *realkernel.Kernel
 	nets, eps *store.Bolt
-	faults    *faults // nil: the process does not end early
+	faults    *faults   // nil: the process does not end early
+	now       time.Time // of the last start
 }
 
 func newHost(tb testing.TB) *machine {
@@ -45,7 +46,7 @@ func newMortalHost(t *testing.T) *machine {
 func newHostWith(tb testing.TB, f *faults) *machine {
 	tb.Helper()
 	dir := tb.TempDir()
-	h := &machine{t: tb, faults: f, nets: openStore(tb, filepath.Join(dir, "weft.db")), eps: openStore(tb, filepath.Join(dir, "run.db"))}
+	h := &machine{t: tb, faults: f, now: time.Now(), nets: openStore(tb, filepath.Join(dir, "weft.db")), eps: openStore(tb, filepath.Join(dir, "run.db"))}
 	h.start()
 	tb.Cleanup(func() { h.kernel.Close() })
 	return h
@@ -68,9 +69,10 @@ func (h *machine) start() {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	// On an emulated processor, a container's life takes longer than the driver waits for an
-	// interrupted engine.
-	now := h.d.started
+	// On an emulated or busy processor, a container's life takes longer than the driver waits for an
+	// interrupted engine. So only a restart takes time, and always the same.
+	now := h.now.Add(time.Millisecond)
+	h.now, h.d.started = now, now
 	h.d.now = func() time.Time { return now }
 	if err := h.d.Recover(h.t.Context()); err != nil {
 		h.t.Fatal("recover:", err)
