@@ -64,6 +64,7 @@ func TestAdopt(t *testing.T) {
 	r.must("RevokeExternalConnectivity", `{"NetworkID":"`+net1+`","EndpointID":"`+ep1+`"}`)
 	r.must("Leave", `{"NetworkID":"`+net1+`","EndpointID":"`+ep1+`"}`)
 	r.must("DeleteEndpoint", `{"NetworkID":"`+net1+`","EndpointID":"`+ep1+`"}`)
+	r.drain()
 	if got := r.kernel.text(); strings.Contains(got, "8080") || strings.Contains(got, veth1) {
 		t.Errorf("left of the endpoint:\n%s", got)
 	}
