@@ -180,7 +180,7 @@ func TestNativeDropPolicies(t *testing.T) {
 	forwarded := slices.Concat(w.published, w.out, w.in)
 	w.ask("dropped", false, forwarded...)
 	w.ask("the host itself", true, own...)
-	w.documented("Accept that bit before your chain")
+	w.documented("before your chain drops packets:")
 	w.idle("a rule was inserted beside ours")
 	w.ask("documented", true, slices.Concat(forwarded, own)...)
 	proxied := w.proxied()
