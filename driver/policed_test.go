@@ -2,25 +2,119 @@ package driver
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/store"
 )
+
+// inGroups returns createEndpoint with the groups.
+func inGroups(endpoint, addr, groups string) string {
+	return strings.Replace(createEndpoint(net1, endpoint, addr, ""), `"Options":{`, `"Options":{"group":"`+groups+`",`, 1)
+}
+
+// rulesInto counts the rules into a container.
+func (r *rig) rulesInto(addr string) (n int) {
+	for _, e := range r.kernel.owned().Elements {
+		if e.Set == datapath.SetInto && e.Net.Addr().String() == addr {
+			n++
+		}
+	}
+	return n
+}
+
+const severalGroups = "deny web -> db\ndeny ops -> web\n"
+
+// TestNewGroupsRefused: if the kernel refuses the rules for a new combination of groups, the next container with it gets
+// them, and the others are as before.
+func TestNewGroupsRefused(t *testing.T) {
+	r, _ := newSpanningRig(t)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, severalGroups)); err != nil {
+		t.Fatal(err)
+	}
+	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
+	before := r.rulesInto("10.1.0.2")
+	r.faults.refuse("exchange")
+	r.refused("CreateEndpoint", inGroups(ep2, "10.1.0.3/24", "ops,web"))
+	r.faults.refuse("")
+	if n := r.rulesInto("10.1.0.2"); n != before {
+		t.Errorf("after the error, there are %d rules into db, want %d", n, before)
+	}
+	r.idle()
+	r.must("CreateEndpoint", inGroups(ep2, "10.1.0.3/24", "ops,web"))
+	if n := r.rulesInto("10.1.0.2"); n != before+1 {
+		t.Errorf("with a second group that may not, there are %d rules into db, want %d", n, before+1)
+	}
+	r.idle()
+}
+
+// TestGroupsGone: the rules for a combination of groups go with its last container, not with the next start.
+func TestGroupsGone(t *testing.T) {
+	r, _ := newSpanningRig(t)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, severalGroups)); err != nil {
+		t.Fatal(err)
+	}
+	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
+	before := r.kernel.text()
+	r.must("CreateEndpoint", inGroups(ep2, "10.1.0.3/24", "ops,web"))
+	r.must("DeleteEndpoint", ids(net1, ep2))
+	if after := r.kernel.text(); after != before {
+		t.Errorf("left behind:\n%s\nbefore:\n%s", after, before)
+	}
+	r.restart()
+	for _, e := range r.log.AllEntries() {
+		if strings.HasPrefix(e.Message, "restored:") {
+			t.Error(e.Message)
+		}
+	}
+}
+
+// TestPolicyOfSharedBridge: two networks on one existing bridge cannot both have a policy, and one that goes leaves the
+// policy of the next one there.
+func TestPolicyOfSharedBridge(t *testing.T) {
+	r, _ := newSpanningRig(t)
+	r.kernel.foreign["br0"] = true
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"bridge":"br0","policy":"closed"}`))
+	r.refused("CreateNetwork", createNetwork(net2, "10.1.0.0/24", `{"bridge":"br0","policy":"closed"}`), "br0", "policy")
+	r.idle()
+	r.must("CreateNetwork", createNetwork(net2, "10.1.0.0/24", `{"bridge":"br0"}`))
+	if err := r.d.SetPolicy(t.Context(), net2, aPolicy(t, "policy=closed")); err == nil || !strings.Contains(err.Error(), "br0") {
+		t.Errorf("set a second policy: %v", err)
+	}
+	r.idle()
+	r.faults.refuse("remove")
+	r.refused("DeleteNetwork", `{"NetworkID":"`+net1+`"}`)
+	r.faults.refuse("")
+	if err := r.d.SetPolicy(t.Context(), net2, aPolicy(t, "policy=closed")); err != nil {
+		t.Fatal(err)
+	}
+	r.reconcile() // completes the deletion
+	if !strings.Contains(r.kernel.text(), "policed { br0 }") {
+		t.Errorf("the policy of the second network is gone:\n%s", r.kernel.text())
+	}
+	r.idle()
+	if err := r.d.SetPolicy(t.Context(), net2, policy.Policy{}); err != nil {
+		t.Fatal(err)
+	}
+}
 
 // TestAdmitsWithoutRecords: the proxy goes on to serve the clients of a container whose record is lost, unless a policy
 // protects it. Nobody knows its rules any more.
 func TestAdmitsWithoutRecords(t *testing.T) {
 	client := netip.MustParseAddr("2a00::8")
-	for policy, want := range map[string]bool{"open": true, "closed": false} {
+	for option, want := range map[string]bool{"open": true, "closed": false} {
 		for what, lose := range map[string]func(*rig){
 			"all records":         (*rig).lose,
 			"those of networks":   func(r *rig) { r.loseOf(map[string]**store.Bolt{"weft.db": &r.nets}) },
 			"those of containers": func(r *rig) { r.loseOf(map[string]**store.Bolt{"run.db": &r.eps}) },
 		} {
-			t.Run(policy+", "+what, func(t *testing.T) {
+			t.Run(option+", "+what, func(t *testing.T) {
 				r := newRig(t)
-				r.must("CreateNetwork", createDual(`{"policy":"`+policy+`"}`))
+				r.must("CreateNetwork", createDual(`{"policy":"`+option+`"}`))
 				r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", "fd00:1::2/64"))
 				r.must("Join", joinBody(net1, ep1))
 				r.kernel.moveIn(veth1)
