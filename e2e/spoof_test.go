@@ -193,10 +193,16 @@ func forgedFrames(t *testing.T, e *engine) {
 		end := frametest.Ether(frametest.Everyone, me, 0x0800, frametest.IPv4("10.1.0.2", "10.1.0.255", 17, 0, frametest.UDP(1, 2, "theend")))
 		e.must(t, slices.Concat(command, last, []string{hex.EncodeToString(end)})...)
 		hears("theend")
-		refused := map[string]int{}
+		// Newer kernels read a packet behind two VLAN tags, and then it is dropped for its address.
+		refused, newer := map[string]int{}, map[string]int{}
 		for i, f := range forgeries {
 			if f.Reason != "" && network == "ours" {
 				refused[f.Reason]++
+				if strings.Contains(f.Name, "behind two") {
+					newer["address"]++
+				} else {
+					newer[f.Reason]++
+				}
 			}
 			if got, want := strings.Contains(ear.out.String(), fmt.Sprintf("text%02d", i)), f.Reason == "" || network == "theirs"; got != want {
 				t.Errorf("%s: %s arrives: %t", network, f.Name, got)
@@ -208,15 +214,21 @@ func forgedFrames(t *testing.T, e *engine) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		total, reasons := 0, []string{}
-		for _, r := range slices.Sorted(maps.Keys(refused)) {
-			total += refused[r]
-			reasons = append(reasons, fmt.Sprintf("%s %d", r, refused[r]))
-		}
-		if want := fmt.Sprintf("%d frames dropped (%s)", total, strings.Join(reasons, ", ")); network == "ours" && (!strings.Contains(out, want) || strings.Count(out, "frames dropped") != 1) {
-			t.Errorf("want %s in the status, and of no other container:\n%s", want, out)
+		counted := strings.Contains(out, dropped(refused)) || strings.Contains(out, dropped(newer))
+		if network == "ours" && (!counted || strings.Count(out, "frames dropped") != 1) {
+			t.Errorf("want %s in the status, and of no other container:\n%s", dropped(refused), out)
 		}
 		e.must(t, "rm", "-f", "forger", "receiver")
 		e.must(t, "network", "rm", network)
 	}
+}
+
+// dropped returns what the status says of frames that were dropped for these reasons.
+func dropped(frames map[string]int) string {
+	total, reasons := 0, []string{}
+	for _, r := range slices.Sorted(maps.Keys(frames)) {
+		total += frames[r]
+		reasons = append(reasons, fmt.Sprintf("%s %d", r, frames[r]))
+	}
+	return fmt.Sprintf("%d frames dropped (%s)", total, strings.Join(reasons, ", "))
 }

@@ -78,7 +78,7 @@ func frameSets() []Set {
 
 var (
 	etherSource = payload(expr.PayloadBaseLLHeader, 6, 6)
-	protocol    = meta(expr.MetaKeyPROTOCOL, 1) // behind one VLAN tag, if there is one
+	protocol    = meta(expr.MetaKeyPROTOCOL, 1) // behind one VLAN tag; newer kernels also look behind two, and into PPPoE
 	arpFormat   = payload(expr.PayloadBaseNetworkHeader, 2, 4)
 	arpMAC      = payload(expr.PayloadBaseNetworkHeader, 8, 6)
 	arpAddr     = payload(expr.PayloadBaseNetworkHeader, 14, 4)
