@@ -58,7 +58,7 @@ func Explain(f Facts) Answer {
 	if by, list := f.confined(); by != "" && !f.listed(list) && a.Reachable && f.Port != 0 && a.Differs == "" {
 		a.Differs = fmt.Sprintf("egress_allow of network %s decides later, by the name that a program sends: weft status refused", by)
 		if f.site() {
-			a.Differs = fmt.Sprintf("egress_allow of network %s allows it, but weft itself answered the probe; to try the site: weft explain host %s", by, a.To)
+			a.Differs = fmt.Sprintf("egress_allow of network %s allows it if the container has --dns (docs/egress.md), but weft itself answered the probe; to try the site: weft explain host %s", by, a.To)
 		}
 	}
 	switch {
@@ -279,5 +279,5 @@ func (w *way) whoHas(a netip.Addr) string {
 	if a == w.To.Addr {
 		return "look whether the address is right: weft status endpoints"
 	}
-	return "look for the network's gateway: weft status networks"
+	return "look whether that router runs; it is the network's gateway (weft status networks), or its --aux-address DefaultGatewayIPv4"
 }

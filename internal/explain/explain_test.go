@@ -66,6 +66,10 @@ func TestBehind(t *testing.T) {
 	if got := (&way{Facts: &f}).testPolicy(); got != "weft policy test a 10.1.0.3 tcp 80" {
 		t.Errorf("to ask the policy: %s", got)
 	}
+	site := Facts{From: f.From, To: Side{Kind: Address, Name: "example.com", Named: true, Addr: netip.MustParseAddr("192.0.2.7")}}
+	if got := (&way{Facts: &site}).testPolicy(); got != "weft policy test a 192.0.2.7" {
+		t.Errorf("to ask the policy about a site: %s", got)
+	}
 	f.Port = 8081
 	if got, ok := f.behind(); ok {
 		t.Errorf("port 8081 leads to %v", got)

@@ -101,6 +101,9 @@ var policyChains = []string{
 // testPolicy returns the command that names the rule which decides.
 func (w *way) testPolicy() string {
 	to, port := w.To.Name, w.Port
+	if w.site() {
+		to = w.To.Addr.String() // rules do not know its name
+	}
 	if b, ok := w.behind(); ok {
 		to, port = b.Addr().String(), b.Port() // rules are about the container's port
 	}
