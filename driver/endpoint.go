@@ -102,7 +102,7 @@ func (d *Driver) revive(ctx context.Context, n *network, e *endpoint, sandbox st
 // held returns the error for an address of rec that another endpoint has.
 func held(e *endpoint, rec record.Endpoint) error {
 	if rec.MAC != (datapath.MAC{}) && e.rec.MAC == rec.MAC && !e.rec.Shares(rec) {
-		return fmt.Errorf("MAC address %s is in use: endpoint %s of network %s has it; choose another --mac-address (Compose: mac_address), or remove its container, which `docker network inspect %[3]s` names",
+		return fmt.Errorf("MAC address %s is in use: endpoint %s of network %s has it; choose another --mac-address (Compose: mac_address), or stop its container, which `docker network inspect %[3]s` names",
 			rec.MAC, record.Short(e.rec.ID), record.Short(e.rec.Network))
 	}
 	return fmt.Errorf("address %s is in use: endpoint %s of network %s has it; choose another, or remove its container, which `docker network inspect %[3]s` names",

@@ -276,9 +276,9 @@ var kinds = map[Code]Kind{
 		Do:      "switch off all but one, unless they share their leases",
 	},
 	PortClosed: {
-		Severity: Warning, Title: "an unreachable host does not answer at the port for messages between hosts",
+		Severity: Warning, Title: "a host is unreachable: it does not answer at the port for messages between hosts",
 		Follows: "the hosts do not learn of each other's containers; entries to existing ones are kept for the grace time",
-		Do:      "start the plugin there, or open its port, TCP and UDP, on both hosts",
+		Do:      "start the plugin there, or open its port, TCP and UDP, on both hosts; if it will not return: `weft cluster forget HOST`",
 	},
 	ParentUnplugged: {
 		Severity: Error, Title: "the parent has no carrier", Cuts: true,

@@ -400,7 +400,7 @@ func (g *Gossip) gone(host string) (ids []string, err error) {
 	}
 	for text, s := range g.seeds {
 		if host == text || host == s.host || slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(s.addrs, g.former[id].Addr) }) {
-			return nil, fmt.Errorf("forget %s: the setting PEERS or JOIN of this host has %s; remove it there first", host, text)
+			return nil, fmt.Errorf("forget %s: the setting PEERS or JOIN of this host has %s; remove it there first: docker plugin disable -f weft; docker plugin set weft PEERS=…; docker plugin enable weft", host, text)
 		}
 	}
 	if len(ids) == 0 {
