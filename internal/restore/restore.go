@@ -220,7 +220,8 @@ func (r *Restorer) create(ctx context.Context, n Network) (pools []string, err e
 	req := network.CreateNetworkRequest{NetworkID: n.ID, Options: options}
 	for _, s := range n.IPAM.Config {
 		v6 := strings.Contains(s.Subnet, ":")
-		s.Subnet, s.Gateway = n.subnet(s.Subnet), cmp.Or(s.Gateway, n.gateway(s))
+		used := n.gateway(s)
+		s.Subnet, s.Gateway = n.subnet(s.Subnet), cmp.Or(s.Gateway, used)
 		skips := s.Gateway == "" && (v6 && skip.SkipIPv6 || !v6 && skip.SkipIPv4)
 		var data *network.IPAMData
 		if n.IPAM.Driver == n.Plugin {
@@ -232,6 +233,13 @@ func (r *Restorer) create(ctx context.Context, n Network) (pools []string, err e
 		}
 		if err != nil {
 			return nil, err
+		}
+		for _, name := range []string{"DefaultGatewayIPv4", "DefaultGatewayIPv6"} {
+			// Its containers leave by the gateway: the release that created the network ignored this name.
+			if a, ok := data.AuxAddresses[name]; ok && used != "" {
+				delete(data.AuxAddresses, name)
+				data.AuxAddresses[name+", not in use"] = a
+			}
 		}
 		if v6 {
 			req.IPv6Data = append(req.IPv6Data, data)

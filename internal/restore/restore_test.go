@@ -173,6 +173,15 @@ func TestNetwork(t *testing.T) {
 			},
 			done: "created, 1 running",
 		},
+		"a router that an earlier release ignored": {
+			network: `{` + id + `,"IPAM":{"Driver":"default","Config":[{"Subnet":"10.0.0.0/24","AuxiliaryAddresses":{"DefaultGatewayIPv4":"10.0.0.7"}}]},"Containers":[` + web + `}]}`,
+			want: []string{
+				`CreateNetwork {"NetworkID":"n1","Options":{"com.docker.network.enable_ipv6":false,"com.docker.network.generic":{}},"IPv4Data":[{"AddressSpace":"","Pool":"10.0.0.0/24","Gateway":"10.0.0.254/24","AuxAddresses":{"DefaultGatewayIPv4, not in use":"10.0.0.7/24"}}],"IPv6Data":null}`,
+				`vouch [10.0.0.9]`,
+				`adopt e1 {Address:10.0.0.9/24 AddressIPv6: MacAddress:02:42:0a:00:00:09} web in /ns`,
+			},
+			done: "created, 1 running",
+		},
 		"a LAN with DHCP": {
 			network: `{` + id + `,"IPAM":{"Driver":"weft:latest","Options":{"dhcp":"eth0"},"Config":[{"Subnet":"0.0.0.0/0"}]}}`,
 			want: []string{
