@@ -240,7 +240,7 @@ func TestStatusFindsPlugins(t *testing.T) {
 	}
 	for flags, want := range map[string]string{"--instance global": "weft b, instance global: recovering\n", "--instance local": "weft a: recovering\n", "--instance lab": ""} {
 		code, out, errs = weft(t, root, append([]string{"status"}, strings.Fields(flags)...)...)
-		if out != want || want == "" && (code != 2 || !strings.Contains(errs, "--instance lab: no such plugin on this host; choose from local, global\n")) {
+		if out != want || want == "" && (code != 2 || !strings.Contains(errs, "--instance lab: no such plugin on this host, or more than one; choose from local, global\n")) {
 			t.Errorf("status %s: exit %d, %s got:\n%s", flags, code, errs, out)
 		}
 	}

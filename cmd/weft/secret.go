@@ -59,7 +59,7 @@ func (p program) socketsFlags(fs *pflag.FlagSet) func() ([]string, error) {
 		names := p.instances(list)
 		i := slices.Index(names, *instance)
 		if i < 0 {
-			return nil, wrong("--instance %s: no such plugin on this host; choose from %s", *instance, strings.Join(names, ", "))
+			return nil, wrong("--instance %s: no such plugin on this host, or more than one; choose from %s", *instance, strings.Join(names, ", "))
 		}
 		return list[i : i+1], nil
 	}
