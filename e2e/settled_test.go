@@ -80,6 +80,12 @@ func (e *engine) allowBoot(tb testing.TB) {
 	e.allow("restored: ", 1, most, "the host is booted: no link and no table is there")
 	e.allow(" is gone", 0, endpoints, "sub-interfaces are looked for by the pass after the first, which may come before the engine deletes the endpoints")
 	e.allow(" -I FORWARD ", 0, hookMoves*len(plugins), "the plugin starts first, and the engine puts its own rules before the plugin's")
+	if endpoints > 0 {
+		const why = "this boot has the ID of the last one, so endpoints are left, and the second pass may come before the engine forwards"
+		e.allow("repaired: sysctl net.ipv4.ip_forward=1", 0, 1, why)
+		e.allow("repaired: sysctl net.ipv6.conf.all.forwarding=1", 0, 1, why)
+		e.allow(": accept_ra=2, to keep its router", 0, len(e.links(tb)), why)
+	}
 }
 
 // allowDeaths allows for the end of an engine's containers when the engine is killed, unless they
