@@ -73,8 +73,8 @@ func (e *engine) comparePolicies(b *testing.B, kind string) {
 		at := e.addresses(b, "to-"+n, n)[0]
 		e.dials(b, "from-"+n, at, "to-"+n)
 		pid := e.must(b, "inspect", "-f", "{{.State.Pid}}", "from-"+n)
-		commands["TCP"][n] = func() *exec.Cmd { return onCPU("0", e.enter(pid, "/probe", "rounds", "-tcp", at+":80", "400ms")) }
-		commands["UDP"][n] = func() *exec.Cmd { return onCPU("0", e.enter(pid, "/probe", "rounds", at+":53", "400ms")) }
+		commands["TCP"][n] = func() *exec.Cmd { return onFirstCPU(e.enter(pid, "/probe", "rounds", "-tcp", at+":80", "400ms")) }
+		commands["UDP"][n] = func() *exec.Cmd { return onFirstCPU(e.enter(pid, "/probe", "rounds", at+":53", "400ms")) }
 	}
 	for b.Loop() {
 		for _, proto := range []string{"TCP", "UDP"} {
@@ -88,7 +88,7 @@ func (e *engine) comparePolicies(b *testing.B, kind string) {
 	}
 }
 
-// onCPU has a command run on one processor.
-func onCPU(cpu string, c *exec.Cmd) *exec.Cmd {
-	return exec.Command("taskset", append([]string{"-c", cpu}, c.Args...)...)
+// onFirstCPU has a command run on the first processor.
+func onFirstCPU(c *exec.Cmd) *exec.Cmd {
+	return exec.Command("taskset", append([]string{"-c", "0"}, c.Args...)...)
 }

@@ -131,8 +131,8 @@ func BenchmarkPublished(b *testing.B) {
 		// Client and server have processors of their own, as in comparePolicies.
 		h.run(b, "web", "--network", "site", "-p", "8080:80", "--cpuset-cpus", strconv.Itoa(runtime.NumCPU()-1))
 		h.sees(b, l.client, at, "web from "+client4)
-		kept[h.name] = func() *exec.Cmd { return onCPU("0", l.client.inNet(suite.probe, "rounds", "-tcp", at, "400ms")) }
-		fresh[h.name] = func() *exec.Cmd { return onCPU("0", l.client.inNet(suite.probe, "calls", at, "400ms")) }
+		kept[h.name] = func() *exec.Cmd { return onFirstCPU(l.client.inNet(suite.probe, "rounds", "-tcp", at, "400ms")) }
+		fresh[h.name] = func() *exec.Cmd { return onFirstCPU(l.client.inNet(suite.probe, "calls", at, "400ms")) }
 	}
 	for b.Loop() {
 		for how, commands := range map[string]map[string]func() *exec.Cmd{"kept": kept, "new": fresh} {
