@@ -201,6 +201,8 @@ func (h *storedHost) start(t *testing.T) {
 func TestStored(t *testing.T) {
 	t.Parallel()
 	for _, hosts := range [][]string{
+		{"278611b/engine-20.10"}, {"278611b/names"}, {"278611b/peers-a", "278611b/peers-b", "278611b/peers-joined"},
+		{"278611b/etcd-a", "278611b/etcd-b"}, {"278611b/swarm-manager", "278611b/swarm-worker"},
 		{"7c6e892/engine-20.10"}, {"7c6e892/names"}, {"7c6e892/peers-a", "7c6e892/peers-b", "7c6e892/peers-joined"},
 		{"7c6e892/etcd-a", "7c6e892/etcd-b"}, {"7c6e892/swarm-manager", "7c6e892/swarm-worker"},
 		{"3d8bfdb/engine-20.10"}, {"3d8bfdb/engine-28.5"}, {"3d8bfdb/names"},
