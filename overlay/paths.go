@@ -68,7 +68,8 @@ func (x *tunnels) hearProbe(link string, said []byte) (to datapath.TunnelPath, a
 	if len(said) < 2 || len(said) < 4+int(said[1]) {
 		return to, nil
 	}
-	id, size := string(said[2:2+said[1]]), int(binary.BigEndian.Uint16(said[2+said[1]:]))
+	end := 2 + int(said[1])
+	id, size := string(said[2:end]), int(binary.BigEndian.Uint16(said[end:]))
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	t := x.from(link, id)

@@ -239,6 +239,7 @@ func TestProbesOfOthers(t *testing.T) {
 func FuzzHearProbe(f *testing.F) {
 	f.Add(probe(probeVersion, "b", 1400))
 	f.Add(probe(answerVersion, "b", 0))
+	f.Add(probe(probeVersion, strings.Repeat("b", 255), 1400))
 	f.Fuzz(func(t *testing.T, said []byte) {
 		x, links := pathsOf(t, time.Now())
 		x.hear(links[0], said)
