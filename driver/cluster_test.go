@@ -240,6 +240,7 @@ func TestShare(t *testing.T) {
 	r.must("Leave", ids(net1, ep1))
 	c.says(t, "10.1.0.3")
 	r.must("DeleteEndpoint", ids(net1, ep1))
+	r.drain()
 	c.published = map[uint32]map[string]netip.Addr{}
 	r.restart()
 	c.says(t, "10.1.0.3")

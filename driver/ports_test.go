@@ -235,5 +235,6 @@ func TestRoutedPortsAreTold(t *testing.T) {
 		}
 		r.must("Leave", ids(network, ep1))
 		r.must("DeleteEndpoint", ids(network, ep1))
+		r.drain() // the next network's endpoint has the same ID
 	}
 }
