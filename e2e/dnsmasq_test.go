@@ -116,14 +116,16 @@ func (s *dnsmasq) leases(tb testing.TB) map[string]string {
 }
 
 // has waits until the server has leases for exactly these addresses. It receives a release only
-// after the container's end.
+// after the container's end. From Docker 29 on, it has further ones: those of names that have no container.
 func (s *dnsmasq) has(tb testing.TB, want ...string) {
 	tb.Helper()
 	slices.Sort(want)
 	eventually(tb, 5*time.Second, "the server's leases", func() error {
 		var have []string
 		for a := range s.leases(tb) {
-			have = append(have, a)
+			if suite.version.major < 29 || slices.Contains(want, a) {
+				have = append(have, a)
+			}
 		}
 		slices.Sort(have)
 		if !slices.Equal(have, want) {
