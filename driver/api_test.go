@@ -70,6 +70,7 @@ func TestEngines(t *testing.T) {
 						r.kernel.moveIn(veth1)
 					}
 					if restarts {
+						r.drain()
 						before := r.kernel.text()
 						r.restart()
 						if after := r.kernel.text(); after != before {
