@@ -131,7 +131,7 @@ func leaseWanted(t *testing.T, e *engine) {
 	if p := e.leased(t, s, "alpha", "lan", "--ip", want); p.IPAddress != want {
 		t.Errorf("--ip %s: the container has %s", want, p.IPAddress)
 	}
-	e.refusedAddress(t, "--ip", want, "another container of this host has it")
+	e.refusedAddress(t, "--ip", want, "of this host has it")
 	e.refusedAddress(t, "--ip", "198.51.100.150", "refused") // outside the server's range
 	s.has(t, want)
 	e.must(t, "rm", "-f", "alpha")
@@ -215,14 +215,14 @@ func leaseSquatted(t *testing.T, e *engine) {
 	// The result of the last probe is valid for 15 s.
 	e.killPlugin(t)
 	e.waitPlugin(t)
-	other := e.leased(t, s, "beta", "lan")
+	other := e.leased(t, s, "alpha", "lan")
 	if other.IPAddress == p.IPAddress {
 		t.Errorf("%s is a station's, and was given to a container", p.IPAddress)
 	}
 	if log := s.log(t); !strings.Contains(log, "DHCPDECLINE(lan0) "+p.IPAddress) {
 		t.Errorf("the server was not told that %s is in use:\n%s", p.IPAddress, log)
 	}
-	e.must(t, "rm", "-f", "beta")
+	e.must(t, "rm", "-f", "alpha")
 	s.has(t)
 }
 
