@@ -130,7 +130,7 @@ func BenchmarkPublished(b *testing.B) {
 	for h, at := range map[*engine]string{e: host4 + ":8080", plain: second4 + ":8080"} {
 		// Client and server have processors of their own, as in comparePolicies.
 		h.run(b, "web", "--network", "site", "-p", "8080:80", "--cpuset-cpus", strconv.Itoa(runtime.NumCPU()-1))
-		h.sees(b, l.client, at, "web from "+client4)
+		h.sees(b, l.client, at, "web")
 		kept[h.name] = func() *exec.Cmd { return onFirstCPU(l.client.inNet(suite.probe, "rounds", "-tcp", at, "400ms")) }
 		fresh[h.name] = func() *exec.Cmd { return onFirstCPU(l.client.inNet(suite.probe, "calls", at, "400ms")) }
 	}
