@@ -79,6 +79,7 @@ func (e *engine) allowBoot(tb testing.TB) {
 	}
 	e.allow("restored: ", 1, most, "the host is booted: no link and no table is there")
 	e.allow(" is gone", 0, endpoints, "sub-interfaces are looked for by the pass after the first, which may come before the engine deletes the endpoints")
+	e.allow("not wanted, removed: ", 0, 25*endpoints, "that pass also removes what leads to them")
 	e.allow(" -I FORWARD ", 0, hookMoves*len(plugins), "the plugin starts first, and the engine puts its own rules before the plugin's")
 	if endpoints > 0 {
 		const why = "this boot has the ID of the last one, so endpoints are left, and the second pass may come before the engine forwards"
