@@ -254,8 +254,14 @@ func (x *twoReleases) agree(when string) {
 		}
 	}
 	for _, h := range x.hosts {
+		last := ""
 		until(t, fmt.Sprintf("%s: nothing is wrong on host %d", when, h.n), func() bool {
-			return len(h.status(t).Findings()) == 0
+			found := h.status(t).Findings()
+			if text := fmt.Sprintf("%+v", found); len(found) > 0 && text != last {
+				last = text
+				t.Logf("%s: host %d finds %s", when, h.n, text)
+			}
+			return len(found) == 0
 		})
 		if d := h.status(t).Drift; d.Repairs > 0 {
 			t.Errorf("%s: host %d repaired %q", when, h.n, d.Repaired)
