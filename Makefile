@@ -18,6 +18,10 @@ COMMIT     ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
 # The tests with an engine that make test runs, as a pattern.
 EVERYDAY   := ^($(shell awk '/^Test/ {printf "%s%s", sep, $$1; sep = "|"}' e2e/everyday.txt))$$
 
+# Long tests that make test runs, and only make nightly repeats with the race detector. They make the calls of other
+# tests one after the other, or in a program that is built without it.
+UNRACED    := ^Test(KillEveryStep|FailEveryStep|Explain|Stored|TwoReleases|SecretRotation|Shipped)$$
+
 .PHONY: cytoscape help build plugin plugin-arm64 release release-test run test test-all nightly everyday unit race e2e e2e-20 e2e-26 e2e-28 engine released soak vm fuzz lint bench deps deps-all clean
 
 help: ## list the targets
@@ -61,7 +65,7 @@ unit: ## tests without an engine; those of the kernel run in namespaces of their
 	REQUIRE_NETNS=1 $(GO) test -shuffle=on -p 4 -timeout 20m ./...
 
 race: ## the same with the race detector, and those that need further programs
-	REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1 $(GO) test -race -shuffle=on -p 2 -timeout 40m ./...
+	REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1 $(GO) test -race -shuffle=on -p 2 -timeout 40m -skip '$(if $(WEFT_NIGHTLY),,$(UNRACED))' ./...
 
 e2e: ## tests with a real engine: ENGINE=20 (Debian 12's), 26 (trixie's) or 28 (sid's)
 	ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd -count=1 -parallel 4 -timeout $(if $(WEFT_NIGHTLY),3h,40m) -skip '$(if $(filter 20,$(ENGINE)),$(E2E_SKIP))' -v ./e2e/

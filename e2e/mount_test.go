@@ -11,6 +11,7 @@ import (
 // before, and says afterwards how to start Docker again.
 func TestMountMissing(t *testing.T) {
 	t.Parallel()
+	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	const file = "/run/containerd/proxy.sock" // each host has this directory to itself, in memory
 	sh := func(script string) {

@@ -20,6 +20,7 @@ import (
 // route says.
 func TestLeaveByContainer(t *testing.T) {
 	t.Parallel()
+	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.lan.client.serve(t, "tcp:7000")
@@ -46,6 +47,7 @@ func TestLeaveByContainer(t *testing.T) {
 // TestSenders has containers that send as others, or for others.
 func TestSenders(t *testing.T) {
 	t.Parallel()
+	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t, "UNDERLAY="+host4)
 	t.Run("as another", func(t *testing.T) { sendAsAnother(t, e) })
