@@ -103,6 +103,10 @@ func TestLacks(t *testing.T) {
 		t.Fatal(err)
 	}
 	lacking := read(t, "/sys").Lacks
+	err = h.LinkAdd(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "d"}}) // the parent of LAN networks without one
+	if got := slices.ContainsFunc(lacking, func(f Feature) bool { return f.Name == "dummy" }); got != errors.Is(err, unix.EOPNOTSUPP) {
+		t.Errorf("dummy: lacking %t, but creating one: %v", got, err)
+	}
 	for _, k := range kinds {
 		a := netlink.NewLinkAttrs()
 		a.Name = "k" + k.Name
