@@ -18,8 +18,8 @@ COMMIT     ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
 # The tests with an engine that make test runs, as a pattern.
 EVERYDAY   := ^($(shell awk '/^Test/ {printf "%s%s", sep, $$1; sep = "|"}' e2e/everyday.txt))$$
 
-# Long tests that make test runs, and only make nightly repeats with the race detector. They make the calls of other
-# tests one after the other, or in a program that is built without it.
+# Long tests that make test runs, and only make nightly repeats with the race detector. Most make the calls of other
+# tests one after the other, or in a program that is built without it. With it, TestExplain can fail on a busy machine.
 UNRACED    := ^Test(KillEveryStep|FailEveryStep|Explain|Stored|TwoReleases|SecretRotation|Shipped)$$
 
 .PHONY: cytoscape help build plugin plugin-arm64 release release-test run test test-all nightly everyday unit race e2e e2e-20 e2e-26 e2e-28 engine released soak vm fuzz lint bench deps deps-all clean
