@@ -53,25 +53,29 @@ func TestLANMulticast(t *testing.T) {
 				_ = c.Close()
 			})
 		}
-		hears := func(c *net.UDPConn, wait time.Duration) string {
+		// The kernel adds a group to a macvlan link's filter in a work queue, after the join
+		// has returned. So the sender repeats its word, as mDNS does.
+		hears := func(c *net.UDPConn, from *netnstest.NS, link, word string) bool {
+			t.Helper()
 			b := make([]byte, 100)
-			_ = c.SetReadDeadline(time.Now().Add(wait))
-			n, _, err := c.ReadFrom(b)
-			if err != nil {
-				return ""
+			for range 50 {
+				say(from, link, word)
+				_ = c.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
+				for n, _, err := c.ReadFrom(b); err == nil; n, _, err = c.ReadFrom(b) {
+					if string(b[:n]) == word {
+						return true
+					}
+				}
 			}
-			return string(b[:n])
+			return false
 		}
 		own, inside := join(host, "wfsnet"), join(box, "eth0")
-		say(box, "eth0", "container")
-		if got := hears(own, 5*time.Second); got != "container" {
-			t.Errorf("%s: the host hears %q of the container", group.IP, got)
+		if !hears(own, box, "eth0", "container") {
+			t.Errorf("%s: the host does not hear the container", group.IP)
 		}
-		_ = hears(inside, time.Second) // its own datagram
 		host.Exec("ip", "route", "replace", "224.0.0.0/4", "dev", "wfsnet")
-		say(host, "wfsnet", "host")
-		if got := hears(inside, 5*time.Second); got != "host" {
-			t.Errorf("%s: the container hears %q of the host", group.IP, got)
+		if !hears(inside, host, "wfsnet", "host") {
+			t.Errorf("%s: the container does not hear the host", group.IP)
 		}
 	}
 }
