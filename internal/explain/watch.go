@@ -23,12 +23,18 @@ func (c *collector) watch(ctx context.Context) error {
 	behind, _ := c.behind()
 	tracers := c.trace(look.Probe{Any: true, From: c.From.Addr, To: c.To.Addr, At: c.Port, Behind: behind})
 	defer closeAll(tracers)
+	// The traces begin one after the other. A packet that passed in between is in only some of them.
+	if _, err := c.follow(tracers); err != nil {
+		return err
+	}
+	clear(c.Seen)
 	if c.say != nil {
 		c.say(fmt.Sprintf("%s is no container here: let it contact %s now; weft waits %s", c.From.Addr, c.target(), watchFor))
 	}
 	ctx, stop := context.WithTimeout(ctx, watchFor)
 	defer stop()
-	for ; ctx.Err() == nil; wait(ctx, pause) {
+	for last := false; !last; wait(ctx, pause) {
+		last = ctx.Err() != nil // the traces are read once more after the time is up
 		dropped, err := c.follow(tracers)
 		if err != nil {
 			return err
