@@ -28,6 +28,7 @@ func (e *engine) restoreNetworks(tb testing.TB) (string, error) {
 // TestMadeAnew removes the plugin under running containers, as people do instead of an upgrade, and installs it again.
 func TestMadeAnew(t *testing.T) {
 	t.Parallel()
+	everydayOn(t, 20)
 	a := anew{engine: newEngine(t, nil), on: map[string]string{"first": "net1", "web": "net1", "fixed": "net1", "inner": "auto", "station": "lan", "other": "otheripam", "sender": "net1"}}
 	a.installPlugin(t)
 	a.oursNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6)
@@ -52,6 +53,7 @@ func TestMadeAnew(t *testing.T) {
 // TestMadeAnewEarlier has a plugin of the first release, and a state that is older than a container.
 func TestMadeAnewEarlier(t *testing.T) {
 	t.Parallel()
+	everydayOn(t, 28)
 	a := anew{engine: newEngine(t, nil)}
 	t.Run("of the first release", a.ofFirst)
 	t.Run("an older copy", a.olderCopy)
@@ -314,6 +316,7 @@ func (a anew) afterReboot(t *testing.T) {
 // there.
 func TestMadeAnewPeers(t *testing.T) {
 	t.Parallel()
+	everydayOn(t, 28)
 	all := newMembers(t, 2)
 	all.join(t)
 	all.network(t, "blue")

@@ -151,6 +151,7 @@ func (e *engine) removeNetworks(tb testing.TB, names []string) error {
 // in all.
 func TestPluginKilled(t *testing.T) {
 	t.Parallel()
+	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.oursNetwork(t, "net1", "--subnet", net1)
@@ -316,6 +317,7 @@ func checkThree(t *testing.T, e *engine) {
 // TestRestarts ends the engine in every way that a host knows. The containers return each time.
 func TestRestarts(t *testing.T) {
 	t.Parallel()
+	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	threeContainers(t, e)

@@ -92,7 +92,7 @@ func accessProbes(as string) []probe {
 // TestLANAccess checks host_access=true through typical events on a host.
 func TestLANAccess(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
+	everydayOn(t, 20)
 	w := newLANWorld(t)
 	e := w.e
 	station := e.lan.station(t, "station", "198.51.100.50/24", "2001:db8:1::50/64")

@@ -369,6 +369,7 @@ func halvesApart(t *testing.T, e *engine) {
 // mistakes, and what else needs only one engine for a moment.
 func TestStart(t *testing.T) {
 	t.Parallel()
+	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.createPlugin(t)
 	// The engine waits three seconds if the plugin does not answer its first dial. On a busy
