@@ -380,7 +380,7 @@ func TestFirewallReplacesOtherVersion(t *testing.T) {
 	if d := cmp.Diff(before, ns.Exec("nft", "-a", "list", "ruleset")); d != "" {
 		t.Errorf("the table changed before its elements were known:\n%s", d)
 	}
-	ns.Exec("nft", "add element bridge weft asked_udp4 { 10.1.0.2 . 10.1.0.3 . 5000 . 53 timeout 2h }; add element bridge weft begun_tcp6 { fd00::2 . fd00::3 . 5000 . 50051 timeout 2h }")
+	ns.Exec("nft", "add element bridge weft asked_udp4 { 10.1.0.2 . 10.1.0.3 . 5000 . 53 timeout 2h expires 1h30m59s }; add element bridge weft begun_tcp6 { fd00::2 . fd00::3 . 5000 . 50051 timeout 2h expires 1h30m59s }")
 	need := sample()[:1] // it may have had all of them, or not
 	if err := f.Renew(t.Context(), need); err != nil {
 		t.Fatal(err)
@@ -392,7 +392,7 @@ func TestFirewallReplacesOtherVersion(t *testing.T) {
 	if !f.have[datapath.Element{Set: ruleset.SetUplinks, Link: "br0"}] {
 		t.Error("the uplink is gone")
 	}
-	for set, want := range map[string]string{"asked_udp4": "10.1.0.2 . 10.1.0.3 . 5000 . 53 timeout 1h59m", "begun_tcp6": "fd00::2 . fd00::3 . 5000 . 50051 timeout 1h59m"} {
+	for set, want := range map[string]string{"asked_udp4": "10.1.0.2 . 10.1.0.3 . 5000 . 53 timeout 1h30m", "begun_tcp6": "fd00::2 . fd00::3 . 5000 . 50051 timeout 1h30m"} {
 		if out := ns.Exec("nft", "list", "set", "bridge", "weft", set); !strings.Contains(out, want) {
 			t.Errorf("the rules forgot who asked: %s, want %s", out, want)
 		}
