@@ -93,6 +93,9 @@ func startCmd(tb testing.TB, dir string, cmd *exec.Cmd) *process {
 	}
 	go func() {
 		_ = p.Wait() // the state is checked instead
+		if !p.ProcessState.Exited() {
+			awaitClosed(dir + "/p.sock")
+		}
 		close(p.ended)
 	}()
 	p.client = &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{
@@ -121,6 +124,18 @@ func startCmd(tb testing.TB, dir string, cmd *exec.Cmd) *process {
 		if time.Now().After(end) {
 			tb.Fatalf("weft does not listen: %v", err)
 		}
+	}
+}
+
+// awaitClosed waits until the socket of a killed process refuses connections. A child that it was
+// starting keeps the socket open until its exec is done. The engine would kill that child too.
+func awaitClosed(socket string) {
+	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		conn, err := net.Dial("unix", socket)
+		if err != nil {
+			return
+		}
+		_ = conn.Close()
 	}
 }
 
