@@ -29,6 +29,9 @@ func TestLANSwarm(t *testing.T) {
 		e.installPlugin(t, "STORE=etcd://"+client4+":2379", "UNDERLAY=lan0")
 	}
 	manager.initSwarm(t)
+	// The worker's restart below takes about the 15 s after which a swarm declares a node down.
+	// If both happen at once, the manager may give the node no new task.
+	manager.must(t, "swarm", "update", "--dispatcher-heartbeat", "1m")
 	worker.joinSwarm(t, manager, "worker")
 	for _, e := range hosts {
 		e.must(t, "network", "create", "--config-only", "--ipam-driver", ours, "--subnet", lan4, "--gateway", client4,
@@ -87,7 +90,8 @@ func waitTasks(t *testing.T, hosts []*engine) []task {
 			ids := strings.Fields(e.must(t, "ps", "-q", "--filter", "label=com.docker.swarm.service.name=web"))
 			if len(ids) != 1 {
 				out, err := hosts[0].docker("service", "ps", "--no-trunc", "--format", "{{.Node}} {{.CurrentState}} {{.Error}}", "web")
-				return errors.Join(fmt.Errorf("%s runs %d tasks: %s", e.name, len(ids), out), err)
+				nodes, nerr := hosts[0].docker("node", "ls")
+				return errors.Join(fmt.Errorf("%s runs %d tasks: %s\n%s", e.name, len(ids), out, nodes), err, nerr)
 			}
 			addr, err := e.docker("inspect", "-f", "{{.NetworkSettings.Networks.lan.IPAddress}}", ids[0])
 			if err != nil || addr == "" {
