@@ -147,6 +147,10 @@ func by(how record.Encryption) func(*vault) {
 
 // wire is what went over a link.
 type wire struct {
+	fd      int
+	reading sync.Mutex // held while a frame is out of the socket and not yet counted
+	frame   [1 << 16]byte
+
 	mu      sync.Mutex
 	sealed  int
 	longest int      // IP packet, in bytes
@@ -173,13 +177,13 @@ func tap(t *testing.T, ns *netnstest.NS, link string) *wire {
 			t.Fatal(err)
 		}
 	})
+	w.fd = fd
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		for b := make([]byte, 1<<16); ; {
-			n, _, err := syscall.Recvfrom(fd, b, 0)
-			if err == nil {
-				w.see(b[:n])
+		for b := make([]byte, 1); ; {
+			if _, _, err := syscall.Recvfrom(fd, b, syscall.MSG_PEEK); err == nil {
+				w.read()
 			}
 			select {
 			case <-stop:
@@ -190,6 +194,19 @@ func tap(t *testing.T, ns *netnstest.NS, link string) *wire {
 	}()
 	t.Cleanup(func() { close(stop); <-done; _ = syscall.Close(fd) })
 	return w
+}
+
+// read counts the frames that wait in the socket. Its buffer holds fewer than the limit.
+func (w *wire) read() {
+	w.reading.Lock()
+	defer w.reading.Unlock()
+	for range 4096 {
+		n, _, err := syscall.Recvfrom(w.fd, w.frame[:], syscall.MSG_DONTWAIT)
+		if err != nil {
+			return
+		}
+		w.see(w.frame[:n])
+	}
 }
 
 func (w *wire) see(f []byte) {
@@ -221,6 +238,7 @@ func (w *wire) see(f []byte) {
 
 // says returns what was seen since the last call.
 func (w *wire) says() (sealed, longest int, clear []string) {
+	w.read()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	sealed, longest, clear = w.sealed, w.longest, slices.Compact(w.clear)
