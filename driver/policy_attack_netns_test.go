@@ -123,11 +123,12 @@ func TestPolicyManyQuestions(t *testing.T) {
 	netnstest.Enter(t)
 	h := newHost(t)
 	_, err := h.d.handleCreateNetwork(t.Context(), wire.CreateNetworkRequest{NetworkID: net1,
-		Options:  map[string]any{"com.docker.network.generic": map[string]any{"policy": "closed", "allow": "web -> api udp"}},
+		Options:  map[string]any{"com.docker.network.generic": map[string]any{"policy": "closed", "allow": "web -> api udp; web -> api tcp 9"}},
 		IPv4Data: []*wire.IPAMData{{Pool: "10.1.0.0/24", Gateway: "10.1.0.1/24"}}, IPv6Data: []*wire.IPAMData{{Pool: "fd00:1::/64", Gateway: "fd00:1::1/64"}}})
 	h.ok("CreateNetwork", err)
 	a := h.speaker(ep1, "10.1.0.2/24", "fd00:1::2/64", map[string]any{"group": "web"})
 	h.speaker(ep2, "10.1.0.3/24", "fd00:1::3/64", map[string]any{"group": "api"})
+	a.reaches("10.1.0.3") // the bridge begins to use a port some time after its link is up
 	me, you := datapath.MAC{2, 0x42, 10, 1, 0, 2}, datapath.MAC{2, 0x42, 10, 1, 0, 3}
 	ask4 := func(from int) {
 		a.send(frametest.Ether(you, me, 0x0800, frametest.IPv4("10.1.0.2", "10.1.0.3", 17, 0, frametest.UDP(uint16(from), 53, "question"))))
