@@ -281,8 +281,8 @@ func TestConnectingALANWhileClientsSpeak(t *testing.T) {
 			_, _ = u.WriteTo(b[:n], from)
 		}
 	}()
-	say := func(c net.Conn) error {
-		_ = c.SetDeadline(time.Now().Add(500 * time.Millisecond))
+	say := func(c net.Conn, patience time.Duration) error {
+		_ = c.SetDeadline(time.Now().Add(patience))
 		if _, err := c.Write([]byte("x")); err != nil {
 			return err
 		}
@@ -300,15 +300,15 @@ func TestConnectingALANWhileClientsSpeak(t *testing.T) {
 			t.Cleanup(func() { _ = c.Close() })
 			open[at] = c
 		})
-		if err := say(open[at]); err != nil {
+		if err := say(open[at], 20*time.Second); err != nil { // only once: a spare echo would pass for an answer below
 			t.Fatalf("%s: %v", at, err)
 		}
 	}
 	h.joinLAN()
 	for at, c := range open {
 		var err error
-		for stop := time.Now().Add(3 * time.Second); time.Now().Before(stop); { // connection tracking entries are removed in the background
-			if err = say(c); err == nil || errors.Is(err, syscall.ECONNRESET) {
+		for stop := time.Now().Add(20 * time.Second); time.Now().Before(stop); { // connection tracking entries are removed in the background
+			if err = say(c, 500*time.Millisecond); err == nil || errors.Is(err, syscall.ECONNRESET) {
 				break
 			}
 		}

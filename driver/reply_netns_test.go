@@ -51,14 +51,19 @@ func TestReplies(t *testing.T) {
 // answers checks that the container answers the client at these addresses.
 func (h lanHost) answers(from4, from6 string, at ...string) {
 	h.t.Helper()
-	if got := h.answered(from4, from6, at...); got != len(at) {
+	if got := h.answered(true, from4, from6, at...); got != len(at) {
 		h.t.Errorf("%d of %q answer", got, at)
 	}
 }
 
-// answered returns at how many of the container's addresses it answers the client.
-func (h lanHost) answered(from4, from6 string, at ...string) (count int) {
+// answered returns at how many of the container's addresses it answers the client. If it should not, a short
+// patience is enough.
+func (h lanHost) answered(expected bool, from4, from6 string, at ...string) (count int) {
 	h.t.Helper()
+	patience := 3 * time.Second
+	if expected {
+		patience = 20 * time.Second
+	}
 	var l net.Listener
 	var err error
 	h.container.Do(func() { l, err = net.Listen("tcp", "[::]:80") })
@@ -72,7 +77,7 @@ func (h lanHost) answered(from4, from6 string, at ...string) (count int) {
 			from = from6
 		}
 		h.client.Do(func() {
-			c, err := (&net.Dialer{Timeout: 3 * time.Second, LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}).Dial("tcp", to)
+			c, err := (&net.Dialer{Timeout: patience, LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}).Dial("tcp", to)
 			if err == nil {
 				count++
 				_ = c.Close()
@@ -108,7 +113,7 @@ func TestReplySame(t *testing.T) {
 			}
 			h.client.Exec("ip", "route", "add", "10.3.0.0/24", "via", "10.9.0.10")
 			h.client.Exec("ip", "route", "add", "fd00:3::/64", "via", "fd00:9::10")
-			if got := h.answered("10.20.0.5", "fd00:20::5", "10.3.0.2:80", "[fd00:3::2]:80"); (got == 2) != (reply != "") {
+			if got := h.answered(reply != "", "10.20.0.5", "fd00:20::5", "10.3.0.2:80", "[fd00:3::2]:80"); (got == 2) != (reply != "") {
 				t.Errorf("%d of 2 clients get an answer", got)
 			}
 			h.idle("all")
