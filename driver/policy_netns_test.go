@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -407,7 +408,13 @@ func (p policed) talk(t *testing.T, from, to string, fromPort, toPort int) (c ne
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = l.Close() }()
+	defer func() {
+		// Close alone may not free the port: a child that another test has just forked has a copy of the socket.
+		if raw, err := l.(*net.TCPListener).SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RD) })
+		}
+		_ = l.Close()
+	}()
 	p.all[from].ns.Do(func() {
 		c, err = (&net.Dialer{Timeout: 20 * time.Second, LocalAddr: &net.TCPAddr{Port: fromPort}}).DialContext(t.Context(), "tcp", at)
 	})
