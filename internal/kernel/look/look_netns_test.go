@@ -46,7 +46,7 @@ func place(t *testing.T) *Place {
 }
 
 // send sends a probe from a, and returns what the host's chains did with it.
-func (r *routed) send(b Probe) (Outcome, []Seen) {
+func (r *routed) send(b Probe, limit time.Duration) (Outcome, []Seen) {
 	r.t.Helper()
 	var err error
 	if b.Port, err = r.from.Port(); err != nil {
@@ -58,7 +58,7 @@ func (r *routed) send(b Probe) (Outcome, []Seen) {
 		r.t.Fatal(err)
 	}
 	defer trace.Close()
-	ctx, stop := context.WithTimeout(r.t.Context(), 300*time.Millisecond)
+	ctx, stop := context.WithTimeout(r.t.Context(), limit)
 	defer stop()
 	if b.Proto == "tcp" { // another connection from the same port is not this one
 		other, stop := context.WithTimeout(ctx, 50*time.Millisecond)
@@ -100,6 +100,7 @@ func path(seen []Seen) string {
 
 func TestTrace(t *testing.T) {
 	r := newRouted(t)
+	r.a.Exec("busybox", "ping", "-c1", "-W5", addrB.String()) // a link that was just set up may drop frames
 	const there, back = "arrived, forwarding, forwarded, left", "<arrived, <forwarding, <forwarded, <left"
 	for _, c := range []struct {
 		name  string
@@ -118,7 +119,11 @@ func TestTrace(t *testing.T) {
 		{"legacy", "iptables-legacy -A FORWARD -j DROP", Probe{Proto: "icmp"}, Silent, "arrived, forwarding"},
 	} {
 		r.host.Exec("sh", "-ec", "nft add table ip f; "+c.rules)
-		got, seen := r.send(c.probe)
+		limit := 5 * time.Second
+		if c.want == Silent {
+			limit = 300 * time.Millisecond
+		}
+		got, seen := r.send(c.probe, limit)
 		if got != c.want || path(seen) != c.path {
 			t.Errorf("%s: %s, %s\nwant %s, %s", c.name, got, path(seen), c.want, c.path)
 		}
