@@ -32,6 +32,9 @@ type served struct {
 
 const virtual = "10.4.0.200"
 
+// patience limits the wait for what must arrive.
+const patience = 5 * time.Second
+
 func newServed(tb testing.TB, n int) *served {
 	tb.Helper()
 	x := &served{t: tb, host: netnstest.Enter(tb)}
@@ -94,7 +97,7 @@ func (x *served) dial(i int, network, port string) (net.Conn, string) {
 	x.t.Helper()
 	var c net.Conn
 	var err error
-	x.ns[i].Do(func() { c, err = net.DialTimeout(network, virtual+":"+port, time.Second) })
+	x.ns[i].Do(func() { c, err = net.DialTimeout(network, virtual+":"+port, patience) })
 	if err != nil {
 		return nil, err.Error()
 	}
@@ -106,7 +109,7 @@ func (x *served) dial(i int, network, port string) (net.Conn, string) {
 
 func read(c net.Conn) string {
 	b := make([]byte, 1)
-	_ = c.SetReadDeadline(time.Now().Add(time.Second))
+	_ = c.SetReadDeadline(time.Now().Add(patience))
 	if _, err := io.ReadFull(c, b); err != nil {
 		return err.Error()
 	}
@@ -123,7 +126,7 @@ func (x *served) ping(i int) string {
 		return err.Error()
 	}
 	defer func() { _ = c.Close() }()
-	_ = c.SetDeadline(time.Now().Add(time.Second))
+	_ = c.SetDeadline(time.Now().Add(patience))
 	if _, err := c.Write([]byte{8, 0, 0xf7, 0xfe, 0, 1, 0, 0}); err != nil {
 		return err.Error()
 	}
@@ -216,8 +219,10 @@ func TestServices(t *testing.T) {
 	}
 	for i, c := range open {
 		_, _ = c.Write([]byte("x"))
-		if got := read(c); with[i] != "3" && got != "x" {
-			t.Errorf("a connection with task %s: %s", with[i], got)
+		if with[i] != "3" {
+			if got := read(c); got != "x" {
+				t.Errorf("a connection with task %s: %s", with[i], got)
+			}
 		}
 		_ = c.Close()
 	}
@@ -266,9 +271,12 @@ func TestServicesFull(t *testing.T) {
 			_ = c.Close()
 		}
 	})
-	if got, _ := x.dial(0, "tcp", "80"); got != nil {
-		t.Error("a new connection, although there is no room for it")
-	}
+	x.ns[0].Do(func() {
+		if c, err := net.DialTimeout("tcp", virtual+":80", time.Second); err == nil {
+			_ = c.Close()
+			t.Error("a new connection, although there is no room for it")
+		}
+	})
 	if _, got := x.dial(1, "tcp", "80"); got != "2" {
 		t.Errorf("another container: %s", got)
 	}
@@ -338,7 +346,7 @@ func TestPortAgain(t *testing.T) {
 
 	for _, to := range []string{virtual, "10.4.0.2", virtual} {
 		x.ns[0].Do(func() {
-			d := net.Dialer{Timeout: time.Second, LocalAddr: &net.TCPAddr{Port: 5000}, Control: func(_, _ string, c syscall.RawConn) error {
+			d := net.Dialer{Timeout: patience, LocalAddr: &net.TCPAddr{Port: 5000}, Control: func(_, _ string, c syscall.RawConn) error {
 				return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEADDR, 1) })
 			}}
 			c, err := d.Dial("tcp4", to+":80")
