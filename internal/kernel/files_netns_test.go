@@ -102,6 +102,7 @@ func TestProxyShares(t *testing.T) {
 		if out, err := exec.Command("ip", "addr", "add", a, "dev", "lo").CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
+		awaitLocal(t, prefix(a).Addr())
 	}
 	serveTCP(t, container, func(c *net.TCPConn) {
 		_, _ = c.Write([]byte("hello"))

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -37,7 +38,28 @@ func newLAN(t *testing.T, more ...netip.Prefix) (k *Kernel, host, station *netns
 	host.Exec("ip", "link", "set", "lan0", "up")
 	station.Take("lan1", "eth0", append(more, prefix("10.9.0.2/24"), prefix("fd09::2/64"))...)
 	awaitCarrier(t, k, "lan0", true)
+	station.Do(func() {
+		awaitLocal(t, occupied[1])
+		for _, p := range more {
+			awaitLocal(t, p.Addr())
+		}
+	})
 	return k, host, station
+}
+
+// awaitLocal waits until this namespace answers at a new address. The kernel completes an IPv6
+// address in a work queue, even without duplicate address detection.
+func awaitLocal(t *testing.T, a netip.Addr) {
+	t.Helper()
+	for stop := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+		routes, err := netlink.RouteGet(a.AsSlice())
+		if err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {
+			return
+		}
+		if time.Now().After(stop) {
+			t.Fatalf("%s is not local: %v, %v", a, routes, err)
+		}
+	}
 }
 
 func awaitCarrier(t *testing.T, k *Kernel, link string, want bool) {
@@ -184,6 +206,7 @@ func TestProbeFindsHolder(t *testing.T) {
 	wantHolder(t, k, "lan0", netip.MustParseAddr("::ffff:10.9.0.2"), stationCard)
 	wantHolder(t, k, "lan0", netip.MustParseAddr("fd09::2%lan0"), stationCard)
 	station.Exec("ip", "addr", "add", "fe80::77/64", "dev", "eth0", "nodad")
+	station.Do(func() { awaitLocal(t, netip.MustParseAddr("fe80::77")) })
 	wantHolder(t, k, "lan0", netip.MustParseAddr("fe80::77"), stationCard)
 }
 
@@ -249,6 +272,7 @@ func TestProbeWhereNobodyCanAnswer(t *testing.T) {
 		awaitCarrier(t, k, "lan0", false)
 		wantSilence(t, k, "lan0", a)
 		station.Exec("sh", "-ec", "ip link set eth0 up; ip addr replace fd09::2/64 dev eth0 nodad")
+		station.Do(func() { awaitLocal(t, occupied[1]) })
 		awaitCarrier(t, k, "lan0", true)
 		wantHolder(t, k, "lan0", a, stationCard)
 
