@@ -206,8 +206,10 @@ func TestReachHostLoopback(t *testing.T) {
 		t.Error("the host heard a container as 127.0.0.2")
 	}
 	w.host.Exec("nft", "delete table inet weft")
-	if !heard() { // otherwise the test would prove nothing
-		t.Error("without the rule it did not either")
+	for stop := time.Now().Add(patience); !heard(); { // otherwise the test would prove nothing
+		if time.Now().After(stop) {
+			t.Fatal("without the rule it did not either")
+		}
 	}
 }
 

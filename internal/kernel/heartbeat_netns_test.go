@@ -18,6 +18,7 @@ import (
 // pulse is one host's heartbeat in a test.
 type pulse struct {
 	mu    sync.Mutex
+	says  string
 	heard []string
 }
 
@@ -27,21 +28,25 @@ func (p *pulse) has(said string) bool {
 	return slices.Contains(p.heard, said)
 }
 
-func (p *pulse) forget() {
+func (p *pulse) say(text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.heard = nil
+	p.says = text
 }
 
 func beat(t *testing.T, k *Kernel, host *netnstest.NS, said string) *pulse {
 	t.Helper()
-	p := &pulse{}
+	p := &pulse{says: said}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go host.Do(func() {
 		done <- k.Heartbeat(ctx, datapath.Heartbeat{
 			Every: 20 * time.Millisecond, Tunnels: func() []string { return []string{"wfx0", "wfx9"} },
-			Say: func(tunnel string) []byte { return []byte(said + tunnel) },
+			Say: func(tunnel string) []byte {
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				return []byte(p.says + tunnel)
+			},
 			Hear: func(tunnel string, said []byte) {
 				p.mu.Lock()
 				defer p.mu.Unlock()
@@ -97,12 +102,12 @@ func TestHeartbeat(t *testing.T) {
 
 			// Close the VXLAN port in one direction.
 			a.host.Exec("nft", "add table inet closed; add chain inet closed in { type filter hook input priority 0; }; add rule inet closed in udp dport 4789 drop")
-			time.Sleep(50 * time.Millisecond) // for frames in transit
-			pa.forget()
-			pb.forget()
-			soon("the open direction is closed", func() bool { return pb.has("wfx0 a wfx0") })
+			// Earlier heartbeats may still wait in a socket, so later ones differ.
+			pa.say("later a ")
+			pb.say("later b ")
+			soon("the open direction is closed", func() bool { return pb.has("wfx0 later a wfx0") })
 			time.Sleep(100 * time.Millisecond)
-			if pa.has("wfx0 b wfx0") {
+			if pa.has("wfx0 later b wfx0") {
 				t.Error("heard through a closed port")
 			}
 			for _, p := range []*pulse{pa, pb} {
@@ -111,7 +116,7 @@ func TestHeartbeat(t *testing.T) {
 				}
 			}
 			a.host.Exec("nft", "delete table inet closed")
-			soon("it is open again", func() bool { return pa.has("wfx0 b wfx0") })
+			soon("it is open again", func() bool { return pa.has("wfx0 later b wfx0") })
 			if got := noise(0); got != "" {
 				t.Errorf("a container hears heartbeats:\n%s", got)
 			}

@@ -143,6 +143,9 @@ func TestLANMacvlanAccess(t *testing.T) {
 		}
 	}
 	own := strings.Fields(host.Exec("ip", "-br", "link", "show", "lan0"))[2]
+	for stop := time.Now().Add(patience); !strings.Contains(read(t, heard), "Reply 192.0.2.10 is-at ") && time.Now().Before(stop); {
+		time.Sleep(10 * time.Millisecond)
+	}
 	// A second answer would arrive later. This station would ignore it, but not every switch
 	// would.
 	time.Sleep(200 * time.Millisecond)

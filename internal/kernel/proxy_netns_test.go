@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"strings"
 	"sync"
@@ -170,7 +171,7 @@ func TestProxyTCPServerEndsFirst(t *testing.T) {
 // TestProxyTCPReset: a reset is not forwarded as an orderly end, in either direction.
 func TestProxyTCPReset(t *testing.T) {
 	_, container := proxied(t, datapath.TCP)
-	seen := make(chan error, 1)
+	seen, arrived := make(chan error, 1), make(chan struct{}, 1)
 	serveTCP(t, container, func(c *net.TCPConn) {
 		b := make([]byte, 1)
 		_, _ = c.Read(b)
@@ -178,6 +179,7 @@ func TestProxyTCPReset(t *testing.T) {
 			abort(c)
 			return
 		}
+		arrived <- struct{}{}
 		_, err := c.Read(b)
 		seen <- err
 	})
@@ -188,7 +190,11 @@ func TestProxyTCPReset(t *testing.T) {
 	}
 	c = dialTCP(t, "[::1]:8080")
 	_, _ = c.Write([]byte("x"))
-	time.Sleep(100 * time.Millisecond) // until x has arrived: a reset overtakes data
+	select {
+	case <-arrived: // a reset overtakes data
+	case <-time.After(patience):
+		t.Fatal("the container never read")
+	}
 	abort(c)
 	select {
 	case err := <-seen:
@@ -416,7 +422,13 @@ func TestProxyUDPContainerComesBack(t *testing.T) {
 	_, container := proxied(t, datapath.UDP)
 	c := dialUDP(t, "[::1]:8080")
 	_, _ = c.Write([]byte("lost"))
-	time.Sleep(100 * time.Millisecond)
+	refused := regexp.MustCompile(`(?m)^Udp: \d+ [1-9]`) // the second number counts datagrams for closed ports
+	for stop := time.Now().Add(patience); !refused.MatchString(container.Exec("cat", "/proc/net/snmp")); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(stop) {
+			t.Fatal("the first datagram does not reach the container")
+		}
+	}
+	time.Sleep(100 * time.Millisecond) // for the proxy to take the error
 	serveUDP(t, container)
 	if a, err := ask(c, []byte("found")); err != nil || string(a) != "found" {
 		t.Errorf("answer %q, %v", a, err)

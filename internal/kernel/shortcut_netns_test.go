@@ -41,7 +41,7 @@ func connects(t *testing.T, from, to *netnstest.NS, addr string, limit time.Dura
 			return
 		}
 		defer func() { _ = c.Close() }()
-		_ = c.SetDeadline(time.Now().Add(time.Second))
+		_ = c.SetDeadline(time.Now().Add(patience))
 		b := make([]byte, 4)
 		_, werr := c.Write([]byte("weft"))
 		_, rerr := c.Read(b)
