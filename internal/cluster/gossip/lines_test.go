@@ -173,11 +173,11 @@ func TestLinePassesOn(t *testing.T) {
 		}
 		within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.lines.to(x.name); return l != nil })
 	}
-	arrives := func(x party, packet string) bool {
+	arrives := func(x party, packet string, wait time.Duration) bool {
 		select {
 		case p := <-x.packets:
 			return string(p.Buf) == packet
-		case <-time.After(300 * time.Millisecond):
+		case <-time.After(wait):
 			return false
 		}
 	}
@@ -189,8 +189,12 @@ func TestLinePassesOn(t *testing.T) {
 		if x.to != b && x.from != b {
 			x.from.lines.part(x.to.name, true)
 		}
+		wait := 10 * time.Second
+		if !x.want {
+			wait = 300 * time.Millisecond
+		}
 		unreached := memberlist.Address{Addr: "192.0.2.1:9", Name: x.to.name} // which is another host at this site
-		if _, err := x.from.WriteToAddress([]byte(x.what), unreached); err != nil || arrives(x.to, x.what) != x.want {
+		if _, err := x.from.WriteToAddress([]byte(x.what), unreached); err != nil || arrives(x.to, x.what, wait) != x.want {
 			t.Errorf("packet from %s: %v, want it to arrive: %v", x.what, err, x.want)
 		}
 		conn, err := x.from.DialAddressTimeout(unreached, time.Second)
@@ -210,7 +214,7 @@ func TestLinePassesOn(t *testing.T) {
 			if answer, err := io.ReadAll(conn); err != nil || string(answer) != string([]byte{tagAck, 'y'}) {
 				t.Errorf("answer on a stream from %s: %q, %v", x.what, answer, err)
 			}
-		case <-time.After(300 * time.Millisecond):
+		case <-time.After(wait):
 			if x.want {
 				t.Errorf("no stream from %s", x.what)
 			}

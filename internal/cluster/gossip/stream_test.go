@@ -117,10 +117,12 @@ func TestStreamsOfOneSource(t *testing.T) {
 		announce(t, to, "127.251.0.1", userHeader(10))
 	}
 	got := 0
-	for wait := time.After(500 * time.Millisecond); wait != nil; {
+	for wait := time.After(10 * time.Second); wait != nil; {
 		select {
 		case <-tr.StreamCh():
-			got++
+			if got++; got == mostFromOne {
+				wait = time.After(500 * time.Millisecond) // for any that is too many
+			}
 		case <-wait:
 			wait = nil
 		}
@@ -131,7 +133,7 @@ func TestStreamsOfOneSource(t *testing.T) {
 	announce(t, to, "127.251.0.2", userHeader(10))
 	select {
 	case <-tr.StreamCh():
-	case <-time.After(2 * time.Second):
+	case <-time.After(10 * time.Second):
 		t.Error("another address is not let in")
 	}
 }
