@@ -77,6 +77,16 @@ func (x *station) send(to netip.AddrPort, size int, other *station) (from netip.
 	}
 }
 
+// reach repeats a datagram until it arrives, and returns where from. A link that has just come up drops the first ones.
+func (x *station) reach(what string, to netip.AddrPort, size int, other *station) (from netip.AddrPort) {
+	x.t.Helper()
+	until(x.t, 10*time.Second, what, func() (arrives bool) {
+		from, arrives = x.send(to, size, other)
+		return arrives
+	})
+	return from
+}
+
 func (x *station) kernel() (k *kernel.Kernel) {
 	x.t.Helper()
 	var err error
@@ -153,8 +163,8 @@ func TestRelayPorts(t *testing.T) {
 				from, arrives := a.send(port(0), 100, b)
 				return arrives && from == port(1)
 			})
-			if from, arrives := b.send(port(1), 200, a); !arrives || from != port(0) {
-				t.Errorf("b's answer arrives: %v, from %s", arrives, from)
+			if from := b.reach("b's answer arrives", port(1), 200, a); from != port(0) {
+				t.Errorf("b's answer arrives from %s", from)
 			}
 			tables, other := "iptables", station{t: t, ns: b.ns, at: netip.AddrPortFrom(b.at.Addr(), 6000)}
 			if prefix.Addr().Is6() {
@@ -222,12 +232,10 @@ func TestDirectAgain(t *testing.T) {
 			relay.listen()
 			r.direct(relay.at, b.at)
 			a.ensure(a.kernel(), r.state)
-			if from, arrives := a.send(relay.at, emptyPacket, b); !arrives || from != a.at {
-				t.Errorf("an empty packet arrives directly: %v, from %s", arrives, from)
+			if from := a.reach("an empty packet arrives directly", relay.at, emptyPacket, b); from != a.at {
+				t.Errorf("an empty packet arrives from %s", from)
 			}
-			if _, arrives := a.send(relay.at, emptyPacket+16, relay); !arrives {
-				t.Error("the relay does not get a packet with content")
-			}
+			a.reach("the relay gets a packet with content", relay.at, emptyPacket+16, relay)
 			if !slices.Contains(strings.Fields(a.ns.Exec("nft", "list", "chain", "inet", "weft", "direct")), "length") {
 				t.Error("nft does not show the rule")
 			}
