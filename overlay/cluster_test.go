@@ -99,8 +99,8 @@ func (b *bench) start(j JoinConfig) {
 	}
 }
 
-// run runs the cluster until the test ends.
-func (b *bench) run() {
+// run runs the cluster until the test ends, or stop is called.
+func (b *bench) run() (stop func()) {
 	b.t.Helper()
 	ctx, cancel := context.WithCancel(b.t.Context())
 	log, _ := logtest.NewNullLogger()
@@ -108,13 +108,14 @@ func (b *bench) run() {
 	for name, run := range b.c.Loops(b) {
 		g.Go(ctx, name, run)
 	}
+	stop = func() { cancel(); g.Wait() }
 	b.t.Cleanup(func() {
-		cancel()
-		g.Wait()
+		stop()
 		if failed := g.Failed(); len(failed) != b.failures {
 			b.t.Errorf("%d loops were to fail: %q", b.failures, failed)
 		}
 	})
+	return stop
 }
 
 // Run is what a transport does: with ends it ends as often by itself.
@@ -384,7 +385,7 @@ func TestSpaceWithoutVNI(t *testing.T) {
 // was restarted has not heard from anybody yet.
 func TestAdvertisementsOutliveTheProcess(t *testing.T) {
 	b := newBench(t)
-	b.run()
+	stop := b.run()
 	n := blue(4242)
 	if err := b.c.Admit(t.Context(), &n); err != nil {
 		t.Fatal(err)
@@ -403,6 +404,7 @@ func TestAdvertisementsOutliveTheProcess(t *testing.T) {
 		list, err := b.boot.List(t.Context(), othersKey)
 		return err == nil && len(list) == 1 && strings.Contains(string(list[0].Value), "10.44.2.2")
 	})
+	stop() // or it may save them again after the next one has deleted them
 	b.start(JoinConfig{})
 	b.c.Publish(n, nil)
 	if got := b.c.Remote(n).String(); got != want {

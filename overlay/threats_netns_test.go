@@ -53,8 +53,19 @@ func (x *entrance) listens() *victim {
 // hears does something, and reports whether the container hears a text within a second.
 func (v *victim) hears(text string, do func()) bool {
 	v.t.Helper()
+	return v.hearsWithin(time.Second, text, do)
+}
+
+// gets is hears for a text that has to arrive: it waits longer.
+func (v *victim) gets(text string, do func()) bool {
+	v.t.Helper()
+	return v.hearsWithin(10*time.Second, text, do)
+}
+
+func (v *victim) hearsWithin(d time.Duration, text string, do func()) bool {
+	v.t.Helper()
 	do()
-	for limit := time.After(time.Second); ; {
+	for limit := time.After(d); ; {
 		select {
 		case got := <-v.heard:
 			if got == text {
@@ -186,13 +197,17 @@ func (v *victim) replayed(from *entrance, n, fromN int, port uint16) (first, sec
 	}
 	text := strings.Repeat("replayed", 8)
 	to := netip.AddrPortFrom(v.endpoints[0].Addrs[0].Addr(), 9)
-	if !v.hears(text, func() { sends(v.t, from.container, netip.Addr{}, to, []byte(text)) }) {
+	if !v.gets(text, func() { sends(v.t, from.container, netip.Addr{}, to, []byte(text)) }) {
 		v.t.Fatal("a datagram does not arrive")
 	}
 	wire("nomaster")
 	f := kept(v.t, fromN, port, func() { sends(v.t, from.container, netip.Addr{}, to, []byte(text)) })
-	first = v.hears(text, func() { replay(v.t, n, f) })
-	second = v.hears(text, func() { replay(v.t, n, f) })
+	again := v.gets
+	if port == 7957 { // an encrypted packet is not expected twice
+		again = v.hears
+	}
+	first = v.gets(text, func() { replay(v.t, n, f) })
+	second = again(text, func() { replay(v.t, n, f) })
 	wire("master", "lan")
 	return first, second
 }
@@ -214,18 +229,18 @@ func TestPlainThreats(t *testing.T) {
 		t.Error("a machine that is no host of the network sends into it")
 	}
 	stranger.Exec("ip", "addr", "add", vtep(2).String()+"/32", "dev", "eth0")
-	if !v.hears("forged", func() { sends(t, stranger, vtep(2), at, v.frame("forged")) }) {
+	if !v.gets("forged", func() { sends(t, stranger, vtep(2), at, v.frame("forged")) }) {
 		t.Error("nor does one with the address of a host: the test proves nothing")
 	}
 	stranger.Exec("ip", "addr", "del", vtep(2).String()+"/32", "dev", "eth0")
 	if v.hears("user", func() { asUser(t, all[2].ns, 65534, at, v.frame("user")) }) {
 		t.Error("a user of a host sends into the network")
 	}
-	if !v.hears("root", func() { asUser(t, all[2].ns, 0, at, v.frame("root")) }) {
+	if !v.gets("root", func() { asUser(t, all[2].ns, 0, at, v.frame("root")) }) {
 		t.Error("nor does root: the test proves nothing")
 	}
 	inside := netip.AddrPortFrom(v.endpoints[0].Addrs[0].Addr(), 9)
-	if !v.hears("user, by the host's address", func() { asUser(t, all[2].ns, 65534, inside, []byte("user, by the host's address")) }) {
+	if !v.gets("user, by the host's address", func() { asUser(t, all[2].ns, 65534, inside, []byte("user, by the host's address")) }) {
 		t.Error("a user of a host that has an address in the network does not reach a container")
 	}
 	// A container says that another one's address is its own.

@@ -122,6 +122,10 @@ func TestTunnels(t *testing.T) {
 	enough()
 	expect("all open", "", "", "")
 	for _, b := range all {
+		// A host that has only just begun to send has no troubles either.
+		until(t, 10*time.Second, fmt.Sprintf("the heartbeats of host %d are answered", b.n), func() bool {
+			return !slices.ContainsFunc(b.c.Status().Peers, func(p cluster.Peer) bool { return p.Tunnel == nil || p.Tunnel.Answered == 0 })
+		})
 		peers := b.c.Status().Peers
 		for _, p := range peers {
 			if n := p.Tunnel; n == nil || n.Sent == 0 || n.Received == 0 || n.Answered == 0 {
