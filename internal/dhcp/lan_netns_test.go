@@ -3,6 +3,7 @@ package dhcp
 import (
 	"net/netip"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -104,4 +105,15 @@ func station(n int) Station {
 // hasty returns a client that gives up after 0.7 s, which is less than servers of a LAN need.
 func hasty() *Client {
 	return &Client{waits: []time.Duration{200 * time.Millisecond, 200 * time.Millisecond, 300 * time.Millisecond}}
+}
+
+// persistent returns a client that asks as often as a hasty one, but for 10 s: for answers that have
+// to arrive.
+func persistent() *Client {
+	return &Client{waits: slices.Repeat([]time.Duration{200 * time.Millisecond}, 50)}
+}
+
+// unhurried returns a client that repeats no message on a busy machine: for tests that count them.
+func unhurried() *Client {
+	return &Client{waits: []time.Duration{10 * time.Second, 10 * time.Second}}
 }

@@ -3,7 +3,9 @@ package dhcp
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -250,16 +252,21 @@ func TestTwoServers(t *testing.T) {
 				}
 				l = next
 			}
-			var holders int
-			for _, s := range servers {
-				for a := range s.Leases() {
-					if holders++; a != l.Address.Addr() {
-						t.Errorf("a server holds %s, the station has %s", a, l.Address)
-					}
+			// Over IPv6, dnsmasq empties and rewrites its file after it has answered.
+			var held []netip.Addr
+			(&lan{T: t, server: servers[0]}).eventually(func() bool {
+				for _, s := range servers {
+					held = slices.AppendSeq(held, maps.Keys(s.Leases()))
+				}
+				return len(held) > 0
+			}, "no server holds a lease")
+			for _, a := range held {
+				if a != l.Address.Addr() {
+					t.Errorf("a server holds %s, the station has %s", a, l.Address)
 				}
 			}
-			if holders != 1 {
-				t.Errorf("%d servers hold a lease", holders)
+			if len(held) != 1 {
+				t.Errorf("%d servers hold a lease", len(held))
 			}
 		})
 	}

@@ -145,11 +145,11 @@ func TestLiesAreIgnored(t *testing.T) {
 				t.Errorf("nothing but lies: %v, %v", l, err)
 			}
 			honest.Store(true)
-			l, err = hasty().Acquire(t.Context(), "lan0", station(1), netip.Addr{}, lan4)
+			l, err = persistent().Acquire(t.Context(), "lan0", station(1), netip.Addr{}, lan4)
 			if err != nil || l.Address.Addr() != theAddress {
 				t.Errorf("a lie, then the truth: %v, %v", l, err)
 			}
-			if l2, err := hasty().Extend(t.Context(), "lan0", station(1), l); err != nil || l2.Address != l.Address {
+			if l2, err := persistent().Extend(t.Context(), "lan0", station(1), l); err != nil || l2.Address != l.Address {
 				t.Errorf("extended: a lie, then the truth: %v, %v", l, err)
 			}
 		})
@@ -184,8 +184,7 @@ func TestRefusedAfterOffer(t *testing.T) {
 				}
 				return [][]byte{a.ToBytes()}
 			})
-			patient := &Client{waits: []time.Duration{10 * time.Second, 10 * time.Second}} // no request is repeated, whatever the pauses
-			l, err := patient.Acquire(t.Context(), "lan0", station(1), netip.Addr{}, lan4)
+			l, err := unhurried().Acquire(t.Context(), "lan0", station(1), netip.Addr{}, lan4)
 			switch {
 			case c.want == "" && (err != nil || !lan4.Contains(l.Address.Addr())):
 				t.Errorf("%v, %v", l, err)
@@ -224,13 +223,13 @@ func TestNoOffer(t *testing.T) {
 		}
 		return nil
 	}
-	_, err := hasty().AcquireAfter(t.Context(), "lan0", station(1), netip.Addr{}, lan4, ours)
+	_, err := unhurried().AcquireAfter(t.Context(), "lan0", station(1), netip.Addr{}, lan4, ours)
 	if !errors.Is(err, ErrNoOffer) || offers.Load() != 2 || requests.Load() != 0 {
 		t.Errorf("%v, %d offers, %d requests", err, offers.Load(), requests.Load())
 	}
 	offers.Store(0)
 	other.Store(true)
-	l, err := hasty().AcquireAfter(t.Context(), "lan0", station(1), netip.Addr{}, lan4, ours)
+	l, err := unhurried().AcquireAfter(t.Context(), "lan0", station(1), netip.Addr{}, lan4, ours)
 	if err != nil || l.Address.Addr() != addr("10.77.0.51") || requests.Load() != 1 {
 		t.Errorf("%v, %v, %d requests", l, err, requests.Load())
 	}
@@ -263,7 +262,7 @@ func TestRefusedExtension(t *testing.T) {
 	newResponder(t, router, "255.255.255.255", func(m *dhcpv4.DHCPv4) [][]byte { return [][]byte{nak(m).ToBytes()} })
 	l := Lease{Address: prefix("10.77.0.50/24"), Server: addr("10.77.0.1"), Granted: time.Now(), Rebind: time.Hour, Valid: time.Hour}
 	const want = "10.77.0.50 on lan0 is refused by DHCP server 10.77.0.1: nothere"
-	if _, err := hasty().Extend(t.Context(), "lan0", station(1), l); !errors.Is(err, ErrRefused) || err.Error() != want {
+	if _, err := persistent().Extend(t.Context(), "lan0", station(1), l); !errors.Is(err, ErrRefused) || err.Error() != want {
 		t.Errorf("got %v; want %s", err, want)
 	}
 	// Another server may refuse only if all servers were asked.
@@ -272,7 +271,7 @@ func TestRefusedExtension(t *testing.T) {
 		t.Errorf("refused by another server before T2: %v", err)
 	}
 	l.Granted = l.Granted.Add(-l.Rebind)
-	if _, err := hasty().Extend(t.Context(), "lan0", station(1), l); !errors.Is(err, ErrRefused) {
+	if _, err := persistent().Extend(t.Context(), "lan0", station(1), l); !errors.Is(err, ErrRefused) {
 		t.Errorf("refused by another server past T2: %v", err)
 	}
 }
@@ -292,7 +291,7 @@ func TestUnicastAnswers(t *testing.T) {
 			}
 			router.Exec("ip", "neigh", "replace", theAddress.String(), "lladdr", net.HardwareAddr(station1MAC[:]).String(), "dev", "eth0")
 			newResponder(t, router, theAddress.String(), func(m *dhcpv4.DHCPv4) [][]byte { return [][]byte{proper(m).ToBytes()} })
-			if l, err := hasty().Acquire(t.Context(), link, station(1), netip.Addr{}, lan4); err != nil || l.Address.Addr() != theAddress {
+			if l, err := persistent().Acquire(t.Context(), link, station(1), netip.Addr{}, lan4); err != nil || l.Address.Addr() != theAddress {
 				t.Errorf("got %v, %v", l, err)
 			}
 		})
@@ -313,7 +312,7 @@ func TestExtendForLiveContainer(t *testing.T) {
 			container.Take("mv0", "eth0", prefix("10.77.0.50/24"))
 			newResponder(t, router, to, func(m *dhcpv4.DHCPv4) [][]byte { return [][]byte{proper(m).ToBytes()} })
 			l := Lease{Address: prefix("10.77.0.50/24"), Server: addr("10.77.0.1"), Granted: time.Now(), Rebind: time.Hour, Valid: time.Hour}
-			if l2, err := hasty().Extend(t.Context(), "lan0", station(1), l); err != nil || l2.Valid != 2*time.Minute {
+			if l2, err := persistent().Extend(t.Context(), "lan0", station(1), l); err != nil || l2.Valid != 2*time.Minute {
 				t.Errorf("got %v, %v", l2, err)
 			}
 		})
@@ -329,7 +328,7 @@ func TestMessagesOnTheWire(t *testing.T) {
 		heard <- m
 		return [][]byte{proper(m).ToBytes()}
 	})
-	c, s := hasty(), station(7)
+	c, s := unhurried(), station(7)
 	s.Name = "web.1"
 	l, err := c.Acquire(t.Context(), "lan0", s, theAddress, lan4)
 	if err == nil {
@@ -436,7 +435,11 @@ func TestUnusableAnswers(t *testing.T) {
 			t.Parallel()
 			_, router := newLAN(t)
 			newResponder(t, router, "255.255.255.255", func(m *dhcpv4.DHCPv4) [][]byte { return [][]byte{c.say(m)} })
-			l, err := hasty().Acquire(t.Context(), "lan0", station(1), netip.Addr{}, c.within)
+			client := hasty()
+			if c.want == "" {
+				client = persistent()
+			}
+			l, err := client.Acquire(t.Context(), "lan0", station(1), netip.Addr{}, c.within)
 			if c.want == "" && (err != nil || l.Address != prefix("10.77.0.50/24")) || c.want != "" && (!errors.Is(err, ErrSilent) || !strings.Contains(err.Error(), c.want)) {
 				t.Errorf("%v; want %s", err, c.want)
 			}

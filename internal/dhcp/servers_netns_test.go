@@ -104,6 +104,14 @@ func (n *lan) eventually(ok func() bool, format string, arg ...any) {
 	n.Errorf(format+"; it holds %v", append(arg, n.server.Leases())...)
 }
 
+// expecting returns a client that gives up soon only if the server is to be silent.
+func expecting(result error) *Client {
+	if errors.Is(result, ErrSilent) {
+		return hasty()
+	}
+	return persistent()
+}
+
 // afterRestart returns a lease as read from a record.
 func afterRestart(t *testing.T, l Lease) (out Lease) {
 	t.Helper()
@@ -348,7 +356,7 @@ func TestExtendUnknownLease(t *testing.T) {
 			cfg := config4
 			cfg.Authoritative = tc.only
 			onEach(t, cfg, func(n *lan) {
-				_, err := hasty().Extend(n.Context(), "lan0", station(1), tc.lease)
+				_, err := expecting(tc.want[n.kind]).Extend(n.Context(), "lan0", station(1), tc.lease)
 				if !errors.Is(err, tc.want[n.kind]) {
 					n.Errorf("extend: %v; want %v", err, tc.want[n.kind])
 				}
@@ -409,7 +417,7 @@ func TestNoAddressLeft(t *testing.T) {
 			cfg.Last = cfg.First
 			onEach(t, cfg, func(n *lan) {
 				n.acquire(station(1), netip.Addr{})
-				_, err := hasty().Acquire(n.Context(), "lan0", station(2), netip.Addr{}, n.within)
+				_, err := expecting(want).Acquire(n.Context(), "lan0", station(2), netip.Addr{}, n.within)
 				if !errors.Is(err, want) {
 					n.Errorf("got %v; want %v", err, want)
 				}
