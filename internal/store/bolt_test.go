@@ -291,16 +291,18 @@ func TestDiskHangs(t *testing.T) {
 // -race).
 func TestAbandonedWrite(t *testing.T) {
 	b := open(t, filepath.Join(t.TempDir(), "s.db"))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
 	real, release := b.commit, make(chan struct{})
 	b.commit = func(f func(*bbolt.Tx) error) error {
+		// The write is handed over by now. A cancel after f would order the accesses, and hide a race.
+		time.AfterFunc(50*time.Millisecond, cancel)
 		return real(func(tx *bbolt.Tx) error {
 			err := f(tx)
 			<-release
 			return err
 		})
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
 	rev, err := b.Write(ctx, Batch{Set: []Record{{Key: "handed over"}}})
 	close(release)
 	if !errors.Is(err, ErrUncertain) || rev != 0 {

@@ -68,6 +68,7 @@ type mirror struct {
 	have      map[string]string
 	snapshots int
 	events    int
+	deletions int
 }
 
 func follow(t *testing.T, e *store.Etcd, prefix string) *mirror {
@@ -89,6 +90,7 @@ func follow(t *testing.T, e *store.Etcd, prefix string) *mirror {
 			defer m.mu.Unlock()
 			m.events++
 			if ev.Deleted {
+				m.deletions++
 				delete(m.have, ev.Key)
 			} else {
 				m.have[ev.Key] = string(ev.Value)
@@ -109,6 +111,12 @@ func (m *mirror) count() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.snapshots
+}
+
+func (m *mirror) deleted() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.deletions
 }
 
 func (m *mirror) is(want map[string]string) bool {
@@ -532,11 +540,15 @@ func TestEtcdAlive(t *testing.T) {
 	if !quiet {
 		t.Errorf("%d events, and no 8 s without one", count())
 	}
+	// The record may be back before anybody looks.
+	deleted := m.deleted()
+	gone := func() bool { return m.deleted() > deleted || m.is(map[string]string{}) }
 	if err := e.Delete(t.Context(), "alive/a"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 5*time.Second, "gone", func() bool { return m.is(map[string]string{}) })
+	eventually(t, 5*time.Second, "gone", gone)
 	t.Logf("record back %v after it was deleted", eventually(t, 5*time.Second, "back", func() bool { return m.is(want) }))
+	deleted = m.deleted()
 	leases, err := c.Client().Leases(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -546,7 +558,7 @@ func TestEtcdAlive(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, 5*time.Second, "gone", func() bool { return m.is(map[string]string{}) })
+	eventually(t, 5*time.Second, "gone", gone)
 	t.Logf("record back %v after its lease was lost", eventually(t, 5*time.Second, "back", func() bool { return m.is(want) }))
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
