@@ -3,6 +3,7 @@ package plugin_test
 import (
 	"context"
 	"errors"
+	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -65,16 +66,22 @@ func TestRecovery(t *testing.T) {
 			calls.Add(1)
 			return plugin.Empty{}, nil
 		})
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-		defer cancel()
-		req, err := http.NewRequestWithContext(ctx, "POST", "http://weft"+plugin.PathLeave, strings.NewReader(leave))
+		req, err := http.NewRequestWithContext(t.Context(), "POST", "http://weft"+plugin.PathLeave, strings.NewReader(leave))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if resp, err := s.client.Do(req); err == nil {
-			_ = resp.Body.Close()
-			t.Error("answered during recovery")
+		conn, err := net.Dial("unix", s.socket)
+		if err != nil {
+			t.Fatal(err)
 		}
+		// The caller's time begins when the whole request is sent.
+		if err := errors.Join(req.Write(conn), conn.SetReadDeadline(time.Now().Add(50*time.Millisecond))); err != nil {
+			t.Error(err)
+		}
+		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("answered during recovery: %v", err)
+		}
+		_ = conn.Close()
 		s.log.wait(t, "went away")
 		s.Ready(nil)
 		if status, _ := s.post(t, plugin.PathLeave, leave); status != 200 || calls.Load() != 1 {
