@@ -545,15 +545,11 @@ func TestTakeOverWhileSettling(t *testing.T) {
 	go func() { answer <- h.do("addr " + id + " 10.1.0.7") }()
 	pid, _ := space.Parse(id)
 	p, a := h.pool(pid.Pool), netip.MustParseAddr("10.1.0.7")
-	for range 500 {
+	soon(t, "the address is taken over", func() bool {
 		p.mu.Lock()
-		taken := !p.busy[a].queued
-		p.mu.Unlock()
-		if taken {
-			break
-		}
-		time.Sleep(time.Millisecond)
-	}
+		defer p.mu.Unlock()
+		return !p.busy[a].queued
+	})
 	if n := h.settle(t.Context()); n != 0 {
 		t.Errorf("%d left", n)
 	}
@@ -609,15 +605,11 @@ func TestReleasePoolWaits(t *testing.T) {
 	p := h.pool(pid.Pool)
 	written, released := make(chan string), make(chan string)
 	go func() { written <- h.do("addr " + id) }()
-	for range 500 {
+	soon(t, "the address is being written", func() bool {
 		p.mu.Lock()
-		n := len(p.busy)
-		p.mu.Unlock()
-		if n > 0 {
-			break
-		}
-		time.Sleep(time.Millisecond)
-	}
+		defer p.mu.Unlock()
+		return len(p.busy) > 0
+	})
 	go func() { released <- h.do("unpool " + id) }()
 	select {
 	case got := <-released:
