@@ -168,6 +168,19 @@ func TestProxyTCPServerEndsFirst(t *testing.T) {
 	}
 }
 
+// TestProxyTCPResetBeforeAccept: a client that resets its connection at once, like a port scanner, has no
+// address any more when the proxy accepts it. The proxy goes on with the next one.
+func TestProxyTCPResetBeforeAccept(t *testing.T) {
+	_, container := proxied(t, datapath.TCP)
+	serveTCP(t, container, func(c *net.TCPConn) { _, _ = c.Write([]byte("x")) })
+	for range 100 {
+		abort(dialTCP(t, "[::1]:8080"))
+	}
+	if _, err := dialTCP(t, "[::1]:8080").Read(make([]byte, 1)); err != nil {
+		t.Errorf("the next client: %v", err)
+	}
+}
+
 // TestProxyTCPReset: a reset is not forwarded as an orderly end, in either direction.
 func TestProxyTCPReset(t *testing.T) {
 	_, container := proxied(t, datapath.TCP)

@@ -219,6 +219,10 @@ func (t *tcpProxy) accept() (client *net.TCPConn, err error) {
 	if !ok {
 		return nil, errors.Join(fmt.Errorf("accepted a %T", c), c.Close())
 	}
+	if client.RemoteAddr() == nil { // the client has reset the connection already
+		_ = client.Close()
+		return nil, unix.EAGAIN
+	}
 	_ = client.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true}) // a client that is gone ends within minutes
 	return client, nil
 }
