@@ -108,6 +108,7 @@ func TestAdopt(t *testing.T) {
 
 	p := serveState(t, ns, dir, "SCOPE=global")
 	beside := serveState(t, ns, t.TempDir())
+	beside.says(t, "recovery failed") // the status has it by then
 	if d := beside.status(t); !strings.Contains(d.Error, "instance local runs already") {
 		t.Errorf("a new plugin beside it: %s %s", d.Phase, d.Error)
 	}

@@ -53,7 +53,8 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 	}
 	leasedTo := func(address, mac string) {
 		t.Helper()
-		if _, ok := server.Leases()[first(address)]; !ok && k != dhcptest.ISC || !strings.Contains(server.Log(), mac) { // ISC's server has no leases for reserved addresses
+		until(t, "the server logs "+mac, func() bool { return strings.Contains(server.Log(), mac) })
+		if _, ok := server.Leases()[first(address)]; !ok && k != dhcptest.ISC { // ISC's server has no leases for reserved addresses
 			t.Errorf("the server has leased %s to somebody else than %s, or not at all", address, mac)
 		}
 		for _, lease := range l.leases().Leases {

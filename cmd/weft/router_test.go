@@ -61,6 +61,7 @@ func TestDHCPOfAnotherDriver(t *testing.T) {
 	if got := first(l.request(id, "", "web")); !got.IsValid() || got.String() == "10.77.0.101" || got.String() == "10.77.0.102" {
 		t.Errorf("leased %s", got)
 	}
+	until(t, "the server logs the decline", func() bool { return strings.Contains(server.Log(), "DHCPDECLINE of 10.77.0.101") })
 	if n := strings.Count(server.Log(), "DHCPDECLINE of 10.77.0.101"); n != 1 {
 		t.Errorf("declined %d times", n)
 	}

@@ -303,6 +303,7 @@ func TestServeDamagedDatabase(t *testing.T) {
 	if text := fmt.Sprint(m["Err"]); status != 500 || !strings.Contains(text, db) || m["Err"] != m["Error"] {
 		t.Errorf("Leave: %d %v", status, m)
 	}
+	p.says(t, "recovery failed") // the status and the log follow the answer
 	if d := p.status(t); d.Phase != "failed" || !strings.Contains(d.Error, db) {
 		t.Errorf("status: %+v", d)
 	}
@@ -354,6 +355,7 @@ func TestServeUnusableSettings(t *testing.T) {
 			t.Errorf("%s: %s", method, text)
 		}
 	}
+	p.says(t, "recovery failed") // the status and the log follow the answer
 	if d := p.status(t); d.Phase != "failed" || !strings.Contains(d.Error, "SCOPE=") {
 		t.Errorf("status: %s, %s", d.Phase, d.Error)
 	}
@@ -511,6 +513,7 @@ func TestServeInstances(t *testing.T) {
 	if text := fmt.Sprint(m["Err"]); status != 500 || !strings.Contains(text, "instance local runs already") || !strings.Contains(text, local.dir) || !strings.Contains(text, "INSTANCE=") {
 		t.Errorf("a second process of an instance: %d %v", status, m)
 	}
+	twin.says(t, "recovery failed") // the status has it by then
 	if d := twin.status(t); d.Phase != "failed" || !strings.Contains(d.Error, "INSTANCE=") {
 		t.Errorf("its status: %s %s", d.Phase, d.Error)
 	}

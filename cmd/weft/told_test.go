@@ -58,7 +58,7 @@ func told(t *testing.T, k dhcptest.Kind) {
 	said := func(what, text string) {
 		t.Helper()
 		if k == dhcptest.Dnsmasq { // it logs the options
-			l.contains(what, server.Log(), text)
+			until(t, what+" is in the server's log", func() bool { return strings.Contains(server.Log(), text) })
 		}
 	}
 	web := l.request(pool, "", "web")
