@@ -37,9 +37,9 @@ func TestLogs(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan int)
 	go func() {
-		ended <- run(ctx, []string{"logs", "-f", "-n", "0", "--state", dir}, program{out: &out, err: &out, env: func(string) string { return "" }})
+		ended <- run(ctx, []string{"logs", "-f", "-n", "1", "--state", dir}, program{out: &out, err: &out, env: func(string) string { return "" }})
 	}()
-	time.Sleep(100 * time.Millisecond)
+	until(t, "the last line of the first process is shown", func() bool { return out.String() != "" })
 	_ = p.Process.Kill()
 	<-p.ended
 	start(t, dir, "LOG_FORMAT=plain")
