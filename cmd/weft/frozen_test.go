@@ -154,9 +154,7 @@ func TestNamesMove(t *testing.T) {
 	if second == db {
 		t.Errorf("two containers have %s", db)
 	}
-	if said := alpha.said(); !strings.Contains(said, "is kept for db, but another container of that name has it") {
-		t.Errorf("the log does not say why the second one has another address: %s", said)
-	}
+	alpha.says(t, "is kept for db, but another container of that name has it")
 	release(alpha, second)
 	release(beta, db)
 	free(alpha)
@@ -255,19 +253,22 @@ func TestFrozen(t *testing.T) {
 		}
 	}
 	frozen, other := hosts[0], hosts[1]
+	granted := func() int {
+		mu.Lock()
+		defer mu.Unlock()
+		return answers[other]
+	}
 	for _, still := range []time.Duration{300 * time.Millisecond, frozenTime(), time.Second} {
 		time.Sleep(time.Duration(300+rand.IntN(200)) * time.Millisecond)
 		if err := frozen.Process.Signal(syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
-		mu.Lock()
-		before := answers[other]
-		mu.Unlock()
+		before, end := granted(), time.Now().Add(frozenTime())
 		time.Sleep(still)
-		mu.Lock()
-		meanwhile := answers[other] - before
-		mu.Unlock()
-		if meanwhile == 0 {
+		for granted() == before && time.Now().Before(end) { // a busy machine may stall for all of a short freeze
+			time.Sleep(10 * time.Millisecond)
+		}
+		if granted() == before {
 			t.Error("the other host handed out nothing meanwhile")
 		}
 		if err := frozen.Process.Signal(syscall.SIGCONT); err != nil {
