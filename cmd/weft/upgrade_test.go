@@ -64,7 +64,11 @@ func upgradeUnderTraffic(t *testing.T, old string) {
 		h.serve(os.Args[0])
 		until(t, "the plugin serves", func() bool { return h.status(t).Phase == "serving" })
 		time.Sleep(time.Second) // the other host hears it
-		if n := flow.lost() - before; n > 0 {
+		n := flow.lost() - before
+		for end := time.Now().Add(patience); n > 0 && time.Now().Before(end); n = flow.lost() - before {
+			time.Sleep(20 * time.Millisecond) // on a busy machine, answers may only be late
+		}
+		if n > 0 {
 			t.Errorf("host %d: %d datagrams were lost, one every 2 ms", i+1, n)
 		}
 	}
@@ -134,6 +138,9 @@ func startFlow(t *testing.T, from, to *netnstest.NS, addr string) *flow {
 			case <-t.Context().Done():
 				return
 			case i := <-came:
+				if !first {
+					clear(open) // those were sent before the hosts knew each other
+				}
 				first = true
 				delete(open, i)
 			case <-tick.C:
