@@ -443,10 +443,12 @@ func TestEgressFlush(t *testing.T) {
 	if n := seen(); n != 0 {
 		t.Fatalf("%d packets have left", n)
 	}
+	_ = x.Process.Signal(syscall.SIGSTOP) // or it may restore the rules before a packet is sent
 	x.host.Exec("nft", `flush ruleset; table inet other {chain out {type nat hook postrouting priority 100; masquerade;};}`)
 	if n := seen(); n == 0 {
 		t.Fatal("no packet has left without rules")
 	}
+	_ = x.Process.Signal(syscall.SIGCONT)
 	x.answers()
 	before := seen()
 	if n := seen(); n > before {
