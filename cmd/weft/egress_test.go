@@ -16,6 +16,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -388,7 +389,20 @@ func (x *internet) forge(name string) (string, int) {
 	x.t.Helper()
 	x.host.Exec("sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.lan0.rp_filter=0")
 	x.outside.Exec("sh", "-ec", "ip addr add 10.5.0.2 dev lo; ip route add 10.5.0.1 via 192.0.2.1")
+	// A lookup that times out leaves a goroutine behind, which may dial again.
+	var mu sync.Mutex
+	over := false
+	defer func() {
+		mu.Lock()
+		defer mu.Unlock()
+		over = true
+	}()
 	r := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (c net.Conn, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if over {
+			return nil, net.ErrClosed
+		}
 		x.outside.Do(func() {
 			c, err = net.DialUDP("udp", &net.UDPAddr{IP: net.IPv4(10, 5, 0, 2)}, &net.UDPAddr{IP: net.IPv4(10, 5, 0, 1), Port: datapath.NamesPort})
 		})
