@@ -128,8 +128,9 @@ func (d *daemon) run(ctx context.Context) {
 			d.log.WithField("duration", time.Since(start)).Info("recovered, serving")
 			break
 		}
+		fresh := d.failed(err) // first: whoever is refused finds the reason in the status
 		d.mux.Ready(err)
-		if d.failed(err) {
+		if fresh {
 			d.log.WithError(err).Error("recovery failed; every call fails with this error until it is solved")
 		}
 		select {

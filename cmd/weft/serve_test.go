@@ -303,7 +303,6 @@ func TestServeDamagedDatabase(t *testing.T) {
 	if text := fmt.Sprint(m["Err"]); status != 500 || !strings.Contains(text, db) || m["Err"] != m["Error"] {
 		t.Errorf("Leave: %d %v", status, m)
 	}
-	p.says(t, "recovery failed") // the status and the log follow the answer
 	if d := p.status(t); d.Phase != "failed" || !strings.Contains(d.Error, db) {
 		t.Errorf("status: %+v", d)
 	}
@@ -355,10 +354,10 @@ func TestServeUnusableSettings(t *testing.T) {
 			t.Errorf("%s: %s", method, text)
 		}
 	}
-	p.says(t, "recovery failed") // the status and the log follow the answer
 	if d := p.status(t); d.Phase != "failed" || !strings.Contains(d.Error, "SCOPE=") {
 		t.Errorf("status: %s, %s", d.Phase, d.Error)
 	}
+	p.says(t, "recovery failed")
 	if n := strings.Count(p.said(), "recovery failed"); n != 1 || !strings.Contains(p.said(), "GOSSIP_PORT=") {
 		t.Errorf("it is logged %d times", n)
 	}
@@ -513,7 +512,6 @@ func TestServeInstances(t *testing.T) {
 	if text := fmt.Sprint(m["Err"]); status != 500 || !strings.Contains(text, "instance local runs already") || !strings.Contains(text, local.dir) || !strings.Contains(text, "INSTANCE=") {
 		t.Errorf("a second process of an instance: %d %v", status, m)
 	}
-	twin.says(t, "recovery failed") // the status has it by then
 	if d := twin.status(t); d.Phase != "failed" || !strings.Contains(d.Error, "INSTANCE=") {
 		t.Errorf("its status: %s %s", d.Phase, d.Error)
 	}
