@@ -32,6 +32,9 @@ func TestLogs(t *testing.T) {
 	if out, _ := ask("-n", "1"); strings.Count(out, "\n") != 1 {
 		t.Errorf("-n 1:\n%s", out)
 	}
+	if out, code := ask("-n", "0"); code != 0 || out != "" {
+		t.Errorf("-n 0: exit code %d:\n%s", code, out)
+	}
 
 	var out synced
 	ctx, stop := context.WithCancel(t.Context())
