@@ -83,6 +83,30 @@ func TestDividedReturnsForBlocks(t *testing.T) {
 	}
 }
 
+// TestDividedRemovedApart: two hosts remove a network while they are cut off from each other. The one that has it again
+// gets all addresses.
+func TestDividedRemovedApart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 3)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			part: beta
+			alpha: unpool P -> ok
+			beta: unpool P -> ok`)
+		time.Sleep(5 * time.Minute)
+		l.part()
+		time.Sleep(3 * time.Minute)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P`)
+		time.Sleep(3 * time.Minute)
+		if n := blocks.Size(all[0].blocksOf(div24).Of("id-alpha")); n != 254 {
+			t.Errorf("alpha has %d addresses, want 254", n)
+		}
+	})
+}
+
 // TestDividedLeaveFromBackup: a host that comes back from a backup and removes the network does not give back a single
 // address that it has given to a third host since.
 func TestDividedLeaveFromBackup(t *testing.T) {

@@ -92,7 +92,8 @@ func (l *Ledger) greet(ctx context.Context) error {
 			l.met = nil // the next request compares again: the host may have taken over blocks
 		} else if l.met != nil {
 			l.met[id] = name
-			l.news = l.news || l.saved.Left && a.Uses // it needs the blocks that this host still has
+			// It needs the blocks that this host still has, or both have left, and one gets them all.
+			l.news = l.news || l.saved.Left && (a.Uses || len(l.saved.Map.Of(l.host)) > 0)
 		}
 		l.mu.Unlock()
 		if err != nil {
