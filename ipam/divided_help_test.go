@@ -174,7 +174,7 @@ func (s *site) network(subnet, aux string) (pool, got string) {
 	}
 	s.do("gw " + pool)
 	got = s.do("addr " + pool + " " + aux)
-	time.Sleep(time.Second) // the driver looks for others with the network
+	time.Sleep(s.hello / 2) // the driver looks for others with the network; they wait for hello
 	s.creating.Store(false)
 	return pool, got
 }
