@@ -584,6 +584,24 @@ func TestVetElsewhere(t *testing.T) {
 	}
 }
 
+// TestLateAdvertisement: between RequestAddress and CreateEndpoint, an advertisement arrives in which another
+// host has the address. A shared space knows better: that host has released it since.
+func TestLateAdvertisement(t *testing.T) {
+	for space, granted := range map[string]bool{"blue/": true, "blue/x": true, "/": false, "": false} {
+		t.Run("space "+space, func(t *testing.T) {
+			r, c := newSpanningRig(t)
+			r.d.ipam.Source = func(netip.Prefix) (netip.Prefix, string) { return netip.Prefix{}, space }
+			r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
+			c.elsewhere = map[netip.Addr]string{netip.MustParseAddr("10.1.0.2"): "two"}
+			if body := createEndpoint(net1, ep1, "10.1.0.2/24", ""); granted {
+				r.must("CreateEndpoint", body)
+			} else {
+				r.refused("CreateEndpoint", body, "10.1.0.2 is in use on host two")
+			}
+		})
+	}
+}
+
 // TestSameMACElsewhere: a container on another host has the MAC address that weft would derive for an address here.
 func TestSameMACElsewhere(t *testing.T) {
 	r, c := newSpanningRig(t)

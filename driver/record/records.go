@@ -63,6 +63,9 @@ type Subnet struct {
 	Aux   map[string]netip.Prefix `json:",omitempty"`
 }
 
+// Shared reports whether the addresses come from a space that this host shares with others.
+func (s Subnet) Shared() bool { return s.Space != "" && s.Space[0] != '/' }
+
 // RouterName is the name under which Aux has the containers' gateway of a family, if that is another station than Gateway.
 // Users type the first word. Earlier releases stored that alone and ignored it, and their networks keep their gateway.
 func RouterName(f Family) string {
