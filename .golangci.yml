@@ -1,4 +1,4 @@
-# The architecture (docs/architecture.md) is enforced here, not by memory.
+# The architecture (docs/design/overview.md) is enforced here, not by memory.
 version: "2"
 
 run:

@@ -17,7 +17,7 @@ import (
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	for _, pattern := range []string{"../*.md", "*.md", "adr/*.md"} {
+	for _, pattern := range []string{"../*.md", "*.md", "adr/*.md", "design/*.md"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)
@@ -56,6 +56,34 @@ func TestWidth(t *testing.T) {
 				t.Errorf("%s:%d: %d columns, at most %d", page, i+1, n, limit)
 			}
 			printed = printed || code && strings.HasPrefix(l, "$ ")
+		}
+	}
+}
+
+// TestShort: the manual stays short, and the book keeps to twelve chapters.
+func TestShort(t *testing.T) {
+	words, chapters := 0, 0
+	for page, text := range pages(t) {
+		switch dir := filepath.Dir(page); {
+		case dir == "docs" || page == "README.md":
+			words += len(strings.Fields(text))
+		case dir == "docs/design":
+			chapters++
+		}
+	}
+	if words > 22000 || chapters > 12 {
+		t.Errorf("the manual has %d words and the book %d chapters; at most 22000 and 12", words, chapters)
+	}
+}
+
+// TestPaths: the files and packages that pages name in backticks exist.
+func TestPaths(t *testing.T) {
+	path := regexp.MustCompile("`((?:cmd|contrib|docs|driver|e2e|examples|hack|internal|ipam|overlay)/[a-z0-9_./-]+)`")
+	for page, text := range pages(t) {
+		for _, m := range path.FindAllStringSubmatch(text, -1) {
+			if _, err := os.Stat(filepath.Join("..", m[1])); err != nil {
+				t.Errorf("%s: there is no %s", page, m[1])
+			}
 		}
 	}
 }

@@ -15,21 +15,21 @@ import (
 	"github.com/weftnet/weft/internal/overview"
 )
 
-// TestCodes: doctor.md has everything that can be wrong, in the program's words.
+// TestCodes: commands.md has everything that can be wrong, in the program's words.
 func TestCodes(t *testing.T) {
-	_, table, _ := strings.Cut(read(t, "doctor.md"), "\n|---|---|---|---|---|")
+	_, table, _ := strings.Cut(read(t, "commands.md"), "| what is wrong |\n")
 	for _, k := range health.Kinds() {
-		row := fmt.Sprintf("\n| `%s` | %s | %s | %s | %s |\n", k.Code, k.Severity, k.Title, k.Follows, k.Do)
+		row := fmt.Sprintf("\n| `%s` | %s | %s |\n", k.Code, k.Severity, k.Title)
 		if !strings.Contains(table, row) {
-			t.Errorf("doctor.md lacks%s", row)
+			t.Errorf("commands.md lacks%s", row)
 		}
 	}
 	if rows := strings.Count(table, "\n| `"); rows != len(health.Kinds()) {
-		t.Errorf("doctor.md has %d codes, and the program %d", rows, len(health.Kinds()))
+		t.Errorf("commands.md has %d codes, and the program %d", rows, len(health.Kinds()))
 	}
 }
 
-// TestDoctorSample: doctor.md shows what the command prints.
+// TestDoctorSample: commands.md shows a finding as the command prints it.
 func TestDoctorSample(t *testing.T) {
 	vtep := netip.MustParseAddr("192.168.1.12")
 	p := doctor.Plugin{Host: overview.Empty(), Files: survey.Files{Open: 40, Limit: 1024}, Bytes: 1 << 40, Inodes: 1 << 20, Paths: map[netip.Addr]int{vtep: 1400}}
@@ -48,7 +48,8 @@ func TestDoctorSample(t *testing.T) {
 	if err := f.Document().Print(&out); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(read(t, "doctor.md"), "\n$ weft doctor\n"+out.String()+"```\n") {
-		t.Errorf("doctor.md shows something else than\n%s", &out)
+	_, sample, _ := strings.Cut(read(t, "commands.md"), "\n$ weft doctor\n")
+	if sample, _, _ = strings.Cut(sample, "```"); sample == "" || !strings.Contains(out.String(), sample) {
+		t.Errorf("commands.md shows something else than\n%s", &out)
 	}
 }

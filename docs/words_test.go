@@ -67,7 +67,7 @@ func TestDockerfile(t *testing.T) {
 	if version == nil || !strings.Contains(dockerfile, "FROM golang:"+version[1]+"-bookworm ") {
 		t.Fatalf("the Dockerfile builds with another Go than that of go.mod, %v", version)
 	}
-	for _, page := range []string{"../README.md", "release.md"} {
+	for _, page := range []string{"../README.md", "../CONTRIBUTING.md"} {
 		if !strings.Contains(read(t, page), "[Go "+version[1]+"](") {
 			t.Errorf("%s asks for another Go than that of go.mod, %s", page, version[1])
 		}
@@ -124,8 +124,8 @@ func TestParityAsserted(t *testing.T) {
 	}
 	used := map[string]bool{}
 	for line, rest := range lines {
-		if !strings.Contains(rest, "(20.10)") && !strings.Contains(rest, "(28)") || strings.Contains(line, "start of a container on twenty") {
-			continue // that one is measured, and says so
+		if !strings.Contains(rest, "(20.10)") && !strings.Contains(rest, "(28)") {
+			continue
 		}
 		found := false
 		for begin := range asserted {

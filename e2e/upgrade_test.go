@@ -22,7 +22,7 @@ import (
 const lastRelease = "3d8bfdb"
 
 // TestUpgrade installs the last release from a registry, upgrades it under running containers, goes back
-// and returns, with the commands of the README and docs/upgrade.md.
+// and returns, with the commands of docs/install.md.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, nil)
@@ -32,7 +32,7 @@ func TestUpgrade(t *testing.T) {
 	e.publish(t, hub+"/weft:1.0.0", releasetest.Bundle(t, lastRelease))
 	e.publish(t, hub+"/weft:1.1.0", e.build(t, "1.1.0"))
 	begin := time.Now()
-	e.typed(t, "../README.md", "docker plugin install", hub, "1.0.0")
+	e.typed(t, "../docs/install.md", "docker plugin install", hub, "1.0.0")
 	e.waitPlugin(t)
 	note("installed from a registry in %v", time.Since(begin).Round(100*time.Millisecond))
 
@@ -54,7 +54,7 @@ func TestUpgrade(t *testing.T) {
 		}
 		held := startStream(t, e.lan.client, host4+":8080")
 		begin := time.Now()
-		e.typed(t, "../docs/upgrade.md", "docker plugin upgrade", hub, next)
+		e.typed(t, "../docs/install.md", "docker plugin upgrade", hub, next)
 		e.waitPlugin(t)
 		took := time.Since(begin)
 		was.Version = map[string]string{"1.1.0": "1.1.0", "1.0.0": first}[next]

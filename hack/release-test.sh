@@ -24,7 +24,7 @@ VERSION=v1.2.0 ARCHES=amd64 SIGN_KEY=$dir/key hack/release.sh "$dir/out" >"$dir/
 [ -d "$dir/out/1.1.0" ] || bad "the earlier release is gone"
 cd "$dir/out/1.2.0"
 
-# The commands of docs/release.md.
+# The commands of docs/install.md.
 minisign -Vm SHA256SUMS -p "$dir/key.pub"
 sha256sum --check --quiet --ignore-missing SHA256SUMS
 echo >>weft_1.2.0_amd64.deb

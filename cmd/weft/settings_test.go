@@ -116,7 +116,7 @@ func serveOnce(t *testing.T, env map[string]string) string {
 	return out.String()
 }
 
-// TestGossipPortDefault checks the default port given in options.md and upgrade.md.
+// TestGossipPortDefault checks the default port given in options.md and install.md.
 func TestGossipPortDefault(t *testing.T) {
 	for scope, want := range map[string]uint16{"": 7947, "local": 7947, "global": 7948} {
 		s := settings{scope: scope}
