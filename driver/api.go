@@ -7,6 +7,7 @@ import (
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
+	"github.com/weftnet/weft/driver/request"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -47,3 +48,9 @@ func (d *Driver) Register(m *plugin.Mux) {
 func accept[Req any](context.Context, Req) (plugin.Empty, error) { return plugin.Empty{}, nil }
 
 func (d *Driver) modes() []string { return slices.Collect(maps.Keys(d.backends)) }
+
+// endpointInfo answers without any work: the engine asks once for every endpoint of a starting
+// container, and ignores the answer.
+func (d *Driver) endpointInfo(_ context.Context, req wire.InfoRequest) (plugin.EndpointInfoResponse, error) {
+	return plugin.EndpointInfoResponse{Value: map[string]any{}}, request.CheckIDs(req.NetworkID, req.EndpointID)
+}

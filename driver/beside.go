@@ -163,3 +163,15 @@ func (d *Driver) tellAllMates(ctx context.Context) {
 		d.tellMates(ctx, sandbox)
 	}
 }
+
+// sandboxOf returns the container's sandbox, as named by Join.
+func (d *Driver) sandboxOf(networkID, endpointID string) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if n := d.networks[networkID]; n != nil {
+		if e := n.endpoints[endpointID]; e != nil {
+			return e.sandbox
+		}
+	}
+	return ""
+}

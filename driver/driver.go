@@ -200,29 +200,37 @@ func (d *Driver) known(id string) (rec record.Network, ok bool) {
 // find returns the network with the ID, locked for reading, or nil, and the function that unlocks
 // it.
 func (d *Driver) find(id string) (n *network, unlock func()) {
-	return d.findBy(id, (*sync.RWMutex).RLock, (*sync.RWMutex).RUnlock)
+	return d.findBy(id, (*sync.RWMutex).RLocker)
 }
 
 // findAlone is find for a change of all endpoints: it locks the network for writing.
 func (d *Driver) findAlone(id string) (n *network, unlock func()) {
-	return d.findBy(id, (*sync.RWMutex).Lock, (*sync.RWMutex).Unlock)
+	return d.findBy(id, func(mu *sync.RWMutex) sync.Locker { return mu })
 }
 
-func (d *Driver) findBy(id string, lock, unlock func(*sync.RWMutex)) (*network, func()) {
+func (d *Driver) findBy(id string, locker func(*sync.RWMutex) sync.Locker) (*network, func()) {
 	d.mu.Lock()
 	n := d.networks[id]
 	d.mu.Unlock()
-	if n == nil {
-		return nil, func() {}
+	if n != nil {
+		if lock := locker(&n.mu); d.lockNetwork(n, lock) {
+			return n, lock.Unlock
+		}
 	}
-	lock(&n.mu)
+	return nil, func() {}
+}
+
+// lockNetwork takes lock, which is n.mu for reading or for writing. If the network was deleted meanwhile, it unlocks
+// it again and returns false.
+func (d *Driver) lockNetwork(n *network, lock sync.Locker) bool {
+	lock.Lock()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.networks[id] != n || n.doomed { // deleted meanwhile
-		unlock(&n.mu)
-		return nil, func() {}
+	if d.networks[n.rec.ID] != n || n.doomed {
+		lock.Unlock()
+		return false
 	}
-	return n, func() { unlock(&n.mu) }
+	return true
 }
 
 // lock returns the endpoint with the ID, locked, or nil. The network is locked for reading.

@@ -117,15 +117,3 @@ func (d *Driver) yield(e *endpoint, taker string) (ok bool) {
 	e.yields = taker != ""
 	return true
 }
-
-// sandboxOf returns the container's sandbox, as named by Join.
-func (d *Driver) sandboxOf(networkID, endpointID string) string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if n := d.networks[networkID]; n != nil {
-		if e := n.endpoints[endpointID]; e != nil {
-			return e.sandbox
-		}
-	}
-	return ""
-}

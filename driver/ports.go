@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"slices"
 
+	wire "github.com/docker/go-plugins-helpers/network"
+
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // release frees ports that no record contains, and returns cause joined with any further error.
@@ -107,4 +110,40 @@ func (d *Driver) revoke(ctx context.Context, n *network, e *endpoint) error {
 	err := d.settle(ctx, e, rec)
 	d.shareOne(n, e)
 	return err
+}
+
+func (d *Driver) handleProgram(ctx context.Context, req plugin.ProgramExternalRequest) (plugin.Empty, error) {
+	freed, err := d.revokeJoined(ctx, req.NetworkID, req.EndpointID)
+	took := false
+	if err == nil {
+		took, err = d.takeOver(ctx, req.NetworkID, req.EndpointID)
+	}
+	if err == nil {
+		err = d.use(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
+			return d.program(ctx, n, e, req.Options)
+		})
+	}
+	if err != nil {
+		ctx, cancel := cleanup(ctx)
+		defer cancel()
+		if took {
+			d.giveBack(ctx, req.EndpointID, d.sandboxOf(req.NetworkID, req.EndpointID))
+		}
+		for _, o := range freed {
+			err = join(err, d.end(o.Network, o.ID, func(n *network, e *endpoint) error { return d.program(ctx, n, e, req.Options) }))
+		}
+	}
+	if err == nil {
+		d.tellMates(ctx, d.sandboxOf(req.NetworkID, req.EndpointID))
+	}
+	return plugin.Empty{}, err
+}
+
+func (d *Driver) handleRevoke(ctx context.Context, req wire.RevokeExternalConnectivityRequest) (plugin.Empty, error) {
+	sandbox := d.sandboxOf(req.NetworkID, req.EndpointID)
+	err := d.end(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
+		return d.revoke(ctx, n, e)
+	})
+	d.giveBack(ctx, req.EndpointID, sandbox)
+	return plugin.Empty{}, err
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/driver/request"
 	"github.com/weftnet/weft/driver/unclaimed"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/plugin"
@@ -41,24 +40,21 @@ func (d *Driver) Vouch(network string, addrs []netip.Addr) {
 // Adopt makes the record of a running container's endpoint again. req has all that the engine knows of it, and sandbox
 // is the container's.
 func (d *Driver) Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sandbox string) error {
-	if err := request.CheckIDs(req.NetworkID, req.EndpointID); err != nil {
+	r, err := d.parseEndpoint(req)
+	switch {
+	case r.repeated:
+		return nil // it has a record, whatever its options are
+	case err != nil:
 		return err
 	}
-	addrs, err := request.Addresses(req.Interface)
-	if err != nil || d.Has(req.NetworkID, req.EndpointID) {
-		return err
-	}
-	if _, err := d.newEndpoint(ctx, req, addrs, d.adoptEndpoint); err != nil {
+	if err := d.restoreEndpoint(ctx, r); err != nil {
 		return err
 	}
 	err = d.use(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
 		if err := d.arrive(ctx, n, e, sandbox); err != nil {
 			return err
 		}
-		d.mu.Lock()
-		e.joined = true
-		d.regroup(e, sandbox)
-		d.mu.Unlock()
+		d.markJoined(e, sandbox)
 		return nil
 	})
 	if err == nil {
@@ -78,10 +74,7 @@ func (d *Driver) Publish(ctx context.Context, req plugin.ProgramExternalRequest,
 	var had, have []record.PublishedPort
 	err = d.use(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
 		had = e.rec.Ports
-		if err := d.expose(ctx, n, e, req.Options); err != nil {
-			return err
-		}
-		return d.programJoined(ctx, n, e, e.sandbox, req.Options)
+		return d.openJoinPorts(ctx, n, e, e.sandbox, req.Options)
 	})
 	if err == nil && exit {
 		_, err = d.handleProgram(ctx, req)
@@ -126,6 +119,22 @@ func (d *Driver) Unchecked(ctx context.Context, endpoints []string) (bool, error
 		found = found || ok && known[v.Master]
 	}
 	return found, nil
+}
+
+// restoreEndpoint takes the steps of handleCreateEndpoint that apply to an endpoint whose addresses are in use already.
+func (d *Driver) restoreEndpoint(ctx context.Context, r endpointRequest) error {
+	if err := d.applyDHCPSettings(ctx, r.netRec, &r.rec); err != nil {
+		return err
+	}
+	unlock, err := d.lockForEndpoint(r.n, r.rec)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := d.completeEndpoint(r.n, &r.rec); err != nil {
+		return err
+	}
+	return d.adoptEndpoint(ctx, r.n, r.rec)
 }
 
 // adoptEndpoint is createEndpoint for an endpoint whose link is in its container. If it fails, the link stays.

@@ -1,0 +1,336 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	wire "github.com/docker/go-plugins-helpers/network"
+
+	"github.com/weftnet/weft/driver/mode"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/request"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/plugin"
+)
+
+// handleCreateEndpoint parses the request, consults the LAN and the IPAM without a lock, because they may be slow,
+// and then locks the network to complete the record and create the endpoint.
+func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndpointRequest) (wire.CreateEndpointResponse, error) {
+	var none wire.CreateEndpointResponse
+	r, err := d.parseEndpoint(req)
+	if err != nil {
+		return none, err
+	}
+	if !r.repeated {
+		if err := d.prepareAddresses(ctx, r); err != nil {
+			return none, err
+		}
+	}
+	if err := d.applyDHCPSettings(ctx, r.netRec, &r.rec); err != nil {
+		return none, err
+	}
+	unlock, err := d.lockForEndpoint(r.n, r.rec)
+	if err != nil {
+		return none, err
+	}
+	defer unlock()
+	if err := d.completeEndpoint(r.n, &r.rec); err != nil {
+		return none, err
+	}
+	return request.EndpointAnswer(req, r.rec), d.createEndpoint(ctx, r.n, r.rec)
+}
+
+// endpointRequest is a parsed CreateEndpoint request.
+type endpointRequest struct {
+	n           *network        // not locked
+	netRec      record.Network  // a copy of n.rec, for use until n is locked
+	rec         record.Endpoint // the new endpoint
+	dhcpOptions map[string]string
+	repeated    bool // the network already has an endpoint with this ID
+}
+
+// parseEndpoint looks up the network of a request and parses the request.
+func (d *Driver) parseEndpoint(req plugin.CreateEndpointRequest) (r endpointRequest, err error) {
+	if err := request.CheckIDs(req.NetworkID, req.EndpointID); err != nil {
+		return r, err
+	}
+	d.mu.Lock()
+	if n := d.networks[req.NetworkID]; n != nil && !n.doomed {
+		r = endpointRequest{n: n, netRec: n.rec, repeated: n.endpoints[req.EndpointID] != nil}
+	}
+	d.mu.Unlock()
+	if r.n == nil {
+		return r, unknownNetwork(req.NetworkID)
+	}
+	r.rec, r.dhcpOptions, err = request.Endpoint(r.netRec, r.n.traits, req)
+	return r, err
+}
+
+// prepareAddresses probes the LAN for the addresses of a new endpoint, because another IPAM has not done so. Then it
+// passes the user's MAC address and DHCP options to the IPAM, which may ask the DHCP server. No lock is held.
+func (d *Driver) prepareAddresses(ctx context.Context, r endpointRequest) error {
+	lan, mac := r.n.traits.LAN, r.rec.MAC
+	if lan != "" {
+		for _, a := range r.rec.Addrs {
+			if err := d.vet(ctx, r.n, a.Addr()); err != nil {
+				return err
+			}
+		}
+	}
+	if r.n.traits.ParentMAC {
+		mac = datapath.MAC{} // the endpoint cannot choose it
+	}
+	if mac == (datapath.MAC{}) && r.dhcpOptions == nil {
+		return nil
+	}
+	for _, a := range r.rec.Addrs {
+		s, _ := r.netRec.Subnet(a.Addr())
+		if err := d.ipam.Restation(ctx, lan, s.Pool, a.Addr(), mac, r.dhcpOptions); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lockForEndpoint locks a network for a new endpoint, or returns an error if it was deleted meanwhile. The lock is a
+// read lock, unless the endpoint is the first with its combination of groups: that changes the policy elements of all
+// containers.
+func (d *Driver) lockForEndpoint(n *network, rec record.Endpoint) (unlock func(), err error) {
+	lock := n.mu.RLocker()
+	ok := d.lockNetwork(n, lock)
+	if ok && !n.table.Load().Knows(rec.Groups) {
+		lock.Unlock()
+		lock = &n.mu
+		ok = d.lockNetwork(n, lock)
+	}
+	if !ok {
+		return nil, unknownNetwork(rec.Network)
+	}
+	return lock.Unlock, nil
+}
+
+// completeEndpoint adds the addresses that weft chooses to a record, and checks it against the current state of the
+// network. The network is locked.
+func (d *Driver) completeEndpoint(n *network, rec *record.Endpoint) error {
+	if err := n.table.Load().Room(rec.Groups); err != nil {
+		return err
+	}
+	if n.rec.Options.NoAntispoof && n.antispoof == "" && len(rec.Sender.Addrs)+len(rec.Sender.MACs) > 0 {
+		return errors.New("endpoint option allowed_addresses: has no effect, because the network has antispoof=false; remove it")
+	}
+	d.tellIfName(*rec)
+	if a := n.rec.Derived(rec.Addr(record.IPv4)); a.IsValid() && !rec.Addr(record.IPv6).IsValid() {
+		rec.Addrs = append(rec.Addrs, a)
+	}
+	if rec.MAC == (datapath.MAC{}) && !n.traits.ParentMAC {
+		rec.MAC = d.chooseMAC(n, *rec)
+	}
+	if !n.traits.Spans {
+		return nil
+	}
+	if err := d.checkService(n, *rec); err != nil {
+		return err
+	}
+	return d.checkOtherHosts(n, *rec)
+}
+
+// chooseMAC returns the MAC address of an endpoint for which the user gave none: the one that the IPAM assigned with
+// an IP address, or else the first derived one that no other container has.
+func (d *Driver) chooseMAC(n *network, rec record.Endpoint) datapath.MAC {
+	for _, a := range rec.Addrs {
+		s, _ := n.rec.Subnet(a.Addr())
+		if mac, ok := d.ipam.Station(n.traits.LAN, s.Pool, a.Addr()); ok {
+			return mac
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if e := n.endpoints[rec.ID]; e != nil { // a repeated call
+		return e.rec.MAC
+	}
+	for _, rec.MAC = range record.EndpointMACs(rec.ID, rec.Addrs) {
+		if n.traits.Spans {
+			if _, taken := d.farMAC(n, rec); taken {
+				continue
+			}
+		}
+		// An endpoint that has the IP address too does not count: addEndpoint evicts it, or fails.
+		if e := cmp.Or(n.holder(rec), d.neighbor(n, rec)); e == nil || e.rec.Shares(rec) {
+			break
+		}
+	}
+	return rec.MAC
+}
+
+// createEndpoint creates the links of an endpoint. The call may be repeated.
+func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endpoint) error {
+	rec.Created = d.now().UTC()
+	if n.traits.Spans {
+		rec.Timestamp, rec.MTU = d.cluster.Timestamp(), n.rec.MTU
+	}
+	e, fresh, err := d.addEndpoint(ctx, n, rec)
+	if err != nil {
+		return err
+	}
+	defer e.mu.Unlock()
+	if !fresh {
+		return d.recreate(ctx, n, e, rec)
+	}
+	first := !n.table.Load().Knows(rec.Groups) // then the network is locked for writing
+	if err = d.save(ctx, e, rec); err == nil && first {
+		err = d.remix(ctx, n)
+	}
+	if err == nil {
+		err = d.firstEndpoint(ctx, n, d.endpointState(n, e))
+	}
+	if err == nil && n.traits.Parent {
+		err = d.await(ctx, n, e.rec)
+	}
+	if err == nil {
+		err = ctx.Err() // the engine saw a failure and never deletes it
+	}
+	if err != nil {
+		ctx, cancel := cleanup(ctx)
+		defer cancel()
+		if err = join(err, d.removeEndpoints(ctx, n, e)); first {
+			err = join(err, d.remix(ctx, n))
+		}
+		return err
+	}
+	if n.traits.Spans {
+		d.shareOne(n, e)
+	}
+	d.assign(n.rec, e.rec)
+	return nil
+}
+
+// addEndpoint adds an endpoint to the table, locked, before anything is written. If the ID exists
+// already, addEndpoint returns that endpoint, also locked.
+func (d *Driver) addEndpoint(ctx context.Context, n *network, rec record.Endpoint) (e *endpoint, fresh bool, err error) {
+	if err = d.makeRoom(ctx, n, rec.ID); err != nil {
+		return nil, false, err
+	}
+	for range 8 { // each round removes one conflicting endpoint
+		d.mu.Lock()
+		old, holder := n.endpoints[rec.ID], n.holder(rec)
+		if old == nil && holder == nil {
+			if other := d.elsewhere(rec); other != nil {
+				defer d.mu.Unlock()
+				return nil, false, fmt.Errorf("endpoint %s: network %s has it; connect the container to this one by an endpoint of its own", record.Short(rec.ID), record.Short(other.rec.Network))
+			}
+			if other := d.neighbor(n, rec); other != nil { // created since the probe
+				defer d.mu.Unlock()
+				return nil, false, held(other, rec)
+			}
+			e := &endpoint{rec: rec}
+			e.mu.Lock()
+			n.enter(e)
+			d.mu.Unlock()
+			return e, true, nil
+		}
+		d.mu.Unlock()
+		if old != nil {
+			if e := d.lock(n, rec.ID); e != nil {
+				return e, false, nil
+			}
+			err = d.finish(ctx, n, old)
+		} else {
+			err = d.evict(ctx, n, holder, rec)
+		}
+		if err != nil {
+			return nil, false, err
+		}
+	}
+	return nil, false, fmt.Errorf("endpoint %s: other endpoints keep taking its address; try again", record.Short(rec.ID))
+}
+
+// firstEndpoint creates s. For the first endpoint of this process, it also installs the hook: at
+// boot, weft starts before the engine sets FORWARD to DROP, when no hook seems necessary. The
+// engine has done so by the time it starts containers, and these should not wait for the next
+// reconciliation. Later endpoints skip this and need not read other programs' rules.
+func (d *Driver) firstEndpoint(ctx context.Context, n *network, s datapath.State) error {
+	s.Hook = !d.hooked.Load() && n.state.Hook
+	if err := d.ensureOn(ctx, n, s); err != nil {
+		return err
+	}
+	if s.Hook {
+		d.hooked.Store(true)
+	}
+	return nil
+}
+
+// ensureOn creates the kernel objects of an endpoint. If another program has deleted and recreated
+// the parent since the last reconciliation, ensureOn repairs the network first, one call at a time.
+func (d *Driver) ensureOn(ctx context.Context, n *network, s datapath.State) error {
+	_, err := d.kernel.Ensure(ctx, s)
+	if !errors.Is(err, datapath.ErrAbsent) || !n.traits.Parent {
+		return err
+	}
+	n.repairing.Lock()
+	defer n.repairing.Unlock()
+	lines, merr := d.kernel.Ensure(ctx, d.networkState(n))
+	if merr != nil {
+		return join(err, merr)
+	}
+	for _, line := range lines {
+		d.log.WithField("network", n.rec.ID).Warn("repaired: " + line)
+	}
+	_, err = d.kernel.Ensure(ctx, s)
+	return err
+}
+
+// assign tells the IPAM which endpoint has the addresses.
+func (d *Driver) assign(n record.Network, e record.Endpoint) {
+	for _, a := range e.Addrs {
+		if s, ok := n.Subnet(a.Addr()); ok {
+			d.ipam.Assigned(d.traits(n).LAN, s.Pool, a.Addr(), e.ID, e.MAC)
+		}
+	}
+}
+
+// recreate answers a repeated call.
+func (d *Driver) recreate(ctx context.Context, n *network, e *endpoint, rec record.Endpoint) error {
+	if !slices.Equal(e.rec.Addrs, rec.Addrs) || e.rec.MAC != rec.MAC {
+		return fmt.Errorf("endpoint %s exists already with other addresses", record.Short(rec.ID))
+	}
+	return d.revive(ctx, n, e, e.rec.Sandbox)
+}
+
+// makeRoom deletes the network's other endpoints that the engine has finished with, if the mode
+// allows only one sub-interface until it is deleted. Others stay: they may have vanished with their
+// containers, and the kernel reports a conflict if they have not.
+func (d *Driver) makeRoom(ctx context.Context, n *network, id string) error {
+	if !n.traits.Alone {
+		return nil
+	}
+	d.mu.Lock()
+	others := maps.Clone(n.endpoints)
+	d.mu.Unlock()
+	delete(others, id)
+	for _, e := range others {
+		e.mu.Lock()
+		_, err := d.dismiss(ctx, n, e)
+		e.mu.Unlock()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// tellIfName logs once how older engines treat an interface name: weft cannot tell the engine's
+// version.
+func (d *Driver) tellIfName(e record.Endpoint) {
+	if e.IfName == "" || d.toldIfName.Swap(true) {
+		return
+	}
+	makes := "ignore it"
+	if prefix := (mode.Attachment{}).Named(e.IfName).Prefix; prefix != "" {
+		makes = fmt.Sprintf("name it %s and the first free number", prefix)
+	}
+	d.log.WithField("endpoint", e.ID).Warnf("interface name %s: engines before 29.8 %s (logged once)", e.IfName, makes)
+}

@@ -1,0 +1,138 @@
+package driver
+
+import (
+	"context"
+
+	wire "github.com/docker/go-plugins-helpers/network"
+
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/request"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/plugin"
+)
+
+func (d *Driver) handleDeleteEndpoint(ctx context.Context, req wire.DeleteEndpointRequest) (plugin.Empty, error) {
+	if err := request.CheckIDs(req.NetworkID, req.EndpointID); err != nil {
+		return plugin.Empty{}, err
+	}
+	sandbox := d.sandboxOf(req.NetworkID, req.EndpointID)
+	defer func() { // without holding the network's lock
+		d.giveBack(ctx, req.EndpointID, sandbox)
+		d.tellMates(ctx, sandbox)
+	}()
+	known, err := d.deleteEndpoint(ctx, req.NetworkID, req.EndpointID)
+	switch {
+	case !known:
+		err = d.deleteUnclaimed(ctx, req.EndpointID)
+	case err == nil: // it may have been the last one with its combination of groups
+		err = d.police(ctx, req.NetworkID, nil, false)
+	}
+	return plugin.Empty{}, err
+}
+
+// deleteEndpoint deletes an endpoint that has a record.
+func (d *Driver) deleteEndpoint(ctx context.Context, networkID, endpointID string) (known bool, err error) {
+	n, unlock := d.find(networkID)
+	defer unlock()
+	if n == nil {
+		return false, nil
+	}
+	d.mu.Lock()
+	e := n.endpoints[endpointID]
+	d.mu.Unlock()
+	if e == nil {
+		return false, nil
+	}
+	d.linger(n, endpointID)
+	if d.later(n, endpointID) {
+		return true, nil
+	}
+	return true, d.finish(ctx, n, e)
+}
+
+// finish removes an endpoint, including one whose removal failed before.
+func (d *Driver) finish(ctx context.Context, n *network, e *endpoint) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	d.mu.Lock()
+	there := n.endpoints[e.rec.ID] == e
+	d.mu.Unlock()
+	if !there {
+		return nil
+	}
+	return d.removeEndpoints(ctx, n, e)
+}
+
+// removeEndpoints removes endpoints of a network from the kernel, then from the store. Each is
+// locked, or the network for writing. One call deletes all links, so that the kernel's waits run in
+// parallel.
+func (d *Driver) removeEndpoints(ctx context.Context, n *network, list ...*endpoint) error {
+	var all datapath.State
+	d.mu.Lock()
+	for _, e := range list {
+		e.doomed = true
+		all.Add(d.endpointState(n, e))
+	}
+	d.mu.Unlock()
+	if !all.Empty() {
+		if err := d.kernel.Remove(ctx, all.Without(datapath.State{})); err != nil {
+			return err
+		}
+	}
+	for _, e := range list {
+		if err := d.forget(ctx, n, e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// forget deletes the record of an endpoint that has no kernel objects left.
+func (d *Driver) forget(ctx context.Context, n *network, e *endpoint) error {
+	if err := d.eps.Delete(ctx, record.EndpointKey(n.rec.ID, e.rec.ID)); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	n.strike(e)
+	d.regroup(e, "")
+	d.mu.Unlock()
+	d.shareOne(n, e)
+	return nil
+}
+
+// evict deletes an endpoint that has an address of rec, or returns an error if it is in use.
+func (d *Driver) evict(ctx context.Context, n *network, e *endpoint, rec record.Endpoint) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	ended, err := d.dismiss(ctx, n, e)
+	if err == nil && !ended {
+		return held(e, rec)
+	}
+	return err
+}
+
+// dismiss deletes an endpoint that the engine has evidently forgotten, and reports whether it is
+// gone. This is an endpoint whose link is gone, one that an interrupted CreateEndpoint left (loaded
+// at the start and never joined), or one that has left while its link blocks others. The endpoint
+// is locked.
+func (d *Driver) dismiss(ctx context.Context, n *network, e *endpoint) (ended bool, err error) {
+	d.mu.Lock()
+	there, done := n.endpoints[e.rec.ID] == e, e.rec.Left || e.doomed
+	d.mu.Unlock()
+	switch {
+	case there && done && n.traits.Alone:
+		return true, d.removeEndpoints(ctx, n, e)
+	case !there || done:
+		return true, nil // done meanwhile
+	}
+	have, err := d.kernel.Owned(ctx)
+	if err != nil {
+		return false, err
+	}
+	if at := n.place(have, e.rec); at == inContainer || at == onHost && (e.joined || !e.loaded) {
+		return false, nil
+	}
+	d.log.WithField("network", n.rec.ID).WithField("endpoint", e.rec.ID).
+		Warnf("forgotten: nobody uses its link any more, and its address %s is given out again", e.rec.Addresses())
+	return true, d.removeEndpoints(ctx, n, e)
+}

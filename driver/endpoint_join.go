@@ -1,0 +1,167 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+
+	wire "github.com/docker/go-plugins-helpers/network"
+
+	"github.com/weftnet/weft/driver/request"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/plugin"
+)
+
+// handleJoin connects an endpoint to its container, and tells the engine which interface, gateways and routes to set up.
+func (d *Driver) handleJoin(ctx context.Context, req plugin.JoinRequest) (plugin.JoinResponse, error) {
+	var resp plugin.JoinResponse
+	ports, err := plugin.ParsePortMap(req.Options)
+	if err != nil {
+		return resp, err
+	}
+	if err := request.CheckIDs(req.NetworkID, req.EndpointID); err != nil {
+		return resp, err
+	}
+	if len(ports) > 0 { // first, because it locks the network for writing
+		if err := d.openAccess(ctx, req.NetworkID); err != nil {
+			return resp, err
+		}
+	}
+	err = d.use(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
+		if err := d.joinEndpoint(ctx, n, e, req); err != nil {
+			return err
+		}
+		at := d.backends[n.rec.Mode].Attach(n.rec, e.rec).Named(e.rec.IfName)
+		at.Routes = append(at.Routes, d.learntRoutes(e)...)
+		resp = request.JoinAnswer(at)
+		return nil
+	})
+	if err == nil {
+		d.tellMates(ctx, req.SandboxKey)
+	}
+	return resp, err
+}
+
+// joinEndpoint makes the changes of Join in the store and the kernel. The endpoint is locked.
+func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, req plugin.JoinRequest) error {
+	if e.rec.Left || e.gone {
+		if err := d.revive(ctx, n, e, req.SandboxKey); err != nil {
+			return err
+		}
+	}
+	if err := d.arrive(ctx, n, e, req.SandboxKey); err != nil {
+		return err
+	}
+	if err := d.openJoinPorts(ctx, n, e, req.SandboxKey, req.Options); err != nil {
+		return err
+	}
+	d.markJoined(e, req.SandboxKey)
+	d.tell(n, e)
+	return nil
+}
+
+// revive recreates the links of an endpoint that may have lost them, for a container.
+func (d *Driver) revive(ctx context.Context, n *network, e *endpoint, sandbox string) error {
+	rec, wasGone := e.rec, e.gone
+	if rec.Left { // it has no ports now
+		rec.Left, rec.Hairpin = false, false
+	}
+	rec.Sandbox = sandbox
+	d.mu.Lock()
+	if other := cmp.Or(n.holder(rec), d.neighbor(n, rec)); other != nil {
+		defer d.mu.Unlock()
+		return held(other, rec)
+	}
+	e.gone = false
+	n.enter(e)
+	d.mu.Unlock()
+	if err := d.become(ctx, n, e, rec, datapath.State{}); err != nil {
+		d.mu.Lock()
+		e.gone = wasGone
+		d.mu.Unlock()
+		return err
+	}
+	d.shareOne(n, e)
+	return nil
+}
+
+// arrive does the work of Join. On a parent, the link now belongs to the container, which gets a
+// route back to the host if the host needs to reach it. On a bridge, arrive only records the sandbox,
+// by which endpoints of one container know each other; see beside.go.
+func (d *Driver) arrive(ctx context.Context, n *network, e *endpoint, sandbox string) error {
+	rec := e.rec
+	if !n.traits.Parent {
+		if rec.Sandbox == sandbox {
+			return nil
+		}
+		rec.Sandbox = sandbox
+		return d.save(ctx, e, rec)
+	}
+	rec.Joined, rec.Sandbox, rec.Reach, rec.Host = true, sandbox, n.rec.Access, nil
+	if n.rec.Options.HostAccess {
+		var err error
+		if rec.Host, err = d.hostAddrs(ctx, n); err != nil {
+			return err
+		}
+	}
+	return d.become(ctx, n, e, rec, datapath.State{})
+}
+
+// openJoinPorts opens the published ports that do not wait for ProgramExternalConnectivity. The endpoint is locked.
+func (d *Driver) openJoinPorts(ctx context.Context, n *network, e *endpoint, sandbox string, options map[string]any) error {
+	if err := d.expose(ctx, n, e, options); err != nil {
+		return err
+	}
+	return d.programJoined(ctx, n, e, sandbox, options)
+}
+
+// markJoined notes in memory that the endpoint is in the sandbox. The endpoint is locked.
+func (d *Driver) markJoined(e *endpoint, sandbox string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e.joined = true
+	d.regroup(e, sandbox)
+}
+
+// handleLeave disconnects an endpoint from its container, and updates the container's other endpoints.
+func (d *Driver) handleLeave(ctx context.Context, req wire.LeaveRequest) (plugin.Empty, error) {
+	sandbox := d.sandboxOf(req.NetworkID, req.EndpointID)
+	err := d.end(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
+		return d.leave(ctx, n, e)
+	})
+	d.giveBack(ctx, req.EndpointID, sandbox)
+	d.tellMates(ctx, sandbox)
+	return plugin.Empty{}, err
+}
+
+// leave removes all but the link. The engine gives the name of the container's interface to the next one only if it finds
+// the interface there and moves it back.
+func (d *Driver) leave(ctx context.Context, n *network, e *endpoint) error {
+	if e.rec.Left {
+		return nil
+	}
+	all := d.endpointState(n, e)
+	stay := left(all)
+	if more := stay.Minus(all); !more.Empty() {
+		if _, err := d.kernel.Ensure(ctx, more); err != nil {
+			return err
+		}
+	}
+	if rest := all.Without(stay); !rest.Empty() {
+		if err := d.kernel.Remove(ctx, rest); err != nil {
+			return err
+		}
+	}
+	rec := e.rec
+	rec.Left, rec.Programmed, rec.Ports = true, false, nil
+	rec.Joined, rec.Reach, rec.Host, rec.Sandbox = false, false, nil, ""
+	d.mu.Lock()
+	e.joined, e.gone, e.beside, e.also = false, false, nil, nil
+	e.loaded = false // DeleteEndpoint follows
+	d.mu.Unlock()
+	err := d.settle(ctx, e, rec)
+	d.mu.Lock()
+	d.regroup(e, "")
+	d.mu.Unlock()
+	d.shareOne(n, e)
+	return err
+}
