@@ -112,22 +112,3 @@ func (d *Driver) learntRoutes(e *endpoint) []record.Route {
 	}
 	return filter(e.rec.Routes, func(r record.Route) bool { return !have[r.Destination] })
 }
-
-// AssignAll tells the IPAM the addresses of all endpoints, after a start.
-func (d *Driver) AssignAll() {
-	type some struct {
-		n    record.Network
-		here []record.Endpoint
-	}
-	var all []some
-	d.mu.Lock()
-	for _, n := range d.networks {
-		all = append(all, some{n.rec, n.holding()})
-	}
-	d.mu.Unlock()
-	for _, s := range all {
-		for _, e := range s.here {
-			d.assign(s.n, e)
-		}
-	}
-}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/weftnet/weft/driver/conflict"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/datapath"
 )
 
 // Expose gives this host addresses on a network that spans hosts, at most one per family, with or without
@@ -38,54 +37,6 @@ func (d *Driver) Expose(ctx context.Context, id string, addrs []netip.Prefix) er
 		return nil
 	}
 	return d.reshape(ctx, n, rec)
-}
-
-// reshape changes a network to rec: first the record, then the kernel. If the kernel fails, it restores both.
-// The network is locked for writing.
-func (d *Driver) reshape(ctx context.Context, n *network, rec record.Network) error {
-	old, before := n.rec, d.networkState(n)
-	err := d.saveNetwork(ctx, n, rec)
-	after := d.networkState(n)
-	if err == nil {
-		_, err = d.kernel.Ensure(ctx, d.withRemote(n, after))
-	}
-	if err == nil {
-		err = d.kernel.Remove(ctx, before.Without(after))
-	}
-	if err != nil {
-		ctx, cancel := cleanup(ctx)
-		defer cancel()
-		err = join(err, d.saveNetwork(ctx, n, old))
-		_, restore := d.kernel.Ensure(ctx, d.withRemote(n, before))
-		gone := after.Without(before)
-		gone.Hook = gone.Hook && !d.needsHook()
-		return join(err, restore, d.kernel.Remove(ctx, gone))
-	}
-	d.share(n)
-	return nil
-}
-
-// needsHook reports whether a network needs the hook, or a container without a record.
-func (d *Driver) needsHook() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, n := range d.networks {
-		if n.state.Hook && !n.doomed {
-			return true
-		}
-	}
-	return d.unowned.Links() > 0
-}
-
-// withRemote adds what leads to other hosts to a network's State: a bridge that gets another MAC address loses
-// its neighbor entries.
-func (d *Driver) withRemote(n *network, s datapath.State) datapath.State {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	s = s.Clip()
-	s.Add(n.remote)
-	s.Forward4 = false // see followOthers
-	return s
 }
 
 // hostEndpoint returns this host's own endpoint of a network, or an error if it cannot have these addresses.

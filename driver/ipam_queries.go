@@ -146,3 +146,22 @@ func (d *Driver) Elsewhere(p netip.Prefix) func(netip.Addr) (host string, ok boo
 	}
 	return nil
 }
+
+// AssignAll tells the IPAM the addresses of all endpoints, after a start.
+func (d *Driver) AssignAll() {
+	type some struct {
+		n    record.Network
+		here []record.Endpoint
+	}
+	var all []some
+	d.mu.Lock()
+	for _, n := range d.networks {
+		all = append(all, some{n.rec, n.holding()})
+	}
+	d.mu.Unlock()
+	for _, s := range all {
+		for _, e := range s.here {
+			d.assign(s.n, e)
+		}
+	}
+}

@@ -2,7 +2,6 @@ package mode
 
 import (
 	"net/netip"
-	"slices"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -50,18 +49,6 @@ func Station(n record.Network, e record.Endpoint) datapath.Station {
 	return datapath.Station{MAC: e.MAC, Addr4: e.Addr(record.IPv4), Addr6: e.Addr(record.IPv6)}
 }
 
-// Also returns the elements that let the endpoint send from addresses which its container has on other networks: an
-// answer leaves by the default route, whichever way the question came.
-func Also(n record.Network, e record.Endpoint, others []netip.Addr) (list []datapath.Element) {
-	if !Checked(n, e) {
-		return nil
-	}
-	for _, a := range others {
-		list = append(list, source(record.HostEnd(e.ID), a))
-	}
-	return list
-}
-
 func source(port string, a netip.Addr) datapath.Element {
 	return datapath.Element{Set: datapath.SetSources, Link: port, Net: single(a)}
 }
@@ -73,30 +60,4 @@ func interfaceID(p netip.Prefix, m datapath.MAC) netip.Addr {
 	a := p.Addr().As16()
 	copy(a[8:], []byte{m[0] ^ 2, m[1], m[2], 0xff, 0xfe, m[3], m[4], m[5]})
 	return netip.AddrFrom16(a)
-}
-
-// Beside returns the elements that make the endpoint answer clients on those LANs through the host.
-func Beside(e record.Endpoint, lans []netip.Prefix) (list []datapath.Element) {
-	for _, p := range lans {
-		if to := e.Addr(record.FamilyOf(p.Addr())); to.IsValid() {
-			list = append(list, datapath.Element{Set: datapath.SetBeside, Net: p, To: to})
-		}
-	}
-	return list
-}
-
-// Widest returns the prefixes without those inside others, the widest first.
-func Widest(all []netip.Prefix) (list []netip.Prefix) {
-	slices.SortFunc(all, func(a, b netip.Prefix) int {
-		if a.Bits() != b.Bits() {
-			return a.Bits() - b.Bits()
-		}
-		return a.Addr().Compare(b.Addr())
-	})
-	for _, p := range all {
-		if !slices.ContainsFunc(list, p.Overlaps) {
-			list = append(list, p)
-		}
-	}
-	return list
 }

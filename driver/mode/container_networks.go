@@ -1,0 +1,47 @@
+package mode
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// Also returns the elements that let the endpoint send from addresses which its container has on other networks: an
+// answer leaves by the default route, whichever way the question came.
+func Also(n record.Network, e record.Endpoint, others []netip.Addr) (list []datapath.Element) {
+	if !Checked(n, e) {
+		return nil
+	}
+	for _, a := range others {
+		list = append(list, source(record.HostEnd(e.ID), a))
+	}
+	return list
+}
+
+// Beside returns the elements that make the endpoint answer clients on those LANs through the host.
+func Beside(e record.Endpoint, lans []netip.Prefix) (list []datapath.Element) {
+	for _, p := range lans {
+		if to := e.Addr(record.FamilyOf(p.Addr())); to.IsValid() {
+			list = append(list, datapath.Element{Set: datapath.SetBeside, Net: p, To: to})
+		}
+	}
+	return list
+}
+
+// Widest returns the prefixes without those inside others, the widest first.
+func Widest(all []netip.Prefix) (list []netip.Prefix) {
+	slices.SortFunc(all, func(a, b netip.Prefix) int {
+		if a.Bits() != b.Bits() {
+			return a.Bits() - b.Bits()
+		}
+		return a.Addr().Compare(b.Addr())
+	})
+	for _, p := range all {
+		if !slices.ContainsFunc(list, p.Overlaps) {
+			list = append(list, p)
+		}
+	}
+	return list
+}

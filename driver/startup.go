@@ -1,0 +1,129 @@
+package driver
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// Recover reads the records and makes the kernel match them. It must run before the first call. It
+// does not turn on IP forwarding: the plugin starts before the engine sets up its own networks, and
+// an engine that finds forwarding on does not set FORWARD to DROP.
+func (d *Driver) Recover(ctx context.Context) error {
+	if err := d.load(ctx); err != nil {
+		return err
+	}
+	d.findMates()
+	d.findTakers()
+	if err := d.hold(ctx); err != nil {
+		return err
+	}
+	d.shareAll()
+	var all datapath.State
+	for _, w := range d.wanted() {
+		all.Add(w.state)
+	}
+	if err := d.kernel.Renew(ctx, all); err != nil {
+		return err
+	}
+	_, err := d.reconcile(ctx, true)
+	if err != nil && ctx.Err() == nil { // a plugin that is stopping has not failed
+		// One broken network must not block the others. The next reconciliation retries.
+		d.log.WithError(err).Warn("not everything could be restored")
+	}
+	return nil
+}
+
+// Readable returns an error if this release cannot decode the record of a network or endpoint.
+func Readable(ctx context.Context, nets, eps records) error {
+	list, err := nets.List(ctx, record.NetworkPrefix)
+	for _, r := range list {
+		if err == nil {
+			_, err = record.DecodeNetwork(r)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	list, err = eps.List(ctx, record.EndpointPrefix)
+	for _, r := range list {
+		if err == nil {
+			_, err = record.DecodeEndpoint(r)
+		}
+	}
+	return err
+}
+
+// load reads both stores. It stops at a record that it cannot decode.
+func (d *Driver) load(ctx context.Context) error {
+	d.change.Lock()
+	defer d.change.Unlock()
+	networks := map[string]*network{}
+	list, err := d.nets.List(ctx, record.NetworkPrefix)
+	if err != nil {
+		return err
+	}
+	for _, r := range list {
+		rec, err := record.DecodeNetwork(r)
+		if err != nil {
+			return err
+		}
+		if d.backends[rec.Mode] == nil {
+			return fmt.Errorf("%s: unknown mode %q", r.Key, rec.Mode)
+		}
+		// A pending network was never acknowledged, so the engine does not have it.
+		n := d.newNetwork(rec)
+		n.doomed = rec.Pending
+		networks[rec.ID] = n
+		if !n.doomed {
+			d.answer(rec)
+		}
+	}
+	if err := d.loadAntispoof(ctx, networks); err != nil {
+		return err
+	}
+	if list, err = d.eps.List(ctx, record.EndpointPrefix); err != nil {
+		return err
+	}
+	for _, r := range list {
+		rec, err := record.DecodeEndpoint(r)
+		if err != nil {
+			return err
+		}
+		n := networks[rec.Network]
+		if n == nil {
+			d.log.WithField("network", rec.Network).WithField("endpoint", rec.ID).Warn("forgotten: unknown network; its container's objects stay")
+			if err := d.eps.Delete(ctx, r.Key); err != nil {
+				return err
+			}
+			continue
+		}
+		n.enter(&endpoint{rec: rec, loaded: true, sandbox: rec.Sandbox})
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.networks = networks
+	d.remixAll()
+	return nil
+}
+
+// hold reserves the host ports again that the previous process held. This is not a repair and is
+// not logged.
+func (d *Driver) hold(ctx context.Context) error {
+	have, err := d.kernel.Owned(ctx)
+	if err != nil {
+		return fmt.Errorf("read the kernel: %w", err)
+	}
+	is := have.Index()
+	for _, w := range d.wanted() {
+		if len(w.state.Sockets) == 0 || !linked(is, w.state.Veths) {
+			continue
+		}
+		if _, err := d.ensureApart(ctx, datapath.State{Sockets: w.state.Sockets}); err != nil {
+			w.log(d).WithError(err).Warn("could not hold a published port")
+		}
+	}
+	return nil
+}
