@@ -7,20 +7,20 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// forgotten returns the endpoints that the engine does not know. Either the plugin ended before it
+// abandonedEndpoints returns the endpoints that the engine does not know. Either the plugin ended before it
 // answered CreateEndpoint: no container has joined them, and the container's end, if any, is still
 // in the host's namespace. Or it ended while the engine was deleting them. An endpoint is in a
 // container joinTime after its creation, or never, so that older ones are found at the start. A link
 // that is gone does not show that its container has ended: the engine has joinTime to say so. It has
 // as long to take back an interface that is still in its container after Leave.
-func (d *Driver) forgotten(have datapath.State) []wanted {
+func (d *Driver) abandonedEndpoints(have datapath.State) []wanted {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var list []wanted
 	for _, n := range d.networks {
 		for _, e := range n.endpoints {
 			at := n.place(have, e.rec)
-			if e.doomed || !e.orphan(at) || at != onHost && d.now().Sub(d.started) < joinTime {
+			if e.deleting || !e.orphan(at) || at != onHost && d.now().Sub(d.started) < joinTime {
 				continue
 			}
 			if d.now().Sub(e.rec.Created) >= joinTime {

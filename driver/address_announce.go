@@ -12,25 +12,25 @@ const (
 	// announces for remote drivers too, but its IPv4 announcements are for 0.0.0.0.
 	announceTimes    = 3
 	announceInterval = time.Second
-	// mostNews limits how many endpoints may wait to be announced. Only an overloaded host
+	// maxAnnouncements limits how many endpoints may wait to be announced. Only an overloaded host
 	// starts more at once.
-	mostNews = 1024
+	maxAnnouncements = 1024
 )
 
-// news is an endpoint to announce.
-type news struct {
+// announcement is an endpoint to announce.
+type announcement struct {
 	network, endpoint string
 	link              string // the link to announce it on
 	left              int
 	at                time.Time
 }
 
-// tell queues an endpoint that just joined for Announce. Endpoints on a LAN are announced several
+// queueAnnouncement queues an endpoint that just joined for Announce. Endpoints on a LAN are announced several
 // times, because its stations may be asleep or far away. Endpoints on a bridge of weft's are
 // announced once, before the engine moves their interface: a later announcement would reach the
 // container itself, and its kernel would report a duplicate address.
-func (d *Driver) tell(n *network, e *endpoint) {
-	x := news{network: n.rec.ID, endpoint: e.rec.ID, link: n.traits.LAN, left: announceTimes}
+func (d *Driver) queueAnnouncement(n *network, e *endpoint) {
+	x := announcement{network: n.rec.ID, endpoint: e.rec.ID, link: n.traits.LAN, left: announceTimes}
 	if x.link == "" {
 		v, ok := d.backends[n.rec.Mode].Endpoint(n.rec, e.rec).Veth(record.HostEnd(e.rec.ID))
 		if !ok {
@@ -39,7 +39,7 @@ func (d *Driver) tell(n *network, e *endpoint) {
 		x.link, x.left = v.Master, 1
 	}
 	select {
-	case d.news <- x:
+	case d.announcements <- x:
 	default:
 	}
 }
@@ -47,7 +47,7 @@ func (d *Driver) tell(n *network, e *endpoint) {
 // Announce announces joined endpoints to their neighbors until ctx ends: these may still have
 // another MAC address for the same IP address.
 func (d *Driver) Announce(ctx context.Context) error {
-	var queue []news // ordered by time
+	var queue []announcement // ordered by time
 	for {
 		var due <-chan time.Time
 		if len(queue) > 0 {
@@ -56,8 +56,8 @@ func (d *Driver) Announce(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case x := <-d.news:
-			queue = append([]news{x}, queue...) // its time is zero: due now
+		case x := <-d.announcements:
+			queue = append([]announcement{x}, queue...) // its time is zero: due now
 		case <-due:
 			x := queue[0]
 			queue = queue[1:]
@@ -71,10 +71,10 @@ func (d *Driver) Announce(ctx context.Context) error {
 }
 
 // announce announces an endpoint once, if it still exists.
-func (d *Driver) announce(x news) {
+func (d *Driver) announce(x announcement) {
 	d.mu.Lock()
 	n := d.networks[x.network]
-	if n == nil || n.doomed {
+	if n == nil || n.deleting {
 		d.mu.Unlock()
 		return
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// vetTime is how long an address counts as free after a probe: the IPAM probes before it assigns an
+// probeValidity is how long an address counts as free after a probe: the IPAM probes before it assigns an
 // address, and the endpoint follows at once.
-const vetTime = 15 * time.Second
+const probeValidity = 15 * time.Second
 
-// probes returns the link on which the network's addresses are probed before they are assigned, or
+// probeLink returns the link on which the network's addresses are probed before they are assigned, or
 // "" if no other device can have them.
-func (n *network) probes() string {
+func (n *network) probeLink() string {
 	if n.rec.Options.NoProbe {
 		return ""
 	}
@@ -34,11 +34,11 @@ func (d *Driver) Vet(ctx context.Context, pool netip.Prefix, a netip.Addr) error
 	gateway := false
 	for _, x := range d.networks {
 		s, ok := x.rec.Subnet(a)
-		if !ok || s.Pool != pool || x.doomed {
+		if !ok || s.Pool != pool || x.deleting {
 			continue
 		}
 		gateway = gateway || a == s.Gateway.Addr() && x.traits.LAN != ""
-		if x.probes() != "" || n == nil && x.traits.LAN != "" {
+		if x.probeLink() != "" || n == nil && x.traits.LAN != "" {
 			n = x
 		}
 		if x.contested() {
@@ -50,7 +50,7 @@ func (d *Driver) Vet(ctx context.Context, pool netip.Prefix, a netip.Addr) error
 	if span != nil {
 		if host, ok := d.cluster.Holder(*span, a); ok {
 			d.log.WithField("network", span.ID).Warnf("address %s: not assigned, because it is in use on host %s; give each host its own --ip-range", a, host)
-			return heldOn(host, a)
+			return inUseOnHostError(host, a)
 		}
 	}
 	if gateway {
@@ -59,20 +59,20 @@ func (d *Driver) Vet(ctx context.Context, pool netip.Prefix, a netip.Addr) error
 	if n == nil {
 		return nil
 	}
-	return d.vet(ctx, n, a)
+	return d.probeAddress(ctx, n, a)
 }
 
-// vet probes n's LAN for one address, unless a recent probe found it free or an endpoint of weft
+// probeAddress probes n's LAN for one address, unless a recent probe found it free or an endpoint of weft
 // has it.
-func (d *Driver) vet(ctx context.Context, n *network, a netip.Addr) error {
+func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) error {
 	d.mu.Lock()
-	link, now, id := n.probes(), d.now(), n.rec.ID
-	asked, known := n.vetted[a]
+	link, now, id := n.probeLink(), d.now(), n.rec.ID
+	asked, known := n.probed[a]
 	d.mu.Unlock()
-	if err := d.vacate(ctx, n.traits.LAN, a); err != nil {
+	if err := d.evictFromLAN(ctx, n.traits.LAN, a); err != nil {
 		return err
 	}
-	if link == "" || known && now.Sub(asked) < vetTime {
+	if link == "" || known && now.Sub(asked) < probeValidity {
 		return nil
 	}
 	mac, taken, err := d.lan.Probe(ctx, link, a)
@@ -92,19 +92,19 @@ func (d *Driver) vet(ctx context.Context, n *network, a netip.Addr) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for old, at := range n.vetted {
-		if now.Sub(at) >= vetTime {
-			delete(n.vetted, old)
+	for old, at := range n.probed {
+		if now.Sub(at) >= probeValidity {
+			delete(n.probed, old)
 		}
 	}
-	n.vetted[a] = now
+	n.probed[a] = now
 	return nil
 }
 
-// vacate returns an error if an endpoint on the LAN has the address, in any of the LAN's networks:
+// evictFromLAN returns an error if an endpoint on the LAN has the address, in any of the LAN's networks:
 // a container does not receive probes that the host sends through the parent of its sub-interface.
 // If the engine has forgotten the endpoint, vacate deletes it instead.
-func (d *Driver) vacate(ctx context.Context, link string, a netip.Addr) error {
+func (d *Driver) evictFromLAN(ctx context.Context, link string, a netip.Addr) error {
 	d.mu.Lock()
 	e := d.holderOn(link, a.String())
 	id := ""
@@ -134,8 +134,8 @@ func (d *Driver) ownAddress(ctx context.Context, a netip.Addr) string {
 	return ""
 }
 
-// vetHost probes the LAN for the addresses that the host is to use on a new network.
-func (d *Driver) vetHost(ctx context.Context, n record.Network) error {
+// probeHostAddresses probes the LAN for the addresses that the host is to use on a new network.
+func (d *Driver) probeHostAddresses(ctx context.Context, n record.Network) error {
 	d.mu.Lock()
 	known := d.networks[n.ID] != nil
 	d.mu.Unlock()
@@ -143,7 +143,7 @@ func (d *Driver) vetHost(ctx context.Context, n record.Network) error {
 		return nil
 	}
 	for _, a := range n.Options.HostAddrs {
-		if err := d.vacate(ctx, n.Options.Parent, a); err != nil {
+		if err := d.evictFromLAN(ctx, n.Options.Parent, a); err != nil {
 			return fmt.Errorf("option host_address: %w", err)
 		}
 		if n.Options.NoProbe {

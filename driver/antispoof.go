@@ -96,7 +96,7 @@ func (d *Driver) setAntispoof(ctx context.Context, id string, on bool, why antis
 	d.change.Lock()
 	defer d.change.Unlock()
 	n := d.networks[id] // stable: change is held
-	if n == nil || n.doomed {
+	if n == nil || n.deleting {
 		return fmt.Errorf("network %s is not on this host; see `weft status networks`", record.Short(id))
 	}
 	if !n.rec.Switched() {
@@ -112,10 +112,10 @@ func (d *Driver) setAntispoof(ctx context.Context, id string, on bool, why antis
 	d.mu.Unlock()
 	old, rec, before := n.rec, n.rec, d.wholeState(n)
 	rec.Options.NoAntispoof = !on
-	if err := d.adoptChange(ctx, n, rec, before); err != nil {
+	if err := d.applyLiveChange(ctx, n, rec, before); err != nil {
 		ctx, cancel := cleanup(ctx)
 		defer cancel()
-		return join(err, d.adoptChange(ctx, n, old, d.wholeState(n)))
+		return join(err, d.applyLiveChange(ctx, n, old, d.wholeState(n)))
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func TestAntispoofOlderNetworks(t *testing.T) {
 		is("restarted", on, false)
 	}
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", "")) // a swarm's engine does that
-	if rec, _ := r.d.known(net1); !rec.Options.NoAntispoof {
+	if rec, _ := r.d.networkRecord(net1); !rec.Options.NoAntispoof {
 		t.Error("the engine's options win over the command")
 	}
 	r.must("DeleteNetwork", `{"NetworkID":"`+net1+`"}`)

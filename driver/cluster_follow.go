@@ -12,12 +12,12 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// spanning returns the ID of the network with the VNI, or "".
-func (d *Driver) spanning(vni uint32) (id string) {
+// networkByVNI returns the ID of the network with the VNI, or "".
+func (d *Driver) networkByVNI(vni uint32) (id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, n := range d.networks {
-		if n.rec.VNI == vni && !n.doomed {
+		if n.rec.VNI == vni && !n.deleting {
 			id = n.rec.ID
 		}
 	}
@@ -27,17 +27,17 @@ func (d *Driver) spanning(vni uint32) (id string) {
 // Follow makes the kernel match the current advertisements of other hosts for a network. It must
 // not run concurrently with itself. The next call, or the next reconciliation, retries what failed.
 func (d *Driver) Follow(ctx context.Context, vni uint32) error {
-	id := d.spanning(vni)
-	err := d.police(ctx, id, nil, true)
+	id := d.networkByVNI(vni)
+	err := d.applyPolicy(ctx, id, nil, true)
 	n, unlock := d.find(id)
 	if n == nil {
 		return nil
 	}
 	if err == nil {
-		err = d.followOthers(ctx, n)
+		err = d.followRemote(ctx, n)
 	}
 	unlock()
-	return join(err, d.serve(ctx, n))
+	return join(err, d.updateServicePorts(ctx, n))
 }
 
 // errBehind asks for Follow: the change is made, but the kernel refused an earlier one.
@@ -47,8 +47,8 @@ var errBehind = errors.New("an earlier change is missing")
 // keys of those that end. who has who their addresses are for the policy, with a zero Party for those that end. All
 // others stay.
 func (d *Driver) FollowSome(ctx context.Context, vni uint32, now, gone datapath.State, who map[netip.Addr]policy.Party) error {
-	id := d.spanning(vni)
-	if err := d.police(ctx, id, who, false); err != nil {
+	id := d.networkByVNI(vni)
+	if err := d.applyPolicy(ctx, id, who, false); err != nil {
 		return err
 	}
 	n, unlock := d.find(id)
@@ -65,7 +65,7 @@ func (d *Driver) FollowSome(ctx context.Context, vni uint32, now, gone datapath.
 		n.remote = want
 	}
 	d.mu.Unlock()
-	if err := d.changeOthers(ctx, n, add, drop); err != nil {
+	if err := d.changeRemote(ctx, n, add, drop); err != nil {
 		return err
 	}
 	d.mu.Lock()
@@ -76,8 +76,8 @@ func (d *Driver) FollowSome(ctx context.Context, vni uint32, now, gone datapath.
 	return nil
 }
 
-// changeOthers changes entries for other hosts in the kernel.
-func (d *Driver) changeOthers(ctx context.Context, n *network, add, drop datapath.State) error {
+// changeRemote changes entries for other hosts in the kernel.
+func (d *Driver) changeRemote(ctx context.Context, n *network, add, drop datapath.State) error {
 	if !add.Empty() {
 		if _, err := d.kernel.Ensure(ctx, add); err != nil {
 			return fmt.Errorf("network %s: add entries for other hosts: %w", record.Short(n.rec.ID), err)
@@ -91,7 +91,7 @@ func (d *Driver) changeOthers(ctx context.Context, n *network, add, drop datapat
 	return nil
 }
 
-func (d *Driver) followOthers(ctx context.Context, n *network) error {
+func (d *Driver) followRemote(ctx context.Context, n *network) error {
 	want := d.cluster.Remote(n.rec)
 	d.mu.Lock()
 	have := n.followed
@@ -103,7 +103,7 @@ func (d *Driver) followOthers(ctx context.Context, n *network) error {
 	add.Forward4 = false // the first containers or the next reconciliation turn it on, after the engine (ADR 10)
 	drop := have.Without(keep)
 	drop.Elements = append(drop.Elements, datapath.Ended(have.Elements, keep.Elements)...)
-	if err := d.changeOthers(ctx, n, add, drop); err != nil {
+	if err := d.changeRemote(ctx, n, add, drop); err != nil {
 		return err
 	}
 	d.mu.Lock()
@@ -116,16 +116,16 @@ func (d *Driver) followOthers(ctx context.Context, n *network) error {
 // networks may share one. d.mu is held.
 func (d *Driver) membersLocked(except *network) (list []datapath.Element) {
 	for _, o := range d.networks {
-		if o != except && !o.doomed {
+		if o != except && !o.deleting {
 			list = append(list, o.remote.Elements...)
 		}
 	}
 	return list
 }
 
-// wantedMeanwhile restores elements that were removed with a network, if another network has come
+// restoreSharedElements restores elements that were removed with a network, if another network has come
 // to need them since the removal was decided.
-func (d *Driver) wantedMeanwhile(ctx context.Context, gone *network, dropped datapath.State) error {
+func (d *Driver) restoreSharedElements(ctx context.Context, gone *network, dropped datapath.State) error {
 	d.mu.Lock()
 	wanted := d.membersLocked(gone)
 	d.mu.Unlock()

@@ -109,7 +109,7 @@ type IPAM struct {
 	Station func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool)
 	// Restation passes on the MAC address that the user chose for an address, zero if none, and
 	// the data that the DHCP server is to receive.
-	Restation func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, mac datapath.MAC, told map[string]string) error
+	Restation func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, mac datapath.MAC, dhcpOptions map[string]string) error
 	// Learnt returns the settings that a DHCP server sent with an address of a subnet.
 	Learnt func(lan string, subnet netip.Prefix, a netip.Addr) (lease.Settings, bool)
 	// Assigned passes on which endpoint has an address, and its MAC address unless that is
@@ -143,6 +143,7 @@ func New(c Config) (*Driver, error) {
 	return &Driver{
 		nets: c.Networks, eps: c.Endpoints, kernel: c.Kernel, backends: c.Backends, host: c.Host, hostName: c.HostName, lan: c.Host, cluster: c.Cluster, swarm: c.Swarm, egress: c.Egress,
 		ipam: c.IPAM, log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: time.Now, started: time.Now(),
-		networks: map[string]*network{}, mates: map[string][]*endpoint{}, lingers: map[datapath.MAC]time.Time{}, news: make(chan news, mostNews), waste: make(chan waste, mostWaste),
+		networks: map[string]*network{}, siblings: map[string][]*endpoint{}, lingers: map[datapath.MAC]time.Time{},
+		announcements: make(chan announcement, maxAnnouncements), deletions: make(chan deletion, maxDeletions),
 	}, nil
 }

@@ -18,30 +18,30 @@ import (
 // endpoint with published ports needs the LANs of its container's other endpoints. On an existing
 // bridge, the host always translates them. The same holds for clients to which the container has no route.
 
-// regroup records that an endpoint is now in the given sandbox, "" for none. d.mu is held.
-func (d *Driver) regroup(e *endpoint, to string) {
+// setSandbox records that an endpoint is now in the given sandbox, "" for none. d.mu is held.
+func (d *Driver) setSandbox(e *endpoint, to string) {
 	from := e.sandbox
 	if from == to {
 		return
 	}
 	e.sandbox = to
 	if from != "" {
-		rest := slices.DeleteFunc(slices.Clone(d.mates[from]), func(o *endpoint) bool { return o == e })
-		if d.mates[from] = rest; len(rest) == 0 {
-			delete(d.mates, from)
+		rest := slices.DeleteFunc(slices.Clone(d.siblings[from]), func(o *endpoint) bool { return o == e })
+		if d.siblings[from] = rest; len(rest) == 0 {
+			delete(d.siblings, from)
 		}
 	}
 	if to != "" {
-		d.mates[to] = append(slices.Clone(d.mates[to]), e)
+		d.siblings[to] = append(slices.Clone(d.siblings[to]), e)
 	}
 }
 
-// lans returns the subnets of a sandbox's LAN networks, the destinations of the routes through
+// sandboxLANs returns the subnets of a sandbox's LAN networks, the destinations of the routes through
 // them, and the given prefixes. Of overlapping ones, it returns the widest. d.mu is held.
-func (d *Driver) lans(sandbox string, all []netip.Prefix) []netip.Prefix {
-	for _, e := range d.mates[sandbox] {
+func (d *Driver) sandboxLANs(sandbox string, all []netip.Prefix) []netip.Prefix {
+	for _, e := range d.siblings[sandbox] {
 		n := d.networks[e.rec.Network]
-		if n == nil || !n.traits.PastHost() || n.traits.Parent && !e.rec.Joined || e.doomed {
+		if n == nil || !n.traits.BypassesHost() || n.traits.Parent && !e.rec.Joined || e.deleting {
 			continue
 		}
 		for _, s := range n.rec.Subnets {
@@ -54,10 +54,10 @@ func (d *Driver) lans(sandbox string, all []netip.Prefix) []netip.Prefix {
 	return mode.Widest(all)
 }
 
-// others returns the addresses that the sandbox has besides those of e. d.mu is held.
-func (d *Driver) others(sandbox string, e *endpoint) (list []netip.Addr) {
-	for _, o := range d.mates[sandbox] {
-		if o == e || o.doomed {
+// sandboxAddrs returns the addresses that the sandbox has besides those of e. d.mu is held.
+func (d *Driver) sandboxAddrs(sandbox string, e *endpoint) (list []netip.Addr) {
+	for _, o := range d.siblings[sandbox] {
+		if o == e || o.deleting {
 			continue
 		}
 		for _, a := range o.rec.Addrs {
@@ -68,53 +68,53 @@ func (d *Driver) others(sandbox string, e *endpoint) (list []netip.Addr) {
 	return slices.Compact(list)
 }
 
-// surroundings returns what the endpoint knows of its container's other ones. d.mu is held.
-func (d *Driver) surroundings(n *network, e *endpoint) (beside []netip.Prefix, also []netip.Addr) {
+// siblingNetworks returns what the endpoint knows of its container's other ones. d.mu is held.
+func (d *Driver) siblingNetworks(n *network, e *endpoint) (siblingLANs []netip.Prefix, siblingAddrs []netip.Addr) {
 	if e.sandbox == "" || n.traits.Parent {
 		return nil, nil
 	}
-	if !n.traits.PastHost() {
-		beside = d.lans(e.sandbox, mode.Unrouted(n.rec))
+	if !n.traits.BypassesHost() {
+		siblingLANs = d.sandboxLANs(e.sandbox, mode.Unrouted(n.rec))
 	}
-	return beside, d.others(e.sandbox, e)
+	return siblingLANs, d.sandboxAddrs(e.sandbox, e)
 }
 
-// findMates fills the table after a start.
-func (d *Driver) findMates() {
+// findSiblings fills the table after a start.
+func (d *Driver) findSiblings() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mates = map[string][]*endpoint{}
+	d.siblings = map[string][]*endpoint{}
 	for _, n := range d.networks {
 		for _, e := range n.endpoints {
 			e.sandbox = ""
-			d.regroup(e, e.rec.Sandbox)
+			d.setSandbox(e, e.rec.Sandbox)
 		}
 	}
 	for _, n := range d.networks {
 		for _, e := range n.endpoints {
-			e.beside, e.also = d.surroundings(n, e)
+			e.siblingLANs, e.siblingAddrs = d.siblingNetworks(n, e)
 		}
 	}
 }
 
-// tellMates updates what the endpoints of a sandbox know of each other, after the container was
+// updateSiblings updates what the endpoints of a sandbox know of each other, after the container was
 // connected to a network, disconnected from one, or published its first port. No lock is held.
-func (d *Driver) tellMates(ctx context.Context, sandbox string) {
+func (d *Driver) updateSiblings(ctx context.Context, sandbox string) {
 	type place struct{ network, endpoint string }
 	var others []place
 	d.mu.Lock()
-	for _, e := range d.mates[sandbox] {
+	for _, e := range d.siblings[sandbox] {
 		n := d.networks[e.rec.Network]
 		if n == nil {
 			continue
 		}
-		if beside, also := d.surroundings(n, e); !slices.Equal(e.beside, beside) || !slices.Equal(e.also, also) {
+		if siblingLANs, siblingAddrs := d.siblingNetworks(n, e); !slices.Equal(e.siblingLANs, siblingLANs) || !slices.Equal(e.siblingAddrs, siblingAddrs) {
 			others = append(others, place{e.rec.Network, e.rec.ID})
 		}
 	}
 	d.mu.Unlock()
 	for _, o := range others {
-		err := d.end(o.network, o.endpoint, func(n *network, e *endpoint) error { return d.learnMates(ctx, n, e) })
+		err := d.withEndpointIfAny(o.network, o.endpoint, func(n *network, e *endpoint) error { return d.updateFromSiblings(ctx, n, e) })
 		if err != nil { // the next reconciliation retries
 			d.log.WithField("network", o.network).WithField("endpoint", o.endpoint).WithError(err).
 				Warn("the container cannot answer all clients that reach it by another of its networks")
@@ -122,17 +122,17 @@ func (d *Driver) tellMates(ctx context.Context, sandbox string) {
 	}
 }
 
-// learnMates updates what the endpoint knows of its container's other ones. The endpoint is locked.
-func (d *Driver) learnMates(ctx context.Context, n *network, e *endpoint) error {
+// updateFromSiblings updates what the endpoint knows of its container's other ones. The endpoint is locked.
+func (d *Driver) updateFromSiblings(ctx context.Context, n *network, e *endpoint) error {
 	before := d.endpointState(n, e).Elements
 	if rec := e.rec; rec.Sandbox != e.sandbox && !rec.Left { // not worth a write before
 		rec.Sandbox = e.sandbox
-		if err := d.save(ctx, e, rec); err != nil {
+		if err := d.saveEndpoint(ctx, e, rec); err != nil {
 			return err
 		}
 	}
 	d.mu.Lock()
-	e.beside, e.also = d.surroundings(n, e)
+	e.siblingLANs, e.siblingAddrs = d.siblingNetworks(n, e)
 	after := d.endpointState(n, e).Elements
 	d.mu.Unlock()
 	// An interval set accepts no overlaps: remove first, then add.
@@ -150,17 +150,17 @@ func (d *Driver) learnMates(ctx context.Context, n *network, e *endpoint) error 
 	return err
 }
 
-// tellAllMates calls tellMates for every sandbox. It covers endpoints that went without a call of
+// updateAllSiblings calls updateSiblings for every sandbox. It covers endpoints that went without a call of
 // their own, such as those of a deleted network.
-func (d *Driver) tellAllMates(ctx context.Context) {
+func (d *Driver) updateAllSiblings(ctx context.Context) {
 	d.mu.Lock()
-	list := make([]string, 0, len(d.mates))
-	for sandbox := range d.mates {
+	list := make([]string, 0, len(d.siblings))
+	for sandbox := range d.siblings {
 		list = append(list, sandbox)
 	}
 	d.mu.Unlock()
 	for _, sandbox := range list {
-		d.tellMates(ctx, sandbox)
+		d.updateSiblings(ctx, sandbox)
 	}
 }
 

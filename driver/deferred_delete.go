@@ -10,21 +10,21 @@ const (
 	// sweepers limits the parallel deletions. Each waits about 17 ms for the kernel's grace
 	// periods and works for a fraction of a millisecond.
 	sweepers = 16
-	// mostWaste limits the queue. If it is full, the engine's call deletes the endpoint itself.
-	mostWaste = 1024
+	// maxDeletions limits the queue. If it is full, the engine's call deletes the endpoint itself.
+	maxDeletions = 1024
 )
 
-// waste is an endpoint that the engine has finished with.
-type waste struct{ network, endpoint string }
+// deletion is an endpoint that the engine has finished with.
+type deletion struct{ network, endpoint string }
 
-// later queues an endpoint that has left for Sweep, if Sweep is running: the container's interface is
+// deferDelete queues an endpoint that has left for Sweep, if Sweep is running: the container's interface is
 // back on the host and down, and the engine need not wait for its deletion. If the parent allows only
 // one sub-interface, it must go at once.
-func (d *Driver) later(n *network, id string) bool {
+func (d *Driver) deferDelete(n *network, id string) bool {
 	if n.traits.Alone || !d.sweeping.Load() {
 		return false
 	}
-	e := d.lock(n, id)
+	e := d.lockEndpoint(n, id)
 	if e == nil {
 		return false
 	}
@@ -33,13 +33,13 @@ func (d *Driver) later(n *network, id string) bool {
 		return false
 	}
 	select {
-	case d.waste <- waste{n.rec.ID, id}:
+	case d.deletions <- deletion{n.rec.ID, id}:
 	default:
 		return false
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	e.doomed = true
+	e.deleting = true
 	return true
 }
 
@@ -49,28 +49,28 @@ func (d *Driver) Sweep(ctx context.Context) error {
 	d.sweeping.Store(true)
 	var g errgroup.Group
 	g.SetLimit(sweepers)
-	begin := func(w waste) {
+	begin := func(w deletion) {
 		g.Go(func() error {
-			d.discard(ctx, w)
+			d.deleteQueued(ctx, w)
 			return nil
 		})
 	}
 	for {
 		select {
-		case w := <-d.waste:
+		case w := <-d.deletions:
 			begin(w)
 			continue
 		case <-ctx.Done():
 		}
 		d.sweeping.Store(false)
-		for len(d.waste) > 0 {
-			begin(<-d.waste)
+		for len(d.deletions) > 0 {
+			begin(<-d.deletions)
 		}
 		return g.Wait()
 	}
 }
 
-func (d *Driver) discard(ctx context.Context, w waste) {
+func (d *Driver) deleteQueued(ctx context.Context, w deletion) {
 	ctx, cancel := cleanup(ctx)
 	defer cancel()
 	n, unlock := d.find(w.network)
@@ -84,7 +84,7 @@ func (d *Driver) discard(ctx context.Context, w waste) {
 	if e == nil {
 		return
 	}
-	if err := d.finish(ctx, n, e); err != nil {
+	if err := d.finishEndpoint(ctx, n, e); err != nil {
 		d.log.WithField("network", w.network).WithField("endpoint", w.endpoint).WithError(err).Warn("could not delete the endpoint yet")
 	}
 }

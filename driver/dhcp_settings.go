@@ -46,7 +46,7 @@ func (d *Driver) applyDHCPSettings(ctx context.Context, n record.Network, e *rec
 // otherSubnets returns the subnets of the host and of networks that containers may be connected to,
 // each with a description.
 func (d *Driver) otherSubnets(ctx context.Context, n record.Network) (map[netip.Prefix]string, error) {
-	links, err := d.addressedLately(ctx)
+	links, err := d.cachedHostAddresses(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (d *Driver) otherSubnets(ctx context.Context, n record.Network) (map[netip.
 	defer d.mu.Unlock()
 	for id, o := range d.networks {
 		for _, s := range o.rec.Subnets {
-			if s.Pool.Addr().Is4() && !o.doomed && id != n.ID {
+			if s.Pool.Addr().Is4() && !o.deleting && id != n.ID {
 				out[s.Pool] = "that of network " + record.Short(id)
 			}
 		}
@@ -73,14 +73,14 @@ func (d *Driver) otherSubnets(ctx context.Context, n record.Network) (map[netip.
 	return out, nil
 }
 
-// addressedLately returns the host's addresses, at most 10 s old: a hundred starting containers
+// cachedHostAddresses returns the host's addresses, at most 10 s old: a hundred starting containers
 // share one query.
-func (d *Driver) addressedLately(ctx context.Context) (map[string][]netip.Prefix, error) {
+func (d *Driver) cachedHostAddresses(ctx context.Context) (map[string][]netip.Prefix, error) {
 	d.mu.Lock()
 	links, at := d.addressed, d.addressedAt
 	d.mu.Unlock()
 	now := d.now()
-	if age := now.Sub(at); links != nil && age >= 0 && age < lately {
+	if age := now.Sub(at); links != nil && age >= 0 && age < addressCacheTime {
 		return links, nil
 	}
 	links, err := d.host.Addressed(ctx)
@@ -93,17 +93,17 @@ func (d *Driver) addressedLately(ctx context.Context) (map[string][]netip.Prefix
 	return links, nil
 }
 
-const lately = 10 * time.Second
+const addressCacheTime = 10 * time.Second
 
-// learntRoutes returns the server's routes that a container gets with an endpoint, except those
+// dhcpRoutes returns the server's routes that a container gets with an endpoint, except those
 // that its other endpoints on LANs have already given it.
-func (d *Driver) learntRoutes(e *endpoint) []record.Route {
+func (d *Driver) dhcpRoutes(e *endpoint) []record.Route {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	have := map[netip.Prefix]bool{}
-	for _, o := range d.mates[e.sandbox] {
+	for _, o := range d.siblings[e.sandbox] {
 		n := d.networks[o.rec.Network]
-		if n == nil || o == e || o.doomed || o.rec.Left {
+		if n == nil || o == e || o.deleting || o.rec.Left {
 			continue
 		}
 		for _, r := range slices.Concat(n.rec.Options.Routes, o.rec.Routes) {

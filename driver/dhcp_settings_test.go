@@ -45,7 +45,7 @@ func TestLearnt(t *testing.T) {
 	if answer := r.must("Join", joinBody(net1, ep1)); !strings.Contains(answer, want) {
 		t.Errorf("join answers %s, want %s", answer, want)
 	}
-	e := r.d.tables().Endpoints[0]
+	e := r.d.statusFromMemory().Endpoints[0]
 	if got := fmt.Sprint(e.MTU, e.Routes, e.LeftOut); got != "1300 [{10.80.0.0/12 10.1.0.254} {10.1.2.0/24 invalid IP}] []" {
 		t.Errorf("status has %s", got)
 	}
@@ -84,10 +84,10 @@ func TestLearntOnABridge(t *testing.T) {
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
 	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
 	have, err := r.kernel.Owned(t.Context())
-	if err != nil || len(have.Veths) != 1 || have.Veths[0].MTU != r.d.tables().Networks[0].MTU {
+	if err != nil || len(have.Veths) != 1 || have.Veths[0].MTU != r.d.statusFromMemory().Networks[0].MTU {
 		t.Errorf("links %v: %v, want the network's MTU", have.Veths, err)
 	}
-	if left := strings.Join(r.d.tables().Endpoints[0].LeftOut, "; "); !strings.Contains(left, "MTU 576 would also apply to the bridge, and so to the host") {
+	if left := strings.Join(r.d.statusFromMemory().Endpoints[0].LeftOut, "; "); !strings.Contains(left, "MTU 576 would also apply to the bridge, and so to the host") {
 		t.Errorf("left out is %q", left)
 	}
 }

@@ -23,41 +23,41 @@ import (
 
 // Driver is the network driver. The package comment describes its locks.
 type Driver struct {
-	nets, eps   records
-	kernel      kernel
-	backends    map[string]mode.Backend
-	host        host
-	hostName    string
-	lan         lan
-	cluster     cluster
-	swarm       allocator
-	egress      egress
-	ipam        IPAM
-	log         logrus.FieldLogger
-	damaged     <-chan struct{}
-	recordsLost bool
-	now         func() time.Time
-	started     time.Time
-	news        chan news  // for Announce
-	waste       chan waste // for Sweep
-	sweeping    atomic.Bool
+	nets, eps     records
+	kernel        kernel
+	backends      map[string]mode.Backend
+	host          host
+	hostName      string
+	lan           lan
+	cluster       cluster
+	swarm         allocator
+	egress        egress
+	ipam          IPAM
+	log           logrus.FieldLogger
+	damaged       <-chan struct{}
+	recordsLost   bool
+	now           func() time.Time
+	started       time.Time
+	announcements chan announcement // for Announce
+	deletions     chan deletion     // for Sweep
+	sweeping      atomic.Bool
 
-	hooked     atomic.Bool // see firstEndpoint
-	toldIfName atomic.Bool // see tellIfName
+	hooked       atomic.Bool // see ensureNewEndpoint
+	loggedIfName atomic.Bool // see logIfName
 
-	sought, toldUnsought atomic.Bool // see nowhere
-	noServices           atomic.Bool // the kernel cannot serve service addresses
+	searchedLinks, loggedSearchFailure atomic.Bool // see nowhere
+	noServices                         atomic.Bool // the kernel cannot serve service addresses
 
 	change sync.Mutex // held to create, delete and repair networks
 
 	mu       sync.Mutex // guards networks and their contents, except the locks, and the fields below
 	networks map[string]*network
-	// mates has the endpoints of each sandbox; see beside.go.
-	mates map[string][]*endpoint
-	drift status.Drift
+	// siblings has the endpoints of each sandbox; see beside.go.
+	siblings map[string][]*endpoint
+	drift    status.Drift
 	// lingers has MAC addresses that the kernel may still use; see linger.
 	lingers map[datapath.MAC]time.Time
-	// addressed has the host's addresses as of addressedAt; see addressedLately.
+	// addressed has the host's addresses as of addressedAt; see cachedHostAddresses.
 	addressed   map[string][]netip.Prefix
 	addressedAt time.Time
 	// unowned has the objects that carry weft's mark and are in no record.
@@ -74,12 +74,12 @@ type network struct {
 	table     atomic.Pointer[policy.Table]
 	endpoints map[string]*endpoint
 	// holders has the endpoint that last took each address or link name.
-	holders map[string]*endpoint
-	doomed  bool // to be deleted; no longer wanted
+	holders  map[string]*endpoint
+	deleting bool // to be deleted; no longer wanted
 	// antispoof is set if rec has another antispoof than the engine's options. It changes with mu locked, and Driver.mu.
 	antispoof antispoof
-	// vetted has the time of each probe that found an address free.
-	vetted map[netip.Addr]time.Time
+	// probed has the time of each probe that found an address free.
+	probed map[netip.Addr]time.Time
 	// remote leads to the endpoints of other hosts; followed is what was last written to the kernel. behind:
 	// they may differ. Driver.mu guards all three.
 	remote, followed datapath.State
@@ -90,7 +90,7 @@ type network struct {
 
 func (d *Driver) newNetwork(rec record.Network) *network {
 	s := d.stateOf(rec)
-	n := &network{traits: d.traits(rec), rec: rec, state: s, endpoints: map[string]*endpoint{}, holders: map[string]*endpoint{}, vetted: map[netip.Addr]time.Time{}}
+	n := &network{traits: d.traits(rec), rec: rec, state: s, endpoints: map[string]*endpoint{}, holders: map[string]*endpoint{}, probed: map[netip.Addr]time.Time{}}
 	n.table.Store(mode.Policy(rec, s))
 	return n
 }
@@ -99,21 +99,21 @@ type endpoint struct {
 	mu  sync.Mutex
 	rec record.Endpoint
 
-	doomed  bool // to be deleted; no longer wanted
-	gone    bool // its link vanished, and the container's end with it
-	unsaved bool // the store may not hold rec
-	loaded  bool // this process read it from the store, and has neither created it nor answered Leave
-	joined  bool // this process answered Join
+	deleting bool // to be deleted; no longer wanted
+	linkLost bool // its link vanished, and the container's end with it
+	unsaved  bool // the store may not hold rec
+	loaded   bool // this process read it from the store, and has neither created it nor answered Leave
+	joined   bool // this process answered Join
 
 	sandbox string // the container's, from Join
 	// taker is the endpoint of the sandbox that takes over its IPv6 ports, "" if none; yields
 	// is set while this is in effect. See fallback.go.
 	taker  string
 	yields bool
-	// beside has the LANs to which the container has another link.
-	beside []netip.Prefix
-	// also has the addresses that the container has on other networks.
-	also []netip.Addr
+	// siblingLANs has the LANs to which the container has another link.
+	siblingLANs []netip.Prefix
+	// siblingAddrs has the addresses that the container has on other networks.
+	siblingAddrs []netip.Addr
 }
 
 // cleanupTime limits the cleanup after a call that failed or timed out.
@@ -155,7 +155,7 @@ func (d *Driver) networkState(n *network) datapath.State {
 }
 
 func (d *Driver) endpointState(n *network, e *endpoint) datapath.State {
-	if e.gone {
+	if e.linkLost {
 		return datapath.State{}
 	}
 	s := d.backends[n.rec.Mode].Endpoint(n.rec, e.rec)
@@ -165,20 +165,20 @@ func (d *Driver) endpointState(n *network, e *endpoint) datapath.State {
 	if !n.serves.Load() {
 		s.ServicePorts = nil
 	}
-	s.Elements = slices.Concat(s.Elements, mode.Beside(e.rec, e.beside),
+	s.Elements = slices.Concat(s.Elements, mode.ReplyViaHost(e.rec, e.siblingLANs),
 		n.table.Load().Container(mode.Container(e.rec, true)))
 	if !n.traits.Parent {
-		s.Elements = append(s.Elements, mode.Also(n.rec, e.rec, e.also)...)
+		s.Elements = append(s.Elements, mode.SiblingSources(n.rec, e.rec, e.siblingAddrs)...)
 	}
 	if e.rec.Left {
-		return left(s)
+		return stateAfterLeave(s)
 	}
 	return s
 }
 
-// left returns what remains of an endpoint's objects from Leave to DeleteEndpoint. In between, the engine moves the
+// stateAfterLeave returns what remains of an endpoint's objects from Leave to DeleteEndpoint. In between, the engine moves the
 // container's interface back to the host. The container sends nothing any more: its port is checked, and has no address.
-func left(s datapath.State) datapath.State {
+func stateAfterLeave(s datapath.State) datapath.State {
 	stay := datapath.State{Children: s.Children, Veths: s.Veths}
 	for _, v := range s.Veths {
 		stay.Elements = append(stay.Elements, datapath.Element{Set: datapath.SetPorts, Link: v.Name})
@@ -186,12 +186,12 @@ func left(s datapath.State) datapath.State {
 	return stay
 }
 
-// known returns the record of a network, unless it is being deleted.
-func (d *Driver) known(id string) (rec record.Network, ok bool) {
+// networkRecord returns the record of a network, unless it is being deleted.
+func (d *Driver) networkRecord(id string) (rec record.Network, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := d.networks[id]
-	if n == nil || n.doomed {
+	if n == nil || n.deleting {
 		return rec, false
 	}
 	return n.rec, true
@@ -203,8 +203,8 @@ func (d *Driver) find(id string) (n *network, unlock func()) {
 	return d.findBy(id, (*sync.RWMutex).RLocker)
 }
 
-// findAlone is find for a change of all endpoints: it locks the network for writing.
-func (d *Driver) findAlone(id string) (n *network, unlock func()) {
+// findExclusive is find for a change of all endpoints: it locks the network for writing.
+func (d *Driver) findExclusive(id string) (n *network, unlock func()) {
 	return d.findBy(id, func(mu *sync.RWMutex) sync.Locker { return mu })
 }
 
@@ -226,15 +226,15 @@ func (d *Driver) lockNetwork(n *network, lock sync.Locker) bool {
 	lock.Lock()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.networks[n.rec.ID] != n || n.doomed {
+	if d.networks[n.rec.ID] != n || n.deleting {
 		lock.Unlock()
 		return false
 	}
 	return true
 }
 
-// lock returns the endpoint with the ID, locked, or nil. The network is locked for reading.
-func (d *Driver) lock(n *network, id string) *endpoint {
+// lockEndpoint returns the endpoint with the ID, locked, or nil. The network is locked for reading.
+func (d *Driver) lockEndpoint(n *network, id string) *endpoint {
 	d.mu.Lock()
 	e := n.endpoints[id]
 	d.mu.Unlock()
@@ -244,7 +244,7 @@ func (d *Driver) lock(n *network, id string) *endpoint {
 	e.mu.Lock()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if n.endpoints[id] != e || e.doomed {
+	if n.endpoints[id] != e || e.deleting {
 		e.mu.Unlock()
 		return nil
 	}
@@ -258,8 +258,8 @@ func unknownNetwork(id string) error {
 	return fmt.Errorf("network %s %w to this plugin; run `weft network restore` on the host", record.Short(id), errUnknown)
 }
 
-// use runs f with the endpoint locked. The endpoint must exist.
-func (d *Driver) use(networkID, endpointID string, f func(*network, *endpoint) error) error {
+// withEndpoint runs f with the endpoint locked. The endpoint must exist.
+func (d *Driver) withEndpoint(networkID, endpointID string, f func(*network, *endpoint) error) error {
 	if err := request.CheckIDs(networkID, endpointID); err != nil {
 		return err
 	}
@@ -268,7 +268,7 @@ func (d *Driver) use(networkID, endpointID string, f func(*network, *endpoint) e
 	if n == nil {
 		return unknownNetwork(networkID)
 	}
-	e := d.lock(n, endpointID)
+	e := d.lockEndpoint(n, endpointID)
 	if e == nil {
 		return fmt.Errorf("endpoint %s %w on network %s; disconnect and reconnect the container", record.Short(endpointID), errUnknown, record.Short(networkID))
 	}
@@ -276,9 +276,9 @@ func (d *Driver) use(networkID, endpointID string, f func(*network, *endpoint) e
 	return f(n, e)
 }
 
-// end is use for calls that undo something: a missing endpoint is success.
-func (d *Driver) end(networkID, endpointID string, f func(*network, *endpoint) error) error {
-	err := d.use(networkID, endpointID, f)
+// withEndpointIfAny is use for calls that undo something: a missing endpoint is success.
+func (d *Driver) withEndpointIfAny(networkID, endpointID string, f func(*network, *endpoint) error) error {
+	err := d.withEndpoint(networkID, endpointID, f)
 	if errors.Is(err, errUnknown) {
 		return nil
 	}

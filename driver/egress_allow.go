@@ -15,41 +15,41 @@ func (d *Driver) admitEgress(n record.Network, modern bool) error {
 	return d.egress.Askable()
 }
 
-// answer has the containers of a network with egress_allow answered.
-func (d *Driver) answer(n record.Network) {
+// openEgress has the containers of a network with egress_allow answered.
+func (d *Driver) openEgress(n record.Network) {
 	if d.egress != nil && len(n.Options.EgressAllow) > 0 {
 		d.egress.Open(n, d.backends[n.Mode].Network(n).Bridges[0].Name)
 	}
 }
 
-// ignore ends that.
-func (d *Driver) ignore(n record.Network) {
+// closeEgress ends that.
+func (d *Driver) closeEgress(n record.Network) {
 	if d.egress != nil {
 		d.egress.Close(n.ID)
 	}
 }
 
-// programJoined publishes the ports of a container on a network with egress_allow. It has no default route there, so the
+// publishAtJoin publishes the ports of a container on a network with egress_allow. It has no default route there, so the
 // engine does not call for that. If it has one elsewhere, that endpoint has the ports.
-func (d *Driver) programJoined(ctx context.Context, n *network, e *endpoint, sandbox string, options map[string]any) error {
+func (d *Driver) publishAtJoin(ctx context.Context, n *network, e *endpoint, sandbox string, options map[string]any) error {
 	if len(n.rec.Options.EgressAllow) == 0 {
 		return nil
 	}
 	d.mu.Lock()
-	taken := slices.ContainsFunc(d.mates[sandbox], func(o *endpoint) bool { return o != e && o.rec.Programmed })
+	taken := slices.ContainsFunc(d.siblings[sandbox], func(o *endpoint) bool { return o != e && o.rec.Programmed })
 	d.mu.Unlock()
 	if taken {
 		return nil
 	}
-	return d.program(ctx, n, e, options)
+	return d.publishPorts(ctx, n, e, options)
 }
 
-// revokeJoined frees those ports for another endpoint of the container, which has got the default route, and returns the
+// unpublishJoined frees those ports for another endpoint of the container, which has got the default route, and returns the
 // endpoints that had them. No lock is held.
-func (d *Driver) revokeJoined(ctx context.Context, networkID, endpointID string) (list []record.Endpoint, err error) {
+func (d *Driver) unpublishJoined(ctx context.Context, networkID, endpointID string) (list []record.Endpoint, err error) {
 	d.mu.Lock()
 	if n := d.networks[networkID]; n != nil && n.rec.Options.Egress == record.EgressDriver && n.endpoints[endpointID] != nil {
-		for _, o := range d.mates[n.endpoints[endpointID].sandbox] {
+		for _, o := range d.siblings[n.endpoints[endpointID].sandbox] {
 			if on := d.networks[o.rec.Network]; o.rec.ID != endpointID && o.rec.Programmed && on != nil && len(on.rec.Options.EgressAllow) > 0 {
 				list = append(list, o.rec)
 			}
@@ -57,7 +57,7 @@ func (d *Driver) revokeJoined(ctx context.Context, networkID, endpointID string)
 	}
 	d.mu.Unlock()
 	for _, o := range list {
-		err = join(err, d.end(o.Network, o.ID, func(n *network, e *endpoint) error { return d.revoke(ctx, n, e) }))
+		err = join(err, d.withEndpointIfAny(o.Network, o.ID, func(n *network, e *endpoint) error { return d.unpublishPorts(ctx, n, e) }))
 	}
 	return list, err
 }

@@ -59,7 +59,7 @@ func (d *Driver) parseEndpoint(req plugin.CreateEndpointRequest) (r endpointRequ
 		return r, err
 	}
 	d.mu.Lock()
-	if n := d.networks[req.NetworkID]; n != nil && !n.doomed {
+	if n := d.networks[req.NetworkID]; n != nil && !n.deleting {
 		r = endpointRequest{n: n, netRec: n.rec, repeated: n.endpoints[req.EndpointID] != nil}
 	}
 	d.mu.Unlock()
@@ -76,7 +76,7 @@ func (d *Driver) prepareAddresses(ctx context.Context, r endpointRequest) error 
 	lan, mac := r.n.traits.LAN, r.rec.MAC
 	if lan != "" {
 		for _, a := range r.rec.Addrs {
-			if err := d.vet(ctx, r.n, a.Addr()); err != nil {
+			if err := d.probeAddress(ctx, r.n, a.Addr()); err != nil {
 				return err
 			}
 		}
@@ -116,13 +116,13 @@ func (d *Driver) lockForEndpoint(n *network, rec record.Endpoint) (unlock func()
 // completeEndpoint adds the addresses that weft chooses to a record, and checks it against the current state of the
 // network. The network is locked.
 func (d *Driver) completeEndpoint(n *network, rec *record.Endpoint) error {
-	if err := n.table.Load().Room(rec.Groups); err != nil {
+	if err := n.table.Load().CheckCapacity(rec.Groups); err != nil {
 		return err
 	}
 	if n.rec.Options.NoAntispoof && n.antispoof == "" && len(rec.Sender.Addrs)+len(rec.Sender.MACs) > 0 {
 		return errors.New("endpoint option allowed_addresses: has no effect, because the network has antispoof=false; remove it")
 	}
-	d.tellIfName(*rec)
+	d.logIfName(*rec)
 	if a := n.rec.Derived(rec.Addr(record.IPv4)); a.IsValid() && !rec.Addr(record.IPv6).IsValid() {
 		rec.Addrs = append(rec.Addrs, a)
 	}
@@ -154,12 +154,12 @@ func (d *Driver) chooseMAC(n *network, rec record.Endpoint) datapath.MAC {
 	}
 	for _, rec.MAC = range record.EndpointMACs(rec.ID, rec.Addrs) {
 		if n.traits.Spans {
-			if _, taken := d.farMAC(n, rec); taken {
+			if _, taken := d.remoteMACHolder(n, rec); taken {
 				continue
 			}
 		}
 		// An endpoint that has the IP address too does not count: addEndpoint evicts it, or fails.
-		if e := cmp.Or(n.holder(rec), d.neighbor(n, rec)); e == nil || e.rec.Shares(rec) {
+		if e := cmp.Or(n.holder(rec), d.holderOnSameLAN(n, rec)); e == nil || e.rec.Shares(rec) {
 			break
 		}
 	}
@@ -178,17 +178,17 @@ func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endp
 	}
 	defer e.mu.Unlock()
 	if !fresh {
-		return d.recreate(ctx, n, e, rec)
+		return d.repeatCreate(ctx, n, e, rec)
 	}
 	first := !n.table.Load().Knows(rec.Groups) // then the network is locked for writing
-	if err = d.save(ctx, e, rec); err == nil && first {
-		err = d.remix(ctx, n)
+	if err = d.saveEndpoint(ctx, e, rec); err == nil && first {
+		err = d.applyPolicyLocked(ctx, n)
 	}
 	if err == nil {
-		err = d.firstEndpoint(ctx, n, d.endpointState(n, e))
+		err = d.ensureNewEndpoint(ctx, n, d.endpointState(n, e))
 	}
 	if err == nil && n.traits.Parent {
-		err = d.await(ctx, n, e.rec)
+		err = d.awaitMAC(ctx, n, e.rec)
 	}
 	if err == nil {
 		err = ctx.Err() // the engine saw a failure and never deletes it
@@ -197,14 +197,14 @@ func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endp
 		ctx, cancel := cleanup(ctx)
 		defer cancel()
 		if err = join(err, d.removeEndpoints(ctx, n, e)); first {
-			err = join(err, d.remix(ctx, n))
+			err = join(err, d.applyPolicyLocked(ctx, n))
 		}
 		return err
 	}
 	if n.traits.Spans {
-		d.shareOne(n, e)
+		d.advertiseEndpoint(n, e)
 	}
-	d.assign(n.rec, e.rec)
+	d.reportAddresses(n.rec, e.rec)
 	return nil
 }
 
@@ -218,26 +218,26 @@ func (d *Driver) addEndpoint(ctx context.Context, n *network, rec record.Endpoin
 		d.mu.Lock()
 		old, holder := n.endpoints[rec.ID], n.holder(rec)
 		if old == nil && holder == nil {
-			if other := d.elsewhere(rec); other != nil {
+			if other := d.onOtherNetwork(rec); other != nil {
 				defer d.mu.Unlock()
 				return nil, false, fmt.Errorf("endpoint %s: network %s has it; connect the container to this one by an endpoint of its own", record.Short(rec.ID), record.Short(other.rec.Network))
 			}
-			if other := d.neighbor(n, rec); other != nil { // created since the probe
+			if other := d.holderOnSameLAN(n, rec); other != nil { // created since the probe
 				defer d.mu.Unlock()
-				return nil, false, held(other, rec)
+				return nil, false, inUseError(other, rec)
 			}
 			e := &endpoint{rec: rec}
 			e.mu.Lock()
-			n.enter(e)
+			n.add(e)
 			d.mu.Unlock()
 			return e, true, nil
 		}
 		d.mu.Unlock()
 		if old != nil {
-			if e := d.lock(n, rec.ID); e != nil {
+			if e := d.lockEndpoint(n, rec.ID); e != nil {
 				return e, false, nil
 			}
-			err = d.finish(ctx, n, old)
+			err = d.finishEndpoint(ctx, n, old)
 		} else {
 			err = d.evict(ctx, n, holder, rec)
 		}
@@ -248,11 +248,11 @@ func (d *Driver) addEndpoint(ctx context.Context, n *network, rec record.Endpoin
 	return nil, false, fmt.Errorf("endpoint %s: other endpoints keep taking its address; try again", record.Short(rec.ID))
 }
 
-// firstEndpoint creates s. For the first endpoint of this process, it also installs the hook: at
+// ensureNewEndpoint creates s. For the first endpoint of this process, it also installs the hook: at
 // boot, weft starts before the engine sets FORWARD to DROP, when no hook seems necessary. The
 // engine has done so by the time it starts containers, and these should not wait for the next
 // reconciliation. Later endpoints skip this and need not read other programs' rules.
-func (d *Driver) firstEndpoint(ctx context.Context, n *network, s datapath.State) error {
+func (d *Driver) ensureNewEndpoint(ctx context.Context, n *network, s datapath.State) error {
 	s.Hook = !d.hooked.Load() && n.state.Hook
 	if err := d.ensureOn(ctx, n, s); err != nil {
 		return err
@@ -283,8 +283,8 @@ func (d *Driver) ensureOn(ctx context.Context, n *network, s datapath.State) err
 	return err
 }
 
-// assign tells the IPAM which endpoint has the addresses.
-func (d *Driver) assign(n record.Network, e record.Endpoint) {
+// reportAddresses tells the IPAM which endpoint has the addresses.
+func (d *Driver) reportAddresses(n record.Network, e record.Endpoint) {
 	for _, a := range e.Addrs {
 		if s, ok := n.Subnet(a.Addr()); ok {
 			d.ipam.Assigned(d.traits(n).LAN, s.Pool, a.Addr(), e.ID, e.MAC)
@@ -292,12 +292,12 @@ func (d *Driver) assign(n record.Network, e record.Endpoint) {
 	}
 }
 
-// recreate answers a repeated call.
-func (d *Driver) recreate(ctx context.Context, n *network, e *endpoint, rec record.Endpoint) error {
+// repeatCreate answers a repeated call.
+func (d *Driver) repeatCreate(ctx context.Context, n *network, e *endpoint, rec record.Endpoint) error {
 	if !slices.Equal(e.rec.Addrs, rec.Addrs) || e.rec.MAC != rec.MAC {
 		return fmt.Errorf("endpoint %s exists already with other addresses", record.Short(rec.ID))
 	}
-	return d.revive(ctx, n, e, e.rec.Sandbox)
+	return d.restoreLinks(ctx, n, e, e.rec.Sandbox)
 }
 
 // makeRoom deletes the network's other endpoints that the engine has finished with, if the mode
@@ -313,7 +313,7 @@ func (d *Driver) makeRoom(ctx context.Context, n *network, id string) error {
 	delete(others, id)
 	for _, e := range others {
 		e.mu.Lock()
-		_, err := d.dismiss(ctx, n, e)
+		_, err := d.deleteIfAbandoned(ctx, n, e)
 		e.mu.Unlock()
 		if err != nil {
 			return err
@@ -322,10 +322,10 @@ func (d *Driver) makeRoom(ctx context.Context, n *network, id string) error {
 	return nil
 }
 
-// tellIfName logs once how older engines treat an interface name: weft cannot tell the engine's
+// logIfName logs once how older engines treat an interface name: weft cannot tell the engine's
 // version.
-func (d *Driver) tellIfName(e record.Endpoint) {
-	if e.IfName == "" || d.toldIfName.Swap(true) {
+func (d *Driver) logIfName(e record.Endpoint) {
+	if e.IfName == "" || d.loggedIfName.Swap(true) {
 		return
 	}
 	makes := "ignore it"

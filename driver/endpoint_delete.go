@@ -17,15 +17,15 @@ func (d *Driver) handleDeleteEndpoint(ctx context.Context, req wire.DeleteEndpoi
 	}
 	sandbox := d.sandboxOf(req.NetworkID, req.EndpointID)
 	defer func() { // without holding the network's lock
-		d.giveBack(ctx, req.EndpointID, sandbox)
-		d.tellMates(ctx, sandbox)
+		d.returnIPv6Ports(ctx, req.EndpointID, sandbox)
+		d.updateSiblings(ctx, sandbox)
 	}()
 	known, err := d.deleteEndpoint(ctx, req.NetworkID, req.EndpointID)
 	switch {
 	case !known:
 		err = d.deleteUnclaimed(ctx, req.EndpointID)
 	case err == nil: // it may have been the last one with its combination of groups
-		err = d.police(ctx, req.NetworkID, nil, false)
+		err = d.applyPolicy(ctx, req.NetworkID, nil, false)
 	}
 	return plugin.Empty{}, err
 }
@@ -43,15 +43,15 @@ func (d *Driver) deleteEndpoint(ctx context.Context, networkID, endpointID strin
 	if e == nil {
 		return false, nil
 	}
-	d.linger(n, endpointID)
-	if d.later(n, endpointID) {
+	d.noteLingeringMAC(n, endpointID)
+	if d.deferDelete(n, endpointID) {
 		return true, nil
 	}
-	return true, d.finish(ctx, n, e)
+	return true, d.finishEndpoint(ctx, n, e)
 }
 
-// finish removes an endpoint, including one whose removal failed before.
-func (d *Driver) finish(ctx context.Context, n *network, e *endpoint) error {
+// finishEndpoint removes an endpoint, including one whose removal failed before.
+func (d *Driver) finishEndpoint(ctx context.Context, n *network, e *endpoint) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	d.mu.Lock()
@@ -70,7 +70,7 @@ func (d *Driver) removeEndpoints(ctx context.Context, n *network, list ...*endpo
 	var all datapath.State
 	d.mu.Lock()
 	for _, e := range list {
-		e.doomed = true
+		e.deleting = true
 		all.Add(d.endpointState(n, e))
 	}
 	d.mu.Unlock()
@@ -80,23 +80,23 @@ func (d *Driver) removeEndpoints(ctx context.Context, n *network, list ...*endpo
 		}
 	}
 	for _, e := range list {
-		if err := d.forget(ctx, n, e); err != nil {
+		if err := d.deleteEndpointRecord(ctx, n, e); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// forget deletes the record of an endpoint that has no kernel objects left.
-func (d *Driver) forget(ctx context.Context, n *network, e *endpoint) error {
+// deleteEndpointRecord deletes the record of an endpoint that has no kernel objects left.
+func (d *Driver) deleteEndpointRecord(ctx context.Context, n *network, e *endpoint) error {
 	if err := d.eps.Delete(ctx, record.EndpointKey(n.rec.ID, e.rec.ID)); err != nil {
 		return err
 	}
 	d.mu.Lock()
-	n.strike(e)
-	d.regroup(e, "")
+	n.remove(e)
+	d.setSandbox(e, "")
 	d.mu.Unlock()
-	d.shareOne(n, e)
+	d.advertiseEndpoint(n, e)
 	return nil
 }
 
@@ -104,20 +104,20 @@ func (d *Driver) forget(ctx context.Context, n *network, e *endpoint) error {
 func (d *Driver) evict(ctx context.Context, n *network, e *endpoint, rec record.Endpoint) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	ended, err := d.dismiss(ctx, n, e)
+	ended, err := d.deleteIfAbandoned(ctx, n, e)
 	if err == nil && !ended {
-		return held(e, rec)
+		return inUseError(e, rec)
 	}
 	return err
 }
 
-// dismiss deletes an endpoint that the engine has evidently forgotten, and reports whether it is
+// deleteIfAbandoned deletes an endpoint that the engine has evidently forgotten, and reports whether it is
 // gone. This is an endpoint whose link is gone, one that an interrupted CreateEndpoint left (loaded
 // at the start and never joined), or one that has left while its link blocks others. The endpoint
 // is locked.
-func (d *Driver) dismiss(ctx context.Context, n *network, e *endpoint) (ended bool, err error) {
+func (d *Driver) deleteIfAbandoned(ctx context.Context, n *network, e *endpoint) (ended bool, err error) {
 	d.mu.Lock()
-	there, done := n.endpoints[e.rec.ID] == e, e.rec.Left || e.doomed
+	there, done := n.endpoints[e.rec.ID] == e, e.rec.Left || e.deleting
 	d.mu.Unlock()
 	switch {
 	case there && done && n.traits.Alone:

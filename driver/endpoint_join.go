@@ -22,79 +22,79 @@ func (d *Driver) handleJoin(ctx context.Context, req plugin.JoinRequest) (plugin
 		return resp, err
 	}
 	if len(ports) > 0 { // first, because it locks the network for writing
-		if err := d.openAccess(ctx, req.NetworkID); err != nil {
+		if err := d.ensureHostInterface(ctx, req.NetworkID); err != nil {
 			return resp, err
 		}
 	}
-	err = d.use(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
+	err = d.withEndpoint(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
 		if err := d.joinEndpoint(ctx, n, e, req); err != nil {
 			return err
 		}
 		at := d.backends[n.rec.Mode].Attach(n.rec, e.rec).Named(e.rec.IfName)
-		at.Routes = append(at.Routes, d.learntRoutes(e)...)
+		at.Routes = append(at.Routes, d.dhcpRoutes(e)...)
 		resp = request.JoinAnswer(at)
 		return nil
 	})
 	if err == nil {
-		d.tellMates(ctx, req.SandboxKey)
+		d.updateSiblings(ctx, req.SandboxKey)
 	}
 	return resp, err
 }
 
 // joinEndpoint makes the changes of Join in the store and the kernel. The endpoint is locked.
 func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, req plugin.JoinRequest) error {
-	if e.rec.Left || e.gone {
-		if err := d.revive(ctx, n, e, req.SandboxKey); err != nil {
+	if e.rec.Left || e.linkLost {
+		if err := d.restoreLinks(ctx, n, e, req.SandboxKey); err != nil {
 			return err
 		}
 	}
-	if err := d.arrive(ctx, n, e, req.SandboxKey); err != nil {
+	if err := d.enterSandbox(ctx, n, e, req.SandboxKey); err != nil {
 		return err
 	}
 	if err := d.openJoinPorts(ctx, n, e, req.SandboxKey, req.Options); err != nil {
 		return err
 	}
 	d.markJoined(e, req.SandboxKey)
-	d.tell(n, e)
+	d.queueAnnouncement(n, e)
 	return nil
 }
 
-// revive recreates the links of an endpoint that may have lost them, for a container.
-func (d *Driver) revive(ctx context.Context, n *network, e *endpoint, sandbox string) error {
-	rec, wasGone := e.rec, e.gone
+// restoreLinks recreates the links of an endpoint that may have lost them, for a container.
+func (d *Driver) restoreLinks(ctx context.Context, n *network, e *endpoint, sandbox string) error {
+	rec, wasLost := e.rec, e.linkLost
 	if rec.Left { // it has no ports now
 		rec.Left, rec.Hairpin = false, false
 	}
 	rec.Sandbox = sandbox
 	d.mu.Lock()
-	if other := cmp.Or(n.holder(rec), d.neighbor(n, rec)); other != nil {
+	if other := cmp.Or(n.holder(rec), d.holderOnSameLAN(n, rec)); other != nil {
 		defer d.mu.Unlock()
-		return held(other, rec)
+		return inUseError(other, rec)
 	}
-	e.gone = false
-	n.enter(e)
+	e.linkLost = false
+	n.add(e)
 	d.mu.Unlock()
-	if err := d.become(ctx, n, e, rec, datapath.State{}); err != nil {
+	if err := d.updateEndpoint(ctx, n, e, rec, datapath.State{}); err != nil {
 		d.mu.Lock()
-		e.gone = wasGone
+		e.linkLost = wasLost
 		d.mu.Unlock()
 		return err
 	}
-	d.shareOne(n, e)
+	d.advertiseEndpoint(n, e)
 	return nil
 }
 
-// arrive does the work of Join. On a parent, the link now belongs to the container, which gets a
+// enterSandbox does the work of Join. On a parent, the link now belongs to the container, which gets a
 // route back to the host if the host needs to reach it. On a bridge, arrive only records the sandbox,
 // by which endpoints of one container know each other; see beside.go.
-func (d *Driver) arrive(ctx context.Context, n *network, e *endpoint, sandbox string) error {
+func (d *Driver) enterSandbox(ctx context.Context, n *network, e *endpoint, sandbox string) error {
 	rec := e.rec
 	if !n.traits.Parent {
 		if rec.Sandbox == sandbox {
 			return nil
 		}
 		rec.Sandbox = sandbox
-		return d.save(ctx, e, rec)
+		return d.saveEndpoint(ctx, e, rec)
 	}
 	rec.Joined, rec.Sandbox, rec.Reach, rec.Host = true, sandbox, n.rec.Access, nil
 	if n.rec.Options.HostAccess {
@@ -103,15 +103,15 @@ func (d *Driver) arrive(ctx context.Context, n *network, e *endpoint, sandbox st
 			return err
 		}
 	}
-	return d.become(ctx, n, e, rec, datapath.State{})
+	return d.updateEndpoint(ctx, n, e, rec, datapath.State{})
 }
 
 // openJoinPorts opens the published ports that do not wait for ProgramExternalConnectivity. The endpoint is locked.
 func (d *Driver) openJoinPorts(ctx context.Context, n *network, e *endpoint, sandbox string, options map[string]any) error {
-	if err := d.expose(ctx, n, e, options); err != nil {
+	if err := d.openRoutedPorts(ctx, n, e, options); err != nil {
 		return err
 	}
-	return d.programJoined(ctx, n, e, sandbox, options)
+	return d.publishAtJoin(ctx, n, e, sandbox, options)
 }
 
 // markJoined notes in memory that the endpoint is in the sandbox. The endpoint is locked.
@@ -119,17 +119,17 @@ func (d *Driver) markJoined(e *endpoint, sandbox string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	e.joined = true
-	d.regroup(e, sandbox)
+	d.setSandbox(e, sandbox)
 }
 
 // handleLeave disconnects an endpoint from its container, and updates the container's other endpoints.
 func (d *Driver) handleLeave(ctx context.Context, req wire.LeaveRequest) (plugin.Empty, error) {
 	sandbox := d.sandboxOf(req.NetworkID, req.EndpointID)
-	err := d.end(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
+	err := d.withEndpointIfAny(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
 		return d.leave(ctx, n, e)
 	})
-	d.giveBack(ctx, req.EndpointID, sandbox)
-	d.tellMates(ctx, sandbox)
+	d.returnIPv6Ports(ctx, req.EndpointID, sandbox)
+	d.updateSiblings(ctx, sandbox)
 	return plugin.Empty{}, err
 }
 
@@ -140,7 +140,7 @@ func (d *Driver) leave(ctx context.Context, n *network, e *endpoint) error {
 		return nil
 	}
 	all := d.endpointState(n, e)
-	stay := left(all)
+	stay := stateAfterLeave(all)
 	if more := stay.Minus(all); !more.Empty() {
 		if _, err := d.kernel.Ensure(ctx, more); err != nil {
 			return err
@@ -155,13 +155,13 @@ func (d *Driver) leave(ctx context.Context, n *network, e *endpoint) error {
 	rec.Left, rec.Programmed, rec.Ports = true, false, nil
 	rec.Joined, rec.Reach, rec.Host, rec.Sandbox = false, false, nil, ""
 	d.mu.Lock()
-	e.joined, e.gone, e.beside, e.also = false, false, nil, nil
+	e.joined, e.linkLost, e.siblingLANs, e.siblingAddrs = false, false, nil, nil
 	e.loaded = false // DeleteEndpoint follows
 	d.mu.Unlock()
-	err := d.settle(ctx, e, rec)
+	err := d.commitEndpoint(ctx, e, rec)
 	d.mu.Lock()
-	d.regroup(e, "")
+	d.setSandbox(e, "")
 	d.mu.Unlock()
-	d.shareOne(n, e)
+	d.advertiseEndpoint(n, e)
 	return err
 }

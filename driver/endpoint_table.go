@@ -9,8 +9,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// held returns the error for an address of rec that another endpoint has.
-func held(e *endpoint, rec record.Endpoint) error {
+// inUseError returns the error for an address of rec that another endpoint has.
+func inUseError(e *endpoint, rec record.Endpoint) error {
 	if rec.MAC != (datapath.MAC{}) && e.rec.MAC == rec.MAC && !e.rec.Shares(rec) {
 		return fmt.Errorf("MAC address %s is in use: endpoint %s of network %s has it; choose another --mac-address (Compose: mac_address), or stop its container, which `docker network inspect %[3]s` names",
 			rec.MAC, record.Short(e.rec.ID), record.Short(e.rec.Network))
@@ -19,8 +19,8 @@ func held(e *endpoint, rec record.Endpoint) error {
 		e.rec.Addresses(), record.Short(e.rec.ID), record.Short(e.rec.Network))
 }
 
-// enter adds an endpoint to the table. d.mu is held.
-func (n *network) enter(e *endpoint) {
+// add adds an endpoint to the table. d.mu is held.
+func (n *network) add(e *endpoint) {
 	n.endpoints[e.rec.ID] = e
 	for _, c := range e.rec.Exclusive() {
 		if old := n.holders[c]; old == nil || !old.holds() || e.holds() {
@@ -29,8 +29,8 @@ func (n *network) enter(e *endpoint) {
 	}
 }
 
-// strike removes an endpoint from the table. d.mu is held.
-func (n *network) strike(e *endpoint) {
+// remove removes an endpoint from the table. d.mu is held.
+func (n *network) remove(e *endpoint) {
 	delete(n.endpoints, e.rec.ID)
 	for _, c := range e.rec.Exclusive() {
 		if n.holders[c] == e {
@@ -41,7 +41,7 @@ func (n *network) strike(e *endpoint) {
 
 // holds reports whether the endpoint keeps its names and addresses from others. One that has left
 // does not: the engine may reuse its address before it deletes the endpoint.
-func (e *endpoint) holds() bool { return !e.doomed && !e.gone && !e.rec.Left }
+func (e *endpoint) holds() bool { return !e.deleting && !e.linkLost && !e.rec.Left }
 
 // holding returns the records of the endpoints that do. d.mu is held.
 func (n *network) holding() []record.Endpoint {
@@ -64,8 +64,8 @@ func (n *network) holder(rec record.Endpoint) *endpoint {
 	return nil
 }
 
-// neighbor returns another endpoint on n's LAN that has an address of rec, or nil. d.mu is held.
-func (d *Driver) neighbor(n *network, rec record.Endpoint) *endpoint {
+// holderOnSameLAN returns another endpoint on n's LAN that has an address of rec, or nil. d.mu is held.
+func (d *Driver) holderOnSameLAN(n *network, rec record.Endpoint) *endpoint {
 	for _, c := range rec.Exclusive() {
 		if e := d.holderOn(n.traits.LAN, c); e != nil && e.rec.ID != rec.ID {
 			return e
@@ -74,9 +74,9 @@ func (d *Driver) neighbor(n *network, rec record.Endpoint) *endpoint {
 	return nil
 }
 
-// elsewhere returns the endpoint with rec's ID on another network, or nil. Its links have the same names: they would
+// onOtherNetwork returns the endpoint with rec's ID on another network, or nil. Its links have the same names: they would
 // change networks. d.mu is held.
-func (d *Driver) elsewhere(rec record.Endpoint) *endpoint {
+func (d *Driver) onOtherNetwork(rec record.Endpoint) *endpoint {
 	for _, o := range d.networks {
 		if e := o.endpoints[rec.ID]; e != nil && o.rec.ID != rec.Network {
 			return e
@@ -85,9 +85,9 @@ func (d *Driver) elsewhere(rec record.Endpoint) *endpoint {
 	return nil
 }
 
-// save writes the record and then adopts it. If the write fails, the old record stays, and the next
+// saveEndpoint writes the record and then adopts it. If the write fails, the old record stays, and the next
 // reconciliation writes that one again, because the outcome may be unknown.
-func (d *Driver) save(ctx context.Context, e *endpoint, rec record.Endpoint) error {
+func (d *Driver) saveEndpoint(ctx context.Context, e *endpoint, rec record.Endpoint) error {
 	err := put(ctx, d.eps, record.EndpointKey(rec.Network, rec.ID), rec)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -100,13 +100,13 @@ func (d *Driver) save(ctx context.Context, e *endpoint, rec record.Endpoint) err
 	return nil
 }
 
-// settle adopts a record that the kernel already matches, then writes it. If the write fails, the
+// commitEndpoint adopts a record that the kernel already matches, then writes it. If the write fails, the
 // next reconciliation repeats it.
-func (d *Driver) settle(ctx context.Context, e *endpoint, rec record.Endpoint) error {
+func (d *Driver) commitEndpoint(ctx context.Context, e *endpoint, rec record.Endpoint) error {
 	d.mu.Lock()
 	e.set(rec)
 	d.mu.Unlock()
-	return d.save(ctx, e, rec)
+	return d.saveEndpoint(ctx, e, rec)
 }
 
 // set adopts a record. d.mu is held.
@@ -117,14 +117,14 @@ func (e *endpoint) set(rec record.Endpoint) {
 	}
 }
 
-// become changes an endpoint to rec: first the record, then the kernel. If the kernel fails, become
+// updateEndpoint changes an endpoint to rec: first the record, then the kernel. If the kernel fails, become
 // restores both. It removes objects that rec no longer needs last. It does not check the objects in
 // there again: each check of a link waits for all other changes of links.
-func (d *Driver) become(ctx context.Context, n *network, e *endpoint, rec record.Endpoint, there datapath.State) error {
+func (d *Driver) updateEndpoint(ctx context.Context, n *network, e *endpoint, rec record.Endpoint, there datapath.State) error {
 	old, before := e.rec, d.endpointState(n, e)
 	if !record.Equal(rec, old) {
-		if err := d.save(ctx, e, rec); err != nil {
-			return d.release(ctx, record.Extra(rec.Ports, old.Ports), err)
+		if err := d.saveEndpoint(ctx, e, rec); err != nil {
+			return d.releasePorts(ctx, record.Extra(rec.Ports, old.Ports), err)
 		}
 	}
 	after := d.endpointState(n, e)
@@ -138,7 +138,7 @@ func (d *Driver) become(ctx context.Context, n *network, e *endpoint, rec record
 		// before must be released here.
 		undo := d.kernel.Remove(ctx, after.Without(before))
 		_, restore := d.kernel.Ensure(ctx, datapath.State{Veths: before.Veths})
-		return join(err, undo, restore, d.settle(ctx, e, old))
+		return join(err, undo, restore, d.commitEndpoint(ctx, e, old))
 	}
 	if dropped := before.Without(after); !dropped.Empty() {
 		return d.kernel.Remove(ctx, dropped)

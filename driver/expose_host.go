@@ -19,7 +19,7 @@ func (d *Driver) Expose(ctx context.Context, id string, addrs []netip.Prefix) er
 	d.change.Lock()
 	defer d.change.Unlock()
 	n := d.networks[id] // stable: change is held
-	if n == nil || n.doomed {
+	if n == nil || n.deleting {
 		return fmt.Errorf("network %s is not on this host; see `weft status networks`", record.Short(id))
 	}
 	n.mu.Lock() // no endpoint may take an address meanwhile
@@ -36,7 +36,7 @@ func (d *Driver) Expose(ctx context.Context, id string, addrs []netip.Prefix) er
 	if record.Equal(rec, n.rec) {
 		return nil
 	}
-	return d.reshape(ctx, n, rec)
+	return d.updateNetwork(ctx, n, rec)
 }
 
 // hostEndpoint returns this host's own endpoint of a network, or an error if it cannot have these addresses.
@@ -86,7 +86,7 @@ func (d *Driver) hostAddress(n *network, a netip.Prefix) (p netip.Prefix, err er
 		return p, fmt.Errorf("address %s is that of a service; choose another", a.Addr())
 	}
 	if host, ok := d.cluster.Holder(n.rec, a.Addr()); ok {
-		return p, heldOn(host, a.Addr())
+		return p, inUseOnHostError(host, a.Addr())
 	}
-	return p, d.heldHere(n, a.Addr())
+	return p, d.checkFreeLocally(n, a.Addr())
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// openAccess creates the host sub-interface for published ports, unless the network has one or
+// ensureHostInterface creates the host sub-interface for published ports, unless the network has one or
 // cannot use it.
-func (d *Driver) openAccess(ctx context.Context, id string) error {
+func (d *Driver) ensureHostInterface(ctx context.Context, id string) error {
 	d.mu.Lock()
 	n := d.networks[id]
-	need := n != nil && !n.doomed && n.traits.Parent && !n.rec.Access && n.traits.Closed == nil && n.rec.Options.Egress == record.EgressDriver
+	need := n != nil && !n.deleting && n.traits.Parent && !n.rec.Access && n.traits.Closed == nil && n.rec.Options.Egress == record.EgressDriver
 	d.mu.Unlock()
 	if !need {
 		return nil
@@ -21,14 +21,14 @@ func (d *Driver) openAccess(ctx context.Context, id string) error {
 	d.change.Lock()
 	defer d.change.Unlock()
 	n = d.networks[id] // stable: change is held
-	if n == nil || n.doomed || n.rec.Access {
+	if n == nil || n.deleting || n.rec.Access {
 		return nil
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	rec := n.rec
 	rec.Access = true
-	return d.reshape(ctx, n, rec)
+	return d.updateNetwork(ctx, n, rec)
 }
 
 // hostAddrs returns the host's addresses on the parent that containers of the network get a route
@@ -43,7 +43,7 @@ func (d *Driver) hostAddrs(ctx context.Context, n *network) ([]netip.Addr, error
 	if err != nil {
 		return nil, err
 	}
-	alone := d.alone(n.rec)
+	alone := d.aloneOnParent(n.rec)
 	var list []netip.Addr
 	for _, p := range f.Addrs {
 		a := p.Addr()
@@ -55,8 +55,8 @@ func (d *Driver) hostAddrs(ctx context.Context, n *network) ([]netip.Addr, error
 	return list, nil
 }
 
-// alone reports whether no other network of weft uses the network's parent.
-func (d *Driver) alone(n record.Network) bool {
+// aloneOnParent reports whether no other network of weft uses the network's parent.
+func (d *Driver) aloneOnParent(n record.Network) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for id, o := range d.networks {

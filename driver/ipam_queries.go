@@ -14,7 +14,7 @@ func (d *Driver) Subnets(p netip.Prefix) (ids []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for id, n := range d.networks {
-		if !n.doomed && slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
+		if !n.deleting && slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
 			ids = append(ids, id)
 		}
 	}
@@ -31,7 +31,7 @@ func (d *Driver) Used(p netip.Prefix) (by func(netip.Addr) string, ok bool) {
 	used := map[netip.Addr]string{}
 	for _, n := range d.networks {
 		for _, s := range n.rec.Subnets {
-			if n.doomed || s.Pool != p {
+			if n.deleting || s.Pool != p {
 				continue
 			}
 			ok = true
@@ -40,7 +40,7 @@ func (d *Driver) Used(p netip.Prefix) (by func(netip.Addr) string, ok bool) {
 				used[a.Addr()] = "auxiliary address " + name
 			}
 			for _, e := range n.endpoints {
-				if e.gone {
+				if e.linkLost {
 					continue
 				}
 				for _, a := range e.rec.Addrs {
@@ -79,7 +79,7 @@ func (d *Driver) holderIn(p netip.Prefix, a netip.Addr) (*network, *endpoint) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, n := range d.networks {
-		if s, ok := n.rec.Subnet(a); ok && s.Pool == p && !n.doomed {
+		if s, ok := n.rec.Subnet(a); ok && s.Pool == p && !n.deleting {
 			if e := n.holders[a.String()]; e != nil && e.holds() {
 				return n, e
 			}
@@ -101,7 +101,7 @@ func (d *Driver) Lost(p netip.Prefix) map[netip.Addr]bool {
 		}
 		for _, e := range n.endpoints {
 			for _, a := range e.rec.Addrs {
-				if e.gone && e.joined && p.Contains(a.Addr()) {
+				if e.linkLost && e.joined && p.Contains(a.Addr()) {
 					lost[a.Addr()] = true
 				}
 			}
@@ -116,7 +116,7 @@ func (d *Driver) LinksWith(p netip.Prefix) (links []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, n := range d.networks {
-		if !n.doomed && slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
+		if !n.deleting && slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
 			links = append(links, n.traits.LAN)
 		}
 	}
@@ -130,7 +130,7 @@ func (d *Driver) Elsewhere(p netip.Prefix) func(netip.Addr) (host string, ok boo
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, n := range d.networks {
-		if n.doomed || !n.contested() || !slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
+		if n.deleting || !n.contested() || !slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
 			continue
 		}
 		rec, serves := n.rec, n.serves.Load()
@@ -161,7 +161,7 @@ func (d *Driver) AssignAll() {
 	d.mu.Unlock()
 	for _, s := range all {
 		for _, e := range s.here {
-			d.assign(s.n, e)
+			d.reportAddresses(s.n, e)
 		}
 	}
 }

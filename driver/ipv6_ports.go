@@ -21,7 +21,7 @@ func fallbacks(e record.Endpoint) datapath.State {
 
 // fallback returns the endpoint of a sandbox that has such ports, or nil. d.mu is held.
 func (d *Driver) fallback(sandbox string) *endpoint {
-	for _, e := range d.mates[sandbox] {
+	for _, e := range d.siblings[sandbox] {
 		if slices.ContainsFunc(e.rec.Ports, record.PublishedPort.Fallback) {
 			return e
 		}
@@ -29,23 +29,23 @@ func (d *Driver) fallback(sandbox string) *endpoint {
 	return nil
 }
 
-// orphans returns ports whose taker went without a call of its own, for example with its network.
-func (d *Driver) orphans(ctx context.Context) {
+// returnOrphanedPorts returns ports whose taker went without a call of its own, for example with its network.
+func (d *Driver) returnOrphanedPorts(ctx context.Context) {
 	d.mu.Lock()
 	left := map[string]string{} // by taker
-	for sandbox, mates := range d.mates {
+	for sandbox, siblings := range d.siblings {
 		e := d.fallback(sandbox)
-		if e != nil && e.taker != "" && !slices.ContainsFunc(mates, func(o *endpoint) bool { return o.rec.ID == e.taker }) {
+		if e != nil && e.taker != "" && !slices.ContainsFunc(siblings, func(o *endpoint) bool { return o.rec.ID == e.taker }) {
 			left[e.taker] = sandbox
 		}
 	}
 	d.mu.Unlock()
 	for taker, sandbox := range left {
-		d.giveBack(ctx, taker, sandbox)
+		d.returnIPv6Ports(ctx, taker, sandbox)
 	}
 }
 
-// findTakers restores the takers after a start. It needs findMates first.
+// findTakers restores the takers after a start. It needs findSiblings first.
 func (d *Driver) findTakers() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -58,9 +58,9 @@ func (d *Driver) findTakers() {
 	}
 }
 
-// takeOver makes another endpoint of the same container release its IPv6 fallback ports to this
+// takeIPv6Ports makes another endpoint of the same container release its IPv6 fallback ports to this
 // one, and reports whether it did.
-func (d *Driver) takeOver(ctx context.Context, networkID, endpointID string) (took bool, err error) {
+func (d *Driver) takeIPv6Ports(ctx context.Context, networkID, endpointID string) (took bool, err error) {
 	d.mu.Lock()
 	var f *endpoint
 	if n := d.networks[networkID]; n != nil && n.rec.Options.Egress == record.EgressDriver {
@@ -75,7 +75,7 @@ func (d *Driver) takeOver(ctx context.Context, networkID, endpointID string) (to
 	f.taker = endpointID
 	in, other := f.rec.Network, f.rec.ID
 	d.mu.Unlock()
-	return true, d.end(in, other, func(_ *network, e *endpoint) error {
+	return true, d.withEndpointIfAny(in, other, func(_ *network, e *endpoint) error {
 		if !d.yield(e, endpointID) {
 			return nil
 		}
@@ -83,8 +83,8 @@ func (d *Driver) takeOver(ctx context.Context, networkID, endpointID string) (to
 	})
 }
 
-// giveBack reverses takeOver once the endpoint no longer has ports.
-func (d *Driver) giveBack(ctx context.Context, endpointID string, sandbox string) {
+// returnIPv6Ports reverses takeIPv6Ports once the endpoint no longer has ports.
+func (d *Driver) returnIPv6Ports(ctx context.Context, endpointID string, sandbox string) {
 	d.mu.Lock()
 	f := d.fallback(sandbox)
 	if f == nil || f.taker != endpointID {
@@ -94,8 +94,8 @@ func (d *Driver) giveBack(ctx context.Context, endpointID string, sandbox string
 	f.taker = ""
 	in, other := f.rec.Network, f.rec.ID
 	d.mu.Unlock()
-	err := d.end(in, other, func(_ *network, e *endpoint) error {
-		if !d.yield(e, "") || e.rec.Left || e.gone {
+	err := d.withEndpointIfAny(in, other, func(_ *network, e *endpoint) error {
+		if !d.yield(e, "") || e.rec.Left || e.linkLost {
 			return nil
 		}
 		_, err := d.kernel.Ensure(ctx, fallbacks(e.rec))

@@ -239,7 +239,7 @@ func TestFallbackTakenWhileGivenBack(t *testing.T) {
 		e.mu.Lock()
 		done := make(chan error, 1)
 		go func() {
-			_, err := r.d.takeOver(t.Context(), net2, ep6)
+			_, err := r.d.takeIPv6Ports(t.Context(), net2, ep6)
 			done <- err
 		}()
 		until(t, r, e, ep6)

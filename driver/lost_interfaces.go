@@ -13,39 +13,39 @@ import (
 // host, where forgotten finds it. If the engine itself died, the sub-interface vanishes with its
 // namespace. So the first reconciliations after a start search the containers.
 
-// nowhereTime limits the search, which takes 0.3 ms per container: a reconciliation has other work
+// searchTime limits the search, which takes 0.3 ms per container: a reconciliation has other work
 // too.
-const nowhereTime = 5 * time.Second
+const searchTime = 5 * time.Second
 
-// unheard reports whether the endpoint was in a container when the previous process ended, and the
+// unconfirmed reports whether the endpoint was in a container when the previous process ended, and the
 // engine has made no call for it since. d.mu is held.
-func (e *endpoint) unheard() bool {
-	return e.loaded && e.rec.Joined && !e.joined && !e.rec.Left && !e.doomed && !e.gone
+func (e *endpoint) unconfirmed() bool {
+	return e.loaded && e.rec.Joined && !e.joined && !e.rec.Left && !e.deleting && !e.linkLost
 }
 
-// nowhere returns the names of sub-interfaces that are in no namespace. If the search fails, it
+// findLostLinks returns the names of sub-interfaces that are in no namespace. If the search fails, it
 // returns none, and the next reconciliation repeats it: an endpoint counts as up until its link is
 // known to be gone. After one successful search, there are no more.
-func (d *Driver) nowhere(ctx context.Context) map[string]bool {
-	if d.sought.Load() {
+func (d *Driver) findLostLinks(ctx context.Context) map[string]bool {
+	if d.searchedLinks.Load() {
 		return nil
 	}
 	var all []record.Endpoint
-	unheard := false
+	unconfirmed := false
 	d.mu.Lock()
 	for _, n := range d.networks {
 		for _, e := range n.endpoints {
 			if n.traits.Parent {
 				all = append(all, e.rec)
-				unheard = unheard || e.unheard()
+				unconfirmed = unconfirmed || e.unconfirmed()
 			}
 		}
 	}
 	d.mu.Unlock()
-	if !unheard {
+	if !unconfirmed {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, nowhereTime)
+	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
 	var gone map[string]bool
 	var found []datapath.Sub
@@ -53,10 +53,10 @@ func (d *Driver) nowhere(ctx context.Context) map[string]bool {
 		subs, err := d.kernel.Everywhere(ctx)
 		found = append(found, subs...)
 		if err == nil {
-			gone, err = record.Nowhere(all, found)
+			gone, err = record.LostLinks(all, found)
 		}
 		if err != nil {
-			if !d.toldUnsought.Swap(true) {
+			if !d.loggedSearchFailure.Swap(true) {
 				d.log.WithError(err).Info("cannot tell yet which sub-interfaces are in containers; assuming that none is gone")
 			}
 			return nil
@@ -65,14 +65,14 @@ func (d *Driver) nowhere(ctx context.Context) map[string]bool {
 	return gone
 }
 
-// vanished returns the endpoints whose sub-interface is nowhere, unless the engine has made a call
+// lostEndpoints returns the endpoints whose sub-interface is nowhere, unless the engine has made a call
 // for them since the search.
-func (p *pass) vanished(have datapath.State) (list []wanted) {
+func (p *pass) lostEndpoints(have datapath.State) (list []wanted) {
 	p.d.mu.Lock()
 	defer p.d.mu.Unlock()
 	for _, n := range p.d.networks {
 		for _, e := range n.endpoints {
-			if p.nowhere[record.PeerEnd(e.rec.ID)] && e.unheard() && !n.doomed && n.place(have, e.rec) == inContainer {
+			if p.nowhere[record.PeerEnd(e.rec.ID)] && e.unconfirmed() && !n.deleting && n.place(have, e.rec) == inContainer {
 				list = append(list, wanted{n: n, e: e})
 			}
 		}

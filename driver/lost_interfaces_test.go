@@ -177,7 +177,7 @@ func TestNowhereOf(t *testing.T) {
 		{"another instance's mark", []datapath.Sub{{MAC: mac(1), Other: true}}, []string{b, c}},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			gone, err := record.Nowhere(joined, x.found)
+			gone, err := record.LostLinks(joined, x.found)
 			if got := slices.Sorted(maps.Keys(gone)); !slices.Equal(got, x.want) || (err != nil) != (x.want == nil) {
 				t.Errorf("gone are %q, %v, want %q", got, err, x.want)
 			}
@@ -230,7 +230,7 @@ func TestVanishedRealKernel(t *testing.T) {
 					t.Error(err)
 				}
 				h.idle(what)
-				for _, e := range h.d.tables().Endpoints {
+				for _, e := range h.d.statusFromMemory().Endpoints {
 					if e.State != states[e.ID] {
 						t.Errorf("%s: %s is %s, want %s", what, e.ID, e.State, states[e.ID])
 					}

@@ -11,7 +11,7 @@ import (
 func (d *Driver) Shrink(ctx context.Context, vni uint32, mtu int) (before int, err error) {
 	d.change.Lock()
 	defer d.change.Unlock()
-	n := d.networks[d.spanning(vni)] // stable: change is held
+	n := d.networks[d.networkByVNI(vni)] // stable: change is held
 	if n == nil {
 		return 0, nil
 	}
@@ -30,6 +30,6 @@ func (d *Driver) Shrink(ctx context.Context, vni uint32, mtu int) (before int, e
 	s := d.networkState(n)
 	d.mu.Unlock()
 	_, err = d.kernel.Ensure(ctx, s)
-	d.share(n)
+	d.advertise(n)
 	return before, err
 }

@@ -12,12 +12,12 @@ import (
 // lingerTime limits how long a sub-interface takes to vanish with its namespace.
 const lingerTime = time.Minute
 
-// linger records the MAC address of a macvlan that is deleted while it is not on the host: it
+// noteLingeringMAC records the MAC address of a macvlan that is deleted while it is not on the host: it
 // vanishes with the container's namespace, or the engine moves it back later. Until then, no other
 // macvlan with that address can be set up. The next container often has the same address, because
 // its IP address is the same.
-func (d *Driver) linger(n *network, id string) {
-	e := d.lock(n, id)
+func (d *Driver) noteLingeringMAC(n *network, id string) {
+	e := d.lockEndpoint(n, id)
 	if e == nil {
 		return
 	}
@@ -36,8 +36,8 @@ func (d *Driver) linger(n *network, id string) {
 	d.lingers[mac] = now
 }
 
-// await waits until a recorded MAC address is free again.
-func (d *Driver) await(ctx context.Context, n *network, rec record.Endpoint) error {
+// awaitMAC waits until a recorded MAC address is free again.
+func (d *Driver) awaitMAC(ctx context.Context, n *network, rec record.Endpoint) error {
 	link, mac := d.macvlan(n, rec)
 	d.mu.Lock()
 	t, ok := d.lingers[mac]

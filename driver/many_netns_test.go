@@ -103,7 +103,7 @@ func TestNothingDrops(t *testing.T) {
 			if _, err := h.d.Reconcile(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if f, err := (&pass{d: h.d}).look(t.Context()); err != nil || !f.none() {
+			if f, err := (&pass{d: h.d}).check(t.Context()); err != nil || !f.none() {
 				t.Errorf("policy %s: something to do: %+v, %v", policy, f, err)
 			}
 		})

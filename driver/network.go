@@ -19,13 +19,13 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	d.change.Lock()
 	defer d.change.Unlock()
 	old := d.networks[rec.ID] // stable: change is held
-	if old != nil && old.doomed {
+	if old != nil && old.deleting {
 		if err := d.finishNetwork(ctx, old); err != nil {
 			return fmt.Errorf("network %s: complete its deletion: %w", record.Short(rec.ID), err)
 		}
 		old = nil
 	}
-	if err := d.complete(ctx, &rec, old); err != nil {
+	if err := d.completeNetwork(ctx, &rec, old); err != nil {
 		return err
 	}
 	if old != nil {
@@ -34,7 +34,7 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	if err := conflict.Within(rec, d.traits(rec)); err != nil {
 		return err
 	}
-	if err := d.checkOthers(ctx, rec); err != nil {
+	if err := d.checkConflicts(ctx, rec); err != nil {
 		return err
 	}
 	if err := d.checkHostSubnets(ctx, rec); err != nil {
@@ -47,7 +47,7 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	d.mu.Lock()
 	d.networks[rec.ID] = n
 	d.mu.Unlock()
-	if err := d.make(ctx, n); err != nil {
+	if err := d.setUpNetwork(ctx, n); err != nil {
 		ctx, cancel := cleanup(ctx)
 		defer cancel()
 		return join(err, d.removeNetwork(ctx, n))
@@ -55,8 +55,8 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	return nil
 }
 
-// make writes a new network's record, creates its kernel objects, and marks it as complete.
-func (d *Driver) make(ctx context.Context, n *network) error {
+// setUpNetwork writes a new network's record, creates its kernel objects, and marks it as complete.
+func (d *Driver) setUpNetwork(ctx context.Context, n *network) error {
 	if err := d.saveNetwork(ctx, n, n.rec); err != nil {
 		return err
 	}
@@ -71,8 +71,8 @@ func (d *Driver) make(ctx context.Context, n *network) error {
 	if err := d.saveNetwork(ctx, n, rec); err != nil {
 		return err
 	}
-	d.share(n)
-	d.answer(n.rec)
+	d.advertise(n)
+	d.openEgress(n.rec)
 	return ctx.Err() // the engine saw a failure and never deletes it
 }
 
@@ -96,7 +96,7 @@ func (d *Driver) saveNetwork(ctx context.Context, n *network, rec record.Network
 	}
 	s, t := d.stateOf(rec), n.table.Load()
 	if !record.Equal(rec.Options.Policy, n.rec.Options.Policy) {
-		t = mode.Policy(rec, s).With(d.containers(n), d.othersOf(rec))
+		t = mode.Policy(rec, s).With(d.containers(n), d.remoteParties(rec))
 	}
 	d.mu.Lock()
 	n.rec, n.state = rec, s
@@ -105,9 +105,9 @@ func (d *Driver) saveNetwork(ctx context.Context, n *network, rec record.Network
 	return nil
 }
 
-// complete fills in settings that the request leaves open. old is the network with the same ID, if
+// completeNetwork fills in settings that the request leaves open. old is the network with the same ID, if
 // there is one.
-func (d *Driver) complete(ctx context.Context, rec *record.Network, old *network) error {
+func (d *Driver) completeNetwork(ctx context.Context, rec *record.Network, old *network) error {
 	t := d.traits(*rec)
 	for i := range rec.Subnets {
 		if old != nil && i < len(old.rec.Subnets) { // it may be that of an earlier release: see record.RouterName
@@ -157,7 +157,7 @@ func (d *Driver) readopt(ctx context.Context, n *network, rec record.Network) er
 		return err
 	}
 	_, err := d.kernel.Ensure(ctx, d.networkState(n))
-	d.share(n)
+	d.advertise(n)
 	return err
 }
 
@@ -182,7 +182,7 @@ func (d *Driver) finishNetwork(ctx context.Context, n *network) error {
 // removeNetwork needs change and the network's lock.
 func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 	d.mu.Lock()
-	n.doomed = true
+	n.deleting = true
 	d.mu.Unlock()
 	if err := d.removeEndpoints(ctx, n, slices.Collect(maps.Values(n.endpoints))...); err != nil {
 		return err
@@ -198,7 +198,7 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 	others, is := d.unowned.Clip(), mine.Index()
 	for _, o := range d.networks {
 		switch {
-		case o.doomed:
+		case o.deleting:
 		case is.Meets(&o.state):
 			others.Add(d.networkState(o))
 		default:
@@ -212,7 +212,7 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 	if err := d.kernel.Remove(ctx, dropped); err != nil {
 		return err
 	}
-	if err := d.wantedMeanwhile(ctx, n, dropped); err != nil {
+	if err := d.restoreSharedElements(ctx, n, dropped); err != nil {
 		return err
 	}
 	if err := d.nets.Delete(ctx, record.NetworkKey(n.rec.ID)); err != nil {
@@ -226,16 +226,16 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 	if n.traits.Spans {
 		d.cluster.Withdraw(n.rec)
 	}
-	d.ignore(n.rec)
+	d.closeEgress(n.rec)
 	d.mu.Lock()
 	delete(d.networks, n.rec.ID)
 	d.mu.Unlock()
 	return nil
 }
 
-// reshape changes a network to rec: first the record, then the kernel. If the kernel fails, it restores both.
+// updateNetwork changes a network to rec: first the record, then the kernel. If the kernel fails, it restores both.
 // The network is locked for writing.
-func (d *Driver) reshape(ctx context.Context, n *network, rec record.Network) error {
+func (d *Driver) updateNetwork(ctx context.Context, n *network, rec record.Network) error {
 	old, before := n.rec, d.networkState(n)
 	err := d.saveNetwork(ctx, n, rec)
 	after := d.networkState(n)
@@ -254,7 +254,7 @@ func (d *Driver) reshape(ctx context.Context, n *network, rec record.Network) er
 		gone.Hook = gone.Hook && !d.needsHook()
 		return join(err, restore, d.kernel.Remove(ctx, gone))
 	}
-	d.share(n)
+	d.advertise(n)
 	return nil
 }
 
@@ -263,7 +263,7 @@ func (d *Driver) needsHook() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, n := range d.networks {
-		if n.state.Hook && !n.doomed {
+		if n.state.Hook && !n.deleting {
 			return true
 		}
 	}
@@ -277,6 +277,6 @@ func (d *Driver) withRemote(n *network, s datapath.State) datapath.State {
 	defer d.mu.Unlock()
 	s = s.Clip()
 	s.Add(n.remote)
-	s.Forward4 = false // see followOthers
+	s.Forward4 = false // see followRemote
 	return s
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// checkOthers rejects a network that conflicts with another one.
-func (d *Driver) checkOthers(ctx context.Context, rec record.Network) error {
+// checkConflicts rejects a network that conflicts with another one.
+func (d *Driver) checkConflicts(ctx context.Context, rec record.Network) error {
 	for _, o := range slices.Collect(maps.Values(d.networks)) {
 		err := conflict.Between(d.backends, rec, o.rec)
-		if err == nil || o.doomed {
+		if err == nil || o.deleting {
 			continue
 		}
 		if !d.abandoned(o) {

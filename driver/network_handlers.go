@@ -51,7 +51,7 @@ func (d *Driver) handleCreateNetwork(ctx context.Context, req wire.CreateNetwork
 	if err := d.settleGateways(ctx, &n, modern); err != nil {
 		return plugin.Empty{}, err
 	}
-	if err := join(d.admitEgress(n, modern), d.vetHost(ctx, n)); err != nil {
+	if err := join(d.admitEgress(n, modern), d.probeHostAddresses(ctx, n)); err != nil {
 		return plugin.Empty{}, err
 	}
 	if d.traits(n).Spans {
@@ -69,7 +69,7 @@ func (d *Driver) chooseParent(ctx context.Context, n *record.Network) error {
 	if !parent.Open(option) {
 		return nil
 	}
-	if old, ok := d.known(n.ID); ok {
+	if old, ok := d.networkRecord(n.ID); ok {
 		n.Options.Parent = old.Options.Parent
 		return nil
 	}
@@ -106,7 +106,7 @@ func (d *Driver) settleGateways(ctx context.Context, n *record.Network, modern b
 	if l.Traits.Parent && l.Name != "" && parent.Usable(l.LinkFacts, false) != nil {
 		return nil //nolint:nilerr // refused as soon as it is looked for
 	}
-	old, _ := d.known(n.ID)
+	old, _ := d.networkRecord(n.ID)
 	return l.Settle(n, old.Subnets, modern)
 }
 

@@ -39,23 +39,23 @@ func (d *Driver) parseNetwork(ctx context.Context, id string, raw map[string]any
 // isFree returns an error if the existing bridge of a new network is that of another one, whose rules it
 // would pass by.
 func (d *Driver) isFree(ctx context.Context, id, name string) error {
-	if _, ok := d.known(id); ok {
+	if _, ok := d.networkRecord(id); ok {
 		return nil
 	}
 	link, _, err := d.host.Link(ctx, name)
 	if err == nil && (link.Ours || link.Other) {
-		return taken(name)
+		return bridgeTakenError(name)
 	}
 	return err
 }
 
-func taken(bridge string) error {
+func bridgeTakenError(bridge string) error {
 	return fmt.Errorf("bridge %s belongs to another network of weft; connect containers to that network, or name a bridge of your own", bridge)
 }
 
 // adopts reports whether the bridge exists and weft did not create it.
 func (d *Driver) adopts(ctx context.Context, id, name string) (bool, error) {
-	if old, ok := d.known(id); ok {
+	if old, ok := d.networkRecord(id); ok {
 		return old.Options.Bridge == name, nil
 	}
 	link, there, err := d.host.Link(ctx, name)
@@ -63,7 +63,7 @@ func (d *Driver) adopts(ctx context.Context, id, name string) (bool, error) {
 	case err != nil || !there || link.Ours:
 		return false, err
 	case link.Other:
-		return false, taken(name)
+		return false, bridgeTakenError(name)
 	case link.Kind != "bridge":
 		return false, fmt.Errorf("option %s=%s: a link has this name and is not a bridge; choose another name", record.OptionBridgeName, name)
 	}

@@ -63,7 +63,7 @@ func (c parentCase) network(t *testing.T, d *Driver) (record.Network, error) {
 	if c.v6 {
 		n.Subnets = append(n.Subnets, subnet("fd00:1::/64", "fd00:1::1/64"))
 	}
-	return n, d.complete(t.Context(), &n, nil)
+	return n, d.completeNetwork(t.Context(), &n, nil)
 }
 
 // wanted returns the network, beside two others, and two of its endpoints. The host reaches the
@@ -284,7 +284,7 @@ func TestProbe(t *testing.T) {
 		}
 		r.refused("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.3/24", ""), "10.1.0.3", "02:11:22:33:44:55")
 		r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
-		r.clock.pass(2 * vetTime)
+		r.clock.pass(2 * probeValidity)
 		r.host.holders[free] = datapath.MAC{2, 2} // weft's own container answers
 		if err := r.d.Vet(t.Context(), pool, free); err == nil || !strings.Contains(err.Error(), "endpoint "+record.Short(ep1)) {
 			t.Errorf("our own: %v", err)
@@ -427,7 +427,7 @@ func TestAnnounce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newFakeKernel(&faults{})
 		h := newFakeHost(k, 1500)
-		d := &Driver{host: h, lan: h, log: quiet(), networks: map[string]*network{}, backends: allBackends(), news: make(chan news, mostNews)}
+		d := &Driver{host: h, lan: h, log: quiet(), networks: map[string]*network{}, backends: allBackends(), announcements: make(chan announcement, maxAnnouncements)}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- d.Announce(ctx) }()
@@ -436,16 +436,16 @@ func TestAnnounce(t *testing.T) {
 			e := &endpoint{rec: record.Endpoint{ID: ep1, Network: id, MAC: datapath.MAC{2, 2}, Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.2/24"), netip.MustParsePrefix("fd00:1::2/64")}}}
 			d.mu.Lock()
 			d.networks[id] = n
-			n.enter(e)
+			n.add(e)
 			d.mu.Unlock()
 			return n, e
 		}
 		n, e := add(net1, record.Options{Parent: "eth0", NoProbe: true}, "macvlan")
 		gone, left := add(net2, record.Options{Bridge: "br0"}, "bridge")
 		plain, one := add(net3, record.Options{}, "bridge")
-		d.tell(n, e)
-		d.tell(gone, left)
-		d.tell(plain, one)
+		d.queueAnnouncement(n, e)
+		d.queueAnnouncement(gone, left)
+		d.queueAnnouncement(plain, one)
 		time.Sleep(announceInterval / 2)
 		d.mu.Lock()
 		left.rec.Left = true

@@ -16,8 +16,8 @@ import (
 // of them do. This needs the network locked for writing. Containers that come and go on other hosts with a known
 // combination change only their own elements.
 
-// othersOf returns the containers on other hosts, or nil if the network has no policy.
-func (d *Driver) othersOf(n record.Network) map[netip.Addr]policy.Party {
+// remoteParties returns the containers on other hosts, or nil if the network has no policy.
+func (d *Driver) remoteParties(n record.Network) map[netip.Addr]policy.Party {
 	if n.VNI == 0 || n.Options.Policy.Zero() {
 		return nil
 	}
@@ -39,8 +39,8 @@ func (n *network) containersLocked() []policy.Container {
 	return list
 }
 
-// remixAll adapts all tables to the containers without changing the kernel. All networks are locked, and d.mu.
-func (d *Driver) remixAll() {
+// refreshPolicyTables adapts all tables to the containers without changing the kernel. All networks are locked, and d.mu.
+func (d *Driver) refreshPolicyTables() {
 	for _, n := range d.networks {
 		t := n.table.Load()
 		n.table.Store(t.With(n.containersLocked(), t.Merge(nil)))
@@ -68,9 +68,9 @@ func (d *Driver) Admits(client netip.Addr, proto datapath.Proto, to netip.AddrPo
 	return slices.ContainsFunc(d.unowned.Sockets, leads) && !slices.ContainsFunc(d.unowned.Elements, policed)
 }
 
-// police makes the kernel apply a network's policy to the containers that are there now. who has those on other hosts that
+// applyPolicy makes the kernel apply a network's policy to the containers that are there now. who has those on other hosts that
 // changed, with a zero Party for each that went; all: any may have.
-func (d *Driver) police(ctx context.Context, id string, who map[netip.Addr]policy.Party, all bool) error {
+func (d *Driver) applyPolicy(ctx context.Context, id string, who map[netip.Addr]policy.Party, all bool) error {
 	n, unlock := d.find(id)
 	defer func() { unlock() }()
 	if n == nil || n.table.Load() == nil {
@@ -78,37 +78,37 @@ func (d *Driver) police(ctx context.Context, id string, who map[netip.Addr]polic
 	}
 	next := func(t *policy.Table) *policy.Table {
 		if all {
-			return t.With(d.containers(n), d.othersOf(n.rec))
+			return t.With(d.containers(n), d.remoteParties(n.rec))
 		}
 		return t.With(d.containers(n), t.Merge(who))
 	}
 	t := n.table.Load()
 	new := next(t)
-	if !t.Alike(new) {
+	if !t.SameRules(new) {
 		unlock()
-		if n, unlock = d.findAlone(id); n == nil {
+		if n, unlock = d.findExclusive(id); n == nil {
 			return nil
 		}
 		t = n.table.Load()
 		new = next(t)
 	}
-	return d.exchange(ctx, n, t, new)
+	return d.replacePolicyTable(ctx, n, t, new)
 }
 
-// remix is police for a network that is locked for writing, and the same containers on other hosts.
-func (d *Driver) remix(ctx context.Context, n *network) error {
+// applyPolicyLocked is police for a network that is locked for writing, and the same containers on other hosts.
+func (d *Driver) applyPolicyLocked(ctx context.Context, n *network) error {
 	t := n.table.Load()
-	return d.exchange(ctx, n, t, t.With(d.containers(n), t.Merge(nil)))
+	return d.replacePolicyTable(ctx, n, t, t.With(d.containers(n), t.Merge(nil)))
 }
 
-// exchange replaces a network's table. If the kernel refuses the new one, the old one stays.
-func (d *Driver) exchange(ctx context.Context, n *network, old, new *policy.Table) error {
+// replacePolicyTable replaces a network's table. If the kernel refuses the new one, the old one stays.
+func (d *Driver) replacePolicyTable(ctx context.Context, n *network, old, new *policy.Table) error {
 	add, drop := old.Change(new, d.containers(n))
 	if len(add)+len(drop) > 0 {
 		if err := d.kernel.Exchange(ctx, add, drop); err != nil {
 			return fmt.Errorf("network %s: apply the policy to its containers: %w", record.Short(n.rec.ID), err)
 		}
-	} else if old.Alike(new) {
+	} else if old.SameRules(new) {
 		return nil // Follow may have replaced it meanwhile
 	}
 	n.table.Store(new)
@@ -128,7 +128,7 @@ func (p *pass) exchange(ctx context.Context, diff *difference) error {
 		now = append(now, is.Within(datapath.State{Elements: w.state.Elements}).Elements...)
 	}
 	for _, e := range now {
-		p.say("%s", e)
+		p.report("%s", e)
 	}
 	return p.d.kernel.Exchange(ctx, now, old)
 }

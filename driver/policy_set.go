@@ -21,7 +21,7 @@ func (d *Driver) SetPolicy(ctx context.Context, id string, p policy.Policy) erro
 	d.change.Lock()
 	defer d.change.Unlock()
 	n := d.networks[id] // stable: change is held
-	if n == nil || n.doomed {
+	if n == nil || n.deleting {
 		return fmt.Errorf("network %s is not on this host; see `weft status networks`", record.Short(id))
 	}
 	if before := n.rec.Options.Policy.Leaving(); p.Leaving() == policy.EgressAny && before != policy.EgressAny {
@@ -35,7 +35,7 @@ func (d *Driver) SetPolicy(ctx context.Context, id string, p policy.Policy) erro
 func (d *Driver) FollowPolicy(ctx context.Context, vni uint32, p policy.Policy, set uint64) (later bool, err error) {
 	d.change.Lock()
 	defer d.change.Unlock()
-	n := d.networks[d.spanning(vni)]
+	n := d.networks[d.networkByVNI(vni)]
 	// A timestamp later than the next one is from a clock that was ahead.
 	if n == nil || set < n.rec.PolicySet && n.rec.PolicySet < d.cluster.Timestamp() { // stable: change is held
 		return false, nil
@@ -53,25 +53,25 @@ func (d *Driver) setPolicy(ctx context.Context, n *network, p policy.Policy, set
 		return err
 	}
 	for _, o := range d.networks { // stable: change is held
-		if o != n && !o.doomed {
+		if o != n && !o.deleting {
 			if err := conflict.Between(d.backends, rec, o.rec); err != nil {
 				return err
 			}
 		}
 	}
-	defer d.share(n) // once it is clear which one holds: the other hosts follow
-	err := d.adoptChange(ctx, n, rec, before)
+	defer d.advertise(n) // once it is clear which one holds: the other hosts follow
+	err := d.applyLiveChange(ctx, n, rec, before)
 	if err != nil {
 		ctx, cancel := cleanup(ctx)
 		defer cancel()
-		return join(err, d.adoptChange(ctx, n, old, d.wholeState(n)))
+		return join(err, d.applyLiveChange(ctx, n, old, d.wholeState(n)))
 	}
 	return nil
 }
 
-// adoptChange writes the record of a network whose containers run, and then makes the kernel equal to it. Each packet
+// applyLiveChange writes the record of a network whose containers run, and then makes the kernel equal to it. Each packet
 // meets the old policy or the new one.
-func (d *Driver) adoptChange(ctx context.Context, n *network, rec record.Network, before datapath.State) error {
+func (d *Driver) applyLiveChange(ctx context.Context, n *network, rec record.Network, before datapath.State) error {
 	if err := d.saveNetwork(ctx, n, rec); err != nil {
 		return err
 	}
@@ -109,11 +109,11 @@ func (d *Driver) wholeState(n *network) datapath.State {
 	s := d.networkState(n).Clip()
 	s.Add(n.followed)
 	for _, e := range n.endpoints {
-		if !e.doomed {
+		if !e.deleting {
 			s.Add(d.endpointState(n, e))
 		}
 	}
-	s.Forward4 = false // see followOthers
+	s.Forward4 = false // see followRemote
 	return s
 }
 
@@ -123,7 +123,7 @@ func (d *Driver) Policies() []matrix.Network {
 	defer d.mu.Unlock()
 	list := []matrix.Network{}
 	for _, n := range d.networks {
-		if !n.doomed {
+		if !n.deleting {
 			list = append(list, matrix.Of(n.rec, n.holding()))
 		}
 	}

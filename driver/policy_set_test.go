@@ -25,7 +25,7 @@ func TestSetPolicy(t *testing.T) {
 	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", "fd00:1::2/64"))
 	is := func(what, want string) {
 		t.Helper()
-		rec, _ := r.d.known(net1)
+		rec, _ := r.d.networkRecord(net1)
 		if got := rec.Options.Policy.String(); got != want {
 			t.Errorf("%s: the policy is\n%swant\n%s", what, got, want)
 		}
@@ -41,7 +41,7 @@ func TestSetPolicy(t *testing.T) {
 	is("after a restart", first)
 	r.must("CreateNetwork", createDual(overlayOptions))
 	is("created again", first)
-	rec, _ := r.d.known(net1)
+	rec, _ := r.d.networkRecord(net1)
 	follow := func(set uint64, text string, want bool) {
 		t.Helper()
 		if later, err := r.d.FollowPolicy(t.Context(), rec.VNI, aPolicy(t, text), set); err != nil || later != want {
@@ -80,7 +80,7 @@ func TestSetPolicyStaysLimited(t *testing.T) {
 		if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, x.set)); err != nil {
 			t.Fatal(err)
 		}
-		if rec, _ := r.d.known(net1); rec.Options.Policy.String() != x.want {
+		if rec, _ := r.d.networkRecord(net1); rec.Options.Policy.String() != x.want {
 			t.Errorf("after %q, the policy is\n%swant\n%s", x.set, rec.Options.Policy, x.want)
 		}
 	}

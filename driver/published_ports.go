@@ -15,8 +15,8 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// release frees ports that no record contains, and returns cause joined with any further error.
-func (d *Driver) release(ctx context.Context, ports []record.PublishedPort, cause error) error {
+// releasePorts frees ports that no record contains, and returns cause joined with any further error.
+func (d *Driver) releasePorts(ctx context.Context, ports []record.PublishedPort, cause error) error {
 	sockets := datapath.State{Sockets: mode.Published(ports, nil).Sockets}
 	if sockets.Empty() {
 		return cause
@@ -26,8 +26,8 @@ func (d *Driver) release(ctx context.Context, ports []record.PublishedPort, caus
 	return join(cause, d.kernel.Remove(ctx, sockets))
 }
 
-// program publishes the container's ports: the endpoint now has its default route.
-func (d *Driver) program(ctx context.Context, n *network, e *endpoint, options map[string]any) error {
+// publishPorts publishes the container's ports: the endpoint now has its default route.
+func (d *Driver) publishPorts(ctx context.Context, n *network, e *endpoint, options map[string]any) error {
 	wishes, err := publish.Parse(n.rec, e.rec, options)
 	if err != nil {
 		return err
@@ -38,7 +38,7 @@ func (d *Driver) program(ctx context.Context, n *network, e *endpoint, options m
 	if e.rec.Left {
 		return errors.New("the endpoint has left the network")
 	}
-	if e.gone {
+	if e.linkLost {
 		return errors.New("the endpoint's link is gone; disconnect and reconnect the container")
 	}
 	if len(wishes) > 0 && n.traits.Closed != nil {
@@ -46,7 +46,7 @@ func (d *Driver) program(ctx context.Context, n *network, e *endpoint, options m
 	}
 	ports, err := publish.Choose(ctx, d.kernel.Reserve, e.rec.Ports, wishes)
 	if err != nil {
-		return d.release(ctx, ports, err)
+		return d.releasePorts(ctx, ports, err)
 	}
 	if !e.rec.Programmed {
 		for _, line := range publish.Routed(wishes) {
@@ -59,22 +59,22 @@ func (d *Driver) program(ctx context.Context, n *network, e *endpoint, options m
 	if len(ports) > 0 {
 		rec.Sandbox = e.sandbox
 	}
-	if err := d.become(ctx, n, e, rec, d.base(n, e)); err != nil {
+	if err := d.updateEndpoint(ctx, n, e, rec, d.baseState(n, e)); err != nil {
 		return err
 	}
-	d.shareOne(n, e)
+	d.advertiseEndpoint(n, e)
 	return nil
 }
 
-// base returns the objects that an endpoint in use has whatever ports it publishes.
-func (d *Driver) base(n *network, e *endpoint) datapath.State {
+// baseState returns the objects that an endpoint in use has whatever ports it publishes.
+func (d *Driver) baseState(n *network, e *endpoint) datapath.State {
 	s := d.endpointState(n, e)
 	return datapath.State{Veths: s.Veths, Shapers: s.Shapers, Markers: s.Markers, Forward4: s.Forward4, Forward6: s.Forward6}
 }
 
-// expose opens the published ports that need no host port (gateway mode routed), whether or not the
+// openRoutedPorts opens the published ports that need no host port (gateway mode routed), whether or not the
 // endpoint has the container's default route.
-func (d *Driver) expose(ctx context.Context, n *network, e *endpoint, options map[string]any) error {
+func (d *Driver) openRoutedPorts(ctx context.Context, n *network, e *endpoint, options map[string]any) error {
 	if n.rec.Options.Egress != record.EgressDriver || n.traits.Parent || e.rec.Programmed {
 		return nil
 	}
@@ -88,11 +88,11 @@ func (d *Driver) expose(ctx context.Context, n *network, e *endpoint, options ma
 	}
 	rec := e.rec
 	rec.Ports = slices.Concat(e.rec.Ports, fresh)
-	return d.become(ctx, n, e, rec, d.base(n, e))
+	return d.updateEndpoint(ctx, n, e, rec, d.baseState(n, e))
 }
 
-// revoke frees the host ports. Ports that are open at the container's own address stay open.
-func (d *Driver) revoke(ctx context.Context, n *network, e *endpoint) error {
+// unpublishPorts frees the host ports. Ports that are open at the container's own address stay open.
+func (d *Driver) unpublishPorts(ctx context.Context, n *network, e *endpoint) error {
 	stay := filter(e.rec.Ports, func(p record.PublishedPort) bool { return !p.Host.IsValid() })
 	gone := record.Extra(e.rec.Ports, stay)
 	if !e.rec.Programmed && len(gone) == 0 {
@@ -100,50 +100,50 @@ func (d *Driver) revoke(ctx context.Context, n *network, e *endpoint) error {
 	}
 	have, want := mode.Published(e.rec.Ports, n.rec.Options.Trusted), mode.Published(stay, n.rec.Options.Trusted)
 	s := have.Without(want)
-	if !s.Empty() && !e.gone {
+	if !s.Empty() && !e.linkLost {
 		if err := d.kernel.Remove(ctx, s); err != nil {
 			return err
 		}
 	}
 	rec := e.rec
 	rec.Programmed, rec.Ports = false, stay
-	err := d.settle(ctx, e, rec)
-	d.shareOne(n, e)
+	err := d.commitEndpoint(ctx, e, rec)
+	d.advertiseEndpoint(n, e)
 	return err
 }
 
 func (d *Driver) handleProgram(ctx context.Context, req plugin.ProgramExternalRequest) (plugin.Empty, error) {
-	freed, err := d.revokeJoined(ctx, req.NetworkID, req.EndpointID)
+	freed, err := d.unpublishJoined(ctx, req.NetworkID, req.EndpointID)
 	took := false
 	if err == nil {
-		took, err = d.takeOver(ctx, req.NetworkID, req.EndpointID)
+		took, err = d.takeIPv6Ports(ctx, req.NetworkID, req.EndpointID)
 	}
 	if err == nil {
-		err = d.use(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
-			return d.program(ctx, n, e, req.Options)
+		err = d.withEndpoint(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
+			return d.publishPorts(ctx, n, e, req.Options)
 		})
 	}
 	if err != nil {
 		ctx, cancel := cleanup(ctx)
 		defer cancel()
 		if took {
-			d.giveBack(ctx, req.EndpointID, d.sandboxOf(req.NetworkID, req.EndpointID))
+			d.returnIPv6Ports(ctx, req.EndpointID, d.sandboxOf(req.NetworkID, req.EndpointID))
 		}
 		for _, o := range freed {
-			err = join(err, d.end(o.Network, o.ID, func(n *network, e *endpoint) error { return d.program(ctx, n, e, req.Options) }))
+			err = join(err, d.withEndpointIfAny(o.Network, o.ID, func(n *network, e *endpoint) error { return d.publishPorts(ctx, n, e, req.Options) }))
 		}
 	}
 	if err == nil {
-		d.tellMates(ctx, d.sandboxOf(req.NetworkID, req.EndpointID))
+		d.updateSiblings(ctx, d.sandboxOf(req.NetworkID, req.EndpointID))
 	}
 	return plugin.Empty{}, err
 }
 
 func (d *Driver) handleRevoke(ctx context.Context, req wire.RevokeExternalConnectivityRequest) (plugin.Empty, error) {
 	sandbox := d.sandboxOf(req.NetworkID, req.EndpointID)
-	err := d.end(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
-		return d.revoke(ctx, n, e)
+	err := d.withEndpointIfAny(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
+		return d.unpublishPorts(ctx, n, e)
 	})
-	d.giveBack(ctx, req.EndpointID, sandbox)
+	d.returnIPv6Ports(ctx, req.EndpointID, sandbox)
 	return plugin.Empty{}, err
 }

@@ -15,15 +15,15 @@ import (
 const (
 	// period limits how long damage by other programs lasts.
 	period = 30 * time.Second
-	// share is how much longer the pauses are than the passes. A pass keeps up to two processors busy, so
+	// pauseFactor is how much longer the pauses are than the passes. A pass keeps up to two processors busy, so
 	// a host with a thousand networks spends less than 0.2 % of one on them, and finds such damage up to
 	// twice as late.
-	share = 1000
-	// leastWait and mostWait limit the time between reconciliations for damage to the firewall.
+	pauseFactor = 1000
+	// minWait and maxWait limit the time between reconciliations for damage to the firewall.
 	// A firewall reload makes several changes, and a program that damages the firewall
 	// repeatedly must not keep weft busy.
-	leastWait = 50 * time.Millisecond
-	mostWait  = time.Second
+	minWait = 50 * time.Millisecond
+	maxWait = time.Second
 	// passTime limits one reconciliation.
 	passTime = 25 * time.Second
 	// joinTime limits how long the engine takes from CreateEndpoint until it has moved the
@@ -37,28 +37,28 @@ func (d *Driver) Run(ctx context.Context) error {
 	defer d.liftGuard(ctx)
 	tick := time.NewTimer(period)
 	defer tick.Stop()
-	last, wait, before := "", leastWait, time.Time{}
+	last, wait, before := "", minWait, time.Time{}
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		case <-d.damaged:
-			if time.Since(before) > 10*mostWait {
-				wait = leastWait
+			if time.Since(before) > 10*maxWait {
+				wait = minWait
 			}
 			select {
 			case <-ctx.Done():
 				return nil
 			case <-time.After(wait):
 			}
-			wait, before = min(2*wait, mostWait), time.Now()
+			wait, before = min(2*wait, maxWait), time.Now()
 		}
 		pass, cancel := context.WithTimeout(ctx, passTime)
 		start := time.Now()
 		_, err := d.Reconcile(pass)
 		cancel()
-		tick.Reset(min(max(period, share*time.Since(start)), 2*period))
+		tick.Reset(min(max(period, pauseFactor*time.Since(start)), 2*period))
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -90,18 +90,18 @@ func (d *Driver) Reconcile(ctx context.Context) (changed []string, err error) {
 }
 
 func (d *Driver) reconcile(ctx context.Context, starting bool) ([]string, error) {
-	d.orphans(ctx)
-	d.tellAllMates(ctx)
+	d.returnOrphanedPorts(ctx)
+	d.updateAllSiblings(ctx)
 	p := &pass{d: d, starting: starting}
 	if !starting {
-		p.nowhere = d.nowhere(ctx) // must precede reading the host's links
+		p.nowhere = d.findLostLinks(ctx) // must precede reading the host's links
 	}
 	idle, err := p.idle(ctx)
 	if err == nil && !idle {
 		err = p.repair(ctx)
 	}
 	if p.nowhere != nil && err == nil {
-		d.sought.Store(true)
+		d.searchedLinks.Store(true)
 	}
 	err = join(err, p.bridges(ctx), d.kernel.LiftGuard(ctx, d.forwards))
 	verb, log := "repaired", d.log.Warn
@@ -134,7 +134,7 @@ type pass struct {
 	lines    []string        // what was changed
 }
 
-func (p *pass) say(format string, args ...any) {
+func (p *pass) report(format string, args ...any) {
 	p.lines = append(p.lines, fmt.Sprintf(format, args...))
 }
 
@@ -151,7 +151,7 @@ func (p *pass) repair(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, w := range d.forgotten(have) {
+	for _, w := range d.abandonedEndpoints(have) {
 		why := "it was never joined"
 		switch {
 		case w.e.rec.Left:
@@ -163,16 +163,16 @@ func (p *pass) repair(ctx context.Context) error {
 		}
 		w.log(d).Warn("forgotten: " + why)
 		d.mu.Lock()
-		w.e.doomed = true
+		w.e.deleting = true
 		d.mu.Unlock()
-		p.say("endpoint %s of network %s: forgotten, %s", record.Short(w.e.rec.ID), record.Short(w.n.rec.ID), why)
+		p.report("endpoint %s of network %s: forgotten, %s", record.Short(w.e.rec.ID), record.Short(w.n.rec.ID), why)
 	}
-	for _, w := range p.vanished(have) {
-		p.lose(w)
+	for _, w := range p.lostEndpoints(have) {
+		p.markLinkLost(w)
 	}
 	err = d.finishAll(ctx)
 	d.mu.Lock()
-	d.remixAll()
+	d.refreshPolicyTables()
 	d.mu.Unlock()
 	if have, err2 := d.kernel.Owned(ctx); err2 != nil {
 		err = join(err, err2)
@@ -185,11 +185,11 @@ func (p *pass) repair(ctx context.Context) error {
 // finishAll completes deletions that failed. All locks are held.
 func (d *Driver) finishAll(ctx context.Context) (err error) {
 	for _, n := range slices.Collect(maps.Values(d.networks)) {
-		if n.doomed {
+		if n.deleting {
 			err = join(err, d.removeNetwork(ctx, n))
 			continue
 		}
-		list := slices.DeleteFunc(slices.Collect(maps.Values(n.endpoints)), func(e *endpoint) bool { return !e.doomed })
+		list := slices.DeleteFunc(slices.Collect(maps.Values(n.endpoints)), func(e *endpoint) bool { return !e.deleting })
 		if d.removeEndpoints(ctx, n, list...) == nil {
 			continue
 		}
@@ -204,8 +204,8 @@ func (d *Driver) finishAll(ctx context.Context) (err error) {
 func (d *Driver) saveAll(ctx context.Context) (err error) {
 	for _, n := range d.networks {
 		for _, e := range n.endpoints {
-			if e.unsaved && !e.doomed {
-				err = join(err, d.save(ctx, e, e.rec))
+			if e.unsaved && !e.deleting {
+				err = join(err, d.saveEndpoint(ctx, e, e.rec))
 			}
 		}
 	}
@@ -217,12 +217,12 @@ func (p *pass) apply(ctx context.Context, have datapath.State) error {
 	d := p.d
 	diff := p.compare(have, d.wanted())
 	for _, w := range diff.lost {
-		p.lose(w)
+		p.markLinkLost(w)
 	}
 	if len(diff.lost) > 0 {
 		diff = p.compare(have, d.wanted())
 	}
-	left, rest := d.unnamed(diff.stray)
+	left, rest := d.splitUnclaimed(diff.stray)
 	diff.stray = rest
 	// Remove an old value before adding the new one: a map of the firewall accepts no second
 	// value for a key.
@@ -230,20 +230,20 @@ func (p *pass) apply(ctx context.Context, have datapath.State) error {
 	err = join(err, p.remove(ctx, diff.stale))
 	err = join(err, p.ensure(ctx, diff.missing))
 	err = join(err, p.holdUnclaimed(ctx, &left))
-	d.notice(left)
+	d.noteUnclaimed(left)
 	return join(err, p.remove(ctx, diff.stray))
 }
 
-// lose marks an endpoint whose link is gone. Its published ports would lead nowhere and are removed
+// markLinkLost marks an endpoint whose link is gone. Its published ports would lead nowhere and are removed
 // as no longer wanted. The record stays until the engine deletes the endpoint. All locks are held.
-func (p *pass) lose(w wanted) {
+func (p *pass) markLinkLost(w wanted) {
 	link := w.n.link(w.e.rec.ID)
 	w.log(p.d).Warnf("its link %s is gone, and with it the container's interface; disconnect and reconnect the container", link)
-	p.say("endpoint %s of network %s: link %s is gone", record.Short(w.e.rec.ID), record.Short(w.n.rec.ID), link)
+	p.report("endpoint %s of network %s: link %s is gone", record.Short(w.e.rec.ID), record.Short(w.n.rec.ID), link)
 	p.d.mu.Lock()
-	w.e.gone = true
+	w.e.linkLost = true
 	p.d.mu.Unlock()
-	p.d.shareOne(w.n, w.e)
+	p.d.advertiseEndpoint(w.n, w.e)
 }
 
 // ensure adds missing objects in one call. If that fails, it adds each network, endpoint and
@@ -263,7 +263,7 @@ func (p *pass) ensure(ctx context.Context, missing []wanted) (err error) {
 	}
 	err = nil
 	for _, w := range missing {
-		lines, e := p.d.ensureApart(ctx, w.state)
+		lines, e := p.d.ensureEachPort(ctx, w.state)
 		p.lines = append(p.lines, lines...)
 		if e != nil {
 			err = join(err, fmt.Errorf("%s: %w", w, e))
@@ -279,7 +279,7 @@ func (p *pass) remove(ctx context.Context, s datapath.State) error {
 	err := p.d.kernel.Remove(ctx, s)
 	if err == nil {
 		for line := range strings.SplitSeq(strings.TrimSpace(s.String()), "\n") {
-			p.say("not wanted, removed: %s", line)
+			p.report("not wanted, removed: %s", line)
 		}
 	}
 	return err

@@ -31,39 +31,39 @@ func (f findings) meets(o findings) bool {
 // calls. Damage never looks like a call in progress: the table changes before the kernel gains an
 // object, and after the kernel loses one.
 func (p *pass) idle(ctx context.Context) (bool, error) {
-	first, err := p.look(ctx)
+	first, err := p.check(ctx)
 	if err != nil || first.none() || p.starting { // no calls yet
 		return first.none(), err
 	}
-	second, err := p.look(ctx)
+	second, err := p.check(ctx)
 	return !first.meets(second), err
 }
 
-func (p *pass) look(ctx context.Context) (f findings, err error) {
+func (p *pass) check(ctx context.Context) (f findings, err error) {
 	have, err := p.d.kernel.Owned(ctx)
 	if err != nil {
 		return f, err
 	}
 	p.d.noServices.Store(have.NoServices)
 	f.parts = map[any]bool{}
-	for _, w := range append(p.d.forgotten(have), p.vanished(have)...) {
+	for _, w := range append(p.d.abandonedEndpoints(have), p.lostEndpoints(have)...) {
 		f.parts[w.e] = true
 	}
 	p.d.mu.Lock()
 	for _, n := range p.d.networks {
-		if n.doomed {
+		if n.deleting {
 			f.parts[n] = true
 		}
 		for _, e := range n.endpoints {
-			if e.doomed || e.unsaved {
+			if e.deleting || e.unsaved {
 				f.parts[e] = true
 			}
 		}
 	}
 	p.d.mu.Unlock()
 	diff := p.compare(have, p.d.wanted())
-	left, rest := p.d.unnamed(diff.stray)
-	f.unclaimed = !p.d.noticed(left) || len(unclaimed.Unheld(left)) > 0
+	left, rest := p.d.splitUnclaimed(diff.stray)
+	f.unclaimed = !p.d.knowsUnclaimed(left) || len(unclaimed.Unheld(left)) > 0
 	f.objects.Add(rest)
 	f.objects.Add(diff.stale)
 	for _, w := range append(diff.missing, diff.lost...) {

@@ -40,14 +40,14 @@ func (d *Driver) wanted() []wanted {
 	defer d.mu.Unlock()
 	var nets, eps []wanted
 	for _, n := range d.networks {
-		if n.doomed {
+		if n.deleting {
 			continue
 		}
 		w := wanted{n: n, state: d.networkState(n)}
 		w.state.Add(n.remote)
 		nets = append(nets, w)
 		for _, e := range n.endpoints {
-			if !e.doomed {
+			if !e.deleting {
 				eps = append(eps, wanted{n: n, e: e, left: e.rec.Left, state: d.endpointState(n, e)})
 			}
 		}

@@ -8,38 +8,38 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// mostTold limits how many ports an error names.
-const mostTold = 8
+// maxPortErrors limits how many ports an error names.
+const maxPortErrors = 8
 
-// ensureApart is Ensure for objects that existed before and are restored. If another program has
-// taken a port meanwhile, ensureApart leaves out only that port and the elements that lead from it
+// ensureEachPort is Ensure for objects that existed before and are restored. If another program has
+// taken a port meanwhile, ensureEachPort leaves out only that port and the elements that lead from it
 // to the container: with them, the program would lose its clients. Elements that still exist stay:
 // the program has never had clients there, and may only send from a port that the kernel chose.
-func (d *Driver) ensureApart(ctx context.Context, s datapath.State) (lines []string, err error) {
+func (d *Driver) ensureEachPort(ctx context.Context, s datapath.State) (lines []string, err error) {
 	lines, err = d.kernel.Ensure(ctx, s)
 	if err == nil || len(s.Sockets) == 0 {
 		return lines, err
 	}
 	rest := s
-	rest.Sockets, rest.Elements = nil, s.Without(datapath.State{Elements: mode.Leads(s.Sockets)}).Elements
+	rest.Sockets, rest.Elements = nil, s.Without(datapath.State{Elements: mode.PortElements(s.Sockets)}).Elements
 	if !rest.Empty() {
 		if lines, err = d.kernel.Ensure(ctx, rest); err != nil {
 			return nil, err // without the rest, ports lead nowhere
 		}
 	}
-	held, made, err := d.holdApart(ctx, s.Sockets)
+	held, made, err := d.reserveEachPort(ctx, s.Sockets)
 	lines = append(lines, made...)
-	if open := s.Index().Within(datapath.State{Elements: mode.Leads(held)}); !open.Empty() {
+	if open := s.Index().Within(datapath.State{Elements: mode.PortElements(held)}); !open.Empty() {
 		made, e := d.kernel.Ensure(ctx, open)
 		lines, err = append(lines, made...), join(err, e)
 	}
 	return lines, err
 }
 
-// holdApart holds the ports that no other program uses.
-func (d *Driver) holdApart(ctx context.Context, sockets []datapath.Socket) (held []datapath.Socket, lines []string, err error) {
+// reserveEachPort holds the ports that no other program uses.
+func (d *Driver) reserveEachPort(ctx context.Context, sockets []datapath.Socket) (held []datapath.Socket, lines []string, err error) {
 	failed := 0
-	for list := mode.Together(sockets); len(list) > 0; {
+	for list := mode.GroupSockets(sockets); len(list) > 0; {
 		group := list[0]
 		list = list[1:]
 		made, e := d.kernel.Ensure(ctx, datapath.State{Sockets: group})
@@ -51,12 +51,12 @@ func (d *Driver) holdApart(ctx context.Context, sockets []datapath.Socket) (held
 			list = append([][]datapath.Socket{group[:1], group[1:]}, list...)
 			continue
 		}
-		if failed++; failed <= mostTold {
+		if failed++; failed <= maxPortErrors {
 			err = join(err, e)
 		}
 	}
-	if failed > mostTold {
-		err = fmt.Errorf("%w; and %d more", err, failed-mostTold)
+	if failed > maxPortErrors {
+		err = fmt.Errorf("%w; and %d more", err, failed-maxPortErrors)
 	}
 	return held, lines, err
 }

@@ -122,7 +122,7 @@ func TestFlushedPortTakenOverAKill(t *testing.T) {
 		r.kernel.taken[x.Host] = true
 		r.start()
 		lacks := []string{x.String()}
-		for _, e := range mode.Leads([]datapath.Socket{x}) {
+		for _, e := range mode.PortElements([]datapath.Socket{x}) {
 			lacks = append(lacks, e.String())
 		}
 		if len(lacks) < 2 && x.Host.Addr() != netip.IPv6Loopback() {

@@ -23,7 +23,7 @@ func (d *Driver) Has(network, endpoint string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := d.networks[network]
-	return n != nil && !n.doomed && (endpoint == "" || n.endpoints[endpoint] != nil)
+	return n != nil && !n.deleting && (endpoint == "" || n.endpoints[endpoint] != nil)
 }
 
 // Vouch keeps weft from asking the LAN for addresses that running containers of a network have: they would answer.
@@ -32,7 +32,7 @@ func (d *Driver) Vouch(network string, addrs []netip.Addr) {
 	defer d.mu.Unlock()
 	if n := d.networks[network]; n != nil {
 		for _, a := range addrs {
-			n.vetted[a] = d.now()
+			n.probed[a] = d.now()
 		}
 	}
 }
@@ -50,15 +50,15 @@ func (d *Driver) Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sa
 	if err := d.restoreEndpoint(ctx, r); err != nil {
 		return err
 	}
-	err = d.use(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
-		if err := d.arrive(ctx, n, e, sandbox); err != nil {
+	err = d.withEndpoint(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
+		if err := d.enterSandbox(ctx, n, e, sandbox); err != nil {
 			return err
 		}
 		d.markJoined(e, sandbox)
 		return nil
 	})
 	if err == nil {
-		d.tellMates(ctx, sandbox)
+		d.updateSiblings(ctx, sandbox)
 	}
 	return err
 }
@@ -72,7 +72,7 @@ func (d *Driver) Publish(ctx context.Context, req plugin.ProgramExternalRequest,
 		return nil, err
 	}
 	var had, have []record.PublishedPort
-	err = d.use(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
+	err = d.withEndpoint(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
 		had = e.rec.Ports
 		return d.openJoinPorts(ctx, n, e, e.sandbox, req.Options)
 	})
@@ -80,7 +80,7 @@ func (d *Driver) Publish(ctx context.Context, req plugin.ProgramExternalRequest,
 		_, err = d.handleProgram(ctx, req)
 	}
 	if err == nil {
-		err = d.use(req.NetworkID, req.EndpointID, func(_ *network, e *endpoint) error { have = e.rec.Ports; return nil })
+		err = d.withEndpoint(req.NetworkID, req.EndpointID, func(_ *network, e *endpoint) error { have = e.rec.Ports; return nil })
 	}
 	for _, p := range record.Extra(have, had) {
 		if p.Host.IsValid() && slices.ContainsFunc(wishes, func(b plugin.PortBinding) bool {
@@ -169,8 +169,8 @@ func (d *Driver) adoptEndpoint(ctx context.Context, n *network, rec record.Endpo
 		return nil
 	}
 	first := !n.table.Load().Knows(rec.Groups) // then the network is locked for writing
-	if err = d.save(ctx, e, rec); err == nil && first {
-		err = d.remix(ctx, n)
+	if err = d.saveEndpoint(ctx, e, rec); err == nil && first {
+		err = d.applyPolicyLocked(ctx, n)
 	}
 	if err == nil {
 		s := d.endpointState(n, e)
@@ -180,10 +180,10 @@ func (d *Driver) adoptEndpoint(ctx context.Context, n *network, rec record.Endpo
 	if err != nil {
 		ctx, cancel := cleanup(ctx)
 		defer cancel()
-		return join(fmt.Errorf("restore endpoint %s: %w", record.Short(rec.ID), err), d.forget(ctx, n, e))
+		return join(fmt.Errorf("restore endpoint %s: %w", record.Short(rec.ID), err), d.deleteEndpointRecord(ctx, n, e))
 	}
-	d.shareOne(n, e)
-	d.assign(n.rec, e.rec)
+	d.advertiseEndpoint(n, e)
+	d.reportAddresses(n.rec, e.rec)
 	return nil
 }
 

@@ -33,21 +33,21 @@ func (d *Driver) checkService(n *network, e record.Endpoint) error {
 			return fmt.Errorf("service address %s is the gateway's; choose another", a)
 		}
 		if host, ok := d.cluster.Holder(n.rec, a); ok {
-			return heldOn(host, a)
+			return inUseOnHostError(host, a)
 		}
-		if err := d.heldHere(n, a); err != nil {
+		if err := d.checkFreeLocally(n, a); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// heldHere returns an error if an endpoint of this host has the address.
-func (d *Driver) heldHere(n *network, a netip.Addr) error {
+// checkFreeLocally returns an error if an endpoint of this host has the address.
+func (d *Driver) checkFreeLocally(n *network, a netip.Addr) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if e := n.holders[a.String()]; e != nil && e.holds() {
-		return held(e, record.Endpoint{})
+		return inUseError(e, record.Endpoint{})
 	}
 	return nil
 }
@@ -57,9 +57,9 @@ func (d *Driver) isService(n record.Network, a netip.Addr) bool {
 	return d.cluster.AdmitEndpoint(n, record.Endpoint{Addrs: []netip.Prefix{netip.PrefixFrom(a, a.BitLen())}}) != nil
 }
 
-// serve lets the containers of a network use its service addresses from the first one on, until the last
+// updateServicePorts lets the containers of a network use its service addresses from the first one on, until the last
 // one has gone.
-func (d *Driver) serve(ctx context.Context, n *network) error {
+func (d *Driver) updateServicePorts(ctx context.Context, n *network) error {
 	d.mu.Lock()
 	serves := len(n.remote.ServiceEntries) > 0
 	d.mu.Unlock()
@@ -75,7 +75,7 @@ func (d *Driver) serve(ctx context.Context, n *network) error {
 			s.ServicePorts = append(s.ServicePorts, d.backends[n.rec.Mode].Endpoint(n.rec, e.rec).ServicePorts...)
 		}
 	}
-	gone := n.doomed
+	gone := n.deleting
 	d.mu.Unlock()
 	if gone {
 		return nil // with everything

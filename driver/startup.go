@@ -15,12 +15,12 @@ func (d *Driver) Recover(ctx context.Context) error {
 	if err := d.load(ctx); err != nil {
 		return err
 	}
-	d.findMates()
+	d.findSiblings()
 	d.findTakers()
-	if err := d.hold(ctx); err != nil {
+	if err := d.reservePorts(ctx); err != nil {
 		return err
 	}
-	d.shareAll()
+	d.advertiseAll()
 	var all datapath.State
 	for _, w := range d.wanted() {
 		all.Add(w.state)
@@ -75,10 +75,10 @@ func (d *Driver) load(ctx context.Context) error {
 		}
 		// A pending network was never acknowledged, so the engine does not have it.
 		n := d.newNetwork(rec)
-		n.doomed = rec.Pending
+		n.deleting = rec.Pending
 		networks[rec.ID] = n
-		if !n.doomed {
-			d.answer(rec)
+		if !n.deleting {
+			d.openEgress(rec)
 		}
 	}
 	if err := d.loadAntispoof(ctx, networks); err != nil {
@@ -100,18 +100,18 @@ func (d *Driver) load(ctx context.Context) error {
 			}
 			continue
 		}
-		n.enter(&endpoint{rec: rec, loaded: true, sandbox: rec.Sandbox})
+		n.add(&endpoint{rec: rec, loaded: true, sandbox: rec.Sandbox})
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.networks = networks
-	d.remixAll()
+	d.refreshPolicyTables()
 	return nil
 }
 
-// hold reserves the host ports again that the previous process held. This is not a repair and is
+// reservePorts reserves the host ports again that the previous process held. This is not a repair and is
 // not logged.
-func (d *Driver) hold(ctx context.Context) error {
+func (d *Driver) reservePorts(ctx context.Context) error {
 	have, err := d.kernel.Owned(ctx)
 	if err != nil {
 		return fmt.Errorf("read the kernel: %w", err)
@@ -121,7 +121,7 @@ func (d *Driver) hold(ctx context.Context) error {
 		if len(w.state.Sockets) == 0 || !linked(is, w.state.Veths) {
 			continue
 		}
-		if _, err := d.ensureApart(ctx, datapath.State{Sockets: w.state.Sockets}); err != nil {
+		if _, err := d.ensureEachPort(ctx, datapath.State{Sockets: w.state.Sockets}); err != nil {
 			w.log(d).WithError(err).Warn("could not hold a published port")
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 // Status returns all networks and endpoints, sorted by ID.
 func (d *Driver) Status(ctx context.Context) (status.Status, error) {
-	s := d.tables()
+	s := d.statusFromMemory()
 	refused, err := d.kernel.Refused(ctx)
 	if err != nil {
 		d.log.WithError(err).Warn("the status lacks what containers were refused to send")
@@ -21,7 +21,7 @@ func (d *Driver) Status(ctx context.Context) (status.Status, error) {
 		s.Endpoints[i].Refused = refused[e.Link]
 	}
 	for i, n := range s.Networks {
-		rec, ok := d.known(n.ID)
+		rec, ok := d.networkRecord(n.ID)
 		if !ok || !d.traits(rec).Parent {
 			continue
 		}
@@ -38,8 +38,8 @@ func (d *Driver) Status(ctx context.Context) (status.Status, error) {
 	return s, nil
 }
 
-// tables returns the part of the status that needs no query.
-func (d *Driver) tables() status.Status {
+// statusFromMemory returns the part of the status that needs no query.
+func (d *Driver) statusFromMemory() status.Status {
 	s := status.Status{Networks: []status.Network{}, Endpoints: []status.Endpoint{}, Unclaimed: []string{}, Guard: []string{}}
 	v4, v6 := d.kernel.Guarded()
 	if v4 {
@@ -63,7 +63,7 @@ func (d *Driver) tables() status.Status {
 	}
 	s.Endpoints = slices.Grow(s.Endpoints, endpoints)
 	for _, n := range d.networks {
-		if n.doomed {
+		if n.deleting {
 			continue
 		}
 		link := n.rec.Parent()
@@ -80,7 +80,7 @@ func (d *Driver) tables() status.Status {
 		ns.EmptyGroups = n.table.Load().Empty(n.containersLocked())
 		ns.Unchecked = n.antispoof == antispoofFormer
 		for _, e := range n.endpoints {
-			if e.doomed {
+			if e.deleting {
 				continue
 			}
 			ns.Endpoints++
@@ -88,7 +88,7 @@ func (d *Driver) tables() status.Status {
 			if e.yields {
 				rec.Ports = filter(rec.Ports, func(p record.PublishedPort) bool { return !p.Fallback() })
 			}
-			s.Endpoints = append(s.Endpoints, status.OfEndpoint(rec, n.link(rec.ID), e.gone))
+			s.Endpoints = append(s.Endpoints, status.OfEndpoint(rec, n.link(rec.ID), e.linkLost))
 		}
 		s.Networks = append(s.Networks, ns)
 	}

@@ -17,13 +17,13 @@ import (
 // lost: the plugin was removed by force, or its disk failed. Containers may still use them, until
 // the engine stops these containers or the user removes the objects.
 
-// named returns the objects that the records name, including those of networks being deleted.
-func (d *Driver) named() (list []unclaimed.Network) {
+// recordedObjects returns the objects that the records name, including those of networks being deleted.
+func (d *Driver) recordedObjects() (list []unclaimed.Network) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, n := range d.networks {
 		x := unclaimed.Network{VNI: n.rec.VNI, State: d.networkState(n),
-			Links: []string{record.PeerEnd(n.rec.ID), record.OwnLink(n.rec.ID)}} // see tryParent and openAccess
+			Links: []string{record.PeerEnd(n.rec.ID), record.OwnLink(n.rec.ID)}} // see tryParent and ensureHostInterface
 		x.State.Add(n.remote)
 		for _, s := range n.rec.Subnets {
 			x.Subnets = append(x.Subnets, s.Pool)
@@ -39,36 +39,36 @@ func (d *Driver) named() (list []unclaimed.Network) {
 	return list
 }
 
-// unnamed splits unwanted objects into those without a record, and the rest, which may be removed.
-func (d *Driver) unnamed(stray datapath.State) (left, rest datapath.State) {
+// splitUnclaimed splits unwanted objects into those without a record, and the rest, which may be removed.
+func (d *Driver) splitUnclaimed(stray datapath.State) (left, rest datapath.State) {
 	if stray.Empty() {
 		return left, stray
 	}
-	return unclaimed.Split(stray, d.named())
+	return unclaimed.Split(stray, d.recordedObjects())
 }
 
-// noticed reports whether the driver already knows the unclaimed objects.
-func (d *Driver) noticed(left datapath.State) bool {
+// knowsUnclaimed reports whether the driver already knows the unclaimed objects.
+func (d *Driver) knowsUnclaimed(left datapath.State) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.unowned.String() == left.String()
 }
 
-// notice records the unclaimed objects and logs new ones once. All locks are held.
-func (d *Driver) notice(left datapath.State) {
+// noteUnclaimed records the unclaimed objects and logs new ones once. All locks are held.
+func (d *Driver) noteUnclaimed(left datapath.State) {
 	d.mu.Lock()
 	before := d.unowned.Links()
 	d.unowned = left
 	d.mu.Unlock()
-	d.tellStrangers()
+	d.reportUnclaimed()
 	if n := left.Links(); n > before {
 		d.log.Warnf("%d links are weft's and in no record: the state was lost or is an older copy. Containers may use them, so they stay; if Docker still has their networks, run `weft network restore` on the host", n)
 	}
 }
 
-// tellStrangers tells the cluster which networks have containers without a record.
-func (d *Driver) tellStrangers() {
-	all := d.named()
+// reportUnclaimed tells the cluster which networks have containers without a record.
+func (d *Driver) reportUnclaimed() {
+	all := d.recordedObjects()
 	d.mu.Lock()
 	shared := unclaimed.Shared(all, d.unowned)
 	d.mu.Unlock()
@@ -86,7 +86,7 @@ func (p *pass) holdUnclaimed(ctx context.Context, left *datapath.State) error {
 	if len(list) == 0 {
 		return nil
 	}
-	lines, err := p.d.ensureApart(ctx, datapath.State{Sockets: list})
+	lines, err := p.d.ensureEachPort(ctx, datapath.State{Sockets: list})
 	if err != nil {
 		err = fmt.Errorf("containers without records: %w", err)
 	}
@@ -119,7 +119,7 @@ func (d *Driver) dropUnclaimed(ctx context.Context, links ...string) error {
 	d.mu.Lock()
 	d.unowned = all.Minus(mine)
 	d.mu.Unlock()
-	d.tellStrangers()
+	d.reportUnclaimed()
 	return nil
 }
 
@@ -166,8 +166,8 @@ func (d *Driver) deleteUnclaimed(ctx context.Context, endpointID string) error {
 	return d.kernel.Remove(ctx, s)
 }
 
-// free returns an error if running containers use unclaimed objects.
-func (d *Driver) free(ctx context.Context, all datapath.State) error {
+// checkUnclaimedUnused returns an error if running containers use unclaimed objects.
+func (d *Driver) checkUnclaimedUnused(ctx context.Context, all datapath.State) error {
 	const advice = "stop them, then run `docker network rm` for their networks: docs/uninstall.md"
 	if users := filter(all.Veths, func(v datapath.Veth) bool { return v.Peer == "" }); len(users) > 0 {
 		return fmt.Errorf("forget unclaimed objects: running containers use %d of the links; %s", len(users), advice)
@@ -187,7 +187,7 @@ func (d *Driver) free(ctx context.Context, all datapath.State) error {
 			known = append(known, e.rec)
 		}
 	}
-	if _, err := record.Nowhere(known, subs); err != nil {
+	if _, err := record.LostLinks(known, subs); err != nil {
 		return fmt.Errorf("forget unclaimed objects: running containers use them (%w); %s", err, advice)
 	}
 	return nil
@@ -210,7 +210,7 @@ func (d *Driver) ForgetUnclaimed(ctx context.Context) (string, error) {
 	if all.Empty() {
 		return "nothing is unclaimed", nil
 	}
-	if err := d.free(ctx, all); err != nil {
+	if err := d.checkUnclaimedUnused(ctx, all); err != nil {
 		return "", err
 	}
 	if err := d.kernel.Remove(ctx, d.unneeded(all)); err != nil {
@@ -219,7 +219,7 @@ func (d *Driver) ForgetUnclaimed(ctx context.Context) (string, error) {
 	d.mu.Lock()
 	d.unowned = datapath.State{}
 	d.mu.Unlock()
-	d.tellStrangers()
+	d.reportUnclaimed()
 	return fmt.Sprintf("removed %d links and their objects", all.Links()), nil
 }
 

@@ -21,12 +21,12 @@ type Settings struct {
 	More   int            // number of routes that were dropped before
 }
 
-// mostRoutes limits the routes that a container gets from a DHCP server.
-const mostRoutes = 32
+// maxRoutes limits the routes that a container gets from a DHCP server.
+const maxRoutes = 32
 
-// never has the destinations that no router of a LAN leads to: loopback, link-local, multicast and
+// unroutable has the destinations that no router of a LAN leads to: loopback, link-local, multicast and
 // reserved addresses.
-var never = []netip.Prefix{
+var unroutable = []netip.Prefix{
 	netip.MustParsePrefix("0.0.0.0/8"), netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("169.254.0.0/16"),
 	netip.MustParsePrefix("224.0.0.0/3"),
 }
@@ -57,19 +57,19 @@ func ApplyRoutes(n record.Network, e *record.Endpoint, a netip.Addr, l Settings,
 		taken[r.Destination] = true
 	}
 	own, _ := n.Subnet(a)
-	untold := 0
+	unlisted := 0
 	for _, r := range l.Routes {
 		to, why := r.Destination, ""
 		switch {
 		case taken[to] || own.Pool.Contains(to.Addr()) && own.Pool.Bits() <= to.Bits():
 			continue // set by the user, or unnecessary
-		case !to.Addr().Is4() || slices.ContainsFunc(never, to.Overlaps):
+		case !to.Addr().Is4() || slices.ContainsFunc(unroutable, to.Overlaps):
 			why = "covers addresses that no router leads to"
 		case to.Overlaps(own.Pool):
 			why = "covers the network's own subnet"
 		case r.NextHop.IsValid() && (!own.Pool.Contains(r.NextHop) || r.NextHop == a):
 			why = "has a router outside " + own.Pool.String()
-		case len(e.Routes) == mostRoutes:
+		case len(e.Routes) == maxRoutes:
 			l.More++
 			continue
 		default:
@@ -83,20 +83,20 @@ func ApplyRoutes(n record.Network, e *record.Endpoint, a netip.Addr, l Settings,
 		if why == "" {
 			taken[to] = true
 			e.Routes = append(e.Routes, r)
-		} else if len(left) < mostLeftOut {
+		} else if len(left) < maxLeftOut {
 			left = append(left, fmt.Sprintf("route %s %s", to, why))
 		} else {
-			untold++
+			unlisted++
 		}
 	}
-	if untold > 0 {
-		left = append(left, fmt.Sprintf("%d more routes for the same or other reasons", untold))
+	if unlisted > 0 {
+		left = append(left, fmt.Sprintf("%d more routes for the same or other reasons", unlisted))
 	}
 	if l.More > 0 {
-		left = append(left, fmt.Sprintf("%d more routes above the limit of %d", l.More, mostRoutes))
+		left = append(left, fmt.Sprintf("%d more routes above the limit of %d", l.More, maxRoutes))
 	}
 	return left
 }
 
-// mostLeftOut limits how many omitted routes are listed.
-const mostLeftOut = 4
+// maxLeftOut limits how many omitted routes are listed.
+const maxLeftOut = 4

@@ -66,10 +66,10 @@ func TestAnybody(t *testing.T) {
 	}
 	var e record.Endpoint
 	left := ApplyRoutes(n, &e, a, many, others)
-	if len(e.Routes) != mostRoutes || len(left) > mostLeftOut+2 || len(strings.Join(left, "; ")) > 1000 {
+	if len(e.Routes) != maxRoutes || len(left) > maxLeftOut+2 || len(strings.Join(left, "; ")) > 1000 {
 		t.Errorf("%d routes taken, left out %q", len(e.Routes), left)
 	}
-	if got := left[mostLeftOut:]; len(got) != 2 || !strings.HasSuffix(got[0], " more routes for the same or other reasons") ||
+	if got := left[maxLeftOut:]; len(got) != 2 || !strings.HasSuffix(got[0], " more routes for the same or other reasons") ||
 		!strings.HasSuffix(got[1], " more routes above the limit of 32") {
 		t.Errorf("of the rest it says %q", got)
 	}
@@ -79,7 +79,7 @@ func TestAnybody(t *testing.T) {
 		few.Routes = append(few.Routes, route(fmt.Sprintf("10.5.0.%d/32", i), "10.1.0.254"))
 	}
 	e = record.Endpoint{}
-	if left := ApplyRoutes(n, &e, a, few, others); len(left) != mostLeftOut+1 || left[mostLeftOut] != "2 more routes for the same or other reasons" {
+	if left := ApplyRoutes(n, &e, a, few, others); len(left) != maxLeftOut+1 || left[maxLeftOut] != "2 more routes for the same or other reasons" {
 		t.Errorf("left out %q", left)
 	}
 	for mtu, want := range map[int]int{0: 0, 68: 0, 575: 0, 576: 576, 1499: 1499, 1500: 0, 65535: 0} {

@@ -12,8 +12,8 @@ func Checked(n record.Network, e record.Endpoint) bool {
 	return !n.Options.NoAntispoof && !e.Sender.Any && e.MAC != (datapath.MAC{})
 }
 
-// senders returns the elements that say from which addresses the endpoint may send.
-func senders(n record.Network, e record.Endpoint) []datapath.Element {
+// antispoofElements returns the elements that say from which addresses the endpoint may send.
+func antispoofElements(n record.Network, e record.Endpoint) []datapath.Element {
 	if !Checked(n, e) {
 		return nil
 	}

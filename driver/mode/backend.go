@@ -59,8 +59,8 @@ type Traits struct {
 	Spans bool
 }
 
-// PastHost reports whether containers reach other stations without passing through the host.
-func (t Traits) PastHost() bool { return t.Parent || t.LAN != "" }
+// BypassesHost reports whether containers reach other stations without passing through the host.
+func (t Traits) BypassesHost() bool { return t.Parent || t.LAN != "" }
 
 // Attachment tells the engine how to set up an endpoint's interface.
 type Attachment struct {
@@ -76,7 +76,7 @@ type Attachment struct {
 // SkipGateway reports whether a gateway address would be unused: neither the bridge, through which
 // the host reaches its containers or answers their DNS questions, nor the containers need one.
 func (t Traits) SkipGateway(o record.Options, f record.Family) bool {
-	noAddress := t.PastHost() || t.Spans || f == record.IPv4 && o.InhibitIPv4
+	noAddress := t.BypassesHost() || t.Spans || f == record.IPv4 && o.InhibitIPv4
 	return o.Gateway(f) == record.GatewayIsolated || !t.Gateway && !o.DNS && noAddress
 }
 

@@ -17,11 +17,11 @@ type Bridge struct{}
 
 // Traits implements Backend.
 func (Bridge) Traits(n record.Network) Traits {
-	return Traits{LAN: n.Options.Bridge, Gateway: leaves(n), MeetsHost: true}
+	return Traits{LAN: n.Options.Bridge, Gateway: hasEgress(n), MeetsHost: true}
 }
 
-// leaves reports whether weft provides the network's egress. Egress may still be empty.
-func leaves(n record.Network) bool {
+// hasEgress reports whether weft provides the network's egress. Egress may still be empty.
+func hasEgress(n record.Network) bool {
 	return !n.Internal && (n.Options.Egress == "" || n.Options.Egress == record.EgressDriver)
 }
 
@@ -53,7 +53,7 @@ func (Bridge) Validate(n *record.Network) error {
 	if err := checkExisting(*n); err != nil {
 		return err
 	}
-	return cmp.Or(checkPolicy(*n), checkAllowed(*n), checkRoutes(*n))
+	return cmp.Or(checkPolicy(*n), checkEgressAllow(*n), checkRoutes(*n))
 }
 
 // checkEgress fills in the default egress and rejects options that have no effect with it.
@@ -157,7 +157,7 @@ func (b Bridge) Network(n record.Network) datapath.State {
 		}
 	}
 	s.Elements = append(s.Elements, b.outside(n, br)...)
-	s.Elements = append(s.Elements, confined(n, br)...)
+	s.Elements = append(s.Elements, egressAllowElements(n, br)...)
 	return s
 }
 
@@ -237,7 +237,7 @@ func (b Bridge) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 			s.Forward6 = s.Forward6 || a.Addr().Is6()
 		}
 	}
-	s.Elements = append(s.Elements, senders(n, e)...)
+	s.Elements = append(s.Elements, antispoofElements(n, e)...)
 	s.Add(Published(e.Ports, n.Options.Trusted))
 	s.Add(rates(e, s.Veths[0]))
 	return s
@@ -265,7 +265,7 @@ func (Bridge) Attach(n record.Network, e record.Endpoint) Attachment {
 	// that gateway from the engine, and a second network of the container would get
 	// docker_gwbridge.
 	if len(n.Options.EgressAllow) > 0 {
-		at.Gateways, at.Routes = nil, append(at.Routes, ways(n, at.Gateways)...)
+		at.Gateways, at.Routes = nil, append(at.Routes, egressAllowRoutes(n, at.Gateways)...)
 	}
 	at.NoGateway = n.Options.Egress != record.EgressEngine && !slices.ContainsFunc(at.Gateways, netip.Addr.Is4)
 	return at

@@ -8,9 +8,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Also returns the elements that let the endpoint send from addresses which its container has on other networks: an
+// SiblingSources returns the elements that let the endpoint send from addresses which its container has on other networks: an
 // answer leaves by the default route, whichever way the question came.
-func Also(n record.Network, e record.Endpoint, others []netip.Addr) (list []datapath.Element) {
+func SiblingSources(n record.Network, e record.Endpoint, others []netip.Addr) (list []datapath.Element) {
 	if !Checked(n, e) {
 		return nil
 	}
@@ -20,8 +20,8 @@ func Also(n record.Network, e record.Endpoint, others []netip.Addr) (list []data
 	return list
 }
 
-// Beside returns the elements that make the endpoint answer clients on those LANs through the host.
-func Beside(e record.Endpoint, lans []netip.Prefix) (list []datapath.Element) {
+// ReplyViaHost returns the elements that make the endpoint answer clients on those LANs through the host.
+func ReplyViaHost(e record.Endpoint, lans []netip.Prefix) (list []datapath.Element) {
 	for _, p := range lans {
 		if to := e.Addr(record.FamilyOf(p.Addr())); to.IsValid() {
 			list = append(list, datapath.Element{Set: datapath.SetBeside, Net: p, To: to})

@@ -12,8 +12,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// checkAllowed rejects egress_allow where the host is not in the containers' way out, or has no address to answer at.
-func checkAllowed(n record.Network) error {
+// checkEgressAllow rejects egress_allow where the host is not in the containers' way out, or has no address to answer at.
+func checkEgressAllow(n record.Network) error {
 	switch {
 	case len(n.Options.EgressAllow) == 0:
 		return nil
@@ -33,13 +33,13 @@ func checkAllowed(n record.Network) error {
 	return nil
 }
 
-// staying are the destinations, besides the network's subnets, that packets reach without leaving it.
-var staying = []netip.Prefix{
+// onLinkPrefixes are the destinations, besides the network's subnets, that packets reach without leaving it.
+var onLinkPrefixes = []netip.Prefix{
 	netip.MustParsePrefix("224.0.0.0/24"), netip.MustParsePrefix("255.255.255.255/32"), netip.MustParsePrefix("fe80::/10"), netip.MustParsePrefix("ff02::/16"),
 }
 
-// confined returns the elements for a network with egress_allow.
-func confined(n record.Network, br string) []datapath.Element {
+// egressAllowElements returns the elements for a network with egress_allow.
+func egressAllowElements(n record.Network, br string) []datapath.Element {
 	if len(n.Options.EgressAllow) == 0 {
 		return nil
 	}
@@ -49,7 +49,7 @@ func confined(n record.Network, br string) []datapath.Element {
 		direct.AddPrefix(s.Pool.Masked())
 		list = append(list, datapath.Element{Set: datapath.SetConfinedAt, Link: br, Net: record.FamilyOf(s.Pool.Addr()).All(), To: s.Gateway.Addr()})
 	}
-	for _, p := range staying {
+	for _, p := range onLinkPrefixes {
 		direct.AddPrefix(p)
 	}
 	for _, p := range n.Options.EgressAllow.Nets() {
@@ -82,10 +82,10 @@ func Unrouted(n record.Network) (list []netip.Prefix) {
 	return list
 }
 
-// ways returns routes to all that a container of a network with egress_allow may ask for, instead of a default route.
+// egressAllowRoutes returns routes to all that a container of a network with egress_allow may ask for, instead of a default route.
 // From version 26 on, the engine asks the host's DNS servers from the host, past the network, but only for containers
 // with a default route. It asks servers that the user set for a container from there.
-func ways(n record.Network, gateways []netip.Addr) (routes []record.Route) {
+func egressAllowRoutes(n record.Network, gateways []netip.Addr) (routes []record.Route) {
 	for _, g := range gateways {
 		f := record.FamilyOf(g)
 		var to netipx.IPSetBuilder

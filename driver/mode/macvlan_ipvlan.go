@@ -25,7 +25,7 @@ func (b Parent) Traits(n record.Network) Traits {
 	if !t.Routed {
 		t.LAN = o.Parent
 	}
-	t.Gateway = t.LAN != "" && leaves(n)
+	t.Gateway = t.LAN != "" && hasEgress(n)
 	if blocks, use := b.blocks(o); blocks != "" {
 		t.Closed = fmt.Errorf("%s blocks the host; use %s", blocks, use)
 	}
@@ -179,7 +179,7 @@ func (b Parent) Attach(n record.Network, e record.Endpoint) Attachment {
 	for _, a := range e.Addrs {
 		f := record.FamilyOf(a.Addr())
 		if e.Reach {
-			at.Routes = append(at.Routes, wayBack(n, e, f)...)
+			at.Routes = append(at.Routes, routesToHost(n, e, f)...)
 		}
 		s, ok := n.Subnet(a.Addr())
 		switch {
@@ -199,8 +199,8 @@ func (b Parent) Attach(n record.Network, e record.Endpoint) Attachment {
 	return at
 }
 
-// wayBack returns the routes to the host.
-func wayBack(n record.Network, e record.Endpoint, f record.Family) []record.Route {
+// routesToHost returns the routes to the host.
+func routesToHost(n record.Network, e record.Endpoint, f record.Family) []record.Route {
 	hop := n.Hop(f)
 	list := []record.Route{{Destination: single(hop)}}
 	if layer3(n.Options) {

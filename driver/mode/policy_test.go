@@ -30,7 +30,7 @@ func TestAllowedWithPolicy(t *testing.T) {
 			t.Fatalf("%q: %v", rules, err)
 		}
 		n := record.Network{Options: record.Options{EgressAllow: names, Egress: record.EgressDriver, Policy: p}}
-		if err := checkAllowed(n); (err != nil) != refused {
+		if err := checkEgressAllow(n); (err != nil) != refused {
 			t.Errorf("%q: %v", rules, err)
 		}
 	}

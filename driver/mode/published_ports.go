@@ -54,7 +54,7 @@ func hostNet(p record.PublishedPort) netip.Prefix {
 // shift port numbers: a range with other numbers in the container needs one element per port.
 func translation(p record.PublishedPort) []datapath.Element {
 	e := datapath.Element{Set: datapath.SetPublished, Net: hostNet(p), Proto: p.Proto, Port: p.Host.Port(), To: p.Container.Addr()}
-	if p.More > 0 && keeps(p) {
+	if p.More > 0 && samePorts(p) {
 		e.More = p.More
 		return []datapath.Element{e}
 	}
@@ -73,11 +73,11 @@ func Translated(ports []record.PublishedPort) bool {
 	return slices.ContainsFunc(ports, func(p record.PublishedPort) bool { return p.Host.IsValid() })
 }
 
-// keeps reports whether the port numbers are the same on both sides.
-func keeps(p record.PublishedPort) bool { return p.Host.Port() == p.Container.Port() }
+// samePorts reports whether the port numbers are the same on both sides.
+func samePorts(p record.PublishedPort) bool { return p.Host.Port() == p.Container.Port() }
 
-// Leads returns the elements that forward traffic from the ports to the containers.
-func Leads(sockets []datapath.Socket) []datapath.Element {
+// PortElements returns the elements that forward traffic from the ports to the containers.
+func PortElements(sockets []datapath.Socket) []datapath.Element {
 	ports := make([]record.PublishedPort, len(sockets))
 	for i, x := range sockets {
 		ports[i] = record.PublishedPort{Proto: x.Proto, Host: x.Host, Container: x.To, More: x.More}
@@ -85,9 +85,9 @@ func Leads(sockets []datapath.Socket) []datapath.Element {
 	return Published(ports, nil).Elements
 }
 
-// Together returns each socket by itself, except that sockets for one port on all addresses of both
+// GroupSockets returns each socket by itself, except that sockets for one port on all addresses of both
 // families stay together: the kernel holds these with one socket.
-func Together(sockets []datapath.Socket) (list [][]datapath.Socket) {
+func GroupSockets(sockets []datapath.Socket) (list [][]datapath.Socket) {
 	at := map[datapath.Socket]int{}
 	for _, x := range sockets {
 		key := datapath.Socket{Proto: x.Proto, Host: netip.AddrPortFrom(netip.IPv4Unspecified(), x.Host.Port()), More: x.More}

@@ -36,13 +36,13 @@ func zones(p Policy) []zone {
 	if byKind {
 		nets = append(nets, privateNets...)
 	}
-	nets = with64(nets)
+	nets = withNAT64(nets)
 	slices.SortFunc(nets, netip.Prefix.Compare)
 	nets = slices.Compact(nets)
 	sets := map[string]*netipx.IPSetBuilder{}
 	var order []string
 	for _, n := range nets {
-		key := meaning(n, named, byKind)
+		key := zoneName(n, named, byKind)
 		if sets[key] == nil {
 			sets[key] = &netipx.IPSetBuilder{}
 			order = append(order, key)
@@ -63,9 +63,9 @@ func zones(p Policy) []zone {
 	return out
 }
 
-// meaning names what rules can say about the addresses of a subnet: "lan" or "wan" if that matters, and
+// zoneName names what rules can say about the addresses of a subnet: "lan" or "wan" if that matters, and
 // the named subnets around it. The name begins with the smallest one.
-func meaning(n netip.Prefix, named []netip.Prefix, byKind bool) string {
+func zoneName(n netip.Prefix, named []netip.Prefix, byKind bool) string {
 	behind := n // the IPv4 subnet to which NAT64 leads, or n
 	if nat64.Overlaps(n) && n.Bits() >= nat64.Bits() {
 		behind = netip.PrefixFrom(Behind(n.Addr()), n.Bits()-nat64.Bits())

@@ -21,14 +21,14 @@ type Table struct {
 
 // rules are the part of a Table that depends on who is on the network only by the combinations of groups.
 type rules struct {
-	policy  Policy
-	place   Place
-	named   []string // groups in the policy; it treats containers alike that have no other ones
-	mixed   []string // combinations of these, as keys
-	parties []party
-	classes map[string]datapath.Class // of containers, by their named groups
-	zones   []zone
-	rows    map[string]func() row // by named groups; each is computed when the first container needs it
+	policy       Policy
+	place        Place
+	named        []string // groups in the policy; it treats containers alike that have no other ones
+	combinations []string // combinations of these, as keys
+	parties      []party
+	classes      map[string]datapath.Class // of containers, by their named groups
+	zones        []zone
+	rows         map[string]func() row // by named groups; each is computed when the first container needs it
 }
 
 // Place is where the containers of a network are.
@@ -63,14 +63,14 @@ func NewTable(p Policy, at Place) *Table {
 		return nil
 	}
 	r := &rules{policy: p, place: at, named: p.Groups(), zones: zones(p)}
-	return &Table{rules: r.mix(nil)}
+	return &Table{rules: r.withCombinations(nil)}
 }
 
-// mix returns the rules for other combinations of groups.
-func (t *rules) mix(mixed []string) *rules {
+// withCombinations returns the rules for other combinations of groups.
+func (t *rules) withCombinations(combinations []string) *rules {
 	new := *t
-	new.mixed, new.zones, new.classes, new.rows = mixed, slices.Clone(t.zones), map[string]datapath.Class{}, map[string]func() row{}
-	keys := slices.Concat([]string{""}, t.named, mixed)
+	new.combinations, new.zones, new.classes, new.rows = combinations, slices.Clone(t.zones), map[string]datapath.Class{}, map[string]func() row{}
+	keys := slices.Concat([]string{""}, t.named, combinations)
 	slices.Sort(keys)
 	taken := map[datapath.Class]bool{0: true, datapath.ClassHost: true, 0xffff: true}
 	number := func(name string) datapath.Class {
@@ -123,7 +123,7 @@ func (t *Table) Network() []datapath.Element {
 			out = append(out, datapath.Element{Set: datapath.SetOutside, Link: t.place.Bridge, Net: p, Class: z.class})
 		}
 	}
-	return append(out, t.elsewhere()...)
+	return append(out, t.remoteElements()...)
 }
 
 // Container returns the elements of a container, or none if it has no port, or a combination of groups that the Table does
@@ -204,7 +204,7 @@ func (t *rules) row(c Party) (r row) {
 			e.Class = o.class
 			r.outOf = append(r.outOf, e)
 		}
-		if into.shuts(o.Party) {
+		if into.deniesByDefault(o.Party) {
 			r.shutOut = append(r.shutOut, o.class)
 		}
 	}
@@ -224,8 +224,8 @@ func concerning(rules []Rule, c Party, side func(Rule) []Peer) (list []Rule) {
 	return list
 }
 
-// shuts reports whether nothing may go there without a rule.
-func (p Policy) shuts(to Party) bool {
+// deniesByDefault reports whether nothing may go there without a rule.
+func (p Policy) deniesByDefault(to Party) bool {
 	if to.Member {
 		return p.Closed
 	}
@@ -242,8 +242,8 @@ func (l list) covers(proto datapath.Proto, port uint16) bool {
 	return l.all || slices.ContainsFunc(l.ports, func(x Ports) bool { return x.cover(proto, port) })
 }
 
-// said returns the ports for which a rule is about the two parties.
-func said(rules []Rule, from, to Party) (l list) {
+// portsBetween returns the ports for which a rule is about the two parties.
+func portsBetween(rules []Rule, from, to Party) (l list) {
 	for _, r := range rules {
 		if r.about(from, to) {
 			l.all = l.all || len(r.Ports) == 0
@@ -256,7 +256,7 @@ func said(rules []Rule, from, to Party) (l list) {
 // between returns the elements for packets from one party to another. In the kernel, one for a port wins over one for
 // a range, that over one for all packets, and that over what holds without any.
 func (p Policy) between(from, to Party) []datapath.Element {
-	allow, deny, open := said(p.Allow, from, to), said(p.Deny, from, to), !p.shuts(to)
+	allow, deny, open := portsBetween(p.Allow, from, to), portsBetween(p.Deny, from, to), !p.deniesByDefault(to)
 	rest := (open || allow.all) && !deny.all
 	var out []datapath.Element
 	if rest != open {

@@ -40,8 +40,8 @@ func Behind(a netip.Addr) netip.Addr {
 	return a
 }
 
-// with64 returns the subnets, and those by which NAT64 leads to them.
-func with64(nets []netip.Prefix) []netip.Prefix {
+// withNAT64 returns the subnets, and those by which NAT64 leads to them.
+func withNAT64(nets []netip.Prefix) []netip.Prefix {
 	all := slices.Clone(nets)
 	for _, n := range nets {
 		if n.Addr().Is4() {

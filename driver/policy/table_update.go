@@ -10,19 +10,19 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// maxMixes limits the combinations of groups on a network: the elements of each container grow with them.
-const maxMixes = 256
+// maxCombinations limits the combinations of groups on a network: the elements of each container grow with them.
+const maxCombinations = 256
 
 // Knows reports whether the Table has the combination of groups. If not, the elements of all containers change with the
 // first one that has it.
 func (t *Table) Knows(groups []string) bool { return t == nil || t.rows[t.key(groups)] != nil }
 
-// Room returns an error if there are too many combinations of groups for another one.
-func (t *Table) Room(groups []string) error {
-	if t.Knows(groups) || len(t.mixed) < maxMixes {
+// CheckCapacity returns an error if there are too many combinations of groups for another one.
+func (t *Table) CheckCapacity(groups []string) error {
+	if t.Knows(groups) || len(t.combinations) < maxCombinations {
 		return nil
 	}
-	return fmt.Errorf("endpoint option group: containers of the network have %d combinations of groups already; give this one the same as another", len(t.mixed))
+	return fmt.Errorf("endpoint option group: containers of the network have %d combinations of groups already; give this one the same as another", len(t.combinations))
 }
 
 // With returns the Table for these containers here and on other hosts, by address.
@@ -30,10 +30,10 @@ func (t *Table) With(here []Container, others map[netip.Addr]Party) *Table {
 	if t == nil {
 		return nil
 	}
-	var mixed []string
+	var combinations []string
 	add := func(groups []string) {
 		if k := t.key(groups); strings.Contains(k, ",") {
-			mixed = append(mixed, k)
+			combinations = append(combinations, k)
 		}
 	}
 	for _, c := range here {
@@ -42,21 +42,21 @@ func (t *Table) With(here []Container, others map[netip.Addr]Party) *Table {
 	for _, p := range others {
 		add(p.Groups)
 	}
-	slices.Sort(mixed)
+	slices.Sort(combinations)
 	next := Table{t.rules, others}
-	if mixed = slices.Compact(mixed); !slices.Equal(mixed, t.mixed) {
-		next.rules = t.mix(mixed)
+	if combinations = slices.Compact(combinations); !slices.Equal(combinations, t.combinations) {
+		next.rules = t.withCombinations(combinations)
 	}
 	return &next
 }
 
-// Alike reports whether the elements of containers here are the same in both Tables.
-func (t *Table) Alike(o *Table) bool { return t == o || t != nil && o != nil && t.rules == o.rules }
+// SameRules reports whether the elements of containers here are the same in both Tables.
+func (t *Table) SameRules(o *Table) bool { return t == o || t != nil && o != nil && t.rules == o.rules }
 
 // Change returns the elements that the kernel gains and loses if it gets another Table for the containers here.
 func (t *Table) Change(to *Table, here []Container) (add, drop []datapath.Element) {
-	if t.Alike(to) { // there may be thousands of containers on other hosts, and one has changed
-		return to.beyond(t), t.beyond(to)
+	if t.SameRules(to) { // there may be thousands of containers on other hosts, and one has changed
+		return to.remoteNotIn(t), t.remoteNotIn(to)
 	}
 	have, want := map[datapath.Element]bool{}, to.Elements(here)
 	for _, e := range t.Elements(here) {
@@ -80,9 +80,9 @@ func (t *Table) Elements(here []Container) []datapath.Element {
 	return list
 }
 
-// elsewhere returns the elements by which the kernel knows the containers on other hosts: the receiving host applies the
+// remoteElements returns the elements by which the kernel knows the containers on other hosts: the receiving host applies the
 // policy, and drops packets of those that it does not know.
-func (t *Table) elsewhere() []datapath.Element {
+func (t *Table) remoteElements() []datapath.Element {
 	if t.place.Tunnel == "" {
 		return nil
 	}
@@ -101,8 +101,8 @@ func (t *Table) remote(a netip.Addr, p Party) datapath.Element {
 	return datapath.Element{Set: datapath.SetFrameRemote, Link: t.place.Tunnel, Net: netip.PrefixFrom(a, a.BitLen()), Class: class}
 }
 
-// beyond returns the elements of containers on other hosts that o lacks. The rules are the same.
-func (t *Table) beyond(o *Table) (list []datapath.Element) {
+// remoteNotIn returns the elements of containers on other hosts that o lacks. The rules are the same.
+func (t *Table) remoteNotIn(o *Table) (list []datapath.Element) {
 	if t == o || t.place.Tunnel == "" {
 		return nil
 	}

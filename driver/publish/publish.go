@@ -22,11 +22,11 @@ type Wish struct {
 }
 
 const (
-	// mostPorts limits how many ports a container can publish: each has a socket.
-	mostPorts = 1 << 15
-	// mostEntries limits the entries in a record: each port or range on each host address has
+	// maxPorts limits how many ports a container can publish: each has a socket.
+	maxPorts = 1 << 15
+	// maxEntries limits the entries in a record: each port or range on each host address has
 	// one of about a hundred bytes.
-	mostEntries = 1 << 12
+	maxEntries = 1 << 12
 )
 
 // checkAmount rejects a port map that exceeds the limits.
@@ -37,10 +37,10 @@ func checkAmount(wishes []Wish) error {
 		entries += len(w.targets)
 	}
 	switch {
-	case ports > mostPorts:
-		return fmt.Errorf("publish %d ports: a container can publish at most %d; publish fewer", ports, mostPorts)
-	case entries > mostEntries:
-		return fmt.Errorf("publish %d ports: more than %d are possible only as a range with host ports; write it as -p 10000-20000:10000-20000/udp", ports, mostEntries)
+	case ports > maxPorts:
+		return fmt.Errorf("publish %d ports: a container can publish at most %d; publish fewer", ports, maxPorts)
+	case entries > maxEntries:
+		return fmt.Errorf("publish %d ports: more than %d are possible only as a range with host ports; write it as -p 10000-20000:10000-20000/udp", ports, maxEntries)
 	}
 	return nil
 }

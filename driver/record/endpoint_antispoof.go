@@ -19,8 +19,8 @@ type Sender struct {
 	Any bool `json:",omitempty"`
 }
 
-// mostAllowed limits the addresses of an endpoint: each is an element of a set in the kernel.
-const mostAllowed = 64
+// maxAllowed limits the addresses of an endpoint: each is an element of a set in the kernel.
+const maxAllowed = 64
 
 // ParseMAC reads the MAC address of one interface.
 func ParseMAC(text string) (datapath.MAC, error) {
@@ -65,8 +65,8 @@ func setAllowed(o *EndpointOptions, v string) error {
 			o.Sender.Addrs = append(o.Sender.Addrs, p)
 		}
 	}
-	if n := len(o.Sender.Addrs) + len(o.Sender.MACs); n > mostAllowed {
-		return fmt.Errorf("%d addresses are too many; allow at most %d, or a subnet", n, mostAllowed)
+	if n := len(o.Sender.Addrs) + len(o.Sender.MACs); n > maxAllowed {
+		return fmt.Errorf("%d addresses are too many; allow at most %d, or a subnet", n, maxAllowed)
 	}
 	return nil
 }

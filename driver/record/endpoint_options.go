@@ -22,9 +22,9 @@ var endpointKeys = []string{
 	"com.docker.network.endpoint.sysctls", OptionNoProxy6To4,
 }
 
-// toldOptions are the endpoint options for the DHCP server. The IPAM parses their values.
+// dhcpOptionNames are the endpoint options for the DHCP server. The IPAM parses their values.
 // addressOptions has them too, because they may be set for a network.
-var toldOptions = []string{"client_id", "hostname", "register_dns", "vendor_class"}
+var dhcpOptionNames = []string{"client_id", "hostname", "register_dns", "vendor_class"}
 
 // endpointOption is one name that users may write after --driver-opt.
 type endpointOption struct {
@@ -64,7 +64,7 @@ type EndpointOptions struct {
 // ParseEndpointOptions parses the options of an endpoint on a network of a mode.
 func ParseEndpointOptions(mode string, raw map[string]any) (o EndpointOptions, err error) {
 	for _, key := range slices.Sorted(maps.Keys(raw)) {
-		if slices.Contains(toldOptions, key) {
+		if slices.Contains(dhcpOptionNames, key) {
 			if o.Told == nil {
 				o.Told = map[string]string{}
 			}
@@ -73,8 +73,8 @@ func ParseEndpointOptions(mode string, raw map[string]any) (o EndpointOptions, e
 		}
 		if known, ok := endpointOptions[key]; ok {
 			if known.modes != nil && !slices.Contains(known.modes, mode) {
-				if elsewhere[key] != "" {
-					return o, fmt.Errorf("endpoint option %s %s", key, elsewhere[key])
+				if optionHints[key] != "" {
+					return o, fmt.Errorf("endpoint option %s %s", key, optionHints[key])
 				}
 				return o, fmt.Errorf("endpoint option %s belongs to mode %s, not to mode %s; remove it, or create the network with -o mode=%s",
 					key, strings.Join(known.modes, ", "), mode, known.modes[0])
@@ -125,7 +125,7 @@ func unknownEndpointOption(mode, key string) error {
 		has = "mode " + mode + " has " + strings.Join(own, ", ")
 	}
 	return fmt.Errorf("endpoint option %q is not known; %s%s. Valid are %s for the interface's name, and for a DHCP server %s; options of a network belong to docker network create -o",
-		Clip(key), meant(plugin.Nearest(key, slices.Concat(toldOptions, own))), has, plugin.OptionIfName, strings.Join(toldOptions, ", "))
+		Clip(key), suggestion(plugin.Nearest(key, slices.Concat(dhcpOptionNames, own))), has, plugin.OptionIfName, strings.Join(dhcpOptionNames, ", "))
 }
 
 func setAffinity(o *EndpointOptions, v string) error {

@@ -7,10 +7,10 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Nowhere returns the names of the endpoints' sub-interfaces that are not in found: none there
+// LostLinks returns the names of the endpoints' sub-interfaces that are not in found: none there
 // has their name, MAC address or IP addresses. With NET_ADMIN, a container can change all three, so
 // a sub-interface in a container that matches no endpoint may be any endpoint's: this is an error.
-func Nowhere(all []Endpoint, found []datapath.Sub) (map[string]bool, error) {
+func LostLinks(all []Endpoint, found []datapath.Sub) (map[string]bool, error) {
 	gone, by := make(map[string]bool, len(all)), map[string][]string{}
 	for _, e := range all {
 		name := PeerEnd(e.ID)

@@ -222,7 +222,7 @@ func FuzzEndpointOptions(f *testing.F) {
 		}
 		var users, engines bool // a key of neither; a key that a newer engine may send, or a misspelt one
 		for k := range raw {
-			users = users || !strings.HasPrefix(k, engineKeys) && !slices.Contains(toldOptions, k) // mode bridge has no service addresses
+			users = users || !strings.HasPrefix(k, engineKeys) && !slices.Contains(dhcpOptionNames, k) // mode bridge has no service addresses
 			engines = engines || strings.HasPrefix(k, engineKeys) && !slices.Contains(endpointKeys, k)
 		}
 		if users && err == nil || !users && !engines && err != nil || err != nil && strings.Contains(err.Error(), "\n") {

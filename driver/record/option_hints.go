@@ -8,8 +8,8 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// elsewhere says where names belong that users mistake for network options.
-var elsewhere = map[string]string{
+// optionHints says where names belong that users mistake for network options.
+var optionHints = map[string]string{
 	"subnet":      "is a flag; use --subnet (Compose: ipam: config: subnet)",
 	"gateway":     "is a flag; use --gateway (Compose: ipam: config: gateway)",
 	"ip_range":    "is a flag; use --ip-range (Compose: ipam: config: ip_range)",
@@ -20,15 +20,15 @@ var elsewhere = map[string]string{
 	"attachable":  "is a flag; use --attachable (Compose: attachable: true)",
 	"reply":       "is for bridge networks of weft's, where clients' packets pass this host; remove it, or use -o mode=bridge",
 	"encrypted":   "is for networks that span hosts; add -o mode=overlay, or remove it",
-	"rate_in":     pastHost,
-	"rate_out":    pastHost,
-	"burst":       pastHost,
-	"dscp":        pastHost,
-	"priority":    pastHost,
+	"rate_in":     noRatesHint,
+	"rate_out":    noRatesHint,
+	"burst":       noRatesHint,
+	"dscp":        noRatesHint,
+	"priority":    noRatesHint,
 }
 
-// pastHost is why macvlan and ipvlan have no rates.
-const pastHost = "needs mode bridge or overlay: with macvlan and ipvlan, only the container itself could limit or mark its packets; remove it, or use -o bridge= with a bridge on the LAN"
+// noRatesHint is why macvlan and ipvlan have no rates.
+const noRatesHint = "needs mode bridge or overlay: with macvlan and ipvlan, only the container itself could limit or mark its packets; remove it, or use -o bridge= with a bridge on the LAN"
 
 // addressOptions are the IPAM options.
 var addressOptions = []string{"dhcp", "space", "range", "quarantine", "keep", "reserve", "client_id", "vendor_class", "hostname", "register_dns", "dhcp_timeout", "dhcp_fallback"}
@@ -41,7 +41,7 @@ var pluginSettings = []string{"log_level", "pools", "scope", "peers", "secret", 
 func misplaced(key, value string) string {
 	name := strings.ReplaceAll(strings.ToLower(key), "-", "_")
 	word, _, _ := strings.Cut(name, ".") // a container's name may follow
-	switch where := elsewhere[name]; {
+	switch where := optionHints[name]; {
 	case where != "":
 		return fmt.Sprintf("option %s %s", Clip(key), where)
 	case slices.Contains(addressOptions, word):
@@ -80,11 +80,11 @@ func unknownOption(mode, key, value string, typed bool) error {
 			return fmt.Errorf("option %s belongs to mode %s, not to mode %s; remove it, or use -o mode=%s", key, other, mode, o.modes[0])
 		}
 	}
-	return fmt.Errorf("option %q is not known in mode %s; %svalid are %s", Clip(key), mode, meant(near), strings.Join(valid, ", "))
+	return fmt.Errorf("option %q is not known in mode %s; %svalid are %s", Clip(key), mode, suggestion(near), strings.Join(valid, ", "))
 }
 
-// meant returns a suggestion, if there is one.
-func meant(near string) string {
+// suggestion returns a suggestion, if there is one.
+func suggestion(near string) string {
 	if near == "" {
 		return ""
 	}
@@ -93,5 +93,5 @@ func meant(near string) string {
 
 // notAChoice returns the error for a value that is not in a list of choices.
 func notAChoice(what, v string, choices []string) error {
-	return fmt.Errorf("%q is not %s; %svalid are %s", Clip(v), what, meant(plugin.Nearest(v, choices)), strings.Join(choices, ", "))
+	return fmt.Errorf("%q is not %s; %svalid are %s", Clip(v), what, suggestion(plugin.Nearest(v, choices)), strings.Join(choices, ", "))
 }

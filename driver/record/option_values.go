@@ -20,9 +20,9 @@ func setMTU(s *settings, v string) error {
 	return nil
 }
 
-// othersPorts has UDP ports that other programs use on hosts with containers. Packets to a tunnel's
+// reservedUDPPorts has UDP ports that other programs use on hosts with containers. Packets to a tunnel's
 // port are dropped unless they come from the network's hosts, so a tunnel must not use these ports.
-var othersPorts = map[uint16]string{
+var reservedUDPPorts = map[uint16]string{
 	2377:  "swarm's management",
 	4500:  "IPsec",
 	4789:  "the built-in overlay driver and other VXLAN networks",
@@ -40,7 +40,7 @@ func setTunnelPort(s *settings, v string) error {
 	if err != nil || p < 1024 {
 		return fmt.Errorf("%q is not a UDP port for tunnels; valid are 1024 to 65535", Clip(v))
 	}
-	if who := othersPorts[uint16(p)]; who != "" {
+	if who := reservedUDPPorts[uint16(p)]; who != "" {
 		return fmt.Errorf("UDP port %d belongs to %s; choose another, or remove the option for 4793", p, who)
 	}
 	s.Port = uint16(p)

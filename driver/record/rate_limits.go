@@ -27,12 +27,12 @@ type Rates struct {
 
 // The range of a rate, in bits per second, and of a burst, in bytes.
 const (
-	leastRate  = 64e3
-	mostRate   = 100e9
-	leastBurst = 1536
-	mostBurst  = 1 << 30
-	// mostBurstTime is the longest burst that the kernel supports, in seconds at the full rate.
-	mostBurstTime = 4
+	minRate  = 64e3
+	maxRate  = 100e9
+	minBurst = 1536
+	maxBurst = 1 << 30
+	// maxBurstTime is the longest burst that the kernel supports, in seconds at the full rate.
+	maxBurstTime = 4
 )
 
 // ofNetwork makes an endpoint's option one of networks: the default of their endpoints.
@@ -103,8 +103,8 @@ func (r Rates) check() error {
 	switch {
 	case slowest == 0:
 		return errors.New("option burst: has no effect without rate_in or rate_out; add one of them, or remove it")
-	case uint64(r.Burst)*8 > mostBurstTime*slowest:
-		return fmt.Errorf("option burst: %d bytes take more than %d s at %s; choose at most %d bytes", r.Burst, mostBurstTime, formatRate(slowest), mostBurstTime*slowest/8)
+	case uint64(r.Burst)*8 > maxBurstTime*slowest:
+		return fmt.Errorf("option burst: %d bytes take more than %d s at %s; choose at most %d bytes", r.Burst, maxBurstTime, formatRate(slowest), maxBurstTime*slowest/8)
 	}
 	return nil
 }
@@ -127,8 +127,8 @@ func parseRate(v string) (uint64, error) {
 		return 0, fmt.Errorf("%q is not a rate: %w", Clip(v), err)
 	}
 	n = math.Round(n * rateUnits[m[2]])
-	if n < leastRate || n > mostRate {
-		return 0, fmt.Errorf("%s is out of range; choose %s to %s", Clip(v), formatRate(leastRate), formatRate(mostRate))
+	if n < minRate || n > maxRate {
+		return 0, fmt.Errorf("%s is out of range; choose %s to %s", Clip(v), formatRate(minRate), formatRate(maxRate))
 	}
 	return uint64(n), nil
 }
@@ -159,8 +159,8 @@ func parseBurst(v string) (uint32, error) {
 	case "m":
 		n <<= 20
 	}
-	if n < leastBurst || n > mostBurst {
-		return 0, fmt.Errorf("%s is out of range; choose %d to %d bytes", Clip(v), leastBurst, mostBurst)
+	if n < minBurst || n > maxBurst {
+		return 0, fmt.Errorf("%s is out of range; choose %d to %d bytes", Clip(v), minBurst, maxBurst)
 	}
 	return uint32(n), nil
 }

@@ -75,7 +75,7 @@ func FuzzRates(f *testing.F) {
 				t.Errorf("%q is %d, printed as %s, which is %d: %v", v, n, formatRate(n), again, err)
 			}
 		}
-		if n, err := parseBurst(v); err == nil && (n < leastBurst || n > mostBurst) {
+		if n, err := parseBurst(v); err == nil && (n < minBurst || n > maxBurst) {
 			t.Errorf("%q is %d", v, n)
 		}
 		if n, err := parseDSCP(v); err == nil && n > 63 {

@@ -20,7 +20,7 @@ type Network struct {
 type names struct {
 	links   map[string]bool
 	subnets []netip.Prefix
-	beside  strangers
+	beside  unrecorded
 }
 
 func named(links ...string) names {
@@ -117,7 +117,7 @@ func Split(stray datapath.State, records []Network) (unclaimed, rest datapath.St
 	if unclaimed.Links() == 0 {
 		return datapath.State{}, stray
 	}
-	if x.beside = strangersOn(records, unclaimed); len(x.beside.links) > 0 {
+	if x.beside = findUnrecorded(records, unclaimed); len(x.beside.links) > 0 {
 		unclaimed = x.part(stray, false)
 	}
 	if len(unclaimed.Veths)+len(unclaimed.Children) == 0 {
@@ -178,17 +178,17 @@ func Unheld(unclaimed datapath.State) (list []datapath.Socket) {
 	return datapath.State{Sockets: list}.Without(unclaimed).Sockets
 }
 
-// strangers are containers without records on networks with records: the state is an older copy.
+// unrecorded are containers without records on networks with records: the state is an older copy.
 // Their links show that they exist, but not their addresses. These can be any in the networks'
 // subnets that no record names.
-type strangers struct {
+type unrecorded struct {
 	links map[string]bool // host ends of veth pairs, and sub-interfaces
 	nets  []Network
 }
 
-// strangersOn finds the strangers among the unclaimed objects.
-func strangersOn(records []Network, unclaimed datapath.State) strangers {
-	s := strangers{links: map[string]bool{}}
+// findUnrecorded finds the strangers among the unclaimed objects.
+func findUnrecorded(records []Network, unclaimed datapath.State) unrecorded {
+	s := unrecorded{links: map[string]bool{}}
 	for _, n := range records {
 		before, own := len(s.links), named()
 		own.add(n.State)
@@ -210,14 +210,14 @@ func strangersOn(records []Network, unclaimed datapath.State) strangers {
 }
 
 // have reports whether an address may belong to a stranger.
-func (s strangers) have(a netip.Addr) bool {
+func (s unrecorded) have(a netip.Addr) bool {
 	return a.IsValid() && slices.ContainsFunc(s.nets, func(n Network) bool {
 		return !slices.Contains(n.Addrs, a) && slices.ContainsFunc(n.Subnets, func(p netip.Prefix) bool { return p.Contains(a) })
 	})
 }
 
 // own reports whether an element may belong to a stranger.
-func (s strangers) own(e datapath.Element) bool {
+func (s unrecorded) own(e datapath.Element) bool {
 	if e.To.IsValid() {
 		return s.have(e.To)
 	}
@@ -226,5 +226,5 @@ func (s strangers) own(e datapath.Element) bool {
 
 // Shared returns the networks that have records and also containers without records.
 func Shared(records []Network, unclaimed datapath.State) []Network {
-	return strangersOn(records, unclaimed).nets
+	return findUnrecorded(records, unclaimed).nets
 }

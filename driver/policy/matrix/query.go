@@ -178,7 +178,7 @@ func (n Network) find(word string) (p policy.Party, ok bool) {
 	case word == "host":
 		return policy.Party{Host: true}, true
 	case word == "lan", word == "internet":
-		return policy.Party{Addr: somewhere(pol, word == "lan")}, true
+		return policy.Party{Addr: sampleAddr(pol, word == "lan")}, true
 	case slices.Contains(pol.Groups(), group), slices.ContainsFunc(n.Members, func(m Member) bool { return slices.Contains(m.Groups, group) }):
 		return policy.Party{Member: true, Groups: []string{group}}, true
 	}
