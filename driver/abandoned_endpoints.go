@@ -7,12 +7,12 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// abandonedEndpoints returns the endpoints that the engine does not know. Either the plugin ended before it
-// answered CreateEndpoint: no container has joined them, and the container's end, if any, is still
-// in the host's namespace. Or it ended while the engine was deleting them. An endpoint is in a
-// container joinTime after its creation, or never, so that older ones are found at the start. A link
-// that is gone does not show that its container has ended: the engine has joinTime to say so. It has
-// as long to take back an interface that is still in its container after Leave.
+// abandonedEndpoints returns the endpoints that the engine does not know. In one case, the plugin stopped before it
+// answered CreateEndpoint: no container has joined them, and the container's end, if any, is still in the host's
+// namespace. In the other, it stopped while the engine was deleting them. An endpoint that is not in a container
+// joinTime after its creation never will be, so older ones are found right at the start. A missing link does not prove
+// that its container has stopped, so the engine gets joinTime after the start to report that. It gets as long to move
+// back an interface that is still in its container after Leave.
 func (d *Driver) abandonedEndpoints(have datapath.State) []wanted {
 	d.mu.Lock()
 	defer d.mu.Unlock()

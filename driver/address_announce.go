@@ -25,10 +25,10 @@ type announcement struct {
 	at                time.Time
 }
 
-// queueAnnouncement queues an endpoint that just joined for Announce. Endpoints on a LAN are announced several
-// times, because its stations may be asleep or far away. Endpoints on a bridge of weft's are
-// announced once, before the engine moves their interface: a later announcement would reach the
-// container itself, and its kernel would report a duplicate address.
+// queueAnnouncement queues an endpoint that just joined for Announce. Endpoints on a LAN are announced several times,
+// because devices there may be asleep or several switches away. Endpoints on a bridge of weft's are announced once,
+// before the engine moves their interface: a later announcement would reach the container itself, and its kernel would
+// report a duplicate address.
 func (d *Driver) queueAnnouncement(n *network, e *endpoint) {
 	x := announcement{network: n.rec.ID, endpoint: e.rec.ID, link: n.traits.LAN, left: announceTimes}
 	if x.link == "" {

@@ -101,9 +101,9 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 	return nil
 }
 
-// evictFromLAN returns an error if an endpoint on the LAN has the address, in any of the LAN's networks:
-// a container does not receive probes that the host sends through the parent of its sub-interface.
-// If the engine has forgotten the endpoint, vacate deletes it instead.
+// evictFromLAN returns an error if an endpoint on the LAN has the address, in any of the LAN's networks: a container
+// does not receive probes that the host sends through the parent of its sub-interface. If the engine has forgotten the
+// endpoint, evictFromLAN deletes it instead.
 func (d *Driver) evictFromLAN(ctx context.Context, link string, a netip.Addr) error {
 	d.mu.Lock()
 	e := d.holderOn(link, a.String())

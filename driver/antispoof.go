@@ -9,8 +9,8 @@ import (
 	"github.com/weftnet/weft/internal/swarm"
 )
 
-// A network's option says whether containers may send only from their own addresses. Two things override it, each
-// with a record of its own: the network is older than that check, or somebody typed `weft network antispoof`.
+// A network's option says whether containers may send only from their own addresses. A separate record overrides the
+// option in two cases: the network is older than that check, or the user ran `weft network antispoof`.
 
 // antispoofPrefix starts the keys of these records.
 const antispoofPrefix = "antispoof/"
@@ -52,8 +52,9 @@ func KeepUnchecked(ctx context.Context, nets records) error {
 	return nil
 }
 
-// asStored returns the record of a network as it is on disk. A swarm's engine sends its networks again, and 3d8bfdb
-// refuses them if their options differ from the record: there, only the record of the check says that it is off.
+// asStored returns the record of a network as it is written to disk. A swarm's engine repeats CreateNetwork, and
+// release 3d8bfdb refuses the call if its options differ from the record. So for a swarm network, only the antispoof
+// record says that the check is off.
 func (n *network) asStored(rec record.Network) record.Network {
 	if n.antispoof == antispoofFormer && swarm.IsNetwork(rec.ID) {
 		rec.Options.NoAntispoof = false
@@ -61,7 +62,8 @@ func (n *network) asStored(rec record.Network) record.Network {
 	return rec
 }
 
-// loadAntispoof applies these records to the networks. It deletes those of networks that an earlier release deleted.
+// loadAntispoof applies the antispoof records to the networks. It deletes the records of networks that an earlier
+// release deleted.
 func (d *Driver) loadAntispoof(ctx context.Context, networks map[string]*network) error {
 	list, err := d.nets.List(ctx, antispoofPrefix)
 	if err != nil {
@@ -82,7 +84,7 @@ func (d *Driver) loadAntispoof(ctx context.Context, networks map[string]*network
 	return nil
 }
 
-// SetAntispoof switches the check of senders on or off while the network's containers run.
+// SetAntispoof turns the check of source addresses on or off while the network's containers run.
 func (d *Driver) SetAntispoof(ctx context.Context, id string, on bool) error {
 	return d.setAntispoof(ctx, id, on, antispoofTyped)
 }

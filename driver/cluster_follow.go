@@ -40,12 +40,12 @@ func (d *Driver) Follow(ctx context.Context, vni uint32) error {
 	return join(err, d.updateServicePorts(ctx, n))
 }
 
-// errBehind asks for Follow: the change is made, but the kernel refused an earlier one.
-var errBehind = errors.New("an earlier change is missing")
+// errBehind tells the caller to call Follow: this change was applied, but the kernel refused an earlier one.
+var errBehind = errors.New("an earlier change has not been applied")
 
-// FollowSome is Follow for endpoints that came, changed or went. now has their entries, and gone the
-// keys of those that end. who has who their addresses are for the policy, with a zero Party for those that end. All
-// others stay.
+// FollowSome is Follow for single endpoints that were added, changed or removed. now has their entries, and gone the
+// keys of the entries to remove. who has their policy parties by address, with a zero Party for each removed endpoint.
+// All other entries stay.
 func (d *Driver) FollowSome(ctx context.Context, vni uint32, now, gone datapath.State, who map[netip.Addr]policy.Party) error {
 	id := d.networkByVNI(vni)
 	if err := d.applyPolicy(ctx, id, who, false); err != nil {
@@ -91,6 +91,7 @@ func (d *Driver) changeRemote(ctx context.Context, n *network, add, drop datapat
 	return nil
 }
 
+// followRemote makes the kernel's entries for other hosts match the cluster's. The network is locked for reading.
 func (d *Driver) followRemote(ctx context.Context, n *network) error {
 	want := d.cluster.Remote(n.rec)
 	d.mu.Lock()
@@ -100,7 +101,7 @@ func (d *Driver) followRemote(ctx context.Context, n *network) error {
 	keep.Elements = slices.Concat(want.Elements, d.membersLocked(n), d.commonLocked(have).Elements)
 	d.mu.Unlock()
 	add := want.Minus(have)
-	add.Forward4 = false // the first containers or the next reconciliation turn it on, after the engine (ADR 10)
+	add.Forward4 = false // the first containers or the next reconciliation turn it on, after the engine (docs/design/firewall.md)
 	drop := have.Without(keep)
 	drop.Elements = append(drop.Elements, datapath.Ended(have.Elements, keep.Elements)...)
 	if err := d.changeRemote(ctx, n, add, drop); err != nil {

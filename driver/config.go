@@ -28,20 +28,21 @@ type records interface {
 type kernel interface {
 	Ensure(ctx context.Context, s datapath.State) ([]string, error)
 	Remove(ctx context.Context, s datapath.State) error
-	// Exchange adds elements and removes others, so that each packet meets all or none of the change.
+	// Exchange adds elements and removes others, in one transaction.
 	Exchange(ctx context.Context, add, remove []datapath.Element) error
 	Owned(ctx context.Context) (datapath.State, error)
-	// Renew replaces the firewall tables of another release with today's, which have the elements of s from the start.
+	// Renew replaces the firewall tables of another release with those of this release, which contain the elements of s
+	// from the start.
 	Renew(ctx context.Context, s datapath.State) error
-	// Kept returns the elements of the firewall tables that the next change keeps, though the tables may be damaged or of
-	// another release.
+	// Kept returns the elements of the firewall tables that the next change keeps, though the tables may be damaged or
+	// of another release.
 	Kept(ctx context.Context) ([]datapath.Element, error)
 	// Everywhere returns the sub-interfaces on the host and in containers.
 	Everywhere(ctx context.Context) ([]datapath.Sub, error)
 	Reserve(ctx context.Context, r datapath.PortRequest) (uint16, error)
 	LiftGuard(ctx context.Context, needed func() (v4, v6 bool)) error
 	Guarded() (v4, v6 bool)
-	// Refused returns how many frames were dropped that containers sent, by their link on the host and the reason.
+	// Refused returns the number of dropped frames from containers, by host link and reason.
 	Refused(ctx context.Context) (map[string]map[string]uint64, error)
 }
 
@@ -58,15 +59,15 @@ type host interface {
 	Routers(ctx context.Context, link string) ([]netip.Addr, error)
 }
 
-// egress answers containers that reach only what egress_allow names.
+// egress serves the containers of networks with egress_allow, which may reach only the listed destinations.
 type egress interface {
-	// Askable returns an error if engines before 28 ask DNS for containers past their network.
+	// Askable returns an error if an engine before 28 would resolve names for containers outside their network.
 	Askable() error
-	Open(n record.Network, bridge string) // it may be open
+	Open(n record.Network, bridge string) // may be repeated
 	Close(id string)
 }
 
-// lan reaches the stations behind a link of the host.
+// lan probes and announces addresses on the LAN behind a link of the host.
 type lan interface {
 	Probe(ctx context.Context, link string, a netip.Addr) (holder datapath.MAC, taken bool, err error)
 	Announce(link string, a netip.Addr, mac datapath.MAC) error
@@ -91,7 +92,7 @@ type Config struct {
 	// Swarm is nil if networks are local to this host (scope local).
 	Swarm allocator
 	IPAM
-	// Egress answers the containers of networks with egress_allow; nil if no mode supports that.
+	// Egress serves the containers of networks with egress_allow; nil if no mode supports that.
 	Egress egress
 	// RecordsLost reports that endpoint records of this boot existed and are lost. An address
 	// without an endpoint may then belong to a running container.
@@ -118,8 +119,8 @@ type IPAM struct {
 	// Chosen reports whether the subnet and the gateway of a network were chosen automatically.
 	// ours is false if another IPAM assigned them.
 	Chosen func(pool netip.Prefix, gateway netip.Addr) (subnet, address, ours bool)
-	// Source returns from where the addresses of a pool are assigned: the part from which only this
-	// host chooses them, if weft does and no other host shares the pool, and the address space.
+	// Source returns the range of a pool from which only this host assigns addresses, and the pool's address space. The
+	// range is zero if another IPAM assigns them, or if other hosts share the pool.
 	Source func(pool netip.Prefix) (alone netip.Prefix, space string)
 }
 

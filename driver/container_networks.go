@@ -9,14 +9,14 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// The endpoints of one container need to know of each other. A container answers by its default route, whichever way
-// the question came, so each endpoint may send from the addresses of all.
+// The endpoints of one container, called siblings, depend on each other. A container replies through its default route,
+// whichever interface received the request, so each endpoint may send from the addresses of all.
 //
-// If a container is on a LAN and its default route leads through a bridge, it would answer clients
-// on that LAN over its LAN link, past the host that translated their packets to the published port.
-// So the host translates the source of these packets to its own address on the bridge. For this, an
-// endpoint with published ports needs the LANs of its container's other endpoints. On an existing
-// bridge, the host always translates them. The same holds for clients to which the container has no route.
+// If a container is on a LAN and its default route leads through a bridge, it would answer clients on that LAN over its
+// LAN link, bypassing the host that translated their packets to the published port. So the host translates the source
+// of these packets to its own address on the bridge. For this, an endpoint with published ports needs the LANs of its
+// container's other endpoints. On an existing bridge, the host always translates them. The same holds for clients to
+// which the container has no route.
 
 // setSandbox records that an endpoint is now in the given sandbox, "" for none. d.mu is held.
 func (d *Driver) setSandbox(e *endpoint, to string) {
@@ -68,7 +68,7 @@ func (d *Driver) sandboxAddrs(sandbox string, e *endpoint) (list []netip.Addr) {
 	return slices.Compact(list)
 }
 
-// siblingNetworks returns what the endpoint knows of its container's other ones. d.mu is held.
+// siblingNetworks returns the LANs and the addresses of the endpoint's siblings. d.mu is held.
 func (d *Driver) siblingNetworks(n *network, e *endpoint) (siblingLANs []netip.Prefix, siblingAddrs []netip.Addr) {
 	if e.sandbox == "" || n.traits.Parent {
 		return nil, nil
@@ -79,7 +79,7 @@ func (d *Driver) siblingNetworks(n *network, e *endpoint) (siblingLANs []netip.P
 	return siblingLANs, d.sandboxAddrs(e.sandbox, e)
 }
 
-// findSiblings fills the table after a start.
+// findSiblings fills d.siblings after a start.
 func (d *Driver) findSiblings() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,8 +97,8 @@ func (d *Driver) findSiblings() {
 	}
 }
 
-// updateSiblings updates what the endpoints of a sandbox know of each other, after the container was
-// connected to a network, disconnected from one, or published its first port. No lock is held.
+// updateSiblings updates the firewall elements of a sandbox's endpoints after the container was connected to a network,
+// disconnected from one, or published its first port. No lock is held.
 func (d *Driver) updateSiblings(ctx context.Context, sandbox string) {
 	type place struct{ network, endpoint string }
 	var others []place
@@ -117,12 +117,13 @@ func (d *Driver) updateSiblings(ctx context.Context, sandbox string) {
 		err := d.withEndpointIfAny(o.network, o.endpoint, func(n *network, e *endpoint) error { return d.updateFromSiblings(ctx, n, e) })
 		if err != nil { // the next reconciliation retries
 			d.log.WithField("network", o.network).WithField("endpoint", o.endpoint).WithError(err).
-				Warn("the container cannot answer all clients that reach it by another of its networks")
+				Warn("could not update the firewall for the container's other networks; some clients may get no reply")
 		}
 	}
 }
 
-// updateFromSiblings updates what the endpoint knows of its container's other ones. The endpoint is locked.
+// updateFromSiblings updates the endpoint's firewall elements to match its siblings' LANs and addresses. The endpoint
+// is locked.
 func (d *Driver) updateFromSiblings(ctx context.Context, n *network, e *endpoint) error {
 	before := d.endpointState(n, e).Elements
 	if rec := e.rec; rec.Sandbox != e.sandbox && !rec.Left { // not worth a write before
@@ -150,7 +151,7 @@ func (d *Driver) updateFromSiblings(ctx context.Context, n *network, e *endpoint
 	return err
 }
 
-// updateAllSiblings calls updateSiblings for every sandbox. It covers endpoints that went without a call of
+// updateAllSiblings calls updateSiblings for every sandbox. It covers endpoints that were removed without a call of
 // their own, such as those of a deleted network.
 func (d *Driver) updateAllSiblings(ctx context.Context) {
 	d.mu.Lock()

@@ -5,18 +5,17 @@
 // [mode.Backend] turns records into a [datapath.State], and the kernel package makes the kernel
 // match it. Create, restart and repair are these same three steps.
 //
-// Pure functions have packages of their own. Package record parses options, and request the rest of
-// the engine's requests. Package mode defines what each mode does, so the driver never tests a
-// network's mode. Package parent finds the links under a network on a LAN, and gateway its gateway.
-// Package publish chooses the host ports of a container. Package lease decides which settings of a
-// DHCP server a container gets. Package conflict tells which networks cannot coexist. Package
-// unclaimed finds kernel objects without a record. Package status describes networks and endpoints
-// to people.
+// Pure functions have packages of their own. Package record parses options, and request the rest of the engine's
+// requests. Package mode defines what each mode does, so the driver never tests a network's mode. Package parent finds
+// the links under a network on a LAN, and gateway its gateway. Package publish chooses the host ports of a container.
+// Package lease decides which settings of a DHCP server a container gets. Package conflict reports which networks
+// cannot coexist. Package unclaimed finds kernel objects without a record. Package status describes networks and
+// endpoints to people.
 //
-// Order: create writes the record, then changes the kernel; delete changes the kernel, then removes
-// the record. So the store always covers at least the kernel's contents. The engine ignores errors
-// of deletes and forgets the object. If a delete fails, the driver marks the object as doomed in
-// memory: it is no longer wanted, and the next [Driver.Reconcile] completes the deletion.
+// Order: create writes the record, then changes the kernel; delete changes the kernel, then removes the record. So the
+// store always covers at least the kernel's contents. The engine ignores errors of deletes and forgets the object. If a
+// delete fails, the driver marks the object as deleting in memory: it is no longer wanted, and the next
+// [Driver.Reconcile] completes the deletion.
 //
 // Locks, in this order:
 //
@@ -45,6 +44,6 @@
 // No lock is held while the driver probes the LAN for an address ([Driver.Vet]) or announces one
 // ([Driver.Announce]).
 //
-// Entry points: [New], [Driver.Recover], [Driver.Run], [Driver.Announce], [Driver.Sweep],
-// [Driver.Register], [Driver.Reconcile], [Driver.Status], [Driver.Subnet], [Driver.Vet].
+// Entry points: [New], [Driver.Recover], [Driver.Run], [Driver.Announce], [Driver.Sweep], [Driver.Register],
+// [Driver.Reconcile], [Driver.Status], [Driver.Subnets], [Driver.Vet].
 package driver

@@ -45,17 +45,17 @@ type Driver struct {
 	hooked       atomic.Bool // see ensureNewEndpoint
 	loggedIfName atomic.Bool // see logIfName
 
-	searchedLinks, loggedSearchFailure atomic.Bool // see nowhere
+	searchedLinks, loggedSearchFailure atomic.Bool // see findLostLinks
 	noServices                         atomic.Bool // the kernel cannot serve service addresses
 
 	change sync.Mutex // held to create, delete and repair networks
 
 	mu       sync.Mutex // guards networks and their contents, except the locks, and the fields below
 	networks map[string]*network
-	// siblings has the endpoints of each sandbox; see beside.go.
+	// siblings has the endpoints of each sandbox; see container_networks.go.
 	siblings map[string][]*endpoint
 	drift    status.Drift
-	// lingers has MAC addresses that the kernel may still use; see linger.
+	// lingers has MAC addresses that the kernel may still use; see noteLingeringMAC.
 	lingers map[datapath.MAC]time.Time
 	// addressed has the host's addresses as of addressedAt; see cachedHostAddresses.
 	addressed   map[string][]netip.Prefix
@@ -70,18 +70,18 @@ type network struct {
 	traits    mode.Traits
 	rec       record.Network
 	state     datapath.State // the kernel objects of rec; changes with it
-	// table has the network's policy, as the kernel has it; see policed.go.
+	// table has the network's policy, as the kernel has it; see policy_elements.go.
 	table     atomic.Pointer[policy.Table]
 	endpoints map[string]*endpoint
 	// holders has the endpoint that last took each address or link name.
 	holders  map[string]*endpoint
 	deleting bool // to be deleted; no longer wanted
-	// antispoof is set if rec has another antispoof than the engine's options. It changes with mu locked, and Driver.mu.
+	// antispoof is set if a separate record overrides the option antispoof. Writers hold both mu and Driver.mu.
 	antispoof antispoof
 	// probed has the time of each probe that found an address free.
 	probed map[netip.Addr]time.Time
-	// remote leads to the endpoints of other hosts; followed is what was last written to the kernel. behind:
-	// they may differ. Driver.mu guards all three.
+	// remote has the kernel objects needed to reach endpoints on other hosts, and followed those last written to the
+	// kernel. behind is set while the two may differ. Driver.mu guards all three.
 	remote, followed datapath.State
 	behind           bool
 	// serves is set while the network has service addresses. It changes with mu locked.
@@ -106,8 +106,8 @@ type endpoint struct {
 	joined   bool // this process answered Join
 
 	sandbox string // the container's, from Join
-	// taker is the endpoint of the sandbox that takes over its IPv6 ports, "" if none; yields
-	// is set while this is in effect. See fallback.go.
+	// taker is the endpoint of the sandbox that takes over its IPv6 ports, "" if none; yields is set while this is in
+	// effect. See ipv6_ports.go.
 	taker  string
 	yields bool
 	// siblingLANs has the LANs to which the container has another link.
@@ -176,8 +176,9 @@ func (d *Driver) endpointState(n *network, e *endpoint) datapath.State {
 	return s
 }
 
-// stateAfterLeave returns what remains of an endpoint's objects from Leave to DeleteEndpoint. In between, the engine moves the
-// container's interface back to the host. The container sends nothing any more: its port is checked, and has no address.
+// stateAfterLeave returns the objects that an endpoint keeps from Leave to DeleteEndpoint. In between, the engine moves
+// the container's interface back to the host. The container can no longer send: the anti-spoofing rules apply to its
+// port, and allow no source address.
 func stateAfterLeave(s datapath.State) datapath.State {
 	stay := datapath.State{Children: s.Children, Veths: s.Veths}
 	for _, v := range s.Veths {
@@ -208,6 +209,7 @@ func (d *Driver) findExclusive(id string) (n *network, unlock func()) {
 	return d.findBy(id, func(mu *sync.RWMutex) sync.Locker { return mu })
 }
 
+// findBy looks up a network and takes the lock that locker selects.
 func (d *Driver) findBy(id string, locker func(*sync.RWMutex) sync.Locker) (*network, func()) {
 	d.mu.Lock()
 	n := d.networks[id]
@@ -276,7 +278,7 @@ func (d *Driver) withEndpoint(networkID, endpointID string, f func(*network, *en
 	return f(n, e)
 }
 
-// withEndpointIfAny is use for calls that undo something: a missing endpoint is success.
+// withEndpointIfAny is withEndpoint for calls that undo something: a missing network or endpoint is not an error.
 func (d *Driver) withEndpointIfAny(networkID, endpointID string, f func(*network, *endpoint) error) error {
 	err := d.withEndpoint(networkID, endpointID, f)
 	if errors.Is(err, errUnknown) {
@@ -285,6 +287,7 @@ func (d *Driver) withEndpointIfAny(networkID, endpointID string, f func(*network
 	return err
 }
 
+// put writes v to a store as JSON.
 func put(ctx context.Context, s records, key string, v any) error {
 	value, err := json.Marshal(v)
 	if err != nil {

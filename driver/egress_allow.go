@@ -7,7 +7,8 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// admitEgress rejects egress_allow where containers' questions about any name would leave. modern: the engine is 28 or later.
+// admitEgress rejects egress_allow if containers could still resolve any name through the engine. modern is set if the
+// engine is version 28 or later.
 func (d *Driver) admitEgress(n record.Network, modern bool) error {
 	if len(n.Options.EgressAllow) == 0 || modern || d.egress == nil {
 		return nil
@@ -15,22 +16,23 @@ func (d *Driver) admitEgress(n record.Network, modern bool) error {
 	return d.egress.Askable()
 }
 
-// openEgress has the containers of a network with egress_allow answered.
+// openEgress starts serving the containers of a network, if it has egress_allow.
 func (d *Driver) openEgress(n record.Network) {
 	if d.egress != nil && len(n.Options.EgressAllow) > 0 {
 		d.egress.Open(n, d.backends[n.Mode].Network(n).Bridges[0].Name)
 	}
 }
 
-// closeEgress ends that.
+// closeEgress stops serving the containers of a network.
 func (d *Driver) closeEgress(n record.Network) {
 	if d.egress != nil {
 		d.egress.Close(n.ID)
 	}
 }
 
-// publishAtJoin publishes the ports of a container on a network with egress_allow. It has no default route there, so the
-// engine does not call for that. If it has one elsewhere, that endpoint has the ports.
+// publishAtJoin publishes the ports of a container on a network with egress_allow. The container has no default route
+// there, so the engine does not call ProgramExternalConnectivity. If another endpoint of the container has published
+// the ports, that endpoint keeps them.
 func (d *Driver) publishAtJoin(ctx context.Context, n *network, e *endpoint, sandbox string, options map[string]any) error {
 	if len(n.rec.Options.EgressAllow) == 0 {
 		return nil
@@ -44,8 +46,8 @@ func (d *Driver) publishAtJoin(ctx context.Context, n *network, e *endpoint, san
 	return d.publishPorts(ctx, n, e, options)
 }
 
-// unpublishJoined frees those ports for another endpoint of the container, which has got the default route, and returns the
-// endpoints that had them. No lock is held.
+// unpublishJoined frees the ports that publishAtJoin published, because the given endpoint of the same container has
+// become its default route. It returns the endpoints that had them. No lock is held.
 func (d *Driver) unpublishJoined(ctx context.Context, networkID, endpointID string) (list []record.Endpoint, err error) {
 	d.mu.Lock()
 	if n := d.networks[networkID]; n != nil && n.rec.Options.Egress == record.EgressDriver && n.endpoints[endpointID] != nil {

@@ -166,7 +166,8 @@ func (d *Driver) chooseMAC(n *network, rec record.Endpoint) datapath.MAC {
 	return rec.MAC
 }
 
-// createEndpoint creates the links of an endpoint. The call may be repeated.
+// createEndpoint adds an endpoint to the table, writes its record and creates its kernel objects. If a step fails, it
+// undoes the earlier ones. The call may be repeated. The caller has locked the network with lockForEndpoint.
 func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endpoint) error {
 	rec.Created = d.now().UTC()
 	if n.traits.Spans {
@@ -248,10 +249,10 @@ func (d *Driver) addEndpoint(ctx context.Context, n *network, rec record.Endpoin
 	return nil, false, fmt.Errorf("endpoint %s: other endpoints keep taking its address; try again", record.Short(rec.ID))
 }
 
-// ensureNewEndpoint creates s. For the first endpoint of this process, it also installs the hook: at
-// boot, weft starts before the engine sets FORWARD to DROP, when no hook seems necessary. The
-// engine has done so by the time it starts containers, and these should not wait for the next
-// reconciliation. Later endpoints skip this and need not read other programs' rules.
+// ensureNewEndpoint creates the kernel objects s of a new endpoint. For the first endpoint of this process, it also
+// installs the hook: at boot, weft starts before the engine sets FORWARD to DROP, when no hook seems necessary. The
+// engine has done so by the time it starts containers, and these should not wait for the next reconciliation. Later
+// endpoints skip this and need not read other programs' rules.
 func (d *Driver) ensureNewEndpoint(ctx context.Context, n *network, s datapath.State) error {
 	s.Hook = !d.hooked.Load() && n.state.Hook
 	if err := d.ensureOn(ctx, n, s); err != nil {
@@ -283,7 +284,7 @@ func (d *Driver) ensureOn(ctx context.Context, n *network, s datapath.State) err
 	return err
 }
 
-// reportAddresses tells the IPAM which endpoint has the addresses.
+// reportAddresses reports to the IPAM which endpoint has the addresses.
 func (d *Driver) reportAddresses(n record.Network, e record.Endpoint) {
 	for _, a := range e.Addrs {
 		if s, ok := n.Subnet(a.Addr()); ok {
@@ -292,7 +293,7 @@ func (d *Driver) reportAddresses(n record.Network, e record.Endpoint) {
 	}
 }
 
-// repeatCreate answers a repeated call.
+// repeatCreate handles a repeated CreateEndpoint. It returns an error if the addresses differ from the record.
 func (d *Driver) repeatCreate(ctx context.Context, n *network, e *endpoint, rec record.Endpoint) error {
 	if !slices.Equal(e.rec.Addrs, rec.Addrs) || e.rec.MAC != rec.MAC {
 		return fmt.Errorf("endpoint %s exists already with other addresses", record.Short(rec.ID))
@@ -322,8 +323,7 @@ func (d *Driver) makeRoom(ctx context.Context, n *network, id string) error {
 	return nil
 }
 
-// logIfName logs once how older engines treat an interface name: weft cannot tell the engine's
-// version.
+// logIfName logs once how older engines treat an interface name. weft does not know the engine's version.
 func (d *Driver) logIfName(e record.Endpoint) {
 	if e.IfName == "" || d.loggedIfName.Swap(true) {
 		return

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
+// handleDeleteEndpoint deletes an endpoint, or the objects left of one without a record.
 func (d *Driver) handleDeleteEndpoint(ctx context.Context, req wire.DeleteEndpointRequest) (plugin.Empty, error) {
 	if err := request.CheckIDs(req.NetworkID, req.EndpointID); err != nil {
 		return plugin.Empty{}, err
@@ -133,6 +134,6 @@ func (d *Driver) deleteIfAbandoned(ctx context.Context, n *network, e *endpoint)
 		return false, nil
 	}
 	d.log.WithField("network", n.rec.ID).WithField("endpoint", e.rec.ID).
-		Warnf("forgotten: nobody uses its link any more, and its address %s is given out again", e.rec.Addresses())
+		Warnf("forgotten: its link is no longer in use, and its address %s is being reassigned", e.rec.Addresses())
 	return true, d.removeEndpoints(ctx, n, e)
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// handleJoin connects an endpoint to its container, and tells the engine which interface, gateways and routes to set up.
+// handleJoin connects an endpoint to its container, and tells the engine which interface, gateways and routes to set
+// up.
 func (d *Driver) handleJoin(ctx context.Context, req plugin.JoinRequest) (plugin.JoinResponse, error) {
 	var resp plugin.JoinResponse
 	ports, err := plugin.ParsePortMap(req.Options)
@@ -59,7 +60,8 @@ func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, req 
 	return nil
 }
 
-// restoreLinks recreates the links of an endpoint that may have lost them, for a container.
+// restoreLinks recreates the links of an endpoint that has left or lost them, and assigns it to the sandbox. It returns
+// an error if another endpoint has taken its address meanwhile. The endpoint is locked.
 func (d *Driver) restoreLinks(ctx context.Context, n *network, e *endpoint, sandbox string) error {
 	rec, wasLost := e.rec, e.linkLost
 	if rec.Left { // it has no ports now
@@ -84,9 +86,9 @@ func (d *Driver) restoreLinks(ctx context.Context, n *network, e *endpoint, sand
 	return nil
 }
 
-// enterSandbox does the work of Join. On a parent, the link now belongs to the container, which gets a
-// route back to the host if the host needs to reach it. On a bridge, arrive only records the sandbox,
-// by which endpoints of one container know each other; see beside.go.
+// enterSandbox records the endpoint's sandbox. On a parent, the sub-interface then belongs to the container, which gets
+// a route back to the host if the host needs to reach it. On a bridge, only the record changes: the endpoints of one
+// container find each other by the sandbox; see container_networks.go.
 func (d *Driver) enterSandbox(ctx context.Context, n *network, e *endpoint, sandbox string) error {
 	rec := e.rec
 	if !n.traits.Parent {
@@ -133,8 +135,9 @@ func (d *Driver) handleLeave(ctx context.Context, req wire.LeaveRequest) (plugin
 	return plugin.Empty{}, err
 }
 
-// leave removes all but the link. The engine gives the name of the container's interface to the next one only if it finds
-// the interface there and moves it back.
+// leave removes all kernel objects of an endpoint except its link, and marks the record as left. The link must stay:
+// the engine reuses the interface's name in the container only if it finds the interface there and moves it back. The
+// endpoint is locked.
 func (d *Driver) leave(ctx context.Context, n *network, e *endpoint) error {
 	if e.rec.Left {
 		return nil

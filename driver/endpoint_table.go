@@ -43,7 +43,7 @@ func (n *network) remove(e *endpoint) {
 // does not: the engine may reuse its address before it deletes the endpoint.
 func (e *endpoint) holds() bool { return !e.deleting && !e.linkLost && !e.rec.Left }
 
-// holding returns the records of the endpoints that do. d.mu is held.
+// holding returns the records of the endpoints that hold their addresses; see holds. d.mu is held.
 func (n *network) holding() []record.Endpoint {
 	list := make([]record.Endpoint, 0, len(n.endpoints))
 	for _, e := range n.endpoints {
@@ -74,8 +74,8 @@ func (d *Driver) holderOnSameLAN(n *network, rec record.Endpoint) *endpoint {
 	return nil
 }
 
-// onOtherNetwork returns the endpoint with rec's ID on another network, or nil. Its links have the same names: they would
-// change networks. d.mu is held.
+// onOtherNetwork returns the endpoint with rec's ID on another network, or nil. The two would have the same link names,
+// so creating rec would move the links of the other. d.mu is held.
 func (d *Driver) onOtherNetwork(rec record.Endpoint) *endpoint {
 	for _, o := range d.networks {
 		if e := o.endpoints[rec.ID]; e != nil && o.rec.ID != rec.Network {
@@ -117,9 +117,9 @@ func (e *endpoint) set(rec record.Endpoint) {
 	}
 }
 
-// updateEndpoint changes an endpoint to rec: first the record, then the kernel. If the kernel fails, become
-// restores both. It removes objects that rec no longer needs last. It does not check the objects in
-// there again: each check of a link waits for all other changes of links.
+// updateEndpoint changes an endpoint to rec: first the record, then the kernel. If the kernel fails, it restores both.
+// It removes objects that rec no longer needs last. It skips the objects in the argument there, which are known to
+// exist: each check of a link waits for all other changes of links.
 func (d *Driver) updateEndpoint(ctx context.Context, n *network, e *endpoint, rec record.Endpoint, there datapath.State) error {
 	old, before := e.rec, d.endpointState(n, e)
 	if !record.Equal(rec, old) {

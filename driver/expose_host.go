@@ -12,9 +12,9 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// Expose gives this host addresses on a network that spans hosts, at most one per family, with or without
-// the subnet's mask. Containers of all hosts reach it there, and it reaches them. They replace earlier ones
-// and stay until the network is removed; none takes them back. The call may be repeated.
+// Expose gives this host addresses on a network that spans hosts, at most one per family, with or without the subnet's
+// mask. Containers of all hosts reach it there, and it reaches them. The addresses replace earlier ones and stay until
+// the network is removed; an empty list removes them. The call may be repeated.
 func (d *Driver) Expose(ctx context.Context, id string, addrs []netip.Prefix) error {
 	d.change.Lock()
 	defer d.change.Unlock()
@@ -77,13 +77,13 @@ func (d *Driver) hostAddress(n *network, a netip.Prefix) (p netip.Prefix, err er
 	case a.Bits() != p.Bits() && !a.IsSingleIP():
 		return p, fmt.Errorf("%s: the subnet is %s; write %s", a, s.Pool, p)
 	case a.Addr() == s.Pool.Addr() || a.Addr() == netipx.PrefixLastIP(s.Pool):
-		return p, fmt.Errorf("%s is no address for a host; choose another in %s", a.Addr(), s.Pool)
+		return p, fmt.Errorf("%s is not a usable host address; choose another in %s", a.Addr(), s.Pool)
 	case a.Addr() == s.Gateway.Addr():
 		return p, fmt.Errorf("address %s is the gateway's; choose another", a.Addr())
 	case slices.Contains(n.rec.Host.Addrs, p):
 		return p, nil
 	case d.isService(n.rec, a.Addr()):
-		return p, fmt.Errorf("address %s is that of a service; choose another", a.Addr())
+		return p, fmt.Errorf("address %s belongs to a service; choose another", a.Addr())
 	}
 	if host, ok := d.cluster.Holder(n.rec, a.Addr()); ok {
 		return p, inUseOnHostError(host, a.Addr())

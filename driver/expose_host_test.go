@@ -74,8 +74,8 @@ func TestExposeRefused(t *testing.T) {
 	refused(net1, "10.1.0.5/24", "on host two")
 	refused(net1, "10.9.0.5/24", "none of the network's subnets")
 	refused(net1, "10.1.0.7/16", "write 10.1.0.7/24")
-	refused(net1, "10.1.0.0/24", "no address for a host")
-	refused(net1, "10.1.0.255/24", "no address for a host")
+	refused(net1, "10.1.0.0/24", "not a usable host address")
+	refused(net1, "10.1.0.255/24", "not a usable host address")
 	refused(net1, "10.1.0.7/24 10.1.0.8/24", "one address of each family")
 	refused("no", "10.1.0.7/24", "not on this host")
 	r.host.addressed = map[string][]netip.Prefix{"eth7": prefixes("10.1.0.77/24")}

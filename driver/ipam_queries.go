@@ -52,9 +52,9 @@ func (d *Driver) Used(p netip.Prefix) (by func(netip.Addr) string, ok bool) {
 	return func(a netip.Addr) string { return used[a] }, ok && len(d.unowned.Veths) == 0 && !d.recordsLost
 }
 
-// Holds reports whether a container of weft's network with exactly this subnet has an address, and keeps it. The record
-// of an endpoint does not prove that: the engine's calls to delete it may never have arrived. Then its link is gone, or
-// back on the host since before the start.
+// Holds reports whether a container still uses an address in the network with exactly this subnet. An endpoint's record
+// does not prove that: the engine's calls to delete it may never have arrived. In that case its link is gone, or has
+// been back on the host since before the start.
 func (d *Driver) Holds(ctx context.Context, p netip.Prefix, a netip.Addr) bool {
 	n, e := d.holderIn(p, a)
 	if e == nil {
@@ -88,9 +88,9 @@ func (d *Driver) holderIn(p netip.Prefix, a netip.Addr) (*network, *endpoint) {
 	return nil, nil
 }
 
-// Lost returns the addresses of endpoints that have lost their link since the engine joined them to a
-// container, in the networks with exactly this subnet. The engine will release them. What it joined before
-// this process began may be forgotten.
+// Lost returns the addresses of endpoints that have lost their link since the engine joined them to a container, in the
+// networks with exactly this subnet. The engine will release them. Endpoints joined before this process started are
+// left out: the engine may have forgotten them.
 func (d *Driver) Lost(p netip.Prefix) map[netip.Addr]bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -147,7 +147,7 @@ func (d *Driver) Elsewhere(p netip.Prefix) func(netip.Addr) (host string, ok boo
 	return nil
 }
 
-// AssignAll tells the IPAM the addresses of all endpoints, after a start.
+// AssignAll reports the addresses of all endpoints to the IPAM after a start.
 func (d *Driver) AssignAll() {
 	type some struct {
 		n    record.Network

@@ -14,12 +14,12 @@ import (
 // it is their taker. Engine 28 then calls for the first endpoint again and asks it to leave out
 // IPv6 (see record.OptionNoProxy6To4). Engine 29 does not.
 
-// fallbacks returns the kernel objects of such ports.
+// fallbacks returns the kernel objects of an endpoint's fallback ports: IPv6 host ports that lead to its IPv4 address.
 func fallbacks(e record.Endpoint) datapath.State {
 	return mode.Published(filter(e.Ports, record.PublishedPort.Fallback), nil)
 }
 
-// fallback returns the endpoint of a sandbox that has such ports, or nil. d.mu is held.
+// fallback returns the endpoint of a sandbox that has fallback ports, or nil. d.mu is held.
 func (d *Driver) fallback(sandbox string) *endpoint {
 	for _, e := range d.siblings[sandbox] {
 		if slices.ContainsFunc(e.rec.Ports, record.PublishedPort.Fallback) {
@@ -29,7 +29,8 @@ func (d *Driver) fallback(sandbox string) *endpoint {
 	return nil
 }
 
-// returnOrphanedPorts returns ports whose taker went without a call of its own, for example with its network.
+// returnOrphanedPorts returns IPv6 ports to their first endpoint if the taker was removed without a call of its own,
+// for example with its network.
 func (d *Driver) returnOrphanedPorts(ctx context.Context) {
 	d.mu.Lock()
 	left := map[string]string{} // by taker
@@ -102,7 +103,7 @@ func (d *Driver) returnIPv6Ports(ctx context.Context, endpointID string, sandbox
 		return err
 	})
 	if err != nil { // the next reconciliation retries
-		d.log.WithField("network", in).WithField("endpoint", other).WithError(err).Warn("could not hold IPv6 ports that lead to IPv4")
+		d.log.WithField("network", in).WithField("endpoint", other).WithError(err).Warn("could not reserve the IPv6 host ports of an IPv4-only container")
 	}
 }
 

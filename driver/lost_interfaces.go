@@ -8,10 +8,10 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// From Join to Leave, a sub-interface is in its container and not visible on the host. If the
-// engine ends the container while the plugin is stopped, it moves the sub-interface back to the
-// host, where forgotten finds it. If the engine itself died, the sub-interface vanishes with its
-// namespace. So the first reconciliations after a start search the containers.
+// From Join to Leave, a sub-interface is in its container and not visible on the host. If the engine ends the container
+// while the plugin is stopped, it moves the sub-interface back to the host, where abandonedEndpoints finds it. If the
+// engine itself died, the sub-interface vanishes with its namespace. So the first reconciliations after a start search
+// the containers.
 
 // searchTime limits the search, which takes 0.3 ms per container: a reconciliation has other work
 // too.
@@ -65,8 +65,8 @@ func (d *Driver) findLostLinks(ctx context.Context) map[string]bool {
 	return gone
 }
 
-// lostEndpoints returns the endpoints whose sub-interface is nowhere, unless the engine has made a call
-// for them since the search.
+// lostEndpoints returns the endpoints whose sub-interface is in no namespace, unless the engine has made a call for
+// them since the search.
 func (p *pass) lostEndpoints(have datapath.State) (list []wanted) {
 	p.d.mu.Lock()
 	defer p.d.mu.Unlock()

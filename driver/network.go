@@ -90,6 +90,7 @@ func (d *Driver) tryParent(ctx context.Context, n *network) error {
 	return d.kernel.Remove(ctx, s)
 }
 
+// saveNetwork writes a network's record, and then updates the record, the State and the policy table in memory.
 func (d *Driver) saveNetwork(ctx context.Context, n *network, rec record.Network) error {
 	if err := put(ctx, d.nets, record.NetworkKey(rec.ID), n.asStored(rec)); err != nil {
 		return err
@@ -179,7 +180,8 @@ func (d *Driver) finishNetwork(ctx context.Context, n *network) error {
 	return d.removeNetwork(ctx, n)
 }
 
-// removeNetwork needs change and the network's lock.
+// removeNetwork removes a network and its endpoints from the kernel, then from the store. Objects that other networks
+// need stay. The caller holds change and the network's write lock.
 func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 	d.mu.Lock()
 	n.deleting = true
@@ -192,7 +194,7 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 		mine.Children = append(mine.Children, mode.Trial(d.backends[n.rec.Mode], n.rec)...)
 	}
 	d.mu.Lock()
-	// The other objects that lead to other hosts go with the links.
+	// The kernel deletes the remaining entries for other hosts together with the links.
 	mine.ServiceEntries = n.remote.ServiceEntries
 	mine.Elements = slices.Concat(mine.Elements, n.remote.Elements)
 	others, is := d.unowned.Clip(), mine.Index()
@@ -233,8 +235,8 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 	return nil
 }
 
-// updateNetwork changes a network to rec: first the record, then the kernel. If the kernel fails, it restores both.
-// The network is locked for writing.
+// updateNetwork changes a network to rec: first the record, then the kernel. If the kernel fails, it restores both. The
+// caller holds change and the network's write lock.
 func (d *Driver) updateNetwork(ctx context.Context, n *network, rec record.Network) error {
 	old, before := n.rec, d.networkState(n)
 	err := d.saveNetwork(ctx, n, rec)
@@ -258,7 +260,7 @@ func (d *Driver) updateNetwork(ctx context.Context, n *network, rec record.Netwo
 	return nil
 }
 
-// needsHook reports whether a network needs the hook, or a container without a record.
+// needsHook reports whether any network, or a container without a record, needs the hook.
 func (d *Driver) needsHook() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -270,8 +272,8 @@ func (d *Driver) needsHook() bool {
 	return d.unowned.Links() > 0
 }
 
-// withRemote adds what leads to other hosts to a network's State: a bridge that gets another MAC address loses
-// its neighbor entries.
+// withRemote adds the entries for other hosts to a network's State: a bridge loses its neighbor entries when its MAC
+// address changes.
 func (d *Driver) withRemote(n *network, s datapath.State) datapath.State {
 	d.mu.Lock()
 	defer d.mu.Unlock()

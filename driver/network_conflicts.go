@@ -43,8 +43,8 @@ func (d *Driver) abandoned(o *network) bool {
 	return len(o.endpoints) == 0 && o.rec.Created.Before(d.started) && d.started.Sub(o.rec.Created) < answerTime
 }
 
-// checkHostSubnets rejects a bridge whose subnet overlaps with one of the host's: the host would
-// look for the stations of that LAN on the bridge.
+// checkHostSubnets rejects a bridge whose subnet overlaps with one of the host's: the host would look for the devices
+// of that LAN on the bridge.
 func (d *Driver) checkHostSubnets(ctx context.Context, n record.Network) error {
 	own := d.backends[n.Mode].Network(n).Bridges
 	if len(own) == 0 || len(own[0].Addrs) == 0 || d.traits(n).Spans && n.Host.ID == "" && !n.Options.DNS {

@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
+// gwAllocCheck tells the engine for which families it need not reserve a gateway address.
 func (d *Driver) gwAllocCheck(ctx context.Context, req plugin.GwAllocCheckRequest) (plugin.GwAllocCheckResponse, error) {
 	n, err := d.parseNetwork(ctx, "", req.Options)
 	if err == nil {
@@ -29,6 +30,8 @@ func (d *Driver) gwAllocCheck(ctx context.Context, req plugin.GwAllocCheckReques
 	return plugin.GwAllocCheckResponse{SkipIPv4: l.Skip(n.Options, record.IPv4), SkipIPv6: l.Skip(n.Options, record.IPv6)}, nil
 }
 
+// handleCreateNetwork parses the request, chooses the parent and the gateways, consults the LAN and the cluster, and
+// creates the network.
 func (d *Driver) handleCreateNetwork(ctx context.Context, req wire.CreateNetworkRequest) (plugin.Empty, error) {
 	if err := request.CheckID("network", req.NetworkID); err != nil {
 		return plugin.Empty{}, err

@@ -36,8 +36,8 @@ func (d *Driver) parseNetwork(ctx context.Context, id string, raw map[string]any
 	return record.ParseNetworkOptions(raw, d.modes(), d.defaultMode())
 }
 
-// isFree returns an error if the existing bridge of a new network is that of another one, whose rules it
-// would pass by.
+// isFree returns an error if the existing bridge of a new network belongs to another network of weft: the new network
+// would bypass that network's rules.
 func (d *Driver) isFree(ctx context.Context, id, name string) error {
 	if _, ok := d.networkRecord(id); ok {
 		return nil

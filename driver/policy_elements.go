@@ -12,9 +12,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// A network's policy.Table changes with the combinations of groups that its containers have, and then the elements of all
-// of them do. This needs the network locked for writing. Containers that come and go on other hosts with a known
-// combination change only their own elements.
+// A network's policy.Table changes when a combination of groups appears or disappears. The elements of all containers
+// then change, so the network must be locked for writing. A remote container with a known combination changes only its
+// own elements.
 
 // remoteParties returns the containers on other hosts, or nil if the network has no policy.
 func (d *Driver) remoteParties(n record.Network) map[netip.Addr]policy.Party {
@@ -39,7 +39,8 @@ func (n *network) containersLocked() []policy.Container {
 	return list
 }
 
-// refreshPolicyTables adapts all tables to the containers without changing the kernel. All networks are locked, and d.mu.
+// refreshPolicyTables adapts all policy tables to the containers, without changing the kernel. The caller holds the
+// locks of all networks, and d.mu.
 func (d *Driver) refreshPolicyTables() {
 	for _, n := range d.networks {
 		t := n.table.Load()
@@ -47,7 +48,8 @@ func (d *Driver) refreshPolicyTables() {
 	}
 }
 
-// Admits reports whether the policy of a container's network lets a client connect to it, which is not this host.
+// Admits reports whether the policy of a container's network lets a client connect to the container. The client must
+// not be this host.
 func (d *Driver) Admits(client netip.Addr, proto datapath.Proto, to netip.AddrPort) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -62,14 +64,16 @@ func (d *Driver) Admits(client netip.Addr, proto datapath.Proto, to netip.AddrPo
 		}
 		return n.rec.Options.Policy.Decide(from, policy.Party{Member: true, Groups: e.rec.Groups}, proto, to.Port()).Allowed
 	}
-	// The container has no record, or its port is about to be released. Of a lost policy, only the kernel has the rules.
+	// The container has no record, or its port is about to be released. If the policy's record was lost, only the
+	// kernel has its rules.
 	leads := func(s datapath.Socket) bool { return s.To.Addr() == to.Addr() }
 	policed := func(e datapath.Element) bool { return e.Set == datapath.SetMember && e.Net.Addr() == to.Addr() }
 	return slices.ContainsFunc(d.unowned.Sockets, leads) && !slices.ContainsFunc(d.unowned.Elements, policed)
 }
 
-// applyPolicy makes the kernel apply a network's policy to the containers that are there now. who has those on other hosts that
-// changed, with a zero Party for each that went; all: any may have.
+// applyPolicy updates the kernel's policy elements for a network's current containers. who has the remote containers
+// that changed, with a zero Party for each removed one. If all is set, it reloads all remote containers from the
+// cluster.
 func (d *Driver) applyPolicy(ctx context.Context, id string, who map[netip.Addr]policy.Party, all bool) error {
 	n, unlock := d.find(id)
 	defer func() { unlock() }()
@@ -95,7 +99,7 @@ func (d *Driver) applyPolicy(ctx context.Context, id string, who map[netip.Addr]
 	return d.replacePolicyTable(ctx, n, t, new)
 }
 
-// applyPolicyLocked is police for a network that is locked for writing, and the same containers on other hosts.
+// applyPolicyLocked is applyPolicy for a network that is locked for writing. The remote containers stay as they are.
 func (d *Driver) applyPolicyLocked(ctx context.Context, n *network) error {
 	t := n.table.Load()
 	return d.replacePolicyTable(ctx, n, t, t.With(d.containers(n), t.Merge(nil)))
@@ -115,7 +119,8 @@ func (d *Driver) replacePolicyTable(ctx context.Context, n *network, old, new *p
 	return nil
 }
 
-// exchange repairs the elements of policies that have another value. In between, there must be no moment without one.
+// exchange replaces policy elements that have a wrong value. It uses one transaction, so that no packet finds an
+// element missing.
 func (p *pass) exchange(ctx context.Context, diff *difference) error {
 	old := filter(diff.stale.Elements, datapath.Element.Policed)
 	diff.stale.Elements = slices.DeleteFunc(diff.stale.Elements, datapath.Element.Policed)

@@ -14,9 +14,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// SetPolicy replaces the policy of a network while its containers run. On a network that spans hosts, all of them
-// follow. The policy stays until the next change, whatever options the network was created with. What may leave the
-// network without a rule stays limited unless the policy says EgressAny itself.
+// SetPolicy replaces the policy of a network while its containers run. On a network that spans hosts, all hosts apply
+// it. The policy stays until the next change, whatever options the network was created with. If the old policy limited
+// egress, the limit stays unless the new one sets EgressAny explicitly.
 func (d *Driver) SetPolicy(ctx context.Context, id string, p policy.Policy) error {
 	d.change.Lock()
 	defer d.change.Unlock()
@@ -30,8 +30,8 @@ func (d *Driver) SetPolicy(ctx context.Context, id string, p policy.Policy) erro
 	return d.setPolicy(ctx, n, p, d.cluster.Timestamp())
 }
 
-// FollowPolicy is SetPolicy for a change on another host, which has the timestamp set. It reports whether that holds:
-// there may have been a later change here.
+// FollowPolicy is SetPolicy for a change that another host made at the timestamp set. It reports whether it accepted
+// the change: a later change on this host wins.
 func (d *Driver) FollowPolicy(ctx context.Context, vni uint32, p policy.Policy, set uint64) (later bool, err error) {
 	d.change.Lock()
 	defer d.change.Unlock()
@@ -43,7 +43,7 @@ func (d *Driver) FollowPolicy(ctx context.Context, vni uint32, p policy.Policy, 
 	return true, d.setPolicy(ctx, n, p, set)
 }
 
-// setPolicy needs change.
+// setPolicy validates and applies a policy, and restores the old one if that fails. The caller holds change.
 func (d *Driver) setPolicy(ctx context.Context, n *network, p policy.Policy, set uint64) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -59,7 +59,7 @@ func (d *Driver) setPolicy(ctx context.Context, n *network, p policy.Policy, set
 			}
 		}
 	}
-	defer d.advertise(n) // once it is clear which one holds: the other hosts follow
+	defer d.advertise(n) // advertise whichever policy is in effect afterwards
 	err := d.applyLiveChange(ctx, n, rec, before)
 	if err != nil {
 		ctx, cancel := cleanup(ctx)
@@ -69,8 +69,8 @@ func (d *Driver) setPolicy(ctx context.Context, n *network, p policy.Policy, set
 	return nil
 }
 
-// applyLiveChange writes the record of a network whose containers run, and then makes the kernel equal to it. Each packet
-// meets the old policy or the new one.
+// applyLiveChange writes the record of a network whose containers run, and then makes the kernel match it. Each packet
+// is checked against either the old policy or the new one.
 func (d *Driver) applyLiveChange(ctx context.Context, n *network, rec record.Network, before datapath.State) error {
 	if err := d.saveNetwork(ctx, n, rec); err != nil {
 		return err
@@ -88,7 +88,7 @@ func (d *Driver) applyLiveChange(ctx context.Context, n *network, rec record.Net
 	d.mu.Unlock()
 	drop := before.Without(keep)
 	drop.Elements = slices.DeleteFunc(drop.Elements, datapath.Element.Policed)
-	if err := d.kernel.Remove(ctx, drop); err != nil { // shortcuts would pass by
+	if err := d.kernel.Remove(ctx, drop); err != nil { // first, because shortcuts bypass the policy
 		return err
 	}
 	if err := d.kernel.Exchange(ctx, filter(after.Elements, datapath.Element.Policed), filter(before.Elements, datapath.Element.Policed)); err != nil {
@@ -103,8 +103,8 @@ func (d *Driver) applyLiveChange(ctx context.Context, n *network, rec record.Net
 	return nil
 }
 
-// wholeState returns the kernel objects of a network, its endpoints and what leads to other hosts. The network is locked
-// for writing.
+// wholeState returns the kernel objects of a network, its endpoints and its entries for other hosts. The network is
+// locked for writing.
 func (d *Driver) wholeState(n *network) datapath.State {
 	s := d.networkState(n).Clip()
 	s.Add(n.followed)
@@ -117,7 +117,7 @@ func (d *Driver) wholeState(n *network) datapath.State {
 	return s
 }
 
-// Policies returns the policy and the containers here of each network, sorted by ID.
+// Policies returns the policy and the local containers of each network, sorted by ID.
 func (d *Driver) Policies() []matrix.Network {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -112,6 +112,8 @@ func (d *Driver) unpublishPorts(ctx context.Context, n *network, e *endpoint) er
 	return err
 }
 
+// handleProgram answers ProgramExternalConnectivity: the endpoint has become its container's default route, and takes
+// over the published ports. If that fails, the endpoints that had the ports get them back.
 func (d *Driver) handleProgram(ctx context.Context, req plugin.ProgramExternalRequest) (plugin.Empty, error) {
 	freed, err := d.unpublishJoined(ctx, req.NetworkID, req.EndpointID)
 	took := false
@@ -139,6 +141,7 @@ func (d *Driver) handleProgram(ctx context.Context, req plugin.ProgramExternalRe
 	return plugin.Empty{}, err
 }
 
+// handleRevoke answers RevokeExternalConnectivity: the endpoint is no longer its container's default route.
 func (d *Driver) handleRevoke(ctx context.Context, req wire.RevokeExternalConnectivityRequest) (plugin.Empty, error) {
 	sandbox := d.sandboxOf(req.NetworkID, req.EndpointID)
 	err := d.withEndpointIfAny(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {

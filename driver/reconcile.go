@@ -15,9 +15,9 @@ import (
 const (
 	// period limits how long damage by other programs lasts.
 	period = 30 * time.Second
-	// pauseFactor is how much longer the pauses are than the passes. A pass keeps up to two processors busy, so
-	// a host with a thousand networks spends less than 0.2 % of one on them, and finds such damage up to
-	// twice as late.
+	// pauseFactor is the ratio of the pause between reconciliations to the duration of one. A pass keeps up to two
+	// processors busy, so a host with a thousand networks spends less than 0.2 % of one on them, and finds such damage
+	// up to twice as late.
 	pauseFactor = 1000
 	// minWait and maxWait limit the time between reconciliations for damage to the firewall.
 	// A firewall reload makes several changes, and a program that damages the firewall

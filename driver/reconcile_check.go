@@ -7,7 +7,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// findings is what a look at the kernel finds to do.
+// findings is the result of one check of the kernel.
 type findings struct {
 	objects   datapath.State // missing, not wanted, or with another value
 	parts     map[any]bool   // each *network and *endpoint that has ended, or whose record is to be written
@@ -16,7 +16,7 @@ type findings struct {
 
 func (f findings) none() bool { return f.objects.Empty() && len(f.parts) == 0 && !f.unclaimed }
 
-// meets reports whether both have something in common.
+// meets reports whether two checks found the same difference.
 func (f findings) meets(o findings) bool {
 	for part := range f.parts {
 		if o.parts[part] {
@@ -39,6 +39,7 @@ func (p *pass) idle(ctx context.Context) (bool, error) {
 	return !first.meets(second), err
 }
 
+// check reads the kernel and compares it with the records. It changes nothing.
 func (p *pass) check(ctx context.Context) (f findings, err error) {
 	have, err := p.d.kernel.Owned(ctx)
 	if err != nil {

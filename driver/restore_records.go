@@ -16,9 +16,10 @@ import (
 )
 
 // If the records were lost under running containers, the engine still knows their endpoints, and the kernel has their
-// links and published ports. Together, they make the records again, and nothing in the kernel changes.
+// links and published ports. The functions in this file rebuild the records from these two sources, without changing
+// the kernel.
 
-// Has reports whether a network has a record, and its endpoint with the ID, if that is not "".
+// Has reports whether the network has a record. If endpoint is not "", that endpoint must have one too.
 func (d *Driver) Has(network, endpoint string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -26,7 +27,8 @@ func (d *Driver) Has(network, endpoint string) bool {
 	return n != nil && !n.deleting && (endpoint == "" || n.endpoints[endpoint] != nil)
 }
 
-// Vouch keeps weft from asking the LAN for addresses that running containers of a network have: they would answer.
+// Vouch marks the addresses of a network's running containers as probed: the containers themselves would answer a
+// probe.
 func (d *Driver) Vouch(network string, addrs []netip.Addr) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -37,8 +39,8 @@ func (d *Driver) Vouch(network string, addrs []netip.Addr) {
 	}
 }
 
-// Adopt makes the record of a running container's endpoint again. req has all that the engine knows of it, and sandbox
-// is the container's.
+// Adopt rebuilds the record of a running container's endpoint. req has all that the engine knows about the endpoint,
+// and sandbox is the container's sandbox.
 func (d *Driver) Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sandbox string) error {
 	r, err := d.parseEndpoint(req)
 	switch {
@@ -63,9 +65,9 @@ func (d *Driver) Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sa
 	return err
 }
 
-// Publish opens the ports of an adopted endpoint as the engine would have it done. What is open stays. exit: the container
-// has its default route by this endpoint. It returns a line for each port that has got another number on the host: nobody
-// knows the former one.
+// Publish publishes the ports of an adopted endpoint as the engine's calls would. Ports that are open stay open. exit
+// is set if the endpoint has the container's default route. Publish returns a line for each port that got a new host
+// port, because the previous number is unknown.
 func (d *Driver) Publish(ctx context.Context, req plugin.ProgramExternalRequest, exit bool) (changed []string, err error) {
 	wishes, err := plugin.ParsePortMap(req.Options)
 	if err != nil {
@@ -93,9 +95,9 @@ func (d *Driver) Publish(ctx context.Context, req plugin.ProgramExternalRequest,
 	return slices.Compact(changed), err
 }
 
-// Unchecked reports whether containers with these endpoints run, and may send from any address: their network allows it,
-// or is of a release without that check. It must precede the network's creation. If the kernel knows nothing of the
-// network, because somebody flushed its tables, nobody has allowed it.
+// Unchecked reports whether the containers with these endpoints run without anti-spoofing rules: their network turned
+// the rules off, or a release without them created it. It must be called before the network is created again. It
+// returns false if the firewall has no trace of the network, for example after a flush.
 func (d *Driver) Unchecked(ctx context.Context, endpoints []string) (bool, error) {
 	have, err := d.kernel.Owned(ctx)
 	if err != nil || have.NoFrames {
@@ -157,7 +159,7 @@ func (d *Driver) adoptEndpoint(ctx context.Context, n *network, rec record.Endpo
 		}
 		rec.Hairpin = v.Hairpin
 	}
-	have.Sockets = append(have.Sockets, unclaimed.Unheld(have)...) // since its network exists again, ports may not be held
+	have.Sockets = append(have.Sockets, unclaimed.Unheld(have)...) // the sockets may be missing since the network was created again
 	rec.Ports = portsOf(have, rec.Addrs)
 	rec.Programmed = mode.Translated(rec.Ports)
 	e, fresh, err := d.addEndpoint(ctx, n, rec)

@@ -10,8 +10,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// checkService rejects a service address that cannot lead to the endpoint, and an endpoint with the address
-// of a service. A swarm gives its next task another address.
+// checkService rejects a service address that the endpoint cannot have, and an endpoint whose own address belongs to a
+// service. In the second case, a swarm gives its next task another address.
 func (d *Driver) checkService(n *network, e record.Endpoint) error {
 	if n.serves.Load() || e.Service.Last.IsValid() {
 		if err := d.cluster.AdmitEndpoint(n.rec, e); err != nil {
@@ -57,8 +57,8 @@ func (d *Driver) isService(n record.Network, a netip.Addr) bool {
 	return d.cluster.AdmitEndpoint(n, record.Endpoint{Addrs: []netip.Prefix{netip.PrefixFrom(a, a.BitLen())}}) != nil
 }
 
-// updateServicePorts lets the containers of a network use its service addresses from the first one on, until the last
-// one has gone.
+// updateServicePorts adds the service ports of a network's containers when the network gets its first service address,
+// and removes them when it loses its last.
 func (d *Driver) updateServicePorts(ctx context.Context, n *network) error {
 	d.mu.Lock()
 	serves := len(n.remote.ServiceEntries) > 0
@@ -66,7 +66,7 @@ func (d *Driver) updateServicePorts(ctx context.Context, n *network) error {
 	if n.serves.Load() == serves {
 		return nil
 	}
-	n.mu.Lock() // or an endpoint could come or go with the state of before
+	n.mu.Lock() // or an endpoint could be added or removed with the old value of serves
 	defer n.mu.Unlock()
 	d.mu.Lock()
 	var s datapath.State
@@ -78,7 +78,7 @@ func (d *Driver) updateServicePorts(ctx context.Context, n *network) error {
 	gone := n.deleting
 	d.mu.Unlock()
 	if gone {
-		return nil // with everything
+		return nil // the deletion removes the service ports too
 	}
 	n.serves.Store(serves)
 	var err error

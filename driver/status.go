@@ -15,7 +15,7 @@ func (d *Driver) Status(ctx context.Context) (status.Status, error) {
 	s := d.statusFromMemory()
 	refused, err := d.kernel.Refused(ctx)
 	if err != nil {
-		d.log.WithError(err).Warn("the status lacks what containers were refused to send")
+		d.log.WithError(err).Warn("status: could not read the counters of dropped frames")
 	}
 	for i, e := range s.Endpoints {
 		s.Endpoints[i].Refused = refused[e.Link]
@@ -26,7 +26,7 @@ func (d *Driver) Status(ctx context.Context) (status.Status, error) {
 			continue
 		}
 		f, ok, err := d.host.Link(ctx, n.Link)
-		if ctx.Err() != nil { // it says nothing about the parent
+		if ctx.Err() != nil { // a timeout is not a fault of the parent
 			return s, ctx.Err()
 		}
 		if err != nil {

@@ -66,7 +66,7 @@ func (d *Driver) noteUnclaimed(left datapath.State) {
 	}
 }
 
-// reportUnclaimed tells the cluster which networks have containers without a record.
+// reportUnclaimed reports to the cluster which networks have containers without a record.
 func (d *Driver) reportUnclaimed() {
 	all := d.recordedObjects()
 	d.mu.Lock()

@@ -1,5 +1,5 @@
-// Package conflict tells which networks cannot exist side by side: their subnets overlap, or both
-// need the same bridge, VNI or parent.
+// Package conflict reports which networks cannot coexist: their subnets overlap, or both need the same bridge, VNI or
+// parent.
 //
 // It compares records, and does no I/O. It never removes a network.
 package conflict
@@ -83,9 +83,9 @@ func Between(backends map[string]mode.Backend, n, o record.Network) error {
 	return nil
 }
 
-// onOneBridge returns an error if only one of two networks on an existing bridge keeps its containers apart: those of the
-// other one could pass traffic between them. Only one can have a policy: the bridge does not tell the groups of two networks
-// apart.
+// onOneBridge returns an error if two networks on an existing bridge differ in whether they isolate their containers:
+// the containers of the open network could relay traffic between the isolated ones. It also rejects a second policy,
+// because the bridge cannot distinguish the groups of two networks.
 func onOneBridge(n, o record.Network) error {
 	switch {
 	case !n.Options.Policy.Zero() && !o.Options.Policy.Zero():

@@ -160,8 +160,8 @@ func (l LAN) replaceGuess(s *record.Subnet, own netip.Addr, what string) {
 	}
 }
 
-// refuseAutomatic rejects an automatically chosen subnet on a LAN that has another one: no station
-// there could reach its addresses.
+// refuseAutomatic rejects an automatically chosen subnet on a LAN that has another one: no device there could reach its
+// addresses.
 func (l LAN) refuseAutomatic(n record.Network, s record.Subnet, typed bool) error {
 	lan := l.subnet(record.IPv4)
 	if n.Internal || n.Options.Egress == record.EgressNone || !s.Pool.Addr().Is4() || !lan.IsValid() || l.overlaps(s.Pool) {

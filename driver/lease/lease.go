@@ -13,8 +13,8 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// Settings are what a DHCP server sent with an address. They are untrusted: any station on the LAN
-// may act as the server.
+// Settings are what a DHCP server sent with an address. They are untrusted: any device on the LAN may act as the
+// server.
 type Settings struct {
 	MTU    int            // bytes; 0 if not sent
 	Routes []record.Route // a zero NextHop means on the LAN itself
@@ -40,7 +40,7 @@ func ApplyMTU(n record.Network, e *record.Endpoint, mtu int, onParent bool) (not
 	case mtu == 0 || n.Options.MTU != 0 || mtu >= n.MTU:
 		return ""
 	case mtu < least:
-		return fmt.Sprintf("MTU %d is below the %d that every station supports", mtu, least)
+		return fmt.Sprintf("MTU %d is below the %d that every device supports", mtu, least)
 	case !onParent:
 		return fmt.Sprintf("MTU %d would also apply to the bridge, and so to the host; to use it, create the network with -o mtu=%d", mtu, mtu)
 	}

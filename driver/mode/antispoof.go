@@ -12,7 +12,7 @@ func Checked(n record.Network, e record.Endpoint) bool {
 	return !n.Options.NoAntispoof && !e.Sender.Any && e.MAC != (datapath.MAC{})
 }
 
-// antispoofElements returns the elements that say from which addresses the endpoint may send.
+// antispoofElements returns the elements that list the source addresses the endpoint may use.
 func antispoofElements(n record.Network, e record.Endpoint) []datapath.Element {
 	if !Checked(n, e) {
 		return nil
@@ -27,8 +27,8 @@ func antispoofElements(n record.Network, e record.Endpoint) []datapath.Element {
 		list = append(list, source(port, a.Addr()))
 	}
 	if n.Options.Bridge != "" && n.Has(record.IPv6) {
-		// Containers listen to the routers of that LAN, and derive addresses from their MAC address. Their prefixes may
-		// change at any time. Without one, the address stands for all.
+		// Containers listen to the routers of that LAN, and derive addresses from their MAC address. The prefixes may
+		// change at any time, so an address with a zero prefix matches any of them.
 		list = append(list, source(port, interfaceID(netip.PrefixFrom(netip.IPv6Unspecified(), 64), e.MAC)))
 	}
 	for _, p := range e.Sender.Addrs {

@@ -59,7 +59,7 @@ type Traits struct {
 	Spans bool
 }
 
-// BypassesHost reports whether containers reach other stations without passing through the host.
+// BypassesHost reports whether containers reach other devices without passing through the host.
 func (t Traits) BypassesHost() bool { return t.Parent || t.LAN != "" }
 
 // Attachment tells the engine how to set up an endpoint's interface.
@@ -73,8 +73,8 @@ type Attachment struct {
 	NoGateway bool
 }
 
-// SkipGateway reports whether a gateway address would be unused: neither the bridge, through which
-// the host reaches its containers or answers their DNS questions, nor the containers need one.
+// SkipGateway reports whether a gateway address would be unused: neither the bridge, through which the host reaches its
+// containers or answers their DNS queries, nor the containers need one.
 func (t Traits) SkipGateway(o record.Options, f record.Family) bool {
 	noAddress := t.BypassesHost() || t.Spans || f == record.IPv4 && o.InhibitIPv4
 	return o.Gateway(f) == record.GatewayIsolated || !t.Gateway && !o.DNS && noAddress

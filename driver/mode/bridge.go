@@ -97,13 +97,13 @@ func checkExisting(n record.Network) error {
 	case o.BridgeName != "":
 		return fmt.Errorf("options bridge=%s and com.docker.network.bridge.name=%s: the first uses an existing bridge, the second creates one; remove one of the two", o.Bridge, o.BridgeName)
 	case n.Internal:
-		return fmt.Errorf("option bridge=%s: conflicts with --internal, because containers would reach other stations on that bridge; use -o egress=none instead, which omits the gateway", o.Bridge)
+		return fmt.Errorf("option bridge=%s: conflicts with --internal, because containers would reach other devices on that bridge; use -o egress=none instead, which omits the gateway", o.Bridge)
 	case o.InhibitIPv4:
 		return fmt.Errorf("option com.docker.network.bridge.inhibit_ipv4: has no effect with bridge=%s, which gets no address anyway; remove it", o.Bridge)
 	case len(o.Trusted) > 0:
 		return fmt.Errorf("option com.docker.network.bridge.trusted_host_interfaces: has no effect with bridge=%s, which is not isolated; remove it", o.Bridge)
 	case o.Reply != "":
-		return fmt.Errorf("option reply: has no effect with bridge=%s, where clients reach containers past this host; remove it", o.Bridge)
+		return fmt.Errorf("option reply: has no effect with bridge=%s, where clients reach containers without passing through this host; remove it", o.Bridge)
 	case o.Gateway4 != record.GatewayNAT || o.Gateway6 != record.GatewayNAT:
 		return fmt.Errorf("gateway modes: have no effect with bridge=%s, which is not isolated; remove the option", o.Bridge)
 	}
@@ -255,7 +255,7 @@ func (Bridge) Attach(n record.Network, e record.Endpoint) Attachment {
 			at.Gateways = append(at.Gateways, router)
 		}
 		for _, r := range n.Options.Routes {
-			if record.FamilyOf(r.NextHop) == record.FamilyOf(a.Addr()) && r.NextHop != a.Addr() { // not by way of itself
+			if record.FamilyOf(r.NextHop) == record.FamilyOf(a.Addr()) && r.NextHop != a.Addr() { // the router itself needs no such route
 				at.Routes = append(at.Routes, r)
 			}
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// SiblingSources returns the elements that let the endpoint send from addresses which its container has on other networks: an
-// answer leaves by the default route, whichever way the question came.
+// SiblingSources returns the elements that let the endpoint send from addresses which its container has on other
+// networks: a reply leaves through the default route, whichever interface received the request.
 func SiblingSources(n record.Network, e record.Endpoint, others []netip.Addr) (list []datapath.Element) {
 	if !Checked(n, e) {
 		return nil
@@ -20,7 +20,8 @@ func SiblingSources(n record.Network, e record.Endpoint, others []netip.Addr) (l
 	return list
 }
 
-// ReplyViaHost returns the elements that make the endpoint answer clients on those LANs through the host.
+// ReplyViaHost returns the elements that make the endpoint's replies to clients on the given LANs pass through the
+// host.
 func ReplyViaHost(e record.Endpoint, lans []netip.Prefix) (list []datapath.Element) {
 	for _, p := range lans {
 		if to := e.Addr(record.FamilyOf(p.Addr())); to.IsValid() {

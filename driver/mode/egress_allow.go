@@ -12,7 +12,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// checkEgressAllow rejects egress_allow where the host is not in the containers' way out, or has no address to answer at.
+// checkEgressAllow rejects egress_allow if the containers' traffic does not leave through the host, or if the host has
+// no gateway address on which to serve them.
 func checkEgressAllow(n record.Network) error {
 	switch {
 	case len(n.Options.EgressAllow) == 0:
@@ -20,13 +21,13 @@ func checkEgressAllow(n record.Network) error {
 	case n.Internal:
 		return errors.New("option egress_allow: has no effect with --internal, which allows no egress; remove one of the two")
 	case n.Options.Bridge != "":
-		return fmt.Errorf("option egress_allow: containers on the existing bridge %s leave it past this host; remove bridge=%[1]s", n.Options.Bridge)
+		return fmt.Errorf("option egress_allow: traffic on the existing bridge %s bypasses this host; remove bridge=%[1]s", n.Options.Bridge)
 	case n.Options.Egress != record.EgressDriver:
 		return fmt.Errorf("option egress_allow: has no effect with egress=%s; use egress=driver", n.Options.Egress)
 	case n.Options.Policy.LimitsEgress():
-		return errors.New("option egress_allow: decides alone what leaves the network; remove egress_policy, and the rules of allow and deny that lead out of the network")
+		return errors.New("option egress_allow: conflicts with other limits on egress; remove egress_policy, and the allow and deny rules for destinations outside the network")
 	case slices.ContainsFunc(n.Subnets, func(s record.Subnet) bool { return s.Router() != s.Gateway.Addr() }):
-		return errors.New("option egress_allow: containers would leave past this host, by the router that --aux-address DefaultGatewayIPv4 or DefaultGatewayIPv6 names; remove one of the two")
+		return errors.New("option egress_allow: traffic would bypass this host through the router that --aux-address DefaultGatewayIPv4 or DefaultGatewayIPv6 names; remove one of the two")
 	case len(gateways(n)) < len(n.Subnets):
 		return errors.New("option egress_allow: the host answers containers at the gateway's address, and a subnet has none; add --gateway, or remove com.docker.network.bridge.inhibit_ipv4")
 	}
@@ -64,7 +65,7 @@ func egressAllowElements(n record.Network, br string) []datapath.Element {
 	return list
 }
 
-// private are the subnets that other networks of a container usually have.
+// private has the ranges that a container's other networks usually use.
 var private = []netip.Prefix{
 	netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("172.16.0.0/12"),
 	netip.MustParsePrefix("192.168.0.0/16"), netip.MustParsePrefix("fc00::/7"),
@@ -82,9 +83,10 @@ func Unrouted(n record.Network) (list []netip.Prefix) {
 	return list
 }
 
-// egressAllowRoutes returns routes to all that a container of a network with egress_allow may ask for, instead of a default route.
-// From version 26 on, the engine asks the host's DNS servers from the host, past the network, but only for containers
-// with a default route. It asks servers that the user set for a container from there.
+// egressAllowRoutes returns the routes that a container on a network with egress_allow gets instead of a default route.
+// From version 26 on, the engine queries the host's DNS servers from the host's namespace, bypassing the network, but
+// only for containers with a default route. It queries servers that the user set for a container from the container's
+// namespace.
 func egressAllowRoutes(n record.Network, gateways []netip.Addr) (routes []record.Route) {
 	for _, g := range gateways {
 		f := record.FamilyOf(g)

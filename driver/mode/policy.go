@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// checkPolicy rejects a policy without effect, and options that leave a way past it.
+// checkPolicy rejects a policy without effect, and options that conflict with it.
 func checkPolicy(n record.Network) error {
 	p, o := n.Options.Policy, n.Options
 	if p.Zero() {
@@ -29,7 +29,7 @@ func checkNoPolicy(n record.Network) error {
 	return fmt.Errorf("options policy, allow, deny, egress_policy and group: mode %s has none, because frames between its containers do not pass the host's firewall; use -o mode=bridge, or remove them", n.Mode)
 }
 
-// Policy returns the policy of a network that has the State, without containers.
+// Policy returns the policy table of a network, without containers. s is the network's State.
 func Policy(n record.Network, s datapath.State) *policy.Table {
 	if len(s.Bridges) == 0 {
 		return nil
@@ -41,7 +41,7 @@ func Policy(n record.Network, s datapath.State) *policy.Table {
 	return policy.NewTable(n.Options.Policy, at)
 }
 
-// Container returns what an endpoint is for the network's policy. It has no port if it has no links.
+// Container returns an endpoint as a container of the network's policy. It has a bridge port only if linked is set.
 func Container(e record.Endpoint, linked bool) policy.Container {
 	c := policy.Container{Addrs: e.Addrs, Groups: e.Groups}
 	if linked {

@@ -30,8 +30,8 @@ func rates(e record.Endpoint, v datapath.Veth) (s datapath.State) {
 	return s
 }
 
-// shaper returns the Shaper for a rate in bits per second. Without a burst, 10 ms of the rate may pass at once: a busy host
-// notices so much later that there is room for the next packet. A burst of less than a packet would let none pass.
+// shaper returns the Shaper for a rate in bits per second. Without a burst, 10 ms of the rate may pass at once: a busy
+// host may take that long to dequeue the next packet. A burst of less than a packet would let none pass.
 func shaper(v datapath.Veth, rate uint64, burst uint32) datapath.Shaper {
 	s := datapath.Shaper{Link: v.Name, Rate: rate / 8}
 	if burst == 0 {

@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// zone is some addresses outside of a network that all rules treat alike.
+// zone is a set of addresses outside a network that all rules treat the same.
 type zone struct {
 	name  string // unique on the network
 	class datapath.Class
@@ -19,8 +19,8 @@ type zone struct {
 
 var everywhere = prefixes("0.0.0.0/0", "::/0")
 
-// zones divides all addresses into as few zones as the rules tell apart. Subnets contain each other or
-// have nothing in common, so a zone is a subnet without those inside that mean something else.
+// zones divides the address space into the fewest zones that the rules distinguish. Two subnets are either nested or
+// disjoint, so a zone consists of subnets minus the nested subnets that the rules treat differently.
 func zones(p Policy) []zone {
 	var named []netip.Prefix
 	byKind := p.Leaving() == EgressInternet || p.Leaving() == EgressLAN
@@ -63,8 +63,8 @@ func zones(p Policy) []zone {
 	return out
 }
 
-// zoneName names what rules can say about the addresses of a subnet: "lan" or "wan" if that matters, and
-// the named subnets around it. The name begins with the smallest one.
+// zoneName returns the name of the zone for a subnet: the subnets in the rules that contain it, smallest first, and
+// then "lan" or "wan" if the rules distinguish these, or else "any".
 func zoneName(n netip.Prefix, named []netip.Prefix, byKind bool) string {
 	behind := n // the IPv4 subnet to which NAT64 leads, or n
 	if nat64.Overlaps(n) && n.Bits() >= nat64.Bits() {

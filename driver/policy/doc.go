@@ -1,5 +1,5 @@
-// Package policy says who may talk to whom on a network: the grammar of rules between groups of
-// containers, the decision for one packet, and the elements by which the kernel decides alike.
+// Package policy implements a network's access policy: the grammar of rules between groups of containers, the decision
+// for one packet, and the nftables elements that make the kernel reach the same decision.
 //
 // It is pure: no I/O, locks or clock.
 package policy

@@ -12,18 +12,19 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Table is a network's policy in the form that the kernel keeps: who may reach a container, and whom it may reach.
-// It does not change. A nil Table is that of a network without a policy.
+// Table is a network's policy in the form that the kernel keeps: who may reach a container, and whom it may reach. It
+// is immutable. A network without a policy has a nil Table.
 type Table struct {
 	*rules
 	others map[netip.Addr]Party
 }
 
-// rules are the part of a Table that depends on who is on the network only by the combinations of groups.
+// rules is the part of a Table that depends only on the policy and on the combinations of groups in use, not on
+// individual containers.
 type rules struct {
 	policy       Policy
 	place        Place
-	named        []string // groups in the policy; it treats containers alike that have no other ones
+	named        []string // the groups that the policy names; a container's other groups do not matter
 	combinations []string // combinations of these, as keys
 	parties      []party
 	classes      map[string]datapath.Class // of containers, by their named groups
@@ -31,21 +32,21 @@ type rules struct {
 	rows         map[string]func() row // by named groups; each is computed when the first container needs it
 }
 
-// Place is where the containers of a network are.
+// Place names the links through which the containers of a network are reached.
 type Place struct {
 	Bridge string
-	LAN    bool   // other stations are on the bridge
+	LAN    bool   // other devices are on the bridge
 	Tunnel string // leads to the network's containers on other hosts; "" if there are none
 }
 
-// Container is one on this host.
+// Container is a container on this host.
 type Container struct {
 	Port   string // of the bridge; "" if it is not connected
 	Addrs  []netip.Prefix
 	Groups []string
 }
 
-// party is somebody who has a class.
+// party is a Party with its class, the number by which the kernel's sets identify it.
 type party struct {
 	Party
 	class datapath.Class
@@ -104,7 +105,7 @@ func split(key string) []string {
 	return strings.Split(key, ",")
 }
 
-// key returns those of the groups that the policy names.
+// key returns the groups that the policy names, out of the given ones, joined by commas.
 func (t *rules) key(groups []string) string {
 	return strings.Join(slices.DeleteFunc(slices.Clone(groups), func(g string) bool {
 		_, ok := slices.BinarySearch(t.named, g)
@@ -112,7 +113,7 @@ func (t *rules) key(groups []string) string {
 	}), ",")
 }
 
-// Network returns the elements that exist without containers here.
+// Network returns the elements that do not belong to a local container.
 func (t *Table) Network() []datapath.Element {
 	if t == nil {
 		return nil
@@ -126,8 +127,8 @@ func (t *Table) Network() []datapath.Element {
 	return append(out, t.remoteElements()...)
 }
 
-// Container returns the elements of a container, or none if it has no port, or a combination of groups that the Table does
-// not know.
+// Container returns the elements of a container, or none if it has no port, or a combination of groups that the Table
+// does not know.
 func (t *Table) Container(c Container) []datapath.Element {
 	if t == nil || c.Port == "" || !t.Knows(c.Groups) {
 		return nil
@@ -188,7 +189,7 @@ func (t *Table) Empty(here []Container) []string {
 	return slices.DeleteFunc(slices.Clone(t.named), func(g string) bool { return has[g] })
 }
 
-// row returns what holds between a container and all others.
+// row returns the elements for traffic between a container and all other parties.
 func (t *rules) row(c Party) (r row) {
 	into, outOf := t.policy, t.policy // with the rules about the container alone: there may be thousands of others
 	into.Egress = t.policy.Leaving()
@@ -214,7 +215,7 @@ func (t *rules) row(c Party) (r row) {
 func (r Rule) senders() []Peer   { return r.From }
 func (r Rule) receivers() []Peer { return r.To }
 
-// concerning returns the rules that have the container on a side.
+// concerning returns the rules that cover the container on the given side.
 func concerning(rules []Rule, c Party, side func(Rule) []Peer) (list []Rule) {
 	for _, r := range rules {
 		if slices.ContainsFunc(side(r), func(p Peer) bool { return p.covers(c) }) {
@@ -224,7 +225,7 @@ func concerning(rules []Rule, c Party, side func(Rule) []Peer) (list []Rule) {
 	return list
 }
 
-// deniesByDefault reports whether nothing may go there without a rule.
+// deniesByDefault reports whether traffic to the party is dropped unless a rule allows it.
 func (p Policy) deniesByDefault(to Party) bool {
 	if to.Member {
 		return p.Closed
@@ -242,7 +243,7 @@ func (l list) covers(proto datapath.Proto, port uint16) bool {
 	return l.all || slices.ContainsFunc(l.ports, func(x Ports) bool { return x.cover(proto, port) })
 }
 
-// portsBetween returns the ports for which a rule is about the two parties.
+// portsBetween returns the ports of the rules that cover traffic from one party to another.
 func portsBetween(rules []Rule, from, to Party) (l list) {
 	for _, r := range rules {
 		if r.about(from, to) {
@@ -253,8 +254,8 @@ func portsBetween(rules []Rule, from, to Party) (l list) {
 	return l
 }
 
-// between returns the elements for packets from one party to another. In the kernel, one for a port wins over one for
-// a range, that over one for all packets, and that over what holds without any.
+// between returns the elements for packets from one party to another. The kernel applies the most specific match: a
+// single port, then a range, then all packets, then the default.
 func (p Policy) between(from, to Party) []datapath.Element {
 	allow, deny, open := portsBetween(p.Allow, from, to), portsBetween(p.Deny, from, to), !p.deniesByDefault(to)
 	rest := (open || allow.all) && !deny.all
@@ -262,7 +263,7 @@ func (p Policy) between(from, to Party) []datapath.Element {
 	if rest != open {
 		out = append(out, datapath.Element{Deny: !rest})
 	}
-	cuts := map[datapath.Proto][]int{} // where another answer may begin
+	cuts := map[datapath.Proto][]int{} // the ports at which the verdict may change
 	for _, x := range slices.Concat(allow.ports, deny.ports) {
 		cuts[x.Proto] = append(cuts[x.Proto], int(x.First), int(x.Last)+1)
 	}

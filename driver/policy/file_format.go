@@ -66,8 +66,8 @@ func (p Peer) String() string {
 	return ""
 }
 
-// Unused says that no container has the groups, and which word of the rules each resembles: it may be misspelt. It returns
-// "" without groups.
+// Unused returns a warning that no container has the groups, or "" if there are none. It suggests the keyword that a
+// group resembles, because the group may be a misspelling.
 func Unused(groups []string) string {
 	if len(groups) == 0 {
 		return ""
@@ -88,7 +88,7 @@ func (r Rule) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 func (r *Rule) UnmarshalText(text []byte) error {
 	rules, err := ParseRules(string(text))
 	if err == nil && len(rules) != 1 {
-		err = errors.New("not one rule")
+		err = errors.New("expected exactly one rule")
 	}
 	if err == nil {
 		*r = rules[0]
@@ -152,14 +152,14 @@ func (p *Policy) line(line string, seen map[string]bool) (err error) {
 		case "egress_policy":
 			p.Egress, err = ParseEgress(v)
 		default:
-			err = fmt.Errorf("%q is no option of a policy; write policy=closed or egress_policy=none", clip(key))
+			err = fmt.Errorf("%q is not a policy option; write policy=closed or egress_policy=none", clip(key))
 		}
 		return err
 	}
 	word, rest, _ := strings.Cut(line, " ")
 	to := map[string]*[]Rule{"allow": &p.Allow, "deny": &p.Deny}[strings.ToLower(word)]
 	if to == nil {
-		return fmt.Errorf("%q is not the start of a line; write allow or deny before a rule, as allow %s", clip(word), example)
+		return fmt.Errorf("a line cannot start with %q; write allow or deny before a rule, as allow %s", clip(word), example)
 	}
 	seen[word] = true
 	rules, err := ParseRules(rest)
@@ -174,7 +174,7 @@ func (p Policy) Check() error {
 	for _, r := range p.Allow {
 		switch in, out := r.leadsIn(), r.leadsOut(); {
 		case in && !out && !p.Closed:
-			return fmt.Errorf("allow %s: has no effect, because everybody may; add policy=closed", r)
+			return fmt.Errorf("allow %s: has no effect, because the policy is open; add policy=closed", r)
 		case out && !in && p.Leaving() == EgressAny:
 			return fmt.Errorf("allow %s: has no effect with egress_policy=any; remove one of the two", r)
 		}

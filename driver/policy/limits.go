@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Limits of a whole policy: the kernel has elements of each container, for each group and subnet with which it may talk, and
-// for each port.
+// Limits of a whole policy. For each container, the kernel has an element per port and per group or subnet that it may
+// talk to.
 const (
 	maxNamed    = 256  // groups
 	maxNets     = 1024 // subnets
 	maxElements = 1 << 14
 )
 
-// checkSize rejects policies that the kernel could not take in, or the plugin not work out soon.
+// checkSize rejects a policy that is too large for the kernel, or that would take too long to compute.
 func (p Policy) checkSize() error {
 	groups, rules := p.Groups(), slices.Concat(p.Allow, p.Deny)
 	if len(groups) > maxNamed {
@@ -55,7 +55,7 @@ func (p Policy) checkSize() error {
 			n += others(r.To) * max(1, len(r.Ports))
 		}
 		if n > maxElements {
-			return fmt.Errorf("the rules are %d combinations of a group or subnet with a port for one container; use at most %d, with fewer groups, or ranges of ports", n, maxElements)
+			return fmt.Errorf("the rules give one container %d combinations of a group or subnet with a port; use at most %d, with fewer groups, or ranges of ports", n, maxElements)
 		}
 	}
 	return nil

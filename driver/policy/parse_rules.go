@@ -12,8 +12,8 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// Limits of what users write. The kernel's elements grow with the number of rules, and with the
-// square of that of groups.
+// Limits of the user's input. The number of kernel elements grows with the number of rules, and with the square of the
+// number of groups.
 const (
 	maxRules  = 2048
 	maxGroups = 8  // of one container
@@ -22,7 +22,7 @@ const (
 
 const example = "web -> db tcp 5432"
 
-// words are the sides of a rule that are no group.
+// words has the keywords that may stand for a side of a rule instead of a group.
 var words = map[string]Kind{"*": KindMembers, "any": KindAny, "host": KindHost, "internet": KindInternet, "lan": KindLAN}
 
 // protocols have ports, except icmp.
@@ -30,9 +30,8 @@ var protocols = map[string]datapath.Proto{"tcp": datapath.TCP, "udp": datapath.U
 
 var protocolNames = []string{"tcp", "udp", "sctp", "icmp"}
 
-// ParseRules reads rules with semicolons or new lines between them. A # starts a comment, which ends
-// with its line. Upper case means the same as lower case, in which the engine's command line passes
-// options on.
+// ParseRules reads rules with semicolons or new lines between them. A # starts a comment, which ends with its line.
+// Rules are case-insensitive, because the engine's command line converts options to lower case.
 func ParseRules(text string) ([]Rule, error) {
 	var rules []Rule
 	for line := range strings.Lines(text) {
@@ -167,7 +166,7 @@ func ParseGroups(text string) ([]string, error) {
 // something else in a rule.
 func checkGroup(name string) error {
 	if _, ok := words[name]; ok || slices.Contains(protocolNames, name) {
-		return fmt.Errorf("%q is a word of the rules; choose another name for the group", name)
+		return fmt.Errorf("%q is a keyword in rules; choose another name for the group", name)
 	}
 	if isAddr(name) {
 		return fmt.Errorf("%q is an address; choose a name for the group, such as web", name)

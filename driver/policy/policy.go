@@ -7,10 +7,10 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Policy says what may enter the containers of a network, and what may leave the network. With the
-// zero Policy, everything may.
+// Policy defines which traffic may reach the containers of a network, and which may leave the network. The zero Policy
+// allows everything.
 type Policy struct {
-	// Closed lets only into containers what Allow says, not even packets from each other or from
+	// Closed drops all traffic to containers that Allow does not permit, including traffic from each other and from
 	// this host.
 	Closed bool `json:",omitempty"`
 	// Deny wins over Allow.
@@ -19,7 +19,7 @@ type Policy struct {
 	Egress Egress `json:",omitempty"`
 }
 
-// Egress is what may leave a network without a rule.
+// Egress selects the destinations outside the network that are allowed without a rule.
 type Egress string
 
 // The values of Egress. "" is EgressAny, but EgressNone if a rule of Allow leads out of the network.
@@ -78,10 +78,10 @@ type Party struct {
 	Addr   netip.Addr // anybody else
 }
 
-// Decision is the answer to who may talk to whom.
+// Decision is the verdict for one connection.
 type Decision struct {
 	Allowed bool
-	// By is what decides: a rule as "allow web -> db tcp 5432", or an option as "policy=closed".
+	// By names the reason: a rule as "allow web -> db tcp 5432", or an option as "policy=closed".
 	By string
 }
 
@@ -90,7 +90,7 @@ func (p Policy) Zero() bool {
 	return !p.Closed && len(p.Allow) == 0 && len(p.Deny) == 0 && (p.Egress == "" || p.Egress == EgressAny)
 }
 
-// Leaving returns what may leave the network without a rule: never "".
+// Leaving returns the effective Egress of the policy. It is never "".
 func (p Policy) Leaving() Egress {
 	switch {
 	case p.Egress != "":
@@ -101,12 +101,12 @@ func (p Policy) Leaving() Egress {
 	return EgressAny
 }
 
-// LimitsEgress reports whether something may not leave the network.
+// LimitsEgress reports whether the policy blocks any traffic that leaves the network.
 func (p Policy) LimitsEgress() bool {
 	return p.Leaving() != EgressAny || slices.ContainsFunc(p.Deny, Rule.leadsOut)
 }
 
-// leadsOut reports whether the rule is about something that leaves the network.
+// leadsOut reports whether the rule covers traffic that leaves the network.
 func (r Rule) leadsOut() bool {
 	return slices.ContainsFunc(r.From, Peer.hasMembers) && slices.ContainsFunc(r.To, func(p Peer) bool { return !p.inside() })
 }
@@ -120,11 +120,11 @@ func (p Peer) inside() bool { return p.Kind == KindGroup || p.Kind == KindMember
 // hasMembers reports whether the Peer has containers of the network.
 func (p Peer) hasMembers() bool { return p.inside() || p.Kind == KindAny }
 
-// Decide returns whether a packet that starts a connection may pass. Answers to it pass too. The
-// port is that of the receiver, and 0 if the protocol has none.
+// Decide returns whether a packet that starts a connection may pass. Replies pass too. port is the destination port, or
+// 0 if the protocol has none.
 func (p Policy) Decide(from, to Party, proto datapath.Proto, port uint16) Decision {
 	if !from.Member && !to.Member {
-		return Decision{true, "the network has no part in it"}
+		return Decision{true, "neither end is on this network"}
 	}
 	for _, r := range p.Deny {
 		if r.covers(from, to, proto, port) {
@@ -163,7 +163,7 @@ func (r Rule) covers(from, to Party, proto datapath.Proto, port uint16) bool {
 	return r.about(from, to) && (len(r.Ports) == 0 || slices.ContainsFunc(r.Ports, func(x Ports) bool { return x.cover(proto, port) }))
 }
 
-// about reports whether the rule is about packets from one party to another, at some port.
+// about reports whether the rule covers packets from one party to another, ignoring ports.
 func (r Rule) about(from, to Party) bool {
 	covered := func(p Party) func(Peer) bool { return func(x Peer) bool { return x.covers(p) } }
 	return slices.ContainsFunc(r.From, covered(from)) && slices.ContainsFunc(r.To, covered(to))

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// privateNets has the special-purpose addresses of IANA's registries (RFC 6890) that no public server has, and those that
-// lead to an IPv4 address which they contain. Of those of NAT64, that address decides: see Behind.
+// privateNets has the special-purpose addresses of IANA's registries (RFC 6890) that no public server has, and the IPv6
+// ranges that embed an IPv4 address. For a NAT64 address, the embedded address decides: see Behind.
 var privateNets = prefixes(
 	"0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.0.0.0/24",
 	"192.0.2.0/24", "192.88.99.0/24", "192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "224.0.0.0/3",
@@ -31,7 +31,8 @@ func Private(a netip.Addr) bool {
 // nat64 are the IPv6 addresses by which hosts without IPv4 reach IPv4 ones (RFC 6052).
 var nat64 = netip.MustParsePrefix("64:ff9b::/96")
 
-// Behind returns the IPv4 address to which an IPv6 address of NAT64 leads, and any other address itself, without a zone.
+// Behind returns the IPv4 address embedded in a NAT64 address. It returns any other address unchanged, except that it
+// unmaps it and removes its zone.
 func Behind(a netip.Addr) netip.Addr {
 	a = a.Unmap().WithZone("")
 	if b := a.As16(); nat64.Contains(a) {
@@ -40,7 +41,7 @@ func Behind(a netip.Addr) netip.Addr {
 	return a
 }
 
-// withNAT64 returns the subnets, and those by which NAT64 leads to them.
+// withNAT64 returns the subnets and the NAT64 prefixes of the IPv4 ones.
 func withNAT64(nets []netip.Prefix) []netip.Prefix {
 	all := slices.Clone(nets)
 	for _, n := range nets {

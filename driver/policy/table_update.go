@@ -25,7 +25,7 @@ func (t *Table) CheckCapacity(groups []string) error {
 	return fmt.Errorf("endpoint option group: containers of the network have %d combinations of groups already; give this one the same as another", len(t.combinations))
 }
 
-// With returns the Table for these containers here and on other hosts, by address.
+// With returns the Table for the given local containers and remote ones, which are keyed by address.
 func (t *Table) With(here []Container, others map[netip.Addr]Party) *Table {
 	if t == nil {
 		return nil
@@ -50,10 +50,10 @@ func (t *Table) With(here []Container, others map[netip.Addr]Party) *Table {
 	return &next
 }
 
-// SameRules reports whether the elements of containers here are the same in both Tables.
+// SameRules reports whether local containers have the same elements in both Tables.
 func (t *Table) SameRules(o *Table) bool { return t == o || t != nil && o != nil && t.rules == o.rules }
 
-// Change returns the elements that the kernel gains and loses if it gets another Table for the containers here.
+// Change returns the elements to add and to remove when another Table replaces t, given the local containers.
 func (t *Table) Change(to *Table, here []Container) (add, drop []datapath.Element) {
 	if t.SameRules(to) { // there may be thousands of containers on other hosts, and one has changed
 		return to.remoteNotIn(t), t.remoteNotIn(to)
@@ -71,7 +71,7 @@ func (t *Table) Change(to *Table, here []Container) (add, drop []datapath.Elemen
 	return add, slices.Collect(maps.Keys(have))
 }
 
-// Elements returns those of the network and its containers here.
+// Elements returns the elements of the network and of its local containers.
 func (t *Table) Elements(here []Container) []datapath.Element {
 	list := t.Network()
 	for _, c := range here {
@@ -80,8 +80,8 @@ func (t *Table) Elements(here []Container) []datapath.Element {
 	return list
 }
 
-// remoteElements returns the elements by which the kernel knows the containers on other hosts: the receiving host applies the
-// policy, and drops packets of those that it does not know.
+// remoteElements returns the elements that identify containers on other hosts. The receiving host applies the policy,
+// and drops packets from containers that it does not know.
 func (t *Table) remoteElements() []datapath.Element {
 	if t.place.Tunnel == "" {
 		return nil
@@ -114,7 +114,7 @@ func (t *Table) remoteNotIn(o *Table) (list []datapath.Element) {
 	return list
 }
 
-// Merge returns the containers on other hosts after some changes. A zero Party ends one.
+// Merge returns the containers on other hosts with the given changes applied. A zero Party removes a container.
 func (t *Table) Merge(some map[netip.Addr]Party) map[netip.Addr]Party {
 	switch {
 	case t == nil:

@@ -111,8 +111,8 @@ func (c current) partOf(w Wish, port uint16) (kept []record.PublishedPort, rest 
 	return kept, rest
 }
 
-// findRange finds a range in a record that lists each port, and is left unchanged: it is from before ranges were supported,
-// or was made again from what the kernel has.
+// findRange finds a range in a record that lists each port separately, and leaves the record as it is. Such a record is
+// from a release without ranges, or was rebuilt from the kernel.
 func (c current) findRange(w Wish) []record.PublishedPort {
 	if kept, rest := c.partOf(w, w.first); len(kept) > 0 && len(rest.targets) == 0 {
 		return kept

@@ -12,8 +12,8 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// Wish is one port to publish: on each of its host addresses, under the same number. If more is not
-// zero, it is a range with that many further ports.
+// Wish is one requested port mapping. The port is published on each of its host addresses, under the same number. If
+// more is not zero, it is a range with that many further ports.
 type Wish struct {
 	proto       datapath.Proto
 	first, last uint16

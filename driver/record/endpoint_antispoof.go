@@ -11,11 +11,11 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Sender says from which addresses a container may send besides its own.
+// Sender lists the source addresses that a container may use besides its own.
 type Sender struct {
 	Addrs []netip.Prefix `json:",omitempty"` // none overlaps another one
 	MACs  []datapath.MAC `json:",omitempty"`
-	// Any is set if nothing that the container sends is checked.
+	// Any turns off the anti-spoofing rules for the container.
 	Any bool `json:",omitempty"`
 }
 
@@ -79,7 +79,7 @@ func parseHostOrSubnet(word string) (netip.Prefix, error) {
 	}
 	p, err := netip.ParsePrefix(word)
 	if err == nil && p.Addr().Is4In6() {
-		err = errors.New("of both families")
+		err = errors.New("IPv4-mapped IPv6 address")
 	}
 	return p.Masked(), err
 }

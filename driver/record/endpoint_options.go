@@ -34,7 +34,7 @@ type endpointOption struct {
 	set func(*EndpointOptions, string) error
 }
 
-// endpointOptions has the others.
+// endpointOptions has the remaining endpoint options, by name.
 var endpointOptions = map[string]endpointOption{
 	"affinity":          {overlayOnly, setAffinity},
 	"group":             {switched, setEndpointGroups},

@@ -38,8 +38,8 @@ type Options struct {
 	Gateway6    GatewayMode `json:",omitempty"`
 	// Trusted are host interfaces that reach published ports at the containers' own addresses.
 	Trusted []string `json:",omitempty"`
-	// Parent is the parent link of a macvlan or ipvlan network; "" means a dummy interface
-	// created by weft. In a request, it may be open: see package parent. SubMode is macvlan_mode or ipvlan_mode, SubFlag is ipvlan_flag.
+	// Parent is the parent link of a macvlan or ipvlan network; "" means a dummy interface created by weft. In a
+	// request, it may be open: see package parent. SubMode is macvlan_mode or ipvlan_mode, SubFlag is ipvlan_flag.
 	Parent  string `json:",omitempty"`
 	SubMode string `json:",omitempty"`
 	SubFlag string `json:",omitempty"`
@@ -57,7 +57,7 @@ type Options struct {
 	// Encrypted is how an overlay network is encrypted between hosts; "" means that it is not. In a request, ""
 	// means the host's default, and encryptNone that it is not.
 	Encrypted Encryption `json:",omitempty"`
-	// DNS has the host answer the DNS questions of an overlay network's containers, at the gateway's address.
+	// DNS makes the host answer the DNS queries of an overlay network's containers at the gateway's address.
 	DNS bool `json:",omitempty"`
 	// IPv6Subnet is the IPv6 subnet of a swarm network, whose containers the engine gives only
 	// IPv4 addresses: see [Network.Derived].
@@ -71,7 +71,8 @@ type Options struct {
 	Join string `json:",omitempty"`
 	// Rates are those of endpoints that set none.
 	Rates Rates `json:",omitzero"`
-	// Reply has containers answer by this network what they are asked by it; "" leaves that to their routes.
+	// Reply makes containers reply through this network to requests that arrive through it; "" leaves that to their
+	// routes.
 	Reply Reply `json:",omitempty"`
 	// Host4 and Host6 are the source addresses of masqueraded traffic.
 	Host4, Host6 netip.Addr
@@ -95,14 +96,14 @@ type Publish string
 
 // The values of Publish.
 const (
-	PublishHost Publish = "host" // that of the container
+	PublishHost Publish = "host" // the container's host
 	PublishAll  Publish = "all"  // all that have the network
 )
 
-// Reply says by which network containers answer.
+// Reply selects the network through which containers reply.
 type Reply string
 
-// ReplySame is the network by which they are asked.
+// ReplySame is the network through which the request arrived.
 const ReplySame Reply = "same"
 
 // Encryption is how the frames of a network are encrypted between hosts.
@@ -115,7 +116,7 @@ const (
 	encryptNone      Encryption = "none"
 )
 
-// Or returns what a request means if byDefault is what it leaves open.
+// Or returns the encryption that a request results in: byDefault if it sets none.
 func (e Encryption) Or(byDefault Encryption) Encryption {
 	switch e {
 	case "":

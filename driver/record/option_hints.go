@@ -8,7 +8,7 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// optionHints says where names belong that users mistake for network options.
+// optionHints has the advice for names that users mistake for network options.
 var optionHints = map[string]string{
 	"subnet":      "is a flag; use --subnet (Compose: ipam: config: subnet)",
 	"gateway":     "is a flag; use --gateway (Compose: ipam: config: gateway)",
@@ -27,7 +27,7 @@ var optionHints = map[string]string{
 	"priority":    noRatesHint,
 }
 
-// noRatesHint is why macvlan and ipvlan have no rates.
+// noRatesHint explains why macvlan and ipvlan have no rate limits.
 const noRatesHint = "needs mode bridge or overlay: with macvlan and ipvlan, only the container itself could limit or mark its packets; remove it, or use -o bridge= with a bridge on the LAN"
 
 // addressOptions are the IPAM options.
@@ -37,7 +37,7 @@ var addressOptions = []string{"dhcp", "space", "range", "quarantine", "keep", "r
 var pluginSettings = []string{"log_level", "pools", "scope", "peers", "secret", "underlay", "grace", "history", "gossip_port",
 	"store", "store_ca", "store_cert", "store_key", "store_user", "store_password"}
 
-// misplaced says where an option belongs that networks do not have, or returns "" if it is unknown.
+// misplaced returns advice on where a key that is not a network option belongs, or "" if the key is unknown.
 func misplaced(key, value string) string {
 	name := strings.ReplaceAll(strings.ToLower(key), "-", "_")
 	word, _, _ := strings.Cut(name, ".") // a container's name may follow

@@ -35,7 +35,7 @@ const (
 	maxBurstTime = 4
 )
 
-// ofNetwork makes an endpoint's option one of networks: the default of their endpoints.
+// ofNetwork turns an endpoint's rate option into a network option, which sets the default for its endpoints.
 func ofNetwork(set func(*Rates, string) error) func(*settings, string) error {
 	return func(s *settings, v string) error { return set(&s.Rates, v) }
 }
@@ -84,7 +84,7 @@ func (r Rates) String() string {
 	return strings.Join(list, " ")
 }
 
-// Over returns r with what it leaves open taken from the network's rates.
+// Over returns r with its unset fields taken from the network's rates.
 func (r Rates) Over(network Rates) (Rates, error) {
 	r.In, r.Out = cmp.Or(r.In, network.In), cmp.Or(r.Out, network.Out)
 	r.Burst, r.Priority = cmp.Or(r.Burst, network.Burst), cmp.Or(r.Priority, network.Priority)

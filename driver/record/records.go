@@ -39,9 +39,9 @@ type Network struct {
 	// TunnelMTU is the tunnel's MTU if MTU has been lowered since, else 0. The tunnel carries
 	// the packets of older containers, or reports that they are too big.
 	TunnelMTU int `json:",omitempty"`
-	// Host is this host's own place on an overlay network, if it has one.
+	// Host is this host's own endpoint on an overlay network, if it has one.
 	Host Endpoint `json:",omitzero"`
-	// PolicySet is the timestamp with which Options.Policy was changed while the network was there, 0 if it never was.
+	// PolicySet is the timestamp of the last change of Options.Policy after the network was created, or 0.
 	PolicySet uint64 `json:",omitempty"`
 	// Pending is set until the network is complete and about to be acknowledged. The engine
 	// never knew a network that is still pending at a start.
@@ -66,8 +66,9 @@ type Subnet struct {
 // Shared reports whether the addresses come from a space that this host shares with others.
 func (s Subnet) Shared() bool { return s.Space != "" && s.Space[0] != '/' }
 
-// RouterName is the name under which Aux has the containers' gateway of a family, if that is another station than Gateway.
-// Users type the first word. Earlier releases stored that alone and ignored it, and their networks keep their gateway.
+// RouterName is the name under which Aux has the containers' gateway of a family, if that is a different device from
+// Gateway. Users type the first word. Earlier releases stored that alone and ignored it, and their networks keep their
+// gateway.
 func RouterName(f Family) string {
 	return fmt.Sprintf("DefaultGatewayIPv%d, the containers' gateway", f)
 }
@@ -80,7 +81,7 @@ func (s Subnet) Router() netip.Addr {
 	return s.Gateway.Addr()
 }
 
-// Endpoint is the record of one endpoint: a container's place on a network.
+// Endpoint is the record of one endpoint: a container's connection to a network.
 type Endpoint struct {
 	Version int
 	ID      string
@@ -124,7 +125,7 @@ type Endpoint struct {
 	Service Service `json:",omitzero"`
 	// Groups are the container's, for the network's policy: sorted, its own or else the network's.
 	Groups []string `json:",omitempty"`
-	// Rates has the network's defaults for what the user left open.
+	// Rates includes the network's defaults for the options that the user did not set.
 	Rates  Rates  `json:",omitzero"`
 	Sender Sender `json:",omitzero"`
 	// Timestamp decides if endpoints of several hosts have one address: the later one wins.
@@ -202,7 +203,7 @@ func (n Network) Switched() bool { return slices.Contains(switched, n.Mode) }
 // FirstMTU returns the MTU with which the network was created.
 func (n Network) FirstMTU() int { return cmp.Or(n.TunnelMTU, n.MTU) }
 
-// Bears reports whether the network's protocols can work with an MTU in bytes.
+// Bears reports whether an MTU, in bytes, is large enough for the network's IP families.
 func (n Network) Bears(mtu int) bool {
 	n.MTU = mtu
 	return CheckMTU(n) == nil
@@ -223,8 +224,8 @@ func (n Network) Parent() string {
 	return n.Parents[len(n.Parents)-1].Name
 }
 
-// Hop returns the address of the host sub-interface, through which containers reach the host. No
-// station on the LAN has it.
+// Hop returns the address of the host sub-interface, through which containers reach the host. No device on the LAN has
+// it.
 func (n Network) Hop(f Family) netip.Addr {
 	if f == IPv4 {
 		return n.Hop4
@@ -307,7 +308,7 @@ func (e Endpoint) Exclusive() []string {
 	return list
 }
 
-// Shares reports whether both have an IP address.
+// Shares reports whether the two endpoints have an IP address in common.
 func (e Endpoint) Shares(o Endpoint) bool {
 	return slices.ContainsFunc(e.Addrs, func(a netip.Prefix) bool {
 		return slices.ContainsFunc(o.Addrs, func(b netip.Prefix) bool { return a.Addr() == b.Addr() })

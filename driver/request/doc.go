@@ -1,8 +1,8 @@
-// Package request translates between the plugin protocol and the driver's records: subnets and
-// endpoints that the engine asks for, and the answer to Join.
+// Package request translates between the plugin protocol and the driver's records: subnets and endpoints that the
+// engine asks for, and the answers to CreateEndpoint and Join.
 //
 // It owns the syntax of addresses and IDs in requests. It never does I/O, and knows no network
 // besides the one that it is given.
 //
-// Locking: none; everything is a value. Entry points: [Subnets], [Endpoint], [JoinAnswer].
+// Locking: none; everything is a value. Entry points: [Subnets], [Endpoint], [EndpointAnswer], [JoinAnswer].
 package request

@@ -26,10 +26,10 @@ type Status struct {
 // Network is the status of one network.
 type Network struct {
 	ID string `json:"id"`
-	// Name is set by the command `weft status`, if the engine tells it.
+	// Name is set by the command `weft status`, if the engine provides it.
 	Name     string        `json:"name,omitempty"`
 	Mode     string        `json:"mode"`
-	Link     string        `json:"link,omitempty"` // its bridge or parent
+	Link     string        `json:"link,omitempty"` // the bridge or parent
 	Internal bool          `json:"internal"`
 	Egress   record.Egress `json:"egress"`
 	MTU      int           `json:"mtu"`
@@ -49,7 +49,7 @@ type Network struct {
 	Created time.Time `json:"created"`
 	// Unchecked is set if containers may send from any address because the network is older than that check.
 	Unchecked bool `json:"unchecked,omitempty"`
-	// EmptyGroups are those that the policy's rules name and no container has: maybe they are misspelt.
+	// EmptyGroups lists the groups that the policy names and no container has. They may be misspelled.
 	EmptyGroups []string `json:"emptyGroups,omitempty"`
 	// Warning explains why containers cannot be reached although the kernel matches the
 	// records.

@@ -178,15 +178,14 @@ func Unheld(unclaimed datapath.State) (list []datapath.Socket) {
 	return datapath.State{Sockets: list}.Without(unclaimed).Sockets
 }
 
-// unrecorded are containers without records on networks with records: the state is an older copy.
-// Their links show that they exist, but not their addresses. These can be any in the networks'
-// subnets that no record names.
+// unrecorded describes the containers without records on networks that have records: the state is an older copy. Their
+// links show that they exist, but not their addresses. These can be any in the networks' subnets that no record names.
 type unrecorded struct {
 	links map[string]bool // host ends of veth pairs, and sub-interfaces
 	nets  []Network
 }
 
-// findUnrecorded finds the strangers among the unclaimed objects.
+// findUnrecorded finds such containers among the unclaimed objects.
 func findUnrecorded(records []Network, unclaimed datapath.State) unrecorded {
 	s := unrecorded{links: map[string]bool{}}
 	for _, n := range records {
@@ -209,14 +208,14 @@ func findUnrecorded(records []Network, unclaimed datapath.State) unrecorded {
 	return s
 }
 
-// have reports whether an address may belong to a stranger.
+// have reports whether an address may belong to a container without a record.
 func (s unrecorded) have(a netip.Addr) bool {
 	return a.IsValid() && slices.ContainsFunc(s.nets, func(n Network) bool {
 		return !slices.Contains(n.Addrs, a) && slices.ContainsFunc(n.Subnets, func(p netip.Prefix) bool { return p.Contains(a) })
 	})
 }
 
-// own reports whether an element may belong to a stranger.
+// own reports whether an element may belong to a container without a record.
 func (s unrecorded) own(e datapath.Element) bool {
 	if e.To.IsValid() {
 		return s.have(e.To)

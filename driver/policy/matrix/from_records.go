@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// Of returns a network with its containers here, and this host if it has an address there.
+// Of returns a network with its local containers, and with this host if it has an address on the network.
 func Of(n record.Network, here []record.Endpoint) Network {
 	v := Network{ID: n.ID, VNI: n.VNI, Policy: n.Options.Policy.String(), EgressAllow: n.Options.EgressAllow.String(), Members: []Member{}}
 	if n.PolicySet != 0 {

@@ -13,15 +13,15 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Question asks whether From may begin a connection to To. Both are a container's name or ID, a group, an address, or one
-// of host, lan and internet.
+// Question asks whether From may begin a connection to To. Both are a container's name or ID, a group, an address, or
+// one of host, lan and internet.
 type Question struct {
 	From, To string
 	Proto    datapath.Proto // ICMP if the user names none
 	Port     uint16         // the receiver's
 }
 
-// Answer is what the policies of the networks say. Its JSON form is stable: fields are added, never renamed.
+// Answer is the verdict of the networks' policies. Its JSON form is stable: fields are added, never renamed.
 type Answer struct {
 	From    string `json:"from"`
 	To      string `json:"to"`
@@ -55,8 +55,8 @@ func ParsePorts(words []string) (proto datapath.Proto, port uint16, err error) {
 	return proto, uint16(n), nil
 }
 
-// Ask answers a question from the policies of networks. Where both are on one network, that one decides. Otherwise the
-// packet passes two, and both must allow it.
+// Ask answers a question from the policies of networks. If both ends are on one network, that network decides.
+// Otherwise the packet crosses two networks, and both must allow it.
 func Ask(list []Network, q Question) (Answer, error) {
 	a := Answer{From: q.From, To: q.To}
 	type side struct {
@@ -99,7 +99,8 @@ func Ask(list []Network, q Question) (Answer, error) {
 	return a, nil
 }
 
-// named decides as egress_allow does, about addresses. Names depend on what a program asks for.
+// named returns the verdict of egress_allow for an address. It cannot decide for listed names, because these depend on
+// the name that the program requests.
 func (n Network) named(to policy.Party, q Question) (policy.Decision, error) {
 	list, err := allowlist.Parse(n.EgressAllow)
 	if err != nil {
@@ -121,7 +122,7 @@ func (n Network) named(to policy.Party, q Question) (policy.Decision, error) {
 	return policy.Decision{By: "egress_allow"}, nil
 }
 
-// in returns who a word is on the network. A container of another network is an address here.
+// in resolves a word to a party of the network. A container of another network counts as an outside address.
 func (n Network) in(list []Network, word string) (p policy.Party, ok bool) {
 	if p, ok = n.find(word); ok {
 		return p, true
@@ -153,17 +154,17 @@ func (n Network) Title() string {
 	return n.ID[:min(len(n.ID), 12)]
 }
 
-// missing says which of the two nobody knows.
+// missing returns an error that names the end of the question that no network knows.
 func missing(list []Network, q Question) error {
 	for _, word := range []string{q.From, q.To} {
 		if !slices.ContainsFunc(list, func(n Network) bool { _, ok := n.find(word); return ok }) {
-			return fmt.Errorf("%s: no container, group or address that a network here has; see weft policy show NETWORK", word)
+			return fmt.Errorf("%s: not a container, group or address of any network on this host; see weft policy show NETWORK", word)
 		}
 	}
 	return errors.New("neither is a container or a group of a network; name one, or a group of its policy")
 }
 
-// find returns who a word is on the network: a container before a group with the same name.
+// find resolves a word to a party of the network. A container wins over a group with the same name.
 func (n Network) find(word string) (p policy.Party, ok bool) {
 	for _, m := range n.Members {
 		if m.is(word) {
