@@ -113,3 +113,13 @@ func (k *Kernel) LiftGuard(ctx context.Context, needed func() (v4, v6 bool)) err
 	}
 	return nil
 }
+
+// Forwards reports whether the host forwards packets of a family.
+func (k *Kernel) Forwards(v6 bool) bool {
+	name := sysctl.Forward4
+	if v6 {
+		name = sysctl.Forward6
+	}
+	on, err := k.sysctl.On(name)
+	return on && err == nil
+}

@@ -255,44 +255,6 @@ func (k *Kernel) ensureElements(ctx context.Context, list []datapath.Element, d 
 	return nil
 }
 
-// refreshUplinks tells the firewall which bridges of other programs lead to the LAN.
-func (k *Kernel) refreshUplinks(ctx context.Context) error {
-	moves := k.moves.Load()
-	all, err := k.links.List(ctx)
-	if err != nil {
-		return fmt.Errorf("list links: %w", err)
-	}
-	if err := k.setUplinks(ctx, all); err != nil {
-		return err
-	}
-	k.movesSeen.Store(moves)
-	return nil
-}
-
-// uplinksKnown reports whether no link or address of other programs has changed since refreshUplinks. On
-// a host with many networks, listing the links takes longer than creating one. A new route through such a
-// bridge is seen by the next Owned.
-func (k *Kernel) uplinksKnown() bool {
-	return k.listening.Load() && k.moves.Load() == k.movesSeen.Load()
-}
-
-func (k *Kernel) setUplinks(ctx context.Context, all []rtnl.Link) error {
-	names, err := k.uplinksAmong(ctx, all)
-	if err != nil {
-		return err
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.uplinks != nil && slices.Equal(k.uplinks, names) {
-		return nil
-	}
-	if err := k.firewall.SetUplinks(ctx, names); err != nil {
-		return err
-	}
-	k.uplinks = append([]string{}, names...) // not nil, which means unknown
-	return nil
-}
-
 // Remove deletes everything in s, in the reverse order of Ensure. Missing objects are success.
 // After an error, it continues, and returns all errors. It leaves existing bridges and links
 // without weft's group unchanged, except sub-interfaces that were in containers. Forwarding stays
@@ -395,52 +357,7 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	return s, nil
 }
 
-// Reserve reserves a host port, the same on every address of the request, holds it and returns it:
-// the first free one of the range, or one that the kernel chooses. Ensure with the Sockets adopts
-// held ports. Remove releases them, adopted or not. A request for exactly one port that is already
-// reserved, but not adopted, succeeds. On error, no port that this call reserved stays reserved.
-func (k *Kernel) Reserve(ctx context.Context, r datapath.PortRequest) (uint16, error) {
-	return k.sockets.Reserve(ctx, r)
-}
-
-// Enter lets in a connection that the plugin passes on; see [ports.Sockets.Enter].
-func (k *Kernel) Enter(client netip.Addr, ofPort *int, end func()) (leave func(), ok bool) {
-	return k.sockets.Enter(client, ofPort, end)
-}
-
-// ReturnsAnswers reports whether the kernel can send answers back to the host through which a client came.
-func (k *Kernel) ReturnsAnswers() bool { return k.returns.Usable() }
-
 // Refused returns how many frames of each port the table bridge weft dropped, by reason.
 func (k *Kernel) Refused(ctx context.Context) (map[string]map[string]uint64, error) {
 	return k.firewall.Refused(ctx)
-}
-
-// Forwards reports whether the host forwards packets of a family.
-func (k *Kernel) Forwards(v6 bool) bool {
-	name := sysctl.Forward4
-	if v6 {
-		name = sysctl.Forward6
-	}
-	on, err := k.sysctl.On(name)
-	return on && err == nil
-}
-
-// Busy reports whether a socket of the host accepts IPv4 packets to a port, weft's included.
-func (k *Kernel) Busy(proto datapath.Proto, port uint16) bool {
-	busy, err := ports.Busy(proto, port)
-	if err != nil {
-		k.log.WithError(err).Debug("nobody knows whether a port is in use")
-	}
-	return busy
-}
-
-// Beside returns the address at which a program of the host uses a UDP port that tunnels could use as well, because the
-// program has the other IP family alone.
-func (k *Kernel) Beside(port uint16, v6 bool) (netip.Addr, bool) {
-	at, ok, err := ports.Beside(port, v6)
-	if err != nil {
-		k.log.WithError(err).Debug("nobody knows whether a port is in use")
-	}
-	return at, ok
 }

@@ -1,13 +1,10 @@
 package store
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -65,83 +62,6 @@ func (e *Etcd) watch(ctx context.Context, prefix string, rev int64, event func(E
 	}
 	if ctx.Err() == nil {
 		return fmt.Errorf("etcd at %s: the watch has ended", e.at)
-	}
-	return nil
-}
-
-// Alive keeps a record as long as this process runs. The record has a lease, which expires some
-// seconds after the last renewal. Alive returns when ctx ends, or with [ErrClosed], and leaves the
-// record to the lease: if the plugin restarts within that time, other hosts notice nothing.
-//
-// If heard is not nil, it is called with the error when etcd stops answering, within two beats, and
-// with nil when etcd answers again.
-func (e *Etcd) Alive(ctx context.Context, key string, value []byte, heard func(error)) error {
-	return e.keepOn(ctx, "keep record "+key+" alive", heard, func(ctx context.Context, works func()) error {
-		return e.alive(ctx, e.prefix+key, value, works)
-	})
-}
-
-// alive does that with one lease. If anything fails, the next lease takes over the record, and the
-// old one expires without it.
-func (e *Etcd) alive(ctx context.Context, key string, value []byte, works func()) error {
-	first, stop := context.WithTimeout(ctx, beat)
-	defer stop()
-	var id clientv3.LeaseID
-	if err := e.write(first, func(ctx context.Context) error {
-		lease, err := e.client.Grant(ctx, int64(leaseTTL/time.Second))
-		if err != nil {
-			return err
-		}
-		id = lease.ID
-		_, err = e.client.Put(ctx, key, string(value), clientv3.WithLease(id))
-		return err
-	}); err != nil {
-		return err
-	}
-	works()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	// The client's KeepAlive would stay with a member that hangs for longer than the lease
-	// lasts. Its KeepAliveOnce logs in again each time, and spins while there is no connection.
-	hangs := time.AfterFunc(beat, func() { cancel(errSilent) })
-	stream, err := etcdserverpb.NewLeaseClient(e.client.ActiveConnection()).LeaseKeepAlive(clientv3.WithRequireLeader(ctx))
-	tick := time.NewTicker(beat)
-	defer tick.Stop()
-	for err == nil {
-		hangs.Stop()
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
-		}
-		hangs.Reset(beat)
-		err = e.renew(ctx, stream, id, key)
-	}
-	return fmt.Errorf("etcd at %s: renew lease: %w", e.at, cmp.Or(context.Cause(ctx), err))
-}
-
-// Reasons for another lease.
-var (
-	errLease  = errors.New("it has expired, or its record was deleted")
-	errSilent = errors.New("no answer")
-)
-
-// renew renews a lease, and checks that its record still exists: somebody may have deleted this
-// host's records in etcd.
-func (e *Etcd) renew(ctx context.Context, stream etcdserverpb.Lease_LeaseKeepAliveClient, id clientv3.LeaseID, key string) error {
-	if err := stream.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(id)}); err != nil {
-		return err
-	}
-	lease, err := stream.Recv()
-	if err != nil {
-		return err
-	}
-	have, err := e.client.Get(ctx, key, clientv3.WithKeysOnly())
-	if err != nil {
-		return err
-	}
-	if lease.TTL <= 0 || len(have.Kvs) == 0 || have.Kvs[0].Lease != int64(id) {
-		return errLease
 	}
 	return nil
 }

@@ -1,0 +1,112 @@
+package rtnl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// modes maps option values to the kernel's numbers: enum macvlan_mode, and IPVLAN_MODE_* of
+// linux/if_link.h.
+var modes = map[string]map[string]int{
+	kindMacvlan: {"private": 1, "vepa": 2, "bridge": 4, "passthru": 8},
+	kindIPvlan:  {"l2": 0, "l3": 1, "l3s": 2},
+}
+
+// ipvlanFlags maps option values to IPVLAN_F_* of linux/if_link.h.
+var ipvlanFlags = map[string]int{"bridge": 0, "private": 1, "vepa": 2}
+
+// nameOf returns the option value for a kernel number.
+func nameOf(table map[string]int, value int) string {
+	for name, v := range table {
+		if v == value {
+			return name
+		}
+	}
+	return fmt.Sprint(value)
+}
+
+// child creates a sub-interface. If one with its name exists, it is checked only if it stays.
+func (l *Links) child(ctx context.Context, c datapath.Child, d *datapath.Done) error {
+	lower, err := l.Index(c.Parent)
+	if err != nil {
+		return fmt.Errorf("create %s: parent %s %w", c.Name, c.Parent, err)
+	}
+	want := Link{Name: c.Name, Kind: c.Kind, peer: lower, MTU: c.MTU, MAC: c.MAC, Up: c.Stays,
+		mode: modes[c.Kind][c.Mode], flags: ipvlanFlags[c.Flag]}
+	err = l.change.create(want, want.childData()...)
+	if errors.Is(err, unix.EEXIST) {
+		return l.oldChild(ctx, c, want, d)
+	}
+	if err != nil {
+		return refusedChild(c, err)
+	}
+	d.Made.Children = append(d.Made.Children, c)
+	d.Say("%s %s: made on %s", c.Kind, c.Name, c.Parent)
+	return nil
+}
+
+func (l Link) childData() []*nl.RtAttr {
+	if l.Kind == kindMacvlan {
+		return []*nl.RtAttr{nl.NewRtAttr(nl.IFLA_MACVLAN_MODE, nl.Uint32Attr(uint32(l.mode)))}
+	}
+	return []*nl.RtAttr{
+		nl.NewRtAttr(nl.IFLA_IPVLAN_MODE, nl.Uint16Attr(uint16(l.mode))),
+		nl.NewRtAttr(nl.IFLA_IPVLAN_FLAG, nl.Uint16Attr(uint16(l.flags))),
+	}
+}
+
+// refusedChild explains why the kernel rejected a sub-interface.
+func refusedChild(c datapath.Child, err error) error {
+	switch {
+	case errors.Is(err, unix.EOPNOTSUPP):
+		return fmt.Errorf("parent %s: this kernel has no %s", c.Parent, c.Kind)
+	case errors.Is(err, unix.EBUSY):
+		return fmt.Errorf("parent %s is in use in another way, by a bridge, a bond, or sub-interfaces of another kind than %s; choose another parent", c.Parent, c.Kind)
+	case errors.Is(err, unix.EINVAL) && c.Kind == kindMacvlan && c.MTU > 0:
+		return fmt.Errorf("parent %s takes no macvlan with MTU %d: its own MTU is smaller, or a container has a sub-interface of mode passthru, which must be alone on it; use a smaller MTU, or stop that container", c.Parent, c.MTU)
+	case errors.Is(err, unix.EINVAL) && c.Kind == kindMacvlan:
+		return fmt.Errorf("parent %s: a sub-interface of mode passthru must be alone on it, and there is another; stop its container first", c.Parent)
+	}
+	return fmt.Errorf("create %s of mode %s on parent %s: %w", c.Kind, c.Mode, c.Parent, err)
+}
+
+// oldChild repairs an existing sub-interface.
+func (l *Links) oldChild(ctx context.Context, c datapath.Child, want Link, d *datapath.Done) error {
+	have, err := l.change.get(c.Name)
+	if err != nil {
+		return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
+	}
+	if err := have.own(c.Kind); err != nil {
+		return fmt.Errorf("%s %w", c.Kind, err)
+	}
+	if !c.Stays {
+		return nil
+	}
+	if want.MTU == 0 {
+		lower, err := l.change.get(c.Parent)
+		if err != nil {
+			return fmt.Errorf("%s %s: %s %w", c.Kind, c.Name, c.Parent, err)
+		}
+		want.MTU = lower.MTU
+	}
+	if have.peer == want.peer && have.mode == want.mode && have.flags == want.flags {
+		return l.mend(have, want, d)
+	}
+	// Recreate it: its parent was replaced, or another program changed a setting that cannot be
+	// changed back while there are other sub-interfaces.
+	if err := l.removeOne(ctx, doomed{name: c.Name, kind: c.Kind}); err != nil {
+		return err
+	}
+	if err := l.change.create(want, want.childData()...); err != nil {
+		return refusedChild(c, err)
+	}
+	d.Made.Children = append(d.Made.Children, c)
+	d.Say("%s %s: made again on %s", c.Kind, c.Name, c.Parent)
+	return nil
+}
