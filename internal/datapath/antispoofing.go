@@ -2,8 +2,8 @@ package datapath
 
 import "net/netip"
 
-// The sets of the table bridge weft, which judges the frames that containers send, before their bridge sees them. A port
-// is the host's end of a container's interface.
+// The anti-spoofing sets of the table bridge weft, which checks frames from containers before their bridge sees
+// them. A port is the host's end of a container's veth pair.
 const (
 	SetPorts      Set = "ports"       // Link: a port whose frames are checked
 	SetSenders    Set = "senders"     // Link, MAC: source MAC address that the port may use
@@ -11,7 +11,7 @@ const (
 	SetSourceNets Set = "source_nets" // Link, Net: subnet whose addresses it may use
 )
 
-// Switched reports whether the set is in the table bridge weft, for frames, and not in inet weft.
+// Switched reports whether the set is in the table bridge weft rather than in inet weft.
 func (s Set) Switched() bool {
 	switch s {
 	case SetPorts, SetSenders, SetSources, SetSourceNets:

@@ -18,7 +18,7 @@ type LinkAddr struct {
 	Addr netip.Prefix
 }
 
-// Say adds a line for the log.
+// Say appends a line to the log of changes.
 func (d *Done) Say(format string, args ...any) {
 	d.Lines = append(d.Lines, fmt.Sprintf(format, args...))
 }

@@ -27,20 +27,20 @@ const (
 	SetHome       Set = "home"        // Net, Link: subnet and its existing bridge; packets that leave through it keep their source address
 	SetReply      Set = "reply"       // Link, Net (as SetOpen): packets into it from outside SetHome get the bridge's source address
 	SetPublished  Set = "published"   // Net (host address, or 0.0.0.0/0, ::/0 for all), Proto, Port, To, ToPort; without ToPort for a range
-	SetElsewhere  Set = "elsewhere"   // Net (0.0.0.0/0), Proto, Port, Slot, To, ToPort: a port that containers on other hosts publish; each of its ElsewhereSlots leads to one of them
+	SetElsewhere  Set = "elsewhere"   // Net (0.0.0.0/0), Proto, Port, Slot, To, ToPort: a port that remote containers publish; each of its ElsewhereSlots maps to one of them
 	SetProxied    Set = "proxied"     // Net (IPv6 host address, or ::/0 for all), Proto, Port: a port served by the proxy instead of translation; closed to internal networks
 	SetAttached   Set = "attached"    // Link, Net (host): an endpoint on an existing bridge, or behind the host sub-interface
 	SetSwitched   Set = "switched"    // Link: a bridge without host address or routing; its frames are not tracked, and none is for the host
 	SetResolver   Set = "resolver"    // Link: a bridge on which the host answers nothing but DNS and ICMP
 	SetTunnels    Set = "tunnels"     // Port: UDP port of tunnels; the host accepts packets to it only from members
 	SetMembers    Set = "members"     // Net (host), Port: another host that shares a network, and the UDP port of its tunnels; their packets are not tracked
-	SetEncrypted  Set = "encrypted"   // Port: UDP port of the tunnels of encrypted networks; they lead only through a WireGuard device of weft's
-	SetRelay      Set = "relay"       // Net (host), Port, To, ToPort: encrypted packets that another host sends to this UDP port of the host, and who gets them
-	SetRelayed    Set = "relayed"     // Net (host), To, Port: two hosts, one of which gets at this UDP port what the other sends to a SetRelay
+	SetEncrypted  Set = "encrypted"   // Port: UDP port of the tunnels of encrypted networks; allowed only through weft's WireGuard device or XFRM interface
+	SetRelay      Set = "relay"       // Net (host), Port, To, ToPort: encrypted packets that another host sends to this UDP port of the host, and their destination
+	SetRelayed    Set = "relayed"     // Net (host), To, Port: two hosts, and the UDP port at which one receives the other's relayed packets
 	SetRelayAs    Set = "relayas"     // Net (host), To: such a host, and the address of this one that it sees
 	SetDirect     Set = "direct"      // Net (host), Port, To: UDP port of a relay, and the host behind it, to which empty packets go directly
 	SetDirectPort Set = "directport"  // Net (host), Port, ToPort: that host, the relay's port, and the UDP port to which they go
-	SetPriority   Set = "priority"    // Net (host), ToPort: endpoint, and the priority of what it sends (SO_PRIORITY in socket(7))
+	SetPriority   Set = "priority"    // Net (host), ToPort: endpoint, and the priority of its packets (SO_PRIORITY in socket(7))
 	SetOwn        Set = "own"         // Link: the host sub-interface
 	SetNear       Set = "near"        // Net (host), To: address of the host, and an endpoint with a route back to it; the source address is kept
 	SetConfined   Set = "confined"    // Link: bridge whose containers reach only what is allowed
@@ -70,18 +70,18 @@ type Element struct {
 	Deny   bool
 }
 
-// The ports at which the host answers containers on a bridge in SetConfined: their DNS questions, and their other TCP
-// connections.
+// The ports at which the host serves containers on a bridge in SetConfined: one for their DNS queries, one for
+// their other TCP connections.
 const (
 	NamesPort     = 4795 // UDP and TCP
 	ForwarderPort = 4796 // TCP
 )
 
-// ElsewhereSlots is how many elements a port has that containers on other hosts publish. Each gets its
-// share of new connections.
+// ElsewhereSlots is the number of elements for a port that remote containers publish. Each gets its share of new
+// connections.
 const ElsewhereSlots = 8
 
-// Key returns the fields that identify the element in the kernel. Only in a map are there others.
+// Key returns the fields that identify the element in the kernel: in a map, all but the value.
 func (e Element) Key() Element {
 	switch e.Set {
 	case SetPublished, SetSNAT, SetHairpinAs, SetElsewhere, SetRelay, SetRelayAs, SetDirect, SetConfinedAt:

@@ -13,11 +13,11 @@ var ErrAbsent = errors.New("does not exist")
 // a default route.
 const DefaultMTU = 1500
 
-// StaysPrefix starts the name of every Child that stays, and of no other. So a Child read from the
-// kernel shows which kind it is.
+// StaysPrefix starts the name of every host sub-interface (see Child.Stays), and of no other Child. So the name of
+// a Child read from the kernel shows whether it stays on the host.
 const StaysPrefix = "wfs"
 
-// LinkFacts describes a link of the host, as far as networks need it.
+// LinkFacts has the properties of a host link that matter to networks.
 type LinkFacts struct {
 	Name, Kind string // Kind is "" for a network card
 	Ours, Up   bool
@@ -26,8 +26,7 @@ type LinkFacts struct {
 	MAC        MAC
 	Master     string // the bridge or bond of which it is a port
 	Addrs      []netip.Prefix
-	// Strict is set if the kernel drops IPv4 packets that arrive on another link than the one
-	// that leads back to their source (rp_filter=1, RFC 3704).
+	// Strict is set if reverse path filtering is strict (rp_filter=1, RFC 3704).
 	Strict bool
 }
 
@@ -35,9 +34,9 @@ type LinkFacts struct {
 type Underlay struct {
 	Addr netip.Addr
 	Link string
-	MTU  int          // bytes, that of the link
+	MTU  int          // of the link, in bytes
 	Net  netip.Prefix // the address's subnet
-	Dead bool         // the link has no carrier; only looked at if the underlay is named
+	Dead bool         // the link has no carrier; set only if the user named the underlay
 }
 
 // Sub is a macvlan or ipvlan interface in any namespace. A container can change everything about
@@ -62,14 +61,14 @@ type Heartbeat struct {
 	Hear func(tunnel string, said []byte)
 }
 
-// TunnelPath is the way of one network's tunnel packets to another host.
+// TunnelPath is the path of one network's tunnel packets to another host.
 type TunnelPath struct {
 	From, To netip.Addr // VTEPs
 	Port     uint16
 	VNI      uint32
 }
 
-// Traffic has the counters of a link since its creation. In is what the host received from it.
+// Traffic has the counters of a link since its creation. In counts traffic that the host received on it.
 type Traffic struct{ In, Out Count }
 
 // Count counts the traffic in one direction. Drops are packets.

@@ -22,9 +22,8 @@ const DefaultInstance = "local"
 // no link is ever without it. The groups of other instances have the same first byte.
 const Group uint32 = 0x77656674
 
-// Instance keeps the objects of several wefts on a host apart. All use the same bits in the mark:
-// each table acts only on its own sets, and a packet that one instance allows may still be dropped
-// by others.
+// Instance separates the kernel objects of several weft instances on one host. All use the same bits in the packet
+// mark: each table acts only on its own sets, and one instance may drop a packet that another allows.
 type Instance struct {
 	Name  string
 	Group uint32 // of links

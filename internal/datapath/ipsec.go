@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Shared returns the secret that the owners of two keys share, and nobody else (RFC 7748, 6.1).
+// Shared returns the Diffie-Hellman secret of k and another host's public key (RFC 7748, 6.1).
 func (k PrivateKey) Shared(other Key) ([]byte, error) {
 	private, err := ecdh.X25519().NewPrivateKey(k.bytes[:])
 	if err != nil {
@@ -18,14 +18,14 @@ func (k PrivateKey) Shared(other Key) ([]byte, error) {
 		return nil, fmt.Errorf("public key %s: %w", other, err)
 	}
 	secret, err := private.ECDH(public)
-	if err != nil { // a key that makes every secret the same
+	if err != nil { // a low-order key, which would give a known secret
 		return nil, fmt.Errorf("public key %s: %w", other, err)
 	}
 	return secret, nil
 }
 
-// IPsec is this host's XFRM interface, through which the tunnels of networks with encrypted=ipsec lead, and what encrypts
-// their packets. Without an Inside address, there is none.
+// IPsec is this host's XFRM interface with its peers and keys. It carries the tunnels of networks with
+// encrypted=ipsec. A zero Inside address means no interface.
 type IPsec struct {
 	Inside  netip.Addr // this host's address inside the encrypted tunnels
 	Outside netip.Addr // and on the underlay
@@ -36,11 +36,11 @@ type IPsec struct {
 // IPsecPeer is another host that has such a network.
 type IPsecPeer struct {
 	Inside, Outside netip.Addr
-	In              []SA // what it may send with
-	Out             SA   // what this host sends with; zero: nothing is sent
+	In              []SA // inbound SAs
+	Out             SA   // outbound SA; if it is zero, nothing is sent
 }
 
-// HostError is why this host cannot encrypt for another one. It can for the rest.
+// HostError reports that IPsec could not be set up for one peer. The other peers are not affected.
 type HostError struct {
 	Outside netip.Addr
 	Err     error
@@ -55,7 +55,7 @@ func (e *HostError) Unwrap() error { return e.Err }
 // SA is a security association of IPsec (RFC 4301, 4.1): the key for the packets of one direction.
 type SA struct {
 	SPI    uint32 // identifies it at the receiver
-	Secret Secret // zero if the SA is only kept, and not made
+	Secret Secret // zero: keep the SA if it exists, but do not create it
 }
 
 // Secret is a key for AES-256 and a salt of 4 bytes (RFC 4106, 8.1). It is never printed.
@@ -64,7 +64,7 @@ type Secret struct{ Bytes [36]byte }
 // Format keeps every verb of package fmt from printing the secret.
 func (s Secret) Format(f fmt.State, _ rune) { _, _ = fmt.Fprint(f, "(secret)") }
 
-// SAState is what the kernel knows of an SA.
+// SAState is the kernel's state of an SA.
 type SAState struct {
 	Inside, Outside netip.Addr // the other host's
 	In              bool

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// kind has the operations of a State on its objects of one kind. They change only to. The others are
-// pointers too, because each copy of a State would be an allocation.
+// kind has the operations of a State on its objects of one kind. They modify only the argument to. The other
+// arguments are pointers too, because each copy of a State would be an allocation.
 type kind interface {
 	add(to, s *State)
 	minus(to, s, o *State)
@@ -148,7 +148,7 @@ func (s State) Minus(o State) (out State) {
 	if o.NoFrames {
 		s.Elements = slices.DeleteFunc(slices.Clone(s.Elements), func(e Element) bool { return e.Set.Switched() })
 	}
-	s.Children, o.Children = following(s.Children, o.Children), following(o.Children, s.Children)
+	s.Children, o.Children = inheritMTU(s.Children, o.Children), inheritMTU(o.Children, s.Children)
 	for _, k := range kinds {
 		k.minus(&out, &s, &o)
 	}
@@ -271,19 +271,19 @@ func (r Route) Value() Route {
 	return r
 }
 
-// following sets the MTU to 0 for each Child in list that has its parent's MTU, if other wants the
-// parent's.
-func following(list, other []Child) []Child {
+// inheritMTU returns a copy of list in which a Child has MTU 0 ("the parent's") if it has its parent's MTU and the
+// Child of the same name in other has MTU 0. Both then compare as equal.
+func inheritMTU(list, other []Child) []Child {
 	if len(list) == 0 {
 		return nil
 	}
-	asked := make(map[string]bool)
+	inherits := make(map[string]bool)
 	for _, c := range other {
-		asked[c.Name] = asked[c.Name] || c.MTU == 0
+		inherits[c.Name] = inherits[c.Name] || c.MTU == 0
 	}
 	list = slices.Clone(list)
 	for i, c := range list {
-		if c.Full && asked[c.Name] {
+		if c.Full && inherits[c.Name] {
 			list[i].MTU = 0
 		}
 	}

@@ -6,23 +6,23 @@ import (
 	"strings"
 )
 
-// Shaper delays packets on one end of a container's veth pair, so that they keep to a rate (a token bucket, tc-tbf).
+// Shaper limits the rate of one direction of a container's veth pair with a token bucket (tc-tbf).
 type Shaper struct {
 	// Link is the host's end of the pair.
 	Link string
-	// From: it delays what the container sends. Otherwise, what the container receives.
+	// From selects traffic from the container. Otherwise, the Shaper limits traffic to it.
 	From bool
 	Rate uint64 // bytes per second
-	// Burst is how many bytes may pass at once, one that [ExactBurst] returns.
+	// Burst is how many bytes may pass at once. It must be a result of [ExactBurst].
 	Burst uint32
 	// Altered is set only by Owned: a part is missing or differs.
 	Altered bool
 }
 
-// Marker marks what a container sends, and leads it to its Shaper.
+// Marker sets the DSCP and priority of packets from a container, and redirects them to its Shaper.
 type Marker struct {
 	Link string // the host's end of the container's veth pair
-	// Set: IP packets get this DSCP (RFC 2474), 0 to 63.
+	// If Set is true, IP packets get this DSCP (RFC 2474), 0 to 63.
 	Set  bool
 	DSCP uint8
 	// Priority is the packets' priority on this host (SO_PRIORITY in socket(7)); 0 leaves it unchanged.
@@ -41,7 +41,7 @@ func BucketTicks(rate uint64, burst uint32) uint32 {
 	return uint32((uint64(burst)*1e9 + per - 1) / per)
 }
 
-// ExactBurst returns the burst of so many ticks. A burst that it returned stays the same in ticks and back.
+// ExactBurst converts ticks to a burst in bytes. Converting the result to ticks and back does not change it.
 func ExactBurst(rate uint64, ticks uint32) uint32 {
 	hi, lo := bits.Mul64(uint64(ticks), rate*bucketTick)
 	n, _ := bits.Div64(hi, lo, 1e9)
@@ -75,11 +75,11 @@ func (s Shaper) Key() Shaper { return Shaper{Link: s.Link, From: s.From} }
 // Key returns the fields that identify the Marker in the kernel.
 func (m Marker) Key() string { return m.Link }
 
-// Names of links: a container's packets wait on the queue of their host end.
+// Prefixes of link names. A queue is the link on which the packets from a rate-limited container wait.
 const (
 	// HostPrefix starts the name of the host's end of each container's veth pair.
 	HostPrefix = "wfv"
-	// QueuePrefix starts the name of every queue, and of no other link. The rest is that of the host end's name.
+	// QueuePrefix starts the name of every queue, and of no other link. The suffix is the same as the host end's.
 	QueuePrefix = "wfq"
 )
 

@@ -6,18 +6,18 @@ import (
 	"net/netip"
 )
 
-// ReturnPath is a part of the way back to the host through which a client came. Hosts forward published
-// ports to containers on other hosts, and a container sends its answers to its gateway, which is its own
-// host. That host remembers where the client's packets came from, and sends the answers there.
+// ReturnPath is one object of the path that takes replies back to the host through which a client connected. Hosts
+// forward published ports to remote containers, but a container replies to its gateway, which is its own host. That
+// host remembers from which host the client's packets came, and sends the replies there.
 //
-// With a Bridge, it is the network's hooks. With a Port, it is a port that a container publishes: only its
-// connections are remembered. With neither, it is a host of the network.
+// With a Bridge, it stands for the network's hooks. With a Port, it is a port that a container publishes: only
+// connections to such ports are remembered. With neither, it is a host of the network.
 type ReturnPath struct {
 	Tunnel string // the network's VXLAN device
 	Bridge string
-	// Gateway is the bridge's own MAC address, which all hosts of the network have.
+	// Gateway is the bridge's own MAC address, which is the same on all hosts of the network.
 	Gateway MAC
-	// Host is the MAC address of the host on the way back; see ReturnMAC. That of hooks is this host.
+	// Host is a host's ReturnMAC. For hooks, it is this host's.
 	Host  MAC
 	Proto Proto
 	Port  netip.AddrPort // IPv4, the container's
@@ -28,8 +28,8 @@ type ReturnPath struct {
 // returnPrefix begins the MAC addresses of ReturnMAC.
 var returnPrefix = [2]byte{0x02, 0x77}
 
-// ReturnMAC returns the MAC address that a host has on the way back, by its address on the underlay. Unlike the
-// gateway's, it leads to one host.
+// ReturnMAC derives a host's MAC address on the return path from its underlay address. Unlike the gateway's, it
+// identifies one host.
 func ReturnMAC(vtep netip.Addr) MAC {
 	id := vtep.AsSlice()
 	if vtep.Is6() {

@@ -16,21 +16,21 @@ type ServicePort struct {
 	Altered bool
 }
 
-// ServiceSlots is how many entries a service address has. Each leads its share of new connections to one
+// ServiceSlots is the number of entries of a service address. Each sends its share of new connections to one
 // container.
 const ServiceSlots = 64
 
-// AffineSlot is one more entry of a service that leads all connections of a client to one container. That
-// it exists says so; where it leads has no meaning.
+// AffineSlot is an extra entry that turns on client affinity: all connections of a client go to one container. Only
+// its presence matters, not its value.
 const AffineSlot = ServiceSlots
 
 // ServiceMAC is the MAC address of all service addresses. It exists only between a container and the
 // host's end of its veth pair.
 var ServiceMAC = MAC{0x02, 0x77, 0x65, 0x66, 0x74, 0x01}
 
-// ServiceEntry is an entry for the service addresses of a network. With a Task, it leads a slot of Addr to
-// that container. Otherwise it says which MAC address Addr has, a container's or a service's. Without Addr, the
-// maps for the entries are there and empty.
+// ServiceEntry is an entry in the service maps of a network. With a Task, it maps a slot of Addr to that container.
+// Without, it maps Addr, a container's or a service's, to its MAC address. Without Addr, it stands for the empty
+// maps.
 type ServiceEntry struct {
 	Tunnel string
 	Addr   netip.Addr // IPv4

@@ -2,18 +2,19 @@ package datapath
 
 import "fmt"
 
-// Shortcut is a part of the path past the bridge of an overlay network. Frames between containers,
-// which this host would only switch, go directly from one link to the other. All other frames take the
+// Shortcut is one object of the fast path that bypasses the bridge of an overlay network. Frames between
+// containers, which this host would only switch, go directly from one link to the other. All other frames take the
 // bridge, which also works without shortcuts.
 //
-// With the zero MAC, it is a hook: frames that arrive on Link are looked up among the containers of
-// this host and, unless Link is the Tunnel, among those of other hosts. With any other MAC, it is an
-// entry: frames for that MAC leave through Link, which is the Tunnel for a container on another host.
+// With the zero MAC, it is a hook: frames that arrive on Link are looked up among the containers of this host and,
+// unless Link is the Tunnel, among those of other hosts. With any other MAC, it is an entry: frames for that MAC
+// leave through Link, which is the Tunnel for a container on another host.
 type Shortcut struct {
 	Tunnel string // the network's VXLAN device
 	Link   string
 	MAC    MAC
-	// Own limits a hook to plain packets from this station. All others take the bridge, which checks the sender.
+	// Own limits a hook to plain packets with these source addresses. All others take the bridge, which checks the
+	// sender.
 	Own Station
 	// Altered is set only by Owned: the hook is missing or has another rule, or the entry leads
 	// to another link.
@@ -53,8 +54,7 @@ func (s Shortcut) Key() Shortcut {
 // Hook reports whether the Shortcut is a hook, which looks frames up, or else an entry.
 func (s Shortcut) Hook() bool { return s.MAC == MAC{} }
 
-// ShortcutMap is a map of a tunnel: of containers on this host, or of those on other hosts, for frames
-// that containers send.
+// ShortcutMap is one of a tunnel's two maps of destination MAC addresses: local containers (Here) or remote ones.
 type ShortcutMap struct {
 	Tunnel string
 	Here   bool

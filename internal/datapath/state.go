@@ -156,7 +156,7 @@ type Child struct {
 	Down, Open, Full bool
 }
 
-// Route leads from the host to one address of a container, through the host sub-interface.
+// Route is a host route to one address of a container, through the host sub-interface.
 type Route struct {
 	Link string
 	To   netip.Addr

@@ -5,42 +5,42 @@ import (
 	"slices"
 )
 
-// Replace changes the entries of s that lead to single endpoints of other hosts. Those of now take
-// the place of those with the same keys, and those with the keys of gone end. added and dropped are the
-// differences. s stays as it is.
-func (s State) Replace(now, gone State) (next, added, dropped State) {
+// Replace updates the forwarding, neighbor and shortcut entries for single remote endpoints. Entries in set replace
+// those with the same keys, and entries with the keys in unset are removed. It returns the new State and the
+// differences, and does not modify s.
+func (s State) Replace(set, unset State) (next, added, dropped State) {
 	next = s
-	next.Forwards, added.Forwards, dropped.Forwards = replace(s.Forwards, now.Forwards, gone.Forwards)
-	next.Neighbors, added.Neighbors, dropped.Neighbors = replace(s.Neighbors, now.Neighbors, gone.Neighbors)
-	next.Shortcuts, added.Shortcuts, dropped.Shortcuts = replace(s.Shortcuts, now.Shortcuts, gone.Shortcuts)
+	next.Forwards, added.Forwards, dropped.Forwards = replace(s.Forwards, set.Forwards, unset.Forwards)
+	next.Neighbors, added.Neighbors, dropped.Neighbors = replace(s.Neighbors, set.Neighbors, unset.Neighbors)
+	next.Shortcuts, added.Shortcuts, dropped.Shortcuts = replace(s.Shortcuts, set.Shortcuts, unset.Shortcuts)
 	return next, added, dropped
 }
 
-// replace is for few changes of a long list.
+// replace updates one list. It is meant for few changes to a long list.
 func replace[T interface {
 	comparable
 	Key() T
-}](list, now, gone []T) (next, added, dropped []T) {
-	if len(now)+len(gone) == 0 {
+}](list, set, unset []T) (next, added, dropped []T) {
+	if len(set)+len(unset) == 0 {
 		return list, nil, nil
 	}
 	has := func(keys []T, k T) bool { return slices.ContainsFunc(keys, func(x T) bool { return x.Key() == k }) }
-	next, added = make([]T, 0, len(list)+len(now)), slices.Clone(now)
+	next, added = make([]T, 0, len(list)+len(set)), slices.Clone(set)
 	for _, x := range list {
 		switch k := x.Key(); {
-		case has(now, k):
+		case has(set, k):
 			added = slices.DeleteFunc(added, func(y T) bool { return x == y })
-		case has(gone, k):
+		case has(unset, k):
 			dropped = append(dropped, x)
 		default:
 			next = append(next, x)
 		}
 	}
-	return append(next, now...), added, dropped
+	return append(next, set...), added, dropped
 }
 
-// Ended returns the elements of published ports that led to containers on other hosts that are gone. Others have
-// taken their places, but clients still have connections to them.
+// Ended returns the SetElsewhere elements in have whose remote container is no longer in want. Other containers may
+// have taken their slots, but clients still have tracked connections to them.
 func Ended(have, want []Element) []Element {
 	type end struct {
 		proto Proto
@@ -54,7 +54,7 @@ func Ended(have, want []Element) []Element {
 	return slices.DeleteFunc(slices.Clone(have), func(e Element) bool { return e.Set != SetElsewhere || live[of(e)] })
 }
 
-// Existing returns the links in s that weft did not create, each by itself.
+// Existing returns one State for each link in s that weft did not create.
 func (s State) Existing() (list []State) {
 	for _, b := range s.Bridges {
 		if b.Existing {

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// EncryptedPort is the UDP port of the tunnels of encrypted networks. Nobody outside sees it: the cipher wraps its packets.
-// By it, the firewall tells the frames of these networks from others.
+// EncryptedPort is the VXLAN port of encrypted networks. It never appears on the underlay, because WireGuard or
+// IPsec wraps the packets. The firewall recognizes the traffic of these networks by it.
 const EncryptedPort = 4794
 
 // Key is a public key of a host (Curve25519). Hosts have one for WireGuard and another one for IPsec.
@@ -60,7 +60,7 @@ func NewPrivateKey(b []byte) (k PrivateKey, err error) {
 func (k PrivateKey) Public() Key {
 	p, err := ecdh.X25519().NewPrivateKey(k.bytes[:])
 	if err != nil {
-		panic(err) // it has 32 bytes, and that is all it needs
+		panic(err) // cannot happen: any 32 bytes are valid
 	}
 	return Key(p.PublicKey().Bytes())
 }
@@ -74,8 +74,7 @@ func (k PrivateKey) String() string { return "(private key of " + k.Public().Str
 // Format keeps every verb of package fmt from printing the secret.
 func (k PrivateKey) Format(s fmt.State, _ rune) { _, _ = fmt.Fprint(s, k.String()) }
 
-// Cipher is this host's WireGuard device, through which the tunnels of encrypted networks lead. Without a Port, there
-// is none.
+// Cipher is this host's WireGuard device, which carries the tunnels of encrypted networks. Port 0 means no device.
 type Cipher struct {
 	Key   PrivateKey
 	Port  uint16 // UDP
@@ -86,13 +85,13 @@ type Cipher struct {
 // CipherPeer is another host that has an encrypted network.
 type CipherPeer struct {
 	Key      Key
-	Endpoint netip.AddrPort // where it receives
+	Endpoint netip.AddrPort // its WireGuard address and port
 }
 
-// CipherState is what the kernel knows of a CipherPeer.
+// CipherState is the kernel's state of a CipherPeer.
 type CipherState struct {
 	Key       Key            `json:"key"`
-	Endpoint  netip.AddrPort `json:"endpoint"`           // where it was last heard
+	Endpoint  netip.AddrPort `json:"endpoint"`           // source of its last packet
 	Handshake time.Time      `json:"handshake,omitzero"` // the last one; absent if there was none. IPsec: since when the key is used
 	Received  uint64         `json:"received"`           // bytes; IPsec: with the current keys
 	Sent      uint64         `json:"sent"`               // bytes; IPsec: with the current key
