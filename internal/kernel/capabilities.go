@@ -9,8 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// privileges has the capabilities that the plugin's process keeps, and with it iptables, which it
-// starts.
+// privileges has the capabilities that the plugin keeps, for itself and for the iptables processes that it starts.
 const privileges = 1<<unix.CAP_NET_ADMIN | // links, addresses, routes, nftables, sysctls of the network
 	1<<unix.CAP_NET_RAW | // packet sockets, for ARP and DHCP
 	1<<unix.CAP_NET_BIND_SERVICE | // published ports below 1024
@@ -43,7 +42,7 @@ func DropPrivileges() error {
 		sets[i].Inheritable = 0
 	}
 	if _, _, errno := syscall.AllThreadsSyscall(unix.SYS_CAPSET, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(&sets[0])), 0); errno != 0 {
-		return fmt.Errorf("give up capabilities: %w", errno)
+		return fmt.Errorf("drop capabilities: %w", errno)
 	}
 	if err := prctl(unix.PR_SET_NO_NEW_PRIVS, 1); err != nil {
 		return fmt.Errorf("set no_new_privs: %w", err)

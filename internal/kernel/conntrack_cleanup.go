@@ -14,17 +14,16 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// flows deletes tracked connections of published ports that lead to the wrong place. A UDP client
-// that never stops sending keeps its entry alive forever. The entry continues to lead to the
-// container that had the port first, to the host itself, or to a container that has since joined
-// the client's own LAN and replies past the host. A TCP client keeps sending to a container that is
-// gone until it gives up, after a quarter of an hour. Once its connection is deleted, the port's
-// new owner resets it.
+// flows deletes stale conntrack entries of published ports. A UDP client that never stops sending keeps its entry
+// alive forever. The entry continues to point to the container that had the port first, to the host itself, or to a
+// container that has since joined the client's own LAN and replies directly. A TCP client keeps sending to a
+// removed container until it times out, after about 15 minutes. Once its entry is deleted, the port's new owner
+// resets the connection.
 //
-// The kernel finds these connections only by walking its whole table. No call waits for that: a
-// newly published port serves every client with a new flow. One walk covers all ports that were
-// changed together or during the previous walk, and in a pause of nine times as long: a host that starts
-// many containers has better things to do.
+// Finding these entries takes a walk of the whole conntrack table. No call waits for that: a newly published port
+// serves every client with a new flow. After each walk, flows pauses for nine times its duration (at most
+// walkPause), to limit the load on a host that starts many containers. The next walk covers all ports that changed
+// meanwhile.
 type flows struct {
 	log   logrus.FieldLogger
 	track *conntrack // nil if the kernel has no connection tracking
@@ -34,9 +33,9 @@ type flows struct {
 	mu      sync.Mutex
 	waiting stale
 	closed  bool
-	ending  chan struct{} // closed with it
+	ending  chan struct{} // closed when closed is set
 	walking bool
-	told    bool           // logged since the last successful walk
+	logged  bool           // logged since the last successful walk
 	walks   sync.WaitGroup // the goroutine, while it runs
 }
 
@@ -52,13 +51,13 @@ type stale struct {
 	// destination, are stale. withdrawn ones were released: flows that lead to their
 	// destination are stale.
 	published, withdrawn []datapath.Element
-	// opened ports now lead to containers on other hosts: datagrams that ended at this host are
-	// stale. others has all these containers' ports, whose connections stay.
+	// opened ports were just forwarded to remote containers: UDP flows that ended at this host are stale. others
+	// has the addresses and ports of all such containers, whose connections stay.
 	opened []datapath.Element
 	others map[netip.AddrPort]bool
-	// beside has new elements of that set. In older flows, the container sees the client's own
-	// address, to which it now replies past the host: these are stale. Flows stay when an
-	// element is removed: the address that the container sees still leads back to the host.
+	// beside has new elements of SetBeside. In older flows, the container sees the client's own address and replies
+	// directly, bypassing the host: these are stale. Flows stay when an element is removed, because the container
+	// then sees an address of the host.
 	beside []datapath.Element
 }
 
@@ -88,18 +87,18 @@ func (f *flows) close() {
 	}
 }
 
-// forget deletes the flows that are stale after elements were added and removed. elsewhere has the elements
-// of that set that there are now.
-func (f *flows) forget(ctx context.Context, made, gone []datapath.Element, elsewhere ...datapath.Element) {
+// forget schedules the deletion of the flows that are stale after the elements made were added and those in gone
+// were removed. remote has the current elements of SetElsewhere.
+func (f *flows) forget(ctx context.Context, made, gone []datapath.Element, remote ...datapath.Element) {
 	of := func(set datapath.Set, list []datapath.Element) []datapath.Element {
 		return only(list, func(e datapath.Element) bool { return e.Set == set })
 	}
 	s := stale{
-		published: slices.Concat(of(datapath.SetPublished, made), relayed(made), relayed(gone)),
+		published: slices.Concat(of(datapath.SetPublished, made), relayPorts(made), relayPorts(gone)),
 		withdrawn: append(of(datapath.SetPublished, gone), of(datapath.SetElsewhere, gone)...),
 		opened:    of(datapath.SetElsewhere, made), others: map[netip.AddrPort]bool{}, beside: of(datapath.SetBeside, made),
 	}
-	for _, e := range elsewhere {
+	for _, e := range remote {
 		s.others[netip.AddrPortFrom(e.To, e.ToPort)] = true
 	}
 	f.mu.Lock()
@@ -125,7 +124,7 @@ func (f *flows) run(ctx context.Context) {
 		f.mu.Lock()
 		s := f.waiting
 		f.waiting = stale{}
-		f.walking = !s.empty() // the next process would not know of them
+		f.walking = !s.empty() // also while closing: the next process would not know of these flows
 		on := f.walking
 		f.mu.Unlock()
 		if !on {
@@ -133,10 +132,10 @@ func (f *flows) run(ctx context.Context) {
 		}
 		start := time.Now()
 		err := f.walk(ctx, s)
-		if err != nil && !f.told {
-			f.log.WithError(err).Warn("could not delete tracked connections: clients of a port published again may reach its former container, and some clients on a container's LAN none of its ports")
+		if err != nil && !f.logged {
+			f.log.WithError(err).Warn("could not delete tracked connections: clients of a port published again may reach its former container, and some clients on a container's LAN may reach none of its ports")
 		}
-		f.told = err != nil // no lock: only one goroutine runs
+		f.logged = err != nil // no lock: only one goroutine runs
 		select {
 		case <-f.ending:
 		case <-time.After(min(9*time.Since(start), walkPause)):
@@ -157,7 +156,7 @@ func (f *flows) walk(ctx context.Context, s stale) error {
 		// of the host and the containers to other hosts.
 		addrs, err := f.addrs(ctx)
 		if err != nil {
-			return fmt.Errorf("forget flows: %w", err)
+			return fmt.Errorf("delete conntrack entries: %w", err)
 		}
 		for _, ps := range addrs {
 			for _, p := range ps {
@@ -174,7 +173,7 @@ func (f *flows) walk(ctx context.Context, s stale) error {
 				beside[e.To] = append(beside[e.To], e.Net)
 			}
 		}
-		past := func(w flow) bool {
+		bypassesHost := func(w flow) bool {
 			return w.to != w.from && w.client == w.back && slices.ContainsFunc(beside[w.from.Addr()], func(lan netip.Prefix) bool { return lan.Contains(w.client) })
 		}
 		for _, p := range []datapath.Proto{datapath.TCP, datapath.UDP, datapath.SCTP} {
@@ -188,31 +187,31 @@ func (f *flows) walk(ctx context.Context, s stale) error {
 			if len(beside) > 0 { // any port may be affected
 				port = 0
 			}
-			is, was, away := portsOf(published), portsOf(withdrawn), portsOf(opened)
+			is, was, forwarded := portsOf(published), portsOf(withdrawn), portsOf(opened)
 			errs = append(errs, f.track.forget(v6, p, port, func(w flow) bool {
 				if s.others[w.from] {
-					return past(w)
+					return bypassesHost(w)
 				}
-				if p == datapath.UDP && w.from == w.to && own(w.to.Addr()) && len(away.single[w.to.Port()]) > 0 {
+				if p == datapath.UDP && w.from == w.to && own(w.to.Addr()) && len(forwarded.single[w.to.Port()]) > 0 {
 					return true
 				}
 				// Keep connections that the held socket accepted: the proxy serves
 				// them.
 				return own(w.to.Addr()) && (p == datapath.UDP || !own(w.from.Addr())) && is.any(w.to.Port(), func(e datapath.Element, to netip.AddrPort) bool {
 					return e.Net.Contains(w.to.Addr()) && w.from != to
-				}) || was.any(w.to.Port(), func(_ datapath.Element, to netip.AddrPort) bool { return w.from == to }) || past(w)
+				}) || was.any(w.to.Port(), func(_ datapath.Element, to netip.AddrPort) bool { return w.from == to }) || bypassesHost(w)
 			}))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("forget flows: %w", err)
+		return fmt.Errorf("delete conntrack entries: %w", err)
 	}
 	return nil
 }
 
-// relayed returns both ports of each pair that a relay has, in the form of published ones that lead elsewhere now: a
-// connection of either host holds the ports of both.
-func relayed(list []datapath.Element) (all []datapath.Element) {
+// relayPorts returns both ports of each relay pair in list, as if they had just been published with a new
+// destination: a flow from either host occupies both ports.
+func relayPorts(list []datapath.Element) (all []datapath.Element) {
 	for _, e := range only(list, func(e datapath.Element) bool { return e.Set == datapath.SetRelay }) {
 		e.Net, e.Proto, e.ToPort = netip.PrefixFrom(e.Net.Addr(), 0).Masked(), datapath.UDP, 0
 		all = append(all, e)

@@ -83,7 +83,7 @@ func (c *conntrack) count() (n uint32, err error) {
 			return binary.BigEndian.Uint32(v), nil
 		}
 	}
-	return 0, errors.New("count tracked flows: the kernel does not say")
+	return 0, errors.New("count tracked flows: no count in the kernel's reply")
 }
 
 // flow is a tracked connection: the destination of its first packet, the source of the replies, the
@@ -94,8 +94,8 @@ type flow struct {
 	client, back netip.Addr
 }
 
-// forget deletes the flows of one family and protocol that stale accepts, and with a port only
-// those sent to that port. The kernel filters the flows. If it cannot, forget does.
+// forget deletes the flows of one family and protocol for which stale returns true. If port is not 0, it asks the
+// kernel only for flows to that port. Older kernels ignore the filter, so stale must check the port too.
 func (c *conntrack) forget(v6 bool, p datapath.Proto, port uint16, stale func(flow) bool) error {
 	family := uint8(unix.AF_INET)
 	if v6 {
@@ -114,17 +114,17 @@ func (c *conntrack) forget(v6 bool, p datapath.Proto, port uint16, stale func(fl
 	filter.AddRtAttr(ctaFilterOrig, nl.Uint32Attr(by))
 	req.AddData(tuple)
 	req.AddData(filter)
-	var doomed [][]byte
+	var deleting [][]byte
 	err := req.ExecuteIter(unix.NETLINK_NETFILTER, 0, func(m []byte) bool {
 		if orig, w, ok := parseFlow(m, p); ok && stale(w) {
-			doomed = append(doomed, append([]byte(nil), orig...))
+			deleting = append(deleting, append([]byte(nil), orig...))
 		}
 		return true
 	})
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) { // flows came or went during the dump, but the wanted ones did not change
 		return err
 	}
-	for _, orig := range doomed {
+	for _, orig := range deleting {
 		req := c.request(ctDelete, unix.NLM_F_ACK, family)
 		req.AddData(nl.NewRtAttr(ctaTupleOrig|unix.NLA_F_NESTED, orig))
 		if _, err := req.Execute(unix.NETLINK_NETFILTER, 0); err != nil && !errors.Is(err, unix.ENOENT) {

@@ -4,9 +4,10 @@
 // tracked connections of published ports, and queries about the host. Each kernel interface has its
 // own package below this one: rtnl for links, their addresses and routes; neigh for forwarding and
 // neighbor entries; sysctl for settings; nft for the tables and the hook in other programs' chains;
-// netdev for the shortcuts past bridges; wireguard for the keys of encrypted networks; ports for held
-// sockets and their proxy; lan for frames. Package look is for commands on the host only. In this
-// module, only internal/dhcp also talks to the kernel, through one socket.
+// netdev for shortcuts, service addresses, return paths and markers; wireguard and xfrm for the keys
+// of encrypted networks; ports for held sockets and their proxy; lan for probes, announcements and
+// heartbeats; rtsock, udp and origin for socket details. Packages look and survey serve only commands
+// on the host. In this module, only internal/dhcp also talks to the kernel, through one socket.
 //
 // It knows no records, networks or containers. It never enters a container's namespace, never
 // changes a link without weft's group or a bridge marked Existing, and never turns forwarding off.
@@ -24,5 +25,5 @@
 // [Kernel.Remove], [Kernel.Owned] and [Kernel.Reserve] change and read the state. [Kernel.InUse],
 // [Kernel.DefaultRoute], [Kernel.Underlay], [Kernel.Link] and [Kernel.Probe] answer questions about
 // the host and its LAN. [Kernel.Announce] sends announcements to the LAN. [Kernel.Encrypt] sets up
-// what encrypted networks share.
+// WireGuard for encrypted networks, and [Kernel.Protect] IPsec.
 package kernel

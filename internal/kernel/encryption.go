@@ -10,9 +10,9 @@ import (
 	"github.com/weftnet/weft/internal/kernel/rtnl"
 )
 
-// Encrypt makes the instance's WireGuard device equal to c, with its address inside the tunnels and the routes to its
-// peers, or removes it if c has no port. It returns a line for each change. After an error, the next call continues. The
-// first call opens a socket in the calling thread's network namespace.
+// Encrypt makes the instance's WireGuard device match c, including its inner address and the routes to its peers.
+// If c has no port, it removes the device. It returns a line for each change. After an error, the next call
+// completes the work. The first call opens a socket in the calling thread's network namespace.
 func (k *Kernel) Encrypt(ctx context.Context, c datapath.Cipher) ([]string, error) {
 	var d datapath.Done
 	name := k.cipher.Name
@@ -34,15 +34,15 @@ func (k *Kernel) Encrypt(ctx context.Context, c datapath.Cipher) ([]string, erro
 	return d.Lines, err
 }
 
-// CipherPeers returns what the kernel knows of the hosts to which this one encrypts.
+// CipherPeers returns the kernel's state of each WireGuard peer.
 func (k *Kernel) CipherPeers() ([]datapath.CipherState, error) { return k.cipher.Peers() }
 
-// Knock sends an empty packet to each of these peers. Those with an Endpoint get their packets there from now on.
+// Knock sends a WireGuard keepalive to each peer. If a peer has an Endpoint, Knock sets that first.
 func (k *Kernel) Knock(peers []datapath.CipherPeer) error { return k.cipher.Knock(peers) }
 
-// Protect makes the instance's XFRM interface, and the states and policies of IPsec that belong to it, equal to c, or
-// removes them if c has no Inside address. It returns a line for each change. A kernel that cannot encrypt gets none of
-// them. After an error, the next call continues.
+// Protect makes the instance's XFRM interface and its IPsec states and policies match c. If c has no Inside
+// address, it removes them. It returns a line for each change. If the kernel does not support ESP, it creates
+// nothing. After an error, the next call completes the work.
 func (k *Kernel) Protect(ctx context.Context, c datapath.IPsec) ([]string, error) {
 	var d datapath.Done
 	name := k.instance.IPsec()
@@ -51,7 +51,7 @@ func (k *Kernel) Protect(ctx context.Context, c datapath.IPsec) ([]string, error
 		if absent != nil && !k.ipsec.Used() {
 			return nil, nil
 		}
-		// The interface last: it shows the next process that there may be states.
+		// Remove the interface last: it tells the next process that states may be left.
 		err := k.ipsec.Set(ctx, c, &d)
 		if err == nil {
 			err = k.links.RemoveCipher(ctx, name, rtnl.KindXFRM)
@@ -70,7 +70,7 @@ func (k *Kernel) Protect(ctx context.Context, c datapath.IPsec) ([]string, error
 	if err := k.links.Cipher(ctx, link, func() error { return nil }, &d); err != nil {
 		return d.Lines, err
 	}
-	// One host that cannot be reached must not keep the others from it.
+	// Set the routes even after an error: one failed peer must not affect the others.
 	err := k.ipsec.Set(ctx, c, &d)
 	inside := make([]netip.Addr, len(c.Peers))
 	for i, p := range c.Peers {
@@ -80,7 +80,7 @@ func (k *Kernel) Protect(ctx context.Context, c datapath.IPsec) ([]string, error
 	return d.Lines, err
 }
 
-// Associations returns the states of IPsec that belong to the XFRM interface.
+// Associations returns the IPsec states (SAs) of the XFRM interface.
 func (k *Kernel) Associations(ctx context.Context) ([]datapath.SAState, error) {
 	return k.ipsec.States(ctx)
 }

@@ -10,11 +10,11 @@ import (
 
 // Heartbeat exchanges heartbeats until ctx ends.
 func (k *Kernel) Heartbeat(ctx context.Context, h datapath.Heartbeat) error {
-	return k.lan.Heartbeat(ctx, h, k.tunnelNumbers)
+	return k.lan.Heartbeat(ctx, h, k.tunnelIndexes)
 }
 
-// tunnelNumbers returns the indexes of the links that exist.
-func (k *Kernel) tunnelNumbers(names []string) (map[int]string, error) {
+// tunnelIndexes returns the indexes of the links that exist.
+func (k *Kernel) tunnelIndexes(names []string) (map[int]string, error) {
 	list := map[int]string{}
 	for _, name := range names {
 		index, err := k.links.Index(name)

@@ -53,7 +53,8 @@ func (k *Kernel) InUse(ctx context.Context) ([]netip.Prefix, error) {
 	return slices.Compact(out), nil
 }
 
-// occupies returns false for prefixes that every interface has and that conflict with none.
+// occupies reports whether a prefix can conflict with a subnet. Multicast and IPv6 link-local prefixes, which every
+// interface has, cannot.
 func occupies(p netip.Prefix) bool {
 	a := p.Addr()
 	return !a.IsMulticast() && (a.Is4() || !a.IsLinkLocalUnicast())
@@ -100,7 +101,7 @@ func (k *Kernel) DefaultRoute(ctx context.Context) (link string, mtu int, err er
 	if err != nil {
 		return "", 0, err
 	}
-	best := wayOut(routes)
+	best := bestDefaultRoute(routes)
 	if best == nil {
 		return "", datapath.DefaultMTU, nil
 	}
@@ -121,9 +122,9 @@ func (k *Kernel) DefaultRoute(ctx context.Context) (link string, mtu int, err er
 	return link, cmp.Or(mtu, datapath.DefaultMTU), nil
 }
 
-// wayOut returns the default route with the lowest metric, IPv4 before IPv6, or nil if there is
+// bestDefaultRoute returns the default route with the lowest metric, IPv4 before IPv6, or nil if there is
 // none.
-func wayOut(routes []rtnl.RouteEntry) *rtnl.RouteEntry {
+func bestDefaultRoute(routes []rtnl.RouteEntry) *rtnl.RouteEntry {
 	var best *rtnl.RouteEntry
 	for i := range routes {
 		r := &routes[i]
@@ -145,7 +146,7 @@ func (k *Kernel) Addressed(ctx context.Context, in ...netip.Prefix) (map[string]
 	if err != nil {
 		return nil, err
 	}
-	all, err := k.having(ctx, addrs, in)
+	all, err := k.linksInSubnets(ctx, addrs, in)
 	if err != nil {
 		return nil, err
 	}
@@ -160,8 +161,8 @@ func (k *Kernel) Addressed(ctx context.Context, in ...netip.Prefix) (map[string]
 	return out, nil
 }
 
-// Local reports whether an address is in a subnet of this host, including those of weft's networks, and whether it is an
-// address of the host itself.
+// Local reports whether an address is in a subnet of this host, including weft's networks (near), and whether it
+// belongs to the host itself (own).
 func (k *Kernel) Local(ctx context.Context, a netip.Addr) (near, own bool, err error) {
 	addrs, err := k.links.AddressesOf(ctx)
 	for _, list := range addrs {
@@ -172,9 +173,9 @@ func (k *Kernel) Local(ctx context.Context, a netip.Addr) (near, own bool, err e
 	return near, own, err
 }
 
-// having removes the addresses whose subnet overlaps none of in, and returns the links that have
-// others. Without in, it removes none and returns all links.
-func (k *Kernel) having(ctx context.Context, addrs map[int][]netip.Prefix, in []netip.Prefix) ([]rtnl.Link, error) {
+// linksInSubnets removes from addrs the addresses whose subnet overlaps none of in, and returns the links that
+// still have an address. If in is empty, it removes none and returns all links.
+func (k *Kernel) linksInSubnets(ctx context.Context, addrs map[int][]netip.Prefix, in []netip.Prefix) ([]rtnl.Link, error) {
 	if len(in) == 0 {
 		all, err := k.links.List(ctx)
 		if err != nil {
@@ -276,6 +277,6 @@ func (k *Kernel) Present(name string) (bool, error) {
 	return err == nil, err
 }
 
-// Settle waits until no other macvlan on the same parent has this one's MAC address. One in a
-// vanishing namespace keeps it for a moment.
+// Settle waits until no other macvlan on the same parent has this one's MAC address. A macvlan in a namespace that
+// is being deleted keeps its address for a moment.
 func (k *Kernel) Settle(ctx context.Context, name string) error { return k.links.Settle(ctx, name) }

@@ -41,12 +41,12 @@ func Acquire(ctx context.Context, log logrus.FieldLogger, name, about string) (*
 	if err != nil {
 		return nil, err
 	}
-	// The group, not the name: it must not be shared.
+	// Lock the link group rather than the name: two names with the same hash must not run together.
 	path := fmt.Sprintf("@weft/instance/%08x", in.Group)
 	for last := false; ; last = true {
 		l, err := (&net.ListenConfig{}).Listen(ctx, "unix", path)
 		if err == nil {
-			go tell(l, about)
+			go serveDescription(l, about)
 			return &Lock{l}, nil
 		}
 		if !errors.Is(err, unix.EADDRINUSE) {
@@ -67,8 +67,8 @@ func Acquire(ctx context.Context, log logrus.FieldLogger, name, about string) (*
 // ErrRuns is wrapped if another process of the instance is running.
 var ErrRuns = errors.New("runs already on this host")
 
-// tell sends the description of this process to everyone who connects.
-func tell(l net.Listener, about string) {
+// serveDescription sends the description of this process to everyone who connects.
+func serveDescription(l net.Listener, about string) {
 	for {
 		c, err := l.Accept()
 		if err != nil {
@@ -83,8 +83,8 @@ func tell(l net.Listener, about string) {
 // lockAnswer limits the wait for the holder's description.
 const lockAnswer = time.Second
 
-// holderOf describes the process that holds a lock. answers is false if it says nothing about
-// itself, root if it runs as neither root nor weft's own user.
+// holderOf describes the process that holds a lock. answers reports whether it sent a description, and root whether
+// it runs as root or as weft's own user.
 func holderOf(ctx context.Context, path string) (holder string, answers, root bool) {
 	ctx, cancel := context.WithTimeout(ctx, lockAnswer)
 	defer cancel()

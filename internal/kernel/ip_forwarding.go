@@ -10,9 +10,9 @@ import (
 	"github.com/weftnet/weft/internal/kernel/sysctl"
 )
 
-// ensureForwarding turns on forwarding if it is off. A host that did not forward must not become a
-// router for its neighbors, so the guard comes first. If forwarding was on already, someone wanted
-// it. If the guard was lifted since, ensureForwarding restores it.
+// ensureForwarding turns on IP forwarding if it is off. A host that did not forward must not become a router for
+// its neighbors, so it first sets the guard: firewall rules that forward only for containers. If forwarding was on
+// already, the administrator wanted it, and there is no guard. A lifted guard is restored.
 func (k *Kernel) ensureForwarding(ctx context.Context, want4, want6 bool, d *datapath.Done) (err error) {
 	if !want4 && !want6 {
 		return nil
@@ -74,7 +74,7 @@ func (k *Kernel) ensureForwarding(ctx context.Context, want4, want6 bool, d *dat
 	return nil
 }
 
-// off reports whether a switch is wanted but off.
+// off reports whether a sysctl is wanted but off.
 func (k *Kernel) off(want bool, name string) (bool, error) {
 	if !want {
 		return false, nil
@@ -109,7 +109,7 @@ func (k *Kernel) LiftGuard(ctx context.Context, needed func() (v4, v6 bool)) err
 		return nil
 	}
 	if err := k.firewall.SetFamilies(ctx, ruleset.SetLifted, want4, want6); err != nil {
-		return fmt.Errorf("lift the guard of forwarding: %w", err)
+		return fmt.Errorf("lift the forwarding guard: %w", err)
 	}
 	return nil
 }

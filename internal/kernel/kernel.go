@@ -33,8 +33,8 @@ type Config struct {
 	Instance string // empty means DefaultInstance
 	// Unguarded lets the host forward for everyone if weft turns on forwarding.
 	Unguarded bool
-	// Admits reports whether the policies let a client, which is not this host, connect to a container. By default, they do.
-	// It is called while Exchange runs, too.
+	// Admits reports whether the policies let a client other than this host connect to a container. If it is nil,
+	// all clients may. It may be called while Exchange runs.
 	Admits func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) bool
 	Log    logrus.FieldLogger
 }
@@ -65,8 +65,8 @@ type Kernel struct {
 	damaged   chan struct{} // capacity 1; see Watch
 	moved     chan struct{} // capacity 1; see Watch
 
-	listening        atomic.Bool   // Watch hears of changes of links
-	moves, movesSeen atomic.Uint64 // changes that Moved reports, and those before the last refreshUplinks
+	listening        atomic.Bool   // Watch receives link notifications
+	moves, movesSeen atomic.Uint64 // changes reported by Moved: in total, and at the last refreshUplinks
 
 	mu      sync.Mutex // held while forwarding is switched on, or its guard or uplinks change
 	uplinks []string   // those set in the firewall
@@ -151,13 +151,13 @@ func (k *Kernel) Ensure(ctx context.Context, s datapath.State) ([]string, error)
 	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
 	if e := k.undo(undo, d); e != nil {
-		err = fmt.Errorf("%w (and cleaning up after it: %w)", err, e)
+		err = fmt.Errorf("%w (cleanup failed too: %w)", err, e)
 	}
 	return nil, err
 }
 
 func (k *Kernel) ensure(ctx context.Context, s datapath.State, d *datapath.Done) error {
-	ports, rules := split(s.Elements)
+	ports, rules := splitElements(s.Elements)
 	if err := k.ensureElements(ctx, rules, d); err != nil {
 		return err
 	}
@@ -187,10 +187,10 @@ func (k *Kernel) ensure(ctx context.Context, s datapath.State, d *datapath.Done)
 	if err := k.sockets.Ensure(ctx, s.Sockets, d); err != nil {
 		return err
 	}
-	// Without a way back, a client had better be refused.
-	elsewhere := func(e datapath.Element) bool { return e.Set == datapath.SetElsewhere }
-	if slices.ContainsFunc(ports, elsewhere) && !k.returns.Usable() {
-		ports = slices.DeleteFunc(ports, elsewhere)
+	// Without return paths, refuse clients of remote containers: they would get no reply.
+	remote := func(e datapath.Element) bool { return e.Set == datapath.SetElsewhere }
+	if slices.ContainsFunc(ports, remote) && !k.returns.Usable() {
+		ports = slices.DeleteFunc(ports, remote)
 	}
 	if err := k.ensureElements(ctx, ports, d); err != nil {
 		return err
@@ -215,8 +215,8 @@ func (k *Kernel) undo(ctx context.Context, d datapath.Done) error {
 	return err
 }
 
-// split separates elements that open a host port from those that describe and protect networks.
-func split(all []datapath.Element) (ports, rules []datapath.Element) {
+// splitElements separates elements that open a host port from those that describe and protect networks.
+func splitElements(all []datapath.Element) (ports, rules []datapath.Element) {
 	for _, e := range all {
 		switch e.Set {
 		case datapath.SetPublished, datapath.SetExposed, datapath.SetTrusted, datapath.SetElsewhere, datapath.SetRelay:
@@ -260,7 +260,7 @@ func (k *Kernel) ensureElements(ctx context.Context, list []datapath.Element, d 
 // without weft's group unchanged, except sub-interfaces that were in containers. Forwarding stays
 // on.
 func (k *Kernel) Remove(ctx context.Context, s datapath.State) error {
-	ports, rules := split(s.Elements)
+	ports, rules := splitElements(s.Elements)
 	var errs []error
 	if len(ports) > 0 {
 		errs = append(errs, k.firewall.Remove(ctx, ports))
@@ -288,19 +288,18 @@ func (k *Kernel) forgetRestored(els []datapath.Element) {
 	k.flows.forget(context.Background(), els, nil, only(els, func(e datapath.Element) bool { return e.Set == datapath.SetElsewhere })...) //nolint:forbidigo // it outlives every call that may build the table
 }
 
-// Renew replaces firewall tables of another version. They get the elements of s with the change, so that no
-// packet meets today's rules without them.
+// Renew replaces firewall tables of another version. It adds the elements of s in the same transaction, so that no
+// packet passes the new rules without them.
 func (k *Kernel) Renew(ctx context.Context, s datapath.State) error {
 	return k.firewall.Renew(ctx, s.Elements)
 }
 
-// Kept returns the elements that the next change of the firewall tables keeps, though these may be damaged or of another
-// version.
+// Kept returns the elements that the next change of the firewall tables will keep, even if the tables are damaged
+// or of another version.
 func (k *Kernel) Kept(ctx context.Context) ([]datapath.Element, error) { return k.firewall.Kept(ctx) }
 
-// Owned reads back all objects that carry weft's mark, and the state of the switches. It returns
-// held ports only after Ensure has adopted them, so that a reservation in progress is not mistaken
-// for a leak.
+// Owned reads back all objects that carry weft's mark, and the state of IP forwarding and of the hook. It returns
+// held ports only after Ensure has adopted them, so that a reservation in progress is not mistaken for a leak.
 func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	var s datapath.State
 	moves := k.moves.Load()

@@ -10,12 +10,12 @@ import (
 	"github.com/weftnet/weft/internal/kernel/lan"
 )
 
-// Probe reports whether a station on a link's LAN has an address or is probing for it to take it.
-// The link is a bridge, or the parent of macvlan or ipvlan networks. An address of this host on any
-// link counts as taken. If no station answers, Probe takes about 300 ms.
+// Probe reports whether a device on a link's LAN uses an address or is probing for it. The link is a bridge, or the
+// parent of macvlan or ipvlan networks. An address of this host on any link counts as taken. If no device answers,
+// Probe takes about 300 ms.
 //
-// It does not find containers on the same parent on this host: the parent's frames never reach its
-// sub-interfaces. A link that is down, has no carrier or does not use ARP leads to no station.
+// It does not find containers on the same parent on this host: the parent's frames never reach its sub-interfaces.
+// On a link that is down, has no carrier or does not use ARP, it finds no device.
 func (k *Kernel) Probe(ctx context.Context, link string, a netip.Addr) (holder datapath.MAC, taken bool, err error) {
 	a = a.Unmap().WithZone("")
 	holder, taken, err = k.probe(ctx, link, a)
@@ -37,7 +37,7 @@ func (k *Kernel) probe(ctx context.Context, link string, a netip.Addr) (datapath
 		return datapath.MAC{}, false, err
 	}
 	// The host does not receive its own probe.
-	if mac, have, err := k.holder(ctx, a); have || err != nil {
+	if mac, have, err := k.ownAddress(ctx, a); have || err != nil {
 		return mac, have, err
 	}
 	if yes, err := k.links.Connected(link); !yes || err != nil {
@@ -46,9 +46,9 @@ func (k *Kernel) probe(ctx context.Context, link string, a netip.Addr) (datapath
 	return lan.Probe(ctx, index, a)
 }
 
-// holder looks for an address among the host's own. Unlike addressesOf, it includes the kernel's
-// link-local addresses.
-func (k *Kernel) holder(ctx context.Context, a netip.Addr) (datapath.MAC, bool, error) {
+// ownAddress reports whether the host itself has an address, and returns the MAC address of that link. Unlike
+// AddressesOf, it includes IPv6 link-local addresses.
+func (k *Kernel) ownAddress(ctx context.Context, a netip.Addr) (datapath.MAC, bool, error) {
 	list, err := k.links.EveryAddress(ctx, 0)
 	if err != nil {
 		return datapath.MAC{}, false, err
@@ -71,9 +71,9 @@ func (k *Kernel) holder(ctx context.Context, a netip.Addr) (datapath.MAC, bool, 
 	return datapath.MAC{}, false, nil
 }
 
-// Announce tells the stations on a link, and this host itself, that one of them has an address. It
+// Announce tells the devices on a link, and this host itself, that one of them has an address. It
 // sends one unsolicited frame: an ARP announcement (RFC 5227, section 3) or an unsolicited
-// neighbor advertisement (RFC 4861, section 7.2.6). Stations that have another MAC address for it
+// neighbor advertisement (RFC 4861, section 7.2.6). Devices that have another MAC address for it
 // correct their entry. The zero MAC means that of the link. Announce returns at once, and does not
 // repeat a lost frame.
 //

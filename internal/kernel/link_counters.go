@@ -17,28 +17,28 @@ import (
 func (k *Kernel) Traffic(each func(link string, t datapath.Traffic)) error {
 	f, err := os.Open("/proc/thread-self/net/dev")
 	if err != nil {
-		return fmt.Errorf("read the counters of links: %w", err)
+		return fmt.Errorf("read link counters: %w", err)
 	}
 	defer func() { _ = f.Close() }()
 	lines := bufio.NewScanner(f)
 	for n := 0; lines.Scan(); n++ {
-		if n < 2 { // the title
+		if n < 2 { // header lines
 			continue
 		}
 		link, t, err := parseTraffic(lines.Bytes())
 		if err != nil {
-			return fmt.Errorf("read the counters of links: %w", err)
+			return fmt.Errorf("read link counters: %w", err)
 		}
 		each(link, t)
 	}
 	if err := lines.Err(); err != nil {
-		return fmt.Errorf("read the counters of links: %w", err)
+		return fmt.Errorf("read link counters: %w", err)
 	}
 	return nil
 }
 
-// parseTraffic parses a line of /proc/net/dev: the link's name, eight counters of what it received
-// and eight of what it sent, which begin with bytes, packets, errors and drops.
+// parseTraffic parses a line of /proc/net/dev: the link's name, eight receive counters and eight transmit counters.
+// Each group begins with bytes, packets, errors and drops.
 func parseTraffic(line []byte) (string, datapath.Traffic, error) {
 	name, rest, ok := bytes.Cut(line, []byte(":"))
 	var n [12]uint64

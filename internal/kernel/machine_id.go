@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// noUUIDs has the UUIDs of boards whose maker set none.
-var noUUIDs = []string{"03000200-0400-0500-0006-000700080009", "12345678-1234-5678-90ab-cddeefaabbcc"}
+// placeholderUUIDs has the UUIDs of boards whose vendor set none.
+var placeholderUUIDs = []string{"03000200-0400-0500-0006-000700080009", "12345678-1234-5678-90ab-cddeefaabbcc"}
 
 // Machine returns what distinguishes this machine from its clones: the UUID from the firmware or
 // the hypervisor ("uuid …"), and the MAC addresses of its network cards ("mac …"). A copy of the
@@ -25,7 +25,7 @@ func machine(sys fs.FS) (facts []string) {
 		return strings.ToLower(strings.TrimSpace(string(b)))
 	}
 	uuid := read("class/dmi/id/product_uuid")
-	if len(uuid) == 36 && !slices.Contains(noUUIDs, uuid) && len(strings.Trim(strings.ReplaceAll(uuid, "-", ""), uuid[:1])) > 0 {
+	if len(uuid) == 36 && !slices.Contains(placeholderUUIDs, uuid) && len(strings.Trim(strings.ReplaceAll(uuid, "-", ""), uuid[:1])) > 0 {
 		facts = append(facts, "uuid "+uuid)
 	}
 	cards, _ := fs.Glob(sys, "class/net/*") // the pattern is valid

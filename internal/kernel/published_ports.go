@@ -16,29 +16,29 @@ func (k *Kernel) Reserve(ctx context.Context, r datapath.PortRequest) (uint16, e
 	return k.sockets.Reserve(ctx, r)
 }
 
-// Enter lets in a connection that the plugin passes on; see [ports.Sockets.Enter].
+// Enter counts a connection that the plugin forwards against the proxies' limits; see [ports.Sockets.Enter].
 func (k *Kernel) Enter(client netip.Addr, ofPort *int, end func()) (leave func(), ok bool) {
 	return k.sockets.Enter(client, ofPort, end)
 }
 
-// ReturnsAnswers reports whether the kernel can send answers back to the host through which a client came.
+// ReturnsAnswers reports whether the kernel supports return paths; see [datapath.ReturnPath].
 func (k *Kernel) ReturnsAnswers() bool { return k.returns.Usable() }
 
 // Busy reports whether a socket of the host accepts IPv4 packets to a port, weft's included.
 func (k *Kernel) Busy(proto datapath.Proto, port uint16) bool {
 	busy, err := ports.Busy(proto, port)
 	if err != nil {
-		k.log.WithError(err).Debug("nobody knows whether a port is in use")
+		k.log.WithError(err).Debug("could not check whether the port is in use")
 	}
 	return busy
 }
 
-// Beside returns the address at which a program of the host uses a UDP port that tunnels could use as well, because the
-// program has the other IP family alone.
+// Beside returns the address of a socket that uses a UDP port only in the other IP family. A tunnel could bind the
+// same port without an error.
 func (k *Kernel) Beside(port uint16, v6 bool) (netip.Addr, bool) {
 	at, ok, err := ports.Beside(port, v6)
 	if err != nil {
-		k.log.WithError(err).Debug("nobody knows whether a port is in use")
+		k.log.WithError(err).Debug("could not check whether the port is in use")
 	}
 	return at, ok
 }

@@ -23,7 +23,7 @@ func (k *Kernel) Underlay(ctx context.Context, want string, peers ...netip.Addr)
 		return datapath.Underlay{}, fmt.Errorf("list links: %w", err)
 	}
 	if want == "" {
-		u, ok, err := k.toward(ctx, all, peers)
+		u, ok, err := k.underlayToPeers(ctx, all, peers)
 		if ok || err != nil {
 			return u, err
 		}
@@ -32,7 +32,7 @@ func (k *Kernel) Underlay(ctx context.Context, want string, peers ...netip.Addr)
 	if a, err := netip.ParseAddr(want); err == nil {
 		return k.underlayOf(ctx, all, a.Unmap())
 	}
-	addrs, err := k.lasting(ctx)
+	addrs, err := k.stableAddresses(ctx)
 	if err != nil {
 		return datapath.Underlay{}, err
 	}
@@ -56,10 +56,10 @@ func (k *Kernel) Underlay(ctx context.Context, want string, peers ...netip.Addr)
 	return datapath.Underlay{Addr: list[0].Addr(), Link: want, MTU: own.MTU, Net: list[0].Masked(), Dead: !own.Running}, nil
 }
 
-// toward returns the underlay that leads to the first peer with a route. The list may include this
-// host itself, because it may be the same on all hosts.
-func (k *Kernel) toward(ctx context.Context, all []rtnl.Link, peers []netip.Addr) (u datapath.Underlay, ok bool, err error) {
-	addrs, err := k.lasting(ctx)
+// underlayToPeers returns the underlay that leads to the first peer with a route. The list may include this host
+// itself, because it may be the same on all hosts.
+func (k *Kernel) underlayToPeers(ctx context.Context, all []rtnl.Link, peers []netip.Addr) (u datapath.Underlay, ok bool, err error) {
+	addrs, err := k.stableAddresses(ctx)
 	if err != nil {
 		return u, false, err
 	}
@@ -102,11 +102,11 @@ func (k *Kernel) defaultUnderlay(ctx context.Context, all []rtnl.Link) (datapath
 	if err != nil {
 		return datapath.Underlay{}, err
 	}
-	addrs, err := k.lasting(ctx)
+	addrs, err := k.stableAddresses(ctx)
 	if err != nil {
 		return datapath.Underlay{}, err
 	}
-	best := wayOut(routes)
+	best := bestDefaultRoute(routes)
 	if best == nil {
 		return datapath.Underlay{}, fmt.Errorf("underlay: this host has no default route, and none to PEERS; set UNDERLAY to an interface or an address of it, one of %s", underlays(all, addrs))
 	}
@@ -145,13 +145,13 @@ func (k *Kernel) underlayOf(ctx context.Context, all []rtnl.Link, a netip.Addr) 
 		}
 		return datapath.Underlay{Addr: a, Link: own.Name, MTU: own.MTU, Net: subnet, Dead: !own.Running}, nil
 	}
-	usable, err := k.lasting(ctx)
+	usable, err := k.stableAddresses(ctx)
 	return datapath.Underlay{}, errors.Join(err, fmt.Errorf("setting UNDERLAY: this host does not have the address %s; set it to one of %s", a, underlays(all, usable)))
 }
 
-// lasting returns the addresses by which other hosts can know this one: global ones that are
-// neither temporary (privacy extensions) nor secondary. Both have the same flag.
-func (k *Kernel) lasting(ctx context.Context) (map[int][]netip.Prefix, error) {
+// stableAddresses returns the addresses at which other hosts can reach this one: usable global ones that are
+// neither temporary (privacy extensions) nor secondary. The kernel has one flag for both.
+func (k *Kernel) stableAddresses(ctx context.Context) (map[int][]netip.Prefix, error) {
 	const not = unix.IFA_F_SECONDARY | unix.IFA_F_DEPRECATED | unix.IFA_F_TENTATIVE | unix.IFA_F_DADFAILED
 	return k.links.AddressesWith(ctx, 0, func(a rtnl.Address) bool { return a.Scope == unix.RT_SCOPE_UNIVERSE && a.Flags&not == 0 })
 }

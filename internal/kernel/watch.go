@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// listenAgain is the wait before listening again.
+// listenAgain is the wait before subscribing to notifications again after an error.
 const listenAgain = 5 * time.Second
 
 // Damaged receives a value when another program removed something that networks need: rules of
@@ -18,9 +18,9 @@ func (k *Kernel) Damaged() <-chan struct{} { return k.damaged }
 // reach it at another address. One value may stand for several changes.
 func (k *Kernel) Moved() <-chan struct{} { return k.moved }
 
-// Watch listens to the kernel's notifications until ctx ends. For other changes, such as those of
-// routes, sysctls and iptables-legacy, there are none, or none that distinguish weft's objects from
-// others.
+// Watch listens to the kernel's notifications about links, addresses and nftables until ctx ends. It does not see
+// changes to routes, sysctls and iptables-legacy: the kernel sends no notifications for them, or none that
+// distinguish weft's objects from others.
 func (k *Kernel) Watch(ctx context.Context) error {
 	var both sync.WaitGroup
 	links := func(ctx context.Context, damaged func()) error {
@@ -39,10 +39,10 @@ func (k *Kernel) Watch(ctx context.Context) error {
 }
 
 func (k *Kernel) listen(ctx context.Context, what string, watch func(context.Context, func()) error) {
-	for said := false; ctx.Err() == nil; {
+	for logged := false; ctx.Err() == nil; {
 		err := watch(ctx, func() { wake(k.damaged) })
-		if err != nil && !said {
-			said = true
+		if err != nil && !logged {
+			logged = true
 			k.log.WithError(err).Warnf("no notifications about changes of %s: repairs take up to 30 s", what)
 		}
 		select {

@@ -27,8 +27,8 @@ func Open() (*Socket, error) {
 // Close closes the Socket.
 func (s *Socket) Close() { _ = unix.Close(s.fd) }
 
-// Announce tells the stations on a link that one of them has an address. It does not repeat a lost
-// frame.
+// Announce sends a gratuitous ARP or an unsolicited neighbor advertisement for an address on a link. It does not
+// repeat a lost frame.
 func (s *Socket) Announce(index int, a netip.Addr, mac datapath.MAC) error {
 	to := unix.SockaddrLinklayer{Ifindex: index, Halen: 6}
 	err := unix.Sendto(s.fd, announcement(a, mac), 0, &to)
@@ -38,8 +38,7 @@ func (s *Socket) Announce(index int, a netip.Addr, mac datapath.MAC) error {
 	return err
 }
 
-// announcement returns the whole frame. Its source is the announced station, so that switches learn
-// where that is.
+// announcement returns the whole frame. Its source is the announced MAC address, so that switches learn its port.
 func announcement(a netip.Addr, mac datapath.MAC) []byte {
 	if a.Is4() {
 		b := arpProbe(mac, a)

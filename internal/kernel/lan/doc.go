@@ -1,4 +1,4 @@
-// Package lan exchanges frames with the stations on a link: probes (ARP and neighbor discovery),
+// Package lan exchanges frames with the devices on a link: probes (ARP and neighbor discovery),
 // announcements, heartbeats through tunnels, and probes of the paths that tunnels take.
 //
 // It owns its sockets, and no state.

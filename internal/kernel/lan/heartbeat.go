@@ -16,11 +16,11 @@ import (
 const (
 	// heartbeatType is reserved for local experiments (IEEE 802, 9.2.3).
 	heartbeatType = 0x88b5
-	// mostHeartbeat is a size that every tunnel can carry.
-	mostHeartbeat = 1200 // bytes
-	// mostTunnels limits the tunnels that weft listens to, because a filter has a limited
+	// maxHeartbeat is a message size that every tunnel can carry.
+	maxHeartbeat = 1200 // bytes
+	// maxTunnels limits the tunnels that weft listens to, because a filter has a limited
 	// number of jumps.
-	mostTunnels = 250
+	maxTunnels = 250
 )
 
 // nearestBridge is an address whose frames no bridge forwards (IEEE 802.1Q, table 8-1). A frame for
@@ -28,31 +28,30 @@ const (
 // into no tunnel.
 var nearestBridge = datapath.MAC{0x01, 0x80, 0xc2, 0, 0, 0x0e}
 
-// Heartbeat exchanges heartbeats until ctx ends. numbers returns the links of the tunnels that
-// exist.
-func (s *Socket) Heartbeat(ctx context.Context, h datapath.Heartbeat, numbers func([]string) (map[int]string, error)) error {
-	ear, err := newStethoscope()
+// Heartbeat exchanges heartbeats until ctx ends. indexes maps link indexes to names, for those tunnels that exist.
+func (s *Socket) Heartbeat(ctx context.Context, h datapath.Heartbeat, indexes func([]string) (map[int]string, error)) error {
+	rx, err := newReceiver()
 	if err != nil {
 		return err
 	}
-	defer func() { _ = ear.file.Close() }()
-	stop := context.AfterFunc(ctx, func() { _ = ear.file.SetReadDeadline(time.Now()) })
+	defer func() { _ = rx.file.Close() }()
+	stop := context.AfterFunc(ctx, func() { _ = rx.file.SetReadDeadline(time.Now()) })
 	defer stop()
 	for ctx.Err() == nil {
 		names := h.Tunnels()
-		tunnels, err := numbers(names[:min(len(names), mostTunnels)])
+		tunnels, err := indexes(names[:min(len(names), maxTunnels)])
 		if err == nil {
-			err = ear.tune(tunnels)
+			err = rx.setFilter(tunnels)
 		}
 		if err != nil {
 			return err
 		}
 		for number, name := range tunnels {
-			s.speak(number, h.Say(name))
+			s.sendHeartbeat(number, h.Say(name))
 		}
-		if err := ear.hear(ctx, time.Now().Add(h.Every), func(number int, said []byte) {
+		if err := rx.receive(ctx, time.Now().Add(h.Every), func(number int, message []byte) {
 			if name, ok := tunnels[number]; ok {
-				h.Hear(name, said)
+				h.Hear(name, message)
 			}
 		}); err != nil {
 			return err
@@ -61,30 +60,30 @@ func (s *Socket) Heartbeat(ctx context.Context, h datapath.Heartbeat, numbers fu
 	return nil
 }
 
-// speak sends one frame. It does not repeat a lost one.
-func (s *Socket) speak(link int, said []byte) {
-	if len(said) == 0 || len(said) > mostHeartbeat {
+// sendHeartbeat sends one frame. It does not repeat a lost one.
+func (s *Socket) sendHeartbeat(link int, message []byte) {
+	if len(message) == 0 || len(message) > maxHeartbeat {
 		return
 	}
 	to := unix.SockaddrLinklayer{Ifindex: link, Halen: 6}
-	frame := ethernet(nearestBridge, datapath.MAC{2, 0, 0, 0, 0, 1}, heartbeatType, said)
+	frame := ethernet(nearestBridge, datapath.MAC{2, 0, 0, 0, 0, 1}, heartbeatType, message)
 	_ = unix.Sendto(s.fd, frame, unix.MSG_DONTWAIT, &to)
 }
 
-// stethoscope is a socket that receives heartbeats from tunnels. Other traffic of the host does not
+// receiver is a socket that receives heartbeats from tunnels. Other traffic of the host does not
 // wake it and costs nothing: the kernel selects the socket by the frame's type.
-type stethoscope struct {
-	file  *os.File
-	tuned []int
+type receiver struct {
+	file     *os.File
+	filtered []int
 }
 
-func newStethoscope() (_ *stethoscope, err error) {
+func newReceiver() (_ *receiver, err error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("heartbeat: open packet socket: %w", err)
 	}
-	s := &stethoscope{file: os.NewFile(uintptr(fd), "heartbeat"), tuned: []int{-1}}
-	if err = s.tune(nil); err == nil {
+	s := &receiver{file: os.NewFile(uintptr(fd), "heartbeat"), filtered: []int{-1}}
+	if err = s.setFilter(nil); err == nil {
 		err = unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: networkOrder(heartbeatType)})
 	}
 	if err != nil {
@@ -94,14 +93,14 @@ func newStethoscope() (_ *stethoscope, err error) {
 	return s, nil
 }
 
-// tune makes the socket receive only from these links: containers may send such frames too.
-func (s *stethoscope) tune(tunnels map[int]string) error {
+// setFilter makes the socket receive only from these links: containers may send such frames too.
+func (s *receiver) setFilter(tunnels map[int]string) error {
 	var links []int
 	for n := range tunnels {
 		links = append(links, n)
 	}
 	slices.Sort(links)
-	if slices.Equal(links, s.tuned) {
+	if slices.Equal(links, s.filtered) {
 		return nil
 	}
 	const ifindex = 0xffffffff&-0x1000 + 8 // SKF_AD_OFF + SKF_AD_IFINDEX
@@ -109,7 +108,7 @@ func (s *stethoscope) tune(tunnels map[int]string) error {
 	for i, n := range links {
 		filter = append(filter, unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: uint32(n), Jt: uint8(len(links) - i)})
 	}
-	filter = append(filter, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0}, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: mostHeartbeat})
+	filter = append(filter, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0}, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: maxHeartbeat})
 	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	err := s.control(func(fd int) error {
 		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &prog)
@@ -117,11 +116,11 @@ func (s *stethoscope) tune(tunnels map[int]string) error {
 	if err != nil {
 		return fmt.Errorf("heartbeat: filter packet socket: %w", err)
 	}
-	s.tuned = links
+	s.filtered = links
 	return nil
 }
 
-func (s *stethoscope) control(f func(fd int) error) error {
+func (s *receiver) control(f func(fd int) error) error {
 	conn, err := s.file.SyscallConn()
 	if err != nil {
 		return err
@@ -133,8 +132,8 @@ func (s *stethoscope) control(f func(fd int) error) error {
 	return ferr
 }
 
-// hear receives heartbeats until the given time, or until ctx ends.
-func (s *stethoscope) hear(ctx context.Context, until time.Time, got func(link int, said []byte)) error {
+// receive receives heartbeats until the given time, or until ctx ends.
+func (s *receiver) receive(ctx context.Context, until time.Time, got func(link int, message []byte)) error {
 	if err := s.file.SetReadDeadline(until); err != nil {
 		return fmt.Errorf("heartbeat: %w", err)
 	}
@@ -142,7 +141,7 @@ func (s *stethoscope) hear(ctx context.Context, until time.Time, got func(link i
 	if err != nil {
 		return fmt.Errorf("heartbeat: %w", err)
 	}
-	buf := make([]byte, mostHeartbeat)
+	buf := make([]byte, maxHeartbeat)
 	for ctx.Err() == nil {
 		var n int
 		var from unix.Sockaddr

@@ -14,14 +14,14 @@ const (
 	ipv4Len, udpLen = 20, 8
 	// vxlanFlags marks a valid VNI (RFC 7348, 5).
 	vxlanFlags = 0x08
-	// anyPort stands for the source port of a tunnel's packets, which differs by connection.
+	// anyPort is a placeholder for the source port of a tunnel's packets, which differs by flow.
 	anyPort = 49152
 )
 
-// SendWhole sends a message as Heartbeat does, but to one host, in an IP packet of size bytes that no router may split,
-// or a larger one if the message needs it. A packet that is larger than the MTU of the first link is lost like others.
-func SendWhole(p datapath.TunnelPath, size int, said []byte) error {
-	frame := ethernet(nearestBridge, datapath.MAC{2, 0, 0, 0, 0, 1}, heartbeatType, said)
+// SendWhole sends a heartbeat message to one host, in an IP packet that must not be fragmented. It pads the packet
+// to size bytes. A packet that exceeds the MTU of the first link is dropped without an error.
+func SendWhole(p datapath.TunnelPath, size int, message []byte) error {
+	frame := ethernet(nearestBridge, datapath.MAC{2, 0, 0, 0, 0, 1}, heartbeatType, message)
 	payload := append(vxlanHeader(p.VNI), frame...)
 	if room := size - ipLen(p.To) - udpLen - len(payload); room > 0 {
 		payload = append(payload, make([]byte, room)...)
@@ -50,11 +50,11 @@ func SendWhole(p datapath.TunnelPath, size int, said []byte) error {
 	return err
 }
 
-// LearnPath tells the kernel that packets of a tunnel to a host may have at most mtu bytes, as a router on the way would:
-// by an ICMP message (RFC 1191, 4; RFC 8201, 4), here from this host to itself. The kernel forgets it after ten minutes,
-// and has no other interface for this but routes, which are the user's. It ignores less than 552 bytes, with IPv6 1280.
+// LearnPath sets the path MTU of a tunnel to a host as a router would: it sends this host an ICMP "packet too big"
+// message (RFC 1191, 4; RFC 8201, 4). The only alternative is to change routes, which belong to the user. The
+// kernel forgets the value after ten minutes. It ignores less than 552 bytes, or 1280 for IPv6.
 func LearnPath(p datapath.TunnelPath, mtu int) error {
-	// The packet that was too large: its headers.
+	// The ICMP message quotes the headers of the packet that was too large.
 	udp := binary.BigEndian.AppendUint16(nil, anyPort)
 	udp = binary.BigEndian.AppendUint16(udp, p.Port)
 	udp = append(binary.BigEndian.AppendUint16(udp, uint16(mtu)), 0, 0)

@@ -14,41 +14,40 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// A container's start waits for a probe. Existing stations answer within about a millisecond. The
-// standards wait for seconds, for links that come up slowly. There are several probes, because a
-// frame may be lost.
+// A container's start waits for the probe, so it is short. Devices answer within about a millisecond; the standards
+// wait for seconds only because links may come up slowly. The probe is repeated because a frame may be lost.
 const (
 	probeTimes    = 3
 	probeInterval = 100 * time.Millisecond
 )
 
-// Probe reports whether a station on a link has an address or is probing for it to take it. A link
-// that has just gone down leads to no station.
+// Probe reports whether a device on a link uses an address or is probing for it. If the link has just gone down,
+// the address counts as free.
 func Probe(ctx context.Context, index int, a netip.Addr) (holder datapath.MAC, taken bool, err error) {
-	q, err := newAsker(index, a)
+	q, err := newProber(index, a)
 	if err != nil {
 		return datapath.MAC{}, false, err
 	}
 	defer func() { _ = q.file.Close() }()
-	holder, taken, err = q.ask(ctx)
+	holder, taken, err = q.probe(ctx)
 	if errors.Is(err, unix.ENETDOWN) {
 		return datapath.MAC{}, false, nil
 	}
 	return holder, taken, err
 }
 
-// asker is one probe, with its own socket.
-type asker struct {
-	addr     netip.Addr
-	own      datapath.MAC // of the link
-	question []byte
-	to       *unix.SockaddrLinklayer
-	file     *os.File // non-blocking: occupies no thread
-	conn     syscall.RawConn
+// prober is one probe, with its own socket.
+type prober struct {
+	addr    netip.Addr
+	own     datapath.MAC // of the link
+	request []byte
+	to      *unix.SockaddrLinklayer
+	file    *os.File // non-blocking: occupies no thread
+	conn    syscall.RawConn
 }
 
-// newAsker opens the socket in the calling thread's network namespace.
-func newAsker(index int, a netip.Addr) (_ *asker, err error) {
+// newProber opens the socket in the calling thread's network namespace.
+func newProber(index int, a netip.Addr) (_ *prober, err error) {
 	// Without a protocol, the socket receives nothing until it is bound. So it gets no frames
 	// from other links, or that the filter rejects. The kernel adds and removes the Ethernet
 	// header.
@@ -56,7 +55,7 @@ func newAsker(index int, a netip.Addr) (_ *asker, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open packet socket: %w", err)
 	}
-	q := &asker{addr: a, file: os.NewFile(uintptr(fd), "probe")}
+	q := &prober{addr: a, file: os.NewFile(uintptr(fd), "probe")}
 	defer func() {
 		if err != nil {
 			_ = q.file.Close()
@@ -69,7 +68,7 @@ func newAsker(index int, a netip.Addr) (_ *asker, err error) {
 	if a.Is6() {
 		b := a.As16()
 		proto, dst = unix.ETH_P_IPV6, datapath.MAC{0x33, 0x33, 0xff, b[13], b[14], b[15]}
-		if err := hearNeighbors(fd, index, dst); err != nil {
+		if err := filterNeighbors(fd, index, dst); err != nil {
 			return nil, err
 		}
 	}
@@ -83,16 +82,16 @@ func newAsker(index int, a netip.Addr) (_ *asker, err error) {
 		return nil, fmt.Errorf("read hardware address: %w", err)
 	}
 	if q.own = sourceOf(name); a.Is4() {
-		q.question = arpProbe(q.own, a)
+		q.request = arpProbe(q.own, a)
 	} else {
-		q.question = solicitation(a)
+		q.request = solicitation(a)
 	}
 	return q, nil
 }
 
-// hearNeighbors limits the socket to neighbor discovery, and makes the card receive the multicast
-// groups of answers and of other stations' probes.
-func hearNeighbors(fd, index int, solicited datapath.MAC) error {
+// filterNeighbors limits the socket to neighbor discovery, and joins the multicast groups to which answers and the
+// probes of other devices are sent.
+func filterNeighbors(fd, index int, solicited datapath.MAC) error {
 	const (
 		load  = unix.BPF_LD | unix.BPF_B | unix.BPF_ABS
 		equal = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
@@ -122,8 +121,8 @@ func hearNeighbors(fd, index int, solicited datapath.MAC) error {
 	return nil
 }
 
-// ask sends probes until there is an answer or the time is over.
-func (q *asker) ask(ctx context.Context) (datapath.MAC, bool, error) {
+// probe sends probes until there is an answer or the time is over.
+func (q *prober) probe(ctx context.Context) (datapath.MAC, bool, error) {
 	stop := context.AfterFunc(ctx, func() { _ = q.file.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	for range probeTimes {
@@ -150,9 +149,9 @@ func (q *asker) ask(ctx context.Context) (datapath.MAC, bool, error) {
 
 // send sends a probe. One dropped by a full queue, or by the other end of a veth pair, counts as
 // lost.
-func (q *asker) send() error {
+func (q *prober) send() error {
 	var err error
-	if e := q.conn.Control(func(fd uintptr) { err = unix.Sendto(int(fd), q.question, 0, q.to) }); e != nil {
+	if e := q.conn.Control(func(fd uintptr) { err = unix.Sendto(int(fd), q.request, 0, q.to) }); e != nil {
 		return e
 	}
 	if errors.Is(err, unix.ENOBUFS) {
@@ -162,7 +161,7 @@ func (q *asker) send() error {
 }
 
 // listen reads frames until there is an answer or the deadline passes.
-func (q *asker) listen() (datapath.MAC, error) {
+func (q *prober) listen() (datapath.MAC, error) {
 	var b [neighborLen]byte
 	for {
 		var n int

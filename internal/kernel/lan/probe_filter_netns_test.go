@@ -30,7 +30,7 @@ func TestProbeFilter(t *testing.T) {
 	echo, udp := slices.Clone(other), slices.Clone(other)
 	echo[40], udp[6] = 128, unix.IPPROTO_UDP
 	nodes := datapath.MAC{0x33, 0x33, 0, 0, 0, 1}
-	q, err := newAsker(card.Index, netip.MustParseAddr("fd09::99"))
+	q, err := newProber(card.Index, netip.MustParseAddr("fd09::99"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// answer reports whether a station's frame shows that the address is taken. Some switches and
+// answer reports whether a device's frame shows that the address is taken. Some switches and
 // access points return weft's own probes.
-func (q *asker) answer(b []byte, from datapath.MAC) (holder datapath.MAC, ok bool) {
+func (q *prober) answer(b []byte, from datapath.MAC) (holder datapath.MAC, ok bool) {
 	if q.addr.Is4() {
 		m, ok := parseARP(b)
 		return m.sender, ok && m.sender != q.own && m.claims(q.addr)
@@ -67,7 +67,7 @@ func (m arp) claims(a netip.Addr) bool {
 	return false
 }
 
-// arpProbe returns a request for an address without a sender address, so that no station learns
+// arpProbe returns a request for an address without a sender address, so that no device learns
 // anything from it.
 func arpProbe(own datapath.MAC, a netip.Addr) []byte {
 	b := make([]byte, arpLen)
@@ -139,7 +139,7 @@ func checksum(b []byte) uint16 {
 	return internetChecksum(b[8:], uint32(binary.BigEndian.Uint16(b[4:]))+uint32(b[6]))
 }
 
-// internetChecksum returns the checksum of an even number of bytes (RFC 1071), and of what sum already has.
+// internetChecksum returns the checksum of an even number of bytes (RFC 1071). sum is the initial value.
 func internetChecksum(b []byte, sum uint32) uint16 {
 	for i := 0; i+1 < len(b); i += 2 {
 		sum += uint32(binary.BigEndian.Uint16(b[i:]))

@@ -1,4 +1,4 @@
-// Package look reads network namespaces, the host's and those of containers, and follows a probe
+// Package look inspects the network namespaces of the host and of containers, and traces a probe
 // through them.
 //
 // It is for commands on the host, which run for a moment. The plugin does not use it: it never

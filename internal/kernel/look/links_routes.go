@@ -16,7 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/kernel/rtsock"
 )
 
-// View is what one namespace looks like to a packet for one address.
+// View has the links, route, neighbors and listeners of one namespace, as they affect a packet to one address.
 type View struct {
 	Links     []Link
 	Route     Route
@@ -38,12 +38,11 @@ type Link struct {
 	Addrs   []netip.Prefix
 	// Isolated ports of a bridge do not exchange frames.
 	Isolated bool
-	// Strict is set if packets are dropped that arrive on another link than the one that leads
-	// back to their source.
+	// Strict is set if reverse path filtering is strict (rp_filter=1).
 	Strict bool
 }
 
-// Route is the way to the address.
+// Route is the result of a route lookup for the address.
 type Route struct {
 	Link   int
 	Via    netip.Addr
@@ -83,7 +82,7 @@ func (v View) With(a netip.Addr) (Link, bool) {
 	return Link{}, false
 }
 
-// View reads the namespace as a packet from one address to another finds it. from may be invalid.
+// View reads the namespace for a packet from one address to another. from may be the zero Addr.
 func (p *Place) View(ctx context.Context, from, to netip.Addr) (v View, err error) {
 	err = p.Do(func() error {
 		h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
@@ -143,7 +142,7 @@ func links(ctx context.Context, h *netlink.Handle) ([]Link, error) {
 	return out, nil
 }
 
-// Route returns the way from the namespace to an address.
+// Route looks up the route from the namespace to an address.
 func (p *Place) Route(to netip.Addr) (r Route, err error) {
 	err = p.Do(func() error {
 		h, err := netlink.NewHandle(unix.NETLINK_ROUTE)

@@ -20,8 +20,8 @@ type Listener struct {
 	At    netip.AddrPort
 }
 
-// waiting has the states of such sockets: TCP_LISTEN, and TCP_CLOSE for UDP without a peer.
-var waiting = map[string]string{"tcp": "0A", "udp": "07"}
+// listenStates has the state of such sockets in /proc/net: TCP_LISTEN, and TCP_CLOSE for UDP without a peer.
+var listenStates = map[string]string{"tcp": "0A", "udp": "07"}
 
 // listeners reads the sockets from the files in a directory like /proc/net.
 func listeners(dir string) ([]Listener, error) {
@@ -47,10 +47,10 @@ func parseSockets(r io.Reader, proto string) (out []Listener, err error) {
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {
 		f := strings.Fields(lines.Text())
-		if len(f) < 4 || f[3] != waiting[proto] {
+		if len(f) < 4 || f[3] != listenStates[proto] {
 			continue
 		}
-		at, err := parseEnd(f[1])
+		at, err := parseSocketAddr(f[1])
 		if err != nil {
 			return nil, err
 		}
@@ -59,8 +59,8 @@ func parseSockets(r io.Reader, proto string) (out []Listener, err error) {
 	return out, lines.Err()
 }
 
-// parseEnd parses ADDRESS:PORT, in which the address is a list of 32-bit numbers of this machine.
-func parseEnd(s string) (netip.AddrPort, error) {
+// parseSocketAddr parses ADDRESS:PORT in hexadecimal. The address consists of 32-bit words in host byte order.
+func parseSocketAddr(s string) (netip.AddrPort, error) {
 	addr, port, _ := strings.Cut(s, ":")
 	raw, err := hex.DecodeString(addr)
 	n, perr := strconv.ParseUint(port, 16, 16)
@@ -72,7 +72,7 @@ func parseEnd(s string) (netip.AddrPort, error) {
 	}
 	a, ok := netip.AddrFromSlice(raw)
 	if !ok {
-		return netip.AddrPort{}, fmt.Errorf("socket address %q: not one", s)
+		return netip.AddrPort{}, fmt.Errorf("socket address %q: invalid length", s)
 	}
 	return netip.AddrPortFrom(a.Unmap(), uint16(n)), nil
 }

@@ -177,7 +177,7 @@ func TestListeners(t *testing.T) {
 // TestWord: a container chooses the names of its own chains, and they stand in commands for the user.
 func TestWord(t *testing.T) {
 	for name, want := range map[string]string{"DOCKER-USER": "DOCKER-USER", "ufw6.x_1": "ufw6.x_1", "a;rm -r $HOME\nDo: b": "a_rm_-r__HOME_Do__b", "é": "_"} {
-		if got := word(name); got != want {
+		if got := sanitize(name); got != want {
 			t.Errorf("%q: %q, want %q", name, got, want)
 		}
 	}

@@ -37,7 +37,7 @@ func open(path string) (*Place, error) {
 	return &Place{file: f, info: info}, nil
 }
 
-// Close forgets the namespace.
+// Close releases the handle of the namespace.
 func (p *Place) Close() { _ = p.file.Close() } // read-only
 
 // Same reports whether two places are one namespace.

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Own returns a new, empty network namespace. The kernel deletes it, with what is in it, when the
-// caller closes it or ends.
+// Own returns a new, empty network namespace. The kernel deletes it and its links when the caller closes it or
+// exits.
 func Own() (*Place, error) {
 	type made struct {
 		place *Place

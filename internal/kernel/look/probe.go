@@ -12,32 +12,33 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Outcome is what became of a probe.
+// Outcome is the result of a probe.
 type Outcome string
 
 // The outcomes.
 const (
 	Answered    Outcome = "answered"
-	Refused     Outcome = "refused"     // somebody rejected it
+	Refused     Outcome = "refused"     // the destination or a firewall rejected it
 	Silent      Outcome = "silent"      // no answer in time
-	Unreachable Outcome = "unreachable" // no route, or nobody has the next address
-	TooBig      Outcome = "too big"     // it does not fit into the MTU that the sender knows
+	Unreachable Outcome = "unreachable" // no route, or the next hop does not answer
+	TooBig      Outcome = "too big"     // it exceeds the sender's path MTU
 )
 
-// Probe is one packet flow that a namespace begins. Port is the source port, or a ping's identifier.
+// Probe is one flow that starts in a namespace. Port is the source port, or a ping's identifier.
 type Probe struct {
 	Proto    string // tcp, udp or icmp
 	From, To netip.Addr
 	Port, At uint16 // At is the destination port
 	Size     int    // of a ping, in bytes of the IP packet; 0: small
-	Whole    bool   // a router must not split it
-	// Translated is for a trace: At may be a published port, which becomes another one on the way.
+	Whole    bool   // forbid fragmentation
+	// Translated tells a trace that At may be a published port, which NAT changes on the path.
 	Translated bool
-	// Outside is for a trace: the receiver is no container of this host.
+	// Outside tells a trace that the receiver is not a container of this host.
 	Outside bool
-	// Any is for a trace alone: of all packets between both addresses, with At those for that port.
+	// Any traces existing traffic instead of a probe: all packets between both addresses, or only those for port At
+	// if that is set.
 	Any bool
-	// Behind is where At leads if it is a published port and the trace one of Any.
+	// Behind is the container's address and port if Any is set and At is a published port.
 	Behind netip.AddrPort
 }
 
@@ -83,8 +84,8 @@ func connect(ctx context.Context, b Probe) (Outcome, error) {
 	return Answered, conn.Close()
 }
 
-// datagram sends an empty datagram, which programs ignore. Silence says nothing: only who has no program
-// there answers.
+// datagram sends an empty datagram, which programs ignore. A timeout proves nothing: usually only a closed port
+// causes an answer.
 func datagram(ctx context.Context, b Probe) (Outcome, error) {
 	at := func(a netip.Addr, port uint16) *net.UDPAddr {
 		return net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, port))
@@ -161,7 +162,7 @@ func ping(ctx context.Context, b Probe) (Outcome, error) {
 	}
 }
 
-// checksum is that of RFC 1071.
+// checksum returns the Internet checksum (RFC 1071).
 func checksum(b []byte) uint16 {
 	var sum uint32
 	for i := 0; i+1 < len(b); i += 2 {

@@ -20,8 +20,8 @@ import (
 // traceGroup is NFNLGRP_NFTRACE.
 const traceGroup = 9
 
-// Seen is what one chain of nftables did with a packet of the traced flow. iptables uses nftables too,
-// unless it is iptables-legacy.
+// Seen is the verdict of one nftables chain on a packet of the traced flow. This includes iptables, except
+// iptables-legacy.
 type Seen struct {
 	Back    bool   // it is an answer
 	Refuses bool   // it ends a TCP connection, or refuses one
@@ -37,8 +37,8 @@ type Seen struct {
 
 var families = map[byte]string{unix.NFPROTO_INET: "inet", unix.NFPROTO_IPV4: "ip", unix.NFPROTO_IPV6: "ip6", unix.NFPROTO_BRIDGE: "bridge", unix.NFPROTO_NETDEV: "netdev"}
 
-// hooks are the tracer's chains. They begin the trace, and show where a packet was: in a hook before
-// all other chains, or after them.
+// hooks are the tracer's chains. They start the trace and show which hooks a packet reached. Each runs before all
+// other chains of its hook, or after them (last).
 var hooks = []struct {
 	name   string
 	number uint32
@@ -53,9 +53,9 @@ var hooks = []struct {
 	{"left", unix.NF_INET_POST_ROUTING, true},
 }
 
-// begins has the chains that begin a trace. A bridge ends it, or gives it another number, when it passes a
-// frame to the host, which forwards or receives the packet.
-var begins = []string{"arrived", "sent", "forwarding", "receiving"}
+// startChains has the chains that start a trace. When a bridge passes a frame up to the host, the kernel ends the
+// trace or changes its ID, so the forward and input hooks start it again.
+var startChains = []string{"arrived", "sent", "forwarding", "receiving"}
 
 // Tracer follows one flow through the chains of a namespace.
 type Tracer struct {
@@ -63,18 +63,18 @@ type Tracer struct {
 	ns            int // file descriptor of the namespace, which the caller keeps open
 	table         string
 	probe         Probe
-	packets       map[uint32]packet // by their numbers
+	packets       map[uint32]packet // by trace ID
 }
 
-// packet is what the kernel tells only once of a packet.
+// packet has the properties that the kernel reports only once for each packet.
 type packet struct {
 	back, refuses bool
 	in            int
 	ours          bool
 }
 
-// Trace begins to follow a probe, which is sent afterwards. The table that it needs belongs to its
-// socket: the kernel deletes both together. That needs Linux 5.12.
+// Trace starts to trace a probe, which the caller sends afterwards. The tracer's table is owned by its socket, so
+// the kernel deletes both together. This needs Linux 5.12.
 func (p *Place) Trace(b Probe) (_ *Tracer, err error) {
 	t := &Tracer{ns: int(p.file.Fd()), table: fmt.Sprintf("weft-explain-%d", os.Getpid()), probe: b, packets: map[uint32]packet{}}
 	defer func() {
@@ -142,7 +142,7 @@ func (t *Tracer) install(family byte) error {
 			ae.String(unix.NFTA_CHAIN_TYPE, "filter")
 		}))
 	}
-	for _, chain := range begins {
+	for _, chain := range startChains {
 		for _, match := range t.probe.rules() {
 			err = errors.Join(err, add(unix.NFT_MSG_NEWRULE, func(ae *netlink.AttributeEncoder) {
 				ae.String(unix.NFTA_RULE_TABLE, t.table)
@@ -179,7 +179,7 @@ func message(kind uint16, family byte, resource uint16, attrs []byte) netlink.Me
 	return netlink.Message{Header: netlink.Header{Type: netlink.HeaderType(kind), Flags: netlink.Request}, Data: append(head, attrs...)}
 }
 
-// rules returns what begins the trace of a packet: one rule for each direction.
+// rules returns the matches that start the trace of a packet, one for each direction.
 func (b Probe) rules() [][]expr.Any {
 	if b.Any {
 		all := [][]expr.Any{b.between(b.From, b.To, 2, b.At), b.between(b.To, b.From, 0, b.At)}
@@ -241,7 +241,7 @@ func (b Probe) between(from, to netip.Addr, offset uint32, port uint16) []expr.A
 	return limited(out)
 }
 
-// limited takes at most a thousand packets a second, so that heavy traffic goes on.
+// limited adds a limit of 1000 packets a second to a match, so that tracing does not slow down heavy traffic.
 func limited(match []expr.Any) []expr.Any {
 	return append(match, &expr.Limit{Type: expr.LimitTypePkts, Rate: 1000, Unit: expr.LimitTimeSecond, Burst: 5})
 }
@@ -261,8 +261,8 @@ func begin(ae *netlink.AttributeEncoder, family byte, match []expr.Any) error {
 	return nil
 }
 
-// Seen returns what the chains did with the flow since the last call. To have all events of packets that
-// are through, it asks for something on the same socket: the answer comes after them.
+// Seen returns the verdicts on the flow since the last call. To find the end of the pending events, it sends a
+// request on the same socket: the reply comes after them.
 func (t *Tracer) Seen() ([]Seen, error) {
 	var out []Seen
 	ask := true
@@ -277,7 +277,7 @@ func (t *Tracer) Seen() ([]Seen, error) {
 		}
 		msgs, err := t.events.Receive()
 		if ask = errors.Is(err, unix.ENOBUFS); ask {
-			continue // more packets than events fit, and perhaps no answer
+			continue // the buffer overflowed, and the reply may be lost
 		}
 		if err != nil {
 			return out, fmt.Errorf("read a trace: %w", err)
@@ -312,9 +312,9 @@ func (t *Tracer) parse(m netlink.Message) (s Seen, ok bool, err error) {
 	for ad.Next() {
 		switch ad.Type() {
 		case unix.NFTA_TRACE_TABLE:
-			s.Table = word(ad.String())
+			s.Table = sanitize(ad.String())
 		case unix.NFTA_TRACE_CHAIN:
-			s.Chain = word(ad.String())
+			s.Chain = sanitize(ad.String())
 		case unix.NFTA_TRACE_RULE_HANDLE:
 			handle = ad.Uint64()
 		case unix.NFTA_TRACE_TYPE:
@@ -346,7 +346,7 @@ func (t *Tracer) parse(m netlink.Message) (s Seen, ok bool, err error) {
 	if len(transport) >= 8 {
 		// Addresses are translated later, so the first chain decides whose packet it is.
 		ours := t.packets[id].ours
-		if s.Table == t.table && slices.Contains(begins, s.Chain) {
+		if s.Table == t.table && slices.Contains(startChains, s.Chain) {
 			ours = ours || t.probe.has(network, transport)
 		}
 		t.packets[id] = packet{t.probe.isAnswer(network, transport), refuses(network, transport), in, ours}
@@ -366,9 +366,9 @@ func (t *Tracer) parse(m netlink.Message) (s Seen, ok bool, err error) {
 	return s, s.Dropped, nil
 }
 
-// word keeps a name of nftables, which may have any bytes in it and come from a container, from being more
-// than a word in a command for the user.
-func word(s string) string {
+// sanitize makes an nftables name safe to use as one word in a shell command for the user. The name may come from a
+// container and contain any bytes.
+func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < 0x80 && (unicode.IsLetter(r) || unicode.IsDigit(r)) || strings.ContainsRune("_.-", r) {
 			return r
@@ -392,8 +392,8 @@ func (t *Tracer) number(family byte, s Seen, handle uint64) int {
 	return i + 1
 }
 
-// has reports whether a packet with these headers belongs to the probe. Who answers from elsewhere may
-// know the sender by an address of this host.
+// has reports whether a packet with these headers belongs to the probe. An outside receiver may reply to an address
+// of this host, because the probe was masqueraded.
 func (b Probe) has(network, transport []byte) bool {
 	at, size := 12, 4
 	if b.To.Is6() {

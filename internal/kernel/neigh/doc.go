@@ -1,5 +1,5 @@
-// Package neigh manages what leads packets to a station behind a link: the forwarding entries of
-// VXLAN devices and bridges, and neighbor entries.
+// Package neigh manages the forwarding entries (FDB) of VXLAN devices and bridges, and neighbor
+// entries (ARP and NDP).
 //
 // It never creates or changes a link.
 //

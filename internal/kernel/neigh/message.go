@@ -55,11 +55,11 @@ func (t *Tables) read(ctx context.Context, family byte, link string) ([]neigh, e
 		req := nl.NewNetlinkRequest(unix.RTM_GETNEIGH, unix.NLM_F_DUMP)
 		req.AddData(&netlink.Ndmsg{Family: family})
 		req.AddData(nl.NewRtAttr(unix.NDA_IFINDEX, nl.Uint32Attr(uint32(index))))
-		return t.ask(req)
+		return t.query(req)
 	})
 }
 
-func (t *Tables) ask(req *nl.NetlinkRequest) ([]neigh, error) {
+func (t *Tables) query(req *nl.NetlinkRequest) ([]neigh, error) {
 	msgs, err := t.dumps.Execute(req, unix.RTM_NEWNEIGH)
 	if err != nil {
 		return nil, err
@@ -107,10 +107,10 @@ func (t *Tables) Hear(index int, a netip.Addr, mac datapath.MAC) error {
 	if a.Is4() {
 		n.family = unix.AF_INET
 	}
-	ask := nl.NewNetlinkRequest(unix.RTM_GETNEIGH, 0)
-	ask.AddData(&netlink.Ndmsg{Family: n.family, Index: uint32(index)})
-	ask.AddData(nl.NewRtAttr(unix.NDA_DST, a.AsSlice()))
-	have, err := t.ask(ask)
+	query := nl.NewNetlinkRequest(unix.RTM_GETNEIGH, 0)
+	query.AddData(&netlink.Ndmsg{Family: n.family, Index: uint32(index)})
+	query.AddData(nl.NewRtAttr(unix.NDA_DST, a.AsSlice()))
+	have, err := t.query(query)
 	if errors.Is(err, unix.ENOENT) || err == nil && (len(have) == 0 || have[0].mac == mac || have[0].state&(unix.NUD_PERMANENT|unix.NUD_NOARP) != 0) {
 		return nil
 	}

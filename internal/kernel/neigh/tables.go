@@ -48,7 +48,7 @@ func (t *Tables) Close() {
 	}
 }
 
-// Ensure creates or repairs the forwarding and neighbor entries of s. Their links exist.
+// Ensure creates or repairs the forwarding and neighbor entries of s. Their links must exist.
 func (t *Tables) Ensure(ctx context.Context, s datapath.State, d *datapath.Done) error {
 	if err := t.ensureForwards(ctx, s.Forwards, d); err != nil {
 		return err
@@ -56,7 +56,7 @@ func (t *Tables) Ensure(ctx context.Context, s datapath.State, d *datapath.Done)
 	return t.ensureNeighbors(ctx, s.Neighbors, d)
 }
 
-// Remove deletes the entries of s, except those that go with a link of s.
+// Remove deletes the entries of s, except those that the kernel deletes with a link of s.
 func (t *Tables) Remove(ctx context.Context, s datapath.State) error {
 	return errors.Join(t.removeNeighbors(ctx, s), t.removeForwards(ctx, s))
 }
@@ -176,12 +176,12 @@ func byLink[T any](list []T, link func(T) string) [][]T {
 func (t *Tables) ensureForwards(ctx context.Context, all []datapath.Forward, d *datapath.Done) error {
 	how := t.forwards()
 	for _, list := range byLink(all, how.link) {
-		made, mended, err := ensureEntries(ctx, t, how, list)
+		made, repaired, err := ensureEntries(ctx, t, how, list)
 		d.Made.Forwards = append(d.Made.Forwards, made...)
 		if err != nil {
 			return err
 		}
-		if n := len(made) + mended; n > 0 {
+		if n := len(made) + repaired; n > 0 {
 			d.Say("vxlan %s: %d forwarding entries", list[0].Link, n)
 		}
 	}
@@ -191,12 +191,12 @@ func (t *Tables) ensureForwards(ctx context.Context, all []datapath.Forward, d *
 func (t *Tables) ensureNeighbors(ctx context.Context, all []datapath.Neighbor, d *datapath.Done) error {
 	how := t.neighbors()
 	for _, list := range byLink(all, how.link) {
-		made, mended, err := ensureEntries(ctx, t, how, list)
+		made, repaired, err := ensureEntries(ctx, t, how, list)
 		d.Made.Neighbors = append(d.Made.Neighbors, made...)
 		if err != nil {
 			return err
 		}
-		if n := len(made) + mended; n > 0 {
+		if n := len(made) + repaired; n > 0 {
 			d.Say("bridge %s: %d neighbors", list[0].Link, n)
 		}
 	}
@@ -209,7 +209,7 @@ func (t *Tables) ensureNeighbors(ctx context.Context, all []datapath.Neighbor, d
 //
 // It returns the created entries even with an error, so that the caller can undo them. Repaired
 // entries stay repaired, because their old values are not kept.
-func ensureEntries[T entry[T]](ctx context.Context, t *Tables, how entries[T], list []T) (made []T, mended int, err error) {
+func ensureEntries[T entry[T]](ctx context.Context, t *Tables, how entries[T], list []T) (made []T, repaired int, err error) {
 	name := how.link(list[0])
 	index, err := t.index(name)
 	if err != nil {
@@ -247,12 +247,12 @@ func ensureEntries[T entry[T]](ctx context.Context, t *Tables, how entries[T], l
 	})
 	for _, x := range set {
 		if known[x.Key()] {
-			mended++
+			repaired++
 		} else {
 			made = append(made, x)
 		}
 	}
-	return made, mended, err
+	return made, repaired, err
 }
 
 // setEntries sends a message for each entry and returns those that the kernel accepted. An existing

@@ -1,4 +1,4 @@
-// Package origin tells to which address a connection was made before the firewall led it to this host.
+// Package origin returns the original destination of a TCP connection that the firewall redirected to this host.
 package origin
 
 import (
@@ -23,7 +23,7 @@ func Of(c *net.TCPConn) (to netip.AddrPort, err error) {
 	here := c.LocalAddr().(*net.TCPAddr).AddrPort()
 	unread := raw.Control(func(fd uintptr) {
 		if here.Addr().Unmap().Is4() {
-			// A struct sockaddr_in is shorter than the structure that unix has a function for.
+			// Package unix has no getsockopt for struct sockaddr_in; IPv6Mreq is large enough to hold one.
 			var got *unix.IPv6Mreq
 			if got, err = unix.GetsockoptIPv6Mreq(int(fd), unix.IPPROTO_IP, originalDst); err == nil {
 				b := got.Multiaddr
@@ -33,13 +33,13 @@ func Of(c *net.TCPConn) (to netip.AddrPort, err error) {
 		}
 		var got *unix.IPv6MTUInfo
 		if got, err = unix.GetsockoptIPv6MTUInfo(int(fd), unix.IPPROTO_IPV6, originalDst); err == nil {
-			port := binary.NativeEndian.AppendUint16(nil, got.Addr.Port) // in the order of the network
+			port := binary.NativeEndian.AppendUint16(nil, got.Addr.Port) // network byte order
 			to = netip.AddrPortFrom(netip.AddrFrom16(got.Addr.Addr), binary.BigEndian.Uint16(port))
 		}
 	})
 	err = errors.Join(unread, err)
 	if err == nil && to == here {
-		err = errors.New("made to this port itself")
+		err = errors.New("not redirected by the firewall")
 	}
 	if err != nil {
 		return netip.AddrPort{}, fmt.Errorf("connection from %s: %w", c.RemoteAddr(), err)

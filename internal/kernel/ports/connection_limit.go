@@ -8,24 +8,24 @@ import (
 	"sync"
 )
 
-// clients knows the TCP connections of all proxies. If there are too many, the client with the most gives one up for a
-// client with fewer: connections may be idle for ever, and one client must not close the ports to the others.
+// clients tracks the TCP connections of all proxies. At the limit, the client with the most connections loses one
+// to a client with fewer: connections may be idle forever, and one client must not lock out the others.
 type clients struct {
 	files *files
 
 	mu   sync.Mutex
 	last uint64
-	all  map[netip.Addr]map[*passed]struct{}
+	all  map[netip.Addr]map[*proxyConn]struct{}
 }
 
-// passed is a connection through a proxy.
-type passed struct {
-	client netip.Addr // for IPv6 its /64, of which a client may use any address
-	port   *int       // files of the port's proxy; see files.take
-	number uint64
-	end    func() // resets both sides
-	gone   bool   // another one has its files
-	// admitted reports whether the policy still lets the client in; nil: no policy is asked.
+// proxyConn is a connection through a proxy.
+type proxyConn struct {
+	client  netip.Addr // for IPv6 its /64, of which a client may use any address
+	port    *int       // files of the port's proxy; see files.take
+	number  uint64
+	end     func() // resets both sides
+	evicted bool   // a newer connection took its files
+	// admitted reports whether the policy still allows the client. It is nil if no policy applies.
 	admitted func() bool
 }
 
@@ -38,32 +38,33 @@ func clientOf(c *net.TCPConn) netip.Addr {
 	return a
 }
 
-// Enter lets in a connection that others pass on with [Splice], or returns false if there are too many. Then leave has to
-// follow. ofPort counts the files of all that would be one port's here. end resets the connection; it must not wait.
+// Enter counts a connection that the caller forwards with [Splice] against the limits. It returns false if there
+// are too many; otherwise the caller must call leave when the connection ends. ofPort counts the files of the
+// connections that share the limit of one port. end resets the connection and must not block.
 func (s *Sockets) Enter(client netip.Addr, ofPort *int, end func()) (leave func(), ok bool) {
-	x := &passed{client: client, port: ofPort, end: end}
-	return func() { s.proxy.clients.leave(x) }, s.proxy.clients.enter(x)
+	x := &proxyConn{client: client, port: ofPort, end: end}
+	return func() { s.proxy.clients.release(x) }, s.proxy.clients.admit(x)
 }
 
-// enter lets a connection in, or returns false if there are too many. Then leave has to follow.
-func (c *clients) enter(x *passed) bool {
+// admit adds a connection, or returns false if there are too many. After true, the caller must call release.
+func (c *clients) admit(x *proxyConn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.files.take(tcpFiles, x.port) {
-		y := c.most(x)
+		y := c.victim(x)
 		if y == nil {
 			return false
 		}
-		y.gone = true
+		y.evicted = true
 		c.remove(y)
-		c.files.pass(tcpFiles, y.port, x.port)
+		c.files.transfer(tcpFiles, y.port, x.port)
 		y.end()
 	}
 	if c.all == nil {
-		c.all = map[netip.Addr]map[*passed]struct{}{}
+		c.all = map[netip.Addr]map[*proxyConn]struct{}{}
 	}
 	if c.all[x.client] == nil {
-		c.all[x.client] = map[*passed]struct{}{}
+		c.all[x.client] = map[*proxyConn]struct{}{}
 	}
 	c.last++
 	x.number = c.last
@@ -71,18 +72,18 @@ func (c *clients) enter(x *passed) bool {
 	return true
 }
 
-// leave reverses enter.
-func (c *clients) leave(x *passed) {
+// release undoes admit.
+func (c *clients) release(x *proxyConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !x.gone {
+	if !x.evicted {
 		c.remove(x)
-		c.files.give(tcpFiles, x.port)
+		c.files.release(tcpFiles, x.port)
 	}
 }
 
 // list returns all connections.
-func (c *clients) list() (all []*passed) {
+func (c *clients) list() (all []*proxyConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, of := range c.all {
@@ -92,17 +93,17 @@ func (c *clients) list() (all []*passed) {
 }
 
 // remove forgets a connection; c.mu is held.
-func (c *clients) remove(x *passed) {
+func (c *clients) remove(x *proxyConn) {
 	if delete(c.all[x.client], x); len(c.all[x.client]) == 0 {
 		delete(c.all, x.client)
 	}
 }
 
-// most returns the oldest connection of the client with the most, if x's client has at least two fewer: on its port if
-// that is full, else on all. c.mu is held.
-func (c *clients) most(x *passed) (oldest *passed) {
+// victim returns the connection to evict for x: the oldest of the client with the most, if x's client has at least
+// two fewer. It counts only on x's port if that is full, else on all ports. The caller holds c.mu.
+func (c *clients) victim(x *proxyConn) (oldest *proxyConn) {
 	full := c.files.full(tcpFiles, x.port)
-	count := func(client netip.Addr) (n int, first *passed) {
+	count := func(client netip.Addr) (n int, first *proxyConn) {
 		for y := range c.all[client] {
 			if full && y.port != x.port {
 				continue

@@ -11,9 +11,9 @@ const (
 	// tcpFiles is the number of file descriptors of one proxied TCP connection: two sockets,
 	// and for each direction the pipe that splice(2) needs.
 	tcpFiles = 6
-	// mostPassed limits the file descriptors of all proxies, whatever the process's limit: 4096
+	// maxProxied limits the file descriptors of all proxies, whatever the process's limit: 4096
 	// TCP connections.
-	mostPassed = 4096 * tcpFiles
+	maxProxied = 4096 * tcpFiles
 )
 
 // files divides the process's file descriptors: one part for held ports, one for the proxies'
@@ -23,9 +23,9 @@ type files struct {
 	limit int // of the process
 
 	mu                  sync.Mutex
-	held, mostHeld      int
-	passed, mostPassed  int
-	mostPassedOfOnePort int
+	held, maxHeld       int
+	proxied, maxProxied int
+	maxProxiedPerPort   int
 }
 
 // newFiles divides the process's limit. Go has raised it to the maximum at the start.
@@ -35,21 +35,21 @@ func newFiles() *files {
 		r.Cur = 1024 // the usual default
 	}
 	limit := int(min(r.Cur, 1<<30))
-	f := &files{limit: limit, mostPassed: min(limit/4, mostPassed)}
-	f.mostPassedOfOnePort = f.mostPassed / 4
-	f.mostHeld = limit - f.mostPassed - min(limit/4, 1024)
+	f := &files{limit: limit, maxProxied: min(limit/4, maxProxied)}
+	f.maxProxiedPerPort = f.maxProxied / 4
+	f.maxHeld = limit - f.maxProxied - min(limit/4, 1024)
 	return f
 }
 
-// room returns an error if n more ports cannot be held.
-func (f *files) room(n int) error {
+// checkRoom returns an error if n more ports cannot be held.
+func (f *files) checkRoom(n int) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if n <= f.mostHeld-f.held {
+	if n <= f.maxHeld-f.held {
 		return nil
 	}
 	return fmt.Errorf("at most %d ports can be held, %d are, and this needs %d more; publish fewer, or raise LimitNOFILE= of the engine and of containerd, which is %d",
-		f.mostHeld, f.held, n, f.limit)
+		f.maxHeld, f.held, n, f.limit)
 }
 
 // hold counts n more held ports, or fewer if n is negative.
@@ -63,31 +63,31 @@ func (f *files) hold(n int) {
 func (f *files) take(n int, ofPort *int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.passed+n > f.mostPassed || *ofPort+n > f.mostPassedOfOnePort {
+	if f.proxied+n > f.maxProxied || *ofPort+n > f.maxProxiedPerPort {
 		return false
 	}
-	f.passed += n
+	f.proxied += n
 	*ofPort += n
 	return true
 }
 
-// give reverses take.
-func (f *files) give(n int, ofPort *int) {
+// release undoes take.
+func (f *files) release(n int, ofPort *int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.passed -= n
+	f.proxied -= n
 	*ofPort -= n
 }
 
-// full reports whether a port's proxy has as many files as one may have.
+// full reports whether n more files would exceed the limit of one port.
 func (f *files) full(n int, ofPort *int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return *ofPort+n > f.mostPassedOfOnePort
+	return *ofPort+n > f.maxProxiedPerPort
 }
 
-// pass gives the files of one port's proxy to another's.
-func (f *files) pass(n int, from, to *int) {
+// transfer moves n files from one port's count to another's.
+func (f *files) transfer(n int, from, to *int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	*from -= n

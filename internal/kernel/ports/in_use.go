@@ -17,29 +17,29 @@ const (
 	diagRequest  = 56 // bytes of struct inet_diag_req_v2
 	diagMessage  = 72 // and of struct inet_diag_msg
 	diagIPv6Only = 11 // INET_DIAG_SKV6ONLY
-	// The states in which sockets accept packets of everyone, TCP_LISTEN and, for UDP, TCP_CLOSE.
+	// The states of listening sockets: TCP_LISTEN and, for UDP, TCP_CLOSE.
 	diagListen, diagClose = 10, 7
 )
 
-// socket is one that accepts packets of everyone.
+// socket is a listening socket.
 type socket struct {
-	at   netip.Addr
-	only bool // IPv6 packets alone, also at [::]
+	at     netip.Addr
+	v6only bool // IPV6_V6ONLY
 }
 
-// Busy reports whether a socket of the host accepts IPv4 packets to a port of TCP or UDP. It only asks the kernel: a
-// socket of its own could be in the way of a container's.
+// Busy reports whether a socket of the host accepts IPv4 packets to a TCP or UDP port. It queries the kernel
+// instead of binding the port, which could make a container's reservation fail.
 func Busy(proto datapath.Proto, port uint16) (bool, error) {
 	list, err := sockets(proto, port)
-	return slices.ContainsFunc(list, func(s socket) bool { return !s.only }), err
+	return slices.ContainsFunc(list, func(s socket) bool { return !s.v6only }), err
 }
 
-// Beside returns the address of a socket at a UDP port that a tunnel of the given family could open as well, because
-// the socket has the other family alone.
+// Beside returns the address of a socket that uses a UDP port only in the other IP family. A tunnel of the given
+// family could bind the same port without an error.
 func Beside(port uint16, v6 bool) (at netip.Addr, ok bool, err error) {
 	list, err := sockets(datapath.UDP, port)
 	for _, s := range list {
-		if s.at.Is4() == v6 && (v6 || s.only || !s.at.IsUnspecified()) {
+		if s.at.Is4() == v6 && (v6 || s.v6only || !s.at.IsUnspecified()) {
 			return s.at, true, err
 		}
 	}
@@ -78,7 +78,7 @@ func sockets(proto datapath.Proto, port uint16) (found []socket, err error) {
 				s.at = netip.AddrFrom16([16]byte(m.Data[8:])).Unmap()
 			}
 			for ad.Next() {
-				s.only = s.only || ad.Type() == diagIPv6Only && ad.Uint8() != 0
+				s.v6only = s.v6only || ad.Type() == diagIPv6Only && ad.Uint8() != 0
 			}
 			found = append(found, s)
 		}

@@ -47,10 +47,10 @@ func (s *Sockets) dualLocked(ctx context.Context, p hostPort) *held {
 	return s.held[p]
 }
 
-// partLocked releases one family of a port that one socket holds for both. If the other family is
+// releaseFamilyLocked releases one family of a port that one socket holds for both. If the other family is
 // in use, IPv6 keeps the socket, and IPv4 gets its own. If it was only reserved with this one, it
 // is released too. h has been removed from the table and from the count.
-func (s *Sockets) partLocked(ctx context.Context, p hostPort, h *held) error {
+func (s *Sockets) releaseFamilyLocked(ctx context.Context, p hostPort, h *held) error {
 	o, _ := p.other()
 	rest := h.twin
 	rest.twin = nil

@@ -31,17 +31,17 @@ const (
 // them: from [::1], for which replies to a translated connection are lost, and from IPv6 to an
 // IPv4-only container. All others are translated before they get here.
 //
-// To the firewall, all clients would be this host. So the proxy asks the policy about others itself, and marks their
-// connections to the container.
+// The firewall sees all proxied connections as coming from this host. So the proxy itself checks remote clients
+// against the policy, and marks their connections to the container.
 type proxy struct {
 	Config
-	log     logrus.FieldLogger
-	changes atomic.Uint64 // of policies; see Sockets.Recheck
-	buffers sync.Pool     // of *[maxDatagram]byte; used only when data has arrived
-	files   *files
-	clients clients // of TCP
-	watcher watcher
-	seldom  seldom // limits log lines that clients can cause
+	log        logrus.FieldLogger
+	changes    atomic.Uint64 // of policies; see Sockets.Recheck
+	buffers    sync.Pool     // of *[maxDatagram]byte; used only when data has arrived
+	files      *files
+	clients    clients // of TCP
+	watcher    watcher
+	logLimiter logLimiter // limits log lines that clients can cause
 }
 
 func newProxy(c Config, f *files) *proxy {
@@ -54,7 +54,7 @@ func newProxy(c Config, f *files) *proxy {
 	}
 }
 
-// connect connects a client to a container. own: the client is this host.
+// connect opens a client's connection to a container. own is true if the client is this host.
 func (p *proxy) connect(ctx context.Context, own bool, proto datapath.Proto, to netip.AddrPort) (net.Conn, error) {
 	d := &net.Dialer{Timeout: dialTimeout}
 	if !own {
@@ -68,7 +68,7 @@ func (p *proxy) connect(ctx context.Context, own bool, proto datapath.Proto, to 
 	return p.Dial(ctx, d, proto.String(), to.String())
 }
 
-// Recheck has the proxies ask the policy about all clients again, and ends the connections that it does not allow.
+// Recheck checks all clients of the proxies against the policy again, and ends the connections that it denies.
 func (s *Sockets) Recheck() {
 	s.proxy.changes.Add(1)
 	for _, x := range s.proxy.clients.list() {
@@ -80,8 +80,8 @@ func (s *Sockets) Recheck() {
 
 // service is a running proxy for one socket.
 type service struct {
-	quiet func() // stops accepting; called before the socket is closed
-	end   func() // ends all connections and waits for them; called after
+	stopAccepting func() // stops accepting; called before the socket is closed
+	end           func() // ends all connections and waits for them; called after
 }
 
 // start serves sock, or returns nil if there is nothing to serve. ctx must not be a call's, because
@@ -112,21 +112,21 @@ func (p *proxy) start(ctx context.Context, sock io.Closer, to, to4 netip.AddrPor
 	default:
 		return nil, nil
 	}
-	if s.quiet, err = p.watcher.add(raw, ready); err != nil {
+	if s.stopAccepting, err = p.watcher.add(raw, ready); err != nil {
 		s.end()
 		return nil, err
 	}
 	return s, nil
 }
 
-// seldom logs how often something happened, at most once a minute.
-type seldom struct {
+// logLimiter logs a warning at most once a minute, with the number of occurrences.
+type logLimiter struct {
 	mu   sync.Mutex
 	last time.Time
 	n    int // since last
 }
 
-func (s *seldom) warn(log logrus.FieldLogger, text string) {
+func (s *logLimiter) warn(log logrus.FieldLogger, text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.n++
@@ -158,7 +158,7 @@ func (t *tcpProxy) ready() (pause time.Duration) {
 	for range 16 {
 		client, err := t.accept()
 		if err != nil && !errors.Is(err, unix.EAGAIN) {
-			t.seldom.warn(t.log.WithError(err).WithField("container", t.to.String()), "accept for a published port")
+			t.logLimiter.warn(t.log.WithError(err).WithField("container", t.to.String()), "published port: accept failed")
 			return acceptPause
 		}
 		if err != nil {
@@ -176,13 +176,13 @@ func (t *tcpProxy) ready() (pause time.Duration) {
 			continue
 		}
 		ctx, end := context.WithCancel(t.ctx)
-		x := &passed{client: clientOf(client), port: &t.open, end: end, admitted: func() bool {
+		x := &proxyConn{client: clientOf(client), port: &t.open, end: end, admitted: func() bool {
 			_, ok := t.Admits(from, datapath.TCP, to)
 			return ok
 		}}
-		if !t.clients.enter(x) {
+		if !t.clients.admit(x) {
 			end()
-			t.seldom.warn(t.log.WithField("container", t.to.String()), "published port: too many connections at once, refused")
+			t.logLimiter.warn(t.log.WithField("container", t.to.String()), "published port: too many connections at once, refused")
 			reset(client)
 			continue
 		}
@@ -191,7 +191,7 @@ func (t *tcpProxy) ready() (pause time.Duration) {
 		}
 		t.conns.Go(func() {
 			defer end()
-			defer t.clients.leave(x)
+			defer t.clients.release(x)
 			t.passTCP(ctx, client, own, to)
 		})
 	}

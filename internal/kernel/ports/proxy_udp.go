@@ -26,9 +26,8 @@ const (
 	// maxSessions limits the cost of one published port, because senders can forge their
 	// addresses.
 	maxSessions = 1024
-	// yieldAfter is the part of the idle time after which a session gives way to a new client if
-	// there are too many. Otherwise, one sender with many source ports could close the port to
-	// everybody.
+	// yieldAfter divides the idle time: if there are too many sessions, one that has been idle for that fraction
+	// gives way to a new client. Otherwise, one sender with many source ports could close the port to everybody.
 	yieldAfter = 90
 )
 
@@ -57,9 +56,9 @@ type udpClient struct {
 // udpSession is the socket for one client.
 type udpSession struct {
 	*net.UDPConn
-	used   time.Time
-	yields bool          // a new client has its place
-	asked  atomic.Uint64 // the change of policies after which the client was let in
+	used      time.Time
+	yields    bool          // a new client has its place
+	checkedAt atomic.Uint64 // value of proxy.changes when the policy last allowed the client
 }
 
 func newUDPProxy(ctx context.Context, p *proxy, sock *net.UDPConn, to, to4 netip.AddrPort) (*udpProxy, error) {
@@ -108,7 +107,7 @@ func (u *udpProxy) one() {
 	}
 	server, err := u.session(client)
 	if err != nil {
-		u.seldom.warn(u.log.WithError(err).WithField("container", u.to.String()), "published UDP port: datagram dropped")
+		u.logLimiter.warn(u.log.WithError(err).WithField("container", u.to.String()), "published UDP port: datagram dropped")
 		return
 	}
 	if server == nil {
@@ -150,14 +149,14 @@ func (u *udpProxy) session(client udpClient) (*udpSession, error) {
 		err = errors.Join(fmt.Errorf("dial %s: got a %T", u.to, c), c.Close())
 	}
 	if err != nil {
-		u.files.give(1, &u.open)
+		u.files.release(1, &u.open)
 		return nil, err
 	}
 	if u.sessions == nil {
 		u.sessions = make(map[udpClient]*udpSession)
 	}
 	server := &udpSession{UDPConn: conn, used: time.Now()}
-	server.asked.Store(change)
+	server.checkedAt.Store(change)
 	u.sessions[client] = server
 	u.wg.Go(func() { u.answers(client, server) })
 	return server, nil
@@ -171,21 +170,21 @@ func (u *udpProxy) towards(client udpClient) netip.AddrPort {
 	return u.to
 }
 
-// admitted reports whether the policy still lets a client in. It is asked after changes only.
+// admitted reports whether the policy still allows a client. It checks only after the policy has changed.
 func (u *udpProxy) admitted(client udpClient, s *udpSession) bool {
 	change := u.changes.Load()
-	if s.asked.Load() == change {
+	if s.checkedAt.Load() == change {
 		return true
 	}
 	_, ok := u.Admits(client.addr.Addr().Unmap(), datapath.UDP, u.towards(client))
 	if ok {
-		s.asked.Store(change)
+		s.checkedAt.Store(change)
 	}
 	return ok
 }
 
-// yield ends the session that was idle for longest, unless that is too short, and leaves its file to
-// the caller; u.mu is held.
+// yield ends the session that has been idle longest, unless it was used too recently, and passes its file to the
+// caller. The caller holds u.mu.
 func (u *udpProxy) yield() bool {
 	var client udpClient
 	var oldest *udpSession
@@ -214,7 +213,7 @@ func (u *udpProxy) answers(client udpClient, server *udpSession) {
 		u.mu.Unlock()
 		_ = server.Close()
 		if !yields {
-			u.files.give(1, &u.open)
+			u.files.release(1, &u.open)
 		}
 	}()
 	raw, err := server.SyscallConn()
@@ -258,8 +257,8 @@ func readable(c syscall.RawConn) (yes bool) {
 	return yes
 }
 
-// sourceAddr returns the control message that sets a as the reply's source. The interface stays
-// open, because the reply may take another path.
+// sourceAddr returns the control message that sets a as the reply's source. It names no
+// interface, because the reply may take another path.
 func sourceAddr(a netip.Addr) []byte {
 	switch {
 	case a.Is4():

@@ -16,7 +16,7 @@ import (
 
 // Reserve implements Kernel.Reserve.
 func (s *Sockets) Reserve(ctx context.Context, r datapath.PortRequest) (uint16, error) {
-	r, err := normal(r)
+	r, err := normalize(r)
 	if err != nil {
 		return 0, err
 	}
@@ -43,8 +43,8 @@ func (s *Sockets) Reserve(ctx context.Context, r datapath.PortRequest) (uint16, 
 	return 0, fmt.Errorf("no port of %d-%d/%s is free on %s", r.First, r.Last, r.Proto, list(r.Hosts))
 }
 
-// normal validates a request and normalizes its addresses.
-func normal(r datapath.PortRequest) (datapath.PortRequest, error) {
+// normalize validates a request and normalizes its addresses.
+func normalize(r datapath.PortRequest) (datapath.PortRequest, error) {
 	switch r.Proto {
 	case datapath.TCP, datapath.UDP, datapath.SCTP:
 	default:
@@ -86,7 +86,7 @@ func list(addrs []netip.Addr) string {
 
 // chooseLocked lets the kernel choose a port for the first address and tries it on the others.
 func (s *Sockets) chooseLocked(ctx context.Context, r datapath.PortRequest) (uint16, error) {
-	for range choices {
+	for range maxPortTries {
 		if err := ctx.Err(); err != nil {
 			return 0, fmt.Errorf("reserve %s port: %w", r.Proto, err)
 		}
@@ -112,7 +112,7 @@ func (s *Sockets) takeRangeLocked(ctx context.Context, r datapath.PortRequest) e
 	if both {
 		n--
 	}
-	if err := s.files.room((int(r.More) + 1) * n); err != nil {
+	if err := s.files.checkRoom((int(r.More) + 1) * n); err != nil {
 		return err
 	}
 	var bound []hostPort
@@ -148,7 +148,7 @@ func (s *Sockets) takeLocked(ctx context.Context, r datapath.PortRequest, port u
 
 // bindLocked opens the socket of one port and adds it to the table.
 func (s *Sockets) bindLocked(ctx context.Context, p hostPort, both bool) (*held, error) {
-	if err := s.files.room(1); err != nil {
+	if err := s.files.checkRoom(1); err != nil {
 		return nil, err
 	}
 	if both {
@@ -163,11 +163,11 @@ func (s *Sockets) bindLocked(ctx context.Context, p hostPort, both bool) (*held,
 	switch {
 	case err == nil:
 	case errors.Is(err, unix.EADDRINUSE):
-		if err := s.rivalLocked(p); err != nil {
+		if err := s.conflictLocked(p); err != nil {
 			return nil, err
 		}
 		text := fmt.Sprintf("%s is in use by another program; stop it, or choose another host port", p)
-		if p.addr.Addr().IsUnspecified() { // a resolver of the host has 127.0.0.53 alone
+		if p.addr.Addr().IsUnspecified() { // for example, a resolver that binds only 127.0.0.53
 			text += fmt.Sprintf("; or if it listens at some addresses only, publish at another one of this host: -p ADDRESS:%d:PORT", p.addr.Port())
 		}
 		return nil, &takenError{text}
@@ -175,7 +175,7 @@ func (s *Sockets) bindLocked(ctx context.Context, p hostPort, both bool) (*held,
 		return nil, fmt.Errorf("%s: this host has no such address; choose one that `ip -br addr` shows", p)
 	case errors.Is(err, unix.EPROTONOSUPPORT), errors.Is(err, unix.EAFNOSUPPORT):
 		// Translation works without a socket. Only the reservation is missing.
-		if err := s.rivalLocked(p); err != nil {
+		if err := s.conflictLocked(p); err != nil {
 			return nil, err
 		}
 		s.warnLocked(p)
@@ -195,5 +195,5 @@ func (s *Sockets) warnLocked(p hostPort) {
 	}
 	s.warned[p.proto] = true
 	s.log.WithField("port", p.String()).
-		Warn("this kernel has no such sockets: published ports are not held against other programs")
+		Warn("this kernel has no such sockets: other programs can bind published ports")
 }

@@ -22,9 +22,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// choices limits how often the kernel is asked for a port that is free on every address of a
+// maxPortTries limits how often the kernel is asked for a port that is free on every address of a
 // request.
-const choices = 32
+const maxPortTries = 32
 
 // errTaken marks a port that is in use, the only reason to try the next one.
 var errTaken = errors.New("in use")
@@ -50,7 +50,7 @@ type held struct {
 
 func (h *held) close() error {
 	if h.service != nil {
-		h.service.quiet()
+		h.service.stopAccepting()
 	}
 	var err error
 	if h.sock != nil {
@@ -78,8 +78,8 @@ type Sockets struct {
 // Config is the configuration of Sockets. Only Log is required.
 type Config struct {
 	Log logrus.FieldLogger
-	// Admits reports whether a client of a proxy may connect to a container, and whether the client is this host: for that,
-	// the firewall decides. By default, everybody is.
+	// Admits reports whether a client of a proxy may connect to a container (ok), and whether the client is this
+	// host (own), for which the firewall decides. If it is nil, all clients count as this host.
 	Admits func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) (own, ok bool)
 	// Dial connects a proxy to a container, as the Dialer does.
 	Dial func(ctx context.Context, d *net.Dialer, network, addr string) (net.Conn, error)
@@ -93,7 +93,7 @@ type Config struct {
 func NewSockets(c Config) *Sockets {
 	f := newFiles()
 	if c.Connections > 0 {
-		f.mostPassed, f.mostPassedOfOnePort = c.Connections*tcpFiles, c.OfOnePort*tcpFiles
+		f.maxProxied, f.maxProxiedPerPort = c.Connections*tcpFiles, c.OfOnePort*tcpFiles
 	}
 	if c.Dial == nil {
 		c.Dial = func(ctx context.Context, d *net.Dialer, network, addr string) (net.Conn, error) {
@@ -146,7 +146,7 @@ func checked(x datapath.Socket) (datapath.Socket, error) {
 		return x, fmt.Errorf("%s: no destination", x)
 	}
 	if max(int(x.Host.Port()), int(x.To.Port()))+int(x.More) > math.MaxUint16 {
-		return x, fmt.Errorf("%s %s: %d ports from there on are too many", x.Proto, x.Host, int(x.More)+1)
+		return x, fmt.Errorf("%s %s: a range of %d ports exceeds port 65535", x.Proto, x.Host, int(x.More)+1)
 	}
 	return x, nil
 }
@@ -254,7 +254,7 @@ func (s *Sockets) Release(ctx context.Context, x datapath.Socket) error {
 			delete(s.held, p)
 			s.files.hold(-1)
 			if h.twin != nil {
-				err = errors.Join(err, s.partLocked(ctx, p, h))
+				err = errors.Join(err, s.releaseFamilyLocked(ctx, p, h))
 				continue
 			}
 			gone = append(gone, h)
@@ -265,7 +265,7 @@ func (s *Sockets) Release(ctx context.Context, x datapath.Socket) error {
 		err = errors.Join(err, h.close())
 	}
 	if err != nil {
-		return fmt.Errorf("let go of %s: %w", x, err)
+		return fmt.Errorf("release %s: %w", x, err)
 	}
 	return nil
 }
@@ -279,7 +279,7 @@ func (s *Sockets) dropLocked(ctx context.Context, ports ...hostPort) (err error)
 		delete(s.held, p)
 		s.files.hold(-1)
 		if h.twin != nil {
-			err = errors.Join(err, s.partLocked(ctx, p, h))
+			err = errors.Join(err, s.releaseFamilyLocked(ctx, p, h))
 			continue
 		}
 		err = errors.Join(err, h.close())
@@ -287,15 +287,15 @@ func (s *Sockets) dropLocked(ctx context.Context, ports ...hostPort) (err error)
 	return err
 }
 
-// takenError names the program that has the port. It matches errTaken.
+// takenError says who has the port. It matches errTaken.
 type takenError struct{ text string }
 
 func (e *takenError) Error() string        { return e.text }
 func (e *takenError) Is(target error) bool { return target == errTaken }
 
-// rivalLocked returns an error if weft itself holds the port, or holds it on an overlapping
+// conflictLocked returns an error if weft itself holds the port, or holds it on an overlapping
 // address. The kernel only reports that it is in use, not by whom.
-func (s *Sockets) rivalLocked(p hostPort) error {
+func (s *Sockets) conflictLocked(p hostPort) error {
 	if h := s.held[p]; h != nil {
 		return &takenError{takenBy(p, h)}
 	}

@@ -47,8 +47,8 @@ func (c *conn) addresses(index int) ([]Address, error) {
 	return list, nil
 }
 
-// parseAddress parses an RTM_NEWADDR message without its netlink header. The Address is invalid if it
-// is none of IP: the kernel also lists those of other protocols, such as MCTP.
+// parseAddress parses an RTM_NEWADDR message without its netlink header. The Address is invalid unless it is an IP
+// address: the kernel also lists those of other protocols, such as MCTP.
 func parseAddress(msg []byte) (Address, error) {
 	if len(msg) < unix.SizeofIfAddrmsg {
 		return Address{}, fmt.Errorf("address message of %d bytes", len(msg))

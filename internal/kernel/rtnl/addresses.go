@@ -115,7 +115,7 @@ func (l *Links) delAddress(index int, p netip.Prefix) error {
 }
 
 // libAddr returns p in the library's form. An IPv6 address is usable at once: duplicate address
-// detection cannot run before the bridge has a port, and no other station has a gateway address.
+// detection cannot run before the bridge has a port, and no other device has a gateway address.
 func libAddr(p netip.Prefix) *netlink.Addr {
 	a := &netlink.Addr{IPNet: &net.IPNet{
 		IP:   net.IP(p.Addr().AsSlice()),

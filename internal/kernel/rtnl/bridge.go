@@ -36,7 +36,7 @@ func (l *Links) bridge(b datapath.Bridge, d *datapath.Done) error {
 	if err := have.own("bridge"); err != nil {
 		return fmt.Errorf("bridge %w", err)
 	}
-	return l.mend(have, want, d)
+	return l.repair(have, want, d)
 }
 
 // newBridge creates a bridge in one message, and sets its MTU in a second one. The kernel does not

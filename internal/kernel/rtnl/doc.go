@@ -1,4 +1,4 @@
-// Package rtnl manages links, with their addresses, rates and the filter at their entry, and the routes to
+// Package rtnl manages links, with their addresses, rates and ingress filters, and the routes to
 // containers.
 //
 // It owns the links of this instance, identified by their link group, with everything on them.

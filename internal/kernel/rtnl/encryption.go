@@ -18,13 +18,13 @@ const (
 	KindXFRM      = "xfrm"
 )
 
-// lacks tells what to do on a kernel without links of a kind.
-var lacks = map[string]string{
+// missingModule has the error text for a kernel that lacks a kind of link.
+var missingModule = map[string]string{
 	KindWireGuard: "this kernel has no WireGuard devices; run: modprobe wireguard",
 	KindXFRM:      "this kernel has no XFRM interfaces for IPsec; run: modprobe xfrm_interface",
 }
 
-// CipherLink is the link through which the tunnels of encrypted networks lead.
+// CipherLink is the WireGuard device or XFRM interface that carries the tunnels of encrypted networks.
 type CipherLink struct {
 	Name, Kind string
 	ID         uint32 // of an XFRM interface
@@ -42,7 +42,7 @@ func (l *Links) Cipher(ctx context.Context, c CipherLink, configure func() error
 		}
 		err = l.change.create(Link{Name: c.Name, Kind: c.Kind, MTU: c.MTU}, data...)
 		if errors.Is(err, unix.EOPNOTSUPP) {
-			return errors.New(lacks[c.Kind])
+			return errors.New(missingModule[c.Kind])
 		}
 		if err != nil {
 			return fmt.Errorf("create %s %s: %w", c.Kind, c.Name, err)
@@ -59,7 +59,7 @@ func (l *Links) Cipher(ctx context.Context, c CipherLink, configure func() error
 	if err := configure(); err != nil {
 		return err
 	}
-	if err := l.mend(have, Link{MTU: c.MTU, Up: true}, d); err != nil {
+	if err := l.repair(have, Link{MTU: c.MTU, Up: true}, d); err != nil {
 		if errors.Is(err, unix.EADDRINUSE) {
 			return fmt.Errorf("its UDP port is in use, perhaps by another weft; set another GOSSIP_PORT there: %w", err)
 		}
@@ -74,7 +74,7 @@ func (l *Links) Cipher(ctx context.Context, c CipherLink, configure func() error
 
 // RemoveCipher deletes the link. A missing one is success.
 func (l *Links) RemoveCipher(ctx context.Context, name, kind string) error {
-	return l.remove(ctx, []doomed{{name: name, kind: kind}})
+	return l.remove(ctx, []deletion{{name: name, kind: kind}})
 }
 
 // CipherRoutes makes the link's routes lead to exactly these addresses.

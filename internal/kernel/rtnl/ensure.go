@@ -83,28 +83,28 @@ func (l *Links) ensureChild(ctx context.Context, c datapath.Child, d *datapath.D
 
 // Remove deletes the links of s and the objects on them, in the reverse order of Ensure.
 func (l *Links) Remove(ctx context.Context, s datapath.State) error {
-	var veths, vxlans, bridges, children []doomed
+	var veths, vxlans, bridges, children []deletion
 	var errs []error
 	for _, r := range s.Routes {
 		errs = append(errs, l.removeRoute(r))
 	}
 	for _, c := range s.Children {
-		children = append(children, doomed{c.Name, c.Kind, !c.Stays})
+		children = append(children, deletion{c.Name, c.Kind, !c.Stays})
 	}
 	for _, v := range s.Veths {
-		veths = append(veths, doomed{name: v.Name, kind: "veth"})
+		veths = append(veths, deletion{name: v.Name, kind: "veth"})
 	}
 	for _, x := range s.Shapers {
 		if x.From {
-			veths = append(veths, doomed{name: x.Queue(), kind: "veth"})
+			veths = append(veths, deletion{name: x.Queue(), kind: "veth"})
 		}
 	}
 	for _, v := range s.VXLANs {
-		vxlans = append(vxlans, doomed{name: v.Name, kind: kindVXLAN})
+		vxlans = append(vxlans, deletion{name: v.Name, kind: kindVXLAN})
 	}
 	for _, b := range s.Bridges {
 		if !b.Existing {
-			bridges = append(bridges, doomed{name: b.Name, kind: "bridge"})
+			bridges = append(bridges, deletion{name: b.Name, kind: "bridge"})
 		}
 	}
 	errs = append(errs, l.remove(ctx, veths), l.remove(ctx, children))
@@ -116,7 +116,7 @@ func (l *Links) Remove(ctx context.Context, s datapath.State) error {
 		switch {
 		case p.Existing:
 		case p.Lower == "":
-			errs = append(errs, l.remove(ctx, []doomed{{name: p.Name, kind: kindDummy}}))
+			errs = append(errs, l.remove(ctx, []deletion{{name: p.Name, kind: kindDummy}}))
 		default:
 			kept, err := l.removeVLAN(ctx, p.Name)
 			errs = append(errs, err)

@@ -35,25 +35,25 @@ func newConn(group uint32) (*conn, error) {
 	return &conn{s, group}, nil
 }
 
-// Link describes a network interface, as far as weft needs it.
+// Link has the properties of a network interface that weft uses.
 type Link struct {
 	Index, Master int
 	peer          int  // index of a veth's other end, or of the link below, in its own namespace
-	away          bool // whether that is another namespace
+	otherNetns    bool // whether that is another namespace
 	Name, Kind    string
 	Group         uint32
 	mine          bool // whether the group is weft's
 	MTU           int
 	MAC           datapath.MAC
 	Up            bool
-	Running       bool // it has a carrier, or cannot tell
+	Running       bool // it has a carrier, or its driver reports none
 	isolated      bool // as a bridge port
 	hairpin       bool // as a bridge port
 	learning      bool // as a bridge port
 	suppress      bool // as a bridge port: neighbor requests that the bridge can answer do not leave through it
 	noARP         bool
-	dormant       bool   // only set: programs and the kernel's own protocols leave the link alone
-	bucket        bool   // packets to it pass a token bucket
+	dormant       bool   // written, never read; see linkModeDormant
+	bucket        bool   // its root qdisc is a token bucket
 	noSnooping    bool   // as a bridge
 	tunnel        tunnel // of a VXLAN device
 	// Settings of the kinds vlan, macvlan and ipvlan, as the kernel's numbers: a VLAN ID, a
@@ -285,7 +285,7 @@ func parseLink(msg []byte) (Link, error) {
 		case unix.IFLA_LINK:
 			return intAttr(b, &l.peer)
 		case unix.IFLA_LINK_NETNSID:
-			l.away = true
+			l.otherNetns = true
 		case unix.IFLA_GROUP:
 			var g int
 			err := intAttr(b, &g)
@@ -381,7 +381,7 @@ func (l *Link) parseSnooping(b []byte) error {
 
 func intAttr(b []byte, to *int) error {
 	if len(b) != 4 {
-		return fmt.Errorf("netlink attribute of %d bytes where 4 belong", len(b))
+		return fmt.Errorf("netlink attribute of %d bytes, want 4", len(b))
 	}
 	*to = int(binary.NativeEndian.Uint32(b))
 	return nil

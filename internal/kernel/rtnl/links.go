@@ -34,7 +34,7 @@ type Links struct {
 	lib     *netlink.Handle // addresses and routes
 	ioctl   int             // a socket for Index
 	self    *os.File        // the network namespace
-	news    *socket.Conn    // for Watch
+	events  *socket.Conn    // for Watch
 
 	log      logrus.FieldLogger
 	sysctl   *sysctl.Settings
@@ -72,7 +72,7 @@ func NewLinks(log logrus.FieldLogger, group uint32, s *sysctl.Settings) (_ *Link
 	if err := l.lib.SetSocketTimeout(rtsock.Timeout); err != nil {
 		return nil, fmt.Errorf("set netlink timeout: %w", err)
 	}
-	if l.news, err = socket.Dial(unix.NETLINK_ROUTE, nil); err != nil {
+	if l.events, err = socket.Dial(unix.NETLINK_ROUTE, nil); err != nil {
 		return nil, fmt.Errorf("open netlink: %w", err)
 	}
 	if l.self, err = os.Open("/proc/thread-self/ns/net"); err != nil {
@@ -97,8 +97,8 @@ func (l *Links) Close() {
 	if l.lib != nil {
 		l.lib.Close()
 	}
-	if l.news != nil {
-		_ = l.news.Close()
+	if l.events != nil {
+		_ = l.events.Close()
 	}
 	if l.self != nil {
 		_ = l.self.Close() // read-only
@@ -125,8 +125,8 @@ func (l *Links) Index(name string) (int, error) {
 	return int(req.Uint32()), nil
 }
 
-// there reports whether a link has the name.
-func (l *Links) there(name string) bool {
+// exists reports whether a link has the name.
+func (l *Links) exists(name string) bool {
 	_, err := l.Index(name)
 	return err == nil
 }
@@ -152,8 +152,8 @@ func (l Link) own(kind string) error {
 	return nil
 }
 
-// mend changes the differing settings of an existing link, in one message.
-func (l *Links) mend(have, want Link, d *datapath.Done) error {
+// repair changes the differing settings of an existing link, in one message.
+func (l *Links) repair(have, want Link, d *datapath.Done) error {
 	fix := Link{Index: have.Index, Kind: have.Kind, Up: true}
 	var lines []string
 	if want.Master != 0 && have.Master != want.Master {
@@ -188,8 +188,8 @@ func (l *Links) mend(have, want Link, d *datapath.Done) error {
 	return nil
 }
 
-// doomed is a link to delete.
-type doomed struct {
+// deletion names a link to delete.
+type deletion struct {
 	name, kind string
 	// guest marks a link that may return from a container, which may have changed its group.
 	// Only one endpoint uses its name.
@@ -198,7 +198,7 @@ type doomed struct {
 
 // remove deletes links in parallel. Missing links are success, and so are links that are not
 // weft's, which stay.
-func (l *Links) remove(ctx context.Context, list []doomed) error {
+func (l *Links) remove(ctx context.Context, list []deletion) error {
 	errs := make([]error, len(list))
 	var wg sync.WaitGroup
 	for i, x := range list { // as many in parallel as there are sockets
@@ -208,7 +208,7 @@ func (l *Links) remove(ctx context.Context, list []doomed) error {
 	return errors.Join(errs...)
 }
 
-func (l *Links) removeOne(ctx context.Context, x doomed) error {
+func (l *Links) removeOne(ctx context.Context, x deletion) error {
 	var c *conn
 	select {
 	case c = <-l.deletes:
@@ -255,7 +255,7 @@ func (l *Links) owned(ctx context.Context, list []Link) (s datapath.State, err e
 		// A VLAN interface is always in the namespace of the link below it, and so is a
 		// sub-interface that no container has yet.
 		var lower Link
-		if !x.away {
+		if !x.otherNetns {
 			lower = at[x.peer]
 		}
 		below := lower.Name

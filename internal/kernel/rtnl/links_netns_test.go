@@ -301,10 +301,10 @@ func TestLinkCarries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	carries := func(when string, want bool) {
+	hasSubInterfaces := func(when string, want bool) {
 		t.Helper()
 		before := host.Exec("ip", "-d", "link", "show", "lan0")
-		got, err := k.carries(t.Context(), lan.Index)
+		got, err := k.hasSubInterfaces(t.Context(), lan.Index)
 		if err != nil || got != want {
 			t.Errorf("%s: carries %v, %v", when, got, err)
 		}
@@ -315,18 +315,18 @@ func TestLinkCarries(t *testing.T) {
 			t.Errorf("%s: left behind: %s", when, out)
 		}
 	}
-	carries("alone", false)
+	hasSubInterfaces("alone", false)
 	for _, mode := range []string{"bridge", "private", "vepa", "passthru"} {
 		host.Exec("ip", "link", "add", "link", "lan0", "name", "mv0", "type", "macvlan", "mode", mode)
-		carries(mode, true)
+		hasSubInterfaces(mode, true)
 		container := netnstest.New(t)
 		container.Take("mv0", "eth0", netip.MustParsePrefix("192.0.2.77/24"))
-		carries(mode+" in a container", true)
+		hasSubInterfaces(mode+" in a container", true)
 		container.Exec("ip", "link", "del", "eth0")
-		carries(mode+" gone", false)
+		hasSubInterfaces(mode+" gone", false)
 	}
 	host.Exec("ip", "link", "add", "link", "lan0", "name", fmt.Sprintf("wft%d", lan.Index), "group", fmt.Sprint(datapath.Group), "type", "macvlan", "mode", "passthru")
-	carries("interrupted before", false)
+	hasSubInterfaces("interrupted before", false)
 }
 
 // TestLocalnetWithoutFilter: a kernel without the filter is logged once. Only the table then

@@ -16,13 +16,12 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// localnet is a filter at the entry of weft's links with route_localnet. It drops the same packets
-// as the chain loopback, and stays when another program flushes the firewall while weft is not
-// running. It is classic BPF, which needs only CAP_NET_ADMIN and the module cls_bpf. u32 needs a
-// second module to drop packets.
+// localnet is an ingress filter on weft's links with route_localnet. It drops the same packets as the chain
+// loopback, and stays when another program flushes the firewall while weft is not running. It is classic BPF, which
+// needs only CAP_NET_ADMIN and the module cls_bpf. u32 needs a second module to drop packets.
 type localnet struct {
-	other  string      // tests set a kind that no kernel has
-	lacked atomic.Bool // the kernel lacks the filter, and this was logged
+	other       string      // tests set a kind that no kernel has
+	unsupported atomic.Bool // the kernel lacks the filter, and this was logged
 }
 
 func (f *localnet) kind() string { return cmp.Or(f.other, "bpf") }
@@ -30,7 +29,7 @@ func (f *localnet) kind() string { return cmp.Or(f.other, "bpf") }
 const (
 	clsact       = 0xffff0000 // the handle of a clsact or ingress qdisc
 	clsactParent = 0xfffffff1
-	atEntry      = 0xfffffff2 // the parent of filters for incoming packets
+	atIngress    = 0xfffffff2 // the parent of filters for incoming packets
 	localnetID   = 1
 	localnetPrio = 127 // before filters whose priority the kernel chooses
 )
@@ -92,7 +91,7 @@ func (l *Links) setChild(c datapath.Child, d *datapath.Done) error {
 // closeLocalnet adds the filter, before route_localnet is set. If the kernel lacks the filter, only
 // the table drops such packets.
 func (l *Links) closeLocalnet(kind, name string, d *datapath.Done) error {
-	if l.localnet.lacked.Load() {
+	if l.localnet.unsupported.Load() {
 		return nil
 	}
 	index, err := l.Index(name)
@@ -110,7 +109,7 @@ func (l *Links) closeLocalnet(kind, name string, d *datapath.Done) error {
 		d.Say("%s %s: 127.0.0.0/8 dropped at its entry", kind, name)
 	case errors.Is(err, unix.EEXIST):
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.EOPNOTSUPP):
-		if !l.localnet.lacked.Swap(true) {
+		if !l.localnet.unsupported.Swap(true) {
 			l.log.WithError(err).Warn("the kernel lacks sch_ingress or cls_bpf: if the firewall is flushed while the plugin is stopped, containers reach the host's services on 127.0.0.1")
 		}
 	default:
@@ -123,7 +122,7 @@ func (l *Links) closeLocalnet(kind, name string, d *datapath.Done) error {
 // kernel lists the filters of one link only, so it gets one request for each, many at once.
 func (l *Links) Owned(ctx context.Context, all []Link) (datapath.State, error) {
 	s, err := l.owned(ctx, all)
-	if err != nil || l.localnet.lacked.Load() {
+	if err != nil || l.localnet.unsupported.Load() {
 		return s, err
 	}
 	open := make(map[string]*bool)
@@ -184,7 +183,7 @@ func (c *conn) addClsact(index int) error {
 
 func (c *conn) localnet(message, flags, index int, kind string) *nl.NetlinkRequest {
 	all := binary.NativeEndian.Uint16([]byte{0, unix.ETH_P_ALL})
-	return c.trafficControl(message, flags, index, localnetID, atEntry, localnetPrio<<16|uint32(all), kind)
+	return c.trafficControl(message, flags, index, localnetID, atIngress, localnetPrio<<16|uint32(all), kind)
 }
 
 func (c *conn) addLocalnet(index int, kind string) error {

@@ -41,7 +41,7 @@ func (l *Links) child(ctx context.Context, c datapath.Child, d *datapath.Done) e
 		mode: modes[c.Kind][c.Mode], flags: ipvlanFlags[c.Flag]}
 	err = l.change.create(want, want.childData()...)
 	if errors.Is(err, unix.EEXIST) {
-		return l.oldChild(ctx, c, want, d)
+		return l.repairChild(ctx, c, want, d)
 	}
 	if err != nil {
 		return refusedChild(c, err)
@@ -76,8 +76,8 @@ func refusedChild(c datapath.Child, err error) error {
 	return fmt.Errorf("create %s of mode %s on parent %s: %w", c.Kind, c.Mode, c.Parent, err)
 }
 
-// oldChild repairs an existing sub-interface.
-func (l *Links) oldChild(ctx context.Context, c datapath.Child, want Link, d *datapath.Done) error {
+// repairChild repairs an existing sub-interface.
+func (l *Links) repairChild(ctx context.Context, c datapath.Child, want Link, d *datapath.Done) error {
 	have, err := l.change.get(c.Name)
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
@@ -96,11 +96,11 @@ func (l *Links) oldChild(ctx context.Context, c datapath.Child, want Link, d *da
 		want.MTU = lower.MTU
 	}
 	if have.peer == want.peer && have.mode == want.mode && have.flags == want.flags {
-		return l.mend(have, want, d)
+		return l.repair(have, want, d)
 	}
 	// Recreate it: its parent was replaced, or another program changed a setting that cannot be
 	// changed back while there are other sub-interfaces.
-	if err := l.removeOne(ctx, doomed{name: c.Name, kind: c.Kind}); err != nil {
+	if err := l.removeOne(ctx, deletion{name: c.Name, kind: c.Kind}); err != nil {
 		return err
 	}
 	if err := l.change.create(want, want.childData()...); err != nil {

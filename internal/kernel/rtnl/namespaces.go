@@ -24,27 +24,27 @@ import (
 // While such a namespace exists, or if the kernel does not answer for all of them, Everywhere
 // returns an error.
 func (l *Links) Everywhere(ctx context.Context) ([]datapath.Sub, error) {
-	s, err := l.survey()
+	s, err := l.nsQuery()
 	if err != nil {
 		return nil, err
 	}
 	var out []datapath.Sub
-	asked := map[int32]bool{}
+	visited := map[int32]bool{}
 	for next := []int32{s.own}; len(next) > 0; {
 		for _, id := range next {
 			subs, err := s.subs(ctx, id)
 			if err != nil {
 				return nil, fmt.Errorf("list links of network namespace %d: %w", id, err)
 			}
-			out, asked[id] = append(out, subs...), true
+			out, visited[id] = append(out, subs...), true
 		}
 		// Listing links gives identifiers to the namespaces of their other ends.
 		if next, err = s.known(ctx, s.own); err != nil {
 			return nil, err
 		}
-		next = slices.DeleteFunc(next, func(id int32) bool { return asked[id] })
+		next = slices.DeleteFunc(next, func(id int32) bool { return visited[id] })
 	}
-	for id := range asked {
+	for id := range visited {
 		ids, err := s.known(ctx, id)
 		if err != nil {
 			return nil, err
@@ -56,13 +56,13 @@ func (l *Links) Everywhere(ctx context.Context) ([]datapath.Sub, error) {
 	return out, nil
 }
 
-// survey queries namespaces by their identifiers in this one.
-type survey struct {
+// nsQuery queries other network namespaces by their IDs in this one.
+type nsQuery struct {
 	*conn
 	own int32
 }
 
-func (l *Links) survey() (*survey, error) {
+func (l *Links) nsQuery() (*nsQuery, error) {
 	// A namespace has no identifier in itself until it is given one.
 	self := int(l.self.Fd())
 	if err := l.lib.SetNetNsIdByFd(self, unknown); err != nil && !errors.Is(err, unix.EEXIST) {
@@ -70,14 +70,14 @@ func (l *Links) survey() (*survey, error) {
 	}
 	own, err := l.lib.GetNetNsIdByFd(self)
 	if err != nil {
-		return nil, fmt.Errorf("look this network namespace up: %w", err)
+		return nil, fmt.Errorf("look up this network namespace: %w", err)
 	}
-	return &survey{l.dumps, int32(own)}, nil //nolint:gosec // the kernel's have 32 bits
+	return &nsQuery{l.dumps, int32(own)}, nil //nolint:gosec // the kernel's have 32 bits
 }
 
 // subs returns the sub-interfaces in a namespace.
-func (s *survey) subs(ctx context.Context, id int32) ([]datapath.Sub, error) {
-	msgs, err := s.ask(ctx, id, unix.RTM_GETLINK, nl.NewIfInfomsg(unix.AF_UNSPEC), unix.IFLA_TARGET_NETNSID)
+func (s *nsQuery) subs(ctx context.Context, id int32) ([]datapath.Sub, error) {
+	msgs, err := s.dump(ctx, id, unix.RTM_GETLINK, nl.NewIfInfomsg(unix.AF_UNSPEC), unix.IFLA_TARGET_NETNSID)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (s *survey) subs(ctx context.Context, id int32) ([]datapath.Sub, error) {
 	if len(subs) == 0 {
 		return nil, nil
 	}
-	msgs, err = s.ask(ctx, id, unix.RTM_GETADDR, nl.NewIfAddrmsg(unix.AF_UNSPEC), unix.IFA_TARGET_NETNSID)
+	msgs, err = s.dump(ctx, id, unix.RTM_GETADDR, nl.NewIfAddrmsg(unix.AF_UNSPEC), unix.IFA_TARGET_NETNSID)
 	if err != nil {
 		return nil, err
 	}
@@ -121,8 +121,8 @@ func (s *survey) subs(ctx context.Context, id int32) ([]datapath.Sub, error) {
 const unknown = -1
 
 // known returns the identifiers, in this namespace, of the namespaces that another one knows.
-func (s *survey) known(ctx context.Context, by int32) ([]int32, error) {
-	msgs, err := s.ask(ctx, by, unix.RTM_GETNSID, nl.NewRtGenMsg(), unix.NETNSA_TARGET_NSID)
+func (s *nsQuery) known(ctx context.Context, by int32) ([]int32, error) {
+	msgs, err := s.dump(ctx, by, unix.RTM_GETNSID, nl.NewRtGenMsg(), unix.NETNSA_TARGET_NSID)
 	if err != nil {
 		return nil, fmt.Errorf("list network namespaces that namespace %d knows: %w", by, err)
 	}
@@ -142,10 +142,10 @@ func (s *survey) known(ctx context.Context, by int32) ([]int32, error) {
 	return ids, nil
 }
 
-// ask dumps the objects in a namespace. For a namespace that has ended, the kernel returns EINVAL:
+// dump dumps the objects in a namespace. For a namespace that has ended, the kernel returns EINVAL:
 // its links are gone too, and there is nothing to wait for. The host's own namespace is queried
 // first, so EINVAL cannot mean that the query itself is invalid.
-func (s *survey) ask(ctx context.Context, id int32, kind int, head nl.NetlinkRequestData, target int) ([][]byte, error) {
+func (s *nsQuery) dump(ctx context.Context, id int32, kind int, head nl.NetlinkRequestData, target int) ([][]byte, error) {
 	msgs, err := rtsock.Dump(ctx, func() ([][]byte, error) {
 		req := nl.NewNetlinkRequest(kind, unix.NLM_F_DUMP)
 		req.AddData(head)

@@ -48,7 +48,7 @@ func (l *Links) parent(p datapath.Parent, d *datapath.Done) error {
 	if lower, err := l.change.get(p.Lower); p.Lower != "" && err == nil {
 		want.MTU = lower.vlanMTU()
 	}
-	return l.mend(have, want, d)
+	return l.repair(have, want, d)
 }
 
 // vlanMTU returns the MTU of a VLAN interface on the link. MACsec leaves no room for the tag.

@@ -14,17 +14,17 @@ import (
 	"github.com/weftnet/weft/internal/kernel/rtsock"
 )
 
-// What a container receives waits in a token bucket on the host's end of its veth pair. What it sends would have to
-// wait at the other end, which is in the container. So it takes a detour through a pair of links of its own: it waits
-// in a bucket on one (the queue), and returns from the other to the ingress of the host's end, where it then passes all
-// that would have seen it without a detour. An ifb device would need one link less, but the kernel lets frames from
-// there skip the nftables hooks of the next link, which service addresses need.
+// Traffic to a container is shaped by a token bucket on the host's end of its veth pair. Traffic from it would need
+// a bucket on the other end, which is in the container. So it takes a detour through an extra veth pair: it waits
+// in a bucket on one end (the queue), and the other end redirects it to the ingress of the host's end. There it
+// passes the same hooks as without the detour. An ifb device would need one link less, but its frames skip the
+// nftables hooks of the next link, which service addresses need.
 
 const (
 	// kindBucket is the queueing discipline.
 	kindBucket = "tbf"
-	// linkModeDormant is IF_LINK_MODE_DORMANT. Programs and the kernel send nothing of their own on a dormant link: it would
-	// seem to come from the container.
+	// linkModeDormant is IF_LINK_MODE_DORMANT. Programs and the kernel send no packets of their own on a dormant
+	// link. Such packets would seem to come from the container.
 	linkModeDormant = 1
 	// returnPrefix starts the name of a queue's other end.
 	returnPrefix = "wfr"
@@ -38,8 +38,8 @@ type bucket struct {
 	ticks, limit uint32 // size of the bucket, and of the queue before it in bytes
 }
 
-// bucketOf returns the bucket of a Shaper. Packets wait up to 50 ms. At low rates, there is room for some full ones, or TCP
-// would not reach the rate.
+// bucketOf returns the bucket of a Shaper. Packets wait up to 50 ms. At low rates, the queue still holds 32
+// full-size packets, or TCP would not reach the rate.
 func bucketOf(s datapath.Shaper) bucket {
 	const least = 32 * 1514
 	return bucket{s.Rate, datapath.BucketTicks(s.Rate, s.Burst), uint32(max(s.Rate/20, least)) + s.Burst}
@@ -66,7 +66,7 @@ func (l *Links) shaper(ctx context.Context, s datapath.Shaper, d *datapath.Done)
 	if have == want {
 		return nil
 	}
-	err = module("sch_tbf", l.lib.QdiscReplace(&netlink.Tbf{
+	err = explainModule("sch_tbf", l.lib.QdiscReplace(&netlink.Tbf{
 		QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Parent: netlink.HANDLE_ROOT},
 		Rate:       want.rate, Buffer: want.ticks, Limit: want.limit,
 	}))
@@ -82,8 +82,8 @@ func (l *Links) shaper(ctx context.Context, s datapath.Shaper, d *datapath.Done)
 	return nil
 }
 
-// module names the module without which the kernel returns ENOENT.
-func module(name string, err error) error {
+// explainModule turns the error for a missing kernel module into one that names the module.
+func explainModule(name string, err error) error {
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) {
 		return fmt.Errorf("the kernel lacks %s; load that module, or remove rate_in and rate_out", name)
 	}
@@ -127,14 +127,14 @@ func (l *Links) detour(ctx context.Context, s datapath.Shaper, d *datapath.Done)
 	if err != nil {
 		return fmt.Errorf("%s %w", s.Link, err)
 	}
-	at, err := l.leadsTo(ctx, end.Index)
+	at, err := l.redirectTarget(ctx, end.Index)
 	if err != nil || at == back {
 		return err
 	}
 	if !made {
-		d.Say("veth %s: leads to %s", end.Name, s.Link)
+		d.Say("veth %s: redirected to %s", end.Name, s.Link)
 	}
-	return l.leadBack(end.Index, back)
+	return l.redirectIngress(end.Index, back)
 }
 
 // isQueue reports whether packets of a container wait on the link.
@@ -146,25 +146,25 @@ func returnEnd(queue string) string {
 	return returnPrefix + strings.TrimPrefix(queue, datapath.QueuePrefix)
 }
 
-// leadBack lets everything that arrives on one link arrive on another.
-func (l *Links) leadBack(from, to int) error {
+// redirectIngress redirects all packets that arrive on one link to the ingress of another.
+func (l *Links) redirectIngress(from, to int) error {
 	hook := &netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: from, Parent: netlink.HANDLE_CLSACT, Handle: netlink.MakeHandle(0xffff, 0)}}
 	if err := l.lib.QdiscDel(hook); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EINVAL) {
-		return fmt.Errorf("remove what leads elsewhere: %w", err)
+		return fmt.Errorf("remove the old ingress redirect: %w", err)
 	}
-	if err := module("sch_ingress", l.lib.QdiscAdd(hook)); err != nil {
+	if err := explainModule("sch_ingress", l.lib.QdiscAdd(hook)); err != nil {
 		return err
 	}
 	act := netlink.NewMirredAction(to)
 	act.MirredAction = netlink.TCA_INGRESS_REDIR
-	return module("cls_u32 or act_mirred", l.lib.FilterAdd(&netlink.U32{
+	return explainModule("cls_u32 or act_mirred", l.lib.FilterAdd(&netlink.U32{
 		FilterAttrs: netlink.FilterAttrs{LinkIndex: from, Parent: netlink.HANDLE_MIN_INGRESS, Priority: 1, Protocol: unix.ETH_P_ALL},
 		Actions:     []netlink.Action{act},
 	}))
 }
 
-// leadsTo returns the link on which everything arrives that arrives on another, or 0.
-func (l *Links) leadsTo(ctx context.Context, index int) (int, error) {
+// redirectTarget returns the index of the link to which a link's ingress is redirected, or 0.
+func (l *Links) redirectTarget(ctx context.Context, index int) (int, error) {
 	link := &netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Index: index}}
 	list, err := rtsock.Dump(ctx, func() ([]netlink.Filter, error) { return l.lib.FilterList(link, netlink.HANDLE_MIN_INGRESS) })
 	if err != nil {
@@ -184,7 +184,7 @@ func (l *Links) leadsTo(ctx context.Context, index int) (int, error) {
 	return m.Ifindex, nil
 }
 
-// bucketOn returns the token bucket of a link, or none. The library can only list those of all links.
+// bucketOn returns the token bucket of a link, or the zero bucket. The library can only list those of all links.
 func (c *conn) bucketOn(index int) (b bucket, err error) {
 	// The kernel answers only with NLM_F_ECHO, and about a link without a discipline only with NLM_F_ACK.
 	req := nl.NewNetlinkRequest(unix.RTM_GETQDISC, unix.NLM_F_ECHO|unix.NLM_F_ACK)
@@ -240,7 +240,7 @@ func (l *Links) ownedShapers(ctx context.Context, list []Link, at map[int]Link) 
 		if queue {
 			s.Link, s.From = datapath.QueuedOn(x.Name), true
 			end := at[x.peer]
-			back, err := l.leadsTo(ctx, end.Index)
+			back, err := l.redirectTarget(ctx, end.Index)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", x.Name, err)
 			}

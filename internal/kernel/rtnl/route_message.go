@@ -23,7 +23,7 @@ type RouteEntry struct {
 	Hops   []Hop      // more than one if the route spreads connections
 }
 
-// Hop is a way that a route takes: a link, and the router behind it, if any.
+// Hop is a next hop of a route: a link, and the router on it, if any.
 type Hop struct {
 	Link   int // index
 	Router netip.Addr
@@ -63,8 +63,8 @@ func (c *conn) routes(table, protocol byte) ([]RouteEntry, error) {
 	return list, nil
 }
 
-// parseRoute parses an RTM_NEWROUTE message without its netlink header. To is invalid if the route is
-// none of IP: the kernel also lists those of other protocols, such as MPLS.
+// parseRoute parses an RTM_NEWROUTE message without its netlink header. To is invalid unless it is an IP route: the
+// kernel also lists those of other protocols, such as MPLS.
 func parseRoute(msg []byte) (RouteEntry, error) {
 	if len(msg) < unix.SizeofRtMsg {
 		return RouteEntry{}, fmt.Errorf("route message of %d bytes", len(msg))

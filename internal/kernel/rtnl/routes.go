@@ -187,12 +187,12 @@ func (l *Links) ownedRoutes(ctx context.Context, all []Link) ([]datapath.Route, 
 			continue
 		}
 		// A route without its neighbor entry counts as missing.
-		mac, ok := macs[station{own.Index, r.To.Addr()}]
+		mac, ok := macs[neighborKey{own.Index, r.To.Addr()}]
 		if !ok {
 			continue
 		}
 		// So does one that was created while the parent had no address.
-		if !r.Src.IsValid() && !own.away {
+		if !r.Src.IsValid() && !own.otherNetns {
 			have, read := sources[own.peer]
 			if !read {
 				if have, err = l.sourcesAt(ctx, own.peer); err != nil {
@@ -212,25 +212,25 @@ func (l *Links) ownedRoutes(ctx context.Context, all []Link) ([]datapath.Route, 
 	return out, nil
 }
 
-type station struct {
+type neighborKey struct {
 	link int
 	addr netip.Addr
 }
 
 // permanent returns the permanent neighbor entries.
-func (l *Links) permanent(ctx context.Context) (map[station]datapath.MAC, error) {
+func (l *Links) permanent(ctx context.Context) (map[neighborKey]datapath.MAC, error) {
 	list, err := rtsock.Dump(ctx, func() ([]netlink.Neigh, error) { return l.lib.NeighList(0, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, fmt.Errorf("list neighbors: %w", err)
 	}
-	out := make(map[station]datapath.MAC)
+	out := make(map[neighborKey]datapath.MAC)
 	for _, n := range list {
 		a, ok := netip.AddrFromSlice(n.IP)
 		if !ok || n.State&unix.NUD_PERMANENT == 0 || len(n.HardwareAddr) != len(datapath.MAC{}) {
 			continue
 		}
 		if mac := datapath.MAC(n.HardwareAddr); mac != (datapath.MAC{}) {
-			out[station{n.LinkIndex, a}] = mac
+			out[neighborKey{n.LinkIndex, a}] = mac
 		}
 	}
 	return out, nil

@@ -21,7 +21,7 @@ func (l *Links) veth(v datapath.Veth, d *datapath.Done) error {
 	// A pair gets hairpin mode after its creation, with the first published port. A rejected
 	// creation would wait for all other changes of links.
 	err = unix.EEXIST
-	if !v.Hairpin || !l.there(v.Name) {
+	if !v.Hairpin || !l.exists(v.Name) {
 		err = l.change.create(want, vethPeer(v))
 	}
 	made := err == nil
@@ -51,7 +51,7 @@ func (l *Links) veth(v datapath.Veth, d *datapath.Done) error {
 	if err := have.own("veth"); err != nil {
 		return fmt.Errorf("veth %w", err)
 	}
-	if err := l.mend(have, want, d); err != nil {
+	if err := l.repair(have, want, d); err != nil {
 		return err
 	}
 	return l.portFlags(have, want, made, d)

@@ -13,9 +13,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// goneTime limits the wait for the sub-interfaces of containers that have just ended: the kernel
+// teardownWait limits the wait for the sub-interfaces of containers that have just ended: the kernel
 // removes their namespaces later, without notification.
-const goneTime = 2 * time.Second
+const teardownWait = 2 * time.Second
 
 // removeVLAN deletes one of weft's VLAN interfaces. If it has sub-interfaces of another instance's
 // or the engine's containers, which would be deleted with it, removeVLAN instead gives up its
@@ -28,13 +28,13 @@ func (l *Links) removeVLAN(ctx context.Context, name string) (kept bool, err err
 	if err != nil || have.own(kindVLAN) != nil { // gone, or not weft's
 		return false, err
 	}
-	for stop := time.Now().Add(goneTime); ; {
-		used, err := l.carries(ctx, have.Index)
+	for stop := time.Now().Add(teardownWait); ; {
+		used, err := l.hasSubInterfaces(ctx, have.Index)
 		if err != nil {
 			return false, fmt.Errorf("remove %s %s: %w", kindVLAN, name, err)
 		}
 		if !used {
-			return false, l.removeOne(ctx, doomed{name: name, kind: kindVLAN})
+			return false, l.removeOne(ctx, deletion{name: name, kind: kindVLAN})
 		}
 		if time.Now().After(stop) {
 			break
@@ -48,21 +48,21 @@ func (l *Links) removeVLAN(ctx context.Context, name string) (kept bool, err err
 	attrs := netlink.NewLinkAttrs()
 	attrs.Index = have.Index
 	if err := l.lib.LinkSetGroup(&netlink.Device{LinkAttrs: attrs}, 0); err != nil {
-		return false, fmt.Errorf("let go of %s %s: %w", kindVLAN, name, err)
+		return false, fmt.Errorf("hand %s %s over to the host: %w", kindVLAN, name, err)
 	}
 	return true, nil
 }
 
-// carries reports whether a link has sub-interfaces. No list shows those in containers, so carries
+// hasSubInterfaces reports whether a link has sub-interfaces. No list shows those in containers, so carries
 // asks the kernel: it tries to create a macvlan of mode passthru, which must be alone on its
 // parent. It does not set it up, so this changes nothing there.
-func (l *Links) carries(ctx context.Context, index int) (bool, error) {
+func (l *Links) hasSubInterfaces(ctx context.Context, index int) (bool, error) {
 	all, err := l.List(ctx)
 	if err != nil {
 		return false, fmt.Errorf("list links: %w", err)
 	}
 	for _, x := range all {
-		if x.Kind == kindVLAN && x.peer == index && !x.away {
+		if x.Kind == kindVLAN && x.peer == index && !x.otherNetns {
 			return true, nil
 		}
 	}
@@ -70,7 +70,7 @@ func (l *Links) carries(ctx context.Context, index int) (bool, error) {
 	err = l.change.create(trial, nl.NewRtAttr(nl.IFLA_MACVLAN_MODE, nl.Uint32Attr(uint32(trial.mode))))
 	switch {
 	case err == nil, errors.Is(err, unix.EEXIST): // EEXIST: left by an interrupted trial
-		return false, l.removeOne(ctx, doomed{name: trial.Name, kind: kindMacvlan})
+		return false, l.removeOne(ctx, deletion{name: trial.Name, kind: kindMacvlan})
 	case errors.Is(err, unix.EINVAL), errors.Is(err, unix.EBUSY): // macvlan; ipvlan, a bridge, a bond
 		return true, nil
 	case errors.Is(err, unix.EOPNOTSUPP): // the link supports no macvlan, so it has none

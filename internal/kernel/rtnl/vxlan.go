@@ -92,9 +92,9 @@ func (l *Links) vxlan(ctx context.Context, v datapath.VXLAN, d *datapath.Done) e
 			return fmt.Errorf("vxlan %w", err)
 		}
 		if have.tunnel == want.tunnel {
-			return l.mendVXLAN(have, want, d)
+			return l.repairVXLAN(have, want, d)
 		}
-		if err := l.removeOne(ctx, doomed{name: v.Name, kind: kindVXLAN}); err != nil {
+		if err := l.removeOne(ctx, deletion{name: v.Name, kind: kindVXLAN}); err != nil {
 			return err
 		}
 		how = "made again"
@@ -135,11 +135,11 @@ func (l *Links) newVXLAN(want Link, v datapath.VXLAN) error {
 	return fmt.Errorf("create vxlan %s in %s: %w", v.Name, v.Master, err)
 }
 
-func (l *Links) mendVXLAN(have, want Link, d *datapath.Done) error {
-	if err := l.mend(have, want, d); err != nil {
+func (l *Links) repairVXLAN(have, want Link, d *datapath.Done) error {
+	if err := l.repair(have, want, d); err != nil {
 		return err
 	}
-	if have.Master == want.Master && have.fit() {
+	if have.Master == want.Master && have.hasVXLANPortFlags() {
 		return nil
 	}
 	want.Index = have.Index
@@ -150,11 +150,11 @@ func (l *Links) mendVXLAN(have, want Link, d *datapath.Done) error {
 	return nil
 }
 
-// fit reports whether a VXLAN port has the flags that weft sets.
-func (l Link) fit() bool { return l.suppress && !l.learning }
+// hasVXLANPortFlags reports whether a VXLAN port has the flags that weft sets.
+func (l Link) hasVXLANPortFlags() bool { return l.suppress && !l.learning }
 
 func (l Link) asVXLAN(master string) datapath.VXLAN {
 	t := l.tunnel
 	return datapath.VXLAN{Name: l.Name, Master: master, VNI: uint32(t.vni), Port: t.port, Local: t.local, MTU: l.MTU, MAC: l.MAC, Down: !l.Up,
-		Altered: t.learning || !l.fit()}
+		Altered: t.learning || !l.hasVXLANPortFlags()}
 }

@@ -13,9 +13,9 @@ import (
 // milliseconds, or longer for many at once.
 const settleTime = 5 * time.Second
 
-// Settle waits until no other macvlan on the same parent has this one's MAC address. One in a
-// vanishing namespace keeps it until the kernel has removed the namespace, for which there is no
-// notification. Until then, the new one cannot be set up. Settle leaves the link down, as before.
+// Settle waits until no other macvlan on the same parent has this one's MAC address. A macvlan in a namespace that
+// is being deleted keeps its address until the kernel has finished, for which there is no notification. Until then,
+// the new one cannot be set up. Settle leaves the link down, as before.
 func (l *Links) Settle(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()
@@ -24,9 +24,9 @@ func (l *Links) Settle(ctx context.Context, name string) error {
 		return fmt.Errorf("set %s up: %w", name, err)
 	}
 	for {
-		err := l.change.switched(x.Index, true)
+		err := l.change.setUp(x.Index, true)
 		if err == nil {
-			return l.change.switched(x.Index, false)
+			return l.change.setUp(x.Index, false)
 		}
 		if !errors.Is(err, unix.EADDRINUSE) {
 			return fmt.Errorf("set %s up: %w", name, err)
@@ -39,8 +39,8 @@ func (l *Links) Settle(ctx context.Context, name string) error {
 	}
 }
 
-// switched sets the link up or down.
-func (c *conn) switched(index int, up bool) error {
+// setUp sets the link up or down.
+func (c *conn) setUp(index int, up bool) error {
 	info := linkInfo(index, up)
 	info.Change = unix.IFF_UP
 	req := c.request(unix.RTM_NEWLINK, unix.NLM_F_ACK, info)

@@ -15,9 +15,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// newsBuffer holds the notifications while a thousand containers start. If it overflows, the kernel
+// eventBuffer holds the notifications while a thousand containers start. If it overflows, the kernel
 // reports the loss.
-const newsBuffer = 4 << 20
+const eventBuffer = 4 << 20
 
 // Watch calls damaged when one of weft's links that belongs to a network is deleted, set down, or
 // loses an address, when a container is removed from its bridge, and when the addresses of a parent
@@ -25,19 +25,19 @@ const newsBuffer = 4 << 20
 // too. It calls moved when a link or an address changes through which other hosts may reach this
 // one. It does not watch routes and settings. It runs until ctx ends.
 func (l *Links) Watch(ctx context.Context, damaged, moved func()) error {
-	if err := l.news.SetReadBuffer(newsBuffer); err != nil {
+	if err := l.events.SetReadBuffer(eventBuffer); err != nil {
 		return fmt.Errorf("listen to changes of links: %w", err)
 	}
 	for _, group := range []uint32{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR} {
-		if err := l.news.JoinGroup(group); err != nil {
+		if err := l.events.JoinGroup(group); err != nil {
 			return fmt.Errorf("listen to changes of links: %w", err)
 		}
 	}
-	moved() // perhaps, before
-	stop := context.AfterFunc(ctx, func() { _ = l.news.SetReadDeadline(time.Unix(1, 0)) })
+	moved() // changes before the subscription were missed
+	stop := context.AfterFunc(ctx, func() { _ = l.events.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	for {
-		msgs, err := l.news.Receive()
+		msgs, err := l.events.Receive()
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -47,7 +47,7 @@ func (l *Links) Watch(ctx context.Context, damaged, moved func()) error {
 		}
 		moves := lost
 		for _, m := range msgs {
-			lost, moves = lost || l.takesAway(ctx, m), moves || l.movesHost(m)
+			lost, moves = lost || l.damages(ctx, m), moves || l.movesHost(m)
 		}
 		if lost {
 			damaged()
@@ -58,15 +58,15 @@ func (l *Links) Watch(ctx context.Context, damaged, moved func()) error {
 	}
 }
 
-// takesAway reports whether a change removes something that a network needs. Containers come and go
-// all the time. If the link may be a container's, takesAway queries its current state: the kernel
+// damages reports whether a change removes something that a network needs. Containers come and go
+// all the time. If the link may be a container's, damages queries its current state: the kernel
 // answers once the reported change is complete.
-func (l *Links) takesAway(ctx context.Context, m netlink.Message) bool {
+func (l *Links) damages(ctx context.Context, m netlink.Message) bool {
 	switch m.Header.Type {
 	case unix.RTM_DELLINK:
 		x, err := l.dumps.parse(m.Data)
 		if err == nil && x.isQueue() { // its container cannot send without it
-			return x.mine && l.there(datapath.QueuedOn(x.Name))
+			return x.mine && l.exists(datapath.QueuedOn(x.Name))
 		}
 		return err == nil && x.mine && x.ofNetwork()
 	case unix.RTM_NEWLINK:
@@ -94,7 +94,7 @@ func (l *Links) takesAway(ctx context.Context, m netlink.Message) bool {
 func (l *Links) leadsToContainers(ctx context.Context, parent Link) bool {
 	all, err := l.List(ctx)
 	return err == nil && slices.ContainsFunc(all, func(x Link) bool {
-		return x.mine && !x.away && x.peer == parent.Index && x.ofNetwork() && (x.Kind == kindMacvlan || x.Kind == kindIPvlan)
+		return x.mine && !x.otherNetns && x.peer == parent.Index && x.ofNetwork() && (x.Kind == kindMacvlan || x.Kind == kindIPvlan)
 	})
 }
 

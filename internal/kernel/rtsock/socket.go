@@ -17,7 +17,7 @@ import (
 // (about 17 ms) and for each other. Only a kernel in trouble needs seconds.
 const Timeout = 10 * time.Second
 
-// Socket is one socket.
+// Socket is an rtnetlink socket.
 type Socket struct{ handle *nl.SocketHandle }
 
 // Open opens a socket in the calling thread's network namespace. The socket stays in it.

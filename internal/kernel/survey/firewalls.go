@@ -15,7 +15,7 @@ import (
 // Chain is a chain of nftables that sees forwarded packets and drops those that no rule accepts.
 type Chain struct {
 	Table, Name string // Table with its family, such as "inet filter"
-	// Passes: some rule of the table accepts weft's mark, or knows weft's interfaces.
+	// Passes is set if a rule of the table mentions weft's mark or interfaces.
 	Passes bool
 }
 
@@ -45,7 +45,7 @@ func tables() (own []string, closed []Chain, err error) {
 		return own, nil, fmt.Errorf("list nft chains: %w", err)
 	}
 	for _, x := range chains {
-		if x.Hooknum == nil || *x.Hooknum != *nftables.ChainHookForward || x.Table.Family == nftables.TableFamilyNetdev || families[x.Table.Family] == "" || others(x) {
+		if x.Hooknum == nil || *x.Hooknum != *nftables.ChainHookForward || x.Table.Family == nftables.TableFamilyNetdev || families[x.Table.Family] == "" || knownChain(x) {
 			continue
 		}
 		rules, err := c.GetRules(x.Table, x)
@@ -71,9 +71,9 @@ func ours(table string) bool {
 	return ok && (rest == "" || rest[0] == '_' || rest[0] == '.')
 }
 
-// others reports whether somebody else looks after a chain: weft, iptables (see Forward), or the
-// engine, which drops only what goes to its own containers.
-func others(x *nftables.Chain) bool {
+// knownChain reports whether a chain needs no check here: it belongs to weft, to iptables (see Host.Forward), or to
+// the engine, which drops only packets to its own containers.
+func knownChain(x *nftables.Chain) bool {
 	n := x.Table.Name
 	return ours(n) || n == "docker-bridges" ||
 		n == "filter" && x.Name == "FORWARD" && x.Table.Family != nftables.TableFamilyINet

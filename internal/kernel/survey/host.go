@@ -25,10 +25,10 @@ import (
 // Host describes this host.
 type Host struct {
 	Kernel string // its release
-	Vendor string // of the machine, or of what pretends to be one; may be empty
+	Vendor string // of the machine or hypervisor; may be empty
 	Links  []Link
 	Routes []Route // without those to very large subnets, such as 0.0.0.0/1
-	// Defaults are the default routes, to 0.0.0.0/0 and ::/0, and what VPNs use in place of one.
+	// Defaults are the default routes, to 0.0.0.0/0 and ::/0, and the /1 routes with which VPNs override them.
 	Defaults []Route
 	// Forward has the FORWARD chains of iptables, in each variant in use.
 	Forward []nft.Forward
@@ -40,7 +40,7 @@ type Host struct {
 	// BridgeFilter is set if packets between the ports of one bridge pass FORWARD too.
 	BridgeFilter bool
 	Lacks        []Feature // of the kernel
-	ClockFree    bool      // no time server keeps the clock
+	ClockFree    bool      // the clock is not synchronized
 }
 
 // Link is an interface of the host.
@@ -62,7 +62,7 @@ type Route struct {
 // Read describes the host of the calling thread's network namespace. sys is the path of sysfs. If a
 // part cannot be read, the error says which, and the rest is there.
 func Read(ctx context.Context, log logrus.FieldLogger, sys string) (h Host, err error) {
-	h.Kernel, h.Vendor, h.ClockFree = release(), line(filepath.Join(sys, "class/dmi/id/sys_vendor")), clockFree()
+	h.Kernel, h.Vendor, h.ClockFree = release(), line(filepath.Join(sys, "class/dmi/id/sys_vendor")), clockUnsynced()
 	var errs []error
 	h.Links, h.Routes, h.Defaults, err = network(ctx, sys)
 	errs = append(errs, err)
@@ -75,7 +75,7 @@ func Read(ctx context.Context, log logrus.FieldLogger, sys string) (h Host, err 
 		*on, err = s.On(name)
 		errs = append(errs, err)
 	}
-	h.Lacks, err = lacks(log)
+	h.Lacks, err = missingFeatures(log)
 	return h, errors.Join(append(errs, err)...)
 }
 
@@ -126,7 +126,7 @@ func network(ctx context.Context, sys string) (list []Link, routes, defaults []R
 		case !ok || to.Bits() <= 1: // a VPN has two routes to half of all addresses each
 			for _, hop := range append(r.MultiPath, &netlink.NexthopInfo{LinkIndex: r.LinkIndex}) {
 				if link := names[hop.LinkIndex]; link != "" {
-					defaults = append(defaults, Route{everywhere[r.Family], link})
+					defaults = append(defaults, Route{defaultPrefix[r.Family], link})
 				}
 			}
 		case to.Bits() >= 8 && !to.Addr().IsLinkLocalUnicast() && !to.Addr().IsMulticast():
@@ -136,8 +136,8 @@ func network(ctx context.Context, sys string) (list []Link, routes, defaults []R
 	return list, routes, defaults, nil
 }
 
-// everywhere has the destination of a default route by its family.
-var everywhere = map[int]netip.Prefix{
+// defaultPrefix has the destination of a default route by its family.
+var defaultPrefix = map[int]netip.Prefix{
 	unix.AF_INET: netip.PrefixFrom(netip.IPv4Unspecified(), 0), unix.AF_INET6: netip.PrefixFrom(netip.IPv6Unspecified(), 0),
 }
 
@@ -162,8 +162,8 @@ func line(path string) string {
 	return strings.TrimSpace(string(b))
 }
 
-// clockFree reports whether the kernel knows that nothing keeps its clock.
-func clockFree() bool {
+// clockUnsynced reports whether the kernel considers its clock unsynchronized.
+func clockUnsynced() bool {
 	var t unix.Timex // Modes is 0: nothing is changed
 	state, err := unix.Adjtimex(&t)
 	return err == nil && (state == unix.TIME_ERROR || t.Status&unix.STA_UNSYNC != 0)

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Feature is something that weft needs of the kernel.
+// Feature is a kernel feature that weft needs.
 type Feature struct {
 	Name string
-	For  string // what does not work without it; empty: nothing does
+	For  string // the option that needs it; empty if weft cannot work without it
 }
 
 // kinds has the kinds of links that weft creates.
@@ -43,10 +43,10 @@ var kinds = []struct {
 	}},
 }
 
-// lacks creates what weft needs in a new network namespace, because a kernel that loads modules
-// shows only on request what it has. The namespace ends with its thread, and the thread with the
-// goroutine, which never unlocks it.
-func lacks(log logrus.FieldLogger) (list []Feature, err error) {
+// missingFeatures returns the features that the kernel lacks. It tries each one in a new network namespace, because
+// a kernel loads modules only on demand. The namespace ends with its thread, and the thread with the goroutine,
+// which never unlocks it.
+func missingFeatures(log logrus.FieldLogger) (list []Feature, err error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -55,7 +55,7 @@ func lacks(log logrus.FieldLogger) (list []Feature, err error) {
 			err = fmt.Errorf("make a network namespace: %w", err)
 			return
 		}
-		list, err = lacksHere()
+		list, err = missingFeaturesHere()
 	}()
 	<-done
 	if errors.Is(err, unix.EPERM) {
@@ -65,7 +65,7 @@ func lacks(log logrus.FieldLogger) (list []Feature, err error) {
 	return list, err
 }
 
-func lacksHere() (list []Feature, err error) {
+func missingFeaturesHere() (list []Feature, err error) {
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, fmt.Errorf("open netlink: %w", err)
@@ -96,7 +96,7 @@ func lacksHere() (list []Feature, err error) {
 			list = append(list, k.Feature)
 		case err != nil:
 			return nil, fmt.Errorf("make a link of kind %s: %w", k.Name, err)
-		default: // the next one would not fit beside it
+		default: // the next kind cannot share the parent with it
 			if err := h.LinkDel(l); err != nil {
 				return nil, fmt.Errorf("delete a link of kind %s: %w", k.Name, err)
 			}

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	echoTries = 2
-	atOnce    = 16 // sizes
-	echoWait  = 300 * time.Millisecond
-	leastPath = 576 // bytes; every IPv4 host accepts them
+	echoTries  = 2
+	atOnce     = 16 // sizes
+	echoWait   = 300 * time.Millisecond
+	minPathMTU = 576 // bytes; every IPv4 host accepts them
 )
 
-// Paths returns the size of the largest IP packet, in bytes and at most want, that reaches each
-// address in one piece. 0 means that the host answers no echo request at all.
+// Paths returns the path MTU to each address, in bytes and at most want. 0 means that the host answers no echo
+// request at all.
 func Paths(ctx context.Context, to []netip.Addr, want int) (map[netip.Addr]int, error) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -53,7 +53,7 @@ func Paths(ctx context.Context, to []netip.Addr, want int) (map[netip.Addr]int, 
 }
 
 func (e *echoes) path(ctx context.Context, want int) (int, error) {
-	good, err := e.largest(ctx, []int{leastPath, want})
+	good, err := e.largest(ctx, []int{minPathMTU, want})
 	for bad := want; good > 0 && good < want && bad-good > 1 && err == nil; {
 		var sizes []int
 		for i := range atOnce {
@@ -71,7 +71,7 @@ func (e *echoes) path(ctx context.Context, want int) (int, error) {
 	return good, err
 }
 
-// echoes sends echo requests that no router may split.
+// echoes sends echo requests that must not be fragmented.
 type echoes struct {
 	conn           *net.IPConn
 	to             netip.Addr
@@ -171,7 +171,7 @@ func (e *echoes) answered(sent map[uint16]int, most int) (best int) {
 	return best
 }
 
-// checksum is that of the Internet protocols (RFC 1071).
+// checksum returns the Internet checksum (RFC 1071).
 func checksum(b []byte) uint16 {
 	var sum uint32
 	for i, c := range b {

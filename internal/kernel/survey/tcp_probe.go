@@ -9,14 +9,14 @@ import (
 
 const (
 	knockWait = time.Second
-	mostKnock = 8 // hosts, so that a cluster that is switched off does not take long
+	maxKnocks = 8 // hosts, so that a cluster that is switched off does not take long
 )
 
-// Knock tries to open a TCP connection to each address, at most to eight, and returns the errors. An
-// address that accepts has none.
+// Knock opens a TCP connection to each of the first eight addresses, and returns the result for each: nil if it
+// accepted.
 func Knock(ctx context.Context, to []netip.AddrPort) map[netip.AddrPort]error {
 	got := map[netip.AddrPort]error{}
-	for _, a := range to[:min(len(to), mostKnock)] {
+	for _, a := range to[:min(len(to), maxKnocks)] {
 		conn, err := (&net.Dialer{Timeout: knockWait}).DialContext(ctx, "tcp", a.String())
 		if got[a] = err; err == nil {
 			_ = conn.Close()

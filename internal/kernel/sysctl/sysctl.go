@@ -94,18 +94,18 @@ func (s *Settings) Bridge(b datapath.Bridge, d *datapath.Done) error {
 	}
 	switch {
 	case len(b.Addrs) == 0:
-		want = append(want, silent...)
-	case b.NoSnooping: // containers of other hosts ask, too: it answers for its own addresses alone
+		want = append(want, switchOnly...)
+	case b.NoSnooping: // remote containers send ARP requests too: answer only for the bridge's addresses
 		want = append(want, setting{name: "ipv4/arp_ignore", value: "1"})
 	}
 	return s.link("bridge", b.Name, append(want, quiet6(has6)...), d)
 }
 
-// silent has the settings of bridges on which the host does not communicate. IPv6 stays on: without
+// switchOnly has the settings of bridges on which the host does not communicate. IPv6 stays on: without
 // it, the kernel rejects the neighbor entries from which the bridge answers for other hosts'
 // containers. But the bridge gets no link-local address (addr_gen_mode none), and does not answer
 // for addresses that the host has on other links.
-var silent = []setting{
+var switchOnly = []setting{
 	{name: "ipv6/addr_gen_mode", value: "1"},
 	{name: "ipv6/disable_ipv6", value: "0"}, // some hosts turn it off by default
 	{name: "ipv4/arp_ignore", value: "8"},
@@ -117,14 +117,14 @@ func (s *Settings) VXLAN(v datapath.VXLAN, d *datapath.Done) error {
 	return s.link("vxlan", v.Name, []setting{{name: "ipv6/disable_ipv6", value: "1"}}, d)
 }
 
-// Cipher lets a WireGuard device or XFRM interface have an IPv6 address where the host has none by default.
+// Cipher enables IPv6 on a WireGuard device or XFRM interface, because some hosts disable it by default.
 func (s *Settings) Cipher(kind, name string, d *datapath.Done) error {
 	return s.link(kind, name, []setting{{name: "ipv6/disable_ipv6", value: "0", needed: true}}, d)
 }
 
 // Child sets the sysctls of the host sub-interface. It receives the LAN's ARP requests too, and
 // must not answer them for the host: it answers only for its own addresses (arp_ignore), and only
-// to stations to which one of weft's routes leads (arp_filter).
+// to devices to which one of weft's routes leads (arp_filter).
 func (s *Settings) Child(c datapath.Child, d *datapath.Done) error {
 	_, has6 := bothFamilies(c.Addrs)
 	want := []setting{{name: "ipv4/arp_ignore", value: "1"}, {name: "ipv4/arp_filter", value: "1"}, {name: "ipv4/route_localnet", value: "1"}}
@@ -151,7 +151,7 @@ func quiet6(used bool) []setting {
 		// The link-local address appears with the bridge's first port. During duplicate
 		// address detection, up to two seconds, the kernel resolves no neighbor for
 		// forwarded packets (ndisc_send_ns), and no one outside reaches the first
-		// container. No other station has the bridge's MAC address.
+		// container. No other device has the bridge's MAC address.
 		want = append(want, setting{name: "ipv6/accept_dad", value: "0", needed: true})
 	}
 	// A container must not become the host's router by sending router advertisements.
@@ -191,8 +191,8 @@ func (s *Settings) On(name string) (bool, error) {
 	return err == nil && v != "0", err
 }
 
-// Strict reports whether reverse path filtering is strict on a link. The kernel uses the higher
-// value of the link's and that of all.
+// Strict reports whether reverse path filtering is strict on a link. The kernel uses the higher of the link's value
+// and that of "all".
 func (s *Settings) Strict(link string) (bool, error) {
 	high := "0"
 	for _, name := range []string{"all", link} {

@@ -1,5 +1,5 @@
-// Package udp tells to which of the host's addresses a datagram was sent, for sockets that listen on all of them, and on
-// which link it arrived.
+// Package udp reports the destination address and the incoming link of a datagram, for sockets that listen on all
+// addresses.
 package udp
 
 import (
@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TellLocal has the kernel add control messages for [LocalAddr] to what it receives.
+// TellLocal makes the kernel attach the control messages for [LocalAddr] and [CameBy] to each received datagram.
 func TellLocal(sock *net.UDPConn) error {
 	raw, err := sock.SyscallConn()
 	if err != nil {
@@ -52,7 +52,7 @@ func LocalAddr(oob []byte) netip.Addr {
 	return netip.Addr{}
 }
 
-// CameBy reports whether the control messages are those of a datagram that arrived on a link.
+// CameBy reports whether the datagram with these control messages arrived on the named link.
 func CameBy(sock *net.UDPConn, oob []byte, link string) bool {
 	want, err := unix.NewIfreq(link)
 	if err != nil {

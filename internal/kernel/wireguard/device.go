@@ -47,13 +47,13 @@ func (x *Device) Close() {
 
 func (x *Device) closeLocked() {
 	if x.client != nil {
-		_ = x.client.Close() // read and written to the end
+		_ = x.client.Close() // no request is pending
 		x.client = nil
 	}
 }
 
-// Set makes the device's configuration equal to c. A peer that is there stays where it was heard: a router may translate
-// its address, and a relay pass its packets on.
+// Set makes the device's configuration match c. An existing peer keeps the endpoint that the kernel learned: its
+// packets may come through NAT or a relay.
 func (x *Device) Set(c datapath.Cipher, d *datapath.Done) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -77,7 +77,7 @@ func (x *Device) Set(c datapath.Cipher, d *datapath.Done) error {
 	return nil
 }
 
-// difference returns what has to change, with a line for each change.
+// difference returns the changes that turn have into want, with a line for each.
 func difference(have *wgtypes.Device, want datapath.Cipher) (change wgtypes.Config, lines []string) {
 	if datapath.Key(have.PublicKey) != want.Key.Public() {
 		key := wgtypes.Key(want.Key.Bytes())
@@ -115,21 +115,20 @@ func difference(have *wgtypes.Device, want datapath.Cipher) (change wgtypes.Conf
 	return change, lines
 }
 
-// mostKnocks is how many peers wgctrl configures in one message: it takes two steps for each.
-const mostKnocks = 16
+// maxKnocks is how many peers fit into one message of wgctrl: Knock needs two entries for each.
+const maxKnocks = 16
 
-// Knock sends an empty packet to each of these peers, or begins a handshake. A peer with an Endpoint gets its packets
-// there from now on.
+// Knock sends a keepalive to each peer, or starts a handshake. If a peer has an Endpoint, Knock sets that first.
 func (x *Device) Knock(peers []datapath.CipherPeer) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if err := x.open(); err != nil {
 		return err
 	}
-	for some := range slices.Chunk(peers, mostKnocks) {
+	for some := range slices.Chunk(peers, maxKnocks) {
 		var change wgtypes.Config
 		for _, p := range some {
-			// The kernel sends a packet when it is asked to do so regularly.
+			// Turning on the persistent keepalive makes the kernel send one at once.
 			on, off := time.Second, time.Duration(0)
 			first := wgtypes.PeerConfig{PublicKey: wgtypes.Key(p.Key), UpdateOnly: true, PersistentKeepaliveInterval: &on}
 			if p.Endpoint.IsValid() {

@@ -1,6 +1,6 @@
 // Package wireguard sets the keys and peers of this instance's WireGuard device.
 //
-// It owns the configuration of the one device that it is given, whole: a peer that is not wanted is removed.
+// It owns the whole configuration of that device, and removes peers that are not wanted.
 //
 // It never creates the device, its addresses or routes: package rtnl does. It never reads other devices.
 //

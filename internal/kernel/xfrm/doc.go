@@ -1,9 +1,9 @@
-// Package xfrm sets the keys and rules of IPsec for this instance's XFRM interface.
+// Package xfrm sets the IPsec states and policies of this instance's XFRM interface.
 //
-// It owns the states and policies with the ID of that interface, whole: those that are not wanted are removed.
+// It owns all states and policies with the ID of that interface, and removes those that are not wanted.
 //
 // It never creates the interface, its addresses or routes: package rtnl does. It never changes states and policies of
-// others, such as an IKE daemon.
+// other programs, such as an IKE daemon.
 //
 // Locking: Interface has one mutex, held during a change.
 //

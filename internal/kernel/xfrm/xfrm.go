@@ -26,14 +26,14 @@ type Interface struct {
 	handle *netlink.Handle // opened when first used: that loads the kernel's module
 }
 
-// The request IDs say which way a state is for.
+// The request ID of a state gives its direction.
 const (
 	in  = 1
 	out = 2
 )
 
-// window is for how many packets a state remembers whether they have arrived.
-const window = 1024
+// replayWindow is the size of the anti-replay window, in packets.
+const replayWindow = 1024
 
 // Used reports whether there may be states and policies.
 func (x *Interface) Used() bool {
@@ -69,7 +69,8 @@ func (x *Interface) open() error {
 	return nil
 }
 
-// Try makes a state and removes it. There are kernels that take policies and no states.
+// Try checks that the kernel supports ESP with AES-GCM, by adding a state and removing it. Some kernels accept
+// policies but no states.
 func (x *Interface) Try(c datapath.IPsec) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -85,8 +86,8 @@ func (x *Interface) Try(c datapath.IPsec) error {
 	return x.drop(s)
 }
 
-// Set makes the states and policies equal to c. It goes on after an error with one host. A host whose states cannot all be
-// made keeps those that it has.
+// Set makes the states and policies match c. After an error with one peer, it continues with the others. If a
+// peer's new states cannot all be added, it keeps its old ones.
 func (x *Interface) Set(ctx context.Context, c datapath.IPsec, d *datapath.Done) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -122,7 +123,7 @@ func (x *Interface) Set(ctx context.Context, c datapath.IPsec, d *datapath.Done)
 		}
 		of[p.Inside] = rest
 	}
-	// A policy without a state holds packets back. None lets them out in the clear.
+	// Nothing leaves in the clear meanwhile: a policy without a state holds packets back.
 	for _, p := range list {
 		if want[selects(p)] {
 			continue
@@ -141,7 +142,8 @@ func (x *Interface) Set(ctx context.Context, c datapath.IPsec, d *datapath.Done)
 	return errors.Join(errs...)
 }
 
-// ensure makes the states to and from one host, and then its policies. It returns the states that are no longer needed.
+// ensure adds the states to and from one host, and then its policies. It returns the states that are no longer
+// needed.
 func (x *Interface) ensure(c datapath.IPsec, p datapath.IPsecPeer, have []netlink.XfrmState, policies map[selector]netlink.XfrmPolicy, d *datapath.Done) (rest []netlink.XfrmState, err error) {
 	var made []*netlink.XfrmState
 	defer func() {
@@ -155,18 +157,18 @@ func (x *Interface) ensure(c datapath.IPsec, p datapath.IPsecPeer, have []netlin
 	}()
 	rest = have
 	for i, a := range append(slices.Clone(p.In), p.Out) {
-		way := in
+		direction := in
 		if i == len(p.In) {
-			way = out
+			direction = out
 		}
-		if n := slices.IndexFunc(rest, func(s netlink.XfrmState) bool { return s.Spi == int(a.SPI) && s.Reqid == way }); n >= 0 {
+		if n := slices.IndexFunc(rest, func(s netlink.XfrmState) bool { return s.Spi == int(a.SPI) && s.Reqid == direction }); n >= 0 {
 			rest = slices.Delete(rest, n, n+1)
 			continue
 		}
 		if a.Secret == (datapath.Secret{}) {
 			continue // none is wanted, or the one to keep is gone
 		}
-		s := state(x.ID, c, p, a, way)
+		s := state(x.ID, c, p, a, direction)
 		if err := x.handle.XfrmStateAdd(s); err != nil {
 			return nil, fmt.Errorf("add a state: %w", err)
 		}
@@ -188,14 +190,14 @@ func (x *Interface) ensure(c datapath.IPsec, p datapath.IPsecPeer, have []netlin
 }
 
 // state returns the state of an SA. Its selector binds the addresses inside the tunnels to the key.
-func state(id uint32, c datapath.IPsec, p datapath.IPsecPeer, a datapath.SA, way int) *netlink.XfrmState {
+func state(id uint32, c datapath.IPsec, p datapath.IPsecPeer, a datapath.SA, direction int) *netlink.XfrmState {
 	s := &netlink.XfrmState{
 		Src: c.Outside.AsSlice(), Dst: p.Outside.AsSlice(), Selector: &netlink.XfrmPolicy{Src: host(c.Inside), Dst: host(p.Inside)},
-		Proto: netlink.XFRM_PROTO_ESP, Mode: netlink.XFRM_MODE_TUNNEL, Spi: int(a.SPI), Reqid: way, Ifid: int(id),
-		ESN: true, ReplayWindow: window,
+		Proto: netlink.XFRM_PROTO_ESP, Mode: netlink.XFRM_MODE_TUNNEL, Spi: int(a.SPI), Reqid: direction, Ifid: int(id),
+		ESN: true, ReplayWindow: replayWindow,
 		Aead: &netlink.XfrmStateAlgo{Name: "rfc4106(gcm(aes))", Key: a.Secret.Bytes[:], ICVLen: 128},
 	}
-	if way == in {
+	if direction == in {
 		s.Src, s.Dst, s.Selector.Src, s.Selector.Dst = s.Dst, s.Src, s.Selector.Dst, s.Selector.Src
 	}
 	return s
