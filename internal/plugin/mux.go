@@ -300,7 +300,7 @@ func (m *Mux) run(ctx context.Context, call string, h handler, body []byte) ([]b
 				r = result{err: fmt.Errorf("internal error: %v", p)}
 			}
 			if ctx.Err() != nil {
-				m.log.WithField("call", call).WithError(r.err).Warn("the call ended after it was answered")
+				m.log.WithField("call", call).WithError(r.err).Warn("call finished after its deadline")
 			}
 			done <- r
 		}()
@@ -380,8 +380,8 @@ func encodeError(err error) []byte {
 	return b
 }
 
-// mostError is the maximum length of an error in bytes; the engine prints errors unchanged.
-const mostError = 4096
+// maxError is the maximum length of an error in bytes; the engine prints errors unchanged.
+const maxError = 4096
 
 // oneLine makes a text safe to print: it may contain another host's name or a server's answer.
 func oneLine(s string) string {
@@ -392,8 +392,8 @@ func oneLine(s string) string {
 		}
 		return '?'
 	}, s)
-	if len(s) > mostError {
-		s = strings.ToValidUTF8(s[:mostError], "") + "…"
+	if len(s) > maxError {
+		s = strings.ToValidUTF8(s[:maxError], "") + "…"
 	}
 	return s
 }

@@ -396,7 +396,7 @@ func TestHangingHandler(t *testing.T) {
 		t.Errorf("a call beside the hanging one: %d", status)
 	}
 	close(release)
-	s.log.wait(t, "ended after it was answered")
+	s.log.wait(t, "finished after its deadline")
 }
 
 func TestCallerGoesAway(t *testing.T) {

@@ -58,7 +58,8 @@ const (
 	// network's gateway.
 	OptionRequestAddressType = "RequestAddressType"
 	RequestAddressGateway    = "com.docker.network.gateway"
-	// OptionChosen comes from weft itself, with an address that its IPAM once chose: no user asked for it.
+	// OptionChosen is set by weft itself. It marks an address that its IPAM chose earlier, not one that a user
+	// asked for.
 	OptionChosen = "weft.chosen"
 	// OptionSerial asks for the next free address instead of the lowest.
 	OptionSerial = "com.docker.network.ipam.serial"

@@ -23,16 +23,15 @@ func Nearest(name string, valid []string) string {
 	best := slices.MinFunc(valid, func(a, b string) int {
 		return cmp.Or(distance(a)-distance(b), edits(name, a)-edits(name, b))
 	})
-	// Three letters in a long word, and at most a third of a short one: two edits turn "dhcp"
-	// into "mode".
+	// Allow three edits in a long word, and at most a third of a short one: two edits turn "dhcp" into "mode".
 	if distance(best) > min(3, (len(last(name))+2)/3) {
 		return ""
 	}
 	return best
 }
 
-// Within returns a valid name that is at most this many edits away. It returns "" if there is none,
-// or if the name itself is valid.
+// Within returns a valid name that is at most the given number of edits away from name. It returns "" if there is
+// none, or if name itself is valid.
 func Within(most int, name string, valid []string) string {
 	if slices.Contains(valid, name) {
 		return ""
@@ -45,8 +44,8 @@ func Within(most int, name string, valid []string) string {
 	return ""
 }
 
-// edits returns the Levenshtein distance in bytes, where two exchanged neighbors are one edit; a and b
-// are cut, so that a name of a megabyte costs nothing.
+// edits returns the edit distance in bytes; swapping two adjacent bytes counts as one edit. It compares only the
+// first 80 bytes, so that a huge name costs nothing.
 func edits(a, b string) int {
 	a, b = a[:min(len(a), 80)], b[:min(len(b), 80)]
 	row, last, before := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)

@@ -59,7 +59,7 @@ func Open(path string, opts Options) (*Bolt, error) {
 	}
 	db, err := openFile(path, options(opts))
 	if err == nil {
-		err = syncDir(path, opts) // a process that died may not have come to it
+		err = syncDir(path, opts) // a process that crashed may not have synced it
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open store %s: %w", path, err)
@@ -194,7 +194,7 @@ func (b *Bolt) list(ctx context.Context, prefix, from string, n int) ([]Record, 
 			out = append(out, r)
 		}
 		if len(out) >= eachChunk {
-			forget(k.Tx())
+			dropPages(k.Tx())
 		}
 		return out, nil
 	})
@@ -204,10 +204,10 @@ func (b *Bolt) list(ctx context.Context, prefix, from string, n int) ([]Record, 
 	return out, nil
 }
 
-// forget removes the file's pages from this process's memory. They stay in the kernel's cache, but a
+// dropPages removes the file's pages from this process's memory. They stay in the kernel's cache, but a
 // process that has read all records would otherwise seem as large as its file. A transaction is open, so
 // bbolt does not move its map of the file.
-func forget(tx *bbolt.Tx) {
+func dropPages(tx *bbolt.Tx) {
 	_, _, _ = syscall.Syscall(syscall.SYS_MADVISE, tx.DB().Info().Data, uintptr(tx.Size()), syscall.MADV_DONTNEED)
 }
 

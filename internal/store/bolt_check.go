@@ -70,9 +70,9 @@ func syncDir(path string, opts Options) error {
 
 // check reads every page in use and every record, and compares the sums. It reads the file itself
 // instead of using bbolt, which would follow a damaged page out of its memory map, or in a circle.
-// A file that passes cannot make bbolt panic later, unless it is damaged after the check. mostly reports
+// A file that passes cannot make bbolt panic later, unless it is damaged after the check. mostlyFree reports
 // whether the file consists mostly of free pages.
-func check(path string) (mostly bool, err error) {
+func check(path string) (mostlyFree bool, err error) {
 	if info, err := os.Stat(path); err != nil {
 		return false, err
 	} else if info.Size() == 0 {
@@ -98,11 +98,11 @@ func check(path string) (mostly bool, err error) {
 				return err
 			}
 			n, err := w.free(uint64(tx.ID()))
-			mostly = n > w.end/2 && n*size > shrinkFrom
+			mostlyFree = n > w.end/2 && n*size > shrinkFrom
 			return err
 		})
 	})
-	return mostly, err
+	return mostlyFree, err
 }
 
 // walker reads pages in the format of bbolt's file version 2. A page has a header of 16 bytes (ID

@@ -8,13 +8,13 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// shrinkFrom is how much of a file must be free, in bytes, until copying it is worth a start's time.
+// shrinkFrom is the free space in a file, in bytes, above which compacting it is worth a slower start.
 const shrinkFrom = 4 << 20
 
 // shrink replaces a file by a copy without free pages: bbolt never returns space to the disk. The old file
 // keeps its name until the copy is complete, and its lock keeps other processes out.
 func shrink(path string, opts Options) (err error) {
-	if path, err = filepath.EvalSymlinks(path); err != nil { // a link to another disk stays
+	if path, err = filepath.EvalSymlinks(path); err != nil { // keep a symbolic link to another disk
 		return err
 	}
 	src, err := openFile(path, options(opts))

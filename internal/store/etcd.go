@@ -91,7 +91,7 @@ func OpenEtcd(c EtcdConfig) (*Etcd, error) {
 
 // Close ends the connections, and every call.
 func (e *Etcd) Close() error {
-	if err := e.client.Close(); err != nil && !errors.Is(err, context.Canceled) { // its way to say that it is closed
+	if err := e.client.Close(); err != nil && !errors.Is(err, context.Canceled) { // the client returns that on success
 		return fmt.Errorf("close store %s: %w", e.at, err)
 	}
 	return nil
@@ -167,7 +167,7 @@ func (e *Etcd) Put(ctx context.Context, r Record) (Record, error) {
 		}
 	}
 	if errors.Is(err, rpctypes.ErrNoSpace) {
-		// etcd says so even if it has carried out the write: that which reaches its quota.
+		// etcd also returns this error for the write that reaches its quota, although it applies that write.
 		have, gerr := e.Get(ctx, r.Key)
 		switch {
 		case gerr == nil && have.Rev > r.Rev && bytes.Equal(have.Value, r.Value):

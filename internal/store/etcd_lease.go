@@ -15,18 +15,18 @@ import (
 // seconds after the last renewal. Alive returns when ctx ends, or with [ErrClosed], and leaves the
 // record to the lease: if the plugin restarts within that time, other hosts notice nothing.
 //
-// If heard is not nil, it is called with the error when etcd stops answering, within two beats, and
-// with nil when etcd answers again.
-func (e *Etcd) Alive(ctx context.Context, key string, value []byte, heard func(error)) error {
-	return e.keepOn(ctx, "keep record "+key+" alive", heard, func(ctx context.Context, works func()) error {
+// If report is not nil, it is called with the error when etcd stops answering, within two renewal
+// intervals, and with nil when etcd answers again.
+func (e *Etcd) Alive(ctx context.Context, key string, value []byte, report func(error)) error {
+	return e.retry(ctx, "keep record "+key+" alive", report, func(ctx context.Context, works func()) error {
 		return e.alive(ctx, e.prefix+key, value, works)
 	})
 }
 
-// alive does that with one lease. If anything fails, the next lease takes over the record, and the
-// old one expires without it.
+// alive keeps the record with one lease. If anything fails, the next lease takes over the record, and the old one
+// expires without it.
 func (e *Etcd) alive(ctx context.Context, key string, value []byte, works func()) error {
-	first, stop := context.WithTimeout(ctx, beat)
+	first, stop := context.WithTimeout(ctx, renewInterval)
 	defer stop()
 	var id clientv3.LeaseID
 	if err := e.write(first, func(ctx context.Context) error {
@@ -45,9 +45,9 @@ func (e *Etcd) alive(ctx context.Context, key string, value []byte, works func()
 	defer cancel(nil)
 	// The client's KeepAlive would stay with a member that hangs for longer than the lease
 	// lasts. Its KeepAliveOnce logs in again each time, and spins while there is no connection.
-	hangs := time.AfterFunc(beat, func() { cancel(errSilent) })
+	hangs := time.AfterFunc(renewInterval, func() { cancel(errNoAnswer) })
 	stream, err := etcdserverpb.NewLeaseClient(e.client.ActiveConnection()).LeaseKeepAlive(clientv3.WithRequireLeader(ctx))
-	tick := time.NewTicker(beat)
+	tick := time.NewTicker(renewInterval)
 	defer tick.Stop()
 	for err == nil {
 		hangs.Stop()
@@ -56,16 +56,16 @@ func (e *Etcd) alive(ctx context.Context, key string, value []byte, works func()
 			return ctx.Err()
 		case <-tick.C:
 		}
-		hangs.Reset(beat)
+		hangs.Reset(renewInterval)
 		err = e.renew(ctx, stream, id, key)
 	}
 	return fmt.Errorf("etcd at %s: renew lease: %w", e.at, cmp.Or(context.Cause(ctx), err))
 }
 
-// Reasons for another lease.
+// Reasons to replace a lease.
 var (
-	errLease  = errors.New("it has expired, or its record was deleted")
-	errSilent = errors.New("no answer")
+	errLease    = errors.New("it has expired, or its record was deleted")
+	errNoAnswer = errors.New("no answer")
 )
 
 // renew renews a lease, and checks that its record still exists: somebody may have deleted this

@@ -13,9 +13,9 @@ const (
 	// leaseTTL is how long a host that has died seems to be running. etcd adds up to a second,
 	// and starts the time anew after an election.
 	leaseTTL = 6 * time.Second
-	// beat is the time between renewals of a lease, and the wait for each answer. So one member
-	// that hangs does not cost the lease.
-	beat = leaseTTL / 4
+	// renewInterval is the time between renewals of a lease, and the wait for each answer. So the lease survives
+	// one member that hangs.
+	renewInterval = leaseTTL / 4
 	// relistTime limits how long a change can stay unnoticed that a watch missed: the watch may
 	// hang, or the cluster may have been created anew with lower revisions.
 	relistTime = 5 * time.Minute
@@ -35,7 +35,7 @@ type Event struct {
 // continues with another snapshot. It returns when ctx ends, or with [ErrClosed]. It calls both
 // functions on the caller's goroutine, and waits for them.
 func (e *Etcd) Follow(ctx context.Context, prefix string, snapshot func([]Record), event func(Event)) error {
-	return e.keepOn(ctx, "follow records "+prefix+"*", nil, func(ctx context.Context, works func()) error {
+	return e.retry(ctx, "follow records "+prefix+"*", nil, func(ctx context.Context, works func()) error {
 		list, rev, err := e.list(ctx, prefix)
 		if err != nil {
 			return err
@@ -66,15 +66,15 @@ func (e *Etcd) watch(ctx context.Context, prefix string, rev int64, event func(E
 	return nil
 }
 
-// keepOn repeats f until ctx ends. It logs once that f fails, and once that it works again, which f
-// reports by calling works. It also reports both to heard, unless that is nil.
-func (e *Etcd) keepOn(ctx context.Context, what string, heard func(error), f func(ctx context.Context, works func()) error) error {
+// retry repeats f until ctx ends. It logs once that f fails, and once that it works again, which f signals by
+// calling works. It also passes both to report, unless that is nil.
+func (e *Etcd) retry(ctx context.Context, what string, report func(error), f func(ctx context.Context, works func()) error) error {
 	failing, pause := false, minPause
-	if heard == nil {
-		heard = func(error) {}
+	if report == nil {
+		report = func(error) {}
 	}
 	works := func() {
-		heard(nil)
+		report(nil)
 		if failing {
 			e.log.Info(what + ": works again")
 		}
@@ -92,7 +92,7 @@ func (e *Etcd) keepOn(ctx context.Context, what string, heard func(error), f fun
 		case !failing:
 			failing = true
 			e.log.WithError(err).Warn(what + ": failed; trying again")
-			heard(err)
+			report(err)
 		}
 		t := time.NewTimer(pause)
 		select {

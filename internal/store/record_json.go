@@ -12,14 +12,15 @@ import (
 // be read differently.
 const RecordVersion = 1
 
-// usual is the beginning of nearly all records. Parsing them once instead of twice shortens a start.
-var usual = fmt.Appendf(nil, `{"Version":%d,`, RecordVersion)
+// versionPrefix starts nearly all records. It saves a separate pass to parse the version, which speeds up the
+// start.
+var versionPrefix = fmt.Appendf(nil, `{"Version":%d,`, RecordVersion)
 
 // Decode decodes a record in JSON that only this host writes. It rejects records of later releases,
 // even if they merely have an additional field: written back, the record would lack it.
 func Decode(key string, value []byte, into any) error {
 	head := struct{ Version int }{RecordVersion}
-	if !bytes.HasPrefix(value, usual) {
+	if !bytes.HasPrefix(value, versionPrefix) {
 		head.Version = 0
 		if err := json.Unmarshal(value, &head); err != nil {
 			return fmt.Errorf("record %s is damaged: %w", key, err)
@@ -40,13 +41,13 @@ func Decode(key string, value []byte, into any) error {
 	return nil
 }
 
-// Strings calls set with each field of a record in JSON that has only strings after its version, as most
-// have. It returns false for any other, and if set does: then encoding/json has to read the record. With
-// hundreds of thousands of records, that would take most of a start's time.
+// Strings is a fast decoder for JSON records that have only strings after the version, as most do. It calls set for
+// each field. It returns false for any other record, or if set does; the caller must then use encoding/json, which
+// would take most of the start time with hundreds of thousands of records.
 func Strings(value []byte, set func(field string, text []byte) bool) bool {
 	const first, last = `"`, `"}`
-	n := len(usual)
-	if len(value) < n+len(first+last) || !bytes.EqualFold(value[:n], usual) || bytes.IndexByte(value, '\\') >= 0 || !utf8.Valid(value) ||
+	n := len(versionPrefix)
+	if len(value) < n+len(first+last) || !bytes.EqualFold(value[:n], versionPrefix) || bytes.IndexByte(value, '\\') >= 0 || !utf8.Valid(value) ||
 		string(value[n:n+len(first)]) != first || string(value[len(value)-len(last):]) != last {
 		return false
 	}
