@@ -5,12 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/overview"
 )
@@ -64,22 +62,6 @@ with --remove.`,
 		return err
 	}
 	return c
-}
-
-// oneNetwork returns the network with that name, or with an ID that starts so.
-func oneNetwork(h overview.Host, word string) (n status.Network, err error) {
-	if word == "" {
-		return n, wrong("the network's name is empty; see weft status networks")
-	}
-	found := slices.DeleteFunc(slices.Clone(h.Networks), func(n status.Network) bool { return !matches(n, word) })
-	switch len(found) {
-	case 0:
-		return n, wrong("%s: no such network; see weft status networks", word)
-	case 1:
-		return found[0], nil
-	default:
-		return n, wrong("%s: %d networks have this ID or name; write more of the ID", word, len(found))
-	}
 }
 
 // parseAddress reads an address with or without a mask.

@@ -3,23 +3,15 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
-	"unicode"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-	"sigs.k8s.io/yaml"
 
-	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/health"
 	"github.com/weftnet/weft/internal/overview"
@@ -90,23 +82,6 @@ type view struct {
 
 // mostLines is how many lines of each table a terminal shows. Other programs get all.
 const mostLines = 50
-
-// onTerminal reports whether somebody reads the output.
-func (p program) onTerminal() bool {
-	f, ok := p.out.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
-}
-
-// clear clears the terminal, if there is one.
-func (p program) clear() {
-	if p.onTerminal() {
-		_, _ = fmt.Fprint(p.out, "\x1b[H\x1b[2J")
-	}
-}
 
 // showStatus prints the status of one or more plugins on this host.
 func (p program) showStatus(ctx context.Context, sockets []string, v view) error {
@@ -190,124 +165,4 @@ func trouble(h overview.Host) error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// printDocument prints a value as JSON or YAML.
-func (p program) printDocument(v any, asYAML bool) error {
-	b, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return err
-	}
-	b = append(escaped(b), '\n')
-	if asYAML {
-		if b, err = yaml.JSONToYAML(b); err != nil {
-			return err
-		}
-	}
-	_, err = p.out.Write(b)
-	return err
-}
-
-// escaped escapes all characters in JSON that could control a terminal. Those below a space are
-// already escaped.
-func escaped(b []byte) []byte {
-	var out []byte
-	for _, r := range string(b) {
-		if r != '\n' && !unicode.IsPrint(r) {
-			if r > 0xffff {
-				hi, lo := utf16.EncodeRune(r)
-				out = fmt.Appendf(out, "\\u%04x\\u%04x", hi, lo)
-				continue
-			}
-			out = fmt.Appendf(out, "\\u%04x", r)
-			continue
-		}
-		out = utf8.AppendRune(out, r)
-	}
-	return out
-}
-
-// find returns the plugins' sockets. With a state directory, it returns the socket there, whether a
-// plugin answers or not. Otherwise, it looks beside the default state, for an unmanaged plugin or
-// inside a managed one, and in the engine's directories, which have the states of managed plugins.
-func (p program) find(state string) ([]string, error) {
-	if state != "" {
-		return []string{filepath.Join(state, adminSocket)}, nil
-	}
-	own := filepath.Join(defaultState, adminSocket)
-	found, err := filepath.Glob(defaultState + "*/" + adminSocket) // other instances are next to it
-	if err != nil {
-		return nil, fmt.Errorf("look for %s: %w", own, err)
-	}
-	pattern := ""
-	for _, root := range p.roots() {
-		pattern = filepath.Join(root, "plugins", "*", "propagated-mount", adminSocket)
-		list, err := filepath.Glob(pattern)
-		if err != nil {
-			return nil, fmt.Errorf("look for %s: %w", pattern, err)
-		}
-		found = append(found, list...)
-	}
-	if found = p.trusted(found); len(found) == 0 {
-		hint := "is the plugin enabled? if the engine's data is elsewhere, use --socket"
-		if os.Geteuid() != 0 {
-			hint = "run this as root"
-		}
-		return nil, fmt.Errorf("no plugin found at %s or %s: %s", own, pattern, hint)
-	}
-	return found, nil
-}
-
-// ask requests a plugin's status.
-func (p program) ask(ctx context.Context, socket string) (overview.Host, error) {
-	h := overview.Empty()
-	if err := admin.Get(ctx, socket, admin.PathStatus, &h); err != nil {
-		return h, err
-	}
-	if p.now != nil {
-		h.Now = p.now()
-	}
-	return h, nil
-}
-
-// askNamed finds the plugin, and requests its status with the engine's names.
-func (p program) askNamed(ctx context.Context, find func() (string, error)) (socket string, h overview.Host, err error) {
-	if socket, err = find(); err != nil {
-		return socket, h, err
-	}
-	if h, err = p.ask(ctx, socket); err == nil {
-		h.SetNames(p.names(ctx))
-	}
-	return socket, h, err
-}
-
-// roots returns the data directories of the engines on this host.
-func (p program) roots() []string {
-	list := []string{p.dataRoot}
-	if p.engines != nil {
-		list = append(list, p.engines()...)
-	}
-	for i, root := range list { // /var/lib/docker may be a link to what the engine says
-		if real, err := filepath.EvalSymlinks(root); err == nil {
-			list[i] = real
-		}
-	}
-	slices.Sort(list)
-	return slices.Compact(list)
-}
-
-// trusted returns the sockets that belong to root or the calling user, and reports the others.
-func (p program) trusted(sockets []string) (list []string) {
-	for _, s := range sockets {
-		info, err := os.Stat(s)
-		if err != nil {
-			continue // just deleted
-		}
-		if st, ok := info.Sys().(*syscall.Stat_t); !ok || st.Uid != 0 && int(st.Uid) != os.Geteuid() {
-			_, _ = fmt.Fprintf(p.err, "weft: %s is left out: it does not belong to root; use --socket to ask it anyway\n", terminal.Printable(s))
-			continue
-		}
-		list = append(list, s)
-	}
-	return list
 }

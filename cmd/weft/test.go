@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -69,8 +68,4 @@ The exit code is 0 if everything answers, 1 if not, and 2 if the arguments are w
 		return nil
 	}
 	return c
-}
-
-func matches(n status.Network, word string) bool {
-	return n.Name == word || strings.HasPrefix(n.ID, word)
 }

@@ -1,13 +1,10 @@
 package doctor
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 
-	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/health"
 	"github.com/weftnet/weft/internal/kernel/survey"
 	"github.com/weftnet/weft/internal/terminal"
@@ -122,56 +119,6 @@ func leases(f Facts) (list []health.Finding) {
 		}
 	}
 	return list
-}
-
-// doors says why a host is unreachable.
-func doors(f Facts) (list []health.Finding) {
-	for _, p := range f.Plugins {
-		for _, o := range p.Cluster.Peers {
-			for at, err := range p.Doors {
-				if at.Addr() != o.VTEP {
-					continue
-				}
-				x := health.PortClosed.Of("host "+o.Name, "%v", err)
-				switch {
-				case err == nil && slices.ContainsFunc(p.Cluster.Troubles, func(t cluster.Trouble) bool { return t.ID == o.ID }):
-					continue // it runs, and the plugin knows what is wrong: another password
-				case err == nil:
-					x = health.PortClosed.Of("host "+o.Name, "%s accepts TCP, so UDP is blocked", at).Doing("open UDP %d on both hosts", at.Port())
-				case errors.Is(err, syscall.ECONNREFUSED):
-					x = x.Doing("start the plugin there: docker plugin enable weft")
-				default:
-					x = x.Doing("look whether the host runs, and open TCP and UDP %d on both hosts", at.Port())
-				}
-				list = append(list, x.About(o.ID))
-			}
-		}
-	}
-	return list
-}
-
-// tunnels finds hosts that full packets do not reach.
-func tunnels(f Facts) (list []health.Finding) {
-	for _, p := range f.Plugins {
-		for _, peer := range p.Cluster.Peers {
-			want, over := width(p.Host, peer)
-			if size := p.Paths[peer.VTEP]; 0 < size && size < want {
-				list = append(list, health.PathNarrow.Of("host "+peer.Name, "tunnels send packets of %d bytes, and at most %d arrive at %s", want, size, peer.VTEP).
-					Doing("raise the MTU on the way, or create the network again on all hosts with -o mtu=%d", size-over))
-			}
-		}
-	}
-	return list
-}
-
-// clock matters to hosts with others beside them.
-func clock(f Facts) []health.Finding {
-	for _, p := range f.Plugins {
-		if f.Host.ClockFree && len(p.Cluster.Peers) > 0 {
-			return []health.Finding{health.ClockFree.Of("", "according to the kernel")}
-		}
-	}
-	return nil
 }
 
 type link = survey.Link

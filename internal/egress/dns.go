@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -197,31 +196,4 @@ func (n *network) named(to netip.AddrPort) (name string, ok bool) {
 		}
 	}
 	return name, ok
-}
-
-// client is a connection of a container. It counts until it is closed.
-type client struct {
-	*net.TCPConn
-	from  netip.Addr
-	leave func()
-}
-
-// Close implements [net.Conn].
-func (c *client) Close() error {
-	defer c.leave()
-	return c.TCPConn.Close()
-}
-
-// enter counts a connection, or closes it if there are too many. It ends with ctx, or if another container needs its files.
-func (n *network) enter(ctx context.Context, c *net.TCPConn) (*client, bool) {
-	from := c.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
-	ctx, end := context.WithCancel(ctx)
-	context.AfterFunc(ctx, func() { _, _ = c.SetLinger(0), c.Close() })
-	if n.has(from) {
-		if leave, ok := n.Enter(from, &n.files, end); ok {
-			return &client{c, from, sync.OnceFunc(func() { leave(); end() })}, true
-		}
-	}
-	end()
-	return nil, false
 }

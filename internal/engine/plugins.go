@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -29,4 +30,21 @@ func ReadPlugin(dir string) (Plugin, error) {
 		return Plugin{}, fmt.Errorf("read the engine's record of a plugin: %w", err)
 	}
 	return c.Plugin, nil
+}
+
+// Drivers returns the names of the engine's managed plugins, as after docker network create -d, by
+// their IDs.
+func (e *Engine) Drivers(ctx context.Context) (map[string]string, error) {
+	var list []struct {
+		ID   string `json:"Id"`
+		Name string
+	}
+	if err := e.get(ctx, "/plugins", &list); err != nil {
+		return nil, err
+	}
+	names := make(map[string]string, len(list))
+	for _, p := range list {
+		names[p.ID] = p.Name
+	}
+	return names, nil
 }

@@ -1,19 +1,14 @@
 package overview
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/egress"
-	"github.com/weftnet/weft/internal/health"
-	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/report"
 	"github.com/weftnet/weft/overlay"
@@ -68,151 +63,4 @@ func (d *Host) SetFailed(loops map[string]error, metrics string) {
 			d.Failing = append(d.Failing, fmt.Sprintf("%s: %v", name, loops[name]))
 		}
 	}
-}
-
-// unchecked returns the finding that nobody has decided about the check of senders.
-func unchecked(n status.Network) health.Finding {
-	name := cmp.Or(n.Name, terminal.Short(n.ID))
-	return health.SenderUnchecked.Of("network "+Title(n), "it is older than the check of their addresses").About(n.ID).
-		Doing("weft network antispoof %s on, unless one of them routes or has further addresses; or off, if it shall stay so", name)
-}
-
-// Findings returns everything that is wrong, the worst first.
-func (d Host) Findings() []health.Finding {
-	list := []health.Finding{}
-	add := func(f health.Finding) { list = append(list, f) }
-	if d.Phase == Failed {
-		add(health.PluginFailed.Of("", "%s", d.Error))
-	}
-	for _, l := range d.Failing {
-		add(health.TaskEnded.Of("", "%s", l))
-	}
-	if d.Unserved != "" {
-		add(health.MetricsUnserved.Of("", "%s", d.Unserved))
-	}
-	if d.Drift.Error != "" {
-		add(health.RepairIncomplete.Of("", "%s", d.Drift.Error))
-	}
-	if len(d.Unclaimed) > 0 {
-		add(unclaimed(d.Unclaimed))
-	}
-	for _, n := range d.Networks {
-		if n.Warning != "" {
-			add(remedied(health.NetworkCut.Of("network "+Title(n), "%s", n.Warning), n.Remedy).About(n.ID))
-		}
-		if n.Unchecked {
-			add(unchecked(n))
-		}
-	}
-	for _, e := range d.Endpoints {
-		if e.State == "lost" {
-			add(health.EndpointLost.Of("endpoint "+terminal.Short(e.ID), "%s", e.Link).About(e.ID))
-		}
-	}
-	var holders map[netip.Addr]string // a scrape comes every few seconds, and seldom needs them
-	for _, e := range d.Endpoints {
-		if len(e.Refused) > 0 {
-			if holders == nil {
-				holders = d.Holders()
-			}
-			add(d.senderRefused(cmp.Or(container(e, holders), "endpoint "+terminal.Short(e.ID)), e))
-		}
-	}
-	for _, p := range d.Pools {
-		list = append(list, ofPool(p)...)
-	}
-	list = append(list, ofCluster(d.Cluster)...)
-	health.Sort(list)
-	return list
-}
-
-// unclaimed returns the finding about objects without a record. There may be many for each container.
-func unclaimed(list []string) health.Finding {
-	return health.Unclaimed.Of("", "`weft status -o wide` lists %d", len(list))
-}
-
-// senderRefused returns the finding that weft drops frames of an endpoint. Without an IPAM, a container
-// has no address that weft knows, whatever a DHCP client in it learns.
-func (d Host) senderRefused(subject string, e status.Endpoint) health.Finding {
-	f := health.SenderRefused.Of(subject, "%s", refused(e)).About(e.ID)
-	for _, n := range d.Networks {
-		if n.ID == e.Network && len(n.Subnets) == 0 {
-			return f.Doing("for an address from the LAN's DHCP server, create the network with --ipam-driver weft:latest --ipam-opt dhcp=%s, and without a DHCP client in the container", n.Link)
-		}
-	}
-	return f
-}
-
-// refused says how many frames of an endpoint were dropped, and why.
-func refused(e status.Endpoint) string {
-	var all uint64
-	var reasons []string
-	for _, r := range slices.Sorted(maps.Keys(e.Refused)) {
-		all += e.Refused[r]
-		reasons = append(reasons, fmt.Sprintf("%s %d", r, e.Refused[r]))
-	}
-	return fmt.Sprintf("%d frames dropped (%s)", all, strings.Join(reasons, ", "))
-}
-
-// remedied returns the finding with the remedy that its source knows, if any.
-func remedied(f health.Finding, remedy string) health.Finding {
-	if remedy != "" {
-		f.Do = remedy
-	}
-	return f
-}
-
-func ofPool(p report.Pool) (list []health.Finding) {
-	subject := "pool " + p.Pool
-	if p.Warning != "" {
-		code := health.PoolFull
-		if p.Fallback > 0 {
-			code = health.DHCPFallback
-		}
-		list = append(list, remedied(code.Of(subject, "%s", p.Warning), p.Remedy).About(p.Pool))
-	}
-	for _, a := range p.Stranded {
-		list = append(list, health.AddressStranded.Of(subject, "%s", a).About(p.Pool))
-	}
-	if p.DHCP == nil {
-		return list
-	}
-	for _, l := range p.DHCP.Leases {
-		if l.Trouble != "" {
-			list = append(list, health.LeaseTrouble.Of("address "+l.Address.String(), "%s", l.Trouble).About(l.Address.String()))
-		}
-	}
-	return list
-}
-
-func ofCluster(c overlay.Status) (list []health.Finding) {
-	if c.Deaf.Error != "" {
-		list = append(list, health.EtcdUnavailable.Of("", "%s", c.Deaf.Error))
-	}
-	if !c.Alone.IsZero() {
-		list = append(list, health.HostAlone.Of("", "since %s", c.Alone.Format(time.RFC3339)))
-	}
-	for _, p := range c.Peers {
-		if !p.Unreachable.IsZero() {
-			list = append(list, health.HostUnreachable.Of("host "+p.Name, "since %s", p.Unreachable.UTC().Format(time.RFC3339)).About(p.ID))
-		} else if !p.Indirect.IsZero() {
-			list = append(list, health.HostIndirect.Of("host "+p.Name, "since %s", p.Indirect.UTC().Format(time.RFC3339)).About(p.ID))
-		}
-	}
-	for _, p := range c.Peers {
-		if r := p.Relay; r != nil && p.Unreachable.IsZero() {
-			list = append(list, health.HostRelayed.Of("host "+p.Name, "relayed by %s, as %s", cmp.Or(r.By, "nobody"), r.Reason).About(p.ID))
-		}
-	}
-	for _, t := range c.Troubles {
-		code := health.HostRefused
-		if t.Duplicate {
-			code = health.HostIDDuplicate
-		}
-		list = append(list, remedied(code.Of(t.Peer, "%s", t.Reason), t.Remedy).About(t.ID))
-	}
-	for _, d := range c.Disputes {
-		list = append(list, remedied(health.ClusterConflict.Of("", "%s", d.Reason), d.Remedy).About(d.ID))
-	}
-	return list
 }

@@ -1,0 +1,186 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/overview"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// socketsFlags adds the flags that select plugins. It returns a function that finds the plugins'
+// sockets once the flags are parsed.
+func (p program) socketsFlags(fs *pflag.FlagSet) func() ([]string, error) {
+	socket := fs.String("socket", "", "socket of the plugin (default: found automatically)")
+	state := fs.String("state", "", "the plugin's state directory (default: found automatically)")
+	instance := fs.String("instance", "", "which plugin, if there are several: its setting INSTANCE, or global with SCOPE=global")
+	return func() (list []string, err error) {
+		if list = []string{*socket}; *socket == "" {
+			list, err = p.find(*state)
+		}
+		if err != nil || *instance == "" {
+			return list, err
+		}
+		names := p.instances(list)
+		i := slices.Index(names, *instance)
+		if i < 0 {
+			return nil, wrong("--instance %s: no such plugin on this host, or more than one; choose from %s", *instance, strings.Join(names, ", "))
+		}
+		return list[i : i+1], nil
+	}
+}
+
+// instances returns the names of the plugins behind sockets. One that does not answer has its socket instead, and so
+// have two with one name.
+func (p program) instances(sockets []string) (names []string) {
+	ctx, cancel := context.WithTimeout(context.Background(), mostAsking)
+	defer cancel()
+	for _, s := range sockets {
+		h, err := p.ask(ctx, s)
+		if err != nil {
+			names = append(names, s)
+			continue
+		}
+		names = append(names, cmp.Or(h.Instance, datapath.DefaultInstance))
+	}
+	said := slices.Clone(names)
+	for i, name := range said {
+		if first := slices.Index(said, name); first < i {
+			names[first], names[i] = sockets[first], sockets[i]
+		}
+	}
+	return names
+}
+
+// mostAsking is how long a command waits for the names of plugins.
+const mostAsking = 5 * time.Second
+
+// socketFlags is socketsFlags for commands that ask one plugin.
+func (p program) socketFlags(fs *pflag.FlagSet) func() (string, error) {
+	find := p.socketsFlags(fs)
+	return func() (string, error) {
+		sockets, err := find()
+		if err == nil && len(sockets) > 1 {
+			err = fmt.Errorf("there are several plugins; choose one with --instance: %s", strings.Join(p.instances(sockets), ", "))
+		}
+		if err != nil {
+			return "", err
+		}
+		return sockets[0], nil
+	}
+}
+
+// post sends a request to the plugin and decodes its answer.
+func (p program) post(ctx context.Context, find func() (string, error), path string, request, into any) error {
+	socket, err := find()
+	if err != nil {
+		return err
+	}
+	return admin.Post(ctx, socket, path, request, into)
+}
+
+// order sends a request to the plugin and prints the answer, a line that says what was done.
+func (p program) order(ctx context.Context, find func() (string, error), path string, request any) error {
+	var done string
+	if err := p.post(ctx, find, path, request, &done); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(p.out, done)
+	return err
+}
+
+// ask requests a plugin's status.
+func (p program) ask(ctx context.Context, socket string) (overview.Host, error) {
+	h := overview.Empty()
+	if err := admin.Get(ctx, socket, admin.PathStatus, &h); err != nil {
+		return h, err
+	}
+	if p.now != nil {
+		h.Now = p.now()
+	}
+	return h, nil
+}
+
+// askNamed finds the plugin, and requests its status with the engine's names.
+func (p program) askNamed(ctx context.Context, find func() (string, error)) (socket string, h overview.Host, err error) {
+	if socket, err = find(); err != nil {
+		return socket, h, err
+	}
+	if h, err = p.ask(ctx, socket); err == nil {
+		h.SetNames(p.names(ctx))
+	}
+	return socket, h, err
+}
+
+// find returns the plugins' sockets. With a state directory, it returns the socket there, whether a
+// plugin answers or not. Otherwise, it looks beside the default state, for an unmanaged plugin or
+// inside a managed one, and in the engine's directories, which have the states of managed plugins.
+func (p program) find(state string) ([]string, error) {
+	if state != "" {
+		return []string{filepath.Join(state, adminSocket)}, nil
+	}
+	own := filepath.Join(defaultState, adminSocket)
+	found, err := filepath.Glob(defaultState + "*/" + adminSocket) // other instances are next to it
+	if err != nil {
+		return nil, fmt.Errorf("look for %s: %w", own, err)
+	}
+	pattern := ""
+	for _, root := range p.roots() {
+		pattern = filepath.Join(root, "plugins", "*", "propagated-mount", adminSocket)
+		list, err := filepath.Glob(pattern)
+		if err != nil {
+			return nil, fmt.Errorf("look for %s: %w", pattern, err)
+		}
+		found = append(found, list...)
+	}
+	if found = p.trusted(found); len(found) == 0 {
+		hint := "is the plugin enabled? if the engine's data is elsewhere, use --socket"
+		if os.Geteuid() != 0 {
+			hint = "run this as root"
+		}
+		return nil, fmt.Errorf("no plugin found at %s or %s: %s", own, pattern, hint)
+	}
+	return found, nil
+}
+
+// roots returns the data directories of the engines on this host.
+func (p program) roots() []string {
+	list := []string{p.dataRoot}
+	if p.engines != nil {
+		list = append(list, p.engines()...)
+	}
+	for i, root := range list { // /var/lib/docker may be a link to what the engine says
+		if real, err := filepath.EvalSymlinks(root); err == nil {
+			list[i] = real
+		}
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// trusted returns the sockets that belong to root or the calling user, and reports the others.
+func (p program) trusted(sockets []string) (list []string) {
+	for _, s := range sockets {
+		info, err := os.Stat(s)
+		if err != nil {
+			continue // just deleted
+		}
+		if st, ok := info.Sys().(*syscall.Stat_t); !ok || st.Uid != 0 && int(st.Uid) != os.Geteuid() {
+			_, _ = fmt.Fprintf(p.err, "weft: %s is left out: it does not belong to root; use --socket to ask it anyway\n", terminal.Printable(s))
+			continue
+		}
+		list = append(list, s)
+	}
+	return list
+}

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"sigs.k8s.io/yaml"
+)
+
+// onTerminal reports whether somebody reads the output.
+func (p program) onTerminal() bool {
+	f, ok := p.out.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
+}
+
+// clear clears the terminal, if there is one.
+func (p program) clear() {
+	if p.onTerminal() {
+		_, _ = fmt.Fprint(p.out, "\x1b[H\x1b[2J")
+	}
+}
+
+// printDocument prints a value as JSON or YAML.
+func (p program) printDocument(v any, asYAML bool) error {
+	b, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return err
+	}
+	b = append(escaped(b), '\n')
+	if asYAML {
+		if b, err = yaml.JSONToYAML(b); err != nil {
+			return err
+		}
+	}
+	_, err = p.out.Write(b)
+	return err
+}
+
+// escaped escapes all characters in JSON that could control a terminal. Those below a space are
+// already escaped.
+func escaped(b []byte) []byte {
+	var out []byte
+	for _, r := range string(b) {
+		if r != '\n' && !unicode.IsPrint(r) {
+			if r > 0xffff {
+				hi, lo := utf16.EncodeRune(r)
+				out = fmt.Appendf(out, "\\u%04x\\u%04x", hi, lo)
+				continue
+			}
+			out = fmt.Appendf(out, "\\u%04x", r)
+			continue
+		}
+		out = utf8.AppendRune(out, r)
+	}
+	return out
+}

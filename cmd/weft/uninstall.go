@@ -1,0 +1,66 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/sirupsen/logrus"
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/kernel"
+)
+
+// uninstall implements `weft uninstall`.
+func (p program) uninstall() *cobra.Command {
+	c := &cobra.Command{Use: "uninstall", Short: "Remove all that a deleted plugin has left in this host's network", Args: takes(0, 0)}
+	name := c.Flags().String("instance", datapath.DefaultInstance, "of which plugin: its setting INSTANCE, or global with SCOPE=global")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if err := datapath.CheckInstance(*name); err != nil {
+			return wrong("--instance: %v", err)
+		}
+		return p.clean(c.Context(), *name)
+	}
+	return c
+}
+
+// clean removes everything that an instance has in the kernel. It needs no plugin, and fails if one
+// is running.
+func (p program) clean(ctx context.Context, name string) error {
+	log := logrus.New()
+	log.SetOutput(p.err)
+	lock, err := kernel.Acquire(ctx, log, name, "weft uninstall")
+	if errors.Is(err, kernel.ErrRuns) {
+		return fmt.Errorf("%w; remove its networks first, then the plugin, with docker plugin disable and docker plugin rm, or stop the service: systemctl disable --now weft", err)
+	} else if err != nil {
+		return err
+	}
+	defer lock.Close()
+	k, err := kernel.New(kernel.Config{Instance: name, Log: log})
+	if err != nil {
+		return err
+	}
+	defer k.Close()
+	removed, err := k.Uninstall(ctx)
+	for _, line := range removed {
+		_, _ = fmt.Fprintln(p.out, "removed: "+line)
+	}
+	if err != nil {
+		return err
+	}
+	if len(removed) > 0 {
+		_, err = fmt.Fprintf(p.out, "nothing of instance %s is left in this host's network. IP forwarding stays as it is: see sysctl net.ipv4.ip_forward net.ipv6.conf.all.forwarding\n", name)
+		return err
+	}
+	others, err := k.Others(ctx)
+	if err != nil {
+		return err
+	}
+	if len(others) > 0 {
+		return fmt.Errorf("there is nothing of instance %s on this host, but there is of instance %s; choose one with --instance", name, strings.Join(others, ", "))
+	}
+	_, err = fmt.Fprintf(p.out, "there is nothing of instance %s on this host\n", name)
+	return err
+}

@@ -1,0 +1,61 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// Title returns the name of a network, or its short ID.
+func Title(n status.Network) string { return cmp.Or(n.Name, terminal.Short(n.ID)) }
+
+func (d Host) networks(wide bool) [][]string {
+	table := rows(d.Networks, wide, []column[status.Network]{
+		{"NETWORK", false, func(n status.Network) []string { return []string{Title(n)} }},
+		{"ID", true, func(n status.Network) []string { return []string{terminal.Short(n.ID)} }},
+		{"MODE", false, func(n status.Network) []string { return []string{n.Mode} }},
+		{"VNI", true, func(n status.Network) []string { return number(int(n.VNI), "") }},
+		{"LINK", true, func(n status.Network) []string { return []string{n.Link} }},
+		{"SUBNETS", false, func(n status.Network) []string {
+			return each(n.Subnets, func(s status.Subnet) string { return s.Pool.String() })
+		}},
+		{"GATEWAYS", false, func(n status.Network) []string {
+			return each(n.Subnets, func(s status.Subnet) string { return terminal.OrDash(s.Gateway) })
+		}},
+		{"MTU", true, func(n status.Network) []string { return number(n.MTU, "parent's") }},
+		{"EGRESS", true, func(n status.Network) []string { return []string{string(n.Egress)} }},
+		{"INTERNAL", true, func(n status.Network) []string { return []string{yesNo(n.Internal)} }},
+		{"ENDPOINTS", false, func(n status.Network) []string { return []string{fmt.Sprint(n.Endpoints)} }},
+		{"OPTIONS", false, func(n status.Network) []string {
+			options := each(slices.Sorted(maps.Keys(n.Options)), func(name string) string { return name + "=" + n.Options[name] })
+			if wide { // there these have columns
+				return options
+			}
+			if n.VNI != 0 {
+				options = append(options, fmt.Sprintf("vni=%d", n.VNI))
+			}
+			if n.Internal {
+				options = append(options, "internal")
+			}
+			return options
+		}},
+	})
+	for _, n := range d.Networks {
+		if n.Warning != "" {
+			table = append(table, []string{warning("network "+Title(n), n.Warning, n.Remedy)})
+		}
+		if len(n.EmptyGroups) > 0 {
+			table = append(table, []string{fmt.Sprintf("network %s: %s", Title(n), policy.Unused(n.EmptyGroups))})
+		}
+		if n.Unchecked {
+			f := unchecked(n)
+			table = append(table, []string{warning(f.Subject, f.Title+": "+f.Detail, f.Do)})
+		}
+	}
+	return table
+}
