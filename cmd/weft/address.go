@@ -17,26 +17,26 @@ import (
 func (p program) address() *cobra.Command {
 	var find func() (string, error)
 	var pool, space string
-	// order adds the flags that choose a pool, and the function that sends an order.
+	// order adds the flags that select a pool, and makes the command send the request that read builds.
 	order := func(c *cobra.Command, read func(words []string) (ipam.Order, error)) *cobra.Command {
 		c.Flags().StringVar(&pool, "pool", "", "subnet of the pool, if the address or name is in several")
 		c.Flags().StringVar(&space, "space", "", "space of the pool, as weft status pools lists it: for a shared pool, or if several networks have the subnet")
 		c.RunE = func(c *cobra.Command, words []string) error {
 			o, err := read(words)
 			if err != nil {
-				return wrong("%v", err)
+				return usageErrorf("%v", err)
 			}
 			o.Do, o.Space = c.Name(), space
 			if pool != "" {
 				if o.Pool, err = netip.ParsePrefix(pool); err != nil {
-					return wrong("--pool %s: not a subnet; write it as 10.0.0.0/24, and a space with --space", pool)
+					return usageErrorf("--pool %s: not a subnet; write it as 10.0.0.0/24, and a space with --space", pool)
 				}
 			}
-			return p.order(c.Context(), find, admin.PathAddress, o)
+			return p.postAndPrint(c.Context(), find, admin.PathAddress, o)
 		}
 		return c
 	}
-	reserve := order(&cobra.Command{Use: "reserve NAME ADDRESS [MAC]", Short: "Keep an address for a name", Args: takes(2, 3)},
+	reserve := order(&cobra.Command{Use: "reserve NAME ADDRESS [MAC]", Short: "Keep an address for a name", Args: argCount(2, 3)},
 		func(words []string) (o ipam.Order, err error) {
 			o.Name = words[0]
 			if len(words) == 3 {
@@ -45,14 +45,14 @@ func (p program) address() *cobra.Command {
 			o.Address, err = netip.ParseAddr(words[1])
 			return o, err
 		})
-	forget := order(&cobra.Command{Use: "forget NAME|ADDRESS", Short: "End a reservation", Args: takes(1, 1)},
+	forget := order(&cobra.Command{Use: "forget NAME|ADDRESS", Short: "End a reservation", Args: argCount(1, 1)},
 		func(words []string) (o ipam.Order, err error) {
 			if o.Address, err = netip.ParseAddr(words[0]); err != nil {
 				o.Name = words[0]
 			}
 			return o, nil
 		})
-	release := &cobra.Command{Use: "release ADDRESS|--stranded", Short: "Free an address that no container has", Args: takes(0, 1)}
+	release := &cobra.Command{Use: "release ADDRESS|--stranded", Short: "Free an address that no container has", Args: argCount(0, 1)}
 	stranded := release.Flags().Bool("stranded", false, "release all addresses that no container has")
 	force := release.Flags().Bool("force", false, "release an address of a host that is dead, or of another driver's network")
 	order(release, func(words []string) (o ipam.Order, err error) {
@@ -65,27 +65,27 @@ func (p program) address() *cobra.Command {
 		}
 		return o, err
 	})
-	takeover := &cobra.Command{Use: "takeover HOST…", Short: "Take over the addresses of hosts that will never return", Args: takes(1, 255)}
+	takeover := &cobra.Command{Use: "takeover HOST…", Short: "Take over the addresses of hosts that will never return", Args: argCount(1, 255)}
 	sure := takeover.Flags().Bool("force", false, "do it: the hosts will never return")
 	order(takeover, func(words []string) (ipam.Order, error) { return ipam.Order{Hosts: words, Force: *sure}, nil })
-	history := &cobra.Command{Use: "history [ADDRESS|NAME|MAC|ENDPOINT]", Short: "Show who had an address, or which addresses a container had", Args: takes(0, 1)}
+	history := &cobra.Command{Use: "history [ADDRESS|NAME|MAC|ENDPOINT]", Short: "Show who had an address, or which addresses a container had", Args: argCount(0, 1)}
 	at := history.Flags().String("at", "", "only who had an address in that minute, second or day: 14:05, 2006-01-02, 2006-01-02 14:05, or RFC 3339")
 	asJSON := history.Flags().Bool("json", false, "print JSON")
 	history.RunE = func(c *cobra.Command, words []string) error {
 		return p.history(c.Context(), find, words, *at, *asJSON)
 	}
-	c := parent("address", "Reserve or free an address, or ask who had it", reserve, forget, release, takeover, history)
+	c := commandGroup("address", "Reserve or free an address, or ask who had it", reserve, forget, release, takeover, history)
 	find = p.socketFlags(c.PersistentFlags())
 	return c
 }
 
-// address carries out an order of `weft address`.
+// address handles a request of `weft address`.
 func (d *daemon) address(ctx context.Context, body []byte) (any, error) {
 	var o ipam.Order
 	if err := json.Unmarshal(body, &o); err != nil {
 		return nil, fmt.Errorf("decode: %w", err)
 	}
-	p, err := d.recoveredParts()
+	p, err := d.recoveredComponents()
 	if err != nil {
 		return nil, err
 	}

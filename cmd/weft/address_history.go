@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/ipam/history"
 )
 
-// history prints who had an address, or which addresses a container had.
+// history prints who held an address, or which addresses a container held.
 func (p program) history(ctx context.Context, find func() (string, error), words []string, at string, asJSON bool) error {
 	var q history.Query
 	if len(words) == 1 {
@@ -28,8 +28,8 @@ func (p program) history(ctx context.Context, find func() (string, error), words
 		now = p.now()
 	}
 	var err error
-	if q.Since, q.Until, err = parseMoment(at, now); err != nil {
-		return wrong("--at %s: %v", at, err)
+	if q.Since, q.Until, err = parsePeriod(at, now); err != nil {
+		return usageErrorf("--at %s: %v", at, err)
 	}
 	var raw json.RawMessage
 	if err := p.post(ctx, find, admin.PathHistory, q, &raw); err != nil {
@@ -50,11 +50,11 @@ func (p program) history(ctx context.Context, find func() (string, error), words
 		_, err := fmt.Fprintln(p.out, answer)
 		return err
 	}
-	return terminal.Table(terminal.Writer{Writer: p.out}, tenures(list, now.Location()))
+	return terminal.Table(terminal.Writer{Writer: p.out}, historyRows(list, now.Location()))
 }
 
-// tenures returns a row for each tenure, with times in the local zone, to the second.
-func tenures(list []history.Tenure, zone *time.Location) [][]string {
+// historyRows returns a row for each tenure, with times in the local zone, to the second.
+func historyRows(list []history.Tenure, zone *time.Location) [][]string {
 	rows := [][]string{{"ADDRESS", "CONTAINER", "ENDPOINT", "MAC", "FROM", "TO", "POOL"}}
 	for _, t := range list {
 		who, to := terminal.OrDash(t.Name), "now"
@@ -62,27 +62,27 @@ func tenures(list []history.Tenure, zone *time.Location) [][]string {
 			who = "(gateway)"
 		}
 		if !t.To.IsZero() {
-			to = t.To.In(zone).Format(moment)
+			to = t.To.In(zone).Format(timeLayout)
 		}
-		rows = append(rows, []string{t.Address.String(), who, terminal.OrDash(terminal.Short(t.Endpoint)), terminal.OrDash(t.MAC), t.From.In(zone).Format(moment), to, t.Pool.String()})
+		rows = append(rows, []string{t.Address.String(), who, terminal.OrDash(terminal.Short(t.Endpoint)), terminal.OrDash(t.MAC), t.From.In(zone).Format(timeLayout), to, t.Pool.String()})
 	}
 	return rows
 }
 
-const moment = "2006-01-02 15:04:05"
+const timeLayout = "2006-01-02 15:04:05"
 
 // layouts are the accepted forms of a time, each with the length of the period that it stands for.
 var layouts = []struct {
 	text  string
 	lasts time.Duration
 }{
-	{moment, time.Second}, {"2006-01-02T15:04:05", time.Second}, {"2006-01-02 15:04", time.Minute}, {"2006-01-02T15:04", time.Minute},
+	{timeLayout, time.Second}, {"2006-01-02T15:04:05", time.Second}, {"2006-01-02 15:04", time.Minute}, {"2006-01-02T15:04", time.Minute},
 	{"15:04:05", time.Second}, {"15:04", time.Minute},
 }
 
-// parseMoment parses a day, a time of day (the last one before now), or both, in the zone of now.
+// parsePeriod parses a day, a time of day (the last one before now), or both, in the zone of now.
 // It returns the beginning and end of that second, minute or day, or zero times for "".
-func parseMoment(s string, now time.Time) (since, until time.Time, err error) {
+func parsePeriod(s string, now time.Time) (since, until time.Time, err error) {
 	if s == "" {
 		return since, until, nil
 	}
@@ -115,7 +115,7 @@ func (d *daemon) history(ctx context.Context, body []byte) (any, error) {
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, fmt.Errorf("decode: %w", err)
 	}
-	p, err := d.recoveredParts()
+	p, err := d.recoveredComponents()
 	if err != nil {
 		return nil, err
 	}

@@ -89,7 +89,7 @@ func TestParseMoment(t *testing.T) {
 		"2026-02-03": "2026-02-03T00:00:00+02:00 86400", "2026-02-03 04:05": "2026-02-03T04:05:00+02:00 60", "2026-02-03T04:05:06Z": "2026-02-03T04:05:06Z 1",
 		"noon": "", "25:00": "", "2026-02-30": "",
 	} {
-		since, until, err := parseMoment(s, now)
+		since, until, err := parsePeriod(s, now)
 		got := fmt.Sprint(since.Format(time.RFC3339), " ", until.Sub(since).Round(time.Millisecond).Seconds())
 		if (err != nil) != (want == "") || err == nil && got != want {
 			t.Errorf("%q: %s %v, want %s", s, got, err, want)

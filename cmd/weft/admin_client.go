@@ -27,7 +27,7 @@ func (p program) socketsFlags(fs *pflag.FlagSet) func() ([]string, error) {
 	instance := fs.String("instance", "", "which plugin, if there are several: its setting INSTANCE, or global with SCOPE=global")
 	return func() (list []string, err error) {
 		if list = []string{*socket}; *socket == "" {
-			list, err = p.find(*state)
+			list, err = p.findSockets(*state)
 		}
 		if err != nil || *instance == "" {
 			return list, err
@@ -35,19 +35,19 @@ func (p program) socketsFlags(fs *pflag.FlagSet) func() ([]string, error) {
 		names := p.instances(list)
 		i := slices.Index(names, *instance)
 		if i < 0 {
-			return nil, wrong("--instance %s: no such plugin on this host, or more than one; choose from %s", *instance, strings.Join(names, ", "))
+			return nil, usageErrorf("--instance %s: no such plugin on this host, or more than one; choose from %s", *instance, strings.Join(names, ", "))
 		}
 		return list[i : i+1], nil
 	}
 }
 
-// instances returns the names of the plugins behind sockets. One that does not answer has its socket instead, and so
-// have two with one name.
+// instances returns the instance name of the plugin behind each socket. It returns the socket's path instead if the
+// plugin does not answer, or if two have the same name.
 func (p program) instances(sockets []string) (names []string) {
-	ctx, cancel := context.WithTimeout(context.Background(), mostAsking)
+	ctx, cancel := context.WithTimeout(context.Background(), instanceNameTimeout)
 	defer cancel()
 	for _, s := range sockets {
-		h, err := p.ask(ctx, s)
+		h, err := p.fetchStatus(ctx, s)
 		if err != nil {
 			names = append(names, s)
 			continue
@@ -63,8 +63,8 @@ func (p program) instances(sockets []string) (names []string) {
 	return names
 }
 
-// mostAsking is how long a command waits for the names of plugins.
-const mostAsking = 5 * time.Second
+// instanceNameTimeout is how long a command waits for the names of plugins.
+const instanceNameTimeout = 5 * time.Second
 
 // socketFlags is socketsFlags for commands that ask one plugin.
 func (p program) socketFlags(fs *pflag.FlagSet) func() (string, error) {
@@ -90,8 +90,8 @@ func (p program) post(ctx context.Context, find func() (string, error), path str
 	return admin.Post(ctx, socket, path, request, into)
 }
 
-// order sends a request to the plugin and prints the answer, a line that says what was done.
-func (p program) order(ctx context.Context, find func() (string, error), path string, request any) error {
+// postAndPrint sends a request to the plugin and prints its one-line reply.
+func (p program) postAndPrint(ctx context.Context, find func() (string, error), path string, request any) error {
 	var done string
 	if err := p.post(ctx, find, path, request, &done); err != nil {
 		return err
@@ -100,8 +100,8 @@ func (p program) order(ctx context.Context, find func() (string, error), path st
 	return err
 }
 
-// ask requests a plugin's status.
-func (p program) ask(ctx context.Context, socket string) (overview.Host, error) {
+// fetchStatus requests a plugin's status.
+func (p program) fetchStatus(ctx context.Context, socket string) (overview.Host, error) {
 	h := overview.Empty()
 	if err := admin.Get(ctx, socket, admin.PathStatus, &h); err != nil {
 		return h, err
@@ -112,21 +112,21 @@ func (p program) ask(ctx context.Context, socket string) (overview.Host, error) 
 	return h, nil
 }
 
-// askNamed finds the plugin, and requests its status with the engine's names.
-func (p program) askNamed(ctx context.Context, find func() (string, error)) (socket string, h overview.Host, err error) {
+// fetchNamedStatus finds the plugin, and requests its status with the engine's names.
+func (p program) fetchNamedStatus(ctx context.Context, find func() (string, error)) (socket string, h overview.Host, err error) {
 	if socket, err = find(); err != nil {
 		return socket, h, err
 	}
-	if h, err = p.ask(ctx, socket); err == nil {
-		h.SetNames(p.names(ctx))
+	if h, err = p.fetchStatus(ctx, socket); err == nil {
+		h.SetNames(p.engineNames(ctx))
 	}
 	return socket, h, err
 }
 
-// find returns the plugins' sockets. With a state directory, it returns the socket there, whether a
-// plugin answers or not. Otherwise, it looks beside the default state, for an unmanaged plugin or
-// inside a managed one, and in the engine's directories, which have the states of managed plugins.
-func (p program) find(state string) ([]string, error) {
+// findSockets returns the plugins' admin sockets. With a state directory, it returns the socket there, whether a
+// plugin answers or not. Otherwise it searches the default state directories (an unmanaged plugin, or the inside of
+// a managed one) and the engines' data directories (managed plugins).
+func (p program) findSockets(state string) ([]string, error) {
 	if state != "" {
 		return []string{filepath.Join(state, adminSocket)}, nil
 	}
@@ -136,7 +136,7 @@ func (p program) find(state string) ([]string, error) {
 		return nil, fmt.Errorf("look for %s: %w", own, err)
 	}
 	pattern := ""
-	for _, root := range p.roots() {
+	for _, root := range p.dataRoots() {
 		pattern = filepath.Join(root, "plugins", "*", "propagated-mount", adminSocket)
 		list, err := filepath.Glob(pattern)
 		if err != nil {
@@ -144,7 +144,7 @@ func (p program) find(state string) ([]string, error) {
 		}
 		found = append(found, list...)
 	}
-	if found = p.trusted(found); len(found) == 0 {
+	if found = p.trustedSockets(found); len(found) == 0 {
 		hint := "is the plugin enabled? if the engine's data is elsewhere, use --socket"
 		if os.Geteuid() != 0 {
 			hint = "run this as root"
@@ -154,13 +154,13 @@ func (p program) find(state string) ([]string, error) {
 	return found, nil
 }
 
-// roots returns the data directories of the engines on this host.
-func (p program) roots() []string {
+// dataRoots returns the data directories of the engines on this host.
+func (p program) dataRoots() []string {
 	list := []string{p.dataRoot}
 	if p.engines != nil {
 		list = append(list, p.engines()...)
 	}
-	for i, root := range list { // /var/lib/docker may be a link to what the engine says
+	for i, root := range list { // /var/lib/docker may be a symlink to the engine's directory
 		if real, err := filepath.EvalSymlinks(root); err == nil {
 			list[i] = real
 		}
@@ -169,8 +169,8 @@ func (p program) roots() []string {
 	return slices.Compact(list)
 }
 
-// trusted returns the sockets that belong to root or the calling user, and reports the others.
-func (p program) trusted(sockets []string) (list []string) {
+// trustedSockets returns the sockets that belong to root or the calling user, and reports the others.
+func (p program) trustedSockets(sockets []string) (list []string) {
 	for _, s := range sockets {
 		info, err := os.Stat(s)
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/overview"
 )
 
-// antispoofRequest is what `weft network antispoof` asks for.
+// antispoofRequest is the request of `weft network antispoof`.
 type antispoofRequest struct {
 	Network string
 	On      bool
@@ -20,16 +20,16 @@ type antispoofRequest struct {
 // antispoof implements `weft network antispoof`.
 func (p program) antispoof(find func() (string, error)) *cobra.Command {
 	return &cobra.Command{
-		Use: "antispoof NETWORK on|off", Short: "Let a network's containers send only from their own addresses, or from any", Args: takes(2, 2),
+		Use: "antispoof NETWORK on|off", Short: "Let a network's containers send only from their own addresses, or from any", Args: argCount(2, 2),
 		RunE: func(c *cobra.Command, words []string) error {
 			if words[1] != "on" && words[1] != "off" {
-				return wrong("%s: write on or off", words[1])
+				return usageErrorf("%s: write on or off", words[1])
 			}
-			socket, h, err := p.askNamed(c.Context(), find)
+			socket, h, err := p.fetchNamedStatus(c.Context(), find)
 			if err != nil {
 				return err
 			}
-			n, err := oneNetwork(h, words[0])
+			n, err := findNetwork(h, words[0])
 			if err != nil {
 				return err
 			}
@@ -44,13 +44,13 @@ func (p program) antispoof(find func() (string, error)) *cobra.Command {
 	}
 }
 
-// antispoof carries out `weft network antispoof`.
+// antispoof handles `weft network antispoof`.
 func (d *daemon) antispoof(ctx context.Context, body []byte) (any, error) {
 	var req antispoofRequest
 	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, fmt.Errorf("decode: %w", err)
 	}
-	p, err := d.recoveredParts()
+	p, err := d.recoveredComponents()
 	if err != nil {
 		return nil, err
 	}

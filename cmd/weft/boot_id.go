@@ -12,12 +12,10 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// bootKey is, in both databases, the record of the boot in which they were last used. The database
-// of endpoints also shows by it since when it has records.
+// bootKey is the key, in both databases, of the boot in which they were last used.
 const bootKey = "host/boot"
 
-// bootLost is the value of bootKey in a database of endpoints that was created in a boot that
-// already had one.
+// bootLost is the value of bootKey in an endpoint database that replaced another one during the same boot.
 const bootLost = "lost"
 
 // bootID returns the ID of the host's present boot.
@@ -29,9 +27,10 @@ func bootID() (string, error) {
 	return strings.TrimSpace(string(id)), nil
 }
 
-// ownBoot reports whether the endpoint records of this boot were lost: running containers may use
-// the addresses and links that they named. The answer stays true until the next boot.
-func ownBoot(ctx context.Context, weft, run *store.Bolt, boot string, log logrus.FieldLogger) (lost bool, err error) {
+// recordBoot stores the boot ID in both databases, and reports whether this boot's endpoint records were lost. If
+// so, running containers may use addresses and links that have no record. The result stays true until the next
+// boot.
+func recordBoot(ctx context.Context, weft, run *store.Bolt, boot string, log logrus.FieldLogger) (lost bool, err error) {
 	last, lerr := weft.Get(ctx, bootKey)
 	here, herr := run.Get(ctx, bootKey)
 	for _, err := range []error{lerr, herr} {

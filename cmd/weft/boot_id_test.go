@@ -27,7 +27,7 @@ func TestOwnBoot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		lost, err := ownBoot(t.Context(), weft, run, boot, log)
+		lost, err := recordBoot(t.Context(), weft, run, boot, log)
 		if err != nil || lost != want {
 			t.Errorf("%s: lost %t, %v", when, lost, err)
 		}

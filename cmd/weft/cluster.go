@@ -15,23 +15,23 @@ import (
 func (p program) cluster() *cobra.Command {
 	var find func() (string, error)
 	one := func(name, short, path string) *cobra.Command {
-		return &cobra.Command{Use: name, Short: short, Args: takes(0, 0), RunE: func(c *cobra.Command, _ []string) error {
-			return p.order(c.Context(), find, path, struct{}{})
+		return &cobra.Command{Use: name, Short: short, Args: argCount(0, 0), RunE: func(c *cobra.Command, _ []string) error {
+			return p.postAndPrint(c.Context(), find, path, struct{}{})
 		}}
 	}
-	forget := &cobra.Command{Use: "forget HOST", Short: "Forget a host that will not return", Args: takes(1, 1), RunE: func(c *cobra.Command, words []string) error {
-		return p.order(c.Context(), find, admin.PathForget, words[0])
+	forget := &cobra.Command{Use: "forget HOST", Short: "Forget a host that will not return", Args: argCount(1, 1), RunE: func(c *cobra.Command, words []string) error {
+		return p.postAndPrint(c.Context(), find, admin.PathForget, words[0])
 	}}
-	c := parent("cluster", "Let another host join, forget one, or give this one a new ID", forget,
+	c := commandGroup("cluster", "Let another host join, forget one, or give this one a new ID", forget,
 		one("token", "Print the setting with which another host joins this one", admin.PathToken),
 		one("new-id", "Take a new ID at the plugin's next start, if this host is a copy of another", admin.PathNewID))
 	find = p.socketFlags(c.PersistentFlags())
 	return c
 }
 
-// token returns the setting for another host. It has the key of the cluster.
+// token returns the JOIN setting for another host. It contains the cluster's key.
 func (d *daemon) token(ctx context.Context, _ []byte) (any, error) {
-	p, err := d.recoveredParts()
+	p, err := d.recoveredComponents()
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (d *daemon) forgetHost(ctx context.Context, body []byte) (any, error) {
 	if err := json.Unmarshal(body, &host); err != nil {
 		return nil, fmt.Errorf("decode: %w", err)
 	}
-	p, err := d.recoveredParts()
+	p, err := d.recoveredComponents()
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (d *daemon) forgetHost(ctx context.Context, body []byte) (any, error) {
 // newID records the request for a new ID. Other hosts and this process use the current ID, so it
 // changes at the next start.
 func (d *daemon) newID(ctx context.Context, _ []byte) (any, error) {
-	p, err := d.recoveredParts()
+	p, err := d.recoveredComponents()
 	if err != nil {
 		return nil, err
 	}

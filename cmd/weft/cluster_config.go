@@ -32,8 +32,9 @@ const defaultGrace = 10 * time.Minute
 // networks can run beside one for local networks with PEERS.
 const swarmPort = gossip.Port + 1
 
-// cipherPort returns the UDP port for encrypted networks: several instances on a host have several.
-func cipherPort(gossip uint16) uint16 {
+// encryptionPort returns the UDP port for encrypted networks. It follows the gossip port, so each instance has its
+// own.
+func encryptionPort(gossip uint16) uint16 {
 	if gossip > math.MaxUint16-10 {
 		return gossip - 10
 	}
@@ -41,7 +42,7 @@ func cipherPort(gossip uint16) uint16 {
 }
 
 // identity returns the ID by which other hosts know this one, and its name for messages.
-func identity(ctx context.Context, p *parts) (id, name string, err error) {
+func identity(ctx context.Context, p *components) (id, name string, err error) {
 	if id, err = overlay.Identity(ctx, p.weft); err != nil {
 		return "", "", fmt.Errorf("read this host's ID: %w", err)
 	}
@@ -52,7 +53,7 @@ func identity(ctx context.Context, p *parts) (id, name string, err error) {
 }
 
 // newCluster returns the connection to the other hosts, according to the settings.
-func newCluster(ctx context.Context, s settings, p *parts, log *logrus.Logger) (*overlay.Cluster, error) {
+func newCluster(ctx context.Context, s settings, p *components, log *logrus.Logger) (*overlay.Cluster, error) {
 	id, name, err := identity(ctx, p)
 	if err != nil {
 		return nil, err
@@ -83,14 +84,14 @@ func newCluster(ctx context.Context, s settings, p *parts, log *logrus.Logger) (
 	}
 	c := overlay.Config{
 		Host: id, Name: name, Boot: p.run, Kept: p.weft, Network: p.kernel, Sealer: p.kernel, IPsec: p.kernel, Moved: p.kernel.Moved(), Underlay: s.underlay,
-		Join: join, Swarm: s.scope == scopeGlobal, Grace: grace, Log: log, CipherPort: cipherPort(port), Encrypt: encrypt.Or(""),
+		Join: join, Swarm: s.scope == scopeGlobal, Grace: grace, Log: log, CipherPort: encryptionPort(port), Encrypt: encrypt.Or(""),
 	}
 	switch {
-	case !asksEngine():
+	case !hasEngineSocket():
 	case s.scope == scopeGlobal:
-		c.Tasks = tasks
+		c.Tasks = lookupTasks
 	default:
-		c.Names = names()
+		c.Names = newNameLookup()
 	}
 	if p.shared != nil {
 		c.Ready = func(overlay.JoinConfig) bool { return true }

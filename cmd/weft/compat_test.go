@@ -96,7 +96,7 @@ func TestCompatibleExitCodes(t *testing.T) {
 // older.
 func TestCompatibleJSON(t *testing.T) {
 	for kind, v := range map[string]any{
-		"status --json": overview.Host{}, "address history --json": []history.Tenure{}, "policy show --json": shownPolicy{}, "policy test --json": matrix.Answer{},
+		"status --json": overview.Host{}, "address history --json": []history.Tenure{}, "policy show --json": policyDocument{}, "policy test --json": matrix.Answer{},
 		"explain --json": explain.Answer{}, "ping --json": []explain.Layer{}, "doctor --json": doctor.Document{},
 		"request /v1/secret": secretRequest{}, "request /v1/address": ipam.Order{}, "request /v1/expose": exposeRequest{}, "request /v1/policy": policyRequest{},
 		"request /v1/history": history.Query{}, "request /v1/trial": trial.Request{}, "request /v1/logs": logQuery{},
@@ -147,7 +147,7 @@ func TestCompatibleMetrics(t *testing.T) {
 		Restarts: func() map[string]int { return map[string]int{"repair": 1} },
 	})
 	m.Call("NetworkDriver.Join", time.Second, nil)
-	m.Call("NetworkDriver.Join", time.Second, errFound)
+	m.Call("NetworkDriver.Join", time.Second, errReported)
 	w := httptest.NewRecorder()
 	m.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/metrics", nil))
 	var have []string

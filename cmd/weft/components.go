@@ -26,8 +26,8 @@ import (
 	"github.com/weftnet/weft/overlay"
 )
 
-// parts are the components of a recovered daemon.
-type parts struct {
+// components holds what a daemon consists of after recovery.
+type components struct {
 	lock      *kernel.Lock
 	weft, run *store.Bolt
 	kernel    *kernel.Kernel
@@ -38,8 +38,8 @@ type parts struct {
 	shared    *store.Etcd // nil without STORE
 }
 
-// recoverParts opens the stores and restores the state from them and the kernel.
-func recoverParts(ctx context.Context, s settings, log *logrus.Logger) (p *parts, err error) {
+// recoverComponents opens the stores and restores the state from them and the kernel.
+func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *components, err error) {
 	if err := s.check(); err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func recoverParts(ctx context.Context, s settings, log *logrus.Logger) (p *parts
 	if err != nil {
 		return nil, err
 	}
-	p = &parts{}
+	p = &components{}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.close())
@@ -80,31 +80,31 @@ func recoverParts(ctx context.Context, s settings, log *logrus.Logger) (p *parts
 	if p.run, err = store.OpenBoot(filepath.Join(s.state, "run.db"), boot); err != nil {
 		return p, err
 	}
-	if err := p.takeCopy(ctx, s.instance, boot, log); err != nil {
+	if err := p.restoreBackup(ctx, s.instance, boot, log); err != nil {
 		return p, err
 	}
-	// A record of a later release ends the start here, before anything is changed.
+	// Stop here, before anything is changed, if a newer release wrote a record.
 	if err := cmp.Or(driver.Readable(ctx, p.weft, p.run), ipam.Readable(ctx, p.weft)); err != nil {
 		return p, err
 	}
-	// Releases without instances did not check what containers send.
+	// Releases without instances had no source address check; their networks stay without it.
 	if _, err := p.weft.Get(ctx, instanceKey); errors.Is(err, store.ErrNotFound) {
 		if err := driver.KeepUnchecked(ctx, p.weft); err != nil {
 			return p, err
 		}
 	}
-	if err := ownState(ctx, p.weft, s, log); err != nil {
+	if err := checkStateOwner(ctx, p.weft, s, log); err != nil {
 		return p, err
 	}
-	lost, err := ownBoot(ctx, p.weft, p.run, boot, log)
+	lost, err := recordBoot(ctx, p.weft, p.run, boot, log)
 	if err != nil {
 		return p, err
 	}
-	if err := ownMachine(ctx, p.weft, kernel.Machine(), log); err != nil {
+	if err := checkMachine(ctx, p.weft, kernel.Machine(), log); err != nil {
 		return p, err
 	}
 	admits := func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) bool {
-		return p.driver.Admits(client, proto, to) // created below, before it has a port published
+		return p.driver.Admits(client, proto, to) // p.driver is set below, before any port is published
 	}
 	if p.kernel, err = kernel.New(kernel.Config{Instance: s.instance, Unguarded: s.guard == "off", Admits: admits, Log: log}); err != nil {
 		return p, err
@@ -132,7 +132,7 @@ func recoverParts(ctx context.Context, s settings, log *logrus.Logger) (p *parts
 				return mac, ok
 			},
 			Learnt: func(lan string, subnet netip.Prefix, a netip.Addr) (lease.Settings, bool) {
-				return learnt(p.ipam.Lease(lan, subnet, a))
+				return dhcpSettings(p.ipam.Lease(lan, subnet, a))
 			},
 			Assigned: func(lan string, subnet netip.Prefix, a netip.Addr, endpoint string, mac datapath.MAC) {
 				p.ipam.Assigned(lan, subnet, a, endpoint, mac)
@@ -183,12 +183,12 @@ func recoverParts(ctx context.Context, s settings, log *logrus.Logger) (p *parts
 		return p, err
 	}
 	p.driver.AssignAll()
-	dropCopy(s.instance, log)
+	deleteBackup(s.instance, log)
 	return p, nil
 }
 
 // loops returns the loops that run as long as the process.
-func (p *parts) loops() map[string]func(context.Context) error {
+func (p *components) loops() map[string]func(context.Context) error {
 	all := map[string]func(context.Context) error{
 		"repair":                         p.driver.Run,
 		"watching the firewall":          p.kernel.Watch,
@@ -202,7 +202,7 @@ func (p *parts) loops() map[string]func(context.Context) error {
 }
 
 // close closes files and sockets; it changes nothing in the kernel.
-func (p *parts) close() error {
+func (p *components) close() error {
 	var errs []error
 	if p.kernel != nil {
 		p.kernel.Close()

@@ -22,8 +22,8 @@ import (
 	"github.com/weftnet/weft/ipam"
 )
 
-// mostWait is the longest pause between two attempts to recover.
-const mostWait = 30 * time.Second
+// maxRecoveryBackoff is the longest pause between two attempts to recover.
+const maxRecoveryBackoff = 30 * time.Second
 
 // daemon is the plugin behind the two sockets.
 type daemon struct {
@@ -39,9 +39,9 @@ type daemon struct {
 	exit     func() // ends the process
 	crashing sync.Once
 
-	mu    sync.Mutex // guards the fields below
-	parts *parts     // nil until recovered
-	err   error      // the error of the last attempt to recover
+	mu         sync.Mutex  // guards the fields below
+	components *components // nil until recovered
+	err        error       // the error of the last attempt to recover
 }
 
 func newDaemon(s settings, log *logrus.Logger, lines *logs.Log, exit func()) *daemon {
@@ -61,20 +61,19 @@ func newDaemon(s settings, log *logrus.Logger, lines *logs.Log, exit func()) *da
 }
 
 const (
-	// lastWords is the time for the answer to the failed call before the process ends.
-	lastWords = 200 * time.Millisecond
-	// oldEnough is the least age at which a process ends itself: the engine restarts it at
-	// once, but gives up a plugin that ends during its start.
-	oldEnough = time.Minute
+	// crashReplyDelay lets the reply to the failed call go out before the process exits.
+	crashReplyDelay = 200 * time.Millisecond
+	// minUptime is how long the process must have run before it exits after a panic. The engine restarts a plugin
+	// at once, but disables one that exits during its start.
+	minUptime = time.Minute
 )
 
-// crash ends the process after a panic, because a mutex may be locked for ever. All state is on
-// disk and in the kernel, where the next process finds it. Until the end, calls are answered with
-// the reason.
+// crash ends the process after a panic, because a mutex may stay locked forever. All state is on disk and in the
+// kernel, where the next process finds it. Until the exit, calls fail with the reason.
 func (d *daemon) crash(what string) {
 	d.crashing.Do(func() {
-		wait := max(lastWords, oldEnough-time.Since(d.started))
-		time.AfterFunc(wait, d.exit) // first: the calls below may block for ever, too
+		wait := max(crashReplyDelay, minUptime-time.Since(d.started))
+		time.AfterFunc(wait, d.exit) // first, because the calls below may block forever too
 		err := fmt.Errorf("weft failed in %s and restarts within %v; see the engine's log", what, wait.Round(time.Second))
 		d.failed(err)
 		d.mux.Ready(err)
@@ -93,15 +92,15 @@ func (d *daemon) run(ctx context.Context) {
 	}()
 	d.serveWeb(ctx)
 	start := time.Now()
-	for wait := time.Second; ; wait = min(2*wait, mostWait) {
-		p, err := recoverParts(ctx, d.settings, d.log)
+	for wait := time.Second; ; wait = min(2*wait, maxRecoveryBackoff) {
+		p, err := recoverComponents(ctx, d.settings, d.log)
 		if err == nil {
 			debug.FreeOSMemory() // reading all records took several times the memory that they need
 			d.recovered(p)
 			d.log.WithField("duration", time.Since(start)).Info("recovered, serving")
 			break
 		}
-		fresh := d.failed(err) // first: whoever is refused finds the reason in the status
+		fresh := d.failed(err) // first, so that the status has the reason before any call fails
 		d.mux.Ready(err)
 		if fresh {
 			d.log.WithError(err).Error("recovery failed; every call fails with this error until it is solved")
@@ -113,17 +112,17 @@ func (d *daemon) run(ctx context.Context) {
 		case <-time.After(wait):
 		}
 	}
-	for name, run := range d.parts.loops() {
+	for name, run := range d.components.loops() {
 		d.loops.Go(ctx, name, run)
 	}
-	d.restoreAlone(ctx)
+	d.autoRestore(ctx)
 	d.trials.Recover(ctx)
 	d.loops.Wait()
 }
 
-func (d *daemon) recovered(p *parts) {
+func (d *daemon) recovered(p *components) {
 	d.mu.Lock()
-	d.parts, d.err = p, nil
+	d.components, d.err = p, nil
 	d.mu.Unlock()
 	p.driver.Register(d.mux)
 	p.ipam.Register(d.mux)
@@ -143,13 +142,13 @@ func (d *daemon) failed(err error) bool {
 
 // close is called after the last call and the last repair.
 func (d *daemon) close() {
-	if d.parts == nil {
+	if d.components == nil {
 		return
 	}
-	if err := d.parts.leaveCopy(d.settings.instance, d.log); err != nil {
+	if err := d.components.saveBackup(d.settings.instance, d.log); err != nil {
 		d.log.WithError(err).Warn("the records are not copied to the kernel: if the plugin is installed again, run `weft network restore`")
 	}
-	if err := d.parts.close(); err != nil {
+	if err := d.components.close(); err != nil {
 		d.log.WithError(err).Error("close")
 	}
 }
@@ -160,7 +159,7 @@ func (d *daemon) status(ctx context.Context, _ []byte) (any, error) { return d.h
 // host returns what `weft status` shows.
 func (d *daemon) host(ctx context.Context) (overview.Host, error) {
 	d.mu.Lock()
-	p, err := d.parts, d.err
+	p, err := d.components, d.err
 	d.mu.Unlock()
 	doc := overview.Empty()
 	doc.Version, doc.Commit, doc.Instance = version, commit, d.settings.instance
@@ -181,15 +180,15 @@ func (d *daemon) host(ctx context.Context) (overview.Host, error) {
 	return doc, nil
 }
 
-// recoveredParts returns the daemon's components, or an error before it has recovered.
-func (d *daemon) recoveredParts() (*parts, error) {
+// recoveredComponents returns the daemon's components, or an error before it has recovered.
+func (d *daemon) recoveredComponents() (*components, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.parts == nil && d.err != nil {
+	if d.components == nil && d.err != nil {
 		return nil, fmt.Errorf("the plugin does not work: %w", d.err)
 	}
-	if d.parts == nil {
+	if d.components == nil {
 		return nil, errors.New("the plugin has not recovered yet")
 	}
-	return d.parts, nil
+	return d.components, nil
 }

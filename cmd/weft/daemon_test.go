@@ -19,7 +19,7 @@ import (
 
 // TestCrash: after a panic, the process reports it and ends, but not while the engine starts it.
 func TestCrash(t *testing.T) {
-	for age, want := range map[time.Duration]time.Duration{time.Hour: lastWords, 5 * time.Second: 55 * time.Second} {
+	for age, want := range map[time.Duration]time.Duration{time.Hour: crashReplyDelay, 5 * time.Second: 55 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			log, _ := test.NewNullLogger()
 			ended := make(chan time.Time, 1)

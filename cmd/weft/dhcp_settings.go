@@ -6,8 +6,8 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 )
 
-// learnt converts the other settings in a lease to the driver's type.
-func learnt(l dhcp.Lease, ok bool) (lease.Settings, bool) {
+// dhcpSettings converts the MTU and routes of a lease to the driver's type.
+func dhcpSettings(l dhcp.Lease, ok bool) (lease.Settings, bool) {
 	out := lease.Settings{MTU: l.MTU, More: l.MoreRoutes}
 	for _, r := range l.Routes {
 		to := record.Route{Destination: r.To}

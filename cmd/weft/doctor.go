@@ -20,7 +20,7 @@ import (
 // doctor implements `weft doctor`.
 func (p program) doctor() *cobra.Command {
 	c := &cobra.Command{
-		Use: "doctor", Short: "Check this host, and say what is wrong and what to do", Args: takes(0, 0),
+		Use: "doctor", Short: "Check this host, and say what is wrong and what to do", Args: argCount(0, 0),
 		Long: `Check this host, its firewalls, Docker and the plugin, and say for each finding what follows and what to
 do. It changes nothing. The exit code is 1 if something does not work.`,
 	}
@@ -31,13 +31,13 @@ do. It changes nothing. The exit code is 1 if something does not work.`,
 		if os.Geteuid() != 0 {
 			return errors.New("doctor: only root sees the plugin and the firewall; run this as root")
 		}
-		f, err := p.facts(c.Context(), find)
+		f, err := p.collectFacts(c.Context(), find)
 		if err != nil {
 			return err
 		}
 		d := f.Document()
 		if *clean {
-			d = f.Left(p.files())
+			d = f.Left(p.leftoverFiles())
 		}
 		if *asJSON {
 			err = p.printDocument(d, false)
@@ -45,15 +45,15 @@ do. It changes nothing. The exit code is 1 if something does not work.`,
 			err = d.Print(p.out)
 		}
 		if err == nil && d.Bad() {
-			err = errFound
+			err = errReported
 		}
 		return err
 	}
 	return c
 }
 
-// files returns the files of weft's that exist outside a managed plugin.
-func (p program) files() (list []string) {
+// leftoverFiles returns weft's state directories and sockets that exist outside a managed plugin.
+func (p program) leftoverFiles() (list []string) {
 	for _, pattern := range []string{defaultState + "*", strings.TrimSuffix(defaultSocket, ".sock") + "*.sock"} {
 		found, _ := filepath.Glob(filepath.Join(p.root, pattern)) // the patterns are valid
 		list = append(list, found...)
@@ -61,10 +61,10 @@ func (p program) files() (list []string) {
 	return list
 }
 
-// facts collects what plugins, the engine and the host say. What does not answer is a fact too.
-// Only a wrong flag is an error.
-func (p program) facts(ctx context.Context, find func() ([]string, error)) (doctor.Facts, error) {
-	f := doctor.Facts{Version: version, Now: time.Now(), Roots: p.roots()}
+// collectFacts collects what the plugins, the engine and the host report. A failure to reach one of them is
+// recorded as a fact. Only a bad flag is an error.
+func (p program) collectFacts(ctx context.Context, find func() ([]string, error)) (doctor.Facts, error) {
+	f := doctor.Facts{Version: version, Now: time.Now(), Roots: p.dataRoots()}
 	sockets, err := find()
 	if errors.As(err, new(usageError)) {
 		return f, err
@@ -74,7 +74,7 @@ func (p program) facts(ctx context.Context, find func() ([]string, error)) (doct
 	}
 	for _, s := range sockets {
 		x := doctor.Plugin{Socket: s}
-		if x.Host, err = p.ask(ctx, s); err != nil {
+		if x.Host, err = p.fetchStatus(ctx, s); err != nil {
 			x.Error = err.Error()
 		} else if err := admin.Post(ctx, s, admin.PathSettings, struct{}{}, &x.Settings); err != nil {
 			f.Unread = append(f.Unread, err.Error())
@@ -98,7 +98,7 @@ func (p program) facts(ctx context.Context, find func() ([]string, error)) (doct
 		}
 	}
 	log := logrus.New()
-	log.SetOutput(io.Discard) // the findings say it
+	log.SetOutput(io.Discard) // errors appear as findings
 	f.Read(ctx, log, p.root)
 	return f, nil
 }

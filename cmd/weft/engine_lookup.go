@@ -8,18 +8,19 @@ import (
 	"github.com/weftnet/weft/overlay"
 )
 
-// engineSocket is where the plugin finds the engine's socket, if the user lets it: see plugin.json.
+// engineSocket is where the engine's socket appears in the plugin, if the user mounts it: see plugin.json.
 const engineSocket = "/engine.sock"
 
-// asksEngine reports whether weft may ask the engine. Only it knows the addresses of services, and the names of
-// containers.
-func asksEngine() bool {
+// hasEngineSocket reports whether the engine's socket is mounted. Only the engine knows service addresses and
+// container names.
+func hasEngineSocket() bool {
 	f, err := os.Stat(engineSocket)
 	return err == nil && f.Mode()&os.ModeSocket != 0
 }
 
-// tasks asks the engine for the containers of services on a network. No call of the engine waits for this.
-func tasks(ctx context.Context, network string) (map[string]overlay.Task, error) {
+// lookupTasks asks the engine for the service tasks on a network. None of the engine's calls to the plugin waits
+// for it.
+func lookupTasks(ctx context.Context, network string) (map[string]overlay.Task, error) {
 	services, err := engine.Services(ctx, engineSocket, network)
 	all := map[string]overlay.Task{}
 	for _, s := range services {
@@ -30,8 +31,8 @@ func tasks(ctx context.Context, network string) (map[string]overlay.Task, error)
 	return all, err
 }
 
-// names returns a function that asks the engine for the names of the containers on a network.
-func names() func(ctx context.Context, network string) (map[string]overlay.Task, error) {
+// newNameLookup returns a function that asks the engine for the names of the containers on a network.
+func newNameLookup() func(ctx context.Context, network string) (map[string]overlay.Task, error) {
 	known := engine.Names{Socket: engineSocket}
 	return func(ctx context.Context, network string) (map[string]overlay.Task, error) {
 		list, err := known.On(ctx, network)

@@ -16,7 +16,7 @@ import (
 // explain implements `weft explain`.
 func (p program) explain() *cobra.Command {
 	c := &cobra.Command{
-		Use: "explain FROM TO[:PORT[/udp]]", Short: "Say why a container can or cannot reach another one, the host or an address", Args: takes(2, 2),
+		Use: "explain FROM TO[:PORT[/udp]]", Short: "Say why a container can or cannot reach another one, the host or an address", Args: argCount(2, 2),
 		Long: `Say why a container can or cannot reach another one, this host or an address, in both directions.
 
 FROM and TO are names or addresses of containers, or "host". TO may also be any other address, or a site. weft
@@ -39,16 +39,16 @@ The exit code is 0 if the probe is answered, 1 if not, and 2 if the arguments ar
 	c.RunE = func(c *cobra.Command, words []string) error {
 		q, err := explain.Parse(words[0], words[1])
 		if err != nil {
-			return wrong("%v", err)
+			return usageErrorf("%v", err)
 		}
 		if *detail && *minimal || *asJSON && (*detail || *minimal) {
-			return wrong("explain: --detail, --minimal and --json exclude each other; choose one")
+			return usageErrorf("explain: --detail, --minimal and --json exclude each other; choose one")
 		}
 		if *live && *remote != "" {
-			return wrong("explain: --live and --remote exclude each other; use --live on each host")
+			return usageErrorf("explain: --live and --remote exclude each other; use --live on each host")
 		}
 		q.IPv6 = *v6
-		a, err := p.whether(c.Context(), find, q, *live, strings.Fields(*remote))
+		a, err := p.answerQuestion(c.Context(), find, q, *live, strings.Fields(*remote))
 		if err != nil {
 			return err
 		}
@@ -61,16 +61,16 @@ The exit code is 0 if the probe is answered, 1 if not, and 2 if the arguments ar
 			err = a.Print(terminal.Writer{Writer: p.out}, *detail)
 		}
 		if err == nil && !a.Reachable {
-			err = errFound
+			err = errReported
 		}
 		return err
 	}
 	return c
 }
 
-// whether answers a question.
-func (p program) whether(ctx context.Context, find func() ([]string, error), q explain.Question, live bool, remote []string) (a explain.Answer, err error) {
-	src, err := p.sources(ctx, find)
+// answerQuestion runs the kind of `weft explain` that the flags select: live, with a remote host, or local.
+func (p program) answerQuestion(ctx context.Context, find func() ([]string, error), q explain.Question, live bool, remote []string) (a explain.Answer, err error) {
+	src, err := p.explainSources(ctx, find)
 	if err != nil {
 		return explain.Answer{}, err
 	}
@@ -91,9 +91,9 @@ func (p program) whether(ctx context.Context, find func() ([]string, error), q e
 	return a, err
 }
 
-// sources asks the engine and the plugins. Without a plugin, less is known, but the kernel still tells
-// the rest.
-func (p program) sources(ctx context.Context, find func() ([]string, error)) (src explain.Sources, err error) {
+// explainSources queries the engine and the plugins. A missing plugin is not an error: the kernel still shows most
+// of the path.
+func (p program) explainSources(ctx context.Context, find func() ([]string, error)) (src explain.Sources, err error) {
 	path, err := engine.Path(p.env("DOCKER_HOST"))
 	if err != nil {
 		return src, err
@@ -107,7 +107,7 @@ func (p program) sources(ctx context.Context, find func() ([]string, error)) (sr
 		return src, err
 	}
 	for _, s := range sockets {
-		doc, aerr := p.ask(ctx, s)
+		doc, aerr := p.fetchStatus(ctx, s)
 		if err = errors.Join(err, aerr); aerr == nil {
 			src.Hosts = append(src.Hosts, doc)
 		}

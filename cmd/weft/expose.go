@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/internal/overview"
 )
 
-// exposeRequest is what `weft expose` asks for. Without Addrs, the host gives up those that it has.
+// exposeRequest is the request of `weft expose`. Without Addrs, it removes the host's addresses.
 type exposeRequest struct {
 	Network string
 	Addrs   []netip.Prefix `json:",omitempty"`
@@ -26,13 +26,13 @@ func (p program) expose() *cobra.Command {
 		Long: `Give this host an address on an overlay network, one of each family at most. Containers of all hosts reach
 it there, and it reaches them. It keeps the address until the network is removed, or until you take it back
 with --remove.`,
-		Example: "  weft expose blue 10.44.9.1/16\n  weft expose blue --remove", Args: takes(1, 3),
+		Example: "  weft expose blue 10.44.9.1/16\n  weft expose blue --remove", Args: argCount(1, 3),
 	}
 	remove := c.Flags().Bool("remove", false, "take the host's addresses back")
 	find := p.socketFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		if *remove == (len(words) > 1) {
-			return wrong("expose takes an address, or --remove; write weft expose %s 10.44.9.1/16", words[0])
+			return usageErrorf("expose takes an address, or --remove; write weft expose %s 10.44.9.1/16", words[0])
 		}
 		req := exposeRequest{}
 		for _, w := range words[1:] {
@@ -42,11 +42,11 @@ with --remove.`,
 			}
 			req.Addrs = append(req.Addrs, a)
 		}
-		socket, h, err := p.askNamed(c.Context(), find)
+		socket, h, err := p.fetchNamedStatus(c.Context(), find)
 		if err != nil {
 			return err
 		}
-		n, err := oneNetwork(h, words[0])
+		n, err := findNetwork(h, words[0])
 		if err != nil {
 			return err
 		}
@@ -71,18 +71,18 @@ func parseAddress(text string) (netip.Prefix, error) {
 	}
 	p, err := netip.ParsePrefix(text)
 	if err != nil {
-		return p, wrong("%s: not an address; write it as 10.44.9.1/16", text)
+		return p, usageErrorf("%s: not an address; write it as 10.44.9.1/16", text)
 	}
 	return p, nil
 }
 
-// expose carries out `weft expose`.
+// expose handles `weft expose`.
 func (d *daemon) expose(ctx context.Context, body []byte) (any, error) {
 	var req exposeRequest
 	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, fmt.Errorf("decode: %w", err)
 	}
-	p, err := d.recoveredParts()
+	p, err := d.recoveredComponents()
 	if err != nil {
 		return nil, err
 	}

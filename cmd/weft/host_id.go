@@ -17,20 +17,20 @@ import (
 // machineKey is the record of the machine to which a state belongs.
 const machineKey = "host/machine"
 
-// mostFacts is enough for a machine that gets new network cards now and then.
-const mostFacts = 32
+// maxMachineFacts is enough for a machine whose network cards are replaced occasionally.
+const maxMachineFacts = 32
 
 type machineRecord struct {
-	// Facts has all values that datapath.Machine returned on this machine, the newest last.
+	// Facts lists all values that kernel.Machine returned on this machine, the newest last.
 	Facts []string
 	// Renew means that the user requested a new ID.
 	Renew bool `json:",omitempty"`
 }
 
-// ownMachine gives this host a new ID, for its cluster and for DHCP servers, if its state was
-// copied from another machine or the user requested that. A machine that still has one of the
-// recorded facts is the same: boards and network cards are replaced.
-func ownMachine(ctx context.Context, db *store.Bolt, facts []string, log logrus.FieldLogger) error {
+// checkMachine gives this host a new ID, for its cluster and for DHCP servers, if its state was copied from another
+// machine or the user requested one. One matching fact is enough to count as the same machine, because boards and
+// network cards get replaced.
+func checkMachine(ctx context.Context, db *store.Bolt, facts []string, log logrus.FieldLogger) error {
 	m, err := readMachine(ctx, db)
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func ownMachine(ctx context.Context, db *store.Bolt, facts []string, log logrus.
 			next.Facts = append(next.Facts, f)
 		}
 	}
-	next.Facts = next.Facts[max(0, len(next.Facts)-mostFacts):]
+	next.Facts = next.Facts[max(0, len(next.Facts)-maxMachineFacts):]
 	copied := len(m.Facts) > 0 && len(facts) > 0 && !slices.ContainsFunc(facts, func(f string) bool { return slices.Contains(m.Facts, f) })
 	if copied {
 		next.Facts = facts

@@ -78,7 +78,7 @@ func TestOwnMachine(t *testing.T) {
 			}
 		}
 		logs.Reset()
-		if err := ownMachine(t.Context(), db, step.facts, log); err != nil {
+		if err := checkMachine(t.Context(), db, step.facts, log); err != nil {
 			t.Fatalf("%s: %v", step.what, err)
 		}
 		id, err := overlay.Identity(t.Context(), db)

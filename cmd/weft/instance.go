@@ -15,16 +15,16 @@ import (
 // instanceKey is the record of the instance that owns a state.
 const instanceKey = "instance"
 
-// ownState returns an error if the state belongs to another instance that still has objects in the
-// kernel: nobody would manage them any more.
-func ownState(ctx context.Context, db *store.Bolt, s settings, log *logrus.Logger) error {
+// checkStateOwner records this instance as the owner of the state. It returns an error if the state belongs to
+// another instance that still has links in the kernel, because nothing would manage them any more.
+func checkStateOwner(ctx context.Context, db *store.Bolt, s settings, log *logrus.Logger) error {
 	r, err := db.Get(ctx, instanceKey)
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
 		return err
 	}
 	before := string(r.Value)
 	if err != nil { // the state has no owner yet
-		if before, err = unnamed(ctx, db, s); err != nil {
+		if before, err = legacyStateOwner(ctx, db, s); err != nil {
 			return err
 		}
 	}
@@ -57,11 +57,11 @@ func ownState(ctx context.Context, db *store.Bolt, s settings, log *logrus.Logge
 	return db.Set(ctx, instanceKey, []byte(s.instance))
 }
 
-// unnamed returns the owner of a state without an instance record. A new state has none. A state of
-// a release before instances belongs to the default one, as long as it can have objects in the kernel.
-func unnamed(ctx context.Context, db *store.Bolt, s settings) (string, error) {
+// legacyStateOwner returns the owner of a state without an instance record. A new state has none. The state of a
+// release without instances belongs to the default instance, as long as it may have kernel objects.
+func legacyStateOwner(ctx context.Context, db *store.Bolt, s settings) (string, error) {
 	list, err := db.List(ctx, "")
-	if err != nil || len(list) == 0 || s.ended {
+	if err != nil || len(list) == 0 || s.legacyRebooted {
 		return "", err
 	}
 	return datapath.DefaultInstance, nil

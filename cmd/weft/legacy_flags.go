@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// oneDash lists the long flags that may have one dash, by command; a group comes after its commands.
-// The first release read all of its flags like that, and unit files and scripts have them. Every
-// other flag needs two.
-var oneDash = []struct {
+// singleDashFlags lists, by command, the long flags that also work with a single dash; a group comes after its
+// commands. The first release parsed all flags that way, and unit files and scripts rely on it. Every other flag
+// needs two dashes.
+var singleDashFlags = []struct {
 	command string
 	flags   []string
 }{
@@ -32,15 +32,15 @@ var oneDash = []struct {
 	{"", []string{"help"}},
 }
 
-// twoDashes returns the arguments with two dashes before each flag of oneDash.
-func twoDashes(root *cobra.Command, args []string) []string {
-	for _, one := range oneDash {
+// normalizeFlags returns the arguments with two dashes before each flag in singleDashFlags.
+func normalizeFlags(root *cobra.Command, args []string) []string {
+	for _, one := range singleDashFlags {
 		c, _, err := root.Find(strings.Fields(one.command))
 		if err != nil {
 			continue
 		}
 		c.InitDefaultHelpFlag()
-		list := dashed(c, one.flags, args)
+		list := normalizeCommandFlags(c, one.flags, args)
 		if asked, _, err := root.Find(list); err == nil && asked == c {
 			return list
 		}
@@ -48,9 +48,9 @@ func twoDashes(root *cobra.Command, args []string) []string {
 	return args
 }
 
-// dashed is twoDashes for the arguments of one command. It leaves alone the values of flags, and all
-// that follows `--`.
-func dashed(c *cobra.Command, names, args []string) []string {
+// normalizeCommandFlags is normalizeFlags for the arguments of one command. It does not touch the values of flags,
+// or anything after `--`.
+func normalizeCommandFlags(c *cobra.Command, names, args []string) []string {
 	args = slices.Clone(args)
 	for i := 0; i < len(args) && args[i] != "--"; i++ {
 		text := strings.TrimLeft(args[i], "-")
@@ -67,7 +67,7 @@ func dashed(c *cobra.Command, names, args []string) []string {
 				args[i] += "=true" // or cobra takes the next word for its value, and finds no command
 			}
 		case dashes == 1:
-			f = lastLetter(c, name)
+			f = lastShorthand(c, name)
 		}
 		if !hasValue && f != nil && f.NoOptDefVal == "" {
 			i++ // its value
@@ -76,9 +76,9 @@ func dashed(c *cobra.Command, names, args []string) []string {
 	return args
 }
 
-// lastLetter returns the flag of the last letter in -abc, or nil if letters before it take the rest as
-// their value.
-func lastLetter(c *cobra.Command, letters string) (f *pflag.Flag) {
+// lastShorthand returns the flag for the last letter in -abc, or nil if an earlier letter takes the rest as its
+// value.
+func lastShorthand(c *cobra.Command, letters string) (f *pflag.Flag) {
 	for i := range len(letters) {
 		if f != nil && f.NoOptDefVal == "" {
 			return nil

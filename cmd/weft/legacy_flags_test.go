@@ -9,7 +9,7 @@ import (
 // TestOneDash gives each command the flags of the first release, with one dash and in every form.
 func TestOneDash(t *testing.T) {
 	root := program{env: func(string) string { return "" }}.commands()
-	for _, one := range oneDash {
+	for _, one := range singleDashFlags {
 		path := one.command
 		for _, name := range one.flags {
 			c, _, err := root.Find(strings.Fields(path))
@@ -30,7 +30,7 @@ func TestOneDash(t *testing.T) {
 				// Flags of the first release could also stand before a command's second word.
 				first, second, _ := strings.Cut(path, " ")
 				for _, line := range []string{path + " " + form, first + " " + form + " " + second} {
-					args := twoDashes(root, strings.Fields(line))
+					args := normalizeFlags(root, strings.Fields(line))
 					got, rest, err := root.Find(args)
 					if err == nil {
 						err = got.ParseFlags(rest)
@@ -56,7 +56,7 @@ func TestOneDashOnly(t *testing.T) {
 		"cluster token -socket /x", "version -state /x", "nothing -json",
 	} {
 		args := strings.Fields(line)
-		if got := twoDashes(root, args); !slices.Equal(got, args) {
+		if got := normalizeFlags(root, args); !slices.Equal(got, args) {
 			t.Errorf("weft %s: read as %q", line, got)
 		}
 	}
@@ -67,7 +67,7 @@ func TestOneDashOnly(t *testing.T) {
 		"address -space blue release -force 10.0.0.1":      "address --space blue release --force=true 10.0.0.1",
 		"address -force release 10.0.0.1 -pool 10.0.0.0/8": "address --force=true release 10.0.0.1 --pool 10.0.0.0/8",
 	} {
-		if got := strings.Join(twoDashes(root, strings.Fields(line)), " "); got != want {
+		if got := strings.Join(normalizeFlags(root, strings.Fields(line)), " "); got != want {
 			t.Errorf("weft %s: read as %s, want %s", line, got, want)
 		}
 	}

@@ -15,18 +15,17 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// adoptedFile is in a state that a plugin with SCOPE=global has from a release without instances. It
-// names the boot whose kernel objects belong to the default instance.
+// adoptedFile marks a state that a SCOPE=global plugin inherited from a release without instances. It holds the ID
+// of the boot whose kernel objects belong to the default instance.
 const adoptedFile = "adopted"
 
-// lastBusy is how long the process before this one may still have its state open.
-const lastBusy = 3 * time.Second
+// busyTimeout is how long to wait for the previous process to close its database.
+const busyTimeout = 3 * time.Second
 
-// adopt lets a plugin with SCOPE=global continue that of a release without instances, which had the
-// paths and the kernel objects of the default instance. The paths stay: the engine knows the driver by
-// its socket. The objects end with the boot; from the next one on, the instance is that of SCOPE. It
-// comes before complete.
-func (s *settings) adopt(ctx context.Context) error {
+// adoptLegacyState lets a SCOPE=global plugin take over from a release without instances, which used the default
+// instance's paths and kernel objects. The paths stay, because the engine identifies the driver by its socket. The
+// kernel objects last until the next reboot; after that, SCOPE names the instance. Call it before complete.
+func (s *settings) adoptLegacyState(ctx context.Context) error {
 	if s.scope != scopeGlobal || s.instance != "" {
 		return nil
 	}
@@ -37,11 +36,11 @@ func (s *settings) adopt(ctx context.Context) error {
 	dir := cmp.Or(s.state, defaultState)
 	since, err := os.ReadFile(filepath.Join(dir, adoptedFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		if _, err := os.Stat(filepath.Join(beside(defaultState, s.scope), "weft.db")); err == nil && s.state == "" {
+		if _, err := os.Stat(filepath.Join(instancePath(defaultState, s.scope), "weft.db")); err == nil && s.state == "" {
 			return nil // this plugin has its own state
 		}
 		var found bool
-		if since, found, err = formerState(ctx, dir, boot); err != nil || !found {
+		if since, found, err = findLegacyState(ctx, dir, boot); err != nil || !found {
 			return err
 		}
 		err = os.WriteFile(filepath.Join(dir, adoptedFile), since, 0o600)
@@ -50,25 +49,25 @@ func (s *settings) adopt(ctx context.Context) error {
 		return fmt.Errorf("adopt the state of an earlier release: %w", err)
 	}
 	s.state, s.socket = dir, cmp.Or(s.socket, defaultSocket)
-	if s.ended = string(since) != boot; !s.ended {
+	if s.legacyRebooted = string(since) != boot; !s.legacyRebooted {
 		s.instance = datapath.DefaultInstance
 	}
 	return nil
 }
 
-// formerState reports whether the state in dir is one of SCOPE=global from a release without instances:
-// it has what the engine said of its swarm. It returns the boot's ID if these are in the kernel.
-func formerState(ctx context.Context, dir, boot string) (since []byte, found bool, err error) {
+// findLegacyState reports whether dir holds the state of a SCOPE=global plugin from a release without instances:
+// one with swarm records and no instance record. since is the boot ID if its networks are still in the kernel.
+func findLegacyState(ctx context.Context, dir, boot string) (since []byte, found bool, err error) {
 	file := filepath.Join(dir, "weft.db")
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 		return nil, false, nil
 	}
 	db, err := store.Open(file, store.Options{})
-	for end := time.Now().Add(lastBusy); errors.Is(err, store.ErrBusy) && time.Now().Before(end); db, err = store.Open(file, store.Options{}) {
+	for end := time.Now().Add(busyTimeout); errors.Is(err, store.ErrBusy) && time.Now().Before(end); db, err = store.Open(file, store.Options{}) {
 		time.Sleep(100 * time.Millisecond)
 	}
 	if errors.Is(err, store.ErrBusy) {
-		return nil, false, nil // it is another plugin's
+		return nil, false, nil // another plugin has it open
 	} else if err != nil {
 		return nil, false, err
 	}
@@ -76,7 +75,7 @@ func formerState(ctx context.Context, dir, boot string) (since []byte, found boo
 	if _, err := db.Get(ctx, instanceKey); !errors.Is(err, store.ErrNotFound) {
 		return nil, false, err
 	}
-	if traces, err := db.List(ctx, "swarm/"); err != nil || len(traces) == 0 { // it is a local plugin's
+	if traces, err := db.List(ctx, "swarm/"); err != nil || len(traces) == 0 { // the state of a SCOPE=local plugin
 		return nil, false, err
 	}
 	list, err := db.List(ctx, record.NetworkPrefix)

@@ -13,13 +13,13 @@ import (
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// logQuery asks for the lines after the one with a number, at most the last Most.
+// logQuery requests the lines after line number After, at most the last Most.
 type logQuery struct {
 	After uint64
 	Most  int
 }
 
-// logAnswer has the lines of the process that started at a time.
+// logAnswer is the reply to a logQuery. Started identifies the process, because line numbers restart with it.
 type logAnswer struct {
 	Started time.Time
 	Newest  uint64 // number of the newest line
@@ -28,7 +28,7 @@ type logAnswer struct {
 
 // logs implements `weft logs`.
 func (p program) logs() *cobra.Command {
-	c := &cobra.Command{Use: "logs", Short: "Show the last lines of the plugin's log", Args: takes(0, 0)}
+	c := &cobra.Command{Use: "logs", Short: "Show the last lines of the plugin's log", Args: argCount(0, 0)}
 	most := c.Flags().UintP("lines", "n", 100, "number of lines, at most 1000")
 	follow := c.Flags().BoolP("follow", "f", false, "wait for new lines")
 	find := p.socketFlags(c.Flags())
@@ -53,13 +53,13 @@ func (p program) showLogs(ctx context.Context, socket string, most int, follow b
 		case err != nil && last.Started.IsZero():
 			return err
 		case err != nil: // the plugin may be restarting
-		case !a.Started.Equal(last.Started) && q.After > 0: // another process: all its lines are new
+		case !a.Started.Equal(last.Started) && q.After > 0: // the plugin restarted: all its lines are new
 			last.Started, q.After = a.Started, 0
 			continue
 		default:
 			last.Started, q.After = a.Started, a.Newest
 			for _, l := range a.Lines {
-				if _, err := fmt.Fprintf(p.out, "%s %s\n", l.Time.Local().Format(moment), terminal.Printable(l.Text)); err != nil {
+				if _, err := fmt.Fprintf(p.out, "%s %s\n", l.Time.Local().Format(timeLayout), terminal.Printable(l.Text)); err != nil {
 					return err
 				}
 			}
@@ -75,8 +75,8 @@ func (p program) showLogs(ctx context.Context, socket string, most int, follow b
 	}
 }
 
-// logged answers `weft logs`.
-func (d *daemon) logged(_ context.Context, body []byte) (any, error) {
+// logLines answers `weft logs`.
+func (d *daemon) logLines(_ context.Context, body []byte) (any, error) {
 	var q logQuery
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, fmt.Errorf("decode: %w", err)

@@ -26,20 +26,20 @@ var (
 	commit  = "unknown"
 )
 
-// errFound ends a command that has printed what is wrong with exit code 1.
-var errFound = errors.New("something is wrong")
+// errReported makes a command exit with code 1 after it has printed the problem itself.
+var errReported = errors.New("something is wrong")
 
 // usageError is an error about the arguments.
 type usageError struct{ error }
 
-// stopAfter is when an unfinished stop is cut off; the engine kills the process after 10 s.
-const stopAfter = 9500 * time.Millisecond
+// shutdownTimeout limits the shutdown; the engine kills the process after 10 s.
+const shutdownTimeout = 9500 * time.Millisecond
 
 func main() {
 	ctx, release := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	context.AfterFunc(ctx, func() {
 		release() // a second signal ends the process
-		time.Sleep(stopAfter)
+		time.Sleep(shutdownTimeout)
 		fmt.Fprintln(os.Stderr, "weft: cut off while stopping")
 		os.Exit(1)
 	})
@@ -60,14 +60,14 @@ type program struct {
 	drop     func() error     // drops the privileges that serve does not need; may be nil
 	engines  func() []string  // returns the data directories of further engines; may be nil
 	now      func() time.Time // may be nil
-	root     string           // replaces / in tests of what lies on the host
+	root     string           // replaces / in tests that read the host's files
 }
 
 // run runs a command and returns its exit code: 1 if it failed or found trouble, 2 for wrong arguments.
 func run(ctx context.Context, args []string, p program) int {
 	root, started := p.commands(), false //nolint:contextcheck // commands get it from the root
 	root.PersistentPreRun = func(*cobra.Command, []string) { started = true }
-	root.SetArgs(twoDashes(root, args))
+	root.SetArgs(normalizeFlags(root, args))
 	root.SetIn(p.in)
 	root.SetOut(p.out)
 	root.SetErr(p.err)
@@ -81,7 +81,7 @@ func run(ctx context.Context, args []string, p program) int {
 		return 2
 	case err == nil:
 		return 0
-	case errors.Is(err, errFound):
+	case errors.Is(err, errReported):
 		return 1
 	}
 	line := strings.NewReplacer("\n\nDid you mean this?\n\t", "; did you mean ", "\n\t", " or ").Replace(strings.TrimSpace(err.Error()))
@@ -108,7 +108,7 @@ func (p program) commands() *cobra.Command {
 		Long: `weft is a Docker plugin that gives containers addresses on the LAN, connects containers on several
 hosts, and replaces Docker's bridge networks. This command looks into the plugin on this host. It
 needs root. It exits with 1 if it failed or found trouble, and with 2 if its arguments are wrong.`,
-		SilenceErrors: true, SilenceUsage: true, Version: about(),
+		SilenceErrors: true, SilenceUsage: true, Version: versionLine(),
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
@@ -133,8 +133,8 @@ needs root. It exits with 1 if it failed or found trouble, and with 2 if its arg
 	return root
 }
 
-// takes returns an error unless the command got a number of words from least to most.
-func takes(least, most int) cobra.PositionalArgs {
+// argCount returns a validator that accepts from least to most arguments.
+func argCount(least, most int) cobra.PositionalArgs {
 	return func(c *cobra.Command, words []string) error {
 		if n := len(words); n < least || n > most {
 			usage := strings.TrimSuffix(c.UseLine(), " [flags]")
@@ -147,13 +147,13 @@ func takes(least, most int) cobra.PositionalArgs {
 	}
 }
 
-// wrong returns an error about the arguments.
-func wrong(format string, args ...any) error {
+// usageErrorf returns an error about the arguments.
+func usageErrorf(format string, args ...any) error {
 	return usageError{fmt.Errorf(format, args...)}
 }
 
-// parent returns a command that only has commands below it.
-func parent(name, short string, list ...*cobra.Command) *cobra.Command {
+// commandGroup returns a command that only has subcommands.
+func commandGroup(name, short string, list ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: name + " COMMAND", Short: short, Args: cobra.ArbitraryArgs}
 	c.AddCommand(list...)
 	c.RunE = func(_ *cobra.Command, args []string) error {
@@ -165,18 +165,18 @@ func parent(name, short string, list ...*cobra.Command) *cobra.Command {
 		if len(args) > 0 {
 			got = args[0]
 		}
-		return wrong("%s %s: unknown; choose from %s", name, got, strings.Join(names, ", "))
+		return usageErrorf("%s %s: unknown; choose from %s", name, got, strings.Join(names, ", "))
 	}
 	return c
 }
 
-// about describes this command in one line.
-func about() string {
+// versionLine returns the version, commit and platform in one line.
+func versionLine() string {
 	return fmt.Sprintf("weft %s (commit %s, %s, %s/%s)", version, commit, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
 func (p program) version() *cobra.Command {
-	c := &cobra.Command{Use: "version", Short: "Show the version of this command", Args: takes(0, 0)}
+	c := &cobra.Command{Use: "version", Short: "Show the version of this command", Args: argCount(0, 0)}
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	c.RunE = func(*cobra.Command, []string) error {
 		if *asJSON {
@@ -184,7 +184,7 @@ func (p program) version() *cobra.Command {
 				version, commit, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH,
 			})
 		}
-		_, err := fmt.Fprintln(p.out, about())
+		_, err := fmt.Fprintln(p.out, versionLine())
 		return err
 	}
 	return c

@@ -270,7 +270,7 @@ func TestStatusFindsPlugins(t *testing.T) {
 	if err := os.Symlink(root, link); err != nil {
 		t.Fatal(err)
 	}
-	if got := (program{dataRoot: root, engines: func() []string { return []string{link} }}).roots(); len(got) != 1 {
+	if got := (program{dataRoot: root, engines: func() []string { return []string{link} }}).dataRoots(); len(got) != 1 {
 		t.Errorf("one directory twice: %q", got)
 	}
 	// Only the given state is used.

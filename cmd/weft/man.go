@@ -10,7 +10,7 @@ import (
 // manPages returns a command that writes the man pages. Only the build of a release has it, because
 // the plugin's program would be half a megabyte larger.
 func manPages() []*cobra.Command {
-	return []*cobra.Command{{Use: "man DIR", Hidden: true, Args: takes(1, 1), RunE: func(c *cobra.Command, args []string) error {
+	return []*cobra.Command{{Use: "man DIR", Hidden: true, Args: argCount(1, 1), RunE: func(c *cobra.Command, args []string) error {
 		c.Root().DisableAutoGenTag = true
 		return doc.GenManTree(c.Root(), &doc.GenManHeader{Section: "8", Source: "weft " + version, Manual: "weft"}, args[0])
 	}}}

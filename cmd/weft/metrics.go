@@ -15,15 +15,15 @@ import (
 // metricsLoop is the name of the loop that serves metrics and page.
 const metricsLoop = "METRICS"
 
-// serveWeb starts to serve metrics if the setting METRICS says where. Networks work without them,
-// so an error is only logged.
+// serveWeb starts the server for metrics and the page if METRICS is set. Networks work without them, so an error is
+// only logged.
 func (d *daemon) serveWeb(ctx context.Context) {
 	if d.metrics == nil {
 		return
 	}
 	addr, err := web.Address(d.settings.metrics)
 	if err != nil {
-		return // settings.checkMetrics has said so
+		return // already logged: see settings.checkMetrics
 	}
 	name, err := os.Hostname()
 	s := web.New(addr, name)
@@ -53,18 +53,18 @@ func (d *daemon) newMetrics() *metrics.Metrics {
 
 // reports returns what the hosts of the cluster advertise.
 func (d *daemon) reports() []cluster.Report {
-	p, err := d.recoveredParts()
+	p, err := d.recoveredComponents()
 	if err != nil {
 		return nil
 	}
 	return p.cluster.Reports()
 }
 
-// traffic passes the counters of the host's links. Until the plugin has recovered, there are none.
+// traffic calls each with the counters of every link of the host. Before recovery, it does nothing.
 func (d *daemon) traffic(each func(link string, t datapath.Traffic)) error {
-	p, err := d.recoveredParts()
+	p, err := d.recoveredComponents()
 	if err != nil {
-		return nil //nolint:nilerr // as said
+		return nil //nolint:nilerr // no counters before recovery
 	}
 	return p.kernel.Traffic(each)
 }

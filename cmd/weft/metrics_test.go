@@ -159,8 +159,8 @@ func TestMetricsPortTaken(t *testing.T) {
 			t.Fatal("status does not say that there are no metrics")
 		}
 	}
-	if h := second.status(t); !strings.Contains(h.Unserved, line) || len(h.Failing) > 0 || trouble(h) != nil {
-		t.Errorf("status: %s, %v, %v", h.Unserved, h.Failing, trouble(h))
+	if h := second.status(t); !strings.Contains(h.Unserved, line) || len(h.Failing) > 0 || statusError(h) != nil {
+		t.Errorf("status: %s, %v, %v", h.Unserved, h.Failing, statusError(h))
 	}
 	first.stop(t)
 	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {

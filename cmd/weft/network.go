@@ -15,29 +15,29 @@ import (
 	"github.com/weftnet/weft/internal/overview"
 )
 
-// unclaimed is the argument for objects in the kernel that are in no record.
+// unclaimed is the argument of `weft network forget` that selects kernel objects without a record.
 const unclaimed = "unclaimed"
 
 // network implements `weft network`.
 func (p program) network() *cobra.Command {
 	var find func() (string, error)
-	c := parent("network", "Change a network, forget one that Docker no longer has, or restore those that the plugin has lost", &cobra.Command{
-		Use: "forget ID|" + unclaimed, Short: "Forget a network, or all that is in the kernel and in no record", Args: takes(1, 1),
+	c := commandGroup("network", "Change a network, forget one that Docker no longer has, or restore those that the plugin has lost", &cobra.Command{
+		Use: "forget ID|" + unclaimed, Short: "Forget a network, or all that is in the kernel and in no record", Args: argCount(1, 1),
 		RunE: func(c *cobra.Command, words []string) error {
-			return p.order(c.Context(), find, admin.PathNetwork, words[0])
+			return p.postAndPrint(c.Context(), find, admin.PathNetwork, words[0])
 		},
 	}, p.restore(func() (string, error) { return find() }), p.antispoof(func() (string, error) { return find() }))
 	find = p.socketFlags(c.PersistentFlags())
 	return c
 }
 
-// network carries out an order of `weft network`.
+// network handles `weft network forget`.
 func (d *daemon) network(ctx context.Context, body []byte) (any, error) {
 	var what string
 	if err := json.Unmarshal(body, &what); err != nil {
 		return nil, fmt.Errorf("decode: %w", err)
 	}
-	p, err := d.recoveredParts()
+	p, err := d.recoveredComponents()
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (d *daemon) network(ctx context.Context, body []byte) (any, error) {
 	for _, s := range subnets {
 		stays, err := p.ipam.ForgetPool(ctx, s, p.driver.LinksWith(s))
 		switch {
-		case err != nil: // the network is gone anyway, so the order cannot be repeated
+		case err != nil: // the network is gone anyway, so the command cannot be repeated
 			done += fmt.Sprintf("; its subnet %s could not be freed yet and is tried again: %v", s, err)
 		case stays:
 			done += fmt.Sprintf("; the addresses of %s stay taken, because another network has that subnet: `weft address release --stranded` frees those that no container has", s)
@@ -61,22 +61,23 @@ func (d *daemon) network(ctx context.Context, body []byte) (any, error) {
 	return done, nil
 }
 
-// oneNetwork returns the network with that name, or with an ID that starts so.
-func oneNetwork(h overview.Host, word string) (n status.Network, err error) {
+// findNetwork returns the only network with that name or ID prefix.
+func findNetwork(h overview.Host, word string) (n status.Network, err error) {
 	if word == "" {
-		return n, wrong("the network's name is empty; see weft status networks")
+		return n, usageErrorf("the network's name is empty; see weft status networks")
 	}
-	found := slices.DeleteFunc(slices.Clone(h.Networks), func(n status.Network) bool { return !matches(n, word) })
+	found := slices.DeleteFunc(slices.Clone(h.Networks), func(n status.Network) bool { return !networkMatches(n, word) })
 	switch len(found) {
 	case 0:
-		return n, wrong("%s: no such network; see weft status networks", word)
+		return n, usageErrorf("%s: no such network; see weft status networks", word)
 	case 1:
 		return found[0], nil
 	default:
-		return n, wrong("%s: %d networks have this ID or name; write more of the ID", word, len(found))
+		return n, usageErrorf("%s: %d networks have this ID or name; write more of the ID", word, len(found))
 	}
 }
 
-func matches(n status.Network, word string) bool {
+// networkMatches reports whether word is the network's name or a prefix of its ID.
+func networkMatches(n status.Network, word string) bool {
 	return n.Name == word || strings.HasPrefix(n.ID, word)
 }

@@ -11,7 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// onTerminal reports whether somebody reads the output.
+// onTerminal reports whether the output is a terminal.
 func (p program) onTerminal() bool {
 	f, ok := p.out.(*os.File)
 	if !ok {
@@ -34,7 +34,7 @@ func (p program) printDocument(v any, asYAML bool) error {
 	if err != nil {
 		return err
 	}
-	b = append(escaped(b), '\n')
+	b = append(escapeJSON(b), '\n')
 	if asYAML {
 		if b, err = yaml.JSONToYAML(b); err != nil {
 			return err
@@ -44,9 +44,9 @@ func (p program) printDocument(v any, asYAML bool) error {
 	return err
 }
 
-// escaped escapes all characters in JSON that could control a terminal. Those below a space are
+// escapeJSON escapes all characters in JSON that could control a terminal. Those below a space are
 // already escaped.
-func escaped(b []byte) []byte {
+func escapeJSON(b []byte) []byte {
 	var out []byte
 	for _, r := range string(b) {
 		if r != '\n' && !unicode.IsPrint(r) {

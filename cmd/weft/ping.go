@@ -12,7 +12,7 @@ import (
 // ping implements `weft ping`.
 func (p program) ping() *cobra.Command {
 	c := &cobra.Command{
-		Use: "ping FROM TO[:PORT]", Short: "Probe the way between containers, layer by layer", Args: takes(2, 2),
+		Use: "ping FROM TO[:PORT]", Short: "Probe the way between containers, layer by layer", Args: argCount(2, 2),
 		Long: `Probe the way between containers, layer by layer, the lowest first: the underlay and the tunnel, if TO is
 on another host; each container from this host; and TO from FROM. With a port, the last one is a TCP connection.
 
@@ -26,10 +26,10 @@ The exit code is 0 if TO answers, 1 if not, and 2 if the arguments are wrong. If
 	c.RunE = func(c *cobra.Command, words []string) error {
 		q, err := explain.Parse(words[0], words[1])
 		if err != nil {
-			return wrong("%v", err)
+			return usageErrorf("%v", err)
 		}
 		q.IPv6 = *v6
-		src, err := p.sources(c.Context(), find)
+		src, err := p.explainSources(c.Context(), find)
 		if err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ The exit code is 0 if TO answers, 1 if not, and 2 if the arguments are wrong. If
 			err = explain.PrintLayers(terminal.Writer{Writer: p.out}, list)
 		}
 		if err == nil && list[len(list)-1].Answered == 0 {
-			err = errFound
+			err = errReported
 		}
 		return err
 	}

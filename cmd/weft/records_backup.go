@@ -22,42 +22,42 @@ import (
 	"github.com/weftnet/weft/internal/swarm"
 )
 
-// docker plugin rm deletes the plugin's records, also under running containers. So while the plugin is stopped, the
-// kernel has a copy of them, which a new installation takes over. A start that succeeds deletes it, so it is never older
-// than the end of the last process. A reboot ends it with the containers.
+// docker plugin rm deletes the plugin's records, also under running containers. So while the plugin is stopped,
+// the kernel holds a backup of them, which a new installation restores. A successful start deletes the backup, so it
+// is never older than the last shutdown. A reboot removes it along with the containers.
 
-// These are the records that the copy has, by the start of their keys: no keys or passwords, no history, and not the
-// blocks of an address space, which other hosts may have taken over meanwhile. The first ones are this host's identity.
-// Those of the boot include what other hosts have: without it, the way there would be cut until they have answered.
+// These key prefixes select the records of the backup. It omits keys, passwords, history, and the blocks of an address
+// space, which other hosts may have taken over meanwhile. The first prefixes are this host's identity. The per-boot
+// records include other hosts' advertisements: without them, those hosts would be cut off until they answer.
 var (
-	copied = []string{instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self",
+	backupPrefixes = []string{instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self",
 		record.NetworkPrefix, "antispoof/", "ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/lease/", "ipam/release/", "ipam/back"}
-	copiedOfBoot = []string{record.EndpointPrefix, "parts/", "services/"}
+	backupBootPrefixes = []string{record.EndpointPrefix, "parts/", "services/"}
 )
 
 const (
-	identities = 6 // of copied
-	// mostCopied limits the number of records. Of a host with more, only the identity is copied.
-	mostCopied = 20_000
-	// copyTime limits how long the end of the process waits.
-	copyTime = 3 * time.Second
+	identityPrefixes = 6 // the first entries of backupPrefixes
+	// maxBackupRecords limits the backup. If a host has more records, only its identity is saved.
+	maxBackupRecords = 20_000
+	// backupTimeout limits how long the backup delays the shutdown.
+	backupTimeout = 3 * time.Second
 )
 
-// recordCopy is the form of the copy.
-type recordCopy struct {
+// recordsBackup is the format of the backup.
+type recordsBackup struct {
 	Boot      string // an administrator may save the kernel's tables and load them after a reboot
 	Weft, Run []store.Record
 }
 
-// errMany ends the collection of too many records.
-var errMany = errors.New("too many records")
+// errTooManyRecords stops collectRecords at its limit.
+var errTooManyRecords = errors.New("too many records")
 
-// collect returns the records of a store whose keys start with one of the prefixes, the oldest first.
-func collect(ctx context.Context, db *store.Bolt, prefixes []string, most int) (list []store.Record, err error) {
+// collectRecords returns the records of a store whose keys start with one of the prefixes, the oldest first.
+func collectRecords(ctx context.Context, db *store.Bolt, prefixes []string, most int) (list []store.Record, err error) {
 	for _, prefix := range prefixes {
 		err = errors.Join(err, db.Each(ctx, prefix, func(r store.Record) error {
 			if list = append(list, r); len(list) > most {
-				return errMany
+				return errTooManyRecords
 			}
 			return nil
 		}))
@@ -66,30 +66,30 @@ func collect(ctx context.Context, db *store.Bolt, prefixes []string, most int) (
 	return list, err
 }
 
-// leaveCopy copies the records to the kernel at the end of the process, if there are networks.
-func (p *parts) leaveCopy(instance string, log logrus.FieldLogger) error {
-	ctx, cancel := context.WithTimeout(context.Background(), copyTime) // the process's own has ended
+// saveBackup copies the records to the kernel at shutdown, if there are networks and none belongs to a swarm.
+func (p *components) saveBackup(instance string, log logrus.FieldLogger) error {
+	ctx, cancel := context.WithTimeout(context.Background(), backupTimeout) // the process's context is canceled
 	defer cancel()
-	list, err := collect(ctx, p.weft, []string{record.NetworkPrefix}, math.MaxInt)
+	list, err := collectRecords(ctx, p.weft, []string{record.NetworkPrefix}, math.MaxInt)
 	if err != nil || len(list) == 0 {
 		return err
 	}
 	if slices.ContainsFunc(list, func(r store.Record) bool { return swarm.IsNetwork(strings.TrimPrefix(r.Key, record.NetworkPrefix)) }) {
-		return nil // without the swarm's key, this host would not find the others; Docker's answer has it
+		return nil // without the swarm's key, this host would not find the others; a restore from Docker supplies it
 	}
 	boot, err := bootID()
 	if err != nil {
 		return err
 	}
-	all := recordCopy{Boot: boot}
-	all.Weft, err = collect(ctx, p.weft, copied, mostCopied)
+	all := recordsBackup{Boot: boot}
+	all.Weft, err = collectRecords(ctx, p.weft, backupPrefixes, maxBackupRecords)
 	if err == nil {
-		all.Run, err = collect(ctx, p.run, copiedOfBoot, mostCopied)
+		all.Run, err = collectRecords(ctx, p.run, backupBootPrefixes, maxBackupRecords)
 	}
-	if errors.Is(err, errMany) {
-		log.Infof("more than %d records: if the plugin is installed again, run `weft network restore`", mostCopied)
+	if errors.Is(err, errTooManyRecords) {
+		log.Infof("more than %d records: if the plugin is installed again, run `weft network restore`", maxBackupRecords)
 		all.Run = nil
-		all.Weft, err = collect(ctx, p.weft, copied[:identities], mostCopied)
+		all.Weft, err = collectRecords(ctx, p.weft, backupPrefixes[:identityPrefixes], maxBackupRecords)
 	}
 	if err != nil {
 		return err
@@ -106,9 +106,9 @@ func (p *parts) leaveCopy(instance string, log logrus.FieldLogger) error {
 	return c.Write(b.Bytes())
 }
 
-// takeCopy writes the kernel's copy to a state that is empty.
-func (p *parts) takeCopy(ctx context.Context, instance, boot string, log logrus.FieldLogger) error {
-	if _, err := collect(ctx, p.weft, []string{record.NetworkPrefix, "ipam/pool/"}, 0); errors.Is(err, errMany) {
+// restoreBackup loads the kernel's backup into the databases, unless they already have a network or a pool.
+func (p *components) restoreBackup(ctx context.Context, instance, boot string, log logrus.FieldLogger) error {
+	if _, err := collectRecords(ctx, p.weft, []string{record.NetworkPrefix, "ipam/pool/"}, 0); errors.Is(err, errTooManyRecords) {
 		return nil
 	} else if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (p *parts) takeCopy(ctx context.Context, instance, boot string, log logrus.
 		return err
 	}
 	b, err := c.Read()
-	var all recordCopy
+	var all recordsBackup
 	if err == nil && len(b) > 0 {
 		err = gob.NewDecoder(flate.NewReader(bytes.NewReader(b))).Decode(&all)
 	}
@@ -129,18 +129,18 @@ func (p *parts) takeCopy(ctx context.Context, instance, boot string, log logrus.
 	if all.Boot != boot || len(all.Weft) == 0 {
 		return nil
 	}
-	fits, err := all.fits(ctx, instance, log)
+	fits, err := all.matchesKernel(ctx, instance, log)
 	if err != nil {
 		return err
 	}
-	if !fits { // the identity is this host's all the same
+	if !fits { // keep only this host's identity
 		log.Warn("the records in the kernel lack some of its bridges and containers: an earlier release ran since, or there were too many. Run `weft network restore`")
 		all.Run = nil
 		all.Weft = slices.DeleteFunc(all.Weft, func(r store.Record) bool {
-			return !slices.ContainsFunc(copied[:identities], func(p string) bool { return strings.HasPrefix(r.Key, p) })
+			return !slices.ContainsFunc(backupPrefixes[:identityPrefixes], func(p string) bool { return strings.HasPrefix(r.Key, p) })
 		})
 	}
-	// The endpoints first: with the networks, the state is not empty any more.
+	// Write the endpoints first: once the networks are written, no later start repeats the restore.
 	if _, err := p.run.Write(ctx, store.Batch{Set: all.Run}); err != nil {
 		return err
 	}
@@ -151,9 +151,9 @@ func (p *parts) takeCopy(ctx context.Context, instance, boot string, log logrus.
 	return nil
 }
 
-// fits reports whether the records have all containers that the kernel has, and the kernel all bridges that the records
-// have. An earlier release may have changed both since, and knows nothing of the copy.
-func (c recordCopy) fits(ctx context.Context, instance string, log logrus.FieldLogger) (bool, error) {
+// matchesKernel reports whether every container link in the kernel has a record, and every recorded bridge is in
+// the kernel. An earlier release, which ignores the backup, may have run since it was written.
+func (c recordsBackup) matchesKernel(ctx context.Context, instance string, log logrus.FieldLogger) (bool, error) {
 	k, err := kernel.New(kernel.Config{Instance: instance, Log: log})
 	if err != nil {
 		return false, err
@@ -185,8 +185,8 @@ func (c recordCopy) fits(ctx context.Context, instance string, log logrus.FieldL
 	return !slices.ContainsFunc(have.Veths, func(v datapath.Veth) bool { return !links[v.Name] }), nil
 }
 
-// dropCopy deletes the copy: from now on, the records change.
-func dropCopy(instance string, log logrus.FieldLogger) {
+// deleteBackup deletes the backup, which becomes stale as soon as the records change.
+func deleteBackup(instance string, log logrus.FieldLogger) {
 	c, err := kernel.RecordCopy(instance)
 	if err == nil {
 		err = c.Write(nil)

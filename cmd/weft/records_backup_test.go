@@ -47,7 +47,7 @@ func TestCopy(t *testing.T) {
 		t.Error("the records are still in the kernel, where they grow old")
 	}
 	p.stop(t)
-	known := append([]string{"host/wireguard", "host/ipsec", "host/boot", "history/"}, copied...) // the first are left out
+	known := append([]string{"host/wireguard", "host/ipsec", "host/boot", "history/"}, backupPrefixes...) // the first are left out
 	now := map[string]string{}
 	for _, r := range recordsOf(t, filepath.Join(second, "weft.db")) {
 		now[r.Key] = string(r.Value)

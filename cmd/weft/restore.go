@@ -24,7 +24,7 @@ import (
 // restore implements `weft network restore`.
 func (p program) restore(find func() (string, error)) *cobra.Command {
 	return &cobra.Command{
-		Use: "restore", Short: "Restore the networks that Docker has and the plugin has lost", Args: takes(0, 0),
+		Use: "restore", Short: "Restore the networks that Docker has and the plugin has lost", Args: argCount(0, 0),
 		Long: `Restore the networks that Docker has and the plugin has lost, because it was removed and installed again, or its
 state was deleted. Running containers keep their traffic and their addresses. It leaves the other networks alone.
 
@@ -79,18 +79,18 @@ func (p program) restoreAll(ctx context.Context, socket string) error {
 		return err
 	}
 	if failed {
-		return errFound
+		return errReported
 	}
 	return nil
 }
 
-// mostRestored is how many containers one request has: it must not take too long.
-const mostRestored = 50
+// restoreBatchSize limits the containers in one request, so that it does not time out.
+const restoreBatchSize = 50
 
-// restoreOne has the plugin restore a network.
+// restoreOne asks the plugin to restore one network, with its containers in batches.
 func (p program) restoreOne(ctx context.Context, socket string, n restore.Network, all *restore.Result) error {
 	for rest := n.Containers; ; {
-		n.Containers = rest[:min(len(rest), mostRestored)]
+		n.Containers = rest[:min(len(rest), restoreBatchSize)]
 		rest = rest[len(n.Containers):]
 		var res restore.Result
 		if err := admin.Post(ctx, socket, admin.PathRestore, n, &res); err != nil {
@@ -103,7 +103,7 @@ func (p program) restoreOne(ctx context.Context, socket string, n restore.Networ
 	}
 }
 
-// restoredLines says what became of a network, and what to do about each failure.
+// restoredLines describes the result for a network, with a remedy for each failure.
 func restoredLines(n restore.Network, res restore.Result, err error) (lines []string) {
 	if err != nil {
 		return []string{fmt.Sprintf("network %s: not restored: %v; then repeat this command, or stop its containers, type docker network rm %s, and create it again", n.Name, err, n.Name)}
@@ -121,11 +121,11 @@ func restoredLines(n restore.Network, res restore.Result, err error) (lines []st
 	return lines
 }
 
-// restoreAlone restores lost networks without the command, if the plugin may ask Docker. Docker does not answer before its
-// plugins have started.
-func (d *daemon) restoreAlone(ctx context.Context) {
-	id := managedAs("/proc/self/mountinfo", d.settings.state)
-	if id == "" || !asksEngine() {
+// autoRestore restores lost networks automatically if the plugin has access to the engine's socket. It runs in the
+// background, because the engine does not answer until its plugins have started.
+func (d *daemon) autoRestore(ctx context.Context) {
+	id := managedPluginID("/proc/self/mountinfo", d.settings.state)
+	if id == "" || !hasEngineSocket() {
 		return
 	}
 	d.loops.Go(ctx, "restoring networks", func(ctx context.Context) error {
@@ -153,14 +153,14 @@ func (d *daemon) restoreAlone(ctx context.Context) {
 				d.log.Warn(line)
 			}
 		}
-		<-ctx.Done() // once is enough
+		<-ctx.Done() // returning would restart the loop
 		return nil
 	})
 }
 
-// managedAs returns the plugin's ID in the engine, which is in the path of the directory that has its state, or "" if the
-// engine did not start it.
-func managedAs(mountinfo, state string) string {
+// managedPluginID returns the plugin's ID in the engine, taken from the source path of its state mount, or "" if
+// the engine did not start the plugin.
+func managedPluginID(mountinfo, state string) string {
 	b, err := os.ReadFile(mountinfo)
 	if err != nil {
 		return ""
@@ -174,33 +174,33 @@ func managedAs(mountinfo, state string) string {
 	return ""
 }
 
-// newRestorer returns what creates networks again that the plugin has lost.
+// newRestorer returns the Restorer, which recreates networks that the plugin has lost.
 func (d *daemon) newRestorer() *restore.Restorer {
 	return &restore.Restorer{Call: d.mux.Call, Driver: func() (restore.Driver, error) {
-		p, err := d.recoveredParts()
+		p, err := d.recoveredComponents()
 		if err != nil {
 			return nil, err
 		}
-		return records{p.driver, p.ipam}, nil
+		return restoreDriver{p.driver, p.ipam}, nil
 	}}
 }
 
-// records are what the plugin knows of networks and their addresses.
-type records struct {
+// restoreDriver implements restore.Driver with the driver and the IPAM.
+type restoreDriver struct {
 	*driver.Driver
 	ipam *ipam.IPAM
 }
 
 // Expect implements restore.Driver.
-func (r records) Expect(subnet netip.Prefix) { r.ipam.Expect(subnet) }
+func (r restoreDriver) Expect(subnet netip.Prefix) { r.ipam.Expect(subnet) }
 
 // HasAddress implements restore.Driver.
-func (r records) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
+func (r restoreDriver) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
 	return r.ipam.HasAddress(subnet, a)
 }
 
 // HasPool implements restore.Driver.
-func (r records) HasPool(subnet netip.Prefix) bool {
+func (r restoreDriver) HasPool(subnet netip.Prefix) bool {
 	_, _, ours := r.ipam.Chosen(subnet, netip.Addr{})
 	return ours
 }

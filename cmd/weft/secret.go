@@ -21,7 +21,7 @@ type secretRequest struct{ Step, Password string }
 func (p program) secret() *cobra.Command {
 	var find func() (string, error)
 	step := func(name, short string) *cobra.Command {
-		return &cobra.Command{Use: name, Short: short + "; the password is read from standard input", Args: takes(0, 0), RunE: func(c *cobra.Command, _ []string) error {
+		return &cobra.Command{Use: name, Short: short + "; the password is read from standard input", Args: argCount(0, 0), RunE: func(c *cobra.Command, _ []string) error {
 			password, err := io.ReadAll(io.LimitReader(p.in, 4096))
 			if err != nil {
 				return fmt.Errorf("read the password: %w", err)
@@ -29,7 +29,7 @@ func (p program) secret() *cobra.Command {
 			return p.post(c.Context(), find, admin.PathSecret, secretRequest{name, strings.TrimRight(string(password), "\r\n")}, &struct{}{})
 		}}
 	}
-	c := parent("secret", "Change the cluster's password in three steps, each on all hosts",
+	c := commandGroup("secret", "Change the cluster's password in three steps, each on all hosts",
 		step(overlay.SecretAdd, "First step: accept the new password too"),
 		step(overlay.SecretUse, "Second step: send with the new password"),
 		step(overlay.SecretRemove, "Third step: refuse the old password"))
@@ -37,13 +37,13 @@ func (p program) secret() *cobra.Command {
 	return c
 }
 
-// secret carries out a step of `weft secret`.
+// secret handles a step of `weft secret`.
 func (d *daemon) secret(ctx context.Context, body []byte) (any, error) {
 	var req secretRequest
 	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, fmt.Errorf("decode: %w", err)
 	}
-	p, err := d.recoveredParts()
+	p, err := d.recoveredComponents()
 	if err != nil {
 		return nil, err
 	}

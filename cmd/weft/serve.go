@@ -24,7 +24,7 @@ const (
 // serve implements `weft serve`.
 func (p program) serve() *cobra.Command {
 	var s settings
-	c := &cobra.Command{Use: "serve", Short: "Run the plugin", Args: takes(0, 0), RunE: func(c *cobra.Command, _ []string) error {
+	c := &cobra.Command{Use: "serve", Short: "Run the plugin", Args: argCount(0, 0), RunE: func(c *cobra.Command, _ []string) error {
 		return p.run(c.Context(), s)
 	}}
 	fs := c.Flags()
@@ -34,7 +34,7 @@ func (p program) serve() *cobra.Command {
 	fs.StringVar(&s.scope, "scope", p.env("SCOPE"), "local, or global for networks of a whole swarm (SCOPE; default local)")
 	fs.StringVar(&s.instance, "instance", p.env("INSTANCE"), "name that distinguishes two wefts on one host (INSTANCE; default local or global, by SCOPE)")
 	fs.StringVar(&s.peers, "peers", p.env("PEERS"), "other hosts of the cluster: host[:port],... (PEERS)")
-	s.join = p.env("JOIN") // no flag: it has the key of the cluster
+	s.join = p.env("JOIN") // no flag: it contains the cluster's key
 	fs.StringVar(&s.underlay, "underlay", p.env("UNDERLAY"), "interface or address that carries traffic between hosts, or several, the preferred one first (UNDERLAY; default: the one that leads to PEERS, else that of the default route)")
 	fs.StringVar(&s.encrypt, "encrypt", p.env("ENCRYPT"), "true or ipsec: overlay networks without -o encrypted= are encrypted between hosts (ENCRYPT; default false)")
 	fs.StringVar(&s.grace, "grace", p.env("GRACE"), "how long forwarding entries to an unreachable host are kept (GRACE; default 10m)")
@@ -57,7 +57,7 @@ func (p program) serve() *cobra.Command {
 // run runs the plugin. It returns when ctx ends, or if it cannot listen.
 func (p program) run(ctx context.Context, s settings) error {
 	chosen := s.state != ""
-	if err := s.adopt(ctx); err != nil && !chosen { // with another state, this one would never be looked at again
+	if err := s.adoptLegacyState(ctx); err != nil && !chosen { // continuing with a new state would orphan the legacy one
 		return fmt.Errorf("%w; mend that, or choose a directory with --state", err)
 	}
 	s.complete()
@@ -74,7 +74,7 @@ func (p program) run(ctx context.Context, s settings) error {
 	if err := s.checkMetrics(); err != nil {
 		log.Errorf("setting METRICS=%.60q: %v; there are no metrics", s.metrics, err)
 	}
-	if err := s.checkStoreless(); err != nil {
+	if err := s.checkOrphanStoreSettings(); err != nil {
 		log.Warnf("setting STORE: %v", err)
 	}
 	if p.drop != nil {
@@ -104,7 +104,7 @@ func (d *daemon) serveAdmin(ctx context.Context) {
 	path := filepath.Join(d.settings.state, adminSocket)
 	l, err := plugin.Listen(path)
 	if err == nil {
-		err = admin.Serve(ctx, l, map[string]admin.Call{admin.PathStatus: d.status, admin.PathSecret: d.secret, admin.PathNewID: d.newID, admin.PathToken: d.token, admin.PathForget: d.forgetHost, admin.PathAddress: d.address, admin.PathHistory: d.history, admin.PathNetwork: d.network, admin.PathRestore: d.restorer.Answer, admin.PathExpose: d.expose, admin.PathPolicy: d.policies, admin.PathAntispoof: d.antispoof, admin.PathLogs: d.logged, admin.PathSettings: d.chosen, admin.PathTrial: d.trials.Answer}, d.log)
+		err = admin.Serve(ctx, l, map[string]admin.Call{admin.PathStatus: d.status, admin.PathSecret: d.secret, admin.PathNewID: d.newID, admin.PathToken: d.token, admin.PathForget: d.forgetHost, admin.PathAddress: d.address, admin.PathHistory: d.history, admin.PathNetwork: d.network, admin.PathRestore: d.restorer.Answer, admin.PathExpose: d.expose, admin.PathPolicy: d.policies, admin.PathAntispoof: d.antispoof, admin.PathLogs: d.logLines, admin.PathSettings: d.explicitSettings, admin.PathTrial: d.trials.Answer}, d.log)
 	}
 	if err != nil {
 		d.log.WithError(fmt.Errorf("serve status: %w", err)).Error("weft status will not work")

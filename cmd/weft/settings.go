@@ -29,8 +29,9 @@ type settings struct {
 	encrypt, join                                              string
 	store                                                      store.EtcdConfig // unused without Endpoints
 	state, socket, metrics                                     string
-	// ended means that the objects of a state without an instance ended with their boot: see adopt.
-	ended bool
+	// legacyRebooted means that the host has rebooted since a legacy state had kernel objects: see
+	// adoptLegacyState.
+	legacyRebooted bool
 }
 
 // complete sets the defaults that depend on other settings. A managed plugin gets its paths
@@ -48,15 +49,15 @@ func (s *settings) complete() {
 		at = datapath.DefaultInstance
 	}
 	if s.state == "" {
-		s.state = beside(defaultState, at)
+		s.state = instancePath(defaultState, at)
 	}
 	if s.socket == "" {
-		s.socket = beside(strings.TrimSuffix(defaultSocket, ".sock"), at) + ".sock"
+		s.socket = instancePath(strings.TrimSuffix(defaultSocket, ".sock"), at) + ".sock"
 	}
 }
 
-// beside returns path for the default instance, and a path next to it for another one.
-func beside(path, instance string) string {
+// instancePath returns path for the default instance, and path-INSTANCE for any other.
+func instancePath(path, instance string) string {
 	if instance == datapath.DefaultInstance {
 		return path
 	}
@@ -113,11 +114,11 @@ func (s settings) check() error {
 	note("LOG_LEVEL", s.logLevel, s.checkLogLevel())
 	note("LOG_FORMAT", s.logFormat, s.checkLogFormat())
 	note("METRICS", s.metrics, s.checkMetrics())
-	note("STORE", "", s.checkStoreless())
+	note("STORE", "", s.checkOrphanStoreSettings())
 	return fmt.Errorf("settings: %s (docker plugin disable -f, docker plugin set, docker plugin enable)", strings.Join(bad, "; "))
 }
 
-// checkLogLevel, checkLogFormat, checkMetrics and checkStoreless are separate from check, because
+// checkLogLevel, checkLogFormat, checkMetrics and checkOrphanStoreSettings are separate from check, because
 // networks work even if they are wrong.
 func (s settings) checkLogLevel() error {
 	if _, err := logrus.ParseLevel(s.logLevel); s.logLevel != "" && err != nil {
@@ -141,8 +142,8 @@ func (s settings) checkMetrics() error {
 	return err
 }
 
-// checkStoreless returns an error if there are settings for a store, but no store.
-func (s settings) checkStoreless() error {
+// checkOrphanStoreSettings returns an error if there are settings for a store, but no store.
+func (s settings) checkOrphanStoreSettings() error {
 	if s.store.Endpoints != "" || s.store.CA+s.store.Cert+s.store.Key+s.store.User+s.store.Password == "" {
 		return nil
 	}

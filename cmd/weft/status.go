@@ -31,7 +31,7 @@ func (p program) status() *cobra.Command {
 			return nil
 		},
 	}
-	var v view
+	var v statusView
 	c.Flags().BoolVar(&v.json, "json", false, "print the whole document as JSON")
 	c.Flags().StringVarP(&v.output, "output", "o", "", "wide (all columns), json or yaml")
 	c.Flags().StringArrayVarP(&v.filters, "filter", "f", nil, "only what matches KEY=VALUE: "+strings.Join(overview.Filters, ", "))
@@ -39,7 +39,7 @@ func (p program) status() *cobra.Command {
 	find := p.socketsFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		if !slices.Contains([]string{"", "wide", "json", "yaml"}, v.output) {
-			return wrong("--output %s: unknown; choose from wide, json, yaml", v.output)
+			return usageErrorf("--output %s: unknown; choose from wide, json, yaml", v.output)
 		}
 		if v.json {
 			v.output = "json"
@@ -49,7 +49,7 @@ func (p program) status() *cobra.Command {
 		}
 		v.Sections, v.Wide = words, v.output == "wide" // JSON and YAML are always the whole document
 		if p.onTerminal() && !v.Wide {
-			v.Most = mostLines
+			v.Most = maxTerminalRows
 		}
 		sockets, err := find()
 		if err != nil {
@@ -72,27 +72,27 @@ func (p program) status() *cobra.Command {
 	return c
 }
 
-// view is what the user wants to see.
-type view struct {
+// statusView holds the output options of `weft status`.
+type statusView struct {
 	overview.Form
 	json    bool
 	output  string // "", wide, json or yaml
 	filters []string
 }
 
-// mostLines is how many lines of each table a terminal shows. Other programs get all.
-const mostLines = 50
+// maxTerminalRows limits each table on a terminal. Pipes and files get all rows.
+const maxTerminalRows = 50
 
 // showStatus prints the status of one or more plugins on this host.
-func (p program) showStatus(ctx context.Context, sockets []string, v view) error {
+func (p program) showStatus(ctx context.Context, sockets []string, v statusView) error {
 	var failures []error
 	var found []any
 	text := v.output == "" || v.output == "wide"
-	networks, containers := p.names(ctx)
+	networks, containers := p.engineNames(ctx)
 	for i, s := range sockets {
-		h, err := p.ask(ctx, s)
+		h, err := p.fetchStatus(ctx, s)
 		if len(sockets) > 1 && text {
-			_, _ = fmt.Fprintf(p.out, "%s%s:\n", strings.Repeat("\n", min(i, 1)), terminal.Printable(title(s, h.Instance)))
+			_, _ = fmt.Fprintf(p.out, "%s%s:\n", strings.Repeat("\n", min(i, 1)), terminal.Printable(pluginTitle(s, h.Instance)))
 		}
 		if err == nil {
 			h.SetNames(networks, containers)
@@ -102,7 +102,7 @@ func (p program) showStatus(ctx context.Context, sockets []string, v view) error
 			err = h.Print(p.out, v.Form)
 		}
 		if err == nil {
-			found, err = append(found, h), trouble(h)
+			found, err = append(found, h), statusError(h)
 		}
 		failures = append(failures, err)
 	}
@@ -116,8 +116,8 @@ func (p program) showStatus(ctx context.Context, sockets []string, v view) error
 	return errors.Join(failures...)
 }
 
-// title returns the names of a plugin: in Docker, and for --instance. Without both, it returns the socket.
-func title(socket, instance string) string {
+// pluginTitle returns a plugin's name in Docker and its instance name, or the socket if both are unknown.
+func pluginTitle(socket, instance string) string {
 	var names []string
 	if p, err := engine.ReadPlugin(filepath.Dir(filepath.Dir(socket))); err == nil {
 		names = append(names, p.Name)
@@ -128,17 +128,17 @@ func title(socket, instance string) string {
 	return cmp.Or(strings.Join(names, ", "), socket)
 }
 
-// mostNaming is how long a command waits for names from the engine. Without them, it prints IDs.
-const mostNaming = time.Second
+// engineNameTimeout is how long a command waits for names from the engine. Without them, it prints IDs.
+const engineNameTimeout = time.Second
 
-// names asks the engine for the names of networks and containers, by the IDs of networks and
+// engineNames asks the engine for the names of networks and containers, by the IDs of networks and
 // endpoints.
-func (p program) names(ctx context.Context) (networks, containers map[string]string) {
+func (p program) engineNames(ctx context.Context) (networks, containers map[string]string) {
 	path, err := engine.Path(p.env("DOCKER_HOST"))
 	if err != nil {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, mostNaming)
+	ctx, cancel := context.WithTimeout(ctx, engineNameTimeout)
 	defer cancel()
 	e, err := engine.Ask(ctx, path)
 	if err != nil {
@@ -156,8 +156,8 @@ func (p program) names(ctx context.Context) (networks, containers map[string]str
 	return networks, containers
 }
 
-// trouble returns an error if the command's exit code should not be 0.
-func trouble(h overview.Host) error {
+// statusError returns the findings of severity Error, which make the command exit with 1.
+func statusError(h overview.Host) error {
 	var errs []error
 	for _, f := range h.Findings() {
 		if f.Severity == health.Error {

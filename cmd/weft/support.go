@@ -17,7 +17,7 @@ import (
 // support implements `weft support`.
 func (p program) support() *cobra.Command {
 	c := &cobra.Command{
-		Use: "support [FILE]", Short: "Write one archive for a bug report, without secrets", Args: takes(0, 1),
+		Use: "support [FILE]", Short: "Write one archive for a bug report, without secrets", Args: argCount(0, 1),
 		Long: `Write one archive (tar.gz) for a bug report: the findings of weft doctor, the status, settings and last
 log lines of the plugin, Docker's networks and containers by name, and this host's links, addresses,
 routes and nftables of weft. It has no passwords and no keys.`,
@@ -35,7 +35,7 @@ routes and nftables of weft. It has no passwords and no keys.`,
 		if err != nil {
 			return fmt.Errorf("write the archive: %w", err)
 		}
-		files, err := p.report(c.Context(), find)
+		files, err := p.supportFiles(c.Context(), find)
 		if *mask {
 			doctor.Mask(files)
 		}
@@ -52,9 +52,9 @@ routes and nftables of weft. It has no passwords and no keys.`,
 	return c
 }
 
-// report returns the files of the archive. What does not answer is in them as an error.
-func (p program) report(ctx context.Context, find func() ([]string, error)) ([]doctor.File, error) {
-	f, err := p.facts(ctx, find)
+// supportFiles returns the files of the archive. If a source does not answer, its file holds the error.
+func (p program) supportFiles(ctx context.Context, find func() ([]string, error)) ([]doctor.File, error) {
+	f, err := p.collectFacts(ctx, find)
 	if err != nil {
 		return nil, err
 	}
@@ -99,8 +99,8 @@ func (p program) report(ctx context.Context, find func() ([]string, error)) ([]d
 	return append(files, f.Shown(ctx)...), nil
 }
 
-// chosen answers with the settings that are not their defaults. Secrets stay here.
-func (d *daemon) chosen(context.Context, []byte) (any, error) {
+// explicitSettings returns the settings that have a value. Secrets appear only as "(set)".
+func (d *daemon) explicitSettings(context.Context, []byte) (any, error) {
 	s := d.settings
 	list := map[string]string{
 		"LOG_LEVEL": s.logLevel, "LOG_FORMAT": s.logFormat, "POOLS": s.pools, "SCOPE": s.scope, "INSTANCE": s.instance, "PEERS": s.peers,

@@ -32,23 +32,23 @@ The exit code is 0 if everything answers, 1 if not, and 2 if the arguments are w
 	find := p.socketFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		if *wait < 0 || *wait > time.Minute {
-			return wrong("--wait %v: write 0s to 1m", *wait)
+			return usageErrorf("--wait %v: write 0s to 1m", *wait)
 		}
-		socket, h, err := p.askNamed(c.Context(), find)
+		socket, h, err := p.fetchNamedStatus(c.Context(), find)
 		if err != nil {
 			return err
 		}
 		for _, w := range words {
-			if !slices.ContainsFunc(h.Networks, func(n status.Network) bool { return matches(n, w) }) {
-				return wrong("%s: no such network; see weft status networks", w)
+			if !slices.ContainsFunc(h.Networks, func(n status.Network) bool { return networkMatches(n, w) }) {
+				return usageErrorf("%s: no such network; see weft status networks", w)
 			}
 		}
 		ask := func(req trial.Request, into any) error {
-			return admin.Post(context.WithoutCancel(c.Context()), socket, admin.PathTrial, req, into) // an interrupt ends it too
+			return admin.Post(context.WithoutCancel(c.Context()), socket, admin.PathTrial, req, into) // clean up after an interrupt too
 		}
 		var ids, titles []string
 		for _, n := range h.Networks {
-			if len(words) == 0 || slices.ContainsFunc(words, func(w string) bool { return matches(n, w) }) {
+			if len(words) == 0 || slices.ContainsFunc(words, func(w string) bool { return networkMatches(n, w) }) {
 				ids, titles = append(ids, n.ID), append(titles, overview.Title(n))
 			}
 		}
@@ -63,7 +63,7 @@ The exit code is 0 if everything answers, 1 if not, and 2 if the arguments are w
 			return err
 		}
 		if !ok {
-			return errFound
+			return errReported
 		}
 		return nil
 	}

@@ -15,20 +15,20 @@ import (
 
 // uninstall implements `weft uninstall`.
 func (p program) uninstall() *cobra.Command {
-	c := &cobra.Command{Use: "uninstall", Short: "Remove all that a deleted plugin has left in this host's network", Args: takes(0, 0)}
+	c := &cobra.Command{Use: "uninstall", Short: "Remove all that a deleted plugin has left in this host's network", Args: argCount(0, 0)}
 	name := c.Flags().String("instance", datapath.DefaultInstance, "of which plugin: its setting INSTANCE, or global with SCOPE=global")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := datapath.CheckInstance(*name); err != nil {
-			return wrong("--instance: %v", err)
+			return usageErrorf("--instance: %v", err)
 		}
-		return p.clean(c.Context(), *name)
+		return p.uninstallInstance(c.Context(), *name)
 	}
 	return c
 }
 
-// clean removes everything that an instance has in the kernel. It needs no plugin, and fails if one
+// uninstallInstance removes everything that an instance has in the kernel. It needs no plugin, and fails if one
 // is running.
-func (p program) clean(ctx context.Context, name string) error {
+func (p program) uninstallInstance(ctx context.Context, name string) error {
 	log := logrus.New()
 	log.SetOutput(p.err)
 	lock, err := kernel.Acquire(ctx, log, name, "weft uninstall")

@@ -31,7 +31,7 @@ const (
 	PathHistory = "/v1/history"
 	PathTrial   = "/v1/trial"
 	PathRestore = "/v1/network/restore"
-	// PathAntispoof switches the check of senders.
+	// PathAntispoof turns a network's source address check on or off.
 	PathAntispoof = "/v1/network/antispoof"
 	PathLogs      = "/v1/logs"
 	// PathSettings answers with the plugin's settings, without secrets.
@@ -65,26 +65,26 @@ func Serve(ctx context.Context, l net.Listener, calls map[string]Call, log logru
 		}
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			if r.Method != method {
-				answer(w, log, http.StatusMethodNotAllowed, failure{fmt.Sprintf("%s takes %s only", path, method)})
+				writeJSON(w, log, http.StatusMethodNotAllowed, failure{fmt.Sprintf("%s takes %s only", path, method)})
 				return
 			}
 			ctx, cancel := context.WithTimeout(r.Context(), timeout)
 			defer cancel()
 			body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequest))
 			if err != nil {
-				answer(w, log, http.StatusBadRequest, failure{err.Error()})
+				writeJSON(w, log, http.StatusBadRequest, failure{err.Error()})
 				return
 			}
 			v, err := call(ctx, body)
 			if err != nil {
-				answer(w, log, http.StatusInternalServerError, failure{err.Error()})
+				writeJSON(w, log, http.StatusInternalServerError, failure{err.Error()})
 				return
 			}
-			answer(w, log, http.StatusOK, v)
+			writeJSON(w, log, http.StatusOK, v)
 		})
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		answer(w, log, http.StatusNotFound, failure{"there is nothing at " + r.URL.Path})
+		writeJSON(w, log, http.StatusNotFound, failure{"there is nothing at " + r.URL.Path})
 	})
 	base, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -103,7 +103,7 @@ func Serve(ctx context.Context, l net.Listener, calls map[string]Call, log logru
 	stop, cancelStop := context.WithTimeout(base, grace)
 	defer cancelStop()
 	if err := srv.Shutdown(stop); err != nil {
-		_ = srv.Close() // a client that loses its answer asks again
+		_ = srv.Close() // an interrupted client can retry
 	}
 	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve %s: %w", l.Addr(), err)
@@ -111,9 +111,9 @@ func Serve(ctx context.Context, l net.Listener, calls map[string]Call, log logru
 	return nil
 }
 
-// answer encodes the value before it sends anything, so that a value that cannot be encoded leads
+// writeJSON encodes the value before it sends anything, so that a value that cannot be encoded leads
 // to an error and not to half an answer.
-func answer(w http.ResponseWriter, log logrus.FieldLogger, code int, v any) {
+func writeJSON(w http.ResponseWriter, log logrus.FieldLogger, code int, v any) {
 	b, err := json.Marshal(v)
 	if err != nil {
 		log.WithError(err).Error("encode status")
@@ -128,7 +128,7 @@ func answer(w http.ResponseWriter, log logrus.FieldLogger, code int, v any) {
 
 // Get requests path from the plugin that listens on socket, and decodes the answer.
 func Get(ctx context.Context, socket, path string, into any) error {
-	return ask(ctx, socket, http.MethodGet, path, nil, into)
+	return roundTrip(ctx, socket, http.MethodGet, path, nil, into)
 }
 
 // Post sends v to path and decodes the answer.
@@ -137,10 +137,10 @@ func Post(ctx context.Context, socket, path string, v, into any) error {
 	if err != nil {
 		return fmt.Errorf("ask %s: encode: %w", socket, err)
 	}
-	return ask(ctx, socket, http.MethodPost, path, bytes.NewReader(body), into)
+	return roundTrip(ctx, socket, http.MethodPost, path, bytes.NewReader(body), into)
 }
 
-func ask(ctx context.Context, socket, method, path string, send io.Reader, into any) error {
+func roundTrip(ctx context.Context, socket, method, path string, send io.Reader, into any) error {
 	transport := &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, socket) },
@@ -169,7 +169,7 @@ func ask(ctx context.Context, socket, method, path string, send io.Reader, into 
 			f.Error = resp.Status
 		}
 		if method == http.MethodPost && resp.StatusCode != http.StatusNotFound {
-			return errors.New(f.Error) // the error is about the order, so it does not name the socket
+			return errors.New(f.Error) // the error is about the request, so it does not name the socket
 		}
 		return fmt.Errorf("ask %s for %s: %s", socket, path, f.Error)
 	}

@@ -1,8 +1,8 @@
-// Package admin is the socket for root beside the plugin's state, through which `weft` commands
-// reach the plugin: HTTP with JSON answers.
+// Package admin is the root-only socket in the plugin's state directory, through which `weft` commands reach the
+// plugin: HTTP with JSON bodies.
 //
-// It owns that socket's paths and both of its ends. It only passes requests on to its caller's
-// functions, and does not know their content.
+// It owns the request paths, the server and the client. It passes requests to its caller's functions without
+// interpreting them.
 //
 // Locking: none; the functions may be called concurrently.
 //

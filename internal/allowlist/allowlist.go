@@ -17,8 +17,8 @@ const (
 	HTTPS = 443
 )
 
-// most is how many entries a list may have: each subnet is an element of the firewall.
-const most = 256
+// maxEntries limits a list, because each subnet becomes an element of a firewall set.
+const maxEntries = 256
 
 // Entry is one destination: a name or a subnet.
 type Entry struct {
@@ -74,8 +74,8 @@ func Parse(v string) (List, error) {
 	switch {
 	case len(l) == 0:
 		return nil, errors.New("names no destination; write names, addresses or subnets, as api.github.com,*.pypi.org,10.0.0.0/8")
-	case len(l) > most:
-		return nil, fmt.Errorf("has %d destinations, and at most %d are possible; join subnets, or use *.NAME", len(l), most)
+	case len(l) > maxEntries:
+		return nil, fmt.Errorf("has %d destinations, and at most %d are possible; join subnets, or use *.NAME", len(l), maxEntries)
 	}
 	return l, nil
 }
@@ -148,7 +148,7 @@ func cutLast(name string) (before, last string, found bool) {
 // quote shortens what the user wrote.
 func quote(s string) string { return fmt.Sprintf("%.82q", s[:min(len(s), 80)]) }
 
-// IsName reports whether a name in lower case, without the last dot, can be that of a host.
+// IsName reports whether name, in lower case and without the trailing dot, is a valid host name.
 func IsName(name string) bool {
 	if len(name) > 253 {
 		return false
@@ -168,17 +168,17 @@ func IsName(name string) bool {
 
 // Knows reports whether the list allows a name at any port.
 func (l List) Knows(name string) bool {
-	return slices.ContainsFunc(l, func(e Entry) bool { return e.names(name) })
+	return slices.ContainsFunc(l, func(e Entry) bool { return e.matchesName(name) })
 }
 
 // Name reports whether the list allows a name at a TCP port.
 func (l List) Name(name string, port uint16) bool {
 	return slices.ContainsFunc(l, func(e Entry) bool {
-		return e.names(name) && (e.Port == port || e.Port == 0 && (port == HTTP || port == HTTPS))
+		return e.matchesName(name) && (e.Port == port || e.Port == 0 && (port == HTTP || port == HTTPS))
 	})
 }
 
-func (e Entry) names(name string) bool {
+func (e Entry) matchesName(name string) bool {
 	if e.Name == "" || !IsName(name) {
 		return false
 	}
@@ -188,13 +188,14 @@ func (e Entry) names(name string) bool {
 	return e.Name == name
 }
 
-// Addr reports whether an entry with that port allows an address, whatever its name. 0 stands for those without a port.
+// Addr reports whether an address or subnet entry with exactly that port contains a. Port 0 matches entries without
+// a port.
 func (l List) Addr(a netip.Addr, port uint16) bool {
 	return slices.ContainsFunc(l, func(e Entry) bool { return e.Net.Contains(a) && e.Port == port })
 }
 
-// Reaches reports whether the list allows an address at a port of TCP, or at all (0), whatever the name. This host is open
-// only at addresses that are listed alone.
+// Reaches reports whether an address or subnet entry allows a on a TCP port; port 0 means all traffic. If isHost is
+// set, a is an address of this host, and must be listed by itself.
 func (l List) Reaches(a netip.Addr, port uint16, isHost bool) bool {
 	return slices.ContainsFunc(l, func(e Entry) bool {
 		return e.Net.Contains(a) && (e.Port == 0 || e.Port == port) && (!isHost || e.Net.IsSingleIP())

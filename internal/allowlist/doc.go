@@ -1,6 +1,6 @@
-// Package allowlist has the destinations that the option egress_allow names: what is written, and what it allows.
+// Package allowlist parses the option egress_allow, and matches names and addresses against it.
 //
-// It does no I/O. Whether a name belongs to an address is not its question.
+// It does no I/O, and does not resolve names.
 //
 // Entry points: [Parse], [List].
 package allowlist

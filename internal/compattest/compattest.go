@@ -30,7 +30,7 @@ const (
 // Used fails the test for each item of a kind in used.txt that is not in have.
 func Used(t *testing.T, kind string, have []string) {
 	t.Helper()
-	keep(t, used, kind, have)
+	checkKept(t, used, kind, have)
 }
 
 // Items returns the items of a kind in used.txt, for a test that tries each of them.
@@ -53,14 +53,14 @@ func Stored(t *testing.T, kind string, v any) {
 	for _, f := range refused {
 		t.Errorf("%s: %s is new, and written even if it is empty: no host could go back to an earlier release; tag it with omitempty or omitzero", kind, nameOf(f))
 	}
-	keep(t, stored, kind, without(have, refused))
+	checkKept(t, stored, kind, without(have, refused))
 }
 
-// keep fails the test for each item of a kind that have lacks. With -update, it then adds new ones.
-func keep(t *testing.T, list, kind string, have []string) {
+// checkKept fails the test for each item of a kind that have lacks. With -update, it then adds new ones.
+func checkKept(t *testing.T, list, kind string, have []string) {
 	t.Helper()
 	released := items(t, list, kind)
-	for _, line := range gone(released, have) {
+	for _, line := range missingItems(released, have) {
 		t.Errorf("%s: %s", kind, line)
 	}
 	switch {
@@ -71,9 +71,9 @@ func keep(t *testing.T, list, kind string, have []string) {
 	}
 }
 
-// gone returns a line for each released item that the program no longer has, or has with another type. An
+// missingItems returns a line for each released item that the program no longer has, or has with another type. An
 // optional field may become one that is always there.
-func gone(released, have []string) (lines []string) {
+func missingItems(released, have []string) (lines []string) {
 	for _, item := range released {
 		if slices.Contains(have, item) || slices.Contains(have, strings.TrimSuffix(item, optional)) {
 			continue

@@ -43,7 +43,7 @@ func TestKept(t *testing.T) {
 		{"ID: string|MTU: integer|Ports[]: object|Ports[].Proto: integer|Ports[].To: integer|Name: string|Rates: object, optional|Rates.In: integer", "", "Ports[].To: integer|Name: string"},
 	} {
 		have := strings.Split(c.have, "|")
-		if got := strings.Join(gone(released, have), "|"); got != c.gone {
+		if got := strings.Join(missingItems(released, have), "|"); got != c.gone {
 			t.Errorf("%s: gone: %s\nwant %s", c.have, got, c.gone)
 		}
 		if got := strings.Join(unknown(released, have), "|"); got != c.unknown {

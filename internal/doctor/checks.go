@@ -16,11 +16,11 @@ import (
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// checks are all checks. Each looks at one subject.
+// checks lists all checks. Each covers one subject.
 var checks = []func(Facts) []health.Finding{
-	unread, plugins, versions, resources,
-	forwardChains, firewalls, forwarding, defaultRoute, features,
-	engines, missingMounts, networks, services, subnets, elsewhere, parents, leases, doors, tunnels, clock,
+	checkUnread, checkPlugins, checkVersions, checkResources,
+	checkForwardChains, checkFirewalls, checkForwarding, checkDefaultRoute, checkKernelFeatures,
+	checkEngine, checkMounts, checkNetworks, checkServices, checkSubnetOverlaps, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 }
 
 // Findings returns everything that is wrong, the worst first.
@@ -37,7 +37,7 @@ func (f Facts) Findings() []health.Finding {
 	return list
 }
 
-// names replaces the IDs of networks and endpoints by names, as far as the engine says them.
+// names returns a replacer from network and endpoint IDs to the names that the engine reports.
 func (f Facts) names() *strings.Replacer {
 	var pairs []string
 	if f.Engine != nil {
@@ -68,15 +68,15 @@ func (f Facts) container(endpoint string) string {
 	return ""
 }
 
-func unread(f Facts) (list []health.Finding) {
+func checkUnread(f Facts) (list []health.Finding) {
 	for _, why := range f.Unread {
 		list = append(list, health.Unchecked.Of("", "%s", why))
 	}
 	return list
 }
 
-// plugins passes on what the plugins know.
-func plugins(f Facts) (list []health.Finding) {
+// checkPlugins returns each plugin's own findings, or the finding that it does not answer.
+func checkPlugins(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		if p.Error == "" {
 			for _, x := range p.Findings() {
@@ -100,8 +100,8 @@ func plugins(f Facts) (list []health.Finding) {
 	return list
 }
 
-// installed returns the names that a plugin which does not answer may have in the engine. None answers if its socket is
-// unknown.
+// installed returns the names that an unresponsive plugin may have in the engine. If its socket does not identify
+// it, these are all plugins with "weft" in their name.
 func (f Facts) installed(p Plugin) (names []string) {
 	if name := f.Drivers[filepath.Base(filepath.Dir(filepath.Dir(p.Socket)))]; name != "" {
 		return []string{strings.TrimSuffix(name, ":latest")}
@@ -115,7 +115,7 @@ func (f Facts) installed(p Plugin) (names []string) {
 	return names
 }
 
-func versions(f Facts) (list []health.Finding) {
+func checkVersions(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		if p.Error == "" && p.Version != f.Version {
 			list = append(list, health.VersionDiffers.Of("", "command %s, plugin %s", f.Version, p.Version))
@@ -125,16 +125,16 @@ func versions(f Facts) (list []health.Finding) {
 }
 
 const (
-	leastBytes  = 64 << 20
-	leastInodes = 100
+	minFreeBytes  = 64 << 20
+	minFreeInodes = 100
 )
 
-func resources(f Facts) (list []health.Finding) {
+func checkResources(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		if p.Error != "" || p.Files.Limit == 0 { // not read
 			continue
 		}
-		if p.Bytes < leastBytes || p.Inodes < leastInodes {
+		if p.Bytes < minFreeBytes || p.Inodes < minFreeInodes {
 			list = append(list, health.SpaceLow.Of(p.Socket, "%d MiB and %d files are left", p.Bytes>>20, p.Inodes))
 		}
 		if p.Files.Open > p.Files.Limit/2 { // a quarter is for connections, and one for everything else
@@ -144,8 +144,8 @@ func resources(f Facts) (list []health.Finding) {
 	return list
 }
 
-// defaultRoute misses the IPv4 default route if containers on a bridge need it.
-func defaultRoute(f Facts) []health.Finding {
+// checkDefaultRoute reports a missing IPv4 default route if containers on a bridge need one.
+func checkDefaultRoute(f Facts) []health.Finding {
 	if slices.ContainsFunc(f.Host.Defaults, func(r survey.Route) bool { return r.To.Addr().Is4() }) {
 		return nil
 	}
@@ -160,7 +160,7 @@ func defaultRoute(f Facts) []health.Finding {
 	return nil
 }
 
-func features(f Facts) (list []health.Finding) {
+func checkKernelFeatures(f Facts) (list []health.Finding) {
 	for _, l := range f.Host.Lacks {
 		if l.For == "" {
 			list = append(list, health.KernelUnfit.Of(l.Name, "kernel %s", f.Host.Kernel))
@@ -171,7 +171,7 @@ func features(f Facts) (list []health.Finding) {
 	return list
 }
 
-func engines(f Facts) []health.Finding {
+func checkEngine(f Facts) []health.Finding {
 	if f.Engine == nil {
 		if f.Silent == "" {
 			return nil // not asked
@@ -185,11 +185,11 @@ func engines(f Facts) []health.Finding {
 	return nil
 }
 
-// settled is how long a network may be known to one side only: it is just being created.
-const settled = time.Minute
+// creationGrace is how long a new network may be known to the plugin but not to the engine.
+const creationGrace = time.Minute
 
-// networks compares the networks of the engine with those of its plugins.
-func networks(f Facts) (list []health.Finding) {
+// checkNetworks compares the networks of the engine with those of its plugins.
+func checkNetworks(f Facts) (list []health.Finding) {
 	if f.Engine == nil {
 		return nil
 	}
@@ -208,7 +208,7 @@ func networks(f Facts) (list []health.Finding) {
 		}
 		for _, n := range p.Networks {
 			there := slices.ContainsFunc(f.Engine.Networks, func(e engine.Network) bool { return e.ID == n.ID })
-			if there || f.Now.Sub(n.Created) <= settled {
+			if there || f.Now.Sub(n.Created) <= creationGrace {
 				continue
 			}
 			x := health.NetworkForgotten.Of("network "+terminal.Short(n.ID), "docker network ls does not show it").Doing("weft network forget %s", terminal.Short(n.ID))
@@ -225,7 +225,8 @@ func networks(f Facts) (list []health.Finding) {
 // set if no other engine uses it, which holds for managed plugins.
 func (f Facts) driver(p Plugin) (name string, alone bool) { return DriverOf(p, f.Drivers) }
 
-// DriverOf is Facts.driver with the names of the engine's managed plugins, by their IDs.
+// DriverOf returns a plugin's name in the engine, like Facts.driver. managed maps the IDs of the engine's managed
+// plugins to their names.
 func DriverOf(p Plugin, managed map[string]string) (name string, alone bool) {
 	if dir := filepath.Dir(p.Socket); filepath.Base(dir) == "propagated-mount" {
 		return managed[filepath.Base(filepath.Dir(dir))], true

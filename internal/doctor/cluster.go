@@ -9,11 +9,11 @@ import (
 	"github.com/weftnet/weft/internal/health"
 )
 
-// doors says why a host is unreachable.
-func doors(f Facts) (list []health.Finding) {
+// checkGossipPorts reports why a host is unreachable.
+func checkGossipPorts(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		for _, o := range p.Cluster.Peers {
-			for at, err := range p.Doors {
+			for at, err := range p.GossipPorts {
 				if at.Addr() != o.VTEP {
 					continue
 				}
@@ -35,11 +35,11 @@ func doors(f Facts) (list []health.Finding) {
 	return list
 }
 
-// tunnels finds hosts that full packets do not reach.
-func tunnels(f Facts) (list []health.Finding) {
+// checkPathMTU finds hosts that full packets do not reach.
+func checkPathMTU(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		for _, peer := range p.Cluster.Peers {
-			want, over := width(p.Host, peer)
+			want, over := tunnelPacketSize(p.Host, peer)
 			if size := p.Paths[peer.VTEP]; 0 < size && size < want {
 				list = append(list, health.PathNarrow.Of("host "+peer.Name, "tunnels send packets of %d bytes, and at most %d arrive at %s", want, size, peer.VTEP).
 					Doing("raise the MTU on the way, or create the network again on all hosts with -o mtu=%d", size-over))
@@ -49,8 +49,8 @@ func tunnels(f Facts) (list []health.Finding) {
 	return list
 }
 
-// clock matters to hosts with others beside them.
-func clock(f Facts) []health.Finding {
+// checkClock reports an unsynchronized clock, which matters only in a cluster.
+func checkClock(f Facts) []health.Finding {
 	for _, p := range f.Plugins {
 		if f.Host.ClockFree && len(p.Cluster.Peers) > 0 {
 			return []health.Finding{health.ClockFree.Of("", "according to the kernel")}

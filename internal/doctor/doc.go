@@ -1,9 +1,10 @@
-// Package doctor checks this host and says what is wrong, what follows and what to do.
+// Package doctor checks this host and reports each problem with its consequence and its remedy. It also builds the
+// archive of `weft support`.
 //
-// A check is a function from facts to findings, without I/O. [Read] collects the facts of the host;
-// the caller adds what plugins and the engine say. What a finding says is in internal/health.
+// A check is a function from facts to findings, without I/O. [Facts.Read] collects the host's facts; the caller
+// adds those of the plugins and the engine. The texts of findings are in internal/health.
 //
 // It changes nothing on the host.
 //
-// Entry points: [Read], [Facts.Findings], [Facts.Left], [Print].
+// Entry points: [Facts.Read], [Facts.Document], [Facts.Left], [Document.Print], [Pack].
 package doctor

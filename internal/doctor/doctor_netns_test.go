@@ -250,8 +250,8 @@ func TestServersAtOnce(t *testing.T) {
 		h.Pools = append(h.Pools, report.Pool{Pool: "192.0.2.0/24", DHCP: &leased.Status{Link: fmt.Sprintf("card%d", i)}})
 	}
 	begin := time.Now()
-	heard, err := servers(t.Context(), h)
-	if took := time.Since(begin); err != nil || len(heard) != 5 || took > 3*visitor.Patience {
+	heard, err := findDHCPServers(t.Context(), h)
+	if took := time.Since(begin); err != nil || len(heard) != 5 || took > 3*dhcpProbeClient.Patience {
 		t.Errorf("%v, %v, after %v", heard, err, took)
 	}
 }

@@ -47,7 +47,7 @@ func TestPluginRemoved(t *testing.T) {
 		"install the plugin again, with": {}, "docker plugin enable lab/weft:1.0; docker plugin enable weft-swarm": {"p2": "weft-swarm:latest", "p3": "lab/weft:1.0"},
 	} {
 		f := Facts{Engine: &engine.Engine{}, Drivers: drivers, Plugins: []Plugin{{Error: "connection refused"}}}
-		if list := plugins(f); len(list) != 1 || !strings.HasPrefix(list[0].Do, want) {
+		if list := checkPlugins(f); len(list) != 1 || !strings.HasPrefix(list[0].Do, want) {
 			t.Errorf("found %v, want %q", list, want)
 		}
 	}
@@ -76,7 +76,7 @@ func TestNetworksElsewhere(t *testing.T) {
 		"unmanaged, for two engines": {plugin("/var/lib/weft/admin.sock", other), "weft network forget " + other + ", unless another Docker on this host has it"},
 	} {
 		f.Plugins = []Plugin{c.plugin}
-		list := networks(f)
+		list := checkNetworks(f)
 		if (len(list) > 0) != (c.want != "") || len(list) > 0 && !strings.HasPrefix(list[0].Do, c.want) {
 			t.Errorf("%s: found %v, want %q", name, list, c.want)
 		}
@@ -88,7 +88,7 @@ func TestNoParent(t *testing.T) {
 	p := Plugin{Host: overview.Empty()}
 	p.Networks = []status.Network{{ID: "a", Mode: "macvlan", Link: "wfda"}}
 	f := Facts{Plugins: []Plugin{p}, Host: survey.Host{Vendor: "VMware, Inc.", Links: []survey.Link{{Name: "wfda", Kind: "dummy", Ours: true, Up: true, Carrier: true}}}}
-	if list := parents(f); len(list) > 0 {
+	if list := checkParents(f); len(list) > 0 {
 		t.Errorf("found %v", list)
 	}
 }
@@ -112,7 +112,7 @@ func TestEndpointLost(t *testing.T) {
 	p.Endpoints = []status.Endpoint{{ID: "e1", State: "lost"}, {ID: "e2", State: "lost"}}
 	f := Facts{Plugins: []Plugin{p}, Engine: &engine.Engine{Containers: []engine.Container{{Name: "web", Endpoints: []engine.Endpoint{{ID: "e1"}}}}}}
 	var got []string
-	for _, x := range plugins(f) {
+	for _, x := range checkPlugins(f) {
 		got = append(got, x.Do)
 	}
 	if want := []string{"if the container runs: docker restart web", "if the container runs: docker restart CONTAINER"}; !slices.Equal(got, want) {
@@ -196,7 +196,7 @@ func TestUnreachableOnce(t *testing.T) {
 		{"it does not answer", map[netip.AddrPort]error{door: syscall.ECONNREFUSED}, health.PortClosed, 3},
 		{"it has another password", map[netip.AddrPort]error{door: nil}, health.HostRefused, 2},
 	} {
-		p := Plugin{Host: overview.Empty(), Doors: c.doors}
+		p := Plugin{Host: overview.Empty(), GossipPorts: c.doors}
 		p.Cluster.Peers = []cluster.Peer{{ID: "2", Name: "host2", VTEP: door.Addr(), Unreachable: time.Now()}}
 		if c.trouble != "" {
 			p.Cluster.Troubles = []cluster.Trouble{{Peer: "192.0.2.2", ID: "2", Reason: c.trouble}}

@@ -21,7 +21,7 @@ import (
 	"github.com/weftnet/weft/internal/overview"
 )
 
-// Facts is all that the checks know.
+// Facts is the input of all checks.
 type Facts struct {
 	Version string // of this command
 	Now     time.Time
@@ -35,9 +35,9 @@ type Facts struct {
 	EngineSocket string
 	Roots        []string // data directories of the engines on this host
 	Mounts       []Mount
-	// Services are those of the swarm with an address, by the network's ID.
+	// Services holds the swarm's services, by network ID.
 	Services map[string][]engine.Service
-	// Flushers are the files of firewall services that remove all rules at a reload.
+	// Flushers lists the firewall configuration files that flush the whole ruleset on reload.
 	Flushers []string
 	Unread   []string // what could not be read, and why
 }
@@ -45,24 +45,22 @@ type Facts struct {
 // Plugin is a plugin on this host.
 type Plugin struct {
 	overview.Host
-	// Settings are those that are not the defaults; nil if they are unknown.
+	// Settings holds the settings that have a value; nil if they are unknown.
 	Settings map[string]string
 	Socket   string // of its admin interface; empty if there is none
 	Error    string // why it does not answer
-	// Bytes and Inodes can still be written where its records are.
+	// Bytes and Inodes are the free space on the file system of its records.
 	Bytes, Inodes uint64
 	Files         survey.Files
-	// Paths has the size of the largest packet that reaches each of the other hosts, or 0 if
-	// that could not be measured.
+	// Paths holds the path MTU to each other host, or 0 if it could not be measured.
 	Paths map[netip.Addr]int
-	// Doors has the addresses at which unreachable hosts should answer, and the errors.
-	Doors map[netip.AddrPort]error
-	// Servers has the DHCP servers that answer, by the interface on which weft asks them.
+	// GossipPorts holds the result of connecting to the gossip port of each unreachable host.
+	GossipPorts map[netip.AddrPort]error
+	// Servers lists the DHCP servers that answer, by interface.
 	Servers map[string][]netip.Addr
 }
 
-// Read completes the facts by those of the host. root replaces "/" in
-// tests.
+// Read adds the host's facts. root replaces "/" in tests.
 func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 	unread := func(err error) {
 		if err != nil {
@@ -73,7 +71,7 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 	var err error
 	f.Host, err = survey.Read(ctx, log, filepath.Join(root, "sys"))
 	unread(err)
-	f.Flushers = flushers(root)
+	f.Flushers = flushingConfigs(root)
 	f.Mounts = f.mounts(root)
 	for i := range f.Plugins {
 		p := &f.Plugins[i]
@@ -84,23 +82,23 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 		unread(err)
 		p.Files, err = survey.Process(p.Socket)
 		unread(err)
-		p.Doors = survey.Knock(ctx, p.doors())
-		p.Servers, err = servers(ctx, p.Host)
+		p.GossipPorts = survey.Knock(ctx, p.unreachableGossipAddrs())
+		p.Servers, err = findDHCPServers(ctx, p.Host)
 		unread(err)
 		want := 0
 		for _, o := range p.Cluster.Peers {
-			most, _ := width(p.Host, o)
+			most, _ := tunnelPacketSize(p.Host, o)
 			want = max(want, most)
 		}
 		if want > 0 {
-			p.Paths, err = survey.Paths(ctx, others(p.Host), want)
+			p.Paths, err = survey.Paths(ctx, peerAddrs(p.Host), want)
 			unread(err)
 		}
 	}
 }
 
-// flushers returns the rule sets that an enabled service loads after it has removed all rules.
-func flushers(root string) (list []string) {
+// flushingConfigs returns the configuration files of an enabled nftables service that contain "flush ruleset".
+func flushingConfigs(root string) (list []string) {
 	enabled, _ := filepath.Glob(filepath.Join(root, "etc/systemd/system/*.wants/nftables.service")) // the pattern is valid
 	for _, path := range []string{"/etc/nftables.conf", "/etc/sysconfig/nftables.conf"} {
 		b, err := os.ReadFile(filepath.Join(root, path))
@@ -117,9 +115,9 @@ func flushers(root string) (list []string) {
 	return list
 }
 
-// width returns the size of the largest packets that the host's tunnels send to another host, or 0
-// for none. over of it is what the tunnel adds.
-func width(h overview.Host, to cluster.Peer) (most, over int) {
+// tunnelPacketSize returns the size of the largest tunnel packet that this host sends to a peer, or 0 if they share
+// no network. over is the encapsulation overhead within that size.
+func tunnelPacketSize(h overview.Host, to cluster.Peer) (most, over int) {
 	for _, n := range h.Networks {
 		if n.VNI == 0 || !slices.Contains(to.Networks, n.VNI) {
 			continue
@@ -138,8 +136,8 @@ func width(h overview.Host, to cluster.Peer) (most, over int) {
 	return most, over
 }
 
-// others returns the tunnel addresses of all reachable hosts with a common network.
-func others(h overview.Host) (list []netip.Addr) {
+// peerAddrs returns the tunnel addresses of all reachable hosts with a common network.
+func peerAddrs(h overview.Host) (list []netip.Addr) {
 	for _, p := range h.Cluster.Peers {
 		if p.VTEP.IsValid() && p.Unreachable.IsZero() {
 			list = append(list, p.VTEP)
@@ -148,16 +146,16 @@ func others(h overview.Host) (list []netip.Addr) {
 	return list
 }
 
-// visitor asks for offers and accepts none. It is always the same one, so a server sets no more than
-// one address aside.
-var visitor = dhcp.Station{MAC: [6]byte{0x02, 'w', 'e', 'f', 't', 'd'}, DUID: []byte("weft doctor"), ByMAC: true, Patience: 4 * time.Second}
+// dhcpProbeClient requests offers and accepts none. Its identity is constant, so a server sets aside at most one
+// address for it.
+var dhcpProbeClient = dhcp.Station{MAC: [6]byte{0x02, 'w', 'e', 'f', 't', 'd'}, DUID: []byte("weft doctor"), ByMAC: true, Patience: 4 * time.Second}
 
-// mostLANs are asked at once.
-const mostLANs = 64
+// maxConcurrentLANs limits how many LANs are probed at once.
+const maxConcurrentLANs = 64
 
-// servers looks for DHCP servers where pools depend on them. A server may ping an address for 3 s
+// findDHCPServers looks for DHCP servers where pools depend on them. A server may ping an address for 3 s
 // before it offers it.
-func servers(ctx context.Context, h overview.Host) (map[string][]netip.Addr, error) {
+func findDHCPServers(ctx context.Context, h overview.Host) (map[string][]netip.Addr, error) {
 	var links []string
 	for _, p := range h.Pools {
 		if p.DHCP != nil && !strings.Contains(p.Pool, ":") && !slices.Contains(links, p.DHCP.Link) {
@@ -166,16 +164,16 @@ func servers(ctx context.Context, h overview.Host) (map[string][]netip.Addr, err
 	}
 	heard := map[string][]netip.Addr{}
 	var errs []error
-	for some := range slices.Chunk(links, mostLANs) {
-		found, err := new(dhcp.Client).Servers(ctx, some, visitor)
+	for some := range slices.Chunk(links, maxConcurrentLANs) {
+		found, err := new(dhcp.Client).Servers(ctx, some, dhcpProbeClient)
 		maps.Copy(heard, found)
 		errs = append(errs, err)
 	}
 	return heard, errors.Join(errs...)
 }
 
-// doors returns where unreachable hosts should accept messages, if no store carries these.
-func (p Plugin) doors() (list []netip.AddrPort) {
+// unreachableGossipAddrs returns the gossip addresses of unreachable hosts, or nil if the cluster uses etcd.
+func (p Plugin) unreachableGossipAddrs() (list []netip.AddrPort) {
 	if p.Settings == nil || p.Settings["STORE"] != "" {
 		return nil
 	}

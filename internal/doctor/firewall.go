@@ -11,9 +11,9 @@ import (
 	"github.com/weftnet/weft/internal/kernel/survey"
 )
 
-// bridged reports whether the host forwards packets for containers: weft has bridges, or
+// forwardsForContainers reports whether the host forwards packets for containers: weft has bridges, or
 // sub-interfaces of its own on parents.
-func (f Facts) bridged() bool {
+func (f Facts) forwardsForContainers() bool {
 	for _, l := range f.Host.Links {
 		if l.Ours && (l.Kind == "bridge" || strings.HasPrefix(l.Name, "wfs")) {
 			return true
@@ -22,13 +22,13 @@ func (f Facts) bridged() bool {
 	return false
 }
 
-func forwardChains(f Facts) (list []health.Finding) {
-	if !f.bridged() {
+func checkForwardChains(f Facts) (list []health.Finding) {
+	if !f.forwardsForContainers() {
 		return nil
 	}
 	for _, c := range f.Host.Forward {
 		for _, rule := range c.Above {
-			if f.exits(rule) {
+			if f.onlyUplinks(rule) {
 				list = append(list, health.ForwardDrops.Of(c.Program, "%s", rule).Doing("unless it is meant for containers too: %s -D FORWARD %s", c.Program, rule))
 			}
 		}
@@ -47,9 +47,9 @@ func forwardChains(f Facts) (list []health.Finding) {
 	return list
 }
 
-// exits reports whether all interfaces that a rule of iptables names have a default route. Other
-// programs keep their own interfaces closed, such as those of virtual machines.
-func (f Facts) exits(rule string) bool {
+// onlyUplinks reports whether every interface in an iptables rule has a default route. Rules for other interfaces,
+// such as those of virtual machines, do not concern weft.
+func (f Facts) onlyUplinks(rule string) bool {
 	words := strings.Fields(rule)
 	for i, w := range words {
 		if (w == "-i" || w == "-o") && !slices.ContainsFunc(f.Host.Defaults, func(r survey.Route) bool { return r.Link == words[i+1] }) {
@@ -59,9 +59,9 @@ func (f Facts) exits(rule string) bool {
 	return true
 }
 
-func firewalls(f Facts) (list []health.Finding) {
+func checkFirewalls(f Facts) (list []health.Finding) {
 	for _, c := range f.Host.Chains {
-		if c.Passes || !f.bridged() {
+		if c.Passes || !f.forwardsForContainers() {
 			continue
 		}
 		x := health.FirewallCloses.Of("table "+c.Table, "chain %s", c.Name)
@@ -78,8 +78,8 @@ func firewalls(f Facts) (list []health.Finding) {
 	return list
 }
 
-// forwarding compares the switches with what networks need.
-func forwarding(f Facts) (list []health.Finding) {
+// checkForwarding checks that the forwarding sysctls are on for the IP families that networks need.
+func checkForwarding(f Facts) (list []health.Finding) {
 	var need4, need6 bool
 	need := func(a netip.Addr) {
 		need4, need6 = need4 || a.Is4(), need6 || a.Is6() && !a.IsLinkLocalUnicast()
@@ -99,7 +99,7 @@ func forwarding(f Facts) (list []health.Finding) {
 	}
 	for _, l := range f.Host.Links {
 		for _, a := range l.Addrs {
-			if !asked && l.Ours && l.Kind == "bridge" { // the best guess while no plugin answers
+			if !asked && l.Ours && l.Kind == "bridge" { // a guess, if no plugin answers
 				need(a.Addr())
 			}
 		}

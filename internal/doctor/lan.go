@@ -10,9 +10,9 @@ import (
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// subnets finds networks whose subnet overlaps what the host reaches elsewhere: a VPN, the LAN, or
+// checkSubnetOverlaps finds networks whose subnet overlaps what the host reaches elsewhere: a VPN, the LAN, or
 // a network of another driver.
-func subnets(f Facts) (list []health.Finding) {
+func checkSubnetOverlaps(f Facts) (list []health.Finding) {
 	ours := map[string]bool{}
 	for _, l := range f.Host.Links {
 		ours[l.Name] = l.Ours && l.Kind == "bridge"
@@ -23,15 +23,15 @@ func subnets(f Facts) (list []health.Finding) {
 		}
 		for _, o := range f.Host.Routes {
 			if i := slices.IndexFunc(f.Host.Links, func(l link) bool { return l.Name == o.Link }); i >= 0 && !f.Host.Links[i].Ours && o.To.Overlaps(r.To) {
-				list = append(list, health.SubnetOverlaps.Of(f.behind(r.Link), "%s overlaps %s, which leads to %s", r.To, o.To, o.Link))
+				list = append(list, health.SubnetOverlaps.Of(f.networkOfBridge(r.Link), "%s overlaps %s, which leads to %s", r.To, o.To, o.Link))
 			}
 		}
 	}
 	return list
 }
 
-// elsewhere finds networks on a parent whose subnets differ from those of the host there.
-func elsewhere(f Facts) (list []health.Finding) {
+// checkLANSubnets finds LAN networks whose subnet matches none of the host's routes on the parent.
+func checkLANSubnets(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
 			for _, s := range n.Subnets {
@@ -51,8 +51,8 @@ func elsewhere(f Facts) (list []health.Finding) {
 	return list
 }
 
-// behind names the network of a bridge.
-func (f Facts) behind(bridge string) string {
+// networkOfBridge names the network of a bridge.
+func (f Facts) networkOfBridge(bridge string) string {
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
 			if n.Link == bridge {
@@ -63,8 +63,8 @@ func (f Facts) behind(bridge string) string {
 	return "bridge " + bridge
 }
 
-// switches has, by the vendor of a virtual machine, what its switch does with other MAC addresses.
-var switches = []struct{ vendor, advice string }{
+// virtualSwitches lists the VM vendors whose virtual switch drops unknown MAC addresses, with the remedy.
+var virtualSwitches = []struct{ vendor, advice string }{
 	{"VMware", "allow promiscuous mode and forged transmits in the port group, or use -o mode=ipvlan"},
 	{"innotek", "set the adapter's promiscuous mode to Allow All, or use -o mode=ipvlan"},
 	{"Microsoft", "enable MAC address spoofing for the adapter, or use -o mode=ipvlan"},
@@ -75,15 +75,15 @@ var switches = []struct{ vendor, advice string }{
 	{"OpenStack", "allow the addresses in the port's allowed address pairs, or use -o mode=bridge or overlay"},
 }
 
-// parents finds parents on which a network cannot work.
-func parents(f Facts) (list []health.Finding) {
+// checkParents finds parents on which a network cannot work.
+func checkParents(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
 			if n.Mode != "macvlan" && n.Mode != "ipvlan" || n.Link == "" {
 				continue
 			}
 			subject := "network " + terminal.Short(n.ID)
-			name, _, _ := strings.Cut(n.Link, ".") // a VLAN is on a card
+			name, _, _ := strings.Cut(n.Link, ".") // check a VLAN's parent
 			i := slices.IndexFunc(f.Host.Links, func(l link) bool { return l.Name == name })
 			if i >= 0 && f.Host.Links[i].Up && !f.Host.Links[i].Carrier {
 				list = append(list, health.ParentUnplugged.Of(subject, "%s", name))
@@ -95,7 +95,7 @@ func parents(f Facts) (list []health.Finding) {
 				list = append(list, health.ParentWireless.Of(subject, "%s", n.Link))
 				continue
 			}
-			for _, s := range switches {
+			for _, s := range virtualSwitches {
 				if strings.HasPrefix(f.Host.Vendor, s.vendor) {
 					list = append(list, health.ParentFiltered.Of(subject, "%s, on %s", f.Host.Vendor, n.Link).Doing("%s", s.advice))
 				}
@@ -105,8 +105,8 @@ func parents(f Facts) (list []health.Finding) {
 	return list
 }
 
-// leases needs one DHCP server for each LAN.
-func leases(f Facts) (list []health.Finding) {
+// checkDHCPServers checks that exactly one DHCP server answers on each LAN.
+func checkDHCPServers(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		for link, servers := range p.Servers {
 			switch len(servers) {

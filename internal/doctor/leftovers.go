@@ -10,13 +10,13 @@ import (
 	"github.com/weftnet/weft/internal/health"
 )
 
-// mostListed limits the objects that a finding names.
-const mostListed = 8
+// maxListed limits the objects that a finding names.
+const maxListed = 8
 
-// Left returns what weft has left on a host from which it was removed, in the order in which it can
-// be removed. files are those of its files that exist.
+// Left returns what remains on a host after weft was removed, in the order in which to remove it. files lists
+// weft's files that still exist.
 func (f Facts) Left(files []string) Document {
-	d := Document{Checked: "interfaces, nftables, FORWARD, files, Docker's networks", Findings: unread(f)}
+	d := Document{Checked: "interfaces, nftables, FORWARD, files, Docker's networks", Findings: checkUnread(f)}
 	running := false // containers on weft's networks
 	if f.Engine != nil {
 		for _, n := range f.Engine.Networks {
@@ -25,7 +25,7 @@ func (f Facts) Left(files []string) Document {
 				continue
 			}
 			do := "docker network rm " + n.Name
-			if users := f.on(n.ID); len(users) > 0 {
+			if users := f.containersOn(n.ID); len(users) > 0 {
 				running = true
 				do = fmt.Sprintf("docker stop %s; %s", strings.Join(users, " "), do)
 			}
@@ -38,11 +38,11 @@ func (f Facts) Left(files []string) Document {
 		}
 	}
 	if list := f.Host.Leftovers(); len(list) > 0 {
-		detail := strings.Join(list[:min(len(list), mostListed)], "; ")
-		if more := len(list) - mostListed; more > 0 {
+		detail := strings.Join(list[:min(len(list), maxListed)], "; ")
+		if more := len(list) - maxListed; more > 0 {
 			detail += fmt.Sprintf("; and %d more", more)
 		}
-		do := strings.Join(f.uninstall(), "; ")
+		do := strings.Join(f.uninstallCommands(), "; ")
 		if running {
 			do = "stop the containers and remove the networks above, then " + do
 		}
@@ -57,8 +57,8 @@ func (f Facts) Left(files []string) Document {
 	return d
 }
 
-// on returns the names of the containers that run on a network.
-func (f Facts) on(network string) (names []string) {
+// containersOn returns the names of the containers that run on a network.
+func (f Facts) containersOn(network string) (names []string) {
 	for _, c := range f.Engine.Containers {
 		if slices.ContainsFunc(c.Endpoints, func(e engine.Endpoint) bool { return e.Network == network && e.ID != "" }) {
 			names = append(names, c.Name)
@@ -67,8 +67,8 @@ func (f Facts) on(network string) (names []string) {
 	return names
 }
 
-// uninstall returns the commands that remove the instances of which something is left.
-func (f Facts) uninstall() []string {
+// uninstallCommands returns a command for each instance that has leftovers.
+func (f Facts) uninstallCommands() []string {
 	list := []string{"weft uninstall"}
 	for _, t := range f.Host.Tables {
 		_, name, ok := strings.Cut(t, " "+datapath.TableName+"_")

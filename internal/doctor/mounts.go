@@ -17,19 +17,19 @@ type Mount struct {
 	Missing string
 }
 
-// mounts reads the plugins' settings from the engine's files, because the engine does not start if such a path is
-// missing. Before it starts plugins, it creates the socket at which it answers.
+// mounts reads the plugins' engine.source mounts from the engine's files, because the engine does not start if such
+// a path is missing. The engine creates its own socket before it starts plugins.
 func (f Facts) mounts(root string) (list []Mount) {
 	for _, dir := range f.Roots {
-		dirs, _ := filepath.Glob(filepath.Join(dir, "plugins", "*")) // a strange path matches nothing
+		dirs, _ := filepath.Glob(filepath.Join(dir, "plugins", "*")) // an invalid pattern matches nothing
 		for _, dir := range dirs {
 			p, err := engine.ReadPlugin(dir)
 			if err != nil || !p.Enabled {
-				continue // not a plugin's, or it does not start
+				continue // not a plugin, or disabled
 			}
 			for _, m := range p.Config.Mounts {
 				if m.Name == "engine" && m.Destination == "/engine.sock" {
-					list = append(list, Mount{p.Name, m.Source, f.missing(root, m.Source)})
+					list = append(list, Mount{p.Name, m.Source, f.whyMissing(root, m.Source)})
 				}
 			}
 		}
@@ -37,8 +37,8 @@ func (f Facts) mounts(root string) (list []Mount) {
 	return list
 }
 
-// missing says why a path may be missing after a boot.
-func (f Facts) missing(root, path string) string {
+// whyMissing says why a path may be missing after a boot.
+func (f Facts) whyMissing(root, path string) string {
 	real := resolve(path)
 	if path == os.DevNull || f.EngineSocket != "" && real == resolve(f.EngineSocket) {
 		return ""
@@ -70,7 +70,7 @@ func resolve(path string) string {
 
 // mountOf returns the mount point that a path is on, and the kind of its file system.
 func mountOf(mountinfo, path string) (at, kind string) {
-	b, _ := os.ReadFile(mountinfo) // without it, nothing is known to vanish
+	b, _ := os.ReadFile(mountinfo) // if unreadable, assume the root file system
 	at = "/"
 	for line := range strings.Lines(string(b)) {
 		before, after, _ := strings.Cut(line, " - ")
@@ -102,7 +102,7 @@ func mountedAtBoot(root, at string) bool {
 	})
 }
 
-func missingMounts(f Facts) (list []health.Finding) {
+func checkMounts(f Facts) (list []health.Finding) {
 	for _, m := range f.Mounts {
 		if m.Missing == "" {
 			continue

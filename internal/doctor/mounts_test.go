@@ -48,7 +48,7 @@ func TestMissingMounts(t *testing.T) {
 			{"Name":"sysctl","Source":"/none","Destination":"/sysctl/net"},{"Name":"engine","Source":%q,"Destination":"/engine.sock"}]}}}`, path))
 		f := Facts{Roots: []string{filepath.Join(root, "docker")}, Engine: &engine.Engine{}, EngineSocket: "/elsewhere.sock"}
 		f.Mounts = f.mounts(root)
-		list := missingMounts(f)
+		list := checkMounts(f)
 		if len(f.Mounts) != 1 || f.Mounts[0].Missing != want || (len(list) == 1) != (want != "") {
 			t.Errorf("%s: %+v, want %q; found %v", path, f.Mounts, want, list)
 		}
@@ -76,12 +76,12 @@ func TestOwnSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, own := range []string{"", "/elsewhere.sock"} {
-		if why := (Facts{EngineSocket: own}).missing(root, engine.Socket); why != "" {
+		if why := (Facts{EngineSocket: own}).whyMissing(root, engine.Socket); why != "" {
 			t.Errorf("the usual socket, and no answer at %q: %s", own, why)
 		}
 	}
 	f := Facts{Engine: &engine.Engine{}, EngineSocket: "/elsewhere.sock", Mounts: []Mount{{"weft:latest", engine.Socket, "it does not exist"}}}
-	if list := missingMounts(f); len(list) != 1 || !strings.Contains(list[0].Do, "set weft engine.source=/elsewhere.sock;") {
+	if list := checkMounts(f); len(list) != 1 || !strings.Contains(list[0].Do, "set weft engine.source=/elsewhere.sock;") {
 		t.Errorf("an engine with another socket: %+v", list)
 	}
 }

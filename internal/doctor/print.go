@@ -13,11 +13,11 @@ import (
 // Document is the output of `weft doctor --json`. Its form is stable: fields are added, never
 // renamed.
 type Document struct {
-	Checked  string           `json:"checked"` // what was looked at
+	Checked  string           `json:"checked"` // what was checked
 	Findings []health.Finding `json:"findings"`
 }
 
-// Bad reports whether something does not work.
+// Bad reports whether any finding is an error.
 func (d Document) Bad() bool {
 	for _, f := range d.Findings {
 		if f.Severity == health.Error {
@@ -27,8 +27,8 @@ func (d Document) Bad() bool {
 	return false
 }
 
-// follows reports whether a finding only follows from another one about the same host, so that people need not read both.
-func (d Document) follows(f health.Finding) bool {
+// isConsequence reports whether another finding about the same host is the cause of f. Print omits such findings.
+func (d Document) isConsequence(f health.Finding) bool {
 	return f.ID != "" && slices.ContainsFunc(d.Findings, func(o health.Finding) bool { return o.ID == f.ID && slices.Contains(f.From, o.Code) })
 }
 
@@ -37,7 +37,7 @@ func (d Document) Print(w io.Writer) error {
 	var b strings.Builder
 	count := map[health.Severity]int{}
 	for _, f := range d.Findings {
-		if d.follows(f) {
+		if d.isConsequence(f) {
 			continue
 		}
 		count[f.Severity]++
@@ -67,7 +67,7 @@ func (d Document) Print(w io.Writer) error {
 	return err
 }
 
-// Document returns the findings, and what was looked at.
+// Document returns the findings, and what was checked.
 func (f Facts) Document() Document {
 	parts := []string{"kernel " + f.Host.Kernel, "firewall", "routes"}
 	if f.Engine != nil {
@@ -80,13 +80,13 @@ func (f Facts) Document() Document {
 	for _, p := range f.Plugins {
 		if p.Error == "" {
 			parts = append(parts, fmt.Sprintf("weft %s with %s, %s and %s", p.Version,
-				several(len(p.Networks), "network"), several(len(p.Endpoints), "endpoint"), several(len(p.Cluster.Peers), "other host")))
+				plural(len(p.Networks), "network"), plural(len(p.Endpoints), "endpoint"), plural(len(p.Cluster.Peers), "other host")))
 		}
 	}
 	return Document{Checked: strings.Join(parts, ", "), Findings: f.Findings()}
 }
 
-func several(n int, what string) string {
+func plural(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}

@@ -14,9 +14,9 @@ import (
 // logs escape some.
 var urls = regexp.MustCompile(`://.*`)
 
-// hidden removes user and password from a URL, which belong into settings of their own. If a message
-// has cut the URL short, everything after the scheme may be a password, up to the last quote.
-func hidden(url []byte) []byte {
+// redactURL removes user and password from a URL. If a message has truncated the URL, everything from the scheme to
+// the last quote may be a password, and is removed.
+func redactURL(url []byte) []byte {
 	if i := bytes.LastIndexByte(url, '@'); i >= 0 {
 		return append([]byte("://(hidden)"), url[i:]...)
 	}
@@ -26,7 +26,7 @@ func hidden(url []byte) []byte {
 		if i := bytes.Index(url[at+len("://"):], []byte("://")); i >= 0 {
 			next = at + len("://") + i
 		}
-		if cutShort(url[at+len("://") : next]) {
+		if isTruncatedURL(url[at+len("://") : next]) {
 			out = append(out, "://(hidden)"...)
 			if quote > at {
 				out = append(out, url[quote:]...)
@@ -38,8 +38,8 @@ func hidden(url []byte) []byte {
 	return out
 }
 
-// cutShort reports whether a URL without its scheme has something else than a port after a colon.
-func cutShort(url []byte) bool {
+// isTruncatedURL reports whether a URL without its scheme has anything but a port after a colon.
+func isTruncatedURL(url []byte) bool {
 	if i := bytes.IndexAny(url, "/ "); i >= 0 {
 		url = url[:i]
 	}
@@ -52,24 +52,24 @@ func cutShort(url []byte) bool {
 	return false
 }
 
-// numbers matches everything that may be an address, names of interfaces that contain one, and the
+// addressPattern matches everything that may be an address, names of interfaces that contain one, and the
 // IDs of DHCPv6 servers, which do as well.
-var numbers = regexp.MustCompile(`\b(?:en|ib|sl|wl|ww)x[0-9a-f]{12}|DUID": ?"[^"]*|DUID [0-9a-f]+|` +
+var addressPattern = regexp.MustCompile(`\b(?:en|ib|sl|wl|ww)x[0-9a-f]{12}|DUID": ?"[^"]*|DUID [0-9a-f]+|` +
 	`\b[0-9A-Fa-f]{1,3}(?:-[0-9A-Fa-f]{1,3}){3,5}\b|(?:\b[0-9A-Fa-f]+|[0-9]+)?[:.][0-9A-Fa-f:.]*(?:[0-9A-Fa-f]|::)`)
 
-// within matches addresses that have other text around them, such as 203.0.113.5.dyn.example.com.
-var within = regexp.MustCompile(`(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}|(?:[0-9]{1,3}\.){3}[0-9]{1,3}`)
+// embeddedAddressPattern matches addresses that have other text around them, such as 203.0.113.5.dyn.example.com.
+var embeddedAddressPattern = regexp.MustCompile(`(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}|(?:[0-9]{1,3}\.){3}[0-9]{1,3}`)
 
 // Mask replaces MAC addresses, public addresses and addresses that contain a MAC address. Each has the
 // same replacement in all files, so that they still fit together.
 func Mask(files []File) {
 	m := masks{}
 	for i, f := range files {
-		files[i].Text = numbers.ReplaceAllFunc(f.Text, func(b []byte) []byte {
+		files[i].Text = addressPattern.ReplaceAllFunc(f.Text, func(b []byte) []byte {
 			if s, ok := m.masked(string(b)); ok {
 				return []byte(s)
 			}
-			return within.ReplaceAllFunc(b, func(b []byte) []byte {
+			return embeddedAddressPattern.ReplaceAllFunc(b, func(b []byte) []byte {
 				s, _ := m.masked(string(b))
 				return []byte(s)
 			})
@@ -77,7 +77,7 @@ func Mask(files []File) {
 	}
 }
 
-// masks has the replacements.
+// masks maps each original value to its replacement.
 type masks map[string]string
 
 func (m masks) of(kind, what string) string {
@@ -87,7 +87,8 @@ func (m masks) of(kind, what string) string {
 	return m[what]
 }
 
-// masked returns s as it may be published. It reports false if s is neither an address nor a name.
+// masked returns s with identifying data replaced. It reports false if s is neither an address nor a name that
+// contains one.
 func (m masks) masked(s string) (string, bool) {
 	if name, id, ok := strings.Cut(s, "DUID"); ok && name == "" {
 		i := strings.LastIndexAny(id, `" `) + 1
@@ -109,22 +110,22 @@ func (m masks) masked(s string) (string, bool) {
 		a, err = netip.ParseAddr(strings.ReplaceAll(s, "-", ".")) // as in names of hosts
 	}
 	if err == nil {
-		if telling(a) {
+		if isIdentifyingAddr(a) {
 			s = m.of("address", a.String())
 		}
 		return before + s + port, true
 	}
 	priority, mac := bridgeID(s)
 	hw, err := net.ParseMAC(mac)
-	if err == nil && identifies(hw) {
+	if err == nil && isIdentifyingMAC(hw) {
 		return before + priority + m.of("mac", hw.String()), true
 	}
 	return before + s, err == nil
 }
 
-// identifies reports whether a MAC address belongs to one interface, or to a group that is named after
-// one: that of IPv6 neighbor discovery.
-func identifies(hw net.HardwareAddr) bool {
+// isIdentifyingMAC reports whether a MAC address identifies an interface: it is unicast, or a solicited-node
+// multicast address.
+func isIdentifyingMAC(hw net.HardwareAddr) bool {
 	group := hw[0]&1 != 0 && !bytes.HasPrefix(hw, []byte{0x33, 0x33, 0xff})
 	return !group && !bytes.Equal(hw, make([]byte, len(hw)))
 }
@@ -145,15 +146,15 @@ func bridgeID(s string) (priority, mac string) {
 	return before + ".", strings.Join(groups, ":")
 }
 
-// shared is the range of providers' address translation (RFC 6598).
-var shared = netip.MustParsePrefix("100.64.0.0/10")
+// cgnatRange is the range of carrier-grade NAT (RFC 6598).
+var cgnatRange = netip.MustParsePrefix("100.64.0.0/10")
 
-// telling reports whether an address says where its host is, or which: it is public, or made from a
-// MAC address.
-func telling(a netip.Addr) bool {
+// isIdentifyingAddr reports whether an address reveals a host's location or identity: it is public, or derived from
+// a MAC address.
+func isIdentifyingAddr(a netip.Addr) bool {
 	b := a.As16()
 	if a.Is6() && (binary.BigEndian.Uint16(b[11:]) == 0xfffe || a.IsLinkLocalMulticast() && binary.BigEndian.Uint16(b[11:]) == 0x01ff) {
 		return true
 	}
-	return a.IsGlobalUnicast() && !a.IsPrivate() && !shared.Contains(a)
+	return a.IsGlobalUnicast() && !a.IsPrivate() && !cgnatRange.Contains(a)
 }

@@ -15,7 +15,7 @@ func (f *Facts) ReadServices(ctx context.Context, socket string) (err error) {
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
 			if n.VNI == 0 {
-				continue // no swarm's
+				continue // not a swarm network
 			}
 			list, serr := engine.Services(ctx, socket, n.ID)
 			f.Services[n.ID], err = list, errors.Join(err, serr)
@@ -24,8 +24,8 @@ func (f *Facts) ReadServices(ctx context.Context, socket string) (err error) {
 	return err
 }
 
-// services finds those whose name leads to an address that the plugin does not serve.
-func services(f Facts) (list []health.Finding) {
+// checkServices finds services whose virtual address the plugin does not serve.
+func checkServices(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
 			for _, s := range f.Services[n.ID] {

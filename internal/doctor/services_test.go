@@ -16,7 +16,7 @@ func TestServices(t *testing.T) {
 	p := Plugin{Host: overview.Empty()}
 	p.Networks = []status.Network{{ID: "green", VNI: 7, Services: []netip.Addr{a}}}
 	f := Facts{Plugins: []Plugin{p}, Services: map[string][]engine.Service{"green": {{Name: "served", Addr: a, Tasks: []engine.Task{{Addr: c}}}, {Name: "empty", Addr: c}, {Name: "dnsrr", Tasks: []engine.Task{{Addr: c}}}, {Name: "web", Addr: b, Tasks: []engine.Task{{Addr: c}}}}}}
-	got := services(f)
+	got := checkServices(f)
 	if len(got) != 1 || got[0].Code != health.ServiceUnserved || got[0].Subject != "service web" {
 		t.Errorf("%+v, want one about service web", got)
 	}

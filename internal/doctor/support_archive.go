@@ -30,7 +30,7 @@ var commands = []struct{ file, command string }{
 	{"iptables.txt", "iptables -S FORWARD"},
 }
 
-// Shown returns the output of commands about the host's network, and of weft's nftables.
+// Shown runs the commands that show the host's network and weft's nftables, and returns their output.
 func (f Facts) Shown(ctx context.Context) (list []File) {
 	all := commands
 	for _, t := range f.Host.Tables {
@@ -55,7 +55,7 @@ func Pack(w io.Writer, dir string, at time.Time, files []File) error {
 	z := gzip.NewWriter(w)
 	t := tar.NewWriter(z)
 	for _, f := range files {
-		f.Text = urls.ReplaceAllFunc(f.Text, hidden)
+		f.Text = urls.ReplaceAllFunc(f.Text, redactURL)
 		if err := t.WriteHeader(&tar.Header{Name: dir + "/" + f.Name, Mode: 0o600, Size: int64(len(f.Text)), ModTime: at}); err != nil {
 			return fmt.Errorf("pack %s: %w", f.Name, err)
 		}

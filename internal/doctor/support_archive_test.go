@@ -49,7 +49,7 @@ func TestHidden(t *testing.T) {
 		`"STORE": "etcd://root:1 \\hunter@10.0.0.1:2379",`:    `"STORE": "etcd://(hidden)@10.0.0.1:2379",`,
 		`"error": "STORE=\"etcd://root:1\u0026hun\": wrong",`: `"error": "STORE=\"etcd://(hidden)",`,
 	} {
-		if got := string(urls.ReplaceAllFunc([]byte(url), hidden)); got != want {
+		if got := string(urls.ReplaceAllFunc([]byte(url), redactURL)); got != want {
 			t.Errorf("%s: %s, want %s", url, got, want)
 		}
 	}
@@ -58,7 +58,7 @@ func TestHidden(t *testing.T) {
 // TestLongURLs: a name with many URLs in one line, which anybody may give a network, takes no time.
 func TestLongURLs(t *testing.T) {
 	line, begin := []byte(strings.Repeat("://a ", 20_000)), time.Now()
-	if got := urls.ReplaceAllFunc(line, hidden); !bytes.Equal(got, line) {
+	if got := urls.ReplaceAllFunc(line, redactURL); !bytes.Equal(got, line) {
 		t.Errorf("%d bytes have become %d", len(line), len(got))
 	}
 	if took := time.Since(begin); took > 2*time.Second {

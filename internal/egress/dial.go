@@ -12,17 +12,18 @@ import (
 	"github.com/weftnet/weft/internal/allowlist"
 )
 
-// connect connects to an allowed name, at the address that the client chose if it is one of the name's. See lookup for ctx.
-func (n *network) connect(ctx context.Context, from netip.Addr, name string, port uint16, wish netip.Addr) (*net.TCPConn, error) {
+// connect connects to an allowed name, preferring the original destination if it is an address of that name. See
+// lookup for ctx.
+func (n *network) connect(ctx context.Context, from netip.Addr, name string, port uint16, origDst netip.Addr) (*net.TCPConn, error) {
 	a, err := n.lookup(ctx, name, from)
 	if err != nil {
 		return nil, err
 	}
 	known := func(x netip.Addr) bool { return !a.known[x].IsZero() }
 	list := slices.DeleteFunc(slices.Clone(a.list), func(x netip.Addr) bool { return !known(x) })
-	slices.SortStableFunc(list, func(a, b netip.Addr) int { return rank(a, wish) - rank(b, wish) })
-	if known(wish) && !slices.Contains(list, wish) {
-		list = slices.Insert(list, 0, wish)
+	slices.SortStableFunc(list, func(a, b netip.Addr) int { return rank(a, origDst) - rank(b, origDst) })
+	if known(origDst) && !slices.Contains(list, origDst) {
+		list = slices.Insert(list, 0, origDst)
 	}
 	if len(list) == 0 {
 		n.refuse(from, fmt.Sprintf("%s:%d", name, port), "leads to no address that is allowed there")
@@ -31,23 +32,23 @@ func (n *network) connect(ctx context.Context, from netip.Addr, name string, por
 	return n.dial(ctx, port, list...)
 }
 
-// rank sorts the address that the client chose first, then those of its family.
-func rank(a, wish netip.Addr) int {
+// rank orders the original destination first, then the other addresses of its family.
+func rank(a, origDst netip.Addr) int {
 	switch {
-	case a == wish:
+	case a == origDst:
 		return 0
-	case a.Is4() == wish.Is4():
+	case a.Is4() == origDst.Is4():
 		return 1
 	}
 	return 2
 }
 
-// dial connects to the first address that answers (RFC 8305): both families by turns, and each without waiting for those
-// before it. Those that another one overtook lately come last.
+// dial connects to the first address that answers (Happy Eyeballs, RFC 8305). It alternates between the families,
+// and starts each attempt without waiting for earlier ones to fail. Recently slow addresses come last.
 func (n *network) dial(ctx context.Context, port uint16, list ...netip.Addr) (*net.TCPConn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	list = n.inTurn(list)
+	list = n.dialOrder(list)
 	type result struct {
 		net.Conn
 		at  int
@@ -74,10 +75,10 @@ func (n *network) dial(ctx context.Context, port uint16, list ...netip.Addr) (*n
 				}
 			}(begun)
 			begun++
-			next.Reset(dialNext)
+			next.Reset(dialStagger)
 		case r := <-results:
 			if r.err == nil {
-				n.overtake(list[r.at], list[:r.at])
+				n.markSlow(list[r.at], list[:r.at])
 				return r.Conn.(*net.TCPConn), nil
 			}
 			errs = append(errs, r.err)
@@ -89,8 +90,8 @@ func (n *network) dial(ctx context.Context, port uint16, list ...netip.Addr) (*n
 	return nil, errors.Join(errs...)
 }
 
-// inTurn returns the addresses with the families by turns, and those that were slow lately behind the others.
-func (n *network) inTurn(list []netip.Addr) []netip.Addr {
+// dialOrder returns the addresses with alternating families, and the recently slow ones last.
+func (n *network) dialOrder(list []netip.Addr) []netip.Addr {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	turn, seen := map[netip.Addr]int{}, map[bool]int{}
@@ -107,21 +108,21 @@ func (n *network) inTurn(list []netip.Addr) []netip.Addr {
 	return slices.SortedStableFunc(slices.Values(list), func(a, b netip.Addr) int { return turn[a] - turn[b] })
 }
 
-// overtake notes that an address answered before others that were asked earlier.
-func (n *network) overtake(first netip.Addr, others []netip.Addr) {
+// markSlow records that first answered before the others, although they were dialed earlier.
+func (n *network) markSlow(first netip.Addr, others []netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.slow, first)
-	if len(n.slow) >= mostNames {
-		clear(n.slow) // they are found out again
+	if len(n.slow) >= maxNames {
+		clear(n.slow) // later dials refill it
 	}
 	for _, a := range others {
-		n.slow[a] = time.Now().Add(stays)
+		n.slow[a] = time.Now().Add(addrGrace)
 	}
 }
 
-// routed reports whether the host has a route to an address. It sends nothing.
-func routed(ctx context.Context, a netip.Addr) bool {
+// hasRoute reports whether the host has a route to an address. It sends nothing.
+func hasRoute(ctx context.Context, a netip.Addr) bool {
 	c, err := new(net.Dialer).DialContext(ctx, "udp", netip.AddrPortFrom(a, allowlist.HTTPS).String())
 	if err == nil {
 		_ = c.Close()

@@ -19,58 +19,58 @@ import (
 )
 
 const (
-	// lookups is how many names are looked up at once for a container, and mostNames how many a network remembers.
-	lookups, mostNames = 50, 4096
-	// shortest is the least time for which an answer is used.
-	shortest = 5 * time.Second
-	// stays is for how long after that an address is the name's: clients connect later than they ask, and again.
-	stays = 10 * time.Minute
+	// maxLookups limits a container's concurrent lookups, and maxNames a network's cache.
+	maxLookups, maxNames = 50, 4096
+	// minTTL is the minimum time for which an answer is cached.
+	minTTL = 5 * time.Second
+	// addrGrace is how long an address stays allowed after its TTL: clients connect late, and reconnect.
+	addrGrace = 10 * time.Minute
 )
 
-// network is one that has egress_allow.
+// network is the state of one network with egress_allow.
 type network struct {
 	Config
-	rec     record.Network
-	bridge  string
-	allowed allowlist.List
-	log     logrus.FieldLogger
-	asking  singleflight.Group
-	refused refusals
-	files   int // of connections; see Config.Enter
+	rec      record.Network
+	bridge   string
+	allowed  allowlist.List
+	log      logrus.FieldLogger
+	inflight singleflight.Group
+	refused  refusals
+	files    int // file descriptors of its connections; see Config.Enter
 
-	mu    sync.Mutex
-	names map[string]answer
-	slow  map[netip.Addr]time.Time // addresses that another one of the name overtook, and until when they are tried last
-	waits map[netip.Addr]int       // names that are looked up, by container
+	mu      sync.Mutex
+	names   map[string]answer
+	slow    map[netip.Addr]time.Time // until when each slow address is dialed last
+	pending map[netip.Addr]int       // lookups in progress, by container
 }
 
 // answer has the addresses of a name.
 type answer struct {
 	list  []netip.Addr
-	until time.Time                // list is used
-	known map[netip.Addr]time.Time // until when each is the name's, also those that are no longer in list, but none that is only listed with a port
+	until time.Time                // when list expires
+	known map[netip.Addr]time.Time // expiry of current and past addresses, except port-limited ones
 }
 
 func newNetwork(c Config, rec record.Network, bridge string) *network {
 	return &network{
 		Config: c, rec: rec, bridge: bridge, allowed: rec.Options.EgressAllow, log: c.Log.WithField("network", rec.ID),
-		names: map[string]answer{}, slow: map[netip.Addr]time.Time{}, waits: map[netip.Addr]int{},
+		names: map[string]answer{}, slow: map[netip.Addr]time.Time{}, pending: map[netip.Addr]int{},
 	}
 }
 
-// find answers a DNS question. Names that are not allowed have no address, and none has IPv6 ones to which the host has no
-// route. If nobody knows, the container may ask again.
+// find answers a DNS query. A name that is not allowed gets no address, and IPv6 addresses without a route on the
+// host are omitted. It reports false if the lookup failed, so that the container may retry.
 func (n *network) find(ctx context.Context, name string, from netip.Addr) ([]netip.Addr, bool) {
 	if !n.allowed.Knows(name) {
 		n.refuse(from, name, "name not allowed")
 		return nil, true
 	}
 	a, err := n.lookup(ctx, name, from)
-	return slices.DeleteFunc(slices.Clone(a.list), func(a netip.Addr) bool { return a.Is6() && !routed(ctx, a) }), err == nil
+	return slices.DeleteFunc(slices.Clone(a.list), func(a netip.Addr) bool { return a.Is6() && !hasRoute(ctx, a) }), err == nil
 }
 
-// lookup returns the addresses of an allowed name that containers may reach, perhaps at some ports only. Others may wait for
-// the same name, so ctx is that of the network's service.
+// lookup returns the addresses of an allowed name that containers may reach, some only on certain ports. Concurrent
+// callers share one lookup, so ctx must be the network's context and not a connection's.
 func (n *network) lookup(ctx context.Context, name string, from netip.Addr) (answer, error) {
 	n.mu.Lock()
 	a := n.names[name]
@@ -78,16 +78,16 @@ func (n *network) lookup(ctx context.Context, name string, from netip.Addr) (ans
 	if time.Now().Before(a.until) {
 		return a, nil
 	}
-	got, err, _ := n.asking.Do(name, func() (any, error) {
-		if !n.begin(from) {
+	got, err, _ := n.inflight.Do(name, func() (any, error) {
+		if !n.beginLookup(from) {
 			return nil, errors.New("too many names at once")
 		}
-		defer n.end(from)
+		defer n.endLookup(from)
 		list, ttl, err := resolver.Lookup(ctx, name)
 		if err != nil {
 			return nil, err
 		}
-		var all, some []netip.Addr // allowed at all ports of the name, and at some
+		var all, some []netip.Addr // allowed on all of the name's ports, or only on listed ones
 		for _, a := range list {
 			switch {
 			case n.reachable(ctx, a):
@@ -100,7 +100,7 @@ func (n *network) lookup(ctx context.Context, name string, from netip.Addr) (ans
 				n.refuse(from, name, fmt.Sprintf("leads to %s, which is not on the internet; to allow that, add the address", a))
 			}
 		}
-		return n.remember(name, all, some, max(ttl, shortest)), nil
+		return n.remember(name, all, some, max(ttl, minTTL)), nil
 	})
 	if err != nil {
 		n.log.WithError(err).Debug("egress_allow: name not found")
@@ -109,27 +109,27 @@ func (n *network) lookup(ctx context.Context, name string, from netip.Addr) (ans
 	return got.(answer), nil
 }
 
-// begin reports whether another name may be looked up for a container. Then end has to follow.
-func (n *network) begin(from netip.Addr) bool {
+// beginLookup reports whether a container may start another lookup. If so, the caller must call endLookup.
+func (n *network) beginLookup(from netip.Addr) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.waits[from] >= lookups {
+	if n.pending[from] >= maxLookups {
 		return false
 	}
-	n.waits[from]++
+	n.pending[from]++
 	return true
 }
 
-func (n *network) end(from netip.Addr) {
+func (n *network) endLookup(from netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.waits[from]--; n.waits[from] == 0 {
-		delete(n.waits, from)
+	if n.pending[from]--; n.pending[from] == 0 {
+		delete(n.pending, from)
 	}
 }
 
-// reachable reports whether an allowed name may lead to an address. Who owns the name also chooses its address, and must not
-// choose one of the LAN, unless its subnet is listed, or of this host, unless that address is listed alone.
+// reachable reports whether an allowed name may resolve to an address. The name's owner chooses its addresses, so a
+// private or local one must be in a listed subnet, and one of this host must be listed by itself.
 func (n *network) reachable(ctx context.Context, a netip.Addr) bool {
 	if a.Is4In6() {
 		return false
@@ -148,7 +148,8 @@ func (n *network) reachable(ctx context.Context, a netip.Addr) bool {
 	return !policy.Private(a) && !near || n.listed(a, 0)
 }
 
-// listed reports whether an address is listed with a port, or with none (0). One of NAT64 may be listed in either form.
+// listed reports whether an address is listed with that port; 0 means without a port. A NAT64 address may be listed
+// in its IPv4 or IPv6 form.
 func (n *network) listed(a netip.Addr, port uint16) bool {
 	return n.allowed.Addr(a, port) || n.allowed.Addr(policy.Behind(a), port)
 }
@@ -157,12 +158,12 @@ func (n *network) remember(name string, all, some []netip.Addr, ttl time.Duratio
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now := time.Now()
-	if _, ok := n.names[name]; !ok && len(n.names) >= mostNames {
-		for other, a := range n.names { // any: it is looked up again
+	if _, ok := n.names[name]; !ok && len(n.names) >= maxNames {
+		for other, a := range n.names { // evict at random; a miss only costs a lookup
 			if delete(n.names, other); now.After(a.until) {
 				break
 			}
-			if len(n.names) < mostNames*3/4 {
+			if len(n.names) < maxNames*3/4 {
 				break
 			}
 		}
@@ -174,14 +175,15 @@ func (n *network) remember(name string, all, some []netip.Addr, ttl time.Duratio
 		}
 	}
 	for _, addr := range all {
-		a.known[addr] = a.until.Add(stays)
+		a.known[addr] = a.until.Add(addrGrace)
 	}
 	n.names[name] = a
 	return a
 }
 
-// named returns a name that has an address, and whether one is allowed at the port. If several are, it returns none.
-func (n *network) named(to netip.AddrPort) (name string, ok bool) {
+// nameOf returns a cached name of the address, and whether that name is allowed on the port. If several are
+// allowed, it returns "" and true.
+func (n *network) nameOf(to netip.AddrPort) (name string, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for other, a := range n.names {

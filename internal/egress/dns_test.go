@@ -56,13 +56,13 @@ func TestReachable(t *testing.T) {
 func TestBegin(t *testing.T) {
 	n := of(t, "a.example")
 	a, b := netip.MustParseAddr("10.5.0.2"), netip.MustParseAddr("10.5.0.3")
-	for range lookups {
-		n.begin(a)
+	for range maxLookups {
+		n.beginLookup(a)
 	}
-	if n.begin(a) || !n.begin(b) {
+	if n.beginLookup(a) || !n.beginLookup(b) {
 		t.Error("the limit is not one for each container")
 	}
-	if n.end(a); !n.begin(a) {
+	if n.endLookup(a); !n.beginLookup(a) {
 		t.Error("a name that was answered counts")
 	}
 }
@@ -88,12 +88,12 @@ func TestIdle(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, end := context.WithCancel(t.Context())
-	in, ok := n.enter(ctx, c.(*net.TCPConn))
+	in, ok := n.admit(ctx, c.(*net.TCPConn))
 	if !ok {
 		t.Fatal("not let in")
 	}
 	end()
-	if _, _, err := hello(t.Context(), in); !errors.Is(err, net.ErrClosed) {
+	if _, _, err := readClientHello(t.Context(), in); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("%v", err)
 	}
 	if _, _ = in.Close(), in.Close(); left != 1 {

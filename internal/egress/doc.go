@@ -1,13 +1,13 @@
-// Package egress answers containers that reach only the names in egress_allow.
+// Package egress enforces the names in egress_allow with a DNS server and a transparent TCP proxy.
 //
-// The firewall leads their DNS questions and TCP connections here, whatever their destination. It owns the decision, by
-// name, and what it needs for that: the addresses that names had lately, the connections that it passes on, and what it
-// refused. Which packets come here, and which pass without it, the firewall's rules say (internal/kernel/nft/ruleset/confined.go).
+// The firewall redirects the containers' DNS queries and TCP connections here, whatever their destination. The
+// package decides by name, and keeps what it needs for that: recent DNS answers, the proxied connections, and the
+// refusals. The rules that redirect packets or let them bypass the proxy are in internal/kernel/nft/ruleset.
 //
-// A name decides at the ports 80 and 443, where clients say it again: in the Host header, and in the TLS server name. At
-// any other port, an address decides that the resolver gave for the name.
+// On ports 80 and 443, the name in the Host header or the TLS server name decides. On any other port, the
+// destination must be an address that the DNS server returned for an allowed name.
 //
-// Locking: [Gate].mu guards the networks, and network.mu what a network knows. Neither is held during I/O.
+// Locking: [Gate].mu guards the set of networks, and network.mu a network's caches. Neither is held during I/O.
 //
 // Entry points: [New], [Gate.Open], [Gate.Run], [Gate.Refused].
 package egress

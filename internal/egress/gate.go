@@ -21,12 +21,12 @@ import (
 type Config struct {
 	// Local reports whether an address is in a subnet of this host, and whether it is one of the host itself.
 	Local func(ctx context.Context, a netip.Addr) (near, own bool, err error)
-	// Enter lets in a connection of a container, as one to a published port: see [ports.Sockets.Enter].
+	// Enter admits a container's connection under the same limits as a published port: see [ports.Sockets.Enter].
 	Enter func(from netip.Addr, ofNetwork *int, end func()) (leave func(), ok bool)
 	Log   logrus.FieldLogger
 }
 
-// Gate answers the containers of all such networks.
+// Gate serves DNS and the proxy for all networks with egress_allow.
 type Gate struct {
 	Config
 	changed chan struct{} // capacity 1
@@ -40,8 +40,8 @@ func New(c Config) *Gate {
 	return &Gate{Config: c, changed: make(chan struct{}, 1), networks: map[string]*network{}}
 }
 
-// Askable returns an error if the host's DNS server has a loopback address. Engines before 26 ask such a server for
-// containers from the host, where no rule for their network holds.
+// Askable returns an error if the host's DNS server has a loopback address. Engines before 26 query such a server
+// from the host's namespace, which bypasses the rules for the container's network.
 func (g *Gate) Askable() error {
 	if a := resolver.Loopback(); a != "" {
 		return fmt.Errorf("option egress_allow: /etc/resolv.conf names %s, which this version of Docker asks for containers past weft; name another address of the DNS server there, or use Docker 28 or later", a)
@@ -49,7 +49,7 @@ func (g *Gate) Askable() error {
 	return nil
 }
 
-// Open has Run answer the containers of a network on its bridge.
+// Open makes Run serve a network on its bridge.
 func (g *Gate) Open(rec record.Network, bridge string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -59,7 +59,7 @@ func (g *Gate) Open(rec record.Network, bridge string) {
 	}
 }
 
-// Close ends that, and all connections.
+// Close stops serving a network, and closes its connections.
 func (g *Gate) Close(id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -104,27 +104,27 @@ func (g *Gate) Run(ctx context.Context) error {
 	}
 }
 
-// again is until what could not listen tries again: the bridge may not have its address yet.
-const again = 500 * time.Millisecond
+// retryInterval is the pause after a failure to listen or accept: the bridge may not have its address yet.
+const retryInterval = 500 * time.Millisecond
 
-// serve answers at all of the host's addresses on the network.
+// serve runs the DNS server and the proxy on each of the network's gateway addresses.
 func (n *network) serve(ctx context.Context) {
-	web := n.newWeb(ctx)
+	web := n.newHTTPProxy(ctx)
 	var all sync.WaitGroup
 	all.Go(web.run)
 	for _, s := range n.rec.Subnets {
 		at := s.Gateway.Addr()
-		names := resolver.Config{At: netip.AddrPortFrom(at, datapath.NamesPort), Link: n.bridge, Asks: n.has, Find: func(name string, from netip.Addr) ([]netip.Addr, bool) { return n.find(ctx, name, from) }, Name: noName}
-		all.Go(func() { n.keep(ctx, "DNS", func() error { return resolver.Run(ctx, names) }) })
+		names := resolver.Config{At: netip.AddrPortFrom(at, datapath.NamesPort), Link: n.bridge, Asks: n.isContainerAddr, Find: func(name string, from netip.Addr) ([]netip.Addr, bool) { return n.find(ctx, name, from) }, Name: noName}
+		all.Go(func() { n.keepRunning(ctx, "DNS", func() error { return resolver.Run(ctx, names) }) })
 		all.Go(func() {
-			n.keep(ctx, "connections", func() error { return n.listen(ctx, netip.AddrPortFrom(at, datapath.ForwarderPort), web) })
+			n.keepRunning(ctx, "connections", func() error { return n.listen(ctx, netip.AddrPortFrom(at, datapath.ForwarderPort), web) })
 		})
 	}
 	all.Wait()
 }
 
-// keep calls run until ctx ends.
-func (n *network) keep(ctx context.Context, what string, run func() error) {
+// keepRunning restarts run until ctx ends, and logs each new error.
+func (n *network) keepRunning(ctx context.Context, what string, run func() error) {
 	for last := ""; ctx.Err() == nil; {
 		if err := run(); err != nil && err.Error() != last && ctx.Err() == nil {
 			last = err.Error()
@@ -132,23 +132,23 @@ func (n *network) keep(ctx context.Context, what string, run func() error) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(again):
+		case <-time.After(retryInterval):
 		}
 	}
 }
 
-// has reports whether an address can be that of a container. Others reach this host's ports by other ways than the rules
-// for the network.
-func (n *network) has(a netip.Addr) bool {
+// isContainerAddr reports whether an address can belong to a container of this network. Other clients can reach the
+// listeners too, without passing this network's firewall rules.
+func (n *network) isContainerAddr(a netip.Addr) bool {
 	s, ok := n.rec.Subnet(a)
 	return ok && s.Gateway.Addr() != a
 }
 
-// noName answers the questions for the names of addresses.
+// noName answers every reverse lookup with "no such name".
 func noName(netip.Addr, netip.Addr) (string, bool) { return "", true }
 
 // listen accepts connections until ctx ends.
-func (n *network) listen(ctx context.Context, at netip.AddrPort, web *web) error {
+func (n *network) listen(ctx context.Context, at netip.AddrPort, web *httpProxy) error {
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", at.String())
 	if err != nil {
 		return err
@@ -164,12 +164,12 @@ func (n *network) listen(ctx context.Context, at netip.AddrPort, web *web) error
 		if err != nil { // no file descriptor is free
 			select {
 			case <-ctx.Done():
-			case <-time.After(again):
+			case <-time.After(retryInterval):
 			}
 			continue
 		}
-		if c, ok := n.enter(ctx, c.(*net.TCPConn)); ok {
-			all.Go(func() { n.take(ctx, c, web) })
+		if c, ok := n.admit(ctx, c.(*net.TCPConn)); ok {
+			all.Go(func() { n.proxy(ctx, c, web) })
 		}
 	}
 }

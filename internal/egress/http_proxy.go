@@ -16,33 +16,35 @@ import (
 	"github.com/weftnet/weft/internal/allowlist"
 )
 
-// web passes HTTP requests on. Each decides for itself: several on one connection may be for several hosts. They are read
-// and written anew, so that both sides agree where one ends.
-type web struct {
+// httpProxy proxies HTTP. It checks every request, because one connection may carry requests for several hosts.
+// Requests are parsed and written again, so that proxy and server agree where each one ends.
+type httpProxy struct {
 	n     *network
 	ctx   context.Context //nolint:containedctx // of the network's service; net.Listener has none
 	conns chan net.Conn
 }
 
-func (n *network) newWeb(ctx context.Context) *web { return &web{n, ctx, make(chan net.Conn)} }
-
-// asked is a connection, with the address that the client chose.
-type asked struct {
-	*client
-	wish netip.Addr
+func (n *network) newHTTPProxy(ctx context.Context) *httpProxy {
+	return &httpProxy{n, ctx, make(chan net.Conn)}
 }
 
-// take serves a connection until it ends.
-func (w *web) take(c *client, wish netip.Addr) {
+// redirectedConn is a connection with its original destination.
+type redirectedConn struct {
+	*client
+	origDst netip.Addr
+}
+
+// handle hands a connection to the HTTP server.
+func (w *httpProxy) handle(c *client, origDst netip.Addr) {
 	select {
-	case w.conns <- asked{c, wish}:
+	case w.conns <- redirectedConn{c, origDst}:
 	case <-w.ctx.Done():
 		_ = c.Close()
 	}
 }
 
 // Accept implements [net.Listener].
-func (w *web) Accept() (net.Conn, error) {
+func (w *httpProxy) Accept() (net.Conn, error) {
 	select {
 	case c := <-w.conns:
 		return c, nil
@@ -52,15 +54,15 @@ func (w *web) Accept() (net.Conn, error) {
 }
 
 // Close implements [net.Listener].
-func (w *web) Close() error { return nil }
+func (w *httpProxy) Close() error { return nil }
 
 // Addr implements [net.Listener].
-func (w *web) Addr() net.Addr { return &net.TCPAddr{} }
+func (w *httpProxy) Addr() net.Addr { return &net.TCPAddr{} }
 
 type connKey struct{}
 
 // run serves until the context of the service ends.
-func (w *web) run() {
+func (w *httpProxy) run() {
 	quiet := log.New(io.Discard, "", 0) //nolint:forbidigo // containers cause these lines; refusals have their own
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
@@ -72,16 +74,16 @@ func (w *web) run() {
 		},
 		Transport: &http.Transport{
 			DialContext: func(ctx context.Context, _, to string) (net.Conn, error) {
-				c, name := ctx.Value(connKey{}).(asked), strings.TrimSuffix(to, ":80")
-				return w.n.connect(w.ctx, c.from, name, allowlist.HTTP, c.wish) //nolint:contextcheck // see lookup
+				c, name := ctx.Value(connKey{}).(redirectedConn), strings.TrimSuffix(to, ":80")
+				return w.n.connect(w.ctx, c.from, name, allowlist.HTTP, c.origDst) //nolint:contextcheck // see lookup
 			},
 			DisableCompression: true,
-			DisableKeepAlives:  true, // no container gets a connection on which another one has logged in
+			DisableKeepAlives:  true, // never share an authenticated connection between containers
 		},
 		FlushInterval: -1,
 		ErrorLog:      quiet,
 		ErrorHandler: func(out http.ResponseWriter, r *http.Request, err error) {
-			if errors.Is(err, context.Canceled) { // it may be gone: one cannot tell
+			if errors.Is(err, context.Canceled) { // a half-close looks the same as a close
 				err = errors.New("the client closed its side of the connection before the answer")
 			}
 			http.Error(out, fmt.Sprintf("weft: %s: %v", r.URL.Host, err), http.StatusBadGateway)
@@ -89,7 +91,7 @@ func (w *web) run() {
 	}
 	s := &http.Server{
 		Handler: http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
-			c, name := r.Context().Value(connKey{}).(asked), hostOf(r)
+			c, name := r.Context().Value(connKey{}).(redirectedConn), hostOf(r)
 			if r.URL.Opaque != "" { // would be sent as it is, and may have another host
 				http.Error(out, "weft: malformed URI", http.StatusBadRequest)
 				return
@@ -103,7 +105,7 @@ func (w *web) run() {
 		}),
 		BaseContext:       func(net.Listener) context.Context { return w.ctx }, // ends WebSockets
 		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
-		ReadHeaderTimeout: helloTime, IdleTimeout: time.Minute, MaxHeaderBytes: helloSize,
+		ReadHeaderTimeout: helloTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: maxHelloSize,
 		DisableGeneralOptionsHandler: true, ErrorLog: quiet,
 	}
 	defer context.AfterFunc(w.ctx, func() { _ = s.Close() })()

@@ -11,10 +11,10 @@ import (
 	"unicode/utf8"
 )
 
-// mostRefused is how many different refusals a network remembers, and mostLines how many lines a minute it logs.
-const mostRefused, mostLines = 200, 10
+// maxRefusals limits the distinct refusals that a network keeps, and maxLogLines the lines that it logs per minute.
+const maxRefusals, maxLogLines = 200, 10
 
-// Refusal is what a container did not get.
+// Refusal is a lookup or connection that was denied to a container.
 type Refusal struct {
 	Network   string     `json:"network"`   // ID
 	Container netip.Addr `json:"container"` // its address
@@ -24,16 +24,16 @@ type Refusal struct {
 	Last      time.Time  `json:"last"`
 }
 
-// refusals remembers the last ones.
+// refusals holds a network's recent refusals.
 type refusals struct {
 	mu     sync.Mutex
 	list   []Refusal
 	total  uint64
 	minute time.Time
-	lines  int // logged in it
+	lines  int // logged since minute
 }
 
-// refuse notes that a container did not get something.
+// refuse records and logs a refusal.
 func (n *network) refuse(from netip.Addr, to, reason string) {
 	to = strings.Map(func(r rune) rune { // a line break would forge a line of the list
 		if unicode.IsPrint(r) && r != utf8.RuneError {
@@ -46,7 +46,7 @@ func (n *network) refuse(from netip.Addr, to, reason string) {
 	}
 }
 
-// add reports whether to log it too.
+// add records a refusal, and reports whether to log it.
 func (r *refusals) add(x Refusal) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -56,7 +56,7 @@ func (r *refusals) add(x Refusal) bool {
 		r.list[i].Last = x.Last
 		return false
 	}
-	if len(r.list) >= mostRefused {
+	if len(r.list) >= maxRefusals {
 		oldest := slices.MinFunc(r.list, func(a, b Refusal) int { return a.Last.Compare(b.Last) })
 		r.list = slices.DeleteFunc(r.list, func(y Refusal) bool { return y == oldest })
 	}
@@ -65,11 +65,10 @@ func (r *refusals) add(x Refusal) bool {
 		r.minute, r.lines = x.Last, 0
 	}
 	r.lines++
-	return r.lines <= mostLines
+	return r.lines <= maxLogLines
 }
 
-// Refused returns what containers did not get lately, the last first, and how often each network's were refused something
-// since the plugin started.
+// Refused returns the recent refusals, newest first, and each network's total since the plugin started.
 func (g *Gate) Refused() ([]Refusal, map[string]uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

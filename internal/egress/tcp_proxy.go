@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// helloTime is for a client to say whom it wants, and helloSize how many bytes that may take.
-	helloTime, helloSize = 10 * time.Second, 64 << 10
-	// dialTime is for all addresses of a name together. The next one is tried after dialNext at the latest.
-	dialTime, dialNext = 10 * time.Second, 250 * time.Millisecond
+	// helloTimeout and maxHelloSize limit a client's TLS ClientHello or HTTP header.
+	helloTimeout, maxHelloSize = 10 * time.Second, 64 << 10
+	// dialTimeout covers all addresses of a name. The next address is tried after dialStagger at the latest.
+	dialTimeout, dialStagger = 10 * time.Second, 250 * time.Millisecond
 	// encryptedHello is the TLS extension encrypted_client_hello (RFC 9849).
 	encryptedHello = 0xfe0d
 )
 
-// take passes a connection on, or refuses it.
-func (n *network) take(ctx context.Context, c *client, web *web) {
+// proxy proxies a connection, or refuses it.
+func (n *network) proxy(ctx context.Context, c *client, web *httpProxy) {
 	to, err := origin.Of(c.TCPConn)
 	if err != nil {
 		n.log.WithError(err).Debug("egress_allow: a connection that the firewall did not lead here")
@@ -32,19 +32,19 @@ func (n *network) take(ctx context.Context, c *client, web *web) {
 		return
 	}
 	var server *net.TCPConn
-	var said []byte
+	var received []byte
 	switch {
-	case n.listed(to.Addr(), to.Port()): // what is allowed at all ports does not come here
+	case n.listed(to.Addr(), to.Port()): // addresses allowed on all ports bypass the proxy
 		server, err = n.dial(ctx, to.Port(), to.Addr())
 	case to.Port() == allowlist.HTTP:
-		web.take(c, to.Addr())
+		web.handle(c, to.Addr())
 		return
 	case to.Port() == allowlist.HTTPS:
-		server, said, err = n.secure(ctx, c, to.Addr())
+		server, received, err = n.connectTLS(ctx, c, to.Addr())
 	default:
-		name, ok := n.named(to)
+		name, ok := n.nameOf(to)
 		switch err = errors.ErrUnsupported; {
-		case ok && name == "": // several
+		case ok && name == "": // several allowed names have this address
 			server, err = n.dial(ctx, to.Port(), to.Addr())
 		case ok:
 			server, err = n.connect(ctx, c.from, name, to.Port(), to.Addr())
@@ -54,13 +54,13 @@ func (n *network) take(ctx context.Context, c *client, web *web) {
 			n.refuse(c.from, to.String(), "address not allowed")
 		}
 	}
-	defer func() { _ = c.Close() }() // once more, to count
+	defer func() { _ = c.Close() }() // Splice closes only the socket; this releases the slot
 	if err != nil {
 		_ = c.SetLinger(0) // like a closed port
 		return
 	}
-	if len(said) > 0 {
-		if _, err := server.Write(said); err != nil {
+	if len(received) > 0 {
+		if _, err := server.Write(received); err != nil {
 			_ = server.Close()
 			return
 		}
@@ -68,7 +68,7 @@ func (n *network) take(ctx context.Context, c *client, web *web) {
 	ports.Splice(ctx, c.TCPConn, server)
 }
 
-// client is a connection of a container. It counts until it is closed.
+// client is a container's connection. It counts against the limits until it is closed.
 type client struct {
 	*net.TCPConn
 	from  netip.Addr
@@ -81,12 +81,13 @@ func (c *client) Close() error {
 	return c.TCPConn.Close()
 }
 
-// enter counts a connection, or closes it if there are too many. It ends with ctx, or if another container needs its files.
-func (n *network) enter(ctx context.Context, c *net.TCPConn) (*client, bool) {
+// admit admits a connection, or closes it if it is not a container's or exceeds the limits. An admitted connection
+// is closed when ctx ends, or when another container needs its file descriptors.
+func (n *network) admit(ctx context.Context, c *net.TCPConn) (*client, bool) {
 	from := c.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
 	ctx, end := context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { _, _ = c.SetLinger(0), c.Close() })
-	if n.has(from) {
+	if n.isContainerAddr(from) {
 		if leave, ok := n.Enter(from, &n.files, end); ok {
 			return &client{c, from, sync.OnceFunc(func() { leave(); end() })}, true
 		}

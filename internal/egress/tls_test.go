@@ -10,19 +10,19 @@ import (
 	"testing/iotest"
 )
 
-// said is a connection on which a client has said everything.
-type said struct {
+// received is a connection on which a client has said everything.
+type received struct {
 	net.Conn
 	io.Reader
 }
 
-func (s said) Read(b []byte) (int, error) { return s.Reader.Read(b) }
+func (s received) Read(b []byte) (int, error) { return s.Reader.Read(b) }
 
 func listenTo(tb testing.TB, r io.Reader) (string, []byte, error) {
 	tb.Helper()
 	here, there := net.Pipe()
 	tb.Cleanup(func() { _, _ = here.Close(), there.Close() })
-	return hello(tb.Context(), said{here, r})
+	return readClientHello(tb.Context(), received{here, r})
 }
 
 // sized puts the length before b, in that many bytes.
@@ -63,8 +63,8 @@ func clientHello(record int, extensions ...[]byte) []byte {
 // TestHello: there is one server name, or none. What the server will read is what was heard.
 func TestHello(t *testing.T) {
 	for what, c := range map[string]struct {
-		said []byte
-		want string // a name, or a part of the error
+		received []byte
+		want     string // a name, or a part of the error
 	}{
 		"plain":                {clientHello(1<<14, serverName("Site.Example")), "site.example"},
 		"in many records":      {clientHello(1, serverName("site.example")), "site.example"},
@@ -79,12 +79,12 @@ func TestHello(t *testing.T) {
 		"nothing":              {nil, "the client said nothing"},
 		"half":                 {clientHello(1<<14, serverName("site.example"))[:60], "TLS"},
 	} {
-		for _, r := range []io.Reader{bytes.NewReader(c.said), iotest.OneByteReader(bytes.NewReader(c.said))} {
+		for _, r := range []io.Reader{bytes.NewReader(c.received), iotest.OneByteReader(bytes.NewReader(c.received))} {
 			name, heard, err := listenTo(t, r)
 			if err != nil && (strings.Contains(c.want, ".") || !strings.Contains(err.Error(), c.want)) || err == nil && name != c.want {
 				t.Errorf("%s: %q, %v; want %s", what, name, err, c.want)
 			}
-			if err == nil && !bytes.HasPrefix(c.said, heard) {
+			if err == nil && !bytes.HasPrefix(c.received, heard) {
 				t.Errorf("%s: heard something else", what)
 			}
 		}
@@ -100,7 +100,7 @@ func FuzzHello(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if name == "" || len(heard) > helloSize || !bytes.HasPrefix(b, heard) {
+		if name == "" || len(heard) > maxHelloSize || !bytes.HasPrefix(b, heard) {
 			t.Errorf("%q of %d bytes", name, len(heard))
 		}
 	})

@@ -11,16 +11,18 @@ import (
 	"time"
 )
 
-// mostAsking is how long Roots waits for the engine.
-const mostAsking = time.Second
+// infoTimeout is how long Roots waits for the engine.
+const infoTimeout = time.Second
 
-// Roots returns the data directories that the engine behind a socket says, that its configuration file names, and that
-// running engines have on their command lines: one may not answer, and others have sockets of their own. Any user can start a program that looks like an engine, and a container has paths of its
-// own. So the process must have run as root from the start, and share this mount namespace.
+// Roots returns the data directories of this host's engines, from three sources: the engine behind socket, its
+// configuration file, and the command lines of running engines, which may not answer or may use other sockets.
+//
+// A process counts only if root started it and it shares this mount namespace: any user can start a program named
+// dockerd, and a container's paths are not the host's.
 func Roots(ctx context.Context, socket, config, proc string) (list []string) {
-	e := open(socket, mostItem)
+	e := open(socket, maxItemSize)
 	defer e.client.CloseIdleConnections()
-	ctx, cancel := context.WithTimeout(ctx, mostAsking)
+	ctx, cancel := context.WithTimeout(ctx, infoTimeout)
 	defer cancel()
 	var info struct{ DockerRootDir string }
 	if err := e.get(ctx, "/info", &info); err == nil && filepath.IsAbs(info.DockerRootDir) {
@@ -36,7 +38,7 @@ func Roots(ctx context.Context, socket, config, proc string) (list []string) {
 	here, _ := os.Readlink(filepath.Join(proc, "self", "ns", "mnt"))    // "" matches none
 	for _, path := range lines {
 		dir := filepath.Dir(path)
-		if there, err := os.Readlink(filepath.Join(dir, "ns", "mnt")); err != nil || there != here || !rootRuns(dir) {
+		if there, err := os.Readlink(filepath.Join(dir, "ns", "mnt")); err != nil || there != here || !runsAsRoot(dir) {
 			continue
 		}
 		b, err := os.ReadFile(path)
@@ -71,8 +73,8 @@ func dataRootOf(cmdline []byte) string {
 	return ""
 }
 
-// rootRuns reports whether all user IDs of a process, including the real one, are root's.
-func rootRuns(dir string) bool {
+// runsAsRoot reports whether all user IDs of a process, including the real one, are root's.
+func runsAsRoot(dir string) bool {
 	b, err := os.ReadFile(filepath.Join(dir, "status"))
 	return err == nil && slices.Contains(strings.Split(string(b), "\n"), "Uid:\t0\t0\t0\t0")
 }

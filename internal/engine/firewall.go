@@ -4,8 +4,8 @@ import (
 	"context"
 )
 
-// Firewall returns by what the engine makes its rules, such as iptables or nftables, or "" if its
-// version does not say.
+// Firewall returns the engine's firewall backend, such as iptables or nftables, or "" if this version does not
+// report it.
 func (e *Engine) Firewall(ctx context.Context) (string, error) {
 	var v struct{ FirewallBackend struct{ Driver string } }
 	err := e.get(ctx, "/info", &v)

@@ -11,11 +11,11 @@ import (
 	"strings"
 )
 
-// Running is what the engine knows of a running container beyond the list of containers.
+// Running holds the details of a running container that the container list lacks.
 type Running struct {
 	Sandbox   string     // the path of its network namespace, by which plugins know it; "" if it does not run
 	Endpoints []Endpoint // with all that the user chose
-	// Ports are those to publish. The engine asks the network of each endpoint in Exits to do so.
+	// Ports lists the ports to publish. The engine asks the network of each endpoint in Exits to do so.
 	Ports []Port
 	Exits []string
 }
@@ -28,7 +28,7 @@ type Port struct {
 	HostPort, HostPortEnd uint16
 }
 
-// Running asks for a running container.
+// Running inspects a running container.
 func (e *Engine) Running(ctx context.Context, container string) (r Running, err error) {
 	var c struct {
 		Config     struct{ ExposedPorts map[string]struct{} }
@@ -44,9 +44,9 @@ func (e *Engine) Running(ctx context.Context, container string) (r Running, err 
 	if err := e.get(ctx, "/containers/"+url.PathEscape(container)+"/json", &c); err != nil {
 		return r, err
 	}
-	r.Sandbox, r.Exits = c.NetworkSettings.SandboxKey, e.exits(c.NetworkSettings.Networks)
+	r.Sandbox, r.Exits = c.NetworkSettings.SandboxKey, e.gatewayEndpoints(c.NetworkSettings.Networks)
 	for name, ep := range c.NetworkSettings.Networks {
-		ep.NetworkName = plain(name, ep.Network)
+		ep.NetworkName = shellSafeName(name, ep.Network)
 		r.Endpoints = append(r.Endpoints, ep)
 	}
 	if c.HostConfig.PublishAllPorts {
@@ -63,7 +63,7 @@ func (e *Engine) Running(ctx context.Context, container string) (r Running, err 
 			if !isRange {
 				last = first
 			}
-			p.HostIP, p.HostPort, p.HostPortEnd = b.HostIP, number(first), number(last)
+			p.HostIP, p.HostPort, p.HostPortEnd = b.HostIP, parseUint16(first), parseUint16(last)
 			if ok {
 				r.Ports = append(r.Ports, p)
 			}
@@ -75,19 +75,19 @@ func (e *Engine) Running(ctx context.Context, container string) (r Running, err 
 // parsePort reads a port like 80/tcp.
 func parsePort(s string) (p Port, ok bool) {
 	port, proto, _ := strings.Cut(s, "/")
-	p.Port, p.Proto = number(port), map[string]uint8{"": 6, "tcp": 6, "udp": 17, "sctp": 132}[proto]
+	p.Port, p.Proto = parseUint16(port), map[string]uint8{"": 6, "tcp": 6, "udp": 17, "sctp": 132}[proto]
 	return p, p.Port != 0 && p.Proto != 0
 }
 
-// number returns 0 for what is none.
-func number(s string) uint16 {
+// parseUint16 returns 0 if s is not a number.
+func parseUint16(s string) uint16 {
 	n, _ := strconv.ParseUint(s, 10, 16)
 	return uint16(n)
 }
 
-// exits returns the IDs of the endpoints by which a container has its default routes. The engine does not say them, so
-// this repeats its choice. Before 28, only that for IPv4 counts, and only the networks' names.
-func (e *Engine) exits(networks map[string]Endpoint) (list []string) {
+// gatewayEndpoints returns the IDs of the endpoints that have a container's default routes. The engine does not
+// report them, so this repeats its choice. Before 28, it considers only IPv4, and orders networks only by name.
+func (e *Engine) gatewayEndpoints(networks map[string]Endpoint) (list []string) {
 	modern := e.Year() >= 28
 	has := func(gateway string) int {
 		if _, err := netip.ParseAddr(gateway); err != nil {
@@ -121,7 +121,7 @@ func (e *Engine) exits(networks map[string]Endpoint) (list []string) {
 	return list
 }
 
-// Year returns the first number of the engine's version, or 0 if it has none.
+// Year returns the engine's major version, or 0 if it is unknown.
 func (e *Engine) Year() int {
 	first, _, _ := strings.Cut(e.Version, ".")
 	n, _ := strconv.Atoi(first)

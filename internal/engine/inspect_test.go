@@ -12,7 +12,7 @@ import (
 func TestRunning(t *testing.T) {
 	e := open(serve(t, map[string]string{"/containers/c1/json": `{"Config":{"ExposedPorts":{"80/tcp":{},"81/tcp":{},"53/udp":{},"9/tcp":{}}},
 		"HostConfig":{"PublishAllPorts":true,"PortBindings":{"80/tcp":[{"HostIp":"","HostPort":"8080"},{"HostIp":"192.0.2.1","HostPort":"8000-8010"}],"81/tcp":[{"HostIp":"","HostPort":""}],"53/udp":[{"HostIp":"","HostPort":"53"}]}},
-		"NetworkSettings":{"SandboxKey":"/ns","Networks":{"blue":{"NetworkID":"n1","EndpointID":"e1","Gateway":"10.0.0.1","DriverOpts":{"allowed_addresses":"10.0.0.50"}}}}}`}), mostItem)
+		"NetworkSettings":{"SandboxKey":"/ns","Networks":{"blue":{"NetworkID":"n1","EndpointID":"e1","Gateway":"10.0.0.1","DriverOpts":{"allowed_addresses":"10.0.0.50"}}}}}`}), maxItemSize)
 	r, err := e.Running(t.Context(), "c1")
 	if err != nil {
 		t.Fatal(err)
@@ -36,12 +36,12 @@ func TestExits(t *testing.T) {
 	}
 	networks := []Network{{ID: "inside", Settings: Settings{Internal: true}}}
 	for version, want := range map[string][]string{"20.10.24": {"internal"}, "28.5.2": {"v4", "v6"}, "dev": {"internal"}} {
-		if got := (&Engine{Version: version, Networks: networks}).exits(eps); !slices.Equal(got, want) {
+		if got := (&Engine{Version: version, Networks: networks}).gatewayEndpoints(eps); !slices.Equal(got, want) {
 			t.Errorf("%s: %q, want %q", version, got, want)
 		}
 	}
 	eps["e"] = Endpoint{ID: "typed", Gateway4: "10.4.0.1", Gateway6: "fd04::1", GwPriority: 1}
-	if got := (&Engine{Version: "29.0.0", Networks: networks}).exits(eps); !slices.Equal(got, []string{"typed"}) {
+	if got := (&Engine{Version: "29.0.0", Networks: networks}).gatewayEndpoints(eps); !slices.Equal(got, []string{"typed"}) {
 		t.Errorf("with a priority: %q", got)
 	}
 }

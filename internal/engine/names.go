@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// Named is a container on a network, as others there find it.
+// Named is a container on a network, with the names by which other containers find it.
 type Named struct {
 	Container string // its ID
 	Endpoint  string
@@ -16,8 +16,8 @@ type Named struct {
 	Names     []string // the container's own first, then its aliases
 }
 
-// Names finds the names of this host's containers. It remembers the aliases of running ones, which need a question
-// for each. It may be used concurrently.
+// Names finds the names of this host's containers. It caches the aliases of running containers, which take one
+// request each. It is safe for concurrent use.
 type Names struct {
 	Socket string
 
@@ -27,7 +27,7 @@ type Names struct {
 
 // On returns the running containers on a network.
 func (n *Names) On(ctx context.Context, network string) (list []Named, err error) {
-	e := open(n.Socket, mostItem)
+	e := open(n.Socket, maxItemSize)
 	defer e.client.CloseIdleConnections()
 	type settings struct {
 		EndpointID, NetworkID string
@@ -38,7 +38,7 @@ func (n *Names) On(ctx context.Context, network string) (list []Named, err error
 		Names           []string
 		NetworkSettings struct{ Networks map[string]settings }
 	}
-	running, err := all[container](ctx, e, "/containers/json?filters="+url.QueryEscape(`{"network":["`+network+`"]}`))
+	running, err := getList[container](ctx, e, "/containers/json?filters="+url.QueryEscape(`{"network":["`+network+`"]}`))
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (n *Names) On(ctx context.Context, network string) (list []Named, err error
 			if !known {
 				var whole container
 				if err := e.get(ctx, "/containers/"+url.PathEscape(c.ID)+"/json", &struct{ NetworkSettings any }{&whole.NetworkSettings}); err != nil {
-					continue // it has ended, or the next question finds it
+					continue // it has exited, or the next call finds it
 				}
 				s := whole.NetworkSettings.Networks[title]
 				aliases = slices.Concat(s.Aliases, s.DNSNames)

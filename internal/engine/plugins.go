@@ -8,16 +8,16 @@ import (
 	"path/filepath"
 )
 
-// Plugin is what the engine's files say of a managed plugin. They can be read while the engine does not run.
+// Plugin is the engine's on-disk record of a managed plugin. It can be read while the engine is stopped.
 type Plugin struct {
-	Name    string // as after docker network create -d
+	Name    string // as given to docker network create -d
 	Enabled bool   // it starts with the engine
 	Config  struct {
 		Mounts []struct{ Name, Source, Destination string } // as docker plugin set has changed them
 	}
 }
 
-// ReadPlugin reads the file in a plugin's directory, which is in the directory plugins of the engine's data.
+// ReadPlugin reads config.json in a plugin's directory, DATA-ROOT/plugins/ID.
 func ReadPlugin(dir string) (Plugin, error) {
 	var c struct {
 		Plugin Plugin `json:"plugin"`
@@ -32,8 +32,7 @@ func ReadPlugin(dir string) (Plugin, error) {
 	return c.Plugin, nil
 }
 
-// Drivers returns the names of the engine's managed plugins, as after docker network create -d, by
-// their IDs.
+// Drivers returns the driver names of the engine's managed plugins, by plugin ID.
 func (e *Engine) Drivers(ctx context.Context) (map[string]string, error) {
 	var list []struct {
 		ID   string `json:"Id"`

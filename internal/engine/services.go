@@ -12,7 +12,7 @@ import (
 
 // Service is a service of a swarm on a network.
 type Service struct {
-	Name  string     // "" for the containers that are no tasks
+	Name  string     // "" for containers that are not tasks
 	Addr  netip.Addr // virtual; the zero Addr with --endpoint-mode dnsrr
 	Tasks []Task     // by address
 }
@@ -24,10 +24,10 @@ type Task struct {
 	Slot     int // its number in the service, from 1; 0 in a global service
 }
 
-// Services returns the services of a network, by name. Every node knows them of the networks that it has; of
-// others it knows none.
+// Services returns the services on a network, sorted by name. A node knows the services only of networks that it
+// has.
 func Services(ctx context.Context, socket, network string) (list []Service, err error) {
-	e := open(socket, mostItem)
+	e := open(socket, maxItemSize)
 	defer e.client.CloseIdleConnections()
 	var n struct {
 		Services map[string]struct {

@@ -43,20 +43,20 @@ const (
 type Answer struct {
 	From string `json:"from"`
 	To   string `json:"to"`
-	// FromAddress and ToAddress are those that the probe used, if it came so far.
+	// FromAddress and ToAddress are the probe's addresses, if they could be determined.
 	FromAddress netip.Addr  `json:"from_address,omitzero"`
 	ToAddress   netip.Addr  `json:"to_address,omitzero"`
 	Reachable   bool        `json:"reachable"`
 	Code        health.Code `json:"code"`
-	Culprit     string      `json:"culprit"` // the container, network, interface or program that it is about
+	Culprit     string      `json:"culprit"` // the responsible container, network, interface or program
 	Why         string      `json:"why"`
 	Do          string      `json:"do,omitempty"`
-	// Differs says where the kernel's state and the probe disagree.
+	// Differs notes a disagreement between the kernel state and the probe.
 	Differs string `json:"differs,omitempty"`
 	Steps   []Step `json:"steps"`
 }
 
-// Step is one thing that was looked at on the way.
+// Step is the result of one check along the path.
 type Step struct {
 	Where string `json:"where"`
 	Found string `json:"found"`
@@ -80,8 +80,8 @@ func (a Answer) Verdict() string {
 	return fmt.Sprintf("%s does not reach %s: %s", a.From, a.To, a.Why)
 }
 
-// OneLine returns an answer of another host in which no text has a second line, which could pass for
-// this host's advice.
+// OneLine returns the answer with every text reduced to one line, so that a remote host cannot add lines that look
+// like this host's advice.
 func (a Answer) OneLine() Answer {
 	plain := func(s string) string { return strings.Join(strings.Fields(s), " ") }
 	a.From, a.To, a.Culprit, a.Code = plain(a.From), plain(a.To), plain(a.Culprit), health.Code(plain(string(a.Code)))

@@ -8,19 +8,19 @@ import (
 	"github.com/weftnet/weft/driver/status"
 )
 
-// Ask answers a question. If a published port of this host leads nowhere, it goes on behind the port.
+// Ask answers a question. If a published port of this host fails, it also examines the container's port behind it.
 func Ask(ctx context.Context, src Sources, q Question) (Answer, error) {
 	f, err := Collect(ctx, src, q)
 	if err != nil {
 		return Answer{}, err
 	}
 	a := Explain(f)
-	if a.Code == Unexplained && !q.again && f.From.Kind != Address { // the first packet may have waited for a MAC address
-		q.again = true
+	if a.Code == Unexplained && !q.retried && f.From.Kind != Address { // the first packet may have waited for a MAC address
+		q.retried = true
 		return Ask(ctx, src, q)
 	}
-	behind, ok := f.behind()
-	if !ok || !a.unclear(q) {
+	behind, ok := f.publishedTarget()
+	if !ok || !a.needsContainerCheck(q) {
 		return a, nil
 	}
 	b, err := Ask(ctx, src, Question{From: "host", To: behind.Addr().String(), Port: behind.Port(), UDP: q.UDP, behindPort: true})
@@ -45,16 +45,16 @@ func Ask(ctx context.Context, src Sources, q Question) (Answer, error) {
 	return a, nil
 }
 
-// unclear reports whether only the container behind a published port can say more.
-func (a Answer) unclear(q Question) bool {
+// needsContainerCheck reports whether the answer depends on the container behind a published port.
+func (a Answer) needsContainerCheck(q Question) bool {
 	if a.Code == Reachable { // a datagram that arrived may still be lost behind the port
 		return q.UDP
 	}
 	return a.Code == NotListening || a.Code == LoopbackOnly || a.Code == Unexplained
 }
 
-// behind returns the container's port behind a published port of this host.
-func (f *Facts) behind() (netip.AddrPort, bool) {
+// publishedTarget returns the container's port behind a published port of this host.
+func (f *Facts) publishedTarget() (netip.AddrPort, bool) {
 	if f.To.Kind != ThisHost || f.Port == 0 {
 		return netip.AddrPort{}, false
 	}

@@ -10,19 +10,19 @@ import (
 	"github.com/weftnet/weft/internal/overview"
 )
 
-// QuestionError is an error about the question itself: nobody here has that name, for example.
+// QuestionError is an error in the question itself, such as an unknown container name.
 type QuestionError struct{ error }
 
-// Sources have what the engine and the plugins know.
+// Sources holds what the engine and the plugins report.
 type Sources struct {
 	Engine *engine.Engine
 	Hosts  []overview.Host // the status of each plugin on this host
-	Plugin string          // why none answers, if so
-	// Say tells the user something while weft waits; nil: nobody listens.
+	Plugin string          // the error if no plugin answers
+	// Say prints a progress line while weft waits. It may be nil.
 	Say func(line string)
 }
 
-// collector has the open namespaces of a question.
+// collector gathers the Facts for one question, and holds the open namespaces.
 type collector struct {
 	Facts
 	say            func(string)
@@ -34,11 +34,11 @@ type collector struct {
 func Collect(ctx context.Context, src Sources, q Question) (Facts, error) {
 	c := newCollector(src, q)
 	defer c.close()
-	run, err := c.sides(ctx, src.Engine, q)
+	run, err := c.openSides(ctx, src.Engine, q)
 	if err != nil || !run {
 		return c.Facts, err
 	}
-	if err := c.views(ctx, q.IPv6); err != nil || !c.From.Addr.IsValid() || !c.To.Addr.IsValid() {
+	if err := c.chooseAddresses(ctx, q.IPv6); err != nil || !c.From.Addr.IsValid() || !c.To.Addr.IsValid() {
 		return c.Facts, err
 	}
 	send := c.probe
@@ -48,7 +48,7 @@ func Collect(ctx context.Context, src Sources, q Question) (Facts, error) {
 	if err := send(ctx); err != nil {
 		return c.Facts, err
 	}
-	return c.Facts, c.read(ctx) // after the probe, the neighbor tables know who answered
+	return c.Facts, c.readNamespaces(ctx) // after the probe, which fills the neighbor tables
 }
 
 func newCollector(src Sources, q Question) *collector {
@@ -69,17 +69,17 @@ func (c *collector) close() {
 	}
 }
 
-// sides finds both sides and opens their namespaces. It returns false if one does not run.
-func (c *collector) sides(ctx context.Context, e *engine.Engine, q Question) (bool, error) {
+// openSides resolves both sides and opens their namespaces. It returns false if a container is not running.
+func (c *collector) openSides(ctx context.Context, e *engine.Engine, q Question) (bool, error) {
 	var err error
 	if c.here, err = look.Here(); err != nil {
 		return false, err
 	}
 	var from, to *engine.Container
-	if c.From, from, err = side(e, q.From); err != nil {
+	if c.From, from, err = resolveSide(e, q.From); err != nil {
 		return false, QuestionError{err}
 	}
-	if c.To, to, err = sideOrSite(ctx, e, q.To, q.IPv6); err != nil {
+	if c.To, to, err = resolveReceiver(ctx, e, q.To, q.IPv6); err != nil {
 		return false, QuestionError{err}
 	}
 	for _, s := range []Side{c.From, c.To} {
@@ -122,8 +122,8 @@ func (c *collector) open(ctx context.Context, e *engine.Engine, s *Side, contain
 	return p, err
 }
 
-// views chooses the addresses.
-func (c *collector) views(ctx context.Context, v6 bool) error {
+// chooseAddresses chooses the source and destination address.
+func (c *collector) chooseAddresses(ctx context.Context, v6 bool) error {
 	any := netip.IPv4Unspecified()
 	if v6 {
 		any = netip.IPv6Unspecified()
@@ -139,7 +139,7 @@ func (c *collector) views(ctx context.Context, v6 bool) error {
 		if c.To.View, err = c.to.View(ctx, netip.Addr{}, any); err != nil {
 			return err
 		}
-		c.To.Addr = c.receiver(v6)
+		c.To.Addr = c.receiverAddr(v6)
 	}
 	if !c.To.Addr.IsValid() {
 		return nil
@@ -148,13 +148,13 @@ func (c *collector) views(ctx context.Context, v6 bool) error {
 		return err
 	}
 	if !c.From.Addr.IsValid() {
-		c.From.Addr = c.sender()
+		c.From.Addr = c.senderAddr()
 	}
 	return nil
 }
 
-// read reads the namespaces as packets from one address to the other find them.
-func (c *collector) read(ctx context.Context) (err error) {
+// readNamespaces reads each namespace's links, routes and neighbors for the chosen addresses.
+func (c *collector) readNamespaces(ctx context.Context) (err error) {
 	if c.From.View, err = view(ctx, c.from, c.From.Addr, c.To.Addr); err != nil {
 		return err
 	}
@@ -168,7 +168,7 @@ func (c *collector) read(ctx context.Context) (err error) {
 	return err
 }
 
-// view reads a namespace. That of a side on another host is empty.
+// view reads a namespace. It returns an empty view for a side that is not on this host.
 func view(ctx context.Context, p *look.Place, from, to netip.Addr) (look.View, error) {
 	if p == nil {
 		return look.View{}, nil
@@ -176,26 +176,26 @@ func view(ctx context.Context, p *look.Place, from, to netip.Addr) (look.View, e
 	return p.View(ctx, from, to)
 }
 
-// receiver chooses the receiver's address: on a network in common, or else its first.
-func (c *collector) receiver(v6 bool) netip.Addr {
-	if c.To.Kind == ThisHost { // as the sender knows it: the host's address on its own bridge
-		w := &way{Facts: &c.Facts}
+// receiverAddr chooses the receiver's address: on a network in common, or else its first.
+func (c *collector) receiverAddr(v6 bool) netip.Addr {
+	if c.To.Kind == ThisHost { // prefer the host's address on the sender's bridge
+		w := &pathCheck{Facts: &c.Facts}
 		for _, e := range c.From.Endpoints {
-			c.From.Addr = pick(e, v6)
-			if br, ok := w.entry(c.From); ok {
-				if a := first([]look.Link{br}, v6); a.IsValid() {
+			c.From.Addr = endpointAddr(e, v6)
+			if br, ok := w.ingressLink(c.From); ok {
+				if a := firstAddr([]look.Link{br}, v6); a.IsValid() {
 					c.From.Addr = netip.Addr{}
 					return a
 				}
 			}
 			c.From.Addr = netip.Addr{}
 		}
-		return first(c.Host.Links, v6)
+		return firstAddr(c.Host.Links, v6)
 	}
 	for _, a := range c.To.Endpoints {
 		for _, b := range c.From.Endpoints {
-			if a.Network == b.Network && pick(a, v6).IsValid() {
-				return pick(a, v6)
+			if a.Network == b.Network && endpointAddr(a, v6).IsValid() {
+				return endpointAddr(a, v6)
 			}
 		}
 	}
@@ -207,13 +207,13 @@ func (c *collector) receiver(v6 bool) netip.Addr {
 		}
 	}
 	if len(c.To.Endpoints) > 0 {
-		return pick(c.To.Endpoints[0], v6)
+		return endpointAddr(c.To.Endpoints[0], v6)
 	}
-	return first(c.To.View.Links, v6) // it shares another container's network
+	return firstAddr(c.To.View.Links, v6) // it shares another container's network
 }
 
-// sender chooses the address from which the sender reaches the receiver.
-func (c *collector) sender() netip.Addr {
+// senderAddr chooses the address from which the sender reaches the receiver.
+func (c *collector) senderAddr() netip.Addr {
 	v6 := c.To.Addr.Is6()
 	own := func(e engine.Endpoint) netip.Addr {
 		if v6 {
@@ -236,19 +236,19 @@ func (c *collector) sender() netip.Addr {
 			return a
 		}
 	}
-	return first(c.From.View.Links, v6)
+	return firstAddr(c.From.View.Links, v6)
 }
 
-// pick returns an endpoint's address of one family, or the other one if it has none.
-func pick(e engine.Endpoint, v6 bool) netip.Addr {
+// endpointAddr returns an endpoint's address of one family, or the other one if it has none.
+func endpointAddr(e engine.Endpoint, v6 bool) netip.Addr {
 	if v6 && e.IPv6.IsValid() || !e.IPv4.IsValid() {
 		return e.IPv6
 	}
 	return e.IPv4
 }
 
-// first returns the first address of a family that others may reach.
-func first(links []look.Link, v6 bool) netip.Addr {
+// firstAddr returns the first global unicast address of a family on a link that is up.
+func firstAddr(links []look.Link, v6 bool) netip.Addr {
 	for _, l := range links {
 		for _, p := range l.Addrs {
 			if a := p.Addr(); a.Is6() == v6 && l.Up && a.IsGlobalUnicast() {

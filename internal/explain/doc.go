@@ -1,12 +1,11 @@
-// Package explain finds out why a container can or cannot reach another container, this host, or an
-// address.
+// Package explain finds out why a container can or cannot reach another container, this host, or an address.
 //
-// [Collect] asks the engine and the plugins, reads the kernel in the namespaces of both sides, and
-// sends a real probe whose way it traces. [Explain] is a pure function of these [Facts]: it walks the
-// way there and back, and stops at the first thing that stops the packet. The probe decides whether
-// one side reaches the other; where the kernel's state says something else, the answer says so.
+// [Collect] queries the engine and the plugins, reads the kernel state in the namespaces of both sides, and sends a
+// real probe that it traces through nftables. [Explain] is a pure function of these [Facts]: it checks the path in
+// both directions and stops at the first thing that blocks the packet. The probe decides whether one side reaches
+// the other; if the kernel state suggests otherwise, the answer notes that.
 //
-// The package changes nothing. The plugin does not use it.
+// The package changes no configuration. The plugin does not use it.
 //
-// Entry points: [Parse], [Ask], [Live], [Ping].
+// Entry points: [Parse], [Ask], [AskBoth], [Live], [Ping], [Try].
 package explain

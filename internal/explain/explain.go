@@ -11,30 +11,30 @@ import (
 	"github.com/weftnet/weft/internal/kernel/look"
 )
 
-// way collects the steps until something stops the packet.
-type way struct {
+// pathCheck records the steps along the path until one blocks the packet. Each check method adds steps.
+type pathCheck struct {
 	*Facts
 	steps []Step
 	stop  *cause
 }
 
-func (w *way) found(where, format string, args ...any) {
+func (w *pathCheck) pass(where, format string, args ...any) {
 	w.steps = append(w.steps, Step{Where: where, Found: fmt.Sprintf(format, args...)})
 }
 
-// stops records what stops the packet. Only the first one counts.
-func (w *way) stops(where string, c cause) {
+// block records what blocks the packet. Explain runs no further check after it.
+func (w *pathCheck) block(where string, c cause) {
 	w.steps = append(w.steps, Step{Where: where, Found: c.why, Stops: true})
 	w.stop = &c
 }
 
 // Explain derives an answer.
 func Explain(f Facts) Answer {
-	w := &way{Facts: &f}
+	w := &pathCheck{Facts: &f}
 	for _, check := range []func(){
-		w.running, w.arrived, w.names, w.behindHost, w.leaves, w.attached, w.confines, w.apart, w.shadowed, w.tunnel, w.next, w.arrives,
-		func() { w.filters(false) }, func() { w.routed(false) }, w.listens,
-		w.returns, func() { w.filters(true) }, func() { w.routed(true) }, w.lost,
+		w.checkRunning, w.checkArrival, w.checkCommonNetwork, w.checkLANToBridge, w.checkSender, w.checkHostLinks, w.checkEgress, w.checkIsolation, w.checkHostRoutes, w.checkRemoteHost, w.checkNextHop, w.checkReceiver,
+		func() { w.checkFirewall(false) }, func() { w.checkForwarding(false) }, w.checkListener,
+		w.checkReturnRoute, func() { w.checkFirewall(true) }, func() { w.checkForwarding(true) }, w.checkAnswered,
 	} {
 		if check(); w.stop != nil {
 			break
@@ -55,7 +55,7 @@ func Explain(f Facts) Answer {
 	case w.stop != nil:
 		a.Differs = "a probe was answered, although " + w.stop.why
 	}
-	if by, list := f.confined(); by != "" && !f.listed(list) && a.Reachable && f.Port != 0 && a.Differs == "" {
+	if by, list := f.egressAllowlist(); by != "" && !f.listed(list) && a.Reachable && f.Port != 0 && a.Differs == "" {
 		a.Differs = fmt.Sprintf("egress_allow of network %s decides later, by the name that a program sends: weft status refused", by)
 		if f.site() {
 			a.Differs = fmt.Sprintf("egress_allow of network %s allows it if the container has --dns (docs/egress.md), but weft itself answered the probe; to try the site: weft explain host %s", by, a.To)
@@ -74,8 +74,9 @@ func Explain(f Facts) Answer {
 	return a
 }
 
-// confined returns the name of the sender's network and its egress_allow, if that decides about the receiver.
-func (f *Facts) confined() (string, allowlist.List) {
+// egressAllowlist returns the name of the sender's network and its egress_allow, if that list applies to the
+// receiver.
+func (f *Facts) egressAllowlist() (string, allowlist.List) {
 	from, _ := f.From.endpoint()
 	to, _ := f.To.endpoint()
 	n, ok := f.network(from.Network)
@@ -97,15 +98,15 @@ func (f *Facts) listed(list allowlist.List) bool {
 // site reports whether the user wrote the name of a site.
 func (f *Facts) site() bool { return f.To.Kind == Address && f.To.Named }
 
-// confines: egress_allow lists the receiver, or may list its name. The probe does not tell, because weft accepts the
-// connection first.
-func (w *way) confines() {
-	by, list := w.confined()
+// checkEgress checks that egress_allow lists the receiver, or may list its name. The probe cannot show this,
+// because weft's proxy accepts the connection before it decides.
+func (w *pathCheck) checkEgress() {
+	by, list := w.egressAllowlist()
 	if by == "" || w.Port == 0 || w.UDP || w.listed(list) {
 		return
 	}
 	if w.site() && !list.Name(w.To.Name, w.Port) || w.To.Kind == ThisHost || !list.NamesAt(w.Port) {
-		w.stops("host", egressRefused(by))
+		w.block("host", egressRefused(by))
 	}
 }
 
@@ -113,7 +114,7 @@ func egressRefused(network string) cause {
 	return cause{EgressRefused, network, fmt.Sprintf("egress_allow of network %s does not allow it", network), "create the network again with it in egress_allow"}
 }
 
-// target returns the receiver as the user thinks of it.
+// target returns the receiver and its port for messages.
 func (f *Facts) target() string {
 	switch {
 	case f.Port == 0:
@@ -124,7 +125,7 @@ func (f *Facts) target() string {
 	return fmt.Sprintf("%s:%d%s", f.To.Name, f.Port, f.suffix())
 }
 
-// suffix marks a port of UDP, as Docker does.
+// suffix returns "/udp" for a UDP port, as Docker writes it.
 func (f *Facts) suffix() string {
 	if f.UDP {
 		return "/udp"
@@ -132,14 +133,15 @@ func (f *Facts) suffix() string {
 	return ""
 }
 
-func (w *way) running() {
+// checkRunning checks that both containers are running and have an address.
+func (w *pathCheck) checkRunning() {
 	for _, s := range []Side{w.From, w.To} {
 		if s.State == "paused" {
-			w.stops(s.Name, cause{NotRunning, s.Name, s.Name + " is paused", "docker unpause " + s.Name})
+			w.block(s.Name, cause{NotRunning, s.Name, s.Name + " is paused", "docker unpause " + s.Name})
 			return
 		}
 		if s.Kind == Container && s.State != "running" {
-			w.stops(s.Name, cause{NotRunning, s.Name, fmt.Sprintf("%s does not run (%s)", s.Name, s.State), "docker start " + s.Name})
+			w.block(s.Name, cause{NotRunning, s.Name, fmt.Sprintf("%s does not run (%s)", s.Name, s.State), "docker start " + s.Name})
 			return
 		}
 	}
@@ -147,42 +149,43 @@ func (w *way) running() {
 		switch {
 		case s.Kind != Container:
 		case !s.Addr.IsValid() && len(s.Endpoints) > 0:
-			w.stops(s.Name, cause{AddressMissing, s.Name, fmt.Sprintf("%s has no address of the family of %s", s.Name, w.To.Addr),
-				"create network " + networks(s) + " with --ipv6, or use an IPv4 address"})
+			w.block(s.Name, cause{AddressMissing, s.Name, fmt.Sprintf("%s has no address of the family of %s", s.Name, w.To.Addr),
+				"create network " + networkNames(s) + " with --ipv6, or use an IPv4 address"})
 			return
 		case !s.Addr.IsValid():
-			w.stops(s.Name, cause{AddressMissing, s.Name, s.Name + " is on no network", "docker network connect NETWORK " + s.Name})
+			w.block(s.Name, cause{AddressMissing, s.Name, s.Name + " is on no network", "docker network connect NETWORK " + s.Name})
 			return
 		default:
-			w.found(s.Name, "runs")
+			w.pass(s.Name, "runs")
 		}
 	}
 }
 
-// names: the engine answers questions for a name only within a network.
-func (w *way) names() {
+// checkCommonNetwork checks that both containers share a network: the engine resolves names only within one.
+func (w *pathCheck) checkCommonNetwork() {
 	if w.From.Kind != Container || w.To.Kind != Container || !w.To.Named || len(w.From.Endpoints) == 0 || len(w.To.Endpoints) == 0 {
 		return
 	}
-	common := w.common()
+	common := w.commonNetworks()
 	if len(common) > 0 {
-		w.found(w.From.Name, "is on network %s like %s: its name has the address %s", strings.Join(common, " and "), w.To.Name, w.To.Addr)
+		w.pass(w.From.Name, "is on network %s like %s: its name has the address %s", strings.Join(common, " and "), w.To.Name, w.To.Addr)
 		return
 	}
-	w.stops(w.From.Name, cause{
-		NoCommonNetwork, w.From.Name, fmt.Sprintf("%s is on %s, and %s on %s: no network in common", w.From.Name, networks(w.From), w.To.Name, networks(w.To)),
+	w.block(w.From.Name, cause{
+		NoCommonNetwork, w.From.Name, fmt.Sprintf("%s is on %s, and %s on %s: no network in common", w.From.Name, networkNames(w.From), w.To.Name, networkNames(w.To)),
 		fmt.Sprintf("docker network connect %s %s", w.To.Endpoints[0].NetworkName, w.From.Name),
 	})
 }
 
-// behindHost: from the LAN, the host's bridges are reached at published ports alone, unless a router leads there.
-func (w *way) behindHost() {
+// checkLANToBridge catches a LAN container that addresses a bridge container directly. Unless a router leads there,
+// the LAN reaches the host's bridges only at published ports.
+func (w *pathCheck) checkLANToBridge() {
 	in, out, ok := w.hostLink(w.To)
-	if w.Outcome == look.Answered || !w.onParent(w.From) || !ok || in.Kind != "veth" || len(w.common()) > 0 || w.passed(AtHost, false, "arrived") {
+	if w.Outcome == look.Answered || !w.onParent(w.From) || !ok || in.Kind != "veth" || len(w.commonNetworks()) > 0 || w.passed(AtHost, false, "arrived") {
 		return
 	}
 	if slices.ContainsFunc(w.Host.Links, func(l look.Link) bool { return l.Master == out.Master && l.Kind != "veth" && l.Kind != "vxlan" }) {
-		return // the LAN has the bridge
+		return // the bridge has a port on the LAN
 	}
 	from, _ := w.From.endpoint()
 	to, _ := w.To.endpoint()
@@ -190,11 +193,11 @@ func (w *way) behindHost() {
 	if n, known := w.network(from.Network); known && n.Options["host_access"] != "true" {
 		do += ", with -o host_access=true on network " + from.NetworkName
 	}
-	w.stops(w.From.Name, cause{NetworksApart, to.NetworkName,
+	w.block(w.From.Name, cause{NetworksApart, to.NetworkName,
 		fmt.Sprintf("%s is on the LAN, which reaches the containers of network %s only at published ports", w.From.Name, to.NetworkName), do})
 }
 
-func networks(s Side) string {
+func networkNames(s Side) string {
 	var names []string
 	for _, e := range s.Endpoints {
 		names = append(names, e.NetworkName)
@@ -203,12 +206,12 @@ func networks(s Side) string {
 	return strings.Join(names, " and ")
 }
 
-// leaves: the sender has an interface, an address and a route.
-func (w *way) leaves() {
+// checkSender checks that the sender has an interface, an address and a route.
+func (w *pathCheck) checkSender() {
 	if w.From.Kind == Address {
 		return // on another host
 	}
-	if w.inside(w.From); w.stop != nil {
+	if w.checkInterface(w.From); w.stop != nil {
 		return
 	}
 	r := w.From.View.Route
@@ -218,21 +221,21 @@ func (w *way) leaves() {
 		if r.Via.IsValid() {
 			via = "through " + r.Via.String()
 		}
-		w.found(w.From.Name, "sends to %s %s, by %s from %s", w.To.Addr, via, l.Name, w.From.Addr)
+		w.pass(w.From.Name, "sends to %s %s, by %s from %s", w.To.Addr, via, l.Name, w.From.Addr)
 		return
 	}
 	for _, e := range w.From.Endpoints {
 		if n, ok := w.network(e.Network); ok && n.Internal {
-			w.stops(w.From.Name, cause{InternalNetwork, e.NetworkName, fmt.Sprintf("network %s is internal, so %s has no route to %s", e.NetworkName, w.From.Name, w.To.Addr),
+			w.block(w.From.Name, cause{InternalNetwork, e.NetworkName, fmt.Sprintf("network %s is internal, so %s has no route to %s", e.NetworkName, w.From.Name, w.To.Addr),
 				"connect the container to a network without --internal too: docker network connect NETWORK " + w.From.Name})
 			return
 		}
 	}
-	w.stops(w.From.Name, cause{NoRoute, w.From.Name, fmt.Sprintf("%s has no route to %s", w.From.Name, w.To.Addr), again(w.From)})
+	w.block(w.From.Name, cause{NoRoute, w.From.Name, fmt.Sprintf("%s has no route to %s", w.From.Name, w.To.Addr), restartCommand(w.From)})
 }
 
-// inside looks at a container's own interface.
-func (w *way) inside(s Side) {
+// checkInterface checks that a container's interface has its address and is up.
+func (w *pathCheck) checkInterface(s Side) {
 	e, ok := s.endpoint()
 	if !ok || s.Kind != Container {
 		return
@@ -240,20 +243,20 @@ func (w *way) inside(s Side) {
 	l, ok := s.View.With(s.Addr)
 	switch {
 	case !ok:
-		w.stops(s.Name, cause{AddressMissing, s.Name, fmt.Sprintf("no interface in %s has its address %s on network %s", s.Name, s.Addr, e.NetworkName), again(s)})
+		w.block(s.Name, cause{AddressMissing, s.Name, fmt.Sprintf("no interface in %s has its address %s on network %s", s.Name, s.Addr, e.NetworkName), restartCommand(s)})
 	case !l.Up:
-		w.stops(s.Name, cause{LinkDown, s.Name, fmt.Sprintf("interface %s in %s is down", l.Name, s.Name), again(s)})
+		w.block(s.Name, cause{LinkDown, s.Name, fmt.Sprintf("interface %s in %s is down", l.Name, s.Name), restartCommand(s)})
 	default:
-		w.found(s.Name, "has %s on interface %s, which is up", s.Addr, l.Name)
+		w.pass(s.Name, "has %s on interface %s, which is up", s.Addr, l.Name)
 	}
 }
 
-// again returns the command that gives a container its interfaces and routes again. It keeps its
+// restartCommand returns the command that recreates a container's interfaces and routes. The container keeps its
 // addresses and names.
-func again(s Side) string { return "docker restart " + s.Name }
+func restartCommand(s Side) string { return "docker restart " + s.Name }
 
-// next: the next station on the way answers for its address.
-func (w *way) next() {
+// checkNextHop checks that the next hop answers ARP or neighbor discovery.
+func (w *pathCheck) checkNextHop() {
 	r := w.From.View.Route
 	hop := r.Via
 	if !hop.IsValid() {
@@ -264,18 +267,18 @@ func (w *way) next() {
 			continue
 		}
 		if !n.Failed {
-			w.found(w.From.Name, "knows the MAC address of %s: %s", hop, n.MAC)
+			w.pass(w.From.Name, "knows the MAC address of %s: %s", hop, n.MAC)
 			return
 		}
 		if w.To.Kind == Address || r.Via.IsValid() { // for a container, the reason follows
-			w.stops(w.From.Name, cause{NoNeighbor, hop.String(), fmt.Sprintf("nobody answers for %s on the network", hop), w.whoHas(hop)})
+			w.block(w.From.Name, cause{NoNeighbor, hop.String(), fmt.Sprintf("nobody answers for %s on the network", hop), w.neighborRemedy(hop)})
 		}
 		return
 	}
 }
 
-// whoHas returns what to do about an address that nobody answers for.
-func (w *way) whoHas(a netip.Addr) string {
+// neighborRemedy returns the remedy for a next hop that does not answer.
+func (w *pathCheck) neighborRemedy(a netip.Addr) string {
 	if a == w.To.Addr {
 		return "look whether the address is right: weft status endpoints"
 	}

@@ -60,18 +60,18 @@ func TestBehind(t *testing.T) {
 	f := facts()
 	f.To, f.Port = Side{Kind: ThisHost, Addr: far}, 8080
 	f.Networks[0].Ports = []status.Port{{Proto: "tcp", Host: "0.0.0.0:8080", Container: netip.AddrPortFrom(addr2, 80)}}
-	if got, ok := f.behind(); !ok || got != f.Networks[0].Ports[0].Container {
+	if got, ok := f.publishedTarget(); !ok || got != f.Networks[0].Ports[0].Container {
 		t.Errorf("port 8080 leads to %v %t", got, ok)
 	}
-	if got := (&way{Facts: &f}).testPolicy(); got != "weft policy test a 10.1.0.3 tcp 80" {
+	if got := (&pathCheck{Facts: &f}).policyTestCommand(); got != "weft policy test a 10.1.0.3 tcp 80" {
 		t.Errorf("to ask the policy: %s", got)
 	}
 	site := Facts{From: f.From, To: Side{Kind: Address, Name: "example.com", Named: true, Addr: netip.MustParseAddr("192.0.2.7")}}
-	if got := (&way{Facts: &site}).testPolicy(); got != "weft policy test a 192.0.2.7" {
+	if got := (&pathCheck{Facts: &site}).policyTestCommand(); got != "weft policy test a 192.0.2.7" {
 		t.Errorf("to ask the policy about a site: %s", got)
 	}
 	f.Port = 8081
-	if got, ok := f.behind(); ok {
+	if got, ok := f.publishedTarget(); ok {
 		t.Errorf("port 8081 leads to %v", got)
 	}
 }

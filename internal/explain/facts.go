@@ -13,8 +13,8 @@ import (
 type Facts struct {
 	From, To Side
 	Port     uint16 // 0: a ping
-	UDP      bool   // the port is one of UDP
-	// behindPort marks the question where a published port of this host leads.
+	UDP      bool   // Port is a UDP port
+	// behindPort is set if the receiver is the container behind a published port of this host.
 	behindPort bool
 	Host       look.View  // towards the receiver
 	Back       look.Route // from the host to the sender
@@ -25,15 +25,15 @@ type Facts struct {
 	Plugin    string // why no plugin answers, if none does
 
 	Outcome look.Outcome
-	Trace   string // why there is no trace, if so
+	Trace   string // the error if tracing failed
 	// Seen has the trace in the namespaces of the sender, the host and the receiver.
 	Seen map[Where][]look.Seen
-	// Fits is the largest packet that got through if not all do that the sender's interface allows,
-	// which is Full. 0: all do, or nothing was tried.
+	// Fits is the largest packet size that got through, if that is below Full, the MTU of the sender's interface.
+	// It is 0 if all sizes pass or none was tried.
 	Fits, Full int
 }
 
-// Where is one of the namespaces on a packet's way.
+// Where is one of the namespaces on a packet's path.
 type Where string
 
 // The namespaces. Those of the sender and the receiver may be the host's.
@@ -50,7 +50,7 @@ type Kind string
 const (
 	Container Kind = "container"
 	ThisHost  Kind = "host"
-	Address   Kind = "address" // belongs to nobody on this host
+	Address   Kind = "address" // neither this host's nor a local container's
 )
 
 // Side is the sender or the receiver.
@@ -75,8 +75,8 @@ func (s Side) endpoint() (engine.Endpoint, bool) {
 	return engine.Endpoint{}, false
 }
 
-// common returns the names of the networks that both sides are on.
-func (f *Facts) common() (names []string) {
+// commonNetworks returns the names of the networks that both sides are on.
+func (f *Facts) commonNetworks() (names []string) {
 	for _, a := range f.From.Endpoints {
 		for _, b := range f.To.Endpoints {
 			if a.Network == b.Network {

@@ -9,26 +9,26 @@ import (
 	"github.com/weftnet/weft/internal/kernel/look"
 )
 
-// filters: no chain of nftables dropped the packet, or the answer.
-func (w *way) filters(back bool) {
+// checkFirewall checks that no nftables chain dropped the packet or, if back is set, the reply.
+func (w *pathCheck) checkFirewall(back bool) {
 	if w.Trace != "" && !back {
-		w.found("host", "no trace: %s", w.Trace)
+		w.pass("host", "no trace: %s", w.Trace)
 	}
 	for _, at := range []Where{AtFrom, AtHost, AtTo} {
 		for _, s := range w.Seen[at] {
 			if s.Dropped && s.Back == back {
-				w.dropped(at, s)
+				w.explainDrop(at, s)
 				return
 			}
 		}
 	}
 	if w.Outcome == look.Answered && w.Trace == "" && back {
-		w.found("host", "no rule of nftables or iptables dropped the probe or its answer")
+		w.pass("host", "no rule of nftables or iptables dropped the probe or its answer")
 	}
 }
 
-// dropped says who dropped a packet, and why if it was weft.
-func (w *way) dropped(at Where, s look.Seen) {
+// explainDrop records which program dropped a packet and, if it was weft, why.
+func (w *pathCheck) explainDrop(at Where, s look.Seen) {
 	where, what := "host", "the packet"
 	if s.Back {
 		what = "the answer"
@@ -37,7 +37,7 @@ func (w *way) dropped(at Where, s look.Seen) {
 		where = side.Name
 	}
 	if at == AtHost && slices.Contains([]string{"inet", "bridge"}, s.Family) && (s.Table == "weft" || strings.HasPrefix(s.Table, "weft_")) {
-		w.stops(where, w.ours(s))
+		w.block(where, w.weftDropCause(s))
 		return
 	}
 	owner, do := ownerOf(s)
@@ -53,11 +53,11 @@ func (w *way) dropped(at Where, s look.Seen) {
 		in = " in " + where
 		do = fmt.Sprintf("nsenter -n -t $(docker inspect -f '{{.State.Pid}}' %s) %s", where, do)
 	}
-	w.stops(where, cause{Filtered, owner, fmt.Sprintf("%s is dropped%s by %s, not by weft: %s chain %s in table %s %s", what, in, owner, rule, s.Chain, s.Family, s.Table), do})
+	w.block(where, cause{Filtered, owner, fmt.Sprintf("%s is dropped%s by %s, not by weft: %s chain %s in table %s %s", what, in, owner, rule, s.Chain, s.Family, s.Table), do})
 }
 
-// ours says why weft itself drops a packet.
-func (w *way) ours(s look.Seen) cause {
+// weftDropCause returns why one of weft's own chains dropped a packet.
+func (w *pathCheck) weftDropCause(s look.Seen) cause {
 	from, _ := w.From.endpoint()
 	to, _ := w.To.endpoint()
 	for _, e := range []string{to.Network, from.Network} {
@@ -66,45 +66,45 @@ func (w *way) ours(s look.Seen) cause {
 			if e == from.Network {
 				name = from.NetworkName
 			}
-			return cause{InternalNetwork, name, fmt.Sprintf("network %s is internal: weft lets nothing in or out", name), w.join()}
+			return cause{InternalNetwork, name, fmt.Sprintf("network %s is internal: weft lets nothing in or out", name), w.connectCommand()}
 		}
 	}
-	by, _ := w.confined()
+	by, _ := w.egressAllowlist()
 	chain := strings.TrimRight(s.Chain, "46") // some have one for each IP family
 	switch {
 	case by != "" && slices.Contains([]string{"confined_nat", "confined_input", "stateless", "resolve"}, chain):
 		return egressRefused(by)
 	case slices.Contains(policyChains, chain):
-		// Chains of who asks and gets the answer have the sender's policy, all others the receiver's.
+		// The chains *asks and *answered enforce the sender's policy, all others the receiver's.
 		name := cmp.Or(to.NetworkName, from.NetworkName)
 		if strings.HasSuffix(chain, "asks") || strings.HasSuffix(chain, "answered") {
 			name = cmp.Or(from.NetworkName, to.NetworkName)
 		}
-		return cause{Policy, name, fmt.Sprintf("the policy of network %s does not allow it", name), w.testPolicy()}
+		return cause{Policy, name, fmt.Sprintf("the policy of network %s does not allow it", name), w.policyTestCommand()}
 	case s.Chain == "to_bridge" && from.Network == to.Network:
 		return cause{ContainersApart, to.NetworkName, fmt.Sprintf("network %s keeps its containers apart (enable_icc=false)", to.NetworkName),
 			"publish the port, or create the network without that option"}
 	case s.Chain == "to_bridge" && from.Network != "":
-		return cause{NetworksApart, to.NetworkName, fmt.Sprintf("weft keeps networks %s and %s apart", from.NetworkName, to.NetworkName), w.join() + "; or publish the port with -p"}
+		return cause{NetworksApart, to.NetworkName, fmt.Sprintf("weft keeps networks %s and %s apart", from.NetworkName, to.NetworkName), w.connectCommand() + "; or publish the port with -p"}
 	case s.Chain == "guard":
 		return cause{Filtered, "weft", "weft switched forwarding on, and forwards only for containers", "set FORWARD_GUARD=off if this host is to forward for all"}
 	}
 	return cause{Filtered, "weft", fmt.Sprintf("weft drops it in its chain %s", s.Chain), fmt.Sprintf("nft list chain %s %s %s", s.Family, s.Table, s.Chain)}
 }
 
-// policyChains are those that drop what a policy refuses, without the IP family at their end.
+// policyChains lists the chains that enforce policies, without their suffix for the IP family.
 var policyChains = []string{
 	"into_network", "out_of_network", "to_host", "from_host", "asked", "answers", "asks", "answered",
 	"to_container", "frame_into", "frame_out_of", "frame_fragment", "frame_asked", "frame_answers", "frame_asks", "frame_answered", "answer_into", "answer_out_of", "link_local",
 }
 
-// testPolicy returns the command that names the rule which decides.
-func (w *way) testPolicy() string {
+// policyTestCommand returns the command that shows the deciding rule.
+func (w *pathCheck) policyTestCommand() string {
 	to, port := w.To.Name, w.Port
 	if w.site() {
 		to = w.To.Addr.String() // rules do not know its name
 	}
-	if b, ok := w.behind(); ok {
+	if b, ok := w.publishedTarget(); ok {
 		to, port = b.Addr().String(), b.Port() // rules are about the container's port
 	}
 	command := fmt.Sprintf("weft policy test %s %s", w.From.Name, to)
@@ -118,8 +118,8 @@ func (w *way) testPolicy() string {
 	return fmt.Sprintf("%s %s %d", command, proto, port)
 }
 
-// join returns the command that gives both a network in common.
-func (w *way) join() string {
+// connectCommand returns the command that connects both sides to one network.
+func (w *pathCheck) connectCommand() string {
 	if len(w.To.Endpoints) == 0 || w.From.Kind != Container {
 		return "connect both to one network: docker network connect NETWORK CONTAINER"
 	}
@@ -130,7 +130,7 @@ func (w *way) join() string {
 	return fmt.Sprintf("docker network connect %s %s", e.NetworkName, w.From.Name)
 }
 
-// owners are the programs that are known by the names of their chains and tables.
+// owners identifies programs by the prefixes of their chains and tables.
 var owners = []struct{ prefix, name, do string }{
 	{"ufw", "ufw", "ufw status verbose"},
 	{"firewalld", "firewalld", "firewall-cmd --list-all-zones"},

@@ -10,10 +10,10 @@ import (
 	"github.com/weftnet/weft/internal/kernel/look"
 )
 
-// attached: the host's ends of both containers' interfaces are in place.
-func (w *way) attached() {
+// checkHostLinks checks the host side of both containers' interfaces.
+func (w *pathCheck) checkHostLinks() {
 	for _, s := range []Side{w.From, w.To} {
-		if w.hostEnd(s); w.stop != nil {
+		if w.checkHostLink(s); w.stop != nil {
 			return
 		}
 	}
@@ -21,15 +21,15 @@ func (w *way) attached() {
 
 // hostLink returns the host's end of a container's interface: the other end of its veth pair, or its
 // parent.
-func (w *way) hostLink(s Side) (inside, outside look.Link, ok bool) {
+func (w *pathCheck) hostLink(s Side) (inside, outside look.Link, ok bool) {
 	if _, ok := s.endpoint(); !ok || s.Kind != Container {
 		return inside, outside, false
 	}
 	if inside, ok = s.View.With(s.Addr); !ok {
 		return inside, outside, false
 	}
-	// What the container says of the other end may be a lie: it can make interfaces of its own. So weft's
-	// record comes first, and else both ends must know each other.
+	// The peer index inside the container is not trustworthy: the container can create interfaces. So prefer
+	// weft's record; without one, both ends must name each other.
 	e, _ := s.endpoint()
 	for _, known := range w.Endpoints {
 		for _, l := range w.Host.Links {
@@ -43,70 +43,72 @@ func (w *way) hostLink(s Side) (inside, outside look.Link, ok bool) {
 }
 
 // onParent reports whether a container's interface is a macvlan or ipvlan one.
-func (w *way) onParent(s Side) bool {
+func (w *pathCheck) onParent(s Side) bool {
 	in, _, ok := w.hostLink(s)
 	return ok && in.Kind != "veth"
 }
 
-func (w *way) hostEnd(s Side) {
+// checkHostLink checks that a container's parent, or its veth and bridge, are up and connected.
+func (w *pathCheck) checkHostLink(s Side) {
 	in, out, ok := w.hostLink(s)
 	e, _ := s.endpoint()
 	switch {
 	case !ok:
-		return // its own interface says why
+		return // checkInterface reports this
 	case in.Kind != "veth":
 		if !out.Up || !out.Carrier {
-			w.stops("host", cause{health.NetworkCut, out.Name, fmt.Sprintf("parent %s of network %s is down", out.Name, e.NetworkName),
+			w.block("host", cause{health.NetworkCut, out.Name, fmt.Sprintf("parent %s of network %s is down", out.Name, e.NetworkName),
 				fmt.Sprintf("ip link set %s up; look whether its cable or switch port works", out.Name)})
 			return
 		}
-		w.found("host", "parent %s of %s in %s is up", out.Name, in.Name, s.Name)
+		w.pass("host", "parent %s of %s in %s is up", out.Name, in.Name, s.Name)
 		return
 	case !out.Up:
-		w.stops("host", cause{LinkDown, out.Name, fmt.Sprintf("%s, the host's end of %s in %s, is down", out.Name, in.Name, s.Name), w.repair("ip link set " + out.Name + " up")})
+		w.block("host", cause{LinkDown, out.Name, fmt.Sprintf("%s, the host's end of %s in %s, is down", out.Name, in.Name, s.Name), w.repairRemedy("ip link set " + out.Name + " up")})
 		return
 	}
 	bridge, ok := w.Host.Link(out.Master)
 	n, known := w.network(e.Network)
 	switch {
 	case !ok && known:
-		w.stops("host", cause{PortMissing, out.Name, fmt.Sprintf("%s, the host's end of %s in %s, is not a port of bridge %s", out.Name, in.Name, s.Name, n.Link),
-			w.repair(fmt.Sprintf("ip link set %s master %s", out.Name, n.Link))})
+		w.block("host", cause{PortMissing, out.Name, fmt.Sprintf("%s, the host's end of %s in %s, is not a port of bridge %s", out.Name, in.Name, s.Name, n.Link),
+			w.repairRemedy(fmt.Sprintf("ip link set %s master %s", out.Name, n.Link))})
 	case ok && !bridge.Up:
-		w.stops("host", cause{LinkDown, bridge.Name, fmt.Sprintf("%s, the bridge of network %s, is down", bridge.Name, e.NetworkName), w.repair("ip link set " + bridge.Name + " up")})
+		w.block("host", cause{LinkDown, bridge.Name, fmt.Sprintf("%s, the bridge of network %s, is down", bridge.Name, e.NetworkName), w.repairRemedy("ip link set " + bridge.Name + " up")})
 	case ok:
-		w.found("host", "%s leads to %s in %s; it is a port of bridge %s", out.Name, in.Name, s.Name, bridge.Name)
+		w.pass("host", "%s leads to %s in %s; it is a port of bridge %s", out.Name, in.Name, s.Name, bridge.Name)
 	}
 }
 
-// repair returns what to do about an object that weft repairs.
-func (w *way) repair(command string) string {
+// repairRemedy returns what to do about an object that weft repairs.
+func (w *pathCheck) repairRemedy(command string) string {
 	if w.Plugin != "" {
 		return command + "; weft repairs this when it runs"
 	}
 	return command + "; weft does it too, within 30 seconds, or `weft status` says why not"
 }
 
-// apart: nothing that the kernel does silently, without a rule, separates the two.
-func (w *way) apart() {
+// checkIsolation checks for isolation that involves no firewall rule: isolated bridge ports, and a host that cannot
+// reach the macvlan or ipvlan interfaces on its own parent.
+func (w *pathCheck) checkIsolation() {
 	_, a, ok := w.hostLink(w.From)
 	_, b, ok2 := w.hostLink(w.To)
 	e, _ := w.To.endpoint()
 	if ok && ok2 && a.Master != 0 && a.Master == b.Master && a.Isolated && b.Isolated {
-		w.stops("host", cause{ContainersApart, e.NetworkName, fmt.Sprintf("network %s keeps its containers apart (enable_icc=false)", e.NetworkName),
+		w.block("host", cause{ContainersApart, e.NetworkName, fmt.Sprintf("network %s keeps its containers apart (enable_icc=false)", e.NetworkName),
 			"publish the port, or create the network without that option"})
 		return
 	}
-	s, parent, apart := w.fromHost()
+	s, parent, apart := w.lacksHostAccess()
 	if e, _ := s.endpoint(); apart && !w.behindPort {
-		w.stops("host", cause{NoHostAccess, e.NetworkName, fmt.Sprintf("Linux passes no traffic between %s and the containers' interfaces on it, and network %s has no host access", parent, e.NetworkName),
+		w.block("host", cause{NoHostAccess, e.NetworkName, fmt.Sprintf("Linux passes no traffic between %s and the containers' interfaces on it, and network %s has no host access", parent, e.NetworkName),
 			"create the network with -o host_access=true"})
 	}
 }
 
-// fromHost returns the side on a parent if only this host could connect it with the other one, and its
-// network lacks host access.
-func (w *way) fromHost() (s Side, parent string, apart bool) {
+// lacksHostAccess returns the side on a LAN network and its parent. apart is set if the path goes through this host
+// and that network has no host access.
+func (w *pathCheck) lacksHostAccess() (s Side, parent string, apart bool) {
 	in, out, ok := w.hostLink(w.From)
 	s = w.From
 	if ok && in.Kind != "veth" && w.To.Kind != ThisHost {
@@ -118,19 +120,19 @@ func (w *way) fromHost() (s Side, parent string, apart bool) {
 	}
 	e, _ := s.endpoint()
 	n, known := w.network(e.Network)
-	return s, out.Name, ok && known && in.Kind != "veth" && w.routes() && n.Options["host_access"] != "true"
+	return s, out.Name, ok && known && in.Kind != "veth" && w.isRouted() && n.Options["host_access"] != "true"
 }
 
-// tunnel: the host that has the receiver is reachable.
-func (w *way) tunnel() {
+// checkRemoteHost checks that the receiver's host is reachable.
+func (w *pathCheck) checkRemoteHost() {
 	at, peer, ok := w.remote()
 	switch {
 	case !ok:
 	case !peer.Unreachable.IsZero():
 		k := health.HostUnreachable.Of(peer.Name, "")
-		w.stops("host", cause{k.Code, peer.Name, fmt.Sprintf("host %s, which has %s, is unreachable since %s", peer.Name, w.To.Addr, peer.Unreachable.UTC().Format(time.RFC3339)), k.Do})
+		w.block("host", cause{k.Code, peer.Name, fmt.Sprintf("host %s, which has %s, is unreachable since %s", peer.Name, w.To.Addr, peer.Unreachable.UTC().Format(time.RFC3339)), k.Do})
 	default:
-		w.found("host", "%s is on host %s, through the tunnel to %s", w.To.Addr, peer.Name, at)
+		w.pass("host", "%s is on host %s, through the tunnel to %s", w.To.Addr, peer.Name, at)
 	}
 }
 
@@ -159,11 +161,11 @@ func (f *Facts) remote() (at netip.Addr, peer cluster.Peer, ok bool) {
 	return at, peer, false
 }
 
-// arrives: the receiver has its interface and address.
-func (w *way) arrives() { w.inside(w.To) }
+// checkReceiver checks that the receiver has its interface and address.
+func (w *pathCheck) checkReceiver() { w.checkInterface(w.To) }
 
-// passed reports whether a packet of the flow was in a hook of a namespace. Frames within a bridge are
-// in those of family inet only with br_netfilter.
+// passed reports whether the trace saw a packet of the flow in one of the hooks of a namespace. Bridged frames pass
+// the inet hooks only with br_netfilter.
 func (f *Facts) passed(at Where, back bool, hooks ...string) bool {
 	for _, s := range f.Seen[at] {
 		for _, h := range hooks {
@@ -175,8 +177,8 @@ func (f *Facts) passed(at Where, back bool, hooks ...string) bool {
 	return false
 }
 
-// routed: the host passes on what arrived there.
-func (w *way) routed(back bool) {
+// checkForwarding checks that the host forwarded or delivered the packet or, if back is set, the reply.
+func (w *pathCheck) checkForwarding(back bool) {
 	if w.Outcome == look.Answered || w.Trace != "" {
 		return
 	}
@@ -187,7 +189,7 @@ func (w *way) routed(back bool) {
 	switch {
 	case w.passed(AtHost, back, "forwarding") && !w.passed(AtHost, back, "forwarded"),
 		w.passed(AtHost, back, "receiving") && !w.passed(AtHost, back, "received"):
-		w.stops("host", cause{Filtered, "iptables-legacy", what + " is dropped by a rule of iptables-legacy, not by weft", "iptables-legacy -vnL"})
+		w.block("host", cause{Filtered, "iptables-legacy", what + " is dropped by a rule of iptables-legacy, not by weft", "iptables-legacy -vnL"})
 		return
 	case !w.passed(AtHost, back, "arrived") || w.passed(AtHost, back, "forwarding", "receiving"):
 		return
@@ -195,17 +197,17 @@ func (w *way) routed(back bool) {
 	l, ok := w.Host.Link(w.arrivedOn(back))
 	switch {
 	case !w.Host.Forwards && !w.Host.Route.Local:
-		w.stops("host", cause{health.ForwardingOff, "host", "this host does not forward packets", health.ForwardingOff.Of("", "").Do})
+		w.block("host", cause{health.ForwardingOff, "host", "this host does not forward packets", health.ForwardingOff.Of("", "").Do})
 	case w.Host.Route.Error != "" && !back:
-		w.stops("host", cause{NoRoute, "host", fmt.Sprintf("this host has no route to %s", w.To.Addr), "ip route get " + w.To.Addr.String()})
+		w.block("host", cause{NoRoute, "host", fmt.Sprintf("this host has no route to %s", w.To.Addr), "ip route get " + w.To.Addr.String()})
 	case ok && l.Strict:
-		w.stops("host", cause{SourceCheck, l.Name, fmt.Sprintf("%s arrives on %s, but this host's route to %s leads elsewhere, and rp_filter is strict", what, l.Name, sender.Addr),
+		w.block("host", cause{SourceCheck, l.Name, fmt.Sprintf("%s arrives on %s, but this host's route to %s leads elsewhere, and rp_filter is strict", what, l.Name, sender.Addr),
 			fmt.Sprintf("ip route get %s; then mend the route, or: sysctl -w net.ipv4.conf.%s.rp_filter=2", sender.Addr, l.Name)})
 	}
 }
 
 // arrivedOn returns the index of the link on which the flow reached the host.
-func (w *way) arrivedOn(back bool) int {
+func (w *pathCheck) arrivedOn(back bool) int {
 	for _, s := range w.Seen[AtHost] {
 		if s.Hook == "arrived" && s.Back == back && s.Family == "inet" {
 			return s.In
@@ -214,9 +216,9 @@ func (w *way) arrivedOn(back bool) int {
 	return 0
 }
 
-// shadowed: the host's routes lead to the containers, and not to a VPN or a LAN with the same subnet.
-func (w *way) shadowed() {
-	if !w.routes() {
+// checkHostRoutes checks that the host's routes lead to the containers, not to a VPN or LAN with the same subnet.
+func (w *pathCheck) checkHostRoutes() {
+	if !w.isRouted() {
 		return
 	}
 	for _, x := range []struct {
@@ -224,7 +226,7 @@ func (w *way) shadowed() {
 		r    look.Route
 	}{{w.From, w.Back}, {w.To, w.Host.Route}} {
 		in, _, ok := w.hostLink(x.side)
-		l, ok2 := w.entry(x.side)
+		l, ok2 := w.ingressLink(x.side)
 		if !ok || !ok2 || in.Kind != "veth" || x.r.Link == l.Index {
 			continue
 		}
@@ -232,19 +234,19 @@ func (w *way) shadowed() {
 		if o, ok := w.Host.Link(x.r.Link); ok {
 			leads = "it leads to " + o.Name
 		}
-		w.stops("host", cause{HostRoute, x.side.Name, fmt.Sprintf("this host's route to %s (%s) does not lead to %s: %s", x.side.Name, x.side.Addr, l.Name, leads),
+		w.block("host", cause{HostRoute, x.side.Name, fmt.Sprintf("this host's route to %s (%s) does not lead to %s: %s", x.side.Name, x.side.Addr, l.Name, leads),
 			fmt.Sprintf("ip route get %s; look for a VPN or LAN with that subnet, and for the address of %s", x.side.Addr, l.Name)})
 		return
 	}
 }
 
-// routes reports whether the packet passes this host's routes, and not a bridge or a parent alone.
-func (w *way) routes() bool {
+// isRouted reports whether this host routes the packet, as opposed to only bridging it or passing it to a parent.
+func (w *pathCheck) isRouted() bool {
 	switch w.From.Kind {
 	case Container:
 		return w.From.View.Route.Via.IsValid() || w.To.Kind == ThisHost
 	case Address: // on another host; with br_netfilter, it arrives on the bridge
-		to, _ := w.entry(w.To)
+		to, _ := w.ingressLink(w.To)
 		on := w.arrivedOn(false)
 		return on != 0 && on != to.Index
 	case ThisHost:
@@ -252,8 +254,8 @@ func (w *way) routes() bool {
 	return true
 }
 
-// entry returns the host's link on which a container's packets arrive: the bridge, or its port.
-func (w *way) entry(s Side) (look.Link, bool) {
+// ingressLink returns the host's link on which a container's packets arrive: the bridge, or its port.
+func (w *pathCheck) ingressLink(s Side) (look.Link, bool) {
 	_, port, ok := w.hostLink(s)
 	if !ok {
 		return w.Host.Link(w.Host.Route.Link)

@@ -8,21 +8,21 @@ import (
 	"github.com/weftnet/weft/internal/kernel/look"
 )
 
-// Live sends no probe, but waits until a chain of nftables drops a packet that both sides exchange, and
-// explains that one. If ctx ends before, dropped is false.
+// Live sends no probe. It waits until an nftables chain drops a packet between both sides, and explains that drop.
+// If ctx ends first, dropped is false.
 func Live(ctx context.Context, src Sources, q Question) (a Answer, dropped bool, err error) {
 	c := newCollector(src, q)
 	defer c.close()
-	if err := c.ready(ctx, src.Engine, q); err != nil {
+	if err := c.prepare(ctx, src.Engine, q); err != nil {
 		return a, false, err
 	}
-	behind, _ := c.behind()
+	behind, _ := c.publishedTarget()
 	tracers := c.trace(look.Probe{Any: true, From: c.From.Addr, To: c.To.Addr, At: c.Port, Behind: behind})
 	defer closeAll(tracers)
 	if c.Trace != "" {
 		return a, false, errors.New(c.Trace)
 	}
-	for ; ctx.Err() == nil; wait(ctx, pause) {
+	for ; ctx.Err() == nil; wait(ctx, tracePollInterval) {
 		for at, t := range tracers {
 			seen, err := t.Seen()
 			if err != nil {
@@ -32,8 +32,8 @@ func Live(ctx context.Context, src Sources, q Question) (a Answer, dropped bool,
 				if !s.Dropped {
 					continue
 				}
-				w := &way{Facts: &c.Facts}
-				w.dropped(at, s)
+				w := &pathCheck{Facts: &c.Facts}
+				w.explainDrop(at, s)
 				return Answer{
 					From: c.From.Name, To: c.target(), Code: w.stop.code, Culprit: w.stop.culprit, Why: w.stop.why, Do: w.stop.do, Steps: w.steps,
 				}, true, nil

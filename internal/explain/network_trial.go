@@ -11,8 +11,8 @@ import (
 	"github.com/weftnet/weft/internal/trial"
 )
 
-// tried is a network with a throw-away endpoint.
-type tried struct {
+// networkTrial is the test of one network with a throw-away endpoint.
+type networkTrial struct {
 	network string
 	trial   trial.Trial
 	place   *look.Place // has the endpoint's interface
@@ -21,11 +21,11 @@ type tried struct {
 	ok      bool
 }
 
-// Try makes a throw-away endpoint on each network, waits for those of other hosts, pings everybody from
-// them, and removes them. ask sends a request to the plugin. For each network, the rows have whom it tried,
-// the address, the size in bytes, and the answer. ok is false if an answer is missing.
+// Try creates a throw-away endpoint on each network, waits for those of other hosts, pings every contact, and
+// removes the endpoints. ask sends a request to the plugin. For each network, the rows hold the contact, its
+// address, the size in bytes and the result. ok is false if an answer is missing.
 func Try(ctx context.Context, ask func(req trial.Request, into any) error, networks []string, wait time.Duration) (rows [][][]string, ok bool) {
-	list := make([]tried, len(networks))
+	list := make([]networkTrial, len(networks))
 	for i, n := range networks {
 		t := &list[i]
 		t.network, t.ok = n, true
@@ -33,7 +33,7 @@ func Try(ctx context.Context, ask func(req trial.Request, into any) error, netwo
 			t.failed(err)
 			continue
 		}
-		if err := t.enter(); err != nil {
+		if err := t.createNamespace(); err != nil {
 			t.failed(err)
 		}
 	}
@@ -45,7 +45,7 @@ func Try(ctx context.Context, ask func(req trial.Request, into any) error, netwo
 	for i := range list {
 		t := &list[i]
 		if t.place != nil {
-			t.pings(ctx, ask)
+			t.pingAll(ctx, ask)
 			t.place.Close()
 		}
 		if t.trial.Endpoint != "" {
@@ -58,12 +58,12 @@ func Try(ctx context.Context, ask func(req trial.Request, into any) error, netwo
 	return rows, ok
 }
 
-func (t *tried) failed(err error) {
+func (t *networkTrial) failed(err error) {
 	t.rows, t.ok = append(t.rows, []string{"-", "-", "-", err.Error()}), false
 }
 
-// enter puts the endpoint's interface into a namespace of its own.
-func (t *tried) enter() error {
+// createNamespace puts the endpoint's interface into a namespace of its own.
+func (t *networkTrial) createNamespace() error {
 	place, err := look.Own()
 	if err != nil {
 		return err
@@ -76,8 +76,8 @@ func (t *tried) enter() error {
 	return nil
 }
 
-// pings tries all others at once, so that several silent ones take no longer than one.
-func (t *tried) pings(ctx context.Context, ask func(req trial.Request, into any) error) {
+// pingAll pings all contacts concurrently, so that their timeouts do not add up.
+func (t *networkTrial) pingAll(ctx context.Context, ask func(req trial.Request, into any) error) {
 	var others []trial.Contact
 	if err := ask(trial.Request{Network: t.network, Endpoint: t.trial.Endpoint}, &others); err != nil {
 		t.failed(err)
@@ -95,12 +95,12 @@ func (t *tried) pings(ctx context.Context, ask func(req trial.Request, into any)
 	}
 }
 
-// ping tries one of the others, with a small and a large packet.
-func (t *tried) ping(ctx context.Context, to trial.Contact, id uint16) (rows [][]string, lost bool) {
+// ping pings one contact with a small and a full-sized packet.
+func (t *networkTrial) ping(ctx context.Context, to trial.Contact, id uint16) (rows [][]string, lost bool) {
 	if !to.Addr.IsValid() {
 		return [][]string{{to.Name, "-", "-", "it has no container there; run `weft test --wait 20s` on both hosts"}}, false
 	}
-	for i, size := range []int{100, t.mtu} { // each with its identifier: answers may be late
+	for i, size := range []int{100, t.mtu} { // separate ICMP identifiers, because replies may be late
 		got, took, err := t.pingOne(ctx, look.Probe{Proto: "icmp", To: to.Addr, Size: size, Whole: true, Port: 2*id + uint16(i)})
 		answer := string(got)
 		switch {
@@ -116,16 +116,16 @@ func (t *tried) ping(ctx context.Context, to trial.Contact, id uint16) (rows [][
 	return rows, lost
 }
 
-// tries is how often one ping is sent: the first one may wait for a neighbor's MAC address.
-const tries = 3
+// pingAttempts is how often one ping is sent: the first one may wait for a neighbor's MAC address.
+const pingAttempts = 3
 
-func (t *tried) pingOne(ctx context.Context, b look.Probe) (got look.Outcome, took time.Duration, err error) {
+func (t *networkTrial) pingOne(ctx context.Context, b look.Probe) (got look.Outcome, took time.Duration, err error) {
 	for _, p := range t.trial.Addrs {
 		if p.Addr().Is4() == b.To.Is4() {
 			b.From = p.Addr()
 		}
 	}
-	for range tries {
+	for range pingAttempts {
 		one, cancel := context.WithTimeout(ctx, time.Second)
 		got, took, err = t.place.Send(one, b)
 		cancel()

@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// Layer is a part of the way between two containers, with the probes through it.
+// Layer is one layer of the path between two containers, with its probe results.
 type Layer struct {
 	Name     string `json:"layer"` // underlay, tunnel, bridge, parent or container
 	From     string `json:"from"`
@@ -31,7 +31,7 @@ func Ping(ctx context.Context, src Sources, q Question, count uint) ([]Layer, er
 	}
 	c := newCollector(src, q)
 	defer c.close()
-	if err := c.ready(ctx, src.Engine, q); err != nil {
+	if err := c.prepare(ctx, src.Engine, q); err != nil {
 		return nil, err
 	}
 	if c.from == nil {
@@ -48,10 +48,10 @@ func Ping(ctx context.Context, src Sources, q Question, count uint) ([]Layer, er
 			list = append(list, Layer{Name: "tunnel", From: "host", To: peer.Name, Sent: peer.Tunnel.Received, Answered: peer.Tunnel.Answered})
 		}
 	}
-	w := &way{Facts: &c.Facts}
+	w := &pathCheck{Facts: &c.Facts}
 	for _, s := range []Side{c.From, c.To} {
-		// On some networks, the host has no address and reaches nobody.
-		if link, ok := w.entry(s); s.Kind != Container || !ok || !near(link, s.Addr) {
+		// Skip networks on which the host has no address.
+		if link, ok := w.ingressLink(s); s.Kind != Container || !ok || !onLink(link, s.Addr) {
 			continue
 		}
 		kind := "bridge"
@@ -72,14 +72,14 @@ func Ping(ctx context.Context, src Sources, q Question, count uint) ([]Layer, er
 	return append(list, l), err
 }
 
-// ready reads the facts without a probe. Both sides must run and have an address.
-func (c *collector) ready(ctx context.Context, e *engine.Engine, q Question) error {
-	run, err := c.sides(ctx, e, q)
+// prepare reads the facts without a probe. Both sides must run and have an address.
+func (c *collector) prepare(ctx context.Context, e *engine.Engine, q Question) error {
+	run, err := c.openSides(ctx, e, q)
 	if err != nil {
 		return err
 	}
 	if run {
-		if err := c.views(ctx, q.IPv6); err != nil {
+		if err := c.chooseAddresses(ctx, q.IPv6); err != nil {
 			return err
 		}
 	}
@@ -87,11 +87,11 @@ func (c *collector) ready(ctx context.Context, e *engine.Engine, q Question) err
 		a := Explain(c.Facts)
 		return fmt.Errorf("%s; %s", a.Why, a.Do)
 	}
-	return c.read(ctx)
+	return c.readNamespaces(ctx)
 }
 
-// near reports whether a link has an address in the subnet of a.
-func near(l look.Link, a netip.Addr) bool {
+// onLink reports whether a link has an address in the subnet of a.
+func onLink(l look.Link, a netip.Addr) bool {
 	for _, p := range l.Addrs {
 		if p.Contains(a) {
 			return true
@@ -109,7 +109,7 @@ func (c *collector) layer(ctx context.Context, name string, at *look.Place, from
 			return l, err
 		}
 		b.Port = port
-		one, stop := context.WithTimeout(ctx, pingPatience)
+		one, stop := context.WithTimeout(ctx, pingTimeout)
 		got, took, err := at.Send(one, b)
 		stop()
 		if err != nil {

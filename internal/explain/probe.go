@@ -10,29 +10,28 @@ import (
 )
 
 const (
-	// patience is how long a connection waits for its answer: TCP repeats its first packet after a
-	// second.
-	patience = 1300 * time.Millisecond
-	// pingPatience is the same for a ping or a datagram, which are not repeated.
-	pingPatience = 700 * time.Millisecond
-	// pause is the time between two looks at the traces.
-	pause = 20 * time.Millisecond
-	// sizePatience is the same for pings on a way that works.
-	sizePatience = 200 * time.Millisecond
+	// tcpTimeout is how long a TCP probe waits. It covers one retransmission of the SYN, after a second.
+	tcpTimeout = 1300 * time.Millisecond
+	// pingTimeout is how long a ping or a datagram waits; neither is retransmitted.
+	pingTimeout = 700 * time.Millisecond
+	// tracePollInterval is the time between two reads of the traces.
+	tracePollInterval = 20 * time.Millisecond
+	// mtuProbeTimeout is how long a ping waits on a path that is known to work.
+	mtuProbeTimeout = 200 * time.Millisecond
 )
 
 // probe sends the probe and traces it in each namespace that it may pass.
 func (c *collector) probe(ctx context.Context) error {
 	b := look.Probe{Proto: "icmp", From: c.From.Addr, To: c.To.Addr, At: c.Port, Translated: c.To.Kind == ThisHost, Outside: c.To.Kind == Address}
-	wait := pingPatience
+	wait := pingTimeout
 	if c.Port != 0 {
 		b.Proto = c.proto()
 	}
 	if b.Proto == "tcp" {
-		wait = patience
-		// weft itself accepts what egress_allow does not list by address. Only at this port, it waits for a name, and
-		// notes nothing as refused if none comes.
-		if by, list := c.confined(); by != "" && !c.listed(list) {
+		wait = tcpTimeout
+		// weft's proxy accepts connections to addresses that egress_allow does not list. Only on the HTTPS port does
+		// it wait for a name, and record no refusal if none comes.
+		if by, list := c.egressAllowlist(); by != "" && !c.listed(list) {
 			b.At = allowlist.HTTPS
 		}
 	}
@@ -54,9 +53,9 @@ func (c *collector) probe(ctx context.Context) error {
 		select {
 		case err = <-done:
 			ended = true
-		case <-time.After(pause):
+		case <-time.After(tracePollInterval):
 		}
-		dropped, terr := c.follow(tracers)
+		dropped, terr := c.readTraces(tracers)
 		if terr != nil {
 			c.Trace = terr.Error()
 		}
@@ -64,7 +63,7 @@ func (c *collector) probe(ctx context.Context) error {
 		case ended && (err != nil || c.Outcome != look.Answered):
 			return err
 		case ended:
-			return c.sizes(context.WithoutCancel(ctx), b)
+			return c.probeMTU(context.WithoutCancel(ctx), b)
 		case dropped: // no answer will come
 			stop()
 		case len(tracers) == 0:
@@ -73,8 +72,8 @@ func (c *collector) probe(ctx context.Context) error {
 	}
 }
 
-// follow adds what the tracers saw since the last call.
-func (c *collector) follow(tracers map[Where]*look.Tracer) (dropped bool, err error) {
+// readTraces adds what the tracers saw since the last call.
+func (c *collector) readTraces(tracers map[Where]*look.Tracer) (dropped bool, err error) {
 	for at, t := range tracers {
 		seen, terr := t.Seen()
 		err = errors.Join(err, terr)
@@ -113,15 +112,15 @@ func (c *collector) trace(b look.Probe) map[Where]*look.Tracer {
 	return tracers
 }
 
-// sizes finds the largest packet that arrives, if the sender's interface allows larger ones and the
-// sender is not told that they do not fit.
-func (c *collector) sizes(ctx context.Context, b look.Probe) error {
+// probeMTU detects an MTU black hole: if full-sized packets are lost without an ICMP error, it finds the largest
+// size that arrives.
+func (c *collector) probeMTU(ctx context.Context, b look.Probe) error {
 	l, ok := c.From.View.Link(c.From.View.Route.Link)
 	if !ok || c.From.View.Route.Local {
 		return nil
 	}
 	try := func(size int) (look.Outcome, error) {
-		ctx, stop := context.WithTimeout(ctx, sizePatience)
+		ctx, stop := context.WithTimeout(ctx, mtuProbeTimeout)
 		defer stop()
 		b.Proto, b.Size, b.Whole = "icmp", size, true
 		got, _, err := c.from.Send(ctx, b)

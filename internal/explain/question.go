@@ -18,11 +18,11 @@ import (
 type Question struct {
 	From, To string
 	Port     uint16 // 0: a ping
-	UDP      bool   // the port is one of UDP, not of TCP
+	UDP      bool   // Port is a UDP port
 	IPv6     bool   // between containers with addresses of both families
 
 	behindPort bool // the receiver is the container behind a published port
-	again      bool // the first try explained nothing
+	retried    bool // the first try explained nothing
 }
 
 // Parse reads the two words of a question: FROM and TO[:PORT[/udp]].
@@ -30,7 +30,7 @@ func Parse(from, to string) (Question, error) {
 	rest, udp := strings.CutSuffix(strings.TrimSuffix(to, "/tcp"), "/udp")
 	q := Question{From: from, UDP: udp}
 	hasPort := udp
-	if a, err := netip.ParseAddr(strings.Trim(rest, "[]")); err == nil { // of IPv6, it has colons itself
+	if a, err := netip.ParseAddr(strings.Trim(rest, "[]")); err == nil { // an IPv6 address contains colons
 		q.To = a.String()
 	} else if a, err := netip.ParseAddrPort(rest); err == nil {
 		q.To, q.Port, hasPort = a.Addr().String(), a.Port(), true
@@ -51,9 +51,10 @@ func Parse(from, to string) (Question, error) {
 // errNoContainer means that no container has a name.
 var errNoContainer = errors.New("no such container")
 
-// sideOrSite is side for the receiver: it looks up a name with a dot that no container has, as this host does.
-func sideOrSite(ctx context.Context, e *engine.Engine, word string, v6 bool) (Side, *engine.Container, error) {
-	s, c, err := side(e, word)
+// resolveReceiver is resolveSide for the receiver. If no container has a name with a dot, it looks the name up in
+// DNS.
+func resolveReceiver(ctx context.Context, e *engine.Engine, word string, v6 bool) (Side, *engine.Container, error) {
+	s, c, err := resolveSide(e, word)
 	name := strings.TrimSuffix(strings.ToLower(word), ".")
 	if !errors.Is(err, errNoContainer) || !strings.Contains(name, ".") || !allowlist.IsName(name) {
 		return s, c, err
@@ -66,14 +67,14 @@ func sideOrSite(ctx context.Context, e *engine.Engine, word string, v6 bool) (Si
 	if i := slices.IndexFunc(list, func(a netip.Addr) bool { return a.Unmap().Is6() == v6 }); i >= 0 {
 		a = list[i].Unmap()
 	}
-	if s, c, err = side(e, a.String()); s.Kind == Address {
+	if s, c, err = resolveSide(e, a.String()); s.Kind == Address {
 		s.Name, s.Named = name, true
 	}
 	return s, c, err
 }
 
-// side finds out who a word means.
-func side(e *engine.Engine, word string) (Side, *engine.Container, error) {
+// resolveSide resolves an argument to this host, a container or an address.
+func resolveSide(e *engine.Engine, word string) (Side, *engine.Container, error) {
 	addr, err := netip.ParseAddr(word)
 	addr = addr.Unmap()
 	if word == "host" {

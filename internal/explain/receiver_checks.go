@@ -8,13 +8,13 @@ import (
 	"github.com/weftnet/weft/internal/kernel/look"
 )
 
-// listens: a program waits at the port.
-func (w *way) listens() {
+// checkListener checks that a program listens on the port.
+func (w *pathCheck) checkListener() {
 	if w.Port == 0 || w.To.Kind == Address {
 		return
 	}
 	if w.To.Kind == ThisHost && w.Outcome == look.Refused && w.passed(AtHost, false, "forwarding") {
-		w.stops("host", cause{NotListening, w.target(), fmt.Sprintf("port %d of this host leads to a container, which refuses the connection", w.Port),
+		w.block("host", cause{NotListening, w.target(), fmt.Sprintf("port %d of this host leads to a container, which refuses the connection", w.Port),
 			"look which container publishes it, and whether its program listens: docker ps"})
 		return
 	}
@@ -23,29 +23,29 @@ func (w *way) listens() {
 		switch a := l.At.Addr(); {
 		case l.Proto != w.proto() || l.At.Port() != w.Port:
 		case a == w.To.Addr, a.IsUnspecified() && (a.Is6() || w.To.Addr.Is4()):
-			w.found(w.To.Name, "a program listens at %s", l.At)
+			w.pass(w.To.Name, "a program listens at %s", l.At)
 			return
 		case a.IsLoopback():
 			loopback = l.At.String()
 		}
 	}
 	switch {
-	case w.Outcome == look.Answered: // translated: another one answers
+	case w.Outcome == look.Answered: // the port is translated to another listener
 	case loopback != "":
-		w.stops(w.To.Name, cause{LoopbackOnly, w.target(), fmt.Sprintf("the program at port %d %s listens at %s only, which nobody else reaches", w.Port, w.To.in(), loopback),
+		w.block(w.To.Name, cause{LoopbackOnly, w.target(), fmt.Sprintf("the program at port %d %s listens at %s only, which nobody else reaches", w.Port, w.To.location(), loopback),
 			"set the program's listen address to 0.0.0.0"})
 	case w.Outcome == look.Refused || w.behindPort || w.passed(AtTo, false, "received") || w.To.Kind == ThisHost && w.passed(AtHost, false, "received"):
-		if own, ok := w.behindOf(w.Port); ok {
-			w.stops(w.To.Name, cause{NotListening, w.target(), fmt.Sprintf("%d is the host's port for port %d %s, and nothing listens at %[1]d there", w.Port, own, w.To.in()),
+		if own, ok := w.containerPort(w.Port); ok {
+			w.block(w.To.Name, cause{NotListening, w.target(), fmt.Sprintf("%d is the host's port for port %d %s, and nothing listens at %[1]d there", w.Port, own, w.To.location()),
 				fmt.Sprintf("write %s:%d, or host:%d", w.To.Name, own, w.Port)})
 			return
 		}
-		w.stops(w.To.Name, cause{NotListening, w.target(), fmt.Sprintf("nothing listens at port %d %s", w.Port, w.To.in()), w.start()})
+		w.block(w.To.Name, cause{NotListening, w.target(), fmt.Sprintf("nothing listens at port %d %s", w.Port, w.To.location()), w.listenerRemedy()})
 	}
 }
 
-// behindOf returns the receiver's port that the host publishes at another one.
-func (w *way) behindOf(port uint16) (own uint16, ok bool) {
+// containerPort returns the receiver's port that the host publishes as port, if the two differ.
+func (w *pathCheck) containerPort(port uint16) (own uint16, ok bool) {
 	_, ok = w.published(func(p status.Port) bool {
 		at, err := netip.ParseAddrPort(p.Host)
 		match := err == nil && p.Container.Addr() == w.To.Addr && at.Port() == port && p.Container.Port() != port
@@ -57,30 +57,30 @@ func (w *way) behindOf(port uint16) (own uint16, ok bool) {
 	return own, ok
 }
 
-// in says where something is.
-func (s Side) in() string {
+// location returns "on this host" or "in NAME", for messages.
+func (s Side) location() string {
 	if s.Kind == ThisHost {
 		return "on this host"
 	}
 	return "in " + s.Name
 }
 
-// start returns what to do about a port without a program.
-func (w *way) start() string {
+// listenerRemedy returns the remedy for a port without a listener.
+func (w *pathCheck) listenerRemedy() string {
 	if w.To.Kind == ThisHost {
 		return fmt.Sprintf("publish the port with -p %d:PORT, or start the program; `weft status endpoints` lists published ports", w.Port)
 	}
 	return fmt.Sprintf("look whether the program runs, and at which port: docker logs %s", w.To.Name)
 }
 
-// returns: the answer finds its way to the sender.
-func (w *way) returns() {
+// checkReturnRoute checks that the receiver has a route back, through the interface on which the packet arrived.
+func (w *pathCheck) checkReturnRoute() {
 	if w.To.Kind == Address {
 		return
 	}
 	r := w.To.View.Route
 	if r.Error != "" {
-		w.stops(w.To.Name, cause{NoWayBack, w.To.Name, fmt.Sprintf("%s has no route back to %s", w.To.Name, w.From.Addr), again(w.To)})
+		w.block(w.To.Name, cause{NoWayBack, w.To.Name, fmt.Sprintf("%s has no route back to %s", w.To.Name, w.From.Addr), restartCommand(w.To)})
 		return
 	}
 	out, _ := w.To.View.Link(r.Link)
@@ -89,24 +89,25 @@ func (w *way) returns() {
 		return
 	}
 	do := fmt.Sprintf("docker network disconnect NETWORK %s, for the one behind %s, or contact it at an address there", w.To.Name, out.Name)
-	w.stops(w.To.Name, cause{OtherWayBack, w.To.Name, fmt.Sprintf("packets for %s arrive on %s, but its answers to %s leave by %s", w.To.Name, in.Name, w.From.Addr, out.Name), do})
+	w.block(w.To.Name, cause{OtherWayBack, w.To.Name, fmt.Sprintf("packets for %s arrive on %s, but its answers to %s leave by %s", w.To.Name, in.Name, w.From.Addr, out.Name), do})
 }
 
 // delivered reports whether a datagram arrived at a program, which need not answer.
-func (w *way) delivered() bool {
+func (w *pathCheck) delivered() bool {
 	received := w.passed(AtTo, false, "received") || w.passed(AtHost, false, "received") || w.passed(AtFrom, false, "received")
 	return w.UDP && w.Outcome == look.Silent && received
 }
 
-// lost gives up, and says where the packet was last.
-func (w *way) lost() {
-	if _, _, apart := w.fromHost(); w.Outcome == look.Answered || w.delivered() || w.behindPort && apart {
+// checkAnswered is the last check: if the probe got no answer for an unknown reason, it reports where the packet
+// was last seen.
+func (w *pathCheck) checkAnswered() {
+	if _, _, apart := w.lacksHostAccess(); w.Outcome == look.Answered || w.delivered() || w.behindPort && apart {
 		return // the port is proxied there, if apart
 	}
 	last := "it was seen nowhere"
 	switch {
 	case w.Outcome == look.Refused && w.To.Kind == Address:
-		w.stops(w.To.Name, cause{NotListening, w.target(), fmt.Sprintf("%s refuses the connection: nothing listens there, or a firewall rejects it", w.To.Addr), ""})
+		w.block(w.To.Name, cause{NotListening, w.target(), fmt.Sprintf("%s refuses the connection: nothing listens there, or a firewall rejects it", w.To.Addr), ""})
 		return
 	case w.Trace != "":
 		last = "without a trace, it is not known where it stops"
@@ -117,11 +118,11 @@ func (w *way) lost() {
 	case w.To.Kind == Address && w.passed(AtHost, false, "left"):
 		l, _ := w.Host.Link(w.Host.Route.Link)
 		if w.UDP {
-			w.stops("host", cause{Unexplained, w.target(), fmt.Sprintf("the datagram left this host by %s, and nobody said that it did not arrive", l.Name),
+			w.block("host", cause{Unexplained, w.target(), fmt.Sprintf("the datagram left this host by %s, and nobody said that it did not arrive", l.Name),
 				"ask there, or a program that answers"})
 			return
 		}
-		w.stops("host", cause{NoAnswerElsewhere, w.To.Addr.String(), fmt.Sprintf("the packet left this host by %s, and no answer came back", l.Name),
+		w.block("host", cause{NoAnswerElsewhere, w.To.Addr.String(), fmt.Sprintf("the packet left this host by %s, and no answer came back", l.Name),
 			fmt.Sprintf("look there: whether %s runs, its firewall, and its route back", w.To.Addr)})
 		return
 	case w.To.Kind == Address && w.passed(AtFrom, false, "left") && w.onParent(w.From):
@@ -130,7 +131,7 @@ func (w *way) lost() {
 		if via := w.From.View.Route.Via; via.IsValid() {
 			to = "the router " + via.String()
 		}
-		w.stops("host", cause{NoAnswerElsewhere, w.To.Addr.String(), fmt.Sprintf("the packet left by %s for %s, and no answer came back", parent.Name, to),
+		w.block("host", cause{NoAnswerElsewhere, w.To.Addr.String(), fmt.Sprintf("the packet left by %s for %s, and no answer came back", parent.Name, to),
 			fmt.Sprintf("look there: whether %s passes it on, and whether %s runs", to, w.To.Addr)})
 		return
 	case w.passed(AtHost, false, "arrived", "sent"):
@@ -138,5 +139,5 @@ func (w *way) lost() {
 	case w.passed(AtFrom, false, "left"):
 		last = fmt.Sprintf("it left %s and was not seen on this host", w.From.Name)
 	}
-	w.stops("host", cause{Unexplained, "", "the probe got no answer: " + last, "weft status; weft logs"})
+	w.block("host", cause{Unexplained, "", "the probe got no answer: " + last, "weft status; weft logs"})
 }

@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// Remote asks a question of weft on another host.
+// Remote passes a question to weft on another host.
 type Remote func(ctx context.Context, from, to string) (Answer, error)
 
-// AskBoth asks this host, which has the sender, and if it gets no answer also the host that has the
-// receiver. That one looks at what arrives there while this one goes on probing.
+// AskBoth probes from this host, which has the sender. If that fails, it also asks the receiver's host, which
+// traces the arriving packets while this host keeps probing.
 func AskBoth(ctx context.Context, src Sources, q Question, there Remote) (Answer, error) {
 	if _, err := netip.ParseAddr(q.To); err != nil {
 		a, err := there(ctx, "host", q.To)
@@ -45,7 +45,7 @@ func AskBoth(ctx context.Context, src Sources, q Question, there Remote) (Answer
 	for {
 		select {
 		case r := <-replies:
-			return a.with(r.Answer), r.error
+			return a.merge(r.Answer), r.error
 		default:
 		}
 		if _, err := Ask(ctx, src, q); err != nil {
@@ -54,8 +54,8 @@ func AskBoth(ctx context.Context, src Sources, q Question, there Remote) (Answer
 	}
 }
 
-// with joins what the receiver's host says. It knows better, unless nothing arrives there.
-func (a Answer) with(b Answer) Answer {
+// merge merges the answer of the receiver's host. That answer wins, unless no packet arrived there.
+func (a Answer) merge(b Answer) Answer {
 	for _, s := range b.Steps {
 		s.Where = "there: " + s.Where
 		a.Steps = append(a.Steps, s)
@@ -75,19 +75,19 @@ func (a Answer) with(b Answer) Answer {
 }
 
 const (
-	// mostOfAnswer and longestAnswer bound what another host says.
-	mostOfAnswer  = 1 << 20
-	longestAnswer = 30 * time.Second
+	// maxRemoteOutput and remoteTimeout limit the size and duration of a remote host's answer.
+	maxRemoteOutput = 1 << 20
+	remoteTimeout   = 30 * time.Second
 )
 
 // By returns a Remote that asks weft on another host by a command, such as ssh.
 func By(command []string) Remote {
 	return func(ctx context.Context, from, to string) (a Answer, err error) {
-		ctx, cancel := context.WithTimeout(ctx, longestAnswer)
+		ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, command[0], append(command[1:len(command):len(command)], "explain", from, to, "--json")...)
 		cmd.WaitDelay = time.Second
-		out, said := &capped{most: mostOfAnswer}, &capped{most: 1 << 10}
+		out, said := &limitedBuffer{most: maxRemoteOutput}, &limitedBuffer{most: 1 << 10}
 		cmd.Stdout, cmd.Stderr = out, said
 		err = cmd.Run()
 		if jerr := json.Unmarshal(out.Bytes(), &a); jerr != nil { // with exit code 1, there is an answer too
@@ -97,13 +97,13 @@ func By(command []string) Remote {
 	}
 }
 
-// capped keeps the first bytes that are written.
-type capped struct {
+// limitedBuffer keeps the first bytes that are written.
+type limitedBuffer struct {
 	bytes.Buffer
 	most int
 }
 
-func (c *capped) Write(b []byte) (int, error) {
+func (c *limitedBuffer) Write(b []byte) (int, error) {
 	_, _ = c.Buffer.Write(b[:min(len(b), c.most-c.Len())])
 	return len(b), nil
 }

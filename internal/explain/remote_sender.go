@@ -11,46 +11,46 @@ import (
 )
 
 const (
-	// watchFor is how long a host waits for packets of a sender on another host.
-	watchFor = 5 * time.Second
-	// answerWithin is how long it waits for the answer to the first one.
-	answerWithin = 500 * time.Millisecond
+	// watchTimeout is how long a host waits for packets of a sender on another host.
+	watchTimeout = 5 * time.Second
+	// replyTimeout is how long it waits for the answer to the first one.
+	replyTimeout = 500 * time.Millisecond
 )
 
-// watch sends nothing, because the sender is on another host. It traces what comes from there until the
-// receiver has answered, or something dropped a packet.
+// watch replaces the probe if the sender is on another host. It traces that sender's packets until the receiver
+// replies or a packet is dropped.
 func (c *collector) watch(ctx context.Context) error {
-	behind, _ := c.behind()
+	behind, _ := c.publishedTarget()
 	tracers := c.trace(look.Probe{Any: true, From: c.From.Addr, To: c.To.Addr, At: c.Port, Behind: behind})
 	defer closeAll(tracers)
-	// The traces begin one after the other. A packet that passed in between is in only some of them.
-	if _, err := c.follow(tracers); err != nil {
+	// Discard what was traced so far: the traces start one after the other, so it may be incomplete.
+	if _, err := c.readTraces(tracers); err != nil {
 		return err
 	}
 	clear(c.Seen)
 	if c.say != nil {
-		c.say(fmt.Sprintf("%s is no container here: let it contact %s now; weft waits %s", c.From.Addr, c.target(), watchFor))
+		c.say(fmt.Sprintf("%s is no container here: let it contact %s now; weft waits %s", c.From.Addr, c.target(), watchTimeout))
 	}
-	ctx, stop := context.WithTimeout(ctx, watchFor)
+	ctx, stop := context.WithTimeout(ctx, watchTimeout)
 	defer stop()
-	for last := false; !last; wait(ctx, pause) {
+	for last := false; !last; wait(ctx, tracePollInterval) {
 		last = ctx.Err() != nil // the traces are read once more after the time is up
-		dropped, err := c.follow(tracers)
+		dropped, err := c.readTraces(tracers)
 		if err != nil {
 			return err
 		}
-		if c.Outcome = c.answer(); dropped || c.Outcome == look.Answered { // a refusal may end an older connection
+		if c.Outcome = c.tracedOutcome(); dropped || c.Outcome == look.Answered { // a refusal may end an older connection
 			return nil
 		}
 		if len(c.Seen[AtHost])+len(c.Seen[AtTo]) > 0 {
-			time.AfterFunc(answerWithin, stop)
+			time.AfterFunc(replyTimeout, stop)
 		}
 	}
 	return nil
 }
 
-// answer returns what the receiver has sent back to a sender on another host.
-func (f *Facts) answer() look.Outcome {
+// tracedOutcome returns the receiver's reply to a sender on another host, according to the trace.
+func (f *Facts) tracedOutcome() look.Outcome {
 	at, got := AtTo, look.Silent
 	if f.To.Kind == ThisHost {
 		at = AtHost
@@ -59,7 +59,7 @@ func (f *Facts) answer() look.Outcome {
 		switch {
 		case !s.Back || s.Hook != "left" || s.Family != "inet":
 		case !s.Refuses:
-			return look.Answered // what ends the connection may follow
+			return look.Answered // a reset may follow
 		default:
 			got = look.Refused
 		}
@@ -67,8 +67,8 @@ func (f *Facts) answer() look.Outcome {
 	return got
 }
 
-// arrived: something came from the sender on another host.
-func (w *way) arrived() {
+// checkArrival checks that a packet arrived from a sender on another host.
+func (w *pathCheck) checkArrival() {
 	if w.From.Kind != Address {
 		return
 	}
@@ -79,13 +79,13 @@ func (w *way) arrived() {
 		}); ok {
 			do = fmt.Sprintf("if it uses the published port, ask for host:%d", p)
 		}
-		w.stops("host", cause{NotArriving, w.From.Name, fmt.Sprintf("weft saw no attempt within %s", watchFor), do})
+		w.block("host", cause{NotArriving, w.From.Name, fmt.Sprintf("weft saw no attempt within %s", watchTimeout), do})
 		return
 	}
-	w.found("host", "packets come from %s", w.From.Addr)
+	w.pass("host", "packets come from %s", w.From.Addr)
 }
 
-// published returns the host's port of the first published one that matches.
+// published returns the host port of the first published port that matches.
 func (f *Facts) published(match func(status.Port) bool) (port uint16, ok bool) {
 	for _, e := range f.Endpoints {
 		for _, p := range e.Ports {

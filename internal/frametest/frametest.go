@@ -1,5 +1,4 @@
-// Package frametest builds frames for tests: those that a container may send, and those by which it would pass for
-// somebody else.
+// Package frametest builds frames for tests: legitimate ones, and ones with a forged source address.
 package frametest
 
 import (
@@ -50,7 +49,7 @@ func UDP(from, to uint16, text string) []byte {
 	return append(binary.BigEndian.AppendUint16(h, uint16(8+len(text))), append([]byte{0, 0}, text...)...)
 }
 
-// ARP returns a question (1) or an answer (2).
+// ARP returns a request (1) or a reply (2).
 func ARP(op byte, mac datapath.MAC, addr, target string) []byte {
 	return slices.Concat([]byte{0, 1, 8, 0, 6, 4, 0, op}, mac[:], netip.MustParseAddr(addr).AsSlice(), make([]byte, 6), netip.MustParseAddr(target).AsSlice())
 }

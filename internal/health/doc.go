@@ -1,7 +1,7 @@
-// Package health lists everything that can be wrong with weft and its host, each with a code, what
-// follows from it and what to do.
+// Package health lists every problem that weft can report about itself and its host, each with a code, a
+// consequence and a remedy.
 //
-// Status, doctor, metrics and documentation share the list. The package finds nothing itself.
+// Status, doctor, metrics and documentation share the list. The package detects nothing itself.
 //
 // Entry points: [Code.Of], [Kinds].
 package health

@@ -25,11 +25,11 @@ type Kind struct {
 	Code     Code     `json:"code"`
 	Severity Severity `json:"severity"`
 	Title    string   `json:"title"`   // what is wrong, without a subject
-	Follows  string   `json:"follows"` // what follows for containers
+	Follows  string   `json:"follows"` // the consequence for containers
 	Do       string   `json:"do"`      // what to type or to change
-	// Cuts: while it lasts, some containers lack traffic.
+	// Cuts is set if some containers lose connectivity while the problem lasts.
 	Cuts bool `json:"cuts"`
-	// From has the codes of which this one is often only a consequence: look at those first.
+	// From lists the codes that often cause this one; check those first.
 	From []Code `json:"from,omitempty"`
 }
 
@@ -83,8 +83,8 @@ func Kinds() []Kind {
 	return list
 }
 
-// Sort puts the worst findings first, and causes before their consequences. So a cause counts as much
-// as the worst of these.
+// Sort puts the most severe findings first, and causes before their consequences. A cause ranks as high as its most
+// severe consequence.
 func Sort(list []Finding) {
 	order := []Severity{Error, Warning, Note}
 	worst := map[Code]int{}
@@ -111,7 +111,7 @@ func Sort(list []Finding) {
 	})
 }
 
-// causes returns the codes of which this one is often a consequence, directly or not.
+// causes returns the codes that often cause this one, directly or indirectly.
 func (c Code) causes() []Code {
 	list := slices.Clone(kinds[c].From)
 	for _, from := range kinds[c].From {

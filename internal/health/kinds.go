@@ -1,6 +1,6 @@
 package health
 
-// What the plugin knows of itself.
+// Findings that the plugin reports about itself.
 const (
 	PluginFailed     Code = "plugin-failed"
 	TaskEnded        Code = "task-ended"
@@ -25,7 +25,7 @@ const (
 	HostAlone        Code = "host-alone"
 )
 
-// What `weft doctor` finds on the host.
+// Findings of `weft doctor` on the host.
 const (
 	PluginDown        Code = "plugin-down"
 	VersionDiffers    Code = "version-differs"

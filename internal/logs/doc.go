@@ -1,8 +1,6 @@
-// Package logs writes the plugin's log in a form that suits its reader, and remembers the last lines
-// for weft logs.
+// Package logs formats the plugin's log, and keeps the last lines in memory for `weft logs`.
 //
-// It limits how often one line repeats, and says how many were left out. It never waits for a reader of
-// the remembered lines.
+// It rate-limits repeated lines, and logs how many it suppressed. It never waits for a reader of the kept lines.
 //
 // Entry points: [New], [Log.Since].
 package logs

@@ -16,13 +16,13 @@ import (
 var Formats = []string{"plain", "text", "json"}
 
 const (
-	kept       = 1000 // lines that are remembered
-	mostOfLine = 2048 // bytes of a remembered line
-	// A line that comes more than often times within period is left out until period is over.
-	often  = 5
-	period = time.Minute
-	// different limits the number of lines that are counted.
-	different = 1000
+	keptLines   = 1000 // lines that are remembered
+	maxLineSize = 2048 // bytes of a remembered line
+	// maxRepeats is how often a line is written within period; further repeats are only counted.
+	maxRepeats = 5
+	period     = time.Minute
+	// maxDistinctLines limits the number of lines that are counted.
+	maxDistinctLines = 1000
 )
 
 // Line is a remembered line. The first one has number 1.
@@ -47,7 +47,7 @@ type Log struct {
 type repeated struct {
 	since time.Time
 	n     int
-	last  *logrus.Entry // that was left out
+	last  *logrus.Entry // the last suppressed entry
 }
 
 // New returns a logger that writes to out, and errors to err: the engine logs the lines of each under
@@ -62,15 +62,15 @@ func New(format string, out, err io.Writer) (*logrus.Logger, *Log) {
 	}
 	log := logrus.New()
 	log.SetOutput(io.Discard)
-	log.SetFormatter(nothing{})
+	log.SetFormatter(discardFormatter{})
 	log.AddHook(l)
 	return log, l
 }
 
-// nothing formats entries that Log has already written.
-type nothing struct{}
+// discardFormatter formats nothing, because Log has already written the entry.
+type discardFormatter struct{}
 
-func (nothing) Format(*logrus.Entry) ([]byte, error) { return nil, nil }
+func (discardFormatter) Format(*logrus.Entry) ([]byte, error) { return nil, nil }
 
 // Levels implements [logrus.Hook].
 func (l *Log) Levels() []logrus.Level { return logrus.AllLevels }
@@ -79,7 +79,7 @@ func (l *Log) Levels() []logrus.Level { return logrus.AllLevels }
 func (l *Log) Fire(e *logrus.Entry) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.count(e) {
+	if !l.allow(e) {
 		return nil
 	}
 	return l.write(e)
@@ -89,9 +89,9 @@ func (l *Log) Fire(e *logrus.Entry) error {
 func (l *Log) write(e *logrus.Entry) error {
 	text := plain(e, "")
 	l.n++
-	l.lines = append(l.lines, Line{N: l.n, Time: e.Time, Text: strings.ToValidUTF8(text[:min(len(text), mostOfLine)], "")})
-	if len(l.lines) > 2*kept {
-		l.lines = slices.Clone(l.lines[len(l.lines)-kept:])
+	l.lines = append(l.lines, Line{N: l.n, Time: e.Time, Text: strings.ToValidUTF8(text[:min(len(text), maxLineSize)], "")})
+	if len(l.lines) > 2*keptLines {
+		l.lines = slices.Clone(l.lines[len(l.lines)-keptLines:])
 	}
 	to := l.out
 	if e.Level <= logrus.ErrorLevel {
@@ -109,48 +109,46 @@ func (l *Log) write(e *logrus.Entry) error {
 	return err
 }
 
-// count reports whether to write an entry, or only how many there were when the period ends; l.mu is
-// held.
-func (l *Log) count(e *logrus.Entry) bool {
+// allow counts an entry, and reports whether to write it. The caller holds l.mu.
+func (l *Log) allow(e *logrus.Entry) bool {
 	text := plain(e, "duration")
 	r := l.seen[text]
 	if r == nil || time.Since(r.since) >= period {
-		if len(l.seen) >= different {
+		if len(l.seen) >= maxDistinctLines {
 			clear(l.seen)
 		}
 		l.seen[text] = &repeated{since: time.Now(), n: 1}
 		return true
 	}
-	if r.n++; r.n <= often {
+	if r.n++; r.n <= maxRepeats {
 		return true
 	}
 	if r.last == nil {
-		time.AfterFunc(period-time.Since(r.since), func() { l.sum(r) })
+		time.AfterFunc(period-time.Since(r.since), func() { l.writeSummary(r) })
 	}
 	r.last = e
 	return false
 }
 
-// sum writes the last entry that was left out, with the number of all.
-func (l *Log) sum(r *repeated) {
+// writeSummary writes the last suppressed entry, with the number of suppressed repeats.
+func (l *Log) writeSummary(r *repeated) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e := r.last.WithField("repeated", r.n-often)
+	e := r.last.WithField("repeated", r.n-maxRepeats)
 	e.Time, e.Level, e.Message = r.last.Time, r.last.Level, r.last.Message
-	_ = l.write(e) // as with every line, there is nowhere to say so
+	_ = l.write(e) // there is nowhere to report a failure to log
 }
 
-// Since returns the remembered lines after the one with a number, at most the last most, and the number
-// of the newest line.
+// Since returns the kept lines after line number n, limited to the last most, and the number of the newest line.
 func (l *Log) Since(n uint64, most int) (list []Line, newest uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at, _ := slices.BinarySearchFunc(l.lines, n+1, func(x Line, n uint64) int { return int(int64(x.N - n)) })
-	return slices.Clone(l.lines[max(at, len(l.lines)-min(most, kept)):]), l.n
+	return slices.Clone(l.lines[max(at, len(l.lines)-min(most, keptLines)):]), l.n
 }
 
-// plain returns an entry as one line without quotes: level: message: error (field=value, …). It leaves out
-// one field.
+// plain formats an entry as one line without double quotes: level: message: error (field=value, …). It omits the
+// field named without.
 func plain(e *logrus.Entry, without string) string {
 	var s strings.Builder
 	s.WriteString(e.Level.String() + ": " + e.Message)

@@ -54,7 +54,7 @@ func TestRepeated(t *testing.T) {
 		var n uint64
 		written := func() (list []string) {
 			var lines []Line
-			lines, n = l.Since(n, kept)
+			lines, n = l.Since(n, keptLines)
 			for _, x := range lines {
 				list = append(list, x.Text)
 			}
@@ -63,15 +63,15 @@ func TestRepeated(t *testing.T) {
 		for i := range 100 {
 			log.WithField("duration", i).Warn("call failed")
 		}
-		if got := written(); len(got) != often {
-			t.Errorf("%d lines, want %d: %q", len(got), often, got)
+		if got := written(); len(got) != maxRepeats {
+			t.Errorf("%d lines, want %d: %q", len(got), maxRepeats, got)
 		}
-		for i := range different {
+		for i := range maxDistinctLines {
 			log.Warn("another ", i)
 		}
 		written()
 		time.Sleep(period + time.Second)
-		if got, want := written(), []string{fmt.Sprintf("warning: call failed (duration=99, repeated=%d)", 100-often)}; !slices.Equal(got, want) {
+		if got, want := written(), []string{fmt.Sprintf("warning: call failed (duration=99, repeated=%d)", 100-maxRepeats)}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 		log.WithField("duration", 7).Warn("call failed")
@@ -85,17 +85,17 @@ func TestRepeated(t *testing.T) {
 func TestSince(t *testing.T) {
 	log, l := New("plain", new(bytes.Buffer), new(bytes.Buffer))
 	log.SetLevel(logrus.InfoLevel)
-	const all = 5*kept + 7
+	const all = 5*keptLines + 7
 	for i := range all {
 		log.Infof("line %d", i+1)
 	}
-	log.Info(strings.Repeat("é", mostOfLine))
+	log.Info(strings.Repeat("é", maxLineSize))
 	for _, c := range []struct {
 		after       uint64
 		most        int
 		first, last uint64
 	}{
-		{0, 10, all - 8, all + 1}, {all - 3, 100, all - 2, all + 1}, {0, 10 * kept, all + 2 - kept, all + 1}, {all + 1, 5, 0, 0}, {all + 99, 5, 0, 0},
+		{0, 10, all - 8, all + 1}, {all - 3, 100, all - 2, all + 1}, {0, 10 * keptLines, all + 2 - keptLines, all + 1}, {all + 1, 5, 0, 0}, {all + 99, 5, 0, 0},
 	} {
 		got, newest := l.Since(c.after, c.most)
 		if newest != all+1 {
@@ -113,7 +113,7 @@ func TestSince(t *testing.T) {
 		}
 	}
 	end, _ := l.Since(all, 1)
-	if last := end[0].Text; len(last) > mostOfLine || strings.ContainsRune(last, 0xfffd) {
+	if last := end[0].Text; len(last) > maxLineSize || strings.ContainsRune(last, 0xfffd) {
 		t.Errorf("%d bytes: …%q", len(last), last[len(last)-5:])
 	}
 }

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	firstPause = time.Second
-	// lastPause is the longest pause before a loop is restarted. If the loop ran for longer
-	// than that, the next pause is firstPause again.
-	lastPause = time.Minute
+	minBackoff = time.Second
+	// maxBackoff is the longest pause before a loop is restarted. If the loop ran for longer
+	// than that, the next pause is minBackoff again.
+	maxBackoff = time.Minute
 )
 
 // Group is a set of loops that end and fail independently.
@@ -28,25 +28,25 @@ type Group struct {
 
 	running sync.WaitGroup
 	mu      sync.Mutex
-	failed  map[string]error // by name; until the loop has run for lastPause
+	failed  map[string]error // by name; until the loop has run for maxBackoff
 	ends    map[string]int   // by name; how often the loop ended by itself
 }
 
 // Go runs a loop until ctx ends. If the loop ends by itself, it is restarted after a growing pause.
 func (g *Group) Go(ctx context.Context, name string, run func(context.Context) error) {
 	g.running.Go(func() {
-		for pause := firstPause; ; pause = min(2*pause, lastPause) {
+		for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
 			started := time.Now()
-			well := time.AfterFunc(lastPause, func() { g.note(name, nil) })
+			well := time.AfterFunc(maxBackoff, func() { g.recordExit(name, nil) })
 			err := g.run(ctx, name, run)
 			well.Stop()
 			if ctx.Err() != nil {
 				return
 			}
-			if time.Since(started) >= lastPause {
-				pause = firstPause
+			if time.Since(started) >= maxBackoff {
+				pause = minBackoff
 			}
-			if g.note(name, err) {
+			if g.recordExit(name, err) {
 				g.Log.WithError(err).Errorf("%s ended; restarting it", name)
 			}
 			select {
@@ -74,8 +74,8 @@ func (g *Group) run(ctx context.Context, name string, run func(context.Context) 
 	return errors.New("no reason given")
 }
 
-// note records why a loop ended, and reports whether the reason is new.
-func (g *Group) note(name string, err error) bool {
+// recordExit records why a loop ended, and reports whether the reason is new.
+func (g *Group) recordExit(name string, err error) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err == nil {

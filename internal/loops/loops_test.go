@@ -40,7 +40,7 @@ func TestFailure(t *testing.T) {
 			t.Errorf("restarts %v, want 5", got)
 		}
 		broken.Store(false)
-		time.Sleep(2 * lastPause)
+		time.Sleep(2 * maxBackoff)
 		if got := g.Failed(); len(got) != 0 {
 			t.Errorf("failed although it runs: %q", got)
 		}

@@ -1,9 +1,9 @@
-// Package metrics describes the plugin to Prometheus.
+// Package metrics exports the plugin's metrics to Prometheus.
 //
-// It owns the names of the metrics, their labels, and the limit on their number. What they say is
-// that of `weft status`, the counters of links, and the calls that it is told of.
+// It owns the metric names, their labels, and the limit on series. The values come from `weft status`, link
+// counters, and the calls reported to [Metrics.Call].
 //
-// Locking: mu is held while it makes the text that several clients share. naming is held for a moment.
+// Locking: mu is held while rendering the text that several clients share. knownMu guards only the call names.
 //
 // Entry points: [New], [Metrics.Call].
 package metrics

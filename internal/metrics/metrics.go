@@ -15,10 +15,10 @@ import (
 	"github.com/weftnet/weft/internal/overview"
 )
 
-// mostCalls limits the label call: an engine may send names that weft does not know.
-const mostCalls = 50
+// maxCallNames limits the values of the label "call": an engine may send names that weft does not know.
+const maxCallNames = 50
 
-// Config has what the metrics are made of.
+// Config holds the sources of the metrics.
 type Config struct {
 	Watch *overview.Watch
 	// Restarts returns how often each background task was started again.
@@ -31,12 +31,12 @@ type Metrics struct {
 	registry *prometheus.Registry // calls, the process and Go
 	calls    *prometheus.HistogramVec
 
-	naming sync.Mutex // guards known
-	known  map[string]bool
+	knownMu sync.Mutex // guards known
+	known   map[string]bool
 
 	mu   sync.Mutex     // guards last and text
-	last *overview.Look // that somebody asked for
-	text []byte         // of last; nil until somebody asks again
+	last *overview.Look // the snapshot of the last scrape
+	text []byte         // rendering of last; nil until its second scrape
 }
 
 // New returns metrics without calls.
@@ -52,13 +52,13 @@ func New(c Config) *Metrics {
 
 // Call counts a call of the engine.
 func (m *Metrics) Call(name string, took time.Duration, err error) {
-	m.naming.Lock()
-	if !m.known[name] && len(m.known) >= mostCalls {
+	m.knownMu.Lock()
+	if !m.known[name] && len(m.known) >= maxCallNames {
 		name = "other"
 	} else {
 		m.known[name] = true
 	}
-	m.naming.Unlock()
+	m.knownMu.Unlock()
 	result := "ok"
 	if err != nil {
 		result = "failed"
@@ -77,7 +77,7 @@ func (m *Metrics) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", string(expfmt.NewFormat(expfmt.TypeTextPlain)))
-	text, err := m.again(l)
+	text, err := m.cachedText(l)
 	if err == nil && text == nil {
 		err = m.write(w, l)
 	}
@@ -85,12 +85,12 @@ func (m *Metrics) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	_, _ = w.Write(text) // whoever loses it asks again
+	_, _ = w.Write(text) // the client scrapes again
 }
 
-// again returns the text of a look that somebody has asked for before, and else nil. It is made once.
-// A single scrape does without, because it would make twice the garbage.
-func (m *Metrics) again(l *overview.Look) ([]byte, error) {
+// cachedText returns nil for the first scrape of a snapshot, and a cached text for later ones. The first scrape
+// streams its text instead, because buffering would double the garbage.
+func (m *Metrics) cachedText(l *overview.Look) ([]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.last != l {

@@ -163,29 +163,29 @@ func TestLimits(t *testing.T) {
 	m := New(Config{
 		Watch: overview.NewWatch(func(context.Context) (overview.Host, error) {
 			h := overview.Empty()
-			for i := range mostSeries + 10 {
+			for i := range maxSeries + 10 {
 				h.Endpoints = append(h.Endpoints, status.Endpoint{ID: fmt.Sprint(i), Link: fmt.Sprint(i)})
 			}
 			return h, nil
 		}, func(each func(string, datapath.Traffic)) error {
-			for i := range mostSeries + 10 {
+			for i := range maxSeries + 10 {
 				each(fmt.Sprint(i), datapath.Traffic{})
 			}
 			return nil
 		}),
 		Restarts: func() map[string]int { return nil },
 	})
-	for i := range 10 * mostCalls {
+	for i := range 10 * maxCallNames {
 		m.Call(fmt.Sprint("call", i), time.Second, errors.ErrUnsupported)
 	}
 	all := read(t, m)
-	if n := len(all["weft_endpoint_receive_bytes_total"].GetMetric()); n != mostSeries {
+	if n := len(all["weft_endpoint_receive_bytes_total"].GetMetric()); n != maxSeries {
 		t.Errorf("%d series of endpoints", n)
 	}
 	if got := value(t, all, "weft_series_left_out"); got != 60 {
 		t.Errorf("%v series are left out, want 10 of 6 metrics", got)
 	}
-	if n := len(all["weft_call_duration_seconds"].GetMetric()); n != mostCalls+1 {
+	if n := len(all["weft_call_duration_seconds"].GetMetric()); n != maxCallNames+1 {
 		t.Errorf("%d calls", n)
 	}
 }

@@ -24,7 +24,7 @@ const (
 	gauge   = "gauge"
 )
 
-// write writes everything that the look has.
+// write writes all metrics of a snapshot.
 func write(t *text, l *overview.Look) {
 	h := l.Host
 	t.metric("weft_info", gauge, "Always 1; the labels say which weft this is.")
@@ -33,20 +33,20 @@ func write(t *text, l *overview.Look) {
 	if h.Phase == overview.Serving {
 		serving = 1
 	}
-	t.only("weft_serving", gauge, "Whether the plugin serves the engine's calls.", serving)
+	t.single("weft_serving", gauge, "Whether the plugin serves the engine's calls.", serving)
 	findings(t, h.Findings())
-	t.only("weft_repairs_total", counter, "Objects of the kernel that weft repaired.", float64(h.Drift.Repairs))
+	t.single("weft_repairs_total", counter, "Objects of the kernel that weft repaired.", float64(h.Drift.Repairs))
 	networks(t, l)
 	holders := l.Holders()
 	endpoints(t, l, holders)
 	refused(t, l, holders)
 	pools(t, h.Pools)
-	leased(t, h.Pools, h.DHCP)
+	dhcpLeases(t, h.Pools, h.DHCP)
 	peers(t, h.Cluster)
 	egressRefused(t, h)
 }
 
-// egressRefused writes what containers on networks with egress_allow did not get.
+// egressRefused writes the refusal counts of networks with egress_allow.
 func egressRefused(t *text, h overview.Host) {
 	t.metric("weft_egress_refused_total", counter, "Names and connections that egress_allow refused to containers of each network.")
 	for _, n := range h.Networks {
@@ -56,7 +56,7 @@ func egressRefused(t *text, h overview.Host) {
 	}
 }
 
-// findings writes what is wrong; a code that was not found is missing.
+// findings writes the number of findings for each code that occurs.
 func findings(t *text, list []health.Finding) {
 	t.metric("weft_findings", gauge, "What is wrong now, by its code in weft status.")
 	for len(list) > 0 {
@@ -76,25 +76,24 @@ func networks(t *text, l *overview.Look) {
 		}
 		t.add(float64(n.Endpoints), "network", terminal.Short(n.ID), "mode", n.Mode, "link", overview.LinkOf(n), "subnets", strings.Join(subnets, ","))
 	}
-	for _, c := range counts {
+	for _, c := range linkCounters {
 		t.metric("weft_network_"+c.name+"_total", counter, c.help+" through each network's tunnel, bridge or parent.")
 		for _, n := range l.Networks {
 			x := l.Traffic[overview.LinkOf(n)]
 			if x == nil {
 				continue
 			}
-			way := *x
+			traffic := *x
 			if n.Mode != "bridge" { // the link leads away from the containers
-				way.In, way.Out = way.Out, way.In
+				traffic.In, traffic.Out = traffic.Out, traffic.In
 			}
-			t.add(float64(c.of(&way)), "network", terminal.Short(n.ID))
+			t.add(float64(c.of(&traffic)), "network", terminal.Short(n.ID))
 		}
 	}
 }
 
-// counts are the counters of links that lead from the host to containers, as the containers see
-// them.
-var counts = []struct {
+// linkCounters lists the counters of the host's links to containers, named from the container's point of view.
+var linkCounters = []struct {
 	name, help string
 	of         func(*datapath.Traffic) uint64
 }{
@@ -112,7 +111,7 @@ func endpoints(t *text, l *overview.Look, holders map[netip.Addr]string) {
 		states[e.State]++
 	}
 	byLabel(t, "weft_endpoints", "Endpoints by their state in weft status.", "state", states)
-	for _, c := range counts {
+	for _, c := range linkCounters {
 		t.metric("weft_endpoint_"+c.name+"_total", counter, c.help+" at each endpoint.")
 		for _, e := range l.Endpoints {
 			if x := l.Traffic[e.Link]; x != nil {
@@ -174,8 +173,8 @@ func pools(t *text, list []report.Pool) {
 	}
 }
 
-// leased writes the leases from DHCP servers.
-func leased(t *text, list []report.Pool, all leases.Counts) {
+// dhcpLeases writes the leases from DHCP servers.
+func dhcpLeases(t *text, list []report.Pool, all leases.Counts) {
 	states, now := map[string]int{"valid": 0, "trouble": 0, "expired": 0}, time.Now()
 	for _, p := range list {
 		if p.DHCP == nil {
@@ -206,7 +205,7 @@ func peers(t *text, c overlay.Status) {
 		states[stateOf(p, c.Deaf)]++
 	}
 	byLabel(t, "weft_peers", "Other hosts of the cluster by their state.", "state", states)
-	t.only("weft_conflicts", gauge, "Conflicts between hosts of the cluster.", float64(len(c.Conflicts)))
+	t.single("weft_conflicts", gauge, "Conflicts between hosts of the cluster.", float64(len(c.Conflicts)))
 	t.metric("weft_tunnel_heartbeats_total", counter, "Heartbeats through the tunnels to and from each host; answered: it says that ours arrive.")
 	for _, p := range c.Peers {
 		if p.Tunnel == nil {

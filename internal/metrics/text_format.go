@@ -7,15 +7,15 @@ import (
 	"strings"
 )
 
-// mostSeries limits the series of each metric.
-const mostSeries = 2000
+// maxSeries limits the series of each metric.
+const maxSeries = 2000
 
-// text writes metrics in the text format of Prometheus. The client library would take 300 bytes of
-// garbage for each series, and 1,000 endpoints have 6,000 of them.
+// text writes metrics in the Prometheus text format. The client library would allocate 300 bytes per series, and
+// 1,000 endpoints have 6,000 series.
 type text struct {
 	w       *bufio.Writer
 	name    string // of the metric being written
-	series  int    // that it has
+	series  int    // written so far for that metric
 	leftOut int    // series above the limit, of all metrics
 }
 
@@ -31,7 +31,7 @@ func (t *text) metric(name, kind, help string) {
 
 // add writes a series of the current metric. labels are names and values in turn.
 func (t *text) add(value float64, labels ...string) {
-	if t.series++; t.series > mostSeries {
+	if t.series++; t.series > maxSeries {
 		t.leftOut++
 		return
 	}
@@ -55,15 +55,15 @@ func (t *text) add(value float64, labels ...string) {
 	_ = t.w.WriteByte('\n')
 }
 
-// only writes a metric with one series.
-func (t *text) only(name, kind, help string, value float64) {
+// single writes a metric with one series.
+func (t *text) single(name, kind, help string, value float64) {
 	t.metric(name, kind, help)
 	t.add(value)
 }
 
 // end writes how many series were left out, and flushes.
 func (t *text) end() error {
-	t.only("weft_series_left_out", "gauge", "Series above the limit for each metric, which are missing here.", float64(t.leftOut))
+	t.single("weft_series_left_out", "gauge", "Series above the limit for each metric, which are missing here.", float64(t.leftOut))
 	return t.w.Flush()
 }
 

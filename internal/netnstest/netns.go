@@ -48,7 +48,7 @@ func New(tb testing.TB) *NS {
 	}
 	ns := &NS{tb: tb, fd: fd}
 	tb.Cleanup(func() { _ = ns.fd.Close() })
-	werr := forget()
+	werr := resetSysctls()
 	if err := netns.Set(old); err != nil {
 		tb.Fatalf("leave the new network namespace: %v", err) // the thread is still locked, so it ends with the goroutine
 	}
@@ -64,10 +64,9 @@ func New(tb testing.TB) *NS {
 	return ns
 }
 
-// forget resets the settings that a new namespace inherits from the machine: an engine leaves
-// forwarding on, systemd a source check, and other programs settings that make links answer for
-// each other's addresses.
-func forget() error {
+// resetSysctls resets the sysctls that a new namespace inherits from the machine: an engine leaves forwarding on,
+// systemd sets rp_filter, and other programs make links answer for each other's addresses.
+func resetSysctls() error {
 	err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("0"), 0)
 	for _, of := range []string{"all", "default"} {
 		for _, name := range []string{"rp_filter", "route_localnet", "arp_ignore", "arp_announce", "arp_filter", "accept_local", "proxy_arp"} {
@@ -270,7 +269,7 @@ func (ns *NS) PrivateMounts(f func() error) {
 	}
 }
 
-// Unacknowledged returns how many bytes of what was written to the connection the other side has not confirmed.
+// Unacknowledged returns how many bytes written to the connection the peer has not acknowledged.
 func Unacknowledged(tb testing.TB, c *net.TCPConn) (n int) {
 	tb.Helper()
 	raw, err := c.SyscallConn()

@@ -21,7 +21,7 @@ func TestMachinesSettings(t *testing.T) {
 				}
 			}
 		}
-		if err := forget(); err != nil {
+		if err := resetSysctls(); err != nil {
 			t.Fatal(err)
 		}
 		for _, of := range []string{"all", "default"} {

@@ -12,8 +12,8 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// WireGuardGo connects two hosts by Debian's wireguard-go, which needs no WireGuard in the kernel. The hosts reach each other
-// at outside. Each then has the interface wg0 with its address of inside, in a /24.
+// WireGuardGo connects two hosts with Debian's wireguard-go, which needs no WireGuard in the kernel. The hosts
+// reach each other at outside. Each gets the interface wg0 with its address from inside, in a /24.
 func WireGuardGo(tb testing.TB, hosts [2]*NS, outside, inside [2]netip.Addr) {
 	tb.Helper()
 	Program(tb, "wireguard-go")

@@ -1,8 +1,8 @@
-// Package overview is what a plugin tells about itself and this host: its networks, endpoints, pools,
-// other hosts of the cluster, repairs, and what is wrong.
+// Package overview is the plugin's status report: its networks, endpoints, pools, cluster peers, repairs and
+// findings.
 //
-// It owns the document of `weft status --json` and its form as text. It asks neither the plugin's parts
-// nor the kernel: [Watch] is told how.
+// It owns the document of `weft status --json` and its text form. It queries neither the plugin's components nor
+// the kernel: [NewWatch] takes the functions that do.
 //
 // Entry points: [Host], [Host.Print], [Host.Findings], [Watch].
 package overview

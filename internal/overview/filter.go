@@ -22,9 +22,8 @@ func (d *Host) SetNames(networks, containers map[string]string) {
 	}
 }
 
-// Only returns the host with the endpoints that match all filters, such as network=blue, and their
-// networks and pools. Of several values for one key, any matches. Names match whole, IDs from their
-// beginning.
+// Only returns a copy with only the endpoints that match all filters, such as network=blue, and their networks and
+// pools. Several values for one key are alternatives. Names must match exactly, IDs by prefix.
 func (d Host) Only(filters []string) (Host, error) {
 	if len(filters) == 0 {
 		return d, nil

@@ -37,10 +37,10 @@ func (d Host) Findings() []health.Finding {
 	}
 	for _, n := range d.Networks {
 		if n.Warning != "" {
-			add(remedied(health.NetworkCut.Of("network "+Title(n), "%s", n.Warning), n.Remedy).About(n.ID))
+			add(withRemedy(health.NetworkCut.Of("network "+Title(n), "%s", n.Warning), n.Remedy).About(n.ID))
 		}
 		if n.Unchecked {
-			add(unchecked(n))
+			add(antispoofUndecided(n))
 		}
 	}
 	for _, e := range d.Endpoints {
@@ -54,19 +54,19 @@ func (d Host) Findings() []health.Finding {
 			if holders == nil {
 				holders = d.Holders()
 			}
-			add(d.senderRefused(cmp.Or(container(e, holders), "endpoint "+terminal.Short(e.ID)), e))
+			add(d.forgedSource(cmp.Or(container(e, holders), "endpoint "+terminal.Short(e.ID)), e))
 		}
 	}
 	for _, p := range d.Pools {
-		list = append(list, ofPool(p)...)
+		list = append(list, poolFindings(p)...)
 	}
-	list = append(list, ofCluster(d.Cluster)...)
+	list = append(list, clusterFindings(d.Cluster)...)
 	health.Sort(list)
 	return list
 }
 
-// unchecked returns the finding that nobody has decided about the check of senders.
-func unchecked(n status.Network) health.Finding {
+// antispoofUndecided returns the finding for a network that predates antispoofing and has no setting for it.
+func antispoofUndecided(n status.Network) health.Finding {
 	name := cmp.Or(n.Name, terminal.Short(n.ID))
 	return health.SenderUnchecked.Of("network "+Title(n), "it is older than the check of their addresses").About(n.ID).
 		Doing("weft network antispoof %s on, unless one of them routes or has further addresses; or off, if it shall stay so", name)
@@ -77,10 +77,10 @@ func unclaimed(list []string) health.Finding {
 	return health.Unclaimed.Of("", "`weft status -o wide` lists %d", len(list))
 }
 
-// senderRefused returns the finding that weft drops frames of an endpoint. Without an IPAM, a container
-// has no address that weft knows, whatever a DHCP client in it learns.
-func (d Host) senderRefused(subject string, e status.Endpoint) health.Finding {
-	f := health.SenderRefused.Of(subject, "%s", refused(e)).About(e.ID)
+// forgedSource returns the finding that weft drops an endpoint's frames. Without an IPAM, weft knows no address of
+// the container, even if a DHCP client inside it obtains one.
+func (d Host) forgedSource(subject string, e status.Endpoint) health.Finding {
+	f := health.SenderRefused.Of(subject, "%s", describeDrops(e)).About(e.ID)
 	for _, n := range d.Networks {
 		if n.ID == e.Network && len(n.Subnets) == 0 {
 			return f.Doing("for an address from the LAN's DHCP server, create the network with --ipam-driver weft:latest --ipam-opt dhcp=%s, and without a DHCP client in the container", n.Link)
@@ -89,8 +89,8 @@ func (d Host) senderRefused(subject string, e status.Endpoint) health.Finding {
 	return f
 }
 
-// refused says how many frames of an endpoint were dropped, and why.
-func refused(e status.Endpoint) string {
+// describeDrops says how many frames of an endpoint were dropped, and why.
+func describeDrops(e status.Endpoint) string {
 	var all uint64
 	var reasons []string
 	for _, r := range slices.Sorted(maps.Keys(e.Refused)) {
@@ -100,22 +100,22 @@ func refused(e status.Endpoint) string {
 	return fmt.Sprintf("%d frames dropped (%s)", all, strings.Join(reasons, ", "))
 }
 
-// remedied returns the finding with the remedy that its source knows, if any.
-func remedied(f health.Finding, remedy string) health.Finding {
+// withRemedy replaces the finding's general remedy with a specific one, if there is one.
+func withRemedy(f health.Finding, remedy string) health.Finding {
 	if remedy != "" {
 		f.Do = remedy
 	}
 	return f
 }
 
-func ofPool(p report.Pool) (list []health.Finding) {
+func poolFindings(p report.Pool) (list []health.Finding) {
 	subject := "pool " + p.Pool
 	if p.Warning != "" {
 		code := health.PoolFull
 		if p.Fallback > 0 {
 			code = health.DHCPFallback
 		}
-		list = append(list, remedied(code.Of(subject, "%s", p.Warning), p.Remedy).About(p.Pool))
+		list = append(list, withRemedy(code.Of(subject, "%s", p.Warning), p.Remedy).About(p.Pool))
 	}
 	for _, a := range p.Stranded {
 		list = append(list, health.AddressStranded.Of(subject, "%s", a).About(p.Pool))
@@ -131,7 +131,7 @@ func ofPool(p report.Pool) (list []health.Finding) {
 	return list
 }
 
-func ofCluster(c overlay.Status) (list []health.Finding) {
+func clusterFindings(c overlay.Status) (list []health.Finding) {
 	if c.Deaf.Error != "" {
 		list = append(list, health.EtcdUnavailable.Of("", "%s", c.Deaf.Error))
 	}
@@ -155,10 +155,10 @@ func ofCluster(c overlay.Status) (list []health.Finding) {
 		if t.Duplicate {
 			code = health.HostIDDuplicate
 		}
-		list = append(list, remedied(code.Of(t.Peer, "%s", t.Reason), t.Remedy).About(t.ID))
+		list = append(list, withRemedy(code.Of(t.Peer, "%s", t.Reason), t.Remedy).About(t.ID))
 	}
 	for _, d := range c.Disputes {
-		list = append(list, remedied(health.ClusterConflict.Of("", "%s", d.Reason), d.Remedy).About(d.ID))
+		list = append(list, withRemedy(health.ClusterConflict.Of("", "%s", d.Reason), d.Remedy).About(d.ID))
 	}
 	return list
 }

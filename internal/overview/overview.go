@@ -38,15 +38,15 @@ type Host struct {
 	// DHCP counts what happened to leases since the plugin started, also those of removed pools.
 	DHCP    leases.Counts  `json:"dhcp"`
 	Cluster overlay.Status `json:"cluster"`
-	// Refused is what containers on networks with egress_allow did not get lately.
+	// Refused lists the recent refusals on networks with egress_allow.
 	Refused []egress.Refusal `json:"refused"`
-	// RefusedTotal counts that since the plugin started, by the networks' IDs.
+	// RefusedTotal counts refusals since the plugin started, by network ID.
 	RefusedTotal map[string]uint64 `json:"refused_total"`
 
 	Now time.Time `json:"-"` // the reference for ages; zero: the time of printing
 }
 
-// Empty returns a host without anything, in which no list is nil.
+// Empty returns an empty status in which no list is nil.
 func Empty() Host {
 	h := Host{Phase: Recovering, Failing: []string{}, Pools: []report.Pool{}, Refused: []egress.Refusal{}, RefusedTotal: map[string]uint64{}}
 	h.Networks, h.Endpoints, h.Drift.Repaired, h.Unclaimed = []status.Network{}, []status.Endpoint{}, []string{}, []string{}
@@ -54,7 +54,7 @@ func Empty() Host {
 	return h
 }
 
-// SetFailed sets the loops that ended, by their names. That of the metrics is none that networks need.
+// SetFailed records the failed loops. The loop named metrics goes to Unserved, because networks work without it.
 func (d *Host) SetFailed(loops map[string]error, metrics string) {
 	for _, name := range slices.Sorted(maps.Keys(loops)) {
 		if name == metrics {

@@ -11,27 +11,27 @@ import (
 )
 
 const (
-	fresh    = time.Second      // how long all who ask share one look at the host
-	lookTime = 10 * time.Second // for one look
+	snapshotTTL     = time.Second      // how long clients share one snapshot
+	snapshotTimeout = 10 * time.Second // for taking one snapshot
 )
 
-// Look is what the host was like at one time.
+// Look is a snapshot of the host's status and traffic counters.
 type Look struct {
 	Host
 	At time.Time
 	// Traffic has the counters of the host's links to its endpoints and networks, by link; nil for
 	// links inside containers.
 	Traffic map[string]*datapath.Traffic
-	// Uncounted is why there are no counters.
+	// Uncounted is the error from reading the counters.
 	Uncounted error
 }
 
-// Watch looks at the host for everybody who asks over HTTP, at most once a second.
+// Watch takes at most one snapshot per second, and shares it among all HTTP clients.
 type Watch struct {
 	host    func(context.Context) (Host, error)
 	traffic func(each func(link string, t datapath.Traffic)) error
 
-	turn chan struct{} // capacity 1: held by whoever uses last
+	turn chan struct{} // capacity 1: a lock that guards last
 	last *Look
 }
 
@@ -41,8 +41,8 @@ func NewWatch(host func(context.Context) (Host, error), traffic func(each func(l
 	return &Watch{host: host, traffic: traffic, turn: make(chan struct{}, 1)}
 }
 
-// Look returns the last look if it is fresh, and else a new one. Do not change it. Who asked may go
-// away meanwhile: others get the same look, so it goes on.
+// Look returns the last snapshot if it is fresh, or takes a new one. The caller must not modify it. Canceling ctx
+// does not abort a snapshot in progress, because other callers share it.
 func (w *Watch) Look(ctx context.Context) (*Look, error) {
 	select {
 	case w.turn <- struct{}{}:
@@ -50,10 +50,10 @@ func (w *Watch) Look(ctx context.Context) (*Look, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if w.last != nil && time.Since(w.last.At) < fresh {
+	if w.last != nil && time.Since(w.last.At) < snapshotTTL {
 		return w.last, nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), snapshotTimeout)
 	defer cancel()
 	h, err := w.host(ctx)
 	if err != nil {

@@ -41,7 +41,7 @@ func TestWatch(t *testing.T) {
 		if l.Traffic["wfe1"].In.Bytes != 7 || l.Traffic["inside"] != nil || len(l.Traffic) != 2 || !errors.Is(l.Uncounted, broken) {
 			t.Errorf("traffic %v, %v", l.Traffic, l.Uncounted)
 		}
-		time.Sleep(fresh)
+		time.Sleep(snapshotTTL)
 		if _, err := w.Look(t.Context()); err != nil || looks != 2 {
 			t.Errorf("after a second: %d looks, %v", looks, err)
 		}

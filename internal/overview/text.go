@@ -27,7 +27,7 @@ func (d Host) ago(t time.Time) string {
 // Sections are the parts that Print can show alone.
 var Sections = []string{"networks", "endpoints", "pools", "peers", "refused"}
 
-// Form says what Print shows.
+// Form selects what Print shows.
 type Form struct {
 	Sections []string // all if empty
 	Wide     bool     // all columns, and each row in one line
@@ -64,7 +64,7 @@ func (d Host) Print(w io.Writer, form Form) error {
 	}{
 		{"networks", d.networks(form.Wide)}, {"endpoints", d.endpoints(form.Wide)}, {"pools", d.pools()}, {"names", d.names()}, {"leases", d.leases()}, {"peers", d.peers()}, {"refused", d.refused()},
 	} {
-		asked := slices.Contains(form.Sections, section.name) || slices.Contains(ofPools, section.name) && slices.Contains(form.Sections, "pools")
+		asked := slices.Contains(form.Sections, section.name) || slices.Contains(poolSections, section.name) && slices.Contains(form.Sections, "pools")
 		empty := slices.Contains([]string{"peers", "refused"}, section.name) && all && len(section.rows) == 1 || len(section.rows) == 0
 		if !all && !asked || empty {
 			continue
@@ -72,7 +72,7 @@ func (d Host) Print(w io.Writer, form Form) error {
 		if all && form.Most > 0 {
 			section.rows = shorten(section.rows, form.Most, section.name)
 		}
-		if all || slices.Contains(ofPools, section.name) {
+		if all || slices.Contains(poolSections, section.name) {
 			if _, err := fmt.Fprintln(w); err != nil {
 				return err
 			}
@@ -88,10 +88,10 @@ func (d Host) Print(w io.Writer, form Form) error {
 	return err
 }
 
-// ofPools are the sections that are shown with the pools.
-var ofPools = []string{"names", "leases"}
+// poolSections are the sections that are shown with the pools.
+var poolSections = []string{"names", "leases"}
 
-// shorten removes what a table has beyond its first lines, but not the notes below it.
+// shorten cuts a table to most rows, and keeps the notes below it.
 func shorten(rows [][]string, most int, section string) [][]string {
 	end := slices.IndexFunc(rows, func(r []string) bool { return len(r) == 1 })
 	if end < 0 {
@@ -100,7 +100,7 @@ func shorten(rows [][]string, most int, section string) [][]string {
 	if end <= 1+most {
 		return rows
 	}
-	if slices.Contains(ofPools, section) {
+	if slices.Contains(poolSections, section) {
 		section = "pools"
 	}
 	more := fmt.Sprintf("… %d more lines: `weft status %s`", end-1-most, section)
@@ -141,8 +141,8 @@ func rows[T any](items []T, wide bool, columns []column[T]) [][]string {
 	return out
 }
 
-// under adds lines below a table. If the table has no rows, it is left out.
-func under(rows, lines [][]string) [][]string {
+// withNotes adds lines below a table. If the table has no rows, it is left out.
+func withNotes(rows, lines [][]string) [][]string {
 	if len(rows) == 1 {
 		return lines
 	}

@@ -33,7 +33,7 @@ func (d Host) networks(wide bool) [][]string {
 		{"ENDPOINTS", false, func(n status.Network) []string { return []string{fmt.Sprint(n.Endpoints)} }},
 		{"OPTIONS", false, func(n status.Network) []string {
 			options := each(slices.Sorted(maps.Keys(n.Options)), func(name string) string { return name + "=" + n.Options[name] })
-			if wide { // there these have columns
+			if wide { // the wide table has columns for VNI and internal
 				return options
 			}
 			if n.VNI != 0 {
@@ -53,7 +53,7 @@ func (d Host) networks(wide bool) [][]string {
 			table = append(table, []string{fmt.Sprintf("network %s: %s", Title(n), policy.Unused(n.EmptyGroups))})
 		}
 		if n.Unchecked {
-			f := unchecked(n)
+			f := antispoofUndecided(n)
 			table = append(table, []string{warning(f.Subject, f.Title+": "+f.Detail, f.Do)})
 		}
 	}

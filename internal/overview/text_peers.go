@@ -18,7 +18,7 @@ func (d Host) peers() [][]string {
 		rows[0] = append(rows[0], "ENCRYPTED")
 	}
 	for _, p := range d.Cluster.Peers {
-		state, address := "reachable"+throughNAT(p.NAT), "-"
+		state, address := "reachable"+describeNAT(p.NAT), "-"
 		if !p.Indirect.IsZero() {
 			state = "reachable only through others or TCP for " + d.ago(p.Indirect)
 		}
@@ -47,7 +47,7 @@ func (d Host) peers() [][]string {
 		}
 		row := []string{terminal.OrDash(p.Name), address, state, tunnel, list(vnis)}
 		if encrypted {
-			row = append(row, d.cipher(p))
+			row = append(row, d.encryption(p))
 		}
 		rows = append(rows, row)
 	}
@@ -74,8 +74,8 @@ func (d Host) peers() [][]string {
 	return rows
 }
 
-// throughNAT says which of the two hosts is behind a router that translates addresses.
-func throughNAT(n *cluster.NAT) string {
+// describeNAT says which of the two hosts is behind a router that translates addresses.
+func describeNAT(n *cluster.NAT) string {
 	switch {
 	case n == nil:
 		return ""
@@ -87,8 +87,8 @@ func throughNAT(n *cluster.NAT) string {
 	return fmt.Sprintf(", behind NAT at %s", n.There)
 }
 
-// cipher describes the encryption to a host.
-func (d Host) cipher(p cluster.Peer) string {
+// encryption describes the encryption to a host.
+func (d Host) encryption(p cluster.Peer) string {
 	var list []string
 	if p.Cipher != nil {
 		list = append(list, d.wireguard(p))
@@ -102,14 +102,14 @@ func (d Host) cipher(p cluster.Peer) string {
 }
 
 func (d Host) wireguard(p cluster.Peer) string {
-	c, way := p.Cipher, "direct"
+	c, path := p.Cipher, "direct"
 	if r := p.Relay; r != nil && r.By == "" {
-		way = "no way, as " + r.Reason
+		path = "no way, as " + r.Reason
 	} else if r != nil {
-		way = fmt.Sprintf("relayed by %s for %s, as %s", terminal.OrDash(r.By), d.ago(r.Since), r.Reason)
+		path = fmt.Sprintf("relayed by %s for %s, as %s", terminal.OrDash(r.By), d.ago(r.Since), r.Reason)
 	}
 	if c.Handshake.IsZero() {
 		return "no handshake yet"
 	}
-	return fmt.Sprintf("%s; handshake %s ago, received %.1f MB, sent %.1f MB", way, d.ago(c.Handshake), float64(c.Received)/1e6, float64(c.Sent)/1e6)
+	return fmt.Sprintf("%s; handshake %s ago, received %.1f MB, sent %.1f MB", path, d.ago(c.Handshake), float64(c.Received)/1e6, float64(c.Sent)/1e6)
 }

@@ -89,11 +89,11 @@ func (d Host) names() [][]string {
 			lines = append(lines, []string{fmt.Sprintf("! address %s of pool %s is assigned, but no endpoint has it: `weft address release %s%s` frees it, `weft address release --stranded` frees all", a, p.Pool, space, a)})
 		}
 	}
-	return under(rows, lines)
+	return withNotes(rows, lines)
 }
 
-// forEver is the duration of a lease that does not end.
-const forEver = (1<<32 - 1) * time.Second
+// infiniteLease is the duration of a lease that does not end.
+const infiniteLease = (1<<32 - 1) * time.Second
 
 // leases lists the leases from DHCP servers, and their problems.
 func (d Host) leases() [][]string {
@@ -105,14 +105,14 @@ func (d Host) leases() [][]string {
 		}
 		for _, l := range p.DHCP.Leases {
 			ends := "in " + d.ago(d.Now.Add(-l.Expires.Sub(d.Now)))
-			if l.Lease.Valid == forEver {
+			if l.Lease.Valid == infiniteLease {
 				ends = "never"
 			} else if !l.Expires.After(d.Now) {
 				ends = d.ago(l.Expires) + " ago"
 			}
 			rows = append(rows, []string{l.Address.String(), terminal.OrDash(l.Name), terminal.OrDash(l.MAC), p.Space, ends, terminal.OrDash(l.Trouble)})
 		}
-		if flags := resolvers(p.DHCP.Leases); flags != "" {
+		if flags := dnsFlags(p.DHCP.Leases); flags != "" {
 			lines = append(lines, []string{fmt.Sprintf("the DHCP server on %s names resolvers, which Docker accepts from no plugin; to use them: %s", p.DHCP.Link, flags)})
 		}
 		if c := p.DHCP.Counts; c.Silent+c.Refused+c.Expired > 0 {
@@ -120,12 +120,12 @@ func (d Host) leases() [][]string {
 				p.DHCP.Link, c.Extended, c.Silent, c.Refused, c.Expired)})
 		}
 	}
-	return under(rows, lines)
+	return withNotes(rows, lines)
 }
 
-// resolvers returns the name servers and domains from a pool's DHCP server, each once, as flags of
+// dnsFlags returns the name servers and domains from a pool's DHCP server, each once, as flags of
 // docker run, or "" for none.
-func resolvers(leases []leases.LeaseStatus) string {
+func dnsFlags(leases []leases.LeaseStatus) string {
 	var flags []string
 	add := func(flag, v string) {
 		if v != "" && !slices.Contains(flags, flag+v) {
@@ -142,11 +142,11 @@ func resolvers(leases []leases.LeaseStatus) string {
 			add("--dns-search ", d)
 		}
 	}
-	if more := len(flags) - mostResolvers; more > 0 {
-		flags = append(flags[:mostResolvers], fmt.Sprintf("and %d more", more))
+	if more := len(flags) - maxResolverFlags; more > 0 {
+		flags = append(flags[:maxResolverFlags], fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(flags, " ")
 }
 
-// mostResolvers limits the length of a status line.
-const mostResolvers = 12
+// maxResolverFlags limits the length of a status line.
+const maxResolverFlags = 12

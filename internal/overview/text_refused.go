@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// refused lists what containers did not get, the last first.
+// refused lists the refusals of egress_allow, newest first.
 func (d Host) refused() [][]string {
 	names := d.Holders()
 	return rows(d.Refused, false, []column[egress.Refusal]{
@@ -31,7 +31,7 @@ func (d Host) refused() [][]string {
 	})
 }
 
-// holder returns the name of the container that was refused something, or its address.
+// holder returns the name of the refused container, or its address.
 func (d Host) holder(r egress.Refusal, name func(status.Endpoint) string) string {
 	for _, e := range d.Endpoints {
 		for _, a := range e.Addrs {

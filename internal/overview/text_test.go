@@ -338,9 +338,9 @@ func TestLeases(t *testing.T) {
 	dhcp := leases.Status{Link: "eth0", Leases: []leases.LeaseStatus{
 		{Address: netip.MustParseAddr("192.168.1.9"), Name: "nas", MAC: "02:00:00:00:00:01", Expires: at.Add(time.Hour), Trouble: "it says no\x1b[2J"},
 		{Address: netip.MustParseAddr("192.168.1.8"), MAC: "02:00:00:00:00:02", Expires: at},
-		{Address: netip.MustParseAddr("192.168.1.7"), MAC: "02:00:00:00:00:03", Expires: at.Add(forEver)},
+		{Address: netip.MustParseAddr("192.168.1.7"), MAC: "02:00:00:00:00:03", Expires: at.Add(infiniteLease)},
 	}}
-	dhcp.Leases[2].Lease.Valid = forEver
+	dhcp.Leases[2].Lease.Valid = infiniteLease
 	dhcp.Counts.Extended, dhcp.Counts.Silent = 3, 2
 	doc := Host{Phase: "serving", Now: at.Add(time.Minute), Pools: []report.Pool{{Space: "dhcp=eth0:2", Pool: "192.168.1.0/24", Size: "254", DHCP: &dhcp}}}
 	var out strings.Builder

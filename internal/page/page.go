@@ -24,8 +24,7 @@ type Config struct {
 	// Reports returns what other hosts advertise.
 	Reports func() []cluster.Report
 	Name    string // of this host
-	// Token is what a browser has to send. Without one, the page answers everybody who reaches it: the
-	// server decides who that is.
+	// Token is the bearer token that a browser must send. If it is empty, only the web server restricts access.
 	Token string
 }
 
@@ -38,10 +37,10 @@ type counters struct {
 	Dropped         uint64 `json:"dropped"` // packets, in both directions
 }
 
-const mostWaiting = 32 // requests for data at once
+const maxWaiting = 32 // requests for data at once
 
-// policy lets the page load its own files and nothing else; no text can become markup or code.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; " +
+// contentSecurityPolicy lets the page load its own files and nothing else; no text can become markup or code.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 //go:embed files
@@ -60,7 +59,8 @@ type page struct {
 	last encoded
 }
 
-// encoded is the answer for a look, in two parts: few need the picture, which may be large.
+// encoded is the JSON reply for a snapshot. The picture is separate, because it may be large and few requests need
+// it.
 type encoded struct {
 	of       *overview.Look
 	revision string
@@ -68,10 +68,9 @@ type encoded struct {
 	rest     []byte
 }
 
-// New returns a handler that serves the page at "/". It answers everybody, GET
-// and HEAD alone: see [web.Server].
+// New returns a handler that serves the page at "/". It leaves checks of the client and the method to [web.Server].
 func New(c Config) http.Handler {
-	p := &page{Config: c, waiting: make(chan struct{}, mostWaiting)}
+	p := &page{Config: c, waiting: make(chan struct{}, maxWaiting)}
 	mux := http.NewServeMux()
 	list, err := files.ReadDir("files")
 	if err != nil {
@@ -82,10 +81,10 @@ func New(c Config) http.Handler {
 	}
 	mux.Handle("/{$}", file("index.html"))
 	mux.HandleFunc("/data", p.data)
-	return headed(mux)
+	return withSecurityHeaders(mux)
 }
 
-// file serves one embedded file. A browser asks each time whether it changed.
+// file serves one embedded file. Browsers revalidate it on every request.
 func file(name string) http.Handler {
 	b, err := files.ReadFile("files/" + name)
 	if err != nil {
@@ -105,11 +104,11 @@ func hash(b []byte) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// headed sets the headers of every answer.
-func headed(next http.Handler) http.Handler {
+// withSecurityHeaders sets the headers of every answer.
+func withSecurityHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for name, v := range map[string]string{
-			"Content-Security-Policy": policy, "X-Content-Type-Options": "nosniff", "X-Frame-Options": "DENY",
+			"Content-Security-Policy": contentSecurityPolicy, "X-Content-Type-Options": "nosniff", "X-Frame-Options": "DENY",
 			"Referrer-Policy": "no-referrer", "Cross-Origin-Resource-Policy": "same-origin", "Cross-Origin-Opener-Policy": "same-origin",
 		} {
 			w.Header().Set(name, v)
@@ -118,7 +117,7 @@ func headed(next http.Handler) http.Handler {
 	})
 }
 
-// data answers with the picture and the traffic; a browser that has the picture names its revision.
+// data serves the traffic counters, and the picture unless the browser already has its revision.
 func (p *page) data(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	got, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
@@ -132,7 +131,7 @@ func (p *page) data(w http.ResponseWriter, r *http.Request) {
 		defer func() { <-p.waiting }()
 	default:
 		w.Header().Set("Retry-After", "2")
-		http.Error(w, fmt.Sprintf("page: %d requests are waiting; try again", mostWaiting), http.StatusServiceUnavailable)
+		http.Error(w, fmt.Sprintf("page: %d requests are waiting; try again", maxWaiting), http.StatusServiceUnavailable)
 		return
 	}
 	l, err := p.Watch.Look(r.Context())
@@ -169,7 +168,7 @@ type tunnel struct {
 	Answered uint64 `json:"answered"`
 }
 
-// encode returns the answer for a look, which it makes once.
+// encode returns the reply for a snapshot, and caches it.
 func (p *page) encode(l *overview.Look) (encoded, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -181,15 +180,15 @@ func (p *page) encode(l *overview.Look) (encoded, error) {
 		return encoded{}, fmt.Errorf("picture: %w", err)
 	}
 	e := encoded{of: l, revision: hash(picture), picture: picture}
-	if e.rest, err = json.Marshal(changing(l, e.revision)); err != nil {
+	if e.rest, err = json.Marshal(trafficAnswer(l, e.revision)); err != nil {
 		return encoded{}, fmt.Errorf("traffic: %w", err)
 	}
 	p.last = e
 	return e, nil
 }
 
-// changing returns the answer without its picture.
-func changing(l *overview.Look, revision string) answer {
+// trafficAnswer returns the answer without its picture.
+func trafficAnswer(l *overview.Look, revision string) answer {
 	a := answer{At: l.At.UTC(), Revision: revision, Traffic: map[string]counters{}, Tunnels: map[string]tunnel{}}
 	for _, peer := range l.Cluster.Peers {
 		if t := peer.Tunnel; t != nil {

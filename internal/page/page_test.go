@@ -149,7 +149,7 @@ func TestBusy(t *testing.T) {
 	srv := httptest.NewServer(New(c))
 	defer srv.Close()
 	codes := make(chan int)
-	for range mostWaiting + 8 {
+	for range maxWaiting + 8 {
 		go func() {
 			r, err := http.Get(srv.URL + "/data")
 			if err != nil {
@@ -167,7 +167,7 @@ func TestBusy(t *testing.T) {
 		}
 	}
 	close(release)
-	for range mostWaiting {
+	for range maxWaiting {
 		if code := <-codes; code != http.StatusServiceUnavailable {
 			t.Errorf("a failed status: %d", code)
 		}
@@ -177,7 +177,7 @@ func TestBusy(t *testing.T) {
 func TestToken(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new") // a plugin starts the page before it opens its state
 	first, err := Token(dir)
-	if err != nil || len(first) < shortest {
+	if err != nil || len(first) < minTokenLength {
 		t.Fatal(first, err)
 	}
 	if again, err := Token(dir); again != first || err != nil {

@@ -13,11 +13,11 @@ import (
 // tokenFile is in the state directory.
 const tokenFile = "page-token"
 
-// shortest is the length of the shortest token that cannot be guessed.
-const shortest = 16
+// minTokenLength rules out tokens that could be guessed.
+const minTokenLength = 16
 
-// Token returns the token in the state directory dir. It makes both if they do not exist; only root can
-// read them. Whoever deletes the file and starts the plugin again gets another one.
+// Token returns the token in the state directory dir. It creates both if they do not exist, readable only by root.
+// To get a new token, delete the file and restart the plugin.
 func Token(dir string) (string, error) {
 	name := filepath.Join(dir, tokenFile)
 	b, err := os.ReadFile(name)
@@ -29,8 +29,8 @@ func Token(dir string) (string, error) {
 		return "", fmt.Errorf("token of the page: %w", err)
 	}
 	token := strings.TrimSpace(string(b))
-	if len(token) < shortest {
-		return "", fmt.Errorf("token of the page: %s has fewer than %d characters; delete it for a new one", name, shortest)
+	if len(token) < minTokenLength {
+		return "", fmt.Errorf("token of the page: %s has fewer than %d characters; delete it for a new one", name, minTokenLength)
 	}
 	return token, nil
 }

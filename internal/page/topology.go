@@ -47,11 +47,11 @@ type Item struct {
 	ID    string      `json:"id"`
 	Name  string      `json:"name"`
 	State State       `json:"state"`
-	Why   []string    `json:"why,omitempty"` // it is in this state
+	Why   []string    `json:"why,omitempty"` // reasons for State
 	Facts [][2]string `json:"facts"`         // labels and values
 }
 
-// Network is one host's part of a network.
+// Network is a network on one host.
 type Network struct {
 	Item
 	Host string `json:"host"`
@@ -61,7 +61,7 @@ type Network struct {
 	Gateway string `json:"gateway,omitempty"`
 }
 
-// Endpoint is a container's place on a network.
+// Endpoint is a container's endpoint on a network.
 type Endpoint struct {
 	Item
 	Host      string       `json:"host"`
@@ -79,9 +79,9 @@ type Finding struct {
 const here = "here" // the ID of this host; those of others have a prefix
 
 const (
-	// mostRemote limits the networks and endpoints of other hosts. Each host gets the same share.
-	mostRemote = 10_000
-	mostMarked = 100 // parts that one finding marks
+	// maxRemoteItems limits the networks and endpoints of other hosts. Each host gets the same share.
+	maxRemoteItems = 10_000
+	maxMarkedItems = 100 // parts that one finding marks
 )
 
 // remote is another host in the picture.
@@ -91,25 +91,25 @@ type remote struct {
 	leftOut int
 }
 
-// painter builds a Picture.
-type painter struct {
+// pictureBuilder builds a Picture.
+type pictureBuilder struct {
 	Picture
 	// index finds parts by the IDs that findings have: of networks, endpoints and hosts, addresses, subnets.
-	index map[string][]*Item
-	names map[netip.Addr]string // of containers here
-	far   map[netip.Addr]string // of containers on other hosts
-	peers map[string]*remote
+	index       map[string][]*Item
+	names       map[netip.Addr]string // of containers here
+	remoteNames map[netip.Addr]string // of containers on other hosts
+	peers       map[string]*remote
 }
 
-// draw translates what this host knows of itself and of others.
+// draw builds the picture from this host's status and the other hosts' advertisements.
 func draw(name string, h overview.Host, reports []cluster.Report) Picture {
-	p := painter{index: map[string][]*Item{}, names: h.Holders(), far: map[netip.Addr]string{}, peers: map[string]*remote{}}
+	p := pictureBuilder{index: map[string][]*Item{}, names: h.Holders(), remoteNames: map[netip.Addr]string{}, peers: map[string]*remote{}}
 	p.Version, p.Phase = h.Version, h.Phase
 	p.Networks, p.Endpoints, p.Findings = []*Network{}, []*Endpoint{}, []Finding{}
 	for _, pool := range h.Pools {
 		for _, n := range pool.Names {
 			if n.Held && n.Host != "" {
-				p.far[n.Address] = n.Name
+				p.remoteNames[n.Address] = n.Name
 			}
 		}
 	}
@@ -121,7 +121,7 @@ func draw(name string, h overview.Host, reports []cluster.Report) Picture {
 		p.endpoint(e)
 	}
 	for _, peer := range h.Cluster.Peers {
-		p.peer(peer, 1+mostRemote/len(h.Cluster.Peers))
+		p.peer(peer, 1+maxRemoteItems/len(h.Cluster.Peers))
 	}
 	for _, r := range reports {
 		p.report(r.Advertisement)
@@ -137,14 +137,14 @@ func draw(name string, h overview.Host, reports []cluster.Report) Picture {
 	return p.Picture
 }
 
-func (p *painter) host(name string, h overview.Host) {
+func (p *pictureBuilder) host(name string, h overview.Host) {
 	i := &Item{ID: here, Name: text(name), State: OK}
 	i.fact("weft", strings.TrimSpace(h.Version+" "+h.Instance))
 	i.fact("phase", h.Phase)
 	i.fact("forwards only for containers", strings.Join(h.Guard, ", "))
-	i.fact("records compared", moment(h.Drift.Checked))
+	i.fact("records compared", formatTime(h.Drift.Checked))
 	if len(h.Drift.Repaired) > 0 {
-		i.fact("repaired", moment(h.Drift.RepairedAt))
+		i.fact("repaired", formatTime(h.Drift.RepairedAt))
 		for _, l := range h.Drift.Repaired {
 			i.fact("", l)
 		}
@@ -152,7 +152,7 @@ func (p *painter) host(name string, h overview.Host) {
 	p.Hosts = append(p.Hosts, i)
 }
 
-func (p *painter) network(n status.Network, h overview.Host) {
+func (p *pictureBuilder) network(n status.Network, h overview.Host) {
 	v := &Network{Item: Item{ID: "network " + n.ID, State: OK}, Host: here, Mode: n.Mode}
 	var pools []string
 	for _, s := range n.Subnets {
@@ -187,13 +187,13 @@ func (p *painter) network(n status.Network, h overview.Host) {
 	for _, o := range slices.Sorted(maps.Keys(n.Options)) {
 		v.fact(o, n.Options[o])
 	}
-	v.fact("created", moment(n.Created))
+	v.fact("created", formatTime(n.Created))
 	v.fact("ID", terminal.Short(n.ID))
 	p.Networks = append(p.Networks, v)
 	p.mention(&v.Item, n.ID)
 }
 
-func (p *painter) endpoint(e status.Endpoint) {
+func (p *pictureBuilder) endpoint(e status.Endpoint) {
 	v := &Endpoint{Item: Item{ID: e.ID, State: OK}, Host: here, Network: "network " + e.Network, MAC: e.MAC.String(), Addresses: []netip.Addr{}}
 	if e.State == "left" {
 		v.State, v.Why = Stopped, []string{"the container stopped"}
@@ -229,13 +229,13 @@ func (p *painter) endpoint(e status.Endpoint) {
 	for _, l := range e.LeftOut {
 		v.fact("not taken from the DHCP server", l)
 	}
-	v.fact("created", moment(e.Created))
+	v.fact("created", formatTime(e.Created))
 	v.fact("ID", terminal.Short(e.ID))
 	p.Endpoints = append(p.Endpoints, v)
 	p.mention(&v.Item, e.ID, v.MAC)
 }
 
-func (p *painter) peer(peer cluster.Peer, room int) {
+func (p *pictureBuilder) peer(peer cluster.Peer, room int) {
 	i := &Item{ID: "host " + peer.ID, Name: text(peer.Name), State: OK}
 	if i.Name == "" {
 		i.Name = text(terminal.Short(peer.ID))
@@ -243,10 +243,10 @@ func (p *painter) peer(peer cluster.Peer, room int) {
 	if peer.VTEP.IsValid() {
 		i.fact("address", peer.VTEP.String())
 	}
-	i.fact("unreachable since", moment(peer.Unreachable))
+	i.fact("unreachable since", formatTime(peer.Unreachable))
 	if !peer.Indirect.IsZero() {
 		i.mark(Unreachable, "none of its packets arrives; others, or TCP, show that it runs")
-		i.fact("no packets since", moment(peer.Indirect))
+		i.fact("no packets since", formatTime(peer.Indirect))
 	}
 	i.fact("ID", peer.ID)
 	p.peers[peer.ID] = &remote{Item: i, room: room}
@@ -254,8 +254,8 @@ func (p *painter) peer(peer cluster.Peer, room int) {
 	p.mention(i, peer.ID)
 }
 
-// report adds what another host advertises. What this host advertises, the picture has already.
-func (p *painter) report(a cluster.Advertisement) {
+// report adds another host's advertisement. It ignores this host's own, which the picture already covers.
+func (p *pictureBuilder) report(a cluster.Advertisement) {
 	host := p.peers[a.Host]
 	if host == nil || a.Gone {
 		return
@@ -289,7 +289,7 @@ func (p *painter) report(a cluster.Advertisement) {
 		}
 		for _, addr := range e.Addrs {
 			if v.Name == "" {
-				v.Name = text(p.far[addr])
+				v.Name = text(p.remoteNames[addr])
 			}
 			v.fact("address", addr.String())
 			p.mention(&v.Item, addr.String())
@@ -307,10 +307,10 @@ var states = map[health.Code]State{
 }
 
 // finding marks the parts that a finding is about, or this host if the picture has none of them.
-func (p *painter) finding(f health.Finding) {
+func (p *pictureBuilder) finding(f health.Finding) {
 	f.Subject, f.ID, f.Detail, f.Do = text(f.Subject), text(f.ID), text(f.Detail), text(f.Do)
 	items := p.index[f.ID]
-	items = items[:min(len(items), mostMarked)]
+	items = items[:min(len(items), maxMarkedItems)]
 	if len(items) == 0 {
 		items = p.Hosts[:1]
 	}
@@ -329,7 +329,7 @@ func (p *painter) finding(f health.Finding) {
 }
 
 // spread marks what is on an unreachable host.
-func (p *painter) spread() {
+func (p *pictureBuilder) spread() {
 	away := map[string]bool{}
 	for _, h := range p.Hosts[1:] {
 		away[h.ID] = h.State == Unreachable
@@ -346,8 +346,8 @@ func (p *painter) spread() {
 	}
 }
 
-// mention lets findings with these IDs find an item. All of one item come in a row.
-func (p *painter) mention(i *Item, ids ...string) {
+// mention indexes an item under the IDs that findings may refer to. Calls for one item must be consecutive.
+func (p *pictureBuilder) mention(i *Item, ids ...string) {
 	for _, w := range ids {
 		l := p.index[text(w)]
 		if w = text(w); w != "" && (len(l) == 0 || l[len(l)-1] != i) {
@@ -364,7 +364,7 @@ func (i *Item) mark(s State, why string) {
 	i.Why = append(i.Why, text(why))
 }
 
-// fact adds a line for people, unless there is nothing to say.
+// fact adds a label and a value, unless the value is empty.
 func (i *Item) fact(label, value string) {
 	if value != "" {
 		i.Facts = append(i.Facts, [2]string{text(label), text(value)})
@@ -385,7 +385,7 @@ func number(n int) string {
 	return fmt.Sprint(n)
 }
 
-func moment(t time.Time) string {
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}

@@ -81,7 +81,7 @@ func TestManyRemote(t *testing.T) {
 	}
 	p := draw("alpha", s.Host, s.reports)
 	all := len(p.Networks) + len(p.Endpoints)
-	if len(p.Networks) != hosts || all > mostRemote+hosts || all+p.LeftOut != hosts*(1+endpoints) {
+	if len(p.Networks) != hosts || all > maxRemoteItems+hosts || all+p.LeftOut != hosts*(1+endpoints) {
 		t.Errorf("%d networks, %d endpoints, %d left out", len(p.Networks), len(p.Endpoints), p.LeftOut)
 	}
 	if facts := fmt.Sprint(p.Hosts[1].Facts); !strings.Contains(facts, "[networks and endpoints not shown 866]") {

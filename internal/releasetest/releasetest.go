@@ -24,18 +24,18 @@ import (
 // Build returns the program `weft` of a commit. Only the first call on a machine builds it, in about a minute.
 func Build(tb testing.TB, commit string) (program string) {
 	tb.Helper()
-	return made(tb, commit, "build", "weft")
+	return artifact(tb, commit, "build", "weft")
 }
 
 // Bundle returns the plugin of a commit: a folder with config.json and rootfs/, which several tests may share. Nobody
 // writes to it.
 func Bundle(tb testing.TB, commit string) (dir string) {
 	tb.Helper()
-	return made(tb, commit, "plugin", "plugin")
+	return artifact(tb, commit, "plugin", "plugin")
 }
 
-// made returns what the commit's own target of make leaves in build/.
-func made(tb testing.TB, commit, target, name string) string {
+// artifact returns a file or directory that the commit's own make target leaves in build/.
+func artifact(tb testing.TB, commit, target, name string) string {
 	tb.Helper()
 	full, err := exec.Command("git", "rev-parse", "--verify", "--end-of-options", commit+"^{commit}").CombinedOutput()
 	if err != nil {
@@ -56,8 +56,8 @@ func made(tb testing.TB, commit, target, name string) string {
 	return path
 }
 
-// once makes a file or folder that is missing, also if several processes want it at the same time. What was interrupted
-// never passes for finished: f works in a folder of its own, and leaves the result there under the name that path has.
+// once creates a missing file or directory, safely across concurrent processes. f works in a temporary directory
+// and leaves its result there under the base name of path, so an interrupted run never looks finished.
 func once(path string, f func(dir string) error) error {
 	lock, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

@@ -1,8 +1,8 @@
-// Package resolver answers the DNS questions of containers.
+// Package resolver is a DNS server for containers.
 //
-// It owns the messages, the sockets, and the limits on both. Whom it answers, and which names there are, its
-// [Config] says: it does not know networks or hosts. It forwards questions about other names to the resolvers
-// of this host, and keeps no answers.
+// It owns the messages, the sockets, and the limits on both. [Config] decides who may query and which names exist;
+// the package knows nothing of networks or hosts. It can forward other queries to this host's resolvers, and caches
+// nothing.
 //
-// Entry point: [Run].
+// Entry points: [Run], [Lookup].
 package resolver

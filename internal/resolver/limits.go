@@ -9,48 +9,48 @@ import (
 	"github.com/weftnet/weft/internal/kernel/udp"
 )
 
-// Limits for each container, so that none keeps the others from being answered, or makes this host ask more than
-// it would.
+// Per-container limits, so that no container starves the others or floods the upstream resolvers.
 const (
-	mostAsked     = 500 // questions in a second
-	mostForwarded = 50  // questions that wait for a resolver of the host
-	mostConns     = 8
+	maxQueriesPerSecond = 500 // accepted queries
+	maxForwarded        = 50  // queries waiting for an upstream resolver
+	maxConns            = 8
 )
 
-// limits counts what each container asks. Only those that may ask are counted, so their number is bounded.
+// limits counts each container's queries and connections. Only permitted clients are counted, so the maps are
+// bounded.
 type limits struct {
-	asks func(netip.Addr) bool
+	allowed func(netip.Addr) bool
 
 	mu      sync.Mutex
-	second  time.Time // since when asked counts
-	asked   map[netip.Addr]int
+	second  time.Time // start of the second that queries counts
+	queries map[netip.Addr]int
 	waiting map[netip.Addr]int
 	conns   map[net.Conn]netip.Addr
 	closed  bool
 }
 
-// admit reports whether a question from an address is to be answered.
+// admit reports whether to answer a query from an address.
 func (l *limits) admit(from netip.Addr) bool {
 	l.mu.Lock()
 	if now := time.Now(); now.Sub(l.second) >= time.Second {
-		l.second, l.asked = now, map[netip.Addr]int{}
+		l.second, l.queries = now, map[netip.Addr]int{}
 	}
-	known := l.asked[from] > 0
+	known := l.queries[from] > 0
 	l.mu.Unlock()
-	if !known && !l.asks(from) {
+	if !known && !l.allowed(from) {
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.asked[from]++
-	return l.asked[from] <= mostAsked
+	l.queries[from]++
+	return l.queries[from] <= maxQueriesPerSecond
 }
 
-// begin reports whether another question may be forwarded. Then end has to follow.
-func (l *limits) begin(from netip.Addr) bool {
+// beginForward reports whether another query may be forwarded. If so, the caller must call endForward.
+func (l *limits) beginForward(from netip.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.waiting[from] >= mostForwarded {
+	if l.waiting[from] >= maxForwarded {
 		return false
 	}
 	if l.waiting == nil {
@@ -60,7 +60,7 @@ func (l *limits) begin(from netip.Addr) bool {
 	return true
 }
 
-func (l *limits) end(from netip.Addr) {
+func (l *limits) endForward(from netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.waiting[from]--; l.waiting[from] == 0 {
@@ -68,10 +68,10 @@ func (l *limits) end(from netip.Addr) {
 	}
 }
 
-// open reports whether a new connection may stay.
+// open registers a new connection, and reports whether it is permitted and within the limit.
 func (l *limits) open(c net.Conn) bool {
 	from := addrOf(c.RemoteAddr())
-	if !l.asks(from) {
+	if !l.allowed(from) {
 		return false
 	}
 	l.mu.Lock()
@@ -82,7 +82,7 @@ func (l *limits) open(c net.Conn) bool {
 			n++
 		}
 	}
-	if n >= mostConns || l.closed {
+	if n >= maxConns || l.closed {
 		return false
 	}
 	if l.conns == nil {
@@ -102,37 +102,36 @@ func (l *limits) close() {
 	}
 }
 
-// door lets in the packets that are to be answered.
-type door struct {
+// filteredPacketConn drops the UDP queries that are not to be answered.
+type filteredPacketConn struct {
 	*net.UDPConn
 	link   string
 	limits *limits
 }
 
-// ReadFrom implements [net.PacketConn]. Anybody can write the address of a container into a packet, but it arrives on
-// another link.
-func (d door) ReadFrom(b []byte) (int, net.Addr, error) {
+// ReadFrom implements [net.PacketConn]. It checks the ingress link too, because a source address can be forged.
+func (d filteredPacketConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	for oob := make([]byte, 64); ; {
 		n, control, _, from, err := d.ReadMsgUDPAddrPort(b, oob)
-		if err != nil || d.near(oob[:control]) && d.limits.admit(from.Addr().Unmap()) {
+		if err != nil || d.fromLink(oob[:control]) && d.limits.admit(from.Addr().Unmap()) {
 			return n, net.UDPAddrFromAddrPort(from), err //nolint:wrapcheck // for the server, which compares it
 		}
 	}
 }
 
-// near reports whether a packet is from the link, or from this host itself.
-func (d door) near(control []byte) bool {
+// fromLink reports whether a packet is from the link, or from this host itself.
+func (d filteredPacketConn) fromLink(control []byte) bool {
 	return d.link == "" || udp.CameBy(d.UDPConn, control, d.link) || udp.CameBy(d.UDPConn, control, "lo")
 }
 
-// gate lets in the connections that may stay.
-type gate struct {
+// filteredListener closes the connections that limits does not permit.
+type filteredListener struct {
 	net.Listener
 	limits *limits
 }
 
 // Accept implements [net.Listener].
-func (g gate) Accept() (net.Conn, error) {
+func (g filteredListener) Accept() (net.Conn, error) {
 	for {
 		c, err := g.Listener.Accept()
 		if err != nil {
@@ -150,9 +149,9 @@ type conn struct {
 	limits *limits
 }
 
-// Write implements [net.Conn]. Nobody holds a connection by not reading.
+// Write implements [net.Conn]. The deadline stops a client from holding a connection by not reading.
 func (c conn) Write(b []byte) (int, error) {
-	_ = c.SetWriteDeadline(time.Now().Add(tcpTime))
+	_ = c.SetWriteDeadline(time.Now().Add(tcpIdleTimeout))
 	return c.Conn.Write(b) //nolint:wrapcheck // as above
 }
 

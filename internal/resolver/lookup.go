@@ -10,8 +10,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Lookup asks the resolvers of this host for the addresses of a name, of both families. They are good for the time ttl.
-// Nothing else than the name goes there, and nothing else than addresses comes back. Without an address, list is empty.
+// Lookup queries this host's resolvers for a name's IPv4 and IPv6 addresses, which are valid for ttl. It sends only
+// the name and returns only addresses. If the name has none, list is empty.
 func Lookup(ctx context.Context, name string) (list []netip.Addr, ttl time.Duration, err error) {
 	return lookup(ctx, name, upstream)
 }
@@ -71,7 +71,7 @@ func lookup(ctx context.Context, name string, upstream func() ([]string, error))
 // Loopback returns the first resolver of this host with an IPv4 loopback address, or "".
 func Loopback() string { return loopback(resolvConf) }
 
-// loopback ignores systemd-resolved if it is the only one: the engine knows where to read those behind it.
+// loopback ignores systemd-resolved if it is the only resolver, because the engine then uses its upstream servers.
 func loopback(conf string) string {
 	c, err := dns.ClientConfigFromFile(conf)
 	if err != nil || len(c.Servers) == 1 && c.Servers[0] == "127.0.0.53" {

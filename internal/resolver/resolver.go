@@ -20,40 +20,40 @@ import (
 	"github.com/weftnet/weft/internal/kernel/udp"
 )
 
-// Port is that of DNS.
+// Port is the DNS port.
 const Port = 53
 
 const (
-	// ttl is for how many seconds an answer about a container is good: its successor may have another address.
+	// ttl is the TTL of answers about containers, in seconds. It is short: a replacement may have another address.
 	ttl = 5
-	// forwardTime is for all resolvers of the host together. The engine waits 4 s for this one.
-	forwardTime = 3500 * time.Millisecond
-	tcpTime     = 5 * time.Second // until a connection without questions is closed
-	tcpMost     = 32              // questions on a connection
-	mostPacket  = 1232            // bytes of a message by UDP, which fits into a packet everywhere
-	resolvConf  = "/etc/resolv.conf"
+	// forwardTimeout covers all of the host's resolvers together. The engine waits 4 s for this server.
+	forwardTimeout = 3500 * time.Millisecond
+	tcpIdleTimeout = 5 * time.Second // until an idle connection is closed
+	maxTCPQueries  = 32              // per connection
+	maxUDPSize     = 1232            // bytes; avoids fragmentation on any path
+	resolvConf     = "/etc/resolv.conf"
 )
 
 // Config says whom to answer, and what.
 type Config struct {
 	At netip.AddrPort
-	// Link is that on which questions by UDP arrive. Others are ignored, except those of this host. "" means any.
+	// Link is the interface on which UDP queries must arrive, unless they come from this host. "" means any.
 	Link string
-	// Asks reports whether somebody at an address may ask.
+	// Asks reports whether a client may send queries.
 	Asks func(netip.Addr) bool
 	// Find returns the addresses of a name in lower case, without the last dot. ok is false if there is no such
 	// name here.
 	Find func(name string, from netip.Addr) (list []netip.Addr, ok bool)
-	// Name returns the name of an address, or "". ok is false if the address is not one of those that are named here.
+	// Name returns the name of an address, or "". ok is false if this server is not authoritative for the address.
 	Name func(a, from netip.Addr) (name string, ok bool)
-	// Forward has the resolvers of this host answer about other names.
+	// Forward sends queries for other names to this host's resolvers.
 	Forward bool
-	// Outdated is called when none of these resolvers answers, and the host has replaced the file that names them:
-	// the engine mounts the file into a plugin, not its name, and the plugin reads the old one until it restarts.
+	// Outdated is called when none of these resolvers answers and the host has replaced resolv.conf. The engine
+	// bind-mounts that file, so the plugin reads the old one until it restarts.
 	Outdated func()
 
 	upstream func() ([]string, error) // in tests
-	conf     string                   // the same
+	conf     string                   // in tests
 }
 
 // server is a running resolver.
@@ -72,20 +72,20 @@ func Run(ctx context.Context, c Config) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	s := &server{Config: c, ctx: ctx}
-	s.limits.asks = c.Asks
+	s.limits.allowed = c.Asks
 	listen := new(net.ListenConfig)
 	packets, err := c.listen(ctx, listen)
 	if err != nil {
-		return why(c.At, err)
+		return listenError(c.At, err)
 	}
 	streams, err := listen.Listen(ctx, "tcp", c.At.String())
 	if err != nil {
 		_ = packets.Close()
-		return why(c.At, err)
+		return listenError(c.At, err)
 	}
 	servers := []*dns.Server{
-		{PacketConn: door{packets, c.Link, &s.limits}, Handler: s, UDPSize: mostPacket},
-		{Listener: gate{streams, &s.limits}, Handler: s, MaxTCPQueries: tcpMost, IdleTimeout: func() time.Duration { return tcpTime }},
+		{PacketConn: filteredPacketConn{packets, c.Link, &s.limits}, Handler: s, UDPSize: maxUDPSize},
+		{Listener: filteredListener{streams, &s.limits}, Handler: s, MaxTCPQueries: maxTCPQueries, IdleTimeout: func() time.Duration { return tcpIdleTimeout }},
 	}
 	ended := make(chan error, len(servers))
 	var g sync.WaitGroup
@@ -97,7 +97,7 @@ func Run(ctx context.Context, c Config) error {
 	case err = <-ended:
 	}
 	stop()
-	// Not Shutdown, which waits for those that ask slowly, and fails if a server has not started yet.
+	// Not Shutdown, which waits for slow clients, and fails if a server has not started yet.
 	_, _ = packets.Close(), streams.Close()
 	s.limits.close()
 	g.Wait()
@@ -111,7 +111,7 @@ func Run(ctx context.Context, c Config) error {
 func (c Config) listen(ctx context.Context, l *net.ListenConfig) (*net.UDPConn, error) {
 	p, err := l.ListenPacket(ctx, "udp", c.At.String())
 	if err != nil {
-		return nil, err //nolint:wrapcheck // see why
+		return nil, err //nolint:wrapcheck // see listenError
 	}
 	packets := p.(*net.UDPConn) //nolint:forcetypeassert // that is what "udp" returns
 	if err := udp.TellLocal(packets); err != nil {
@@ -120,7 +120,7 @@ func (c Config) listen(ctx context.Context, l *net.ListenConfig) (*net.UDPConn, 
 	return packets, nil
 }
 
-func why(at netip.AddrPort, err error) error {
+func listenError(at netip.AddrPort, err error) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%s: another program of this host uses this port; have it listen at its own addresses only", at)
 	}
@@ -138,15 +138,15 @@ func (s *server) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 	a := s.answer(q, from, tcp)
 	if size := dns.MinMsgSize; !tcp {
 		if o := q.IsEdns0(); o != nil {
-			size = min(max(size, int(o.UDPSize())), mostPacket)
+			size = min(max(size, int(o.UDPSize())), maxUDPSize)
 		}
 		a.Truncate(size)
 	}
-	_ = w.WriteMsg(a) // whoever does not get it asks again
+	_ = w.WriteMsg(a) // the client retries
 }
 
-// answer returns the answer to a question. An OPT record is between two neighbours (RFC 6891, 6.2.6): neither the options
-// of the question nor the record of another resolver go further.
+// answer returns the reply to a query. OPT records are hop-by-hop (RFC 6891, 6.2.6), so neither the query's options
+// nor the upstream resolver's record are passed on.
 func (s *server) answer(q *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 	isOPT := func(r dns.RR) bool { return r.Header().Rrtype == dns.TypeOPT }
 	o, a := q.IsEdns0(), new(dns.Msg)
@@ -163,7 +163,7 @@ func (s *server) answer(q *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 		a.Extra = slices.DeleteFunc(a.Extra, isOPT)
 	}
 	if o != nil {
-		a.SetEdns0(mostPacket, o.Do())
+		a.SetEdns0(maxUDPSize, o.Do())
 	}
 	return a
 }
@@ -178,7 +178,7 @@ func (s *server) find(q *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 	ask := q.Question[0]
 	name := strings.ToLower(strings.TrimSuffix(ask.Name, "."))
 	head := dns.RR_Header{Name: ask.Name, Rrtype: ask.Qtype, Class: dns.ClassINET, Ttl: ttl}
-	if addr, ok := reversed(name); ok {
+	if addr, ok := parseReverseName(name); ok {
 		if name, ok := s.Name(addr, from); ok {
 			a.Authoritative = true
 			if name == "" {
@@ -203,10 +203,10 @@ func (s *server) find(q *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 		}
 		return a
 	}
-	if !s.Forward || ask.Qtype == dns.TypeAXFR || ask.Qtype == dns.TypeIXFR || !s.limits.begin(from) {
+	if !s.Forward || ask.Qtype == dns.TypeAXFR || ask.Qtype == dns.TypeIXFR || !s.limits.beginForward(from) {
 		return a.SetRcode(q, dns.RcodeRefused) // the engine asks the next server
 	}
-	defer s.limits.end(from)
+	defer s.limits.endForward(from)
 	if got := s.forward(q, tcp); got != nil {
 		return got
 	}
@@ -222,7 +222,7 @@ func (s *server) forward(q *dns.Msg, tcp bool) *dns.Msg {
 	if err != nil || len(list) == 0 {
 		return nil
 	}
-	c := &dns.Client{Timeout: forwardTime / time.Duration(len(list)), UDPSize: dns.MaxMsgSize}
+	c := &dns.Client{Timeout: forwardTimeout / time.Duration(len(list)), UDPSize: dns.MaxMsgSize}
 	if tcp {
 		c.Net = "tcp"
 	}
@@ -240,7 +240,7 @@ func (s *server) forward(q *dns.Msg, tcp bool) *dns.Msg {
 func (s *server) exchange(c *dns.Client, q *dns.Msg, at string) (*dns.Msg, error) {
 	to, err := c.DialContext(s.ctx, at)
 	if err != nil {
-		return nil, err //nolint:wrapcheck // only whether there is one counts
+		return nil, err //nolint:wrapcheck // the caller only tests for nil
 	}
 	defer context.AfterFunc(s.ctx, func() { _ = to.Close() })()
 	defer func() { _ = to.Close() }()
@@ -260,7 +260,7 @@ func upstream() (list []string, err error) {
 	return list, nil
 }
 
-// replaced reports whether a mounted file has no name any more on the host.
+// replaced reports whether a bind-mounted file has been deleted or replaced on the host.
 func replaced(path string) bool {
 	f, err := os.Stat(path)
 	if err != nil {
@@ -270,8 +270,9 @@ func replaced(path string) bool {
 	return ok && s.Nlink == 0
 }
 
-// reversed returns the address that a name below in-addr.arpa or ip6.arpa stands for (RFC 1035, 3.5, and RFC 3596, 2.5).
-func reversed(name string) (netip.Addr, bool) {
+// parseReverseName returns the address for a name below in-addr.arpa or ip6.arpa (RFC 1035, 3.5, and RFC 3596,
+// 2.5).
+func parseReverseName(name string) (netip.Addr, bool) {
 	if rest, ok := strings.CutSuffix(name, ".in-addr.arpa"); ok {
 		labels := strings.Split(rest, ".")
 		slices.Reverse(labels)
@@ -296,6 +297,6 @@ func reversed(name string) (netip.Addr, bool) {
 }
 
 func addrOf(a net.Addr) netip.Addr {
-	p, _ := netip.ParseAddrPort(a.String()) // "" is nobody's
+	p, _ := netip.ParseAddrPort(a.String()) // the zero Addr matches no client
 	return p.Addr().Unmap()
 }

@@ -271,29 +271,29 @@ func TestStrangers(t *testing.T) {
 // TestLimits: one container cannot use up what others need.
 func TestLimits(t *testing.T) {
 	a, b := netip.MustParseAddr("10.44.0.2"), netip.MustParseAddr("10.44.0.3")
-	l := limits{asks: func(netip.Addr) bool { return true }}
+	l := limits{allowed: func(netip.Addr) bool { return true }}
 	admitted, begun := 0, 0
-	for range 10 * mostAsked {
+	for range 10 * maxQueriesPerSecond {
 		if l.admit(a) {
 			admitted++
 		}
-		if l.begin(a) {
+		if l.beginForward(a) {
 			begun++
 		}
 	}
-	if admitted < mostAsked || admitted > 3*mostAsked || begun != mostForwarded { // a second or two may begin meanwhile
+	if admitted < maxQueriesPerSecond || admitted > 3*maxQueriesPerSecond || begun != maxForwarded { // a second or two may begin meanwhile
 		t.Errorf("%d questions are answered, %d wait", admitted, begun)
 	}
-	if !l.admit(b) || !l.begin(b) {
+	if !l.admit(b) || !l.beginForward(b) {
 		t.Error("another container is not answered")
 	}
-	l.end(a)
-	if !l.begin(a) || l.begin(a) {
+	l.endForward(a)
+	if !l.beginForward(a) || l.beginForward(a) {
 		t.Error("a question that has ended makes room for another one, not for two")
 	}
 	at := serve(t, nil)
 	var open []net.Conn
-	for range mostConns + 1 {
+	for range maxConns + 1 {
 		c, err := net.Dial("tcp", at)
 		if err != nil {
 			t.Fatal(err)
@@ -301,8 +301,8 @@ func TestLimits(t *testing.T) {
 		defer func() { _ = c.Close() }()
 		open = append(open, c)
 	}
-	_ = open[mostConns].SetReadDeadline(time.Now().Add(4 * time.Second))
-	if _, err := open[mostConns].Read(make([]byte, 1)); err == nil || errors.Is(err, context.DeadlineExceeded) || strings.Contains(err.Error(), "timeout") {
+	_ = open[maxConns].SetReadDeadline(time.Now().Add(4 * time.Second))
+	if _, err := open[maxConns].Read(make([]byte, 1)); err == nil || errors.Is(err, context.DeadlineExceeded) || strings.Contains(err.Error(), "timeout") {
 		t.Errorf("one connection too many stays: %v", err)
 	}
 }
@@ -350,12 +350,12 @@ func TestReversed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, ok := reversed(strings.TrimSuffix(name, ".")); !ok || got != a {
+		if got, ok := parseReverseName(strings.TrimSuffix(name, ".")); !ok || got != a {
 			t.Errorf("%s: %s, %v", name, got, ok)
 		}
 	}
 	for _, name := range []string{"web", "10.in-addr.arpa", ".in-addr.arpa", strings.Repeat("::.", 32) + "ip6.arpa", strings.Repeat("aa.", 32) + "ip6.arpa"} {
-		if a, ok := reversed(name); ok {
+		if a, ok := parseReverseName(name); ok {
 			t.Errorf("%s: %s", name, a)
 		}
 	}

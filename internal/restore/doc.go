@@ -1,8 +1,8 @@
-// Package restore creates networks again that the engine has and the plugin has lost, by the calls of an engine, and
-// the records of their running containers.
+// Package restore recreates networks that the engine has and the plugin has lost, with the records of their running
+// containers.
 //
-// It owns the translation from what the engine says of a network to the calls with which it was created. It does not
-// ask the engine itself, and removes nothing that a container uses.
+// It translates the engine's description of a network into the plugin calls that created it, and replays them. Only
+// [Lost] queries the engine. Nothing that a container uses is removed.
 //
-// Entry point: [Restorer.Answer].
+// Entry points: [Lost], [Restorer.Answer], [Restorer.Network].
 package restore

@@ -9,8 +9,8 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 )
 
-// Lost returns the networks with which a plugin has to do, the oldest first, as the engine knows them. plugin is its
-// name there.
+// Lost returns the engine's networks that use the plugin as network or IPAM driver, oldest first. plugin is the
+// plugin's name in the engine. The Restorer skips what the plugin still knows.
 func Lost(ctx context.Context, e *engine.Engine, plugin string) (list []Network, err error) {
 	known := map[string]engine.Running{}
 	for _, n := range e.Networks {
@@ -20,7 +20,7 @@ func Lost(ctx context.Context, e *engine.Engine, plugin string) (list []Network,
 		x := Network{Network: n, Plugin: plugin}
 		for _, c := range e.Containers {
 			if c.State != "running" && c.State != "paused" {
-				continue // after a power cut, the engine still has what its endpoints were
+				continue // after a power cut, the engine still lists its old endpoints
 			}
 			for _, ep := range c.Endpoints {
 				if ep.Network != n.ID || ep.ID == "" {
@@ -49,8 +49,8 @@ func Lost(ctx context.Context, e *engine.Engine, plugin string) (list []Network,
 	return list, nil
 }
 
-// findClashes fills in Container.Clash. Only one of two containers can be restored, and a restart of the other one would
-// release the first one's address.
+// findClashes sets Container.Clash for containers with the same address. Only one of the two can be restored, and
+// restarting the other would release the first one's address.
 func (n Network) findClashes() {
 	at := map[netip.Addr]int{}
 	for i, c := range n.Containers {
@@ -60,11 +60,11 @@ func (n Network) findClashes() {
 				continue
 			}
 			first, second := n.Containers[j], c
-			if second.chose(a.Addr()) { // it must start first
+			if second.isStatic(a.Addr()) { // it must start first
 				first, second = second, first
 			}
 			say := fmt.Sprintf("containers %s and %s have the same address, %s; type docker stop %[1]s %[2]s, then docker start %[1]s %[2]s", first.Name, second.Name, a.Addr())
-			if second.chose(a.Addr()) {
+			if second.isStatic(a.Addr()) {
 				say = fmt.Sprintf("containers %s and %s have the same address, %s; create one of them again with another one", first.Name, second.Name, a.Addr())
 			}
 			n.Containers[i].Clash, n.Containers[j].Clash = say, say
@@ -72,8 +72,8 @@ func (n Network) findClashes() {
 	}
 }
 
-// chose reports whether the user chose the address.
-func (c Container) chose(a netip.Addr) bool {
+// isStatic reports whether the user chose the address.
+func (c Container) isStatic(a netip.Addr) bool {
 	u := c.IPAMConfig
 	return u != nil && (a.Is4() && u.IPv4Address != "" || a.Is6() && u.IPv6Address != "")
 }

@@ -28,13 +28,13 @@ type Network struct {
 	Pools      []string // of an earlier Result, for the same network with more containers
 }
 
-// Container is a running container's place on the network.
+// Container is a running container's endpoint on the network.
 type Container struct {
 	Name    string
 	Sandbox string
-	// Named: the engine tells IPAM drivers the names of containers.
+	// Named is set if the engine sends container names to IPAM drivers.
 	Named bool
-	// Exit: the container has its default route by this endpoint, and there its published ports.
+	// Exit is set if this endpoint has the container's default route, and therefore its published ports.
 	Exit  bool
 	Ports []engine.Port
 	// Clash says what to do about another running container with the same address, "" if there is none.
@@ -42,9 +42,9 @@ type Container struct {
 	engine.Endpoint
 }
 
-// Result says what became of a network.
+// Result is the outcome of restoring a network.
 type Result struct {
-	Created bool     // the plugin did not know it
+	Created bool     // the plugin had lost the network
 	Pools   []string // the IDs of its pools
 	Running int      // containers that are restored
 	Failed  []string // one line for each one that is not, or not with all its ports
@@ -57,11 +57,11 @@ func (r *Result) Add(o Result) {
 	r.Running, r.Failed, r.Changed = r.Running+o.Running, append(r.Failed, o.Failed...), append(r.Changed, o.Changed...)
 }
 
-// Restorer makes the calls.
+// Restorer replays the engine's calls.
 type Restorer struct {
 	// Call makes a call as the engine would.
 	Call func(ctx context.Context, path string, req, resp any) error
-	// Driver has the records of networks and endpoints. It is nil before the plugin serves.
+	// Driver returns the records of networks and endpoints, or an error before the plugin serves.
 	Driver func() (Driver, error)
 
 	mu sync.Mutex // held while a network is restored: two attempts would find each other's addresses in use
@@ -74,19 +74,19 @@ type Driver interface {
 	HasAddress(subnet netip.Prefix, a netip.Addr) bool
 	Expect(subnet netip.Prefix)
 	Vouch(network string, addrs []netip.Addr)
-	// Unchecked reports whether running containers with these endpoints may send from any address. Uncheck lets all of
-	// their network do so.
+	// Unchecked reports whether running containers with these endpoints may use any source address. Uncheck turns
+	// the source address check off for their whole network.
 	Unchecked(ctx context.Context, endpoints []string) (bool, error)
 	Uncheck(ctx context.Context, network string) error
 	Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sandbox string) error
-	// Publish opens the ports in the options that are not open, and returns a line for each that has got another number.
-	// exit: the container has its default route by this endpoint.
+	// Publish opens the ports in the options that are still closed, and returns a line for each renumbered one.
+	// exit is set if this endpoint has the container's default route.
 	Publish(ctx context.Context, req plugin.ProgramExternalRequest, exit bool) (changed []string, err error)
 	Reconcile(context.Context) (changed []string, err error)
 }
 
-// Answer restores the network in a request, and returns a [Result]. It leaves a network alone that is known, and
-// endpoints too, so it may be repeated.
+// Answer restores the network in a request, and returns a [Result]. It skips known networks and endpoints, so it
+// may be repeated.
 func (r *Restorer) Answer(ctx context.Context, body []byte) (any, error) {
 	var n Network
 	if err := json.Unmarshal(body, &n); err != nil {
@@ -104,7 +104,7 @@ func (r *Restorer) Network(ctx context.Context, n Network) (res Result, err erro
 		return res, err
 	}
 	if n.Driver != n.Plugin {
-		return r.foreign(ctx, d, n)
+		return r.restorePools(ctx, d, n)
 	}
 	if res.Pools = n.Pools; res.Pools == nil {
 		res.Pools = n.pools()
@@ -115,7 +115,7 @@ func (r *Restorer) Network(ctx context.Context, n Network) (res Result, err erro
 				d.Expect(p)
 			}
 		}
-		unchecked, err := d.Unchecked(ctx, n.bound()) // creation may replace what the kernel has
+		unchecked, err := d.Unchecked(ctx, n.defaultAntispoofEndpoints()) // creation may replace what the kernel has
 		if err != nil {
 			return res, err
 		}
@@ -152,14 +152,14 @@ func (r *Restorer) Network(ctx context.Context, n Network) (res Result, err erro
 	return res, nil
 }
 
-// foreign restores the pools of another driver's network.
-func (r *Restorer) foreign(ctx context.Context, d Driver, n Network) (res Result, err error) {
+// restorePools restores the pools of another driver's network.
+func (r *Restorer) restorePools(ctx context.Context, d Driver, n Network) (res Result, err error) {
 	if res.Pools = n.Pools; res.Pools == nil {
 		there := false
 		for _, s := range n.IPAM.Config {
 			p, err := netip.ParsePrefix(s.Subnet)
 			if err != nil {
-				return res, nil //nolint:nilerr // a DHCP server named it, and names it again
+				return res, nil //nolint:nilerr // the subnet comes from a DHCP server, which supplies it again
 			}
 			there = there || d.HasPool(p)
 		}
@@ -171,10 +171,10 @@ func (r *Restorer) foreign(ctx context.Context, d Driver, n Network) (res Result
 		res.Created = !there
 	}
 	for _, c := range n.Containers {
-		if known(d, n, c) {
+		if hasAddresses(d, n, c) {
 			continue
 		}
-		if err := r.takeAll(ctx, c, res.Pools); err != nil {
+		if err := r.requestAddresses(ctx, c, res.Pools); err != nil {
 			res.Failed = append(res.Failed, c.failed(err))
 			continue
 		}
@@ -183,8 +183,8 @@ func (r *Restorer) foreign(ctx context.Context, d Driver, n Network) (res Result
 	return res, nil
 }
 
-// known reports whether all addresses of a container have a record.
-func known(d Driver, n Network, c Container) bool {
+// hasAddresses reports whether all addresses of a container have a record.
+func hasAddresses(d Driver, n Network, c Container) bool {
 	return !slices.ContainsFunc(c.addrs(), func(a netip.Prefix) bool {
 		return !slices.ContainsFunc(n.IPAM.Config, func(s engine.Subnet) bool {
 			p, err := netip.ParsePrefix(s.Subnet)
@@ -226,16 +226,16 @@ func (r *Restorer) create(ctx context.Context, n Network) (pools []string, err e
 		var data *network.IPAMData
 		if n.IPAM.Driver == n.Plugin {
 			var id string
-			id, data, err = r.pool(ctx, n, s, v6, skips, &undo)
+			id, data, err = r.requestPool(ctx, n, s, v6, skips, &undo)
 			pools = append(pools, id)
 		} else {
-			data, err = others(s, skips)
+			data, err = foreignIPAMData(s, skips)
 		}
 		if err != nil {
 			return nil, err
 		}
 		for _, name := range []string{"DefaultGatewayIPv4", "DefaultGatewayIPv6"} {
-			// Its containers leave by the gateway: the release that created the network ignored this name.
+			// Its containers route via the gateway, so the release that created the network ignored this name.
 			if a, ok := data.AuxAddresses[name]; ok && used != "" {
 				delete(data.AuxAddresses, name)
 				data.AuxAddresses[name+", not in use"] = a
@@ -253,8 +253,8 @@ func (r *Restorer) create(ctx context.Context, n Network) (pools []string, err e
 	return pools, r.Call(ctx, plugin.PathCreateNetwork, req, &struct{}{})
 }
 
-// pool makes the calls for one subnet whose addresses weft assigns, and returns the pool's ID.
-func (r *Restorer) pool(ctx context.Context, n Network, s engine.Subnet, v6, skips bool, undo *[]func(context.Context) error) (id string, data *network.IPAMData, err error) {
+// requestPool makes the calls for one subnet whose addresses weft assigns, and returns the pool's ID.
+func (r *Restorer) requestPool(ctx context.Context, n Network, s engine.Subnet, v6, skips bool, undo *[]func(context.Context) error) (id string, data *network.IPAMData, err error) {
 	req := ipam.RequestPoolRequest{AddressSpace: space.Local, Pool: s.Subnet, SubPool: s.IPRange, Options: n.IPAM.Options, V6: v6}
 	if n.Scope == "global" { // of an engine without a swarm
 		req.AddressSpace = space.Global
@@ -268,12 +268,12 @@ func (r *Restorer) pool(ctx context.Context, n Network, s engine.Subnet, v6, ski
 	})
 	data = &network.IPAMData{AddressSpace: req.AddressSpace, Pool: p.Pool, Gateway: p.Data[plugin.RequestAddressGateway]}
 	if s.Gateway != "" || data.Gateway == "" && !skips {
-		if data.Gateway, err = r.take(ctx, p.PoolID, s.Gateway, map[string]string{plugin.OptionRequestAddressType: plugin.RequestAddressGateway}); err != nil {
+		if data.Gateway, err = r.requestAddress(ctx, p.PoolID, s.Gateway, map[string]string{plugin.OptionRequestAddressType: plugin.RequestAddressGateway}); err != nil {
 			return "", nil, err
 		}
 	}
 	for name, a := range s.AuxiliaryAddresses {
-		if a, err = r.take(ctx, p.PoolID, a, nil); err != nil {
+		if a, err = r.requestAddress(ctx, p.PoolID, a, nil); err != nil {
 			return "", nil, err
 		}
 		if data.AuxAddresses == nil {
@@ -284,16 +284,16 @@ func (r *Restorer) pool(ctx context.Context, n Network, s engine.Subnet, v6, ski
 	return p.PoolID, data, nil
 }
 
-// take requests one address.
-func (r *Restorer) take(ctx context.Context, pool, address string, options map[string]string) (string, error) {
+// requestAddress requests one address.
+func (r *Restorer) requestAddress(ctx context.Context, pool, address string, options map[string]string) (string, error) {
 	var a ipam.RequestAddressResponse
 	err := r.Call(ctx, plugin.PathRequestAddress, ipam.RequestAddressRequest{PoolID: pool, Address: address, Options: options}, &a)
 	return a.Address, err
 }
 
-// others returns what another IPAM driver has assigned. Without a gateway in the network's settings, it is the first
-// address, as Docker's own driver chooses it.
-func others(s engine.Subnet, skips bool) (*network.IPAMData, error) {
+// foreignIPAMData returns what another IPAM driver has assigned. If the network's settings have no gateway, it
+// assumes the first address, as Docker's own driver does.
+func foreignIPAMData(s engine.Subnet, skips bool) (*network.IPAMData, error) {
 	subnet, err := netip.ParsePrefix(s.Subnet)
 	if err != nil {
 		return nil, fmt.Errorf("subnet %q: not one", s.Subnet)
@@ -325,8 +325,9 @@ func others(s engine.Subnet, skips bool) (*network.IPAMData, error) {
 	return data, nil
 }
 
-// subnet returns the subnet to ask for. The engine has only 0.0.0.0/0 if a DHCP server named the subnet of a LAN that the
-// host is in, and only 0.0.0.0/26 if the user asked for any of that size.
+// subnet returns the subnet to request. The engine stores only 0.0.0.0/0 if a DHCP server supplied the subnet, and
+// only 0.0.0.0/26 if the user asked for any subnet of that size; a running container's address then shows the real
+// one.
 func (n Network) subnet(s string) string {
 	p, err := netip.ParsePrefix(s)
 	if err != nil || !p.Addr().IsUnspecified() || n.IPAM.Driver != n.Plugin {
@@ -345,8 +346,8 @@ func (n Network) subnet(s string) string {
 	return s
 }
 
-// gateway returns the gateway in a subnet that a running container has: the engine does not say which one an IPAM chose.
-// An auxiliary address is never that one, though containers may have it as their router (DefaultGatewayIPv4).
+// gateway returns the gateway that a running container uses in a subnet, because the engine does not report which
+// one the IPAM chose. It skips auxiliary addresses, which containers may use as their router (DefaultGatewayIPv4).
 func (n Network) gateway(s engine.Subnet) string {
 	p, err := netip.ParsePrefix(s.Subnet)
 	auxiliary := slices.Collect(maps.Values(s.AuxiliaryAddresses))
@@ -386,8 +387,9 @@ func (c Container) addrs() (list []netip.Prefix) {
 	return list
 }
 
-// bound returns the endpoints that may send only from their own addresses, unless the network lets all containers do so.
-func (n Network) bound() (endpoints []string) {
+// defaultAntispoofEndpoints returns the endpoints without their own antispoof option, which follow the network's
+// setting.
+func (n Network) defaultAntispoofEndpoints() (endpoints []string) {
 	for _, c := range n.Containers {
 		if c.DriverOpts["antispoof"] == "" {
 			endpoints = append(endpoints, c.ID)
@@ -396,7 +398,7 @@ func (n Network) bound() (endpoints []string) {
 	return endpoints
 }
 
-// options returns those with which the engine creates the endpoint and publishes its ports.
+// options returns the options with which the engine creates the endpoint and publishes its ports.
 func (c Container) options() plugin.ContainerOptions {
 	options := plugin.ContainerOptions{plugin.OptionPortMap: c.Ports}
 	for name, value := range c.DriverOpts {
@@ -405,7 +407,7 @@ func (c Container) options() plugin.ContainerOptions {
 	return options
 }
 
-// failed says why a container is not restored, and what to type.
+// failed returns the message, with a remedy, for a container that was not restored.
 func (c Container) failed(err error) string {
 	if c.Clash != "" {
 		return c.Clash
@@ -413,7 +415,7 @@ func (c Container) failed(err error) string {
 	return fmt.Sprintf("container %s: %v; it runs on; repeat this command, or type docker restart %[1]s", c.Name, err)
 }
 
-// adopt takes a running container's addresses, and has the driver make the record of its endpoint again.
+// adopt requests a running container's addresses, and has the driver recreate its endpoint record.
 func (r *Restorer) adopt(ctx context.Context, d Driver, n Network, c Container, options plugin.ContainerOptions, pools []string) error {
 	req := plugin.CreateEndpointRequest{NetworkID: n.ID, EndpointID: c.ID, Interface: &network.EndpointInterface{MacAddress: c.MAC}, Options: options}
 	var addrs []netip.Addr
@@ -426,26 +428,26 @@ func (r *Restorer) adopt(ctx context.Context, d Driver, n Network, c Container, 
 		}
 	}
 	d.Vouch(n.ID, addrs)
-	if err := r.takeAll(ctx, c, pools); err != nil {
-		return err // with a record of the endpoint, nobody would try again
+	if err := r.requestAddresses(ctx, c, pools); err != nil {
+		return err // before Adopt: a retry skips endpoints that have a record
 	}
 	return d.Adopt(ctx, req, c.Sandbox)
 }
 
-// takeAll requests the addresses that a running container has.
-func (r *Restorer) takeAll(ctx context.Context, c Container, pools []string) error {
+// requestAddresses requests the addresses that a running container has.
+func (r *Restorer) requestAddresses(ctx context.Context, c Container, pools []string) error {
 	var errs []error
 	for _, a := range c.addrs() {
 		options := map[string]string{}
 		if c.Named {
 			options[plugin.OptionEndpointName] = c.Name
 		}
-		if !c.chose(a.Addr()) {
+		if !c.isStatic(a.Addr()) {
 			options[plugin.OptionChosen] = ""
 		}
 		for _, pool := range pools {
 			if id, err := space.Parse(pool); err == nil && id.Prefix.Contains(a.Addr()) {
-				_, err := r.take(ctx, pool, a.Addr().String(), options)
+				_, err := r.requestAddress(ctx, pool, a.Addr().String(), options)
 				errs = append(errs, err)
 			}
 		}

@@ -1,6 +1,4 @@
-// Package terminal prints tables and text from elsewhere so that no text controls the terminal.
-//
-// It knows nothing of what it prints.
+// Package terminal prints tables and untrusted text without passing control characters to the terminal.
 //
 // Entry points: [Writer], [Table].
 package terminal

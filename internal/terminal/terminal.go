@@ -9,8 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// Writer keeps text from elsewhere, such as a host's name or a server's message, from
-// controlling the terminal.
+// Writer filters control characters from untrusted text, such as a host's name or a server's message.
 type Writer struct{ io.Writer }
 
 // Write implements io.Writer.

@@ -1,7 +1,7 @@
-// Package trial makes throw-away endpoints for weft test, by the calls of an engine.
+// Package trial creates throw-away endpoints for `weft test`, with the same calls as the engine.
 //
-// It owns their end: each one ends after two minutes at most, also those of an earlier process. Their
-// IDs mark them. It enters no namespace: that is the command's part.
+// It removes each endpoint after two minutes at most, including those of an earlier process, which it recognizes by
+// their IDs. It enters no namespace; the command does that.
 //
 // Entry points: [Trials.Answer], [Trials.Recover].
 package trial

@@ -25,10 +25,10 @@ import (
 	"github.com/weftnet/weft/ipam/report"
 )
 
-// longest is how long a throw-away endpoint exists at most, if its command does not end it.
-const longest = 2 * time.Minute
+// maxLifetime is when a throw-away endpoint is removed if its command has not done so.
+const maxLifetime = 2 * time.Minute
 
-// Request asks for a throw-away endpoint on a network, for whom one may reach, or to end one.
+// Request creates a throw-away endpoint (Network), lists its contacts (Network and Endpoint), or removes it (End).
 type Request struct {
 	Network  string // its ID, for a new one
 	Endpoint string // the ID of one that exists
@@ -39,19 +39,19 @@ type Request struct {
 type Trial struct {
 	Network, Endpoint string
 	Addrs             []netip.Prefix
-	Link              string // for a network namespace
+	Link              string // the interface to move into a namespace
 }
 
-// mark ends the IDs of throw-away endpoints: "weft test".
-const mark = "776566742074657374"
+// idSuffix marks the IDs of throw-away endpoints. It is "weft test" in hex.
+const idSuffix = "776566742074657374"
 
 func newID() string {
-	id := make([]byte, 32-len(mark)/2)
+	id := make([]byte, 32-len(idSuffix)/2)
 	_, _ = rand.Read(id) // documented never to fail
-	return hex.EncodeToString(id) + mark
+	return hex.EncodeToString(id) + idSuffix
 }
 
-func isTrial(endpoint string) bool { return strings.HasSuffix(endpoint, mark) }
+func isTrial(endpoint string) bool { return strings.HasSuffix(endpoint, idSuffix) }
 
 // Contact is an address on a network.
 type Contact struct {
@@ -93,7 +93,7 @@ func (ts *Trials) Answer(ctx context.Context, body []byte) (any, error) {
 		return nil, errors.New("only the swarm's leader assigns addresses of this network; use `weft ping` between containers")
 	}
 	t := &Trial{Network: req.Network, Endpoint: newID()}
-	ts.limit(ctx, t.Endpoint)
+	ts.expireLater(ctx, t.Endpoint)
 	return t, ts.begin(ctx, t, h.Networks[i], h.Pools)
 }
 
@@ -159,15 +159,15 @@ func poolOf(subnet netip.Prefix, pools []report.Pool) (id string, err error) {
 	return id, nil
 }
 
-// end makes the calls of an engine whose container has ended. What it needs is in the endpoint's record,
-// so it may be repeated, and works after a restart too.
+// end makes the engine's calls for a stopped container. It needs only the endpoint's record, so it may be repeated,
+// and works after a restart.
 func (ts *Trials) end(ctx context.Context, endpoint string) error {
 	h, err := ts.Host(ctx)
 	if err != nil {
 		return err
 	}
 	if h.Phase != overview.Serving {
-		return fmt.Errorf("the plugin has just restarted; it removes the throw-away endpoint within %v", longest)
+		return fmt.Errorf("the plugin has just restarted; it removes the throw-away endpoint within %v", maxLifetime)
 	}
 	i := slices.IndexFunc(h.Endpoints, func(e status.Endpoint) bool { return e.ID == endpoint && isTrial(e.ID) })
 	if i < 0 {
@@ -193,7 +193,7 @@ func (ts *Trials) release(ctx context.Context, a netip.Prefix, pools []report.Po
 	return ts.Call(ctx, plugin.PathReleaseAddress, ipam.ReleaseAddressRequest{PoolID: pool, Address: a.Addr().String()}, &struct{}{})
 }
 
-// Recover sees to the end of endpoints that an earlier process left.
+// Recover schedules the removal of throw-away endpoints that an earlier process left.
 func (ts *Trials) Recover(ctx context.Context) {
 	h, err := ts.Host(ctx)
 	if err != nil {
@@ -202,24 +202,24 @@ func (ts *Trials) Recover(ctx context.Context) {
 	}
 	for _, e := range h.Endpoints {
 		if isTrial(e.ID) {
-			ts.limit(ctx, e.ID)
+			ts.expireLater(ctx, e.ID)
 		}
 	}
 }
 
-// limit ends an endpoint when its time is over.
-func (ts *Trials) limit(ctx context.Context, endpoint string) {
+// expireLater removes an endpoint after maxLifetime, and retries if that fails.
+func (ts *Trials) expireLater(ctx context.Context, endpoint string) {
 	ctx = context.WithoutCancel(ctx)
-	time.AfterFunc(longest, func() {
+	time.AfterFunc(maxLifetime, func() {
 		if err := ts.end(ctx, endpoint); err != nil {
 			ts.Log.WithError(err).Warn("a throw-away endpoint is left; weft tries again")
-			ts.limit(ctx, endpoint)
+			ts.expireLater(ctx, endpoint)
 		}
 	})
 }
 
-// contacts returns whom a throw-away endpoint of a network may reach: the gateways, a container of this
-// host, and one of each other host.
+// contacts returns the addresses that a throw-away endpoint should reach: the gateways, one container of this host,
+// and one of each other host.
 func contacts(n status.Network, self string, h overview.Host, reports []cluster.Report) []Contact {
 	list := []Contact{}
 	for _, s := range n.Subnets {
@@ -237,17 +237,17 @@ func contacts(n status.Network, self string, h overview.Host, reports []cluster.
 		}
 	}
 	for _, r := range reports {
-		part := r.Advertisement
-		other := slices.ContainsFunc(h.Cluster.Peers, func(p cluster.Peer) bool { return p.ID == part.Host })
-		if n.VNI == 0 || part.VNI != n.VNI || part.Gone || !other {
+		adv := r.Advertisement
+		other := slices.ContainsFunc(h.Cluster.Peers, func(p cluster.Peer) bool { return p.ID == adv.Host })
+		if n.VNI == 0 || adv.VNI != n.VNI || adv.Gone || !other {
 			continue
 		}
-		if len(part.Endpoints) == 0 {
-			list = append(list, Contact{Name: cmp.Or(part.Name, part.Host)})
+		if len(adv.Endpoints) == 0 {
+			list = append(list, Contact{Name: cmp.Or(adv.Name, adv.Host)})
 			continue
 		}
-		for _, a := range part.Endpoints[0].Addrs {
-			list = append(list, Contact{cmp.Or(part.Name, part.Host), a})
+		for _, a := range adv.Endpoints[0].Addrs {
+			list = append(list, Contact{cmp.Or(adv.Name, adv.Host), a})
 		}
 	}
 	return list

@@ -76,7 +76,7 @@ func TestRecover(t *testing.T) {
 			Log: logrus.New(),
 		}
 		ts.Recover(t.Context())
-		time.Sleep(2*longest + time.Second)
+		time.Sleep(2*maxLifetime + time.Second)
 		synctest.Wait()
 		want := []string{plugin.PathLeave, plugin.PathDeleteEndpoint, plugin.PathLeave, plugin.PathDeleteEndpoint, plugin.PathReleaseAddress}
 		if !slices.Equal(calls, want) {

@@ -19,13 +19,12 @@ import (
 	"testing"
 )
 
-// together is how many tests that wait run beside each other.
-const together = 8
+// maxParallel is how many tests run at once.
+const maxParallel = 8
 
-// Run is m.Run with more parallel tests at a time than there are processors, unless
-// somebody says how many with -parallel. Their files are in memory, unless TMPDIR
-// says where or something is measured: so many that write at once would wait for the
-// disk longer than a call may take.
+// Run is m.Run with more parallel tests than processors, unless -parallel is set. Temporary files are in memory,
+// unless TMPDIR is set or the run measures something: that many concurrent writers would wait for the disk longer
+// than a call may take.
 func Run(m *testing.M) int {
 	flag.Parse()
 	if os.Getenv("TMPDIR") == "" && flag.Lookup("test.bench").Value.String() == "" {
@@ -35,14 +34,14 @@ func Run(m *testing.M) int {
 		}
 	}
 	if parallel := flag.Lookup("test.parallel").Value; parallel.String() == strconv.Itoa(runtime.GOMAXPROCS(0)) {
-		_ = parallel.Set(strconv.Itoa(together)) // it is a number
+		_ = parallel.Set(strconv.Itoa(maxParallel)) // it is a number
 	}
 	return m.Run()
 }
 
-// Memory makes a folder in memory, and returns what deletes it; or no name where that
-// cannot be had. Its name is short: a socket's path ends at 107 bytes, and below it there
-// is a test's. What runs have left that were killed is deleted first.
+// Memory creates a directory in memory, and returns it with a function that deletes it. dir is empty if that is not
+// possible. The name is short, because a socket's path is limited to 107 bytes. Directories of killed runs are
+// deleted first.
 func Memory() (dir string, remove func()) {
 	left, _ := filepath.Glob("/dev/shm/w-*") // the pattern is good
 	for _, dir := range left {
@@ -62,8 +61,8 @@ func Memory() (dir string, remove func()) {
 	return "", nil
 }
 
-// claim locks a folder until this process ends, however it does, and returns what
-// deletes it; or nil if another has it.
+// claim locks a directory until this process exits, and returns a function that deletes it, or nil if another
+// process holds the lock.
 func claim(dir string) (remove func()) {
 	f, err := os.Open(dir)
 	if err != nil {

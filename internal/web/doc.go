@@ -1,15 +1,13 @@
-// Package web serves the plugin's metrics, and what else people read with a browser, over TCP.
+// Package web is the HTTP server for the plugin's metrics and page.
 //
-// It owns the listener, its limits, and the decision who may ask. It changes nothing, and does not
-// know what it serves.
+// It owns the listener, its limits, and access control. It changes nothing, and does not know what it serves.
 //
-// Who asks has to name this host by an address, by its host name, or as localhost: a web page can make
-// a browser ask for any other name, and have that name resolve to an address here. On a loopback
-// address, only programs of this host are answered. On another one, everybody is who reaches it, the
-// containers of this host included.
+// To prevent DNS rebinding, the Host header must be an IP address, this host's name, or localhost. On a loopback
+// address, the server answers only programs of this host. On any other address, it answers every client that
+// reaches it, including this host's containers.
 //
-// Nobody keeps others out: each connection gets one answer, answers have a pause between them, and if
-// there are too many connections, whoever has most loses the oldest.
+// No client can starve the others: each connection gets one response, responses are rate-limited, and if there are
+// too many connections, the client with the most loses its oldest.
 //
 // Entry points: [Address], [New], [Server.Handle], [Server.Run].
 package web

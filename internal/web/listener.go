@@ -6,10 +6,9 @@ import (
 	"sync"
 )
 
-const connections = 64 // at once
+const maxConns = 64 // at once
 
-// listener makes room for a new connection if there are too many: it closes the oldest one of the
-// client that has most.
+// listener limits connections. At the limit, it closes the oldest connection of the client that has the most.
 type listener struct {
 	net.Listener
 
@@ -37,12 +36,12 @@ func (l *listener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// add returns a connection that has to go, or nil.
+// add registers a connection, and returns the one to evict, or nil.
 func (l *listener) add(c *conn) (old *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.open = append(l.open, c)
-	if len(l.open) <= connections {
+	if len(l.open) <= maxConns {
 		return nil
 	}
 	has, most := map[string]int{}, 0

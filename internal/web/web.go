@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	pause       = 10 * time.Millisecond // between answers: the engine's calls need the processor
-	readTimeout = 10 * time.Second
+	responseInterval = 10 * time.Millisecond // between answers: the engine's calls need the processor
+	readTimeout      = 10 * time.Second
 	// writeTimeout limits a whole answer, so that nobody holds a connection by reading slowly.
-	writeTimeout = 30 * time.Second
-	mostHeaders  = 16 << 10
+	writeTimeout   = 30 * time.Second
+	maxHeaderBytes = 16 << 10
 )
 
 // Address parses [address]:port. Without an address, it is that of the loopback interface.
@@ -57,7 +57,7 @@ func New(addr netip.AddrPort, name string) *Server {
 	return &Server{addr, name, http.NewServeMux(), make(chan struct{}, 1)}
 }
 
-// Handle adds the answer for a path, as [http.ServeMux.Handle] does. Call it before Run.
+// Handle registers a handler, as [http.ServeMux.Handle] does. Call it before Run.
 func (s *Server) Handle(path string, h http.Handler) { s.mux.Handle(path, h) }
 
 // Run answers until ctx ends. If it cannot listen, it returns an error, and may be called again.
@@ -74,10 +74,10 @@ func (s *Server) Run(ctx context.Context) error {
 	srv := &http.Server{
 		Handler:     s.guard(s.mux),
 		BaseContext: func(net.Listener) context.Context { return ctx },
-		ReadTimeout: readTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: mostHeaders,
+		ReadTimeout: readTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: maxHeaderBytes,
 	}
 	srv.SetKeepAlivesEnabled(false) // so the limit on connections is one on requests
-	// Whoever loses an answer asks again.
+	// Close, not Shutdown: an interrupted client retries.
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
 	if err := srv.Serve(&listener{Listener: l}); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("%s: %w", s.addr, err)
@@ -85,7 +85,7 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-// guard refuses requests that have no business here.
+// guard checks a request's method, body, Host header and origin, and applies the rate limit.
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -95,7 +95,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			http.Error(w, "only GET and HEAD", http.StatusMethodNotAllowed)
 		case r.ContentLength != 0: // the server would not notice when the client goes away
 			http.Error(w, "only requests without a body", http.StatusRequestEntityTooLarge)
-		case !s.named(r.Host):
+		case !s.isOwnName(r.Host):
 			http.Error(w, "host "+strconv.Quote(r.Host)+": not a name of this host; ask for its address instead", http.StatusForbidden)
 		case s.addr.Addr().IsLoopback() && (!isLoopback(r.RemoteAddr) || !isLoopback(r.Host)):
 			http.Error(w, "only this host is answered, at localhost or "+s.addr.String(), http.StatusForbidden)
@@ -112,12 +112,12 @@ func (s *Server) wait(ctx context.Context) bool {
 	case <-ctx.Done():
 		return false
 	}
-	time.AfterFunc(pause, func() { <-s.turn })
+	time.AfterFunc(responseInterval, func() { <-s.turn })
 	return true
 }
 
-// named reports whether a request's host is one that no web page can choose.
-func (s *Server) named(host string) bool {
+// isOwnName reports whether a Host header is safe from DNS rebinding.
+func (s *Server) isOwnName(host string) bool {
 	name, a := parse(host)
 	return a.IsValid() || strings.EqualFold(name, "localhost") || s.name != "" && strings.EqualFold(name, s.name)
 }

@@ -174,7 +174,7 @@ func TestFlood(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if n, most := answers.Load(), int64(time.Since(begin)/pause)+1; n == 0 || n > most {
+	if n, most := answers.Load(), int64(time.Since(begin)/responseInterval)+1; n == 0 || n > most {
 		t.Errorf("%d answers, want 1 to %d", n, most)
 	}
 }
@@ -185,7 +185,7 @@ func TestHoarder(t *testing.T) {
 	const request = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"
 	slow := dial(t, "127.0.0.2", addr, request[:9])
 	for _, text := range []string{"", "GET", request, "GET / HTTP/1.1\r\nHost: evil.example\r\n\r\n", "GET / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n"} {
-		for range connections {
+		for range maxConns {
 			dial(t, "127.0.0.1", addr, text)
 		}
 	}
