@@ -70,7 +70,7 @@ func sendAsAnother(t *testing.T, e *engine) {
 	if out, err := e.docker(steal...); err == nil {
 		t.Errorf("a container speaks as %s: %s", stolen, out)
 	}
-	if out, err := e.weft(t, "status", "endpoints"); err != nil || !strings.Contains(out, "sends as somebody else") {
+	if out, err := e.weft(t, "status", "endpoints"); err != nil || !strings.Contains(out, "uses a forged source address") {
 		t.Errorf("the status does not tell: %v\n%s", err, out)
 	}
 	e.must(t, "network", "disconnect", "ours", "thief")

@@ -177,7 +177,7 @@ func (p program) trustedSockets(sockets []string) (list []string) {
 			continue // just deleted
 		}
 		if st, ok := info.Sys().(*syscall.Stat_t); !ok || st.Uid != 0 && int(st.Uid) != os.Geteuid() {
-			_, _ = fmt.Fprintf(p.err, "weft: %s is left out: it does not belong to root; use --socket to ask it anyway\n", terminal.Printable(s))
+			_, _ = fmt.Fprintf(p.err, "weft: %s is skipped: it does not belong to root; use --socket to ask it anyway\n", terminal.Printable(s))
 			continue
 		}
 		list = append(list, s)

@@ -181,7 +181,7 @@ func (x *explained) forms() {
 		"client web/udp":      "weft: web/udp: not a container, site or address with a port",
 		"client web:http":     "weft: web:http: not a container, site or address with a port",
 		"192.0.2.9 192.0.2.8": "weft: 192.0.2.9 and 192.0.2.8: belong to no container",
-		"client":              "weft: explain client: not its arguments; write weft explain FROM TO[:PORT[/udp]]",
+		"client":              "weft: explain client: wrong number of arguments; write weft explain FROM TO[:PORT[/udp]]",
 		"a b --json --detail": "weft: explain: --detail, --minimal and --json exclude each other",
 	} {
 		if out, code := x.explain(strings.Fields(question)...); code != 2 || !strings.HasPrefix(out, want) {

@@ -40,7 +40,7 @@ func main() {
 	context.AfterFunc(ctx, func() {
 		release() // a second signal ends the process
 		time.Sleep(shutdownTimeout)
-		fmt.Fprintln(os.Stderr, "weft: cut off while stopping")
+		fmt.Fprintln(os.Stderr, "weft: shutdown timed out")
 		os.Exit(1)
 	})
 	os.Exit(run(ctx, os.Args[1:], program{in: os.Stdin, out: os.Stdout, err: os.Stderr, env: os.Getenv, exit: func() { os.Exit(1) }, dataRoot: "/var/lib/docker", drop: kernel.DropPrivileges,
@@ -141,7 +141,7 @@ func argCount(least, most int) cobra.PositionalArgs {
 			if n == 0 {
 				return fmt.Errorf("%s: arguments are missing; write %s", c.Name(), usage)
 			}
-			return fmt.Errorf("%s %s: not its arguments; write %s", c.Name(), strings.Join(words, " "), usage)
+			return fmt.Errorf("%s %s: wrong number of arguments; write %s", c.Name(), strings.Join(words, " "), usage)
 		}
 		return nil
 	}

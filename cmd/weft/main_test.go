@@ -45,7 +45,7 @@ func TestArguments(t *testing.T) {
 		{"--version", 0, "weft dev (commit unknown, go1", ""},
 		{"version --json", 0, `{"Version":"dev","Commit":"unknown","Go":"go1`, ""},
 		{"version -json", 0, `{"Version":"dev"`, ""},
-		{"version now", 2, "", "version now: not its arguments; write weft version"},
+		{"version now", 2, "", "version now: wrong number of arguments; write weft version"},
 		{"version --yaml", 2, "", "yaml"},
 		{"status neighbors", 2, "", "choose from networks, endpoints, pools, peers"},
 		{"status -jsno", 2, "", "-jsno"},
@@ -262,7 +262,7 @@ func TestStatusFindsPlugins(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, out, errs = weft(t, root, "status")
-	if code != 0 || strings.Contains(out, "weft a") || !strings.Contains(out, "weft b, instance global: recovering\n") || !strings.Contains(errs, "aaa/propagated-mount/"+adminSocket+" is left out") {
+	if code != 0 || strings.Contains(out, "weft a") || !strings.Contains(out, "weft b, instance global: recovering\n") || !strings.Contains(errs, "aaa/propagated-mount/"+adminSocket+" is skipped") {
 		t.Errorf("a socket of a user: exit %d, %s got:\n%s", code, errs, out)
 	}
 	// The same directory under two names is one.

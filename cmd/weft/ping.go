@@ -12,8 +12,8 @@ import (
 // ping implements `weft ping`.
 func (p program) ping() *cobra.Command {
 	c := &cobra.Command{
-		Use: "ping FROM TO[:PORT]", Short: "Probe the way between containers, layer by layer", Args: argCount(2, 2),
-		Long: `Probe the way between containers, layer by layer, the lowest first: the underlay and the tunnel, if TO is
+		Use: "ping FROM TO[:PORT]", Short: "Probe the path between containers, layer by layer", Args: argCount(2, 2),
+		Long: `Probe the path between containers, layer by layer, the lowest first: the underlay and the tunnel, if TO is
 on another host; each container from this host; and TO from FROM. With a port, the last one is a TCP connection.
 
 The exit code is 0 if TO answers, 1 if not, and 2 if the arguments are wrong. If not, ask weft explain.`,

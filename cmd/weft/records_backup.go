@@ -192,6 +192,6 @@ func deleteBackup(instance string, log logrus.FieldLogger) {
 		err = c.Write(nil)
 	}
 	if err != nil {
-		log.WithError(err).Warn("the copy of the records in the kernel is old and cannot be deleted; `nft delete table` does so")
+		log.WithError(err).Warn("could not delete the stale backup of the records in the kernel; remove it with `nft delete table`")
 	}
 }

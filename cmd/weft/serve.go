@@ -40,9 +40,9 @@ func (p program) serve() *cobra.Command {
 	fs.StringVar(&s.grace, "grace", p.env("GRACE"), "how long forwarding entries to an unreachable host are kept (GRACE; default 10m)")
 	fs.StringVar(&s.history, "history", p.env("HISTORY"), "how long the history of an address is kept; 0: not at all (HISTORY; default 720h)")
 	fs.StringVar(&s.gossipPort, "gossip-port", p.env("GOSSIP_PORT"), "port, TCP and UDP, for gossip between hosts (GOSSIP_PORT; default 7947, with SCOPE=global 7948)")
-	fs.StringVar(&s.guard, "forward-guard", p.env("FORWARD_GUARD"), "off: if weft switches forwarding on, the host forwards not only for containers (FORWARD_GUARD; default on)")
+	fs.StringVar(&s.guard, "forward-guard", p.env("FORWARD_GUARD"), "off: if weft turns IP forwarding on, the host forwards all traffic, not only that of containers (FORWARD_GUARD; default on)")
 	fs.StringVar(&s.store.Endpoints, "store", p.env("STORE"), "etcd://host:2379,... keeps shared records in etcd, etcds:// with TLS (STORE; default: files of this host, and PEERS)")
-	fs.StringVar(&s.store.CA, "store-ca", p.env("STORE_CA"), "file with the authorities for etcd's certificates (STORE_CA)")
+	fs.StringVar(&s.store.CA, "store-ca", p.env("STORE_CA"), "file with the CA certificates for etcd (STORE_CA)")
 	fs.StringVar(&s.store.Cert, "store-cert", p.env("STORE_CERT"), "file with this host's certificate for etcd (STORE_CERT)")
 	fs.StringVar(&s.store.Key, "store-key", p.env("STORE_KEY"), "file with its key (STORE_KEY)")
 	fs.StringVar(&s.store.User, "store-user", p.env("STORE_USER"), "user of etcd (STORE_USER)")
@@ -58,7 +58,7 @@ func (p program) serve() *cobra.Command {
 func (p program) run(ctx context.Context, s settings) error {
 	chosen := s.state != ""
 	if err := s.adoptLegacyState(ctx); err != nil && !chosen { // continuing with a new state would orphan the legacy one
-		return fmt.Errorf("%w; mend that, or choose a directory with --state", err)
+		return fmt.Errorf("%w; fix that, or choose a directory with --state", err)
 	}
 	s.complete()
 	log, lines := logs.New(s.logFormat, p.out, p.err)

@@ -386,7 +386,7 @@ func TestSettingsCheck(t *testing.T) {
 		"no such host":      {settings{underlay: "0.0.0.0"}, "UNDERLAY"},
 		"two interfaces":    {settings{underlay: "eth1,192.0.2.1"}, ""},
 		"no interface":      {settings{underlay: "eth1,"}, "UNDERLAY"},
-		"one twice":         {settings{underlay: "eth1,eth1"}, "eth1 is there twice"},
+		"one twice":         {settings{underlay: "eth1,eth1"}, "eth1 is listed twice"},
 		"many interfaces":   {settings{underlay: "a,b,c,d,e"}, "at most 4"},
 		"long interface":    {settings{underlay: "an-interface-of-20ch"}, "UNDERLAY"},
 		"instance":          {settings{instance: "Two Words"}, "INSTANCE"},

@@ -86,7 +86,7 @@ func (s settings) check() error {
 		note("JOIN", "…", errors.New("not a token; write what `weft cluster token` prints on a host of the cluster"))
 	}
 	if s.join != "" && s.peers+s.secret+s.store.Endpoints != "" {
-		note("JOIN", "…", errors.New("it has the password and the peers; remove PEERS, SECRET and STORE, or JOIN"))
+		note("JOIN", "…", errors.New("the token already contains the password and the peers; remove PEERS, SECRET and STORE, or JOIN"))
 	}
 	note("UNDERLAY", s.underlay, checkUnderlay(s.underlay))
 	_, err = record.ParseEncryption(s.encrypt)
@@ -203,7 +203,7 @@ func checkUnderlay(s string) error {
 	}
 	for i, name := range list {
 		if slices.Contains(list[:i], name) {
-			return fmt.Errorf("%s is there twice", name)
+			return fmt.Errorf("%s is listed twice", name)
 		}
 		if err := checkOneUnderlay(name); err != nil {
 			return err

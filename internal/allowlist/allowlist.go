@@ -115,7 +115,7 @@ func checkNet(word string, e Entry) error {
 	case e.Net != e.Net.Masked():
 		return fmt.Errorf("%s has bits outside its mask; write %s", quote(word), e.Net.Masked())
 	case a.Is4In6() || e.Net.Bits() > 0 && a.IsUnspecified() || a.IsMulticast() || a.IsLoopback():
-		return fmt.Errorf("%s is no address that containers reach outside their network; remove it", quote(word))
+		return fmt.Errorf("%s is not an address that containers can reach outside their network; remove it", quote(word))
 	case strings.HasSuffix(word, ":0"):
 		return fmt.Errorf("%s: port 0 is not one of 1 to 65535", quote(word))
 	}

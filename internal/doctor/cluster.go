@@ -26,7 +26,7 @@ func checkGossipPorts(f Facts) (list []health.Finding) {
 				case errors.Is(err, syscall.ECONNREFUSED):
 					x = x.Doing("start the plugin there: docker plugin enable weft")
 				default:
-					x = x.Doing("look whether the host runs, and open TCP and UDP %d on both hosts", at.Port())
+					x = x.Doing("check that the host is running, and open TCP and UDP %d on both hosts", at.Port())
 				}
 				list = append(list, x.About(o.ID))
 			}
@@ -42,7 +42,7 @@ func checkPathMTU(f Facts) (list []health.Finding) {
 			want, over := tunnelPacketSize(p.Host, peer)
 			if size := p.Paths[peer.VTEP]; 0 < size && size < want {
 				list = append(list, health.PathNarrow.Of("host "+peer.Name, "tunnels send packets of %d bytes, and at most %d arrive at %s", want, size, peer.VTEP).
-					Doing("raise the MTU on the way, or create the network again on all hosts with -o mtu=%d", size-over))
+					Doing("raise the MTU on the path, or create the network again on all hosts with -o mtu=%d", size-over))
 			}
 		}
 	}

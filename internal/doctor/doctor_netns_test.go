@@ -265,7 +265,7 @@ func TestUnreachable(t *testing.T) {
 		says string
 	}{
 		"stopped": {"true", "connection refused; start the plugin there"},
-		"closed":  {"nft 'add table inet x; add chain inet x i { type filter hook input priority 0; }; add rule inet x i tcp dport 7000 drop'", "timeout; look whether the host runs, and open TCP and UDP 7000"},
+		"closed":  {"nft 'add table inet x; add chain inet x i { type filter hook input priority 0; }; add rule inet x i tcp dport 7000 drop'", "timeout; check that the host is running, and open TCP and UDP 7000"},
 		"UDP":     {"", "192.0.2.2:7000 accepts TCP, so UDP is blocked; open UDP 7000"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -44,7 +44,7 @@ func New(c Config) *Gate {
 // from the host's namespace, which bypasses the rules for the container's network.
 func (g *Gate) Askable() error {
 	if a := resolver.Loopback(); a != "" {
-		return fmt.Errorf("option egress_allow: /etc/resolv.conf names %s, which this version of Docker asks for containers past weft; name another address of the DNS server there, or use Docker 28 or later", a)
+		return fmt.Errorf("option egress_allow: /etc/resolv.conf names %s, which this version of Docker queries for containers, bypassing weft; name another address of the DNS server there, or use Docker 28 or later", a)
 	}
 	return nil
 }

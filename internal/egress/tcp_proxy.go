@@ -27,7 +27,7 @@ const (
 func (n *network) proxy(ctx context.Context, c *client, web *httpProxy) {
 	to, err := origin.Of(c.TCPConn)
 	if err != nil {
-		n.log.WithError(err).Debug("egress_allow: a connection that the firewall did not lead here")
+		n.log.WithError(err).Debug("egress_allow: connection was not redirected by the firewall")
 		_ = c.Close()
 		return
 	}

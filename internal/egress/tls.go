@@ -41,7 +41,7 @@ func (n *network) connectTLS(ctx context.Context, c *client, origDst netip.Addr)
 }
 
 // errNoData means that the client closed the connection without sending anything.
-var errNoData = errors.New("the client said nothing")
+var errNoData = errors.New("the client sent no data")
 
 // readClientHello returns the server name in lower case, and all bytes that it has read.
 //

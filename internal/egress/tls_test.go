@@ -76,7 +76,7 @@ func TestHello(t *testing.T) {
 		"encrypted, malformed": {clientHello(1<<14, extension(encryptedHello, nil), serverName("site.example")), "encrypted client hello"},
 		"too long":             {clientHello(1<<14, extension(21, make([]byte, 65450)), serverName("site.example")), "TLS"},
 		"no TLS":               {[]byte("GET / HTTP/1.1\r\nHost: site.example\r\n\r\n"), "TLS"},
-		"nothing":              {nil, "the client said nothing"},
+		"nothing":              {nil, "the client sent no data"},
 		"half":                 {clientHello(1<<14, serverName("site.example"))[:60], "TLS"},
 	} {
 		for _, r := range []io.Reader{bytes.NewReader(c.received), iotest.OneByteReader(bytes.NewReader(c.received))} {

@@ -67,8 +67,8 @@ func Explain(f Facts) Answer {
 		a.Differs = fmt.Sprintf("pings of more than %d bytes are lost; if connections hang, create the network with -o mtu=%[1]d", f.Fits)
 	default:
 		a.Reachable, a.Code, a.Culprit = false, LargePacketsLost, fmt.Sprint(f.Fits)
-		a.Why = fmt.Sprintf("packets of more than %d bytes are lost on the way, and nobody tells the sender", f.Fits)
-		a.Do = fmt.Sprintf("create the network with -o mtu=%d, or allow ICMP \"fragmentation needed\" on the way", f.Fits)
+		a.Why = fmt.Sprintf("packets of more than %d bytes are lost on the path, and the sender gets no ICMP error", f.Fits)
+		a.Do = fmt.Sprintf("create the network with -o mtu=%d, or allow ICMP \"fragmentation needed\" on the path", f.Fits)
 		a.Steps = append(a.Steps, Step{Where: f.From.Name, Found: fmt.Sprintf("its interface allows packets of %d bytes; %s", f.Full, a.Why), Stops: true})
 	}
 	return a
@@ -280,7 +280,7 @@ func (w *pathCheck) checkNextHop() {
 // neighborRemedy returns the remedy for a next hop that does not answer.
 func (w *pathCheck) neighborRemedy(a netip.Addr) string {
 	if a == w.To.Addr {
-		return "look whether the address is right: weft status endpoints"
+		return "check that the address is right: weft status endpoints"
 	}
-	return "look whether that router runs; it is the network's gateway (weft status networks), or its --aux-address DefaultGatewayIPv4"
+	return "check that the router is running; it is the network's gateway (weft status networks), or its --aux-address DefaultGatewayIPv4"
 }

@@ -58,7 +58,7 @@ func (w *pathCheck) checkHostLink(s Side) {
 	case in.Kind != "veth":
 		if !out.Up || !out.Carrier {
 			w.block("host", cause{health.NetworkCut, out.Name, fmt.Sprintf("parent %s of network %s is down", out.Name, e.NetworkName),
-				fmt.Sprintf("ip link set %s up; look whether its cable or switch port works", out.Name)})
+				fmt.Sprintf("ip link set %s up; check its cable and switch port", out.Name)})
 			return
 		}
 		w.pass("host", "parent %s of %s in %s is up", out.Name, in.Name, s.Name)
@@ -202,7 +202,7 @@ func (w *pathCheck) checkForwarding(back bool) {
 		w.block("host", cause{NoRoute, "host", fmt.Sprintf("this host has no route to %s", w.To.Addr), "ip route get " + w.To.Addr.String()})
 	case ok && l.Strict:
 		w.block("host", cause{SourceCheck, l.Name, fmt.Sprintf("%s arrives on %s, but this host's route to %s leads elsewhere, and rp_filter is strict", what, l.Name, sender.Addr),
-			fmt.Sprintf("ip route get %s; then mend the route, or: sysctl -w net.ipv4.conf.%s.rp_filter=2", sender.Addr, l.Name)})
+			fmt.Sprintf("ip route get %s; then fix the route, or: sysctl -w net.ipv4.conf.%s.rp_filter=2", sender.Addr, l.Name)})
 	}
 }
 

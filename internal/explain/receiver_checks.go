@@ -15,7 +15,7 @@ func (w *pathCheck) checkListener() {
 	}
 	if w.To.Kind == ThisHost && w.Outcome == look.Refused && w.passed(AtHost, false, "forwarding") {
 		w.block("host", cause{NotListening, w.target(), fmt.Sprintf("port %d of this host leads to a container, which refuses the connection", w.Port),
-			"look which container publishes it, and whether its program listens: docker ps"})
+			"check which container publishes it, and that its program is listening: docker ps"})
 		return
 	}
 	loopback := ""
@@ -70,7 +70,7 @@ func (w *pathCheck) listenerRemedy() string {
 	if w.To.Kind == ThisHost {
 		return fmt.Sprintf("publish the port with -p %d:PORT, or start the program; `weft status endpoints` lists published ports", w.Port)
 	}
-	return fmt.Sprintf("look whether the program runs, and at which port: docker logs %s", w.To.Name)
+	return fmt.Sprintf("check that the program is running, and on which port: docker logs %s", w.To.Name)
 }
 
 // checkReturnRoute checks that the receiver has a route back, through the interface on which the packet arrived.
@@ -118,12 +118,12 @@ func (w *pathCheck) checkAnswered() {
 	case w.To.Kind == Address && w.passed(AtHost, false, "left"):
 		l, _ := w.Host.Link(w.Host.Route.Link)
 		if w.UDP {
-			w.block("host", cause{Unexplained, w.target(), fmt.Sprintf("the datagram left this host by %s, and nobody said that it did not arrive", l.Name),
-				"ask there, or a program that answers"})
+			w.block("host", cause{Unexplained, w.target(), fmt.Sprintf("the datagram left this host by %s, and no ICMP error came back", l.Name),
+				"run weft explain on that host, or test with a program that replies"})
 			return
 		}
 		w.block("host", cause{NoAnswerElsewhere, w.To.Addr.String(), fmt.Sprintf("the packet left this host by %s, and no answer came back", l.Name),
-			fmt.Sprintf("look there: whether %s runs, its firewall, and its route back", w.To.Addr)})
+			fmt.Sprintf("check that %s is running, and check its firewall and return route", w.To.Addr)})
 		return
 	case w.To.Kind == Address && w.passed(AtFrom, false, "left") && w.onParent(w.From):
 		_, parent, _ := w.hostLink(w.From)
@@ -132,7 +132,7 @@ func (w *pathCheck) checkAnswered() {
 			to = "the router " + via.String()
 		}
 		w.block("host", cause{NoAnswerElsewhere, w.To.Addr.String(), fmt.Sprintf("the packet left by %s for %s, and no answer came back", parent.Name, to),
-			fmt.Sprintf("look there: whether %s passes it on, and whether %s runs", to, w.To.Addr)})
+			fmt.Sprintf("check that %s forwards it, and that %s is running", to, w.To.Addr)})
 		return
 	case w.passed(AtHost, false, "arrived", "sent"):
 		last = "it was last seen on this host"

@@ -69,7 +69,7 @@ func (a Answer) merge(b Answer) Answer {
 	case a.Code == NoAnswerElsewhere || a.Code == Unexplained:
 		a.Code, a.Culprit = NoAnswerElsewhere, b.To
 		a.Why += ", nor did it arrive on the other host"
-		a.Do = "look at what is between the hosts: weft ping " + a.From + " " + a.To
+		a.Do = "check the network between the hosts: weft ping " + a.From + " " + a.To
 	}
 	return a
 }

@@ -29,7 +29,7 @@ func (c *collector) watch(ctx context.Context) error {
 	}
 	clear(c.Seen)
 	if c.say != nil {
-		c.say(fmt.Sprintf("%s is no container here: let it contact %s now; weft waits %s", c.From.Addr, c.target(), watchTimeout))
+		c.say(fmt.Sprintf("%s is not a container on this host: let it contact %s now; weft waits %s", c.From.Addr, c.target(), watchTimeout))
 	}
 	ctx, stop := context.WithTimeout(ctx, watchTimeout)
 	defer stop()

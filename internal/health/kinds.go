@@ -63,7 +63,7 @@ var kinds = map[Code]Kind{
 	PluginFailed: {
 		Severity: Error, Title: "the plugin has failed",
 		Follows: "every call of the engine returns that error: no container with a weft network starts; running ones keep their traffic",
-		Do:      "mend what the error names; the plugin tries again by itself",
+		Do:      "fix the cause in the error; the plugin tries again by itself",
 	},
 	TaskEnded: {
 		Severity: Error, Title: "a background task has ended and is started again",
@@ -78,7 +78,7 @@ var kinds = map[Code]Kind{
 	RepairIncomplete: {
 		Severity: Error, Title: "not everything could be repaired", Cuts: true,
 		Follows: "the kernel differs from the records, and containers may lack traffic",
-		Do:      "mend what the error names; weft tries again every 30 seconds",
+		Do:      "fix the cause in the error; weft tries again every 30 seconds",
 	},
 	NetworkCut: {
 		Severity: Error, Title: "the containers of a network reach nobody, or not the host", Cuts: true,
@@ -91,12 +91,12 @@ var kinds = map[Code]Kind{
 		Do:      "if the container runs: docker restart CONTAINER",
 	},
 	SenderUnchecked: {
-		Severity: Note, Title: "containers may send as somebody else",
+		Severity: Note, Title: "containers may use a forged source address",
 		Follows: "a container can take over the traffic of others on its network",
-		Do:      "weft network antispoof NETWORK on, unless one of them routes or has further addresses; or off, if it shall stay so",
+		Do:      "weft network antispoof NETWORK on, unless one of them routes or has further addresses; or off, to keep it that way",
 	},
 	SenderRefused: {
-		Severity: Note, Title: "a container sends as somebody else",
+		Severity: Note, Title: "a container uses a forged source address",
 		Follows: "weft drops these frames, and nobody else gets them",
 		Do:      "if the container may do that, connect it with endpoint option allowed_addresses= or antispoof=false: docs/firewall.md",
 	},
@@ -118,7 +118,7 @@ var kinds = map[Code]Kind{
 	LeaseTrouble: {
 		Severity: Warning, Title: "a DHCP server did not extend a lease",
 		Follows: "the container loses its address when the lease ends",
-		Do:      "look whether the DHCP server runs and still knows the container",
+		Do:      "check that the DHCP server is running and still knows the container",
 	},
 	Unclaimed: {
 		Severity: Note, Title: "objects in the kernel are in no record",
@@ -143,7 +143,7 @@ var kinds = map[Code]Kind{
 	EtcdUnavailable: {
 		Severity: Error, Title: "this host cannot tell which other hosts are reachable",
 		Follows: "traffic goes on as it was; changes on other hosts are not seen",
-		Do:      "look whether etcd runs and can be reached",
+		Do:      "check that etcd is running and reachable",
 	},
 	ClusterConflict: {
 		Severity: Warning, Title: "hosts disagree about a network", Cuts: true,
@@ -156,7 +156,7 @@ var kinds = map[Code]Kind{
 		Do:      "open the UDP port for messages between hosts, 7947 by default, on both hosts",
 	},
 	HostRelayed: {
-		Severity: Note, Title: "encrypted packets have no direct way to a host",
+		Severity: Note, Title: "encrypted packets have no direct path to a host",
 		Follows: "a third host relays them, and its network carries them twice; without one, containers on the two hosts do not reach each other",
 		Do:      "open the UDP port for encrypted packets, 7957 by default, between the two hosts",
 	},
@@ -242,7 +242,7 @@ var kinds = map[Code]Kind{
 	},
 	ServiceUnserved: {
 		Severity: Error, Title: "nobody serves a service's address", Cuts: true, From: []Code{PluginDown},
-		Follows: "containers that use the service's name wait in vain",
+		Follows: "connections to the service's name time out",
 		Do:      "let the plugin ask Docker for service addresses: docs/swarm.md; or docker service update --endpoint-mode dnsrr SERVICE",
 	},
 	SubnetOverlaps: {
@@ -268,7 +268,7 @@ var kinds = map[Code]Kind{
 	DHCPUnavailable: {
 		Severity: Error, Title: "no DHCP server answers",
 		Follows: "containers of networks with dhcp= get no address, and running ones lose theirs when their lease ends",
-		Do:      "look whether the LAN's DHCP server runs, and whether a firewall or a switch blocks it; weft cannot hear one on this host",
+		Do:      "check that the LAN's DHCP server is running, and that no firewall or switch blocks it; weft cannot hear one on this host",
 	},
 	DHCPSeveral: {
 		Severity: Warning, Title: "several DHCP servers answer on one LAN",
@@ -288,10 +288,10 @@ var kinds = map[Code]Kind{
 	PathNarrow: {
 		Severity: Error, Title: "full packets do not reach another host", Cuts: true,
 		Follows: "connections between containers on the two hosts may hang for a minute, until weft has measured the path",
-		Do:      "wait two minutes and look again; then raise the MTU on the way, or create the network again on all hosts with a lower -o mtu=",
+		Do:      "wait two minutes and check again; then raise the MTU on the path, or create the network again on all hosts with a lower -o mtu=",
 	},
 	ClockFree: {
-		Severity: Note, Title: "no time server keeps this host's clock",
+		Severity: Note, Title: "this host's clock is not synchronized",
 		Follows: "hosts whose clocks differ by more than an hour ignore each other",
 		Do:      "timedatectl set-ntp true",
 	},

@@ -122,7 +122,7 @@ func endpoints(t *text, l *overview.Look, holders map[netip.Addr]string) {
 }
 
 func refused(t *text, l *overview.Look, holders map[netip.Addr]string) {
-	t.metric("weft_endpoint_refused_frames_total", counter, "Frames that containers sent as somebody else, by reason.")
+	t.metric("weft_endpoint_refused_frames_total", counter, "Frames that containers sent with a forged source address, by reason.")
 	for _, e := range l.Endpoints {
 		if len(e.Refused) == 0 {
 			continue // without the garbage of an empty iteration

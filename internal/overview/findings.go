@@ -68,8 +68,8 @@ func (d Host) Findings() []health.Finding {
 // antispoofUndecided returns the finding for a network that predates antispoofing and has no setting for it.
 func antispoofUndecided(n status.Network) health.Finding {
 	name := cmp.Or(n.Name, terminal.Short(n.ID))
-	return health.SenderUnchecked.Of("network "+Title(n), "it is older than the check of their addresses").About(n.ID).
-		Doing("weft network antispoof %s on, unless one of them routes or has further addresses; or off, if it shall stay so", name)
+	return health.SenderUnchecked.Of("network "+Title(n), "the network predates the source address check").About(n.ID).
+		Doing("weft network antispoof %s on, unless one of them routes or has further addresses; or off, to keep it that way", name)
 }
 
 // unclaimed returns the finding about objects without a record. There may be many for each container.

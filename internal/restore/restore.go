@@ -296,7 +296,7 @@ func (r *Restorer) requestAddress(ctx context.Context, pool, address string, opt
 func foreignIPAMData(s engine.Subnet, skips bool) (*network.IPAMData, error) {
 	subnet, err := netip.ParsePrefix(s.Subnet)
 	if err != nil {
-		return nil, fmt.Errorf("subnet %q: not one", s.Subnet)
+		return nil, fmt.Errorf("subnet %q: not a subnet", s.Subnet)
 	}
 	data := &network.IPAMData{Pool: s.Subnet}
 	if subnet.Bits() == 0 { // of the null driver, which assigns nothing
