@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
@@ -106,42 +106,6 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 	}
 	return netip.Prefix{}, fmt.Errorf("no free address: %d in a row are used by others, the last one: %w", mostSquatters, err)
 }
-
-// held returns an error that names another user of an address, on a LAN or another host, or nil.
-func (i *IPAM) held(ctx context.Context, id space.ID, a netip.Addr) error {
-	if i.vet != nil {
-		if err := i.vet(ctx, id.Prefix, a); err != nil {
-			return err
-		}
-	}
-	link := id.DHCP()
-	if _, ours := i.holder(id.Prefix); ours || link == "" || i.probe == nil {
-		return nil
-	}
-	station, taken, err := i.probe(ctx, link, a)
-	switch {
-	case ctx.Err() != nil:
-		return fmt.Errorf("probe %s on the LAN: %w", a, ctx.Err())
-	case err != nil:
-		i.log.WithField("pool", id.Prefix.String()).WithError(err).Debug("probing the LAN failed")
-	case taken && i.owns(ctx, link, a):
-		return fmt.Errorf("address %s is this host's own, on %s; choose another", a, link)
-	case taken:
-		return fmt.Errorf("address %s is in use on the LAN: %s answers for it on %s; choose another", a, station, link)
-	}
-	return nil
-}
-
-// owns reports whether the host has an address on a link.
-func (i *IPAM) owns(ctx context.Context, link string, a netip.Addr) bool {
-	host, _ := i.addressed(ctx, link) // an error only costs the better message
-	return slices.ContainsFunc(host, func(p netip.Prefix) bool { return p.Addr() == a })
-}
-
-// mostSquatters limits the number of addresses that one request finds in use by stations on the LAN
-// or by other hosts. Each of these answers at once, so this takes no time. A free address takes
-// some 300 ms to confirm.
-const mostSquatters = 128
 
 // grant assigns an address of the pool, and reports whether it is reserved for the name.
 func (i *IPAM) grant(ctx context.Context, r addressRequest) (_ netip.Prefix, reserved bool, err error) {
@@ -404,67 +368,7 @@ func (i *IPAM) write(ctx context.Context, p *pool, a netip.Addr, r addressReques
 	return err
 }
 
-// releaseAddress implements ReleaseAddress. For unknown addresses and pools it succeeds.
-func (i *IPAM) releaseAddress(ctx context.Context, id space.ID, a netip.Addr) error {
-	ctx, cancel := within(ctx, id.Pool)
-	defer cancel()
-	if err := i.reachOrOwe(ctx, id.Pool, a); err != nil {
-		return err
-	}
-	p := i.pool(id.Pool)
-	if p == nil || !p.Prefix.Contains(a) {
-		return nil
-	}
-	b, err := p.seize(ctx, a, func() bool { return p.Taken(a) && !p.foreign(a) && !p.Router(a) })
-	if b == nil {
-		return err
-	}
-	return i.free(ctx, p, a, b)
-}
-
-// takeBack releases an address that a request does not return after all. The request's time may be
-// over.
-func (i *IPAM) takeBack(ctx context.Context, id space.ID, a netip.Addr) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
-	defer cancel()
-	return i.releaseAddress(ctx, id, a)
-}
-
-// free deletes the record of a busy address and then its mark. If that fails, clean retries: the
-// engine ignores the error and never asks again.
-func (i *IPAM) free(ctx context.Context, p *pool, a netip.Addr, b *busy) error {
-	key := p.counted(a)
-	err := i.authority(p.Pool).giveBack(ctx, p, a, i.history.End(p.past(a), i.now()))
-	if err == nil {
-		i.history.Ended(p.past(a))
-	}
-	now := i.now()
-	p.mu.Lock()
-	close(b.done)
-	if err != nil {
-		defer p.mu.Unlock()
-		b.queued = true
-		i.later(cleanup{pool: p, addr: a, busy: b})
-		return err
-	}
-	var lost []book.Binding
-	if !p.IsGateway(a) {
-		lost = p.Return(a, key, now)
-	}
-	p.unmark(a)
-	name := p.At(a).Name
-	p.idle(a, b)
-	p.mu.Unlock()
-	i.forgetNames(ctx, p, lost)
-	if name != "" { // records the order of releases
-		i.saveName(ctx, p, name)
-	}
-	return nil
-}
-
-// unmark frees an address; p.mu is held.
-func (p *pool) unmark(a netip.Addr) {
-	p.Free(a)
-	p.DropGateway(a)
-	p.claims.Released(a)
+// auxiliary reports whether a network has set an address aside. used names the uses of its addresses; nil: unknown.
+func auxiliary(used func(netip.Addr) string, a netip.Addr) bool {
+	return used != nil && strings.HasPrefix(used(a), "auxiliary ")
 }

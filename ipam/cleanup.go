@@ -79,41 +79,6 @@ func (i *IPAM) later(c cleanup) {
 	}
 }
 
-// Loops returns the loops that run as long as the process, until their context ends. They retry
-// releases of addresses and pools that failed because the disk hung, failed or was full or the
-// cluster was unreachable. They extend leases and follow the changes of other hosts. Without them
-// nothing breaks, but those addresses stay taken.
-func (i *IPAM) Loops() map[string]func(context.Context) error {
-	all := map[string]func(context.Context) error{
-		"freeing addresses":                     i.clean(atDisk),
-		"freeing addresses of the cluster":      i.clean(atCluster),
-		"releasing leases":                      i.clean(atServer),
-		"extending leases":                      i.extend,
-		"freeing addresses without a user":      i.forsake,
-		"writing the history of addresses":      i.writeHistory,
-		"recording the addresses released last": i.keepBack,
-	}
-	if i.divides {
-		all["dividing the address spaces of the cluster"] = i.divided.Run
-	}
-	if i.feed != nil {
-		all["following the address spaces of the cluster"] = i.follow
-		all["marking auxiliary addresses"] = i.markAuxiliary
-	}
-	return all
-}
-
-// keepBack records at the end which addresses were released last.
-func (i *IPAM) keepBack(ctx context.Context) error {
-	<-ctx.Done()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-	defer cancel()
-	if err := i.saveBack(ctx); err != nil {
-		i.log.WithError(err).Debug("recording the addresses released last failed")
-	}
-	return nil
-}
-
 // clean processes the cleanup list of a place.
 func (i *IPAM) clean(at place) func(context.Context) error {
 	return func(ctx context.Context) error {

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/book"
@@ -197,50 +196,6 @@ func freedText(freed []netip.Addr) string {
 	return fmt.Sprintf("free again: %s", strings.Trim(fmt.Sprint(freed), "[]"))
 }
 
-// freeStranded frees the addresses of a pool that no endpoint has. With r, it frees only the first
-// one that may be chosen for that request, so that the request does not wait for all. Nothing can
-// use these addresses: the engine creates an endpoint right after it got the address, or never. An
-// engine that crashed releases its addresses when it starts, and containers that run on meanwhile
-// are in weft's own records. So nothing is freed in this process's first minutes. For a swarm's
-// networks, the engine releases nothing after a crash.
-func (i *IPAM) freeStranded(ctx context.Context, p *pool, r *addressRequest) (freed []netip.Addr, err error) {
-	if i.now().Sub(i.started) < book.StrandedAfter {
-		return nil, nil
-	}
-	list := i.stranded(p)
-	if len(list) > 0 { // the engine may be about to release one, which must not belong to somebody else by then
-		select {
-		case <-time.After(leaveTime):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-	for _, a := range list {
-		if r != nil {
-			if first, last := r.id.Auto(); a.Less(first) || last.Less(a) || r.elsewhere(a) {
-				continue
-			}
-		}
-		// It may have been freed meanwhile and assigned again, with its endpoint still to
-		// come.
-		b := p.reclaim(a, func() bool { return !p.Fresh(a, i.now()) })
-		if b == nil {
-			continue
-		}
-		ctx, cancel := within(ctx, p.Pool)
-		err := i.free(ctx, p, a, b)
-		cancel()
-		if err != nil {
-			return freed, err
-		}
-		i.log.WithField("pool", p.Prefix.String()).Infof("address %s, which no endpoint has, is free again", a)
-		if freed = append(freed, a); r != nil {
-			break
-		}
-	}
-	return freed, nil
-}
-
 // orderForget drops a name's binding or reservation. A container that has the address keeps it.
 func (i *IPAM) orderForget(ctx context.Context, p *pool, o Order) (string, error) {
 	p.mu.Lock()
@@ -376,7 +331,3 @@ func (i *IPAM) putReserved(ctx context.Context, p *pool, change func(map[string]
 	i.forgetNames(ctx, p, lost)
 	return nil
 }
-
-// leaveTime is how long the engine usually takes, at most, from the end of an endpoint to the
-// release of its address.
-const leaveTime = 500 * time.Millisecond

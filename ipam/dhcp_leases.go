@@ -17,32 +17,6 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// owner is a pool as the packages claims, divided and leases see it.
-type owner struct {
-	*pool
-	in *IPAM
-}
-
-func (p owner) Lock()   { p.mu.Lock() }
-func (p owner) Unlock() { p.mu.Unlock() }
-
-// Forget deletes the records of names whose addresses belong to another host now.
-func (p owner) Forget(ctx context.Context, lost []book.Binding) { p.in.forgetNames(ctx, p.pool, lost) }
-
-func (p owner) Settled(a netip.Addr) bool { return p.busy[a] == nil && !p.closed }
-
-// Unused marks addresses without an endpoint as awaited, so that forsake frees them.
-func (p owner) Unused() func(netip.Addr) bool {
-	unused := p.in.endless(p.pool)
-	return func(a netip.Addr) bool {
-		if !p.Since(a).IsZero() || !unused(a) {
-			return false
-		}
-		p.Await(a, p.in.now(), "")
-		return true
-	}
-}
-
 // books returns the books of all pools.
 func (i *IPAM) books() (out []*leases.Book) {
 	for _, p := range i.where(func(k space.Pool) bool { return k.DHCP() != "" }) {
@@ -325,21 +299,4 @@ func (p *pool) keeps(l *leases.Lease) bool {
 	}
 	b := p.At(a)
 	return b.Rev != 0 && l.Key == leases.NameKey(b.Name)
-}
-
-// squat notes that somebody else uses an address, for when it is freed: a lease is then declined, and
-// another address goes into quarantine. why names the user.
-func (i *IPAM) squat(id space.ID, a netip.Addr, why error) {
-	p := i.pool(id.Pool)
-	if p == nil {
-		return
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	i.history.Void(p.past(a))
-	if l := p.leases.At(a); l != nil {
-		p.leases.Decline(l, why)
-	} else {
-		p.Shun(a, i.now())
-	}
 }

@@ -1,8 +1,6 @@
 package ipam
 
 import (
-	"context"
-	"errors"
 	"net/netip"
 	"slices"
 
@@ -10,37 +8,6 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
-
-// ForgetPool drops this host's pools with a subnet, and all their addresses: their network was
-// forgotten, and the engine will not release them. Other networks may have the same subnet, as
-// several on LANs may. others has the links of those networks, "" for none. If a pool may belong to
-// one of them, it stays, and stays is true: of two networks on one link, it is unknown which one
-// has which pool. If dropping a pool fails, clean retries, because a second order would find no
-// network.
-func (i *IPAM) ForgetPool(ctx context.Context, prefix netip.Prefix, others []string) (stays bool, err error) {
-	if err := i.ready(); err != nil {
-		return false, err
-	}
-	used, _ := i.used(prefix)
-	var list []*pool
-	for _, p := range i.named(prefix) {
-		p.mu.Lock()
-		p.Doubtful() // unless it is used from now on, the next network with the subnet gets it
-		keep := len(others) > 0 && (p.DHCP() == "" || slices.Contains(others, p.DHCP()) || p.serves(used))
-		shared := p.Shared() || p.Divided()
-		if !shared { // other hosts could otherwise get addresses that a network of another driver uses
-			p.releasing, stays = p.releasing || !keep, stays || keep
-		}
-		if !keep && !shared {
-			list = append(list, p)
-		}
-		p.mu.Unlock()
-	}
-	for _, p := range list {
-		err = errors.Join(err, i.settleOne(ctx, cleanup{pool: p}))
-	}
-	return stays, err
-}
 
 // Expect says that the network with a subnet is about to be created again, because its records were lost. It gets its
 // pool, which requests for addresses may have brought back.

@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"context"
 	"net/netip"
 	"sync"
 	"time"
@@ -86,4 +87,31 @@ func (p *pool) lacks(id space.ID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.Lacks(id.Sub)
+}
+
+// owner is a pool as the packages claims, divided and leases see it.
+type owner struct {
+	*pool
+	in *IPAM
+}
+
+func (p owner) Lock() { p.mu.Lock() }
+
+func (p owner) Unlock() { p.mu.Unlock() }
+
+// Forget deletes the records of names whose addresses belong to another host now.
+func (p owner) Forget(ctx context.Context, lost []book.Binding) { p.in.forgetNames(ctx, p.pool, lost) }
+
+func (p owner) Settled(a netip.Addr) bool { return p.busy[a] == nil && !p.closed }
+
+// Unused marks addresses without an endpoint as awaited, so that forsake frees them.
+func (p owner) Unused() func(netip.Addr) bool {
+	unused := p.in.endless(p.pool)
+	return func(a netip.Addr) bool {
+		if !p.Since(a).IsZero() || !unused(a) {
+			return false
+		}
+		p.Await(a, p.in.now(), "")
+		return true
+	}
 }

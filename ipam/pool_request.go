@@ -2,53 +2,97 @@ package ipam
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/swarm"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/disk"
 	"github.com/weftnet/weft/ipam/networks"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// put writes a draft of the pool's terms and adopts its networks: the one with the range fresh as
-// drafted, the others in their current state. The same write deletes gateways that no network has
-// any more. The caller holds changes.
-func (i *IPAM) put(ctx context.Context, p *pool, draft *networks.Terms, fresh netip.Prefix) error {
-	var beside, past store.Batch
-	var spare []netip.Addr
-	if p.Local() {
+func (i *IPAM) requestPool(ctx context.Context, r options.Request) (space.ID, error) {
+	i.confirm(r.Pool)
+	ctx, cancel := within(ctx, r.Pool)
+	defer cancel()
+	if err := i.reach(ctx, r.Pool); err != nil {
+		return space.ID{}, fmt.Errorf("subnet %s in space %s: %w", r.Prefix, r.SpaceName(), err)
+	}
+	release, err := i.change(ctx, placeOf(r.Pool))
+	if err != nil {
+		return space.ID{}, err
+	}
+	defer release()
+	if !r.Prefix.IsValid() {
+		var routed bool
+		if r.Prefix, routed, err = i.choosePool(ctx, r); err != nil {
+			return space.ID{}, err
+		}
+		if err := i.addPool(ctx, r.ID, r.Options); err != nil {
+			return r.ID, err
+		}
+		p := i.pool(r.Pool)
 		p.mu.Lock()
-		spare = p.Spare(*draft)
-		p.mu.Unlock()
+		defer p.mu.Unlock()
+		p.Automatic, p.routed = true, routed
+		return r.ID, nil
 	}
-	for _, a := range spare {
-		b := i.history.End(p.past(a), i.now())
-		past.Delete, past.Set = append(past.Delete, b.Delete...), append(past.Set, b.Set...)
-		beside.Delete = append(beside.Delete, disk.AddressKey(p.Pool, a))
-	}
-	beside.Delete, beside.Set = append(beside.Delete, past.Delete...), past.Set
-	err := i.authority(p.Pool).keep(ctx, draft, beside)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.unsure = err != nil; p.unsure {
-		return err
-	}
-	p.Adopt(*draft, fresh)
-	for _, a := range spare {
-		i.history.Ended(p.past(a))
-		if b := p.busy[a]; b == nil || b.queued { // otherwise, it is being freed
-			p.unmark(a)
-			delete(p.busy, a)
+	if p := i.pool(r.Pool); p != nil {
+		// Finish a release that failed or is just coming in.
+		if err := i.leave(ctx, p); err != nil {
+			return space.ID{}, err
+		}
+		if i.pool(r.Pool) == p {
+			return r.ID, i.again(ctx, p, r)
 		}
 	}
-	return nil
+	if err := i.displace(ctx, r.Pool); err != nil {
+		return space.ID{}, err
+	}
+	return r.ID, i.addPool(ctx, r.ID, r.Options)
 }
+
+// addPool writes the record of a new pool. The caller holds changes.
+func (i *IPAM) addPool(ctx context.Context, id space.ID, o options.Pool) error {
+	p := i.newPool(networks.New(id, o))
+	err := i.authority(id.Pool).keep(ctx, &p.Terms, store.Batch{})
+	switch {
+	case errors.Is(err, store.ErrUncertain):
+		// The engine takes this for a refusal and will not release the pool.
+		p.releasing, p.closed = true, true
+		i.later(cleanup{pool: p})
+	case err != nil:
+		return err
+	}
+	i.mu.Lock()
+	i.pools[id.Pool] = p
+	i.mu.Unlock()
+	if err == nil && (id.Shared() || id.Divided()) {
+		p.mu.Lock()
+		p.Rule(p.Rules()) // adds the reservations of the other hosts
+		p.mu.Unlock()
+	}
+	if err == nil && id.Shared() {
+		i.fill(ctx, p)
+	}
+	if err == nil && id.Divided() { // this host has the network by now, as it tells others meanwhile
+		p.blocks.First(ctx, id.Sub)
+	}
+	return err
+}
+
+// overlaps returns the other pools of the same space that overlap k.
+func (i *IPAM) overlaps(k space.Pool) []*pool {
+	return i.where(func(o space.Pool) bool {
+		return o.Space == k.Space && o.Prefix != k.Prefix && o.Prefix.Overlaps(k.Prefix)
+	})
+}
+
+// short returns an ID as docker network ls prints it.
+func short(id string) string { return id[:min(len(id), 12)] }
 
 // again handles a request for a pool that exists. The caller holds changes.
 //
@@ -105,80 +149,6 @@ func (i *IPAM) again(ctx context.Context, p *pool, r options.Request) error {
 			return !p.IsGateway(a) && (r.Sub.Contains(a) || auxiliary(used, a))
 		})
 	}
-	return nil
-}
-
-// auxiliary reports whether a network has set an address aside. used names the uses of its addresses; nil: unknown.
-func auxiliary(used func(netip.Addr) string, a netip.Addr) bool {
-	return used != nil && strings.HasPrefix(used(a), "auxiliary ")
-}
-
-// join restores a network's part of a pool after the record was lost. The caller holds changes.
-func (i *IPAM) join(ctx context.Context, p *pool, id space.ID) error {
-	if !p.lacks(id) {
-		return nil
-	}
-	p.mu.Lock()
-	next := p.Draft()
-	p.mu.Unlock()
-	next.Add(id.Sub)
-	if err := i.put(ctx, p, &next, id.Sub); err != nil {
-		return err
-	}
-	i.log.WithField("pool", id.String()).Warn("restored an unknown range of a pool without its containers' addresses; `weft network restore` brings them back")
-	return nil
-}
-
-// releasePool implements ReleasePool. It succeeds for unknown pools, and for an ID whose range no
-// network has: the pool belongs to other networks.
-func (i *IPAM) releasePool(ctx context.Context, id space.ID) error {
-	ctx, cancel := within(ctx, id.Pool)
-	defer cancel()
-	if err := i.reachOrOwe(ctx, id.Pool, netip.Addr{}); err != nil {
-		return err
-	}
-	p := i.pool(id.Pool)
-	if p == nil {
-		return nil
-	}
-	p.mu.Lock()
-	mine := !p.closed && p.Release(id.Sub)
-	p.mu.Unlock()
-	if !mine {
-		return nil
-	}
-	return i.settleOne(ctx, cleanup{pool: p}) // the engine ignores the error and never asks again
-}
-
-// leave removes the released parts of a pool, and drops the pool with the last part. The options go
-// with the last network that gave them. Bindings in a released range end, because another network
-// could otherwise use them. Addresses that a network leaves behind in a shared pool are stranded:
-// it is unknown whose they were. The caller holds changes. It may be repeated.
-func (i *IPAM) leave(ctx context.Context, p *pool) error {
-	p.mu.Lock()
-	next, went, last := p.Leave()
-	all := p.releasing || p.closed || last
-	p.mu.Unlock()
-	if all {
-		return i.drop(ctx, p)
-	}
-	if len(went) == 0 {
-		return nil
-	}
-	if err := i.put(ctx, p, &next, netip.Prefix{}); err != nil {
-		return err
-	}
-	p.mu.Lock()
-	p.Options = next.Options
-	lost := p.Rule(p.Rules())
-	for _, b := range p.Bindings() {
-		a := b.Address
-		if slices.ContainsFunc(went, func(sub netip.Prefix) bool { return sub.Contains(a) }) && !p.Taken(a) && !book.IsNumber(b.Name) {
-			lost = append(lost, p.GiveUp(a)...)
-		}
-	}
-	p.mu.Unlock()
-	i.forgetNames(ctx, p, lost)
 	return nil
 }
 

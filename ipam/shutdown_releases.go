@@ -74,3 +74,14 @@ func (i *IPAM) recall(p *pool) {
 		}
 	}
 }
+
+// keepBack records at the end which addresses were released last.
+func (i *IPAM) keepBack(ctx context.Context) error {
+	<-ctx.Done()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	if err := i.saveBack(ctx); err != nil {
+		i.log.WithError(err).Debug("recording the addresses released last failed")
+	}
+	return nil
+}

@@ -3,7 +3,6 @@ package ipam
 import (
 	"cmp"
 	"context"
-	"net/netip"
 	"slices"
 
 	"github.com/weftnet/weft/ipam/leases"
@@ -44,17 +43,4 @@ func (i *IPAM) Status(ctx context.Context) Status {
 		s.Pools = append(s.Pools, st)
 	}
 	return s
-}
-
-// stranded returns the addresses that this host assigned some time ago and that no endpoint has.
-func (i *IPAM) stranded(p *pool) (out []netip.Addr) {
-	used, known := i.users(p.Prefix)
-	if !known || p.Global() {
-		return nil
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	out = slices.DeleteFunc(p.Stale(i.now()), func(a netip.Addr) bool { return used(a) != "" })
-	slices.SortFunc(out, netip.Addr.Compare)
-	return out
 }

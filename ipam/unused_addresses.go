@@ -3,6 +3,7 @@ package ipam
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/weftnet/weft/internal/swarm"
@@ -181,4 +182,65 @@ func (i *IPAM) forsakeOne(ctx context.Context, p *pool, a netip.Addr, since time
 		return
 	}
 	log.Infof("address %s is free again: %s", a, why)
+}
+
+// freeStranded frees the addresses of a pool that no endpoint has. With r, it frees only the first
+// one that may be chosen for that request, so that the request does not wait for all. Nothing can
+// use these addresses: the engine creates an endpoint right after it got the address, or never. An
+// engine that crashed releases its addresses when it starts, and containers that run on meanwhile
+// are in weft's own records. So nothing is freed in this process's first minutes. For a swarm's
+// networks, the engine releases nothing after a crash.
+func (i *IPAM) freeStranded(ctx context.Context, p *pool, r *addressRequest) (freed []netip.Addr, err error) {
+	if i.now().Sub(i.started) < book.StrandedAfter {
+		return nil, nil
+	}
+	list := i.stranded(p)
+	if len(list) > 0 { // the engine may be about to release one, which must not belong to somebody else by then
+		select {
+		case <-time.After(leaveTime):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	for _, a := range list {
+		if r != nil {
+			if first, last := r.id.Auto(); a.Less(first) || last.Less(a) || r.elsewhere(a) {
+				continue
+			}
+		}
+		// It may have been freed meanwhile and assigned again, with its endpoint still to
+		// come.
+		b := p.reclaim(a, func() bool { return !p.Fresh(a, i.now()) })
+		if b == nil {
+			continue
+		}
+		ctx, cancel := within(ctx, p.Pool)
+		err := i.free(ctx, p, a, b)
+		cancel()
+		if err != nil {
+			return freed, err
+		}
+		i.log.WithField("pool", p.Prefix.String()).Infof("address %s, which no endpoint has, is free again", a)
+		if freed = append(freed, a); r != nil {
+			break
+		}
+	}
+	return freed, nil
+}
+
+// leaveTime is how long the engine usually takes, at most, from the end of an endpoint to the
+// release of its address.
+const leaveTime = 500 * time.Millisecond
+
+// stranded returns the addresses that this host assigned some time ago and that no endpoint has.
+func (i *IPAM) stranded(p *pool) (out []netip.Addr) {
+	used, known := i.users(p.Prefix)
+	if !known || p.Global() {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	out = slices.DeleteFunc(p.Stale(i.now()), func(a netip.Addr) bool { return used(a) != "" })
+	slices.SortFunc(out, netip.Addr.Compare)
+	return out
 }

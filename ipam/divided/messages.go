@@ -2,22 +2,15 @@ package divided
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
-	"strings"
-	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	members "github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/ipam/blocks"
-	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -207,140 +200,6 @@ func (l *Ledger) askHost(ctx context.Context, host string, q question) (a answer
 	return a, err
 }
 
-// counsel is what all hosts that can be asked know of a pool.
-type counsel struct {
-	hosts    map[string]string // that are there, by ID
-	missing  []string          // names of hosts that should be there
-	answered int
-	// members has the IDs of hosts that know the pool, and whether they have the network.
-	members map[string]bool
-	waits   string          // the name of a host that is about to create the space
-	refused string          // the refusal of a host, with its name
-	silent  string          // the name of a host that is there and does not answer
-	lost    map[string]bool // IDs of hosts that have the network, but no record of the blocks
-}
-
-// consult asks all hosts about a pool.
-func (l *Ledger) consult(ctx context.Context) (c counsel, err error) {
-	hosts, missing, err := l.in.Peers.Hosts()
-	if err != nil {
-		return c, err
-	}
-	c.hosts, c.missing, c.members, c.lost = hosts, missing, map[string]bool{}, map[string]bool{}
-	over := map[string]*blocks.Map{} // by the host that has left the space
-	live := map[string]string{}      // origins of the others
-	var mu sync.Mutex
-	var g errgroup.Group
-	g.SetLimit(16)
-	for id, name := range hosts {
-		g.Go(func() error {
-			a, err := l.askHost(ctx, id, question{})
-			mu.Lock()
-			defer mu.Unlock()
-			switch {
-			case err != nil:
-				c.silent = name
-				return nil
-			case a.Refused != "":
-				c.refused = "host " + name + " " + a.Refused
-			case a.Waits:
-				c.waits = name
-			case a.Over && a.Map != nil:
-				over[id] = a.Map
-			case a.Map != nil:
-				c.members[id], live[id] = a.Uses, a.Map.Origin
-			case a.Uses:
-				c.lost[id] = true
-			}
-			c.answered++
-			return nil
-		})
-	}
-	_ = g.Wait()
-	for id, origin := range live {
-		if origin != l.state().Map.Origin { // this host has heard of two
-			c.refused = "host " + hosts[id] + " " + otherSpace
-			delete(c.members, id)
-		}
-	}
-	// Without another space, one that is over goes on. Of several, all hosts choose the same one.
-	for _, id := range slices.SortedFunc(maps.Keys(over), func(a, b string) int { return strings.Compare(over[a].Origin, over[b].Origin) }) {
-		if h := l.state(); h.Map.Origin == "" || len(live) == 0 && h.over(l.host) && over[id].Origin < h.Map.Origin {
-			if err := l.learn(ctx, over[id], true); err != nil {
-				c.refused = "host " + hosts[id] + " answers wrongly: " + err.Error()
-			}
-		}
-		if l.state().Map.Origin == over[id].Origin {
-			c.members[id] = false
-		}
-	}
-	return c, nil
-}
-
-// answers reports whether a host knows the pool, or has the network.
-func (c counsel) answers(id string) bool {
-	_, ok := c.members[id]
-	return ok || c.lost[id]
-}
-
-// unused reports whether no other host has the network: all that could were asked.
-func (c counsel) unused(m blocks.Map, self string) bool {
-	for id := range m.Names {
-		if _, asked := c.members[id]; !asked && id != self {
-			return false
-		}
-	}
-	return !slices.Contains(slices.Collect(maps.Values(c.members)), true)
-}
-
-// Compare makes sure that this host has compared its blocks with the other hosts that are there. While none
-// answers, it asks again each time.
-func (l *Ledger) Compare(ctx context.Context) error {
-	if hosts, _, err := l.in.Peers.Hosts(); err != nil || l.knowsAll(hosts) {
-		return err
-	}
-	start := time.Now()
-	if err := hold(ctx, l.comparing); err != nil {
-		return fmt.Errorf("this host still compares its blocks with others: %w", err)
-	}
-	defer func() { <-l.comparing }()
-	if l.compared.at.After(start) {
-		return l.compared.err
-	}
-	_, err := l.know(ctx, nil)
-	if ctx.Err() == nil {
-		l.compared = outcome{at: time.Now(), err: err}
-	}
-	return err
-}
-
-// know makes sure that this host knows who has which block of a pool, or creates the space. A new network
-// has options.
-func (l *Ledger) know(ctx context.Context, o *options.Pool) (c counsel, err error) {
-	if o != nil {
-		l.create(true)
-		defer l.create(false)
-	}
-	for start := time.Now(); ; {
-		if c, err = l.consult(ctx); err != nil {
-			return c, err
-		}
-		if o != nil && c.refused != "" {
-			return c, errors.New(c.refused)
-		}
-		// A host without PEERS misses nobody, but others may remember it, and call it.
-		young := (len(c.missing) > 0 || len(c.hosts) == 0) && time.Since(l.in.started) < l.in.Hello
-		err = l.conclude(ctx, c, o, young)
-		soon := young || c.waits != "" || c.silent != "" || errors.Is(err, errYielded)
-		if err == nil || !soon || time.Since(start) > l.in.Hello || c.refused != "" {
-			return c, err
-		}
-		if !pause(ctx) {
-			return c, err
-		}
-	}
-}
-
 // pause waits before something is tried again, unless ctx ends first.
 func pause(ctx context.Context) bool {
 	select {
@@ -349,81 +208,4 @@ func pause(ctx context.Context) bool {
 	case <-ctx.Done():
 		return false
 	}
-}
-
-// create notes that this host is about to create the space, or no longer.
-func (l *Ledger) create(yes bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.creating = yes
-}
-
-// errYielded means that two hosts were about to create the same space.
-var errYielded = errors.New("another host creates it just now; try again")
-
-// conclude draws the conclusion from what other hosts know of a pool. It returns an error if this host may
-// not assign addresses yet. young means that missing hosts may still come.
-func (l *Ledger) conclude(ctx context.Context, c counsel, o *options.Pool, young bool) error {
-	h := l.state()
-	switch {
-	case h.Map.Origin != "" && (len(c.members) > 0 || !young && (l.isVouched() || !h.Shared)):
-		return l.vouch(ctx, c)
-	case h.Map.Origin != "":
-		return c.oldRecord(h.Map, l.host)
-	case c.refused != "":
-		return errors.New(c.refused)
-	case o == nil:
-		return errors.New("this host has lost its record of the space, and no other host answers that knows it; start one, or remove the network and create it again")
-	case c.waits != "":
-		return fmt.Errorf("host %s creates it just now; try again", c.waits)
-	case c.silent != "":
-		return fmt.Errorf("host %s does not answer, so it is unknown if it has this space; try again", c.silent)
-	case len(c.missing) > 0 && (young || !o.First):
-		for _, name := range c.missing {
-			if why := l.in.Peers.Stranger(name); why != "" {
-				return fmt.Errorf("host %s cannot be asked if it has this space: %s", name, why)
-			}
-		}
-		return fmt.Errorf("host %s does not answer, so it is unknown if it has this space; start it, or run weft cluster forget if it is gone for good, or set --ipam-opt %s=true if no other host has it", strings.Join(c.missing, " or "), options.First)
-	case young:
-		return errors.New("the plugin has just started, and no other host has called yet; try again")
-	}
-	err := l.change(ctx, func(h *holding) error {
-		if l.yielded {
-			l.yielded = false
-			return errYielded
-		}
-		if h.Map.Origin == "" {
-			h.Map = blocks.New(rand.Text(), l.key.Prefix, o.Raw, l.host, l.in.Name)
-			l.news = true
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return l.vouch(ctx, c)
-}
-
-// oldRecord says what to do if no other host can confirm this host's record. A host that is there is not to be taken
-// over, whatever it answers.
-func (c counsel) oldRecord(m blocks.Map, self string) error {
-	const old = "this host's record of its addresses may be an old one, and "
-	if c.silent != "" {
-		return fmt.Errorf(old+"host %s, which may know that, has not answered in time; try again", c.silent)
-	}
-	var gone []string
-	for id := range m.Names {
-		if id != self && c.hosts[id] == "" {
-			gone = append(gone, m.Name(id))
-		}
-	}
-	slices.Sort(gone)
-	start := "host " + strings.Join(gone, " or ")
-	if len(gone) == 0 && c.refused != "" {
-		return errors.New(c.refused)
-	} else if len(gone) == 0 {
-		start, gone = "a host that had this network", []string{m.Name(self)}
-	}
-	return fmt.Errorf(old+"no other host answers that knows which ones it gave away since; start %s, or, if it will never return, run `weft address takeover %s`", start, strings.Join(gone, " "))
 }

@@ -1,0 +1,74 @@
+package ipam
+
+import (
+	"context"
+	"net/netip"
+
+	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/space"
+)
+
+// releaseAddress implements ReleaseAddress. For unknown addresses and pools it succeeds.
+func (i *IPAM) releaseAddress(ctx context.Context, id space.ID, a netip.Addr) error {
+	ctx, cancel := within(ctx, id.Pool)
+	defer cancel()
+	if err := i.reachOrOwe(ctx, id.Pool, a); err != nil {
+		return err
+	}
+	p := i.pool(id.Pool)
+	if p == nil || !p.Prefix.Contains(a) {
+		return nil
+	}
+	b, err := p.seize(ctx, a, func() bool { return p.Taken(a) && !p.foreign(a) && !p.Router(a) })
+	if b == nil {
+		return err
+	}
+	return i.free(ctx, p, a, b)
+}
+
+// takeBack releases an address that a request does not return after all. The request's time may be
+// over.
+func (i *IPAM) takeBack(ctx context.Context, id space.ID, a netip.Addr) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	return i.releaseAddress(ctx, id, a)
+}
+
+// free deletes the record of a busy address and then its mark. If that fails, clean retries: the
+// engine ignores the error and never asks again.
+func (i *IPAM) free(ctx context.Context, p *pool, a netip.Addr, b *busy) error {
+	key := p.counted(a)
+	err := i.authority(p.Pool).giveBack(ctx, p, a, i.history.End(p.past(a), i.now()))
+	if err == nil {
+		i.history.Ended(p.past(a))
+	}
+	now := i.now()
+	p.mu.Lock()
+	close(b.done)
+	if err != nil {
+		defer p.mu.Unlock()
+		b.queued = true
+		i.later(cleanup{pool: p, addr: a, busy: b})
+		return err
+	}
+	var lost []book.Binding
+	if !p.IsGateway(a) {
+		lost = p.Return(a, key, now)
+	}
+	p.unmark(a)
+	name := p.At(a).Name
+	p.idle(a, b)
+	p.mu.Unlock()
+	i.forgetNames(ctx, p, lost)
+	if name != "" { // records the order of releases
+		i.saveName(ctx, p, name)
+	}
+	return nil
+}
+
+// unmark frees an address; p.mu is held.
+func (p *pool) unmark(a netip.Addr) {
+	p.Free(a)
+	p.DropGateway(a)
+	p.claims.Released(a)
+}

@@ -1,0 +1,162 @@
+package divided
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/ipam/blocks"
+	"github.com/weftnet/weft/ipam/space"
+)
+
+// takes reports whether this host takes over blocks, after setting it unless set is nil.
+func (l *Ledger) takes(set *bool) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if set != nil {
+		l.taking = *set
+	}
+	return l.taking
+}
+
+// Takeover says whose blocks this host takes over.
+type Takeover struct {
+	Hosts []string // names or IDs
+	Of    func(space.Pool) bool
+	Force bool // false: only say what is at stake
+}
+
+// TakeOver takes over the blocks of hosts that will never return, and says which ones.
+func (s *Host) TakeOver(ctx context.Context, o Takeover) (string, error) {
+	s.mu.Lock()
+	all := maps.Clone(s.ledgers)
+	s.mu.Unlock()
+	_, missing, err := s.Peers.Hosts()
+	if err != nil {
+		return "", err
+	}
+	known, others := map[string]bool{}, map[string]bool{}
+	maps.DeleteFunc(all, func(k space.Pool, l *Ledger) bool {
+		m, concerned := l.state().Map, false
+		for _, name := range o.Hosts {
+			if o.Of(k) && len(l.named(m, name, l.isVouched())) > 0 {
+				known[name], concerned = true, true
+			}
+		}
+		for id := range m.Names {
+			others[m.Name(id)] = id != l.host
+		}
+		return !concerned
+	})
+	maps.DeleteFunc(others, func(_ string, other bool) bool { return !other })
+	for _, name := range o.Hosts {
+		if !known[name] && (len(all) == 0 || !slices.Contains(missing, name)) {
+			list := cmp.Or(strings.Join(slices.Sorted(maps.Keys(others)), ", "), "none")
+			return "", fmt.Errorf("host %s has no addresses to take over; other hosts with addresses: %s", name, list)
+		}
+	}
+	var done, stake []string
+	for _, k := range slices.SortedFunc(maps.Keys(all), func(a, b space.Pool) int { return strings.Compare(a.String(), b.String()) }) {
+		what, err := all[k].takeOver(ctx, o)
+		if errors.Is(err, errUnforced) {
+			stake = append(stake, what)
+			continue
+		}
+		if err != nil && len(done) > 0 {
+			err = fmt.Errorf("%w. Taken over before: %s", err, strings.Join(done, ", "))
+		}
+		if err != nil {
+			return "", err
+		}
+		done = append(done, what)
+	}
+	if len(stake) > 0 {
+		return "", fmt.Errorf("host %s has %s. If it still runs, or returns, two containers can get one address. If it will never return, repeat with --force, on one host only", strings.Join(o.Hosts, " and "), strings.Join(stake, ", "))
+	}
+	return fmt.Sprintf("this host has taken over from host %s: %s", strings.Join(o.Hosts, " and "), strings.Join(done, ", ")), nil
+}
+
+// named returns the IDs of the owners of blocks that have a name, or this ID. This host is one of them only while
+// its record may be an old one: then the user may confirm it.
+func (l *Ledger) named(m blocks.Map, name string, vouched bool) (ids []string) {
+	for id := range m.Names {
+		if (id == name || m.Name(id) == name) && (id != l.host || !vouched) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// errUnforced: everything is ready for a takeover, but the user has not seen what is at stake.
+var errUnforced = errors.New("add --force")
+
+// takeOver takes over the blocks of one pool, and returns what it took. All other hosts have to answer: they
+// may have addresses of those that are gone, or take them over as well. Of two hosts that ask each other, at
+// least one hears that the other one takes over too.
+func (l *Ledger) takeOver(ctx context.Context, o Takeover) (what string, err error) {
+	yes, no := true, false
+	l.takes(&yes)
+	defer l.takes(&no)
+	c, err := l.consult(ctx)
+	if err != nil {
+		return "", err
+	}
+	vouched := l.isVouched()
+	if !o.Force {
+		_, what, err = l.stake(l.state().Map, c, o, vouched)
+		return what, cmp.Or(err, errUnforced)
+	}
+	err = l.change(ctx, func(h *holding) (err error) {
+		var gone map[string]bool
+		// News of a host that is gone may have come until now.
+		if gone, what, err = l.stake(h.Map, c, o, vouched); err == nil {
+			h.Map = h.Map.TakeOver(gone, l.host, l.in.Name)
+			l.news = true
+		}
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	return what, l.vouch(ctx, c)
+}
+
+// stake returns the IDs of the hosts from which this one can take over, and says how many addresses they have.
+func (l *Ledger) stake(m blocks.Map, c counsel, o Takeover, vouched bool) (gone map[string]bool, what string, err error) {
+	gone, named, count := map[string]bool{}, map[string]bool{}, uint64(0)
+	for _, name := range o.Hosts {
+		ids := l.named(m, name, vouched)
+		away := slices.DeleteFunc(slices.Clone(ids), c.answers) // a host that was installed anew has the name too
+		if len(ids) > 0 && len(away) == 0 {
+			return nil, "", fmt.Errorf("host %s answers; remove its network with subnet %s there, and it gives back its addresses", name, l.key.Prefix)
+		}
+		named[name] = true
+		if len(ids) == 0 {
+			gone[name] = true // this host has not heard yet of its addresses
+		}
+		for _, id := range away {
+			gone[id], named[m.Name(id)] = true, true
+			count += blocks.Size(m.Of(id))
+		}
+	}
+	if c.refused != "" {
+		return nil, "", errors.New(c.refused)
+	}
+	if c.silent != "" {
+		return nil, "", fmt.Errorf("host %s does not answer, and may still run; try again in 10 s", c.silent)
+	}
+	rest := slices.Clone(c.missing)
+	for id := range m.Names {
+		if id != l.host && c.hosts[id] == "" {
+			rest = append(rest, m.Name(id))
+		}
+	}
+	if rest = slices.DeleteFunc(rest, func(name string) bool { return named[name] }); len(rest) > 0 {
+		return nil, "", fmt.Errorf("host %s does not answer either, and may have some of these addresses; start it, or, if it will never return, name it too", rest[0])
+	}
+	return gone, fmt.Sprintf("%d addresses of pool %s, space %s", count, l.key.Prefix, l.key.SpaceName()), nil
+}

@@ -1,0 +1,131 @@
+package ipam
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/space"
+)
+
+// releasePool implements ReleasePool. It succeeds for unknown pools, and for an ID whose range no
+// network has: the pool belongs to other networks.
+func (i *IPAM) releasePool(ctx context.Context, id space.ID) error {
+	ctx, cancel := within(ctx, id.Pool)
+	defer cancel()
+	if err := i.reachOrOwe(ctx, id.Pool, netip.Addr{}); err != nil {
+		return err
+	}
+	p := i.pool(id.Pool)
+	if p == nil {
+		return nil
+	}
+	p.mu.Lock()
+	mine := !p.closed && p.Release(id.Sub)
+	p.mu.Unlock()
+	if !mine {
+		return nil
+	}
+	return i.settleOne(ctx, cleanup{pool: p}) // the engine ignores the error and never asks again
+}
+
+// leave removes the released parts of a pool, and drops the pool with the last part. The options go
+// with the last network that gave them. Bindings in a released range end, because another network
+// could otherwise use them. Addresses that a network leaves behind in a shared pool are stranded:
+// it is unknown whose they were. The caller holds changes. It may be repeated.
+func (i *IPAM) leave(ctx context.Context, p *pool) error {
+	p.mu.Lock()
+	next, went, last := p.Leave()
+	all := p.releasing || p.closed || last
+	p.mu.Unlock()
+	if all {
+		return i.drop(ctx, p)
+	}
+	if len(went) == 0 {
+		return nil
+	}
+	if err := i.put(ctx, p, &next, netip.Prefix{}); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	p.Options = next.Options
+	lost := p.Rule(p.Rules())
+	for _, b := range p.Bindings() {
+		a := b.Address
+		if slices.ContainsFunc(went, func(sub netip.Prefix) bool { return sub.Contains(a) }) && !p.Taken(a) && !book.IsNumber(b.Name) {
+			lost = append(lost, p.GiveUp(a)...)
+		}
+	}
+	p.mu.Unlock()
+	i.forgetNames(ctx, p, lost)
+	return nil
+}
+
+// drop deletes a pool with all its addresses: the engine does not release those that are left. The
+// caller holds changes. It may be repeated. In a shared space, p may be a pool that this host does
+// not have; its claims there are deleted.
+func (i *IPAM) drop(ctx context.Context, p *pool) error {
+	if have := i.pool(p.Pool); have != p && (have != nil || !p.Shared()) {
+		return nil
+	}
+	p.mu.Lock()
+	p.closed = true
+	var wait []*busy
+	for _, b := range p.busy {
+		if !b.queued {
+			wait = append(wait, b)
+		}
+	}
+	p.mu.Unlock()
+	for _, b := range wait {
+		select {
+		case <-b.done:
+		case <-ctx.Done():
+			return fmt.Errorf("release pool %s: an address is still being written: %w", p.Prefix, ctx.Err())
+		}
+	}
+	end := i.now()
+	if err := i.authority(p.Pool).giveBack(ctx, p, netip.Addr{}, store.Batch{}); err != nil {
+		return err
+	}
+	i.history.EndPool(p.Space, p.Prefix, end)
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	delete(i.pools, p.Pool)
+	return nil
+}
+
+// ForgetPool drops this host's pools with a subnet, and all their addresses: their network was
+// forgotten, and the engine will not release them. Other networks may have the same subnet, as
+// several on LANs may. others has the links of those networks, "" for none. If a pool may belong to
+// one of them, it stays, and stays is true: of two networks on one link, it is unknown which one
+// has which pool. If dropping a pool fails, clean retries, because a second order would find no
+// network.
+func (i *IPAM) ForgetPool(ctx context.Context, prefix netip.Prefix, others []string) (stays bool, err error) {
+	if err := i.ready(); err != nil {
+		return false, err
+	}
+	used, _ := i.used(prefix)
+	var list []*pool
+	for _, p := range i.named(prefix) {
+		p.mu.Lock()
+		p.Doubtful() // unless it is used from now on, the next network with the subnet gets it
+		keep := len(others) > 0 && (p.DHCP() == "" || slices.Contains(others, p.DHCP()) || p.serves(used))
+		shared := p.Shared() || p.Divided()
+		if !shared { // other hosts could otherwise get addresses that a network of another driver uses
+			p.releasing, stays = p.releasing || !keep, stays || keep
+		}
+		if !keep && !shared {
+			list = append(list, p)
+		}
+		p.mu.Unlock()
+	}
+	for _, p := range list {
+		err = errors.Join(err, i.settleOne(ctx, cleanup{pool: p}))
+	}
+	return stays, err
+}

@@ -1,0 +1,44 @@
+package ipam
+
+import (
+	"context"
+	"net/netip"
+
+	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/ipam/disk"
+	"github.com/weftnet/weft/ipam/networks"
+)
+
+// put writes a draft of the pool's terms and adopts its networks: the one with the range fresh as
+// drafted, the others in their current state. The same write deletes gateways that no network has
+// any more. The caller holds changes.
+func (i *IPAM) put(ctx context.Context, p *pool, draft *networks.Terms, fresh netip.Prefix) error {
+	var beside, past store.Batch
+	var spare []netip.Addr
+	if p.Local() {
+		p.mu.Lock()
+		spare = p.Spare(*draft)
+		p.mu.Unlock()
+	}
+	for _, a := range spare {
+		b := i.history.End(p.past(a), i.now())
+		past.Delete, past.Set = append(past.Delete, b.Delete...), append(past.Set, b.Set...)
+		beside.Delete = append(beside.Delete, disk.AddressKey(p.Pool, a))
+	}
+	beside.Delete, beside.Set = append(beside.Delete, past.Delete...), past.Set
+	err := i.authority(p.Pool).keep(ctx, draft, beside)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.unsure = err != nil; p.unsure {
+		return err
+	}
+	p.Adopt(*draft, fresh)
+	for _, a := range spare {
+		i.history.Ended(p.past(a))
+		if b := p.busy[a]; b == nil || b.queued { // otherwise, it is being freed
+			p.unmark(a)
+			delete(p.busy, a)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,63 @@
+package ipam
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/ipam/space"
+)
+
+// held returns an error that names another user of an address, on a LAN or another host, or nil.
+func (i *IPAM) held(ctx context.Context, id space.ID, a netip.Addr) error {
+	if i.vet != nil {
+		if err := i.vet(ctx, id.Prefix, a); err != nil {
+			return err
+		}
+	}
+	link := id.DHCP()
+	if _, ours := i.holder(id.Prefix); ours || link == "" || i.probe == nil {
+		return nil
+	}
+	station, taken, err := i.probe(ctx, link, a)
+	switch {
+	case ctx.Err() != nil:
+		return fmt.Errorf("probe %s on the LAN: %w", a, ctx.Err())
+	case err != nil:
+		i.log.WithField("pool", id.Prefix.String()).WithError(err).Debug("probing the LAN failed")
+	case taken && i.owns(ctx, link, a):
+		return fmt.Errorf("address %s is this host's own, on %s; choose another", a, link)
+	case taken:
+		return fmt.Errorf("address %s is in use on the LAN: %s answers for it on %s; choose another", a, station, link)
+	}
+	return nil
+}
+
+// owns reports whether the host has an address on a link.
+func (i *IPAM) owns(ctx context.Context, link string, a netip.Addr) bool {
+	host, _ := i.addressed(ctx, link) // an error only costs the better message
+	return slices.ContainsFunc(host, func(p netip.Prefix) bool { return p.Addr() == a })
+}
+
+// mostSquatters limits the number of addresses that one request finds in use by stations on the LAN
+// or by other hosts. Each of these answers at once, so this takes no time. A free address takes
+// some 300 ms to confirm.
+const mostSquatters = 128
+
+// squat notes that somebody else uses an address, for when it is freed: a lease is then declined, and
+// another address goes into quarantine. why names the user.
+func (i *IPAM) squat(id space.ID, a netip.Addr, why error) {
+	p := i.pool(id.Pool)
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i.history.Void(p.past(a))
+	if l := p.leases.At(a); l != nil {
+		p.leases.Decline(l, why)
+	} else {
+		p.Shun(a, i.now())
+	}
+}

@@ -1,0 +1,66 @@
+package ipam
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/ipam/options"
+)
+
+// choosePool returns a subnet that overlaps no known pool and none of the host's networks. That
+// includes pools of the global space, because a manager's tasks use their subnets. A route to a whole
+// range of pools is a way out, for example through a VPN: the subnet may be in it if no other is free.
+// Then routed is true.
+func (i *IPAM) choosePool(ctx context.Context, r options.Request) (subnet netip.Prefix, routed bool, err error) {
+	host, err := i.host(ctx)
+	if err != nil {
+		return subnet, false, fmt.Errorf("read the host's routes: %w", err)
+	}
+	ranges, err := i.ranges(ctx, r.V6)
+	if err != nil {
+		return subnet, false, err
+	}
+	var avoid, ways []netip.Prefix
+	for _, p := range host {
+		wide := func(r options.Range) bool { return p.Bits() <= r.Prefix.Bits() && p.Overlaps(r.Prefix) }
+		switch {
+		case p.Bits() == 0: // the default route overlaps everything
+		case p == p.Masked() && slices.ContainsFunc(ranges, wide): // the host's addresses are not masked
+			ways = append(ways, p)
+		default:
+			avoid = append(avoid, p.Masked())
+		}
+	}
+	for _, p := range i.where(every) {
+		avoid = append(avoid, p.Prefix)
+	}
+	subnet, err = options.Choose(ranges, r.Bits, slices.Concat(avoid, ways))
+	if err == nil || len(ways) == 0 {
+		return subnet, false, err
+	}
+	if subnet, err = options.Choose(ranges, r.Bits, avoid); err == nil {
+		way := ways[slices.IndexFunc(ways, subnet.Overlaps)] // otherwise, it had been free before
+		i.log.Warnf("subnet %s: chosen although the host has a route to %s, because no other is free; if stations there have these addresses, set --subnet", subnet, way)
+	}
+	return subnet, true, err
+}
+
+// ranges returns the ranges for automatic pools of one IP family. The default for IPv6 is this
+// host's ULA prefix, which is created once.
+func (i *IPAM) ranges(ctx context.Context, v6 bool) (list []options.Range, err error) {
+	for _, r := range i.given {
+		if r.Prefix.Addr().Is6() == v6 {
+			list = append(list, r)
+		}
+	}
+	switch {
+	case len(list) > 0:
+		return list, nil
+	case !v6:
+		return options.DefaultPools4, nil
+	}
+	ula, err := i.store.ULA(ctx, i.ula)
+	return []options.Range{{Prefix: ula, Size: options.ULASize}}, err
+}
