@@ -68,22 +68,25 @@ func (r addressRequest) search() book.Search {
 	return s
 }
 
-func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Prefix, error) {
+// requestAddress assigns an address and probes it. If somebody else uses an address that was chosen automatically, it
+// tries the next one. It returns the address and its pool.
+func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Prefix, *pool, error) {
 	if first, last := r.id.Usable(); r.want.IsValid() && (!r.id.Prefix.Contains(r.want) || r.want.Less(first) || last.Less(r.want)) {
-		return netip.Prefix{}, fmt.Errorf("address %s: not usable in pool %s; choose one from %s to %s", r.want, r.id.Prefix, first, last)
+		return netip.Prefix{}, nil, fmt.Errorf("address %s: not usable in pool %s; choose one from %s to %s", r.want, r.id.Prefix, first, last)
 	}
 	ctx, cancel := within(ctx, r.id.Pool)
 	defer cancel()
-	kept := i.keeps(r.id, r.want)
+	p := i.pool(r.id.Pool)
+	kept := p.isBound(r.want)
 	var err error
 	for range mostSquatters {
 		var a netip.Prefix
 		var reserved bool
-		if a, reserved, err = i.grant(ctx, r); err != nil || r.kind == book.Gateway || r.id.Global() {
-			return a, err
+		if a, p, reserved, err = i.grant(ctx, p, r); err != nil || r.kind == book.Gateway || r.id.Global() {
+			return a, p, err
 		}
 		if err = i.held(ctx, r.id, a.Addr()); err == nil {
-			return a, nil
+			return a, p, nil
 		}
 		// Somebody else uses the address: release it and try the next one. A name keeps its
 		// binding for the next time, unless it has it only from this request.
@@ -91,34 +94,36 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 			i.squat(r.id, a.Addr(), err)
 		}
 		if rerr := i.takeBack(ctx, r.id, a.Addr()); rerr != nil {
-			return netip.Prefix{}, fmt.Errorf("%w (releasing it failed too: %w)", err, rerr)
+			return netip.Prefix{}, nil, fmt.Errorf("%w (releasing it failed too: %w)", err, rerr)
 		}
 		if r.want.IsValid() && !kept {
 			i.unkeep(ctx, r.id, r.want)
 		}
 		if r.want.IsValid() || reserved || ctx.Err() != nil {
-			return netip.Prefix{}, err
+			return netip.Prefix{}, nil, err
 		}
 		r.avoid = a.Addr()
 		if r.id.DHCP() == "" { // with DHCP, the server has been told
 			r.name = ""
 		}
 	}
-	return netip.Prefix{}, fmt.Errorf("no free address: %d in a row are used by others, the last one: %w", mostSquatters, err)
+	return netip.Prefix{}, nil, fmt.Errorf("no free address: %d in a row are used by others, the last one: %w", mostSquatters, err)
 }
 
-// grant assigns an address of the pool, and reports whether it is reserved for the name.
-func (i *IPAM) grant(ctx context.Context, r addressRequest) (_ netip.Prefix, reserved bool, err error) {
+// grant assigns an address, returns its pool, and reports whether the address is reserved for the name. p is the pool
+// that the caller found, or nil. grant looks the pool up again only if p cannot serve the request.
+func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Prefix, _ *pool, reserved bool, err error) {
 	if err := i.reach(ctx, r.id.Pool); err != nil {
-		return netip.Prefix{}, false, fmt.Errorf("address in pool %s of space %s: %w", r.id.Prefix, r.id.SpaceName(), err)
+		return netip.Prefix{}, nil, false, fmt.Errorf("address in pool %s of space %s: %w", r.id.Prefix, r.id.SpaceName(), err)
 	}
 	if r.kind != book.Gateway && !r.id.Global() {
 		r.far = i.far(r.id.Prefix)
 	}
 	for range 3 {
-		p, err := i.find(ctx, r.id)
-		if err != nil {
-			return netip.Prefix{}, false, err
+		if !p.open() || p.lacks(r.id) {
+			if p, err = i.find(ctx, r.id); err != nil {
+				return netip.Prefix{}, nil, false, err
+			}
 		}
 		r := r
 		i.noteNames(p, r)
@@ -127,13 +132,13 @@ func (i *IPAM) grant(ctx context.Context, r addressRequest) (_ netip.Prefix, res
 		}
 		a, reserved, err := i.authority(p.Pool).take(ctx, p, r)
 		if err == nil {
-			return p.With(a), reserved, nil
+			return p.With(a), p, reserved, nil
 		}
 		if !errors.Is(err, errPoolGone) && !errors.Is(err, claims.ErrOtherGateway) && !errors.Is(err, errQuicker) {
-			return netip.Prefix{}, false, err
+			return netip.Prefix{}, nil, false, err
 		}
 	}
-	return netip.Prefix{}, false, fmt.Errorf("address in pool %s: %w", r.id.Prefix, errPoolGone)
+	return netip.Prefix{}, nil, false, fmt.Errorf("address in pool %s: %w", r.id.Prefix, errPoolGone)
 }
 
 // pick assigns an address that is chosen here or was requested.

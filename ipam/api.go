@@ -68,7 +68,7 @@ func (i *IPAM) RequestPool(ctx context.Context, req ipam.RequestPoolRequest) (ip
 	if p := i.pool(id.Pool); r.Prefix.IsValid() || r.V6 || r.Global() || p == nil || !p.routed {
 		return resp, nil
 	}
-	gateway, err := i.requestAddress(ctx, addressRequest{id: id, kind: book.Gateway})
+	gateway, _, err := i.requestAddress(ctx, addressRequest{id: id, kind: book.Gateway})
 	if err != nil {
 		_ = i.releasePool(ctx, id) // clean retries a failure
 		return ipam.RequestPoolResponse{}, err
@@ -144,7 +144,7 @@ func (i *IPAM) RequestAddress(ctx context.Context, req ipam.RequestAddressReques
 		return ipam.RequestAddressResponse{}, err
 	}
 	asked := i.now()
-	a, err := i.requestAddress(ctx, r)
+	a, p, err := i.requestAddress(ctx, r)
 	if err == nil && ctx.Err() != nil && r.kind != book.Gateway && !r.id.Global() {
 		// The engine has already given up on this call, and will not release the address. A
 		// swarm, or a request for a gateway, asks again for the same address.
@@ -154,7 +154,7 @@ func (i *IPAM) RequestAddress(ctx context.Context, req ipam.RequestAddressReques
 		i.abandon(ctx, r, asked)
 		return ipam.RequestAddressResponse{}, err
 	}
-	i.await(r, a.Addr())
+	i.await(p, r, a.Addr())
 	return ipam.RequestAddressResponse{Address: a.String(), Data: map[string]string{}}, nil
 }
 

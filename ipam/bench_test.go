@@ -61,7 +61,7 @@ func BenchmarkRequestAddress(b *testing.B) {
 			b.Fatal(err)
 		}
 		t1 := time.Now()
-		if _, err := h.requestAddress(b.Context(), r); err != nil {
+		if _, _, err := h.requestAddress(b.Context(), r); err != nil {
 			b.Fatal(err)
 		}
 		theirs += t1.Sub(t0)
@@ -93,7 +93,7 @@ func benchBound(b *testing.B, h *house, space string) {
 	for i := range names { // each has an address to return to
 		r := requests[0]
 		r.name = name(i)
-		a, err := h.requestAddress(b.Context(), r)
+		a, _, err := h.requestAddress(b.Context(), r)
 		if err == nil {
 			err = h.releaseAddress(b.Context(), r.id, a.Addr())
 		}
@@ -111,7 +111,7 @@ func benchBound(b *testing.B, h *house, space string) {
 				r.name = name(i)
 			}
 			t0 := time.Now()
-			a, err := h.requestAddress(b.Context(), r)
+			a, _, err := h.requestAddress(b.Context(), r)
 			t1 := time.Now()
 			if err == nil {
 				err = h.releaseAddress(b.Context(), r.id, a.Addr())
@@ -149,7 +149,7 @@ func BenchmarkSharedRequestAddress(b *testing.B) {
 			b.Fatal(err)
 		}
 		t1 := time.Now()
-		if _, err := h.requestAddress(b.Context(), r); err != nil {
+		if _, _, err := h.requestAddress(b.Context(), r); err != nil {
 			b.Fatal(err)
 		}
 		theirs += t1.Sub(t0)
@@ -168,7 +168,7 @@ func BenchmarkRequestAddressParallel64(b *testing.B) {
 	const alone = 300
 	t0 := time.Now()
 	for range alone {
-		if _, err := h.requestAddress(b.Context(), r); err != nil {
+		if _, _, err := h.requestAddress(b.Context(), r); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -178,7 +178,7 @@ func BenchmarkRequestAddressParallel64(b *testing.B) {
 	b.ResetTimer()
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
-			if _, err := h.requestAddress(b.Context(), r); err != nil {
+			if _, _, err := h.requestAddress(b.Context(), r); err != nil {
 				b.Error(err)
 				return
 			}
@@ -205,7 +205,7 @@ func BenchmarkMillionTaken(b *testing.B) {
 			k := (i + n) % 2 // alternate which goes first
 			r := []addressRequest{full, empty}[k]
 			t0 := time.Now()
-			a, err := h.requestAddress(b.Context(), r)
+			a, _, err := h.requestAddress(b.Context(), r)
 			times[k] += time.Since(t0)
 			if err != nil {
 				b.Fatal(err)
@@ -224,7 +224,7 @@ func BenchmarkMillionTaken(b *testing.B) {
 func BenchmarkLoad(b *testing.B) {
 	h := newHouse(b)
 	r := benchPool(b, h, "weft-local,10.0.0.0/8")
-	if _, err := h.requestAddress(b.Context(), r); err != nil {
+	if _, _, err := h.requestAddress(b.Context(), r); err != nil {
 		b.Fatal(err)
 	}
 	list, err := h.bolt.List(b.Context(), "ipam/addr/")

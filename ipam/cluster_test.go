@@ -834,7 +834,7 @@ func TestLateWrites(t *testing.T) {
 	address := func(t *testing.T, a string) {
 		t.Helper()
 		ctx := short(t)
-		_, err := alpha.requestAddress(ctx, addressRequest{id: blue, want: netip.MustParseAddr(a), kind: book.Explicit})
+		_, _, err := alpha.requestAddress(ctx, addressRequest{id: blue, want: netip.MustParseAddr(a), kind: book.Explicit})
 		if !errors.Is(err, store.ErrUncertain) {
 			t.Fatal(err)
 		}
@@ -1007,7 +1007,7 @@ func TestSharedModel(t *testing.T) {
 				})
 			}
 			_, second := owner[kept]
-			a, err := all[n].requestAddress(t.Context(), addressRequest{id: id, want: want, kind: k, name: name})
+			a, _, err := all[n].requestAddress(t.Context(), addressRequest{id: id, want: want, kind: k, name: name})
 			if err != nil && crash != "" { // it may have landed, and be undone later
 				doubtful[name] = true
 				delete(bound, name)

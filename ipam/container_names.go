@@ -108,9 +108,8 @@ func (i *IPAM) call(ctx context.Context, p *pool, r *addressRequest) (reserved b
 	return false, nil
 }
 
-// keeps reports whether an address is kept for a name.
-func (i *IPAM) keeps(id space.ID, a netip.Addr) bool {
-	p := i.pool(id.Pool)
+// isBound reports whether an address is kept for a name. p may be nil.
+func (p *pool) isBound(a netip.Addr) bool {
 	if p == nil {
 		return false
 	}

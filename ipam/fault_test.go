@@ -434,12 +434,12 @@ func TestDiskHangs(t *testing.T) {
 	start := time.Now()
 	for range 10 {
 		wg.Go(func() {
-			if a, err := h.requestAddress(short, addressRequest{id: pid, kind: book.Auto}); !errors.Is(err, context.DeadlineExceeded) {
+			if a, _, err := h.requestAddress(short, addressRequest{id: pid, kind: book.Auto}); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("address %v, error %v", a, err)
 			}
 		})
 		wg.Go(func() {
-			_, err := h.requestAddress(short, addressRequest{id: pid, want: netip.MustParseAddr("10.1.0.99"), kind: book.Explicit})
+			_, _, err := h.requestAddress(short, addressRequest{id: pid, want: netip.MustParseAddr("10.1.0.99"), kind: book.Explicit})
 			if !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("explicit address: error %v", err)
 			}

@@ -541,7 +541,7 @@ func TestModel(t *testing.T) {
 			return a
 		}
 		address := func(r *rapid.T, req addressRequest) {
-			got, err := h.requestAddress(t.Context(), req)
+			got, _, err := h.requestAddress(t.Context(), req)
 			want, ok := m.requestAddress(req)
 			if ok != (err == nil) || ok && got != req.id.With(want) {
 				r.Fatalf("%s %s in %s: %s, %v; want %s %v", req.kind, req.want, req.id, got, err, want, ok)

@@ -24,9 +24,8 @@ const (
 )
 
 // await notes that an address was assigned and its endpoint is awaited.
-func (i *IPAM) await(r addressRequest, a netip.Addr) {
-	p := i.pool(r.id.Pool)
-	if p == nil || p.Global() || r.kind == book.Gateway {
+func (i *IPAM) await(p *pool, r addressRequest, a netip.Addr) {
+	if p.Global() || r.kind == book.Gateway {
 		return
 	}
 	p.mu.Lock()
