@@ -10,25 +10,25 @@ import (
 
 // releaseAddress implements ReleaseAddress. For unknown addresses and pools it succeeds.
 func (i *IPAM) releaseAddress(ctx context.Context, id space.ID, a netip.Addr) error {
-	ctx, cancel := within(ctx, id.Pool)
+	ctx, cancel := withClusterTimeout(ctx, id.Pool)
 	defer cancel()
-	if err := i.reachOrOwe(ctx, id.Pool, a); err != nil {
+	if err := i.ensureLoadedOrDefer(ctx, id.Pool, a); err != nil {
 		return err
 	}
 	p := i.pool(id.Pool)
 	if p == nil || !p.Prefix.Contains(a) {
 		return nil
 	}
-	b, err := p.seize(ctx, a, func() bool { return p.Taken(a) && !p.foreign(a) && !p.Router(a) })
+	b, err := p.lockAddress(ctx, a, func() bool { return p.Taken(a) && !p.heldRemotely(a) && !p.Router(a) })
 	if b == nil {
 		return err
 	}
 	return i.free(ctx, p, a, b)
 }
 
-// takeBack releases an address that a request does not return after all. The request's time may be
+// undoAssign releases an address that a request does not return after all. The request's time may be
 // over.
-func (i *IPAM) takeBack(ctx context.Context, id space.ID, a netip.Addr) error {
+func (i *IPAM) undoAssign(ctx context.Context, id space.ID, a netip.Addr) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	return i.releaseAddress(ctx, id, a)
@@ -37,10 +37,10 @@ func (i *IPAM) takeBack(ctx context.Context, id space.ID, a netip.Addr) error {
 // free deletes the record of a busy address and then its mark. If that fails, clean retries: the
 // engine ignores the error and never asks again.
 func (i *IPAM) free(ctx context.Context, p *pool, a netip.Addr, b *busy) error {
-	key := p.counted(a)
-	err := i.authority(p.Pool).giveBack(ctx, p, a, i.history.End(p.past(a), i.now()))
+	key := p.numberedKey(a)
+	err := i.authority(p.Pool).release(ctx, p, a, i.history.End(p.historyKey(a), i.now()))
 	if err == nil {
-		i.history.Ended(p.past(a))
+		i.history.Ended(p.historyKey(a))
 	}
 	now := i.now()
 	p.mu.Lock()
@@ -48,7 +48,7 @@ func (i *IPAM) free(ctx context.Context, p *pool, a netip.Addr, b *busy) error {
 	if err != nil {
 		defer p.mu.Unlock()
 		b.queued = true
-		i.later(cleanup{pool: p, addr: a, busy: b})
+		i.queueCleanup(cleanup{pool: p, addr: a, busy: b})
 		return err
 	}
 	var lost []book.Binding
@@ -57,7 +57,7 @@ func (i *IPAM) free(ctx context.Context, p *pool, a netip.Addr, b *busy) error {
 	}
 	p.unmark(a)
 	name := p.At(a).Name
-	p.idle(a, b)
+	p.endWrite(a, b)
 	p.mu.Unlock()
 	i.forgetNames(ctx, p, lost)
 	if name != "" { // records the order of releases

@@ -19,21 +19,21 @@ import (
 // errPoolGone: the pool was released after the request had found it.
 var errPoolGone = claims.ErrPoolGone
 
-// errQuicker: somebody else has just got the address that a name has a right to.
-var errQuicker = errors.New("the address was given to somebody else meanwhile")
+// errLostRace: somebody else has just got the address that a name has a right to.
+var errLostRace = errors.New("the address was given to somebody else meanwhile")
 
 // addressRequest is a parsed RequestAddress call.
 type addressRequest struct {
-	id   space.ID
-	want netip.Addr // zero: choose one
-	kind book.Kind
-	name string       // for which the address is kept; "" for none
-	had  book.Binding // what was kept for the name until now
+	id       space.ID
+	want     netip.Addr // zero: choose one
+	kind     book.Kind
+	name     string       // for which the address is kept; "" for none
+	previous book.Binding // what was kept for the name until now
 	// avoid is an address that a station on the LAN was found to use.
-	avoid netip.Addr
-	who   string // the container's full name, for the history; "" if unknown
-	// far returns the other host that has an address; nil: there is none.
-	far func(netip.Addr) (host string, ok bool)
+	avoid     netip.Addr
+	container string // the container's full name, for the history; "" if unknown
+	// remote returns the other host that has an address; nil: there is none.
+	remote func(netip.Addr) (host string, ok bool)
 	// used names the uses of addresses in this host's network, in a shared space. An auxiliary one may have no claim:
 	// that ends with the network of the host that wrote it.
 	used func(netip.Addr) string
@@ -44,24 +44,24 @@ type addressRequest struct {
 	relist func(context.Context, *pool) error
 }
 
-// holder returns the other host that has an address.
-func (r addressRequest) holder(a netip.Addr) (host string, ok bool) {
-	if r.far == nil {
+// remoteHolder returns the other host that has an address.
+func (r addressRequest) remoteHolder(a netip.Addr) (host string, ok bool) {
+	if r.remote == nil {
 		return "", false
 	}
-	return r.far(a)
+	return r.remote(a)
 }
 
-// elsewhere reports whether another host has an address, or had it for all hosts as an auxiliary one.
-func (r addressRequest) elsewhere(a netip.Addr) bool {
-	_, ok := r.holder(a)
+// isRemote reports whether another host has an address, or had it for all hosts as an auxiliary one.
+func (r addressRequest) isRemote(a netip.Addr) bool {
+	_, ok := r.remoteHolder(a)
 	return ok || auxiliary(r.used, a) || r.blocks != nil && !r.blocks.Owns(a)
 }
 
 // search returns the addresses that may be chosen for the request.
 func (r addressRequest) search() book.Search {
 	first, last := r.id.Auto()
-	s := book.Search{First: first, Last: last, Skip: r.elsewhere, Lowest: r.kind == book.Gateway, Again: r.kind == book.Auto && r.name == ""}
+	s := book.Search{First: first, Last: last, Skip: r.isRemote, Lowest: r.kind == book.Gateway, Again: r.kind == book.Auto && r.name == ""}
 	if r.blocks != nil {
 		s.Jump = r.blocks.After
 	}
@@ -74,30 +74,30 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 	if first, last := r.id.Usable(); r.want.IsValid() && (!r.id.Prefix.Contains(r.want) || r.want.Less(first) || last.Less(r.want)) {
 		return netip.Prefix{}, nil, fmt.Errorf("address %s: not usable in pool %s; choose one from %s to %s", r.want, r.id.Prefix, first, last)
 	}
-	ctx, cancel := within(ctx, r.id.Pool)
+	ctx, cancel := withClusterTimeout(ctx, r.id.Pool)
 	defer cancel()
 	p := i.pool(r.id.Pool)
 	kept := p.isBound(r.want)
 	var err error
-	for range mostSquatters {
+	for range maxConflicts {
 		var a netip.Prefix
 		var reserved bool
 		if a, p, reserved, err = i.grant(ctx, p, r); err != nil || r.kind == book.Gateway || r.id.Global() {
 			return a, p, err
 		}
-		if err = i.held(ctx, r.id, a.Addr()); err == nil {
+		if err = i.checkConflict(ctx, r.id, a.Addr()); err == nil {
 			return a, p, nil
 		}
 		// Somebody else uses the address: release it and try the next one. A name keeps its
 		// binding for the next time, unless it has it only from this request.
 		if ctx.Err() == nil { // otherwise it is unknown whether somebody uses it
-			i.squat(r.id, a.Addr(), err)
+			i.noteConflict(r.id, a.Addr(), err)
 		}
-		if rerr := i.takeBack(ctx, r.id, a.Addr()); rerr != nil {
+		if rerr := i.undoAssign(ctx, r.id, a.Addr()); rerr != nil {
 			return netip.Prefix{}, nil, fmt.Errorf("%w (releasing it failed too: %w)", err, rerr)
 		}
 		if r.want.IsValid() && !kept {
-			i.unkeep(ctx, r.id, r.want)
+			i.unbind(ctx, r.id, r.want)
 		}
 		if r.want.IsValid() || reserved || ctx.Err() != nil {
 			return netip.Prefix{}, nil, err
@@ -107,34 +107,34 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 			r.name = ""
 		}
 	}
-	return netip.Prefix{}, nil, fmt.Errorf("no free address: %d in a row are used by others, the last one: %w", mostSquatters, err)
+	return netip.Prefix{}, nil, fmt.Errorf("no free address: %d in a row are used by others, the last one: %w", maxConflicts, err)
 }
 
 // grant assigns an address, returns its pool, and reports whether the address is reserved for the name. p is the pool
 // that the caller found, or nil. grant looks the pool up again only if p cannot serve the request.
 func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Prefix, _ *pool, reserved bool, err error) {
-	if err := i.reach(ctx, r.id.Pool); err != nil {
+	if err := i.ensureLoaded(ctx, r.id.Pool); err != nil {
 		return netip.Prefix{}, nil, false, fmt.Errorf("address in pool %s of space %s: %w", r.id.Prefix, r.id.SpaceName(), err)
 	}
 	if r.kind != book.Gateway && !r.id.Global() {
-		r.far = i.far(r.id.Prefix)
+		r.remote = i.remote(r.id.Prefix)
 	}
 	for range 3 {
 		if !p.open() || p.lacks(r.id) {
-			if p, err = i.find(ctx, r.id); err != nil {
+			if p, err = i.findOrRestore(ctx, r.id); err != nil {
 				return netip.Prefix{}, nil, false, err
 			}
 		}
 		r := r
 		i.noteNames(p, r)
-		if r.who == "" && r.want.IsValid() {
-			r.who = p.reserves(r.want) // as the status shows it
+		if r.container == "" && r.want.IsValid() {
+			r.container = p.reserves(r.want) // as the status shows it
 		}
 		a, reserved, err := i.authority(p.Pool).take(ctx, p, r)
 		if err == nil {
 			return p.With(a), p, reserved, nil
 		}
-		if !errors.Is(err, errPoolGone) && !errors.Is(err, claims.ErrOtherGateway) && !errors.Is(err, errQuicker) {
+		if !errors.Is(err, errPoolGone) && !errors.Is(err, claims.ErrOtherGateway) && !errors.Is(err, errLostRace) {
 			return netip.Prefix{}, nil, false, err
 		}
 	}
@@ -144,30 +144,30 @@ func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Pr
 // pick assigns an address that is chosen here or was requested.
 func (i *IPAM) pick(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
 	if r.kind != book.Gateway {
-		if reserved, err = i.call(ctx, p, &r); err != nil {
+		if reserved, err = i.applyName(ctx, p, &r); err != nil {
 			return a, false, err
 		}
 	}
 	again := false
 	switch a = r.want; {
 	case r.kind == book.Gateway:
-		a, again, err = i.route(ctx, p, r)
+		a, again, err = i.assignGateway(ctx, p, r)
 	case a.IsValid():
-		again, err = i.explicit(ctx, p, r)
+		again, err = i.assignExplicit(ctx, p, r)
 	default:
-		a, err = i.choose(ctx, p, r)
+		a, err = i.assignNext(ctx, p, r)
 	}
 	switch {
 	case r.kind == book.Named && errors.As(err, new(takenError)):
-		err = errQuicker
+		err = errLostRace
 	case err == nil && !again:
 		i.bind(ctx, p, a, r)
 	}
 	return a, reserved, err
 }
 
-// choose assigns the next free address.
-func (i *IPAM) choose(ctx context.Context, p *pool, r addressRequest) (netip.Addr, error) {
+// assignNext assigns the next free address.
+func (i *IPAM) assignNext(ctx context.Context, p *pool, r addressRequest) (netip.Addr, error) {
 	searched := false
 	for {
 		p.mu.Lock()
@@ -195,7 +195,7 @@ func (i *IPAM) choose(ctx context.Context, p *pool, r addressRequest) (netip.Add
 			a, lost, ok = p.Oldest(r.search())
 		}
 		if !ok {
-			full := p.exhausted(r)
+			full := p.fullError(r)
 			p.mu.Unlock()
 			if again, err := i.makeRoom(ctx, p, r, &searched); err != nil {
 				return netip.Addr{}, err
@@ -209,11 +209,11 @@ func (i *IPAM) choose(ctx context.Context, p *pool, r addressRequest) (netip.Add
 			undo = p.Advance(a)
 		}
 		p.Take(a)
-		b := p.begin(a)
+		b := p.beginWrite(a)
 		p.mu.Unlock()
 		i.forgetNames(ctx, p, lost)
 
-		err := i.write(ctx, p, a, r, b, false)
+		err := i.writeAddress(ctx, p, a, r, b, false)
 		if errors.Is(err, store.ErrExists) {
 			continue // another host was quicker; the address stays marked
 		}
@@ -231,10 +231,10 @@ func (i *IPAM) choose(ctx context.Context, p *pool, r addressRequest) (netip.Add
 func (i *IPAM) makeRoom(ctx context.Context, p *pool, r addressRequest, searched *bool) (again bool, err error) {
 	lost := func(netip.Addr) bool { return true } // the leader knows of no endpoints
 	if !p.Global() {
-		lost = i.endless(p)
+		lost = i.noEndpoint(p)
 	}
 	p.mu.Lock()
-	old, b := p.unnamed(r.id, lost)
+	old, b := p.pickUnconfirmed(r.id, lost)
 	p.mu.Unlock()
 	if b != nil {
 		return true, i.free(ctx, p, old, b)
@@ -247,8 +247,8 @@ func (i *IPAM) makeRoom(ctx context.Context, p *pool, r addressRequest, searched
 	return true, nil
 }
 
-// explicit assigns the requested address, and reports whether it was assigned before.
-func (i *IPAM) explicit(ctx context.Context, p *pool, r addressRequest) (again bool, err error) {
+// assignExplicit assigns the requested address, and reports whether it was assigned before.
+func (i *IPAM) assignExplicit(ctx context.Context, p *pool, r addressRequest) (again bool, err error) {
 	shared, asked, sought := p.Global(), !i.led, false
 	for {
 		p.mu.Lock()
@@ -266,11 +266,11 @@ func (i *IPAM) explicit(ctx context.Context, p *pool, r addressRequest) (again b
 			return false, p.refuse(r)
 		case b != nil && !b.queued:
 			p.mu.Unlock()
-			if err := p.written(ctx, r.want, b); err != nil {
+			if err := p.waitWritten(ctx, r.want, b); err != nil {
 				return false, err
 			}
 			continue
-		case b == nil && p.Taken(r.want) && !p.foreign(r.want):
+		case b == nil && p.Taken(r.want) && !p.heldRemotely(r.want):
 			if p.Confirm(r.want) || shared || r.kind == book.Gateway && p.Router(r.want) {
 				p.Assign(r.want, time.Now())
 				p.mu.Unlock()
@@ -284,8 +284,8 @@ func (i *IPAM) explicit(ctx context.Context, p *pool, r addressRequest) (again b
 			}
 			if !sought && p.Since(r.want).Equal(i.started) && p.Former(r.want, i.now()) {
 				p.mu.Unlock()
-				if sought = true; i.endless(p)(r.want) { // without the lock, too
-					i.forsakeOne(ctx, p, r.want, i.started, "its container ended while the plugin was stopped")
+				if sought = true; i.noEndpoint(p)(r.want) { // without the lock, too
+					i.releaseUnused(ctx, p, r.want, i.started, "its container ended while the plugin was stopped")
 				}
 				continue
 			}
@@ -295,9 +295,9 @@ func (i *IPAM) explicit(ctx context.Context, p *pool, r addressRequest) (again b
 		// Free, or queued for release by clean, which then leaves it alone, or another
 		// host's as far as this one knows.
 		p.Take(r.want)
-		own := p.begin(r.want)
+		own := p.beginWrite(r.want)
 		p.mu.Unlock()
-		err := i.write(ctx, p, r.want, r, own, b != nil)
+		err := i.writeAddress(ctx, p, r.want, r, own, b != nil)
 		if errors.Is(err, store.ErrExists) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
@@ -307,13 +307,13 @@ func (i *IPAM) explicit(ctx context.Context, p *pool, r addressRequest) (again b
 	}
 }
 
-// foreign reports whether an address is taken by another host; p.mu is held.
-func (p *pool) foreign(a netip.Addr) bool { _, ok := p.claims.Other(a); return ok }
+// heldRemotely reports whether an address is taken by another host; p.mu is held.
+func (p *pool) heldRemotely(a netip.Addr) bool { _, ok := p.claims.Other(a); return ok }
 
 // refuse returns an error that says why an address is taken, and which one is free; p.mu is held.
 func (p *pool) refuse(r addressRequest) error {
 	free := "none is free"
-	if n, _ := p.Resting(); n > 0 {
+	if n, _ := p.HeldBack(); n > 0 {
 		free = fmt.Sprintf("%d are in quarantine or kept for a name", n)
 	}
 	if a, ok := p.Next(addressRequest{id: r.id, blocks: r.blocks, used: r.used}.search(), time.Time{}); ok {
@@ -332,16 +332,16 @@ func (p *pool) refuse(r addressRequest) error {
 // takenError rejects an address that somebody has.
 type takenError struct{ error }
 
-// write writes the record of an address that is marked as taken and busy (b), and ends its busy
+// writeAddress writes the record of an address that is marked as taken and busy (b), and ends its busy
 // state. doubtful means that an earlier write may have left a record.
-func (i *IPAM) write(ctx context.Context, p *pool, a netip.Addr, r addressRequest, b *busy, doubtful bool) error {
+func (i *IPAM) writeAddress(ctx context.Context, p *pool, a netip.Addr, r addressRequest, b *busy, doubtful bool) error {
 	var past store.Batch
 	if !p.Global() { // hosts of a swarm record the history of their own addresses
-		past = i.history.Begin(p.past(a), string(r.kind), r.who, i.now())
+		past = i.history.Begin(p.historyKey(a), string(r.kind), r.container, i.now())
 	}
 	rev, err := i.authority(p.Pool).put(ctx, p, a, r, past)
 	if err != nil {
-		i.history.Refused(p.past(a), doubtful || errors.Is(err, store.ErrUncertain) || p.DHCP() != "")
+		i.history.Refused(p.historyKey(a), doubtful || errors.Is(err, store.ErrUncertain) || p.DHCP() != "")
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -349,7 +349,7 @@ func (i *IPAM) write(ctx context.Context, p *pool, a netip.Addr, r addressReques
 	switch {
 	case err != nil && p.leases.At(a) != nil: // release it
 		b.queued = true
-		i.later(cleanup{pool: p, addr: a, busy: b})
+		i.queueCleanup(cleanup{pool: p, addr: a, busy: b})
 	case err == nil, errors.Is(err, store.ErrExists):
 		if r.kind == book.Auto && err == nil {
 			p.Chose(a)
@@ -360,15 +360,15 @@ func (i *IPAM) write(ctx context.Context, p *pool, a netip.Addr, r addressReques
 			p.Assign(a, time.Now())
 		}
 		p.claims.Wrote(a, r.kind, rev, err)
-		p.idle(a, b)
+		p.endWrite(a, b)
 	case errors.Is(err, store.ErrUncertain), doubtful:
 		b.queued = true
-		i.later(cleanup{pool: p, addr: a, busy: b})
+		i.queueCleanup(cleanup{pool: p, addr: a, busy: b})
 	default:
-		if !p.foreign(a) {
+		if !p.heldRemotely(a) {
 			p.Free(a)
 		}
-		p.idle(a, b)
+		p.endWrite(a, b)
 	}
 	return err
 }

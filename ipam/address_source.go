@@ -21,9 +21,9 @@ type authority interface {
 	// put creates the record of an address. It returns store.ErrExists if another host has the
 	// address.
 	put(ctx context.Context, p *pool, a netip.Addr, r addressRequest, beside store.Batch) (rev uint64, err error)
-	// giveBack releases an address or, if that is zero, the pool with all its addresses. It
+	// release releases an address or, if that is zero, the pool with all its addresses. It
 	// succeeds if there is nothing to release.
-	giveBack(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error
+	release(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error
 }
 
 func (i *IPAM) authority(k space.Pool) authority {
@@ -48,7 +48,7 @@ func (d local) put(ctx context.Context, p *pool, a netip.Addr, r addressRequest,
 	return d.store.PutAddress(ctx, p.Pool, a, r.kind, r.name, beside)
 }
 
-func (d local) giveBack(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error {
+func (d local) release(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error {
 	if a.IsValid() {
 		return d.store.DeleteAddress(ctx, p.Pool, a, beside)
 	}

@@ -55,7 +55,7 @@ func (i *IPAM) RequestPool(ctx context.Context, req ipam.RequestPoolRequest) (ip
 		return ipam.RequestPoolResponse{}, err
 	}
 	if r.Options.DHCP != "" {
-		return i.answerLeased(ctx, r)
+		return i.answerDHCPPool(ctx, r)
 	}
 	if r.Shared() && i.divides {
 		r.Space = space.Divided(r.SpaceName())
@@ -90,14 +90,14 @@ func (i *IPAM) Answer(ctx context.Context, from string, question []byte) []byte 
 // host is on always overlaps one. The driver learns the subnet from the gateway's mask.
 const anyPool = "0.0.0.0/0"
 
-// answerLeased creates a pool with DHCP. If the answer cannot name the subnet, the driver learns it
+// answerDHCPPool creates a pool with DHCP. If the answer cannot name the subnet, the driver learns it
 // from the gateway's mask.
-func (i *IPAM) answerLeased(ctx context.Context, r options.Request) (ipam.RequestPoolResponse, error) {
+func (i *IPAM) answerDHCPPool(ctx context.Context, r options.Request) (ipam.RequestPoolResponse, error) {
 	resp := ipam.RequestPoolResponse{Data: map[string]string{}}
 	if i.dhcp.Servers == nil {
 		return resp, errors.New("ipam option dhcp: this plugin was built without DHCP; leave it out")
 	}
-	id, router, err := i.requestLeased(ctx, r)
+	id, router, err := i.requestDHCPPool(ctx, r)
 	if err != nil {
 		return resp, err
 	}
@@ -148,10 +148,10 @@ func (i *IPAM) RequestAddress(ctx context.Context, req ipam.RequestAddressReques
 	if err == nil && ctx.Err() != nil && r.kind != book.Gateway && !r.id.Global() {
 		// The engine has already given up on this call, and will not release the address. A
 		// swarm, or a request for a gateway, asks again for the same address.
-		err = errors.Join(ctx.Err(), i.takeBack(ctx, r.id, a.Addr()))
+		err = errors.Join(ctx.Err(), i.undoAssign(ctx, r.id, a.Addr()))
 	}
 	if err != nil {
-		i.abandon(ctx, r, asked)
+		i.releaseSibling(ctx, r, asked)
 		return ipam.RequestAddressResponse{}, err
 	}
 	i.await(p, r, a.Addr())
@@ -175,9 +175,9 @@ func parseAddressRequest(req ipam.RequestAddressRequest) (addressRequest, error)
 	if req.Options[plugin.OptionRequestAddressType] == plugin.RequestAddressGateway {
 		r.kind = book.Gateway
 	} else if !id.Global() {
-		r.name = lasting(req.Options[plugin.OptionEndpointName])
-		if r.who = strings.TrimPrefix(req.Options[plugin.OptionEndpointName], "/"); book.CheckName(r.who) != nil {
-			r.who = ""
+		r.name = stableName(req.Options[plugin.OptionEndpointName])
+		if r.container = strings.TrimPrefix(req.Options[plugin.OptionEndpointName], "/"); book.CheckName(r.container) != nil {
+			r.container = ""
 		}
 	}
 	return r, nil

@@ -46,14 +46,14 @@ func placeOf(k space.Pool) place {
 	return atDisk
 }
 
-// chores is the cleanup list of one place.
-type chores struct {
+// cleanupQueue is the cleanup list of one place.
+type cleanupQueue struct {
 	wake chan struct{} // holds a token when there may be something
 	mu   sync.Mutex
 	list []cleanup
 }
 
-func (q *chores) take() []cleanup {
+func (q *cleanupQueue) take() []cleanup {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	list := q.list
@@ -61,15 +61,15 @@ func (q *chores) take() []cleanup {
 	return list
 }
 
-func (q *chores) len() int {
+func (q *cleanupQueue) len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.list)
 }
 
-// later adds a cleanup to the list of its place. It may be called with a pool's lock held.
-func (i *IPAM) later(c cleanup) {
-	q := &i.chores[placeOf(c.pool.Pool)]
+// queueCleanup adds a cleanup to the list of its place. It may be called with a pool's lock held.
+func (i *IPAM) queueCleanup(c cleanup) {
+	q := &i.cleanups[placeOf(c.pool.Pool)]
 	q.mu.Lock()
 	q.list = append(q.list, c)
 	q.mu.Unlock()
@@ -84,7 +84,7 @@ func (i *IPAM) clean(at place) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for {
 			select {
-			case <-i.chores[at].wake:
+			case <-i.cleanups[at].wake:
 			case <-ctx.Done():
 				return nil
 			}
@@ -101,36 +101,36 @@ func (i *IPAM) clean(at place) func(context.Context) error {
 
 // settle tries everything on a list once and returns the number of items left.
 func (i *IPAM) settle(ctx context.Context, at place) int {
-	for _, c := range i.chores[at].take() {
+	for _, c := range i.cleanups[at].take() {
 		ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
-		if err := i.settleOne(ctx, c); err != nil {
+		if err := i.runCleanup(ctx, c); err != nil {
 			i.log.WithField("pool", c.pool.Prefix.String()).WithError(err).Debug("releasing failed; trying again")
 		}
 		cancel()
 	}
-	return i.chores[at].len()
+	return i.cleanups[at].len()
 }
 
-func (i *IPAM) settleOne(ctx context.Context, c cleanup) error {
+func (i *IPAM) runCleanup(ctx context.Context, c cleanup) error {
 	if c.names != nil {
 		i.forgetNames(ctx, c.pool, c.names)
 		return nil
 	}
 	if c.restore {
-		err := i.restore(ctx, c)
+		err := i.restoreRecord(ctx, c)
 		if err != nil {
-			i.later(c)
+			i.queueCleanup(c)
 		}
 		return err
 	}
 	if !c.addr.IsValid() {
-		release, err := i.change(ctx, placeOf(c.pool.Pool))
+		release, err := i.lockChanges(ctx, placeOf(c.pool.Pool))
 		if err == nil {
 			defer release()
-			err = i.leave(ctx, c.pool)
+			err = i.removeReleased(ctx, c.pool)
 		}
 		if err != nil {
-			i.later(c)
+			i.queueCleanup(c)
 		}
 		return err
 	}
@@ -140,7 +140,7 @@ func (i *IPAM) settleOne(ctx context.Context, c cleanup) error {
 		p.mu.Unlock()
 		return nil // gone with its pool, or assigned again
 	}
-	b := &busy{done: make(chan struct{}), news: c.busy.news}
+	b := &busy{done: make(chan struct{}), deferred: c.busy.deferred}
 	p.busy[c.addr] = b
 	p.mu.Unlock()
 	return i.free(ctx, p, c.addr, b)

@@ -1108,7 +1108,7 @@ func TestLateForget(t *testing.T) {
 	}
 	kept.Released = h.Released
 	expect(t, all, `alpha: addr BLUE for db -> 10.44.0.2/16`)
-	if err := beta.Disown(t.Context(), id.Pool, kept); err != nil {
+	if err := beta.RemoveName(t.Context(), id.Pool, kept); err != nil {
 		t.Error(err)
 	}
 	if h, err := beta.Get(t.Context(), id.Pool, kept.Address); err != nil || h.Owner != "db" {

@@ -47,30 +47,30 @@ func (i *IPAM) Carry(ctx context.Context, o Order) (string, error) {
 		return i.divided.TakeOver(ctx, divided.Takeover{Hosts: o.Hosts, Of: o.of, Force: o.Force})
 	}
 	if !i.divides && o.Space != space.Local && space.CheckName(o.Space) == nil {
-		if err := i.reach(ctx, space.Pool{Space: space.Shared(o.Space)}); err != nil {
+		if err := i.ensureLoaded(ctx, space.Pool{Space: space.Shared(o.Space)}); err != nil {
 			return "", err
 		}
 	}
 	if o.Do == "release" && o.Stranded {
-		return i.orderStranded(ctx, o)
+		return i.commandReleaseStranded(ctx, o)
 	}
 	do, ok := map[string]func(context.Context, *pool, Order) (string, error){
-		"release": i.orderRelease, "forget": i.orderForget, "reserve": i.orderReserve,
+		"release": i.commandRelease, "forget": i.commandForget, "reserve": i.commandReserve,
 	}[o.Do]
 	if !ok {
 		return "", fmt.Errorf("unknown operation %q: want release, forget, reserve or takeover", o.Do)
 	}
-	p, err := i.meant(o)
+	p, err := i.commandPool(o)
 	if err != nil {
 		return "", err
 	}
 	return do(ctx, p, o)
 }
 
-// meant finds the pool that an order refers to.
-func (i *IPAM) meant(o Order) (*pool, error) {
+// commandPool finds the pool that an order refers to.
+func (i *IPAM) commandPool(o Order) (*pool, error) {
 	var found []*pool
-	for _, p := range i.where(o.of) {
+	for _, p := range i.poolsWhere(o.of) {
 		if p.Global() || o.Space == "" && p.Shared() || o.Address.IsValid() && !p.Prefix.Contains(o.Address) {
 			continue
 		}
@@ -131,8 +131,8 @@ func (p *pool) knows(name string) bool {
 	return reserved || p.Named(name).Name != ""
 }
 
-// orderRelease frees an address that nobody released.
-func (i *IPAM) orderRelease(ctx context.Context, p *pool, o Order) (string, error) {
+// commandRelease frees an address that nobody released.
+func (i *IPAM) commandRelease(ctx context.Context, p *pool, o Order) (string, error) {
 	if !o.Address.IsValid() {
 		return "", errors.New("release: no address given; write `weft address release ADDRESS`")
 	}
@@ -172,10 +172,10 @@ func (i *IPAM) orderRelease(ctx context.Context, p *pool, o Order) (string, erro
 	return fmt.Sprintf("address %s of pool %s is free", o.Address, p.Prefix), nil
 }
 
-// orderStranded frees all addresses without an endpoint.
-func (i *IPAM) orderStranded(ctx context.Context, o Order) (string, error) {
+// commandReleaseStranded frees all addresses without an endpoint.
+func (i *IPAM) commandReleaseStranded(ctx context.Context, o Order) (string, error) {
 	var freed []netip.Addr
-	for _, p := range i.where(func(k space.Pool) bool { return o.of(k) && !o.Address.IsValid() }) {
+	for _, p := range i.poolsWhere(func(k space.Pool) bool { return o.of(k) && !o.Address.IsValid() }) {
 		these, err := i.freeStranded(ctx, p, nil)
 		freed = append(freed, these...)
 		if err != nil && len(freed) > 0 {
@@ -196,8 +196,8 @@ func freedText(freed []netip.Addr) string {
 	return fmt.Sprintf("free again: %s", strings.Trim(fmt.Sprint(freed), "[]"))
 }
 
-// orderForget drops a name's binding or reservation. A container that has the address keeps it.
-func (i *IPAM) orderForget(ctx context.Context, p *pool, o Order) (string, error) {
+// commandForget drops a name's binding or reservation. A container that has the address keeps it.
+func (i *IPAM) commandForget(ctx context.Context, p *pool, o Order) (string, error) {
 	p.mu.Lock()
 	name := o.Name
 	if name == "" {
@@ -220,7 +220,7 @@ func (i *IPAM) orderForget(ctx context.Context, p *pool, o Order) (string, error
 		}
 		p.mu.Lock()
 		if p.Named(name).Address == b.Address {
-			p.GiveUp(b.Address)
+			p.Unbind(b.Address)
 		}
 		p.mu.Unlock()
 	default:
@@ -229,8 +229,8 @@ func (i *IPAM) orderForget(ctx context.Context, p *pool, o Order) (string, error
 	return fmt.Sprintf("nothing is kept for %s in pool %s any more", name, p.Prefix), nil
 }
 
-// orderReserve reserves an address for a name.
-func (i *IPAM) orderReserve(ctx context.Context, p *pool, o Order) (string, error) {
+// commandReserve reserves an address for a name.
+func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, error) {
 	value := o.Address.String()
 	if o.MAC != "" {
 		value += "," + o.MAC
@@ -246,7 +246,7 @@ func (i *IPAM) orderReserve(ctx context.Context, p *pool, o Order) (string, erro
 	if used, known := i.used(p.Prefix); known {
 		holder = used(r.Addr)
 	}
-	if host, ok := (addressRequest{far: i.far(p.Prefix)}).holder(r.Addr); ok {
+	if host, ok := (addressRequest{remote: i.remote(p.Prefix)}).remoteHolder(r.Addr); ok {
 		return "", fmt.Errorf("address %s of pool %s is held by host %s; choose another, or remove that container first", r.Addr, p.Prefix, host)
 	}
 	if p.blocks != nil && !p.blocks.Owns(r.Addr) {
@@ -290,7 +290,7 @@ func (i *IPAM) orderReserve(ctx context.Context, p *pool, o Order) (string, erro
 	defer p.mu.Unlock()
 	if p.Taken(r.Addr) && p.At(r.Addr).Name != o.Name {
 		done += fmt.Sprintf("; %s has it now: if that is another container, remove it (docker network inspect shows which it is)", cmp.Or(holder, "a container"))
-	} else if !i.tellsNames.Load() {
+	} else if !i.engineSendsNames.Load() {
 		done += fmt.Sprintf("; before Docker 29, start it with --ip %s, too (needs a network with --subnet)", r.Addr)
 	}
 	return done, nil
@@ -299,7 +299,7 @@ func (i *IPAM) orderReserve(ctx context.Context, p *pool, o Order) (string, erro
 // putReserved changes the reservations made by command, first on disk, then in memory. change is
 // called with changes and p.mu held; in a shared space, it may be called more than once.
 func (i *IPAM) putReserved(ctx context.Context, p *pool, change func(map[string]options.Reservation) error) error {
-	release, err := i.change(ctx, placeOf(p.Pool))
+	release, err := i.lockChanges(ctx, placeOf(p.Pool))
 	if err != nil {
 		return err
 	}

@@ -6,4 +6,4 @@ import (
 	"github.com/weftnet/weft/internal/compattest"
 )
 
-func TestCompatible(t *testing.T) { compattest.Stored(t, "ipam/back", backRecord{}) }
+func TestCompatible(t *testing.T) { compattest.Stored(t, "ipam/back", shutdownRecord{}) }

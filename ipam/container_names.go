@@ -17,9 +17,9 @@ import (
 // SERVICE.NODE.ID for one task per node. The ID is new every time.
 var task = regexp.MustCompile(`^(.+\.(?:[0-9]+|[0-9a-z]{25}))\.[0-9a-z]{25}$`)
 
-// fixes reports whether a requested address is to be kept: a stopped container could not start if
+// keepsExplicit reports whether a requested address is to be kept: a stopped container could not start if
 // another one had it. The leader of a swarm keeps its tasks' addresses apart itself.
-func (i *IPAM) fixes(p *pool, r addressRequest) bool {
+func (i *IPAM) keepsExplicit(p *pool, r addressRequest) bool {
 	if r.kind != book.Explicit || p.Global() || p.DHCP() != "" {
 		return false
 	}
@@ -27,9 +27,9 @@ func (i *IPAM) fixes(p *pool, r addressRequest) bool {
 	return !held || !swarm.IsNetwork(id)
 }
 
-// lasting returns the part of a container's name that its successor will have too, or "" if the
+// stableName returns the part of a container's name that its successor will have too, or "" if the
 // name is invalid.
-func lasting(name string) string {
+func stableName(name string) string {
 	name = strings.TrimPrefix(name, "/")
 	if m := task.FindStringSubmatch(name); m != nil {
 		name = m[1]
@@ -43,42 +43,42 @@ func lasting(name string) string {
 // noteNames notes whether the engine names the container that an address is for. If it does not,
 // and the pool has settings for a name, noteNames logs that once.
 func (i *IPAM) noteNames(p *pool, r addressRequest) {
-	if r.who != "" {
-		i.tellsNames.Store(true)
+	if r.container != "" {
+		i.engineSendsNames.Store(true)
 	}
-	if r.who != "" || r.kind != book.Auto || p.Global() {
+	if r.container != "" || r.kind != book.Auto || p.Global() {
 		return
 	}
 	p.mu.Lock()
 	byName := len(p.Reservations()) > 0
-	for name := range p.Options.Told {
+	for name := range p.Options.PerContainer {
 		byName = byName || name != ""
 	}
 	p.mu.Unlock()
 	if byName {
-		i.nameless.Do(func() {
+		i.warnNoNames.Do(func() {
 			i.log.Warn("this engine does not say which container an address is for (Docker 29 and later do): reservations and options for a name have no effect unless the container requests the reserved address, with ipv4_address: or --ip, which need a network with --subnet")
 		})
 	}
 }
 
-// call prepares a request with a name. It may set the address, and clears the name if the address
+// applyName prepares a request with a name. It may set the address, and clears the name if the address
 // is not to be kept for it.
-func (i *IPAM) call(ctx context.Context, p *pool, r *addressRequest) (reserved bool, err error) {
-	fixes := i.fixes(p, *r) // without the lock: it calls the driver
+func (i *IPAM) applyName(ctx context.Context, p *pool, r *addressRequest) (reserved bool, err error) {
+	keeps := i.keepsExplicit(p, *r) // without the lock: it calls the driver
 	p.mu.Lock()
 	lost := p.Expire(i.now())
 	defer func() { i.forgetNames(ctx, p, lost) }()
 	defer p.mu.Unlock()
-	r.had = p.Named(r.name)
+	r.previous = p.Named(r.name)
 	if r.want.IsValid() {
 		if owner := p.ReservedFor(r.want); owner != "" && r.name != "" && r.name != owner {
-			return false, p.othersName(r.want, owner)
+			return false, p.reservedError(r.want, owner)
 		}
-		if r.had.Name != "" && r.had.Address != r.want && p.Taken(r.had.Address) {
+		if r.previous.Name != "" && r.previous.Address != r.want && p.Taken(r.previous.Address) {
 			r.name = "" // another container of that name runs
 		}
-		if fixes && r.name == "" && p.Options.Keep != 0 && p.ReservedFor(r.want) == "" {
+		if keeps && r.name == "" && p.Options.Keep != 0 && p.ReservedFor(r.want) == "" {
 			r.name = book.Number(r.want)
 		}
 		return false, nil
@@ -86,7 +86,7 @@ func (i *IPAM) call(ctx context.Context, p *pool, r *addressRequest) (reserved b
 	if r.name == "" {
 		return false, nil
 	}
-	a, reserved, second := p.Wish(r.name)
+	a, reserved, second := p.AddressFor(r.name)
 	if s := r.search(); p.leases != nil && !reserved && (a.Less(s.First) || s.Last.Less(a)) {
 		a, second = netip.Addr{}, false // that was leased, and now the fallback range is used
 	}
@@ -96,7 +96,7 @@ func (i *IPAM) call(ctx context.Context, p *pool, r *addressRequest) (reserved b
 		r.name = ""
 	case !reserved && p.Apart(r.id.Sub, a):
 		r.name = "" // a container of the other network has the name too
-	case a.IsValid() && !reserved && r.elsewhere(a):
+	case a.IsValid() && !reserved && r.isRemote(a):
 		i.log.WithField("pool", p.Prefix.String()).Warnf("address %s is kept for %s, but a container on another host has it: this one gets another address", a, r.name)
 		r.name = ""
 	case a.IsValid():
@@ -118,8 +118,8 @@ func (p *pool) isBound(a netip.Addr) bool {
 	return p.At(a).Name != ""
 }
 
-// unkeep ends the binding of a free address. The request's time may be over.
-func (i *IPAM) unkeep(ctx context.Context, id space.ID, a netip.Addr) {
+// unbind ends the binding of a free address. The request's time may be over.
+func (i *IPAM) unbind(ctx context.Context, id space.ID, a netip.Addr) {
 	p := i.pool(id.Pool)
 	if p == nil {
 		return
@@ -129,14 +129,14 @@ func (i *IPAM) unkeep(ctx context.Context, id space.ID, a netip.Addr) {
 		p.mu.Unlock()
 		return
 	}
-	lost := p.GiveUp(a)
+	lost := p.Unbind(a)
 	p.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	i.forgetNames(ctx, p, lost)
 }
 
-func (p *pool) othersName(a netip.Addr, owner string) error {
+func (p *pool) reservedError(a netip.Addr, owner string) error {
 	return fmt.Errorf("address %s of pool %s is reserved for %s; choose another, or run `weft address forget %s`", a, p.Prefix, owner, owner)
 }
 
@@ -146,11 +146,11 @@ func (p *pool) othersName(a netip.Addr, owner string) error {
 func (i *IPAM) bind(ctx context.Context, p *pool, a netip.Addr, r addressRequest) {
 	p.mu.Lock()
 	lost, news := p.Bind(r.name, a, p.claims.Mine(a))
-	if p.Shared() && p.Binds(r.name, a) && r.had.Name == r.name && r.had.Address != a {
-		if p.At(r.had.Address).Name == r.name {
-			p.GiveUp(r.had.Address)
+	if p.Shared() && p.Binds(r.name, a) && r.previous.Name == r.name && r.previous.Address != a {
+		if p.At(r.previous.Address).Name == r.name {
+			p.Unbind(r.previous.Address)
 		}
-		lost = append(lost, r.had)
+		lost = append(lost, r.previous)
 	}
 	p.mu.Unlock()
 	i.forgetNames(ctx, p, lost)
@@ -215,7 +215,7 @@ func (i *IPAM) forgetNames(ctx context.Context, p *pool, lost []book.Binding) {
 // dropName deletes the record of a binding.
 func (i *IPAM) dropName(ctx context.Context, p *pool, b book.Binding) error {
 	if p.Shared() {
-		return i.shared.Disown(ctx, p.Pool, b)
+		return i.shared.RemoveName(ctx, p.Pool, b)
 	}
 	return i.store.DeleteName(ctx, p.Pool, b.Name)
 }
@@ -232,6 +232,6 @@ func (i *IPAM) loadName(ctx context.Context, p *pool, b book.Binding, holder str
 	case b.Released.IsZero(): // the process died while it released the address
 		b.Released = i.now()
 	}
-	p.Hear(b.Address, b)
+	p.AdoptBinding(b.Address, b)
 	return nil
 }

@@ -177,7 +177,7 @@ func TestBoundAndSquatted(t *testing.T) {
 	h.addressFor(id, "web", "")
 	h.do("free " + id + " 10.1.0.1")
 	squats := true
-	h.vet = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
+	h.checkFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
 		if squats && (a.String() == "10.1.0.1" || a.String() == "10.1.0.20") {
 			return fmt.Errorf("02:11:22:33:44:55 has it")
 		}
@@ -306,7 +306,7 @@ func TestElsewhere(t *testing.T) {
 	h := newClock(t)
 	id := h.do("pool local 10.1.0.0/24")
 	far := map[string]string{}
-	h.far = func(netip.Prefix) func(netip.Addr) (string, bool) {
+	h.remote = func(netip.Prefix) func(netip.Addr) (string, bool) {
 		return func(a netip.Addr) (string, bool) { host, ok := far[a.String()]; return host, ok }
 	}
 	for n := 1; n <= 100; n++ {
@@ -348,7 +348,7 @@ func TestElsewhere(t *testing.T) {
 // TestFullElsewhere: the error for a full pool says how many of its addresses other hosts have.
 func TestFullElsewhere(t *testing.T) {
 	h := newClock(t)
-	h.far = func(netip.Prefix) func(netip.Addr) (string, bool) {
+	h.remote = func(netip.Prefix) func(netip.Addr) (string, bool) {
 		return func(a netip.Addr) (string, bool) { return "beta", a.As4()[3] != 3 && a.As4()[3] != 9 }
 	}
 	for pool, want := range map[string]string{
@@ -475,8 +475,8 @@ func TestCrashes(t *testing.T) {
 			}
 			h.settle(t.Context())
 			h.clock = h.clock.Add(awaitTime)
-			h.forsakeDue(t.Context())
-			h.forsakeDue(t.Context())
+			h.releaseOverdue(t.Context())
+			h.releaseOverdue(t.Context())
 			if n := h.Status(t.Context()).Pools[0].Used; n != uint64(len(live)) {
 				r.Fatalf("%d used, the engine has %v", n, live)
 			}

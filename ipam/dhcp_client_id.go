@@ -9,19 +9,19 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
-// stationIn returns the station for a lease of a pool, with the options for the server.
-func (i *IPAM) stationIn(p *pool, key string, mac options.MAC) dhcp.Station {
+// clientIdentity returns the station for a lease of a pool, with the options for the server.
+func (i *IPAM) clientIdentity(p *pool, key string, mac options.MAC) dhcp.Station {
 	s := i.dhcp.Station(p.Space, key, mac)
 	name := leases.NameOf(key)
 	p.mu.Lock()
-	t := p.Options.TellingOf(name)
+	t := p.Options.DHCPOptionsFor(name)
 	p.mu.Unlock()
 	t.Apply(&s, name)
 	return s
 }
 
-// identity chooses the key of a request; p.mu is held. hint is the key's last address.
-func (p *pool) identity(r *addressRequest, now time.Time) (key string, hint netip.Addr, mac options.MAC) {
+// clientKey chooses the key of a request; p.mu is held. hint is the key's last address.
+func (p *pool) clientKey(r *addressRequest, now time.Time) (key string, hint netip.Addr, mac options.MAC) {
 	if owner := p.ReservedFor(r.want); r.name == "" && owner != "" && !p.leases.InUse(leases.NameKey(owner)) {
 		res, _ := p.Reservation(owner) // requested by number: before Docker 29, it is the owner
 		return leases.NameKey(owner), res.Addr, res.MAC
@@ -35,14 +35,14 @@ func (p *pool) identity(r *addressRequest, now time.Time) (key string, hint neti
 	if r.name != "" {
 		return key, p.Named(r.name).Address, mac
 	}
-	if key, ok := p.KeyBack(now, p.leases.InUse); ok {
+	if key, ok := p.RecentKey(now, p.leases.InUse); ok {
 		return key, hint, mac
 	}
 	return p.leases.Number(), hint, mac
 }
 
-// counted returns the key of the station that has leased an address, if it has no name.
-func (p *pool) counted(a netip.Addr) (key string) {
+// numberedKey returns the key of the station that has leased an address, if it has no name.
+func (p *pool) numberedKey(a netip.Addr) (key string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l := p.leases.At(a); l != nil && leases.NameOf(l.Key) == "" {

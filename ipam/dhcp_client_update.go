@@ -20,26 +20,26 @@ import (
 // server (client_id, hostname, register_dns, vendor_class). A server that identifies the station by
 // something that stays the same (the client identifier, RFC 4361) keeps the address. If the server
 // has another address for the new settings, the container should have that one, and the error says
-// how. Addresses that are not leased stay as they are; for them, told has to be empty. lan is the
+// how. Addresses that are not leased stay as they are; for them, dhcpOptions has to be empty. lan is the
 // link of the network's LAN.
-func (i *IPAM) Restation(ctx context.Context, lan string, prefix netip.Prefix, a netip.Addr, mac options.MAC, told map[string]string) error {
-	ctx, cancel := context.WithTimeout(ctx, restationTime)
+func (i *IPAM) Restation(ctx context.Context, lan string, prefix netip.Prefix, a netip.Addr, mac options.MAC, dhcpOptions map[string]string) error {
+	ctx, cancel := context.WithTimeout(ctx, updateLeaseTime)
 	defer cancel()
-	t, err := options.ParseTelling(told)
+	t, err := options.ParseTelling(dhcpOptions)
 	if err != nil {
 		return err
 	}
 	p, _ := i.leased(lan, prefix, a)
 	if p == nil {
-		if len(told) == 0 {
+		if len(dhcpOptions) == 0 {
 			return nil
 		}
 		return fmt.Errorf("endpoint option %s: no DHCP server has leased %s; create the network with --ipam-opt dhcp=INTERFACE, or leave the option out",
-			strings.Join(slices.Sorted(maps.Keys(told)), ", "), a)
+			strings.Join(slices.Sorted(maps.Keys(dhcpOptions)), ", "), a)
 	}
 	// Meanwhile, the lease is neither released nor extended.
 	var l *leases.Lease
-	b, err := p.seize(ctx, a, func() bool { l = p.leases.At(a); return l != nil })
+	b, err := p.lockAddress(ctx, a, func() bool { l = p.leases.At(a); return l != nil })
 	if b == nil {
 		return err
 	}
@@ -47,19 +47,19 @@ func (i *IPAM) Restation(ctx context.Context, lan string, prefix netip.Prefix, a
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		close(b.done)
-		p.idle(a, b)
+		p.endWrite(a, b)
 		i.dhcp.Wake()
 	}()
 	p.leases.StopExtending(l) // no other extension starts
 	p.mu.Lock()
 	old, lease := l.Station, l.Lease
-	t = t.Over(p.Options.TellingOf(leases.NameOf(l.Key)))
+	t = t.Over(p.Options.DHCPOptionsFor(leases.NameOf(l.Key)))
 	p.mu.Unlock()
 	s := old
 	if mac != (options.MAC{}) {
 		s.MAC = mac
 	}
-	if len(told) > 0 {
+	if len(dhcpOptions) > 0 {
 		t.Apply(&s, leases.NameOf(l.Key))
 	}
 	if reflect.DeepEqual(s, old) {
@@ -86,5 +86,5 @@ func (i *IPAM) Lease(lan string, prefix netip.Prefix, a netip.Addr) (dhcp.Lease,
 	return l, p != nil
 }
 
-// restationTime limits Restation: the engine gives up the call that it is part of after 10 s.
-const restationTime = 8 * time.Second
+// updateLeaseTime limits Restation: the engine gives up the call that it is part of after 10 s.
+const updateLeaseTime = 8 * time.Second

@@ -10,9 +10,9 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
-// leaseOr leases an address or, while no server answers, assigns one of the fallback range. The
+// leaseOrFallback leases an address or, while no server answers, assigns one of the fallback range. The
 // container keeps that one until it is created anew.
-func (i *IPAM) leaseOr(ctx context.Context, p *pool, r addressRequest) (netip.Addr, error) {
+func (i *IPAM) leaseOrFallback(ctx context.Context, p *pool, r addressRequest) (netip.Addr, error) {
 	p.mu.Lock()
 	sub, silent := p.Options.FallbackIn(p.Prefix), p.leases.Silence()
 	p.mu.Unlock()

@@ -79,7 +79,7 @@ func TestFallback(t *testing.T) {
 		t.Errorf("one more: %s, want %s", got, full)
 	}
 	p := l.only()
-	if err := p.exhausted(addressRequest{id: space.ID{Pool: p.Pool}}); !strings.HasSuffix(err.Error(), "are reserved; remove a container") {
+	if err := p.fullError(addressRequest{id: space.ID{Pool: p.Pool}}); !strings.HasSuffix(err.Error(), "are reserved; remove a container") {
 		t.Errorf("where all of the subnet is one to fall back on: %v", err)
 	}
 
@@ -104,7 +104,7 @@ func TestFallbackSquatted(t *testing.T) {
 	l := newLeasing(t, map[string]string{"dhcp_fallback": "10.77.0.240/29"})
 	l.dhcp.Servers = &mute{modelServer: l.server, off: true}
 	vetted := 0
-	l.vet = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
+	l.checkFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
 		vetted++
 		if a.As4()[3] < 242 {
 			return errors.New("somebody has " + a.String())

@@ -19,7 +19,7 @@ import (
 
 // books returns the books of all pools.
 func (i *IPAM) books() (out []*leases.Book) {
-	for _, p := range i.where(func(k space.Pool) bool { return k.DHCP() != "" }) {
+	for _, p := range i.poolsWhere(func(k space.Pool) bool { return k.DHCP() != "" }) {
 		out = append(out, p.leases)
 	}
 	return out
@@ -27,9 +27,9 @@ func (i *IPAM) books() (out []*leases.Book) {
 
 // extend releases the leases of deleted pools, and then extends the others until ctx ends.
 func (i *IPAM) extend(ctx context.Context) error {
-	if release, err := i.change(ctx, atServer); err == nil {
+	if release, err := i.lockChanges(ctx, atServer); err == nil {
 		for k := range i.stray {
-			i.returnStrays(ctx, k)
+			i.releaseOrphanLeases(ctx, k)
 		}
 		release()
 	}
@@ -56,7 +56,7 @@ func (s dhcpServer) keep(ctx context.Context, t *networks.Terms, beside store.Ba
 	if err := s.dhcp.Identify(ctx); err != nil {
 		return err
 	}
-	s.returnStrays(ctx, t.Pool)
+	s.releaseOrphanLeases(ctx, t.Pool)
 	return s.local.keep(ctx, t, beside)
 }
 
@@ -72,20 +72,20 @@ func (s dhcpServer) take(ctx context.Context, p *pool, r addressRequest) (netip.
 		}
 		return s.pick(ctx, p, r)
 	}
-	a, err := s.leaseOr(ctx, p, r)
+	a, err := s.leaseOrFallback(ctx, p, r)
 	return a, r.want.IsValid(), err
 }
 
-// giveBack tells the server after it has deleted the record: if the pool's record stayed on disk,
+// release tells the server after it has deleted the record: if the pool's record stayed on disk,
 // nobody would release it again.
-func (s dhcpServer) giveBack(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error {
-	if err := s.local.giveBack(ctx, p, a, beside); err != nil {
+func (s dhcpServer) release(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error {
+	if err := s.local.release(ctx, p, a, beside); err != nil {
 		return err
 	}
 	if !a.IsValid() {
 		return p.leases.Drop(ctx)
 	}
-	s.unlease(ctx, p, a)
+	s.endLease(ctx, p, a)
 	return nil
 }
 
@@ -101,22 +101,22 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 	}
 	if owner := p.ReservedFor(r.want); owner != "" && r.name != "" && r.name != owner {
 		defer p.mu.Unlock()
-		return netip.Addr{}, p.othersName(r.want, owner)
+		return netip.Addr{}, p.reservedError(r.want, owner)
 	}
 	lost := p.Expire(i.now())
-	key, hint, mac := p.identity(&r, i.now())
+	key, hint, mac := p.clientKey(&r, i.now())
 	p.leases.Use(key)
 	_, reserved := p.Reservation(r.name)
 	p.mu.Unlock()
 	i.forgetNames(ctx, p, lost)
 
-	q := &asking{pool: p, record: leases.Record{Version: store.RecordVersion, Key: key, Station: i.stationIn(p, key, mac)}}
-	a, err := i.ask(ctx, q, r, cmp.Or(r.want, hint))
+	q := &leaseRequest{pool: p, record: leases.Record{Version: store.RecordVersion, Key: key, Station: i.clientIdentity(p, key, mac)}}
+	a, err := i.acquireLease(ctx, q, r, cmp.Or(r.want, hint))
 	if (errors.Is(err, dhcp.ErrRefused) || errors.Is(err, dhcp.ErrNoOffer)) && !r.want.IsValid() && hint.IsValid() && !reserved {
-		a, err = i.ask(ctx, q, r, netip.Addr{})
+		a, err = i.acquireLease(ctx, q, r, netip.Addr{})
 	}
 	if errors.Is(err, dhcp.ErrRefused) && r.want.IsValid() {
-		err = i.ownReason(ctx, p, r, err)
+		err = i.explainRefusal(ctx, p, r, err)
 	}
 	if errors.Is(err, dhcp.ErrRefused) && r.want.IsValid() && p.reserves(r.want) == "" {
 		err = fmt.Errorf("%w; if it reserves %s for a MAC address, run `weft address reserve CONTAINER %s MAC`", err, r.want, r.want)
@@ -125,7 +125,7 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 		if errors.Is(err, dhcp.ErrRefused) {
 			q.refuse()
 		}
-		i.unhold(ctx, q)
+		i.releaseOffer(ctx, q)
 	}
 	p.mu.Lock()
 	owner := p.ReservedFor(a)
@@ -147,13 +147,13 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 	return a, nil
 }
 
-// ownReason returns the reason why a server refuses an address requested by number, if it is known
+// explainRefusal returns the reason why a server refuses an address requested by number, if it is known
 // here. The server only says that it offers another one.
-func (i *IPAM) ownReason(ctx context.Context, p *pool, r addressRequest, refusal error) error {
+func (i *IPAM) explainRefusal(ctx context.Context, p *pool, r addressRequest, refusal error) error {
 	if in, l := i.dhcp.Find(r.want, p.leases.Beside); in != nil {
 		return fmt.Errorf("address %s of pool %s: %s has it; choose another, or remove that container first", r.want, p.Prefix, l.Who())
 	}
-	if err := i.held(ctx, r.id, r.want); err != nil && ctx.Err() == nil {
+	if err := i.checkConflict(ctx, r.id, r.want); err != nil && ctx.Err() == nil {
 		return err
 	}
 	return refusal
@@ -166,29 +166,29 @@ func (p *pool) reserves(a netip.Addr) string {
 	return p.ReservedFor(a)
 }
 
-// asking is a pending request for a lease.
-type asking struct {
+// leaseRequest is a pending request for a lease.
+type leaseRequest struct {
 	pool   *pool
 	record leases.Record
 	held   *leases.Lease // the lease that is marked and recorded; nil before
 	busy   *busy         // the mark of its address; nil once it is no longer ours
 }
 
-// ask requests a lease and records it.
-func (i *IPAM) ask(ctx context.Context, q *asking, r addressRequest, want netip.Addr) (netip.Addr, error) {
+// acquireLease requests a lease and records it.
+func (i *IPAM) acquireLease(ctx context.Context, q *leaseRequest, r addressRequest, want netip.Addr) (netip.Addr, error) {
 	l, err := q.pool.leases.Acquire(ctx, q.record.Station, want, func(offer dhcp.Lease) error {
 		q.refuse()
-		i.unhold(ctx, q) // of an offer that came to nothing
-		return i.hold(ctx, q, r, offer)
+		i.releaseOffer(ctx, q) // of an offer that came to nothing
+		return i.holdOffer(ctx, q, r, offer)
 	})
 	if err != nil {
 		return netip.Addr{}, err
 	}
-	return l.Address.Addr(), i.keepLease(ctx, q, r, l)
+	return l.Address.Addr(), i.recordLease(ctx, q, r, l)
 }
 
 // refuse notes that the server has refused the lease that is held: there is nothing to release.
-func (q *asking) refuse() {
+func (q *leaseRequest) refuse() {
 	if q.busy == nil {
 		return
 	}
@@ -197,9 +197,9 @@ func (q *asking) refuse() {
 	q.held.Void = true
 }
 
-// hold marks an address that the server offers, and records the lease before it is granted. It
+// holdOffer marks an address that the server offers, and records the lease before it is granted. It
 // rejects an address that is known to be taken.
-func (i *IPAM) hold(ctx context.Context, q *asking, r addressRequest, offer dhcp.Lease) error {
+func (i *IPAM) holdOffer(ctx context.Context, q *leaseRequest, r addressRequest, offer dhcp.Lease) error {
 	p, a := q.pool, offer.Address.Addr()
 	for {
 		o := p
@@ -217,7 +217,7 @@ func (i *IPAM) hold(ctx context.Context, q *asking, r addressRequest, offer dhcp
 			return fmt.Errorf("address %s of pool %s: offered by the DHCP server, but still being released; try again", a, p.Prefix)
 		case b != nil: // just released, and the server already knows
 			o.mu.Unlock()
-			if err := p.written(ctx, a, b); err != nil {
+			if err := p.waitWritten(ctx, a, b); err != nil {
 				return err
 			}
 			continue
@@ -233,7 +233,7 @@ func (i *IPAM) hold(ctx context.Context, q *asking, r addressRequest, offer dhcp
 		}
 		q.held = &leases.Lease{Record: q.record, Asking: true}
 		q.held.Took(offer)
-		q.busy = p.begin(a)
+		q.busy = p.beginWrite(a)
 		p.Take(a)
 		p.leases.Add(q.held)
 		p.Await(a, i.now(), "") // its endpoint cannot exist before the call ends
@@ -242,9 +242,9 @@ func (i *IPAM) hold(ctx context.Context, q *asking, r addressRequest, offer dhcp
 	}
 }
 
-// unhold releases the lease that is held, because the server may have granted it. If that fails,
+// releaseOffer releases the lease that is held, because the server may have granted it. If that fails,
 // clean retries.
-func (i *IPAM) unhold(ctx context.Context, q *asking) {
+func (i *IPAM) releaseOffer(ctx context.Context, q *leaseRequest) {
 	if q.busy == nil {
 		return
 	}
@@ -254,9 +254,9 @@ func (i *IPAM) unhold(ctx context.Context, q *asking) {
 	q.busy = nil
 }
 
-// keepLease completes the records of a granted lease: the lease, if it differs from the offer, then
+// recordLease completes the records of a granted lease: the lease, if it differs from the offer, then
 // the address. If that fails, the lease is released.
-func (i *IPAM) keepLease(ctx context.Context, q *asking, r addressRequest, got dhcp.Lease) error {
+func (i *IPAM) recordLease(ctx context.Context, q *leaseRequest, r addressRequest, got dhcp.Lease) error {
 	p, a := q.pool, got.Address.Addr()
 	p.mu.Lock()
 	offer := q.held.Lease
@@ -270,7 +270,7 @@ func (i *IPAM) keepLease(ctx context.Context, q *asking, r addressRequest, got d
 	if r.kind == book.Auto && r.name != "" {
 		r.kind = book.Named
 	}
-	err := i.write(ctx, p, a, r, q.busy, false)
+	err := i.writeAddress(ctx, p, a, r, q.busy, false)
 	q.busy = nil // on failure, clean releases the lease
 	if err == nil {
 		p.leases.Granted(got)
@@ -278,9 +278,9 @@ func (i *IPAM) keepLease(ctx context.Context, q *asking, r addressRequest, got d
 	return err
 }
 
-// unlease ends the lease of an address that was just freed. It releases the lease, unless a name is
+// endLease ends the lease of an address that was just freed. It releases the lease, unless a name is
 // to get it again. The address is still busy.
-func (i *IPAM) unlease(ctx context.Context, p *pool, a netip.Addr) {
+func (i *IPAM) endLease(ctx context.Context, p *pool, a netip.Addr) {
 	p.mu.Lock()
 	l := p.leases.At(a)
 	p.mu.Unlock()

@@ -54,13 +54,13 @@ func (i *IPAM) loadLeases(ctx context.Context, pools map[space.Pool]*pool) error
 		}
 	}
 	for _, c := range back {
-		i.later(c)
+		i.queueCleanup(c)
 	}
 	return nil
 }
 
-// returnStrays releases the leases of a pool that is gone. The caller holds changes.
-func (i *IPAM) returnStrays(ctx context.Context, k space.Pool) {
+// releaseOrphanLeases releases the leases of a pool that is gone. The caller holds changes.
+func (i *IPAM) releaseOrphanLeases(ctx context.Context, k space.Pool) {
 	left := i.stray[k]
 	delete(i.stray, k)
 	if left == nil {

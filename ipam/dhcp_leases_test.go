@@ -261,7 +261,7 @@ func (l *leasing) restart() {
 // run does what the loops do at their start and periodically.
 func (l *leasing) run() {
 	for k := range l.stray {
-		l.returnStrays(l.tb.Context(), k)
+		l.releaseOrphanLeases(l.tb.Context(), k)
 	}
 	for range 5 { // a dead process does nothing
 		if l.settle(l.tb.Context()) == 0 {
@@ -473,7 +473,7 @@ func TestLeaseTight(t *testing.T) {
 func TestLeaseOfNobody(t *testing.T) {
 	l := newLeasing(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())
-	l.vet = func(ctx context.Context, _ netip.Prefix, _ netip.Addr) error {
+	l.checkFree = func(ctx context.Context, _ netip.Prefix, _ netip.Addr) error {
 		cancel()
 		return ctx.Err()
 	}

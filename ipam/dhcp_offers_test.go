@@ -185,7 +185,7 @@ func TestSquatterOffered(t *testing.T) {
 	l := newLeasing(t, nil)
 	l.server.stubborn = netip.MustParseAddr("10.77.0.102")
 	asked := 0
-	l.vet = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
+	l.checkFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
 		asked++
 		if a == l.server.stubborn {
 			return errors.New("02:11:22:33:44:55 has it; take another, or make the network with -o probe=false")
@@ -419,11 +419,11 @@ func TestRefusedForOurs(t *testing.T) {
 		t.Error(got)
 	}
 	l.server.leases[netip.MustParseAddr("10.77.0.106")] = serverLease{stranger, l.clock.Add(time.Hour)}
-	l.vet = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("it is this host's own") }
+	l.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("it is this host's own") }
 	if got := l.addressFor(leasedPool, "b", "10.77.0.106"); !strings.Contains(got, "it is this host's own") {
 		t.Error(got)
 	}
-	l.vet = nil
+	l.checkFree = nil
 	if got := l.addressFor(leasedPool, "b", "10.77.0.106"); !strings.Contains(got, dhcp.ErrRefused.Error()) {
 		t.Error(got)
 	}

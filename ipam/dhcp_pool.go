@@ -11,9 +11,9 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// requestLeased creates a pool whose addresses the DHCP server on a link assigns. The subnet is the
+// requestDHCPPool creates a pool whose addresses the DHCP server on a link assigns. The subnet is the
 // server's; if the user gave one, it is compared with the server's.
-func (i *IPAM) requestLeased(ctx context.Context, r options.Request) (space.ID, netip.Prefix, error) {
+func (i *IPAM) requestDHCPPool(ctx context.Context, r options.Request) (space.ID, netip.Prefix, error) {
 	link, given := r.Options.DHCP, r.Prefix.IsValid()
 	if r.Global() {
 		return space.ID{}, netip.Prefix{}, fmt.Errorf("ipam option dhcp=%s: the leader of a swarm cannot ask a server for other hosts; create the network with --config-only on each node", link)
@@ -21,7 +21,7 @@ func (i *IPAM) requestLeased(ctx context.Context, r options.Request) (space.ID, 
 	if r.Bits != 0 {
 		return space.ID{}, netip.Prefix{}, fmt.Errorf("ipam option dhcp=%s: the subnet is the LAN's; leave --subnet out, or set the whole subnet", link)
 	}
-	release, err := i.change(ctx, atServer)
+	release, err := i.lockChanges(ctx, atServer)
 	if err != nil {
 		return space.ID{}, netip.Prefix{}, err
 	}
@@ -31,7 +31,7 @@ func (i *IPAM) requestLeased(ctx context.Context, r options.Request) (space.ID, 
 		return space.ID{}, netip.Prefix{}, err
 	}
 	var router netip.Prefix
-	if r.Prefix, router, err = i.survey(ctx, link, r); err != nil {
+	if r.Prefix, router, err = i.discoverSubnet(ctx, link, r); err != nil {
 		return space.ID{}, netip.Prefix{}, err
 	}
 	if err := r.Options.CheckFallback(r.Prefix); err != nil {
@@ -40,7 +40,7 @@ func (i *IPAM) requestLeased(ctx context.Context, r options.Request) (space.ID, 
 	if given && r.Sub.IsValid() {
 		return space.ID{}, netip.Prefix{}, fmt.Errorf("ipam option dhcp=%s: the server chooses addresses; leave --ip-range out", link)
 	}
-	if release, err = i.change(ctx, atServer); err != nil {
+	if release, err = i.lockChanges(ctx, atServer); err != nil {
 		return space.ID{}, netip.Prefix{}, err
 	}
 	defer release()
@@ -61,31 +61,31 @@ func (i *IPAM) spaceOn(link string, six bool) string {
 	}
 	for n := 1; ; n++ {
 		s := space.Leased(link, n)
-		if len(i.where(func(k space.Pool) bool { return k.Space == s })) == 0 {
+		if len(i.poolsWhere(func(k space.Pool) bool { return k.Space == s })) == 0 {
 			return s
 		}
 	}
 }
 
-// survey returns the subnet of a pool with DHCP, and its router. The subnet is the requested one,
+// discoverSubnet returns the subnet of a pool with DHCP, and its router. The subnet is the requested one,
 // unless the server contradicts it, or else the server's.
-func (i *IPAM) survey(ctx context.Context, link string, r options.Request) (subnet, router netip.Prefix, err error) {
+func (i *IPAM) discoverSubnet(ctx context.Context, link string, r options.Request) (subnet, router netip.Prefix, err error) {
 	ctx, cancel := beforeAnswer(ctx)
 	defer cancel()
-	nobody := i.nobody(link, &r.Options)
+	nobody := i.probeClient(link, &r.Options)
 	if !r.V6 && !r.Prefix.IsValid() || r.Prefix.Addr().Is4() {
 		host, err := i.addressed(ctx, link)
 		if err != nil {
 			return subnet, router, fmt.Errorf("read the host's addresses: %w", err)
 		}
-		return i.dhcp.Survey(ctx, link, nobody, r.Prefix, host)
+		return i.dhcp.DiscoverSubnet(ctx, link, nobody, r.Prefix, host)
 	}
 	if subnet = r.Prefix; !subnet.IsValid() {
 		host, err := i.host(ctx)
 		if err != nil {
 			return subnet, router, fmt.Errorf("read the host's routes: %w", err)
 		}
-		if subnet, err = i.dhcp.Survey6(ctx, link, nobody, host); err != nil {
+		if subnet, err = i.dhcp.DiscoverSubnet6(ctx, link, nobody, host); err != nil {
 			return subnet, router, err
 		}
 	}
@@ -97,14 +97,14 @@ func (i *IPAM) router(ctx context.Context, p *pool) (netip.Addr, error) {
 	ctx, cancel := beforeAnswer(ctx)
 	defer cancel()
 	p.mu.Lock()
-	nobody := i.nobody(p.DHCP(), &p.Options)
+	nobody := i.probeClient(p.DHCP(), &p.Options)
 	p.mu.Unlock()
 	return i.dhcp.Router(ctx, p.DHCP(), nobody, p.Prefix)
 }
 
-// nobody returns the station that asks on a link what the server would offer.
-func (i *IPAM) nobody(link string, o *options.Pool) dhcp.Station {
+// probeClient returns the station that asks on a link what the server would offer.
+func (i *IPAM) probeClient(link string, o *options.Pool) dhcp.Station {
 	s := i.dhcp.Station(space.Leased(link, 1), "", options.MAC{})
-	o.TellingOf("").Apply(&s, "")
+	o.DHCPOptionsFor("").Apply(&s, "")
 	return s
 }

@@ -17,7 +17,7 @@ func TestLeasesOfASleeper(t *testing.T) {
 	slept := 3 * time.Hour // before the process started: does not count
 	l.dhcp.Asleep = func() time.Duration { return slept }
 	l.addressFor(leasedPool, "", "")
-	l.dhcp.LookAround()
+	l.dhcp.CheckResume()
 	if at, ok := l.dhcp.Next(); !ok || !l.atT1(at) {
 		t.Fatalf("due at %v, now is %v", at, l.clock)
 	}
@@ -25,7 +25,7 @@ func TestLeasesOfASleeper(t *testing.T) {
 	l.clock = l.clock.Add(10 * time.Minute)
 	slept += 20 * time.Minute
 	for range 2 { // sleep counts once
-		l.dhcp.LookAround()
+		l.dhcp.CheckResume()
 		if at, ok := l.dhcp.Next(); !ok || at.After(l.clock) || at.Before(l.clock.Add(-3*time.Minute)) {
 			t.Errorf("due at %v, now is %v", at, l.clock)
 		}
@@ -38,7 +38,7 @@ func TestLeasesOfASleeper(t *testing.T) {
 	}
 	// After a night, the lease has expired and is requested as a new one.
 	slept += 8 * time.Hour
-	l.dhcp.LookAround()
+	l.dhcp.CheckResume()
 	p := l.only()
 	for _, x := range p.leases.All() {
 		if end := x.Expires(); !end.Equal(l.clock.Add(-7 * time.Hour)) {
@@ -80,7 +80,7 @@ func TestLeasesAfterCarrier(t *testing.T) {
 	look := func(carrier uint32, want int) {
 		t.Helper()
 		l.server.carrier = carrier
-		l.dhcp.LookAround()
+		l.dhcp.CheckResume()
 		if n := l.due(0); n != want {
 			t.Errorf("carrier %d: %d leases are due, not %d", carrier, n, want)
 		}

@@ -111,7 +111,7 @@ func TestDividedManyBlocks(t *testing.T) {
 		beta: pool local fd44::/64 space=blue -> P`)
 	soon(t, "both know the same", func() bool { return reflect.DeepEqual(all[0].blocksOf(div6), all[1].blocksOf(div6)) })
 	m := all[0].blocksOf(div6)
-	for a := netip.MustParseAddr("fd44::1000"); len(m.Blocks) <= blocks.MostBlocks*3/4; a = a.Next().Next() {
+	for a := netip.MustParseAddr("fd44::1000"); len(m.Blocks) <= blocks.MaxBlocks*3/4; a = a.Next().Next() {
 		var err error
 		if m, err = m.Give("id-alpha", "id-beta", "beta", netipx.IPRangeFrom(a, a)); err != nil {
 			t.Fatal(err)

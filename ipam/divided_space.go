@@ -31,7 +31,7 @@ func (d dividedSpace) keep(ctx context.Context, t *networks.Terms, beside store.
 // the other hosts first.
 func (d dividedSpace) take(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
 	defer func() {
-		if err != nil && !errors.Is(err, errPoolGone) && !errors.Is(err, errQuicker) {
+		if err != nil && !errors.Is(err, errPoolGone) && !errors.Is(err, errLostRace) {
 			err = fmt.Errorf("space %s: %w", p.SpaceName(), err)
 		}
 	}()
@@ -66,10 +66,10 @@ func (d dividedSpace) take(ctx context.Context, p *pool, r addressRequest) (a ne
 		a, reserved, err = d.pick(ctx, p, r)
 		switch {
 		case errors.As(err, &other) && !reserved && !r.want.IsValid():
-			return a, false, errQuicker // it was kept for the name until just now
+			return a, false, errLostRace // it was kept for the name until just now
 		case errors.As(err, &other):
 			_, exists := d.holder(p.Prefix) // containers request addresses only once it does
-			auxiliary := !exists && r.kind == book.Explicit && r.who == ""
+			auxiliary := !exists && r.kind == book.Explicit && r.container == ""
 			refused = d.get(ctx, p, r, other.Addr, auxiliary)
 			if auxiliary && errors.Is(refused, divided.ErrAuxiliary) {
 				r.blocks, refused = nil, nil // it stays with its owner, and no host assigns it
@@ -89,33 +89,33 @@ func (d dividedSpace) take(ctx context.Context, p *pool, r addressRequest) (a ne
 // get gets a requested address from its owner. The answer may come when the container has failed to start: so from the
 // question on, the address is kept for whoever requests it by number, as if it had been assigned before.
 func (d dividedSpace) get(ctx context.Context, p *pool, r addressRequest, a netip.Addr, auxiliary bool) error {
-	name, fixes := book.Number(a), d.fixes(p, r) // without the lock: it calls the driver
+	name, keeps := book.Number(a), d.keepsExplicit(p, r) // without the lock: it calls the driver
 	p.mu.Lock()
-	if fixes = fixes && p.Binds(name, a) && p.At(a).Name == ""; fixes {
-		p.Hear(a, book.Binding{Name: name, Released: d.now()})
+	if keeps = keeps && p.Binds(name, a) && p.At(a).Name == ""; keeps {
+		p.AdoptBinding(a, book.Binding{Name: name, Released: d.now()})
 	}
 	p.mu.Unlock()
 	err := p.blocks.Get(ctx, a, auxiliary)
 	switch {
-	case !fixes || err == nil:
-	case errors.Is(err, divided.ErrSilent):
+	case !keeps || err == nil:
+	case errors.Is(err, divided.ErrUnreachable):
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
 		d.saveName(ctx, p, name)
 	default:
-		d.unkeep(ctx, r.id, a)
+		d.unbind(ctx, r.id, a)
 	}
 	return err
 }
 
-// giveBack records an address as free. With the pool, this host's blocks go to another host: first it
+// release records an address as free. With the pool, this host's blocks go to another host: first it
 // notes that it has left, so that a crash cannot leave a pool that nobody will release again.
-func (d dividedSpace) giveBack(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error {
+func (d dividedSpace) release(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error {
 	if a.IsValid() {
-		return d.local.giveBack(ctx, p, a, beside)
+		return d.local.release(ctx, p, a, beside)
 	}
 	if err := d.divided.Ledger(p.Pool).Leave(ctx); err != nil {
 		return err
 	}
-	return d.local.giveBack(ctx, p, a, beside)
+	return d.local.release(ctx, p, a, beside)
 }

@@ -12,7 +12,7 @@ import (
 // Expect says that the network with a subnet is about to be created again, because its records were lost. It gets its
 // pool, which requests for addresses may have brought back.
 func (i *IPAM) Expect(prefix netip.Prefix) {
-	for _, p := range i.named(prefix) {
+	for _, p := range i.poolsWithSubnet(prefix) {
 		p.mu.Lock()
 		if p.found {
 			p.found = false
@@ -24,23 +24,23 @@ func (i *IPAM) Expect(prefix netip.Prefix) {
 
 // HasAddress reports whether an address of a subnet is assigned.
 func (i *IPAM) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
-	return slices.ContainsFunc(i.named(subnet), func(p *pool) bool {
+	return slices.ContainsFunc(i.poolsWithSubnet(subnet), func(p *pool) bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return p.Taken(a)
 	})
 }
 
-// named returns the pools with a subnet, except those of a swarm's leader.
-func (i *IPAM) named(prefix netip.Prefix) []*pool {
-	return i.where(func(k space.Pool) bool { return k.Prefix == prefix && !k.Global() })
+// poolsWithSubnet returns the pools with a subnet, except those of a swarm's leader.
+func (i *IPAM) poolsWithSubnet(prefix netip.Prefix) []*pool {
+	return i.poolsWhere(func(k space.Pool) bool { return k.Prefix == prefix && !k.Global() })
 }
 
-// on returns the pools that a network with a subnet may have. LANs may have the same subnet, so if
+// poolsOnLAN returns the pools that a network with a subnet may have. LANs may have the same subnet, so if
 // addresses are leased on the network's own, pools leased on other links are left out. On one LAN,
 // networks with and without DHCP may share the subnet.
-func (i *IPAM) on(lan string, prefix netip.Prefix) []*pool {
-	list := i.named(prefix)
+func (i *IPAM) poolsOnLAN(lan string, prefix netip.Prefix) []*pool {
+	list := i.poolsWithSubnet(prefix)
 	if lan == "" || !slices.ContainsFunc(list, func(p *pool) bool { return p.DHCP() == lan }) {
 		return list
 	}
@@ -49,7 +49,7 @@ func (i *IPAM) on(lan string, prefix netip.Prefix) []*pool {
 
 // leased returns the pool that leased an address for a network, and the lease, or nil.
 func (i *IPAM) leased(lan string, prefix netip.Prefix, a netip.Addr) (*pool, dhcp.Lease) {
-	for _, p := range i.on(lan, prefix) {
+	for _, p := range i.poolsOnLAN(lan, prefix) {
 		p.mu.Lock()
 		l := p.leases.At(a)
 		if l != nil {
@@ -74,8 +74,8 @@ func (p *pool) serves(used func(netip.Addr) string) bool {
 // Station returns the MAC address that belongs to an address of a network, if there is one. lan is
 // the link of the network's LAN, if it is on one.
 func (i *IPAM) Station(lan string, prefix netip.Prefix, a netip.Addr) (options.MAC, bool) {
-	for _, p := range i.on(lan, prefix) {
-		if mac, ok := p.station(a); ok {
+	for _, p := range i.poolsOnLAN(lan, prefix) {
+		if mac, ok := p.macOf(a); ok {
 			return mac, true
 		}
 	}
@@ -86,7 +86,7 @@ func (i *IPAM) Station(lan string, prefix netip.Prefix, a netip.Addr) (options.M
 // the engine rather than the user. ours is false if no pool of weft has the subnet; then nothing is
 // known.
 func (i *IPAM) Chosen(prefix netip.Prefix, gateway netip.Addr) (subnet, address, ours bool) {
-	for _, p := range i.named(prefix) {
+	for _, p := range i.poolsWithSubnet(prefix) {
 		p.mu.Lock()
 		subnet, address, ours = subnet || p.Automatic, address || gateway.IsValid() && p.Guess == gateway, true
 		p.mu.Unlock()
@@ -99,7 +99,7 @@ func (i *IPAM) Chosen(prefix netip.Prefix, gateway netip.Addr) (subnet, address,
 // shared space has the subnet, or if several networks share it. space is "NAME/ORIGIN" for the space that
 // this host shares with others, "/" if there is none, and "" if several pools have the subnet.
 func (i *IPAM) Source(prefix netip.Prefix) (alone netip.Prefix, space string) {
-	list := i.named(prefix)
+	list := i.poolsWithSubnet(prefix)
 	switch len(list) {
 	case 0:
 		return alone, "/"
@@ -128,14 +128,14 @@ func (i *IPAM) Source(prefix netip.Prefix) (alone netip.Prefix, space string) {
 	return alone, "/"
 }
 
-// station returns the MAC address of a taken address, from its lease or reservation.
-func (p *pool) station(a netip.Addr) (options.MAC, bool) {
+// macOf returns the MAC address of a taken address, from its lease or reservation.
+func (p *pool) macOf(a netip.Addr) (options.MAC, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.Taken(a) {
 		return options.MAC{}, false
 	}
-	if p.foreign(a) {
+	if p.heldRemotely(a) {
 		return options.MAC{}, false
 	}
 	if l := p.leases.At(a); l != nil {

@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	// asideTime is how long a host waits for another one to mark its claim as auxiliary. It is less than sharedTime.
-	asideTime = 4 * time.Second
-	// asideEvery is the time between its attempts.
-	asideEvery = 250 * time.Millisecond
+	// auxWaitTime is how long a host waits for another one to mark its claim as auxiliary. It is less than sharedTime.
+	auxWaitTime = 4 * time.Second
+	// auxRetryEvery is the time between its attempts.
+	auxRetryEvery = 250 * time.Millisecond
 )
 
-// setsAside reports whether a request may be for an --aux-address: containers request addresses only once the network
+// mayBeAuxiliary reports whether a request may be for an --aux-address: containers request addresses only once the network
 // exists. If the engine has requested the pool again, it also requests each auxiliary address once more.
-func (c sharedSpace) setsAside(p *pool, r addressRequest) bool {
-	if r.kind != book.Explicit || r.who != "" {
+func (c sharedSpace) mayBeAuxiliary(p *pool, r addressRequest) bool {
+	if r.kind != book.Explicit || r.container != "" {
 		return false
 	}
 	if _, exists := c.holder(p.Prefix); !exists {
@@ -35,9 +35,9 @@ func (c sharedSpace) setsAside(p *pool, r addressRequest) bool {
 	return true
 }
 
-// setAside claims an address, or leaves it with a host that has it as an --aux-address too. If that host is just
+// claimAuxiliary claims an address, or leaves it with a host that has it as an --aux-address too. If that host is just
 // creating its network, its claim does not say so at first.
-func (c sharedSpace) setAside(ctx context.Context, p *pool, r addressRequest) (netip.Addr, bool, error) {
+func (c sharedSpace) claimAuxiliary(ctx context.Context, p *pool, r addressRequest) (netip.Addr, bool, error) {
 	r.used = nil
 	for start := time.Now(); ; {
 		a, reserved, err := c.pick(ctx, p, r)
@@ -50,11 +50,11 @@ func (c sharedSpace) setAside(ctx context.Context, p *pool, r addressRequest) (n
 		if h.Kind == book.Auxiliary {
 			return r.want, false, nil
 		}
-		if h.Kind != book.Explicit || time.Since(start) >= c.asideTime {
+		if h.Kind != book.Explicit || time.Since(start) >= c.auxWaitTime {
 			return a, false, err
 		}
 		select {
-		case <-time.After(asideEvery):
+		case <-time.After(auxRetryEvery):
 		case <-ctx.Done():
 			return a, false, err
 		}
@@ -69,7 +69,7 @@ func (i *IPAM) markAuxiliary(ctx context.Context) error {
 	for {
 		select {
 		case <-tick.C:
-			for _, p := range i.where(space.Pool.Shared) {
+			for _, p := range i.poolsWhere(space.Pool.Shared) {
 				i.markAwaited(ctx, p)
 			}
 		case <-ctx.Done():
@@ -90,7 +90,7 @@ func (i *IPAM) markAwaited(ctx context.Context, p *pool) {
 	if len(revs) == 0 {
 		return
 	}
-	ctx, cancel := within(ctx, p.Pool)
+	ctx, cancel := withClusterTimeout(ctx, p.Pool)
 	defer cancel()
 	used, _ := i.used(p.Prefix) // without the lock: it calls the driver
 	for a, rev := range revs {

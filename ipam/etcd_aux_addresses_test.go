@@ -28,7 +28,7 @@ func newAuxHosts(t *testing.T, network string) *auxHosts {
 	x := &auxHosts{t: t}
 	_, x.all = newHosts(t, len(x.exists))
 	for n, h := range x.all {
-		h.hello = asideTime
+		h.hello = auxWaitTime
 		h.more = func(c *Config) {
 			c.Holders = func(netip.Prefix) []string {
 				if !x.exists[n].Load() {

@@ -20,7 +20,7 @@ func (i *IPAM) loadShared(ctx context.Context) error {
 	if i.known.Load() {
 		return nil
 	}
-	release, err := i.change(ctx, atCluster)
+	release, err := i.lockChanges(ctx, atCluster)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (i *IPAM) loadSpace(all claims.View, name string) {
 		}
 		p := i.newPool(t)
 		i.recall(p)
-		p.own(all.Held[k], i.now())
+		p.adoptClaims(all.Held[k], i.now())
 		pools[k] = p
 	}
 	i.mu.Lock()
@@ -83,7 +83,7 @@ func (i *IPAM) readable(name string) bool {
 
 // reread reads a space again whose records were invalid.
 func (i *IPAM) reread(ctx context.Context, name string) error {
-	release, err := i.change(ctx, atCluster)
+	release, err := i.lockChanges(ctx, atCluster)
 	if err != nil {
 		return err
 	}
@@ -105,8 +105,8 @@ func (i *IPAM) reread(ctx context.Context, name string) error {
 	return i.resume(ctx, func(n string) bool { return n == name })
 }
 
-// reach makes sure that this host's pools in shared spaces were read, if the pool is in one.
-func (i *IPAM) reach(ctx context.Context, k space.Pool) error {
+// ensureLoaded makes sure that this host's pools in shared spaces were read, if the pool is in one.
+func (i *IPAM) ensureLoaded(ctx context.Context, k space.Pool) error {
 	if !k.Shared() {
 		return nil
 	}
@@ -116,10 +116,10 @@ func (i *IPAM) reach(ctx context.Context, k space.Pool) error {
 	return i.reread(ctx, k.SpaceName())
 }
 
-// reachOrOwe is reach for a release, which the engine does not repeat. If it fails, the address, or
+// ensureLoadedOrDefer is reach for a release, which the engine does not repeat. If it fails, the address, or
 // the pool if the address is zero, is recorded for release.
-func (i *IPAM) reachOrOwe(ctx context.Context, k space.Pool, a netip.Addr) error {
-	err := i.reach(ctx, k)
+func (i *IPAM) ensureLoadedOrDefer(ctx context.Context, k space.Pool, a netip.Addr) error {
+	err := i.ensureLoaded(ctx, k)
 	if err == nil {
 		return nil
 	}
@@ -129,9 +129,9 @@ func (i *IPAM) reachOrOwe(ctx context.Context, k space.Pool, a netip.Addr) error
 	return err
 }
 
-// own adopts the claims in a pool that was just found or joined; p.mu is held, or nobody else knows
+// adoptClaims adopts the claims in a pool that was just found or joined; p.mu is held, or nobody else knows
 // p.
-func (p *pool) own(addrs map[netip.Addr]claims.Held, now time.Time) {
+func (p *pool) adoptClaims(addrs map[netip.Addr]claims.Held, now time.Time) {
 	for a, h := range p.claims.Adopt(addrs) {
 		p.Assign(a, h.Created)
 		p.Await(a, now, "") // the process may have died before its endpoint was created
@@ -169,10 +169,10 @@ func (i *IPAM) resumeOne(p *pool, a netip.Addr) bool {
 	switch {
 	case !a.IsValid():
 		p.releasing, p.closed = true, true
-		i.later(cleanup{pool: p})
+		i.queueCleanup(cleanup{pool: p})
 	case p.busy[a] != nil: // somebody works on it
 	case p.claims.Mine(a) != 0:
-		i.later(p.stray(a))
+		i.queueCleanup(p.stray(a))
 	default:
 		return false
 	}
@@ -189,12 +189,12 @@ func (p *pool) stray(a netip.Addr) cleanup {
 	return cleanup{pool: p, addr: a, busy: b}
 }
 
-// fill adds the other hosts' claims to a new pool, and this host's, if somebody deleted its
+// loadClaims adds the other hosts' claims to a new pool, and this host's, if somebody deleted its
 // reference. If that fails, the pool learns of them when requests are refused.
-func (i *IPAM) fill(ctx context.Context, p *pool) {
+func (i *IPAM) loadClaims(ctx context.Context, p *pool) {
 	if held, err := i.shared.Held(ctx, p.Pool); err == nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.own(held, i.now())
+		p.adoptClaims(held, i.now())
 	}
 }

@@ -35,15 +35,15 @@ func (c sharedSpace) keep(ctx context.Context, t *networks.Terms, _ store.Batch)
 func (c sharedSpace) take(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
 	if r.kind == book.Gateway {
 		r.id.Sub = netip.Prefix{}
-		if a, err = c.agreed(ctx, p, r.want); err != nil || a.IsValid() {
+		if a, err = c.agreedGateway(ctx, p, r.want); err != nil || a.IsValid() {
 			return a, false, err
 		}
-	} else if err := c.look(ctx, p, r); err != nil {
+	} else if err := c.refreshNameClaim(ctx, p, r); err != nil {
 		return a, false, err
 	}
 	r.relist = c.relist // releases of other hosts may not be known yet
-	if r.used, _ = c.used(p.Prefix); c.setsAside(p, r) {
-		return c.setAside(ctx, p, r)
+	if r.used, _ = c.used(p.Prefix); c.mayBeAuxiliary(p, r) {
+		return c.claimAuxiliary(ctx, p, r)
 	}
 	return c.pick(ctx, p, r)
 }
@@ -67,11 +67,11 @@ func (c sharedSpace) put(ctx context.Context, p *pool, a netip.Addr, r addressRe
 	return rev, err
 }
 
-func (c sharedSpace) giveBack(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error {
+func (c sharedSpace) release(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error {
 	if !a.IsValid() {
 		return c.shared.Leave(ctx, p.Pool)
 	}
-	err := c.shared.GiveBack(ctx, p.Pool, a)
+	err := c.shared.Release(ctx, p.Pool, a)
 	if err == nil {
 		c.history.Later(beside)
 	}
@@ -80,7 +80,7 @@ func (c sharedSpace) giveBack(ctx context.Context, p *pool, a netip.Addr, beside
 
 // shareReserved changes the reservations in a shared space for all hosts. The caller holds changes.
 func (i *IPAM) shareReserved(ctx context.Context, p *pool, change func(map[string]options.Reservation) error) error {
-	ctx, cancel := within(ctx, p.Pool)
+	ctx, cancel := withClusterTimeout(ctx, p.Pool)
 	defer cancel()
 	agreed, err := i.shared.Reserve(ctx, p.Pool, func(was map[string]string) (map[string]string, error) {
 		added, err := options.ParseReserved(was, p.Prefix)

@@ -34,7 +34,7 @@ func (i *IPAM) snapshot(ctx context.Context, list []store.Record) {
 	for name, err := range all.Unreadable {
 		i.log.WithError(err).Warnf("address space %s cannot be read", name)
 	}
-	for _, p := range i.where(space.Pool.Shared) {
+	for _, p := range i.poolsWhere(space.Pool.Shared) {
 		p.refresh(all.Held[p.Pool])
 		if _, ok := all.Tables[p.SpaceName()]; !ok && all.Unreadable[p.SpaceName()] == nil {
 			i.noteTable(p.SpaceName(), claims.Table{})
@@ -45,7 +45,7 @@ func (i *IPAM) snapshot(ctx context.Context, list []store.Record) {
 	}
 	for k, addrs := range all.Held {
 		for _, h := range addrs {
-			i.noteLate(k, h.Host, h.Nonce)
+			i.undoLateWrite(k, h.Host, h.Nonce)
 		}
 	}
 }
@@ -67,7 +67,7 @@ func (i *IPAM) event(e store.Event) {
 	if !p.open() {
 		if !e.Deleted {
 			h := claims.Decode(e.Record)
-			i.noteLate(k, h.Host, h.Nonce)
+			i.undoLateWrite(k, h.Host, h.Nonce)
 		}
 		return
 	}
@@ -97,17 +97,17 @@ func (p *pool) refresh(held map[netip.Addr]claims.Held) {
 }
 
 // Postpone keeps news for the end of an address's busy state.
-func (p owner) Postpone(a netip.Addr, news func()) bool {
+func (p owner) Postpone(a netip.Addr, deferred func()) bool {
 	b := p.busy[a]
 	if b != nil {
-		b.news = news
+		b.deferred = deferred
 	}
 	return b != nil
 }
 
-func (p owner) Check(a netip.Addr) { p.in.later(cleanup{pool: p.pool, addr: a, restore: true}) }
+func (p owner) Check(a netip.Addr) { p.in.queueCleanup(cleanup{pool: p.pool, addr: a, restore: true}) }
 
-func (p owner) Stray(a netip.Addr) { p.in.later(p.stray(a)) }
+func (p owner) Stray(a netip.Addr) { p.in.queueCleanup(p.stray(a)) }
 
 func (p owner) Lost(a netip.Addr, h claims.Held) {
 	p.in.log.WithField("pool", p.Prefix.String()).Warnf("address %s %s, but a container of this host has it too", a, &claims.HeldError{Held: h})
@@ -115,28 +115,28 @@ func (p owner) Lost(a netip.Addr, h claims.Held) {
 
 // noteTable applies a table to this host's pools.
 func (i *IPAM) noteTable(name string, t claims.Table) {
-	for _, p := range i.where(space.Pool.Shared) {
+	for _, p := range i.poolsWhere(space.Pool.Shared) {
 		tp := t.Pools[p.Prefix]
 		switch {
 		case p.SpaceName() != name || !p.open():
 		case tp == nil || tp.Hosts[i.shared.ID].Nonce == "":
-			i.later(cleanup{pool: p, restore: true})
+			i.queueCleanup(cleanup{pool: p, restore: true})
 		default:
 			i.noteAgreed(p, tp)
 		}
 	}
 	for prefix, tp := range t.Pools {
-		i.noteLate(space.Pool{Space: space.Shared(name), Prefix: prefix}, i.shared.ID, tp.Hosts[i.shared.ID].Nonce)
+		i.undoLateWrite(space.Pool{Space: space.Shared(name), Prefix: prefix}, i.shared.ID, tp.Hosts[i.shared.ID].Nonce)
 	}
 }
 
-// noteLate handles a record of a pool that this host does not have, or is about to leave. If it
+// undoLateWrite handles a record of a pool that this host does not have, or is about to leave. If it
 // comes from this host's own write of unknown outcome, the host leaves the pool once more.
-func (i *IPAM) noteLate(k space.Pool, host, nonce string) {
+func (i *IPAM) undoLateWrite(k space.Pool, host, nonce string) {
 	if host == i.shared.ID && i.shared.Doubted(nonce) && !i.pool(k).open() {
 		p := i.newPool(networks.New(space.ID{Pool: k}, options.Pool{}))
 		p.releasing = true
-		i.later(cleanup{pool: p})
+		i.queueCleanup(cleanup{pool: p})
 	}
 }
 
@@ -152,17 +152,17 @@ func (i *IPAM) noteAgreed(p *pool, t *claims.TablePool) {
 		return
 	}
 	if lost := p.Rule(p.Rules()); lost != nil {
-		i.later(cleanup{pool: p, names: lost})
+		i.queueCleanup(cleanup{pool: p, names: lost})
 	}
 }
 
-// look reads the claim to the address that a request's name has a right to, if another host seems
+// refreshNameClaim reads the claim to the address that a request's name has a right to, if another host seems
 // to have it: it may have been released just now. If the request is for another address, a
 // container of that name may just have started elsewhere.
-func (i *IPAM) look(ctx context.Context, p *pool, r addressRequest) error {
+func (i *IPAM) refreshNameClaim(ctx context.Context, p *pool, r addressRequest) error {
 	p.mu.Lock()
-	a, _, _ := p.Wish(r.name)
-	needed := p.foreign(a) || a.IsValid() && r.want.IsValid() && r.want != a
+	a, _, _ := p.AddressFor(r.name)
+	needed := p.heldRemotely(a) || a.IsValid() && r.want.IsValid() && r.want != a
 	p.mu.Unlock()
 	if !needed {
 		return nil
@@ -181,12 +181,12 @@ func (i *IPAM) look(ctx context.Context, p *pool, r addressRequest) error {
 	return nil
 }
 
-// restore rewrites a record of this host that somebody deleted, or that was lost with the cluster's
+// restoreRecord rewrites a record of this host that somebody deleted, or that was lost with the cluster's
 // data: containers still use the address.
-func (i *IPAM) restore(ctx context.Context, c cleanup) error {
+func (i *IPAM) restoreRecord(ctx context.Context, c cleanup) error {
 	p := c.pool
 	if !c.addr.IsValid() {
-		release, err := i.change(ctx, atCluster)
+		release, err := i.lockChanges(ctx, atCluster)
 		if err != nil {
 			return err
 		}
@@ -204,7 +204,7 @@ func (i *IPAM) restore(ctx context.Context, c cleanup) error {
 		p.mu.Unlock()
 		return nil
 	}
-	b := p.begin(c.addr)
+	b := p.beginWrite(c.addr)
 	owner := p.At(c.addr).Name
 	p.mu.Unlock()
 	g := claims.Grant{As: book.Explicit, Name: owner}
@@ -215,7 +215,7 @@ func (i *IPAM) restore(ctx context.Context, c cleanup) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	close(b.done)
-	defer p.idle(c.addr, b)
+	defer p.endWrite(c.addr, b)
 	var held *claims.HeldError
 	switch {
 	case err == nil:
@@ -229,8 +229,8 @@ func (i *IPAM) restore(ctx context.Context, c cleanup) error {
 	return err
 }
 
-// within limits the time of a request to the cluster.
-func within(ctx context.Context, k space.Pool) (context.Context, context.CancelFunc) {
+// withClusterTimeout limits the time of a request to the cluster.
+func withClusterTimeout(ctx context.Context, k space.Pool) (context.Context, context.CancelFunc) {
 	if !k.Shared() && !k.Divided() {
 		return ctx, func() {}
 	}

@@ -21,10 +21,10 @@ import (
 func TestFreshLease(t *testing.T) {
 	l := newLeasing(t, nil)
 	l.inhabited(leasedSubnet)
-	l.vet = func(context.Context, netip.Prefix, netip.Addr) error { // this takes some time
-		l.dhcp.LookAround()
+	l.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { // this takes some time
+		l.dhcp.CheckResume()
 		l.server.carrier += 2 // it is back
-		l.dhcp.LookAround()
+		l.dhcp.CheckResume()
 		l.run()
 		return nil
 	}
@@ -92,14 +92,14 @@ func TestHistoryOfTakenOver(t *testing.T) {
 // bounded records deletions without a deadline.
 type bounded struct {
 	records
-	deleted, endless int
+	deleted, noEndpoint int
 }
 
 func (s *bounded) Write(ctx context.Context, b store.Batch) (uint64, error) {
 	if len(b.Delete) > 0 {
 		s.deleted++
 		if _, ok := ctx.Deadline(); !ok {
-			s.endless++
+			s.noEndpoint++
 		}
 	}
 	return s.records.Write(ctx, b)
@@ -114,15 +114,15 @@ func TestTakenBackInTime(t *testing.T) {
 	h.store.Store = s
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	for n, vet := range []error{errors.New("somebody has it"), nil} {
-		h.vet = func(context.Context, netip.Prefix, netip.Addr) error {
-			if vet == nil {
+	for n, checkFree := range []error{errors.New("somebody has it"), nil} {
+		h.checkFree = func(context.Context, netip.Prefix, netip.Addr) error {
+			if checkFree == nil {
 				cancel()
 			}
-			return vet
+			return checkFree
 		}
-		if _, err := h.RequestAddress(ctx, ipam.RequestAddressRequest{PoolID: id, Address: "10.1.0.9"}); err == nil || s.deleted != n+1 || s.endless != 0 {
-			t.Errorf("%v: %d deletions, %d of them without an end", err, s.deleted, s.endless)
+		if _, err := h.RequestAddress(ctx, ipam.RequestAddressRequest{PoolID: id, Address: "10.1.0.9"}); err == nil || s.deleted != n+1 || s.noEndpoint != 0 {
+			t.Errorf("%v: %d deletions, %d of them without an end", err, s.deleted, s.noEndpoint)
 		}
 	}
 }

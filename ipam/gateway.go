@@ -10,10 +10,10 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// route assigns the gateway of a network, and reports whether it was assigned before.
-func (i *IPAM) route(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, again bool, err error) {
+// assignGateway assigns the gateway of a network, and reports whether it was assigned before.
+func (i *IPAM) assignGateway(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, again bool, err error) {
 	if p.Local() { // networks that share the pool cannot come or go meanwhile
-		release, err := i.change(ctx, atDisk)
+		release, err := i.lockChanges(ctx, atDisk)
 		if err != nil {
 			return netip.Addr{}, false, err
 		}
@@ -23,13 +23,13 @@ func (i *IPAM) route(ctx context.Context, p *pool, r addressRequest) (a netip.Ad
 		if err := p.reservedGateway(r); err != nil {
 			return netip.Addr{}, false, err
 		}
-		if again, err = i.explicit(ctx, p, r); err == nil {
-			p.typed(r.want)
-			err = i.claim(ctx, p, r.id, r.want)
+		if again, err = i.assignExplicit(ctx, p, r); err == nil {
+			p.markUserGateway(r.want)
+			err = i.claimGateway(ctx, p, r.id, r.want)
 		}
 		return r.want, again, err
 	}
-	if a, err = i.choose(ctx, p, r); err != nil {
+	if a, err = i.assignNext(ctx, p, r); err != nil {
 		return a, false, err
 	}
 	p.mu.Lock()
@@ -40,12 +40,12 @@ func (i *IPAM) route(ctx context.Context, p *pool, r addressRequest) (a netip.Ad
 	if name != "" {
 		i.log.WithField("pool", r.id.String()).Infof("gateway %s: %s is reserved for %s", a, first, name)
 	}
-	return a, false, i.claim(ctx, p, r.id, a)
+	return a, false, i.claimGateway(ctx, p, r.id, a)
 }
 
-// claim records which network of a pool requested a gateway. The gateway itself is written before.
+// claimGateway records which network of a pool requested a gateway. The gateway itself is written before.
 // If the process dies in between, Load drops it. The caller holds changes.
-func (i *IPAM) claim(ctx context.Context, p *pool, id space.ID, a netip.Addr) error {
+func (i *IPAM) claimGateway(ctx context.Context, p *pool, id space.ID, a netip.Addr) error {
 	if !p.Local() {
 		return nil
 	}
@@ -57,8 +57,8 @@ func (i *IPAM) claim(ctx context.Context, p *pool, id space.ID, a netip.Addr) er
 		return errPoolGone
 	}
 	if news && len(next.Ranges()) > 1 {
-		if err := i.put(ctx, p, &next, netip.Prefix{}); err != nil {
-			i.unclaimed(ctx, p, a)
+		if err := i.writePool(ctx, p, &next, netip.Prefix{}); err != nil {
+			i.releaseUnclaimedGateway(ctx, p, a)
 			return err
 		}
 	}
@@ -68,14 +68,14 @@ func (i *IPAM) claim(ctx context.Context, p *pool, id space.ID, a netip.Addr) er
 	return nil
 }
 
-// unclaimed frees a gateway that no network has.
-func (i *IPAM) unclaimed(ctx context.Context, p *pool, a netip.Addr) {
+// releaseUnclaimedGateway frees a gateway that no network has.
+func (i *IPAM) releaseUnclaimedGateway(ctx context.Context, p *pool, a netip.Addr) {
 	p.mu.Lock()
 	if p.Claimed(a) || p.busy[a] != nil {
 		p.mu.Unlock()
 		return
 	}
-	b := p.begin(a)
+	b := p.beginWrite(a)
 	p.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
@@ -95,9 +95,9 @@ func (p *pool) reservedGateway(r addressRequest) error {
 		r.want, p.Prefix, name, name)
 }
 
-// typed notes that a network's user chose a gateway that was automatic, perhaps for another network
+// markUserGateway notes that a network's user chose a gateway that was automatic, perhaps for another network
 // with the subnet.
-func (p *pool) typed(gateway netip.Addr) {
+func (p *pool) markUserGateway(gateway netip.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.Guess == gateway {
@@ -105,9 +105,9 @@ func (p *pool) typed(gateway netip.Addr) {
 	}
 }
 
-// agreed returns the gateway that the hosts of a space have agreed on for a pool, if any. It
+// agreedGateway returns the gateway that the hosts of a space have agreed on for a pool, if any. It
 // returns an error if want is another one.
-func (i *IPAM) agreed(ctx context.Context, p *pool, want netip.Addr) (netip.Addr, error) {
+func (i *IPAM) agreedGateway(ctx context.Context, p *pool, want netip.Addr) (netip.Addr, error) {
 	tp, err := i.shared.Agreed(ctx, p.Pool)
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("gateway of pool %s in space %s: %w", p.Prefix, p.SpaceName(), err)

@@ -10,8 +10,8 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// past returns an address of the pool as the history identifies it.
-func (p *pool) past(a netip.Addr) history.Address {
+// historyKey returns an address of the pool as the history identifies it.
+func (p *pool) historyKey(a netip.Addr) history.Address {
 	return history.Address{Space: p.Space, Pool: p.Prefix, Address: a}
 }
 
@@ -19,8 +19,8 @@ func (p *pool) past(a netip.Addr) history.Address {
 // the link of the network's LAN, if it is on one.
 func (i *IPAM) Assigned(lan string, prefix netip.Prefix, a netip.Addr, endpoint string, mac options.MAC) {
 	var of []history.Address
-	for _, p := range i.on(lan, prefix) {
-		of = append(of, p.past(a))
+	for _, p := range i.poolsOnLAN(lan, prefix) {
+		of = append(of, p.historyKey(a))
 		p.mu.Lock()
 		p.Own(a)
 		if l := p.leases.At(a); l != nil && a.Is6() && mac != (options.MAC{}) {
@@ -68,5 +68,5 @@ func (i *IPAM) has(a history.Address) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.Taken(a.Address) && !p.foreign(a.Address) || p.busy[a.Address] != nil
+	return p.Taken(a.Address) && !p.heldRemotely(a.Address) || p.busy[a.Address] != nil
 }

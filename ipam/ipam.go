@@ -87,33 +87,33 @@ type IPAM struct {
 	addressed func(context.Context, string) ([]netip.Prefix, error)
 	holders   func(netip.Prefix) []string
 	led       bool
-	vet       func(context.Context, netip.Prefix, netip.Addr) error
+	checkFree func(context.Context, netip.Prefix, netip.Addr) error
 	probe     func(context.Context, string, netip.Addr) (string, bool, error)
 	used      func(netip.Prefix) (func(netip.Addr) string, bool)
 	holds     func(context.Context, netip.Prefix, netip.Addr) bool
 	lost      func(netip.Prefix) map[netip.Addr]bool
-	far       func(netip.Prefix) func(netip.Addr) (string, bool)
+	remote    func(netip.Prefix) func(netip.Addr) (string, bool)
 	log       logrus.FieldLogger
 	shared    *claims.Host
 	known     atomic.Bool // this host's pools in shared spaces were read
 	// unreadable has the errors of spaces with invalid records, which known leaves out. mu guards it.
-	unreadable map[string]error
-	feed       feed          // nil without a cluster
-	asideTime  time.Duration // see the constant
-	divided    *divided.Host
-	divides    bool // there are hosts to divide spaces with
-	dhcp       *leases.Host
-	stray      map[space.Pool]*leases.Book // leases of deleted pools, to be released; guarded by the changes of atServer
-	latest     space.Pool                  // the DHCP pool that was created last; guarded in the same way
-	now        func() time.Time
+	unreadable  map[string]error
+	feed        feed          // nil without a cluster
+	auxWaitTime time.Duration // see the constant
+	divided     *divided.Host
+	divides     bool // there are hosts to divide spaces with
+	dhcp        *leases.Host
+	stray       map[space.Pool]*leases.Book // leases of deleted pools, to be released; guarded by the changes of atServer
+	latest      space.Pool                  // the DHCP pool that was created last; guarded in the same way
+	now         func() time.Time
 	// When this process read the pools, and the addresses released just before.
 	started time.Time
 	left    map[string]map[netip.Addr]string
 
 	history *history.History
 
-	tellsNames atomic.Bool // the engine has sent a container's name
-	nameless   sync.Once   // logs once that the engine sends no names
+	engineSendsNames atomic.Bool // the engine has sent a container's name
+	warnNoNames      sync.Once   // logs once that the engine sends no names
 
 	changes [places]chan struct{} // each holds one token: the right to create and drop pools there
 	given   []options.Range       // for automatic pools; an IP family may have none
@@ -125,7 +125,7 @@ type IPAM struct {
 
 	epoch epoch
 
-	chores [places]chores
+	cleanups [places]cleanupQueue
 }
 
 // New returns an IPAM without pools; Load reads them.
@@ -134,7 +134,7 @@ func New(c Config) (*IPAM, error) {
 		return nil, errors.New("ipam: store, host and log are required, and with a cluster the host's ID")
 	}
 	i := &IPAM{
-		store: disk.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, holders: c.Holders, led: c.Led, vet: c.Vet, probe: c.Probe, used: c.Used, holds: c.Holds, lost: c.Lost, far: c.Elsewhere, log: c.Log, now: time.Now,
+		store: disk.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, holders: c.Holders, led: c.Led, checkFree: c.Vet, probe: c.Probe, used: c.Used, holds: c.Holds, lost: c.Lost, remote: c.Elsewhere, log: c.Log, now: time.Now,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
 		divides: c.Peers != nil,
 	}
@@ -156,17 +156,17 @@ func New(c Config) (*IPAM, error) {
 		},
 	})
 	i.dhcp = leases.New(c.DHCP, c.Store, c.Log, i.clock, i.books)
-	i.asideTime = asideTime
+	i.auxWaitTime = auxWaitTime
 	i.shared = claims.NewHost(c.HostID, c.HostName, c.Shared, c.Store)
-	for n := range i.chores {
-		i.chores[n].wake, i.changes[n] = make(chan struct{}, 1), make(chan struct{}, 1)
+	for n := range i.cleanups {
+		i.cleanups[n].wake, i.changes[n] = make(chan struct{}, 1), make(chan struct{}, 1)
 	}
 	return i, nil
 }
 
-// change takes the right to create and drop pools in a place, and holds it while waiting for that
+// lockChanges takes the right to create and drop pools in a place, and holds it while waiting for that
 // place. The caller returns it by calling the function.
-func (i *IPAM) change(ctx context.Context, at place) (func(), error) {
+func (i *IPAM) lockChanges(ctx context.Context, at place) (func(), error) {
 	select {
 	case i.changes[at] <- struct{}{}:
 		return func() { <-i.changes[at] }, nil
@@ -189,12 +189,12 @@ func (i *IPAM) pool(k space.Pool) *pool {
 	return i.pools[k]
 }
 
-// where returns the pools for whose keys so returns true.
-func (i *IPAM) where(so func(space.Pool) bool) (list []*pool) {
+// poolsWhere returns the pools for whose keys so returns true.
+func (i *IPAM) poolsWhere(match func(space.Pool) bool) (list []*pool) {
 	i.mu.RLock()
 	defer i.mu.RUnlock()
 	for k, p := range i.pools {
-		if so(k) {
+		if match(k) {
 			list = append(list, p)
 		}
 	}

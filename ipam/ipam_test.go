@@ -93,7 +93,7 @@ func (h *house) start() {
 		h.now = func() time.Time { return h.clock }
 	}
 	h.divided.Hello = cmp.Or(h.hello, h.divided.Hello)
-	h.asideTime = h.hello // most tests have no networks, so every requested address might be an auxiliary one
+	h.auxWaitTime = h.hello // most tests have no networks, so every requested address might be an auxiliary one
 	if err := h.Load(h.tb.Context()); err != nil {
 		h.tb.Fatal(err)
 	}

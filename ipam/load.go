@@ -19,8 +19,8 @@ import (
 // Readable returns an error if this release cannot decode a record of the IPAM. It changes nothing.
 func Readable(ctx context.Context, s disk.Store) error {
 	return s.Each(ctx, "ipam/", func(r store.Record) error {
-		if r.Key == backKey { // a damaged one is ignored
-			if err := store.Decode(r.Key, r.Value, new(backRecord)); errors.Is(err, store.ErrLater) {
+		if r.Key == shutdownKey { // a damaged one is ignored
+			if err := store.Decode(r.Key, r.Value, new(shutdownRecord)); errors.Is(err, store.ErrLater) {
 				return err
 			}
 		}
@@ -32,7 +32,7 @@ func Readable(ctx context.Context, s disk.Store) error {
 // assigned twice. It may be repeated.
 func (i *IPAM) Load(ctx context.Context) error {
 	for at := range places {
-		release, err := i.change(ctx, at)
+		release, err := i.lockChanges(ctx, at)
 		if err != nil {
 			return err
 		}
@@ -42,7 +42,7 @@ func (i *IPAM) Load(ctx context.Context) error {
 		return nil
 	}
 	i.started = i.now()
-	if err := i.loadBack(ctx); err != nil {
+	if err := i.loadShutdownReleases(ctx); err != nil {
 		return err
 	}
 	if err := i.history.Load(ctx); err != nil {
@@ -76,7 +76,7 @@ func (i *IPAM) Load(ctx context.Context) error {
 	for _, p := range pools {
 		if p.blocks != nil && p.blocks.Left() { // the process died while it released the pool
 			p.releasing, p.closed = true, true
-			i.later(cleanup{pool: p})
+			i.queueCleanup(cleanup{pool: p})
 		}
 	}
 	return nil
@@ -134,5 +134,5 @@ func (i *IPAM) loadAddress(p *pool, rec disk.SavedAddress) {
 	if book.IsNumber(name) {
 		name = ""
 	}
-	i.history.Adopt(p.past(a), string(rec.Kind), name, rec.Created)
+	i.history.Adopt(p.historyKey(a), string(rec.Kind), name, rec.Created)
 }

@@ -14,9 +14,9 @@ func (i *IPAM) Loops() map[string]func(context.Context) error {
 		"freeing addresses of the cluster":      i.clean(atCluster),
 		"releasing leases":                      i.clean(atServer),
 		"extending leases":                      i.extend,
-		"freeing addresses without a user":      i.forsake,
+		"freeing addresses without a user":      i.releaseUnusedLoop,
 		"writing the history of addresses":      i.writeHistory,
-		"recording the addresses released last": i.keepBack,
+		"recording the addresses released last": i.recordShutdown,
 	}
 	if i.divides {
 		all["dividing the address spaces of the cluster"] = i.divided.Run

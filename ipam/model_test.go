@@ -34,10 +34,10 @@ type modelPool struct {
 
 	opts  options.Pool
 	since map[netip.Addr]time.Time // released and resting
-	// backs has released addresses, resting or not; after a restart, true: taken before it.
-	backs  map[netip.Addr]modelBack
-	before map[netip.Addr]bool
-	names  map[string]netip.Addr
+	// releases has released addresses, resting or not; after a restart, true: taken before it.
+	releases map[netip.Addr]modelBack
+	before   map[netip.Addr]bool
+	names    map[string]netip.Addr
 }
 
 type modelBack struct {
@@ -46,7 +46,7 @@ type modelBack struct {
 }
 
 func newModelPool(id space.ID, o options.Pool) *modelPool {
-	return &modelPool{key: id.Pool, parts: []netip.Prefix{id.Sub}, idle: map[netip.Prefix]bool{}, gave: map[netip.Prefix]bool{id.Sub: len(o.Raw) > 0}, asked: map[netip.Prefix]map[netip.Addr]bool{id.Sub: {}}, opts: o, taken: map[netip.Addr]int{}, stale: map[netip.Addr]bool{}, since: map[netip.Addr]time.Time{}, backs: map[netip.Addr]modelBack{}, before: map[netip.Addr]bool{}, names: map[string]netip.Addr{}}
+	return &modelPool{key: id.Pool, parts: []netip.Prefix{id.Sub}, idle: map[netip.Prefix]bool{}, gave: map[netip.Prefix]bool{id.Sub: len(o.Raw) > 0}, asked: map[netip.Prefix]map[netip.Addr]bool{id.Sub: {}}, opts: o, taken: map[netip.Addr]int{}, stale: map[netip.Addr]bool{}, since: map[netip.Addr]time.Time{}, releases: map[netip.Addr]modelBack{}, before: map[netip.Addr]bool{}, names: map[string]netip.Addr{}}
 }
 
 // keeper returns the name that keeps an address, and whether it is reserved.
@@ -94,7 +94,7 @@ func (m *model) expire(p *modelPool) {
 func (m *model) restart() {
 	m.elected, m.started = false, m.now
 	for _, p := range m.pools {
-		clear(p.backs)
+		clear(p.releases)
 		clear(p.before)
 		for a := range p.taken {
 			p.before[a] = true
@@ -366,7 +366,7 @@ func (m *model) grant(p *modelPool, r addressRequest) (netip.Addr, bool) {
 		rests := func(a netip.Addr) bool { _, rests := p.since[a]; return rests }
 		fresh := slices.IndexFunc(free, func(a netip.Addr) bool { return !rests(a) })
 		justNow := slices.IndexFunc(free, func(a netip.Addr) bool {
-			b, ok := p.backs[a]
+			b, ok := p.releases[a]
 			return ok && !rests(a) && (m.now.Sub(b.at) < 10*time.Second || b.start && m.now.Sub(m.started) < 2*time.Minute)
 		})
 		if justNow >= 0 && r.kind == book.Auto && r.name == "" && r.id.Space != "weft-global" {
@@ -413,7 +413,7 @@ func (m *model) releaseAddress(id space.ID, a netip.Addr) {
 		}
 		name, reserved := p.keeper(a)
 		if _, ok := p.taken[a]; ok && !slices.Contains(p.gateways, a) {
-			p.backs[a] = modelBack{m.now, p.before[a] && m.now.Sub(m.started) < time.Minute}
+			p.releases[a] = modelBack{m.now, p.before[a] && m.now.Sub(m.started) < time.Minute}
 			delete(p.before, a)
 		}
 		if _, ok := p.taken[a]; ok && !reserved && (name != "" || p.opts.Quarantine > 0) && !slices.Contains(p.gateways, a) {
@@ -501,7 +501,7 @@ func (m *model) status() string {
 }
 
 // plain has the options of a restored pool.
-var plain = options.Pool{Quarantine: book.RestsFar, Keep: -1}
+var plain = options.Pool{Quarantine: book.QuarantineRemote, Keep: -1}
 
 // TestModel makes random calls, restarts and changes of holders, on the real IPAM with a real file
 // and on the model, and compares every answer.

@@ -8,20 +8,20 @@ import (
 
 // busy is the state of an address between its mark in memory and the end of its write.
 type busy struct {
-	done   chan struct{} // closed when the write ends
-	queued bool          // the write failed and the record has to be deleted; see clean
-	news   func()        // applies the last event about the address that came meanwhile, in a shared space
+	done     chan struct{} // closed when the write ends
+	queued   bool          // the write failed and the record has to be deleted; see clean
+	deferred func()        // applies the last event about the address that came meanwhile, in a shared space
 }
 
-// begin marks an address as being written; p.mu is held.
-func (p *pool) begin(a netip.Addr) *busy {
+// beginWrite marks an address as being written; p.mu is held.
+func (p *pool) beginWrite(a netip.Addr) *busy {
 	b := &busy{done: make(chan struct{})}
 	p.busy[a] = b
 	return b
 }
 
-// written waits until the write of an address ends.
-func (p *pool) written(ctx context.Context, a netip.Addr, b *busy) error {
+// waitWritten waits until the write of an address ends.
+func (p *pool) waitWritten(ctx context.Context, a netip.Addr, b *busy) error {
 	select {
 	case <-b.done:
 		return nil
@@ -30,43 +30,43 @@ func (p *pool) written(ctx context.Context, a netip.Addr, b *busy) error {
 	}
 }
 
-// seize marks an address as busy as soon as nobody else works on it. It returns nil if so, which is
+// lockAddress marks an address as busy as soon as nobody else works on it. It returns nil if so, which is
 // called with the lock held, returns false, or if the address is queued for release.
-func (p *pool) seize(ctx context.Context, a netip.Addr, so func() bool) (*busy, error) {
+func (p *pool) lockAddress(ctx context.Context, a netip.Addr, match func() bool) (*busy, error) {
 	for {
 		p.mu.Lock()
 		b := p.busy[a]
-		if p.closed || b != nil && b.queued || !so() {
+		if p.closed || b != nil && b.queued || !match() {
 			p.mu.Unlock()
 			return nil, nil
 		}
 		if b == nil {
 			defer p.mu.Unlock()
-			return p.begin(a), nil
+			return p.beginWrite(a), nil
 		}
 		p.mu.Unlock()
-		if err := p.written(ctx, a, b); err != nil {
+		if err := p.waitWritten(ctx, a, b); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// reclaim starts the release of an address that seems unused. It returns nil if somebody works on
+// beginReclaim starts the release of an address that seems unused. It returns nil if somebody works on
 // the address, or if so returns false.
-func (p *pool) reclaim(a netip.Addr, so func() bool) *busy {
+func (p *pool) beginReclaim(a netip.Addr, match func() bool) *busy {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed || !p.Taken(a) || p.foreign(a) || p.busy[a] != nil || !so() {
+	if p.closed || !p.Taken(a) || p.heldRemotely(a) || p.busy[a] != nil || !match() {
 		return nil
 	}
 	p.Arrived(a)
-	return p.begin(a)
+	return p.beginWrite(a)
 }
 
-// idle ends an address's busy state and applies an event that came meanwhile; p.mu is held.
-func (p *pool) idle(a netip.Addr, b *busy) {
+// endWrite ends an address's busy state and applies an event that came meanwhile; p.mu is held.
+func (p *pool) endWrite(a netip.Addr, b *busy) {
 	delete(p.busy, a)
-	if b.news != nil {
-		b.news()
+	if b.deferred != nil {
+		b.deferred()
 	}
 }

@@ -99,8 +99,8 @@ func TestLoopsEnd(t *testing.T) {
 	l.f.records = patient{l.f.records, t}
 	l.clock = l.clock.Add(31 * time.Minute)
 	l.run()
-	l.forsakeDue(t.Context())
-	l.forsakeDue(t.Context())
+	l.releaseOverdue(t.Context())
+	l.releaseOverdue(t.Context())
 	if n := l.pool(space.Pool{Space: space.Local, Prefix: netip.MustParsePrefix("10.1.0.0/24")}).Len(); n != 0 || l.server.asked != 1 {
 		t.Errorf("%d addresses without an endpoint, %d leases extended", n, l.server.asked)
 	}

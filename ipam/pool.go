@@ -106,7 +106,7 @@ func (p owner) Settled(a netip.Addr) bool { return p.busy[a] == nil && !p.closed
 
 // Unused marks addresses without an endpoint as awaited, so that forsake frees them.
 func (p owner) Unused() func(netip.Addr) bool {
-	unused := p.in.endless(p.pool)
+	unused := p.in.noEndpoint(p.pool)
 	return func(a netip.Addr) bool {
 		if !p.Since(a).IsZero() || !unused(a) {
 			return false

@@ -7,16 +7,16 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
-// exhausted returns an error that says how many addresses are in use, and where; p.mu is held.
-func (p *pool) exhausted(r addressRequest) error {
+// fullError returns an error that says how many addresses are in use, and where; p.mu is held.
+func (p *pool) fullError(r addressRequest) error {
 	if r.blocks != nil {
 		return fmt.Errorf("%w in the blocks of pool %s that this host has (%d in use)", divided.ErrNoneLeft, p.Prefix, p.Len())
 	}
-	far, leased := p.Skipped(r.search()), p.DHCP() != "" // then the fallback range is full
+	remote, leased := p.Skipped(r.search()), p.DHCP() != "" // then the fallback range is full
 	if id := r.id; id.Sub.IsValid() {
 		where := ""
-		if far > 0 {
-			where = fmt.Sprintf(", %d of them on other hosts", far)
+		if remote > 0 {
+			where = fmt.Sprintf(", %d of them on other hosts", remote)
 		}
 		larger := "set --ip, or create the network with a larger --ip-range"
 		if leased {
@@ -25,8 +25,8 @@ func (p *pool) exhausted(r addressRequest) error {
 		return fmt.Errorf("no free address left in %s of pool %s: all %s are in use%s; remove a container, %s", id.Sub, p.Prefix, id.AutoSize(), where, larger)
 	}
 	also := ""
-	if far > 0 {
-		also = fmt.Sprintf(", and %d on other hosts", far)
+	if remote > 0 {
+		also = fmt.Sprintf(", and %d on other hosts", remote)
 	}
 	if n := len(p.Reservations()); n > 0 {
 		also += fmt.Sprintf(", and %d are reserved", n)

@@ -15,9 +15,9 @@ import (
 // releasePool implements ReleasePool. It succeeds for unknown pools, and for an ID whose range no
 // network has: the pool belongs to other networks.
 func (i *IPAM) releasePool(ctx context.Context, id space.ID) error {
-	ctx, cancel := within(ctx, id.Pool)
+	ctx, cancel := withClusterTimeout(ctx, id.Pool)
 	defer cancel()
-	if err := i.reachOrOwe(ctx, id.Pool, netip.Addr{}); err != nil {
+	if err := i.ensureLoadedOrDefer(ctx, id.Pool, netip.Addr{}); err != nil {
 		return err
 	}
 	p := i.pool(id.Pool)
@@ -30,14 +30,14 @@ func (i *IPAM) releasePool(ctx context.Context, id space.ID) error {
 	if !mine {
 		return nil
 	}
-	return i.settleOne(ctx, cleanup{pool: p}) // the engine ignores the error and never asks again
+	return i.runCleanup(ctx, cleanup{pool: p}) // the engine ignores the error and never asks again
 }
 
-// leave removes the released parts of a pool, and drops the pool with the last part. The options go
+// removeReleased removes the released parts of a pool, and drops the pool with the last part. The options go
 // with the last network that gave them. Bindings in a released range end, because another network
 // could otherwise use them. Addresses that a network leaves behind in a shared pool are stranded:
 // it is unknown whose they were. The caller holds changes. It may be repeated.
-func (i *IPAM) leave(ctx context.Context, p *pool) error {
+func (i *IPAM) removeReleased(ctx context.Context, p *pool) error {
 	p.mu.Lock()
 	next, went, last := p.Leave()
 	all := p.releasing || p.closed || last
@@ -48,7 +48,7 @@ func (i *IPAM) leave(ctx context.Context, p *pool) error {
 	if len(went) == 0 {
 		return nil
 	}
-	if err := i.put(ctx, p, &next, netip.Prefix{}); err != nil {
+	if err := i.writePool(ctx, p, &next, netip.Prefix{}); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -57,7 +57,7 @@ func (i *IPAM) leave(ctx context.Context, p *pool) error {
 	for _, b := range p.Bindings() {
 		a := b.Address
 		if slices.ContainsFunc(went, func(sub netip.Prefix) bool { return sub.Contains(a) }) && !p.Taken(a) && !book.IsNumber(b.Name) {
-			lost = append(lost, p.GiveUp(a)...)
+			lost = append(lost, p.Unbind(a)...)
 		}
 	}
 	p.mu.Unlock()
@@ -89,7 +89,7 @@ func (i *IPAM) drop(ctx context.Context, p *pool) error {
 		}
 	}
 	end := i.now()
-	if err := i.authority(p.Pool).giveBack(ctx, p, netip.Addr{}, store.Batch{}); err != nil {
+	if err := i.authority(p.Pool).release(ctx, p, netip.Addr{}, store.Batch{}); err != nil {
 		return err
 	}
 	i.history.EndPool(p.Space, p.Prefix, end)
@@ -111,7 +111,7 @@ func (i *IPAM) ForgetPool(ctx context.Context, prefix netip.Prefix, others []str
 	}
 	used, _ := i.used(prefix)
 	var list []*pool
-	for _, p := range i.named(prefix) {
+	for _, p := range i.poolsWithSubnet(prefix) {
 		p.mu.Lock()
 		p.Doubtful() // unless it is used from now on, the next network with the subnet gets it
 		keep := len(others) > 0 && (p.DHCP() == "" || slices.Contains(others, p.DHCP()) || p.serves(used))
@@ -125,7 +125,7 @@ func (i *IPAM) ForgetPool(ctx context.Context, prefix netip.Prefix, others []str
 		p.mu.Unlock()
 	}
 	for _, p := range list {
-		err = errors.Join(err, i.settleOne(ctx, cleanup{pool: p}))
+		err = errors.Join(err, i.runCleanup(ctx, cleanup{pool: p}))
 	}
 	return stays, err
 }

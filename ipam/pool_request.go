@@ -16,12 +16,12 @@ import (
 
 func (i *IPAM) requestPool(ctx context.Context, r options.Request) (space.ID, error) {
 	i.confirm(r.Pool)
-	ctx, cancel := within(ctx, r.Pool)
+	ctx, cancel := withClusterTimeout(ctx, r.Pool)
 	defer cancel()
-	if err := i.reach(ctx, r.Pool); err != nil {
+	if err := i.ensureLoaded(ctx, r.Pool); err != nil {
 		return space.ID{}, fmt.Errorf("subnet %s in space %s: %w", r.Prefix, r.SpaceName(), err)
 	}
-	release, err := i.change(ctx, placeOf(r.Pool))
+	release, err := i.lockChanges(ctx, placeOf(r.Pool))
 	if err != nil {
 		return space.ID{}, err
 	}
@@ -42,11 +42,11 @@ func (i *IPAM) requestPool(ctx context.Context, r options.Request) (space.ID, er
 	}
 	if p := i.pool(r.Pool); p != nil {
 		// Finish a release that failed or is just coming in.
-		if err := i.leave(ctx, p); err != nil {
+		if err := i.removeReleased(ctx, p); err != nil {
 			return space.ID{}, err
 		}
 		if i.pool(r.Pool) == p {
-			return r.ID, i.again(ctx, p, r)
+			return r.ID, i.requestExistingPool(ctx, p, r)
 		}
 	}
 	if err := i.displace(ctx, r.Pool); err != nil {
@@ -63,7 +63,7 @@ func (i *IPAM) addPool(ctx context.Context, id space.ID, o options.Pool) error {
 	case errors.Is(err, store.ErrUncertain):
 		// The engine takes this for a refusal and will not release the pool.
 		p.releasing, p.closed = true, true
-		i.later(cleanup{pool: p})
+		i.queueCleanup(cleanup{pool: p})
 	case err != nil:
 		return err
 	}
@@ -76,7 +76,7 @@ func (i *IPAM) addPool(ctx context.Context, id space.ID, o options.Pool) error {
 		p.mu.Unlock()
 	}
 	if err == nil && id.Shared() {
-		i.fill(ctx, p)
+		i.loadClaims(ctx, p)
 	}
 	if err == nil && id.Divided() { // this host has the network by now, as it tells others meanwhile
 		p.blocks.First(ctx, id.Sub)
@@ -86,7 +86,7 @@ func (i *IPAM) addPool(ctx context.Context, id space.ID, o options.Pool) error {
 
 // overlaps returns the other pools of the same space that overlap k.
 func (i *IPAM) overlaps(k space.Pool) []*pool {
-	return i.where(func(o space.Pool) bool {
+	return i.poolsWhere(func(o space.Pool) bool {
 		return o.Space == k.Space && o.Prefix != k.Prefix && o.Prefix.Overlaps(k.Prefix)
 	})
 }
@@ -94,20 +94,20 @@ func (i *IPAM) overlaps(k space.Pool) []*pool {
 // short returns an ID as docker network ls prints it.
 func short(id string) string { return id[:min(len(id), 12)] }
 
-// again handles a request for a pool that exists. The caller holds changes.
+// requestExistingPool handles a request for a pool that exists. The caller holds changes.
 //
 // On a swarm's node, the engine repeats the request for a swarm's network after a crash, which ends
 // this process too. So the request for exactly the range of a network that is idle since then is
 // that network's, and every other one is another network's.
-func (i *IPAM) again(ctx context.Context, p *pool, r options.Request) error {
+func (i *IPAM) requestExistingPool(ctx context.Context, p *pool, r options.Request) error {
 	held := i.holders(p.Prefix)
 	used, _ := i.used(p.Prefix)
 	count, swarms := len(held), slices.ContainsFunc(held, swarm.IsNetwork)
 	p.mu.Lock()
 	repeated := p.Global() || swarms && p.Idle(r.Sub)
-	if way, ok := p.InTheWay(r.Sub, count); ok && !repeated {
+	if way, ok := p.ConflictingRange(r.Sub, count); ok && !repeated {
 		p.mu.Unlock()
-		by, gone := i.by(p)
+		by, gone := i.describeHolder(p)
 		if count > 1 { // another may have its addresses from another IPAM: it is unknown which
 			by, gone = "", ""
 		}
@@ -120,7 +120,7 @@ func (i *IPAM) again(ctx context.Context, p *pool, r options.Request) error {
 	same := p.Same(next) && !p.unsure
 	p.mu.Unlock()
 	if err == nil && !same {
-		err = i.put(ctx, p, &next, r.Sub)
+		err = i.writePool(ctx, p, &next, r.Sub)
 	}
 	if err != nil {
 		return err
@@ -154,15 +154,15 @@ func (i *IPAM) again(ctx context.Context, p *pool, r options.Request) error {
 
 // inUse returns an error that names the pool that conflicts with a requested one.
 func (i *IPAM) inUse(want netip.Prefix, p *pool) error {
-	by, gone := i.by(p)
+	by, gone := i.describeHolder(p)
 	if want == p.Prefix {
 		return fmt.Errorf("subnet %s is in use%s; choose another subnet, or remove the network that has it%s", want, by, gone)
 	}
 	return fmt.Errorf("subnet %s overlaps %s, which is in use%s; choose another subnet%s", want, p.Prefix, by, gone)
 }
 
-// by names the network of a pool, if known, and says what to do if that network is gone.
-func (i *IPAM) by(p *pool) (by, gone string) {
+// describeHolder names the network of a pool, if known, and says what to do if that network is gone.
+func (i *IPAM) describeHolder(p *pool) (by, gone string) {
 	if id, ok := i.holder(p.Prefix); ok && p.Local() {
 		by = " by network " + short(id)
 		gone = fmt.Sprintf(" (if `docker network ls` does not show it: `weft network forget %s`)", short(id))

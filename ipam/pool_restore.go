@@ -8,21 +8,21 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// find returns the pool of an ID. If the pool is unknown, because its record was lost or the plugin
+// findOrRestore returns the pool of an ID. If the pool is unknown, because its record was lost or the plugin
 // was reinstalled, it is restored unless another one conflicts. The engine never repeats
 // RequestPool for existing networks, so it could not start their containers otherwise.
-func (i *IPAM) find(ctx context.Context, id space.ID) (*pool, error) {
+func (i *IPAM) findOrRestore(ctx context.Context, id space.ID) (*pool, error) {
 	if p := i.pool(id.Pool); p.open() && !p.lacks(id) {
 		return p, nil
 	}
-	release, err := i.change(ctx, placeOf(id.Pool))
+	release, err := i.lockChanges(ctx, placeOf(id.Pool))
 	if err != nil {
 		return nil, err
 	}
 	defer release()
 	p := i.pool(id.Pool)
 	if p.open() {
-		return p, i.join(ctx, p, id)
+		return p, i.restoreRange(ctx, p, id)
 	}
 	if p != nil {
 		if err := i.drop(ctx, p); err != nil {
@@ -43,8 +43,8 @@ func (i *IPAM) find(ctx context.Context, id space.ID) (*pool, error) {
 	return p, nil
 }
 
-// join restores a network's part of a pool after the record was lost. The caller holds changes.
-func (i *IPAM) join(ctx context.Context, p *pool, id space.ID) error {
+// restoreRange restores a network's part of a pool after the record was lost. The caller holds changes.
+func (i *IPAM) restoreRange(ctx context.Context, p *pool, id space.ID) error {
 	if !p.lacks(id) {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (i *IPAM) join(ctx context.Context, p *pool, id space.ID) error {
 	next := p.Draft()
 	p.mu.Unlock()
 	next.Add(id.Sub)
-	if err := i.put(ctx, p, &next, id.Sub); err != nil {
+	if err := i.writePool(ctx, p, &next, id.Sub); err != nil {
 		return err
 	}
 	i.log.WithField("pool", id.String()).Warn("restored an unknown range of a pool without its containers' addresses; `weft network restore` brings them back")

@@ -9,10 +9,10 @@ import (
 	"github.com/weftnet/weft/ipam/networks"
 )
 
-// put writes a draft of the pool's terms and adopts its networks: the one with the range fresh as
+// writePool writes a draft of the pool's terms and adopts its networks: the one with the range fresh as
 // drafted, the others in their current state. The same write deletes gateways that no network has
 // any more. The caller holds changes.
-func (i *IPAM) put(ctx context.Context, p *pool, draft *networks.Terms, fresh netip.Prefix) error {
+func (i *IPAM) writePool(ctx context.Context, p *pool, draft *networks.Terms, fresh netip.Prefix) error {
 	var beside, past store.Batch
 	var spare []netip.Addr
 	if p.Local() {
@@ -21,7 +21,7 @@ func (i *IPAM) put(ctx context.Context, p *pool, draft *networks.Terms, fresh ne
 		p.mu.Unlock()
 	}
 	for _, a := range spare {
-		b := i.history.End(p.past(a), i.now())
+		b := i.history.End(p.historyKey(a), i.now())
 		past.Delete, past.Set = append(past.Delete, b.Delete...), append(past.Set, b.Set...)
 		beside.Delete = append(beside.Delete, disk.AddressKey(p.Pool, a))
 	}
@@ -34,7 +34,7 @@ func (i *IPAM) put(ctx context.Context, p *pool, draft *networks.Terms, fresh ne
 	}
 	p.Adopt(*draft, fresh)
 	for _, a := range spare {
-		i.history.Ended(p.past(a))
+		i.history.Ended(p.historyKey(a))
 		if b := p.busy[a]; b == nil || b.queued { // otherwise, it is being freed
 			p.unmark(a)
 			delete(p.busy, a)

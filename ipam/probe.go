@@ -9,10 +9,10 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// held returns an error that names another user of an address, on a LAN or another host, or nil.
-func (i *IPAM) held(ctx context.Context, id space.ID, a netip.Addr) error {
-	if i.vet != nil {
-		if err := i.vet(ctx, id.Prefix, a); err != nil {
+// checkConflict returns an error that names another user of an address, on a LAN or another host, or nil.
+func (i *IPAM) checkConflict(ctx context.Context, id space.ID, a netip.Addr) error {
+	if i.checkFree != nil {
+		if err := i.checkFree(ctx, id.Prefix, a); err != nil {
 			return err
 		}
 	}
@@ -40,24 +40,24 @@ func (i *IPAM) owns(ctx context.Context, link string, a netip.Addr) bool {
 	return slices.ContainsFunc(host, func(p netip.Prefix) bool { return p.Addr() == a })
 }
 
-// mostSquatters limits the number of addresses that one request finds in use by stations on the LAN
+// maxConflicts limits the number of addresses that one request finds in use by stations on the LAN
 // or by other hosts. Each of these answers at once, so this takes no time. A free address takes
 // some 300 ms to confirm.
-const mostSquatters = 128
+const maxConflicts = 128
 
-// squat notes that somebody else uses an address, for when it is freed: a lease is then declined, and
+// noteConflict notes that somebody else uses an address, for when it is freed: a lease is then declined, and
 // another address goes into quarantine. why names the user.
-func (i *IPAM) squat(id space.ID, a netip.Addr, why error) {
+func (i *IPAM) noteConflict(id space.ID, a netip.Addr, why error) {
 	p := i.pool(id.Pool)
 	if p == nil {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	i.history.Void(p.past(a))
+	i.history.Void(p.historyKey(a))
 	if l := p.leases.At(a); l != nil {
 		p.leases.Decline(l, why)
 	} else {
-		p.Shun(a, i.now())
+		p.Quarantine(a, i.now())
 	}
 }

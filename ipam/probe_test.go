@@ -15,7 +15,7 @@ func TestSquatters(t *testing.T) {
 	h := newHouse(t)
 	squats := map[string]bool{"10.1.0.2": true, "10.1.0.3": true, "10.1.0.9": true}
 	asked := map[string]int{}
-	h.vet = func(_ context.Context, pool netip.Prefix, a netip.Addr) error {
+	h.checkFree = func(_ context.Context, pool netip.Prefix, a netip.Addr) error {
 		asked[pool.String()+" "+a.String()]++
 		if squats[a.String()] {
 			return errors.New("02:11:22:33:44:55 has it")
@@ -52,7 +52,7 @@ func TestSquatters(t *testing.T) {
 	if got := h.do("pool global 10.1.0.0/24"); !strings.HasPrefix(got, "weft-global") {
 		t.Fatal(got)
 	}
-	h.vet = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("asked for a global one") }
+	h.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("asked for a global one") }
 	if got := h.do("addr weft-global,10.1.0.0/24"); strings.HasPrefix(got, "error") {
 		t.Error(got)
 	}
@@ -65,7 +65,7 @@ func TestRefusedNotKept(t *testing.T) {
 	h.do("pool local 10.1.0.0/24")
 	h.do("addr " + id + " 10.1.0.10")
 	h.do("free " + id + " 10.1.0.10")
-	h.vet = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("it is this host's own") }
+	h.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("it is this host's own") }
 	for _, a := range []string{" 10.1.0.9", " 10.1.0.10", " 10.1.0.11 for web"} {
 		if got := h.do("addr " + id + a); !strings.HasPrefix(got, "error: it is this host's own") {
 			t.Errorf("%s: %s", a, got)
@@ -86,7 +86,7 @@ func TestRefusedNotKept(t *testing.T) {
 // TestAllSquatters: the search ends on a LAN where every address is used.
 func TestAllSquatters(t *testing.T) {
 	h := newHouse(t)
-	h.vet = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("taken") }
+	h.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("taken") }
 	h.do("pool local 10.1.0.0/24")
 	if got := h.do("addr weft-local,10.1.0.0/24"); !strings.Contains(got, "error: no free address: 128 in a row") || !strings.Contains(got, "taken") {
 		t.Error(got)
@@ -103,7 +103,7 @@ func TestVetHoldsNoLock(t *testing.T) {
 	h.do("pool local 10.1.0.0/24")
 	var wait sync.WaitGroup
 	wait.Add(8)
-	h.vet = func(context.Context, netip.Prefix, netip.Addr) error {
+	h.checkFree = func(context.Context, netip.Prefix, netip.Addr) error {
 		wait.Done()
 		wait.Wait() // until all eight are here
 		return nil

@@ -9,25 +9,25 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// backRecord keeps the addresses that were released because the engine stopped, for the next
+// shutdownRecord keeps the addresses that were released because the engine stopped, for the next
 // process: by pool, with the station keys of their leases.
-type backRecord struct {
+type shutdownRecord struct {
 	Version int
 	Pools   map[string]map[netip.Addr]string
 }
 
 const (
-	backKey = "ipam/back"
+	shutdownKey = "ipam/back"
 	// stopTime is how long before this process ends the engine may have begun to stop
 	// containers (its shutdown-timeout is 15 s).
 	stopTime = 20 * time.Second
 )
 
-// saveBack records the addresses released just before this process ends. If the engine is stopping
+// saveShutdownReleases records the addresses released just before this process ends. If the engine is stopping
 // too, these are all addresses.
-func (i *IPAM) saveBack(ctx context.Context) error {
-	rec := backRecord{Version: store.RecordVersion, Pools: map[string]map[netip.Addr]string{}}
-	for _, p := range i.where(every) {
+func (i *IPAM) saveShutdownReleases(ctx context.Context) error {
+	rec := shutdownRecord{Version: store.RecordVersion, Pools: map[string]map[netip.Addr]string{}}
+	for _, p := range i.poolsWhere(every) {
 		p.mu.Lock()
 		if len(p.leases.All()) == 0 {
 			for _, b := range p.Returned(i.now().Add(-stopTime)) {
@@ -47,23 +47,23 @@ func (i *IPAM) saveBack(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = i.store.Write(ctx, store.Batch{Set: []store.Record{{Key: backKey, Value: v}}})
+	_, err = i.store.Write(ctx, store.Batch{Set: []store.Record{{Key: shutdownKey, Value: v}}})
 	return err
 }
 
-// loadBack reads that record and deletes it.
-func (i *IPAM) loadBack(ctx context.Context) error {
-	list, err := i.store.List(ctx, backKey)
+// loadShutdownReleases reads that record and deletes it.
+func (i *IPAM) loadShutdownReleases(ctx context.Context) error {
+	list, err := i.store.List(ctx, shutdownKey)
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	var rec backRecord
-	if err := store.Decode(backKey, list[0].Value, &rec); err != nil {
+	var rec shutdownRecord
+	if err := store.Decode(shutdownKey, list[0].Value, &rec); err != nil {
 		i.log.WithError(err).Warn("reading the addresses released last failed: containers that start may get other addresses than before")
 	} else {
 		i.left = rec.Pools
 	}
-	return i.store.Delete(ctx, backKey)
+	return i.store.Delete(ctx, shutdownKey)
 }
 
 // recall passes a pool that was just read the addresses released before; nobody else knows p.
@@ -75,12 +75,12 @@ func (i *IPAM) recall(p *pool) {
 	}
 }
 
-// keepBack records at the end which addresses were released last.
-func (i *IPAM) keepBack(ctx context.Context) error {
+// recordShutdown records at the end which addresses were released last.
+func (i *IPAM) recordShutdown(ctx context.Context) error {
 	<-ctx.Done()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	if err := i.saveBack(ctx); err != nil {
+	if err := i.saveShutdownReleases(ctx); err != nil {
 		i.log.WithError(err).Debug("recording the addresses released last failed")
 	}
 	return nil

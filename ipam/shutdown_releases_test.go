@@ -30,7 +30,7 @@ func (c *crowd) do(line string) {
 		c.clock = c.clock.Add(d)
 		return
 	case "end": // of the plugin's process
-		if err := c.saveBack(c.tb.Context()); err != nil {
+		if err := c.saveShutdownReleases(c.tb.Context()); err != nil {
 			c.tb.Fatal(err)
 		}
 		c.restart()

@@ -18,7 +18,7 @@ type Status struct {
 
 // Status returns the pools in order of space and address.
 func (i *IPAM) Status(ctx context.Context) Status {
-	pools := i.where(every)
+	pools := i.poolsWhere(every)
 	slices.SortFunc(pools, func(a, b *pool) int {
 		return cmp.Or(-cmp.Compare(a.Space, b.Space), a.Prefix.Addr().Compare(b.Prefix.Addr()), a.Prefix.Bits()-b.Prefix.Bits())
 	})

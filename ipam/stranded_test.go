@@ -119,11 +119,11 @@ func TestStrandedFails(t *testing.T) {
 func TestBackUnreadable(t *testing.T) {
 	for _, v := range []string{"{", `{"Version":9}`} {
 		h := newHouse(t)
-		if err := h.bolt.Set(t.Context(), backKey, []byte(v)); err != nil {
+		if err := h.bolt.Set(t.Context(), shutdownKey, []byte(v)); err != nil {
 			t.Fatal(err)
 		}
 		h.restart()
-		if left, err := h.bolt.List(t.Context(), backKey); err != nil || len(left) > 0 {
+		if left, err := h.bolt.List(t.Context(), shutdownKey); err != nil || len(left) > 0 {
 			t.Errorf("left %v, %v", left, err)
 		}
 	}

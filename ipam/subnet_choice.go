@@ -22,26 +22,26 @@ func (i *IPAM) choosePool(ctx context.Context, r options.Request) (subnet netip.
 	if err != nil {
 		return subnet, false, err
 	}
-	var avoid, ways []netip.Prefix
+	var avoid, routes []netip.Prefix
 	for _, p := range host {
 		wide := func(r options.Range) bool { return p.Bits() <= r.Prefix.Bits() && p.Overlaps(r.Prefix) }
 		switch {
 		case p.Bits() == 0: // the default route overlaps everything
 		case p == p.Masked() && slices.ContainsFunc(ranges, wide): // the host's addresses are not masked
-			ways = append(ways, p)
+			routes = append(routes, p)
 		default:
 			avoid = append(avoid, p.Masked())
 		}
 	}
-	for _, p := range i.where(every) {
+	for _, p := range i.poolsWhere(every) {
 		avoid = append(avoid, p.Prefix)
 	}
-	subnet, err = options.Choose(ranges, r.Bits, slices.Concat(avoid, ways))
-	if err == nil || len(ways) == 0 {
+	subnet, err = options.Choose(ranges, r.Bits, slices.Concat(avoid, routes))
+	if err == nil || len(routes) == 0 {
 		return subnet, false, err
 	}
 	if subnet, err = options.Choose(ranges, r.Bits, avoid); err == nil {
-		way := ways[slices.IndexFunc(ways, subnet.Overlaps)] // otherwise, it had been free before
+		way := routes[slices.IndexFunc(routes, subnet.Overlaps)] // otherwise, it had been free before
 		i.log.Warnf("subnet %s: chosen although the host has a route to %s, because no other is free; if stations there have these addresses, set --subnet", subnet, way)
 	}
 	return subnet, true, err

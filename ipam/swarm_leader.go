@@ -48,7 +48,7 @@ func (i *IPAM) confirm(k space.Pool) {
 // global returns the allocator's pools. Since 25.0, an engine outside a swarm also takes pools for
 // its own networks from the global space; no allocator knows those.
 func (i *IPAM) global() []*pool {
-	return slices.DeleteFunc(i.where(func(k space.Pool) bool { return k.Global() }), func(p *pool) bool {
+	return slices.DeleteFunc(i.poolsWhere(func(k space.Pool) bool { return k.Global() }), func(p *pool) bool {
 		id, held := i.holder(p.Prefix)
 		return held && !swarm.IsNetwork(id)
 	})
@@ -77,27 +77,27 @@ func (i *IPAM) displace(ctx context.Context, k space.Pool) error {
 	for _, p := range gone {
 		i.log.WithField("pool", p.Prefix.String()).Info("dropped the pool: the swarm's allocator no longer knows it")
 		if err := i.drop(ctx, p); err != nil {
-			i.later(cleanup{pool: p})
+			i.queueCleanup(cleanup{pool: p})
 			return err
 		}
 	}
 	return nil
 }
 
-// unnamed picks an address to free, among those that may be chosen and are lost, and marks it as
+// pickUnconfirmed picks an address to free, among those that may be chosen and are lost, and marks it as
 // busy; p.mu is held. The allocator, or the engine after a crash, has confirmed the pool, but has not
 // named the address. The gateway is never picked: it belongs to the network, not to a task.
-func (p *pool) unnamed(id space.ID, lost func(netip.Addr) bool) (netip.Addr, *busy) {
+func (p *pool) pickUnconfirmed(id space.ID, lost func(netip.Addr) bool) (netip.Addr, *busy) {
 	if p.unconfirmed {
 		return netip.Addr{}, nil
 	}
 	first, last := id.Auto()
 	a, ok := p.NextDoubtful(book.Search{First: first, Last: last, Skip: func(a netip.Addr) bool {
-		return p.IsGateway(a) || p.busy[a] != nil || p.foreign(a) || !lost(a)
+		return p.IsGateway(a) || p.busy[a] != nil || p.heldRemotely(a) || !lost(a)
 	}})
 	if !ok {
 		return a, nil
 	}
-	b := p.begin(a)
+	b := p.beginWrite(a)
 	return a, b
 }

@@ -18,9 +18,9 @@ const (
 	// siblingTime is the longest time between the engine's requests for the addresses of one
 	// endpoint: it does nothing in between.
 	siblingTime = 2 * time.Second
-	// strangerTime replaces siblingTime for networks of other drivers, whose endpoints are
+	// otherDriverTime replaces siblingTime for networks of other drivers, whose endpoints are
 	// unknown.
-	strangerTime = 300 * time.Millisecond
+	otherDriverTime = 300 * time.Millisecond
 )
 
 // await notes that an address was assigned and its endpoint is awaited.
@@ -30,12 +30,12 @@ func (i *IPAM) await(p *pool, r addressRequest, a netip.Addr) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.Taken(a) && !p.foreign(a) {
-		p.Await(a, i.now(), r.who)
+	if p.Taken(a) && !p.heldRemotely(a) {
+		p.Await(a, i.now(), r.container)
 	}
 }
 
-// abandon frees an address if the engine has just been refused the address of the other IP family
+// releaseSibling frees an address if the engine has just been refused the address of the other IP family
 // for the same endpoint. The engine creates the endpoints of a network one after the other, so it
 // is the address that no endpoint has. If another network has the same subnet, there may be two;
 // forsake frees them later.
@@ -43,7 +43,7 @@ func (i *IPAM) await(p *pool, r addressRequest, a netip.Addr) {
 // For networks of other drivers, endpoints are unknown, and forsake does nothing. There, abandon
 // frees the address only if exactly one IPv4 address, which the engine requests first, was just
 // leased on that link.
-func (i *IPAM) abandon(ctx context.Context, r addressRequest, asked time.Time) {
+func (i *IPAM) releaseSibling(ctx context.Context, r addressRequest, asked time.Time) {
 	id, held := i.holder(r.id.Prefix)
 	if i.led && swarm.IsNetwork(id) || r.kind == book.Gateway || r.id.Global() || !held && (r.id.DHCP() == "" || r.id.Prefix.Addr().Is4()) {
 		return
@@ -53,12 +53,12 @@ func (i *IPAM) abandon(ctx context.Context, r addressRequest, asked time.Time) {
 	var since time.Time
 	n, within := 0, siblingTime
 	if !held {
-		within = strangerTime
+		within = otherDriverTime
 	}
 	for _, s := range i.siblings(r.id.Pool, id) {
-		lost := i.endless(s) // without the lock: it calls the driver
+		lost := i.noEndpoint(s) // without the lock: it calls the driver
 		s.mu.Lock()
-		for b, at := range s.Awaited(r.who) {
+		for b, at := range s.Awaited(r.container) {
 			if d := asked.Sub(at); d >= 0 && d <= within && (!held || lost(b)) {
 				p, a, since = s, b, at
 				n++
@@ -71,13 +71,13 @@ func (i *IPAM) abandon(ctx context.Context, r addressRequest, asked time.Time) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	i.forsakeOne(ctx, p, a, since, "its endpoint was refused the address of the other family")
+	i.releaseUnused(ctx, p, a, since, "its endpoint was refused the address of the other family")
 }
 
 // siblings returns the pools of the other IP family that the network of a pool may have. id is the
 // network; "" stands for one of another driver, which leases both on one link.
 func (i *IPAM) siblings(k space.Pool, id string) (out []*pool) {
-	for _, p := range i.where(func(k space.Pool) bool { return !k.Global() }) {
+	for _, p := range i.poolsWhere(func(k space.Pool) bool { return !k.Global() }) {
 		if p.Prefix.Addr().Is4() == k.Prefix.Addr().Is4() || id == "" && p.DHCP() != k.DHCP() {
 			continue
 		}
@@ -88,52 +88,52 @@ func (i *IPAM) siblings(k space.Pool, id string) (out []*pool) {
 	return out
 }
 
-// forsake frees addresses whose endpoint never came, until ctx ends.
-func (i *IPAM) forsake(ctx context.Context) error {
+// releaseUnusedLoop frees addresses whose endpoint never came, until ctx ends.
+func (i *IPAM) releaseUnusedLoop(ctx context.Context) error {
 	tick := time.NewTicker(awaitEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			i.forsakeDue(ctx)
+			i.releaseOverdue(ctx)
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-// forsakeDue frees the addresses that were awaited long enough and had no endpoint in two checks in
+// releaseOverdue frees the addresses that were awaited long enough and had no endpoint in two checks in
 // a row. After one check only, the engine may be about to release the address, which must not
 // belong to somebody else by then.
-func (i *IPAM) forsakeDue(ctx context.Context) {
+func (i *IPAM) releaseOverdue(ctx context.Context) {
 	now := i.now()
-	for _, p := range i.where(every) {
+	for _, p := range i.poolsWhere(every) {
 		p.mu.Lock()
 		due := p.Overdue(now)
 		p.mu.Unlock()
 		if len(due) == 0 {
 			continue
 		}
-		lost := i.endless(p)
+		lost := i.noEndpoint(p)
 		for a, at := range due {
 			none := lost(a) // without the lock: it calls the driver
 			p.mu.Lock()
-			again := p.Looked(a, at, none, now)
+			again := p.NoteCheck(a, at, none, now)
 			p.mu.Unlock()
 			if again {
 				one, cancel := context.WithTimeout(ctx, cleanupTimeout)
-				i.forsakeOne(one, p, a, at, "no endpoint has it")
+				i.releaseUnused(one, p, a, at, "no endpoint has it")
 				cancel()
 			}
 		}
 	}
 }
 
-// endless returns a function that reports whether no endpoint has an address of a pool. It reports
+// noEndpoint returns a function that reports whether no endpoint has an address of a pool. It reports
 // false where this is unknown: for networks of other drivers, and if a swarm's leader assigns the
 // addresses. An address that once had an endpoint of weft's is not one of another driver. An endpoint that
 // has lost its link still has its address: the engine would release it when somebody else has it.
-func (i *IPAM) endless(p *pool) func(netip.Addr) bool {
+func (i *IPAM) noEndpoint(p *pool) func(netip.Addr) bool {
 	_, known := i.used(p.Prefix)
 	if id, _ := i.holder(p.Prefix); !known || i.led && swarm.IsNetwork(id) {
 		return func(netip.Addr) bool { return false }
@@ -161,7 +161,7 @@ func (i *IPAM) users(prefix netip.Prefix) (by func(netip.Addr) string, all bool)
 // networks: it does not exist yet, or is another driver's.
 func (i *IPAM) unmatched(prefix netip.Prefix) int {
 	networks := len(i.holders(prefix))
-	for _, p := range i.named(prefix) {
+	for _, p := range i.poolsWithSubnet(prefix) {
 		p.mu.Lock()
 		networks -= len(p.Ranges())
 		p.mu.Unlock()
@@ -169,9 +169,9 @@ func (i *IPAM) unmatched(prefix netip.Prefix) int {
 	return networks
 }
 
-// forsakeOne frees an address that has been awaited since a time.
-func (i *IPAM) forsakeOne(ctx context.Context, p *pool, a netip.Addr, since time.Time, why string) {
-	b := p.reclaim(a, func() bool { return p.Since(a).Equal(since) })
+// releaseUnused frees an address that has been awaited since a time.
+func (i *IPAM) releaseUnused(ctx context.Context, p *pool, a netip.Addr, since time.Time, why string) {
+	b := p.beginReclaim(a, func() bool { return p.Since(a).Equal(since) })
 	if b == nil {
 		return
 	}
@@ -203,17 +203,17 @@ func (i *IPAM) freeStranded(ctx context.Context, p *pool, r *addressRequest) (fr
 	}
 	for _, a := range list {
 		if r != nil {
-			if first, last := r.id.Auto(); a.Less(first) || last.Less(a) || r.elsewhere(a) {
+			if first, last := r.id.Auto(); a.Less(first) || last.Less(a) || r.isRemote(a) {
 				continue
 			}
 		}
 		// It may have been freed meanwhile and assigned again, with its endpoint still to
 		// come.
-		b := p.reclaim(a, func() bool { return !p.Fresh(a, i.now()) })
+		b := p.beginReclaim(a, func() bool { return !p.Fresh(a, i.now()) })
 		if b == nil {
 			continue
 		}
-		ctx, cancel := within(ctx, p.Pool)
+		ctx, cancel := withClusterTimeout(ctx, p.Pool)
 		err := i.free(ctx, p, a, b)
 		cancel()
 		if err != nil {

@@ -47,8 +47,8 @@ func TestRefusedFamily(t *testing.T) {
 	first := strings.TrimSuffix(l.addressFor(leasedPool, "", ""), "/24")
 	has[first] = true
 	l.clock = l.clock.Add(time.Minute)
-	l.forsakeDue(t.Context())
-	l.vet = func(_ context.Context, p netip.Prefix, _ netip.Addr) error {
+	l.releaseOverdue(t.Context())
+	l.checkFree = func(_ context.Context, p netip.Prefix, _ netip.Addr) error {
 		if p.Addr().Is6() {
 			return errors.New("somebody has it")
 		}
@@ -74,8 +74,8 @@ func TestRefusedFamily(t *testing.T) {
 		t.Errorf("%d taken", n)
 	}
 	l.clock = l.clock.Add(time.Minute)
-	l.forsakeDue(t.Context())
-	l.forsakeDue(t.Context())
+	l.releaseOverdue(t.Context())
+	l.releaseOverdue(t.Context())
 	if n := l.only().Len(); n != 1 || len(l.server.leases) != 1 {
 		t.Errorf("after a minute %d taken, leased %v", n, l.server.leases)
 	}
@@ -88,7 +88,7 @@ func TestRefusedFamilyOfATask(t *testing.T) {
 	h.inhabited()
 	h.hold("10.1.0.0/29", swarmID)
 	h.hold("fd05::/64", swarmID)
-	h.vet = func(_ context.Context, p netip.Prefix, _ netip.Addr) error {
+	h.checkFree = func(_ context.Context, p netip.Prefix, _ netip.Addr) error {
 		if p.Addr().Is6() {
 			return errors.New("somebody has it")
 		}
@@ -185,24 +185,24 @@ func TestNoEndpointCame(t *testing.T) {
 			return n
 		}
 		h.clock = h.clock.Add(44 * time.Second)
-		h.forsakeDue(t.Context())
+		h.releaseOverdue(t.Context())
 		if n := used(); n != 5 {
 			t.Errorf("restart %v: %d used before it is time", restart, n)
 		}
 		h.clock = h.clock.Add(time.Second)
-		h.forsakeDue(t.Context())
+		h.releaseOverdue(t.Context())
 		if n := used(); n != 5 {
 			t.Errorf("restart %v: %d used after one look", restart, n)
 		}
-		h.forsakeDue(t.Context())
+		h.releaseOverdue(t.Context())
 		if n := used(); n != 4 {
 			t.Errorf("restart %v: %d used of %s, 10.1.0.5, %s and the other driver's", restart, n, gw, kept)
 		}
 		h.clock = h.clock.Add(awaitStart)
-		h.forsakeDue(t.Context())
+		h.releaseOverdue(t.Context())
 		delete(has, kept) // its endpoint existed: the engine will release it
 		h.clock = h.clock.Add(time.Hour)
-		h.forsakeDue(t.Context())
+		h.releaseOverdue(t.Context())
 		if n := used(); n != 4 {
 			t.Errorf("restart %v: %d used, an hour later", restart, n)
 		}
@@ -212,7 +212,7 @@ func TestNoEndpointCame(t *testing.T) {
 		h.hold("10.2.0.0/24", swarmID)
 		h.used = one
 		h.clock = h.clock.Add(time.Hour)
-		h.forsakeDue(t.Context())
+		h.releaseOverdue(t.Context())
 		if n := used(); n != 4 {
 			t.Errorf("restart %v: %d used, in a swarm", restart, n)
 		}
@@ -230,7 +230,7 @@ func TestLostLink(t *testing.T) {
 	h.lost = func(netip.Prefix) map[netip.Addr]bool { return map[netip.Addr]bool{a: true} }
 	for range 3 {
 		h.clock = h.clock.Add(time.Minute)
-		h.forsakeDue(t.Context())
+		h.releaseOverdue(t.Context())
 	}
 	if n := h.Status(t.Context()).Pools[0].Used; n != 2 {
 		t.Errorf("%d used, want the gateway and %s", n, a)
@@ -256,7 +256,7 @@ func TestSharedNoEndpointCame(t *testing.T) {
 	has["10.44.0.2"], has["10.44.0.9"] = true, true
 	h.now = func() time.Time { return time.Now().Add(awaitTime) }
 	for range 2 { // checks in a row
-		h.forsakeDue(t.Context())
+		h.releaseOverdue(t.Context())
 	}
 	if left := strings.Join(inEtcd(t, h.shared), " "); strings.Contains(left, "10.44.0.3") || strings.Count(left, "/addr/") != 3 {
 		t.Errorf("left in etcd: %s", left)
@@ -275,7 +275,7 @@ func TestEndpointLeftWhileDown(t *testing.T) {
 	pass := func(d time.Duration, want uint64) {
 		t.Helper()
 		h.clock = h.clock.Add(d)
-		h.forsakeDue(t.Context())
+		h.releaseOverdue(t.Context())
 		if n := h.Status(t.Context()).Pools[0].Used; n != want {
 			t.Errorf("%d used, want %d", n, want)
 		}
@@ -300,7 +300,7 @@ func TestNoEndpointNoExtension(t *testing.T) {
 	a := strings.TrimSuffix(l.addressFor(leasedPool, "", ""), "/24")
 	has[a] = true
 	l.clock = l.clock.Add(time.Minute)
-	l.forsakeDue(t.Context())
+	l.releaseOverdue(t.Context())
 	l.clock = l.clock.Add(31 * time.Minute)
 	l.run()
 	if l.server.asked != 1 || len(l.server.leases) != 1 {
@@ -310,9 +310,9 @@ func TestNoEndpointNoExtension(t *testing.T) {
 	l.clock = l.clock.Add(31 * time.Minute)
 	l.run()
 	l.clock = l.clock.Add(awaitTime)
-	l.forsakeDue(t.Context())
+	l.releaseOverdue(t.Context())
 	l.run()
-	l.forsakeDue(t.Context())
+	l.releaseOverdue(t.Context())
 	if l.server.asked != 1 || len(l.server.leases) != 0 || l.only().Len() != 0 {
 		t.Errorf("without an endpoint: asked %d times, leased %v", l.server.asked, l.server.leases)
 	}
@@ -336,7 +336,7 @@ func TestLeasesAfterCrash(t *testing.T) {
 	has[now] = true
 	l.clock = l.clock.Add(awaitTime)
 	for range 2 {
-		l.forsakeDue(t.Context())
+		l.releaseOverdue(t.Context())
 	}
 	if p := l.only(); p.Taken(old.Addr()) || !p.Taken(macvlan) || len(l.server.leases) != 2 {
 		t.Errorf("%s is taken: %v; %s is: %v; leased %v", old.Addr(), p.Taken(old.Addr()), macvlan, p.Taken(macvlan), l.server.leases)
@@ -367,7 +367,7 @@ func TestReleaseAfterLook(t *testing.T) {
 			l.clock = l.clock.Add(after)
 			delete(has, first)
 			l.run()
-			l.forsakeDue(t.Context())
+			l.releaseOverdue(t.Context())
 			second := get()
 			l.do("free " + id + " " + first)
 			if third := get(); third == second {
@@ -376,7 +376,7 @@ func TestReleaseAfterLook(t *testing.T) {
 			l.do("free " + id + " " + second)
 			delete(has, second)
 			l.clock = l.clock.Add(time.Minute)
-			l.forsakeDue(t.Context())
+			l.releaseOverdue(t.Context())
 		}
 	}
 }
@@ -403,7 +403,7 @@ func TestNextToAnotherDriver(t *testing.T) {
 	}
 	for range 3 {
 		l.clock = l.clock.Add(time.Minute)
-		l.forsakeDue(t.Context())
+		l.releaseOverdue(t.Context())
 	}
 	l.clock = l.clock.Add(31 * time.Minute)
 	l.run()

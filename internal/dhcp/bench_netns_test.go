@@ -27,7 +27,7 @@ func BenchmarkAcquire(b *testing.B) {
 	}
 	for b.Loop() {
 		began := time.Now()
-		if _, err := new(Client).Acquire(b.Context(), "lan0", station(1), netip.Addr{}, lan4); err != nil {
+		if _, err := new(Client).Acquire(b.Context(), "lan0", identity(1), netip.Addr{}, lan4); err != nil {
 			b.Fatal(err)
 		}
 		ours += time.Since(began)
@@ -44,10 +44,10 @@ func BenchmarkAcquire(b *testing.B) {
 func BenchmarkExtend(b *testing.B) {
 	_, router := newLAN(b)
 	dhcptest.Start(b, dhcptest.Dnsmasq, router, config4)
-	l, err := new(Client).Acquire(b.Context(), "lan0", station(1), netip.Addr{}, lan4)
+	l, err := new(Client).Acquire(b.Context(), "lan0", identity(1), netip.Addr{}, lan4)
 	for b.Loop() {
 		if err == nil {
-			l, err = new(Client).Extend(b.Context(), "lan0", station(1), l)
+			l, err = new(Client).Extend(b.Context(), "lan0", identity(1), l)
 		}
 	}
 	if err != nil {

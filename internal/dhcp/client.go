@@ -16,8 +16,8 @@ import (
 // weft starts.
 var errNotYet = errors.New("the link is not usable yet")
 
-// look is the time between checks of such a link.
-const look = 50 * time.Millisecond
+// linkPoll is the time between checks of such a link.
+const linkPoll = 50 * time.Millisecond
 
 // Errors that callers distinguish. After ErrSilent, the same request may be repeated later. After
 // ErrRefused, the address must no longer be relied on. Other errors come from this host: a link
@@ -167,15 +167,15 @@ func (c *Client) AcquireAfter(ctx context.Context, link string, s Station, want 
 			return l, err
 		case tried[a] && errors.Is(err, ErrRefused):
 			return l, fmt.Errorf("%w (it has offered %s twice, and refused it both times: see its log)", err, a)
-		case tried[a], !x.rest(rand.N(roundPause << min(round-1, 5))):
+		case tried[a], !x.sleep(rand.N(roundPause << min(round-1, 5))):
 			return l, err
 		}
 		tried[a] = true
 	}
 }
 
-// rest waits, and reports whether there is time left.
-func (x *exchange) rest(d time.Duration) bool {
+// sleep waits, and reports whether there is time left.
+func (x *exchange) sleep(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -205,16 +205,16 @@ func (c *Client) Extend(ctx context.Context, link string, s Station, l Lease) (L
 // Release returns a lease to its server. Over IPv4, servers do not confirm that. Over IPv6,
 // ErrSilent means that no server did.
 func (c *Client) Release(ctx context.Context, link string, s Station, l Lease) error {
-	return c.giveUp(ctx, link, s, l, release)
+	return c.endLease(ctx, link, s, l, release)
 }
 
 // Decline tells the server that somebody else uses the address of a lease, so that it does not
 // assign the address for a while. Confirmation is as with Release.
 func (c *Client) Decline(ctx context.Context, link string, s Station, l Lease) error {
-	return c.giveUp(ctx, link, s, l, decline)
+	return c.endLease(ctx, link, s, l, decline)
 }
 
-func (c *Client) giveUp(ctx context.Context, link string, s Station, l Lease, k kind) error {
+func (c *Client) endLease(ctx context.Context, link string, s Station, l Lease, k kind) error {
 	x, err := c.reopen(ctx, link, s, l)
 	if err != nil {
 		return err
@@ -240,7 +240,7 @@ type exchange struct {
 	started time.Time
 	end     time.Time // extended while the server is busy
 	conn    *socket
-	words   dialect
+	codec   codec
 	attempt int    // the number of times that the current request was repeated
 	ignored string // the last unsuitable answer, and the reason
 }
@@ -257,8 +257,8 @@ const (
 	decline
 )
 
-// dialect is DHCPv4 or DHCPv6.
-type dialect interface {
+// codec is DHCPv4 or DHCPv6.
+type codec interface {
 	// compose returns a station's message for one request. Only the parts of the lease that the
 	// request needs are used. waited is how long the station has been asking.
 	compose(k kind, about Lease, waited time.Duration) []byte
@@ -300,12 +300,12 @@ func (c *Client) open(ctx context.Context, link string, s Station, within netip.
 // dial opens the socket, and waits for the link to become usable if patient is set.
 func (x *exchange) dial(ctx context.Context, s Station, within time.Duration, patient bool) (err error) {
 	for end := time.Now().Add(within); ; {
-		x.words, x.conn, err = dial(x.link, s, x.within.Addr().Is6())
+		x.codec, x.conn, err = dial(x.link, s, x.within.Addr().Is6())
 		if !patient || !errors.Is(err, errNotYet) || time.Now().After(end) {
 			return err
 		}
 		select {
-		case <-time.After(look):
+		case <-time.After(linkPoll):
 		case <-ctx.Done():
 			return err
 		}
@@ -336,7 +336,7 @@ func (x *exchange) ask(k kind, about Lease, take func(answer) (bool, error)) (Le
 		asked := time.Now()
 		if !asked.Before(x.end) {
 			if !x.client.servedSince(x.link, asked.Add(-wait)) {
-				return Lease{}, x.silence()
+				return Lease{}, x.timeoutError()
 			}
 			x.end = asked.Add(wait)
 		}
@@ -345,15 +345,15 @@ func (x *exchange) ask(k kind, about Lease, take func(answer) (bool, error)) (Le
 			until = asked.Add(min(around(wait), x.end.Sub(asked)/2)) // a short patience has to do for offer and request
 		}
 		if err := x.conn.until(x.ctx, until); err != nil {
-			return Lease{}, x.silence()
+			return Lease{}, x.timeoutError()
 		}
 		if err := x.send(k, about); err != nil {
 			return Lease{}, err
 		}
 		var pending error
 		for {
-			a, err := x.hear()
-			if errors.Is(err, errTime) {
+			a, err := x.receive()
+			if errors.Is(err, errTimeout) {
 				break
 			}
 			if err != nil {
@@ -410,27 +410,27 @@ func (c *Client) servedSince(link string, t time.Time) bool {
 }
 
 func (x *exchange) send(k kind, about Lease) error {
-	if err := x.conn.send(x.words.compose(k, about, time.Since(x.started))); err != nil {
+	if err := x.conn.send(x.codec.compose(k, about, time.Since(x.started))); err != nil {
 		return fmt.Errorf("DHCP on %s: %w", x.link, err)
 	}
 	return nil
 }
 
-// errElse marks a message that is not an answer to this station.
-var errElse = errors.New("not an answer to this station")
+// errNotOurs marks a message that is not an answer to this station.
+var errNotOurs = errors.New("not an answer to this station")
 
-// hear waits for a usable answer.
-func (x *exchange) hear() (answer, error) {
+// receive waits for a usable answer.
+func (x *exchange) receive() (answer, error) {
 	for {
 		b, err := x.conn.receive()
 		if err != nil {
 			return answer{}, err
 		}
-		a, err := x.words.read(b, x.within.Bits())
+		a, err := x.codec.read(b, x.within.Bits())
 		if err == nil {
 			return a, nil
 		}
-		if !errors.Is(err, errElse) {
+		if !errors.Is(err, errNotOurs) {
 			by := ""
 			if a.lease.Server.IsValid() {
 				by = " of server " + a.lease.Server.String()

@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-const mostServers = 16 // on one link; anybody there can make up more
+const maxServers = 16 // on one link; anybody there can make up more
 
 // Servers returns, by link, the DHCPv4 servers that make the station an offer within its patience. It
 // asks on all links at once, and accepts none of the offers.
@@ -47,7 +47,7 @@ func (x *exchange) servers() (list []netip.Addr, err error) {
 		if a.verdict == offered && !slices.Contains(list, a.lease.Server) {
 			list = append(list, a.lease.Server)
 		}
-		return len(list) == mostServers, nil // others may follow
+		return len(list) == maxServers, nil // others may follow
 	})
 	if errors.Is(err, ErrSilent) {
 		err = nil // the time is over

@@ -18,7 +18,7 @@ import (
 
 // FuzzAnswer4 reads answers that anybody on the LAN may send.
 func FuzzAnswer4(f *testing.F) {
-	d := &v4{station: station(1)}
+	d := &v4{identity: identity(1)}
 	discover, err := dhcpv4.FromBytes(d.compose(discover, Lease{}, 0))
 	if err != nil {
 		f.Fatal(err)
@@ -39,7 +39,7 @@ func FuzzAnswer4(f *testing.F) {
 		if len(b) >= 34 { // the filter and the first check would reject it
 			b = slices.Clone(b)
 			clear(b[4:8])
-			copy(b[28:34], d.station.MAC[:])
+			copy(b[28:34], d.identity.MAC[:])
 		}
 		checkAnswer(t, d, b, bits)
 	})
@@ -47,7 +47,7 @@ func FuzzAnswer4(f *testing.F) {
 
 // FuzzAnswer6 is the same for DHCPv6.
 func FuzzAnswer6(f *testing.F) {
-	d := &v6{station: station(1)}
+	d := &v6{identity: identity(1)}
 	ia := &dhcpv6.OptIANA{IaId: d.iaid(), T1: time.Minute, T2: time.Hour}
 	ia.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: net.ParseIP("fd77::5"), ValidLifetime: 0})
 	ia.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: net.ParseIP("fd77::6"), ValidLifetime: 2 * time.Minute})
@@ -65,7 +65,7 @@ func FuzzAnswer6(f *testing.F) {
 		if len(b) >= 4 {
 			b = slices.Clone(b)
 			clear(b[1:4])
-			id := append([]byte{0, byte(dhcpv6.OptionClientID), 0, byte(len(d.station.DUID))}, d.station.DUID...)
+			id := append([]byte{0, byte(dhcpv6.OptionClientID), 0, byte(len(d.identity.DUID))}, d.identity.DUID...)
 			b = slices.Insert(b, 4, id...)
 		}
 		checkAnswer(t, d, b, bits)
@@ -74,14 +74,14 @@ func FuzzAnswer6(f *testing.F) {
 
 // checkAnswer checks that a usable answer can be stored, and that a caller can work with the times
 // of a suitable lease.
-func checkAnswer(t *testing.T, d dialect, b []byte, bits int) {
+func checkAnswer(t *testing.T, d codec, b []byte, bits int) {
 	t.Helper()
 	a, err := d.read(b, max(min(bits, 128), -1))
 	if err != nil {
 		return
 	}
 	l := a.lease
-	if a.verdict == refused || l.unfit(netip.Prefix{}) != "" {
+	if a.verdict == refused || l.whyUnusable(netip.Prefix{}) != "" {
 		if bytes.ContainsAny([]byte(a.reason), "\n\x1b") {
 			t.Errorf("refused because of %q", a.reason)
 		}
@@ -93,7 +93,7 @@ func checkAnswer(t *testing.T, d dialect, b []byte, bits int) {
 	if !l.Server.IsValid() && len(l.ServerDUID) == 0 {
 		t.Error("a lease of nobody")
 	}
-	if len(l.Routes) > mostRoutes || len(l.DNS) > mostNames || len(l.Search) > mostNames {
+	if len(l.Routes) > maxRoutes || len(l.DNS) > maxNames || len(l.Search) > maxNames {
 		t.Errorf("%d routes, %d name servers, %d domains are kept", len(l.Routes), len(l.DNS), len(l.Search))
 	}
 	for _, s := range append([]string{l.Domain}, l.Search...) {

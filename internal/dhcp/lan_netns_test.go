@@ -84,7 +84,7 @@ func awaitCarrier(tb testing.TB, link string) {
 	var err error
 	for range 300 {
 		var c *socket
-		if _, c, err = dial(link, station(1), true); err == nil {
+		if _, c, err = dial(link, identity(1), true); err == nil {
 			c.close()
 			return
 		}
@@ -93,8 +93,8 @@ func awaitCarrier(tb testing.TB, link string) {
 	tb.Fatalf("%s: %v", link, err)
 }
 
-// station returns one of many stations on the test's host.
-func station(n int) Station {
+// identity returns one of many stations on the test's host.
+func identity(n int) Station {
 	return Station{
 		MAC:  [6]byte{2, 0x77, 0, 0, byte(n >> 8), byte(n)},
 		IAID: uint32(n),

@@ -37,8 +37,8 @@ type Lease struct {
 
 // Limits for lists from a server: a lease is a record, and anybody on the LAN may answer.
 const (
-	mostRoutes = 64
-	mostNames  = 16 // name servers, and search domains
+	maxRoutes = 64
+	maxNames  = 16 // name servers, and search domains
 )
 
 // Route is a classless route (RFC 3442). An unspecified Via (0.0.0.0) means that the destination is
@@ -67,9 +67,9 @@ func (l *Lease) times() {
 	}
 }
 
-// unfit returns the reason why a station cannot use the address of a lease, or must not because it
+// whyUnusable returns the reason why a station cannot use the address of a lease, or must not because it
 // is outside the requested prefix; "" if it can.
-func (l *Lease) unfit(within netip.Prefix) string {
+func (l *Lease) whyUnusable(within netip.Prefix) string {
 	a := l.Address.Addr()
 	switch {
 	case !l.Address.IsValid() || a.IsUnspecified() || a.IsMulticast() || a.IsLoopback():

@@ -37,7 +37,7 @@ func TestUnusableLinks(t *testing.T) {
 	check := func(tc call) {
 		t.Helper()
 		start := time.Now()
-		_, err := hasty().Acquire(t.Context(), tc.link, station(1), netip.Addr{}, tc.within)
+		_, err := hasty().Acquire(t.Context(), tc.link, identity(1), netip.Addr{}, tc.within)
 		if err == nil || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s: %v; want %q", tc.link, err, tc.want)
 		}
@@ -67,12 +67,12 @@ func TestLateCarrier(t *testing.T) {
 	router.Exec("ip", "link", "set", "eth0", "down")
 	host.Exec("ip", "link", "set", "lan0", "down")
 	start := time.Now()
-	if _, err := new(Client).Offer(t.Context(), "lan0", station(1), false); err == nil || time.Since(start) >= patience() {
+	if _, err := new(Client).Offer(t.Context(), "lan0", identity(1), false); err == nil || time.Since(start) >= patience() {
 		t.Errorf("what there is on a link that is down, after %s: %v", time.Since(start), err)
 	}
 	done := make(chan Lease, 1)
 	go host.Do(func() {
-		l, err := new(Client).Acquire(t.Context(), "lan0", station(1), netip.Addr{}, lan4)
+		l, err := new(Client).Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, lan4)
 		if err != nil {
 			t.Error(err)
 		}
@@ -83,13 +83,13 @@ func TestLateCarrier(t *testing.T) {
 	time.Sleep(time.Second)
 	router.Exec("ip", "link", "set", "eth0", "up")
 	if l := <-done; l.Address.IsValid() {
-		n.extend(station(1), l)
+		n.extend(identity(1), l)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	router.Exec("ip", "link", "set", "eth0", "down")
 	time.AfterFunc(100*time.Millisecond, cancel)
 	start = time.Now()
-	if _, err := new(Client).Acquire(ctx, "lan0", station(1), netip.Addr{}, lan4); err == nil || time.Since(start) >= patience() {
+	if _, err := new(Client).Acquire(ctx, "lan0", identity(1), netip.Addr{}, lan4); err == nil || time.Since(start) >= patience() {
 		t.Errorf("nobody waits any more, after %s: %v", time.Since(start), err)
 	}
 }
@@ -97,20 +97,20 @@ func TestLateCarrier(t *testing.T) {
 // A carrier that was away for a moment is noticed afterwards.
 func TestCarrier(t *testing.T) {
 	host, router := newLAN(t)
-	look := func() (changes uint32, up bool) {
+	linkPoll := func() (changes uint32, up bool) {
 		host.Do(func() { changes, up = new(Client).Carrier("lan0") })
 		return changes, up
 	}
-	first, up := look()
+	first, up := linkPoll()
 	if !up {
 		t.Fatal("lan0 is not up")
 	}
 	router.Exec("ip", "link", "set", "eth0", "down")
-	if _, up := look(); up {
+	if _, up := linkPoll(); up {
 		t.Error("lan0 is up without a carrier")
 	}
 	router.Exec("ip", "link", "set", "eth0", "up")
-	if n, up := look(); !up || n != first+2 {
+	if n, up := linkPoll(); !up || n != first+2 {
 		t.Errorf("%d changes of the carrier, up %t; before %d", n, up, first)
 	}
 	host.Do(func() {
@@ -127,7 +127,7 @@ func TestUnusableStations(t *testing.T) {
 		"this one 0":       func(s *Station) { s.DUID = nil },
 		"this one 131":     func(s *Station) { s.DUID = make([]byte, 131) },
 	} {
-		s := station(1)
+		s := identity(1)
 		change(&s)
 		if _, err := new(Client).Offer(t.Context(), "lan0", s, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v; want %q", s, err, want)
@@ -138,14 +138,14 @@ func TestUnusableStations(t *testing.T) {
 func TestUnusableLeases(t *testing.T) {
 	var c Client
 	for _, tc := range []struct{ want, within string }{{"10.66.0.5", "10.77.0.0/24"}, {"10.77.0.5", "fd77::/64"}, {"fd77::5", "10.77.0.0/24"}} {
-		_, err := c.Acquire(t.Context(), "lan0", station(1), addr(tc.want), prefix(tc.within))
+		_, err := c.Acquire(t.Context(), "lan0", identity(1), addr(tc.want), prefix(tc.within))
 		if err == nil || !strings.HasSuffix(err.Error(), tc.want+" is outside "+tc.within) {
 			t.Errorf("%s within %s: %v", tc.want, tc.within, err)
 		}
 	}
 	for _, l := range []Lease{{}, {Address: prefix("10.77.0.5/24")}, {Server: addr("10.77.0.1")}, {Address: prefix("fd77::5/64"), Server: addr("10.77.0.1")}} {
-		_, err := c.Extend(t.Context(), "lan0", station(1), l)
-		for _, err := range []error{err, c.Release(t.Context(), "lan0", station(1), l), c.Decline(t.Context(), "lan0", station(1), l)} {
+		_, err := c.Extend(t.Context(), "lan0", identity(1), l)
+		for _, err := range []error{err, c.Release(t.Context(), "lan0", identity(1), l), c.Decline(t.Context(), "lan0", identity(1), l)} {
 			if err == nil || !strings.Contains(err.Error(), "not a lease") {
 				t.Errorf("%v: %v", l, err)
 			}
@@ -158,7 +158,7 @@ func TestNoServer(t *testing.T) {
 	newLAN(t)
 	for name, within := range map[string]netip.Prefix{"IPv4": lan4, "IPv6 (DHCPv6)": lan6} {
 		start := time.Now()
-		_, err := hasty().Acquire(t.Context(), "lan0", station(1), netip.Addr{}, within)
+		_, err := hasty().Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, within)
 		if !errors.Is(err, ErrSilent) || !strings.HasPrefix(err.Error(), "no DHCP server answered on lan0 within ") || time.Since(start) < 700*time.Millisecond {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -184,7 +184,7 @@ func TestLateServer(t *testing.T) {
 	go func() {
 		defer close(done)
 		host.Do(func() {
-			_, err := new(Client).Acquire(t.Context(), "lan0", station(1), netip.Addr{}, lan4)
+			_, err := new(Client).Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, lan4)
 			done <- err
 		})
 	}()
@@ -200,9 +200,9 @@ func TestPluggedInAgain(t *testing.T) {
 	t.Parallel()
 	host, router := newLAN(t)
 	n := &lan{t, dhcptest.Dnsmasq, dhcptest.Start(t, dhcptest.Dnsmasq, router, config4), lan4}
-	l := n.acquire(station(1), netip.Addr{})
+	l := n.acquire(identity(1), netip.Addr{})
 	host.Exec("ip", "link", "del", "lan0")
-	if _, err := new(Client).Extend(t.Context(), "lan0", station(1), l); err == nil {
+	if _, err := new(Client).Extend(t.Context(), "lan0", identity(1), l); err == nil {
 		t.Error("extended over no link")
 	}
 	n.server.Stop()
@@ -211,7 +211,7 @@ func TestPluggedInAgain(t *testing.T) {
 	router.Take("lan1", "eth0", prefix("10.77.0.1/24"))
 	awaitCarrier(t, "lan0")
 	n.server.Resume()
-	n.extend(station(1), l)
+	n.extend(identity(1), l)
 }
 
 // Two servers on a bridge, each with its own address range, both authoritative. The first to answer
@@ -238,12 +238,12 @@ func TestTwoServers(t *testing.T) {
 				dhcptest.Start(t, dhcptest.Dnsmasq, router, cfg),
 				dhcptest.Start(t, dhcptest.ISC, second, other),
 			}
-			l, err := new(Client).Acquire(t.Context(), "br0", station(1), netip.Addr{}, cfg.Subnet)
+			l, err := new(Client).Acquire(t.Context(), "br0", identity(1), netip.Addr{}, cfg.Subnet)
 			if err != nil {
 				t.Fatal(err)
 			}
 			for range 3 {
-				next, err := new(Client).Extend(t.Context(), "br0", station(1), l)
+				next, err := new(Client).Extend(t.Context(), "br0", identity(1), l)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -12,7 +12,7 @@ import (
 // TestToldOptions: the user's options are in each message that has room for them, also after the
 // station was read from disk.
 func TestToldOptions(t *testing.T) {
-	plain, s := station(1), station(1)
+	plain, s := identity(1), identity(1)
 	plain.Name, s.Name = "Web_1", "Web_1"
 	s.ClientID, s.Vendor, s.Register = []byte("\x00cam"), "docker", true
 	text, err := json.Marshal(s)
@@ -22,12 +22,12 @@ func TestToldOptions(t *testing.T) {
 	if err := json.Unmarshal(text, &s); err != nil {
 		t.Fatal(err)
 	}
-	byMAC := station(1)
+	byMAC := identity(1)
 	byMAC.ByMAC = true
 	lease := Lease{Address: prefix("10.77.0.5/24"), Server: addr("10.77.0.1")}
 	for _, k := range []kind{discover, request, renew, rebind, release, decline} {
 		get := func(s Station, code dhcpv4.OptionCode) []byte {
-			m, err := dhcpv4.FromBytes((&v4{station: s}).compose(k, lease, 0))
+			m, err := dhcpv4.FromBytes((&v4{identity: s}).compose(k, lease, 0))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -53,7 +53,7 @@ func TestToldOptions(t *testing.T) {
 	}
 	// A name with a final zero would be a whole one, to which a server adds no domain.
 	for want, s := range map[string]Station{"\x04\x05web-1": plain, "\x01\x05web-1": s} { // N, S
-		if sent := (&v6{station: s}).compose(discover, Lease{}, 0); !bytes.HasSuffix(sent, []byte("\x00\x27\x00\x07"+want)) {
+		if sent := (&v6{identity: s}).compose(discover, Lease{}, 0); !bytes.HasSuffix(sent, []byte("\x00\x27\x00\x07"+want)) {
 			t.Errorf("DHCPv6, register %t: %q", s.Register, sent)
 		}
 	}
@@ -67,14 +67,14 @@ func TestStoredStation(t *testing.T) {
 	}
 	const iaid, duid = "\x9f\x57\xfa\x75", "\x00\x04\x27\x47\x59\x04\xf5\x05\x8a\xbe\xb7\x07\xfe\x75\x7a\x97\x0c\x70"
 	l := Lease{Address: prefix("192.168.50.115/24"), Server: addr("192.168.50.254")}
-	four, err := dhcpv4.FromBytes((&v4{station: s}).compose(renew, l, 0))
+	four, err := dhcpv4.FromBytes((&v4{identity: s}).compose(renew, l, 0))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if id := four.Options.Get(dhcpv4.OptionClientIdentifier); string(id) != "\xff"+iaid+duid || !bytes.Equal(four.ClientHWAddr, s.MAC[:]) {
 		t.Errorf("DHCPv4: %x of %s", id, four.ClientHWAddr)
 	}
-	six := (&v6{station: s}).compose(renew, Lease{Address: prefix("fd50::111/64"), ServerDUID: []byte{0, 5, 9}}, 0)
+	six := (&v6{identity: s}).compose(renew, Lease{Address: prefix("fd50::111/64"), ServerDUID: []byte{0, 5, 9}}, 0)
 	if !bytes.Contains(six, []byte("\x00\x01\x00\x12"+duid)) || !bytes.Contains(six, []byte("\x00\x03\x00\x28"+iaid)) {
 		t.Errorf("DHCPv6: %x", six)
 	}
@@ -83,7 +83,7 @@ func TestStoredStation(t *testing.T) {
 // TestWhatAnybodySays: excess data, and control characters for terminals, do not get from a server
 // into records.
 func TestWhatAnybodySays(t *testing.T) {
-	d := &v4{station: station(1)}
+	d := &v4{identity: identity(1)}
 	question, err := dhcpv4.FromBytes(d.compose(discover, Lease{}, 0))
 	if err != nil {
 		t.Fatal(err)
@@ -107,7 +107,7 @@ func TestWhatAnybodySays(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := a.lease
-	if len(l.Routes) != mostRoutes || l.MoreRoutes != 400-mostRoutes || len(l.DNS) != mostNames || len(l.Search) > mostNames || len(l.Search) == 0 {
+	if len(l.Routes) != maxRoutes || l.MoreRoutes != 400-maxRoutes || len(l.DNS) != maxNames || len(l.Search) > maxNames || len(l.Search) == 0 {
 		t.Errorf("kept %d routes and %d more, %d name servers, domains %q", len(l.Routes), l.MoreRoutes, len(l.DNS), l.Search)
 	}
 	if l.Domain != "" { // the rest has a bracket

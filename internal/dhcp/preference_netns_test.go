@@ -98,7 +98,7 @@ func TestPreferredServer(t *testing.T) {
 		step.do()
 		n++
 		begin := time.Now()
-		l, err := c.Acquire(t.Context(), "lan0", station(n), netip.Addr{}, lan6)
+		l, err := c.Acquire(t.Context(), "lan0", identity(n), netip.Addr{}, lan6)
 		if waited := time.Since(begin) >= c.waits[0]*3/4; err != nil || l.Address.Addr() != addr(step.want) || waited != step.waits || l.Granted.Before(begin) {
 			t.Errorf("%s: %v, %v; after %s", step.what, l, err, time.Since(begin))
 		}
@@ -110,7 +110,7 @@ func TestShortPatience(t *testing.T) {
 	t.Parallel()
 	_, router := newLAN(t)
 	newResponder6(t, router, func(m *dhcpv6.Message) [][]byte { return [][]byte{answer6(m, 1, 0)} })
-	s := station(1)
+	s := identity(1)
 	s.Patience = 4 * time.Second
 	c := &Client{waits: []time.Duration{10 * time.Second, 10 * time.Second}}
 	if l, err := c.Acquire(t.Context(), "lan0", s, netip.Addr{}, lan6); err != nil {

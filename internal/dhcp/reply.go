@@ -54,14 +54,14 @@ func (x *exchange) best(want netip.Addr) (Lease, error) {
 	var best answer
 	l, err := x.ask(discover, Lease{Address: hostPrefix(want)}, func(a answer) (bool, error) {
 		done, err := suits(a)
-		if !done || !x.within.Addr().Is6() || x.attempt > 0 || a.preference == mostPreferred {
+		if !done || !x.within.Addr().Is6() || x.attempt > 0 || a.preference == maxPreference {
 			return done, err
 		}
 		known := x.client.prefers(x.link, a.lease.ServerDUID)
 		if !best.lease.Address.IsValid() || a.preference > best.preference || known && a.preference == best.preference {
 			best = a
 		}
-		return known, errLater
+		return known, errAwaitBetter
 	})
 	if err != nil && best.lease.Address.IsValid() && x.ctx.Err() == nil {
 		l, err = best.lease, nil
@@ -73,11 +73,11 @@ func (x *exchange) best(want netip.Addr) (Lease, error) {
 	return l, err
 }
 
-// mostPreferred is the preference of a server whose offer is taken at once.
-const mostPreferred = 255
+// maxPreference is the preference of a server whose offer is taken at once.
+const maxPreference = 255
 
-// errLater marks an offer that is taken unless another server has a better one.
-var errLater = errors.New("other servers may answer")
+// errAwaitBetter marks an offer that is taken unless another server has a better one.
+var errAwaitBetter = errors.New("other servers may answer")
 
 // answerTo accepts the answer to a request for exactly this lease. With same, only the server that
 // granted it may answer.
@@ -102,7 +102,7 @@ func (x *exchange) answerTo(l Lease, same bool) func(answer) (bool, error) {
 }
 
 func (x *exchange) fits(l Lease) bool {
-	why := l.unfit(x.within)
+	why := l.whyUnusable(x.within)
 	if why != "" {
 		x.ignore(l, why)
 	}
@@ -124,9 +124,9 @@ func (x *exchange) refusal(what string, by Lease, reason string) error {
 	return fmt.Errorf("%s on %s is %w %s%s", what, x.link, ErrRefused, by.server(), reason)
 }
 
-// silence returns the error for a timeout. If the caller has canceled the call, it gets its own
+// timeoutError returns the error for a timeout. If the caller has canceled the call, it gets its own
 // error back.
-func (x *exchange) silence() error {
+func (x *exchange) timeoutError() error {
 	if errors.Is(x.ctx.Err(), context.Canceled) {
 		return fmt.Errorf("DHCP on %s: %w", x.link, x.ctx.Err())
 	}

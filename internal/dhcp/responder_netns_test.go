@@ -140,16 +140,16 @@ func TestLiesAreIgnored(t *testing.T) {
 				}
 				return [][]byte{lie(m)}
 			})
-			l, err := hasty().Acquire(t.Context(), "lan0", station(1), netip.Addr{}, lan4)
+			l, err := hasty().Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, lan4)
 			if !errors.Is(err, ErrSilent) {
 				t.Errorf("nothing but lies: %v, %v", l, err)
 			}
 			honest.Store(true)
-			l, err = persistent().Acquire(t.Context(), "lan0", station(1), netip.Addr{}, lan4)
+			l, err = persistent().Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, lan4)
 			if err != nil || l.Address.Addr() != theAddress {
 				t.Errorf("a lie, then the truth: %v, %v", l, err)
 			}
-			if l2, err := persistent().Extend(t.Context(), "lan0", station(1), l); err != nil || l2.Address != l.Address {
+			if l2, err := persistent().Extend(t.Context(), "lan0", identity(1), l); err != nil || l2.Address != l.Address {
 				t.Errorf("extended: a lie, then the truth: %v, %v", l, err)
 			}
 		})
@@ -184,7 +184,7 @@ func TestRefusedAfterOffer(t *testing.T) {
 				}
 				return [][]byte{a.ToBytes()}
 			})
-			l, err := unhurried().Acquire(t.Context(), "lan0", station(1), netip.Addr{}, lan4)
+			l, err := unhurried().Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, lan4)
 			switch {
 			case c.want == "" && (err != nil || !lan4.Contains(l.Address.Addr())):
 				t.Errorf("%v, %v", l, err)
@@ -223,13 +223,13 @@ func TestNoOffer(t *testing.T) {
 		}
 		return nil
 	}
-	_, err := unhurried().AcquireAfter(t.Context(), "lan0", station(1), netip.Addr{}, lan4, ours)
+	_, err := unhurried().AcquireAfter(t.Context(), "lan0", identity(1), netip.Addr{}, lan4, ours)
 	if !errors.Is(err, ErrNoOffer) || offers.Load() != 2 || requests.Load() != 0 {
 		t.Errorf("%v, %d offers, %d requests", err, offers.Load(), requests.Load())
 	}
 	offers.Store(0)
 	other.Store(true)
-	l, err := unhurried().AcquireAfter(t.Context(), "lan0", station(1), netip.Addr{}, lan4, ours)
+	l, err := unhurried().AcquireAfter(t.Context(), "lan0", identity(1), netip.Addr{}, lan4, ours)
 	if err != nil || l.Address.Addr() != addr("10.77.0.51") || requests.Load() != 1 {
 		t.Errorf("%v, %v, %d requests", l, err, requests.Load())
 	}
@@ -241,17 +241,17 @@ func TestManyServers(t *testing.T) {
 	t.Parallel()
 	_, router := newLAN(t)
 	newResponder(t, router, "255.255.255.255", func(m *dhcpv4.DHCPv4) (list [][]byte) {
-		for i := range byte(3 * mostServers) {
+		for i := range byte(3 * maxServers) {
 			a := proper(m)
 			a.UpdateOption(dhcpv4.OptServerIdentifier(net.IP{10, 77, 0, 100 + i}))
 			list = append(list, a.ToBytes())
 		}
 		return list
 	})
-	s, begin := station(1), time.Now()
+	s, begin := identity(1), time.Now()
 	s.Patience = 10 * time.Second
 	found, err := new(Client).Servers(t.Context(), []string{"lan0"}, s)
-	if took := time.Since(begin); err != nil || len(found["lan0"]) != mostServers || took > s.Patience/2 {
+	if took := time.Since(begin); err != nil || len(found["lan0"]) != maxServers || took > s.Patience/2 {
 		t.Errorf("%d servers after %v, %v", len(found["lan0"]), took, err)
 	}
 }
@@ -262,16 +262,16 @@ func TestRefusedExtension(t *testing.T) {
 	newResponder(t, router, "255.255.255.255", func(m *dhcpv4.DHCPv4) [][]byte { return [][]byte{nak(m).ToBytes()} })
 	l := Lease{Address: prefix("10.77.0.50/24"), Server: addr("10.77.0.1"), Granted: time.Now(), Rebind: time.Hour, Valid: time.Hour}
 	const want = "10.77.0.50 on lan0 is refused by DHCP server 10.77.0.1: nothere"
-	if _, err := persistent().Extend(t.Context(), "lan0", station(1), l); !errors.Is(err, ErrRefused) || err.Error() != want {
+	if _, err := persistent().Extend(t.Context(), "lan0", identity(1), l); !errors.Is(err, ErrRefused) || err.Error() != want {
 		t.Errorf("got %v; want %s", err, want)
 	}
 	// Another server may refuse only if all servers were asked.
 	l.Server = addr("10.77.0.2")
-	if _, err := hasty().Extend(t.Context(), "lan0", station(1), l); !errors.Is(err, ErrSilent) {
+	if _, err := hasty().Extend(t.Context(), "lan0", identity(1), l); !errors.Is(err, ErrSilent) {
 		t.Errorf("refused by another server before T2: %v", err)
 	}
 	l.Granted = l.Granted.Add(-l.Rebind)
-	if _, err := persistent().Extend(t.Context(), "lan0", station(1), l); !errors.Is(err, ErrRefused) {
+	if _, err := persistent().Extend(t.Context(), "lan0", identity(1), l); !errors.Is(err, ErrRefused) {
 		t.Errorf("refused by another server past T2: %v", err)
 	}
 }
@@ -291,14 +291,14 @@ func TestUnicastAnswers(t *testing.T) {
 			}
 			router.Exec("ip", "neigh", "replace", theAddress.String(), "lladdr", net.HardwareAddr(station1MAC[:]).String(), "dev", "eth0")
 			newResponder(t, router, theAddress.String(), func(m *dhcpv4.DHCPv4) [][]byte { return [][]byte{proper(m).ToBytes()} })
-			if l, err := persistent().Acquire(t.Context(), link, station(1), netip.Addr{}, lan4); err != nil || l.Address.Addr() != theAddress {
+			if l, err := persistent().Acquire(t.Context(), link, identity(1), netip.Addr{}, lan4); err != nil || l.Address.Addr() != theAddress {
 				t.Errorf("got %v, %v", l, err)
 			}
 		})
 	}
 }
 
-var station1MAC = station(1).MAC
+var station1MAC = identity(1).MAC
 
 // A container on the link receives frames to its MAC address, and copies of broadcasts.
 func TestExtendForLiveContainer(t *testing.T) {
@@ -312,7 +312,7 @@ func TestExtendForLiveContainer(t *testing.T) {
 			container.Take("mv0", "eth0", prefix("10.77.0.50/24"))
 			newResponder(t, router, to, func(m *dhcpv4.DHCPv4) [][]byte { return [][]byte{proper(m).ToBytes()} })
 			l := Lease{Address: prefix("10.77.0.50/24"), Server: addr("10.77.0.1"), Granted: time.Now(), Rebind: time.Hour, Valid: time.Hour}
-			if l2, err := persistent().Extend(t.Context(), "lan0", station(1), l); err != nil || l2.Valid != 2*time.Minute {
+			if l2, err := persistent().Extend(t.Context(), "lan0", identity(1), l); err != nil || l2.Valid != 2*time.Minute {
 				t.Errorf("got %v, %v", l2, err)
 			}
 		})
@@ -328,7 +328,7 @@ func TestMessagesOnTheWire(t *testing.T) {
 		heard <- m
 		return [][]byte{proper(m).ToBytes()}
 	})
-	c, s := unhurried(), station(7)
+	c, s := unhurried(), identity(7)
 	s.Name = "web.1"
 	l, err := c.Acquire(t.Context(), "lan0", s, theAddress, lan4)
 	if err == nil {
@@ -365,13 +365,13 @@ func TestCallerLosesInterest(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(50*time.Millisecond, cancel)
 	start := time.Now()
-	_, err := new(Client).Offer(ctx, "lan0", station(1), false)
+	_, err := new(Client).Offer(ctx, "lan0", identity(1), false)
 	if d := time.Since(start); !errors.Is(err, context.Canceled) || d >= patience() {
 		t.Errorf("after %s: %v", d, err)
 	}
 	ctx, cancel = context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := new(Client).Offer(ctx, "lan0", station(1), false); !errors.Is(err, ErrSilent) {
+	if _, err := new(Client).Offer(ctx, "lan0", identity(1), false); !errors.Is(err, ErrSilent) {
 		t.Errorf("at the caller's deadline: %v", err)
 	}
 }
@@ -402,7 +402,7 @@ func TestBusyWithinTheCall(t *testing.T) {
 			}
 		}
 	}()
-	_, err := c.Acquire(ctx, "lan0", station(1), netip.Addr{}, lan4)
+	_, err := c.Acquire(ctx, "lan0", identity(1), netip.Addr{}, lan4)
 	if !errors.Is(err, ErrSilent) || ctx.Err() == nil {
 		t.Errorf("%v; the caller's time is over: %v", err, ctx.Err())
 	}
@@ -439,7 +439,7 @@ func TestUnusableAnswers(t *testing.T) {
 			if c.want == "" {
 				client = persistent()
 			}
-			l, err := client.Acquire(t.Context(), "lan0", station(1), netip.Addr{}, c.within)
+			l, err := client.Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, c.within)
 			if c.want == "" && (err != nil || l.Address != prefix("10.77.0.50/24")) || c.want != "" && (!errors.Is(err, ErrSilent) || !strings.Contains(err.Error(), c.want)) {
 				t.Errorf("%v; want %s", err, c.want)
 			}

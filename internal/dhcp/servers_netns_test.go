@@ -130,14 +130,14 @@ func afterRestart(t *testing.T, l Lease) (out Lease) {
 
 func TestAcquireDecodesEveryOption(t *testing.T) {
 	onEach(t, config4, func(n *lan) {
-		offer, err := new(Client).Offer(n.Context(), "lan0", station(1), false)
+		offer, err := new(Client).Offer(n.Context(), "lan0", identity(1), false)
 		if err != nil {
 			n.Fatal(err)
 		}
 		if held := n.server.Leases(); len(held) > 0 && n.kind != dhcptest.Udhcpd { // udhcpd leases its offers, for a moment
 			n.Errorf("an offer took %v", held)
 		}
-		l := n.acquire(station(1), netip.Addr{})
+		l := n.acquire(identity(1), netip.Addr{})
 		want := Lease{
 			Address: netip.PrefixFrom(l.Address.Addr(), lan4.Bits()),
 			Server:  addr("10.77.0.1"),
@@ -166,7 +166,7 @@ func TestRouterOption(t *testing.T) {
 	cfg := config4
 	cfg.Routes = nil
 	onEach(t, cfg, func(n *lan) {
-		if l := n.acquire(station(1), netip.Addr{}); l.Router != cfg.Router || l.Routes != nil {
+		if l := n.acquire(identity(1), netip.Addr{}); l.Router != cfg.Router || l.Routes != nil {
 			n.Errorf("router %s, routes %v; want %s alone", l.Router, l.Routes, cfg.Router)
 		}
 	})
@@ -176,14 +176,14 @@ func TestSameStationSameAddress(t *testing.T) {
 	for name, cfg := range families {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
-				l := n.acquire(station(1), netip.Addr{})
-				other := n.acquire(station(2), netip.Addr{})
+				l := n.acquire(identity(1), netip.Addr{})
+				other := n.acquire(identity(2), netip.Addr{})
 				if other.Address == l.Address {
 					n.Errorf("two stations have %s", l.Address)
 				}
-				moved := station(1) // with the same identity (RFC 4361), as after the container was recreated
+				moved := identity(1) // with the same identity (RFC 4361), as after the container was recreated
 				moved.MAC[5] = 99
-				for _, s := range []Station{station(1), moved} {
+				for _, s := range []Station{identity(1), moved} {
 					if n.kind == dhcptest.Udhcpd && s.MAC == moved.MAC {
 						continue // a server that knows only MAC addresses takes it for another station
 					}
@@ -201,11 +201,11 @@ func TestWantedAddress(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
 				want := cfg.First.Next().Next().Next()
-				if l := n.acquire(station(1), want); l.Address.Addr() != want {
+				if l := n.acquire(identity(1), want); l.Address.Addr() != want {
 					n.Errorf("asked for %s, got %s", want, l.Address)
 				}
 				start := time.Now()
-				_, err := new(Client).Acquire(n.Context(), "lan0", station(2), want, n.within)
+				_, err := new(Client).Acquire(n.Context(), "lan0", identity(2), want, n.within)
 				if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), want.String()+" on lan0 is refused") ||
 					!strings.Contains(err.Error(), " instead") {
 					n.Errorf("somebody else's address: %v", err)
@@ -242,11 +242,11 @@ func TestExtendTenTimes(t *testing.T) {
 		for _, h := range all {
 			h.host.Do(func() {
 				if round == 0 {
-					h.lease = h.acquire(station(1), netip.Addr{})
+					h.lease = h.acquire(identity(1), netip.Addr{})
 					h.first = h.server.Leases()[h.lease.Address.Addr()]
 					return
 				}
-				h.lease = h.extend(station(1), afterRestart(t, h.lease))
+				h.lease = h.extend(identity(1), afterRestart(t, h.lease))
 				h.wantLeased(h.lease)
 			})
 		}
@@ -265,14 +265,14 @@ func TestExtendPastT2(t *testing.T) {
 	for name, cfg := range families {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
-				l := n.acquire(station(1), netip.Addr{})
+				l := n.acquire(identity(1), netip.Addr{})
 				l.Granted = l.Granted.Add(-l.Rebind)
 				if l.ServerDUID != nil { // another server, which is gone
 					l.ServerDUID = []byte{0, 5, 1}
 				} else {
 					l.Server = addr("10.77.0.250")
 				}
-				n.wantLeased(n.extend(station(1), l))
+				n.wantLeased(n.extend(identity(1), l))
 			})
 		})
 	}
@@ -283,13 +283,13 @@ func TestExtendAfterServerRestart(t *testing.T) {
 	for name, cfg := range families {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
-				l := n.acquire(station(1), netip.Addr{})
+				l := n.acquire(identity(1), netip.Addr{})
 				n.server.Stop()
-				if _, err := hasty().Extend(n.Context(), "lan0", station(1), l); !errors.Is(err, ErrSilent) {
+				if _, err := hasty().Extend(n.Context(), "lan0", identity(1), l); !errors.Is(err, ErrSilent) {
 					n.Errorf("extend without a server: %v; want that no one answered", err)
 				}
 				n.server.Resume()
-				n.wantLeased(n.extend(station(1), l))
+				n.wantLeased(n.extend(identity(1), l))
 			})
 		})
 	}
@@ -299,15 +299,15 @@ func TestReleaseFreesTheAddress(t *testing.T) {
 	for name, cfg := range families {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
-				l := n.acquire(station(1), netip.Addr{})
-				if err := new(Client).Release(n.Context(), "lan0", station(1), l); err != nil {
+				l := n.acquire(identity(1), netip.Addr{})
+				if err := new(Client).Release(n.Context(), "lan0", identity(1), l); err != nil {
 					n.Fatal(err)
 				}
 				n.wantFree(l.Address.Addr())
 				if n.kind == dhcptest.Udhcpd {
 					return // in the second of the release, it offers another address, which is allowed
 				}
-				if again := n.acquire(station(2), l.Address.Addr()); again.Address != l.Address {
+				if again := n.acquire(identity(2), l.Address.Addr()); again.Address != l.Address {
 					n.Errorf("after its release %s is not to be had: %s", l.Address, again.Address)
 				}
 			})
@@ -319,12 +319,12 @@ func TestDeclinedAddressIsNotOfferedAgain(t *testing.T) {
 	for name, cfg := range families {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
-				l := n.acquire(station(1), netip.Addr{})
-				if err := new(Client).Decline(n.Context(), "lan0", station(1), l); err != nil {
+				l := n.acquire(identity(1), netip.Addr{})
+				if err := new(Client).Decline(n.Context(), "lan0", identity(1), l); err != nil {
 					n.Fatal(err)
 				}
 				n.wantFree(l.Address.Addr())
-				if again := n.acquire(station(1), netip.Addr{}); again.Address == l.Address {
+				if again := n.acquire(identity(1), netip.Addr{}); again.Address == l.Address {
 					n.Errorf("%s was declined and granted again", l.Address)
 				}
 			})
@@ -356,7 +356,7 @@ func TestExtendUnknownLease(t *testing.T) {
 			cfg := config4
 			cfg.Authoritative = tc.only
 			onEach(t, cfg, func(n *lan) {
-				_, err := expecting(tc.want[n.kind]).Extend(n.Context(), "lan0", station(1), tc.lease)
+				_, err := expecting(tc.want[n.kind]).Extend(n.Context(), "lan0", identity(1), tc.lease)
 				if !errors.Is(err, tc.want[n.kind]) {
 					n.Errorf("extend: %v; want %v", err, tc.want[n.kind])
 				}
@@ -369,11 +369,11 @@ func TestExtendUnknownLease(t *testing.T) {
 // or MAC address.
 func TestReservations(t *testing.T) {
 	t.Parallel()
-	one := station(1)
+	one := identity(1)
 	one.Name = "Web_1"
 	by := map[string]dhcptest.Reservation{
 		"MAC":       {MAC: "02:77:00:00:00:01"},
-		"client ID": {ClientID: (&v4{station: one}).clientID()},
+		"client ID": {ClientID: (&v4{identity: one}).clientID()},
 		"name":      {Name: "web-1"},
 	}
 	for name, r := range by {
@@ -404,7 +404,7 @@ func TestServerThatPings(t *testing.T) {
 	cfg.Ping = true
 	onEach(t, cfg, func(n *lan) {
 		start := time.Now()
-		n.acquire(station(1), netip.Addr{})
+		n.acquire(identity(1), netip.Addr{})
 		n.Logf("a lease took %s", time.Since(start))
 	}, dhcptest.Dnsmasq, dhcptest.ISC)
 }
@@ -416,8 +416,8 @@ func TestNoAddressLeft(t *testing.T) {
 			cfg := families[name]
 			cfg.Last = cfg.First
 			onEach(t, cfg, func(n *lan) {
-				n.acquire(station(1), netip.Addr{})
-				_, err := expecting(want).Acquire(n.Context(), "lan0", station(2), netip.Addr{}, n.within)
+				n.acquire(identity(1), netip.Addr{})
+				_, err := expecting(want).Acquire(n.Context(), "lan0", identity(2), netip.Addr{}, n.within)
 				if !errors.Is(err, want) {
 					n.Errorf("got %v; want %v", err, want)
 				}
@@ -457,7 +457,7 @@ func manyAtOnce(t *testing.T, cfg dhcptest.Config, stations int) {
 	for i := range stations {
 		wg.Go(func() {
 			host.Do(func() {
-				leases[i], errs[i] = c.Acquire(t.Context(), "lan0", station(i+1), netip.Addr{}, lan4)
+				leases[i], errs[i] = c.Acquire(t.Context(), "lan0", identity(i+1), netip.Addr{}, lan4)
 			})
 		})
 	}

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errTime is the error of a receive that timed out.
-var errTime = os.ErrDeadlineExceeded
+// errTimeout is the error of a receive that timed out.
+var errTimeout = os.ErrDeadlineExceeded
 
 // Longer answers are cut off, and are then malformed.
 const longest = 4096
@@ -33,7 +33,7 @@ type socket struct {
 
 // dial looks up a link and opens a socket on it. It uses the name each time, because a network card
 // may be unplugged and plugged in again.
-func dial(link string, s Station, six bool) (_ dialect, _ *socket, err error) {
+func dial(link string, s Station, six bool) (_ codec, _ *socket, err error) {
 	// Without a protocol, the socket receives nothing until it is bound. The kernel adds and
 	// removes the Ethernet header, with the link's own address as the source.
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
@@ -55,7 +55,7 @@ func dial(link string, s Station, six bool) (_ dialect, _ *socket, err error) {
 	}
 	var xid [4]byte
 	_, _ = rand.Read(xid[:]) // documented never to fail
-	var words dialect = &v4{station: s, xid: xid}
+	var codec codec = &v4{identity: s, xid: xid}
 	filter := filter4(xid)
 	c.to = &unix.SockaddrLinklayer{Ifindex: index, Protocol: networkOrder(unix.ETH_P_IP), Halen: 6,
 		Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
@@ -63,9 +63,9 @@ func dial(link string, s Station, six bool) (_ dialect, _ *socket, err error) {
 		if c.from, err = linkLocal(index); err != nil {
 			return nil, nil, err
 		}
-		words, filter = &v6{station: s, xid: [3]byte(xid[1:])}, filter6(xid)
+		codec, filter = &v6{identity: s, xid: [3]byte(xid[1:])}, filter6(xid)
 		c.to.Protocol, c.to.Addr = networkOrder(unix.ETH_P_IPV6), [8]byte{0x33, 0x33, 0, 1, 0, 2} // ff02::1:2
-	} else if err := hearMAC(fd, index, s.MAC); err != nil {
+	} else if err := acceptMAC(fd, index, s.MAC); err != nil {
 		return nil, nil, err
 	}
 	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
@@ -77,7 +77,7 @@ func dial(link string, s Station, six bool) (_ dialect, _ *socket, err error) {
 	if err := unix.Bind(fd, &unix.SockaddrLinklayer{Ifindex: index, Protocol: networkOrder(unix.ETH_P_ALL)}); err != nil {
 		return nil, nil, fmt.Errorf("bind packet socket: %w", err)
 	}
-	return words, c, nil
+	return codec, c, nil
 }
 
 // usable returns the index of a link if it is up and has a carrier.
@@ -116,9 +116,9 @@ type notYet string
 func (e notYet) Error() string        { return string(e) }
 func (e notYet) Is(target error) bool { return target == errNotYet }
 
-// hearMAC lets the network card accept frames to the station's own address: servers that ignore the
+// acceptMAC lets the network card accept frames to the station's own address: servers that ignore the
 // broadcast flag answer there.
-func hearMAC(fd, index int, mac [6]byte) error {
+func acceptMAC(fd, index int, mac [6]byte) error {
 	m := unix.PacketMreq{Ifindex: int32(index), Type: unix.PACKET_MR_UNICAST, Alen: uint16(len(mac))}
 	copy(m.Address[:], mac[:])
 	if err := unix.SetsockoptPacketMreq(fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP, &m); err != nil {

@@ -30,8 +30,8 @@ var asked = dhcpv4.OptParameterRequestList(
 
 // v4 is DHCPv4 (RFC 2131) for one station and one transaction.
 type v4 struct {
-	station Station
-	xid     [4]byte
+	identity Station
+	xid      [4]byte
 }
 
 func (d *v4) compose(k kind, about Lease, waited time.Duration) []byte {
@@ -40,7 +40,7 @@ func (d *v4) compose(k kind, about Lease, waited time.Duration) []byte {
 		HWType:        iana.HWTypeEthernet,
 		TransactionID: d.xid,
 		NumSeconds:    uint16(min(waited/time.Second, 0xffff)),
-		ClientHWAddr:  d.station.MAC[:],
+		ClientHWAddr:  d.identity.MAC[:],
 		Options:       dhcpv4.Options{},
 	}
 	// In every message: a server that identifies the station by it would otherwise take it for
@@ -60,14 +60,14 @@ func (d *v4) compose(k kind, about Lease, waited time.Duration) []byte {
 	m.SetBroadcast()
 	m.UpdateOption(asked)
 	m.UpdateOption(dhcpv4.OptMaxMessageSize(1500)) // routes may need more than the default 576 bytes
-	if name := d.station.label(); name != "" {
+	if name := d.identity.label(); name != "" {
 		m.UpdateOption(dhcpv4.OptHostName(name))
-		if d.station.Register {
+		if d.identity.Register {
 			m.UpdateOption(dhcpv4.OptGeneric(dhcpv4.OptionFQDN, fqdn4(name)))
 		}
 	}
-	if d.station.Vendor != "" {
-		m.UpdateOption(dhcpv4.OptClassIdentifier(d.station.Vendor))
+	if d.identity.Vendor != "" {
+		m.UpdateOption(dhcpv4.OptClassIdentifier(d.identity.Vendor))
 	}
 	if about.Address.IsValid() {
 		m.UpdateOption(dhcpv4.OptRequestedIPAddress(about.Address.Addr().AsSlice()))
@@ -96,23 +96,23 @@ func fqdn4(label string) []byte {
 // clientID returns the client identifier: the user's choice, or that of RFC 4361, 6.1.
 func (d *v4) clientID() []byte {
 	switch {
-	case d.station.ByMAC:
-		return append([]byte{byte(iana.HWTypeEthernet)}, d.station.MAC[:]...)
-	case d.station.ClientID != nil:
-		return d.station.ClientID
+	case d.identity.ByMAC:
+		return append([]byte{byte(iana.HWTypeEthernet)}, d.identity.MAC[:]...)
+	case d.identity.ClientID != nil:
+		return d.identity.ClientID
 	}
-	return append(binary.BigEndian.AppendUint32([]byte{255}, d.station.IAID), d.station.DUID...)
+	return append(binary.BigEndian.AppendUint32([]byte{255}, d.identity.IAID), d.identity.DUID...)
 }
 
 func (d *v4) read(b []byte, bits int) (answer, error) {
 	m, err := dhcpv4.FromBytes(b)
 	if err != nil { // some servers omit the end option
 		if m, err = dhcpv4.FromBytes(append(slices.Clone(b), dhcpv4.OptionEnd.Code())); err != nil {
-			return answer{}, errElse
+			return answer{}, errNotOurs
 		}
 	}
-	if m.OpCode != dhcpv4.OpcodeBootReply || m.TransactionID != d.xid || !slices.Equal(m.ClientHWAddr, d.station.MAC[:]) {
-		return answer{}, errElse
+	if m.OpCode != dhcpv4.OpcodeBootReply || m.TransactionID != d.xid || !slices.Equal(m.ClientHWAddr, d.identity.MAC[:]) {
+		return answer{}, errNotOurs
 	}
 	server, ok := addr4(m.ServerIdentifier())
 	if !ok {
@@ -128,7 +128,7 @@ func (d *v4) read(b []byte, bits int) (answer, error) {
 	case dhcpv4.MessageTypeAck:
 		a.verdict = granted
 	default:
-		return answer{}, errElse
+		return answer{}, errNotOurs
 	}
 	err = a.lease.read4(m, bits)
 	if err != nil && m.Options.Has(dhcpv4.OptionOptionOverload) {
@@ -162,7 +162,7 @@ func (l *Lease) read4(m *dhcpv4.DHCPv4, bits int) error {
 	if mtu, err := dhcpv4.GetUint16(dhcpv4.OptionInterfaceMTU, m.Options); err == nil && mtu >= 68 { // RFC 2132, 5.1
 		l.MTU = int(mtu)
 	}
-	l.DNS = some(addrs(m.DNS()), mostNames)
+	l.DNS = some(addrs(m.DNS()), maxNames)
 	l.Domain = name(m.DomainName())
 	if search := m.DomainSearch(); search != nil {
 		l.Search = names(search.Labels)
@@ -185,7 +185,7 @@ func (l *Lease) routes4(routes []*dhcpv4.Route) {
 		case !ok || !ok2:
 		case ones == 0 && !via.IsUnspecified():
 			l.Router = via
-		case len(l.Routes) == mostRoutes:
+		case len(l.Routes) == maxRoutes:
 			l.MoreRoutes++
 		default:
 			l.Routes = append(l.Routes, Route{To: netip.PrefixFrom(to, ones).Masked(), Via: via})
@@ -227,7 +227,7 @@ func name(s string) string {
 
 // names returns the valid names of a search list.
 func names(list []string) (out []string) {
-	for _, s := range some(list, mostNames) {
+	for _, s := range some(list, maxNames) {
 		if s = name(s); s != "" {
 			out = append(out, s)
 		}

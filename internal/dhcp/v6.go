@@ -15,8 +15,8 @@ import (
 // v6 is DHCPv6 (RFC 8415) for one station and one transaction: one IA_NA of the
 // host.
 type v6 struct {
-	station Station
-	xid     [3]byte
+	identity Station
+	xid      [3]byte
 }
 
 // kinds6 has the message for each kind of request.
@@ -31,7 +31,7 @@ var kinds6 = map[kind]dhcpv6.MessageType{
 
 func (d *v6) compose(k kind, about Lease, waited time.Duration) []byte {
 	m := dhcpv6.Message{MessageType: kinds6[k], TransactionID: d.xid}
-	m.AddOption(raw(dhcpv6.OptionClientID, d.station.DUID))
+	m.AddOption(raw(dhcpv6.OptionClientID, d.identity.DUID))
 	m.AddOption(dhcpv6.OptElapsedTime(min(waited, 0xffff*10*time.Millisecond)))
 	if k != discover && k != rebind {
 		m.AddOption(raw(dhcpv6.OptionServerID, about.ServerDUID))
@@ -46,8 +46,8 @@ func (d *v6) compose(k kind, about Lease, waited time.Duration) []byte {
 	}
 	// SOL_MAX_RT has to be requested (RFC 8415, 21.24). It limits pauses that are longer than any here.
 	m.AddOption(dhcpv6.OptRequestedOption(dhcpv6.OptionDNSRecursiveNameServer, dhcpv6.OptionDomainSearchList, dhcpv6.OptionSolMaxRT))
-	if name := d.station.label(); name != "" {
-		m.AddOption(raw(dhcpv6.OptionFQDN, fqdn6(name, d.station.Register)))
+	if name := d.identity.label(); name != "" {
+		m.AddOption(raw(dhcpv6.OptionFQDN, fqdn6(name, d.identity.Register)))
 	}
 	return m.ToBytes()
 }
@@ -63,7 +63,7 @@ func fqdn6(label string, register bool) []byte {
 }
 
 func (d *v6) iaid() (id [4]byte) {
-	binary.BigEndian.PutUint32(id[:], d.station.IAID)
+	binary.BigEndian.PutUint32(id[:], d.identity.IAID)
 	return id
 }
 
@@ -79,8 +79,8 @@ func (d *v6) read(b []byte, bits int) (answer, error) {
 		return answer{}, err
 	}
 	client, server := m.GetOneOption(dhcpv6.OptionClientID), m.GetOneOption(dhcpv6.OptionServerID)
-	if m.TransactionID != d.xid || client == nil || !slices.Equal(client.ToBytes(), d.station.DUID) {
-		return answer{}, errElse
+	if m.TransactionID != d.xid || client == nil || !slices.Equal(client.ToBytes(), d.identity.DUID) {
+		return answer{}, errNotOurs
 	}
 	if server == nil || len(server.ToBytes()) == 0 {
 		return answer{}, errors.New("it has no server identifier (option 2)")
@@ -95,7 +95,7 @@ func (d *v6) read(b []byte, bits int) (answer, error) {
 	case dhcpv6.MessageTypeReply:
 		a.verdict = granted
 	default:
-		return answer{}, errElse
+		return answer{}, errNotOurs
 	}
 	if a.refuse(m.Options.Status()) {
 		return a, nil
@@ -112,7 +112,7 @@ func (d *v6) read(b []byte, bits int) (answer, error) {
 	if a.lease.Address.IsValid() && a.lease.Valid == 0 {
 		a.verdict, a.reason = refused, "the address is no longer valid"
 	}
-	a.lease.DNS = some(addrs(m.Options.DNS()), mostNames)
+	a.lease.DNS = some(addrs(m.Options.DNS()), maxNames)
 	if list := m.Options.DomainSearchList(); list != nil {
 		if a.lease.Search = names(list.Labels); len(a.lease.Search) > 0 {
 			a.lease.Domain = a.lease.Search[0]

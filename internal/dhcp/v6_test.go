@@ -12,11 +12,11 @@ import (
 
 // reply6 returns a reply to station 1, changed by the test.
 func reply6(change func(*dhcpv6.Message, *dhcpv6.OptIANA)) []byte {
-	d := &v6{station: station(1)}
+	d := &v6{identity: identity(1)}
 	ia := &dhcpv6.OptIANA{IaId: d.iaid(), T1: time.Minute, T2: 90 * time.Second}
 	ia.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: net.ParseIP("fd77::5"), ValidLifetime: 2 * time.Minute})
 	m := &dhcpv6.Message{MessageType: dhcpv6.MessageTypeReply}
-	m.AddOption(raw(dhcpv6.OptionClientID, d.station.DUID))
+	m.AddOption(raw(dhcpv6.OptionClientID, d.identity.DUID))
 	m.AddOption(raw(dhcpv6.OptionServerID, []byte{0, 5, 9}))
 	change(m, ia)
 	m.AddOption(ia)
@@ -75,7 +75,7 @@ func TestAnswer6(t *testing.T) {
 		{name: "a question", wrong: true, change: func(m *dhcpv6.Message, _ *dhcpv6.OptIANA) { m.MessageType = dhcpv6.MessageTypeRequest }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			d := &v6{station: station(1)}
+			d := &v6{identity: identity(1)}
 			got, err := d.read(reply6(tc.change), 64)
 			if (err != nil) != tc.wrong {
 				t.Fatalf("error %v; want one: %t", err, tc.wrong)
@@ -89,9 +89,9 @@ func TestAnswer6(t *testing.T) {
 
 // Each request names the station, and the server if only one is asked.
 func TestQuestions6(t *testing.T) {
-	s := station(1)
+	s := identity(1)
 	s.Name = "web_1"
-	d := &v6{station: s, xid: [3]byte{1, 2, 3}}
+	d := &v6{identity: s, xid: [3]byte{1, 2, 3}}
 	l := Lease{Address: prefix("fd77::5/64"), ServerDUID: []byte{0, 5, 9}}
 	for k, want := range map[kind]struct {
 		name           string

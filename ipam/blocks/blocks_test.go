@@ -116,7 +116,7 @@ func TestMergeRefuses(t *testing.T) {
 	}
 	crowd := func(first int, host string) Map {
 		return change(func(m *Map) {
-			for n := range mostMerged - 1 {
+			for n := range maxMerged - 1 {
 				m.Blocks = append(m.Blocks, Block{netip.AddrFrom4([4]byte{10, 0, byte(n / 60), byte(n%60*4 + first)}), host + string(rune('a'+n%2)), uint64(2 + n%2)})
 			}
 		})
@@ -128,12 +128,12 @@ func TestMergeRefuses(t *testing.T) {
 		"no blocks":        change(func(m *Map) { m.Blocks = nil }),
 		"late start":       change(func(m *Map) { m.Blocks[0].From = addr("10.0.0.2") }),
 		"end of time":      change(func(m *Map) { m.Blocks[0].Version = math.MaxUint64 }),
-		"far ahead":        change(func(m *Map) { m.Blocks[0].Version = mostVersion }),
+		"far ahead":        change(func(m *Map) { m.Blocks[0].Version = maxVersion }),
 		"order":            change(func(m *Map) { m.Blocks = append(m.Blocks, m.Blocks[0]) }),
 		"foreign address":  change(func(m *Map) { m.Blocks = append(m.Blocks, Block{addr("fd00::1"), "b", 2}) }),
 		"control sequence": change(func(m *Map) { m.Names["a"] = "\x1b[2J" }),
 		"long ID":          change(func(m *Map) { m.Blocks[0].Host = strings.Repeat("a", 256) }),
-		"many options":     change(func(m *Map) { m.Terms.Options = map[string]string{"a": strings.Repeat("a", mostOptions)} }),
+		"many options":     change(func(m *Map) { m.Terms.Options = map[string]string{"a": strings.Repeat("a", maxOptions)} }),
 	} {
 		if got, err := mine.Merge(m); err == nil {
 			t.Errorf("%s: accepted as %s", name, got.text())
@@ -194,7 +194,7 @@ func TestSingles(t *testing.T) {
 			n++
 		}
 	}
-	if n < 200 || len(m.Blocks) > MostBlocks || !strings.Contains(err.Error(), "divided into") {
+	if n < 200 || len(m.Blocks) > MaxBlocks || !strings.Contains(err.Error(), "divided into") {
 		t.Errorf("%d single addresses, %d blocks: %v", n, len(m.Blocks), err)
 	}
 	if all := Size(m.Of("b")); all != uint64(n) {

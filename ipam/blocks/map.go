@@ -49,17 +49,17 @@ type Block struct {
 }
 
 const (
-	// MostBlocks limits the blocks of a map that is still divided. An entry has 60 to 100 bytes.
-	MostBlocks = 512
-	// mostMerged is for maps that come from others: two valid ones can add up.
-	mostMerged = 2 * MostBlocks
-	// mostVersion leaves room for the versions of all later owners, and mostLeap is how much later
+	// MaxBlocks limits the blocks of a map that is still divided. An entry has 60 to 100 bytes.
+	MaxBlocks = 512
+	// maxMerged is for maps that come from others: two valid ones can add up.
+	maxMerged = 2 * MaxBlocks
+	// maxVersion leaves room for the versions of all later owners, and maxLeap is how much later
 	// than the known one a version may be: one message cannot use up the room.
-	mostVersion = 1 << 62
-	mostLeap    = 1 << 40
-	takeOver    = 1 << 32 // more than the gifts that nobody has heard of
-	mostText    = 255     // bytes of an ID or a name
-	mostOptions = 16 << 10
+	maxVersion = 1 << 62
+	maxLeap    = 1 << 40
+	takeOver   = 1 << 32 // more than the gifts that nobody has heard of
+	maxText    = 255     // bytes of an ID or a name
+	maxOptions = 16 << 10
 )
 
 // ErrOther rejects a map of another space with the same name.
@@ -80,15 +80,15 @@ func (m Map) Check() error {
 	for k, v := range m.Terms.Options {
 		size += len(k) + len(v)
 	}
-	if gw := m.Terms.Gateway; gw.IsValid() && (gw.Zone() != "" || !m.Subnet.Contains(gw)) || m.Terms.Revision > mostVersion {
+	if gw := m.Terms.Gateway; gw.IsValid() && (gw.Zone() != "" || !m.Subnet.Contains(gw)) || m.Terms.Revision > maxVersion {
 		return errors.New("map of blocks: the terms are damaged")
 	}
 	first, last := book.Usable(m.Subnet)
-	if space.CheckName(m.Origin) != nil || size > mostOptions || len(m.Blocks) == 0 || len(m.Blocks) > mostMerged || len(m.Names) > len(m.Blocks) || m.Blocks[0].From != first {
+	if space.CheckName(m.Origin) != nil || size > maxOptions || len(m.Blocks) == 0 || len(m.Blocks) > maxMerged || len(m.Names) > len(m.Blocks) || m.Blocks[0].From != first {
 		return errors.New("map of blocks: damaged")
 	}
 	for n, b := range m.Blocks {
-		if n > 0 && !m.Blocks[n-1].From.Less(b.From) || last.Less(b.From) || b.From.Zone() != "" || b.Version == 0 || b.Version > mostVersion || b.Host != "" && !isText(b.Host) {
+		if n > 0 && !m.Blocks[n-1].From.Less(b.From) || last.Less(b.From) || b.From.Zone() != "" || b.Version == 0 || b.Version > maxVersion || b.Host != "" && !isText(b.Host) {
 			return fmt.Errorf("map of blocks: block %d is damaged", n)
 		}
 	}
@@ -102,7 +102,7 @@ func (m Map) Check() error {
 
 func isText(s string) bool {
 	odd := func(r rune) bool { return r == unicode.ReplacementChar || !unicode.IsPrint(r) }
-	return s != "" && len(s) <= mostText && !strings.ContainsFunc(s, odd)
+	return s != "" && len(s) <= maxText && !strings.ContainsFunc(s, odd)
 }
 
 // end returns the last address of a block.
@@ -159,7 +159,7 @@ func (m Map) Merge(o Map) (Map, error) {
 	// x and y are the blocks of m and o that have the address at.
 	for x, y, at := 0, 0, m.Blocks[0].From; x < len(m.Blocks); {
 		a, b := m.Blocks[x], o.Blocks[y]
-		if b.Version > a.Version+mostLeap {
+		if b.Version > a.Version+maxLeap {
 			return m, fmt.Errorf("map of blocks: version %d after %d", b.Version, a.Version)
 		}
 		// Only hosts with one ID, or one that has lost its records, write one version twice.
@@ -177,7 +177,7 @@ func (m Map) Merge(o Map) (Map, error) {
 		}
 	}
 	out := m.with(all, m.Names, o.Names)
-	if o.Terms.Revision > m.Terms.Revision+mostLeap {
+	if o.Terms.Revision > m.Terms.Revision+maxLeap {
 		return m, fmt.Errorf("map of blocks: revision %d after %d", o.Terms.Revision, m.Terms.Revision)
 	}
 	if o.Terms.newer(m.Terms) {

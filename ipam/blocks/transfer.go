@@ -33,11 +33,11 @@ func (m Map) Give(from, to, name string, r netipx.IPRange) (Map, error) {
 	if version == 0 {
 		return m, fmt.Errorf("%s is not in subnet %s", r, m.Subnet)
 	}
-	if version > mostVersion {
+	if version > maxVersion {
 		return m, fmt.Errorf("%s: the versions of this space are used up; create another one", r)
 	}
 	out := m.with(m.level(from, m.put(r, to, version)), m.Names, map[string]string{to: name})
-	if len(out.Blocks) > MostBlocks && len(out.Blocks) > len(m.Blocks) {
+	if len(out.Blocks) > MaxBlocks && len(out.Blocks) > len(m.Blocks) {
 		return m, fmt.Errorf("the space is divided into %d blocks already; request addresses next to those that this host has", len(m.Blocks))
 	}
 	return out, nil
@@ -87,7 +87,7 @@ func (m Map) TakeOver(gone map[string]bool, by, name string) Map {
 	all := slices.Clone(m.Blocks)
 	for n, b := range all {
 		if gone[b.Host] {
-			all[n].Host, all[n].Version = by, min((b.Version/takeOver+uint64(len(gone)))*takeOver, mostVersion)
+			all[n].Host, all[n].Version = by, min((b.Version/takeOver+uint64(len(gone)))*takeOver, maxVersion)
 		}
 	}
 	return m.with(all, m.Names, map[string]string{by: name})

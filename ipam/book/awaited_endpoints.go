@@ -119,9 +119,9 @@ func (b *Book) waits(so func(*waiting) bool) map[netip.Addr]time.Time {
 	return list
 }
 
-// Looked notes the result of a check of an address awaited since a time, and reports whether this
+// NoteCheck notes the result of a check of an address awaited since a time, and reports whether this
 // check and the one before found no endpoint.
-func (b *Book) Looked(a netip.Addr, since time.Time, lost bool, now time.Time) (again bool) {
+func (b *Book) NoteCheck(a netip.Addr, since time.Time, lost bool, now time.Time) (again bool) {
 	w := b.awaited.Get(a)
 	switch {
 	case w == nil || !w.since.Equal(since): // it was released meanwhile

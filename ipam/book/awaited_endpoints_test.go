@@ -17,16 +17,16 @@ func TestAwaited(t *testing.T) {
 	if len(b.Overdue(late.Add(-1))) > 0 || len(b.Overdue(late)) != 1 || len(b.Awaited("db")) > 0 || len(b.Awaited("web")) != 1 {
 		t.Errorf("due %v, of db %v", b.Overdue(late), b.Awaited("db"))
 	}
-	if b.Looked(a, start, true, late) || !b.Looked(a, start, true, late) {
+	if b.NoteCheck(a, start, true, late) || !b.NoteCheck(a, start, true, late) {
 		t.Error("want two checks")
 	}
-	if b.Looked(a, start, false, late); !b.Since(a).IsZero() {
+	if b.NoteCheck(a, start, false, late); !b.Since(a).IsZero() {
 		t.Error("still awaited with an endpoint")
 	}
 	b.Await(a, start, "")
 	b.Assign(a, start)
 	b.Free(a)
-	if b.Looked(a, start, true, late) || len(b.Stale(late.Add(StrandedAfter))) > 0 {
+	if b.NoteCheck(a, start, true, late) || len(b.Stale(late.Add(StrandedAfter))) > 0 {
 		t.Error("a free address waits for an endpoint")
 	}
 }

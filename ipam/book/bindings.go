@@ -15,9 +15,9 @@ type Binding struct {
 	Rev uint64
 }
 
-// mostNames limits the number of names remembered: the engine makes up a new name for every
+// maxNames limits the number of names remembered: the engine makes up a new name for every
 // container that is given none.
-const mostNames = 4096
+const maxNames = 4096
 
 // numbered is the prefix of names that stand for an address. Container names have no spaces.
 const numbered = "--ip "
@@ -59,23 +59,23 @@ func (b *Book) Bindings() []Binding {
 func (b *Book) Rule(r Rules) (lost []Binding) {
 	for a := range b.owners {
 		delete(b.owners, a)
-		b.unrest(a)
+		b.unhold(a)
 	}
 	b.rules = r
 	for name, a := range r.Reserved {
-		lost = append(lost, b.GiveUp(a)...)
+		lost = append(lost, b.Unbind(a)...)
 		if n := b.byName[name]; n != nil {
-			lost = append(lost, b.GiveUp(n.Address)...)
+			lost = append(lost, b.Unbind(n.Address)...)
 		}
 		b.owners[a] = name
-		b.rest(a)
+		b.holdBack(a)
 	}
 	return lost
 }
 
-// Wish returns the address that a name has a right to. reserved means that the user configured it,
+// AddressFor returns the address that a name has a right to. reserved means that the user configured it,
 // second that another container of that name already has it.
-func (b *Book) Wish(name string) (a netip.Addr, reserved, second bool) {
+func (b *Book) AddressFor(name string) (a netip.Addr, reserved, second bool) {
 	a, reserved = b.rules.Reserved[name]
 	if !reserved {
 		a = b.Named(name).Address
@@ -93,7 +93,7 @@ func (b *Book) Binds(name string, a netip.Addr) bool {
 // rest. rev is the revision of the record, if known. news means that the binding has yet to be
 // written.
 func (b *Book) Bind(name string, a netip.Addr, rev uint64) (lost []Binding, news bool) {
-	b.Wake(a)
+	b.EndHold(a)
 	if n := b.byAddr[a]; n != nil && n.Name != name {
 		lost = append(lost, b.unbind(n))
 	}
@@ -107,7 +107,7 @@ func (b *Book) Bind(name string, a netip.Addr, rev uint64) (lost []Binding, news
 	}
 	if n.Address != a {
 		delete(b.byAddr, n.Address)
-		b.Wake(n.Address)
+		b.EndHold(n.Address)
 		n.Rev = 0
 	}
 	news = n.Rev == 0
@@ -118,10 +118,10 @@ func (b *Book) Bind(name string, a netip.Addr, rev uint64) (lost []Binding, news
 	return lost, news
 }
 
-// Hear adopts a binding from outside, or removes the address's binding if n has no name. If a name
+// AdoptBinding adopts a binding from outside, or removes the address's binding if n has no name. If a name
 // has two addresses, the newer one counts. The other rests until the pool needs it, like any kept
 // address.
-func (b *Book) Hear(a netip.Addr, n Binding) {
+func (b *Book) AdoptBinding(a netip.Addr, n Binding) {
 	if had := b.byAddr[a]; had != nil {
 		b.unbind(had)
 	}
@@ -134,7 +134,7 @@ func (b *Book) Hear(a netip.Addr, n Binding) {
 		b.byName[n.Name] = &n
 	}
 	if !b.taken.has(a) {
-		b.restIn(&b.kept, release{a, n.Released})
+		b.holdBackIn(&b.kept, release{a, n.Released})
 	}
 }
 
@@ -163,35 +163,35 @@ func (b *Book) unbind(n *Binding) Binding {
 	return *n
 }
 
-// GiveUp ends an address's rest and its binding, if there is one.
-func (b *Book) GiveUp(a netip.Addr) (lost []Binding) {
+// Unbind ends an address's rest and its binding, if there is one.
+func (b *Book) Unbind(a netip.Addr) (lost []Binding) {
 	if n := b.byAddr[a]; n != nil {
 		lost = append(lost, b.unbind(n))
 	}
-	b.Wake(a)
+	b.EndHold(a)
 	return lost
 }
 
-// mostExpired limits the number of bindings that one call ends: in a shared space, each takes two
+// maxExpired limits the number of bindings that one call ends: in a shared space, each takes two
 // requests to the cluster.
-const mostExpired = 16
+const maxExpired = 16
 
 // Expire ends the rest of addresses that have rested long enough, and returns the bindings that
 // this ends.
 func (b *Book) Expire(now time.Time) (lost []Binding) {
 	for {
 		r, ok := b.front(&b.quarantined)
-		if !ok || now.Sub(r.at) < b.rules.rest() {
+		if !ok || now.Sub(r.at) < b.rules.quarantine() {
 			break
 		}
-		b.Wake(r.addr)
+		b.EndHold(r.addr)
 	}
-	for b.rules.Keep >= 0 && len(lost) < mostExpired {
+	for b.rules.Keep >= 0 && len(lost) < maxExpired {
 		r, ok := b.front(&b.kept)
 		if !ok || now.Sub(r.at) < b.rules.Keep {
 			break
 		}
-		lost = append(lost, b.GiveUp(r.addr)...)
+		lost = append(lost, b.Unbind(r.addr)...)
 	}
 	return lost
 }
@@ -215,17 +215,17 @@ func (b *Book) Oldest(s Search) (a netip.Addr, lost []Binding, ok bool) {
 	if !ok {
 		return a, nil, false
 	}
-	return a, b.GiveUp(a), true
+	return a, b.Unbind(a), true
 }
 
 // trim ends the oldest bindings if there are too many.
 func (b *Book) trim() (lost []Binding) {
-	for len(b.byName) > mostNames {
+	for len(b.byName) > maxNames {
 		r, ok := b.front(&b.kept)
 		if !ok {
 			break
 		}
-		lost = append(lost, b.GiveUp(r.addr)...)
+		lost = append(lost, b.Unbind(r.addr)...)
 	}
 	return lost
 }

@@ -21,28 +21,28 @@ const (
 	OwnFirst
 )
 
-// RestsFar is the Quarantine of a pool in which only addresses released by other hosts rest. On one
+// QuarantineRemote is the Quarantine of a pool in which only addresses released by other hosts rest. On one
 // host, the MAC address follows the address, so neighbor entries stay valid.
-const RestsFar time.Duration = -1
+const QuarantineRemote time.Duration = -1
 
-// restTime is the quarantine of those addresses. Neighbors forget an address within a minute or so
+// defaultQuarantine is the quarantine of those addresses. Neighbors forget an address within a minute or so
 // (Linux: base_reachable_time and gc_stale_time).
-const restTime = 60 * time.Second
+const defaultQuarantine = 60 * time.Second
 
 // Rules are the user's settings for a pool.
 type Rules struct {
-	Quarantine time.Duration // of a released address, or RestsFar
+	Quarantine time.Duration // of a released address, or QuarantineRemote
 	// Keep is how long a name keeps an address after its release; negative:
 	// until the pool needs it.
 	Keep     time.Duration
 	Reserved map[string]netip.Addr // by name
 }
 
-func (r Rules) rest() time.Duration {
+func (r Rules) quarantine() time.Duration {
 	if r.Quarantine > 0 {
 		return r.Quarantine
 	}
-	return restTime
+	return defaultQuarantine
 }
 
 // Book holds the state of the addresses of one pool. [New] creates it.
@@ -51,13 +51,13 @@ type Book struct {
 	rules   Rules
 	started time.Time
 
-	taken           set
-	resting, either set // either: taken or resting
-	owners          map[netip.Addr]string
-	chosen          set // taken addresses that were chosen here
-	doubtful        set // taken addresses that may be granted once more
-	old             set // addresses taken since before the book was created
-	cursor          netip.Addr
+	taken                 set
+	heldBack, unavailable set // either: taken or resting
+	owners                map[netip.Addr]string
+	chosen                set // taken addresses that were chosen here
+	doubtful              set // taken addresses that may be granted once more
+	old                   set // addresses taken since before the book was created
+	cursor                netip.Addr
 
 	byName map[string]*Binding
 	byAddr map[netip.Addr]*Binding
@@ -65,7 +65,7 @@ type Book struct {
 	// queue kept, the others in quarantined.
 	since             map[netip.Addr]time.Time
 	kept, quarantined queue
-	backs             []Back // in order of release
+	releases          []Release // in order of release
 
 	assigned Table[time.Time]    // to containers of this host; a gateway has no entry
 	awaited  Table[*waiting]     // addresses whose endpoints are awaited
@@ -90,9 +90,9 @@ func (b *Book) Len() uint64 { return b.taken.len() }
 
 // Used returns the addresses that are taken or reserved and, with resting, also those in quarantine or
 // kept for a name. is4 is the family of the pool.
-func (b *Book) Used(is4, resting bool) []netip.Addr {
-	if resting {
-		return b.either.list(is4)
+func (b *Book) Used(is4, heldBack bool) []netip.Addr {
+	if heldBack {
+		return b.unavailable.list(is4)
 	}
 	return slices.AppendSeq(b.taken.list(is4), maps.Keys(b.owners))
 }
@@ -103,7 +103,7 @@ func (b *Book) Within(first, last netip.Addr) uint64 { return b.taken.within(fir
 // Take marks an address as taken. If it rests, it still does when it is freed.
 func (b *Book) Take(a netip.Addr) {
 	b.taken.add(a)
-	b.either.add(a)
+	b.unavailable.add(a)
 }
 
 // TakeOld marks an address as taken since before the book was created.
@@ -124,8 +124,8 @@ func (b *Book) Free(a netip.Addr) {
 	b.taken.remove(a)
 	b.chosen.remove(a)
 	b.doubtful.remove(a)
-	if !b.resting.has(a) {
-		b.either.remove(a)
+	if !b.heldBack.has(a) {
+		b.unavailable.remove(a)
 	}
 }
 
@@ -172,7 +172,7 @@ type Search struct {
 // Next returns the next free address that does not rest, if there is one.
 func (b *Book) Next(s Search, now time.Time) (netip.Addr, bool) {
 	if s.Again {
-		if a, ok := b.nextBack(s, now); ok {
+		if a, ok := b.nextRecent(s, now); ok {
 			return a, true
 		}
 	}
@@ -192,7 +192,7 @@ func (b *Book) free(first, last netip.Addr, s Search) (netip.Addr, bool) {
 		jump = netip.Addr.Next
 	}
 	for {
-		a, ok := b.either.next(first, last)
+		a, ok := b.unavailable.next(first, last)
 		if !ok || !s.Skip(a) {
 			return a, ok
 		}

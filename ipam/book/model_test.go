@@ -122,7 +122,7 @@ func (p *page) next(s Search) (netip.Addr, bool) {
 		return netip.Addr{}, false
 	}
 	if s.Again {
-		if again := p.lately(free); len(again) > 0 {
+		if again := p.recent(free); len(again) > 0 {
 			return again[0].addr, true
 		}
 	}
@@ -133,9 +133,9 @@ func (p *page) next(s Search) (netip.Addr, bool) {
 	return free[max(at, 0)].addr, true
 }
 
-// lately returns those of some lines whose address was released by a container that may be
+// recent returns those of some lines whose address was released by a container that may be
 // restarting.
-func (p *page) lately(of []*line) []*line {
+func (p *page) recent(of []*line) []*line {
 	back := slices.DeleteFunc(slices.Clone(of), func(l *line) bool { return !l.backed })
 	if len(back) == 0 || p.order == OwnFirst {
 		return back
@@ -205,7 +205,7 @@ func TestModel(t *testing.T) {
 		}
 		rule := func(r *rapid.T) {
 			rules := Rules{
-				Quarantine: rapid.SampledFrom([]time.Duration{0, RestsFar, 20 * time.Second}).Draw(r, "quarantine"),
+				Quarantine: rapid.SampledFrom([]time.Duration{0, QuarantineRemote, 20 * time.Second}).Draw(r, "quarantine"),
 				Keep:       rapid.SampledFrom([]time.Duration{0, -1, 40 * time.Second}).Draw(r, "keep"),
 			}
 			if rapid.Bool().Draw(r, "reserves") {
@@ -278,7 +278,7 @@ func TestModel(t *testing.T) {
 			"far": func(r *rapid.T) {
 				a := address.Draw(r, "address")
 				tick()
-				b.ReturnFar(a, p.now)
+				b.ReturnRemote(a, p.now)
 				l := p.line(a)
 				l.giveUp()
 				if l.taken, l.chosen, l.doubtful = false, false, false; p.rules.Quarantine != 0 && !l.reserved {
@@ -322,7 +322,7 @@ func TestModel(t *testing.T) {
 					same(r, "next", a, ok, want, found)
 				}
 				for _, n := range []string{"a", "b", "c", "r"} {
-					a, reserved, second := b.Wish(n)
+					a, reserved, second := b.AddressFor(n)
 					want, isReserved := p.rules.Reserved[n]
 					if l := p.named(n); l != nil {
 						want = l.addr
@@ -331,8 +331,8 @@ func TestModel(t *testing.T) {
 						r.Fatalf("%s wishes for %s %v %v, want %s %v", n, a, reserved, second, want, isReserved)
 					}
 				}
-				keys := p.lately(slices.DeleteFunc(p.all(), func(l *line) bool { return l.key == "" || l.key == "r" }))
-				key, ok := b.KeyBack(p.now, func(key string) bool { return key == "r" })
+				keys := p.recent(slices.DeleteFunc(p.all(), func(l *line) bool { return l.key == "" || l.key == "r" }))
+				key, ok := b.RecentKey(p.now, func(key string) bool { return key == "r" })
 				if ok != (len(keys) > 0) || ok && key != slices.MinFunc(keys, func(a, b *line) int { return cmp.Compare(a.key, b.key) }).key {
 					r.Fatalf("key %q %v of %d", key, ok, len(keys))
 				}
@@ -355,14 +355,14 @@ func TestManyNames(t *testing.T) {
 	b, now := New(Lowest, time.Time{}), time.Unix(1_800_000_000, 0)
 	b.Rule(Rules{Keep: -1})
 	a := netip.MustParseAddr("10.0.0.1")
-	for n := range 3 * mostNames {
+	for n := range 3 * maxNames {
 		b.Take(a)
 		b.Bind(fmt.Sprint("n", n), a, 0)
 		now = now.Add(time.Second)
-		if lost := b.Return(a, "", now); len(lost) != min(1, max(0, n+1-mostNames)) || len(lost) == 1 && lost[0].Name != fmt.Sprint("n", n-mostNames) {
+		if lost := b.Return(a, "", now); len(lost) != min(1, max(0, n+1-maxNames)) || len(lost) == 1 && lost[0].Name != fmt.Sprint("n", n-maxNames) {
 			t.Fatalf("after %d names %v are lost", n+1, lost)
 		}
-		if len(b.kept) > 2*mostNames+minQueue {
+		if len(b.kept) > 2*maxNames+minQueue {
 			t.Fatalf("a queue of %d", len(b.kept))
 		}
 		a = a.Next()

@@ -18,35 +18,35 @@ type release struct {
 // minQueue is the number of outdated entries that a queue may always have.
 const minQueue = 64
 
-func (b *Book) rest(a netip.Addr) {
-	b.resting.add(a)
-	b.either.add(a)
+func (b *Book) holdBack(a netip.Addr) {
+	b.heldBack.add(a)
+	b.unavailable.add(a)
 }
 
-func (b *Book) unrest(a netip.Addr) {
-	b.resting.remove(a)
+func (b *Book) unhold(a netip.Addr) {
+	b.heldBack.remove(a)
 	if !b.taken.has(a) {
-		b.either.remove(a)
+		b.unavailable.remove(a)
 	}
 }
 
-// Wake ends an address's rest. A reserved address always rests.
-func (b *Book) Wake(a netip.Addr) {
+// EndHold ends an address's rest. A reserved address always rests.
+func (b *Book) EndHold(a netip.Addr) {
 	if b.owners[a] == "" {
 		delete(b.since, a)
-		b.unrest(a)
+		b.unhold(a)
 	}
 }
 
-// Shun puts an address into quarantine that turned out to be used by somebody unknown here.
-func (b *Book) Shun(a netip.Addr, now time.Time) {
+// Quarantine puts an address into quarantine that turned out to be used by somebody unknown here.
+func (b *Book) Quarantine(a netip.Addr, now time.Time) {
 	if b.owners[a] == "" && b.byAddr[a] == nil {
-		b.restIn(&b.quarantined, release{a, now})
+		b.holdBackIn(&b.quarantined, release{a, now})
 	}
 }
 
-// Resting returns the number of resting addresses, and how many of them are kept for a name.
-func (b *Book) Resting() (all, kept int) { return len(b.since), len(b.current(b.kept)) }
+// HeldBack returns the number of resting addresses, and how many of them are kept for a name.
+func (b *Book) HeldBack() (all, kept int) { return len(b.since), len(b.current(b.kept)) }
 
 // released starts the rest of an address that a container of this host releases.
 func (b *Book) released(a netip.Addr, now time.Time) {
@@ -55,24 +55,24 @@ func (b *Book) released(a netip.Addr, now time.Time) {
 	case b.owners[a] != "":
 	case n != nil:
 		n.Released = now
-		b.restIn(&b.kept, release{a, now})
+		b.holdBackIn(&b.kept, release{a, now})
 	case b.rules.Quarantine > 0:
-		b.restIn(&b.quarantined, release{a, now})
+		b.holdBackIn(&b.quarantined, release{a, now})
 	}
 }
 
-// ReturnFar frees an address that another host released. No name keeps it.
-func (b *Book) ReturnFar(a netip.Addr, now time.Time) {
+// ReturnRemote frees an address that another host released. No name keeps it.
+func (b *Book) ReturnRemote(a netip.Addr, now time.Time) {
 	b.Free(a)
-	b.GiveUp(a)
+	b.Unbind(a)
 	if b.rules.Quarantine != 0 {
-		b.Shun(a, now)
+		b.Quarantine(a, now)
 	}
 }
 
-// restIn starts an address's rest and adds it to a queue.
-func (b *Book) restIn(q *queue, r release) {
-	b.rest(r.addr)
+// holdBackIn starts an address's rest and adds it to a queue.
+func (b *Book) holdBackIn(q *queue, r release) {
+	b.holdBack(r.addr)
 	b.since[r.addr] = r.at
 	// At the end, unless the news comes late from another host.
 	at, _ := slices.BinarySearchFunc(*q, r.at.Add(1), func(r release, at time.Time) int { return r.at.Compare(at) })

@@ -10,8 +10,8 @@ import (
 // not say that it is the same container. So an address released only moments ago is chosen before
 // the lowest free one, which may belong to a container that was stopped some time ago.
 
-// Back is a released address with a key of its last holder.
-type Back struct {
+// Release is a released address with a key of its last holder.
+type Release struct {
 	Address netip.Addr
 	Key     string
 
@@ -22,25 +22,25 @@ type Back struct {
 }
 
 const (
-	// backTime is the longest time that a container's restart takes on a busy host, from the
+	// restartTime is the longest time that a container's restart takes on a busy host, from the
 	// release of its address to the next request. Of the addresses released in that time, only
 	// those released within togetherTime of the last one count: containers stopped before that
 	// are not restarting.
-	backTime     = 10 * time.Second
+	restartTime  = 10 * time.Second
 	togetherTime = 3 * time.Second
 	// startTime is the time in which a started engine notices containers that ended without it.
 	// After startedTime, all containers that restart by themselves have returned.
 	startTime   = time.Minute
 	startedTime = 2 * time.Minute
-	// mostBack limits the number of addresses remembered.
-	mostBack = 256
+	// maxRecent limits the number of addresses remembered.
+	maxRecent = 256
 )
 
 // Return frees an address that a container of this host released. It returns bindings that ended
 // because there are too many.
 func (b *Book) Return(a netip.Addr, key string, now time.Time) (lost []Binding) {
 	b.released(a, now)
-	b.gaveBack(Back{Address: a, Key: key, at: now})
+	b.noteRelease(Release{Address: a, Key: key, at: now})
 	b.Free(a)
 	return b.trim()
 }
@@ -48,13 +48,13 @@ func (b *Book) Return(a netip.Addr, key string, now time.Time) (lost []Binding) 
 // Recall notes an address that was released because the engine stopped, before the book was
 // created.
 func (b *Book) Recall(a netip.Addr, key string) {
-	b.gaveBack(Back{Address: a, Key: key, at: b.started.Add(-backTime), start: true})
+	b.noteRelease(Release{Address: a, Key: key, at: b.started.Add(-restartTime), start: true})
 }
 
 // Returned returns the free addresses that were released since a time. It returns none if an
 // address that was chosen here is still taken: then the engine is not stopping.
-func (b *Book) Returned(since time.Time) (out []Back) {
-	for _, r := range b.backs {
+func (b *Book) Returned(since time.Time) (out []Release) {
+	for _, r := range b.releases {
 		if b.chosen.len() == 0 && !b.taken.has(r.Address) && !r.at.Before(since) {
 			out = append(out, r)
 		}
@@ -62,23 +62,23 @@ func (b *Book) Returned(since time.Time) (out []Back) {
 	return out
 }
 
-func (b *Book) gaveBack(r Back) {
+func (b *Book) noteRelease(r Release) {
 	if b.order == InTurn {
 		return
 	}
 	r.start = r.start || b.old.remove(r.Address) && r.at.Sub(b.started) < startTime
-	b.backs = slices.DeleteFunc(b.backs, func(o Back) bool {
+	b.releases = slices.DeleteFunc(b.releases, func(o Release) bool {
 		return o.Address == r.Address || b.order == Lowest && r.at.Sub(o.at) > startedTime
 	})
-	b.backs = append(b.backs[max(0, len(b.backs)+1-mostBack):], r)
+	b.releases = append(b.releases[max(0, len(b.releases)+1-maxRecent):], r)
 }
 
-// lately returns the usable addresses that may belong to a restarting container. With OwnFirst,
+// recent returns the usable addresses that may belong to a restarting container. With OwnFirst,
 // these are all usable ones.
-func (b *Book) lately(now time.Time, usable func(Back) bool) []Back {
+func (b *Book) recent(now time.Time, usable func(Release) bool) []Release {
 	var last time.Time
-	var all []Back
-	for _, r := range b.backs {
+	var all []Release
+	for _, r := range b.releases {
 		if usable(r) {
 			all = append(all, r)
 			if r.at.After(last) {
@@ -86,19 +86,19 @@ func (b *Book) lately(now time.Time, usable func(Back) bool) []Back {
 			}
 		}
 	}
-	return slices.DeleteFunc(all, func(r Back) bool {
+	return slices.DeleteFunc(all, func(r Release) bool {
 		if b.order == OwnFirst || r.start && now.Sub(b.started) < startedTime {
 			return false
 		}
 		// By the last of them, so that of two that came back together none counts alone.
-		return now.Sub(last) >= backTime || last.Sub(r.at) >= togetherTime
+		return now.Sub(last) >= restartTime || last.Sub(r.at) >= togetherTime
 	})
 }
 
-// nextBack returns the lowest address that was released only moments ago.
-func (b *Book) nextBack(s Search, now time.Time) (a netip.Addr, ok bool) {
-	for _, r := range b.lately(now, func(r Back) bool {
-		return !r.Address.Less(s.First) && !s.Last.Less(r.Address) && !b.either.has(r.Address) && !s.Skip(r.Address)
+// nextRecent returns the lowest address that was released only moments ago.
+func (b *Book) nextRecent(s Search, now time.Time) (a netip.Addr, ok bool) {
+	for _, r := range b.recent(now, func(r Release) bool {
+		return !r.Address.Less(s.First) && !s.Last.Less(r.Address) && !b.unavailable.has(r.Address) && !s.Skip(r.Address)
 	}) {
 		if !ok || r.Address.Less(a) {
 			a, ok = r.Address, true
@@ -107,10 +107,10 @@ func (b *Book) nextBack(s Search, now time.Time) (a netip.Addr, ok bool) {
 	return a, ok
 }
 
-// KeyBack returns the key of the last holder of an address that was released only moments ago. Of
+// RecentKey returns the key of the last holder of an address that was released only moments ago. Of
 // several, it returns the lowest key that is not in use.
-func (b *Book) KeyBack(now time.Time, used func(key string) bool) (key string, ok bool) {
-	for _, r := range b.lately(now, func(r Back) bool { return r.Key != "" && !used(r.Key) }) {
+func (b *Book) RecentKey(now time.Time, used func(key string) bool) (key string, ok bool) {
+	for _, r := range b.recent(now, func(r Release) bool { return r.Key != "" && !used(r.Key) }) {
 		if !ok || len(r.Key) < len(key) || len(r.Key) == len(key) && r.Key < key {
 			key, ok = r.Key, true
 		}

@@ -12,9 +12,9 @@ func TestTogether(t *testing.T) {
 	start := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 	addr := func(s string) netip.Addr { return netip.MustParseAddr(s) }
 	for after, want := range map[time.Duration]string{
-		backTime - time.Second:   "10.0.0.2",
-		backTime + time.Second/2: "10.0.0.2",
-		backTime + time.Minute:   "10.0.0.1",
+		restartTime - time.Second:   "10.0.0.2",
+		restartTime + time.Second/2: "10.0.0.2",
+		restartTime + time.Minute:   "10.0.0.1",
 	} {
 		b := New(Lowest, start.Add(-time.Hour))
 		for _, s := range []string{"10.0.0.2", "10.0.0.3"} {

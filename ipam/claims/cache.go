@@ -109,7 +109,7 @@ func (b *Book) Adopt(held map[netip.Addr]Held) (ours map[netip.Addr]Held) {
 		}
 		b.book.TakeOld(a)
 		b.mine[a], ours[a] = h.Rev, h
-		b.nameIt(a, h)
+		b.adoptBinding(a, h)
 		if h.Kind == book.Auto && h.Rev > newest {
 			newest = h.Rev
 			b.book.Advance(a)
@@ -155,7 +155,7 @@ func (b *Book) Note(a netip.Addr, h Held) {
 	case mine && h.Rev < own:
 	case mine && ours:
 		b.mine[a] = h.Rev
-		b.nameIt(a, h) // another host may have dropped the name
+		b.adoptBinding(a, h) // another host may have dropped the name
 	case mine && h.Kind == book.Kept: // a release that this host had given up has landed
 		b.pool.Check(a)
 	case ours && b.host.late(h):
@@ -186,24 +186,24 @@ func (b *Book) mark(a netip.Addr, h Held) {
 	delete(b.others, a)
 	b.terms.DropGateway(a)
 	b.book.Free(a)
-	b.nameIt(a, h)
+	b.adoptBinding(a, h)
 }
 
 // takeFor marks an address as taken by somebody else.
 func (b *Book) takeFor(a netip.Addr, h Held) {
-	b.book.Wake(a)
+	b.book.EndHold(a)
 	b.book.Take(a)
 	b.others[a] = h
-	b.nameIt(a, h)
+	b.adoptBinding(a, h)
 	b.terms.DropGateway(a)
 	if h.Kind == book.Gateway {
 		b.terms.SetGateway(a, h.Rev)
 	}
 }
 
-// nameIt adopts the binding of an address.
-func (b *Book) nameIt(a netip.Addr, h Held) {
-	b.book.Hear(a, book.Binding{Name: h.Owner, Released: h.Released, Rev: h.Rev})
+// adoptBinding adopts the binding of an address.
+func (b *Book) adoptBinding(a netip.Addr, h Held) {
+	b.book.AdoptBinding(a, book.Binding{Name: h.Owner, Released: h.Released, Rev: h.Rev})
 }
 
 // Gone applies the deletion of a claim at a revision.
@@ -219,7 +219,7 @@ func (b *Book) Gone(a netip.Addr, at uint64) {
 		if h.Kind == book.Gateway {
 			b.book.Free(a)
 		} else {
-			b.book.ReturnFar(a, b.now())
+			b.book.ReturnRemote(a, b.now())
 		}
 		return
 	}
@@ -229,6 +229,6 @@ func (b *Book) Gone(a netip.Addr, at uint64) {
 	case mine && own < at:
 		b.pool.Check(a)
 	case !mine && n.Name != "" && n.Rev < at:
-		b.book.GiveUp(a)
+		b.book.Unbind(a)
 	}
 }

@@ -52,17 +52,17 @@ func (e *HeldError) Is(target error) bool { return target == store.ErrExists }
 // taken.
 func Decode(r store.Record) Held {
 	var c Claim
-	if json.Unmarshal(r.Value, &c) != nil || !c.whole() {
+	if json.Unmarshal(r.Value, &c) != nil || !c.valid() {
 		c = Claim{Version: store.RecordVersion, Name: "?"}
 	}
 	return Held{c, r.Rev}
 }
 
-// whole reports whether a host could have written the claim.
-func (c Claim) whole() bool {
+// valid reports whether a host could have written the claim.
+func (c Claim) valid() bool {
 	text := c.Host + c.Name + c.Owner
 	switch {
-	case c.Version != store.RecordVersion, len(text) > mostText, strings.ContainsFunc(text, unprintable):
+	case c.Version != store.RecordVersion, len(text) > maxText, strings.ContainsFunc(text, unprintable):
 		return false
 	case c.Owner != "" && book.CheckName(c.Owner) != nil && !book.IsNumber(c.Owner):
 		return false

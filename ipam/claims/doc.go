@@ -12,6 +12,6 @@
 // Events about the claims of other hosts are late. A [Book] has what this host knows of a pool, and
 // says what to do about an event. The pool's lock guards the book.
 //
-// Entry points: [NewHost], [Host.Join], [Host.Take], [Host.GiveBack], [Host.Leave], [Host.Book],
+// Entry points: [NewHost], [Host.Join], [Host.Take], [Host.Release], [Host.Leave], [Host.Book],
 // [Read].
 package claims

@@ -251,10 +251,10 @@ func (s *Host) mayHave(h Held, takeOver bool) bool {
 	return h.Host == s.ID && (takeOver || s.Doubted(h.Nonce))
 }
 
-// GiveBack deletes a claim of this host, and only the revision that it has read, so that a late
+// Release deletes a claim of this host, and only the revision that it has read, so that a late
 // deletion cannot hit a newer claim. A failure is recorded on disk for a retry. After a success,
 // that record is deleted at once, because the address may be assigned again.
-func (s *Host) GiveBack(ctx context.Context, k space.Pool, a netip.Addr) error {
+func (s *Host) Release(ctx context.Context, k space.Pool, a netip.Addr) error {
 	if err := s.unclaim(ctx, claimKey(k, a)); err != nil {
 		return s.owe(ctx, claimKey(k, a), err)
 	}
@@ -282,7 +282,7 @@ func (s *Host) MarkAuxiliary(ctx context.Context, k space.Pool, a netip.Addr, re
 // Evict takes an address from another host, unless the claim has changed since it was read. If a
 // name keeps the address, it still does.
 func (s *Host) Evict(ctx context.Context, k space.Pool, a netip.Addr, h Held) error {
-	err := s.letGo(ctx, store.Record{Key: claimKey(k, a), Rev: h.Rev}, h.Claim)
+	err := s.endClaim(ctx, store.Record{Key: claimKey(k, a), Rev: h.Rev}, h.Claim)
 	if errors.Is(err, store.ErrConflict) {
 		return fmt.Errorf("address %s of pool %s: another host has just got it; check it again", a, k.Prefix)
 	}
@@ -302,14 +302,14 @@ func (s *Host) unclaim(ctx context.Context, key string) error {
 		if c.Host != s.ID || c.Kind == book.Gateway {
 			return nil
 		}
-		if err = s.letGo(ctx, r, c.Claim); !errors.Is(err, store.ErrConflict) {
+		if err = s.endClaim(ctx, r, c.Claim); !errors.Is(err, store.ErrConflict) {
 			return err
 		}
 	}
 }
 
-// letGo ends a claim as it was read. If a name keeps the address, the claim stays without a host.
-func (s *Host) letGo(ctx context.Context, r store.Record, c Claim) error {
+// endClaim ends a claim as it was read. If a name keeps the address, the claim stays without a host.
+func (s *Host) endClaim(ctx context.Context, r store.Record, c Claim) error {
 	if c.Owner == "" {
 		return s.store.Remove(ctx, r)
 	}
@@ -330,9 +330,9 @@ func (s *Host) rewrite(ctx context.Context, r store.Record, c Claim) error {
 	return err
 }
 
-// Disown removes a name from the claim to the address that it keeps. If no host holds the address,
+// RemoveName removes a name from the claim to the address that it keeps. If no host holds the address,
 // it deletes the claim.
-func (s *Host) Disown(ctx context.Context, k space.Pool, b book.Binding) error {
+func (s *Host) RemoveName(ctx context.Context, k space.Pool, b book.Binding) error {
 	for {
 		r, err := s.store.Get(ctx, claimKey(k, b.Address))
 		if errors.Is(err, store.ErrNotFound) {

@@ -160,8 +160,8 @@ func DecodeTable(r store.Record) (t Table, err error) {
 	return t, nil
 }
 
-// mostText limits the length of the names in one record of the cluster, in bytes.
-const mostText = 1024
+// maxText limits the length of the names in one record of the cluster, in bytes.
+const maxText = 1024
 
 // check returns an error if no host would write the table.
 func (t Table) check() error {
@@ -176,7 +176,7 @@ func (t Table) check() error {
 			return fmt.Errorf("gateway %s: not in pool %s", p.Gateway, prefix)
 		}
 		for id, m := range p.Hosts {
-			if id == "" || len(id+m.Name) > mostText || strings.ContainsFunc(id+m.Name, unprintable) {
+			if id == "" || len(id+m.Name) > maxText || strings.ContainsFunc(id+m.Name, unprintable) {
 				return fmt.Errorf("host %.64q of pool %s: invalid ID or name", id, prefix)
 			}
 			if err := book.CheckRange(prefix, m.SubPool); err != nil {

@@ -17,21 +17,21 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
-// counsel is what all hosts that can be asked know of a pool.
-type counsel struct {
+// survey is what all hosts that can be asked know of a pool.
+type survey struct {
 	hosts    map[string]string // that are there, by ID
 	missing  []string          // names of hosts that should be there
 	answered int
 	// members has the IDs of hosts that know the pool, and whether they have the network.
-	members map[string]bool
-	waits   string          // the name of a host that is about to create the space
-	refused string          // the refusal of a host, with its name
-	silent  string          // the name of a host that is there and does not answer
-	lost    map[string]bool // IDs of hosts that have the network, but no record of the blocks
+	members     map[string]bool
+	waits       string          // the name of a host that is about to create the space
+	refused     string          // the refusal of a host, with its name
+	unreachable string          // the name of a host that is there and does not answer
+	lost        map[string]bool // IDs of hosts that have the network, but no record of the blocks
 }
 
 // consult asks all hosts about a pool.
-func (l *Ledger) consult(ctx context.Context) (c counsel, err error) {
+func (l *Ledger) consult(ctx context.Context) (c survey, err error) {
 	hosts, missing, err := l.in.Peers.Hosts()
 	if err != nil {
 		return c, err
@@ -49,7 +49,7 @@ func (l *Ledger) consult(ctx context.Context) (c counsel, err error) {
 			defer mu.Unlock()
 			switch {
 			case err != nil:
-				c.silent = name
+				c.unreachable = name
 				return nil
 			case a.Refused != "":
 				c.refused = "host " + name + " " + a.Refused
@@ -88,13 +88,13 @@ func (l *Ledger) consult(ctx context.Context) (c counsel, err error) {
 }
 
 // answers reports whether a host knows the pool, or has the network.
-func (c counsel) answers(id string) bool {
+func (c survey) answers(id string) bool {
 	_, ok := c.members[id]
 	return ok || c.lost[id]
 }
 
 // unused reports whether no other host has the network: all that could were asked.
-func (c counsel) unused(m blocks.Map, self string) bool {
+func (c survey) unused(m blocks.Map, self string) bool {
 	for id := range m.Names {
 		if _, asked := c.members[id]; !asked && id != self {
 			return false
@@ -117,16 +117,16 @@ func (l *Ledger) Compare(ctx context.Context) error {
 	if l.compared.at.After(start) {
 		return l.compared.err
 	}
-	_, err := l.know(ctx, nil)
+	_, err := l.synchronize(ctx, nil)
 	if ctx.Err() == nil {
 		l.compared = outcome{at: time.Now(), err: err}
 	}
 	return err
 }
 
-// know makes sure that this host knows who has which block of a pool, or creates the space. A new network
+// synchronize makes sure that this host knows who has which block of a pool, or creates the space. A new network
 // has options.
-func (l *Ledger) know(ctx context.Context, o *options.Pool) (c counsel, err error) {
+func (l *Ledger) synchronize(ctx context.Context, o *options.Pool) (c survey, err error) {
 	if o != nil {
 		l.create(true)
 		defer l.create(false)
@@ -139,9 +139,9 @@ func (l *Ledger) know(ctx context.Context, o *options.Pool) (c counsel, err erro
 			return c, errors.New(c.refused)
 		}
 		// A host without PEERS misses nobody, but others may remember it, and call it.
-		young := (len(c.missing) > 0 || len(c.hosts) == 0) && time.Since(l.in.started) < l.in.Hello
-		err = l.conclude(ctx, c, o, young)
-		soon := young || c.waits != "" || c.silent != "" || errors.Is(err, errYielded)
+		justStarted := (len(c.missing) > 0 || len(c.hosts) == 0) && time.Since(l.in.started) < l.in.Hello
+		err = l.conclude(ctx, c, o, justStarted)
+		soon := justStarted || c.waits != "" || c.unreachable != "" || errors.Is(err, errYielded)
 		if err == nil || !soon || time.Since(start) > l.in.Hello || c.refused != "" {
 			return c, err
 		}
@@ -163,11 +163,11 @@ var errYielded = errors.New("another host creates it just now; try again")
 
 // conclude draws the conclusion from what other hosts know of a pool. It returns an error if this host may
 // not assign addresses yet. young means that missing hosts may still come.
-func (l *Ledger) conclude(ctx context.Context, c counsel, o *options.Pool, young bool) error {
+func (l *Ledger) conclude(ctx context.Context, c survey, o *options.Pool, justStarted bool) error {
 	h := l.state()
 	switch {
-	case h.Map.Origin != "" && (len(c.members) > 0 || !young && (l.isVouched() || !h.Shared)):
-		return l.vouch(ctx, c)
+	case h.Map.Origin != "" && (len(c.members) > 0 || !justStarted && (l.isConfirmed() || !h.Shared)):
+		return l.confirm(ctx, c)
 	case h.Map.Origin != "":
 		return c.oldRecord(h.Map, l.host)
 	case c.refused != "":
@@ -176,19 +176,19 @@ func (l *Ledger) conclude(ctx context.Context, c counsel, o *options.Pool, young
 		return errors.New("this host has lost its record of the space, and no other host answers that knows it; start one, or remove the network and create it again")
 	case c.waits != "":
 		return fmt.Errorf("host %s creates it just now; try again", c.waits)
-	case c.silent != "":
-		return fmt.Errorf("host %s does not answer, so it is unknown if it has this space; try again", c.silent)
-	case len(c.missing) > 0 && (young || !o.First):
+	case c.unreachable != "":
+		return fmt.Errorf("host %s does not answer, so it is unknown if it has this space; try again", c.unreachable)
+	case len(c.missing) > 0 && (justStarted || !o.First):
 		for _, name := range c.missing {
 			if why := l.in.Peers.Stranger(name); why != "" {
 				return fmt.Errorf("host %s cannot be asked if it has this space: %s", name, why)
 			}
 		}
 		return fmt.Errorf("host %s does not answer, so it is unknown if it has this space; start it, or run weft cluster forget if it is gone for good, or set --ipam-opt %s=true if no other host has it", strings.Join(c.missing, " or "), options.First)
-	case young:
+	case justStarted:
 		return errors.New("the plugin has just started, and no other host has called yet; try again")
 	}
-	err := l.change(ctx, func(h *holding) error {
+	err := l.change(ctx, func(h *ledgerRecord) error {
 		if l.yielded {
 			l.yielded = false
 			return errYielded
@@ -202,15 +202,15 @@ func (l *Ledger) conclude(ctx context.Context, c counsel, o *options.Pool, young
 	if err != nil {
 		return err
 	}
-	return l.vouch(ctx, c)
+	return l.confirm(ctx, c)
 }
 
 // oldRecord says what to do if no other host can confirm this host's record. A host that is there is not to be taken
 // over, whatever it answers.
-func (c counsel) oldRecord(m blocks.Map, self string) error {
+func (c survey) oldRecord(m blocks.Map, self string) error {
 	const old = "this host's record of its addresses may be an old one, and "
-	if c.silent != "" {
-		return fmt.Errorf(old+"host %s, which may know that, has not answered in time; try again", c.silent)
+	if c.unreachable != "" {
+		return fmt.Errorf(old+"host %s, which may know that, has not answered in time; try again", c.unreachable)
 	}
 	var gone []string
 	for id := range m.Names {

@@ -7,7 +7,7 @@ import (
 )
 
 func TestCompatible(t *testing.T) {
-	compattest.Stored(t, "ipam/blocks", holding{})
+	compattest.Stored(t, "ipam/blocks", ledgerRecord{})
 	compattest.Stored(t, "question about blocks", question{})
 	compattest.Stored(t, "answer about blocks", answer{})
 }

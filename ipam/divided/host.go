@@ -64,9 +64,9 @@ type Host struct {
 	spread  chan struct{} // capacity 1: other hosts have to be told of a ledger
 	started time.Time     // when Load read the ledgers
 
-	mu      sync.Mutex
-	ledgers map[space.Pool]*Ledger
-	turns   map[string]*turns // by the ID of the host that is asked
+	mu       sync.Mutex
+	ledgers  map[space.Pool]*Ledger
+	limiters map[string]*limiter // by the ID of the host that is asked
 }
 
 // New returns a host without ledgers; Load reads them.
@@ -74,7 +74,7 @@ func New(c Config) *Host {
 	if c.Peers == nil {
 		c.Peers = noPeers{}
 	}
-	return &Host{Config: c, Hello: helloTime, ledgers: map[space.Pool]*Ledger{}, turns: map[string]*turns{}, spread: make(chan struct{}, 1)}
+	return &Host{Config: c, Hello: helloTime, ledgers: map[space.Pool]*Ledger{}, limiters: map[string]*limiter{}, spread: make(chan struct{}, 1)}
 }
 
 // Ledger returns the ledger of a pool, which is empty if there was none.
@@ -83,7 +83,7 @@ func (s *Host) Ledger(k space.Pool) *Ledger {
 	defer s.mu.Unlock()
 	l := s.ledgers[k]
 	if l == nil {
-		l = &Ledger{in: s, key: k, host: s.ID, silent: map[string]bool{}, disagree: map[string]string{},
+		l = &Ledger{in: s, key: k, host: s.ID, unreachable: map[string]bool{}, disagree: map[string]string{},
 			writing: make(chan struct{}, 1), asking: make(chan struct{}, 1), comparing: make(chan struct{}, 1)}
 		s.ledgers[k] = l
 	}
@@ -93,7 +93,7 @@ func (s *Host) Ledger(k space.Pool) *Ledger {
 // Check returns an error if a later release wrote the record of a ledger. A damaged one counts as lost: see Load.
 func Check(r store.Record) error {
 	if strings.HasPrefix(r.Key, ledgerKeys) {
-		if err := store.Decode(r.Key, r.Value, new(holding)); errors.Is(err, store.ErrLater) {
+		if err := store.Decode(r.Key, r.Value, new(ledgerRecord)); errors.Is(err, store.ErrLater) {
 			return err
 		}
 	}
@@ -109,7 +109,7 @@ func (s *Host) Load(ctx context.Context) error {
 		return err
 	}
 	for _, r := range list {
-		var h holding
+		var h ledgerRecord
 		id, err := space.Parse(strings.TrimPrefix(r.Key, ledgerKeys))
 		if err == nil {
 			err = store.Decode(r.Key, r.Value, &h)
@@ -140,7 +140,7 @@ func (s *Host) Load(ctx context.Context) error {
 		if id, err := space.Parse(strings.TrimPrefix(r.Key, ledgerKeys)); err == nil {
 			l := s.Ledger(id.Pool)
 			l.mu.Lock()
-			l.vouched = l.sum == string(r.Value)
+			l.confirmed = l.sum == string(r.Value)
 			l.mu.Unlock()
 		}
 	}

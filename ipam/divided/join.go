@@ -21,11 +21,11 @@ func (l *Ledger) Join(ctx context.Context, t *networks.Terms) error {
 	if o.Space == "" { // the engine has the network, and this host has lost its records: that makes no new space
 		o = nil
 	}
-	c, err := l.know(ctx, o)
+	c, err := l.synchronize(ctx, o)
 	if err != nil {
 		return err
 	}
-	return l.change(ctx, func(h *holding) error {
+	return l.change(ctx, func(h *ledgerRecord) error {
 		want, agreed := t.Options.Raw, h.Map.Terms.Options
 		differs := len(want) > 0 && !maps.Equal(want, agreed)
 		if (h.Left || differs) && c.unused(h.Map, l.host) {
@@ -42,9 +42,9 @@ func (l *Ledger) Join(ctx context.Context, t *networks.Terms) error {
 // Leave notes that this host releases the pool. Its blocks go to another host soon, and single addresses at once: if the
 // host has the network again before, the space is not in pieces any more.
 func (l *Ledger) Leave(ctx context.Context) error {
-	return l.change(ctx, func(h *holding) error {
+	return l.change(ctx, func(h *ledgerRecord) error {
 		h.Left, l.news = true, true
-		if l.vouched { // an old record may have addresses that this host has given to a third one since
+		if l.confirmed { // an old record may have addresses that this host has given to a third one since
 			h.Map = h.Map.Return(l.host, func(netip.Addr) bool { return false })
 		}
 		return nil
@@ -62,7 +62,7 @@ func (l *Ledger) Gateway(ctx context.Context, want netip.Addr) (gw netip.Addr, e
 			return gw, nil
 		}
 		var other *NotOwnedError
-		err = l.change(ctx, func(h *holding) error {
+		err = l.change(ctx, func(h *ledgerRecord) error {
 			if h.Map.Terms.Gateway.IsValid() {
 				return nil // another host was quicker
 			}
@@ -89,7 +89,7 @@ func (l *Ledger) Gateway(ctx context.Context, want netip.Addr) (gw netip.Addr, e
 }
 
 // freeGateway returns the address that may become the gateway; the pool and the ledger are locked.
-func (l *Ledger) freeGateway(h *holding, want netip.Addr) (netip.Addr, error) {
+func (l *Ledger) freeGateway(h *ledgerRecord, want netip.Addr) (netip.Addr, error) {
 	p := l.pool
 	if want.IsValid() {
 		name := p.ReservedFor(want)

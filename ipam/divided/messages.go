@@ -18,9 +18,9 @@ const (
 	askTime = 2 * time.Second // for one question
 	// helloTime is how long a process waits for hosts that are missing: it has just started. It is also
 	// how long a request tries again what may soon be different. The last try ends before the request's time does.
-	helloTime    = 4500 * time.Millisecond
-	askPause     = 200 * time.Millisecond
-	mostQuestion = 256 << 10 // bytes
+	helloTime   = 4500 * time.Millisecond
+	askPause    = 200 * time.Millisecond
+	maxQuestion = 256 << 10 // bytes
 )
 
 // question is what one host tells and asks another about a pool.
@@ -47,7 +47,7 @@ type answer struct {
 // Answer answers a question of another host, or returns nil.
 func (s *Host) Answer(ctx context.Context, from string, body []byte) []byte {
 	var q question
-	if len(body) > mostQuestion || json.Unmarshal(body, &q) != nil {
+	if len(body) > maxQuestion || json.Unmarshal(body, &q) != nil {
 		return nil
 	}
 	id, err := space.Parse(q.Pool)
@@ -94,7 +94,7 @@ func (s *Host) answer(ctx context.Context, from string, k space.Pool, q question
 		if l.Compare(ctx) != nil {
 			err = refusal("cannot tell yet what it may give: its record may be old")
 		} else {
-			err = l.giveAway(ctx, from, q)
+			err = l.transfer(ctx, from, q)
 		}
 	}
 	var why refusal
@@ -103,7 +103,7 @@ func (s *Host) answer(ctx context.Context, from string, k space.Pool, q question
 		a.Refused = otherSpace
 	case errors.As(err, &why):
 		if a.Refused = string(why); q.Want.IsValid() && s.Auxiliary(k, q.Want) {
-			a.Refused = setAside
+			a.Refused = refusedAuxiliary
 		}
 	case err != nil:
 		a.Refused = "refuses: " + err.Error()
@@ -120,8 +120,8 @@ func (r refusal) Error() string { return string(r) }
 
 const otherSpace = "has another space with the same name; remove its network there, and create it again"
 
-// setAside refuses an --aux-address. A host whose network has it too takes that for consent.
-const setAside = "has it as an --aux-address"
+// refusedAuxiliary refuses an --aux-address. A host whose network has it too takes that for consent.
+const refusedAuxiliary = "has it as an --aux-address"
 
 // knows reports whether the ledger has a map that others may be told. If two hosts are about to create
 // the same space, the one with the lower ID does, and the other one waits.
@@ -141,7 +141,7 @@ func (l *Ledger) knows(from string) (known, waits bool) {
 // learn adds what another host of the space has written. nil: it has only come to the space. yield: a record
 // that is over gives way to another space.
 func (l *Ledger) learn(ctx context.Context, m *blocks.Map, yield bool) error {
-	return l.change(ctx, func(h *holding) (err error) {
+	return l.change(ctx, func(h *ledgerRecord) (err error) {
 		had := h.Map.Of(l.host)
 		if m != nil && m.Subnet != l.key.Prefix {
 			return errors.New("sent the map of another subnet")
@@ -182,7 +182,7 @@ func (l *Ledger) askHost(ctx context.Context, host string, q question) (a answer
 	if body, err = l.in.ask(ctx, host, body, q.Want.IsValid() || q.Most > 0); err != nil {
 		return a, err
 	}
-	if len(body) > mostQuestion {
+	if len(body) > maxQuestion {
 		return a, errors.New("the answer is too long")
 	}
 	err = json.Unmarshal(body, &a)

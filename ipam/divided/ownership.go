@@ -26,11 +26,11 @@ import (
 // those records that no older ones can replace unnoticed.
 const ledgerKeys = "ipam/blocks/"
 
-// mostLedger limits a record in bytes: it has to fit into a question.
-const mostLedger = mostQuestion - 16<<10
+// maxLedger limits a record in bytes: it has to fit into a question.
+const maxLedger = maxQuestion - 16<<10
 
-// holding is the record of a ledger.
-type holding struct {
+// ledgerRecord is the record of a ledger.
+type ledgerRecord struct {
 	Version int
 	// Left: this host has released the pool. It still answers for the blocks that it owns. Only a
 	// release sets this, so a host with a network never takes itself for one that has left.
@@ -42,19 +42,19 @@ type holding struct {
 
 // over reports whether this host has left, and nobody needs it for the space: it has all addresses or none.
 // Such a record gives way to another space with the same name.
-func (h *holding) over(host string) bool {
+func (h *ledgerRecord) over(host string) bool {
 	return h.Left && (sole(h.Map, host) || len(h.Map.Of(host)) == 0)
 }
 
 // encode returns the record. It returns an error for one that a start could not read, or that is too long
 // for other hosts.
-func (h *holding) encode() ([]byte, error) {
+func (h *ledgerRecord) encode() ([]byte, error) {
 	if err := h.Map.Check(); err != nil {
 		return nil, err
 	}
 	b, err := json.Marshal(h)
-	if err == nil && len(b) > mostLedger {
-		return nil, fmt.Errorf("the map of blocks has %d bytes, at most %d fit into a question", len(b), mostLedger)
+	if err == nil && len(b) > maxLedger {
+		return nil, fmt.Errorf("the map of blocks has %d bytes, at most %d fit into a question", len(b), maxLedger)
 	}
 	return b, err
 }
@@ -81,26 +81,26 @@ type Ledger struct {
 	// ledger with theirs. Requests that waited for the token share the result.
 	asking, comparing chan struct{}
 	asked, compared   outcome
-	silent            map[string]bool // IDs of hosts that did not answer when they were asked for addresses; asking guards it
+	unreachable       map[string]bool // IDs of hosts that did not answer when they were asked for addresses; asking guards it
 
 	mu sync.Mutex // comes after pool.mu, and guards what follows
 	// saved is what was written last, and now the newest state. This host assigns only addresses that
 	// both say it owns. So an address is gone as soon as this host decides to give it away, and one that
 	// it receives comes with the record. Other hosts are told saved only.
-	now, saved holding
+	now, saved ledgerRecord
 	own        []netipx.IPRange // in both
 	pool       *served          // the newest one with this key; nil if there was none
 	sum        string           // of the record that was written last
-	vouched    bool             // no host knows of a newer record, since this one booted
+	confirmed  bool             // no host knows of a newer record, since this one booted
 	// met has the hosts that were there at the last comparison, and ever since. nil: there was none since
 	// the process started.
-	met       map[string]string
-	disagree  map[string]string // why hosts cannot divide this pool with this one, by ID
-	news      bool              // other hosts have to be told
-	taking    bool              // this host takes over blocks
-	creating  bool              // this host is about to create the space, if no other one has it
-	yielded   bool              // another host creates it
-	complaint string            // logged last
+	met        map[string]string
+	disagree   map[string]string // why hosts cannot divide this pool with this one, by ID
+	news       bool              // other hosts have to be told
+	taking     bool              // this host takes over blocks
+	creating   bool              // this host is about to create the space, if no other one has it
+	yielded    bool              // another host creates it
+	lastLogged string            // logged last
 }
 
 // Pool owns the addresses. Its lock guards the book and the terms.
@@ -131,7 +131,7 @@ func (l *Ledger) Left() bool { return l.state().Left }
 func (l *Ledger) Map() blocks.Map { return l.state().Map }
 
 // state returns what was written last.
-func (l *Ledger) state() holding {
+func (l *Ledger) state() ledgerRecord {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.saved
@@ -165,7 +165,7 @@ func (l *Ledger) lock() (unlock func()) {
 // change changes the ledger, and returns when the new state is written. f is called with the pool and the
 // ledger locked, so no address is assigned meanwhile. If the write fails, the change stays: it may be on
 // disk. The next change writes it.
-func (l *Ledger) change(ctx context.Context, f func(*holding) error) error {
+func (l *Ledger) change(ctx context.Context, f func(*ledgerRecord) error) error {
 	if err := hold(ctx, l.writing); err != nil {
 		return fmt.Errorf("the blocks of pool %s are still being written: %w", l.key.Prefix, err)
 	}
@@ -182,13 +182,13 @@ func (l *Ledger) change(ctx context.Context, f func(*holding) error) error {
 		l.now = next
 		l.settle()
 	}
-	vouched, news := l.vouched, l.news
+	confirmed, news := l.confirmed, l.news
 	unlock()
 	if err != nil || value == nil {
 		return err
 	}
 	_, err = l.in.Store.Write(ctx, store.Batch{Set: []store.Record{{Key: ledgerKeys + l.key.String(), Value: value}}})
-	if err == nil && vouched {
+	if err == nil && confirmed {
 		err = l.note(ctx, sum(value))
 	}
 	if err != nil {
@@ -227,7 +227,7 @@ func (l *Ledger) settle() {
 
 // used returns the addresses that this host needs and, with kept, those that are kept for a name or in
 // quarantine. The pool and the ledger are locked.
-func (l *Ledger) used(h *holding, kept bool) []netip.Addr {
+func (l *Ledger) used(h *ledgerRecord, kept bool) []netip.Addr {
 	if l.pool == nil || h.Left {
 		return nil
 	}
@@ -285,31 +285,31 @@ func (l *Ledger) knowsAll(hosts map[string]string) bool {
 	return l.met != nil && len(l.met) == len(hosts)
 }
 
-// isVouched reports whether the record is the newest one, as far as any host knew since this one booted.
-func (l *Ledger) isVouched() bool {
+// isConfirmed reports whether the record is the newest one, as far as any host knew since this one booted.
+func (l *Ledger) isConfirmed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.vouched
+	return l.confirmed
 }
 
-// vouch notes that none of the hosts that are there knows of a newer record. The note lasts as long as the
+// confirm notes that none of the hosts that are there knows of a newer record. The note lasts as long as the
 // boot, and is for this record only: another one may be an old backup.
-func (l *Ledger) vouch(ctx context.Context, c counsel) error {
+func (l *Ledger) confirm(ctx context.Context, c survey) error {
 	if err := hold(ctx, l.writing); err != nil {
 		return err
 	}
 	defer func() { <-l.writing }()
 	l.mu.Lock()
-	vouched, sum := l.vouched, l.sum
+	confirmed, sum := l.confirmed, l.sum
 	l.mu.Unlock()
-	if !vouched {
+	if !confirmed {
 		if err := l.note(ctx, sum); err != nil {
 			return err
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.vouched = true
+	l.confirmed = true
 	if c.answered > 0 || len(c.hosts) == 0 {
 		l.met = maps.Clone(c.hosts)
 	}

@@ -8,42 +8,42 @@ import (
 // Every release answers at most 4 questions of one host at a time and 64 a second, and drops the others. After a boot,
 // all networks of a host ask at once. So questions to one host take turns.
 const (
-	// mostAtOnce leaves room for a question that the other host still counts although its answer has arrived.
-	mostAtOnce = 3
-	// mostForGifts is how many of these may ask for addresses. Before the other host gives any, it may have to ask this
+	// maxInFlight leaves room for a question that the other host still counts although its answer has arrived.
+	maxInFlight = 3
+	// maxTransferRequests is how many of these may ask for addresses. Before the other host gives any, it may have to ask this
 	// one what it knows, and both need a turn for that.
-	mostForGifts = 2
-	askEvery     = time.Second / 48
-	mostInARow   = 12 // without waiting for askEvery
+	maxTransferRequests = 2
+	askEvery            = time.Second / 48
+	maxBurst            = 12 // without waiting for askEvery
 )
 
-// turns are those of the questions to one host.
-type turns struct {
-	all, gifts chan struct{} // hold a token for each question
-	next       time.Time     // of the next question; the mutex of [Host] guards it
+// limiter are those of the questions to one host.
+type limiter struct {
+	all, transfers chan struct{} // hold a token for each question
+	next           time.Time     // of the next question; the mutex of [Host] guards it
 }
 
 // ask asks another host as soon as it is this question's turn. gift: it asks for addresses.
-func (s *Host) ask(ctx context.Context, host string, question []byte, gift bool) (answer []byte, err error) {
+func (s *Host) ask(ctx context.Context, host string, question []byte, forTransfer bool) (answer []byte, err error) {
 	s.mu.Lock()
-	t := s.turns[host]
+	t := s.limiters[host]
 	if t == nil {
-		t = &turns{all: make(chan struct{}, mostAtOnce), gifts: make(chan struct{}, mostForGifts)}
-		s.turns[host] = t
+		t = &limiter{all: make(chan struct{}, maxInFlight), transfers: make(chan struct{}, maxTransferRequests)}
+		s.limiters[host] = t
 	}
 	s.mu.Unlock()
-	if gift {
-		if err := hold(ctx, t.gifts); err != nil {
+	if forTransfer {
+		if err := hold(ctx, t.transfers); err != nil {
 			return nil, err
 		}
-		defer func() { <-t.gifts }()
+		defer func() { <-t.transfers }()
 	}
 	if err := hold(ctx, t.all); err != nil {
 		return nil, err
 	}
 	defer func() { <-t.all }()
 	s.mu.Lock()
-	if first := time.Now().Add(-mostInARow * askEvery); t.next.Before(first) {
+	if first := time.Now().Add(-maxBurst * askEvery); t.next.Before(first) {
 		t.next = first
 	}
 	wait := time.Until(t.next)

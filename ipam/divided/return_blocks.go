@@ -17,12 +17,12 @@ const (
 	// spreadPause is between two rounds in which it tells others what it gave away.
 	spreadEvery = time.Minute
 	spreadPause = time.Second
-	// witnesses is how many hosts are told of a gift at once. In a small cluster, these are all.
-	witnesses = 4
-	// manyBlocks is the number of blocks from which hosts give back single addresses, and mostSingles the
+	// announceFanout is how many hosts are told of a gift at once. In a small cluster, these are all.
+	announceFanout = 4
+	// manyBlocks is the number of blocks from which hosts give back single addresses, and maxSingles the
 	// one up to which they give some. The others are for hosts that have no addresses yet.
-	manyBlocks  = blocks.MostBlocks / 2
-	mostSingles = blocks.MostBlocks * 3 / 4
+	manyBlocks = blocks.MaxBlocks / 2
+	maxSingles = blocks.MaxBlocks * 3 / 4
 )
 
 // Run tells other hosts who has which block, and gives them the blocks of networks that this host has
@@ -47,12 +47,12 @@ func (s *Host) Run(ctx context.Context) error {
 		all := slices.Collect(maps.Values(s.ledgers))
 		s.mu.Unlock()
 		for _, l := range all {
-			err := l.greet(ctx)
+			err := l.compareWithNew(ctx)
 			if !only {
-				err = cmp.Or(err, l.tend(ctx, due))
+				err = cmp.Or(err, l.maintain(ctx, due))
 			}
 			if err != nil && ctx.Err() == nil {
-				l.complain(err)
+				l.logOnce(err)
 			}
 		}
 		if only {
@@ -66,9 +66,9 @@ func (s *Host) Run(ctx context.Context) error {
 	}
 }
 
-// greet compares the ledger with a host as soon as that comes or returns. Either side may have taken over
+// compareWithNew compares the ledger with a host as soon as that comes or returns. Either side may have taken over
 // blocks of the other one.
-func (l *Ledger) greet(ctx context.Context) error {
+func (l *Ledger) compareWithNew(ctx context.Context) error {
 	hosts, _, err := l.in.Peers.Hosts()
 	if h := l.state(); err != nil || h.over(l.host) || l.knowsAll(hosts) {
 		return nil //nolint:nilerr // the next request says why
@@ -103,20 +103,20 @@ func (l *Ledger) greet(ctx context.Context) error {
 	return nil
 }
 
-// complain logs an error, unless it was the last one.
-func (l *Ledger) complain(err error) {
+// logOnce logs an error, unless it was the last one.
+func (l *Ledger) logOnce(err error) {
 	l.mu.Lock()
-	again := l.complaint == err.Error()
-	l.complaint = err.Error()
+	again := l.lastLogged == err.Error()
+	l.lastLogged = err.Error()
 	l.mu.Unlock()
 	if !again {
 		l.in.Log.WithField("pool", l.key.Prefix.String()).WithError(err).Warnf("space %s", l.key.SpaceName())
 	}
 }
 
-// tend does for one ledger what is due. Of a network that this host has left, it has nothing to ask once it has given its
+// maintain does for one ledger what is due. Of a network that this host has left, it has nothing to ask once it has given its
 // blocks to another host, or knows that no host needs them: one that does will ask.
-func (l *Ledger) tend(ctx context.Context, due bool) error {
+func (l *Ledger) maintain(ctx context.Context, due bool) error {
 	hosts, _, err := l.in.Peers.Hosts()
 	if err != nil {
 		return err
@@ -138,7 +138,7 @@ func (l *Ledger) tend(ctx context.Context, due bool) error {
 		}
 		return err
 	case due && len(h.Map.Blocks) > manyBlocks:
-		if err := l.tidy(ctx); err != nil {
+		if err := l.returnSingles(ctx); err != nil {
 			return err
 		}
 	}
@@ -147,13 +147,13 @@ func (l *Ledger) tend(ctx context.Context, due bool) error {
 		most = 1
 	}
 	if news {
-		most = witnesses
+		most = announceFanout
 	}
-	return l.tell(ctx, most)
+	return l.announce(ctx, most)
 }
 
-// tell tells some other hosts what this one knows, and learns what they know.
-func (l *Ledger) tell(ctx context.Context, most int) error {
+// announce tells some other hosts what this one knows, and learns what they know.
+func (l *Ledger) announce(ctx context.Context, most int) error {
 	hosts, _, err := l.in.Peers.Hosts()
 	if err != nil {
 		return err
@@ -174,12 +174,12 @@ func (l *Ledger) tell(ctx context.Context, most int) error {
 	return nil
 }
 
-// tidy gives back the single addresses of this host that lie in another one's block.
-func (l *Ledger) tidy(ctx context.Context) error {
+// returnSingles gives back the single addresses of this host that lie in another one's block.
+func (l *Ledger) returnSingles(ctx context.Context) error {
 	if err := l.Compare(ctx); err != nil {
 		return err
 	}
-	return l.change(ctx, func(h *holding) error {
+	return l.change(ctx, func(h *ledgerRecord) error {
 		used := map[netip.Addr]bool{}
 		for _, a := range l.used(h, false) {
 			used[a] = true
@@ -192,7 +192,7 @@ func (l *Ledger) tidy(ctx context.Context) error {
 // handOver gives all blocks of a network that this host has left to a host that has it. If there is none,
 // the blocks stay here, and whoever asks for addresses gets them.
 func (l *Ledger) handOver(ctx context.Context) error {
-	c, err := l.know(ctx, nil)
+	c, err := l.synchronize(ctx, nil)
 	if err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (l *Ledger) handOver(ctx context.Context) error {
 	}
 	if to == "" {
 		l.mu.Lock()
-		l.news = c.silent != "" // that host may need them
+		l.news = c.unreachable != "" // that host may need them
 		l.mu.Unlock()
 		return nil
 	}
@@ -219,7 +219,7 @@ func (l *Ledger) handOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = l.change(ctx, func(h *holding) (err error) {
+	err = l.change(ctx, func(h *ledgerRecord) (err error) {
 		for _, r := range h.Map.Of(l.host) {
 			if h.Left && err == nil { // it may have the network again
 				h.Map, err = h.Map.Give(l.host, to, hosts[to], r)

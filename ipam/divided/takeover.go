@@ -43,7 +43,7 @@ func (s *Host) TakeOver(ctx context.Context, o Takeover) (string, error) {
 	maps.DeleteFunc(all, func(k space.Pool, l *Ledger) bool {
 		m, concerned := l.state().Map, false
 		for _, name := range o.Hosts {
-			if o.Of(k) && len(l.named(m, name, l.isVouched())) > 0 {
+			if o.Of(k) && len(l.named(m, name, l.isConfirmed())) > 0 {
 				known[name], concerned = true, true
 			}
 		}
@@ -82,9 +82,9 @@ func (s *Host) TakeOver(ctx context.Context, o Takeover) (string, error) {
 
 // named returns the IDs of the owners of blocks that have a name, or this ID. This host is one of them only while
 // its record may be an old one: then the user may confirm it.
-func (l *Ledger) named(m blocks.Map, name string, vouched bool) (ids []string) {
+func (l *Ledger) named(m blocks.Map, name string, confirmed bool) (ids []string) {
 	for id := range m.Names {
-		if (id == name || m.Name(id) == name) && (id != l.host || !vouched) {
+		if (id == name || m.Name(id) == name) && (id != l.host || !confirmed) {
 			ids = append(ids, id)
 		}
 	}
@@ -105,15 +105,15 @@ func (l *Ledger) takeOver(ctx context.Context, o Takeover) (what string, err err
 	if err != nil {
 		return "", err
 	}
-	vouched := l.isVouched()
+	confirmed := l.isConfirmed()
 	if !o.Force {
-		_, what, err = l.stake(l.state().Map, c, o, vouched)
+		_, what, err = l.stake(l.state().Map, c, o, confirmed)
 		return what, cmp.Or(err, errUnforced)
 	}
-	err = l.change(ctx, func(h *holding) (err error) {
+	err = l.change(ctx, func(h *ledgerRecord) (err error) {
 		var gone map[string]bool
 		// News of a host that is gone may have come until now.
-		if gone, what, err = l.stake(h.Map, c, o, vouched); err == nil {
+		if gone, what, err = l.stake(h.Map, c, o, confirmed); err == nil {
 			h.Map = h.Map.TakeOver(gone, l.host, l.in.Name)
 			l.news = true
 		}
@@ -122,14 +122,14 @@ func (l *Ledger) takeOver(ctx context.Context, o Takeover) (what string, err err
 	if err != nil {
 		return "", err
 	}
-	return what, l.vouch(ctx, c)
+	return what, l.confirm(ctx, c)
 }
 
 // stake returns the IDs of the hosts from which this one can take over, and says how many addresses they have.
-func (l *Ledger) stake(m blocks.Map, c counsel, o Takeover, vouched bool) (gone map[string]bool, what string, err error) {
+func (l *Ledger) stake(m blocks.Map, c survey, o Takeover, confirmed bool) (gone map[string]bool, what string, err error) {
 	gone, named, count := map[string]bool{}, map[string]bool{}, uint64(0)
 	for _, name := range o.Hosts {
-		ids := l.named(m, name, vouched)
+		ids := l.named(m, name, confirmed)
 		away := slices.DeleteFunc(slices.Clone(ids), c.answers) // a host that was installed anew has the name too
 		if len(ids) > 0 && len(away) == 0 {
 			return nil, "", fmt.Errorf("host %s answers; remove its network with subnet %s there, and it gives back its addresses", name, l.key.Prefix)
@@ -146,8 +146,8 @@ func (l *Ledger) stake(m blocks.Map, c counsel, o Takeover, vouched bool) (gone 
 	if c.refused != "" {
 		return nil, "", errors.New(c.refused)
 	}
-	if c.silent != "" {
-		return nil, "", fmt.Errorf("host %s does not answer, and may still run; try again in 10 s", c.silent)
+	if c.unreachable != "" {
+		return nil, "", fmt.Errorf("host %s does not answer, and may still run; try again in 10 s", c.unreachable)
 	}
 	rest := slices.Clone(c.missing)
 	for id := range m.Names {

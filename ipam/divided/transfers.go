@@ -37,7 +37,7 @@ func (l *Ledger) First(ctx context.Context, sub netip.Prefix) {
 }
 
 // ErrAuxiliary means that an address is set aside for all hosts.
-var ErrAuxiliary = errors.New(setAside)
+var ErrAuxiliary = errors.New(refusedAuxiliary)
 
 // Get gets one address from its owner. auxiliary: this host may be about to set it aside. If the owner does so at the same
 // moment, it cannot say that at first.
@@ -73,7 +73,7 @@ func (l *Ledger) obtain(ctx context.Context, q question) error {
 		return l.asked.err
 	}
 	err := l.askOwners(ctx, q, got, false)
-	for errors.Is(err, ErrSilent) && time.Since(start) < l.in.Hello && pause(ctx) {
+	for errors.Is(err, ErrUnreachable) && time.Since(start) < l.in.Hello && pause(ctx) {
 		err = l.askOwners(ctx, q, got, true)
 	}
 	if ctx.Err() == nil {
@@ -82,8 +82,8 @@ func (l *Ledger) obtain(ctx context.Context, q question) error {
 	return err
 }
 
-// ErrSilent means that a host is there, but has not answered. It may have given addresses.
-var ErrSilent = errors.New("try again")
+// ErrUnreachable means that a host is there, but has not answered. It may have given addresses.
+var ErrUnreachable = errors.New("try again")
 
 // askOwners asks one host after the other, until this one has got addresses. again: the try before had no answer.
 func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map) bool, again bool) error {
@@ -92,7 +92,7 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 		return err
 	}
 	var refused, away []string
-	asked, told, silent := map[string]bool{}, false, false
+	asked, announced, unreachable := map[string]bool{}, false, false
 	for range 2 * (len(hosts) + len(l.state().Map.Names) + 1) { // each can tell of a new owner once
 		m := l.state().Map
 		if got(m) {
@@ -103,15 +103,15 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 		} else if q.Want.IsValid() && owner == l.host {
 			return errors.New("this host gives it to another one just now; try again")
 		}
-		later := maps.Clone(l.silent)
+		later := maps.Clone(l.unreachable)
 		maps.Copy(later, asked)
 		id := m.NextOwner(l.host, q.Want, later)
 		if id == "" {
 			id = m.NextOwner(l.host, q.Want, asked)
 		}
-		if hosts[id] == "" && !told { // others may know of gifts to them
-			told = true
-			_ = l.tell(ctx, witnesses) // then it is as before
+		if hosts[id] == "" && !announced { // others may know of gifts to them
+			announced = true
+			_ = l.announce(ctx, announceFanout) // then it is as before
 			continue
 		}
 		if id == "" {
@@ -120,18 +120,18 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 		asked[id] = true
 		if hosts[id] == "" {
 			refused, away = append(refused, m.Name(id)+" does not answer"), append(away, m.Name(id))
-			silent = silent || again && q.Want.IsValid() // it may have given the address before it went
+			unreachable = unreachable || again && q.Want.IsValid() // it may have given the address before it went
 			continue
 		}
 		a, err := l.askHost(ctx, id, q)
 		if ctx.Err() != nil {
-			return fmt.Errorf("host %s has not answered in time; %w", m.Name(id), ErrSilent)
+			return fmt.Errorf("host %s has not answered in time; %w", m.Name(id), ErrUnreachable)
 		}
-		delete(l.silent, id)
+		delete(l.unreachable, id)
 		if err != nil {
-			l.silent[id], a.Refused, silent = true, "does not answer", true
+			l.unreachable[id], a.Refused, unreachable = true, "does not answer", true
 		}
-		if a.Refused == setAside {
+		if a.Refused == refusedAuxiliary {
 			return fmt.Errorf("host %s %w; choose another address", m.Name(id), ErrAuxiliary)
 		}
 		if a.Refused != "" {
@@ -144,9 +144,9 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 	switch {
 	case len(refused) == 0:
 		return errors.New(remedy)
-	case silent:
-		return fmt.Errorf("host %s; %w", strings.Join(refused, ", host "), ErrSilent)
-	case q.Want.IsValid() && len(l.state().Map.Blocks)+2 > mostSingles: // a single address can cut a block in three
+	case unreachable:
+		return fmt.Errorf("host %s; %w", strings.Join(refused, ", host "), ErrUnreachable)
+	case q.Want.IsValid() && len(l.state().Map.Blocks)+2 > maxSingles: // a single address can cut a block in three
 		remedy = "choose another address, or create the network on this host again, with an --ip-range around those that its containers request"
 	case q.Want.IsValid():
 		remedy = "choose another address"
@@ -156,11 +156,11 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 	return fmt.Errorf("host %s; %s", strings.Join(refused, ", host "), remedy)
 }
 
-// giveAway gives addresses of this host to the one that asks.
-func (l *Ledger) giveAway(ctx context.Context, to string, q question) error {
+// transfer gives addresses of this host to the one that asks.
+func (l *Ledger) transfer(ctx context.Context, to string, q question) error {
 	var lost []book.Binding
 	var of *served
-	err := l.change(ctx, func(h *holding) error {
+	err := l.change(ctx, func(h *ledgerRecord) error {
 		if q.Map != nil && !slices.Equal(h.Map.Of(to), q.Map.Of(to)) {
 			return nil // it has not heard yet of what it was given
 		}
@@ -175,7 +175,7 @@ func (l *Ledger) giveAway(ctx context.Context, to string, q question) error {
 		if of = l.pool; of != nil {
 			for _, b := range of.Bindings() {
 				if r.Contains(b.Address) {
-					lost = append(lost, of.GiveUp(b.Address)...)
+					lost = append(lost, of.Unbind(b.Address)...)
 				}
 			}
 		}
@@ -188,7 +188,7 @@ func (l *Ledger) giveAway(ctx context.Context, to string, q question) error {
 }
 
 // spare returns the addresses to give to a host; the pool and the ledger are locked.
-func (l *Ledger) spare(h *holding, to string, q question) (r netipx.IPRange, err error) {
+func (l *Ledger) spare(h *ledgerRecord, to string, q question) (r netipx.IPRange, err error) {
 	if a := q.Want; a.IsValid() {
 		switch {
 		case h.Map.Owner(a) == "":
@@ -202,7 +202,7 @@ func (l *Ledger) spare(h *holding, to string, q question) (r netipx.IPRange, err
 			return r, refusal("has reserved it for " + l.pool.ReservedFor(a))
 		}
 		r = netipx.IPRangeFrom(a, a)
-		if m, err := h.Map.Give(l.host, to, q.Name, r); err == nil && len(m.Blocks) <= mostSingles {
+		if m, err := h.Map.Give(l.host, to, q.Name, r); err == nil && len(m.Blocks) <= maxSingles {
 			return r, nil
 		}
 		r, ok := h.Map.Between(l.host, to, a, l.used(h, true))

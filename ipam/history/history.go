@@ -28,8 +28,8 @@ type Query struct {
 const keys = "history/"
 
 const (
-	// mostHistory limits the number of tenures kept, whatever their age: some 6 MB.
-	mostHistory  = 20000
+	// maxTenures limits the number of tenures kept, whatever their age: some 6 MB.
+	maxTenures   = 20000
 	historyBatch = 500 // per transaction, so that nobody waits long for it
 	historyPause = time.Hour
 	historyLag   = time.Second // delay of later additions to a tenure; after a restart, they are reported again
@@ -264,7 +264,7 @@ func (h *History) Run(ctx context.Context, sweep func(context.Context)) error {
 				h.Later(store.Batch{}) // try again
 			}
 			h.mu.Lock()
-			due = h.count > mostHistory+mostHistory/10
+			due = h.count > maxTenures+maxTenures/10
 			h.mu.Unlock()
 		}
 	}
@@ -368,7 +368,7 @@ func (h *History) Sweep(ctx context.Context, now time.Time, has func(Address) bo
 		return err
 	}
 	slices.SortFunc(past, func(a, b *Tenure) int { return a.To.Compare(b.To) })
-	for _, t := range past[:max(0, min(left-mostHistory, len(past)))] {
+	for _, t := range past[:max(0, min(left-maxTenures, len(past)))] {
 		gone = append(gone, t.key())
 		left--
 	}

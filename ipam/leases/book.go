@@ -35,7 +35,7 @@ type Lease struct {
 	Record
 	Next     time.Time // when to extend it
 	Trouble  string    // why the last extension failed, or ""
-	Squatted bool      // a station on the LAN uses the address
+	Conflict bool      // a station on the LAN uses the address
 	Void     bool      // the server refused its own offer
 	Asking   bool      // the request that it is for is still running
 	ended    bool      // it expired, and was counted
@@ -101,16 +101,16 @@ type Book struct {
 	key    string
 	spared netip.Prefix
 	leases map[netip.Addr]*Lease
-	// stations has the keys of stations that have a lease or are requesting one.
-	stations map[string]bool
+	// clients has the keys of stations that have a lease or are requesting one.
+	clients map[string]bool
 	// silence is the error of the server that did not answer at silentAt.
 	silence  error
 	silentAt time.Time
 	declined map[netip.Addr]declined // what the server offered although it is in use
-	// What was already logged; see look.
-	saidInside bool
-	saidRouter netip.Addr
-	asks       chan struct{} // holds one token per lease that is being extended
+	// What was already logged; see warnOfChanges.
+	warnedFallback bool
+	warnedRouter   netip.Addr
+	asks           chan struct{} // holds one token per lease that is being extended
 }
 
 // Book returns the book of a pool without leases. id names the pool in records. spared is a part of
@@ -118,7 +118,7 @@ type Book struct {
 func (h *Host) Book(p Pool, link, id string, subnet, spared netip.Prefix) *Book {
 	return &Book{
 		Pool: p, link: link, subnet: subnet, host: h, key: keys + id + "/", spared: spared,
-		leases: map[netip.Addr]*Lease{}, stations: map[string]bool{}, declined: map[netip.Addr]declined{}, asks: make(chan struct{}, extendAtOnce),
+		leases: map[netip.Addr]*Lease{}, clients: map[string]bool{}, declined: map[netip.Addr]declined{}, asks: make(chan struct{}, extendAtOnce),
 	}
 }
 
@@ -204,18 +204,18 @@ func (b *Book) Delete(ctx context.Context, a netip.Addr) error {
 }
 
 const (
-	giveBackTime = time.Second
-	returnTime   = 3 * time.Second // for all leases of a pool
+	releaseTime = time.Second
+	returnTime  = 3 * time.Second // for all leases of a pool
 )
 
 // Release ends a lease, and tells the server if it is no longer needed.
 func (b *Book) Release(ctx context.Context, l *Lease, needed func() bool) {
 	b.StopExtending(l)
 	b.Lock()
-	tell := !l.Void && (l.Squatted || !needed())
+	send := !l.Void && (l.Conflict || !needed())
 	b.Unlock()
 	a := l.Lease.Address.Addr()
-	if tell {
+	if send {
 		b.end(ctx, l)
 	}
 	if err := b.Delete(ctx, a); err != nil {
@@ -243,13 +243,13 @@ func (b *Book) StopExtending(l *Lease) {
 
 // end tells the server that a lease is not needed. If the message is lost, the lease expires.
 func (b *Book) end(ctx context.Context, l *Lease) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), giveBackTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTime)
 	defer cancel()
-	tell := b.host.Release
-	if l.Squatted {
-		tell = b.host.Decline
+	send := b.host.Release
+	if l.Conflict {
+		send = b.host.Decline
 	}
-	if err := tell(ctx, b.link, l.Station, l.Lease); err != nil {
+	if err := send(ctx, b.link, l.Station, l.Lease); err != nil {
 		b.host.log.WithField("pool", b.subnet.String()).WithError(err).Infof("releasing %s at the DHCP server failed", l.Lease.Address.Addr())
 	}
 }

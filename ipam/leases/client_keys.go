@@ -22,10 +22,10 @@ func NameOf(key string) string {
 }
 
 // InUse reports whether the station with a key has a lease, or is requesting one.
-func (b *Book) InUse(key string) bool { return b.stations[key] }
+func (b *Book) InUse(key string) bool { return b.clients[key] }
 
 // Use notes that the station with a key is requesting a lease.
-func (b *Book) Use(key string) { b.stations[key] = true }
+func (b *Book) Use(key string) { b.clients[key] = true }
 
 // Unuse notes that the station with a key requests no lease any more. It may have one.
 func (b *Book) Unuse(key string) {
@@ -34,7 +34,7 @@ func (b *Book) Unuse(key string) {
 			return
 		}
 	}
-	delete(b.stations, key)
+	delete(b.clients, key)
 }
 
 // Number returns the lowest number that is the key of no station. The first station without a name
@@ -42,7 +42,7 @@ func (b *Book) Unuse(key string) {
 // it.
 func (b *Book) Number() string {
 	for n := 1; ; n++ {
-		if key := fmt.Sprint(n); !b.stations[key] {
+		if key := fmt.Sprint(n); !b.clients[key] {
 			return key
 		}
 	}

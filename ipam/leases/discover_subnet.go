@@ -22,12 +22,12 @@ func NoGateway(subnet netip.Prefix) netip.Prefix {
 	return netip.PrefixFrom(a, subnet.Bits())
 }
 
-// Survey asks the server on a link for an offer and derives the subnet and router from it. If the
+// DiscoverSubnet asks the server on a link for an offer and derives the subnet and router from it. If the
 // user gave the subnet, the server may be silent, and the link may not exist yet. host has the host's
 // addresses on the link. Their mask counts if the server has another one: all stations of a LAN need
 // the same.
-func (h *Host) Survey(ctx context.Context, link string, nobody dhcp.Station, given netip.Prefix, host []netip.Prefix) (subnet, router netip.Prefix, err error) {
-	l, err := h.Offer(ctx, link, nobody, false)
+func (h *Host) DiscoverSubnet(ctx context.Context, link string, client dhcp.Station, given netip.Prefix, host []netip.Prefix) (subnet, router netip.Prefix, err error) {
+	l, err := h.Offer(ctx, link, client, false)
 	if err != nil && given.IsValid() {
 		h.log.WithError(err).Warnf("subnet %s is used as given, and has no gateway unless --gateway names one: asking the DHCP server on %s failed", given, link)
 		return given, netip.Prefix{}, nil
@@ -69,8 +69,8 @@ func (h *Host) Survey(ctx context.Context, link string, nobody dhcp.Station, giv
 }
 
 // Router asks the server on a link for the router of a subnet.
-func (h *Host) Router(ctx context.Context, link string, nobody dhcp.Station, subnet netip.Prefix) (netip.Addr, error) {
-	l, err := h.Offer(ctx, link, nobody, subnet.Addr().Is6())
+func (h *Host) Router(ctx context.Context, link string, client dhcp.Station, subnet netip.Prefix) (netip.Addr, error) {
+	l, err := h.Offer(ctx, link, client, subnet.Addr().Is6())
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("gateway: %w; or set --gateway", err)
 	}
@@ -84,12 +84,12 @@ func (h *Host) Router(ctx context.Context, link string, nobody dhcp.Station, sub
 // RFC 7421).
 const lanBits = 64
 
-// Survey6 returns the IPv6 subnet of the LAN on a link. It is the subnet of an address that the
+// DiscoverSubnet6 returns the IPv6 subnet of the LAN on a link. It is the subnet of an address that the
 // server offers, with the prefix length that the host has, or else the usual one. The engine
 // compares an automatic subnet with the host's routes, and asks for another one for ever if it
 // overlaps one. In that case, Survey6 returns an error, and the user has to give the subnet.
-func (h *Host) Survey6(ctx context.Context, link string, nobody dhcp.Station, host []netip.Prefix) (netip.Prefix, error) {
-	l, err := h.Offer(ctx, link, nobody, true)
+func (h *Host) DiscoverSubnet6(ctx context.Context, link string, client dhcp.Station, host []netip.Prefix) (netip.Prefix, error) {
+	l, err := h.Offer(ctx, link, client, true)
 	if err != nil {
 		return netip.Prefix{}, fmt.Errorf("ipam option dhcp=%s: %w; if the LAN has no DHCPv6, leave --ipv6 out", link, err)
 	}

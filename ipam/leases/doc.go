@@ -7,5 +7,5 @@
 // the book. It is not held while a server is asked or a lease is written.
 //
 // Entry points: [New], [Host.Book], [Book.Acquire], [Host.Next], [Host.ExtendDue],
-// [Host.LookAround].
+// [Host.CheckResume].
 package leases

@@ -20,7 +20,7 @@ import (
 // Servers are the DHCP servers of the LANs. *dhcp.Client satisfies it.
 type Servers interface {
 	leaser
-	lessee
+	releaser
 }
 
 // leaser requests leases.
@@ -31,8 +31,8 @@ type leaser interface {
 	Extend(ctx context.Context, link string, s dhcp.Station, l dhcp.Lease) (dhcp.Lease, error)
 }
 
-// lessee releases leases and offers, and reports the state of a link.
-type lessee interface {
+// releaser releases leases and offers, and reports the state of a link.
+type releaser interface {
 	Release(ctx context.Context, link string, s dhcp.Station, l dhcp.Lease) error
 	Decline(ctx context.Context, link string, s dhcp.Station, l dhcp.Lease) error
 	TurnDown(ctx context.Context, link string, s dhcp.Station, offer dhcp.Lease) error
@@ -58,13 +58,13 @@ type Host struct {
 	books   func() []*Book
 	duid    []byte // random, unless there is one on disk
 	kept    bool   // duid is the one on disk
-	last    look
+	last    snapshot
 
 	totalMu sync.Mutex // guards total
 	total   Counts     // of all pools, also of those that are gone
 
-	muteMu sync.Mutex
-	mute   map[served]silence
+	unansweredMu sync.Mutex
+	unansweredBy map[served]silence
 }
 
 // Total returns the counts of all pools since the process started.
@@ -78,7 +78,7 @@ func (h *Host) Total() Counts {
 func New(s Servers, d Disk, log logrus.FieldLogger, now func() time.Time, books func() []*Book) *Host {
 	var uuid [16]byte
 	_, _ = rand.Read(uuid[:]) // documented never to fail
-	return &Host{Servers: s, Asleep: dhcp.Asleep, disk: d, log: log, now: now, books: books, duid: dhcp.DUID(uuid), due: make(chan struct{}, 1), mute: map[served]silence{}}
+	return &Host{Servers: s, Asleep: dhcp.Asleep, disk: d, log: log, now: now, books: books, duid: dhcp.DUID(uuid), due: make(chan struct{}, 1), unansweredBy: map[served]silence{}}
 }
 
 const duidKey = "ipam/duid"

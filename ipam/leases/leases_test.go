@@ -25,7 +25,7 @@ func TestLeasesAreSpread(t *testing.T) {
 		a := netip.AddrFrom4([4]byte{10, 77, 0, byte(100 + n)})
 		b.Add(&Lease{Record: Record{Lease: dhcp.Lease{Address: netip.PrefixFrom(a, 24)}}, Next: now.Add(time.Hour)})
 	}
-	b.hasten(now, func(*Lease) bool { return true })
+	b.renewSoon(now, func(*Lease) bool { return true })
 	for _, tc := range []struct {
 		within time.Duration
 		want   int
@@ -88,14 +88,14 @@ func TestStationStays(t *testing.T) {
 // would be lost to the other.
 func TestSameStation(t *testing.T) {
 	a, b := dhcp.Station{MAC: [6]byte{2, 1}}, dhcp.Station{MAC: [6]byte{2, 2}}
-	if sameStation(a, b) || !sameStation(a, a) {
+	if sameClient(a, b) || !sameClient(a, a) {
 		t.Error("by MAC address")
 	}
 	a.ClientID = []byte("\x00web")
-	if sameStation(a, b) || sameStation(b, a) {
+	if sameClient(a, b) || sameClient(b, a) {
 		t.Error("one has a client identifier")
 	}
-	if b.ClientID = []byte("\x00web"); !sameStation(a, b) {
+	if b.ClientID = []byte("\x00web"); !sameClient(a, b) {
 		t.Error("by client identifier")
 	}
 }

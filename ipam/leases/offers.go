@@ -32,12 +32,12 @@ const (
 // error, the offer is not accepted. The wait is shorter for servers that did not answer just now.
 func (b *Book) Acquire(ctx context.Context, s dhcp.Station, want netip.Addr, first func(dhcp.Lease) error) (dhcp.Lease, error) {
 	h, six := b.host, b.subnet.Addr().Is6()
-	short := s.Patience == 0 && h.silentLately(b.link, six)
+	short := s.Patience == 0 && h.unansweredLately(b.link, six)
 	if short {
-		s.Patience = shortPatience
+		s.Patience = shortTimeout
 	}
 	l, err := h.AcquireAfter(ctx, b.link, s, want, b.subnet, first)
-	h.heard(b.link, six, err, short)
+	h.noteAnswer(b.link, six, err, short)
 	// The network's mask counts, whatever the server says now: a wider one would hide the
 	// container's other networks.
 	if err == nil && !six && l.Address.Bits() != b.subnet.Bits() && !l.Address.IsSingleIP() {
@@ -51,19 +51,19 @@ func (b *Book) Granted(l dhcp.Lease) {
 	b.Lock()
 	b.count(Counts{Granted: 1})
 	b.Unlock()
-	b.look(dhcp.Lease{}, l)
+	b.warnOfChanges(dhcp.Lease{}, l)
 }
 
-// look warns the administrator, once per network, if the server assigns an address from the range
+// warnOfChanges warns the administrator, once per network, if the server assigns an address from the range
 // that it should leave alone, or names another router than before. before is the lease that was
 // extended, or zero for a new one.
-func (b *Book) look(before, l dhcp.Lease) {
+func (b *Book) warnOfChanges(before, l dhcp.Lease) {
 	a := l.Address.Addr()
 	b.Lock()
-	inside := b.spared.IsValid() && b.spared != b.subnet && b.spared.Contains(a) && !b.saidInside
-	moved := before.Router.IsValid() && l.Router.IsValid() && l.Router != before.Router && l.Router != b.saidRouter
-	if b.saidInside = b.saidInside || inside; moved {
-		b.saidRouter = l.Router
+	inside := b.spared.IsValid() && b.spared != b.subnet && b.spared.Contains(a) && !b.warnedFallback
+	moved := before.Router.IsValid() && l.Router.IsValid() && l.Router != before.Router && l.Router != b.warnedRouter
+	if b.warnedFallback = b.warnedFallback || inside; moved {
+		b.warnedRouter = l.Router
 	}
 	b.Unlock()
 	log := b.host.log.WithField("pool", b.subnet.String())
@@ -90,9 +90,9 @@ func (b *Book) Taken(ctx context.Context, to dhcp.Station, offer dhcp.Lease) err
 	switch {
 	case in == nil || l.Lease.Granted.After(known):
 	case !sameServer(l.Lease, offer): // perhaps a replacement for the server that granted it, which is asked
-		h.hasten(b.link, func(o *Lease) bool { return o.Lease.Address.Addr() == a })
+		h.renewSoon(b.link, func(o *Lease) bool { return o.Lease.Address.Addr() == a })
 	default:
-		if !sameStation(to, l.Station) {
+		if !sameClient(to, l.Station) {
 			_ = h.TurnDown(ctx, b.link, to, offer) // on failure, the server is still asked below
 		}
 		h.relearn(ctx, b.link, func(o *Lease) bool { return sameServer(o.Lease, offer) && !o.Lease.Granted.After(known) })
@@ -124,10 +124,10 @@ func sameServer(a, b dhcp.Lease) bool {
 	return a.Server == b.Server && slices.Equal(a.ServerDUID, b.ServerDUID)
 }
 
-// sameStation reports whether a server may take two stations for one, as with two containers whose
+// sameClient reports whether a server may take two stations for one, as with two containers whose
 // MAC address or client identifier the user chose. If one of them releases an address, the other
 // loses it.
-func sameStation(a, b dhcp.Station) bool {
+func sameClient(a, b dhcp.Station) bool {
 	return a.MAC == b.MAC || a.ClientID != nil && bytes.Equal(a.ClientID, b.ClientID)
 }
 
@@ -184,7 +184,7 @@ type declined struct {
 // the user; its advice, after a semicolon, is for addresses that are chosen here.
 func (b *Book) Decline(l *Lease, why error) {
 	who, _, _ := strings.Cut(why.Error(), ";")
-	l.Squatted, b.declined[l.Lease.Address.Addr()] = true, declined{b.host.now(), who}
+	l.Conflict, b.declined[l.Lease.Address.Addr()] = true, declined{b.host.now(), who}
 }
 
 // Again returns an error if the server repeats the offer of an address that was just declined.

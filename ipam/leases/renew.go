@@ -47,7 +47,7 @@ const lookTime = 10 * time.Second
 func (h *Host) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
-	h.LookAround()
+	h.CheckResume()
 	for {
 		var due <-chan time.Time
 		if at, ok := h.Next(); ok {
@@ -58,7 +58,7 @@ func (h *Host) Run(ctx context.Context) error {
 			return nil
 		case <-h.due:
 		case <-due:
-			h.LookAround()
+			h.CheckResume()
 			h.ExtendDue(ctx, &running)
 		}
 	}
@@ -142,19 +142,19 @@ func (b *Book) anyDue(now time.Time) bool {
 // can replace it before T2 (RFC 2131, 4.4.5): anybody on the LAN may answer.
 func (b *Book) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
 	b.Lock()
-	had, station, again := l.Lease, l.Station, l.forgotten || strings.HasPrefix(l.Trouble, refused)
+	had, client, again := l.Lease, l.Station, l.forgotten || strings.HasPrefix(l.Trouble, refused)
 	b.Unlock()
 	age := b.host.now().Sub(had.Granted)
 	var silence error
 	whoever := age >= had.Rebind
 	if age < had.Valid && !again {
-		got, err := b.host.Extend(ctx, b.link, station, had)
+		got, err := b.host.Extend(ctx, b.link, client, had)
 		if !errors.Is(err, dhcp.ErrSilent) {
 			return got, err
 		}
 		silence, whoever = err, true // dnsmasq, too, is silent about a lease that it has lost
 	}
-	got, err := b.host.AcquireAfter(ctx, b.link, station, had.Address.Addr(), b.subnet, func(offer dhcp.Lease) error {
+	got, err := b.host.AcquireAfter(ctx, b.link, client, had.Address.Addr(), b.subnet, func(offer dhcp.Lease) error {
 		if whoever || sameServer(had, offer) {
 			return nil
 		}
@@ -175,7 +175,7 @@ func (b *Book) extendOne(ctx context.Context, l *Lease) {
 	if ctx.Err() != nil {
 		return
 	}
-	h.heard(b.link, a.Is6(), err, false)
+	h.noteAnswer(b.link, a.Is6(), err, false)
 	b.Lock()
 	if b.leases[a] != l || !b.Settled(a) { // it is being released
 		b.Unlock()
@@ -191,15 +191,15 @@ func (b *Book) extendOne(ctx context.Context, l *Lease) {
 		log.WithError(err).Warnf("the lease of %s, which ends %s, was not extended: its container keeps the address, and weft tries again", a, ends.Format(time.RFC3339))
 	case err == nil && before != "":
 		log.Infof("the lease of %s is extended again", a)
-		h.hasten(b.link, (*Lease).unanswered) // the server is back for the other leases, too
+		h.renewSoon(b.link, (*Lease).unanswered) // the server is back for the other leases, too
 	}
 	if err != nil {
 		return
 	}
 	if !sameServer(had, got) { // this server has replaced the other
-		h.hasten(b.link, func(o *Lease) bool { return sameServer(o.Lease, had) })
+		h.renewSoon(b.link, func(o *Lease) bool { return sameServer(o.Lease, had) })
 	}
-	b.look(had, got)
+	b.warnOfChanges(had, got)
 	ctx, cancel := context.WithTimeout(ctx, writeTime)
 	defer cancel()
 	if err := b.Put(ctx, l); err != nil {

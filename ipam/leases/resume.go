@@ -8,22 +8,22 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 )
 
-// look holds the observations of the last [Host.LookAround].
-type look struct {
+// snapshot holds the observations of the last [Host.CheckResume].
+type snapshot struct {
 	slept   time.Duration
 	carrier map[string]uint32 // by link: how often its carrier came or went; nil the first time
 }
 
-// LookAround ages leases by the time for which the machine slept. It renews the leases of a link
+// CheckResume ages leases by the time for which the machine slept. It renews the leases of a link
 // whose carrier was away: the link may be in another LAN now, or the server may have restarted with
 // the switch. Only one call may run at a time.
-func (h *Host) LookAround() {
+func (h *Host) CheckResume() {
 	now, total, before := h.now(), h.Asleep(), h.last
 	slept := total - before.slept
-	h.last = look{total, make(map[string]uint32, len(before.carrier))}
+	h.last = snapshot{total, make(map[string]uint32, len(before.carrier))}
 	for _, b := range h.books() {
 		if slept >= time.Second && before.carrier != nil {
-			b.overslept(now, slept)
+			b.ageBy(now, slept)
 		}
 		n, up := h.Carrier(b.link)
 		if !up { // look again when it is up
@@ -31,13 +31,13 @@ func (h *Host) LookAround() {
 		}
 		h.last.carrier[b.link] = n
 		if old, known := before.carrier[b.link]; known && n != old {
-			b.hasten(now, func(*Lease) bool { return true })
+			b.renewSoon(now, func(*Lease) bool { return true })
 		}
 	}
 }
 
-// overslept ages the leases of a pool by the time slept.
-func (b *Book) overslept(now time.Time, slept time.Duration) {
+// ageBy ages the leases of a pool by the time slept.
+func (b *Book) ageBy(now time.Time, slept time.Duration) {
 	b.Lock()
 	defer b.Unlock()
 	for _, l := range b.leases {
@@ -47,8 +47,8 @@ func (b *Book) overslept(now time.Time, slept time.Duration) {
 	}
 }
 
-// hasten makes leases of a pool due now, extendAtOnce of them per second.
-func (b *Book) hasten(now time.Time, which func(*Lease) bool) {
+// renewSoon makes leases of a pool due now, extendAtOnce of them per second.
+func (b *Book) renewSoon(now time.Time, which func(*Lease) bool) {
 	b.Lock()
 	defer b.Unlock()
 	n := 0
@@ -63,11 +63,11 @@ func (b *Book) hasten(now time.Time, which func(*Lease) bool) {
 	}
 }
 
-// hasten does that for all pools of a link.
-func (h *Host) hasten(link string, which func(*Lease) bool) {
+// renewSoon does that for all pools of a link.
+func (h *Host) renewSoon(link string, which func(*Lease) bool) {
 	for _, b := range h.books() {
 		if b.link == link {
-			b.hasten(h.now(), which)
+			b.renewSoon(h.now(), which)
 		}
 	}
 	h.Wake()
@@ -87,7 +87,7 @@ type served struct {
 // silence records when such servers did not answer.
 type silence struct {
 	since, last time.Time // the first request without an answer, and the last one that waited in full
-	hastened    time.Time // when leases were renewed because the silence had ended
+	renewedAt   time.Time // when leases were renewed because the silence had ended
 }
 
 const (
@@ -95,20 +95,20 @@ const (
 	// creates the endpoints of a network one after the other, and each would wait as long as
 	// the first.
 	silentTime = 30 * time.Second
-	// shortPatience is the wait for a server that did not answer just now. The engine asks for
+	// shortTimeout is the wait for a server that did not answer just now. The engine asks for
 	// one container after the other, and when it starts, it does so before it serves anybody.
-	shortPatience = 4 * time.Second
-	// hastenPause is the least time between two renewals of other leases because a silence
+	shortTimeout = 4 * time.Second
+	// renewSoonPause is the least time between two renewals of other leases because a silence
 	// ended: a server may ignore one station only, or have no address left.
-	hastenPause = 5 * time.Minute
+	renewSoonPause = 5 * time.Minute
 )
 
-// silentLately reports whether the servers of a link failed to answer a recent request that waited
+// unansweredLately reports whether the servers of a link failed to answer a recent request that waited
 // in full.
-func (h *Host) silentLately(link string, six bool) bool {
-	h.muteMu.Lock()
-	defer h.muteMu.Unlock()
-	was := h.mute[served{link, six}]
+func (h *Host) unansweredLately(link string, six bool) bool {
+	h.unansweredMu.Lock()
+	defer h.unansweredMu.Unlock()
+	was := h.unansweredBy[served{link, six}]
 	return !was.since.IsZero() && h.now().Sub(was.last) < silentTime
 }
 
@@ -123,13 +123,13 @@ func (b *Book) Silence() error {
 // Silent notes that no server answered a request.
 func (b *Book) Silent(err error) { b.silence, b.silentAt = err, b.host.now() }
 
-// heard notes whether the servers of a link answered a request; short means that it waited less
+// noteAnswer notes whether the servers of a link answered a request; short means that it waited less
 // than usual. Servers that answer again may have lost their leases, so all leases granted before
 // the silence are renewed.
-func (h *Host) heard(link string, six bool, err error, short bool) {
+func (h *Host) noteAnswer(link string, six bool, err error, short bool) {
 	now, by := h.now(), served{link, six}
-	h.muteMu.Lock()
-	was := h.mute[by]
+	h.unansweredMu.Lock()
+	was := h.unansweredBy[by]
 	then := was.since
 	switch {
 	case errors.Is(err, dhcp.ErrSilent):
@@ -142,18 +142,18 @@ func (h *Host) heard(link string, six bool, err error, short bool) {
 		then = time.Time{}
 	case err == nil || errors.Is(err, dhcp.ErrRefused) || errors.Is(err, dhcp.ErrNoOffer):
 		was.since = time.Time{}
-		if now.Sub(was.hastened) < hastenPause {
+		if now.Sub(was.renewedAt) < renewSoonPause {
 			then = time.Time{}
 		} else if !then.IsZero() {
-			was.hastened = now
+			was.renewedAt = now
 		}
 	default: // the error says nothing about the servers
 		then = time.Time{}
 	}
-	h.mute[by] = was
-	h.muteMu.Unlock()
+	h.unansweredBy[by] = was
+	h.unansweredMu.Unlock()
 	if !then.IsZero() {
-		h.hasten(link, func(l *Lease) bool {
+		h.renewSoon(link, func(l *Lease) bool {
 			return l.Lease.Address.Addr().Is6() == six && l.Lease.Granted.Before(then)
 		})
 	}

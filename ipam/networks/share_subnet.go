@@ -11,9 +11,9 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
-// InTheWay returns the range of the network because of which no further one can have this range.
+// ConflictingRange returns the range of the network because of which no further one can have this range.
 // networks is the number of networks with the subnet.
-func (t *Terms) InTheWay(sub netip.Prefix, networks int) (way netip.Prefix, ok bool) {
+func (t *Terms) ConflictingRange(sub netip.Prefix, networks int) (way netip.Prefix, ok bool) {
 	_, o := t.room(sub, networks)
 	if o == nil {
 		return way, false

@@ -14,10 +14,10 @@ import (
 	"github.com/weftnet/weft/ipam/book"
 )
 
-// Telling is what a DHCP server is told about a container, as the user typed it; "" means the
+// DHCPOptions is what a DHCP server is told about a container, as the user typed it; "" means the
 // default. The options are KEY=VALUE for all containers of a network, KEY.NAME=VALUE for the
 // container NAME, and KEY=VALUE among the options of an endpoint.
-type Telling struct {
+type DHCPOptions struct {
 	clientID string // duid, mac, name, hex or text
 	vendor   string
 	hostname string // name, none, or a host name
@@ -34,17 +34,17 @@ const (
 )
 
 const (
-	leastPatience = time.Second
-	// mostPatience leaves time for the answer within the call's 10 s.
-	mostPatience = 9 * time.Second
-	mostTold     = 128 // bytes in a client identifier or vendor class
+	minTimeout = time.Second
+	// maxTimeout leaves time for the answer within the call's 10 s.
+	maxTimeout     = 9 * time.Second
+	maxOptionBytes = 128 // bytes in a client identifier or vendor class
 )
 
-// tellingKeys are the options for a DHCP server. The first one exists only per network.
-var tellingKeys = []string{"dhcp_timeout", "client_id", "hostname", "register_dns", "vendor_class"}
+// dhcpKeys are the options for a DHCP server. The first one exists only per network.
+var dhcpKeys = []string{"dhcp_timeout", "client_id", "hostname", "register_dns", "vendor_class"}
 
 // set parses one option. all means that it applies to all containers of a network.
-func (t *Telling) set(key, value string, all bool) error {
+func (t *DHCPOptions) set(key, value string, all bool) error {
 	switch key {
 	case "client_id":
 		t.clientID = value
@@ -70,8 +70,8 @@ func (t *Telling) set(key, value string, all bool) error {
 		return nil
 	}
 	d, err := time.ParseDuration(value)
-	if err != nil || d < leastPatience || d > mostPatience {
-		return fmt.Errorf("choose %s to %s", leastPatience, mostPatience)
+	if err != nil || d < minTimeout || d > maxTimeout {
+		return fmt.Errorf("choose %s to %s", minTimeout, maxTimeout)
 	}
 	t.timeout = d
 	return nil
@@ -86,20 +86,20 @@ func clientID(s string) ([]byte, error) {
 	}
 	if isHex {
 		b, err := hex.DecodeString(digits)
-		if err != nil || len(b) < 2 || len(b) > mostTold {
-			return nil, fmt.Errorf("not 2 to %d bytes in hex; write it as 0x01024211 or 01:02:42:11", mostTold)
+		if err != nil || len(b) < 2 || len(b) > maxOptionBytes {
+			return nil, fmt.Errorf("not 2 to %d bytes in hex; write it as 0x01024211 or 01:02:42:11", maxOptionBytes)
 		}
 		return b, nil
 	}
-	if s == "" || len(s) >= mostTold || !printable(s) {
-		return nil, fmt.Errorf("choose duid, mac, name, hex (0x01024211), or up to %d printable characters", mostTold-1)
+	if s == "" || len(s) >= maxOptionBytes || !printable(s) {
+		return nil, fmt.Errorf("choose duid, mac, name, hex (0x01024211), or up to %d printable characters", maxOptionBytes-1)
 	}
 	return append([]byte{0}, s...), nil // not a hardware address (RFC 2132, 9.14)
 }
 
 func checkVendor(s string) error {
-	if s == "" || len(s) > mostTold || !printable(s) {
-		return fmt.Errorf("use 1 to %d printable characters", mostTold)
+	if s == "" || len(s) > maxOptionBytes || !printable(s) {
+		return fmt.Errorf("use 1 to %d printable characters", maxOptionBytes)
 	}
 	return nil
 }
@@ -121,15 +121,15 @@ func printable(s string) bool {
 }
 
 // Over returns t, with o's values for unset fields.
-func (t Telling) Over(o Telling) Telling {
-	return Telling{
+func (t DHCPOptions) Over(o DHCPOptions) DHCPOptions {
+	return DHCPOptions{
 		clientID: cmp.Or(t.clientID, o.clientID), vendor: cmp.Or(t.vendor, o.vendor), hostname: cmp.Or(t.hostname, o.hostname),
 		register: cmp.Or(t.register, o.register), timeout: cmp.Or(t.timeout, o.timeout),
 	}
 }
 
 // Apply sets the options on a station. name is the container's name, or "" if unknown.
-func (t Telling) Apply(s *dhcp.Station, name string) {
+func (t DHCPOptions) Apply(s *dhcp.Station, name string) {
 	s.ByMAC, s.ClientID = t.clientID == byMAC, nil
 	switch t.clientID {
 	case "", byDUID, byMAC:
@@ -151,10 +151,10 @@ func (t Telling) Apply(s *dhcp.Station, name string) {
 	s.Vendor, s.Register, s.Patience = t.vendor, t.register == "true", t.timeout
 }
 
-// tell parses an option for a DHCP server, and reports whether key is one.
-func (o *Pool) tell(key, value string) (bool, error) {
+// setDHCPOption parses an option for a DHCP server, and reports whether key is one.
+func (o *Pool) setDHCPOption(key, value string) (bool, error) {
 	key, name, one := strings.Cut(key, ".")
-	if !slices.Contains(tellingKeys, key) {
+	if !slices.Contains(dhcpKeys, key) {
 		return false, nil
 	}
 	if one {
@@ -165,12 +165,12 @@ func (o *Pool) tell(key, value string) (bool, error) {
 			return true, err
 		}
 	}
-	t := o.Told[name]
+	t := o.PerContainer[name]
 	err := t.set(key, value, !one)
-	if o.Told == nil {
-		o.Told = map[string]Telling{}
+	if o.PerContainer == nil {
+		o.PerContainer = map[string]DHCPOptions{}
 	}
-	o.Told[name] = t
+	o.PerContainer[name] = t
 	return true, err
 }
 
@@ -180,24 +180,24 @@ func (o *Pool) needsDHCP() error {
 		return nil
 	}
 	for _, k := range slices.Sorted(maps.Keys(o.Raw)) {
-		if word, _, _ := strings.Cut(k, "."); slices.Contains(tellingKeys, word) || k == Fallback {
+		if word, _, _ := strings.Cut(k, "."); slices.Contains(dhcpKeys, word) || k == Fallback {
 			return fmt.Errorf("ipam option %s: needs a DHCP server; add dhcp=INTERFACE, or leave it out", Clip(k))
 		}
 	}
 	return nil
 }
 
-// TellingOf returns the DHCP options for the container of a name; "" if the name is unknown.
-func (o *Pool) TellingOf(name string) Telling {
-	all := o.Told[""]
+// DHCPOptionsFor returns the DHCP options for the container of a name; "" if the name is unknown.
+func (o *Pool) DHCPOptionsFor(name string) DHCPOptions {
+	all := o.PerContainer[""]
 	if name == "" {
 		return all
 	}
-	return o.Told[name].Over(all)
+	return o.PerContainer[name].Over(all)
 }
 
 // ParseTelling parses the options of an endpoint.
-func ParseTelling(options map[string]string) (t Telling, err error) {
+func ParseTelling(options map[string]string) (t DHCPOptions, err error) {
 	for _, k := range slices.Sorted(maps.Keys(options)) {
 		if err := t.set(k, options[k], false); err != nil {
 			return t, fmt.Errorf("endpoint option %s=%s: %w", k, Clip(options[k]), err)

@@ -27,19 +27,19 @@ type Pool struct {
 	Space      string
 	First      bool          // create the space although no other host answers
 	DHCP       string        // the link whose DHCP server assigns the addresses
-	Quarantine time.Duration // of a released address, or book.RestsFar
+	Quarantine time.Duration // of a released address, or book.QuarantineRemote
 	// Keep is how long a name keeps an address after its release; negative:
 	// until the pool needs it.
-	Keep     time.Duration
-	Reserved map[string]Reservation // by name
-	Told     map[string]Telling     // by name; "" applies to all containers
-	fallback []netip.Prefix         // ranges for the time when no DHCP server answers
+	Keep         time.Duration
+	Reserved     map[string]Reservation // by name
+	PerContainer map[string]DHCPOptions // by name; "" applies to all containers
+	fallback     []netip.Prefix         // ranges for the time when no DHCP server answers
 	// Raw is as recorded, without space and First: a record must not insist after the request.
 	Raw map[string]string
 }
 
 // Default returns the options of a network that has none.
-func Default() Pool { return Pool{Quarantine: book.RestsFar, Keep: -1} }
+func Default() Pool { return Pool{Quarantine: book.QuarantineRemote, Keep: -1} }
 
 // MAC is the hardware address of one interface; zero means none.
 type MAC = [6]byte
@@ -87,7 +87,7 @@ func Parse(all map[string]string, prefix netip.Prefix) (Pool, error) {
 			continue
 		default:
 			var known bool
-			if known, err = o.tell(k, v); !known {
+			if known, err = o.setDHCPOption(k, v); !known {
 				return o, unknownOption(k)
 			}
 		}
@@ -114,7 +114,7 @@ func Parse(all map[string]string, prefix netip.Prefix) (Pool, error) {
 }
 
 func unknownOption(key string) error {
-	words := append([]string{"space", First, Ranges, "dhcp", "quarantine", "keep", Fallback}, tellingKeys...)
+	words := append([]string{"space", First, Ranges, "dhcp", "quarantine", "keep", Fallback}, dhcpKeys...)
 	valid := append(slices.Clone(words), Reserve+"NAME")
 	word, _, _ := strings.Cut(key, ".")
 	near := cmp.Or(plugin.Nearest(key, words), plugin.Nearest(word, append(words, "reserve")))

@@ -40,13 +40,13 @@ func FuzzOptions(f *testing.F) {
 		if !reflect.DeepEqual(o, again) {
 			t.Fatalf("%q is read again as %+v, first it was %+v", o.Raw, again, o)
 		}
-		if o.Quarantine < 0 && o.Quarantine != book.RestsFar || o.DHCP != "" && space.CheckLink(o.DHCP) != nil {
+		if o.Quarantine < 0 && o.Quarantine != book.QuarantineRemote || o.DHCP != "" && space.CheckLink(o.DHCP) != nil {
 			t.Fatalf("%+v", o)
 		}
-		for name, told := range o.Told {
+		for name, told := range o.PerContainer {
 			s := dhcp.Station{MAC: MAC{2}, DUID: []byte("host")}
-			o.TellingOf(name).Apply(&s, name)
-			if len(s.ClientID) == 1 || len(s.ClientID) > 255 || len(s.Vendor) > 255 || o.DHCP == "" || told.timeout < 0 || told.timeout > mostPatience {
+			o.DHCPOptionsFor(name).Apply(&s, name)
+			if len(s.ClientID) == 1 || len(s.ClientID) > 255 || len(s.Vendor) > 255 || o.DHCP == "" || told.timeout < 0 || told.timeout > maxTimeout {
 				t.Fatalf("%q: %+v is told of %+v", o.Raw, told, s)
 			}
 		}

@@ -116,7 +116,7 @@ func Of(t *networks.Terms, b *book.Book, c *claims.Book, l *leases.Book) Pool {
 	st.Names = names(p)
 	st.Fallback = unleased(p)
 	st.Warning, st.Remedy = warning(p, st.Fallback)
-	all, kept := p.Resting()
+	all, kept := p.HeldBack()
 	st.Resting = all - kept
 	st.DHCP = p.leases.Status()
 	if st.DHCP != nil && st.Gateway == "" {
