@@ -26,16 +26,16 @@ func (i *IPAM) releaseAddress(ctx context.Context, id space.ID, a netip.Addr) er
 	return i.free(ctx, p, a, b)
 }
 
-// undoAssign releases an address that a request does not return after all. The request's time may be
-// over.
+// undoAssign releases an address that a request does not return after all. It works even after the request's context
+// has ended.
 func (i *IPAM) undoAssign(ctx context.Context, id space.ID, a netip.Addr) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	return i.releaseAddress(ctx, id, a)
 }
 
-// free deletes the record of a busy address and then its mark. If that fails, clean retries: the
-// engine ignores the error and never asks again.
+// free deletes the record of a busy address and then its mark. If that fails, the cleanup loop retries: the engine
+// ignores the error and never asks again.
 func (i *IPAM) free(ctx context.Context, p *pool, a netip.Addr, b *busy) error {
 	key := p.numberedKey(a)
 	err := i.authority(p.Pool).release(ctx, p, a, i.history.End(p.historyKey(a), i.now()))

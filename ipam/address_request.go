@@ -16,10 +16,10 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// errPoolGone: the pool was released after the request had found it.
+// errPoolGone means that the pool was released after the request had found it.
 var errPoolGone = claims.ErrPoolGone
 
-// errLostRace: somebody else has just got the address that a name has a right to.
+// errLostRace means that another request has just taken the address that was kept or reserved for a name.
 var errLostRace = errors.New("the address was given to somebody else meanwhile")
 
 // addressRequest is a parsed RequestAddress call.
@@ -27,20 +27,20 @@ type addressRequest struct {
 	id       space.ID
 	want     netip.Addr // zero: choose one
 	kind     book.Kind
-	name     string       // for which the address is kept; "" for none
-	previous book.Binding // what was kept for the name until now
-	// avoid is an address that a station on the LAN was found to use.
+	name     string       // container name to keep the address for; "" for none
+	previous book.Binding // the name's binding before this request
+	// avoid is an address that a device on the LAN was found to use.
 	avoid     netip.Addr
 	container string // the container's full name, for the history; "" if unknown
 	// remote returns the other host that has an address; nil: there is none.
 	remote func(netip.Addr) (host string, ok bool)
-	// used names the uses of addresses in this host's network, in a shared space. An auxiliary one may have no claim:
-	// that ends with the network of the host that wrote it.
+	// used describes how this host's network uses an address; it is set in shared spaces only. An auxiliary address may
+	// have no claim, because the claim is deleted with the network of the host that wrote it.
 	used func(netip.Addr) string
-	// blocks says which addresses this host owns; nil: all.
+	// blocks says which addresses this host owns; nil means all.
 	blocks *divided.Ledger
-	// relist reads the addresses of other hosts, or gets some of them, before a name loses its
-	// address; nil: there are none.
+	// relist is called when no address is free, before a name loses its binding. It reads the claims of other hosts
+	// again, or obtains blocks from them. It is nil if there are no other hosts.
 	relist func(context.Context, *pool) error
 }
 
@@ -52,7 +52,7 @@ func (r addressRequest) remoteHolder(a netip.Addr) (host string, ok bool) {
 	return r.remote(a)
 }
 
-// isRemote reports whether another host has an address, or had it for all hosts as an auxiliary one.
+// isRemote reports whether this host must skip an address: another host uses or owns it, or it is an auxiliary address.
 func (r addressRequest) isRemote(a netip.Addr) bool {
 	_, ok := r.remoteHolder(a)
 	return ok || auxiliary(r.used, a) || r.blocks != nil && !r.blocks.Owns(a)
@@ -88,8 +88,8 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 		if err = i.checkConflict(ctx, r.id, a.Addr()); err == nil {
 			return a, p, nil
 		}
-		// Somebody else uses the address: release it and try the next one. A name keeps its
-		// binding for the next time, unless it has it only from this request.
+		// Somebody else uses the address: release it and try the next one. A name keeps its binding for the next time,
+		// unless this request created the binding.
 		if ctx.Err() == nil { // otherwise it is unknown whether somebody uses it
 			i.noteConflict(r.id, a.Addr(), err)
 		}
@@ -103,7 +103,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 			return netip.Prefix{}, nil, err
 		}
 		r.avoid = a.Addr()
-		if r.id.DHCP() == "" { // with DHCP, the server has been told
+		if r.id.DHCP() == "" { // with DHCP, the lease has been declined
 			r.name = ""
 		}
 	}
@@ -141,7 +141,7 @@ func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Pr
 	return netip.Prefix{}, nil, false, fmt.Errorf("address in pool %s: %w", r.id.Prefix, errPoolGone)
 }
 
-// pick assigns an address that is chosen here or was requested.
+// pick assigns the gateway, the requested address or the next free one, and binds it to the container's name.
 func (i *IPAM) pick(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
 	if r.kind != book.Gateway {
 		if reserved, err = i.applyName(ctx, p, &r); err != nil {
@@ -226,8 +226,8 @@ func (i *IPAM) assignNext(ctx context.Context, p *pool, r addressRequest) (netip
 	}
 }
 
-// makeRoom frees an address that nobody uses, and reports whether to search again. searched means
-// that no address without an endpoint was found.
+// makeRoom frees an unused address of a full pool, and reports whether the caller should search again. It sets searched
+// once it has looked for stranded addresses and found none.
 func (i *IPAM) makeRoom(ctx context.Context, p *pool, r addressRequest, searched *bool) (again bool, err error) {
 	lost := func(netip.Addr) bool { return true } // the leader knows of no endpoints
 	if !p.Global() {
@@ -243,7 +243,7 @@ func (i *IPAM) makeRoom(ctx context.Context, p *pool, r addressRequest, searched
 		return false, nil
 	}
 	freed, _ := i.freeStranded(ctx, p, &r) // an error counts as none
-	*searched = len(freed) == 0            // otherwise, somebody may be quicker
+	*searched = len(freed) == 0            // another request may take the freed address first
 	return true, nil
 }
 
@@ -292,8 +292,7 @@ func (i *IPAM) assignExplicit(ctx context.Context, p *pool, r addressRequest) (a
 			defer p.mu.Unlock()
 			return false, p.refuse(r)
 		}
-		// Free, or queued for release by clean, which then leaves it alone, or another
-		// host's as far as this one knows.
+		// Free, or queued for release (the cleanup then skips it), or held by another host as far as this one knows.
 		p.Take(r.want)
 		own := p.beginWrite(r.want)
 		p.mu.Unlock()
@@ -329,7 +328,7 @@ func (p *pool) refuse(r addressRequest) error {
 	return takenError{fmt.Errorf("address %s of pool %s %s: %s; %d of %s used", r.want, p.Prefix, why, free, p.Len(), p.Size())}
 }
 
-// takenError rejects an address that somebody has.
+// takenError is the error for a requested address that is already taken.
 type takenError struct{ error }
 
 // writeAddress writes the record of an address that is marked as taken and busy (b), and ends its busy
@@ -373,7 +372,8 @@ func (i *IPAM) writeAddress(ctx context.Context, p *pool, a netip.Addr, r addres
 	return err
 }
 
-// auxiliary reports whether a network has set an address aside. used names the uses of its addresses; nil: unknown.
+// auxiliary reports whether an address is an --aux-address of a network. used describes the use of each address; nil
+// means unknown.
 func auxiliary(used func(netip.Addr) string, a netip.Addr) bool {
 	return used != nil && strings.HasPrefix(used(a), "auxiliary ")
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// authority is the source of a pool's addresses and has their records. The pool's space selects it;
-// see [IPAM.authority]. It writes the batch beside in the same transaction as a record, or soon
-// after if the record is in another store.
+// authority assigns the addresses of a pool and stores their records. The pool's space selects the implementation; see
+// [IPAM.authority]. Its methods write the batch beside in the same transaction as the record, or soon after if the
+// record is in another store.
 type authority interface {
-	// keep creates or replaces the record of a pool. It may adapt the terms to those of other
-	// hosts. The caller holds changes.
+	// keep creates or replaces the record of a pool. It may adapt the terms to those of other hosts. The caller holds
+	// the changes lock.
 	keep(ctx context.Context, t *networks.Terms, beside store.Batch) error
 	// take assigns an address. reserved means that it is reserved for the name.
 	take(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error)

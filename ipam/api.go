@@ -70,14 +70,14 @@ func (i *IPAM) RequestPool(ctx context.Context, req ipam.RequestPoolRequest) (ip
 	}
 	gateway, _, err := i.requestAddress(ctx, addressRequest{id: id, kind: book.Gateway})
 	if err != nil {
-		_ = i.releasePool(ctx, id) // clean retries a failure
+		_ = i.releasePool(ctx, id) // the cleanup loop retries a failure
 		return ipam.RequestPoolResponse{}, err
 	}
 	resp.Pool, resp.Data[plugin.RequestAddressGateway] = anyPool, gateway.String()
 	return resp, nil
 }
 
-// Answer answers a question of another host about an address space that hosts divide, or returns nil.
+// Answer handles a request from another host about a divided address space. It returns nil if it has no answer.
 func (i *IPAM) Answer(ctx context.Context, from string, question []byte) []byte {
 	if i.ready() != nil {
 		return nil
@@ -85,9 +85,9 @@ func (i *IPAM) Answer(ctx context.Context, from string, question []byte) []byte 
 	return i.divided.Answer(ctx, from, question)
 }
 
-// anyPool is the only subnet that the engine does not compare with the host's routes. If the user
-// gave no subnet and the answer overlaps a route, the engine asks again for ever. The LAN that the
-// host is on always overlaps one. The driver learns the subnet from the gateway's mask.
+// anyPool is the only subnet that the engine does not compare with the host's routes. If the user gave no subnet and
+// the answer overlaps a route, the engine asks again for ever. The subnet of the host's own LAN always overlaps a
+// route. The driver learns the subnet from the gateway's mask.
 const anyPool = "0.0.0.0/0"
 
 // answerDHCPPool creates a pool with DHCP. If the answer cannot name the subnet, the driver learns it
@@ -116,7 +116,7 @@ func (i *IPAM) answerDHCPPool(ctx context.Context, r options.Request) (ipam.Requ
 		}
 	}
 	if err != nil {
-		_ = i.releasePool(ctx, id) // clean retries a failure
+		_ = i.releasePool(ctx, id) // the cleanup loop retries a failure
 		return ipam.RequestPoolResponse{}, err
 	}
 	return resp, nil
@@ -196,8 +196,8 @@ func (i *IPAM) ReleaseAddress(ctx context.Context, req ipam.ReleaseAddressReques
 	if err != nil {
 		return plugin.Empty{}, nil //nolint:nilerr // as above
 	}
-	// The engine deletes an endpoint before it releases its address. So this is the address of a former one, which weft
-	// had forgotten and given to another container.
+	// The engine deletes an endpoint before it releases its address. So if an endpoint has the address, this call is
+	// for an earlier endpoint, whose address weft has since given to another container.
 	if i.holds != nil && !id.Global() && i.holds(ctx, id.Prefix, a) {
 		i.log.WithField("pool", id.Prefix.String()).Infof("address %s: not released, because another container has it by now", a)
 		return plugin.Empty{}, nil

@@ -25,14 +25,14 @@ const (
 	cleanupTimeout = 10 * time.Second
 )
 
-// place is the party that has to answer before a pool is created or dropped, or something in it is
-// cleaned up. Waiting for one place does not hold up the others.
+// place is the backend that has to answer before a pool is created or dropped, or something in it is cleaned up.
+// Waiting for one place does not block the others.
 type place int
 
 const (
 	atDisk place = iota
 	atCluster
-	atServer // the DHCP server, which takes leases back
+	atServer // a DHCP server
 	places
 )
 

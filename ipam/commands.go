@@ -17,7 +17,7 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// Order is an order of the command `weft address`.
+// Order is a request from the command `weft address`.
 type Order struct {
 	Do string // release, forget, reserve or takeover
 	// Pool and Space select the pool, in the words of Status, if the address does not.
@@ -27,7 +27,7 @@ type Order struct {
 	Address netip.Addr `json:",omitzero"`
 	Name    string     `json:",omitempty"`
 	MAC     string     `json:",omitempty"`
-	// Hosts are the names or IDs of those whose blocks are taken over.
+	// Hosts are the names or IDs of the hosts whose blocks are taken over.
 	Hosts []string `json:",omitempty"`
 	// Force releases an address that may be in use, or takes over blocks that may be.
 	Force bool `json:",omitempty"`
@@ -109,8 +109,8 @@ func (o Order) of(k space.Pool) bool {
 	return (!o.Pool.IsValid() || k.Prefix == o.Pool.Masked()) && (o.Space == "" || k.SpaceName() == o.Space)
 }
 
-// concerned reports whether the pool already has the address or name of an order. Of several pools
-// with one subnet, that one is meant.
+// concerned reports whether the pool already has the address or name of an order. That decides between several pools
+// with the same subnet.
 func (p *pool) concerned(o Order) bool {
 	if o.Name != "" {
 		return p.knows(o.Name)

@@ -17,8 +17,8 @@ import (
 // SERVICE.NODE.ID for one task per node. The ID is new every time.
 var task = regexp.MustCompile(`^(.+\.(?:[0-9]+|[0-9a-z]{25}))\.[0-9a-z]{25}$`)
 
-// keepsExplicit reports whether a requested address is to be kept: a stopped container could not start if
-// another one had it. The leader of a swarm keeps its tasks' addresses apart itself.
+// keepsExplicit reports whether a requested address is to be kept: a stopped container could not start if another one
+// had it. The leader of a swarm keeps track of its tasks' addresses itself.
 func (i *IPAM) keepsExplicit(p *pool, r addressRequest) bool {
 	if r.kind != book.Explicit || p.Global() || p.DHCP() != "" {
 		return false
@@ -62,8 +62,8 @@ func (i *IPAM) noteNames(p *pool, r addressRequest) {
 	}
 }
 
-// applyName prepares a request with a name. It may set the address, and clears the name if the address
-// is not to be kept for it.
+// applyName applies the binding or reservation of the container's name to a request. It may set the address, and clears
+// the name if the address is not to be kept for it.
 func (i *IPAM) applyName(ctx context.Context, p *pool, r *addressRequest) (reserved bool, err error) {
 	keeps := i.keepsExplicit(p, *r) // without the lock: it calls the driver
 	p.mu.Lock()
@@ -118,7 +118,7 @@ func (p *pool) isBound(a netip.Addr) bool {
 	return p.At(a).Name != ""
 }
 
-// unbind ends the binding of a free address. The request's time may be over.
+// unbind ends the binding of a free address. It works even after the request's context has ended.
 func (i *IPAM) unbind(ctx context.Context, id space.ID, a netip.Addr) {
 	p := i.pool(id.Pool)
 	if p == nil {
@@ -140,9 +140,9 @@ func (p *pool) reservedError(a netip.Addr, owner string) error {
 	return fmt.Errorf("address %s of pool %s is reserved for %s; choose another, or run `weft address forget %s`", a, p.Prefix, owner, owner)
 }
 
-// bind binds a name to an address, which is taken, and ends its rest. If the write fails, the
-// binding is lost at the next restart. In a shared space, the claim has the binding, and its event
-// may have arrived already; the name's previous address is released.
+// bind binds a name to an address, which is taken, and ends its quarantine. If the write fails, the binding is lost at
+// the next restart. In a shared space, the claim has the binding, and its event may have arrived already; the name's
+// previous address is released.
 func (i *IPAM) bind(ctx context.Context, p *pool, a netip.Addr, r addressRequest) {
 	p.mu.Lock()
 	lost, news := p.Bind(r.name, a, p.claims.Mine(a))
@@ -170,8 +170,8 @@ func (i *IPAM) saveName(ctx context.Context, p *pool, name string) {
 	}
 }
 
-// putName writes the binding of a name, and repeats that if it has changed meanwhile. Of several
-// concurrent writers, the last one to finish also checks last.
+// putName writes the binding of a name, and repeats that if it has changed meanwhile. With concurrent writers, the last
+// one to finish checks last, so the newest state ends up on disk.
 func (i *IPAM) putName(ctx context.Context, p *pool, name string) error {
 	for {
 		p.mu.Lock()
@@ -195,8 +195,8 @@ func (i *IPAM) putName(ctx context.Context, p *pool, name string) error {
 	}
 }
 
-// forgetNames deletes the records of bindings. If one stays, the next start finds it void, as long
-// as somebody else has the address.
+// forgetNames deletes the records of bindings. If a deletion fails, the next start discards the record, provided that
+// somebody else has the address.
 func (i *IPAM) forgetNames(ctx context.Context, p *pool, lost []book.Binding) {
 	for _, b := range lost {
 		if err := i.dropName(ctx, p, b); err != nil {

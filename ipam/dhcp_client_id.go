@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
-// clientIdentity returns the station for a lease of a pool, with the options for the server.
+// clientIdentity returns the client for a lease of a pool, with the options for the server.
 func (i *IPAM) clientIdentity(p *pool, key string, mac options.MAC) dhcp.Station {
 	s := i.dhcp.Station(p.Space, key, mac)
 	name := leases.NameOf(key)
@@ -20,7 +20,8 @@ func (i *IPAM) clientIdentity(p *pool, key string, mac options.MAC) dhcp.Station
 	return s
 }
 
-// clientKey chooses the key of a request; p.mu is held. hint is the key's last address.
+// clientKey chooses the key of the DHCP client for a request; p.mu is held. hint is the client's reserved or last
+// address.
 func (p *pool) clientKey(r *addressRequest, now time.Time) (key string, hint netip.Addr, mac options.MAC) {
 	if owner := p.ReservedFor(r.want); r.name == "" && owner != "" && !p.leases.InUse(leases.NameKey(owner)) {
 		res, _ := p.Reservation(owner) // requested by number: before Docker 29, it is the owner
@@ -41,7 +42,7 @@ func (p *pool) clientKey(r *addressRequest, now time.Time) (key string, hint net
 	return p.leases.Number(), hint, mac
 }
 
-// numberedKey returns the key of the station that has leased an address, if it has no name.
+// numberedKey returns the key of the client that has leased an address, if it has no name.
 func (p *pool) numberedKey(a netip.Addr) (key string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// books returns the books of all pools.
+// books returns the lease books of all DHCP pools.
 func (i *IPAM) books() (out []*leases.Book) {
 	for _, p := range i.poolsWhere(func(k space.Pool) bool { return k.DHCP() != "" }) {
 		out = append(out, p.leases)
@@ -178,7 +178,7 @@ type leaseRequest struct {
 func (i *IPAM) acquireLease(ctx context.Context, q *leaseRequest, r addressRequest, want netip.Addr) (netip.Addr, error) {
 	l, err := q.pool.leases.Acquire(ctx, q.record.Station, want, func(offer dhcp.Lease) error {
 		q.refuse()
-		i.releaseOffer(ctx, q) // of an offer that came to nothing
+		i.releaseOffer(ctx, q) // release the previous offer, if any
 		return i.holdOffer(ctx, q, r, offer)
 	})
 	if err != nil {
@@ -242,8 +242,8 @@ func (i *IPAM) holdOffer(ctx context.Context, q *leaseRequest, r addressRequest,
 	}
 }
 
-// releaseOffer releases the lease that is held, because the server may have granted it. If that fails,
-// clean retries.
+// releaseOffer releases the lease that is held, because the server may have granted it. If that fails, the cleanup loop
+// retries.
 func (i *IPAM) releaseOffer(ctx context.Context, q *leaseRequest) {
 	if q.busy == nil {
 		return
@@ -271,7 +271,7 @@ func (i *IPAM) recordLease(ctx context.Context, q *leaseRequest, r addressReques
 		r.kind = book.Named
 	}
 	err := i.writeAddress(ctx, p, a, r, q.busy, false)
-	q.busy = nil // on failure, clean releases the lease
+	q.busy = nil // on failure, the cleanup releases the lease
 	if err == nil {
 		p.leases.Granted(got)
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// loadLeases reads the leases. clean releases those without an address record, unless a name keeps
-// them. Until then, their addresses are taken.
+// loadLeases reads the leases. The cleanup loop releases those without an address record, unless a name keeps them.
+// Until then, their addresses are taken.
 func (i *IPAM) loadLeases(ctx context.Context, pools map[space.Pool]*pool) error {
 	all, err := i.dhcp.Load(ctx)
 	if err != nil {
@@ -59,7 +59,7 @@ func (i *IPAM) loadLeases(ctx context.Context, pools map[space.Pool]*pool) error
 	return nil
 }
 
-// releaseOrphanLeases releases the leases of a pool that is gone. The caller holds changes.
+// releaseOrphanLeases releases the leases of a pool that is gone. The caller holds the changes lock.
 func (i *IPAM) releaseOrphanLeases(ctx context.Context, k space.Pool) {
 	left := i.stray[k]
 	delete(i.stray, k)

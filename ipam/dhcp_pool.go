@@ -26,7 +26,7 @@ func (i *IPAM) requestDHCPPool(ctx context.Context, r options.Request) (space.ID
 		return space.ID{}, netip.Prefix{}, err
 	}
 	err = i.dhcp.Identify(ctx)
-	release() // others do not wait for a server that does not answer
+	release() // do not block others while waiting for the server
 	if err != nil {
 		return space.ID{}, netip.Prefix{}, err
 	}
@@ -52,9 +52,9 @@ func (i *IPAM) requestDHCPPool(ctx context.Context, r options.Request) (space.ID
 	return r.ID, router, nil
 }
 
-// spaceOn returns the space for a new pool on a link. Each network has its own, because it is part of
-// the identity and the MAC address of a station. The engine requests a network's IPv4 pool, then its
-// IPv6 pool, and then creates the network. The caller holds the changes of atServer.
+// spaceOn returns the space for a new pool on a link. Each network has its own, because it is part of the identity and
+// the MAC address of a client. The engine requests a network's IPv4 pool, then its IPv6 pool, and then creates the
+// network. The caller holds the changes of atServer.
 func (i *IPAM) spaceOn(link string, six bool) string {
 	if k := i.latest; six && k.DHCP() == link && k.Prefix.Addr().Is4() && i.pool(k) != nil && i.unmatched(k.Prefix) < 0 {
 		return k.Space
@@ -102,7 +102,7 @@ func (i *IPAM) router(ctx context.Context, p *pool) (netip.Addr, error) {
 	return i.dhcp.Router(ctx, p.DHCP(), nobody, p.Prefix)
 }
 
-// probeClient returns the station that asks on a link what the server would offer.
+// probeClient returns the DHCP client that requests an offer on a link only to learn the subnet and router.
 func (i *IPAM) probeClient(link string, o *options.Pool) dhcp.Station {
 	s := i.dhcp.Station(space.Leased(link, 1), "", options.MAC{})
 	o.DHCPOptionsFor("").Apply(&s, "")

@@ -27,8 +27,8 @@ func (d dividedSpace) keep(ctx context.Context, t *networks.Terms, beside store.
 	return d.local.keep(ctx, t, beside)
 }
 
-// take assigns an address of this host's blocks. If there is none, or another one is requested, it asks
-// the other hosts first.
+// take assigns an address of this host's blocks. If none is free, or the requested one is in another host's block, it
+// asks the other hosts first.
 func (d dividedSpace) take(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
 	defer func() {
 		if err != nil && !errors.Is(err, errPoolGone) && !errors.Is(err, errLostRace) {
@@ -53,7 +53,7 @@ func (d dividedSpace) take(ctx context.Context, p *pool, r addressRequest) (a ne
 	}
 	var refused error
 	r.relist = func(ctx context.Context, p *pool) error {
-		if end, ok := ctx.Deadline(); ok { // hosts that hang leave time to record a kept address
+		if end, ok := ctx.Deadline(); ok { // if hosts hang, leave time to record a kept address
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithDeadline(ctx, end.Add(-time.Second))
 			defer cancel()
@@ -68,7 +68,7 @@ func (d dividedSpace) take(ctx context.Context, p *pool, r addressRequest) (a ne
 		case errors.As(err, &other) && !reserved && !r.want.IsValid():
 			return a, false, errLostRace // it was kept for the name until just now
 		case errors.As(err, &other):
-			_, exists := d.holder(p.Prefix) // containers request addresses only once it does
+			_, exists := d.holder(p.Prefix) // containers request addresses only after that
 			auxiliary := !exists && r.kind == book.Explicit && r.container == ""
 			refused = d.get(ctx, p, r, other.Addr, auxiliary)
 			if auxiliary && errors.Is(refused, divided.ErrAuxiliary) {
@@ -86,8 +86,8 @@ func (d dividedSpace) take(ctx context.Context, p *pool, r addressRequest) (a ne
 	return a, false, err
 }
 
-// get gets a requested address from its owner. The answer may come when the container has failed to start: so from the
-// question on, the address is kept for whoever requests it by number, as if it had been assigned before.
+// get obtains a requested address from the host that owns it. The answer may arrive after the container has failed to
+// start. So get binds the address to its number before it asks, as if the address had been assigned before.
 func (d dividedSpace) get(ctx context.Context, p *pool, r addressRequest, a netip.Addr, auxiliary bool) error {
 	name, keeps := book.Number(a), d.keepsExplicit(p, r) // without the lock: it calls the driver
 	p.mu.Lock()
@@ -108,8 +108,8 @@ func (d dividedSpace) get(ctx context.Context, p *pool, r addressRequest, a neti
 	return err
 }
 
-// release records an address as free. With the pool, this host's blocks go to another host: first it
-// notes that it has left, so that a crash cannot leave a pool that nobody will release again.
+// release records an address as free. If the whole pool is released, this host's blocks go to another host. The ledger
+// records that first, so that a crash cannot leave a pool that nobody will release again.
 func (d dividedSpace) release(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error {
 	if a.IsValid() {
 		return d.local.release(ctx, p, a, beside)

@@ -1,6 +1,6 @@
-// Package ipam allocates subnets and addresses for the engine and records them. It never touches
-// the kernel, and does not know what an endpoint is: its caller says which addresses are in use,
-// and it frees those that no endpoint came for.
+// Package ipam allocates subnets and addresses for the engine and records them. It never touches the kernel, and does
+// not know what an endpoint is: its caller says which addresses are in use, and it frees those whose endpoint is never
+// created.
 //
 // # Nouns
 //
@@ -34,27 +34,26 @@
 //     released: after the leader changed, or after a crash, because swarm networks are not stored.
 //     And a local pool that was read from disk and has no network is granted once more, with its
 //     addresses: the process died between the pool and the network.
-//   - A new swarm allocator on this host first repeats all that it knows. Whatever it omits is
-//     unconfirmed and gives way to its other requests: see epoch.go.
+//   - A new swarm allocator on this host first repeats all that it knows. Whatever it omits is unconfirmed, and may be
+//     reassigned by its other requests: see swarm_leader.go.
 //   - In a shared space, a host's view of the others may be late. The write to the store decides:
 //     see package claims. Until the store has answered once, requests for shared spaces fail;
 //     others do not wait for it.
-//   - In a pool with DHCP, the server chooses: see leases.go and package leases. No lock is held
-//     while it is asked. The station is marked before, so that no two requests use the same one.
-//     Record the lease after the offer and before the request, then the address, and delete them in
-//     reverse order. A lease without an address record was in flight when the process died: clean
-//     releases it, unless a name keeps it. Until then, its address is taken.
+//   - In a pool with DHCP, the server chooses: see dhcp_leases.go and package leases. No lock is held while it is
+//     asked. The DHCP client is marked as in use first, so that no two requests use the same one. Record the lease
+//     after the offer and before the request, then the address, and delete them in reverse order. A lease without an
+//     address record was in flight when the process died: the cleanup loop releases it, unless a name keeps it. Until
+//     then, its address is taken.
 //
 // # Locks
 //
-// In this order: changes serialize creating and dropping pools, one for each place that has to
-// answer: the disk, the cluster, and DHCP servers. They are channels, because they are held during
-// that wait, and other waiters must obey their contexts. mu guards the table of pools. Each pool's
-// mu guards that pool, with its terms and its books of addresses, claims and leases. chores.mu
-// guards the cleanup list. [claims.Host] has a lock of its own, and calls nothing with it held. The
-// channels of package divided come after changes and before any mutex. No mutex is held during a
-// write, or during a call to the driver or the kernel. epoch.mu, which guards confirmations, is
-// taken alone or before mu.
+// In this order: changes serialize creating and dropping pools, one for each place that has to answer: the disk, the
+// cluster, and DHCP servers. They are channels, because they are held during that wait, and other waiters must obey
+// their contexts. mu guards the table of pools. Each pool's mu guards that pool, with its terms and its books of
+// addresses, claims and leases. cleanupQueue.mu guards the cleanup list. [claims.Host] has a lock of its own, and calls
+// nothing with it held. The channels of package divided come after changes and before any mutex. No mutex is held
+// during a write, or during a call to the driver or the kernel. epoch.mu, which guards confirmations, is taken alone or
+// before mu.
 //
 // Entry points: [New], [IPAM.Load], [IPAM.Loops], [IPAM.Register], [IPAM.Elected], [IPAM.Carry],
 // [IPAM.Station], [IPAM.Status].

@@ -9,8 +9,8 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// Expect says that the network with a subnet is about to be created again, because its records were lost. It gets its
-// pool, which requests for addresses may have brought back.
+// Expect prepares for a network with this subnet to be created again after its records were lost. If an address request
+// has already restored the pool, the network may take it over.
 func (i *IPAM) Expect(prefix netip.Prefix) {
 	for _, p := range i.poolsWithSubnet(prefix) {
 		p.mu.Lock()
@@ -36,9 +36,9 @@ func (i *IPAM) poolsWithSubnet(prefix netip.Prefix) []*pool {
 	return i.poolsWhere(func(k space.Pool) bool { return k.Prefix == prefix && !k.Global() })
 }
 
-// poolsOnLAN returns the pools that a network with a subnet may have. LANs may have the same subnet, so if
-// addresses are leased on the network's own, pools leased on other links are left out. On one LAN,
-// networks with and without DHCP may share the subnet.
+// poolsOnLAN returns the pools that a network with a subnet may have. Different LANs may have the same subnet, so if a
+// pool is leased on the network's own LAN, pools leased on other links are left out. On one LAN, networks with and
+// without DHCP may share the subnet.
 func (i *IPAM) poolsOnLAN(lan string, prefix netip.Prefix) []*pool {
 	list := i.poolsWithSubnet(prefix)
 	if lan == "" || !slices.ContainsFunc(list, func(p *pool) bool { return p.DHCP() == lan }) {
@@ -94,10 +94,10 @@ func (i *IPAM) Chosen(prefix netip.Prefix, gateway netip.Addr) (subnet, address,
 	return subnet, address, ours
 }
 
-// Source returns from where the addresses of a subnet are assigned. alone is the range from which only this
-// host chooses them: the --ip-range, or the whole subnet. It is zero if another IPAM, a DHCP server or a
-// shared space has the subnet, or if several networks share it. space is "NAME/ORIGIN" for the space that
-// this host shares with others, "/" if there is none, and "" if several pools have the subnet.
+// Source describes who assigns the addresses of a subnet. alone is the range from which only this host chooses them:
+// the --ip-range, or the whole subnet. It is zero if another IPAM, a DHCP server or a shared space has the subnet, or
+// if several networks share it. space is "NAME/ORIGIN" for the space that this host shares with others, "/" if there is
+// none, and "" if several pools have the subnet.
 func (i *IPAM) Source(prefix netip.Prefix) (alone netip.Prefix, space string) {
 	list := i.poolsWithSubnet(prefix)
 	switch len(list) {

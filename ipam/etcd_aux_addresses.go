@@ -17,8 +17,8 @@ const (
 	auxRetryEvery = 250 * time.Millisecond
 )
 
-// mayBeAuxiliary reports whether a request may be for an --aux-address: containers request addresses only once the network
-// exists. If the engine has requested the pool again, it also requests each auxiliary address once more.
+// mayBeAuxiliary reports whether a request may be for an --aux-address: containers request addresses only once the
+// network exists. If the engine has requested the pool again, it also requests each auxiliary address once more.
 func (c sharedSpace) mayBeAuxiliary(p *pool, r addressRequest) bool {
 	if r.kind != book.Explicit || r.container != "" {
 		return false
@@ -61,8 +61,8 @@ func (c sharedSpace) claimAuxiliary(ctx context.Context, p *pool, r addressReque
 	}
 }
 
-// markAuxiliary marks this host's claims to auxiliary addresses, until ctx ends. The request for one cannot be told from
-// that of a container on another driver's network, so this has to wait until the network exists.
+// markAuxiliary marks this host's claims to auxiliary addresses, until ctx ends. A request for one looks like a request
+// for a container on another driver's network, so this has to wait until the network exists.
 func (i *IPAM) markAuxiliary(ctx context.Context) error {
 	tick := time.NewTicker(retryEvery)
 	defer tick.Stop()

@@ -45,8 +45,8 @@ func (i *IPAM) loadShared(ctx context.Context) error {
 	i.unreadable = all.Unreadable
 	i.mu.Unlock()
 	i.known.Store(true)
-	// Only now: a release that was recorded too late for resume finds that the pools are known,
-	// and goes ahead.
+	// known is set before resume runs, so a release that is recorded too late for resume sees it and proceeds by
+	// itself.
 	return i.resume(ctx, i.readable)
 }
 
@@ -116,8 +116,8 @@ func (i *IPAM) ensureLoaded(ctx context.Context, k space.Pool) error {
 	return i.reread(ctx, k.SpaceName())
 }
 
-// ensureLoadedOrDefer is reach for a release, which the engine does not repeat. If it fails, the address, or
-// the pool if the address is zero, is recorded for release.
+// ensureLoadedOrDefer is ensureLoaded for a release, which the engine does not repeat. If it fails, the address, or the
+// pool if the address is zero, is recorded for release.
 func (i *IPAM) ensureLoadedOrDefer(ctx context.Context, k space.Pool, a netip.Addr) error {
 	err := i.ensureLoaded(ctx, k)
 	if err == nil {
@@ -129,8 +129,8 @@ func (i *IPAM) ensureLoadedOrDefer(ctx context.Context, k space.Pool, a netip.Ad
 	return err
 }
 
-// adoptClaims adopts the claims in a pool that was just found or joined; p.mu is held, or nobody else knows
-// p.
+// adoptClaims adopts the claims in a pool that was just found or joined; p.mu is held, or p is not shared with other
+// goroutines yet.
 func (p *pool) adoptClaims(addrs map[netip.Addr]claims.Held, now time.Time) {
 	for a, h := range p.claims.Adopt(addrs) {
 		p.Assign(a, h.Created)
@@ -138,8 +138,8 @@ func (p *pool) adoptClaims(addrs map[netip.Addr]claims.Held, now time.Time) {
 	}
 }
 
-// resume repeats the releases in these spaces that were pending when the process ended. The caller
-// holds changes.
+// resume repeats the releases in these spaces that were pending when the process ended. The caller holds the changes
+// lock.
 func (i *IPAM) resume(ctx context.Context, in func(name string) bool) error {
 	for _, key := range i.shared.Owed() {
 		k, a, ok := claims.ParseKey(key)
@@ -170,7 +170,7 @@ func (i *IPAM) resumeOne(p *pool, a netip.Addr) bool {
 	case !a.IsValid():
 		p.releasing, p.closed = true, true
 		i.queueCleanup(cleanup{pool: p})
-	case p.busy[a] != nil: // somebody works on it
+	case p.busy[a] != nil: // a write is pending
 	case p.claims.Mine(a) != 0:
 		i.queueCleanup(p.stray(a))
 	default:
@@ -179,8 +179,8 @@ func (i *IPAM) resumeOne(p *pool, a netip.Addr) bool {
 	return true
 }
 
-// stray marks an address that this host should not have, and returns its cleanup; p.mu is held, or
-// nobody else knows p.
+// stray marks an address that this host should not have, and returns its cleanup; p.mu is held, or p is not shared with
+// other goroutines yet.
 func (p *pool) stray(a netip.Addr) cleanup {
 	b := &busy{done: make(chan struct{}), queued: true}
 	close(b.done)

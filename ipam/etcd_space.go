@@ -78,7 +78,7 @@ func (c sharedSpace) release(ctx context.Context, p *pool, a netip.Addr, beside 
 	return err
 }
 
-// shareReserved changes the reservations in a shared space for all hosts. The caller holds changes.
+// shareReserved changes the reservations in a shared space for all hosts. The caller holds the changes lock.
 func (i *IPAM) shareReserved(ctx context.Context, p *pool, change func(map[string]options.Reservation) error) error {
 	ctx, cancel := withClusterTimeout(ctx, p.Pool)
 	defer cancel()

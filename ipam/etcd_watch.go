@@ -89,14 +89,14 @@ func (i *IPAM) relist(ctx context.Context, p *pool) error {
 	return err
 }
 
-// refresh applies all claims of a pool as they were some time ago.
+// refresh applies all claims of a pool from a listing, which may be outdated by now.
 func (p *pool) refresh(held map[netip.Addr]claims.Held) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.claims.Refresh(held)
 }
 
-// Postpone keeps news for the end of an address's busy state.
+// Postpone defers an event until the pending write of an address ends.
 func (p owner) Postpone(a netip.Addr, deferred func()) bool {
 	b := p.busy[a]
 	if b != nil {
@@ -156,9 +156,9 @@ func (i *IPAM) noteAgreed(p *pool, t *claims.TablePool) {
 	}
 }
 
-// refreshNameClaim reads the claim to the address that a request's name has a right to, if another host seems
-// to have it: it may have been released just now. If the request is for another address, a
-// container of that name may just have started elsewhere.
+// refreshNameClaim reads the claim to the address that is kept or reserved for a request's name, if another host seems
+// to have it: it may have been released just now. If the request is for another address, a container of that name may
+// just have started elsewhere.
 func (i *IPAM) refreshNameClaim(ctx context.Context, p *pool, r addressRequest) error {
 	p.mu.Lock()
 	a, _, _ := p.AddressFor(r.name)
@@ -221,7 +221,7 @@ func (i *IPAM) restoreRecord(ctx context.Context, c cleanup) error {
 	case err == nil:
 		p.claims.Wrote(c.addr, book.Explicit, rev, nil)
 	case errors.As(err, &held) && held.Host == i.shared.ID:
-		return nil // it was there all the time
+		return nil // the claim was never deleted
 	case errors.As(err, &held):
 		p.claims.Lose(c.addr, held.Held)
 		return nil

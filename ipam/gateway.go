@@ -43,8 +43,8 @@ func (i *IPAM) assignGateway(ctx context.Context, p *pool, r addressRequest) (a 
 	return a, false, i.claimGateway(ctx, p, r.id, a)
 }
 
-// claimGateway records which network of a pool requested a gateway. The gateway itself is written before.
-// If the process dies in between, Load drops it. The caller holds changes.
+// claimGateway records which network of a pool requested a gateway. The gateway itself is written before. If the
+// process dies in between, Load drops it. The caller holds the changes lock.
 func (i *IPAM) claimGateway(ctx context.Context, p *pool, id space.ID, a netip.Addr) error {
 	if !p.Local() {
 		return nil
@@ -79,7 +79,7 @@ func (i *IPAM) releaseUnclaimedGateway(ctx context.Context, p *pool, a netip.Add
 	p.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	_ = i.free(ctx, p, a, b) // clean retries a failure
+	_ = i.free(ctx, p, a, b) // the cleanup loop retries a failure
 }
 
 // reservedGateway returns an error if the address of a new gateway is reserved for a container. An

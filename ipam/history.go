@@ -24,7 +24,7 @@ func (i *IPAM) Assigned(lan string, prefix netip.Prefix, a netip.Addr, endpoint 
 		p.mu.Lock()
 		p.Own(a)
 		if l := p.leases.At(a); l != nil && a.Is6() && mac != (options.MAC{}) {
-			l.Station.MAC = mac // the container has that of its IPv4 address
+			l.Station.MAC = mac // the container uses the MAC address of its IPv4 lease
 		}
 		p.mu.Unlock()
 	}

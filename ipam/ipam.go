@@ -35,20 +35,20 @@ type Config struct {
 	// Holders returns the IDs of weft's networks that have exactly this subnet, in ascending
 	// order.
 	Holders func(netip.Prefix) (networkIDs []string)
-	// Led: the leader of a swarm assigns the addresses of its networks (SCOPE=global). Otherwise,
-	// each node does.
+	// Led means that the leader of a swarm assigns the addresses of its networks (SCOPE=global). Otherwise, each node
+	// does.
 	Led bool
-	// Vet asks the LAN of the network with this subnet whether somebody uses the address. The
-	// error names the user. nil: no check.
+	// Vet probes the LAN of the network with this subnet, and returns an error that names the user of the address, if
+	// any. nil: no check.
 	Vet func(ctx context.Context, pool netip.Prefix, a netip.Addr) error
-	// Probe asks the LAN on a link whether a station uses an address. It serves networks of
-	// other drivers, which Vet does not check. nil: no check.
+	// Probe checks whether a device on the LAN of a link uses an address. It serves networks of other drivers, which
+	// Vet does not check. nil: no check.
 	Probe func(ctx context.Context, link string, a netip.Addr) (station string, taken bool, err error)
 	// Used returns a function that names the use of an address in weft's network with exactly
 	// this subnet: an endpoint, or a setting of the network; "" for none. false: unknown.
 	Used func(netip.Prefix) (by func(netip.Addr) string, ok bool)
-	// Holds reports whether an endpoint has an address of weft's network with exactly this subnet, and the engine has not
-	// begun to delete it. nil: none has.
+	// Holds reports whether an endpoint has an address of weft's network with exactly this subnet, and the engine has
+	// not begun to delete it. nil: none has.
 	Holds func(context.Context, netip.Prefix, netip.Addr) bool
 	// Lost returns the addresses of endpoints that have lost their link, in weft's networks with exactly
 	// this subnet. nil: there are none.
@@ -70,7 +70,7 @@ type Config struct {
 	// Peers are the other hosts, for address spaces that they divide without a common store. nil:
 	// there are none.
 	Peers divided.Peers
-	// Boot is a store that a reboot empties. nil: this process forgets at its end what belongs there.
+	// Boot is a store that a reboot empties. If it is nil, that state is lost when the process ends.
 	Boot records
 	// HostID identifies this host in the cluster's store. HostName is for messages, and selects
 	// this host's value of options that have one for each host.
@@ -99,12 +99,12 @@ type IPAM struct {
 	// unreadable has the errors of spaces with invalid records, which known leaves out. mu guards it.
 	unreadable  map[string]error
 	feed        feed          // nil without a cluster
-	auxWaitTime time.Duration // see the constant
+	auxWaitTime time.Duration // the constant of that name; tests shorten it
 	divided     *divided.Host
-	divides     bool // there are hosts to divide spaces with
+	divides     bool // this host has peers, so shared spaces are divided
 	dhcp        *leases.Host
 	stray       map[space.Pool]*leases.Book // leases of deleted pools, to be released; guarded by the changes of atServer
-	latest      space.Pool                  // the DHCP pool that was created last; guarded in the same way
+	latest      space.Pool                  // the DHCP pool created last; guarded in the same way
 	now         func() time.Time
 	// When this process read the pools, and the addresses released just before.
 	started time.Time
@@ -164,8 +164,8 @@ func New(c Config) (*IPAM, error) {
 	return i, nil
 }
 
-// lockChanges takes the right to create and drop pools in a place, and holds it while waiting for that
-// place. The caller returns it by calling the function.
+// lockChanges takes the changes lock of a place, which serializes creating and dropping pools there. It returns the
+// function that unlocks it, or an error if ctx ends first.
 func (i *IPAM) lockChanges(ctx context.Context, at place) (func(), error) {
 	select {
 	case i.changes[at] <- struct{}{}:

@@ -9,8 +9,8 @@ import (
 // busy is the state of an address between its mark in memory and the end of its write.
 type busy struct {
 	done     chan struct{} // closed when the write ends
-	queued   bool          // the write failed and the record has to be deleted; see clean
-	deferred func()        // applies the last event about the address that came meanwhile, in a shared space
+	queued   bool          // the write failed and the record has to be deleted; see IPAM.clean
+	deferred func()        // applies the last etcd event that arrived during the write
 }
 
 // beginWrite marks an address as being written; p.mu is held.
@@ -30,8 +30,8 @@ func (p *pool) waitWritten(ctx context.Context, a netip.Addr, b *busy) error {
 	}
 }
 
-// lockAddress marks an address as busy as soon as nobody else works on it. It returns nil if so, which is
-// called with the lock held, returns false, or if the address is queued for release.
+// lockAddress waits for a pending write of an address and marks the address as busy. It returns nil if the pool is
+// closed, the address is queued for release, or match returns false. match is called with p.mu held.
 func (p *pool) lockAddress(ctx context.Context, a netip.Addr, match func() bool) (*busy, error) {
 	for {
 		p.mu.Lock()
@@ -51,8 +51,8 @@ func (p *pool) lockAddress(ctx context.Context, a netip.Addr, match func() bool)
 	}
 }
 
-// beginReclaim starts the release of an address that seems unused. It returns nil if somebody works on
-// the address, or if so returns false.
+// beginReclaim starts the release of an address that seems unused. It returns nil if the address is busy, or if match
+// returns false.
 func (p *pool) beginReclaim(a netip.Addr, match func() bool) *busy {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -25,17 +25,18 @@ type pool struct {
 	unsure bool            // writing its record failed, and the record may differ
 	// busy holds the addresses that are being written. All of them are taken.
 	busy map[netip.Addr]*busy
-	// repeated has the auxiliary addresses that the engine has requested since it requested a shared pool again; nil: it has not.
+	// repeated has the auxiliary addresses that the engine has requested since it requested a shared pool again; it is
+	// nil until then.
 	repeated map[netip.Addr]bool
-	// adopted: a network requested the pool when it existed, and gets the gateway that it has. The
-	// network took over a pool that had none, or is a swarm's, which a crash does not end.
+	// adopted means that a network requested the pool when it already existed, and so gets the existing gateway. The
+	// network either took over a pool without a network, or is a swarm network, which survives a crash.
 	adopted bool
-	// unconfirmed: this host's swarm allocator has not named the pool in its term of office.
-	// Addresses that it has not named are in doubt, then and later.
+	// unconfirmed: this host's swarm allocator has not requested the pool since this host became leader. Addresses that
+	// it has not requested stay in doubt even after it confirms the pool.
 	unconfirmed bool
-	// found: its record was lost, and a request for an address brought it back, without the options of its network.
+	// found means that the pool's record was lost, and an address request restored the pool without its options.
 	found bool
-	// routed: chosen although a route of the host leads there.
+	// routed means that the subnet was chosen although a route of the host covers it.
 	routed    bool
 	releasing bool // the whole pool will be deleted
 	closed    bool // no more addresses are assigned; the pool will be deleted
@@ -89,7 +90,7 @@ func (p *pool) lacks(id space.ID) bool {
 	return p.Lacks(id.Sub)
 }
 
-// owner is a pool as the packages claims, divided and leases see it.
+// owner adapts a pool to the Pool interfaces of the packages claims, divided and leases.
 type owner struct {
 	*pool
 	in *IPAM
@@ -104,7 +105,7 @@ func (p owner) Forget(ctx context.Context, lost []book.Binding) { p.in.forgetNam
 
 func (p owner) Settled(a netip.Addr) bool { return p.busy[a] == nil && !p.closed }
 
-// Unused marks addresses without an endpoint as awaited, so that forsake frees them.
+// Unused marks addresses without an endpoint as awaited, so that releaseUnusedLoop frees them.
 func (p owner) Unused() func(netip.Addr) bool {
 	unused := p.in.noEndpoint(p.pool)
 	return func(a netip.Addr) bool {

@@ -33,10 +33,10 @@ func (i *IPAM) releasePool(ctx context.Context, id space.ID) error {
 	return i.runCleanup(ctx, cleanup{pool: p}) // the engine ignores the error and never asks again
 }
 
-// removeReleased removes the released parts of a pool, and drops the pool with the last part. The options go
-// with the last network that gave them. Bindings in a released range end, because another network
-// could otherwise use them. Addresses that a network leaves behind in a shared pool are stranded:
-// it is unknown whose they were. The caller holds changes. It may be repeated.
+// removeReleased removes the released networks from a pool, and drops the pool with the last one. The options are reset
+// when the last network that set them is removed. Bindings in a released range end, because another network could
+// otherwise use them. Addresses that a network leaves behind in a shared pool are stranded: it is unknown whose they
+// were. The caller holds the changes lock. It may be repeated.
 func (i *IPAM) removeReleased(ctx context.Context, p *pool) error {
 	p.mu.Lock()
 	next, went, last := p.Leave()
@@ -65,9 +65,9 @@ func (i *IPAM) removeReleased(ctx context.Context, p *pool) error {
 	return nil
 }
 
-// drop deletes a pool with all its addresses: the engine does not release those that are left. The
-// caller holds changes. It may be repeated. In a shared space, p may be a pool that this host does
-// not have; its claims there are deleted.
+// drop deletes a pool with all its addresses: the engine does not release those that are left. The caller holds the
+// changes lock. It may be repeated. In a shared space, p may be a pool that this host does not have; its claims there
+// are deleted.
 func (i *IPAM) drop(ctx context.Context, p *pool) error {
 	if have := i.pool(p.Pool); have != p && (have != nil || !p.Shared()) {
 		return nil
@@ -99,12 +99,11 @@ func (i *IPAM) drop(ctx context.Context, p *pool) error {
 	return nil
 }
 
-// ForgetPool drops this host's pools with a subnet, and all their addresses: their network was
-// forgotten, and the engine will not release them. Other networks may have the same subnet, as
-// several on LANs may. others has the links of those networks, "" for none. If a pool may belong to
-// one of them, it stays, and stays is true: of two networks on one link, it is unknown which one
-// has which pool. If dropping a pool fails, clean retries, because a second order would find no
-// network.
+// ForgetPool drops this host's pools with a subnet, and all their addresses: their network was forgotten, and the
+// engine will not release them. Other networks may have the same subnet, as several on LANs may. others has the links
+// of those networks, "" for none. If a pool may belong to one of them, it stays, and stays is true: of two networks on
+// one link, it is unknown which one has which pool. If dropping a pool fails, the cleanup loop retries, because a
+// second order would find no network.
 func (i *IPAM) ForgetPool(ctx context.Context, prefix netip.Prefix, others []string) (stays bool, err error) {
 	if err := i.ready(); err != nil {
 		return false, err

@@ -55,7 +55,7 @@ func (i *IPAM) requestPool(ctx context.Context, r options.Request) (space.ID, er
 	return r.ID, i.addPool(ctx, r.ID, r.Options)
 }
 
-// addPool writes the record of a new pool. The caller holds changes.
+// addPool writes the record of a new pool. The caller holds the changes lock.
 func (i *IPAM) addPool(ctx context.Context, id space.ID, o options.Pool) error {
 	p := i.newPool(networks.New(id, o))
 	err := i.authority(id.Pool).keep(ctx, &p.Terms, store.Batch{})
@@ -78,7 +78,7 @@ func (i *IPAM) addPool(ctx context.Context, id space.ID, o options.Pool) error {
 	if err == nil && id.Shared() {
 		i.loadClaims(ctx, p)
 	}
-	if err == nil && id.Divided() { // this host has the network by now, as it tells others meanwhile
+	if err == nil && id.Divided() { // the pool is in the table, so peers see that this host has it
 		p.blocks.First(ctx, id.Sub)
 	}
 	return err
@@ -94,11 +94,11 @@ func (i *IPAM) overlaps(k space.Pool) []*pool {
 // short returns an ID as docker network ls prints it.
 func short(id string) string { return id[:min(len(id), 12)] }
 
-// requestExistingPool handles a request for a pool that exists. The caller holds changes.
+// requestExistingPool handles a request for a pool that exists. The caller holds the changes lock.
 //
-// On a swarm's node, the engine repeats the request for a swarm's network after a crash, which ends
-// this process too. So the request for exactly the range of a network that is idle since then is
-// that network's, and every other one is another network's.
+// On a swarm's node, the engine repeats the request for a swarm's network after a crash, which ends this process too.
+// So a request counts as repeated if it names exactly the range of a network that has been idle since the start. Any
+// other request comes from another network.
 func (i *IPAM) requestExistingPool(ctx context.Context, p *pool, r options.Request) error {
 	held := i.holders(p.Prefix)
 	used, _ := i.used(p.Prefix)
@@ -138,7 +138,7 @@ func (i *IPAM) requestExistingPool(ctx context.Context, p *pool, r options.Reque
 		p.repeated = map[netip.Addr]bool{}
 	}
 	switch {
-	case p.Global(): // see epoch.go
+	case p.Global(): // see swarm_leader.go
 	case !joins:
 		p.Doubt()
 		for _, a := range p.claims.Others() {

@@ -43,7 +43,7 @@ func (i *IPAM) findOrRestore(ctx context.Context, id space.ID) (*pool, error) {
 	return p, nil
 }
 
-// restoreRange restores a network's part of a pool after the record was lost. The caller holds changes.
+// restoreRange restores a network's range in a pool after the record was lost. The caller holds the changes lock.
 func (i *IPAM) restoreRange(ctx context.Context, p *pool, id space.ID) error {
 	if !p.lacks(id) {
 		return nil

@@ -9,9 +9,9 @@ import (
 	"github.com/weftnet/weft/ipam/networks"
 )
 
-// writePool writes a draft of the pool's terms and adopts its networks: the one with the range fresh as
-// drafted, the others in their current state. The same write deletes gateways that no network has
-// any more. The caller holds changes.
+// writePool writes a draft of the pool's terms and then applies it. The network with the range fresh takes the draft's
+// state; the other networks keep their current state. The same write deletes gateways that no network uses any more.
+// The caller holds the changes lock.
 func (i *IPAM) writePool(ctx context.Context, p *pool, draft *networks.Terms, fresh netip.Prefix) error {
 	var beside, past store.Batch
 	var spare []netip.Addr

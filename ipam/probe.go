@@ -36,17 +36,16 @@ func (i *IPAM) checkConflict(ctx context.Context, id space.ID, a netip.Addr) err
 
 // owns reports whether the host has an address on a link.
 func (i *IPAM) owns(ctx context.Context, link string, a netip.Addr) bool {
-	host, _ := i.addressed(ctx, link) // an error only costs the better message
+	host, _ := i.addressed(ctx, link) // on error, the message is just less specific
 	return slices.ContainsFunc(host, func(p netip.Prefix) bool { return p.Addr() == a })
 }
 
-// maxConflicts limits the number of addresses that one request finds in use by stations on the LAN
-// or by other hosts. Each of these answers at once, so this takes no time. A free address takes
-// some 300 ms to confirm.
+// maxConflicts limits the number of addresses that one request finds in use by devices on the LAN or by other hosts. A
+// used address is detected at once, so the limit can be high. A free address takes some 300 ms to confirm.
 const maxConflicts = 128
 
-// noteConflict notes that somebody else uses an address, for when it is freed: a lease is then declined, and
-// another address goes into quarantine. why names the user.
+// noteConflict records that somebody else uses an address. A leased address is declined when it is freed; any other
+// address goes into quarantine. why names the user.
 func (i *IPAM) noteConflict(id space.ID, a netip.Addr, why error) {
 	p := i.pool(id.Pool)
 	if p == nil {

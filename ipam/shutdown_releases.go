@@ -9,8 +9,8 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// shutdownRecord keeps the addresses that were released because the engine stopped, for the next
-// process: by pool, with the station keys of their leases.
+// shutdownRecord keeps the addresses that were released because the engine stopped, for the next process: by pool, with
+// the client keys of their leases.
 type shutdownRecord struct {
 	Version int
 	Pools   map[string]map[netip.Addr]string
@@ -66,7 +66,8 @@ func (i *IPAM) loadShutdownReleases(ctx context.Context) error {
 	return i.store.Delete(ctx, shutdownKey)
 }
 
-// recall passes a pool that was just read the addresses released before; nobody else knows p.
+// recall gives a newly loaded pool the addresses that were released at the last shutdown. p must not be shared with
+// other goroutines yet.
 func (i *IPAM) recall(p *pool) {
 	for a, key := range i.left[p.String()] {
 		if p.Prefix.Contains(a) {
@@ -75,7 +76,7 @@ func (i *IPAM) recall(p *pool) {
 	}
 }
 
-// recordShutdown records at the end which addresses were released last.
+// recordShutdown waits until ctx ends, and then records which addresses were released last.
 func (i *IPAM) recordShutdown(ctx context.Context) error {
 	<-ctx.Done()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)

@@ -12,16 +12,16 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// epoch is a term of office of this host's swarm allocator. During another host's term, this host
-// hears of no releases. But a new allocator repeats all pools and addresses that it knows before it
-// asks for others. Whatever it has not named is unconfirmed, and may go to somebody else.
+// epoch tracks the period in which this host leads a swarm and runs its allocator. While another host leads, this host
+// misses all releases. But a new allocator repeats all pools and addresses that it knows before it requests others.
+// Whatever it has not repeated is unconfirmed, and may be reassigned.
 type epoch struct {
-	elected atomic.Bool // a new term has begun, and the pools are not marked yet
+	elected atomic.Bool // this host has become leader, and the pools are not marked yet
 	mu      sync.Mutex  // held while marking and confirming; comes before the locks of pools
 }
 
-// Elected notes that a swarm allocator was started on this host. It returns at once. It must not be
-// called for an allocator that is already in office: that one repeats nothing.
+// Elected notes that a swarm allocator was started on this host. It returns at once. It must not be called for an
+// allocator that is already running: that one repeats nothing.
 func (i *IPAM) Elected() { i.epoch.elected.Store(true) }
 
 // confirm notes that the allocator has a pool. It waits for no other request: a request that runs
@@ -61,8 +61,8 @@ func (p *pool) unconfirm() {
 	p.Doubt()
 }
 
-// displace makes room for a new pool: it drops the unconfirmed pools that overlap it, unless a
-// confirmed one does too. The caller holds changes.
+// displace makes room for a new pool: it drops the unconfirmed pools that overlap it, unless a confirmed one does too.
+// The caller holds the changes lock.
 func (i *IPAM) displace(ctx context.Context, k space.Pool) error {
 	var gone []*pool
 	for _, p := range i.overlaps(k) {
@@ -84,9 +84,9 @@ func (i *IPAM) displace(ctx context.Context, k space.Pool) error {
 	return nil
 }
 
-// pickUnconfirmed picks an address to free, among those that may be chosen and are lost, and marks it as
-// busy; p.mu is held. The allocator, or the engine after a crash, has confirmed the pool, but has not
-// named the address. The gateway is never picked: it belongs to the network, not to a task.
+// pickUnconfirmed picks an address to free, among those that may be chosen and for which lost returns true, and marks
+// it as busy; p.mu is held. The allocator, or the engine after a crash, has confirmed the pool, but has not named the
+// address. The gateway is never picked: it belongs to the network, not to a task.
 func (p *pool) pickUnconfirmed(id space.ID, lost func(netip.Addr) bool) (netip.Addr, *busy) {
 	if p.unconfirmed {
 		return netip.Addr{}, nil

@@ -23,7 +23,7 @@ const (
 	otherDriverTime = 300 * time.Millisecond
 )
 
-// await notes that an address was assigned and its endpoint is awaited.
+// await starts the wait for the endpoint of an address that was just assigned.
 func (i *IPAM) await(p *pool, r addressRequest, a netip.Addr) {
 	if p.Global() || r.kind == book.Gateway {
 		return
@@ -35,14 +35,12 @@ func (i *IPAM) await(p *pool, r addressRequest, a netip.Addr) {
 	}
 }
 
-// releaseSibling frees an address if the engine has just been refused the address of the other IP family
-// for the same endpoint. The engine creates the endpoints of a network one after the other, so it
-// is the address that no endpoint has. If another network has the same subnet, there may be two;
-// forsake frees them later.
+// releaseSibling frees an address if the engine has just been refused the address of the other IP family for the same
+// endpoint. The engine creates the endpoints of a network one after the other, so it is the address that no endpoint
+// has. If another network has the same subnet, there may be two; releaseUnusedLoop frees them later.
 //
-// For networks of other drivers, endpoints are unknown, and forsake does nothing. There, abandon
-// frees the address only if exactly one IPv4 address, which the engine requests first, was just
-// leased on that link.
+// For networks of other drivers, endpoints are unknown, and releaseUnusedLoop does nothing. There, abandon frees the
+// address only if exactly one IPv4 address, which the engine requests first, was just leased on that link.
 func (i *IPAM) releaseSibling(ctx context.Context, r addressRequest, asked time.Time) {
 	id, held := i.holder(r.id.Prefix)
 	if i.led && swarm.IsNetwork(id) || r.kind == book.Gateway || r.id.Global() || !held && (r.id.DHCP() == "" || r.id.Prefix.Addr().Is4()) {
@@ -74,8 +72,8 @@ func (i *IPAM) releaseSibling(ctx context.Context, r addressRequest, asked time.
 	i.releaseUnused(ctx, p, a, since, "its endpoint was refused the address of the other family")
 }
 
-// siblings returns the pools of the other IP family that the network of a pool may have. id is the
-// network; "" stands for one of another driver, which leases both on one link.
+// siblings returns the pools of the other IP family that the network of a pool may have. id is the network; "" stands
+// for a network of another driver, which leases both families on one link.
 func (i *IPAM) siblings(k space.Pool, id string) (out []*pool) {
 	for _, p := range i.poolsWhere(func(k space.Pool) bool { return !k.Global() }) {
 		if p.Prefix.Addr().Is4() == k.Prefix.Addr().Is4() || id == "" && p.DHCP() != k.DHCP() {
@@ -88,7 +86,7 @@ func (i *IPAM) siblings(k space.Pool, id string) (out []*pool) {
 	return out
 }
 
-// releaseUnusedLoop frees addresses whose endpoint never came, until ctx ends.
+// releaseUnusedLoop frees addresses whose endpoint was never created, until ctx ends.
 func (i *IPAM) releaseUnusedLoop(ctx context.Context) error {
 	tick := time.NewTicker(awaitEvery)
 	defer tick.Stop()
@@ -129,10 +127,10 @@ func (i *IPAM) releaseOverdue(ctx context.Context) {
 	}
 }
 
-// noEndpoint returns a function that reports whether no endpoint has an address of a pool. It reports
-// false where this is unknown: for networks of other drivers, and if a swarm's leader assigns the
-// addresses. An address that once had an endpoint of weft's is not one of another driver. An endpoint that
-// has lost its link still has its address: the engine would release it when somebody else has it.
+// noEndpoint returns a function that reports whether an address of a pool has no endpoint. The function returns false
+// if that is unknown: for networks of other drivers, and if a swarm's leader assigns the addresses. An address that a
+// weft endpoint once had cannot belong to another driver. An endpoint that has lost its link still counts, because the
+// engine will release its address later, when another container might have it.
 func (i *IPAM) noEndpoint(p *pool) func(netip.Addr) bool {
 	_, known := i.used(p.Prefix)
 	if id, _ := i.holder(p.Prefix); !known || i.led && swarm.IsNetwork(id) {
@@ -157,8 +155,8 @@ func (i *IPAM) users(prefix netip.Prefix) (by func(netip.Addr) string, all bool)
 	return by, known && i.unmatched(prefix) >= 0
 }
 
-// unmatched returns how many of weft's networks with a subnet have no pool or, if negative, how many pools have none of these
-// networks: it does not exist yet, or is another driver's.
+// unmatched returns the number of weft's networks with a subnet, less the number of ranges in pools with that subnet. A
+// negative result means that a pool's network does not exist yet, or belongs to another driver.
 func (i *IPAM) unmatched(prefix netip.Prefix) int {
 	networks := len(i.holders(prefix))
 	for _, p := range i.poolsWithSubnet(prefix) {
@@ -176,19 +174,18 @@ func (i *IPAM) releaseUnused(ctx context.Context, p *pool, a netip.Addr, since t
 		return
 	}
 	log := i.log.WithField("pool", p.Prefix.String())
-	if err := i.free(ctx, p, a, b); err != nil { // clean retries
+	if err := i.free(ctx, p, a, b); err != nil { // the cleanup loop retries
 		log.WithError(err).Debugf("address %s cannot be freed yet", a)
 		return
 	}
 	log.Infof("address %s is free again: %s", a, why)
 }
 
-// freeStranded frees the addresses of a pool that no endpoint has. With r, it frees only the first
-// one that may be chosen for that request, so that the request does not wait for all. Nothing can
-// use these addresses: the engine creates an endpoint right after it got the address, or never. An
-// engine that crashed releases its addresses when it starts, and containers that run on meanwhile
-// are in weft's own records. So nothing is freed in this process's first minutes. For a swarm's
-// networks, the engine releases nothing after a crash.
+// freeStranded frees the addresses of a pool that no endpoint has. With r, it frees only the first one that may be
+// chosen for that request, so that the request does not wait for all. Nothing can use these addresses: the engine
+// creates an endpoint right after it got the address, or never. An engine that crashed releases its addresses when it
+// starts, and containers that keep running meanwhile are in weft's own records. So nothing is freed in this process's
+// first minutes. For a swarm's networks, the engine releases nothing after a crash.
 func (i *IPAM) freeStranded(ctx context.Context, p *pool, r *addressRequest) (freed []netip.Addr, err error) {
 	if i.now().Sub(i.started) < book.StrandedAfter {
 		return nil, nil
@@ -207,8 +204,7 @@ func (i *IPAM) freeStranded(ctx context.Context, p *pool, r *addressRequest) (fr
 				continue
 			}
 		}
-		// It may have been freed meanwhile and assigned again, with its endpoint still to
-		// come.
+		// It may have been freed and assigned again meanwhile, to an endpoint that does not exist yet.
 		b := p.beginReclaim(a, func() bool { return !p.Fresh(a, i.now()) })
 		if b == nil {
 			continue

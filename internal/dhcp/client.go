@@ -12,8 +12,7 @@ import (
 	"time"
 )
 
-// errNotYet is wrapped by errors that may pass within seconds: at boot, network cards come up while
-// weft starts.
+// errNotYet is wrapped by link errors that may clear within seconds: at boot, network cards come up while weft starts.
 var errNotYet = errors.New("the link is not usable yet")
 
 // linkPoll is the time between checks of such a link.
@@ -34,24 +33,23 @@ var ErrNoOffer = errors.New("the DHCP server offers an address that it should kn
 // after 10 s. A server that pings an address before it offers it is silent for up to 3 s.
 var waits = []time.Duration{1500 * time.Millisecond, 2500 * time.Millisecond, 4 * time.Second}
 
-// busy is the factor by which the total time may grow if the server answers other stations
-// meanwhile. By default, dnsmasq pings new addresses one after the other for 3 s each, up to 6 of
-// them, and answers nobody during that time.
+// busy is the factor by which the total time may grow if the server answers other clients meanwhile. By default,
+// dnsmasq pings new addresses one after the other for 3 s each, up to 6 of them, and answers nobody during that time.
 const busy = 3
 
-// rounds is how often another offer is requested if one came to nothing. The pause before is random,
-// and at most roundPause, which doubles each time up to 0.64 s. Servers offer one address to many stations that
-// ask at the same time, and the first of them gets it.
+// rounds limits how many offers one call requests. A server may offer one address to many clients that ask at the same
+// time, and only the first gets it. The pause between rounds is random, up to roundPause, which doubles each round up
+// to 0.64 s.
 const (
 	rounds     = 12
 	roundPause = 20 * time.Millisecond
 )
 
-// Station is the holder of a lease. Its IAID and DUID identify it to the server (RFC 4361): with
-// the same ones, it gets the same address, whatever its MAC address.
+// Station describes the DHCP client that holds a lease, usually a container. Its IAID and DUID identify it to the
+// server (RFC 4361): with the same ones, it gets the same address, whatever its MAC address.
 type Station struct {
 	MAC  [6]byte
-	IAID uint32 // of this station, unique on the host
+	IAID uint32 // of this client, unique on the host
 	DUID []byte // of the host; see DUID
 	Name string // host name for the server, converted to a DNS label; "" for none
 
@@ -70,7 +68,7 @@ type Station struct {
 // DUID returns the DUID of a host with this UUID (RFC 6355).
 func DUID(uuid [16]byte) []byte { return append([]byte{0, 4}, uuid[:]...) }
 
-// check returns an error if the station does not fit into a message (RFC 8415, 11.1).
+// check returns an error if the client does not fit into a message (RFC 8415, 11.1).
 func (s *Station) check() error {
 	if s.MAC == [6]byte{} || s.MAC[0]&1 != 0 {
 		return fmt.Errorf("%x: not the hardware address of a station", s.MAC)
@@ -106,7 +104,7 @@ type Client struct {
 	waits []time.Duration // nil: the default above; tests wait less
 
 	mu     sync.Mutex
-	served map[string]time.Time // when a station was last answered, by link
+	served map[string]time.Time // when a client was last answered, by link
 	first  map[string][]byte    // the preferred DHCPv6 server's DUID, by link
 }
 
@@ -130,10 +128,10 @@ func (c *Client) Offer(ctx context.Context, link string, s Station, six bool) (L
 // one in the prefix within, if that is valid. With an IPv6 prefix, it uses DHCPv6 and non-temporary
 // addresses (IA_NA).
 //
-// It returns within 8 s, or within 24 s as long as a server answers other stations on that link, or
-// within the station's patience, if set. Before that, a link that is down or has no carrier gets 8
-// s to come up. If a server offers another address than want, it has refused (ErrRefused). Other
-// unsuitable answers are ignored; if no suitable one follows, the error is ErrSilent.
+// It returns within 8 s, or within 24 s as long as a server answers other clients on that link, or within the client's
+// patience, if set. Before that, a link that is down or has no carrier gets 8 s to come up. If a server offers another
+// address than want, it has refused (ErrRefused). Other unsuitable answers are ignored; if no suitable one follows, the
+// error is ErrSilent.
 func (c *Client) Acquire(ctx context.Context, link string, s Station, want netip.Addr, within netip.Prefix) (Lease, error) {
 	return c.AcquireAfter(ctx, link, s, want, within, func(Lease) error { return nil })
 }
@@ -259,11 +257,11 @@ const (
 
 // codec is DHCPv4 or DHCPv6.
 type codec interface {
-	// compose returns a station's message for one request. Only the parts of the lease that the
-	// request needs are used. waited is how long the station has been asking.
+	// compose returns a client's message for one request. Only the parts of the lease that the request needs are used.
+	// waited is how long the client has been asking.
 	compose(k kind, about Lease, waited time.Duration) []byte
-	// read parses an answer to this station; it returns an error if the answer is not usable.
-	// If an address has no mask of its own, it gets this many bits.
+	// read parses an answer to this client; it returns an error if the answer is not usable. If an address has no mask
+	// of its own, it gets this many bits.
 	read(b []byte, bits int) (answer, error)
 }
 
@@ -326,9 +324,9 @@ func (x *exchange) close() {
 	x.conn.close()
 }
 
-// ask sends a request up to three times, or more often to a busy server, until take accepts an
-// answer or the time is over. take reports whether an answer is final. If it is not, but take
-// returned an error, that is the result unless a better answer arrives before the next attempt.
+// ask sends a request up to three times, or more often to a busy server, until take accepts an answer or the time runs
+// out. take reports whether an answer is final. If it is not, but take returned an error, that is the result unless a
+// better answer arrives before the next attempt.
 func (x *exchange) ask(k kind, about Lease, take func(answer) (bool, error)) (Lease, error) {
 	first := time.Now().UTC() // an answer may belong to any of the attempts
 	for x.attempt = 0; ; x.attempt++ {
@@ -342,7 +340,7 @@ func (x *exchange) ask(k kind, about Lease, take func(answer) (bool, error)) (Le
 		}
 		until := x.end
 		if x.attempt < len(x.waits)-1 {
-			until = asked.Add(min(around(wait), x.end.Sub(asked)/2)) // a short patience has to do for offer and request
+			until = asked.Add(min(around(wait), x.end.Sub(asked)/2)) // a short timeout must cover offer and request
 		}
 		if err := x.conn.until(x.ctx, until); err != nil {
 			return Lease{}, x.timeoutError()
@@ -375,8 +373,8 @@ func (x *exchange) ask(k kind, about Lease, take func(answer) (bool, error)) (Le
 	}
 }
 
-// around returns a random duration from 3/4 to 5/4 of d, so that stations that ask at the same time do not also ask again at
-// the same time (RFC 2131, 4.1; RFC 8415, 15).
+// around returns a random duration from 3/4 to 5/4 of d, so that clients that ask at the same time do not also ask
+// again at the same time (RFC 2131, 4.1; RFC 8415, 15).
 func around(d time.Duration) time.Duration { return d*3/4 + rand.N(d/2+1) }
 
 func (c *Client) serves(link string) {
@@ -416,7 +414,7 @@ func (x *exchange) send(k kind, about Lease) error {
 	return nil
 }
 
-// errNotOurs marks a message that is not an answer to this station.
+// errNotOurs marks a message that is not an answer to this client.
 var errNotOurs = errors.New("not an answer to this station")
 
 // receive waits for a usable answer.

@@ -8,10 +8,10 @@ import (
 	"sync"
 )
 
-const maxServers = 16 // on one link; anybody there can make up more
+const maxServers = 16 // on one link; any device there can forge more
 
-// Servers returns, by link, the DHCPv4 servers that make the station an offer within its patience. It
-// asks on all links at once, and accepts none of the offers.
+// Servers returns, by link, the DHCPv4 servers that make the client an offer within its patience. It asks on all links
+// at once, and accepts none of the offers.
 func (c *Client) Servers(ctx context.Context, links []string, s Station) (map[string][]netip.Addr, error) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -50,7 +50,7 @@ func (x *exchange) servers() (list []netip.Addr, err error) {
 		return len(list) == maxServers, nil // others may follow
 	})
 	if errors.Is(err, ErrSilent) {
-		err = nil // the time is over
+		err = nil // the timeout ends the search
 	}
 	slices.SortFunc(list, netip.Addr.Compare)
 	return list, err

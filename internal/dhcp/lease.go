@@ -67,8 +67,8 @@ func (l *Lease) times() {
 	}
 }
 
-// whyUnusable returns the reason why a station cannot use the address of a lease, or must not because it
-// is outside the requested prefix; "" if it can.
+// whyUnusable returns the reason why a client cannot use the address of a lease, or must not because it is outside the
+// requested prefix; "" if it can.
 func (l *Lease) whyUnusable(within netip.Prefix) string {
 	a := l.Address.Addr()
 	switch {
@@ -84,8 +84,8 @@ func (l *Lease) whyUnusable(within netip.Prefix) string {
 	return ""
 }
 
-// edge reports whether the address of a prefix is its first or last. The last address of an IPv6
-// prefix is usable, and prefixes of two addresses have neither (RFC 3021, RFC 6164).
+// edge reports whether the address of a prefix is its network or broadcast address. The last address of an IPv6 prefix
+// is usable, and prefixes of two addresses have neither (RFC 3021, RFC 6164).
 func edge(p netip.Prefix) bool {
 	a := p.Addr()
 	if a.BitLen()-p.Bits() < 2 {

@@ -8,14 +8,13 @@ import (
 // offerOver is how long udhcpd, whose clock counts whole seconds, keeps a released offer.
 const offerOver = 1100 * time.Millisecond
 
-// TurnDown returns an offer to the server, and waits until another station can get the address: 1.1
-// s over IPv4. Over IPv6, it sends nothing and returns at once.
+// TurnDown returns an offer to the server, and waits until another client can get the address: 1.1 s over IPv4. Over
+// IPv6, it sends nothing and returns at once.
 //
-// udhcpd reserves an offer for the MAC address of its station, as it does a lease. During its
-// offer_time (60 s), nobody else gets the address. A station that asks for it is offered another
-// one, which is reserved in turn, and even later neither station is offered anything else. A
-// released offer expires in the next second, and the first station that asks for the address gets
-// it. Servers that do not reserve offers have nothing to release.
+// udhcpd reserves an offer for the MAC address of its client, as it does a lease. During its offer_time (60 s), nobody
+// else gets the address. A client that asks for it is offered another one, which is reserved in turn, and even later
+// neither client is offered anything else. A released offer expires in the next second, and the first client that asks
+// for the address gets it. Servers that do not reserve offers have nothing to release.
 func (c *Client) TurnDown(ctx context.Context, link string, s Station, offer Lease) error {
 	if !offer.Address.Addr().Is4() {
 		return nil

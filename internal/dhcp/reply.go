@@ -15,7 +15,7 @@ type answer struct {
 	verdict verdict
 	lease   Lease  // has at least the server
 	reason  string // for a refusal, in the server's words
-	// preference is that of the server among others, for a DHCPv6 offer.
+	// preference is the server's preference value in a DHCPv6 offer.
 	preference uint8
 }
 
@@ -46,9 +46,9 @@ func (x *exchange) anyOffer(want netip.Addr) func(answer) (bool, error) {
 	}
 }
 
-// best requests an offer, want unless that is the zero Addr. Over IPv6, it waits for those of all servers during the first
-// attempt, and takes that of the highest preference (RFC 8415, 18.2.1). Later on that link, the wait ends with the offer of that
-// server, so that only the first container waits.
+// best requests an offer, for the address want if that is valid. Over IPv6, it collects offers during the first attempt
+// and takes the one with the highest preference (RFC 8415, 18.2.1). Later requests on the link stop waiting as soon as
+// the same server answers, so only the first container is delayed.
 func (x *exchange) best(want netip.Addr) (Lease, error) {
 	suits, asked := x.anyOffer(want), time.Now().UTC()
 	var best answer
@@ -79,8 +79,8 @@ const maxPreference = 255
 // errAwaitBetter marks an offer that is taken unless another server has a better one.
 var errAwaitBetter = errors.New("other servers may answer")
 
-// answerTo accepts the answer to a request for exactly this lease. With same, only the server that
-// granted it may answer.
+// answerTo accepts the answer to a request for exactly this lease. If same is set, only the server that granted it may
+// answer.
 func (x *exchange) answerTo(l Lease, same bool) func(answer) (bool, error) {
 	a0 := l.Address.Addr()
 	return func(a answer) (bool, error) {

@@ -110,14 +110,14 @@ func usable(fd int, link string) (int, error) {
 	return int(req.Uint32()), nil
 }
 
-// notYet is an error that may pass.
+// notYet is a temporary error of a link.
 type notYet string
 
 func (e notYet) Error() string        { return string(e) }
 func (e notYet) Is(target error) bool { return target == errNotYet }
 
-// acceptMAC lets the network card accept frames to the station's own address: servers that ignore the
-// broadcast flag answer there.
+// acceptMAC lets the network card accept frames to the client's own address: servers that ignore the broadcast flag
+// answer there.
 func acceptMAC(fd, index int, mac [6]byte) error {
 	m := unix.PacketMreq{Ifindex: int32(index), Type: unix.PACKET_MR_UNICAST, Alen: uint16(len(mac))}
 	copy(m.Address[:], mac[:])

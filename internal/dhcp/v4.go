@@ -28,7 +28,7 @@ var asked = dhcpv4.OptParameterRequestList(
 	dhcpv4.OptionRebindingTimeValue,
 )
 
-// v4 is DHCPv4 (RFC 2131) for one station and one transaction.
+// v4 is DHCPv4 (RFC 2131) for one client and one transaction.
 type v4 struct {
 	identity Station
 	xid      [4]byte
@@ -43,8 +43,7 @@ func (d *v4) compose(k kind, about Lease, waited time.Duration) []byte {
 		ClientHWAddr:  d.identity.MAC[:],
 		Options:       dhcpv4.Options{},
 	}
-	// In every message: a server that identifies the station by it would otherwise take it for
-	// another one.
+	// In every message: a server that identifies the client by it would otherwise take it for another one.
 	m.UpdateOption(dhcpv4.OptClientIdentifier(d.clientID()))
 	if k == release || k == decline { // no other options (RFC 2131, table 5)
 		m.UpdateOption(dhcpv4.OptServerIdentifier(about.Server.AsSlice()))
@@ -209,7 +208,7 @@ func addrs(list []net.IP) []netip.Addr {
 	return out
 }
 
-// some returns at most the first elements of a list.
+// some returns the first elements of a list, no more than most.
 func some[T any](list []T, most int) []T { return list[:min(len(list), most)] }
 
 // name returns a domain name, or "" if it is invalid. Host names in the DNS have letters, digits,

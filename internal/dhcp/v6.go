@@ -12,8 +12,7 @@ import (
 	"github.com/insomniacslk/dhcp/iana"
 )
 
-// v6 is DHCPv6 (RFC 8415) for one station and one transaction: one IA_NA of the
-// host.
+// v6 is DHCPv6 (RFC 8415) for one client and one transaction: one IA_NA of the host.
 type v6 struct {
 	identity Station
 	xid      [3]byte

@@ -15,8 +15,8 @@ import (
 
 // Map says which host owns which addresses of a pool.
 type Map struct {
-	// Origin is random. It tells apart two spaces that were created with one name. Advertisements of networks
-	// have it, so it has the characters of a space's name.
+	// Origin is random. It tells apart two spaces that were created with one name. Network advertisements carry it, so
+	// it is limited to the characters of a space's name.
 	Origin string
 	Subnet netip.Prefix
 	Terms  Terms
@@ -49,15 +49,15 @@ type Block struct {
 }
 
 const (
-	// MaxBlocks limits the blocks of a map that is still divided. An entry has 60 to 100 bytes.
+	// MaxBlocks is the number of blocks beyond which a map is not split further. An entry has 60 to 100 bytes.
 	MaxBlocks = 512
-	// maxMerged is for maps that come from others: two valid ones can add up.
+	// maxMerged limits the blocks of a received or merged map: merging two valid maps can add their blocks.
 	maxMerged = 2 * MaxBlocks
-	// maxVersion leaves room for the versions of all later owners, and maxLeap is how much later
-	// than the known one a version may be: one message cannot use up the room.
+	// maxVersion leaves room for the versions of all later owners, and maxLeap is how far a received version may exceed
+	// the known one, so that one message cannot use up all versions.
 	maxVersion = 1 << 62
 	maxLeap    = 1 << 40
-	takeOver   = 1 << 32 // more than the gifts that nobody has heard of
+	takeOver   = 1 << 32 // exceeds any number of unreported transfers
 	maxText    = 255     // bytes of an ID or a name
 	maxOptions = 16 << 10
 )
@@ -143,8 +143,8 @@ func (m Map) Name(host string) string {
 	return host
 }
 
-// Merge returns what two maps say together. It returns [ErrOther] for a map of another space, and
-// another error if the result would be no valid map. m may be empty.
+// Merge combines two maps; for each address, the higher version wins. It returns [ErrOther] for a map of another space,
+// and another error if the result would be no valid map. m may be empty.
 func (m Map) Merge(o Map) (Map, error) {
 	if err := o.Check(); err != nil {
 		return m, err
@@ -186,7 +186,7 @@ func (m Map) Merge(o Map) (Map, error) {
 	return out, out.Check()
 }
 
-// with returns the map with other blocks. names are those of hosts that may own some.
+// with returns the map with new blocks, joining equal neighbors. It takes the owners' names from names.
 func (m Map) with(all []Block, names ...map[string]string) Map {
 	m.Blocks, m.Names = nil, map[string]string{}
 	for _, b := range all {
@@ -220,10 +220,10 @@ func (m Map) NextOwner(self string, want netip.Addr, asked map[string]bool) (hos
 	return host
 }
 
-// Size returns the number of addresses in ranges, or the highest number if there are more.
+// Size returns the number of addresses in ranges, capped at math.MaxUint64.
 func Size(list []netipx.IPRange) (n uint64) {
 	for _, r := range list {
-		n = max(n, n+size(r)) // the highest number stays
+		n = max(n, n+size(r)) // ignore an overflow
 	}
 	return n
 }

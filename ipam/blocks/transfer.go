@@ -11,14 +11,14 @@ import (
 	"go4.org/netipx"
 )
 
-// Agree returns the map with other terms.
+// Agree returns the map with new terms, at the next revision.
 func (m Map) Agree(options map[string]string, gateway netip.Addr) Map {
 	m.Terms = Terms{m.Terms.Revision + 1, options, gateway}
 	return m
 }
 
-// Give returns the map after a host gave addresses to another one, whose name is name, or to nobody ("").
-// The host must own all of them.
+// Give returns the map after the host from transfers a range to the host to, whose name is name. If to is "", nobody
+// owns the range afterwards. from must own the whole range.
 func (m Map) Give(from, to, name string, r netipx.IPRange) (Map, error) {
 	version := uint64(0)
 	for n, b := range m.Blocks {
@@ -81,8 +81,8 @@ func (m Map) level(owner string, all []Block) []Block {
 	return all
 }
 
-// TakeOver returns the map after a host took over all blocks of those that will never return. Each of these may have taken
-// over from the others, and nobody has heard of it.
+// TakeOver returns the map after the host by takes over all blocks of hosts that will never return. The versions jump
+// once for each of those hosts, because they may have taken over blocks from each other unnoticed.
 func (m Map) TakeOver(gone map[string]bool, by, name string) Map {
 	all := slices.Clone(m.Blocks)
 	for n, b := range all {
@@ -93,8 +93,8 @@ func (m Map) TakeOver(gone map[string]bool, by, name string) Map {
 	return m.with(all, m.Names, map[string]string{by: name})
 }
 
-// Return returns the map after a host gave back the single addresses that it does not use and that
-// lie in another host's block: requests for them have cut that block in pieces.
+// Return returns the map after a host returns its unused single addresses to the host that owns the blocks on both
+// sides. Requests for fixed addresses fragment blocks in this way.
 func (m Map) Return(host string, used func(netip.Addr) bool) Map {
 	out := m
 	for n, b := range m.Blocks {
@@ -112,8 +112,8 @@ func (m Map) Return(host string, used func(netip.Addr) bool) Map {
 	return out
 }
 
-// Share returns how many addresses a host should ask for: as many as it has, so that it seldom asks,
-// but at first few enough for many hosts.
+// Share returns how many addresses a host should ask for: as many as it already has, so that it seldom asks. The first
+// share is small, to leave room for many hosts.
 func (m Map) Share(host string) uint64 {
 	first := uint64(4)
 	if bits := m.Subnet.Addr().BitLen() - m.Subnet.Bits(); bits > 8 {
@@ -122,9 +122,9 @@ func (m Map) Share(host string) uint64 {
 	return max(Size(m.Of(host)), first)
 }
 
-// Spare returns addresses that a host can give away, at most most and at most half of its largest gap
-// between used addresses. They are in the given part of the subnet. Addresses are assigned from the
-// lowest one, so these are the highest ones. used has the addresses that it needs.
+// Spare returns a range inside within that a host can give away: the upper half of its largest gap between used
+// addresses, but no more than most addresses. It takes the upper half because addresses are assigned from the lowest.
+// used lists the addresses that the host needs.
 func (m Map) Spare(host string, within netipx.IPRange, used []netip.Addr, most uint64) (netipx.IPRange, bool) {
 	used = slices.Clone(used)
 	slices.SortFunc(used, netip.Addr.Compare)
@@ -157,8 +157,8 @@ func (m Map) Spare(host string, within netipx.IPRange, used []netip.Addr, most u
 	return netipx.IPRangeFrom(before(gap.To(), n-1), gap.To()), true
 }
 
-// Between returns the addresses from a to the next block of another host, which can have them without one more block.
-// They are in one block of host, and among used, which has the addresses that this one needs, is at most a.
+// Between returns the range from a to a neighboring block of the host to, so that transferring it adds no block to the
+// map. The range lies in one block of host, and contains no address of used except a.
 func (m Map) Between(host, to string, a netip.Addr, used []netip.Addr) (r netipx.IPRange, ok bool) {
 	add := func(n int, with netipx.IPRange) {
 		needed := func(u netip.Addr) bool { return u != a && with.Contains(u) }
@@ -175,7 +175,7 @@ func (m Map) Between(host, to string, a netip.Addr, used []netip.Addr) (r netipx
 	return r, ok
 }
 
-// size returns the number of addresses in a range, at most the highest number.
+// size returns the number of addresses in a range, capped at math.MaxUint64.
 func size(r netipx.IPRange) uint64 {
 	first, last := r.From().As16(), r.To().As16()
 	low, borrow := bits.Sub64(binary.BigEndian.Uint64(last[8:]), binary.BigEndian.Uint64(first[8:]), 0)

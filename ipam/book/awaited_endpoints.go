@@ -54,17 +54,18 @@ func (b *Book) Own(a netip.Addr) {
 // Owned returns the assigned addresses that an endpoint of one of weft's networks has or had.
 func (b *Book) Owned() map[netip.Addr]bool { return maps.Clone(b.ours) }
 
-// Fresh reports whether an address was assigned recently, by the clock that nobody sets.
+// Fresh reports whether an address was assigned recently, within StrandedAfter.
 func (b *Book) Fresh(a netip.Addr, now time.Time) bool {
 	return now.Sub(b.assigned.Get(a)) <= StrandedAfter
 }
 
-// Former reports whether an earlier process assigned an address, so long ago that its endpoint came or never will.
+// Former reports whether an earlier process assigned an address, so long ago that its endpoint either exists or never
+// will.
 func (b *Book) Former(a netip.Addr, now time.Time) bool {
 	return b.Old(a) && now.Sub(b.assigned.Get(a)) >= awaitTime
 }
 
-// Stale returns the addresses that were assigned some time ago.
+// Stale returns the addresses that were assigned more than StrandedAfter ago.
 func (b *Book) Stale(now time.Time) (list []netip.Addr) {
 	for a := range b.assigned.All {
 		if !b.Fresh(a, now) {
@@ -79,7 +80,7 @@ func (b *Book) Await(a netip.Addr, since time.Time, who string) {
 	b.wait(a, waiting{since: since, who: who})
 }
 
-// wait notes how an address is awaited. After a start, all are awaited alike, and share the value.
+// wait stores the wait state of an address. After a start, all addresses have the same state and share one value.
 func (b *Book) wait(a netip.Addr, w waiting) {
 	if b.last == nil || *b.last != w {
 		b.last = &w

@@ -73,7 +73,7 @@ func (b *Book) Rule(r Rules) (lost []Binding) {
 	return lost
 }
 
-// AddressFor returns the address that a name has a right to. reserved means that the user configured it,
+// AddressFor returns the address that is reserved or kept for a name. reserved means that the user configured it,
 // second that another container of that name already has it.
 func (b *Book) AddressFor(name string) (a netip.Addr, reserved, second bool) {
 	a, reserved = b.rules.Reserved[name]
@@ -89,9 +89,8 @@ func (b *Book) Binds(name string, a netip.Addr) bool {
 	return name != "" && !reserved && b.owners[a] == "" && b.rules.Keep != 0
 }
 
-// Bind notes that a taken address was given to a name, or to nobody in particular, and ends its
-// rest. rev is the revision of the record, if known. news means that the binding has yet to be
-// written.
+// Bind notes that a taken address was given to a name, or to a container without a name, and stops holding it back. rev
+// is the revision of the record, if known. news means that the binding has yet to be written.
 func (b *Book) Bind(name string, a netip.Addr, rev uint64) (lost []Binding, news bool) {
 	b.EndHold(a)
 	if n := b.byAddr[a]; n != nil && n.Name != name {
@@ -118,9 +117,8 @@ func (b *Book) Bind(name string, a netip.Addr, rev uint64) (lost []Binding, news
 	return lost, news
 }
 
-// AdoptBinding adopts a binding from outside, or removes the address's binding if n has no name. If a name
-// has two addresses, the newer one counts. The other rests until the pool needs it, like any kept
-// address.
+// AdoptBinding adopts a binding from disk or from another host, or removes the address's binding if n has no name. If a
+// name has two addresses, the newer one counts. The other is held back until the pool needs it, like any kept address.
 func (b *Book) AdoptBinding(a netip.Addr, n Binding) {
 	if had := b.byAddr[a]; had != nil {
 		b.unbind(had)
@@ -163,7 +161,7 @@ func (b *Book) unbind(n *Binding) Binding {
 	return *n
 }
 
-// Unbind ends an address's rest and its binding, if there is one.
+// Unbind stops holding an address back, and removes and returns its binding, if any.
 func (b *Book) Unbind(a netip.Addr) (lost []Binding) {
 	if n := b.byAddr[a]; n != nil {
 		lost = append(lost, b.unbind(n))
@@ -176,8 +174,7 @@ func (b *Book) Unbind(a netip.Addr) (lost []Binding) {
 // requests to the cluster.
 const maxExpired = 16
 
-// Expire ends the rest of addresses that have rested long enough, and returns the bindings that
-// this ends.
+// Expire frees the addresses whose quarantine or keep time is over, and returns the bindings that this ends.
 func (b *Book) Expire(now time.Time) (lost []Binding) {
 	for {
 		r, ok := b.front(&b.quarantined)
@@ -196,9 +193,9 @@ func (b *Book) Expire(now time.Time) (lost []Binding) {
 	return lost
 }
 
-// Oldest ends the rest of the address that was released first, for when no other may be chosen. It
-// returns the binding that this ends, if there is one. Addresses that containers request by number
-// go last: those containers would not start without them.
+// Oldest frees the held-back address that was released first, for when no other may be chosen. It returns the binding
+// that this ends, if there is one. Addresses that containers request by number go last: those containers would not
+// start without them.
 func (b *Book) Oldest(s Search) (a netip.Addr, lost []Binding, ok bool) {
 	var at time.Time
 	asked := false

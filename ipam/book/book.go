@@ -21,7 +21,7 @@ const (
 	OwnFirst
 )
 
-// QuarantineRemote is the Quarantine of a pool in which only addresses released by other hosts rest. On one
+// QuarantineRemote is the Quarantine of a pool in which only addresses released by other hosts are quarantined. On one
 // host, the MAC address follows the address, so neighbor entries stay valid.
 const QuarantineRemote time.Duration = -1
 
@@ -52,7 +52,7 @@ type Book struct {
 	started time.Time
 
 	taken                 set
-	heldBack, unavailable set // either: taken or resting
+	heldBack, unavailable set // unavailable: taken or held back
 	owners                map[netip.Addr]string
 	chosen                set // taken addresses that were chosen here
 	doubtful              set // taken addresses that may be granted once more
@@ -61,8 +61,8 @@ type Book struct {
 
 	byName map[string]*Binding
 	byAddr map[netip.Addr]*Binding
-	// since holds the release times of resting addresses. Those kept for a name are in the
-	// queue kept, the others in quarantined.
+	// since holds the release times of held-back addresses. Those kept for a name are in the queue kept, the others in
+	// quarantined.
 	since             map[netip.Addr]time.Time
 	kept, quarantined queue
 	releases          []Release // in order of release
@@ -88,8 +88,8 @@ func (b *Book) Taken(a netip.Addr) bool { return b.taken.has(a) }
 // Len returns the number of taken addresses.
 func (b *Book) Len() uint64 { return b.taken.len() }
 
-// Used returns the addresses that are taken or reserved and, with resting, also those in quarantine or
-// kept for a name. is4 is the family of the pool.
+// Used returns the addresses that are taken or reserved and, if heldBack is set, also those in quarantine or kept for a
+// name. is4 is the family of the pool.
 func (b *Book) Used(is4, heldBack bool) []netip.Addr {
 	if heldBack {
 		return b.unavailable.list(is4)
@@ -100,7 +100,7 @@ func (b *Book) Used(is4, heldBack bool) []netip.Addr {
 // Within returns the number of taken addresses from first to last.
 func (b *Book) Within(first, last netip.Addr) uint64 { return b.taken.within(first, last) }
 
-// Take marks an address as taken. If it rests, it still does when it is freed.
+// Take marks an address as taken. If it is held back, it still is after it is freed.
 func (b *Book) Take(a netip.Addr) {
 	b.taken.add(a)
 	b.unavailable.add(a)
@@ -132,7 +132,7 @@ func (b *Book) Free(a netip.Addr) {
 // Doubt allows each taken address to be granted once more.
 func (b *Book) Doubt() { b.doubtful = b.taken.clone() }
 
-// DoubtSome does so for those addresses of containers for which so returns true.
+// DoubtSome is like Doubt, but only for the container addresses for which so returns true.
 func (b *Book) DoubtSome(so func(netip.Addr) bool) {
 	for a := range b.assigned.All {
 		if so(a) {
@@ -141,7 +141,7 @@ func (b *Book) DoubtSome(so func(netip.Addr) bool) {
 	}
 }
 
-// Confirm ends that for one address, and reports whether the address was in doubt.
+// Confirm ends the doubt about an address, and reports whether it was in doubt; see [Book.Doubt].
 func (b *Book) Confirm(a netip.Addr) bool { return b.doubtful.remove(a) }
 
 // NextDoubtful confirms and returns the first address in doubt that may be chosen.
@@ -165,11 +165,11 @@ type Search struct {
 	// nil: others have single addresses, not whole ranges.
 	Jump   func(netip.Addr) netip.Addr
 	Lowest bool // start at the lowest, whatever was chosen before
-	// Again: the request may come from a container that released an address only moments ago.
+	// Again means that the request may come from a container that released an address only moments ago.
 	Again bool
 }
 
-// Next returns the next free address that does not rest, if there is one.
+// Next returns the next free address that is not held back, if there is one.
 func (b *Book) Next(s Search, now time.Time) (netip.Addr, bool) {
 	if s.Again {
 		if a, ok := b.nextRecent(s, now); ok {

@@ -6,8 +6,7 @@
 //
 // # Words
 //
-// An address is taken or free. A free address rests if it is chosen only when no other is left: it
-// is in quarantine after its release, or kept for a name. A [Binding] is a name that keeps the last
-// address it had. A reservation is an address that the user configured for a name; others get it
-// only if they ask for it.
+// An address is taken or free. A free address is held back if it is in quarantine after its release, or kept for a
+// name. It is then chosen only when no other is left. A [Binding] is a name that keeps the last address it had. A
+// reservation is an address that the user configured for a name; others get it only if they ask for it.
 package book

@@ -30,7 +30,7 @@ func (b *Book) unhold(a netip.Addr) {
 	}
 }
 
-// EndHold ends an address's rest. A reserved address always rests.
+// EndHold stops holding an address back. A reserved address is always held back.
 func (b *Book) EndHold(a netip.Addr) {
 	if b.owners[a] == "" {
 		delete(b.since, a)
@@ -38,17 +38,17 @@ func (b *Book) EndHold(a netip.Addr) {
 	}
 }
 
-// Quarantine puts an address into quarantine that turned out to be used by somebody unknown here.
+// Quarantine puts an address into quarantine, unless it is reserved or kept for a name.
 func (b *Book) Quarantine(a netip.Addr, now time.Time) {
 	if b.owners[a] == "" && b.byAddr[a] == nil {
 		b.holdBackIn(&b.quarantined, release{a, now})
 	}
 }
 
-// HeldBack returns the number of resting addresses, and how many of them are kept for a name.
+// HeldBack returns the number of addresses that are in quarantine or kept, and how many of them are kept for a name.
 func (b *Book) HeldBack() (all, kept int) { return len(b.since), len(b.current(b.kept)) }
 
-// released starts the rest of an address that a container of this host releases.
+// released holds back an address that a container of this host releases, if a binding or a quarantine applies.
 func (b *Book) released(a netip.Addr, now time.Time) {
 	n := b.byAddr[a]
 	switch {
@@ -70,11 +70,11 @@ func (b *Book) ReturnRemote(a netip.Addr, now time.Time) {
 	}
 }
 
-// holdBackIn starts an address's rest and adds it to a queue.
+// holdBackIn holds an address back and adds it to a queue.
 func (b *Book) holdBackIn(q *queue, r release) {
 	b.holdBack(r.addr)
 	b.since[r.addr] = r.at
-	// At the end, unless the news comes late from another host.
+	// Usually at the end; an event from another host may arrive late.
 	at, _ := slices.BinarySearchFunc(*q, r.at.Add(1), func(r release, at time.Time) int { return r.at.Compare(at) })
 	*q = slices.Insert(*q, at, r)
 	if len(*q) > 2*len(b.since)+minQueue {

@@ -16,8 +16,8 @@ type Release struct {
 	Key     string
 
 	at time.Time
-	// start: released when the engine itself started or stopped, after which all its containers
-	// return.
+	// start means that the address was released when the engine itself started or stopped, after which all its
+	// containers return.
 	start bool
 }
 
@@ -90,7 +90,7 @@ func (b *Book) recent(now time.Time, usable func(Release) bool) []Release {
 		if b.order == OwnFirst || r.start && now.Sub(b.started) < startedTime {
 			return false
 		}
-		// By the last of them, so that of two that came back together none counts alone.
+		// Measure from the last release, so that addresses released together expire together.
 		return now.Sub(last) >= restartTime || last.Sub(r.at) >= togetherTime
 	})
 }

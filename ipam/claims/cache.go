@@ -14,8 +14,7 @@ import (
 
 // Pool owns the addresses. Its lock guards the [Book], and is held during all calls.
 type Pool interface {
-	// Postpone keeps news about an address that is being written until that ends. It returns
-	// false if nobody writes the address.
+	// Postpone defers an event until the pending write of an address ends. It returns false if no write is pending.
 	Postpone(a netip.Addr, news func()) bool
 	// Check writes this host's claim to an address again, unless it exists.
 	Check(a netip.Addr)
@@ -25,10 +24,9 @@ type Pool interface {
 	Lost(a netip.Addr, h Held)
 }
 
-// Book is this host's knowledge of the claims in a pool. It has three sources: the host's own
-// writes, which are certain; events about the writes of others, which are late; and refusals. An
-// event about an address of this host that is older than its own write is ignored. Everything else
-// may be wrong for a while without harm, because the write decides.
+// Book is this host's cache of the claims in a pool. It has three sources: the host's own writes, which are certain;
+// events about the writes of others, which are late; and refusals. An event about an address of this host that is older
+// than its own write is ignored. Everything else may be wrong for a while without harm, because the write decides.
 //
 // All methods are called with the pool's lock held. A nil Book has no claims.
 type Book struct {
@@ -118,7 +116,7 @@ func (b *Book) Adopt(held map[netip.Addr]Held) (ours map[netip.Addr]Held) {
 	return ours
 }
 
-// Refresh applies all claims of the pool as they were some time ago.
+// Refresh applies a listing of all claims of the pool, which may be outdated by now.
 func (b *Book) Refresh(held map[netip.Addr]Held) {
 	for a := range b.others {
 		if _, ok := held[a]; !ok {
@@ -156,7 +154,7 @@ func (b *Book) Note(a netip.Addr, h Held) {
 	case mine && ours:
 		b.mine[a] = h.Rev
 		b.adoptBinding(a, h) // another host may have dropped the name
-	case mine && h.Kind == book.Kept: // a release that this host had given up has landed
+	case mine && h.Kind == book.Kept: // a release that had timed out was committed after all
 		b.pool.Check(a)
 	case ours && b.host.late(h):
 		b.pool.Stray(a)

@@ -33,7 +33,7 @@ var ErrPoolGone = errors.New("the pool is being released")
 // were created when there was one.
 var ErrNoCluster = errors.New("shared address spaces need etcd; set STORE=etcd://host:2379 on every host")
 
-// none is the store of a host without a cluster.
+// none is the store of a host without a cluster: every call fails.
 type none struct{}
 
 func (none) List(context.Context, string) ([]store.Record, error) { return nil, ErrNoCluster }
@@ -113,7 +113,7 @@ func (s *Host) Join(ctx context.Context, k space.Pool, want Terms, accept func(*
 // Leave removes this host's reference and addresses. With the last reference, it removes all that
 // is left of the pool.
 //
-// It first records this on disk, so that a host that dies on the way finishes after its restart.
+// It first records this on disk, so that a host that dies midway finishes after its restart.
 func (s *Host) Leave(ctx context.Context, k space.Pool) error {
 	if err := s.owe(ctx, owedKey(k), nil); err != nil {
 		return err
@@ -261,8 +261,7 @@ func (s *Host) Release(ctx context.Context, k space.Pool, a netip.Addr) error {
 	return s.Forget(ctx, claimKey(k, a))
 }
 
-// MarkAuxiliary says in this host's claim that the address is an --aux-address, unless the claim has
-// changed since a revision.
+// MarkAuxiliary marks this host's claim as an --aux-address, unless the claim has changed since a revision.
 func (s *Host) MarkAuxiliary(ctx context.Context, k space.Pool, a netip.Addr, rev uint64) error {
 	r, err := s.store.Get(ctx, claimKey(k, a))
 	if err != nil {

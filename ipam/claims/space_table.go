@@ -74,8 +74,8 @@ func (t *TablePool) names() string {
 	return strings.Join(names, ", ")
 }
 
-// Reserve changes the reservations of a pool for all hosts, and returns the pool as they then agree
-// on it. f may be called more than once.
+// Reserve changes the reservations of a pool for all hosts, and returns the pool's new entry in the table. f may be
+// called more than once.
 func (s *Host) Reserve(ctx context.Context, k space.Pool, f func(was map[string]string) (map[string]string, error)) (agreed TablePool, err error) {
 	err = s.change(ctx, k, func(t *Table) (bool, error) {
 		p := t.at(k.Prefix)

@@ -6,8 +6,8 @@ import (
 	"reflect"
 )
 
-// amend returns the JSON of v, which replaces the value was of a record. Fields that a later
-// release has added stay, at any depth, as long as the object that they belong to stays.
+// amend returns the JSON of v, which replaces was, the record's previous value. Fields that a later release has added
+// stay, at any depth, as long as the object that they belong to stays.
 func amend(was []byte, v any) ([]byte, error) {
 	next, err := json.Marshal(v)
 	if err != nil || len(was) == 0 {

@@ -21,7 +21,7 @@ type Store interface {
 	Write(ctx context.Context, b store.Batch) (rev uint64, err error)
 }
 
-// Disk has the records in a store.
+// Disk reads and writes the records in a store.
 type Disk struct{ Store }
 
 // Pool is the record of a pool.
@@ -30,7 +30,7 @@ type Pool struct {
 	SubPool netip.Prefix `json:",omitzero"`
 	// More holds the ranges of further networks that share the pool.
 	More []netip.Prefix `json:",omitempty"`
-	// Gave holds the ranges whose networks gave the options, if there are several networks.
+	// Gave holds the ranges whose networks set the options, if there are several networks.
 	Gave []netip.Prefix `json:",omitempty"`
 	// Gateways holds the gateways that the network of each range requested, if there are
 	// several. Older records lack it: there, each network has all gateways.
@@ -50,7 +50,7 @@ type Address struct {
 	Created time.Time
 }
 
-// read reads the record. A start reads one for each address.
+// read decodes the record. It has a fast path, because a start decodes one record per address.
 func (a *Address) read(r store.Record) error {
 	a.Version = store.RecordVersion
 	if store.Strings(r.Value, a.set) {
@@ -134,7 +134,7 @@ func (d Disk) DeleteName(ctx context.Context, k space.Pool, name string) error {
 	return d.Delete(ctx, under(nameKeys, k)+name)
 }
 
-// ULA returns this host's ULA prefix. If it has none yet, it gets this one.
+// ULA returns this host's ULA prefix. If there is none yet, ULA stores and returns fresh.
 func (d Disk) ULA(ctx context.Context, fresh netip.Prefix) (netip.Prefix, error) {
 	have, err := d.List(ctx, ulaKey)
 	if err != nil {

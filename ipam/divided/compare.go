@@ -17,16 +17,16 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
-// survey is what all hosts that can be asked know of a pool.
+// survey collects the answers of all reachable hosts about a pool.
 type survey struct {
-	hosts    map[string]string // that are there, by ID
+	hosts    map[string]string // names of reachable hosts, by ID
 	missing  []string          // names of hosts that should be there
 	answered int
 	// members has the IDs of hosts that know the pool, and whether they have the network.
 	members     map[string]bool
 	waits       string          // the name of a host that is about to create the space
 	refused     string          // the refusal of a host, with its name
-	unreachable string          // the name of a host that is there and does not answer
+	unreachable string          // the name of a member that did not answer
 	lost        map[string]bool // IDs of hosts that have the network, but no record of the blocks
 }
 
@@ -73,7 +73,7 @@ func (l *Ledger) consult(ctx context.Context) (c survey, err error) {
 			delete(c.members, id)
 		}
 	}
-	// Without another space, one that is over goes on. Of several, all hosts choose the same one.
+	// If no live space exists, revive one that is over. Of several, all hosts choose the same one.
 	for _, id := range slices.SortedFunc(maps.Keys(over), func(a, b string) int { return strings.Compare(over[a].Origin, over[b].Origin) }) {
 		if h := l.state(); h.Map.Origin == "" || len(live) == 0 && h.over(l.host) && over[id].Origin < h.Map.Origin {
 			if err := l.learn(ctx, over[id], true); err != nil {
@@ -124,8 +124,8 @@ func (l *Ledger) Compare(ctx context.Context) error {
 	return err
 }
 
-// synchronize makes sure that this host knows who has which block of a pool, or creates the space. A new network
-// has options.
+// synchronize makes sure that this host knows who has which block of a pool, or creates the space. o holds the options
+// of a new network; if it is nil, no space is created.
 func (l *Ledger) synchronize(ctx context.Context, o *options.Pool) (c survey, err error) {
 	if o != nil {
 		l.create(true)
@@ -138,7 +138,7 @@ func (l *Ledger) synchronize(ctx context.Context, o *options.Pool) (c survey, er
 		if o != nil && c.refused != "" {
 			return c, errors.New(c.refused)
 		}
-		// A host without PEERS misses nobody, but others may remember it, and call it.
+		// A host without PEERS expects no other host, but other hosts may remember it and connect.
 		justStarted := (len(c.missing) > 0 || len(c.hosts) == 0) && time.Since(l.in.started) < l.in.Hello
 		err = l.conclude(ctx, c, o, justStarted)
 		soon := justStarted || c.waits != "" || c.unreachable != "" || errors.Is(err, errYielded)
@@ -161,8 +161,8 @@ func (l *Ledger) create(yes bool) {
 // errYielded means that two hosts were about to create the same space.
 var errYielded = errors.New("another host creates it just now; try again")
 
-// conclude draws the conclusion from what other hosts know of a pool. It returns an error if this host may
-// not assign addresses yet. young means that missing hosts may still come.
+// conclude confirms this host's record or creates the space, depending on the answers of the other hosts. It returns an
+// error if this host may not assign addresses yet. justStarted means that missing hosts may still join.
 func (l *Ledger) conclude(ctx context.Context, c survey, o *options.Pool, justStarted bool) error {
 	h := l.state()
 	switch {
@@ -205,8 +205,8 @@ func (l *Ledger) conclude(ctx context.Context, c survey, o *options.Pool, justSt
 	return l.confirm(ctx, c)
 }
 
-// oldRecord says what to do if no other host can confirm this host's record. A host that is there is not to be taken
-// over, whatever it answers.
+// oldRecord says what to do if no other host can confirm this host's record. It never suggests taking over a reachable
+// host, whatever it answers.
 func (c survey) oldRecord(m blocks.Map, self string) error {
 	const old = "this host's record of its addresses may be an old one, and "
 	if c.unreachable != "" {

@@ -18,17 +18,17 @@ import (
 
 // Peers reaches the other hosts of a cluster.
 type Peers interface {
-	// Hosts returns the names of the hosts that can be asked now, by ID, and those of others that should
-	// be there. It returns an error if this host cannot tell itself from another one, or has no way to
-	// others at all.
+	// Hosts returns the names of the reachable hosts by ID, and the names of expected hosts that are missing. It
+	// returns an error if another host has this host's ID, or if this host cannot contact other hosts at all.
 	Hosts() (names map[string]string, missing []string, err error)
-	// Stranger returns why a missing host is none of the cluster although it runs, and what to do. "" is for the others.
+	// Stranger returns why a missing host is running but is not a cluster member, and what to do. It returns "" for any
+	// other host.
 	Stranger(missing string) string
 	// Ask returns a host's answer to a question.
 	Ask(ctx context.Context, host string, question []byte) (answer []byte, err error)
 }
 
-// noPeers are the peers of a host without any, perhaps for pools that it divided with others before.
+// noPeers implements Peers for a host without peers, which may still have pools that it divided earlier.
 type noPeers struct{}
 
 func (noPeers) Hosts() (map[string]string, []string, error) {
@@ -46,7 +46,7 @@ type Config struct {
 	ID, Name string     // of this host
 	Peers    Peers      // nil: there are none
 	Store    disk.Store // of the ledgers
-	Boot     disk.Store // that a reboot empties; nil: this process forgets at its end what belongs there
+	Boot     disk.Store // emptied by a reboot; nil: that state ends with the process
 	// Has reports whether this host has a network with the pool.
 	Has func(space.Pool) bool
 	// Auxiliary reports whether an address is set aside by a network with the pool (--aux-address).
@@ -56,12 +56,12 @@ type Config struct {
 	Log     logrus.FieldLogger
 }
 
-// Host is this host among those that divide address spaces. It is safe for concurrent use.
+// Host is this host's side of all divided address spaces. It is safe for concurrent use.
 type Host struct {
 	Config
-	// Hello is how long hosts that have just started wait for each other. It stays.
+	// Hello is how long hosts that have just started wait for each other. It must not change once the Host is in use.
 	Hello   time.Duration
-	spread  chan struct{} // capacity 1: other hosts have to be told of a ledger
+	spread  chan struct{} // capacity 1: a ledger has to be announced
 	started time.Time     // when Load read the ledgers
 
 	mu       sync.Mutex

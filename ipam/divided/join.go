@@ -15,10 +15,11 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
-// Join makes this host one of those that divide the pool, or creates the space. It adapts t to what they agreed on.
+// Join adds this host to the hosts that divide the pool, or creates the space. It sets t to the options that they
+// agreed on.
 func (l *Ledger) Join(ctx context.Context, t *networks.Terms) error {
 	o := &t.Options
-	if o.Space == "" { // the engine has the network, and this host has lost its records: that makes no new space
+	if o.Space == "" { // the engine has the network, and this host has lost its records: do not create a new space
 		o = nil
 	}
 	c, err := l.synchronize(ctx, o)
@@ -39,8 +40,8 @@ func (l *Ledger) Join(ctx context.Context, t *networks.Terms) error {
 	})
 }
 
-// Leave notes that this host releases the pool. Its blocks go to another host soon, and single addresses at once: if the
-// host has the network again before, the space is not in pieces any more.
+// Leave notes that this host releases the pool. Its blocks go to another host soon, but single addresses are returned
+// at once, so that the space is defragmented even if this host rejoins first.
 func (l *Ledger) Leave(ctx context.Context) error {
 	return l.change(ctx, func(h *ledgerRecord) error {
 		h.Left, l.news = true, true

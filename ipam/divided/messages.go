@@ -16,18 +16,18 @@ import (
 
 const (
 	askTime = 2 * time.Second // for one question
-	// helloTime is how long a process waits for hosts that are missing: it has just started. It is also
-	// how long a request tries again what may soon be different. The last try ends before the request's time does.
+	// helloTime is how long a process waits for missing hosts after its start. It is also how long a request retries
+	// after temporary failures. The last attempt ends before the request's deadline.
 	helloTime   = 4500 * time.Millisecond
 	askPause    = 200 * time.Millisecond
 	maxQuestion = 256 << 10 // bytes
 )
 
-// question is what one host tells and asks another about a pool.
+// question is a request from one host to another about a pool. It also carries the sender's map.
 type question struct {
 	Pool string      // the key
 	Name string      // of the host that asks
-	Map  *blocks.Map `json:",omitempty"` // that it has written
+	Map  *blocks.Map `json:",omitempty"` // as on the sender's disk
 	// Want asks for this address, and Most for up to so many others, in Sub unless that is zero. Kept
 	// means also addresses that are kept for a name.
 	Want netip.Addr   `json:",omitzero"`
@@ -37,11 +37,11 @@ type question struct {
 }
 
 type answer struct {
-	Map     *blocks.Map `json:",omitempty"` // that the host has written; nil: it does not know the pool
+	Map     *blocks.Map `json:",omitempty"` // as on disk; nil: the pool is unknown
 	Over    bool        `json:",omitempty"` // nobody has this space any more
 	Uses    bool        `json:",omitempty"` // the host has the network
 	Waits   bool        `json:",omitempty"` // it is about to create the space
-	Refused string      `json:",omitempty"` // why it gives nothing; goes on after the host's name
+	Refused string      `json:",omitempty"` // the reason, printed after the host's name
 }
 
 // Answer answers a question of another host, or returns nil.
@@ -84,7 +84,7 @@ func (s *Host) answer(ctx context.Context, from string, k space.Pool, q question
 	} else {
 		l.refusedBy(from, "")
 	}
-	if err == nil && other { // this host gave way, and knows no more of that space than the one that asks
+	if err == nil && other { // this host adopted the sender's space, and has nothing to add
 		return a
 	}
 	if err == nil && l.takes(nil) {
@@ -113,18 +113,19 @@ func (s *Host) answer(ctx context.Context, from string, k space.Pool, q question
 	return a
 }
 
-// refusal says why a host gives no addresses. It goes on after the host's name.
+// refusal says why a host gives no addresses. It is printed after the host's name.
 type refusal string
 
 func (r refusal) Error() string { return string(r) }
 
 const otherSpace = "has another space with the same name; remove its network there, and create it again"
 
-// refusedAuxiliary refuses an --aux-address. A host whose network has it too takes that for consent.
+// refusedAuxiliary refuses an --aux-address. A requester whose network has the same --aux-address treats this as
+// success.
 const refusedAuxiliary = "has it as an --aux-address"
 
-// knows reports whether the ledger has a map that others may be told. If two hosts are about to create
-// the same space, the one with the lower ID does, and the other one waits.
+// knows reports whether the ledger has a map that may be sent to other hosts. If two hosts are about to create the same
+// space, the one with the lower ID does, and the other one waits.
 func (l *Ledger) knows(from string) (known, waits bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -138,8 +139,8 @@ func (l *Ledger) knows(from string) (known, waits bool) {
 	return false, l.creating
 }
 
-// learn adds what another host of the space has written. nil: it has only come to the space. yield: a record
-// that is over gives way to another space.
+// learn merges another host's map into the ledger. m is nil if that host has no map yet. If yield is set, another space
+// with the same name replaces a record that is over.
 func (l *Ledger) learn(ctx context.Context, m *blocks.Map, yield bool) error {
 	return l.change(ctx, func(h *ledgerRecord) (err error) {
 		had := h.Map.Of(l.host)
@@ -154,12 +155,12 @@ func (l *Ledger) learn(ctx context.Context, m *blocks.Map, yield bool) error {
 			h.Map, err = blocks.Map{}.Merge(*m)
 		}
 		h.Shared = true
-		l.news = l.news || h.Left && !slices.Equal(had, h.Map.Of(l.host)) // they came too late
+		l.news = l.news || h.Left && !slices.Equal(had, h.Map.Of(l.host)) // blocks arrived after this host left
 		return err
 	})
 }
 
-// askHost asks one host, and learns what it knows.
+// askHost sends a question to one host, and merges the map in its answer.
 func (l *Ledger) askHost(ctx context.Context, host string, q question) (a answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
@@ -188,14 +189,14 @@ func (l *Ledger) askHost(ctx context.Context, host string, q question) (a answer
 	err = json.Unmarshal(body, &a)
 	a.Refused = members.Plain(a.Refused)
 	if err != nil || a.Map == nil || a.Over && a.Map.Origin != h.Map.Origin {
-		return a, err // what is over gives way to others; consult may take it up again
+		return a, err // ignore a space that is over; consult may revive it
 	}
 	if err = l.learn(ctx, a.Map, !a.Over); a.Over && errors.Is(err, blocks.ErrOther) {
 		return a, nil
 	} else if errors.Is(err, blocks.ErrOther) {
 		a.Refused, err = otherSpace, nil
 	} else if a.Refused == otherSpace {
-		a.Refused = "" // this host gave way
+		a.Refused = "" // this host adopted the other space
 	}
 	return a, err
 }

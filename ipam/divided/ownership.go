@@ -22,8 +22,8 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// ledgerKeys is the prefix of the records of ledgers. In the store of the boot, it is that of the sums of
-// those records that no older ones can replace unnoticed.
+// ledgerKeys is the prefix of the records of ledgers. The Boot store has the checksums of confirmed records under the
+// same prefix, so that a record restored from a backup is detected.
 const ledgerKeys = "ipam/blocks/"
 
 // maxLedger limits a record in bytes: it has to fit into a question.
@@ -32,16 +32,16 @@ const maxLedger = maxQuestion - 16<<10
 // ledgerRecord is the record of a ledger.
 type ledgerRecord struct {
 	Version int
-	// Left: this host has released the pool. It still answers for the blocks that it owns. Only a
-	// release sets this, so a host with a network never takes itself for one that has left.
+	// Left means that this host has released the pool. It still answers for the blocks that it owns. Only a release
+	// sets this, so a host with a network never takes itself for one that has left.
 	Left bool `json:",omitempty"`
-	// Shared: another host has had the network too.
+	// Shared means that another host has had the network too.
 	Shared bool `json:",omitempty"`
 	Map    blocks.Map
 }
 
-// over reports whether this host has left, and nobody needs it for the space: it has all addresses or none.
-// Such a record gives way to another space with the same name.
+// over reports whether this host has left, and nobody needs it for the space: it has all addresses or none. Another
+// space with the same name may replace such a record.
 func (h *ledgerRecord) over(host string) bool {
 	return h.Left && (sole(h.Map, host) || len(h.Map.Of(host)) == 0)
 }
@@ -59,10 +59,10 @@ func (h *ledgerRecord) encode() ([]byte, error) {
 	return b, err
 }
 
-// sum returns what the store of the boot has for a record.
+// sum returns the checksum of a record, as kept in the Boot store.
 func sum(record []byte) string { return fmt.Sprintf("%q", fmt.Sprintf("%x", sha256.Sum256(record))) }
 
-// outcome is what others said to a question. The token for asking guards it.
+// outcome is the result of the last request to other hosts. The token of Ledger.asking or Ledger.comparing guards it.
 type outcome struct {
 	of  question
 	at  time.Time
@@ -84,19 +84,19 @@ type Ledger struct {
 	unreachable       map[string]bool // IDs of hosts that did not answer when they were asked for addresses; asking guards it
 
 	mu sync.Mutex // comes after pool.mu, and guards what follows
-	// saved is what was written last, and now the newest state. This host assigns only addresses that
-	// both say it owns. So an address is gone as soon as this host decides to give it away, and one that
-	// it receives comes with the record. Other hosts are told saved only.
+	// saved is what was written last, and now the newest state. This host assigns only addresses that both say it owns.
+	// So an address is gone as soon as this host decides to give it away, and a received address becomes usable once it
+	// is written. Only saved is sent to other hosts.
 	now, saved ledgerRecord
 	own        []netipx.IPRange // in both
 	pool       *served          // the newest one with this key; nil if there was none
 	sum        string           // of the record that was written last
-	confirmed  bool             // no host knows of a newer record, since this one booted
-	// met has the hosts that were there at the last comparison, and ever since. nil: there was none since
-	// the process started.
+	confirmed  bool             // since boot, no host knew of a newer record
+	// met has the hosts that have been reachable ever since the last comparison. It is nil if a comparison is due, as
+	// after a start.
 	met        map[string]string
 	disagree   map[string]string // why hosts cannot divide this pool with this one, by ID
-	news       bool              // other hosts have to be told
+	news       bool              // the map has to be announced
 	taking     bool              // this host takes over blocks
 	creating   bool              // this host is about to create the space, if no other one has it
 	yielded    bool              // another host creates it
@@ -198,7 +198,7 @@ func (l *Ledger) change(ctx context.Context, f func(*ledgerRecord) error) error 
 	defer l.mu.Unlock()
 	l.saved, l.sum = l.now, sum(value)
 	l.settle()
-	if l.news = l.news || news; l.news { // tend may have told the state before
+	if l.news = l.news || news; l.news { // maintain may have announced the older state
 		select {
 		case l.in.spread <- struct{}{}:
 		default: // already awake
@@ -207,7 +207,7 @@ func (l *Ledger) change(ctx context.Context, f func(*ledgerRecord) error) error 
 	return nil
 }
 
-// settle finds out which addresses this host may assign; mu is held.
+// settle computes which addresses this host may assign; mu is held.
 func (l *Ledger) settle() {
 	var now, saved netipx.IPSetBuilder
 	for _, r := range l.now.Map.Of(l.host) {
@@ -276,7 +276,7 @@ func hold(ctx context.Context, token chan struct{}) error {
 	}
 }
 
-// knowsAll reports whether the ledger was compared with others since all hosts that are there now came. One
+// knowsAll reports whether the ledger was compared with others since the last of the reachable hosts joined. A host
 // that returns may have taken over blocks meanwhile.
 func (l *Ledger) knowsAll(hosts map[string]string) bool {
 	l.mu.Lock()
@@ -292,8 +292,8 @@ func (l *Ledger) isConfirmed() bool {
 	return l.confirmed
 }
 
-// confirm notes that none of the hosts that are there knows of a newer record. The note lasts as long as the
-// boot, and is for this record only: another one may be an old backup.
+// confirm records that no reachable host knows of a newer record. The confirmation lasts until the next reboot, and
+// covers this record only: another one may be an old backup.
 func (l *Ledger) confirm(ctx context.Context, c survey) error {
 	if err := hold(ctx, l.writing); err != nil {
 		return err
@@ -316,7 +316,7 @@ func (l *Ledger) confirm(ctx context.Context, c survey) error {
 	return nil
 }
 
-// note writes the sum of a record to the store of the boot; writing is held.
+// note writes the checksum of a record to the Boot store; writing is held.
 func (l *Ledger) note(ctx context.Context, sum string) error {
 	if l.in.Boot == nil {
 		return nil

@@ -13,20 +13,20 @@ import (
 )
 
 const (
-	// spreadEvery is how often a host compares each of its ledgers with that of one other host, and
-	// spreadPause is between two rounds in which it tells others what it gave away.
+	// spreadEvery is how often a host compares each of its ledgers with that of one other host, and spreadPause is the
+	// pause between two rounds of announcing transfers.
 	spreadEvery = time.Minute
 	spreadPause = time.Second
 	// announceFanout is how many hosts are told of a gift at once. In a small cluster, these are all.
 	announceFanout = 4
-	// manyBlocks is the number of blocks from which hosts give back single addresses, and maxSingles the
-	// one up to which they give some. The others are for hosts that have no addresses yet.
+	// Above manyBlocks blocks, hosts return unused single addresses. Above maxSingles, they stop transferring single
+	// addresses. The remaining blocks are left for hosts that have no addresses yet.
 	manyBlocks = blocks.MaxBlocks / 2
 	maxSingles = blocks.MaxBlocks * 3 / 4
 )
 
-// Run tells other hosts who has which block, and gives them the blocks of networks that this host has
-// left, until ctx ends.
+// Run announces the block maps to other hosts, and hands them the blocks of networks that this host has left, until ctx
+// ends.
 func (s *Host) Run(ctx context.Context) error {
 	tick := time.NewTicker(spreadEvery)
 	defer tick.Stop()
@@ -66,8 +66,8 @@ func (s *Host) Run(ctx context.Context) error {
 	}
 }
 
-// compareWithNew compares the ledger with a host as soon as that comes or returns. Either side may have taken over
-// blocks of the other one.
+// compareWithNew compares the ledger with each host that joins or returns. Either side may have taken over blocks of
+// the other one.
 func (l *Ledger) compareWithNew(ctx context.Context) error {
 	hosts, _, err := l.in.Peers.Hosts()
 	if h := l.state(); err != nil || h.over(l.host) || l.knowsAll(hosts) {
@@ -89,7 +89,8 @@ func (l *Ledger) compareWithNew(ctx context.Context) error {
 			l.met = nil // the next request compares again: the host may have taken over blocks
 		} else if l.met != nil {
 			l.met[id] = name
-			// It needs the blocks that this host still has, or both have left, and one gets them all.
+			// If this host has left, hand its blocks over: either the other host needs them, or both have left and one
+			// collects them all.
 			l.news = l.news || l.saved.Left && (a.Uses || len(l.saved.Map.Of(l.host)) > 0)
 		}
 		l.mu.Unlock()
@@ -114,8 +115,9 @@ func (l *Ledger) logOnce(err error) {
 	}
 }
 
-// maintain does for one ledger what is due. Of a network that this host has left, it has nothing to ask once it has given its
-// blocks to another host, or knows that no host needs them: one that does will ask.
+// maintain does the periodic work for one ledger: it hands blocks over, returns single addresses and announces the map.
+// After this host has left the network, it stops once it has handed over its blocks or knows that no host needs them. A
+// host that needs them later will ask.
 func (l *Ledger) maintain(ctx context.Context, due bool) error {
 	hosts, _, err := l.in.Peers.Hosts()
 	if err != nil {
@@ -152,13 +154,13 @@ func (l *Ledger) maintain(ctx context.Context, due bool) error {
 	return l.announce(ctx, most)
 }
 
-// announce tells some other hosts what this one knows, and learns what they know.
+// announce exchanges the block map with up to most other hosts, owners first.
 func (l *Ledger) announce(ctx context.Context, most int) error {
 	hosts, _, err := l.in.Peers.Hosts()
 	if err != nil {
 		return err
 	}
-	l.knowsAll(hosts) // notes who is away, and may return with news
+	l.knowsAll(hosts) // forget absent hosts: they may return with a newer map
 	owners := l.state().Map.Names
 	for _, first := range []bool{true, false} { // owners, then hosts that perhaps have the network
 		for id, name := range hosts {
@@ -174,7 +176,7 @@ func (l *Ledger) announce(ctx context.Context, most int) error {
 	return nil
 }
 
-// returnSingles gives back the single addresses of this host that lie in another one's block.
+// returnSingles returns this host's unused single addresses that lie inside another host's block.
 func (l *Ledger) returnSingles(ctx context.Context) error {
 	if err := l.Compare(ctx); err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// takes reports whether this host takes over blocks, after setting it unless set is nil.
+// takes reports whether a takeover is in progress on this host. If set is not nil, it first stores that value.
 func (l *Ledger) takes(set *bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -27,7 +27,7 @@ func (l *Ledger) takes(set *bool) bool {
 type Takeover struct {
 	Hosts []string // names or IDs
 	Of    func(space.Pool) bool
-	Force bool // false: only say what is at stake
+	Force bool // false: only report what would be taken over
 }
 
 // TakeOver takes over the blocks of hosts that will never return, and says which ones.
@@ -80,8 +80,8 @@ func (s *Host) TakeOver(ctx context.Context, o Takeover) (string, error) {
 	return fmt.Sprintf("this host has taken over from host %s: %s", strings.Join(o.Hosts, " and "), strings.Join(done, ", ")), nil
 }
 
-// named returns the IDs of the owners of blocks that have a name, or this ID. This host is one of them only while
-// its record may be an old one: then the user may confirm it.
+// named returns the IDs of the block owners whose name or ID is name. It includes this host only while its record may
+// be outdated, so that the user can confirm the record.
 func (l *Ledger) named(m blocks.Map, name string, confirmed bool) (ids []string) {
 	for id := range m.Names {
 		if (id == name || m.Name(id) == name) && (id != l.host || !confirmed) {
@@ -91,12 +91,12 @@ func (l *Ledger) named(m blocks.Map, name string, confirmed bool) (ids []string)
 	return ids
 }
 
-// errUnforced: everything is ready for a takeover, but the user has not seen what is at stake.
+// errUnforced means that a takeover is possible, but the user has not confirmed it with --force.
 var errUnforced = errors.New("add --force")
 
-// takeOver takes over the blocks of one pool, and returns what it took. All other hosts have to answer: they
-// may have addresses of those that are gone, or take them over as well. Of two hosts that ask each other, at
-// least one hears that the other one takes over too.
+// takeOver takes over the blocks of one pool, and returns what it took. All other hosts have to answer: they may have
+// received addresses from the dead hosts, or may be taking over too. If two hosts take over at once, at least one
+// learns of the other.
 func (l *Ledger) takeOver(ctx context.Context, o Takeover) (what string, err error) {
 	yes, no := true, false
 	l.takes(&yes)
@@ -112,7 +112,7 @@ func (l *Ledger) takeOver(ctx context.Context, o Takeover) (what string, err err
 	}
 	err = l.change(ctx, func(h *ledgerRecord) (err error) {
 		var gone map[string]bool
-		// News of a host that is gone may have come until now.
+		// Check again under the lock: the map may have changed meanwhile.
 		if gone, what, err = l.stake(h.Map, c, o, confirmed); err == nil {
 			h.Map = h.Map.TakeOver(gone, l.host, l.in.Name)
 			l.news = true

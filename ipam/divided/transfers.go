@@ -26,8 +26,8 @@ func (e *NotOwnedError) Error() string {
 	return fmt.Sprintf("address %s is in the block of another host", e.Addr)
 }
 
-// First gets addresses from other hosts if this one has none, so that it can start containers while they are off. They
-// are in a part of the subnet unless sub is zero. If no host gives any, the next request says why.
+// First obtains addresses from other hosts if this host has none, so that it can start containers while they are down.
+// If sub is valid, the addresses lie in it. First ignores a failure; the next request reports it.
 func (l *Ledger) First(ctx context.Context, sub netip.Prefix) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
@@ -36,11 +36,11 @@ func (l *Ledger) First(ctx context.Context, sub netip.Prefix) {
 	}
 }
 
-// ErrAuxiliary means that an address is set aside for all hosts.
+// ErrAuxiliary means that the owner of an address has it as an --aux-address.
 var ErrAuxiliary = errors.New(refusedAuxiliary)
 
-// Get gets one address from its owner. auxiliary: this host may be about to set it aside. If the owner does so at the same
-// moment, it cannot say that at first.
+// Get obtains one address from its owner. auxiliary means that the address may be an --aux-address here. Get then
+// retries for a while, because an owner that is creating the same network cannot yet tell that it is one there too.
 func (l *Ledger) Get(ctx context.Context, a netip.Addr, auxiliary bool) error {
 	err := l.obtain(ctx, question{Want: a})
 	for start := time.Now(); auxiliary && err != nil && !errors.Is(err, ErrAuxiliary) && time.Since(start) < l.in.Hello && pause(ctx); {
@@ -49,8 +49,8 @@ func (l *Ledger) Get(ctx context.Context, a netip.Addr, auxiliary bool) error {
 	return err
 }
 
-// More gets further addresses, in a part of the subnet unless sub is zero. kept means also those that are kept for a
-// name.
+// More obtains more addresses, inside sub if that is valid. If kept is set, other hosts may also give addresses that
+// they keep for a name.
 func (l *Ledger) More(ctx context.Context, sub netip.Prefix, kept bool) error {
 	return l.obtain(ctx, question{Most: l.Map().Share(l.host), Sub: sub, Kept: kept})
 }
@@ -60,7 +60,7 @@ func (l *Ledger) obtain(ctx context.Context, q question) error {
 	before := l.state().Map.Of(l.host)
 	got := func(m blocks.Map) bool {
 		if q.Want.IsValid() {
-			return l.Owns(q.Want) // a gift of it to another host may be on its way to the disk
+			return l.Owns(q.Want) // its transfer to another host may still be being written
 		}
 		return !slices.Equal(m.Of(l.host), before) // perhaps for another request
 	}
@@ -82,10 +82,11 @@ func (l *Ledger) obtain(ctx context.Context, q question) error {
 	return err
 }
 
-// ErrUnreachable means that a host is there, but has not answered. It may have given addresses.
+// ErrUnreachable means that a member of the cluster did not answer. It may have transferred addresses all the same.
 var ErrUnreachable = errors.New("try again")
 
-// askOwners asks one host after the other, until this one has got addresses. again: the try before had no answer.
+// askOwners asks one host after the other, until this host has received addresses. again means that the previous
+// attempt got no answer.
 func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map) bool, again bool) error {
 	hosts, _, err := l.in.Peers.Hosts()
 	if err != nil {
@@ -93,7 +94,7 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 	}
 	var refused, away []string
 	asked, announced, unreachable := map[string]bool{}, false, false
-	for range 2 * (len(hosts) + len(l.state().Map.Names) + 1) { // each can tell of a new owner once
+	for range 2 * (len(hosts) + len(l.state().Map.Names) + 1) { // each may name a new owner once
 		m := l.state().Map
 		if got(m) {
 			return nil
@@ -109,9 +110,9 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 		if id == "" {
 			id = m.NextOwner(l.host, q.Want, asked)
 		}
-		if hosts[id] == "" && !announced { // others may know of gifts to them
+		if hosts[id] == "" && !announced { // other hosts may know of later transfers
 			announced = true
-			_ = l.announce(ctx, announceFanout) // then it is as before
+			_ = l.announce(ctx, announceFanout) // on failure, go on with the known map
 			continue
 		}
 		if id == "" {
@@ -120,7 +121,7 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 		asked[id] = true
 		if hosts[id] == "" {
 			refused, away = append(refused, m.Name(id)+" does not answer"), append(away, m.Name(id))
-			unreachable = unreachable || again && q.Want.IsValid() // it may have given the address before it went
+			unreachable = unreachable || again && q.Want.IsValid() // it may have transferred it before it left
 			continue
 		}
 		a, err := l.askHost(ctx, id, q)
@@ -137,7 +138,7 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 		if a.Refused != "" {
 			refused = append(refused, m.Name(id)+" "+a.Refused)
 		} else {
-			delete(asked, id) // it told this host of an earlier gift, or of the new owner
+			delete(asked, id) // it reported an earlier transfer, or the new owner
 		}
 	}
 	remedy := "remove a container, or create the network with a larger --subnet"
@@ -156,13 +157,13 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 	return fmt.Errorf("host %s; %s", strings.Join(refused, ", host "), remedy)
 }
 
-// transfer gives addresses of this host to the one that asks.
+// transfer gives addresses of this host to the requesting host.
 func (l *Ledger) transfer(ctx context.Context, to string, q question) error {
 	var lost []book.Binding
 	var of *served
 	err := l.change(ctx, func(h *ledgerRecord) error {
 		if q.Map != nil && !slices.Equal(h.Map.Of(to), q.Map.Of(to)) {
-			return nil // it has not heard yet of what it was given
+			return nil // the requester has not seen an earlier transfer yet
 		}
 		r, err := l.spare(h, to, q)
 		if err != nil {

@@ -111,7 +111,7 @@ func (h *History) Refused(a Address, unsure bool) {
 	}
 }
 
-// Void marks a tenure as void: a station on the LAN has the address.
+// Void marks a tenure as void: a device on the LAN has the address.
 func (h *History) Void(a Address) { h.Refused(a, true) }
 
 // End returns the records to write when the record of an address is deleted.
@@ -152,7 +152,7 @@ func (h *History) EndPool(space string, prefix netip.Prefix, now time.Time) {
 	}
 }
 
-// Later writes a batch without anybody waiting for it.
+// Later queues a batch for the background writer.
 func (h *History) Later(b store.Batch) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -270,7 +270,7 @@ func (h *History) Run(ctx context.Context, sweep func(context.Context)) error {
 	}
 }
 
-// ignore drops an error at the very end.
+// ignore discards an error at shutdown.
 func ignore(error) error { return nil }
 
 // flush writes what is pending.

@@ -7,7 +7,7 @@ import (
 	"github.com/weftnet/weft/ipam/book"
 )
 
-// open has the tenures that last, by pool. A host may have hundreds of thousands.
+// open has the tenures that have not ended, by pool. A host may have hundreds of thousands.
 type open struct {
 	pools map[pool]*book.Table[held]
 	last  *Tenure // the rest of the tenure set last
@@ -18,8 +18,8 @@ type pool struct {
 	prefix netip.Prefix
 }
 
-// held is a tenure in little memory. The rest is the tenure without its address and beginning:
-// most are alike, and share it.
+// held is the compact form of a tenure. rest has all fields but the address and the beginning; most tenures share one
+// such value.
 type held struct {
 	from int64 // in nanoseconds
 	rest *Tenure

@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// Tenure is the time for which somebody had an address. Its JSON form is stable.
+// Tenure is the period for which a container or gateway had an address. Its JSON form is stable.
 type Tenure struct {
 	Version int          `json:"version"`
 	Address netip.Addr   `json:"address"`

@@ -20,12 +20,11 @@ import (
 // keys is the prefix of the keys of leases; the pool and the address follow.
 const keys = "ipam/lease/"
 
-// Record is a lease with its station. It is written after the server's offer and before the request
-// for it. The record of the address is written later and deleted earlier, so a lease without one is
-// to be released.
+// Record is a lease with its client. It is written after the server's offer and before the request for it. The record
+// of the address is written later and deleted earlier, so a lease without one is to be released.
 type Record struct {
 	Version int
-	Key     string // of the station, unique in the pool
+	Key     string // of the client, unique in the pool
 	Station dhcp.Station
 	Lease   dhcp.Lease
 }
@@ -35,11 +34,11 @@ type Lease struct {
 	Record
 	Next     time.Time // when to extend it
 	Trouble  string    // why the last extension failed, or ""
-	Conflict bool      // a station on the LAN uses the address
+	Conflict bool      // a device on the LAN uses the address
 	Void     bool      // the server refused its own offer
 	Asking   bool      // the request that it is for is still running
 	ended    bool      // it expired, and was counted
-	// forgotten: the server offers the address to others, so it has to be requested anew.
+	// forgotten means that the server offers the address to others, so it has to be requested anew.
 	forgotten bool
 	// While the lease is being extended: stop cancels that, and extending is closed at its end.
 	stop      context.CancelFunc
@@ -101,7 +100,7 @@ type Book struct {
 	key    string
 	spared netip.Prefix
 	leases map[netip.Addr]*Lease
-	// clients has the keys of stations that have a lease or are requesting one.
+	// clients has the keys of clients that have a lease or are requesting one.
 	clients map[string]bool
 	// silence is the error of the server that did not answer at silentAt.
 	silence  error
@@ -174,9 +173,8 @@ func (h *Host) Load(ctx context.Context) (map[string][]*Lease, error) {
 	return all, nil
 }
 
-// resume converts a lease to the clock of this process, which nobody sets. If the lease seems to be
-// granted in the future, as on a board without a battery before it has synchronized its clock, it
-// is due at once.
+// resume converts a lease to the clock of this process. If the lease seems to be granted in the future, as on a board
+// without a battery before it has synchronized its clock, it is due at once.
 func (l *Lease) resume(now time.Time) {
 	age := now.Sub(l.Lease.Granted)
 	l.Lease.Granted = now.UTC().Add(-max(age, 0))
@@ -208,7 +206,8 @@ const (
 	returnTime  = 3 * time.Second // for all leases of a pool
 )
 
-// Release ends a lease, and tells the server if it is no longer needed.
+// Release deletes a lease. It releases the lease at the server unless needed returns true, and declines it after a
+// conflict.
 func (b *Book) Release(ctx context.Context, l *Lease, needed func() bool) {
 	b.StopExtending(l)
 	b.Lock()
@@ -225,7 +224,7 @@ func (b *Book) Release(ctx context.Context, l *Lease, needed func() bool) {
 	defer b.Unlock()
 	delete(b.leases, a)
 	if !l.Asking {
-		b.Unuse(l.Key) // an old lease of the same station may be left on disk
+		b.Unuse(l.Key) // an old lease of the same client may be left on disk
 	}
 }
 

@@ -5,11 +5,10 @@ import (
 	"strings"
 )
 
-// byName is the prefix of the key of a station whose container's name is known. Other keys are
-// numbers.
+// byName is the prefix of the key of a client whose container's name is known. Other keys are numbers.
 const byName = "name "
 
-// NameKey returns the key of the station of a container.
+// NameKey returns the key of the client of a container.
 func NameKey(name string) string { return byName + name }
 
 // NameOf returns the container's name in a key, or "" if the key is a number.
@@ -21,13 +20,13 @@ func NameOf(key string) string {
 	return name
 }
 
-// InUse reports whether the station with a key has a lease, or is requesting one.
+// InUse reports whether the client with a key has a lease, or is requesting one.
 func (b *Book) InUse(key string) bool { return b.clients[key] }
 
-// Use notes that the station with a key is requesting a lease.
+// Use notes that the client with a key is requesting a lease.
 func (b *Book) Use(key string) { b.clients[key] = true }
 
-// Unuse notes that the station with a key requests no lease any more. It may have one.
+// Unuse notes that the client with a key requests no lease any more. It may have one.
 func (b *Book) Unuse(key string) {
 	for _, l := range b.leases {
 		if l.Key == key {
@@ -37,9 +36,8 @@ func (b *Book) Unuse(key string) {
 	delete(b.clients, key)
 }
 
-// Number returns the lowest number that is the key of no station. The first station without a name
-// is 1 again when the pool is created again, so that a server that remembers its clients recognizes
-// it.
+// Number returns the lowest number that is the key of no client. The first client without a name is 1 again when the
+// pool is created again, so that a server that remembers its clients recognizes it.
 func (b *Book) Number() string {
 	for n := 1; ; n++ {
 		if key := fmt.Sprint(n); !b.clients[key] {

@@ -9,13 +9,12 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 )
 
-// Change leases an address again for the same station with its new settings.
+// Change leases an address again for the same client with its new settings.
 func (b *Book) Change(ctx context.Context, old, s dhcp.Station, lease dhcp.Lease) (dhcp.Lease, error) {
 	h, link, a := b.host, b.link, lease.Address.Addr()
 	got, err := h.Acquire(ctx, link, s, a, b.subnet)
 	if errors.Is(err, dhcp.ErrRefused) {
-		// A server that goes by the changed setting takes the address for another
-		// station's.
+		// A server that identifies clients by the changed setting considers the address another client's.
 		if rerr := h.Release(ctx, link, old, lease); rerr == nil {
 			got, err = h.Acquire(ctx, link, s, a, b.subnet)
 		}

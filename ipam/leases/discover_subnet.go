@@ -22,10 +22,9 @@ func NoGateway(subnet netip.Prefix) netip.Prefix {
 	return netip.PrefixFrom(a, subnet.Bits())
 }
 
-// DiscoverSubnet asks the server on a link for an offer and derives the subnet and router from it. If the
-// user gave the subnet, the server may be silent, and the link may not exist yet. host has the host's
-// addresses on the link. Their mask counts if the server has another one: all stations of a LAN need
-// the same.
+// DiscoverSubnet asks the server on a link for an offer and derives the subnet and router from it. If the user gave the
+// subnet, the server may be silent, and the link may not exist yet. host has the host's addresses on the link. Their
+// mask overrides the server's, because all devices on a LAN need the same mask.
 func (h *Host) DiscoverSubnet(ctx context.Context, link string, client dhcp.Station, given netip.Prefix, host []netip.Prefix) (subnet, router netip.Prefix, err error) {
 	l, err := h.Offer(ctx, link, client, false)
 	if err != nil && given.IsValid() {

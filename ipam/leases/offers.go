@@ -13,9 +13,9 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 )
 
-// A server offers addresses that it considers free. A server that was set up anew, as home routers
-// are by a restart, has lost its leases. A server that the LAN's stations do not use does not know
-// of them. So weft rejects offers of addresses that it knows to be taken.
+// A server offers addresses that it considers free. A server that was set up anew, as home routers are by a restart,
+// has lost its leases. A server that the LAN's devices do not use does not know of them. So weft rejects offers of
+// addresses that it knows to be taken.
 
 const (
 	// relearnTime limits the renewal of leases that the server has lost: a call waits for it.
@@ -23,13 +23,12 @@ const (
 	// crossing allows for messages that overtake each other: a lease requested at most this
 	// long before an offer may still be unknown to the server.
 	crossing = 200 * time.Millisecond
-	// declinedTime is how long offers of an address are rejected after a station on the LAN was
-	// found to use it.
+	// declinedTime is how long offers of an address are rejected after a device on the LAN was found to use it.
 	declinedTime = time.Minute
 )
 
-// Acquire leases an address for a station. It calls first with the offer; if first returns an
-// error, the offer is not accepted. The wait is shorter for servers that did not answer just now.
+// Acquire leases an address for a client. It calls first with the offer; if first returns an error, the offer is not
+// accepted. The wait is shorter for servers that did not answer just now.
 func (b *Book) Acquire(ctx context.Context, s dhcp.Station, want netip.Addr, first func(dhcp.Lease) error) (dhcp.Lease, error) {
 	h, six := b.host, b.subnet.Addr().Is6()
 	short := s.Patience == 0 && h.unansweredLately(b.link, six)
@@ -75,10 +74,9 @@ func (b *Book) warnOfChanges(before, l dhcp.Lease) {
 	}
 }
 
-// Taken returns an error that says why an offer cannot be used. If another container has the
-// address, it turns the offer down and renews that server's leases, so that the server knows them
-// again. It does not if the container got its lease only just now: a server offers one address to
-// many stations that ask at the same time.
+// Taken returns an error that says why an offer cannot be used. If another container has the address, it turns the
+// offer down and renews that server's leases, so that the server knows them again. It does not if the container got its
+// lease only just now: a server offers one address to many clients that ask at the same time.
 func (b *Book) Taken(ctx context.Context, to dhcp.Station, offer dhcp.Lease) error {
 	h, a := b.host, offer.Address.Addr()
 	holder := "which this host keeps for its network"
@@ -124,9 +122,8 @@ func sameServer(a, b dhcp.Lease) bool {
 	return a.Server == b.Server && slices.Equal(a.ServerDUID, b.ServerDUID)
 }
 
-// sameClient reports whether a server may take two stations for one, as with two containers whose
-// MAC address or client identifier the user chose. If one of them releases an address, the other
-// loses it.
+// sameClient reports whether a server may take two clients for one, as with two containers whose MAC address or client
+// identifier the user chose. If one of them releases an address, the other loses it.
 func sameClient(a, b dhcp.Station) bool {
 	return a.MAC == b.MAC || a.ClientID != nil && bytes.Equal(a.ClientID, b.ClientID)
 }
@@ -153,7 +150,7 @@ func (h *Host) relearn(ctx context.Context, link string, which func(*Lease) bool
 	asked.Wait()
 }
 
-// relearn starts that for one pool.
+// relearn starts those requests for one pool, and adds them to asked.
 func (b *Book) relearn(ctx context.Context, which func(*Lease) bool, asked *sync.WaitGroup) {
 	b.Lock()
 	defer b.Unlock()
@@ -180,8 +177,8 @@ type declined struct {
 	why string
 }
 
-// Decline notes that somebody uses a leased address: a station on the LAN, or the host itself. why names
-// the user; its advice, after a semicolon, is for addresses that are chosen here.
+// Decline notes that somebody uses a leased address: a device on the LAN, or the host itself. why names the user; its
+// advice, after a semicolon, is for addresses that are chosen here.
 func (b *Book) Decline(l *Lease, why error) {
 	who, _, _ := strings.Cut(why.Error(), ";")
 	l.Conflict, b.declined[l.Lease.Address.Addr()] = true, declined{b.host.now(), who}

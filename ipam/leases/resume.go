@@ -63,7 +63,7 @@ func (b *Book) renewSoon(now time.Time, which func(*Lease) bool) {
 	}
 }
 
-// renewSoon does that for all pools of a link.
+// renewSoon makes the matching leases of all pools of a link due.
 func (h *Host) renewSoon(link string, which func(*Lease) bool) {
 	for _, b := range h.books() {
 		if b.link == link {
@@ -98,8 +98,8 @@ const (
 	// shortTimeout is the wait for a server that did not answer just now. The engine asks for
 	// one container after the other, and when it starts, it does so before it serves anybody.
 	shortTimeout = 4 * time.Second
-	// renewSoonPause is the least time between two renewals of other leases because a silence
-	// ended: a server may ignore one station only, or have no address left.
+	// renewSoonPause is the least time between two renewals of other leases because a silence ended: a server may
+	// ignore one client only, or have no address left.
 	renewSoonPause = 5 * time.Minute
 )
 

@@ -1,5 +1,5 @@
-// Package networks keeps the terms on which networks have a pool: the range and the gateways of
-// each network, and the options and reservations that are common to all.
+// Package networks keeps the settings ([Terms]) of the networks that use a pool: the range and the gateways of each
+// network, and the options and reservations that are common to all.
 //
 // It does no I/O and has no lock: the owner of the [Terms] guards them. It does not know which
 // addresses are taken.

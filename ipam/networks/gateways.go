@@ -92,7 +92,7 @@ func (t *Terms) Restore(a netip.Addr, rev uint64) bool {
 	return ok
 }
 
-// Restored ends the calls of Restore. Gateways without a record are dropped, and networks whose
+// Restored must be called after the last call of Restore. Gateways without a record are dropped, and networks whose
 // record does not name any have all.
 func (t *Terms) Restored() {
 	for n, o := range t.parts {

@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
-// ConflictingRange returns the range of the network because of which no further one can have this range.
+// ConflictingRange returns the range of an existing network that prevents a new network from having the range sub.
 // networks is the number of networks with the subnet.
 func (t *Terms) ConflictingRange(sub netip.Prefix, networks int) (way netip.Prefix, ok bool) {
 	_, o := t.room(sub, networks)
@@ -21,8 +21,8 @@ func (t *Terms) ConflictingRange(sub netip.Prefix, networks int) (way netip.Pref
 	return o.sub, true
 }
 
-// room returns the networks with a further one added, or the one that conflicts with it. A network
-// that was read from disk gives way if there are enough parts for all networks without it.
+// room returns the networks with a further one added, or the one that conflicts with it. A network that was read from
+// disk and not used since is replaced, if the remaining parts are enough for all existing networks.
 func (t *Terms) room(sub netip.Prefix, networks int) (parts []part, way *part) {
 	idle := networks == 0 && !slices.ContainsFunc(t.parts, func(o part) bool { return !o.adoptable })
 	for _, o := range t.parts {
@@ -47,9 +47,8 @@ func (t *Terms) Idle(sub netip.Prefix) bool {
 	return slices.ContainsFunc(t.parts, func(o part) bool { return o.sub == sub && o.adoptable })
 }
 
-// Ask returns the terms after a request for the pool by a network that nothing is in the way of.
-// joins means that it shares the pool. again means that a swarm repeats the request for its
-// network, which keeps its gateways.
+// Ask returns the terms after a request for the pool by a network whose range conflicts with no other. joins means that
+// it shares the pool. again means that a swarm repeats the request for its network, which keeps its gateways.
 func (t *Terms) Ask(sub netip.Prefix, o options.Pool, networks int, again bool) (next Terms, joins bool, err error) {
 	has := func(o part) bool { return o.sub == sub }
 	parts := t.parts
@@ -94,9 +93,9 @@ func (t *Terms) joint(o options.Pool, spare []netip.Addr) (options.Pool, error) 
 	return o, nil
 }
 
-// Refuse returns an error that names the range that is in the way of a requested one. by names the
-// network that has it, and gone says what to do if that network is gone; both may be empty. host
-// has the host's routes and addresses.
+// Refuse returns an error that names the range (way) that conflicts with the requested one (sub). by names the network
+// that has it, and gone says what to do if that network is gone; both may be empty. host has the host's routes and
+// addresses.
 func (t *Terms) Refuse(sub, way netip.Prefix, by, gone string, host []netip.Prefix) error {
 	const remove = "choose another subnet, or remove the network that has it"
 	if len(t.parts) > 1 { // it is unknown which network has which range

@@ -12,12 +12,12 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// Terms are those of one pool.
+// Terms holds the settings of one pool and of the networks that use it.
 type Terms struct {
 	space.Pool
 	Options options.Pool                   // of the last request; if networks share the pool, common to all
 	Added   map[string]options.Reservation // reservations beyond those in the options
-	// Automatic: weft chose the subnet. Guess is a gateway that the user did not choose.
+	// Automatic means that weft chose the subnet. Guess is a gateway that the user did not choose.
 	Automatic bool
 	Guess     netip.Addr
 	parts     []part // never empty
@@ -29,10 +29,10 @@ type Terms struct {
 // part is one network's share of the pool.
 type part struct {
 	sub netip.Prefix // --ip-range; zero: the whole pool, which then has no other part
-	// adoptable: read from disk and not used since, so perhaps its network was never created.
+	// adoptable means that the part was read from disk and not used since, so its network may never have been created.
 	adoptable bool
 	releasing bool // the network is gone
-	gave      bool // its network gave the pool's options, perhaps as others did
+	gave      bool // its network set the pool's options; others may have too
 	// gateways are the pool's gateways that this network requested, in the local space only.
 	// Another network may have requested the same.
 	gateways []netip.Addr
@@ -176,8 +176,8 @@ func (t *Terms) Release(sub netip.Prefix) bool {
 	return at >= 0
 }
 
-// Leave returns the terms without the networks that are gone, and the ranges of these. The options
-// go with the last network that gave them. If no network is left, last is true.
+// Leave returns the terms without the networks that are gone, and the ranges of these. The options are reset when the
+// last network that set them is removed. If no network is left, last is true.
 func (t *Terms) Leave() (next Terms, went []netip.Prefix, last bool) {
 	next = t.Draft()
 	next.parts = slices.DeleteFunc(next.parts, func(o part) bool { return o.releasing })

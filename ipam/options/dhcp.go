@@ -14,9 +14,9 @@ import (
 	"github.com/weftnet/weft/ipam/book"
 )
 
-// DHCPOptions is what a DHCP server is told about a container, as the user typed it; "" means the
-// default. The options are KEY=VALUE for all containers of a network, KEY.NAME=VALUE for the
-// container NAME, and KEY=VALUE among the options of an endpoint.
+// DHCPOptions holds the options that are sent to a DHCP server for a container, as the user typed them; "" means the
+// default. The options are KEY=VALUE for all containers of a network, KEY.NAME=VALUE for the container NAME, and
+// KEY=VALUE among the options of an endpoint.
 type DHCPOptions struct {
 	clientID string // duid, mac, name, hex or text
 	vendor   string
@@ -25,9 +25,9 @@ type DHCPOptions struct {
 	timeout  time.Duration
 }
 
-// Keywords of a telling, which are not taken literally.
+// Keywords in DHCP options; any other value is taken literally.
 const (
-	byDUID = "duid" // client identifier: from the host's DUID and the station (RFC 4361)
+	byDUID = "duid" // client identifier: from the host's DUID and the client (RFC 4361)
 	byMAC  = "mac"  // client identifier: the MAC address
 	byName = "name" // client identifier, host name: the container's name
 	noName = "none" // host name: none
@@ -128,7 +128,7 @@ func (t DHCPOptions) Over(o DHCPOptions) DHCPOptions {
 	}
 }
 
-// Apply sets the options on a station. name is the container's name, or "" if unknown.
+// Apply sets the options on a client. name is the container's name, or "" if unknown.
 func (t DHCPOptions) Apply(s *dhcp.Station, name string) {
 	s.ByMAC, s.ClientID = t.clientID == byMAC, nil
 	switch t.clientID {

@@ -34,7 +34,8 @@ type Pool struct {
 	Reserved     map[string]Reservation // by name
 	PerContainer map[string]DHCPOptions // by name; "" applies to all containers
 	fallback     []netip.Prefix         // ranges for the time when no DHCP server answers
-	// Raw is as recorded, without space and First: a record must not insist after the request.
+	// Raw has the options as they are recorded. It omits space, which is part of the pool ID, and space.first, which
+	// applies to one request only.
 	Raw map[string]string
 }
 

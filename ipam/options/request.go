@@ -64,7 +64,7 @@ func ParseRequest(req ipam.RequestPoolRequest, host string) (Request, error) {
 		r.Bits, r.V6 = p.Bits(), p.Addr().Is6()
 		return r, nil
 	}
-	r.Prefix = p.Masked() // also 0.0.0.0/0, which validate rejects
+	r.Prefix = p.Masked() // also 0.0.0.0/0, which Validate rejects
 	if req.SubPool != "" {
 		if r.Sub, err = netip.ParsePrefix(req.SubPool); err != nil {
 			return r, fmt.Errorf("ip-range %q: not a range; write it as 10.0.0.128/25", Clip(req.SubPool))

@@ -62,10 +62,9 @@ type Name struct {
 	Name    string     `json:"name"`
 	Address netip.Addr `json:"address"`
 	MAC     string     `json:"mac,omitempty"` // if one is reserved
-	// Reserved: configured by the user, not kept because a container of that name had it.
+	// Reserved means configured by the user, not kept because a container of that name had it.
 	Reserved bool `json:"reserved"`
-	// Held: a container has the address. Otherwise, Released is the time of its release, if
-	// known.
+	// Held means that a container has the address. Otherwise, Released is the time of its release, if known.
 	Held     bool      `json:"held"`
 	Host     string    `json:"host,omitempty"` // the host that has the address, if it is another one
 	Released time.Time `json:"released,omitzero"`
@@ -184,8 +183,8 @@ func warning(p pool, unleased int) (what, remedy string) {
 	return "", ""
 }
 
-// size returns the number of addresses that containers can have without asking for one, and of those
-// in use elsewhere in the subnet, such as a gateway. So the rest after all in use is free.
+// size returns the number of addresses that containers can have without asking for one, and of those in use elsewhere
+// in the subnet, such as a gateway. So the size less the addresses in use is the number of free addresses.
 func size(p pool) *big.Int {
 	all, outside := new(big.Int), p.Len()
 	for _, sub := range p.Ranges() {

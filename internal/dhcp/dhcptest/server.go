@@ -19,8 +19,8 @@ import (
 // Kind is a server program.
 type Kind string
 
-// The servers in Debian. Udhcpd is busybox's, as used in home routers: it supports only IPv4,
-// identifies stations by their MAC address, and always refuses leases that it does not know.
+// The servers in Debian. Udhcpd is busybox's, as used in home routers: it supports only IPv4, identifies clients by
+// their MAC address, and always refuses leases that it does not know.
 const (
 	Dnsmasq Kind = "dnsmasq"
 	ISC     Kind = "dhcpd"
@@ -57,8 +57,7 @@ type Route struct {
 	Via netip.Addr
 }
 
-// Reservation is an address for a station, identified by one of the three; only dnsmasq supports
-// names.
+// Reservation is an address for a client, identified by one of the three; only dnsmasq supports names.
 type Reservation struct {
 	MAC      string
 	ClientID []byte
