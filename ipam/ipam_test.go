@@ -505,7 +505,7 @@ func TestScripts(t *testing.T) {
 			addr weft-local,10.5.0.0/24 10.6.0.1 -> error: …not usable…
 			pool local 10.5.0.0/24 -> weft-local,10.5.0.0/24
 			addr bridge,10.1.0.0/24 -> error: …address space "bridge": unknown…
-			addr weft-local/10.1.0.0/24 -> error: …not one of weft…`,
+			addr weft-local/10.1.0.0/24 -> error: …not a weft pool ID…`,
 		"releases of unknown things": `
 			unpool P -> ok
 			unpool nonsense -> ok

@@ -41,7 +41,7 @@ func (i *IPAM) choosePool(ctx context.Context, r options.Request) (subnet netip.
 	}
 	if subnet, err = options.Choose(ranges, r.Bits, avoid); err == nil {
 		way := routes[slices.IndexFunc(routes, subnet.Overlaps)] // otherwise, it had been free before
-		i.log.Warnf("subnet %s: chosen although the host has a route to %s, because no other is free; if stations there have these addresses, set --subnet", subnet, way)
+		i.log.Warnf("subnet %s: chosen although the host has a route to %s, because no other is free; if devices there use these addresses, set --subnet", subnet, way)
 	}
 	return subnet, true, err
 }

@@ -71,13 +71,13 @@ func DUID(uuid [16]byte) []byte { return append([]byte{0, 4}, uuid[:]...) }
 // check returns an error if the client does not fit into a message (RFC 8415, 11.1).
 func (s *Station) check() error {
 	if s.MAC == [6]byte{} || s.MAC[0]&1 != 0 {
-		return fmt.Errorf("%x: not the hardware address of a station", s.MAC)
+		return fmt.Errorf("%x: not a unicast MAC address", s.MAC)
 	}
 	if len(s.DUID) < 3 || len(s.DUID) > 130 {
-		return fmt.Errorf("a DUID has 3 to 130 bytes, this one %d", len(s.DUID))
+		return fmt.Errorf("DUID of %d bytes: must have 3 to 130", len(s.DUID))
 	}
 	if n := len(s.ClientID); n == 1 || n > 255 || len(s.Vendor) > 255 {
-		return fmt.Errorf("a client identifier has 2 to 255 bytes and a vendor class up to 255, these %d and %d", n, len(s.Vendor))
+		return fmt.Errorf("client identifier of %d bytes, vendor class of %d: must have 2 to 255, and at most 255", n, len(s.Vendor))
 	}
 	return nil
 }
@@ -313,7 +313,7 @@ func (x *exchange) dial(ctx context.Context, s Station, within time.Duration, pa
 // reopen creates an exchange for an existing lease.
 func (c *Client) reopen(ctx context.Context, link string, s Station, l Lease) (*exchange, error) {
 	if !l.Address.IsValid() || l.Address.Addr().Is4() != l.Server.IsValid() {
-		return nil, fmt.Errorf("DHCP on %s: not a lease: an address and a server belong to it", link)
+		return nil, fmt.Errorf("DHCP on %s: not a lease: it needs an address and a server", link)
 	}
 	return c.open(ctx, link, s, l.Address, false)
 }
@@ -415,7 +415,7 @@ func (x *exchange) send(k kind, about Lease) error {
 }
 
 // errNotOurs marks a message that is not an answer to this client.
-var errNotOurs = errors.New("not an answer to this station")
+var errNotOurs = errors.New("not an answer to this client")
 
 // receive waits for a usable answer.
 func (x *exchange) receive() (answer, error) {

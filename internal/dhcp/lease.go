@@ -73,13 +73,13 @@ func (l *Lease) whyUnusable(within netip.Prefix) string {
 	a := l.Address.Addr()
 	switch {
 	case !l.Address.IsValid() || a.IsUnspecified() || a.IsMulticast() || a.IsLoopback():
-		return "which is not an address for a station"
+		return "which is not a usable unicast address"
 	case within.IsValid() && !within.Contains(a):
 		return "which is outside " + within.Masked().String()
 	case a == l.Router:
-		return "which is its router's"
+		return "which is the router's address"
 	case edge(l.Address) || within.IsValid() && edge(netip.PrefixFrom(a, within.Bits())):
-		return "which is the subnet's own or its broadcast address"
+		return "which is the network or broadcast address"
 	}
 	return ""
 }

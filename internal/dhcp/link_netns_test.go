@@ -48,7 +48,7 @@ func TestUnusableLinks(t *testing.T) {
 	for _, tc := range []call{
 		{"none0", lan4, "DHCP on none0: there is no such link; check the name, or set --subnet if"},
 		{"a-name-that-is-too-long", lan4, "is not the name of a link"},
-		{"lo", lan4, "the link is not an Ethernet one"},
+		{"lo", lan4, "the link is not Ethernet"},
 		{"down0", lan4, "DHCP on down0: the link is down; set it up"},
 		{"lan0", lan4, "the link has no carrier"},
 	} {

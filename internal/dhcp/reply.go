@@ -89,7 +89,7 @@ func (x *exchange) answerTo(l Lease, same bool) func(answer) (bool, error) {
 		case a.verdict == offered:
 			return false, nil
 		case same && !own:
-			x.ignore(a.lease, "which "+l.server()+" is to answer for")
+			x.ignore(a.lease, "but only server "+l.server()+" may answer")
 			return false, nil
 		case a.verdict == refused:
 			return own, x.refusal(a0.String(), a.lease, a.reason)

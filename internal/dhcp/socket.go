@@ -101,7 +101,7 @@ func usable(fd int, link string) (int, error) {
 	case err != nil:
 		return 0, fmt.Errorf("look up link: %w", err)
 	case flags&unix.IFF_LOOPBACK != 0 || hardware != unix.ARPHRD_ETHER:
-		return 0, errors.New("the link is not an Ethernet one; choose the one to the LAN")
+		return 0, errors.New("the link is not Ethernet; choose the link to the LAN")
 	case flags&unix.IFF_UP == 0:
 		return 0, notYet("the link is down; set it up")
 	case flags&unix.IFF_RUNNING == 0:
@@ -122,7 +122,7 @@ func acceptMAC(fd, index int, mac [6]byte) error {
 	m := unix.PacketMreq{Ifindex: int32(index), Type: unix.PACKET_MR_UNICAST, Alen: uint16(len(mac))}
 	copy(m.Address[:], mac[:])
 	if err := unix.SetsockoptPacketMreq(fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP, &m); err != nil {
-		return fmt.Errorf("hear %x: %w", mac, err)
+		return fmt.Errorf("listen for MAC address %x: %w", mac, err)
 	}
 	return nil
 }

@@ -77,7 +77,7 @@ func (l *Ledger) consult(ctx context.Context) (c survey, err error) {
 	for _, id := range slices.SortedFunc(maps.Keys(over), func(a, b string) int { return strings.Compare(over[a].Origin, over[b].Origin) }) {
 		if h := l.state(); h.Map.Origin == "" || len(live) == 0 && h.over(l.host) && over[id].Origin < h.Map.Origin {
 			if err := l.learn(ctx, over[id], true); err != nil {
-				c.refused = "host " + hosts[id] + " answers wrongly: " + err.Error()
+				c.refused = "host " + hosts[id] + " sent an invalid answer: " + err.Error()
 			}
 		}
 		if l.state().Map.Origin == over[id].Origin {
@@ -111,7 +111,7 @@ func (l *Ledger) Compare(ctx context.Context) error {
 	}
 	start := time.Now()
 	if err := hold(ctx, l.comparing); err != nil {
-		return fmt.Errorf("this host still compares its blocks with others: %w", err)
+		return fmt.Errorf("wait for the comparison of blocks with other hosts: %w", err)
 	}
 	defer func() { <-l.comparing }()
 	if l.compared.at.After(start) {
@@ -159,7 +159,7 @@ func (l *Ledger) create(yes bool) {
 }
 
 // errYielded means that two hosts were about to create the same space.
-var errYielded = errors.New("another host creates it just now; try again")
+var errYielded = errors.New("another host is creating it; try again")
 
 // conclude confirms this host's record or creates the space, depending on the answers of the other hosts. It returns an
 // error if this host may not assign addresses yet. justStarted means that missing hosts may still join.
@@ -175,7 +175,7 @@ func (l *Ledger) conclude(ctx context.Context, c survey, o *options.Pool, justSt
 	case o == nil:
 		return errors.New("this host has lost its record of the space, and no other host answers that knows it; start one, or remove the network and create it again")
 	case c.waits != "":
-		return fmt.Errorf("host %s creates it just now; try again", c.waits)
+		return fmt.Errorf("host %s is creating it; try again", c.waits)
 	case c.unreachable != "":
 		return fmt.Errorf("host %s does not answer, so it is unknown if it has this space; try again", c.unreachable)
 	case len(c.missing) > 0 && (justStarted || !o.First):
@@ -186,7 +186,7 @@ func (l *Ledger) conclude(ctx context.Context, c survey, o *options.Pool, justSt
 		}
 		return fmt.Errorf("host %s does not answer, so it is unknown if it has this space; start it, or run weft cluster forget if it is gone for good, or set --ipam-opt %s=true if no other host has it", strings.Join(c.missing, " or "), options.First)
 	case justStarted:
-		return errors.New("the plugin has just started, and no other host has called yet; try again")
+		return errors.New("the plugin has just started, and no other host has connected yet; try again")
 	}
 	err := l.change(ctx, func(h *ledgerRecord) error {
 		if l.yielded {
@@ -208,7 +208,7 @@ func (l *Ledger) conclude(ctx context.Context, c survey, o *options.Pool, justSt
 // oldRecord says what to do if no other host can confirm this host's record. It never suggests taking over a reachable
 // host, whatever it answers.
 func (c survey) oldRecord(m blocks.Map, self string) error {
-	const old = "this host's record of its addresses may be an old one, and "
+	const old = "this host's record of its addresses may be outdated, and "
 	if c.unreachable != "" {
 		return fmt.Errorf(old+"host %s, which may know that, has not answered in time; try again", c.unreachable)
 	}

@@ -32,7 +32,7 @@ type Peers interface {
 type noPeers struct{}
 
 func (noPeers) Hosts() (map[string]string, []string, error) {
-	return nil, nil, errors.New("hosts divide this address space by PEERS, which are not set here; set them, or create the network again")
+	return nil, nil, errors.New("this address space is divided between PEERS, which is not set on this host; set it, or create the network again")
 }
 
 func (noPeers) Stranger(string) string { return "" }
@@ -118,7 +118,7 @@ func (s *Host) Load(ctx context.Context) error {
 			err = h.Map.Check()
 		}
 		if err == nil && (!id.Divided() || h.Map.Subnet != id.Prefix) {
-			err = fmt.Errorf("record %s: not that of a divided pool", r.Key)
+			err = fmt.Errorf("record %s: does not belong to a divided pool", r.Key)
 		}
 		if err != nil {
 			s.Log.WithError(err).Warn("the blocks of an address space cannot be read; the next request for one of its addresses asks the other hosts")

@@ -66,7 +66,7 @@ func (l *Ledger) obtain(ctx context.Context, q question) error {
 	}
 	start := time.Now()
 	if err := hold(ctx, l.asking); err != nil {
-		return fmt.Errorf("this host still asks others for addresses: %w", err)
+		return fmt.Errorf("wait for an earlier request for addresses to other hosts: %w", err)
 	}
 	defer func() { <-l.asking }()
 	if l.asked.at.After(start) && l.asked.of == q && !got(l.state().Map) {
@@ -102,7 +102,7 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 		if owner := m.Owner(q.Want); q.Want.IsValid() && owner == "" {
 			return errors.New("it is or was a gateway")
 		} else if q.Want.IsValid() && owner == l.host {
-			return errors.New("this host gives it to another one just now; try again")
+			return errors.New("this host is transferring it to another host; try again")
 		}
 		later := maps.Clone(l.unreachable)
 		maps.Copy(later, asked)

@@ -32,9 +32,9 @@ func (b *Book) Change(ctx context.Context, old, s dhcp.Station, lease dhcp.Lease
 	}
 	has := offer.Address.Addr()
 	if s.MAC == old.MAC {
-		return got, fmt.Errorf("%s: the DHCP server on %s has %s for it, and the engine said it only after %s was leased; create the network with --ipam-opt OPTION.CONTAINER=VALUE instead (such as client_id.web=…), and before Docker 29 with --subnet %s --ipam-opt reserve.CONTAINER=%s and the container with --ip %s, too",
+		return got, fmt.Errorf("%s: the DHCP server on %s has %s for it, and the engine sent the options only after %s was leased; create the network with --ipam-opt OPTION.CONTAINER=VALUE instead (such as client_id.web=…), and before Docker 29 with --subnet %s --ipam-opt reserve.CONTAINER=%s and the container with --ip %s, too",
 			what, link, has, a, b.subnet, has, has)
 	}
-	return got, fmt.Errorf("%s: the DHCP server on %s has %s for it, and the engine said the MAC address only after %s was leased; run `weft address reserve CONTAINER %s %s`, and before Docker 29 use --ip %s on a network created with --subnet %s",
+	return got, fmt.Errorf("%s: the DHCP server on %s has %s for it, and the engine sent the MAC address only after %s was leased; run `weft address reserve CONTAINER %s %s`, and before Docker 29 use --ip %s on a network created with --subnet %s",
 		what, link, has, a, has, net.HardwareAddr(s.MAC[:]), has, b.subnet)
 }

@@ -161,7 +161,7 @@ func (b *Book) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
 		return fmt.Errorf("%w: %s offers %s, which %s granted: there are two DHCP servers on %s", dhcp.ErrNoOffer, offer.Server, offer.Address.Addr(), had.Server, b.link)
 	})
 	if err != nil && silence != nil {
-		err = fmt.Errorf("%w; nor for a new lease: %s", silence, err.Error())
+		err = fmt.Errorf("%w; requesting a new lease failed too: %s", silence, err.Error())
 	}
 	return got, err
 }

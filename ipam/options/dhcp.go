@@ -49,7 +49,7 @@ func (t *DHCPOptions) set(key, value string, all bool) error {
 	case "client_id":
 		t.clientID = value
 		if all && !slices.Contains([]string{byDUID, byMAC, byName}, value) {
-			return fmt.Errorf("all containers of the network would be one station; choose duid, mac or name, or write client_id.CONTAINER=%s", Clip(value))
+			return fmt.Errorf("all containers of the network would have one client identifier; choose duid, mac or name, or write client_id.CONTAINER=%s", Clip(value))
 		}
 		_, err := clientID(value)
 		return err

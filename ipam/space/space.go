@@ -115,7 +115,7 @@ func Parse(s string) (ID, error) {
 		return ID{}, fmt.Errorf("pool ID %q: %w", s, err)
 	}
 	if id.String() != s || len(f) < 2 {
-		return ID{}, fmt.Errorf("pool ID %q: not one of weft; want space,pool or space,pool,range", s)
+		return ID{}, fmt.Errorf("pool ID %q: not a weft pool ID; want space,pool or space,pool,range", s)
 	}
 	return id, nil
 }
