@@ -11,7 +11,7 @@ import (
 
 // clientIdentity returns the client for a lease of a pool, with the options for the server.
 func (i *IPAM) clientIdentity(p *pool, key string, mac options.MAC) dhcp.Station {
-	s := i.dhcp.Station(p.Space, key, mac)
+	s := i.dhcp.Client(p.Space, key, mac)
 	name := leases.NameOf(key)
 	p.mu.Lock()
 	t := p.Options.DHCPOptionsFor(name)

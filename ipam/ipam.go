@@ -189,7 +189,7 @@ func (i *IPAM) pool(k space.Pool) *pool {
 	return i.pools[k]
 }
 
-// poolsWhere returns the pools for whose keys so returns true.
+// poolsWhere returns the pools for whose keys match returns true.
 func (i *IPAM) poolsWhere(match func(space.Pool) bool) (list []*pool) {
 	i.mu.RLock()
 	defer i.mu.RUnlock()

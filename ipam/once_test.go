@@ -24,7 +24,7 @@ func TestMadeOnce(t *testing.T) {
 	for key, made := range map[string]func(*house) (string, error){
 		"ipam/duid": func(h *house) (string, error) {
 			err := h.dhcp.Identify(t.Context())
-			return string(h.dhcp.Station("", "", options.MAC{}).DUID), err
+			return string(h.dhcp.Client("", "", options.MAC{}).DUID), err
 		},
 		ulaKey: func(h *house) (string, error) {
 			r, err := h.ranges(t.Context(), true)

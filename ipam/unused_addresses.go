@@ -39,8 +39,8 @@ func (i *IPAM) await(p *pool, r addressRequest, a netip.Addr) {
 // endpoint. The engine creates the endpoints of a network one after the other, so it is the address that no endpoint
 // has. If another network has the same subnet, there may be two; releaseUnusedLoop frees them later.
 //
-// For networks of other drivers, endpoints are unknown, and releaseUnusedLoop does nothing. There, abandon frees the
-// address only if exactly one IPv4 address, which the engine requests first, was just leased on that link.
+// For networks of other drivers, endpoints are unknown, and releaseUnusedLoop does nothing. There, releaseSibling frees
+// the address only if exactly one IPv4 address, which the engine requests first, was just leased on that link.
 func (i *IPAM) releaseSibling(ctx context.Context, r addressRequest, asked time.Time) {
 	id, held := i.holder(r.id.Prefix)
 	if i.led && swarm.IsNetwork(id) || r.kind == book.Gateway || r.id.Global() || !held && (r.id.DHCP() == "" || r.id.Prefix.Addr().Is4()) {

@@ -110,10 +110,10 @@ func (b *Book) Overdue(now time.Time) map[netip.Addr]time.Time {
 	return b.waits(func(w *waiting) bool { return now.Sub(w.since) >= awaitTime })
 }
 
-func (b *Book) waits(so func(*waiting) bool) map[netip.Addr]time.Time {
+func (b *Book) waits(match func(*waiting) bool) map[netip.Addr]time.Time {
 	list := map[netip.Addr]time.Time{}
 	for a, w := range b.awaited.All {
-		if so(w) {
+		if match(w) {
 			list[a] = w.since
 		}
 	}

@@ -132,10 +132,10 @@ func (b *Book) Free(a netip.Addr) {
 // Doubt allows each taken address to be granted once more.
 func (b *Book) Doubt() { b.doubtful = b.taken.clone() }
 
-// DoubtSome is like Doubt, but only for the container addresses for which so returns true.
-func (b *Book) DoubtSome(so func(netip.Addr) bool) {
+// DoubtSome is like Doubt, but only for the container addresses for which match returns true.
+func (b *Book) DoubtSome(match func(netip.Addr) bool) {
 	for a := range b.assigned.All {
-		if so(a) {
+		if match(a) {
 			b.doubtful.add(a)
 		}
 	}

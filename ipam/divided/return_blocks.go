@@ -17,7 +17,7 @@ const (
 	// pause between two rounds of announcing transfers.
 	spreadEvery = time.Minute
 	spreadPause = time.Second
-	// announceFanout is how many hosts are told of a gift at once. In a small cluster, these are all.
+	// announceFanout is the number of hosts that a transfer is announced to at once: in a small cluster, all.
 	announceFanout = 4
 	// Above manyBlocks blocks, hosts return unused single addresses. Above maxSingles, they stop transferring single
 	// addresses. The remaining blocks are left for hosts that have no addresses yet.

@@ -125,9 +125,9 @@ func ForgetIdentity(ctx context.Context, d Disk, leases bool) error {
 	return nil
 }
 
-// Station returns the client for a lease of a space. On this host, the same key means the same client, with the same
-// MAC address unless one is given.
-func (h *Host) Station(space, key string, mac [6]byte) dhcp.Station {
+// Client returns the DHCP client for a lease of a space. On this host, the same key means the same client, with the
+// same MAC address unless one is given.
+func (h *Host) Client(space, key string, mac [6]byte) dhcp.Station {
 	sum := sha256.Sum256([]byte(space + "," + key))
 	s := dhcp.Station{MAC: mac, IAID: binary.BigEndian.Uint32(sum[:]), DUID: h.duid}
 	if mac == [6]byte{} {

@@ -78,7 +78,7 @@ func TestStationStays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := (&Host{duid: duid}).Station("dhcp=dh0", "1", [6]byte{})
+	s := (&Host{duid: duid}).Client("dhcp=dh0", "1", [6]byte{})
 	if s.IAID != 3444341430 || s.MAC != [6]byte{254, 214, 156, 172, 134, 170} || !slices.Equal(s.DUID, duid) {
 		t.Errorf("%+v", s)
 	}

@@ -98,13 +98,13 @@ func (b *Book) Taken(ctx context.Context, to dhcp.Station, offer dhcp.Lease) err
 	return fmt.Errorf("%w: %s offers %s, %s: it has lost its leases, or another server on %s does not know of them; start the container again", dhcp.ErrNoOffer, offer.Server, a, holder, b.link)
 }
 
-// Find returns the lease of an address and its book, among the books for which so returns true, or
+// Find returns the lease of an address and its book, among the books for which match returns true, or
 // nil.
-func (h *Host) Find(a netip.Addr, so func(*Book) bool) (*Book, Record) {
+func (h *Host) Find(a netip.Addr, match func(*Book) bool) (*Book, Record) {
 	for _, b := range h.books() {
 		b.Lock()
 		l := b.leases[a]
-		if l != nil && so(b) {
+		if l != nil && match(b) {
 			defer b.Unlock()
 			return b, l.Record
 		}
