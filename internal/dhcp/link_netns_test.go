@@ -122,10 +122,10 @@ func TestCarrier(t *testing.T) {
 
 func TestUnusableStations(t *testing.T) {
 	for want, change := range map[string]func(*Station){
-		"hardware address": func(s *Station) { s.MAC = [6]byte{} },
-		"of a station":     func(s *Station) { s.MAC[0] = 1 },
-		"this one 0":       func(s *Station) { s.DUID = nil },
-		"this one 131":     func(s *Station) { s.DUID = make([]byte, 131) },
+		"000000000000: not a unicast MAC address": func(s *Station) { s.MAC = [6]byte{} },
+		"017700000001: not a unicast MAC address": func(s *Station) { s.MAC[0] = 1 },
+		"DUID of 0 bytes":                         func(s *Station) { s.DUID = nil },
+		"DUID of 131 bytes":                       func(s *Station) { s.DUID = make([]byte, 131) },
 	} {
 		s := identity(1)
 		change(&s)
