@@ -1,0 +1,162 @@
+package cluster
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// Own is this host's advertisement of a network.
+type Own struct {
+	Advertisement Advertisement
+	Since         uint64    // the version with which the network came or went
+	at            time.Time // when that was
+	digest        uint64    // of the endpoints
+}
+
+// Set advertises what this host has of a network. It fills in Host and Version. The caller must not change
+// the endpoints afterwards.
+func (t *Table) Set(p Advertisement) {
+	p.Host = t.Self
+	p.Endpoints = sorted(p.Endpoints)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if f := t.former[p.VNI]; f != nil {
+		p = f.fill(p)
+	}
+	p = believable(p, Latest(t.Now()))
+	if old, ok := t.own[p.VNI]; ok && old.Advertisement.same(p) {
+		return
+	}
+	t.put(p)
+}
+
+// Replace advertises another endpoint in place of old. A zero Endpoint stands for none.
+func (t *Table) Replace(vni uint32, old, now Endpoint) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.has(vni) {
+		return
+	}
+	p, f := t.own[vni].Advertisement, t.former[vni]
+	if f != nil {
+		p.Endpoints = f.recorded
+	}
+	// The next container may have its address and MAC already, but not its timestamp.
+	with := func(timestamp uint64) int {
+		return slices.IndexFunc(p.Endpoints, func(e Endpoint) bool {
+			return e.MAC == old.MAC && e.Timestamp == timestamp && slices.Equal(e.Addrs, old.Addrs)
+		})
+	}
+	i := with(old.Timestamp)
+	if i < 0 {
+		i = with(1) // see believable
+	}
+	list := make([]Endpoint, 0, len(p.Endpoints)+1)
+	if list = append(list, p.Endpoints...); i >= 0 {
+		list = slices.Delete(list, i, i+1)
+	}
+	if now.MAC != (datapath.MAC{}) {
+		i, _ := slices.BinarySearchFunc(list, now, byMAC)
+		list = slices.Insert(list, i, now)
+	}
+	if p.Endpoints = list; f != nil {
+		p = f.fill(p)
+	}
+	if p = believable(p, Latest(t.Now())); !t.own[vni].Advertisement.same(p) {
+		t.put(p)
+	}
+}
+
+// put is Set with mu held.
+func (t *Table) put(p Advertisement) {
+	p.Version = t.nextTimestamp()
+	o, ok := t.own[p.VNI]
+	if !ok || o.Advertisement.Gone != p.Gone {
+		o.Since, o.at = p.Version, t.Now()
+	}
+	old := o.Advertisement
+	o.Advertisement = p
+	d := differenceOf(old.Endpoints, p.Endpoints)
+	if o.digest += digest(d.fresh) - digest(d.gone); !d.known {
+		o.digest = digest(p.Endpoints)
+	}
+	t.own[p.VNI] = o
+	if p.Gone { // the others' advertisements are no longer kept
+		for _, h := range t.hosts {
+			delete(h.advertisements, p.VNI)
+			delete(h.digests, p.VNI)
+		}
+		delete(t.holders, p.VNI)
+		delete(t.former, p.VNI)
+	}
+	t.replaced(old, p, d, nil)
+	Wake(t.mine)
+}
+
+// Own returns the advertisements of this host, and its withdrawals of the last grace time.
+func (t *Table) Own() []Advertisement {
+	var list []Advertisement
+	for _, o := range t.Owned() {
+		list = append(list, o.Advertisement)
+	}
+	return list
+}
+
+// Owned returns the same with the version that each network joined or left with.
+func (t *Table) Owned() []Own {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.SortedFunc(maps.Values(t.own), func(a, b Own) int { return cmp.Compare(a.Advertisement.VNI, b.Advertisement.VNI) })
+}
+
+// outdo supersedes an advertisement of this host that came back from another; mu is held.
+func (t *Table) outdo(p Advertisement) {
+	o, ok := t.own[p.VNI]
+	old := o.Advertisement
+	if len(p.Ranges) == 0 { // as a host of an older release gives it back, every 15 s
+		p.Ranges = old.Ranges
+	}
+	if len(p.Spaces) == 0 {
+		p.Spaces = old.Spaces
+	}
+	if p.Cipher == (Cipher{}) && p.VTEP == old.VTEP { // the same
+		p.Cipher = old.Cipher
+	}
+	if p.Ways.Empty() {
+		p.Ways = old.Ways
+	}
+	if len(p.Ways.Also)+len(p.Ways.Near) == 0 {
+		p.Ways.Also, p.Ways.Near = old.Ways.Also, old.Ways.Near
+	}
+	if old.Version == p.Version && len(old.Endpoints) == len(p.Endpoints) && !p.hasNames() {
+		p.Endpoints = slices.Clone(p.Endpoints)
+		for i := range p.Endpoints {
+			p.Endpoints[i].Names = old.Endpoints[i].Names
+		}
+	}
+	p = p.restorePolicy(old)
+	switch {
+	case ok && old.Version > p.Version && t.recall(o, p):
+	case ok && old.Version > p.Version, ok && old.Version == p.Version && old.same(p):
+	case ok:
+		t.raise(p)
+		t.put(old)
+	case !p.Gone && t.withdrawn() < mostWithdrawn:
+		t.raise(p)
+		t.put(Advertisement{Host: t.Self, Name: p.Name, VNI: p.VNI, Gone: true})
+	}
+}
+
+// withdrawn counts the withdrawals of this host; mu is held.
+func (t *Table) withdrawn() (n int) {
+	for _, o := range t.own {
+		if o.Advertisement.Gone {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,87 @@
+package cluster
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+)
+
+// mostServices bounds the service addresses of one network.
+const mostServices = 512
+
+// serve finds the containers behind each service address. byAddr has the container of each address.
+func (v *View) serve(byAddr map[netip.Addr]candidate) {
+	type behind struct{ service, shared, own []candidate }
+	by := map[netip.Addr]*behind{}
+	add := func(s netip.Addr, list func(*behind) *[]candidate, c candidate) {
+		if !s.IsValid() {
+			return
+		}
+		if holder, taken := byAddr[s]; taken {
+			v.Conflicts = append(v.Conflicts, Conflict{
+				s.String(), fmt.Sprintf("%s is a service address of host %s and the address of a container of host %s, and leads to that container", s, c.name, holder.name),
+				"create the network with an --ip-range that does not have the service address",
+			})
+			return
+		}
+		v.Served[c.endpoint.ipv4()] = c.endpoint.Affinity
+		if by[s] == nil {
+			by[s] = &behind{}
+		}
+		to := list(by[s])
+		*to = append(*to, c)
+	}
+	for _, a := range slices.SortedFunc(maps.Keys(byAddr), netip.Addr.Compare) {
+		if c := byAddr[a]; a.Is4() {
+			add(c.endpoint.Service, func(b *behind) *[]candidate { return &b.service }, c)
+			add(c.endpoint.Shared, func(b *behind) *[]candidate { return &b.shared }, c)
+			add(c.endpoint.Own, func(b *behind) *[]candidate { return &b.own }, c)
+		}
+	}
+	for i, s := range slices.SortedFunc(maps.Keys(by), netip.Addr.Compare) {
+		if i == mostServices {
+			v.Conflicts = append(v.Conflicts, Conflict{s.String(), fmt.Sprintf("the network has %d service addresses, and the first %d are served", len(by), i), "spread the services over several networks"})
+			break
+		}
+		b := by[s]
+		if len(b.service) > 0 && len(b.shared)+len(b.own) > 0 || len(b.shared) > 0 && len(b.own) > 0 {
+			v.Conflicts = append(v.Conflicts, Conflict{s.String(), fmt.Sprintf("%s is the address of several services, and leads to one", s), "choose another vip or ip for the others"})
+		}
+		for _, a := range serving(v, s, b.service, b.shared, b.own) {
+			v.Services[s] = append(v.Services[s], a.endpoint.ipv4())
+		}
+	}
+}
+
+// serving returns the containers that get new connections. Those on hosts that became unreachable do only if
+// there are no others: their plugin may be stopped, and they may live.
+func serving(v *View, s netip.Addr, service, shared, own []candidate) []candidate {
+	list, alone := service, false
+	if len(list) == 0 {
+		list = shared
+	}
+	if len(list) == 0 {
+		list, alone = own, true
+	}
+	gone := func(c candidate) bool { return c.unheard || c.unreachable && !c.guessed }
+	if live := slices.DeleteFunc(slices.Clone(list), gone); len(live) > 0 {
+		list = live
+	}
+	if !alone {
+		return list
+	}
+	last := list[0]
+	for _, c := range list[1:] {
+		if c.name != last.name && !c.unreachable && !last.unreachable {
+			v.Conflicts = append(v.Conflicts, Conflict{
+				s.String(), fmt.Sprintf("%s is the ip of containers on host %s and on host %s, and leads to the later one", s, last.name, c.name),
+				"wait until an update has stopped the former one, or choose another ip for one of them",
+			})
+		}
+		if c.beats(last) {
+			last = c
+		}
+	}
+	return []candidate{last}
+}

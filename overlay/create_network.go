@@ -1,0 +1,159 @@
+package overlay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/swarm"
+)
+
+// Admit implements the driver's cluster.
+func (c *Cluster) Admit(ctx context.Context, n *record.Network) error {
+	if err := c.admitDNS(*n); err != nil {
+		return err
+	}
+	if n.Options.Join != "" {
+		if err := c.learn(ctx, n.Options.Join); err != nil {
+			return err
+		}
+	}
+	u, err := c.where(ctx)
+	if err != nil {
+		return fmt.Errorf("mode overlay: where this host reaches others from: %w", err)
+	}
+	n.Underlay, n.Port, n.VNI = u.Addr, cmp.Or(n.Options.Port, uint16(Port)), n.Options.VNI
+	if err := c.checkPort(*n); err != nil {
+		return err
+	}
+	byDefault := c.c.Encrypt
+	if swarm.IsNetwork(n.ID) { // the leader has decided
+		byDefault = ""
+	}
+	if n.Options.Encrypted = n.Options.Encrypted.Or(byDefault); n.Options.Encrypted != "" {
+		if err := c.admitEncrypted(ctx, n, u); err != nil {
+			return fmt.Errorf("option encrypted: %w", err)
+		}
+	}
+	var others []cluster.Advertisement
+	if n.VNI != 0 {
+		others = c.ask(ctx, n.VNI)
+	} else if n.VNI, err = c.choose(ctx); err != nil {
+		return err
+	} else if err := spaceAlone(*n); err != nil {
+		return err
+	}
+	most := mostMTU(*n, u)
+	n.MTU = n.Options.MTU
+	if n.MTU == 0 {
+		n.MTU = most
+		if l := c.tunnels.limit(record.Network{Options: n.Options}, u, time.Now()); len(others) == 0 && n.Bears(l.most) {
+			n.MTU = l.most
+		}
+		for _, p := range others {
+			if p.MTU >= cluster.LeastFollowed {
+				n.MTU = min(n.MTU, p.MTU)
+			}
+		}
+	}
+	if n.MTU > most {
+		return fmt.Errorf("mtu %d does not fit: %s carries %d and the tunnel adds %d: at most %d", n.MTU, u.Link, u.MTU, u.MTU-most, most)
+	}
+	mine, reach := (&network{rec: *n}).advertisement(false), c.reach()
+	c.mu.Lock()
+	mine.Cipher = c.cipher(*n)
+	c.mu.Unlock()
+	for _, p := range others {
+		if p.Host == c.c.Host || p.Gone {
+			continue
+		}
+		if err := mine.Fits(p); err != nil {
+			return fmt.Errorf("VNI %d: host %s has it with %w: make it alike on both, or give another vni", n.VNI, p.Name, err)
+		}
+		if n.Options.Encrypted != record.EncryptWireGuard && reach[p.Host].NAT != nil {
+			return fmt.Errorf("VNI %d: host %s has it too, and %s: %s, or give another vni", n.VNI, p.Name, plainNAT, plainNATRemedy)
+		}
+		if differs := mine.Apart(p); differs != "" {
+			return fmt.Errorf("VNI %d: host %s has it %s; set the same --ipam-driver and --ipam-opt on both, or give another vni", n.VNI, p.Name, differs)
+		}
+	}
+	return c.admitPolicy(n, others)
+}
+
+// spaceAlone rejects a network for which this host has chosen a VNI if its addresses are shared with other hosts: each host
+// would choose another VNI, and have a network of its own.
+func spaceAlone(n record.Network) error {
+	for _, s := range n.Subnets {
+		if name, _, _ := strings.Cut(s.Space, "/"); name != "" {
+			return fmt.Errorf("--ipam-opt space=%s shares addresses between hosts, and only hosts with the same VNI share the network: add -o vni=%d, or the number that `weft status networks` shows on a host that has it", name, n.VNI)
+		}
+	}
+	return nil
+}
+
+// ask returns the advertisements of a network.
+func (c *Cluster) ask(ctx context.Context, vni uint32) []cluster.Advertisement {
+	transport := c.running(ctx)
+	if transport == nil {
+		c.c.Log.WithField("vni", vni).Warn("no other host can be asked about the network: it is on this host alone until one is heard; see PEERS and STORE")
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	advertisements, err := transport.Ask(ctx, vni)
+	if err != nil {
+		// A host that does not answer is no reason to refuse: a conflict is reported once
+		// the host is heard.
+		c.c.Log.WithField("vni", vni).WithError(err).Warn("ask other hosts about the network: not all answered")
+	}
+	return advertisements
+}
+
+// running returns the transport, and waits for one that was just given its key.
+func (c *Cluster) running(ctx context.Context) Transport {
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	for range 25 {
+		c.mu.Lock()
+		transport, ready := c.transport, c.c.Ready(c.join)
+		c.mu.Unlock()
+		if transport != nil || !ready {
+			return transport
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+	}
+	return nil
+}
+
+// The range that VNIs are chosen from; people choose low ones.
+const (
+	firstVNI = 1 << 20
+	lastVNI  = cluster.MaxVNI
+)
+
+// choose picks a VNI that no other host has.
+func (c *Cluster) choose(ctx context.Context) (uint32, error) {
+	for range 8 {
+		vni := firstVNI + rand.Uint32N(lastVNI-firstVNI+1)
+		if !c.taken(vni) && !c.vnis.Taken(vni) && len(c.ask(ctx, vni)) == 0 {
+			return vni, nil
+		}
+	}
+	return 0, errors.New("choose a VNI: none found free; set one with -o vni=")
+}
+
+func (c *Cluster) taken(vni uint32) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.networks[vni] != nil
+}

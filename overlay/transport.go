@@ -1,0 +1,83 @@
+package overlay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+
+	"github.com/weftnet/weft/internal/cluster"
+)
+
+// Transport carries advertisements between hosts.
+type Transport interface {
+	// Run tells other hosts this host's advertisements, and merges theirs into the Table,
+	// until ctx ends. It retries what fails because no host is reachable.
+	Run(ctx context.Context) error
+	// Ask returns the advertisements of a network that this host may not have yet. It
+	// returns early when all reachable hosts have answered.
+	Ask(ctx context.Context, vni uint32) ([]cluster.Advertisement, error)
+}
+
+// runTransport runs one transport at a time, on the current address of the underlay. It
+// returns when the transport does.
+func (c *Cluster) runTransport(ctx context.Context) error {
+	cluster.Wake(c.wake) // there may have been a transport before
+	var running netip.Addr
+	var ended <-chan error // of the one that runs
+	stop := func() {}
+	defer func() { stop() }()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case err := <-ended:
+			return fmt.Errorf("overlay networks: %w", cmp.Or(err, errors.New("the transport stopped")))
+		case <-c.wake:
+		}
+		c.mu.Lock()
+		addr, join, transport := c.underlay, c.join, c.transport
+		c.mu.Unlock()
+		switch {
+		case !addr.IsValid(), !c.c.Ready(join):
+			continue
+		case addr == running:
+			if j, ok := transport.(updater); ok {
+				j.AddPeers(join.Peers...)
+				if err := j.SetKeys(join.Keys); err != nil {
+					c.c.Log.WithError(err).Error("overlay networks: change the keys of the cluster")
+				}
+			}
+			continue
+		}
+		stop()
+		transport, err := c.c.NewTransport(c.table, addr, join)
+		if err != nil {
+			return fmt.Errorf("overlay networks: %w", err)
+		}
+		run, cancel := context.WithCancel(ctx)
+		done := make(chan error, 1)
+		var g sync.WaitGroup
+		g.Go(func() { done <- transport.Run(run) })
+		stop = func() { cancel(); g.Wait() }
+		running, ended = addr, done
+		c.mu.Lock()
+		c.transport = transport
+		c.mu.Unlock()
+	}
+}
+
+// reach returns how messages get to the other hosts, by ID, if the transport is between the hosts themselves.
+func (c *Cluster) reach() map[string]cluster.Reach {
+	c.mu.Lock()
+	transport := c.transport
+	c.mu.Unlock()
+	if t, ok := transport.(interface {
+		Reach() map[string]cluster.Reach
+	}); ok {
+		return t.Reach()
+	}
+	return nil
+}
