@@ -13,7 +13,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// advertisement returns what this host advertises of a network. asked: the engine is asked for its tasks.
+// advertisement returns this host's advertisement of a network. asked is true if weft queries the engine for swarm
+// tasks.
 func (n *network) advertisement(asked bool) cluster.Advertisement {
 	rec := n.rec
 	p := cluster.Advertisement{VNI: rec.VNI, VTEP: rec.Underlay, Port: rec.Port, MTU: rec.MTU, Policy: policyOf(rec)}
@@ -30,8 +31,8 @@ func (n *network) advertisement(asked bool) cluster.Advertisement {
 	// Sorted, so that the same ports have room each time.
 	for _, e := range slices.SortedFunc(maps.Values(n.endpoints), func(a, b record.Endpoint) int { return bytes.Compare(a.MAC[:], b.MAC[:]) }) {
 		o := n.advertised(e, asked)
-		if everywhere(rec) {
-			o.Ports = advertised(e.Ports, room)
+		if publishesOnAllHosts(rec) {
+			o.Ports = advertisedPorts(e.Ports, room)
 			room -= len(o.Ports)
 		}
 		p.Endpoints = append(p.Endpoints, o)
@@ -39,10 +40,10 @@ func (n *network) advertisement(asked bool) cluster.Advertisement {
 	return p
 }
 
-// advertised returns an endpoint as other hosts are told of it, without its ports.
+// advertised returns an endpoint as it is advertised, without its ports.
 func (n *network) advertised(e record.Endpoint, asked bool) cluster.Endpoint {
 	o := cluster.Endpoint{MAC: e.MAC, Timestamp: e.Timestamp}
-	// An engine that is asked lists a container once it has started and is healthy.
+	// The engine lists a task once it has started and is healthy.
 	if t, ok := n.tasks[e.ID]; ok || !asked {
 		o.Service, o.Shared, o.Own, o.Affinity = t.Service, e.Service.Shared, n.ownAddress(e), e.Service.Affinity
 	}
@@ -56,12 +57,13 @@ func (n *network) advertised(e record.Endpoint, asked bool) cluster.Endpoint {
 	return o
 }
 
-// Publish implements the driver's cluster.
+// Publish advertises a network with all its endpoints. The first call also restores the advertisements of other hosts
+// that the previous process saved.
 func (c *Cluster) Publish(n record.Network, list []record.Endpoint) {
-	silent := everywhere(n) && !c.returnsAnswers()
+	noReturnPath := publishesOnAllHosts(n) && !c.returnsAnswers()
 	endpoints := make(map[string]record.Endpoint, len(list))
 	for _, e := range list {
-		if silent {
+		if noReturnPath {
 			e.Ports = nil // clients of other hosts would wait in vain
 		}
 		endpoints[e.ID] = e
@@ -71,7 +73,7 @@ func (c *Cluster) Publish(n record.Network, list []record.Endpoint) {
 	if x := c.networks[n.VNI]; x != nil {
 		sameIDs := func(_, _ record.Endpoint) bool { return true }
 		if !maps.EqualFunc(x.endpoints, endpoints, sameIDs) {
-			c.attend(x)
+			c.pollSoon(x)
 		}
 		x.rec, x.endpoints = n, endpoints
 		c.advertise(x)
@@ -80,7 +82,7 @@ func (c *Cluster) Publish(n record.Network, list []record.Endpoint) {
 	x := &network{rec: n, endpoints: endpoints, macs: map[netip.Addr]datapath.MAC{}, tasks: c.tasks[n.VNI]}
 	delete(c.tasks, n.VNI)
 	c.networks[n.VNI] = x
-	c.attend(x)
+	c.pollSoon(x)
 	c.advertise(x)
 	cluster.Wake(c.wanted)
 	cluster.Wake(c.gateways)
@@ -101,9 +103,9 @@ func (c *Cluster) Publish(n record.Network, list []record.Endpoint) {
 	}
 }
 
-// PublishOne implements the driver's cluster.
+// PublishOne advertises one endpoint, or withdraws it if there is false.
 func (c *Cluster) PublishOne(n record.Network, e record.Endpoint, there bool) {
-	if everywhere(n) && !c.returnsAnswers() {
+	if publishesOnAllHosts(n) && !c.returnsAnswers() {
 		e.Ports = nil // see Publish
 	}
 	c.mu.Lock()
@@ -119,9 +121,9 @@ func (c *Cluster) PublishOne(n record.Network, e record.Endpoint, there bool) {
 		delete(x.endpoints, e.ID)
 	}
 	if was != there {
-		c.attend(x)
+		c.pollSoon(x)
 	}
-	if everywhere(n) { // there may be room for the ports of others
+	if publishesOnAllHosts(n) { // there may be room for the ports of others
 		c.advertise(x)
 		return
 	}
@@ -135,12 +137,12 @@ func (c *Cluster) PublishOne(n record.Network, e record.Endpoint, there bool) {
 	c.table.Replace(n.VNI, before, now)
 }
 
-// advertise tells the other hosts what this one has of a network; mu is held.
+// advertise puts this host's advertisement of a network into the Table; mu is held.
 func (c *Cluster) advertise(x *network) {
 	p := x.advertisement(c.c.Tasks != nil)
 	p.Name, p.Cipher = c.c.Name, c.cipher(x.rec)
 	if x.rec.Options.Encrypted == record.EncryptWireGuard {
-		p.Ways = c.ways.Last().Says
+		p.Ways = c.ways.Last().Advertised
 	}
 	for _, u := range c.carriers {
 		if u.Addr != c.carrier.Addr {
@@ -150,7 +152,7 @@ func (c *Cluster) advertise(x *network) {
 	c.table.Set(p)
 }
 
-// Withdraw implements the driver's cluster.
+// Withdraw advertises that this host has left a network.
 func (c *Cluster) Withdraw(n record.Network) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

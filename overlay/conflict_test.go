@@ -55,7 +55,7 @@ func TestConflictThatLasts(t *testing.T) {
 		after time.Duration
 		told  int
 	}{{0, 0}, {2*time.Second - 1, 0}, {2 * time.Second, 1}, {time.Minute, 0}} {
-		if news, _ := n.dispute([]cluster.Conflict{{Reason: "a conflict"}}, start.Add(c.after)); len(news) != c.told {
+		if news, _ := n.trackConflicts([]cluster.Conflict{{Reason: "a conflict"}}, start.Add(c.after)); len(news) != c.told {
 			t.Errorf("after %s: told %v", c.after, news)
 		}
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/weftnet/weft/internal/swarm"
 )
 
-// Admit implements the driver's cluster.
+// Admit completes a new network with its underlay, port, VNI, encryption, MTU and policy. It returns an error if the
+// network conflicts with that of another host.
 func (c *Cluster) Admit(ctx context.Context, n *record.Network) error {
 	if err := c.admitDNS(*n); err != nil {
 		return err
@@ -24,9 +25,9 @@ func (c *Cluster) Admit(ctx context.Context, n *record.Network) error {
 			return err
 		}
 	}
-	u, err := c.where(ctx)
+	u, err := c.currentUnderlay(ctx)
 	if err != nil {
-		return fmt.Errorf("mode overlay: where this host reaches others from: %w", err)
+		return fmt.Errorf("mode overlay: find the underlay: %w", err)
 	}
 	n.Underlay, n.Port, n.VNI = u.Addr, cmp.Or(n.Options.Port, uint16(Port)), n.Options.VNI
 	if err := c.checkPort(*n); err != nil {
@@ -46,10 +47,10 @@ func (c *Cluster) Admit(ctx context.Context, n *record.Network) error {
 		others = c.ask(ctx, n.VNI)
 	} else if n.VNI, err = c.choose(ctx); err != nil {
 		return err
-	} else if err := spaceAlone(*n); err != nil {
+	} else if err := checkSpaceNeedsVNI(*n); err != nil {
 		return err
 	}
-	most := mostMTU(*n, u)
+	most := maxMTU(*n, u)
 	n.MTU = n.Options.MTU
 	if n.MTU == 0 {
 		n.MTU = most
@@ -86,9 +87,9 @@ func (c *Cluster) Admit(ctx context.Context, n *record.Network) error {
 	return c.admitPolicy(n, others)
 }
 
-// spaceAlone rejects a network for which this host has chosen a VNI if its addresses are shared with other hosts: each host
-// would choose another VNI, and have a network of its own.
-func spaceAlone(n record.Network) error {
+// checkSpaceNeedsVNI rejects a network with a shared address space but no vni option: each host would choose a
+// different VNI, and so have a network of its own.
+func checkSpaceNeedsVNI(n record.Network) error {
 	for _, s := range n.Subnets {
 		if name, _, _ := strings.Cut(s.Space, "/"); name != "" {
 			return fmt.Errorf("--ipam-opt space=%s shares addresses between hosts, and only hosts with the same VNI share the network: add -o vni=%d, or the number that `weft status networks` shows on a host that has it", name, n.VNI)
@@ -97,7 +98,7 @@ func spaceAlone(n record.Network) error {
 	return nil
 }
 
-// ask returns the advertisements of a network.
+// ask queries the other hosts for their advertisements of a network. It logs errors and returns what has arrived.
 func (c *Cluster) ask(ctx context.Context, vni uint32) []cluster.Advertisement {
 	transport := c.running(ctx)
 	if transport == nil {

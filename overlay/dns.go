@@ -15,11 +15,11 @@ import (
 	"github.com/weftnet/weft/internal/swarm"
 )
 
-// Docker's DNS knows the containers of its own host, and passes questions about others on to the DNS servers that the
-// user set, from inside the container. With -o dns=true, each host answers at the gateway's address of the network, so
-// that the setting is the same on all hosts.
+// Docker's DNS knows only the containers of its own host. It forwards other queries, from inside the container, to the
+// DNS servers that the user set. With -o dns=true, each host answers at the network's gateway address, so that the
+// setting is the same on all hosts.
 
-// checkDNS rejects dns=true where nobody could ask.
+// checkDNS rejects dns=true on networks where it cannot work.
 func checkDNS(n record.Network) error {
 	gateway := func(s record.Subnet) bool { return s.Gateway.IsValid() }
 	switch {
@@ -35,7 +35,7 @@ func checkDNS(n record.Network) error {
 	return nil
 }
 
-// admitDNS rejects dns=true if this host cannot tell the others the names of its containers.
+// admitDNS rejects dns=true if this host cannot ask the engine for the names of its containers.
 func (c *Cluster) admitDNS(n record.Network) error {
 	if n.Options.DNS && c.c.ask() == nil {
 		return errors.New("option dns: only Docker knows the names of containers; disable the plugin, run docker plugin set weft:latest engine.source=/var/run/docker.sock, and enable it")
@@ -43,19 +43,20 @@ func (c *Cluster) admitDNS(n record.Network) error {
 	return nil
 }
 
-// place is where one resolver answers, and the ID of its network: another one with the same VNI may be internal.
-type place struct {
+// listener identifies a resolver by its address and its network's ID. The VNI is not enough: a later network with the
+// same VNI may be internal.
+type listener struct {
 	network string
 	at      netip.Addr
 }
 
 // runResolvers answers the DNS questions of this host's containers.
 func (c *Cluster) runResolvers(ctx context.Context) error {
-	running := map[place]func(){}
+	running := map[listener]func(){}
 	var g sync.WaitGroup
 	defer g.Wait()
 	for {
-		want := c.places()
+		want := c.listeners()
 		for p, stop := range running {
 			if _, ok := want[p]; !ok {
 				stop()
@@ -78,26 +79,26 @@ func (c *Cluster) runResolvers(ctx context.Context) error {
 	}
 }
 
-// places returns where this host answers, and for which network.
-func (c *Cluster) places() map[place]record.Network {
+// listeners returns the resolvers that this host needs, with their networks.
+func (c *Cluster) listeners() map[listener]record.Network {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := map[place]record.Network{}
+	all := map[listener]record.Network{}
 	for _, n := range c.networks {
 		for _, s := range n.rec.Subnets {
 			if n.rec.Options.DNS && s.Gateway.IsValid() {
-				all[place{n.rec.ID, s.Gateway.Addr()}] = n.rec
+				all[listener{n.rec.ID, s.Gateway.Addr()}] = n.rec
 			}
 		}
 	}
 	return all
 }
 
-// resolvePause is until a resolver that could not listen tries again: the bridge may not have its address yet.
+// resolvePause is the wait before a resolver tries to listen again: the bridge may not have its address yet.
 const resolvePause = time.Second
 
-// resolve answers at one place until ctx ends.
-func (c *Cluster) resolve(ctx context.Context, p place, n record.Network) {
+// resolve runs one resolver until ctx ends.
+func (c *Cluster) resolve(ctx context.Context, p listener, n record.Network) {
 	config := c.answers(n)
 	config.At = netip.AddrPortFrom(p.at, resolver.Port)
 	log, last := c.c.Log.WithField("network", n.ID), ""
@@ -116,8 +117,8 @@ func (c *Cluster) resolve(ctx context.Context, p place, n record.Network) {
 	}
 }
 
-// answers returns what the containers of a network on this host are answered. As from Docker's own DNS, they learn the
-// names on all networks that they are on.
+// answers returns the resolver configuration for a network's local containers. As with Docker's own DNS, a container
+// resolves the names on all networks that it is attached to.
 func (c *Cluster) answers(n record.Network) resolver.Config {
 	return resolver.Config{
 		Link:    c.backend.Network(n).Bridges[0].Name,
@@ -129,7 +130,7 @@ func (c *Cluster) answers(n record.Network) resolver.Config {
 			return there && !elsewhere
 		},
 		Find: func(name string, from netip.Addr) ([]netip.Addr, bool) {
-			for _, known := range c.known(n.VNI, from) {
+			for _, known := range c.networksOf(n.VNI, from) {
 				named := c.table.View(known.rec.VNI).Named
 				if list, ok := named[name]; ok {
 					return list, true
@@ -141,7 +142,7 @@ func (c *Cluster) answers(n record.Network) resolver.Config {
 			return nil, false
 		},
 		Name: func(a, from netip.Addr) (string, bool) {
-			for _, known := range c.known(n.VNI, from) {
+			for _, known := range c.networksOf(n.VNI, from) {
 				if _, ok := known.rec.Subnet(a); !ok {
 					continue
 				}
@@ -156,14 +157,15 @@ func (c *Cluster) answers(n record.Network) resolver.Config {
 	}
 }
 
-// titled is a network and the name that the engine of this host has for it, in lower case, or "" if it is not known.
-type titled struct {
+// namedNetwork is a network with its name in this host's engine, in lower case. The name is "" if unknown.
+type namedNetwork struct {
 	rec   record.Network
 	title string
 }
 
-// known returns the networks of the container of this host that has an address on one of them, and that one first.
-func (c *Cluster) known(vni uint32, a netip.Addr) (list []titled) {
+// networksOf returns the networks of the local container that has address a on network vni, starting with that
+// network.
+func (c *Cluster) networksOf(vni uint32, a netip.Addr) (list []namedNetwork) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	first := c.networks[vni]
@@ -176,14 +178,14 @@ func (c *Cluster) known(vni uint32, a netip.Addr) (list []titled) {
 			asks = first.tasks[id]
 		}
 	}
-	list = []titled{{rec: first.rec}}
+	list = []namedNetwork{{rec: first.rec}}
 	for _, t := range first.tasks { // the engine may not list the container that asks yet
 		list[0].title = strings.ToLower(t.Network)
 	}
 	for _, other := range slices.Sorted(maps.Keys(c.networks)) {
 		for _, t := range c.networks[other].tasks {
 			if other != vni && t.Container != "" && t.Container == asks.Container {
-				list = append(list, titled{c.networks[other].rec, strings.ToLower(t.Network)})
+				list = append(list, namedNetwork{c.networks[other].rec, strings.ToLower(t.Network)})
 			}
 		}
 	}

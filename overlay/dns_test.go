@@ -120,11 +120,11 @@ func TestPlaces(t *testing.T) {
 	n.Options.DNS = true
 	n.Subnets = []record.Subnet{{Pool: netip.MustParsePrefix("10.0.0.0/16"), Gateway: netip.MustParsePrefix("10.0.0.1/16")}}
 	b.c.Publish(n, nil)
-	before := b.c.places()
+	before := b.c.listeners()
 	b.c.Withdraw(n)
 	n.ID, n.Options.Egress = strings.Repeat("0c", 32), record.EgressNone
 	b.c.Publish(n, nil)
-	after := b.c.places()
+	after := b.c.listeners()
 	if len(before) != 1 || len(after) != 1 {
 		t.Fatalf("%d places, then %d", len(before), len(after))
 	}

@@ -5,8 +5,8 @@
 // heartbeats through the tunnels. [Cluster] advertises the endpoints of this host, and has
 // the driver follow the advertisements of others.
 //
-// It never touches the kernel: the driver asks for the entries that lead to other hosts, and
-// makes the kernel equal to them as to everything else. internal/cluster decides what
+// It never touches the kernel: the driver asks for the forwarding entries to other hosts, and
+// reconciles the kernel with them like all other state. internal/cluster decides what
 // advertisements mean together; a [Transport], made by cmd, carries them.
 //
 // Locking: Cluster.joining and Cluster.encrypting come before Cluster.mu, which is held while calling the Table and

@@ -14,7 +14,7 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// Task is what the engine knows of a container: in a swarm, of its service, and else its names.
+// Task is what the engine knows of a container: its service in a swarm, or else its names.
 type Task struct {
 	Service netip.Addr // the address that the engine gave the service; the zero Addr if none
 	Slot    int        // its number in the service, from 1; 0 if it has none
@@ -36,11 +36,11 @@ func (c Config) ask() func(ctx context.Context, network string) (map[string]Task
 	return c.Names
 }
 
-// The engine lists a task when it runs, or is healthy, and tells nobody. So weft asks about a network while
-// containers are missing from the list: often after a change, and less often the longer it takes. When all are
-// there, it asks a few times more in the first minute: if a service was replaced by one of the same name, the
-// engine gives the new tasks the old address until all nodes know. After that nothing is asked: for each
-// question, the engine logs errors about its own ingress network.
+// The engine lists a task once it runs or is healthy, but sends no notification. So weft polls a network while
+// containers are missing from the list: often after a change, then with a backoff. Once all are listed, it polls a few
+// more times in the first minute: if a service was replaced by one of the same name, the engine gives the new tasks
+// the old address until all nodes have caught up. Then polling stops, because each query makes the engine log errors
+// about its own ingress network.
 const (
 	askEngineSoon  = 100 * time.Millisecond
 	askEngineMost  = 30 * time.Second
@@ -50,12 +50,12 @@ const (
 	servicesKey    = "services/"
 )
 
-// asking is when to ask the engine about a network.
-type asking struct{ changed, due time.Time }
+// pollSchedule says when to query the engine about a network.
+type pollSchedule struct{ changed, due time.Time }
 
-// again plans the next question after one that took some time. missing: containers are not in the engine's
-// list.
-func (a *asking) again(now time.Time, took time.Duration, missing bool) {
+// again schedules the next query. took is the duration of the last one, and missing is true if the engine's list
+// lacked containers.
+func (a *pollSchedule) again(now time.Time, took time.Duration, missing bool) {
 	if a.changed.IsZero() { // the first question after the start
 		a.changed = now
 	}
@@ -69,9 +69,9 @@ func (a *asking) again(now time.Time, took time.Duration, missing bool) {
 	a.due = now.Add(pause)
 }
 
-// attend has the engine asked about a network soon, after its containers here changed; mu is held. Further
-// changes meanwhile do not delay that.
-func (c *Cluster) attend(n *network) {
+// pollSoon schedules a query to the engine after a network's local containers changed. Further changes do not postpone
+// it; mu is held.
+func (c *Cluster) pollSoon(n *network) {
 	n.ask.changed = time.Now()
 	if soon := n.ask.changed.Add(askEngineSoon); n.ask.due.After(soon) || n.ask.due.IsZero() {
 		n.ask.due = soon
@@ -79,7 +79,7 @@ func (c *Cluster) attend(n *network) {
 	cluster.Wake(c.served)
 }
 
-// watchTasks asks the engine for the services of this host's containers, and tells the other hosts.
+// watchTasks polls the engine for the services and names of local containers, and advertises them.
 func (c *Cluster) watchTasks(ctx context.Context) error {
 	for {
 		c.mu.Lock()
@@ -115,7 +115,7 @@ func (c *Cluster) watchTasks(ctx context.Context) error {
 func (c *Cluster) readTasks(ctx context.Context, vni uint32, id string) {
 	start := time.Now()
 	all, err := c.c.ask()(ctx, id)
-	if err != nil && ctx.Err() == nil && c.chatter.Allows(c.c.Log) {
+	if err != nil && ctx.Err() == nil && c.logLimit.Allows(c.c.Log) {
 		c.c.Log.WithField("vni", vni).WithError(err).Warn("ask the engine for names and service addresses: they stay as they are")
 	}
 	c.mu.Lock()
@@ -139,7 +139,7 @@ func (c *Cluster) readTasks(ctx context.Context, vni uint32, id string) {
 	if changed {
 		n.tasks = mine
 		c.advertise(n)
-		n.tellRange(c.c.Log)
+		n.logMissingIPs(c.c.Log)
 	}
 	c.mu.Unlock()
 	if !changed {
@@ -150,8 +150,8 @@ func (c *Cluster) readTasks(ctx context.Context, vni uint32, id string) {
 	}
 }
 
-// tellRange logs which containers get no address from their range.
-func (n *network) tellRange(log logrus.FieldLogger) {
+// logMissingIPs logs the containers that get no address from their ip=FIRST-LAST range.
+func (n *network) logMissingIPs(log logrus.FieldLogger) {
 	for _, e := range n.endpoints {
 		if t, ok := n.tasks[e.ID]; ok && e.Service.Last.IsValid() && !n.ownAddress(e).IsValid() {
 			log.WithField("endpoint", e.ID).Warnf("ip=%s-%s: no address for task %d; only the tasks of a replicated service have one, by their number", e.Service.Own, e.Service.Last, t.Slot)
@@ -159,7 +159,7 @@ func (n *network) tellRange(log logrus.FieldLogger) {
 	}
 }
 
-// saveTasks keeps what the engine said for the next process: until it is told, nothing may change.
+// saveTasks saves the engine's answer, so that the next process advertises the same until it has asked again.
 func (c *Cluster) saveTasks(ctx context.Context, vni uint32, tasks map[string]Task) error {
 	value, err := json.Marshal(tasks)
 	if err != nil {

@@ -18,45 +18,45 @@ import (
 	"github.com/weftnet/weft/overlay/ways"
 )
 
-// That a host is heard says nothing about the tunnels' port, which a firewall may
-// close. So hosts say something through the tunnels too, and which others they hear
-// there. Through one tunnel of each kind to each host: the others take the same way.
+// A reachable host may still have the tunnels' port blocked by a firewall. So hosts send heartbeats through the
+// tunnels, which list the hosts whose heartbeats they receive. One tunnel of each kind of encryption to each host is
+// enough: the rest take the same path.
 
 const (
-	// beatTime is between two heartbeats.
+	// beatTime is the heartbeat interval.
 	beatTime = ways.Beat
-	// beatLimit is for how many of them none may arrive until that is told.
+	// beatLimit is how many heartbeats may be missed before a warning.
 	beatLimit = 3
 	// beatVersion is the first byte of a heartbeat.
 	beatVersion = 1
-	// mostBeatHosts is how many hosts are named in one heartbeat. With more, by turns.
-	mostBeatHosts = 256
+	// maxBeatHosts is how many hosts one heartbeat lists. If there are more, they take turns.
+	maxBeatHosts = 256
 )
 
-// tunnels knows what gets through. Its methods may be called concurrently; it calls
-// nothing with mu held.
+// tunnels tracks the heartbeats and the path MTU of the tunnels to other hosts. Its methods may be called
+// concurrently; it calls nothing with mu held.
 type tunnels struct {
 	self  string // this host's ID
 	every time.Duration
 	reach func() map[string]cluster.Reach // by ID
 
 	mu    sync.Mutex
-	round int // how often look was called
-	hosts map[way]*tunnelled
-	links map[string]uint32 // VNIs that something is said through, by tunnel
+	round int // how often update was called
+	hosts map[tunnelKey]*tunnelState
+	links map[string]uint32 // the VNI of each VXLAN device that carries heartbeats
 }
 
-// way is one to another host: by tunnels that are encrypted in one way, or not.
-type way struct {
-	id     string
-	sealed record.Encryption
+// tunnelKey identifies the tunnels to one host with one kind of encryption.
+type tunnelKey struct {
+	id         string
+	encryption record.Encryption
 }
 
-// ciphers has the kinds of tunnels.
-var ciphers = []record.Encryption{"", record.EncryptWireGuard, record.EncryptIPsec}
+// encryptions lists the kinds of tunnels.
+var encryptions = []record.Encryption{"", record.EncryptWireGuard, record.EncryptIPsec}
 
-// tunnelled is a way to another host.
-type tunnelled struct {
+// tunnelState is the state of the tunnels with one tunnelKey.
+type tunnelState struct {
 	cluster.Tunnel
 	name     string
 	vni      uint32 // the lowest that both have
@@ -64,29 +64,28 @@ type tunnelled struct {
 	vtep     netip.Addr
 	began    time.Time
 	heard    time.Time // the last of its heartbeats
-	answered time.Time // the last one that says that ours arrive
+	answered time.Time // the last one that acknowledged ours
 	path     path
 }
 
 func newTunnels(self string, every time.Duration) *tunnels {
-	return &tunnels{self: self, every: every, reach: func() map[string]cluster.Reach { return nil }, hosts: map[way]*tunnelled{}, links: map[string]uint32{}}
+	return &tunnels{self: self, every: every, reach: func() map[string]cluster.Reach { return nil }, hosts: map[tunnelKey]*tunnelState{}, links: map[string]uint32{}}
 }
 
-// look takes in which hosts there are and what this one has, and returns the tunnels
-// that something is said through. A host that is unreachable, or has no network in common,
-// is begun anew when it is back.
-func (x *tunnels) look(peers []cluster.Peer, nets map[uint32]record.Network, now time.Time) (links []string) {
+// update refreshes the list of tunnels from the peers and this host's networks, and returns the VXLAN devices to send
+// heartbeats on. It drops the state of a host that is unreachable or shares no network.
+func (x *tunnels) update(peers []cluster.Peer, nets map[uint32]record.Network, now time.Time) (links []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.round++
-	there := map[way]bool{}
+	there := map[tunnelKey]bool{}
 	for _, p := range peers {
 		if !p.Unreachable.IsZero() || p.Unheard {
 			continue
 		}
 		for _, vni := range slices.Sorted(slices.Values(p.Networks)) {
 			n, ok := nets[vni]
-			w := way{p.ID, n.Options.Encrypted}
+			w := tunnelKey{p.ID, n.Options.Encrypted}
 			if ok && there[w] {
 				x.hosts[w].path.vnis = append(x.hosts[w].path.vnis, vni)
 			}
@@ -96,13 +95,13 @@ func (x *tunnels) look(peers []cluster.Peer, nets map[uint32]record.Network, now
 			there[w] = true
 			t, port, to := x.hosts[w], n.Port, p.VTEP
 			switch {
-			case w.sealed == record.EncryptWireGuard && p.Cipher != nil:
+			case w.encryption == record.EncryptWireGuard && p.Cipher != nil:
 				port, to = p.Cipher.Endpoint.Port(), p.Cipher.Key.Addr()
-			case w.sealed == record.EncryptIPsec && p.IPsec != nil:
+			case w.encryption == record.EncryptIPsec && p.IPsec != nil:
 				port, to = 0, p.IPsec.Key.Addr()
 			}
 			if t == nil || t.vtep != p.VTEP || t.port != port {
-				t = &tunnelled{began: now, vtep: p.VTEP, port: port, path: path{answers: make(chan int, mostAnswers)}}
+				t = &tunnelState{began: now, vtep: p.VTEP, port: port, path: path{answers: make(chan int, maxAnswers)}}
 				x.hosts[w] = t
 			}
 			t.name, t.vni = p.Name, vni
@@ -110,7 +109,7 @@ func (x *tunnels) look(peers []cluster.Peer, nets map[uint32]record.Network, now
 			t.path.TunnelPath = datapath.TunnelPath{From: n.Underlay, To: to, Port: n.Port, VNI: vni}
 		}
 	}
-	maps.DeleteFunc(x.hosts, func(w way, _ *tunnelled) bool { return !there[w] })
+	maps.DeleteFunc(x.hosts, func(w tunnelKey, _ *tunnelState) bool { return !there[w] })
 	clear(x.links)
 	var b Backend
 	for _, t := range x.hosts {
@@ -124,8 +123,8 @@ func (x *tunnels) look(peers []cluster.Peer, nets map[uint32]record.Network, now
 	return links
 }
 
-// say is a heartbeat for a tunnel, or nil if all hosts are spoken to by others.
-func (x *tunnels) say(link string) []byte {
+// heartbeat returns the heartbeat to send on a VXLAN device, or nil if no host needs one there.
+func (x *tunnels) heartbeat(link string) []byte {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	vni, now := x.links[link], time.Now()
@@ -145,9 +144,9 @@ func (x *tunnels) say(link string) []byte {
 		return nil
 	}
 	slices.Sort(hear)
-	if n := len(hear); n > mostBeatHosts {
-		first := x.round * mostBeatHosts % n
-		hear = slices.Concat(hear[first:], hear[:first])[:mostBeatHosts]
+	if n := len(hear); n > maxBeatHosts {
+		first := x.round * maxBeatHosts % n
+		hear = slices.Concat(hear[first:], hear[:first])[:maxBeatHosts]
 	}
 	b := append([]byte{beatVersion, byte(len(x.self))}, x.self...)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(hear)))
@@ -157,26 +156,26 @@ func (x *tunnels) say(link string) []byte {
 	return b
 }
 
-// hear takes in a heartbeat.
-func (x *tunnels) hear(link string, said []byte) {
-	if len(said) < 2 || said[0] != beatVersion {
+// handleHeartbeat handles a received heartbeat.
+func (x *tunnels) handleHeartbeat(link string, payload []byte) {
+	if len(payload) < 2 || payload[0] != beatVersion {
 		return
 	}
-	list := 2 + int(said[1])
-	if len(said) < list+2 {
+	list := 2 + int(payload[1])
+	if len(payload) < list+2 {
 		return
 	}
-	end := list + 2 + 4*int(binary.BigEndian.Uint16(said[list:]))
-	if len(said) < end {
+	end := list + 2 + 4*int(binary.BigEndian.Uint16(payload[list:]))
+	if len(payload) < end {
 		return
 	}
 	ours := false
-	for h := range slices.Chunk(said[list+2:end], 4) {
+	for h := range slices.Chunk(payload[list+2:end], 4) {
 		ours = ours || binary.BigEndian.Uint32(h) == beatID(x.self)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	t := x.from(link, string(said[2:list]))
+	t := x.from(link, string(payload[2:list]))
 	if t == nil {
 		return
 	}
@@ -188,29 +187,29 @@ func (x *tunnels) hear(link string, said []byte) {
 	}
 }
 
-// from returns the host with that ID if it speaks through that tunnel, else nil; x.mu is held.
-func (x *tunnels) from(link, id string) *tunnelled {
-	for _, sealed := range ciphers {
-		if t := x.hosts[way{id, sealed}]; t != nil && t.vni == x.links[link] {
+// from returns the state of the host with that ID if its heartbeats use that device, else nil; x.mu is held.
+func (x *tunnels) from(link, id string) *tunnelState {
+	for _, encryption := range encryptions {
+		if t := x.hosts[tunnelKey{id, encryption}]; t != nil && t.vni == x.links[link] {
 			return t
 		}
 	}
 	return nil
 }
 
-// beatID is a host's ID, shorter.
+// beatID returns a 32-bit hash of a host's ID.
 func beatID(id string) uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(id)) // documented never to fail
 	return h.Sum32()
 }
 
-// of is what gets through to a host, by tunnels of both kinds, if that is looked at.
+// of returns the counters of all tunnels to a host, or nil if none is monitored.
 func (x *tunnels) of(id string) (all *cluster.Tunnel) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for _, sealed := range ciphers {
-		if t := x.hosts[way{id, sealed}]; t != nil {
+	for _, encryption := range encryptions {
+		if t := x.hosts[tunnelKey{id, encryption}]; t != nil {
 			if all == nil {
 				all = &cluster.Tunnel{}
 			}
@@ -223,12 +222,12 @@ func (x *tunnels) of(id string) (all *cluster.Tunnel) {
 	return all
 }
 
-// troubles are the hosts that nothing gets through to, or from.
+// troubles returns a warning for each tunnel on which heartbeats are missing in either direction.
 func (x *tunnels) troubles(now time.Time) (list []cluster.Trouble) {
 	reach := x.reach()
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	const per = mostBeatHosts
+	const per = maxBeatHosts
 	limit, turns := beatLimit*x.every, max(1, (len(x.hosts)+per-1)/per)
 	for w, t := range x.hosts {
 		heard, answered := latestOf(t.began, t.heard), latestOf(t.began, t.answered)
@@ -245,11 +244,11 @@ func (x *tunnels) troubles(now time.Time) (list []cluster.Trouble) {
 			why += "; if weft there is an older release, it sends none"
 		}
 		open := fmt.Sprintf("UDP port %d", t.port)
-		if w.sealed == record.EncryptIPsec {
+		if w.encryption == record.EncryptIPsec {
 			open = "IP protocol 50 (ESP)"
 		}
 		remedy := fmt.Sprintf("open %s on both hosts, there at %s", open, t.vtep)
-		if w.sealed != record.EncryptWireGuard && reach[w.id].NAT != nil {
+		if w.encryption != record.EncryptWireGuard && reach[w.id].NAT != nil {
 			why, remedy = fmt.Sprintf("VNI %d: %s", t.vni, plainNAT), plainNATRemedy
 		}
 		list = append(list, cluster.Trouble{Peer: t.name, ID: w.id, Since: since.UTC(), Reason: why, Remedy: remedy})
@@ -265,31 +264,31 @@ func latestOf(a, b time.Time) time.Time {
 	return b
 }
 
-// watchTunnels says and hears heartbeats until ctx ends.
+// watchTunnels sends and receives heartbeats until ctx ends.
 func (c *Cluster) watchTunnels(ctx context.Context) error {
-	told := map[string]bool{}
+	logged := map[string]bool{}
 	beat := datapath.Heartbeat{
-		Every: c.tunnels.every, Say: c.tunnels.say,
-		Hear: func(link string, said []byte) {
-			c.tunnels.hear(link, said)
-			if to, answer := c.tunnels.hearProbe(link, said); answer != nil {
+		Every: c.tunnels.every, Say: c.tunnels.heartbeat,
+		Hear: func(link string, payload []byte) {
+			c.tunnels.handleHeartbeat(link, payload)
+			if to, answer := c.tunnels.handleProbe(link, payload); answer != nil {
 				_ = c.c.Network.SendWhole(to, 0, answer) // the other host asks again
 			}
 		},
 		Tunnels: func() []string {
-			c.tellTunnels(told)
+			c.logTunnelTroubles(logged)
 			nets := map[uint32]record.Network{}
 			c.mu.Lock()
 			for vni, n := range c.networks {
 				nets[vni] = n.rec
 			}
 			c.mu.Unlock()
-			return c.tunnels.look(c.table.Peers(), nets, time.Now())
+			return c.tunnels.update(c.table.Peers(), nets, time.Now())
 		},
 	}
-	for said := false; ; said = true {
+	for logged := false; ; logged = true {
 		err := c.c.Network.Heartbeat(ctx, beat)
-		if err != nil && ctx.Err() == nil && !said {
+		if err != nil && ctx.Err() == nil && !logged {
 			c.c.Log.WithError(err).Warn("overlay networks: probe the tunnels")
 		}
 		select {
@@ -300,15 +299,16 @@ func (c *Cluster) watchTunnels(ctx context.Context) error {
 	}
 }
 
-// tellTunnels logs what has begun.
-func (c *Cluster) tellTunnels(told map[string]bool) {
+// logTunnelTroubles logs the tunnel warnings that are new. logged holds the hosts that were logged before, and is
+// updated.
+func (c *Cluster) logTunnelTroubles(logged map[string]bool) {
 	now := map[string]bool{}
 	for _, t := range c.tunnels.troubles(time.Now()) {
 		now[t.Peer] = true
-		if !told[t.Peer] && c.chatter.Allows(c.c.Log) {
+		if !logged[t.Peer] && c.logLimit.Allows(c.c.Log) {
 			c.c.Log.Warnf("host %s: %s", t.Peer, t.Reason)
 		}
 	}
-	clear(told)
-	maps.Copy(told, now)
+	clear(logged)
+	maps.Copy(logged, now)
 }

@@ -171,8 +171,8 @@ func TestTunnelsAnew(t *testing.T) {
 	nets := map[uint32]record.Network{42: rec}
 	x, now := newTunnels("a", time.Second), time.Now()
 	peer := cluster.Peer{ID: "b", Name: "b", VTEP: vtep(1), Networks: []uint32{42}}
-	links := x.look([]cluster.Peer{peer}, nets, now)
-	if len(links) != 1 || x.say(links[0]) == nil {
+	links := x.update([]cluster.Peer{peer}, nets, now)
+	if len(links) != 1 || x.heartbeat(links[0]) == nil {
 		t.Fatalf("links %v", links)
 	}
 	if list := x.troubles(now.Add(time.Minute)); len(list) != 1 {
@@ -180,20 +180,20 @@ func TestTunnelsAnew(t *testing.T) {
 	}
 	unreachable := peer
 	unreachable.Unreachable = now
-	x.look([]cluster.Peer{unreachable}, nets, now)
-	if list := x.troubles(now.Add(time.Minute)); len(list) != 0 || x.of("b") != nil || x.say(links[0]) != nil {
+	x.update([]cluster.Peer{unreachable}, nets, now)
+	if list := x.troubles(now.Add(time.Minute)); len(list) != 0 || x.of("b") != nil || x.heartbeat(links[0]) != nil {
 		t.Errorf("an unreachable host has troubles %+v", list)
 	}
-	x.look([]cluster.Peer{peer}, nets, now.Add(time.Minute))
+	x.update([]cluster.Peer{peer}, nets, now.Add(time.Minute))
 	if list := x.troubles(now.Add(time.Minute)); len(list) != 0 {
 		t.Errorf("a host that is back has troubles %+v", list)
 	}
 	other := newTunnels("c", time.Second)
-	other.look([]cluster.Peer{{ID: "a", Name: "a", VTEP: vtep(0), Networks: []uint32{42}}}, nets, now)
-	said := other.say(links[0])
-	x.hear(links[0], said)
+	other.update([]cluster.Peer{{ID: "a", Name: "a", VTEP: vtep(0), Networks: []uint32{42}}}, nets, now)
+	said := other.heartbeat(links[0])
+	x.handleHeartbeat(links[0], said)
 	for n := range said { // what is cut off, too
-		x.hear(links[0], said[:n])
+		x.handleHeartbeat(links[0], said[:n])
 	}
 	if n := x.of("b"); n == nil || n.Received != 0 || x.of("c") != nil {
 		t.Errorf("a stranger was heard: %+v", n)

@@ -18,24 +18,24 @@ func TestTunnelsOfMany(t *testing.T) {
 	rec.VNI, rec.Port = 42, 4793
 	nets := map[uint32]record.Network{42: rec}
 	var all []cluster.Peer
-	for n := range 2*mostBeatHosts + 50 {
+	for n := range 2*maxBeatHosts + 50 {
 		all = append(all, cluster.Peer{ID: fmt.Sprint("h", n), Name: fmt.Sprint("h", n), VTEP: vtep(1), Networks: []uint32{42}})
 	}
 	x, now := newTunnels("a", time.Minute), time.Now()
 	var named []string
 	for range 3 {
-		links := x.look(all, nets, now)
+		links := x.update(all, nets, now)
 		for _, p := range all {
-			x.hosts[way{id: p.ID}].heard = now
+			x.hosts[tunnelKey{id: p.ID}].heard = now
 		}
-		said := x.say(links[0])
+		said := x.heartbeat(links[0])
 		if len(said) > 1200 {
 			t.Errorf("a heartbeat of %d bytes", len(said))
 		}
 		for _, p := range all {
 			y := newTunnels(p.ID, time.Minute)
-			y.look([]cluster.Peer{{ID: "a", Name: "a", VTEP: vtep(0), Networks: []uint32{42}}}, nets, now)
-			if y.hear(links[0], said); y.of("a").Answered > 0 {
+			y.update([]cluster.Peer{{ID: "a", Name: "a", VTEP: vtep(0), Networks: []uint32{42}}}, nets, now)
+			if y.handleHeartbeat(links[0], said); y.of("a").Answered > 0 {
 				named = append(named, p.ID)
 			}
 		}
@@ -60,12 +60,12 @@ func TestTunnelsOfOld(t *testing.T) {
 	rec := blue(42)
 	rec.VNI, rec.Port = 42, 4793
 	x, now := newTunnels("a", time.Second), time.Now()
-	x.look([]cluster.Peer{{ID: "b", Name: "b", VTEP: vtep(1), Networks: []uint32{42}}}, map[uint32]record.Network{42: rec}, now)
+	x.update([]cluster.Peer{{ID: "b", Name: "b", VTEP: vtep(1), Networks: []uint32{42}}}, map[uint32]record.Network{42: rec}, now)
 	const word = "older release"
 	if list := x.troubles(now.Add(time.Minute)); len(list) != 1 || !strings.Contains(list[0].Reason, word) {
 		t.Errorf("troubles %+v, want a word of an %s", list, word)
 	}
-	x.hosts[way{id: "b"}].Received = 1
+	x.hosts[tunnelKey{id: "b"}].Received = 1
 	if list := x.troubles(now.Add(time.Minute)); len(list) != 1 || strings.Contains(list[0].Reason, word) {
 		t.Errorf("troubles %+v, want no word of an %s", list, word)
 	}
@@ -84,8 +84,8 @@ func TestTunnelsUsed(t *testing.T) {
 		}
 	}
 	x := newTunnels("a", time.Second)
-	links := x.look([]cluster.Peer{peer}, nets, time.Now())
-	if len(links) != 1 || x.say(links[0]) == nil {
+	links := x.update([]cluster.Peer{peer}, nets, time.Now())
+	if len(links) != 1 || x.heartbeat(links[0]) == nil {
 		t.Errorf("%d tunnels, want one that something is said through", len(links))
 	}
 }

@@ -14,12 +14,12 @@ const identityKey = "host/id"
 // Identity returns the ID of this host in the cluster, and creates it with the first call.
 // It is not the host name, which people change.
 func Identity(ctx context.Context, s disk) (string, error) {
-	id, err := once(ctx, s, identityKey, func() []byte { return fmt.Appendf(nil, "%016x%016x", rand.Uint64(), rand.Uint64()) })
+	id, err := loadOrCreate(ctx, s, identityKey, func() []byte { return fmt.Appendf(nil, "%016x%016x", rand.Uint64(), rand.Uint64()) })
 	return string(id), err
 }
 
-// once returns the value of a record, and creates it with the first call.
-func once(ctx context.Context, s disk, key string, value func() []byte) ([]byte, error) {
+// loadOrCreate returns the value of a record, and creates the record if it is missing.
+func loadOrCreate(ctx context.Context, s disk, key string, value func() []byte) ([]byte, error) {
 	r, err := s.Get(ctx, key)
 	if errors.Is(err, store.ErrNotFound) {
 		r.Value = value()

@@ -13,30 +13,31 @@ import (
 	"github.com/weftnet/weft/overlay/ipsec"
 )
 
-// Networks with encrypted=ipsec have an XFRM interface where others have a WireGuard device. The rest is the same.
+// Networks with encrypted=ipsec use an XFRM interface instead of the WireGuard device. The rest is the same.
 
-// admitIPsec makes the interface before the first such network, so that a host that cannot encrypt says so then.
+// admitIPsec creates the interface before the first such network, so that a host that cannot encrypt fails the
+// request.
 func (c *Cluster) admitIPsec(ctx context.Context) error {
 	if c.has(record.EncryptIPsec) {
 		return nil // an error with one of the hosts is no reason to refuse a network
 	}
-	return c.protect(ctx, true)
+	return c.syncIPsec(ctx, true)
 }
 
-// protect makes the interface, its states and policies equal to what the networks of all hosts need now. There is none
-// without such a network here, unless one is about to come. It replaces keys that are old, or were lost, and tells the other
-// hosts once the kernel has the new ones.
-func (c *Cluster) protect(ctx context.Context, coming bool) error {
+// syncIPsec reconciles the XFRM interface, its states and its policies with the advertisements of all hosts. It
+// removes them if this host has no IPsec network, unless coming says that one is being created. It replaces old and
+// lost keys, and advertises new ones once the kernel has them.
+func (c *Cluster) syncIPsec(ctx context.Context, coming bool) error {
 	c.encrypting.Lock()
 	defer c.encrypting.Unlock()
-	peers := c.table.SealedByIPsec()
+	peers := c.table.IPsecPeers()
 	c.mu.Lock()
 	u, unsafe := c.carrier, c.c.Authentic(c.join)
-	coming, c.protected = coming || c.hasLocked(record.EncryptIPsec), peers
+	coming, c.ipsecPeers = coming || c.hasLocked(record.EncryptIPsec), peers
 	c.mu.Unlock()
 	if !coming {
 		lines, err := c.c.IPsec.Protect(ctx, datapath.IPsec{})
-		if len(lines) > 0 { // those that are gone are never made again, and the next network must not wait for others
+		if len(lines) > 0 { // deleted SAs are never recreated, so the next network needs new keys
 			c.keys = ipsec.New(c.ipsec, time.Now())
 		}
 		return err
@@ -61,7 +62,7 @@ func (c *Cluster) protect(ctx context.Context, coming bool) error {
 			hosts = append(hosts, ipsec.Peer{Key: p.Key, Epoch: p.Epoch, Outside: at})
 		}
 	}
-	want := datapath.IPsec{Inside: c.ipsec.Public().Addr(), Outside: u.Addr, MTU: cipherMTU(u.MTU), Peers: c.keys.Plan(u.Addr, hosts, have, time.Now())}
+	want := datapath.IPsec{Inside: c.ipsec.Public().Addr(), Outside: u.Addr, MTU: encryptedMTU(u.MTU), Peers: c.keys.Plan(u.Addr, hosts, have, time.Now())}
 	lines, err := c.c.IPsec.Protect(ctx, want)
 	for _, l := range lines {
 		c.c.Log.Info(l)
@@ -84,22 +85,22 @@ func (c *Cluster) protect(ctx context.Context, coming bool) error {
 	return errors.Join(err, unsafe, apart)
 }
 
-// watchKeys replaces the keys of IPsec in time, and repairs what others have removed.
+// watchKeys replaces the IPsec keys in time, and restores what other programs have removed.
 func (c *Cluster) watchKeys(ctx context.Context) error {
 	for {
 		if c.has(record.EncryptIPsec) {
-			c.keepEncrypting(ctx)
+			c.syncEncryption(ctx)
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(lookPause):
+		case <-time.After(checkInterval):
 		}
 	}
 }
 
-// showIPsec completes the peers with what the kernel knew of their keys when protect last asked.
-func (c *Cluster) showIPsec(peers []cluster.Peer) {
+// addIPsecStatus adds the SA counters from the last syncIPsec to the peers.
+func (c *Cluster) addIPsecStatus(peers []cluster.Peer) {
 	c.mu.Lock()
 	list := c.associations
 	c.mu.Unlock()

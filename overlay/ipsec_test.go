@@ -73,8 +73,8 @@ func TestBothCiphers(t *testing.T) {
 	if err := b.member(1, vtep(1), datapath.Key{8}); err != nil {
 		t.Fatal(err)
 	}
-	b.c.keepEncrypting(t.Context())
-	b.c.keepEncrypting(t.Context()) // now it sees what the kernel has
+	b.c.syncEncryption(t.Context())
+	b.c.syncEncryption(t.Context()) // now it sees what the kernel has
 	if esp, wg := b.ipsec[len(b.ipsec)-1], b.ciphers[len(b.ciphers)-1]; len(esp.Peers) != 1 || len(wg.Peers) != 0 || esp.Inside != first.Underlay || wg.Port == 0 {
 		t.Errorf("hosts %+v and %+v", esp.Peers, wg.Peers)
 	}
@@ -96,12 +96,12 @@ func TestEpochTold(t *testing.T) {
 	}
 	b.c.keys.Lifetime = 0
 	b.noCipher = errors.New("no buffer space")
-	b.c.keepEncrypting(t.Context())
+	b.c.syncEncryption(t.Context())
 	if told() != first {
 		t.Error("keys are told that the kernel does not have")
 	}
 	b.noCipher = &datapath.HostError{Outside: vtep(1), Err: errors.New("file exists")}
-	b.c.keepEncrypting(t.Context())
+	b.c.syncEncryption(t.Context())
 	if told() == first {
 		t.Error("the other hosts wait for one")
 	}
@@ -109,7 +109,7 @@ func TestEpochTold(t *testing.T) {
 	if err := b.member(2, netip.MustParseAddr("2001:db8::2"), datapath.Key{8}); err != nil {
 		t.Fatal(err)
 	}
-	b.c.keepEncrypting(t.Context())
+	b.c.syncEncryption(t.Context())
 	if list := b.c.Status().Troubles; len(list) != 1 || !strings.Contains(list[0].Reason, "IPsec needs one version of IP") || len(b.ipsec[len(b.ipsec)-1].Peers) != 1 {
 		t.Errorf("troubles %+v", list)
 	}
@@ -123,7 +123,7 @@ func TestNetworkAgain(t *testing.T) {
 		if err := b.member(1, vtep(1), datapath.Key{8}); err != nil {
 			t.Fatal(err)
 		}
-		b.c.keepEncrypting(t.Context())
+		b.c.syncEncryption(t.Context())
 		last := b.ipsec[len(b.ipsec)-1]
 		if len(last.Peers) != 1 || last.Peers[0].Out.Secret == (datapath.Secret{}) {
 			t.Fatalf("no key to send with: %+v", last)
@@ -132,7 +132,7 @@ func TestNetworkAgain(t *testing.T) {
 	}
 	first, epoch := sends(), b.c.table.Own()[0].Cipher.Epoch
 	b.c.Withdraw(rec)
-	b.c.keepEncrypting(t.Context())
+	b.c.syncEncryption(t.Context())
 	if err := b.c.Admit(t.Context(), &rec); err != nil {
 		t.Fatal(err)
 	}

@@ -50,8 +50,8 @@ func (j JoinConfig) with(o JoinConfig) JoinConfig {
 // Bounds of what a swarm passes on: one reachable peer is enough, and passwords change one
 // at a time.
 const (
-	mostPassed = 32
-	mostKeys   = 3
+	maxPassed = 32
+	maxKeys   = 3
 )
 
 // String returns the form that a swarm passes on to its nodes: KEY[,KEY]@PEER[,PEER], the
@@ -78,8 +78,8 @@ func ParseJoinConfig(s string) (j JoinConfig, err error) {
 		if err != nil || len(k) != cluster.KeyLen {
 			return JoinConfig{}, fmt.Errorf("join the cluster: a key is not %d bytes in hex", cluster.KeyLen)
 		}
-		if len(j.Keys) == mostKeys {
-			return JoinConfig{}, fmt.Errorf("join the cluster: more than %d keys", mostKeys)
+		if len(j.Keys) == maxKeys {
+			return JoinConfig{}, fmt.Errorf("join the cluster: more than %d keys", maxKeys)
 		}
 		j.Keys = append(j.Keys, k)
 	}
@@ -109,15 +109,15 @@ func ParsePeers(s string) (peers []string, err error) {
 	return peers, nil
 }
 
-// mostInvited bounds the peers of a token: one that answers is enough.
-const mostInvited = 4
+// maxTokenPeers bounds the peers of a token: one that answers is enough.
+const maxTokenPeers = 4
 
 // Token returns what another host needs to join this one, for its setting JOIN. A host that is still alone makes the
 // key of the cluster. port is that of gossip.
 func (c *Cluster) Token(ctx context.Context, port uint16) (string, error) {
 	list, addrs, _, err := c.underlays(ctx)
 	if err != nil {
-		return "", fmt.Errorf("where other hosts reach this one: %w", err)
+		return "", fmt.Errorf("find the underlay: %w", err)
 	}
 	err = c.rejoin(ctx, func(j JoinConfig) (JoinConfig, error) {
 		if len(j.Keys) > 0 {
@@ -141,7 +141,7 @@ func (c *Cluster) Token(ctx context.Context, port uint16) (string, error) {
 		}
 	}
 	for _, p := range c.join.Peers {
-		if len(peers) < mostInvited && !slices.Contains(peers, p) {
+		if len(peers) < maxTokenPeers && !slices.Contains(peers, p) {
 			peers = append(peers, p)
 		}
 	}

@@ -12,18 +12,17 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// All containers of a network need one MTU that every underlay between them carries. A
-// network without a configured MTU starts with the lowest one known, and follows when it
-// turns out to be lower: another host is heard, or an underlay changes. It never grows by
-// itself: an unreachable host may still need the lower one.
+// All containers of a network need one MTU that every underlay between them carries. A network without a configured
+// MTU starts with the lowest one known, and lowers it when another host or a changed underlay requires that. It never
+// raises it: an unreachable host may still need the lower one.
 
 // fitTime is how long an underlay must keep an MTU before networks follow it. Interfaces
 // may have another one for some seconds while a host starts, and a lowered MTU stays low on
 // all hosts.
 const fitTime = time.Minute
 
-// fitUnderlay lowers the MTU of networks to that of the underlay, and of the paths to other hosts. It keeps a configured
-// MTU, and one that IPv6 needs, and reports those.
+// fitUnderlay lowers the MTU of networks to fit the underlay and the paths to other hosts. It does not lower a
+// configured MTU, or go below what IPv6 needs; it reports such networks instead.
 func (c *Cluster) fitUnderlay(ctx context.Context, f follower, u datapath.Underlay, now time.Time) {
 	most := u.MTU - overhead(u.Addr)
 	c.mu.Lock()
@@ -79,7 +78,7 @@ func (c *Cluster) fitOthers(ctx context.Context, f follower, vni uint32) {
 	if n == nil || least == 0 || least >= rec.MTU {
 		return
 	}
-	c.shrink(ctx, f, vni, least, fmt.Sprintf("host %s has it with that", host))
+	c.shrink(ctx, f, vni, least, fmt.Sprintf("host %s uses that MTU", host))
 }
 
 func (c *Cluster) shrink(ctx context.Context, f follower, vni uint32, mtu int, why string) {

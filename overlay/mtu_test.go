@@ -40,7 +40,7 @@ func TestMTUOfOthers(t *testing.T) {
 	}
 	b.c.table.Heard("you", "there")
 	b.soon("the MTU is lowered", func() bool { return own(4242) == 1400 })
-	b.soon("it is told", func() bool { return b.logged("the MTU is now 1400, and was 1450: host there has it with that") })
+	b.soon("it is told", func() bool { return b.logged("the MTU is now 1400, and was 1450: host there uses that MTU") })
 	p.VNI = 4243
 	if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
 		t.Fatal(err)

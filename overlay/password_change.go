@@ -32,8 +32,8 @@ func base(j JoinConfig) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// loadJoin adds the recorded keys and peers to the configured ones. Outside a swarm, the recorded peers are those that
-// the settings had, and a host that they no longer name would never be forgotten.
+// loadJoin adds the recorded keys and peers to the configured ones. Outside a swarm it ignores the recorded peers:
+// they came from earlier settings, and a host that was removed from those would never be forgotten.
 func (c *Cluster) loadJoin(ctx context.Context) error {
 	text, err := c.kept(ctx, joinKey)
 	if err != nil || text == "" {
@@ -105,8 +105,8 @@ func (c *Cluster) Secret(ctx context.Context, step, password string) error {
 		switch {
 		case len(keys) == 0:
 			return j, errors.New("change the password: this host started without one; set SECRET on all hosts")
-		case step == SecretAdd && i < 0 && len(keys) == mostKeys:
-			return j, fmt.Errorf("add password: %d are accepted already; remove one first", mostKeys)
+		case step == SecretAdd && i < 0 && len(keys) == maxKeys:
+			return j, fmt.Errorf("add password: %d are accepted already; remove one first", maxKeys)
 		case step == SecretAdd && i < 0:
 			keys = append(keys, key)
 		case step == SecretAdd: // it is there

@@ -11,25 +11,26 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// The MTU of an interface says nothing about the path behind it: a VPN or a switch may drop large packets without a
-// word. Then connections open, and hang with the first large packet. So each host sends the others probes of the full
-// size, which no router may split. If only small ones arrive, it searches for the largest that does (RFC 8899).
+// The MTU of an interface says nothing about the path behind it: a VPN or a switch may silently drop large packets.
+// Connections then open, and hang on the first large packet. So each host sends the others full-size probes that must
+// not be fragmented. If only small ones arrive, it searches for the largest size that does (RFC 8899).
 
 const (
-	// pathTime is between two measurements. At first, and after a change, they are more frequent: a VPN may need a while to
-	// find out what it carries. The kernel forgets a path MTU after 10 minutes, unless it is told again in the last 5.
+	// pathTime is the interval between measurements. They are more frequent at first and after a change, because a VPN
+	// may need a while to find its own MTU. The kernel forgets a path MTU after 10 minutes, unless it is refreshed in
+	// the last 5.
 	pathTime = 4 * time.Minute
 	// pathLosses is how many probes of a size must be lost while small ones arrive.
 	pathLosses = 3
-	// answerTime is the wait for any answer, and lateTime that for another one after the first.
+	// answerTime is the wait for the first reply, and lateTime the further wait after the small probe was answered.
 	answerTime, lateTime = time.Second, 200 * time.Millisecond
-	// leastPath is a size in bytes that every host accepts (RFC 791, 3.1). Only if that arrives, the loss of a larger packet
-	// says something about its size.
-	leastPath = 576
-	// mostMeasured is how many paths are measured at once.
-	mostMeasured = 8
-	// mostAnswers is how many probes of one host are answered between two heartbeats.
-	mostAnswers = 256
+	// minPathMTU is a size in bytes that every host accepts (RFC 791, 3.1). The loss of a larger probe counts only if
+	// a probe of this size arrives.
+	minPathMTU = 576
+	// maxMeasured is how many paths are measured at once.
+	maxMeasured = 8
+	// maxAnswers is how many probes of one host are answered between two heartbeats.
+	maxAnswers = 256
 )
 
 // The first bytes of a probe and of the answer. Earlier releases ignore both.
@@ -41,10 +42,10 @@ const (
 // path is the path of tunnel packets to another host. Sizes are those of IP packets, in bytes.
 type path struct {
 	datapath.TunnelPath
-	name  string    // that of the other host
+	name  string    // the other host's name
 	vnis  []uint32  // of all networks that both hosts have
-	want  int       // that of the first link
-	last  int       // that of the largest packet that arrived in the last measurement; want before the first
+	want  int       // the MTU of the local link
+	last  int       // the result of the last measurement; want before the first
 	size  int       // the larger one of the last two measurements
 	since time.Time // when size changed
 	next  time.Time // when it is measured again
@@ -63,53 +64,54 @@ func probe(version byte, host string, size int) []byte {
 	return binary.BigEndian.AppendUint16(b, uint16(size))
 }
 
-// hearProbe takes in a probe or an answer. It returns what to send back, and on which path, or nil.
-func (x *tunnels) hearProbe(link string, said []byte) (to datapath.TunnelPath, answer []byte) {
-	if len(said) < 2 || len(said) < 4+int(said[1]) {
+// handleProbe handles a probe or a reply. For a probe, it returns the reply and the path to send it on; otherwise nil.
+func (x *tunnels) handleProbe(link string, payload []byte) (to datapath.TunnelPath, answer []byte) {
+	if len(payload) < 2 || len(payload) < 4+int(payload[1]) {
 		return to, nil
 	}
-	end := 2 + int(said[1])
-	id, size := string(said[2:end]), int(binary.BigEndian.Uint16(said[end:]))
+	end := 2 + int(payload[1])
+	id, size := string(payload[2:end]), int(binary.BigEndian.Uint16(payload[end:]))
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	t := x.from(link, id)
 	switch {
 	case t == nil:
-	case said[0] == answerVersion:
+	case payload[0] == answerVersion:
 		select {
 		case t.path.answers <- size:
-		default: // nobody asked for so many
+		default: // more replies than probes
 		}
-	case said[0] == probeVersion && t.path.asked < mostAnswers:
+	case payload[0] == probeVersion && t.path.asked < maxAnswers:
 		t.path.asked++
 		return t.path.TunnelPath, probe(answerVersion, x.self, size)
 	}
 	return to, nil
 }
 
-// due returns the paths to measure now. The other hosts on them hear this one. want is what the first link carries.
-func (x *tunnels) due(want func(sealed record.Encryption) int, now time.Time) map[way]path {
+// due returns the paths to measure now, among those whose hosts have acknowledged a heartbeat. want returns the MTU of
+// the local link.
+func (x *tunnels) due(want func(encryption record.Encryption) int, now time.Time) map[tunnelKey]path {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	list := map[way]path{}
+	list := map[tunnelKey]path{}
 	for w, t := range x.hosts {
-		most := want(w.sealed)
+		most := want(w.encryption)
 		if t.answered.IsZero() || t.path.want == most && now.Before(t.path.next) {
 			continue
 		}
 		p := t.path
 		p.want = most
-		if list[w] = p; len(list) == mostMeasured {
+		if list[w] = p; len(list) == maxMeasured {
 			break
 		}
 	}
 	return list
 }
 
-// measured takes in what a path carries: size, or 0 if that could not be found out. It returns what the path carries if
-// that is less than its first link, else 0, and whether that is new. One measurement alone lowers nothing: a host that
+// measured records a measurement; size is 0 if it was inconclusive. It returns the path MTU if that is below the local
+// link's, else 0, and whether the path has just become narrow. A single measurement lowers nothing: a host that
 // starts, is busy or changes its interface loses packets for a moment.
-func (x *tunnels) measured(w way, p path, size int, now time.Time) (carries int, news bool) {
+func (x *tunnels) measured(w tunnelKey, p path, size int, now time.Time) (carries int, news bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	t := x.hosts[w]
@@ -118,7 +120,7 @@ func (x *tunnels) measured(w way, p path, size int, now time.Time) (carries int,
 	}
 	before := t.path.narrow()
 	if p.want != t.path.want || size == 0 && now.Sub(t.path.since) < fitTime {
-		// What was found is about another interface, or nothing confirms it.
+		// The earlier result was for another interface, or is unconfirmed.
 		t.path.want, t.path.last, t.path.size = p.want, p.want, p.want
 	}
 	t.path.pause = min(2*max(t.path.pause, x.every), pathTime)
@@ -146,12 +148,12 @@ type limit struct {
 // limit returns the tighter one of an underlay and the paths to other hosts with the network. It leaves out paths whose
 // MTU has changed within the last minute, as fitUnderlay does.
 func (x *tunnels) limit(n record.Network, u datapath.Underlay, now time.Time) limit {
-	l := limit{u.Link, u.MTU, mostMTU(n, u)}
+	l := limit{u.Link, u.MTU, maxMTU(n, u)}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for w, t := range x.hosts {
 		p := t.path
-		if w.sealed != n.Options.Encrypted || !p.narrow() || now.Sub(p.since) < fitTime || n.VNI != 0 && !slices.Contains(p.vnis, n.VNI) {
+		if w.encryption != n.Options.Encrypted || !p.narrow() || now.Sub(p.since) < fitTime || n.VNI != 0 && !slices.Contains(p.vnis, n.VNI) {
 			continue
 		}
 		if most := p.size - overhead(p.To); most < l.most {
@@ -161,10 +163,10 @@ func (x *tunnels) limit(n record.Network, u datapath.Underlay, now time.Time) li
 	return l
 }
 
-// largest returns the size of the largest packet that arrives, at most want, or 0 if that cannot be found out. guess is
-// the size that was found before. arrives does not know the answer if leastPath does not arrive.
+// largest returns the size of the largest packet that arrives, at most want, or 0 if the search is inconclusive. guess
+// is the previous result. arrives returns known=false if not even a packet of minPathMTU arrives.
 func largest(want, guess int, arrives func(size int) (yes, known bool)) int {
-	good, bad := leastPath, want+1
+	good, bad := minPathMTU, want+1
 	for first := []int{want, guess, guess + 1}; bad-good > 1; {
 		size := (good + bad) / 2
 		if len(first) > 0 {
@@ -205,9 +207,9 @@ func (c *Cluster) watchPaths(ctx context.Context) error {
 
 // measurePaths measures some of the paths that are due, and reports whether there may be more.
 func (c *Cluster) measurePaths(ctx context.Context, u datapath.Underlay) (more bool) {
-	due := c.tunnels.due(func(sealed record.Encryption) int {
-		if sealed != "" {
-			return cipherMTU(u.MTU)
+	due := c.tunnels.due(func(encryption record.Encryption) int {
+		if encryption != "" {
+			return encryptedMTU(u.MTU)
 		}
 		return min(u.MTU, 1<<16-1)
 	}, time.Now())
@@ -219,23 +221,25 @@ func (c *Cluster) measurePaths(ctx context.Context, u datapath.Underlay) (more b
 				return
 			}
 			carries, news := c.tunnels.measured(w, p, size, time.Now())
-			if news && c.exceeds(p, carries) && c.chatter.Allows(c.c.Log) {
+			if news && c.exceeds(p, carries) && c.logLimit.Allows(c.c.Log) {
 				c.c.Log.Warnf("host %s: packets of more than %d bytes do not arrive there, although %s allows %d: networks with that host get a lower MTU in a minute", p.name, carries, u.Link, p.want)
 			}
 			if carries == 0 {
 				return
 			}
-			// For containers that have the higher MTU. Also if the host did not answer now: the kernel would forget it.
+			// Containers with the higher MTU need this. Refresh it even if the host did not answer: the kernel would
+			// forget it.
 			if err := c.c.Network.LearnPath(p.TunnelPath, carries); err != nil {
 				c.c.Log.WithError(err).Debug("overlay networks")
 			}
 		})
 	}
 	all.Wait()
-	return len(due) == mostMeasured
+	return len(due) == maxMeasured
 }
 
-// exceeds reports whether a network on a path sends larger packets than it carries. After a restart, most have followed.
+// exceeds reports whether a network sends larger packets than the path carries. After a restart, most networks already
+// have the lower MTU.
 func (c *Cluster) exceeds(p path, carries int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -251,7 +255,7 @@ func (c *Cluster) arrives(ctx context.Context, p path, size int) (yes, known boo
 		for len(p.answers) > 0 {
 			<-p.answers
 		}
-		for _, s := range []int{size, leastPath} {
+		for _, s := range []int{size, minPathMTU} {
 			if err := c.c.Network.SendWhole(p.TunnelPath, s, probe(probeVersion, c.c.Host, s)); err != nil {
 				return false, false
 			}
@@ -265,7 +269,7 @@ func (c *Cluster) arrives(ctx context.Context, p path, size int) (yes, known boo
 				if got == size {
 					return true, true
 				}
-				if got == leastPath && !any {
+				if got == minPathMTU && !any {
 					any, wait = true, time.After(lateTime)
 				}
 			case <-wait:

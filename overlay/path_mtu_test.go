@@ -25,7 +25,7 @@ func TestLargest(t *testing.T) {
 			asked++
 			return size <= c.carries, true
 		})
-		if want := max(leastPath, min(c.want, c.carries)); got != want || asked > c.questions {
+		if want := max(minPathMTU, min(c.want, c.carries)); got != want || asked > c.questions {
 			t.Errorf("%+v: found %d with %d questions", c, got, asked)
 		}
 	}
@@ -47,7 +47,7 @@ func pathsOf(t *testing.T, now time.Time) (*tunnels, []string) {
 		nets[vni] = n
 	}
 	x := newTunnels("a", 10*time.Second)
-	links := x.look([]cluster.Peer{{ID: "b", Name: "b", VTEP: vtep(1), Networks: []uint32{42, 43}, Cipher: &datapath.CipherState{}}}, nets, now)
+	links := x.update([]cluster.Peer{{ID: "b", Name: "b", VTEP: vtep(1), Networks: []uint32{42, 43}, Cipher: &datapath.CipherState{}}}, nets, now)
 	if len(links) != 2 {
 		t.Fatalf("links %v", links)
 	}
@@ -68,7 +68,7 @@ func TestPathLimit(t *testing.T) {
 	sealed := plain
 	sealed.Options.Encrypted = record.EncryptWireGuard
 	due := x.due(mtu1500, now)
-	w := way{id: "b"}
+	w := tunnelKey{id: "b"}
 	if len(due) != 2 {
 		t.Fatalf("due %+v", due)
 	}
@@ -122,8 +122,8 @@ func TestMTUOfPath(t *testing.T) {
 		}
 		b.c.Publish(n, nil)
 	}
-	b.c.tunnels.hosts[way{id: "b"}].path.vnis = []uint32{42, 43}
-	w := way{id: "b"}
+	b.c.tunnels.hosts[tunnelKey{id: "b"}].path.vnis = []uint32{42, 43}
+	w := tunnelKey{id: "b"}
 	for range 2 {
 		b.c.tunnels.measured(w, b.c.tunnels.due(mtu1500, now)[w], 1428, now.Add(-fitTime))
 	}
@@ -166,7 +166,7 @@ func TestPathDoubts(t *testing.T) {
 		now := time.Now()
 		x, _ := pathsOf(t, now)
 		for _, r := range c.results {
-			w := way{id: "b"}
+			w := tunnelKey{id: "b"}
 			p := x.hosts[w].path
 			p.want = r.want
 			x.measured(w, p, r.size, now.Add(time.Duration(r.after)*time.Second))
@@ -183,7 +183,7 @@ func TestPathDoubts(t *testing.T) {
 func TestPathDue(t *testing.T) {
 	begin := time.Now()
 	x, _ := pathsOf(t, begin)
-	w := way{id: "b"}
+	w := tunnelKey{id: "b"}
 	var at []time.Duration
 	for after := time.Duration(0); after < time.Hour; after += time.Second {
 		if p, ok := x.due(mtu1500, begin.Add(after))[w]; ok {
@@ -209,9 +209,9 @@ func TestPathDue(t *testing.T) {
 func TestProbesOfOthers(t *testing.T) {
 	now := time.Now()
 	x, links := pathsOf(t, now)
-	for n := range mostAnswers + 10 {
-		to, answer := x.hearProbe(links[0], probe(probeVersion, "b", 1400))
-		if (answer != nil) != (n < mostAnswers) {
+	for n := range maxAnswers + 10 {
+		to, answer := x.handleProbe(links[0], probe(probeVersion, "b", 1400))
+		if (answer != nil) != (n < maxAnswers) {
 			t.Fatalf("the answer to probe %d: %x", n, answer)
 		}
 		if answer != nil && (to.To != vtep(1) || len(answer) > 20) {
@@ -219,16 +219,16 @@ func TestProbesOfOthers(t *testing.T) {
 		}
 	}
 	for _, said := range [][]byte{probe(probeVersion, "stranger", 1400), probe(probeVersion, "", 0), probe(4, "b", 1400), {probeVersion}, {probeVersion, 255, 'b'}, nil} {
-		if _, answer := x.hearProbe(links[1], said); answer != nil {
+		if _, answer := x.handleProbe(links[1], said); answer != nil {
 			t.Errorf("answered %x", said)
 		}
 	}
-	for range 3 * mostAnswers { // nobody reads them, and nothing waits
-		x.hearProbe(links[0], probe(answerVersion, "b", 1400))
+	for range 3 * maxAnswers { // nobody reads them, and nothing waits
+		x.handleProbe(links[0], probe(answerVersion, "b", 1400))
 	}
 	// To an earlier release, neither is a heartbeat.
 	for _, version := range []byte{probeVersion, answerVersion} {
-		x.hear(links[0], probe(version, "b", 1400))
+		x.handleHeartbeat(links[0], probe(version, "b", 1400))
 	}
 	if got := x.of("b").Received; got != 0 {
 		t.Errorf("%d heartbeats", got)
@@ -242,8 +242,8 @@ func FuzzHearProbe(f *testing.F) {
 	f.Add(probe(probeVersion, strings.Repeat("b", 255), 1400))
 	f.Fuzz(func(t *testing.T, said []byte) {
 		x, links := pathsOf(t, time.Now())
-		x.hear(links[0], said)
-		if _, answer := x.hearProbe(links[0], said); len(answer) > len(said) {
+		x.handleHeartbeat(links[0], said)
+		if _, answer := x.handleProbe(links[0], said); len(answer) > len(said) {
 			t.Errorf("%d bytes for %d", len(answer), len(said))
 		}
 	})
@@ -257,10 +257,10 @@ func TestPathTold(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var links []string
 			b.c.tunnels, links = pathsOf(t, time.Now())
-			delete(b.c.tunnels.hosts, way{"b", record.EncryptWireGuard})
+			delete(b.c.tunnels.hosts, tunnelKey{"b", record.EncryptWireGuard})
 			b.c.c.Network = lossy{b, func(size int) {
 				if size <= 1428 {
-					b.c.tunnels.hearProbe(links[0], probe(answerVersion, "b", size))
+					b.c.tunnels.handleProbe(links[0], probe(answerVersion, "b", size))
 				}
 			}}
 			n := blue(42)
@@ -295,15 +295,15 @@ func TestLossyPath(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var links []string
 			b.c.tunnels, links = pathsOf(t, time.Now())
-			delete(b.c.tunnels.hosts, way{"b", record.EncryptWireGuard})
+			delete(b.c.tunnels.hosts, tunnelKey{"b", record.EncryptWireGuard})
 			r := rand.New(rand.NewPCG(1, 2))
 			b.c.c.Network = lossy{b, func(size int) {
 				loss := c.small
-				if size > leastPath {
+				if size > minPathMTU {
 					loss = c.large
 				}
 				if size <= c.carries && r.Float64() >= loss && r.Float64() >= c.small {
-					b.c.tunnels.hearProbe(links[0], probe(answerVersion, "b", size))
+					b.c.tunnels.handleProbe(links[0], probe(answerVersion, "b", size))
 				}
 			}}
 			n, least := blue(42), 1500

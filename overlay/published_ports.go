@@ -11,20 +11,20 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// everywhere reports whether all hosts of the network answer at its published ports.
-func everywhere(n record.Network) bool { return n.Options.Publish == record.PublishAll }
+// publishesOnAllHosts reports whether all hosts of the network serve its published ports.
+func publishesOnAllHosts(n record.Network) bool { return n.Options.Publish == record.PublishAll }
 
-// checkPublish rejects publish=all where weft is told of no published ports.
+// checkPublish rejects publish=all if the engine does not pass the published ports to weft.
 func checkPublish(n record.Network) error {
-	if everywhere(n) && n.Options.Egress != record.EgressDriver {
+	if publishesOnAllHosts(n) && n.Options.Egress != record.EgressDriver {
 		return fmt.Errorf("option publish=all: has no effect with egress=%s; remove it, or use egress=driver", n.Options.Egress)
 	}
 	return nil
 }
 
-// advertised returns the ports of an endpoint that all hosts answer at, room at most. Those at a single address of
-// the host stay there.
-func advertised(ports []record.PublishedPort, room int) (list []cluster.Port) {
+// advertisedPorts returns up to room ports of an endpoint for all hosts to serve. Ports bound to a single host address
+// stay local.
+func advertisedPorts(ports []record.PublishedPort, room int) (list []cluster.Port) {
 	room = min(room, cluster.MostPorts)
 	for _, p := range ports {
 		if p.Host.Addr() != netip.IPv4Unspecified() || !p.Container.Addr().Is4() || p.Proto == datapath.SCTP {
@@ -37,18 +37,19 @@ func advertised(ports []record.PublishedPort, room int) (list []cluster.Port) {
 	return list
 }
 
-// returnsAnswers reports whether other hosts may lead clients to the containers of this one.
+// returnsAnswers reports whether this host can route replies back, so that other hosts may forward clients to its
+// containers.
 func (c *Cluster) returnsAnswers() bool {
 	if !c.returns.Load() && c.c.Network.ReturnsAnswers() {
-		c.returns.Store(true) // and nobody waits for the kernel again
+		c.returns.Store(true) // cached, so that later calls do not wait for the kernel
 	}
 	return c.returns.Load()
 }
 
-// publish adds what a network needs so that this host serves ports that containers on other hosts publish, and gives
-// their hosts the answers of its own. If containers of several networks publish a port, that with the lowest VNI has it.
+// publish adds the state for publish=all: this host forwards the ports that remote containers publish, and routes
+// replies of local containers back to the forwarding host. If several networks publish a port, the lowest VNI wins.
 func (c *Cluster) publish(n record.Network, s *datapath.State) {
-	if !everywhere(n) {
+	if !publishesOnAllHosts(n) {
 		return
 	}
 	tunnel, view := c.backend.Network(n).VXLANs[0].Name, c.table.View(n.VNI)
@@ -76,10 +77,10 @@ func (c *Cluster) publish(n record.Network, s *datapath.State) {
 			}
 		}
 	}
-	yields := c.yields(n.VNI)
+	lostPorts := c.lostPorts(n.VNI)
 	c.mu.Lock()
 	if x := c.networks[n.VNI]; x != nil {
-		x.yields = yields
+		x.lostPorts = lostPorts
 	}
 	c.mu.Unlock()
 	for at, to := range view.Published {
@@ -90,19 +91,19 @@ func (c *Cluster) publish(n record.Network, s *datapath.State) {
 		for _, t := range to {
 			open(at.Proto, t)
 		}
-		if yields[at] != 0 {
+		if lostPorts[at] != 0 {
 			continue
 		}
 		s.Forward4 = true
 		for slot := range uint16(datapath.ElsewhereSlots) {
-			t := to[(int(slot)+int(n.Underlay.As16()[15]))%len(to)] // of many containers, each host has others
+			t := to[(int(slot)+int(n.Underlay.As16()[15]))%len(to)] // with many containers, each host picks different ones
 			s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetElsewhere, Net: record.IPv4.All(), Proto: at.Proto, Port: at.Port, Slot: slot, To: t.Addr(), ToPort: t.Port()})
 		}
 	}
 }
 
-// yields returns the ports of a network that one with a lower VNI has, and the lowest such VNI.
-func (c *Cluster) yields(vni uint32) map[cluster.HostPort]uint32 {
+// lostPorts returns the ports that a network loses to networks with a lower VNI, each with the lowest such VNI.
+func (c *Cluster) lostPorts(vni uint32) map[cluster.HostPort]uint32 {
 	mine, list := c.table.View(vni).Published, map[cluster.HostPort]uint32{}
 	for _, lower := range c.published(func(other uint32) bool { return other < vni }) {
 		for at := range c.table.View(lower).Published {
@@ -114,47 +115,47 @@ func (c *Cluster) yields(vni uint32) map[cluster.HostPort]uint32 {
 	return list
 }
 
-// yielded returns the conflicts about such ports.
-func (c *Cluster) yielded(yields map[cluster.HostPort]uint32, vni uint32) (list []cluster.Conflict) {
-	for _, at := range slices.SortedFunc(maps.Keys(yields), cluster.HostPort.Compare) {
+// portConflicts returns a conflict for each lost port.
+func (c *Cluster) portConflicts(lostPorts map[cluster.HostPort]uint32, vni uint32) (list []cluster.Conflict) {
+	for _, at := range slices.SortedFunc(maps.Keys(lostPorts), cluster.HostPort.Compare) {
 		host := "another host"
-		if to := c.table.View(yields[at]).Published[at]; len(to) > 0 {
-			if name, ok := c.table.Holder(yields[at], to[0].Addr()); ok {
+		if to := c.table.View(lostPorts[at]).Published[at]; len(to) > 0 {
+			if name, ok := c.table.Holder(lostPorts[at], to[0].Addr()); ok {
 				host = "host " + name
 			}
 		}
 		list = append(list, cluster.Conflict{
 			ID:     at.String(),
-			Reason: fmt.Sprintf("port %s of VNI %d leads to VNI %d here: a container on %s publishes it there, and the lower VNI has it", at, vni, yields[at], host),
+			Reason: fmt.Sprintf("port %s of VNI %d leads to VNI %d here: a container on %s publishes it there, and the lower VNI has it", at, vni, lostPorts[at], host),
 			Remedy: "publish another port in one of the two networks",
 		})
 	}
 	return list
 }
 
-// published returns the networks with publish=all that are wanted.
+// published returns the VNIs of the networks with publish=all that satisfy want.
 func (c *Cluster) published(want func(vni uint32) bool) (list []uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for vni, n := range c.networks {
-		if everywhere(n.rec) && want(vni) {
+		if publishesOnAllHosts(n.rec) && want(vni) {
 			list = append(list, vni)
 		}
 	}
 	return list
 }
 
-// afterPublish follows a change of the ports that containers on other hosts publish. Networks with a higher VNI may
-// get some, or lose them. What uses a new one on this host comes first, and the log says so.
+// afterPublish handles a change of the ports that remote containers publish. Networks with a higher VNI may gain or
+// lose ports. If a new port is already in use on this host, the local user keeps it, and that is logged.
 func (c *Cluster) afterPublish(vni uint32) {
 	for _, other := range c.published(func(other uint32) bool { return other > vni }) {
-		now := c.yields(other)
+		now := c.lostPorts(other)
 		c.mu.Lock()
 		x := c.networks[other]
-		changed := x != nil && (!maps.Equal(x.yields, now) || !maps.Equal(x.told, now))
+		changed := x != nil && (!maps.Equal(x.lostPorts, now) || !maps.Equal(x.checkedPorts, now))
 		c.mu.Unlock()
 		if changed {
-			c.table.LookAgain(other)
+			c.table.MarkDirty(other)
 		}
 	}
 	own, _ := c.table.Advertisement(c.c.Host, vni)
@@ -164,14 +165,14 @@ func (c *Cluster) afterPublish(vni uint32) {
 	}
 	c.mu.Lock()
 	var before map[cluster.HostPort]bool
-	if n := c.networks[vni]; n != nil && everywhere(n.rec) {
+	if n := c.networks[vni]; n != nil && publishesOnAllHosts(n.rec) {
 		before, n.elsewhere = n.elsewhere, now
 	} else {
 		now = nil
 	}
 	c.mu.Unlock()
 	for at, fresh := range now {
-		if fresh && !before[at] && c.c.Network.Busy(at.Proto, at.Port) && c.chatter.Allows(c.c.Log) {
+		if fresh && !before[at] && c.c.Network.Busy(at.Proto, at.Port) && c.logLimit.Allows(c.c.Log) {
 			c.c.Log.WithField("vni", vni).Infof("port %d/%s leads to what uses it on this host, not to the containers on other hosts that publish it", at.Port, at.Proto)
 		}
 	}

@@ -29,13 +29,13 @@ func TestAdvertised(t *testing.T) {
 		{Proto: datapath.TCP, Container: netip.MustParseAddrPort("10.44.1.2:81")},
 	}
 	want := []cluster.Port{{Proto: datapath.TCP, Host: 8080, To: 80}, {Proto: datapath.UDP, Host: 5000, To: 6000}, {Proto: datapath.UDP, Host: 5001, To: 6001}}
-	if got := advertised(ports, 9); !slices.Equal(got, want) {
+	if got := advertisedPorts(ports, 9); !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
-	if got := advertised(ports, 2); !slices.Equal(got, want[:2]) {
+	if got := advertisedPorts(ports, 2); !slices.Equal(got, want[:2]) {
 		t.Errorf("with room for two: %v", got)
 	}
-	if got := advertised([]record.PublishedPort{port(datapath.UDP, "0.0.0.0:5000", "10.44.1.2:5000", 9999)}, cluster.MostPublished); len(got) != cluster.MostPorts {
+	if got := advertisedPorts([]record.PublishedPort{port(datapath.UDP, "0.0.0.0:5000", "10.44.1.2:5000", 9999)}, cluster.MostPublished); len(got) != cluster.MostPorts {
 		t.Errorf("%d ports of one endpoint", len(got))
 	}
 }

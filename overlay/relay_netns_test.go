@@ -89,7 +89,7 @@ func live(t *testing.T, all []*vault, quiet func(n int) bool) {
 				continue
 			}
 			states, err := x.CipherPeers()
-			t.Logf("host %d says %+v\nWireGuard: %+v, %v", n, x.c.ways.Last().Says, states, err)
+			t.Logf("host %d says %+v\nWireGuard: %+v, %v", n, x.c.ways.Last().Advertised, states, err)
 			x.ns.Do(func() {
 				out, err := exec.Command("sh", "-c", "grep udp /proc/net/nf_conntrack; nft list table inet weft").CombinedOutput() //nolint:noctx // that of the test has ended
 				t.Logf("%v\n%s", err, out)

@@ -16,28 +16,28 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// network is the state of a network between two changes.
+// network is what the Cluster keeps about one overlay network.
 type network struct {
 	rec       record.Network
 	endpoints map[string]record.Endpoint  // of this host, by ID
 	macs      map[netip.Addr]datapath.MAC // as containers here may remember them
 	conflicts []cluster.Conflict
-	disputed  map[cluster.Conflict]time.Time // since when there are conflicts, also those that may pass
+	disputed  map[cluster.Conflict]time.Time // when each conflict began, including those not reported yet
 	tasks     map[string]Task                // what the engine lists, by the endpoint's ID
-	ask       asking
-	// took is how long it took to follow the whole network, and late that it will be followed again: since
-	// then, only single endpoints have been.
-	took      time.Duration
-	late      bool
-	elsewhere map[cluster.HostPort]bool   // ports that containers on other hosts publish; whether only they do
-	yields    map[cluster.HostPort]uint32 // those that another network has, and its VNI
-	told      map[cluster.HostPort]uint32 // the same, when conflicts were last looked for
+	ask       pollSchedule
+	// took is how long the last full update of the network took. late means that incremental updates have followed it,
+	// so another full update is due.
+	took         time.Duration
+	late         bool
+	elsewhere    map[cluster.HostPort]bool   // ports that containers on other hosts publish; true if no local one does
+	lostPorts    map[cluster.HostPort]uint32 // ports lost to another network, with its VNI
+	checkedPorts map[cluster.HostPort]uint32 // yields at the last check for conflicts
 }
 
-// followPause is between a change that the kernel refused and the next attempt.
+// followPause is the wait before a change that the kernel rejected is retried.
 const followPause = 5 * time.Second
 
-// follow has the driver follow each change of the Table.
+// follow passes each change of the Table to the driver until ctx ends.
 func (c *Cluster) follow(ctx context.Context, f follower) error {
 	again, retry := map[uint32]bool{}, make(chan uint32, 1024)
 	for {
@@ -47,11 +47,11 @@ func (c *Cluster) follow(ctx context.Context, f follower) error {
 			return nil
 		case vni := <-retry:
 			delete(again, vni)
-			c.table.LookAgain(vni)
+			c.table.MarkDirty(vni)
 			continue
 		case <-c.table.Changed():
 		}
-		c.followCiphers(ctx) // first the way, then what takes it
+		c.followEncryptedPeers(ctx) // keys first, then the entries that use them
 		for _, vni := range c.table.Dirty() {
 			if some, ok := c.table.Changes(vni); ok && c.followSome(ctx, f, vni, some) {
 				continue
@@ -59,7 +59,7 @@ func (c *Cluster) follow(ctx context.Context, f follower) error {
 			start := time.Now()
 			unread := c.followPolicy(ctx, f, vni)
 			if err := cmp.Or(f.Follow(ctx, vni), unread); err != nil && ctx.Err() == nil {
-				if c.chatter.Allows(c.c.Log) {
+				if c.logLimit.Allows(c.c.Log) {
 					c.c.Log.WithError(err).Warnf("follow other hosts: incomplete; retrying in %v", followPause)
 				}
 				if !again[vni] {
@@ -79,14 +79,14 @@ func (c *Cluster) follow(ctx context.Context, f follower) error {
 	}
 }
 
-// After a change of single endpoints, the whole network is followed too, and saved: after wholeShare times
-// as long as that takes, so that endpoints cost the same whatever others there are.
+// A full update, which also saves the network, follows each incremental one. It is delayed by wholeShare times its own
+// duration, at most by wholeLate, so that the cost per endpoint does not grow with the network.
 const (
 	wholeShare = 500
 	wholeLate  = time.Second
 )
 
-// followSome follows single endpoints that came, changed or went. It reports whether that is done.
+// followSome applies added, changed and removed endpoints incrementally, and reports whether it succeeded.
 func (c *Cluster) followSome(ctx context.Context, f follower, vni uint32, some cluster.Changes) bool {
 	c.mu.Lock()
 	n := c.networks[vni]
@@ -97,12 +97,12 @@ func (c *Cluster) followSome(ctx context.Context, f follower, vni uint32, some c
 	rec := n.rec
 	if !n.late {
 		n.late = true
-		time.AfterFunc(min(wholeShare*n.took, wholeLate), func() { c.table.LookAgain(vni) })
+		time.AfterFunc(min(wholeShare*n.took, wholeLate), func() { c.table.MarkDirty(vni) })
 	}
 	c.mu.Unlock()
 	now, gone := c.backend.changed(rec, some)
 	if err := f.FollowSome(ctx, vni, now, gone, changedParties(some)); err != nil {
-		return false // Follow tells it
+		return false // the full update reports the error
 	}
 	c.mu.Lock()
 	moved := n.moves(c.backend, some.Stations)
@@ -111,7 +111,7 @@ func (c *Cluster) followSome(ctx context.Context, f follower, vni uint32, some c
 	return true
 }
 
-// saveLate saves what the next process would not know.
+// saveLate saves the networks that have changed since their last full update.
 func (c *Cluster) saveLate(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
@@ -134,27 +134,27 @@ func (c *Cluster) saveLate(ctx context.Context) {
 // advertisements for the next process.
 func (c *Cluster) after(ctx context.Context, vni uint32) {
 	view := c.table.View(vni)
-	var yields map[cluster.HostPort]uint32
+	var lostPorts map[cluster.HostPort]uint32
 	if len(c.published(func(other uint32) bool { return other == vni })) > 0 {
-		yields = c.yields(vni)
+		lostPorts = c.lostPorts(vni)
 	}
-	taken := c.yielded(yields, vni)
+	taken := c.portConflicts(lostPorts, vni)
 	c.mu.Lock()
 	n := c.networks[vni]
 	var news []cluster.Conflict
 	var moved []move
 	if n != nil {
-		n.told = yields
+		n.checkedPorts = lostPorts
 		var more bool
-		if news, more = n.dispute(slices.Concat(view.Conflicts, taken), time.Now()); more {
-			time.AfterFunc(conflictPause, func() { c.table.LookAgain(vni) })
+		if news, more = n.trackConflicts(slices.Concat(view.Conflicts, taken), time.Now()); more {
+			time.AfterFunc(conflictPause, func() { c.table.MarkDirty(vni) })
 		}
 		moved = n.moves(c.backend, view.Stations)
 		n.forget(view.Stations)
 	}
 	c.mu.Unlock()
 	for _, conflict := range news {
-		if c.chatter.Allows(c.c.Log) {
+		if c.logLimit.Allows(c.c.Log) {
 			c.c.Log.WithField("vni", vni).Warn(conflict)
 		}
 	}
@@ -164,7 +164,7 @@ func (c *Cluster) after(ctx context.Context, vni uint32) {
 	}
 }
 
-// announce tells the containers here of addresses with another MAC.
+// announce tells local containers the new MAC address of each address that has moved.
 func (c *Cluster) announce(vni uint32, moved []move) {
 	for _, m := range moved {
 		if err := c.c.Network.Announce(m.link, m.addr, m.mac); err != nil {
@@ -173,9 +173,9 @@ func (c *Cluster) announce(vni uint32, moved []move) {
 	}
 }
 
-// mostPast bounds the remembered addresses of a network that no host has any more: hosts
-// may advertise new ones for ever.
-const mostPast = 4096
+// maxPast limits how many addresses that no host has any more are remembered per network: hosts may advertise new ones
+// without end.
+const maxPast = 4096
 
 // move is an address whose MAC differs from the one that containers may remember.
 type move struct {
@@ -197,7 +197,7 @@ func (n *network) moves(b Backend, now map[netip.Addr]datapath.MAC) (list []move
 
 // forget limits the remembered addresses that no host has now.
 func (n *network) forget(now map[netip.Addr]datapath.MAC) {
-	if len(n.macs) > len(now)+mostPast {
+	if len(n.macs) > len(now)+maxPast {
 		maps.DeleteFunc(n.macs, func(a netip.Addr, _ datapath.MAC) bool {
 			_, ok := now[a]
 			return !ok
@@ -232,9 +232,9 @@ func (c *Cluster) save(ctx context.Context, vni uint32, n *network) error {
 // meanwhile is on both hosts for a moment.
 const conflictPause = 2 * time.Second
 
-// dispute compares the conflicts with those of before. It returns the ones to report now,
-// and whether some have only begun.
-func (n *network) dispute(list []cluster.Conflict, now time.Time) (news []cluster.Conflict, more bool) {
+// trackConflicts compares the conflicts with the previous ones. It returns those to report now, and whether any have
+// only just begun.
+func (n *network) trackConflicts(list []cluster.Conflict, now time.Time) (news []cluster.Conflict, more bool) {
 	before := n.disputed
 	n.disputed = map[cluster.Conflict]time.Time{}
 	var old []cluster.Conflict

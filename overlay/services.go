@@ -25,7 +25,7 @@ func (c *Cluster) serve(n record.Network, v cluster.View) (list []datapath.Servi
 			continue
 		}
 		stations[s] = datapath.ServiceMAC
-		for slot, task := range share(tasks) {
+		for slot, task := range assignSlots(tasks) {
 			list = append(list, datapath.ServiceEntry{Tunnel: tunnel, Addr: s, Slot: uint32(slot), Task: task})
 		}
 		if slices.ContainsFunc(tasks, func(a netip.Addr) bool { return v.Served[a] }) {
@@ -68,7 +68,8 @@ func (n *network) ownAddress(e record.Endpoint) netip.Addr {
 	return a
 }
 
-// AdmitEndpoint implements the driver's cluster.
+// AdmitEndpoint rejects an endpoint whose address is a service address, or that needs task numbers which this host
+// cannot query.
 func (c *Cluster) AdmitEndpoint(n record.Network, e record.Endpoint) error {
 	if e.Service.Last.IsValid() && c.c.Tasks == nil {
 		return errors.New("endpoint option ip=FIRST-LAST: only Docker knows which task of a swarm has which number; disable the plugin on each node, run docker plugin set PLUGIN engine.source=/var/run/docker.sock and enable it, or choose one address")
@@ -82,13 +83,14 @@ func (c *Cluster) AdmitEndpoint(n record.Network, e record.Endpoint) error {
 	return nil
 }
 
-// mostTasks bounds what other hosts make this one compute. There are not as many slots.
-const mostTasks = 512
+// maxTasks limits the work that other hosts can cause here. It exceeds the number of slots.
+const maxTasks = 512
 
-// share returns the task of each slot. Tasks have equally many, give or take one: a task without a slot would
-// get no connections. Each has those for which it bids most, so that few change when a task comes or goes.
-func share(tasks []netip.Addr) (slots [datapath.ServiceSlots]netip.Addr) {
-	tasks = tasks[:min(len(tasks), mostTasks)]
+// assignSlots returns the task of each slot. All tasks get the same number of slots, give or take one: a task without
+// a slot would get no connections. Slots go to the highest bid (rendezvous hashing), so few change when a task comes
+// or goes.
+func assignSlots(tasks []netip.Addr) (slots [datapath.ServiceSlots]netip.Addr) {
+	tasks = tasks[:min(len(tasks), maxTasks)]
 	type offer struct {
 		task netip.Addr
 		slot int

@@ -21,9 +21,9 @@ func TestShare(t *testing.T) {
 		for i := range 70 {
 			tasks = append(tasks, netip.AddrFrom4([4]byte{10, 45, byte(first), byte(i + 2)}))
 		}
-		before := share(tasks[:1])
+		before := assignSlots(tasks[:1])
 		for n := 2; n <= len(tasks); n++ {
-			now, has := share(tasks[:n]), map[netip.Addr]int{}
+			now, has := assignSlots(tasks[:n]), map[netip.Addr]int{}
 			for slot, a := range now {
 				has[a]++
 				if a != before[slot] {
@@ -49,7 +49,7 @@ func TestShare(t *testing.T) {
 func TestAsking(t *testing.T) {
 	start := time.Now()
 	for took, most := range map[time.Duration]int{5 * time.Millisecond: 20, 100 * time.Millisecond: 3} {
-		a, asked := asking{changed: start, due: start}, 0
+		a, asked := pollSchedule{changed: start, due: start}, 0
 		for now := start; now.Before(start.Add(2500 * time.Millisecond)); now = a.due {
 			asked++
 			a.again(now, took, true)

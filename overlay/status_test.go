@@ -53,7 +53,7 @@ func TestUnplugged(t *testing.T) {
 		b.c.carriers, b.c.absent = x.carriers, x.absent
 		list := []cluster.Trouble{{ID: "b", Remedy: "open"}}
 		peers := []cluster.Peer{{ID: "a", VTEP: netip.MustParseAddr("192.168.9.9")}, {ID: "b", VTEP: netip.MustParseAddr(x.vtep)}}
-		if got := b.c.unplugged(list, peers)[0].Remedy; !strings.Contains(got, x.want) {
+		if got := b.c.addUnderlayRemedy(list, peers)[0].Remedy; !strings.Contains(got, x.want) {
 			t.Errorf("%s: %q, want %q", name, got, x.want)
 		}
 	}

@@ -67,14 +67,14 @@ func (c *Cluster) extend(ctx context.Context, j JoinConfig) error {
 	// The latest keys and peers come first: a host may have left one swarm for another.
 	return c.rejoin(ctx, func(now JoinConfig) (JoinConfig, error) {
 		all := j.with(now)
-		all.Keys, all.Peers = all.Keys[:min(len(all.Keys), mostKeys)], all.Peers[:min(len(all.Peers), mostPassed)]
+		all.Keys, all.Peers = all.Keys[:min(len(all.Keys), maxKeys)], all.Peers[:min(len(all.Peers), maxPassed)]
 		return all, nil
 	})
 }
 
-// Allocate implements the driver's swarm. Without a SECRET the leader makes a
-// key and gives it to the nodes with the network, as swarm does with the keys of
-// its own overlay: whoever may read the network's options may read it.
+// Allocate assigns a swarm network its VNI on the leader, and returns the join option for the nodes. Without a SECRET,
+// the leader generates a key and distributes it in that option, as swarm does for its own overlay. Whoever can read
+// the network's options can read the key.
 func (c *Cluster) Allocate(ctx context.Context, n record.Network) (vni uint32, join string, err error) {
 	c.vnis.Confirm(n.ID)
 	if n.Options.Join != "" { // our own answer, or that of the leader before us
@@ -82,9 +82,9 @@ func (c *Cluster) Allocate(ctx context.Context, n record.Network) (vni uint32, j
 			return 0, "", err
 		}
 	}
-	u, err := c.where(ctx)
+	u, err := c.currentUnderlay(ctx)
 	if err != nil {
-		return 0, "", fmt.Errorf("where this host reaches others from: %w", err)
+		return 0, "", fmt.Errorf("find the underlay: %w", err)
 	}
 	mine := JoinConfig{Peers: []string{u.Addr.String()}}
 	vni, none := c.vnis.Of(n.ID)
@@ -117,7 +117,7 @@ func (c *Cluster) Allocate(ctx context.Context, n record.Network) (vni uint32, j
 	return vni, c.join.String(), nil
 }
 
-// Encryption implements the driver's swarm. The leader's ENCRYPT applies to all nodes.
+// Encryption returns the encryption of a swarm network. The leader's ENCRYPT applies to all nodes.
 func (c *Cluster) Encryption(n record.Network) record.Encryption {
 	return n.Options.Encrypted.Or(c.c.Encrypt)
 }
@@ -125,12 +125,12 @@ func (c *Cluster) Encryption(n record.Network) record.Encryption {
 // Elected notes that a swarm allocator started on this node.
 func (c *Cluster) Elected() { c.vnis.Elected() }
 
-// Free implements the driver's swarm.
+// Free releases the VNI of a swarm network.
 func (c *Cluster) Free(ctx context.Context, networkID string) error {
 	return c.vnis.Free(ctx, networkID)
 }
 
-// Discover implements the driver's swarm.
+// Discover records the address of a swarm node: as a peer, or as this node's data address if self is set.
 func (c *Cluster) Discover(ctx context.Context, a netip.Addr, self bool) error {
 	if !self {
 		return c.extend(ctx, JoinConfig{Peers: []string{a.String()}})

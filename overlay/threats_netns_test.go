@@ -317,7 +317,7 @@ func TestEncryptedThreats(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.ns.Exec("ip", "link", "del", "wfw77656674")
-	if err := a.c.encrypt(t.Context(), false); err != nil {
+	if err := a.c.syncWireGuard(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
 	w := tap(t, c.ns, "eth0")

@@ -13,8 +13,8 @@ import (
 
 // Transport carries advertisements between hosts.
 type Transport interface {
-	// Run tells other hosts this host's advertisements, and merges theirs into the Table,
-	// until ctx ends. It retries what fails because no host is reachable.
+	// Run sends this host's advertisements to other hosts, and merges theirs into the Table, until ctx ends. It
+	// retries while no host is reachable.
 	Run(ctx context.Context) error
 	// Ask returns the advertisements of a network that this host may not have yet. It
 	// returns early when all reachable hosts have answered.
@@ -69,7 +69,8 @@ func (c *Cluster) runTransport(ctx context.Context) error {
 	}
 }
 
-// reach returns how messages get to the other hosts, by ID, if the transport is between the hosts themselves.
+// reach returns how control messages reach the other hosts, by ID. It returns nil if the transport does not know, as
+// with etcd.
 func (c *Cluster) reach() map[string]cluster.Reach {
 	c.mu.Lock()
 	transport := c.transport

@@ -15,22 +15,21 @@ import (
 )
 
 const (
-	// lookTime is between two looks at the underlay while nothing changes.
-	lookTime = 30 * time.Second
-	// settleTime is between a change and the look at it: an address that is replaced is
-	// absent for a moment.
+	// underlayInterval is the time between two checks of the underlay while nothing changes.
+	underlayInterval = 30 * time.Second
+	// settleTime is the wait after a change before the check: an address that is replaced is absent for a moment.
 	settleTime = time.Second
-	// retryTime is between a failure and the next attempt.
+	// retryTime is the wait after a failure.
 	retryTime = 5 * time.Second
-	// steadyTime is how long an underlay that comes back has to be up until it replaces another one. A switch port may not
-	// forward for 30 s (IEEE 802.1D), and a bad cable comes and goes.
+	// steadyTime is how long an underlay that returns must be up before it replaces another. A switch port may not
+	// forward for 30 s (IEEE 802.1D), and a bad cable flaps.
 	steadyTime = 30 * time.Second
 	// lookupAge is how long the addresses of a peer's name are used.
 	lookupAge = time.Minute
 )
 
-// where returns the address at which other hosts reach this one.
-func (c *Cluster) where(ctx context.Context) (datapath.Underlay, error) {
+// currentUnderlay returns the underlay on which other hosts reach this one.
+func (c *Cluster) currentUnderlay(ctx context.Context) (datapath.Underlay, error) {
 	list, _, _, err := c.underlays(ctx)
 	if err != nil {
 		return datapath.Underlay{}, err
@@ -38,8 +37,9 @@ func (c *Cluster) where(ctx context.Context) (datapath.Underlay, error) {
 	return list[0], nil
 }
 
-// underlays returns the configured underlays that are up, the preferred one first, this host's addresses on all that
-// exist, and why others are not up. Without a configured one, it is that of the swarm, or that of the route to the peers.
+// underlays returns the configured underlays that are up, in order of preference; this host's addresses on all that
+// exist; and an error for each that is down or missing. If none is configured, it uses the swarm's data address, or
+// else the route to the peers.
 func (c *Cluster) underlays(ctx context.Context) (list []datapath.Underlay, addrs []netip.Addr, absent []error, err error) {
 	want := c.c.Underlay
 	c.mu.Lock()
@@ -94,8 +94,8 @@ func (c *Cluster) underlays(ctx context.Context) (list []datapath.Underlay, addr
 	return list, addrs, absent, nil
 }
 
-// steady returns the names of those underlays that have been up for steadyTime or since the start. If there is none, it
-// returns all, and they need not wait any more: others that come later do.
+// steady returns the names of the underlays that have been up for steadyTime, or since the start. If there is none, it
+// returns all that are up and counts them as steady from now on.
 func (c *Cluster) steady(up map[string]datapath.Underlay, now time.Time) map[string]bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -122,8 +122,8 @@ func (c *Cluster) steady(up map[string]datapath.Underlay, now time.Time) map[str
 // peerAddrs returns the addresses of the configured peers, in their order. If the lookup of
 // a name fails, it keeps the last ones.
 func (c *Cluster) peerAddrs(ctx context.Context) (list []netip.Addr) {
-	c.looking.Lock()
-	defer c.looking.Unlock()
+	c.resolving.Lock()
+	defer c.resolving.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	for _, text := range c.c.Join.Peers {
@@ -135,14 +135,14 @@ func (c *Cluster) peerAddrs(ctx context.Context) (list []netip.Addr) {
 			list = append(list, a.Unmap())
 			continue
 		}
-		if found := c.looked[host]; time.Since(found.at) > lookupAge {
+		if found := c.resolved[host]; time.Since(found.at) > lookupAge {
 			if addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host); err == nil {
-				c.looked[host] = lookup{addrs: addrs, at: time.Now()}
-			} else { // tried again soon, but not by whoever asks next
-				c.looked[host] = lookup{addrs: found.addrs, at: time.Now().Add(retryTime - lookupAge)}
+				c.resolved[host] = lookup{addrs: addrs, at: time.Now()}
+			} else { // retry after retryTime, not on the next call
+				c.resolved[host] = lookup{addrs: found.addrs, at: time.Now().Add(retryTime - lookupAge)}
 			}
 		}
-		for _, a := range c.looked[host].addrs {
+		for _, a := range c.resolved[host].addrs {
 			list = append(list, a.Unmap())
 		}
 	}
@@ -155,12 +155,12 @@ type lookup struct {
 	at    time.Time
 }
 
-// watchUnderlay moves all tunnels when the host's address changes, as it may with DHCP. It
-// looks when links or addresses change, and again after growing pauses: routes follow their
-// addresses, and the kernel does not tell of them.
+// watchUnderlay moves all tunnels when the host's address changes, as it may with DHCP. It checks when links or
+// addresses change, and then again with a backoff: routes appear after their addresses, and Config.Moved does not
+// report them.
 func (c *Cluster) watchUnderlay(ctx context.Context, f follower) error {
-	for pause := lookTime; ; {
-		if !c.lookUnderlay(ctx, f) {
+	for pause := underlayInterval; ; {
+		if !c.checkUnderlay(ctx, f) {
 			pause = min(pause, retryTime)
 		}
 		select {
@@ -168,7 +168,7 @@ func (c *Cluster) watchUnderlay(ctx context.Context, f follower) error {
 			return nil
 		case <-c.wanted:
 		case <-time.After(pause):
-			pause = min(2*pause, lookTime)
+			pause = min(2*pause, underlayInterval)
 		case <-c.c.Moved:
 			pause = settleTime
 			select {
@@ -180,41 +180,41 @@ func (c *Cluster) watchUnderlay(ctx context.Context, f follower) error {
 	}
 }
 
-// lookUnderlay moves all tunnels to the current address of the host. It reports whether
+// checkUnderlay moves all tunnels to the current address of the host. It reports whether
 // nothing is left to do.
-func (c *Cluster) lookUnderlay(ctx context.Context, f follower) bool {
+func (c *Cluster) checkUnderlay(ctx context.Context, f follower) bool {
 	c.mu.Lock()
 	before, wanted := c.underlay, len(c.networks) > 0 || c.c.Ready(c.join)
 	c.mu.Unlock()
-	if !wanted { // most hosts are alone, and some have no way out
-		c.block("")
+	if !wanted { // most hosts are in no cluster, and some have no default route
+		c.setBlocked("")
 		return true
 	}
 	list, addrs, absent, err := c.underlays(ctx)
 	if err != nil {
-		if ctx.Err() == nil && c.block(err.Error()) {
-			c.c.Log.WithError(err).Warn("overlay networks: where this host reaches others from")
+		if ctx.Err() == nil && c.setBlocked(err.Error()) {
+			c.c.Log.WithError(err).Warn("overlay networks: find the underlay")
 		}
 		return false
 	}
 	u := list[0]
-	c.block("")
-	c.miss(absent)
+	c.setBlocked("")
+	c.setAbsent(absent)
 	c.fitUnderlay(ctx, f, u, time.Now())
 	c.table.SetAddrs(addrs)
 	c.mu.Lock()
 	others := !slices.Equal(list, c.carriers)
 	c.carrier, c.carriers = u, list
 	if others {
-		for _, n := range c.networks { // tunnels of encrypted ones do not move, but what carries them
+		for _, n := range c.networks { // encrypted tunnels keep their addresses, but their endpoints change
 			c.advertise(n)
 		}
 		c.table.SetUnderlays(c.subnets())
 	}
 	c.mu.Unlock()
-	c.keepEncrypting(ctx)
+	c.syncEncryption(ctx)
 	if others {
-		cluster.Wake(c.said) // the ways begin there
+		cluster.Wake(c.pathsChanged) // the paths depend on the underlays
 	}
 	if u.Addr == before {
 		return true
@@ -233,31 +233,30 @@ func (c *Cluster) lookUnderlay(ctx context.Context, f follower) bool {
 	return true
 }
 
-// miss records which configured underlays are not there while another one is.
-func (c *Cluster) miss(absent []error) {
+// setAbsent records which configured underlays are down or missing while another one is in use.
+func (c *Cluster) setAbsent(absent []error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.absent
 	c.absent = nil
 	for _, err := range absent {
-		t := cluster.Trouble{Peer: "this host", Reason: err.Error(), Remedy: "mend that, or remove it from UNDERLAY", Since: time.Now().UTC()}
+		t := cluster.Trouble{Peer: "this host", Reason: err.Error(), Remedy: "fix that, or remove it from UNDERLAY", Since: time.Now().UTC()}
 		if i := slices.IndexFunc(before, func(o cluster.Trouble) bool { return o.Reason == t.Reason }); i >= 0 {
 			t.Since = before[i].Since
 		} else {
-			c.c.Log.WithError(err).Warn("overlay networks: one underlay less")
+			c.c.Log.WithError(err).Warn("overlay networks: an underlay is down or missing")
 		}
 		c.absent = append(c.absent, t)
 	}
 }
 
-// block records why this host cannot reach others, or that it can, and reports whether that
-// is new.
-func (c *Cluster) block(reason string) bool {
+// setBlocked records why this host has no underlay, or "" if it has one, and reports whether that changed.
+func (c *Cluster) setBlocked(reason string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.blocked.Reason == reason {
 		return false
 	}
-	c.blocked = cluster.Trouble{Peer: "this host", Reason: reason, Remedy: "set UNDERLAY to an interface that other hosts reach, or mend what the error names", Since: time.Now().UTC()}
+	c.blocked = cluster.Trouble{Peer: "this host", Reason: reason, Remedy: "set UNDERLAY to an interface that other hosts reach, or fix the error", Since: time.Now().UTC()}
 	return true
 }

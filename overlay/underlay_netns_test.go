@@ -60,7 +60,7 @@ func TestUnderlayNews(t *testing.T) {
 		for wait := time.Now().Add(3 * time.Second); moves() == 1 && time.Now().Before(wait); {
 			time.Sleep(10 * time.Millisecond)
 		}
-		if took := time.Since(start); took > lookTime/2 {
+		if took := time.Since(start); took > underlayInterval/2 {
 			t.Fatalf("another address is not seen within %v", took)
 		}
 	}

@@ -45,14 +45,14 @@ func TestSeveralUnderlays(t *testing.T) {
 			b.links[name] = u
 		}
 		before := b.c.underlay
-		b.c.lookUnderlay(t.Context(), b)
+		b.c.checkUnderlay(t.Context(), b)
 		if c.dead == "" && before.IsValid() && (b.c.underlay != before || len(b.c.carriers) > 1) {
 			t.Errorf("%v replace %s at once", b.c.carriers, before)
 		}
 		for name, since := range b.c.up {
 			b.c.up[name] = since.Add(-steadyTime)
 		}
-		b.c.lookUnderlay(t.Context(), b)
+		b.c.checkUnderlay(t.Context(), b)
 		if b.c.carrier.MTU != 1500 {
 			t.Errorf("without %q: an MTU of %d does not fit into both", c.dead, b.c.carrier.MTU)
 		}
@@ -77,7 +77,7 @@ func TestSeveralUnderlays(t *testing.T) {
 		}
 	}
 	b.links = map[string]datapath.Underlay{}
-	if _, err := b.c.where(t.Context()); err == nil || err.Error() != "no eth1" {
+	if _, err := b.c.currentUnderlay(t.Context()); err == nil || err.Error() != "no eth1" {
 		t.Errorf("without any: %v", err)
 	}
 }

@@ -40,9 +40,8 @@ func (b Backend) Validate(n *record.Network) error {
 	return cmp.Or(checkPublish(*n), checkDNS(*n), checkPolicy(*n))
 }
 
-// Network implements mode.Backend. With egress=driver every host is the
-// gateway of its own containers, at one address and MAC: what a container that
-// moves remembers of its gateway stays true.
+// Network implements mode.Backend. With egress=driver, every host is the gateway of its own containers, with the same
+// address and MAC. So the neighbor cache of a container that moves stays valid.
 func (b Backend) Network(n record.Network) datapath.State {
 	s := b.bridge.Network(n)
 	br := &s.Bridges[0]
@@ -77,7 +76,7 @@ func (b Backend) Network(n record.Network) datapath.State {
 	if switched(n) {
 		s.Shortcuts = []datapath.Shortcut{{Tunnel: s.VXLANs[0].Name, Link: s.VXLANs[0].Name}}
 	}
-	if everywhere(n) {
+	if publishesOnAllHosts(n) {
 		s.ReturnPaths = []datapath.ReturnPath{{Tunnel: s.VXLANs[0].Name, Bridge: br.Name, Gateway: br.MAC, Host: datapath.ReturnMAC(n.Underlay)}}
 		if n.Underlay.Is4() {
 			s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetHairpinAs, Link: br.Name, Net: record.IPv4.All(), To: n.Underlay})
@@ -112,7 +111,7 @@ func (b Backend) Attach(n record.Network, e record.Endpoint) mode.Attachment {
 	return b.bridge.Attach(n, e)
 }
 
-// remote returns the entries that lead to the other hosts of a network.
+// remote returns the forwarding and neighbor entries for the other hosts of a network.
 func (b Backend) remote(n record.Network, v cluster.View) datapath.State {
 	net := b.Network(n)
 	br, vx := net.Bridges[0].Name, net.VXLANs[0].Name

@@ -19,7 +19,7 @@ func (c *Cluster) checkPort(n record.Network) error {
 		return fmt.Errorf("option port=%d: weft itself uses UDP %d and %d to %d for encrypted networks; choose another port", p, own, first, first+ways.Ports-1)
 	}
 	if at, ok := c.c.Network.Beside(p, n.Underlay.Is6()); ok {
-		return fmt.Errorf("option port=%d: a program of this host uses UDP %s, and would hear nobody any more; choose another port", p, netip.AddrPortFrom(at, p))
+		return fmt.Errorf("option port=%d: a program of this host uses UDP %s, and would no longer receive packets; choose another port", p, netip.AddrPortFrom(at, p))
 	}
 	return nil
 }

@@ -15,10 +15,12 @@ import (
 	"github.com/weftnet/weft/overlay/ways"
 )
 
-// The tunnels of encrypted networks run between addresses that only this host's WireGuard device leads to. One device
-// serves all of them. Its peers are the hosts that advertise such a network too, with their keys. See protect.go for IPsec.
+// The VXLAN tunnels of encrypted networks run between addresses that are routed only through the WireGuard device. One
+// device serves all networks. Its peers are the hosts that advertise one of them with their public key. See ipsec.go
+// for IPsec.
 
-// privateKey and ipsecKey are the keys of the records with this host's private keys. The state directory is closed to others.
+// privateKey and ipsecKey name the records that hold this host's private keys. Other users cannot read the state
+// directory.
 const (
 	privateKey = "host/wireguard"
 	ipsecKey   = "host/ipsec"
@@ -26,7 +28,7 @@ const (
 
 // loadPrivateKey returns a private key of this host, and creates it with the first call.
 func loadPrivateKey(ctx context.Context, s disk, record string) (datapath.PrivateKey, error) {
-	secret, err := once(ctx, s, record, func() []byte { return newKey(32) })
+	secret, err := loadOrCreate(ctx, s, record, func() []byte { return newKey(32) })
 	if err != nil {
 		return datapath.PrivateKey{}, err
 	}
@@ -51,26 +53,26 @@ func (c *Cluster) tunnelAddr(n record.Network, underlay netip.Addr) netip.Addr {
 	}
 }
 
-// cipherMTU returns the MTU of the WireGuard device on an underlay with an MTU in bytes. WireGuard adds a header of 16
-// bytes and a tag of 16 bytes, and the packet a UDP header and one of IPv6, or of IPv4, which is shorter. IPsec adds no
-// more: a header and a counter of 8 bytes each, at most 5 bytes to fill up, and a tag of 16.
-func cipherMTU(underlay int) int { return max(leastCipherMTU, underlay-40-8-16-16) }
+// encryptedMTU returns the MTU of the WireGuard device for an underlay's MTU, in bytes. WireGuard adds a header and a
+// tag of 16 bytes each, a UDP header, and an IP header of at most 40 bytes. IPsec adds no more: a header and a counter
+// of 8 bytes each, at most 5 bytes of padding, and a tag of 16.
+func encryptedMTU(underlay int) int { return max(minEncryptedMTU, underlay-40-8-16-16) }
 
-// leastCipherMTU is the lowest MTU of a link with an IPv6 address (RFC 8200, 5).
-const leastCipherMTU = 1280
+// minEncryptedMTU is the lowest MTU of a link with an IPv6 address (RFC 8200, 5).
+const minEncryptedMTU = 1280
 
-// leastCarrier is the lowest MTU of an underlay for encryption.
-const leastCarrier = leastCipherMTU + 80
+// minUnderlayMTU is the lowest MTU of an underlay for encryption.
+const minUnderlayMTU = minEncryptedMTU + 80
 
-// mostMTU returns the highest MTU that containers of a network can have on an underlay.
-func mostMTU(n record.Network, u datapath.Underlay) int {
+// maxMTU returns the highest MTU that containers of a network can have on an underlay.
+func maxMTU(n record.Network, u datapath.Underlay) int {
 	if n.Options.Encrypted != "" {
-		return cipherMTU(u.MTU) - overhead(netip.IPv6Unspecified())
+		return encryptedMTU(u.MTU) - overhead(netip.IPv6Unspecified())
 	}
 	return u.MTU - overhead(u.Addr)
 }
 
-// cipher returns how other hosts encrypt for this one; c.mu is held.
+// cipher returns the keys and the endpoint that this host advertises for a network; c.mu is held.
 func (c *Cluster) cipher(n record.Network) cluster.Cipher {
 	switch n.Options.Encrypted {
 	case "":
@@ -82,14 +84,14 @@ func (c *Cluster) cipher(n record.Network) cluster.Cipher {
 	}
 }
 
-// admitEncrypted completes an encrypted network. It makes the device before the first one, so that a host that cannot
-// encrypt says so then.
+// admitEncrypted completes an encrypted network. It creates the device before the first such network, so that a host
+// that cannot encrypt fails the request.
 func (c *Cluster) admitEncrypted(ctx context.Context, n *record.Network, u datapath.Underlay) error {
 	if n.Options.Port != 0 {
-		return fmt.Errorf("remove the option port: all encrypted networks share what carries them, WireGuard at UDP %d or IPsec", c.c.CipherPort)
+		return fmt.Errorf("remove the option port: all encrypted networks share one transport, WireGuard at UDP %d or IPsec", c.c.CipherPort)
 	}
-	if u.MTU < leastCarrier {
-		return fmt.Errorf("%s carries packets of %d bytes, and encryption needs %d", u.Link, u.MTU, leastCarrier)
+	if u.MTU < minUnderlayMTU {
+		return fmt.Errorf("%s carries packets of %d bytes, and encryption needs %d", u.Link, u.MTU, minUnderlayMTU)
 	}
 	c.mu.Lock()
 	err := c.c.Authentic(c.join)
@@ -104,12 +106,12 @@ func (c *Cluster) admitEncrypted(ctx context.Context, n *record.Network, u datap
 	if n.Options.Encrypted == record.EncryptIPsec {
 		return c.admitIPsec(ctx)
 	}
-	return c.encrypt(ctx, true)
+	return c.syncWireGuard(ctx, true)
 }
 
-// encrypt makes the device equal to what the networks of all hosts need now. There is none without an encrypted
-// network here, unless one is about to come.
-func (c *Cluster) encrypt(ctx context.Context, coming bool) error {
+// syncWireGuard reconciles the WireGuard device with the advertisements of all hosts. It removes the device if this
+// host has no WireGuard network, unless coming says that one is being created.
+func (c *Cluster) syncWireGuard(ctx context.Context, coming bool) error {
 	c.encrypting.Lock()
 	defer c.encrypting.Unlock()
 	c.mu.Lock()
@@ -121,16 +123,16 @@ func (c *Cluster) encrypt(ctx context.Context, coming bool) error {
 		if !u.Addr.IsValid() { // nobody can be reached yet
 			return nil
 		}
-		want = datapath.Cipher{Key: c.key, Port: c.c.CipherPort, MTU: cipherMTU(u.MTU)}
+		want = datapath.Cipher{Key: c.key, Port: c.c.CipherPort, MTU: encryptedMTU(u.MTU)}
 	}
-	peers := c.table.Sealed()
+	peers := c.table.WireGuardPeers()
 	c.mu.Lock()
-	c.sealed = peers
+	c.wireGuardPeers = peers
 	subnets := c.subnets()
 	c.mu.Unlock()
 	if coming && unsafe == nil {
 		for _, p := range peers {
-			want.Peers = append(want.Peers, datapath.CipherPeer{Key: p.Key, Endpoint: ways.Place(p, subnets)})
+			want.Peers = append(want.Peers, datapath.CipherPeer{Key: p.Key, Endpoint: ways.PreferredEndpoint(p, subnets)})
 		}
 	}
 	lines, err := c.c.Sealer.Encrypt(ctx, want)
@@ -143,7 +145,7 @@ func (c *Cluster) encrypt(ctx context.Context, coming bool) error {
 	return err
 }
 
-// subnets returns those of this host's underlays, the preferred one first; mu is held.
+// subnets returns the subnets of this host's underlays, in order of preference; mu is held.
 func (c *Cluster) subnets() (list []netip.Prefix) {
 	for _, u := range c.carriers {
 		list = append(list, u.Net)
@@ -167,9 +169,9 @@ func (c *Cluster) hasLocked(how record.Encryption) bool {
 	return false
 }
 
-// keepEncrypting repairs what encrypts, and tells once why it cannot.
-func (c *Cluster) keepEncrypting(ctx context.Context) {
-	err := errors.Join(c.encrypt(ctx, false), c.protect(ctx, false))
+// syncEncryption reconciles WireGuard and IPsec. It records a failure for the status, and logs it once.
+func (c *Cluster) syncEncryption(ctx context.Context) {
+	err := errors.Join(c.syncWireGuard(ctx, false), c.syncIPsec(ctx, false))
 	if ctx.Err() != nil {
 		return
 	}
@@ -178,34 +180,34 @@ func (c *Cluster) keepEncrypting(ctx context.Context) {
 		text = err.Error()
 	}
 	c.mu.Lock()
-	before := c.unencrypted
+	before := c.encryptionErr
 	if before.Reason != text {
-		c.unencrypted = cluster.Trouble{Peer: "this host", Reason: text, Remedy: "mend what the error names; until then, nothing of encrypted networks leaves this host", Since: time.Now().UTC()}
+		c.encryptionErr = cluster.Trouble{Peer: "this host", Reason: text, Remedy: "fix the error; until then, no traffic of encrypted networks leaves this host", Since: time.Now().UTC()}
 	}
 	c.mu.Unlock()
 	if text != "" && before.Reason != text {
-		c.c.Log.WithError(err).Warn("encrypted networks have no way to other hosts")
+		c.c.Log.WithError(err).Warn("encrypted networks cannot reach other hosts")
 	}
 }
 
-// followCiphers changes the device if its peers have changed, or say something new.
-func (c *Cluster) followCiphers(ctx context.Context) {
-	peers, others := c.table.Sealed(), c.table.SealedByIPsec()
+// followEncryptedPeers calls syncEncryption if the encrypted peers or their advertisements have changed.
+func (c *Cluster) followEncryptedPeers(ctx context.Context) {
+	peers, others := c.table.WireGuardPeers(), c.table.IPsecPeers()
 	c.mu.Lock()
-	same := slices.EqualFunc(peers, c.sealed, cluster.Sealed.Same) && slices.EqualFunc(others, c.protected, cluster.Sealed.Same)
+	same := slices.EqualFunc(peers, c.wireGuardPeers, cluster.EncryptedPeer.Same) && slices.EqualFunc(others, c.ipsecPeers, cluster.EncryptedPeer.Same)
 	c.mu.Unlock()
 	if !same {
-		c.keepEncrypting(ctx)
-		cluster.Wake(c.said)
+		c.syncEncryption(ctx)
+		cluster.Wake(c.pathsChanged)
 	}
 }
 
 // showTime bounds the wait for the kernel's lock: a status without the state of the device is better than none.
 const showTime = time.Second
 
-// showCiphers completes the peers with what the kernel knows.
-func (c *Cluster) showCiphers(peers []cluster.Peer) {
-	c.showIPsec(peers)
+// addEncryptionStatus adds the kernel's WireGuard and IPsec state to the peers.
+func (c *Cluster) addEncryptionStatus(peers []cluster.Peer) {
+	c.addIPsecStatus(peers)
 	if !slices.ContainsFunc(peers, func(p cluster.Peer) bool { return p.Cipher != nil }) {
 		return
 	}

@@ -88,7 +88,7 @@ func vaults(t *testing.T, count, mtu int, before ...func(x *vault)) (lan *netnst
 		if err := x.c.admitEncrypted(t.Context(), &x.rec, u); err != nil {
 			t.Fatal(err)
 		}
-		x.rec.MTU = mostMTU(x.rec, u)
+		x.rec.MTU = maxMTU(x.rec, u)
 		a := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 44, byte(n), 2}), 16)
 		x.endpoints = []record.Endpoint{{ID: strings.Repeat(fmt.Sprint(n), 32), MAC: mac(n), Timestamp: 1, Addrs: []netip.Prefix{a}}}
 		x.c.Publish(x.rec, x.endpoints)
@@ -121,7 +121,7 @@ func vaults(t *testing.T, count, mtu int, before ...func(x *vault)) (lan *netnst
 // repair does what the cluster does regularly.
 func (x *vault) repair() {
 	x.t.Helper()
-	if err := errors.Join(x.c.encrypt(x.t.Context(), false), x.c.protect(x.t.Context(), false)); err != nil {
+	if err := errors.Join(x.c.syncWireGuard(x.t.Context(), false), x.c.syncIPsec(x.t.Context(), false)); err != nil {
 		x.t.Fatal(err)
 	}
 }

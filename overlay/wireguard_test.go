@@ -102,7 +102,7 @@ func TestCipherPeers(t *testing.T) {
 	one := host(1, 2, 43)
 	two := host(2, 1, 43)
 	host(3, 1, 44) // encrypted there, and plain here
-	if err := b.c.encrypt(t.Context(), false); err != nil {
+	if err := b.c.syncWireGuard(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
 	got := b.ciphers[len(b.ciphers)-1]
@@ -149,11 +149,11 @@ func TestKeepEncrypting(t *testing.T) {
 	b, rec := newEncrypted(t)
 	b.noCipher = errors.New("no buffer space")
 	for range 2 {
-		b.c.keepEncrypting(t.Context())
+		b.c.syncEncryption(t.Context())
 	}
 	lines := 0
 	for _, e := range b.log.AllEntries() {
-		if strings.Contains(e.Message, "no way to other hosts") {
+		if strings.Contains(e.Message, "cannot reach other hosts") {
 			lines++
 		}
 	}
@@ -161,12 +161,12 @@ func TestKeepEncrypting(t *testing.T) {
 		t.Errorf("%d lines, troubles %+v", lines, list)
 	}
 	b.noCipher = nil
-	b.c.keepEncrypting(t.Context())
+	b.c.syncEncryption(t.Context())
 	if list := b.c.Status().Troubles; len(list) > 0 {
 		t.Errorf("troubles %+v", list)
 	}
 	b.c.Withdraw(rec)
-	b.c.keepEncrypting(t.Context())
+	b.c.syncEncryption(t.Context())
 	if last := b.ciphers[len(b.ciphers)-1]; last.Port != 0 {
 		t.Errorf("a device without networks: %+v", last)
 	}
@@ -182,15 +182,15 @@ func TestTunnelsOfBothKinds(t *testing.T) {
 	peer := func(id string) []cluster.Peer {
 		return []cluster.Peer{{ID: id, Name: id, VTEP: vtep(1), Networks: []uint32{1, 2}, Cipher: &datapath.CipherState{Endpoint: cipherAt(vtep(1))}}}
 	}
-	links := x.look(peer("b"), nets, now)
+	links := x.update(peer("b"), nets, now)
 	if len(links) != 2 {
 		t.Fatalf("heartbeats through %v", links)
 	}
-	other.look(peer("a"), nets, now)
-	x.say(links[0])
-	other.hear(links[0], x.say(links[0]))
-	x.hear(links[0], other.say(links[0]))
-	x.hosts[way{"b", ""}].heard, x.hosts[way{"b", ""}].answered = now.Add(time.Minute), now.Add(time.Minute)
+	other.update(peer("a"), nets, now)
+	x.heartbeat(links[0])
+	other.handleHeartbeat(links[0], x.heartbeat(links[0]))
+	x.handleHeartbeat(links[0], other.heartbeat(links[0]))
+	x.hosts[tunnelKey{"b", ""}].heard, x.hosts[tunnelKey{"b", ""}].answered = now.Add(time.Minute), now.Add(time.Minute)
 	if list := x.troubles(now.Add(time.Minute)); len(list) != 1 || !strings.Contains(list[0].Remedy, "UDP port 7957") {
 		t.Errorf("troubles %+v", list)
 	}
@@ -211,7 +211,7 @@ func TestSecretGone(t *testing.T) {
 		peers     int
 	}{{nil, 1}, {errors.New("set SECRET"), 0}, {nil, 1}} {
 		b.c.c.Authentic = func(JoinConfig) error { return c.authentic }
-		b.c.keepEncrypting(t.Context())
+		b.c.syncEncryption(t.Context())
 		if last := b.ciphers[len(b.ciphers)-1]; len(last.Peers) != c.peers || last.Port == 0 || (len(b.c.Status().Troubles) == 0) != (c.authentic == nil) {
 			t.Errorf("%v: peers %v, troubles %+v", c.authentic, last.Peers, b.c.Status().Troubles)
 		}

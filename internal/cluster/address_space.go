@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Space says from where a host assigns the addresses of a subnet: "NAME/ORIGIN" is an address space that it
-// shares with other hosts, where ORIGIN tells apart spaces with one name and may be empty, and "/" is none.
-// "" is unknown.
+// Space names the address space from which a host assigns the addresses of a subnet. "NAME/ORIGIN" is a space shared
+// with other hosts; ORIGIN distinguishes spaces with the same name and may be empty. "/" means no shared space, and ""
+// unknown.
 type Space string
 
 // checkSpaces rejects spaces that do not belong to the subnets, or cannot be printed.
@@ -17,7 +17,7 @@ func (p Advertisement) checkSpaces() error {
 	}
 	for _, s := range p.Spaces {
 		if name, origin, ok := strings.Cut(string(s), "/"); s != "" && (!ok || name != "" && !IsID(name) || origin != "" && !IsID(origin)) {
-			return fmt.Errorf("advertisement of %s: %.64q is no address space", p.Host, s)
+			return fmt.Errorf("advertisement of %s: %.64q is not a valid address space", p.Host, s)
 		}
 	}
 	return nil
@@ -26,7 +26,7 @@ func (p Advertisement) checkSpaces() error {
 // Apart says how the address spaces of a network differ between this host, p, and another one, or returns "".
 // If they do, both hosts may assign one address.
 func (p Advertisement) Apart(o Advertisement) string {
-	if len(p.Spaces) != len(o.Spaces) { // an older release does not tell them
+	if len(p.Spaces) != len(o.Spaces) { // an older release does not advertise them
 		return ""
 	}
 	option := func(name string) string {

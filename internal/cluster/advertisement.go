@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Advertisement is all that one host has of one network.
+// Advertisement is one host's complete state of one network: its tunnel address, settings and endpoints.
 type Advertisement struct {
 	Host    string `json:"host"`    // the host's ID
 	Name    string `json:"name"`    // its host name, for people
@@ -37,15 +37,15 @@ type Advertisement struct {
 	Endpoints []Endpoint `json:"endpoints,omitempty"`
 }
 
-// Endpoint is a container's place on a network, as other hosts see it.
+// Endpoint is a container's interface on a network, as other hosts see it.
 type Endpoint struct {
 	MAC   datapath.MAC `json:"mac"`
 	Addrs []netip.Addr `json:"addrs,omitempty"`
 	// Timestamp orders endpoints with the same address or MAC: the latest wins on all
 	// hosts.
 	Timestamp uint64 `json:"claim"`
-	// Service is the address of the container's service in a swarm, and Shared one that the user gave
-	// several containers. Own leads only to the container with the latest Timestamp.
+	// Service is the virtual address of the container's swarm service. Shared is a virtual address that the user gave
+	// to several containers. Own is one that leads only to the container with the latest Timestamp.
 	Service netip.Addr `json:"service,omitzero"`
 	Shared  netip.Addr `json:"shared,omitzero"`
 	Own     netip.Addr `json:"own,omitzero"`
@@ -53,7 +53,7 @@ type Endpoint struct {
 	Affinity bool `json:"affinity,omitempty"`
 	// Ports are those that the container publishes on all hosts.
 	Ports []Port `json:"ports,omitempty"`
-	// Names are those by which containers of the network find this one, its own first.
+	// Names are the container's DNS names on the network. The container's own name comes first.
 	Names []string `json:"names,omitempty"`
 	// Groups are those of the container in the network's policy, sorted.
 	Groups []string `json:"groups,omitempty"`
@@ -61,62 +61,60 @@ type Endpoint struct {
 
 // Limits of a host's ID and name, in bytes.
 const (
-	mostID   = 64
+	maxID    = 64
 	MostName = 255
 )
 
 // MaxVNI is the highest VNI: it has 24 bits.
 const MaxVNI = 1<<24 - 1
 
-// mostEndpoints is the number of ports of a Linux bridge, less the tunnel.
-const mostEndpoints = 1022
+// maxEndpoints is the number of ports of a Linux bridge, less the tunnel.
+const maxEndpoints = 1022
 
-// mostSubnets is more than Docker gives a network: one for each address family.
-const mostSubnets = 16
+// maxSubnets is more than Docker gives a network: one for each address family.
+const maxSubnets = 16
 
-// ahead is how much later than this host's clock a version or timestamp of another host may
-// be. The next one has to be later still, so accepting one from the end of time would be
-// the last time.
-const ahead = time.Hour
+// maxClockSkew is how far another host's version or timestamp may be ahead of this host's clock. Each value must
+// exceed the previous one, so accepting one from the far future would block all later updates.
+const maxClockSkew = time.Hour
 
-// room is how far below that limit another host's timestamp must be for this host to exceed
-// it: other hosts would reject the result.
-const room = uint64(time.Minute)
+// skewMargin is how far below that limit another host's timestamp must be for this host to advance its clock past it.
+// Closer to the limit, other hosts would reject the result.
+const skewMargin = uint64(time.Minute)
 
 // Latest returns the highest version or timestamp that is accepted now.
-func Latest(now time.Time) uint64 { return uint64(max(now.Add(ahead).UnixNano(), 0)) }
+func Latest(now time.Time) uint64 { return uint64(max(now.Add(maxClockSkew).UnixNano(), 0)) }
 
 // ErrAhead rejects a version or timestamp above Latest.
 var ErrAhead = errors.New("the clocks of the two hosts differ by more than an hour")
 
-// Check rejects an advertisement that no host of this software sends. until is the result
-// of Latest.
+// Check returns an error if the advertisement is invalid. until is the result of [Latest].
 func (p Advertisement) Check(until uint64) error {
 	switch {
 	case !IsID(p.Host) || len(p.Name) > MostName:
-		return errors.New("advertisement of no host")
+		return errors.New("invalid advertisement: no valid host ID or name")
 	case p.VNI == 0 || p.VNI > MaxVNI:
-		return fmt.Errorf("advertisement of %s: VNI %d is not one of 1 to %d", p.Host, p.VNI, MaxVNI)
+		return fmt.Errorf("advertisement of %s: VNI %d is outside 1 to %d", p.Host, p.VNI, MaxVNI)
 	case p.Version > until:
 		return fmt.Errorf("advertisement of %s: version %d: %w", p.Host, p.Version, ErrAhead)
 	case p.Gone:
 		return nil
 	case !p.VTEP.IsValid() || p.VTEP.IsUnspecified() || p.VTEP.IsMulticast() || p.VTEP.Is4In6():
-		return fmt.Errorf("advertisement of %s: %s is not the address of a host", p.Host, p.VTEP)
-	case p.MTU < 0 || p.MTU > 1<<16-1 || len(p.Subnets) > mostSubnets:
-		return fmt.Errorf("advertisement of %s: MTU %d and %d subnets are not a network's", p.Host, p.MTU, len(p.Subnets))
-	case len(p.Endpoints) > mostEndpoints:
-		return fmt.Errorf("advertisement of %s: %d endpoints are more than a bridge has ports", p.Host, len(p.Endpoints))
+		return fmt.Errorf("advertisement of %s: %s is not a valid tunnel address", p.Host, p.VTEP)
+	case p.MTU < 0 || p.MTU > 1<<16-1 || len(p.Subnets) > maxSubnets:
+		return fmt.Errorf("advertisement of %s: invalid MTU (%d) or too many subnets (%d)", p.Host, p.MTU, len(p.Subnets))
+	case len(p.Endpoints) > maxEndpoints:
+		return fmt.Errorf("advertisement of %s: %d endpoints exceed the ports of a bridge", p.Host, len(p.Endpoints))
 	}
 	if err := cmp.Or(p.checkRanges(), p.checkSpaces(), p.checkCipher(), p.checkWays(), p.checkPolicy(until)); err != nil {
 		return err
 	}
 	for _, e := range p.Endpoints {
 		if e.MAC == (datapath.MAC{}) || e.MAC[0]&1 != 0 || len(e.Addrs) > 2 {
-			return fmt.Errorf("advertisement of %s: endpoint %s is not one", p.Host, e.MAC)
+			return fmt.Errorf("advertisement of %s: endpoint %s has an invalid MAC address or more than two IP addresses", p.Host, e.MAC)
 		}
 		if !slices.Equal(e.Names, NamesOf(e.Names)) {
-			return fmt.Errorf("advertisement of %s: endpoint %s has the names %q", p.Host, e.MAC, e.Names)
+			return fmt.Errorf("advertisement of %s: endpoint %s has invalid names %q", p.Host, e.MAC, e.Names)
 		}
 		if e.Timestamp > until {
 			return fmt.Errorf("advertisement of %s: timestamp %d of endpoint %s: %w", p.Host, e.Timestamp, e.MAC, ErrAhead)
@@ -128,7 +126,7 @@ func (p Advertisement) Check(until uint64) error {
 		}
 		for _, a := range e.Addrs {
 			if !a.IsValid() || a.IsUnspecified() || a.IsMulticast() || a.Zone() != "" || a.Is4In6() {
-				return fmt.Errorf("advertisement of %s: endpoint %s has the address %q", p.Host, e.MAC, a)
+				return fmt.Errorf("advertisement of %s: endpoint %s has the invalid address %q", p.Host, e.MAC, a)
 			}
 		}
 	}
@@ -137,13 +135,13 @@ func (p Advertisement) Check(until uint64) error {
 
 // checkRanges rejects ranges outside the network's subnets.
 func (p Advertisement) checkRanges() error {
-	if len(p.Ranges) > mostSubnets {
-		return fmt.Errorf("advertisement of %s: %d ranges are more than a network has subnets", p.Host, len(p.Ranges))
+	if len(p.Ranges) > maxSubnets {
+		return fmt.Errorf("advertisement of %s: too many ranges (%d)", p.Host, len(p.Ranges))
 	}
 	for _, r := range p.Ranges {
 		within := func(s netip.Prefix) bool { return s.Bits() <= r.Bits() && s.Contains(r.Addr()) }
 		if !r.IsValid() || r != r.Masked() || !slices.ContainsFunc(p.Subnets, within) {
-			return fmt.Errorf("advertisement of %s: range %s is no part of %s", p.Host, r, textOf(p.Subnets))
+			return fmt.Errorf("advertisement of %s: range %s is not within %s", p.Host, r, textOf(p.Subnets))
 		}
 	}
 	return nil
@@ -163,16 +161,16 @@ func (p Advertisement) overlap(o Advertisement) (mine, theirs netip.Prefix, ok b
 
 // IsID reports whether s can be a host's ID. It is printed unescaped.
 func IsID(s string) bool {
-	return s != "" && len(s) <= mostID && !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == '/' })
+	return s != "" && len(s) <= maxID && !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == '/' })
 }
 
 // same compares two advertisements without their versions.
 func (p Advertisement) same(o Advertisement) bool {
-	return p.alike(o) && slices.EqualFunc(p.Endpoints, o.Endpoints, Endpoint.same)
+	return p.sameSettings(o) && slices.EqualFunc(p.Endpoints, o.Endpoints, Endpoint.same)
 }
 
-// alike is same without the endpoints.
-func (p Advertisement) alike(o Advertisement) bool {
+// sameSettings compares two advertisements without their versions and endpoints.
+func (p Advertisement) sameSettings(o Advertisement) bool {
 	return p.Host == o.Host && p.Name == o.Name && p.VNI == o.VNI && p.Gone == o.Gone && p.Fits(o) == nil &&
 		p.VTEP == o.VTEP && p.Cipher == o.Cipher && p.Ways.Same(o.Ways) && slices.Equal(p.Ranges, o.Ranges) && slices.Equal(p.Spaces, o.Spaces) && p.Policy == o.Policy
 }

@@ -62,10 +62,10 @@ func TestForeignNetworkChangesNothing(t *testing.T) {
 	if got := table.Timestamp(); got != before+1 || len(table.Reports()) != 0 || len(table.Peers()) != 0 {
 		t.Errorf("timestamp %d after %d, %v, %v", got, before, table.Reports(), table.Peers())
 	}
-	for vni := range uint32(4 * mostWithdrawn) {
+	for vni := range uint32(4 * maxWithdrawn) {
 		_, _ = table.Merge(Report{Advertisement: later(advertise(0, 100+vni), 1)})
 	}
-	if n := len(table.Own()); n > mostWithdrawn {
+	if n := len(table.Own()); n > maxWithdrawn {
 		t.Errorf("this host says of %d networks that it does not have them", n)
 	}
 }
@@ -97,11 +97,11 @@ func TestTableIsBounded(t *testing.T) {
 	table := tableAt("a", newClock())
 	table.Set(advertise(0, 5))
 	var list []Endpoint
-	for i := range mostEndpoints {
+	for i := range maxEndpoints {
 		list = append(list, Endpoint{MAC: mac(i + 1)})
 	}
 	refused := 0
-	for i := range 4 * mostUnheard {
+	for i := range 4 * maxUnheard {
 		p := advertise(1, 5, list...)
 		p.Host = fmt.Sprint("forged-", i)
 		if _, err := table.Merge(Report{Advertisement: p}); err != nil {
@@ -112,7 +112,7 @@ func TestTableIsBounded(t *testing.T) {
 	for _, k := range table.Reports() {
 		endpoints += len(k.Advertisement.Endpoints)
 	}
-	if n := len(table.Peers()); n > mostUnheard || endpoints > mostHearsay || refused == 0 {
+	if n := len(table.Peers()); n > maxUnheard || endpoints > maxHearsay || refused == 0 {
 		t.Errorf("%d hosts, %d endpoints, %d refused", n, endpoints, refused)
 	}
 	table.Heard("b", "host-1")
@@ -135,7 +135,7 @@ func TestNamesOfOthers(t *testing.T) {
 	p.Name = evil[:200]
 	merge(t, table, p, 0)
 	for _, p := range table.Peers() {
-		if strings.ContainsAny(p.Name, "\x1b\n\u202e\u009b") || len(p.Name) > mostText || !strings.HasPrefix(p.Name, "x?[2J?weft") {
+		if strings.ContainsAny(p.Name, "\x1b\n\u202e\u009b") || len(p.Name) > maxText || !strings.HasPrefix(p.Name, "x?[2J?weft") {
 			t.Errorf("name %q", p.Name)
 		}
 	}
@@ -162,7 +162,7 @@ func FuzzSaved(f *testing.F) {
 		for _, k := range list {
 			_ = table.Restore(k)
 		}
-		if p := table.Own(); len(p) > 1+mostWithdrawn || table.Timestamp() > Latest(c.t)+MostHosts {
+		if p := table.Own(); len(p) > 1+maxWithdrawn || table.Timestamp() > Latest(c.t)+MostHosts {
 			t.Fatalf("%+v", p)
 		}
 		table.View(5)

@@ -8,17 +8,17 @@ import (
 	"slices"
 )
 
-// wholeEndpoints is how many endpoints are always advertised as a whole: they fit into a packet.
+// wholeEndpoints is the number of endpoints up to which no delta is needed: they fit into one packet.
 const wholeEndpoints = 20
 
-// errBase is returned for a change of an advertisement that this host does not have, or has with other
-// endpoints.
-var errBase = errors.New("a change of an advertisement that is not here")
+// errBase is returned for a delta whose base version this host lacks, or has with other endpoints.
+var errBase = errors.New("delta for an unknown version of an advertisement")
 
-// OtherBase reports whether Merge needs the whole advertisement instead of a change.
+// OtherBase reports whether err means that Merge needs the full advertisement instead of a delta.
 func OtherBase(err error) bool { return errors.Is(err, errBase) }
 
-// ReportSince returns a report for a host that has old: only the changes, if they are few of many endpoints.
+// ReportSince returns the report for a host that has old: a delta if the advertisement is large and little has
+// changed, else the full advertisement.
 func (o Own) ReportSince(old Advertisement) Report {
 	if len(o.Advertisement.Endpoints) > wholeEndpoints || len(o.Advertisement.Policy.Text) > wholePolicy {
 		return o.changes(old)
@@ -33,7 +33,7 @@ func (o Own) changes(old Advertisement) Report {
 		return whole
 	}
 	d := differenceOf(old.Endpoints, p.Endpoints)
-	if !d.known || len(d.gone)+len(d.fresh) > mostChanges {
+	if !d.known || len(d.gone)+len(d.fresh) > maxChanges {
 		return whole
 	}
 	k := Report{Advertisement: p, Base: old.Version, Digest: o.digest}
@@ -49,21 +49,21 @@ func (o Own) changes(old Advertisement) Report {
 	return k
 }
 
-// hasSince reports whether this host has an advertisement already, or a later one; mu is held. A version above
-// the limit was accepted by a wrong clock.
-func (t *Table) hasSince(p Advertisement) bool {
+// hasVersion reports whether this host already has p's version or a later one; mu is held. A version above the limit
+// does not count: it was accepted while the clock was wrong.
+func (t *Table) hasVersion(p Advertisement) bool {
 	h := t.hosts[p.Host]
 	return h != nil && h.advertisements[p.VNI].Version >= p.Version && h.advertisements[p.VNI].Version <= Latest(t.Now())
 }
 
-// whole returns the advertisement that a report leads to; mu is held.
-func (t *Table) whole(k Report) (Advertisement, error) {
+// applyDelta returns the full advertisement that results from a report; mu is held.
+func (t *Table) applyDelta(k Report) (Advertisement, error) {
 	p := k.Advertisement
 	if k.Base == 0 {
 		return p, nil
 	}
 	h := t.hosts[p.Host]
-	if h == nil || len(p.Endpoints)+len(k.Ended) > mostChanges {
+	if h == nil || len(p.Endpoints)+len(k.Ended) > maxChanges {
 		return p, errBase
 	}
 	old, ok := h.advertisements[p.VNI]
@@ -92,7 +92,7 @@ func (t *Table) whole(k Report) (Advertisement, error) {
 		}
 		sum += e.digest()
 	}
-	if sum != k.Digest { // two processes of the host may have used one version, or somebody lied
+	if sum != k.Digest { // two processes of the host used one version, or the delta is forged
 		return p, errBase
 	}
 	if p.Endpoints = list; k.SamePolicy {
@@ -101,7 +101,7 @@ func (t *Table) whole(k Report) (Advertisement, error) {
 	return p, nil
 }
 
-// digest returns the sum of the digests of endpoints: a change of one endpoint changes it without the others.
+// digest returns the sum of the endpoints' digests. A sum can be updated for one endpoint without hashing the others.
 func digest(list []Endpoint) (sum uint64) {
 	for _, e := range list {
 		sum += e.digest()
@@ -109,7 +109,7 @@ func digest(list []Endpoint) (sum uint64) {
 	return sum
 }
 
-// digest returns a part of the SHA-256 of an endpoint.
+// digest returns the first 64 bits of the SHA-256 of an endpoint.
 func (e Endpoint) digest() uint64 {
 	b := binary.BigEndian.AppendUint64(append(make([]byte, 0, 128), e.MAC[:]...), e.Timestamp)
 	for _, a := range append([]netip.Addr{e.Service, e.Shared, e.Own}, e.Addrs...) {

@@ -64,7 +64,7 @@ func TestSince(t *testing.T) {
 	try(own(second).ReportSince(first), false)
 	has("an old change", third)
 	far := k
-	far.Base, far.Advertisement.Version, far.Advertisement.Endpoints = 3, 4, make([]Endpoint, mostChanges+1)
+	far.Base, far.Advertisement.Version, far.Advertisement.Endpoints = 3, 4, make([]Endpoint, maxChanges+1)
 	refused(far)
 	far.Advertisement.Endpoints = []Endpoint{station(41)}
 	refused(far) // the digest is that of another list

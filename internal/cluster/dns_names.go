@@ -6,19 +6,19 @@ import (
 	"strings"
 )
 
-// mostNames is how many names a host advertises for one endpoint, and mostNameBytes how long they are together.
+// maxNames is how many names a host advertises for one endpoint, and maxNameBytes how long they are together.
 const (
-	mostNames     = 8
-	mostNameBytes = 255
+	maxNames     = 8
+	maxNameBytes = 255
 )
 
-// NamesOf returns those names that a host may advertise for one endpoint: in lower case, once each, and as many as
-// there is room for.
+// NamesOf returns the names that a host may advertise for one endpoint: valid DNS names in lower case, without
+// duplicates, up to the limits above.
 func NamesOf(names []string) (list []string) {
 	bytes := 0
 	for _, n := range names {
 		n = strings.ToLower(n)
-		if isName(n) && !slices.Contains(list, n) && len(list) < mostNames && bytes+len(n) <= mostNameBytes {
+		if isName(n) && !slices.Contains(list, n) && len(list) < maxNames && bytes+len(n) <= maxNameBytes {
 			list = append(list, n)
 			bytes += len(n)
 		}
@@ -41,10 +41,9 @@ func isName(name string) bool {
 	return len(name) < 254
 }
 
-// named returns the addresses of each name, and the names of each address, by the endpoint that has the address. A
-// name is also there with that of the host, as in web.host2: Docker's DNS answers with the containers of its own host
-// if they have the name too.
-// Containers on unreachable hosts count only if no other one has the name.
+// named builds the forward and reverse DNS tables from the endpoint that holds each address. Each name also appears
+// qualified by its host, as in web.host2, because Docker's DNS answers the plain name itself if a local container has
+// it. Containers on unreachable hosts count only if no other container has the name.
 func named(byAddr map[netip.Addr]candidate) (map[string][]netip.Addr, map[netip.Addr][]string) {
 	here, lost, names := map[string][]netip.Addr{}, map[string][]netip.Addr{}, map[netip.Addr][]string{}
 	for a, c := range byAddr {

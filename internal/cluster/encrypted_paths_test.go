@@ -16,7 +16,7 @@ func TestCheckWays(t *testing.T) {
 		plain bool
 		ok    bool
 	}{
-		"all":                       {ways: Ways{Lacks: []uint64{1}, Relays: []Relay{{A: 1, B: 2, Port: 21504}}, Seen: []Sight{{Host: 1, At: at}}}, ok: true},
+		"all":                       {ways: Ways{Lacks: []uint64{1}, Relays: []Relay{{A: 1, B: 2, Port: 21504}}, Seen: []SeenAt{{Host: 1, At: at}}}, ok: true},
 		"other underlays":           {ways: Ways{Also: []netip.AddrPort{at, at, at}, Near: []Distance{{Host: 1, Log: MostDistance}}}, ok: true},
 		"those of a plain network":  {ways: Ways{Also: []netip.AddrPort{at}}, plain: true, ok: true},
 		"too many underlays":        {ways: Ways{Also: []netip.AddrPort{at, at, at, at}}},
@@ -27,9 +27,9 @@ func TestCheckWays(t *testing.T) {
 		"one host twice":            {ways: Ways{Relays: []Relay{{A: 1, B: 1, Port: 21504}}}},
 		"a port of a service":       {ways: Ways{Relays: []Relay{{A: 1, B: 2, Port: 52}}}},
 		"the second port of a pair": {ways: Ways{Relays: []Relay{{A: 1, B: 2, Port: 21505}}}},
-		"from nowhere":              {ways: Ways{Seen: []Sight{{Host: 1}}}},
-		"from the host itself":      {ways: Ways{Seen: []Sight{{Host: 1, At: netip.MustParseAddrPort("127.0.0.1:53")}}}},
-		"from everywhere":           {ways: Ways{Seen: []Sight{{Host: 1, At: netip.MustParseAddrPort("255.255.255.255:53")}}}},
+		"from nowhere":              {ways: Ways{Seen: []SeenAt{{Host: 1}}}},
+		"from the host itself":      {ways: Ways{Seen: []SeenAt{{Host: 1, At: netip.MustParseAddrPort("127.0.0.1:53")}}}},
+		"from everywhere":           {ways: Ways{Seen: []SeenAt{{Host: 1, At: netip.MustParseAddrPort("255.255.255.255:53")}}}},
 	} {
 		p := Advertisement{Host: "a", VNI: 1, Version: 1, VTEP: key.Addr(), Cipher: Cipher{Key: key, Endpoint: at}, Ways: c.ways}
 		if c.plain {
@@ -68,7 +68,7 @@ func TestWaysPastOlderHosts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if s := table.Sealed(); len(s) != 1 || !s[0].Ways.Same(lacks) {
+	if s := table.WireGuardPeers(); len(s) != 1 || !s[0].Ways.Same(lacks) {
 		t.Errorf("got %+v", s)
 	}
 }

@@ -8,28 +8,28 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Cipher is how other hosts send encrypted packets to one: its public key, and the address and UDP port of its
-// WireGuard device on the underlay. It is zero for a network that is not encrypted.
+// Cipher holds what other hosts need to encrypt packets for a host: its public key, and the underlay address and UDP
+// port of its WireGuard device. It is zero for an unencrypted network.
 type Cipher struct {
 	Key      datapath.Key   `json:"key"`
 	Endpoint netip.AddrPort `json:"endpoint"` // IPsec has no port: 0
-	// Epoch is the host's current key for IPsec, besides the lasting one. It is zero for WireGuard.
+	// Epoch is the host's ephemeral public key for IPsec; Key is the static one. Epoch is zero for WireGuard.
 	Epoch datapath.Key `json:"epoch,omitzero"`
 }
 
-// IPsec reports whether it is that of a network with encrypted=ipsec.
+// IPsec reports whether c belongs to a network with encrypted=ipsec.
 func (c Cipher) IPsec() bool { return c.Epoch != datapath.Key{} }
 
-// checkCipher rejects an address inside the tunnels that does not belong to the key: with it, a host could get
-// what is meant for another one.
+// checkCipher rejects an invalid endpoint, and a tunnel address that is not derived from the key. With such an
+// address, a host could receive another host's traffic.
 func (p Advertisement) checkCipher() error {
 	switch e := p.Cipher.Endpoint; {
 	case p.Cipher == (Cipher{}):
 		return nil
 	case p.VTEP != p.Cipher.Key.Addr():
 		return fmt.Errorf("advertisement of %s: %s does not belong to the key %s", p.Host, p.VTEP, p.Cipher.Key)
-	case p.Cipher.IPsec() && e.Port() != 0, !receives(p.Cipher.at()):
-		return fmt.Errorf("advertisement of %s: %s is not where a host receives encrypted packets", p.Host, e)
+	case p.Cipher.IPsec() && e.Port() != 0, !validEndpoint(p.Cipher.at()):
+		return fmt.Errorf("advertisement of %s: %s is not a valid endpoint for encrypted packets", p.Host, e)
 	}
 	return nil
 }
@@ -44,7 +44,7 @@ func (p Advertisement) encryption() string {
 	return "wireguard"
 }
 
-// at returns the Endpoint, with any port for IPsec.
+// at returns the Endpoint. IPsec has no port, so it gets a placeholder that passes validation.
 func (c Cipher) at() netip.AddrPort {
 	if c.IPsec() {
 		return netip.AddrPortFrom(c.Endpoint.Addr(), 1)
@@ -60,7 +60,8 @@ func (p Advertisement) underlay() netip.Addr {
 	return p.VTEP
 }
 
-// joins reports whether two hosts exchange the traffic of a network although their settings may differ.
+// joins reports whether two hosts can exchange a network's traffic: port, encryption and subnets are equal. Other
+// settings may differ.
 func (p Advertisement) joins(o Advertisement) bool {
 	return p.Port == o.Port && p.encryption() == o.encryption() && slices.Equal(p.Subnets, o.Subnets)
 }

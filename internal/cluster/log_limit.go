@@ -7,14 +7,14 @@ import (
 	"github.com/sirupsen/logrus"
 )
 
-// Other hosts can cause this many log lines at once, and then one every linePause.
+// Other hosts can cause a burst of logBurst log lines, and then one every logInterval.
 const (
-	mostLines = 32
-	linePause = 30 * time.Second
+	logBurst    = 32
+	logInterval = 30 * time.Second
 )
 
-// Chatter limits log lines that other hosts can cause. The zero value is ready to use.
-type Chatter struct {
+// LogLimiter limits log lines that other hosts can cause. The zero value is ready to use.
+type LogLimiter struct {
 	mu      sync.Mutex
 	began   bool
 	left    int
@@ -22,15 +22,15 @@ type Chatter struct {
 	dropped int
 }
 
-// may reports whether to log a line now, and how many were dropped since the last one.
-func (c *Chatter) may(now time.Time) (ok bool, dropped int) {
+// may reports whether a line may be logged now, and how many were dropped since the last one.
+func (c *LogLimiter) may(now time.Time) (ok bool, dropped int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.began {
-		c.began, c.left, c.since = true, mostLines, now
+		c.began, c.left, c.since = true, logBurst, now
 	}
-	if n := int(now.Sub(c.since) / linePause); n > 0 {
-		c.left, c.since = min(c.left+n, mostLines), now
+	if n := int(now.Sub(c.since) / logInterval); n > 0 {
+		c.left, c.since = min(c.left+n, logBurst), now
 	}
 	if c.left == 0 {
 		c.dropped++
@@ -41,8 +41,8 @@ func (c *Chatter) may(now time.Time) (ok bool, dropped int) {
 	return true, dropped
 }
 
-// Allows is may, and logs the number of dropped lines.
-func (c *Chatter) Allows(log logrus.FieldLogger) bool {
+// Allows reports whether a line may be logged now. If lines were dropped before it, Allows logs their number.
+func (c *LogLimiter) Allows(log logrus.FieldLogger) bool {
 	ok, dropped := c.may(time.Now())
 	if dropped > 0 {
 		log.Warnf("%d further lines about other hosts were not logged: there were too many at once", dropped)

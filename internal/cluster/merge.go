@@ -8,25 +8,24 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Report is what one host tells another of an advertisement: what it says, and for how long
-// its host has been unreachable.
+// Report is an advertisement as one host sends it to another, with the time for which its origin has been unreachable.
 type Report struct {
 	Advertisement Advertisement `json:"part"`
 	Unreachable   time.Duration `json:"silent,omitempty"`
-	// Guessed marks that Unreachable is only the age of a process that never heard the
-	// host: others may know better.
+	// Guessed means that the sender has not heard the host since it started, so Unreachable is only the age of its
+	// process. Other hosts may know better.
 	Guessed bool `json:"guessed,omitempty"`
-	// Unheard is not passed on: it is about the reporting host.
+	// Unheard means that this host never heard the origin directly. It is saved, but not sent.
 	Unheard bool `json:"unheard,omitempty"`
 	// Saved is when this was written to disk. It is not passed on.
 	Saved time.Time `json:"saved,omitzero"`
-	// Base, unless it is 0, is the version that Advertisement changes. That then has only the endpoints
-	// that are new or different, Ended those that are gone, and Digest is of all that are there then. See
+	// A Base other than 0 makes the report a delta against that version. Advertisement then has only the new and
+	// changed endpoints, Ended lists the removed ones, and Digest covers all endpoints of the result. See
 	// [Own.ReportSince].
 	Base   uint64         `json:"-"`
 	Ended  []datapath.MAC `json:"-"`
 	Digest uint64         `json:"-"`
-	// SamePolicy, with a Base, stands for the policy of that version.
+	// SamePolicy means that a delta keeps the policy of its Base.
 	SamePolicy bool `json:"-"`
 }
 
@@ -91,7 +90,7 @@ func (t *Table) Heard(id, name string) {
 		h.heard = true
 		t.touchAll(h) // its timestamps count from now on
 	}
-	if name = Plain(name); h.name != name {
+	if name = Sanitize(name); h.name != name {
 		h.name = name
 		t.touchAll(h)
 	}
@@ -107,19 +106,18 @@ func (t *Table) Unreachable(id string) {
 	defer t.mu.Unlock()
 	if h := t.hosts[id]; h != nil && h.unreachable.IsZero() {
 		h.unreachable = t.Now()
-		t.touchAll(h) // who is unreachable does not contest what it loses
+		t.touchAll(h) // an unreachable host causes no address conflicts
 	}
 }
 
-// Merge accepts an advertisement that is newer than the known one, and reports whether it
-// did. How long its host has been unreachable counts only if this host does not hear it
-// either; the host that heard it last is right. An advertisement of this host itself, from
-// before a restart that lost it, makes the next version later.
+// Merge stores an advertisement if it is newer than the known one, and reports whether it did. The report's
+// Unreachable counts only if this host cannot reach the origin either; the host that heard it last is right. If the
+// advertisement is this host's own, from state that a restart lost, Merge supersedes it with a later version.
 func (t *Table) Merge(k Report) (fresh bool, err error) { return t.merge(k, false) }
 
-// Restore merges a report that this host saved. It is checked like others: a file may hold
-// what an older release accepted. A host that was unreachable then still is, as far as
-// anybody here can know; one that was reachable may have become unreachable at any time.
+// Restore merges a report that this host saved. It validates it like any other, because an older release may have
+// accepted more. A host that was unreachable when the report was saved counts as unreachable ever since. For any other
+// host, the time is unknown.
 func (t *Table) Restore(k Report) error {
 	switch {
 	case k.Unreachable == 0:
@@ -135,30 +133,30 @@ func (t *Table) merge(k Report, heard bool) (fresh bool, err error) {
 	unreachable := k.Unreachable
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if k.Base != 0 && t.hasSince(k.Advertisement) {
+	if k.Base != 0 && t.hasVersion(k.Advertisement) {
 		return false, nil
 	}
-	p, err := t.whole(k)
+	p, err := t.applyDelta(k)
 	if err != nil {
 		return false, err
 	}
-	p.Name = Plain(p.Name)
+	p.Name = Sanitize(p.Name)
 	now := t.Now()
 	until := Latest(now)
 	if p.Host == t.Self {
-		until = max(until, t.issued) // nobody made that up
+		until = max(until, t.issued) // this host issued such values itself
 	}
 	if err := p.Check(until); err != nil {
 		return false, err
 	}
 	if p.Host == t.Self {
-		t.outdo(p)
+		t.supersede(p)
 		return false, nil
 	}
 	if !t.has(p.VNI) {
 		return false, nil
 	}
-	p = t.roomForPolicy(p)
+	p = t.limitPolicy(p)
 	h := t.hosts[p.Host]
 	since := now.Add(-max(unreachable, 0))
 	if _, forgotten := t.forgotten[p.Host]; forgotten && h == nil {
@@ -178,15 +176,15 @@ func (t *Table) merge(k Report, heard bool) (fresh bool, err error) {
 		(old.Version > p.Version || len(old.Ranges) >= len(p.Ranges) && len(old.Spaces) >= len(p.Spaces) && (old.Cipher != (Cipher{}) || p.Cipher == (Cipher{})) && (!old.Ways.Empty() || p.Ways.Empty()) && (old.hasNames() || !p.hasNames()) && !old.lostPolicy(p)) {
 		return false, nil
 	}
-	if err := t.room(h, p); err != nil {
+	if err := t.checkLimits(h, p); err != nil {
 		return false, err
 	}
 	for _, e := range p.Endpoints {
-		if e.Timestamp+room < until {
+		if e.Timestamp+skewMargin < until {
 			t.floor = max(t.floor, e.Timestamp)
 		}
 	}
-	if p.Policy.Set+room < until {
+	if p.Policy.Set+skewMargin < until {
 		t.floor = max(t.floor, p.Policy.Set)
 	}
 	t.hosts[p.Host] = h
@@ -203,17 +201,16 @@ func (t *Table) merge(k Report, heard bool) (fresh bool, err error) {
 	return true, nil
 }
 
-// onTheWay is how long a message may travel. Without it, hosts that tell each other of a
-// dead one would make it a little younger each time.
-const onTheWay = 10 * time.Second
+// maxTransit is how long a message may be in transit. Without this tolerance, each report about a dead host would move
+// the start of its outage a little later.
+const maxTransit = 10 * time.Second
 
-// age updates since when a host is unreachable from another host's report. The host that
-// heard it last is right; a process that only just started knows nothing of the time
-// before.
+// age updates the start of a host's outage from another host's report. The host that heard it last is right; a guess
+// never overrides what is known.
 func (h *host) age(since time.Time, guessed bool) {
 	switch {
 	case h.unreachable.IsZero() || guessed:
-	case h.guessed || since.Sub(h.unreachable) > onTheWay:
+	case h.guessed || since.Sub(h.unreachable) > maxTransit:
 		h.unreachable, h.guessed = since, false
 	}
 }

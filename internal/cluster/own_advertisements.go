@@ -12,13 +12,13 @@ import (
 // Own is this host's advertisement of a network.
 type Own struct {
 	Advertisement Advertisement
-	Since         uint64    // the version with which the network came or went
+	Since         uint64    // the version with which this host joined or left the network
 	at            time.Time // when that was
 	digest        uint64    // of the endpoints
 }
 
-// Set advertises what this host has of a network. It fills in Host and Version. The caller must not change
-// the endpoints afterwards.
+// Set advertises this host's state of a network. It fills in Host and Version. The caller must not change the
+// endpoints afterwards.
 func (t *Table) Set(p Advertisement) {
 	p.Host = t.Self
 	p.Endpoints = sorted(p.Endpoints)
@@ -27,7 +27,7 @@ func (t *Table) Set(p Advertisement) {
 	if f := t.former[p.VNI]; f != nil {
 		p = f.fill(p)
 	}
-	p = believable(p, Latest(t.Now()))
+	p = clampTimestamps(p, Latest(t.Now()))
 	if old, ok := t.own[p.VNI]; ok && old.Advertisement.same(p) {
 		return
 	}
@@ -53,7 +53,7 @@ func (t *Table) Replace(vni uint32, old, now Endpoint) {
 	}
 	i := with(old.Timestamp)
 	if i < 0 {
-		i = with(1) // see believable
+		i = with(1) // see clampTimestamps
 	}
 	list := make([]Endpoint, 0, len(p.Endpoints)+1)
 	if list = append(list, p.Endpoints...); i >= 0 {
@@ -66,12 +66,12 @@ func (t *Table) Replace(vni uint32, old, now Endpoint) {
 	if p.Endpoints = list; f != nil {
 		p = f.fill(p)
 	}
-	if p = believable(p, Latest(t.Now())); !t.own[vni].Advertisement.same(p) {
+	if p = clampTimestamps(p, Latest(t.Now())); !t.own[vni].Advertisement.same(p) {
 		t.put(p)
 	}
 }
 
-// put is Set with mu held.
+// put stores p as this host's advertisement with a new version, and wakes the transport; mu is held.
 func (t *Table) put(p Advertisement) {
 	p.Version = t.nextTimestamp()
 	o, ok := t.own[p.VNI]
@@ -106,18 +106,18 @@ func (t *Table) Own() []Advertisement {
 	return list
 }
 
-// Owned returns the same with the version that each network joined or left with.
+// Owned is like [Table.Own], but adds the version with which this host joined or left each network.
 func (t *Table) Owned() []Own {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.SortedFunc(maps.Values(t.own), func(a, b Own) int { return cmp.Compare(a.Advertisement.VNI, b.Advertisement.VNI) })
 }
 
-// outdo supersedes an advertisement of this host that came back from another; mu is held.
-func (t *Table) outdo(p Advertisement) {
+// supersede supersedes an advertisement of this host that came back from another; mu is held.
+func (t *Table) supersede(p Advertisement) {
 	o, ok := t.own[p.VNI]
 	old := o.Advertisement
-	if len(p.Ranges) == 0 { // as a host of an older release gives it back, every 15 s
+	if len(p.Ranges) == 0 { // a host of an older release returns it without them, every 15 s
 		p.Ranges = old.Ranges
 	}
 	if len(p.Spaces) == 0 {
@@ -145,7 +145,7 @@ func (t *Table) outdo(p Advertisement) {
 	case ok:
 		t.raise(p)
 		t.put(old)
-	case !p.Gone && t.withdrawn() < mostWithdrawn:
+	case !p.Gone && t.withdrawn() < maxWithdrawn:
 		t.raise(p)
 		t.put(Advertisement{Host: t.Self, Name: p.Name, VNI: p.VNI, Gone: true})
 	}

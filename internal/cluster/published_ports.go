@@ -10,8 +10,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// MostPorts is how many published ports a host advertises for one endpoint, and MostPublished for one network. It
-// serves as many for other hosts.
+// MostPorts limits the published ports that a host advertises for one endpoint, and MostPublished those for one
+// network. MostPublished also limits the ports that a host forwards to other hosts.
 const (
 	MostPorts     = 64
 	MostPublished = 1024
@@ -24,7 +24,7 @@ type Port struct {
 	To    uint16         `json:"to"` // the container's
 }
 
-// checkPorts rejects ports that no host of this software advertises.
+// checkPorts rejects invalid ports, and too many of them.
 func (p Advertisement) checkPorts() error {
 	n := 0
 	for _, e := range p.Endpoints {
@@ -45,7 +45,7 @@ func (e Endpoint) checkPorts() error {
 	}
 	for _, p := range e.Ports {
 		if p.Proto != datapath.TCP && p.Proto != datapath.UDP || p.Host == 0 || p.To == 0 {
-			return fmt.Errorf("port %d/%s to %d is not one", p.Host, p.Proto, p.To)
+			return fmt.Errorf("invalid published port %d/%s to %d", p.Host, p.Proto, p.To)
 		}
 	}
 	return nil
@@ -71,9 +71,9 @@ func (p Advertisement) Publishes(at HostPort) bool {
 	})
 }
 
-// published returns where the ports lead that containers on other hosts publish, by the endpoint that has each
-// address. Unreachable hosts count only if no other one publishes the port. An address outside the network's
-// subnets would lead strangers to other machines.
+// published returns the targets of the ports that containers on other hosts publish. Unreachable hosts count only if
+// no other host publishes the port. Addresses outside the network's subnets are ignored: they would forward external
+// clients to arbitrary machines.
 func published(self string, subnets []netip.Prefix, byAddr map[netip.Addr]candidate) map[HostPort][]netip.AddrPort {
 	here, lost := map[HostPort][]netip.AddrPort{}, map[HostPort][]netip.AddrPort{}
 	for a, c := range byAddr {

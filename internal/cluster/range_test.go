@@ -65,7 +65,7 @@ func TestRangesChange(t *testing.T) {
 func TestRangesChecked(t *testing.T) {
 	for _, list := range [][]netip.Prefix{
 		prefixes("10.1.0.0/24"), prefixes("10.0.0.0/8"), prefixes("10.0.0.1/24"), {netip.Prefix{}},
-		slices.Repeat(prefixes("10.0.1.0/24"), mostSubnets+1),
+		slices.Repeat(prefixes("10.0.1.0/24"), maxSubnets+1),
 	} {
 		p := advertise(1, 1)
 		p.Ranges = list

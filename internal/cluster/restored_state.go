@@ -6,18 +6,16 @@ import (
 	"slices"
 )
 
-// former is what other hosts know of this one from before its state was replaced by an
-// older copy: containers run here without a record, and only other hosts know their
-// addresses.
+// former holds what other hosts remember of this host after its state directory was restored from an older copy.
+// Containers then run here without a record, and only other hosts know their addresses.
 type former struct {
 	recorded  []Endpoint // of the advertisement that was last Set
 	endpoints []Endpoint // of the latest advertisement from before this process
-	version   uint64     // of that
+	version   uint64     // of that advertisement
 }
 
-// Keep tells whether containers without a record run on a network of this host. While they
-// do, it also advertises their endpoints, with their former timestamps, as other hosts
-// return them.
+// Keep records whether containers without a record run on a network of this host. While they do, the table also
+// advertises the endpoints that other hosts remember for this host, with their original timestamps.
 func (t *Table) Keep(vni uint32, there bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -37,8 +35,8 @@ func (t *Table) Keep(vni uint32, there bool) {
 	}
 }
 
-// recall takes endpoints from an advertisement of this host that another one returned, from
-// before this process. It reports whether it advertises any of them again; mu is held.
+// recall recovers endpoints from an advertisement that an earlier process of this host sent and another host returned.
+// It reports whether this changed the current advertisement; mu is held.
 func (t *Table) recall(o Own, p Advertisement) bool {
 	f := t.former[p.VNI]
 	if f == nil || p.Gone || p.Version >= o.Since || p.Version <= f.version {
@@ -55,15 +53,14 @@ func (t *Table) recall(o Own, p Advertisement) bool {
 	return true
 }
 
-// fill adds the former endpoints to the recorded ones, except those whose address or MAC is
-// in use.
+// fill adds the recovered endpoints to the recorded ones, except those whose address or MAC is in use.
 func (f *former) fill(p Advertisement) Advertisement {
 	f.recorded = p.Endpoints
 	for _, e := range f.endpoints {
 		taken := func(o Endpoint) bool {
 			return o.MAC == e.MAC || slices.ContainsFunc(o.Addrs, func(a netip.Addr) bool { return slices.Contains(e.Addrs, a) })
 		}
-		if len(p.Endpoints) < mostEndpoints && !slices.ContainsFunc(f.recorded, taken) {
+		if len(p.Endpoints) < maxEndpoints && !slices.ContainsFunc(f.recorded, taken) {
 			p.Endpoints = append(slices.Clip(p.Endpoints), e)
 		}
 	}
@@ -82,7 +79,7 @@ func sorted(list []Endpoint) []Endpoint {
 
 func byMAC(a, b Endpoint) int { return bytes.Compare(a.MAC[:], b.MAC[:]) }
 
-// addrs returns the addresses of the former endpoints.
+// addrs returns the addresses of the recovered endpoints.
 func (f *former) addrs() (list []netip.Addr) {
 	for _, e := range f.endpoints {
 		list = append(list, e.Addrs...)

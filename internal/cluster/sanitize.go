@@ -6,14 +6,14 @@ import (
 	"unicode/utf8"
 )
 
-// mostText is longer than any host name.
-const mostText = 255
+// maxText is longer than any host name.
+const maxText = 255
 
-// Plain makes another host's text safe to keep and print: it replaces characters that move
+// Sanitize makes another host's text safe to keep and print: it replaces characters that move
 // a terminal's cursor, end a line, or change the direction of writing.
-func Plain(s string) string {
+func Sanitize(s string) string {
 	odd := func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }
-	if len(s) <= mostText && !strings.ContainsFunc(s, odd) {
+	if len(s) <= maxText && !strings.ContainsFunc(s, odd) {
 		return s
 	}
 	s = strings.Map(func(r rune) rune {
@@ -21,8 +21,8 @@ func Plain(s string) string {
 			return '?'
 		}
 		return r
-	}, s[:min(len(s), mostText)])
-	for len(s) > mostText { // what replaces a broken byte may be longer than it
+	}, s[:min(len(s), maxText)])
+	for len(s) > maxText { // what replaces a broken byte may be longer than it
 		_, n := utf8.DecodeLastRuneInString(s)
 		s = s[:len(s)-n]
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// mostServices bounds the service addresses of one network.
-const mostServices = 512
+// maxServices bounds the service addresses of one network.
+const maxServices = 512
 
 // serve finds the containers behind each service address. byAddr has the container of each address.
 func (v *View) serve(byAddr map[netip.Addr]candidate) {
@@ -40,7 +40,7 @@ func (v *View) serve(byAddr map[netip.Addr]candidate) {
 		}
 	}
 	for i, s := range slices.SortedFunc(maps.Keys(by), netip.Addr.Compare) {
-		if i == mostServices {
+		if i == maxServices {
 			v.Conflicts = append(v.Conflicts, Conflict{s.String(), fmt.Sprintf("the network has %d service addresses, and the first %d are served", len(by), i), "spread the services over several networks"})
 			break
 		}
@@ -54,8 +54,8 @@ func (v *View) serve(byAddr map[netip.Addr]candidate) {
 	}
 }
 
-// serving returns the containers that get new connections. Those on hosts that became unreachable do only if
-// there are no others: their plugin may be stopped, and they may live.
+// serving returns the containers that get new connections. Containers on unreachable hosts are the last resort: they
+// may still run, if only their plugin has stopped.
 func serving(v *View, s netip.Addr, service, shared, own []candidate) []candidate {
 	list, alone := service, false
 	if len(list) == 0 {

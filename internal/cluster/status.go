@@ -10,20 +10,20 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Peer is another host, for people.
+// Peer is the status of another host.
 type Peer struct {
 	ID          string     `json:"id"`
 	Name        string     `json:"name"`
 	VTEP        netip.Addr `json:"vtep,omitzero"`
-	Unheard     bool       `json:"unheard,omitempty"` // others told of it, and this host never heard it
+	Unheard     bool       `json:"unheard,omitempty"` // known only through other hosts
 	Unreachable time.Time  `json:"silent,omitzero"`   // since when; absent while it is heard
-	// Indirect is since when no packet of it has answered this host, although other hosts
-	// or streams show that it runs.
+	// Indirect is set if the host has stopped answering packets, although other hosts or TCP streams show that it
+	// runs. It is the time of the last direct reply.
 	Indirect time.Time `json:"indirect,omitzero"`
 	// NAT is absent unless a router between the two hosts translates addresses.
 	NAT    *NAT    `json:"nat,omitempty"`
 	Tunnel *Tunnel `json:"tunnel,omitempty"` // absent while it is unreachable or no network is common
-	// Cipher is absent while no network is common that WireGuard encrypts, and IPsec while IPsec encrypts none.
+	// Cipher is absent unless the two hosts share a WireGuard network, and IPsec unless they share an IPsec network.
 	Cipher *datapath.CipherState `json:"cipher,omitempty"`
 	IPsec  *datapath.CipherState `json:"ipsec,omitempty"`
 	// Relay is absent while encrypted packets go directly.
@@ -31,42 +31,43 @@ type Peer struct {
 	Networks []uint32 `json:"networks"` // VNIs that both hosts have
 }
 
-// NAT is where two hosts are seen from the other side of their routers. Each address is absent if that host has none.
+// NAT holds the translated addresses of this host (Here) and of the other (There). An address is absent if that host
+// is not behind NAT.
 type NAT struct {
 	Here  netip.Addr `json:"here,omitzero"`
 	There netip.Addr `json:"there,omitzero"`
 }
 
-// Reach is how messages get to a host that runs.
+// Reach describes how control messages reach a running host.
 type Reach struct {
-	RoundTrip time.Duration // of a packet and its answer, or 0 if it is not known
+	RoundTrip time.Duration // smoothed; 0 if unknown
 	Indirect  time.Time     // see Peer
 	NAT       *NAT
 }
 
-// Detour is the way of encrypted packets by a third host.
+// Detour describes the relay of encrypted packets through a third host.
 type Detour struct {
 	By     string    `json:"by,omitempty"` // the name of that host; empty if none relays
 	Since  time.Time `json:"since,omitzero"`
-	Reason string    `json:"reason"` // why not directly
+	Reason string    `json:"reason"` // why there is no direct path
 }
 
 // Tunnel counts the heartbeats through the tunnels to and from another host.
 type Tunnel struct {
 	Sent     uint64 `json:"sent"`     // heartbeats
 	Received uint64 `json:"received"` // its heartbeats
-	Answered uint64 `json:"answered"` // of them those that say that ours arrive there
-	// MTU is the size of the largest packet that arrives there, in bytes, if the MTU of this host's interface is higher.
+	Answered uint64 `json:"answered"` // its heartbeats that acknowledge ours
+	// MTU is the path MTU to the host, in bytes, if it is lower than that of this host's interface.
 	MTU int `json:"mtu,omitempty"`
 }
 
-// Deafness is why this host cannot tell which hosts are reachable, and since when.
+// Deafness says why this host cannot tell which hosts are reachable, and since when.
 type Deafness struct {
-	Since time.Time `json:"since,omitzero"` // zero: it is known
+	Since time.Time `json:"since,omitzero"` // zero while the host can tell
 	Error string    `json:"error,omitempty"`
 }
 
-// Conflict is what two hosts advertise, and cannot both be right.
+// Conflict describes advertisements of two hosts that contradict each other.
 type Conflict struct {
 	// ID is the address that both claim, or the ID of the other host.
 	ID     string `json:"id,omitempty"`
@@ -82,7 +83,7 @@ func (c Conflict) String() string {
 	return c.Reason + "; " + c.Remedy
 }
 
-// Trouble is why another host cannot take part in the cluster, or only partly.
+// Trouble is a warning: it says why a host cannot take part in the cluster, or only partly.
 type Trouble struct {
 	Peer   string    `json:"peer"`         // as the settings name it, or its address or ID
 	ID     string    `json:"id,omitempty"` // of the host, if it is known

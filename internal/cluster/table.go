@@ -15,30 +15,30 @@ import (
 // Table holds the advertisements of all hosts for the networks of this one. Its methods may
 // be called concurrently.
 type Table struct {
-	Self  string           // this host's ID; it stays
-	Grace time.Duration    // for how long forwarding entries to an unreachable host are kept; it stays
-	Now   func() time.Time // time.Now, but in tests
+	Self  string           // this host's ID; constant
+	Grace time.Duration    // how long forwarding entries to an unreachable host are kept; constant
+	Now   func() time.Time // time.Now, except in tests
 
 	mine    chan struct{} // capacity 1: this host's advertisements changed
 	changed chan struct{} // capacity 1: networks are in dirty
 
-	mu    sync.Mutex // over what follows
+	mu    sync.Mutex // guards the fields below
 	own   map[uint32]Own
-	floor uint64 // no version or timestamp of ours may be as low
+	floor uint64 // new versions and timestamps must exceed this
 	// issued is the last version or timestamp of this host, whatever the clock said then.
 	issued uint64
-	last   int64 // the clock, when it was last looked at
+	last   int64 // the last clock reading
 	// restarted is when versions last started again from the clock.
 	restarted time.Time
 	hosts     map[string]*host
 	dirty     map[uint32]bool
-	// holders caches index by VNI, until another host changes.
+	// holders caches the result of Table.index by VNI, until another host's advertisement changes.
 	holders map[uint32]map[netip.Addr]string
 	views   map[uint32]View // by VNI, made when first asked for after a change
 	indexes map[uint32]*index
 	deaf    Deafness
 	former  map[uint32]*former // by VNI, where Keep was called
-	// forgotten has the hosts of Forget, and when that was.
+	// forgotten holds the hosts that Forget removed, and when.
 	forgotten map[string]time.Time
 
 	underlays []netip.Prefix // see SetUnderlays
@@ -51,7 +51,7 @@ type host struct {
 	// guessed marks that unreachable is when this process started: when the host was last
 	// heard is unknown.
 	guessed        bool
-	heard          bool // it was, or is: not all that is known of it came by others
+	heard          bool // it was heard directly at least once
 	advertisements map[uint32]Advertisement
 	digests        map[uint32]uint64 // of their endpoints, if known
 }
@@ -60,14 +60,14 @@ func newHost() *host {
 	return &host{advertisements: map[uint32]Advertisement{}, digests: map[uint32]uint64{}}
 }
 
-// Bounds of what other hosts may add: whoever has the password may send anything, and
-// without a password that is everybody.
+// Limits on what other hosts may add to the table. Anybody who has the password can send anything, and without a
+// password everybody can.
 const (
-	MostHosts     = 4096
-	mostUnheard   = 256     // of them those that others only tell of
-	mostRemote    = 1 << 16 // endpoints of one network, those of hosts that were heard
-	mostHearsay   = 1 << 12 // those of hosts that never were
-	mostWithdrawn = 256     // networks of this host that only others know of
+	MostHosts    = 4096
+	maxUnheard   = 256     // hosts known only through other hosts
+	maxRemote    = 1 << 16 // endpoints of one network on hosts heard directly
+	maxHearsay   = 1 << 12 // endpoints of one network on all other hosts
+	maxWithdrawn = 256     // withdrawals of networks that only other hosts remember
 )
 
 // NewTable returns an empty table of the host self. It keeps forwarding entries to an
@@ -109,15 +109,15 @@ func (t *Table) touch(vni uint32) {
 	t.signal(vni)
 }
 
-// signal has a change followed; mu is held.
+// signal drops the cached view of a network, marks it dirty and wakes the reader of Changed; mu is held.
 func (t *Table) signal(vni uint32) {
 	delete(t.views, vni)
 	t.dirty[vni] = true
 	Wake(t.changed)
 }
 
-// LookAgain reports a network as changed once more.
-func (t *Table) LookAgain(vni uint32) {
+// MarkDirty marks a network as changed, so that it is applied again.
+func (t *Table) MarkDirty(vni uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.has(vni) {
@@ -135,8 +135,8 @@ func (t *Table) has(vni uint32) bool {
 	return ok && !o.Advertisement.Gone
 }
 
-// room rejects more hosts or endpoints than a cluster or network can have; mu is held.
-func (t *Table) room(h *host, p Advertisement) error {
+// checkLimits returns an error if p would exceed the limit of hosts or of endpoints; mu is held.
+func (t *Table) checkLimits(h *host, p Advertisement) error {
 	if t.hosts[p.Host] == nil {
 		unheard := 0
 		for _, o := range t.hosts {
@@ -144,16 +144,16 @@ func (t *Table) room(h *host, p Advertisement) error {
 				unheard++
 			}
 		}
-		if len(t.hosts) >= MostHosts || !h.heard && unheard >= mostUnheard {
+		if len(t.hosts) >= MostHosts || !h.heard && unheard >= maxUnheard {
 			return fmt.Errorf("advertisement of %s: there are %d other hosts already, %d of which this one has never heard", p.Host, len(t.hosts), unheard)
 		}
 	}
 	if len(p.Endpoints) <= len(h.advertisements[p.VNI].Endpoints) {
 		return nil
 	}
-	most, n := mostRemote, len(p.Endpoints)
+	most, n := maxRemote, len(p.Endpoints)
 	if !h.heard {
-		most = mostHearsay
+		most = maxHearsay
 	}
 	for _, o := range t.hosts {
 		if o != h && o.heard == h.heard {
@@ -197,8 +197,8 @@ func (t *Table) Expire() (names []string) {
 	return names
 }
 
-// Forget removes an unreachable host before the grace time is over. Until then, others may still tell of it, which counts
-// only if it is heard again.
+// Forget removes an unreachable host before its grace time is over. For one grace time, reports about it are ignored
+// unless it is heard directly again.
 func (t *Table) Forget(id string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -622,7 +622,7 @@ func published80(endpoints, ports int) []Endpoint {
 }
 
 func TestAdvertisementCheck(t *testing.T) {
-	many := make([]Endpoint, mostEndpoints+1)
+	many := make([]Endpoint, maxEndpoints+1)
 	for i := range many {
 		many[i].MAC = mac(i + 1)
 	}
@@ -636,7 +636,7 @@ func TestAdvertisementCheck(t *testing.T) {
 		"no VTEP":        func(p *Advertisement) { p.VTEP = netip.Addr{} },
 		"VTEP multicast": func(p *Advertisement) { p.VTEP = netip.MustParseAddr("224.0.0.1") },
 		"MTU":            func(p *Advertisement) { p.MTU = 1 << 16 },
-		"subnets":        func(p *Advertisement) { p.Subnets = make([]netip.Prefix, mostSubnets+1) },
+		"subnets":        func(p *Advertisement) { p.Subnets = make([]netip.Prefix, maxSubnets+1) },
 		"endpoints":      func(p *Advertisement) { p.Endpoints = many },
 		"multicast MAC":  func(p *Advertisement) { p.Endpoints = []Endpoint{{MAC: datapath.MAC{1}}} },
 		"no MAC":         func(p *Advertisement) { p.Endpoints = []Endpoint{{}} },

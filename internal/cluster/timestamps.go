@@ -24,14 +24,13 @@ func (t *Table) raise(p Advertisement) {
 	}
 }
 
-// restartPause is between two restarts of the versions.
+// restartPause is the minimum time between two restarts of the versions, unless the clock is set back.
 const restartPause = time.Minute
 
-// restart starts versions again from the clock after it was set back so far that other
-// hosts, whose clocks are right, reject later ones; mu is held. If the clock is wrong only
-// now, they answer with the version that they have, and [Table.outdo] continues from there.
-// Their clocks may be the wrong ones and be set later: so it repeats until all accept the
-// versions.
+// restart restarts the versions from the clock if they are so far ahead of it that hosts with a correct clock reject
+// them; mu is held. If the clock was right before and is wrong now, other hosts reply with the version that they have,
+// and [Table.supersede] continues from there. Their clocks may also be wrong and be corrected later, so the restart
+// repeats until all hosts accept the versions.
 func (t *Table) restart() {
 	now := t.Now()
 	back := now.UnixNano() < t.last
@@ -41,13 +40,13 @@ func (t *Table) restart() {
 	}
 	t.floor, t.restarted = 0, now
 	for _, o := range t.own {
-		t.put(believable(o.Advertisement, Latest(now)))
+		t.put(clampTimestamps(o.Advertisement, Latest(now)))
 	}
 }
 
-// believable replaces timestamps that other hosts would reject by the oldest one: the clock
-// was wrong when they were made.
-func believable(p Advertisement, until uint64) Advertisement {
+// clampTimestamps replaces timestamps that other hosts would reject by the oldest possible one. They were issued while
+// the clock was wrong.
+func clampTimestamps(p Advertisement, until uint64) Advertisement {
 	if p.Policy.Set > until {
 		p.Policy.Set = 1
 	}
@@ -64,7 +63,7 @@ func believable(p Advertisement, until uint64) Advertisement {
 	return p
 }
 
-// Timestamp returns one that is later than all that this host has seen.
+// Timestamp returns a timestamp later than all that this host has seen.
 func (t *Table) Timestamp() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()

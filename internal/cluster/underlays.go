@@ -5,21 +5,21 @@ import (
 	"slices"
 )
 
-// SetUnderlays tells the table the subnets of this host's underlays that are up.
+// SetUnderlays records the subnets of this host's underlays that are up.
 func (t *Table) SetUnderlays(subnets []netip.Prefix) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.underlays = subnets
 }
 
-// SetAddrs tells the table the addresses of this host on all its underlays, also on those that are down.
+// SetAddrs records this host's addresses on all its underlays, including those that are down.
 func (t *Table) SetAddrs(addrs []netip.Addr) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.addrs = addrs
 }
 
-// Addrs returns what SetAddrs was told.
+// Addrs returns the addresses given to SetAddrs.
 func (t *Table) Addrs() []netip.Addr {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -33,9 +33,10 @@ func (t *Table) Near(a netip.Addr) bool {
 	return slices.ContainsFunc(t.underlays, func(u netip.Prefix) bool { return u.Contains(a) })
 }
 
-// Reach returns where a host is reached that is known by an address: there, or at another address that it has told if only
-// that one is in a subnet of this host's underlays. Without an ID, it is any host that has told the address.
-func (t *Table) Reach(id string, a netip.Addr) netip.Addr {
+// AddrFor returns the address to use for the host known by a. That is a itself, unless a is outside the subnets of
+// this host's underlays and the host advertises another address inside one. With an empty id, any host that advertises
+// a counts.
+func (t *Table) AddrFor(id string, a netip.Addr) netip.Addr {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, u := range t.underlays {
@@ -47,7 +48,7 @@ func (t *Table) Reach(id string, a netip.Addr) netip.Addr {
 		return a
 	}
 	hosts := t.hosts
-	if id != "" { // no other host may redirect what is for this one, nor a former owner of its address
+	if id != "" { // no other host, not even a former owner of a, may redirect its traffic
 		hosts = map[string]*host{}
 		if h := t.hosts[id]; h != nil {
 			hosts[id] = h
@@ -63,7 +64,7 @@ func (t *Table) Reach(id string, a netip.Addr) netip.Addr {
 				all = append(all, e.Addr())
 			}
 			if len(all) == 1 || !slices.Contains(all, a) {
-				break // it says the same with each network
+				break // a host advertises the same addresses for every network
 			}
 			for _, u := range t.underlays {
 				if i := slices.IndexFunc(all, u.Contains); i >= 0 {

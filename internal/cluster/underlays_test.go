@@ -30,7 +30,7 @@ func TestReach(t *testing.T) {
 		{"unknown", "192.0.2.2", "192.0.2.2"},
 		{"honest", "198.51.100.7", "198.51.100.7"},
 	} {
-		if got := table.Reach(c.host, netip.MustParseAddr(c.at)); got.String() != c.want {
+		if got := table.AddrFor(c.host, netip.MustParseAddr(c.at)); got.String() != c.want {
 			t.Errorf("%q at %s is reached at %s, want %s", c.host, c.at, got, c.want)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// mostConflicts bounds the reported conflicts of one network.
-const mostConflicts = 32
+// maxConflicts bounds the reported conflicts of one network.
+const maxConflicts = 32
 
 // View is the result of all advertisements of a network, for this host.
 type View struct {
@@ -28,14 +28,13 @@ type View struct {
 	// Services are the service addresses of the network, with the IPv4 addresses of the containers that
 	// get new connections.
 	Services map[netip.Addr][]netip.Addr
-	// Served are the IPv4 addresses of all containers with a service address. The value is whether the
-	// service keeps a client with one container.
+	// Served holds the IPv4 addresses of all containers behind a service address. The value is true if the service has
+	// client affinity.
 	Served map[netip.Addr]bool
 	// Published are the ports that containers on other hosts publish on all hosts, and where
 	// they lead.
 	Published map[HostPort][]netip.AddrPort
-	// Named are the addresses of the containers on all hosts with each name, also as NAME.HOST, and Names the
-	// names of the container with each address.
+	// Named maps each container name, also as NAME.HOST, to its addresses on all hosts. Names is the reverse.
 	Named map[string][]netip.Addr
 	Names map[netip.Addr][]string
 	// Groups are those of the containers on all hosts, by address.
@@ -50,11 +49,10 @@ type candidate struct {
 	endpoint      *Endpoint
 	unreachable   bool
 	unheard       bool
-	guessed       bool // unreachable since this process started: it may only not have been heard yet
+	guessed       bool // not heard since this process started; it may well run
 }
 
-// beats compares timestamps. A host that this one never heard takes nothing away from one
-// that it did hear.
+// beats reports whether c wins over o: the later timestamp wins. Hearsay never overrides a host heard directly.
 func (c candidate) beats(o candidate) bool {
 	if c.unheard != o.unheard {
 		return o.unheard
@@ -81,7 +79,7 @@ func (t *Table) View(vni uint32) View {
 	return v
 }
 
-// view computes it; mu is held.
+// view computes the view of a network; mu is held.
 func (t *Table) view(vni uint32) View {
 	v := View{
 		Forwards: map[datapath.MAC]netip.Addr{}, Neighbors: map[netip.Addr]datapath.MAC{},
@@ -105,10 +103,10 @@ func (t *Table) view(vni uint32) View {
 	for _, id := range slices.Sorted(maps.Keys(t.hosts)) {
 		h := t.hosts[id]
 		p, ok := h.advertisements[vni]
-		if !ok || p.Gone || p.VTEP == own.VTEP { // the last is this host, under the ID that it had before
+		if !ok || p.Gone || p.VTEP == own.VTEP { // the same VTEP is this host under a former ID
 			continue
 		}
-		if p.encryption() == own.encryption() && p.VTEP.IsValid() && own.VTEP.IsValid() && p.VTEP.Is4() != own.VTEP.Is4() { // the kernel would refuse all that follows
+		if p.encryption() == own.encryption() && p.VTEP.IsValid() && own.VTEP.IsValid() && p.VTEP.Is4() != own.VTEP.Is4() { // the kernel would reject its entries
 			v.Conflicts = append(v.Conflicts, Conflict{
 				id, fmt.Sprintf("host %s has the tunnel address %s, and this host %s: a tunnel needs two of one family", h.name, p.VTEP, own.VTEP),
 				"set UNDERLAY to addresses of one family on all hosts",
@@ -161,14 +159,14 @@ func (t *Table) view(vni uint32) View {
 	slices.SortFunc(v.VTEPs, netip.Addr.Compare)
 	slices.SortFunc(v.Conflicts, func(a, b Conflict) int { return cmp.Compare(a.Reason, b.Reason) })
 	v.Conflicts = slices.Compact(v.Conflicts)
-	if n := len(v.Conflicts) - mostConflicts; n > 0 {
-		v.Conflicts = append(v.Conflicts[:mostConflicts], Conflict{Reason: fmt.Sprintf("and %d more of VNI %d", n, vni)})
+	if n := len(v.Conflicts) - maxConflicts; n > 0 {
+		v.Conflicts = append(v.Conflicts[:maxConflicts], Conflict{Reason: fmt.Sprintf("and %d more of VNI %d", n, vni)})
 	}
 	return v
 }
 
-// compete enters a candidate; the later timestamp wins. Between two reachable hosts that is
-// a conflict: two containers were given one address.
+// compete adds a candidate for key; the later timestamp wins. If both hosts are reachable, it records a conflict: two
+// containers were given one address.
 func compete[K interface {
 	comparable
 	fmt.Stringer
@@ -191,13 +189,12 @@ func compete[K interface {
 	}
 }
 
-// LeastFollowed is the lowest MTU, in bytes, in which hosts follow another one. An underlay that carries IPv6 carries
-// 1280, of which VXLAN takes 70, and a VPN 80. If a host says less, that is a conflict: one host must not slow down
-// all others.
+// LeastFollowed is the lowest MTU, in bytes, that hosts adopt from another host. An underlay for IPv6 carries 1280, of
+// which VXLAN takes 70 and a VPN 80. A lower MTU is a conflict: one host must not slow down all others.
 const LeastFollowed = 1280 - 80 - 70
 
-// LeastMTU returns the lowest MTU that a heard host advertises for a network and others follow, and the
-// host's name; 0 if there is none.
+// LeastMTU returns the lowest MTU of at least [LeastFollowed] that a host heard directly advertises for a network, and
+// that host's name. It returns 0 if there is none.
 func (t *Table) LeastMTU(vni uint32) (mtu int, name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,32 +7,32 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Changes are the entries of a [View] that may have changed, as they are now. A zero value means that
-// there is none any more.
+// Changes holds the current values of the entries of a [View] that may have changed. A zero value means that the entry
+// was removed.
 type Changes struct {
 	Forwards  map[datapath.MAC]netip.Addr
 	Neighbors map[netip.Addr]datapath.MAC
-	Stations  map[netip.Addr]datapath.MAC // only those that there are
-	Groups    map[netip.Addr][]string     // the same
+	Stations  map[netip.Addr]datapath.MAC // without removed entries
+	Groups    map[netip.Addr][]string     // without removed entries
 }
 
-// mostChanges is how many MAC addresses may change until looking at the whole is as good.
-const mostChanges = 64
+// maxChanges is how many MAC addresses may change before a full update is as cheap as an incremental one.
+const maxChanges = 64
 
-// index has the endpoints of a network while none competes with another one, serves a service or
-// publishes a port. Then an endpoint that comes or goes changes no entry but its own.
+// index tracks a network's endpoints for incremental updates. It exists only while no two endpoints conflict, and none
+// belongs to a service or publishes a port. Adding or removing an endpoint then changes only its own entries.
 type index struct {
 	vteps map[datapath.MAC]netip.Addr // the hosts of the endpoints
 	macs  map[netip.Addr]datapath.MAC
-	// groups has those of the endpoints that have any.
+	// groups holds the policy groups of the endpoints that have any.
 	groups map[netip.Addr][]string
 	// What changed since the last call of Changes.
 	changedMACs  map[datapath.MAC]bool
 	changedAddrs map[netip.Addr]bool
 }
 
-// Changes returns what changed in a network's View since the last call. ok is false if that may be
-// anything: look at the View, after this call.
+// Changes returns what changed in a network's View since the last call. If ok is false, anything may have changed, and
+// the caller must read the whole View after this call.
 func (t *Table) Changes(vni uint32) (c Changes, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -127,18 +127,18 @@ func (x *index) remove(list []Endpoint) {
 	}
 }
 
-// replaced records that an advertisement of a host took the place of another one, with the difference of their
-// endpoints. h is nil for this host; mu is held.
+// replaced updates the index and the caches after p replaced old; d is the difference of their endpoints. h is nil for
+// this host; mu is held.
 func (t *Table) replaced(old, p Advertisement, d difference, h *host) {
 	x := t.indexes[p.VNI]
-	if x == nil || t.former[p.VNI] != nil || !old.alike(p) {
+	if x == nil || t.former[p.VNI] != nil || !old.sameSettings(p) {
 		t.touchHolders(p.VNI, h)
 		return
 	}
 	ok := d.known
 	if ok {
 		x.remove(d.gone)
-		ok = x.add(p.VTEP, d.fresh) && len(x.changedMACs) <= mostChanges
+		ok = x.add(p.VTEP, d.fresh) && len(x.changedMACs) <= maxChanges
 	}
 	if !ok {
 		t.touchHolders(p.VNI, h)
@@ -170,8 +170,8 @@ func (t *Table) touchHolders(vni uint32, h *host) {
 	t.touch(vni)
 }
 
-// difference has the endpoints that are in one of two lists only, or differ. It is not known if two in one
-// list have the same MAC address.
+// difference holds the endpoints that were removed from a list (gone) and added to it (fresh). A changed endpoint is
+// in both. known is false if a list is not sorted or repeats a MAC address.
 type difference struct {
 	gone, fresh []Endpoint
 	known       bool
@@ -209,7 +209,7 @@ func differenceOf(old, now []Endpoint) (d difference) {
 	return d
 }
 
-// next returns the rest of a list, and whether its first endpoint comes after the one before.
+// next returns the list without its first endpoint, and whether the first two are in strictly ascending order.
 func next(list []Endpoint) (rest []Endpoint, ok bool) {
 	rest = list[1:]
 	return rest, len(rest) == 0 || bytes.Compare(list[0].MAC[:], rest[0].MAC[:]) < 0

@@ -71,7 +71,7 @@ func TestChanges(t *testing.T) {
 		"an unreachable host": func() { table.Unreachable("b") },
 		"many": func() {
 			var all []Endpoint
-			for i := range mostChanges + 1 {
+			for i := range maxChanges + 1 {
 				all = append(all, station(10+i))
 			}
 			say(all...)

@@ -56,8 +56,8 @@ func LoadVNIs(ctx context.Context, d disk, log logrus.FieldLogger) (*VNIs, error
 }
 
 // Elected notes that a swarm allocator started on this node. Networks may have been removed while
-// another node's was in office. The new one names all existing networks before it asks for others,
-// so networks that it has not named may lose their VNI.
+// another node was the leader. A new allocator repeats all existing networks before it allocates new ones,
+// so a network that it has not repeated may lose their VNI.
 func (v *VNIs) Elected() {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -14,36 +14,36 @@ import (
 )
 
 const (
-	// Lifetime is how long an epoch lasts.
+	// Lifetime is how long an epoch, that is one ephemeral key, lasts.
 	Lifetime = time.Hour
-	// leastLife is how long one lasts if an SA is missing. It doubles up to mostWait while that goes on: the kernel may
-	// refuse one for good, and all hosts have work with an epoch.
-	leastLife = 10 * time.Second
-	mostWait  = 5 * time.Minute
-	// patience is how long a host that says nothing may need to hear of an epoch.
-	patience = 30 * time.Second
-	// lull is how long packets with the previous keys may be on their way.
-	lull = 10 * time.Second
-	// mostEpochs limits how many are kept for hosts that hear of no later ones.
-	mostEpochs = 8
-	// mostPairs limits what others can make this host remember in an epoch.
-	mostPairs = 1 << 14
+	// minLifetime is how long an epoch lasts if an SA is missing. It doubles up to maxWait while that goes on: the
+	// kernel may reject an SA permanently, and every new epoch costs all hosts work.
+	minLifetime = 10 * time.Second
+	maxWait     = 5 * time.Minute
+	// announceTime is how long an idle host may need to learn of a new epoch.
+	announceTime = 30 * time.Second
+	// drainTime is how long packets with the previous keys may still be in flight.
+	drainTime = 10 * time.Second
+	// maxEpochs limits the old epochs that are kept for hosts that do not learn of newer ones.
+	maxEpochs = 8
+	// maxPairs limits the SA pairs that other hosts can make this host remember in one epoch.
+	maxPairs = 1 << 14
 )
 
-// Peer is another host, by what it advertises.
+// Peer is what another host advertises for IPsec.
 type Peer struct {
 	Key, Epoch datapath.Key
 	Outside    netip.Addr // on the underlay
 }
 
-// Keys are those of this host.
+// Keys holds this host's IPsec keys and the SAs derived from them.
 type Keys struct {
 	Lifetime time.Duration // of an epoch
 
 	self  datapath.PrivateKey
 	own   []*epoch // the latest first, the one before, and those that others still need
 	peers map[datapath.Key]*peer
-	// last has the SAs that the last plan had, and lost is set if one of them was not there later.
+	// last holds the SPIs of the previous plan. lost is set if the kernel later lacked one of them.
 	last map[uint32]bool
 	lost bool
 	wait time.Duration // how long an epoch lasts if lost is set
@@ -51,7 +51,7 @@ type Keys struct {
 	old map[uint32]bool
 }
 
-// epoch is one of this host.
+// epoch is one ephemeral key of this host.
 type epoch struct {
 	key   datapath.PrivateKey
 	since time.Time
@@ -75,12 +75,12 @@ type pair struct {
 // peer is what this host remembers of another one.
 type peer struct {
 	epochs  []datapath.Key // the latest first, and the one before
-	arrived time.Time      // when something had first come with the latest keys of both
+	arrived time.Time      // when the first packet with the latest keys of both hosts was seen
 }
 
 // New returns keys with a new epoch.
 func New(self datapath.PrivateKey, now time.Time) *Keys {
-	k := &Keys{Lifetime: Lifetime, wait: leastLife, self: self, peers: map[datapath.Key]*peer{}}
+	k := &Keys{Lifetime: Lifetime, wait: minLifetime, self: self, peers: map[datapath.Key]*peer{}}
 	k.begin(now)
 	return k
 }
@@ -98,7 +98,7 @@ func (k *Keys) begin(now time.Time) {
 	k.lost = false
 	own := []*epoch{{key: key, since: now, pairs: map[end]*pair{}}}
 	for i, e := range k.own {
-		if len(own) < mostEpochs && (i == 0 || e.known) {
+		if len(own) < maxEpochs && (i == 0 || e.known) {
 			own = append(own, e)
 		}
 	}
@@ -122,10 +122,10 @@ func (k *Keys) Plan(here netip.Addr, hosts []Peer, have []datapath.SAState, now 
 		}
 	}
 	k.lost = k.lost || len(k.last) > 0
-	age, full := now.Sub(k.own[0].since), len(k.own[0].pairs) >= mostPairs
-	if age >= k.Lifetime || full && age >= leastLife || k.lost && age >= k.wait {
-		if k.wait = min(2*k.wait, mostWait); !k.lost || age >= 2*k.wait {
-			k.wait = leastLife
+	age, full := now.Sub(k.own[0].since), len(k.own[0].pairs) >= maxPairs
+	if age >= k.Lifetime || full && age >= minLifetime || k.lost && age >= k.wait {
+		if k.wait = min(2*k.wait, maxWait); !k.lost || age >= 2*k.wait {
+			k.wait = minLifetime
 		}
 		k.begin(now)
 	}
@@ -161,7 +161,7 @@ func (k *Keys) to(here netip.Addr, h Peer, have map[uint32]datapath.SAState, now
 		p.epochs = append([]datapath.Key{h.Epoch}, p.epochs[:min(1, len(p.epochs))]...)
 	}
 	latest := k.own[0].with(k.self, h, here)
-	if latest == nil { // the other host's key is of no use, or there were too many
+	if latest == nil { // the other host's key is invalid, or there are too many pairs
 		return w
 	}
 	if have[latest.in.SPI].Packets == 0 {
@@ -169,7 +169,7 @@ func (k *Keys) to(here netip.Addr, h Peer, have map[uint32]datapath.SAState, now
 	} else if p.arrived.IsZero() {
 		p.arrived = now
 	}
-	settled := !p.arrived.IsZero() && now.Sub(p.arrived) >= lull
+	settled := !p.arrived.IsZero() && now.Sub(p.arrived) >= drainTime
 	var known *pair // with the latest epoch that the other host has sent something with
 	for _, e := range k.own {
 		for _, epoch := range p.epochs {
@@ -185,7 +185,7 @@ func (k *Keys) to(here netip.Addr, h Peer, have map[uint32]datapath.SAState, now
 			if s.Packets > 0 && known == nil {
 				known, e.known = e.with(k.self, h, here), true
 			}
-			if !ok && x.madeIn { // someone may have recorded what it has accepted once
+			if !ok && x.madeIn { // creating it again would reset its replay window
 				continue
 			}
 			w.In = append(w.In, once(x.in, &x.madeIn))
@@ -195,7 +195,7 @@ func (k *Keys) to(here netip.Addr, h Peer, have map[uint32]datapath.SAState, now
 		if s.In && !settled && k.old[spi] && !slices.ContainsFunc(w.In, func(a datapath.SA) bool { return a.SPI == spi }) {
 			w.In = append(w.In, datapath.SA{SPI: spi})
 		}
-		if !s.In && known == nil && len(p.epochs) == 1 && s.Outside == h.Outside && now.Sub(k.own[0].since) < patience {
+		if !s.In && known == nil && len(p.epochs) == 1 && s.Outside == h.Outside && now.Sub(k.own[0].since) < announceTime {
 			w.Out = datapath.SA{SPI: spi}
 		}
 	}
@@ -211,7 +211,8 @@ func (k *Keys) to(here netip.Addr, h Peer, have map[uint32]datapath.SAState, now
 	return w
 }
 
-// once returns an SA to make, and from then on one to keep: somebody may delete it before the kernel is told of the plan.
+// once returns the SA with its key the first time, and afterwards only its SPI, which means "keep it". So an SA that
+// is deleted before the plan reaches the kernel is never created again with the same key.
 func once(a datapath.SA, made *bool) datapath.SA {
 	if *made {
 		return datapath.SA{SPI: a.SPI}
@@ -223,7 +224,7 @@ func once(a datapath.SA, made *bool) datapath.SA {
 // with returns the SAs between an epoch of this host and one of another, or nil if there can be none.
 func (e *epoch) with(self datapath.PrivateKey, h Peer, here netip.Addr) *pair {
 	at := end{h, here}
-	if x, ok := e.pairs[at]; ok || len(e.pairs) >= mostPairs {
+	if x, ok := e.pairs[at]; ok || len(e.pairs) >= maxPairs {
 		return x
 	}
 	x := derive([2]datapath.PrivateKey{self, e.key}, here, h)
@@ -231,9 +232,9 @@ func (e *epoch) with(self datapath.PrivateKey, h Peer, here netip.Addr) *pair {
 	return x
 }
 
-// derive mixes the secrets that both keys of one host share with both of the other, as the handshake KK of the Noise
-// protocol framework does: only the owners of the lasting keys know them, and nobody does any more when the epochs are
-// over. The addresses are part of it, so that a host that moves has other keys.
+// derive computes an SA pair from the four Diffie-Hellman secrets between the static and ephemeral keys of two hosts,
+// like the KK handshake of the Noise framework. Only the owners of the static keys know the result, and nobody can
+// recompute it after the epochs end. The addresses are part of the input, so a host that moves gets new keys.
 func derive(mine [2]datapath.PrivateKey, here netip.Addr, h Peer) *pair {
 	ours, theirs := [2]datapath.Key{mine[0].Public(), mine[1].Public()}, [2]datapath.Key{h.Key, h.Epoch}
 	first := bytes.Compare(ours[0][:], theirs[0][:]) < 0

@@ -135,7 +135,7 @@ func meet(now *time.Time, hosts ...*host) {
 				}
 			}
 		}
-		*now = now.Add(lull)
+		*now = now.Add(drainTime)
 	}
 }
 
@@ -287,7 +287,7 @@ func TestRefused(t *testing.T) {
 		t.Errorf("%d epochs in an hour", len(epochs))
 	}
 	a.meanwhile = nil
-	now = now.Add(mostWait)
+	now = now.Add(maxWait)
 	a.plan(now)
 	meet(&now, a, b)
 	exchange(t, 0, 0, []*host{a, b})

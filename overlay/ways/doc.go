@@ -1,11 +1,11 @@
-// Package ways finds out how encrypted packets get to the other hosts of a cluster: directly, or by a third host that
-// reaches both.
+// Package ways selects the path of encrypted packets to each other host: direct, or through a third host that reaches
+// both.
 //
-// WireGuard does not care: each side answers to where the last packet came from. [Finder] takes in what the kernel and the
-// other hosts say, and returns where packets have to go instead, what this host relays for others, and what it tells them.
-// It does no I/O and reads no clock.
+// WireGuard needs no help with that: each side replies to the source of the last packet. [Finder] takes the kernel's
+// counters and the advertisements of other hosts. It returns the endpoints to change, the pairs that this host relays,
+// and what this host advertises. It does no I/O and reads no clock.
 //
-// Locking: Finder has one mutex, which is held while Relay asks its caller's functions. Last needs none.
+// Locking: Finder has one mutex, which is held while Relay calls the functions of [Host]. Last takes no lock.
 //
 // Entry points: [Finder.Look], [Finder.Relay], [Finder.Last].
 package ways

@@ -14,101 +14,104 @@ import (
 )
 
 const (
-	// patience is how long a new way may bring nothing. Both sides begin, so one round trip is enough.
-	patience = 4 * time.Second
-	// Beat is how often each host says something to every other one, at least.
+	// trialTime is how long a new path may stay without a reply. Both sides initiate, so one round trip is enough.
+	trialTime = 4 * time.Second
+	// Beat is the heartbeat interval: each host sends to every other at least this often.
 	Beat = 10 * time.Second
-	// silence is how long nothing may come from a host that was heard.
-	silence = 2*Beat + time.Second
-	// mostMute is for how many seconds this host may send by a relay and get nothing until it tries another one.
-	mostMute = 3
-	// shunTime is how long that relay is not tried again.
-	shunTime = time.Minute
-	// knockTime is between two empty packets to a host without a direct way. See the rules in internal/kernel/nft/ruleset/relay.go.
-	knockTime = 5 * time.Second
-	// mostKnock is the longest such time. WireGuard itself sends some after each handshake, every two minutes.
-	mostKnock = 2 * time.Minute
-	// turnTime is between two places of a host that these packets go to.
+	// deadTime is how long nothing may arrive from a host before its path counts as dead.
+	deadTime = 2*Beat + time.Second
+	// maxUnanswered is for how many seconds this host may send through a relay without a reply before it tries
+	// another.
+	maxUnanswered = 3
+	// holdDownTime is how long a relay that failed is not tried again.
+	holdDownTime = time.Minute
+	// probeInterval is the time between two probes, which are empty packets, to a host without a direct path. See the
+	// relay rules in internal/kernel/nft/ruleset.
+	probeInterval = 5 * time.Second
+	// maxProbeInterval is the longest such time. WireGuard itself sends empty packets after each handshake, every two
+	// minutes.
+	maxProbeInterval = 2 * time.Minute
+	// turnTime is how long probes go to one address of a host before they go to the next.
 	turnTime = 30 * time.Second
 	// keysTime is for how long WireGuard uses the keys of a handshake.
 	keysTime = 3 * time.Minute
-	// mostPlaces is at how many places a host is looked for.
-	mostPlaces = 4
+	// maxCandidates is the number of addresses at which a host is probed.
+	maxCandidates = 4
 )
 
-// Finder knows how encrypted packets get to the other hosts, and what this host does for others. The zero value is ready to
-// use.
+// Finder tracks the path of encrypted packets to each other host, and the pairs that this host relays. The zero value
+// is ready to use.
 type Finder struct {
-	// found is the result of the last look, or nil. Calls of the engine read it without mu, which is held while the kernel
-	// is asked.
+	// found is the last result of Relay, or nil. Requests of the engine read it without mu, which is held during
+	// kernel calls.
 	found atomic.Pointer[Findings]
 
-	mu      sync.Mutex
-	hosts   map[datapath.Key]*passage
-	counted time.Time          // when the bytes sent were last compared
-	apart   map[pair]time.Time // since when two hosts have no direct way
-	relays  []cluster.Relay
-	faces   map[netip.Addr]netip.Addr // the addresses of this host that others see
-	asked   time.Time                 // when the kernel was first asked for them
+	mu           sync.Mutex
+	hosts        map[datapath.Key]*peerPath
+	counted      time.Time          // when the bytes sent were last compared
+	disconnected map[pair]time.Time // since when each pair has had no direct path
+	relays       []cluster.Relay
+	faces        map[netip.Addr]netip.Addr // the addresses of this host that others see
+	asked        time.Time                 // when the kernel was first asked for them
 }
 
-// Findings are the result of a look. They do not change.
+// Findings is the result of [Finder.Relay]. It is immutable.
 type Findings struct {
-	Says  cluster.Ways   // what this host tells others
-	State datapath.State // what relaying needs in the firewall
+	Advertised cluster.Ways   // what this host advertises
+	State      datapath.State // what relaying needs in the firewall
 
 	detours map[datapath.Key]detour
 }
 
-// detour is the way to a host without a direct one.
+// detour describes the path to a host that has no direct one.
 type detour struct {
 	via   datapath.Key // the relay, or zero
 	since time.Time
 	why   string
 }
 
-// passage is the way to another host.
-type passage struct {
-	at    netip.AddrPort // where its packets go to
-	since time.Time      // since when
-	told  netip.AddrPort // where it is reached first: see Place
-	moved time.Time      // since when
-	tried int            // how many others of its places have been tried since nothing comes
-	left  netip.AddrPort // where it was before, while it is open whether anything comes from told
-	trial time.Time      // since when that is, for this host or the other one
-	gone  bool           // nobody hears it
+// peerPath is the state of the path to another host.
+type peerPath struct {
+	at        netip.AddrPort // the current WireGuard endpoint
+	since     time.Time      // since when
+	preferred netip.AddrPort // its preferred endpoint: see PreferredEndpoint
+	moved     time.Time      // since when
+	tried     int            // how many of its other addresses were tried since the path failed
+	left      netip.AddrPort // the previous endpoint, while the preferred one is on trial
+	trial     time.Time      // when the trial began, on this host or the other
+	gone      bool           // the Table has it as unreachable
 
-	heard          time.Time // when something last came, after a handshake
+	heard          time.Time // when the last packet arrived, after a handshake
 	received, sent uint64    // bytes
-	mute           int       // in how many seconds something was sent since then
+	unanswered     int       // seconds since then in which this host sent data
 
-	via     datapath.Key // the relay, or zero
-	why     string       // there is no direct way, or empty
-	relayed time.Time    // since when
-	shunned map[datapath.Key]time.Time
-	knocked time.Time
+	via      datapath.Key // the relay, or zero
+	why      string       // why there is no direct path; empty if there is one
+	relayed  time.Time    // since when
+	heldDown map[datapath.Key]time.Time
+	probed   time.Time
 
-	detour   netip.AddrPort // the relay's place that was last in use, or the zero AddrPort
+	detour   netip.AddrPort // the relay endpoint last in use, or the zero AddrPort
 	detoured time.Time      // until when
 	found    netip.AddrPort // where the host was last heard directly since the detour began
 	answer   bool           // it has just been heard there
 }
 
 // direct reports whether packets come and go without a relay.
-func (p *passage) direct(now time.Time) bool {
-	return p != nil && p.via == (datapath.Key{}) && p.why == "" && now.Sub(p.heard) < silence
+func (p *peerPath) direct(now time.Time) bool {
+	return p != nil && p.via == (datapath.Key{}) && p.why == "" && now.Sub(p.heard) < deadTime
 }
 
-// offer is a place at which a relay takes packets for a host.
+// offer is an endpoint at which a relay accepts packets for a host.
 type offer struct {
 	via datapath.Key
 	at  netip.AddrPort
 }
 
-// Place returns where a host is reached first, from the subnets of this host's underlays: the first one that both are in,
-// or else where that host prefers.
-func Place(h cluster.Sealed, underlays []netip.Prefix) netip.AddrPort {
-	all := h.Places()
+// PreferredEndpoint returns the endpoint at which to try a host first: its address on the first of this host's
+// underlays that both share, or else the one that it prefers.
+func PreferredEndpoint(h cluster.EncryptedPeer, underlays []netip.Prefix) netip.AddrPort {
+	all := h.Endpoints()
 	if len(all) == 1 {
 		return h.Endpoint
 	}
@@ -120,9 +123,10 @@ func Place(h cluster.Sealed, underlays []netip.Prefix) netip.AddrPort {
 	return h.Endpoint
 }
 
-// Look takes in what the kernel and the other hosts say, and the subnets of this host's underlays, the preferred one first.
-// It returns the hosts that need an empty packet, with an Endpoint if theirs has to change.
-func (x *Finder) Look(self uint64, hosts []cluster.Sealed, states []datapath.CipherState, underlays []netip.Prefix, now time.Time) (knocks []datapath.CipherPeer) {
+// Look updates the paths from the kernel's state and the hosts' advertisements. underlays holds the subnets of this
+// host's underlays, in order of preference. Look returns the hosts to probe with an empty packet, each with an
+// Endpoint if that has to change.
+func (x *Finder) Look(self uint64, hosts []cluster.EncryptedPeer, states []datapath.CipherState, underlays []netip.Prefix, now time.Time) (probes []datapath.CipherPeer) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.observe(self, hosts, states, underlays, now)
@@ -133,26 +137,26 @@ func (x *Finder) Look(self uint64, hosts []cluster.Sealed, states []datapath.Cip
 		}
 		to := p.follow(h, underlays, now)
 		if !to.IsValid() {
-			to = p.comeBack(now)
+			to = p.fallBack(now)
 		}
 		if p.gone && !to.IsValid() {
-			p.since = now // it may need some time when it is back
+			p.since = now // give it a full trial when it returns
 			continue
 		}
 		if !to.IsValid() {
 			to = x.choose(self, h, hosts, now)
 		}
-		// The other host knows the direct way only once something comes from here by it, and sends by the relay until then.
-		if to.IsValid() || p.answer || now.Sub(p.trial) < 2*patience && now.Sub(p.knocked) >= patience/2 || (p.why != "" || p.heard.IsZero()) && now.Sub(p.knocked) >= p.pause(now) {
-			p.knocked, p.answer = now, false
-			knocks = append(knocks, datapath.CipherPeer{Key: h.Key, Endpoint: to})
+		// The other host keeps using the relay until a packet from here arrives on the direct path.
+		if to.IsValid() || p.answer || now.Sub(p.trial) < 2*trialTime && now.Sub(p.probed) >= trialTime/2 || (p.why != "" || p.heard.IsZero()) && now.Sub(p.probed) >= p.pause(now) {
+			p.probed, p.answer = now, false
+			probes = append(probes, datapath.CipherPeer{Key: h.Key, Endpoint: to})
 		}
 	}
-	return knocks
+	return probes
 }
 
-// observe takes in what the kernel says; mu is held.
-func (x *Finder) observe(self uint64, hosts []cluster.Sealed, states []datapath.CipherState, underlays []netip.Prefix, now time.Time) {
+// observe updates the paths from the kernel's counters and endpoints; mu is held.
+func (x *Finder) observe(self uint64, hosts []cluster.EncryptedPeer, states []datapath.CipherState, underlays []netip.Prefix, now time.Time) {
 	count := now.Sub(x.counted) >= time.Second*9/10
 	if count {
 		x.counted = now
@@ -161,7 +165,7 @@ func (x *Finder) observe(self uint64, hosts []cluster.Sealed, states []datapath.
 	for _, s := range states {
 		device[s.Key] = s
 	}
-	there := map[datapath.Key]*passage{}
+	there := map[datapath.Key]*peerPath{}
 	for _, h := range hosts {
 		s, ok := device[h.Key]
 		if !ok {
@@ -169,16 +173,16 @@ func (x *Finder) observe(self uint64, hosts []cluster.Sealed, states []datapath.
 		}
 		p := x.hosts[h.Key]
 		if p == nil {
-			p = &passage{told: Place(h, underlays), received: s.Received, sent: s.Sent, shunned: map[datapath.Key]time.Time{}}
+			p = &peerPath{preferred: PreferredEndpoint(h, underlays), received: s.Received, sent: s.Sent, heldDown: map[datapath.Key]time.Time{}}
 			if now.Sub(s.Handshake) < keysTime { // by the last process
 				p.heard = now
 			}
 		}
 		there[h.Key], p.gone = p, h.Unreachable
 		if s.Received != p.received && !s.Handshake.IsZero() {
-			p.heard, p.mute = now, 0
+			p.heard, p.unanswered = now, 0
 		} else if count && s.Sent > p.sent+emptyPacket {
-			p.mute++
+			p.unanswered++
 		}
 		if p.received = s.Received; count {
 			p.sent = s.Sent
@@ -190,7 +194,7 @@ func (x *Finder) observe(self uint64, hosts []cluster.Sealed, states []datapath.
 		if p == nil || at == p.at {
 			continue
 		}
-		// It was heard elsewhere: directly, unless a relay takes packets for it there.
+		// The endpoint has roamed. The new path is direct, unless the endpoint belongs to a relay.
 		before, was, why := p.at, p.via, p.why
 		p.at, p.since, p.why, p.via = at, now, "", datapath.Key{}
 		for _, o := range x.offers(self, h, hosts, now) {
@@ -203,7 +207,7 @@ func (x *Finder) observe(self uint64, hosts []cluster.Sealed, states []datapath.
 		} else if p.via == (datapath.Key{}) {
 			p.found, p.answer = at, true
 		}
-		if before.IsValid() && at == p.told && len(h.Ways.Also) > 0 { // the other host tries that, and has to hear something
+		if before.IsValid() && at == p.preferred && len(h.Ways.Also) > 0 { // the other host is trying this path and needs a reply
 			p.trial, p.answer = now, true
 		}
 	}
@@ -213,7 +217,7 @@ func (x *Finder) observe(self uint64, hosts []cluster.Sealed, states []datapath.
 const emptyPacket = 32
 
 // offers returns the relays to a host, the preferred one first; mu is held.
-func (x *Finder) offers(self uint64, h cluster.Sealed, hosts []cluster.Sealed, now time.Time) (list []offer) {
+func (x *Finder) offers(self uint64, h cluster.EncryptedPeer, hosts []cluster.EncryptedPeer, now time.Time) (list []offer) {
 	to := h.Key.Short()
 	for _, r := range hosts {
 		port, ok := r.Ways.Port(self, to)
@@ -222,61 +226,61 @@ func (x *Finder) offers(self uint64, h cluster.Sealed, hosts []cluster.Sealed, n
 		}
 	}
 	far, p := distances{}, pairOf(self, to)
-	far.add(self, x.Last().Says.Near)
+	far.add(self, x.Last().Advertised.Near)
 	far.add(to, h.Ways.Near)
 	slices.SortFunc(list, func(a, b offer) int { return far.place(a.via, p).compare(far.place(b.via, p)) })
 	return list
 }
 
-// follow returns where the packets to a host have to go, if it has moved, or one of the two has another underlay. It tries
-// that for a while: what the other host has sent elsewhere meanwhile leads this one back there.
-func (p *passage) follow(h cluster.Sealed, underlays []netip.Prefix, now time.Time) (to netip.AddrPort) {
-	place := Place(h, underlays)
-	if p.at == place && now.Sub(p.since) >= patience {
+// follow returns the new endpoint of a host if it has moved, or if either host has changed its underlay. It retries
+// for a while, because packets still in flight on the old path make WireGuard roam back.
+func (p *peerPath) follow(h cluster.EncryptedPeer, underlays []netip.Prefix, now time.Time) (to netip.AddrPort) {
+	place := PreferredEndpoint(h, underlays)
+	if p.at == place && now.Sub(p.since) >= trialTime {
 		p.moved = time.Time{} // both are there; if the other host leaves, it has a reason
 	}
 	switch {
-	case p.told != place:
-		p.told, p.moved, p.tried = place, now, 0
-	case len(h.Ways.Also) == 0, p.at == place, p.via != (datapath.Key{}), p.tried > 0, now.Sub(p.moved) >= turnTime, now.Sub(p.knocked) < knockTime:
+	case p.preferred != place:
+		p.preferred, p.moved, p.tried = place, now, 0
+	case len(h.Ways.Also) == 0, p.at == place, p.via != (datapath.Key{}), p.tried > 0, now.Sub(p.moved) >= turnTime, now.Sub(p.probed) < probeInterval:
 		return to
 	}
 	usable := func(u netip.Prefix) bool { return u.Contains(p.at.Addr()) }
-	if p.left = (netip.AddrPort{}); p.at != place && slices.Contains(h.Places(), p.at) && slices.ContainsFunc(underlays, usable) {
+	if p.left = (netip.AddrPort{}); p.at != place && slices.Contains(h.Endpoints(), p.at) && slices.ContainsFunc(underlays, usable) {
 		p.left = p.at
 	}
 	if len(h.Ways.Also) > 0 {
 		p.trial = now
 	}
-	return p.turn(offer{at: place}, now)
+	return p.switchTo(offer{at: place}, now)
 }
 
-// comeBack returns where a host was before follow if nothing comes from where it is now. A link may be up and carry nothing.
-// Both hosts send empty packets meanwhile: they may have nothing else to say.
-func (p *passage) comeBack(now time.Time) (to netip.AddrPort) {
+// fallBack returns the endpoint from before follow if nothing arrives from the new one: a link may be up and carry
+// nothing. Both hosts send probes during the trial, as they may have no other traffic.
+func (p *peerPath) fallBack(now time.Time) (to netip.AddrPort) {
 	switch {
 	case !p.left.IsValid():
-	case p.at != p.told: // the other host has led this one back
+	case p.at != p.preferred: // the other host has led this one back
 		p.left, p.trial = netip.AddrPort{}, time.Time{}
-	case now.Sub(p.trial) >= 2*patience:
+	case now.Sub(p.trial) >= 2*trialTime:
 		p.left = netip.AddrPort{}
-	case now.Sub(p.trial) >= patience && now.Sub(p.heard) >= patience:
+	case now.Sub(p.trial) >= trialTime && now.Sub(p.heard) >= trialTime:
 		to, p.left, p.moved = p.left, netip.AddrPort{}, time.Time{}
-		p.turn(offer{at: to}, now)
+		p.switchTo(offer{at: to}, now)
 	}
 	return to
 }
 
-// choose returns where the packets to a host have to go instead of where they go, or the zero AddrPort; mu is held.
-func (x *Finder) choose(self uint64, h cluster.Sealed, hosts []cluster.Sealed, now time.Time) (to netip.AddrPort) {
+// choose returns a new endpoint for a host, or the zero AddrPort to keep the current one; mu is held.
+func (x *Finder) choose(self uint64, h cluster.EncryptedPeer, hosts []cluster.EncryptedPeer, now time.Time) (to netip.AddrPort) {
 	p := x.hosts[h.Key]
 	relayed := p.via != (datapath.Key{})
 	switch {
-	case relayed, now.Sub(p.since) < patience:
-	case now.Sub(p.heard) >= silence:
-		p.why = fmt.Sprintf("nothing comes from %s", p.told)
+	case relayed, now.Sub(p.since) < trialTime:
+	case now.Sub(p.heard) >= deadTime:
+		p.why = fmt.Sprintf("nothing comes from %s", p.preferred)
 	case slices.Contains(h.Ways.Lacks, self):
-		p.why = fmt.Sprintf("what this host sends does not get to %s", p.told)
+		p.why = fmt.Sprintf("what this host sends does not get to %s", p.preferred)
 	default:
 		p.why = ""
 	}
@@ -285,58 +289,59 @@ func (x *Finder) choose(self uint64, h cluster.Sealed, hosts []cluster.Sealed, n
 		return to
 	}
 	// Another underlay of that host is better than a relay.
-	if all := h.Places(); !relayed && p.tried < len(all)-1 && now.Sub(p.since) >= patience {
+	if all := h.Endpoints(); !relayed && p.tried < len(all)-1 && now.Sub(p.since) >= trialTime {
 		p.tried, p.moved = p.tried+1, time.Time{}
-		return p.turn(offer{at: all[(slices.Index(all, p.at)+1)%len(all)]}, now)
-	} else if !relayed && p.tried > 0 && now.Sub(p.since) < patience {
+		return p.switchTo(offer{at: all[(slices.Index(all, p.at)+1)%len(all)]}, now)
+	} else if !relayed && p.tried > 0 && now.Sub(p.since) < trialTime {
 		return to
 	}
-	// A relay that nobody hears may be off. Packets that go by it already are another matter: see observe.
+	// Do not choose an unreachable relay: it may be down. For packets that already arrive through it, see observe.
 	offers := slices.DeleteFunc(x.offers(self, h, hosts, now), func(o offer) bool { return x.hosts[o.via].gone })
 	stays := slices.ContainsFunc(offers, func(o offer) bool { return o.via == p.via && o.at.Port() == p.at.Port() })
-	if stays && p.mute < mostMute {
+	if stays && p.unanswered < maxUnanswered {
 		return to
 	}
-	if relayed && p.mute >= mostMute {
-		p.shunned[p.via] = now
+	if relayed && p.unanswered >= maxUnanswered {
+		p.heldDown[p.via] = now
 	}
 	for _, o := range offers {
-		if now.Sub(p.shunned[o.via]) >= shunTime {
-			return p.turn(o, now)
+		if now.Sub(p.heldDown[o.via]) >= holdDownTime {
+			return p.switchTo(o, now)
 		}
 	}
-	if stays || now.Sub(p.since) < patience || relayed && now.Sub(p.heard) < silence {
+	if stays || now.Sub(p.since) < trialTime || relayed && now.Sub(p.heard) < deadTime {
 		return to
 	}
-	all := places(h, hosts)
-	return p.turn(offer{at: all[(slices.Index(all, p.at)+1)%len(all)]}, now)
+	all := candidates(h, hosts)
+	return p.switchTo(offer{at: all[(slices.Index(all, p.at)+1)%len(all)]}, now)
 }
 
-// pause returns how long to wait between two empty packets. If only they arrive and no answer, as with a firewall that is
-// open in one direction, each of them costs the other host what it sends until it is back at the relay. So the longer a way
-// is relayed, the rarer they are.
-func (p *passage) pause(now time.Time) time.Duration {
+// pause returns the time between two probes. If probes arrive but their replies do not, as with a one-way firewall,
+// each probe makes the other host lose packets until it is back on the relay. So the longer a path has been relayed,
+// the rarer the probes.
+func (p *peerPath) pause(now time.Time) time.Duration {
 	if p.via == (datapath.Key{}) {
-		return knockTime
+		return probeInterval
 	}
-	return min(max(knockTime, now.Sub(p.relayed)/20), mostKnock)
+	return min(max(probeInterval, now.Sub(p.relayed)/20), maxProbeInterval)
 }
 
-// turn has packets go elsewhere.
-func (p *passage) turn(o offer, now time.Time) netip.AddrPort {
+// switchTo moves the path to another endpoint, and returns that.
+func (p *peerPath) switchTo(o offer, now time.Time) netip.AddrPort {
 	if o.via != (datapath.Key{}) && p.via == (datapath.Key{}) {
 		p.relayed = now
 	}
-	p.at, p.via, p.since, p.mute = o.at, o.via, now, 0
+	p.at, p.via, p.since, p.unanswered = o.at, o.via, now, 0
 	return o.at
 }
 
-// places returns where a host may receive: where it says, and where others see it.
-func places(h cluster.Sealed, hosts []cluster.Sealed) []netip.AddrPort {
-	list := h.Places()
+// candidates returns the addresses at which a host may receive: those that it advertises, and those at which others
+// see it.
+func candidates(h cluster.EncryptedPeer, hosts []cluster.EncryptedPeer) []netip.AddrPort {
+	list := h.Endpoints()
 	for _, o := range hosts {
 		for _, s := range o.Ways.Seen {
-			if s.Host == h.Key.Short() && len(list) < mostPlaces && !slices.Contains(list, s.At) {
+			if s.Host == h.Key.Short() && len(list) < maxCandidates && !slices.Contains(list, s.At) {
 				list = append(list, s.At)
 			}
 		}
@@ -344,7 +349,7 @@ func places(h cluster.Sealed, hosts []cluster.Sealed) []netip.AddrPort {
 	return list
 }
 
-// Detour describes the way to a host without a direct one, or returns nil.
+// Detour returns the status of the path to a host, or nil if the path is direct.
 func (x *Finder) Detour(to datapath.Key, peers []cluster.Peer) *cluster.Detour {
 	p, ok := x.Last().detours[to]
 	switch {
@@ -360,7 +365,7 @@ func (x *Finder) Detour(to datapath.Key, peers []cluster.Peer) *cluster.Detour {
 	return d
 }
 
-// Forget is for the time in which there is nothing to encrypt.
+// Forget drops all state. Call it while this host has no WireGuard network.
 func (x *Finder) Forget() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -368,10 +373,10 @@ func (x *Finder) Forget() {
 	x.found.Store(nil)
 }
 
-// Known reports whether there was a look.
+// Known reports whether [Finder.Last] has a result.
 func (x *Finder) Known() bool { return x.found.Load() != nil }
 
-// Last returns the result of the last look, which calls of the engine need at once.
+// Last returns the last result of [Finder.Relay]. It never blocks, so requests of the engine can use it.
 func (x *Finder) Last() Findings {
 	if f := x.found.Load(); f != nil {
 		return *f
@@ -379,14 +384,14 @@ func (x *Finder) Last() Findings {
 	return Findings{}
 }
 
-// Busy reports whether the ways may change soon.
+// Busy reports whether a path may change soon.
 func (x *Finder) Busy(now time.Time) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, p := range x.hosts {
-		if !p.gone && (p.why != "" || now.Sub(p.since) < 2*patience) {
+		if !p.gone && (p.why != "" || now.Sub(p.since) < 2*trialTime) {
 			return true
 		}
 	}
-	return len(x.relays) > len(x.Last().Says.Relays) // not told yet
+	return len(x.relays) > len(x.Last().Advertised.Relays) // not advertised yet
 }

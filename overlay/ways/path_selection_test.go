@@ -114,7 +114,7 @@ func TestOneWay(t *testing.T) {
 		t.Errorf("nothing arrives in %d of 1800 s", lost)
 	}
 	clear(x.deaf)
-	x.takes("the direct way", int(mostKnock/time.Second)+10, func() bool { return x.relayOf(0, 1) < 0 && x.relayOf(1, 0) < 0 })
+	x.takes("the direct way", int(maxProbeInterval/time.Second)+10, func() bool { return x.relayOf(0, 1) < 0 && x.relayOf(1, 0) < 0 })
 }
 
 // TestDeadHostsNeedNoLook: a host that is gone is not looked for every second, relayed or not, and neither do relays.
@@ -139,7 +139,7 @@ func TestAskingHoldsNobodyUp(t *testing.T) {
 	asked := 0
 	x.ways[2].Relay(x.hosts[2].Key, x.hosts[:2], FirstPort(7957), Host{Facing: func(a netip.Addr) netip.Addr { return a }, Forwards: func(bool) bool {
 		asked++
-		if len(x.ways[2].Last().Says.Relays) != 1 {
+		if len(x.ways[2].Last().Advertised.Relays) != 1 {
 			t.Error("nothing is told meanwhile")
 		}
 		return true

@@ -21,7 +21,7 @@ func cipherAt(a netip.Addr) netip.AddrPort { return netip.AddrPortFrom(a, 7957) 
 type region struct {
 	t      *testing.T
 	now    time.Time
-	hosts  []cluster.Sealed // as others hear them
+	hosts  []cluster.EncryptedPeer // as others hear them
 	ways   []*Finder
 	states []map[datapath.Key]*datapath.CipherState
 	// cut has the pairs without a direct way, and dead hosts that relay nothing.
@@ -46,7 +46,7 @@ func newRegion(t *testing.T, count int) *region {
 	x := &region{t: t, now: time.Now(), cut: map[pair]bool{}, dead: map[int]bool{}, idle: map[int]bool{}, stopped: map[int]bool{}, deaf: map[[2]int]bool{}, every: 1, unplugged: map[netip.AddrPort]bool{}}
 	for n := range count {
 		key := datapath.Key{byte(n + 1)}
-		x.hosts = append(x.hosts, cluster.Sealed{Host: id(n), Name: id(n), Cipher: cluster.Cipher{Key: key, Endpoint: cipherAt(vtep(n))}, Networks: []uint32{42}})
+		x.hosts = append(x.hosts, cluster.EncryptedPeer{Host: id(n), Name: id(n), Cipher: cluster.Cipher{Key: key, Endpoint: cipherAt(vtep(n))}, Networks: []uint32{42}})
 		x.ways = append(x.ways, &Finder{})
 		x.states = append(x.states, map[datapath.Key]*datapath.CipherState{})
 		x.phase, x.rules = append(x.phase, 0), append(x.rules, datapath.State{})
@@ -135,7 +135,7 @@ func (x *region) second() {
 			states = append(states, *s)
 		}
 		for _, k := range w.Look(x.short(n), others, states, x.underlays[n], x.now) {
-			to := slices.IndexFunc(x.hosts, func(h cluster.Sealed) bool { return h.Key == k.Key })
+			to := slices.IndexFunc(x.hosts, func(h cluster.EncryptedPeer) bool { return h.Key == k.Key })
 			if k.Endpoint.IsValid() {
 				x.states[n][k.Key].Endpoint = k.Endpoint
 			}
@@ -150,7 +150,7 @@ func (x *region) second() {
 			}
 		}
 		w.Relay(x.hosts[n].Key, others, FirstPort(7957), x.host(n), x.now)
-		x.hosts[n].Ways = w.Last().Says
+		x.hosts[n].Ways = w.Last().Advertised
 		x.hosts[n].Ways.Also = x.also[n]
 	}
 	for n, w := range x.ways {
@@ -206,5 +206,5 @@ func (x *region) reach(a, b int) func() bool {
 
 // relayOf returns the host that relays for a to b, or -1.
 func (x *region) relayOf(a, b int) int {
-	return slices.IndexFunc(x.hosts, func(h cluster.Sealed) bool { return h.Key == x.ways[a].hosts[x.hosts[b].Key].via })
+	return slices.IndexFunc(x.hosts, func(h cluster.EncryptedPeer) bool { return h.Key == x.ways[a].hosts[x.hosts[b].Key].via })
 }

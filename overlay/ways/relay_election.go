@@ -12,20 +12,21 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Two hosts without a direct way say so, and every host of their network hears it. Two of those that reach both offer to
-// relay: all compute the same two. So there is a second one when the first one dies.
+// Two hosts without a direct path advertise that to every host of their network. Of the hosts that reach both, two
+// offer to relay; all hosts compute the same two. The second is the standby for the first.
 
 const (
 	// relaysOfPair is how many hosts offer to relay a pair.
 	relaysOfPair = 2
-	// Ports is how many UDP ports an instance has for that, from [FirstPort] on: two for each pair.
+	// Ports is how many UDP ports an instance uses for relaying, starting at [FirstPort]: two for each pair.
 	Ports = 2 * (cluster.MostWays + 1)
-	// offerTime is how long a host may take to offer: its kernel may not forward yet. After that, the next two do.
+	// offerTime is how long an elected host may take to offer; its kernel may not forward yet. After that, the next
+	// candidates offer.
 	offerTime = 10 * time.Second
 )
 
-// FirstPort returns the first port of a relay, from that of its WireGuard device: instances of one host have different
-// ones. All are above those of well-known services, and below those that the kernel gives to clients.
+// FirstPort returns the first relay port. It is derived from the WireGuard port, so that instances on one host do not
+// collide. All relay ports are above the well-known ports and below the ephemeral range.
 func FirstPort(cipher uint16) uint16 { return 16<<10 + cipher%16<<10 }
 
 // rank orders the relays of a pair. Each pair has another order, so that every host gets its share.
@@ -35,7 +36,8 @@ func rank(relay datapath.Key, a, b uint64) uint64 {
 	return h.Sum64()
 }
 
-// distances are the round-trip times that hosts without a direct way tell, in milliseconds, by these hosts and the relays.
+// distances holds the round-trip times, in milliseconds, that hosts without a direct path advertise. The key is such a
+// host and a relay.
 type distances map[[2]uint64]int
 
 func (d distances) add(host uint64, near []cluster.Distance) {
@@ -59,7 +61,7 @@ func (d distances) of(relay datapath.Key, p pair) (sum int) {
 	return sum
 }
 
-// place is the place of a relay among those of a pair: by the time that packets take, then by rank.
+// place orders the relays of a pair: by latency, then by rank.
 type place struct {
 	time int
 	rank uint64
@@ -73,8 +75,8 @@ func (x place) compare(y place) int {
 	return cmp.Or(cmp.Compare(x.time, y.time), cmp.Compare(x.rank, y.rank))
 }
 
-// logOf returns the power of two that a round-trip time is told as. A relay that is changed costs some packets, so it
-// stays what it was unless the time is far from that.
+// logOf returns a round-trip time as the exponent of a power of two, in milliseconds. Changing the relay loses some
+// packets, so it keeps the previous value unless the new one differs by at least 2.
 func logOf(rtt time.Duration, before uint8, known bool) uint8 {
 	log := uint8(0)
 	for log < cluster.MostDistance && rtt > time.Millisecond<<log {
@@ -87,7 +89,7 @@ func logOf(rtt time.Duration, before uint8, known bool) uint8 {
 }
 
 // near returns the round-trip times to the hosts that this one could use as relays.
-func near(hosts []cluster.Sealed, before []cluster.Distance, roundTrip func(host string) time.Duration) (list []cluster.Distance) {
+func near(hosts []cluster.EncryptedPeer, before []cluster.Distance, roundTrip func(host string) time.Duration) (list []cluster.Distance) {
 	for _, h := range hosts {
 		if rtt := roundTrip(h.Host); rtt > 0 && len(list) < cluster.MostWays {
 			d := cluster.Distance{Host: h.Key.Short()}
@@ -107,8 +109,8 @@ type pair struct{ a, b uint64 }
 
 func pairOf(a, b uint64) pair { return pair{min(a, b), max(a, b)} }
 
-// apart returns the pairs of which one host says that there is no direct way between them.
-func apart(hosts []cluster.Sealed) map[pair]bool {
+// disconnected returns the pairs in which one host advertises that it has no direct path to the other.
+func disconnected(hosts []cluster.EncryptedPeer) map[pair]bool {
 	all := map[pair]bool{}
 	for _, h := range hosts {
 		for _, o := range h.Ways.Lacks {
@@ -119,23 +121,24 @@ func apart(hosts []cluster.Sealed) map[pair]bool {
 }
 
 // common reports whether three hosts have an encrypted network in common.
-func common(a, b, c cluster.Sealed) bool {
+func common(a, b, c cluster.EncryptedPeer) bool {
 	return slices.ContainsFunc(a.Networks, func(vni uint32) bool { return slices.Contains(b.Networks, vni) && slices.Contains(c.Networks, vni) })
 }
 
-// relaysFor returns the pairs that this host relays, with their ports from first on. reaches reports whether it has a direct
-// way to a host, and age for how long a pair has had none.
-func relaysFor(self datapath.Key, hosts []cluster.Sealed, first uint16, reaches func(cluster.Sealed) bool, age func(pair) time.Duration) (list []cluster.Relay) {
-	near, apart, far := map[uint64]cluster.Sealed{}, apart(hosts), distances{}
+// relaysFor returns the pairs that this host relays, with ports starting at first. reaches reports whether this host
+// has a direct path to a host, and age how long a pair has had none.
+func relaysFor(self datapath.Key, hosts []cluster.EncryptedPeer, first uint16, reaches func(cluster.EncryptedPeer) bool, age func(pair) time.Duration) (list []cluster.Relay) {
+	near, disconnected, far := map[uint64]cluster.EncryptedPeer{}, disconnected(hosts), distances{}
 	for _, h := range hosts {
 		far.add(h.Key.Short(), h.Ways.Near)
-		// The plugin of an unreachable one may have stopped, or not be heard yet: its containers need the relay.
-		if !apart[pairOf(self.Short(), h.Key.Short())] && (h.Unreachable || reaches(h)) {
+		// An unreachable host counts too: its plugin may be stopped or not heard yet, and its containers need the
+		// relay.
+		if !disconnected[pairOf(self.Short(), h.Key.Short())] && (h.Unreachable || reaches(h)) {
 			near[h.Key.Short()] = h
 		}
 	}
 	var pairs []pair
-	for p := range apart {
+	for p := range disconnected {
 		if a, b := near[p.a], near[p.b]; p.a != p.b && common(a, b, a) {
 			pairs = append(pairs, p)
 		}
@@ -144,21 +147,21 @@ func relaysFor(self datapath.Key, hosts []cluster.Sealed, first uint16, reaches 
 	slices.SortFunc(pairs, func(p, q pair) int {
 		return cmp.Or(cmp.Compare(mine(p), mine(q)), cmp.Compare(p.a, q.a), cmp.Compare(p.b, q.b))
 	})
-	// Where all that reach both have much to do, a pair rather has one relay than none.
+	// If the candidates are at their limit, give every pair one relay before any gets two.
 	var turns [relaysOfPair][]cluster.Relay
-	// Of more pairs, this host is hardly among the first for the others.
+	// For further pairs, this host is unlikely to be among the first candidates.
 	for _, p := range pairs[:min(len(pairs), relaysOfPair*cluster.MostWays)] {
 		before, offer, own := 0, 0, far.place(self, p)
 		for _, o := range hosts {
 			k := o.Key.Short()
-			if k != p.a && k != p.b && !o.Unreachable && !apart[pairOf(k, p.a)] && !apart[pairOf(k, p.b)] && common(near[p.a], near[p.b], o) && far.place(o.Key, p).compare(own) < 0 {
+			if k != p.a && k != p.b && !o.Unreachable && !disconnected[pairOf(k, p.a)] && !disconnected[pairOf(k, p.b)] && common(near[p.a], near[p.b], o) && far.place(o.Key, p).compare(own) < 0 {
 				before++
 				if _, offers := o.Ways.Port(p.a, p.b); offers {
 					offer++
 				}
 			}
 		}
-		// Twice as many each time, or all would offer at once.
+		// Double the number of candidates after each offerTime; otherwise all would offer at once.
 		if before >= relaysOfPair && before < relaysOfPair<<min(age(p)/offerTime, 16) {
 			before = offer
 		}
@@ -189,8 +192,9 @@ type Host struct {
 	RoundTrip func(host string) time.Duration // the time to another one and back, or 0 if it is not known
 }
 
-// Relay computes what this host does for others, and what it tells them. It reports what has changed.
-func (x *Finder) Relay(self datapath.Key, hosts []cluster.Sealed, first uint16, host Host, now time.Time) (says, firewall bool) {
+// Relay computes the pairs that this host relays, and what it advertises about paths. It reports whether the
+// advertisement changed, and whether the firewall elements did.
+func (x *Finder) Relay(self datapath.Key, hosts []cluster.EncryptedPeer, first uint16, host Host, now time.Time) (says, firewall bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	before := x.relays
@@ -203,7 +207,7 @@ func (x *Finder) Relay(self datapath.Key, hosts []cluster.Sealed, first uint16, 
 		}
 		return x.faces[a]
 	}
-	var tell cluster.Ways
+	var advertised cluster.Ways
 	detours := map[datapath.Key]detour{}
 	rules, at := rules{seen: map[datapath.Element]bool{}}, map[uint64]netip.AddrPort{}
 	for _, h := range hosts {
@@ -213,11 +217,11 @@ func (x *Finder) Relay(self datapath.Key, hosts []cluster.Sealed, first uint16, 
 		}
 		at[h.Key.Short()] = p.at
 		switch {
-		// What the other one tells is no reason to tell it the same: neither would ever stop.
-		case p.why != "" && (p.via != (datapath.Key{}) || now.Sub(p.heard) >= silence) && len(tell.Lacks) < cluster.MostWays:
-			tell.Lacks = append(tell.Lacks, h.Key.Short())
-		case p.direct(now) && !slices.Contains(h.Places(), p.at) && len(tell.Seen) < cluster.MostWays:
-			tell.Seen = append(tell.Seen, cluster.Sight{Host: h.Key.Short(), At: p.at})
+		// Do not advertise a missing path only because the other host does: neither would ever stop.
+		case p.why != "" && (p.via != (datapath.Key{}) || now.Sub(p.heard) >= deadTime) && len(advertised.Lacks) < cluster.MostWays:
+			advertised.Lacks = append(advertised.Lacks, h.Key.Short())
+		case p.direct(now) && !slices.Contains(h.Endpoints(), p.at) && len(advertised.Seen) < cluster.MostWays:
+			advertised.Seen = append(advertised.Seen, cluster.SeenAt{Host: h.Key.Short(), At: p.at})
 		}
 		if p.via != (datapath.Key{}) || p.why != "" {
 			detours[h.Key] = detour{p.via, p.relayed, p.why}
@@ -225,17 +229,17 @@ func (x *Finder) Relay(self datapath.Key, hosts []cluster.Sealed, first uint16, 
 		if p.via != (datapath.Key{}) {
 			p.detour, p.detoured = p.at, now
 		}
-		// Both hosts may change between the two ways some times until they agree: each needs the rule all the time.
+		// The two hosts may switch paths several times before they agree, and need the rule throughout.
 		if p.detour.IsValid() && now.Sub(p.detoured) < turnTime {
-			rules.direct(p.detour, p.door(h, hosts, now))
+			rules.direct(p.detour, p.probeTarget(h, hosts, now))
 		} else {
 			p.detour, p.found = netip.AddrPort{}, netip.AddrPort{}
 		}
 	}
-	if len(tell.Lacks) > 0 {
-		tell.Near = near(hosts, x.Last().Says.Near, host.RoundTrip)
+	if len(advertised.Lacks) > 0 {
+		advertised.Near = near(hosts, x.Last().Advertised.Near, host.RoundTrip)
 	}
-	x.relays = slices.DeleteFunc(relaysFor(self, hosts, first, func(h cluster.Sealed) bool {
+	x.relays = slices.DeleteFunc(relaysFor(self, hosts, first, func(h cluster.EncryptedPeer) bool {
 		return x.hosts[h.Key].direct(now)
 	}, x.ages(hosts, now)), func(r cluster.Relay) bool {
 		a, b := at[r.A].Addr(), at[r.B].Addr()
@@ -243,34 +247,35 @@ func (x *Finder) Relay(self datapath.Key, hosts []cluster.Sealed, first uint16, 
 	})
 	for _, r := range x.relays {
 		rules.relay(r, at[r.A], at[r.B], face)
-		if slices.Contains(before, r) { // not before the firewall has them
-			tell.Relays = append(tell.Relays, r)
+		if slices.Contains(before, r) { // advertise it only once the firewall has its elements
+			advertised.Relays = append(advertised.Relays, r)
 		}
 	}
 	was := x.Last()
-	x.found.Store(&Findings{Says: tell, State: rules.state, detours: detours})
-	says, firewall = !tell.Same(was.Says), !slices.Equal(rules.state.Elements, was.State.Elements)
+	x.found.Store(&Findings{Advertised: advertised, State: rules.state, detours: detours})
+	says, firewall = !advertised.Same(was.Advertised), !slices.Equal(rules.state.Elements, was.State.Elements)
 	return says, firewall
 }
 
-// door returns where empty packets look for a host: where it was heard, or at each of its places by turns.
-func (p *passage) door(h cluster.Sealed, hosts []cluster.Sealed, now time.Time) netip.AddrPort {
+// probeTarget returns where to probe for a direct path: where the host was last heard, or each of its addresses in
+// turn.
+func (p *peerPath) probeTarget(h cluster.EncryptedPeer, hosts []cluster.EncryptedPeer, now time.Time) netip.AddrPort {
 	if p.found.IsValid() && now.Sub(p.since) < turnTime {
 		return p.found
 	}
-	all := places(h, hosts)
+	all := candidates(h, hosts)
 	return all[int(now.Unix()/int64(turnTime/time.Second))%len(all)]
 }
 
-// ages keeps since when there is no direct way between two hosts, and returns the question that relaysFor has; mu is held.
-func (x *Finder) ages(hosts []cluster.Sealed, now time.Time) func(pair) time.Duration {
+// ages records since when each pair has had no direct path, and returns the age function for relaysFor; mu is held.
+func (x *Finder) ages(hosts []cluster.EncryptedPeer, now time.Time) func(pair) time.Duration {
 	since := map[pair]time.Time{}
-	for p := range apart(hosts) {
-		if since[p] = x.apart[p]; since[p].IsZero() {
+	for p := range disconnected(hosts) {
+		if since[p] = x.disconnected[p]; since[p].IsZero() {
 			since[p] = now
 		}
 	}
-	x.apart = since
+	x.disconnected = since
 	return func(p pair) time.Duration { return now.Sub(since[p]) }
 }
 
@@ -288,7 +293,8 @@ func (r *rules) add(e datapath.Element, host netip.Addr) {
 	}
 }
 
-// relay has this host relay a pair. It does not switch forwarding on: no other host may make this one a router.
+// relay adds the elements that relay a pair. It does not enable forwarding: no other host may turn this one into a
+// router.
 func (r *rules) relay(p cluster.Relay, a, b netip.AddrPort, facing func(netip.Addr) netip.Addr) {
 	for _, w := range []struct {
 		from, to netip.AddrPort
@@ -300,7 +306,8 @@ func (r *rules) relay(p cluster.Relay, a, b netip.AddrPort, facing func(netip.Ad
 	}
 }
 
-// direct has empty packets to a relay go to the host behind it.
+// direct adds the elements that redirect empty packets for a relay to the host behind it, as probes of the direct
+// path.
 func (r *rules) direct(relay, host netip.AddrPort) {
 	if relay.Addr().Is4() == host.Addr().Is4() {
 		r.add(datapath.Element{Set: datapath.SetDirect, Port: relay.Port(), To: host.Addr()}, relay.Addr())

@@ -41,7 +41,7 @@ func TestWays(t *testing.T) {
 		return x.relayOf(0, 1) < 0 && x.relayOf(1, 0) < 0 && x.hosts[0].Ways.Empty() && x.hosts[1].Ways.Empty()
 	})
 	x.takes("the end of the relays", 10, func() bool {
-		return !slices.ContainsFunc(x.hosts, func(h cluster.Sealed) bool { return len(h.Ways.Relays) > 0 })
+		return !slices.ContainsFunc(x.hosts, func(h cluster.EncryptedPeer) bool { return len(h.Ways.Relays) > 0 })
 	})
 }
 
@@ -76,11 +76,11 @@ func TestIdleRelays(t *testing.T) {
 
 // TestRelaysFor: only who reaches both relays, two hosts do, and there is a limit.
 func TestRelaysFor(t *testing.T) {
-	var hosts []cluster.Sealed
+	var hosts []cluster.EncryptedPeer
 	for n := range 40 {
-		hosts = append(hosts, cluster.Sealed{Cipher: cluster.Cipher{Key: datapath.Key{byte(n + 1)}, Endpoint: cipherAt(vtep(n))}, Networks: []uint32{1}})
+		hosts = append(hosts, cluster.EncryptedPeer{Cipher: cluster.Cipher{Key: datapath.Key{byte(n + 1)}, Endpoint: cipherAt(vtep(n))}, Networks: []uint32{1}})
 	}
-	everybody, young := func(cluster.Sealed) bool { return true }, func(pair) time.Duration { return 0 }
+	everybody, young := func(cluster.EncryptedPeer) bool { return true }, func(pair) time.Duration { return 0 }
 	of := func(n int) []cluster.Relay {
 		return relaysFor(hosts[n].Key, slices.Delete(slices.Clone(hosts), n, n+1), 21504, everybody, young)
 	}
@@ -93,9 +93,9 @@ func TestRelaysFor(t *testing.T) {
 		t.Errorf("%d hosts relay one pair", offers)
 	}
 	self := datapath.Key{200}
-	for what, change := range map[string]func(h []cluster.Sealed){
-		"no common network": func(h []cluster.Sealed) { h[0].Networks = []uint32{2} },
-		"no direct way":     func(h []cluster.Sealed) { h[1].Ways.Lacks = []uint64{self.Short()} },
+	for what, change := range map[string]func(h []cluster.EncryptedPeer){
+		"no common network": func(h []cluster.EncryptedPeer) { h[0].Networks = []uint32{2} },
+		"no direct way":     func(h []cluster.EncryptedPeer) { h[1].Ways.Lacks = []uint64{self.Short()} },
 	} {
 		two := slices.Clone(hosts[:2])
 		if len(relaysFor(self, two, 21504, everybody, young)) != 1 {

@@ -45,7 +45,7 @@ func TestUnderlays(t *testing.T) {
 
 	// A fault between switches: the links stay up.
 	x.unplugged[cipherAt(vtep(0))], x.unplugged[cipherAt(vtep(1))] = true, true
-	x.takes("the second one, as nothing comes", int((silence+patience)/time.Second)+2, on(second))
+	x.takes("the second one, as nothing comes", int((deadTime+trialTime)/time.Second)+2, on(second))
 	for range 60 {
 		if x.second(); x.relayOf(0, 1) >= 0 || x.relayOf(1, 0) >= 0 || !on(second)() {
 			t.Fatalf("relayed by %d and %d", x.relayOf(0, 1), x.relayOf(1, 0))
@@ -117,7 +117,7 @@ func TestUnderlayOnlyLooksUp(t *testing.T) {
 		for _, n := range c.who {
 			x.underlays[n] = []netip.Prefix{first, second}
 		}
-		if lost := max(x.lost(0, 1, 120), x.lost(1, 0, 120)); lost > int(turnTime/knockTime) {
+		if lost := max(x.lost(0, 1, 120), x.lost(1, 0, 120)); lost > int(turnTime/probeInterval) {
 			t.Errorf("a link %s: nothing arrives in %d of 120 s", name, lost)
 		}
 		if c.stopped {

@@ -11,17 +11,17 @@ import (
 )
 
 const (
-	// mostMoves is how often the address of a host's advertisement may change to and fro
-	// within moveTime. A host that moves does so once.
-	mostMoves = 3
-	moveTime  = 2 * time.Minute
+	// maxMoves is how many address changes of a host within moveTime indicate a duplicate ID. A host that really moves
+	// changes its address once.
+	maxMoves = 3
+	moveTime = 2 * time.Minute
 )
 
 // moves counts the changes of a host's address. A store shows no members, so two hosts with
 // one ID look like one that moves all the time.
 type moves struct {
 	addrs []netip.Addr // the last two
-	times []time.Time  // of the last mostMoves changes
+	times []time.Time  // of the last maxMoves changes
 }
 
 // note adds the address of an advertisement.
@@ -33,12 +33,12 @@ func (t *moves) note(a netip.Addr, now time.Time) {
 	}
 	t.addrs = append(t.addrs, a)
 	t.addrs = t.addrs[max(0, len(t.addrs)-2):]
-	t.times = t.times[max(0, len(t.times)-mostMoves):]
+	t.times = t.times[max(0, len(t.times)-maxMoves):]
 }
 
 // duplicate reports whether these are two hosts, and since when.
 func (t *moves) duplicate(now time.Time) (since time.Time, ok bool) {
-	if len(t.times) < mostMoves || now.Sub(t.times[0]) > moveTime {
+	if len(t.times) < maxMoves || now.Sub(t.times[0]) > moveTime {
 		return time.Time{}, false
 	}
 	return t.times[0], true

@@ -376,14 +376,14 @@ func TestEtcdRefused(t *testing.T) {
 	gone := later(advertise(2, 1), uint64(right.UnixNano()))
 	e.snapshot([]store.Record{{Key: aliveKeys + "b", Rev: 1}, {Key: aliveKeys + "c", Rev: 1}, record(ahead, 2), record(gone, 3)})
 	for range 3 {
-		e.again()
+		e.retryRefused()
 	}
 	if got := table.View(1); len(got.VTEPs) != 0 || len(logs.AllEntries()) != 2 {
 		t.Fatalf("takes over %v, logs %d lines", got.VTEPs, len(logs.AllEntries()))
 	}
 	e.event(store.Event{Record: store.Record{Key: keyOf(gone), Rev: 4}, Deleted: true})
 	now = right
-	e.again()
+	e.retryRefused()
 	if got := table.View(1); !slices.Equal(got.VTEPs, []netip.Addr{vtep(1)}) || got.Forwards[mac(1)] != vtep(1) {
 		t.Fatalf("after the clock was set: %v", got)
 	}
@@ -409,7 +409,7 @@ func TestEtcdRefused(t *testing.T) {
 	now = now.Add(testGrace)
 	e.since["d"] = now
 	table.Expire()
-	e.again()
+	e.retryRefused()
 	if got := table.View(1); !slices.Contains(got.VTEPs, vtep(3)) {
 		t.Fatalf("is not taken over when there is room: %v", got.VTEPs)
 	}

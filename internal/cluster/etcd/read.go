@@ -21,8 +21,7 @@ func (e *Etcd) here(key string) bool {
 	return !ok || err != nil || id == e.Table.Self || e.taken[uint32(n)] != 0
 }
 
-// take updates which networks this host has, and drops the advertisements of those that it
-// left.
+// take refreshes the list of this host's networks, and drops the advertisements of networks that it has left.
 func (e *Etcd) take() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -84,7 +83,7 @@ func (e *Etcd) found(vni uint32, list []store.Record) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, r := range list {
-		if e.stored[r.Key].Rev == r.Rev { // what is newer comes, and what is older was replaced
+		if e.stored[r.Key].Rev == r.Rev { // otherwise the watch delivers, or has delivered, a newer revision
 			e.apply(store.Event{Record: r})
 		}
 	}

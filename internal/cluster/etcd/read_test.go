@@ -207,7 +207,7 @@ func TestDamagedRecord(t *testing.T) {
 	e.Table.Set(advertise(0, 2))
 	for range 3 {
 		e.changed(t)
-		e.again()
+		e.retryRefused()
 		list, _ := s.List(t.Context(), keys)
 		e.snapshot(list)
 	}

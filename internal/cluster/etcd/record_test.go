@@ -28,7 +28,7 @@ func FuzzEtcdRecord(f *testing.F) {
 			t.Fatalf("timestamp %d", got)
 		}
 		for _, p := range table.Peers() {
-			if cluster.Plain(p.Name) != p.Name || !cluster.IsID(p.ID) {
+			if cluster.Sanitize(p.Name) != p.Name || !cluster.IsID(p.ID) {
 				t.Fatalf("host %q %q", p.ID, p.Name)
 			}
 		}

@@ -18,7 +18,7 @@ func (e *Etcd) write(ctx context.Context) error {
 	last := ""
 	for {
 		soon := e.wake
-		if e.hasDuplicate() { // or the two answer each other as fast as the store can write
+		if e.hasDuplicate() { // otherwise both hosts overwrite the record as fast as the store allows
 			soon = nil
 		}
 		select {
@@ -29,7 +29,7 @@ func (e *Etcd) write(ctx context.Context) error {
 		}
 		text := ""
 		if err := e.sync(ctx); err != nil && ctx.Err() == nil {
-			if text = err.Error(); last == "" { // trouble is told once
+			if text = err.Error(); last == "" { // log an outage once
 				e.Log.WithError(err).Warn("write to the store: other hosts do not learn of changes here; retrying")
 			}
 		}
@@ -56,7 +56,7 @@ func (e *Etcd) writeAll(ctx context.Context) error {
 	for _, r := range puts {
 		r, err := e.Store.Put(ctx, r)
 		if errors.Is(err, store.ErrExists) || errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrNotFound) {
-			continue // it is not as it was known, and what it is comes
+			continue // the record has changed; the watch delivers the new revision
 		}
 		if err != nil {
 			return err
@@ -96,7 +96,7 @@ func (e *Etcd) pending() (puts []store.Record, deletes []string) {
 			gone(key)
 			delete(e.written, key)
 		} else if v := (version{p.Version, e.stored[key].Rev}); e.written[key] != v {
-			if value, err := json.Marshal(p); err == nil && want(key, value) { // an Advertisement has nothing that fails
+			if value, err := json.Marshal(p); err == nil && want(key, value) { // marshalling an Advertisement cannot fail
 				e.written[key] = v
 			}
 		}

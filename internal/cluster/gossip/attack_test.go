@@ -62,12 +62,12 @@ func TestForgedChatter(t *testing.T) {
 	for i := range 3000 {
 		from := fmt.Sprint("forged-", i)
 		x.receive(message{From: from, Advertisements: []cluster.Report{{Advertisement: atEnd(cluster.Advertisement{Host: from, VNI: 5, VTEP: x.addr})}}})
-		_, _ = lines{x.Gossip}.Write(fmt.Appendf(nil, "[ERR] Decrypt packet failed: x from=192.0.2.%d:%d", i%250, i))
+		_, _ = logWriter{x.Gossip}.Write(fmt.Appendf(nil, "[ERR] Decrypt packet failed: x from=192.0.2.%d:%d", i%250, i))
 	}
 	if n := len(x.logged("")); n > 32+5 {
 		t.Errorf("%d lines", n)
 	}
-	if n := len(x.Troubles()); n > mostTroubles {
+	if n := len(x.Troubles()); n > maxTroubles {
 		t.Errorf("%d troubles", n)
 	}
 }

@@ -1,4 +1,4 @@
-// Package gossip carries advertisements between hosts that need nothing but each other.
+// Package gossip carries advertisements directly between hosts, without a store.
 //
 // It owns the messages between hosts and the sockets for them, the members and their keys,
 // and the search for further hosts. It never decides what an advertisement means: the

@@ -52,7 +52,7 @@ func place(name, addr string) string { return name + " at " + addr }
 
 // nameOf returns the host name of a member.
 func nameOf(n memberlist.Node, otherwise string) string {
-	if m, ok := who(&n); ok {
+	if m, ok := parseMeta(&n); ok {
 		return m.Name
 	}
 	return otherwise

@@ -74,7 +74,7 @@ func (w *wires) pass(from netip.Addr, to string, b []byte) bool {
 	return err == nil && !w.cut[[2]netip.Addr{from, a.Addr()}]
 }
 
-func (w *wires) listen(ctx context.Context, a netip.AddrPort, l *lineSet) (memberlist.NodeAwareTransport, error) {
+func (w *wires) listen(ctx context.Context, a netip.AddrPort, l *natConns) (memberlist.NodeAwareTransport, error) {
 	if w.memory {
 		m := &memory{wires: w, addr: a, packets: make(chan *memberlist.Packet, 4096), streams: make(chan net.Conn, 256)}
 		w.mu.Lock()
@@ -225,11 +225,11 @@ func (w *wires) run(t *testing.T, c Config) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g.listen = func(ctx context.Context, a netip.AddrPort, l *lineSet) (memberlist.NodeAwareTransport, error) {
+	g.listen = func(ctx context.Context, a netip.AddrPort, l *natConns) (memberlist.NodeAwareTransport, error) {
 		t, err := w.listen(ctx, a, l)
 		if err == nil {
 			if x, ok := t.(*wire).NodeAwareTransport.(*transport); ok {
-				x.only(g.takes)
+				x.restrictTo(g.takes)
 			}
 		}
 		return t, err

@@ -297,7 +297,7 @@ func TestGossipLateAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	var tries atomic.Int32
-	g.listen = func(ctx context.Context, a netip.AddrPort, l *lineSet) (memberlist.NodeAwareTransport, error) {
+	g.listen = func(ctx context.Context, a netip.AddrPort, l *natConns) (memberlist.NodeAwareTransport, error) {
 		if tries.Add(1) < 3 {
 			return nil, errors.New("cannot assign requested address")
 		}

@@ -15,27 +15,25 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// meta is what each member tells about itself through memberlist.
+// meta is the metadata that each member publishes through memberlist.
 type meta struct {
 	Host string `json:"host"`
 	Name string `json:"name"`
-	// Passes marks a host that relays messages. A host of an older release takes them for
-	// its own.
+	// Passes marks a host that relays messages. An older release would take a message to be relayed for its own.
 	Passes bool `json:"passes,omitempty"`
-	// Changes marks a host that is told only the changes of an advertisement. A host of an older
-	// release takes them for the whole.
+	// Changes marks a host that accepts deltas. An older release would take a delta for the full advertisement.
 	Changes bool `json:"changes,omitempty"`
 	// Answers marks a host that answers the questions of [Gossip.Question].
 	Answers bool `json:"answers,omitempty"`
-	// Lines marks a host that takes lines, and questions that name it.
+	// Lines marks a host that accepts NAT connections, and questions that name their receiver.
 	Lines bool `json:"lines,omitempty"`
-	// NAT is where others see a host behind a router that translates addresses.
+	// NAT is the translated address of a host behind NAT.
 	NAT netip.Addr `json:"nat,omitzero"`
 	// Also has its addresses on further underlays.
 	Also []netip.Addr `json:"also,omitempty"`
 }
 
-// natSpace is what NAT needs.
+// natSpace is the room that the metadata keeps free for the field NAT.
 const natSpace = 64 // bytes
 
 // delegate receives the calls of memberlist.
@@ -58,12 +56,12 @@ func (g delegate) NodeMeta(limit int) []byte {
 // NotifyMsg is part of memberlist.Delegate.
 func (g delegate) NotifyMsg(b []byte) {
 	if len(b) > 0 && (b[0] == wireQuestion || b[0] == wireTo) {
-		g.hear(b)
+		g.handleQuestion(b)
 		return
 	}
 	m, err := decode(b)
 	switch {
-	case errors.Is(err, errWire) && g.once("wire"):
+	case errors.Is(err, errWire) && g.shouldLog("wire"):
 		g.log.Warnf("another host has another release of weft and is not understood: %v", err)
 		g.warn(cluster.Trouble{
 			Peer: "another release", Reason: "another host has a release of weft that is not understood here: " + err.Error(), Remedy: "install the same release on all hosts",
@@ -73,7 +71,7 @@ func (g delegate) NotifyMsg(b []byte) {
 	case m.To != "" && m.To != g.id:
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.passOn(m, b)
+		g.forward(m, b)
 	default:
 		g.receive(m)
 	}
@@ -86,9 +84,9 @@ func (g delegate) GetBroadcasts(_, _ int) [][]byte { return nil }
 func (g delegate) LocalState(bool) []byte {
 	m := message{From: g.id, At: g.bind, Advertisements: g.table.Reports()}
 	b := m.encode()
-	if len(b) > mostState {
+	if len(b) > maxState {
 		own := func(k cluster.Report) bool { return k.Advertisement.Host != g.id }
-		m.Advertisements = slices.DeleteFunc(m.Advertisements, own) // the others say theirs themselves
+		m.Advertisements = slices.DeleteFunc(m.Advertisements, own) // other hosts send their own
 		b = m.encode()
 	}
 	return b
@@ -97,13 +95,13 @@ func (g delegate) LocalState(bool) []byte {
 // MergeRemoteState is part of memberlist.Delegate.
 func (g delegate) MergeRemoteState(b []byte, _ bool) { g.NotifyMsg(b) }
 
-// mostNodes bounds the members of one host: it has one for each address that it had
+// maxNodes bounds the members of one host: it has one for each address that it had
 // recently.
-const mostNodes = 8
+const maxNodes = 8
 
-// NotifyAlive is part of memberlist.AliveDelegate. memberlist keeps whoever it is
-// told of, and forgets them only after a while. Each full exchange tells of all members, so
-// those that are known cost least.
+// NotifyAlive is part of memberlist.AliveDelegate. It rejects invalid members and limits their number, because
+// memberlist keeps every member that it learns of for a while. Each full exchange lists all members, so known ones
+// take the fast path.
 func (g delegate) NotifyAlive(n *memberlist.Node) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -116,8 +114,8 @@ func (g delegate) NotifyAlive(n *memberlist.Node) error {
 	if known >= 0 && bytes.Equal(p.nodes[known].Meta, n.Meta) {
 		return nil
 	}
-	if _, ok := who(n); !ok {
-		return errors.New("not a host's name")
+	if _, ok := parseMeta(n); !ok {
+		return errors.New("invalid member name or metadata")
 	}
 	if known >= 0 || n.Name == memberName(g.id, g.bind.Addr()) {
 		return nil
@@ -126,7 +124,7 @@ func (g delegate) NotifyAlive(n *memberlist.Node) error {
 	for _, p := range g.peers {
 		members += len(p.nodes)
 	}
-	if members >= cluster.MostHosts || p != nil && len(p.nodes) >= mostNodes {
+	if members >= cluster.MostHosts || p != nil && len(p.nodes) >= maxNodes {
 		return fmt.Errorf("there are %d members already", members)
 	}
 	return nil
@@ -134,7 +132,7 @@ func (g delegate) NotifyAlive(n *memberlist.Node) error {
 
 // NotifyJoin is part of memberlist.EventDelegate.
 func (g delegate) NotifyJoin(n *memberlist.Node) {
-	m, ok := who(n)
+	m, ok := parseMeta(n)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -159,20 +157,20 @@ func (g delegate) NotifyJoin(n *memberlist.Node) {
 	}
 	p.nodes = append(p.nodes, *n)
 	p.came[n.Name] = time.Now()
-	p.name, p.passes, p.changes, p.answers, p.lines, p.nat, p.also, p.dirty = m.Name, m.Passes, m.Changes, m.Answers, m.Lines, m.NAT, m.Also, true
-	p.calls.tries, p.calls.next = 0, time.Time{}
-	g.lines.opened(n.Name, nil)
+	p.name, p.passes, p.changes, p.answers, p.acceptsConns, p.nat, p.also, p.dirty = m.Name, m.Passes, m.Changes, m.Answers, m.Lines, m.NAT, m.Also, true
+	p.dial.tries, p.dial.next = 0, time.Time{}
+	g.conns.opened(n.Name, nil)
 	g.table.Heard(m.Host, m.Name)
 	cluster.Wake(g.wake)
 }
 
 // NotifyUpdate is part of memberlist.EventDelegate.
 func (g delegate) NotifyUpdate(n *memberlist.Node) {
-	m, ok := who(n)
+	m, ok := parseMeta(n)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if p := g.peers[m.Host]; ok && p != nil && !g.ended {
-		p.name, p.passes, p.changes, p.answers, p.lines, p.nat, p.also = m.Name, m.Passes, m.Changes, m.Answers, m.Lines, m.NAT, m.Also
+		p.name, p.passes, p.changes, p.answers, p.acceptsConns, p.nat, p.also = m.Name, m.Passes, m.Changes, m.Answers, m.Lines, m.NAT, m.Also
 		g.table.Heard(m.Host, m.Name)
 	}
 }
@@ -180,7 +178,7 @@ func (g delegate) NotifyUpdate(n *memberlist.Node) {
 // NotifyLeave is part of memberlist.EventDelegate. The host is unreachable when none
 // of its members is there.
 func (g delegate) NotifyLeave(n *memberlist.Node) {
-	m, ok := who(n)
+	m, ok := parseMeta(n)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.duplicates, n.Name)
@@ -189,13 +187,13 @@ func (g delegate) NotifyLeave(n *memberlist.Node) {
 		return
 	}
 	delete(p.came, n.Name)
-	g.lines.opened(n.Name, nil) // nothing is known of it any more
+	g.conns.opened(n.Name, nil) // forget its dial failures
 	p.nodes = slices.DeleteFunc(p.nodes, func(o memberlist.Node) bool { return o.Name == n.Name })
 	if len(p.nodes) > 0 {
 		p.dirty = true
 		return
 	}
-	p.acks, p.answer, p.want, p.echo, p.loud, p.via = nil, 0, nil, nil, false, ""
+	p.acks, p.answer, p.want, p.echo, p.useStream, p.via = nil, 0, nil, nil, false, ""
 	g.news = append(g.news, fmt.Sprintf("host %s, %s, is unreachable; its containers may still run", m.Name, n.Addr))
 	g.table.Unreachable(m.Host)
 	cluster.Wake(g.wake)
@@ -204,13 +202,13 @@ func (g delegate) NotifyLeave(n *memberlist.Node) {
 	}
 }
 
-// who parses what a member tells about itself.
-func who(n *memberlist.Node) (meta, bool) {
+// parseMeta parses and validates a member's metadata.
+func parseMeta(n *memberlist.Node) (meta, bool) {
 	var m meta
 	if json.Unmarshal(n.Meta, &m) != nil || !cluster.IsID(m.Host) || len(m.Name) > cluster.MostName || len(n.Name) > len(m.Host)+64 {
 		return meta{}, false
 	}
-	m.Name, m.NAT = cluster.Plain(m.Name), m.NAT.WithZone("") // which could be any text
+	m.Name, m.NAT = cluster.Sanitize(m.Name), m.NAT.WithZone("") // a zone could be any text
 	if len(m.Also) >= cluster.MostUnderlays || slices.ContainsFunc(m.Also, func(a netip.Addr) bool { return !a.IsValid() || a.Zone() != "" }) {
 		return meta{}, false
 	}

@@ -15,78 +15,78 @@ import (
 )
 
 const (
-	// firstCall is between the end of a line and the next call.
-	firstCall = 500 * time.Millisecond
-	lastCall  = 2 * time.Minute
-	// steady is how long a line must have lasted for the pauses to begin anew.
+	// minRedial and maxRedial bound the pause before a NAT connection is dialed again.
+	minRedial = 500 * time.Millisecond
+	maxRedial = 2 * time.Minute
+	// steady is how long a NAT connection must have lasted to reset the backoff.
 	steady = 10 * time.Second
-	// shutLines is to how many members a host has lines because a firewall keeps streams from it. They pass on what another
-	// such host has for it.
-	shutLines = 8
+	// firewallConns is to how many members a host keeps NAT connections if a firewall blocks streams in both
+	// directions between it and some member. These members relay for the two.
+	firewallConns = 8
 )
 
-// calls are the attempts to open a line to a member.
-type calls struct {
+// dialState tracks the attempts to open a NAT connection to a member.
+type dialState struct {
 	wanted bool // packets to it are not answered
 	needed bool // it cannot open a stream to this host, whether there is NAT or not
-	again  bool // a line that was needed has ended
+	again  bool // a connection that was needed has ended
 	busy   bool
 	tries  int
 	next   time.Time
 }
 
-// call opens lines to members that may not reach this host: those that do not answer or ask for it and, once it is clear
-// that this host is behind a router, others too. It returns at once.
-func (g *Gossip) call(ctx context.Context, list *memberlist.Memberlist, all *sync.WaitGroup) {
+// connectNAT opens NAT connections to members that may be unable to reach this host: those that do not answer packets,
+// those that ask for a connection and, once this host knows that it is behind NAT, the rest. It does not block.
+func (g *Gossip) connectNAT(ctx context.Context, list *memberlist.Memberlist, all *sync.WaitGroup) {
 	if len(g.ring.GetKeys()) == 0 {
-		return // see lineSet.greeted
+		return // the handshake needs a key
 	}
-	behind := g.lines.seen().IsValid()
+	behind := g.conns.seen().IsValid()
 	now := time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	lines, shut, limit := 0, g.lines.apart(), g.directLimit()
+	conns, shut, limit := 0, g.conns.anyBlocked(), g.directLimit()
 	for _, id := range slices.Sorted(maps.Keys(g.peers)) { // two hosts choose the same ones
 		p := g.peers[id]
-		if len(p.nodes) == 0 || !p.lines {
+		if len(p.nodes) == 0 || !p.acceptsConns {
 			continue
 		}
 		n := p.nodes[len(p.nodes)-1]
-		if l, through := g.lines.to(n.Name); l != nil && through == "" {
-			lines++
+		if l, through := g.conns.to(n.Name); l != nil && through == "" {
+			conns++
 			continue
 		}
 		if now.Sub(p.near) > limit {
-			p.near = time.Time{} // with a line, nobody would notice that it is no longer true
+			p.near = time.Time{} // once a connection exists, nothing else would clear it
 		}
-		more := shut && lines < shutLines
-		asked := p.calls.needed
-		waits := now.Before(p.calls.next) && (!asked || p.calls.tries > 0) // unless no line was needed until now
-		if p.calls.busy || !p.calls.wanted && !behind && !more || waits {
+		more := shut && conns < firewallConns
+		asked := p.dial.needed
+		waits := now.Before(p.dial.next) && (!asked || p.dial.tries > 0) // the member's first request skips the backoff
+		if p.dial.busy || !p.dial.wanted && !behind && !more || waits {
 			continue
 		}
-		needed := asked || p.calls.again || more
+		needed := asked || p.dial.again || more
 		if !needed && now.Sub(p.near) <= limit {
-			continue // it was only slow, whatever is between the two
+			continue // the member answered directly not long ago: it was only slow
 		}
-		p.calls.busy, p.calls.wanted, p.calls.needed, p.calls.again = true, false, false, false
+		p.dial.busy, p.dial.wanted, p.dial.needed, p.dial.again = true, false, false, false
 		also := p.addrs(n)[1:]
-		all.Go(func() { g.stayOnLine(ctx, list, id, n, also, needed, asked) })
+		all.Go(func() { g.runNATConn(ctx, list, id, n, also, needed, asked) })
 	}
 }
 
-// stayOnLine calls a member once, and returns when the line ends. asked reports that the member wants a line.
-func (g *Gossip) stayOnLine(ctx context.Context, list *memberlist.Memberlist, id string, n memberlist.Node, also []netip.AddrPort, needed, asked bool) {
+// runNATConn dials a member once, and returns when the connection ends. asked means that the member requested it.
+func (g *Gossip) runNATConn(ctx context.Context, list *memberlist.Memberlist, id string, n memberlist.Node, also []netip.AddrPort, needed, asked bool) {
 	was, began := false, time.Now()
-	err := g.lines.call(ctx, n.FullAddress(), also, needed, func() {
+	err := g.conns.connect(ctx, n.FullAddress(), also, needed, func() {
 		was = true
-		g.tellNAT(list)
-		// Each may have taken the other for dead, or have been started anew.
+		g.announceNAT(list)
+		// Either host may have declared the other dead, or have restarted.
 		_, _ = list.Join([]string{n.Name + "/" + n.Address()})
 	})
 	direct := errors.Is(err, errNoNAT)
-	if reached := direct || was; reached || g.lines.seen().IsValid() { // without any line, a failure says nothing
-		g.lines.part(n.Name, !reached)
+	if reached := direct || was; reached || g.conns.seen().IsValid() { // without any NAT connection, a failure proves nothing
+		g.conns.setRelayed(n.Name, !reached)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -94,24 +94,24 @@ func (g *Gossip) stayOnLine(ctx context.Context, list *memberlist.Memberlist, id
 	if p == nil {
 		return
 	}
-	p.calls.busy = false
+	p.dial.busy = false
 	switch {
 	case direct:
-		p.calls.tries, p.calls.next = 0, time.Now().Add(lastCall)
+		p.dial.tries, p.dial.next = 0, time.Now().Add(maxRedial)
 		return
 	case was:
-		p.calls.wanted, p.calls.again, p.near = true, needed, time.Time{}
+		p.dial.wanted, p.dial.again, p.near = true, needed, time.Time{}
 		if time.Since(began) > steady {
-			p.calls.tries = 0
+			p.dial.tries = 0
 		}
 	case asked:
-		g.lines.closed(n.Name)
+		g.conns.closed(n.Name)
 	}
-	p.calls.next = time.Now().Add(min(firstCall<<min(p.calls.tries, 10), lastCall))
-	p.calls.tries++
+	p.dial.next = time.Now().Add(min(minRedial<<min(p.dial.tries, 10), maxRedial))
+	p.dial.tries++
 }
 
-// Reach returns how messages get to the members, by host ID.
+// Reach returns how control messages reach each member, by host ID.
 func (g *Gossip) Reach() map[string]cluster.Reach {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -124,12 +124,12 @@ func (g *Gossip) Reach() map[string]cluster.Reach {
 		if time.Since(p.direct) > limit {
 			r.Indirect = p.direct.UTC()
 		}
-		switch l, through := g.lines.to(p.nodes[len(p.nodes)-1].Name); {
-		case !p.near.IsZero(): // two routers may translate and yet let all pass, as some VPNs do
-		case l == nil, l.called && l.seen == l.here, l.from(p.addrs(p.nodes[len(p.nodes)-1])): // there is only a firewall
+		switch l, through := g.conns.to(p.nodes[len(p.nodes)-1].Name); {
+		case !p.near.IsZero(): // some VPNs translate addresses, but let everything pass
+		case l == nil, l.dialed && l.seen == l.here, l.from(p.addrs(p.nodes[len(p.nodes)-1])): // there is only a firewall
 		case through != "":
 			r.NAT = &cluster.NAT{Here: l.seen, There: p.nat}
-		case l.called:
+		case l.dialed:
 			r.NAT = &cluster.NAT{Here: l.seen}
 		default:
 			r.NAT = &cluster.NAT{There: l.seen}
@@ -139,9 +139,9 @@ func (g *Gossip) Reach() map[string]cluster.Reach {
 	return list
 }
 
-// tellNAT tells all members where this host is seen, if that is new.
-func (g *Gossip) tellNAT(list *memberlist.Memberlist) {
-	seen := g.lines.seen()
+// announceNAT sends this host's translated address to all members, if it has changed.
+func (g *Gossip) announceNAT(list *memberlist.Memberlist) {
+	seen := g.conns.seen()
 	g.mu.Lock()
 	same := seen == g.nat
 	if seen.IsValid() {
@@ -149,9 +149,9 @@ func (g *Gossip) tellNAT(list *memberlist.Memberlist) {
 	}
 	g.mu.Unlock()
 	if seen.IsValid() && !same {
-		if g.once("seen at " + seen.String()) {
+		if g.shouldLog("seen at " + seen.String()) {
 			g.log.Infof("this host is behind a router that translates addresses: others see it at %s", seen)
 		}
-		_ = list.UpdateNode(time.Second) // it is told with the next exchange at the latest
+		_ = list.UpdateNode(time.Second) // at the latest, the next full exchange carries it
 	}
 }

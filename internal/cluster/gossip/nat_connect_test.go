@@ -15,10 +15,10 @@ func TestCallAsked(t *testing.T) {
 	nodes := w.cluster(t, 2, func(c *Config) { c.Keys = [][]byte{testKey(1)} })
 	a, b := nodes[0], nodes[1]
 	a.mu.Lock()
-	a.peers[b.id].calls.next = time.Now().Add(lastCall) // as when it has found out that it needs none
+	a.peers[b.id].dial.next = time.Now().Add(maxRedial) // as when it has found out that it needs none
 	a.mu.Unlock()
 	a.receive(message{From: b.id, At: b.bind, Call: true})
-	within(t, 10*time.Second, "there is a line", func() bool { l, _ := a.lines.to(memberName(b.id, b.addr)); return l != nil })
+	within(t, 10*time.Second, "there is a line", func() bool { l, _ := a.conns.to(memberName(b.id, b.addr)); return l != nil })
 }
 
 // TestCallApart: two hosts count as apart only as long as that is so.
@@ -26,17 +26,17 @@ func TestCallApart(t *testing.T) {
 	t.Parallel()
 	w := newWires()
 	a, b, gone := newParty(t, w, "a", key(1)), newParty(t, w, "b", key(1)), memberName("gone", w.addr())
-	a.lines.closed(b.name)
-	a.lines.closed(gone)
-	a.lines.opened(gone, nil) // as when a member leaves
-	if !a.lines.apart() {
+	a.conns.closed(b.name)
+	a.conns.closed(gone)
+	a.conns.opened(gone, nil) // as when a member leaves
+	if !a.conns.anyBlocked() {
 		t.Error("they are not apart")
 	}
 	a.translate()
 	if err := a.call(t, b.address()); err != nil {
 		t.Fatal(err)
 	}
-	if a.lines.apart() {
+	if a.conns.anyBlocked() {
 		t.Error("they are apart although they have a line")
 	}
 }
@@ -80,7 +80,7 @@ func TestAnswerForAnother(t *testing.T) {
 	if !near("id-1") {
 		t.Error("the other host's answer does not count")
 	}
-	g.lines.part(other.Name, true)
+	g.conns.setRelayed(other.Name, true)
 	if near("id-1") {
 		t.Error("an answer counts as direct although the host is reached through others alone")
 	}
@@ -90,9 +90,9 @@ func TestAnswerForAnother(t *testing.T) {
 func TestCallWithoutLines(t *testing.T) {
 	t.Parallel()
 	g, other := idle(t)
-	g.lines.part(other.Name, true)
-	g.stayOnLine(t.Context(), nil, "id-1", *other, nil, false, false)
-	if _, through := g.lines.to(other.Name); through == "" {
+	g.conns.setRelayed(other.Name, true)
+	g.runNATConn(t.Context(), nil, "id-1", *other, nil, false, false)
+	if _, through := g.conns.to(other.Name); through == "" {
 		t.Error("the host tries to reach one behind another router directly")
 	}
 }

@@ -18,88 +18,87 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// A host behind a router that translates addresses (NAT) reaches others, but they do not reach it. So it opens a
-// connection to each member that it reaches, and both keep it: a line. Everything between the two goes through the line,
-// packets and streams. Two hosts behind different routers have no line to each other. A member to which both have one
-// passes on what they send.
+// A host behind NAT reaches other hosts, but they cannot reach it. So it opens a TCP connection to each member that it
+// reaches, and both keep it open: a NAT connection. It carries all packets and streams between the two. Two hosts
+// behind different routers cannot connect to each other; a member to which both are connected relays for them.
 
 const (
-	// mostLines bounds the lines that other hosts open to this one.
-	mostLines = 256
-	// mostOnLine bounds the streams that the other end of a line has open at a time. More are refused, but each holds up to
-	// 256 kB until both ends have closed it. So a host opens none while there are twice as many, and ends a line with four
-	// times as many: the other end does not close them.
-	mostOnLine = 8
-	// mostQueued bounds the packets that wait for a line. Those of third hosts use at most half of it.
-	mostQueued = 128
-	// lineBeat is between two signs of life. They also keep the router's entry for the connection. A line ends if one is
-	// not answered within lineLimit.
-	lineBeat  = 2 * time.Second
-	lineLimit = 3 * time.Second
+	// maxNATConns limits the NAT connections that other hosts open to this one.
+	maxNATConns = 256
+	// maxConnStreams limits the streams that the other end of a connection has open at a time. Further ones are
+	// refused, but each holds up to 256 kB until both ends have closed it. So a host opens no stream while there are
+	// twice as many, and closes the connection at four times as many: the other end is not closing them.
+	maxConnStreams = 8
+	// maxQueued limits the packets in a connection's send queue. Relayed packets use at most half of it.
+	maxQueued = 128
+	// keepAliveInterval is the time between two keepalives, which also refresh the router's NAT mapping. The
+	// connection ends if one is not answered within keepAliveTimeout.
+	keepAliveInterval = 2 * time.Second
+	keepAliveTimeout  = 3 * time.Second
 )
 
-var errLineEnded = errors.New("the line has ended")
+var errConnClosed = errors.New("NAT connection closed")
 
-// lineSet has all lines of a member. Nothing else is called with mu held.
-type lineSet struct {
+// natConns holds all NAT connections of a member. It calls nothing with mu held.
+type natConns struct {
 	name string // of this member
 	ring *memberlist.Keyring
 	t    *transport   // nil until it listens
-	open func(func()) // runs what opens a socket
+	open func(func()) // see Config.Open
 
-	mu   sync.Mutex
-	all  map[string]*line // by the name of the member at the other end
-	far  map[string]bool  // members that are reached by the line to another one alone
-	shut map[string]shut  // by the name of the member
+	mu      sync.Mutex
+	all     map[string]*natConn     // by the name of the member at the other end
+	relayed map[string]bool         // members that are reachable only through another member's connection
+	shut    map[string]dialFailures // by the name of the member
 }
 
-// line is one end of a connection to another member.
-type line struct {
+// natConn is one end of a NAT connection.
+type natConn struct {
 	*yamux.Session
-	called bool       // by this host, which is behind NAT; otherwise the other one is
+	dialed bool       // this host dialed, so it is the one behind NAT
 	seen   netip.Addr // where the host behind NAT is seen by the other one
-	here   netip.Addr // the address that this host has there, if called
+	here   netip.Addr // this host's own address, if it dialed
 	out    chan []byte
 	free   chan struct{} // a token for each stream that the other end may open
 	passed chan struct{} // a token for each stream of a third host to the other end
 }
 
-func newLines(name string, ring *memberlist.Keyring) *lineSet {
-	return &lineSet{name: name, ring: ring, open: func(f func()) { f() }, all: map[string]*line{}, far: map[string]bool{}, shut: map[string]shut{}}
+func newNATConns(name string, ring *memberlist.Keyring) *natConns {
+	return &natConns{name: name, ring: ring, open: func(f func()) { f() }, all: map[string]*natConn{}, relayed: map[string]bool{}, shut: map[string]dialFailures{}}
 }
 
-// to returns the line by which a member is reached, or nil if it is reached without one. through is the name of the
-// member if the host at the other end has to pass on what is for it.
-func (x *lineSet) to(name string) (l *line, through string) {
+// to returns the connection that leads to a member, or nil if the member is reached directly. through is the member's
+// name if the other end has to relay.
+func (x *natConns) to(name string) (l *natConn, through string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if l := x.all[name]; l != nil {
 		return l, ""
 	}
-	if x.far[name] {
-		return x.way(), name
+	if x.relayed[name] {
+		return x.relayConn(), name
 	}
 	return nil, ""
 }
 
-// toStream is to for streams, which a firewall may keep back although packets pass.
-func (x *lineSet) toStream(name string) (l *line, through string) {
+// toStream is like to, but for streams, which a firewall may block even if packets pass.
+func (x *natConns) toStream(name string) (l *natConn, through string) {
 	if l, through = x.to(name); l != nil {
 		return l, through
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if s := x.shut[name]; s.count >= shutAfter && time.Since(s.last) < lastCall {
-		return x.way(), name
+	if s := x.shut[name]; s.count >= blockedAfter && time.Since(s.last) < maxRedial {
+		return x.relayConn(), name
 	}
 	return nil, ""
 }
 
-// way returns a line to a member that may pass something on, or nil; mu is held.
-func (x *lineSet) way() *line {
-	var ways []*line
+// relayConn returns a random connection to a member that may relay, or nil; mu is held.
+func (x *natConns) relayConn() *natConn {
+	var ways []*natConn
 	for _, l := range x.all {
-		if l.called {
+		if l.dialed {
 			ways = append(ways, l)
 		}
 	}
@@ -109,54 +108,54 @@ func (x *lineSet) way() *line {
 	return ways[rand.IntN(len(ways))] // a dead one costs only some packets
 }
 
-// elsewhere reports whether a member is not reached at its addresses.
-func (x *lineSet) elsewhere(name string, addrs []netip.AddrPort) bool {
+// behindNAT reports whether a member is not reachable at its own addresses.
+func (x *natConns) behindNAT(name string, addrs []netip.AddrPort) bool {
 	l, through := x.to(name)
-	return l != nil && (through != "" || !l.called && !l.from(addrs))
+	return l != nil && (through != "" || !l.dialed && !l.from(addrs))
 }
 
 // from reports whether the host behind NAT, or behind a firewall alone, is seen at one of its own addresses.
-func (l *line) from(addrs []netip.AddrPort) bool {
+func (l *natConn) from(addrs []netip.AddrPort) bool {
 	return slices.ContainsFunc(addrs, func(a netip.AddrPort) bool { return a.Addr() == l.seen })
 }
 
 // seen returns where others see this host, or the zero Addr if it is not behind NAT.
-func (x *lineSet) seen() (a netip.Addr) {
+func (x *natConns) seen() (a netip.Addr) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, l := range x.all {
-		if l.called && l.seen != l.here && (!a.IsValid() || l.seen.Less(a)) {
+		if l.dialed && l.seen != l.here && (!a.IsValid() || l.seen.Less(a)) {
 			a = l.seen
 		}
 	}
 	return a
 }
 
-// part records whether a member is reached by the line to another one alone.
-func (x *lineSet) part(name string, far bool) {
+// setRelayed records whether a member is reachable only through another member's connection.
+func (x *natConns) setRelayed(name string, relayed bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if len(x.far) >= cluster.MostHosts {
-		clear(x.far)
+	if len(x.relayed) >= cluster.MostHosts {
+		clear(x.relayed)
 	}
-	if delete(x.far, name); far {
-		x.far[name] = true
+	if delete(x.relayed, name); relayed {
+		x.relayed[name] = true
 	}
 }
 
-// shut is a member to which no stream can be opened, although it may run.
-type shut struct {
-	count int // attempts in a row
-	last  time.Time
-	told  bool // the member knows it
-	both  bool // the member cannot open one to this host either
+// dialFailures counts the failures to open a stream to a member that may well be running.
+type dialFailures struct {
+	count    int // attempts in a row
+	last     time.Time
+	notified bool // the member has been notified
+	both     bool // the member cannot open one to this host either
 }
 
-// shutAfter is after how many attempts that is certain.
-const shutAfter = 2
+// blockedAfter is the number of failures after which streams count as blocked.
+const blockedAfter = 2
 
-// opened records the result of opening a stream to a member without a line.
-func (x *lineSet) opened(name string, err error) {
+// opened records the result of opening a stream directly to a member.
+func (x *natConns) opened(name string, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	s := x.shut[name]
@@ -165,21 +164,21 @@ func (x *lineSet) opened(name string, err error) {
 		delete(x.shut, name)
 	case name == "" || errors.Is(err, syscall.ECONNREFUSED) || len(x.shut) >= cluster.MostHosts: // it may be starting
 	default:
-		x.shut[name] = shut{count: s.count + 1, last: time.Now(), both: s.both}
+		x.shut[name] = dialFailures{count: s.count + 1, last: time.Now(), both: s.both}
 	}
 }
 
 // closed records that neither this host nor a member can open a stream to the other.
-func (x *lineSet) closed(name string) {
+func (x *natConns) closed(name string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if len(x.shut) < cluster.MostHosts {
-		x.shut[name] = shut{count: shutAfter, last: time.Now(), told: true, both: true}
+		x.shut[name] = dialFailures{count: blockedAfter, last: time.Now(), notified: true, both: true}
 	}
 }
 
-// apart reports whether there is such a member.
-func (x *lineSet) apart() bool {
+// anyBlocked reports whether streams are blocked in both directions between this host and some member.
+func (x *natConns) anyBlocked() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, s := range x.shut {
@@ -190,28 +189,28 @@ func (x *lineSet) apart() bool {
 	return false
 }
 
-// tells returns once whether a member has to know that no stream to it can be opened.
-func (x *lineSet) tells(name string) bool {
+// shouldNotify reports, only once, that a member must be notified that streams to it are blocked.
+func (x *natConns) shouldNotify(name string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	s := x.shut[name]
-	if s.count < shutAfter || s.told {
+	if s.count < blockedAfter || s.notified {
 		return false
 	}
-	s.told = true
+	s.notified = true
 	x.shut[name] = s
 	return true
 }
 
-// errNoNAT says that no line is needed.
+// errNoNAT means that no NAT connection is needed.
 var errNoNAT = errors.New("no router between the two hosts translates addresses")
 
-// call opens a line to a member, and serves it until it ends. It calls up when there is one. It returns errNoNAT if the
-// other host sees this one at its own address, unless the line is needed all the same. The member may also have addresses
-// on further underlays. If only one of these leads to it, a line is needed.
-func (x *lineSet) call(ctx context.Context, to memberlist.Address, also []netip.AddrPort, needed bool, up func()) error {
+// connect opens a NAT connection to a member, calls up once it is established, and serves it until it ends. It returns
+// errNoNAT if the member sees this host at its own address, unless needed is set. also lists the member's addresses on
+// further underlays; if only one of those works, the connection is needed.
+func (x *natConns) connect(ctx context.Context, to memberlist.Address, also []netip.AddrPort, needed bool, up func()) error {
 	if x.t == nil {
-		return errLineEnded
+		return errConnClosed
 	}
 	conn, err := x.dial(ctx, to.Addr)
 	for _, a := range also {
@@ -230,38 +229,38 @@ func (x *lineSet) call(ctx context.Context, to memberlist.Address, also []netip.
 		from, _ := netip.ParseAddrPort(conn.LocalAddr().String())
 		here = from.Addr().Unmap()
 	}
-	seen, err := x.greet(conn, to.Name, here, needed)
+	seen, err := x.clientHandshake(conn, to.Name, here, needed)
 	if err != nil {
 		return err
 	}
-	return x.serve(conn, to.Name, &line{called: true, seen: seen, here: here}, up)
+	return x.serve(conn, to.Name, &natConn{dialed: true, seen: seen, here: here}, up)
 }
 
-func (x *lineSet) dial(ctx context.Context, addr string) (*stream, error) {
+func (x *natConns) dial(ctx context.Context, addr string) (*stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, streamTime)
 	defer cancel()
 	return x.t.dial(ctx, addr)
 }
 
-// take serves a line that another host opens.
-func (x *lineSet) take(conn *stream) {
+// accept serves a NAT connection that another host has opened.
+func (x *natConns) accept(conn *stream) {
 	defer func() { _ = conn.Close() }()
 	seen := sourceOf(conn)
-	if name, err := x.greeted(conn, seen); err == nil {
-		_ = x.serve(conn, name, &line{seen: seen}, func() {})
+	if name, err := x.serverHandshake(conn, seen); err == nil {
+		_ = x.serve(conn, name, &natConn{seen: seen}, func() {})
 	}
 }
 
-// serve carries packets and streams until the line ends.
-func (x *lineSet) serve(conn *stream, name string, l *line, up func()) error {
+// serve carries packets and streams until the connection ends.
+func (x *natConns) serve(conn *stream, name string, l *natConn, up func()) error {
 	if err := conn.keep(); err != nil {
 		return err
 	}
 	c := yamux.DefaultConfig()
-	c.AcceptBacklog, c.LogOutput = mostOnLine, io.Discard
-	c.KeepAliveInterval, c.ConnectionWriteTimeout, c.StreamOpenTimeout, c.StreamCloseTimeout = lineBeat, lineLimit, lineLimit, lineLimit
+	c.AcceptBacklog, c.LogOutput = maxConnStreams, io.Discard
+	c.KeepAliveInterval, c.ConnectionWriteTimeout, c.StreamOpenTimeout, c.StreamCloseTimeout = keepAliveInterval, keepAliveTimeout, keepAliveTimeout, keepAliveTimeout
 	open := yamux.Server
-	if l.called {
+	if l.dialed {
 		open = yamux.Client
 	}
 	var err error
@@ -271,14 +270,14 @@ func (x *lineSet) serve(conn *stream, name string, l *line, up func()) error {
 	var g sync.WaitGroup
 	defer g.Wait()
 	defer func() { _ = l.Close() }()
-	l.out, l.free = make(chan []byte, mostQueued), make(chan struct{}, mostOnLine)
-	l.passed = make(chan struct{}, mostOnLine/2)
+	l.out, l.free = make(chan []byte, maxQueued), make(chan struct{}, maxConnStreams)
+	l.passed = make(chan struct{}, maxConnStreams/2)
 	if err := x.add(name, l); err != nil {
 		return err
 	}
 	defer x.remove(name, l)
 	var packets net.Conn // the first stream
-	if l.called {
+	if l.dialed {
 		packets, err = l.Open()
 	} else {
 		packets, err = l.Accept()
@@ -291,8 +290,8 @@ func (x *lineSet) serve(conn *stream, name string, l *line, up func()) error {
 	g.Go(up)
 	for {
 		s, err := l.Accept()
-		if err != nil || l.NumStreams() > 4*mostOnLine {
-			return errLineEnded
+		if err != nil || l.NumStreams() > 4*maxConnStreams {
+			return errConnClosed
 		}
 		select {
 		case l.free <- struct{}{}:
@@ -303,26 +302,26 @@ func (x *lineSet) serve(conn *stream, name string, l *line, up func()) error {
 	}
 }
 
-// add enters a line. It replaces an earlier one to the same member, which that one has given up. But if both hosts call
-// at the same time, both keep the line of the one whose name sorts first.
-func (x *lineSet) add(name string, l *line) error {
+// add registers a connection. It replaces an earlier one to the same member, which that member has given up. If both
+// hosts dial at the same time, both keep the connection of the host whose name sorts first.
+func (x *natConns) add(name string, l *natConn) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	taken := 0
 	for _, o := range x.all {
-		if !o.called {
+		if !o.dialed {
 			taken++
 		}
 	}
 	old := x.all[name]
 	switch {
-	case old == nil && !l.called && taken >= mostLines:
-		return errors.New("there are too many lines")
-	case old != nil && old.called != l.called && old.called == (x.name < name) && !old.IsClosed():
-		return errors.New("there is a line already")
+	case old == nil && !l.dialed && taken >= maxNATConns:
+		return errors.New("too many NAT connections")
+	case old != nil && old.dialed != l.dialed && old.dialed == (x.name < name) && !old.IsClosed():
+		return errors.New("a NAT connection to this member exists")
 	}
 	x.all[name] = l
-	delete(x.far, name)
+	delete(x.relayed, name)
 	delete(x.shut, name)
 	if old != nil {
 		go func() { _ = old.Close() }() // it waits for its streams
@@ -330,7 +329,7 @@ func (x *lineSet) add(name string, l *line) error {
 	return nil
 }
 
-func (x *lineSet) remove(name string, l *line) {
+func (x *natConns) remove(name string, l *natConn) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.all[name] == l {
@@ -339,14 +338,14 @@ func (x *lineSet) remove(name string, l *line) {
 }
 
 // push sends a packet to the other end, or through it to a third member. Like any packet, it may be lost.
-func (l *line) push(through string, packet []byte) {
+func (l *natConn) push(through string, packet []byte) {
 	select {
 	case l.out <- frame(through, packet):
 	default:
 	}
 }
 
-func (l *line) send(packets net.Conn) {
+func (l *natConn) send(packets net.Conn) {
 	for {
 		select {
 		case b := <-l.out:
@@ -360,8 +359,8 @@ func (l *line) send(packets net.Conn) {
 	}
 }
 
-// receive takes the packets of a line, for this host and for others.
-func (x *lineSet) receive(l *line, packets io.Reader, from net.Addr) {
+// receive reads the packets of a connection, and delivers or relays them.
+func (x *natConns) receive(l *natConn, packets io.Reader, from net.Addr) {
 	defer func() { _ = l.Close() }()
 	for {
 		to, b, err := readFrame(packets)
@@ -369,7 +368,7 @@ func (x *lineSet) receive(l *line, packets io.Reader, from net.Addr) {
 			return
 		}
 		if to != "" {
-			if o := x.beyond(l, to); o != nil && len(o.out) < mostQueued/2 {
+			if o := x.relayTarget(l, to); o != nil && len(o.out) < maxQueued/2 {
 				o.push("", b)
 			}
 			continue
@@ -382,21 +381,21 @@ func (x *lineSet) receive(l *line, packets io.Reader, from net.Addr) {
 	}
 }
 
-// beyond returns the line to a member for which another one, at the end of l, has something. Only hosts that opened
-// their lines to this one reach each other by it.
-func (x *lineSet) beyond(l *line, name string) *line {
+// relayTarget returns the connection on which to relay from l to the named member, or nil. This host relays only
+// between connections that other hosts opened to it.
+func (x *natConns) relayTarget(l *natConn, name string) *natConn {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if o := x.all[name]; !l.called && o != nil && o != l && !o.called {
+	if o := x.all[name]; !l.dialed && o != nil && o != l && !o.dialed {
 		return o
 	}
 	return nil
 }
 
 // dial opens a stream to the other end, or through it to a third member.
-func (l *line) dial(through string) (net.Conn, error) {
-	if l.NumStreams() >= 2*mostOnLine {
-		return nil, errors.New("there are too many streams on the line")
+func (l *natConn) dial(through string) (net.Conn, error) {
+	if l.NumStreams() >= 2*maxConnStreams {
+		return nil, errors.New("too many streams on the NAT connection")
 	}
 	s, err := l.Open()
 	if err != nil {
@@ -410,8 +409,8 @@ func (l *line) dial(through string) (net.Conn, error) {
 	return s, nil
 }
 
-// incoming handles a stream from the other end of a line.
-func (x *lineSet) incoming(l *line, s net.Conn) {
+// incoming handles a stream that the other end of a connection has opened.
+func (x *natConns) incoming(l *natConn, s net.Conn) {
 	_ = s.SetDeadline(time.Now().Add(streamTime))
 	to, _, err := readFrame(s)
 	if err != nil {
@@ -427,7 +426,7 @@ func (x *lineSet) incoming(l *line, s net.Conn) {
 	}
 	defer func() { <-l.free }()
 	defer func() { _ = s.Close() }()
-	o := x.beyond(l, to)
+	o := x.relayTarget(l, to)
 	if o == nil {
 		return
 	}

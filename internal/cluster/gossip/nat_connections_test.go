@@ -30,7 +30,7 @@ func newParty(t *testing.T, w *wires, id string, keys ...[]byte) party {
 		t.Fatal(err)
 	}
 	a := netip.AddrPortFrom(w.addr(), Port)
-	l := newLines(memberName(id, a.Addr()), ring)
+	l := newNATConns(memberName(id, a.Addr()), ring)
 	tr, err := listen(t.Context(), a, l)
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func (p party) address() memberlist.Address {
 func (p party) call(t *testing.T, to memberlist.Address) error {
 	t.Helper()
 	up, ended := make(chan bool, 1), make(chan error, 1)
-	go func() { ended <- p.lines.call(t.Context(), to, nil, false, func() { up <- true }) }()
+	go func() { ended <- p.conns.connect(t.Context(), to, nil, false, func() { up <- true }) }()
 	select {
 	case <-up:
 		return nil
@@ -76,7 +76,7 @@ func TestLineRefused(t *testing.T) {
 	}{
 		"no router between them": {from: newParty(t, w, "a", key(1)), want: errNoNAT},
 		"another password":       {from: newParty(t, w, "a", key(3)), nat: true, want: io.EOF},
-		"no password":            {from: newParty(t, w, "a"), nat: true, want: errStranger},
+		"no password":            {from: newParty(t, w, "a"), nat: true, want: errWrongKey},
 		"another host there": {
 			from: newParty(t, w, "a", key(1)), nat: true, want: io.EOF,
 			to: func(a memberlist.Address) memberlist.Address { a.Name = "c@192.0.2.1"; return a },
@@ -94,7 +94,7 @@ func TestLineRefused(t *testing.T) {
 			if err := c.from.call(t, to); !errors.Is(err, c.want) {
 				t.Errorf("got %v, want %v", err, c.want)
 			}
-			if l, _ := b.lines.to(c.from.name); l != nil {
+			if l, _ := b.conns.to(c.from.name); l != nil {
 				t.Error("it has a line")
 			}
 		})
@@ -127,8 +127,8 @@ func TestLineOverheard(t *testing.T) {
 	if err := a.call(t, memberlist.Address{Addr: between.Addr().String(), Name: b.name}); err != nil {
 		t.Fatal(err)
 	}
-	within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.lines.to(a.name); return l != nil })
-	before, _ := b.lines.to(a.name)
+	within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.conns.to(a.name); return l != nil })
+	before, _ := b.conns.to(a.name)
 	mu.Lock()
 	again := bytes.Clone(said.Bytes())
 	mu.Unlock()
@@ -142,7 +142,7 @@ func TestLineOverheard(t *testing.T) {
 	if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the connection stays open")
 	}
-	if l, _ := b.lines.to(a.name); l != before {
+	if l, _ := b.conns.to(a.name); l != before {
 		t.Error("the line to a is somebody else's")
 	}
 }
@@ -171,7 +171,7 @@ func TestLinePassesOn(t *testing.T) {
 		if err := x.call(t, b.address()); err != nil {
 			t.Fatal(err)
 		}
-		within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.lines.to(x.name); return l != nil })
+		within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.conns.to(x.name); return l != nil })
 	}
 	arrives := func(x party, packet string, wait time.Duration) bool {
 		select {
@@ -187,7 +187,7 @@ func TestLinePassesOn(t *testing.T) {
 		want     bool
 	}{{"a to b", a, b, true}, {"b to a", b, a, true}, {"a to c by b", a, c, true}, {"a to d, which has no line", a, d, false}} {
 		if x.to != b && x.from != b {
-			x.from.lines.part(x.to.name, true)
+			x.from.conns.setRelayed(x.to.name, true)
 		}
 		wait := 10 * time.Second
 		if !x.want {
@@ -233,7 +233,7 @@ func TestLineFlood(t *testing.T) {
 		t.Fatal(err)
 	}
 	var open []net.Conn
-	for range 3 * mostOnLine {
+	for range 3 * maxConnStreams {
 		if conn, err := a.DialAddressTimeout(b.address(), time.Second); err == nil {
 			open = append(open, conn)
 		}
@@ -252,14 +252,14 @@ func TestLineFlood(t *testing.T) {
 			more = false
 		}
 	}
-	if n > mostOnLine {
+	if n > maxConnStreams {
 		t.Errorf("%d streams of one line are open", n)
 	}
-	l, _ := b.lines.to(a.name)
-	for range 10 * mostQueued { // nobody reads them at a
-		l.push("", make([]byte, mostPacket))
+	l, _ := b.conns.to(a.name)
+	for range 10 * maxQueued { // nobody reads them at a
+		l.push("", make([]byte, maxPacket))
 	}
-	if n := len(l.out); n > mostQueued {
+	if n := len(l.out); n > maxQueued {
 		t.Errorf("%d packets wait", n)
 	}
 }
@@ -277,9 +277,9 @@ func TestLineBothCall(t *testing.T) {
 		both.Go(func() { _ = b.call(t, a.address()) })
 		both.Wait()
 		within(t, 5*time.Second, "both have the line that a opened", func() bool {
-			there, _ := a.lines.to(b.name)
-			here, _ := b.lines.to(a.name)
-			return there != nil && here != nil && there.called && !here.called
+			there, _ := a.conns.to(b.name)
+			here, _ := b.conns.to(a.name)
+			return there != nil && here != nil && there.dialed && !here.dialed
 		})
 	}
 }
@@ -293,17 +293,17 @@ func TestLineUnclosed(t *testing.T) {
 	if err := a.call(t, b.address()); err != nil {
 		t.Fatal(err)
 	}
-	within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.lines.to(a.name); return l != nil })
-	from, _ := a.lines.to(b.name)
-	at, _ := b.lines.to(a.name)
-	for range 20 * mostOnLine {
+	within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.conns.to(a.name); return l != nil })
+	from, _ := a.conns.to(b.name)
+	at, _ := b.conns.to(a.name)
+	for range 20 * maxConnStreams {
 		s, err := from.Open()
 		if err != nil {
 			break
 		}
 		_ = s.SetDeadline(time.Now().Add(time.Second))
 		_, _ = s.Write(make([]byte, 200<<10))
-		if n := at.NumStreams(); n > 6*mostOnLine {
+		if n := at.NumStreams(); n > 6*maxConnStreams {
 			t.Fatalf("%d streams are held", n)
 		}
 	}
@@ -320,17 +320,17 @@ func TestLineShared(t *testing.T) {
 		if err := x.call(t, b.address()); err != nil {
 			t.Fatal(err)
 		}
-		within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.lines.to(x.name); return l != nil })
+		within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.conns.to(x.name); return l != nil })
 	}
-	a.lines.part(c.name, true)
-	for range mostOnLine {
+	a.conns.setRelayed(c.name, true)
+	for range maxConnStreams {
 		conn, err := a.DialAddressTimeout(c.address(), time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer func() { _ = conn.Close() }()
 	}
-	for n := range mostOnLine / 2 {
+	for n := range maxConnStreams / 2 {
 		select {
 		case <-c.streams:
 		case <-time.After(2 * time.Second):
@@ -359,18 +359,18 @@ func FuzzGreeting(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	x := newLines("b@192.0.2.1", ring)
+	x := newNATConns("b@192.0.2.1", ring)
 	x.t = &transport{}
 	hello := append(appendText(appendText(nil, "a@192.0.2.2"), x.name), make([]byte, nonceLen)...)
 	var b bytes.Buffer
-	_ = sendGreeting(&b, hello)
+	_ = writeHandshake(&b, hello)
 	f.Add(append(b.Bytes(), make([]byte, 32)...))
-	f.Add([]byte{tagLine, 0, 1, 200})
+	f.Add([]byte{tagNATConn, 0, 1, 200})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if name, err := x.greeted(&told{in: bytes.NewReader(b)}, netip.MustParseAddr("192.0.2.9")); err == nil {
+		if name, err := x.serverHandshake(&told{in: bytes.NewReader(b)}, netip.MustParseAddr("192.0.2.9")); err == nil {
 			t.Errorf("took a stranger for %q", name)
 		}
-		if _, err := x.greet(&told{in: bytes.NewReader(b)}, "a@192.0.2.2", netip.Addr{}, false); err == nil {
+		if _, err := x.clientHandshake(&told{in: bytes.NewReader(b)}, "a@192.0.2.2", netip.Addr{}, false); err == nil {
 			t.Error("believed a stranger")
 		}
 	})

@@ -13,32 +13,33 @@ import (
 	"strings"
 )
 
-// A line begins with a greeting: both ends prove that they know a key of the cluster, the caller first. memberlist
-// encrypts what goes through the line. Without the proof, anybody could have the messages to a host.
+// A NAT connection begins with a handshake: both ends prove that they know a key of the cluster, the caller first.
+// memberlist encrypts the traffic itself. Without the proof, anybody could divert a host's messages to themselves.
 //
-//	caller: tagLine, length, its name, the other's name, nonce
-//	called: tagLine, length, where it sees the caller, nonce
+//	caller: tagNATConn, length, its name, the other's name, nonce
+//	called: tagNATConn, length, where it sees the caller, nonce
 //	caller: proof
 //	called: proof
 
-// tagLine is the first byte that each end sends. No stream of memberlist begins with it.
-const tagLine = 0x77
+// tagNATConn is the first byte that each end sends. No stream of memberlist begins with it.
+const tagNATConn = 0x77
 
 const (
 	nonceLen = 16
-	// mostGreeting is the length of the longest greeting: two names and a nonce.
-	mostGreeting = 2*256 + nonceLen
+	// maxHandshake is the length of the longest handshake message: two names and a nonce.
+	maxHandshake = 2*256 + nonceLen
 )
 
-var errStranger = errors.New("the other host has no key of this cluster")
+var errWrongKey = errors.New("the other host has no key of this cluster")
 
-// greet begins a line as the caller with the address here, and returns where the other host sees this one.
-func (x *lineSet) greet(conn net.Conn, to string, here netip.Addr, needed bool) (seen netip.Addr, err error) {
+// clientHandshake performs the handshake as the caller, whose own address is here. It returns the address at which the
+// other host sees this one.
+func (x *natConns) clientHandshake(conn net.Conn, to string, here netip.Addr, needed bool) (seen netip.Addr, err error) {
 	hello := append(appendText(appendText(nil, x.name), to), newNonce()...)
-	if err := sendGreeting(conn, hello); err != nil {
+	if err := writeHandshake(conn, hello); err != nil {
 		return seen, err
 	}
-	answer, err := readGreeting(conn)
+	answer, err := readHandshake(conn)
 	if err != nil {
 		return seen, err
 	}
@@ -48,18 +49,18 @@ func (x *lineSet) greet(conn net.Conn, to string, here netip.Addr, needed bool) 
 	}
 	keys := x.ring.GetKeys()
 	if len(keys) == 0 || len(r.rest) != nonceLen || !seen.IsValid() {
-		return seen, errStranger
+		return seen, errWrongKey
 	}
 	if _, err := conn.Write(proof(keys[0], "caller", hello, answer)); err != nil {
 		return seen, err
 	}
-	_, err = x.proven(conn, "called", hello, answer)
+	_, err = x.verifyProof(conn, "called", hello, answer)
 	return seen, err
 }
 
-// greeted begins a line as the host that is called, and returns the name of the caller.
-func (x *lineSet) greeted(conn net.Conn, seen netip.Addr) (name string, err error) {
-	hello, err := readGreeting(conn)
+// serverHandshake performs the handshake as the called host, and returns the caller's member name.
+func (x *natConns) serverHandshake(conn net.Conn, seen netip.Addr) (name string, err error) {
+	hello, err := readHandshake(conn)
 	if err != nil {
 		return "", err
 	}
@@ -70,17 +71,17 @@ func (x *lineSet) greeted(conn net.Conn, seen netip.Addr) (name string, err erro
 	self, _, _ := strings.Cut(x.name, "@")
 	switch {
 	case r.short || len(r.rest) > 0:
-		return "", errors.New("the greeting is damaged")
+		return "", errors.New("malformed handshake")
 	case to != x.name || host == self:
-		return "", fmt.Errorf("the greeting is for %q", to) // another site has the same addresses
+		return "", fmt.Errorf("the handshake is for %q", to) // another site has the same addresses
 	case len(x.ring.GetKeys()) == 0:
-		return "", errors.New("without a password, anybody could have the messages to a host")
+		return "", errors.New("NAT connections need a password: anybody could divert a host's messages")
 	}
 	answer := append(appendAddr(nil, seen), newNonce()...)
-	if err := sendGreeting(conn, answer); err != nil {
+	if err := writeHandshake(conn, answer); err != nil {
 		return "", err
 	}
-	key, err := x.proven(conn, "caller", hello, answer)
+	key, err := x.verifyProof(conn, "caller", hello, answer)
 	if err != nil {
 		return "", err
 	}
@@ -88,8 +89,8 @@ func (x *lineSet) greeted(conn net.Conn, seen netip.Addr) (name string, err erro
 	return name, err
 }
 
-// proven reads the other's proof, and returns the key that it has.
-func (x *lineSet) proven(conn net.Conn, role string, hello, answer []byte) ([]byte, error) {
+// verifyProof reads the other end's proof, and returns the key that it was made with.
+func (x *natConns) verifyProof(conn net.Conn, role string, hello, answer []byte) ([]byte, error) {
 	theirs := make([]byte, sha256.Size)
 	if _, err := io.ReadFull(conn, theirs); err != nil {
 		return nil, err
@@ -99,7 +100,7 @@ func (x *lineSet) proven(conn net.Conn, role string, hello, answer []byte) ([]by
 			return key, nil
 		}
 	}
-	return nil, errStranger
+	return nil, errWrongKey
 }
 
 func newNonce() []byte {
@@ -108,7 +109,7 @@ func newNonce() []byte {
 	return b
 }
 
-// proof depends on all that both have said before it.
+// proof returns the HMAC over the sender's role and both handshake messages.
 func proof(key []byte, role string, hello, answer []byte) []byte {
 	h := hmac.New(sha256.New, key)
 	for _, part := range [][]byte{[]byte("weft line"), []byte(role), hello, answer} {
@@ -118,26 +119,27 @@ func proof(key []byte, role string, hello, answer []byte) []byte {
 	return h.Sum(nil)
 }
 
-func sendGreeting(w io.Writer, b []byte) error {
-	_, err := w.Write(append(binary.BigEndian.AppendUint16([]byte{tagLine}, uint16(len(b))), b...))
+func writeHandshake(w io.Writer, b []byte) error {
+	_, err := w.Write(append(binary.BigEndian.AppendUint16([]byte{tagNATConn}, uint16(len(b))), b...))
 	return err
 }
 
-func readGreeting(r io.Reader) ([]byte, error) {
+func readHandshake(r io.Reader) ([]byte, error) {
 	head := make([]byte, 3)
 	if _, err := io.ReadFull(r, head); err != nil {
 		return nil, err
 	}
 	n := binary.BigEndian.Uint16(head[1:])
-	if head[0] != tagLine || n > mostGreeting {
-		return nil, errors.New("this is no greeting")
+	if head[0] != tagNATConn || n > maxHandshake {
+		return nil, errors.New("not a handshake")
 	}
 	b := make([]byte, n)
 	_, err := io.ReadFull(r, b)
 	return b, err
 }
 
-// frame is a packet on a line, or the beginning of a stream. through is the member that it is for, if not the other end.
+// frame encodes a packet, or the header of a stream, for a NAT connection. through names the member to relay it to, or
+// is empty if it is for the other end.
 func frame(through string, packet []byte) []byte {
 	b := appendText(make([]byte, 0, 3+len(through)+len(packet)), through)
 	return append(binary.BigEndian.AppendUint16(b, uint16(len(packet))), packet...)
@@ -156,7 +158,7 @@ func readFrame(r io.Reader) (through string, packet []byte, err error) {
 		return "", nil, err
 	}
 	size := binary.BigEndian.Uint16(n[:])
-	if size > mostPacket {
+	if size > maxPacket {
 		return "", nil, fmt.Errorf("a packet of %d bytes is too long", size)
 	}
 	packet = make([]byte, size)

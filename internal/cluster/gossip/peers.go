@@ -33,12 +33,12 @@ type peerStore interface {
 
 const (
 	peerPrefix = "peer/"
-	mostPeers  = 256                 // records, and seeds
-	peerAge    = 30 * 24 * time.Hour // since a host was there
-	peerFresh  = 24 * time.Hour      // no record is written again earlier
+	maxPeers   = 256                 // limit of saved peers, and of configured ones
+	peerAge    = 30 * 24 * time.Hour // how long an absent host is remembered
+	peerFresh  = 24 * time.Hour      // an unchanged record is not rewritten sooner
 
 	joinPause    = 1500 * time.Millisecond
-	mostJoins    = 8 // at once
+	maxJoins     = 8 // at once
 	resolveAge   = time.Minute
 	resolveLimit = 2 * time.Second
 )
@@ -76,7 +76,7 @@ func (g *Gossip) AddPeers(addrs ...string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, text := range addrs {
-		if g.seeds[text] != nil || text == "" || len(g.seeds) >= mostPeers {
+		if g.seeds[text] != nil || text == "" || len(g.seeds) >= maxPeers {
 			continue
 		}
 		s := &seed{host: text, port: g.bind.Port()}
@@ -93,14 +93,13 @@ func (g *Gossip) AddPeers(addrs ...string) {
 	cluster.Wake(g.more)
 }
 
-// meet adds a host that talks to this one to those that are tried, but not more often than
-// others; mu is held.
-func (g *Gossip) meet(a netip.AddrPort) {
-	if g.ended || !a.IsValid() || a.Addr().IsUnspecified() || a.Addr().IsMulticast() || len(g.strangers) >= mostPeers {
+// queueJoin schedules a join with a non-member that has sent a message, unless one is pending; mu is held.
+func (g *Gossip) queueJoin(a netip.AddrPort) {
+	if g.ended || !a.IsValid() || a.Addr().IsUnspecified() || a.Addr().IsMulticast() || len(g.unknownHosts) >= maxPeers {
 		return
 	}
-	if _, ok := g.strangers[a]; !ok {
-		g.strangers[a] = time.Time{}
+	if _, ok := g.unknownHosts[a]; !ok {
+		g.unknownHosts[a] = time.Time{}
 		cluster.Wake(g.more)
 	}
 }
@@ -114,7 +113,7 @@ func (g *Gossip) stayJoined(ctx context.Context, list *memberlist.Memberlist) er
 	tick := time.NewTicker(joinPause)
 	defer tick.Stop()
 	for {
-		g.tellAlso(list)
+		g.announceAddrs(list)
 		g.remember(ctx)
 		g.joinSome(ctx, list)
 		select {
@@ -128,7 +127,7 @@ func (g *Gossip) stayJoined(ctx context.Context, list *memberlist.Memberlist) er
 
 // joinSome tries some of the missing hosts, and returns when all have answered or failed.
 func (g *Gossip) joinSome(ctx context.Context, list *memberlist.Memberlist) {
-	there := g.there()
+	there := g.memberAddrs()
 	var away []netip.AddrPort
 	g.mu.Lock()
 	members := 1
@@ -145,37 +144,37 @@ func (g *Gossip) joinSome(ctx context.Context, list *memberlist.Memberlist) {
 		missing[a] = true
 	}
 	maps.DeleteFunc(missing, func(a netip.AddrPort, _ bool) bool { return there[a] })
-	// Every member misses the same hosts. Together they try each one some 8 times in a
-	// round, whatever their number.
+	// Every member misses the same hosts. Together they try each one about 8 times per round, whatever the size of the
+	// cluster.
 	alone := members == 1
 	try := slices.Collect(maps.Keys(missing))
 	if !alone {
-		try = slices.DeleteFunc(try, func(netip.AddrPort) bool { return rand.IntN(members) >= mostJoins })
+		try = slices.DeleteFunc(try, func(netip.AddrPort) bool { return rand.IntN(members) >= maxJoins })
 	}
 	rand.Shuffle(len(try), func(i, j int) { try[i], try[j] = try[j], try[i] })
-	try = slices.Concat(g.unmet(there), try)
+	try = slices.Concat(g.dueJoins(there), try)
 	var wg sync.WaitGroup
-	for _, a := range try[:min(len(try), mostJoins)] {
+	for _, a := range try[:min(len(try), maxJoins)] {
 		wg.Go(func() { _, _ = list.Join([]string{a.String()}) }) // memberlist logs why not
 	}
 	wg.Wait()
 	g.missing()
-	if alone && len(try) > 0 && !g.joined() && ctx.Err() == nil && g.once("alone") {
-		g.log.Warnf("no other host answers at port %d, tcp and udp; trying on", g.bind.Port())
+	if alone && len(try) > 0 && !g.joined() && ctx.Err() == nil && g.shouldLog("alone") {
+		g.log.Warnf("no other host answers at port %d, tcp and udp; retrying", g.bind.Port())
 	}
 }
 
-// unmet returns the hosts that talk to this one and were not tried just now.
-func (g *Gossip) unmet(there map[netip.AddrPort]bool) []netip.AddrPort {
+// dueJoins returns the hosts of queueJoin that have not been tried yet.
+func (g *Gossip) dueJoins(there map[netip.AddrPort]bool) []netip.AddrPort {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var list []netip.AddrPort
-	for a, tried := range g.strangers {
+	for a, tried := range g.unknownHosts {
 		switch {
 		case there[a], !tried.IsZero() && time.Since(tried) > joinPause:
-			delete(g.strangers, a) // it is met again if it goes on talking
-		case tried.IsZero() && len(list) < mostJoins:
-			g.strangers[a] = time.Now()
+			delete(g.unknownHosts, a) // it is queued again if it keeps sending
+		case tried.IsZero() && len(list) < maxJoins:
+			g.unknownHosts[a] = time.Now()
 			list = append(list, a)
 		}
 	}
@@ -204,16 +203,16 @@ func (g *Gossip) at(a netip.AddrPort) (last string) {
 	return last
 }
 
-// there returns the addresses of this host and of all members, except those behind a router that translates addresses:
-// another host may have the same one at this site.
-func (g *Gossip) there() map[netip.AddrPort]bool {
+// memberAddrs returns the addresses of this host and of all members, except members behind NAT: at this site, another
+// host may have the same address.
+func (g *Gossip) memberAddrs() map[netip.AddrPort]bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	list := g.own()
 	for _, p := range g.peers {
 		for _, n := range p.nodes {
 			all := p.addrs(n)
-			if p.nat.IsValid() && p.nat != g.nat || g.lines.elsewhere(n.Name, all) {
+			if p.nat.IsValid() && p.nat != g.nat || g.conns.behindNAT(n.Name, all) {
 				continue
 			}
 			for _, a := range all {
@@ -244,13 +243,13 @@ func (g *Gossip) resolve(ctx context.Context, there map[netip.AddrPort]bool) map
 			defer cancel()
 			addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", s.host)
 			if err != nil {
-				if g.once("name " + s.host) {
+				if g.shouldLog("name " + s.host) {
 					g.log.Warnf("peer %s: %v", s.host, err)
 				}
 				g.mu.Lock()
-				s.failed = cluster.Plain(err.Error())
+				s.failed = cluster.Sanitize(err.Error())
 				g.mu.Unlock()
-				return // what it was before is better than nothing
+				return // keep the previous addresses
 			}
 			g.mu.Lock()
 			defer g.mu.Unlock()
@@ -297,7 +296,7 @@ func (g *Gossip) load(ctx context.Context) error {
 	}
 	var gone []string
 	g.mu.Lock()
-	if g.isElsewhere() {
+	if g.changedCluster() {
 		gone = slices.Collect(maps.Keys(g.former))
 		clear(g.former)
 	}
@@ -308,9 +307,9 @@ func (g *Gossip) load(ctx context.Context) error {
 	return nil
 }
 
-// isElsewhere reports whether this host has changed to another cluster: its settings name other hosts than the former
-// ones, and it has no password of theirs any more; mu is held.
-func (g *Gossip) isElsewhere() bool {
+// changedCluster reports whether this host has moved to another cluster: its settings name none of its former peers,
+// and it no longer has a password that it used with them; mu is held.
+func (g *Gossip) changedCluster() bool {
 	for _, k := range g.former {
 		if k.Key == "" || slices.ContainsFunc(g.ring.GetKeys(), func(key []byte) bool { return fingerprint(key) == k.Key }) {
 			return false
@@ -343,14 +342,14 @@ func (g *Gossip) remember(ctx context.Context) {
 	}
 	oldest := slices.SortedFunc(maps.Keys(g.former), func(a, b string) int { return g.former[a].Seen.Compare(g.former[b].Seen) })
 	for _, id := range oldest {
-		if !alone && !g.isMember(id) && (len(g.former) > mostPeers || now.Sub(g.former[id].Seen) > peerAge) {
+		if !alone && !g.isMember(id) && (len(g.former) > maxPeers || now.Sub(g.former[id].Seen) > peerAge) {
 			delete(g.former, id)
 			gone = append(gone, id)
 		}
 	}
 	g.mu.Unlock()
 	for id, k := range changed {
-		if err := g.save(ctx, id, &k); err != nil && ctx.Err() == nil && g.once("save") {
+		if err := g.save(ctx, id, &k); err != nil && ctx.Err() == nil && g.shouldLog("save") {
 			g.log.Warnf("%v", err)
 		}
 	}
@@ -359,9 +358,10 @@ func (g *Gossip) remember(ctx context.Context) {
 	}
 }
 
-// Forget forgets a host that will not return, by its name, ID or address: this one neither calls nor misses it any more.
+// Forget removes a host that will not return, given its name, ID or address. This host then neither tries to join it
+// nor reports it as missing.
 func (g *Gossip) Forget(ctx context.Context, host string) error {
-	ids, err := g.gone(host)
+	ids, err := g.forgettable(host)
 	if err != nil {
 		return err
 	}
@@ -380,8 +380,9 @@ func (g *Gossip) Forget(ctx context.Context, host string) error {
 	return nil
 }
 
-// gone returns the IDs of the hosts that are meant, or an error if one of them is no host to forget.
-func (g *Gossip) gone(host string) (ids []string, err error) {
+// forgettable returns the IDs that match a name, ID or address. It returns an error if there is none, or if the host
+// is still a member or a configured peer.
+func (g *Gossip) forgettable(host string) (ids []string, err error) {
 	_, missing, _ := g.Hosts()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -427,7 +428,7 @@ func (g *Gossip) forget(ctx context.Context, id string) {
 	if g.store == nil {
 		return
 	}
-	if err := g.store.Delete(ctx, peerPrefix+id); err != nil && !errors.Is(err, store.ErrNotFound) && ctx.Err() == nil && g.once("forget") {
+	if err := g.store.Delete(ctx, peerPrefix+id); err != nil && !errors.Is(err, store.ErrNotFound) && ctx.Err() == nil && g.shouldLog("forget") {
 		g.log.Warnf("delete peer: %v", err)
 	}
 }

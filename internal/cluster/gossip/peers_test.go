@@ -153,7 +153,7 @@ func TestGossipStranger(t *testing.T) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if n := len(x.strangers); n > 256 {
+	if n := len(x.unknownHosts); n > 256 {
 		t.Errorf("%d strangers", n)
 	}
 }

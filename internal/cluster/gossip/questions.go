@@ -19,21 +19,21 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// wireQuestion is the first byte of a question and of its answer. Both go by a stream of their own, and
-// only to hosts that say that they answer. It is far from [wireVersion], which grows.
+// wireQuestion is the first byte of a question and of its answer. Each travels on its own stream, and only to hosts
+// whose metadata has Answers. The value is far from [wireVersion], which grows.
 const wireQuestion = 0x80
 
-// wireTo is the first byte of a question that begins with the ID of its receiver: two sites may have one private subnet,
-// and another host its address. Hosts that take no lines do not understand it.
+// wireTo is the first byte of a question that begins with its receiver's ID. Two sites may use the same private
+// subnet, so another host may have the receiver's address. Only hosts whose metadata has Lines understand it.
 const wireTo = 0x81
 
 const (
-	mostBody = 256 << 10 // bytes of a question or an answer
-	// mostAtOnce and mostASecond limit the questions of one host that are answered. So no host can keep
+	maxBody = 256 << 10 // bytes of a question or an answer
+	// maxAtOnce and maxPerSecond limit the questions of one host that are answered. So no host can keep
 	// this one from answering the others.
-	mostAtOnce  = 4
-	mostASecond = 64
-	mostHeard   = 256 // questions that wait
+	maxAtOnce    = 4
+	maxPerSecond = 64
+	maxHeard     = 256 // questions that wait
 )
 
 // askedQuestion is a question of this host.
@@ -62,7 +62,7 @@ func (b *budget) take(now time.Time) bool {
 	if now.Sub(b.since) >= time.Second {
 		b.since, b.asked = now, 0
 	}
-	if b.now >= mostAtOnce || b.asked >= mostASecond {
+	if b.now >= maxAtOnce || b.asked >= maxPerSecond {
 		return false
 	}
 	b.now++
@@ -74,7 +74,7 @@ func (b *budget) take(now time.Time) bool {
 // peers, and of hosts known before, that are no members now. It returns an error if another host has this
 // host's ID.
 func (g *Gossip) Hosts() (names map[string]string, missing []string, err error) {
-	there := g.there()
+	there := g.memberAddrs()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, t := range g.duplicates {
@@ -109,8 +109,8 @@ func (g *Gossip) Hosts() (names map[string]string, missing []string, err error) 
 	return names, slices.Sorted(maps.Keys(away)), err
 }
 
-// Stranger returns why a missing host of [Gossip.Hosts] is no member although it runs, and what to do: it has another
-// password. It returns "" for others.
+// Stranger explains why a host that [Gossip.Hosts] lists as missing is not a member, with a remedy, if the reason is a
+// different password. Otherwise it returns "".
 func (g *Gossip) Stranger(missing string) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -130,7 +130,7 @@ func (g *Gossip) Stranger(missing string) string {
 
 // Question asks a member, and waits for its answer. It may be lost: ask again.
 func (g *Gossip) Question(ctx context.Context, host string, body []byte) ([]byte, error) {
-	if len(body) > mostBody {
+	if len(body) > maxBody {
 		return nil, fmt.Errorf("question of %d bytes is too long", len(body))
 	}
 	q := askedQuestion{host, make(chan []byte, 1)}
@@ -142,7 +142,7 @@ func (g *Gossip) Question(ctx context.Context, host string, body []byte) ([]byte
 		return nil, errors.New("the host is unreachable")
 	}
 	to, b := p.nodes[len(p.nodes)-1], encodeQuestion(g.id, number, false, body)
-	if p.lines {
+	if p.acceptsConns {
 		b = append(appendText([]byte{wireTo}, host), b...)
 	}
 	g.asked[number] = q
@@ -181,11 +181,11 @@ func decodeQuestion(b []byte) (from string, number uint64, answer bool, body []b
 	}
 	r := &reader{rest: b[1:]}
 	from, number, answer = r.text(), r.uint64(), r.bool()
-	return from, number, answer, r.rest, !r.short && cluster.IsID(from) && len(r.rest) <= mostBody
+	return from, number, answer, r.rest, !r.short && cluster.IsID(from) && len(r.rest) <= maxBody
 }
 
-// hear handles a question or an answer. It drops those of strangers, and what is too much.
-func (g *Gossip) hear(b []byte) {
+// handleQuestion handles a question or an answer. It drops those of non-members, and questions above the rate limit.
+func (g *Gossip) handleQuestion(b []byte) {
 	if b[0] == wireTo {
 		r := &reader{rest: b[1:]}
 		if r.text() != g.id {
@@ -207,7 +207,7 @@ func (g *Gossip) hear(b []byte) {
 		if q := g.asked[number]; q.host == from {
 			select {
 			case q.answer <- bytes.Clone(body):
-			default: // there was one
+			default: // a duplicate answer
 			}
 		}
 		return
@@ -232,7 +232,7 @@ func (g *Gossip) answerAll(ctx context.Context, list *memberlist.Memberlist) err
 			return nil
 		case q := <-g.heard:
 			all.Go(func() {
-				if answer := g.answer(ctx, q.from, q.body); answer != nil && len(answer) <= mostBody {
+				if answer := g.answer(ctx, q.from, q.body); answer != nil && len(answer) <= maxBody {
 					_ = list.SendReliable(&q.to, encodeQuestion(g.id, q.number, true, answer)) // the other asks again
 				}
 				g.mu.Lock()

@@ -29,7 +29,7 @@ func TestQuestion(t *testing.T) {
 		hosts, _, _ = nodes[1].Hosts()
 		return len(hosts) == 1 && hosts["id-0"] == "host-0"
 	})
-	long := strings.Repeat("x", mostBody-100)
+	long := strings.Repeat("x", maxBody-100)
 	for _, body := range []string{"", "what?", long} {
 		got, err := nodes[1].Question(t.Context(), "id-0", []byte(body))
 		if want := "id-1 to host-0: " + body; err != nil || string(got) != want {
@@ -95,16 +95,16 @@ func TestQuestionsOfOneHost(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	for range 1000 {
-		nodes[0].hear(encodeQuestion("id-1", 1, false, nil)) // as it comes from a stream
+		nodes[0].handleQuestion(encodeQuestion("id-1", 1, false, nil)) // as it comes from a stream
 	}
-	within(t, 5*time.Second, "some are being answered", func() bool { return busy.Load() == mostAtOnce })
+	within(t, 5*time.Second, "some are being answered", func() bool { return busy.Load() == maxAtOnce })
 	for range 10 {
 		if got, err := nodes[2].Question(ctx, "id-0", nil); err != nil || string(got) != "yes" {
 			t.Fatalf("host-2 got %q, %v", got, err)
 		}
 	}
-	if n := busy.Load(); n != mostAtOnce {
-		t.Errorf("%d questions of one host are answered at once, want %d", n, mostAtOnce)
+	if n := busy.Load(); n != maxAtOnce {
+		t.Errorf("%d questions of one host are answered at once, want %d", n, maxAtOnce)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestQuestionNamesReceiver(t *testing.T) {
 	w.mu.Unlock()
 	for n, lines := range []bool{true, false} {
 		nodes[1].mu.Lock()
-		nodes[1].peers["id-0"].lines = lines
+		nodes[1].peers["id-0"].acceptsConns = lines
 		nodes[1].mu.Unlock()
 		if got, err := nodes[1].Question(t.Context(), "id-0", nil); err != nil || string(got) != "yes" {
 			t.Fatalf("got %q, %v", got, err)
@@ -155,13 +155,13 @@ func TestForgedAnswers(t *testing.T) {
 		encodeQuestion("id-2", 7, true, []byte("forged")), encodeQuestion("id-1", 8, true, []byte("other")), encodeQuestion("id-9", 7, true, []byte("stranger")),
 		encodeQuestion("id-1", 7, false, []byte("question")), {wireQuestion}, {wireQuestion, 200, 'a'},
 	} {
-		g.hear(b)
+		g.handleQuestion(b)
 	}
 	if len(q.answer) != 0 {
 		t.Errorf("took %q for an answer", <-q.answer)
 	}
 	for range 3 {
-		g.hear(encodeQuestion("id-1", 7, true, []byte("right")))
+		g.handleQuestion(encodeQuestion("id-1", 7, true, []byte("right")))
 	}
 	if got := string(<-q.answer); got != "right" || len(q.answer) != 0 {
 		t.Errorf("got %q and %d more", got, len(q.answer))

@@ -12,12 +12,12 @@ func (g *Gossip) receive(m message) {
 	if m.From == g.id {
 		return
 	}
-	refused := map[subject]bool{} // they are not confirmed: what is wrong, a clock, may be mended
-	changed := map[uint32]bool{}  // networks with a change; whether the whole is needed instead
+	refused := map[subject]bool{} // not confirmed, so the sender retries: a wrong clock may be corrected
+	changed := map[uint32]bool{}  // networks with a delta; true if the full advertisement is needed
 	for _, k := range m.Advertisements {
 		about := subject{k.Advertisement.Host, k.Advertisement.VNI}
 		if _, twice := changed[about.vni]; k.Base != 0 && (about.host != m.From || twice) {
-			continue // no host sends that, and each change costs as much as the whole
+			continue // no real host sends that, and each delta costs as much as a full advertisement
 		}
 		_, err := g.table.Merge(k)
 		if k.Base != 0 {
@@ -37,16 +37,16 @@ func (g *Gossip) receive(m message) {
 	}
 	p := g.peers[m.From]
 	if p == nil || len(p.nodes) == 0 {
-		// The sender has this host as a member, but is none itself: its news was lost,
-		// which happens to one in some hundred pairs when all start at once, or this host
-		// stood still for a while. It is sent again.
-		g.meet(m.At)
+		// The sender has this host as a member, but is not a member here. Either its join was lost, which happens to
+		// one pair in a few hundred when all hosts start at once, or this host was suspended for a while. Join it; it
+		// retransmits the message.
+		g.queueJoin(m.At)
 		return
 	}
 	p.dirty = true
-	p.loud = p.loud || m.Loud
+	p.useStream = p.useStream || m.Loud
 	if m.Call {
-		p.calls.wanted, p.calls.needed = true, true
+		p.dial.wanted, p.dial.needed = true, true
 		cluster.Wake(g.unanswered)
 	}
 	if m.Via != "" {
@@ -62,7 +62,7 @@ func (g *Gossip) receive(m message) {
 			} else if held, ok := g.table.Advertisement(m.From, vni); ok {
 				p.ack(vni, held.Version)
 			} else {
-				p.ack(vni, k.Advertisement.Version) // it is of no use here
+				p.ack(vni, k.Advertisement.Version) // this host does not have the network
 			}
 		case k.Advertisement.Host == g.id:
 			g.confirm(p, ack{vni, k.Advertisement.Version})
@@ -83,8 +83,7 @@ func (g *Gossip) receive(m message) {
 	cluster.Wake(g.wake)
 }
 
-// forgotten returns the advertisements of a host that it has lost, as its first message
-// shows.
+// forgotten returns the advertisements that a host has lost: those for networks that its first query does not list.
 func (g *Gossip) forgotten(m message) (list []cluster.Report) {
 	for _, advertisement := range g.table.AdvertisementsOf(m.From) {
 		if !advertisement.Gone && !slices.Contains(m.VNIs, advertisement.VNI) {
@@ -100,14 +99,14 @@ type subject struct {
 	vni  uint32
 }
 
-// mostAcks bounds the confirmations in one message; the rest is sent again.
-const mostAcks = 4096
+// maxAcks bounds the confirmations in one message; the rest is sent again.
+const maxAcks = 4096
 
 func (p *peer) ack(vni uint32, version uint64) {
 	if p.acks == nil {
 		p.acks = map[uint32]uint64{}
 	}
-	if len(p.acks) < mostAcks {
+	if len(p.acks) < maxAcks {
 		p.acks[vni] = version
 	}
 }
@@ -122,7 +121,7 @@ func (g *Gossip) confirm(p *peer, a ack) {
 	if a.Version > mine.Version {
 		// The peer has a version from before this host lost it. The next one must be later.
 		_, _ = g.table.Merge(cluster.Report{Advertisement: cluster.Advertisement{Host: g.id, Name: g.name, VNI: a.VNI, Version: a.Version, Gone: true}})
-		return // it has not got what comes after
+		return // the peer does not have that next version yet
 	}
 	d := p.delivery(a.VNI)
 	d.done, d.tries, d.next = a.Version, 0, time.Time{}

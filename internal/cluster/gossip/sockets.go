@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// mostStreams bounds the incoming streams, and mostFromOne those from one address. A
+	// maxStreams bounds the incoming streams, and maxFromOne those from one address. A
 	// host opens one to each other host, another one for the full exchange, and one for
 	// each probe that no packet answers.
-	mostStreams = 128
-	mostFromOne = 8
-	// mostPacket is more than any release sends in one packet.
-	mostPacket = 2 * packet
+	maxStreams = 128
+	maxFromOne = 8
+	// maxPacket is more than any release sends in one packet.
+	maxPacket = 2 * packet
 	// streamTime bounds one stream. Its content passes within a second on any network that
 	// is good enough for containers.
 	streamTime = 3 * time.Second
@@ -32,27 +32,27 @@ const (
 // packet, accepts any number of streams of 20 MB before it looks at the key, writes to a
 // hanging peer without a deadline, and leaves streams open on shutdown.
 type transport struct {
-	ctx     context.Context // ends what is being dialled
+	ctx     context.Context // cancels pending dials
 	cancel  context.CancelFunc
 	addr    netip.AddrPort
 	source  netip.Addr // of streams that this host opens
 	tcp     *net.TCPListener
 	udp     *net.UDPConn
-	lines   *lineSet
+	conns   *natConns
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	free    chan struct{}                         // a token for each stream that may come
-	takes   atomic.Pointer[func(netip.Addr) bool] // see only
+	takes   atomic.Pointer[func(netip.Addr) bool] // see restrictTo
 	wg      sync.WaitGroup
 
 	mu   sync.Mutex
 	open map[*stream]bool   // nil after Shutdown
 	from map[netip.Addr]int // streams of others, by where they come from
-	held int                // bytes, of mostHeld
+	held int                // bytes, of maxHeld
 }
 
 // listen opens the sockets of an address.
-func listen(ctx context.Context, addr netip.AddrPort, l *lineSet) (memberlist.NodeAwareTransport, error) {
+func listen(ctx context.Context, addr netip.AddrPort, l *natConns) (memberlist.NodeAwareTransport, error) {
 	var tcp *net.TCPListener
 	var udp *net.UDPConn
 	var err error
@@ -76,9 +76,9 @@ func listen(ctx context.Context, addr netip.AddrPort, l *lineSet) (memberlist.No
 	_ = udp.SetReadBuffer(1 << 20)
 	ctx, cancel := context.WithCancel(ctx)
 	t := &transport{
-		ctx: ctx, cancel: cancel, addr: addr, source: addr.Addr(), tcp: tcp, udp: udp, lines: l,
+		ctx: ctx, cancel: cancel, addr: addr, source: addr.Addr(), tcp: tcp, udp: udp, conns: l,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
-		free: make(chan struct{}, mostStreams), open: map[*stream]bool{}, from: map[netip.Addr]int{},
+		free: make(chan struct{}, maxStreams), open: map[*stream]bool{}, from: map[netip.Addr]int{},
 	}
 	l.t = t
 	t.wg.Go(t.receive)
@@ -94,7 +94,7 @@ func (t *transport) receive() {
 			t.pause()
 			continue
 		}
-		if n > mostPacket || !t.isFor(socket.LocalAddr(about[:more])) {
+		if n > maxPacket || !t.isFor(socket.LocalAddr(about[:more])) {
 			continue
 		}
 		p := &memberlist.Packet{Buf: append([]byte(nil), buf[:n]...), From: net.UDPAddrFromAddrPort(from), Timestamp: time.Now()}
@@ -126,8 +126,8 @@ func (t *transport) accept() {
 		}
 		if s, err := t.track(conn, func() { t.dismiss(source); <-t.free }); err == nil {
 			t.wg.Go(func() {
-				if first, _ := s.in.Peek(1); len(first) > 0 && first[0] == tagLine {
-					t.lines.take(s)
+				if first, _ := s.in.Peek(1); len(first) > 0 && first[0] == tagNATConn {
+					t.conns.accept(s)
 					return
 				}
 				t.offer(s)
@@ -189,7 +189,7 @@ func sourceOf(conn net.Conn) netip.Addr {
 func (t *transport) admit(source netip.Addr) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.from[source] >= mostFromOne {
+	if t.from[source] >= maxFromOne {
 		return false
 	}
 	t.from[source]++
@@ -205,12 +205,12 @@ func (t *transport) dismiss(source netip.Addr) {
 }
 
 func (t *transport) DialAddressTimeout(a memberlist.Address, d time.Duration) (net.Conn, error) {
-	l, through := t.lines.toStream(a.Name)
+	l, through := t.conns.toStream(a.Name)
 	if l == nil {
 		ctx, cancel := context.WithTimeout(t.ctx, d)
 		defer cancel()
 		s, err := t.dial(ctx, a.Addr)
-		t.lines.opened(a.Name, err)
+		t.conns.opened(a.Name, err)
 		return s, err
 	}
 	conn, err := l.dial(through)
@@ -226,7 +226,7 @@ func (t *transport) dial(ctx context.Context, addr string) (*stream, error) {
 	var conn net.Conn
 	err := t.ctx.Err() // timers of memberlist outlive it
 	if err == nil {
-		t.lines.open(func() { conn, err = dialer.DialContext(ctx, "tcp", addr) })
+		t.conns.open(func() { conn, err = dialer.DialContext(ctx, "tcp", addr) })
 	}
 	if err != nil {
 		return nil, err
@@ -235,7 +235,7 @@ func (t *transport) dial(ctx context.Context, addr string) (*stream, error) {
 }
 
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
-	if l, through := t.lines.to(a.Name); l != nil {
+	if l, through := t.conns.to(a.Name); l != nil {
 		l.push(through, b)
 		return time.Now(), nil
 	}

@@ -13,13 +13,13 @@ import (
 // Memory limits for streams, in bytes. memberlist reads a whole stream before it knows the
 // sender, and allocates what its first bytes announce.
 const (
-	// mostHeld is for all streams together. Each is copied about twice on its way.
-	mostHeld = 2 * mostState
-	// freely is what each stream may use at any time: so usual messages arrive while others
-	// use up the rest.
-	freely = 64 << 10
-	// mostStream is for one stream.
-	mostStream = mostState + 1<<20
+	// maxHeld is for all streams together. Each is copied about twice on its way.
+	maxHeld = 2 * maxState
+	// freeBytes is what each stream may always use, so that ordinary messages arrive even if other streams exhaust
+	// maxHeld.
+	freeBytes = 64 << 10
+	// maxStream is for one stream.
+	maxStream = maxState + 1<<20
 	// nodeSize is about what memberlist allocates for an announced member.
 	nodeSize = 256
 )
@@ -40,14 +40,14 @@ type stream struct {
 	net.Conn
 	t       *transport
 	closed  func()
-	uncount func() // ends its part of the limits
+	uncount func() // releases its slot in the stream limits
 	kept    bool
 
 	in      *bufio.Reader
 	checked error // of the first bytes
 	begun   bool
 	read    int // bytes
-	held    int // of mostHeld; guarded by t.mu
+	held    int // of maxHeld; guarded by t.mu
 }
 
 // Read rejects a stream that memberlist would allocate too much for.
@@ -70,7 +70,7 @@ func (s *stream) Read(b []byte) (int, error) {
 	return n, err
 }
 
-var errTooMuch = errors.New("too much on streams at once")
+var errTooMuch = errors.New("streams exceed the memory limit")
 
 // check looks at the first bytes. An encrypted rest is read as it arrives; otherwise they
 // announce its size.
@@ -87,17 +87,17 @@ func (s *stream) check() error {
 		return p.err
 	}
 	switch tag {
-	case tagPing, tagAck, tagError, tagLine:
+	case tagPing, tagAck, tagError, tagNATConn:
 		return nil
 	case tagEncrypt:
-		if n := p.number(4); p.err == nil && n > mostStream {
+		if n := p.number(4); p.err == nil && n > maxStream {
 			return fmt.Errorf("stream of %d bytes is too long", n)
 		}
 		return p.err
 	case tagUser, tagPushPull:
 		return s.announced(p)
 	}
-	return fmt.Errorf("a stream does not begin with %d", tag)
+	return fmt.Errorf("unknown stream type %d", tag)
 }
 
 // announced parses the header: MessagePack in exactly the form that memberlist writes.
@@ -105,24 +105,24 @@ func (s *stream) announced(p *peeker) error {
 	size := uint64(0)
 	fields := p.next()
 	if fields&0xf0 != 0x80 {
-		return errors.New("the header of a stream is not one")
+		return errors.New("malformed stream header")
 	}
 	for range fields & 0x0f {
 		switch name := p.text(); name {
 		case "UserStateLen", "UserMsgLen":
-			size += min(p.int(), mostHeld)
+			size += min(p.int(), maxHeld)
 		case "Nodes":
-			size += nodeSize * min(p.int(), mostHeld)
+			size += nodeSize * min(p.int(), maxHeld)
 		case "Join":
 			p.next()
 		default:
-			return errors.New("the header of a stream is not one")
+			return errors.New("malformed stream header")
 		}
 	}
 	switch {
 	case p.err != nil:
 		return p.err
-	case size > mostStream || !s.t.hold(s, int(size)):
+	case size > maxStream || !s.t.hold(s, int(size)):
 		return fmt.Errorf("a stream that announces %d bytes: %w", size, errTooMuch)
 	}
 	return nil
@@ -130,7 +130,7 @@ func (s *stream) announced(p *peeker) error {
 
 // hold reserves memory for as long as a stream is open.
 func (t *transport) hold(s *stream, size int) bool {
-	if size <= freely {
+	if size <= freeBytes {
 		return true
 	}
 	t.mu.Lock()
@@ -139,7 +139,7 @@ func (t *transport) hold(s *stream, size int) bool {
 	if more <= 0 {
 		return true
 	}
-	if t.held+more > mostHeld || size > mostStream || !t.open[s] {
+	if t.held+more > maxHeld || size > maxStream || !t.open[s] {
 		return false
 	}
 	t.held += more
@@ -147,7 +147,7 @@ func (t *transport) hold(s *stream, size int) bool {
 	return true
 }
 
-// keep lets a stream stay open, and carry any number of bytes. Other limits apply to what it is now.
+// keep removes a stream's deadline and size limit, and releases its slot. The limits of NAT connections apply instead.
 func (s *stream) keep() error {
 	s.kept = true
 	s.uncount()

@@ -68,7 +68,7 @@ func TestStreamsAreBounded(t *testing.T) {
 	}
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	if grown := int64(m.HeapAlloc) - int64(before); grown > 4*mostHeld {
+	if grown := int64(m.HeapAlloc) - int64(before); grown > 4*maxHeld {
 		t.Errorf("%d MB of memory for streams of nobody", grown>>20)
 	}
 	y := w.run(t, w.host(1, x.bind.String()))
@@ -82,7 +82,7 @@ func TestStreamsAreBounded(t *testing.T) {
 func TestStreamAnswer(t *testing.T) {
 	w := newWires()
 	x := w.run(t, w.host(0))
-	tr, err := listen(t.Context(), netip.AddrPortFrom(w.addr(), 7947), newLines("", nil))
+	tr, err := listen(t.Context(), netip.AddrPortFrom(w.addr(), 7947), newNATConns("", nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func TestStreamAnswer(t *testing.T) {
 // TestStreamsOfOneSource: one address has no more than its share.
 func TestStreamsOfOneSource(t *testing.T) {
 	w := newWires()
-	tr, err := listen(t.Context(), netip.AddrPortFrom(w.addr(), 7947), newLines("", nil))
+	tr, err := listen(t.Context(), netip.AddrPortFrom(w.addr(), 7947), newNATConns("", nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,15 +120,15 @@ func TestStreamsOfOneSource(t *testing.T) {
 	for wait := time.After(10 * time.Second); wait != nil; {
 		select {
 		case <-tr.StreamCh():
-			if got++; got == mostFromOne {
+			if got++; got == maxFromOne {
 				wait = time.After(500 * time.Millisecond) // for any that is too many
 			}
 		case <-wait:
 			wait = nil
 		}
 	}
-	if got != mostFromOne {
-		t.Errorf("%d streams of one address, want %d", got, mostFromOne)
+	if got != maxFromOne {
+		t.Errorf("%d streams of one address, want %d", got, maxFromOne)
 	}
 	announce(t, to, "127.251.0.2", userHeader(10))
 	select {

@@ -12,15 +12,15 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// everywhere is the transport of a host with several underlays. It listens on all addresses, as those of underlays come and
-// go, and takes only what is sent to one of an underlay. It sends to an address of theirs that one of this host's underlays
-// leads to.
-type everywhere struct {
+// multihomed is the transport of a host with several underlays. It listens on the wildcard address, because underlay
+// addresses come and go, but accepts only traffic to an underlay address. It sends to whichever address of a peer is
+// on one of this host's underlays.
+type multihomed struct {
 	memberlist.NodeAwareTransport
 	g *Gossip
 }
 
-// unspecified returns the address on which everywhere listens.
+// unspecified returns the wildcard address on which multihomed listens.
 func unspecified(a netip.AddrPort) netip.AddrPort {
 	if a.Addr().Is4() {
 		return netip.AddrPortFrom(netip.IPv4Unspecified(), a.Port())
@@ -28,7 +28,7 @@ func unspecified(a netip.AddrPort) netip.AddrPort {
 	return netip.AddrPortFrom(netip.IPv6Unspecified(), a.Port())
 }
 
-// further returns this host's addresses on other underlays than that of its main one, of the same family.
+// further returns this host's addresses on its other underlays, in the family of its main address.
 func (g *Gossip) further() []netip.Addr {
 	list := slices.DeleteFunc(g.table.Addrs(), func(a netip.Addr) bool {
 		return !g.several || a == g.bind.Addr() || a.Is4() != g.bind.Addr().Is4()
@@ -36,7 +36,7 @@ func (g *Gossip) further() []netip.Addr {
 	return list[:min(len(list), cluster.MostUnderlays-1)]
 }
 
-// own returns all addresses of this host that others may be told; mu is held.
+// own returns all addresses that this host advertises; mu is held.
 func (g *Gossip) own() map[netip.AddrPort]bool {
 	list := map[netip.AddrPort]bool{g.bind: true}
 	for _, a := range g.also {
@@ -45,25 +45,25 @@ func (g *Gossip) own() map[netip.AddrPort]bool {
 	return list
 }
 
-// tellAlso tells all members this host's further addresses, if they have changed.
-func (g *Gossip) tellAlso(list *memberlist.Memberlist) {
+// announceAddrs sends this host's further addresses to all members, if they have changed.
+func (g *Gossip) announceAddrs(list *memberlist.Memberlist) {
 	also := g.further()
 	g.mu.Lock()
 	same := slices.Equal(also, g.also)
 	g.also = also
 	g.mu.Unlock()
 	if !same {
-		_ = list.UpdateNode(time.Second) // it is told with the next exchange at the latest
+		_ = list.UpdateNode(time.Second) // at the latest, the next full exchange carries it
 	}
 }
 
-// takes reports whether an address of this host is one of its underlays'.
+// takes reports whether a local address belongs to an underlay.
 func (g *Gossip) takes(a netip.Addr) bool { return a == g.bind.Addr() || g.table.Near(a) }
 
-// only has a transport that listens on all addresses take what is sent to some of them. Before, it takes nothing.
-func (t *transport) only(takes func(netip.Addr) bool) { t.takes.Store(&takes) }
+// restrictTo sets the local addresses on which a wildcard transport accepts traffic. Until then, it accepts none.
+func (t *transport) restrictTo(takes func(netip.Addr) bool) { t.takes.Store(&takes) }
 
-// isFor reports whether to take what is sent to an address of this host.
+// isFor reports whether the transport accepts traffic to a local address.
 func (t *transport) isFor(a netip.Addr) bool {
 	if !t.addr.Addr().IsUnspecified() {
 		return true
@@ -72,30 +72,30 @@ func (t *transport) isFor(a netip.Addr) bool {
 	return takes != nil && (*takes)(a.Unmap()) // a socket for all addresses has both families
 }
 
-func (t everywhere) reach(a memberlist.Address) memberlist.Address {
+func (t multihomed) reach(a memberlist.Address) memberlist.Address {
 	if to, err := netip.ParseAddrPort(a.Addr); err == nil {
 		id, _, _ := strings.Cut(a.Name, "@") // see memberName
-		a.Addr = netip.AddrPortFrom(t.g.table.Reach(id, to.Addr().Unmap()), to.Port()).String()
+		a.Addr = netip.AddrPortFrom(t.g.table.AddrFor(id, to.Addr().Unmap()), to.Port()).String()
 	}
 	return a
 }
 
-func (t everywhere) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+func (t multihomed) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	return t.NodeAwareTransport.WriteToAddress(b, t.reach(a))
 }
 
-func (t everywhere) DialAddressTimeout(a memberlist.Address, d time.Duration) (net.Conn, error) {
+func (t multihomed) DialAddressTimeout(a memberlist.Address, d time.Duration) (net.Conn, error) {
 	return t.NodeAwareTransport.DialAddressTimeout(t.reach(a), d)
 }
 
-func (t everywhere) WriteTo(b []byte, addr string) (time.Time, error) {
+func (t multihomed) WriteTo(b []byte, addr string) (time.Time, error) {
 	return t.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
-func (t everywhere) DialTimeout(addr string, d time.Duration) (net.Conn, error) {
+func (t multihomed) DialTimeout(addr string, d time.Duration) (net.Conn, error) {
 	return t.DialAddressTimeout(memberlist.Address{Addr: addr}, d)
 }
 
-func (t everywhere) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+func (t multihomed) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return t.g.bind.Addr().AsSlice(), int(t.g.bind.Port()), nil
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// trouble is a trouble that recurs.
+// trouble is a warning with the time at which it last occurred.
 type trouble struct {
 	cluster.Trouble
 	last time.Time
 }
 
 const (
-	mostTroubles = 64
+	maxTroubles = 64
 	// troubleAge is how long a trouble is shown after it last occurred. Hosts repeat
 	// unconfirmed messages every few seconds; several hundred hosts try each missing one
 	// once a minute.
@@ -37,11 +37,11 @@ func (g *Gossip) noteTrouble(of cluster.Trouble) {
 	now := time.Now()
 	t := g.troubles[of.Peer]
 	if t == nil || t.Reason != of.Reason {
-		if t == nil && len(g.troubles) >= mostTroubles {
+		if t == nil && len(g.troubles) >= maxTroubles {
 			g.pruneTroubles()
 		}
-		if t == nil && len(g.troubles) >= mostTroubles {
-			return // there is enough to do
+		if t == nil && len(g.troubles) >= maxTroubles {
+			return // the list is full
 		}
 		of.Since = now.UTC()
 		t = &trouble{Trouble: of}
@@ -105,7 +105,7 @@ func (g *Gossip) refuse(m message, err error) {
 		t.Remedy = "set the clocks of both hosts"
 	}
 	g.warn(t)
-	if g.once("advertisement " + m.From) {
+	if g.shouldLog("advertisement " + m.From) {
 		g.log.WithField("remedy", t.Remedy).Warnf("rejected an advertisement from %s: %v", about, err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 func TestTroublesOfBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &Gossip{troubles: map[string]*trouble{}}
-		for i := range mostTroubles {
+		for i := range maxTroubles {
 			g.warn(cluster.Trouble{Peer: fmt.Sprintf("old %d", i), Reason: "wrong"})
 		}
 		g.warn(cluster.Trouble{Peer: "new", Reason: "wrong"})

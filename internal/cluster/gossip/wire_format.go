@@ -11,13 +11,13 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// message is one message between two hosts. Any field may be empty.
+// message is one message between two hosts. Any field may be empty. The files in testdata name these fields.
 type message struct {
 	From  string         // the sender's host ID
 	At    netip.AddrPort // where it can be joined
 	Query uint64         // when not 0: what does the receiver have of VNIs?
-	// Hello marks VNIs as all networks of a sender that may have lost what it knew of the
-	// receiver, or the receiver of it.
+	// Hello means that VNIs lists all networks of the sender. It is set on first contact, when either host may have
+	// lost what it knew of the other.
 	Hello  bool
 	VNIs   []uint32
 	Answer uint64 // the Query that Advertisements answer
@@ -25,12 +25,12 @@ type message struct {
 	// Advertisements are the sender's own, which the receiver confirms, and those that it
 	// has of others.
 	Advertisements []cluster.Report
-	// Loud marks that packets to the receiver seem to be lost: it also answers by a stream,
-	// and through Via.
+	// Loud means that packets to the receiver seem to be lost. The receiver then also answers by a stream, and through
+	// Via.
 	Loud bool
 	// To is the host that this message is for, if another one, Via, relays it.
 	To, Via string
-	// Call marks that the sender cannot open a stream to the receiver, which is to open a line.
+	// Call means that the sender cannot open a stream to the receiver, and asks it to open a NAT connection.
 	Call bool
 }
 
@@ -54,8 +54,8 @@ const (
 	flagCall
 )
 
-// mostState bounds the size of a message. An advertisement has at most 25 kB, and its policy 128 kB.
-const mostState = 16 << 20 // bytes
+// maxState bounds the size of a message. An advertisement has at most 25 kB, and its policy 128 kB.
+const maxState = 16 << 20 // bytes
 
 // errWire rejects a message of another release.
 var errWire = errors.New("message of another version")
@@ -143,10 +143,10 @@ func appendRest(b []byte, k cluster.Report) []byte {
 	} else {
 		b = append(b, 0)
 	}
-	return appendPolicy(appendReach(b, k.Advertisement.Ways), k)
+	return appendPolicy(appendWaysTail(b, k.Advertisement.Ways), k)
 }
 
-// How the policy is told.
+// How a report encodes the policy.
 const (
 	policyNone = iota
 	policyText
@@ -183,8 +183,8 @@ func appendWays(b []byte, w cluster.Ways) []byte {
 	return b
 }
 
-// appendReach appends what came to Ways later.
-func appendReach(b []byte, w cluster.Ways) []byte {
+// appendWaysTail appends Also and Near. The wire format has them apart from the other lists of Ways.
+func appendWaysTail(b []byte, w cluster.Ways) []byte {
 	b = append(b, byte(len(w.Also)))
 	for _, e := range w.Also {
 		b = binary.BigEndian.AppendUint16(appendAddr(b, e.Addr()), e.Port())
@@ -255,7 +255,7 @@ func decode(b []byte) (message, error) {
 	switch {
 	case len(b) == 0:
 		return message{}, errors.New("empty message")
-	case len(b) > mostState:
+	case len(b) > maxState:
 		return message{}, fmt.Errorf("message of %d bytes is too long", len(b))
 	case b[0] != wireVersion:
 		return message{}, fmt.Errorf("%w, %d", errWire, b[0])
@@ -286,7 +286,7 @@ type reader struct {
 	short bool
 }
 
-// sized has f read the next n bytes, and skips the ones that f leaves.
+// sized passes the next n bytes to f, and skips those that f does not read.
 func (r *reader) sized(n int, f func(*reader)) {
 	if n > len(r.rest) {
 		r.short, r.rest = true, nil
@@ -403,7 +403,7 @@ func (r *reader) ways() (w cluster.Ways) {
 		w.Relays = append(w.Relays, cluster.Relay{A: r.uint64(), B: r.uint64(), Port: r.uint16()})
 	}
 	for n := r.uint8(); n > 0 && !r.short; n-- {
-		w.Seen = append(w.Seen, cluster.Sight{Host: r.uint64(), At: netip.AddrPortFrom(r.addr(), r.uint16())})
+		w.Seen = append(w.Seen, cluster.SeenAt{Host: r.uint64(), At: netip.AddrPortFrom(r.addr(), r.uint16())})
 	}
 	return w
 }

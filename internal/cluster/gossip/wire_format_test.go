@@ -21,7 +21,7 @@ func someMessage() message {
 	p := advertise(1, 5, cluster.Endpoint{MAC: mac(1), Addrs: []netip.Addr{addr(1), six}, Timestamp: 7, Ports: []cluster.Port{{Proto: datapath.TCP, Host: 8080, To: 80}}, Names: []string{"web"}, Groups: []string{"db", "web"}}, cluster.Endpoint{MAC: mac(2), Timestamp: 8})
 	key := datapath.Key{7}
 	p.Version, p.VTEP, p.Cipher = 9, key.Addr(), cluster.Cipher{Key: key, Endpoint: netip.AddrPortFrom(addr(9), 7957)}
-	p.Ways = cluster.Ways{Lacks: []uint64{3}, Relays: []cluster.Relay{{A: 1, B: 2, Port: 21504}}, Seen: []cluster.Sight{{Host: 4, At: netip.AddrPortFrom(six, 1024)}},
+	p.Ways = cluster.Ways{Lacks: []uint64{3}, Relays: []cluster.Relay{{A: 1, B: 2, Port: 21504}}, Seen: []cluster.SeenAt{{Host: 4, At: netip.AddrPortFrom(six, 1024)}},
 		Also: []netip.AddrPort{netip.AddrPortFrom(addr(8), 7957)}, Near: []cluster.Distance{{Host: 4, Log: 5}}}
 	p.Subnets = append(p.Subnets, netip.MustParsePrefix("fd00::/64"))
 	p.Ranges = []netip.Prefix{netip.MustParsePrefix("10.0.1.0/24"), netip.MustParsePrefix("fd00::/64")}
@@ -68,7 +68,7 @@ func TestMessage(t *testing.T) {
 	if _, err := decode([]byte{wireVersion + 1, 1, 'b'}); !errors.Is(err, errWire) {
 		t.Fatalf("message of another version: %v", err)
 	}
-	if _, err := decode(make([]byte, mostState+1)); err == nil {
+	if _, err := decode(make([]byte, maxState+1)); err == nil {
 		t.Fatal("a message of any length is decoded")
 	}
 	long := message{From: "b"}.encode()
