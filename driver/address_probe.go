@@ -23,11 +23,11 @@ func (n *network) probeLink() string {
 	return n.traits.LAN
 }
 
-// Vet returns an error if another device on the LAN, or another host of the cluster, uses an
+// CheckFree returns an error if another device on the LAN, or another host of the cluster, uses an
 // address of the network with exactly this subnet. The error names it. A probe takes up to half a
-// second, with no lock held. Vet returns nil if there is no such network, or if no other device can
+// second, with no lock held. CheckFree returns nil if there is no such network, or if no other device can
 // have its addresses.
-func (d *Driver) Vet(ctx context.Context, pool netip.Prefix, a netip.Addr) error {
+func (d *Driver) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) error {
 	d.mu.Lock()
 	var n *network
 	var span *record.Network

@@ -565,7 +565,7 @@ func TestChosenMACHoldsNoLock(t *testing.T) {
 	var r *rig
 	var asked []string
 	r = newRigWith(t, func(c *Config) {
-		c.Restation = func(_ context.Context, _ string, pool netip.Prefix, a netip.Addr, mac datapath.MAC, _ map[string]string) error {
+		c.SetDHCPClient = func(_ context.Context, _ string, pool netip.Prefix, a netip.Addr, mac datapath.MAC, _ map[string]string) error {
 			asked = append(asked, fmt.Sprint(pool, " ", a, " ", mac))
 			for name, l := range map[string]interface {
 				TryLock() bool

@@ -122,7 +122,7 @@ func (c *fakeCluster) PublishOne(n record.Network, e record.Endpoint, there bool
 	}
 }
 
-func (c *fakeCluster) Strangers(vni uint32, there bool) {
+func (c *fakeCluster) ReportUnclaimed(vni uint32, there bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.strangers == nil {
@@ -336,14 +336,14 @@ func TestFollowSome(t *testing.T) {
 	r.idle()
 }
 
-// TestFollowForwards: others do not turn forwarding on before the engine has had the time to (ADR 10).
+// TestFollowForwards: others do not turn forwarding on before the engine has had the time to (docs/design/firewall.md).
 func TestFollowForwards(t *testing.T) {
 	r, c := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
 	c.mu.Lock()
 	c.remote = datapath.State{Forward4: true}
 	c.mu.Unlock()
-	if err := join(r.d.Follow(t.Context(), 4242), r.d.Rehome(t.Context(), moved(netip.MustParseAddr("192.0.2.9")))); err != nil {
+	if err := join(r.d.Follow(t.Context(), 4242), r.d.MoveUnderlay(t.Context(), moved(netip.MustParseAddr("192.0.2.9")))); err != nil {
 		t.Fatal(err)
 	}
 	if r.kernel.owned().Forward4 {
@@ -454,7 +454,7 @@ func TestRehome(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := netip.MustParseAddr("192.0.2.77")
-	if err := r.d.Rehome(t.Context(), moved(other)); err != nil {
+	if err := r.d.MoveUnderlay(t.Context(), moved(other)); err != nil {
 		t.Fatal(err)
 	}
 	if have := r.kernel.owned(); have.VXLANs[0].Local != other || len(have.Forwards) != 1 {
@@ -472,8 +472,8 @@ func TestRehomeMeanwhile(t *testing.T) {
 	go func() {
 		var err error
 		for n := range 20 {
-			_, serr := r.d.Shrink(t.Context(), 4242, 1440-n)
-			err = errors.Join(err, serr, r.d.Rehome(t.Context(), moved(netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + n)}))))
+			_, serr := r.d.LowerMTU(t.Context(), 4242, 1440-n)
+			err = errors.Join(err, serr, r.d.MoveUnderlay(t.Context(), moved(netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + n)}))))
 		}
 		done <- err
 	}()
@@ -573,13 +573,13 @@ func TestVetElsewhere(t *testing.T) {
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
 	pool := netip.MustParsePrefix("10.1.0.0/24")
 	c.elsewhere = map[netip.Addr]string{netip.MustParseAddr("10.1.0.2"): "two"}
-	if err := r.d.Vet(t.Context(), pool, netip.MustParseAddr("10.1.0.2")); err == nil || !strings.Contains(err.Error(), "in use on host two") {
+	if err := r.d.CheckFree(t.Context(), pool, netip.MustParseAddr("10.1.0.2")); err == nil || !strings.Contains(err.Error(), "in use on host two") {
 		t.Errorf("an address of another host: %v", err)
 	}
-	if err := r.d.Vet(t.Context(), pool, netip.MustParseAddr("10.1.0.3")); err != nil {
+	if err := r.d.CheckFree(t.Context(), pool, netip.MustParseAddr("10.1.0.3")); err != nil {
 		t.Errorf("an address that nobody has: %v", err)
 	}
-	if err := r.d.Vet(t.Context(), netip.MustParsePrefix("10.1.0.0/16"), netip.MustParseAddr("10.1.0.2")); err != nil {
+	if err := r.d.CheckFree(t.Context(), netip.MustParsePrefix("10.1.0.0/16"), netip.MustParseAddr("10.1.0.2")); err != nil {
 		t.Errorf("another pool: %v", err)
 	}
 }

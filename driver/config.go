@@ -37,8 +37,8 @@ type kernel interface {
 	// Kept returns the elements of the firewall tables that the next change keeps, though the tables may be damaged or
 	// of another release.
 	Kept(ctx context.Context) ([]datapath.Element, error)
-	// Everywhere returns the sub-interfaces on the host and in containers.
-	Everywhere(ctx context.Context) ([]datapath.Sub, error)
+	// AllSubInterfaces returns the sub-interfaces on the host and in containers.
+	AllSubInterfaces(ctx context.Context) ([]datapath.Sub, error)
 	Reserve(ctx context.Context, r datapath.PortRequest) (uint16, error)
 	LiftGuard(ctx context.Context, needed func() (v4, v6 bool)) error
 	Guarded() (v4, v6 bool)
@@ -61,8 +61,8 @@ type host interface {
 
 // egress serves the containers of networks with egress_allow, which may reach only the listed destinations.
 type egress interface {
-	// Askable returns an error if an engine before 28 would resolve names for containers outside their network.
-	Askable() error
+	// CheckEngineDNS returns an error if an engine before 28 would resolve names for containers outside their network.
+	CheckEngineDNS() error
 	Open(n record.Network, bridge string) // may be repeated
 	Close(id string)
 }
@@ -71,9 +71,9 @@ type egress interface {
 type lan interface {
 	Probe(ctx context.Context, link string, a netip.Addr) (holder datapath.MAC, taken bool, err error)
 	Announce(link string, a netip.Addr, mac datapath.MAC) error
-	// Present reports whether the host has a link. Settle waits until the link can be set up.
+	// Present reports whether the host has a link. WaitMACFree waits until the link can be set up.
 	Present(link string) (bool, error)
-	Settle(ctx context.Context, link string) error
+	WaitMACFree(ctx context.Context, link string) error
 }
 
 // Config is the configuration of New. All fields are required unless they say otherwise.
@@ -108,11 +108,11 @@ type Config struct {
 type IPAM struct {
 	// Station returns the MAC address that belongs to an address of a subnet, if any.
 	Station func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool)
-	// Restation passes on the MAC address that the user chose for an address, zero if none, and
+	// SetDHCPClient passes on the MAC address that the user chose for an address, zero if none, and
 	// the data that the DHCP server is to receive.
-	Restation func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, mac datapath.MAC, dhcpOptions map[string]string) error
-	// Learnt returns the settings that a DHCP server sent with an address of a subnet.
-	Learnt func(lan string, subnet netip.Prefix, a netip.Addr) (lease.Settings, bool)
+	SetDHCPClient func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, mac datapath.MAC, dhcpOptions map[string]string) error
+	// DHCPSettings returns the settings that a DHCP server sent with an address of a subnet.
+	DHCPSettings func(lan string, subnet netip.Prefix, a netip.Addr) (lease.Settings, bool)
 	// Assigned passes on which endpoint has an address, and its MAC address unless that is
 	// zero. It does not block.
 	Assigned func(lan string, subnet netip.Prefix, a netip.Addr, endpointID string, mac datapath.MAC)

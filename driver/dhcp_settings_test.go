@@ -26,7 +26,7 @@ func learntRoute(to, via string) record.Route {
 func TestLearnt(t *testing.T) {
 	said := lease.Settings{MTU: 1300, Routes: []record.Route{learntRoute("10.80.0.0/12", "10.1.0.254"), learntRoute("10.1.2.0/24", "")}}
 	r := newRigWith(t, func(c *Config) {
-		c.Learnt = func(_ string, pool netip.Prefix, a netip.Addr) (lease.Settings, bool) {
+		c.DHCPSettings = func(_ string, pool netip.Prefix, a netip.Addr) (lease.Settings, bool) {
 			return said, pool.Contains(a) && a.Is4()
 		}
 	})
@@ -77,7 +77,7 @@ func TestOtherSubnets(t *testing.T) {
 // its ports, so the host and its whole LAN would get it.
 func TestLearntOnABridge(t *testing.T) {
 	r := newRigWith(t, func(c *Config) {
-		c.Learnt = func(_ string, pool netip.Prefix, a netip.Addr) (lease.Settings, bool) {
+		c.DHCPSettings = func(_ string, pool netip.Prefix, a netip.Addr) (lease.Settings, bool) {
 			return lease.Settings{MTU: 576}, pool.Contains(a)
 		}
 	})

@@ -41,9 +41,9 @@
 // are stray, and which of them several networks share. Calls wait for it about 0.1 s after a
 // flushed firewall or a deleted bridge (200 endpoints, two processors).
 //
-// No lock is held while the driver probes the LAN for an address ([Driver.Vet]) or announces one
+// No lock is held while the driver probes the LAN for an address ([Driver.CheckFree]) or announces one
 // ([Driver.Announce]).
 //
 // Entry points: [New], [Driver.Recover], [Driver.Run], [Driver.Announce], [Driver.Sweep], [Driver.Register],
-// [Driver.Reconcile], [Driver.Status], [Driver.Subnets], [Driver.Vet].
+// [Driver.Reconcile], [Driver.Status], [Driver.Subnets], [Driver.CheckFree].
 package driver

@@ -13,7 +13,7 @@ func (d *Driver) admitEgress(n record.Network, modern bool) error {
 	if len(n.Options.EgressAllow) == 0 || modern || d.egress == nil {
 		return nil
 	}
-	return d.egress.Askable()
+	return d.egress.CheckEngineDNS()
 }
 
 // openEgress starts serving the containers of a network, if it has egress_allow.

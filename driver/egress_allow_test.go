@@ -15,7 +15,7 @@ import (
 // gate is an egress on a host whose resolver engines before 28 ask past it.
 type gate struct{ open []string }
 
-func (g *gate) Askable() error                       { return errors.New("asked past weft") }
+func (g *gate) CheckEngineDNS() error                { return errors.New("asked past weft") }
 func (g *gate) Open(_ record.Network, bridge string) { g.open = append(g.open, bridge) }
 func (g *gate) Close(string)                         { g.open = nil }
 

@@ -89,7 +89,7 @@ func (d *Driver) prepareAddresses(ctx context.Context, r endpointRequest) error 
 	}
 	for _, a := range r.rec.Addrs {
 		s, _ := r.netRec.Subnet(a.Addr())
-		if err := d.ipam.Restation(ctx, lan, s.Pool, a.Addr(), mac, r.dhcpOptions); err != nil {
+		if err := d.ipam.SetDHCPClient(ctx, lan, s.Pool, a.Addr(), mac, r.dhcpOptions); err != nil {
 			return err
 		}
 	}

@@ -725,7 +725,7 @@ func (h *fakeHost) Present(link string) (bool, error) {
 	return !h.away[link], nil
 }
 
-func (h *fakeHost) Settle(_ context.Context, link string) error {
+func (h *fakeHost) WaitMACFree(_ context.Context, link string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.settled = append(h.settled, link)
@@ -797,12 +797,12 @@ func (c *clock) pass(d time.Duration) {
 func otherIPAM() IPAM {
 	return IPAM{
 		Station: func(string, netip.Prefix, netip.Addr) (datapath.MAC, bool) { return datapath.MAC{}, false },
-		Restation: func(context.Context, string, netip.Prefix, netip.Addr, datapath.MAC, map[string]string) error {
+		SetDHCPClient: func(context.Context, string, netip.Prefix, netip.Addr, datapath.MAC, map[string]string) error {
 			return nil
 		},
-		Learnt:   func(string, netip.Prefix, netip.Addr) (lease.Settings, bool) { return lease.Settings{}, false },
-		Assigned: func(string, netip.Prefix, netip.Addr, string, datapath.MAC) {},
-		Chosen:   func(netip.Prefix, netip.Addr) (_, _, _ bool) { return false, false, false },
-		Source:   func(netip.Prefix) (netip.Prefix, string) { return netip.Prefix{}, "/" },
+		DHCPSettings: func(string, netip.Prefix, netip.Addr) (lease.Settings, bool) { return lease.Settings{}, false },
+		Assigned:     func(string, netip.Prefix, netip.Addr, string, datapath.MAC) {},
+		Chosen:       func(netip.Prefix, netip.Addr) (_, _, _ bool) { return false, false, false },
+		Source:       func(netip.Prefix) (netip.Prefix, string) { return netip.Prefix{}, "/" },
 	}
 }

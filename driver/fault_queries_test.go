@@ -141,11 +141,11 @@ func (h askedHost) Present(link string) (bool, error) {
 	return h.fakeHost.Present(link)
 }
 
-func (h askedHost) Settle(ctx context.Context, link string) error {
-	if err := h.q.fail("Settle"); err != nil {
+func (h askedHost) WaitMACFree(ctx context.Context, link string) error {
+	if err := h.q.fail("WaitMACFree"); err != nil {
 		return err
 	}
-	return h.fakeHost.Settle(ctx, link)
+	return h.fakeHost.WaitMACFree(ctx, link)
 }
 
 // askStories returns the stories of fault_test.go and those that ask the host the most questions.
@@ -198,7 +198,7 @@ func newAskedRig(t *testing.T, q *questions) *askedRig {
 		c.Endpoints = askedStore{c.Endpoints.(faultyStore), q}
 		c.Kernel = askedKernel{c.Kernel.(*fakeKernel), q}
 		c.Host = askedHost{c.Host.(*fakeHost), q}
-		c.Learnt = func(_ string, p netip.Prefix, a netip.Addr) (lease.Settings, bool) {
+		c.DHCPSettings = func(_ string, p netip.Prefix, a netip.Addr) (lease.Settings, bool) {
 			return lease.Settings{MTU: 1400, Routes: []record.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"), NextHop: netip.MustParseAddr("10.1.0.254")}}}, a.Is4()
 		}
 		r.conf = *c
@@ -319,7 +319,7 @@ func TestFailRareQuestions(t *testing.T) {
 			r.host.away = map[string]bool{child1: true}
 			r.must("Leave", ids(net1, ep1))
 			r.must("DeleteEndpoint", ids(net1, ep1))
-		}, call("CreateEndpoint", one), map[string]int{"Link": 1, "Settle": 1}},
+		}, call("CreateEndpoint", one), map[string]int{"Link": 1, "WaitMACFree": 1}},
 		"weft network forget": {func(r *askedRig) {
 			r.must("CreateNetwork", createDual(""))
 		}, func(r *askedRig) error {

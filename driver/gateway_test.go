@@ -147,7 +147,7 @@ func TestLANRouterIsNobodys(t *testing.T) {
 	r.host.routers["eth0"] = []netip.Addr{netip.MustParseAddr("10.1.0.254")}
 	r.must("CreateNetwork", onLAN(true, `{"mode":"macvlan","parent":"eth0","probe":"false"}`, "10.1.0.0/24", "", "", ""))
 	r.refused("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.254/24", ""), "10.1.0.254 is the gateway's", "--gateway 10.1.0.254", "--ip-range")
-	if err := r.d.Vet(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.254")); err == nil || err.Error() != "address 10.1.0.254 is the gateway's; choose another" {
+	if err := r.d.CheckFree(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.254")); err == nil || err.Error() != "address 10.1.0.254 is the gateway's; choose another" {
 		t.Errorf("our IPAM, which hands it out only where somebody asks for it, is told: %v", err)
 	}
 	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.1/24", ""))

@@ -50,7 +50,7 @@ func (d *Driver) findLostLinks(ctx context.Context) map[string]bool {
 	var gone map[string]bool
 	var found []datapath.Sub
 	for range 2 { // a sub-interface can be missed while it moves between namespaces
-		subs, err := d.kernel.Everywhere(ctx)
+		subs, err := d.kernel.AllSubInterfaces(ctx)
 		found = append(found, subs...)
 		if err == nil {
 			gone, err = record.LostLinks(all, found)

@@ -17,8 +17,8 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// Everywhere returns no addresses: the kernel package tests those.
-func (k *fakeKernel) Everywhere(context.Context) (list []datapath.Sub, err error) {
+// AllSubInterfaces returns no addresses: the kernel package tests those.
+func (k *fakeKernel) AllSubInterfaces(context.Context) (list []datapath.Sub, err error) {
 	if k.sought != nil {
 		k.sought()
 	}

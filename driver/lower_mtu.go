@@ -4,11 +4,11 @@ import (
 	"context"
 )
 
-// Shrink lowers the MTU of the network with the VNI, unless the user set one, and returns the
+// LowerMTU lowers the MTU of the network with the VNI, unless the user set one, and returns the
 // previous MTU, or 0 if it did not lower it. Running containers keep their MTU, because only the
 // engine can change it, and so do their links on the host. If a packet does not fit into the
 // underlay, the kernel tells the container where it can.
-func (d *Driver) Shrink(ctx context.Context, vni uint32, mtu int) (before int, err error) {
+func (d *Driver) LowerMTU(ctx context.Context, vni uint32, mtu int) (before int, err error) {
 	d.change.Lock()
 	defer d.change.Unlock()
 	n := d.networks[d.networkByVNI(vni)] // stable: change is held

@@ -15,7 +15,7 @@ func TestShrink(t *testing.T) {
 	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
 	shrink := func(mtu, want int) {
 		t.Helper()
-		if before, err := r.d.Shrink(t.Context(), 4242, mtu); err != nil || before != want {
+		if before, err := r.d.LowerMTU(t.Context(), 4242, mtu); err != nil || before != want {
 			t.Fatalf("to %d: it was %d, %v; want %d", mtu, before, err, want)
 		}
 		r.idle()
@@ -48,12 +48,12 @@ func TestShrink(t *testing.T) {
 	}
 	r.must("DeleteNetwork", `{"NetworkID":"`+net1+`"}`)
 	r.empty()
-	if before, err := r.d.Shrink(t.Context(), 4242, 1000); err != nil || before != 0 {
+	if before, err := r.d.LowerMTU(t.Context(), 4242, 1000); err != nil || before != 0 {
 		t.Errorf("without the network: %d, %v", before, err)
 	}
 
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", strings.Replace(overlayOptions, "}", `,"mtu":"1420"}`, 1)))
-	if before, err := r.d.Shrink(t.Context(), 4242, 1300); err != nil || before != 0 {
+	if before, err := r.d.LowerMTU(t.Context(), 4242, 1300); err != nil || before != 0 {
 		t.Errorf("an MTU that was asked for: %d, %v", before, err)
 	}
 }

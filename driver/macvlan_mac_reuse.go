@@ -45,7 +45,7 @@ func (d *Driver) awaitMAC(ctx context.Context, n *network, rec record.Endpoint) 
 	if link == "" || !ok || d.now().Sub(t) > lingerTime {
 		return nil
 	}
-	if err := d.lan.Settle(ctx, link); err != nil {
+	if err := d.lan.WaitMACFree(ctx, link); err != nil {
 		return err
 	}
 	d.mu.Lock()

@@ -268,25 +268,25 @@ func TestProbe(t *testing.T) {
 		r.kernel.foreign["br0"] = true
 		r.host.probes = nil
 		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", options))
-		if err := r.d.Vet(t.Context(), pool, free); err != nil {
+		if err := r.d.CheckFree(t.Context(), pool, free); err != nil {
 			t.Error(err)
 		}
-		if err := r.d.Vet(t.Context(), pool, taken); err == nil || !strings.Contains(err.Error(), "02:11:22:33:44:55") || !strings.Contains(err.Error(), "probe=false") {
+		if err := r.d.CheckFree(t.Context(), pool, taken); err == nil || !strings.Contains(err.Error(), "02:11:22:33:44:55") || !strings.Contains(err.Error(), "probe=false") {
 			t.Errorf("taken: %v", err)
 		}
 		r.host.addressed = map[string][]netip.Prefix{"eth9": {netip.PrefixFrom(taken, 24)}}
-		if err := r.d.Vet(t.Context(), pool, taken); err == nil || !strings.Contains(err.Error(), "this host's own, on eth9") || strings.Contains(err.Error(), "probe=false") {
+		if err := r.d.CheckFree(t.Context(), pool, taken); err == nil || !strings.Contains(err.Error(), "this host's own, on eth9") || strings.Contains(err.Error(), "probe=false") {
 			t.Errorf("the host's own: %v", err)
 		}
 		r.host.addressed = nil
-		if err := r.d.Vet(t.Context(), netip.MustParsePrefix("10.1.0.0/25"), taken); err != nil {
+		if err := r.d.CheckFree(t.Context(), netip.MustParsePrefix("10.1.0.0/25"), taken); err != nil {
 			t.Errorf("another pool: %v", err)
 		}
 		r.refused("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.3/24", ""), "10.1.0.3", "02:11:22:33:44:55")
 		r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
 		r.clock.pass(2 * probeValidity)
 		r.host.holders[free] = datapath.MAC{2, 2} // weft's own container answers
-		if err := r.d.Vet(t.Context(), pool, free); err == nil || !strings.Contains(err.Error(), "endpoint "+record.Short(ep1)) {
+		if err := r.d.CheckFree(t.Context(), pool, free); err == nil || !strings.Contains(err.Error(), "endpoint "+record.Short(ep1)) {
 			t.Errorf("our own: %v", err)
 		}
 		r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
@@ -298,7 +298,7 @@ func TestProbe(t *testing.T) {
 	}
 	for _, options := range []string{`{"mode":"macvlan","parent":"eth0","probe":"false"}`, `{"mode":"ipvlan","parent":"eth0","ipvlan_mode":"l3"}`, `{"mode":"macvlan"}`, `{}`} {
 		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", options))
-		if err := r.d.Vet(t.Context(), pool, taken); err != nil {
+		if err := r.d.CheckFree(t.Context(), pool, taken); err != nil {
 			t.Errorf("%s: %v", options, err)
 		}
 		r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.3/24", ""))
@@ -321,7 +321,7 @@ func TestOneLANTwoNetworks(t *testing.T) {
 		r.must("CreateNetwork", createNetwork(net2, "10.1.0.0/24", c.two))
 		r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
 		who := []string{"10.1.0.2 is in use", "endpoint " + record.Short(ep1) + " of network " + record.Short(net1)}
-		if err := r.d.Vet(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")); err == nil || !strings.Contains(err.Error(), who[1]) {
+		if err := r.d.CheckFree(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")); err == nil || !strings.Contains(err.Error(), who[1]) {
 			t.Errorf("%s: %v", c.two, err)
 		}
 		r.refused("CreateEndpoint", createEndpoint(net2, ep2, "10.1.0.2/24", ""), who...)

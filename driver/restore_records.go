@@ -27,9 +27,9 @@ func (d *Driver) Has(network, endpoint string) bool {
 	return n != nil && !n.deleting && (endpoint == "" || n.endpoints[endpoint] != nil)
 }
 
-// Vouch marks the addresses of a network's running containers as probed: the containers themselves would answer a
+// MarkProbed marks the addresses of a network's running containers as probed: the containers themselves would answer a
 // probe.
-func (d *Driver) Vouch(network string, addrs []netip.Addr) {
+func (d *Driver) MarkProbed(network string, addrs []netip.Addr) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if n := d.networks[network]; n != nil {

@@ -57,7 +57,7 @@ func TestDerivedUnleased(t *testing.T) {
 	}
 	r.d.ipam.Station = func(_ string, p netip.Prefix, _ netip.Addr) (datapath.MAC, bool) { return datapath.MAC{}, six(p) }
 	r.d.ipam.Source = func(p netip.Prefix) (netip.Prefix, string) { six(p); return p, "/" }
-	r.d.ipam.Restation = func(_ context.Context, _ string, p netip.Prefix, _ netip.Addr, _ datapath.MAC, _ map[string]string) error {
+	r.d.ipam.SetDHCPClient = func(_ context.Context, _ string, p netip.Prefix, _ netip.Addr, _ datapath.MAC, _ map[string]string) error {
 		six(p)
 		return nil
 	}

@@ -74,7 +74,7 @@ func (d *Driver) reportUnclaimed() {
 	d.mu.Unlock()
 	for _, n := range all {
 		if n.VNI != 0 {
-			d.cluster.Strangers(n.VNI, slices.ContainsFunc(shared, func(o unclaimed.Network) bool { return o.VNI == n.VNI }))
+			d.cluster.ReportUnclaimed(n.VNI, slices.ContainsFunc(shared, func(o unclaimed.Network) bool { return o.VNI == n.VNI }))
 		}
 	}
 }
@@ -168,14 +168,14 @@ func (d *Driver) deleteUnclaimed(ctx context.Context, endpointID string) error {
 
 // checkUnclaimedUnused returns an error if running containers use unclaimed objects.
 func (d *Driver) checkUnclaimedUnused(ctx context.Context, all datapath.State) error {
-	const advice = "stop them, then run `docker network rm` for their networks: docs/uninstall.md"
+	const advice = "stop them, then run `docker network rm` for their networks: docs/install.md"
 	if users := filter(all.Veths, func(v datapath.Veth) bool { return v.Peer == "" }); len(users) > 0 {
 		return fmt.Errorf("forget unclaimed objects: running containers use %d of the links; %s", len(users), advice)
 	}
 	if len(all.Parents)+len(all.Children) == 0 {
 		return nil
 	}
-	subs, err := d.kernel.Everywhere(ctx)
+	subs, err := d.kernel.AllSubInterfaces(ctx)
 	if err != nil {
 		return fmt.Errorf("find containers on the LAN: %w", err)
 	}

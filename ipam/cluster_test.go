@@ -286,11 +286,11 @@ func TestDeadHost(t *testing.T) {
 	all[1].stop()
 	all[1].stop = func() {}
 	o := Order{Do: "release", Space: "blue", Address: netip.MustParseAddr("10.44.0.9")}
-	if _, err := all[0].Carry(t.Context(), o); err == nil || !strings.Contains(err.Error(), "is held by host beta; if that host will never return, repeat with --force") {
+	if _, err := all[0].Execute(t.Context(), o); err == nil || !strings.Contains(err.Error(), "is held by host beta; if that host will never return, repeat with --force") {
 		t.Error(err)
 	}
 	o.Force = true
-	if done, err := all[0].Carry(t.Context(), o); err != nil || done != "address 10.44.0.9 of pool 10.44.0.0/16 is free; it was held by host beta" {
+	if done, err := all[0].Execute(t.Context(), o); err != nil || done != "address 10.44.0.9 of pool 10.44.0.0/16 is free; it was held by host beta" {
 		t.Error(done, err)
 	}
 	soon(t, "that it is free", func() bool { return all[0].Status(t.Context()).Pools[0].UsedByAll == 0 })

@@ -35,8 +35,8 @@ type Order struct {
 	Stranded bool `json:",omitempty"`
 }
 
-// Carry executes an order and returns a message that says what was done.
-func (i *IPAM) Carry(ctx context.Context, o Order) (string, error) {
+// Execute executes an order and returns a message that says what was done.
+func (i *IPAM) Execute(ctx context.Context, o Order) (string, error) {
 	if err := i.ready(); err != nil {
 		return "", err
 	}

@@ -27,7 +27,7 @@ func TestWhichPool(t *testing.T) {
 	free := netip.MustParseAddr("10.77.0.102")
 	carry := func(o Order, want string) {
 		t.Helper()
-		got, err := l.Carry(context.Background(), o)
+		got, err := l.Execute(context.Background(), o)
 		if err != nil {
 			got = err.Error()
 		}

@@ -87,7 +87,7 @@ func TestPoolOptions(t *testing.T) {
 			t.Errorf("in %s: %s", prefix, got)
 		}
 	}
-	if mac, ok := h.Station("", netip.MustParsePrefix("fd00::/64"), netip.MustParseAddr("fd00::5")); !ok || mac != (options.MAC{2, 0, 0, 0, 0, 5}) {
+	if mac, ok := h.MACOf("", netip.MustParsePrefix("fd00::/64"), netip.MustParseAddr("fd00::5")); !ok || mac != (options.MAC{2, 0, 0, 0, 0, 5}) {
 		t.Errorf("its MAC: %v %v", mac, ok)
 	}
 }
@@ -267,7 +267,7 @@ func TestStrandedAll(t *testing.T) {
 	}
 	all := func(want string) {
 		t.Helper()
-		got, err := h.Carry(t.Context(), Order{Do: "release", Stranded: true})
+		got, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true})
 		if got != want || err != nil {
 			t.Errorf("release --stranded: %s %v, want %s", got, err, want)
 		}
@@ -292,7 +292,7 @@ func TestStrandedAll(t *testing.T) {
 		t.Errorf("rather than none: %s", got)
 	}
 	h.clock = h.clock.Add(time.Minute)
-	if got, err := h.Carry(t.Context(), Order{Do: "release", Stranded: true, Pool: netip.MustParsePrefix("10.9.0.0/29")}); err != nil || !strings.HasPrefix(got, "no address") {
+	if got, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true, Pool: netip.MustParsePrefix("10.9.0.0/29")}); err != nil || !strings.HasPrefix(got, "no address") {
 		t.Error(got, err)
 	}
 	h.clock = time.Now().Add(12 * time.Minute)
@@ -339,7 +339,7 @@ func TestElsewhere(t *testing.T) {
 	if got := h.do("addr " + id); got != "10.1.0.104/24" {
 		t.Errorf("the lowest of two given back is elsewhere: %s", got)
 	}
-	_, err := h.Carry(t.Context(), Order{Do: "reserve", Address: netip.MustParseAddr("10.1.0.9"), Name: "db"})
+	_, err := h.Execute(t.Context(), Order{Do: "reserve", Address: netip.MustParseAddr("10.1.0.9"), Name: "db"})
 	if err == nil || err.Error() != "address 10.1.0.9 of pool 10.1.0.0/24 is held by host beta; choose another, or remove that container first" {
 		t.Error(err)
 	}
@@ -387,7 +387,7 @@ func TestReserveHeld(t *testing.T) {
 		"10.1.0.5": "is in use by web; remove that container first",
 		"10.1.0.6": "is reserved for db<nil>",
 	} {
-		got, err := h.Carry(t.Context(), Order{Do: "reserve", Address: netip.MustParseAddr(a), Name: "db"})
+		got, err := h.Execute(t.Context(), Order{Do: "reserve", Address: netip.MustParseAddr(a), Name: "db"})
 		if text := fmt.Sprint(got, err); !strings.Contains(text, want) {
 			t.Errorf("%s: %s, want %s", a, text, want)
 		}
@@ -416,7 +416,7 @@ func TestStranded(t *testing.T) {
 	}
 	carry := func(force bool, address, part string) {
 		t.Helper()
-		got, err := h.Carry(t.Context(), Order{Do: "release", Address: netip.MustParseAddr(address), Force: force})
+		got, err := h.Execute(t.Context(), Order{Do: "release", Address: netip.MustParseAddr(address), Force: force})
 		if text := fmt.Sprint(got, err); !strings.Contains(text, part) {
 			t.Errorf("release %s: %s, want %q", address, text, part)
 		}
@@ -601,7 +601,7 @@ func TestReservedAtOnce(t *testing.T) {
 	done := make([]error, 20)
 	for n := range done {
 		wg.Go(func() {
-			_, done[n] = h.Carry(t.Context(), Order{Do: "reserve", Name: fmt.Sprint("n", n), Address: netip.MustParseAddr("10.1.0.9")})
+			_, done[n] = h.Execute(t.Context(), Order{Do: "reserve", Name: fmt.Sprint("n", n), Address: netip.MustParseAddr("10.1.0.9")})
 		})
 	}
 	wg.Wait()
@@ -621,11 +621,11 @@ func TestReserveNameless(t *testing.T) {
 	id := h.do("pool local 10.1.0.0/24")
 	order := Order{Do: "reserve", Name: "db", Address: netip.MustParseAddr("10.1.0.9")}
 	const hint = "reserved for db; before Docker 29, start it with --ip 10.1.0.9, too (needs a network with --subnet)"
-	if got, err := h.Carry(t.Context(), order); err != nil || !strings.HasSuffix(got, hint) {
+	if got, err := h.Execute(t.Context(), order); err != nil || !strings.HasSuffix(got, hint) {
 		t.Error(got, err)
 	}
 	h.addressFor(id, "web", "")
-	if got, err := h.Carry(t.Context(), order); err != nil || !strings.HasSuffix(got, "reserved for db") {
+	if got, err := h.Execute(t.Context(), order); err != nil || !strings.HasSuffix(got, "reserved for db") {
 		t.Error(got, err)
 	}
 }

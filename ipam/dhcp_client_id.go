@@ -10,7 +10,7 @@ import (
 )
 
 // clientIdentity returns the client for a lease of a pool, with the options for the server.
-func (i *IPAM) clientIdentity(p *pool, key string, mac options.MAC) dhcp.Station {
+func (i *IPAM) clientIdentity(p *pool, key string, mac options.MAC) dhcp.Identity {
 	s := i.dhcp.Client(p.Space, key, mac)
 	name := leases.NameOf(key)
 	p.mu.Lock()

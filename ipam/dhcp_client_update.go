@@ -15,16 +15,16 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
-// Restation updates the lease of an address with settings that the engine sends only after the address was assigned: a
+// SetDHCPClient updates the lease of an address with settings that the engine sends only after the address was assigned: a
 // MAC address (--mac-address) unless mac is zero, and the options for the server (client_id, hostname, register_dns,
 // vendor_class). A server that identifies the client by something that stays the same (the client identifier, RFC 4361)
 // keeps the address. If the server has another address for the new settings, the container should have that one, and
 // the error says how. Addresses that are not leased stay as they are; for them, dhcpOptions has to be empty. lan is the
 // link of the network's LAN.
-func (i *IPAM) Restation(ctx context.Context, lan string, prefix netip.Prefix, a netip.Addr, mac options.MAC, dhcpOptions map[string]string) error {
+func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefix, a netip.Addr, mac options.MAC, dhcpOptions map[string]string) error {
 	ctx, cancel := context.WithTimeout(ctx, updateLeaseTime)
 	defer cancel()
-	t, err := options.ParseTelling(dhcpOptions)
+	t, err := options.ParseDHCPOptions(dhcpOptions)
 	if err != nil {
 		return err
 	}
@@ -85,5 +85,5 @@ func (i *IPAM) Lease(lan string, prefix netip.Prefix, a netip.Addr) (dhcp.Lease,
 	return l, p != nil
 }
 
-// updateLeaseTime limits Restation: the engine gives up the call that it is part of after 10 s.
+// updateLeaseTime limits SetDHCPClient: the engine gives up the call that it is part of after 10 s.
 const updateLeaseTime = 8 * time.Second

@@ -18,7 +18,7 @@ type slowAcquire struct {
 	meanwhile func()
 }
 
-func (s slowAcquire) Acquire(ctx context.Context, link string, st dhcp.Station, want netip.Addr, within netip.Prefix) (dhcp.Lease, error) {
+func (s slowAcquire) Acquire(ctx context.Context, link string, st dhcp.Identity, want netip.Addr, within netip.Prefix) (dhcp.Lease, error) {
 	s.meanwhile()
 	return s.modelServer.Acquire(ctx, link, st, want, within)
 }
@@ -34,13 +34,13 @@ func TestRestationAlone(t *testing.T) {
 		running.Wait()
 	}}
 	mac := options.MAC{2, 0, 0, 0, 0, 9}
-	if err := l.Restation(t.Context(), "lan0", a.Masked(), a.Addr(), mac, nil); err != nil {
+	if err := l.SetDHCPClient(t.Context(), "lan0", a.Masked(), a.Addr(), mac, nil); err != nil {
 		t.Error(err)
 	}
 	if l.server.asked > 0 {
 		t.Errorf("asked %d times for more time meanwhile", l.server.asked)
 	}
-	if got, ok := l.Station("lan0", a.Masked(), a.Addr()); !ok || got != mac {
+	if got, ok := l.MACOf("lan0", a.Masked(), a.Addr()); !ok || got != mac {
 		t.Errorf("station %v %v", got, ok)
 	}
 	if got := l.do("free " + leasedPool + " " + strings.TrimSuffix(a.String(), "/24")); got != "ok" || len(l.server.leases) > 0 {
@@ -64,12 +64,12 @@ func TestSameSubnetOnTwoLANs(t *testing.T) {
 	macs := map[string]options.MAC{"lan0": {2, 0, 0, 0, 0, 8}, "lan1": {2, 0, 0, 0, 0, 9}}
 	for lan, mac := range macs {
 		clear(l.server.leases)
-		if err := l.Restation(t.Context(), lan, a.Masked(), a.Addr(), mac, nil); err != nil {
+		if err := l.SetDHCPClient(t.Context(), lan, a.Masked(), a.Addr(), mac, nil); err != nil {
 			t.Error(err)
 		}
 	}
 	for lan, want := range macs {
-		if got, ok := l.Station(lan, a.Masked(), a.Addr()); !ok || got != want {
+		if got, ok := l.MACOf(lan, a.Masked(), a.Addr()); !ok || got != want {
 			t.Errorf("%s: station %v %v, want %v", lan, got, ok, want)
 		}
 	}
@@ -85,7 +85,7 @@ func TestStationBesideDHCP(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := netip.MustParsePrefix(l.addressFor(id, "web", ""))
-	if got, ok := l.Station("lan0", a.Masked(), a.Addr()); !ok || got != mac {
+	if got, ok := l.MACOf("lan0", a.Masked(), a.Addr()); !ok || got != mac {
 		t.Errorf("station of %s: %v %v, want %v", a, got, ok, mac)
 	}
 }

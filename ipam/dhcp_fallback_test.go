@@ -19,7 +19,7 @@ type mute struct {
 	asked int
 }
 
-func (m *mute) AcquireAfter(ctx context.Context, link string, s dhcp.Station, want netip.Addr, within netip.Prefix, first func(dhcp.Lease) error) (dhcp.Lease, error) {
+func (m *mute) AcquireAfter(ctx context.Context, link string, s dhcp.Identity, want netip.Addr, within netip.Prefix, first func(dhcp.Lease) error) (dhcp.Lease, error) {
 	m.asked++
 	if m.off {
 		return dhcp.Lease{}, dhcp.ErrSilent

@@ -119,7 +119,7 @@ func (s *modelServer) Carrier(string) (uint32, bool) {
 	return s.carrier, s.carrier%2 == 0
 }
 
-func (s *modelServer) Offer(ctx context.Context, _ string, st dhcp.Station, _ bool) (dhcp.Lease, error) {
+func (s *modelServer) Offer(ctx context.Context, _ string, st dhcp.Identity, _ bool) (dhcp.Lease, error) {
 	if err := s.wait(ctx); err != nil {
 		return dhcp.Lease{}, err
 	}
@@ -128,11 +128,11 @@ func (s *modelServer) Offer(ctx context.Context, _ string, st dhcp.Station, _ bo
 	return s.lease(s.choose(st.IAID, netip.Addr{})), nil
 }
 
-func (s *modelServer) Acquire(ctx context.Context, link string, st dhcp.Station, want netip.Addr, within netip.Prefix) (dhcp.Lease, error) {
+func (s *modelServer) Acquire(ctx context.Context, link string, st dhcp.Identity, want netip.Addr, within netip.Prefix) (dhcp.Lease, error) {
 	return s.AcquireAfter(ctx, link, st, want, within, func(dhcp.Lease) error { return nil })
 }
 
-func (s *modelServer) AcquireAfter(_ context.Context, _ string, st dhcp.Station, want netip.Addr, within netip.Prefix, first func(dhcp.Lease) error) (dhcp.Lease, error) {
+func (s *modelServer) AcquireAfter(_ context.Context, _ string, st dhcp.Identity, want netip.Addr, within netip.Prefix, first func(dhcp.Lease) error) (dhcp.Lease, error) {
 	if s.refuse6 && within.Addr().Is6() {
 		return dhcp.Lease{}, dhcp.ErrSilent
 	}
@@ -176,7 +176,7 @@ func (s *modelServer) AcquireAfter(_ context.Context, _ string, st dhcp.Station,
 	}
 }
 
-func (s *modelServer) Extend(ctx context.Context, _ string, st dhcp.Station, l dhcp.Lease) (dhcp.Lease, error) {
+func (s *modelServer) Extend(ctx context.Context, _ string, st dhcp.Identity, l dhcp.Lease) (dhcp.Lease, error) {
 	s.mu.Lock()
 	s.asked++
 	s.mu.Unlock()
@@ -200,7 +200,7 @@ func (s *modelServer) Extend(ctx context.Context, _ string, st dhcp.Station, l d
 	return l, err
 }
 
-func (s *modelServer) Release(_ context.Context, _ string, st dhcp.Station, l dhcp.Lease) error {
+func (s *modelServer) Release(_ context.Context, _ string, st dhcp.Identity, l dhcp.Lease) error {
 	return s.step(func() error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -212,7 +212,7 @@ func (s *modelServer) Release(_ context.Context, _ string, st dhcp.Station, l dh
 	})
 }
 
-func (s *modelServer) Decline(_ context.Context, _ string, _ dhcp.Station, l dhcp.Lease) error {
+func (s *modelServer) Decline(_ context.Context, _ string, _ dhcp.Identity, l dhcp.Lease) error {
 	return s.step(func() error {
 		s.mu.Lock()
 		defer s.mu.Unlock()

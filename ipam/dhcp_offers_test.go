@@ -138,7 +138,7 @@ func TestOtherServerOffers(t *testing.T) {
 	}
 }
 
-func (s *modelServer) TurnDown(_ context.Context, _ string, st dhcp.Station, offer dhcp.Lease) error {
+func (s *modelServer) TurnDown(_ context.Context, _ string, st dhcp.Identity, offer dhcp.Lease) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.turnedDown++
@@ -275,7 +275,7 @@ func TestStationOfTheContainer(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := l.pool(space.Pool{Space: strings.TrimSuffix(id, ","+subnet.String()), Prefix: subnet})
-	p.leases.Add(&leases.Lease{Record: leases.Record{Key: "1", Station: dhcp.Station{MAC: [6]byte{2, 1}}, Lease: dhcp.Lease{Address: netip.PrefixFrom(a, 64)}}})
+	p.leases.Add(&leases.Lease{Record: leases.Record{Key: "1", Station: dhcp.Identity{MAC: [6]byte{2, 1}}, Lease: dhcp.Lease{Address: netip.PrefixFrom(a, 64)}}})
 	l.Assigned("lan0", subnet, a, "ep", [6]byte{2, 2})
 	if s := p.leases.At(a).Station; s.MAC != [6]byte{2, 2} {
 		t.Errorf("%x", s.MAC)
@@ -301,7 +301,7 @@ type patience struct {
 	until []time.Time
 }
 
-func (s *patience) Offer(ctx context.Context, link string, st dhcp.Station, six bool) (dhcp.Lease, error) {
+func (s *patience) Offer(ctx context.Context, link string, st dhcp.Identity, six bool) (dhcp.Lease, error) {
 	end, _ := ctx.Deadline()
 	s.until = append(s.until, end)
 	l, err := s.modelServer.Offer(ctx, link, st, six)
@@ -311,7 +311,7 @@ func (s *patience) Offer(ctx context.Context, link string, st dhcp.Station, six 
 	return l, err
 }
 
-func (s *patience) AcquireAfter(ctx context.Context, link string, st dhcp.Station, want netip.Addr, within netip.Prefix, first func(dhcp.Lease) error) (dhcp.Lease, error) {
+func (s *patience) AcquireAfter(ctx context.Context, link string, st dhcp.Identity, want netip.Addr, within netip.Prefix, first func(dhcp.Lease) error) (dhcp.Lease, error) {
 	end, _ := ctx.Deadline()
 	s.until = append(s.until, end)
 	return s.modelServer.AcquireAfter(ctx, link, st, want, within, first)

@@ -103,7 +103,7 @@ func (i *IPAM) router(ctx context.Context, p *pool) (netip.Addr, error) {
 }
 
 // probeClient returns the DHCP client that requests an offer on a link only to learn the subnet and router.
-func (i *IPAM) probeClient(link string, o *options.Pool) dhcp.Station {
+func (i *IPAM) probeClient(link string, o *options.Pool) dhcp.Identity {
 	s := i.dhcp.Client(space.Leased(link, 1), "", options.MAC{})
 	o.DHCPOptionsFor("").Apply(&s, "")
 	return s

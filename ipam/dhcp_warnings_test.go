@@ -27,12 +27,12 @@ func (b *brisk) change(l dhcp.Lease) dhcp.Lease {
 	return l
 }
 
-func (b *brisk) AcquireAfter(ctx context.Context, link string, s dhcp.Station, want netip.Addr, within netip.Prefix, first func(dhcp.Lease) error) (dhcp.Lease, error) {
+func (b *brisk) AcquireAfter(ctx context.Context, link string, s dhcp.Identity, want netip.Addr, within netip.Prefix, first func(dhcp.Lease) error) (dhcp.Lease, error) {
 	l, err := b.modelServer.AcquireAfter(ctx, link, s, want, within, first)
 	return b.change(l), err
 }
 
-func (b *brisk) Extend(ctx context.Context, link string, s dhcp.Station, l dhcp.Lease) (dhcp.Lease, error) {
+func (b *brisk) Extend(ctx context.Context, link string, s dhcp.Identity, l dhcp.Lease) (dhcp.Lease, error) {
 	l, err := b.modelServer.Extend(ctx, link, s, l)
 	return b.change(l), err
 }

@@ -55,6 +55,6 @@
 // during a write, or during a call to the driver or the kernel. epoch.mu, which guards confirmations, is taken alone or
 // before mu.
 //
-// Entry points: [New], [IPAM.Load], [IPAM.Loops], [IPAM.Register], [IPAM.Elected], [IPAM.Carry],
-// [IPAM.Station], [IPAM.Status].
+// Entry points: [New], [IPAM.Load], [IPAM.Loops], [IPAM.Register], [IPAM.Elected], [IPAM.Execute],
+// [IPAM.MACOf], [IPAM.Status].
 package ipam

@@ -71,9 +71,9 @@ func (p *pool) serves(used func(netip.Addr) string) bool {
 	return false
 }
 
-// Station returns the MAC address that belongs to an address of a network, if there is one. lan is
+// MACOf returns the MAC address that belongs to an address of a network, if there is one. lan is
 // the link of the network's LAN, if it is on one.
-func (i *IPAM) Station(lan string, prefix netip.Prefix, a netip.Addr) (options.MAC, bool) {
+func (i *IPAM) MACOf(lan string, prefix netip.Prefix, a netip.Addr) (options.MAC, bool) {
 	for _, p := range i.poolsOnLAN(lan, prefix) {
 		if mac, ok := p.macOf(a); ok {
 			return mac, true

@@ -262,7 +262,7 @@ func failOnce(t *testing.T, mode string, at int) (string, bool) {
 		}
 		h.holders = func(netip.Prefix) []string { return []string{localID} }
 		h.now = func() time.Time { return time.Now().Add(time.Hour) }
-		if _, err := h.Carry(t.Context(), Order{Do: "release", Stranded: true}); err != nil && !strings.Contains(err.Error(), "no address") {
+		if _, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true}); err != nil && !strings.Contains(err.Error(), "no address") {
 			fatal("release what is stranded: %v", err)
 		}
 		for l := range live {

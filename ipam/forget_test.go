@@ -148,7 +148,7 @@ func TestForgetShared(t *testing.T) {
 		t.Errorf("%s, beside one that was handed out before", got)
 	}
 	// The user can free them: one by one, or all with the network that was created again.
-	done, err := h.Carry(t.Context(), Order{Do: "release", Space: "blue", Address: netip.MustParseAddr("10.44.0.1"), Force: true})
+	done, err := h.Execute(t.Context(), Order{Do: "release", Space: "blue", Address: netip.MustParseAddr("10.44.0.1"), Force: true})
 	if err != nil || done != "address 10.44.0.1 of pool 10.44.0.0/16 is free" {
 		t.Error(done, err)
 	}

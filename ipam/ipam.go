@@ -38,11 +38,11 @@ type Config struct {
 	// Led means that the leader of a swarm assigns the addresses of its networks (SCOPE=global). Otherwise, each node
 	// does.
 	Led bool
-	// Vet probes the LAN of the network with this subnet, and returns an error that names the user of the address, if
+	// CheckFree probes the LAN of the network with this subnet, and returns an error that names the user of the address, if
 	// any. nil: no check.
-	Vet func(ctx context.Context, pool netip.Prefix, a netip.Addr) error
+	CheckFree func(ctx context.Context, pool netip.Prefix, a netip.Addr) error
 	// Probe checks whether a device on the LAN of a link uses an address. It serves networks of other drivers, which
-	// Vet does not check. nil: no check.
+	// CheckFree does not check. nil: no check.
 	Probe func(ctx context.Context, link string, a netip.Addr) (station string, taken bool, err error)
 	// Used returns a function that names the use of an address in weft's network with exactly
 	// this subnet: an endpoint, or a setting of the network; "" for none. false: unknown.
@@ -134,7 +134,7 @@ func New(c Config) (*IPAM, error) {
 		return nil, errors.New("ipam: store, host and log are required, and with a cluster the host's ID")
 	}
 	i := &IPAM{
-		store: disk.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, holders: c.Holders, led: c.Led, checkFree: c.Vet, probe: c.Probe, used: c.Used, holds: c.Holds, lost: c.Lost, remote: c.Elsewhere, log: c.Log, now: time.Now,
+		store: disk.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, holders: c.Holders, led: c.Led, checkFree: c.CheckFree, probe: c.Probe, used: c.Used, holds: c.Holds, lost: c.Lost, remote: c.Elsewhere, log: c.Log, now: time.Now,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
 		divides: c.Peers != nil,
 	}

@@ -211,7 +211,7 @@ func (h *house) do(line string) string {
 				o.Name, o.Hosts = x, append(o.Hosts, x)
 			}
 		}
-		done, err := h.Carry(ctx, o)
+		done, err := h.Execute(ctx, o)
 		if err != nil {
 			return "error: " + err.Error()
 		}

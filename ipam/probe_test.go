@@ -78,7 +78,7 @@ func TestRefusedNotKept(t *testing.T) {
 		h.restart()
 	}
 	o := Order{Do: "release", Address: netip.MustParseAddr("10.1.0.10")}
-	if _, err := h.Carry(t.Context(), o); err == nil || !strings.Contains(err.Error(), "`weft address forget 10.1.0.10` frees it") {
+	if _, err := h.Execute(t.Context(), o); err == nil || !strings.Contains(err.Error(), "`weft address forget 10.1.0.10` frees it") {
 		t.Errorf("release an address that is only kept: %v", err)
 	}
 }

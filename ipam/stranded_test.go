@@ -62,7 +62,7 @@ func TestStrandedGrantedAgain(t *testing.T) {
 			t.Error(got)
 		}
 	}}
-	if _, err := h.Carry(t.Context(), Order{Do: "release", Stranded: true}); err != nil {
+	if _, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true}); err != nil {
 		t.Error(err)
 	}
 	if !h.pool(key).Taken(last) {
@@ -109,7 +109,7 @@ func TestStrandedClock(t *testing.T) {
 func TestStrandedFails(t *testing.T) {
 	h, _ := newStranded(t)
 	h.store.Store = &faulty{records: h.store, at: 1, mode: "fail"}
-	_, err := h.Carry(t.Context(), Order{Do: "release", Stranded: true})
+	_, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true})
 	if err == nil || !strings.Contains(err.Error(), "free again: 10.1.0.1 before that") {
 		t.Error(err)
 	}

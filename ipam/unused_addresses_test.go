@@ -410,7 +410,7 @@ func TestNextToAnotherDriver(t *testing.T) {
 	if n := used(); n != 4 {
 		t.Errorf("%d used or stranded, want 4", n)
 	}
-	if got, err := l.Carry(t.Context(), Order{Do: "release", Address: netip.MustParseAddr("10.1.0.128")}); err == nil || !strings.Contains(err.Error(), "another driver's network") {
+	if got, err := l.Execute(t.Context(), Order{Do: "release", Address: netip.MustParseAddr("10.1.0.128")}); err == nil || !strings.Contains(err.Error(), "another driver's network") {
 		t.Error(got, err)
 	}
 }

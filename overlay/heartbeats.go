@@ -272,7 +272,7 @@ func (c *Cluster) watchTunnels(ctx context.Context) error {
 		Hear: func(link string, payload []byte) {
 			c.tunnels.handleHeartbeat(link, payload)
 			if to, answer := c.tunnels.handleProbe(link, payload); answer != nil {
-				_ = c.c.Network.SendWhole(to, 0, answer) // the other host asks again
+				_ = c.c.Network.SendUnfragmented(to, 0, answer) // the other host asks again
 			}
 		},
 		Tunnels: func() []string {

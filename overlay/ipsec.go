@@ -36,7 +36,7 @@ func (c *Cluster) syncIPsec(ctx context.Context, coming bool) error {
 	coming, c.ipsecPeers = coming || c.hasLocked(record.EncryptIPsec), peers
 	c.mu.Unlock()
 	if !coming {
-		lines, err := c.c.IPsec.Protect(ctx, datapath.IPsec{})
+		lines, err := c.c.IPsec.EnsureIPsec(ctx, datapath.IPsec{})
 		if len(lines) > 0 { // deleted SAs are never recreated, so the next network needs new keys
 			c.keys = ipsec.New(c.ipsec, time.Now())
 		}
@@ -45,7 +45,7 @@ func (c *Cluster) syncIPsec(ctx context.Context, coming bool) error {
 	if !u.Addr.IsValid() { // nobody can be reached yet
 		return nil
 	}
-	have, err := c.c.IPsec.Associations(ctx)
+	have, err := c.c.IPsec.IPsecStates(ctx)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (c *Cluster) syncIPsec(ctx context.Context, coming bool) error {
 		}
 	}
 	want := datapath.IPsec{Inside: c.ipsec.Public().Addr(), Outside: u.Addr, MTU: encryptedMTU(u.MTU), Peers: c.keys.Plan(u.Addr, hosts, have, time.Now())}
-	lines, err := c.c.IPsec.Protect(ctx, want)
+	lines, err := c.c.IPsec.EnsureIPsec(ctx, want)
 	for _, l := range lines {
 		c.c.Log.Info(l)
 	}

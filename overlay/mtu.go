@@ -82,7 +82,7 @@ func (c *Cluster) fitOthers(ctx context.Context, f follower, vni uint32) {
 }
 
 func (c *Cluster) shrink(ctx context.Context, f follower, vni uint32, mtu int, why string) {
-	before, err := f.Shrink(ctx, vni, mtu)
+	before, err := f.LowerMTU(ctx, vni, mtu)
 	switch {
 	case err != nil && ctx.Err() == nil:
 		c.c.Log.WithField("vni", vni).WithError(err).Warn("lower the MTU of the network")

@@ -256,7 +256,7 @@ func (c *Cluster) arrives(ctx context.Context, p path, size int) (yes, known boo
 			<-p.answers
 		}
 		for _, s := range []int{size, minPathMTU} {
-			if err := c.c.Network.SendWhole(p.TunnelPath, s, probe(probeVersion, c.c.Host, s)); err != nil {
+			if err := c.c.Network.SendUnfragmented(p.TunnelPath, s, probe(probeVersion, c.c.Host, s)); err != nil {
 				return false, false
 			}
 		}

@@ -27,8 +27,8 @@ func (x *outpost) Heartbeat(ctx context.Context, h datapath.Heartbeat) (err erro
 	return err
 }
 
-func (x *outpost) SendWhole(p datapath.TunnelPath, size int, said []byte) (err error) {
-	x.ns.Do(func() { err = x.k.SendWhole(p, size, said) })
+func (x *outpost) SendUnfragmented(p datapath.TunnelPath, size int, said []byte) (err error) {
+	x.ns.Do(func() { err = x.k.SendUnfragmented(p, size, said) })
 	return err
 }
 

@@ -325,7 +325,7 @@ type lossy struct {
 	sent func(size int)
 }
 
-func (l lossy) SendWhole(_ datapath.TunnelPath, size int, _ []byte) error {
+func (l lossy) SendUnfragmented(_ datapath.TunnelPath, size int, _ []byte) error {
 	l.sent(size)
 	return nil
 }

@@ -40,7 +40,7 @@ func advertisedPorts(ports []record.PublishedPort, room int) (list []cluster.Por
 // returnsAnswers reports whether this host can route replies back, so that other hosts may forward clients to its
 // containers.
 func (c *Cluster) returnsAnswers() bool {
-	if !c.returns.Load() && c.c.Network.ReturnsAnswers() {
+	if !c.returns.Load() && c.c.Network.SupportsReturnPaths() {
 		c.returns.Store(true) // cached, so that later calls do not wait for the kernel
 	}
 	return c.returns.Load()

@@ -222,7 +222,7 @@ func (c *Cluster) checkUnderlay(ctx context.Context, f follower) bool {
 	if before.IsValid() {
 		c.c.Log.Warnf("overlay networks: the underlay moved from %s to %s", before, u.Addr)
 	}
-	if err := f.Rehome(ctx, func(n record.Network) netip.Addr { return c.tunnelAddr(n, u.Addr) }); err != nil {
+	if err := f.MoveUnderlay(ctx, func(n record.Network) netip.Addr { return c.tunnelAddr(n, u.Addr) }); err != nil {
 		c.c.Log.WithError(err).Warn("overlay networks: move to another underlay")
 		return false
 	}

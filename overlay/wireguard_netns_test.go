@@ -43,17 +43,17 @@ func (x *vault) CipherPeers() (list []datapath.CipherState, err error) {
 	return list, err
 }
 
-func (x *vault) Protect(ctx context.Context, c datapath.IPsec) (lines []string, err error) {
-	x.ns.Do(func() { lines, err = x.k.Protect(ctx, c) })
+func (x *vault) EnsureIPsec(ctx context.Context, c datapath.IPsec) (lines []string, err error) {
+	x.ns.Do(func() { lines, err = x.k.EnsureIPsec(ctx, c) })
 	return lines, err
 }
 
-func (x *vault) Associations(ctx context.Context) (list []datapath.SAState, err error) {
-	x.ns.Do(func() { list, err = x.k.Associations(ctx) })
+func (x *vault) IPsecStates(ctx context.Context) (list []datapath.SAState, err error) {
+	x.ns.Do(func() { list, err = x.k.IPsecStates(ctx) })
 	return list, err
 }
 
-func (x *vault) Knock(peers []datapath.CipherPeer) error { return x.k.Knock(peers) }
+func (x *vault) SendKeepalives(peers []datapath.CipherPeer) error { return x.k.SendKeepalives(peers) }
 
 // vaults are hosts with a container each, on one LAN. Their underlay has an MTU. before is called for each before it sends
 // anything.

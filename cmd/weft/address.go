@@ -89,5 +89,5 @@ func (d *daemon) address(ctx context.Context, body []byte) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.ipam.Carry(ctx, o)
+	return p.ipam.Execute(ctx, o)
 }

@@ -191,7 +191,7 @@ func TestCompatibleOptions(t *testing.T) {
 	try("endpoint option", func(mode, name, value string) error {
 		o, err := record.ParseEndpointOptions(mode, map[string]any{name: value})
 		if err == nil {
-			_, err = options.ParseTelling(o.Told)
+			_, err = options.ParseDHCPOptions(o.DHCPOptions)
 		}
 		return err
 	})

@@ -66,7 +66,7 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 		}
 	}()
 	about := fmt.Sprintf("socket %s, state %s", s.socket, s.state)
-	if p.lock, err = kernel.Acquire(ctx, log, s.instance, about); errors.Is(err, kernel.ErrRuns) {
+	if p.lock, err = kernel.Acquire(ctx, log, s.instance, about); errors.Is(err, kernel.ErrAlreadyRunning) {
 		return p, fmt.Errorf("%w; stop that one, or give this one another name with INSTANCE=NAME", err)
 	} else if err != nil {
 		return p, err
@@ -128,10 +128,10 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 		Networks: p.weft, Endpoints: p.run, RecordsLost: lost, Kernel: p.kernel, Damaged: p.kernel.Damaged(), Host: p.kernel, HostName: name, Cluster: p.cluster, Log: log,
 		IPAM: driver.IPAM{
 			Station: func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool) {
-				mac, ok := p.ipam.Station(lan, subnet, a) // created below, before the first call
+				mac, ok := p.ipam.MACOf(lan, subnet, a) // created below, before the first call
 				return mac, ok
 			},
-			Learnt: func(lan string, subnet netip.Prefix, a netip.Addr) (lease.Settings, bool) {
+			DHCPSettings: func(lan string, subnet netip.Prefix, a netip.Addr) (lease.Settings, bool) {
 				return dhcpSettings(p.ipam.Lease(lan, subnet, a))
 			},
 			Assigned: func(lan string, subnet netip.Prefix, a netip.Addr, endpoint string, mac datapath.MAC) {
@@ -141,8 +141,8 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 				return p.ipam.Chosen(subnet, gateway)
 			},
 			Source: func(pool netip.Prefix) (netip.Prefix, string) { return p.ipam.Source(pool) },
-			Restation: func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, mac datapath.MAC, told map[string]string) error {
-				return p.ipam.Restation(ctx, lan, subnet, a, mac, told)
+			SetDHCPClient: func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, mac datapath.MAC, told map[string]string) error {
+				return p.ipam.SetDHCPClient(ctx, lan, subnet, a, mac, told)
 			},
 		},
 		Backends: map[string]mode.Backend{
@@ -158,7 +158,7 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 	}
 	a := ipam.Config{
 		Led:   s.scope == scopeGlobal,
-		Store: p.weft, HostID: id, HostName: name, Host: p.kernel.InUse, Holders: p.driver.Subnets, Vet: p.driver.Vet, Used: p.driver.Used, Holds: p.driver.Holds, Lost: p.driver.Lost, Elsewhere: p.driver.Elsewhere, DHCP: new(dhcp.Client), Pools: pools, Log: log, History: history,
+		Store: p.weft, HostID: id, HostName: name, Host: p.kernel.InUse, Holders: p.driver.Subnets, CheckFree: p.driver.CheckFree, Used: p.driver.Used, Holds: p.driver.Holds, Lost: p.driver.Lost, Elsewhere: p.driver.Elsewhere, DHCP: new(dhcp.Client), Pools: pools, Log: log, History: history,
 		Addressed: func(ctx context.Context, link string) ([]netip.Prefix, error) {
 			f, _, err := p.kernel.Link(ctx, link)
 			return f.Addrs, err

@@ -32,7 +32,7 @@ func (p program) uninstallInstance(ctx context.Context, name string) error {
 	log := logrus.New()
 	log.SetOutput(p.err)
 	lock, err := kernel.Acquire(ctx, log, name, "weft uninstall")
-	if errors.Is(err, kernel.ErrRuns) {
+	if errors.Is(err, kernel.ErrAlreadyRunning) {
 		return fmt.Errorf("%w; remove its networks first, then the plugin, with docker plugin disable and docker plugin rm, or stop the service: systemctl disable --now weft", err)
 	} else if err != nil {
 		return err

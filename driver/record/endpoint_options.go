@@ -52,23 +52,23 @@ var endpointOptions = map[string]endpointOption{
 
 // EndpointOptions are a user's --driver-opt for one endpoint.
 type EndpointOptions struct {
-	IfName  string            // the interface's name
-	Told    map[string]string // for the DHCP server
-	Service Service
-	Groups  []string // for the network's policy
-	Rates   Rates
-	Sender  Sender
-	MAC     datapath.MAC // the zero MAC: the engine or weft chooses it
+	IfName      string            // the interface's name
+	DHCPOptions map[string]string // for the DHCP server
+	Service     Service
+	Groups      []string // for the network's policy
+	Rates       Rates
+	Sender      Sender
+	MAC         datapath.MAC // the zero MAC: the engine or weft chooses it
 }
 
 // ParseEndpointOptions parses the options of an endpoint on a network of a mode.
 func ParseEndpointOptions(mode string, raw map[string]any) (o EndpointOptions, err error) {
 	for _, key := range slices.Sorted(maps.Keys(raw)) {
 		if slices.Contains(dhcpOptionNames, key) {
-			if o.Told == nil {
-				o.Told = map[string]string{}
+			if o.DHCPOptions == nil {
+				o.DHCPOptions = map[string]string{}
 			}
-			o.Told[key] = fmt.Sprint(raw[key])
+			o.DHCPOptions[key] = fmt.Sprint(raw[key])
 			continue
 		}
 		if known, ok := endpointOptions[key]; ok {

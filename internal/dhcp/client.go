@@ -45,9 +45,9 @@ const (
 	roundPause = 20 * time.Millisecond
 )
 
-// Station describes the DHCP client that holds a lease, usually a container. Its IAID and DUID identify it to the
+// Identity describes the DHCP client that holds a lease, usually a container. Its IAID and DUID identify it to the
 // server (RFC 4361): with the same ones, it gets the same address, whatever its MAC address.
-type Station struct {
+type Identity struct {
 	MAC  [6]byte
 	IAID uint32 // of this client, unique on the host
 	DUID []byte // of the host; see DUID
@@ -69,7 +69,7 @@ type Station struct {
 func DUID(uuid [16]byte) []byte { return append([]byte{0, 4}, uuid[:]...) }
 
 // check returns an error if the client does not fit into a message (RFC 8415, 11.1).
-func (s *Station) check() error {
+func (s *Identity) check() error {
 	if s.MAC == [6]byte{} || s.MAC[0]&1 != 0 {
 		return fmt.Errorf("%x: not a unicast MAC address", s.MAC)
 	}
@@ -84,7 +84,7 @@ func (s *Station) check() error {
 
 // label returns the name as a DNS label: swarm uses dots in names, Compose underscores. It returns
 // "" if nothing remains.
-func (s *Station) label() string {
+func (s *Identity) label() string {
 	l := strings.Map(func(r rune) rune {
 		switch {
 		case r >= 'a' && r <= 'z', r >= '0' && r <= '9':
@@ -111,7 +111,7 @@ type Client struct {
 // Offer returns what a server would grant, without taking it: the subnet, router and options of a
 // LAN. DHCPv6 (six) gives neither mask nor router, so the address then has 0 bits. Errors are as
 // with Acquire.
-func (c *Client) Offer(ctx context.Context, link string, s Station, six bool) (Lease, error) {
+func (c *Client) Offer(ctx context.Context, link string, s Identity, six bool) (Lease, error) {
 	var within netip.Prefix
 	if six {
 		within = netip.PrefixFrom(netip.IPv6Unspecified(), 0)
@@ -132,7 +132,7 @@ func (c *Client) Offer(ctx context.Context, link string, s Station, six bool) (L
 // patience, if set. Before that, a link that is down or has no carrier gets 8 s to come up. If a server offers another
 // address than want, it has refused (ErrRefused). Other unsuitable answers are ignored; if no suitable one follows, the
 // error is ErrSilent.
-func (c *Client) Acquire(ctx context.Context, link string, s Station, want netip.Addr, within netip.Prefix) (Lease, error) {
+func (c *Client) Acquire(ctx context.Context, link string, s Identity, want netip.Addr, within netip.Prefix) (Lease, error) {
 	return c.AcquireAfter(ctx, link, s, want, within, func(Lease) error { return nil })
 }
 
@@ -140,7 +140,7 @@ func (c *Client) Acquire(ctx context.Context, link string, s Station, want netip
 // caller can then record the lease: the server considers the address leased before its answer
 // arrives here. If first returns an error, nothing is leased, and with ErrNoOffer another offer is
 // requested. first is called again with the next offer if a server refuses its own.
-func (c *Client) AcquireAfter(ctx context.Context, link string, s Station, want netip.Addr, within netip.Prefix, first func(Lease) error) (Lease, error) {
+func (c *Client) AcquireAfter(ctx context.Context, link string, s Identity, want netip.Addr, within netip.Prefix, first func(Lease) error) (Lease, error) {
 	if want.IsValid() && !within.Contains(want) && (within.IsValid() || want.Is6()) {
 		return Lease{}, fmt.Errorf("DHCP on %s: the requested address %s is outside %s", link, want, within)
 	}
@@ -188,7 +188,7 @@ func (x *exchange) sleep(d time.Duration) bool {
 // T2, only the server that granted the lease may answer; after T2, any server may. The answer may
 // differ in everything but the address. After ErrRefused, the lease has ended. After other errors,
 // it is valid until its end.
-func (c *Client) Extend(ctx context.Context, link string, s Station, l Lease) (Lease, error) {
+func (c *Client) Extend(ctx context.Context, link string, s Identity, l Lease) (Lease, error) {
 	x, err := c.reopen(ctx, link, s, l)
 	if err != nil {
 		return Lease{}, err
@@ -202,17 +202,17 @@ func (c *Client) Extend(ctx context.Context, link string, s Station, l Lease) (L
 
 // Release returns a lease to its server. Over IPv4, servers do not confirm that. Over IPv6,
 // ErrSilent means that no server did.
-func (c *Client) Release(ctx context.Context, link string, s Station, l Lease) error {
+func (c *Client) Release(ctx context.Context, link string, s Identity, l Lease) error {
 	return c.endLease(ctx, link, s, l, release)
 }
 
 // Decline tells the server that somebody else uses the address of a lease, so that it does not
 // assign the address for a while. Confirmation is as with Release.
-func (c *Client) Decline(ctx context.Context, link string, s Station, l Lease) error {
+func (c *Client) Decline(ctx context.Context, link string, s Identity, l Lease) error {
 	return c.endLease(ctx, link, s, l, decline)
 }
 
-func (c *Client) endLease(ctx context.Context, link string, s Station, l Lease, k kind) error {
+func (c *Client) endLease(ctx context.Context, link string, s Identity, l Lease, k kind) error {
 	x, err := c.reopen(ctx, link, s, l)
 	if err != nil {
 		return err
@@ -267,7 +267,7 @@ type codec interface {
 
 // open creates an exchange, in the calling thread's network namespace. patient means that it waits
 // for a link that is not usable yet.
-func (c *Client) open(ctx context.Context, link string, s Station, within netip.Prefix, patient bool) (*exchange, error) {
+func (c *Client) open(ctx context.Context, link string, s Identity, within netip.Prefix, patient bool) (*exchange, error) {
 	x := &exchange{client: c, link: link, within: within, waits: c.waits}
 	if x.waits == nil {
 		x.waits = waits
@@ -296,7 +296,7 @@ func (c *Client) open(ctx context.Context, link string, s Station, within netip.
 }
 
 // dial opens the socket, and waits for the link to become usable if patient is set.
-func (x *exchange) dial(ctx context.Context, s Station, within time.Duration, patient bool) (err error) {
+func (x *exchange) dial(ctx context.Context, s Identity, within time.Duration, patient bool) (err error) {
 	for end := time.Now().Add(within); ; {
 		x.codec, x.conn, err = dial(x.link, s, x.within.Addr().Is6())
 		if !patient || !errors.Is(err, errNotYet) || time.Now().After(end) {
@@ -311,7 +311,7 @@ func (x *exchange) dial(ctx context.Context, s Station, within time.Duration, pa
 }
 
 // reopen creates an exchange for an existing lease.
-func (c *Client) reopen(ctx context.Context, link string, s Station, l Lease) (*exchange, error) {
+func (c *Client) reopen(ctx context.Context, link string, s Identity, l Lease) (*exchange, error) {
 	if !l.Address.IsValid() || l.Address.Addr().Is4() != l.Server.IsValid() {
 		return nil, fmt.Errorf("DHCP on %s: not a lease: it needs an address and a server", link)
 	}

@@ -1,4 +1,4 @@
-// Package dhcp leases addresses from the DHCP servers of a LAN, on behalf of containers. A [Station] describes each of
+// Package dhcp leases addresses from the DHCP servers of a LAN, on behalf of containers. An [Identity] describes each of
 // them as a DHCP client.
 //
 // It owns the messages of DHCPv4 (RFC 2131) and DHCPv6 (RFC 8415) and, for the duration of a call,

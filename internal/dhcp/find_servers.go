@@ -12,7 +12,7 @@ const maxServers = 16 // on one link; any device there can forge more
 
 // Servers returns, by link, the DHCPv4 servers that make the client an offer within its patience. It asks on all links
 // at once, and accepts none of the offers.
-func (c *Client) Servers(ctx context.Context, links []string, s Station) (map[string][]netip.Addr, error) {
+func (c *Client) Servers(ctx context.Context, links []string, s Identity) (map[string][]netip.Addr, error) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	var errs []error

@@ -94,8 +94,8 @@ func awaitCarrier(tb testing.TB, link string) {
 }
 
 // identity returns one of many stations on the test's host.
-func identity(n int) Station {
-	return Station{
+func identity(n int) Identity {
+	return Identity{
 		MAC:  [6]byte{2, 0x77, 0, 0, byte(n >> 8), byte(n)},
 		IAID: uint32(n),
 		DUID: DUID([16]byte{15: 7}),

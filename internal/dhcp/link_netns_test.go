@@ -121,11 +121,11 @@ func TestCarrier(t *testing.T) {
 }
 
 func TestUnusableStations(t *testing.T) {
-	for want, change := range map[string]func(*Station){
-		"000000000000: not a unicast MAC address": func(s *Station) { s.MAC = [6]byte{} },
-		"017700000001: not a unicast MAC address": func(s *Station) { s.MAC[0] = 1 },
-		"DUID of 0 bytes":                         func(s *Station) { s.DUID = nil },
-		"DUID of 131 bytes":                       func(s *Station) { s.DUID = make([]byte, 131) },
+	for want, change := range map[string]func(*Identity){
+		"000000000000: not a unicast MAC address": func(s *Identity) { s.MAC = [6]byte{} },
+		"017700000001: not a unicast MAC address": func(s *Identity) { s.MAC[0] = 1 },
+		"DUID of 0 bytes":                         func(s *Identity) { s.DUID = nil },
+		"DUID of 131 bytes":                       func(s *Identity) { s.DUID = make([]byte, 131) },
 	} {
 		s := identity(1)
 		change(&s)

@@ -26,7 +26,7 @@ func TestToldOptions(t *testing.T) {
 	byMAC.ByMAC = true
 	lease := Lease{Address: prefix("10.77.0.5/24"), Server: addr("10.77.0.1")}
 	for _, k := range []kind{discover, request, renew, rebind, release, decline} {
-		get := func(s Station, code dhcpv4.OptionCode) []byte {
+		get := func(s Identity, code dhcpv4.OptionCode) []byte {
 			m, err := dhcpv4.FromBytes((&v4{identity: s}).compose(k, lease, 0))
 			if err != nil {
 				t.Fatal(err)
@@ -52,7 +52,7 @@ func TestToldOptions(t *testing.T) {
 		check("name to register", get(s, dhcpv4.OptionFQDN), "\x05\x00\x00\x05web-1") // E and S; part of a name
 	}
 	// A name with a final zero would be a whole one, to which a server adds no domain.
-	for want, s := range map[string]Station{"\x04\x05web-1": plain, "\x01\x05web-1": s} { // N, S
+	for want, s := range map[string]Identity{"\x04\x05web-1": plain, "\x01\x05web-1": s} { // N, S
 		if sent := (&v6{identity: s}).compose(discover, Lease{}, 0); !bytes.HasSuffix(sent, []byte("\x00\x27\x00\x07"+want)) {
 			t.Errorf("DHCPv6, register %t: %q", s.Register, sent)
 		}
@@ -61,7 +61,7 @@ func TestToldOptions(t *testing.T) {
 
 // TestStoredStation: a lease that the first release stored is extended with the identity with which it was granted.
 func TestStoredStation(t *testing.T) {
-	var s Station
+	var s Identity
 	if err := json.Unmarshal([]byte(`{"MAC":[234,6,203,103,111,194],"IAID":2673343093,"DUID":"AAQnR1kE9QWKvrcH/nV6lwxw","Name":""}`), &s); err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ const offerOver = 1100 * time.Millisecond
 // else gets the address. A client that asks for it is offered another one, which is reserved in turn, and even later
 // neither client is offered anything else. A released offer expires in the next second, and the first client that asks
 // for the address gets it. Servers that do not reserve offers have nothing to release.
-func (c *Client) TurnDown(ctx context.Context, link string, s Station, offer Lease) error {
+func (c *Client) TurnDown(ctx context.Context, link string, s Identity, offer Lease) error {
 	if !offer.Address.Addr().Is4() {
 		return nil
 	}

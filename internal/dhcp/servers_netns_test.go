@@ -56,7 +56,7 @@ func kinds(cfg dhcptest.Config) []dhcptest.Kind {
 }
 
 // acquire uses a new client each time, without any memory.
-func (n *lan) acquire(s Station, want netip.Addr) Lease {
+func (n *lan) acquire(s Identity, want netip.Addr) Lease {
 	n.Helper()
 	l, err := new(Client).Acquire(n.Context(), "lan0", s, want, n.within)
 	if err != nil {
@@ -66,7 +66,7 @@ func (n *lan) acquire(s Station, want netip.Addr) Lease {
 	return l
 }
 
-func (n *lan) extend(s Station, l Lease) Lease {
+func (n *lan) extend(s Identity, l Lease) Lease {
 	n.Helper()
 	l2, err := new(Client).Extend(n.Context(), "lan0", s, l)
 	if err != nil {
@@ -183,7 +183,7 @@ func TestSameStationSameAddress(t *testing.T) {
 				}
 				moved := identity(1) // with the same identity (RFC 4361), as after the container was recreated
 				moved.MAC[5] = 99
-				for _, s := range []Station{identity(1), moved} {
+				for _, s := range []Identity{identity(1), moved} {
 					if n.kind == dhcptest.Udhcpd && s.MAC == moved.MAC {
 						continue // a server that knows only MAC addresses takes it for another station
 					}

@@ -33,7 +33,7 @@ type socket struct {
 
 // dial looks up a link and opens a socket on it. It uses the name each time, because a network card
 // may be unplugged and plugged in again.
-func dial(link string, s Station, six bool) (_ codec, _ *socket, err error) {
+func dial(link string, s Identity, six bool) (_ codec, _ *socket, err error) {
 	// Without a protocol, the socket receives nothing until it is bound. The kernel adds and
 	// removes the Ethernet header, with the link's own address as the source.
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)

@@ -30,7 +30,7 @@ var asked = dhcpv4.OptParameterRequestList(
 
 // v4 is DHCPv4 (RFC 2131) for one client and one transaction.
 type v4 struct {
-	identity Station
+	identity Identity
 	xid      [4]byte
 }
 

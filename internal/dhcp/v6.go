@@ -14,7 +14,7 @@ import (
 
 // v6 is DHCPv6 (RFC 8415) for one client and one transaction: one IA_NA of the host.
 type v6 struct {
-	identity Station
+	identity Identity
 	xid      [3]byte
 }
 

@@ -128,7 +128,7 @@ func TestNamesBecomeLabels(t *testing.T) {
 		"naïve":      "na-ve",
 		"x1234567890123456789012345678901234567890123456789012345678901-34": "x1234567890123456789012345678901234567890123456789012345678901",
 	} {
-		if got := (&Station{Name: name}).label(); got != want {
+		if got := (&Identity{Name: name}).label(); got != want {
 			t.Errorf("%q is %q, want %q", name, got, want)
 		}
 	}

@@ -82,7 +82,7 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 		unread(err)
 		p.Files, err = survey.Process(p.Socket)
 		unread(err)
-		p.GossipPorts = survey.Knock(ctx, p.unreachableGossipAddrs())
+		p.GossipPorts = survey.ProbeTCP(ctx, p.unreachableGossipAddrs())
 		p.Servers, err = findDHCPServers(ctx, p.Host)
 		unread(err)
 		want := 0
@@ -148,7 +148,7 @@ func peerAddrs(h overview.Host) (list []netip.Addr) {
 
 // dhcpProbeClient requests offers and accepts none. Its identity is constant, so a server sets aside at most one
 // address for it.
-var dhcpProbeClient = dhcp.Station{MAC: [6]byte{0x02, 'w', 'e', 'f', 't', 'd'}, DUID: []byte("weft doctor"), ByMAC: true, Patience: 4 * time.Second}
+var dhcpProbeClient = dhcp.Identity{MAC: [6]byte{0x02, 'w', 'e', 'f', 't', 'd'}, DUID: []byte("weft doctor"), ByMAC: true, Patience: 4 * time.Second}
 
 // maxConcurrentLANs limits how many LANs are probed at once.
 const maxConcurrentLANs = 64

@@ -40,9 +40,9 @@ func New(c Config) *Gate {
 	return &Gate{Config: c, changed: make(chan struct{}, 1), networks: map[string]*network{}}
 }
 
-// Askable returns an error if the host's DNS server has a loopback address. Engines before 26 query such a server
+// CheckEngineDNS returns an error if the host's DNS server has a loopback address. Engines before 28 may query such a server
 // from the host's namespace, which bypasses the rules for the container's network.
-func (g *Gate) Askable() error {
+func (g *Gate) CheckEngineDNS() error {
 	if a := resolver.Loopback(); a != "" {
 		return fmt.Errorf("option egress_allow: /etc/resolv.conf names %s, which this version of Docker queries for containers, bypassing weft; name another address of the DNS server there, or use Docker 28 or later", a)
 	}

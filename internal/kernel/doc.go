@@ -25,5 +25,5 @@
 // [Kernel.Remove], [Kernel.Owned] and [Kernel.Reserve] change and read the state. [Kernel.InUse],
 // [Kernel.DefaultRoute], [Kernel.Underlay], [Kernel.Link] and [Kernel.Probe] answer questions about
 // the host and its LAN. [Kernel.Announce] sends announcements to the LAN. [Kernel.Encrypt] sets up
-// WireGuard for encrypted networks, and [Kernel.Protect] IPsec.
+// WireGuard for encrypted networks, and [Kernel.EnsureIPsec] IPsec.
 package kernel

@@ -37,13 +37,15 @@ func (k *Kernel) Encrypt(ctx context.Context, c datapath.Cipher) ([]string, erro
 // CipherPeers returns the kernel's state of each WireGuard peer.
 func (k *Kernel) CipherPeers() ([]datapath.CipherState, error) { return k.cipher.Peers() }
 
-// Knock sends a WireGuard keepalive to each peer. If a peer has an Endpoint, Knock sets that first.
-func (k *Kernel) Knock(peers []datapath.CipherPeer) error { return k.cipher.Knock(peers) }
+// SendKeepalives sends a WireGuard keepalive to each peer. If a peer has an Endpoint, SendKeepalives sets that first.
+func (k *Kernel) SendKeepalives(peers []datapath.CipherPeer) error {
+	return k.cipher.SendKeepalives(peers)
+}
 
-// Protect makes the instance's XFRM interface and its IPsec states and policies match c. If c has no Inside
+// EnsureIPsec makes the instance's XFRM interface and its IPsec states and policies match c. If c has no Inside
 // address, it removes them. It returns a line for each change. If the kernel does not support ESP, it creates
 // nothing. After an error, the next call completes the work.
-func (k *Kernel) Protect(ctx context.Context, c datapath.IPsec) ([]string, error) {
+func (k *Kernel) EnsureIPsec(ctx context.Context, c datapath.IPsec) ([]string, error) {
 	var d datapath.Done
 	name := k.instance.IPsec()
 	_, absent := k.links.Index(name)
@@ -80,7 +82,7 @@ func (k *Kernel) Protect(ctx context.Context, c datapath.IPsec) ([]string, error
 	return d.Lines, err
 }
 
-// Associations returns the IPsec states (SAs) of the XFRM interface.
-func (k *Kernel) Associations(ctx context.Context) ([]datapath.SAState, error) {
+// IPsecStates returns the IPsec states (SAs) of the XFRM interface.
+func (k *Kernel) IPsecStates(ctx context.Context) ([]datapath.SAState, error) {
 	return k.ipsec.States(ctx)
 }

@@ -262,10 +262,10 @@ func (k *Kernel) Routers(ctx context.Context, link string) ([]netip.Addr, error)
 	return out, nil
 }
 
-// Everywhere returns the macvlan and ipvlan interfaces in all network namespaces to which one of
+// AllSubInterfaces returns the macvlan and ipvlan interfaces in all network namespaces to which one of
 // weft's may have been moved. If the kernel does not answer for all of them, it returns an error.
-func (k *Kernel) Everywhere(ctx context.Context) ([]datapath.Sub, error) {
-	return k.links.Everywhere(ctx)
+func (k *Kernel) AllSubInterfaces(ctx context.Context) ([]datapath.Sub, error) {
+	return k.links.AllSubInterfaces(ctx)
 }
 
 // Present reports whether the host has a link with that name.
@@ -277,6 +277,8 @@ func (k *Kernel) Present(name string) (bool, error) {
 	return err == nil, err
 }
 
-// Settle waits until no other macvlan on the same parent has this one's MAC address. A macvlan in a namespace that
+// WaitMACFree waits until no other macvlan on the same parent has this one's MAC address. A macvlan in a namespace that
 // is being deleted keeps its address for a moment.
-func (k *Kernel) Settle(ctx context.Context, name string) error { return k.links.Settle(ctx, name) }
+func (k *Kernel) WaitMACFree(ctx context.Context, name string) error {
+	return k.links.WaitMACFree(ctx, name)
+}

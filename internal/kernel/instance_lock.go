@@ -59,13 +59,13 @@ func Acquire(ctx context.Context, log logrus.FieldLogger, name, about string) (*
 			log.WithField("socket", path).Warn("another user's process holds this instance's lock; continuing without it")
 			return &Lock{}, nil
 		default:
-			return nil, fmt.Errorf("instance %s %w (%s)", in.Name, ErrRuns, holder)
+			return nil, fmt.Errorf("instance %s %w (%s)", in.Name, ErrAlreadyRunning, holder)
 		}
 	}
 }
 
-// ErrRuns is wrapped if another process of the instance is running.
-var ErrRuns = errors.New("runs already on this host")
+// ErrAlreadyRunning is wrapped if another process of the instance is running.
+var ErrAlreadyRunning = errors.New("runs already on this host")
 
 // serveDescription sends the description of this process to everyone who connects.
 func serveDescription(l net.Listener, about string) {

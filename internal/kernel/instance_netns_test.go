@@ -147,7 +147,7 @@ func TestLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Acquire(t.Context(), discard(), "local", "x"); !errors.Is(err, ErrRuns) || !strings.Contains(err.Error(), "state /one") {
+	if _, err := Acquire(t.Context(), discard(), "local", "x"); !errors.Is(err, ErrAlreadyRunning) || !strings.Contains(err.Error(), "state /one") {
 		t.Errorf("a second one of the same instance: %v", err)
 	}
 	if _, err := Acquire(t.Context(), discard(), "No!", "x"); err == nil || !strings.Contains(err.Error(), `"No!" is not a name for an instance`) {

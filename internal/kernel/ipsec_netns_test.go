@@ -22,7 +22,7 @@ func TestProtect(t *testing.T) {
 		Inside: netip.MustParseAddr("fd00::2"), Outside: b,
 		In: []datapath.SA{{SPI: 1<<30 + 1, Secret: datapath.Secret{Bytes: [36]byte{1}}}}, Out: datapath.SA{SPI: 1<<30 + 2, Secret: datapath.Secret{Bytes: [36]byte{2}}},
 	}}}
-	_, err := k.Protect(t.Context(), c)
+	_, err := k.EnsureIPsec(t.Context(), c)
 	if err != nil {
 		if !strings.Contains(err.Error(), "this kernel ") || !strings.Contains(err.Error(), "; run: modprobe ") || left() != "" {
 			t.Errorf("%v; left:\n%s", err, left())
@@ -32,14 +32,14 @@ func TestProtect(t *testing.T) {
 	if out := left(); strings.Count(out, "proto esp") != 4 || !strings.Contains(out, "fd00::2") {
 		t.Errorf("not everything is there:\n%s", out)
 	}
-	if lines, err := k.Protect(t.Context(), c); err != nil || len(lines) > 0 {
+	if lines, err := k.EnsureIPsec(t.Context(), c); err != nil || len(lines) > 0 {
 		t.Errorf("again: %q, %v", lines, err)
 	}
 	ns.Exec("ip", "xfrm", "policy", "flush")
-	if lines, err := k.Protect(t.Context(), c); err != nil || len(lines) != 1 {
+	if lines, err := k.EnsureIPsec(t.Context(), c); err != nil || len(lines) != 1 {
 		t.Errorf("repaired: %q, %v", lines, err)
 	}
-	if _, err := k.Protect(t.Context(), datapath.IPsec{}); err != nil || left() != "" {
+	if _, err := k.EnsureIPsec(t.Context(), datapath.IPsec{}); err != nil || left() != "" {
 		t.Errorf("%v; left:\n%s", err, left())
 	}
 }

@@ -16,7 +16,7 @@ import (
 // name or first IPv4 address.
 func everywhere(t *testing.T, k *Kernel) []string {
 	t.Helper()
-	subs, err := k.Everywhere(t.Context())
+	subs, err := k.AllSubInterfaces(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,11 +104,11 @@ func TestEverywhereNested(t *testing.T) {
 	move(inner, "eth0", a)
 	lost := netnstest.New(t)
 	move(b, "eth0", lost)
-	if subs, err := k.Everywhere(t.Context()); err == nil || !strings.Contains(err.Error(), "may have moved links") {
+	if subs, err := k.AllSubInterfaces(t.Context()); err == nil || !strings.Contains(err.Error(), "may have moved links") {
 		t.Errorf("one is in a namespace that this one does not know: %v, %v", subs, err)
 	}
 	move(lost, "eth0", b)
-	if _, err := k.Everywhere(t.Context()); err == nil {
+	if _, err := k.AllSubInterfaces(t.Context()); err == nil {
 		t.Error("there still is a namespace that this one does not know")
 	}
 }
@@ -150,7 +150,7 @@ func BenchmarkEverywhere(b *testing.B) {
 		netnstest.New(b).Take("wfa", "eth0", prefix("192.0.2.5/24"))
 	}
 	for b.Loop() {
-		if subs, err := k.Everywhere(b.Context()); err != nil || len(subs) != 100 {
+		if subs, err := k.AllSubInterfaces(b.Context()); err != nil || len(subs) != 100 {
 			b.Fatalf("%d found, %v", len(subs), err)
 		}
 	}

@@ -7,10 +7,10 @@ import (
 	"github.com/weftnet/weft/internal/kernel/lan"
 )
 
-// SendWhole sends a heartbeat message to one host, in an IP packet of size bytes that must not be fragmented. The
+// SendUnfragmented sends a heartbeat message to one host, in an IP packet of size bytes that must not be fragmented. The
 // host receives it through its [datapath.Heartbeat].
-func (k *Kernel) SendWhole(p datapath.TunnelPath, size int, message []byte) error {
-	if err := lan.SendWhole(p, size, message); err != nil {
+func (k *Kernel) SendUnfragmented(p datapath.TunnelPath, size int, message []byte) error {
+	if err := lan.SendUnfragmented(p, size, message); err != nil {
 		return fmt.Errorf("send %d bytes to %s: %w", size, p.To, err)
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestPathMTU: a switch between two hosts drops large packets and says nothing. SendWhole shows what passes. With
+// TestPathMTU: a switch between two hosts drops large packets and says nothing. SendUnfragmented shows what passes. With
 // LearnPath, the kernel tells a container that was there before.
 func TestPathMTU(t *testing.T) {
 	for _, v6 := range []bool{false, true} {
@@ -25,7 +25,7 @@ func TestPathMTU(t *testing.T) {
 			send := func(size int, said string) {
 				t.Helper()
 				a.host.Do(func() {
-					if err := a.k.SendWhole(path, size, []byte(said)); err != nil {
+					if err := a.k.SendUnfragmented(path, size, []byte(said)); err != nil {
 						t.Fatal(err)
 					}
 				})

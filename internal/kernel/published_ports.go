@@ -21,8 +21,8 @@ func (k *Kernel) Enter(client netip.Addr, ofPort *int, end func()) (leave func()
 	return k.sockets.Enter(client, ofPort, end)
 }
 
-// ReturnsAnswers reports whether the kernel supports return paths; see [datapath.ReturnPath].
-func (k *Kernel) ReturnsAnswers() bool { return k.returns.Usable() }
+// SupportsReturnPaths reports whether the kernel supports return paths; see [datapath.ReturnPath].
+func (k *Kernel) SupportsReturnPaths() bool { return k.returns.Usable() }
 
 // Busy reports whether a socket of the host accepts IPv4 packets to a port, weft's included.
 func (k *Kernel) Busy(proto datapath.Proto, port uint16) bool {

@@ -37,7 +37,7 @@ func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return removed, err
 	}
-	lines, err = k.Protect(ctx, datapath.IPsec{})
+	lines, err = k.EnsureIPsec(ctx, datapath.IPsec{})
 	removed = append(removed, lines...)
 	if err != nil {
 		return removed, err
@@ -85,7 +85,7 @@ func (k *Kernel) unused(ctx context.Context, have datapath.State) error {
 	if len(have.Parents)+len(have.Children) == 0 {
 		return nil
 	}
-	subs, err := k.Everywhere(ctx)
+	subs, err := k.AllSubInterfaces(ctx)
 	if err != nil {
 		return fmt.Errorf("uninstall: cannot tell whether containers use the interfaces: %w; %s", err, advice)
 	}

@@ -19,7 +19,7 @@ func TestSettle(t *testing.T) {
 		ip link add wfc2 link eth0 address 02:42:0a:01:00:02 type macvlan mode bridge`)
 	host.Do(func() { old.Take("wfc1", "eth0", prefix("10.1.0.2/24")) })
 	done := make(chan error, 1)
-	go func() { done <- k.Settle(t.Context(), "wfc2") }()
+	go func() { done <- k.WaitMACFree(t.Context(), "wfc2") }()
 	select {
 	case err := <-done:
 		t.Fatalf("it did not wait: %v", err)
@@ -32,7 +32,7 @@ func TestSettle(t *testing.T) {
 	if out := host.Exec("ip", "-br", "link", "show", "wfc2"); strings.Contains(out, ",UP") {
 		t.Errorf("left up: %s", out)
 	}
-	wantError(t, k.Settle(t.Context(), "wfc9"), "wfc9")
+	wantError(t, k.WaitMACFree(t.Context(), "wfc9"), "wfc9")
 	for name, want := range map[string]bool{"wfc2": true, "wfc9": false} {
 		if there, err := k.Present(name); err != nil || there != want {
 			t.Errorf("%s present: %t, %v", name, there, err)

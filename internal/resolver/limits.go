@@ -121,7 +121,7 @@ func (d filteredPacketConn) ReadFrom(b []byte) (int, net.Addr, error) {
 
 // fromLink reports whether a packet is from the link, or from this host itself.
 func (d filteredPacketConn) fromLink(control []byte) bool {
-	return d.link == "" || udp.CameBy(d.UDPConn, control, d.link) || udp.CameBy(d.UDPConn, control, "lo")
+	return d.link == "" || udp.ArrivedOn(d.UDPConn, control, d.link) || udp.ArrivedOn(d.UDPConn, control, "lo")
 }
 
 // filteredListener closes the connections that limits does not permit.

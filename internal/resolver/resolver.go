@@ -114,7 +114,7 @@ func (c Config) listen(ctx context.Context, l *net.ListenConfig) (*net.UDPConn, 
 		return nil, err //nolint:wrapcheck // see listenError
 	}
 	packets := p.(*net.UDPConn) //nolint:forcetypeassert // that is what "udp" returns
-	if err := udp.TellLocal(packets); err != nil {
+	if err := udp.EnablePacketInfo(packets); err != nil {
 		return nil, errors.Join(err, packets.Close())
 	}
 	return packets, nil

@@ -73,7 +73,7 @@ type Driver interface {
 	HasPool(subnet netip.Prefix) bool
 	HasAddress(subnet netip.Prefix, a netip.Addr) bool
 	Expect(subnet netip.Prefix)
-	Vouch(network string, addrs []netip.Addr)
+	MarkProbed(network string, addrs []netip.Addr)
 	// Unchecked reports whether running containers with these endpoints may use any source address. Uncheck turns
 	// the source address check off for their whole network.
 	Unchecked(ctx context.Context, endpoints []string) (bool, error)
@@ -427,7 +427,7 @@ func (r *Restorer) adopt(ctx context.Context, d Driver, n Network, c Container, 
 			req.Interface.AddressIPv6 = p.String()
 		}
 	}
-	d.Vouch(n.ID, addrs)
+	d.MarkProbed(n.ID, addrs)
 	if err := r.requestAddresses(ctx, c, pools); err != nil {
 		return err // before Adopt: a retry skips endpoints that have a record
 	}

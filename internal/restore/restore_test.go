@@ -66,7 +66,7 @@ func (f *fake) Has(network, endpoint string) bool            { return f.has[netw
 func (f *fake) HasAddress(_ netip.Prefix, a netip.Addr) bool { return f.has[a.String()] }
 func (f *fake) HasPool(netip.Prefix) bool                    { return f.has["pool"] }
 func (f *fake) Expect(netip.Prefix)                          {}
-func (f *fake) Vouch(_ string, addrs []netip.Addr)           { f.say("vouch %v", addrs) }
+func (f *fake) MarkProbed(_ string, addrs []netip.Addr)      { f.say("vouch %v", addrs) }
 func (f *fake) Reconcile(context.Context) ([]string, error)  { return nil, nil }
 func (f *fake) Adopt(_ context.Context, req plugin.CreateEndpointRequest, sandbox string) error {
 	f.say("adopt %s %+v %v in %s", req.EndpointID, *req.Interface, req.Options["group"], sandbox)

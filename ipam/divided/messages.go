@@ -187,7 +187,7 @@ func (l *Ledger) askHost(ctx context.Context, host string, q question) (a answer
 		return a, errors.New("the answer is too long")
 	}
 	err = json.Unmarshal(body, &a)
-	a.Refused = members.Plain(a.Refused)
+	a.Refused = members.Sanitize(a.Refused)
 	if err != nil || a.Map == nil || a.Over && a.Map.Origin != h.Map.Origin {
 		return a, err // ignore a space that is over; consult may revive it
 	}

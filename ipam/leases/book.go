@@ -25,7 +25,7 @@ const keys = "ipam/lease/"
 type Record struct {
 	Version int
 	Key     string // of the client, unique in the pool
-	Station dhcp.Station
+	Station dhcp.Identity
 	Lease   dhcp.Lease
 }
 

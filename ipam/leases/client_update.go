@@ -10,7 +10,7 @@ import (
 )
 
 // Change leases an address again for the same client with its new settings.
-func (b *Book) Change(ctx context.Context, old, s dhcp.Station, lease dhcp.Lease) (dhcp.Lease, error) {
+func (b *Book) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Lease) (dhcp.Lease, error) {
 	h, link, a := b.host, b.link, lease.Address.Addr()
 	got, err := h.Acquire(ctx, link, s, a, b.subnet)
 	if errors.Is(err, dhcp.ErrRefused) {

@@ -25,7 +25,7 @@ func NoGateway(subnet netip.Prefix) netip.Prefix {
 // DiscoverSubnet asks the server on a link for an offer and derives the subnet and router from it. If the user gave the
 // subnet, the server may be silent, and the link may not exist yet. host has the host's addresses on the link. Their
 // mask overrides the server's, because all devices on a LAN need the same mask.
-func (h *Host) DiscoverSubnet(ctx context.Context, link string, client dhcp.Station, given netip.Prefix, host []netip.Prefix) (subnet, router netip.Prefix, err error) {
+func (h *Host) DiscoverSubnet(ctx context.Context, link string, client dhcp.Identity, given netip.Prefix, host []netip.Prefix) (subnet, router netip.Prefix, err error) {
 	l, err := h.Offer(ctx, link, client, false)
 	if err != nil && given.IsValid() {
 		h.log.WithError(err).Warnf("subnet %s is used as given, and has no gateway unless --gateway names one: asking the DHCP server on %s failed", given, link)
@@ -68,7 +68,7 @@ func (h *Host) DiscoverSubnet(ctx context.Context, link string, client dhcp.Stat
 }
 
 // Router asks the server on a link for the router of a subnet.
-func (h *Host) Router(ctx context.Context, link string, client dhcp.Station, subnet netip.Prefix) (netip.Addr, error) {
+func (h *Host) Router(ctx context.Context, link string, client dhcp.Identity, subnet netip.Prefix) (netip.Addr, error) {
 	l, err := h.Offer(ctx, link, client, subnet.Addr().Is6())
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("gateway: %w; or set --gateway", err)
@@ -87,7 +87,7 @@ const lanBits = 64
 // server offers, with the prefix length that the host has, or else the usual one. The engine
 // compares an automatic subnet with the host's routes, and asks for another one for ever if it
 // overlaps one. In that case, Survey6 returns an error, and the user has to give the subnet.
-func (h *Host) DiscoverSubnet6(ctx context.Context, link string, client dhcp.Station, host []netip.Prefix) (netip.Prefix, error) {
+func (h *Host) DiscoverSubnet6(ctx context.Context, link string, client dhcp.Identity, host []netip.Prefix) (netip.Prefix, error) {
 	l, err := h.Offer(ctx, link, client, true)
 	if err != nil {
 		return netip.Prefix{}, fmt.Errorf("ipam option dhcp=%s: %w; if the LAN has no DHCPv6, leave --ipv6 out", link, err)

@@ -25,17 +25,17 @@ type Servers interface {
 
 // leaser requests leases.
 type leaser interface {
-	Offer(ctx context.Context, link string, s dhcp.Station, six bool) (dhcp.Lease, error)
-	Acquire(ctx context.Context, link string, s dhcp.Station, want netip.Addr, within netip.Prefix) (dhcp.Lease, error)
-	AcquireAfter(ctx context.Context, link string, s dhcp.Station, want netip.Addr, within netip.Prefix, first func(dhcp.Lease) error) (dhcp.Lease, error)
-	Extend(ctx context.Context, link string, s dhcp.Station, l dhcp.Lease) (dhcp.Lease, error)
+	Offer(ctx context.Context, link string, s dhcp.Identity, six bool) (dhcp.Lease, error)
+	Acquire(ctx context.Context, link string, s dhcp.Identity, want netip.Addr, within netip.Prefix) (dhcp.Lease, error)
+	AcquireAfter(ctx context.Context, link string, s dhcp.Identity, want netip.Addr, within netip.Prefix, first func(dhcp.Lease) error) (dhcp.Lease, error)
+	Extend(ctx context.Context, link string, s dhcp.Identity, l dhcp.Lease) (dhcp.Lease, error)
 }
 
 // releaser releases leases and offers, and reports the state of a link.
 type releaser interface {
-	Release(ctx context.Context, link string, s dhcp.Station, l dhcp.Lease) error
-	Decline(ctx context.Context, link string, s dhcp.Station, l dhcp.Lease) error
-	TurnDown(ctx context.Context, link string, s dhcp.Station, offer dhcp.Lease) error
+	Release(ctx context.Context, link string, s dhcp.Identity, l dhcp.Lease) error
+	Decline(ctx context.Context, link string, s dhcp.Identity, l dhcp.Lease) error
+	TurnDown(ctx context.Context, link string, s dhcp.Identity, offer dhcp.Lease) error
 	Carrier(link string) (changes uint32, up bool)
 }
 
@@ -127,9 +127,9 @@ func ForgetIdentity(ctx context.Context, d Disk, leases bool) error {
 
 // Client returns the DHCP client for a lease of a space. On this host, the same key means the same client, with the
 // same MAC address unless one is given.
-func (h *Host) Client(space, key string, mac [6]byte) dhcp.Station {
+func (h *Host) Client(space, key string, mac [6]byte) dhcp.Identity {
 	sum := sha256.Sum256([]byte(space + "," + key))
-	s := dhcp.Station{MAC: mac, IAID: binary.BigEndian.Uint32(sum[:]), DUID: h.duid}
+	s := dhcp.Identity{MAC: mac, IAID: binary.BigEndian.Uint32(sum[:]), DUID: h.duid}
 	if mac == [6]byte{} {
 		own := sha256.Sum256(append(sum[:], h.duid...))
 		s.MAC = [6]byte(own[:6])

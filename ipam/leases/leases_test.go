@@ -87,7 +87,7 @@ func TestStationStays(t *testing.T) {
 // TestSameStation: if a server takes two stations for one, an offer that one of them turns down
 // would be lost to the other.
 func TestSameStation(t *testing.T) {
-	a, b := dhcp.Station{MAC: [6]byte{2, 1}}, dhcp.Station{MAC: [6]byte{2, 2}}
+	a, b := dhcp.Identity{MAC: [6]byte{2, 1}}, dhcp.Identity{MAC: [6]byte{2, 2}}
 	if sameClient(a, b) || !sameClient(a, a) {
 		t.Error("by MAC address")
 	}

@@ -29,7 +29,7 @@ const (
 
 // Acquire leases an address for a client. It calls first with the offer; if first returns an error, the offer is not
 // accepted. The wait is shorter for servers that did not answer just now.
-func (b *Book) Acquire(ctx context.Context, s dhcp.Station, want netip.Addr, first func(dhcp.Lease) error) (dhcp.Lease, error) {
+func (b *Book) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, first func(dhcp.Lease) error) (dhcp.Lease, error) {
 	h, six := b.host, b.subnet.Addr().Is6()
 	short := s.Patience == 0 && h.unansweredLately(b.link, six)
 	if short {
@@ -77,7 +77,7 @@ func (b *Book) warnOfChanges(before, l dhcp.Lease) {
 // Taken returns an error that says why an offer cannot be used. If another container has the address, it turns the
 // offer down and renews that server's leases, so that the server knows them again. It does not if the container got its
 // lease only just now: a server offers one address to many clients that ask at the same time.
-func (b *Book) Taken(ctx context.Context, to dhcp.Station, offer dhcp.Lease) error {
+func (b *Book) Taken(ctx context.Context, to dhcp.Identity, offer dhcp.Lease) error {
 	h, a := b.host, offer.Address.Addr()
 	holder := "which this host keeps for its network"
 	in, l := h.Find(a, b.Beside)
@@ -124,7 +124,7 @@ func sameServer(a, b dhcp.Lease) bool {
 
 // sameClient reports whether a server may take two clients for one, as with two containers whose MAC address or client
 // identifier the user chose. If one of them releases an address, the other loses it.
-func sameClient(a, b dhcp.Station) bool {
+func sameClient(a, b dhcp.Identity) bool {
 	return a.MAC == b.MAC || a.ClientID != nil && bytes.Equal(a.ClientID, b.ClientID)
 }
 

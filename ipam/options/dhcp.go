@@ -129,7 +129,7 @@ func (t DHCPOptions) Over(o DHCPOptions) DHCPOptions {
 }
 
 // Apply sets the options on a client. name is the container's name, or "" if unknown.
-func (t DHCPOptions) Apply(s *dhcp.Station, name string) {
+func (t DHCPOptions) Apply(s *dhcp.Identity, name string) {
 	s.ByMAC, s.ClientID = t.clientID == byMAC, nil
 	switch t.clientID {
 	case "", byDUID, byMAC:
@@ -196,8 +196,8 @@ func (o *Pool) DHCPOptionsFor(name string) DHCPOptions {
 	return o.PerContainer[name].Over(all)
 }
 
-// ParseTelling parses the options of an endpoint.
-func ParseTelling(options map[string]string) (t DHCPOptions, err error) {
+// ParseDHCPOptions parses the options of an endpoint.
+func ParseDHCPOptions(options map[string]string) (t DHCPOptions, err error) {
 	for _, k := range slices.Sorted(maps.Keys(options)) {
 		if err := t.set(k, options[k], false); err != nil {
 			return t, fmt.Errorf("endpoint option %s=%s: %w", k, Clip(options[k]), err)

@@ -3,5 +3,5 @@
 //
 // It does no I/O, and knows of pools only the subnet that an option is for.
 //
-// Entry points: [ParseRequest], [Parse], [ParseTelling], [ParsePools], [Choose].
+// Entry points: [ParseRequest], [Parse], [ParseDHCPOptions], [ParsePools], [Choose].
 package options

@@ -44,7 +44,7 @@ func FuzzOptions(f *testing.F) {
 			t.Fatalf("%+v", o)
 		}
 		for name, told := range o.PerContainer {
-			s := dhcp.Station{MAC: MAC{2}, DUID: []byte("host")}
+			s := dhcp.Identity{MAC: MAC{2}, DUID: []byte("host")}
 			o.DHCPOptionsFor(name).Apply(&s, name)
 			if len(s.ClientID) == 1 || len(s.ClientID) > 255 || len(s.Vendor) > 255 || o.DHCP == "" || told.timeout < 0 || told.timeout > maxTimeout {
 				t.Fatalf("%q: %+v is told of %+v", o.Raw, told, s)

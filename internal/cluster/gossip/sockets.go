@@ -66,7 +66,7 @@ func listen(ctx context.Context, addr netip.AddrPort, l *natConns) (memberlist.N
 		return nil, fmt.Errorf("listen: %w", err)
 	}
 	if addr.Addr().IsUnspecified() {
-		if err := socket.TellLocal(udp); err != nil {
+		if err := socket.EnablePacketInfo(udp); err != nil {
 			_, _ = tcp.Close(), udp.Close()
 			return nil, fmt.Errorf("listen: %w", err)
 		}

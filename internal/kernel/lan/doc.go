@@ -7,5 +7,5 @@
 //
 // Locking: none; each probe has its own socket.
 //
-// Entry points: [Probe], [SendWhole], [LearnPath]; [Socket.Announce], [Socket.Heartbeat].
+// Entry points: [Probe], [SendUnfragmented], [LearnPath]; [Socket.Announce], [Socket.Heartbeat].
 package lan

@@ -18,9 +18,9 @@ const (
 	anyPort = 49152
 )
 
-// SendWhole sends a heartbeat message to one host, in an IP packet that must not be fragmented. It pads the packet
+// SendUnfragmented sends a heartbeat message to one host, in an IP packet that must not be fragmented. It pads the packet
 // to size bytes. A packet that exceeds the MTU of the first link is dropped without an error.
-func SendWhole(p datapath.TunnelPath, size int, message []byte) error {
+func SendUnfragmented(p datapath.TunnelPath, size int, message []byte) error {
 	frame := ethernet(nearestBridge, datapath.MAC{2, 0, 0, 0, 0, 1}, heartbeatType, message)
 	payload := append(vxlanHeader(p.VNI), frame...)
 	if room := size - ipLen(p.To) - udpLen - len(payload); room > 0 {

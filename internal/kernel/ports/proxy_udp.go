@@ -66,7 +66,7 @@ func newUDPProxy(ctx context.Context, p *proxy, sock *net.UDPConn, to, to4 netip
 	if err != nil {
 		return nil, fmt.Errorf("proxy UDP: %w", err)
 	}
-	if err := udp.TellLocal(sock); err != nil {
+	if err := udp.EnablePacketInfo(sock); err != nil {
 		return nil, fmt.Errorf("proxy UDP: ask for destination addresses: %w", err)
 	}
 	return &udpProxy{proxy: p, ctx: ctx, sock: sock, raw: raw, to: to, to4: to4}, nil

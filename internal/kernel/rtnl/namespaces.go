@@ -14,16 +14,16 @@ import (
 	"github.com/weftnet/weft/internal/kernel/rtsock"
 )
 
-// Everywhere returns the macvlan and ipvlan interfaces in all network namespaces to which one of
+// AllSubInterfaces returns the macvlan and ipvlan interfaces in all network namespaces to which one of
 // weft's may have been moved, without entering any. It reads the host first, so that it does not
 // miss an interface that is moved into a container meanwhile.
 //
 // When a link moves to another namespace, the kernel gives that one an identifier in the link's old
 // namespace. It lists the links of any namespace that has an identifier here (Linux 5.0). If a
 // container has moved a link on, the container's namespace knows the new one, but this one may not.
-// While such a namespace exists, or if the kernel does not answer for all of them, Everywhere
+// While such a namespace exists, or if the kernel does not answer for all of them, AllSubInterfaces
 // returns an error.
-func (l *Links) Everywhere(ctx context.Context) ([]datapath.Sub, error) {
+func (l *Links) AllSubInterfaces(ctx context.Context) ([]datapath.Sub, error) {
 	s, err := l.nsQuery()
 	if err != nil {
 		return nil, err

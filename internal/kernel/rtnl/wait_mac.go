@@ -13,10 +13,10 @@ import (
 // milliseconds, or longer for many at once.
 const settleTime = 5 * time.Second
 
-// Settle waits until no other macvlan on the same parent has this one's MAC address. A macvlan in a namespace that
+// WaitMACFree waits until no other macvlan on the same parent has this one's MAC address. A macvlan in a namespace that
 // is being deleted keeps its address until the kernel has finished, for which there is no notification. Until then,
-// the new one cannot be set up. Settle leaves the link down, as before.
-func (l *Links) Settle(ctx context.Context, name string) error {
+// the new one cannot be set up. WaitMACFree leaves the link down, as before.
+func (l *Links) WaitMACFree(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()
 	x, err := l.change.get(name)

@@ -12,9 +12,9 @@ const (
 	maxKnocks = 8 // hosts, so that a cluster that is switched off does not take long
 )
 
-// Knock opens a TCP connection to each of the first eight addresses, and returns the result for each: nil if it
+// ProbeTCP opens a TCP connection to each of the first eight addresses, and returns the result for each: nil if it
 // accepted.
-func Knock(ctx context.Context, to []netip.AddrPort) map[netip.AddrPort]error {
+func ProbeTCP(ctx context.Context, to []netip.AddrPort) map[netip.AddrPort]error {
 	got := map[netip.AddrPort]error{}
 	for _, a := range to[:min(len(to), maxKnocks)] {
 		conn, err := (&net.Dialer{Timeout: knockWait}).DialContext(ctx, "tcp", a.String())

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TellLocal makes the kernel attach the control messages for [LocalAddr] and [CameBy] to each received datagram.
-func TellLocal(sock *net.UDPConn) error {
+// EnablePacketInfo makes the kernel attach the control messages for [LocalAddr] and [ArrivedOn] to each received datagram.
+func EnablePacketInfo(sock *net.UDPConn) error {
 	raw, err := sock.SyscallConn()
 	if err != nil {
 		return err
@@ -52,8 +52,8 @@ func LocalAddr(oob []byte) netip.Addr {
 	return netip.Addr{}
 }
 
-// CameBy reports whether the datagram with these control messages arrived on the named link.
-func CameBy(sock *net.UDPConn, oob []byte, link string) bool {
+// ArrivedOn reports whether the datagram with these control messages arrived on the named link.
+func ArrivedOn(sock *net.UDPConn, oob []byte, link string) bool {
 	want, err := unix.NewIfreq(link)
 	if err != nil {
 		return false

@@ -115,11 +115,11 @@ func difference(have *wgtypes.Device, want datapath.Cipher) (change wgtypes.Conf
 	return change, lines
 }
 
-// maxKnocks is how many peers fit into one message of wgctrl: Knock needs two entries for each.
+// maxKnocks is how many peers fit into one message of wgctrl: SendKeepalives needs two entries for each.
 const maxKnocks = 16
 
-// Knock sends a keepalive to each peer, or starts a handshake. If a peer has an Endpoint, Knock sets that first.
-func (x *Device) Knock(peers []datapath.CipherPeer) error {
+// SendKeepalives sends a keepalive to each peer, or starts a handshake. If a peer has an Endpoint, SendKeepalives sets that first.
+func (x *Device) SendKeepalives(peers []datapath.CipherPeer) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if err := x.open(); err != nil {

@@ -6,5 +6,5 @@
 //
 // Locking: Device has one mutex, held during a change.
 //
-// Entry points: [Device.Set], [Device.Peers], [Device.Knock].
+// Entry points: [Device.Set], [Device.Peers], [Device.SendKeepalives].
 package wireguard
