@@ -50,30 +50,41 @@ func parseMarker(link, tag string) (m marker, err error) {
 	return m, err
 }
 
-// rules returns the expressions of each rule.
-func (m marker) rules() (list [][]any) {
+// create adds the chain with its rules.
+func (m marker) create(b *nfBatch, table string) {
+	// Chain LINK.mark sets the DSCP and priority of a container's packets, and sends them through its shaper.
+	b.chain(table, m.chain(), m.Link, unix.NF_NETDEV_INGRESS, beforeServices)
+	for _, r := range m.rules() {
+		b.rule(table, r.chain, m.tag(), r.exprs...)
+	}
+}
+
+// rules returns the rules for the options dscp, priority and rate_out of one container.
+func (m marker) rules() (list ruleList) {
 	shaped := binary.NativeEndian.AppendUint32(nil, shapedMark)
 	var priority []any
 	if m.Priority != 0 {
 		priority = []any{set(0, binary.NativeEndian.AppendUint32(nil, uint32(m.Priority))...), &expr.Meta{Key: expr.MetaKeyPRIORITY, Register: register(0), SourceRegister: true}}
 	}
 	if m.Shaped {
-		back := slices.Concat([]any{again(0), is(expr.CmpOpEq, 0, shaped...)}, unmark(0), priority, []any{&expr.Verdict{Kind: expr.VerdictAccept}})
-		list = append(list, back)
+		// The frame is back from the shaper.
+		list.add(m.chain(), []any{again(0), is(expr.CmpOpEq, 0, shaped...)}, unmark(0), priority, accept)
 	} else if priority != nil {
-		list = append(list, priority)
+		list.add(m.chain(), priority)
 	}
 	if m.Set {
-		// The other bits of these two bytes stay, those for congestion (ECN) among them.
-		list = append(list, append(slices.Clip(ip), load(packet, 0, 2, 0), bits(0, 0xff03, uint16(m.DSCP)<<2), &expr.Payload{
+		// Set the DSCP. The other bits of these two bytes stay, including ECN.
+		list.add(m.chain(), ip, []any{load(packet, 0, 2, 0), bits(0, 0xff03, uint16(m.DSCP)<<2), &expr.Payload{
 			OperationType: expr.PayloadWrite, Base: packet, Len: 2, SourceRegister: register(0), CsumType: expr.CsumTypeInet, CsumOffset: 10,
-		}), []any{
+		}})
+		list.add(m.chain(), []any{
 			meta(expr.MetaKeyPROTOCOL, 0), is(expr.CmpOpEq, 0, 0x86, 0xdd),
 			load(packet, 0, 2, 0), bits(0, 0xf03f, uint16(m.DSCP)<<6), write(packet, 0, 2, 0),
 		})
 	}
 	if m.Shaped {
-		list = append(list, []any{set(0, shaped...), mark(0), set(0, binary.NativeEndian.AppendUint32(nil, uint32(m.queue))...), fwd{0}})
+		// Send the frame to the shaper, with a mark by which the first rule knows it again.
+		list.add(m.chain(), []any{set(0, shaped...), mark(0), set(0, binary.NativeEndian.AppendUint32(nil, uint32(m.queue))...), fwd{0}})
 	}
 	return list
 }
@@ -115,10 +126,7 @@ func (s *Markers) ensure(ctx context.Context, x datapath.Marker, index func(stri
 		if there {
 			b.drop(s.name, unix.NFT_MSG_DELCHAIN, m.chain())
 		}
-		b.chain(s.name, m.chain(), m.Link, unix.NF_NETDEV_INGRESS, beforeServices)
-		for _, r := range m.rules() {
-			b.rule(s.name, m.chain(), m.tag(), r...)
-		}
+		m.create(&b, s.name)
 		return b, nil
 	})
 	switch {

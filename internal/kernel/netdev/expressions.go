@@ -1,6 +1,8 @@
 package netdev
 
 import (
+	"runtime"
+	"slices"
 	"time"
 
 	"github.com/google/nftables/expr"
@@ -8,6 +10,24 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 )
+
+// rule is a rule and the name of its chain.
+type rule struct {
+	chain string
+	exprs []any   // those of google/nftables, and fwd
+	site  uintptr // where the source builds it; testdata/netdev.nft takes its comment from there
+}
+
+type ruleList []rule
+
+// add appends a rule that is made of matches and statements.
+func (l *ruleList) add(chain string, parts ...[]any) {
+	var site [1]uintptr
+	runtime.Callers(2, site[:])
+	*l = append(*l, rule{chain, slices.Concat(parts...), site[0]})
+}
+
+var accept = []any{&expr.Verdict{Kind: expr.VerdictAccept}}
 
 // Expressions have their values in 16 registers of 4 bytes. Longer values continue in the next one.
 const firstRegister = 8 // NFT_REG32_00 of linux/netfilter/nf_tables.h

@@ -38,9 +38,21 @@ func (p returnPath) chains() []nfChain {
 		return nfChain{name: name, kind: "filter", links: []string{link}, hook: hook}
 	}
 	return []nfChain{
-		hook(p.enter(), p.Bridge, unix.NF_NETDEV_EGRESS), hook(p.arrive(), p.Tunnel, unix.NF_NETDEV_INGRESS),
-		hook(p.leave(), p.Bridge, unix.NF_NETDEV_INGRESS), hook(p.depart(), p.Tunnel, unix.NF_NETDEV_EGRESS),
-		{name: p.away()}, {name: p.renew()}, {name: p.flow()},
+		// Chain LINK.enter sees what this host sends into the network. Packets to published ports get this host's own
+		// MAC address, so that the container's host knows where to return the replies.
+		hook(p.enter(), p.Bridge, unix.NF_NETDEV_EGRESS),
+		// Chain LINK.arrive sees frames from the tunnel: requests that another host forwards, and replies for this one.
+		hook(p.arrive(), p.Tunnel, unix.NF_NETDEV_INGRESS),
+		// Chain LINK.leave sees what containers send to the gateway, and finds replies that belong to another host.
+		hook(p.leave(), p.Bridge, unix.NF_NETDEV_INGRESS),
+		// Chain LINK.depart sees frames that go into the tunnel, and keeps containers from using a host's MAC address.
+		hook(p.depart(), p.Tunnel, unix.NF_NETDEV_EGRESS),
+		// Chain LINK.away sends a reply to the host in the packet's mark.
+		{name: p.away()},
+		// Chain LINK.renew extends the entry of a connection when the container replies.
+		{name: p.renew()},
+		// Chain LINK.flow records the host through which a connection came.
+		{name: p.flow()},
 	}
 }
 
@@ -68,7 +80,7 @@ func (p returnPath) create(b *nfBatch, table string) {
 		}
 	}
 	for _, r := range p.rules() {
-		b.rule(table, r.chain, p.tag(), r.does...)
+		b.rule(table, r.chain, p.tag(), r.exprs...)
 	}
 }
 
@@ -78,64 +90,71 @@ const (
 	other = 9
 )
 
-func (p returnPath) rules() (list []serviceRule) {
-	add := func(chain string, does ...[]any) { list = append(list, serviceRule{chain, slices.Concat(does...)}) }
+// rules returns the rules that send replies back through the host at which a client reached a published port. All hosts
+// share the gateway's MAC address, so each one has a second, unique one for these connections. The map returns_TUNNEL
+// has its last four bytes for each connection.
+func (p returnPath) rules() (list ruleList) {
 	sender := load(frame, 8, 4, host)
 	known := append(ways(false), lookup(p.returns(), 0, host))
 	// A client may come by another host than before. As to the mark, see through.
 	moved := slices.Concat(known, []any{mark(host), again(host), load(frame, 8, 4, other), in(p.hosts(), host, true), p.change(dynsetDelete, 0)})
 
-	// What this host sends to a published port comes from its own MAC address, not from the gateway's. No container
-	// can set a mark: without it, such an address does not leave this host.
+	// This host sends to a published port from its own MAC address, not from the gateway's.
 	own := []any{load(frame, 6, 6, host), is(expr.CmpOpEq, host, p.Host[:]...)}
-	add(p.enter(), ip, p.published(), wide(host, p.Host), []any{write(frame, 6, 6, host)})
-	add(p.enter(), ip, own, moved)
-	add(p.enter(), own, []any{set(host, p.Host[2:]...), mark(host)})
+	list.add(p.enter(), ip, p.published(), wide(host, p.Host), []any{write(frame, 6, 6, host)})
+	// Delete the connection's entry if the client came through another host before.
+	list.add(p.enter(), ip, own, moved)
+	// Mark the frame as this host's. No container can set a mark.
+	list.add(p.enter(), own, []any{set(host, p.Host[2:]...), mark(host)})
 	fromHost := []any{load(frame, 6, 2, host), is(expr.CmpOpEq, host, p.Host[:2]...)}
-	add(p.depart(), fromHost, []any{again(host), is(expr.CmpOpNeq, host, p.Host[2:]...), &expr.Verdict{Kind: expr.VerdictDrop}})
-	add(p.depart(), fromHost, []any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: p.flow()}})
+	// A frame from a host's MAC address leaves only with that mark.
+	list.add(p.depart(), fromHost, []any{again(host), is(expr.CmpOpNeq, host, p.Host[2:]...), &expr.Verdict{Kind: expr.VerdictDrop}})
+	list.add(p.depart(), fromHost, []any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: p.flow()}})
 	// With br_netfilter, what a container sends to a port of this host does not pass enter: the bridge translates it,
 	// and sends it on from the container's own MAC address. Its source is this host's address (SetHairpinAs).
-	add(p.depart(), ip, p.published(), []any{load(packet, 12, 4, host), is(expr.CmpOpEq, host, p.Host[2:]...)},
+	list.add(p.depart(), ip, p.published(), []any{load(packet, 12, 4, host), is(expr.CmpOpEq, host, p.Host[2:]...)},
 		wide(host, p.Host), []any{write(frame, 6, 6, host), &expr.Verdict{Kind: expr.VerdictGoto, Chain: p.flow()}})
 
-	// Only answers reach this host at that address.
+	// Only replies of known connections reach this host at its own MAC address.
 	toHost := []any{load(frame, 0, 6, host), is(expr.CmpOpEq, host, p.Host[:]...)}
 	renew := []any{&expr.Verdict{Kind: expr.VerdictJump, Chain: p.renew()}}
-	add(p.arrive(), ip, toHost, renew)
-	add(p.arrive(), ip, toHost, p.known(), []any{is(expr.CmpOpEq, host, p.Host[2:]...)},
+	list.add(p.arrive(), ip, toHost, renew)
+	list.add(p.arrive(), ip, toHost, p.known(), []any{is(expr.CmpOpEq, host, p.Host[2:]...)},
 		wide(host, p.Gateway), []any{write(frame, 0, 6, host), &expr.Verdict{Kind: expr.VerdictAccept}})
-	add(p.arrive(), toHost, []any{&expr.Verdict{Kind: expr.VerdictDrop}})
-	// Only of hosts is it remembered where packets come from, not of containers. With br_netfilter, tracking would
-	// mix these connections with those that came in here, and change their ports.
-	add(p.arrive(), ip, p.published(), fromHost, []any{
+	list.add(p.arrive(), toHost, []any{&expr.Verdict{Kind: expr.VerdictDrop}})
+	// Record only the connections that come from hosts, not from containers. With br_netfilter, tracking would confuse
+	// them with connections that entered at this host, and change their ports.
+	list.add(p.arrive(), ip, p.published(), fromHost, []any{
 		sender, is(expr.CmpOpNeq, host, p.Host[2:]...), load(frame, 8, 4, other), in(p.hosts(), host, false),
 		&expr.Notrack{}, &expr.Verdict{Kind: expr.VerdictGoto, Chain: p.flow()},
 	})
 
-	add(p.flow(), moved)
-	add(p.flow(), unmark(host))
-	add(p.flow(), tcp(pushes), ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_UPDATE, tcpLives)})
-	add(p.flow(), tcp(closes), ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_UPDATE, closedLives)})
-	add(p.flow(), opens, ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_ADD, synLives)})
-	add(p.flow(), tcp(0), ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_ADD, waitingLives)})
-	add(p.flow(), noTCP, known, []any{sender, p.change(unix.NFT_DYNSET_OP_UPDATE, waitingLives)})
-	add(p.flow(), noTCP, ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_ADD, datagramLives)})
+	// Delete the entry if the client came through another host before.
+	list.add(p.flow(), moved)
+	list.add(p.flow(), unmark(host))
+	// An entry lasts long only once the connection carries data.
+	list.add(p.flow(), tcp(pushes), ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_UPDATE, tcpLives)})
+	list.add(p.flow(), tcp(closes), ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_UPDATE, closedLives)})
+	list.add(p.flow(), opens, ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_ADD, synLives)})
+	list.add(p.flow(), tcp(0), ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_ADD, waitingLives)})
+	list.add(p.flow(), noTCP, known, []any{sender, p.change(unix.NFT_DYNSET_OP_UPDATE, waitingLives)})
+	list.add(p.flow(), noTCP, ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_ADD, datagramLives)})
 
-	// Answers let the connection live on at both hosts, and go to the one that they are for. If that is another one,
-	// the bridge sends them there.
+	// Replies renew the entry on both hosts.
 	for _, x := range []struct {
 		what []any
 		live time.Duration
 	}{{accepts, waitingLives}, {tcp(pushes), tcpLives}, {tcp(closes), closedLives}, {noTCP, waitingLives}} {
-		add(p.renew(), x.what, p.known(), []any{set(host, p.Host[2:]...), p.change(unix.NFT_DYNSET_OP_UPDATE, x.live)})
+		list.add(p.renew(), x.what, p.known(), []any{set(host, p.Host[2:]...), p.change(unix.NFT_DYNSET_OP_UPDATE, x.live)})
 	}
-	add(p.leave(), ip, renew)
-	add(p.leave(), ip, p.known(), []any{is(expr.CmpOpNeq, host, p.Host[2:]...), mark(host), &expr.Verdict{Kind: expr.VerdictGoto, Chain: p.away()}})
-	add(p.away(), []any{again(host), again(other), in(p.hosts(), host, false), write(frame, 2, 4, host)}, unmark(host), []any{
+	// Renew the entry. If it names another host, the reply goes there.
+	list.add(p.leave(), ip, renew)
+	list.add(p.leave(), ip, p.known(), []any{is(expr.CmpOpNeq, host, p.Host[2:]...), mark(host), &expr.Verdict{Kind: expr.VerdictGoto, Chain: p.away()}})
+	// Address the frame to that host, and hand it back to the bridge.
+	list.add(p.away(), []any{again(host), again(other), in(p.hosts(), host, false), write(frame, 2, 4, host)}, unmark(host), []any{
 		set(host, p.Host[0], p.Host[1], 0, 0), write(frame, 0, 2, host), meta(expr.MetaKeyIIF, host), fwd{host},
 	})
-	add(p.away(), []any{&expr.Verdict{Kind: expr.VerdictDrop}}) // the host is gone: the bridge would flood it
+	list.add(p.away(), []any{&expr.Verdict{Kind: expr.VerdictDrop}}) // the host is gone: the bridge would flood it
 	return list
 }
 

@@ -51,58 +51,65 @@ const (
 func (p servicePort) create(b *nfBatch, table string) {
 	const flow = nftProto<<18 | nftPort<<12 | nftPort<<6 | nftIPAddr
 	b.set(table, mapping{name: p.flows(), keyType: flow, keyLen: 16, dataType: nftIPAddr, dataLen: 4, dynamic: true})
+	// Chain LINK.service chooses a task for a packet to a service address, and translates the destination.
 	b.regular(table, p.service())
+	// Chain LINK.from finds a container's packets and ARP requests for service addresses.
 	b.chain(table, p.from(), p.Link, unix.NF_NETDEV_INGRESS, beforeShortcuts)
+	// Chain LINK.to translates the source of a task's replies back to the service address.
 	b.chain(table, p.to(), p.Link, unix.NF_NETDEV_EGRESS, 0)
 	for _, r := range p.rules() {
-		b.rule(table, r.chain, p.tag(), r.does...)
+		b.rule(table, r.chain, p.tag(), r.exprs...)
 	}
 }
 
-// serviceRule is one rule of a container.
-type serviceRule struct {
-	chain string
-	does  []any
-}
-
-func (p servicePort) rules() (list []serviceRule) {
-	add := func(chain string, does ...[]any) { list = append(list, serviceRule{chain, slices.Concat(does...)}) }
-	add(p.from(), ip, []any{
+// rules returns the rules that balance one container's connections to service addresses. The netdev family has no
+// connection tracking, so the map flows_LINK has two entries for each connection, one for each direction.
+// The packet's mark carries a slot or a task's address from one lookup to the next.
+func (p servicePort) rules() (list ruleList) {
+	// Service addresses are those with the service MAC address.
+	list.add(p.from(), ip, []any{
 		load(packet, 16, 4, 0), lookup(p.stations(), 0, 1), is(expr.CmpOpEq, 1, datapath.ServiceMAC[:]...),
 		&expr.Verdict{Kind: expr.VerdictGoto, Chain: p.service()},
 	})
-	add(p.from(), p.answer())
-	// A port may have been that of a connection to a service, whose answers are renamed.
-	add(p.from(), ip, opens, connection(back, true), []any{load(packet, 16, 4, back+3), forget(p.flows(), back, back+3)})
-	add(p.service(), opens, connection(there, false), []any{load(packet, 16, 4, service), forget(p.flows(), there, service)})
-	// Connections that are known live on.
-	add(p.service(), tcp(pushes), p.renew(tcpLives))
-	add(p.service(), tcp(closes), p.renew(closedLives))
-	add(p.service(), noTCP, p.renew(udpLives))
-	// Each rule ends if its task is gone, and the next one chooses another.
-	add(p.service(), ports, p.known(), p.send(0))
-	add(p.service(), ports, p.known(), p.reflect(0))
-	add(p.service(), ports, spread(0))
-	add(p.service(), echo(8), spread(4))
-	add(p.service(), p.affine())
+	// No interface has a service address, so this rule answers ARP for it.
+	list.add(p.from(), p.answer())
+	// An earlier connection to a service may have used the same ports. Its entry would translate the replies.
+	list.add(p.from(), ip, opens, connection(back, true), []any{load(packet, 16, 4, back+3), forget(p.flows(), back, back+3)})
+	// A new connection chooses its task anew.
+	list.add(p.service(), opens, connection(there, false), []any{load(packet, 16, 4, service), forget(p.flows(), there, service)})
+	// Renew the entries of a known connection.
+	list.add(p.service(), tcp(pushes), p.renew(tcpLives))
+	list.add(p.service(), tcp(closes), p.renew(closedLives))
+	list.add(p.service(), noTCP, p.renew(udpLives))
+	// A known connection stays with its task, which may be the container itself. If the task is gone, later rules
+	// choose another.
+	list.add(p.service(), ports, p.known(), p.send(0))
+	list.add(p.service(), ports, p.known(), p.reflect(0))
+	// Hash the client to a slot, which the mark holds. Ports do not count if the service has client affinity.
+	list.add(p.service(), ports, spread(0))
+	list.add(p.service(), echo(8), spread(4))
+	list.add(p.service(), p.affine())
 	for _, x := range []struct {
 		what []any
 		key  func(uint32, bool) []any
 		live time.Duration
 	}{{tcp(0), connection, openingLives}, {noTCP, connection, udpLives}, {echo(8), ping, pingLives}} {
-		add(p.service(), x.what, p.chosen(), x.key(there, false), x.key(back, true), p.send(x.live))
-		// The mark has the task now.
-		add(p.service(), x.what, []any{again(task), load(packet, 16, 4, service)}, x.key(there, false), x.key(back, true), p.reflect(x.live))
+		// Send a new connection to the task of its slot, and record it.
+		list.add(p.service(), x.what, p.chosen(), x.key(there, false), x.key(back, true), p.send(x.live))
+		// The same if the task, which the mark holds here, is the container itself.
+		list.add(p.service(), x.what, []any{again(task), load(packet, 16, 4, service)}, x.key(there, false), x.key(back, true), p.reflect(x.live))
 	}
 	own := p.Addr.As4()
-	add(p.service(), echo(0), []any{load(packet, 16, 4, service), set(task, own[:]...)}, p.reflect(0)) // of its own ping
-	add(p.service(), []any{&expr.Verdict{Kind: expr.VerdictDrop}})                                     // the bridge would flood it
-	// Answers come from the service address.
-	add(p.to(), ip, tcp(pushes), p.renewBack(tcpLives))
-	add(p.to(), ip, tcp(closes), p.renewBack(closedLives))
-	add(p.to(), ip, ports, connection(0, false), p.rename())
-	add(p.to(), ip, echo(0), ping(0, false), p.rename())
-	add(p.to(), ip, echo(3), p.renameError())
+	list.add(p.service(), echo(0), []any{load(packet, 16, 4, service), set(task, own[:]...)}, p.reflect(0)) // replies to its own ping
+	list.add(p.service(), []any{&expr.Verdict{Kind: expr.VerdictDrop}})                                     // the bridge would flood it
+	// Renew the entries of a connection.
+	list.add(p.to(), ip, tcp(pushes), p.renewBack(tcpLives))
+	list.add(p.to(), ip, tcp(closes), p.renewBack(closedLives))
+	// Replies must come from the service address.
+	list.add(p.to(), ip, ports, connection(0, false), p.rename())
+	list.add(p.to(), ip, echo(0), ping(0, false), p.rename())
+	// ICMP errors must quote the packet as the container sent it.
+	list.add(p.to(), ip, echo(3), p.renameError())
 	return list
 }
 

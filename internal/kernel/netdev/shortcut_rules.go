@@ -44,15 +44,27 @@ func shortcutOf(link string, rules []string) datapath.Shortcut {
 	return x
 }
 
-// hookRules returns the rules of a hook.
-func hookRules(x datapath.Shortcut) (list [][]any) {
+// createHook adds the chain of a link with its rules.
+func createHook(b *nfBatch, table string, x datapath.Shortcut) {
+	// Chain LINK forwards frames between a container and the tunnel directly. Frames that it accepts take the bridge.
+	b.chain(table, x.Link, x.Link, unix.NF_NETDEV_INGRESS, 0)
+	for _, r := range hookRules(x) {
+		b.rule(table, r.chain, tagOf(x), r.exprs...)
+	}
+}
+
+// hookRules returns the rules of a link's chain.
+func hookRules(x datapath.Shortcut) (list ruleList) {
 	if x.Own != (datapath.Station{}) {
-		list = strangers(x.Own)
+		list = strangers(x.Link, x.Own)
 	}
 	if x.Link != x.Tunnel {
-		list = append(list, lead(datapath.ShortcutMap{Tunnel: x.Tunnel, Here: false}))
+		// To containers on other hosts.
+		list.add(x.Link, lead(datapath.ShortcutMap{Tunnel: x.Tunnel, Here: false}))
 	}
-	return append(list, lead(datapath.ShortcutMap{Tunnel: x.Tunnel, Here: true}))
+	// To containers on this host.
+	list.add(x.Link, lead(datapath.ShortcutMap{Tunnel: x.Tunnel, Here: true}))
+	return list
 }
 
 // lead returns the rule of a shortcut: a frame whose destination is in the map goes directly to the
@@ -69,27 +81,26 @@ var (
 	ipv6     = []any{meta(expr.MetaKeyPROTOCOL, 0), is(expr.CmpOpEq, 0, 0x86, 0xdd)}
 )
 
-// strangers returns the rules that leave everything to the bridge but plain packets of the station itself. What they let
-// pass must be all right for the table bridge weft too, without another look.
-func strangers(own datapath.Station) (list [][]any) {
-	leave := func(what ...[]any) {
-		list = append(list, append(slices.Concat(what...), &expr.Verdict{Kind: expr.VerdictAccept}))
-	}
+// strangers returns the rules that send everything through the bridge except ordinary packets with the container's own
+// addresses. The remaining packets bypass the table bridge weft, so it must have no reason to drop them.
+func strangers(chain string, own datapath.Station) (list ruleList) {
 	differs := func(base expr.PayloadBase, offset uint32, want []byte) []any {
 		if len(want) == 0 { // it has no such address
 			return nil
 		}
 		return []any{load(base, offset, uint32(len(want)), 0), is(expr.CmpOpNeq, 0, want...)}
 	}
-	leave(ethernet, differs(frame, 6, own.MAC[:]))
-	leave(ip, differs(packet, 12, own.Addr4.AsSlice()))
-	leave(ipv6, differs(packet, 8, own.Addr6.AsSlice()))
+	// The bridge table must see source addresses other than the container's own.
+	list.add(chain, ethernet, differs(frame, 6, own.MAC[:]), accept)
+	list.add(chain, ip, differs(packet, 12, own.Addr4.AsSlice()), accept)
+	list.add(chain, ipv6, differs(packet, 8, own.Addr6.AsSlice()), accept)
 	// Behind other headers, or in a later fragment, the ports are out of sight.
-	leave(ipv6, []any{load(packet, 6, 1, 0), &expr.Range{Op: expr.CmpOpNeq, Register: register(0), FromData: []byte{unix.IPPROTO_TCP}, ToData: []byte{unix.IPPROTO_UDP}}})
-	for _, client := range []uint16{68, 546} { // of DHCP
-		leave([]any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_UDP), load(transport, 2, 2, 0), is(expr.CmpOpEq, 0, binary.BigEndian.AppendUint16(nil, client)...)})
+	list.add(chain, ipv6, []any{load(packet, 6, 1, 0), &expr.Range{Op: expr.CmpOpNeq, Register: register(0), FromData: []byte{unix.IPPROTO_TCP}, ToData: []byte{unix.IPPROTO_UDP}}}, accept)
+	for _, client := range []uint16{68, 546} { // ports of DHCP clients
+		// Replies of a DHCP server.
+		list.add(chain, []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_UDP), load(transport, 2, 2, 0), is(expr.CmpOpEq, 0, binary.BigEndian.AppendUint16(nil, client)...)}, accept)
 	}
-	leave(ip, echo(5)) // a redirect
+	list.add(chain, ip, echo(5), accept) // ICMP redirect
 	return list
 }
 

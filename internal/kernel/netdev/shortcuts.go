@@ -95,7 +95,7 @@ func (s *Shortcuts) usableLocked(until time.Time) bool {
 	b.set(table, shortcuts(datapath.ShortcutMap{Tunnel: "probe", Here: true}))
 	b.chain(table, s.probe, s.probe, unix.NF_NETDEV_INGRESS, 0)
 	for _, r := range hookRules(datapath.Shortcut{Tunnel: "probe", Link: "probe"}) {
-		b.rule(table, s.probe, shortcutTag, r...)
+		b.rule(table, s.probe, shortcutTag, r.exprs...)
 	}
 	b.table(table, unix.NFT_MSG_DELTABLE)
 	err := s.commitLocked(until, b)
@@ -194,10 +194,7 @@ func (s *Shortcuts) additionsLocked(until time.Time, list []datapath.Shortcut, i
 			b.element(s.name, unix.NFT_MSG_DELSETELEM, x.Table(), x.MAC, 0)
 		}
 		if x.Hook() {
-			b.chain(s.name, x.Link, x.Link, unix.NF_NETDEV_INGRESS, 0)
-			for _, r := range hookRules(x) {
-				b.rule(s.name, x.Link, tagOf(x), r...)
-			}
+			createHook(&b, s.name, x)
 		} else {
 			b.element(s.name, unix.NFT_MSG_NEWSETELEM, x.Table(), x.MAC, number)
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// The table bridge weft: what containers send, before their bridge looks at it. So it holds for frames to other ports,
-// to the tunnel and to the host alike.
+// The anti-spoofing rules of the table bridge weft check a container's frames before its bridge sees them. So they
+// apply to frames to other ports, to the tunnel and to the host alike.
 
 // Reason is why the table dropped a frame.
 type Reason string
@@ -25,21 +25,22 @@ const (
 	ReasonARP      Reason = "arp"      // sender in an ARP packet
 	ReasonNeighbor Reason = "neighbor" // address that neighbor discovery claims
 	ReasonRouter   Reason = "router"   // router advertisement, or redirect
-	ReasonDHCP     Reason = "dhcp"     // answer of a DHCP server
-	ReasonType     Reason = "type"     // neither IP nor ARP, to a bridge itself, or not readable
+	ReasonDHCP     Reason = "dhcp"     // reply of a DHCP server
+	ReasonType     Reason = "type"     // neither IP nor ARP, addressed to bridges, or unreadable
 )
 
 // Reasons has all of them.
 var Reasons = []Reason{ReasonMAC, ReasonAddress, ReasonARP, ReasonNeighbor, ReasonRouter, ReasonDHCP, ReasonType}
 
 const (
-	// countedPorts is how many ports have a count for each reason. A port has one at most, so no container can fill the set.
+	// countedPorts is how many ports can have a counter for each reason. A port has at most one, so no container can
+	// fill the set.
 	countedPorts = 1 << 16
 	// countedFor is how long a count is kept after the last frame.
 	countedFor = 24 * time.Hour
 )
 
-// DroppedFor starts the names of the sets that count.
+// DroppedFor is the prefix of the sets that count dropped frames.
 const DroppedFor = "dropped_"
 
 func (r Reason) set() string   { return DroppedFor + string(r) }
@@ -48,11 +49,29 @@ func (r Reason) chain() string { return "drop_" + string(r) }
 // frameChains returns every chain of the table. Its hook comes before those of iptables (see br_netfilter).
 func frameChains(t *nftables.Table) []*nftables.Chain {
 	accept, prio := nftables.ChainPolicyAccept, nftables.ChainPriority(-200)
+	// Chain frames checks the source addresses of each frame that a container sends, before its bridge sees it.
 	cs := []*nftables.Chain{{Name: "frames", Table: t, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookPrerouting, Priority: &prio, Policy: &accept}}
-	for _, name := range []string{"frame_arp", "content4", "content6", "icmp6", "claimed6", "unspecified6", "wanted6"} {
+	for _, name := range []string{
+		// Chain frame_arp lets a container claim only its own addresses in ARP.
+		"frame_arp",
+		// Chain content4 keeps a container from acting as a DHCP server or router in IPv4.
+		"content4",
+		// Chain content6 keeps a container from acting as a DHCP server in IPv6, and passes ICMPv6 on.
+		"content6",
+		// Chain icmp6 keeps a container from acting as a router, and passes neighbor advertisements on.
+		"icmp6",
+		// Chain claimed6 checks the target of a neighbor advertisement, which has been copied to the source address.
+		"claimed6",
+		// Chain unspecified6 checks packets from the address ::.
+		"unspecified6",
+		// Chain wanted6 checks the target of duplicate address detection, which has been copied to the source address.
+		// It restores the source ::.
+		"wanted6",
+	} {
 		cs = append(cs, &nftables.Chain{Name: name, Table: t})
 	}
 	for _, r := range Reasons {
+		// Chain drop_REASON counts the frame for its port and that reason, and drops it.
 		cs = append(cs, &nftables.Chain{Name: r.chain(), Table: t})
 	}
 	return cs
@@ -95,39 +114,49 @@ const (
 	redirect6             = 137
 )
 
-// frames returns the rules. What a rule cannot read does not match it, so a frame passes only by a rule that could.
-// Each rule repeats its protocol: without it, nft cannot print the addresses in a form that it reads again.
+// frames returns the anti-spoofing rules. A rule does not match a frame in which it cannot read a field, so a frame
+// passes only by a rule that could read it. Each rule repeats its protocol: otherwise nft prints the addresses in a
+// form that it cannot load.
 func frames() []Rule {
 	accept := verdict(expr.VerdictAccept)
 	ip4, ip6, arp := is(protocol, []byte{0x08, 0x00}), is(protocol, []byte{0x86, 0xdd}), is(protocol, []byte{0x08, 0x06})
 	udp, icmp6 := isByte(l4proto, unix.IPPROTO_UDP), isByte(l4proto, unix.IPPROTO_ICMPV6)
 	sources, nets := string(datapath.SetSources), string(datapath.SetSourceNets)
-	const dhcp4, dhcp6 = 68, 546 // UDP ports of clients, which do not look at the server's
+	const dhcp4, dhcp6 = 68, 546 // UDP ports of clients, which ignore the server's port
 	rs := []Rule{
+		// Only the ports of containers are checked, first for the source MAC address.
 		in("frames", isNotIn(string(datapath.SetPorts), iif), accept),
 		in("frames", isNotIn(string(datapath.SetSenders), iif, etherSource), refuse(ReasonMAC)),
-		// 01:80:c2:00:00:xx is for bridges (IEEE 802.1D), which do not pass on all of it.
+		// 01:80:c2:00:00:xx is for bridges (IEEE 802.1D), which do not forward all of it.
 		in("frames", is(payload(expr.PayloadBaseLLHeader, 0, 5), []byte{0x01, 0x80, 0xc2, 0, 0}), refuse(ReasonType)),
+		// The source is an address of the container, or in one of its subnets.
 		in("frames", ip4, isIn(sources+"4", iif, saddr(false)), goTo("content4")),
 		in("frames", ip6, isIn(sources+"6", iif, saddr(true)), goTo("content6")),
 		in("frames", arp, goTo("frame_arp")),
 		in("frames", ip4, isIn(nets+"4", saddr(false), iif), goTo("content4")),
 		in("frames", ip6, isIn(nets+"6", saddr(true), iif), goTo("content6")),
+		// The container's interface identifier with any prefix, as in SLAAC.
 		in("frames", ip6, isDerived(), goTo("content6")),
-		in("frames", ip4, is(saddr(false), make([]byte, 4)), goTo("content4")), // has no address yet
+		in("frames", ip4, is(saddr(false), make([]byte, 4)), goTo("content4")), // the container has no address yet
 		in("frames", ip6, is(saddr(true), make([]byte, 16)), goTo("unspecified6")),
+		// Any other source address is forged.
 		in("frames", ip4, refuse(ReasonAddress)),
 		in("frames", ip6, refuse(ReasonAddress)),
-		// Behind a second VLAN tag, a packet would be out of sight here, but not for the receiver.
+		// Neither IP nor ARP. A packet behind a second VLAN tag would be hidden from these rules, but not from the
+		// receiver.
 		in("frames", refuse(ReasonType)),
 
+		// Only ARP for IPv4 over Ethernet, with the container's own MAC address.
 		in("frame_arp", isNot(arpFormat, []byte{0x08, 0x00, 6, 4}), refuse(ReasonARP)),
 		in("frame_arp", arp, isNotIn(string(datapath.SetSenders), iif, arpMAC), refuse(ReasonARP)),
-		// A station asks whether its future address is in use. If it asked for that of another one, that one could not use it.
+		// An ARP probe asks whether an address is in use. A probe for another device's address would keep that device
+		// from using it.
 		in("frame_arp", arp, is(arpAddr, make([]byte, 4)), isIn(sources+"4", iif, arpTarget), accept),
 		in("frame_arp", arp, is(arpAddr, make([]byte, 4)), isIn(nets+"4", arpTarget, iif), accept),
-		// So engine 28 announces a container whose address came from a plugin: it takes the first 4 of 16 bytes for it.
+		// Engine 28 announces a container in this way if its address came from a plugin: it uses the first 4 of 16
+		// bytes.
 		in("frame_arp", arp, is(arpAddr, make([]byte, 4)), is(arpTarget, make([]byte, 4)), accept),
+		// The sender address must be the container's.
 		in("frame_arp", arp, isIn(sources+"4", iif, arpAddr), accept),
 		in("frame_arp", arp, isIn(nets+"4", arpAddr, iif), accept),
 		in("frame_arp", refuse(ReasonARP)),
@@ -135,6 +164,7 @@ func frames() []Rule {
 		in("content4", isByte(l4proto, unix.IPPROTO_TCP), accept),
 		in("content4", udp, isPort(dhcp4), refuse(ReasonDHCP)),
 		in("content4", isByte(l4proto, unix.IPPROTO_ICMP), isByte(icmpType, redirect4), refuse(ReasonRouter)),
+		// Any protocol that can be read passes, except 255.
 		in("content4", isNot(l4proto, []byte{unix.IPPROTO_RAW}), accept),
 		in("content4", refuse(ReasonType)),
 
@@ -143,8 +173,9 @@ func frames() []Rule {
 		in("content6", udp, isPort(dhcp6), refuse(ReasonDHCP)),
 		in("content6", udp, isNot(dport, port(dhcp6)), accept),
 		in("content6", isLaterFragment(), accept),
-		// Other headers take up the first fragment, so that the second one has the port.
+		// Extension headers fill the first fragment, so that the port is in the second one.
 		in("content6", udp, refuse(ReasonType)),
+		// Any protocol that can be read passes, except 255.
 		in("content6", isNot(l4proto, []byte{unix.IPPROTO_RAW}), accept),
 		in("content6", refuse(ReasonType)),
 
@@ -152,7 +183,8 @@ func frames() []Rule {
 		in("icmp6", icmp6, isByte(icmpType, redirect6), refuse(ReasonRouter)),
 		in("icmp6", icmp6, isNot(icmpType, []byte{neighborAdvertisement}), accept),
 		in("icmp6", isLaterFragment(), accept),
-		// nft 1.0.6 has no word for the address that a message is about. But that may be the source too, for which it has one.
+		// nft 1.0.6 cannot print a lookup of the target address. So copy the target to the source address, where it is
+		// valid too.
 		in("icmp6", icmp6, isByte(icmpType, neighborAdvertisement), source6(ndTarget), goTo("claimed6")),
 		in("icmp6", refuse(ReasonNeighbor)),
 		in("claimed6", ip6, isIn(sources+"6", iif, saddr(true)), accept),
@@ -160,7 +192,7 @@ func frames() []Rule {
 		in("claimed6", ip6, isDerived(), accept),
 		in("claimed6", refuse(ReasonNeighbor)),
 
-		// A station without an address asks for routers, tells its groups, and asks whether its future address is in use.
+		// A device without an address solicits routers, reports its multicast groups, and probes its future address.
 		in("unspecified6", isNot(l4proto, []byte{unix.IPPROTO_ICMPV6}), refuse(ReasonAddress)),
 		in("unspecified6", icmp6, isByte(icmpType, neighborSolicitation), source6(ndTarget), goTo("wanted6")),
 		in("unspecified6", icmp6, isByte(icmpType, neighborSolicitation), refuse(ReasonNeighbor)),
@@ -171,7 +203,7 @@ func frames() []Rule {
 		in("wanted6", refuse(ReasonNeighbor)),
 	}
 	for _, r := range Reasons {
-		// Two rules: the first one ends early if there is no memory for another count.
+		// Two rules, because the first one ends early if there is no memory for another counter.
 		rs = append(rs, in(r.chain(), count(r)), in(r.chain(), drop()))
 	}
 	return rs
@@ -182,7 +214,7 @@ func port(n uint16) []byte { return binary.BigEndian.AppendUint16(nil, n) }
 // nowhere is the address ::.
 var nowhere = source{func(reg uint32) expr.Any { return &expr.Immediate{Register: reg, Data: make([]byte, 16)} }, 4}
 
-// source6 writes the source address of an IPv6 packet. As to its checksum, see redirect.
+// source6 writes the source address of an IPv6 packet. For the checksum, see redirect.
 func source6(from source) []expr.Any {
 	return append(concat(from), &expr.Payload{
 		OperationType: expr.PayloadWrite, Base: expr.PayloadBaseNetworkHeader, Offset: 8, Len: 16, SourceRegister: firstRegister,
@@ -206,7 +238,7 @@ func isDerived() []expr.Any {
 		&expr.Lookup{SourceRegister: firstRegister, SetName: string(datapath.SetSources) + "6"})
 }
 
-// isNot matches if the packet has another value there, and not if it has none.
+// isNot matches if the field has another value. It does not match if the packet lacks the field.
 func isNot(s source, value []byte) []expr.Any {
 	return append(concat(s), &expr.Cmp{Op: expr.CmpOpNeq, Register: firstRegister, Data: value})
 }

@@ -11,39 +11,36 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Policies for frames between the ports of a bridge. Not every kernel tracks connections there. So a frame passes if
-// it may be a question, or if it may be an answer: the other way round, a question would be allowed, and has been
-// asked as far as that can be known. The rules remember the questions of UDP, and who began a connection of TCP, unless the
-// ports show it: most who connect do so from a high port to a lower one.
+// Policies for frames between the ports of a bridge: see policyFrames.
 
 const (
-	// maxAsked limits the remembered questions, maxAskers the ports that ask. A port may ask askRate new questions
-	// a second, so that it cannot use up the memory of others. Then, it asks without getting answers.
+	// maxAsked limits the recorded flows, and maxAskers the ports that start them. A port may start askRate flows a
+	// second, so that it cannot use up the memory of others. Beyond that, its requests pass but the replies do not.
 	maxAsked, maxAskers = 1 << 20, 1 << 16
 	askRate, askBurst   = 1000, 5000
 	askedFor            = 3 * time.Minute // since a datagram last passed, in whichever direction
-	// A datagram after askedAgain has its question remembered anew, so that two minutes of silence are no end. To do so
-	// with each datagram took 1 of the 3 µs that a policy adds to a round trip: the processors of both containers write
-	// and read the same memory.
+	// askedAgain is the time after which a datagram renews its flow, so a flow survives two minutes of silence.
+	// Renewing with each datagram costs 1 of the 3 µs that a policy adds to a round trip: the processors of both
+	// containers write and read the same memory.
 	askedAgain = time.Minute
-	// begunFor is the same as askedFor for TCP: longer than two hours, after which Linux asks whether a silent peer is there.
+	// begunFor is askedFor for TCP. It exceeds the two hours after which Linux sends a keepalive.
 	begunFor = 3 * time.Hour
-	// highPort is the first port from which Linux connects, unless it is told otherwise.
+	// highPort is the first ephemeral port of Linux by default.
 	highPort = 32768
 )
 
-// askedSet has source and destination of UDP datagrams.
+// askedSet has the addresses and ports of UDP requests.
 func askedSet(v6 bool) datapath.Set { return datapath.Set(suffix("asked_udp", v6)) }
 
-// begunSet has those of connections of TCP, as who began them sends.
+// begunSet has those of TCP connections, in the client's direction.
 func begunSet(v6 bool) datapath.Set { return datapath.Set(suffix("begun_tcp", v6)) }
 
-// askedLately has those of askedSet that need not be remembered again yet. Whoever empties one has to empty the other.
+// askedLately has the flows of askedSet that need no renewal yet. The two sets must be flushed together.
 func askedLately(v6 bool) datapath.Set { return datapath.Set(suffix("asked_lately", v6)) }
 
 const setAskers datapath.Set = "askers"
 
-// Remembers reports whether the set has who asked. Without that, answers stop.
+// Remembers reports whether the set records flows. If its elements are lost, replies are dropped.
 func (d Set) Remembers() bool { return d.Set == askedSet(d.v6) || d.Set == begunSet(d.v6) }
 
 // policyFrameSets returns the sets of the table bridge weft.
@@ -75,8 +72,50 @@ func policyFrameChains(t *nftables.Table) []*nftables.Chain {
 	base := func(name string, hook *nftables.ChainHook) *nftables.Chain {
 		return &nftables.Chain{Name: name, Table: t, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: &prio, Policy: &accept}
 	}
-	cs := []*nftables.Chain{base("switched", nftables.ChainHookForward), base("local_in", nftables.ChainHookInput), base("local_out", nftables.ChainHookOutput)}
-	for _, name := range []string{"link_local", "to_container", "to_station", "frame_into", "frame_out_of", "frame_fragment", "frame_control", "frame_asked", "frame_answered", "frame_asks", "frame_answers", "answer_into", "answer_out_of", "frame_allowed", "frame_new", "answer_allowed", "frame_passes"} {
+	cs := []*nftables.Chain{
+		// Chain switched applies policies to frames between two ports of a bridge.
+		base("switched", nftables.ChainHookForward),
+		// Chain local_in finds frames from a container's link-local address to the host.
+		base("local_in", nftables.ChainHookInput),
+		// Chain local_out finds frames from the host to a container's link-local address.
+		base("local_out", nftables.ChainHookOutput),
+	}
+	for _, name := range []string{
+		// Chain link_local lets only neighbor discovery and multicast listener messages pass.
+		"link_local",
+		// Chain to_container finds the class of a frame's sender, for a container with a policy.
+		"to_container",
+		// Chain to_station finds the class of a frame's receiver, if a container sends to the LAN or to another host.
+		"to_station",
+		// Chain frame_into tries a frame to a container as a request, then as a reply.
+		"frame_into",
+		// Chain frame_out_of tries a frame from a container as a request, then as a reply.
+		"frame_out_of",
+		// Chain frame_fragment handles fragments other than the first, which have no ports.
+		"frame_fragment",
+		// Chain frame_control lets ICMP errors and neighbor discovery pass under any policy.
+		"frame_control",
+		// Chain frame_asked applies a container's ingress rules to a request. It returns if a rule denies it.
+		"frame_asked",
+		// Chain frame_answered applies a container's egress rules to a reply that it gets.
+		"frame_answered",
+		// Chain frame_asks applies a container's egress rules to its request. It returns if a rule denies it.
+		"frame_asks",
+		// Chain frame_answers applies a container's ingress rules to its reply.
+		"frame_answers",
+		// Chain answer_into drops a frame to a container unless it can be an allowed reply.
+		"answer_into",
+		// Chain answer_out_of drops a frame from a container unless it can be an allowed reply.
+		"answer_out_of",
+		// Chain frame_allowed passes an allowed request, and renews the entry of its flow.
+		"frame_allowed",
+		// Chain frame_new records a new flow, so that its replies pass.
+		"frame_new",
+		// Chain answer_allowed passes an allowed reply, and renews the entry of its flow.
+		"answer_allowed",
+		// Chain frame_passes accepts a frame, and marks it so that the table inet weft does not apply the policy again.
+		"frame_passes",
+	} {
 		cs = append(cs, &nftables.Chain{Name: name, Table: t})
 	}
 	return cs
@@ -93,7 +132,11 @@ var (
 	}
 )
 
-// policyFrames returns the rules of the table bridge weft.
+// policyFrames returns the policy rules of the table bridge weft. Not every kernel tracks connections there. So a frame
+// passes if it is allowed as a request, or if it can be a reply: the request in the other direction is allowed and, as
+// far as the rules can tell, was sent. They record UDP requests. They record who opened a TCP connection unless the
+// ports show it: most clients connect from a high port to a lower one. The frame's priority holds the class of the
+// container's peer.
 func policyFrames() []Rule {
 	ports := string(datapath.SetFramePort)
 	remote, station := string(datapath.SetFrameRemote), string(datapath.SetFrameStation)
@@ -101,6 +144,7 @@ func policyFrames() []Rule {
 		in("switched", note(ports, oif), goTo("to_container")),
 		in("switched", note(ports, iif), goTo("to_station")),
 
+		// The sender is a container on this host, a container on another host, or a device on the LAN.
 		in("to_container", ip4, note(ports, iif), goTo("frame_into")),
 		in("to_container", ip6, note(ports, iif), goTo("frame_into")),
 		in("to_container", ip4, note(remote+"4", iif, saddr(false)), goTo("frame_into")),
@@ -108,16 +152,16 @@ func policyFrames() []Rule {
 		in("to_container", ip4, note(station+"4", saddr(false), oif), goTo("frame_into")),
 		in("to_container", ip6, note(station+"6", saddr(true), oif), goTo("frame_into")),
 		in("to_container", is(protocol, []byte{0x08, 0x06}), goTo("frame_passes")), // ARP
-		in("to_container", drop()), // from nobody that the policy knows
+		in("to_container", drop()), // the policy does not know the sender
 
-		// To a container on another host, which decides there, or to another station on the LAN.
+		// The receiver is a device on the LAN, or a container on another host, whose own host applies the policy.
 		in("to_station", is(protocol, []byte{0x08, 0x06}), goTo("frame_passes")),
 		in("to_station", ip4, note(station+"4", daddr(false), iif), goTo("frame_out_of")),
 		in("to_station", ip6, note(station+"6", daddr(true), iif), goTo("frame_out_of")),
 		in("to_station", goTo("frame_allowed")),
 
-		// Between containers and this host, the table inet weft decides. It knows containers by their addresses, but
-		// link-local ones are not unique on a host. So these only serve to find neighbors.
+		// The table inet weft applies the policy between containers and this host. It knows containers by address, but
+		// link-local addresses are not unique on a host. So they serve only for neighbor discovery.
 		in("local_in", isLinkLocal(8), note(ports, iif), goTo("link_local")),
 		in("local_out", isLinkLocal(24), note(ports, oif), goTo("link_local")),
 		in("link_local", isICMP(unix.IPPROTO_ICMPV6, 130, 143), verdict(expr.VerdictAccept)),
@@ -129,13 +173,15 @@ func policyFrames() []Rule {
 		{"frame_out_of", "frame_asks", "answer_out_of", "frame_answers"},
 	} {
 		rs = append(rs,
+			// Later fragments and control messages.
 			in(way.chain, ip4, isFragment4(expr.CmpOpNeq, 0), goTo("frame_fragment")),
 			in(way.chain, ip6, isLaterFragment(), goTo("frame_fragment")),
 			in(way.chain, isByte(l4proto, unix.IPPROTO_ICMP), jump("frame_control")),
 			in(way.chain, isByte(l4proto, unix.IPPROTO_ICMPV6), jump("frame_control")),
+			// Try the frame as a request.
 			in(way.chain, jump(way.question)),
-			// Denied. A connection ends at once when a rule denies it, though its segments could also be answers in one that
-			// began the other way round.
+			// A rule denies the request. Such a connection ends at once, although its segments could also be replies in
+			// a connection that was opened in the other direction.
 			in(way.chain, tcp, ip4, isIn(string(begunSet(false)), there(false)...), goTo(way.maybe)),
 			in(way.chain, tcp, ip6, isIn(string(begunSet(true)), there(true)...), goTo(way.maybe)),
 			in(way.chain, tcp, connectsDown(sport, dport), drop()),
@@ -150,8 +196,8 @@ func policyFrames() []Rule {
 		container source
 		port      source
 		shut      []expr.Any
-		otherwise []expr.Any // if no rule is about the frame, and the container is shut
-		allowed   string     // chain: frame_allowed remembers the frame as a question, answer_allowed that there was one
+		otherwise []expr.Any // if no rule names the frame, and the container's default is to deny
+		allowed   string     // the chain for allowed frames
 	}{
 		{"frame_asked", datapath.SetFrameInto, oif, dport, isIn(string(datapath.SetFrameShutIn), oif), goTo("answer_into"), "frame_allowed"},
 		{"frame_answered", datapath.SetFrameOutOf, oif, sport, isIn(string(datapath.SetFrameShutOut), noted, oif), drop(), "answer_allowed"},
@@ -159,6 +205,7 @@ func policyFrames() []Rule {
 		{"frame_answers", datapath.SetFrameInto, iif, sport, isIn(string(datapath.SetFrameShutIn), iif), drop(), "answer_allowed"},
 	} {
 		rs = append(rs, judge(j.chain, j.rules, same, nil, j.container, j.port, j.allowed)...)
+		// No rule names the frame: the container's default applies.
 		rs = append(rs, in(j.chain, j.shut, j.otherwise), in(j.chain, goTo(j.allowed)))
 	}
 	return append(append(append(rs, alwaysPass()...), remember()...),
@@ -166,18 +213,20 @@ func policyFrames() []Rule {
 		in("frame_passes", verdict(expr.VerdictAccept)))
 }
 
-// alwaysPass returns the rules for what every network needs: later fragments, which say nothing about a port and are
-// worth nothing without the first, errors, and neighbor discovery.
+// alwaysPass returns the rules for traffic that every network needs: ICMP errors, neighbor discovery, and later
+// fragments, which have no ports and are useless without the first one.
 func alwaysPass() []Rule {
 	pass, tcp := goTo("frame_passes"), isByte(l4proto, unix.IPPROTO_TCP)
 	return []Rule{
 		// The second eight bytes of a segment have its flags. They must come with the ports (RFC 3128).
 		in("frame_fragment", ip4, isFragment4(expr.CmpOpEq, 1), tcp, drop()),
 		in("frame_fragment", ip6, isFragment(expr.CmpOpEq, 8), tcp, drop()),
+		// The first fragment decides about the others.
 		in("frame_fragment", ip4, pass),
 		in("frame_fragment", isNot(l4proto, []byte{unix.IPPROTO_RAW}), pass),
-		in("frame_fragment", drop()), // of headers before the message
+		in("frame_fragment", drop()), // a fragment of extension headers
 
+		// Errors, multicast listener messages and neighbor discovery.
 		in("frame_control", isICMP(unix.IPPROTO_ICMP, 3, 3), pass),
 		in("frame_control", isICMP(unix.IPPROTO_ICMP, 11, 12), pass),
 		in("frame_control", isICMP(unix.IPPROTO_ICMPV6, 1, 4), pass),
@@ -212,19 +261,23 @@ func maybeAnswer(chain, to string) []Rule {
 	tcp, udp := isByte(l4proto, unix.IPPROTO_TCP), isByte(l4proto, unix.IPPROTO_UDP)
 	icmp, icmp6 := isByte(l4proto, unix.IPPROTO_ICMP), isByte(l4proto, unix.IPPROTO_ICMPV6)
 	return []Rule{
+		// A SYN is no reply, and neither is a segment from the client of a recorded connection.
 		in(chain, tcp, connects, drop()),
 		in(chain, tcp, ip4, isIn(string(begunSet(false)), here(false)...), drop()),
 		in(chain, tcp, ip6, isIn(string(begunSet(true)), here(true)...), drop()),
+		// A UDP reply needs a recorded request.
 		in(chain, udp, ip4, isIn(string(askedSet(false)), there(false)...), ask),
 		in(chain, udp, ip6, isIn(string(askedSet(true)), there(true)...), ask),
 		in(chain, udp, drop()),
-		in(chain, icmp, isNot(icmpType, []byte{0}), drop()), // echo reply
+		// In ICMP, only an echo reply is a reply.
+		in(chain, icmp, isNot(icmpType, []byte{0}), drop()),
 		in(chain, icmp6, isNot(icmpType, []byte{129}), drop()),
+		// Would the request have been allowed?
 		in(chain, ask),
 	}
 }
 
-// here is the key of a frame in the sets that remember, and there that of a frame to which it is an answer.
+// here returns a frame's key in the sets of flows, and there the key of the request to which it would be a reply.
 func here(v6 bool) []source  { return []source{saddr(v6), daddr(v6), sport, dport} }
 func there(v6 bool) []source { return []source{daddr(v6), saddr(v6), dport, sport} }
 
@@ -233,8 +286,7 @@ func connectsDown(from, to source) []expr.Any {
 	return append(compare(from, expr.CmpOpGte, port(highPort)), compare(to, expr.CmpOpLt, port(highPort))...)
 }
 
-// remember returns the rules that remember who asked, and that it was not long ago. Only new questions count towards the
-// limit of their port.
+// remember returns the rules that record flows and renew them. Only new flows count towards the limit of their port.
 func remember() []Rule {
 	tooMany := append(concat(iif), &expr.Dynset{SrcRegKey: firstRegister, SetName: string(setAskers), Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: askedFor,
 		Exprs: []expr.Any{&expr.Limit{Type: expr.LimitTypePkts, Rate: askRate, Unit: expr.LimitTimeSecond, Burst: askBurst, Over: true}}})
@@ -251,11 +303,13 @@ func remember() []Rule {
 		key      func(v6 bool) []source
 		from, to source // ports
 	}{{"frame_allowed", here, sport, dport}, {"answer_allowed", there, dport, sport}} {
+		// The ports show who the client is: there is nothing to record.
 		rs = append(rs, in(x.chain, tcp, connectsDown(x.from, x.to), pass))
 		for i, ip := range [][]expr.Any{ip4, ip6} {
 			v6 := families[i]
 			key := x.key(v6)
 			rs = append(rs,
+				// Renew a recorded flow; a UDP flow at most once a minute.
 				in(x.chain, tcp, ip, isIn(string(begunSet(v6)), key...), into(begunSet(v6), key, begunFor), pass),
 				in(x.chain, udp, ip, isIn(string(askedLately(v6)), key...), pass),
 				in(x.chain, udp, ip, isIn(string(askedSet(v6)), key...), noteUDP(v6, key), pass))
@@ -263,10 +317,13 @@ func remember() []Rule {
 	}
 	return append(rs,
 		in("answer_allowed", pass),
+		// Record a new flow.
 		in("frame_allowed", udp, goTo("frame_new")),
 		in("frame_allowed", tcp, connects, goTo("frame_new")),
 		in("frame_allowed", pass),
+		// Above the port's limit, the frame passes without being recorded.
 		in("frame_new", tooMany, pass),
+		// Record the flow.
 		in("frame_new", udp, ip4, noteUDP(false, here(false)), pass),
 		in("frame_new", udp, ip6, noteUDP(true, here(true)), pass),
 		in("frame_new", tcp, ip4, into(begunSet(false), here(false), begunFor), pass),

@@ -2,6 +2,7 @@ package ruleset
 
 import (
 	"encoding/binary"
+	"runtime"
 	"slices"
 
 	"github.com/google/nftables/binaryutil"
@@ -13,8 +14,11 @@ import (
 
 // The expressions from which rules.go builds the rules.
 
+// in builds a rule of a chain from matches and statements.
 func in(chain string, parts ...[]expr.Any) Rule {
-	return Rule{Chain: chain, Exprs: slices.Concat(parts...)}
+	var site [1]uintptr
+	runtime.Callers(2, site[:])
+	return Rule{Chain: chain, Exprs: slices.Concat(parts...), site: site[0]}
 }
 
 func suffix(name string, v6 bool) string {

@@ -12,14 +12,14 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Policies: who may reach a container, and whom it may reach. The chains here only drop, and each has its own
-// hook, so a packet that they let through still meets all others.
+// Policies say who may reach a container, and whom it may reach. The chains here only drop, and each has its own hook,
+// so a packet that they accept still passes all other chains.
 //
-// A packet is between a container, which has elements of its own, and somebody who has a class. nft has no words
-// for a map's answer as part of the next key, so the packet's priority holds the class until the packet is allowed.
+// A packet travels between a container, which has its own elements, and a peer, which has a class. nft cannot express
+// the result of a map as part of the next key, so the packet's priority holds the class until the packet is allowed.
 
-// ruled has the sets with verdicts. For each, there is one for a port, one for several, and one for all packets.
-// The first that knows the packet decides.
+// ruled has the verdict maps. Each exists for single ports, for port ranges and for all packets. The first map that has
+// the packet's key decides.
 var ruled = []datapath.Set{datapath.SetInto, datapath.SetOutOf, datapath.SetFrameInto, datapath.SetFrameOutOf}
 
 func ruledSets(set datapath.Set, v6 bool, container field) []Set {
@@ -55,14 +55,39 @@ func policyChains(t *nftables.Table) []*nftables.Chain {
 		return &nftables.Chain{Name: name, Table: t, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: &prio, Policy: &accept}
 	}
 	cs := []*nftables.Chain{
+		// Chain enter applies the policy of a connection's server to forwarded packets.
 		base("enter", nftables.ChainHookForward, *nftables.ChainPriorityMangle-1),
+		// Chain leave applies the policy of a connection's client to forwarded packets.
 		base("leave", nftables.ChainHookForward, *nftables.ChainPriorityMangle-1),
+		// Chain to_host applies policies to packets from containers to this host.
 		base("to_host", nftables.ChainHookInput, *nftables.ChainPriorityFilter-1),
+		// Chain from_host applies policies to packets from this host to containers.
 		base("from_host", nftables.ChainHookOutput, *nftables.ChainPriorityFilter-1),
 	}
-	names := []string{"into_network", "out_of_network", "allowed"}
+	names := []string{
+		// Chain into_network selects connections whose server is a container with a policy.
+		"into_network",
+		// Chain out_of_network selects connections whose client is a container with a policy, and finds the class of
+		// the server.
+		"out_of_network",
+		// Chain allowed restores the priority, which held a class, and accepts the packet.
+		"allowed",
+	}
 	for _, v6 := range families {
-		for _, name := range []string{"asked_by", "asked", "answers_to", "answers", "asks", "answered"} {
+		for _, name := range []string{
+			// Chain asked_by finds the class of a client that sends to a container.
+			"asked_by",
+			// Chain asked applies a container's ingress rules to a request.
+			"asked",
+			// Chain answers_to finds the class of a client that a container replies to.
+			"answers_to",
+			// Chain answers applies a container's ingress rules to its reply.
+			"answers",
+			// Chain asks applies a container's egress rules to its request.
+			"asks",
+			// Chain answered applies a container's egress rules to a reply that it gets.
+			"answered",
+		} {
 			names = append(names, suffix(name, v6))
 		}
 	}
@@ -76,9 +101,9 @@ var (
 	noted    = meta(expr.MetaKeyPRIORITY, 1) // the class
 	question = isByte(tracked(expr.CtKeyDIRECTION), 0)
 	answer   = isByte(tracked(expr.CtKeyDIRECTION), 1)
-	// related matches errors, which are about a connection that was judged itself.
+	// related matches ICMP errors. The policy was already applied to their connection.
 	related = ctBits(expr.CtKeySTATE, expr.CtStateBitRELATED)
-	// unclear matches packets of which connection tracking does not know who asked whom.
+	// unclear matches packets for which connection tracking does not know the direction.
 	unclear = ctBits(expr.CtKeySTATE, expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED)
 )
 
@@ -87,16 +112,16 @@ func tracked(key expr.CtKey) source {
 }
 
 // note sets the packet's priority to the class that the map has for the key. It does not match if there is none. Rules
-// also use it to ask only that: of a map's answer that nobody uses, nft would not print the question.
+// also use it as a mere test, because nft does not print a map lookup whose result is unused.
 func note(set string, key ...source) []expr.Any {
 	return append(concat(key...),
 		&expr.Lookup{SourceRegister: firstRegister, DestRegister: firstRegister, IsDestRegSet: true, SetName: set},
 		&expr.Meta{Key: expr.MetaKeyPRIORITY, SourceRegister: true, Register: firstRegister})
 }
 
-// framePassed is the priority of frames that the table bridge weft has let pass. With bridge netfilter, they also pass
-// the table inet weft, which knows neither the containers on other hosts nor, without tracking, who asked. The kernel
-// clears the priority of what containers send. As queues see it, it is that of other packets: the last digit is 0.
+// framePassed is the priority of frames that the table bridge weft has accepted. With br_netfilter, they also pass the
+// table inet weft, which knows neither the containers on other hosts nor, without tracking, the direction. The kernel
+// clears the priority of frames from containers. Queues treat it as the default priority: its last digit is 0.
 const framePassed = 0x77656670
 
 func setPriority(n uint32) []expr.Any {
@@ -106,13 +131,15 @@ func setPriority(n uint32) []expr.Any {
 	}
 }
 
-// decide takes the verdict that the map has for the key, if any. If that is to go on, the rule does.
+// decide applies the verdict that the map has for the key. It does not match if there is none. On "continue", the rest
+// of the rule runs.
 func decide(set string, key ...source) []expr.Any {
 	return append(concat(key...), &expr.Lookup{SourceRegister: firstRegister, DestRegister: unix.NFT_REG_VERDICT, IsDestRegSet: true, SetName: set})
 }
 
-// judge returns the rules between a container and the noted class. port is that of who was asked. name completes
-// the names of sets. What is allowed goes to the chain allowed.
+// judge returns the rules that look up the verdict for a container and the peer's class, which the priority holds: by
+// port, by port range, then for all packets. port is the server's port, and name completes the names of sets. Allowed
+// packets go to the chain allowed.
 func judge(chain string, rules datapath.Set, name func(string) string, ip []expr.Any, container, port source, allowed string) []Rule {
 	return []Rule{
 		in(chain, ip, decide(name(string(rules)), noted, container, l4proto, port), goTo(allowed)),
@@ -121,35 +148,43 @@ func judge(chain string, rules datapath.Set, name func(string) string, ip []expr
 	}
 }
 
-// policies returns the rules of the table inet weft. Packets that are neither from nor to the bridge of a network
-// with a policy leave at once.
+// policies returns the policy rules of the table inet weft. Forwarded packets that are neither from nor to the bridge
+// of a network with a policy pass at once.
 func policies() []Rule {
 	accept, policed := verdict(expr.VerdictAccept), string(datapath.SetPoliced)
 	rs := []Rule{
+		// The table bridge weft has already applied the policy.
 		in("enter", is(noted, binaryutil.NativeEndian.PutUint32(framePassed)), accept),
+		// The table bridge weft has already applied the policy.
 		in("leave", is(noted, binaryutil.NativeEndian.PutUint32(framePassed)), accept),
+		// Requests and replies on networks with a policy.
 		in("enter", isIn(policed, oif), goTo("into_network")),
 		in("enter", isIn(policed, iif), goTo("into_network")),
+		// Requests and replies on networks with a policy.
 		in("leave", isIn(policed, iif), goTo("out_of_network")),
 		in("leave", isIn(policed, oif), goTo("out_of_network")),
 		in("to_host", isLoopback(), accept),
-		// A container may send from its addresses on other networks, for answers. Here, it would pass for the LAN with them.
+		// A container may send replies from its addresses on other networks. With a new connection from such an
+		// address, it would pass for a client on the LAN.
 		in("translated", isIn(policed, iif), isIn("bridges", iif), ctBits(expr.CtKeySTATE, expr.CtStateBitNEW), cameAstray(), drop()),
-		// The proxy has asked the policy about its client, who is not the host. It marks what it sends; the connection keeps
-		// that for the answers.
+		// The proxy has checked the policy for its real client. It marks its packets, and the connection keeps the mark
+		// for the replies.
 		in("from_host", question, allowed(), keepAllowed(), accept),
+		// Replies to the proxy, which has checked the policy for its real client.
 		in("to_host", answer, ctBits(expr.CtKeyMARK, datapath.AcceptMark), accept),
 	}
 	for _, chain := range []string{"into_network", "out_of_network", "to_host", "from_host"} {
 		rs = append(rs,
+			// ICMP errors about a known connection.
 			in(chain, related, accept),
 			// Neighbor discovery, with br_netfilter also between containers.
 			in(chain, isByte(l4proto, unix.IPPROTO_ICMPV6), ctBits(expr.CtKeySTATE, expr.CtStateBitUNTRACKED), accept))
 	}
-	// A container may ask its gateway for names, and whether it is there.
+	// A container may ping its gateway.
 	for _, proto := range []byte{unix.IPPROTO_ICMP, unix.IPPROTO_ICMPV6} {
 		rs = append(rs, in("to_host", question, isByte(l4proto, proto), toLink(), accept), in("from_host", answer, isByte(l4proto, proto), accept))
 	}
+	// A container may use its gateway for DNS.
 	for _, proto := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
 		rs = append(rs,
 			in("to_host", question, isByte(l4proto, proto), isPort(53), toLink(), accept),
@@ -173,7 +208,8 @@ func policies() []Rule {
 		in("allowed", accept))
 }
 
-// policiesOf returns the rules for one family.
+// policiesOf returns the policy rules for one address family. The packet's priority holds the class of the container's
+// peer, because nft cannot use the result of one map in the key of the next.
 func policiesOf(v6 bool) []Rule {
 	ip, from, to := family(v6), saddr(v6), daddr(v6)
 	name := func(s string) string { return suffix(s, v6) }
@@ -182,23 +218,33 @@ func policiesOf(v6 bool) []Rule {
 	host := setPriority(binary.NativeEndian.Uint32(datapath.ClassHost.Bytes()))
 	within := isIn("pass", iif, oif) // back into the network from which it came
 	rs := []Rule{
+		// Without tracking, a request cannot be told from a reply.
 		in("into_network", unclear, ip, note(member, to), drop()),
 		in("into_network", unclear, ip, note(member, from), drop()),
+		// The server is the destination of a request, and the source of a reply.
 		in("into_network", question, ip, note(member, to), goTo(name("asked_by"))),
 		in("into_network", answer, ip, note(member, from), goTo(name("answers_to"))),
+		// A container of the same network has its own class; any other address has that of its zone.
 		in(name("asked_by"), within, ip, note(member, from), goTo(name("asked"))),
 		in(name("asked_by"), ip, note(outside, from, oif), goTo(name("asked"))),
+		// A container of the same network has its own class; any other address has that of its zone.
 		in(name("answers_to"), within, ip, note(member, to), goTo(name("answers"))),
 		in(name("answers_to"), ip, note(outside, to, iif), goTo(name("answers"))),
 
+		// Within a network, only the server's rules apply.
 		in("out_of_network", within, ip, note(member, from), note(member, to), goTo("allowed")),
+		// The client is the source of a request, and the destination of a reply.
 		in("out_of_network", question, ip, note(member, from), note(outside, to, iif), goTo(name("asks"))),
 		in("out_of_network", answer, ip, note(member, to), note(outside, from, oif), goTo(name("answered"))),
 
+		// Without tracking, a request cannot be told from a reply.
 		in("to_host", unclear, ip, note(member, from), drop()),
+		// The host has a class of its own.
 		in("to_host", question, ip, note(member, from), host, goTo(name("asks"))),
 		in("to_host", answer, ip, note(member, from), host, goTo(name("answers"))),
+		// Without tracking, a request cannot be told from a reply.
 		in("from_host", unclear, ip, note(member, to), drop()),
+		// The host has a class of its own.
 		in("from_host", question, ip, note(member, to), host, goTo(name("asked"))),
 		in("from_host", answer, ip, note(member, to), host, goTo(name("answered"))),
 	}
@@ -215,6 +261,7 @@ func policiesOf(v6 bool) []Rule {
 		{"answered", datapath.SetOutOf, to, sport, isIn(shutOut, noted, to)},
 	} {
 		rs = append(rs, judge(name(j.chain), j.rules, name, ip, j.container, j.port, "allowed")...)
+		// No rule names the packet: the container's default applies.
 		rs = append(rs, in(name(j.chain), ip, j.shut, drop()), in(name(j.chain), goTo("allowed")))
 	}
 	return rs

@@ -12,15 +12,15 @@ import (
 // emptyPacket is the length of a UDP datagram with a WireGuard packet without content: two headers and a tag.
 const emptyPacket = 8 + 16 + 16 // bytes
 
-// relays returns the rules by which this host passes encrypted packets on between two hosts that do not reach each other,
-// and those by which it finds out that it reaches a host again that another one relays.
+// relays returns the rules by which this host relays encrypted packets between two hosts that cannot reach each other,
+// and those by which it notices that a relayed peer is directly reachable again.
 //
-// A relay has two UDP ports for each pair, next to each other: one for each of the two. What arrives at one leaves from
-// the other, so that each host sees the other one always at the same place. The forward chain looks at the hosts again,
-// so that a pair that is no longer relayed loses its connection too. Nothing gets to containers.
+// A relay has two adjacent UDP ports for each pair, one for each host. A packet that arrives at one port leaves from
+// the other, so each host always sees its peer at the same address and port. The forward chain checks the hosts again,
+// so a pair that is no longer relayed loses its connection too. Nothing is relayed to containers.
 //
-// Packets to a relay have content, but for those with which WireGuard keeps a connection open. These go directly to the
-// other host. If they arrive, it answers there, and the relay is out of use, without a lost packet.
+// Only WireGuard's keepalives have no payload. They go directly to the peer instead of the relay. If they arrive, the
+// peer replies directly, and the relay falls out of use without packet loss.
 func relays() []Rule {
 	rs := []Rule{
 		in("relay", isBridge(metaIIFKind), isNotIn("uplinks", iif), drop()),
@@ -33,36 +33,40 @@ func relays() []Rule {
 		relayed := isIn(suffix(string(datapath.SetRelayed), v6), saddr(v6), daddr(v6), dport)
 		answer := isIn(suffix(string(datapath.SetRelayed), v6), daddr(v6), saddr(v6), sport)
 		rs = append(rs,
+			// A packet to a relay port goes to the other host of its pair.
 			in("prerouting", udp, family(v6), toHost(), dnat(string(datapath.SetRelay), v6, saddr(v6), dport)),
+			// Both directions of a pair that is still relayed.
 			in("forward", ctBits(expr.CtKeySTATUS, ctStatusDNAT), udp, family(v6), relayed, goTo("relay")),
 			in("forward", ctBits(expr.CtKeySTATUS, ctStatusDNAT), udp, family(v6), isAnswer(), answer, goTo("relay")),
+			// A relayed packet must come from this host.
 			in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT), udp, family(v6), relayed, goTo("relay_source")),
-			in("relay_source", udp, family(v6), leaveByNext(v6)), // nft needs the protocol to load it again
+			in("relay_source", udp, family(v6), leaveByNext(v6)), // nft needs the protocol to load a saved rule
 			in("direct", udp, empty, family(v6), redirect(v6)),
 		)
 	}
 	return rs
 }
 
-// isAnswer matches packets to the host that began a connection.
+// isAnswer matches packets in the reply direction of a connection.
 func isAnswer() []expr.Any {
 	return []expr.Any{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: firstRegister}, &expr.Cmp{Op: expr.CmpOpEq, Register: firstRegister, Data: []byte{1}}}
 }
 
-// leaveByNext has a chain of its own: programs that read rules with google/nftables fail on it, as weft's tracer would.
-// It translates the source to this host and the other port of the pair. The two differ in the last bit.
+// leaveByNext translates the source to this host and the other port of the pair. The two ports differ in the last bit.
+// It has a chain of its own, because programs that read rules with google/nftables fail on it, as weft's tracer would.
 func leaveByNext(v6 bool) []expr.Any {
 	n := nat(string(datapath.SetRelayAs), v6, daddr(v6))
 	to, port := n[len(n)-1].(*expr.NAT), firstRegister+daddr(v6).regs
 	to.Type, to.RegProtoMin, to.Specified = expr.NATTypeSourceNAT, port, true
 	return append(n[:len(n)-1],
-		&expr.Ct{Key: expr.CtKeyPROTODST, Register: port}, // at which the packet arrived
+		&expr.Ct{Key: expr.CtKeyPROTODST, Register: port}, // the port at which the packet arrived
 		&expr.Bitwise{SourceRegister: port, DestRegister: port, Len: 2, Mask: []byte{0xff, 0xff}, Xor: []byte{0, 1}},
 		to,
 	)
 }
 
-// redirect writes the destination that the maps have for a relay's. Tracking would tie all packets to that port together.
+// redirect replaces a relay's address and port with the peer's. It does not use NAT, because connection tracking would
+// apply that to all packets to the relay's port.
 func redirect(v6 bool) []expr.Any {
 	find := func(set datapath.Set) []expr.Any {
 		return append(concat(daddr(v6), dport), &expr.Lookup{SourceRegister: firstRegister, DestRegister: firstRegister, IsDestRegSet: true, SetName: suffix(string(set), v6)})
@@ -72,8 +76,8 @@ func redirect(v6 bool) []expr.Any {
 		CsumType: expr.CsumTypeInet, CsumOffset: 10, CsumFlags: unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR,
 	}
 	if v6 {
-		// IPv6 has no checksum, but the library sends the flag for that of UDP only with one. It is written where the address
-		// is, before the address.
+		// IPv6 has no header checksum, but the library sends the flag for the UDP checksum only with one. So the
+		// checksum is written into the address field, and the address then overwrites it.
 		addr.Offset, addr.Len, addr.CsumOffset = 24, 16, 24
 	}
 	port := &expr.Payload{

@@ -46,6 +46,7 @@ type Tables struct {
 type Rule struct {
 	Chain string
 	Exprs []expr.Any
+	site  uintptr // where the source builds it; testdata/*.nft takes its comment from there
 }
 
 // New builds the tables. They are data: the same in every process of this build, except for
@@ -120,39 +121,78 @@ func (rs *Tables) Tag(n int) []byte {
 	return userdata.AppendString(nil, userdata.TypeComment, fmt.Sprintf("weft %s %d", rs.Version, n))
 }
 
-// chains returns every chain of the table inet weft. weft's forward chain comes just before the one of
-// iptables (priority filter), which reads weft's mark.
+// chains returns the chains of the table inet weft, except those of policies.
 func chains(t *nftables.Table) []*nftables.Chain {
 	accept := nftables.ChainPolicyAccept
 	base := func(name string, typ nftables.ChainType, hook *nftables.ChainHook, prio nftables.ChainPriority) *nftables.Chain {
 		return &nftables.Chain{Name: name, Table: t, Type: typ, Hooknum: hook, Priority: &prio, Policy: &accept}
 	}
 	cs := []*nftables.Chain{
+		// Chain raw_prerouting protects loopback addresses, and selects packets that are not tracked.
 		base("raw_prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw),
-		// After the raw chains of all instances: see fromMembers.
+		// Chain strangers finds tunnel packets from unknown hosts. It runs after the raw chains of all instances.
 		base("strangers", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw+1),
-		// Before the chains of other programs that translate the destination: see confined.
+		// Chain confined_nat applies egress_allow to new connections, before other programs translate the destination.
 		base("confined_nat", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest-1),
+		// Chain prerouting translates the destination of incoming connections: relay ports and published ports.
 		base("prerouting", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest),
-		// After the translations of other programs: see elsewhere.
+		// Chain later serves ports that containers on other hosts publish. It runs after the translations of other
+		// programs.
 		base("later", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest+1),
+		// Chain translated filters packets once their destination is translated.
 		base("translated", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest+1),
+		// Chain raw_output keeps users from forging tunnel packets, and exempts the real ones from tracking.
 		base("raw_output", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw),
-		// Before connections are tracked: see relays.
+		// Chain direct sends WireGuard's keepalives past a relay. It runs before connection tracking.
 		base("direct", nftables.ChainTypeRoute, nftables.ChainHookOutput, *nftables.ChainPriorityRaw),
+		// Chain output translates published ports for clients on this host.
 		base("output", nftables.ChainTypeNAT, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest),
+		// Chain input limits what containers and encrypted tunnels can send to the host.
 		base("input", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityFilter),
+		// Chain forward isolates networks. It runs just before the FORWARD chain of iptables, which reads its mark.
 		base("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, *nftables.ChainPriorityFilter-1),
-		// After the forward chains of all instances: see guard.
+		// Chain guard keeps the host from becoming a router. It runs after the forward chains of all instances.
 		base("guard", nftables.ChainTypeFilter, nftables.ChainHookForward, *nftables.ChainPriorityFilter),
-		// Before the chains of other programs: see keepSource.
+		// Chain postrouting translates source addresses, before other programs do: see keepSource.
 		base("postrouting", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource-1),
 	}
-	// After the mangle chains of other programs, which may route a packet again.
+	// Chain leaving checks the outgoing link of tunnel packets, after the mangle chains of other programs have rerouted
+	// them.
 	cs = append(cs, base("leaving", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, *nftables.ChainPriorityRaw))
-	// After all that may route a packet again: see encrypted.
+	// Chain wrapped keeps other programs' IPsec policies off encrypted tunnels. It runs after everything that may
+	// reroute a packet.
 	cs = append(cs, base("wrapped", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityLast))
-	for _, name := range []string{"loopback", "tunnel", "stranger", "publish", "elsewhere", "relay", "relay_source", "to_bridge", "from_bridge", "resolve", "stateless", "confined_sent", "confined_input", "ok"} {
+	for _, name := range []string{
+		// Chain loopback accepts packets from or to 127.0.0.0/8 only from the host itself.
+		"loopback",
+		// Chain tunnel exempts the tunnel packets of members from connection tracking.
+		"tunnel",
+		// Chain stranger drops tunnel packets of unknown hosts that are for this host or for a member.
+		"stranger",
+		// Chain publish translates a published port to its container. A port of one address wins over that of all
+		// addresses.
+		"publish",
+		// Chain elsewhere translates a port that only containers on other hosts publish.
+		"elsewhere",
+		// Chain relay forwards relayed packets, but not from or to containers.
+		"relay",
+		// Chain relay_source translates the source of relayed packets.
+		"relay_source",
+		// Chain to_bridge filters packets to containers on weft's bridges.
+		"to_bridge",
+		// Chain from_bridge filters packets from containers.
+		"from_bridge",
+		// Chain resolve lets containers reach the host only for DNS and ICMP.
+		"resolve",
+		// Chain stateless handles invalid and untracked packets under egress_allow: only neighbor discovery needs them.
+		"stateless",
+		// Chain confined_sent applies egress_allow to every packet, after translation.
+		"confined_sent",
+		// Chain confined_input applies egress_allow to packets for this host.
+		"confined_input",
+		// Chain ok accepts a packet and marks it, so that weft's rule in the FORWARD chain of iptables accepts it too.
+		"ok",
+	} {
 		cs = append(cs, &nftables.Chain{Name: name, Table: t})
 	}
 	return cs
@@ -181,12 +221,15 @@ func prerouting() []Rule {
 		// br_netfilter, each frame between two containers of a cluster would be tracked on
 		// both hosts, inside and outside the tunnel.
 		in("raw_prerouting", isIn("switched", iif), untracked(), verdict(expr.VerdictAccept)),
+		// Packets to the UDP port of a tunnel.
 		in("raw_prerouting", isByte(l4proto, unix.IPPROTO_UDP), isIn("tunnels", dport), goTo("tunnel")),
 		// The host does not communicate on a bridge that only switches, and drops packets
 		// from it.
 		in("input", isIn("switched", iif), drop()),
+		// On some bridges, the host serves only as the resolver.
 		in("input", isIn("resolver", iif), goTo("resolve")),
-		// Other DNS servers of the host may answer an internal network about the outside.
+		// Only at the bridge's own address: other DNS servers of the host may resolve outside names for an internal
+		// network.
 		in("resolve", isByte(l4proto, unix.IPPROTO_UDP), isPort(53), toLink(), verdict(expr.VerdictAccept)),
 		in("resolve", isByte(l4proto, unix.IPPROTO_TCP), isPort(53), toLink(), verdict(expr.VerdictAccept)),
 		in("resolve", isByte(l4proto, unix.IPPROTO_ICMP), verdict(expr.VerdictAccept)),
@@ -196,7 +239,7 @@ func prerouting() []Rule {
 		// link-local address of the host.
 		in("input", isIn("internal", iif), isByte(l4proto, unix.IPPROTO_TCP), isV6LinkLocal(), drop()),
 		in("input", isIn("internal", iif), isByte(l4proto, unix.IPPROTO_UDP), isV6LinkLocal(), drop()),
-		// And at any other address, those ports that are not translated.
+		// At other addresses, the same holds for ports that the proxy serves instead of NAT.
 		in("input", isIn("internal", iif), family(true), isIn("proxied_any6", l4proto, dport), drop()),
 		in("input", isIn("internal", iif), family(true), isIn("proxied6", daddr(true), l4proto, dport), drop()),
 		in("input", isIn("internal", iif), family(true), isIn("proxied_range6", daddr(true), l4proto, dport), drop()),
@@ -209,16 +252,19 @@ func prerouting() []Rule {
 		rs = append(rs, in("prerouting", isBridge(metaIIFKind), family(v6), isIn(suffix("attached", v6), iif, saddr(v6)), isNotIn("pass", iif, iif), verdict(expr.VerdictReturn)))
 	}
 	rs = append(rs,
+		// The same on weft's own bridges.
 		in("prerouting", isIn("bridges", iif), isNotIn("internal", iif), isNotIn("pass", iif, iif), verdict(expr.VerdictReturn)),
 		// The reply to a packet for a link-local address must leave through the link on
 		// which the packet arrived, and the container does not know that link. Such packets
 		// are not forwarded either. The proxy serves them.
 		in("prerouting", isV6LinkLocal(), verdict(expr.VerdictReturn)),
+		// Ports are published only at the host's addresses.
 		in("prerouting", toHost(), goTo("publish")),
 		// Packets from [::1] cannot be translated, because the kernel does not accept the
 		// replies. The proxy behind the held port serves them.
 		in("output", isV6Loopback(), verdict(expr.VerdictReturn)),
 		in("output", isV6LinkLocal(), verdict(expr.VerdictReturn)),
+		// Ports are published only at the host's addresses.
 		in("output", toHost(), goTo("publish")),
 	)
 	for _, v6 := range families {
@@ -231,17 +277,19 @@ func prerouting() []Rule {
 	return rs
 }
 
-// elsewhere returns the rules for ports that only containers on other hosts publish. Whatever uses the port on this
-// host comes first, whenever it starts: a program that listens, and one that translates the port. Kernels without the
-// fix of 2022 crash if nft_socket looks for the socket of a packet that the host itself sends: none comes here.
+// elsewhere returns the rules for ports that only containers on other hosts publish. Any use of the port on this host
+// wins, whenever it starts: a program that listens, or one that translates the port. Kernels without a fix of 2022
+// crash if nft_socket looks up the socket of a packet that the host itself sends, so no such packet gets here.
 func elsewhere() []Rule {
 	first := Set{Set: datapath.SetElsewhere}
 	rs := []Rule{
 		in("later", family(false), hasKey(first.stem(), l4proto, dport), toHost(), goTo("elsewhere")),
-		in("elsewhere", isIn("bridges", iif), isNotIn("internal", iif), isNotIn("pass", iif, iif), verdict(expr.VerdictReturn)), // see prerouting
+		in("elsewhere", isIn("bridges", iif), isNotIn("internal", iif), isNotIn("pass", iif, iif), verdict(expr.VerdictReturn)), // ICC is off: see prerouting
+		// A program on this host listens at the port.
 		in("elsewhere", family(false), hasKey(first.stem(), l4proto, dport), isHeard(), verdict(expr.VerdictReturn)),
 	}
-	for slot := range uint16(datapath.ElsewhereSlots) { // each has the same chance
+	// Each slot has the same chance.
+	for slot := range uint16(datapath.ElsewhereSlots) {
 		d := Set{Set: datapath.SetElsewhere, slot: slot}
 		rs = append(rs, in("elsewhere", family(false), oneOf(uint32(datapath.ElsewhereSlots-slot)), dnat(d.stem(), false, l4proto, dport)))
 	}
@@ -256,21 +304,26 @@ func elsewhere() []Rule {
 // the sender excludes the packet from tracking, and the others accept untracked packets.
 func fromMembers() []Rule {
 	rs := []Rule{
+		// A container that forges a member's address: the packet stays tracked, and the chain stranger drops it.
 		in("tunnel", isBridge(metaIIFKind), cameAstray(), verdict(expr.VerdictAccept)),
-		// Where the host has an address in a network, its users may send through the tunnels, but not to them: see isUser.
+		// If the host has an address in a network, its users may send through the tunnels, but not to them: see isUser.
 		in("leaving", isIn("bridges", oif), isUser(), allow()),
 	}
 	for _, v6 := range families {
 		members := suffix("members", v6)
 		rs = append(rs,
+			// The sender is a member.
 			in("tunnel", family(v6), isIn(members, saddr(v6), dport), untracked()),
+			// Only root and the tunnel device may send to a member's tunnel port.
 			in("raw_output", isByte(l4proto, unix.IPPROTO_UDP), isUser(), family(v6), isIn(members, daddr(v6), dport), drop()),
 			in("raw_output", isByte(l4proto, unix.IPPROTO_UDP), family(v6), isIn(members, daddr(v6), dport), untracked()),
 		)
 	}
 	rs = append(rs,
 		in("strangers", isByte(l4proto, unix.IPPROTO_UDP), isIn("tunnels", dport), goTo("stranger")),
+		// An instance knows the sender.
 		in("stranger", ctBits(expr.CtKeySTATE, expr.CtStateBitUNTRACKED), verdict(expr.VerdictAccept)),
+		// The packet is for this host.
 		in("stranger", toHost(), drop()),
 	)
 	// The device's socket also accepts broadcast, multicast and anycast.
@@ -278,18 +331,20 @@ func fromMembers() []Rule {
 		rs = append(rs, in("stranger", addressed(to), drop()))
 	}
 	for _, v6 := range families {
+		// The packet would be forwarded to a member.
 		rs = append(rs, in("stranger", family(v6), isIn(suffix("members", v6), daddr(v6), dport), drop()))
 	}
 	return rs
 }
 
-// encrypted returns the rules that keep the tunnels of encrypted networks off every way but a WireGuard device or XFRM
-// interface of weft's, and everything else off these: other hosts must not get past this one's firewall through them. They
-// hold whatever the device, its routes and the plugin do. Every instance has them, for the devices of all.
+// encrypted returns the rules that confine the tunnels of encrypted networks to weft's WireGuard devices and XFRM
+// interfaces, and keep all other traffic off these: other hosts must not bypass this host's firewall through them. The
+// rules hold whatever happens to the device, its routes or the plugin. Every instance has them, for the devices of all
+// instances.
 //
-// A packet leaves an XFRM interface by the postrouting hook once more: not yet encrypted, but nothing can keep it from that
-// (rt ipsec). A policy of somebody else's shows earlier, in the output hook: it may send the packet to another host, where it
-// would go on in the clear.
+// A packet that leaves an XFRM interface passes the postrouting hook again. It is not yet encrypted, but certain to be
+// (rt ipsec). Another program's IPsec policy shows earlier, in the output hook: it may send the packet to another host,
+// which would forward it unencrypted.
 func encrypted(ipsec bool) []Rule {
 	tunnel := func(known ...expr.Any) []expr.Any {
 		return slices.Concat(isByte(l4proto, unix.IPPROTO_UDP), known)
@@ -301,11 +356,16 @@ func encrypted(ipsec bool) []Rule {
 		rs = append(rs, in("wrapped", tunnel(isIn("encrypted", dport)...), isWrapped(true), counter(), drop()))
 	}
 	return append(rs,
+		// An encrypted network's tunnel never leaves in the clear.
 		in("leaving", tunnel(isIn("encrypted", dport)...), wrapped, isNoCipher(oif), counter(), drop()),
+		// Users of the host must not send through the encrypting device.
 		in("leaving", isCipher(oif), isUser(), counter(), drop()),
+		// An encrypted network's tunnel never arrives in the clear.
 		in("input", tunnel(isIn("encrypted", dport)...), isNoCipher(iif), counter(), drop()),
+		// Only tunnels arrive through the encrypting device.
 		in("input", isCipher(iif), tunnel(isPort(datapath.EncryptedPort)...), verdict(expr.VerdictAccept)),
 		in("input", isCipher(iif), counter(), drop()),
+		// Nothing is forwarded from or to the encrypting device.
 		in("forward", isCipher(iif), counter(), drop()),
 		in("forward", isCipher(oif), counter(), drop()),
 	)
@@ -315,11 +375,14 @@ func encrypted(ipsec bool) []Rule {
 // within one bridge pass here too; both links are then the bridge.
 func forward() []Rule {
 	rs := []Rule{
+		// Allowed pairs of links, such as a bridge with ICC and itself.
 		in("forward", isIn("pass", iif, oif), goTo("ok")),
+		// Internal networks, and bridges that only switch, are not routed.
 		in("forward", isIn("internal", iif), drop()),
 		in("forward", isIn("internal", oif), drop()),
 		in("forward", isIn("switched", iif), drop()),
 		in("forward", isIn("switched", oif), drop()),
+		// To a container on one of weft's bridges.
 		in("forward", isIn("bridges", oif), goTo("to_bridge")),
 	}
 	for _, v6 := range families {
@@ -328,11 +391,13 @@ func forward() []Rule {
 			// Containers of an existing bridge that does not pass traffic to itself: its isolated ports (ICC off)
 			// keep them apart, but not if one sends to the host's MAC address.
 			in("forward", isBridge(metaIIFKind), family(v6), isIn(att, iif, saddr(v6)), isIn(att, oif, saddr(v6)), isIn(att, oif, daddr(v6)), drop()),
+			// To a container on an existing bridge, or behind the host sub-interface.
 			in("forward", family(v6), isIn(att, oif, daddr(v6)), goTo("ok")),
 			// In and out through the source's own bridge: switched, not routed.
 			in("forward", family(v6), isIn(att, oif, saddr(v6)), isIn(att, iif, saddr(v6)), goTo("ok")),
 		)
 	}
+	// From a container.
 	rs = append(rs, in("forward", isIn("bridges", iif), goTo("from_bridge")))
 	for _, v6 := range families {
 		rs = append(rs, in("forward", family(v6), isIn(suffix("attached", v6), iif, saddr(v6)), goTo("from_bridge")))
@@ -351,6 +416,7 @@ func forward() []Rule {
 // toBridge returns the rules for packets to containers on weft's bridges.
 func toBridge() []Rule {
 	rs := []Rule{
+		// Known connections, and published ports.
 		in("to_bridge", ctBits(expr.CtKeySTATE, expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), goTo("ok")),
 		in("to_bridge", ctBits(expr.CtKeySTATUS, ctStatusDNAT), goTo("ok")),
 		// From a network without ICC to itself. Its traffic to other networks is restricted
@@ -373,16 +439,17 @@ func toBridge() []Rule {
 			in("to_bridge", family(v6), isIn(suffix("open", v6), oif), goTo("ok")),
 		)
 	}
-	return append(rs, in("to_bridge", drop()))
+	return append(rs, in("to_bridge", drop())) // everything else is closed
 }
 
 // fromBridge returns the rules for packets from containers.
 func fromBridge() []Rule {
 	rs := []Rule{
-		// When the kernel forwards an IPv4 packet, it resets the priority that the container's packets got when they
-		// arrived. A policy does so for both families.
+		// Forwarding resets the priority that a container's IPv4 packets got on arrival, and a policy does so for both
+		// families. Restore it.
 		in("from_bridge", family(false), note("priority4", saddr(false))),
 		in("from_bridge", family(true), note("priority6", saddr(true))),
+		// Known connections.
 		in("from_bridge", ctBits(expr.CtKeySTATE, expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), goTo("ok")),
 	}
 	// Packets without a known connection are not translated and would leave with the
@@ -395,8 +462,9 @@ func fromBridge() []Rule {
 	return append(rs,
 		// Towards another program's network, its owner decides: no mark.
 		in("from_bridge", isBridge(metaOIFKind), isNotIn("uplinks", oif), verdict(expr.VerdictReturn)),
-		// See forward.
+		// No container may send to the tunnel port of another host: that host would take the packet for this host's.
 		in("from_bridge", isByte(l4proto, unix.IPPROTO_UDP), isIn("tunnels", dport), drop()),
+		// Containers may reach everything else.
 		in("from_bridge", goTo("ok")),
 		in("ok", allow(), verdict(expr.VerdictAccept)),
 	)
@@ -410,13 +478,17 @@ func fromBridge() []Rule {
 // (nft_meta_get_eval_kind).
 func guard() []Rule {
 	return []Rule{
+		// The host forwards this family for everyone.
 		in("guard", isNotIn("guard", nfproto), verdict(expr.VerdictAccept)),
 		in("guard", isIn("lifted", nfproto), verdict(expr.VerdictAccept)),
+		// An instance of weft has accepted the packet.
 		in("guard", allowed(), verdict(expr.VerdictAccept)),
+		// From or to a container bridge, whoever owns it.
 		in("guard", isBridge(metaIIFKind), isNotIn("uplinks", iif), verdict(expr.VerdictAccept)),
 		in("guard", isBridge(metaOIFKind), isNotIn("uplinks", oif), verdict(expr.VerdictAccept)),
 		// Frames within a bridge of the host's own.
 		in("guard", isBridge(metaIIFKind), isBridge(metaOIFKind), verdict(expr.VerdictAccept)),
+		// The host did not route this before weft turned forwarding on.
 		in("guard", drop()),
 	}
 }
@@ -442,8 +514,7 @@ func postrouting() []Rule {
 		// the host.
 		rs = append(rs, in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT),
 			family(v6), isIn(suffix("hairpin", v6), saddr(v6), oif), masquerade()),
-			// The same for a client on another LAN of the container, to which it would
-			// reply past the host.
+			// The same for a client on another LAN of the container, to which the container would reply directly.
 			in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT),
 				family(v6), isIn(suffix("beside", v6), saddr(v6), daddr(v6)), masquerade()),
 			// On an existing bridge, the container's route back may lead past the host
@@ -457,16 +528,19 @@ func postrouting() []Rule {
 		rs = append(rs, in("postrouting", isIn("own", oif), family(v6), isIn(suffix("attached", v6), oif, daddr(v6)), masquerade()))
 	}
 	for _, v6 := range families {
-		// A container with other networks answers such a client by this one, whatever its default route is.
+		// A container with several networks must reply to such a client through this one, whatever its default route
+		// is.
 		rs = append(rs, in("postrouting", family(v6), isIn(suffix("reply", v6), oif), isNotIn(suffix("home", v6), saddr(v6), oif), masquerade()))
 	}
+	// Other packets to containers keep their source.
 	rs = append(rs, in("postrouting", isIn("bridges", oif), verdict(expr.VerdictReturn)))
 	for _, v6 := range families {
 		rs = append(rs,
 			// With br_netfilter, frames that stay on an existing bridge pass here too,
-			// from weft's endpoints and from other stations.
+			// from weft's endpoints and from other devices.
 			in("postrouting", family(v6), isIn(suffix("attached", v6), oif, saddr(v6)), verdict(expr.VerdictReturn)),
 			in("postrouting", family(v6), isIn(suffix("home", v6), saddr(v6), oif), verdict(expr.VerdictReturn)),
+			// Packets that leave a network get its fixed address, or that of the outgoing link.
 			in("postrouting", family(v6), snat("snat", v6, saddr(v6))),
 			in("postrouting", family(v6), isIn(suffix("masquerade", v6), saddr(v6)), masquerade()),
 		)

@@ -1,0 +1,72 @@
+package ruleset
+
+import (
+	"flag"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/nftables"
+
+	"github.com/weftnet/weft/internal/kernel/nft/ruleset/ruletest"
+)
+
+var update = flag.Bool("update", false, "write the files in testdata instead of comparing with them")
+
+// TestGolden compares the rules with testdata/inet.nft and testdata/bridge.nft.
+func TestGolden(t *testing.T) {
+	for _, table := range testTables(t) {
+		t.Run(table.Family, func(t *testing.T) { table.Golden(t, *update) })
+	}
+}
+
+// TestCases runs the packets of testdata/inet.cases and testdata/bridge.cases through the rules.
+func TestCases(t *testing.T) {
+	for _, table := range testTables(t) {
+		t.Run(table.Family, func(t *testing.T) { table.Cases(t) })
+	}
+}
+
+// testTables returns the tables for a kernel with all features.
+func testTables(t *testing.T) []*ruletest.Table {
+	t.Helper()
+	rs, err := New("weft", Able{Sockets: true, IPsec: true, Frames: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	inet, bridge := &ruletest.Table{Family: "inet"}, &ruletest.Table{Family: "bridge"}
+	tables := map[nftables.TableFamily]*ruletest.Table{nftables.TableFamilyINet: inet, nftables.TableFamilyBridge: bridge}
+	for _, d := range rs.Sets {
+		s := d.NFT()
+		set := ruletest.Set{Name: s.Name, Key: s.KeyType.Name, Data: s.DataType.Name}
+		if s.Interval {
+			set.Flags = "flags interval"
+		} else if s.Dynamic {
+			set.Flags = fmt.Sprintf("size %d; flags dynamic,timeout", s.Size)
+		}
+		tables[d.Table.Family].Sets = append(tables[d.Table.Family].Sets, set)
+	}
+	for _, c := range rs.Chains {
+		chain := ruletest.Chain{Name: c.Name, DocName: c.Name, Type: string(c.Type)}
+		if strings.HasPrefix(c.Name, "drop_") {
+			chain.DocName = "drop_REASON"
+		} else if c.Table.Family == nftables.TableFamilyINet {
+			chain.DocName = strings.TrimRight(c.Name, "46")
+		}
+		if c.Hooknum != nil {
+			chain.Hook, chain.Priority = uint32(*c.Hooknum), int32(*c.Priority)
+			chain.DropPolicy = *c.Policy == nftables.ChainPolicyDrop
+		}
+		for _, r := range rs.Rules {
+			if r.Chain == c.Name {
+				rule := ruletest.Rule{Site: r.site}
+				for _, e := range r.Exprs {
+					rule.Exprs = append(rule.Exprs, e)
+				}
+				chain.Rules = append(chain.Rules, rule)
+			}
+		}
+		tables[c.Table.Family].Chains = append(tables[c.Table.Family].Chains, chain)
+	}
+	return []*ruletest.Table{inet, bridge}
+}
