@@ -7,38 +7,13 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/mdlayher/netlink"
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
 )
-
-const (
-	// answerTimeout limits one call. Only a kernel in trouble needs seconds.
-	answerTimeout = 10 * time.Second
-	// socketBuffer holds the answers to some thousand messages.
-	socketBuffer = 16 << 20
-)
-
-// limit returns the deadline of ctx, or answerTimeout from now if that is earlier.
-func limit(ctx context.Context) time.Time {
-	far := time.Now().Add(answerTimeout)
-	if d, ok := ctx.Deadline(); ok && d.Before(far) {
-		return d
-	}
-	return far
-}
-
-// shortcutTries is how often a change is recomputed. The kernel deletes a link's chain with the
-// link, so objects may vanish between reading and changing.
-const shortcutTries = 3
-
-// shortcutDumps limits how often an interrupted dump is repeated.
-const shortcutDumps = 200
 
 // Shortcuts owns the table netdev weft. Each tunnel has two maps from a MAC address to a link
 // number. Each hook has a chain with the link's name, and one rule for each map in which it looks. One
@@ -54,33 +29,9 @@ type Shortcuts struct {
 	can   *bool  // whether the kernel supports shortcuts; nil: not known yet
 }
 
-// table is the instance's table of the netdev family. Chains whose name has a dot belong to the other
-// managers.
-type table struct {
-	name string
-	ns   func() int // the network namespace, in the form that netlink libraries use
-
-	mu   sync.Mutex // orders the transactions, and guards conn and the owner's fields
-	conn *netlink.Conn
-}
-
-// New returns the managers of a table without opening a socket. name is that of the table, and ns returns
-// the network namespace in the form that netlink libraries use.
-func New(log logrus.FieldLogger, name string, ns func() int) (*Shortcuts, *Services, *Returns, *Markers) {
-	t := &table{name: name, ns: ns}
-	return &Shortcuts{log: log, table: t, probe: "lo"}, &Services{log: log, table: t}, &Returns{log: log, table: t}, &Markers{t}
-}
-
 // shortcuts returns the map in the kernel.
 func shortcuts(m datapath.ShortcutMap) mapping {
 	return mapping{name: m.Name(), keyType: nftEtherAddr, keyLen: uint32(len(datapath.MAC{})), dataType: nftIfIndex, dataLen: 4}
-}
-
-// Close closes the socket. Kernel objects stay.
-func (s *table) Close() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.hangUpLocked()
 }
 
 // usableLocked tests once whether the kernel supports everything that shortcuts need. The test
@@ -135,24 +86,6 @@ func (s *Shortcuts) Ensure(ctx context.Context, list []datapath.Shortcut, index 
 		d.Say("nft table netdev %s: %d shortcuts past the bridge", s.name, n)
 	}
 	return nil
-}
-
-// changeLocked carries out the changes that plan returns.
-func (s *table) changeLocked(ctx context.Context, plan func(until time.Time) (nfBatch, error)) (err error) {
-	for range shortcutTries {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		until := limit(ctx)
-		var b nfBatch
-		if b, err = plan(until); err != nil {
-			return err
-		}
-		if err = s.commitLocked(until, b); err == nil {
-			return nil
-		}
-	}
-	return err
 }
 
 // additionsLocked returns the messages that create missing shortcuts of list, with the table and
@@ -281,26 +214,6 @@ func (s *Shortcuts) removalsLocked(until time.Time, list []datapath.Shortcut) (b
 	return b, len(going) > 0, nil
 }
 
-// emptyLocked returns the message that deletes the table if it is empty.
-func (s *table) emptyLocked(until time.Time) (b nfBatch, err error) {
-	there, err := s.thereLocked(until, unix.NFT_MSG_GETTABLE, "")
-	if err != nil || !there {
-		return b, err
-	}
-	sets, err := s.setNamesLocked(until)
-	if err != nil {
-		return b, err
-	}
-	chains, err := s.chainsLocked(until)
-	if err != nil {
-		return b, err
-	}
-	if len(sets) == 0 && len(chains) == 0 {
-		b.table(s.name, unix.NFT_MSG_DELTABLE)
-	}
-	return b, nil
-}
-
 // hookLocked reports whether a chain with the link's name exists, and whether it is as it should
 // be.
 func (s *Shortcuts) hookLocked(until time.Time, x datapath.Shortcut) (there, right bool, err error) {
@@ -337,14 +250,6 @@ func (s *Shortcuts) entryLocked(until time.Time, x datapath.Shortcut) (number in
 	els, err := parseElements(msgs)
 	value, there := els[string(x.MAC[:])]
 	return linkNumber(value), there, err
-}
-
-func (s *table) thereLocked(until time.Time, kind int, name string) (bool, error) {
-	_, err := s.getLocked(until, kind, name)
-	if errors.Is(err, unix.ENOENT) {
-		return false, nil
-	}
-	return err == nil, err
 }
 
 // Owned reads the table back. names has the host's links by number. can is false if the kernel does
@@ -412,21 +317,4 @@ func (s *Shortcuts) ownedLocked(until time.Time, names map[int]string) ([]datapa
 		}
 	}
 	return list, nil
-}
-
-// Drop deletes the table with all its contents, and reports whether it existed.
-func (s *table) Drop(ctx context.Context) (bool, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	until := limit(ctx)
-	there, err := s.thereLocked(until, unix.NFT_MSG_GETTABLE, "")
-	if err != nil || !there {
-		return false, nil // a kernel without the netdev family has none
-	}
-	var b nfBatch
-	b.table(s.name, unix.NFT_MSG_DELTABLE)
-	if err := s.commitLocked(until, b); err != nil {
-		return true, fmt.Errorf("remove nft table netdev %s: %w", s.name, err)
-	}
-	return true, nil
 }

@@ -76,3 +76,6 @@ func (f *Firewall) Frames() bool {
 	defer f.mu.Unlock()
 	return f.framesLocked()
 }
+
+// errNoFrames is returned for a policy that the kernel cannot keep.
+var errNoFrames = errors.New("a policy needs a kernel with nftables for bridges (CONFIG_NF_TABLES_BRIDGE), and this one lacks it; remove the options policy, allow, deny and egress_policy")

@@ -308,3 +308,19 @@ func natFamily(v6 bool) uint32 {
 func keepSource(v6 bool) []expr.Any {
 	return append(concat(saddr(v6)), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: natFamily(v6), RegAddrMin: firstRegister})
 }
+
+// Keys of the meta expression (Linux 5.6) that golang.org/x/sys/unix lacks, from enum nft_meta_keys
+// in linux/netfilter/nf_tables.h.
+const (
+	metaIIFKind expr.MetaKey = 26
+	metaOIFKind expr.MetaKey = 27
+)
+
+// rtXFRM is a key of the rt expression (Linux 4.20) that golang.org/x/sys/unix lacks, from enum nft_rt_keys there.
+const rtXFRM expr.RtKey = 4
+
+// ctStatusDNAT is a bit of a connection's status, from linux/netfilter/nf_conntrack_common.h.
+const ctStatusDNAT = 1 << 5
+
+// firstRegister is NFT_REG32_00, the first of sixteen registers of 4 bytes.
+const firstRegister = 8

@@ -1,0 +1,123 @@
+package netdev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/mdlayher/netlink"
+	"github.com/sirupsen/logrus"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// answerTimeout limits one call. Only a kernel in trouble needs seconds.
+	answerTimeout = 10 * time.Second
+	// socketBuffer holds the answers to some thousand messages.
+	socketBuffer = 16 << 20
+)
+
+// limit returns the deadline of ctx, or answerTimeout from now if that is earlier.
+func limit(ctx context.Context) time.Time {
+	far := time.Now().Add(answerTimeout)
+	if d, ok := ctx.Deadline(); ok && d.Before(far) {
+		return d
+	}
+	return far
+}
+
+// shortcutTries is how often a change is recomputed. The kernel deletes a link's chain with the
+// link, so objects may vanish between reading and changing.
+const shortcutTries = 3
+
+// shortcutDumps limits how often an interrupted dump is repeated.
+const shortcutDumps = 200
+
+// table is the instance's table of the netdev family. Chains whose name has a dot belong to the other
+// managers.
+type table struct {
+	name string
+	ns   func() int // the network namespace, in the form that netlink libraries use
+
+	mu   sync.Mutex // orders the transactions, and guards conn and the owner's fields
+	conn *netlink.Conn
+}
+
+// New returns the managers of a table without opening a socket. name is that of the table, and ns returns
+// the network namespace in the form that netlink libraries use.
+func New(log logrus.FieldLogger, name string, ns func() int) (*Shortcuts, *Services, *Returns, *Markers) {
+	t := &table{name: name, ns: ns}
+	return &Shortcuts{log: log, table: t, probe: "lo"}, &Services{log: log, table: t}, &Returns{log: log, table: t}, &Markers{t}
+}
+
+// Close closes the socket. Kernel objects stay.
+func (s *table) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hangUpLocked()
+}
+
+// changeLocked carries out the changes that plan returns.
+func (s *table) changeLocked(ctx context.Context, plan func(until time.Time) (nfBatch, error)) (err error) {
+	for range shortcutTries {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		until := limit(ctx)
+		var b nfBatch
+		if b, err = plan(until); err != nil {
+			return err
+		}
+		if err = s.commitLocked(until, b); err == nil {
+			return nil
+		}
+	}
+	return err
+}
+
+// emptyLocked returns the message that deletes the table if it is empty.
+func (s *table) emptyLocked(until time.Time) (b nfBatch, err error) {
+	there, err := s.thereLocked(until, unix.NFT_MSG_GETTABLE, "")
+	if err != nil || !there {
+		return b, err
+	}
+	sets, err := s.setNamesLocked(until)
+	if err != nil {
+		return b, err
+	}
+	chains, err := s.chainsLocked(until)
+	if err != nil {
+		return b, err
+	}
+	if len(sets) == 0 && len(chains) == 0 {
+		b.table(s.name, unix.NFT_MSG_DELTABLE)
+	}
+	return b, nil
+}
+
+func (s *table) thereLocked(until time.Time, kind int, name string) (bool, error) {
+	_, err := s.getLocked(until, kind, name)
+	if errors.Is(err, unix.ENOENT) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// Drop deletes the table with all its contents, and reports whether it existed.
+func (s *table) Drop(ctx context.Context) (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	until := limit(ctx)
+	there, err := s.thereLocked(until, unix.NFT_MSG_GETTABLE, "")
+	if err != nil || !there {
+		return false, nil // a kernel without the netdev family has none
+	}
+	var b nfBatch
+	b.table(s.name, unix.NFT_MSG_DELTABLE)
+	if err := s.commitLocked(until, b); err != nil {
+		return true, fmt.Errorf("remove nft table netdev %s: %w", s.name, err)
+	}
+	return true, nil
+}

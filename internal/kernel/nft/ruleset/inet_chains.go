@@ -1,0 +1,82 @@
+package ruleset
+
+import (
+	"github.com/google/nftables"
+)
+
+// chains returns the chains of the table inet weft, except those of policies.
+func chains(t *nftables.Table) []*nftables.Chain {
+	accept := nftables.ChainPolicyAccept
+	base := func(name string, typ nftables.ChainType, hook *nftables.ChainHook, prio nftables.ChainPriority) *nftables.Chain {
+		return &nftables.Chain{Name: name, Table: t, Type: typ, Hooknum: hook, Priority: &prio, Policy: &accept}
+	}
+	cs := []*nftables.Chain{
+		// Chain raw_prerouting protects loopback addresses, and selects packets that are not tracked.
+		base("raw_prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw),
+		// Chain strangers finds tunnel packets from unknown hosts. It runs after the raw chains of all instances.
+		base("strangers", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw+1),
+		// Chain confined_nat applies egress_allow to new connections, before other programs translate the destination.
+		base("confined_nat", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest-1),
+		// Chain prerouting translates the destination of incoming connections: relay ports and published ports.
+		base("prerouting", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest),
+		// Chain later serves ports that containers on other hosts publish. It runs after the translations of other
+		// programs.
+		base("later", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest+1),
+		// Chain translated filters packets once their destination is translated.
+		base("translated", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest+1),
+		// Chain raw_output keeps users from forging tunnel packets, and exempts the real ones from tracking.
+		base("raw_output", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw),
+		// Chain direct sends WireGuard's keepalives past a relay. It runs before connection tracking.
+		base("direct", nftables.ChainTypeRoute, nftables.ChainHookOutput, *nftables.ChainPriorityRaw),
+		// Chain output translates published ports for clients on this host.
+		base("output", nftables.ChainTypeNAT, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest),
+		// Chain input limits what containers and encrypted tunnels can send to the host.
+		base("input", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityFilter),
+		// Chain forward isolates networks. It runs just before the FORWARD chain of iptables, which reads its mark.
+		base("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, *nftables.ChainPriorityFilter-1),
+		// Chain guard keeps the host from becoming a router. It runs after the forward chains of all instances.
+		base("guard", nftables.ChainTypeFilter, nftables.ChainHookForward, *nftables.ChainPriorityFilter),
+		// Chain postrouting translates source addresses, before other programs do: see keepSource.
+		base("postrouting", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource-1),
+	}
+	// Chain leaving checks the outgoing link of tunnel packets, after the mangle chains of other programs have rerouted
+	// them.
+	cs = append(cs, base("leaving", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, *nftables.ChainPriorityRaw))
+	// Chain wrapped keeps other programs' IPsec policies off encrypted tunnels. It runs after everything that may
+	// reroute a packet.
+	cs = append(cs, base("wrapped", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityLast))
+	for _, name := range []string{
+		// Chain loopback accepts packets from or to 127.0.0.0/8 only from the host itself.
+		"loopback",
+		// Chain tunnel exempts the tunnel packets of members from connection tracking.
+		"tunnel",
+		// Chain stranger drops tunnel packets of unknown hosts that are for this host or for a member.
+		"stranger",
+		// Chain publish translates a published port to its container. A port of one address wins over that of all
+		// addresses.
+		"publish",
+		// Chain elsewhere translates a port that only containers on other hosts publish.
+		"elsewhere",
+		// Chain relay forwards relayed packets, but not from or to containers.
+		"relay",
+		// Chain relay_source translates the source of relayed packets.
+		"relay_source",
+		// Chain to_bridge filters packets to containers on weft's bridges.
+		"to_bridge",
+		// Chain from_bridge filters packets from containers.
+		"from_bridge",
+		// Chain resolve lets containers reach the host only for DNS and ICMP.
+		"resolve",
+		// Chain stateless handles invalid and untracked packets under egress_allow: only neighbor discovery needs them.
+		"stateless",
+		// Chain confined_sent applies egress_allow to every packet, after translation.
+		"confined_sent",
+		// Chain confined_input applies egress_allow to packets for this host.
+		"confined_input",
+		// Chain ok accepts a packet and marks it, so that weft's rule in the FORWARD chain of iptables accepts it too.
+		"ok",
+	} {
+		cs = append(cs, &nftables.Chain{Name: name, Table: t})
+	}
+	return cs
+}

@@ -1,0 +1,128 @@
+package ruleset
+
+import (
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+// forward returns the rules for packets that pass through the host. With br_netfilter, frames
+// within one bridge pass here too; both links are then the bridge.
+func forward() []Rule {
+	rs := []Rule{
+		// Allowed pairs of links, such as a bridge with ICC and itself.
+		in("forward", isIn("pass", iif, oif), goTo("ok")),
+		// Internal networks, and bridges that only switch, are not routed.
+		in("forward", isIn("internal", iif), drop()),
+		in("forward", isIn("internal", oif), drop()),
+		in("forward", isIn("switched", iif), drop()),
+		in("forward", isIn("switched", oif), drop()),
+		// To a container on one of weft's bridges.
+		in("forward", isIn("bridges", oif), goTo("to_bridge")),
+	}
+	for _, v6 := range families {
+		att := suffix("attached", v6)
+		rs = append(rs,
+			// Containers of an existing bridge that does not pass traffic to itself: its isolated ports (ICC off)
+			// keep them apart, but not if one sends to the host's MAC address.
+			in("forward", isBridge(metaIIFKind), family(v6), isIn(att, iif, saddr(v6)), isIn(att, oif, saddr(v6)), isIn(att, oif, daddr(v6)), drop()),
+			// To a container on an existing bridge, or behind the host sub-interface.
+			in("forward", family(v6), isIn(att, oif, daddr(v6)), goTo("ok")),
+			// In and out through the source's own bridge: switched, not routed.
+			in("forward", family(v6), isIn(att, oif, saddr(v6)), isIn(att, iif, saddr(v6)), goTo("ok")),
+		)
+	}
+	// From a container.
+	rs = append(rs, in("forward", isIn("bridges", iif), goTo("from_bridge")))
+	for _, v6 := range families {
+		rs = append(rs, in("forward", family(v6), isIn(suffix("attached", v6), iif, saddr(v6)), goTo("from_bridge")))
+	}
+	// No container sends to the tunnels of other hosts, at any of their addresses: the source address
+	// is translated, so the other host would take the packet for one of this host. Containers of one
+	// host may use the port among themselves, and so may a member in a virtual machine, whose packets
+	// are untracked.
+	return append(rs,
+		in("forward", ctBits(expr.CtKeySTATE, expr.CtStateBitUNTRACKED), verdict(expr.VerdictAccept)),
+		in("forward", isBridge(metaOIFKind), isNotIn("uplinks", oif), verdict(expr.VerdictAccept)),
+		in("forward", isBridge(metaIIFKind), isNotIn("uplinks", iif), isByte(l4proto, unix.IPPROTO_UDP), isIn("tunnels", dport), drop()),
+	)
+}
+
+// toBridge returns the rules for packets to containers on weft's bridges.
+func toBridge() []Rule {
+	rs := []Rule{
+		// Known connections, and published ports.
+		in("to_bridge", ctBits(expr.CtKeySTATE, expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), goTo("ok")),
+		in("to_bridge", ctBits(expr.CtKeySTATUS, ctStatusDNAT), goTo("ok")),
+		// From a network without ICC to itself. Its traffic to other networks is restricted
+		// too.
+		in("to_bridge", isIn("bridges", iif), isNotIn("pass", iif, iif), drop()),
+	}
+	// The following is open to everyone, including other networks on this host. For networks of
+	// other programs, such as the engine's, their owner decides first (see Hook).
+	for _, v6 := range families {
+		icmp, echo := byte(unix.IPPROTO_ICMP), byte(8)
+		if v6 {
+			icmp, echo = unix.IPPROTO_ICMPV6, 128
+		}
+		rs = append(rs,
+			in("to_bridge", family(v6), isIn(suffix("exposed", v6), daddr(v6), l4proto, dport), goTo("ok")),
+			in("to_bridge", family(v6), isIn(suffix("trusted", v6), iif, daddr(v6), l4proto, dport), goTo("ok")),
+			in("to_bridge", family(v6), isIn(suffix("exposed_range", v6), daddr(v6), l4proto, dport), goTo("ok")),
+			in("to_bridge", family(v6), isIn(suffix("trusted_range", v6), daddr(v6), l4proto, dport, iif), goTo("ok")),
+			in("to_bridge", family(v6), isByte(l4proto, icmp), isByte(icmpType, echo), isIn(suffix("routed", v6), oif), goTo("ok")),
+			in("to_bridge", family(v6), isIn(suffix("open", v6), oif), goTo("ok")),
+		)
+	}
+	return append(rs, in("to_bridge", drop())) // everything else is closed
+}
+
+// fromBridge returns the rules for packets from containers.
+func fromBridge() []Rule {
+	rs := []Rule{
+		// Forwarding resets the priority that a container's IPv4 packets got on arrival, and a policy does so for both
+		// families. Restore it.
+		in("from_bridge", family(false), note("priority4", saddr(false))),
+		in("from_bridge", family(true), note("priority6", saddr(true))),
+		// Known connections.
+		in("from_bridge", ctBits(expr.CtKeySTATE, expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), goTo("ok")),
+	}
+	// Packets without a known connection are not translated and would leave with the
+	// container's address. Routed networks may have asymmetric paths, where this is normal. So
+	// only packets that would be masqueraded are dropped.
+	for _, v6 := range families {
+		rs = append(rs, in("from_bridge", ctBits(expr.CtKeySTATE, expr.CtStateBitINVALID),
+			family(v6), isIn(suffix("masquerade", v6), saddr(v6)), drop()))
+	}
+	return append(rs,
+		// Towards another program's network, its owner decides: no mark.
+		in("from_bridge", isBridge(metaOIFKind), isNotIn("uplinks", oif), verdict(expr.VerdictReturn)),
+		// No container may send to the tunnel port of another host: that host would take the packet for this host's.
+		in("from_bridge", isByte(l4proto, unix.IPPROTO_UDP), isIn("tunnels", dport), drop()),
+		// Containers may reach everything else.
+		in("from_bridge", goTo("ok")),
+		in("ok", allow(), verdict(expr.VerdictAccept)),
+	)
+}
+
+// guard returns the rules that drop packets between two links without containers, on a host that
+// did not forward before weft turned forwarding on. Its chain comes after the forward chains of all
+// instances, and accepts the packets that one of them has marked: the links do not show that a LAN
+// container belongs to another instance. The rules use only positive tests of a link's kind: a
+// physical link has none, and any comparison with that fails, including "is not"
+// (nft_meta_get_eval_kind).
+func guard() []Rule {
+	return []Rule{
+		// The host forwards this family for everyone.
+		in("guard", isNotIn("guard", nfproto), verdict(expr.VerdictAccept)),
+		in("guard", isIn("lifted", nfproto), verdict(expr.VerdictAccept)),
+		// An instance of weft has accepted the packet.
+		in("guard", allowed(), verdict(expr.VerdictAccept)),
+		// From or to a container bridge, whoever owns it.
+		in("guard", isBridge(metaIIFKind), isNotIn("uplinks", iif), verdict(expr.VerdictAccept)),
+		in("guard", isBridge(metaOIFKind), isNotIn("uplinks", oif), verdict(expr.VerdictAccept)),
+		// Frames within a bridge of the host's own.
+		in("guard", isBridge(metaIIFKind), isBridge(metaOIFKind), verdict(expr.VerdictAccept)),
+		// The host did not route this before weft turned forwarding on.
+		in("guard", drop()),
+	}
+}

@@ -1,0 +1,159 @@
+package ruleset
+
+import (
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// prerouting returns the rules for incoming packets, and for those that the host itself sends.
+func prerouting() []Rule {
+	rs := []Rule{
+		// 127.0.0.0/8 belongs to the host, on whatever link such a packet arrives. The
+		// kernel's own check comes too late: published ports are translated before it. And
+		// weft's bridges have route_localnet on, so that 127.0.0.1:port leads into a
+		// container. For ::1, the kernel checks before any table.
+		in("raw_prerouting", loopback(16), goTo("loopback")),
+		in("raw_prerouting", loopback(12), goTo("loopback")),
+		in("loopback", isLoopback(), verdict(expr.VerdictAccept)),
+		// A VRF's own loopback traffic arrives on the VRF device.
+		in("loopback", isKind(metaIIFKind, "vrf"), verdict(expr.VerdictAccept)),
+		in("loopback", drop()),
+		// Packets to 127.0.0.0/8 at this point are replies to 127.0.0.1:port, translated
+		// back before they enter their bridge, as with br_netfilter. The mark lets them
+		// pass the filter there.
+		in("translated", loopback(16), isBridge(metaIIFKind), allow()),
+		// Frames that are only switched between ports are not the host's connections. With
+		// br_netfilter, each frame between two containers of a cluster would be tracked on
+		// both hosts, inside and outside the tunnel.
+		in("raw_prerouting", isIn("switched", iif), untracked(), verdict(expr.VerdictAccept)),
+		// Packets to the UDP port of a tunnel.
+		in("raw_prerouting", isByte(l4proto, unix.IPPROTO_UDP), isIn("tunnels", dport), goTo("tunnel")),
+		// The host does not communicate on a bridge that only switches, and drops packets
+		// from it.
+		in("input", isIn("switched", iif), drop()),
+		// On some bridges, the host serves only as the resolver.
+		in("input", isIn("resolver", iif), goTo("resolve")),
+		// Only at the bridge's own address: other DNS servers of the host may resolve outside names for an internal
+		// network.
+		in("resolve", isByte(l4proto, unix.IPPROTO_UDP), isPort(53), toLink(), verdict(expr.VerdictAccept)),
+		in("resolve", isByte(l4proto, unix.IPPROTO_TCP), isPort(53), toLink(), verdict(expr.VerdictAccept)),
+		in("resolve", isByte(l4proto, unix.IPPROTO_ICMP), verdict(expr.VerdictAccept)),
+		in("resolve", isByte(l4proto, unix.IPPROTO_ICMPV6), verdict(expr.VerdictAccept)), // also finds neighbors
+		in("resolve", drop()),
+		// Through the proxy, an internal network could reach ports of other networks at a
+		// link-local address of the host.
+		in("input", isIn("internal", iif), isByte(l4proto, unix.IPPROTO_TCP), isV6LinkLocal(), drop()),
+		in("input", isIn("internal", iif), isByte(l4proto, unix.IPPROTO_UDP), isV6LinkLocal(), drop()),
+		// At other addresses, the same holds for ports that the proxy serves instead of NAT.
+		in("input", isIn("internal", iif), family(true), isIn("proxied_any6", l4proto, dport), drop()),
+		in("input", isIn("internal", iif), family(true), isIn("proxied6", daddr(true), l4proto, dport), drop()),
+		in("input", isIn("internal", iif), family(true), isIn("proxied_range6", daddr(true), l4proto, dport), drop()),
+	}
+	// A bridge that does not pass traffic to itself has isolated ports (ICC off). With
+	// br_netfilter, a translated packet for the same bridge would go directly from one
+	// isolated port to another and be dropped there. So the proxy behind the held port
+	// serves it instead.
+	for _, v6 := range families {
+		rs = append(rs, in("prerouting", isBridge(metaIIFKind), family(v6), isIn(suffix("attached", v6), iif, saddr(v6)), isNotIn("pass", iif, iif), verdict(expr.VerdictReturn)))
+	}
+	rs = append(rs,
+		// The same on weft's own bridges.
+		in("prerouting", isIn("bridges", iif), isNotIn("internal", iif), isNotIn("pass", iif, iif), verdict(expr.VerdictReturn)),
+		// The reply to a packet for a link-local address must leave through the link on
+		// which the packet arrived, and the container does not know that link. Such packets
+		// are not forwarded either. The proxy serves them.
+		in("prerouting", isV6LinkLocal(), verdict(expr.VerdictReturn)),
+		// Ports are published only at the host's addresses.
+		in("prerouting", toHost(), goTo("publish")),
+		// Packets from [::1] cannot be translated, because the kernel does not accept the
+		// replies. The proxy behind the held port serves them.
+		in("output", isV6Loopback(), verdict(expr.VerdictReturn)),
+		in("output", isV6LinkLocal(), verdict(expr.VerdictReturn)),
+		// Ports are published only at the host's addresses.
+		in("output", toHost(), goTo("publish")),
+	)
+	for _, v6 := range families {
+		rs = append(rs,
+			in("publish", family(v6), dnat("published", v6, daddr(v6), l4proto, dport)),
+			in("publish", family(v6), dnat("published_any", v6, l4proto, dport)),
+			in("publish", family(v6), dnatAddress("published_range", v6, daddr(v6), l4proto, dport)),
+		)
+	}
+	return rs
+}
+
+// elsewhere returns the rules for ports that only containers on other hosts publish. Any use of the port on this host
+// wins, whenever it starts: a program that listens, or one that translates the port. Kernels without a fix of 2022
+// crash if nft_socket looks up the socket of a packet that the host itself sends, so no such packet gets here.
+func elsewhere() []Rule {
+	first := Set{Set: datapath.SetElsewhere}
+	rs := []Rule{
+		in("later", family(false), hasKey(first.stem(), l4proto, dport), toHost(), goTo("elsewhere")),
+		in("elsewhere", isIn("bridges", iif), isNotIn("internal", iif), isNotIn("pass", iif, iif), verdict(expr.VerdictReturn)), // ICC is off: see prerouting
+		// A program on this host listens at the port.
+		in("elsewhere", family(false), hasKey(first.stem(), l4proto, dport), isHeard(), verdict(expr.VerdictReturn)),
+	}
+	// Each slot has the same chance.
+	for slot := range uint16(datapath.ElsewhereSlots) {
+		d := Set{Set: datapath.SetElsewhere, slot: slot}
+		rs = append(rs, in("elsewhere", family(false), oneOf(uint32(datapath.ElsewhereSlots-slot)), dnat(d.stem(), false, l4proto, dport)))
+	}
+	return rs
+}
+
+// postrouting returns the rules for the source address of outgoing packets.
+func postrouting() []Rule {
+	var rs []Rule
+	for _, v6 := range families {
+		// From the host to a LAN container with a route back: the host's address stays.
+		// Translating it to itself keeps other programs from translating it.
+		rs = append(rs, in("postrouting", family(v6), isIn(suffix("near", v6), saddr(v6), daddr(v6)), keepSource(v6)))
+	}
+	rs = append(rs,
+		// The host uses a published port at 127.0.0.1. The container could not reply to
+		// that address.
+		in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT), loopback(12), isIn("bridges", oif), masquerade()),
+	)
+	// On a network that spans hosts, all have the same address on their bridges. Clients of two hosts would look alike.
+	rs = append(rs, in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT),
+		family(false), isIn("hairpin4", saddr(false), oif), snat("hairpin_as", false, oif)))
+	for _, v6 := range families {
+		// A client in the same subnet uses a published port. The reply must return through
+		// the host.
+		rs = append(rs, in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT),
+			family(v6), isIn(suffix("hairpin", v6), saddr(v6), oif), masquerade()),
+			// The same for a client on another LAN of the container, to which the container would reply directly.
+			in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT),
+				family(v6), isIn(suffix("beside", v6), saddr(v6), daddr(v6)), masquerade()),
+			// On an existing bridge, the container's route back may lead past the host
+			// for any client.
+			in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT),
+				family(v6), isIn(suffix("attached", v6), oif, daddr(v6)), masquerade()))
+	}
+	for _, v6 := range families {
+		// A LAN container has no route to any other address than that of the host
+		// sub-interface.
+		rs = append(rs, in("postrouting", isIn("own", oif), family(v6), isIn(suffix("attached", v6), oif, daddr(v6)), masquerade()))
+	}
+	for _, v6 := range families {
+		// A container with several networks must reply to such a client through this one, whatever its default route
+		// is.
+		rs = append(rs, in("postrouting", family(v6), isIn(suffix("reply", v6), oif), isNotIn(suffix("home", v6), saddr(v6), oif), masquerade()))
+	}
+	// Other packets to containers keep their source.
+	rs = append(rs, in("postrouting", isIn("bridges", oif), verdict(expr.VerdictReturn)))
+	for _, v6 := range families {
+		rs = append(rs,
+			// With br_netfilter, frames that stay on an existing bridge pass here too,
+			// from weft's endpoints and from other devices.
+			in("postrouting", family(v6), isIn(suffix("attached", v6), oif, saddr(v6)), verdict(expr.VerdictReturn)),
+			in("postrouting", family(v6), isIn(suffix("home", v6), saddr(v6), oif), verdict(expr.VerdictReturn)),
+			// Packets that leave a network get its fixed address, or that of the outgoing link.
+			in("postrouting", family(v6), snat("snat", v6, saddr(v6))),
+			in("postrouting", family(v6), isIn(suffix("masquerade", v6), saddr(v6)), masquerade()),
+		)
+	}
+	return rs
+}

@@ -1,0 +1,105 @@
+package ruleset
+
+import (
+	"bytes"
+	"fmt"
+	"hash/fnv"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/google/nftables/userdata"
+)
+
+// Tables is the constant part of the tables: everything except the elements.
+type Tables struct {
+	Name   string            // of each table
+	Tables []*nftables.Table // inet, and bridge if the kernel is able to
+	Chains []*nftables.Chain // their names differ, whatever the table
+	Rules  []Rule
+	Sets   []Set
+	BySet  map[Lookup]Set
+	// Version changes with every change to the fields above.
+	Version string
+}
+
+// Rule is a rule and the name of its chain.
+type Rule struct {
+	Chain string
+	Exprs []expr.Any
+	site  uintptr // where the source builds it; testdata/*.nft takes its comment from there
+}
+
+// New builds the tables. They are data: the same in every process of this build, except for
+// the tables' name, and for what the kernel is able to do.
+func New(name string, can Able) (*Tables, error) {
+	t := &nftables.Table{Name: name, Family: nftables.TableFamilyINet}
+	rs := &Tables{Name: name, Tables: []*nftables.Table{t}, Chains: append(chains(t), policyChains(t)...), BySet: map[Lookup]Set{}}
+	rs.addSets(t, setDefs())
+	rs.Rules = slices.Concat(encrypted(can.IPsec), relays(), prerouting(), fromMembers(), forward(), toBridge(), fromBridge(), guard(), postrouting(), policies(), confined())
+	if can.Sockets {
+		rs.Rules = append(rs.Rules, elsewhere()...)
+	}
+	if can.Frames {
+		t := &nftables.Table{Name: name, Family: nftables.TableFamilyBridge}
+		rs.Tables = append(rs.Tables, t)
+		rs.Chains = slices.Concat(rs.Chains, frameChains(t), policyFrameChains(t))
+		rs.addSets(t, append(frameSets(), policyFrameSets()...))
+		rs.Rules = slices.Concat(rs.Rules, frames(), policyFrames())
+	}
+	if err := rs.fingerprint(); err != nil {
+		return nil, err
+	}
+	return rs, nil
+}
+
+func (rs *Tables) addSets(t *nftables.Table, defs []Set) {
+	for _, d := range defs {
+		d.Table, d.id = t, uint32(len(rs.Sets))+1
+		rs.Sets = append(rs.Sets, d)
+		if !d.Counts {
+			rs.BySet[d.Lookup()] = d
+		}
+	}
+}
+
+// Chain returns the chain with a name.
+func (rs *Tables) Chain(name string) *nftables.Chain {
+	return rs.Chains[slices.IndexFunc(rs.Chains, func(c *nftables.Chain) bool { return c.Name == name })]
+}
+
+// fingerprint derives the version from all constant parts.
+func (rs *Tables) fingerprint() error {
+	var b bytes.Buffer
+	for _, c := range rs.Chains {
+		b.WriteString(c.Name)
+		if c.Hooknum != nil {
+			fmt.Fprint(&b, c.Type, *c.Hooknum, *c.Priority, *c.Policy)
+		}
+	}
+	for _, d := range rs.Sets {
+		fmt.Fprintf(&b, "%s %v %v", d.Name(), d.Key, d.data)
+	}
+	for _, r := range rs.Rules {
+		b.WriteString(r.Chain)
+		for _, e := range r.Exprs {
+			raw, err := expr.Marshal(byte(rs.Chain(r.Chain).Table.Family), e)
+			if err != nil {
+				return fmt.Errorf("rule in %s: %w", r.Chain, err)
+			}
+			b.Write(raw)
+		}
+	}
+	h := fnv.New32a()
+	_, _ = h.Write(b.Bytes()) // a hash never fails
+	rs.Version = fmt.Sprintf("%08x", h.Sum32())
+	return nil
+}
+
+// Tag marks a rule as weft's and as of this version, with its number n. nft prints it as the rule's
+// comment.
+func (rs *Tables) Tag(n int) []byte {
+	return userdata.AppendString(nil, userdata.TypeComment, fmt.Sprintf("weft %s %d", rs.Version, n))
+}
+
+var families = []bool{false, true} // is it IPv6?

@@ -1,0 +1,198 @@
+package nft
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/google/nftables"
+
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
+)
+
+// applyLocked adds and removes elements in one transaction. If that fails because the table has
+// changed, it reads the table and retries once. It returns the added elements.
+func (f *Firewall) applyLocked(ctx context.Context, add, del []datapath.Element) ([]datapath.Element, error) {
+	if !f.framesLocked() {
+		if slices.ContainsFunc(add, func(e datapath.Element) bool { return e.Set == datapath.SetPoliced }) {
+			return nil, errNoFrames
+		}
+		switched := func(e datapath.Element) bool { return e.Set.Switched() }
+		add, del = slices.DeleteFunc(slices.Clone(add), switched), slices.DeleteFunc(slices.Clone(del), switched)
+	}
+	del = append(del, f.replacedLocked(add)...)
+	var added []datapath.Element
+	for attempt := 0; ; attempt++ {
+		if err := ctx.Err(); err != nil {
+			return nil, fmt.Errorf("change nft tables %s: %w", f.rs.Name, err)
+		}
+		if err := f.dialLocked(); err != nil {
+			return nil, err
+		}
+		missing, surplus := f.missingLocked(add), f.presentLocked(del)
+		switch {
+		case !f.sound:
+			added = dedup(add) // the table lacks it, whatever have says
+		case attempt == 0:
+			added = missing
+		}
+		if len(missing) == 0 && len(surplus) == 0 && (f.sound || len(add) == 0) {
+			return added, nil
+		}
+		err := f.transactLocked(deadline(ctx), missing, surplus)
+		if err == nil {
+			return added, nil
+		}
+		if errors.Is(err, errElement) {
+			return nil, err
+		}
+		f.hangUpLocked()
+		f.gen = 0
+		if attempt > 0 {
+			return nil, f.explainLocked(err, missing)
+		}
+		f.log.WithError(err).Debug("nft transaction failed, reading the table again")
+		if lerr := f.dialLocked(); lerr != nil {
+			return nil, errors.Join(err, lerr)
+		}
+		if _, lerr := f.loadLocked(deadline(ctx)); lerr != nil {
+			f.hangUpLocked()
+			return nil, fmt.Errorf("change nft tables %s: %w", f.rs.Name, errors.Join(err, lerr))
+		}
+	}
+}
+
+// dedup keeps the first of equal elements.
+func dedup(els []datapath.Element) []datapath.Element {
+	seen := make(map[datapath.Element]bool, len(els))
+	return slices.DeleteFunc(slices.Clone(els), func(e datapath.Element) bool {
+		known := seen[e]
+		seen[e] = true
+		return known
+	})
+}
+
+func (f *Firewall) missingLocked(els []datapath.Element) []datapath.Element {
+	return slices.DeleteFunc(dedup(els), func(e datapath.Element) bool { return f.have[e] })
+}
+
+func (f *Firewall) presentLocked(els []datapath.Element) []datapath.Element {
+	return slices.DeleteFunc(dedup(els), func(e datapath.Element) bool { return !f.have[e] })
+}
+
+// transactLocked adds and removes elements in one transaction, and updates have.
+func (f *Firewall) transactLocked(deadline time.Time, add, del []datapath.Element) error {
+	if !f.sound {
+		want := maps.Clone(f.have)
+		for _, e := range del {
+			delete(want, e)
+		}
+		for _, e := range add {
+			want[e] = true
+		}
+		if err := f.rebuildLocked(deadline, want); err != nil {
+			return err
+		}
+		f.have, f.fresh, f.sound, f.rebuilt, f.gen = want, nil, true, true, 0
+		if f.restored != nil && !f.old { // past tables of another version, connections go on
+			f.restored(slices.Collect(maps.Keys(want)))
+		}
+		f.old = false
+		return nil
+	}
+	less, err := f.encode(del)
+	if err != nil {
+		return err
+	}
+	more, err := f.encode(add)
+	if err != nil {
+		return err
+	}
+	// Remove first: a map's key may get another value in the same transaction.
+	if err := f.queueLocked(less, f.conn.SetDeleteElements); err != nil {
+		return err
+	}
+	if err := f.queueLocked(more, f.conn.SetAddElements); err != nil {
+		return err
+	}
+	// If another program made a change, the table is read again: this one may add what the kernel has
+	// already, and then counts no generation.
+	if f.gen != 0 {
+		if err := f.sock.SetDeadline(deadline); err != nil {
+			return err
+		}
+		if gen, err := f.generationLocked(); err != nil || gen != f.gen {
+			f.gen = 0
+		}
+	}
+	if err := f.flushLocked(deadline); err != nil {
+		return err
+	}
+	if f.gen != 0 {
+		f.gen++
+	}
+	for _, e := range del {
+		delete(f.have, e)
+		delete(f.fresh, e)
+	}
+	for _, e := range add {
+		f.have[e] = true
+		if f.fresh != nil {
+			f.fresh[e] = true
+		}
+	}
+	return nil
+}
+
+// errElement marks an element that was rejected before the kernel saw it.
+var errElement = errors.New("not usable")
+
+// encode groups the elements by set, in the kernel's form.
+func (f *Firewall) encode(els []datapath.Element) (map[ruleset.Lookup][]nftables.SetElement, error) {
+	bySet := map[ruleset.Lookup][]nftables.SetElement{}
+	for _, e := range els {
+		d, ok := f.rs.BySet[ruleset.LookupOf(e)]
+		if !ok {
+			return nil, fmt.Errorf("%v: no such set: %w", e, errElement)
+		}
+		encoded, err := d.Encode(e)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", err, errElement)
+		}
+		bySet[d.Lookup()] = append(bySet[d.Lookup()], encoded...)
+	}
+	return bySet, nil
+}
+
+// queueLocked appends elements to the transaction, in chunks.
+func (f *Firewall) queueLocked(bySet map[ruleset.Lookup][]nftables.SetElement, queue func(*nftables.Set, []nftables.SetElement) error) error {
+	for l, encoded := range bySet {
+		set := f.rs.BySet[l].NFT()
+		for piece := range slices.Chunk(encoded, nftChunk) {
+			if err := queue(set, piece); err != nil {
+				return fmt.Errorf("set %s: %w", set.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+func (f *Firewall) flushLocked(deadline time.Time) error {
+	if err := f.sock.SetDeadline(deadline); err != nil {
+		return err
+	}
+	return f.conn.Flush()
+}
+
+// deadline returns that of ctx, or nftTimeout from now if that is earlier.
+func deadline(ctx context.Context) time.Time {
+	limit := time.Now().Add(nftTimeout)
+	if d, ok := ctx.Deadline(); ok && d.Before(limit) {
+		return d
+	}
+	return limit
+}
