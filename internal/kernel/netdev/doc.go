@@ -1,6 +1,8 @@
-// Package netdev manages chains on single links: shortcuts let frames to and from other hosts bypass
-// the bridge, service addresses are translated on the port of their client, answers return to the host
-// through which a client came, and what containers send is marked and led to their limits.
+// Package netdev manages nftables chains on single links:
+//   - [Shortcuts] let frames to and from other hosts bypass the bridge.
+//   - [Services] balance connections to service addresses, on the port of the client.
+//   - [Returns] send replies back through the host at which a client reached a published port.
+//   - [Markers] set the DSCP and priority of a container's packets, and send them through its shaper.
 //
 // It owns the table netdev weft (weft_NAME for another instance).
 //
@@ -9,5 +11,9 @@
 //
 // Locking: one mutex; a change is one transaction.
 //
-// Entry points: [New], [Shortcuts], [Services], [Returns], [Markers].
+// Entry point: [New].
+//
+// testdata/netdev.nft shows the rules of sample links in nft's syntax, with the comments of this package. After a
+// change to a rule, change its tag too, and run go test -run Golden -update. Each chain needs a comment that starts
+// with "Chain LINK.SUFFIX", and a case in testdata/netdev.cases: see package ruletest.
 package netdev

@@ -15,22 +15,23 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Markers manages the marks of what containers send, and the way to their shapers. Each container has one chain.
+// Markers sets the DSCP and priority of containers' packets, and redirects them to their shapers. Each container has
+// one chain.
 type Markers struct{ *table }
 
 const (
-	// markerChain ends the names of the chains.
+	// markerChain is the suffix of the chains' names.
 	markerChain = ".mark"
 	// markerTag marks the rules. The marks and the number of the queue follow. It must change with the rules' contents.
 	markerTag = "weft mark 1 "
 	// beforeServices lets all other chains see each frame once, after its shaper.
 	beforeServices = beforeShortcuts - 100
-	// shapedMark is that of frames between the shaper and its container's link, where they arrive twice. A container's own
-	// frames have no mark, whatever it does.
+	// shapedMark marks frames that went to the shaper, because they arrive at the container's link a second time. A
+	// container cannot set a mark on its frames.
 	shapedMark = 0x77656674
 )
 
-// marker is a Marker with the number of its queue, or 0.
+// marker is a Marker with the interface index of its shaper's queue, or 0.
 type marker struct {
 	datapath.Marker
 	queue int
@@ -68,7 +69,7 @@ func (m marker) rules() (list ruleList) {
 	}
 	if m.Shaped {
 		// The frame is back from the shaper.
-		list.add(m.chain(), []any{again(0), is(expr.CmpOpEq, 0, shaped...)}, unmark(0), priority, accept)
+		list.add(m.chain(), []any{loadMark(0), is(expr.CmpOpEq, 0, shaped...)}, clearMark(0), priority, accept)
 	} else if priority != nil {
 		list.add(m.chain(), priority)
 	}
@@ -84,7 +85,7 @@ func (m marker) rules() (list ruleList) {
 	}
 	if m.Shaped {
 		// Send the frame to the shaper, with a mark by which the first rule knows it again.
-		list.add(m.chain(), []any{set(0, shaped...), mark(0), set(0, binary.NativeEndian.AppendUint32(nil, uint32(m.queue))...), fwd{0}})
+		list.add(m.chain(), []any{set(0, shaped...), setMark(0), set(0, binary.NativeEndian.AppendUint32(nil, uint32(m.queue))...), fwd{0}})
 	}
 	return list
 }
@@ -97,11 +98,11 @@ func bits(in uint32, keep, change uint16) expr.Any {
 	}
 }
 
-// Ensure creates or repairs the chains of a list. index returns the number of a link.
+// Ensure creates or repairs the chains of a list. index returns the interface index of a link.
 func (s *Markers) Ensure(ctx context.Context, list []datapath.Marker, index func(string) (int, error), d *datapath.Done) error {
 	for _, x := range list {
 		if err := s.ensure(ctx, x, index, d); err != nil {
-			return fmt.Errorf("mark what %s sends: %w", x.Link, err)
+			return fmt.Errorf("set up dscp, priority and rate_out for %s: %w", x.Link, err)
 		}
 	}
 	return nil
@@ -117,13 +118,13 @@ func (s *Markers) ensure(ctx context.Context, x datapath.Marker, index func(stri
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var there, right bool
+	var exists, correct bool
 	err := s.changeLocked(ctx, func(until time.Time) (b nfBatch, err error) {
-		if there, right, err = s.chainLocked(until, m); err != nil || right {
+		if exists, correct, err = s.chainLocked(until, m); err != nil || correct {
 			return b, err
 		}
 		b.table(s.name, unix.NFT_MSG_NEWTABLE)
-		if there {
+		if exists {
 			b.drop(s.name, unix.NFT_MSG_DELCHAIN, m.chain())
 		}
 		m.create(&b, s.name)
@@ -132,10 +133,10 @@ func (s *Markers) ensure(ctx context.Context, x datapath.Marker, index func(stri
 	switch {
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.EAFNOSUPPORT):
 		return fmt.Errorf("the kernel lacks nft_fwd_netdev; load that module, or remove rate_out, dscp and priority: %w", err)
-	case err != nil || right:
+	case err != nil || correct:
 		return err
 	}
-	if !there {
+	if !exists {
 		d.Made.Markers = append(d.Made.Markers, x)
 	}
 	d.Say("nft table netdev %s: marks of %s", s.name, x.Link)
@@ -143,7 +144,7 @@ func (s *Markers) ensure(ctx context.Context, x datapath.Marker, index func(stri
 }
 
 // chainLocked reports whether the chain exists, and whether it is as it should be.
-func (s *Markers) chainLocked(until time.Time, m marker) (there, right bool, err error) {
+func (s *Markers) chainLocked(until time.Time, m marker) (exists, correct bool, err error) {
 	msg, err := s.getLocked(until, unix.NFT_MSG_GETCHAIN, m.chain())
 	if errors.Is(err, unix.ENOENT) {
 		return false, false, nil
@@ -160,7 +161,7 @@ func (s *Markers) chainLocked(until time.Time, m marker) (there, right bool, err
 	return true, m.is(c), err
 }
 
-// is reports whether a chain is that of the Marker.
+// is reports whether the chain is as create makes it.
 func (m marker) is(c nfChain) bool {
 	return c.kind == "filter" && c.hook == unix.NF_NETDEV_INGRESS && int32(c.priority) == beforeServices && slices.Equal(c.links, []string{m.Link}) &&
 		slices.Equal(c.rules, slices.Repeat([]string{m.tag()}, len(m.rules())))
@@ -176,11 +177,11 @@ func (s *Markers) Remove(ctx context.Context, list []datapath.Marker) error {
 	err := s.changeLocked(ctx, func(until time.Time) (b nfBatch, err error) {
 		for _, x := range list {
 			name := marker{Marker: x}.chain()
-			there, err := s.thereLocked(until, unix.NFT_MSG_GETCHAIN, name)
+			exists, err := s.hasObjectLocked(until, unix.NFT_MSG_GETCHAIN, name)
 			if err != nil {
 				return b, err
 			}
-			if there {
+			if exists {
 				b.drop(s.name, unix.NFT_MSG_DELCHAIN, name)
 			}
 		}
@@ -190,25 +191,25 @@ func (s *Markers) Remove(ctx context.Context, list []datapath.Marker) error {
 		err = s.changeLocked(ctx, s.emptyLocked)
 	}
 	if err != nil {
-		return fmt.Errorf("remove marks: %w", err)
+		return fmt.Errorf("remove the rules for dscp, priority and rate_out: %w", err)
 	}
 	return nil
 }
 
-// Owned reads the chains back. names has the host's links by number.
+// Owned reads the chains back. names has the host's links by index.
 func (s *Markers) Owned(ctx context.Context, names map[int]string) ([]datapath.Marker, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	list, err := s.ownedLocked(limit(ctx), names)
+	list, err := s.ownedLocked(deadline(ctx), names)
 	if err != nil {
-		s.hangUpLocked()
+		s.closeSocketLocked()
 		return nil, fmt.Errorf("read nft table netdev %s: %w", s.name, err)
 	}
 	return list, nil
 }
 
 func (s *Markers) ownedLocked(until time.Time, names map[int]string) (list []datapath.Marker, err error) {
-	if there, err := s.existsLocked(until); err != nil || !there {
+	if exists, err := s.existsLocked(until); err != nil || !exists {
 		return nil, err
 	}
 	chains, err := s.chainsLocked(until)

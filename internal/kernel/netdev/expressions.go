@@ -29,7 +29,7 @@ func (l *ruleList) add(chain string, parts ...[]any) {
 
 var accept = []any{&expr.Verdict{Kind: expr.VerdictAccept}}
 
-// Expressions have their values in 16 registers of 4 bytes. Longer values continue in the next one.
+// Expressions keep their values in 16 registers of 4 bytes. A longer value continues in the next register.
 const firstRegister = 8 // NFT_REG32_00 of linux/netfilter/nf_tables.h
 
 func register(n uint32) uint32 { return firstRegister + n }
@@ -66,27 +66,27 @@ func set(to uint32, data ...byte) expr.Any {
 	return &expr.Immediate{Register: register(to), Data: data}
 }
 
-// through passes the task's register through the packet's mark. nft(8) ends with a failed assertion,
-// even on `nft list ruleset`, if what a map or a hash returned is the key of another map. A container's
-// packets arrive without a mark, and those to it lose theirs.
-func through() []any {
-	return []any{mark(task), again(task)}
+// viaMark passes the task's register through the packet's mark. nft(8) fails an assertion, even in `nft list ruleset`,
+// if the result of a map or a hash is the key of another map. The mark is free: a container's packets arrive without
+// one, and packets to it lose theirs.
+func viaMark() []any {
+	return []any{setMark(task), loadMark(task)}
 }
 
-// mark sets the packet's mark.
-func mark(from uint32) expr.Any {
+// setMark sets the packet's mark.
+func setMark(from uint32) expr.Any {
 	return &expr.Meta{Key: expr.MetaKeyMARK, Register: register(from), SourceRegister: true}
 }
 
-// again loads what passed last.
-func again(to uint32) expr.Any { return meta(expr.MetaKeyMARK, to) }
+// loadMark loads the packet's mark.
+func loadMark(to uint32) expr.Any { return meta(expr.MetaKeyMARK, to) }
 
-// unmark removes the mark.
-func unmark(scratch uint32) []any {
-	return []any{set(scratch, 0, 0, 0, 0), mark(scratch)}
+// clearMark clears the packet's mark.
+func clearMark(scratch uint32) []any {
+	return []any{set(scratch, 0, 0, 0, 0), setMark(scratch)}
 }
 
-// and keeps some bits of a register with one byte.
+// and masks one byte in a register.
 func and(in uint32, bits byte) expr.Any {
 	return &expr.Bitwise{SourceRegister: register(in), DestRegister: register(in), Len: 1, Mask: []byte{bits}, Xor: []byte{0}}
 }
@@ -96,27 +96,27 @@ func lookup(name string, key, to uint32) expr.Any {
 	return &expr.Lookup{SourceRegister: register(key), DestRegister: register(to), IsDestRegSet: true, SetName: name}
 }
 
-// remember adds an entry, or lets it live on. It ends the rule if the map is full.
-func remember(name string, key, data uint32, live time.Duration) expr.Any {
-	return &expr.Dynset{SrcRegKey: register(key), SrcRegData: register(data), SetName: name, Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: live}
+// updateEntry adds an entry, or renews its timeout. It ends the rule if the map is full.
+func updateEntry(name string, key, data uint32, timeout time.Duration) expr.Any {
+	return &expr.Dynset{SrcRegKey: register(key), SrcRegData: register(data), SetName: name, Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: timeout}
 }
 
 const dynsetDelete = 2 // NFT_DYNSET_OP_DELETE of linux/netfilter/nf_tables.h
 
-// replace does so with other data: remember keeps that of an entry.
-func replace(name string, key, data uint32, live time.Duration) []any {
-	return []any{forget(name, key, data), remember(name, key, data, live)}
+// replaceEntry also replaces the data of an existing entry, which updateEntry keeps.
+func replaceEntry(name string, key, data uint32, timeout time.Duration) []any {
+	return []any{deleteEntry(name, key, data), updateEntry(name, key, data, timeout)}
 }
 
-// forget deletes an entry, if it is there. The kernel wants some data, too.
-func forget(name string, key, data uint32) expr.Any {
+// deleteEntry deletes an entry if it exists. The kernel requires a data register even for that.
+func deleteEntry(name string, key, data uint32) expr.Any {
 	return &expr.Dynset{SrcRegKey: register(key), SrcRegData: register(data), SetName: name, Operation: dynsetDelete}
 }
 
 // fwd sends the frame to the link whose index a register has. google/nftables lacks it.
 type fwd struct{ from uint32 }
 
-// regular creates a chain for rules that other chains continue with.
+// regular creates a chain without a hook.
 func (b *nfBatch) regular(table, name string) {
 	b.add(unix.NFT_MSG_NEWCHAIN, netlink.Create|netlink.Excl, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_CHAIN_TABLE, table)

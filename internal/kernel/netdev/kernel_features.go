@@ -12,9 +12,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// tryLocked creates objects for packets to containers in a table of its own, and deletes it again. The error
-// is why the kernel does not support them; unless known, it is better to try again later.
-func (s *table) tryLocked(until time.Time, name string, create func(b *nfBatch, table string)) (known bool, err error) {
+// probeLocked creates objects that need the egress hook in a temporary table, and deletes it again. The error says why
+// the kernel does not support them. If known is false, the error is temporary: try again later.
+func (s *table) probeLocked(until time.Time, name string, create func(b *nfBatch, table string)) (known bool, err error) {
 	table := datapath.TableName + "." + name // no instance name has a dot
 	var b nfBatch
 	b.table(table, unix.NFT_MSG_NEWTABLE)
@@ -30,20 +30,21 @@ func (s *table) tryLocked(until time.Time, name string, create func(b *nfBatch, 
 	return true, err
 }
 
-// checkKernel rejects kernels that change a wrong place of packets to a container: those before 0ae8e4cca787
-// ("netfilter: nf_tables: set transport offset from mac header for netdev/egress").
+// checkKernel rejects kernels that write to the wrong offset in the egress hook: those before 0ae8e4cca787 ("netfilter:
+// nf_tables: set transport offset from mac header for netdev/egress").
 func checkKernel() error {
 	version, err := os.ReadFile("/proc/version")
-	if err == nil && !rewrites(string(version)) {
-		err = errors.New("this kernel cannot change packets to a container")
+	if err == nil && !canRewriteEgress(string(version)) {
+		err = errors.New("this kernel cannot rewrite packets in the egress hook")
 	}
 	return err
 }
 
 var kernelVersion = regexp.MustCompile(`\b(\d+)\.(\d+)\.(\d+)\b`)
 
-// rewrites reads /proc/version. Debian's kernels have their third number only behind "Debian".
-func rewrites(version string) bool {
+// canRewriteEgress reports whether the kernel with this /proc/version has that fix. Debian's kernels give their patch
+// level only after "Debian".
+func canRewriteEgress(version string) bool {
 	all := kernelVersion.FindAllStringSubmatch(version, -1)
 	if len(all) == 0 {
 		return false

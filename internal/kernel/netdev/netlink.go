@@ -185,8 +185,8 @@ func (s *table) dialLocked(until time.Time) error {
 	return s.conn.SetDeadline(until)
 }
 
-// hangUpLocked closes the socket, because answers may still arrive.
-func (s *table) hangUpLocked() {
+// closeSocketLocked closes the socket, because answers may still arrive.
+func (s *table) closeSocketLocked() {
 	if s.conn != nil {
 		_ = s.conn.Close() // nothing can be lost
 		s.conn = nil
@@ -204,7 +204,7 @@ func (s *table) commitLocked(until time.Time, b nfBatch) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			s.hangUpLocked()
+			s.closeSocketLocked()
 		}
 	}()
 	msgs := slices.Concat(
@@ -229,8 +229,8 @@ func (s *table) commitLocked(until time.Time, b nfBatch) (err error) {
 	}
 }
 
-// askLocked sends the single request in b and returns its answer.
-func (s *table) askLocked(until time.Time, b nfBatch) ([]netlink.Message, error) {
+// queryLocked sends the single request in b and returns its answer.
+func (s *table) queryLocked(until time.Time, b nfBatch) ([]netlink.Message, error) {
 	if len(b.errs) > 0 {
 		return nil, errors.Join(b.errs...)
 	}
@@ -240,13 +240,13 @@ func (s *table) askLocked(until time.Time, b nfBatch) ([]netlink.Message, error)
 		}
 		msgs, err := s.conn.Execute(b.msgs[0])
 		if err != nil {
-			if !errors.Is(err, unix.ENOENT) { // an answer: nothing there
-				s.hangUpLocked()
+			if !errors.Is(err, unix.ENOENT) { // a valid reply: the object does not exist
+				s.closeSocketLocked()
 			}
 			return nil, err
 		}
-		torn := slices.ContainsFunc(msgs, func(m netlink.Message) bool { return m.Header.Flags&netlink.DumpInterrupted != 0 })
-		if !torn || try == shortcutDumps {
+		interrupted := slices.ContainsFunc(msgs, func(m netlink.Message) bool { return m.Header.Flags&netlink.DumpInterrupted != 0 })
+		if !interrupted || try == dumpTries {
 			return msgs, nil
 		}
 	}
@@ -256,7 +256,7 @@ func (s *table) askLocked(until time.Time, b nfBatch) ([]netlink.Message, error)
 func (s *table) getLocked(until time.Time, kind int, name string) (netlink.Message, error) {
 	var b nfBatch
 	b.named(s.name, kind, 0, name)
-	msgs, err := s.askLocked(until, b)
+	msgs, err := s.queryLocked(until, b)
 	if err == nil && len(msgs) != 1 {
 		err = fmt.Errorf("%d answers", len(msgs))
 	}
@@ -271,7 +271,7 @@ func (s *table) getLocked(until time.Time, kind int, name string) (netlink.Messa
 func (s *table) dumpLocked(until time.Time, kind int, name string) ([]netlink.Message, error) {
 	var b nfBatch
 	b.named(s.name, kind, netlink.Dump, name)
-	msgs, err := s.askLocked(until, b)
+	msgs, err := s.queryLocked(until, b)
 	if errors.Is(err, unix.ENOENT) {
 		return nil, nil
 	}
@@ -343,11 +343,11 @@ func parseNfChain(m netlink.Message) (c nfChain, err error) {
 
 // existsLocked reports whether weft's table exists. A kernel without the netdev family has none.
 func (s *table) existsLocked(until time.Time) (bool, error) {
-	there, err := s.thereLocked(until, unix.NFT_MSG_GETTABLE, "")
+	exists, err := s.hasObjectLocked(until, unix.NFT_MSG_GETTABLE, "")
 	if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
 		return false, nil
 	}
-	return there, err
+	return exists, err
 }
 
 // chainsLocked returns the chains of weft's table. The kernel lists those of all tables.
@@ -434,7 +434,7 @@ func (s *table) elementsLocked(until time.Time, name string) (map[string][]byte,
 	return parseElements(msgs)
 }
 
-// linkNumber reads the data of an entry that leads to a link. 0 is no link.
+// linkNumber reads the interface index in the data of an entry. 0 is no link.
 func linkNumber(data []byte) int {
 	if len(data) != 4 {
 		return 0

@@ -10,15 +10,13 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// How long a connection is remembered in which the client has sent no data yet: until the container answers, and after
-// that.
+// Timeouts of a connection in which the client has sent no data yet: before the container replies, and after that.
 const (
-	synLives, datagramLives = 10 * time.Second, 30 * time.Second
-	waitingLives            = 2 * time.Minute
+	synTimeout, datagramTimeout = 10 * time.Second, 30 * time.Second
+	waitingTimeout              = 2 * time.Minute
 )
 
-// returnPath names the objects of a network. Frames that the host itself sends into the network pass enter,
-// those of the tunnel arrive, and those of containers to the gateway leave. What goes into the tunnel passes depart.
+// returnPath names the objects of a network. chains describes each chain.
 type returnPath datapath.ReturnPath
 
 func (p returnPath) enter() string   { return p.Tunnel + ".enter" }
@@ -32,7 +30,7 @@ func (p returnPath) ports() string   { return "ports_" + p.Tunnel }
 func (p returnPath) hosts() string   { return "hosts_" + p.Tunnel }
 func (p returnPath) returns() string { return "returns_" + p.Tunnel }
 
-// chains are those of a network, the ones that others continue with last.
+// chains returns the chains of a network. The targets of jumps come last.
 func (p returnPath) chains() []nfChain {
 	hook := func(name, link string, hook uint32) nfChain {
 		return nfChain{name: name, kind: "filter", links: []string{link}, hook: hook}
@@ -95,32 +93,32 @@ const (
 // has its last four bytes for each connection.
 func (p returnPath) rules() (list ruleList) {
 	sender := load(frame, 8, 4, host)
-	known := append(ways(false), lookup(p.returns(), 0, host))
-	// A client may come by another host than before. As to the mark, see through.
-	moved := slices.Concat(known, []any{mark(host), again(host), load(frame, 8, 4, other), in(p.hosts(), host, true), p.change(dynsetDelete, 0)})
+	known := append(flowKey(false), lookup(p.returns(), 0, host))
+	// A client may come through another host than before. For the mark, see viaMark.
+	moved := slices.Concat(known, []any{setMark(host), loadMark(host), load(frame, 8, 4, other), in(p.hosts(), host, true), p.change(dynsetDelete, 0)})
 
 	// This host sends to a published port from its own MAC address, not from the gateway's.
 	own := []any{load(frame, 6, 6, host), is(expr.CmpOpEq, host, p.Host[:]...)}
-	list.add(p.enter(), ip, p.published(), wide(host, p.Host), []any{write(frame, 6, 6, host)})
+	list.add(p.enter(), ip, p.published(), loadMAC(host, p.Host), []any{write(frame, 6, 6, host)})
 	// Delete the connection's entry if the client came through another host before.
 	list.add(p.enter(), ip, own, moved)
 	// Mark the frame as this host's. No container can set a mark.
-	list.add(p.enter(), own, []any{set(host, p.Host[2:]...), mark(host)})
+	list.add(p.enter(), own, []any{set(host, p.Host[2:]...), setMark(host)})
 	fromHost := []any{load(frame, 6, 2, host), is(expr.CmpOpEq, host, p.Host[:2]...)}
 	// A frame from a host's MAC address leaves only with that mark.
-	list.add(p.depart(), fromHost, []any{again(host), is(expr.CmpOpNeq, host, p.Host[2:]...), &expr.Verdict{Kind: expr.VerdictDrop}})
+	list.add(p.depart(), fromHost, []any{loadMark(host), is(expr.CmpOpNeq, host, p.Host[2:]...), &expr.Verdict{Kind: expr.VerdictDrop}})
 	list.add(p.depart(), fromHost, []any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: p.flow()}})
 	// With br_netfilter, what a container sends to a port of this host does not pass enter: the bridge translates it,
 	// and sends it on from the container's own MAC address. Its source is this host's address (SetHairpinAs).
 	list.add(p.depart(), ip, p.published(), []any{load(packet, 12, 4, host), is(expr.CmpOpEq, host, p.Host[2:]...)},
-		wide(host, p.Host), []any{write(frame, 6, 6, host), &expr.Verdict{Kind: expr.VerdictGoto, Chain: p.flow()}})
+		loadMAC(host, p.Host), []any{write(frame, 6, 6, host), &expr.Verdict{Kind: expr.VerdictGoto, Chain: p.flow()}})
 
 	// Only replies of known connections reach this host at its own MAC address.
 	toHost := []any{load(frame, 0, 6, host), is(expr.CmpOpEq, host, p.Host[:]...)}
 	renew := []any{&expr.Verdict{Kind: expr.VerdictJump, Chain: p.renew()}}
 	list.add(p.arrive(), ip, toHost, renew)
 	list.add(p.arrive(), ip, toHost, p.known(), []any{is(expr.CmpOpEq, host, p.Host[2:]...)},
-		wide(host, p.Gateway), []any{write(frame, 0, 6, host), &expr.Verdict{Kind: expr.VerdictAccept}})
+		loadMAC(host, p.Gateway), []any{write(frame, 0, 6, host), &expr.Verdict{Kind: expr.VerdictAccept}})
 	list.add(p.arrive(), toHost, []any{&expr.Verdict{Kind: expr.VerdictDrop}})
 	// Record only the connections that come from hosts, not from containers. With br_netfilter, tracking would confuse
 	// them with connections that entered at this host, and change their ports.
@@ -131,48 +129,48 @@ func (p returnPath) rules() (list ruleList) {
 
 	// Delete the entry if the client came through another host before.
 	list.add(p.flow(), moved)
-	list.add(p.flow(), unmark(host))
+	list.add(p.flow(), clearMark(host))
 	// An entry lasts long only once the connection carries data.
-	list.add(p.flow(), tcp(pushes), ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_UPDATE, tcpLives)})
-	list.add(p.flow(), tcp(closes), ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_UPDATE, closedLives)})
-	list.add(p.flow(), opens, ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_ADD, synLives)})
-	list.add(p.flow(), tcp(0), ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_ADD, waitingLives)})
-	list.add(p.flow(), noTCP, known, []any{sender, p.change(unix.NFT_DYNSET_OP_UPDATE, waitingLives)})
-	list.add(p.flow(), noTCP, ways(false), []any{sender, p.change(unix.NFT_DYNSET_OP_ADD, datagramLives)})
+	list.add(p.flow(), tcp(flagPSH), flowKey(false), []any{sender, p.change(unix.NFT_DYNSET_OP_UPDATE, tcpTimeout)})
+	list.add(p.flow(), tcp(flagsFINRST), flowKey(false), []any{sender, p.change(unix.NFT_DYNSET_OP_UPDATE, closedTimeout)})
+	list.add(p.flow(), isSYN, flowKey(false), []any{sender, p.change(unix.NFT_DYNSET_OP_ADD, synTimeout)})
+	list.add(p.flow(), tcp(0), flowKey(false), []any{sender, p.change(unix.NFT_DYNSET_OP_ADD, waitingTimeout)})
+	list.add(p.flow(), noTCP, known, []any{sender, p.change(unix.NFT_DYNSET_OP_UPDATE, waitingTimeout)})
+	list.add(p.flow(), noTCP, flowKey(false), []any{sender, p.change(unix.NFT_DYNSET_OP_ADD, datagramTimeout)})
 
 	// Replies renew the entry on both hosts.
 	for _, x := range []struct {
-		what []any
-		live time.Duration
-	}{{accepts, waitingLives}, {tcp(pushes), tcpLives}, {tcp(closes), closedLives}, {noTCP, waitingLives}} {
-		list.add(p.renew(), x.what, p.known(), []any{set(host, p.Host[2:]...), p.change(unix.NFT_DYNSET_OP_UPDATE, x.live)})
+		what    []any
+		timeout time.Duration
+	}{{isSYNACK, waitingTimeout}, {tcp(flagPSH), tcpTimeout}, {tcp(flagsFINRST), closedTimeout}, {noTCP, waitingTimeout}} {
+		list.add(p.renew(), x.what, p.known(), []any{set(host, p.Host[2:]...), p.change(unix.NFT_DYNSET_OP_UPDATE, x.timeout)})
 	}
 	// Renew the entry. If it names another host, the reply goes there.
 	list.add(p.leave(), ip, renew)
-	list.add(p.leave(), ip, p.known(), []any{is(expr.CmpOpNeq, host, p.Host[2:]...), mark(host), &expr.Verdict{Kind: expr.VerdictGoto, Chain: p.away()}})
+	list.add(p.leave(), ip, p.known(), []any{is(expr.CmpOpNeq, host, p.Host[2:]...), setMark(host), &expr.Verdict{Kind: expr.VerdictGoto, Chain: p.away()}})
 	// Address the frame to that host, and hand it back to the bridge.
-	list.add(p.away(), []any{again(host), again(other), in(p.hosts(), host, false), write(frame, 2, 4, host)}, unmark(host), []any{
+	list.add(p.away(), []any{loadMark(host), loadMark(other), in(p.hosts(), host, false), write(frame, 2, 4, host)}, clearMark(host), []any{
 		set(host, p.Host[0], p.Host[1], 0, 0), write(frame, 0, 2, host), meta(expr.MetaKeyIIF, host), fwd{host},
 	})
 	list.add(p.away(), []any{&expr.Verdict{Kind: expr.VerdictDrop}}) // the host is gone: the bridge would flood it
 	return list
 }
 
-// accepts matches a container's answer to the first packet of a connection: SYN with ACK.
-var accepts = []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_TCP), load(transport, 13, 1, 0), and(0, 0x12), is(expr.CmpOpEq, 0, 0x12)}
+// isSYNACK matches a container's reply to the first packet of a connection.
+var isSYNACK = []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_TCP), load(transport, 13, 1, 0), and(0, 0x12), is(expr.CmpOpEq, 0, 0x12)}
 
-// wide loads a MAC address into two registers.
-func wide(to uint32, mac datapath.MAC) []any { return []any{set(to, append(mac[:], 0, 0)...)} }
+// loadMAC loads a MAC address into two registers.
+func loadMAC(to uint32, mac datapath.MAC) []any { return []any{set(to, append(mac[:], 0, 0)...)} }
 
 // published matches packets to a published port.
 func (p returnPath) published() []any {
 	return []any{meta(expr.MetaKeyL4PROTO, 0), load(packet, 16, 4, 1), load(transport, 2, 2, 2), in(p.ports(), 0, false)}
 }
 
-// ways loads a connection: the protocol, the client and its port, the container and its port.
-func ways(answer bool) []any {
+// flowKey loads a connection: the protocol, the client and its port, the container and its port.
+func flowKey(reply bool) []any {
 	client, container := uint32(0), uint32(1)
-	if answer {
+	if reply {
 		client, container = 1, 0
 	}
 	return []any{
@@ -181,15 +179,15 @@ func ways(answer bool) []any {
 	}
 }
 
-// known looks up the host to which an answer goes.
-func (p returnPath) known() []any { return append(ways(true), lookup(p.returns(), 0, host)) }
+// known looks up the host to which a reply must go.
+func (p returnPath) known() []any { return append(flowKey(true), lookup(p.returns(), 0, host)) }
 
 // change adds, renews or deletes the entry of a connection.
-func (p returnPath) change(operation uint32, live time.Duration) expr.Any {
-	return &expr.Dynset{SrcRegKey: register(0), SrcRegData: register(host), SetName: p.returns(), Operation: operation, Timeout: live}
+func (p returnPath) change(operation uint32, timeout time.Duration) expr.Any {
+	return &expr.Dynset{SrcRegKey: register(0), SrcRegData: register(host), SetName: p.returns(), Operation: operation, Timeout: timeout}
 }
 
-// in ends the rule if the set has no such key, or, with not, if it has.
+// in ends the rule if the set lacks the key; with not, if it has the key.
 func in(name string, key uint32, not bool) expr.Any {
 	return &expr.Lookup{SourceRegister: register(key), SetName: name, Invert: not}
 }

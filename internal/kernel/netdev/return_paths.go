@@ -16,15 +16,15 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Returns manages the ways back to hosts through which clients came. Each network has chains at its bridge
-// and its tunnel, two sets, and a map that packets fill: `returns_TUNNEL` has the host of each connection.
+// Returns manages the return paths to the hosts through which clients came. Each network has chains on its bridge and
+// its tunnel, two sets, and a map that packets fill: `returns_TUNNEL` has the host of each connection.
 type Returns struct {
 	*table
-	log logrus.FieldLogger
-	can *bool // whether the kernel supports them; nil: not known yet
+	log       logrus.FieldLogger
+	supported *bool // whether the kernel supports them; nil: not known yet
 }
 
-// element returns the set and the key of a ReturnPath that is no hook.
+// element returns the set and the key of a ReturnPath that stands for a port or a host.
 func (p returnPath) element() (name string, key []byte) {
 	if !p.Port.IsValid() {
 		return p.hosts(), slices.Concat(p.Host[2:], p.Host[2:])
@@ -47,7 +47,7 @@ func (s *Returns) Ensure(ctx context.Context, list []datapath.ReturnPath, d *dat
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.usableLocked(limit(ctx)) {
+	if !s.usableLocked(deadline(ctx)) {
 		return nil
 	}
 	var made []datapath.ReturnPath
@@ -56,7 +56,7 @@ func (s *Returns) Ensure(ctx context.Context, list []datapath.ReturnPath, d *dat
 		return b, err
 	})
 	if err != nil {
-		return fmt.Errorf("set up the way back to other hosts: %w", err)
+		return fmt.Errorf("set up return paths to other hosts: %w", err)
 	}
 	d.Made.ReturnPaths = append(d.Made.ReturnPaths, made...)
 	if len(made) > 0 {
@@ -71,16 +71,16 @@ func (s *Returns) additionsLocked(until time.Time, list []datapath.ReturnPath) (
 	for _, x := range list {
 		p := returnPath(x)
 		var chains []string
-		var right bool
+		var correct bool
 		if p.Bridge != "" {
-			chains, right, err = s.hooksLocked(until, p)
+			chains, correct, err = s.hooksLocked(until, p)
 		} else {
-			right, err = s.hasLocked(until, p)
+			correct, err = s.hasLocked(until, p)
 		}
 		if err != nil {
 			return b, nil, err
 		}
-		if right {
+		if correct {
 			continue
 		}
 		if !begun[p.Tunnel] {
@@ -109,14 +109,14 @@ func (s *Returns) Remove(ctx context.Context, list []datapath.ReturnPath) error 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.usableLocked(limit(ctx)) {
+	if !s.usableLocked(deadline(ctx)) {
 		return nil
 	}
 	err := s.changeLocked(ctx, func(until time.Time) (b nfBatch, err error) {
-		gone := map[string]bool{}
+		deleted := map[string]bool{}
 		for _, x := range list {
-			if p := returnPath(x); p.Bridge != "" && !gone[p.Tunnel] {
-				gone[p.Tunnel] = true
+			if p := returnPath(x); p.Bridge != "" && !deleted[p.Tunnel] {
+				deleted[p.Tunnel] = true
 				if err := s.dropLocked(until, &b, p); err != nil {
 					return b, err
 				}
@@ -124,12 +124,12 @@ func (s *Returns) Remove(ctx context.Context, list []datapath.ReturnPath) error 
 		}
 		for _, x := range list {
 			p := returnPath(x)
-			if gone[p.Tunnel] {
+			if deleted[p.Tunnel] {
 				continue
 			}
-			if there, err := s.hasLocked(until, p); err != nil {
+			if exists, err := s.hasLocked(until, p); err != nil {
 				return b, err
-			} else if there {
+			} else if exists {
 				name, key := p.element()
 				b.entry(s.name, unix.NFT_MSG_DELSETELEM, name, key, nil)
 			}
@@ -140,7 +140,7 @@ func (s *Returns) Remove(ctx context.Context, list []datapath.ReturnPath) error 
 		err = s.changeLocked(ctx, s.emptyLocked)
 	}
 	if err != nil {
-		return fmt.Errorf("remove the way back to other hosts: %w", err)
+		return fmt.Errorf("remove return paths to other hosts: %w", err)
 	}
 	return nil
 }
@@ -153,11 +153,11 @@ func (s *Returns) dropLocked(until time.Time, b *nfBatch, p returnPath) error {
 	}
 	have := parts{chains: chains}
 	for _, name := range []string{p.ports(), p.hosts(), p.returns()} {
-		there, err := s.thereLocked(until, unix.NFT_MSG_GETSET, name)
+		exists, err := s.hasObjectLocked(until, unix.NFT_MSG_GETSET, name)
 		if err != nil {
 			return err
 		}
-		if there {
+		if exists {
 			have.sets = append(have.sets, name)
 		}
 	}
@@ -165,13 +165,13 @@ func (s *Returns) dropLocked(until time.Time, b *nfBatch, p returnPath) error {
 	return nil
 }
 
-// hooksLocked returns the chains of a network that exist, and whether all are right.
-func (s *Returns) hooksLocked(until time.Time, p returnPath) (chains []string, right bool, err error) {
-	tags, right := 0, true
+// hooksLocked returns the chains of a network that exist, and whether all are correct.
+func (s *Returns) hooksLocked(until time.Time, p returnPath) (chains []string, correct bool, err error) {
+	tags, correct := 0, true
 	for _, want := range p.chains() {
 		msg, err := s.getLocked(until, unix.NFT_MSG_GETCHAIN, want.name)
 		if errors.Is(err, unix.ENOENT) {
-			right = false
+			correct = false
 			continue
 		}
 		if err != nil {
@@ -182,7 +182,7 @@ func (s *Returns) hooksLocked(until time.Time, p returnPath) (chains []string, r
 			return nil, false, err
 		}
 		chains = append(chains, want.name)
-		right = right && have.kind == want.kind && have.hook == want.hook && have.priority == 0 && slices.Equal(have.links, want.links)
+		correct = correct && have.kind == want.kind && have.hook == want.hook && have.priority == 0 && slices.Equal(have.links, want.links)
 		rules, err := s.rulesLocked(until, want.name)
 		if err != nil {
 			return nil, false, err
@@ -193,7 +193,7 @@ func (s *Returns) hooksLocked(until time.Time, p returnPath) (chains []string, r
 			}
 		}
 	}
-	return chains, right && tags == len(p.rules()), nil
+	return chains, correct && tags == len(p.rules()), nil
 }
 
 // hasLocked reports whether the set of a ReturnPath has it.
@@ -201,7 +201,7 @@ func (s *Returns) hasLocked(until time.Time, p returnPath) (bool, error) {
 	name, key := p.element()
 	var b nfBatch
 	b.entry(s.name, unix.NFT_MSG_GETSETELEM, name, key, nil)
-	_, err := s.askLocked(until, b)
+	_, err := s.queryLocked(until, b)
 	if errors.Is(err, unix.ENOENT) {
 		return false, nil
 	}
@@ -210,40 +210,40 @@ func (s *Returns) hasLocked(until time.Time, p returnPath) (bool, error) {
 
 // usableLocked tests once whether the kernel supports everything that return paths need.
 func (s *Returns) usableLocked(until time.Time) bool {
-	if s.can != nil {
-		return *s.can
+	if s.supported != nil {
+		return *s.supported
 	}
 	p := returnPath{Tunnel: "lo", Bridge: "lo"}
-	known, err := s.tryLocked(until, "returns", func(b *nfBatch, table string) {
+	known, err := s.probeLocked(until, "returns", func(b *nfBatch, table string) {
 		p.network(b, table)
 		p.create(b, table)
 	})
 	if !known {
 		return false
 	}
-	can := err == nil
-	if s.can = &can; !can {
-		s.log.WithError(err).Warn("option publish=all: clients reach published ports at the container's host alone; the others need Linux 6.1.72, 6.6.11 or 6.7 with nft_fwd_netdev")
+	supported := err == nil
+	if s.supported = &supported; !supported {
+		s.log.WithError(err).Warn("option publish=all: clients reach published ports only at the container's host; other hosts need Linux 6.1.72, 6.6.11 or 6.7 with nft_fwd_netdev")
 	}
-	return can
+	return supported
 }
 
-// Owned reads the table back. can is false if the kernel does not support return paths.
-func (s *Returns) Owned(ctx context.Context) (list []datapath.ReturnPath, can bool, err error) {
+// Owned reads the table back. supported is false if the kernel does not support return paths.
+func (s *Returns) Owned(ctx context.Context) (list []datapath.ReturnPath, supported bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.can != nil && !*s.can {
+	if s.supported != nil && !*s.supported {
 		return nil, false, nil
 	}
-	if list, err = s.ownedLocked(limit(ctx)); err != nil {
-		s.hangUpLocked()
+	if list, err = s.ownedLocked(deadline(ctx)); err != nil {
+		s.closeSocketLocked()
 		return nil, true, fmt.Errorf("read nft table netdev %s: %w", s.name, err)
 	}
 	return list, true, nil
 }
 
 func (s *Returns) ownedLocked(until time.Time) (list []datapath.ReturnPath, err error) {
-	if there, err := s.existsLocked(until); err != nil || !there {
+	if exists, err := s.existsLocked(until); err != nil || !exists {
 		return nil, err
 	}
 	names, err := s.setNamesLocked(until)
@@ -288,8 +288,8 @@ func (s *Returns) hookLocked(until time.Time, p returnPath) (returnPath, error) 
 			_ = p.Host.UnmarshalText([]byte(f[2]))
 		}
 	}
-	_, right, err := s.hooksLocked(until, p)
-	p.Altered = !right
+	_, correct, err := s.hooksLocked(until, p)
+	p.Altered = !correct
 	return p, err
 }
 

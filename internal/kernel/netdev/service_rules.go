@@ -12,14 +12,13 @@ import (
 )
 
 const (
-	// mostFlows is the kernel's limit for what packets add to a map: two entries for each of a
-	// container's connections. If there is no room, new connections to service addresses fail, of this
-	// container alone.
-	mostFlows = 1<<16 - 1
-	// How long a connection without data is remembered: as long as conntrack does. What is left of a
-	// closed one needs little more than the last packets.
-	tcpLives, openingLives, closedLives, udpLives, pingLives = 5 * 24 * time.Hour, 10 * time.Minute, 30 * time.Second, time.Minute, 10 * time.Second
-	// beforeShortcuts lets these see the container instead of the service address.
+	// maxFlows is the kernel's limit for entries that packets add to a map. Each connection takes two. If the map is
+	// full, only this container's new connections to service addresses fail.
+	maxFlows = 1<<16 - 1
+	// Timeouts of idle connections. That of TCP is conntrack's. A closed connection needs its entries only for its last
+	// packets.
+	tcpTimeout, openingTimeout, closedTimeout, udpTimeout, pingTimeout = 5 * 24 * time.Hour, 10 * time.Minute, 30 * time.Second, time.Minute, 10 * time.Second
+	// beforeShortcuts is a priority that lets the shortcuts see the task instead of the service address.
 	beforeShortcuts = -500
 )
 
@@ -28,7 +27,7 @@ type servicePort datapath.ServicePort
 
 func (p servicePort) from() string     { return p.Link + ".from" }
 func (p servicePort) to() string       { return p.Link + ".to" }
-func (p servicePort) service() string  { return p.Link + ".service" } // packets from it for service addresses
+func (p servicePort) service() string  { return p.Link + ".service" } // its packets to service addresses
 func (p servicePort) flows() string    { return "flows_" + p.Link }
 func (p servicePort) slots() string    { return "slots_" + p.Tunnel }
 func (p servicePort) stations() string { return "stations_" + p.Tunnel }
@@ -72,44 +71,44 @@ func (p servicePort) rules() (list ruleList) {
 		&expr.Verdict{Kind: expr.VerdictGoto, Chain: p.service()},
 	})
 	// No interface has a service address, so this rule answers ARP for it.
-	list.add(p.from(), p.answer())
+	list.add(p.from(), p.answerARP())
 	// An earlier connection to a service may have used the same ports. Its entry would translate the replies.
-	list.add(p.from(), ip, opens, connection(back, true), []any{load(packet, 16, 4, back+3), forget(p.flows(), back, back+3)})
+	list.add(p.from(), ip, isSYN, connection(inbound, true), []any{load(packet, 16, 4, inbound+3), deleteEntry(p.flows(), inbound, inbound+3)})
 	// A new connection chooses its task anew.
-	list.add(p.service(), opens, connection(there, false), []any{load(packet, 16, 4, service), forget(p.flows(), there, service)})
+	list.add(p.service(), isSYN, connection(outbound, false), []any{load(packet, 16, 4, service), deleteEntry(p.flows(), outbound, service)})
 	// Renew the entries of a known connection.
-	list.add(p.service(), tcp(pushes), p.renew(tcpLives))
-	list.add(p.service(), tcp(closes), p.renew(closedLives))
-	list.add(p.service(), noTCP, p.renew(udpLives))
+	list.add(p.service(), tcp(flagPSH), p.renew(tcpTimeout))
+	list.add(p.service(), tcp(flagsFINRST), p.renew(closedTimeout))
+	list.add(p.service(), noTCP, p.renew(udpTimeout))
 	// A known connection stays with its task, which may be the container itself. If the task is gone, later rules
 	// choose another.
 	list.add(p.service(), ports, p.known(), p.send(0))
-	list.add(p.service(), ports, p.known(), p.reflect(0))
+	list.add(p.service(), ports, p.known(), p.hairpin(0))
 	// Hash the client to a slot, which the mark holds. Ports do not count if the service has client affinity.
-	list.add(p.service(), ports, spread(0))
-	list.add(p.service(), echo(8), spread(4))
-	list.add(p.service(), p.affine())
+	list.add(p.service(), ports, hashFlow(0))
+	list.add(p.service(), icmpType(8), hashFlow(4))
+	list.add(p.service(), p.hashClient())
 	for _, x := range []struct {
-		what []any
-		key  func(uint32, bool) []any
-		live time.Duration
-	}{{tcp(0), connection, openingLives}, {noTCP, connection, udpLives}, {echo(8), ping, pingLives}} {
+		what    []any
+		key     func(uint32, bool) []any
+		timeout time.Duration
+	}{{tcp(0), connection, openingTimeout}, {noTCP, connection, udpTimeout}, {icmpType(8), ping, pingTimeout}} {
 		// Send a new connection to the task of its slot, and record it.
-		list.add(p.service(), x.what, p.chosen(), x.key(there, false), x.key(back, true), p.send(x.live))
+		list.add(p.service(), x.what, p.chosen(), x.key(outbound, false), x.key(inbound, true), p.send(x.timeout))
 		// The same if the task, which the mark holds here, is the container itself.
-		list.add(p.service(), x.what, []any{again(task), load(packet, 16, 4, service)}, x.key(there, false), x.key(back, true), p.reflect(x.live))
+		list.add(p.service(), x.what, []any{loadMark(task), load(packet, 16, 4, service)}, x.key(outbound, false), x.key(inbound, true), p.hairpin(x.timeout))
 	}
 	own := p.Addr.As4()
-	list.add(p.service(), echo(0), []any{load(packet, 16, 4, service), set(task, own[:]...)}, p.reflect(0)) // replies to its own ping
-	list.add(p.service(), []any{&expr.Verdict{Kind: expr.VerdictDrop}})                                     // the bridge would flood it
+	list.add(p.service(), icmpType(0), []any{load(packet, 16, 4, service), set(task, own[:]...)}, p.hairpin(0)) // replies to its own ping
+	list.add(p.service(), []any{&expr.Verdict{Kind: expr.VerdictDrop}})                                         // the bridge would flood it
 	// Renew the entries of a connection.
-	list.add(p.to(), ip, tcp(pushes), p.renewBack(tcpLives))
-	list.add(p.to(), ip, tcp(closes), p.renewBack(closedLives))
+	list.add(p.to(), ip, tcp(flagPSH), p.renewBack(tcpTimeout))
+	list.add(p.to(), ip, tcp(flagsFINRST), p.renewBack(closedTimeout))
 	// Replies must come from the service address.
-	list.add(p.to(), ip, ports, connection(0, false), p.rename())
-	list.add(p.to(), ip, echo(0), ping(0, false), p.rename())
+	list.add(p.to(), ip, ports, connection(0, false), p.translateReply())
+	list.add(p.to(), ip, icmpType(0), ping(0, false), p.translateReply())
 	// ICMP errors must quote the packet as the container sent it.
-	list.add(p.to(), ip, echo(3), p.renameError())
+	list.add(p.to(), ip, icmpType(3), p.translateError())
 	return list
 }
 
@@ -119,19 +118,19 @@ func (p servicePort) network(b *nfBatch, table string) {
 	b.set(table, mapping{name: p.stations(), keyType: nftIPAddr, keyLen: 4, dataType: nftEtherAddr, dataLen: 6})
 }
 
-// Matches of packets. All but ip are for IPv4 packets alone.
+// Matches. All except ip assume an IPv4 packet.
 var (
 	ip    = []any{meta(expr.MetaKeyPROTOCOL, 0), is(expr.CmpOpEq, 0, 0x08, 0x00)}
 	ports = []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpNeq, 0, unix.IPPROTO_ICMP)}
 	noTCP = append(slices.Clip(ports), is(expr.CmpOpNeq, 0, unix.IPPROTO_TCP))
-	// opens matches the first packet of a connection: SYN without ACK.
-	opens = []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_TCP), load(transport, 13, 1, 0), and(0, 0x12), is(expr.CmpOpEq, 0, 0x02)}
+	// isSYN matches the first packet of a connection: SYN without ACK.
+	isSYN = []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_TCP), load(transport, 13, 1, 0), and(0, 0x12), is(expr.CmpOpEq, 0, 0x02)}
 )
 
 // Flags of TCP.
 const (
-	pushes = 0x08
-	closes = 0x01 | 0x04 // FIN, RST
+	flagPSH     = 0x08
+	flagsFINRST = 0x01 | 0x04 // FIN, RST
 )
 
 // tcp matches TCP with one of these flags, or all with 0.
@@ -143,22 +142,22 @@ func tcp(flags byte) []any {
 	return append(list, load(transport, 13, 1, 0), and(0, flags), is(expr.CmpOpNeq, 0, 0))
 }
 
-// echo matches pings, or other ICMP messages, of one type.
-func echo(kind byte) []any {
+// icmpType matches ICMP messages of one type.
+func icmpType(kind byte) []any {
 	return []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_ICMP), load(transport, 0, 1, 0), is(expr.CmpOpEq, 0, kind)}
 }
 
 // Registers of the rules. A connection has the protocol, both ports and an address.
 const (
-	there   = 0  // the connection from the container
-	service = 3  // its address
-	task    = 4  // where it leads
-	back    = 8  // the connection of the answers
-	mac     = 12 // two registers
-	scratch = 14
+	outbound = 0  // the connection from the container
+	service  = 3  // its address
+	task     = 4  // the address of its task
+	inbound  = 8  // the connection in the reply direction
+	mac      = 12 // two registers
+	scratch  = 14
 )
 
-// connection loads the protocol and both ports, swapped for the answers.
+// connection loads the protocol and both ports, swapped for replies.
 func connection(to uint32, swapped bool) []any {
 	source, destination := uint32(0), uint32(2)
 	if swapped {
@@ -172,33 +171,33 @@ func ping(to uint32, _ bool) []any {
 	return []any{meta(expr.MetaKeyL4PROTO, to), load(transport, 4, 2, to+1), load(transport, 4, 2, to+2)}
 }
 
-// answer answers an ARP request for a service address.
-func (p servicePort) answer() []any {
+// answerARP answers an ARP request for a service address.
+func (p servicePort) answerARP() []any {
 	return []any{
 		meta(expr.MetaKeyPROTOCOL, 0), is(expr.CmpOpEq, 0, 0x08, 0x06), load(packet, 6, 2, 0), is(expr.CmpOpEq, 0, 0, 1),
 		load(packet, 24, 4, 3), lookup(p.stations(), 3, 4), is(expr.CmpOpEq, 4, datapath.ServiceMAC[:]...),
-		load(packet, 8, 6, 0), load(packet, 14, 4, 2), // who asks
+		load(packet, 8, 6, 0), load(packet, 14, 4, 2), // the requester
 		set(6, 0, 2), write(packet, 6, 2, 6),
 		write(packet, 8, 6, 4), write(packet, 14, 4, 3), write(packet, 18, 6, 0), write(packet, 24, 4, 2),
 		write(frame, 0, 6, 0), write(frame, 6, 6, 4), meta(expr.MetaKeyIIF, 6), fwd{6},
 	}
 }
 
-// known looks up where a connection leads.
+// known looks up the task of a connection.
 func (p servicePort) known() []any {
-	return slices.Concat(connection(there, false), []any{load(packet, 16, 4, service), lookup(p.flows(), there, task)}, through())
+	return slices.Concat(connection(outbound, false), []any{load(packet, 16, 4, service), lookup(p.flows(), outbound, task)}, viaMark())
 }
 
-// spread marks a packet with the slot of its sender and the port, which is at this place of the header.
-func spread(port uint32) []any {
-	return slices.Concat([]any{load(packet, 12, 4, back), load(transport, port, 2, back+1)}, slot(8))
+// hashFlow marks a packet with the slot of its source address and port. port is the port's offset in the header.
+func hashFlow(port uint32) []any {
+	return slices.Concat([]any{load(packet, 12, 4, inbound), load(transport, port, 2, inbound+1)}, slot(8))
 }
 
-// affine does so with the sender alone, if the service keeps a client with one task.
-func (p servicePort) affine() []any {
+// hashClient marks it with the slot of its source address alone, if the service has client affinity.
+func (p servicePort) hashClient() []any {
 	return slices.Concat([]any{
 		load(packet, 16, 4, service), set(task, binary.NativeEndian.AppendUint32(nil, datapath.AffineSlot)...), lookup(p.slots(), service, task),
-		load(packet, 12, 4, back),
+		load(packet, 12, 4, inbound),
 	}, slot(4))
 }
 
@@ -206,78 +205,77 @@ func (p servicePort) affine() []any {
 func slot(length uint32) []any {
 	// Without a seed, each rule would have another one.
 	return []any{
-		&expr.Hash{SourceRegister: register(back), DestRegister: register(task), Length: length, Modulus: datapath.ServiceSlots, Seed: 1, Type: expr.HashTypeJenkins},
-		mark(task),
+		&expr.Hash{SourceRegister: register(inbound), DestRegister: register(task), Length: length, Modulus: datapath.ServiceSlots, Seed: 1, Type: expr.HashTypeJenkins},
+		setMark(task),
 	}
 }
 
 // chosen finds the task of the marked slot.
 func (p servicePort) chosen() []any {
-	return slices.Concat([]any{again(task), load(packet, 16, 4, service), lookup(p.slots(), service, task)}, through())
+	return slices.Concat([]any{loadMark(task), load(packet, 16, 4, service), lookup(p.slots(), service, task)}, viaMark())
 }
 
-// renew lets both entries of a connection live on. Of one with the container itself, the answers renew the
-// other entry.
-func (p servicePort) renew(live time.Duration) []any {
+// renew renews both entries of a connection. If the task is the container itself, the replies renew the second entry.
+func (p servicePort) renew(timeout time.Duration) []any {
 	own := p.Addr.As4()
-	return slices.Concat(p.known(), []any{remember(p.flows(), there, task, live), is(expr.CmpOpNeq, task, own[:]...)}, connection(back, true), []any{
-		again(back + 3), remember(p.flows(), back, service, live),
+	return slices.Concat(p.known(), []any{updateEntry(p.flows(), outbound, task, timeout), is(expr.CmpOpNeq, task, own[:]...)}, connection(inbound, true), []any{
+		loadMark(inbound + 3), updateEntry(p.flows(), inbound, service, timeout),
 	})
 }
 
-// renewBack does so for what comes back.
-func (p servicePort) renewBack(live time.Duration) []any {
-	return slices.Concat(connection(there, false), p.behind(), connection(back, true), []any{
-		remember(p.flows(), there, task, live), again(back + 3), remember(p.flows(), back, service, live),
+// renewBack renews them for a packet to the container.
+func (p servicePort) renewBack(timeout time.Duration) []any {
+	return slices.Concat(connection(outbound, false), p.serviceOf(), connection(inbound, true), []any{
+		updateEntry(p.flows(), outbound, task, timeout), loadMark(inbound + 3), updateEntry(p.flows(), inbound, service, timeout),
 	})
 }
 
-// send leads a packet to a task, and remembers a new connection.
-func (p servicePort) send(live time.Duration) []any {
+// send addresses a packet to a task. With a timeout, it also records the connection.
+func (p servicePort) send(timeout time.Duration) []any {
 	own := p.Addr.As4()
 	list := []any{is(expr.CmpOpNeq, task, own[:]...), lookup(p.stations(), task, mac)}
-	if live > 0 {
-		// The port may be that of an earlier connection, with a task that has gone.
-		list = slices.Concat(list, replace(p.flows(), there, task, live), []any{again(back + 3)}, replace(p.flows(), back, service, live))
+	if timeout > 0 {
+		// An earlier connection, whose task is gone, may have used the same port.
+		list = slices.Concat(list, replaceEntry(p.flows(), outbound, task, timeout), []any{loadMark(inbound + 3)}, replaceEntry(p.flows(), inbound, service, timeout))
 	}
-	return slices.Concat(list, []any{writeAddr(16, task), write(frame, 0, 6, mac)}, unmark(scratch), []any{&expr.Verdict{Kind: expr.VerdictAccept}})
+	return slices.Concat(list, []any{writeAddr(16, task), write(frame, 0, 6, mac)}, clearMark(scratch), []any{&expr.Verdict{Kind: expr.VerdictAccept}})
 }
 
-// reflect gives a packet back to the container, which is the task itself. It comes from the service address,
-// so the container answers there, and the answer is known.
-func (p servicePort) reflect(live time.Duration) []any {
+// hairpin returns a packet to the container, which is the task itself. Its source becomes the service address, so the
+// container's replies pass these rules too.
+func (p servicePort) hairpin(timeout time.Duration) []any {
 	own := p.Addr.As4()
 	list := []any{is(expr.CmpOpEq, task, own[:]...)}
-	if live > 0 {
-		list = slices.Concat(list, replace(p.flows(), there, task, live), []any{load(packet, 16, 4, back+3)}, replace(p.flows(), back, task, live))
+	if timeout > 0 {
+		list = slices.Concat(list, replaceEntry(p.flows(), outbound, task, timeout), []any{load(packet, 16, 4, inbound+3)}, replaceEntry(p.flows(), inbound, task, timeout))
 	}
 	return append(list, writeAddr(12, service), writeAddr(16, task),
 		load(frame, 6, 6, mac), write(frame, 0, 6, mac), set(mac, append(datapath.ServiceMAC[:], 0, 0)...), write(frame, 6, 6, mac),
 		meta(expr.MetaKeyIIF, scratch), fwd{scratch})
 }
 
-// behind looks up the service address behind which a task answers. What the container sent to itself comes
-// from there already.
-func (p servicePort) behind() []any { return p.behindOf(load(packet, 12, 4, service)) }
+// serviceOf looks up the service address for a task's reply. Packets that the container sent to itself have that source
+// already.
+func (p servicePort) serviceOf() []any { return p.serviceOfAddr(load(packet, 12, 4, service)) }
 
-func (p servicePort) behindOf(address expr.Any) []any {
-	return slices.Concat([]any{address, lookup(p.flows(), there, task)}, through(),
+func (p servicePort) serviceOfAddr(address expr.Any) []any {
+	return slices.Concat([]any{address, lookup(p.flows(), outbound, task)}, viaMark(),
 		[]any{lookup(p.stations(), task, mac), is(expr.CmpOpEq, mac, datapath.ServiceMAC[:]...)})
 }
 
-// renameError lets an error quote a packet as the container sent it, to the service address. Or the container
-// would not know of what the path carries, or that nobody listens. Behind the 8 bytes of the error is the
-// quoted packet. The error's checksum makes up for the change: Linux does not check that of the quoted
-// header, and newer kernels refuse a rule that writes a checksum there.
-func (p servicePort) renameError() []any {
+// translateError makes an ICMP error quote the packet as the container sent it, to the service address. Otherwise the
+// container would not learn the path MTU, or that the port is closed. The quoted packet follows the 8 bytes of the ICMP
+// header. Only the ICMP checksum is updated: Linux does not check that of the quoted header, and newer kernels refuse a
+// rule that writes a checksum there.
+func (p servicePort) translateError() []any {
 	const quoted, itsPorts = 8, 8 + 20
-	return slices.Concat([]any{load(transport, quoted+9, 1, there), load(transport, itsPorts+2, 2, there+1), load(transport, itsPorts, 2, there+2)},
-		p.behindOf(load(transport, quoted+16, 4, service)),
+	return slices.Concat([]any{load(transport, quoted+9, 1, outbound), load(transport, itsPorts+2, 2, outbound+1), load(transport, itsPorts, 2, outbound+2)},
+		p.serviceOfAddr(load(transport, quoted+16, 4, service)),
 		[]any{&expr.Payload{
 			OperationType: expr.PayloadWrite, Base: transport, Offset: quoted + 16, Len: 4, SourceRegister: register(task),
 			CsumType: expr.CsumTypeInet, CsumOffset: 2,
 		}})
 }
 
-// rename lets a task's answer come from the service address.
-func (p servicePort) rename() []any { return append(p.behind(), writeAddr(12, task)) }
+// translateReply sets the source of a task's reply to the service address.
+func (p servicePort) translateReply() []any { return append(p.serviceOf(), writeAddr(12, task)) }

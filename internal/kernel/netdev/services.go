@@ -16,14 +16,14 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Services manages service addresses. Each network has two maps: `slots_TUNNEL` leads a service
-// address and a slot to a container, `stations_TUNNEL` has the MAC addresses of both. Each container has
-// chains for packets from it and to it, and a map that the packets fill: `flows_LINK` keeps a connection
-// with its container when others come and go, and lets the answers come from the service address.
+// Services manages service addresses. Each network has two maps: `slots_TUNNEL` maps a service address and a slot to a
+// task, and `stations_TUNNEL` has the MAC addresses of services and tasks. Each container has chains for both
+// directions, and a map that packets fill: `flows_LINK` keeps a connection with its task when other tasks come and go,
+// and translates the replies.
 type Services struct {
 	*table
-	log logrus.FieldLogger
-	can *bool // whether the kernel supports them; nil: not known yet
+	log       logrus.FieldLogger
+	supported *bool // whether the kernel supports them; nil: not known yet
 }
 
 // entryOf returns the map, key and data of an entry.
@@ -42,7 +42,7 @@ func (s *Services) Ensure(ctx context.Context, ports []datapath.ServicePort, ent
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.usableLocked(limit(ctx)) {
+	if !s.usableLocked(deadline(ctx)) {
 		return nil
 	}
 	var made datapath.State
@@ -71,30 +71,30 @@ func (s *Services) additionsLocked(until time.Time, ports []datapath.ServicePort
 	}
 	for _, x := range ports {
 		p := servicePort(x)
-		parts, right, err := s.partsLocked(until, p)
+		parts, correct, err := s.partsLocked(until, p)
 		if err != nil {
 			return b, made, err
 		}
-		if right {
+		if correct {
 			continue
 		}
 		begin(x.Tunnel)
-		parts.sets = nil // connections go on
+		parts.sets = nil // keep the flows, so that connections survive
 		parts.drop(&b, s.name)
 		p.create(&b, s.name)
 		made.ServicePorts = append(made.ServicePorts, x)
 	}
 	for _, x := range entries {
 		name, key, data := entryOf(x)
-		have, there, err := s.entryLocked(until, name, key)
+		have, exists, err := s.entryLocked(until, name, key)
 		if err != nil {
 			return b, made, err
 		}
-		if there && slices.Equal(have, data) {
+		if exists && slices.Equal(have, data) {
 			continue
 		}
 		begin(x.Tunnel)
-		if there {
+		if exists {
 			b.entry(s.name, unix.NFT_MSG_DELSETELEM, name, key, nil)
 		}
 		b.entry(s.name, unix.NFT_MSG_NEWSETELEM, name, key, data)
@@ -113,7 +113,7 @@ func (s *Services) Remove(ctx context.Context, ports []datapath.ServicePort, ent
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.usableLocked(limit(ctx)) {
+	if !s.usableLocked(deadline(ctx)) {
 		return nil
 	}
 	err := s.changeLocked(ctx, func(until time.Time) (b nfBatch, err error) {
@@ -129,9 +129,9 @@ func (s *Services) Remove(ctx context.Context, ports []datapath.ServicePort, ent
 				continue
 			}
 			name, key, _ := entryOf(x)
-			if _, there, err := s.entryLocked(until, name, key); err != nil {
+			if _, exists, err := s.entryLocked(until, name, key); err != nil {
 				return b, err
-			} else if there {
+			} else if exists {
 				b.entry(s.name, unix.NFT_MSG_DELSETELEM, name, key, nil)
 			}
 		}
@@ -154,12 +154,12 @@ func (s *Services) Remove(ctx context.Context, ports []datapath.ServicePort, ent
 }
 
 // dropUnusedLocked deletes the maps of networks without entries and ports, and the table with the last one.
-// It reads one map of each network, so a container's end costs the same whatever others there are.
+// It reads one map of each network, so the cost does not depend on the number of networks.
 func (s *Services) dropUnusedLocked(ctx context.Context, tunnels map[string]bool) error {
-	until, dropped := limit(ctx), false
+	until, dropped := deadline(ctx), false
 	for t := range tunnels {
 		p := servicePort{Tunnel: t}
-		there, err := s.thereLocked(until, unix.NFT_MSG_GETSET, p.stations())
+		exists, err := s.hasObjectLocked(until, unix.NFT_MSG_GETSET, p.stations())
 		if err != nil {
 			return err
 		}
@@ -167,7 +167,7 @@ func (s *Services) dropUnusedLocked(ctx context.Context, tunnels map[string]bool
 		if err != nil {
 			return err
 		}
-		if !there || len(left) > 0 {
+		if !exists || len(left) > 0 {
 			continue
 		}
 		var b nfBatch
@@ -199,15 +199,15 @@ func (p parts) drop(b *nfBatch, table string) {
 	}
 }
 
-// partsLocked returns which objects of a container exist, and whether all are right.
-func (s *Services) partsLocked(until time.Time, p servicePort) (have parts, right bool, err error) {
+// partsLocked returns which objects of a container exist, and whether all are correct.
+func (s *Services) partsLocked(until time.Time, p servicePort) (have parts, correct bool, err error) {
 	tags := 0
 	for _, name := range []string{p.from(), p.to(), p.service()} { // the last one is used by the first
-		there, err := s.thereLocked(until, unix.NFT_MSG_GETCHAIN, name)
+		exists, err := s.hasObjectLocked(until, unix.NFT_MSG_GETCHAIN, name)
 		if err != nil {
 			return have, false, err
 		}
-		if !there {
+		if !exists {
 			continue
 		}
 		have.chains = append(have.chains, name)
@@ -221,17 +221,17 @@ func (s *Services) partsLocked(until time.Time, p servicePort) (have parts, righ
 			}
 		}
 	}
-	there, err := s.thereLocked(until, unix.NFT_MSG_GETSET, p.flows())
-	if there {
+	exists, err := s.hasObjectLocked(until, unix.NFT_MSG_GETSET, p.flows())
+	if exists {
 		have.sets = []string{p.flows()}
 	}
-	return have, there && tags == len(p.rules()) && len(have.chains) == 3, err
+	return have, exists && tags == len(p.rules()) && len(have.chains) == 3, err
 }
 
-func (s *Services) entryLocked(until time.Time, name string, key []byte) (data []byte, there bool, err error) {
+func (s *Services) entryLocked(until time.Time, name string, key []byte) (data []byte, exists bool, err error) {
 	var b nfBatch
 	b.entry(s.name, unix.NFT_MSG_GETSETELEM, name, key, nil)
-	msgs, err := s.askLocked(until, b)
+	msgs, err := s.queryLocked(until, b)
 	if errors.Is(err, unix.ENOENT) {
 		return nil, false, nil
 	}
@@ -239,31 +239,31 @@ func (s *Services) entryLocked(until time.Time, name string, key []byte) (data [
 		return nil, false, err
 	}
 	els, err := parseElements(msgs)
-	data, there = els[string(key)]
-	return data, there, err
+	data, exists = els[string(key)]
+	return data, exists, err
 }
 
 // usableLocked tests once whether the kernel supports everything that service addresses need.
 func (s *Services) usableLocked(until time.Time) bool {
-	if s.can != nil {
-		return *s.can
+	if s.supported != nil {
+		return *s.supported
 	}
 	p := servicePort{Tunnel: "probe", Link: "lo", Addr: netip.IPv4Unspecified()}
-	known, err := s.tryLocked(until, "services", func(b *nfBatch, table string) {
+	known, err := s.probeLocked(until, "services", func(b *nfBatch, table string) {
 		p.network(b, table)
 		p.create(b, table)
 	})
 	if !known {
 		return false
 	}
-	can := err == nil
-	if s.can = &can; !can {
+	supported := err == nil
+	if s.supported = &supported; !supported {
 		s.log.WithError(err).Warn("no service addresses: they need Linux 6.1.72, 6.6.11 or 6.7 with nft_fwd_netdev and nft_hash; use --endpoint-mode dnsrr")
 	}
-	return can
+	return supported
 }
 
-// services is what the table has.
+// services has the objects that were read from the table.
 type services struct {
 	table   bool
 	tunnels []string // with maps
@@ -271,23 +271,23 @@ type services struct {
 	entries []datapath.ServiceEntry
 }
 
-// Owned reads the table back. can is false if the kernel does not support service addresses.
-func (s *Services) Owned(ctx context.Context) (ports []datapath.ServicePort, entries []datapath.ServiceEntry, can bool, err error) {
+// Owned reads the table back. supported is false if the kernel does not support service addresses.
+func (s *Services) Owned(ctx context.Context) (ports []datapath.ServicePort, entries []datapath.ServiceEntry, supported bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.can != nil && !*s.can {
+	if s.supported != nil && !*s.supported {
 		return nil, nil, false, nil
 	}
-	have, err := s.readLocked(limit(ctx))
+	have, err := s.readLocked(deadline(ctx))
 	if err != nil {
-		s.hangUpLocked()
+		s.closeSocketLocked()
 		return nil, nil, true, fmt.Errorf("read nft table netdev %s: %w", s.name, err)
 	}
 	return have.ports, have.entries, true, nil
 }
 
 func (s *Services) readLocked(until time.Time) (x services, err error) {
-	x.table, err = s.thereLocked(until, unix.NFT_MSG_GETTABLE, "")
+	x.table, err = s.hasObjectLocked(until, unix.NFT_MSG_GETTABLE, "")
 	if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
 		return x, nil // the kernel lacks the netdev family
 	}

@@ -173,9 +173,9 @@ func (x *served) ensure(list []datapath.ServiceEntry) {
 	if err := x.s.Ensure(x.t.Context(), x.ports, list, &datapath.Done{}); err != nil {
 		x.t.Fatal(err)
 	}
-	ports, have, can, err := x.s.Owned(x.t.Context())
-	if err != nil || !can {
-		x.t.Fatal(can, err)
+	ports, have, supported, err := x.s.Owned(x.t.Context())
+	if err != nil || !supported {
+		x.t.Fatal(supported, err)
 	}
 	want, got := datapath.State{ServicePorts: x.ports, ServiceEntries: list}, datapath.State{ServicePorts: ports, ServiceEntries: have}
 	if lack := want.Minus(got); !lack.Empty() {
@@ -262,7 +262,7 @@ func TestServicesFull(t *testing.T) {
 	x := newServed(t, 2)
 	x.ensure(entries(2))
 	x.ns[0].Do(func() {
-		for port := range mostFlows / 2 {
+		for port := range maxFlows / 2 {
 			c, err := net.DialUDP("udp4", &net.UDPAddr{Port: 1024 + port}, &net.UDPAddr{IP: net.ParseIP(virtual), Port: 53})
 			if err != nil {
 				t.Fatal(err)
@@ -369,7 +369,7 @@ func TestKernelVersion(t *testing.T) {
 		"Linux version 6.1.0-13-amd64 (gcc 12.2.0) #1 SMP Debian 6.1.55-1": false, "Linux version 6.6.10": false, "Linux version 6.6.11": true,
 		"Linux version 5.15.0-130-generic": false, "Linux version 6.5.0-45-generic": false, "Linux version 6.8.0-31-generic": true, "": false,
 	} {
-		if got := rewrites(version); got != want {
+		if got := canRewriteEgress(version); got != want {
 			t.Errorf("%q: %v", version, got)
 		}
 	}

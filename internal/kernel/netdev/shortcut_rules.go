@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// shortcutTag marks the rules. The tunnel's name follows, and whose frames they lead. It must change with the rules'
+// shortcutTag marks the rules. The tunnel's name and the container's addresses follow. It must change with the rules'
 // contents.
 const shortcutTag = "weft shortcut 2 "
 
@@ -35,7 +35,7 @@ func shortcutOf(link string, rules []string) datapath.Shortcut {
 		words := strings.Split(t, "|")
 		x.Tunnel = words[0]
 		if len(words) == 4 {
-			_ = x.Own.MAC.UnmarshalText([]byte(words[1])) // a damaged tag is none of ours, as its rule then shows
+			_ = x.Own.MAC.UnmarshalText([]byte(words[1])) // a damaged tag fails the comparison in correct
 			x.Own.Addr4, _ = netip.ParseAddr(words[2])
 			x.Own.Addr6, _ = netip.ParseAddr(words[3])
 		}
@@ -56,22 +56,22 @@ func createHook(b *nfBatch, table string, x datapath.Shortcut) {
 // hookRules returns the rules of a link's chain.
 func hookRules(x datapath.Shortcut) (list ruleList) {
 	if x.Own != (datapath.Station{}) {
-		list = strangers(x.Link, x.Own)
+		list = bridgeOnly(x.Link, x.Own)
 	}
 	if x.Link != x.Tunnel {
 		// To containers on other hosts.
-		list.add(x.Link, lead(datapath.ShortcutMap{Tunnel: x.Tunnel, Here: false}))
+		list.add(x.Link, shortcutRule(datapath.ShortcutMap{Tunnel: x.Tunnel, Here: false}))
 	}
 	// To containers on this host.
-	list.add(x.Link, lead(datapath.ShortcutMap{Tunnel: x.Tunnel, Here: true}))
+	list.add(x.Link, shortcutRule(datapath.ShortcutMap{Tunnel: x.Tunnel, Here: true}))
 	return list
 }
 
-// lead returns the rule of a shortcut: a frame whose destination is in the map goes directly to the
-// link that the map names. For frames that are not IP, the kernel sets no protocol, so they do not
-// match. ARP and ICMPv6, which includes neighbor discovery, go to the bridge, which answers some
-// requests for other stations. nft needs the match on the link's type to print ether daddr.
-func lead(m datapath.ShortcutMap) []any {
+// shortcutRule returns the rule that sends a frame directly to the link that the map has for its destination. Frames
+// that are not IP do not match, because the kernel sets no layer 4 protocol for them. So ARP goes to the bridge, as
+// does ICMPv6 with neighbor discovery: the bridge answers some requests for other devices. nft needs the match on the
+// link's type to print ether daddr.
+func shortcutRule(m datapath.ShortcutMap) []any {
 	return slices.Concat([]any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpNeq, 0, unix.IPPROTO_ICMPV6)}, ethernet,
 		[]any{load(frame, 0, uint32(len(datapath.MAC{})), 0), lookup(m.Name(), 0, 0), fwd{0}})
 }
@@ -81,11 +81,11 @@ var (
 	ipv6     = []any{meta(expr.MetaKeyPROTOCOL, 0), is(expr.CmpOpEq, 0, 0x86, 0xdd)}
 )
 
-// strangers returns the rules that send everything through the bridge except ordinary packets with the container's own
+// bridgeOnly returns the rules that send everything through the bridge except ordinary packets with the container's own
 // addresses. The remaining packets bypass the table bridge weft, so it must have no reason to drop them.
-func strangers(chain string, own datapath.Station) (list ruleList) {
+func bridgeOnly(chain string, own datapath.Station) (list ruleList) {
 	differs := func(base expr.PayloadBase, offset uint32, want []byte) []any {
-		if len(want) == 0 { // it has no such address
+		if len(want) == 0 { // the container has no address of this family
 			return nil
 		}
 		return []any{load(base, offset, uint32(len(want)), 0), is(expr.CmpOpNeq, 0, want...)}
@@ -94,18 +94,18 @@ func strangers(chain string, own datapath.Station) (list ruleList) {
 	list.add(chain, ethernet, differs(frame, 6, own.MAC[:]), accept)
 	list.add(chain, ip, differs(packet, 12, own.Addr4.AsSlice()), accept)
 	list.add(chain, ipv6, differs(packet, 8, own.Addr6.AsSlice()), accept)
-	// Behind other headers, or in a later fragment, the ports are out of sight.
+	// Behind other headers, or in a later fragment, the ports cannot be read.
 	list.add(chain, ipv6, []any{load(packet, 6, 1, 0), &expr.Range{Op: expr.CmpOpNeq, Register: register(0), FromData: []byte{unix.IPPROTO_TCP}, ToData: []byte{unix.IPPROTO_UDP}}}, accept)
 	for _, client := range []uint16{68, 546} { // ports of DHCP clients
 		// Replies of a DHCP server.
 		list.add(chain, []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_UDP), load(transport, 2, 2, 0), is(expr.CmpOpEq, 0, binary.BigEndian.AppendUint16(nil, client)...)}, accept)
 	}
-	list.add(chain, ip, echo(5), accept) // ICMP redirect
+	list.add(chain, ip, icmpType(5), accept) // ICMP redirect
 	return list
 }
 
-// right reports whether the chain is as weft creates it for x.
-func (c nfChain) right(x datapath.Shortcut) bool {
+// correct reports whether the chain is as weft creates it for x.
+func (c nfChain) correct(x datapath.Shortcut) bool {
 	return c.kind == "filter" && c.hook == unix.NF_NETDEV_INGRESS && c.priority == 0 && x.Tunnel != "" &&
 		slices.Equal(c.links, []string{c.name}) && slices.Equal(c.rules, slices.Repeat([]string{tagOf(x)}, len(hookRules(x))))
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Shortcuts owns the table netdev weft. Each tunnel has two maps from a MAC address to a link
+// Shortcuts lets frames bypass the bridge. Each tunnel has two maps from a MAC address to a link
 // number. Each hook has a chain with the link's name, and one rule for each map in which it looks. One
 // chain for all links would need fewer objects, but before Linux 6.4, a chain's links cannot change after
 // its creation.
@@ -24,12 +24,12 @@ import (
 // does not depend on their number.
 type Shortcuts struct {
 	*table
-	log   logrus.FieldLogger
-	probe string // a link that always exists; tests use others
-	can   *bool  // whether the kernel supports shortcuts; nil: not known yet
+	log       logrus.FieldLogger
+	probe     string // a link that always exists; tests use others
+	supported *bool  // whether the kernel supports shortcuts; nil: not known yet
 }
 
-// shortcuts returns the map in the kernel.
+// shortcuts describes a map of shortcuts for the kernel.
 func shortcuts(m datapath.ShortcutMap) mapping {
 	return mapping{name: m.Name(), keyType: nftEtherAddr, keyLen: uint32(len(datapath.MAC{})), dataType: nftIfIndex, dataLen: 4}
 }
@@ -37,8 +37,8 @@ func shortcuts(m datapath.ShortcutMap) mapping {
 // usableLocked tests once whether the kernel supports everything that shortcuts need. The test
 // removes its objects in the same transaction.
 func (s *Shortcuts) usableLocked(until time.Time) bool {
-	if s.can != nil {
-		return *s.can
+	if s.supported != nil {
+		return *s.supported
 	}
 	const table = datapath.TableName + ".probe" // no instance name has a dot
 	var b nfBatch
@@ -53,12 +53,12 @@ func (s *Shortcuts) usableLocked(until time.Time) bool {
 	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, unix.ENOBUFS) || errors.Is(err, unix.ENOMEM) {
 		return false // no result: test again next time
 	}
-	can := err == nil
-	s.can = &can
-	if !can {
+	supported := err == nil
+	s.supported = &supported
+	if !supported {
 		s.log.WithError(err).Warn("no shortcuts past the bridges of overlay networks: the kernel lacks nft_fwd_netdev; the networks work without them, more slowly if bridge netfilter is on")
 	}
-	return can
+	return supported
 }
 
 // Ensure creates or repairs shortcuts. If the kernel does not support them, it does nothing, and
@@ -69,20 +69,20 @@ func (s *Shortcuts) Ensure(ctx context.Context, list []datapath.Shortcut, index 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.usableLocked(limit(ctx)) {
+	if !s.usableLocked(deadline(ctx)) {
 		return nil
 	}
 	var made []datapath.Shortcut
-	var mended int
+	var repaired int
 	err := s.changeLocked(ctx, func(until time.Time) (b nfBatch, err error) {
-		b, made, mended, err = s.additionsLocked(until, list, index)
+		b, made, repaired, err = s.additionsLocked(until, list, index)
 		return b, err
 	})
 	if err != nil {
-		return fmt.Errorf("make shortcuts of %s: %w", list[0].Tunnel, err)
+		return fmt.Errorf("create shortcuts of %s: %w", list[0].Tunnel, err)
 	}
 	d.Made.Shortcuts = append(d.Made.Shortcuts, made...)
-	if n := len(made) + mended; n > 0 {
+	if n := len(made) + repaired; n > 0 {
 		d.Say("nft table netdev %s: %d shortcuts past the bridge", s.name, n)
 	}
 	return nil
@@ -90,7 +90,7 @@ func (s *Shortcuts) Ensure(ctx context.Context, list []datapath.Shortcut, index 
 
 // additionsLocked returns the messages that create missing shortcuts of list, with the table and
 // maps.
-func (s *Shortcuts) additionsLocked(until time.Time, list []datapath.Shortcut, index func(string) (int, error)) (b nfBatch, made []datapath.Shortcut, mended int, err error) {
+func (s *Shortcuts) additionsLocked(until time.Time, list []datapath.Shortcut, index func(string) (int, error)) (b nfBatch, made []datapath.Shortcut, repaired int, err error) {
 	b.table(s.name, unix.NFT_MSG_NEWTABLE)
 	begun := map[string]bool{}
 	begin := func(tunnel string) {
@@ -101,7 +101,7 @@ func (s *Shortcuts) additionsLocked(until time.Time, list []datapath.Shortcut, i
 		}
 	}
 	for _, x := range list {
-		var there, right bool
+		var exists, correct bool
 		// Newer kernels accept a hook for a link that does not exist yet.
 		number, err := index(x.Link)
 		if err != nil {
@@ -109,21 +109,21 @@ func (s *Shortcuts) additionsLocked(until time.Time, list []datapath.Shortcut, i
 		}
 		have := 0
 		if x.Hook() {
-			there, right, err = s.hookLocked(until, x)
-		} else if have, there, err = s.entryLocked(until, x); have == number {
-			right = true
+			exists, correct, err = s.hookLocked(until, x)
+		} else if have, exists, err = s.entryLocked(until, x); have == number {
+			correct = true
 		}
 		if err != nil {
 			return b, nil, 0, err
 		}
-		if there && right {
+		if exists && correct {
 			continue
 		}
 		begin(x.Tunnel)
 		switch {
-		case x.Hook() && there:
+		case x.Hook() && exists:
 			b.drop(s.name, unix.NFT_MSG_DELCHAIN, x.Link)
-		case there:
+		case exists:
 			b.element(s.name, unix.NFT_MSG_DELSETELEM, x.Table(), x.MAC, 0)
 		}
 		if x.Hook() {
@@ -131,8 +131,8 @@ func (s *Shortcuts) additionsLocked(until time.Time, list []datapath.Shortcut, i
 		} else {
 			b.element(s.name, unix.NFT_MSG_NEWSETELEM, x.Table(), x.MAC, number)
 		}
-		if there {
-			mended++
+		if exists {
+			repaired++
 		} else {
 			made = append(made, x)
 		}
@@ -140,7 +140,7 @@ func (s *Shortcuts) additionsLocked(until time.Time, list []datapath.Shortcut, i
 	if len(begun) == 0 {
 		return nfBatch{}, nil, 0, nil
 	}
-	return b, made, mended, nil
+	return b, made, repaired, nil
 }
 
 // Remove removes shortcuts, the maps of a tunnel with the tunnel's own hook, and the table with the
@@ -151,7 +151,7 @@ func (s *Shortcuts) Remove(ctx context.Context, list []datapath.Shortcut) error 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.usableLocked(limit(ctx)) {
+	if !s.usableLocked(deadline(ctx)) {
 		return nil
 	}
 	last := false
@@ -171,52 +171,52 @@ func (s *Shortcuts) Remove(ctx context.Context, list []datapath.Shortcut) error 
 // removalsLocked returns the messages that delete the existing shortcuts of list. Chains come
 // first, because a map cannot be deleted while a rule uses it.
 func (s *Shortcuts) removalsLocked(until time.Time, list []datapath.Shortcut) (b nfBatch, last bool, err error) {
-	var going []string
+	var deleting []string
 	for _, x := range list {
 		if !x.Hook() {
 			continue
 		}
-		there, _, err := s.hookLocked(until, x)
+		exists, _, err := s.hookLocked(until, x)
 		if err != nil {
 			return b, false, err
 		}
-		if there {
+		if exists {
 			b.drop(s.name, unix.NFT_MSG_DELCHAIN, x.Link)
 		}
 		if x.Link == x.Tunnel {
-			going = append(going, x.Tunnel)
+			deleting = append(deleting, x.Tunnel)
 		}
 	}
 	for _, x := range list {
-		if x.Hook() || slices.Contains(going, x.Tunnel) {
+		if x.Hook() || slices.Contains(deleting, x.Tunnel) {
 			continue
 		}
-		_, there, err := s.entryLocked(until, x)
+		_, exists, err := s.entryLocked(until, x)
 		if err != nil {
 			return b, false, err
 		}
-		if there {
+		if exists {
 			b.element(s.name, unix.NFT_MSG_DELSETELEM, x.Table(), x.MAC, 0)
 		}
 	}
-	for _, t := range going {
+	for _, t := range deleting {
 		for _, from := range []bool{true, false} {
 			m := datapath.ShortcutMap{Tunnel: t, Here: from}
-			there, err := s.thereLocked(until, unix.NFT_MSG_GETSET, m.Name())
+			exists, err := s.hasObjectLocked(until, unix.NFT_MSG_GETSET, m.Name())
 			if err != nil {
 				return b, false, err
 			}
-			if there {
+			if exists {
 				b.drop(s.name, unix.NFT_MSG_DELSET, m.Name())
 			}
 		}
 	}
-	return b, len(going) > 0, nil
+	return b, len(deleting) > 0, nil
 }
 
 // hookLocked reports whether a chain with the link's name exists, and whether it is as it should
 // be.
-func (s *Shortcuts) hookLocked(until time.Time, x datapath.Shortcut) (there, right bool, err error) {
+func (s *Shortcuts) hookLocked(until time.Time, x datapath.Shortcut) (exists, correct bool, err error) {
 	msg, err := s.getLocked(until, unix.NFT_MSG_GETCHAIN, x.Link)
 	if errors.Is(err, unix.ENOENT) {
 		return false, false, nil
@@ -233,14 +233,14 @@ func (s *Shortcuts) hookLocked(until time.Time, x datapath.Shortcut) (there, rig
 		return false, false, err
 	}
 	c.rules = rules[x.Link]
-	return true, c.right(x), nil
+	return true, c.correct(x), nil
 }
 
 // entryLocked returns the number of the link to which an entry leads.
-func (s *Shortcuts) entryLocked(until time.Time, x datapath.Shortcut) (number int, there bool, err error) {
+func (s *Shortcuts) entryLocked(until time.Time, x datapath.Shortcut) (number int, exists bool, err error) {
 	var b nfBatch
 	b.element(s.name, unix.NFT_MSG_GETSETELEM, x.Table(), x.MAC, 0)
-	msgs, err := s.askLocked(until, b)
+	msgs, err := s.queryLocked(until, b)
 	if errors.Is(err, unix.ENOENT) {
 		return 0, false, nil
 	}
@@ -248,28 +248,28 @@ func (s *Shortcuts) entryLocked(until time.Time, x datapath.Shortcut) (number in
 		return 0, false, err
 	}
 	els, err := parseElements(msgs)
-	value, there := els[string(x.MAC[:])]
-	return linkNumber(value), there, err
+	value, exists := els[string(x.MAC[:])]
+	return linkNumber(value), exists, err
 }
 
-// Owned reads the table back. names has the host's links by number. can is false if the kernel does
+// Owned reads the table back. names has the host's links by number. supported is false if the kernel does
 // not support shortcuts.
-func (s *Shortcuts) Owned(ctx context.Context, names map[int]string) (list []datapath.Shortcut, can bool, err error) {
+func (s *Shortcuts) Owned(ctx context.Context, names map[int]string) (list []datapath.Shortcut, supported bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.can != nil && !*s.can {
+	if s.supported != nil && !*s.supported {
 		return nil, false, nil
 	}
-	until := limit(ctx)
+	until := deadline(ctx)
 	if list, err = s.ownedLocked(until, names); err != nil {
-		s.hangUpLocked()
+		s.closeSocketLocked()
 		return nil, true, fmt.Errorf("read nft table netdev %s: %w", s.name, err)
 	}
 	return list, true, nil
 }
 
 func (s *Shortcuts) ownedLocked(until time.Time, names map[int]string) ([]datapath.Shortcut, error) {
-	if there, err := s.existsLocked(until); err != nil || !there {
+	if exists, err := s.existsLocked(until); err != nil || !exists {
 		return nil, err
 	}
 	chains, err := s.chainsLocked(until)
@@ -293,7 +293,7 @@ func (s *Shortcuts) ownedLocked(until time.Time, names map[int]string) ([]datapa
 		c.rules = rules[c.name]
 		hooked[c.name] = true
 		x := shortcutOf(c.name, c.rules)
-		x.Altered = !c.right(x)
+		x.Altered = !c.correct(x)
 		list = append(list, x)
 	}
 	for _, m := range maps {

@@ -27,8 +27,8 @@ func TestShortcutMissing(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if have, can, err := s.Owned(t.Context(), nil); len(have) != 0 || can || err != nil {
-		t.Errorf("there: %v, %t, %v", have, can, err)
+	if have, supported, err := s.Owned(t.Context(), nil); len(have) != 0 || supported || err != nil {
+		t.Errorf("there: %v, %t, %v", have, supported, err)
 	}
 	if n := strings.Count(said.String(), "no shortcuts"); n != 1 {
 		t.Errorf("said %d times: %s", n, &said)

@@ -19,21 +19,21 @@ const (
 	socketBuffer = 16 << 20
 )
 
-// limit returns the deadline of ctx, or answerTimeout from now if that is earlier.
-func limit(ctx context.Context) time.Time {
-	far := time.Now().Add(answerTimeout)
-	if d, ok := ctx.Deadline(); ok && d.Before(far) {
+// deadline returns the deadline of ctx, or answerTimeout from now if that is earlier.
+func deadline(ctx context.Context) time.Time {
+	latest := time.Now().Add(answerTimeout)
+	if d, ok := ctx.Deadline(); ok && d.Before(latest) {
 		return d
 	}
-	return far
+	return latest
 }
 
-// shortcutTries is how often a change is recomputed. The kernel deletes a link's chain with the
+// changeTries is how often a change is recomputed. The kernel deletes a link's chain with the
 // link, so objects may vanish between reading and changing.
-const shortcutTries = 3
+const changeTries = 3
 
-// shortcutDumps limits how often an interrupted dump is repeated.
-const shortcutDumps = 200
+// dumpTries limits how often an interrupted dump is repeated.
+const dumpTries = 200
 
 // table is the instance's table of the netdev family. Chains whose name has a dot belong to the other
 // managers.
@@ -56,16 +56,16 @@ func New(log logrus.FieldLogger, name string, ns func() int) (*Shortcuts, *Servi
 func (s *table) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.hangUpLocked()
+	s.closeSocketLocked()
 }
 
-// changeLocked carries out the changes that plan returns.
+// changeLocked commits the changes that plan returns, and plans again if that fails.
 func (s *table) changeLocked(ctx context.Context, plan func(until time.Time) (nfBatch, error)) (err error) {
-	for range shortcutTries {
+	for range changeTries {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		until := limit(ctx)
+		until := deadline(ctx)
 		var b nfBatch
 		if b, err = plan(until); err != nil {
 			return err
@@ -79,8 +79,8 @@ func (s *table) changeLocked(ctx context.Context, plan func(until time.Time) (nf
 
 // emptyLocked returns the message that deletes the table if it is empty.
 func (s *table) emptyLocked(until time.Time) (b nfBatch, err error) {
-	there, err := s.thereLocked(until, unix.NFT_MSG_GETTABLE, "")
-	if err != nil || !there {
+	exists, err := s.hasObjectLocked(until, unix.NFT_MSG_GETTABLE, "")
+	if err != nil || !exists {
 		return b, err
 	}
 	sets, err := s.setNamesLocked(until)
@@ -97,7 +97,7 @@ func (s *table) emptyLocked(until time.Time) (b nfBatch, err error) {
 	return b, nil
 }
 
-func (s *table) thereLocked(until time.Time, kind int, name string) (bool, error) {
+func (s *table) hasObjectLocked(until time.Time, kind int, name string) (bool, error) {
 	_, err := s.getLocked(until, kind, name)
 	if errors.Is(err, unix.ENOENT) {
 		return false, nil
@@ -109,9 +109,9 @@ func (s *table) thereLocked(until time.Time, kind int, name string) (bool, error
 func (s *table) Drop(ctx context.Context) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	until := limit(ctx)
-	there, err := s.thereLocked(until, unix.NFT_MSG_GETTABLE, "")
-	if err != nil || !there {
+	until := deadline(ctx)
+	exists, err := s.hasObjectLocked(until, unix.NFT_MSG_GETTABLE, "")
+	if err != nil || !exists {
 		return false, nil // a kernel without the netdev family has none
 	}
 	var b nfBatch

@@ -8,13 +8,13 @@ import (
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
 )
 
-// Refused returns how many frames each port lost for each reason since it exists. A count ends a day after its last
-// frame, or if another program removes the table.
+// Refused returns how many frames the anti-spoofing rules dropped, by port and reason. A counter expires a day after
+// its last frame, and is lost if the table is rebuilt.
 func (f *Firewall) Refused(ctx context.Context) (map[string]map[string]uint64, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	ports := map[string]map[string]uint64{}
-	if !f.framesLocked() || !f.sound { // there may be no table yet
+	if !f.framesLocked() || !f.intact { // there may be no table yet
 		return ports, nil
 	}
 	if err := f.dialLocked(); err != nil {
@@ -29,7 +29,7 @@ func (f *Firewall) Refused(ctx context.Context) (map[string]map[string]uint64, e
 		}
 		els, err := f.conn.GetSetElements(d.NFT())
 		if err != nil {
-			f.hangUpLocked()
+			f.closeSocketLocked()
 			return nil, fmt.Errorf("read set %s: %w", d.Name(), err)
 		}
 		for _, el := range els {

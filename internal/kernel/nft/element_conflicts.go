@@ -16,7 +16,7 @@ func (f *Firewall) explainLocked(err error, missing []datapath.Element) error {
 	if errors.Is(err, unix.EEXIST) {
 		for _, m := range missing {
 			for h := range f.have {
-				if inTheWay(f.rs.BySet[ruleset.LookupOf(m)], m, h) {
+				if conflicts(f.rs.BySet[ruleset.LookupOf(m)], m, h) {
 					return fmt.Errorf("%v: %v is there already: %w", m, h, err)
 				}
 			}
@@ -28,9 +28,9 @@ func (f *Firewall) explainLocked(err error, missing []datapath.Element) error {
 	return fmt.Errorf("change nft tables %s: %w", f.rs.Name, err)
 }
 
-// inTheWay reports whether m and h cannot both be in the set: they have the same key with other
+// conflicts reports whether m and h cannot both be in the set: they have the same key with other
 // data, or overlapping intervals.
-func inTheWay(d ruleset.Set, m, h datapath.Element) bool {
+func conflicts(d ruleset.Set, m, h datapath.Element) bool {
 	if ruleset.LookupOf(h) != d.Lookup() || m.Link != h.Link || d.Set == datapath.SetBeside && m.To != h.To {
 		return false
 	}

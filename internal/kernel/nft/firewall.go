@@ -45,15 +45,16 @@ type Firewall struct {
 	mu   sync.Mutex // guards the fields below, and orders the transactions
 	conn *nftables.Conn
 	sock *netlink.Conn // inside conn
-	// have has the tables' elements, or those from before another program damaged them.
+	// have caches the tables' elements. After another program damaged the tables, it has those from before.
 	have map[datapath.Element]bool
-	// fresh is what Owned has read of the tables so far; nil if it does not read, or if that has become obsolete.
+	// fresh has the elements that Owned has read so far. It is nil if no read is in progress, or if the read is
+	// obsolete.
 	fresh map[datapath.Element]bool
-	// noElsewhere is set if have has nothing of SetElsewhere. It changes with mu held.
+	// noElsewhere is set if have has no element of SetElsewhere. It changes with mu held.
 	noElsewhere atomic.Bool
-	// sound is false while a table is missing, damaged, or from another version. The next
+	// intact is false while a table is missing, damaged, or from another version. The next
 	// change then rebuilds both.
-	sound bool
+	intact bool
 	// old is set if the first tables found were from another version, until they are replaced.
 	old bool
 	// gen is the kernel's generation to which have corresponds; 0 if unknown.
@@ -71,7 +72,7 @@ func (f *Firewall) Namespace() int { return f.ns.fd() }
 // nothing: see Renew for those of another version. restored receives the elements of rebuilt tables and
 // must not block. It may be nil.
 func NewFirewall(log logrus.FieldLogger, table string, restored func([]datapath.Element)) (*Firewall, error) {
-	rs, err := ruleset.New(table, ruleset.Able{Sockets: true, IPsec: true, Frames: true})
+	rs, err := ruleset.New(table, ruleset.Features{Sockets: true, IPsec: true, Frames: true})
 	if err != nil {
 		return nil, fmt.Errorf("nft tables %s: %w", table, err)
 	}
@@ -91,14 +92,14 @@ func (f *Firewall) start() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	deadline := time.Now().Add(nftTimeout)
-	if err := f.tryLocked(deadline); err != nil {
+	if err := f.probeFeaturesLocked(deadline); err != nil {
 		return err
 	}
 	if err := f.dialLocked(); err != nil {
 		return err
 	}
-	there, err := f.loadLocked(deadline)
-	f.old = there && !f.sound
+	exists, err := f.loadLocked(deadline)
+	f.old = exists && !f.intact
 	return err
 }
 
@@ -119,9 +120,9 @@ func (f *Firewall) dialLocked() error {
 	return nil
 }
 
-// hangUpLocked closes the socket. It must follow any error: pending answers would be taken for
+// closeSocketLocked closes the socket. It must follow any error: pending answers would be taken for
 // those of the next request.
-func (f *Firewall) hangUpLocked() {
+func (f *Firewall) closeSocketLocked() {
 	f.fresh = nil
 	if f.conn == nil {
 		return
@@ -136,12 +137,12 @@ func (f *Firewall) hangUpLocked() {
 func (f *Firewall) Close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.hangUpLocked()
+	f.closeSocketLocked()
 	f.ns.close()
 }
 
 // Add adds the missing elements to their sets, all or none. It returns a line for each, and one for
-// each table if they were rebuilt. If the kernel has no tables for frames, it ignores their elements.
+// each table if they were rebuilt. Without the bridge family, it ignores the elements of that table.
 func (f *Firewall) Add(ctx context.Context, els []datapath.Element) ([]string, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -171,7 +172,7 @@ func (f *Firewall) Remove(ctx context.Context, els []datapath.Element) error {
 }
 
 // Owned reads the tables back. It returns no elements if one is missing or damaged. The next change
-// then rebuilds both. Between two sets, it lets other calls in: with 5,000 containers, it reads for
+// then rebuilds both. It releases the lock between two sets: with 5,000 containers, it reads for
 // some 0.3 s.
 func (f *Firewall) Owned(ctx context.Context) ([]datapath.Element, error) {
 	f.reading.Lock()
@@ -187,16 +188,16 @@ func (f *Firewall) Owned(ctx context.Context) ([]datapath.Element, error) {
 		f.mu.Lock()
 		return f.resumeLocked(limit)
 	})
-	if errors.Is(err, errOvertaken) {
+	if errors.Is(err, errSuperseded) {
 		if err = f.dialLocked(); err == nil {
 			_, err = f.loadLocked(limit)
 		}
 	}
 	if err != nil {
-		f.hangUpLocked()
+		f.closeSocketLocked()
 		return nil, fmt.Errorf("read nft tables %s: %w", f.rs.Name, err)
 	}
-	if !f.sound {
+	if !f.intact {
 		return nil, nil
 	}
 	var els []datapath.Element
@@ -220,8 +221,8 @@ func (f *Firewall) SetFamilies(ctx context.Context, set datapath.Set, v4, v6 boo
 	return f.replace(ctx, set, add)
 }
 
-// Kept reads the tables like Owned, and returns the elements that a change would keep, though the tables may be damaged or
-// of another version.
+// Kept reads the tables like Owned, and returns the elements that the next change would keep, even if the tables are
+// damaged or of another version.
 func (f *Firewall) Kept(ctx context.Context) ([]datapath.Element, error) {
 	if _, err := f.Owned(ctx); err != nil {
 		return nil, err
@@ -278,9 +279,9 @@ func (f *Firewall) Drop(ctx context.Context) error {
 		f.conn.AddTable(t) // deleting a missing table would fail
 		f.conn.DelTable(t)
 	}
-	f.have, f.fresh, f.sound = map[datapath.Element]bool{}, nil, false
+	f.have, f.fresh, f.intact = map[datapath.Element]bool{}, nil, false
 	if err := f.flushLocked(deadline(ctx)); err != nil {
-		f.hangUpLocked()
+		f.closeSocketLocked()
 		return fmt.Errorf("remove nft tables %s: %w", f.rs.Name, err)
 	}
 	return nil

@@ -610,7 +610,7 @@ func TestFirewallReadBetween(t *testing.T) {
 			mustRemove(t, f, want[:1])
 		}
 	})
-	if !errors.Is(err, errOvertaken) {
+	if !errors.Is(err, errSuperseded) {
 		t.Errorf("read on after the tables were rebuilt: %v", err)
 	}
 	wantOwned(t, f, want[1:])

@@ -32,9 +32,9 @@ func hookRule(comment string) []string {
 	}
 }
 
-// engineDecides has the jumps to the chains with which the engine isolates its networks: until
+// engineIsolation has the jumps to the chains with which the engine isolates its networks: until
 // version 27, and since.
-var engineDecides = []string{"-j DOCKER-ISOLATION-STAGE-1", "-j DOCKER-FORWARD"}
+var engineIsolation = []string{"-j DOCKER-ISOLATION-STAGE-1", "-j DOCKER-FORWARD"}
 
 // Hook is one constant rule in the FORWARD chain of iptables and ip6tables, in each variant in use:
 // both variants may be, and each drops packets by itself. The rule follows the jump to DOCKER-USER,
@@ -49,8 +49,8 @@ type Hook struct {
 	mu     sync.Mutex // guards the fields below, and prevents parallel runs
 	tools  map[string]*iptables.IPTables
 	warned map[string]bool
-	// present and needless are the last answer of Present, and gen the generation of the kernel's tables
-	// then; 0: ask again. skipped is set if a chain could not be read.
+	// present and needless cache the last result of Present, and gen is the generation of the kernel's tables at that
+	// time; 0 means no result. skipped is set if a chain could not be read.
 	present, needless, skipped bool
 	gen                        uint32
 }
@@ -90,10 +90,11 @@ func (h *Hook) Ensure(ctx context.Context) ([]string, error) {
 	}
 	var changed []string
 	for _, c := range chains {
-		if c.right() {
+		if c.correct() {
 			continue
 		}
-		// One that stands too early accepts packets until the right one does: iptables deletes the first.
+		// If all copies stand too early, insert the correct one first, so that packets are always accepted. iptables
+		// deletes the first match.
 		early := c.place > 0 && len(c.ours) > 0 && c.ours[len(c.ours)-1] < c.place+len(c.ours)
 		if early {
 			if err := c.insert(c.place+len(c.ours), h.rule); err != nil {
@@ -151,11 +152,11 @@ func (h *Hook) Present(ctx context.Context, gen uint32) (present, needless bool,
 	if err != nil {
 		return false, false, err
 	}
-	some, right := false, true
+	some, correct := false, true
 	for _, c := range chains {
-		some, right = some || c.place > 0, right && c.right()
+		some, correct = some || c.place > 0, correct && c.correct()
 	}
-	present, needless = some && right, !some && right
+	present, needless = some && correct, !some && correct
 	if !h.skipped {
 		h.gen, h.present, h.needless = gen, present, needless
 	}
@@ -165,7 +166,7 @@ func (h *Hook) Present(ctx context.Context, gen uint32) (present, needless bool,
 // legacyInUse reports whether a filter table of the legacy variant exists, or may.
 func legacyInUse() bool {
 	for _, names := range []string{"ip_tables_names", "ip6_tables_names"} {
-		if there, err := lists("/proc/thread-self/net/"+names, "filter"); there || err != nil {
+		if exists, err := lists("/proc/thread-self/net/"+names, "filter"); exists || err != nil {
 			return true
 		}
 	}
@@ -219,7 +220,7 @@ func (h *Hook) toolsLocked(proto iptables.Protocol) ([]forwardChain, error) {
 		}
 	}
 	if nft == "" && legacy == "" {
-		h.warnLocked(name, errors.New("not installed; whatever drops forwarded packets will drop those of containers too"))
+		h.warnLocked(name, errors.New("not installed; a firewall that drops forwarded packets will drop those of containers too"))
 		return nil, nil
 	}
 	if !used {
@@ -306,7 +307,7 @@ func (c *forwardChain) read(lines, ours []string) {
 	c.place = slices.Index(others, "-j DOCKER-USER") + 2 // after it; 1 if it is missing
 	// The engine's isolation must remain: packets from its networks to weft's are marked too.
 	for i := c.place - 1; i < len(others); i++ {
-		if slices.Contains(engineDecides, others[i]) {
+		if slices.Contains(engineIsolation, others[i]) {
 			c.place = i + 2
 		} else if mayDrop(others[i]) {
 			break
@@ -323,8 +324,8 @@ func (c *forwardChain) read(lines, ours []string) {
 	}
 }
 
-// right reports whether the chain is as it should be.
-func (c *forwardChain) right() bool {
+// correct reports whether the chain is as it should be.
+func (c *forwardChain) correct() bool {
 	if c.place == 0 {
 		return len(c.ours) == 0
 	}

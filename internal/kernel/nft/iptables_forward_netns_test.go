@@ -30,10 +30,10 @@ func TestHookPlace(t *testing.T) {
 	}
 	with := func(lines []string, at int) []string { return slices.Insert(slices.Clone(lines), at, ours) }
 	for _, tt := range []struct {
-		name  string
-		lines []string
-		place int
-		right bool
+		name    string
+		lines   []string
+		place   int
+		correct bool
 	}{
 		{"empty, open", []string{"-P FORWARD ACCEPT"}, 0, true},
 		{"empty, open, ours", []string{"-P FORWARD ACCEPT", ours}, 0, false},
@@ -60,8 +60,8 @@ func TestHookPlace(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var c forwardChain
 			c.read(tt.lines, hookRule("weft"))
-			if c.place != tt.place || c.right() != tt.right {
-				t.Errorf("place %d, right %t; want %d, %t (%+v)", c.place, c.right(), tt.place, tt.right, c)
+			if c.place != tt.place || c.correct() != tt.correct {
+				t.Errorf("place %d, right %t; want %d, %t (%+v)", c.place, c.correct(), tt.place, tt.correct, c)
 			}
 		})
 	}
@@ -257,7 +257,7 @@ func TestHookUnread(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.dirs, h.tools = dirs, map[string]*iptables.IPTables{}
-	if there, _, err := h.Present(t.Context(), 7); err != nil || there {
-		t.Errorf("present %t, %v, although the rule is missing", there, err)
+	if exists, _, err := h.Present(t.Context(), 7); err != nil || exists {
+		t.Errorf("present %t, %v, although the rule is missing", exists, err)
 	}
 }

@@ -16,12 +16,12 @@ type Forward struct {
 	// Closed is set if the chain may drop forwarded packets before a rule of weft's accepts
 	// them.
 	Closed bool
-	// Above are the rules before the place of weft's that drop all packets, or all from or to one
+	// Above lists the rules before the position of weft's rule that drop all packets, or all packets from or to one
 	// interface.
 	Above []string
 }
 
-// dropsAll matches a rule that has no other condition than interfaces. It may have a comment.
+// dropsAll matches a rule that drops packets with no condition other than interfaces. It may have a comment.
 var dropsAll = regexp.MustCompile(`^(-i \S+ )?(-o \S+ )?(-m comment --comment ("[^"]*"|\S+) )?-j (DROP|REJECT)( |$)`)
 
 // anyHook matches the rule of any instance, as iptables -S prints it.

@@ -10,21 +10,21 @@ import (
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
 )
 
-// tryLocked leaves out the rules that the kernel does not take.
-func (f *Firewall) tryLocked(deadline time.Time) (err error) {
-	all := ruleset.Able{Sockets: true, IPsec: true, Frames: true}
+// probeFeaturesLocked finds out which features the kernel has, and leaves out the rules that need others.
+func (f *Firewall) probeFeaturesLocked(deadline time.Time) (err error) {
+	all := ruleset.Features{Sockets: true, IPsec: true, Frames: true}
 	if err := f.probeLocked(deadline, all); err == nil {
 		return f.useLocked(all)
-	} else if passing(err) {
+	} else if transient(err) {
 		return err
 	}
-	if f.probeLocked(deadline, ruleset.Able{}) != nil {
-		return nil // and the transaction that makes the tables tells why
+	if f.probeLocked(deadline, ruleset.Features{}) != nil {
+		return nil // the transaction that creates the tables will report the cause
 	}
-	try := func(one ruleset.Able, lacks string) bool {
+	try := func(one ruleset.Features, lacks string) bool {
 		e := f.probeLocked(deadline, one)
 		switch log := f.log.WithError(e); {
-		case passing(e):
+		case transient(e):
 			err = e
 		case e != nil && one.Frames:
 			log.Warn("the kernel lacks " + lacks)
@@ -33,41 +33,41 @@ func (f *Firewall) tryLocked(deadline time.Time) (err error) {
 		}
 		return e == nil
 	}
-	can := ruleset.Able{
-		Sockets: try(ruleset.Able{Sockets: true}, "nft_socket: option publish=all serves no containers of other hosts here"),
-		IPsec:   try(ruleset.Able{IPsec: true}, "XFRM: no network can have encrypted=ipsec"),
-		Frames:  try(ruleset.Able{Frames: true}, "nftables for bridges: containers can send from addresses that are not theirs"),
+	features := ruleset.Features{
+		Sockets: try(ruleset.Features{Sockets: true}, "nft_socket: option publish=all serves no containers of other hosts here"),
+		IPsec:   try(ruleset.Features{IPsec: true}, "XFRM: no network can have encrypted=ipsec"),
+		Frames:  try(ruleset.Features{Frames: true}, "nftables for bridges: containers can send from addresses that are not theirs"),
 	}
 	if err != nil {
 		return err
 	}
-	return f.useLocked(can)
+	return f.useLocked(features)
 }
 
-// passing reports whether an error says nothing about what the kernel can do.
-func passing(err error) bool {
+// transient reports whether an error is temporary, and so says nothing about the kernel's features.
+func transient(err error) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, unix.ENOBUFS) || errors.Is(err, unix.ENOMEM)
 }
 
-func (f *Firewall) useLocked(can ruleset.Able) (err error) {
-	f.rs, err = ruleset.New(f.rs.Name, can)
+func (f *Firewall) useLocked(features ruleset.Features) (err error) {
+	f.rs, err = ruleset.New(f.rs.Name, features)
 	return err
 }
 
-// probeLocked creates a rule for each and removes it, in one transaction.
-func (f *Firewall) probeLocked(deadline time.Time, can ruleset.Able) error {
+// probeLocked returns an error if the kernel lacks one of the features. It leaves nothing behind.
+func (f *Firewall) probeLocked(deadline time.Time, features ruleset.Features) error {
 	if err := f.dialLocked(); err != nil {
 		return err
 	}
-	can.TryIn(f.conn)
+	features.Probe(f.conn)
 	err := f.flushLocked(deadline)
 	if err != nil {
-		f.hangUpLocked()
+		f.closeSocketLocked()
 	}
 	return err
 }
 
-// framesLocked reports whether the kernel can judge the frames in a bridge.
+// framesLocked reports whether the kernel supports the table bridge weft.
 func (f *Firewall) framesLocked() bool { return len(f.rs.Tables) > 1 }
 
 // Frames reports whether the kernel has the table bridge weft.
@@ -77,5 +77,5 @@ func (f *Firewall) Frames() bool {
 	return f.framesLocked()
 }
 
-// errNoFrames is returned for a policy that the kernel cannot keep.
+// errNoFrames is returned for a policy that the kernel cannot enforce.
 var errNoFrames = errors.New("a policy needs a kernel with nftables for bridges (CONFIG_NF_TABLES_BRIDGE), and this one lacks it; remove the options policy, allow, deny and egress_policy")

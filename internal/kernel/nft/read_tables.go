@@ -17,72 +17,71 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// loadLocked reads the tables back and sets have and sound. there is false if the kernel has neither.
-// Elements in a damaged table are added to have, so that a rebuild loses none. If no table has
-// changed, except by f, there is nothing to read: with a thousand networks, that saves thousands of
-// elements every 30 s.
-func (f *Firewall) loadLocked(deadline time.Time) (there bool, err error) {
+// loadLocked reads the tables back and sets have and intact. exists is false if the kernel has neither table. Elements
+// of a damaged table are added to have, so that a rebuild loses none. If only f has changed the tables, it reads
+// nothing: with a thousand networks, that saves thousands of elements every 30 s.
+func (f *Firewall) loadLocked(deadline time.Time) (exists bool, err error) {
 	return f.loadBetweenLocked(deadline, func() error { return nil })
 }
 
-// errOvertaken ends a reading during which a call read or rebuilt the tables itself.
-var errOvertaken = errors.New("read or rebuilt by another call")
+// errSuperseded aborts a read during which another call read or rebuilt the tables.
+var errSuperseded = errors.New("read or rebuilt by another call")
 
-// loadBetweenLocked is loadLocked, and calls pause before each set. A pause may release mu: what other calls change
-// then is changed in what was read too.
-func (f *Firewall) loadBetweenLocked(deadline time.Time, pause func() error) (there bool, err error) {
+// loadBetweenLocked is loadLocked, and calls pause before each set. pause may release mu: other calls then apply their
+// changes to fresh too.
+func (f *Firewall) loadBetweenLocked(deadline time.Time, pause func() error) (exists bool, err error) {
 	if err := f.sock.SetDeadline(deadline); err != nil {
 		return false, err
 	}
 	gen, err := f.generationLocked()
-	if err == nil && f.sound && gen == f.gen {
+	if err == nil && f.intact && gen == f.gen {
 		return true, nil
 	}
 	if err != nil {
-		f.sound, f.gen = false, 0
+		f.intact, f.gen = false, 0
 		return false, err
 	}
 	f.gen, f.fresh = gen, map[datapath.Element]bool{}
-	there, damage, err := f.readLocked(pause)
-	if errors.Is(err, errOvertaken) {
-		return there, err
+	exists, damage, err := f.readLocked(pause)
+	if errors.Is(err, errSuperseded) {
+		return exists, err
 	}
 	els := f.fresh
 	f.fresh = nil
-	if err == nil && there && damage == "" {
-		f.have, f.sound = els, true
+	if err == nil && exists && damage == "" {
+		f.have, f.intact = els, true
 		f.noElsewhere.Store(false)
 		return true, nil
 	}
-	f.sound, f.gen = false, 0
-	if err != nil || !there {
+	f.intact, f.gen = false, 0
+	if err != nil || !exists {
 		f.old = f.old && err != nil
-		return there, err
+		return exists, err
 	}
 	maps.Copy(f.have, els)
 	f.noElsewhere.Store(false)
-	f.log.WithField("damage", damage).Debug("nft table is not as it should be")
+	f.log.WithField("damage", damage).Debug("nft table is damaged or of another version")
 	return true, nil
 }
 
-// resumeLocked continues after a pause, if what was read so far still counts.
+// resumeLocked continues after a pause, unless the elements read so far are obsolete.
 func (f *Firewall) resumeLocked(deadline time.Time) error {
 	if f.fresh == nil {
-		return errOvertaken
+		return errSuperseded
 	}
 	return f.sock.SetDeadline(deadline)
 }
 
-// readLocked reads the tables' elements into fresh, and returns the first thing that is not as it should be.
-func (f *Firewall) readLocked(pause func() error) (there bool, damage string, err error) {
+// readLocked reads the tables' elements into fresh, and describes the first damage that it finds.
+func (f *Firewall) readLocked(pause func() error) (exists bool, damage string, err error) {
 	tables, err := f.tablesLocked()
 	if err != nil {
 		return false, "", err
 	}
 	for _, t := range f.rs.Tables {
-		there = there || slices.Contains(tables, title(t))
+		exists = exists || slices.Contains(tables, title(t))
 	}
-	if !there {
+	if !exists {
 		return false, "", nil
 	}
 	if damage, err = f.damageLocked(); err != nil {
@@ -90,7 +89,7 @@ func (f *Firewall) readLocked(pause func() error) (there bool, damage string, er
 	}
 	whole, err := f.elementsLocked(pause)
 	if err == nil && damage == "" && !whole {
-		damage = "a set or an element is not one of ours"
+		damage = "a set is missing, or a set or element has an unexpected form"
 	}
 	return true, damage, err
 }
@@ -105,7 +104,7 @@ func (f *Firewall) Generation(ctx context.Context) uint32 {
 	}
 	gen, err := f.generationLocked()
 	if err != nil {
-		f.hangUpLocked()
+		f.closeSocketLocked()
 		return 0
 	}
 	return gen
@@ -137,7 +136,7 @@ func (f *Firewall) generationLocked() (gen uint32, err error) {
 		}
 	}
 	if gen == 0 {
-		return 0, errors.New("read the generation: the kernel named none")
+		return 0, errors.New("read the generation: the kernel's reply has none")
 	}
 	return gen, nil
 }
@@ -185,8 +184,8 @@ func samePtr[T comparable](a, b *T) bool {
 	return *a == *b
 }
 
-// tagsLocked returns the tags of a chain's rules, in their order. google/nftables writes a direction of a connection, but
-// fails to read it.
+// tagsLocked returns the tags of a chain's rules, in order. It parses the messages itself, because google/nftables
+// cannot read rules with "ct direction".
 func (f *Firewall) tagsLocked(chain *nftables.Chain) (tags [][]byte, err error) {
 	ae := netlink.NewAttributeEncoder()
 	ae.String(unix.NFTA_RULE_TABLE, chain.Table.Name)
@@ -301,7 +300,7 @@ func (f *Firewall) Tables(ctx context.Context) ([]string, error) {
 	}
 	list, err := f.tablesLocked()
 	if err != nil {
-		f.hangUpLocked()
+		f.closeSocketLocked()
 	}
 	return list, err
 }

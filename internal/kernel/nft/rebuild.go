@@ -21,11 +21,11 @@ func (f *Firewall) rebuildLocked(deadline time.Time, want map[datapath.Element]b
 		return err
 	}
 	began := time.Now()
-	asked, err := f.rememberedLocked(began.Add(rememberTime))
+	flows, err := f.flowsLocked(began.Add(flowsTimeout))
 	deadline = deadline.Add(time.Since(began))
 	if err != nil {
-		f.log.WithError(err).Debug("the new nft tables do not know everybody who asked before")
-		f.hangUpLocked()
+		f.log.WithError(err).Debug("could not copy all recorded flows to the new nft tables")
+		f.closeSocketLocked()
 		if err := f.dialLocked(); err != nil {
 			return err
 		}
@@ -42,7 +42,7 @@ func (f *Firewall) rebuildLocked(deadline time.Time, want map[datapath.Element]b
 		if err := f.conn.AddSet(d.NFT(), nil); err != nil {
 			return fmt.Errorf("set %s: %w", d.Name(), err)
 		}
-		for piece := range slices.Chunk(asked[d.Name()], nftChunk) {
+		for piece := range slices.Chunk(flows[d.Name()], nftChunk) {
 			if err := f.conn.SetAddElements(d.NFT(), piece); err != nil {
 				return fmt.Errorf("set %s: %w", d.Name(), err)
 			}
@@ -59,21 +59,21 @@ func (f *Firewall) rebuildLocked(deadline time.Time, want map[datapath.Element]b
 }
 
 const (
-	// mostRemembered is how many elements of a set that remembers get into a new table. There may be a million.
-	mostRemembered = 1 << 14
-	// rememberTime limits the time to read them. The kernel may need longer to list a full set than a transaction has.
-	rememberTime = 2 * time.Second
+	// maxKeptFlows is how many recorded flows of a set are copied to a new table. There may be a million.
+	maxKeptFlows = 1 << 14
+	// flowsTimeout limits the time to read them. Listing a full set may take longer than a transaction may.
+	flowsTimeout = 2 * time.Second
 )
 
-// rememberedLocked returns what the tables remember, by the names of the sets, as far as they have the expected form.
-// With an error, it returns the sets that it has read until then.
-func (f *Firewall) rememberedLocked(deadline time.Time) (map[string][]nftables.SetElement, error) {
+// flowsLocked returns the flows that the policy rules have recorded, by set name. It skips sets of an unexpected type.
+// With an error, it also returns the sets that it has read so far.
+func (f *Firewall) flowsLocked(deadline time.Time) (map[string][]nftables.SetElement, error) {
 	if err := f.sock.SetDeadline(deadline); err != nil {
 		return nil, err
 	}
 	all := map[string][]nftables.SetElement{}
 	for _, d := range f.rs.Sets {
-		if !d.Remembers() {
+		if !d.RecordsFlows() {
 			continue
 		}
 		s, err := f.conn.GetSetByName(d.Table, d.Name())
@@ -87,7 +87,7 @@ func (f *Firewall) rememberedLocked(deadline time.Time) (map[string][]nftables.S
 		if err != nil {
 			return all, err
 		}
-		els = els[:min(len(els), mostRemembered)]
+		els = els[:min(len(els), maxKeptFlows)]
 		for i, e := range els {
 			els[i] = nftables.SetElement{Key: e.Key, Timeout: max(e.Expires, time.Second)}
 		}

@@ -13,17 +13,17 @@ import (
 	"github.com/mdlayher/netlink"
 )
 
-// Copy is a table that keeps bytes while the plugin is not there. It has no chains, so no packet meets it. The bytes are
-// in the comments of a set's elements: nft lists, saves and loads them.
+// Copy is a table that holds a backup of the plugin's records while the plugin is not installed. It has no chains, so
+// it affects no packet. The bytes are in the comments of a set's elements, which nft can list, save and load.
 type Copy struct{ name string }
 
-// copySuffix ends the name of the table. No instance can have it.
+// copySuffix is the suffix of the table's name. No instance name can have it.
 const copySuffix = ".records"
 
-// commentBytes is how many bytes fit into a comment that nft accepts, of 127 characters.
+// commentBytes is how many bytes fit, in base64, into the 127 characters that nft accepts as a comment.
 const commentBytes = 90
 
-// CopyOf returns that of the instance with a table.
+// CopyOf returns the Copy of the instance whose firewall table has that name.
 func CopyOf(table string) Copy { return Copy{table + copySuffix} }
 
 func (c Copy) table() *nftables.Table {
@@ -45,8 +45,8 @@ func (c Copy) open() (*nftables.Conn, error) {
 	return conn, nil
 }
 
-// there reports whether the table exists.
-func (c Copy) there(conn *nftables.Conn) (bool, error) {
+// exists reports whether the table exists.
+func (c Copy) exists(conn *nftables.Conn) (bool, error) {
 	tables, err := conn.ListTablesOfFamily(nftables.TableFamilyINet)
 	if err != nil {
 		return false, fmt.Errorf("list nft tables: %w", err)
@@ -61,11 +61,11 @@ func (c Copy) Write(b []byte) error {
 		return err
 	}
 	defer func() { _ = conn.CloseLasting() }() // whatever was written stays
-	there, err := c.there(conn)
-	if err != nil || !there && len(b) == 0 {
+	exists, err := c.exists(conn)
+	if err != nil || !exists && len(b) == 0 {
 		return err
 	}
-	if there {
+	if exists {
 		conn.DelTable(c.table())
 	}
 	if len(b) > 0 {
@@ -96,7 +96,7 @@ func (c Copy) Read() ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = conn.CloseLasting() }() // it only read
-	if there, err := c.there(conn); err != nil || !there {
+	if exists, err := c.exists(conn); err != nil || !exists {
 		return nil, err
 	}
 	els, err := conn.GetSetElements(c.set())
@@ -104,7 +104,7 @@ func (c Copy) Read() ([]byte, error) {
 		return nil, fmt.Errorf("nft table %s: %w", c.name, err)
 	}
 	if slices.ContainsFunc(els, func(e nftables.SetElement) bool { return len(e.Key) != 4 }) {
-		return nil, fmt.Errorf("nft table %s: its set is somebody else's", c.name)
+		return nil, fmt.Errorf("nft table %s: its set was not created by weft", c.name)
 	}
 	slices.SortFunc(els, func(a, b nftables.SetElement) int {
 		return int(binary.NativeEndian.Uint32(a.Key)) - int(binary.NativeEndian.Uint32(b.Key))

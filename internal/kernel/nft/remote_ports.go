@@ -6,8 +6,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Elsewhere returns the elements of that set. Without any, it costs the same whatever others there are, and does not
-// wait for transactions.
+// Elsewhere returns the elements of SetElsewhere: the ports that containers on other hosts publish. If there are none,
+// it takes constant time and does not wait for transactions.
 func (f *Firewall) Elsewhere() (list []datapath.Element) {
 	if f.noElsewhere.Load() {
 		return nil
@@ -23,18 +23,18 @@ func (f *Firewall) Elsewhere() (list []datapath.Element) {
 	return list
 }
 
-// moving are the maps whose keys may lead elsewhere at any time. A port that only other hosts publish leads to another
-// container, or to one of another network. The addresses of this host and others change, also behind relays.
-var moving = []datapath.Set{datapath.SetElsewhere, datapath.SetHairpinAs, datapath.SetRelay, datapath.SetRelayAs, datapath.SetDirect, datapath.SetDirectPort}
+// replaceable lists the maps in which a key's value may change at any time. A port that only other hosts publish moves
+// to another container or network. The addresses of hosts change, also behind relays.
+var replaceable = []datapath.Set{datapath.SetElsewhere, datapath.SetHairpinAs, datapath.SetRelay, datapath.SetRelayAs, datapath.SetDirect, datapath.SetDirectPort}
 
-// replacedLocked returns the elements that give way to new ones.
+// replacedLocked returns the existing elements that have the key of a new one, but another value.
 func (f *Firewall) replacedLocked(add []datapath.Element) (old []datapath.Element) {
 	keys := map[datapath.Element]datapath.Element{}
 	for _, e := range add {
 		if e.Set == datapath.SetElsewhere {
 			f.noElsewhere.Store(false)
 		}
-		if slices.Contains(moving, e.Set) {
+		if slices.Contains(replaceable, e.Set) {
 			keys[e.Key()] = e
 		}
 	}

@@ -35,12 +35,12 @@ func (f *Firewall) applyLocked(ctx context.Context, add, del []datapath.Element)
 		}
 		missing, surplus := f.missingLocked(add), f.presentLocked(del)
 		switch {
-		case !f.sound:
+		case !f.intact:
 			added = dedup(add) // the table lacks it, whatever have says
 		case attempt == 0:
 			added = missing
 		}
-		if len(missing) == 0 && len(surplus) == 0 && (f.sound || len(add) == 0) {
+		if len(missing) == 0 && len(surplus) == 0 && (f.intact || len(add) == 0) {
 			return added, nil
 		}
 		err := f.transactLocked(deadline(ctx), missing, surplus)
@@ -50,7 +50,7 @@ func (f *Firewall) applyLocked(ctx context.Context, add, del []datapath.Element)
 		if errors.Is(err, errElement) {
 			return nil, err
 		}
-		f.hangUpLocked()
+		f.closeSocketLocked()
 		f.gen = 0
 		if attempt > 0 {
 			return nil, f.explainLocked(err, missing)
@@ -60,7 +60,7 @@ func (f *Firewall) applyLocked(ctx context.Context, add, del []datapath.Element)
 			return nil, errors.Join(err, lerr)
 		}
 		if _, lerr := f.loadLocked(deadline(ctx)); lerr != nil {
-			f.hangUpLocked()
+			f.closeSocketLocked()
 			return nil, fmt.Errorf("change nft tables %s: %w", f.rs.Name, errors.Join(err, lerr))
 		}
 	}
@@ -86,7 +86,7 @@ func (f *Firewall) presentLocked(els []datapath.Element) []datapath.Element {
 
 // transactLocked adds and removes elements in one transaction, and updates have.
 func (f *Firewall) transactLocked(deadline time.Time, add, del []datapath.Element) error {
-	if !f.sound {
+	if !f.intact {
 		want := maps.Clone(f.have)
 		for _, e := range del {
 			delete(want, e)
@@ -97,8 +97,8 @@ func (f *Firewall) transactLocked(deadline time.Time, add, del []datapath.Elemen
 		if err := f.rebuildLocked(deadline, want); err != nil {
 			return err
 		}
-		f.have, f.fresh, f.sound, f.rebuilt, f.gen = want, nil, true, true, 0
-		if f.restored != nil && !f.old { // past tables of another version, connections go on
+		f.have, f.fresh, f.intact, f.rebuilt, f.gen = want, nil, true, true, 0
+		if f.restored != nil && !f.old { // an upgrade does not interrupt connections
 			f.restored(slices.Collect(maps.Keys(want)))
 		}
 		f.old = false
@@ -119,8 +119,8 @@ func (f *Firewall) transactLocked(deadline time.Time, add, del []datapath.Elemen
 	if err := f.queueLocked(more, f.conn.SetAddElements); err != nil {
 		return err
 	}
-	// If another program made a change, the table is read again: this one may add what the kernel has
-	// already, and then counts no generation.
+	// If another program made a change, the table must be read again: this transaction may add only elements that exist
+	// already, and then does not raise the generation.
 	if f.gen != 0 {
 		if err := f.sock.SetDeadline(deadline); err != nil {
 			return err
@@ -188,7 +188,7 @@ func (f *Firewall) flushLocked(deadline time.Time) error {
 	return f.conn.Flush()
 }
 
-// deadline returns that of ctx, or nftTimeout from now if that is earlier.
+// deadline returns the deadline of ctx, or nftTimeout from now if that is earlier.
 func deadline(ctx context.Context) time.Time {
 	limit := time.Now().Add(nftTimeout)
 	if d, ok := ctx.Deadline(); ok && d.Before(limit) {

@@ -6,18 +6,18 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Renew replaces tables of another version, in one transaction. They keep their elements, and get those that
-// this version needs besides. It does nothing to others, and must precede any other change.
+// Renew replaces tables of another version, in one transaction. They keep their elements and get those in need. Renew
+// does nothing to tables of this version. It must precede any other change.
 func (f *Firewall) Renew(ctx context.Context, need []datapath.Element) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.old || f.sound {
+	if !f.old || f.intact {
 		return nil
 	}
 	if _, err := f.applyLocked(ctx, need, nil); err != nil {
 		return err
 	}
-	if !f.sound { // there is nothing that needs them; the first network replaces them
+	if !f.intact { // nothing needs the tables yet; the first network replaces them
 		return nil
 	}
 	f.rebuilt = false

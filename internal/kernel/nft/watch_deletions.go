@@ -44,7 +44,7 @@ func (f *Firewall) Watch(ctx context.Context, damaged func()) error {
 			return fmt.Errorf("listen to changes of nftables: %w", err)
 		}
 		for _, m := range msgs {
-			lost = lost || takesAway(m, f.rs.Name)
+			lost = lost || deletesRules(m, f.rs.Name)
 		}
 		if lost {
 			damaged()
@@ -52,10 +52,10 @@ func (f *Firewall) Watch(ctx context.Context, damaged func()) error {
 	}
 }
 
-// takesAway reports whether a change removes something from weft's tables, or from a FORWARD chain.
+// deletesRules reports whether a change removes something from weft's tables, or from a FORWARD chain.
 // It ignores elements, which change with every container. weft's own rule changes count too, and
 // only cause a reconciliation that finds nothing.
-func takesAway(m netlink.Message, table string) bool {
+func deletesRules(m netlink.Message, table string) bool {
 	if m.Header.Type>>8 != unix.NFNL_SUBSYS_NFTABLES || len(m.Data) < 4 {
 		return false
 	}

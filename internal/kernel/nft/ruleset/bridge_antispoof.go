@@ -114,10 +114,10 @@ const (
 	redirect6             = 137
 )
 
-// frames returns the anti-spoofing rules. A rule does not match a frame in which it cannot read a field, so a frame
-// passes only by a rule that could read it. Each rule repeats its protocol: otherwise nft prints the addresses in a
-// form that it cannot load.
-func frames() []Rule {
+// antiSpoofing returns the anti-spoofing rules. A rule does not match a frame in which it cannot read a field, so a
+// frame passes only by a rule that could read it. Each rule repeats its protocol: otherwise nft prints the addresses in
+// a form that it cannot load.
+func antiSpoofing() []Rule {
 	accept := verdict(expr.VerdictAccept)
 	ip4, ip6, arp := is(protocol, []byte{0x08, 0x00}), is(protocol, []byte{0x86, 0xdd}), is(protocol, []byte{0x08, 0x06})
 	udp, icmp6 := isByte(l4proto, unix.IPPROTO_UDP), isByte(l4proto, unix.IPPROTO_ICMPV6)
@@ -126,9 +126,9 @@ func frames() []Rule {
 	rs := []Rule{
 		// Only the ports of containers are checked, first for the source MAC address.
 		in("frames", isNotIn(string(datapath.SetPorts), iif), accept),
-		in("frames", isNotIn(string(datapath.SetSenders), iif, etherSource), refuse(ReasonMAC)),
+		in("frames", isNotIn(string(datapath.SetSenders), iif, etherSource), dropFor(ReasonMAC)),
 		// 01:80:c2:00:00:xx is for bridges (IEEE 802.1D), which do not forward all of it.
-		in("frames", is(payload(expr.PayloadBaseLLHeader, 0, 5), []byte{0x01, 0x80, 0xc2, 0, 0}), refuse(ReasonType)),
+		in("frames", is(payload(expr.PayloadBaseLLHeader, 0, 5), []byte{0x01, 0x80, 0xc2, 0, 0}), dropFor(ReasonType)),
 		// The source is an address of the container, or in one of its subnets.
 		in("frames", ip4, isIn(sources+"4", iif, saddr(false)), goTo("content4")),
 		in("frames", ip6, isIn(sources+"6", iif, saddr(true)), goTo("content6")),
@@ -140,15 +140,15 @@ func frames() []Rule {
 		in("frames", ip4, is(saddr(false), make([]byte, 4)), goTo("content4")), // the container has no address yet
 		in("frames", ip6, is(saddr(true), make([]byte, 16)), goTo("unspecified6")),
 		// Any other source address is forged.
-		in("frames", ip4, refuse(ReasonAddress)),
-		in("frames", ip6, refuse(ReasonAddress)),
+		in("frames", ip4, dropFor(ReasonAddress)),
+		in("frames", ip6, dropFor(ReasonAddress)),
 		// Neither IP nor ARP. A packet behind a second VLAN tag would be hidden from these rules, but not from the
 		// receiver.
-		in("frames", refuse(ReasonType)),
+		in("frames", dropFor(ReasonType)),
 
 		// Only ARP for IPv4 over Ethernet, with the container's own MAC address.
-		in("frame_arp", isNot(arpFormat, []byte{0x08, 0x00, 6, 4}), refuse(ReasonARP)),
-		in("frame_arp", arp, isNotIn(string(datapath.SetSenders), iif, arpMAC), refuse(ReasonARP)),
+		in("frame_arp", isNot(arpFormat, []byte{0x08, 0x00, 6, 4}), dropFor(ReasonARP)),
+		in("frame_arp", arp, isNotIn(string(datapath.SetSenders), iif, arpMAC), dropFor(ReasonARP)),
 		// An ARP probe asks whether an address is in use. A probe for another device's address would keep that device
 		// from using it.
 		in("frame_arp", arp, is(arpAddr, make([]byte, 4)), isIn(sources+"4", iif, arpTarget), accept),
@@ -159,48 +159,48 @@ func frames() []Rule {
 		// The sender address must be the container's.
 		in("frame_arp", arp, isIn(sources+"4", iif, arpAddr), accept),
 		in("frame_arp", arp, isIn(nets+"4", arpAddr, iif), accept),
-		in("frame_arp", refuse(ReasonARP)),
+		in("frame_arp", dropFor(ReasonARP)),
 
 		in("content4", isByte(l4proto, unix.IPPROTO_TCP), accept),
-		in("content4", udp, isPort(dhcp4), refuse(ReasonDHCP)),
-		in("content4", isByte(l4proto, unix.IPPROTO_ICMP), isByte(icmpType, redirect4), refuse(ReasonRouter)),
+		in("content4", udp, isPort(dhcp4), dropFor(ReasonDHCP)),
+		in("content4", isByte(l4proto, unix.IPPROTO_ICMP), isByte(icmpType, redirect4), dropFor(ReasonRouter)),
 		// Any protocol that can be read passes, except 255.
 		in("content4", isNot(l4proto, []byte{unix.IPPROTO_RAW}), accept),
-		in("content4", refuse(ReasonType)),
+		in("content4", dropFor(ReasonType)),
 
 		in("content6", isByte(l4proto, unix.IPPROTO_TCP), accept),
 		in("content6", icmp6, goTo("icmp6")),
-		in("content6", udp, isPort(dhcp6), refuse(ReasonDHCP)),
+		in("content6", udp, isPort(dhcp6), dropFor(ReasonDHCP)),
 		in("content6", udp, isNot(dport, port(dhcp6)), accept),
 		in("content6", isLaterFragment(), accept),
 		// Extension headers fill the first fragment, so that the port is in the second one.
-		in("content6", udp, refuse(ReasonType)),
+		in("content6", udp, dropFor(ReasonType)),
 		// Any protocol that can be read passes, except 255.
 		in("content6", isNot(l4proto, []byte{unix.IPPROTO_RAW}), accept),
-		in("content6", refuse(ReasonType)),
+		in("content6", dropFor(ReasonType)),
 
-		in("icmp6", icmp6, isByte(icmpType, routerAdvertisement), refuse(ReasonRouter)),
-		in("icmp6", icmp6, isByte(icmpType, redirect6), refuse(ReasonRouter)),
+		in("icmp6", icmp6, isByte(icmpType, routerAdvertisement), dropFor(ReasonRouter)),
+		in("icmp6", icmp6, isByte(icmpType, redirect6), dropFor(ReasonRouter)),
 		in("icmp6", icmp6, isNot(icmpType, []byte{neighborAdvertisement}), accept),
 		in("icmp6", isLaterFragment(), accept),
 		// nft 1.0.6 cannot print a lookup of the target address. So copy the target to the source address, where it is
 		// valid too.
-		in("icmp6", icmp6, isByte(icmpType, neighborAdvertisement), source6(ndTarget), goTo("claimed6")),
-		in("icmp6", refuse(ReasonNeighbor)),
+		in("icmp6", icmp6, isByte(icmpType, neighborAdvertisement), setSource6(ndTarget), goTo("claimed6")),
+		in("icmp6", dropFor(ReasonNeighbor)),
 		in("claimed6", ip6, isIn(sources+"6", iif, saddr(true)), accept),
 		in("claimed6", ip6, isIn(nets+"6", saddr(true), iif), accept),
 		in("claimed6", ip6, isDerived(), accept),
-		in("claimed6", refuse(ReasonNeighbor)),
+		in("claimed6", dropFor(ReasonNeighbor)),
 
 		// A device without an address solicits routers, reports its multicast groups, and probes its future address.
-		in("unspecified6", isNot(l4proto, []byte{unix.IPPROTO_ICMPV6}), refuse(ReasonAddress)),
-		in("unspecified6", icmp6, isByte(icmpType, neighborSolicitation), source6(ndTarget), goTo("wanted6")),
-		in("unspecified6", icmp6, isByte(icmpType, neighborSolicitation), refuse(ReasonNeighbor)),
+		in("unspecified6", isNot(l4proto, []byte{unix.IPPROTO_ICMPV6}), dropFor(ReasonAddress)),
+		in("unspecified6", icmp6, isByte(icmpType, neighborSolicitation), setSource6(ndTarget), goTo("wanted6")),
+		in("unspecified6", icmp6, isByte(icmpType, neighborSolicitation), dropFor(ReasonNeighbor)),
 		in("unspecified6", goTo("icmp6")),
-		in("wanted6", ip6, isIn(sources+"6", iif, saddr(true)), source6(nowhere), accept),
-		in("wanted6", ip6, isIn(nets+"6", saddr(true), iif), source6(nowhere), accept),
-		in("wanted6", ip6, isDerived(), source6(nowhere), accept),
-		in("wanted6", refuse(ReasonNeighbor)),
+		in("wanted6", ip6, isIn(sources+"6", iif, saddr(true)), setSource6(unspecifiedAddr), accept),
+		in("wanted6", ip6, isIn(nets+"6", saddr(true), iif), setSource6(unspecifiedAddr), accept),
+		in("wanted6", ip6, isDerived(), setSource6(unspecifiedAddr), accept),
+		in("wanted6", dropFor(ReasonNeighbor)),
 	}
 	for _, r := range Reasons {
 		// Two rules, because the first one ends early if there is no memory for another counter.
@@ -211,19 +211,19 @@ func frames() []Rule {
 
 func port(n uint16) []byte { return binary.BigEndian.AppendUint16(nil, n) }
 
-// nowhere is the address ::.
-var nowhere = source{func(reg uint32) expr.Any { return &expr.Immediate{Register: reg, Data: make([]byte, 16)} }, 4}
+// unspecifiedAddr is the address ::.
+var unspecifiedAddr = source{func(reg uint32) expr.Any { return &expr.Immediate{Register: reg, Data: make([]byte, 16)} }, 4}
 
-// source6 writes the source address of an IPv6 packet. For the checksum, see redirect.
-func source6(from source) []expr.Any {
+// setSource6 writes the source address of an IPv6 packet. For the checksum, see redirect.
+func setSource6(from source) []expr.Any {
 	return append(concat(from), &expr.Payload{
 		OperationType: expr.PayloadWrite, Base: expr.PayloadBaseNetworkHeader, Offset: 8, Len: 16, SourceRegister: firstRegister,
 		CsumType: expr.CsumTypeInet, CsumOffset: 8, CsumFlags: unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR,
 	})
 }
 
-// refuse drops the frame, and counts it for its port.
-func refuse(r Reason) []expr.Any { return goTo(r.chain()) }
+// dropFor drops the frame, and counts it for its port.
+func dropFor(r Reason) []expr.Any { return goTo(r.chain()) }
 
 func count(r Reason) []expr.Any {
 	return append(concat(iif), &expr.Dynset{SrcRegKey: firstRegister, SetName: r.set(), Operation: unix.NFT_DYNSET_OP_UPDATE,

@@ -40,8 +40,8 @@ func askedLately(v6 bool) datapath.Set { return datapath.Set(suffix("asked_latel
 
 const setAskers datapath.Set = "askers"
 
-// Remembers reports whether the set records flows. If its elements are lost, replies are dropped.
-func (d Set) Remembers() bool { return d.Set == askedSet(d.v6) || d.Set == begunSet(d.v6) }
+// RecordsFlows reports whether the set records flows. If its elements are lost, replies are dropped.
+func (d Set) RecordsFlows() bool { return d.Set == askedSet(d.v6) || d.Set == begunSet(d.v6) }
 
 // policyFrameSets returns the sets of the table bridge weft.
 func policyFrameSets() []Set {
@@ -52,8 +52,8 @@ func policyFrameSets() []Set {
 		{Set: datapath.SetFrameShutOut, Key: []field{fieldClass, fieldLink}},
 		{Set: setAskers, Key: []field{fieldLink}, Counts: true, size: maxAskers},
 	}
-	defs = append(defs, ruledSets(datapath.SetFrameInto, false, fieldLink)...)
-	defs = append(defs, ruledSets(datapath.SetFrameOutOf, false, fieldLink)...)
+	defs = append(defs, verdictMapSets(datapath.SetFrameInto, false, fieldLink)...)
+	defs = append(defs, verdictMapSets(datapath.SetFrameOutOf, false, fieldLink)...)
 	for _, v6 := range families {
 		conversation := []field{fieldHost, fieldTo, fieldPort, fieldToPort}
 		defs = append(defs,
@@ -124,8 +124,8 @@ func policyFrameChains(t *nftables.Table) []*nftables.Chain {
 var (
 	ip4 = is(protocol, []byte{0x08, 0x00})
 	ip6 = is(protocol, []byte{0x86, 0xdd})
-	// connects matches the first segment of a connection: SYN without ACK.
-	connects = []expr.Any{
+	// isSYN matches the first segment of a connection: SYN without ACK.
+	isSYN = []expr.Any{
 		&expr.Payload{DestRegister: firstRegister, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
 		&expr.Bitwise{SourceRegister: firstRegister, DestRegister: firstRegister, Len: 1, Mask: []byte{0x12}, Xor: []byte{0}},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: firstRegister, Data: []byte{0x02}},
@@ -139,55 +139,55 @@ var (
 // container's peer.
 func policyFrames() []Rule {
 	ports := string(datapath.SetFramePort)
-	remote, station := string(datapath.SetFrameRemote), string(datapath.SetFrameStation)
+	remote, lanZone := string(datapath.SetFrameRemote), string(datapath.SetFrameStation)
 	rs := []Rule{
-		in("switched", note(ports, oif), goTo("to_container")),
-		in("switched", note(ports, iif), goTo("to_station")),
+		in("switched", priorityFrom(ports, oif), goTo("to_container")),
+		in("switched", priorityFrom(ports, iif), goTo("to_station")),
 
 		// The sender is a container on this host, a container on another host, or a device on the LAN.
-		in("to_container", ip4, note(ports, iif), goTo("frame_into")),
-		in("to_container", ip6, note(ports, iif), goTo("frame_into")),
-		in("to_container", ip4, note(remote+"4", iif, saddr(false)), goTo("frame_into")),
-		in("to_container", ip6, note(remote+"6", iif, saddr(true)), goTo("frame_into")),
-		in("to_container", ip4, note(station+"4", saddr(false), oif), goTo("frame_into")),
-		in("to_container", ip6, note(station+"6", saddr(true), oif), goTo("frame_into")),
+		in("to_container", ip4, priorityFrom(ports, iif), goTo("frame_into")),
+		in("to_container", ip6, priorityFrom(ports, iif), goTo("frame_into")),
+		in("to_container", ip4, priorityFrom(remote+"4", iif, saddr(false)), goTo("frame_into")),
+		in("to_container", ip6, priorityFrom(remote+"6", iif, saddr(true)), goTo("frame_into")),
+		in("to_container", ip4, priorityFrom(lanZone+"4", saddr(false), oif), goTo("frame_into")),
+		in("to_container", ip6, priorityFrom(lanZone+"6", saddr(true), oif), goTo("frame_into")),
 		in("to_container", is(protocol, []byte{0x08, 0x06}), goTo("frame_passes")), // ARP
 		in("to_container", drop()), // the policy does not know the sender
 
 		// The receiver is a device on the LAN, or a container on another host, whose own host applies the policy.
 		in("to_station", is(protocol, []byte{0x08, 0x06}), goTo("frame_passes")),
-		in("to_station", ip4, note(station+"4", daddr(false), iif), goTo("frame_out_of")),
-		in("to_station", ip6, note(station+"6", daddr(true), iif), goTo("frame_out_of")),
+		in("to_station", ip4, priorityFrom(lanZone+"4", daddr(false), iif), goTo("frame_out_of")),
+		in("to_station", ip6, priorityFrom(lanZone+"6", daddr(true), iif), goTo("frame_out_of")),
 		in("to_station", goTo("frame_allowed")),
 
 		// The table inet weft applies the policy between containers and this host. It knows containers by address, but
 		// link-local addresses are not unique on a host. So they serve only for neighbor discovery.
-		in("local_in", isLinkLocal(8), note(ports, iif), goTo("link_local")),
-		in("local_out", isLinkLocal(24), note(ports, oif), goTo("link_local")),
+		in("local_in", isLinkLocal(8), priorityFrom(ports, iif), goTo("link_local")),
+		in("local_out", isLinkLocal(24), priorityFrom(ports, oif), goTo("link_local")),
 		in("link_local", isICMP(unix.IPPROTO_ICMPV6, 130, 143), verdict(expr.VerdictAccept)),
 		in("link_local", drop()),
 	}
 	tcp := isByte(l4proto, unix.IPPROTO_TCP)
-	for _, way := range []struct{ chain, question, maybe, answer string }{
+	for _, direction := range []struct{ chain, request, maybe, reply string }{
 		{"frame_into", "frame_asked", "answer_into", "frame_answered"},
 		{"frame_out_of", "frame_asks", "answer_out_of", "frame_answers"},
 	} {
 		rs = append(rs,
 			// Later fragments and control messages.
-			in(way.chain, ip4, isFragment4(expr.CmpOpNeq, 0), goTo("frame_fragment")),
-			in(way.chain, ip6, isLaterFragment(), goTo("frame_fragment")),
-			in(way.chain, isByte(l4proto, unix.IPPROTO_ICMP), jump("frame_control")),
-			in(way.chain, isByte(l4proto, unix.IPPROTO_ICMPV6), jump("frame_control")),
+			in(direction.chain, ip4, isFragment4(expr.CmpOpNeq, 0), goTo("frame_fragment")),
+			in(direction.chain, ip6, isLaterFragment(), goTo("frame_fragment")),
+			in(direction.chain, isByte(l4proto, unix.IPPROTO_ICMP), jump("frame_control")),
+			in(direction.chain, isByte(l4proto, unix.IPPROTO_ICMPV6), jump("frame_control")),
 			// Try the frame as a request.
-			in(way.chain, jump(way.question)),
+			in(direction.chain, jump(direction.request)),
 			// A rule denies the request. Such a connection ends at once, although its segments could also be replies in
 			// a connection that was opened in the other direction.
-			in(way.chain, tcp, ip4, isIn(string(begunSet(false)), there(false)...), goTo(way.maybe)),
-			in(way.chain, tcp, ip6, isIn(string(begunSet(true)), there(true)...), goTo(way.maybe)),
-			in(way.chain, tcp, connectsDown(sport, dport), drop()),
-			in(way.chain, goTo(way.maybe)))
-		rs = append(rs, maybeAnswer(way.maybe, way.answer)...)
-		rs = append(rs, in(way.maybe, drop()))
+			in(direction.chain, tcp, ip4, isIn(string(begunSet(false)), reverseKey(false)...), goTo(direction.maybe)),
+			in(direction.chain, tcp, ip6, isIn(string(begunSet(true)), reverseKey(true)...), goTo(direction.maybe)),
+			in(direction.chain, tcp, connectsDown(sport, dport), drop()),
+			in(direction.chain, goTo(direction.maybe)))
+		rs = append(rs, replyChecks(direction.maybe, direction.reply)...)
+		rs = append(rs, in(direction.maybe, drop()))
 	}
 	same := func(s string) string { return s }
 	for _, j := range []struct {
@@ -200,15 +200,15 @@ func policyFrames() []Rule {
 		allowed   string     // the chain for allowed frames
 	}{
 		{"frame_asked", datapath.SetFrameInto, oif, dport, isIn(string(datapath.SetFrameShutIn), oif), goTo("answer_into"), "frame_allowed"},
-		{"frame_answered", datapath.SetFrameOutOf, oif, sport, isIn(string(datapath.SetFrameShutOut), noted, oif), drop(), "answer_allowed"},
-		{"frame_asks", datapath.SetFrameOutOf, iif, dport, isIn(string(datapath.SetFrameShutOut), noted, iif), goTo("answer_out_of"), "frame_allowed"},
+		{"frame_answered", datapath.SetFrameOutOf, oif, sport, isIn(string(datapath.SetFrameShutOut), peerClass, oif), drop(), "answer_allowed"},
+		{"frame_asks", datapath.SetFrameOutOf, iif, dport, isIn(string(datapath.SetFrameShutOut), peerClass, iif), goTo("answer_out_of"), "frame_allowed"},
 		{"frame_answers", datapath.SetFrameInto, iif, sport, isIn(string(datapath.SetFrameShutIn), iif), drop(), "answer_allowed"},
 	} {
-		rs = append(rs, judge(j.chain, j.rules, same, nil, j.container, j.port, j.allowed)...)
+		rs = append(rs, policyVerdicts(j.chain, j.rules, same, nil, j.container, j.port, j.allowed)...)
 		// No rule names the frame: the container's default applies.
 		rs = append(rs, in(j.chain, j.shut, j.otherwise), in(j.chain, goTo(j.allowed)))
 	}
-	return append(append(append(rs, alwaysPass()...), remember()...),
+	return append(append(append(rs, alwaysPass()...), recordFlows()...),
 		in("frame_passes", setPriority(framePassed)),
 		in("frame_passes", verdict(expr.VerdictAccept)))
 }
@@ -255,19 +255,19 @@ func isLinkLocal(offset uint32) []expr.Any {
 		&expr.Cmp{Op: expr.CmpOpEq, Register: firstRegister, Data: []byte{0xfe, 0x80}}})
 }
 
-// maybeAnswer returns the rules that send frames to a chain if they may be answers.
-func maybeAnswer(chain, to string) []Rule {
+// replyChecks returns the rules that send frames to a chain if they may be answers.
+func replyChecks(chain, to string) []Rule {
 	ask := jump(to)
 	tcp, udp := isByte(l4proto, unix.IPPROTO_TCP), isByte(l4proto, unix.IPPROTO_UDP)
 	icmp, icmp6 := isByte(l4proto, unix.IPPROTO_ICMP), isByte(l4proto, unix.IPPROTO_ICMPV6)
 	return []Rule{
 		// A SYN is no reply, and neither is a segment from the client of a recorded connection.
-		in(chain, tcp, connects, drop()),
-		in(chain, tcp, ip4, isIn(string(begunSet(false)), here(false)...), drop()),
-		in(chain, tcp, ip6, isIn(string(begunSet(true)), here(true)...), drop()),
+		in(chain, tcp, isSYN, drop()),
+		in(chain, tcp, ip4, isIn(string(begunSet(false)), flowKey(false)...), drop()),
+		in(chain, tcp, ip6, isIn(string(begunSet(true)), flowKey(true)...), drop()),
 		// A UDP reply needs a recorded request.
-		in(chain, udp, ip4, isIn(string(askedSet(false)), there(false)...), ask),
-		in(chain, udp, ip6, isIn(string(askedSet(true)), there(true)...), ask),
+		in(chain, udp, ip4, isIn(string(askedSet(false)), reverseKey(false)...), ask),
+		in(chain, udp, ip6, isIn(string(askedSet(true)), reverseKey(true)...), ask),
 		in(chain, udp, drop()),
 		// In ICMP, only an echo reply is a reply.
 		in(chain, icmp, isNot(icmpType, []byte{0}), drop()),
@@ -277,17 +277,18 @@ func maybeAnswer(chain, to string) []Rule {
 	}
 }
 
-// here returns a frame's key in the sets of flows, and there the key of the request to which it would be a reply.
-func here(v6 bool) []source  { return []source{saddr(v6), daddr(v6), sport, dport} }
-func there(v6 bool) []source { return []source{daddr(v6), saddr(v6), dport, sport} }
+// flowKey returns a frame's key in the sets of flows, and reverseKey the key of the request to which it would be a
+// reply.
+func flowKey(v6 bool) []source    { return []source{saddr(v6), daddr(v6), sport, dport} }
+func reverseKey(v6 bool) []source { return []source{daddr(v6), saddr(v6), dport, sport} }
 
 // connectsDown matches if a connection from one port to the other is from a high port to a lower one.
 func connectsDown(from, to source) []expr.Any {
 	return append(compare(from, expr.CmpOpGte, port(highPort)), compare(to, expr.CmpOpLt, port(highPort))...)
 }
 
-// remember returns the rules that record flows and renew them. Only new flows count towards the limit of their port.
-func remember() []Rule {
+// recordFlows returns the rules that record flows and renew them. Only new flows count towards the limit of their port.
+func recordFlows() []Rule {
 	tooMany := append(concat(iif), &expr.Dynset{SrcRegKey: firstRegister, SetName: string(setAskers), Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: askedFor,
 		Exprs: []expr.Any{&expr.Limit{Type: expr.LimitTypePkts, Rate: askRate, Unit: expr.LimitTimeSecond, Burst: askBurst, Over: true}}})
 	tcp, udp, pass := isByte(l4proto, unix.IPPROTO_TCP), isByte(l4proto, unix.IPPROTO_UDP), goTo("frame_passes")
@@ -302,7 +303,7 @@ func remember() []Rule {
 		chain    string
 		key      func(v6 bool) []source
 		from, to source // ports
-	}{{"frame_allowed", here, sport, dport}, {"answer_allowed", there, dport, sport}} {
+	}{{"frame_allowed", flowKey, sport, dport}, {"answer_allowed", reverseKey, dport, sport}} {
 		// The ports show who the client is: there is nothing to record.
 		rs = append(rs, in(x.chain, tcp, connectsDown(x.from, x.to), pass))
 		for i, ip := range [][]expr.Any{ip4, ip6} {
@@ -319,15 +320,15 @@ func remember() []Rule {
 		in("answer_allowed", pass),
 		// Record a new flow.
 		in("frame_allowed", udp, goTo("frame_new")),
-		in("frame_allowed", tcp, connects, goTo("frame_new")),
+		in("frame_allowed", tcp, isSYN, goTo("frame_new")),
 		in("frame_allowed", pass),
 		// Above the port's limit, the frame passes without being recorded.
 		in("frame_new", tooMany, pass),
 		// Record the flow.
-		in("frame_new", udp, ip4, noteUDP(false, here(false)), pass),
-		in("frame_new", udp, ip6, noteUDP(true, here(true)), pass),
-		in("frame_new", tcp, ip4, into(begunSet(false), here(false), begunFor), pass),
-		in("frame_new", tcp, ip6, into(begunSet(true), here(true), begunFor), pass),
+		in("frame_new", udp, ip4, noteUDP(false, flowKey(false)), pass),
+		in("frame_new", udp, ip6, noteUDP(true, flowKey(true)), pass),
+		in("frame_new", tcp, ip4, into(begunSet(false), flowKey(false), begunFor), pass),
+		in("frame_new", tcp, ip6, into(begunSet(true), flowKey(true), begunFor), pass),
 		in("frame_new", pass))
 }
 

@@ -28,7 +28,7 @@ func (d Set) Encode(e datapath.Element) ([]nftables.SetElement, error) {
 		last = netipx.PrefixLastIP(e.Net)
 	}
 	el := nftables.SetElement{Key: d.pack(d.Key, e, first)}
-	if d.decides() {
+	if d.isVerdictMap() {
 		el.VerdictData = d.verdict(e.Deny)
 	} else if len(d.data) > 0 {
 		el.Val = d.pack(d.data, e, first)
@@ -60,7 +60,7 @@ func (d Set) check(e datapath.Element) error {
 		return fmt.Errorf("%s is not a subnet", e.Net)
 	}
 	if int(e.Port)+int(e.More) > math.MaxUint16 {
-		return fmt.Errorf("%d ports from %d on are too many", int(e.More)+1, e.Port)
+		return fmt.Errorf("a range of %d ports from %d exceeds port 65535", int(e.More)+1, e.Port)
 	}
 	if (slices.Contains(d.data, fieldTo) || slices.Contains(d.Key, fieldTo)) && (!e.To.IsValid() || e.To.Is6() != d.v6) {
 		return fmt.Errorf("%s is not an address of the same family", e.To)
@@ -79,7 +79,7 @@ func (d Set) check(e datapath.Element) error {
 		back.More = e.More // only its first port was encoded
 	}
 	if back != e {
-		return errors.New("has fields that this set does not hold, or lacks some")
+		return errors.New("its fields do not match those of the set")
 	}
 	return nil
 }
@@ -196,7 +196,7 @@ func (d Set) Decode(els []nftables.SetElement) (out []datapath.Element, ok bool)
 		els = joinIntervals(els)
 	}
 	for _, el := range els {
-		if d.decides() {
+		if d.isVerdictMap() {
 			el.Val = packDeny(denies(el.Val))
 		}
 		e, err := d.Unpack(el.Key, el.Val)

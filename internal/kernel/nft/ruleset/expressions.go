@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// The expressions from which rules.go builds the rules.
+// The matches and statements from which the rules are built.
 
 // in builds a rule of a chain from matches and statements.
 func in(chain string, parts ...[]expr.Any) Rule {
@@ -87,7 +87,7 @@ func isNotIn(set string, key ...source) []expr.Any {
 	return append(concat(key...), &expr.Lookup{SourceRegister: firstRegister, SetName: set, Invert: true})
 }
 
-// hasKey matches if a map for IPv4 has the key. The kernel wants a register for what it leads to.
+// hasKey matches if an IPv4 map has the key. The kernel requires a register for the result.
 func hasKey(name string, key ...source) []expr.Any {
 	n := nat(name, false, key...)
 	return n[:len(n)-1]
@@ -133,8 +133,8 @@ func isLoopback() []expr.Any {
 // isBridge matches if the link is a bridge, whoever created it.
 func isBridge(key expr.MetaKey) []expr.Any { return isKind(key, "bridge") }
 
-// isWrapped matches if IPsec is about to encrypt the packet, or not.
-func isWrapped(on bool) []expr.Any {
+// isIPsec matches if IPsec is about to encrypt the packet; without on, if it is not.
+func isIPsec(on bool) []expr.Any {
 	value := []byte{0}
 	if on {
 		value[0] = 1
@@ -142,16 +142,17 @@ func isWrapped(on bool) []expr.Any {
 	return is(source{func(reg uint32) expr.Any { return &expr.Rt{Register: reg, Key: rtXFRM} }, 1}, value)
 }
 
-// isCipher matches if the packet's link is a WireGuard device or XFRM interface of weft's.
-func isCipher(link source) []expr.Any { return is(link, []byte(datapath.CipherPrefix)) }
+// isEncryptingLink matches if the packet's link is a WireGuard device or XFRM interface of weft's.
+func isEncryptingLink(link source) []expr.Any { return is(link, []byte(datapath.CipherPrefix)) }
 
-// isNoCipher matches if it is any other.
-func isNoCipher(link source) []expr.Any {
+// isPlainLink matches if the packet's link is any other.
+func isPlainLink(link source) []expr.Any {
 	return append(concat(link), &expr.Cmp{Op: expr.CmpOpNeq, Register: firstRegister, Data: []byte(datapath.CipherPrefix)})
 }
 
-// isUser matches if another user than root sent the packet, from a socket of this network namespace. A packet in a
-// tunnel passes that on to the tunnel's own, so those without weft's mark are the user's: only root can set one.
+// isUser matches if a user other than root sent the packet from a socket of this network namespace, and it lacks weft's
+// mark. A tunnel's outer packet inherits the socket and the mark of the inner one. So the mark, which only root can
+// set, tells tunneled packets from those that the user sent directly.
 func isUser() []expr.Any {
 	return slices.Concat(concat(meta(expr.MetaKeySKUID, 1)), []expr.Any{&expr.Cmp{Op: expr.CmpOpNeq, Register: firstRegister, Data: make([]byte, 4)}},
 		mark(expr.CmpOpEq))
@@ -183,16 +184,16 @@ func toLink() []expr.Any {
 	}
 }
 
-// cameAstray matches if the host's route to the source leads through another link than the one on
+// failsReversePath matches if the host's route to the source leads through another link than the one on
 // which the packet arrived.
-func cameAstray() []expr.Any {
+func failsReversePath() []expr.Any {
 	return []expr.Any{
 		&expr.Fib{Register: firstRegister, ResultOIF: true, FlagSADDR: true, FlagIIF: true, FlagPRESENT: true},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: firstRegister, Data: make([]byte, 4)},
 	}
 }
 
-// oneOf matches one packet of n, at random.
+// oneOf matches one packet in n, at random.
 func oneOf(n uint32) []expr.Any {
 	return []expr.Any{
 		&expr.Numgen{Register: firstRegister, Modulus: n, Type: unix.NFT_NG_RANDOM},
@@ -200,9 +201,9 @@ func oneOf(n uint32) []expr.Any {
 	}
 }
 
-// isHeard matches if a socket of the host is there for the packet. To a packet that the host sends, that is the
-// sender's own.
-func isHeard() []expr.Any {
+// hasListener matches if a socket of the host would receive the packet. For a packet that the host sends, it finds the
+// sender's socket.
+func hasListener() []expr.Any {
 	return []expr.Any{
 		&expr.Socket{Key: expr.SocketKeyTransparent, Register: firstRegister},
 		&expr.Cmp{Op: expr.CmpOpLte, Register: firstRegister, Data: []byte{1}},
@@ -219,8 +220,8 @@ func ctBits(key expr.CtKey, bits uint32) []expr.Any {
 	}
 }
 
-// allow sets weft's bit in the packet's mark.
-func allow() []expr.Any {
+// setAcceptMark sets weft's bit in the packet's mark.
+func setAcceptMark() []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: firstRegister},
 		&expr.Bitwise{SourceRegister: firstRegister, DestRegister: firstRegister, Len: 4,
@@ -229,8 +230,8 @@ func allow() []expr.Any {
 	}
 }
 
-// keepAllowed sets the same bit in the connection's mark.
-func keepAllowed() []expr.Any {
+// setConnAcceptMark sets the same bit in the connection's mark.
+func setConnAcceptMark() []expr.Any {
 	return []expr.Any{
 		&expr.Ct{Key: expr.CtKeyMARK, Register: firstRegister},
 		&expr.Bitwise{SourceRegister: firstRegister, DestRegister: firstRegister, Len: 4,

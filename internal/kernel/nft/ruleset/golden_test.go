@@ -30,7 +30,7 @@ func TestCases(t *testing.T) {
 // testTables returns the tables for a kernel with all features.
 func testTables(t *testing.T) []*ruletest.Table {
 	t.Helper()
-	rs, err := New("weft", Able{Sockets: true, IPsec: true, Frames: true})
+	rs, err := New("weft", Features{Sockets: true, IPsec: true, Frames: true})
 	if err != nil {
 		t.Fatal(err)
 	}

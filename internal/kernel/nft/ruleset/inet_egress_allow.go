@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// confined returns the rules for bridges whose containers reach only what egress_allow names.
+// egressAllow returns the rules for bridges whose containers reach only what egress_allow names.
 //
 // The first packet of a connection decides. Allowed subnets and the containers' own are reached directly. DNS queries
 // and all other TCP connections are redirected to this host, which decides by name. Everything else is dropped. If
@@ -20,7 +20,7 @@ import (
 // other. Packets without a connection are not translated; of these, only neighbor discovery passes. A connection that
 // is older than the rules, such as one made while another program had removed them, must have an allowed destination
 // too.
-func confined() []Rule {
+func egressAllow() []Rule {
 	icmp, icmp6 := isByte(l4proto, unix.IPPROTO_ICMP), isByte(l4proto, unix.IPPROTO_ICMPV6)
 	rs := []Rule{in("confined_nat", isNotIn("confined", iif), verdict(expr.VerdictAccept))}
 	for _, v6 := range families {
@@ -29,7 +29,7 @@ func confined() []Rule {
 		rs = append(rs,
 			// Allowed addresses and subnets. A subnet does not include the host's own addresses.
 			in("confined_nat", family(v6), host, verdict(expr.VerdictAccept)),
-			in("confined_nat", family(v6), elsewhereThanHost(), direct, verdict(expr.VerdictAccept)),
+			in("confined_nat", family(v6), notToHost(), direct, verdict(expr.VerdictAccept)),
 			// DNS goes to weft's resolver, and other TCP to its forwarder.
 			in("confined_nat", family(v6), isByte(l4proto, unix.IPPROTO_UDP), isPort(53), at(datapath.NamesPort)),
 			in("confined_nat", family(v6), isByte(l4proto, unix.IPPROTO_TCP), isPort(53), at(datapath.NamesPort)),
@@ -49,7 +49,7 @@ func confined() []Rule {
 		in("translated", isIn("confined", iif), ctBits(expr.CtKeySTATE, expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED), goTo("stateless")),
 		in("translated", isIn("confined", iif), goTo("confined_sent")),
 		// Replies to clients.
-		in("confined_sent", isAnswer(), verdict(expr.VerdictAccept)),
+		in("confined_sent", isReply(), verdict(expr.VerdictAccept)),
 		in("confined_sent", toHost(), verdict(expr.VerdictAccept)), // the chain confined_input decides
 		in("confined_sent", counter(), drop()),
 		in("stateless", icmp6, toHost(), verdict(expr.VerdictAccept)),
@@ -58,7 +58,7 @@ func confined() []Rule {
 		// Broadcasts and multicasts get here too.
 		in("input", isIn("confined", iif), goTo("confined_input")),
 		// Replies, connections that confined_nat redirected, and ICMP.
-		in("confined_input", isAnswer(), verdict(expr.VerdictAccept)),
+		in("confined_input", isReply(), verdict(expr.VerdictAccept)),
 		in("confined_input", ctBits(expr.CtKeySTATUS, ctStatusDNAT), verdict(expr.VerdictAccept)),
 		in("confined_input", icmp, verdict(expr.VerdictAccept)),
 		in("confined_input", icmp6, verdict(expr.VerdictAccept)),
@@ -73,8 +73,8 @@ func atPort(dnat []expr.Any, v6 bool, port uint16) []expr.Any {
 	return slices.Insert(dnat, len(dnat)-1, expr.Any(set))
 }
 
-// elsewhereThanHost matches if the destination is not an address of the host.
-func elsewhereThanHost() []expr.Any {
+// notToHost matches if the destination is not an address of the host.
+func notToHost() []expr.Any {
 	es := toHost()
 	es[len(es)-1].(*expr.Cmp).Op = expr.CmpOpNeq
 	return es

@@ -81,8 +81,8 @@ func fromBridge() []Rule {
 	rs := []Rule{
 		// Forwarding resets the priority that a container's IPv4 packets got on arrival, and a policy does so for both
 		// families. Restore it.
-		in("from_bridge", family(false), note("priority4", saddr(false))),
-		in("from_bridge", family(true), note("priority6", saddr(true))),
+		in("from_bridge", family(false), priorityFrom("priority4", saddr(false))),
+		in("from_bridge", family(true), priorityFrom("priority6", saddr(true))),
 		// Known connections.
 		in("from_bridge", ctBits(expr.CtKeySTATE, expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), goTo("ok")),
 	}
@@ -100,7 +100,7 @@ func fromBridge() []Rule {
 		in("from_bridge", isByte(l4proto, unix.IPPROTO_UDP), isIn("tunnels", dport), drop()),
 		// Containers may reach everything else.
 		in("from_bridge", goTo("ok")),
-		in("ok", allow(), verdict(expr.VerdictAccept)),
+		in("ok", setAcceptMark(), verdict(expr.VerdictAccept)),
 	)
 }
 

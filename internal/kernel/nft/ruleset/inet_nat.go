@@ -7,7 +7,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// prerouting returns the rules for incoming packets, and for those that the host itself sends.
+// prerouting returns the rules for incoming packets, and those that translate published ports, also for the host's own
+// packets.
 func prerouting() []Rule {
 	rs := []Rule{
 		// 127.0.0.0/8 belongs to the host, on whatever link such a packet arrives. The
@@ -23,7 +24,7 @@ func prerouting() []Rule {
 		// Packets to 127.0.0.0/8 at this point are replies to 127.0.0.1:port, translated
 		// back before they enter their bridge, as with br_netfilter. The mark lets them
 		// pass the filter there.
-		in("translated", loopback(16), isBridge(metaIIFKind), allow()),
+		in("translated", loopback(16), isBridge(metaIIFKind), setAcceptMark()),
 		// Frames that are only switched between ports are not the host's connections. With
 		// br_netfilter, each frame between two containers of a cluster would be tracked on
 		// both hosts, inside and outside the tunnel.
@@ -84,16 +85,16 @@ func prerouting() []Rule {
 	return rs
 }
 
-// elsewhere returns the rules for ports that only containers on other hosts publish. Any use of the port on this host
+// remotePorts returns the rules for ports that only containers on other hosts publish. Any use of the port on this host
 // wins, whenever it starts: a program that listens, or one that translates the port. Kernels without a fix of 2022
 // crash if nft_socket looks up the socket of a packet that the host itself sends, so no such packet gets here.
-func elsewhere() []Rule {
+func remotePorts() []Rule {
 	first := Set{Set: datapath.SetElsewhere}
 	rs := []Rule{
 		in("later", family(false), hasKey(first.stem(), l4proto, dport), toHost(), goTo("elsewhere")),
 		in("elsewhere", isIn("bridges", iif), isNotIn("internal", iif), isNotIn("pass", iif, iif), verdict(expr.VerdictReturn)), // ICC is off: see prerouting
 		// A program on this host listens at the port.
-		in("elsewhere", family(false), hasKey(first.stem(), l4proto, dport), isHeard(), verdict(expr.VerdictReturn)),
+		in("elsewhere", family(false), hasKey(first.stem(), l4proto, dport), hasListener(), verdict(expr.VerdictReturn)),
 	}
 	// Each slot has the same chance.
 	for slot := range uint16(datapath.ElsewhereSlots) {

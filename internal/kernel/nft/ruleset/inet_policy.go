@@ -18,11 +18,11 @@ import (
 // A packet travels between a container, which has its own elements, and a peer, which has a class. nft cannot express
 // the result of a map as part of the next key, so the packet's priority holds the class until the packet is allowed.
 
-// ruled has the verdict maps. Each exists for single ports, for port ranges and for all packets. The first map that has
-// the packet's key decides.
-var ruled = []datapath.Set{datapath.SetInto, datapath.SetOutOf, datapath.SetFrameInto, datapath.SetFrameOutOf}
+// verdictMaps has the verdict maps. Each exists for single ports, for port ranges and for all packets. The first map
+// that has the packet's key decides.
+var verdictMaps = []datapath.Set{datapath.SetInto, datapath.SetOutOf, datapath.SetFrameInto, datapath.SetFrameOutOf}
 
-func ruledSets(set datapath.Set, v6 bool, container field) []Set {
+func verdictMapSets(set datapath.Set, v6 bool, container field) []Set {
 	leadsTo := []field{fieldDeny}
 	return []Set{
 		{Set: set, v6: v6, Key: []field{fieldClass, container, fieldProto, fieldPort}, data: leadsTo},
@@ -41,8 +41,8 @@ func policySets() []Set {
 			Set{Set: datapath.SetOutside, v6: v6, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
 			Set{Set: datapath.SetShutIn, v6: v6, Key: []field{fieldHost}},
 			Set{Set: datapath.SetShutOut, v6: v6, Key: []field{fieldClass, fieldHost}})
-		defs = append(defs, ruledSets(datapath.SetInto, v6, fieldHost)...)
-		defs = append(defs, ruledSets(datapath.SetOutOf, v6, fieldHost)...)
+		defs = append(defs, verdictMapSets(datapath.SetInto, v6, fieldHost)...)
+		defs = append(defs, verdictMapSets(datapath.SetOutOf, v6, fieldHost)...)
 	}
 	return defs
 }
@@ -98,22 +98,22 @@ func policyChains(t *nftables.Table) []*nftables.Chain {
 }
 
 var (
-	noted    = meta(expr.MetaKeyPRIORITY, 1) // the class
-	question = isByte(tracked(expr.CtKeyDIRECTION), 0)
-	answer   = isByte(tracked(expr.CtKeyDIRECTION), 1)
+	peerClass = meta(expr.MetaKeyPRIORITY, 1) // the class
+	request   = isByte(tracked(expr.CtKeyDIRECTION), 0)
+	reply     = isByte(tracked(expr.CtKeyDIRECTION), 1)
 	// related matches ICMP errors. The policy was already applied to their connection.
 	related = ctBits(expr.CtKeySTATE, expr.CtStateBitRELATED)
-	// unclear matches packets for which connection tracking does not know the direction.
-	unclear = ctBits(expr.CtKeySTATE, expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED)
+	// noDirection matches packets for which connection tracking does not know the direction.
+	noDirection = ctBits(expr.CtKeySTATE, expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED)
 )
 
 func tracked(key expr.CtKey) source {
 	return source{func(reg uint32) expr.Any { return &expr.Ct{Key: key, Register: reg} }, 1}
 }
 
-// note sets the packet's priority to the class that the map has for the key. It does not match if there is none. Rules
-// also use it as a mere test, because nft does not print a map lookup whose result is unused.
-func note(set string, key ...source) []expr.Any {
+// priorityFrom sets the packet's priority to the class that the map has for the key. It does not match if there is
+// none. Rules also use it as a mere test, because nft does not print a map lookup whose result is unused.
+func priorityFrom(set string, key ...source) []expr.Any {
 	return append(concat(key...),
 		&expr.Lookup{SourceRegister: firstRegister, DestRegister: firstRegister, IsDestRegSet: true, SetName: set},
 		&expr.Meta{Key: expr.MetaKeyPRIORITY, SourceRegister: true, Register: firstRegister})
@@ -131,20 +131,20 @@ func setPriority(n uint32) []expr.Any {
 	}
 }
 
-// decide applies the verdict that the map has for the key. It does not match if there is none. On "continue", the rest
-// of the rule runs.
-func decide(set string, key ...source) []expr.Any {
+// verdictFrom applies the verdict that the map has for the key. It does not match if there is none. On "continue", the
+// rest of the rule runs.
+func verdictFrom(set string, key ...source) []expr.Any {
 	return append(concat(key...), &expr.Lookup{SourceRegister: firstRegister, DestRegister: unix.NFT_REG_VERDICT, IsDestRegSet: true, SetName: set})
 }
 
-// judge returns the rules that look up the verdict for a container and the peer's class, which the priority holds: by
-// port, by port range, then for all packets. port is the server's port, and name completes the names of sets. Allowed
-// packets go to the chain allowed.
-func judge(chain string, rules datapath.Set, name func(string) string, ip []expr.Any, container, port source, allowed string) []Rule {
+// policyVerdicts returns the rules that look up the verdict for a container and the peer's class, which the priority
+// holds: by port, by port range, then for all packets. port is the server's port, and name completes the names of sets.
+// Allowed packets go to the chain allowed.
+func policyVerdicts(chain string, rules datapath.Set, name func(string) string, ip []expr.Any, container, port source, allowed string) []Rule {
 	return []Rule{
-		in(chain, ip, decide(name(string(rules)), noted, container, l4proto, port), goTo(allowed)),
-		in(chain, ip, decide(name(string(rules)+"_range"), noted, container, l4proto, port), goTo(allowed)),
-		in(chain, ip, decide(name(string(rules)+"_any"), noted, container), goTo(allowed)),
+		in(chain, ip, verdictFrom(name(string(rules)), peerClass, container, l4proto, port), goTo(allowed)),
+		in(chain, ip, verdictFrom(name(string(rules)+"_range"), peerClass, container, l4proto, port), goTo(allowed)),
+		in(chain, ip, verdictFrom(name(string(rules)+"_any"), peerClass, container), goTo(allowed)),
 	}
 }
 
@@ -154,9 +154,9 @@ func policies() []Rule {
 	accept, policed := verdict(expr.VerdictAccept), string(datapath.SetPoliced)
 	rs := []Rule{
 		// The table bridge weft has already applied the policy.
-		in("enter", is(noted, binaryutil.NativeEndian.PutUint32(framePassed)), accept),
+		in("enter", is(peerClass, binaryutil.NativeEndian.PutUint32(framePassed)), accept),
 		// The table bridge weft has already applied the policy.
-		in("leave", is(noted, binaryutil.NativeEndian.PutUint32(framePassed)), accept),
+		in("leave", is(peerClass, binaryutil.NativeEndian.PutUint32(framePassed)), accept),
 		// Requests and replies on networks with a policy.
 		in("enter", isIn(policed, oif), goTo("into_network")),
 		in("enter", isIn(policed, iif), goTo("into_network")),
@@ -166,12 +166,12 @@ func policies() []Rule {
 		in("to_host", isLoopback(), accept),
 		// A container may send replies from its addresses on other networks. With a new connection from such an
 		// address, it would pass for a client on the LAN.
-		in("translated", isIn(policed, iif), isIn("bridges", iif), ctBits(expr.CtKeySTATE, expr.CtStateBitNEW), cameAstray(), drop()),
+		in("translated", isIn(policed, iif), isIn("bridges", iif), ctBits(expr.CtKeySTATE, expr.CtStateBitNEW), failsReversePath(), drop()),
 		// The proxy has checked the policy for its real client. It marks its packets, and the connection keeps the mark
 		// for the replies.
-		in("from_host", question, allowed(), keepAllowed(), accept),
+		in("from_host", request, allowed(), setConnAcceptMark(), accept),
 		// Replies to the proxy, which has checked the policy for its real client.
-		in("to_host", answer, ctBits(expr.CtKeyMARK, datapath.AcceptMark), accept),
+		in("to_host", reply, ctBits(expr.CtKeyMARK, datapath.AcceptMark), accept),
 	}
 	for _, chain := range []string{"into_network", "out_of_network", "to_host", "from_host"} {
 		rs = append(rs,
@@ -182,13 +182,13 @@ func policies() []Rule {
 	}
 	// A container may ping its gateway.
 	for _, proto := range []byte{unix.IPPROTO_ICMP, unix.IPPROTO_ICMPV6} {
-		rs = append(rs, in("to_host", question, isByte(l4proto, proto), toLink(), accept), in("from_host", answer, isByte(l4proto, proto), accept))
+		rs = append(rs, in("to_host", request, isByte(l4proto, proto), toLink(), accept), in("from_host", reply, isByte(l4proto, proto), accept))
 	}
 	// A container may use its gateway for DNS.
 	for _, proto := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
 		rs = append(rs,
-			in("to_host", question, isByte(l4proto, proto), isPort(53), toLink(), accept),
-			in("from_host", answer, isByte(l4proto, proto), is(sport, port(53)), accept))
+			in("to_host", request, isByte(l4proto, proto), isPort(53), toLink(), accept),
+			in("from_host", reply, isByte(l4proto, proto), is(sport, port(53)), accept))
 	}
 	for _, v6 := range families {
 		rs = append(rs, policiesOf(v6)...)
@@ -219,34 +219,34 @@ func policiesOf(v6 bool) []Rule {
 	within := isIn("pass", iif, oif) // back into the network from which it came
 	rs := []Rule{
 		// Without tracking, a request cannot be told from a reply.
-		in("into_network", unclear, ip, note(member, to), drop()),
-		in("into_network", unclear, ip, note(member, from), drop()),
+		in("into_network", noDirection, ip, priorityFrom(member, to), drop()),
+		in("into_network", noDirection, ip, priorityFrom(member, from), drop()),
 		// The server is the destination of a request, and the source of a reply.
-		in("into_network", question, ip, note(member, to), goTo(name("asked_by"))),
-		in("into_network", answer, ip, note(member, from), goTo(name("answers_to"))),
+		in("into_network", request, ip, priorityFrom(member, to), goTo(name("asked_by"))),
+		in("into_network", reply, ip, priorityFrom(member, from), goTo(name("answers_to"))),
 		// A container of the same network has its own class; any other address has that of its zone.
-		in(name("asked_by"), within, ip, note(member, from), goTo(name("asked"))),
-		in(name("asked_by"), ip, note(outside, from, oif), goTo(name("asked"))),
+		in(name("asked_by"), within, ip, priorityFrom(member, from), goTo(name("asked"))),
+		in(name("asked_by"), ip, priorityFrom(outside, from, oif), goTo(name("asked"))),
 		// A container of the same network has its own class; any other address has that of its zone.
-		in(name("answers_to"), within, ip, note(member, to), goTo(name("answers"))),
-		in(name("answers_to"), ip, note(outside, to, iif), goTo(name("answers"))),
+		in(name("answers_to"), within, ip, priorityFrom(member, to), goTo(name("answers"))),
+		in(name("answers_to"), ip, priorityFrom(outside, to, iif), goTo(name("answers"))),
 
 		// Within a network, only the server's rules apply.
-		in("out_of_network", within, ip, note(member, from), note(member, to), goTo("allowed")),
+		in("out_of_network", within, ip, priorityFrom(member, from), priorityFrom(member, to), goTo("allowed")),
 		// The client is the source of a request, and the destination of a reply.
-		in("out_of_network", question, ip, note(member, from), note(outside, to, iif), goTo(name("asks"))),
-		in("out_of_network", answer, ip, note(member, to), note(outside, from, oif), goTo(name("answered"))),
+		in("out_of_network", request, ip, priorityFrom(member, from), priorityFrom(outside, to, iif), goTo(name("asks"))),
+		in("out_of_network", reply, ip, priorityFrom(member, to), priorityFrom(outside, from, oif), goTo(name("answered"))),
 
 		// Without tracking, a request cannot be told from a reply.
-		in("to_host", unclear, ip, note(member, from), drop()),
+		in("to_host", noDirection, ip, priorityFrom(member, from), drop()),
 		// The host has a class of its own.
-		in("to_host", question, ip, note(member, from), host, goTo(name("asks"))),
-		in("to_host", answer, ip, note(member, from), host, goTo(name("answers"))),
+		in("to_host", request, ip, priorityFrom(member, from), host, goTo(name("asks"))),
+		in("to_host", reply, ip, priorityFrom(member, from), host, goTo(name("answers"))),
 		// Without tracking, a request cannot be told from a reply.
-		in("from_host", unclear, ip, note(member, to), drop()),
+		in("from_host", noDirection, ip, priorityFrom(member, to), drop()),
 		// The host has a class of its own.
-		in("from_host", question, ip, note(member, to), host, goTo(name("asked"))),
-		in("from_host", answer, ip, note(member, to), host, goTo(name("answered"))),
+		in("from_host", request, ip, priorityFrom(member, to), host, goTo(name("asked"))),
+		in("from_host", reply, ip, priorityFrom(member, to), host, goTo(name("answered"))),
 	}
 	for _, j := range []struct {
 		chain     string
@@ -257,10 +257,10 @@ func policiesOf(v6 bool) []Rule {
 	}{
 		{"asked", datapath.SetInto, to, dport, isIn(shutIn, to)},
 		{"answers", datapath.SetInto, from, sport, isIn(shutIn, from)},
-		{"asks", datapath.SetOutOf, from, dport, isIn(shutOut, noted, from)},
-		{"answered", datapath.SetOutOf, to, sport, isIn(shutOut, noted, to)},
+		{"asks", datapath.SetOutOf, from, dport, isIn(shutOut, peerClass, from)},
+		{"answered", datapath.SetOutOf, to, sport, isIn(shutOut, peerClass, to)},
 	} {
-		rs = append(rs, judge(name(j.chain), j.rules, name, ip, j.container, j.port, "allowed")...)
+		rs = append(rs, policyVerdicts(name(j.chain), j.rules, name, ip, j.container, j.port, "allowed")...)
 		// No rule names the packet: the container's default applies.
 		rs = append(rs, in(name(j.chain), ip, j.shut, drop()), in(name(j.chain), goTo("allowed")))
 	}

@@ -31,30 +31,31 @@ func relays() []Rule {
 	empty := is(payload(expr.PayloadBaseTransportHeader, 4, 2), binary.BigEndian.AppendUint16(nil, emptyPacket))
 	for _, v6 := range families {
 		relayed := isIn(suffix(string(datapath.SetRelayed), v6), saddr(v6), daddr(v6), dport)
-		answer := isIn(suffix(string(datapath.SetRelayed), v6), daddr(v6), saddr(v6), sport)
+		reply := isIn(suffix(string(datapath.SetRelayed), v6), daddr(v6), saddr(v6), sport)
 		rs = append(rs,
 			// A packet to a relay port goes to the other host of its pair.
 			in("prerouting", udp, family(v6), toHost(), dnat(string(datapath.SetRelay), v6, saddr(v6), dport)),
 			// Both directions of a pair that is still relayed.
 			in("forward", ctBits(expr.CtKeySTATUS, ctStatusDNAT), udp, family(v6), relayed, goTo("relay")),
-			in("forward", ctBits(expr.CtKeySTATUS, ctStatusDNAT), udp, family(v6), isAnswer(), answer, goTo("relay")),
+			in("forward", ctBits(expr.CtKeySTATUS, ctStatusDNAT), udp, family(v6), isReply(), reply, goTo("relay")),
 			// A relayed packet must come from this host.
 			in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT), udp, family(v6), relayed, goTo("relay_source")),
-			in("relay_source", udp, family(v6), leaveByNext(v6)), // nft needs the protocol to load a saved rule
+			in("relay_source", udp, family(v6), snatFromPairPort(v6)), // nft needs the protocol to load a saved rule
 			in("direct", udp, empty, family(v6), redirect(v6)),
 		)
 	}
 	return rs
 }
 
-// isAnswer matches packets in the reply direction of a connection.
-func isAnswer() []expr.Any {
+// isReply matches packets in the reply direction of a connection.
+func isReply() []expr.Any {
 	return []expr.Any{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: firstRegister}, &expr.Cmp{Op: expr.CmpOpEq, Register: firstRegister, Data: []byte{1}}}
 }
 
-// leaveByNext translates the source to this host and the other port of the pair. The two ports differ in the last bit.
-// It has a chain of its own, because programs that read rules with google/nftables fail on it, as weft's tracer would.
-func leaveByNext(v6 bool) []expr.Any {
+// snatFromPairPort translates the source to this host and the other port of the pair. The two ports differ in the last
+// bit. It has a chain of its own, because programs that read rules with google/nftables fail on it, as weft's tracer
+// would.
+func snatFromPairPort(v6 bool) []expr.Any {
 	n := nat(string(datapath.SetRelayAs), v6, daddr(v6))
 	to, port := n[len(n)-1].(*expr.NAT), firstRegister+daddr(v6).regs
 	to.Type, to.RegProtoMin, to.Specified = expr.NATTypeSourceNAT, port, true

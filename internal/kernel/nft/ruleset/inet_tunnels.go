@@ -18,9 +18,9 @@ import (
 func fromMembers() []Rule {
 	rs := []Rule{
 		// A container that forges a member's address: the packet stays tracked, and the chain stranger drops it.
-		in("tunnel", isBridge(metaIIFKind), cameAstray(), verdict(expr.VerdictAccept)),
+		in("tunnel", isBridge(metaIIFKind), failsReversePath(), verdict(expr.VerdictAccept)),
 		// If the host has an address in a network, its users may send through the tunnels, but not to them: see isUser.
-		in("leaving", isIn("bridges", oif), isUser(), allow()),
+		in("leaving", isIn("bridges", oif), isUser(), setAcceptMark()),
 	}
 	for _, v6 := range families {
 		members := suffix("members", v6)
@@ -65,21 +65,21 @@ func encrypted(ipsec bool) []Rule {
 	var wrapped []expr.Any
 	var rs []Rule
 	if ipsec {
-		wrapped = isWrapped(false)
-		rs = append(rs, in("wrapped", tunnel(isIn("encrypted", dport)...), isWrapped(true), counter(), drop()))
+		wrapped = isIPsec(false)
+		rs = append(rs, in("wrapped", tunnel(isIn("encrypted", dport)...), isIPsec(true), counter(), drop()))
 	}
 	return append(rs,
 		// An encrypted network's tunnel never leaves in the clear.
-		in("leaving", tunnel(isIn("encrypted", dport)...), wrapped, isNoCipher(oif), counter(), drop()),
+		in("leaving", tunnel(isIn("encrypted", dport)...), wrapped, isPlainLink(oif), counter(), drop()),
 		// Users of the host must not send through the encrypting device.
-		in("leaving", isCipher(oif), isUser(), counter(), drop()),
+		in("leaving", isEncryptingLink(oif), isUser(), counter(), drop()),
 		// An encrypted network's tunnel never arrives in the clear.
-		in("input", tunnel(isIn("encrypted", dport)...), isNoCipher(iif), counter(), drop()),
+		in("input", tunnel(isIn("encrypted", dport)...), isPlainLink(iif), counter(), drop()),
 		// Only tunnels arrive through the encrypting device.
-		in("input", isCipher(iif), tunnel(isPort(datapath.EncryptedPort)...), verdict(expr.VerdictAccept)),
-		in("input", isCipher(iif), counter(), drop()),
+		in("input", isEncryptingLink(iif), tunnel(isPort(datapath.EncryptedPort)...), verdict(expr.VerdictAccept)),
+		in("input", isEncryptingLink(iif), counter(), drop()),
 		// Nothing is forwarded from or to the encrypting device.
-		in("forward", isCipher(iif), counter(), drop()),
-		in("forward", isCipher(oif), counter(), drop()),
+		in("forward", isEncryptingLink(iif), counter(), drop()),
+		in("forward", isEncryptingLink(oif), counter(), drop()),
 	)
 }

@@ -6,23 +6,24 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Able says what the kernel's nftables can do that others cannot: look for sockets (nft_socket), know whether IPsec
-// encrypts a packet (XFRM), and judge the frames in a bridge.
-type Able struct{ Sockets, IPsec, Frames bool }
+// Features lists the optional features of the kernel's nftables: socket lookup (nft_socket), matching packets that
+// IPsec encrypts (XFRM), and the bridge family.
+type Features struct{ Sockets, IPsec, Frames bool }
 
-// TryIn adds something that needs all this to a transaction, and removes it in the same.
-func (can Able) TryIn(c *nftables.Conn) {
+// Probe adds objects that need these features to a transaction, and deletes them in the same one. The transaction fails
+// if the kernel lacks a feature.
+func (features Features) Probe(c *nftables.Conn) {
 	const name = datapath.TableName + ".probe" // no instance name has a dot
 	t := c.AddTable(&nftables.Table{Name: name, Family: nftables.TableFamilyINet})
 	chain := c.AddChain(&nftables.Chain{Name: "probe", Table: t})
-	if can.Sockets {
-		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: isHeard()})
+	if features.Sockets {
+		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: hasListener()})
 	}
-	if can.IPsec {
-		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: isWrapped(true)})
+	if features.IPsec {
+		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: isIPsec(true)})
 	}
 	c.DelTable(t)
-	if can.Frames {
+	if features.Frames {
 		t := c.AddTable(&nftables.Table{Name: name, Family: nftables.TableFamilyBridge})
 		c.AddChain(frameChains(t)[0])
 		c.DelTable(t)

@@ -14,7 +14,7 @@ import (
 // Sets that only the firewall uses. They are in no State.
 const (
 	SetGuard   datapath.Set = "guard"   // Net (0.0.0.0/0 or ::/0, for the family): the host forwards only for containers
-	SetLifted  datapath.Set = "lifted"  // Net (as in guard): the host forwards for everyone all the same
+	SetLifted  datapath.Set = "lifted"  // Net (as in guard): the host forwards for everyone despite SetGuard
 	SetUplinks datapath.Set = "uplinks" // Link: bridges of other programs that lead to the LAN
 )
 
@@ -51,7 +51,7 @@ type Set struct {
 	slot   uint16 // Element.Slot: each has its own set
 	Key    []field
 	data   []field
-	// Counts marks a set to which the rules add what they drop (see count). It has no Elements.
+	// Counts marks a set that the rules fill themselves, with drop counters or flows. It has no Elements.
 	Counts bool
 	// size limits such a set; 0 means countedPorts.
 	size  uint32
@@ -175,7 +175,7 @@ type Lookup struct {
 // Lookup returns the Lookup of the set.
 func (d Set) Lookup() Lookup { return Lookup{d.Set, d.v6, d.any, d.Ranged, d.slot} }
 
-// LookupOf returns that of the set to which the Element belongs.
+// LookupOf returns the Lookup of the set to which the Element belongs.
 func LookupOf(e datapath.Element) Lookup {
 	l := Lookup{set: e.Set, ranged: e.More > 0, slot: e.Slot}
 	switch {
@@ -184,7 +184,7 @@ func LookupOf(e datapath.Element) Lookup {
 		l.v6 = e.Net.Addr().Is6()
 		l.any = (e.Set == datapath.SetPublished || e.Set == datapath.SetProxied) && e.Net.Bits() == 0 && e.More == 0
 	}
-	if slices.Contains(ruled, e.Set) {
+	if slices.Contains(verdictMaps, e.Set) {
 		l.any = e.Proto == 0
 	}
 	return l

@@ -14,8 +14,8 @@ import (
 // Tables is the constant part of the tables: everything except the elements.
 type Tables struct {
 	Name   string            // of each table
-	Tables []*nftables.Table // inet, and bridge if the kernel is able to
-	Chains []*nftables.Chain // their names differ, whatever the table
+	Tables []*nftables.Table // inet, and bridge if the kernel supports it
+	Chains []*nftables.Chain // names are unique across both tables
 	Rules  []Rule
 	Sets   []Set
 	BySet  map[Lookup]Set
@@ -30,22 +30,22 @@ type Rule struct {
 	site  uintptr // where the source builds it; testdata/*.nft takes its comment from there
 }
 
-// New builds the tables. They are data: the same in every process of this build, except for
-// the tables' name, and for what the kernel is able to do.
-func New(name string, can Able) (*Tables, error) {
+// New builds the tables. They are the same in every process of this build, except for their name and the kernel's
+// features.
+func New(name string, features Features) (*Tables, error) {
 	t := &nftables.Table{Name: name, Family: nftables.TableFamilyINet}
 	rs := &Tables{Name: name, Tables: []*nftables.Table{t}, Chains: append(chains(t), policyChains(t)...), BySet: map[Lookup]Set{}}
 	rs.addSets(t, setDefs())
-	rs.Rules = slices.Concat(encrypted(can.IPsec), relays(), prerouting(), fromMembers(), forward(), toBridge(), fromBridge(), guard(), postrouting(), policies(), confined())
-	if can.Sockets {
-		rs.Rules = append(rs.Rules, elsewhere()...)
+	rs.Rules = slices.Concat(encrypted(features.IPsec), relays(), prerouting(), fromMembers(), forward(), toBridge(), fromBridge(), guard(), postrouting(), policies(), egressAllow())
+	if features.Sockets {
+		rs.Rules = append(rs.Rules, remotePorts()...)
 	}
-	if can.Frames {
+	if features.Frames {
 		t := &nftables.Table{Name: name, Family: nftables.TableFamilyBridge}
 		rs.Tables = append(rs.Tables, t)
 		rs.Chains = slices.Concat(rs.Chains, frameChains(t), policyFrameChains(t))
 		rs.addSets(t, append(frameSets(), policyFrameSets()...))
-		rs.Rules = slices.Concat(rs.Rules, frames(), policyFrames())
+		rs.Rules = slices.Concat(rs.Rules, antiSpoofing(), policyFrames())
 	}
 	if err := rs.fingerprint(); err != nil {
 		return nil, err

@@ -10,7 +10,7 @@ import (
 // TestSocketsOnlyForElsewhere: a packet meets nft_socket only on its way to a port that another host's container
 // publishes.
 func TestSocketsOnlyForElsewhere(t *testing.T) {
-	rs, err := New("weft", Able{true, true, true})
+	rs, err := New("weft", Features{true, true, true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestSocketsOnlyForElsewhere(t *testing.T) {
 // TestVerdicts: with a verdict that leads to a chain, the kernel would look at all elements for each new one.
 func TestVerdicts(t *testing.T) {
 	for _, d := range append(policySets(), policyFrameSets()...) {
-		if !d.decides() {
+		if !d.isVerdictMap() {
 			continue
 		}
 		for _, deny := range []bool{false, true} {

@@ -13,22 +13,23 @@ import (
 // verdictBytes is the length of the code of a verdict.
 const verdictBytes = 4
 
-// decides reports whether the elements lead to verdicts.
-func (d Set) decides() bool { return slices.Contains(d.data, fieldDeny) }
+// isVerdictMap reports whether the set maps its keys to verdicts.
+func (d Set) isVerdictMap() bool { return slices.Contains(d.data, fieldDeny) }
 
-// verdict returns that of an element. None leads to a chain: the kernel would look at all elements of the table again
-// with each new one.
+// verdict returns the verdict of an element. None jumps to a chain: the kernel would then check all elements of the
+// table again for each new one.
 func (d Set) verdict(deny bool) *expr.Verdict {
 	switch {
 	case !deny:
-		return &expr.Verdict{Kind: expr.VerdictContinue} // with the rule, see judge
+		return &expr.Verdict{Kind: expr.VerdictContinue} // with the rest of the rule: see policyVerdicts
 	case d.Set == datapath.SetFrameInto || d.Set == datapath.SetFrameOutOf:
 		return &expr.Verdict{Kind: expr.VerdictReturn}
 	}
 	return &expr.Verdict{Kind: expr.VerdictDrop}
 }
 
-// denies reads the verdict of an element, as google/nftables returns it: an attribute with the code.
+// denies reports whether an element's verdict is other than "continue". raw is the netlink attribute with the code, as
+// google/nftables returns it.
 func denies(raw []byte) bool { return !bytes.HasSuffix(raw, []byte{0xff, 0xff, 0xff, 0xff}) }
 
 func packDeny(deny bool) []byte {
