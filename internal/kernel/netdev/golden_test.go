@@ -65,7 +65,7 @@ func sampleTable(t *testing.T) ruletest.Table {
 	// Chains and sets are read from the messages for the kernel.
 	table := ruletest.Table{Family: "netdev"}
 	for _, m := range b.msgs {
-		switch m.Header.Type & 0xff {
+		switch int(m.Header.Type & 0xff) {
 		case unix.NFT_MSG_NEWCHAIN:
 			c, err := parseNfChain(m)
 			if err != nil {

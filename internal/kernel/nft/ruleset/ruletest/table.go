@@ -75,7 +75,7 @@ func (t Table) text(src *source) string {
 	}
 	comment("", "Generated from the Go source of the rules, comments included. Do not edit; run: go test -run Golden -update\n"+
 		"Chains are in the order of a packet's path. The end of the file explains each [group] of rules.\n"+
-		"It is for reading, not for nft -f. A rule reads a field before it writes it, whatever the order of the text.")
+		"It is for reading, not for nft -f. A rule that swaps two fields reads both before it writes either.")
 	fmt.Fprintf(&b, "table %s weft {\n", t.Family)
 	docs := map[string]string{}
 	for _, c := range t.inPathOrder() {
