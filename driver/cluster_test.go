@@ -619,6 +619,23 @@ func TestSameMACElsewhere(t *testing.T) {
 	r.refused("CreateEndpoint", chosen, "MAC address "+mac.String()+" is in use on host two", "--mac-address")
 }
 
+// TestRepeatedBesideSameMAC: a repeated call succeeds, although another host has advertised the MAC address that weft
+// chose in the first one.
+func TestRepeatedBesideSameMAC(t *testing.T) {
+	r, c := newSpanningRig(t)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
+	first := r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
+	far, mac := netip.MustParseAddr("10.1.0.9"), record.EndpointMACs("", prefixes("10.1.0.2/24"))[0]
+	c.elsewhere = map[netip.Addr]string{far: "two"}
+	c.remote = datapath.State{Neighbors: []datapath.Neighbor{{Link: record.BridgeName(net1), Addr: far, MAC: mac}}}
+	if err := r.d.Follow(t.Context(), 4242); err != nil {
+		t.Fatal(err)
+	}
+	if again := r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", "")); again != first {
+		t.Errorf("answers %s, then %s", first, again)
+	}
+}
+
 // TestSourceRecorded: the advertisement of a host's own network includes the range from which the
 // host chooses addresses, and the address space. They stay the same if the network is created again.
 func TestSourceRecorded(t *testing.T) {

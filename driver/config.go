@@ -106,8 +106,8 @@ type Config struct {
 // IPAM connects the driver to the address management. Networks of several LANs may have one subnet,
 // so lan names the network's: see [mode.Traits].
 type IPAM struct {
-	// Station returns the MAC address that belongs to an address of a subnet, if any.
-	Station func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool)
+	// MACOf returns the MAC address that belongs to an address of a subnet, if any.
+	MACOf func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool)
 	// SetDHCPClient passes on the MAC address that the user chose for an address, zero if none, and
 	// the data that the DHCP server is to receive.
 	SetDHCPClient func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, mac datapath.MAC, dhcpOptions map[string]string) error

@@ -126,31 +126,35 @@ func (d *Driver) completeEndpoint(n *network, rec *record.Endpoint) error {
 	if a := n.rec.Derived(rec.Addr(record.IPv4)); a.IsValid() && !rec.Addr(record.IPv6).IsValid() {
 		rec.Addrs = append(rec.Addrs, a)
 	}
+	checked := *rec // without a derived MAC address: chooseMAC avoids those of other hosts where it can
 	if rec.MAC == (datapath.MAC{}) && !n.traits.ParentMAC {
-		rec.MAC = d.chooseMAC(n, *rec)
+		var fromIPAM bool
+		if rec.MAC, fromIPAM = d.chooseMAC(n, *rec); fromIPAM {
+			checked.MAC = rec.MAC
+		}
 	}
 	if !n.traits.Spans {
 		return nil
 	}
-	if err := d.checkService(n, *rec); err != nil {
+	if err := d.checkService(n, checked); err != nil {
 		return err
 	}
-	return d.checkOtherHosts(n, *rec)
+	return d.checkOtherHosts(n, checked)
 }
 
 // chooseMAC returns the MAC address of an endpoint for which the user gave none: the one that the IPAM assigned with
 // an IP address, or else the first derived one that no other container has.
-func (d *Driver) chooseMAC(n *network, rec record.Endpoint) datapath.MAC {
+func (d *Driver) chooseMAC(n *network, rec record.Endpoint) (_ datapath.MAC, fromIPAM bool) {
 	for _, a := range rec.Addrs {
 		s, _ := n.rec.Subnet(a.Addr())
-		if mac, ok := d.ipam.Station(n.traits.LAN, s.Pool, a.Addr()); ok {
-			return mac
+		if mac, ok := d.ipam.MACOf(n.traits.LAN, s.Pool, a.Addr()); ok {
+			return mac, true
 		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if e := n.endpoints[rec.ID]; e != nil { // a repeated call
-		return e.rec.MAC
+		return e.rec.MAC, false
 	}
 	for _, rec.MAC = range record.EndpointMACs(rec.ID, rec.Addrs) {
 		if n.traits.Spans {
@@ -163,7 +167,7 @@ func (d *Driver) chooseMAC(n *network, rec record.Endpoint) datapath.MAC {
 			break
 		}
 	}
-	return rec.MAC
+	return rec.MAC, false
 }
 
 // createEndpoint adds an endpoint to the table, writes its record and creates its kernel objects. If a step fails, it

@@ -796,7 +796,7 @@ func (c *clock) pass(d time.Duration) {
 // otherIPAM returns an IPAM that tells nothing about its addresses.
 func otherIPAM() IPAM {
 	return IPAM{
-		Station: func(string, netip.Prefix, netip.Addr) (datapath.MAC, bool) { return datapath.MAC{}, false },
+		MACOf: func(string, netip.Prefix, netip.Addr) (datapath.MAC, bool) { return datapath.MAC{}, false },
 		SetDHCPClient: func(context.Context, string, netip.Prefix, netip.Addr, datapath.MAC, map[string]string) error {
 			return nil
 		},

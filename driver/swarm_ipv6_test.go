@@ -55,7 +55,7 @@ func TestDerivedUnleased(t *testing.T) {
 		}
 		return false
 	}
-	r.d.ipam.Station = func(_ string, p netip.Prefix, _ netip.Addr) (datapath.MAC, bool) { return datapath.MAC{}, six(p) }
+	r.d.ipam.MACOf = func(_ string, p netip.Prefix, _ netip.Addr) (datapath.MAC, bool) { return datapath.MAC{}, six(p) }
 	r.d.ipam.Source = func(p netip.Prefix) (netip.Prefix, string) { six(p); return p, "/" }
 	r.d.ipam.SetDHCPClient = func(_ context.Context, _ string, p netip.Prefix, _ netip.Addr, _ datapath.MAC, _ map[string]string) error {
 		six(p)

@@ -286,9 +286,9 @@ func (c *Cluster) watchTunnels(ctx context.Context) error {
 			return c.tunnels.update(c.table.Peers(), nets, time.Now())
 		},
 	}
-	for logged := false; ; logged = true {
+	for warned := false; ; warned = true {
 		err := c.c.Network.Heartbeat(ctx, beat)
-		if err != nil && ctx.Err() == nil && !logged {
+		if err != nil && ctx.Err() == nil && !warned {
 			c.c.Log.WithError(err).Warn("overlay networks: probe the tunnels")
 		}
 		select {

@@ -127,7 +127,7 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 		Egress:   p.egress,
 		Networks: p.weft, Endpoints: p.run, RecordsLost: lost, Kernel: p.kernel, Damaged: p.kernel.Damaged(), Host: p.kernel, HostName: name, Cluster: p.cluster, Log: log,
 		IPAM: driver.IPAM{
-			Station: func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool) {
+			MACOf: func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool) {
 				mac, ok := p.ipam.MACOf(lan, subnet, a) // created below, before the first call
 				return mac, ok
 			},

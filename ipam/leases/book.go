@@ -24,8 +24,8 @@ const keys = "ipam/lease/"
 // of the address is written later and deleted earlier, so a lease without one is to be released.
 type Record struct {
 	Version int
-	Key     string // of the client, unique in the pool
-	Station dhcp.Identity
+	Key     string        // of the client, unique in the pool
+	Station dhcp.Identity // the client; stored under this name
 	Lease   dhcp.Lease
 }
 
