@@ -161,17 +161,6 @@ func (b Parent) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 	return s
 }
 
-// near returns the elements for the host's addresses that the endpoint replies to directly.
-func near(n record.Network, e record.Endpoint, a netip.Addr) []datapath.Element {
-	var list []datapath.Element
-	for _, h := range slices.Concat(e.Host, n.Options.HostAddrs) {
-		if h.Is4() == a.Is4() {
-			list = append(list, datapath.Element{Set: datapath.SetNear, Net: single(h), To: a})
-		}
-	}
-	return list
-}
-
 // Attach implements Backend.
 func (b Parent) Attach(n record.Network, e record.Endpoint) Attachment {
 	at := Attachment{Link: record.PeerEnd(e.ID), Prefix: n.Options.Prefix}
@@ -197,19 +186,4 @@ func (b Parent) Attach(n record.Network, e record.Endpoint) Attachment {
 	}
 	at.NoGateway = n.Options.Egress != record.EgressEngine && !slices.ContainsFunc(at.Gateways, netip.Addr.Is4)
 	return at
-}
-
-// routesToHost returns the routes to the host.
-func routesToHost(n record.Network, e record.Endpoint, f record.Family) []record.Route {
-	hop := n.Hop(f)
-	list := []record.Route{{Destination: single(hop)}}
-	if layer3(n.Options) {
-		return list // the parent's namespace routes the other addresses
-	}
-	for _, a := range e.Host {
-		if f.Of(a) {
-			list = append(list, record.Route{Destination: single(a), NextHop: hop})
-		}
-	}
-	return list
 }

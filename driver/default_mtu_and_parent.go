@@ -1,0 +1,44 @@
+package driver
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/weftnet/weft/driver/parent"
+	"github.com/weftnet/weft/driver/record"
+)
+
+// completeNetwork fills in settings that the request leaves open. old is the network with the same ID, if
+// there is one.
+func (d *Driver) completeNetwork(ctx context.Context, rec *record.Network, old *network) error {
+	t := d.traits(*rec)
+	for i := range rec.Subnets {
+		if old != nil && i < len(old.rec.Subnets) { // it may be that of an earlier release: see record.RouterName
+			rec.Subnets[i].Aux = old.rec.Subnets[i].Aux
+		}
+	}
+	switch {
+	case rec.MTU != 0: // set by the cluster
+	case rec.Options.MTU != 0:
+		rec.MTU = rec.Options.MTU
+	case old != nil:
+		rec.MTU = old.rec.MTU // the path may have changed since
+	case t.Parent: // the parent's, as of each container's start
+	default:
+		_, mtu, err := d.host.DefaultRoute(ctx)
+		if err != nil {
+			return fmt.Errorf("find the default route's MTU: %w; set one with -o mtu=1500", err)
+		}
+		rec.MTU = mtu
+	}
+	if t.Parent {
+		if old != nil {
+			rec.Parents, rec.OwnMAC, rec.Hop4, rec.Hop6 = old.rec.Parents, old.rec.OwnMAC, old.rec.Hop4, old.rec.Hop6
+			rec.Access = old.rec.Access
+		} else if err := parent.Find(ctx, d.host, rec, t); err != nil {
+			return err
+		}
+		rec.Access = rec.Access || rec.Options.HostAccess
+	}
+	return d.backends[rec.Mode].Validate(rec)
+}

@@ -1,0 +1,79 @@
+package book
+
+import (
+	"net/netip"
+	"time"
+)
+
+// Search says which free addresses may be chosen.
+type Search struct {
+	First, Last netip.Addr
+	Skip        func(netip.Addr) bool // addresses that others have, as far as known
+	// Jump returns the next address after a skipped one that may be chosen, or the zero address.
+	// nil: others have single addresses, not whole ranges.
+	Jump   func(netip.Addr) netip.Addr
+	Lowest bool // start at the lowest, whatever was chosen before
+	// Again means that the request may come from a container that released an address only moments ago.
+	Again bool
+}
+
+// Next returns the next free address that is not held back, if there is one.
+func (b *Book) Next(s Search, now time.Time) (netip.Addr, bool) {
+	if s.Again {
+		if a, ok := b.nextRecent(s, now); ok {
+			return a, true
+		}
+	}
+	from := b.cursor
+	if s.Lowest || !from.IsValid() || from.Less(s.First) || s.Last.Less(from) {
+		from = s.First
+	}
+	if a, ok := b.free(from, s.Last, s); ok || from == s.First {
+		return a, ok
+	}
+	return b.free(s.First, from.Prev(), s)
+}
+
+func (b *Book) free(first, last netip.Addr, s Search) (netip.Addr, bool) {
+	jump := s.Jump
+	if jump == nil {
+		jump = netip.Addr.Next
+	}
+	for {
+		a, ok := b.unavailable.next(first, last)
+		if !ok || !s.Skip(a) {
+			return a, ok
+		}
+		if first = jump(a); last.Less(first) || !first.IsValid() {
+			return netip.Addr{}, false
+		}
+	}
+}
+
+// Skipped returns the number of free addresses that a search skips.
+func (b *Book) Skipped(s Search) (n int) {
+	mine := Search{Skip: func(a netip.Addr) bool { return !s.Skip(a) }}
+	for first := s.First; first.IsValid() && !s.Last.Less(first); n++ {
+		a, ok := b.free(first, s.Last, mine)
+		if !ok {
+			break
+		}
+		first = a.Next()
+	}
+	return n
+}
+
+// Advance starts the next search after an address, unless the order is Lowest. undo reverts that,
+// unless the book has advanced since.
+func (b *Book) Advance(a netip.Addr) (undo func()) {
+	if b.order == Lowest {
+		return func() {}
+	}
+	before, after := b.cursor, a.Next()
+	b.cursor = after
+	return func() {
+		if b.cursor == after {
+			b.cursor = before
+		}
+	}
+}
