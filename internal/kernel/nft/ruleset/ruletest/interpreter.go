@@ -181,12 +181,12 @@ func (m *machine) lookup(e *expr.Lookup, s Set) string {
 
 func (m *machine) dynset(e *expr.Dynset, s Set) string {
 	key, operation := m.values(s.Key, e.SrcRegKey), pick(dynsetOperations, "dynset operation", e.Operation)
-	step := operation + " @" + s.Name
+	words := []string{operation, "@" + s.Name}
 	types, _ := layout(s.Key, 0)
 	for i, typ := range types {
-		step += " " + strings.Trim(format(typ, key[i]), `"`)
+		words = append(words, strings.Trim(format(typ, key[i]), `"`))
 	}
-	m.steps = append(m.steps, step)
+	m.steps = append(m.steps, strings.Join(words, " "))
 	switch i := m.find(s.Name, key); {
 	case operation == "delete" && i >= 0:
 		m.elements = slices.Delete(m.elements, i, i+1)

@@ -141,15 +141,17 @@ func (p *printer) dynset(e *expr.Dynset, s Set) {
 	if e.Timeout != 0 {
 		element += " timeout " + strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(e.Timeout.String())
 	}
+	var attached strings.Builder
 	for _, x := range e.Exprs {
 		if l, ok := x.(*expr.Limit); ok && l.Over && l.Type == expr.LimitTypePkts && l.Unit == expr.LimitTimeSecond {
-			element += fmt.Sprintf(" limit rate over %d/second burst %d packets", l.Rate, l.Burst)
+			fmt.Fprintf(&attached, " limit rate over %d/second burst %d packets", l.Rate, l.Burst)
 			continue
 		}
 		_, ok := x.(*expr.Counter)
 		require(ok, "expression of an element", x)
-		element += " counter"
+		attached.WriteString(" counter")
 	}
+	element += attached.String()
 	if s.Data != "" {
 		element += " : " + p.concat(s.Data, e.SrcRegData)
 	}
