@@ -321,7 +321,7 @@ func TestRangesInEverySet(t *testing.T) {
 	wantError(t, err, "105-125", "is there already")
 	bad.Port, bad.More = 65000, 600
 	_, err = k.Ensure(t.Context(), datapath.State{Elements: []datapath.Element{bad}})
-	wantError(t, err, "too many")
+	wantError(t, err, "exceeds port 65535")
 	remove(t, k, s)
 	same(t, k, datapath.State{})
 }
