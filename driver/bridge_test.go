@@ -144,7 +144,11 @@ func chosen(t *testing.T, n record.Network, e record.Endpoint, bindings []plugin
 
 func chosenOf(t *testing.T, n record.Network, e record.Endpoint, options map[string]any) []record.PublishedPort {
 	t.Helper()
-	wishes, err := publish.Parse(n, e, options)
+	portMap, err := publish.ParseMap(options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wishes, err := portMap.Wishes(n, e)
 	if err != nil {
 		t.Fatal(err)
 	}

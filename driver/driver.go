@@ -65,6 +65,7 @@ type Driver struct {
 }
 
 type network struct {
+	id        string // rec.ID, for callers without a lock
 	mu        sync.RWMutex
 	repairing sync.Mutex // after mu; see ensureOn
 	traits    mode.Traits
@@ -90,7 +91,7 @@ type network struct {
 
 func (d *Driver) newNetwork(rec record.Network) *network {
 	s := d.stateOf(rec)
-	n := &network{traits: d.traits(rec), rec: rec, state: s, endpoints: map[string]*endpoint{}, holders: map[string]*endpoint{}, probed: map[netip.Addr]time.Time{}}
+	n := &network{id: rec.ID, traits: d.traits(rec), rec: rec, state: s, endpoints: map[string]*endpoint{}, holders: map[string]*endpoint{}, probed: map[netip.Addr]time.Time{}}
 	n.table.Store(mode.Policy(rec, s))
 	return n
 }
@@ -209,12 +210,16 @@ func (d *Driver) findExclusive(id string) (n *network, unlock func()) {
 	return d.findBy(id, func(mu *sync.RWMutex) sync.Locker { return mu })
 }
 
+// lookup returns the network with the ID, not locked, or nil.
+func (d *Driver) lookup(id string) *network {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.networks[id]
+}
+
 // findBy looks up a network and takes the lock that locker selects.
 func (d *Driver) findBy(id string, locker func(*sync.RWMutex) sync.Locker) (*network, func()) {
-	d.mu.Lock()
-	n := d.networks[id]
-	d.mu.Unlock()
-	if n != nil {
+	if n := d.lookup(id); n != nil {
 		if lock := locker(&n.mu); d.lockNetwork(n, lock) {
 			return n, lock.Unlock
 		}
@@ -265,14 +270,22 @@ func (d *Driver) withEndpoint(networkID, endpointID string, f func(*network, *en
 	if err := request.CheckIDs(networkID, endpointID); err != nil {
 		return err
 	}
-	n, unlock := d.find(networkID)
-	defer unlock()
+	n := d.lookup(networkID)
 	if n == nil {
 		return unknownNetwork(networkID)
 	}
+	return d.withEndpointOf(n, endpointID, f)
+}
+
+// withEndpointOf is withEndpoint for a network that the caller has looked up, and not locked.
+func (d *Driver) withEndpointOf(n *network, endpointID string, f func(*network, *endpoint) error) error {
+	if !d.lockNetwork(n, n.mu.RLocker()) {
+		return unknownNetwork(n.id)
+	}
+	defer n.mu.RUnlock()
 	e := d.lockEndpoint(n, endpointID)
 	if e == nil {
-		return fmt.Errorf("endpoint %s %w on network %s; disconnect and reconnect the container", record.Short(endpointID), errUnknown, record.Short(networkID))
+		return fmt.Errorf("endpoint %s %w on network %s; disconnect and reconnect the container", record.Short(endpointID), errUnknown, record.Short(n.id))
 	}
 	defer e.mu.Unlock()
 	return f(n, e)

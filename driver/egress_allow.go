@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 )
 
@@ -33,7 +34,7 @@ func (d *Driver) closeEgress(n record.Network) {
 // publishAtJoin publishes the ports of a container on a network with egress_allow. The container has no default route
 // there, so the engine does not call ProgramExternalConnectivity. If another endpoint of the container has published
 // the ports, that endpoint keeps them.
-func (d *Driver) publishAtJoin(ctx context.Context, n *network, e *endpoint, sandbox string, options map[string]any) error {
+func (d *Driver) publishAtJoin(ctx context.Context, n *network, e *endpoint, sandbox string, portMap publish.Map) error {
 	if len(n.rec.Options.EgressAllow) == 0 {
 		return nil
 	}
@@ -43,7 +44,7 @@ func (d *Driver) publishAtJoin(ctx context.Context, n *network, e *endpoint, san
 	if taken {
 		return nil
 	}
-	return d.publishPorts(ctx, n, e, options)
+	return d.publishPorts(ctx, n, e, portMap)
 }
 
 // unpublishJoined frees the ports that publishAtJoin published, because the given endpoint of the same container has

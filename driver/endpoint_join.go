@@ -6,6 +6,7 @@ import (
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
+	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/request"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/plugin"
@@ -15,20 +16,24 @@ import (
 // up.
 func (d *Driver) handleJoin(ctx context.Context, req plugin.JoinRequest) (plugin.JoinResponse, error) {
 	var resp plugin.JoinResponse
-	ports, err := plugin.ParsePortMap(req.Options)
+	portMap, err := publish.ParseMap(req.Options)
 	if err != nil {
 		return resp, err
 	}
 	if err := request.CheckIDs(req.NetworkID, req.EndpointID); err != nil {
 		return resp, err
 	}
-	if len(ports) > 0 { // first, because it locks the network for writing
-		if err := d.ensureHostInterface(ctx, req.NetworkID); err != nil {
+	n := d.lookup(req.NetworkID)
+	if n == nil {
+		return resp, unknownNetwork(req.NetworkID)
+	}
+	if len(portMap.Bindings) > 0 { // first, because it locks the network for writing
+		if err := d.ensureHostInterface(ctx, n); err != nil {
 			return resp, err
 		}
 	}
-	err = d.withEndpoint(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
-		if err := d.joinEndpoint(ctx, n, e, req); err != nil {
+	err = d.withEndpointOf(n, req.EndpointID, func(n *network, e *endpoint) error {
+		if err := d.joinEndpoint(ctx, n, e, req.SandboxKey, portMap); err != nil {
 			return err
 		}
 		at := d.backends[n.rec.Mode].Attach(n.rec, e.rec).Named(e.rec.IfName)
@@ -43,19 +48,19 @@ func (d *Driver) handleJoin(ctx context.Context, req plugin.JoinRequest) (plugin
 }
 
 // joinEndpoint makes the changes of Join in the store and the kernel. The endpoint is locked.
-func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, req plugin.JoinRequest) error {
+func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, sandbox string, portMap publish.Map) error {
 	if e.rec.Left || e.linkLost {
-		if err := d.restoreLinks(ctx, n, e, req.SandboxKey); err != nil {
+		if err := d.restoreLinks(ctx, n, e, sandbox); err != nil {
 			return err
 		}
 	}
-	if err := d.enterSandbox(ctx, n, e, req.SandboxKey); err != nil {
+	if err := d.enterSandbox(ctx, n, e, sandbox); err != nil {
 		return err
 	}
-	if err := d.openJoinPorts(ctx, n, e, req.SandboxKey, req.Options); err != nil {
+	if err := d.openJoinPorts(ctx, n, e, sandbox, portMap); err != nil {
 		return err
 	}
-	d.markJoined(e, req.SandboxKey)
+	d.markJoined(e, sandbox)
 	d.queueAnnouncement(n, e)
 	return nil
 }
@@ -109,11 +114,11 @@ func (d *Driver) enterSandbox(ctx context.Context, n *network, e *endpoint, sand
 }
 
 // openJoinPorts opens the published ports that do not wait for ProgramExternalConnectivity. The endpoint is locked.
-func (d *Driver) openJoinPorts(ctx context.Context, n *network, e *endpoint, sandbox string, options map[string]any) error {
-	if err := d.openRoutedPorts(ctx, n, e, options); err != nil {
+func (d *Driver) openJoinPorts(ctx context.Context, n *network, e *endpoint, sandbox string, portMap publish.Map) error {
+	if err := d.openRoutedPorts(ctx, n, e, portMap); err != nil {
 		return err
 	}
-	return d.publishAtJoin(ctx, n, e, sandbox, options)
+	return d.publishAtJoin(ctx, n, e, sandbox, portMap)
 }
 
 // markJoined notes in memory that the endpoint is in the sandbox. The endpoint is locked.

@@ -10,22 +10,22 @@ import (
 
 // ensureHostInterface creates the host sub-interface for published ports, unless the network has one or
 // cannot use it.
-func (d *Driver) ensureHostInterface(ctx context.Context, id string) error {
+func (d *Driver) ensureHostInterface(ctx context.Context, n *network) error {
 	d.mu.Lock()
-	n := d.networks[id]
-	need := n != nil && !n.deleting && n.traits.Parent && !n.rec.Access && n.traits.Closed == nil && n.rec.Options.Egress == record.EgressDriver
+	need := !n.deleting && n.traits.Parent && !n.rec.Access && n.traits.Closed == nil && n.rec.Options.Egress == record.EgressDriver
 	d.mu.Unlock()
 	if !need {
 		return nil
 	}
 	d.change.Lock()
 	defer d.change.Unlock()
-	n = d.networks[id] // stable: change is held
-	if n == nil || n.deleting || n.rec.Access {
+	if !d.lockNetwork(n, &n.mu) {
 		return nil
 	}
-	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.rec.Access {
+		return nil
+	}
 	rec := n.rec
 	rec.Access = true
 	return d.updateNetwork(ctx, n, rec)

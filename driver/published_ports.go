@@ -27,8 +27,8 @@ func (d *Driver) releasePorts(ctx context.Context, ports []record.PublishedPort,
 }
 
 // publishPorts publishes the container's ports: the endpoint now has its default route.
-func (d *Driver) publishPorts(ctx context.Context, n *network, e *endpoint, options map[string]any) error {
-	wishes, err := publish.Parse(n.rec, e.rec, options)
+func (d *Driver) publishPorts(ctx context.Context, n *network, e *endpoint, portMap publish.Map) error {
+	wishes, err := portMap.Wishes(n.rec, e.rec)
 	if err != nil {
 		return err
 	}
@@ -74,11 +74,11 @@ func (d *Driver) baseState(n *network, e *endpoint) datapath.State {
 
 // openRoutedPorts opens the published ports that need no host port (gateway mode routed), whether or not the
 // endpoint has the container's default route.
-func (d *Driver) openRoutedPorts(ctx context.Context, n *network, e *endpoint, options map[string]any) error {
+func (d *Driver) openRoutedPorts(ctx context.Context, n *network, e *endpoint, portMap publish.Map) error {
 	if n.rec.Options.Egress != record.EgressDriver || n.traits.Parent || e.rec.Programmed {
 		return nil
 	}
-	wishes, err := publish.Parse(n.rec, e.rec, options)
+	wishes, err := portMap.Wishes(n.rec, e.rec)
 	if err != nil {
 		return err
 	}
@@ -112,33 +112,42 @@ func (d *Driver) unpublishPorts(ctx context.Context, n *network, e *endpoint) er
 	return err
 }
 
-// handleProgram answers ProgramExternalConnectivity: the endpoint has become its container's default route, and takes
-// over the published ports. If that fails, the endpoints that had the ports get them back.
+// handleProgram answers ProgramExternalConnectivity: the endpoint has become its container's default route.
 func (d *Driver) handleProgram(ctx context.Context, req plugin.ProgramExternalRequest) (plugin.Empty, error) {
-	freed, err := d.unpublishJoined(ctx, req.NetworkID, req.EndpointID)
+	portMap, err := publish.ParseMap(req.Options)
+	if err != nil {
+		return plugin.Empty{}, err
+	}
+	return plugin.Empty{}, d.takeOverPorts(ctx, req.NetworkID, req.EndpointID, portMap)
+}
+
+// takeOverPorts moves a container's published ports to an endpoint. If that fails, the endpoints that had the ports get
+// them back.
+func (d *Driver) takeOverPorts(ctx context.Context, networkID, endpointID string, portMap publish.Map) error {
+	freed, err := d.unpublishJoined(ctx, networkID, endpointID)
 	took := false
 	if err == nil {
-		took, err = d.takeIPv6Ports(ctx, req.NetworkID, req.EndpointID)
+		took, err = d.takeIPv6Ports(ctx, networkID, endpointID)
 	}
 	if err == nil {
-		err = d.withEndpoint(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
-			return d.publishPorts(ctx, n, e, req.Options)
+		err = d.withEndpoint(networkID, endpointID, func(n *network, e *endpoint) error {
+			return d.publishPorts(ctx, n, e, portMap)
 		})
 	}
 	if err != nil {
 		ctx, cancel := cleanup(ctx)
 		defer cancel()
 		if took {
-			d.returnIPv6Ports(ctx, req.EndpointID, d.sandboxOf(req.NetworkID, req.EndpointID))
+			d.returnIPv6Ports(ctx, endpointID, d.sandboxOf(networkID, endpointID))
 		}
 		for _, o := range freed {
-			err = join(err, d.withEndpointIfAny(o.Network, o.ID, func(n *network, e *endpoint) error { return d.publishPorts(ctx, n, e, req.Options) }))
+			err = join(err, d.withEndpointIfAny(o.Network, o.ID, func(n *network, e *endpoint) error { return d.publishPorts(ctx, n, e, portMap) }))
 		}
 	}
 	if err == nil {
-		d.updateSiblings(ctx, d.sandboxOf(req.NetworkID, req.EndpointID))
+		d.updateSiblings(ctx, d.sandboxOf(networkID, endpointID))
 	}
-	return plugin.Empty{}, err
+	return err
 }
 
 // handleRevoke answers RevokeExternalConnectivity: the endpoint is no longer its container's default route.

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/driver/mode"
+	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/unclaimed"
 	"github.com/weftnet/weft/internal/datapath"
@@ -69,23 +70,23 @@ func (d *Driver) Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sa
 // is set if the endpoint has the container's default route. Publish returns a line for each port that got a new host
 // port, because the previous number is unknown.
 func (d *Driver) Publish(ctx context.Context, req plugin.ProgramExternalRequest, exit bool) (changed []string, err error) {
-	wishes, err := plugin.ParsePortMap(req.Options)
+	portMap, err := publish.ParseMap(req.Options)
 	if err != nil {
 		return nil, err
 	}
 	var had, have []record.PublishedPort
 	err = d.withEndpoint(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
 		had = e.rec.Ports
-		return d.openJoinPorts(ctx, n, e, e.sandbox, req.Options)
+		return d.openJoinPorts(ctx, n, e, e.sandbox, portMap)
 	})
 	if err == nil && exit {
-		_, err = d.handleProgram(ctx, req)
+		err = d.takeOverPorts(ctx, req.NetworkID, req.EndpointID, portMap)
 	}
 	if err == nil {
 		err = d.withEndpoint(req.NetworkID, req.EndpointID, func(_ *network, e *endpoint) error { have = e.rec.Ports; return nil })
 	}
 	for _, p := range record.Extra(have, had) {
-		if p.Host.IsValid() && slices.ContainsFunc(wishes, func(b plugin.PortBinding) bool {
+		if p.Host.IsValid() && slices.ContainsFunc(portMap.Bindings, func(b plugin.PortBinding) bool {
 			return datapath.Proto(b.Proto) == p.Proto && b.Port == p.Container.Port() && (b.HostPort == 0 || b.HostPort != b.HostPortEnd)
 		}) {
 			changed = append(changed, fmt.Sprintf("port %d/%s has another host port, %d", p.Container.Port(), p.Proto, p.Host.Port()))

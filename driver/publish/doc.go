@@ -4,5 +4,5 @@
 // of the endpoint's. It neither holds nor remembers ports: the caller passes the endpoint's current
 // ports and a function that reserves new ones.
 //
-// Entry points: [Parse], [Choose]; [Direct] for ports that need no host port.
+// Entry points: [ParseMap], [Map.Wishes], [Choose]; [Direct] for ports that need no host port.
 package publish

@@ -52,22 +52,30 @@ type target struct {
 	to   netip.AddrPort
 }
 
-// Parse reads the port map in the Options of a call. It skips bindings for which the network or the
-// endpoint has no address: the engine sends the same map for every network of a container.
-func Parse(n record.Network, e record.Endpoint, options map[string]any) ([]Wish, error) {
+// Map is the port map of a container, as one call of the engine has it.
+type Map struct {
+	Bindings []plugin.PortBinding
+	No6To4   bool // see record.OptionNoProxy6To4
+}
+
+// ParseMap reads the port map in the Options of a call.
+func ParseMap(options map[string]any) (Map, error) {
 	bindings, err := plugin.ParsePortMap(options)
-	if err != nil {
-		return nil, err
-	}
+	no6to4, _ := options[record.OptionNoProxy6To4].(bool)
+	return Map{Bindings: bindings, No6To4: no6to4}, err
+}
+
+// Wishes returns what the map asks of one endpoint. It skips bindings for which the network or the
+// endpoint has no address: the engine sends the same map for every network of a container.
+func (m Map) Wishes(n record.Network, e record.Endpoint) ([]Wish, error) {
 	if n.Options.Egress != record.EgressDriver {
 		return nil, nil
 	}
-	no6to4, _ := options[record.OptionNoProxy6To4].(bool)
 	var wishes []Wish
-	for _, b := range bindings {
+	for _, b := range m.Bindings {
 		w := Wish{proto: datapath.Proto(b.Proto), first: b.HostPort, last: b.HostPortEnd, more: b.More}
 		for _, f := range record.Families {
-			if t, ok := translate(n, e, b, f, no6to4); ok && !slices.Contains(w.targets, t) {
+			if t, ok := translate(n, e, b, f, m.No6To4); ok && !slices.Contains(w.targets, t) {
 				w.targets = append(w.targets, t)
 			}
 		}

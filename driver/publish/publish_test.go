@@ -14,12 +14,21 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
+// wishesOf returns what the port map in the options of a call asks of an endpoint.
+func wishesOf(n record.Network, e record.Endpoint, options map[string]any) ([]Wish, error) {
+	m, err := ParseMap(options)
+	if err != nil {
+		return nil, err
+	}
+	return m.Wishes(n, e)
+}
+
 // TestChooseAgain: a repeated choice keeps all ports and reserves none. If the ports of one family
 // are missing, it reserves only these, under the same numbers.
 func TestChooseAgain(t *testing.T) {
 	n := record.Network{Options: record.Options{Egress: "driver", Gateway4: "nat", Gateway6: "nat"}}
 	e := record.Endpoint{Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.2/24")}}
-	wishes, err := Parse(n, e, map[string]any{plugin.OptionPortMap: []any{
+	wishes, err := wishesOf(n, e, map[string]any{plugin.OptionPortMap: []any{
 		map[string]any{"Proto": 6, "Port": 80, "HostPort": 0},
 		map[string]any{"Proto": 6, "Port": 80, "HostPort": 8080},
 		map[string]any{"Proto": 6, "Port": 80, "HostPort": 8080, "HostPortEnd": 8090},
@@ -85,7 +94,7 @@ func FuzzPortMap(f *testing.F) {
 			return
 		}
 		n, e := record.Network{Options: record.Options{Egress: "driver", Gateway4: "nat", Gateway6: "nat"}}, record.Endpoint{Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.2/24")}}
-		wishes, err := Parse(n, e, raw)
+		wishes, err := wishesOf(n, e, raw)
 		if err != nil {
 			return
 		}
