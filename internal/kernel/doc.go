@@ -8,6 +8,7 @@
 // of encrypted networks; ports for held sockets and their proxy; lan for probes, announcements and
 // heartbeats; rtsock, udp and origin for socket details. Packages look and survey serve only commands
 // on the host. In this module, only internal/dhcp also talks to the kernel, through one socket.
+// The files *_calls.go connect these packages to [Kernel]; the work is done in the packages.
 //
 // It knows no records, networks or containers. It never enters a container's namespace, never
 // changes a link without weft's group or a bridge marked Existing, and never turns forwarding off.

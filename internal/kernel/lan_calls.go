@@ -96,3 +96,42 @@ func (k *Kernel) Announce(link string, a netip.Addr, mac datapath.MAC) error {
 	}
 	return nil
 }
+
+// Heartbeat exchanges heartbeats until ctx ends.
+func (k *Kernel) Heartbeat(ctx context.Context, h datapath.Heartbeat) error {
+	return k.lan.Heartbeat(ctx, h, k.tunnelIndexes)
+}
+
+// tunnelIndexes returns the indexes of the links that exist.
+func (k *Kernel) tunnelIndexes(names []string) (map[int]string, error) {
+	list := map[int]string{}
+	for _, name := range names {
+		index, err := k.links.Index(name)
+		switch {
+		case errors.Is(err, datapath.ErrAbsent): // about to be recreated
+		case err != nil:
+			return nil, fmt.Errorf("heartbeat: %w", err)
+		default:
+			list[index] = name
+		}
+	}
+	return list, nil
+}
+
+// SendUnfragmented sends a heartbeat message to one host, in an IP packet of size bytes that must not be fragmented. The
+// host receives it through its [datapath.Heartbeat].
+func (k *Kernel) SendUnfragmented(p datapath.TunnelPath, size int, message []byte) error {
+	if err := lan.SendUnfragmented(p, size, message); err != nil {
+		return fmt.Errorf("send %d bytes to %s: %w", size, p.To, err)
+	}
+	return nil
+}
+
+// LearnPath sets the path MTU to a host for some minutes. The kernel then sends ICMP errors to containers whose
+// packets are too large.
+func (k *Kernel) LearnPath(p datapath.TunnelPath, mtu int) error {
+	if err := lan.LearnPath(p, mtu); err != nil {
+		return fmt.Errorf("set the path MTU to %s to %d: %w", p.To, mtu, err)
+	}
+	return nil
+}

@@ -1,63 +1,15 @@
 package kernel
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/rtnl"
 )
-
-// DefaultRoute returns the interface of the host's default route with the lowest metric, IPv4 before
-// IPv6, and the route's MTU in bytes: its own limit or that of the interface. Without a default
-// route, it returns "" and 1500.
-func (k *Kernel) DefaultRoute(ctx context.Context) (link string, mtu int, err error) {
-	routes, err := k.links.Routes(ctx, unix.RT_TABLE_MAIN)
-	if err != nil {
-		return "", 0, err
-	}
-	best := bestDefaultRoute(routes)
-	if best == nil {
-		return "", datapath.DefaultMTU, nil
-	}
-	mtu = best.MTU
-	for _, h := range best.Hops {
-		l, err := k.links.At(h.Link)
-		if errors.Is(err, datapath.ErrAbsent) {
-			continue
-		}
-		if err != nil {
-			return "", 0, err
-		}
-		link = cmp.Or(link, l.Name)
-		if mtu == 0 || l.MTU < mtu {
-			mtu = l.MTU
-		}
-	}
-	return link, cmp.Or(mtu, datapath.DefaultMTU), nil
-}
-
-// bestDefaultRoute returns the default route with the lowest metric, IPv4 before IPv6, or nil if there is
-// none.
-func bestDefaultRoute(routes []rtnl.RouteEntry) *rtnl.RouteEntry {
-	var best *rtnl.RouteEntry
-	for i := range routes {
-		r := &routes[i]
-		if r.To.Bits() > 0 || r.Type != unix.RTN_UNICAST {
-			continue
-		}
-		if best == nil || r.To.Addr().Is4() && best.To.Addr().Is6() || r.To == best.To && r.Metric < best.Metric {
-			best = r
-		}
-	}
-	return best
-}
 
 // Addressed returns the host's addresses with their subnets, by interface, except those of weft's
 // links. With in, it returns only those whose subnet overlaps one of these, and asks the kernel for
@@ -151,36 +103,6 @@ func (k *Kernel) Link(ctx context.Context, name string) (f datapath.LinkFacts, o
 		}
 	}
 	return f, true, nil
-}
-
-// Routers returns the routers of the default routes through a link, in the main table, the lowest
-// metric first. A missing link has none.
-func (k *Kernel) Routers(ctx context.Context, link string) ([]netip.Addr, error) {
-	x, err := k.links.Get(link)
-	if errors.Is(err, datapath.ErrAbsent) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	routes, err := k.links.Routes(ctx, unix.RT_TABLE_MAIN)
-	if err != nil {
-		return nil, err
-	}
-	slices.SortStableFunc(routes, func(a, b rtnl.RouteEntry) int { return a.Metric - b.Metric })
-	var out []netip.Addr
-	for _, r := range routes {
-		if r.To.Bits() > 0 || r.Type != unix.RTN_UNICAST {
-			continue
-		}
-		for _, h := range r.Hops {
-			sameFamily := h.Router.IsValid() && h.Router.Is4() == r.To.Addr().Is4()
-			if h.Link == x.Index && sameFamily && !slices.Contains(out, h.Router) {
-				out = append(out, h.Router)
-			}
-		}
-	}
-	return out, nil
 }
 
 // AllSubInterfaces returns the macvlan and ipvlan interfaces in all network namespaces to which one of
