@@ -3,8 +3,6 @@ package ruleset
 import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
-
-	"github.com/weftnet/weft/internal/datapath"
 )
 
 // prerouting returns the rules for incoming packets, and those that translate published ports, also for the host's own
@@ -80,80 +78,6 @@ func prerouting() []Rule {
 			in("publish", family(v6), dnat("published", v6, daddr(v6), l4proto, dport)),
 			in("publish", family(v6), dnat("published_any", v6, l4proto, dport)),
 			in("publish", family(v6), dnatAddress("published_range", v6, daddr(v6), l4proto, dport)),
-		)
-	}
-	return rs
-}
-
-// remotePorts returns the rules for ports that only containers on other hosts publish. Any use of the port on this host
-// wins, whenever it starts: a program that listens, or one that translates the port. Kernels without a fix of 2022
-// crash if nft_socket looks up the socket of a packet that the host itself sends, so no such packet gets here.
-func remotePorts() []Rule {
-	first := Set{Set: datapath.SetElsewhere}
-	rs := []Rule{
-		in("later", family(false), hasKey(first.stem(), l4proto, dport), toHost(), goTo("elsewhere")),
-		in("elsewhere", isIn("bridges", iif), isNotIn("internal", iif), isNotIn("pass", iif, iif), verdict(expr.VerdictReturn)), // ICC is off: see prerouting
-		// A program on this host listens at the port.
-		in("elsewhere", family(false), hasKey(first.stem(), l4proto, dport), hasListener(), verdict(expr.VerdictReturn)),
-	}
-	// Each slot has the same chance.
-	for slot := range uint16(datapath.ElsewhereSlots) {
-		d := Set{Set: datapath.SetElsewhere, slot: slot}
-		rs = append(rs, in("elsewhere", family(false), oneOf(uint32(datapath.ElsewhereSlots-slot)), dnat(d.stem(), false, l4proto, dport)))
-	}
-	return rs
-}
-
-// postrouting returns the rules for the source address of outgoing packets.
-func postrouting() []Rule {
-	var rs []Rule
-	for _, v6 := range families {
-		// From the host to a LAN container with a route back: the host's address stays.
-		// Translating it to itself keeps other programs from translating it.
-		rs = append(rs, in("postrouting", family(v6), isIn(suffix("near", v6), saddr(v6), daddr(v6)), keepSource(v6)))
-	}
-	rs = append(rs,
-		// The host uses a published port at 127.0.0.1. The container could not reply to
-		// that address.
-		in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT), loopback(12), isIn("bridges", oif), masquerade()),
-	)
-	// On a network that spans hosts, all have the same address on their bridges. Clients of two hosts would look alike.
-	rs = append(rs, in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT),
-		family(false), isIn("hairpin4", saddr(false), oif), snat("hairpin_as", false, oif)))
-	for _, v6 := range families {
-		// A client in the same subnet uses a published port. The reply must return through
-		// the host.
-		rs = append(rs, in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT),
-			family(v6), isIn(suffix("hairpin", v6), saddr(v6), oif), masquerade()),
-			// The same for a client on another LAN of the container, to which the container would reply directly.
-			in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT),
-				family(v6), isIn(suffix("beside", v6), saddr(v6), daddr(v6)), masquerade()),
-			// On an existing bridge, the container's route back may lead past the host
-			// for any client.
-			in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT),
-				family(v6), isIn(suffix("attached", v6), oif, daddr(v6)), masquerade()))
-	}
-	for _, v6 := range families {
-		// A LAN container has no route to any other address than that of the host
-		// sub-interface.
-		rs = append(rs, in("postrouting", isIn("own", oif), family(v6), isIn(suffix("attached", v6), oif, daddr(v6)), masquerade()))
-	}
-	for _, v6 := range families {
-		// A container with several networks must reply to such a client through this one, whatever its default route
-		// is.
-		rs = append(rs, in("postrouting", family(v6), isIn(suffix("reply", v6), oif), isNotIn(suffix("home", v6), saddr(v6), oif), masquerade()))
-	}
-	// Other packets to containers keep their source.
-	rs = append(rs, in("postrouting", isIn("bridges", oif), verdict(expr.VerdictReturn)))
-	for _, v6 := range families {
-		rs = append(rs,
-			// With br_netfilter, frames that stay on an existing bridge pass here too,
-			// from weft's endpoints and from other devices.
-			in("postrouting", family(v6), isIn(suffix("attached", v6), oif, saddr(v6)), verdict(expr.VerdictReturn)),
-			in("postrouting", family(v6), isIn(suffix("home", v6), saddr(v6), oif), verdict(expr.VerdictReturn)),
-			// Packets that leave a network get its fixed address, or that of the outgoing link.
-			in("postrouting", family(v6), snat("snat", v6, saddr(v6))),
-			in("postrouting", family(v6), isIn(suffix("masquerade", v6), saddr(v6)), masquerade()),
 		)
 	}
 	return rs

@@ -1,0 +1,46 @@
+package sysctl
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// KeepRouters lets interfaces that learn their routes from router advertisements continue to do so
+// while weft forwards. With accept_ra=1, the kernel stops, and the host loses its IPv6 default
+// route. Interfaces that appear later, such as a card that is plugged in, start with the value of
+// default, except those from other namespaces. weft's links and the engine's bridges have the value
+// 0.
+func (s *Settings) KeepRouters(d *datapath.Done) error {
+	dir := "net/ipv6/conf"
+	entries, err := os.ReadDir(filepath.Join(s.root, dir))
+	if err != nil {
+		return fmt.Errorf("list interfaces with IPv6: %w", err)
+	}
+	for _, e := range entries {
+		switch e.Name() {
+		case "all", "lo":
+			continue
+		}
+		name := filepath.Join(dir, e.Name(), "accept_ra")
+		v, err := s.get(name)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue // the interface is gone
+		}
+		if err != nil {
+			return err
+		}
+		if v != "1" {
+			continue
+		}
+		if _, err := s.Set(name, "2"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		d.Say("%s: accept_ra=2, to keep its router while forwarding", e.Name())
+	}
+	return nil
+}

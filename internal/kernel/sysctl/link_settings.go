@@ -1,0 +1,129 @@
+package sysctl
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"path/filepath"
+	"strings"
+
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// setting is one sysctl of a link. An IPv6 setting that is not needed may be missing: on a kernel
+// without IPv6, or if the link's MTU is below 1280.
+type setting struct {
+	name, value string
+	needed      bool
+}
+
+// Bridge sets the sysctls that one of weft's bridges needs before it gets addresses.
+func (s *Settings) Bridge(b datapath.Bridge, d *datapath.Done) error {
+	var want []setting
+	has4, has6 := bothFamilies(b.Addrs)
+	if has4 {
+		// Published ports are translated for 127.0.0.1 too. Their packets leave through the
+		// bridge with that source until they are masqueraded.
+		want = append(want, setting{name: "ipv4/route_localnet", value: "1"})
+	}
+	switch {
+	case len(b.Addrs) == 0:
+		want = append(want, switchOnly...)
+	case b.NoSnooping: // remote containers send ARP requests too: answer only for the bridge's addresses
+		want = append(want, setting{name: "ipv4/arp_ignore", value: "1"})
+	}
+	return s.link("bridge", b.Name, append(want, quiet6(has6)...), d)
+}
+
+// switchOnly has the settings of bridges on which the host does not communicate. IPv6 stays on: without
+// it, the kernel rejects the neighbor entries from which the bridge answers for other hosts'
+// containers. But the bridge gets no link-local address (addr_gen_mode none), and does not answer
+// for addresses that the host has on other links.
+var switchOnly = []setting{
+	{name: "ipv6/addr_gen_mode", value: "1"},
+	{name: "ipv6/disable_ipv6", value: "0"}, // some hosts turn it off by default
+	{name: "ipv4/arp_ignore", value: "8"},
+}
+
+// VXLAN keeps the device from sending packets of its own: with a link-local address, it would probe
+// for duplicates and for routers through the tunnel.
+func (s *Settings) VXLAN(v datapath.VXLAN, d *datapath.Done) error {
+	return s.link("vxlan", v.Name, []setting{{name: "ipv6/disable_ipv6", value: "1"}}, d)
+}
+
+// Cipher enables IPv6 on a WireGuard device or XFRM interface, because some hosts disable it by default.
+func (s *Settings) Cipher(kind, name string, d *datapath.Done) error {
+	return s.link(kind, name, []setting{{name: "ipv6/disable_ipv6", value: "0", needed: true}}, d)
+}
+
+// Child sets the sysctls of the host sub-interface. It receives the LAN's ARP requests too, and
+// must not answer them for the host: it answers only for its own addresses (arp_ignore), and only
+// to devices to which one of weft's routes leads (arp_filter).
+func (s *Settings) Child(c datapath.Child, d *datapath.Done) error {
+	_, has6 := bothFamilies(c.Addrs)
+	want := []setting{{name: "ipv4/arp_ignore", value: "1"}, {name: "ipv4/arp_filter", value: "1"}, {name: "ipv4/route_localnet", value: "1"}}
+	if !has6 {
+		want = append(want, setting{name: "ipv6/disable_ipv6", value: "1"})
+	}
+	return s.link(c.Kind, c.Name, append(want, quiet6(has6)...), d)
+}
+
+func bothFamilies(list []netip.Prefix) (has4, has6 bool) {
+	for _, a := range list {
+		has4 = has4 || a.Addr().Is4()
+		has6 = has6 || a.Addr().Is6()
+	}
+	return has4, has6
+}
+
+// quiet6 returns the IPv6 settings of weft's links that face containers.
+func quiet6(used bool) []setting {
+	var want []setting
+	if used {
+		// Hosts that turn off IPv6 by default reject the addresses.
+		want = append(want, setting{name: "ipv6/disable_ipv6", value: "0", needed: true})
+		// The link-local address appears with the bridge's first port. During duplicate
+		// address detection, up to two seconds, the kernel resolves no neighbor for
+		// forwarded packets (ndisc_send_ns), and no one outside reaches the first
+		// container. No other device has the bridge's MAC address.
+		want = append(want, setting{name: "ipv6/accept_dad", value: "0", needed: true})
+	}
+	// A container must not become the host's router by sending router advertisements.
+	return append(want, setting{name: "ipv6/accept_ra", value: "0"})
+}
+
+// link sets a link's settings, named family/setting.
+func (s *Settings) link(kind, name string, want []setting, d *datapath.Done) error {
+	for _, w := range want {
+		family, key, _ := strings.Cut(w.name, "/")
+		changed, err := s.Set(filepath.Join("net", family, "conf", name, key), w.value)
+		if errors.Is(err, fs.ErrNotExist) && family == "ipv6" && !w.needed {
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("%s %s: %w", kind, name, err)
+		}
+		if changed {
+			d.Say("%s %s: %s=%s", kind, name, key, w.value)
+		}
+	}
+	return nil
+}
+
+// Strict reports whether reverse path filtering is strict on a link. The kernel uses the higher of the link's value
+// and that of "all".
+func (s *Settings) Strict(link string) (bool, error) {
+	high := "0"
+	for _, name := range []string{"all", link} {
+		v, err := s.get("net/ipv4/conf/" + name + "/rp_filter")
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return false, err
+		}
+		high = max(high, v)
+	}
+	return high == "1", nil
+}
