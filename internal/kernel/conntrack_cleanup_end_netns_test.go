@@ -88,7 +88,7 @@ func TestTCPEndsWithItsPort(t *testing.T) {
 		"given up": func(k *Kernel, s datapath.State) {
 			remove(t, k, datapath.State{Elements: portTo(datapath.TCP, "10.7.0.2"), Veths: s.Veths[:1]})
 		},
-		"leads elsewhere": func(k *Kernel, s datapath.State) { // as after a crash in between
+		"leads elsewhere": func(k *Kernel, s datapath.State) { // as if the plugin had crashed between the two changes
 			if err := k.firewall.Remove(t.Context(), portTo(datapath.TCP, "10.7.0.2")); err != nil {
 				t.Fatal(err)
 			}
@@ -144,8 +144,8 @@ func TestTCPEndsWithItsPort(t *testing.T) {
 	}
 }
 
-// TestRebuildPutsFlowsRight: connections that reached the held socket while the table was missing
-// go to the container once the table is back, whatever restored it.
+// TestRebuildPutsFlowsRight: connections that reached the held socket while the table was missing go to the container
+// once the table is back, whichever call restored it.
 func TestRebuildPutsFlowsRight(t *testing.T) {
 	for name, again := range map[string]func(k *Kernel) error{
 		"publishing another port": func(k *Kernel) error {

@@ -15,8 +15,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// track adds flows to the kernel's table. Each is sent from the client's port to a port of the
-// host, and from answers.
+// track adds n flows to the conntrack table. Their original direction is from client to to, and their replies have the
+// source from.
 func track(tb testing.TB, p datapath.Proto, client, to, from netip.AddrPort, n int) {
 	tb.Helper()
 	family := netlink.InetFamily(unix.AF_INET)

@@ -93,7 +93,7 @@ func TestProxyLimitsConnections(t *testing.T) {
 	t.Error("no connection is served after the others ended")
 }
 
-// TestProxyShares: a client with many idle connections does not keep others out.
+// TestProxyShares: a client with many idle connections does not keep other clients out.
 func TestProxyShares(t *testing.T) {
 	const aPort = 20
 	k, container := proxiedAs(t, datapath.TCP, ports.Config{Log: discard(), Connections: 2 * aPort, OfOnePort: aPort})
@@ -125,7 +125,7 @@ func TestProxyShares(t *testing.T) {
 	if a, b := open("[::1]:8080", aPort), open("[::1]:8081", aPort); a != aPort || b != aPort {
 		t.Fatalf("the first client has %d and %d connections", a, b)
 	}
-	// A port is shared by halves, or among all clients by thirds.
+	// A second client gets half of the port's connections, and a third client a third.
 	if got := open("[fd99::1]:8080", aPort); got != aPort/2 {
 		t.Errorf("the second client gets %d of %d connections", got, aPort)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// atStep does something when its error is queried the n-th time. The firewall queries it before
-// each object and each transaction.
+// atStep is a context that calls a function at the n-th call of Err. The firewall calls Err before each object and each
+// transaction.
 type atStep struct {
 	context.Context
 	left  int
@@ -75,7 +75,7 @@ func TestFirewallInterrupted(t *testing.T) {
 	}
 }
 
-// interruption is one kind of interruption, with a count.
+// interruption is one way to interrupt the firewall, with counters of how often it happened.
 type interruption struct {
 	do              func(k *Kernel, host *netnstest.NS)
 	killed, flushed bool
@@ -166,7 +166,7 @@ func unguarded(list string) string {
 	return regexp.MustCompile(`\n\s*elements = \{ "?ipv[46]"?(, "?ipv6"?)? \}`).ReplaceAllString(list, "")
 }
 
-// reopen ends the process, unless it has ended, and starts the next.
+// reopen closes the Kernel, unless it is closed, and opens a new one, like a restart of the plugin.
 func (x *interruption) reopen(t *testing.T) {
 	t.Helper()
 	x.k.Close()

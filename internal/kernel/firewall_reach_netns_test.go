@@ -14,7 +14,7 @@ import (
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
 )
 
-// reach has the probes that hold on every host, whatever other programs filter.
+// reach has the probes whose results are the same on every host, whatever other programs filter.
 var reach = []probe{
 	{"out", "host:80", "a1:8080 out"},
 	{"out", "host:81", "a1:8081 out"},
@@ -26,7 +26,7 @@ var reach = []probe{
 	{"host", "host:81", "a1:8081 gw200"},
 	{"host", "a1:8080", "a1:8080 gw1"},
 	{"host", "i1:8080", "i1:8080 gw3"},
-	{"a1", "host:80", "a1:8080 gw1"}, // itself
+	{"a1", "host:80", "a1:8080 gw1"}, // its own published port
 	{"a2", "host:80", "a1:8080 gw1"},
 	{"b1", "host:80", "a1:8080 b1"},
 	{"c1", "host:80", "host:80 c1"}, // ICC off: served by the proxy
@@ -71,7 +71,7 @@ var reach = []probe{
 	{"out", "r1:8081", ""},
 }
 
-// reachEngine has the probes that hold if an engine filters too.
+// reachEngine has the probes for a host on which the engine filters too.
 var reachEngine = []probe{
 	{"e1", "out:8080", "out:8080 gw200"},
 	{"out", "host:94", "e1:8080 out"},
@@ -141,9 +141,8 @@ func (w *world) ping(want map[[2]string]bool) {
 	wg.Wait()
 }
 
-// TestReachHostLoopback: weft's bridges route 127.0.0.0/8, and a port published at the host's
-// loopback address is translated before the kernel checks for martians. Stations beside the host
-// must reach neither.
+// TestReachHostLoopback: weft's bridges route 127.0.0.0/8, and a port published at the host's loopback address is
+// translated before the kernel checks for martians. Devices on the host's links must reach neither.
 func TestReachHostLoopback(t *testing.T) {
 	w := newWorld(t, true)
 	w.serve("host", 7000)
@@ -179,8 +178,8 @@ func TestReachHostLoopback(t *testing.T) {
 	}
 	w.run(1, probes)
 
-	// No station may pose as the host itself. (For 127.0.0.1 and addresses of the link, the
-	// kernel prevents this; for the others, rp_filter does.)
+	// No device may use a source address of the host. (For 127.0.0.1 and addresses of the link, the kernel prevents
+	// this; for the others, rp_filter does.)
 	w.sysctl("ipv4/conf/all/rp_filter", "0")
 	w.sysctl("ipv4/conf/wfa/rp_filter", "0")
 	heard := func() bool {
@@ -264,7 +263,7 @@ func TestReachGuard(t *testing.T) {
 	}
 }
 
-// TestReachAttached: an endpoint on an existing bridge, with the host's FORWARD closed.
+// TestReachAttached checks an endpoint on an existing bridge, while the host's FORWARD chain drops by default.
 func TestReachAttached(t *testing.T) {
 	t.Parallel()
 	for _, bridgeNF := range []bool{true, false} {
@@ -337,7 +336,7 @@ func TestReachUntranslated(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
-		for _, from := range []string{"a1", "r1"} { // in this order: when r1's packet is here, the first one would be too
+		for _, from := range []string{"a1", "r1"} { // in this order: once r1's packet has arrived, a1's would have too
 			w.ns[from].Do(func() {
 				c, err := net.DialIP(network, nil, &net.IPAddr{IP: w.addr["out"][family].AsSlice()})
 				if err != nil {
@@ -372,7 +371,7 @@ func TestReachLAN(t *testing.T) {
 		w.host.Exec(ipt, "-t", "raw", "-A", "PREROUTING", "-d", w.addr["e1"][i].String(), "!", "-i", "docker0", "-j", "DROP")
 	}
 	els := append(w.elements(), datapath.Element{Set: datapath.SetOwn, Link: "wfs1"})
-	for i, p := range subnet(200, 1) { // an address of the host on another card
+	for i, p := range subnet(200, 1) { // an address of the host on another interface
 		l1 := w.addr["l1"][i]
 		els = append(els, datapath.Element{Set: datapath.SetAttached, Link: "wfs1", Net: hostPrefix(l1)},
 			datapath.Element{Set: datapath.SetNear, Net: hostPrefix(p.Addr()), To: l1})
@@ -414,7 +413,7 @@ func TestReachLinkLocal(t *testing.T) {
 		t.Fatal(err)
 	}
 	for from, link := range map[string]string{"out": "eth0", "a2": "wfa", "host": "eth0"} {
-		// By number: the net package caches interface names from other tests' namespaces.
+		// Use the index: the net package caches interface names from other tests' namespaces.
 		zone, _, _ := strings.Cut(w.ns[from].Exec("ip", "-o", "link", "show", "eth0"), ":")
 		to := netip.AddrPortFrom(linkLocal(t, w, link).WithZone(zone), 80)
 		if got := w.ask(from, "tcp", to, 5*time.Second); !strings.HasPrefix(got, "host 80 ") {

@@ -102,7 +102,7 @@ func TestHeartbeat(t *testing.T) {
 
 			// Close the VXLAN port in one direction.
 			a.host.Exec("nft", "add table inet closed; add chain inet closed in { type filter hook input priority 0; }; add rule inet closed in udp dport 4789 drop")
-			// Earlier heartbeats may still wait in a socket, so later ones differ.
+			// Earlier heartbeats may still be queued in a socket, so later ones carry another message.
 			pa.say("later a ")
 			pb.say("later b ")
 			soon("the open direction is closed", func() bool { return pb.has("wfx0 later a wfx0") })

@@ -47,8 +47,7 @@ func TestInstancesApart(t *testing.T) {
 	if lines := append(ensure(t, one, a), ensure(t, two, b)...); len(lines) != 0 {
 		t.Errorf("the second time changed %q", lines)
 	}
-	// The other instance's bridge is not a way to the LAN either, although a tunnel is a port
-	// of it.
+	// The other instance's bridge does not count as an uplink either, although it has a tunnel as a port.
 	if out := host.Exec("nft", "list", "set", "inet", "weft", "uplinks"); strings.Contains(out, "wfother") {
 		t.Errorf("the other's bridge is taken for an uplink:\n%s", out)
 	}
@@ -114,7 +113,7 @@ func TestReachInstances(t *testing.T) {
 		}
 	}
 	check()
-	for _, fw := range []*nft.Firewall{w.fw, other} { // each is the first to be created once
+	for _, fw := range []*nft.Firewall{w.fw, other} { // each instance takes a turn with the guard
 		if err := fw.SetFamilies(t.Context(), ruleset.SetGuard, true, true); err != nil {
 			t.Fatal(err)
 		}
@@ -166,7 +165,7 @@ func TestLock(t *testing.T) {
 	again.Close()
 }
 
-// TestLockOfEndingProcess: whoever starts just as the former process ends gets its lock.
+// TestLockOfEndingProcess: a process that starts while the previous one is exiting gets the lock.
 func TestLockOfEndingProcess(t *testing.T) {
 	netnstest.Enter(t)
 	in, err := datapath.InstanceOf("")

@@ -9,8 +9,8 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// TestProtect: a kernel that cannot encrypt says so, and gets nothing: policies without states would be a black hole. Every
-// other one has what was asked for, and nothing of it later.
+// TestProtect: on a kernel without ESP, EnsureIPsec fails and creates nothing, because policies without states would be
+// a black hole. On other kernels, it creates the requested objects and later removes them all.
 func TestProtect(t *testing.T) {
 	k, ns := newKernel(t)
 	ns.Exec("ip", "link", "set", "lo", "up")

@@ -182,7 +182,7 @@ func TestBridgeForwardsIPv6AtOnce(t *testing.T) {
 	}
 }
 
-// TestOwnedPeer: a pair whose container end was never moved differs from one in use.
+// TestOwnedPeer: Owned distinguishes a veth pair whose container end was never moved from one in use.
 func TestOwnedPeer(t *testing.T) {
 	k, _ := newKernel(t)
 	ensure(t, k, network())
@@ -494,7 +494,7 @@ func TestForwardingAndGuard(t *testing.T) {
 		t.Errorf("again changed %q", lines)
 	}
 	same(t, k, datapath.State{Forward4: true, Forward6: true})
-	host.Exec("ip", "link", "add", "later", "type", "veth", "peer", "name", "later2") // a card that is plugged in
+	host.Exec("ip", "link", "add", "later", "type", "veth", "peer", "name", "later2") // a hot-plugged interface
 	for name, want := range map[string]string{"lan": "2", "quiet": "0", "later": "2"} {
 		if got := strings.TrimSpace(host.Exec("sysctl", "-n", "net.ipv6.conf."+name+".accept_ra")); got != want {
 			t.Errorf("accept_ra of %s is %s, want %s", name, got, want)

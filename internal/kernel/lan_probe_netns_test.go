@@ -20,7 +20,7 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// The LAN of the tests: the host's lan0, and a station.
+// The LAN of the tests has the host's lan0 and one other device.
 var (
 	hostCard    = mac(1)
 	stationCard = mac(2)
@@ -28,7 +28,7 @@ var (
 	vacant      = []netip.Addr{netip.MustParseAddr("10.9.0.99"), netip.MustParseAddr("fd09::99")}
 )
 
-// newLAN returns a host with a card lan0, and a station at the other end of the cable, with two
+// newLAN returns a host with the interface lan0, and a device at the other end of the link. The device has two
 // addresses and those in more.
 func newLAN(t *testing.T, more ...netip.Prefix) (k *Kernel, host, station *netnstest.NS) {
 	t.Helper()
@@ -165,10 +165,10 @@ func discovery(kind byte, from, to, target string) []byte {
 // advert returns an advertisement to all nodes.
 func advert(target string) []byte { return discovery(136, target, "ff02::1", target) }
 
-// solicit returns the probe of a station that is about to take fd09::99.
+// solicit returns the probe of a device that is about to take fd09::99.
 func solicit() []byte { return discovery(135, "::", "ff02::1:ff00:99", "fd09::99") }
 
-// shout repeatedly sends frames from a station, until stop is called or the test ends.
+// shout repeatedly sends frames from a device, until stop is called or the test ends.
 func shout(t *testing.T, station *netnstest.NS, frames ...[]byte) (stop func()) {
 	t.Helper()
 	to := &unix.SockaddrLinklayer{Ifindex: indexIn(t, station, "eth0")}
@@ -210,7 +210,7 @@ func TestProbeFindsHolder(t *testing.T) {
 	wantHolder(t, k, "lan0", netip.MustParseAddr("fe80::77"), stationCard)
 }
 
-// questions matches probes, as a tcpdump filter.
+// questions is a tcpdump filter that matches probes.
 const questions = "arp or icmp6[icmp6type] == icmp6-neighborsolicit"
 
 // TestProbeFreeAddress: a free address takes three probes and less than half a second.
@@ -283,7 +283,7 @@ func TestProbeWhereNobodyCanAnswer(t *testing.T) {
 	}
 }
 
-// TestProbeLinkGoesDown: a link that goes down during a probe leads to no station.
+// TestProbeLinkGoesDown: if the link goes down during a probe, the probe finds no device.
 func TestProbeLinkGoesDown(t *testing.T) {
 	k, host, _ := newLAN(t)
 	var wg sync.WaitGroup
@@ -293,7 +293,7 @@ func TestProbeLinkGoesDown(t *testing.T) {
 			host.Exec("ip", "link", "set", "lan0", "up")
 			awaitCarrier(t, k, "lan0", true)
 			wg.Go(func() {
-				time.Sleep(50 * time.Millisecond) // the probe takes 300
+				time.Sleep(50 * time.Millisecond) // the probe takes 300 ms
 				host.Exec("ip", "link", "set", "lan0", "down")
 			})
 			wantFree(t, k, "lan0", a)
@@ -302,7 +302,7 @@ func TestProbeLinkGoesDown(t *testing.T) {
 	}
 }
 
-// TestProbeFullQueue: a full queue loses probes like a wire.
+// TestProbeFullQueue: probes that a full queue drops count as lost on the wire.
 func TestProbeFullQueue(t *testing.T) {
 	k, host, _ := newLAN(t)
 	if out, err := host.Output("tc", "qdisc", "add", "dev", "lan0", "root", "pfifo", "limit", "0"); err != nil {
@@ -384,8 +384,7 @@ func TestProbeOnParent(t *testing.T) {
 	}
 }
 
-// TestProbeSimultaneous: a station that probes for the address at the same time is about to take
-// it.
+// TestProbeSimultaneous: an address counts as taken if another device probes for it at the same time.
 func TestProbeSimultaneous(t *testing.T) {
 	k, _, station := newLAN(t)
 	stop := shout(t, station,
@@ -395,7 +394,7 @@ func TestProbeSimultaneous(t *testing.T) {
 		wantHolder(t, k, "lan0", a, stationCard)
 	}
 	stop()
-	// Two wefts: both may lose, but both must not win.
+	// Two hosts probe at once: both may find the address taken, but they must not both find it free.
 	var there *Kernel
 	var err error
 	station.Do(func() { there, err = New(Config{Log: discard()}) })
@@ -463,7 +462,7 @@ func TestProbeIgnores(t *testing.T) {
 		}
 		stop()
 	}
-	// Sent in the same way, frames that do show it.
+	// As a control, valid frames that are sent in the same way show that the addresses are taken.
 	defer shout(t, station, ether(hostCard, stationCard, unix.ETH_P_ARP, truth), ether(nodes, stationCard, unix.ETH_P_IPV6, advert("fd09::99")))()
 	for _, a := range vacant {
 		wantHolder(t, k, "lan0", a, stationCard)

@@ -29,8 +29,8 @@ func udpFrame(to, from datapath.MAC, tags int, src, dst netip.Addr) []byte {
 	return append(f, 0x30, 0x39, 7000>>8, 7000&0xff, 0, 9, 0, 0, '?')
 }
 
-// TestLocalnetClosedWithoutTable: weft's links route 127.0.0.0/8. Stations beside the host must not
-// be able to use that, even while the table is missing and weft is not running.
+// TestLocalnetClosedWithoutTable: weft's links route 127.0.0.0/8. Devices on these links must not be able to use that,
+// even while the table is missing and weft is not running.
 func TestLocalnetClosedWithoutTable(t *testing.T) {
 	t.Parallel()
 	for _, bridgeNF := range []bool{true, false} {

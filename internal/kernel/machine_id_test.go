@@ -16,7 +16,7 @@ func TestMachine(t *testing.T) {
 	}
 	sys := fstest.MapFS{"class/dmi/id/product_uuid": file("4C4C4544-0042-3010-8052-B4C04F4D3432")}
 	card(sys, "eth0", "02:FC:00:00:00:01", "0", true)
-	card(sys, "eth1", "02:fc:00:00:00:01", "3", true) // of a bond: set by it
+	card(sys, "eth1", "02:fc:00:00:00:01", "3", true) // set by its bond
 	card(sys, "usb0", "0a:00:00:00:00:01", "1", true) // random at each boot
 	card(sys, "br0", "02:fc:00:00:00:02", "0", false)
 	card(sys, "lo", "00:00:00:00:00:00", "0", false)

@@ -39,8 +39,7 @@ func TestLANMulticast(t *testing.T) {
 			ns.Do(func() {
 				to := group
 				if to.IP.To4() == nil {
-					// By number: the net package caches interface names from
-					// other tests' namespaces.
+					// Use the index: the net package caches interface names from other tests' namespaces.
 					to.Zone, _, _ = strings.Cut(ns.Exec("ip", "-o", "link", "show", link), ":")
 				}
 				c, err := net.DialUDP("udp", nil, &to)
@@ -53,8 +52,8 @@ func TestLANMulticast(t *testing.T) {
 				_ = c.Close()
 			})
 		}
-		// The kernel adds a group to a macvlan link's filter in a work queue, after the join
-		// has returned. So the sender repeats its word, as mDNS does.
+		// The kernel adds a group to a macvlan link's filter in a work queue, after the join has returned. So the
+		// sender repeats its datagram, as mDNS does.
 		hears := func(c *net.UDPConn, from *netnstest.NS, link, word string) bool {
 			t.Helper()
 			b := make([]byte, 100)

@@ -89,8 +89,8 @@ func (k *Kernel) ensureOne(t *testing.T, c datapath.Child) {
 	k.Close()
 }
 
-// TestEverywhereNested: containers inside a container are found, and a sub-interface that a
-// container has moved on is noticed.
+// TestEverywhereNested: sub-interfaces are found in nested containers, and after a container has moved one to another
+// namespace.
 func TestEverywhereNested(t *testing.T) {
 	k, _, _ := lanWorld(t)
 	a, b := containers(t, k)

@@ -136,8 +136,8 @@ func members(t *testing.T, v6 bool) (a, b *tunnelEnd, foreign, liar *netnstest.N
 	return a, b, foreign, liar
 }
 
-// TestOverlayMembers: a host accepts a network's frames only from hosts that have the network, and
-// no container can pose as such a host.
+// TestOverlayMembers: a host accepts a network's frames only from hosts that have the network, and no container can
+// spoof such a host.
 func TestOverlayMembers(t *testing.T) {
 	for _, v6 := range []bool{false, true} {
 		t.Run(vtep(1, v6).String(), func(t *testing.T) {
@@ -176,8 +176,7 @@ func TestOverlayMembers(t *testing.T) {
 			near := map[string]netip.Addr{"by broadcast": lanAddr("10.8.0.255"), "by multicast": lanAddr("224.0.0.1")}
 			if v6 {
 				allNodes := func(ns *netnstest.NS) map[string]netip.Addr {
-					// By number: the net package caches interface names from
-					// other tests' namespaces.
+					// Use the index: the net package caches interface names from other tests' namespaces.
 					zone, _, _ := strings.Cut(ns.Exec("ip", "-o", "link", "show", "eth0"), ":")
 					return map[string]netip.Addr{"by multicast": lanAddr("ff02::1").WithZone(zone)}
 				}

@@ -144,7 +144,7 @@ func capture(t *testing.T, ns *netnstest.NS, filter string) (heard func(least in
 		for stop := time.Now().Add(3 * time.Second); len(frames()) < least && time.Now().Before(stop); {
 			time.Sleep(10 * time.Millisecond)
 		}
-		time.Sleep(100 * time.Millisecond) // for a superfluous frame
+		time.Sleep(100 * time.Millisecond) // give an unexpected extra frame time to arrive
 		_ = cmd.Process.Signal(os.Interrupt)
 		_ = cmd.Wait()
 		return strings.Join(frames(), "")
@@ -313,8 +313,8 @@ func TestOverlayFlood(t *testing.T) {
 			a.container.Exec("sh", "-ec", `
 				ip route add 239.1.2.3/32 dev eth0
 				ip neigh add 10.7.0.77 lladdr 02:42:00:00:00:77 dev eth0 nud permanent`)
-			// By number: the net package caches interface names for a minute, and eth0
-			// had another number in another test's namespace.
+			// Use the index: the net package caches interface names for a minute, and eth0 had another index in another
+			// test's namespace.
 			number, _, _ := strings.Cut(a.container.Exec("ip", "-o", "link", "show", "eth0"), ":")
 			for _, c := range []struct{ name, network, to string }{
 				{"broadcast", "udp4", "10.7.0.255:999"},
@@ -344,7 +344,7 @@ func TestOverlayFlood(t *testing.T) {
 	}
 }
 
-// TestOverlayAnswersForOthers: requests for a known address do not leave the host.
+// TestOverlayAnswersForOthers: neighbor requests for a known address do not leave the host.
 func TestOverlayAnswersForOthers(t *testing.T) {
 	t.Parallel()
 	a, b := tunnelled(t, false, 1500)
@@ -356,7 +356,7 @@ func TestOverlayAnswersForOthers(t *testing.T) {
 			t.Errorf("%s is known as %q, want %s", addr, got, mac(2))
 		}
 	}
-	// The container may still be asking whether anybody else has its own link-local address.
+	// The container may still be running duplicate address detection for its link-local address.
 	if got := heard(2); strings.Contains(got, "ARP") || strings.Contains(got, "who has fd07::2") {
 		t.Errorf("asked the other host:\n%s", got)
 	}

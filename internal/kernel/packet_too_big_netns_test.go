@@ -13,8 +13,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestPathMTU: a switch between two hosts drops large packets and says nothing. SendUnfragmented shows what passes. With
-// LearnPath, the kernel tells a container that was there before.
+// TestPathMTU: a switch between two hosts silently drops large packets. SendUnfragmented shows which sizes pass. After
+// LearnPath, the kernel reports the path MTU to a container that is already running.
 func TestPathMTU(t *testing.T) {
 	for _, v6 := range []bool{false, true} {
 		t.Run(vtep(1, v6).String(), func(t *testing.T) {

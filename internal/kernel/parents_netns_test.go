@@ -17,7 +17,7 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// lanWorld returns a host with a card on a LAN, and a station on that LAN.
+// lanWorld returns a host with an interface on a LAN, and another device on that LAN.
 func lanWorld(t *testing.T) (k *Kernel, host, station *netnstest.NS) {
 	t.Helper()
 	k, host = newKernel(t)
@@ -146,8 +146,7 @@ func TestLANMacvlanAccess(t *testing.T) {
 	for stop := time.Now().Add(patience); !strings.Contains(read(t, heard), "Reply 192.0.2.10 is-at ") && time.Now().Before(stop); {
 		time.Sleep(10 * time.Millisecond)
 	}
-	// A second answer would arrive later. This station would ignore it, but not every switch
-	// would.
+	// A second answer would arrive later. This device would ignore it, but not every switch would.
 	time.Sleep(200 * time.Millisecond)
 	_ = listener.Process.Signal(os.Interrupt)
 	_ = listener.Wait()
@@ -196,8 +195,7 @@ func TestLink(t *testing.T) {
 	}
 }
 
-// TestHostOnLAN: the facts about the host that a new network needs: its routers on a link, and its
-// subnets.
+// TestHostOnLAN checks the facts about the host that a new network needs: its routers on a link, and its subnets.
 func TestHostOnLAN(t *testing.T) {
 	k, host, _ := lanWorld(t)
 	host.Exec("sh", "-ec", `
@@ -273,7 +271,7 @@ func TestLANMacvlanFailingLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestLANParentDown: sub-interfaces of a card that is down work once it is up.
+// TestLANParentDown: sub-interfaces of a parent that is down work once it is up.
 func TestLANParentDown(t *testing.T) {
 	k, host, station := lanWorld(t)
 	host.Exec("ip", "link", "set", "lan0", "down")
@@ -299,8 +297,8 @@ func TestLANParentDown(t *testing.T) {
 	}
 }
 
-// TestLANAnnounce: a station with another MAC address for the announced IP address learns the new
-// one at once, and so does the host.
+// TestLANAnnounce: a device with another MAC address for the announced IP address learns the new one at once, and so
+// does the host.
 func TestLANAnnounce(t *testing.T) {
 	k, host, lan := lanWorld(t)
 	own := strings.Fields(host.Exec("ip", "-br", "link", "show", "lan0"))[2]
@@ -325,7 +323,7 @@ func TestLANAnnounce(t *testing.T) {
 				t.Errorf("the host knows %s as %s, want %s", a, got, c.want)
 			}
 		}
-		// Permanent entries stay, and the host learns no station that it has not met.
+		// Permanent entries stay, and the host adds no entry for an address that it had none for.
 		host.Exec("ip", "neigh", "replace", a, "lladdr", "02:00:00:00:00:99", "dev", "lan0", "nud", "permanent")
 		if err := k.Announce("lan0", lanAddr(a), mac(5)); err != nil {
 			t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// These need kinds of links that many kernels lack, and run in make vm.
+// These tests need kinds of links that many kernels lack, and run in make vm.
 
 func TestLANVLANs(t *testing.T) {
 	netnstest.Needs(t, "vlan")

@@ -168,8 +168,8 @@ func TestProxyTCPServerEndsFirst(t *testing.T) {
 	}
 }
 
-// TestProxyTCPResetBeforeAccept: a client that resets its connection at once, like a port scanner, has no
-// address any more when the proxy accepts it. The proxy goes on with the next one.
+// TestProxyTCPResetBeforeAccept: if a client resets its connection at once, like a port scanner, the accepted socket
+// has no peer address. The proxy continues with the next connection.
 func TestProxyTCPResetBeforeAccept(t *testing.T) {
 	_, container := proxied(t, datapath.TCP)
 	serveTCP(t, container, func(c *net.TCPConn) { _, _ = c.Write([]byte("x")) })
@@ -441,7 +441,7 @@ func TestProxyUDPContainerComesBack(t *testing.T) {
 			t.Fatal("the first datagram does not reach the container")
 		}
 	}
-	time.Sleep(100 * time.Millisecond) // for the proxy to take the error
+	time.Sleep(100 * time.Millisecond) // let the proxy read the error
 	serveUDP(t, container)
 	if a, err := ask(c, []byte("found")); err != nil || string(a) != "found" {
 		t.Errorf("answer %q, %v", a, err)
@@ -474,7 +474,7 @@ func TestProxyUDPLimitsSessions(t *testing.T) {
 	goroutines(t, n-1)
 }
 
-// TestProxyUDPYields: a client that uses up all sessions does not keep others out.
+// TestProxyUDPYields: a client that uses up all sessions does not keep other clients out.
 func TestProxyUDPYields(t *testing.T) {
 	_, container := proxiedAs(t, datapath.UDP, ports.Config{Idle: 45 * time.Second})
 	serveUDP(t, container)
@@ -491,12 +491,12 @@ func TestProxyUDPYields(t *testing.T) {
 	}
 }
 
-// TestProxySilentContainer: a container that does not answer ARP does not stop the ports of others.
+// TestProxySilentContainer: a container that does not answer ARP does not block the ports of other containers.
 func TestProxySilentContainer(t *testing.T) {
 	k, container := proxied(t, datapath.TCP)
 	serveTCP(t, container, func(c *net.TCPConn) { _, _ = c.Write([]byte("ok")) })
 	var s datapath.State
-	s.Add(socketsOf(datapath.UDP, 9090, "10.7.0.9:53", "::")) // nobody has this address
+	s.Add(socketsOf(datapath.UDP, 9090, "10.7.0.9:53", "::")) // no container has this address
 	ensure(t, k, s)
 	c := dialUDP(t, "[::1]:9090")
 	stop, done := make(chan struct{}), make(chan struct{})
@@ -602,7 +602,7 @@ func TestUDPFlowsAreForgotten(t *testing.T) {
 	}
 	ensure(t, k, published("10.7.0.3"))
 	check("10.7.0.3")
-	// As after a crash in between: the port leads to another container at once.
+	// The port changes to another container in one step, as if the plugin had crashed between the two changes.
 	track := k.flows.track
 	k.flows.track = nil
 	remove(t, k, published("10.7.0.3"))

@@ -206,7 +206,7 @@ func TestRangeReachesTheContainer(t *testing.T) {
 	s := network()
 	s.Elements, s.Sockets = []datapath.Element{{Set: datapath.SetBridges, Link: "wfnet"}}, nil
 	s.Add(rtp("0.0.0.0", "10.7.0.2"))
-	// TCP, to other numbers, as the driver requests it.
+	// TCP, to different port numbers in the container, as the driver requests it.
 	for i := range uint16(3) {
 		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPublished, Net: prefix("0.0.0.0/0"), Proto: datapath.TCP, Port: 3000 + i, To: netip.MustParseAddr("10.7.0.2"), ToPort: 4000 + i})
 	}
@@ -326,8 +326,8 @@ func TestRangesInEverySet(t *testing.T) {
 	same(t, k, datapath.State{})
 }
 
-// TestBesideResolver: the host's resolver has a port at one address. The error says how to publish it beside that, and this
-// works.
+// TestBesideResolver: the host's resolver uses a port at one address. The error suggests how to publish the port at
+// other addresses, and the suggestion works.
 func TestBesideResolver(t *testing.T) {
 	k, _ := newKernel(t)
 	closeLater(t)(net.ListenPacket("udp4", "127.0.0.53:53"))

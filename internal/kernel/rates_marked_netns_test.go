@@ -41,8 +41,8 @@ func sendMarked(t *testing.T, from *netnstest.NS, to string) {
 	}
 }
 
-// TestMarks: others see the DSCP that a container's packets got, with the bits for congestion and a right checksum, and the
-// host's queues see their priority.
+// TestMarks: a container's packets arrive with the configured DSCP, their ECN bits and a valid checksum, and the host's
+// queues see their priority.
 func TestMarks(t *testing.T) {
 	for _, shaped := range []bool{false, true} {
 		t.Run(fmt.Sprintf("shaped %t", shaped), func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestMarks(t *testing.T) {
 			heard := capture(t, all[1], "udp port 7 and (ip[1] == 0xb9 or (ip6 and ip6[0] == 0x6b and (ip6[1] & 0xf0) == 0x90))")
 			for _, to := range []string{"10.7.0.2:7", "[fd07::2]:7"} {
 				sendMarked(t, all[0], to)
-				if n, _, err := l.ReadFrom(make([]byte, 8)); n != 4 || err != nil { // a wrong checksum would not arrive
+				if n, _, err := l.ReadFrom(make([]byte, 8)); n != 4 || err != nil { // UDP verifies the checksum
 					t.Errorf("%s: %d bytes, %v", to, n, err)
 				}
 			}
@@ -82,7 +82,7 @@ func TestMarks(t *testing.T) {
 	}
 }
 
-// TestRatesService: the answers of a limited container come from the service address behind which it is. The chains for that
+// TestRatesService: the replies of a rate-limited task come from its service address. The chains that translate them
 // are on the links of both containers.
 func TestRatesService(t *testing.T) {
 	k, host := newKernel(t)
@@ -121,7 +121,7 @@ func TestRatesService(t *testing.T) {
 	}
 }
 
-// TestMarksRouted: what a container sends to others keeps its priority when the host forwards it, also with a policy.
+// TestMarksRouted: a container's packets keep their priority when the host forwards them, even with a policy.
 func TestMarksRouted(t *testing.T) {
 	t.Run("open", func(t *testing.T) { marksRouted(t) })
 	t.Run("policy", func(t *testing.T) {

@@ -16,11 +16,11 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// stream is what one container sends to another, as fast as it can.
+// stream is traffic that one container sends to another as fast as it can.
 type stream struct {
-	from, to int    // containers, from 1 on
+	from, to int    // container numbers, starting at 1
 	network  string // tcp4, tcp6, udp4 or udp6
-	bits     uint64 // per second, the limit that it meets
+	bits     uint64 // the limit that applies, per second
 }
 
 func (s stream) String() string {
@@ -39,7 +39,7 @@ func (s stream) headers() uint64 {
 	return n + 8
 }
 
-// run lets it begin, until the test ends.
+// run starts the stream. It runs until the test ends.
 func (s stream) run(t *testing.T, all []*netnstest.NS) {
 	t.Helper()
 	to := net.JoinHostPort(fmt.Sprintf("10.7.0.%d", s.to), "0")
@@ -85,8 +85,8 @@ func (s stream) run(t *testing.T, all []*netnstest.NS) {
 	}()
 }
 
-// arrived returns how many bytes have arrived in a container, as its limit counts them: the kernel counts the headers of
-// several segments once as long as it keeps them together.
+// arrived returns how many bytes a container has received, as its limit counts them: the kernel counts the headers only
+// once for segments that it has coalesced.
 func (s stream) arrived(t *testing.T, ns *netnstest.NS) (n uint64) {
 	t.Helper()
 	ns.Do(func() {
@@ -103,8 +103,8 @@ func (s stream) arrived(t *testing.T, ns *netnstest.NS) (n uint64) {
 	return n
 }
 
-// measure lets all streams run at once, until each of them was within 5 % of its limit for half a second. On a busy host,
-// processes do not run for a while, and then send a burst, but none may ever be faster on the whole.
+// measure runs all streams at once, until each has been within 5 % of its limit for half a second. On a busy host,
+// senders stall and then send a burst, but no stream may ever exceed its limit on average.
 func measure(t *testing.T, all []*netnstest.NS, list ...stream) {
 	t.Helper()
 	for _, s := range list {
@@ -171,7 +171,7 @@ func TestRates(t *testing.T) {
 	same(t, k, s)
 }
 
-// TestRatesOverlay: limits hold between hosts too, although frames there pass by the bridge.
+// TestRatesOverlay: limits apply between hosts too, although those frames bypass the bridge.
 func TestRatesOverlay(t *testing.T) {
 	a, b := tunnelled(t, false, 1500)
 	a.state.Shapers = []datapath.Shaper{limited("wfv0", false, 50e6), limited("wfv0", true, 100e6)}
@@ -181,7 +181,7 @@ func TestRatesOverlay(t *testing.T) {
 	a.same(t)
 }
 
-// TestRatesEach measures one at a time: 1 Gbit/s, and every night also others.
+// TestRatesEach measures one stream at a time: at 1 Gbit/s, and in make nightly at other rates too.
 func TestRatesEach(t *testing.T) {
 	list := []uint64{1e9}
 	if os.Getenv("WEFT_NIGHTLY") == "1" {

@@ -41,7 +41,7 @@ func start(t *testing.T, host *netnstest.NS, s datapath.State) (all []*netnstest
 	return all
 }
 
-// TestRatesRepaired: every part of a limit and of marks is compared, and repaired while the container goes on.
+// TestRatesRepaired: every part of a limit and of a marker is compared, and repaired while the container runs.
 func TestRatesRepaired(t *testing.T) {
 	k, host := newKernel(t)
 	s := rated(2)
@@ -87,7 +87,7 @@ func TestRatesRepaired(t *testing.T) {
 		same(t, k, s)
 		ping("after " + damage)
 	}
-	// Without its limit, a container's link stays.
+	// Removing a limit leaves the container's link in place.
 	remove(t, k, datapath.State{Shapers: s.Shapers, Markers: s.Markers})
 	s.Shapers, s.Markers = nil, nil
 	same(t, k, s)
@@ -120,7 +120,7 @@ func TestRatesPrinted(t *testing.T) {
 	}
 }
 
-// TestRatesFail: what cannot be limited leaves nothing behind.
+// TestRatesFail: if a limit cannot be set, nothing is left behind.
 func TestRatesFail(t *testing.T) {
 	k, host := newKernel(t)
 	s := rated(1)

@@ -13,8 +13,8 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// TestElsewhereYields: a port that containers on other hosts publish does not take one that another program of this
-// host translates, such as to a virtual machine, whichever came first.
+// TestElsewhereYields: if another program on this host translates a port, for example to a virtual machine, it wins
+// over containers on remote hosts that publish the port, whichever came first.
 func TestElsewhereYields(t *testing.T) {
 	host := netnstest.Enter(t)
 	host.Exec("sh", "-ec", "ip link set lo up; echo 1 > /proc/sys/net/ipv4/ip_forward")

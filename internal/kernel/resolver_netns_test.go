@@ -13,8 +13,8 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// TestResolverAlone: where the host has an address for DNS alone, containers reach no other port of it, at none of its
-// addresses.
+// TestResolverAlone: if the host has an address on a network only for DNS, containers reach no other port at any of the
+// host's addresses.
 func TestResolverAlone(t *testing.T) {
 	host, container := netnstest.Enter(t), netnstest.New(t)
 	host.Exec("sh", "-ec", `

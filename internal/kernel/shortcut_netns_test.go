@@ -50,8 +50,8 @@ func connects(t *testing.T, from, to *netnstest.NS, addr string, limit time.Dura
 	return ok
 }
 
-// knows adds the other container's MAC address to a container: neighbor requests take the bridge,
-// from which the test removes the container.
+// knows gives a container a neighbor entry for the other container. Neighbor requests would need the bridge, from which
+// the test removes the container.
 func (e *tunnelEnd) knows(n int) {
 	e.container.Exec("sh", "-ec", fmt.Sprintf(`
 		ip neigh replace 10.7.0.%d lladdr %s dev eth0 nud permanent

@@ -89,8 +89,8 @@ func TestUnderlay(t *testing.T) {
 	refuse("wfb0", "wfb0", "this plugin", "l2 (192.0.2.5)")
 }
 
-// TestUnderlayBesideVPNs: the interfaces of VPNs, set up as Tailscale, NetBird and wg-quick do it, are underlays only if
-// they are named, or the route to the peers leads there.
+// TestUnderlayBesideVPNs: VPN interfaces like those of Tailscale, NetBird and wg-quick become underlays only if the
+// user names them, or if the route to the peers uses them.
 func TestUnderlayBesideVPNs(t *testing.T) {
 	k, host := newKernel(t)
 	host.Exec("sh", "-ec", `

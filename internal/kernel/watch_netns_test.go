@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// watched listens until the test ends. heard waits for a report of damage.
+// watched runs Watch until the test ends. The returned function waits for a report of damage.
 func watched(t *testing.T, k *Kernel) (heard func(patience time.Duration) bool) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -45,7 +45,7 @@ func TestDamaged(t *testing.T) {
 			t.Fatal("nothing is heard of")
 		}
 	}
-	for heard(100 * time.Millisecond) { // earlier reports
+	for heard(100 * time.Millisecond) { // drain earlier reports
 	}
 	for _, x := range []struct {
 		change string

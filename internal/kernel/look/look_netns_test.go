@@ -60,7 +60,7 @@ func (r *routed) send(b Probe, limit time.Duration) (Outcome, []Seen) {
 	defer trace.Close()
 	ctx, stop := context.WithTimeout(r.t.Context(), limit)
 	defer stop()
-	if b.Proto == "tcp" { // another connection from the same port is not this one
+	if b.Proto == "tcp" { // the trace must ignore another connection from the same port
 		other, stop := context.WithTimeout(ctx, 50*time.Millisecond)
 		o := b
 		o.At = 81
@@ -174,7 +174,7 @@ func TestListeners(t *testing.T) {
 	}
 }
 
-// TestWord: a container chooses the names of its own chains, and they stand in commands for the user.
+// TestWord: chain names are sanitized, because a container chooses its own and they appear in suggested commands.
 func TestWord(t *testing.T) {
 	for name, want := range map[string]string{"DOCKER-USER": "DOCKER-USER", "ufw6.x_1": "ufw6.x_1", "a;rm -r $HOME\nDo: b": "a_rm_-r__HOME_Do__b", "é": "_"} {
 		if got := sanitize(name); got != want {

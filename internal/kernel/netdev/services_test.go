@@ -21,7 +21,7 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// served are containers on a bridge that are the tasks of a service.
+// served is a bridge whose containers are the tasks of a service.
 type served struct {
 	t     testing.TB
 	host  *netnstest.NS
@@ -32,7 +32,7 @@ type served struct {
 
 const virtual = "10.4.0.200"
 
-// patience limits the wait for what must arrive.
+// patience limits the wait for an expected packet.
 const patience = 5 * time.Second
 
 func newServed(tb testing.TB, n int) *served {
@@ -54,7 +54,7 @@ func newServed(tb testing.TB, n int) *served {
 
 func macOf(i int) datapath.MAC { return datapath.MAC{2, 0, 0, 0, 0, byte(i)} }
 
-// listen has a container answer with its number, then repeat what it gets, by TCP and UDP.
+// listen starts a TCP and UDP server in a container. It answers with the container's number, then echoes.
 func (x *served) listen(ns *netnstest.NS, i int) {
 	x.t.Helper()
 	ns.Do(func() {
@@ -92,7 +92,7 @@ func (x *served) listen(ns *netnstest.NS, i int) {
 	})
 }
 
-// dial contacts the service from container i, and returns the connection and who answered.
+// dial connects from container i to the service, and returns the connection and the task that answered.
 func (x *served) dial(i int, network, port string) (net.Conn, string) {
 	x.t.Helper()
 	var c net.Conn
@@ -154,7 +154,7 @@ func (x *served) who(i int, network, port string) string {
 	return strings.Join(slices.Sorted(maps.Keys(got)), ",")
 }
 
-// entries lead the service to the tasks.
+// entries returns the entries that map the service to the tasks.
 func entries(tasks ...int) (list []datapath.ServiceEntry) {
 	vip := netip.MustParseAddr(virtual)
 	list = append(list, datapath.ServiceEntry{Tunnel: "vx", Addr: vip, MAC: datapath.ServiceMAC})
@@ -183,8 +183,8 @@ func (x *served) ensure(list []datapath.ServiceEntry) {
 	}
 }
 
-// TestServices: each container reaches all tasks of a service, itself among them, by TCP and UDP.
-// Connections stay with their task when others come and go.
+// TestServices: each container reaches all tasks of a service, including itself, by TCP and UDP. Connections stay with
+// their task when other tasks are added and removed.
 func TestServices(t *testing.T) {
 	x := newServed(t, 3)
 	x.ensure(entries(1, 2, 3))
@@ -257,7 +257,7 @@ func TestServices(t *testing.T) {
 	}
 }
 
-// TestServicesFull: a container that opens connections without end keeps only itself from new ones.
+// TestServicesFull: a container that opens too many connections blocks only its own new connections.
 func TestServicesFull(t *testing.T) {
 	x := newServed(t, 2)
 	x.ensure(entries(2))
@@ -282,10 +282,10 @@ func TestServicesFull(t *testing.T) {
 	}
 }
 
-// TestServicesScaled opens connections while tasks come and go, with make nightly 11,000. None to a task that
-// lives breaks.
+// TestServicesScaled opens connections (11,000 in make nightly) while tasks are added and removed. No connection to a
+// running task may break.
 func TestServicesScaled(t *testing.T) {
-	each := 50 // connections of each container and round
+	each := 50 // connections per container and round
 	if os.Getenv("WEFT_NIGHTLY") == "1" {
 		each = 200
 	}
@@ -316,7 +316,7 @@ func TestServicesScaled(t *testing.T) {
 			}
 			return false
 		})
-		for n := range len(open) / 3 { // a process has not that many files
+		for n := range len(open) / 3 { // stay below the limit of open files
 			_ = open[n].Close()
 		}
 		open = open[len(open)/3:]
@@ -335,7 +335,7 @@ func TestServicesScaled(t *testing.T) {
 	}
 }
 
-// TestPortAgain: a port that was used for a service can be used for its task, and the reverse.
+// TestPortAgain: a client can reuse a source port for a task after it used it for the service, and the reverse.
 func TestPortAgain(t *testing.T) {
 	x := newServed(t, 2)
 	x.ensure(entries(2))
@@ -375,7 +375,7 @@ func TestKernelVersion(t *testing.T) {
 	}
 }
 
-// TestAffinity: a container's connections lead to one task, also when others come.
+// TestAffinity: a container's connections all go to one task, even after tasks are added.
 func TestAffinity(t *testing.T) {
 	x := newServed(t, 4)
 	affine := datapath.ServiceEntry{Tunnel: "vx", Addr: netip.MustParseAddr(virtual), Slot: datapath.AffineSlot, Task: x.ports[1].Addr}
@@ -396,8 +396,8 @@ func TestAffinity(t *testing.T) {
 	}
 }
 
-// ipvs gives the first container's network an address that IPVS leads to the second container, as Docker does
-// for its built-in overlay: in a namespace of its own, which translates both addresses.
+// ipvs gives the first container's network an address that IPVS forwards to the second container. As in Docker's
+// built-in overlay, IPVS runs in a namespace of its own and translates both addresses.
 func (x *served) ipvs() (addr string, ok bool) {
 	const lb, vip = "10.4.0.250", "10.4.0.201"
 	if _, err := exec.LookPath("ipvsadm"); err != nil {
@@ -415,8 +415,8 @@ func (x *served) ipvs() (addr string, ok bool) {
 	return vip, err == nil
 }
 
-// BenchmarkServices compares a service address with the container's own, and with what the built-in overlay
-// does where the kernel has IPVS: throughput, and connections one after the other.
+// BenchmarkServices measures throughput and sequential connections. It compares a service address with the container's
+// own address and, if the kernel has IPVS, with the method of the built-in overlay.
 func BenchmarkServices(b *testing.B) {
 	x := newServed(b, 2)
 	x.ensure(entries(2))

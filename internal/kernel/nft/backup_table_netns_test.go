@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// TestCopy: what was written is read, also after nft has listed, deleted and loaded it.
+// TestCopy: Read returns what was written, even after nft has listed, deleted and reloaded the table.
 func TestCopy(t *testing.T) {
 	ns := netnstest.Enter(t)
 	c := CopyOf("weft")

@@ -21,7 +21,7 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// sample returns an element for every set, and two if that tests more.
+// sample returns an element for every set, and more for sets with edge cases.
 func sample() []datapath.Element {
 	els := []datapath.Element{
 		{Set: datapath.SetBridges, Link: "wf0123456789ab"},
@@ -201,7 +201,7 @@ func TestFirewallRefuses(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got error %v, want one with %q", err, tt.want)
 			}
-			wantOwned(t, f, els) // good is missing too: all or nothing
+			wantOwned(t, f, els) // the valid element is missing too: all or nothing
 		})
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -337,7 +337,7 @@ func TestFirewallRepairUnnoticed(t *testing.T) {
 	}
 }
 
-// TestFirewallAdopts: the next process adopts a sound table without changing it.
+// TestFirewallAdopts: the next process adopts an intact table without changing it.
 func TestFirewallAdopts(t *testing.T) {
 	ns := netnstest.Enter(t)
 	first := openFirewall(t)
@@ -362,7 +362,7 @@ func TestFirewallReplacesOtherVersion(t *testing.T) {
 	old := openFirewall(t)
 	old.rs.Version = "0000dead"
 	old.rs.Rules = old.rs.Rules[:len(old.rs.Rules)-3]
-	// It had another form of one set, and one set that no longer exists.
+	// The other version defines one set differently, and has one set that this version lacks.
 	for i := range old.rs.Sets {
 		if d := &old.rs.Sets[i]; d.Set == datapath.SetPass {
 			d.Key = d.Key[:1]
@@ -381,7 +381,7 @@ func TestFirewallReplacesOtherVersion(t *testing.T) {
 		t.Errorf("the table changed before its elements were known:\n%s", d)
 	}
 	ns.Exec("nft", "add element bridge weft asked_udp4 { 10.1.0.2 . 10.1.0.3 . 5000 . 53 timeout 2h expires 1h30m59s }; add element bridge weft begun_tcp6 { fd00::2 . fd00::3 . 5000 . 50051 timeout 2h expires 1h30m59s }")
-	need := sample()[:1] // it may have had all of them, or not
+	need := sample()[:1] // the other version may lack elements that this one needs
 	if err := f.Renew(t.Context(), need); err != nil {
 		t.Fatal(err)
 	}
@@ -560,7 +560,7 @@ func TestFirewallConcurrent(t *testing.T) {
 	wantOwned(t, f, append(slices.DeleteFunc(els, func(e datapath.Element) bool { return e.Port%2 == 0 }), last))
 }
 
-// TestFirewallReadBetween: calls that come while the tables are read, before each set.
+// TestFirewallReadBetween makes other calls while the tables are being read, before each set.
 func TestFirewallReadBetween(t *testing.T) {
 	ns := netnstest.Enter(t)
 	f := openFirewall(t)
@@ -678,8 +678,8 @@ func TestFirewallUnchanged(t *testing.T) {
 	wantOwned(t, f, internal[1:])
 }
 
-// TestGenerationOfNothing: a change that adds what another program has added counts no generation, and
-// does not hide what else that program did.
+// TestGenerationOfNothing: adding an element that another program has already added does not advance the ruleset's
+// generation, and must not hide that program's other changes.
 func TestGenerationOfNothing(t *testing.T) {
 	ns := netnstest.Enter(t)
 	f := openFirewall(t)
@@ -691,9 +691,9 @@ func TestGenerationOfNothing(t *testing.T) {
 	wantOwned(t, f, []datapath.Element{b, c})
 }
 
-// TestSavedTable: a host that saves its rules with nft, as Debian does at a shutdown, can load them again, and they are the same.
+// TestSavedTable: nft can save the tables, as Debian does at shutdown, and load them again unchanged.
 func TestSavedTable(t *testing.T) {
-	// nft 1.0.6 asks the kernel to swap the bytes of the protocol, which has one. Newer kernels refuse that.
+	// nft 1.0.6 asks the kernel to swap the bytes of the one-byte protocol field. Newer kernels refuse that.
 	const ranges = "table inet t { set s { type inet_proto . inet_service; flags interval; }; chain c { meta l4proto . th dport @s; }; }"
 	if _, err := netnstest.New(t).Output("nft", ranges); err != nil {
 		netnstest.Lacks(t, "byte swaps as this nft asks for them", err)

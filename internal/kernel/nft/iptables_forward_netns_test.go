@@ -120,7 +120,7 @@ func TestHook(t *testing.T) {
 		ns.Exec(p, "-F", "FORWARD")
 		wantHook(t, h, 1, true)
 	}
-	// The rule stands too early, as of a release that did not look for the engine's chains.
+	// The rule precedes the engine's jump, as if inserted by a release that did not look for the engine's chains.
 	ns.Exec("iptables-nft", "-N", "DOCKER-USER")
 	ns.Exec("iptables-nft", "-A", "FORWARD", "-j", "DOCKER-USER")
 	wantHook(t, h, 1, true)
@@ -172,8 +172,7 @@ func TestHookWithoutIptables(t *testing.T) {
 	}
 }
 
-// TestHookPlainProgram: if a program has no variant in its name, the name of its link target tells
-// the variant.
+// TestHookPlainProgram: if a program's name shows no iptables variant, the name of its symlink target decides.
 func TestHookPlainProgram(t *testing.T) {
 	for _, tt := range []struct{ target, variant string }{{"xtables-nft-multi", "nft"}, {"xtables-legacy-multi", "legacy"}} {
 		t.Run(tt.variant, func(t *testing.T) {
@@ -207,8 +206,8 @@ func BenchmarkHook(b *testing.B) {
 	}
 }
 
-// TestHookAtRest: while no table changes, looking for the rule starts no program, unless a table has no
-// generation.
+// TestHookAtRest: while no table changes, checking for the rule runs no program, except for legacy tables, which have
+// no generation.
 func TestHookAtRest(t *testing.T) {
 	ns := netnstest.Enter(t)
 	h := NewHook(quiet(), "weft")
@@ -227,7 +226,7 @@ func TestHookAtRest(t *testing.T) {
 	wantHook(t, h, 1, true)
 	present(true)
 	programs := h.tools
-	h.tools, h.dirs = nil, nil // looking would panic
+	h.tools, h.dirs = nil, nil // running a program would panic
 	present(true)
 	h.tools, h.dirs = programs, []string{"/usr/sbin", "/sbin"}
 	ns.Exec("iptables-nft", "-F", "FORWARD")
@@ -239,7 +238,7 @@ func TestHookAtRest(t *testing.T) {
 	present(false)
 }
 
-// TestHookUnread: an answer without all chains is not remembered.
+// TestHookUnread: a result is not cached if a chain could not be read.
 func TestHookUnread(t *testing.T) {
 	ns := netnstest.Enter(t)
 	h := NewHook(quiet(), "weft")

@@ -114,7 +114,7 @@ func TestWatcherGoesOnBesideFailedAccept(t *testing.T) {
 	}
 }
 
-// TestWatcherEndsInPause: a pause may end at the same time as its socket.
+// TestWatcherEndsInPause: a socket may be closed just as its pause ends.
 func TestWatcherEndsInPause(t *testing.T) {
 	var w watcher
 	c, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})

@@ -44,7 +44,7 @@ func TestBusy(t *testing.T) {
 	}
 }
 
-// TestBeside finds what the socket of a tunnel does not collide with.
+// TestBeside: Beside finds sockets of the other IP family, which would not keep a tunnel from binding the same port.
 func TestBeside(t *testing.T) {
 	for _, x := range []struct {
 		network, addr  string

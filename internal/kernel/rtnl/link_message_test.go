@@ -20,7 +20,7 @@ func FuzzParseLink(f *testing.F) {
 	})
 }
 
-// TestParseForeignAddress: an address that is none of IP does not keep weft from reading the others.
+// TestParseForeignAddress: a non-IP address does not keep weft from reading the other addresses.
 func TestParseForeignAddress(t *testing.T) {
 	const mctp = 45 // AF_MCTP
 	a, err := parseAddress([]byte{mctp, 0, 0, 0, 1, 0, 0, 0, 5, 0, 2, 0, 8, 0, 0, 0})

@@ -89,7 +89,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// TestLacks: what the kernel lacks is what a host cannot create.
+// TestLacks: a kind of link is reported as missing exactly if the kernel cannot create it.
 func TestLacks(t *testing.T) {
 	netnstest.Enter(t)
 	h, err := netlink.NewHandle()

@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// TestPaths: a router between two hosts has a smaller MTU, and does not say so.
+// TestPaths: a router between two hosts has a smaller MTU, and sends no ICMP error about it.
 func TestPaths(t *testing.T) {
 	here := netnstest.Enter(t)
 	router, there := netnstest.New(t), netnstest.New(t)
@@ -30,7 +30,7 @@ func TestPaths(t *testing.T) {
 	var err error
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if got, err = Paths(t.Context(), slices.Collect(maps.Keys(want)), 1500); err != nil || maps.Equal(got, want) {
-			break // until then, IPv6 looks for addresses that are in use
+			break // earlier tries may fail during IPv6 duplicate address detection
 		}
 	}
 	if !maps.Equal(got, want) || err != nil {

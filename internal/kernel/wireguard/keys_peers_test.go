@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestDifference: only what differs is changed, and a peer stays where it was heard.
+// TestDifference: only settings that differ are changed, and a peer keeps the endpoint that the kernel learned.
 func TestDifference(t *testing.T) {
 	private, err := datapath.NewPrivateKey(slices.Repeat([]byte{7}, 32))
 	if err != nil {

@@ -7,8 +7,7 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// TestSocketsOnlyForElsewhere: a packet meets nft_socket only on its way to a port that another host's container
-// publishes.
+// TestSocketsOnlyForElsewhere: only packets to a port that a container on a remote host publishes reach nft_socket.
 func TestSocketsOnlyForElsewhere(t *testing.T) {
 	rs, err := New("weft", Features{true, true, true})
 	if err != nil {
@@ -33,7 +32,7 @@ func TestSocketsOnlyForElsewhere(t *testing.T) {
 	}
 }
 
-// TestVerdicts: with a verdict that leads to a chain, the kernel would look at all elements for each new one.
+// TestVerdicts: no verdict in a map jumps to a chain. Otherwise the kernel would check all elements for each new one.
 func TestVerdicts(t *testing.T) {
 	for _, d := range append(policySets(), policyFrameSets()...) {
 		if !d.isVerdictMap() {

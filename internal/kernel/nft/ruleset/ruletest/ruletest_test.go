@@ -8,7 +8,7 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// TestUnknownExpression: neither the printer nor the interpreter skips what it does not know.
+// TestUnknownExpression: neither the printer nor the interpreter skips an unknown expression.
 func TestUnknownExpression(t *testing.T) {
 	for _, e := range []any{&expr.Reject{}, &expr.Meta{Key: expr.MetaKeyCPU}, &expr.Masq{Random: true}} {
 		for name, use := range map[string]func(){
