@@ -3,10 +3,7 @@ package overlay
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"math/rand/v2"
-	"strings"
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
@@ -87,17 +84,6 @@ func (c *Cluster) Admit(ctx context.Context, n *record.Network) error {
 	return c.admitPolicy(n, others)
 }
 
-// checkSpaceNeedsVNI rejects a network with a shared address space but no vni option: each host would choose a
-// different VNI, and so have a network of its own.
-func checkSpaceNeedsVNI(n record.Network) error {
-	for _, s := range n.Subnets {
-		if name, _, _ := strings.Cut(s.Space, "/"); name != "" {
-			return fmt.Errorf("--ipam-opt space=%s shares addresses between hosts, and only hosts with the same VNI share the network: add -o vni=%d, or the number that `weft status networks` shows on a host that has it", name, n.VNI)
-		}
-	}
-	return nil
-}
-
 // ask queries the other hosts for their advertisements of a network. It logs errors and returns what has arrived.
 func (c *Cluster) ask(ctx context.Context, vni uint32) []cluster.Advertisement {
 	transport := c.running(ctx)
@@ -134,27 +120,4 @@ func (c *Cluster) running(ctx context.Context) Transport {
 		}
 	}
 	return nil
-}
-
-// The range that VNIs are chosen from; people choose low ones.
-const (
-	firstVNI = 1 << 20
-	lastVNI  = cluster.MaxVNI
-)
-
-// choose picks a VNI that no other host has.
-func (c *Cluster) choose(ctx context.Context) (uint32, error) {
-	for range 8 {
-		vni := firstVNI + rand.Uint32N(lastVNI-firstVNI+1)
-		if !c.taken(vni) && !c.vnis.Taken(vni) && len(c.ask(ctx, vni)) == 0 {
-			return vni, nil
-		}
-	}
-	return 0, errors.New("choose a VNI: none found free; set one with -o vni=")
-}
-
-func (c *Cluster) taken(vni uint32) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.networks[vni] != nil
 }

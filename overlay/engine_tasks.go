@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sirupsen/logrus"
-
 	"github.com/weftnet/weft/internal/cluster"
 )
 
@@ -147,15 +145,6 @@ func (c *Cluster) readTasks(ctx context.Context, vni uint32, id string) {
 	}
 	if err := c.saveTasks(ctx, vni, mine); err != nil && ctx.Err() == nil {
 		c.c.Log.WithField("vni", vni).WithError(err).Warn("save the service addresses")
-	}
-}
-
-// logMissingIPs logs the containers that get no address from their ip=FIRST-LAST range.
-func (n *network) logMissingIPs(log logrus.FieldLogger) {
-	for _, e := range n.endpoints {
-		if t, ok := n.tasks[e.ID]; ok && e.Service.Last.IsValid() && !n.ownAddress(e).IsValid() {
-			log.WithField("endpoint", e.ID).Warnf("ip=%s-%s: no address for task %d; only the tasks of a replicated service have one, by their number", e.Service.Own, e.Service.Last, t.Slot)
-		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -15,6 +16,34 @@ import (
 // All containers of a network need one MTU that every underlay between them carries. A network without a configured
 // MTU starts with the lowest one known, and lowers it when another host or a changed underlay requires that. It never
 // raises it: an unreachable host may still need the lower one.
+
+// overhead returns how much a tunnel adds to a packet, in bytes: Ethernet, VXLAN (RFC 7348
+// §5), UDP and IP.
+func overhead(underlay netip.Addr) int {
+	if underlay.Is4() {
+		return 14 + 8 + 8 + 20
+	}
+	return 14 + 8 + 8 + 40
+}
+
+// encryptedMTU returns the MTU of the WireGuard device for an underlay's MTU, in bytes. WireGuard adds a header and a
+// tag of 16 bytes each, a UDP header, and an IP header of at most 40 bytes. IPsec adds no more: a header and a counter
+// of 8 bytes each, at most 5 bytes of padding, and a tag of 16.
+func encryptedMTU(underlay int) int { return max(minEncryptedMTU, underlay-40-8-16-16) }
+
+// minEncryptedMTU is the lowest MTU of a link with an IPv6 address (RFC 8200, 5).
+const minEncryptedMTU = 1280
+
+// minUnderlayMTU is the lowest MTU of an underlay for encryption.
+const minUnderlayMTU = minEncryptedMTU + 80
+
+// maxMTU returns the highest MTU that containers of a network can have on an underlay.
+func maxMTU(n record.Network, u datapath.Underlay) int {
+	if n.Options.Encrypted != "" {
+		return encryptedMTU(u.MTU) - overhead(netip.IPv6Unspecified())
+	}
+	return u.MTU - overhead(u.Addr)
+}
 
 // fitTime is how long an underlay must keep an MTU before networks follow it. Interfaces
 // may have another one for some seconds while a host starts, and a lowered MTU stays low on

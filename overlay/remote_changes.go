@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -161,47 +160,6 @@ func (c *Cluster) after(ctx context.Context, vni uint32) {
 	c.announce(vni, moved)
 	if err := c.save(ctx, vni, n); err != nil && ctx.Err() == nil {
 		c.c.Log.WithField("vni", vni).WithError(err).Warn("save the advertisements of other hosts")
-	}
-}
-
-// announce tells local containers the new MAC address of each address that has moved.
-func (c *Cluster) announce(vni uint32, moved []move) {
-	for _, m := range moved {
-		if err := c.c.Network.Announce(m.link, m.addr, m.mac); err != nil {
-			c.c.Log.WithField("vni", vni).WithError(err).Warnf("announce %s: containers here may still send to its former MAC address", m.addr)
-		}
-	}
-}
-
-// maxPast limits how many addresses that no host has any more are remembered per network: hosts may advertise new ones
-// without end.
-const maxPast = 4096
-
-// move is an address whose MAC differs from the one that containers may remember.
-type move struct {
-	link string
-	addr netip.Addr
-	mac  datapath.MAC
-}
-
-func (n *network) moves(b Backend, now map[netip.Addr]datapath.MAC) (list []move) {
-	link := b.Network(n.rec).Bridges[0].Name
-	for a, mac := range now {
-		if old, ok := n.macs[a]; ok && old != mac {
-			list = append(list, move{link, a, mac})
-		}
-		n.macs[a] = mac
-	}
-	return list
-}
-
-// forget limits the remembered addresses that no host has now.
-func (n *network) forget(now map[netip.Addr]datapath.MAC) {
-	if len(n.macs) > len(now)+maxPast {
-		maps.DeleteFunc(n.macs, func(a netip.Addr, _ datapath.MAC) bool {
-			_, ok := now[a]
-			return !ok
-		})
 	}
 }
 

@@ -13,11 +13,6 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Port is the default UDP port of the tunnels. It is not 4789, VXLAN's own (RFC
-// 7348): the engine's built-in overlay listens there, and one port has each VNI
-// once.
-const Port = 4793
-
 // Backend is the mode.Backend of -o mode=overlay: a bridge as in mode bridge,
 // without an address, and a VXLAN device in it. The zero value is ready to use.
 type Backend struct{ bridge mode.Bridge }
@@ -164,12 +159,3 @@ func (b Backend) changed(n record.Network, some cluster.Changes) (now, gone data
 
 // Tunnel returns the name of the VXLAN device of a bridge.
 func Tunnel(bridge string) string { return "wfx" + strings.TrimPrefix(bridge, "wfb") }
-
-// overhead returns how much a tunnel adds to a packet, in bytes: Ethernet, VXLAN (RFC 7348
-// §5), UDP and IP.
-func overhead(underlay netip.Addr) int {
-	if underlay.Is4() {
-		return 14 + 8 + 8 + 20
-	}
-	return 14 + 8 + 8 + 40
-}

@@ -8,6 +8,11 @@ import (
 	"github.com/weftnet/weft/overlay/ways"
 )
 
+// Port is the default UDP port of the tunnels. It is not 4789, VXLAN's own (RFC
+// 7348): the engine's built-in overlay listens there, and one port has each VNI
+// once.
+const Port = 4793
+
 // checkPort rejects a UDP port for tunnels that something else needs: this host drops packets to it, of both families,
 // unless they come from a host of the network. The kernel refuses ports of programs that use the tunnels' family.
 func (c *Cluster) checkPort(n record.Network) error {

@@ -53,25 +53,6 @@ func (c *Cluster) tunnelAddr(n record.Network, underlay netip.Addr) netip.Addr {
 	}
 }
 
-// encryptedMTU returns the MTU of the WireGuard device for an underlay's MTU, in bytes. WireGuard adds a header and a
-// tag of 16 bytes each, a UDP header, and an IP header of at most 40 bytes. IPsec adds no more: a header and a counter
-// of 8 bytes each, at most 5 bytes of padding, and a tag of 16.
-func encryptedMTU(underlay int) int { return max(minEncryptedMTU, underlay-40-8-16-16) }
-
-// minEncryptedMTU is the lowest MTU of a link with an IPv6 address (RFC 8200, 5).
-const minEncryptedMTU = 1280
-
-// minUnderlayMTU is the lowest MTU of an underlay for encryption.
-const minUnderlayMTU = minEncryptedMTU + 80
-
-// maxMTU returns the highest MTU that containers of a network can have on an underlay.
-func maxMTU(n record.Network, u datapath.Underlay) int {
-	if n.Options.Encrypted != "" {
-		return encryptedMTU(u.MTU) - overhead(netip.IPv6Unspecified())
-	}
-	return u.MTU - overhead(u.Addr)
-}
-
 // cipher returns the keys and the endpoint that this host advertises for a network; c.mu is held.
 func (c *Cluster) cipher(n record.Network) cluster.Cipher {
 	switch n.Options.Encrypted {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -59,16 +58,6 @@ type host struct {
 func newHost() *host {
 	return &host{advertisements: map[uint32]Advertisement{}, digests: map[uint32]uint64{}}
 }
-
-// Limits on what other hosts may add to the table. Anybody who has the password can send anything, and without a
-// password everybody can.
-const (
-	MostHosts    = 4096
-	maxUnheard   = 256     // hosts known only through other hosts
-	maxRemote    = 1 << 16 // endpoints of one network on hosts heard directly
-	maxHearsay   = 1 << 12 // endpoints of one network on all other hosts
-	maxWithdrawn = 256     // withdrawals of networks that only other hosts remember
-)
 
 // NewTable returns an empty table of the host self. It keeps forwarding entries to an
 // unreachable host for the grace time.
@@ -133,37 +122,6 @@ func byVNI(m map[uint32]Advertisement) []Advertisement {
 func (t *Table) has(vni uint32) bool {
 	o, ok := t.own[vni]
 	return ok && !o.Advertisement.Gone
-}
-
-// checkLimits returns an error if p would exceed the limit of hosts or of endpoints; mu is held.
-func (t *Table) checkLimits(h *host, p Advertisement) error {
-	if t.hosts[p.Host] == nil {
-		unheard := 0
-		for _, o := range t.hosts {
-			if !o.heard {
-				unheard++
-			}
-		}
-		if len(t.hosts) >= MostHosts || !h.heard && unheard >= maxUnheard {
-			return fmt.Errorf("advertisement of %s: there are %d other hosts already, %d of which this one has never heard", p.Host, len(t.hosts), unheard)
-		}
-	}
-	if len(p.Endpoints) <= len(h.advertisements[p.VNI].Endpoints) {
-		return nil
-	}
-	most, n := maxRemote, len(p.Endpoints)
-	if !h.heard {
-		most = maxHearsay
-	}
-	for _, o := range t.hosts {
-		if o != h && o.heard == h.heard {
-			n += len(o.advertisements[p.VNI].Endpoints)
-		}
-	}
-	if n > most {
-		return fmt.Errorf("advertisement of %s: network %d would have %d endpoints on other hosts, of %d at most", p.Host, p.VNI, n, most)
-	}
-	return nil
 }
 
 func (t *Table) touchAll(h *host) {

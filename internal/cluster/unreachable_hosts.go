@@ -7,6 +7,84 @@ import (
 	"time"
 )
 
+// Heard marks a host as reachable.
+func (t *Table) Heard(id, name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if id == t.Self {
+		return
+	}
+	h := t.hosts[id]
+	if h == nil {
+		if len(t.hosts) >= MostHosts {
+			return
+		}
+		h = newHost()
+		t.hosts[id] = h
+	}
+	if !h.heard {
+		h.heard = true
+		t.touchAll(h) // its timestamps count from now on
+	}
+	if name = Sanitize(name); h.name != name {
+		h.name = name
+		t.touchAll(h)
+	}
+	if !h.unreachable.IsZero() {
+		h.unreachable, h.guessed = time.Time{}, false
+		t.touchAll(h)
+	}
+}
+
+// Unreachable marks a host as unreachable.
+func (t *Table) Unreachable(id string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if h := t.hosts[id]; h != nil && h.unreachable.IsZero() {
+		h.unreachable = t.Now()
+		t.touchAll(h) // an unreachable host causes no address conflicts
+	}
+}
+
+func (h *host) unreachableFor(now time.Time) time.Duration {
+	if h.unreachable.IsZero() {
+		return 0
+	}
+	return max(now.Sub(h.unreachable), 1)
+}
+
+// maxTransit is how long a message may be in transit. Without this tolerance, each report about a dead host would move
+// the start of its outage a little later.
+const maxTransit = 10 * time.Second
+
+// age updates the start of a host's outage from another host's report. The host that heard it last is right; a guess
+// never overrides what is known.
+func (h *host) age(since time.Time, guessed bool) {
+	switch {
+	case h.unreachable.IsZero() || guessed:
+	case h.guessed || since.Sub(h.unreachable) > maxTransit:
+		h.unreachable, h.guessed = since, false
+	}
+}
+
+// OfUnreachable returns the advertisements of unreachable hosts for these networks.
+func (t *Table) OfUnreachable(vnis []uint32) []Report {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var list []Report
+	for _, h := range t.hosts {
+		if h.unreachable.IsZero() {
+			continue
+		}
+		for _, vni := range vnis {
+			if p, ok := h.advertisements[vni]; ok {
+				list = append(list, Report{Advertisement: p, Unreachable: h.unreachableFor(t.Now()), Guessed: h.guessed})
+			}
+		}
+	}
+	return list
+}
+
 // Expire removes hosts that were unreachable for the grace time, and returns their names.
 // It also removes withdrawals of this host of that age: all reachable hosts have them, and
 // Merge supersedes an older advertisement that comes back later.

@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"net"
@@ -13,19 +12,6 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	socket "github.com/weftnet/weft/internal/kernel/udp"
-)
-
-const (
-	// maxStreams bounds the incoming streams, and maxFromOne those from one address. A
-	// host opens one to each other host, another one for the full exchange, and one for
-	// each probe that no packet answers.
-	maxStreams = 128
-	maxFromOne = 8
-	// maxPacket is more than any release sends in one packet.
-	maxPacket = 2 * packet
-	// streamTime bounds one stream. Its content passes within a second on any network that
-	// is good enough for containers.
-	streamTime = 3 * time.Second
 )
 
 // transport is UDP and TCP on one address. That of memberlist allocates 64 kB for each
@@ -152,56 +138,10 @@ func (t *transport) pause() {
 	}
 }
 
-// track makes sure that a stream is closed.
-func (t *transport) track(conn net.Conn, closed func()) (*stream, error) {
-	s := &stream{Conn: conn, t: t, in: bufio.NewReaderSize(conn, 1024), uncount: sync.OnceFunc(closed)}
-	s.closed = sync.OnceFunc(func() {
-		t.mu.Lock()
-		delete(t.open, s)
-		t.held -= s.held
-		s.held = 0
-		t.mu.Unlock()
-		s.uncount()
-	})
-	t.mu.Lock()
-	ended := t.open == nil
-	if !ended {
-		t.open[s] = true
-	}
-	t.mu.Unlock()
-	err := net.ErrClosed
-	if !ended {
-		err = conn.SetDeadline(time.Now().Add(streamTime))
-	}
-	if err != nil {
-		_ = s.Close()
-		return nil, err
-	}
-	return s, nil
-}
-
 // sourceOf returns the address that a stream comes from.
 func sourceOf(conn net.Conn) netip.Addr {
 	a, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
 	return a.Addr().Unmap()
-}
-
-func (t *transport) admit(source netip.Addr) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.from[source] >= maxFromOne {
-		return false
-	}
-	t.from[source]++
-	return true
-}
-
-func (t *transport) dismiss(source netip.Addr) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.from[source]--; t.from[source] <= 0 {
-		delete(t.from, source)
-	}
 }
 
 func (t *transport) DialAddressTimeout(a memberlist.Address, d time.Duration) (net.Conn, error) {

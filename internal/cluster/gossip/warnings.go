@@ -128,3 +128,22 @@ func (g *Gossip) Troubles() []cluster.Trouble {
 	slices.SortFunc(list, func(a, b cluster.Trouble) int { return cmp.Compare(a.Peer, b.Peer) })
 	return list
 }
+
+// shouldLog reports whether to log the line with this key: not if it was logged within the last hour, or if the rate
+// limit is reached.
+func (g *Gossip) shouldLog(line string) bool {
+	g.mu.Lock()
+	if t, ok := g.logged[line]; ok && time.Since(t) < time.Hour {
+		g.mu.Unlock()
+		return false
+	}
+	if len(g.logged) >= 256 { // whoever can send packets can invent addresses
+		clear(g.logged)
+	}
+	g.logged[line] = time.Now()
+	g.mu.Unlock()
+	return g.logAllowed()
+}
+
+// logAllowed limits the log lines that other hosts can cause; mu is not held.
+func (g *Gossip) logAllowed() bool { return g.logLimit.Allows(g.log) }

@@ -1,42 +1,22 @@
 package gossip
 
 import (
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 
 	"github.com/weftnet/weft/internal/cluster"
-	"github.com/weftnet/weft/internal/store"
 )
 
-// peerStore holds former peers. *store.Bolt satisfies it.
-type peerStore interface {
-	List(ctx context.Context, prefix string) ([]store.Record, error)
-	Set(ctx context.Context, key string, value []byte) error
-	Delete(ctx context.Context, key string) error
-}
-
 const (
-	peerPrefix = "peer/"
-	maxPeers   = 256                 // limit of saved peers, and of configured ones
-	peerAge    = 30 * 24 * time.Hour // how long an absent host is remembered
-	peerFresh  = 24 * time.Hour      // an unchanged record is not rewritten sooner
-
 	joinPause    = 1500 * time.Millisecond
 	maxJoins     = 8 // at once
 	resolveAge   = time.Minute
@@ -51,24 +31,6 @@ type seed struct {
 	at    time.Time // when addrs were looked up
 	// failed is why the last lookup failed.
 	failed string
-}
-
-// pastPeer is a host that was a member once.
-type pastPeer struct {
-	Addr netip.AddrPort `json:"addr"`
-	Name string         `json:"name"`
-	Seen time.Time      `json:"seen"`
-	Also []netip.Addr   `json:"also,omitempty"` // see meta
-	// Key is the fingerprint of the key with which this host then sent.
-	Key string `json:"key,omitempty"`
-}
-
-func fingerprint(key []byte) string {
-	if len(key) == 0 {
-		return ""
-	}
-	sum := sha256.Sum256(key)
-	return hex.EncodeToString(sum[:8])
 }
 
 // AddPeers adds peers like those of the configuration.
@@ -273,162 +235,3 @@ func (g *Gossip) resolve(ctx context.Context, there map[netip.AddrPort]bool) map
 
 // isMember reports whether a host is heard; mu is held.
 func (g *Gossip) isMember(id string) bool { return g.peers[id] != nil && len(g.peers[id].nodes) > 0 }
-
-// load reads the former peers.
-func (g *Gossip) load(ctx context.Context) error {
-	if g.store == nil {
-		return nil
-	}
-	records, err := g.store.List(ctx, peerPrefix)
-	if err != nil {
-		return err
-	}
-	for _, r := range records {
-		id := r.Key[len(peerPrefix):]
-		var k pastPeer
-		if err := json.Unmarshal(r.Value, &k); err != nil || !k.Addr.IsValid() {
-			g.forget(ctx, id)
-			continue
-		}
-		g.mu.Lock()
-		g.former[id] = k
-		g.mu.Unlock()
-	}
-	var gone []string
-	g.mu.Lock()
-	if g.changedCluster() {
-		gone = slices.Collect(maps.Keys(g.former))
-		clear(g.former)
-	}
-	g.mu.Unlock()
-	for _, id := range gone {
-		g.forget(ctx, id)
-	}
-	return nil
-}
-
-// changedCluster reports whether this host has moved to another cluster: its settings name none of its former peers,
-// and it no longer has a password that it used with them; mu is held.
-func (g *Gossip) changedCluster() bool {
-	for _, k := range g.former {
-		if k.Key == "" || slices.ContainsFunc(g.ring.GetKeys(), func(key []byte) bool { return fingerprint(key) == k.Key }) {
-			return false
-		}
-		for _, s := range g.seeds {
-			if a, _ := netip.ParseAddr(s.host); s.host == k.Name || a == k.Addr.Addr() || slices.Contains(k.Also, a) {
-				return false
-			}
-		}
-	}
-	return len(g.seeds) > 0
-}
-
-// remember records the members, and forgets hosts that were absent for long. A host that is
-// alone forgets nobody: its clock may be wrong.
-func (g *Gossip) remember(ctx context.Context) {
-	now, key := time.Now(), fingerprint(g.ring.GetPrimaryKey())
-	alone, changed, gone := true, map[string]pastPeer{}, []string{}
-	g.mu.Lock()
-	for id, p := range g.peers {
-		if len(p.nodes) == 0 {
-			continue
-		}
-		alone = false
-		k, addr := g.former[id], addrOf(p.nodes[len(p.nodes)-1])
-		if k.Addr != addr || k.Name != p.name || !slices.Equal(k.Also, p.also) || k.Key != key || now.Sub(k.Seen).Abs() > peerFresh {
-			changed[id] = pastPeer{Addr: addr, Name: p.name, Seen: now, Also: p.also, Key: key}
-			g.former[id] = changed[id]
-		}
-	}
-	oldest := slices.SortedFunc(maps.Keys(g.former), func(a, b string) int { return g.former[a].Seen.Compare(g.former[b].Seen) })
-	for _, id := range oldest {
-		if !alone && !g.isMember(id) && (len(g.former) > maxPeers || now.Sub(g.former[id].Seen) > peerAge) {
-			delete(g.former, id)
-			gone = append(gone, id)
-		}
-	}
-	g.mu.Unlock()
-	for id, k := range changed {
-		if err := g.save(ctx, id, &k); err != nil && ctx.Err() == nil && g.shouldLog("save") {
-			g.log.Warnf("%v", err)
-		}
-	}
-	for _, id := range gone {
-		g.forget(ctx, id)
-	}
-}
-
-// Forget removes a host that will not return, given its name, ID or address. This host then neither tries to join it
-// nor reports it as missing.
-func (g *Gossip) Forget(ctx context.Context, host string) error {
-	ids, err := g.forgettable(host)
-	if err != nil {
-		return err
-	}
-	for _, id := range ids {
-		g.forget(ctx, id)
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, id := range ids {
-		delete(g.former, id) // if it has come meanwhile, it is recorded anew
-		if !g.isMember(id) {
-			delete(g.peers, id)
-			g.table.Forget(id)
-		}
-	}
-	return nil
-}
-
-// forgettable returns the IDs that match a name, ID or address. It returns an error if there is none, or if the host
-// is still a member or a configured peer.
-func (g *Gossip) forgettable(host string) (ids []string, err error) {
-	_, missing, _ := g.Hosts()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for id, k := range g.former {
-		if host == id || host == k.Name || host == k.Addr.Addr().String() {
-			ids = append(ids, id)
-		}
-	}
-	for _, h := range g.table.Peers() {
-		if (host == h.ID || host == h.Name || host == h.VTEP.String()) && !slices.Contains(ids, h.ID) {
-			ids = append(ids, h.ID)
-		}
-	}
-	if slices.ContainsFunc(ids, g.isMember) {
-		return nil, fmt.Errorf("forget %s: this host hears it; stop weft there, or have it join another cluster, and try again", host)
-	}
-	for text, s := range g.seeds {
-		if host == text || host == s.host || slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(s.addrs, g.former[id].Addr) }) {
-			return nil, fmt.Errorf("forget %s: the setting PEERS or JOIN of this host has %s; remove it there first: docker plugin disable -f weft; docker plugin set weft PEERS=…; docker plugin enable weft", host, text)
-		}
-	}
-	if len(ids) == 0 {
-		return nil, fmt.Errorf("forget %s: no such host; those that are missing: %s", host, cmp.Or(strings.Join(missing, ", "), "none"))
-	}
-	return ids, nil
-}
-
-func (g *Gossip) save(ctx context.Context, id string, k *pastPeer) error {
-	if g.store == nil {
-		return nil
-	}
-	value, err := json.Marshal(k)
-	if err != nil {
-		return fmt.Errorf("encode peer %s: %w", id, err)
-	}
-	if err := g.store.Set(ctx, peerPrefix+id, value); err != nil {
-		return fmt.Errorf("save peer: %w", err)
-	}
-	return nil
-}
-
-func (g *Gossip) forget(ctx context.Context, id string) {
-	if g.store == nil {
-		return
-	}
-	if err := g.store.Delete(ctx, peerPrefix+id); err != nil && !errors.Is(err, store.ErrNotFound) && ctx.Err() == nil && g.shouldLog("forget") {
-		g.log.Warnf("delete peer: %v", err)
-	}
-}

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"fmt"
+	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -48,4 +50,42 @@ func (p Advertisement) Apart(o Advertisement) string {
 		return fmt.Sprintf("%s, and this host %s", option(there), option(here))
 	}
 	return ""
+}
+
+// Fits returns an error if the settings of a network differ between two hosts.
+func (p Advertisement) Fits(o Advertisement) error {
+	switch {
+	case p.encryption() != o.encryption():
+		return fmt.Errorf("encryption, %s, and here %s", o.encryption(), p.encryption())
+	case !slices.Equal(p.Subnets, o.Subnets):
+		return fmt.Errorf("subnet %s, and here %s", textOf(o.Subnets), textOf(p.Subnets))
+	case p.Port != o.Port:
+		return fmt.Errorf("port %d, and here %d", o.Port, p.Port)
+	case p.MTU != o.MTU:
+		return fmt.Errorf("mtu %d, and here %d", o.MTU, p.MTU)
+	}
+	return nil
+}
+
+// overlap returns a range of this host, p, that overlaps one of another host.
+func (p Advertisement) overlap(o Advertisement) (mine, theirs netip.Prefix, ok bool) {
+	for _, mine := range p.Ranges {
+		for _, theirs := range o.Ranges {
+			if mine.Overlaps(theirs) {
+				return mine, theirs, true
+			}
+		}
+	}
+	return mine, theirs, false
+}
+
+func textOf(list []netip.Prefix) string {
+	if len(list) == 0 {
+		return "none"
+	}
+	var text []string
+	for _, p := range list {
+		text = append(text, p.String())
+	}
+	return strings.Join(text, ", ")
 }

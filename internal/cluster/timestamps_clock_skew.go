@@ -1,9 +1,24 @@
 package cluster
 
 import (
+	"errors"
 	"slices"
 	"time"
 )
+
+// maxClockSkew is how far another host's version or timestamp may be ahead of this host's clock. Each value must
+// exceed the previous one, so accepting one from the far future would block all later updates.
+const maxClockSkew = time.Hour
+
+// skewMargin is how far below that limit another host's timestamp must be for this host to advance its clock past it.
+// Closer to the limit, other hosts would reject the result.
+const skewMargin = uint64(time.Minute)
+
+// Latest returns the highest version or timestamp that is accepted now.
+func Latest(now time.Time) uint64 { return uint64(max(now.Add(maxClockSkew).UnixNano(), 0)) }
+
+// ErrAhead rejects a version or timestamp above Latest.
+var ErrAhead = errors.New("the clocks of the two hosts differ by more than an hour")
 
 // nextTimestamp returns the current time, or one more than the latest timestamp seen (a
 // hybrid logical clock). So timestamps also grow after a clock was set back, on every host

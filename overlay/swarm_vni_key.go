@@ -1,0 +1,67 @@
+package overlay
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/cluster"
+)
+
+// Allocate assigns a swarm network its VNI on the leader, and returns the join option for the nodes. Without a SECRET,
+// the leader generates a key and distributes it in that option, as swarm does for its own overlay. Whoever can read
+// the network's options can read the key.
+func (c *Cluster) Allocate(ctx context.Context, n record.Network) (vni uint32, join string, err error) {
+	c.vnis.Confirm(n.ID)
+	if n.Options.Join != "" { // our own answer, or that of the leader before us
+		if err := c.learn(ctx, n.Options.Join); err != nil {
+			return 0, "", err
+		}
+	}
+	u, err := c.currentUnderlay(ctx)
+	if err != nil {
+		return 0, "", fmt.Errorf("find the underlay: %w", err)
+	}
+	mine := JoinConfig{Peers: []string{u.Addr.String()}}
+	vni, none := c.vnis.Of(n.ID)
+	c.mu.Lock()
+	// Without any network, the key of the last one has ended too.
+	bare := len(c.join.Keys) == 0 || len(c.c.Join.Keys) == 0 && none && n.Options.Join == ""
+	c.mu.Unlock()
+	if bare {
+		mine.Keys = [][]byte{newKey(cluster.KeyLen)}
+	}
+	if err := c.extend(ctx, mine); err != nil {
+		return 0, "", err
+	}
+	switch {
+	case n.Options.VNI != 0:
+		vni = n.Options.VNI
+	case vni == 0:
+		if vni, err = c.choose(ctx); err != nil {
+			return 0, "", err
+		}
+	}
+	if err := c.vnis.Assign(ctx, n.ID, vni); err != nil {
+		return 0, "", err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.c.Join.Keys != nil { // every node has the SECRET
+		return vni, JoinConfig{Peers: c.join.Peers}.String(), nil
+	}
+	return vni, c.join.String(), nil
+}
+
+// Encryption returns the encryption of a swarm network. The leader's ENCRYPT applies to all nodes.
+func (c *Cluster) Encryption(n record.Network) record.Encryption {
+	return n.Options.Encrypted.Or(c.c.Encrypt)
+}
+
+// Elected notes that a swarm allocator started on this node.
+func (c *Cluster) Elected() { c.vnis.Elected() }
+
+// Free releases the VNI of a swarm network.
+func (c *Cluster) Free(ctx context.Context, networkID string) error {
+	return c.vnis.Free(ctx, networkID)
+}
