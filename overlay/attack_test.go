@@ -9,8 +9,8 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// TestPoisonedDatabase: what an older release believed and kept is not believed
-// again, neither of others nor of this host.
+// TestPoisonedDatabase: invalid advertisements that an older release accepted and saved are rejected on load, for other
+// hosts and for this one.
 func TestPoisonedDatabase(t *testing.T) {
 	b := newBench(t)
 	p := other("10.44.0.0/16")

@@ -10,8 +10,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestMoveWhileCutOff: a container moved here while its old host was cut off. When that
-// is heard again, what it said before counts for a moment; it is no conflict.
+// TestMoveWhileCutOff: a container moved here while its old host was unreachable. When that host returns, its stale
+// advertisement applies briefly, but no conflict is reported.
 func TestMoveWhileCutOff(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -34,7 +34,7 @@ func TestMoveWhileCutOff(t *testing.T) {
 	if len(b.c.table.View(4242).Conflicts) != 1 {
 		t.Fatal("there is nothing to be tested")
 	}
-	time.Sleep(500 * time.Millisecond) // what it has now is under way
+	time.Sleep(500 * time.Millisecond) // its current advertisement is in transit
 	now := old
 	now.Version++
 	now.Endpoints = nil
@@ -47,7 +47,7 @@ func TestMoveWhileCutOff(t *testing.T) {
 	}
 }
 
-// TestConflictThatLasts: it is told once, when it has lasted 2 s.
+// TestConflictThatLasts: a conflict is logged once, after it has lasted 2 s.
 func TestConflictThatLasts(t *testing.T) {
 	t.Parallel()
 	n, start := &network{}, time.Now()

@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// TestCheckDNS: a network whose containers could not ask is refused.
+// TestCheckDNS: a network is rejected if its containers could not query the resolver.
 func TestCheckDNS(t *testing.T) {
 	with := []record.Subnet{{Pool: netip.MustParsePrefix("10.1.0.0/24"), Gateway: netip.MustParsePrefix("10.1.0.1/24")}}
 	for _, c := range []struct {
@@ -42,7 +42,7 @@ func TestCheckDNS(t *testing.T) {
 	}
 }
 
-// TestNames: a container knows the names on all hosts that have its network, and nobody else does.
+// TestNames: a container resolves the names on all hosts of its network, and nobody else can.
 func TestNames(t *testing.T) {
 	b := newBench(t)
 	n := blue(4242)
@@ -112,7 +112,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestPlaces: a network that is created again, perhaps as an internal one, gets another resolver.
+// TestPlaces: a recreated network, perhaps an internal one this time, gets a new resolver.
 func TestPlaces(t *testing.T) {
 	b := newBench(t)
 	b.start(JoinConfig{})

@@ -12,8 +12,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestGatewayStaysHere: whatever a host advertises, or a user gives a container, the gateway of this host's
-// containers is this host.
+// TestGatewayStaysHere: the gateway of local containers stays on this host, whatever another host advertises or a user
+// assigns.
 func TestGatewayStaysHere(t *testing.T) {
 	b := newBench(t)
 	b.start(JoinConfig{})
@@ -23,7 +23,7 @@ func TestGatewayStaysHere(t *testing.T) {
 	gateway, vtep := n.Subnets[0].Gateway.Addr(), netip.MustParseAddr("192.0.2.9")
 	mac := b.c.backend.Network(n).Bridges[0].MAC
 	s := b.c.backend.remote(n, cluster.View{VTEPs: []netip.Addr{vtep}, Forwards: map[datapath.MAC]netip.Addr{mac: vtep, datapath.ReturnMAC(vtep): vtep, {2, 9}: vtep}})
-	if len(s.Forwards) != 2 || s.Forwards[1].MAC != (datapath.MAC{2, 9}) { // the first one is for floods
+	if len(s.Forwards) != 2 || s.Forwards[1].MAC != (datapath.MAC{2, 9}) { // the first entry is for flooding
 		t.Errorf("forwarding entries: %v", s.Forwards)
 	}
 	task := netip.MustParseAddr("10.44.1.2")
@@ -35,8 +35,8 @@ func TestGatewayStaysHere(t *testing.T) {
 	}
 }
 
-// TestGatewayIsNotPublished: a port that another host publishes leads to a container, never to this host's own
-// ports behind the gateway's address.
+// TestGatewayIsNotPublished: a port that another host publishes is forwarded to a container, never to this host's own
+// ports at the gateway address.
 func TestGatewayIsNotPublished(t *testing.T) {
 	b := newBench(t)
 	b.start(JoinConfig{})
@@ -65,8 +65,8 @@ func TestGatewayIsNotPublished(t *testing.T) {
 	}
 }
 
-// TestAsksForOwnContainers: what other hosts do makes no question to this one's engine, which logs errors for
-// each.
+// TestAsksForOwnContainers: changes on other hosts cause no queries to the local engine, which logs errors for each
+// query.
 func TestAsksForOwnContainers(t *testing.T) {
 	b := newBench(t)
 	var asked atomic.Int64

@@ -16,10 +16,10 @@ import (
 
 var errDisk = errors.New("no space left on device")
 
-// badDisk fails its n-th call, or its n-th write after that was done.
+// badDisk fails its n-th call, or reports failure after carrying out its n-th write.
 type badDisk struct {
 	disk
-	at    int // from 1; 0 is none
+	at    int // counted from 1; 0 means never
 	late  bool
 	fired int
 }
@@ -39,7 +39,7 @@ func (d *badDisk) call(do func() error) error {
 }
 
 func (d *badDisk) List(ctx context.Context, prefix string) (out []store.Record, err error) {
-	if d.late { // only a write can be
+	if d.late { // only a write can fail after it took effect
 		return d.disk.List(ctx, prefix)
 	}
 	err = d.call(func() error { out, err = d.disk.List(ctx, prefix); return err })
@@ -62,9 +62,9 @@ func (d *badDisk) Delete(ctx context.Context, key string) error {
 	return d.call(func() error { return d.disk.Delete(ctx, key) })
 }
 
-var otherID = strings.Repeat("cd", 32) // of a network
+var otherID = strings.Repeat("cd", 32) // the ID of a second network
 
-// state is what a host knows, and has to know after a restart.
+// state is what a host knows, and must still know after a restart.
 func (b *bench) state() string {
 	b.c.mu.Lock()
 	defer b.c.mu.Unlock()
@@ -73,9 +73,8 @@ func (b *bench) state() string {
 	return fmt.Sprint(b.c.join.String(), " ", one, " ", two, " ", b.c.self)
 }
 
-// TestClusterFailsEveryStep makes every call to the disk fail once while a host learns
-// peers and its own address, allocates and frees VNIs, and gets a key. The
-// call that fails changes nothing that a restart would not find; again it succeeds.
+// TestClusterFailsEveryStep fails each disk call once while a host learns peers and its own address, allocates and
+// frees VNIs, and gets a key. A failed call changes nothing that a restart would lose, and succeeds when repeated.
 func TestClusterFailsEveryStep(t *testing.T) {
 	first := JoinConfig{Keys: [][]byte{make([]byte, cluster.KeyLen)}}
 	acts := []struct {
@@ -97,14 +96,14 @@ func TestClusterFailsEveryStep(t *testing.T) {
 			return err
 		}},
 		{"free", func(ctx context.Context, c *Cluster) error { return c.Free(ctx, otherID) }},
-		{"a key", func(ctx context.Context, c *Cluster) error { // as Secret does; that of a password takes long to make
+		{"a key", func(ctx context.Context, c *Cluster) error { // as Secret does, but without the slow key derivation
 			return c.rejoin(ctx, func(j JoinConfig) (JoinConfig, error) {
 				return JoinConfig{Keys: [][]byte{j.Keys[0], bytes.Repeat([]byte{2}, cluster.KeyLen)}, Peers: j.Peers}, nil
 			})
 		}},
 	}
 	for i, act := range acts {
-		before, after := 0, 0 // how many calls failed that were not done, and that were
+		before, after := 0, 0 // failed calls that had no effect, and those that had one
 		for n, more := 1, true; more; n++ {
 			more = false
 			for _, isLate := range []bool{false, true} {

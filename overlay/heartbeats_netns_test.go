@@ -18,7 +18,7 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// burrow is one of some hosts with tunnels to each other. Its cluster runs.
+// burrow is a host with a running cluster and tunnels to other hosts.
 type burrow struct {
 	*bench
 	n      int
@@ -26,14 +26,13 @@ type burrow struct {
 	kernel *kernel.Kernel
 }
 
-// Heartbeat is the kernel's own, in the host's namespace.
+// Heartbeat calls the real kernel, in the host's namespace.
 func (b *burrow) Heartbeat(ctx context.Context, h datapath.Heartbeat) (err error) {
 	b.ns.Do(func() { err = b.kernel.Heartbeat(ctx, h) })
 	return err
 }
 
-// burrows are three hosts on one underlay, which hear each other whatever becomes of
-// the tunnels.
+// burrows returns three hosts on one underlay. They exchange advertisements even if the tunnels fail.
 func burrows(t *testing.T, every time.Duration) (all []*burrow) {
 	t.Helper()
 	ns := netnstest.Enter(t)
@@ -82,7 +81,7 @@ func burrows(t *testing.T, every time.Duration) (all []*burrow) {
 	return all
 }
 
-// says is what a host's status tells of its tunnels, a word each.
+// says summarizes the tunnel warnings in a host's status, with one word for each peer.
 func (b *burrow) says() string {
 	var words []string
 	for _, t := range b.c.Status().Troubles {
@@ -95,8 +94,8 @@ func (b *burrow) says() string {
 	return strings.Join(words, ", ")
 }
 
-// TestTunnels: a host behind a closed port, and one dead pair among three, are told of
-// on the hosts that it is about, and no others, in their status and their log.
+// TestTunnels: a blocked port on one host, and a broken path between two of three hosts, appear in the status and log
+// of the affected hosts only.
 func TestTunnels(t *testing.T) {
 	t.Parallel()
 	const every = 150 * time.Millisecond
@@ -117,12 +116,12 @@ func TestTunnels(t *testing.T) {
 			}
 		}
 	}
-	// enough has passed when all heartbeats of before would be missed.
+	// enough waits until earlier heartbeats have timed out.
 	enough := func() { time.Sleep((beatLimit + 2) * every) }
 	enough()
 	expect("all open", "", "", "")
 	for _, b := range all {
-		// A host that has only just begun to send has no troubles either.
+		// A host that has only just begun to send has no warnings either.
 		until(t, 10*time.Second, fmt.Sprintf("the heartbeats of host %d are answered", b.n), func() bool {
 			return !slices.ContainsFunc(b.c.Status().Peers, func(p cluster.Peer) bool { return p.Tunnel == nil || p.Tunnel.Answered == 0 })
 		})
@@ -135,7 +134,7 @@ func TestTunnels(t *testing.T) {
 		if len(peers) != 2 {
 			t.Errorf("host %d has peers %+v", b.n, peers)
 		}
-		b.log.Reset() // the first one waited for the last one
+		b.log.Reset() // the first host had to wait for the last one
 	}
 
 	closed := func(b *burrow, match string) {
@@ -162,8 +161,8 @@ func TestTunnels(t *testing.T) {
 	expect("open again", "", "", "")
 }
 
-// TestTunnelsAnew: a host that was unreachable is not blamed for what it did not say then,
-// and what strangers say counts for nothing.
+// TestTunnelsAnew: heartbeats that a host missed while it was unreachable cause no warning, and heartbeats of unknown
+// hosts are ignored.
 func TestTunnelsAnew(t *testing.T) {
 	t.Parallel()
 	rec := blue(42)
@@ -192,7 +191,7 @@ func TestTunnelsAnew(t *testing.T) {
 	other.update([]cluster.Peer{{ID: "a", Name: "a", VTEP: vtep(0), Networks: []uint32{42}}}, nets, now)
 	said := other.heartbeat(links[0])
 	x.handleHeartbeat(links[0], said)
-	for n := range said { // what is cut off, too
+	for n := range said { // truncated heartbeats too
 		x.handleHeartbeat(links[0], said[:n])
 	}
 	if n := x.of("b"); n == nil || n.Received != 0 || x.of("c") != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// TestTunnelsOfMany: with more hosts than a heartbeat names, each is named in its turn,
-// and none is told of before that.
+// TestTunnelsOfMany: if there are more hosts than fit into a heartbeat, they take turns, and none causes a warning
+// before its turn.
 func TestTunnelsOfMany(t *testing.T) {
 	rec := blue(42)
 	rec.VNI, rec.Port = 42, 4793
@@ -54,8 +54,7 @@ func TestTunnelsOfMany(t *testing.T) {
 	}
 }
 
-// TestTunnelsOfOld: a host that never said anything through a tunnel may be of a release
-// that does not.
+// TestTunnelsOfOld: a host that never sent a heartbeat may run a release without heartbeats.
 func TestTunnelsOfOld(t *testing.T) {
 	rec := blue(42)
 	rec.VNI, rec.Port = 42, 4793
@@ -71,8 +70,7 @@ func TestTunnelsOfOld(t *testing.T) {
 	}
 }
 
-// TestTunnelsUsed: tunnels that nothing is said through are not listened to: there is
-// room for some hundred.
+// TestTunnelsUsed: only tunnels that carry heartbeats are monitored, because there is room for only a few hundred.
 func TestTunnelsUsed(t *testing.T) {
 	nets, peer := map[uint32]record.Network{}, cluster.Peer{ID: "b", Name: "b", VTEP: vtep(1)}
 	for vni := uint32(1); vni <= 300; vni++ {

@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-const end = uint64(math.MaxInt64) // of all time
+const end = uint64(math.MaxInt64) // the highest possible timestamp
 
 func vtep(host int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(host + 1)}) }
 

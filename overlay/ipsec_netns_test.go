@@ -68,14 +68,14 @@ func newNumbers(t *testing.T, from, to *vault) *numbers {
 	return s
 }
 
-// whole fails if a datagram is lost.
+// whole fails the test if a datagram is lost.
 func (s *numbers) whole(t *testing.T, what string) {
 	t.Helper()
 	sent := s.sent.Load()
 	until(t, 10*time.Second, what+": all datagrams arrive", func() bool { return s.received.Load() >= sent })
 }
 
-// TestIPsecKeysReplaced: keys are replaced under traffic, by a host and by a process that starts, and nothing is lost.
+// TestIPsecKeysReplaced: no traffic is lost while keys are replaced, by a running host or by a restarted process.
 func TestIPsecKeysReplaced(t *testing.T) {
 	netnstest.Needs(t, "xfrm")
 	_, all := vaults(t, 2, 1500, by(record.EncryptIPsec))
@@ -109,7 +109,7 @@ func TestIPsecKeysReplaced(t *testing.T) {
 	t.Logf("%d and %d datagrams", streams[0].sent.Load(), streams[1].sent.Load())
 }
 
-// TestIPsecAttacked: a packet that was recorded is not accepted again, and a member of the cluster cannot speak as another.
+// TestIPsecAttacked: a replayed packet is dropped, and a member of the cluster cannot impersonate another.
 func TestIPsecAttacked(t *testing.T) {
 	netnstest.Needs(t, "xfrm")
 	lan, all := vaults(t, 3, 1500, by(record.EncryptIPsec))
@@ -148,7 +148,7 @@ func TestIPsecAttacked(t *testing.T) {
 			if err != nil || !ok || l.Pkttype != syscall.PACKET_OUTGOING || n < 50 || f[14+9] != syscall.IPPROTO_ESP {
 				continue
 			}
-			if seq := binary.BigEndian.Uint32(f[14+20+4:]); seq != last { // not what was sent here
+			if seq := binary.BigEndian.Uint32(f[14+20+4:]); seq != last { // skip the copies that this test sent
 				last = seq
 				again++
 				_, _ = syscall.Write(wire, f[:n])
@@ -211,8 +211,8 @@ func TestIPsecAttacked(t *testing.T) {
 	}
 }
 
-// TestEncryptedLossy: with a third of all packets lost, traffic goes on, with the keys of a new device too, and in no clear
-// packet.
+// TestEncryptedLossy: with a third of all packets lost, traffic continues, also with the keys of a new device, and
+// nothing is sent in the clear.
 func TestEncryptedLossy(t *testing.T) {
 	for how, name := range map[record.Encryption]string{record.EncryptWireGuard: "wfw77656674", record.EncryptIPsec: "wfwi77656674"} {
 		t.Run(string(how), func(t *testing.T) {

@@ -27,7 +27,7 @@ func protected(t *testing.T) (*bench, record.Network) {
 	return b, rec
 }
 
-// member has another host advertise the same network.
+// member makes another host advertise the same network.
 func (b *bench) member(n int, at netip.Addr, epoch datapath.Key) error {
 	b.t.Helper()
 	key, p := datapath.Key{byte(n), 9}, advertise(n, 42)
@@ -38,7 +38,7 @@ func (b *bench) member(n int, at netip.Addr, epoch datapath.Key) error {
 	return err
 }
 
-// TestAdmitIPsec: a host that cannot encrypt refuses the network, and so does one whose other hosts encrypt in another way.
+// TestAdmitIPsec: a host rejects the network if it cannot encrypt, or if other hosts use another kind of encryption.
 func TestAdmitIPsec(t *testing.T) {
 	b := newBench(t)
 	b.c.c.CipherPort = 7957
@@ -58,7 +58,7 @@ func TestAdmitIPsec(t *testing.T) {
 	}
 }
 
-// TestBothCiphers: a host can have networks of both kinds. Each has its own key and address, and hosts only of its kind.
+// TestBothCiphers: a host can have both WireGuard and IPsec networks. Each kind has its own key, address and peers.
 func TestBothCiphers(t *testing.T) {
 	b, first := protected(t)
 	second := blue(43)
@@ -74,7 +74,7 @@ func TestBothCiphers(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.c.syncEncryption(t.Context())
-	b.c.syncEncryption(t.Context()) // now it sees what the kernel has
+	b.c.syncEncryption(t.Context()) // this call sees the kernel's state
 	if esp, wg := b.ipsec[len(b.ipsec)-1], b.ciphers[len(b.ciphers)-1]; len(esp.Peers) != 1 || len(wg.Peers) != 0 || esp.Inside != first.Underlay || wg.Port == 0 {
 		t.Errorf("hosts %+v and %+v", esp.Peers, wg.Peers)
 	}
@@ -83,7 +83,7 @@ func TestBothCiphers(t *testing.T) {
 	}
 }
 
-// TestEpochTold: others hear of new keys once the kernel has them, whatever keeps this host from one of the others.
+// TestEpochTold: new keys are advertised once the kernel has them, even if the setup for one of the other hosts fails.
 func TestEpochTold(t *testing.T) {
 	b, _ := protected(t)
 	if err := b.member(1, vtep(1), datapath.Key{8}); err != nil {
@@ -115,7 +115,7 @@ func TestEpochTold(t *testing.T) {
 	}
 }
 
-// TestNetworkAgain: a network that is removed and created again at once encrypts at once, with other keys.
+// TestNetworkAgain: a network that is removed and immediately recreated encrypts at once, with new keys.
 func TestNetworkAgain(t *testing.T) {
 	b, rec := protected(t)
 	sends := func() datapath.SA {
@@ -142,7 +142,8 @@ func TestNetworkAgain(t *testing.T) {
 	}
 }
 
-// TestNoPort: IPsec has no port, and an older host, which would take the address for that of a WireGuard device, must refuse it.
+// TestNoPort: IPsec has no port. An older host, which would mistake the address for a WireGuard endpoint, must reject
+// it.
 func TestNoPort(t *testing.T) {
 	b, _ := protected(t)
 	p := b.c.table.Own()[0]

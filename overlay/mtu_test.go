@@ -10,8 +10,8 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// TestMTUOfOthers: hosts that made a network before they heard of each other agree on
-// the lesser MTU, unless one was asked for.
+// TestMTUOfOthers: hosts that created a network before they heard of each other agree on the lower MTU, unless the MTU
+// was configured.
 func TestMTUOfOthers(t *testing.T) {
 	b := newBench(t)
 	b.run()
@@ -54,13 +54,13 @@ func TestMTUOfOthers(t *testing.T) {
 	if own(4243) != 1440 {
 		t.Errorf("the MTU that was asked for is %d", own(4243))
 	}
-	// One that is larger changes nothing.
+	// A larger MTU changes nothing.
 	p.VNI, p.Version, p.MTU = 4242, p.Version+1, 8950
 	if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
 		t.Fatal(err)
 	}
 	b.soon("that is a conflict", disputed("host there has VNI 4242 with another mtu 8950, and here 1400"))
-	// Nor does one that no underlay has.
+	// Nor does an MTU that is too small for any underlay.
 	p.Version, p.MTU = p.Version+1, 600
 	if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func TestMTUOfOthers(t *testing.T) {
 	}
 }
 
-// TestMTUOfUnderlay: an underlay whose MTU is lowered is noticed.
+// TestMTUOfUnderlay: a host notices when the MTU of its underlay is lowered.
 func TestMTUOfUnderlay(t *testing.T) {
 	b := newBench(t)
 	for _, vni := range []uint32{4242, 4243} {
@@ -93,7 +93,7 @@ func TestMTUOfUnderlay(t *testing.T) {
 		now = now.Add(time.Minute - time.Millisecond)
 		b.c.fitUnderlay(t.Context(), b, u, now)
 		if mtu == 1280 {
-			return // for a moment
+			return // the MTU was lower only briefly
 		}
 		now = now.Add(time.Millisecond)
 		b.c.fitUnderlay(t.Context(), b, u, now)
@@ -119,8 +119,7 @@ func TestMTUOfUnderlay(t *testing.T) {
 	}
 }
 
-// TestMTUTooSmall: an underlay that carries less than IPv6 needs is told of; nothing can
-// be lowered to that.
+// TestMTUTooSmall: an underlay MTU too small for IPv6 causes a warning, because no network can be lowered to fit it.
 func TestMTUTooSmall(t *testing.T) {
 	b := newBench(t)
 	n := blue(4242)

@@ -14,8 +14,8 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// behind puts a router that translates addresses between a host and the LAN. The host is then at 192.168.1.10. Like those
-// in homes, the router drops what comes to itself. Otherwise, a packet to a port takes it away from the host behind.
+// behind puts a NAT router between a host and the LAN. The host is then at 192.168.1.10. Like a home router, it drops
+// packets addressed to itself. Otherwise, such a packet would take its port away from the host behind it.
 func (x *vault) behind(nat string) {
 	x.t.Helper()
 	router := netnstest.New(x.t)
@@ -30,14 +30,15 @@ func (x *vault) behind(nat string) {
 	x.ns.Exec("sh", "-ec", "ip route add default via 192.168.1.1; ip -6 route replace fd00::/8 dev eth0")
 }
 
-// TestEncryptedNAT: two hosts behind routers, with one address, know only a host with a public one. Their containers reach
-// each other and those of that host.
+// TestEncryptedNAT: two hosts behind NAT have the same address and know only a public host. Their containers reach each
+// other and those of the public host.
 func TestEncryptedNAT(t *testing.T) {
 	netnstest.Needs(t, "wireguard")
 	private := netip.MustParseAddr("192.168.1.10")
 	_, all := vaults(t, 3, 1500, func(x *vault) {
 		if x.n < 2 {
-			// The second router gives the tunnels another port, the same for all hosts outside, as most do.
+			// The second router maps the tunnels to another port. As with most routers, that port is the same for all
+			// destinations.
 			x.behind([]string{"", "udp sport 7957 masquerade to :40001; add rule ip nat out oifname wan"}[x.n])
 		}
 	})
@@ -49,7 +50,7 @@ func TestEncryptedNAT(t *testing.T) {
 		if n < 2 {
 			addr = private
 		}
-		x.c.table = cluster.NewTable(id(n), time.Minute) // what the hosts were told is not from here
+		x.c.table = cluster.NewTable(id(n), time.Minute) // drop the advertisements from before the move
 		x.c.carrier.Addr = addr
 		x.c.Publish(x.rec, x.endpoints)
 		tr, err := gossip.New(gossip.Config{
@@ -65,7 +66,7 @@ func TestEncryptedNAT(t *testing.T) {
 			}
 		})
 	}
-	live(t, all, func(int) bool { return true }) // nobody tells it for them
+	live(t, all, func(int) bool { return true }) // the test passes on no advertisements
 	start := time.Now()
 	a, b, c := all[0], all[1], all[2]
 	for _, pair := range [][2]*vault{{a, c}, {c, a}, {b, c}, {c, b}, {a, b}, {b, a}} {

@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// TestPlainNAT: the user learns that a router which translates addresses does not pass an unencrypted network.
+// TestPlainNAT: the user is warned that an unencrypted network does not work across NAT.
 func TestPlainNAT(t *testing.T) {
 	b := newBench(t)
 	b.reach = map[string]cluster.Reach{"you": {NAT: &cluster.NAT{There: netip.MustParseAddr("203.0.113.11")}}}

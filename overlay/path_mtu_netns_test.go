@@ -17,7 +17,7 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// outpost is one of two hosts with a container each. What it asks of the kernel, its own answers.
+// outpost is one of two hosts with a container each. Its kernel calls go to its own namespace.
 type outpost struct {
 	*entrance
 }
@@ -41,7 +41,7 @@ func (x *outpost) Underlay(ctx context.Context, want string, peers ...netip.Addr
 	return x.k.Underlay(ctx, want, peers...)
 }
 
-// outposts are two hosts with UNDERLAY=link, which connect makes. They do not run yet.
+// outposts returns two hosts with UNDERLAY=link; connect creates that link. They are not running yet.
 func outposts(t *testing.T, link string, connect func(hosts []*netnstest.NS)) (all []*outpost) {
 	t.Helper()
 	hosts := []*netnstest.NS{netnstest.New(t), netnstest.New(t)}
@@ -110,8 +110,8 @@ func narrow(host, carries int) string {
 	return fmt.Sprintf("add table netdev x%d; add chain netdev x%[1]d in { type filter hook ingress device p%[1]d priority 0; }; add rule netdev x%[1]d in meta length > %d drop", host, carries)
 }
 
-// TestPathOfBadPort: a port of a switch carries less than the hosts believe, and says nothing. Large transfers hang
-// until the hosts know that; then those of running containers work too.
+// TestPathOfBadPort: a switch port silently drops packets below the hosts' MTU. Large transfers hang until the hosts
+// detect that; then they work, also for running containers.
 func TestPathOfBadPort(t *testing.T) {
 	t.Parallel()
 	const carries = 1400
@@ -121,7 +121,7 @@ func TestPathOfBadPort(t *testing.T) {
 		for n, ns := range hosts {
 			lan.Exec("sh", "-ec", fmt.Sprintf("ip link add p%d type veth peer name q%[1]d; ip link set p%[1]d master lan up", n))
 			ns.Take(fmt.Sprint("q", n), "eth0", netip.PrefixFrom(vtep(n), 24))
-			ns.Exec("ip", "link", "set", "eth0", "gso_max_segs", "1") // a real wire has no larger frames than its MTU
+			ns.Exec("ip", "link", "set", "eth0", "gso_max_segs", "1") // a real link carries no frames above its MTU
 			lan.Exec("nft", narrow(n, carries))
 		}
 	})
@@ -143,7 +143,8 @@ func TestPathOfBadPort(t *testing.T) {
 	}
 }
 
-// TestEncryptedPath: the same with an encrypted network. WireGuard lets routers split its packets, but a switch drops them.
+// TestEncryptedPath: the same with an encrypted network. Routers may fragment WireGuard's packets, but a switch drops
+// them.
 func TestEncryptedPath(t *testing.T) {
 	netnstest.Needs(t, "wireguard")
 	const carries = 1400
@@ -166,7 +167,7 @@ func TestEncryptedPath(t *testing.T) {
 	a.run()
 	b.run()
 	until(t, 60*time.Second, "a large transfer works", func() bool { return a.transfers(b) && b.transfers(a) })
-	// WireGuard adds 60 bytes, and fills packets up to a multiple of 16.
+	// WireGuard adds 60 bytes, and pads packets to a multiple of 16.
 	const most = (carries-60)/16*16 - 70
 	for _, x := range all {
 		if mtu := x.fits(1349); mtu != most {
@@ -175,8 +176,8 @@ func TestEncryptedPath(t *testing.T) {
 	}
 }
 
-// TestPathOfVPNs: programs that connect hosts, as the underlay. The interface of Debian's tinc claims more than it carries,
-// that of wireguard-go what it does.
+// TestPathOfVPNs: the underlay is a VPN. The interface of Debian's tinc has a higher MTU than it carries; that of
+// wireguard-go has the right one.
 func TestPathOfVPNs(t *testing.T) {
 	t.Parallel()
 	outside := [2]netip.Addr{netip.MustParseAddr("198.51.100.10"), netip.MustParseAddr("198.51.100.11")}

@@ -14,7 +14,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestLargest: the search finds what a path carries, with few questions.
+// TestLargest: the search finds the path MTU with few probes.
 func TestLargest(t *testing.T) {
 	for _, c := range []struct{ want, carries, guess, questions int }{
 		{1500, 1500, 0, 1}, {1500, 9000, 1428, 1}, {1500, 1428, 0, 11}, {1500, 1428, 1428, 3}, {1500, 1400, 1428, 12},
@@ -59,7 +59,8 @@ func pathsOf(t *testing.T, now time.Time) (*tunnels, []string) {
 
 func mtu1500(record.Encryption) int { return 1500 }
 
-// TestPathLimit: networks follow a path after a minute with one MTU, and those of the other kind do not.
+// TestPathLimit: networks adopt a path MTU once it has been stable for a minute. Networks with another kind of
+// encryption do not.
 func TestPathLimit(t *testing.T) {
 	now, u := time.Now(), datapath.Underlay{Addr: vtep(0), Link: "tinc0", MTU: 1500}
 	x, _ := pathsOf(t, now)
@@ -108,7 +109,8 @@ func TestPathLimit(t *testing.T) {
 	}
 }
 
-// TestMTUOfPath: networks get the MTU of the path, new ones at once. One with mtu= keeps it, and the status says so.
+// TestMTUOfPath: networks get the path MTU, new ones at once. A network with mtu= keeps its MTU, and the status reports
+// that.
 func TestMTUOfPath(t *testing.T) {
 	b, now := newBench(t), time.Now()
 	b.c.tunnels, _ = pathsOf(t, now)
@@ -147,8 +149,8 @@ func TestMTUOfPath(t *testing.T) {
 	}
 }
 
-// TestPathDoubts: what is measured once, or not confirmed for a minute, or was with another interface lowers no MTU: that
-// would be for good.
+// TestPathDoubts: a path MTU that was measured once, not confirmed for a minute, or measured on another interface
+// lowers no network's MTU, because lowering is permanent.
 func TestPathDoubts(t *testing.T) {
 	type result struct{ after, want, size int } // seconds, bytes
 	for name, c := range map[string]struct {
@@ -179,7 +181,8 @@ func TestPathDoubts(t *testing.T) {
 	}
 }
 
-// TestPathDue: paths are measured soon after a change, then less and less often, but before the kernel forgets.
+// TestPathDue: paths are measured soon after a change, then less and less often, but before the kernel's cached MTU
+// expires.
 func TestPathDue(t *testing.T) {
 	begin := time.Now()
 	x, _ := pathsOf(t, begin)
@@ -195,7 +198,7 @@ func TestPathDue(t *testing.T) {
 		t.Errorf("measured at %v", at)
 	}
 	for i := range at[1:] {
-		if at[i+1]-at[i] > 9*time.Minute { // it remembers for 10
+		if at[i+1]-at[i] > 9*time.Minute { // the kernel caches it for 10 minutes
 			t.Errorf("measured at %v", at)
 		}
 	}
@@ -204,8 +207,8 @@ func TestPathDue(t *testing.T) {
 	}
 }
 
-// TestProbesOfOthers: a host answers probes of hosts that it knows, only to their own address, and only so many.
-// Whatever else arrives is ignored.
+// TestProbesOfOthers: a host answers only probes of known hosts, only to their own address, and at a limited rate. It
+// ignores everything else.
 func TestProbesOfOthers(t *testing.T) {
 	now := time.Now()
 	x, links := pathsOf(t, now)
@@ -223,10 +226,10 @@ func TestProbesOfOthers(t *testing.T) {
 			t.Errorf("answered %x", said)
 		}
 	}
-	for range 3 * maxAnswers { // nobody reads them, and nothing waits
+	for range 3 * maxAnswers { // nobody reads the replies, and nothing blocks
 		x.handleProbe(links[0], probe(answerVersion, "b", 1400))
 	}
-	// To an earlier release, neither is a heartbeat.
+	// An earlier release takes neither the probe nor the reply for a heartbeat.
 	for _, version := range []byte{probeVersion, answerVersion} {
 		x.handleHeartbeat(links[0], probe(version, "b", 1400))
 	}
@@ -235,7 +238,7 @@ func TestProbesOfOthers(t *testing.T) {
 	}
 }
 
-// FuzzHearProbe: no message harms.
+// FuzzHearProbe: no message causes a failure.
 func FuzzHearProbe(f *testing.F) {
 	f.Add(probe(probeVersion, "b", 1400))
 	f.Add(probe(answerVersion, "b", 0))
@@ -249,8 +252,8 @@ func FuzzHearProbe(f *testing.F) {
 	})
 }
 
-// TestPathTold: the log names a host that large packets do not reach once, and not if no network sends them, as after a
-// restart.
+// TestPathTold: a host that large packets do not reach is logged once. It is not logged if no network sends such
+// packets, as after a restart.
 func TestPathTold(t *testing.T) {
 	for mtu, want := range map[int]int{1450: 1, 1379: 1, 1378: 0} {
 		b := newBench(t)
@@ -283,12 +286,12 @@ func TestPathTold(t *testing.T) {
 	}
 }
 
-// TestLossyPath: a day on a path that loses packets, most of them large ones, lowers no MTU. One that carries less does,
-// though it loses packets too. If only the smallest ones arrive, their size says nothing.
+// TestLossyPath: a day on a path that loses packets, mostly large ones, lowers no MTU. A path with a lower MTU does,
+// even if it is lossy too. If only the smallest probes arrive, the result is inconclusive.
 func TestLossyPath(t *testing.T) {
 	for _, c := range []struct {
 		carries      int
-		small, large float64 // share of packets that are lost on each way
+		small, large float64 // share of packets lost in each direction
 		want         int
 	}{{1500, 0.3, 0.3, 1500}, {1500, 0.05, 0.4, 1500}, {1400, 0.1, 0.2, 1400}, {500, 0, 0, 1500}} {
 		b := newBench(t)

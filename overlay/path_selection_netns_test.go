@@ -10,8 +10,8 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// TestUnderlayUnplugged: hosts on two LANs use the preferred one, go on by the other one when a cable is pulled, although
-// they do not hear each other's messages then, and return without losing anything.
+// TestUnderlayUnplugged: hosts on two LANs use the preferred one. When a cable is pulled, they switch to the other LAN,
+// although control messages do not arrive then. They switch back without loss.
 func TestUnderlayUnplugged(t *testing.T) {
 	netnstest.Needs(t, "wireguard")
 	lan, all := vaults(t, 2, 1500)
@@ -47,7 +47,7 @@ func TestUnderlayUnplugged(t *testing.T) {
 	s, back := a.stream(b), b.stream(a)
 	plug := func(up string) {
 		lan.Exec("ip", "link", "set", "r1", up)
-		b.moved <- struct{}{} // as the kernel says of interfaces other than veth
+		b.moved <- struct{}{} // the kernel sends this event for interfaces other than veth
 	}
 	time.Sleep(5 * time.Second)
 	if sent, lost, _ := s.since(); lost > 0 {
@@ -86,8 +86,8 @@ func TestUnderlayUnplugged(t *testing.T) {
 	}
 }
 
-// TestRelayedShapes: whatever hosts reach each other directly, others reach each other by a common neighbor, in no clear
-// frame. Without one, they have no way: nobody relays for a relay.
+// TestRelayedShapes: in any topology, hosts without a direct path reach each other through a common neighbor, and no
+// frame is in the clear. Without such a neighbor they have no path: relays are not chained.
 func TestRelayedShapes(t *testing.T) {
 	netnstest.Needs(t, "wireguard")
 	const hosts = 5

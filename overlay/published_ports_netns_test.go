@@ -33,8 +33,8 @@ type entrance struct {
 	state         datapath.State
 }
 
-// entrances are three hosts and a client on one LAN. The last two hosts have a container each, with port 80 published as
-// 8080. Only that of the second has port 53/udp published, as 5353.
+// entrances returns three hosts and a client on one LAN. The last two hosts have a container each, with port 80
+// published as 8080. Only the second host's container has port 53/udp published, as 5353.
 func entrances(t *testing.T, bridgeNF string) (all []*entrance, client *netnstest.NS) {
 	t.Helper()
 	lan := netnstest.Enter(t)
@@ -87,7 +87,7 @@ func entrances(t *testing.T, bridgeNF string) (all []*entrance, client *netnstes
 			t.Fatal(err)
 		}
 	}
-	// Until then, the kernel drops frames.
+	// The kernel drops frames until the links are up.
 	for _, x := range all {
 		for link, ns := range map[string]*netnstest.NS{"eth0": x.ns, "wfx": x.ns, "eth0@": x.container} {
 			until(t, 5*time.Second, link+" is up", func() bool {
@@ -129,8 +129,8 @@ func (x *entrance) hear(all []*entrance) {
 
 const large = 300_000 // bytes
 
-// answer has a namespace answer with its number and who asks: by TCP at these ports, with many bytes before and after,
-// and by UDP at port 53.
+// answer runs servers in a namespace that reply with its number and the client's address: TCP on these ports, with many
+// bytes before and after, and UDP on port 53.
 func answer(t *testing.T, ns *netnstest.NS, n int, ports ...int) {
 	t.Helper()
 	ns.Do(func() {
@@ -171,7 +171,7 @@ func answer(t *testing.T, ns *netnstest.NS, n int, ports ...int) {
 	})
 }
 
-// asks returns who answers a namespace, and what client that sees.
+// asks connects from a namespace, and returns which server replied and which client address it saw.
 func asks(ns *netnstest.NS, network, to string, from net.Addr) string {
 	var got []byte
 	var err error
@@ -203,7 +203,7 @@ func asks(ns *netnstest.NS, network, to string, from net.Addr) string {
 	return f[0] + " " + f[1]
 }
 
-// sendForged sends a datagram of 192.0.2.77:7 in a frame from a MAC address that is not the container's.
+// sendForged sends a datagram from 192.0.2.77:7, with a source MAC address that is not the container's.
 func (x *entrance) sendForged(from, to datapath.MAC, dst string, port uint16) {
 	x.t.Helper()
 	f := slices.Concat(to[:], from[:], []byte{8, 0, 0x45, 0, 0, 32, 0, 0, 0, 0, 64, syscall.IPPROTO_UDP, 0, 0, 192, 0, 2, 77}, netip.MustParseAddr(dst).AsSlice(), []byte{0, 7})
@@ -230,7 +230,7 @@ func (x *entrance) sendForged(from, to datapath.MAC, dst string, port uint16) {
 	})
 }
 
-// greet has a namespace greet whoever connects to a port, and returns what a client hears.
+// greet runs a server in a namespace that greets each client of a port, and returns what a client receives.
 func greet(t *testing.T, ns, client *netnstest.NS, port int, to string) net.Conn {
 	t.Helper()
 	var c net.Conn
@@ -259,7 +259,7 @@ func greet(t *testing.T, ns, client *netnstest.NS, port int, to string) net.Conn
 	return c
 }
 
-// TestPublishForged: no host takes a container for another host.
+// TestPublishForged: no host mistakes a container for another host.
 func TestPublishForged(t *testing.T) {
 	all, client := entrances(t, "0")
 	broadcast := datapath.MAC{255, 255, 255, 255, 255, 255}
@@ -291,13 +291,13 @@ func TestPublishAll(t *testing.T) {
 					t.Errorf("by host %d: %s, want %s", n, got, want)
 				}
 			}
-			// The same client's port, by one host after the other.
+			// The client uses the same source port with one host after the other.
 			for _, n := range []int{0, 2, 1, 0, 1, 2} {
 				if got := asks(client, "udp4", vtep(n).String()+":5353", &net.UDPAddr{Port: 6000}); got != "1 192.0.2.100" {
 					t.Errorf("by UDP and host %d: %s", n, got)
 				}
 			}
-			// Answers to a host that has left the network end here. The bridge would flood them.
+			// Replies to a host that has left the network are dropped here. The bridge would flood them.
 			last := datapath.State{
 				Forwards:    []datapath.Forward{{Link: all[1].state.VXLANs[0].Name, MAC: datapath.ReturnMAC(vtep(2)), VTEP: vtep(2)}},
 				ReturnPaths: []datapath.ReturnPath{{Tunnel: all[1].state.VXLANs[0].Name, Host: datapath.ReturnMAC(vtep(2))}},
@@ -316,7 +316,7 @@ func TestPublishAll(t *testing.T) {
 					t.Errorf("by a host that has left: %s, want %s", got, want)
 				}
 			}
-			// A host of the network is a client of another.
+			// One host of the network is a client of another.
 			if got := asks(all[1].ns, "udp4", vtep(0).String()+":5353", nil); got != "1 "+vtep(1).String() {
 				t.Errorf("from the container's own host: %s", got)
 			}
@@ -338,8 +338,8 @@ func TestPublishAll(t *testing.T) {
 				t.Errorf("nft cannot list the rules: %v: %s", err, out[max(0, len(out)-200):])
 			}
 
-			// A connection in which only the container speaks lasts as long as others, on both hosts. Clients of a
-			// container's own host are not remembered.
+			// A connection on which only the container sends has the usual timeout, on both hosts. Clients that connect
+			// to the container's own host are not tracked.
 			quiet := greet(t, all[1].container, client, 70, vtep(0).String()+":7070")
 			const days = ` timeout \w+ expires [45]d` // 5, if the kernel's clock has not ticked since
 			entry := regexp.MustCompile(fmt.Sprintf(`tcp \. 192\.0\.2\.100 \. %d \. 10\.44\.1\.2 \. 70`+days, quiet.LocalAddr().(*net.TCPAddr).Port))
@@ -364,7 +364,7 @@ func TestPublishAll(t *testing.T) {
 				t.Errorf("a client of the container's host is remembered: %s", got)
 			}
 
-			// The way back is none for what a container begins.
+			// Connections that a container opens do not use the return path.
 			answer(t, client, 9, 7000)
 			if got := asks(all[1].container, "tcp4", "192.0.2.100:7000", nil); got != "9 "+vtep(1).String() {
 				t.Errorf("the container's own way out: %s", got)
@@ -383,7 +383,7 @@ func TestPublishAll(t *testing.T) {
 				t.Errorf("past the published port: %s", got)
 			}
 
-			// A connection stays with its container when the host gets one of its own.
+			// A connection stays with its remote container when the host gets a local one.
 			var open net.Conn
 			var err error
 			client.Do(func() { open, err = net.DialTimeout("tcp4", vtep(0).String()+":8080", time.Second) })
@@ -409,13 +409,13 @@ func TestPublishAll(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			// A program of the host comes first.
+			// A program that listens on the host takes precedence.
 			answer(t, all[0].ns, 0, 8080)
 			if got := asks(client, "tcp4", vtep(0).String()+":8080", nil); got != "0 192.0.2.100" {
 				t.Errorf("a program of the host uses the port: %s", got)
 			}
 
-			// A chain with other links counts as missing.
+			// A chain that is attached to other links counts as missing.
 			hook := "netdev weft " + all[0].state.VXLANs[0].Name + ".depart"
 			all[0].ns.Exec("nft", "add chain "+hook+" { type filter hook egress devices = { lo } priority 0; }")
 			all[0].ns.Do(func() {

@@ -48,8 +48,8 @@ func TestPublishNeedsGateway(t *testing.T) {
 	}
 }
 
-// TestPublishTwice: if containers of two networks publish a port, the lower VNI has it until its container is gone. The
-// log names a port that something on this host uses.
+// TestPublishTwice: if containers of two networks publish a port, the lower VNI has it until its container is gone. A
+// port that is in use on this host is logged.
 func TestPublishTwice(t *testing.T) {
 	b := newBench(t)
 	b.busy = 8080
@@ -104,7 +104,7 @@ func TestPublishTwice(t *testing.T) {
 	b.soon("there is no conflict any more", func() bool { return !taken() })
 }
 
-// TestPublishOneWay: a host that cannot return answers tells nobody of its containers' ports.
+// TestPublishOneWay: a host that cannot route replies back does not advertise its containers' ports.
 func TestPublishOneWay(t *testing.T) {
 	b := newBench(t)
 	n := blue(42)
@@ -118,7 +118,7 @@ func TestPublishOneWay(t *testing.T) {
 	}
 }
 
-// TestPublishOne: other hosts hear the same, whether endpoints change one by one or all are published again.
+// TestPublishOne: the advertisement is the same whether endpoints change one by one or are all published again.
 func TestPublishOne(t *testing.T) {
 	for _, mode := range []record.Publish{"", record.PublishAll} {
 		one, whole := newBench(t), newBench(t)

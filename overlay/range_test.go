@@ -9,8 +9,7 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// TestRangesTold: the overlap is in the log and in the status after a network is
-// made.
+// TestRangesTold: the overlap appears in the log and the status after a network is created.
 func TestRangesTold(t *testing.T) {
 	b := newBench(t)
 	b.run()

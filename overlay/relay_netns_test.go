@@ -19,13 +19,13 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// living is a host that finds its ways by itself.
+// living is a host that selects its paths by itself.
 type living struct {
 	*vault
-	have datapath.State // for other hosts
+	have datapath.State // the kernel state for other hosts
 }
 
-// Follow is the driver's.
+// Follow stands in for the driver.
 func (x *living) Follow(ctx context.Context, _ uint32) (err error) {
 	want := x.c.Remote(x.rec)
 	x.ns.Do(func() {
@@ -41,13 +41,13 @@ func (x *living) FollowSome(ctx context.Context, vni uint32, _, _ datapath.State
 	return x.Follow(ctx, vni)
 }
 
-// Heartbeat is the kernel's, in the host's namespace.
+// Heartbeat calls the real kernel, in the host's namespace.
 func (x *living) Heartbeat(ctx context.Context, h datapath.Heartbeat) (err error) {
 	x.ns.Do(func() { err = x.k.Heartbeat(ctx, h) })
 	return err
 }
 
-// Underlay is the kernel's, in the host's namespace, if the host has the setting.
+// Underlay calls the real kernel, in the host's namespace, if the host has the setting.
 func (x *living) Underlay(ctx context.Context, want string, peers ...netip.Addr) (u datapath.Underlay, err error) {
 	if x.c.c.Underlay == "" {
 		return x.vault.Underlay(ctx, want, peers...)
@@ -56,13 +56,13 @@ func (x *living) Underlay(ctx context.Context, want string, peers ...netip.Addr)
 	return u, err
 }
 
-// Forwards is the kernel's, in the host's namespace.
+// Forwards calls the real kernel, in the host's namespace.
 func (x *living) Forwards(v6 bool) (on bool) {
 	x.ns.Do(func() { on = x.k.Forwards(v6) })
 	return on
 }
 
-// live has the hosts run until the test ends, and tell each other what they have. quiet has hosts that say nothing.
+// live runs the hosts until the test ends, and passes on their advertisements, except for hosts that quiet selects.
 func live(t *testing.T, all []*vault, quiet func(n int) bool) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -104,7 +104,7 @@ func live(t *testing.T, all []*vault, quiet func(n int) bool) {
 				}
 				for _, x := range all {
 					if x != o {
-						_, _ = x.c.table.Merge(cluster.Report{Advertisement: o.c.table.Own()[0]}) // again soon
+						_, _ = x.c.table.Merge(cluster.Report{Advertisement: o.c.table.Own()[0]}) // the next round retries
 					}
 				}
 			}
@@ -113,7 +113,7 @@ func live(t *testing.T, all []*vault, quiet func(n int) bool) {
 	})
 }
 
-// way returns who relays the packets of a host to another one, and why, or "direct".
+// way returns the host that relays packets from one host to another, and why, or "direct".
 func (x *vault) way(to *vault) string {
 	for _, p := range x.c.Status().Peers {
 		if p.ID != id(to.n) || p.Cipher == nil || p.Cipher.Handshake.IsZero() {
@@ -130,7 +130,7 @@ func (x *vault) way(to *vault) string {
 // stream sends a datagram every 20 ms from a container to another one, which answers.
 type stream struct {
 	mu      sync.Mutex
-	first   uint32 // datagram since the last look
+	first   uint32 // the first datagram since the last call of since
 	next    uint32
 	arrived map[uint32]bool
 	last    time.Time
@@ -195,7 +195,7 @@ func (s *stream) since() (sent, lost int, longest time.Duration) {
 	first, next := s.first, s.next
 	s.first = next
 	s.mu.Unlock()
-	time.Sleep(500 * time.Millisecond) // for those on their way
+	time.Sleep(500 * time.Millisecond) // wait for datagrams in transit
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for n := first; n < next; n++ {
@@ -207,8 +207,9 @@ func (s *stream) since() (sent, lost int, longest time.Duration) {
 	return int(next - first), lost, longest
 }
 
-// TestRelayed: two hosts between which a firewall drops encrypted packets are relayed by a third one, in no clear frame; by
-// another one when that dies; and not at all, without losing anything, when the firewall opens.
+// TestRelayed: if a firewall drops encrypted packets between two hosts, a third host relays them, never in the clear.
+// Another relay takes over when that one dies. When the firewall opens, the hosts return to the direct path without
+// loss.
 func TestRelayed(t *testing.T) {
 	netnstest.Needs(t, "wireguard")
 	lan, all := vaults(t, 4, 1500, func(x *vault) {
@@ -262,7 +263,7 @@ func TestRelayed(t *testing.T) {
 		x.ns.Exec("nft", "delete", "table", "ip", "block")
 	}
 	took := until(t, 30*time.Second, "the direct way", func() bool { return a.way(b) == "direct" && b.way(a) == "direct" })
-	time.Sleep(10 * time.Second) // in which it stays
+	time.Sleep(10 * time.Second) // the path must not change during this time
 	sent, lost, pause = s.since()
 	t.Logf("the firewall opens: direct after %v; %d of %d datagrams are lost, the longest pause is %v", took, lost, sent, pause)
 	if lost > 0 || a.way(b) != "direct" {
@@ -273,10 +274,10 @@ func TestRelayed(t *testing.T) {
 	}
 }
 
-// TestRelayedBehindRouters: two hosts behind routers that translate addresses find each other with the help of a third one.
+// TestRelayedBehindRouters: two hosts behind NAT find each other with the help of a third host.
 func TestRelayedBehindRouters(t *testing.T) {
 	netnstest.Needs(t, "wireguard")
-	_, all := vaults(t, 3, 1500, func(x *vault) { // what a router in front of the host would do
+	_, all := vaults(t, 3, 1500, func(x *vault) { // simulate a router in front of the host
 		if x.n == 2 {
 			return
 		}
@@ -292,7 +293,7 @@ func TestRelayedBehindRouters(t *testing.T) {
 	t.Logf("reached after %v", time.Since(start))
 	b.reach(all[2])
 	t.Logf("a to b %s, b to a %s", a.way(b), b.way(a))
-	s, back := a.stream(b), b.stream(a) // each sends whatever the other one does
+	s, back := a.stream(b), b.stream(a) // each sends independently of the other
 	took := until(t, 90*time.Second, "the direct way", func() bool { return a.way(b) == "direct" && b.way(a) == "direct" })
 	time.Sleep(10 * time.Second)
 	sent, lost, _ := s.since()

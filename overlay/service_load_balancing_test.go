@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestShare: each task has its share of the slots, and few slots change when a task comes.
+// TestShare: each task gets its share of the slots, and few slots change when a task is added.
 func TestShare(t *testing.T) {
 	var moved, expected int
 	for first := range 5 {
@@ -44,8 +44,8 @@ func TestShare(t *testing.T) {
 	t.Logf("%d slots changed, %d had to", moved, expected)
 }
 
-// TestAsking: a task is known within half a second after the engine lists it, if it starts in two. A slow
-// engine is asked less.
+// TestAsking: a task that starts within two seconds is known half a second after the engine lists it. A slow engine is
+// polled less often.
 func TestAsking(t *testing.T) {
 	start := time.Now()
 	for took, most := range map[time.Duration]int{5 * time.Millisecond: 20, 100 * time.Millisecond: 3} {
@@ -60,7 +60,7 @@ func TestAsking(t *testing.T) {
 		if asked > most {
 			t.Errorf("asked %d times in 2.5 s, with answers after %v", asked, took)
 		}
-		// With all in the list: still the address of a service that it replaced, perhaps.
+		// Polling continues when all tasks are listed: one may still have the address of a service that it replaced.
 		asked = 0
 		for now := start; now.Before(start.Add(time.Hour)); now = a.due {
 			asked++
@@ -72,8 +72,7 @@ func TestAsking(t *testing.T) {
 	}
 }
 
-// TestServices: a service address leads to the tasks that a host has, also after a restart while the engine
-// does not answer.
+// TestServices: a service address maps to the tasks of a host, also after a restart while the engine does not answer.
 func TestServices(t *testing.T) {
 	vip, here, gone := netip.MustParseAddr("10.44.0.9"), netip.MustParseAddr("10.44.1.2"), netip.MustParseAddr("10.44.1.3")
 	b := newBench(t)
@@ -111,7 +110,8 @@ func TestServices(t *testing.T) {
 	}
 }
 
-// TestServiceOptions: an endpoint's own service address needs no engine, but for those by a task's number.
+// TestServiceOptions: an endpoint's own service address needs no query to the engine, unless it depends on the task's
+// number.
 func TestServiceOptions(t *testing.T) {
 	addr := func(last byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 44, 1, last}) }
 	b := newBench(t)

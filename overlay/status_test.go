@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestAlone: a host with an overlay network and without any way to others says so.
+// TestAlone: the status reports a host that has an overlay network but cannot reach any other host.
 func TestAlone(t *testing.T) {
 	created := time.Now().Add(-time.Hour).UTC()
 	key := JoinConfig{Keys: [][]byte{make([]byte, cluster.KeyLen)}}
@@ -32,7 +32,7 @@ func TestAlone(t *testing.T) {
 	}
 }
 
-// TestUnplugged: an open port does not help against a pulled cable, here or there.
+// TestUnplugged: the remedy does not suggest only opening a port if a cable is pulled, on this host or the remote one.
 func TestUnplugged(t *testing.T) {
 	lan := func(link, net string) datapath.Underlay {
 		return datapath.Underlay{Link: link, Net: netip.MustParsePrefix(net)}

@@ -18,8 +18,8 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// The tests in this file try what docs/security.md says of networks across hosts. The hosts' links p0, p1, … are in the
-// namespace of the test.
+// The tests in this file check the claims of docs/security.md about networks across hosts. The hosts' links p0, p1, …
+// are in the namespace of the test.
 
 // victim is the only container of a host. It listens at UDP port 9.
 type victim struct {
@@ -50,13 +50,13 @@ func (x *entrance) listens() *victim {
 	return v
 }
 
-// hears does something, and reports whether the container hears a text within a second.
+// hears runs an action, and reports whether the container receives a text within a second.
 func (v *victim) hears(text string, do func()) bool {
 	v.t.Helper()
 	return v.hearsWithin(time.Second, text, do)
 }
 
-// gets is hears for a text that has to arrive: it waits longer.
+// gets is like hears, but waits longer, for a text that must arrive.
 func (v *victim) gets(text string, do func()) bool {
 	v.t.Helper()
 	return v.hearsWithin(10*time.Second, text, do)
@@ -77,7 +77,7 @@ func (v *victim) hearsWithin(d time.Duration, text string, do func()) bool {
 	}
 }
 
-// frame is a frame of the network in VXLAN, with a text for the container.
+// frame returns a VXLAN-encapsulated frame of the network, with a text for the container.
 func (v *victim) frame(text string) []byte {
 	e := v.endpoints[0]
 	ip := slices.Concat([]byte{0x45, 0, 0, byte(28 + len(text)), 0, 0, 0, 0, 64, syscall.IPPROTO_UDP, 0, 0, 10, 44, 9, 9}, e.Addrs[0].Addr().AsSlice())
@@ -104,7 +104,7 @@ func sends(t *testing.T, ns *netnstest.NS, from netip.Addr, to netip.AddrPort, d
 		}
 		defer func() { _ = c.Close() }()
 		if _, err := c.Write(data); err != nil {
-			t.Logf("%s to %s: %v", from, to, err) // as a firewall would have it
+			t.Logf("%s to %s: %v", from, to, err) // a firewall rule may reject it
 		}
 	})
 }
@@ -121,13 +121,13 @@ func asUser(t *testing.T, ns *netnstest.NS, uid int, to netip.AddrPort, data []b
 		}
 		defer func() { _ = c.Close() }()
 		if _, err := c.Write(data); err != nil {
-			t.Logf("user %d to %s: %v", uid, to, err) // as a firewall would have it
+			t.Logf("user %d to %s: %v", uid, to, err) // a firewall rule may reject it
 		}
 	})
 }
 
-// kept returns the frame that a host sends to a UDP port while do runs and its own link leads nowhere, as someone on the
-// way would have it.
+// kept captures the frame that a host sends to a UDP port while do runs and its link is disconnected, as an on-path
+// attacker would.
 func kept(t *testing.T, n int, port uint16, do func()) (frame []byte) {
 	t.Helper()
 	fd := packets(t, fmt.Sprint("p", n))
@@ -135,11 +135,11 @@ func kept(t *testing.T, n int, port uint16, do func()) (frame []byte) {
 	do()
 	for b, end := make([]byte, 1<<16), time.Now().Add(5*time.Second); time.Now().Before(end); {
 		size, _, err := syscall.Recvfrom(fd, b, 0)
-		// Of an encrypted packet, the type is data and not part of a handshake.
+		// For an encrypted packet, require the type data, not a handshake.
 		if err == nil && size > 100 && b[12] == 8 && b[13] == 0 && b[23] == syscall.IPPROTO_UDP && binary.BigEndian.Uint16(b[36:]) == port &&
 			(port != 7957 || b[42] == 4) {
 			f := slices.Clone(b[:size])
-			f[40], f[41] = 0, 0 // a card would have computed the checksums
+			f[40], f[41] = 0, 0 // a NIC would have computed the checksums
 			if port != 7957 {
 				f[90], f[91] = 0, 0
 			}
@@ -185,8 +185,8 @@ func packets(t *testing.T, name string) int {
 	return fd
 }
 
-// replayed reports whether a datagram of a container arrives when someone who kept its frame sends that, and whether it
-// does once more.
+// replayed reports whether a container's datagram arrives when its captured frame is replayed, and whether it arrives
+// again on a second replay.
 func (v *victim) replayed(from *entrance, n, fromN int, port uint16) (first, second bool) {
 	v.t.Helper()
 	wire := func(args ...string) {
@@ -212,8 +212,8 @@ func (v *victim) replayed(from *entrance, n, fromN int, port uint16) (first, sec
 	return first, second
 }
 
-// TestPlainThreats: in a plain network, whoever is on the way reads everything, and whoever can send from the address of a
-// host sends into it. Others cannot.
+// TestPlainThreats: on an unencrypted network, anybody on the path can read everything, and anybody who can send from a
+// host's address can inject frames. Others cannot.
 func TestPlainThreats(t *testing.T) {
 	all, stranger := entrances(t, "0")
 	v := all[1].listens()
@@ -243,7 +243,7 @@ func TestPlainThreats(t *testing.T) {
 	if !v.gets("user, by the host's address", func() { asUser(t, all[2].ns, 65534, inside, []byte("user, by the host's address")) }) {
 		t.Error("a user of a host that has an address in the network does not reach a container")
 	}
-	// A container says that another one's address is its own.
+	// A container claims another container's address.
 	thief := all[2].listens()
 	stolen := netip.MustParseAddr("10.44.7.7")
 	thief.container.Exec("ip", "addr", "add", stolen.String()+"/16", "dev", "eth0")
@@ -291,7 +291,7 @@ func TestEncryptedThreats(t *testing.T) {
 		t.Error("nor does root: the test proves nothing")
 	}
 
-	// If the host has an address in the network, its users reach the containers.
+	// If the host has an address on the network, its users reach the containers.
 	a.rec.Host = record.Endpoint{ID: "host", MAC: record.BridgeMAC(a.rec.ID), Addrs: []netip.Prefix{netip.MustParsePrefix("10.44.9.1/16")}, Timestamp: 1}
 	a.hear([]*entrance{b.entrance, c.entrance})
 	a.ns.Do(func() {
@@ -308,8 +308,8 @@ func TestEncryptedThreats(t *testing.T) {
 		t.Errorf("an encrypted packet arrives: %t, and once more: %t", first, second)
 	}
 
-	// A host of the cluster says that b's key is at its own address, and a believes it when it starts. c cannot read the
-	// packets, but b does not get them either until it sends something itself.
+	// Host c advertises b's key at its own address, and a accepts that when it starts. c cannot read the packets, but b
+	// does not get them either until it sends something itself.
 	lie := c.c.table.Own()[0]
 	lie.Version++
 	lie.VTEP, lie.Cipher.Key, lie.Endpoints = b.rec.Underlay, b.c.key.Public(), nil
@@ -332,7 +332,7 @@ func TestEncryptedThreats(t *testing.T) {
 	b.reach(a)
 	a.reach(b)
 
-	// A container of another network sends there, whose packets the host translates.
+	// A container of another network sends to that address, and the host translates its packets.
 	a.ns.Exec("sh", "-ec", "ip link add pc type veth peer name qc; ip addr add fd77::1/64 dev pc nodad; ip link set pc up; sysctl -qw net.ipv6.conf.all.forwarding=1; "+
 		"nft 'add table ip6 nat; add chain ip6 nat out { type nat hook postrouting priority 100; }; add rule ip6 nat out ip6 saddr fd77::/64 masquerade'")
 	other := netnstest.New(t)

@@ -21,7 +21,7 @@ import (
 	"github.com/weftnet/weft/internal/store/etcdtest"
 )
 
-// TestTransports puts what every Transport has to do to each of them.
+// TestTransports runs the same tests against every Transport.
 func TestTransports(t *testing.T) {
 	t.Parallel()
 	t.Run("gossip", func(t *testing.T) {
@@ -29,7 +29,7 @@ func TestTransports(t *testing.T) {
 		var first netip.Addr
 		testTransport(t, func(t *testing.T, table *cluster.Table, n int) func() Transport {
 			t.Helper()
-			a := netip.AddrFrom4([4]byte{127, 9, byte(os.Getpid()), byte(n)}) // that no other run has
+			a := netip.AddrFrom4([4]byte{127, 9, byte(os.Getpid()), byte(n)}) // an address that no other run uses
 			var peers []string
 			if first.IsValid() {
 				peers = []string{first.String()}
@@ -67,7 +67,7 @@ func quietly() logrus.FieldLogger {
 	return l
 }
 
-// member is a host whose transport runs, or not.
+// member is a host whose transport can be started and stopped.
 type member struct {
 	t         *testing.T
 	n         byte
@@ -97,13 +97,12 @@ func (m *member) has(list ...cluster.Endpoint) {
 		Subnets: []netip.Prefix{netip.MustParsePrefix("10.7.0.0/16")}, Endpoints: list})
 }
 
-// endpoint is one with the address 10.7.0.n.
+// endpoint returns the endpoint with the address 10.7.0.n.
 func (m *member) endpoint(n byte) cluster.Endpoint {
 	return cluster.Endpoint{MAC: datapath.MAC{2, 0, 10, 7, 0, n}, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 7, 0, n})}, Timestamp: m.table.Timestamp()}
 }
 
-// leads waits until the host's entries lead to exactly these others, by the last
-// byte of the address.
+// leads waits until the host's entries lead to exactly these hosts, given by the last byte of the address.
 func (m *member) leads(limit time.Duration, what string, to map[byte]byte) {
 	m.t.Helper()
 	var got map[byte]byte
@@ -123,8 +122,8 @@ func (m *member) unreachable(o *member) bool {
 	return slices.ContainsFunc(m.table.Peers(), func(p cluster.Peer) bool { return p.ID == o.table.Self && !p.Unreachable.IsZero() })
 }
 
-// testTransport is four hosts, three of which have network 7. The limits are those
-// that users are promised, and wider where only the machine decides.
+// testTransport runs four hosts, three of which have network 7. The time limits are those promised to users, and wider
+// where they depend only on the machine.
 func testTransport(t *testing.T, transport func(t *testing.T, table *cluster.Table, n int) func() Transport) {
 	t.Helper()
 	var all []*member
@@ -162,7 +161,7 @@ func testTransport(t *testing.T, transport func(t *testing.T, table *cluster.Tab
 	three.has(e)
 	one.leads(soon, "a new endpoint", map[byte]byte{2: 2, 3: 3})
 
-	// Address 2 is also that of host 3 later: that has it on all hosts alike.
+	// Host 3 advertises address 2 later, and wins it on all hosts.
 	three.has(e, three.endpoint(2))
 	one.leads(soon, "a later timestamp", map[byte]byte{2: 3, 3: 3})
 	two.leads(soon, "a later timestamp", map[byte]byte{1: 1, 2: 3, 3: 3})
@@ -176,7 +175,7 @@ func testTransport(t *testing.T, transport func(t *testing.T, table *cluster.Tab
 	one.has(one.endpoint(1), one.endpoint(2))
 	three.leads(soon, "another takes its address", map[byte]byte{1: 1, 2: 1})
 	one.has(one.endpoint(1))
-	two.has(two.endpoint(2), two.endpoint(4)) // what it does while nobody hears it
+	two.has(two.endpoint(2), two.endpoint(4)) // a change while the host is unreachable
 	two.start()
 	one.leads(soon, "back", map[byte]byte{2: 2, 3: 3, 4: 2})
 	three.leads(soon, "back", map[byte]byte{1: 1, 2: 2, 4: 2})

@@ -14,7 +14,7 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// mover is a host whose underlay is the kernel's.
+// mover is a host that reads its underlay from the real kernel.
 type mover struct {
 	*bench
 	kernel *kernel.Kernel
@@ -24,7 +24,7 @@ func (m mover) Underlay(ctx context.Context, want string, peers ...netip.Addr) (
 	return m.kernel.Underlay(ctx, want, peers...)
 }
 
-// TestUnderlayNews: the kernel's news of another address are enough to follow it.
+// TestUnderlayNews: the kernel's notification of a new address is enough to move the underlay.
 func TestUnderlayNews(t *testing.T) {
 	ns := netnstest.Enter(t)
 	ns.Exec("sh", "-ec", "ip link add eth0 type veth peer name far; ip link set eth0 up; ip addr add 192.0.2.1/24 dev eth0")
@@ -55,7 +55,7 @@ func TestUnderlayNews(t *testing.T) {
 	}
 	b.soon("the first address", func() bool { return len(b.rehomed) == 1 })
 	start := time.Now()
-	for n := 2; moves() == 1; n++ { // the first ones may come before anybody listens
+	for n := 2; moves() == 1; n++ { // the first notifications may come before the watcher listens
 		ns.Exec("sh", "-ec", fmt.Sprintf("ip addr flush dev eth0; ip addr add 192.0.2.%d/24 dev eth0", n))
 		for wait := time.Now().Add(3 * time.Second); moves() == 1 && time.Now().Before(wait); {
 			time.Sleep(10 * time.Millisecond)

@@ -11,8 +11,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestSeveralUnderlays: the first underlay that is up carries the tunnels, other hosts are told all that are, and the
-// status says which ones are not.
+// TestSeveralUnderlays: the first underlay that is up carries the tunnels. The host advertises all that are up, and the
+// status lists those that are down.
 func TestSeveralUnderlays(t *testing.T) {
 	b := newBench(t)
 	named := func(addr string, mtu int) datapath.Underlay {
@@ -61,7 +61,8 @@ func TestSeveralUnderlays(t *testing.T) {
 		if b.c.underlay.String() != c.underlay || fmt.Sprint(places) != c.places {
 			t.Errorf("without %q: %s, and told %v", c.dead, b.c.underlay, places)
 		}
-		// They are this host's all the time: others may name it by any, also while that one is down.
+		// The addresses always belong to this host: others may name it by any of them, even while that underlay is
+		// down.
 		if got := fmt.Sprint(b.c.table.Addrs()); got != "[198.51.100.1 192.0.2.1]" {
 			t.Errorf("without %q: others are told the addresses %s", c.dead, got)
 		}
@@ -82,7 +83,7 @@ func TestSeveralUnderlays(t *testing.T) {
 	}
 }
 
-// underlay is the one with that name, if links has some.
+// underlay returns the underlay with that name, if links is set.
 func (b *bench) underlay(want string) (datapath.Underlay, error) {
 	if u, ok := b.links[want]; ok {
 		return u, nil

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestPort: tunnels do not take a port from a program, nor from weft itself.
+// TestPort: tunnels do not take a port that a program or weft itself uses.
 func TestPort(t *testing.T) {
 	b := newBench(t)
 	b.busy, b.c.c.CipherPort = 5000, 7957

@@ -13,8 +13,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestBackendShortcuts: only where the host does nothing with frames but pass
-// them on may they pass by its bridge.
+// TestBackendShortcuts: frames may bypass the bridge only if the host does nothing but forward them.
 func TestBackendShortcuts(t *testing.T) {
 	t.Parallel()
 	here, away := datapath.MAC{2, 0, 0, 0, 0, 1}, datapath.MAC{2, 0, 0, 0, 0, 2}
@@ -53,8 +52,8 @@ func TestBackendShortcuts(t *testing.T) {
 	}
 }
 
-// TestBackendMembers: packets of the tunnels are taken from the hosts that have the
-// network, and nothing is taken from a bridge that only switches.
+// TestBackendMembers: tunnel packets are accepted from hosts that have the network, and the host accepts nothing from a
+// bridge that only switches.
 func TestBackendMembers(t *testing.T) {
 	t.Parallel()
 	n := record.Network{ID: strings.Repeat("0a", 32), VNI: 7, Port: 4793}
@@ -73,8 +72,8 @@ func TestBackendMembers(t *testing.T) {
 	}
 }
 
-// TestBackendHost: with an address of its own on the network, the host takes packets from it, but still routes
-// none. Its MAC address is not the one that all hosts share.
+// TestBackendHost: a host with its own address on the network accepts packets from it, but still routes none. Its MAC
+// address is not the one that all hosts share.
 func TestBackendHost(t *testing.T) {
 	t.Parallel()
 	for _, egress := range []record.Egress{record.EgressEngine, record.EgressNone} {
@@ -96,7 +95,7 @@ func TestBackendHost(t *testing.T) {
 	}
 }
 
-// TestBackendDNS: the host has the gateway's address, for DNS alone, and its MAC address is that of all hosts.
+// TestBackendDNS: the host has the gateway's address only for DNS, with the MAC address that all hosts share.
 func TestBackendDNS(t *testing.T) {
 	t.Parallel()
 	for _, egress := range []record.Egress{record.EgressEngine, record.EgressNone} {

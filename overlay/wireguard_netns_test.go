@@ -32,7 +32,7 @@ type vault struct {
 	n int
 }
 
-// Encrypt is the kernel's own, in the host's namespace.
+// Encrypt calls the real kernel, in the host's namespace.
 func (x *vault) Encrypt(ctx context.Context, c datapath.Cipher) (lines []string, err error) {
 	x.ns.Do(func() { lines, err = x.k.Encrypt(ctx, c) })
 	return lines, err
@@ -55,8 +55,8 @@ func (x *vault) IPsecStates(ctx context.Context) (list []datapath.SAState, err e
 
 func (x *vault) SendKeepalives(peers []datapath.CipherPeer) error { return x.k.SendKeepalives(peers) }
 
-// vaults are hosts with a container each, on one LAN. Their underlay has an MTU. before is called for each before it sends
-// anything.
+// vaults returns hosts on one LAN with the given MTU, each with a container. before is called for each host before it
+// sends anything.
 func vaults(t *testing.T, count, mtu int, before ...func(x *vault)) (lan *netnstest.NS, all []*vault) {
 	t.Helper()
 	lan = netnstest.Enter(t)
@@ -65,7 +65,7 @@ func vaults(t *testing.T, count, mtu int, before ...func(x *vault)) (lan *netnst
 		x := &vault{&entrance{bench: newBench(t), ns: netnstest.New(t), rec: blue(42)}, n}
 		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add p%d mtu %d type veth peer name q%[1]d mtu %[2]d; ip link set p%[1]d master lan up", n, mtu))
 		x.ns.Take(fmt.Sprint("q", n), "eth0", netip.PrefixFrom(vtep(n), 24))
-		// Whatever has no better way leaves here: the tunnels must not.
+		// Traffic without a more specific route leaves here; tunnel traffic must not.
 		x.ns.Exec("ip", "-6", "route", "add", "fd00::/8", "dev", "eth0")
 		for _, f := range before {
 			f(x)
@@ -118,7 +118,7 @@ func vaults(t *testing.T, count, mtu int, before ...func(x *vault)) (lan *netnst
 	return lan, all
 }
 
-// repair does what the cluster does regularly.
+// repair runs the cluster's periodic reconciliation.
 func (x *vault) repair() {
 	x.t.Helper()
 	if err := errors.Join(x.c.syncWireGuard(x.t.Context(), false), x.c.syncIPsec(x.t.Context(), false)); err != nil {
@@ -126,7 +126,7 @@ func (x *vault) repair() {
 	}
 }
 
-// exchange has hosts hear what the others advertise now, and follow it.
+// exchange delivers the current advertisements to all hosts, which apply them.
 func exchange(all ...*vault) {
 	for _, x := range all {
 		for _, o := range all {
@@ -140,12 +140,12 @@ func exchange(all ...*vault) {
 	}
 }
 
-// by has the networks of hosts encrypted in this way.
+// by sets the kind of encryption of the hosts' networks.
 func by(how record.Encryption) func(*vault) {
 	return func(x *vault) { x.rec.Options.Encrypted = how }
 }
 
-// wire is what went over a link.
+// wire records the traffic of a link.
 type wire struct {
 	fd      int
 	reading sync.Mutex // held while a frame is out of the socket and not yet counted
@@ -154,7 +154,7 @@ type wire struct {
 	mu      sync.Mutex
 	sealed  int
 	longest int      // IP packet, in bytes
-	clear   []string // what anyone could read
+	clear   []string // what was readable in the clear
 }
 
 // ethernetAll is ETH_P_ALL in the byte order of the network.
@@ -236,7 +236,7 @@ func (w *wire) see(f []byte) {
 	}
 }
 
-// says returns what was seen since the last call.
+// says returns what was captured since the last call.
 func (w *wire) says() (sealed, longest int, clear []string) {
 	w.read()
 	w.mu.Lock()
@@ -248,7 +248,7 @@ func (w *wire) says() (sealed, longest int, clear []string) {
 
 func (x *vault) address() string { return x.endpoints[0].Addrs[0].Addr().String() }
 
-// reach waits until a container is answered by another one.
+// reach waits until a container gets a reply from another one.
 func (x *vault) reach(to *vault) {
 	x.t.Helper()
 	got := ""
@@ -301,14 +301,14 @@ func testEncrypted(t *testing.T, how record.Encryption, name string) {
 		"the device is deleted": "ip link del " + name,
 		"the device is down":    "ip link set " + name + " down",
 		"the routes are gone":   "ip -6 route show dev " + name + " | while read to rest; do ip -6 route del $to dev " + name + "; done",
-		// As VPN clients do it: a mark sends everything another way.
+		// As VPN clients do, use a mark to send all traffic along another route.
 		"others route it again": "nft 'add table ip6 vpn; add chain ip6 vpn out { type route hook output priority -150; }; add rule ip6 vpn out meta l4proto udp meta mark set 1'; " +
 			"ip -6 rule add fwmark 1 table 100; ip -6 route add default dev eth0 table 100",
 	}
 	if how == record.EncryptIPsec {
 		harms["no states"] = "ip xfrm state flush"
 		harms["no policies"] = "ip xfrm policy flush"
-		// As IKE daemons do it: what matches goes to a gateway.
+		// As IKE daemons do, send matching traffic to a gateway.
 		harms["a policy of others"] = "ip link set " + name + " down; ip xfrm policy add dst fd00::/8 dir out tmpl src 192.0.2.1 dst 192.0.2.77 proto esp mode tunnel; " +
 			"ip xfrm state add src 192.0.2.1 dst 192.0.2.77 proto esp spi 0xc0000001 mode tunnel flag af-unspec enc cipher_null '' auth digest_null ''"
 	}
@@ -340,7 +340,7 @@ func testEncrypted(t *testing.T, how record.Encryption, name string) {
 		t.Errorf("in the clear: %v", clear)
 	}
 
-	// Host c leaves. Nothing leads to it any more, and it cannot send.
+	// Host c leaves. No entry leads to it any more, and it cannot send.
 	gone := cluster.Report{Advertisement: cluster.Advertisement{Host: id(2), Name: c.c.c.Name, VNI: 42, Version: c.c.table.Own()[0].Version + 1, Gone: true}}
 	if _, err := a.c.table.Merge(gone); err != nil {
 		t.Fatal(err)
@@ -423,14 +423,14 @@ func TestEncryptedForged(t *testing.T) {
 	if out := a.ns.Exec("nft", "list", "chain", "inet", "weft", "input"); !strings.Contains(out, "counter packets 3") {
 		t.Errorf("it is not counted:\n%s", out)
 	}
-	// It is the rule that keeps it out.
+	// Confirm that it is the rule that drops the frame.
 	a.ns.Exec("nft", "flush", "set", "inet", "weft", "encrypted")
 	if !arrives() {
 		t.Error("nor does it without the rule: the test proves nothing")
 	}
 }
 
-// evil is a frame of the tunnels with a datagram for port 9 of a host's container.
+// evil returns a tunnel frame with a datagram for port 9 of a host's container.
 func evil(a *vault) []byte {
 	inner := slices.Concat(a.endpoints[0].MAC[:], []byte{2, 0, 0, 0, 9, 9, 8, 0, 0x45, 0, 0, 32, 0, 0, 0, 0, 64, syscall.IPPROTO_UDP, 0, 0, 10, 44, 1, 2},
 		a.endpoints[0].Addrs[0].Addr().AsSlice(), []byte{0, 9, 0, 9, 0, 12, 0, 0, 'e', 'v', 'i', 'l'})

@@ -16,7 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestAdmitEncrypted: a host that cannot encrypt, or would believe anyone's key, refuses the network and says why.
+// TestAdmitEncrypted: a host that cannot encrypt, or would accept anyone's key, rejects the network and says why.
 func TestAdmitEncrypted(t *testing.T) {
 	b := newBench(t)
 	b.c.c.CipherPort = 7957
@@ -47,7 +47,7 @@ func TestAdmitEncrypted(t *testing.T) {
 	}
 }
 
-// TestOneKeyAHost: the key outlasts the process, and a host that was copied gets its own.
+// TestOneKeyAHost: the key survives a restart, and a cloned host gets its own.
 func TestOneKeyAHost(t *testing.T) {
 	b := newBench(t)
 	first := b.c.key.Public()
@@ -73,7 +73,8 @@ func TestOneKeyAHost(t *testing.T) {
 	}
 }
 
-// TestCipherPeers: the device has the hosts that share an encrypted network, where they are now, and no others.
+// TestCipherPeers: the device's peers are exactly the hosts that share an encrypted network, at their current
+// addresses.
 func TestCipherPeers(t *testing.T) {
 	b := newBench(t)
 	b.c.c.CipherPort = 7957
@@ -114,8 +115,7 @@ func TestCipherPeers(t *testing.T) {
 	}
 }
 
-// TestStolenAddress: a member of the cluster that says it has the address of another one inside the tunnels is not
-// believed.
+// TestStolenAddress: an advertisement that claims another member's address inside the tunnels is rejected.
 func TestStolenAddress(t *testing.T) {
 	b := newBench(t)
 	p := advertise(1, 42)
@@ -143,7 +143,7 @@ func newEncrypted(t *testing.T) (*bench, record.Network) {
 	return b, rec
 }
 
-// TestKeepEncrypting: what keeps the device from working is told once, and is gone from the status with its cause. Without
+// TestKeepEncrypting: a fault of the device is logged once, and leaves the status when its cause is gone. Without
 // encrypted networks, there is no device.
 func TestKeepEncrypting(t *testing.T) {
 	b, rec := newEncrypted(t)
@@ -172,7 +172,7 @@ func TestKeepEncrypting(t *testing.T) {
 	}
 }
 
-// TestTunnelsOfBothKinds: an open port of the plain tunnels does not hide that the encrypted ones get nowhere.
+// TestTunnelsOfBothKinds: working unencrypted tunnels do not hide that the encrypted ones fail.
 func TestTunnelsOfBothKinds(t *testing.T) {
 	plain, sealed := blue(1), blue(2)
 	plain.VNI, plain.Port, sealed.VNI, sealed.Port, sealed.Options.Encrypted = 1, Port, 2, datapath.EncryptedPort, record.EncryptWireGuard
@@ -196,7 +196,7 @@ func TestTunnelsOfBothKinds(t *testing.T) {
 	}
 }
 
-// TestSecretGone: keys that anyone can advertise are not believed either when the password is removed later.
+// TestSecretGone: keys that anyone could advertise are also rejected if the password is removed later.
 func TestSecretGone(t *testing.T) {
 	b, _ := newEncrypted(t)
 	p := advertise(1, 42)

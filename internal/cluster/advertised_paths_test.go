@@ -8,7 +8,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestCheckWays: what no host of this software tells of its ways is rejected, whoever sends it.
+// TestCheckWays: path information that weft never advertises is rejected, whoever sends it.
 func TestCheckWays(t *testing.T) {
 	key, at := datapath.Key{1}, netip.MustParseAddrPort("192.0.2.1:7957")
 	for what, c := range map[string]struct {
@@ -41,7 +41,7 @@ func TestCheckWays(t *testing.T) {
 	}
 }
 
-// TestRelayPort: the two hosts of a pair have neighboring ports, whoever asks.
+// TestRelayPort: the two hosts of a pair get adjacent relay ports, in either order of the arguments.
 func TestRelayPort(t *testing.T) {
 	w := Ways{Relays: []Relay{{A: 1, B: 2, Port: 21504}}}
 	for _, c := range []struct {
@@ -54,7 +54,8 @@ func TestRelayPort(t *testing.T) {
 	}
 }
 
-// TestWaysPastOlderHosts: a host of the release before passes advertisements on without their ways, and does not hide them.
+// TestWaysPastOlderHosts: a host of an older release forwards advertisements without their Ways. That does not hide the
+// paths.
 func TestWaysPastOlderHosts(t *testing.T) {
 	table := NewTable("self", time.Hour)
 	p := func(host string, key byte, ways Ways) Advertisement {

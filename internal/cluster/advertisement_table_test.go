@@ -21,7 +21,7 @@ const testGrace = 10 * time.Minute
 
 var ips = cmpopts.EquateComparable(netip.Addr{}, netip.AddrPort{}, netip.Prefix{})
 
-// clock is a host's, which is put forward and back.
+// clock is a host's clock, which tests can set forward and back.
 type clock struct{ t time.Time }
 
 func (c *clock) now() time.Time { return c.t }
@@ -50,12 +50,12 @@ func advertise(host int, vni uint32, endpoints ...Endpoint) Advertisement {
 
 func id(host int) string { return fmt.Sprintf("%c", 'a'+host) }
 
-// world is some hosts and all that was ever said.
+// world holds several hosts and every report that they have sent.
 type world struct {
 	tables []*Table
 	clocks []*clock
-	truth  []map[uint32]Advertisement // what was last set
-	led    []map[uint32]View          // where each leads to, who follows changes
+	truth  []map[uint32]Advertisement // the last advertisement that each host set
+	led    []map[uint32]View          // each host's view, updated incrementally
 	said   []Report
 }
 
@@ -65,7 +65,7 @@ func (w *world) set(host int, p Advertisement) {
 	w.said = append(w.said, w.tables[host].Reports()...)
 }
 
-// settle lets everyone tell everyone everything, in any order.
+// settle has every host send all its reports to every other host, in random order.
 func (w *world) settle(t *rapid.T) {
 	type pair struct{ from, to int }
 	var pairs []pair
@@ -77,7 +77,7 @@ func (w *world) settle(t *rapid.T) {
 			}
 		}
 	}
-	for range 4 { // an advertisement, that its host has forgotten it, that it is gone, and that to all
+	for range 4 { // rounds: a stale advertisement spreads, returns to its host, is withdrawn, and the withdrawal spreads
 		for _, p := range rapid.Permutation(pairs).Draw(t, "order") {
 			known := w.tables[p.from].Reports()
 			if rapid.Bool().Draw(t, "backwards") {
@@ -92,7 +92,7 @@ func (w *world) settle(t *rapid.T) {
 	}
 }
 
-// model is what a host should see, worked out the plain way.
+// model computes the view that a host should have, in the simplest way.
 func (w *world) model(self int, vni uint32) View {
 	v := View{Forwards: map[datapath.MAC]netip.Addr{}, Neighbors: map[netip.Addr]datapath.MAC{}}
 	if p, ok := w.truth[self][vni]; !ok || p.Gone {
@@ -122,7 +122,7 @@ func (w *world) model(self int, vni uint32) View {
 		return a.host - b.host
 	})
 	macs, addrs := map[datapath.MAC]entry{}, map[netip.Addr]entry{}
-	for _, e := range all { // the later one replaces
+	for _, e := range all { // the later endpoint replaces the earlier one
 		macs[e.e.MAC] = e
 		for _, a := range e.e.Addrs {
 			addrs[a] = e
@@ -142,8 +142,8 @@ func (w *world) model(self int, vni uint32) View {
 	return v
 }
 
-// TestTableConverges: whatever was lost, said twice, came late or was forgotten,
-// once all have talked to all they see what was last set.
+// TestTableConverges: reports may be lost, duplicated, delayed or forgotten. After a full exchange, all hosts see the
+// latest advertisements.
 func TestTableConverges(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const networks = 2
@@ -180,18 +180,18 @@ func TestTableConverges(t *testing.T) {
 				i, v := host.Draw(t, "host"), vni.Draw(t, "vni")
 				w.set(i, Advertisement{Name: fmt.Sprintf("host-%d", i), VNI: v, Gone: true})
 			},
-			"say": func(t *rapid.T) { // anything that was ever said, to anyone
+			"say": func(t *rapid.T) { // deliver any earlier report to any host
 				if len(w.said) > 0 {
 					k := rapid.SampledFrom(w.said).Draw(t, "part")
 					_, _ = w.tables[host.Draw(t, "host")].Merge(Report{Advertisement: k.Advertisement, Unreachable: time.Duration(rapid.IntRange(0, 900).Draw(t, "unreachable")) * time.Second})
 				}
 			},
-			"tell": func(t *rapid.T) { // what one knows of all, to another
+			"tell": func(t *rapid.T) { // send all reports of one host to another
 				for _, k := range w.tables[host.Draw(t, "from")].Reports() {
 					_, _ = w.tables[host.Draw(t, "to")].Merge(Report{Advertisement: k.Advertisement, Unreachable: k.Unreachable})
 				}
 			},
-			"change": func(t *rapid.T) { // from what the other has, to what is
+			"change": func(t *rapid.T) { // send a delta from the receiver's version to the current one
 				from, to, v := host.Draw(t, "from"), host.Draw(t, "to"), vni.Draw(t, "vni")
 				old, _ := w.tables[to].Advertisement(id(from), v)
 				p, ok := w.tables[from].Advertisement(id(from), v)
@@ -203,7 +203,7 @@ func TestTableConverges(t *testing.T) {
 					t.Fatalf("changed to %v, want %v", got, p)
 				}
 			},
-			"forget": func(t *rapid.T) { // state is lost
+			"forget": func(t *rapid.T) { // a host loses its state
 				i := host.Draw(t, "host")
 				w.tables[i], w.truth[i] = tableAt(id(i), w.clocks[i]), map[uint32]Advertisement{}
 			},
@@ -245,7 +245,7 @@ func TestTableConverges(t *testing.T) {
 	})
 }
 
-// follow changes where a host leads to, and compares that with its view.
+// follow applies the incremental changes of a host, and compares the result with its full view.
 func (w *world) follow(t *rapid.T, i int, vni uint32) {
 	led := w.led[i][vni]
 	if some, ok := w.tables[i].Changes(vni); ok {
@@ -278,7 +278,7 @@ func distinct(list []Endpoint) bool {
 	return len(seen) == len(list)
 }
 
-// merge fails the test where an advertisement is refused.
+// merge fails the test if an advertisement is rejected.
 func merge(t *testing.T, table *Table, p Advertisement, unreachable time.Duration) bool {
 	t.Helper()
 	fresh, err := table.Merge(Report{Advertisement: p, Unreachable: unreachable})
@@ -290,7 +290,7 @@ func merge(t *testing.T, table *Table, p Advertisement, unreachable time.Duratio
 
 func (c *clock) pass(d time.Duration) { c.t = c.t.Add(d) }
 
-// later is an advertisement with a version.
+// later returns the advertisement with the given version.
 func later(p Advertisement, version uint64) Advertisement { p.Version = version; return p }
 
 func TestTableUnreachableHostStaysForGrace(t *testing.T) {
@@ -312,7 +312,7 @@ func TestTableUnreachableHostStaysForGrace(t *testing.T) {
 	if diff := cmp.Diff([]uint32{1}, table.Dirty()); diff != "" {
 		t.Fatal(diff) // conflicts depend on who is unreachable
 	}
-	// Who has it later has it at once, and nobody is told of a conflict.
+	// The later timestamp wins the address at once, and no conflict is reported.
 	table.Heard("c", "host-2")
 	merge(t, table, later(advertise(2, 1, Endpoint{MAC: mac(1), Addrs: []netip.Addr{addr(1)}, Timestamp: 6}), 1), 0)
 	got := table.View(1)
@@ -350,8 +350,8 @@ func TestTableHeardAgainIsNotForgotten(t *testing.T) {
 	}
 }
 
-// TestTableUnreachableForOthers: what another host says of how long a third was
-// unreachable counts only where it heard it last.
+// TestTableUnreachableForOthers: another host's report of a third host's outage counts only if the reporter heard that
+// host more recently.
 func TestTableUnreachableForOthers(t *testing.T) {
 	c := newClock()
 	table := tableAt("a", c)
@@ -365,9 +365,9 @@ func TestTableUnreachableForOthers(t *testing.T) {
 	}
 	merge(t, table, p, testGrace-time.Minute)
 	c.pass(30 * time.Second)
-	// A little younger is the time on the way, and must not add up.
+	// A slightly shorter outage is due to transit time, which must not accumulate.
 	merge(t, table, p, testGrace-35*time.Second)
-	merge(t, table, p, testGrace-time.Second) // who heard it less long ago is right
+	merge(t, table, p, testGrace-time.Second) // the host that heard it most recently is right
 	c.pass(30*time.Second - 1)
 	if got := table.Expire(); got != nil {
 		t.Fatalf("forgot %v too early", got)
@@ -380,15 +380,15 @@ func TestTableUnreachableForOthers(t *testing.T) {
 	table.Heard("b", "host-1")
 	table.Unreachable("b")
 	c.pass(5 * time.Minute)
-	merge(t, table, p, 0) // the other hears it, and this host does not
+	merge(t, table, p, 0) // the other host hears it, but this host does not
 	c.pass(testGrace - 1)
 	if got := table.Expire(); got != nil {
 		t.Fatalf("forgot %v, which another host has heard", got)
 	}
 }
 
-// TestTableGoneStaysGone: a stale advertisement by way of a third host does not bring a
-// network back, neither before nor after its host is forgotten.
+// TestTableGoneStaysGone: a stale advertisement from a third host does not restore a withdrawn network, before or after
+// its host is forgotten.
 func TestTableGoneStaysGone(t *testing.T) {
 	c := newClock()
 	table := tableAt("a", c)
@@ -422,7 +422,7 @@ func TestTableOutdoesWhatItForgot(t *testing.T) {
 	future := uint64(c.t.Add(time.Hour).UnixNano()) - 5
 	old := later(advertise(0, 1, Endpoint{MAC: mac(9), Timestamp: future + 5}), future)
 
-	// A network that is still there.
+	// The host still has the network.
 	table.Set(advertise(0, 1))
 	<-table.Mine()
 	merge(t, table, old, 0)
@@ -439,18 +439,18 @@ func TestTableOutdoesWhatItForgot(t *testing.T) {
 		t.Fatalf("timestamp %d is not later than one seen, %d", got, future+5)
 	}
 	again := own[0]
-	merge(t, table, again, 0) // what was said now is not outdone
+	merge(t, table, again, 0) // the current version is not superseded
 	if diff := cmp.Diff(again, table.Own()[0], ips); diff != "" {
 		t.Fatal(diff)
 	}
 
-	// One that is not there any more.
+	// The host no longer has the network.
 	merge(t, table, later(advertise(0, 2), future), 0)
 	own = table.Own()
 	if len(own) != 2 || own[1].VNI != 2 || !own[1].Gone || own[1].Version <= future {
 		t.Fatalf("was not withdrawn: %+v", own)
 	}
-	// Neither is kept for ever.
+	// The withdrawal expires after the grace time.
 	c.pass(testGrace)
 	table.Expire()
 	if own = table.Own(); len(own) != 1 || own[0].VNI != 1 {
@@ -474,8 +474,8 @@ func TestTableVersionsGrowWhenTheClockIsPutBack(t *testing.T) {
 	}
 }
 
-// TestClocksMendedOneByOne: all clocks were a year ahead. Whichever is mended
-// first, its host is believed again when the last one is.
+// TestClocksMendedOneByOne: all clocks were a year ahead. In whatever order they are corrected, all advertisements are
+// accepted again after the last correction.
 func TestClocksMendedOneByOne(t *testing.T) {
 	const wrong = 365 * 24 * time.Hour
 	var clocks []*clock
@@ -485,7 +485,7 @@ func TestClocksMendedOneByOne(t *testing.T) {
 		c.pass(wrong)
 		clocks, tables = append(clocks, c), append(tables, tableAt(id(i), c))
 	}
-	talk := func() { // as Gossip does it
+	talk := func() { // exchange reports as Gossip does
 		for i, from := range tables {
 			for j, to := range tables {
 				if i == j {
@@ -612,7 +612,7 @@ func TestTableDoesNotKeepTheCallersSlice(t *testing.T) {
 	}
 }
 
-// published80 returns endpoints with as many published ports each.
+// published80 returns endpoints that each have the given number of published ports.
 func published80(endpoints, ports int) []Endpoint {
 	list := make([]Endpoint, endpoints)
 	for i := range list {
@@ -626,7 +626,7 @@ func TestAdvertisementCheck(t *testing.T) {
 	for i := range many {
 		many[i].MAC = mac(i + 1)
 	}
-	late := uint64(newClock().t.Add(time.Hour).UnixNano()) + 1 // by more than an hour
+	late := uint64(newClock().t.Add(time.Hour).UnixNano()) + 1 // more than an hour ahead
 	bad := map[string]func(*Advertisement){
 		"no host":        func(p *Advertisement) { p.Host = "" },
 		"long host":      func(p *Advertisement) { p.Host = strings.Repeat("x", 65) },
@@ -682,8 +682,7 @@ func BenchmarkView(b *testing.B) {
 	}
 }
 
-// TestViewOfNoChange: what a network means is worked out once after each change, however
-// many ask.
+// TestViewOfNoChange: a network's view is computed once after each change, however often it is requested.
 func TestViewOfNoChange(t *testing.T) {
 	table := tableAt("a", newClock())
 	table.Set(advertise(0, 1))
@@ -699,8 +698,8 @@ func TestViewOfNoChange(t *testing.T) {
 	}
 }
 
-// TestOtherFamily: a host whose tunnel address has the other family is named, and keeps nobody from
-// following the rest.
+// TestOtherFamily: a host whose tunnel address has the other IP family is reported, and does not block the entries for
+// other hosts.
 func TestOtherFamily(t *testing.T) {
 	table := tableAt("a", newClock())
 	table.Set(advertise(0, 1, Endpoint{MAC: mac(1), Addrs: []netip.Addr{addr(1)}, Timestamp: 5}))

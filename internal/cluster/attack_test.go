@@ -11,9 +11,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-const end = uint64(math.MaxInt64) // of all time
+const end = uint64(math.MaxInt64) // the highest possible timestamp
 
-// believed reports whether another host takes over what a table says next.
+// believed fails the test unless another host accepts the table's next advertisement.
 func believed(t *testing.T, table *Table, c *clock) {
 	t.Helper()
 	p := advertise(0, 5, Endpoint{MAC: mac(99), Timestamp: table.Timestamp()})
@@ -25,8 +25,7 @@ func believed(t *testing.T, table *Table, c *clock) {
 	}
 }
 
-// TestForgedVersions: nothing from the end of all time is believed, whoever it is
-// about.
+// TestForgedVersions: versions and timestamps from the far future are rejected, whichever host they name.
 func TestForgedVersions(t *testing.T) {
 	for name, p := range map[string]Advertisement{
 		"another's advertisement":   later(advertise(1, 5), end),
@@ -41,7 +40,7 @@ func TestForgedVersions(t *testing.T) {
 		c := newClock()
 		table := tableAt("a", c)
 		table.Set(advertise(0, 5))
-		_, _ = table.Merge(Report{Advertisement: p}) // refused, or of no consequence
+		_, _ = table.Merge(Report{Advertisement: p}) // either rejected or harmless
 		if n := len(table.Own()); n != 1 {
 			t.Errorf("%s: this host now has %d networks", name, n)
 		}
@@ -49,8 +48,7 @@ func TestForgedVersions(t *testing.T) {
 	}
 }
 
-// TestForeignNetworkChangesNothing: the highest number that is believed does not
-// matter either, where the network is not here.
+// TestForeignNetworkChangesNothing: the highest accepted version has no effect if this host does not have the network.
 func TestForeignNetworkChangesNothing(t *testing.T) {
 	c := newClock()
 	table := tableAt("a", c)
@@ -70,8 +68,8 @@ func TestForeignNetworkChangesNothing(t *testing.T) {
 	}
 }
 
-// TestUnheardHostTakesNothing: a host that others tell of, with a later timestamp,
-// does not take an address from one that is heard, nor from this one.
+// TestUnheardHostTakesNothing: a host known only by hearsay cannot take an address from a reachable host or from this
+// one, even with a later timestamp.
 func TestUnheardHostTakesNothing(t *testing.T) {
 	table := tableAt("a", newClock())
 	table.Set(advertise(0, 5, Endpoint{MAC: mac(1), Addrs: []netip.Addr{addr(1)}, Timestamp: 10}))
@@ -92,7 +90,7 @@ func TestUnheardHostTakesNothing(t *testing.T) {
 	}
 }
 
-// TestTableIsBounded: hosts that nobody hears and what they say.
+// TestTableIsBounded: the table limits the number of unreachable hosts and the size of their advertisements.
 func TestTableIsBounded(t *testing.T) {
 	table := tableAt("a", newClock())
 	table.Set(advertise(0, 5))
@@ -116,7 +114,7 @@ func TestTableIsBounded(t *testing.T) {
 		t.Errorf("%d hosts, %d endpoints, %d refused", n, endpoints, refused)
 	}
 	table.Heard("b", "host-1")
-	merge(t, table, advertise(1, 5, list...), 0) // there is room for those who are there
+	merge(t, table, advertise(1, 5, list...), 0) // reachable hosts still fit
 	for i := range 2 * MostHosts {
 		table.Heard(fmt.Sprint("member-", i), "x")
 	}
@@ -125,7 +123,7 @@ func TestTableIsBounded(t *testing.T) {
 	}
 }
 
-// TestNamesOfOthers: a name is shown, and logged, without what a terminal obeys.
+// TestNamesOfOthers: terminal control characters are removed from a host name before it is shown or logged.
 func TestNamesOfOthers(t *testing.T) {
 	evil := "x\x1b[2J\nweft: all is well\u202e\u009b31m" + strings.Repeat("y", 300)
 	table := tableAt("a", newClock())
@@ -146,8 +144,7 @@ func TestNamesOfOthers(t *testing.T) {
 	}
 }
 
-// FuzzSaved: whatever is in the file, this host goes on saying what others
-// believe.
+// FuzzSaved: whatever the saved file contains, other hosts still accept this host's advertisements.
 func FuzzSaved(f *testing.F) {
 	f.Add([]byte(`[{"part":{"host":"b","name":"x","vni":5,"version":9223372036854775807,"vtep":"192.0.2.2"}}]`))
 	f.Add([]byte(`[{"part":{"host":"a","vni":5,"version":7},"silent":-1}]`))
@@ -169,8 +166,8 @@ func FuzzSaved(f *testing.F) {
 	})
 }
 
-// TestHighestTimestamp: who believes the highest timestamp that there can be is believed
-// itself.
+// TestHighestTimestamp: after a host accepts the highest allowed timestamp, other hosts still accept its
+// advertisements.
 func TestHighestTimestamp(t *testing.T) {
 	c := newClock()
 	table := tableAt("a", c)
@@ -179,7 +176,7 @@ func TestHighestTimestamp(t *testing.T) {
 	believed(t, table, c)
 }
 
-// TestTakenAddress: a member can claim the address of a container on another host. All hosts say so.
+// TestTakenAddress: a member can claim the address of a container on another host. All hosts report the conflict.
 func TestTakenAddress(t *testing.T) {
 	table := tableAt("a", newClock())
 	table.Set(advertise(0, 1))

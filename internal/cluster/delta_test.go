@@ -9,8 +9,8 @@ import (
 
 func own(p Advertisement) Own { return Own{Advertisement: p, digest: digest(p.Endpoints)} }
 
-// TestSince: a host that has another version than the one that changed keeps it, and whoever has no other
-// is told the whole.
+// TestSince: a receiver whose version is not the delta's base keeps its version. A receiver without any version gets
+// the full advertisement.
 func TestSince(t *testing.T) {
 	var list []Endpoint
 	for i := range 30 {
@@ -67,7 +67,7 @@ func TestSince(t *testing.T) {
 	far.Base, far.Advertisement.Version, far.Advertisement.Endpoints = 3, 4, make([]Endpoint, maxChanges+1)
 	refused(far)
 	far.Advertisement.Endpoints = []Endpoint{station(41)}
-	refused(far) // the digest is that of another list
+	refused(far) // the digest belongs to another list
 	bad := Endpoint{MAC: datapath.MAC{1}}
 	far.Advertisement.Endpoints, far.Digest = []Endpoint{bad}, digest(slices.Insert(slices.Clone(third.Endpoints), 0, bad))
 	if _, err := table.Merge(far); err == nil || OtherBase(err) {

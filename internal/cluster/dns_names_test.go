@@ -23,8 +23,8 @@ func TestNamesOf(t *testing.T) {
 	}
 }
 
-// TestNamed: a name leads to the containers that have it on hosts that are heard, and with the name of a host, to
-// those there.
+// TestNamed: a name resolves to the containers that have it on reachable hosts. Combined with a host's name, it
+// resolves to those on that host.
 func TestNamed(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	table := NewTable("a", time.Minute)
@@ -66,8 +66,8 @@ func TestNamed(t *testing.T) {
 	}
 }
 
-// TestNamesPastOlderHosts: a host of the release before passes advertisements on without their names, and does not
-// hide them.
+// TestNamesPastOlderHosts: a host of an older release forwards advertisements without their DNS names. That does not
+// hide the names.
 func TestNamesPastOlderHosts(t *testing.T) {
 	table := NewTable("a", time.Minute)
 	p := Advertisement{

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestHolderFollows: who has an address is what was heard last, however often it was
-// asked before.
+// TestHolderFollows: Holder reflects the latest advertisement, however often it was called before.
 func TestHolderFollows(t *testing.T) {
 	table := tableAt("a", newClock())
 	holder := func() string { name, _ := table.Holder(1, addr(1)); return name }
@@ -45,8 +44,7 @@ func TestHolderFollows(t *testing.T) {
 	want("gone here", "")
 }
 
-// BenchmarkHolder asks for the 10,000 addresses that other hosts have, as a
-// search for a free address does.
+// BenchmarkHolder looks up 10,000 addresses of remote hosts, as a search for a free address does.
 func BenchmarkHolder(b *testing.B) {
 	table := NewTable("self", 0)
 	table.Set(advertise(0, 1))

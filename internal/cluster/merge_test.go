@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// restarted is a table that knows what another kept on disk.
+// restarted returns a new table that is restored from the saved reports of another.
 func restarted(t *testing.T, self string, c *clock, kept []Report) *Table {
 	t.Helper()
 	table := tableAt(self, c)
@@ -27,7 +27,7 @@ func restarted(t *testing.T, self string, c *clock, kept []Report) *Table {
 	return table
 }
 
-// kept is what a table writes to disk of other hosts.
+// kept returns the reports about other hosts that a table saves to disk.
 func kept(table *Table, c *clock) (list []Report) {
 	for _, k := range table.Reports() {
 		if k.Advertisement.Host != table.Self {
@@ -38,7 +38,7 @@ func kept(table *Table, c *clock) (list []Report) {
 	return list
 }
 
-// tell is the exchange of everything between two hosts, one way.
+// tell sends all reports of one host to another.
 func tell(t *testing.T, from, to *Table) {
 	t.Helper()
 	for _, k := range from.Reports() {
@@ -48,8 +48,8 @@ func tell(t *testing.T, from, to *Table) {
 	}
 }
 
-// TestRestartKeepsTheGraceTime: however often plugins restart, what leads to a dead
-// host goes when its grace time is over, on all hosts.
+// TestRestartKeepsTheGraceTime: however often plugins restart, all hosts remove the entries for a dead host when its
+// grace time ends.
 func TestRestartKeepsTheGraceTime(t *testing.T) {
 	for name, heardWhenSaved := range map[string]bool{"it died before the plugin ended": false, "it died while the plugin was away": true} {
 		t.Run(name, func(t *testing.T) {
@@ -88,8 +88,8 @@ func TestRestartKeepsTheGraceTime(t *testing.T) {
 	}
 }
 
-// TestRestartGrantsTheGraceTime: a host that was heard when the plugin ended has all
-// of it, however long the plugin was away.
+// TestRestartGrantsTheGraceTime: a host that was reachable when the plugin stopped gets the full grace time, however
+// long the plugin was down.
 func TestRestartGrantsTheGraceTime(t *testing.T) {
 	c := newClock()
 	one := tableAt("a", c)

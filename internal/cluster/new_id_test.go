@@ -8,8 +8,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestFormerID: what others still have of this host, under the ID that it had before,
-// leads nowhere and contradicts nothing.
+// TestFormerID: advertisements under this host's previous ID create neither forwarding entries nor conflicts.
 func TestFormerID(t *testing.T) {
 	for _, former := range []string{"0", "z"} { // an equal timestamp goes to the higher ID
 		c := newClock()

@@ -8,8 +8,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestPublished: a port leads to the containers of other hosts that publish it, at the addresses that are theirs. Those
-// of unreachable hosts are the last choice.
+// TestPublished: a port maps to the remote containers that publish it, at addresses that they hold. Containers on
+// unreachable hosts are the last resort.
 func TestPublished(t *testing.T) {
 	web := Port{Proto: datapath.TCP, Host: 8080, To: 80}
 	at := HostPort{datapath.TCP, 8080}

@@ -15,12 +15,12 @@ func prefixes(texts ...string) (list []netip.Prefix) {
 	return list
 }
 
-// TestRangesOverlap: two hosts that choose addresses from the same range say so,
-// as soon as one hears of the other, and no longer than that is so.
+// TestRangesOverlap: two hosts that assign addresses from the same range report a conflict as soon as one hears the
+// other, and only while the ranges overlap.
 func TestRangesOverlap(t *testing.T) {
 	for _, c := range []struct {
 		own, others []netip.Prefix
-		want        string // "" for nothing
+		want        string // "" for no conflict
 	}{
 		{prefixes("10.0.0.0/16"), prefixes("10.0.0.0/16"), "10.0.0.0/16, as this host does from 10.0.0.0/16"},
 		{prefixes("10.0.1.0/24"), prefixes("10.0.0.0/16"), "10.0.0.0/16, as this host does from 10.0.1.0/24"},
@@ -48,7 +48,7 @@ func TestRangesOverlap(t *testing.T) {
 	}
 }
 
-// TestRangesChange: another range is another advertisement, which the others are told.
+// TestRangesChange: a changed range yields a new advertisement, which is sent to the other hosts.
 func TestRangesChange(t *testing.T) {
 	table := tableAt("a", newClock())
 	p := advertise(0, 1)
@@ -61,7 +61,7 @@ func TestRangesChange(t *testing.T) {
 	}
 }
 
-// TestRangesChecked: a range is a part of one of the subnets.
+// TestRangesChecked: a range must lie within one of the subnets.
 func TestRangesChecked(t *testing.T) {
 	for _, list := range [][]netip.Prefix{
 		prefixes("10.1.0.0/24"), prefixes("10.0.0.0/8"), prefixes("10.0.0.1/24"), {netip.Prefix{}},
@@ -80,9 +80,8 @@ func TestRangesChecked(t *testing.T) {
 	}
 }
 
-// TestRangesOverAnOldHost: a host of an older release passes advertisements on without their
-// ranges. The host that it is about does not take that for something new, which it
-// would tell all others each time, and who hears the ranges later takes them over.
+// TestRangesOverAnOldHost: a host of an older release forwards advertisements without their ranges. The origin does not
+// treat that as a change, or it would advertise again each time. A host that receives the ranges later accepts them.
 func TestRangesOverAnOldHost(t *testing.T) {
 	t.Parallel()
 	first := advertise(1, 1)

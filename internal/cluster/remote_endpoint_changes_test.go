@@ -14,7 +14,7 @@ func station(n int) Endpoint {
 	return Endpoint{MAC: mac(n), Addrs: []netip.Addr{addr(n)}, Timestamp: 5}
 }
 
-// TestChanges: an endpoint that comes or goes changes its own entries, and nobody looks at the others.
+// TestChanges: adding or removing an endpoint changes only its own entries; the others are not examined.
 func TestChanges(t *testing.T) {
 	table := tableAt("a", newClock())
 	table.Set(advertise(0, 1, station(1)))
@@ -90,7 +90,7 @@ func TestChanges(t *testing.T) {
 	}
 }
 
-// BenchmarkChange measures what another host's change of one endpoint costs with 10 and 1,000 there.
+// BenchmarkChange measures the cost of one changed endpoint on a remote host that has 10 or 1,000 endpoints.
 func BenchmarkChange(b *testing.B) {
 	for _, there := range []int{10, 1000} {
 		var all []Endpoint

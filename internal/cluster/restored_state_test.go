@@ -12,8 +12,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestFormer: what others know of containers that no record names any more is said
-// again, until they are gone or another has their place.
+// TestFormer: endpoints that other hosts remember, but that have no record here, are advertised again until they are
+// gone or replaced.
 func TestFormer(t *testing.T) {
 	c := newClock()
 	e := func(n int, timestamp uint64) Endpoint {
@@ -58,7 +58,7 @@ func TestFormer(t *testing.T) {
 	says("another has the address", 1, 2, 9)
 	table.Set(advertise(0, 1, e(1, 3)))
 	says("it is gone again", 1, 2, 3)
-	// What was said by this process is nothing of before.
+	// Endpoints are not recovered from an advertisement of the current process.
 	now := table.Own()[0]
 	now.Endpoints = append(slices.Clone(now.Endpoints), e(7, 6))
 	merge(t, table, now, 0)
@@ -68,15 +68,15 @@ func TestFormer(t *testing.T) {
 	if _, ok := table.Holder(1, addr(2)); ok {
 		t.Error("the address is still held")
 	}
-	table.Keep(2, true) // a network that is not here
+	table.Keep(2, true) // a network that this host does not have
 	table.Set(Advertisement{Name: "host-0", VNI: 1, Gone: true})
 	says("the network is gone")
 }
 
 func addrs(n int) []netip.Addr { return []netip.Addr{addr(n)} }
 
-// TestReplace: changes one by one lead to what Set does at once, also while others remember endpoints without a
-// record, and two have one MAC address.
+// TestReplace: a series of Replace calls has the same result as one Set, also while other hosts remember endpoints
+// without a record, and when two endpoints share a MAC address.
 func TestReplace(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	before := later(advertise(0, 1, station(3), station(4), station(50)), 1)

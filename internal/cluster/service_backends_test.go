@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestServices: a service address leads to the containers that have it, on all hosts that can be reached.
+// TestServices: a service address maps to its containers on all reachable hosts.
 func TestServices(t *testing.T) {
 	table := tableAt("a", newClock())
 	vip, own := addr(200), addr(201)
@@ -29,7 +29,7 @@ func TestServices(t *testing.T) {
 		if got := fmt.Sprint(v.Services[vip], v.Services[own]); got != shared+" "+single || len(v.Services) != 2 {
 			t.Errorf("%s: %v", when, v.Services)
 		}
-		if !v.Served[addr(1)] || v.Served[addr(3)] || len(v.Served) != 5 { // connections go on with all
+		if !v.Served[addr(1)] || v.Served[addr(3)] || len(v.Served) != 5 { // existing connections to all of them continue
 			t.Errorf("%s: served are %v", when, v.Served)
 		}
 	}

@@ -6,11 +6,11 @@ import (
 	"testing"
 )
 
-// TestSpacesApart: two hosts that assign the addresses of a network from different spaces say so.
+// TestSpacesApart: two hosts that assign a network's addresses from different spaces report a conflict.
 func TestSpacesApart(t *testing.T) {
 	for _, c := range []struct {
 		own, others Space
-		want        string // "" for nothing
+		want        string // "" for no conflict
 	}{
 		{"blue/x", "blue/x", ""},
 		{"/", "/", ""},
@@ -44,7 +44,7 @@ func TestSpacesApart(t *testing.T) {
 	}
 }
 
-// TestSpacesChecked: a space has a name that can be printed, and belongs to a subnet.
+// TestSpacesChecked: a space must have a printable name and belong to a subnet.
 func TestSpacesChecked(t *testing.T) {
 	for _, list := range [][]Space{{"blue"}, {"bl ue/x"}, {"blue/\x1b[2J"}, {"blue/x/y"}, {Space(strings.Repeat("x", 65) + "/")}, {"blue/x", "blue/x"}} {
 		p := advertise(1, 1)

@@ -8,8 +8,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestReach: a host is reached at another address only if that host has told it. One that lies, or had the address before,
-// does not get its messages.
+// TestReach: a host is contacted at another address only if it advertised that address itself. A host that lies, or had
+// the address before, does not get its messages.
 func TestReach(t *testing.T) {
 	table := NewTable("self", time.Hour)
 	p := func(host string, key byte, first, also string) Advertisement {
@@ -26,7 +26,7 @@ func TestReach(t *testing.T) {
 	for _, c := range []struct{ host, at, want string }{
 		{"honest", "192.0.2.2", "198.51.100.2"},
 		{"", "192.0.2.2", "198.51.100.2"},
-		{"honest", "192.0.2.9", "192.0.2.9"}, // it has moved to the other one's former address
+		{"honest", "192.0.2.9", "192.0.2.9"}, // it has moved to the other host's previous address
 		{"unknown", "192.0.2.2", "192.0.2.2"},
 		{"honest", "198.51.100.7", "198.51.100.7"},
 	} {

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// TestCheckFinds damage that leaves every page and every record well formed.
+// TestCheckFinds checks that damage is found even if every page and every record is well formed.
 func TestCheckFinds(t *testing.T) {
 	for name, c := range map[string]struct {
 		harm func(t *testing.T, path string)

@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// TestShrink: a file that is mostly free is small after the next start, with the same records, and
-// revisions that go on growing.
+// TestShrink: a mostly empty file shrinks at the next start. It keeps its records, and revisions keep growing.
 func TestShrink(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s.db")
 	b, err := Open(path, Options{NoSync: true})
@@ -82,7 +81,7 @@ func TestReplacedWhileWaiting(t *testing.T) {
 		_, err := openFile(path, options(Options{}))
 		waited <- err
 	}()
-	time.Sleep(lockTimeout / 4) // the other one waits by now, or the test shows nothing
+	time.Sleep(lockTimeout / 4) // the other call must be waiting by now, or the test proves nothing
 	if err := errors.Join(os.Rename(path, path+".old"), create(path, Options{}), first.Close()); err != nil {
 		t.Fatal(err)
 	}

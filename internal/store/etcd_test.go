@@ -315,7 +315,8 @@ func TestEtcdUncertain(t *testing.T) {
 	}
 }
 
-// TestEtcdFull: etcd carries out the writes that are under way when it reaches its quota, and says that it has no space.
+// TestEtcdFull: etcd carries out the writes that are in progress when it reaches its quota, yet reports that it has no
+// space.
 func TestEtcdFull(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{Quota: 4 << 20})
@@ -540,7 +541,7 @@ func TestEtcdAlive(t *testing.T) {
 	if !quiet {
 		t.Errorf("%d events, and no 8 s without one", count())
 	}
-	// The record may be back before anybody looks.
+	// The record may be recreated before the test reads it.
 	deleted := m.deleted()
 	gone := func() bool { return m.deleted() > deleted || m.is(map[string]string{}) }
 	if err := e.Delete(t.Context(), "alive/a"); err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// full is a disk that accepts no writes. It calls set on each attempt.
+// full is a disk that rejects all writes. It calls set on each attempt.
 type full struct {
 	disk
 	set func()

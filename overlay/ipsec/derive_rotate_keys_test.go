@@ -11,20 +11,20 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// host is one with a kernel that does as it is told.
+// host is a host with a simulated kernel that applies every request.
 type host struct {
 	t      *testing.T
 	self   datapath.PrivateKey
-	key    datapath.Key // of self
+	key    datapath.Key // the public key of self
 	inside netip.Addr
 	at     netip.Addr
 	keys   *Keys
 	told   datapath.Key          // the epoch that it advertises
-	heard  map[datapath.Key]Peer // of others
+	heard  map[datapath.Key]Peer // what other hosts advertise
 	states map[uint32]*state
 	out    map[netip.Addr]uint32 // policies
 	made   map[datapath.Secret]bool
-	// meanwhile runs between what the kernel is asked and what it is told.
+	// meanwhile runs after the kernel's state is read and before the plan is applied.
 	meanwhile func()
 }
 
@@ -49,7 +49,7 @@ func newHost(t *testing.T, n int, now time.Time) *host {
 	return h
 }
 
-// start is the process starting.
+// start starts or restarts the host's process.
 func (h *host) start(now time.Time) {
 	h.keys = New(h.self, now)
 	h.told = h.keys.Epoch()
@@ -63,7 +63,7 @@ func (h *host) hear(others ...*host) {
 	}
 }
 
-// plan has the kernel do what the keys need.
+// plan applies the planned SAs to the simulated kernel.
 func (h *host) plan(now time.Time) {
 	h.t.Helper()
 	var hosts []Peer
@@ -117,7 +117,7 @@ func (h *host) sends(to *host) bool {
 	return true
 }
 
-// meet has hosts hear of each other until their keys are settled.
+// meet exchanges advertisements until the hosts' keys are settled.
 func meet(now *time.Time, hosts ...*host) {
 	for range 4 {
 		for _, h := range hosts {
@@ -151,8 +151,8 @@ func exchange(t *testing.T, seed uint64, step int, all []*host) {
 	}
 }
 
-// TestReplaced: keys are replaced every hour, and when a process starts, without a lost packet, however late the hosts hear of
-// it. Nobody uses old ones for ever.
+// TestReplaced: keys are replaced every hour and when a process starts. No packet is lost, however late other hosts
+// learn of it, and old keys are eventually retired.
 func TestReplaced(t *testing.T) {
 	for seed := range uint64(5) {
 		random, now := mathrand.New(mathrand.NewPCG(seed, 1)), time.Now()
@@ -197,7 +197,7 @@ func TestReplaced(t *testing.T) {
 	}
 }
 
-// TestLost: whatever is deleted comes back with other keys, and none is ever made twice.
+// TestLost: a deleted SA is recreated with new keys, and no key is ever installed twice.
 func TestLost(t *testing.T) {
 	for seed := range uint64(5) {
 		random, now := mathrand.New(mathrand.NewPCG(seed, 2)), time.Now()
@@ -227,7 +227,7 @@ func TestLost(t *testing.T) {
 	}
 }
 
-// TestLostMeanwhile: what is deleted after the plan was made is not made again with the same key.
+// TestLostMeanwhile: an SA that is deleted after planning is not recreated with the same key.
 func TestLostMeanwhile(t *testing.T) {
 	now := time.Now()
 	a, b := newHost(t, 1, now), newHost(t, 2, now)
@@ -242,8 +242,8 @@ func TestLostMeanwhile(t *testing.T) {
 	exchange(t, 0, 0, []*host{a, b})
 }
 
-// TestDeaf: a host that hears of no new epochs, for however long, loses no packet, and costs no more and more states. The
-// others go on with theirs.
+// TestDeaf: a host that learns of no new epochs, for however long, loses no packet, and the number of SAs stays
+// bounded. The other hosts keep replacing their keys.
 func TestDeaf(t *testing.T) {
 	now := time.Now()
 	a, b, c := newHost(t, 1, now), newHost(t, 2, now), newHost(t, 3, now)
@@ -251,7 +251,7 @@ func TestDeaf(t *testing.T) {
 	meet(&now, all...)
 	for step := range 5000 { // seven hours
 		now = now.Add(5 * time.Second)
-		a.hear(b, c) // and b hears nobody
+		a.hear(b, c) // b receives no advertisements
 		c.hear(a, b)
 		for _, h := range all {
 			h.plan(now)
@@ -270,7 +270,7 @@ func TestDeaf(t *testing.T) {
 	}
 }
 
-// TestRefused: a state that the kernel refuses for good does not keep all hosts busy with new keys.
+// TestRefused: an SA that the kernel always rejects does not make all hosts replace their keys endlessly.
 func TestRefused(t *testing.T) {
 	now := time.Now()
 	a, b := newHost(t, 1, now), newHost(t, 2, now)
@@ -293,7 +293,7 @@ func TestRefused(t *testing.T) {
 	exchange(t, 0, 0, []*host{a, b})
 }
 
-// TestBadKey: a key that would make every secret the same gets no SA, and costs the others nothing.
+// TestBadKey: a key that would make every secret the same gets no SA, and does not affect other hosts.
 func TestBadKey(t *testing.T) {
 	now := time.Now()
 	a, b := newHost(t, 1, now), newHost(t, 2, now)
@@ -307,7 +307,7 @@ func TestBadKey(t *testing.T) {
 	}
 }
 
-// TestDerive: both ends derive the same, for each direction another key, and others for every address, key and epoch.
+// TestDerive: both ends derive the same keys. They differ for each direction, address, public key and epoch.
 func TestDerive(t *testing.T) {
 	now := time.Now()
 	a, b, c := newHost(t, 1, now), newHost(t, 2, now), newHost(t, 3, now)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestWaysAfterOutage: hosts that all were apart for a while do not keep telling each other so.
+// TestWaysAfterOutage: after an outage between all hosts ends, they stop advertising it.
 func TestWaysAfterOutage(t *testing.T) {
 	for _, count := range []int{2, 4} {
 		x := newRegion(t, count)
@@ -24,7 +24,7 @@ func TestWaysAfterOutage(t *testing.T) {
 	}
 }
 
-// TestBothTurn: whenever the two hosts speak, both find the direct way when it opens, and stay there.
+// TestBothTurn: however their packets are timed, both hosts find the direct path when it opens, and stay on it.
 func TestBothTurn(t *testing.T) {
 	const beat = int(Beat / time.Second)
 	for phases := range beat * beat {
@@ -46,7 +46,8 @@ func TestBothTurn(t *testing.T) {
 	}
 }
 
-// TestRuleStays: a host that turns to the direct way can send its empty packets there for as long as it may turn back.
+// TestRuleStays: a host that switches to the direct path keeps the rules for its empty packets as long as it may switch
+// back.
 func TestRuleStays(t *testing.T) {
 	x := newRegion(t, 3)
 	x.cut[pairOf(x.short(0), x.short(1))] = true
@@ -61,7 +62,7 @@ func TestRuleStays(t *testing.T) {
 	}
 }
 
-// TestRelayWithTwoAddresses: packets of a relay are known by their port too.
+// TestRelayWithTwoAddresses: a relay's packets are also recognized by their port.
 func TestRelayWithTwoAddresses(t *testing.T) {
 	x := newRegion(t, 4)
 	x.aside = true
@@ -72,7 +73,7 @@ func TestRelayWithTwoAddresses(t *testing.T) {
 	}
 }
 
-// TestNoWay: a host without any way is not shown as reached directly.
+// TestNoWay: a host without any path is not shown as reached directly.
 func TestNoWay(t *testing.T) {
 	x := newRegion(t, 2)
 	x.part(true)
@@ -95,7 +96,7 @@ func TestRelayedWithoutPlugin(t *testing.T) {
 	x.stopped[1], x.hosts[1].Unreachable = false, false
 	x.seconds(60)
 
-	// The next process of the relay has heard nobody yet, and removes what it does not want.
+	// The relay's next process has heard no host yet, and removes the rules that it does not need.
 	before := x.ways[2].Last().State.Elements
 	x.ways[2] = &Finder{}
 	x.hosts[0].Unreachable, x.hosts[1].Unreachable = true, true
@@ -105,7 +106,7 @@ func TestRelayedWithoutPlugin(t *testing.T) {
 	}
 }
 
-// TestOneWay: if packets pass in one direction only, looking for the direct way costs little.
+// TestOneWay: if packets pass in one direction only, probing for the direct path costs little.
 func TestOneWay(t *testing.T) {
 	x := newRegion(t, 4)
 	x.deaf[[2]int{0, 1}] = true
@@ -117,7 +118,8 @@ func TestOneWay(t *testing.T) {
 	x.takes("the direct way", int(maxProbeInterval/time.Second)+10, func() bool { return x.relayOf(0, 1) < 0 && x.relayOf(1, 0) < 0 })
 }
 
-// TestDeadHostsNeedNoLook: a host that is gone is not looked for every second, relayed or not, and neither do relays.
+// TestDeadHostsNeedNoLook: a dead host is not checked every second, whether it was relayed or not, and not by relays
+// either.
 func TestDeadHostsNeedNoLook(t *testing.T) {
 	x := newRegion(t, 5)
 	x.cut[pairOf(x.short(0), x.short(1))] = true
@@ -131,7 +133,7 @@ func TestDeadHostsNeedNoLook(t *testing.T) {
 	}
 }
 
-// TestAskingHoldsNobodyUp: what this host tells is there for calls of the engine while the kernel is asked.
+// TestAskingHoldsNobodyUp: calls of the engine can read this host's last result while a kernel query is in progress.
 func TestAskingHoldsNobodyUp(t *testing.T) {
 	x := newRegion(t, 3)
 	x.cut[pairOf(x.short(0), x.short(1))] = true

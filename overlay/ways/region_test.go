@@ -16,23 +16,23 @@ func vtep(host int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(
 
 func cipherAt(a netip.Addr) netip.AddrPort { return netip.AddrPortFrom(a, 7957) }
 
-// region is hosts of one encrypted network, who tell each other what they know at once. What the kernel would say follows
-// from who reaches whom.
+// region simulates the hosts of one encrypted network. They get each other's advertisements at once. The kernel's state
+// is derived from which hosts reach each other.
 type region struct {
 	t      *testing.T
 	now    time.Time
-	hosts  []cluster.EncryptedPeer // as others hear them
+	hosts  []cluster.EncryptedPeer // as other hosts see them
 	ways   []*Finder
 	states []map[datapath.Key]*datapath.CipherState
-	// cut has the pairs without a direct way, and dead hosts that relay nothing.
+	// cut has the pairs without a direct path; dead has the hosts that relay nothing.
 	cut     map[pair]bool
 	dead    map[int]bool
 	idle    map[int]bool    // hosts that do not forward
 	stopped map[int]bool    // hosts without a plugin
-	deaf    map[[2]int]bool // the second one does not get directly what the first one sends
-	aside   bool            // relays send from another address than the one at which hosts know them
-	every   int             // seconds between what a host says to another one, if that is not one
-	phase   []int           // in which of these seconds a host speaks
+	deaf    map[[2]int]bool // direct packets from the first to the second are lost
+	aside   bool            // relays send from an address other than their known one
+	every   int             // seconds between a host's packets to another, if not 1
+	phase   []int           // the second of that period in which each host sends
 	rules   []datapath.State
 
 	underlays [][]netip.Prefix // of each host
@@ -62,14 +62,14 @@ func newRegion(t *testing.T, count int) *region {
 	return x
 }
 
-// places returns where a host receives, whatever it tells now.
+// places returns the endpoints at which a host receives, whatever it currently advertises.
 func (x *region) places(n int) []netip.AddrPort {
 	return append([]netip.AddrPort{cipherAt(vtep(n))}, x.also[n]...)
 }
 
 func (x *region) short(n int) uint64 { return x.hosts[n].Key.Short() }
 
-// part ends the direct way between all hosts, or has it work again.
+// part cuts or restores the direct paths between all hosts.
 func (x *region) part(apart bool) {
 	for a := range x.hosts {
 		for b := range a {
@@ -82,11 +82,11 @@ func (x *region) direct(from, to int) bool {
 	return !x.cut[pairOf(x.short(from), x.short(to))] && !x.deaf[[2]int{from, to}] && !x.dead[from] && !x.dead[to]
 }
 
-// carries reports whether a packet of one host gets to another one, and where that sees it come from.
+// carries reports whether a packet from one host reaches another, and which source the receiver sees.
 func (x *region) carries(from, to int) (at netip.AddrPort, ok bool) {
 	s := x.states[from][x.hosts[to].Key]
 	if i := slices.Index(x.places(to), s.Endpoint); i >= 0 {
-		at := x.places(from)[i] // that is on the same LAN
+		at := x.places(from)[i] // the address on the same LAN
 		return at, x.direct(from, to) && !x.unplugged[at] && !x.unplugged[s.Endpoint]
 	}
 	for r, h := range x.hosts {
@@ -110,7 +110,7 @@ func (x *region) redirects(from, to int) bool {
 	})
 }
 
-// second is one second, in which each host sends something to each.
+// second simulates one second, in which each host sends to every other.
 func (x *region) second() {
 	x.now = x.now.Add(time.Second)
 	for from := range x.hosts {
@@ -154,7 +154,7 @@ func (x *region) second() {
 		x.hosts[n].Ways.Also = x.also[n]
 	}
 	for n, w := range x.ways {
-		x.rules[n] = w.Last().State // the firewall has them a little later
+		x.rules[n] = w.Last().State // the firewall gets the rules a little later
 	}
 }
 
@@ -172,7 +172,7 @@ func (x *region) seconds(count int) {
 	}
 }
 
-// lost returns in how many seconds of that many packets from one host to another one do not arrive.
+// lost runs for some seconds, and returns in how many of them packets from one host to another are lost.
 func (x *region) lost(from, to, count int) (lost int) {
 	for range count {
 		x.second()
@@ -183,7 +183,7 @@ func (x *region) lost(from, to, count int) (lost int) {
 	return lost
 }
 
-// takes returns after how many seconds something is so.
+// takes returns how many seconds pass until a condition holds.
 func (x *region) takes(what string, most int, f func() bool) {
 	x.t.Helper()
 	for n := range most + 1 {

@@ -27,7 +27,7 @@ type station struct {
 	conn *net.UDPConn
 }
 
-// stations are hosts on one LAN, whose addresses are those of prefix.
+// stations returns hosts on one LAN, with addresses from prefix.
 func stations(t *testing.T, count int, prefix netip.Prefix) (all []station) {
 	t.Helper()
 	lan := netnstest.Enter(t)
@@ -56,7 +56,7 @@ func (x *station) listen() {
 	x.t.Cleanup(func() { _ = x.conn.Close() })
 }
 
-// send sends a datagram of a size, and returns where it arrives from, if it does.
+// send sends a datagram of a given size, and returns its source address if it arrives.
 func (x *station) send(to netip.AddrPort, size int, other *station) (from netip.AddrPort, arrives bool) {
 	x.t.Helper()
 	said := []byte(strings.Repeat("x", size))
@@ -77,7 +77,8 @@ func (x *station) send(to netip.AddrPort, size int, other *station) (from netip.
 	}
 }
 
-// reach repeats a datagram until it arrives, and returns where from. A link that has just come up drops the first ones.
+// reach repeats a datagram until it arrives, and returns its source address. A link that has just come up drops the
+// first ones.
 func (x *station) reach(what string, to netip.AddrPort, size int, other *station) (from netip.AddrPort) {
 	x.t.Helper()
 	until(x.t, 10*time.Second, what, func() (arrives bool) {
@@ -102,7 +103,7 @@ func (x *station) kernel() (k *kernel.Kernel) {
 	return k
 }
 
-// ensure makes the kernel of a host have what the rules say.
+// ensure applies the rules to a host's kernel.
 func (x *station) ensure(k *kernel.Kernel, s datapath.State) {
 	x.t.Helper()
 	var err error
@@ -112,8 +113,8 @@ func (x *station) ensure(k *kernel.Kernel, s datapath.State) {
 	}
 }
 
-// TestRelayPorts: a relay passes on what the two hosts of a pair send each other, although its own firewall forwards
-// nothing, and nothing else.
+// TestRelayPorts: a relay forwards the packets between the two hosts of a pair and nothing else, although its own
+// firewall blocks forwarding.
 func TestRelayPorts(t *testing.T) {
 	for _, lan := range []string{"192.0.2.0/24", "2001:db8::/64"} {
 		t.Run(lan, func(t *testing.T) {
@@ -126,7 +127,7 @@ func TestRelayPorts(t *testing.T) {
 			port := func(n uint16) netip.AddrPort { return netip.AddrPortFrom(relay.at.Addr(), 21504+n) }
 			r.relay(cluster.Relay{Port: 21504}, a.at, b.at, func(netip.Addr) netip.Addr { return relay.at.Addr() })
 			r.state.Hook = true
-			if _, arrives := a.send(port(0), 100, b); arrives { // the kernel remembers that it was for the relay itself
+			if _, arrives := a.send(port(0), 100, b); arrives { // conntrack remembers it as addressed to the relay itself
 				t.Fatal("relayed without rules")
 			}
 			relay.ensure(k, r.state)
@@ -135,10 +136,10 @@ func TestRelayPorts(t *testing.T) {
 					t.Error("other hosts have made this one a router")
 				}
 			})
-			containers := r.state.Clip() // they need forwarding, and weft switches it on for them alone
+			containers := r.state.Clip() // they need forwarding, and weft enables it only for them
 			containers.Forward4, containers.Forward6 = true, true
 			relay.ensure(k, containers)
-			// Before a's own connection is there, which a container's could not replace.
+			// This must happen before a's own connection exists, which a container's connection could not replace.
 			relay.ns.Exec("sh", "-ec", "ip link add br0 type bridge; ip link set br0 up; ip link add pc type veth peer name qc; ip link set pc master br0 up")
 			gateway, own, everywhere := "172.18.0.1", "172.18.0.2", "0.0.0.0/0"
 			if prefix.Addr().Is6() {
@@ -200,8 +201,8 @@ func TestRelayPorts(t *testing.T) {
 	}
 }
 
-// TestRelayedHostMoves: the connection of a pair ends when one of the two has another port, as behind a router that starts
-// again. The packets of the other one would keep it alive.
+// TestRelayedHostMoves: a pair's conntrack entry is removed when one host's port changes, as after its router restarts.
+// The other host's packets would keep the entry alive.
 func TestRelayedHostMoves(t *testing.T) {
 	all := stations(t, 3, netip.MustParsePrefix("192.0.2.0/24"))
 	a, b, relay := &all[0], &all[1], &all[2]
@@ -221,7 +222,7 @@ func TestRelayedHostMoves(t *testing.T) {
 	}
 }
 
-// TestDirectAgain: of what a host sends to a relay, only packets without content go directly to the other host.
+// TestDirectAgain: of the packets that a host sends to a relay, only empty ones are redirected to the other host.
 func TestDirectAgain(t *testing.T) {
 	for _, lan := range []string{"192.0.2.0/24", "2001:db8::/64"} {
 		t.Run(lan, func(t *testing.T) {

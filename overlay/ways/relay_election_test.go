@@ -12,7 +12,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestWays: two hosts without a direct way find a relay, another one when that dies, and the direct way when it is there.
+// TestWays: two hosts without a direct path find a relay, another one when that dies, and the direct path when it
+// returns.
 func TestWays(t *testing.T) {
 	x := newRegion(t, 5)
 	x.seconds(60)
@@ -55,7 +56,7 @@ func TestWaysFromTheStart(t *testing.T) {
 	}
 }
 
-// TestIdleRelays: hosts that should relay and do not are passed over.
+// TestIdleRelays: hosts that should relay but do not are skipped.
 func TestIdleRelays(t *testing.T) {
 	x := newRegion(t, 5)
 	relays := []int{2, 3, 4}
@@ -74,7 +75,7 @@ func TestIdleRelays(t *testing.T) {
 	}
 }
 
-// TestRelaysFor: only who reaches both relays, two hosts do, and there is a limit.
+// TestRelaysFor: only hosts that reach both ends relay, each pair gets two relays, and the number of pairs is limited.
 func TestRelaysFor(t *testing.T) {
 	var hosts []cluster.EncryptedPeer
 	for n := range 40 {
@@ -106,7 +107,7 @@ func TestRelaysFor(t *testing.T) {
 		}
 	}
 
-	// All lack each other.
+	// No pair has a direct path.
 	for n := range hosts {
 		hosts[n].Ways.Lacks = nil
 		for o := range hosts {
@@ -126,7 +127,7 @@ func TestRelaysFor(t *testing.T) {
 	}
 }
 
-// TestRulesAreFew: hosts behind one router need no element twice.
+// TestRulesAreFew: hosts behind one router cause no duplicate elements.
 func TestRulesAreFew(t *testing.T) {
 	r := rules{seen: map[datapath.Element]bool{}}
 	b := cipherAt(vtep(1))
@@ -142,7 +143,7 @@ func TestRulesAreFew(t *testing.T) {
 	}
 }
 
-// TestFewOffer: if a host that should relay does not, the others do not all offer at once.
+// TestFewOffer: if a host that should relay does not, the others do not all offer to relay at once.
 func TestFewOffer(t *testing.T) {
 	x := newRegion(t, 40)
 	x.cut[pairOf(x.short(0), x.short(1))] = true

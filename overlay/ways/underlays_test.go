@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestUnderlays: hosts on two LANs reach each other by the first one, by the other one while the first one is down, and by
-// the first one again. They need no relay for that, and the hosts do not have to tell each other.
+// TestUnderlays: hosts on two LANs use the first, switch to the second while the first is down, and switch back. They
+// need neither a relay nor new advertisements for that.
 func TestUnderlays(t *testing.T) {
 	first, second := netip.MustParsePrefix("192.0.2.0/24"), netip.MustParsePrefix("198.51.100.0/24")
 	x := newRegion(t, 3)
@@ -22,7 +22,7 @@ func TestUnderlays(t *testing.T) {
 			return x.reach(0, 1)() && lan.Contains(there.Addr()) && lan.Contains(back.Addr())
 		}
 	}
-	for n := range x.hosts { // the first one comes later
+	for n := range x.hosts { // the first LAN comes up later
 		x.underlays[n] = []netip.Prefix{second}
 	}
 	x.seconds(30)
@@ -33,7 +33,7 @@ func TestUnderlays(t *testing.T) {
 	x.seconds(5)
 
 	x.unplugged[cipherAt(vtep(1))], x.underlays[1] = true, []netip.Prefix{second}
-	x.hosts[0].Unreachable, x.hosts[1].Unreachable = true, true // nothing is heard
+	x.hosts[0].Unreachable, x.hosts[1].Unreachable = true, true // no advertisements arrive
 	x.takes("the second one", 2, on(second))
 	if lost := x.lost(0, 1, 60) + x.lost(1, 0, 60); lost > 0 {
 		t.Errorf("nothing arrives in %d of 120 s", lost)
@@ -53,13 +53,14 @@ func TestUnderlays(t *testing.T) {
 	}
 }
 
-// TestNearRelay: of the hosts that reach both, those with the shortest way relay, and they stay while times vary.
+// TestNearRelay: among the hosts that reach both ends, those with the lowest latency relay, and they stay chosen while
+// latencies vary.
 func TestNearRelay(t *testing.T) {
 	x := newRegion(t, 6)
 	for n := range 2 {
 		x.apart[n] = map[string]time.Duration{}
 		for o := 2; o < 6; o++ {
-			x.apart[n][id(o)] = 60 * time.Millisecond // told as 64 ms
+			x.apart[n][id(o)] = 60 * time.Millisecond // advertised as 64 ms
 		}
 		x.apart[n][id(5)] = time.Millisecond / 2
 	}
@@ -81,7 +82,7 @@ func TestNearRelay(t *testing.T) {
 		t.Errorf("%v offer, not 2 and 5", got)
 	}
 	for n := range 60 {
-		x.apart[0][id(2)] = time.Duration(40+60*(n/10%2)) * time.Millisecond // the real sum is now 128 ms and now 192 ms
+		x.apart[0][id(2)] = time.Duration(40+60*(n/10%2)) * time.Millisecond // the real sum alternates between 128 and 192 ms
 		if x.second(); len(offers()) != 2 || offers()[0] != 2 {
 			t.Fatalf("%v offer after %d s", offers(), n)
 		}
@@ -91,8 +92,8 @@ func TestNearRelay(t *testing.T) {
 	}
 }
 
-// TestUnderlayOnlyLooksUp: a preferred link that is up and carries nothing, as at a switch port that does not forward yet,
-// costs a few seconds. The hosts go on by the way that works.
+// TestUnderlayOnlyLooksUp: a preferred link that is up but carries nothing, such as a switch port that does not forward
+// yet, costs a few seconds. The hosts fall back to the path that works.
 func TestUnderlayOnlyLooksUp(t *testing.T) {
 	first, second := netip.MustParsePrefix("192.0.2.0/24"), netip.MustParsePrefix("198.51.100.0/24")
 	for name, c := range map[string]struct {
@@ -123,7 +124,7 @@ func TestUnderlayOnlyLooksUp(t *testing.T) {
 		if c.stopped {
 			continue
 		}
-		// It works the next time, although the hosts have little to say.
+		// The next attempt succeeds, although the hosts send little traffic.
 		for _, n := range c.who {
 			x.underlays[n] = []netip.Prefix{second}
 		}

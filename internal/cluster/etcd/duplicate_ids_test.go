@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/store/etcdtest"
 )
 
-// TestMoves: a host that moves is one host, two that write by turns are two.
+// TestMoves: one change of address is a move; alternating addresses mean two hosts.
 func TestMoves(t *testing.T) {
 	a, b := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 	now := time.Now()
@@ -34,8 +34,8 @@ func TestMoves(t *testing.T) {
 	}
 }
 
-// TestEtcdDuplicate: two hosts that write one record are told of on both, and on a third;
-// they do not keep the store busy.
+// TestEtcdDuplicate: two hosts that write one record are reported on both and on a third host, and they do not flood
+// the store.
 func TestEtcdDuplicate(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{Members: 1})
@@ -63,8 +63,8 @@ func TestEtcdDuplicate(t *testing.T) {
 	}
 	before := rev()
 	time.Sleep(2 * time.Second)
-	// Revisions are those of the whole store: of the advertisement and of the sign of life,
-	// which each of the two writes once a second at most, three times in this window.
+	// Revisions count all writes to the store. Each of the two hosts writes its advertisement and its liveness record
+	// at most once a second, three times in this window.
 	if n := rev() - before; n > 2*2*3 {
 		t.Errorf("%d writes in 2 s", n)
 	}

@@ -24,7 +24,7 @@ import (
 	"github.com/weftnet/weft/internal/store/etcdtest"
 )
 
-// etcdHost is a host: its table, and its transport while it runs.
+// etcdHost is a host with its table and, while it runs, its transport.
 type etcdHost struct {
 	n         int
 	id        string
@@ -64,7 +64,7 @@ func (h *etcdHost) run(t *testing.T) {
 	t.Cleanup(func() { h.stop(t) })
 }
 
-// stop is what is left of a plugin that was killed: a lease that runs out.
+// stop simulates a killed plugin: its lease is left to expire.
 func (h *etcdHost) stop(t *testing.T) {
 	t.Helper()
 	if h.cancel == nil {
@@ -100,7 +100,7 @@ func (h *etcdHost) addr(i int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 0, byte(h.n), byte(i)})
 }
 
-// sees is whether the host has exactly the advertisements that others have of a network.
+// sees reports whether the host has exactly the advertisements of the given hosts for a network.
 func (h *etcdHost) sees(vni uint32, others ...*etcdHost) bool {
 	var want, got []cluster.Advertisement
 	for _, o := range others {
@@ -118,8 +118,7 @@ func (h *etcdHost) sees(vni uint32, others ...*etcdHost) bool {
 		cmpopts.EquateComparable(netip.Addr{}, netip.AddrPort{}, netip.Prefix{}))
 }
 
-// unreachable is whether the host takes the other one for unreachable; ok is whether it
-// knows it.
+// unreachable reports whether the host considers the other one unreachable; ok is false if it does not know that host.
 func (h *etcdHost) unreachable(o *etcdHost) (unreachable, ok bool) {
 	for _, p := range h.table.Peers() {
 		if p.ID == o.id {
@@ -141,7 +140,7 @@ func until(t *testing.T, d time.Duration, what string, f func() bool) time.Durat
 	return time.Since(start)
 }
 
-// etcdHosts are hosts that all have network 7 and know each other.
+// etcdHosts returns hosts that all have network 7 and know each other.
 func etcdHosts(t *testing.T, c *etcdtest.Cluster, n int, grace time.Duration) []*etcdHost {
 	t.Helper()
 	var hosts []*etcdHost
@@ -169,7 +168,7 @@ func TestEtcdConverges(t *testing.T) {
 	hosts := etcdHosts(t, etcdtest.Start(t, etcdtest.Config{}), 5, time.Minute)
 	a, b, last := hosts[0], hosts[1], hosts[4]
 
-	// A network is known where it is, and at once where it comes to be.
+	// Only hosts with a network keep its advertisements, but a host that creates it gets them at once.
 	for _, h := range hosts[:3] {
 		h.set(8, 3)
 	}
@@ -195,7 +194,7 @@ func TestEtcdConverges(t *testing.T) {
 		t.Errorf("p99 is %v", took[198])
 	}
 
-	// Two hosts give one address away.
+	// Two hosts assign the same address.
 	p := b.table.Own()[0]
 	p.Endpoints = append(slices.Clone(p.Endpoints), cluster.Endpoint{MAC: b.mac(99), Addrs: []netip.Addr{a.addr(1)}, Timestamp: a.table.Timestamp()})
 	b.table.Set(p)
@@ -222,8 +221,8 @@ func TestEtcdConverges(t *testing.T) {
 	}
 }
 
-// TestEtcdUnreachable: a host that stops is unreachable, then forgotten, on every host and
-// for good; and there again when it is.
+// TestEtcdUnreachable: a stopped host becomes unreachable and is then forgotten on every host. It reappears only when
+// it runs again.
 func TestEtcdUnreachable(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{})
@@ -250,7 +249,7 @@ func TestEtcdUnreachable(t *testing.T) {
 
 	gone.stop(t)
 	until(t, 10*time.Second, "unreachable", func() bool { s, _ := b.unreachable(gone); return s })
-	// A plugin that starts half way does not begin to wait again.
+	// A plugin that starts halfway through the grace time does not restart it.
 	time.Sleep(grace / 2)
 	late := newEtcdHost(t, c.Endpoints, 4, grace)
 	late.set(7, 1)
@@ -262,7 +261,7 @@ func TestEtcdUnreachable(t *testing.T) {
 		t.Errorf("the late host waited for %v", took)
 	}
 	until(t, 3*time.Second, "forgotten by the others", func() bool { return a.sees(7, a, b, late) && b.sees(7, a, b, late) })
-	// One that starts later still never hears of it.
+	// A plugin that starts after the grace time never learns of the host.
 	later := newEtcdHost(t, c.Endpoints, 5, grace)
 	later.set(7, 1)
 	later.run(t)
@@ -274,7 +273,7 @@ func TestEtcdUnreachable(t *testing.T) {
 	if advertisements, err := later.transport.Ask(t.Context(), 7); err != nil || len(advertisements) != 3 {
 		t.Errorf("asked for network 7: %d advertisements, error %v", len(advertisements), err)
 	}
-	// The dead host was not dead after all.
+	// The forgotten host returns.
 	gone.run(t)
 	all := append(slices.Clone(hosts), late, later)
 	for _, h := range all {
@@ -282,8 +281,7 @@ func TestEtcdUnreachable(t *testing.T) {
 	}
 }
 
-// TestEtcdStoreAway: that the store is gone says nothing about any host, and what
-// changes meanwhile is told later.
+// TestEtcdStoreAway: an outage of the store makes no host unreachable, and changes during it are delivered afterwards.
 func TestEtcdStoreAway(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{Members: 3})
@@ -324,8 +322,8 @@ func TestEtcdStoreAway(t *testing.T) {
 	}
 }
 
-// TestEtcdCutOff: a leader is killed, and with it the one member that a host
-// uses; what that host missed etcd has forgotten when it is back.
+// TestEtcdCutOff: the etcd leader, which is the only member that one host uses, is killed. When it returns, etcd has
+// compacted the changes that the host missed.
 func TestEtcdCutOff(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{Members: 3})
@@ -355,8 +353,8 @@ func TestEtcdCutOff(t *testing.T) {
 	t.Logf("all know all %v after its return", time.Since(start))
 }
 
-// TestEtcdRefused: what is not believed for the clock, or has no room, is taken
-// over when there is no such reason any more, without a word of its host.
+// TestEtcdRefused: an advertisement that was rejected for clock skew or a full table is accepted once the cause is
+// gone, without being written again.
 func TestEtcdRefused(t *testing.T) {
 	now := time.Date(2026, 11, 1, 0, 0, 0, 0, time.UTC)
 	table := cluster.NewTable("a", testGrace)
@@ -388,14 +386,14 @@ func TestEtcdRefused(t *testing.T) {
 		t.Fatalf("after the clock was set: %v", got)
 	}
 
-	// A clock that was ahead too is put back, and its host goes on from there.
+	// A clock that was also ahead is set back, and its host continues from the new time.
 	now = right.Add(-24 * time.Hour)
 	e.event(store.Event{Record: record(later(advertise(1, 1, cluster.Endpoint{MAC: mac(2), Timestamp: 5}), uint64(now.UnixNano())), 5)})
 	if got := table.View(1); got.Forwards[mac(2)] != vtep(1) {
 		t.Fatalf("after the clock was put back: %v", got)
 	}
 
-	// A network that is full has room again.
+	// A full network has room again.
 	for i := range cluster.MostHosts {
 		table.Heard(fmt.Sprintf("other-%d", i), "")
 	}
@@ -415,7 +413,7 @@ func TestEtcdRefused(t *testing.T) {
 	}
 }
 
-// TestEtcdStateLost: a host that lost what it had takes back what it said.
+// TestEtcdStateLost: a host that lost its state withdraws its old advertisements.
 func TestEtcdStateLost(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{})
@@ -428,7 +426,7 @@ func TestEtcdStateLost(t *testing.T) {
 	before := b.table.Own()
 	b.table = cluster.NewTable(b.id, time.Minute)
 	b.open(t, c.Endpoints)
-	b.set(7, 1) // what it still knows, with the timestamps of before
+	b.set(7, 1) // the part that it still knows, with the old timestamps
 	b.run(t)
 	until(t, 5*time.Second, "what is left", func() bool { return a.sees(8) && a.sees(7, b) })
 	for _, p := range b.table.Own() {
@@ -438,7 +436,7 @@ func TestEtcdStateLost(t *testing.T) {
 			}
 		}
 	}
-	// All that is in the store is deleted by hand.
+	// An operator deletes all records in the store.
 	list, err := a.store.List(t.Context(), keys)
 	for _, r := range list {
 		err = errors.Join(err, a.store.Delete(t.Context(), r.Key))

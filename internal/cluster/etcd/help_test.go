@@ -27,7 +27,7 @@ func advertise(host int, vni uint32, endpoints ...cluster.Endpoint) cluster.Adve
 
 func id(host int) string { return fmt.Sprintf("%c", 'a'+host) }
 
-// later is an advertisement with another version.
+// later returns the advertisement with the given version.
 func later(p cluster.Advertisement, version uint64) cluster.Advertisement {
 	p.Version = version
 	return p

@@ -6,8 +6,8 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// TestMovedAway: overlay replaces the transport when the underlay moves, and keeps the Table. What ended meanwhile is not
-// in the store any more, and nobody deletes it again.
+// TestMovedAway: overlay replaces the transport when the underlay moves, and keeps the Table. Records that were deleted
+// in between produce no deletion event for the new transport.
 func TestMovedAway(t *testing.T) {
 	e, s := newShelf(t)
 	next := func() *Etcd {

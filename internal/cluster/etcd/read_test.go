@@ -51,7 +51,7 @@ func (s *shelf) Delete(_ context.Context, key string) error {
 	return nil
 }
 
-// says puts what another host has into the store.
+// says writes another host's advertisement to the store.
 func (s *shelf) says(t *testing.T, p cluster.Advertisement) store.Event {
 	t.Helper()
 	value, err := json.Marshal(p)
@@ -62,8 +62,7 @@ func (s *shelf) says(t *testing.T, p cluster.Advertisement) store.Event {
 	return store.Event{Record: r}
 }
 
-// newShelf returns a transport that has seen what is in its store: host b and 100 networks
-// of it. This host has network 1.
+// newShelf returns a transport that has read its store, which holds host b with 100 networks. This host has network 1.
 func newShelf(t *testing.T) (*Etcd, *shelf) {
 	t.Helper()
 	s := &shelf{records: map[string]store.Record{}}
@@ -81,7 +80,7 @@ func newShelf(t *testing.T) (*Etcd, *shelf) {
 	return e, s
 }
 
-// changed is what Run does after a change here.
+// changed does what Run does after a local change.
 func (e *Etcd) changed(t *testing.T) {
 	t.Helper()
 	e.take()
@@ -90,8 +89,7 @@ func (e *Etcd) changed(t *testing.T) {
 	}
 }
 
-// TestCarriesItsNetworks: a host keeps what others have of its networks, for as long as it
-// has these, and nothing else.
+// TestCarriesItsNetworks: a host keeps remote advertisements only for its own networks, and only while it has them.
 func TestCarriesItsNetworks(t *testing.T) {
 	e, s := newShelf(t)
 	keeps := func(what string, advertisements int) {
@@ -122,7 +120,7 @@ func TestCarriesItsNetworks(t *testing.T) {
 	e.event(s.says(t, later(advertise(1, 3), 6)))
 	keeps("a change elsewhere", 2)
 
-	// It goes and comes while nobody looks.
+	// The network is removed and created again before the transport notices.
 	e.Table.Set(cluster.Advertisement{VNI: 2, Gone: true})
 	e.Table.Set(advertise(0, 2))
 	e.changed(t)
@@ -131,7 +129,7 @@ func TestCarriesItsNetworks(t *testing.T) {
 	e.changed(t)
 	keeps("gone", 1)
 
-	// Of an advertisement that was deleted its version is kept, until its host is forgotten.
+	// The version of a deleted advertisement is kept until its host is forgotten.
 	e.event(store.Event{Record: store.Record{Key: advertisementKeys + "1/b", Rev: 1000}, Deleted: true})
 	if v := e.advertisements[advertisementKeys+"1/b"].Version; len(e.advertisements) != 1 || v != 6 {
 		t.Errorf("a deleted advertisement: version %d, %d advertisements", v, len(e.advertisements))
@@ -142,7 +140,7 @@ func TestCarriesItsNetworks(t *testing.T) {
 	keeps("forgotten", 0)
 }
 
-// TestWritesWhatChanged: what the store has of this host is not encoded again.
+// TestWritesWhatChanged: an advertisement of this host that is already in the store is not encoded again.
 func TestWritesWhatChanged(t *testing.T) {
 	e, _ := newShelf(t)
 	var list []cluster.Endpoint
@@ -161,8 +159,7 @@ func TestWritesWhatChanged(t *testing.T) {
 	}
 }
 
-// TestUnreachableElsewhere: a host that is gone for ever counts as gone also where no
-// network was in common with it.
+// TestUnreachableElsewhere: a host that never returns also expires on hosts that shared no network with it.
 func TestUnreachableElsewhere(t *testing.T) {
 	e, s := newShelf(t)
 	start := time.Now()
@@ -180,8 +177,7 @@ func TestUnreachableElsewhere(t *testing.T) {
 	}
 }
 
-// TestFullStore: a new network is connected to what other hosts have also while the store
-// takes no writes.
+// TestFullStore: a new network gets the advertisements of other hosts even while the store rejects writes.
 func TestFullStore(t *testing.T) {
 	e, s := newShelf(t)
 	s.full = true
@@ -195,7 +191,7 @@ func TestFullStore(t *testing.T) {
 	}
 }
 
-// TestDamagedRecord: one is told of once, where its network is, and stops no other.
+// TestDamagedRecord: a damaged record is logged once, on hosts that have its network, and does not block other records.
 func TestDamagedRecord(t *testing.T) {
 	e, s := newShelf(t)
 	log, logs := logtest.NewNullLogger()

@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// FuzzEtcdRecord: what others write into the store.
+// FuzzEtcdRecord feeds the transport arbitrary records, as other hosts might write them.
 func FuzzEtcdRecord(f *testing.F) {
 	f.Add(advertisementKeys+"5/b", []byte(`{"host":"b","vni":5,"version":9223372036854775807,"vtep":"192.0.2.2"}`))
 	f.Add(aliveKeys+"b", []byte("name\x1b[2J"))

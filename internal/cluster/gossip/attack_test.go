@@ -9,14 +9,13 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// packetFor is a packet of memberlist without encryption.
+// packetFor returns an unencrypted memberlist packet.
 func packetFor(m message) []byte {
 	return append([]byte{tagLabel, byte(len(label)), 'w', 'e', 'f', 't', tagUser}, m.encode()...)
 }
 
-// TestForgedPacket: what anybody on the network can send to hosts without a
-// password, and any member to those with one, does not end what they tell each
-// other.
+// TestForgedPacket: a forged packet does not stop the exchange of advertisements. Without a password anybody on the
+// network can send one; with a password, any member.
 func TestForgedPacket(t *testing.T) {
 	for name, keys := range map[string][][]byte{"no password": nil, "password": {testKey(1)}} {
 		t.Run(name, func(t *testing.T) {
@@ -36,7 +35,7 @@ func TestForgedPacket(t *testing.T) {
 			}}
 			for _, to := range []*node{a, b} {
 				if keys != nil {
-					to.receive(forged) // as from a member that has the password
+					to.receive(forged) // as if from a member that has the password
 					continue
 				}
 				conn, err := net.Dial("udp", to.bind.String())
@@ -54,7 +53,7 @@ func TestForgedPacket(t *testing.T) {
 	}
 }
 
-// TestForgedChatter: whoever may send anything does not fill the log.
+// TestForgedChatter: a flood of forged messages does not fill the log.
 func TestForgedChatter(t *testing.T) {
 	w := newWires()
 	x := w.run(t, w.host(0))

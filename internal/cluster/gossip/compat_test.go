@@ -6,7 +6,7 @@ import (
 	"github.com/weftnet/weft/internal/compattest"
 )
 
-// TestCompatible is about JSON. TestMessageBytes holds the other messages to their form.
+// TestCompatible covers the JSON formats. TestMessageBytes pins the binary messages.
 func TestCompatible(t *testing.T) {
 	compattest.Stored(t, "peer", pastPeer{})
 	compattest.Stored(t, "member", meta{})

@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// keep advertises endpoints of network 5 that are all of one age.
+// keep advertises endpoints of network 5 that all have the same timestamp.
 func (x *node) keep(endpoints ...int) {
 	p := advertise(0, 5)
 	p.Name, p.VTEP = x.name, x.addr
@@ -19,7 +19,7 @@ func (x *node) keep(endpoints ...int) {
 	x.table.Set(p)
 }
 
-// many returns three hosts, the first with so many endpoints that others are told of changes. The second knows them.
+// many returns three hosts. The first has so many endpoints that it sends deltas, and the second knows them.
 func many(t *testing.T) (a, b, c *node, list []int) {
 	t.Helper()
 	nodes := newWires().cluster(t, 3)
@@ -33,8 +33,8 @@ func many(t *testing.T) (a, b, c *node, list []int) {
 	return a, b, c, list
 }
 
-// TestLieEnds: a host has other endpoints under the version that another one sent last, because somebody lied, or
-// because that one lost its state and came to the number again. It has the right ones after the next change.
+// TestLieEnds: a receiver has the wrong endpoints for the sender's last version, because of a forgery, or because the
+// sender lost its state and reused the version. The next change corrects them.
 func TestLieEnds(t *testing.T) {
 	a, b, bad, list := many(t)
 	list = append(list, 31)
@@ -54,7 +54,7 @@ func TestLieEnds(t *testing.T) {
 	within(t, 10*time.Second, "b knows the truth", func() bool { return b.sees(5, a, list...) })
 }
 
-// TestOneChange: only the host itself sends changes of its advertisement, and one in each message.
+// TestOneChange: only the origin sends deltas of its advertisement, and only one per message.
 func TestOneChange(t *testing.T) {
 	a, b, _, list := many(t)
 	a.stop()

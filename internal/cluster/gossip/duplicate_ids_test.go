@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestGossipDuplicate: two hosts with one ID are told of on both, and on a third.
+// TestGossipDuplicate: two hosts with one ID are reported on both, and on a third host.
 func TestGossipDuplicate(t *testing.T) {
 	t.Parallel()
 	w := newWires()

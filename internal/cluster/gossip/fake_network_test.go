@@ -26,17 +26,17 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// wires is what the hosts of a test are connected by.
+// wires is the network that connects the hosts of a test.
 type wires struct {
 	memory bool // no sockets
 	loss   atomic.Int32
 
 	mu    sync.Mutex
 	cut   map[[2]netip.Addr]bool
-	mute  map[[2]netip.Addr]bool // packets do not arrive, streams do
+	mute  map[[2]netip.Addr]bool // packets are dropped, streams pass
 	tap   func([]byte)
 	ends  map[string]*memory
-	bytes map[netip.Addr]int // sent by each
+	bytes map[netip.Addr]int // sent by each host
 }
 
 func newWires() *wires {
@@ -45,13 +45,13 @@ func newWires() *wires {
 
 var lastAddr atomic.Uint32
 
-// addr is an address that no other test has, and no other run of them.
+// addr returns an address that no other test or test run uses.
 func (w *wires) addr() netip.Addr {
 	n := lastAddr.Add(1)
 	return netip.AddrFrom4([4]byte{127, byte(10 + os.Getpid()%200), byte(n >> 8), byte(n)})
 }
 
-// separate cuts all wires between two sets of hosts, or joins them again.
+// separate partitions two sets of hosts, or reconnects them.
 func (w *wires) separate(cut bool, a, b []*node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -96,7 +96,7 @@ func (w *wires) muted(from netip.Addr, to string) bool {
 	return err == nil && w.mute[[2]netip.Addr{from, a.Addr()}]
 }
 
-// wire is one host's end.
+// wire is one host's attachment to the network.
 type wire struct {
 	memberlist.NodeAwareTransport
 	w    *wires
@@ -121,7 +121,7 @@ func (t *wire) DialAddressTimeout(a memberlist.Address, d time.Duration) (net.Co
 	return &tapped{c, t, a.Addr}, nil
 }
 
-// tapped is a stream that is listened to.
+// tapped is a stream whose traffic is recorded.
 type tapped struct {
 	net.Conn
 	t  *wire
@@ -203,7 +203,7 @@ type node struct {
 	stop  func()
 }
 
-// host makes the configuration of host i.
+// host returns the configuration of host i.
 func (w *wires) host(i int, peers ...string) Config {
 	return Config{
 		Table: cluster.NewTable(fmt.Sprintf("id-%d", i), testGrace), Name: fmt.Sprintf("host-%d", i),
@@ -211,7 +211,7 @@ func (w *wires) host(i int, peers ...string) Config {
 	}
 }
 
-// run starts a host, which ends with the test.
+// run starts a host, which stops with the test.
 func (w *wires) run(t *testing.T, c Config) *node {
 	t.Helper()
 	log, logs := logtest.NewNullLogger()
@@ -252,7 +252,7 @@ func (w *wires) run(t *testing.T, c Config) *node {
 	return &node{Gossip: g, addr: c.Bind, table: c.Table, logs: logs, stop: stop}
 }
 
-// cluster starts hosts of which all but the first know only the first.
+// cluster starts several hosts. The first is the only configured peer of the others.
 func (w *wires) cluster(t *testing.T, n int, change ...func(*Config)) []*node {
 	t.Helper()
 	var nodes []*node
@@ -282,7 +282,7 @@ func (x *node) members() (n int) {
 	return n
 }
 
-// set gives the host a network with endpoints, each one number.
+// set gives the host a network with one endpoint for each number.
 func (x *node) set(vni uint32, endpoints ...int) {
 	p := advertise(0, vni)
 	p.Name, p.VTEP = x.name, x.addr
@@ -296,7 +296,7 @@ func (x *node) gone(vni uint32) {
 	x.table.Set(cluster.Advertisement{Name: x.name, VNI: vni, Gone: true})
 }
 
-// sees reports whether a host is on the way to exactly these endpoints.
+// sees reports whether the host forwards exactly these endpoints to the host at.
 func (x *node) sees(vni uint32, at *node, endpoints ...int) bool {
 	var got []datapath.MAC
 	for m, a := range x.table.View(vni).Forwards {
@@ -314,7 +314,7 @@ func (x *node) sees(vni uint32, at *node, endpoints ...int) bool {
 	return slices.Equal(got, want) && slices.Contains(x.table.View(vni).VTEPs, at.addr)
 }
 
-// behind returns the hosts that are on the other side of a router.
+// behind returns the hosts that NAT separates from this one.
 func (x *node) behind() map[string]*cluster.NAT {
 	list := map[string]*cluster.NAT{}
 	for id, r := range x.Reach() {
@@ -325,12 +325,12 @@ func (x *node) behind() map[string]*cluster.NAT {
 	return list
 }
 
-// unreachable reports whether a host takes another for unreachable.
+// unreachable reports whether a host considers another one unreachable.
 func (x *node) unreachable(y *node) bool {
 	return slices.ContainsFunc(x.table.Peers(), func(p cluster.Peer) bool { return p.ID == y.id && !p.Unreachable.IsZero() })
 }
 
-// logged are the lines of a host that contain a text.
+// logged returns a host's log lines that contain a text.
 func (x *node) logged(text string) (lines []string) {
 	for _, e := range x.logs.AllEntries() {
 		if strings.Contains(e.Message, text) && e.Level.String() != "debug" {
@@ -340,7 +340,7 @@ func (x *node) logged(text string) (lines []string) {
 	return lines
 }
 
-// within waits for something and returns how long it took.
+// within waits for a condition and returns how long that took.
 func within(t *testing.T, limit time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	start := time.Now()
@@ -353,8 +353,7 @@ func within(t *testing.T, limit time.Duration, what string, ok func() bool) time
 	return time.Since(start)
 }
 
-// churn makes changes on all hosts in turn and returns how long each took to be
-// everywhere, in order.
+// churn makes changes on all hosts in turn, and returns their propagation times in order.
 func churn(t *testing.T, nodes []*node, vni uint32, n int) []time.Duration {
 	t.Helper()
 	var took []time.Duration

@@ -11,8 +11,8 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// TestForget: a host that is forgotten is neither called nor missed, although others still tell of it. If it returns all
-// the same, it is a member like any other.
+// TestForget: a forgotten host is neither dialed nor reported as missing, although other hosts still report it. If it
+// returns, it is an ordinary member.
 func TestForget(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -72,7 +72,8 @@ func TestForget(t *testing.T) {
 	within(t, 15*time.Second, "it is back", func() bool { return a.sees(5, back, 3) && records() == 2 })
 }
 
-// TestForgetUnrecorded: members are recorded only from time to time. Before that, too, their address names them.
+// TestForgetUnrecorded: members are saved only periodically. A member that is not saved yet can also be forgotten by
+// its address.
 func TestForgetUnrecorded(t *testing.T) {
 	t.Parallel()
 	g, err := New(newWires().host(0))
@@ -92,7 +93,7 @@ func TestForgetUnrecorded(t *testing.T) {
 	}
 }
 
-// hearAll has a host hear all that another one knows.
+// hearAll delivers all reports of one host to another.
 func (x *node) hearAll(t *testing.T, of *node) {
 	t.Helper()
 	state := delegate{of.Gossip}.LocalState(false)
@@ -102,8 +103,8 @@ func (x *node) hearAll(t *testing.T, of *node) {
 	delegate{x.Gossip}.MergeRemoteState(state, false)
 }
 
-// TestAnotherCluster: a host that has other hosts in its settings, and another password, forgets those of before. Either
-// alone does not say that it is in another cluster.
+// TestAnotherCluster: a host forgets its previous peers if both its configured peers and its password have changed.
+// Either change alone does not mean another cluster.
 func TestAnotherCluster(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -25,7 +25,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// soak reports whether tests may take their time.
+// soak reports whether long-running tests are enabled.
 func soak() bool { return os.Getenv("WEFT_SOAK") != "" }
 
 func TestMain(m *testing.M) {
@@ -78,10 +78,10 @@ func TestGossip(t *testing.T) {
 			}
 		}
 	}
-	// Withdrawn.
+	// The network is withdrawn.
 	nodes[1].gone(2)
 	took = []time.Duration{within(t, time.Second, "a network is gone", func() bool { return len(nodes[0].table.View(2).VTEPs) == 0 })}
-	// And back, before anyone has looked.
+	// It is advertised again before any host has noticed.
 	nodes[1].set(2, 101)
 	nodes[1].gone(2)
 	nodes[1].set(2, 102)
@@ -91,12 +91,12 @@ func TestGossip(t *testing.T) {
 	t.Logf("gone %s, back %s", took[0], took[1])
 }
 
-// TestGossipScope: what a network has is told only to those that have it.
+// TestGossipScope: a network's advertisements are sent only to hosts that have the network.
 func TestGossipScope(t *testing.T) {
 	t.Parallel()
 	w := newWires()
 	nodes := w.cluster(t, 3)
-	for _, x := range nodes { // the first exchange of everything is over
+	for _, x := range nodes { // wait until the first full exchange is over
 		x.set(1)
 	}
 	nodes[0].set(2)
@@ -105,7 +105,8 @@ func TestGossipScope(t *testing.T) {
 		return len(nodes[2].table.View(1).VTEPs) == 2 && nodes[0].sees(2, nodes[1]) && nodes[1].sees(2, nodes[0])
 	})
 	time.Sleep(200 * time.Millisecond)
-	// A change is rightly said again if it is not confirmed within firstPause. Then the next one counts.
+	// A change that is not confirmed within firstPause is legitimately retransmitted. In that case, measure the next
+	// one.
 	n := 99
 	within(t, 10*time.Second, "a change is said once", func() bool {
 		n++
@@ -166,7 +167,7 @@ func TestGossipAsk(t *testing.T) {
 	if diff := cmp.Diff([]string{"id-1"}, hosts); diff != "" || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("with one that does not answer: %v %s", err, diff)
 	}
-	// Whoever is unreachable cannot answer; those who know its advertisement can.
+	// An unreachable host cannot answer, but hosts that know its advertisement can.
 	nodes[1].set(7, 1)
 	nodes[2].stop()
 	within(t, 15*time.Second, "unreachable", func() bool { return nodes[1].unreachable(nodes[2]) && nodes[0].members() == 2 })
@@ -195,7 +196,7 @@ func TestGossipNewAddress(t *testing.T) {
 		return nodes[0].sees(1, nodes[2], 3) && nodes[1].sees(1, nodes[2], 3) && nodes[2].sees(1, nodes[1], 2)
 	})
 	t.Logf("seen at its new address after %s", took)
-	// The member at the old address dies, and the host is heard all the same.
+	// The member at the old address dies, but the host stays reachable.
 	within(t, 15*time.Second, "the old member is gone", func() bool { return nodes[0].members() == 2 && nodes[1].members() == 2 })
 	if nodes[0].unreachable(nodes[2]) || nodes[1].unreachable(nodes[2]) || nodes[2].logged("same ID") != nil {
 		t.Error("unreachable, or taken for another")
@@ -204,7 +205,7 @@ func TestGossipNewAddress(t *testing.T) {
 
 func TestGossipPartition(t *testing.T) {
 	t.Parallel()
-	for _, away := range []time.Duration{0, 40 * time.Second} { // memberlist forgets who was dead for 30 s
+	for _, away := range []time.Duration{0, 40 * time.Second} { // memberlist forgets a dead member after 30 s
 		t.Run(away.String(), func(t *testing.T) {
 			t.Parallel()
 			w := newWires()
@@ -259,7 +260,7 @@ func TestGossipLoss(t *testing.T) {
 	if p50 := took[30]; p50 > time.Second {
 		t.Errorf("p50 is %s", p50)
 	}
-	// A new network has to be asked about first.
+	// For a new network, the host must query its peers first.
 	nodes[0].set(2, 1)
 	nodes[1].set(2, 2)
 	t.Logf("a new network after %s", within(t, 5*time.Second, "a new network", func() bool {
@@ -267,7 +268,7 @@ func TestGossipLoss(t *testing.T) {
 	}))
 }
 
-// TestGossipLarge: what does not fit into a packet takes a stream.
+// TestGossipLarge: a message that does not fit into a packet is sent on a stream.
 func TestGossipLarge(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -321,7 +322,7 @@ func TestGossipLateAddress(t *testing.T) {
 	if n != 1 {
 		t.Errorf("said %d times that the address is not there", n)
 	}
-	// One that never comes.
+	// The underlay never comes up.
 	g, err = New(Config{Table: c.Table, Name: "x", Bind: netip.MustParseAddr("192.0.2.1"), Log: log})
 	if err != nil {
 		t.Fatal(err)
@@ -333,8 +334,7 @@ func TestGossipLateAddress(t *testing.T) {
 	}
 }
 
-// mirror is a host in a process of its own. What it sees on VNI 1 at endpoint n
-// it has at n + 5000.
+// mirror runs a host in its own process. For each remote endpoint n on VNI 1, it advertises endpoint n + 5000.
 func mirror() {
 	log := logrus.New()
 	table := cluster.NewTable("id-1", testGrace)
@@ -362,8 +362,8 @@ func mirror() {
 	_ = g.Run(context.Background())
 }
 
-// TestGossipFreeze: a host that stands still for a while, longer than it takes
-// to be unreachable, is back within 5 s, and knows what happened meanwhile.
+// TestGossipFreeze: a host that is frozen long enough to become unreachable is back within 5 s, and learns what changed
+// meanwhile.
 func TestGossipFreeze(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -408,9 +408,8 @@ func TestGossipFreeze(t *testing.T) {
 	}
 }
 
-// TestGossipClock: clocks that jump within an hour harm nothing. What one
-// that is further ahead says is not believed, and all is as before when it is set
-// right.
+// TestGossipClock: clock jumps of less than an hour are harmless. Advertisements of a host that is further ahead are
+// rejected until its clock is corrected.
 func TestGossipClock(t *testing.T) {
 	t.Parallel()
 	w := newWires()

@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-const end = uint64(math.MaxInt64) // of all time
+const end = uint64(math.MaxInt64) // the highest possible timestamp
 
 const testGrace = 10 * time.Minute
 
@@ -34,5 +34,5 @@ func advertise(host int, vni uint32, endpoints ...cluster.Endpoint) cluster.Adve
 
 func id(host int) string { return fmt.Sprintf("%c", 'a'+host) }
 
-// atEnd is an advertisement from the end of all time.
+// atEnd returns an advertisement from the far future.
 func atEnd(p cluster.Advertisement) cluster.Advertisement { p.Version = end; return p }

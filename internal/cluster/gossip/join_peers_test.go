@@ -24,9 +24,8 @@ func openStore(t *testing.T) *store.Bolt {
 	return s
 }
 
-// TestGossipRestart: a host whose plugin stopped is unreachable within 10 s, and what
-// leads to it stays. It comes back knowing only the peers that it had stored,
-// and without a network that it had.
+// TestGossipRestart: a host whose plugin stopped is unreachable within 10 s, and its forwarding entries stay. It
+// returns with only its saved peers, and without one of its networks.
 func TestGossipRestart(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -69,10 +68,9 @@ func TestGossipRestart(t *testing.T) {
 	t.Logf("back after %s", took)
 }
 
-// TestGossipNextLeader: a node was told of the leader of the time alone, and is
-// not told of the next one, which makes itself known to that leader. When all
-// that it was told of is gone, the two have each other, also after a restart of
-// both: who was a member once is kept.
+// TestGossipNextLeader: a node learns only the current leader's address. The next leader contacts only that leader.
+// When the first leader is gone, the other two still find each other, even after both restart, because past members are
+// saved.
 func TestGossipNextLeader(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -109,7 +107,7 @@ func TestGossipNextLeader(t *testing.T) {
 	within(t, 5*time.Second, "after a restart, without the old leader", met)
 }
 
-// TestGossipRestartAtOnce: nobody has noticed that the host was away.
+// TestGossipRestartAtOnce: the host restarts before any other host notices.
 func TestGossipRestartAtOnce(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -138,14 +136,14 @@ func TestGossipRestartAtOnce(t *testing.T) {
 	t.Logf("back after %s", took)
 }
 
-// TestGossipStranger: memberlist's news of a host were lost, but it talks.
+// TestGossipStranger: a host sends messages although memberlist's announcement of it was lost.
 func TestGossipStranger(t *testing.T) {
 	t.Parallel()
 	w := newWires()
 	x, y := w.run(t, w.host(0)), w.run(t, w.host(1))
 	within(t, 5*time.Second, "joined", func() bool {
 		x.receive(message{From: y.id, At: y.bind, Query: 1})
-		x.receive(message{From: "id-9", At: netip.AddrPortFrom(w.addr(), 7947), Query: 1}) // nobody is there
+		x.receive(message{From: "id-9", At: netip.AddrPortFrom(w.addr(), 7947), Query: 1}) // nothing listens there
 		return x.members() == 1 && y.members() == 1
 	})
 	for range 2 * 256 {
@@ -158,8 +156,8 @@ func TestGossipStranger(t *testing.T) {
 	}
 }
 
-// TestGossipPeersAreBounded: hosts that were not there for long are forgotten,
-// but not by a host that is alone, whose clock may be wrong.
+// TestGossipPeersAreBounded: long-absent hosts are forgotten, but not by a host that is alone, because its clock may be
+// wrong.
 func TestGossipPeersAreBounded(t *testing.T) {
 	t.Parallel()
 	w := newWires()

@@ -57,7 +57,7 @@ func TestGossipWrongKey(t *testing.T) {
 	}
 }
 
-// TestGossipNewKey changes the key of a cluster while it works.
+// TestGossipNewKey changes the key of a running cluster.
 func TestGossipNewKey(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -142,7 +142,7 @@ func TestRemoveKeyFromTheMiddle(t *testing.T) {
 	}
 }
 
-// TestGossipSecret: with a key, nothing that hosts say can be read on the way.
+// TestGossipSecret: with a key, no message between hosts is readable on the wire.
 func TestGossipSecret(t *testing.T) {
 	t.Parallel()
 	for name, keys := range map[string][][]byte{"key": {testKey(1)}, "clear": nil} {
@@ -169,7 +169,7 @@ func TestGossipSecret(t *testing.T) {
 				list = append(list, i+4321)
 			}
 			within(t, 5*time.Second, "seen", func() bool { return nodes[2].sees(1, nodes[1], 4321) })
-			nodes[1].set(1, list...) // by a stream
+			nodes[1].set(1, list...) // large enough for a stream
 			within(t, 5*time.Second, "seen", func() bool { return nodes[2].sees(1, nodes[1], list...) })
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -183,7 +183,7 @@ func TestGossipSecret(t *testing.T) {
 	}
 }
 
-// TestKey: hosts of two releases have to get the same key out of a password.
+// TestKey: all releases must derive the same key from a password.
 func TestKey(t *testing.T) {
 	start := time.Now()
 	k := cluster.Key("correct horse")

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestMovedAway: overlay replaces the transport when the underlay moves, and keeps the Table. A host that dies meanwhile
-// was a member of the former transport, and is none of the next one.
+// TestMovedAway: overlay replaces the transport when the underlay moves, and keeps the Table. A host that dies in
+// between was a member of the old transport, but never joins the new one.
 func TestMovedAway(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -17,7 +17,7 @@ func TestMovedAway(t *testing.T) {
 	within(t, 10*time.Second, "a knows the other host", func() bool { return a.sees(5, dead, 2) })
 	a.stop()
 	dead.stop()
-	lives := w.run(t, w.host(2)) // it has never heard of the dead one
+	lives := w.run(t, w.host(2)) // it has never heard of the dead host
 	c := w.host(0, lives.addr.String())
 	c.Table = a.table
 	moved := w.run(t, c)

@@ -8,20 +8,21 @@ import (
 	"github.com/sirupsen/logrus"
 )
 
-// TestCallAsked: a host opens a line as soon as another one asks for it, also if none was needed just before.
+// TestCallAsked: a host opens a NAT connection as soon as another host requests one, even if none was needed just
+// before.
 func TestCallAsked(t *testing.T) {
 	t.Parallel()
 	w := newWires()
 	nodes := w.cluster(t, 2, func(c *Config) { c.Keys = [][]byte{testKey(1)} })
 	a, b := nodes[0], nodes[1]
 	a.mu.Lock()
-	a.peers[b.id].dial.next = time.Now().Add(maxRedial) // as when it has found out that it needs none
+	a.peers[b.id].dial.next = time.Now().Add(maxRedial) // as after finding that it needs no connection
 	a.mu.Unlock()
 	a.receive(message{From: b.id, At: b.bind, Call: true})
 	within(t, 10*time.Second, "there is a line", func() bool { l, _ := a.conns.to(memberName(b.id, b.addr)); return l != nil })
 }
 
-// TestCallApart: two hosts count as apart only as long as that is so.
+// TestCallApart: two hosts count as blocked from each other only while they are.
 func TestCallApart(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -41,7 +42,7 @@ func TestCallApart(t *testing.T) {
 	}
 }
 
-// idle makes a host that does not run, and knows one other.
+// idle returns a host that is not running and knows one other host.
 func idle(t *testing.T) (g *Gossip, other *memberlist.Node) {
 	t.Helper()
 	w := newWires()
@@ -61,9 +62,9 @@ func idle(t *testing.T) (g *Gossip, other *memberlist.Node) {
 	return g, other
 }
 
-// TestAnswerForAnother: two hosts of two sites have one address, and number their packets alike. So an answer by way of a
-// third host may reach the wrong one of the two. It must not take a host of the other site for near: it would not call
-// it, and reach it by no way, for half a minute.
+// TestAnswerForAnother: two hosts at two sites have the same address and sequence numbers, so a relayed ack may reach
+// the wrong one. That host must not conclude that a host of the other site is directly reachable: it would not dial it,
+// and would have no path to it for half a minute.
 func TestAnswerForAnother(t *testing.T) {
 	t.Parallel()
 	g, other := idle(t)
@@ -86,7 +87,8 @@ func TestAnswerForAnother(t *testing.T) {
 	}
 }
 
-// TestCallWithoutLines: while a host has no line at all, a call that fails says nothing of where the other host is.
+// TestCallWithoutLines: while a host has no NAT connection at all, a failed dial says nothing about where the other
+// host is.
 func TestCallWithoutLines(t *testing.T) {
 	t.Parallel()
 	g, other := idle(t)

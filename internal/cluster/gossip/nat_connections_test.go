@@ -22,7 +22,7 @@ type party struct {
 	name string
 }
 
-// party listens at an address of its own.
+// party returns a party that listens on its own address.
 func newParty(t *testing.T, w *wires, id string, keys ...[]byte) party {
 	t.Helper()
 	ring, err := newRing(keys)
@@ -39,14 +39,14 @@ func newParty(t *testing.T, w *wires, id string, keys ...[]byte) party {
 	return party{tr.(*transport), l.name}
 }
 
-// translate has what a party opens come from another address, as a router would.
+// translate makes a party's connections come from another address, as a NAT router would.
 func (p party) translate() { p.source = netip.MustParseAddr("127.0.0.1") }
 
 func (p party) address() memberlist.Address {
 	return memberlist.Address{Addr: p.addr.String(), Name: p.name}
 }
 
-// call opens a line, which ends with the test.
+// call opens a NAT connection, which closes with the test.
 func (p party) call(t *testing.T, to memberlist.Address) error {
 	t.Helper()
 	up, ended := make(chan bool, 1), make(chan error, 1)
@@ -61,7 +61,8 @@ func (p party) call(t *testing.T, to memberlist.Address) error {
 
 func key(n byte) []byte { return testKey(n) }
 
-// TestLineRefused: only a host that is elsewhere than it says, and proves that it belongs to the cluster, gets a line.
+// TestLineRefused: a host gets a NAT connection only if its address is translated and it proves that it belongs to the
+// cluster.
 func TestLineRefused(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -101,7 +102,7 @@ func TestLineRefused(t *testing.T) {
 	}
 }
 
-// TestLineOverheard: somebody who saw a greeting cannot use it.
+// TestLineOverheard: a recorded handshake cannot be replayed.
 func TestLineOverheard(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -109,7 +110,7 @@ func TestLineOverheard(t *testing.T) {
 	var said bytes.Buffer
 	var mu sync.Mutex
 	a.translate()
-	// Somebody between the two, who sees and passes on everything.
+	// A man in the middle records and forwards everything.
 	between, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // it ends with the test
 	if err != nil {
 		t.Fatal(err)
@@ -147,7 +148,7 @@ func TestLineOverheard(t *testing.T) {
 	}
 }
 
-// recorded is a connection that keeps what is written.
+// recorded is a connection that records what is written.
 type recorded struct {
 	net.Conn
 	mu   *sync.Mutex
@@ -161,7 +162,7 @@ func (c recorded) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// TestLinePassesOn: a host passes packets and streams on between hosts that have a line to it, and to no others.
+// TestLinePassesOn: a host relays packets and streams only between hosts that have a NAT connection to it.
 func TestLinePassesOn(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -193,7 +194,7 @@ func TestLinePassesOn(t *testing.T) {
 		if !x.want {
 			wait = 300 * time.Millisecond
 		}
-		unreached := memberlist.Address{Addr: "192.0.2.1:9", Name: x.to.name} // which is another host at this site
+		unreached := memberlist.Address{Addr: "192.0.2.1:9", Name: x.to.name} // at this site, the address belongs to another host
 		if _, err := x.from.WriteToAddress([]byte(x.what), unreached); err != nil || arrives(x.to, x.what, wait) != x.want {
 			t.Errorf("packet from %s: %v, want it to arrive: %v", x.what, err, x.want)
 		}
@@ -223,7 +224,7 @@ func TestLinePassesOn(t *testing.T) {
 	}
 }
 
-// TestLineFlood: one host cannot use up what another one has for all.
+// TestLineFlood: one host cannot exhaust the resources that another host shares among all its connections.
 func TestLineFlood(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -256,7 +257,7 @@ func TestLineFlood(t *testing.T) {
 		t.Errorf("%d streams of one line are open", n)
 	}
 	l, _ := b.conns.to(a.name)
-	for range 10 * maxQueued { // nobody reads them at a
+	for range 10 * maxQueued { // a does not read them
 		l.push("", make([]byte, maxPacket))
 	}
 	if n := len(l.out); n > maxQueued {
@@ -264,7 +265,7 @@ func TestLineFlood(t *testing.T) {
 	}
 }
 
-// TestLineBothCall: if both hosts are behind routers and call at the same time, one of the two lines stays.
+// TestLineBothCall: if both hosts are behind NAT and dial at the same time, one of the two connections stays.
 func TestLineBothCall(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -284,7 +285,7 @@ func TestLineBothCall(t *testing.T) {
 	}
 }
 
-// TestLineUnclosed: streams that the other end does not close use up no memory.
+// TestLineUnclosed: streams that the other end does not close leak no memory.
 func TestLineUnclosed(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -310,7 +311,7 @@ func TestLineUnclosed(t *testing.T) {
 	within(t, 5*time.Second, "the line ends", at.IsClosed)
 }
 
-// TestLineShared: a host that opens many streams to another one by a third one leaves room for those of the third one.
+// TestLineShared: a host that opens many streams through a relay leaves room for the relay's own streams.
 func TestLineShared(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -376,7 +377,7 @@ func FuzzGreeting(f *testing.F) {
 	})
 }
 
-// told is a connection to somebody who says in.
+// told is a connection that reads from in and discards writes.
 type told struct {
 	net.Conn
 	in io.Reader

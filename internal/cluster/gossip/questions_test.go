@@ -15,7 +15,7 @@ func TestQuestion(t *testing.T) {
 	w := newWires()
 	nodes := w.cluster(t, 3, func(c *Config) {
 		if c.Name == "host-2" {
-			return // it answers nothing
+			return // this host answers no questions
 		}
 		c.Answer = func(_ context.Context, host string, question []byte) []byte {
 			if string(question) == "silence" {
@@ -52,7 +52,7 @@ func TestQuestion(t *testing.T) {
 	}
 }
 
-// TestMissingHosts: a host names those that should be there, as well as it knows them.
+// TestMissingHosts: a host lists the expected hosts that are missing, by the best name that it knows.
 func TestMissingHosts(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -73,7 +73,7 @@ func TestMissingHosts(t *testing.T) {
 	within(t, 5*time.Second, "a new peer is missing", missing(nodes[1], "192.0.2.1", "host-0", "host-2"))
 }
 
-// TestQuestionsOfOneHost: a host that asks without end gets its share, and the others get theirs.
+// TestQuestionsOfOneHost: a host that floods another with questions is rate-limited, and other hosts still get answers.
 func TestQuestionsOfOneHost(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -95,7 +95,7 @@ func TestQuestionsOfOneHost(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	for range 1000 {
-		nodes[0].handleQuestion(encodeQuestion("id-1", 1, false, nil)) // as it comes from a stream
+		nodes[0].handleQuestion(encodeQuestion("id-1", 1, false, nil)) // as if it came from a stream
 	}
 	within(t, 5*time.Second, "some are being answered", func() bool { return busy.Load() == maxAtOnce })
 	for range 10 {
@@ -108,8 +108,8 @@ func TestQuestionsOfOneHost(t *testing.T) {
 	}
 }
 
-// TestQuestionNamesReceiver: a question that comes to another host, with the same address at another site, is dropped. But
-// hosts of an older release do not understand a name in it.
+// TestQuestionNamesReceiver: a question that reaches the wrong host, with the same address at another site, is dropped.
+// Hosts of an older release do not understand questions that name a receiver.
 func TestQuestionNamesReceiver(t *testing.T) {
 	t.Parallel()
 	w := newWires()
@@ -141,7 +141,7 @@ func TestQuestionNamesReceiver(t *testing.T) {
 	}
 }
 
-// TestForgedAnswers: only the host that was asked can answer, and once.
+// TestForgedAnswers: only the host that was asked can answer, and only once.
 func TestForgedAnswers(t *testing.T) {
 	t.Parallel()
 	w := newWires()

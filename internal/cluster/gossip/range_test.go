@@ -10,8 +10,8 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// TestGossipRanges: the overlap is known on both hosts right after the second has
-// made its network, and over when one has a range of its own.
+// TestGossipRanges: both hosts report the overlap as soon as the second creates its network, until one gets its own
+// range.
 func TestGossipRanges(t *testing.T) {
 	t.Parallel()
 	w := newWires()

@@ -12,9 +12,9 @@ import (
 	"testing"
 )
 
-// TestReleased decodes what hosts of earlier releases send, as SENDER KIND HEX: messages.txt has what two hosts told each
-// other, fields.txt a value for each field. Beside them is what was meant. Never change these files: such hosts still run.
-// Fields of later releases are zero, and so are not in the text.
+// TestReleased decodes messages of earlier releases, stored as SENDER KIND HEX. messages.txt has an exchange between
+// two hosts, and fields.txt a value for each field. The .meant files have the expected results. Never change these
+// files: such hosts still run. Fields of later releases are zero, so the text omits them.
 func TestReleased(t *testing.T) {
 	sets, err := filepath.Glob("testdata/*/*.txt")
 	if err != nil || len(sets) == 0 {
@@ -45,7 +45,7 @@ func linesOf(t *testing.T, file string) []string {
 	return strings.Split(strings.TrimSuffix(string(b), "\n"), "\n")
 }
 
-// understood returns what this release takes a message for.
+// understood returns a message as this release decodes it.
 func understood(t *testing.T, line string) string {
 	t.Helper()
 	f := strings.Fields(line)

@@ -8,8 +8,7 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// TestGossipFormer: a host whose state was replaced by an older copy does not cut off
-// what the copy does not name.
+// TestGossipFormer: a host whose state was restored from an older copy does not cut off containers that the copy lacks.
 func TestGossipFormer(t *testing.T) {
 	t.Parallel()
 	w := newWires()

@@ -8,15 +8,14 @@ import (
 	"time"
 )
 
-// TestGossipScale runs many hosts in one process, all started at once. With
-// WEFT_SOAK set it is the size that is promised: 200 hosts, 50 networks of 20
-// endpoints. Otherwise there are few, because others use the machine too: hosts
-// that get too little processor time take each other for unreachable.
+// TestGossipScale starts many hosts at once in one process. With WEFT_SOAK set, it uses the promised size: 200 hosts,
+// and 50 networks of 20 endpoints. Otherwise it uses few hosts, because on a shared machine, hosts that get too little
+// processor time consider each other unreachable.
 func TestGossipScale(t *testing.T) {
 	hosts, networks, endpoints, idle, pace, limit := 8, 10, 20, time.Second, 20*time.Millisecond, time.Minute
 	if soak() {
-		hosts, networks, idle, pace, limit = 200, 50, 30*time.Second, 100*time.Millisecond, 10*time.Second // one machine is not 200
-		defer debug.SetGCPercent(debug.SetGCPercent(800))                                                  // and collects for all of them
+		hosts, networks, idle, pace, limit = 200, 50, 30*time.Second, 100*time.Millisecond, 10*time.Second // 200 hosts share one machine
+		defer debug.SetGCPercent(debug.SetGCPercent(800))                                                  // and one garbage collector
 	}
 	w := newWires()
 	w.memory = true
@@ -108,7 +107,7 @@ func TestGossipScale(t *testing.T) {
 	t.Logf("%d times a host was taken for unreachable that only had no processor", wrong)
 }
 
-// sent is how many bytes all hosts have sent since the last call.
+// sent returns how many bytes all hosts have sent since the last call.
 func (w *wires) sent() float64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()

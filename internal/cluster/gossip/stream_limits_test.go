@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// announce is a stream that says how much will come, and then says nothing.
+// announce returns the start of a stream that announces a size but has no content.
 func announce(t *testing.T, to netip.AddrPort, from string, head []byte) net.Conn {
 	t.Helper()
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Timeout: time.Second}
@@ -32,8 +32,8 @@ func userHeader(size uint32) []byte {
 	return binary.BigEndian.AppendUint32(append(b, 0xce), size)
 }
 
-// TestStreamsAreBounded: streams that announce much, from one address and from
-// many, take little memory, and what hosts say to each other gets through.
+// TestStreamsAreBounded: streams that announce a large size, from one address or many, take little memory and do not
+// block real messages.
 func TestStreamsAreBounded(t *testing.T) {
 	w := newWires()
 	x := w.run(t, w.host(0))
@@ -56,7 +56,7 @@ func TestStreamsAreBounded(t *testing.T) {
 			announce(t, x.bind, from, userHeader(19<<20))
 		case 1:
 			announce(t, x.bind, from, state)
-		case 2: // it begins to come
+		case 2: // part of the content arrives
 			if conn := announce(t, x.bind, from, binary.BigEndian.AppendUint32([]byte{tagEncrypt}, 19<<20)); conn != nil {
 				_, _ = conn.Write(make([]byte, 1<<20))
 			}
@@ -77,8 +77,7 @@ func TestStreamsAreBounded(t *testing.T) {
 	within(t, 15*time.Second, "hosts talk to each other", func() bool { return x.sees(5, y, 2) && y.sees(5, x, 1) })
 }
 
-// TestStreamAnswer: a host that no packet reaches answers on a stream, without
-// a password too.
+// TestStreamAnswer: a host that packets do not reach answers on a stream, also without a password.
 func TestStreamAnswer(t *testing.T) {
 	w := newWires()
 	x := w.run(t, w.host(0))
@@ -104,7 +103,7 @@ func TestStreamAnswer(t *testing.T) {
 	}
 }
 
-// TestStreamsOfOneSource: one address has no more than its share.
+// TestStreamsOfOneSource: the number of streams from one address is limited.
 func TestStreamsOfOneSource(t *testing.T) {
 	w := newWires()
 	tr, err := listen(t.Context(), netip.AddrPortFrom(w.addr(), 7947), newNATConns("", nil))
@@ -121,7 +120,7 @@ func TestStreamsOfOneSource(t *testing.T) {
 		select {
 		case <-tr.StreamCh():
 			if got++; got == maxFromOne {
-				wait = time.After(500 * time.Millisecond) // for any that is too many
+				wait = time.After(500 * time.Millisecond) // wait for any stream above the limit
 			}
 		case <-wait:
 			wait = nil
@@ -138,8 +137,7 @@ func TestStreamsOfOneSource(t *testing.T) {
 	}
 }
 
-// FuzzStream: the first bytes of a stream decide how much of it is read, and
-// never more than allowed.
+// FuzzStream: the first bytes of a stream decide how much of it is read, which never exceeds the limit.
 func FuzzStream(f *testing.F) {
 	f.Add(userHeader(10))
 	f.Add(userHeader(math.MaxUint32))

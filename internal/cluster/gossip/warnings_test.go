@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// TestTroublesOfBefore: what does not show any more leaves its place to what does.
+// TestTroublesOfBefore: warnings that no longer occur make room for current ones.
 func TestTroublesOfBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &Gossip{troubles: map[string]*trouble{}}
@@ -29,8 +29,7 @@ func TestTroublesOfBefore(t *testing.T) {
 	})
 }
 
-// TestTroubles: peers that are named and no members are shown, each with its
-// reason, until they are members.
+// TestTroubles: each configured peer that is not a member is shown with a reason, until it joins.
 func TestTroubles(t *testing.T) {
 	t.Parallel()
 	w := newWires()

@@ -41,7 +41,7 @@ func someChange() message {
 	return message{From: "b", Advertisements: []cluster.Report{{Advertisement: p, Base: 8, Digest: 5, SamePolicy: true, Ended: []datapath.MAC{mac(1), mac(4)}}}}
 }
 
-// someEpoch is of a host that encrypts by IPsec.
+// someEpoch is the epoch of a host that encrypts with IPsec.
 func someEpoch() message {
 	m := someChange()
 	p := &m.Advertisements[0].Advertisement
@@ -78,8 +78,8 @@ func TestMessage(t *testing.T) {
 	}
 }
 
-// TestMessageBytes holds the format to what hosts of this release send: a change here shuts
-// them out, unless it only adds at the end of an advertisement, an endpoint or the message.
+// TestMessageBytes pins the wire format of this release. A change breaks compatibility, unless it only appends to an
+// advertisement, an endpoint or the message.
 func TestMessageBytes(t *testing.T) {
 	want, err := os.ReadFile("testdata/message.hex")
 	if err != nil {
@@ -90,8 +90,8 @@ func TestMessageBytes(t *testing.T) {
 	}
 }
 
-// TestMessageOfLaterRelease has a host of this release and one of the next, which sends
-// more of everything, exchange what both know.
+// TestMessageOfLaterRelease checks that this release and a later one, which sends more fields, exchange the fields that
+// both know.
 func TestMessageOfLaterRelease(t *testing.T) {
 	sent := someMessage()
 	got, err := decode(grown(t, sent.encode()))
@@ -110,8 +110,8 @@ func TestMessageOfLaterRelease(t *testing.T) {
 	}
 }
 
-// grown is a message as a later release sends it: each endpoint, each advertisement and the
-// whole have more at their end.
+// grown returns a message as a later release sends it, with extra bytes after each endpoint, each advertisement and the
+// whole message.
 func grown(t *testing.T, b []byte) []byte {
 	t.Helper()
 	const more = "what was added"
@@ -142,7 +142,7 @@ func grown(t *testing.T, b []byte) []byte {
 	return append(b, more...)
 }
 
-// TestMessageOfNobody: a host's ID is printed as it is.
+// TestMessageOfNobody: a host's ID must be valid, because it is printed unescaped.
 func TestMessageOfNobody(t *testing.T) {
 	if _, err := decode(message{From: "\x1b[2J"}.encode()); err == nil {
 		t.Error("a message of no host is read")
@@ -183,12 +183,12 @@ func FuzzMessage(f *testing.F) {
 		if diff := cmp.Diff(m, again, ips); diff != "" {
 			t.Fatal(diff)
 		}
-		// Nothing that can be decoded may harm a table.
+		// No message that decodes may damage a table.
 		table := cluster.NewTable("a", testGrace)
 		table.Set(advertise(0, 5))
 		for _, k := range m.Advertisements {
 			_, _ = table.Merge(k)
-			if k.Base != 0 { // of what there is
+			if k.Base != 0 { // give the delta a base to apply to
 				base := k.Advertisement
 				base.Version, base.Endpoints = k.Base, []cluster.Endpoint{{MAC: mac(1)}, {MAC: mac(2)}}
 				_, _ = table.Merge(cluster.Report{Advertisement: base})
