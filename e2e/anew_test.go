@@ -18,7 +18,7 @@ import (
 	"github.com/weftnet/weft/internal/releasetest"
 )
 
-// restoreNetworks runs `weft network restore` like a user of this engine.
+// restoreNetworks runs `weft network restore` against this engine, as a user would.
 func (e *engine) restoreNetworks(tb testing.TB) (string, error) {
 	tb.Helper()
 	out, err := output(e.inside("env", "DOCKER_HOST=unix://"+e.socket(), suite.weft, "network", "restore", "--socket", filepath.Join(e.state(tb), "admin.sock")))
@@ -50,7 +50,8 @@ func TestMadeAnew(t *testing.T) {
 	a.checkClean(t)
 }
 
-// TestMadeAnewEarlier has a plugin of the first release, and a state that is older than a container.
+// TestMadeAnewEarlier restores networks after the first release's plugin was removed, and after the state was
+// replaced by a copy that lacks a running container.
 func TestMadeAnewEarlier(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 28)
@@ -61,20 +62,20 @@ func TestMadeAnewEarlier(t *testing.T) {
 	a.checkClean(t)
 }
 
-// shared is an address that the container sender may have besides its own.
+// shared is an additional source address that the container "sender" may use.
 const shared = "10.201.0.50"
 
-// asShared returns the command that sends from that address.
+// asShared returns the docker command that pings from the address shared.
 func (a anew) asShared(t *testing.T) []string {
 	t.Helper()
 	return []string{"exec", "sender", "busybox", "ping", "-c1", "-W2", "-I", shared, a.placeOf(t, "fixed", "net1").IPAddress}
 }
 
-// ofFirst: the removed plugin was of a release whose tables in the kernel are others. Published ports stay open, and
-// senders unchecked: a container has an address that nobody knows.
+// ofFirst replaces a plugin of the first release, whose nftables tables have another layout. Published ports must
+// stay open, and source addresses unchecked, because one container uses an address that is not on record.
 func (a anew) ofFirst(t *testing.T) {
 	needPlugin(t)
-	a.must(t, "plugin", "rm", pluginName) // the seed's
+	a.must(t, "plugin", "rm", pluginName) // installed by the seed
 	a.must(t, "plugin", "create", pluginName, releasetest.Bundle(t, "0c4fd87"))
 	a.must(t, "plugin", "enable", pluginName)
 	a.oursNetwork(t, "old", "--subnet", net2)
@@ -101,8 +102,8 @@ func (a anew) ofFirst(t *testing.T) {
 	a.must(t, "network", "rm", "old")
 }
 
-// olderCopy: the state is a copy from before a container, whose address another one has got since. What the command says
-// gives each its own.
+// olderCopy rolls the state back to before a container started, so a second container gets the same address. The
+// docker commands that `weft network restore` suggests must resolve the conflict.
 func (a anew) olderCopy(t *testing.T) {
 	a.oursNetwork(t, "copied", "--subnet", net2)
 	a.must(t, "plugin", "disable", "-f", pluginName)
@@ -167,8 +168,8 @@ func (a anew) known(tb testing.TB) status {
 	return s
 }
 
-// again has the plugin removed, and installs it. No datagram may be lost, and all has to be on record as before.
-// Then it restarts each container, which has to keep its address and its ports.
+// again calls remove, reinstalls the plugin and calls installed. No datagram may be lost, and the records must be
+// unchanged. Then it restarts each container, which must keep its address and its ports.
 func (a anew) again(t *testing.T, remove, installed func()) {
 	t.Helper()
 	a.must(t, "exec", "sender", "busybox", "ip", "addr", "add", shared+"/24", "dev", "eth0")
@@ -202,7 +203,7 @@ func (a anew) again(t *testing.T, remove, installed func()) {
 	a.must(t, "rm", "-f", "new")
 }
 
-// serve fails unless the containers have their places and their ports.
+// serve fails unless the containers have kept their addresses and their published ports.
 func (a anew) serve(t *testing.T, had map[string]place) {
 	t.Helper()
 	if diff := cmp.Diff(had, a.places(t)); diff != "" {
@@ -213,8 +214,8 @@ func (a anew) serve(t *testing.T, had map[string]place) {
 	a.sees(t, a.lan.client, had["station"].IPAddress+":80", "station")
 }
 
-// byForce: the plugin finds its records in the kernel. Nobody has to type anything, and what Docker does not know is there
-// too: a reservation, and by what the DHCP server knows a container.
+// byForce removes the plugin by force. The new one must find its records in the kernel without any command, including
+// those that Docker does not have: a reservation and a container's DHCP client ID.
 func (a anew) byForce(t *testing.T) {
 	const printer = "10.201.0.200"
 	if out, err := a.weft(t, "address", "reserve", "printer", printer); err != nil {
@@ -236,8 +237,9 @@ func (a anew) byForce(t *testing.T) {
 	a.must(t, "network", "rm", "home")
 }
 
-// withoutCopy: the removed plugin was of a release that leaves no copy, or somebody flushed the kernel's tables. Docker
-// knows its networks, and the kernel the containers' links. After its own restart, the engine needs no force.
+// withoutCopy reinstalls the plugin when the kernel has no copy of the records, as after an earlier release or a
+// flush of nftables. Docker still knows the networks, and the kernel the containers' links. After the engine has
+// restarted, the plugin can be removed without force.
 func (a anew) withoutCopy(t *testing.T) {
 	a.stop(t)
 	a.start(t)
@@ -260,7 +262,8 @@ func (a anew) withoutCopy(t *testing.T) {
 	})
 }
 
-// flushed: the kernel has lost the published ports too. Docker knows them, except a number that weft chose.
+// flushed restores the networks after the kernel has lost the published ports too. Docker knows them, except for host
+// ports that weft chose.
 func (a anew) flushed(t *testing.T) {
 	had := a.places(t)
 	a.must(t, "plugin", "rm", "-f", pluginName)
@@ -283,7 +286,8 @@ func (a anew) flushed(t *testing.T) {
 	a.checkAgrees(t)
 }
 
-// afterReboot: the state is gone, and the kernel has nothing. This plugin may ask Docker, so it does without the command.
+// afterReboot loses both the state and the kernel's objects. The plugin has access to Docker's API, so it restores
+// the networks without `weft network restore`.
 func (a anew) afterReboot(t *testing.T) {
 	a.must(t, "plugin", "disable", "-f", pluginName)
 	a.must(t, "plugin", "set", pluginName, "engine.source="+a.socket())
@@ -312,8 +316,8 @@ func (a anew) afterReboot(t *testing.T) {
 	a.serve(t, had)
 }
 
-// TestMadeAnewPeers does so on one of two hosts with an overlay network, while a container on the other one talks to one
-// there.
+// TestMadeAnewPeers removes and reinstalls the plugin on one of two hosts of an overlay network, during traffic
+// between their containers.
 func TestMadeAnewPeers(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 28)

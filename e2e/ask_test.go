@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// at returns a command in the network (and, for containers, the files) of who.
+// at returns a command that runs in the network namespace of who and, for a container, in its file system.
 func (w *world) at(who string, args ...string) *exec.Cmd {
 	switch who {
 	case "host":
@@ -46,15 +46,13 @@ func (w *world) target(to string) (string, error) {
 	return net.JoinHostPort(a, to[i+1:]), nil
 }
 
-// dialFrom connects and returns the client's address that the server saw, or the reason without an
-// answer.
+// dialFrom connects and returns the client's address as the server saw it, or the reason why no answer came.
 func (w *world) dialFrom(from, proto, to string, flags ...string) string {
 	t, err := w.target(to)
 	if err != nil {
 		return err.Error()
 	}
-	// A dropped packet costs the whole timeout, one that passes only milliseconds, even on a
-	// busy machine.
+	// A dropped packet costs the whole timeout. A delivered one takes milliseconds, even on a busy machine.
 	args := slices.Concat([]string{suite.probe, "dial", "-timeout", "1500ms"}, flags, []string{proto, t})
 	out, err := output(w.at(from, args...))
 	if err != nil {
@@ -83,8 +81,8 @@ func dial(from, proto, to string, flags ...string) func(*world) string {
 	return func(w *world) string { return w.dialFrom(from, proto, to, flags...) }
 }
 
-// unknown asks for a name that the engine does not know. Engine 20 does not answer such a question if
-// its own DNS server does not answer.
+// unknown looks up a name that the engine does not know. A timeout counts as "no such name", because engine 20 stays
+// silent if its upstream DNS server does.
 func unknown(from, name string) func(*world) string {
 	return func(w *world) string {
 		a := w.dialFrom(from, "tcp", "name/"+name+":80")

@@ -124,8 +124,7 @@ func BenchmarkCompose(b *testing.B) {
 				slices.Reverse(order)
 			}
 			for _, d := range order {
-				// A network whose endpoints the engine miscounted stays, so each
-				// name is used once.
+				// A network cannot be removed if the engine miscounted its endpoints, so each name is used once.
 				project := fmt.Sprintf("round%d%d", r, slices.Index(drivers, d))
 				start := time.Now()
 				if err := e.compose(files[d], project, "up", "-d", "--scale", "c=100"); err != nil {

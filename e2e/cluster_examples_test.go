@@ -61,7 +61,7 @@ func (all members) namesExample(t *testing.T, file string) {
 	}
 }
 
-// encryptedExample runs the same file on both hosts, and nothing of it leaves them in the clear.
+// encryptedExample runs the same file on both hosts and checks that no container traffic leaves them unencrypted.
 func (all members) encryptedExample(t *testing.T, file string) {
 	t.Helper()
 	needKind(t, "wireguard")
@@ -138,8 +138,8 @@ func (all members) stackExample(t *testing.T, file string) {
 	}
 }
 
-// tasksTalk checks that the one container of each host that a filter finds reaches those of the
-// others, which answer with their own host names.
+// tasksTalk finds one container on each host by a filter. Each must reach the others, which answer with their host
+// names.
 func (all members) tasksTalk(t *testing.T, filter, network string) {
 	t.Helper()
 	ids := make([]string, len(all))

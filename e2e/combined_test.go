@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// combined is a host that combines the set-ups of several tests: an existing bridge, a passthru
-// parent, its LAN with host access, a container on two networks, one in another's network, and a
-// second instance with its own network.
+// combined is a host that combines the set-ups of several tests: an existing bridge, a passthru parent, a LAN network
+// with host access, a container on two networks, one that shares another's network namespace, and a second instance
+// with its own network.
 type combined struct {
 	*engine
 	second *engine
@@ -68,8 +68,8 @@ func client4or6(a string) string {
 	return client4
 }
 
-// started starts containers that the engine could not start yet, such as the one in another's
-// network.
+// started starts the containers that the engine could not start yet, such as the one that shares another's network
+// namespace.
 func (c combined) started(t *testing.T) {
 	t.Helper()
 	for _, n := range []string{"web", "station", "alone", "both", "beside1", "beside2", "twin", "joined"} {
@@ -80,8 +80,8 @@ func (c combined) started(t *testing.T) {
 	}
 }
 
-// TestCombined applies typical events to all of it: containers that come and go on a second
-// network, a killed plugin, a killed engine whose containers live on, and a boot.
+// TestCombined applies typical events to a combined host: containers that come and go on a second network, a killed
+// plugin, a killed engine whose containers keep running, and a reboot.
 func TestCombined(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 28)
@@ -127,7 +127,7 @@ func TestCombined(t *testing.T) {
 	c.check(t, "the engine killed")
 	s.finish(t, "published on a bridge of the host: plugins and engine killed")
 	lan.finish(t, "macvlan: plugins and engine killed")
-	// joined uses the network of both, and loses it when both stops.
+	// The container "joined" shares the network namespace of "both", and loses it when "both" stops.
 	c.must(t, "restart", "web", "alone", "station", "both", "joined", "beside1", "beside2", "twin")
 	c.check(t, "restarted")
 	c.reboot(t, func() { c.onHost(t) })

@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// standIns has the images that the examples name, built from the probe: no registry can be reached
-// here, and the probe answers on the same ports.
+// standIns has substitutes, built from the probe, for the images that the examples name. The tests cannot reach a
+// registry, and the probe answers on the same ports.
 var standIns = map[string]string{
 	"nginx:alpine": `CMD ["/probe","serve","tcp:80"]`,
 	"redis:alpine": `CMD ["/probe","serve","tcp:6379"]`,
@@ -152,8 +152,8 @@ func limits(w *world) string {
 	return strings.Join(out, ", ")
 }
 
-// answered returns only the name of the server that answers: the client's address is the one that
-// the host sub-interface chose.
+// answered returns only the name of the server that answers, because the source address depends on the host
+// sub-interface.
 func answered(from, to string) func(*world) string {
 	return func(w *world) string {
 		who, _, _ := strings.Cut(w.dialFrom(from, "tcp", to), " sees ")
@@ -220,7 +220,7 @@ func (e *engine) runExample(t *testing.T, file string, x example) {
 	}
 }
 
-// lookCompose finds the containers by their services' names.
+// lookCompose finds the containers by their service names.
 func (w *world) lookCompose() {
 	w.Helper()
 	for id := range strings.FieldsSeq(w.e.must(w, "ps", "-q")) {

@@ -20,8 +20,8 @@ func defaults(w *world, ifs []iface) string {
 	return strings.Join(all, ", ")
 }
 
-// checkDefaultRoutes checks through which of its networks a container's default route leads. The
-// engine chooses; docs/options.md describes how.
+// checkDefaultRoutes checks which of a container's networks gets its default route. The engine chooses;
+// docs/options.md describes how.
 func checkDefaultRoutes(t *testing.T, e *engine) {
 	t.Helper()
 	w := newWorld(t, e, ours)
@@ -67,7 +67,7 @@ func checkDefaultRoutes(t *testing.T, e *engine) {
 	}
 }
 
-// TestWaysOut: while a VPN has routes to everything, networks without a subnet can be created.
+// TestWaysOut checks that networks without --subnet can be created while a VPN's routes cover all addresses.
 func TestWaysOut(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, nil)

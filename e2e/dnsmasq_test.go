@@ -29,7 +29,7 @@ type dnsmasq struct {
 // dhcp starts a server that assigns a range of a /24. It ends with the test.
 func (l *lan) dhcp(tb testing.TB, link, router, first, last string) *dnsmasq {
 	tb.Helper()
-	dir, err := os.MkdirTemp(l.client.dir, "dhcp") //nolint:usetesting // to go with the machine
+	dir, err := os.MkdirTemp(l.client.dir, "dhcp") //nolint:usetesting // it is removed with the machine's directory
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func (s *dnsmasq) start(tb testing.TB) {
 	})
 }
 
-// stop ends it like a power cut.
+// stop kills the server without letting it clean up.
 func (s *dnsmasq) stop() { end(s.cmd) }
 
 func (s *dnsmasq) log(tb testing.TB) string {
@@ -115,8 +115,8 @@ func (s *dnsmasq) leases(tb testing.TB) map[string]string {
 	return out
 }
 
-// has waits until the server has leases for exactly these addresses. It receives a release only
-// after the container's end. From Docker 29 on, it has further ones: those of names that have no container.
+// has waits until the server has leases for exactly these addresses; a release arrives only after the container has
+// ended. From Docker 29 on, the server also keeps leases for names that have no container.
 func (s *dnsmasq) has(tb testing.TB, want ...string) {
 	tb.Helper()
 	slices.Sort(want)
@@ -135,7 +135,7 @@ func (s *dnsmasq) has(tb testing.TB, want ...string) {
 	})
 }
 
-// place is a container's place on one of its networks.
+// place is a container's IP address, MAC address and gateway on one network.
 type place struct{ IPAddress, MacAddress, Gateway string }
 
 // placeOf returns a container's place, from docker inspect.
@@ -154,7 +154,7 @@ func (e *engine) leaseNetwork(tb testing.TB, name, link string, args ...string) 
 	e.oursNetwork(tb, name, append([]string{"--ipam-opt", "dhcp=" + link}, args...)...)
 }
 
-// weft runs the plugin's command for the running plugin.
+// weft runs the weft command against the running plugin.
 func (e *engine) weft(tb testing.TB, args ...string) (string, error) {
 	tb.Helper()
 	out, err := output(e.inside(append([]string{suite.weft, args[0], "--socket", filepath.Join(e.state(tb), "admin.sock")}, args[1:]...)...))

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// sandboxExample has the checks for examples/agent-sandbox.yaml. The client's machine is the internet: a web server at two
-// addresses.
+// sandboxExample has the checks for examples/agent-sandbox.yaml. The client's machine is the internet: a web
+// server at two addresses.
 func sandboxExample() example {
 	const site, other = "93.184.215.14", "93.184.215.15"
 	fetch := func(container, url string) func(w *world) string {
@@ -48,7 +48,8 @@ func sandboxExample() example {
 				defer w.e.must(w, "rm", "-f", "plain")
 				w.pids["plain"] = w.e.must(w, "inspect", "-f", "{{.State.Pid}}", "plain")
 				got := fetch("plain", "http://api.github.com/")(w)
-				if got == "no DNS" || suite.version.major < 26 && got == "api.github.com at "+site { // if the host's server has a public address
+				// If the host's DNS server has a public address.
+				if got == "no DNS" || suite.version.major < 26 && got == "api.github.com at "+site {
 					return "as the engine does"
 				}
 				return got
@@ -65,8 +66,8 @@ func sandboxExample() example {
 	}
 }
 
-// TestEgressAllowBeside: containers on a network with egress_allow are on others too, and publish ports. The client on
-// the LAN has a private address, to which they have no route.
+// TestEgressAllowBeside has containers on a network with egress_allow that also join other networks and publish
+// ports. The client on the LAN has a private address, to which they have no route.
 func TestEgressAllowBeside(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, nil)
@@ -106,7 +107,7 @@ func TestEgressAllowBeside(t *testing.T) {
 	e.dials(t, "agent", e.address(t, "db", "back"), "db")
 	e.sees(t, client, host4+":8082", "agent")
 	closed("with an internal network")
-	e.must(t, "restart", "agent") // the order of networks is the engine's
+	e.must(t, "restart", "agent") // the engine chooses the order of the networks
 	e.dials(t, "agent", e.address(t, "db", "back"), "db")
 	e.sees(t, client, host4+":8082", "agent")
 	closed("restarted")

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// BenchmarkEncrypted sends between two hosts through plain and encrypted networks, in turn: weft's, and one with
-// all that the built-in overlay makes in the kernel. There are no engines: with two of them in a swarm, the
-// emulated machine, which has WireGuard and IPsec, stood still.
+// BenchmarkEncrypted measures traffic between two hosts on plain and encrypted networks in turn: weft's, and a
+// replica of the built-in overlay's kernel objects. It runs no engines, because a swarm of two stalls the emulated
+// machine that has WireGuard and IPsec.
 func BenchmarkEncrypted(b *testing.B) {
 	if err := exec.Command("unshare", "-n", "ip", "link", "add", "one", "type", "wireguard").Run(); err != nil {
 		note("left to make vm VM_BENCH=%s: this kernel has no WireGuard", b.Name())
@@ -25,7 +25,7 @@ func BenchmarkEncrypted(b *testing.B) {
 	})
 	stream, rounds := map[string]func() *exec.Cmd{}, map[string]func() *exec.Cmd{}
 	for i, name := range []string{"built-in", "built-in ipsec", "weft", "weft wireguard", "weft ipsec"} {
-		kind, how, _ := strings.Cut(name, " ") // that is the value of weft's option encrypted
+		kind, how, _ := strings.Cut(name, " ") // how is the value of weft's option encrypted
 		var boxes []*machine
 		for j, x := range hosts {
 			if kind == "weft" {
@@ -91,7 +91,7 @@ func (x *lonely) box(b *testing.B, n, host int, encrypted string) *machine {
 	return x.plugged(b, addr, joined.InterfaceName.SrcName)
 }
 
-// plugged returns a container that gets a link of the host.
+// plugged creates a container and moves one of the host's links into it.
 func (m *machine) plugged(b *testing.B, addr, link string) *machine {
 	b.Helper()
 	box := newMachine(b, "box", "")
@@ -100,8 +100,8 @@ func (m *machine) plugged(b *testing.B, addr, link string) *machine {
 	return box
 }
 
-// builtinBox returns a container in a network like those of the built-in overlay: a tunnel of the host in a hidden
-// namespace, and for encryption the states and policies of IPsec and the rules of its driver (encryption.go).
+// builtinBox returns a container on a replica of the built-in overlay: a VXLAN device of the host in a hidden
+// namespace and, if encrypted, the IPsec states, policies and firewall rules of that driver (Moby's encryption.go).
 func (m *machine) builtinBox(b *testing.B, n, host int, encrypted bool) *machine {
 	b.Helper()
 	hidden, mtu := newMachine(b, "hidden", ""), 1450

@@ -39,7 +39,7 @@ type engine struct {
 	path   string // searched for programs before all other directories
 	plugin string // its name here, usually pluginName
 	gone   string // why it no longer exists when the test ends
-	seen   *seen  // shared by all who check this host
+	seen   *seen  // shared by all plugin instances on this host
 }
 
 // newEngine creates a host on a LAN with an engine. config is added to its daemon.json.
@@ -126,7 +126,7 @@ func (e *engine) start(tb testing.TB) {
 		if err == nil || !ended(e.daemon.Process.Pid) {
 			return err
 		}
-		// It gives containerd 15 s to start, however busy the machine is.
+		// dockerd gives containerd 15 s to start, however busy the machine is.
 		end := e.daemon.Wait()
 		if tries++; tries > 3*int(suite.slow) {
 			e.printLog(tb)
@@ -296,8 +296,8 @@ func (e *engine) installPlugin(tb testing.TB, settings ...string) {
 	e.must(tb, "plugin", "enable", e.plugin)
 }
 
-// bundle returns the directory from which the plugin is created. The engine rejects the files of
-// another plugin, so a second plugin gets changed ones, as documented.
+// bundle returns the directory from which the plugin is created. The engine rejects a plugin whose files equal
+// another's, so a second plugin gets a modified copy, as documented.
 func (e *engine) bundle(tb testing.TB) string {
 	tb.Helper()
 	if e.plugin == pluginName {

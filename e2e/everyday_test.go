@@ -8,9 +8,8 @@ import (
 	"testing"
 )
 
-// everyday leaves the built-in drivers' part of a table to make nightly. weft is compared with the
-// table's answers every time. make nightly also compares the built-in drivers, and so shows that
-// both agree.
+// everyday skips the built-in drivers' half of a table, except in `make nightly`. Every run compares weft with the
+// table's answers. `make nightly` compares the built-in drivers too, and so shows that both agree.
 func everyday(t *testing.T, table []group) []group {
 	t.Helper()
 	if nightly(t.Name() + ": the built-in driver's half, and with it the comparison") {
@@ -22,9 +21,9 @@ func everyday(t *testing.T, table []group) []group {
 	return table
 }
 
-// everydayOn makes make test-all run a test with only one of its two engines, 20 or 28, if it is more about
-// the kernel, the LAN or the messages between hosts than about the engine. make nightly and make
-// soak run it with both, and make test with the engine that is there.
+// everydayOn limits a test to one of the two engines of `make test-all`, 20 or 28. It suits tests of the kernel, the
+// LAN or the messages between hosts, where the engine matters little. `make nightly` and `make soak` run the test
+// with every engine, and `make test` with the installed one.
 func everydayOn(t *testing.T, engine int) {
 	t.Helper()
 	if (suite.version.major < 27) == (engine < 27) || soak() || os.Getenv("ENGINE") == "" {
@@ -35,7 +34,7 @@ func everydayOn(t *testing.T, engine int) {
 	}
 }
 
-// onlyNightly leaves a whole test to make nightly and make soak.
+// onlyNightly skips a test except in `make nightly` and `make soak`.
 func onlyNightly(t *testing.T, what string) {
 	t.Helper()
 	if !soak() && !nightly(t.Name()+": "+what) {
@@ -43,7 +42,7 @@ func onlyNightly(t *testing.T, what string) {
 	}
 }
 
-// onlySoak leaves a whole test to make soak.
+// onlySoak skips a test except in `make soak`.
 func onlySoak(t *testing.T, what string) {
 	t.Helper()
 	if !soak() {
@@ -52,8 +51,7 @@ func onlySoak(t *testing.T, what string) {
 	}
 }
 
-// many returns how many repetitions a test makes: all in make nightly, otherwise enough to detect
-// an error.
+// many returns the number of repetitions for a test: all in `make nightly`, otherwise enough to detect a fault.
 func many(t *testing.T, all, enough int, what string) int {
 	t.Helper()
 	if nightly(t.Name() + ": " + what) {

@@ -27,8 +27,7 @@ func (e *engine) oursNetwork(tb testing.TB, name string, args ...string) {
 	e.must(tb, all...)
 }
 
-// sees dials from the client, and fails unless the wanted container answers and saw the wanted
-// address.
+// sees dials from the machine m, and fails unless the answer names the wanted container or client address.
 func (e *engine) sees(tb testing.TB, m *machine, to, want string) {
 	tb.Helper()
 	out, err := output(m.inNet(suite.probe, "dial", "-timeout", "1500ms", "-wait", "5s", "tcp", to))
@@ -97,9 +96,9 @@ func (e *engine) removeAll(tb testing.TB) {
 	}
 }
 
-// removeNetworks removes unused networks. Engine 20.10 miscounts endpoints that are removed at the
-// same moment, with its own driver too. A restart counts them again, and is allowed once per test.
-// The engine's containers and the plugin's endpoints show that the engine is wrong.
+// removeNetworks removes unused networks. Engine 20.10 miscounts endpoints that are removed at the same moment, with
+// its own driver too. A restart corrects the count, and is allowed once per test. The engine's containers and the
+// plugin's endpoints prove that the count is wrong.
 func (e *engine) removeNetworks(tb testing.TB, names []string) error {
 	tb.Helper()
 	if len(names) == 0 {
@@ -174,10 +173,10 @@ func TestPluginKilled(t *testing.T) {
 	note("plugin killed: clean %v after the last container", time.Since(start).Round(time.Second))
 }
 
-// killUnderLoad starts and stops containers, total times in all, and until there were three kills
-// and an interrupted start. Each kill hits a paused plugin with the workers' requests in it, so it
-// interrupts them at any point. A kill can interrupt at most one start per worker. killUnderLoad
-// returns the running containers, and how many starts and removals the kills may have interrupted.
+// killUnderLoad starts and stops containers at least total times, and until the plugin was killed three times and a
+// start was interrupted. Each kill hits a paused plugin that holds the workers' requests, so it can interrupt them at
+// any point, but at most one start per worker. killUnderLoad returns the running containers, and how many starts and
+// removals the kills may have interrupted.
 func (e *engine) killUnderLoad(t *testing.T, total int, args ...string) (running []string, cut int) {
 	t.Helper()
 	const workers, leastKills, mostKills = 4, 3, 30
@@ -314,7 +313,7 @@ func checkThree(t *testing.T, e *engine) {
 	e.checkAgrees(t)
 }
 
-// TestRestarts ends the engine in every way that a host knows. The containers return each time.
+// TestRestarts stops the engine in every way that can happen on a host. The containers must come back each time.
 func TestRestarts(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 28)
@@ -461,8 +460,8 @@ func TestPluginDisabled(t *testing.T) {
 	e.uninstall(t)
 }
 
-// loseState removes the plugin by force while containers run, and installs it again without its records. The user makes
-// the network anew.
+// loseState removes the plugin by force while containers run, and installs it again without its records. The user
+// then recreates the network.
 func (e *engine) loseState(t *testing.T) {
 	t.Helper()
 	e.must(t, "plugin", "rm", "-f", pluginName)
@@ -635,8 +634,8 @@ func TestDamagedDatabase(t *testing.T) {
 	e.checkClean(t)
 }
 
-// strandedEndpoint: the plugin creates an endpoint and dies, so the engine does not know the
-// endpoint. The engine assigns the address to the next container, which must start.
+// strandedEndpoint has the plugin create an endpoint and die, so the engine does not know the endpoint. The engine
+// assigns the address to the next container, which must start.
 func strandedEndpoint(t *testing.T, e *engine) {
 	t.Helper()
 	e.oursNetwork(t, "net1", "--subnet", net1)

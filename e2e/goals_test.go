@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 )
 
-// figure is a measured value beside what weft aims at.
+// figure is a measured value and its goal.
 type figure struct {
 	what  string
 	goal  string
@@ -17,8 +17,8 @@ type figure struct {
 	holds bool
 }
 
-// atMost and atLeast add a figure to the table at the end of the run. A missed goal fails nothing: it is
-// explained in docs/performance.md.
+// atMost and atLeast add a figure to the table at the end of the run. A missed goal does not fail the benchmark;
+// docs/performance.md explains it.
 func atMost(b *testing.B, what string, goal, got float64) {
 	b.Helper()
 	addFigure(figure{what, fmt.Sprintf("≤ %g", goal), got, got <= goal})

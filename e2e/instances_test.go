@@ -74,8 +74,8 @@ func TestTwoInstances(t *testing.T) {
 	e.must(t, "swarm", "leave", "--force")
 }
 
-// TestPolicyTwoInstances: two instances have networks with opposite policies. Each holds in its own network, also
-// while the other one changes or its plugin is killed.
+// TestPolicyTwoInstances has two instances whose networks have opposite policies. Each policy must stay in force
+// while the other one changes or the other plugin is killed.
 func TestPolicyTwoInstances(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 28)
@@ -151,8 +151,7 @@ func (n neighbor) rules(tb testing.TB) string {
 	return n.net(tb, "nft", "list", "table", "inet", "weft_second")
 }
 
-// untouched fails unless its rules are unchanged and its port answers at these addresses of the
-// host.
+// untouched fails unless the neighbor's rules are unchanged and its port answers at these addresses of the host.
 func (n neighbor) untouched(tb testing.TB, host ...string) {
 	tb.Helper()
 	if now := n.rules(tb); now != n.table {

@@ -10,7 +10,8 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// TestIPsec: a host whose kernel has no ESP refuses the network, says why and has nothing of it. Others encrypt.
+// TestIPsec checks that a host whose kernel lacks ESP refuses the network, says why and leaves nothing behind. With
+// ESP, the traffic must be encrypted.
 func TestIPsec(t *testing.T) {
 	all := newMembers(t, 2)
 	all.join(t)

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// Marks of weft's links and routes: the letters weft, and w.
+// weft marks its links with the letters "weft", and its routes with "w".
 const (
 	linkGroup     = "2003134068"
 	routeProtocol = "119"
@@ -257,10 +257,9 @@ func (e *engine) elementsOf(tb testing.TB, table string) []string {
 	var all []string
 	for _, x := range doc.Nftables {
 		for _, s := range []*set{x.Set, x.Map} {
-			// The guard keeps a host from routing for others if weft turned on
-			// forwarding. Forwarding is never turned off again, so the elements that
-			// lift the guard stay too. The uplinks are bridges of the host, and exist
-			// as long as these.
+			// The guard keeps the host from routing foreign traffic if weft turned on forwarding. Forwarding is never
+			// turned off again, so the elements that lift the guard stay too. The uplinks are bridges of the host,
+			// and their elements stay as long as the bridges exist.
 			if s == nil || s.Name == "guard" || s.Name == "lifted" || s.Name == "uplinks" {
 				continue
 			}
@@ -305,7 +304,7 @@ func (e *engine) disagreements(tb testing.TB) []string {
 		if n.Mode == "bridge" || n.Mode == "overlay" { // on a parent, the links are in the containers
 			bridges[n.ID] = n.Link
 		}
-		switch n.Options["encrypted"] { // one for all
+		switch n.Options["encrypted"] { // all networks share one device
 		case "wireguard":
 			want["wfw77656674"] = ""
 		case "ipsec":
@@ -323,7 +322,8 @@ func (e *engine) disagreements(tb testing.TB) []string {
 		if x.State == "up" && bridges[x.Network] != "" {
 			want[x.Link] = bridges[x.Network]
 		}
-		// The container's end is here until Join. A killed start leaves it for a minute.
+		// The container's end of the veth pair stays on the host until Join, or for a minute if the start was
+		// interrupted.
 		if end := "wfc" + x.ID[:12]; have[end].Name != "" {
 			want[end] = ""
 		}

@@ -63,11 +63,11 @@ func checkBoth(t *testing.T, w *world) {
 	w.boxes = w.boxes[:len(w.boxes)-3]
 	w.nets = w.nets[:len(w.nets)-1]
 	e.net(t, "ip", "addr", "del", beside6+"/64", "dev", "lan0")
-	w.learnHop() // lan's is the only one again
+	w.learnHop() // only the network lan has a host sub-interface again
 }
 
-// checkMoved: an address of a bridge network returns with another MAC address. Stations that know
-// the old one learn the new one at once.
+// checkMoved reuses an address of a bridge network with another MAC address. Neighbors that have cached the old MAC
+// address must learn the new one at once.
 func checkMoved(t *testing.T, w *world) {
 	t.Helper()
 	args := []string{"--network", "bridged", "--ip", "10.201.0.77"}

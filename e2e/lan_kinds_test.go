@@ -19,8 +19,7 @@ const (
 	layer3Net           = "10.211.0.0/24"
 )
 
-// needKind ends a test if the kernel does not support the kind of link, and notes it in the
-// summary.
+// needKind skips a test if the kernel does not support the kind of link, and notes that in the summary.
 func needKind(t *testing.T, kind string) {
 	t.Helper()
 	defer func() {
@@ -277,7 +276,7 @@ func vlanTable() []group {
 				{name: "container to container", ask: dial("alpha", "tcp", "name/beta:80"), want: "beta sees alpha"},
 				{name: "to the VLAN", ask: dial("alpha", "tcp", "inner:7000"), want: "client sees alpha"},
 				{name: "from the VLAN", ask: dial("client", "tcp", "alpha:80"), want: "alpha sees inner"},
-				// There, the host only has the address of the host sub-interface.
+				// On that link, the host's only address is that of the host sub-interface.
 				{name: "from the host", ask: dial("host", "tcp", "alpha:80"), want: "alpha sees hop"},
 				{name: "parents", ask: func(w *world) string { return there("lan0.10")(w) + " " + there("lan0.10.20")(w) }, want: "there there"},
 			},

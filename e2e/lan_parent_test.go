@@ -232,14 +232,14 @@ func replaceParent(t *testing.T, e *engine) {
 	args := []string{"--network", "lan", "--ip", "198.51.100.191", "-p", "8080:80"}
 	if err := e.tryRun("after", args...); err != nil {
 		t.Errorf("the parent is back, but a container does not start: %s", lastLine(err))
-		// It would in the next period, and then everything else should work.
+		// The next reconciliation should fix that. The remaining checks still apply.
 		eventually(t, repairTime, "start", func() error {
 			_, _ = e.docker("rm", "-f", "after")
 			return e.tryRun("after", args...)
 		})
 	}
 	e.sees(t, e.lan.client, "198.51.100.191:80", "after")
-	// The next reconciliation at the latest repairs objects that are only on the host.
+	// Objects on the host itself are repaired by the next reconciliation at the latest.
 	eventually(t, repairTime, "host to container", func() error {
 		out, err := output(e.inNet(suite.probe, "dial", "-timeout", "500ms", "tcp", "198.51.100.191:80"))
 		if err == nil && !strings.Contains(out, `"after"`) {

@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// The advertisements of the LAN's router, which is the client: a prefix that no network has, and an
-// MTU below the card's.
+// The LAN's router, which is the client, advertises a prefix that no network has and an MTU below the card's.
 const (
 	advertisedNet  = "2001:db8:2::/64"
 	advertisedMTU  = "1480"
@@ -25,8 +24,8 @@ func (w *world) advertise(prefix string) {
 	c := w.e.lan.client
 	w.learn("router", linkLocal(w, c, "lan0"))
 	c.net(w, "ip", "addr", "replace", netip.MustParsePrefix(prefix).Addr().Next().String()+"/64", "dev", "lan0", "nodad")
-	// The answer to a neighbor solicitation says whether the station is a router. Stations
-	// delete their routes through one that no longer is.
+	// A neighbor advertisement says whether its sender is a router. Stations delete their routes through a neighbor
+	// that stops being one.
 	c.net(w, "sh", "-c", "echo 1 >/proc/sys/net/ipv6/conf/lan0/forwarding")
 	c.net(w, suite.probe, "advertise", "lan0", prefix, advertisedMTU)
 }
@@ -41,8 +40,8 @@ func linkLocal(tb testing.TB, m *machine, link string) string {
 	return netip.MustParsePrefix(f[3]).Addr().String()
 }
 
-// advertised sends an advertisement and reports whether it arrives at who, whatever its effect. It
-// always arrives at the host.
+// advertised sends a router advertisement and reports whether who receives it, whatever its effect. The host always
+// receives it.
 func advertised(who, prefix string) func(*world) string {
 	return func(w *world) string {
 		var before, now [2]int
@@ -63,7 +62,7 @@ func advertised(who, prefix string) func(*world) string {
 				return err.Error()
 			}
 			if now[1] > before[1] {
-				// The kernel counts it before it processes it.
+				// The kernel counts an advertisement before it processes it.
 				time.Sleep(200 * time.Millisecond * suite.slow)
 				return "arrives"
 			}
@@ -105,7 +104,7 @@ func setting6(who, link, name string) func(*world) string {
 	}
 }
 
-// selfMade counts the addresses that a container derived from advertisements.
+// selfMade counts the addresses that a container configured by SLAAC.
 func selfMade(_ *world, ifs []iface) string {
 	n := 0
 	for _, a := range ifs[0].Addrs {
@@ -239,9 +238,8 @@ func routerTable(kind string) []group {
 	return list
 }
 
-// TestLANKeepsRouter: the host's own card learned its default route from the LAN's router. It must
-// continue to learn when weft turns on forwarding, after which the kernel would otherwise ignore
-// advertisements.
+// TestLANKeepsRouter has a host whose card learned its default route from the LAN's router. The card must still
+// accept router advertisements after weft turns on forwarding, which by default makes the kernel ignore them.
 func TestLANKeepsRouter(t *testing.T) {
 	t.Parallel()
 	w := newLANWorld(t)

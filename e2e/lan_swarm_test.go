@@ -43,8 +43,7 @@ func TestLANSwarm(t *testing.T) {
 		manager.must(t, "network", "create", "-d", ours, "--scope", "swarm", "--attachable", "--config-from", name+"-config", name)
 	}
 	manager.must(t, "service", "create", "--detach", "--no-resolve-image", "--name", "web", "--network", "lan", "--network", "shared", "--endpoint-mode", "dnsrr",
-		// With replicas, both would stay on one host if the other one, when busy, returned
-		// late.
+		// A replicated service could keep both tasks on one host if the other host came back late.
 		"--mode", "global", "--hostname", "{{.Node.Hostname}}", "--stop-signal", "KILL", image)
 
 	tasks := waitTasks(t, hosts)
@@ -81,7 +80,7 @@ func TestLANSwarm(t *testing.T) {
 // task is one task of the service.
 type task struct{ container, addr string }
 
-// waitTasks waits until each host runs one task of the service, and knows it.
+// waitTasks waits until each host runs one task of the service, and returns the tasks.
 func waitTasks(t *testing.T, hosts []*engine) []task {
 	t.Helper()
 	tasks := make([]task, len(hosts))
@@ -104,8 +103,8 @@ func waitTasks(t *testing.T, hosts []*engine) []task {
 	return tasks
 }
 
-// checkTasks fails unless every task has an address in its host's range, and one that the other does
-// not have, reaches the other one and the LAN, and is reached from there.
+// checkTasks fails unless each task has a unique address in its host's range, reaches the other task and the LAN, and
+// is reachable from the LAN.
 func checkTasks(t *testing.T, hosts []*engine, tasks []task) {
 	t.Helper()
 	first := hosts[0]

@@ -47,8 +47,8 @@ func lan6Args(args ...string) []string {
 	return append(lan4Args("--ipv6", "--subnet", lan6, "--ip-range", lan6Range, "--gateway", client6), args...)
 }
 
-// learnHop learns the addresses through which containers reach the host, which no station on the
-// LAN has, and destinations that are single addresses.
+// learnHop names the addresses of the host sub-interfaces, through which containers reach the host, and the
+// destinations of host routes (/32, /128).
 func (w *world) learnHop() {
 	w.Helper()
 	for _, l := range w.e.links(w) {
@@ -85,8 +85,8 @@ func pair(w *world, args ...string) {
 	)
 }
 
-// reachProbes checks which of two containers, the LAN and the host reach each other. between is
-// true if the two containers do.
+// reachProbes checks the connectivity among two containers, the LAN and the host. between says whether the two
+// containers should reach each other.
 func reachProbes(between bool) []probe {
 	tcp, udp, echo := "beta sees alpha", "beta sees alpha", "answer"
 	if !between {
@@ -317,8 +317,8 @@ func childMode(w *world) string {
 	return l[0].Linkinfo.Data.Mode
 }
 
-// reflect makes the switch return frames to the port from which they came, as VEPA (IEEE 802.1Qbg)
-// expects, or not, and then asks.
+// reflect turns hairpin mode on the switch on or off, and then asks. In that mode, the switch returns frames to the
+// port from which they came, as VEPA (IEEE 802.1Qbg) expects.
 func reflect(state string, ask func(*world) string) func(*world) string {
 	return func(w *world) string {
 		w.e.lan.wire.net(w, "ip", "link", "set", "p-host", "type", "bridge_slave", "hairpin", state)

@@ -29,11 +29,11 @@ func (w *world) ready() {
 	w.learnHop()
 }
 
-// accessProbes checks host_access=true: the host and the LAN containers reach each other,
-// containers on bridges reach them, and they reach the published ports of those. as is the name for
-// the host's address that the containers see.
+// accessProbes checks host_access=true: the host and the LAN containers reach each other, bridged containers reach
+// LAN containers, and LAN containers reach the ports that bridged containers publish. as is the name of the host's
+// address as the containers see it.
 func accessProbes(as string) []probe {
-	hop6 := "hop" // of the host sub-interface's addresses, the one most like the container's
+	hop6 := "hop" // the host sub-interface's address that best matches the container's
 	if as == "given" {
 		hop6 = as
 	}
@@ -82,8 +82,7 @@ func accessProbes(as string) []probe {
 		{name: "station to the host's other address", ask: dial("station", "tcp", "second:7000"), want: "host sees station"},
 		{name: "one MAC for the host on the LAN", ask: arping("station", host4), want: cardMAC(host4)},
 		{name: "one MAC for the host's other address", ask: arping("station", second4), want: cardMAC(host4)},
-		// Linux answers on every card for every address of the host. The host sub-interface
-		// must not answer.
+		// Linux answers ARP on every interface for every address of the host. The host sub-interface must not answer.
 		{name: "one MAC for the hop", ask: func(w *world) string { return arping("station", w.address["hop"])(w) }, want: cardMAC(host4)},
 		{name: "a MAC of its own for the container", ask: arping("station", "198.51.100.160"), want: "02:42:c6:33:64:a0"},
 	}
@@ -243,7 +242,7 @@ func arping(from, addr string) func(*world) string {
 	}
 }
 
-// TestLANPublish has containers on the LAN, by macvlan and by a bridge of the host, whose ports the host publishes.
+// TestLANPublish publishes ports of containers that are on the LAN through macvlan or through a bridge of the host.
 func TestLANPublish(t *testing.T) {
 	t.Parallel()
 	e := newLANWorld(t).e
@@ -267,7 +266,7 @@ func publishOnMacvlan(w *world) {
 	)
 	w.ready()
 	published := []probe{
-		// The reply must return through the host, by way of the hop.
+		// The reply must return through the host, by way of the host sub-interface.
 		{name: "from the LAN, tcp", ask: dial("client", "tcp", "host:8080"), want: "alpha sees hop"},
 		{name: "from the LAN, by the host's other address", ask: dial("client", "tcp", "second:8080"), want: "alpha sees hop"},
 		{name: "from the LAN, udp", ask: dial("client", "udp", "host:8053"), want: "alpha sees hop"},

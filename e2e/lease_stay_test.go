@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// TestExamplesStay recreates the containers of the examples about lasting addresses in every
+// TestExamplesStay runs the examples in which containers keep their addresses, recreates the containers in every
 // possible way, and checks their addresses.
 func TestExamplesStay(t *testing.T) {
 	t.Parallel()
@@ -88,8 +88,8 @@ func TestExamplesStay(t *testing.T) {
 	e.checkClean(t)
 }
 
-// TestNames: the engine does not say for which container it requests an address. Reservations must
-// still work for containers that request them.
+// TestNames checks reservations with an engine that does not say for which container it requests an address. They
+// must still work for containers that request the reserved address.
 func TestNames(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, nil)
@@ -211,7 +211,7 @@ func leaseUnderLoad(t *testing.T, e *engine, s *dnsmasq) {
 		running[a] = true
 		e.sees(t, e.lan.client, a+":80", name)
 	}
-	// The engine never heard of the container with this address. A user can release it.
+	// The engine has no container with this address. A user can release it.
 	known := map[string]bool{}
 	stranded := 0
 	for _, a := range e.leasedAddresses(t) {
@@ -221,8 +221,8 @@ func leaseUnderLoad(t *testing.T, e *engine, s *dnsmasq) {
 		}
 		stranded++
 		out, err := e.weft(t, "address", "release", a)
-		// The driver takes an endpoint for lost only after a minute. An address without an
-		// endpoint is released by itself then.
+		// The driver considers an endpoint abandoned only after a minute. An address without an endpoint is then
+		// released automatically.
 		if err != nil && !strings.Contains(err.Error(), ": endpoint ") && !strings.Contains(err.Error(), "is not taken") {
 			t.Errorf("release %s: %s %v", a, out, err)
 		}
@@ -242,7 +242,7 @@ func leaseUnderLoad(t *testing.T, e *engine, s *dnsmasq) {
 		}
 	}
 	note("%s: %d leases, %d stranded addresses, %d leases known to the server alone", t.Name(), len(running), stranded, len(lost))
-	// Each concerns one address.
+	// Each interrupted start can lose or strand only one address.
 	if len(lost)+stranded > cut {
 		t.Errorf("leases that only the server knows of: %v; that only the plugin does: %d; want %d at most, one for each start or removal that was cut off", lost, stranded, cut)
 	}

@@ -138,8 +138,8 @@ func leaseWanted(t *testing.T, e *engine) {
 	s.has(t)
 }
 
-// leasePinged has a server with dnsmasq's default settings, which pings an address for 3 s before it offers it. With --subnet
-// alone, the gateway is still the server's.
+// leasePinged has a server with dnsmasq's default settings, which pings an address for 3 s before it offers it.
+// With --subnet alone, the gateway is still the server's.
 func leasePinged(t *testing.T, e *engine) {
 	t.Helper()
 	s := e.lan.dhcpHost(t)
@@ -204,7 +204,7 @@ func leaseInternal(t *testing.T, e *engine) {
 	s.has(t)
 }
 
-// leaseSquatted: a station takes the address that the server is about to lease again.
+// leaseSquatted has a station take the address that the server is about to lease again.
 func leaseSquatted(t *testing.T, e *engine) {
 	t.Helper()
 	s := e.lan.dhcpHost(t)
@@ -226,8 +226,8 @@ func leaseSquatted(t *testing.T, e *engine) {
 	s.has(t)
 }
 
-// leaseForeign uses only weft's IPAM. There, the server has another MAC address than the
-// container's, which Docker's driver chooses.
+// leaseForeign uses weft's IPAM with the built-in macvlan driver. That driver chooses the container's MAC address, so
+// the server knows the lease under a different one.
 func leaseForeign(t *testing.T, e *engine) {
 	t.Helper()
 	s := e.lan.dhcpHost(t)
@@ -249,7 +249,7 @@ func leaseForeign(t *testing.T, e *engine) {
 	e.must(t, "network", "rm", "theirs")
 }
 
-// leaseLater: the router is turned on after the network was created.
+// leaseLater starts the DHCP server only after the network was created.
 func leaseLater(t *testing.T, e *engine) {
 	t.Helper()
 	s := e.lan.dhcpHost(t)

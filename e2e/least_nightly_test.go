@@ -45,7 +45,7 @@ func leaseOnVLANRebooted(t *testing.T, all members) {
 	}
 	s.has(t, places["alpha"].IPAddress, places["beta"].IPAddress)
 	e.checkAgrees(t)
-	// The VLAN interface that one instance gives up continues to work for the other.
+	// When one instance stops using the VLAN interface, it must keep working for the other.
 	e.must(t, "rm", "-f", "alpha")
 	e.must(t, "network", "rm", "lan")
 	s.has(t, places["beta"].IPAddress)

@@ -17,7 +17,7 @@ func TestLeast(t *testing.T) {
 	// An emulated machine needs minutes for a second engine.
 	two := nightly(t.Name() + ": an overlay of two hosts, VLANs with DHCP and the host rebooted, ipvlan and the plugin killed")
 	if !two {
-		needKind(t, "ipvlan") // without it, other tests ask all that is left, and more
+		needKind(t, "ipvlan") // without ipvlan, other tests cover all remaining cases
 	}
 	l := newLAN(t)
 	all := members{l.host(t, "host", []string{host4 + "/24", host6 + "/64", second4 + "/24", second6 + "/64"}, nil, func(*engine) {})}
@@ -75,7 +75,7 @@ func leastBridge(t *testing.T, all members) {
 	e.checkAgrees(t)
 }
 
-// leastOverlay has a network across both hosts, with shortcuts past the bridges.
+// leastOverlay has a network across both hosts, on which frames bypass the bridges.
 func leastOverlay(t *testing.T, all members) {
 	t.Helper()
 	all.network(t, "blue")
@@ -102,15 +102,15 @@ func leastOverlay(t *testing.T, all members) {
 	}
 }
 
-// encryptedOverlay has containers of two hosts talk, and nothing of it leaves the hosts in the clear, also after the
-// plugin was killed.
+// encryptedOverlay sends traffic between containers of two hosts. None of it may leave the hosts unencrypted, even
+// after the plugin was killed.
 func encryptedOverlay(t *testing.T, all members) {
 	t.Helper()
 	all.encrypted(t, "true", "udp dport 7957", "handshake")
 }
 
-// encrypted does that with a value of the option encrypted. sealed matches the encrypted packets, and key is what the status
-// of a peer says.
+// encrypted runs that check with how as the value of the option encrypted. sealed matches the encrypted packets, and
+// key is the text expected in a peer's status.
 func (all members) encrypted(t *testing.T, how, sealed, key string) {
 	t.Helper()
 	all.network(t, "blue", "-o", "encrypted="+how)
@@ -185,8 +185,8 @@ func leaseOnVLAN(t *testing.T, all members) {
 	s.has(t)
 }
 
-// leaseOnIPvlan: all containers have the card's MAC address. The server distinguishes them by their
-// client identifiers.
+// leaseOnIPvlan gets leases for containers that all have the card's MAC address. The server distinguishes them by
+// their client identifiers.
 func leaseOnIPvlan(t *testing.T, all members) {
 	t.Helper()
 	needKind(t, "ipvlan")

@@ -135,12 +135,12 @@ func rmdirSoon(dir string) error {
 
 func (m *machine) pid() string { return strconv.Itoa(m.init.Process.Pid) }
 
-// inNet returns a command with this machine's files in m's network.
+// inNet returns a command that runs in m's network namespace, with the file system of the test process.
 func (m *machine) inNet(args ...string) *exec.Cmd {
 	return exec.Command("nsenter", append([]string{"-t", m.pid(), "-n", "-u", "--"}, args...)...)
 }
 
-// inside returns a command with m's files in all its namespaces.
+// inside returns a command that runs in all of m's namespaces, with m's file system.
 func (m *machine) inside(args ...string) *exec.Cmd {
 	return exec.Command("nsenter", append([]string{"-t", m.pid(), "-n", "-m", "-u", "-i", "-p", "--"}, args...)...)
 }
@@ -285,8 +285,8 @@ func (l *lan) plug(tb testing.TB, m *machine, addrs ...string) {
 		}
 		m.net(tb, args...)
 	}
-	// If no station answers, the kernel gives up after three seconds and fails all waiting
-	// questions. More attempts let each question reach its own timeout.
+	// If no station answers ARP or neighbor discovery, the kernel gives up after three seconds and fails all waiting
+	// connections. With more attempts, each one reaches its own timeout.
 	m.net(tb, "sysctl", "-qw", "net.ipv4.neigh."+l.card+".mcast_solicit=20")
 	m.net(tb, "ip", "link", "set", l.card, "up")
 }

@@ -93,8 +93,7 @@ func runSuite(m *testing.M) (code int, err error) {
 	return code, nil
 }
 
-// placeProbe builds the probe, or uses an existing binary: there may be no compiler, or an emulated
-// one.
+// placeProbe builds the probe, or uses an existing binary, because the machine may have no compiler or be emulated.
 func placeProbe(built string) error {
 	if built != "" {
 		return copyProgram(built, suite.probe)
@@ -129,7 +128,7 @@ func writeImage(file string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // the error of Close below counts
+	defer func() { _ = f.Close() }() // the result of the Close below is checked
 	t := tar.NewWriter(f)
 	for _, d := range []string{"bin/", "etc/", "proc/", "sys/", "dev/", "tmp/"} {
 		if err := t.WriteHeader(&tar.Header{Name: d, Typeflag: tar.TypeDir, Mode: 0o755}); err != nil {

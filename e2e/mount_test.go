@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestMountMissing: Docker crashes at each start if the path of engine.source is missing. `weft doctor` finds such a path
-// before, and says afterwards how to start Docker again.
+// TestMountMissing covers a missing path in engine.source, which crashes Docker at each start. `weft doctor` must
+// warn of it beforehand, and explain afterwards how to start Docker again.
 func TestMountMissing(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 20)
@@ -43,7 +43,7 @@ func TestMountMissing(t *testing.T) {
 	e.must(t, "plugin", "enable", pluginName)
 	e.waitPlugin(t)
 	e.stop(t)
-	e.start(t) // its own socket is new
+	e.start(t) // the engine creates its own socket at each start
 	e.waitPlugin(t)
 	doctor("")
 	e.removeAll(t)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// tunnelEnd is one host's place on an overlay network.
+// tunnelEnd is one host's VXLAN tunnel endpoint on an overlay network.
 type tunnelEnd struct {
 	bridge, device string
 	local          netip.Addr // on the underlay

@@ -124,7 +124,7 @@ func ids(network, endpoint string) map[string]any {
 	return map[string]any{"NetworkID": network, "EndpointID": endpoint}
 }
 
-// call makes a call of the engine, and decodes the answer into those that are given.
+// call makes a plugin API call as the engine would, and decodes the response into each of answers.
 func (x *lonely) call(method string, body any, answers ...any) error {
 	data, err := json.Marshal(body)
 	if err != nil {

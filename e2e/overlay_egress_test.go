@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// asks dials and returns the answer, or the reason without one.
+// asks dials and returns the answer, or the reason why none came.
 func (b box) asks(to string) string {
 	out, err := b.probe("dial", "-timeout", "1500ms", "tcp", to)
 	if err != nil {
@@ -24,7 +24,7 @@ func (b box) asks(to string) string {
 	return a.Src + a.Err
 }
 
-// facts returns those of the container's interfaces.
+// facts returns the container's interfaces, as "probe facts" prints them.
 func (b box) facts(tb testing.TB) []iface {
 	tb.Helper()
 	out, err := b.probe("facts")

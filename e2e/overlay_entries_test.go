@@ -233,8 +233,7 @@ func (e *engine) peers(tb testing.TB) (string, error) {
 	return out, err
 }
 
-// hears waits until the host shows another one in a state, "reachable" or "unreachable", and returns how
-// long that took.
+// hears waits until the host shows a remote host as "reachable" or "unreachable", and returns how long that took.
 func (e *engine) hears(tb testing.TB, name, state string, limit time.Duration) time.Duration {
 	tb.Helper()
 	start := time.Now()

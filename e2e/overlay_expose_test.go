@@ -10,13 +10,14 @@ import (
 	"time"
 )
 
-// exposed gives the first host an address on the network. Containers of all hosts reach it there, and it
-// reaches them, also after a crash of the plugin, until it takes the address back.
+// exposed gives the first host an address on the network. The host and the containers of all hosts must reach each
+// other, also after a crash of the plugin, until the address is removed.
 func (all members) exposed(t *testing.T, list []box) {
 	t.Helper()
 	const addr, addr6 = "10.44.255.9", "fd44::ffff:9"
 	host1, host2 := all[0], all[1]
-	id := host1.must(t, "network", "inspect", "-f", "{{.Id}}", "blue") // the command asks another engine for names
+	// By name, the weft command would ask the wrong engine.
+	id := host1.must(t, "network", "inspect", "-f", "{{.Id}}", "blue")
 	if out, err := host1.weft(t, "expose", id, addr+"/16", addr6); err != nil {
 		t.Fatal(out, err)
 	}

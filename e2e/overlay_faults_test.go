@@ -380,8 +380,8 @@ func (all members) partition(t *testing.T, d time.Duration, others string) {
 	}
 }
 
-// TestOverlaySecret: SECRET keeps out other hosts and hides the messages. It also covers a host
-// that is lost for good.
+// TestOverlaySecret checks that SECRET keeps out other hosts and encrypts the gossip. It also covers a host that
+// never comes back.
 func TestOverlaySecret(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 20)
@@ -514,7 +514,7 @@ func (all members) listen(t *testing.T) (missing []string) {
 	return missing
 }
 
-// heardOf waits until each of two hosts has the entries that lead to the other.
+// heardOf waits until each of two hosts has the forwarding entries for the other.
 func (all members) heardOf(t *testing.T, network string) {
 	t.Helper()
 	eventually(t, 10*time.Second, "entries of both", func() error {

@@ -16,7 +16,7 @@ func (e *engine) underlayMTU(tb testing.TB, mtu int) {
 	e.net(tb, "ip", "link", "set", "lan0", "mtu", fmt.Sprint(mtu))
 }
 
-// alike has two hosts on LANs with one MTU, which leaves this one to the containers.
+// alike gives two hosts the same underlay MTU and checks that the containers get mtu.
 func (all members) alike(t *testing.T, underlay, mtu int) {
 	t.Helper()
 	for _, e := range all {
@@ -27,7 +27,7 @@ func (all members) alike(t *testing.T, underlay, mtu int) {
 	all.carries(t, "sized", mtu)
 }
 
-// mtus has two hosts on LANs with other MTUs than Ethernet's, alike and not.
+// mtus tries underlay MTUs other than 1500, both equal and different on the two hosts.
 func (all members) mtus(t *testing.T) {
 	t.Helper()
 	const overhead = 50

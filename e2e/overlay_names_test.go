@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// TestOverlayNames: containers find those of other hosts by name, also after a crash of the plugin. The hosts have
-// different engines.
+// TestOverlayNames checks that containers resolve the names of containers on remote hosts, also after a crash of the
+// plugin. The hosts have different engines.
 func TestOverlayNames(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 28)
@@ -45,7 +45,7 @@ func TestOverlayNames(t *testing.T) {
 	}
 	alpha.looksUp(t, "www.site.test", "192.0.2.7")
 	alpha.must(t, "plugin", "disable", "-f", alpha.plugin)
-	alpha.looksUp(t, "www.site.test", "192.0.2.7") // by the second server
+	alpha.looksUp(t, "www.site.test", "192.0.2.7") // answered by the second server
 	alpha.must(t, "plugin", "enable", alpha.plugin)
 	alpha.finds(t, "alpha", "beta")
 	alpha.killPlugin(t)
@@ -62,11 +62,11 @@ func TestOverlayNames(t *testing.T) {
 	}
 }
 
-// siteDNS starts a DNS server at the address of this machine's resolver, which a host has as well, and returns it. It
-// knows www.site.test, and what more options of dnsmasq add.
+// siteDNS starts a DNS server on the host at the resolver address from /etc/resolv.conf, and returns that address.
+// The server knows www.site.test; more has further options for dnsmasq.
 func (e *engine) siteDNS(tb testing.TB, more ...string) string {
 	tb.Helper()
-	b, err := os.ReadFile("/etc/resolv.conf") // the plugin has the machine's, too
+	b, err := os.ReadFile("/etc/resolv.conf") // the plugin uses the same resolver
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func (e *engine) siteDNS(tb testing.TB, more ...string) string {
 	return at
 }
 
-// looksUp waits until DNS answers a question of the container alpha with a text.
+// looksUp waits until a DNS query from the container alpha gets an answer that contains the given text.
 func (e *engine) looksUp(tb testing.TB, question, answer string) {
 	tb.Helper()
 	eventually(tb, 10*time.Second, "alpha looks up "+question, func() error {

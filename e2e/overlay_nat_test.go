@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// TestOverlayNAT has a host at home join one with a public address by its token, through a router that translates addresses.
+// TestOverlayNAT has a host behind a NAT router join a host with a public address, using that host's token.
 func TestOverlayNAT(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 28)
 	public := newMembers(t, 1)[0]
 	home := newLAN(t)
-	public.lan.plug(t, home.wire, underlayAddr(9)+"/24") // the router has the switch of the home
+	public.lan.plug(t, home.wire, underlayAddr(9)+"/24") // the home LAN's switch is also its router
 	for _, args := range [][]string{
 		{"ip", "addr", "add", "192.168.1.1/24", "dev", "sw0"},
 		{"sysctl", "-qw", "net.ipv4.ip_forward=1"},

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// waitCanceled is what Docker 20.10's client may say of itself around an error: it stops waiting for the container that did
-// not start, and whether it still logs that depends on which of its goroutines is first.
+// waitCanceled matches a line that Docker 20.10's client may log around an error, when it stops waiting for a
+// container that did not start. A race between its goroutines decides whether the line appears.
 var waitCanceled = regexp.MustCompile(`time="[^"\n]*" level=error msg="error waiting for container: context canceled"\n?`)
 
 // refuses fails unless a docker command returns a one-line error with these words.

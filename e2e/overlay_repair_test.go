@@ -17,7 +17,7 @@ func (all members) repair(t *testing.T, list []box) {
 	for i, e := range all {
 		ends[i] = e.overlay(t, "blue")
 	}
-	far, _, err := all[0].attachedTo("blue") // two
+	far, _, err := all[0].attachedTo("blue") // two containers
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func (all members) repair(t *testing.T, list []box) {
 	damaged := time.Now()
 	const why = "the tunnel is damaged on purpose, and a pass may come in between"
 	for i, most := range []int{8, 12, 8} {
-		all[i].allow("repaired: ", most/3, most, why) // changes on other hosts repair some too
+		all[i].allow("repaired: ", most/3, most, why) // changes on remote hosts also repair some entries
 	}
 
 	all[0].net(t, "ip", "link", "del", ends[0].device)

@@ -27,7 +27,7 @@ func (e *engine) vni(tb testing.TB, network string) string {
 	return vni
 }
 
-// leader waits until one of the managers is leader, according to ask, and returns it.
+// leader waits until the engine ask reports one of the managers as leader, and returns that manager.
 func (all members) leader(tb testing.TB, ask *engine, not string) *engine {
 	tb.Helper()
 	var leader *engine
@@ -180,8 +180,8 @@ func TestOverlaySwarmLeader(t *testing.T) {
 		return nil
 	})
 
-	// Until it leads again: then it must give way to the other leader's allocations. A process
-	// does not take a request for an election in its first 30 s.
+	// When it leads again, it must yield to the other leader's allocations. In its first 30 s, a plugin does not
+	// interpret a request as the sign of an election.
 	time.Sleep(time.Until(started.Add(35 * time.Second)))
 	all.makeLeader(t, first)
 	for _, x := range []struct{ name, subnet, vni string }{
@@ -227,9 +227,9 @@ func newServing(t *testing.T, engines ...string) (all members) {
 	return all
 }
 
-// TestOverlaySwarmVersions has managers with the old engine and workers with the new one in a
-// swarm. A service is created as people type it: its name leads to its tasks on all hosts. All
-// containers have IPv6, too. The first run on a machine bootstraps a Debian tree for the new one.
+// TestOverlaySwarmVersions has a swarm whose managers run the old engine and whose workers run the new one. A service
+// is created with default options, and its name must lead to its tasks on all hosts. All containers have IPv6 too.
+// The first run on a machine bootstraps a Debian tree for the new engine.
 func TestOverlaySwarmVersions(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 20)

@@ -135,7 +135,8 @@ func TestOverlayPeers(t *testing.T) {
 }
 
 // TestOverlaySwarm has a swarm of three nodes whose plugins have no setting but their scope: a
-// service on all nodes, names across nodes, and an attached container. TestOverlaySwarmLeader has the same with engine 28.
+// service on all nodes, names across nodes, and an attached container. TestOverlaySwarmLeader has the same
+// with engine 28.
 func TestOverlaySwarm(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 20)
@@ -269,7 +270,8 @@ func (all members) empty(tb testing.TB) {
 	}
 }
 
-// disband ends a swarm whose containers end, with its network green. The first member, a manager, leaves last.
+// disband waits until no container runs, removes the network green and dissolves the swarm. The first member, a
+// manager, leaves last.
 func (all members) disband(t *testing.T) {
 	t.Helper()
 	all.empty(t)

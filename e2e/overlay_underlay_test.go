@@ -26,7 +26,7 @@ func TestOverlayIPv6(t *testing.T) {
 		_, peer := all[(i+1)%len(all)].hostAddrs()
 		if i == 0 {
 			peer = "[" + peer + "]:7947"
-			own = "eth9," + own // one that the host does not have keeps nothing from working
+			own = "eth9," + own // an interface that the host lacks must do no harm
 		}
 		e.count(t, "meta", "nfproto", "ipv4", "udp", "dport", "4793")
 		e.installPlugin(t, "PEERS="+peer, "SECRET="+secret, "UNDERLAY="+own)
@@ -49,7 +49,8 @@ func TestOverlayIPv6(t *testing.T) {
 	all.end(t)
 }
 
-// TestOverlayTinc has two hosts on a VPN whose interface claims more than it carries. No setting but UNDERLAY says so.
+// TestOverlayTinc has two hosts on a VPN whose interface MTU is larger than the path MTU. Only UNDERLAY points to the
+// VPN; no MTU is configured.
 func TestOverlayTinc(t *testing.T) {
 	t.Parallel()
 	onlyNightly(t, "an underlay by tinc, which overlay tests without an engine")

@@ -38,9 +38,9 @@ type probe struct {
 	name string
 	ask  func(w *world) string
 	want string
-	// differs lists an intended difference: the built-in driver's answers by engine version
-	// (20: up to 26, 28: from 27 on, 0: every version) and the reason. An entry that no longer
-	// applies fails, so the list stays correct. 26 is for 26 alone; an empty answer there is none.
+	// differs lists an intended difference: the built-in driver's answers by engine version (20: up to 26, 28: from
+	// 27 on, 0: every version) and the reason. An entry that no longer applies fails, so the list stays correct. The
+	// key 26 applies only to engine 26; an empty answer there means no difference.
 	differs map[int]string
 	why     string
 }

@@ -22,7 +22,7 @@ func manyRules(n int) string {
 	return strings.Join(list, ";")
 }
 
-// guarded has the options of networks whose traffic is compared.
+// guarded returns the options of the networks whose traffic is compared.
 func guarded() map[string][]string {
 	return map[string][]string{
 		"off":      {"-o", "antispoof=false"},
@@ -61,8 +61,8 @@ func BenchmarkPolicyOverlay(b *testing.B) {
 	}
 }
 
-// comparePolicies has who asks and who answers on processors of their own. Where the scheduler puts them changes a
-// round trip by up to 20 %, and it keeps each pair where it once was.
+// comparePolicies pins client and server to separate processors. Their placement changes a round trip by up to 20 %,
+// and the scheduler tends to leave each pair where it first put it.
 func (e *engine) comparePolicies(b *testing.B, kind string) {
 	b.Helper()
 	last := strconv.Itoa(runtime.NumCPU() - 1)
@@ -88,7 +88,7 @@ func (e *engine) comparePolicies(b *testing.B, kind string) {
 	}
 }
 
-// onFirstCPU has a command run on the first processor.
+// onFirstCPU pins a command to the first processor.
 func onFirstCPU(c *exec.Cmd) *exec.Cmd {
 	return exec.Command("taskset", append([]string{"-c", "0"}, c.Args...)...)
 }

@@ -13,14 +13,14 @@ import (
 	"time"
 )
 
-// neverOpen are policies under which web asks api by UDP, and no one reaches vault.
+// neverOpen has policies under which web may reach api by UDP, and no one may reach vault.
 var neverOpen = []string{
 	"policy=closed\nallow web -> api udp 53\n",
 	"policy=closed\nallow web -> api\nallow api -> web\ndeny web -> api tcp 8080\n",
 	"policy=open\ndeny any -> vault\ndeny web -> api icmp\n",
 }
 
-// TestPolicyNeverOpen changes policies on an overlay network, with a knocker on each host.
+// TestPolicyNeverOpen changes policies on an overlay network, while a container on each host sends forbidden traffic.
 func TestPolicyNeverOpen(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 28)
@@ -40,9 +40,8 @@ func TestPolicyNeverOpenBridge(t *testing.T) {
 	members{e}.neverOpen(t, "net1", "10.201.0.200", "fd00:201::200")
 }
 
-// neverOpen has a container that no one may reach, whatever the policy, and two that try to all the time. The
-// policy changes, the plugin is killed meanwhile, the container restarts, and its host boots. Nothing may
-// arrive.
+// neverOpen has a container that every policy closes off, and two that send to it all the time. The policy changes,
+// the plugin is killed meanwhile, the container restarts, and its host reboots. Nothing may arrive.
 func (all members) neverOpen(t *testing.T, network, addr4, addr6 string) {
 	t.Helper()
 	one, two := all[0], all[len(all)-1]
@@ -108,7 +107,7 @@ func (all members) neverOpen(t *testing.T, network, addr4, addr6 string) {
 		vault.untouched(t, "while its host booted")
 	}
 
-	// All this shows something only if the knocks arrive where they may.
+	// Control: the same packets must arrive when the policy allows them.
 	one.setPolicy(t, network, "policy=open\n")
 	eventually(t, 10*time.Second, "the knocks arrive", func() error {
 		n, err := vault.arrived()
@@ -126,7 +125,8 @@ func (all members) neverOpen(t *testing.T, network, addr4, addr6 string) {
 	}
 }
 
-// cut changes the policy of an open network while a connection is busy. Without a rule, it must not go on.
+// cut changes the policy of an open network while a connection is busy. The connection must stop unless a rule allows
+// it.
 func (all members) cut(t *testing.T, network string, from, to box) {
 	t.Helper()
 	before, err := to.arrived()

@@ -16,13 +16,12 @@ import (
 	"time"
 )
 
-// traffic are the kinds that the tests of policies try, each with a letter for their tables.
+// traffic lists the kinds of traffic that the policy tests send, each with its letter in the tables.
 var traffic = []struct{ letter, proto, port string }{
 	{"T", "tcp", "80"}, {"t", "tcp", "8080"}, {"U", "udp", "53"}, {"u", "udp", "5353"}, {"i", "icmp", ""},
 }
 
-// matrix says for each pair of groups, "FROM>TO", which traffic passes, by its letters. What is missing
-// does not.
+// matrix has the letters of the allowed traffic for each pair of groups, "FROM>TO". All other traffic is dropped.
 type matrix map[string]string
 
 // readMatrix reads a table whose first line names the groups that receive.
@@ -39,8 +38,8 @@ func readMatrix(table string) matrix {
 	return m
 }
 
-// The rules of the first policy, and what they mean, worked out by hand. Containers of "mixed" are in the
-// groups api and guest, those of "guest" in none of their own.
+// The rules of the first policy, and their matrix, worked out by hand. Containers of the row "mixed" are in the
+// groups api and guest. Those of the row "guest" name no group.
 const (
 	firstAllow = "web -> api tcp 80 udp 53; api -> db,cache tcp 8000-8100 udp 5353; * -> web tcp 80 icmp; ops -> *; " +
 		"cache -> cache udp 53,5353; db,cache -> ops icmp"
@@ -89,7 +88,7 @@ func TestPolicyMatrix(t *testing.T) {
 	checkCells(t, "the policy of network create", list, want)
 	all[0].checkOracle(t, list, want)
 
-	// Others, while the containers run. The hosts learn them from one.
+	// Set further policies while the containers run. The other hosts learn them from the first.
 	for range many(t, 5, 1, "more random policies") {
 		seed := rand.Uint64()
 		text, want := randomPolicy(seed)
@@ -120,8 +119,8 @@ func TestPolicyBridge(t *testing.T) {
 	e.checkClean(t)
 }
 
-// populate starts a container of each row on every host, and a second one of some on the first: what holds
-// between two groups holds inside one.
+// populate starts a container of each row on every host. The first host gets a second container of some rows, to test
+// traffic within a group.
 func (all members) populate(tb testing.TB, network string) []member {
 	tb.Helper()
 	var list []member
@@ -182,9 +181,9 @@ func cells(list []member, want matrix) (all []cell) {
 	return all
 }
 
-// checkCells compares every cell with the matrix. Hosts learn from each other, so it repeats what is to pass
-// until it does. What is not to pass must never do so. It is sent together with the rest, so it had its time
-// once all of that was answered.
+// checkCells compares every cell with the matrix. A policy takes time to reach all hosts, so checkCells retries until
+// the allowed traffic passes. Forbidden traffic must never pass. It is sent along with the allowed traffic, so it has
+// had time to arrive once that is answered.
 func checkCells(tb testing.TB, what string, list []member, want matrix) {
 	tb.Helper()
 	all := cells(list, want)
@@ -203,8 +202,8 @@ func checkCells(tb testing.TB, what string, list []member, want matrix) {
 	}
 }
 
-// probeCells asks all questions at once. It returns those that were answered and should not be, and the
-// other way round.
+// probeCells asks all questions at once. It returns the forbidden ones that were answered, and the allowed ones that
+// were not.
 func probeCells(list []member, all []cell, timeout time.Duration) (leaks, lacks []string) {
 	var mu sync.Mutex
 	var wait sync.WaitGroup
@@ -293,14 +292,14 @@ func (e *engine) policySetter(tb testing.TB, network string) func(policy string)
 	}
 }
 
-// networkID returns a network's ID. The command weft would look for names in another engine.
+// networkID returns a network's ID. Given a name, the weft command would look it up in the wrong engine.
 func (e *engine) networkID(tb testing.TB, name string) string {
 	tb.Helper()
 	return e.must(tb, "network", "inspect", "-f", "{{.Id}}", name)
 }
 
-// checkOracle compares the matrix with what "weft policy test" says on a host of one container of each row. Every
-// day, it asks for one kind of traffic of each pair.
+// checkOracle compares the matrix with the verdicts of "weft policy test" on this host, for one container of each
+// row. Except in `make nightly`, it tests only one kind of traffic per pair.
 func (e *engine) checkOracle(tb testing.TB, list []member, want matrix) {
 	tb.Helper()
 	all := nightly("weft policy test for all kinds of traffic")

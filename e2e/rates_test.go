@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TestRates limits containers of real engines: by their network's options and their own, while the plugin is dead, and
-// after they were connected again with another rate.
+// TestRates checks rate limits on real engines: set by network and by endpoint options, while the plugin is down, and
+// after a container is reconnected with another rate.
 func TestRates(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 28)
@@ -74,8 +74,8 @@ func (e *engine) sendsAt(t *testing.T, from, to string, rate float64) {
 	t.Errorf("%s to %s: %s of %.0f Mbit/s", from, to, strings.Join(got, " "), rate/1e6)
 }
 
-// received returns how many bytes a container has received, with the headers of each segment. The kernel counts those of
-// several segments once as long as it keeps them together.
+// received returns how many bytes a container has received, including the headers of every segment. The kernel counts
+// the headers only once for segments that it keeps coalesced.
 func (e *engine) received(t *testing.T, container string) float64 {
 	t.Helper()
 	const header, full = 14 + 20 + 32, 1514

@@ -89,7 +89,7 @@ var ofEveryKind = []network{
 	}},
 }
 
-// releasedEngine has one host, with all that needs no cluster.
+// releasedEngine has one host that uses every feature that needs no cluster.
 func releasedEngine(t *testing.T, dir string) {
 	t.Helper()
 	h := newSite(t).left(t, "engine-"+strings.Join(strings.Split(suite.version.name, ".")[:2], "."), 1, "UNDERLAY=eth0")
@@ -103,7 +103,8 @@ func releasedEngine(t *testing.T, dir string) {
 	h.must(t, "rm", "-f", "gone")
 	h.must(t, "stop", "stopped")
 	h.must(t, "network", "connect", "plain", "second1")
-	h.must(t, "network", "connect", "kept", "lan2") // which is younger: a container on the LAN has routes to the others
+	// The network "kept" is newer than "lan". A container on the LAN has routes to the older networks.
+	h.must(t, "network", "connect", "kept", "lan2")
 	h.tell(t, "", "address", "reserve", "printer", "10.91.0.30", "02:00:0a:5b:00:1e")
 	if h.has(t, "dhcp", "dhcp_fallback") {
 		s.stop()
@@ -196,7 +197,7 @@ func releasedPeers(t *testing.T, dir string) {
 	writeSets(t, dir, hosts...)
 }
 
-// meet waits until each host of a cluster has heard all others.
+// meet waits until each host of a cluster sees all others as reachable.
 func meet(tb testing.TB, hosts []left) {
 	tb.Helper()
 	for _, h := range hosts {

@@ -16,10 +16,10 @@ import (
 	"time"
 )
 
-// An earlier release does not know each option of today. The plugin says so, and the option is left
-// out, which the summary lists.
+// An earlier release may not know every current option. If the plugin rejects one, the test leaves it out and lists
+// it in the summary.
 
-// leaveOut notes what a set lacks because the release does. That of today lacks nothing.
+// leaveOut notes a feature that a set lacks because the release lacks it. For the current release, that is an error.
 func leaveOut(tb testing.TB, format string, args ...any) {
 	tb.Helper()
 	if !suite.past {
@@ -34,7 +34,7 @@ type network struct {
 	args    string   // of docker network create
 	options []string // -o
 	ipam    []string // --ipam-opt
-	needs   string   // option without which the network would be another one
+	needs   string   // option without which the network is skipped
 	run     []container
 }
 
@@ -44,11 +44,11 @@ type container struct {
 	options    []string
 }
 
-// notKnown is how the plugin refuses what its release does not have.
+// notKnown matches the errors with which the plugin rejects features that its release lacks.
 var notKnown = regexp.MustCompile(`option "([\w.]+)" is not known|address (space)s of a cluster are kept in etcd|(subnet) \S+ is in use by network`)
 
-// offer tries something with options until the plugin knows all that are left. It reports whether
-// the one that is needed is among them.
+// offer calls try, dropping each option that the plugin rejects, until it succeeds. It returns false if the plugin
+// rejects the option needs.
 func offer(tb testing.TB, what, needs string, options []string, try func([]string) error) bool {
 	tb.Helper()
 	for {
@@ -175,7 +175,7 @@ func within(tb testing.TB, limit time.Duration, f func() (done bool, err error))
 	return fmt.Errorf("not within %v", limit)
 }
 
-// on is the value of --network for an endpoint with options.
+// on returns the value of --network for an endpoint with options.
 func on(network string, options []string) string {
 	to := "name=" + network
 	for _, o := range options {
@@ -215,8 +215,8 @@ func (e *engine) has(tb testing.TB, network, option string) bool {
 	return err == nil && strings.Contains(out, option+":")
 }
 
-// tell runs a command of the plugin with a text on its standard input, and returns what it prints. That is
-// "" if the release does not have the command.
+// tell runs a weft command with text on its standard input and returns its output, or "" if the release does not have
+// the command.
 func (e *engine) tell(tb testing.TB, text string, args ...string) string {
 	tb.Helper()
 	c := e.inside(append([]string{suite.weft, args[0], "--socket", filepath.Join(e.state(tb), "admin.sock")}, args[1:]...)...)

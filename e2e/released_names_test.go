@@ -18,8 +18,8 @@ import (
 	"time"
 )
 
-// releasedNames has a host whose plugin gets the calls of Docker 29, which the tests cannot run: it names the
-// container for which it wants an address.
+// releasedNames simulates the plugin calls of Docker 29, which the tests cannot run. That engine names the container
+// for which it requests an address.
 func releasedNames(t *testing.T, dir string) {
 	t.Helper()
 	m := newSite(t).station(t, "h10", "10.99.0.10/24", "fd99::10/64")
@@ -63,7 +63,7 @@ func releasedNames(t *testing.T, dir string) {
 // caller makes an engine's calls to a plugin.
 type caller struct{ *http.Client }
 
-// answer has the fields of answers that the next calls repeat.
+// answer has the fields of a response that later calls need.
 type answer struct {
 	PoolID, Pool, Address string
 	Err, Error            string
@@ -151,7 +151,7 @@ func (p caller) release(tb testing.TB, n called, addrs []string) {
 	}
 }
 
-// run does what an engine does for a container, except that there is none.
+// run makes the calls that an engine makes to start a container, without a real container.
 func (p caller) run(tb testing.TB, n called, name string, ports ...map[string]int) {
 	tb.Helper()
 	to := map[string]string{}

@@ -19,9 +19,9 @@ import (
 	"github.com/weftnet/weft/internal/releasetest"
 )
 
-// TestReleased writes what the release WEFT_RELEASED, a commit, leaves on hosts with running containers
-// when they lose power: a set of files for each host, in build/released. Tests of later releases open
-// them. What needs links that this machine's kernel lacks, such as ipvlan, is not in them.
+// TestReleased records the state that the release WEFT_RELEASED, a commit, leaves on hosts that lose power while
+// containers run. It writes one set of files per host to build/released, and tests of later releases open them. The
+// sets omit networks that this machine's kernel does not support, such as ipvlan.
 //
 // In the sets of all releases, host N has the address 10.99.0.N on its card eth0.
 func TestReleased(t *testing.T) {
@@ -131,7 +131,7 @@ func writeSets(tb testing.TB, dir string, hosts ...left) {
 	}
 }
 
-// pressed returns a text as gzip writes it, without the time.
+// pressed compresses a text with gzip, without a timestamp.
 func pressed(tb testing.TB, text string) []byte {
 	tb.Helper()
 	var b bytes.Buffer
@@ -157,7 +157,7 @@ func (h left) report(tb testing.TB) []byte {
 	return []byte(out)
 }
 
-// containers returns what a test compares of the engine's containers.
+// containers returns the fields of the engine's containers that tests compare.
 func (e *engine) containers(tb testing.TB) []byte {
 	tb.Helper()
 	type attachment struct {
@@ -205,7 +205,7 @@ func (e *engine) containers(tb testing.TB) []byte {
 	return document(tb, list)
 }
 
-// networks returns the engine's networks, without those that each engine has.
+// networks returns the engine's networks, except the predefined ones.
 func (e *engine) networks(tb testing.TB) []byte {
 	tb.Helper()
 	type network struct {

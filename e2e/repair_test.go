@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// repairTime is one period of the plugin's reconciliation and the time that it takes.
+// repairTime is the plugin's reconciliation interval plus the time that one reconciliation takes.
 const repairTime = 35 * time.Second
 
 // TestRepair makes typical changes by other programs and waits for one period.
@@ -72,7 +72,7 @@ func TestRepair(t *testing.T) {
 	e.net(t, "ip", "link", "del", bridge)
 	e.net(t, "ip", "link", "set", port, "nomaster")
 	e.net(t, "iptables", "-D", "FORWARD", e.hookNumber(t))
-	// Like sysctl --system on hosts with such files.
+	// Turn off forwarding, as sysctl --system does on hosts that are configured that way.
 	e.net(t, "sh", "-c", "cd /proc/sys/net && echo 0 >ipv4/ip_forward && echo 0 >ipv6/conf/all/forwarding && echo 1 >ipv4/conf/all/rp_filter && "+
 		"for f in ipv4/conf/*/route_localnet; do echo 0 >$f; done")
 	e.works(t, repairTime, host4+":8080")
@@ -153,7 +153,7 @@ func (e *engine) repairLines(tb testing.TB, since time.Time) []string {
 	return lines
 }
 
-// checkLog fails unless each thing was logged, and none twice.
+// checkLog fails unless the log has a repair for each of things, and no repair twice.
 func (e *engine) checkLog(tb testing.TB, since time.Time, things ...string) {
 	tb.Helper()
 	lines := e.repairLines(tb, since)
@@ -365,8 +365,8 @@ func halvesApart(t *testing.T, e *engine) {
 	e.checkClean(t)
 }
 
-// TestStart measures how long the plugin takes to start, and checks the errors for the most common
-// mistakes, and what else needs only one engine for a moment.
+// TestStart measures how long the plugin takes to start and checks the errors for the most common mistakes. It also
+// runs other short checks that need only one engine.
 func TestStart(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 28)

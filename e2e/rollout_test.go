@@ -23,7 +23,7 @@ func TestRollout(t *testing.T) {
 	for i := range 2 {
 		config := map[string]any{"insecure-registries": []string{hub}}
 		e := l.host(t, fmt.Sprintf("host%d", i+1), []string{underlayAddr(i+1) + "/24"}, config, func(*engine) {})
-		e.must(t, "plugin", "rm", pluginName) // the seed's
+		e.must(t, "plugin", "rm", pluginName) // installed by the seed
 		all = append(all, e)
 	}
 	one, two := all[0], all[1]
@@ -61,7 +61,7 @@ func TestRollout(t *testing.T) {
 				t.Fatalf("%s: %q %v, want %q of %s", x.args, out, err, x.want, e.name)
 			}
 		}
-		if i == 0 { // from now on, it is in use
+		if i == 0 { // from here on, the plugin is in use
 			two.oursNetwork(t, "net1", "--subnet", net1)
 		}
 	}

@@ -78,8 +78,8 @@ func (s *plainServe) restart(b *testing.B) time.Duration {
 
 func scaleNetwork(i int) string { return fmt.Sprintf("%012x%s", i+1, strings.Repeat("c", 52)) }
 
-// BenchmarkScale fills a host with 1,000 networks and 5,000 endpoints, and draws what a call costs beside
-// how many there are: build/bench/scale.svg.
+// BenchmarkScale fills a host with 1,000 networks and 5,000 endpoints, and plots the duration of a call against their
+// number in build/bench/scale.svg.
 func BenchmarkScale(b *testing.B) {
 	const networks, each = 1000, 5
 	s := newPlainServe(b)
@@ -109,7 +109,7 @@ func BenchmarkScale(b *testing.B) {
 	atMost(b, "CreateNetwork with 1,000 networks, beside the first ones", 1.5, made.growth())
 
 	const look = time.Minute
-	time.Sleep(look / 2) // the pass after the last change does more
+	time.Sleep(look / 2) // the first reconciliation after a change does more work
 	before := s.busy(b)
 	time.Sleep(look)
 	atMost(b, "standing still with 1,000 networks, % of a core", 0.2, 100*(s.busy(b)-before).Seconds()/look.Seconds())
@@ -202,7 +202,7 @@ func timed(f func()) time.Duration {
 	return time.Since(start)
 }
 
-// series is what each call of a sequence took.
+// series has the duration of each call of a sequence.
 type series []time.Duration
 
 // growth compares the last calls with the first.
@@ -210,8 +210,7 @@ func (s series) growth() float64 {
 	return float64(median(s[len(s)-20:])) / float64(median(s[:20]))
 }
 
-// draw writes curves of the time that a call takes, beside how many objects there are. Both axes are
-// logarithmic.
+// draw plots the duration of calls against the number of objects. Both axes are logarithmic.
 func draw(b *testing.B, name string, curves map[string]series) {
 	b.Helper()
 	const width, height, left, top = 640, 360, 60, 20

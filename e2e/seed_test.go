@@ -15,9 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// seeds has data roots of engines with the image and the plugin, which is not enabled yet, by the
-// engine's file system. Importing the image and creating the plugin take longer than the start of
-// an engine.
+// seeds has prepared data roots, keyed by the engine's file system. Each contains the image and the plugin, not yet
+// enabled. Importing the image and creating the plugin take longer than starting an engine.
 var seeds struct {
 	mu   sync.Mutex
 	dirs map[string]string

@@ -29,25 +29,25 @@ type allowance struct {
 	least, most int    // how often
 	why         string
 	seen        []string
-	until       time.Time // it lasts at least until then
+	until       time.Time // the allowance does not end before this time
 }
 
 // seen records what was checked on a host, and which log lines are allowed.
 type seen struct {
 	mu      sync.Mutex
 	allowed []*allowance
-	read    int       // of the log
+	read    int       // how much of the log was checked
 	again   []string  // probes that were repeated
 	killed  time.Time // when the plugin was last killed
 	recount int       // restarts of an engine that miscounted endpoints
 }
 
-// hookMoves is how often a plugin may say that it moved its rules to the front of FORWARD again while the engine adds its
-// own: that happens one by one, for IPv4 and IPv6.
+// hookMoves is how often a plugin may log that it moved its rules back to the front of FORWARD. The engine adds its
+// own rules one by one, for IPv4 and IPv6.
 const hookMoves = 6
 
-// allow allows between least and most log lines about repairs that contain what, until checkIdle
-// has run: the test is about to break that.
+// allow allows between least and most log lines about repairs that contain what, until checkIdle has run. Call it
+// before the test causes that damage.
 func (e *engine) allow(what string, least, most int, why string) {
 	e.seen.mu.Lock()
 	defer e.seen.mu.Unlock()
@@ -89,9 +89,8 @@ func (e *engine) allowBoot(tb testing.TB) {
 	}
 }
 
-// allowDeaths allows for the end of an engine's containers when the engine is killed, unless they
-// live on without it. Their links are then gone, and the objects that lead to them are removed
-// before the next engine deletes the endpoints.
+// allowDeaths allows the repairs that follow when an engine is killed and its containers die with it. Their links are
+// then gone, and the plugin removes the objects that refer to them before the next engine deletes the endpoints.
 func (e *engine) allowDeaths(tb testing.TB) {
 	tb.Helper()
 	e.checkRepaired(tb)
@@ -111,12 +110,11 @@ func (e *engine) allowDeaths(tb testing.TB) {
 	}
 	const why = "the engine is killed, and its containers with it"
 	e.allow(" is gone", 0, endpoints, why)
-	// Routes, neighbors, rules and elements that lead to them; most are for whence each may send.
+	// Their routes, neighbor entries, rules and set elements; most are for anti-spoofing.
 	e.allow("not wanted, removed: ", 0, 20*endpoints+3*ports, why)
 }
 
-// sayings has the log messages of the plugin for changes to the kernel without a call, and for
-// failures to make them.
+// sayings has the messages that the plugin logs when it repairs or restores kernel objects, or fails to.
 var sayings = []string{"repaired: ", "restored: ", "repair is not complete", "not everything could be restored"}
 
 // checkRepaired reads the log since its last run, and fails for lines that no allowance covers.
@@ -242,7 +240,7 @@ func (e *engine) wake(tb testing.TB) error {
 func (e *engine) checkSettled(tb testing.TB) {
 	tb.Helper()
 	switch {
-	case tb.Failed() || tb.Skipped(): // its remains prove nothing more
+	case tb.Failed() || tb.Skipped(): // checking its leftovers would add nothing
 		return
 	case e.gone != "":
 		note("not looked at after %s: %s: %s", tb.Name(), e.name, e.gone)

@@ -16,8 +16,8 @@ import (
 	"github.com/weftnet/weft/internal/frametest"
 )
 
-// TestLeaveByContainer: the containers of an internal network leave it through one of them, as the error about a default
-// route says.
+// TestLeaveByContainer routes the traffic of an internal network out through one of its containers, as the error
+// message for a default route suggests.
 func TestLeaveByContainer(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 28)
@@ -33,7 +33,8 @@ func TestLeaveByContainer(t *testing.T) {
 	}
 	e.must(t, append(inner, "routes="+strings.TrimSpace(routes), "inner")...)
 	e.run(t, "way", "--network", "outer", "--sysctl", "net.ipv4.ip_forward=1")
-	e.must(t, "network", "connect", "--ip", "10.201.0.9", "--driver-opt", "allowed_addresses=0.0.0.0/0", "inner", "way") // as it says too
+	// The error suggests this too.
+	e.must(t, "network", "connect", "--ip", "10.201.0.9", "--driver-opt", "allowed_addresses=0.0.0.0/0", "inner", "way")
 	e.run(t, "shut", "--network", "inner")
 	pid := e.must(t, "inspect", "-f", "{{.State.Pid}}", "way")
 	if out, err := output(e.inside("nsenter", "-t", pid, "-n", "iptables", "-t", "nat", "-A", "POSTROUTING", "-s", net1, "-j", "MASQUERADE")); err != nil {
@@ -44,7 +45,7 @@ func TestLeaveByContainer(t *testing.T) {
 	}
 }
 
-// TestSenders has containers that send as others, or for others.
+// TestSenders has containers that forge their source address, or that legitimately send from other addresses.
 func TestSenders(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 28)
@@ -55,8 +56,8 @@ func TestSenders(t *testing.T) {
 	t.Run("forged frames", func(t *testing.T) { forgedFrames(t, e) }) // last, because it changes settings of the host
 }
 
-// sendAsAnother: a container cannot speak as another one, unless its option allows the address, and the status tells
-// that it tried.
+// sendAsAnother checks that a container cannot use another's source address unless its option allows it, and that the
+// status reports the attempt.
 func sendAsAnother(t *testing.T, e *engine) {
 	t.Helper()
 	e.oursNetwork(t, "ours", "--subnet", net1)
@@ -80,7 +81,8 @@ func sendAsAnother(t *testing.T, e *engine) {
 	e.removeAll(t)
 }
 
-// sendForOthers: what containers need that send for others, and what none may send without that.
+// sendForOthers checks containers that send on behalf of others, such as DHCP servers and VRRP routers. Their
+// traffic must pass with the right options, and only then.
 func sendForOthers(t *testing.T, e *engine) {
 	t.Helper()
 	e.oursNetwork(t, "net1", "--subnet", net1)
@@ -152,8 +154,8 @@ func sendForOthers(t *testing.T, e *engine) {
 	e.removeAll(t)
 }
 
-// forgedFrames: a container that may send raw frames sends each kind of forgery. On the built-in bridge, all arrive.
-// On weft's, none does, and what the container may send still arrives.
+// forgedFrames has a container with raw sockets send each kind of forged frame. On the built-in bridge, all arrive.
+// On weft's, none does, and legitimate frames still arrive.
 func forgedFrames(t *testing.T, e *engine) {
 	t.Helper()
 	me, you := datapath.MAC{2, 0x42, 10, 1, 0, 2}, datapath.MAC{2, 0x42, 10, 1, 0, 3}
@@ -186,7 +188,7 @@ func forgedFrames(t *testing.T, e *engine) {
 		command, last := []string{"exec", "forger", "/probe", "forge", "10.1.0.2"}, []string{}
 		for i, f := range forgeries {
 			frame := hex.EncodeToString(f.Frame(fmt.Sprintf("text%02d", i)))
-			if f.Reason == "mac" { // the bridge then takes the forger for the receiver
+			if f.Reason == "mac" { // sent last: the bridge then learns the receiver's MAC address on the forger's port
 				last = append(last, frame)
 			} else {
 				command = append(command, frame)
@@ -195,7 +197,7 @@ func forgedFrames(t *testing.T, e *engine) {
 		end := frametest.Ether(frametest.Everyone, me, 0x0800, frametest.IPv4("10.1.0.2", "10.1.0.255", 17, 0, frametest.UDP(1, 2, "theend")))
 		e.must(t, slices.Concat(command, last, []string{hex.EncodeToString(end)})...)
 		hears("theend")
-		// Newer kernels read a packet behind two VLAN tags, and then it is dropped for its address.
+		// Newer kernels parse a packet behind two VLAN tags, so it is dropped for its source address instead.
 		refused, newer := map[string]int{}, map[string]int{}
 		for i, f := range forgeries {
 			if f.Reason != "" && network == "ours" {
@@ -225,7 +227,7 @@ func forgedFrames(t *testing.T, e *engine) {
 	}
 }
 
-// dropped returns what the status says of frames that were dropped for these reasons.
+// dropped returns the status text for these counts of dropped frames, by reason.
 func dropped(frames map[string]int) string {
 	total, reasons := 0, []string{}
 	for _, r := range slices.Sorted(maps.Keys(frames)) {

@@ -14,8 +14,8 @@ import (
 	"github.com/weftnet/weft/internal/waittest"
 )
 
-// TestOverlaySwarmLarge has 50 services of 10 tasks on five nodes. Each name leads to its tasks on every
-// node. The summary says how long after the start or end of a task the nodes know it.
+// TestOverlaySwarmLarge has 50 services of 10 tasks on five nodes. Each name leads to its tasks on every node. The
+// summary says how long the nodes take to learn that a task has started or ended.
 func TestOverlaySwarmLarge(t *testing.T) {
 	const services, replicas = 50, 10
 	onlySoak(t, "50 services of 10 tasks on 5 nodes")
@@ -72,7 +72,7 @@ func TestOverlaySwarmLarge(t *testing.T) {
 			for _, h := range heard {
 				took = append(took, h.Sub(at))
 			}
-			for settled := false; !settled; { // the change has more entries
+			for settled := false; !settled; { // wait for the remaining entries of the change
 				time.Sleep(time.Second)
 				settled = true
 				for _, ch := range news {
@@ -127,7 +127,7 @@ func (e *engine) allRun(t *testing.T, services int) error {
 	return nil
 }
 
-// serviceNews returns when entries for service addresses come on a host.
+// serviceNews returns a channel with the times at which a host gets entries for service addresses.
 func (e *engine) serviceNews(t *testing.T) chan time.Time {
 	t.Helper()
 	c := e.inNet("nft", "monitor", "new", "elements")
@@ -151,7 +151,7 @@ func (e *engine) serviceNews(t *testing.T) chan time.Time {
 	return ch
 }
 
-// event returns when a container started or ended, of which there is one since then.
+// event returns the time at which a container started or ended. There must be exactly one such event after since.
 func (all members) event(t *testing.T, what string, since time.Time) (at time.Time) {
 	t.Helper()
 	for _, e := range all {

@@ -91,9 +91,9 @@ func (all members) webLeadsTo(t *testing.T, n int) {
 	})
 }
 
-// replaceLost removes those of some tasks that the engine has lost, and returns their names; the swarm starts
-// others. Engine 28 sometimes takes a task that runs for one that ended, and its network away. It says so in
-// its log, and the swarm goes on listing the task as running.
+// replaceLost removes the tasks that the engine has lost and returns their names; the swarm starts new ones. Engine
+// 28 sometimes mistakes a running task for an ended one and removes its network. It logs this, but the swarm still
+// lists the task as running.
 func (all members) replaceLost(t *testing.T, tasks []string) (lost []string) {
 	t.Helper()
 	for _, e := range all {

@@ -321,7 +321,7 @@ func publishSCTP(w *world) string {
 func optionTable() []group {
 	again := "eth1"
 	if suite.version.major < 28 {
-		again = "eth2" // these engines use no name of an interface twice
+		again = "eth2" // these engines never reuse an interface name
 	}
 	return []group{
 		{

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// rates has what commands printed, by their names. Those at one index were measured one after another.
+// rates has the numbers that commands printed, by command name. Numbers at the same index were measured back to back.
 type rates map[string][]float64
 
 // takeTurns runs commands that print one number each. The machine's other load changes by the second, so
@@ -78,7 +78,7 @@ func BenchmarkSameHostOverlay(b *testing.B) {
 	all.dissolve(b)
 }
 
-// BenchmarkAntispoofing is BenchmarkSameHost for two networks of weft's, one of which does not check who sends.
+// BenchmarkAntispoofing is BenchmarkSameHost for two weft networks, one with anti-spoofing and one without.
 func BenchmarkAntispoofing(b *testing.B) {
 	e := newEngine(b, nil)
 	e.installPlugin(b)
@@ -117,8 +117,8 @@ func (e *engine) compareTraffic(b *testing.B, kind string, tcp, udp float64) {
 	}
 }
 
-// BenchmarkPublished asks a published port from the LAN, on one connection and on a new one each time. The built-in
-// bridge has a host without weft: on one host, its packets would pass weft's rules too.
+// BenchmarkPublished sends requests from the LAN to a published port, over one connection and over a new one each
+// time. The built-in bridge runs on a host without weft, because its packets would otherwise pass weft's rules too.
 func BenchmarkPublished(b *testing.B) {
 	l := newLAN(b)
 	e := l.host(b, "ours", []string{host4 + "/24"}, nil, func(*engine) {})

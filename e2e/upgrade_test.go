@@ -21,14 +21,14 @@ import (
 // lastRelease is the release that most hosts run.
 const lastRelease = "3d8bfdb"
 
-// TestUpgrade installs the last release from a registry, upgrades it under running containers, goes back
-// and returns, with the commands of docs/install.md.
+// TestUpgrade installs the last release from a registry, upgrades it under running containers, downgrades it and
+// upgrades it again, with the commands of docs/install.md.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, nil)
 	hub := e.registry(t, "127.0.0.1:5000")
 	needPlugin(t)
-	e.must(t, "plugin", "rm", pluginName) // the seed's
+	e.must(t, "plugin", "rm", pluginName) // installed by the seed
 	e.publish(t, hub+"/weft:1.0.0", releasetest.Bundle(t, lastRelease))
 	e.publish(t, hub+"/weft:1.1.0", e.build(t, "1.1.0"))
 	begin := time.Now()
@@ -130,7 +130,7 @@ func (m *machine) registry(tb testing.TB, addr string) string {
 	return addr
 }
 
-// publish pushes a bundle to a registry, and leaves the engine without it.
+// publish pushes a bundle to a registry and removes the plugin from the engine.
 func (e *engine) publish(tb testing.TB, name, bundle string) {
 	tb.Helper()
 	e.must(tb, "plugin", "create", name, bundle)
@@ -138,7 +138,7 @@ func (e *engine) publish(tb testing.TB, name, bundle string) {
 	e.must(tb, "plugin", "rm", name)
 }
 
-// build returns a bundle like build/plugin of another version.
+// build returns a bundle like build/plugin, with another version number.
 func (e *engine) build(tb testing.TB, version string) string {
 	tb.Helper()
 	bundle := filepath.Join(e.dir, "bundle")
@@ -154,8 +154,8 @@ func (e *engine) build(tb testing.TB, version string) string {
 	return bundle
 }
 
-// typed runs the commands of the page's block that contains a text, with this registry and this
-// version.
+// typed runs the commands of the code block in a documentation page that contains the text with. It substitutes this
+// registry and this version.
 func (e *engine) typed(tb testing.TB, page, with, hub, version string) {
 	tb.Helper()
 	b, err := os.ReadFile(page)

@@ -18,8 +18,7 @@ func (e *engine) stayAndGo(t *testing.T) *dnsmasq {
 	return s
 }
 
-// loseInterface ends a container's interface like the end of its namespace, without notifying the
-// plugin.
+// loseInterface deletes a container's interface without notifying the plugin, as the end of its namespace would.
 func (e *engine) loseInterface(t *testing.T, container string) {
 	t.Helper()
 	e.allow(" is gone", 1, 1, "a container's interface is deleted while the plugin is not there to see it")

@@ -28,8 +28,8 @@ type version struct {
 	config map[string]any // daemon.json
 }
 
-// otherVersion is an engine that is not the one of the tests, for clusters of both. Without ENGINE, as in make test,
-// there is only this machine's.
+// otherVersion returns an engine version other than the one under test, for mixed clusters. Without ENGINE, as in
+// `make test`, only this machine's engine is available.
 func otherVersion(t *testing.T) version {
 	t.Helper()
 	if os.Getenv("ENGINE") == "" {
@@ -145,7 +145,7 @@ func checkRelease(release string) (int, error) {
 	return n, err
 }
 
-// TestUnknownRelease: an unknown release is rejected with an explanation, not tried.
+// TestUnknownRelease checks that an unknown engine release is rejected with an explanation instead of being tried.
 func TestUnknownRelease(t *testing.T) {
 	t.Parallel()
 	for release, want := range map[string]int{"20.10.24": 20, "26.1.5": 26, "28.5.2": 28} {
@@ -160,7 +160,7 @@ func TestUnknownRelease(t *testing.T) {
 	}
 }
 
-// TestReadmeReleases: the README names the releases that the tests run.
+// TestReadmeReleases checks that the README names the engine releases that the tests run.
 func TestReadmeReleases(t *testing.T) {
 	t.Parallel()
 	b, err := os.ReadFile("../README.md")

@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// ask questions many servers of the probe at once, and prints who answered what, a line for each question:
-// "tcp/10.0.0.2:80 answer", or the reason without one.
+// ask queries many probe servers at once. It prints one line per question: "tcp/10.0.0.2:80 answer", or the reason
+// why no answer came.
 func ask(args []string, out io.Writer) error {
 	fs := flag.NewFlagSet("ask", flag.ContinueOnError)
 	timeout := fs.Duration("timeout", time.Second, "for all answers")
@@ -103,7 +103,7 @@ func knockAt(to netip.Addr, stop <-chan struct{}) (sent int) {
 		if sent%5 == 0 {
 			_ = echo(to, 64, time.Millisecond)
 			if c, err := net.DialTimeout("tcp", at.String(), time.Millisecond); err == nil {
-				_ = c.Close() // it counts where it arrived
+				_ = c.Close() // the test counts packets at the receiver
 			}
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 const every = unix.ETH_P_ALL<<8&0xff00 | unix.ETH_P_ALL>>8 // in network byte order
 
-// forge sends frames, in hexadecimal digits, through the interface with a local address.
+// forge sends raw frames, given in hexadecimal, through the interface that has the given local address.
 func forge(args []string) error {
 	if len(args) < 2 {
 		return errors.New("usage: probe forge LOCAL FRAME [FRAME ...]")

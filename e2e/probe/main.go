@@ -1,8 +1,8 @@
 //go:build e2e
 
-// Command probe runs inside the containers, hosts and clients of the end-to-end tests. It is a
-// server that answers with the client's address, a dialer that prints the result in one word, a
-// router that advertises itself, a web site and its visitor, a printer of interface facts, and the first process of a machine.
+// Command probe runs inside the containers, hosts and clients of the end-to-end tests. It can act as a server that
+// answers with the client's address, a dialer that prints the result in one word, a router that sends advertisements,
+// a web server and client, a printer of interface facts, and the first process of a machine.
 package main
 
 import (

@@ -209,8 +209,8 @@ func echo(to netip.Addr, size int, timeout time.Duration) error {
 	}
 	b := make([]byte, max(size-header, 16))
 	b[0] = request
-	binary.BigEndian.PutUint64(b[8:], rand.Uint64()) // identifies its answer
-	if to.Is4() {                                    // for IPv6, the kernel does
+	binary.BigEndian.PutUint64(b[8:], rand.Uint64()) // matches the reply to the request
+	if to.Is4() {                                    // for IPv6, the kernel computes the checksum
 		binary.BigEndian.PutUint16(b[2:], checksum(b))
 	}
 	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {

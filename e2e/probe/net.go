@@ -69,8 +69,7 @@ func serve(specs []string) error {
 	}
 }
 
-// persist repeats listen while the port is in use: the check whether a port is free takes it for a
-// moment.
+// persist retries listen while the port is in use, because a check whether the port is free binds it for a moment.
 func persist[T any](listen func() (T, error)) (T, error) {
 	for try := 0; ; try++ {
 		l, err := listen()
@@ -125,8 +124,8 @@ func serveTCP(l net.Listener) error {
 	}
 }
 
-// sink reads data in large pieces. With io.Discard, the kernel would splice the data, which it does
-// for no program that reads.
+// sink reads data in large pieces. With io.Discard, the kernel would splice the data, unlike for a real program that
+// reads it.
 type sink struct{}
 
 func (sink) Write(b []byte) (int, error) { return len(b), nil }
@@ -160,7 +159,7 @@ func serveUDP(c net.PacketConn) error {
 	}
 }
 
-// dial connects once and prints the answer, or the reason without one.
+// dial connects once and prints the answer, or the reason why none came.
 func dial(args []string, out io.Writer) error {
 	fs := flag.NewFlagSet("dial", flag.ContinueOnError)
 	timeout := fs.Duration("timeout", time.Second, "for the whole exchange")

@@ -13,9 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// advertise sends one router advertisement (RFC 4861, section 4.2) to every station on the
-// interface's link: this machine is a router for half an hour, stations derive an address from the
-// /64, the link has the given MTU, and this machine leads to routed.
+// advertise sends one router advertisement (RFC 4861, section 4.2) to all nodes on the interface's link. It has a
+// router lifetime of half an hour, a /64 for SLAAC, the given MTU, and a route to the prefix routed.
 func advertise(args []string) error {
 	if len(args) != 3 {
 		return errors.New("usage: probe advertise interface prefix mtu")

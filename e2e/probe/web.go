@@ -14,7 +14,8 @@ import (
 	"time"
 )
 
-// site serves HTTP and HTTPS at addresses until it is killed. It answers with the host that the client named, and its address.
+// site serves HTTP and HTTPS at the given addresses until it is killed. It answers with the requested host name and
+// its own address.
 func site(addrs []string) error {
 	for _, a := range addrs {
 		says := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = fmt.Fprintf(w, "%s at %s", r.Host, a) })
@@ -34,7 +35,7 @@ func site(addrs []string) error {
 	select {}
 }
 
-// get prints what a URL leads to: the page, the status, or why there is none.
+// get fetches a URL and prints the page, the status, or the reason why the request failed.
 func get(args []string, out io.Writer) error {
 	c := http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	r, err := c.Get(args[0])
