@@ -71,7 +71,7 @@ type network struct {
 	traits    mode.Traits
 	rec       record.Network
 	state     datapath.State // the kernel objects of rec; changes with it
-	// table has the network's policy, as the kernel has it; see policy_elements.go.
+	// table has the network's policy, as the kernel has it; see policy_apply.go.
 	table     atomic.Pointer[policy.Table]
 	endpoints map[string]*endpoint
 	// holders has the endpoint that last took each address or link name.
