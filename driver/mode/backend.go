@@ -2,7 +2,6 @@ package mode
 
 import (
 	"net/netip"
-	"strings"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -78,17 +77,4 @@ type Attachment struct {
 func (t Traits) SkipGateway(o record.Options, f record.Family) bool {
 	noAddress := t.BypassesHost() || t.Spans || f == record.IPv4 && o.InhibitIPv4
 	return o.Gateway(f) == record.GatewayIsolated || !t.Gateway && !o.DNS && noAddress
-}
-
-// Named requests an interface name in the container. Engines before 29.8 support only a prefix and
-// add the first free number.
-func (at Attachment) Named(name string) Attachment {
-	if name == "" {
-		return at
-	}
-	at.Name = name
-	if prefix := strings.TrimRight(name, "0123456789"); prefix != "" && prefix != name {
-		at.Prefix = prefix
-	}
-	return at
 }

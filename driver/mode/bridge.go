@@ -110,18 +110,6 @@ func checkExisting(n record.Network) error {
 	return nil
 }
 
-func checkRoutes(n record.Network) error {
-	for _, r := range n.Options.Routes {
-		if _, err := n.SubnetOf(r.NextHop); err != nil {
-			return fmt.Errorf("option routes: next hop %w", err)
-		}
-		if s, ok := n.Subnet(r.Destination.Addr()); ok && s.Pool.Bits() <= r.Destination.Bits() {
-			return fmt.Errorf("option routes: destination %s is in the network's own subnet %s, which needs no route; remove it", r.Destination, s.Pool)
-		}
-	}
-	return nil
-}
-
 // link returns the name of the network's bridge.
 func (Bridge) link(n record.Network) string {
 	switch o := n.Options; {
@@ -174,50 +162,6 @@ func gateways(n record.Network) []netip.Prefix {
 	return addrs
 }
 
-// outside returns the elements for traffic between the network and other networks.
-func (Bridge) outside(n record.Network, br string) []datapath.Element {
-	if n.Options.Egress != record.EgressDriver {
-		return nil
-	}
-	var out []datapath.Element
-	for _, s := range n.Subnets {
-		f := record.FamilyOf(s.Pool.Addr())
-		if n.Options.Reply == record.ReplySame {
-			out = append(out, datapath.Element{Set: datapath.SetReply, Link: br, Net: f.All()}, datapath.Element{Set: datapath.SetHome, Net: s.Pool, Link: br})
-		}
-		mode := n.Options.Gateway(f)
-		if mode != record.GatewayNAT && mode != record.GatewayUnprotected {
-			continue
-		}
-		switch to := n.Options.Host(f); {
-		case !n.Options.Masquerade:
-		case to.IsValid():
-			out = append(out, datapath.Element{Set: datapath.SetSNAT, Net: s.Pool, To: to})
-		default:
-			out = append(out, datapath.Element{Set: datapath.SetMasquerade, Net: s.Pool})
-		}
-		if n.Options.Bridge != "" {
-			// Traffic that stays on that LAN is not translated.
-			out = append(out, datapath.Element{Set: datapath.SetHome, Net: s.Pool, Link: br})
-		} else {
-			out = append(out, datapath.Element{Set: datapath.SetHairpin, Net: s.Pool, Link: br})
-		}
-	}
-	for _, f := range record.Families {
-		if !n.Has(f) {
-			continue
-		}
-		switch n.Options.Gateway(f) {
-		case record.GatewayUnprotected:
-			out = append(out, datapath.Element{Set: datapath.SetOpen, Link: br, Net: f.All()})
-		case record.GatewayRouted:
-			out = append(out, datapath.Element{Set: datapath.SetRouted, Link: br, Net: f.All()})
-		case record.GatewayNAT, record.GatewayIsolated:
-		}
-	}
-	return out
-}
-
 // Endpoint implements Backend.
 func (b Bridge) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 	s := datapath.State{Veths: []datapath.Veth{{
@@ -254,11 +198,7 @@ func (Bridge) Attach(n record.Network, e record.Endpoint) Attachment {
 		if router := s.Router(); ok && router.IsValid() && n.Options.Egress == record.EgressDriver {
 			at.Gateways = append(at.Gateways, router)
 		}
-		for _, r := range n.Options.Routes {
-			if record.FamilyOf(r.NextHop) == record.FamilyOf(a.Addr()) && r.NextHop != a.Addr() { // the router itself needs no such route
-				at.Routes = append(at.Routes, r)
-			}
-		}
+		at.Routes = append(at.Routes, staticRoutes(n, a.Addr())...)
 	}
 	// Engines before 28 count only an IPv4 gateway as a default route, and all engines add
 	// docker_gwbridge if they see none. Together with an IPv4 gateway, NoGateway would hide

@@ -178,11 +178,7 @@ func (b Parent) Attach(n record.Network, e record.Endpoint) Attachment {
 		case ok && s.Gateway.IsValid():
 			at.Gateways = append(at.Gateways, s.Gateway.Addr())
 		}
-		for _, r := range n.Options.Routes {
-			if record.FamilyOf(r.NextHop) == f && r.NextHop != a.Addr() {
-				at.Routes = append(at.Routes, r)
-			}
-		}
+		at.Routes = append(at.Routes, staticRoutes(n, a.Addr())...)
 	}
 	at.NoGateway = n.Options.Egress != record.EgressEngine && !slices.ContainsFunc(at.Gateways, netip.Addr.Is4)
 	return at

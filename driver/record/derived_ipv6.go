@@ -1,6 +1,9 @@
 package record
 
-import "net/netip"
+import (
+	"fmt"
+	"net/netip"
+)
 
 // Derived returns the IPv6 address that belongs to an IPv4 address of the network, with its mask: with -o
 // ipv6_subnet=fd45::/64, 10.45.0.7 has fd45::10:45:0:7. The address is readable, all hosts compute the same one, and
@@ -16,4 +19,19 @@ func (n Network) Derived(a netip.Addr) netip.Prefix {
 		b[8+2*i], b[9+2*i] = v/100, v/10%10<<4|v%10
 	}
 	return netip.PrefixFrom(netip.AddrFrom16(b), subnet.Bits())
+}
+
+// setIPv6Subnet accepts subnets that have room for the 64 bits of [Network.Derived].
+func setIPv6Subnet(s *settings, v string) error {
+	p, err := netip.ParsePrefix(v)
+	switch {
+	case err != nil || !p.Addr().Is6() || p.Addr().Is4In6() || !p.Masked().Addr().IsGlobalUnicast():
+		return fmt.Errorf("%q is not an IPv6 subnet for containers; write it as fd45::/64", Clip(v))
+	case p.Bits() > 64:
+		return fmt.Errorf("%s is too small: the containers' addresses need 64 bits; use %s", p, netip.PrefixFrom(p.Addr(), 64).Masked())
+	case p != p.Masked():
+		return fmt.Errorf("%s has bits outside its mask; write %s", p, p.Masked())
+	}
+	s.IPv6Subnet = p
+	return nil
 }

@@ -112,3 +112,11 @@ func VLANParts(name string) ([]datapath.Parent, error) {
 
 // Short returns an ID as the engine prints it.
 func Short(id string) string { return id[:min(len(id), 12)] }
+
+// Identify chooses the addresses of the host sub-interface. They include the parent's MAC address,
+// because two hosts may have networks with the same ID.
+func (n *Network) Identify(parent datapath.MAC) {
+	seed := "own " + n.ID + " " + parent.String()
+	n.OwnMAC = datapath.HashMAC(seed)
+	n.Hop4, n.Hop6 = hashLinkLocal(seed), hashULA(seed)
+}

@@ -106,43 +106,6 @@ type Reply string
 // ReplySame is the network through which the request arrived.
 const ReplySame Reply = "same"
 
-// Encryption is how the frames of a network are encrypted between hosts.
-type Encryption string
-
-// The values of Encryption, besides "".
-const (
-	EncryptWireGuard Encryption = "wireguard"
-	EncryptIPsec     Encryption = "ipsec"
-	encryptNone      Encryption = "none"
-)
-
-// Or returns the encryption that a request results in: byDefault if it sets none.
-func (e Encryption) Or(byDefault Encryption) Encryption {
-	switch e {
-	case "":
-		return byDefault
-	case encryptNone:
-		return ""
-	default:
-		return e
-	}
-}
-
-// ParseEncryption parses the value of the option encrypted and of the setting ENCRYPT.
-func ParseEncryption(v string) (Encryption, error) {
-	if e := Encryption(v); e == "" || e == EncryptWireGuard || e == EncryptIPsec {
-		return e, nil
-	}
-	on, err := strconv.ParseBool(v)
-	switch {
-	case err != nil:
-		return "", notAChoice("a choice", v, []string{"false", "true", string(EncryptWireGuard), string(EncryptIPsec)})
-	case on:
-		return EncryptWireGuard, nil
-	}
-	return encryptNone, nil
-}
-
 // GatewayMode is how a family is reached from outside.
 type GatewayMode string
 

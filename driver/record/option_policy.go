@@ -23,3 +23,8 @@ func setGroups(s *settings, v string) (err error) {
 	s.Groups, err = policy.ParseGroups(v)
 	return err
 }
+
+func setEndpointGroups(o *EndpointOptions, v string) (err error) {
+	o.Groups, err = policy.ParseGroups(v)
+	return err
+}

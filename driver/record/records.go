@@ -2,7 +2,6 @@ package record
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/store"
 )
 
 // Network is the record of one network: its desired state in parsed form.
@@ -203,12 +201,6 @@ func (n Network) Switched() bool { return slices.Contains(switched, n.Mode) }
 // FirstMTU returns the MTU with which the network was created.
 func (n Network) FirstMTU() int { return cmp.Or(n.TunnelMTU, n.MTU) }
 
-// Bears reports whether an MTU, in bytes, is large enough for the network's IP families.
-func (n Network) Bears(mtu int) bool {
-	n.MTU = mtu
-	return CheckMTU(n) == nil
-}
-
 // Route is a static route inside the container. A zero NextHop makes
 // Destination directly connected.
 type Route struct {
@@ -232,69 +224,6 @@ func (n Network) Hop(f Family) netip.Addr {
 	}
 	return n.Hop6
 }
-
-// Identify chooses the addresses of the host sub-interface. They include the parent's MAC address,
-// because two hosts may have networks with the same ID.
-func (n *Network) Identify(parent datapath.MAC) {
-	seed := "own " + n.ID + " " + parent.String()
-	n.OwnMAC = datapath.HashMAC(seed)
-	n.Hop4, n.Hop6 = hashLinkLocal(seed), hashULA(seed)
-}
-
-// The smallest MTUs that hosts must support: RFC 791, 3.1, and RFC 8200, 5.
-const (
-	leastIPv4 = 576
-	leastIPv6 = 1280
-)
-
-// LeastMTU returns the smallest MTU that the network's protocols allow, and the family that needs
-// it.
-func (n Network) LeastMTU() (int, Family) {
-	if n.Has(IPv6) {
-		return leastIPv6, IPv6
-	}
-	return leastIPv4, IPv4
-}
-
-// CheckMTU rejects an MTU that the network's protocols cannot work with.
-func CheckMTU(n Network) error {
-	if least, f := n.LeastMTU(); n.MTU < least {
-		return fmt.Errorf("mtu %d is too small: IPv%d needs %d; use -o mtu=%d or more", n.MTU, f, least, least)
-	}
-	return nil
-}
-
-// Prefixes of the records' keys.
-const (
-	NetworkPrefix  = "network/"
-	EndpointPrefix = "endpoint/"
-)
-
-// DecodeNetwork reads a network's record from the store.
-func DecodeNetwork(r store.Record) (n Network, err error) {
-	if err = store.Decode(r.Key, r.Value, &n); err == nil && NetworkKey(n.ID) != r.Key {
-		err = fmt.Errorf("record %s is damaged: it is about network %q", r.Key, n.ID)
-	}
-	return n, err
-}
-
-// DecodeEndpoint reads an endpoint's record from the store.
-func DecodeEndpoint(r store.Record) (e Endpoint, err error) {
-	saved := struct {
-		*Endpoint
-		Near json.RawMessage // releases up to 0c4fd87 stored the subnets of the host's bridges
-	}{Endpoint: &e}
-	if err = store.Decode(r.Key, r.Value, &saved); err == nil && EndpointKey(e.Network, e.ID) != r.Key {
-		err = fmt.Errorf("record %s is damaged: it is about endpoint %q of network %q", r.Key, e.ID, e.Network)
-	}
-	return e, err
-}
-
-// NetworkKey is the key of a network's record.
-func NetworkKey(id string) string { return NetworkPrefix + id }
-
-// EndpointKey is the key of an endpoint's record.
-func EndpointKey(network, id string) string { return EndpointPrefix + network + "/" + id }
 
 // Exclusive returns the names and addresses that only one endpoint of a network can have.
 func (e Endpoint) Exclusive() []string {
@@ -336,11 +265,4 @@ func Extra(a, b []PublishedPort) []PublishedPort {
 		known[p] = true
 	}
 	return slices.DeleteFunc(slices.Clone(a), func(p PublishedPort) bool { return known[p] })
-}
-
-// Equal compares records by their stored form.
-func Equal(a, b any) bool {
-	x, errX := json.Marshal(a)
-	y, errY := json.Marshal(b)
-	return errX == nil && errY == nil && string(x) == string(y)
 }
