@@ -1,11 +1,19 @@
 package driver
 
 import (
+	"context"
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
+
+// joinTime limits how long the engine takes from CreateEndpoint until it has moved the
+// interface. It takes milliseconds or, before version 28, as long as the container's
+// process needs to start.
+const joinTime = time.Minute
 
 // abandonedEndpoints returns the endpoints that the engine does not know. In one case, the plugin stopped before it
 // answered CreateEndpoint: no container has joined them, and the container's end, if any, is still in the host's
@@ -80,4 +88,52 @@ func (n *network) place(have datapath.State, e record.Endpoint) place {
 		return inContainer
 	}
 	return onHost
+}
+
+// makeRoom deletes the network's other endpoints that the engine has finished with, if the mode
+// allows only one sub-interface until it is deleted. Others stay: they may have vanished with their
+// containers, and the kernel reports a conflict if they have not.
+func (d *Driver) makeRoom(ctx context.Context, n *network, id string) error {
+	if !n.traits.Alone {
+		return nil
+	}
+	d.mu.Lock()
+	others := maps.Clone(n.endpoints)
+	d.mu.Unlock()
+	delete(others, id)
+	for _, e := range others {
+		e.mu.Lock()
+		_, err := d.deleteIfAbandoned(ctx, n, e)
+		e.mu.Unlock()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteIfAbandoned deletes an endpoint that the engine has evidently forgotten, and reports whether it is
+// gone. This is an endpoint whose link is gone, one that an interrupted CreateEndpoint left (loaded
+// at the start and never joined), or one that has left while its link blocks others. The endpoint
+// is locked.
+func (d *Driver) deleteIfAbandoned(ctx context.Context, n *network, e *endpoint) (ended bool, err error) {
+	d.mu.Lock()
+	there, done := n.endpoints[e.rec.ID] == e, e.rec.Left || e.deleting
+	d.mu.Unlock()
+	switch {
+	case there && done && n.traits.Alone:
+		return true, d.removeEndpoints(ctx, n, e)
+	case !there || done:
+		return true, nil // done meanwhile
+	}
+	have, err := d.kernel.Owned(ctx)
+	if err != nil {
+		return false, err
+	}
+	if at := n.place(have, e.rec); at == inContainer || at == onHost && (e.joined || !e.loaded) {
+		return false, nil
+	}
+	d.log.WithField("network", n.rec.ID).WithField("endpoint", e.rec.ID).
+		Warnf("forgotten: its link is no longer in use, and its address %s is being reassigned", e.rec.Addresses())
+	return true, d.removeEndpoints(ctx, n, e)
 }

@@ -1,11 +1,9 @@
 package driver
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	wire "github.com/docker/go-plugins-helpers/network"
@@ -142,34 +140,6 @@ func (d *Driver) completeEndpoint(n *network, rec *record.Endpoint) error {
 	return d.checkOtherHosts(n, checked)
 }
 
-// chooseMAC returns the MAC address of an endpoint for which the user gave none: the one that the IPAM assigned with
-// an IP address, or else the first derived one that no other container has.
-func (d *Driver) chooseMAC(n *network, rec record.Endpoint) (_ datapath.MAC, fromIPAM bool) {
-	for _, a := range rec.Addrs {
-		s, _ := n.rec.Subnet(a.Addr())
-		if mac, ok := d.ipam.MACOf(n.traits.LAN, s.Pool, a.Addr()); ok {
-			return mac, true
-		}
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if e := n.endpoints[rec.ID]; e != nil { // a repeated call
-		return e.rec.MAC, false
-	}
-	for _, rec.MAC = range record.EndpointMACs(rec.ID, rec.Addrs) {
-		if n.traits.Spans {
-			if _, taken := d.remoteMACHolder(n, rec); taken {
-				continue
-			}
-		}
-		// An endpoint that has the IP address too does not count: addEndpoint evicts it, or fails.
-		if e := cmp.Or(n.holder(rec), d.holderOnSameLAN(n, rec)); e == nil || e.rec.Shares(rec) {
-			break
-		}
-	}
-	return rec.MAC, false
-}
-
 // createEndpoint adds an endpoint to the table, writes its record and creates its kernel objects. If a step fails, it
 // undoes the earlier ones. The call may be repeated. The caller has locked the network with lockForEndpoint.
 func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endpoint) error {
@@ -303,28 +273,6 @@ func (d *Driver) repeatCreate(ctx context.Context, n *network, e *endpoint, rec 
 		return fmt.Errorf("endpoint %s exists already with other addresses", record.Short(rec.ID))
 	}
 	return d.restoreLinks(ctx, n, e, e.rec.Sandbox)
-}
-
-// makeRoom deletes the network's other endpoints that the engine has finished with, if the mode
-// allows only one sub-interface until it is deleted. Others stay: they may have vanished with their
-// containers, and the kernel reports a conflict if they have not.
-func (d *Driver) makeRoom(ctx context.Context, n *network, id string) error {
-	if !n.traits.Alone {
-		return nil
-	}
-	d.mu.Lock()
-	others := maps.Clone(n.endpoints)
-	d.mu.Unlock()
-	delete(others, id)
-	for _, e := range others {
-		e.mu.Lock()
-		_, err := d.deleteIfAbandoned(ctx, n, e)
-		e.mu.Unlock()
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // logIfName logs once how older engines treat an interface name. weft does not know the engine's version.

@@ -111,29 +111,3 @@ func (d *Driver) evict(ctx context.Context, n *network, e *endpoint, rec record.
 	}
 	return err
 }
-
-// deleteIfAbandoned deletes an endpoint that the engine has evidently forgotten, and reports whether it is
-// gone. This is an endpoint whose link is gone, one that an interrupted CreateEndpoint left (loaded
-// at the start and never joined), or one that has left while its link blocks others. The endpoint
-// is locked.
-func (d *Driver) deleteIfAbandoned(ctx context.Context, n *network, e *endpoint) (ended bool, err error) {
-	d.mu.Lock()
-	there, done := n.endpoints[e.rec.ID] == e, e.rec.Left || e.deleting
-	d.mu.Unlock()
-	switch {
-	case there && done && n.traits.Alone:
-		return true, d.removeEndpoints(ctx, n, e)
-	case !there || done:
-		return true, nil // done meanwhile
-	}
-	have, err := d.kernel.Owned(ctx)
-	if err != nil {
-		return false, err
-	}
-	if at := n.place(have, e.rec); at == inContainer || at == onHost && (e.joined || !e.loaded) {
-		return false, nil
-	}
-	d.log.WithField("network", n.rec.ID).WithField("endpoint", e.rec.ID).
-		Warnf("forgotten: its link is no longer in use, and its address %s is being reassigned", e.rec.Addresses())
-	return true, d.removeEndpoints(ctx, n, e)
-}

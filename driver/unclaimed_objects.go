@@ -3,9 +3,7 @@ package driver
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/unclaimed"
@@ -221,49 +219,4 @@ func (d *Driver) ForgetUnclaimed(ctx context.Context) (string, error) {
 	d.mu.Unlock()
 	d.reportUnclaimed()
 	return fmt.Sprintf("removed %d links and their objects", all.Links()), nil
-}
-
-// Forget deletes a network that the engine no longer has, given the beginning of its ID, and
-// returns its subnets.
-func (d *Driver) Forget(ctx context.Context, id string) (done string, subnets []netip.Prefix, err error) {
-	d.change.Lock()
-	defer d.change.Unlock()
-	var found []*network
-	for have, n := range d.networks { // stable: change is held
-		if id != "" && strings.HasPrefix(have, id) {
-			found = append(found, n)
-		}
-	}
-	switch len(found) {
-	case 0:
-		return "", nil, fmt.Errorf("there is no network %s; `weft status networks` lists them", id)
-	case 1:
-	default:
-		return "", nil, fmt.Errorf("%d networks begin with %s; write more of the ID", len(found), id)
-	}
-	n := found[0]
-	n.mu.Lock() // before the check, so that no container joins after it
-	defer n.mu.Unlock()
-	have, err := d.kernel.Owned(ctx)
-	if err != nil {
-		return "", nil, err
-	}
-	d.mu.Lock()
-	users := 0
-	for _, e := range n.endpoints {
-		if e.holds() && n.place(have, e.rec) != nowhere {
-			users++
-		}
-	}
-	d.mu.Unlock()
-	if users > 0 {
-		return "", nil, fmt.Errorf("network %s has %d running containers; stop them, then run `docker network rm`", record.Short(n.rec.ID), users)
-	}
-	for _, s := range n.rec.Subnets {
-		subnets = append(subnets, s.Pool)
-	}
-	if err := d.removeNetwork(ctx, n); err != nil {
-		return "", nil, err
-	}
-	return fmt.Sprintf("network %s is forgotten; if `docker network ls` still has it, remove it there too", record.Short(n.rec.ID)), subnets, nil
 }
