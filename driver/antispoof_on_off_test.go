@@ -7,8 +7,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestAntispoofOlderNetworks: a network that is older than the check of senders goes on without it until somebody
-// decides, whatever the engine sends again.
+// TestAntispoofOlderNetworks: a network that is older than anti-spoofing stays without it until the user turns it on or
+// off, even if the engine repeats CreateNetwork.
 func TestAntispoofOlderNetworks(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
@@ -40,7 +40,7 @@ func TestAntispoofOlderNetworks(t *testing.T) {
 		r.restart()
 		is("restarted", on, false)
 	}
-	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", "")) // a swarm's engine does that
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", "")) // a swarm's engine repeats the call
 	if rec, _ := r.d.networkRecord(net1); !rec.Options.NoAntispoof {
 		t.Error("the engine's options win over the command")
 	}

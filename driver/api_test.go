@@ -180,8 +180,7 @@ func TestNetworksThatGetInTheWay(t *testing.T) {
 	}
 }
 
-// TestSharedBridge has two networks on one existing bridge: their shared objects go with the second
-// network.
+// TestSharedBridge has two networks on one existing bridge: their shared objects are removed with the second network.
 func TestSharedBridge(t *testing.T) {
 	r := newRig(t)
 	r.kernel.foreign["br0"] = true
@@ -255,7 +254,7 @@ func TestCreateEndpointAgain(t *testing.T) {
 	}
 }
 
-// TestSameMAC: users choose MAC addresses that weft would derive for other containers, and others that it has derived.
+// TestSameMAC: a user chooses a MAC address that weft would derive for another container, or has derived already.
 func TestSameMAC(t *testing.T) {
 	for name, second := range map[string]string{"on one network": net1, "on one LAN": net2} {
 		t.Run(name, func(t *testing.T) {
@@ -286,7 +285,7 @@ func TestSameMAC(t *testing.T) {
 	}
 }
 
-// TestAddressHandOnAttached is the same with an element that both endpoints share.
+// TestAddressHandOnAttached: the address passes to the next endpoint, and both endpoints need the same element.
 func TestAddressHandOnAttached(t *testing.T) {
 	r := newRig(t)
 	r.kernel.foreign["br0"] = true
@@ -321,7 +320,7 @@ func TestForgottenEndpoint(t *testing.T) {
 	r.clock.pass(2 * time.Minute)
 	r.idle()
 
-	// An endpoint that no container joins is forgotten after a while, not before.
+	// An endpoint that no container joins is deleted after a timeout, not before.
 	r.must("CreateEndpoint", createEndpoint(net1, ep3, "10.1.0.3/24", ""))
 	r.idle()
 	r.clock.pass(time.Minute)
@@ -396,8 +395,8 @@ func TestNullIPAM(t *testing.T) {
 	}
 }
 
-// TestOtherRouter: as with the built-in bridge, an auxiliary address of that name is the containers' gateway. Networks that
-// earlier releases created keep the host's.
+// TestOtherRouter: as with the built-in bridge, the auxiliary address DefaultGatewayIPv4 is the containers' gateway.
+// Networks that earlier releases created keep the host as their gateway.
 func TestOtherRouter(t *testing.T) {
 	body := strings.NewReplacer(
 		`"Gateway":"10.1.0.1/24","AuxAddresses":{}`, `"Gateway":"10.1.0.1/24","AuxAddresses":{"DefaultGatewayIPv4":"10.1.0.254/24","DefaultGateway":"10.1.0.253/24"}`,
@@ -421,7 +420,7 @@ func TestOtherRouter(t *testing.T) {
 					t.Fatal(err)
 				}
 				r.restart()
-				r.must("CreateNetwork", body.Replace(createDual(c.options))) // as a swarm repeats it
+				r.must("CreateNetwork", body.Replace(createDual(c.options))) // a swarm repeats the call
 			}
 			r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", "fd00:1::2/64"))
 			if got := r.must("Join", joinBody(net1, ep1)); !strings.Contains(got, `"Gateway":"`+c.gateway+`"`) || !strings.Contains(got, `"GatewayIPv6":"`+c.gateway6+`"`) {
@@ -502,7 +501,7 @@ func TestStatus(t *testing.T) {
 	golden(t, "status.json", string(b)+"\n")
 }
 
-// TestJoinAgainTooLate: by then, another endpoint has the address.
+// TestJoinAgainTooLate: a Join after Leave fails if another endpoint has taken the address.
 func TestJoinAgainTooLate(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
@@ -549,7 +548,7 @@ func TestAbandonedNetwork(t *testing.T) {
 		t.Errorf("records %s, want %s", got, want)
 	}
 	r.idle()
-	// The engine knows a network that was used, and an old one was not interrupted.
+	// A network that was used, or was created long before the restart, does not count as abandoned.
 	r.must("CreateEndpoint", createEndpoint(net2, ep1, "10.1.0.2/24", ""))
 	r.restart()
 	r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", "{}"), "10.1.0.0/24 overlaps")

@@ -22,7 +22,7 @@ func (k picky) Ensure(ctx context.Context, s datapath.State) ([]string, error) {
 	return k.kernel.Ensure(ctx, s)
 }
 
-// TestFollowOneRefused: an entry that the kernel refuses does not keep later ones out.
+// TestFollowOneRefused: if the kernel refuses one entry, later entries are still added.
 func TestFollowOneRefused(t *testing.T) {
 	r, c := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
@@ -36,7 +36,7 @@ func TestFollowOneRefused(t *testing.T) {
 		c.remote.Forwards = append(slices.Clone(c.remote.Forwards), f)
 		if err := r.d.FollowSome(t.Context(), 4242, datapath.State{Forwards: []datapath.Forward{f}}, datapath.State{}, nil); err == nil {
 			t.Error("nobody is told that an entry is missing")
-		} else if err := r.d.Follow(t.Context(), 4242); !errors.Is(err, errFault) { // as the cluster does then
+		} else if err := r.d.Follow(t.Context(), 4242); !errors.Is(err, errFault) { // the cluster calls Follow after an error
 			t.Error(err)
 		}
 	}
@@ -49,8 +49,8 @@ func TestFollowOneRefused(t *testing.T) {
 	}
 }
 
-// TestLateDelete: the deletion of an endpoint fails, and the engine gives its address to the next container all the
-// same. That one stays known to other hosts when the reconciliation completes the deletion.
+// TestLateDelete: the deletion of an endpoint fails, but the engine assigns its address to the next container. The new
+// endpoint is still advertised after the reconciliation completes the deletion.
 func TestLateDelete(t *testing.T) {
 	r, c := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))

@@ -48,7 +48,7 @@ func (b spanning) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 	return s
 }
 
-// fakeCluster plays the other hosts.
+// fakeCluster simulates the other hosts.
 type fakeCluster struct {
 	mu        sync.Mutex
 	refuse    error
@@ -208,7 +208,7 @@ func (r *rig) follow(there bool) error {
 	return r.d.Follow(r.t.Context(), 4242)
 }
 
-// says checks the endpoints published for VNI 4242.
+// says checks the endpoints advertised for VNI 4242.
 func (c *fakeCluster) says(t *testing.T, want ...string) {
 	t.Helper()
 	c.mu.Lock()
@@ -269,7 +269,7 @@ func forward(mac byte, vtep string) datapath.Forward {
 	return datapath.Forward{Link: "wfx1a2b3c4d5e6f", MAC: datapath.MAC{2, 0, 0, 0, 0, mac}, VTEP: netip.MustParseAddr(vtep)}
 }
 
-// TestFollow: the way to other hosts' endpoints follows them as they appear, move and vanish.
+// TestFollow: the entries for remote endpoints are updated as these appear, move and vanish.
 func TestFollow(t *testing.T) {
 	r, c := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
@@ -301,7 +301,7 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// TestFollowSome: a change of single endpoints leaves the entries of the others.
+// TestFollowSome: a change of single endpoints does not touch the entries of other endpoints.
 func TestFollowSome(t *testing.T) {
 	r, c := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
@@ -336,7 +336,8 @@ func TestFollowSome(t *testing.T) {
 	r.idle()
 }
 
-// TestFollowForwards: others do not turn forwarding on before the engine has had the time to (docs/design/firewall.md).
+// TestFollowForwards: remote endpoints do not turn on forwarding before the engine has had time to do so
+// (docs/design/firewall.md).
 func TestFollowForwards(t *testing.T) {
 	r, c := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
@@ -375,8 +376,8 @@ func TestFollowAgain(t *testing.T) {
 	}
 }
 
-// TestFollowSharedMember: a host that shares two networks with this one stays a member until both
-// are gone, there or here.
+// TestFollowSharedMember: a remote host that shares two networks with this one stays a member until both are deleted,
+// on either host.
 func TestFollowSharedMember(t *testing.T) {
 	r, c := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
@@ -409,8 +410,8 @@ func TestFollowSharedMember(t *testing.T) {
 	r.empty()
 }
 
-// TestSharedMemberWantedMeanwhile: an element that another network comes to need while its network
-// is being deleted stays.
+// TestSharedMemberWantedMeanwhile: an element stays if another network starts to need it while its own network is being
+// deleted.
 func TestSharedMemberWantedMeanwhile(t *testing.T) {
 	r, c := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
@@ -584,8 +585,8 @@ func TestVetElsewhere(t *testing.T) {
 	}
 }
 
-// TestLateAdvertisement: between RequestAddress and CreateEndpoint, an advertisement arrives in which another
-// host has the address. A shared space knows better: that host has released it since.
+// TestLateAdvertisement: between RequestAddress and CreateEndpoint, an advertisement arrives in which another host has
+// the address. In a shared space, the advertisement is stale: that host has released the address.
 func TestLateAdvertisement(t *testing.T) {
 	for space, granted := range map[string]bool{"blue/": true, "blue/x": true, "/": false, "": false} {
 		t.Run("space "+space, func(t *testing.T) {

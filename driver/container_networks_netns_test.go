@@ -53,8 +53,7 @@ func newLANHost(t *testing.T, onLAN map[string]any) lanHost {
 	t.Helper()
 	netnstest.Enter(t)
 	h := lanHost{container: netnstest.New(t), client: netnstest.New(t)}
-	// The highest MAC address that a card may have: the bridge must keep it, whatever else is
-	// connected.
+	// Use the highest possible MAC address: the bridge must keep it, whatever other ports it gets.
 	self(t, "link", "add", "lan0", "address", "fe:f0:00:00:00:01", "type", "veth", "peer", "name", "lan1")
 	card := "lan0"
 	if br, ok := onLAN["bridge"].(string); ok {
@@ -219,8 +218,8 @@ func TestPublishingBesideALANAfterARestart(t *testing.T) {
 	}
 }
 
-// TestClientsBehindARouterOfTheLAN: the container would also reply past the host to clients that it
-// reaches by a route of the LAN network.
+// TestClientsBehindARouterOfTheLAN: without weft's rules, replies would also bypass the host for clients that the
+// container reaches by a route of the LAN network.
 func TestClientsBehindARouterOfTheLAN(t *testing.T) {
 	t.Parallel()
 	h := newLANHost(t, map[string]any{"mode": "macvlan", "parent": "lan0", "probe": "false",
@@ -300,7 +299,7 @@ func TestConnectingALANWhileClientsSpeak(t *testing.T) {
 			t.Cleanup(func() { _ = c.Close() })
 			open[at] = c
 		})
-		if err := say(open[at], 20*time.Second); err != nil { // only once: a spare echo would pass for an answer below
+		if err := say(open[at], 20*time.Second); err != nil { // only once: an extra echo would be mistaken for a reply below
 			t.Fatalf("%s: %v", at, err)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// TestHammerMates: containers come and go on two networks while repair runs: it must find nothing to do.
+// TestHammerMates: containers join and leave two networks while repair runs. Repair must find nothing to do.
 func TestHammerMates(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))

@@ -16,7 +16,7 @@ func TestAlsoSends(t *testing.T) {
 		r.must("CreateEndpoint", createEndpoint(network, ep, map[string]string{net1: "10.1.0.2/24", net2: "10.2.0.2/24"}[network], ""))
 		r.must("Join", joinBody(network, ep))
 		r.kernel.moveIn(veth1[:3] + ep[:12])
-		r.restart() // the next endpoint is of the same container all the same
+		r.restart() // the next endpoint still belongs to the same container
 	}
 	sources := func() int { return strings.Count(r.kernel.text(), "sources { wfv") }
 	if got := sources(); got != 6 { // two addresses and a link-local one each

@@ -58,7 +58,8 @@ func TestLearnt(t *testing.T) {
 	}
 }
 
-// TestOtherSubnets: containers may be connected to other networks, and reach the host's.
+// TestOtherSubnets: a DHCP server's routes must not cover other networks' subnets or the host's, which containers may
+// need to reach.
 func TestOtherSubnets(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net2, "10.5.0.0/24", ""))

@@ -12,14 +12,15 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// gate is an egress on a host whose resolver engines before 28 ask past it.
+// gate is a fake egress on a host where engines before 28 bypass weft for DNS queries.
 type gate struct{ open []string }
 
 func (g *gate) CheckEngineDNS() error                { return errors.New("asked past weft") }
 func (g *gate) Open(_ record.Network, bridge string) { g.open = append(g.open, bridge) }
 func (g *gate) Close(string)                         { g.open = nil }
 
-// TestEgressAdmitted: egress_allow is rejected only with engines that would ask past it, and other networks never are.
+// TestEgressAdmitted: egress_allow is rejected only with engines whose DNS queries would bypass weft. Networks without
+// the option are accepted.
 func TestEgressAdmitted(t *testing.T) {
 	g := &gate{}
 	r := newRigWith(t, func(c *Config) { c.Egress = g })
@@ -43,8 +44,8 @@ func joinPorts(network, endpoint string) string {
 	return strings.Replace(joinBody(network, endpoint), `"com.docker.network.portmap":[]`, `"com.docker.network.portmap":[`+binding(6, 80, "", 8080, 8080)+`]`, 1)
 }
 
-// TestEgressAllowRoutes: the engine connects a container to no network whose subnet lies in a route, and asks the host's
-// DNS servers past the network if there is a default route.
+// TestEgressAllowRoutes: the engine refuses to connect a container to a network whose subnet is inside one of its
+// routes. With a default route, it would query the host's DNS servers directly.
 func TestEgressAllowRoutes(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createDual(egressAllow))
@@ -73,8 +74,8 @@ func TestEgressAllowRoutes(t *testing.T) {
 	for to, want := range map[string]string{
 		"1.1.1.1/32": "10.1.0.1", "169.254.169.254/32": "10.1.0.1", "224.0.0.251/32": "10.1.0.1", "2606:4700::1111/128": "fd00:1::1",
 		"10.7.3.0/24": "10.1.0.1", "192.168.1.5/32": "10.1.0.1", "10.1.9.0/24": "10.1.0.1", // listed
-		"10.1.0.0/24": "", "fd00:1::/64": "", // its own
-		"10.2.0.0/24": "", "172.16.1.0/24": "", "192.168.2.0/24": "", "fd00:2::/64": "", // those of other networks
+		"10.1.0.0/24": "", "fd00:1::/64": "", // the network's own subnet
+		"10.2.0.0/24": "", "172.16.1.0/24": "", "192.168.2.0/24": "", "fd00:2::/64": "", // subnets of other networks
 	} {
 		if got := leads(netip.MustParsePrefix(to)); got != want {
 			t.Errorf("%s: via %q, want %q", to, got, want)

@@ -2,8 +2,8 @@ package driver
 
 import "testing"
 
-// TestEndpointOnTwoNetworks: the names of an endpoint's links follow from its ID, so that another network must not have
-// the same one: it would take the container off the first.
+// TestEndpointOnTwoNetworks: a second network must not have an endpoint with the same ID. Link names are derived from
+// the ID, so it would disconnect the container from the first network.
 func TestEndpointOnTwoNetworks(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", "{}"))

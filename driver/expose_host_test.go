@@ -18,7 +18,7 @@ func prefixes(list ...string) (out []netip.Prefix) {
 	return out
 }
 
-// TestExpose: the host has an address like a container's, until it is taken back.
+// TestExpose: the host gets an address like a container, and keeps it until the user removes it.
 func TestExpose(t *testing.T) {
 	r, c := newSpanningRig(t)
 	r.host.addressed = nil
@@ -86,7 +86,7 @@ func TestExposeRefused(t *testing.T) {
 	}
 }
 
-// TestExposeElsewhere: on other networks, the host needs or can have no such address.
+// TestExposeElsewhere: on networks that do not span hosts, the host does not need such an address or cannot have one.
 func TestExposeElsewhere(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))

@@ -30,8 +30,8 @@ type fakeKernel struct {
 	veths     map[string]datapath.Veth
 	home      map[string]bool // veths whose peer is in the host's namespace
 	parents   map[string]datapath.Parent
-	children  map[string]datapath.Child // those on the host
-	inside    map[string]datapath.Child // those in containers
+	children  map[string]datapath.Child // sub-interfaces on the host
+	inside    map[string]datapath.Child // sub-interfaces in containers
 	unseen    error                     // returned by Everywhere
 	sought    func()                    // called by every Everywhere
 	routes    map[datapath.Route]datapath.Route
@@ -612,7 +612,7 @@ func (k *fakeKernel) reboot() {
 	k.forward4, k.forward6, k.hook = false, false, false
 }
 
-// moveIn moves the container's end into the container, like the engine after Join.
+// moveIn moves the container's end of a veth pair into the container, like the engine after Join.
 func (k *fakeKernel) moveIn(host string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -642,7 +642,7 @@ func (k *fakeKernel) carryBack() {
 	}
 }
 
-// end ends the containers, with everything in their namespaces.
+// end stops the containers and deletes everything in their namespaces.
 func (k *fakeKernel) end() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -662,7 +662,7 @@ type fakeHost struct {
 
 	mu      sync.Mutex
 	links   map[string]datapath.LinkFacts
-	holders map[netip.Addr]datapath.MAC // stations on the LAN
+	holders map[netip.Addr]datapath.MAC // devices on the LAN
 	probes  []string                    // addresses that were probed
 
 	announced []string
@@ -732,7 +732,7 @@ func (h *fakeHost) WaitMACFree(_ context.Context, link string) error {
 	return nil
 }
 
-// card adds a network card to the host.
+// card adds a network interface to the host.
 func (h *fakeHost) card(f datapath.LinkFacts) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -755,7 +755,7 @@ func newFakeHost(k *fakeKernel, mtu int) *fakeHost {
 	return &fakeHost{kernel: k, mtu: mtu, links: map[string]datapath.LinkFacts{}, holders: map[netip.Addr]datapath.MAC{}, routers: map[string][]netip.Addr{}}
 }
 
-// cut deletes a link like another program.
+// cut deletes a link, as another program might.
 func (k *fakeKernel) cut(name string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -775,7 +775,7 @@ func (k *fakeKernel) text() string {
 	return t
 }
 
-// clock is the time in a test.
+// clock is a fake clock.
 type clock struct {
 	mu sync.Mutex
 	at time.Time
@@ -793,7 +793,7 @@ func (c *clock) pass(d time.Duration) {
 	c.at = c.at.Add(d)
 }
 
-// otherIPAM returns an IPAM that tells nothing about its addresses.
+// otherIPAM returns an IPAM that provides no information about its addresses.
 func otherIPAM() IPAM {
 	return IPAM{
 		MACOf: func(string, netip.Prefix, netip.Addr) (datapath.MAC, bool) { return datapath.MAC{}, false },

@@ -33,7 +33,7 @@ type faults struct {
 	never string // the kernel step that always fails
 }
 
-// refuse makes the kernel refuse all steps with the name; "": none.
+// refuse makes the kernel refuse all steps with the name. An empty name ends that.
 func (f *faults) refuse(what string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

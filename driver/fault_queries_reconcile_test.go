@@ -8,8 +8,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// damage makes changes like those of other programs, so that a reconciliation has much to repair
-// and asks every question that it can ask.
+// damage changes the kernel as other programs might, so that a reconciliation has much to repair and makes every query
+// that it can.
 func (k *fakeKernel) damage() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -35,9 +35,8 @@ func (r *askedRig) drift() status.Drift {
 	return s.Drift
 }
 
-// TestPassFailsEveryQuestion makes each question of a reconciliation fail once, after each call of
-// each story, without damage and with much of it. The reconciliation reports the failure, and the
-// next one completes the work.
+// TestPassFailsEveryQuestion makes each query of a reconciliation fail once, after each call of each scenario, both
+// without damage and with heavy damage. The reconciliation reports the failure, and the next one completes the work.
 func TestPassFailsEveryQuestion(t *testing.T) {
 	q := &questions{asked: map[string]int{}}
 	count := 0
@@ -59,7 +58,7 @@ func TestPassFailsEveryQuestion(t *testing.T) {
 	}
 }
 
-// failPass runs a reconciliation after damage, in which the k-th question fails.
+// failPass damages the kernel and runs a reconciliation in which the k-th query fails.
 func (r *askedRig) failPass(k int, damage func()) (fired bool) {
 	r.t.Helper()
 	r.drain()
@@ -88,11 +87,10 @@ func (r *askedRig) failPass(k int, damage func()) (fired bool) {
 	return fired
 }
 
-// TestStartFailsEveryQuestion makes each question of a start fail once, after each call of each
-// story, with the container running. If a start cannot read its records or weft's objects, it ends,
-// and the next one finds everything unchanged. Otherwise it restores everything that does not
-// depend on the question, and the next reconciliation does the rest. The same holds if the records
-// are lost.
+// TestStartFailsEveryQuestion makes each query of a start fail once, after each call of each scenario, with the
+// container running. If a start cannot read its records or weft's objects, it exits, and the next one finds everything
+// unchanged. Otherwise it restores everything that does not depend on the query, and the next reconciliation does the
+// rest. The same holds if the records are lost.
 func TestStartFailsEveryQuestion(t *testing.T) {
 	q := &questions{asked: map[string]int{}}
 	count, ended := 0, 0
@@ -118,7 +116,7 @@ func TestStartFailsEveryQuestion(t *testing.T) {
 	}
 }
 
-// failStart kills the process and starts another, in which the k-th question fails.
+// failStart kills the process and starts another, in which the k-th query fails.
 func (r *askedRig) failStart(k int, ended *int) (fired bool) {
 	r.t.Helper()
 	r.drain()

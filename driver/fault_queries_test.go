@@ -18,10 +18,10 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// The faults of fault_test.go hit changes. Here, questions fail: about weft's objects in the
-// kernel, the host's network, and the contents of the stores.
+// In fault_test.go, changes fail. Here, queries fail: for weft's objects in the kernel, the host's network, and the
+// contents of the stores.
 
-// questions counts the questions and records their kinds.
+// questions counts the queries and records their kinds.
 type questions struct {
 	mu    sync.Mutex
 	count int
@@ -36,7 +36,7 @@ func (q *questions) arm(at int) {
 	q.count, q.at, q.fired = 0, at, false
 }
 
-// disarm reports whether the question was asked.
+// disarm reports whether the query was made.
 func (q *questions) disarm() (fired bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -44,7 +44,7 @@ func (q *questions) disarm() (fired bool) {
 	return q.fired
 }
 
-// fail returns the error for the question that is to fail, else nil.
+// fail returns an error for the query that is to fail, else nil.
 func (q *questions) fail(kind string) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -148,7 +148,7 @@ func (h askedHost) WaitMACFree(ctx context.Context, link string) error {
 	return h.fakeHost.WaitMACFree(ctx, link)
 }
 
-// askStories returns the stories of fault_test.go and those that ask the host the most questions.
+// askStories returns the scenarios of fault_test.go and those that query the host most.
 func askStories() map[string]story {
 	all := maps.Clone(stories)
 	all["existing bridge"] = story{acts: existingActs, between: stories["bridge"].between}
@@ -159,7 +159,7 @@ func askStories() map[string]story {
 var existingActs = retold(bridgeActs, "CreateNetwork", createDual(`{"bridge":"br0"}`))
 var spanningActs = retold(bridgeActs, "CreateNetwork", createDual(`{"mode":"overlay"}`))
 
-// retold returns a story with another body for one method.
+// retold returns a scenario with a different request body for one method.
 func retold(acts []act, method, body string) []act {
 	acts = slices.Clone(acts)
 	for i := range acts {
@@ -170,7 +170,7 @@ func retold(acts []act, method, body string) []act {
 	return acts
 }
 
-// askedRig is a rig with questions that can fail and everything that the stories need.
+// askedRig is a rig whose queries can fail. It has everything that the scenarios need.
 type askedRig struct {
 	*rig
 	q    *questions
@@ -207,8 +207,8 @@ func newAskedRig(t *testing.T, q *questions) *askedRig {
 	return r
 }
 
-// eachQuestion calls f for each question, which then fails, until there is no k-th question. It
-// returns the number of questions.
+// eachQuestion calls f for each k with the k-th query failing, until there is no k-th query. It returns the number of
+// queries.
 func eachQuestion(t *testing.T, q *questions, f func(k int) (fired bool)) (count int) {
 	t.Helper()
 	for k := 1; ; k++ {
@@ -223,8 +223,8 @@ func eachQuestion(t *testing.T, q *questions, f func(k int) (fired bool)) (count
 	}
 }
 
-// TestFailEveryQuestion makes each question of each call fail once. The call may succeed without
-// the answer. If it fails, it leaves everything unchanged, and succeeds when the engine repeats it.
+// TestFailEveryQuestion makes each query of each call fail once. The call may succeed without the result. If it fails,
+// it leaves everything unchanged, and succeeds when the engine repeats it.
 func TestFailEveryQuestion(t *testing.T) {
 	q := &questions{asked: map[string]int{}}
 	calls := 0
@@ -256,7 +256,7 @@ func TestFailEveryQuestion(t *testing.T) {
 	}
 }
 
-// askFailing calls f with its k-th question failing, and calls it again if it fails.
+// askFailing calls f with its k-th query failing, and calls it again if it fails.
 func (r *askedRig) askFailing(k int, f func() error) (fired bool) {
 	r.t.Helper()
 	r.drain()
@@ -283,8 +283,8 @@ func (r *askedRig) askFailing(k int, f func() error) (fired bool) {
 	return fired
 }
 
-// TestFailRareQuestions is TestFailEveryQuestion for questions that are asked only after an earlier
-// error, or for a user's command.
+// TestFailRareQuestions is TestFailEveryQuestion for queries that are made only after an earlier error, or for a user's
+// command.
 func TestFailRareQuestions(t *testing.T) {
 	macvlan := createDual(`{"mode":"macvlan","parent":"eth0"}`)
 	one := createEndpoint(net1, ep1, "10.1.0.2/24", "fd00:1::2/64")

@@ -16,7 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// act is one call of a story.
+// act is one call of a scenario.
 type act struct {
 	method, body string
 	undoes       bool // the engine ignores its error and forgets the object
@@ -25,7 +25,7 @@ type act struct {
 	opens bool
 }
 
-// story is the life of one endpoint on a dual-stack network.
+// story is a scenario: the life cycle of one endpoint on a dual-stack network.
 type story struct {
 	acts []act
 	// slow: objects that are deleted after the answer still exist at the next call.
@@ -44,10 +44,10 @@ var stories = map[string]story{
 	"overlay":              {acts: overlayActs, between: movedIn},
 }
 
-// follow is an act of the cluster, not the engine: another host's endpoints change.
+// follow is a call from the cluster, not the engine: another host's endpoints change.
 const follow = "Follow"
 
-// expose is an act of the user: this host gets an address on the network, or gives it up.
+// expose is a user's command: this host gets an address on the network, or releases it.
 const expose = "Expose"
 
 var overlayActs = []act{
@@ -128,7 +128,7 @@ var bridgeActs = []act{
 	{method: "DeleteNetwork", body: `{"NetworkID":"` + net1 + `"}`, undoes: true},
 }
 
-// play runs acts of a story in order.
+// play makes the calls of a scenario in order.
 func (r *rig) play(s story, acts []act) {
 	r.t.Helper()
 	for _, c := range acts {
@@ -140,7 +140,7 @@ func (r *rig) play(s story, acts []act) {
 	}
 }
 
-// tellRig returns a rig for a story. Deletions after the answer happen when the story says so.
+// tellRig returns a rig for a scenario. The scenario decides when deferred deletions run.
 func tellRig(t *testing.T) *rig {
 	t.Helper()
 	r, _ := newSpanningRig(t)
@@ -162,7 +162,7 @@ func (r *rig) cutAct(c act, k int, late bool) (hit string, answered bool, err er
 	return r.faults.hit, true, err
 }
 
-// eachAct runs f for every act of every story, with its number.
+// eachAct runs f for every call of every scenario, with its index.
 func eachAct(t *testing.T, f func(t *testing.T, s story, i int)) {
 	t.Helper()
 	for name, s := range stories {
@@ -187,8 +187,8 @@ func TestStory(t *testing.T) {
 	}
 }
 
-// TestFailEveryStep makes each call of each story fail at each of its own kernel and store calls,
-// before and after the work is done.
+// TestFailEveryStep makes each call of each scenario fail at each of its own kernel and store calls, before and after
+// the work is done.
 func TestFailEveryStep(t *testing.T) {
 	cut := tally{}
 	eachAct(t, func(t *testing.T, s story, i int) {
@@ -210,8 +210,8 @@ func TestFailEveryStep(t *testing.T) {
 	cut.check(t, steps)
 }
 
-// failStep plays the story up to call i, whose k-th step fails. The engine then either continues
-// without the call or repeats it. failStep returns the failed step, or "" if there is no k-th step.
+// failStep runs the scenario up to call i, whose k-th step fails. The engine then either continues without the call or
+// repeats it. failStep returns the failed step, or "" if there is no k-th step.
 func failStep(t *testing.T, s story, i, k int, late bool) (hit string) {
 	t.Helper()
 	for _, again := range []bool{false, true} {
@@ -274,7 +274,7 @@ DeleteEndpoint: after the answer, remove; after the answer, drop child; after th
 DeleteNetwork: remove; drop entries; drop veth; drop child; drop parent; drop vxlan; drop bridge; drop rules; drop hook; removed; delete endpoint; delete endpoint, done; delete network; delete network, done
 `
 
-// TestSteps: some call is interrupted at each step that the kernel package does.
+// TestSteps: every step of the kernel package is interrupted in at least one call.
 func TestSteps(t *testing.T) {
 	all := datapath.State{
 		Bridges: make([]datapath.Bridge, 1), VXLANs: make([]datapath.VXLAN, 1), Parents: make([]datapath.Parent, 1), Children: make([]datapath.Child, 1),
@@ -323,8 +323,8 @@ func TestKillEveryStep(t *testing.T) {
 	cut.check(t, steps)
 }
 
-// killStep plays the story up to call i, kills the process at its k-th step, and starts another
-// with the same records and kernel.
+// killStep runs the scenario up to call i, kills the process at its k-th step, and starts another with the same records
+// and kernel.
 func killStep(t *testing.T, s story, i, k int, late bool, then func(*rig, story, int, string)) string {
 	t.Helper()
 	r := tellRig(t)
@@ -334,7 +334,7 @@ func killStep(t *testing.T, s story, i, k int, late bool, then func(*rig, story,
 	if hit == "" {
 		return ""
 	}
-	// Everything from answered calls is there, but for the flag of former ports: Join after Leave clears it.
+	// All objects of answered calls must exist, except the hairpin flag, which a Join after Leave clears.
 	if s.acts[i].method == "Join" && s.acts[i-1].method == "Leave" {
 		before = strings.Replace(before, "bridge link set dev "+veth1+" hairpin on\n", "", 1)
 	}

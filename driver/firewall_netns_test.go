@@ -18,8 +18,8 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// walled is a host on a LAN with a firewall of another program, and a container on each of two
-// networks: one translated, one routed.
+// walled is a host on a LAN with another program's firewall, and a container on each of two networks: one with NAT, one
+// routed.
 type walled struct {
 	*machine
 	host, bridged, routed, client *netnstest.NS

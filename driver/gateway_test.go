@@ -140,8 +140,8 @@ func TestLANGateway(t *testing.T) {
 	}
 }
 
-// TestLANRouterIsNobodys: no container gets the address of the router that the driver found,
-// whatever the IPAM knows.
+// TestLANRouterIsNobodys: no container gets the address of the router that the driver found, even if the IPAM does not
+// know the router.
 func TestLANRouterIsNobodys(t *testing.T) {
 	r := newRig(t)
 	r.host.routers["eth0"] = []netip.Addr{netip.MustParseAddr("10.1.0.254")}

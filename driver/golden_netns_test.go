@@ -56,8 +56,7 @@ func TestGoldenKernel(t *testing.T) {
 	}
 }
 
-// saidByKernel creates a network, and each of its endpoints by itself, because they publish the
-// same ports.
+// saidByKernel creates a network, and then its endpoints one at a time, because they publish the same ports.
 func saidByKernel(t *testing.T, b mode.Backend, n record.Network, endpoints []record.Endpoint) {
 	t.Helper()
 	k, err := realkernel.New(realkernel.Config{Log: quiet()})
@@ -65,7 +64,7 @@ func saidByKernel(t *testing.T, b mode.Backend, n record.Network, endpoints []re
 		t.Fatal(err)
 	}
 	defer k.Close()
-	// weft installs the hook only beside chains that drop packets.
+	// weft installs the hook only if there are chains that drop packets.
 	for _, program := range []string{"iptables", "ip6tables"} {
 		if _, err := asked(t, program, "-P", "FORWARD", "DROP"); err != nil {
 			t.Fatal(err)

@@ -2,7 +2,7 @@ package driver
 
 import "testing"
 
-// TestHookOfOthersStays: a published port on a LAN network fails; the hook that other networks need stays.
+// TestHookOfOthersStays: if publishing a port on a LAN network fails, the hook that other networks need stays.
 func TestHookOfOthersStays(t *testing.T) {
 	for _, step := range []string{"ensure", "make rules", "make child", "ensured"} {
 		r := newRig(t)

@@ -69,8 +69,8 @@ func (h *machine) start() {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	// On an emulated or busy processor, a container's life takes longer than the driver waits for an
-	// interrupted engine. So only a restart takes time, and always the same.
+	// On an emulated or busy processor, a container's life cycle takes longer than the driver waits for an interrupted
+	// engine. So the clock advances only at a restart, by a fixed amount.
 	now := h.now.Add(time.Millisecond)
 	h.now, h.d.started = now, now
 	h.d.now = func() time.Time { return now }

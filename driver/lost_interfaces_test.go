@@ -109,7 +109,7 @@ func TestVanished(t *testing.T) {
 	}
 }
 
-// TestVanishedBackOnHost: the endpoint is forgotten after a while.
+// TestVanishedBackOnHost: an endpoint whose sub-interface is back on the host is deleted after a timeout.
 func TestVanishedBackOnHost(t *testing.T) {
 	r := vanishRig(t, func(k *fakeKernel) { k.carryBack() })
 	r.idle()
@@ -255,8 +255,8 @@ func TestVanishedRealKernel(t *testing.T) {
 	}
 }
 
-// TestLeavingIsNotForgotten: a pass comes between Leave and DeleteEndpoint of a container that is older than
-// the plugin's process.
+// TestLeavingIsNotForgotten: a reconciliation runs between Leave and DeleteEndpoint of a container that started before
+// the plugin's process did.
 func TestLeavingIsNotForgotten(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", "{}"))
@@ -270,8 +270,8 @@ func TestLeavingIsNotForgotten(t *testing.T) {
 	r.idle()
 }
 
-// TestLeftLinkIsDeleted: the process ends between Leave and DeleteEndpoint, and the engine gives up. Its container may have
-// taken the link with it.
+// TestLeftLinkIsDeleted: the process ends between Leave and DeleteEndpoint, and the engine does not retry. The link may
+// have vanished with the container.
 func TestLeftLinkIsDeleted(t *testing.T) {
 	for name, gone := range map[string]bool{"link on the host": false, "link gone": true} {
 		t.Run(name, func(t *testing.T) {
@@ -348,8 +348,8 @@ func TestStoppedMeanwhile(t *testing.T) {
 	r.idle()
 }
 
-// TestReleasedWithoutDeletion: the engine ends a container, and of its calls only ReleaseAddress arrives. The address is
-// not another container's.
+// TestReleasedWithoutDeletion: the engine stops a container, and only its ReleaseAddress call arrives. The driver must
+// not report the address as still in use.
 func TestReleasedWithoutDeletion(t *testing.T) {
 	for name, c := range map[string]struct {
 		do   func(r *rig)

@@ -18,13 +18,13 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// newCrowd returns a host with many networks, a card with the default route, and what the engine sets
-// up: a bridge, and chains that drop what they do not know.
+// newCrowd returns a host with many networks, an interface with the default route, and what the engine sets up: a
+// bridge, and chains that drop unknown traffic.
 func newCrowd(tb testing.TB, networks int) (ns *netnstest.NS, h *machine) {
 	tb.Helper()
 	ns = netnstest.New(tb)
-	// With its namespace, the kernel would delete all bridges at once, and hold its lock for links 20 ms for
-	// each. The machine's other tests wait for that lock.
+	// Delete the bridges one by one. When the namespace ends, the kernel deletes them all at once and holds its link
+	// lock for 20 ms per bridge, which blocks the other tests on the machine.
 	tb.Cleanup(func() {
 		ns.Do(func() {
 			if out, err := exec.Command("sh", "-ec", "ip -brief link show type bridge | while read -r name _; do ip link del $name; done").CombinedOutput(); err != nil {
@@ -74,8 +74,9 @@ func create(h *machine, i int) {
 	}
 }
 
-// TestManyNetworks: creating and deleting a network costs little more on a host with many. It compares
-// allocations, because every answer of the kernel is one. A list of links, of routes and of addresses is left.
+// TestManyNetworks: creating and deleting a network costs little more on a host with many. The test compares allocated
+// memory, because every reply from the kernel allocates some. The dumps of links, routes and addresses still grow with
+// the number of networks.
 func TestManyNetworks(t *testing.T) {
 	var bytes [2]uint64
 	for k, networks := range []int{5, 300} {
@@ -94,7 +95,7 @@ func TestManyNetworks(t *testing.T) {
 	}
 }
 
-// TestNothingDrops: where no other program drops forwarded packets, a pass has as little to do as elsewhere.
+// TestNothingDrops: a reconciliation needs no extra work on a host where no other program drops forwarded packets.
 func TestNothingDrops(t *testing.T) {
 	ns, h := newCrowd(t, 3)
 	for _, policy := range []string{"DROP", "ACCEPT"} {

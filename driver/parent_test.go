@@ -72,7 +72,7 @@ func (c parentCase) wanted(t *testing.T) (mode.Backend, record.Network, []record
 	t.Helper()
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net2, "10.9.0.0/24", ""))
-	r.must("CreateNetwork", createNetwork(net3, "10.8.0.0/24", `{"egress":"none"}`)) // reaches nobody
+	r.must("CreateNetwork", createNetwork(net3, "10.8.0.0/24", `{"egress":"none"}`)) // reaches no container
 	n, err := c.network(t, r.d)
 	if err != nil {
 		t.Fatal(err)
@@ -165,8 +165,8 @@ func TestParentRefused(t *testing.T) {
 	}
 }
 
-// TestVLANsAreShared: a VLAN interface that two networks need goes with the second network. One
-// that existed before stays.
+// TestVLANsAreShared: a VLAN interface that two networks need is removed with the second network. One that existed
+// before stays.
 func TestVLANsAreShared(t *testing.T) {
 	r := newRig(t)
 	r.host.card(datapath.LinkFacts{Name: "eth0.5", Kind: "vlan", Up: true, MTU: 1500})
@@ -376,8 +376,8 @@ func TestHostAddressInUse(t *testing.T) {
 	r.must("DeleteNetwork", `{"NetworkID":"`+net1+`"}`)
 }
 
-// TestParentDown: a network on a card that is down or gone is created, and status says why its
-// containers reach no one.
+// TestParentDown: a network on a parent that is down or gone is created, and status says why its containers have no
+// connectivity.
 func TestParentDown(t *testing.T) {
 	r := newRig(t)
 	r.host.card(datapath.LinkFacts{Name: "down0", MTU: 1500})
@@ -421,8 +421,8 @@ func TestParentStrictSince(t *testing.T) {
 	}
 }
 
-// TestAnnounce: endpoints on a LAN are announced three times, until they are gone; those on a
-// bridge of weft's once.
+// TestAnnounce: an endpoint on a LAN is announced three times, unless it is deleted first. One on a bridge that weft
+// created is announced once.
 func TestAnnounce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newFakeKernel(&faults{})

@@ -9,8 +9,7 @@ import (
 // the engine has finished with, or that no longer exists, must not block the next container,
 // whatever its address. One that is in use does, and the error says so.
 func TestPassthruMakesRoom(t *testing.T) {
-	// ended ends a container together with its engine while the plugin is stopped: no call
-	// deletes its endpoint.
+	// ended stops a container and its engine while the plugin is stopped: no call deletes the endpoint.
 	ended := func(r *rig) {
 		r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
 		r.must("Join", joinBody(net1, ep1))

@@ -10,8 +10,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestPolicedOthers: the kernel knows the containers of other hosts by their groups as long as the network has a policy,
-// also after single changes, new combinations of groups and restarts.
+// TestPolicedOthers: while the network has a policy, the kernel has the groups of remote containers, also after single
+// changes, new combinations of groups and restarts.
 func TestPolicedOthers(t *testing.T) {
 	r, c := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))

@@ -27,8 +27,8 @@ func (r *rig) rulesInto(addr string) (n int) {
 
 const severalGroups = "deny web -> db\ndeny ops -> web\n"
 
-// TestNewGroupsRefused: if the kernel refuses the rules for a new combination of groups, the next container with it gets
-// them, and the others are as before.
+// TestNewGroupsRefused: if the kernel refuses the rules for a new combination of groups, they are added for the next
+// container with that combination. The other containers are not affected.
 func TestNewGroupsRefused(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
@@ -51,7 +51,7 @@ func TestNewGroupsRefused(t *testing.T) {
 	r.idle()
 }
 
-// TestGroupsGone: the rules for a combination of groups go with its last container, not with the next start.
+// TestGroupsGone: the rules for a combination of groups are removed with its last container, not at the next start.
 func TestGroupsGone(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
@@ -73,8 +73,8 @@ func TestGroupsGone(t *testing.T) {
 	}
 }
 
-// TestPolicyOfSharedBridge: two networks on one existing bridge cannot both have a policy, and one that goes leaves the
-// policy of the next one there.
+// TestPolicyOfSharedBridge: two networks on one existing bridge cannot both have a policy. Completing the deletion of
+// one does not remove the policy of the next one on that bridge.
 func TestPolicyOfSharedBridge(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.kernel.foreign["br0"] = true
@@ -102,8 +102,8 @@ func TestPolicyOfSharedBridge(t *testing.T) {
 	}
 }
 
-// TestAdmitsWithoutRecords: the proxy goes on to serve the clients of a container whose record is lost, unless a policy
-// protects it. Nobody knows its rules any more.
+// TestAdmitsWithoutRecords: the proxy keeps serving the clients of a container whose record is lost, unless a policy
+// protects the container: its rules are no longer known.
 func TestAdmitsWithoutRecords(t *testing.T) {
 	client := netip.MustParseAddr("2a00::8")
 	for option, want := range map[string]bool{"open": true, "closed": false} {

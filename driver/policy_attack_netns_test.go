@@ -25,7 +25,8 @@ func tcp(from, to uint16, flags byte, text string) []byte {
 	return append(append(h, 0, 0, 0, 1, 0, 0, 0, 1, 0x50, flags, 1, 0, 0, 0, 0, 0), text...)
 }
 
-// TestPolicyFrames: a container with all rights in its namespace cannot write a frame that a policy does not see for what it is.
+// TestPolicyFrames: a container with all capabilities in its namespace cannot craft a frame that the policy
+// misclassifies.
 func TestPolicyFrames(t *testing.T) {
 	t.Parallel()
 	const syn, ack, fin = 2, 16, 1
@@ -82,7 +83,7 @@ func TestPolicyFrames(t *testing.T) {
 	}
 	for name, policy := range map[string]map[string]any{
 		"closed": {"policy": "closed", "allow": "web -> api tcp 9,80; api -> web tcp 81"},
-		// With other answers about what no rule says.
+		// The default verdict is the opposite here.
 		"open": {"deny": "web -> api tcp 22,40000,81-82 udp icmp"},
 	} {
 		for _, antispoof := range []string{"true", "false"} {
@@ -103,7 +104,7 @@ func TestPolicyFrames(t *testing.T) {
 				a.reaches(yours4)
 				for i, f := range frames {
 					if name == "open" && (strings.HasPrefix(f.name, "an answer") || f.name == "GRE" || !f.passes && !strings.Contains(f.name, "connection") && !strings.Contains(f.name, "flags in")) {
-						continue // it may pass
+						continue // an open policy may pass this frame
 					}
 					text, end := fmt.Sprintf("text%02d", i), fmt.Sprintf("end%02d", i)
 					a.send(f.frame(text))
@@ -117,7 +118,8 @@ func TestPolicyFrames(t *testing.T) {
 	}
 }
 
-// TestPolicyManyQuestions: a container that asks more than the rules remember keeps the answers to what it asked before.
+// TestPolicyManyQuestions: a container that sends more UDP requests than the sets can track still gets replies on its
+// earlier flows.
 func TestPolicyManyQuestions(t *testing.T) {
 	t.Parallel()
 	netnstest.Enter(t)
@@ -137,7 +139,7 @@ func TestPolicyManyQuestions(t *testing.T) {
 		a.send(frametest.Ether(you, me, 0x86dd, frametest.IPv6("fd00:1::2", "fd00:1::3", 17, frametest.UDP(uint16(from), 53, "question"))))
 	}
 	const known = 50
-	lately := func(set string) int { // of the first questions
+	lately := func(set string) int { // counts the tracked entries of the first requests
 		t.Helper()
 		out, err := asked(t, "nft", "list", "set", "bridge", "weft", set)
 		if err != nil {
@@ -174,20 +176,21 @@ func TestPolicyManyQuestions(t *testing.T) {
 	}
 }
 
-// settle waits until the link-local addresses are in use.
+// settle waits until the link-local address is no longer tentative.
 func (s station) settle() {
-	for !strings.Contains(s.ns.Exec("ip", "-6", "addr", "show", "scope", "link", "-tentative"), "fe80") { // nor before there is one
+	for !strings.Contains(s.ns.Exec("ip", "-6", "addr", "show", "scope", "link", "-tentative"), "fe80") { // also waits until the address exists
 		time.Sleep(10 * time.Millisecond)
 	}
 }
 
-// zone returns the zone of link-local addresses on a link, as a number: package net remembers names for all namespaces.
+// zone returns the zone of link-local addresses on a link, as a number: package net caches interface names across
+// namespaces.
 func (s station) zone(link string) string {
 	index, _, _ := strings.Cut(s.ns.Exec("ip", "-o", "link", "show", "dev", link), ":")
 	return "%" + index
 }
 
-// TestPolicyLinkLocal: link-local addresses are no way past a policy to the host, from it, or through it.
+// TestPolicyLinkLocal: link-local addresses cannot bypass a policy, whether to the host, from it, or through it.
 func TestPolicyLinkLocal(t *testing.T) {
 	t.Parallel()
 	p := newPoliced(t, map[string]any{"policy": "closed", "egress_policy": "none", "allow": "lan -> api"}, map[string]string{"web": "web", "api": "api"})
@@ -211,8 +214,8 @@ func TestPolicyLinkLocal(t *testing.T) {
 	}
 }
 
-// TestPolicyOtherAddress: a container on two networks may send from both addresses, but does not pass for the LAN with
-// the second one.
+// TestPolicyOtherAddress: a container on two networks may send from both addresses, but is not mistaken for a device on
+// the LAN when it uses the second one.
 func TestPolicyOtherAddress(t *testing.T) {
 	t.Parallel()
 	p := newPoliced(t, map[string]any{"policy": "closed", "egress_policy": "none", "allow": "lan -> web",
@@ -226,7 +229,7 @@ func TestPolicyOtherAddress(t *testing.T) {
 	joined, err := p.d.handleJoin(t.Context(), plugin.JoinRequest{NetworkID: net2, EndpointID: ep3, SandboxKey: sandboxKey + strings.Repeat("11", 32)})
 	p.ok("Join", err)
 	x.ns.Take(joined.InterfaceName.SrcName, "eth1", netip.MustParsePrefix("10.2.0.2/24"))
-	x.ns.Exec("ip", "route", "add", p.all["web"].v4, "via", "10.1.0.1") // by the host, whom the source deceives
+	x.ns.Exec("ip", "route", "add", p.all["web"].v4, "via", "10.1.0.1") // through the host, which sees the other source address
 	x.v4 = "10.2.0.2"
 	if !p.all["lan"].reaches(t, "tcp", p.all["web"].v4+":80", true) {
 		t.Error("the LAN does not reach web")

@@ -72,7 +72,7 @@ func (s station) answers(t *testing.T) {
 	}
 }
 
-// reaches reports whether somebody answers. If nobody should, a short patience is enough.
+// reaches reports whether the destination replies. If no reply is expected, it uses a short timeout.
 func (s station) reaches(t *testing.T, proto, at string, expected bool) (ok bool) {
 	t.Helper()
 	patience := 400 * time.Millisecond
@@ -204,7 +204,7 @@ func (p policed) matrix(t *testing.T, from, to []string, want ...string) {
 	wg.Wait()
 }
 
-// TestPolicy probes who reaches whom, cell by cell.
+// TestPolicy probes each pair of source and destination.
 func TestPolicy(t *testing.T) {
 	t.Parallel()
 	p := newPoliced(t, map[string]any{
@@ -221,14 +221,13 @@ func TestPolicy(t *testing.T) {
 	outside := []string{"host", "lan", "internet"}
 	p.matrix(t, outside, containers, "host web tcp 81", "lan web tcp 80", "internet api udp", "internet both udp")
 	p.matrix(t, containers, outside, "web internet tcp 80", "both host udp 54",
-		// Questions to the gateway.
+		// Pings and DNS queries to the gateway.
 		"web host icmp", "api host icmp", "db host icmp", "both host icmp", "plain host icmp",
 		"web host udp 53", "api host udp 53", "db host udp 53", "both host udp 53", "plain host udp 53")
 	p.neverOpen(t)
 }
 
-// neverOpen sends all the time where nothing may pass, while the plugin ends and starts, and containers with new groups
-// come.
+// neverOpen sends forbidden traffic continuously while the plugin restarts and containers with new groups start.
 func (p policed) neverOpen(t *testing.T) {
 	t.Helper()
 	var denied, allowed atomic.Int64
@@ -296,7 +295,8 @@ func (p policed) set(t *testing.T, text string) {
 	p.ok("a new policy", p.d.setPolicy(t.Context(), p.d.networks[net1], now, 1))
 }
 
-// TestPolicyCuts: what was open ends with the rule that allowed it, and what is still allowed goes on.
+// TestPolicyCuts: an open connection ends when the rule that allowed it is removed. Connections that are still allowed
+// continue.
 func TestPolicyCuts(t *testing.T) {
 	t.Parallel()
 	for name, rules := range map[string][2]string{
@@ -325,7 +325,7 @@ func TestPolicyCuts(t *testing.T) {
 	}
 }
 
-// TestPolicyWhoBegan: of a connection, the rules know who began it, whatever its ports are.
+// TestPolicyWhoBegan: the rules know which side opened a connection, whatever its ports are.
 func TestPolicyWhoBegan(t *testing.T) {
 	t.Parallel()
 	p := newPoliced(t, map[string]any{"policy": "closed"}, map[string]string{"web": "web", "api": "api"})
@@ -354,7 +354,8 @@ func TestPolicyWhoBegan(t *testing.T) {
 	}
 }
 
-// TestPolicyOneQuestion: answers by UDP go on for as long as they come, though the client asks no more.
+// TestPolicyOneQuestion: UDP replies pass for as long as they keep coming, although the client sends no further
+// request.
 func TestPolicyOneQuestion(t *testing.T) {
 	t.Parallel()
 	p := newPoliced(t, map[string]any{"policy": "closed", "allow": "web -> api udp"}, map[string]string{"web": "web", "api": "api"})
@@ -398,7 +399,7 @@ func TestPolicyOneQuestion(t *testing.T) {
 	}
 }
 
-// talk connects to a TCP port of a container, which sends back what it gets.
+// talk connects to a TCP echo port of a container.
 func (p policed) talk(t *testing.T, from, to string, fromPort, toPort int) (c net.Conn) {
 	t.Helper()
 	var l net.Listener
@@ -437,7 +438,7 @@ func echoes(c net.Conn, patience time.Duration) bool {
 	return n == 1
 }
 
-// TestPolicyPublished: a published port is no way past the policy, from wherever it is asked.
+// TestPolicyPublished: a published port does not bypass the policy, wherever the client is.
 func TestPolicyPublished(t *testing.T) {
 	t.Parallel()
 	p := newPoliced(t, map[string]any{"policy": "closed", "allow": "api -> web tcp 80; host -> web tcp 80"}, map[string]string{"web": "web", "api": "api", "db": "db"})
@@ -459,8 +460,8 @@ func TestPolicyPublished(t *testing.T) {
 	}
 }
 
-// BenchmarkPolicyChange changes what the kernel has of a policy with a thousand rules: a container comes and goes beside
-// others, and one more rule comes and goes, about a 32nd of the containers.
+// BenchmarkPolicyChange measures kernel updates for a policy with a thousand rules: adding and removing one container
+// among others, and adding and removing one rule that covers a 32nd of the containers.
 func BenchmarkPolicyChange(b *testing.B) {
 	netnstest.Enter(b)
 	var text strings.Builder

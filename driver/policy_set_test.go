@@ -17,8 +17,7 @@ func aPolicy(t *testing.T, text string) policy.Policy {
 	return p
 }
 
-// TestSetPolicy: a policy that was set stays over restarts, and when the engine creates the network again with the
-// options that it had at first.
+// TestSetPolicy: a policy that was set survives restarts, and a repeated CreateNetwork with the original options.
 func TestSetPolicy(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createDual(overlayOptions))
@@ -62,7 +61,7 @@ func TestSetPolicy(t *testing.T) {
 	}
 }
 
-// TestSetPolicyStaysLimited: without a word about it, a new policy opens no way out of the network.
+// TestSetPolicyStaysLimited: a new policy that does not mention egress keeps the previous limit on egress.
 func TestSetPolicyStaysLimited(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createDual(overlayOptions))
@@ -87,7 +86,7 @@ func TestSetPolicyStaysLimited(t *testing.T) {
 	r.idle()
 }
 
-// TestSetPolicyFails: other hosts hear of a policy once this one applies it, and never of one that it does not.
+// TestSetPolicyFails: a policy is advertised once this host has applied it, and never if that fails.
 func TestSetPolicyFails(t *testing.T) {
 	for k, hit := 1, "first"; hit != ""; k++ {
 		r, c := newSpanningRig(t)
@@ -115,7 +114,8 @@ func TestAdmittedPolicy(t *testing.T) {
 	r.refused("CreateNetwork", createDual(`{"mode":"overlay","vni":"4242","com.docker.network.bridge.enable_icc":"false"}`), "enable_icc")
 }
 
-// TestPolicyOfGone: a container that goes while another one changes the elements of all leaves nothing behind.
+// TestPolicyOfGone: a container that is removed while another one changes the elements of all containers leaves no
+// elements behind.
 func TestPolicyOfGone(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
@@ -141,7 +141,7 @@ func TestPolicyOfGone(t *testing.T) {
 	r.idle()
 }
 
-// TestSetPolicyBehind: what the kernel refused before a new policy is made up for after it.
+// TestSetPolicyBehind: entries that the kernel refused before a policy change are still added after it.
 func TestSetPolicyBehind(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))

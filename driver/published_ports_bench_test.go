@@ -117,7 +117,7 @@ func (p *publisher) container(i int) (id string) {
 	return id
 }
 
-// publish publishes n TCP ports of a container. They are no range.
+// publish publishes n TCP ports of a container. They do not form a range.
 func (p *publisher) publish(id string, first, n int) error {
 	list := make([]any, n)
 	for i := range list {

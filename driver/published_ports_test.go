@@ -41,7 +41,7 @@ func newPortsRig(t *testing.T, options string) *rig {
 	return r
 }
 
-// TestRevokePoliced: nothing of a published port stays in the network's policy.
+// TestRevokePoliced: revoking a published port removes it from the network's policy too.
 func TestRevokePoliced(t *testing.T) {
 	r := newPortsRig(t, `{"policy":"closed"}`)
 	r.must("ProgramExternalConnectivity", program(net1, ep1, binding(6, 80, "", 8080, 8080)))
@@ -207,8 +207,8 @@ func TestSameNumberForBothFamilies(t *testing.T) {
 	}
 }
 
-// TestRoutedPortsAreTold: a host port that has no effect with gateway mode routed is logged once
-// per start. One that exists for one family is not.
+// TestRoutedPortsAreTold: a host port that has no effect with gateway mode routed is logged once per start. A port that
+// works for one family is not logged.
 func TestRoutedPortsAreTold(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"com.docker.network.bridge.gateway_mode_ipv4":"routed"}`))

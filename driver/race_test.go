@@ -14,9 +14,9 @@ import (
 // numbered returns an endpoint ID like those of the engine.
 func numbered(i int) string { return fmt.Sprintf("%012x%s", i, strings.Repeat("0", 52)) }
 
-// TestHammer runs many containers' lives at once on three networks, while one of the networks comes
-// and goes and repair runs without pause. Repair must not remove an object that a call created, and
-// must find nothing to do.
+// TestHammer starts and stops many containers at once on three networks, while one of the networks is repeatedly
+// created and deleted and repair runs without pause. Repair must not remove an object that a call created, and must
+// find nothing to do.
 func TestHammer(t *testing.T) {
 	r := newRig(t)
 	r.kernel.wait = func() { time.Sleep(time.Millisecond) }
@@ -26,7 +26,7 @@ func TestHammer(t *testing.T) {
 	}
 	stop := make(chan struct{})
 	var repair, calls sync.WaitGroup
-	for range 2 { // that of Run, and that of a caller
+	for range 2 { // Run's reconciliation, and a caller's
 		repair.Go(func() {
 			for {
 				select {

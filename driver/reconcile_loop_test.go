@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestRunSaysOnce: the loop repairs what another program has damaged, and later passes say nothing of it.
+// TestRunSaysOnce: the loop repairs another program's damage, and later reconciliations do not log it again.
 func TestRunSaysOnce(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))

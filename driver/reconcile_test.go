@@ -141,8 +141,7 @@ func TestLostLink(t *testing.T) {
 	}
 	r.refused("ProgramExternalConnectivity", program(net1, ep1, binding(6, 80, "", 8080, 8080)), "link is gone")
 	r.must("RevokeExternalConnectivity", ids(net1, ep1))
-	// The address is free for the next endpoint, and deleting the old one takes nothing from
-	// it.
+	// The address is free for the next endpoint, and deleting the old endpoint does not remove the new one's objects.
 	r.must("CreateEndpoint", createEndpoint(net1, ep2, "10.1.0.2/24", "fd00:1::2/64"))
 	r.must("ProgramExternalConnectivity", program(net1, ep2, binding(6, 80, "", 8080, 8080)))
 	want := r.kernel.text()
@@ -356,7 +355,8 @@ func TestKernelCannotBeRead(t *testing.T) {
 	}
 }
 
-// TestPassBesideCalls: what a call changes while a pass reads the kernel is no damage, and no reason to stop the calls.
+// TestPassBesideCalls: a change that a call makes while a reconciliation reads the kernel does not count as damage, and
+// does not block other calls.
 func TestPassBesideCalls(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
@@ -372,7 +372,7 @@ func TestPassBesideCalls(t *testing.T) {
 		t.Errorf("read %d times, and repaired %q", reads, lines)
 	}
 
-	// Damage is found beside them.
+	// Real damage is still found while calls run.
 	if err := r.kernel.Remove(t.Context(), datapath.State{Elements: r.kernel.owned().Elements}); err != nil {
 		t.Fatal(err)
 	}
@@ -421,8 +421,8 @@ func TestRunDamaged(t *testing.T) {
 	}
 }
 
-// TestGuardIsLifted: the host drops other stations' packets as long as a container of the family
-// needs forwarding.
+// TestGuardIsLifted: the host does not forward other devices' packets as long as a container of the family needs
+// forwarding.
 func TestGuardIsLifted(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createDual(""))

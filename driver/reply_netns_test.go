@@ -9,9 +9,8 @@ import (
 	wire "github.com/docker/go-plugins-helpers/network"
 )
 
-// TestReplies: a container with its default route through a bridge is asked at its address on another network, by a
-// client in a subnet that it only knows the default route to. The answer goes through the host, from the address that
-// was asked.
+// TestReplies: a container has its default route through a bridge. A client that it reaches only by that route connects
+// to its address on another network. The reply goes through the host, from the address that the client contacted.
 func TestReplies(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -56,8 +55,8 @@ func (h lanHost) answers(from4, from6 string, at ...string) {
 	}
 }
 
-// answered returns at how many of the container's addresses it answers the client. If it should not, a short
-// patience is enough.
+// answered returns how many of the container's addresses reply to the client. If no reply is expected, it uses a short
+// timeout.
 func (h lanHost) answered(expected bool, from4, from6 string, at ...string) (count int) {
 	h.t.Helper()
 	patience := 3 * time.Second
@@ -87,8 +86,8 @@ func (h lanHost) answered(expected bool, from4, from6 string, at ...string) (cou
 	return count
 }
 
-// TestReplySame: the default route of a container leads past this host. With reply=same, it still answers clients by the
-// bridge at whose address they ask.
+// TestReplySame: a container's default route bypasses this host. With reply=same, it still replies through the bridge
+// to clients that connect to its address on that bridge.
 func TestReplySame(t *testing.T) {
 	t.Parallel()
 	for _, reply := range []string{"", "same"} {
@@ -104,7 +103,7 @@ func TestReplySame(t *testing.T) {
 			h.ok("CreateNetwork", err)
 			h.joinLAN()
 			h.join(net3, ep1, "10.3.0.2/24", "fd00:3::2/64", "eth0")
-			h.container.Exec("ip", "route", "add", "default", "via", "10.9.0.99", "dev", "eth1") // a router that knows nothing of the bridge
+			h.container.Exec("ip", "route", "add", "default", "via", "10.9.0.99", "dev", "eth1") // a router without a route to the bridge
 			h.container.Exec("ip", "-6", "route", "add", "default", "via", "fd00:9::99", "dev", "eth1")
 			// A client beyond the LAN: the host has a route to it, the container only the default one.
 			for to, via := range map[string]string{"10.20.0.5/32": "10.9.0.50", "fd00:20::5/128": "fd00:9::50"} {

@@ -72,7 +72,7 @@ func TestPortTakenOverAKillRealKernel(t *testing.T) {
 			t.Errorf("port %s was taken, and the status says %q, %v", taken, s.Drift.Error, err)
 		}
 		if err := other.Close(); err != nil {
-			t.Error(err) // closed before its time
+			t.Error(err) // it was closed too early
 		}
 		if lines, err := h.d.Reconcile(ctx); err != nil || len(lines) != 1 {
 			t.Errorf("port %s is free again: %q, %v", taken, lines, err)

@@ -41,7 +41,7 @@ func TestAdopt(t *testing.T) {
 	r.lose()
 	r.must("CreateNetwork", createDual(""))
 	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", ""))
-	for range 2 { // the order may be repeated
+	for range 2 { // the command may be repeated
 		if err := r.adopt(ep1, "10.1.0.2/24", "fd00:1::2/64", before.Endpoints[0].MAC.String()); err != nil {
 			t.Fatal(err)
 		}
@@ -70,8 +70,8 @@ func TestAdopt(t *testing.T) {
 	}
 }
 
-// TestPublishAgain: the kernel has lost a container's ports. A number that weft chose is another one now. A known port
-// stays, and nothing changes at a second attempt.
+// TestPublishAgain: the kernel has lost a container's ports. A port number that weft chose may change. A known port
+// stays, and a second attempt changes nothing.
 func TestPublishAgain(t *testing.T) {
 	r := newRunningRig(t)
 	mac := r.report().Endpoints[0].MAC.String()
@@ -96,7 +96,7 @@ func TestPublishAgain(t *testing.T) {
 	r.idle()
 }
 
-// TestUncheckedAgain: a network stays without the check of senders if its containers run without it, and only then.
+// TestUncheckedAgain: a restored network has anti-spoofing off if and only if its containers run without it.
 func TestUncheckedAgain(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(k *fakeKernel)

@@ -127,7 +127,7 @@ func (r *rig) start() {
 		return (&net.Dialer{}).DialContext(ctx, "unix", path)
 	}}}
 	r.stop = func() {
-		if !r.slow { // otherwise it ends without
+		if !r.slow { // a slow rig stops with deletions pending
 			r.endSweep()
 		}
 		r.client.CloseIdleConnections()
@@ -207,7 +207,7 @@ func (r *rig) call(method, body string) (string, error) {
 		return "", r.follow(body != "")
 	}
 	if method == expose {
-		r.host.addressed = nil // its card has the story's subnet, as for a LAN
+		r.host.addressed = nil // its interface has the scenario's subnet, as on a LAN
 		return "", r.d.Expose(r.t.Context(), net1, prefixes(strings.Fields(body)...))
 	}
 	resp, err := r.client.Post("http://plugin/NetworkDriver."+method, "", strings.NewReader(body))

@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// serving has the other hosts say that a network has a service address, or none.
+// serving simulates remote hosts that advertise a service address for the network, or none.
 func serving(r *rig, c *fakeCluster, a string) {
 	r.t.Helper()
 	c.mu.Lock()

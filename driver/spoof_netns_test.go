@@ -55,7 +55,7 @@ func (h *machine) speaker(ep, v4, v6 string, options map[string]any) *speaker {
 	return s
 }
 
-// reaches connects to a closed port, whose refusal is an answer.
+// reaches connects to a closed port. A refused connection counts as a reply.
 func (s *speaker) reaches(to string) {
 	s.t.Helper()
 	s.ns.Do(func() {
@@ -75,7 +75,7 @@ func (s *speaker) send(frame []byte) {
 	}
 }
 
-// hears reports whether a frame with the text arrives before one with the end.
+// hears reports whether a frame that contains text arrives before one that contains end.
 func (s *speaker) hears(text, end string) (heard bool) {
 	s.t.Helper()
 	for b := make([]byte, 1<<16); ; {
@@ -93,7 +93,8 @@ func (s *speaker) hears(text, end string) (heard bool) {
 	}
 }
 
-// TestAntispoofing: a container with all rights in its namespace sends only as itself. Without the check, every frame arrives.
+// TestAntispoofing: a container with all capabilities in its namespace can send only from its own addresses. With
+// anti-spoofing off, every frame arrives.
 func TestAntispoofing(t *testing.T) {
 	t.Parallel()
 	for _, off := range []string{"", "network", "endpoint"} {
@@ -125,7 +126,7 @@ func TestAntispoofing(t *testing.T) {
 			for i, f := range frametest.Forgeries(me, you) {
 				text, end := fmt.Sprintf("text%02d", i), fmt.Sprintf("end%02d", i)
 				a.send(f.Frame(text))
-				b.send(frametest.Ether(frametest.Everyone, you, 0x0800, frametest.IPv4("10.1.0.3", "10.1.0.255", 17, 0, frametest.UDP(1, 2, "here")))) // the bridge may have been misled
+				b.send(frametest.Ether(frametest.Everyone, you, 0x0800, frametest.IPv4("10.1.0.3", "10.1.0.255", 17, 0, frametest.UDP(1, 2, "here")))) // the bridge may have learned a wrong port
 				a.send(frametest.Ether(you, me, 0x0800, frametest.IPv4("10.1.0.2", "10.1.0.3", 17, 0, frametest.UDP(1, 2, end))))
 				if got, want := b.hears(text, end), f.Reason == "" || off != ""; got != want {
 					t.Errorf("%s arrives: %t", f.Name, got)

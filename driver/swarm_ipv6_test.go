@@ -46,7 +46,7 @@ func TestDerivedIPv6(t *testing.T) {
 	}
 }
 
-// TestDerivedUnleased: the IPAM, which has no pool of that subnet, is not asked about it.
+// TestDerivedUnleased: the IPAM has no pool for the derived subnet, and is not queried for it.
 func TestDerivedUnleased(t *testing.T) {
 	r, _ := newSwarmRig(t)
 	six := func(p netip.Prefix) bool {

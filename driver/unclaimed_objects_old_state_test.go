@@ -72,8 +72,7 @@ func TestStateRestored(t *testing.T) {
 					t.Fatalf("the kernel was changed: %s", cmp.Diff(want, got))
 				}
 			}
-			// Remains of an interrupted change for the named container are removed all
-			// the same.
+			// Leftovers of an interrupted change for the recorded container are still removed.
 			r.must("RevokeExternalConnectivity", ids(net1, ep1))
 			r.must("Leave", ids(net1, ep1))
 			r.must("DeleteEndpoint", ids(net1, ep1))

@@ -285,7 +285,7 @@ func TestStateOld(t *testing.T) {
 		t.Errorf("the younger container's link was removed:\n%s", got)
 	}
 	r.kernel.mu.Lock()
-	r.kernel.home["wfvyounger"] = true // the container has ended, and the engine does not say so
+	r.kernel.home["wfvyounger"] = true // the container has ended, and the engine makes no call
 	r.kernel.veths["wfvyounger"] = datapath.Veth{Name: "wfvyounger", Peer: "wfpyounger", Master: "wfb1a2b3c4d5e6f", MTU: 1450}
 	r.kernel.mu.Unlock()
 	if done, err := r.d.ForgetUnclaimed(t.Context()); err != nil || !strings.Contains(done, "1 links") {

@@ -17,8 +17,8 @@ func route(to, via string) record.Route {
 	return r
 }
 
-// TestAnybody: any station may answer as a DHCP server. It must not be able to cut
-// containers off from other networks, prevent starts, or fill records.
+// TestAnybody: any device on the LAN may answer as a DHCP server. It must not be able to cut containers off from other
+// networks, prevent them from starting, or inflate records.
 func TestAnybody(t *testing.T) {
 	n := record.Network{Mode: "macvlan", MTU: 1500, Subnets: []record.Subnet{{Pool: netip.MustParsePrefix("10.1.0.0/24")}},
 		Options: record.Options{Routes: []record.Route{route("10.90.0.0/16", "10.1.0.9")}}}

@@ -51,7 +51,7 @@ func TestTraits(t *testing.T) {
 	}
 }
 
-// TestOwnRoute: the container that routes for the others of its network has no route through itself.
+// TestOwnRoute: a container that is the next hop of a route does not get that route.
 func TestOwnRoute(t *testing.T) {
 	t.Parallel()
 	router, other := netip.MustParsePrefix("10.0.0.9/24"), netip.MustParsePrefix("10.0.0.2/24")

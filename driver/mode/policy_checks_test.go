@@ -8,7 +8,8 @@ import (
 	"github.com/weftnet/weft/internal/allowlist"
 )
 
-// TestAllowedWithPolicy: a connection to an allowed name ends at the host, so a policy could not tell it from others.
+// TestAllowedWithPolicy: a connection to an allowed name ends at the host, so a policy could not distinguish it from
+// other connections to the host.
 func TestAllowedWithPolicy(t *testing.T) {
 	names, err := allowlist.Parse("site.example")
 	if err != nil {

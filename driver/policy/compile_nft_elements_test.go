@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestElementsDecideAlike: the kernel's answers, by its elements, are those of Decide.
+// TestElementsDecideAlike: the set elements give the same verdicts as Decide.
 func TestElementsDecideAlike(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 100 {
@@ -80,7 +80,7 @@ func classOf(m *Table, p Party) datapath.Class {
 	return found
 }
 
-// allows answers as the kernel's rules do.
+// allows evaluates the elements as the kernel's rules do.
 func allows(els []datapath.Element, frames, into bool, class datapath.Class, proto datapath.Proto, port uint16) bool {
 	rules, shut := datapath.SetInto, datapath.SetShutIn
 	switch {

@@ -2,7 +2,7 @@ package policy
 
 import "testing"
 
-// FuzzParse: what a policy prints is that policy, in the same words.
+// FuzzParse: a printed policy parses to the same policy, and prints the same again.
 func FuzzParse(f *testing.F) {
 	for _, s := range []string{
 		"policy=closed\nallow web,api -> db tcp 80,443,8000-8100 udp 53 # why\ndeny * -> any icmp\negress_policy=lan",

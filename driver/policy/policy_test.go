@@ -31,7 +31,7 @@ func TestRulesKeepTheirText(t *testing.T) {
 	}
 }
 
-// TestFile: a file takes rules as the options of docker network create do, too.
+// TestFile: a file also accepts rules in the form of the options of docker network create.
 func TestFile(t *testing.T) {
 	p, err := Parse("policy=closed\nallow=web -> api tcp 80; api -> db # both\ndeny = db -> any")
 	if err == nil {
@@ -42,7 +42,7 @@ func TestFile(t *testing.T) {
 	}
 }
 
-// TestPolicySize: a policy of any size is refused or worked out soon.
+// TestPolicySize: a policy of any size is either rejected or compiled quickly.
 func TestPolicySize(t *testing.T) {
 	list := func(format string, n int) string {
 		var all []string

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestPrivate: what leads to the LAN, the host or a cloud's metadata is private, in any notation.
+// TestPrivate: addresses of the LAN, the host or a cloud's metadata service are private, in any notation.
 func TestPrivate(t *testing.T) {
 	for a, want := range map[string]bool{
 		"8.8.8.8": true, "140.82.112.3": true, "2606:50c0:8000::153": true, "2a00:1450:4001:81d::200e": true,

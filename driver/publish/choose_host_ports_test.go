@@ -55,7 +55,7 @@ func TestChooseAgain(t *testing.T) {
 	if err != nil || !slices.Equal(again, first) {
 		t.Errorf("again %v, %v, want %v", again, err, first)
 	}
-	var apart []record.PublishedPort // as the kernel has a range with other numbers
+	var apart []record.PublishedPort // the form in which the kernel keeps a range to other numbers
 	for _, p := range first {
 		for i := range p.More + 1 {
 			if p.Host.Addr().Is4() {
@@ -84,7 +84,7 @@ func TestChooseAgain(t *testing.T) {
 	}
 }
 
-// FuzzPortMap: each wish names a port and leads to the endpoint.
+// FuzzPortMap: each parsed mapping names a port and leads to the endpoint.
 func FuzzPortMap(f *testing.F) {
 	f.Add([]byte(`{"com.docker.network.endpoint.macaddress":"AhEiM0RV","com.docker.network.portmap":[{"Proto":6,"Port":80,"HostPort":8080,"HostPortEnd":8090}]}`))
 	f.Add([]byte(`{"mykey":"v"}`))

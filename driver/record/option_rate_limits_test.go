@@ -51,7 +51,7 @@ func TestRates(t *testing.T) {
 	}
 }
 
-// inForce returns the rates of an endpoint with these options on a network with those.
+// inForce returns the effective rates for the given endpoint and network options.
 func inForce(network, endpoint map[string]any) (string, error) {
 	n, err := ParseNetworkOptions(map[string]any{"com.docker.network.generic": network}, []string{"bridge", "macvlan", "ipvlan"}, "bridge")
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// TestStoredTimestamp: releases read each other's records, in which the field has its first name.
+// TestStoredTimestamp: the timestamp is stored under its original name, so that releases can read each other's records.
 func TestStoredTimestamp(t *testing.T) {
 	e, err := record.DecodeEndpoint(store.Record{Key: record.EndpointKey("n", "e"), Value: []byte(`{"Version":1,"ID":"e","Network":"n","Claim":7}`)})
 	if err != nil || e.Timestamp != 7 {
@@ -21,7 +21,7 @@ func TestStoredTimestamp(t *testing.T) {
 	}
 }
 
-// FuzzNetworkOptions: accepted options have the same meaning after the store.
+// FuzzNetworkOptions: accepted options mean the same after they are stored and read back.
 func FuzzNetworkOptions(f *testing.F) {
 	for _, name := range record.OptionNames() {
 		for _, v := range []string{"true", "1500", "nat", "10.0.0.0/8 via 10.1.0.1", "192.0.2.1", "eth0:eth1", ""} {
@@ -48,7 +48,7 @@ func FuzzNetworkOptions(f *testing.F) {
 			}
 			return
 		}
-		// Accepted options have the same meaning after the store.
+		// Accepted options mean the same after they are stored and read back.
 		n.Version = store.RecordVersion
 		b, err := json.Marshal(n)
 		if err != nil {

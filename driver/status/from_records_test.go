@@ -30,7 +30,7 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-// TestPolicy: a network shows whether it has a policy, and what may leave.
+// TestPolicy: the status of a network shows whether it has a policy, and which egress it allows.
 func TestPolicy(t *testing.T) {
 	for text, want := range map[string]map[string]string{
 		"policy=open":                           {},
@@ -49,7 +49,7 @@ func TestPolicy(t *testing.T) {
 	}
 }
 
-// TestElsewhere: a port is named once for each container, whatever share of the connections that has.
+// TestElsewhere: a port is listed once per container, whatever share of the connections that container gets.
 func TestElsewhere(t *testing.T) {
 	var list []datapath.Element
 	for slot := range uint16(datapath.ElsewhereSlots) {

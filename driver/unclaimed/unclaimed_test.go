@@ -6,7 +6,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestSplitTunnel: what belongs to a tunnel without a record stays with it, and is removed with it.
+// TestSplitTunnel: the objects of a tunnel without a record are kept as long as the tunnel, and removed with it.
 func TestSplitTunnel(t *testing.T) {
 	of := func(tunnel string) datapath.State {
 		return datapath.State{
