@@ -52,9 +52,8 @@ func (l LAN) subnet(f record.Family) netip.Prefix {
 	return found
 }
 
-// askEngine reports whether the engine should reserve a gateway address although the user set none.
-// The engine reserves the first address. This is right if the LAN's router has that address, which
-// then is not assigned to containers, and wrong otherwise.
+// askEngine reports whether the engine should reserve a gateway address although the user set none. The engine reserves
+// the first address. That is right only if the LAN's router has it: it keeps the address from containers.
 func (l LAN) askEngine(f record.Family) bool {
 	p := l.subnet(f)
 	r := l.router(p)

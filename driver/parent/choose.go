@@ -15,11 +15,11 @@ import (
 // auto is the value of parent= that leaves the choice to weft.
 const auto = "auto"
 
-// Open reports whether the host decides which link an option parent= means: it is auto, or a list
-// with a link for each host.
+// Open reports whether the option parent= leaves the choice of the link to the host: it is auto, or a list with a link
+// for each host.
 func Open(option string) bool { return option == auto || strings.Contains(option, ":") }
 
-// Choose returns the link that parent= means on the host with that name.
+// Choose returns the link that parent= selects on the named host.
 func Choose(ctx context.Context, h host, name string, rec record.Network, routed bool) (string, error) {
 	list, err := plugin.PerHost(rec.Options.Parent)
 	if err != nil {
@@ -42,9 +42,9 @@ func Choose(ctx context.Context, h host, name string, rec record.Network, routed
 	return uplink, nil
 }
 
-// onLAN returns the link with an address in one of the subnets. Of several, it is that of the default
-// route. Without one, the default route's would be a guess: while a host boots, its other interfaces
-// may have no address yet.
+// onLAN returns the link with an address in one of the subnets. Of several, it prefers that of the default route. If no
+// link matches, it does not fall back to the default route: while a host boots, its other interfaces may have no
+// address yet.
 func onLAN(ctx context.Context, h host, subnets []record.Subnet, uplink string) (string, error) {
 	links, err := h.Addressed(ctx)
 	if err != nil {

@@ -107,8 +107,8 @@ func (w Wish) followedBy(o Wish) bool {
 	return true
 }
 
-// Routed returns a line for each host port that leads nowhere: gateway mode routed translates
-// nothing, and opens the port at the container's own address instead.
+// Routed returns a line for each host port that has no effect: gateway mode routed translates nothing, and opens the
+// port at the container's own address instead.
 func Routed(wishes []Wish) (lines []string) {
 	for _, w := range wishes {
 		if w.first == 0 || slices.ContainsFunc(w.targets, func(t target) bool { return t.host.IsValid() }) {
@@ -133,7 +133,7 @@ func Direct(wishes []Wish) []record.PublishedPort {
 	return ports
 }
 
-// freedom returns how many host ports would fulfil the wish.
+// freedom returns how many host ports would satisfy the mapping.
 func (w Wish) freedom() int {
 	if w.first == 0 {
 		return 1 << 16
@@ -179,9 +179,9 @@ func translate(n record.Network, e record.Endpoint, b plugin.PortBinding, f reco
 // Reserve reserves a host port, the same on all addresses of the request, and holds it.
 type Reserve func(context.Context, datapath.PortRequest) (uint16, error)
 
-// Choose chooses host ports for the wishes. It keeps ports that are already in have, so a repeated
-// call changes nothing, and reserves the others. With an error, it returns the ports that it
-// reserved; the caller must release them.
+// Choose chooses host ports for the requested mappings. It keeps ports that are already in have, so a repeated call
+// changes nothing, and reserves the others. With an error, it returns the ports that it reserved; the caller must
+// release them.
 func Choose(ctx context.Context, reserve Reserve, have []record.PublishedPort, wishes []Wish) ([]record.PublishedPort, error) {
 	old := newCurrent(have)
 	var ports, reserved []record.PublishedPort
@@ -217,7 +217,7 @@ func (w Wish) String() string {
 	return fmt.Sprintf("ports %d-%d/%s", port, port+w.more, w.proto)
 }
 
-// under returns the ports that fulfil the wish with one host port number.
+// under returns the ports that satisfy the mapping with one host port number.
 func (w Wish) under(port uint16) []record.PublishedPort {
 	ports := make([]record.PublishedPort, 0, len(w.targets))
 	for _, t := range w.targets {
@@ -230,7 +230,7 @@ func (w Wish) under(port uint16) []record.PublishedPort {
 	return ports
 }
 
-// reserve reserves a port number that is free on all host addresses of the wish.
+// reserve reserves a port number that is free on all host addresses of the mapping.
 func (w Wish) reserve(ctx context.Context, reserve Reserve) ([]record.PublishedPort, error) {
 	req := datapath.PortRequest{Proto: w.proto, First: w.first, Last: w.last, More: w.more}
 	for _, t := range w.targets {

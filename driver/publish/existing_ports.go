@@ -9,8 +9,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// current has the ports that an endpoint has already and that no wish has kept yet. There may be
-// thousands, so wishes look them up instead of comparing them all.
+// current has the ports that an endpoint has already and that no requested mapping has matched yet. There may be
+// thousands, so they are indexed instead of compared one by one.
 type current struct {
 	all  []record.PublishedPort
 	free map[record.PublishedPort]bool
@@ -33,20 +33,20 @@ func newCurrent(all []record.PublishedPort) current {
 	return c
 }
 
-// keep marks ports as used by a wish.
+// keep marks ports as matched by a requested mapping.
 func (c current) keep(ports []record.PublishedPort) {
 	for _, p := range ports {
 		delete(c.free, p)
 	}
 }
 
-// has reports whether all the ports are free.
+// has reports whether all the ports exist and are unmatched.
 func (c current) has(ports []record.PublishedPort) bool {
 	return !slices.ContainsFunc(ports, func(p record.PublishedPort) bool { return !c.free[p] })
 }
 
-// candidates returns the free ports that lead to the container's ports of a wish, from a host port
-// that the wish allows, if any.
+// candidates returns the unmatched ports that lead to the mapping's container ports, from a host port that the mapping
+// allows, if any.
 func (c current) candidates(w Wish) iter.Seq[record.PublishedPort] {
 	return func(yield func(record.PublishedPort) bool) {
 		for _, t := range w.targets {
@@ -63,7 +63,7 @@ func (c current) candidates(w Wish) iter.Seq[record.PublishedPort] {
 	}
 }
 
-// find returns the ports that fulfil the wish, or nil.
+// find returns the ports that satisfy the mapping, or nil.
 func (c current) find(w Wish) []record.PublishedPort {
 	if ports := w.under(w.first); c.has(ports) {
 		return ports
@@ -79,8 +79,8 @@ func (c current) find(w Wish) []record.PublishedPort {
 	return nil
 }
 
-// part returns the ports that fulfil a part of the wish, and the remaining wish with the same
-// number: another endpoint may have held the host's ports of one family until now.
+// part returns the ports that satisfy a part of the mapping, and the rest of the mapping with the same port number:
+// another endpoint may have held the host's ports of one family until now.
 func (c current) part(w Wish) (kept []record.PublishedPort, rest Wish) {
 	if w.more > 0 {
 		return c.partOf(w, w.first)
@@ -120,7 +120,7 @@ func (c current) findRange(w Wish) []record.PublishedPort {
 	return nil
 }
 
-// pieces returns the free ports that together are the wanted port or range, or nil.
+// pieces returns the unmatched ports that together form the wanted port or range, or nil.
 func (c current) pieces(want record.PublishedPort) (found []record.PublishedPort) {
 	if c.free[want] {
 		return []record.PublishedPort{want}

@@ -6,9 +6,9 @@ import (
 )
 
 // Derived returns the IPv6 address that belongs to an IPv4 address of the network, with its mask: with -o
-// ipv6_subnet=fd45::/64, 10.45.0.7 has fd45::10:45:0:7. The address is readable, all hosts compute the same one, and
-// different IPv4 addresses never have the same one. Derived returns the zero Prefix without that option, or if a is no
-// IPv4 address.
+// ipv6_subnet=fd45::/64, 10.45.0.7 gets fd45::10:45:0:7. The address is readable, all hosts compute the same one, and
+// different IPv4 addresses never get the same one. Derived returns the zero Prefix without that option, or if a is not
+// an IPv4 address.
 func (n Network) Derived(a netip.Addr) netip.Prefix {
 	subnet := n.Options.IPv6Subnet
 	if !subnet.IsValid() || !a.Is4() {

@@ -7,9 +7,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// LostLinks returns the names of the endpoints' sub-interfaces that are not in found: none there
-// has their name, MAC address or IP addresses. With NET_ADMIN, a container can change all three, so
-// a sub-interface in a container that matches no endpoint may be any endpoint's: this is an error.
+// LostLinks returns the names of the endpoints' sub-interfaces that match nothing in found by name, MAC address or IP
+// address. With NET_ADMIN, a container can change all three. So a sub-interface in a container that matches no endpoint
+// could belong to any of them, and LostLinks returns an error.
 func LostLinks(all []Endpoint, found []datapath.Sub) (map[string]bool, error) {
 	gone, by := make(map[string]bool, len(all)), map[string][]string{}
 	for _, e := range all {

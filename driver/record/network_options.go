@@ -69,14 +69,14 @@ type Options struct {
 	// Join tells a swarm's nodes where and with which key to find each other. It is part of the
 	// leader's answer, not set by users.
 	Join string `json:",omitempty"`
-	// Rates are those of endpoints that set none.
+	// Rates are the default for endpoints that set none.
 	Rates Rates `json:",omitzero"`
 	// Reply makes containers reply through this network to requests that arrive through it; "" leaves that to their
 	// routes.
 	Reply Reply `json:",omitempty"`
 	// Host4 and Host6 are the source addresses of masqueraded traffic.
 	Host4, Host6 netip.Addr
-	// Policy says who may talk to whom. Groups are those of containers that name none.
+	// Policy defines which traffic is allowed. Groups are the default for containers that name none.
 	Policy policy.Policy `json:",omitzero"`
 	Groups []string      `json:",omitempty"`
 }

@@ -42,7 +42,7 @@ func setVNI(s *settings, v string) error {
 	return nil
 }
 
-// setEncrypted also takes what the built-in overlay does: -o encrypted alone means true.
+// setEncrypted also accepts the built-in overlay driver's form: -o encrypted alone means true.
 func setEncrypted(s *settings, v string) (err error) {
 	s.Encrypted, err = ParseEncryption(cmp.Or(v, "true"))
 	return err
@@ -58,7 +58,7 @@ const (
 	encryptNone      Encryption = "none"
 )
 
-// Or returns the encryption that a request results in: byDefault if it sets none.
+// Or returns the encryption that a request selects, or byDefault if it sets none.
 func (e Encryption) Or(byDefault Encryption) Encryption {
 	switch e {
 	case "":

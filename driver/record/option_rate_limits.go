@@ -116,7 +116,7 @@ var (
 
 var rateUnits = map[string]float64{"": 1, "k": 1e3, "m": 1e6, "g": 1e9}
 
-// parseRate parses a rate as tc writes it. Its unit mbps is left out: tc takes that for bytes.
+// parseRate parses a rate as tc writes it. It does not accept the unit mbps, which tc reads as megabytes.
 func parseRate(v string) (uint64, error) {
 	m := rateForm.FindStringSubmatch(strings.ToLower(v))
 	if m == nil {

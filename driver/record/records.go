@@ -121,17 +121,17 @@ type Endpoint struct {
 	LeftOut []string `json:",omitempty"`
 	// Service is how clients reach the container besides its own address.
 	Service Service `json:",omitzero"`
-	// Groups are the container's, for the network's policy: sorted, its own or else the network's.
+	// Groups are the container's policy groups, sorted: its own, or else the network's default.
 	Groups []string `json:",omitempty"`
 	// Rates includes the network's defaults for the options that the user did not set.
 	Rates  Rates  `json:",omitzero"`
 	Sender Sender `json:",omitzero"`
-	// Timestamp decides if endpoints of several hosts have one address: the later one wins.
+	// Timestamp resolves a conflict between endpoints of several hosts with the same address: the later one wins.
 	Timestamp uint64 `json:"Claim,omitempty"`
 	Created   time.Time
 }
 
-// Service has further IPv4 addresses at which a container on an overlay network is reached.
+// Service has additional IPv4 addresses at which a container on an overlay network is reached.
 type Service struct {
 	// Shared leads to all containers that have it, Own to the one that got it last.
 	Shared netip.Addr `json:",omitzero"`
@@ -225,7 +225,7 @@ func (n Network) Hop(f Family) netip.Addr {
 	return n.Hop6
 }
 
-// Exclusive returns the names and addresses that only one endpoint of a network can have.
+// Exclusive returns the names and addresses that no two endpoints of a network may share.
 func (e Endpoint) Exclusive() []string {
 	list := []string{HostEnd(e.ID)}
 	if e.MAC != (datapath.MAC{}) {

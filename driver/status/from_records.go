@@ -97,7 +97,7 @@ func Elsewhere(elements []datapath.Element) (list []Port) {
 	return slices.Compact(list) // a container has several slots
 }
 
-// Check sets the warning and the remedy of a network on a parent, of which f has the facts if it exists.
+// Check sets the warning and the remedy of a network on a parent. f describes the parent, if it exists.
 func (n *Network) Check(t mode.Traits, f datapath.LinkFacts, exists bool) {
 	switch {
 	case !exists:

@@ -43,11 +43,11 @@ type Network struct {
 	Endpoints int               `json:"endpoints"`
 	// Services has the service addresses that containers here reach.
 	Services []netip.Addr `json:"services,omitempty"`
-	// Ports are those that containers on other hosts publish on all hosts. Several entries share a
-	// port that several containers publish.
+	// Ports are published on all hosts by containers on other hosts. A port that several containers publish has several
+	// entries.
 	Ports   []Port    `json:"ports,omitempty"`
 	Created time.Time `json:"created"`
-	// Unchecked is set if containers may send from any address because the network is older than that check.
+	// Unchecked is set if containers may send from any address because the network is older than anti-spoofing.
 	Unchecked bool `json:"unchecked,omitempty"`
 	// EmptyGroups lists the groups that the policy names and no container has. They may be misspelled.
 	EmptyGroups []string `json:"emptyGroups,omitempty"`
@@ -67,7 +67,7 @@ type Subnet struct {
 // Endpoint is the status of one endpoint.
 type Endpoint struct {
 	ID string `json:"id"`
-	// Container is its name, set as Network.Name is.
+	// Container is the container's name. Like Network.Name, it is set by `weft status`.
 	Container string         `json:"container,omitempty"`
 	Network   string         `json:"network"`
 	Link      string         `json:"link"` // the host's end; on a parent, the sub-interface
@@ -85,7 +85,7 @@ type Endpoint struct {
 	LeftOut []string `json:"leftOut,omitempty"`
 	// Groups are those of the network's policy to which the container belongs.
 	Groups []string `json:"groups,omitempty"`
-	// Rates has the options by which it is limited and marked.
+	// Rates has the endpoint's options for rate limits and packet marking.
 	Rates string `json:"rates,omitempty"`
 	// Refused counts the frames that the container sent from addresses that are not its own, or that only a router or
 	// server may send, by reason: mac, address, arp, neighbor, router, dhcp, type.

@@ -101,9 +101,8 @@ func filter[T any](list []T, keep func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(list), func(x T) bool { return !keep(x) })
 }
 
-// Split splits unwanted objects into those that no record names, and the rest, which may be
-// removed. If records name every link, they name all objects: these remain from an interrupted
-// change.
+// Split splits unwanted objects into those that no record names, and the rest, which may be removed. If the records
+// name every link, no object is unclaimed: all are leftovers of an interrupted change.
 func Split(stray datapath.State, records []Network) (unclaimed, rest datapath.State) {
 	x := named()
 	for _, n := range records {
@@ -154,8 +153,8 @@ func Of(unclaimed datapath.State, links ...string) datapath.State {
 	return x.part(unclaimed, true)
 }
 
-// Unheld returns the missing sockets for published ports of containers without records. Sockets are
-// missing after a start, or if another program had the port.
+// Unheld returns the missing sockets for published ports of containers without records. Sockets are missing after a
+// start, or if another program was using the port.
 func Unheld(unclaimed datapath.State) (list []datapath.Socket) {
 	ports := filter(unclaimed.Elements, func(e datapath.Element) bool { return e.Set == datapath.SetPublished })
 	for _, p := range filter(unclaimed.Elements, func(e datapath.Element) bool { return e.Set == datapath.SetProxied }) {
