@@ -302,8 +302,8 @@ func TestLeftLinkIsDeleted(t *testing.T) {
 	}
 }
 
-// TestLeftLinkWaitsForEngine: the process ends after Leave of a container that has run for a while, before the engine has
-// taken the interface back.
+// TestLeftLinkWaitsForEngine: the process ends after Leave of a container that has run for a while, before the engine
+// has moved the interface back to the host.
 func TestLeftLinkWaitsForEngine(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", "{}"))
@@ -325,7 +325,8 @@ func TestLeftLinkWaitsForEngine(t *testing.T) {
 	r.idle()
 }
 
-// TestStoppedMeanwhile: a container with a port was stopped while the plugin was disabled, and is started again at once.
+// TestStoppedMeanwhile: a container with a port was stopped while the plugin was disabled, and is started again at
+// once.
 func TestStoppedMeanwhile(t *testing.T) {
 	r := newRunningRig(t)
 	r.clock.pass(2 * joinTime)

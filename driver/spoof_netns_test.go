@@ -136,7 +136,8 @@ func TestAntispoofing(t *testing.T) {
 	}
 }
 
-// TestAdvertisedPrefix: on an existing bridge, a container has addresses in whatever prefixes the LAN's router advertises.
+// TestAdvertisedPrefix: on an existing bridge, a container may use addresses in any prefix that the LAN's router
+// advertises.
 func TestAdvertisedPrefix(t *testing.T) {
 	t.Parallel()
 	netnstest.Enter(t)

@@ -14,8 +14,8 @@ import (
 	"github.com/weftnet/weft/internal/swarm"
 )
 
-// Within returns an error if subnets of the network overlap, or if weft creates the network's bridge and a subnet has
-// no address left for a container.
+// Within returns an error if subnets of the network overlap, or if a subnet in mode bridge has no address left for a
+// container.
 func Within(n record.Network, t mode.Traits) error {
 	for i, s := range n.Subnets {
 		for _, o := range n.Subnets[:i] {
