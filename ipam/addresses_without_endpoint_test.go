@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// Times of package book.
+// These durations mirror those of package book.
 const (
 	awaitTime  = 45 * time.Second
 	awaitStart = 2 * time.Minute
@@ -20,8 +20,7 @@ const (
 
 const leasedSubnet6 = "fd77::/64"
 
-// inhabited lets the house's pools belong to one network. Its endpoints have the addresses in the
-// returned map.
+// inhabited assigns all pools of the test host to one network. The returned map holds the addresses of its endpoints.
 func (h *house) inhabited(subnets ...string) map[string]bool {
 	for _, s := range subnets {
 		h.hold(s, localID)
@@ -66,7 +65,7 @@ func TestRefusedFamily(t *testing.T) {
 	if len(l.server.leases) != 1 || l.only().Len() != 1 || !l.only().Taken(netip.MustParseAddr(first)) {
 		t.Errorf("leased %v, taken %d, the one with an endpoint is %s", l.server.leases, l.only().Len(), first)
 	}
-	// Two are awaited: it is unknown which one is meant.
+	// Two addresses wait for an endpoint, so it is unknown which one belongs to the refused request.
 	l.addressFor(leasedPool, "", "")
 	l.addressFor(leasedPool, "", "")
 	l.addressFor(id6, "", "")
@@ -146,7 +145,7 @@ func TestRefusedFamilyOfAnother(t *testing.T) {
 		if n := l.only().Len(); n != want {
 			t.Errorf("%q: %d taken beside another start, want %d", name, n, want)
 		}
-		// One container gets both, then another is refused its first.
+		// One container gets both addresses; then another container's first request is refused.
 		p, a := l.pool(space.Pool{Space: "dhcp=lan0", Prefix: netip.MustParsePrefix(leasedSubnet6)}), netip.MustParseAddr("fd77::5")
 		p.Take(a)
 		p.Await(a, l.clock, name)
@@ -219,8 +218,8 @@ func TestNoEndpointCame(t *testing.T) {
 	}
 }
 
-// TestLostLink: a container whose interface is gone keeps its address. The engine releases it when the
-// container ends, and must not release another one's.
+// TestLostLink: a container whose interface is gone keeps its address. The engine releases the address when the
+// container stops, so no other container may have it by then.
 func TestLostLink(t *testing.T) {
 	h := newClock(t)
 	id := h.do("pool local 10.1.0.0/24")
@@ -250,7 +249,7 @@ func TestSharedNoEndpointCame(t *testing.T) {
 		alpha: restart
 		alpha: addr BLUE 10.44.0.9 -> 10.44.0.9/16`)
 	h := all[0]
-	h.stop() // it reads the clock
+	h.stop() // the loops read the clock
 	h.stop = func() {}
 	has := h.inhabited("10.44.0.0/16")
 	has["10.44.0.2"], has["10.44.0.9"] = true, true
@@ -343,8 +342,8 @@ func TestLeasesAfterCrash(t *testing.T) {
 	}
 }
 
-// TestReleaseAfterLook: the engine deletes an endpoint and then releases its address. A check in
-// between does not free the address: the next container would get it, and lose it to the one after.
+// TestReleaseAfterLook: the engine deletes an endpoint and then releases its address. A check in between does not free
+// the address: the next container would get it, and the late release would free it again.
 func TestReleaseAfterLook(t *testing.T) {
 	l := newLeasing(t, nil)
 	has := l.inhabited("10.1.0.0/24", leasedSubnet)

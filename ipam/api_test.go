@@ -81,8 +81,8 @@ func TestWire(t *testing.T) {
 	}
 }
 
-// TestWaysOut: while a VPN has routes to everything, the engine would reject every subnet and ask again for ever. So the
-// answer names the subnet by its gateway.
+// TestWaysOut: while a VPN has routes that cover all addresses, the engine would reject every subnet and ask again
+// forever. So the answer conveys the subnet through its gateway.
 func TestWaysOut(t *testing.T) {
 	h := newHouse(t)
 	h.host = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/1"), netip.MustParsePrefix("128.0.0.0/1"), netip.MustParsePrefix("fc00::/7"), netip.MustParsePrefix("172.16.0.9/24")}

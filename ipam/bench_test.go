@@ -18,7 +18,7 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// durable gives the house a store that syncs.
+// durable gives the test host a store that syncs.
 func durable(b *testing.B) *house {
 	b.Helper()
 	h := newHouse(b)

@@ -45,7 +45,7 @@ func openEtcd(tb testing.TB, endpoints, prefix string) *store.Etcd {
 	return e
 }
 
-// newHost is a house that belongs to a cluster.
+// newHost returns a test host that belongs to a cluster.
 func newHost(tb testing.TB, name string, s cluster) *house {
 	tb.Helper()
 	h := &house{
@@ -307,7 +307,7 @@ func TestSharedConcurrent(t *testing.T) {
 	owner := map[string]string{}
 	var wg sync.WaitGroup
 	for _, h := range all {
-		wg.Go(func() { // also the gateways
+		wg.Go(func() { // the hosts also request their gateways concurrently
 			h.do("pool local 10.44.0.0/22 space=blue")
 			if got := h.do("gw space=blue,10.44.0.0/22"); got != "10.44.0.1/22" {
 				t.Errorf("gateway on %s: %s", h.name, got)
@@ -526,7 +526,7 @@ func TestCutOff(t *testing.T) {
 	if left, err := all[0].bolt.List(t.Context(), "ipam/release/"); err != nil || len(left) > 0 {
 		t.Errorf("still owed: %v, %v", left, err)
 	}
-	// The network is deleted while etcd is away, and the plugin is restarted.
+	// The network is deleted while etcd is unreachable, and the plugin is restarted.
 	p.set(true)
 	timed("unpool "+blue16, "error: …etcd at…")
 	all[0].restart()
@@ -542,7 +542,7 @@ func TestCutOff(t *testing.T) {
 	}
 }
 
-// unpool releases a pool. It asks again if the store did not answer in time, as on a busy machine with many records.
+// unpool releases a pool. It retries if the store did not answer in time, as on a busy machine with many records.
 func (h *house) unpool(t *testing.T, id string) {
 	t.Helper()
 	soon(t, "the release of the pool", func() bool {
@@ -554,7 +554,7 @@ func (h *house) unpool(t *testing.T, id string) {
 	})
 }
 
-// TestLeaderKilled: requests go on, and each has a definite result.
+// TestLeaderKilled: requests continue when etcd's leader is killed, and each has a definite result.
 func TestLeaderKilled(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{Members: 3})
@@ -735,7 +735,7 @@ func TestFailEveryWriteOnce(t *testing.T) {
 				"pool local 10.44.0.0/24 space=blue", "gw ID", "addr ID", "addr ID 10.44.0.9", "addr ID", "free ID 10.44.0.9",
 				"addr ID 10.44.0.8 for db", "free ID 10.44.0.8", "addr ID for db", "free ID 10.44.0.8", "unpool ID",
 			} {
-				if l == "unpool ID" { // what the other host sees before that
+				if l == "unpool ID" { // first check what the other host sees
 					beta.do("pool local 10.44.0.0/24 space=blue")
 					if a := beta.do("addr space=blue,10.44.0.0/24 for db"); !hit && a != "10.44.0.8/24" || got[a] != "" {
 						t.Errorf("%s at %d: db has %s on the other host", mode, at, a)
@@ -812,8 +812,7 @@ func TestLateWrites(t *testing.T) {
 	for _, h := range []*house{alpha, beta} {
 		h.do("pool local 10.44.0.0/16 space=blue")
 	}
-	// short allows less time than the engine does: it ends a moment after two writes were sent,
-	// the first one and its repeat.
+	// short allows less time than the engine does: it expires just after the first write and its retry were sent.
 	short := func(t *testing.T) context.Context {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
@@ -943,7 +942,7 @@ func TestClusterLosesData(t *testing.T) {
 	expect(t, all, `
 		beta: pool local 10.44.0.0/16 space=blue -> BLUE
 		alpha: free BLUE 10.44.0.9 -> ok`)
-	all[1].knowsNames("db 10.44.0.9 -, web 10.44.0.8 -") // all of it
+	all[1].knowsNames("db 10.44.0.9 -, web 10.44.0.8 -") // wait until the release has arrived too
 	expect(t, all, `
 		beta: unpool BLUE -> ok
 		alpha: unpool BLUE -> ok`)
@@ -995,7 +994,7 @@ func TestSharedModel(t *testing.T) {
 			}
 			name := rapid.SampledFrom([]string{"", "a", "b", "c"}).Draw(r, "name")
 			kept := bound[name]
-			if kept.IsValid() { // a host without that event yet assigns another one
+			if kept.IsValid() { // a host that has not received the event yet assigns another address
 				soon(t, all[n].name+" knows of "+name, func() bool {
 					p := all[n].pool(id.Pool)
 					if p == nil {
@@ -1090,8 +1089,8 @@ func TestSharedModel(t *testing.T) {
 	})
 }
 
-// TestLateForget: a host that has not heard that a container uses its address again does not take
-// the address from the container's name.
+// TestLateForget: a host that does not know yet that a container uses its address again does not remove the binding of
+// the container's name.
 func TestLateForget(t *testing.T) {
 	t.Parallel()
 	_, all := newHosts(t, 2)
@@ -1116,8 +1115,8 @@ func TestLateForget(t *testing.T) {
 	}
 }
 
-// TestLateNews: a host has not heard that a container of a name uses its address again. Another
-// container of that name, which requests an address by number, does not get the name's binding.
+// TestLateNews: a host does not know yet that a named container uses its address again. Another container with that
+// name, which requests an explicit address, does not get the name's binding.
 func TestLateNews(t *testing.T) {
 	t.Parallel()
 	_, all := newHosts(t, 2)
@@ -1134,7 +1133,7 @@ func TestLateNews(t *testing.T) {
 		defer p.mu.Unlock()
 		return !p.Named("db").Released.IsZero()
 	})
-	all[1].stop() // no more news
+	all[1].stop() // it receives no more events
 	all[1].stop = func() {}
 	expect(t, all, `
 		alpha: addr BLUE for db -> 10.44.0.2/16

@@ -9,9 +9,8 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// TestWhichPool: several networks on a LAN have its subnet, each with its own pool. An order
-// applies to the pool that has the address or name. If that is not clear, the error names the flag
-// to add.
+// TestWhichPool: several networks on a LAN share its subnet, each with its own pool. A command applies to the pool that
+// has the address or name. If that is ambiguous, the error names the flag to add.
 func TestWhichPool(t *testing.T) {
 	l := newLeasing(t, nil)
 	second, err := l.pooled(leasedSubnet, map[string]string{"dhcp": "lan0"})

@@ -23,7 +23,7 @@ func (s slowAcquire) Acquire(ctx context.Context, link string, st dhcp.Identity,
 	return s.modelServer.Acquire(ctx, link, st, want, within)
 }
 
-// TestRestationAlone: while a lease gets another MAC address, nobody extends it with the old one.
+// TestRestationAlone: while the MAC address of a lease changes, the lease is not extended with the old one.
 func TestRestationAlone(t *testing.T) {
 	l := newLeasing(t, nil)
 	a := netip.MustParsePrefix(l.addressFor(leasedPool, "", ""))
@@ -75,8 +75,8 @@ func TestSameSubnetOnTwoLANs(t *testing.T) {
 	}
 }
 
-// TestStationBesideDHCP: on one LAN, a network with its own addresses shares the subnet with one that
-// leases them. Its reserved MAC addresses stay known.
+// TestStationBesideDHCP: on one LAN, a network without DHCP shares the subnet with one that leases its addresses. The
+// MAC addresses reserved in the first network stay known.
 func TestStationBesideDHCP(t *testing.T) {
 	l := newLeasing(t, nil)
 	mac := options.MAC{2, 0, 0, 0, 0, 7}

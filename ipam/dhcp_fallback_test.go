@@ -83,8 +83,8 @@ func TestFallback(t *testing.T) {
 		t.Errorf("where all of the subnet is one to fall back on: %v", err)
 	}
 
-	// The server is back: at once if a request to it succeeds elsewhere, otherwise within the
-	// 30 s for which it is not asked.
+	// The server is back. That is noticed at once if another request to it succeeds, and otherwise after the 30 s for
+	// which it is skipped.
 	m.off = false
 	l.clock = l.clock.Add(30*time.Second - 1)
 	free(web)
@@ -98,8 +98,7 @@ func TestFallback(t *testing.T) {
 	l.do("unpool " + leasedPool)
 }
 
-// TestFallbackSquatted: an address that a station on the LAN uses is neither assigned nor tried
-// again and again.
+// TestFallbackSquatted: an address that a device on the LAN uses is neither assigned nor probed repeatedly.
 func TestFallbackSquatted(t *testing.T) {
 	l := newLeasing(t, map[string]string{"dhcp_fallback": "10.77.0.240/29"})
 	l.dhcp.Servers = &mute{modelServer: l.server, off: true}

@@ -21,30 +21,29 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// modelServer is a DHCP server in memory, in addition to the real ones in the tests of
-// internal/dhcp and cmd/weft. Its leases are known at every moment, so a process may die at any of
-// them. It assigns 10.77.0.100 to .107 of 10.77.0.0/24 for an hour.
+// modelServer is a DHCP server in memory; the tests of internal/dhcp and cmd/weft use real ones. Its leases are always
+// known, so a test can crash the process at any point. It assigns 10.77.0.100 to .107 of 10.77.0.0/24 for an hour.
 type modelServer struct {
-	step func(do func() error) error // of the process that asks; it may die there
+	step func(do func() error) error // runs one step of the requesting process, which may crash there
 	now  func() time.Time
 
 	mu       sync.Mutex
 	leases   map[netip.Addr]serverLease
-	lose     bool                  // the next acknowledgement
+	lose     bool                  // lose the next acknowledgement
 	hang     chan struct{}         // Offer and Extend wait for it; nil: they do not
-	carrier  uint32                // how often the carrier came or went; odd: it is away
-	stubborn netip.Addr            // offered to everybody
+	carrier  uint32                // number of carrier changes; odd: no carrier
+	stubborn netip.Addr            // offered to every client
 	refuse6  bool                  // there is no DHCPv6
 	mask     int                   // prefix length; 0: 24
-	alone    bool                  // its mask is that of one address
-	offers   map[uint32]netip.Addr // offers reserved for their stations; nil: it reserves none
+	alone    bool                  // it sends a /32 mask
+	offers   map[uint32]netip.Addr // offers reserved for their clients; nil: it reserves none
 	// forgetful: it does not answer requests to extend a lease that it does not know.
 	forgetful bool
 	declined  int
 	released  int
 
 	turnedDown int
-	asked      int // to extend leases
+	asked      int // number of requests to extend a lease
 }
 
 type serverLease struct {
@@ -56,20 +55,20 @@ const (
 	leasedSubnet = "10.77.0.0/24"
 	leasedPool   = "dhcp=lan0," + leasedSubnet
 	leasedSize   = 8
-	stranger     = 1 // the station that is not ours
+	stranger     = 1 // a client of another device on the LAN
 )
 
 func (s *modelServer) address(n int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 77, 0, byte(100 + n)})
 }
 
-// holder returns the station that has an address; s.mu is held.
+// holder returns the client that has an address; s.mu is held.
 func (s *modelServer) holder(a netip.Addr) (uint32, bool) {
 	l, ok := s.leases[a]
 	return l.station, ok && s.now().Before(l.until)
 }
 
-// choose returns the address to offer to a station; s.mu is held.
+// choose returns the address to offer to a client; s.mu is held.
 func (s *modelServer) choose(station uint32, want netip.Addr) (out netip.Addr) {
 	if a, ok := s.offers[station]; ok {
 		return a
@@ -222,7 +221,7 @@ func (s *modelServer) Decline(_ context.Context, _ string, _ dhcp.Identity, l dh
 	})
 }
 
-// leasing is a house with a pool of the model server.
+// leasing is a test host with a pool of the model server.
 type leasing struct {
 	*house
 	server *modelServer
@@ -277,7 +276,7 @@ func (l *leasing) only() *pool {
 	return l.pool(space.Pool{Space: "dhcp=lan0", Prefix: netip.MustParsePrefix(leasedSubnet)})
 }
 
-// stations returns the keys of this host's stations, if they are numbers or the names a and b.
+// stations returns the keys of this host's DHCP clients, if they are numbers or the names a and b.
 func (l *leasing) stations() []string {
 	keys := []string{leases.NameKey("a"), leases.NameKey("b")}
 	for n := range 2 * leasedSize {
@@ -302,9 +301,8 @@ func (l *leasing) leaked() (out []netip.Addr) {
 	return out
 }
 
-// TestLeaseCrashes is TestCrashes for leased addresses. The process may also die between any
-// request and its answer, or lose the answer. Other stations on the LAN take and release addresses
-// of the same server.
+// TestLeaseCrashes is TestCrashes for leased addresses. The process may also crash between any request and its answer,
+// or lose the answer. Other clients on the LAN lease and release addresses of the same server.
 func TestLeaseCrashes(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(r *rapid.T) {
@@ -357,7 +355,7 @@ func TestLeaseCrashes(t *testing.T) {
 				slices.SortFunc(have, netip.Addr.Compare)
 				a := rapid.SampledFrom(have).Draw(r, "address")
 				p := l.only()
-				first := p.leases.At(a).Key == leases.NameKey(live[a]) // of the containers of that name
+				first := p.leases.At(a).Key == leases.NameKey(live[a]) // the first container with that name
 				if b := p.At(a); b.Name != "" {
 					first = first && b.Rev != 0 // and the name is on disk
 				}
@@ -416,8 +414,8 @@ func TestLeaseCrashes(t *testing.T) {
 	})
 }
 
-// TestLeaseWritesFail: one failure of the disk costs one request. It costs neither the lease nor
-// the next request, which is for the same station.
+// TestLeaseWritesFail: one failed disk write fails one request. The lease is not leaked, and the next request, which
+// uses the same client, succeeds.
 func TestLeaseWritesFail(t *testing.T) {
 	for _, mode := range []string{"fail", "uncertain before", "uncertain after"} {
 		for at := range 2 { // the lease, the address
@@ -468,8 +466,8 @@ func TestLeaseTight(t *testing.T) {
 	}
 }
 
-// TestLeaseOfNobody: if a request was given up, its lease is released, and not declined as if a
-// station on the LAN had the address.
+// TestLeaseOfNobody: the lease of a canceled request is released. It is not declined as if a device on the LAN used the
+// address.
 func TestLeaseOfNobody(t *testing.T) {
 	l := newLeasing(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -528,8 +526,8 @@ func TestLeaseNotReleased(t *testing.T) {
 	}
 }
 
-// TestLeaseClock: a lease that seems to be granted in the future is extended at once. An expired
-// lease is counted once, however often that is found.
+// TestLeaseClock: a lease that seems to be granted in the future is extended at once. An expired lease is counted once,
+// however often it is checked.
 func TestLeaseClock(t *testing.T) {
 	l := newLeasing(t, nil)
 	l.addressFor(leasedPool, "", "")
@@ -576,7 +574,7 @@ func TestSilentSurvey(t *testing.T) {
 func TestStrayOfAGonePool(t *testing.T) {
 	l := newLeasing(t, nil)
 	l.addressFor(leasedPool, "", "")
-	l.f.n, l.f.at, l.f.mode = 0, 3, "crash before" // the server's turn
+	l.f.n, l.f.at, l.f.mode = 0, 3, "crash before" // crash before the release is sent to the server
 	l.do("unpool " + leasedPool)
 	l.restart()
 	if n := len(l.Status(t.Context()).Pools); n > 0 || len(l.server.leases) != 1 {

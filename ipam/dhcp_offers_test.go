@@ -45,8 +45,8 @@ func TestServerForgot(t *testing.T) {
 	}
 }
 
-// TestServerKeepsOffers: if a server reserves an offer for its station, as udhcpd does, the offer
-// is turned down before the address is leased again for its container.
+// TestServerKeepsOffers: if a server reserves an offer for its client, as udhcpd does, the offer is turned down before
+// the address is leased again for its container.
 func TestServerKeepsOffers(t *testing.T) {
 	l := newLeasing(t, nil)
 	l.server.offers = map[uint32]netip.Addr{}
@@ -155,7 +155,7 @@ func (s *modelServer) keepOffer(station uint32, a netip.Addr) {
 	}
 }
 
-// keeps reports whether an address is reserved for a station; s.mu is held.
+// keeps reports whether an address is reserved for a client; s.mu is held.
 func (s *modelServer) keeps(a netip.Addr) bool {
 	for _, kept := range s.offers {
 		if kept == a {
@@ -179,8 +179,8 @@ func TestServerInsists(t *testing.T) {
 	}
 }
 
-// TestSquatterOffered: an address that a station on the LAN uses is declined once. If the server
-// offers it again, the error blames the server.
+// TestSquatterOffered: an address that a device on the LAN uses is declined once. If the server offers it again, the
+// error blames the server.
 func TestSquatterOffered(t *testing.T) {
 	l := newLeasing(t, nil)
 	l.server.stubborn = netip.MustParseAddr("10.77.0.102")
@@ -192,7 +192,7 @@ func TestSquatterOffered(t *testing.T) {
 		}
 		return nil
 	}
-	l.server.step = func(do func() error) error { // it never learns
+	l.server.step = func(do func() error) error { // the server ignores declines
 		err := do()
 		clear(l.server.leases)
 		l.clock = l.clock.Add(time.Second)
@@ -214,7 +214,7 @@ func TestSquatterOffered(t *testing.T) {
 	}
 }
 
-// TestHostsAddressOffered: if a server offers the host's own address and does not learn, the error says whose it is.
+// TestHostsAddressOffered: if a server keeps offering the host's own address, the error says that the host has it.
 func TestHostsAddressOffered(t *testing.T) {
 	l := newLeasing(t, nil)
 	l.server.stubborn = netip.MustParseAddr("10.77.0.102")
@@ -224,7 +224,7 @@ func TestHostsAddressOffered(t *testing.T) {
 	l.addressed = func(context.Context, string) ([]netip.Prefix, error) {
 		return []netip.Prefix{netip.MustParsePrefix("10.77.0.102/24")}, nil
 	}
-	l.server.step = func(do func() error) error { // it never learns
+	l.server.step = func(do func() error) error { // the server ignores declines
 		err := do()
 		clear(l.server.leases)
 		l.clock = l.clock.Add(time.Second)
@@ -236,8 +236,8 @@ func TestHostsAddressOffered(t *testing.T) {
 	}
 }
 
-// TestStationsOfNetworks: networks on one LAN have stations of their own, so that no two containers have one MAC address. The
-// two pools of a network have the same stations.
+// TestStationsOfNetworks: each network on a LAN has its own DHCP clients, so that no two containers have the same MAC
+// address. The two pools of a network share their clients.
 func TestStationsOfNetworks(t *testing.T) {
 	l := newLeasing(t, nil)
 	const six = "fd77::/64"
@@ -251,7 +251,7 @@ func TestStationsOfNetworks(t *testing.T) {
 		{"d", []string{leasedSubnet}, "dhcp=lan0:4"},
 		{"e", []string{leasedSubnet, six}, "dhcp=lan0:5"},
 	} {
-		if step.network == "b" { // that of the first pool exists
+		if step.network == "b" { // the network of the first pool exists
 			l.held[netip.MustParsePrefix(leasedSubnet)] = []string{"a"}
 		}
 		for _, subnet := range step.pools {
@@ -266,7 +266,7 @@ func TestStationsOfNetworks(t *testing.T) {
 	}
 }
 
-// TestStationOfTheContainer: an IPv6 lease has the MAC address of its container, whichever station had asked for it.
+// TestStationOfTheContainer: an IPv6 lease has the MAC address of its container, whichever client requested it.
 func TestStationOfTheContainer(t *testing.T) {
 	l := newLeasing(t, nil)
 	subnet, a := netip.MustParsePrefix("fd77::/64"), netip.MustParseAddr("fd77::5")
@@ -344,8 +344,7 @@ func TestServerBeforeTheCall(t *testing.T) {
 	}
 }
 
-// TestMaskOfOne: if the subnet is given, a server whose mask is that of one address, as with some
-// providers, is believed in everything else.
+// TestMaskOfOne: some providers' servers send a /32 mask. If the subnet is given, the rest of such a lease is accepted.
 func TestMaskOfOne(t *testing.T) {
 	l := newLeasing(t, nil)
 	l.server.alone = true
@@ -375,7 +374,7 @@ func TestMaskOfMany(t *testing.T) {
 	}
 }
 
-// TestMaskOfTheHost: if the server's mask is not that of the host, the network gets the host's, because the driver
+// TestMaskOfTheHost: if the server's mask differs from the host's, the network gets the host's, because the driver
 // accepts no other.
 func TestMaskOfTheHost(t *testing.T) {
 	l := newLeasing(t, nil)
@@ -399,12 +398,12 @@ func TestMaskOfTheHost(t *testing.T) {
 	if _, err := l.pooled("10.77.0.0/16", map[string]string{"dhcp": "lan2"}); err != nil {
 		t.Errorf("the server's subnet: %v", err)
 	}
-	// The driver asks for the host's subnet here, too, but the offer is outside.
+	// The driver asks for the host's subnet here too, but the offer is outside that subnet.
 	l.server.mask = 24
 	if _, err := l.pooled("10.77.0.0/26", map[string]string{"dhcp": "lan3"}); err == nil || !strings.Contains(err.Error(), "offered 10.77.0.100/24, but this host has 10.77.0.5/26 there; correct the mask of one of them") {
 		t.Error(err)
 	}
-	// No mask is wrong here: the host is in another subnet, and the driver accepts the server's.
+	// Neither mask is wrong here: the host is in another subnet, and the driver accepts the server's.
 	if _, err := l.pooled("10.88.0.0/24", map[string]string{"dhcp": "lan4"}); err == nil || !strings.Contains(err.Error(), "set --subnet "+leasedSubnet) {
 		t.Error(err)
 	}

@@ -21,7 +21,7 @@ func TestLeasesOfASleeper(t *testing.T) {
 	if at, ok := l.dhcp.Next(); !ok || !l.atT1(at) {
 		t.Fatalf("due at %v, now is %v", at, l.clock)
 	}
-	// Half an hour awake and asleep in turn: half of the lease.
+	// The machine is awake and asleep in turn for half an hour, which is half of the lease.
 	l.clock = l.clock.Add(10 * time.Minute)
 	slept += 20 * time.Minute
 	for range 2 { // sleep counts once
@@ -85,13 +85,13 @@ func TestLeasesAfterCarrier(t *testing.T) {
 			t.Errorf("carrier %d: %d leases are due, not %d", carrier, n, want)
 		}
 	}
-	look(6, 0) // the first look
+	look(6, 0) // the first check
 	look(6, 0)
-	look(7, 0) // away: nobody would answer
+	look(7, 0) // no carrier: no server could answer
 	look(8, atOnce)
 	l.run()
 	look(8, 0)
-	look(10, atOnce) // away and back between two looks
+	look(10, atOnce) // the carrier was lost and came back between two checks
 }
 
 // TestServerIsBack: when a server extends the first lease again, the others are extended too. They
@@ -104,7 +104,7 @@ func TestServerIsBack(t *testing.T) {
 	answers := l.server.step
 	l.server.step = func(func() error) error { return dhcp.ErrSilent }
 	l.clock = l.clock.Add(30 * time.Minute)
-	l.run() // both: the first has 15 minutes until T2, the other 20
+	l.run() // both extensions fail; the first lease has 15 minutes until T2, the other 20
 	if n := l.due(7 * time.Minute); n != 0 {
 		t.Fatalf("%d leases are asked for again at once", n)
 	}
@@ -120,9 +120,8 @@ func TestServerIsBack(t *testing.T) {
 	}
 }
 
-// TestServerIsBackEmpty: a server that was away has lost its leases, and does not answer requests
-// to extend them, as dnsmasq does. When it serves the next container, the others are requested
-// again.
+// TestServerIsBackEmpty: a server that was down has lost its leases and, like dnsmasq, does not answer requests to
+// extend them. When it serves the next container, the other leases are requested again.
 func TestServerIsBackEmpty(t *testing.T) {
 	l := newLeasing(t, nil)
 	for range 3 {

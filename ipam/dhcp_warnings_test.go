@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 )
 
-// brisk is a server with other times or another router.
+// brisk is a server with different lease times or a different router.
 type brisk struct {
 	*modelServer
 	valid  time.Duration

@@ -8,7 +8,7 @@ import (
 )
 
 // TestDividedAuxiliary: all hosts create a network with the same --aux-address, one after the other or at once. No
-// container gets the address, whoever leaves.
+// container gets the address, whichever host leaves.
 func TestDividedAuxiliary(t *testing.T) {
 	t.Parallel()
 	const subnet, aux, pool = "10.44.0.0/29", "10.44.0.5", "blocks=blue,10.44.0.0/29"

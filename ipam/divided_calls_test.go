@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestDividedCalls: whatever hosts are asked while they restart, boot, leave, return, are cut off or lose
-// messages, no address is assigned twice, and none is lost.
+// TestDividedCalls: hosts get random requests while they restart, reboot, leave, rejoin, are partitioned or lose
+// messages. No address is assigned twice, and none is lost.
 func TestDividedCalls(t *testing.T) {
 	t.Parallel()
 	seeds := 6
@@ -38,7 +38,7 @@ func chaos(t *testing.T, r *rand.Rand) {
 	var trail []string
 	for range 300 {
 		s, call := all[r.IntN(len(all))], ""
-		there := s.pool(keyOf(t, pool)) != nil // the engine asks nothing without a network
+		there := s.pool(keyOf(t, pool)) != nil // the engine sends no requests without a network
 		switch n := r.IntN(24); {
 		case n == 0:
 			call = "cut off"

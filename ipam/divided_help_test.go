@@ -23,22 +23,22 @@ const (
 	div6  = "blocks=blue,fd44::/64"
 )
 
-// lan connects the houses of a test.
+// lan connects the hosts of a test.
 type lan struct {
 	mu    sync.Mutex
 	hosts map[string]*port // by name
 	cut   map[string]bool  // by name
 	other string           // the name of a host with another password
 	asked atomic.Int64
-	looks atomic.Int64  // how often a host looked who is there
-	trip  time.Duration // how long a question and its answer take on the way
-	// lost loses the questions of a host, or the answers to them.
+	looks atomic.Int64  // how often a host listed the reachable hosts
+	trip  time.Duration // round-trip time of a question
+	// lost reports whether to drop a question of a host, or the answer to it.
 	lost func(from string, answer bool) bool
-	// busy has the questions that hosts answer, by the names of both. nil: they answer any number at once.
+	// busy counts the questions being answered, by sender and receiver. If it is nil, there is no limit.
 	busy map[[2]string]*answering
 }
 
-// answering limits what one host answers another one, as every release does: it drops the rest.
+// answering is the limit that every release applies to the questions of one host. Excess questions are dropped.
 type answering struct {
 	now, asked int
 	since      time.Time
@@ -56,7 +56,7 @@ func (a *answering) take() bool {
 	return true
 }
 
-// port is one host's way to the others.
+// port is one host's connection to the others.
 type port struct {
 	*lan
 	id, name string
@@ -112,7 +112,7 @@ func (p *port) Ask(ctx context.Context, host string, question []byte) ([]byte, e
 		return nil, errors.New("unreachable")
 	}
 	b := answer(ctx, p.id, question)
-	if ctx.Err() != nil { // it comes too late
+	if ctx.Err() != nil { // the answer arrives too late
 		return nil, ctx.Err()
 	}
 	if b == nil || lost != nil && lost(p.name, true) {
@@ -121,7 +121,7 @@ func (p *port) Ask(ctx context.Context, host string, question []byte) ([]byte, e
 	return b, nil
 }
 
-// heard reports whether a host answers a further question of this one. The caller says when it has.
+// heard reports whether a host accepts another question from this one. The caller calls done after the answer.
 func (p *port) heard(host string) (done func(), ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -134,7 +134,7 @@ func (p *port) heard(host string) (done func(), ok bool) {
 		b = new(answering)
 		p.busy[way] = b
 	}
-	// The host notices a little later than this one that its answer has arrived.
+	// The remote host frees the slot slightly after this one has received the answer.
 	return func() { time.AfterFunc(time.Millisecond, func() { p.set(func() { b.now-- }) }) }, b.take()
 }
 
@@ -144,7 +144,7 @@ func (l *lan) set(f func()) {
 	f()
 }
 
-// part cuts hosts off from the others, and joins all that are not named.
+// part cuts the named hosts off from the others, and reconnects all the rest.
 func (l *lan) part(names ...string) {
 	l.set(func() {
 		l.cut = map[string]bool{}
@@ -154,13 +154,13 @@ func (l *lan) part(names ...string) {
 	})
 }
 
-// site is a house of a lan. Its boots have numbers.
+// site is a test host on a lan. Its boots are numbered.
 type site struct {
 	*house
 	port *port
 	boot int
 	run  *store.Bolt
-	// creating: the engine has not created the network yet, which then has the auxiliary address aux.
+	// creating is set while the engine creates the network. Afterwards, the network has the auxiliary address aux.
 	creating atomic.Bool
 	aux      string
 }
@@ -174,12 +174,12 @@ func (s *site) network(subnet, aux string) (pool, got string) {
 	}
 	s.do("gw " + pool)
 	got = s.do("addr " + pool + " " + aux)
-	time.Sleep(s.hello / 2) // the driver looks for others with the network; they wait for hello
+	time.Sleep(s.hello / 2) // the driver looks for other hosts with the network; they wait for s.hello
 	s.creating.Store(false)
 	return pool, got
 }
 
-// add starts a host. All hosts of a test know that there are others if it has several.
+// add starts a host. In a test with several hosts, each one expects the others.
 func (l *lan) add(tb testing.TB, name string) *site {
 	tb.Helper()
 	s := &site{port: &port{lan: l, id: "id-" + name, name: name}}
@@ -230,12 +230,12 @@ func (s *site) off() {
 	}
 }
 
-// mute makes the host silent: it is there, but answers nothing.
+// mute keeps the host reachable, but stops it from answering.
 func (s *site) mute() {
 	s.port.set(func() { s.port.answer = func(context.Context, string, []byte) []byte { return nil } })
 }
 
-// again restarts the plugin, and reboot the host.
+// again restarts the plugin; reboot restarts the host.
 func (s *site) again()  { s.tb.Helper(); s.off(); s.on() }
 func (s *site) reboot() { s.tb.Helper(); s.boot++; s.again() }
 

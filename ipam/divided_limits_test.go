@@ -33,7 +33,7 @@ func keyOf(tb testing.TB, pool string) space.Pool {
 // blocksOf returns the blocks of all hosts, as far as this one knows.
 func (s *site) blocksOf(pool string) blocks.Map { return s.divided.Ledger(keyOf(s.tb, pool)).Map() }
 
-// ledgerRecord is the record of a divided pool, and question what other hosts ask.
+// ledgerRecord mirrors the record of a divided pool, and question the request of another host.
 type (
 	ledgerRecord struct {
 		Version      int
@@ -52,7 +52,7 @@ type (
 
 const ledgerKeys = "ipam/blocks/"
 
-// TestDividedLongMap: no message makes a map that is too long for the next question.
+// TestDividedLongMap: no message results in a map that is too long for the next question.
 func TestDividedLongMap(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 2)
@@ -81,7 +81,7 @@ func TestDividedLongMap(t *testing.T) {
 		beta: addr P -> 10.44.0.251/24`)
 }
 
-// TestDividedWrongAnswers: whatever one host answers, a network that exists goes on.
+// TestDividedWrongAnswers: an existing network keeps working, whatever one host answers.
 func TestDividedWrongAnswers(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 3)
@@ -102,7 +102,7 @@ func TestDividedWrongAnswers(t *testing.T) {
 	}
 }
 
-// TestDividedManyBlocks: scattered addresses of one host leave room for hosts that come later.
+// TestDividedManyBlocks: the scattered addresses of one host leave enough blocks for hosts that join later.
 func TestDividedManyBlocks(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 3)
@@ -138,13 +138,13 @@ func TestDividedManyBlocks(t *testing.T) {
 	}
 }
 
-// TestDividedAllHang: while all other hosts hang, a host whose blocks are full has time left to assign an address that it
-// has kept.
+// TestDividedAllHang: while all other hosts hang, a host whose blocks are full still has time to assign an address that
+// it held back.
 func TestDividedAllHang(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l, all := newSites(t, 3)
-		all[1].hello = 0 // as usual
+		all[1].hello = 0 // the default
 		play(t, l, all, div24, `
 			beta: again
 			alpha: pool local 10.44.0.0/24 space=blue -> P
@@ -155,7 +155,7 @@ func TestDividedAllHang(t *testing.T) {
 			beta: addr P -> 10.44.0.253/24
 			beta: addr P -> 10.44.0.254/24
 			beta: free P 10.44.0.251 -> ok`)
-		time.Sleep(2 * time.Minute) // beta hears that gamma has addresses
+		time.Sleep(2 * time.Minute) // beta learns that gamma has addresses
 		hang := func(ctx context.Context, _ string, _ []byte) []byte { <-ctx.Done(); return nil }
 		l.set(func() { all[0].port.answer, all[2].port.answer = hang, hang })
 		play(t, l, all, div24, `
@@ -219,7 +219,7 @@ func TestDividedTakeoverTwice(t *testing.T) {
 	}
 }
 
-// TestDividedNewHostOldName: a host that was installed anew has the name of the one that is gone.
+// TestDividedNewHostOldName: a reinstalled host has the same name as the host that it replaces.
 func TestDividedNewHostOldName(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 2)
@@ -242,8 +242,8 @@ func TestDividedNewHostOldName(t *testing.T) {
 	settled(t, all, div24)
 }
 
-// TestDividedReturn: a host that was cut off hears at once that others have taken over its blocks, although
-// nobody asked it for an address meanwhile.
+// TestDividedReturn: a host that was cut off learns at once that others have taken over its blocks, although it got no
+// request for an address meanwhile.
 func TestDividedReturn(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 2)
@@ -253,7 +253,7 @@ func TestDividedReturn(t *testing.T) {
 		alpha: addr P -> 10.44.0.1/24
 		beta: addr P -> 10.44.0.251/24
 		part: alpha`)
-	looks := l.looks.Load() // both do once a second
+	looks := l.looks.Load() // both hosts list their peers once a second
 	soon(t, "alpha notices", func() bool { return l.looks.Load() > looks+4 })
 	play(t, l, all, div24, `
 		beta: takeover blue alpha --force -> …
@@ -263,8 +263,8 @@ func TestDividedReturn(t *testing.T) {
 		alpha: addr P -> …/24`)
 }
 
-// TestDividedFirstSlow: while a host waits for its first addresses, others know that it has the network. So none
-// changes the options.
+// TestDividedFirstSlow: while a host waits for its first addresses, the others know that it has the network, so none of
+// them changes the options.
 func TestDividedFirstSlow(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 2)
@@ -299,7 +299,7 @@ func TestDividedReturnSlow(t *testing.T) {
 				part: alpha
 				alpha: `+alone+`
 				alpha: addr P 10.44.0.9 -> 10.44.0.9/24`)
-			looks := l.looks.Load() // both do once a second
+			looks := l.looks.Load() // both hosts list their peers once a second
 			soon(t, "both notice", func() bool { return l.looks.Load() > looks+4 })
 			play(t, l, all, div24, `
 				beta: takeover blue alpha --force -> …
@@ -312,7 +312,7 @@ func TestDividedReturnSlow(t *testing.T) {
 				_, b := tried.Load("beta")
 				return a && b
 			})
-			time.Sleep(100 * time.Millisecond) // until they have heard nothing
+			time.Sleep(100 * time.Millisecond) // until both questions have failed
 			l.set(func() { l.lost = nil })
 			play(t, l, all, div24, `
 				alpha: addr P 10.44.0.2 -> error: …host beta uses it`)
@@ -320,7 +320,7 @@ func TestDividedReturnSlow(t *testing.T) {
 	}
 }
 
-// TestDividedTwoSpaces: of two spaces with one name, the one that all its hosts have left gives way.
+// TestDividedTwoSpaces: if two spaces have the same name, the one that all its hosts have left is replaced.
 func TestDividedTwoSpaces(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 3)
@@ -343,7 +343,7 @@ func TestDividedTwoSpaces(t *testing.T) {
 		gamma: addr P -> …/24`)
 }
 
-// TestDividedOnlyRecord: if nobody is left who could confirm a record, the user does.
+// TestDividedOnlyRecord: if no host is left that could confirm a record, the user can confirm it.
 func TestDividedOnlyRecord(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 2)
@@ -382,8 +382,8 @@ func TestDividedFirstNetworks(t *testing.T) {
 	g.Wait()
 }
 
-// TestDividedEmptyDisk: a host with a new disk, whose engine still has the network, makes no second space, although
-// nobody remembers the host that has the first one.
+// TestDividedEmptyDisk: a host with a new disk, whose engine still has the network, does not create a second space,
+// although it no longer knows the host that has the first one.
 func TestDividedEmptyDisk(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 3)
@@ -406,8 +406,8 @@ func TestDividedEmptyDisk(t *testing.T) {
 	settled(t, all, div24)
 }
 
-// TestDividedDisagree: hosts that cannot divide a pool show it as soon as they hear each other, until one of them
-// has created its network again.
+// TestDividedDisagree: hosts that cannot divide a pool report that as soon as they reach each other, until one of them
+// recreates its network.
 func TestDividedDisagree(t *testing.T) {
 	t.Parallel()
 	warning := func(s *site) string { p := s.Status(t.Context()).Pools[0]; return p.Warning + ": " + p.Remedy }

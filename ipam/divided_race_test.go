@@ -22,7 +22,7 @@ import (
 	"github.com/weftnet/weft/ipam/blocks"
 )
 
-// TestDividedRaces: hosts request, release, leave and return all at once. No two have one address.
+// TestDividedRaces: hosts request, release, leave and rejoin concurrently. No two hosts have the same address.
 func TestDividedRaces(t *testing.T) {
 	t.Parallel()
 	_, all := newSites(t, 3)
@@ -69,7 +69,7 @@ func TestDividedRaces(t *testing.T) {
 	}
 }
 
-// TestDividedLeaving: a host leaves and returns while others ask it for addresses and give it theirs. No
+// TestDividedLeaving: a host leaves and rejoins while others request addresses from it and transfer theirs to it. No
 // address is lost.
 func TestDividedLeaving(t *testing.T) {
 	t.Parallel()
@@ -110,7 +110,7 @@ func TestDividedLeaving(t *testing.T) {
 	})
 }
 
-// TestDividedLarge measures what many hosts ask each other until a subnet is full, and how long requests take.
+// TestDividedLarge measures how many questions many hosts exchange until a subnet is full, and how long requests take.
 func TestDividedLarge(t *testing.T) {
 	t.Parallel()
 	hosts, subnet, room := 12, "10.44.0.0/24", 254
@@ -167,7 +167,7 @@ func TestDividedLarge(t *testing.T) {
 	}
 }
 
-// carrier is a host's way to others by gossip, as in package overlay.
+// carrier connects a host to the others by gossip, as package overlay does.
 type carrier struct{ *gossip.Gossip }
 
 func (c carrier) Ask(ctx context.Context, host string, question []byte) ([]byte, error) {
@@ -211,7 +211,7 @@ func TestDividedGossip(t *testing.T) {
 		})
 		all = append(all, h)
 	}
-	// Hosts that wait for their first member ask until they hear one.
+	// Hosts that wait for their first member retry until they reach one.
 	users := map[string]string{}
 	var mu sync.Mutex
 	request := func(h *house) {
@@ -236,7 +236,7 @@ func TestDividedGossip(t *testing.T) {
 			request(h)
 		}
 	}
-	all[0].restart() // without a store of the boot, that is a boot: all its containers start at once
+	all[0].restart() // without a Boot store, this counts as a reboot: all its containers start at once
 	var g sync.WaitGroup
 	for range 120 {
 		g.Go(func() { request(all[0]) })

@@ -11,13 +11,13 @@ import (
 )
 
 // TestDividedReboot: hosts boot at the same moment, and the engine starts all their containers at once. Each network
-// asks the other host, which answers no more than any release does.
+// asks the other host, which applies the rate limit of every release.
 func TestDividedReboot(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		networks int
 		trip     time.Duration
-		hangs    bool // a third host
+		hangs    bool // a third host hangs
 	}{
 		"many networks": {40, time.Millisecond, false},
 		"far away":      {10, 90 * time.Millisecond, false},
@@ -48,7 +48,7 @@ func TestDividedReboot(t *testing.T) {
 				}
 				var g sync.WaitGroup
 				for _, s := range all {
-					s.hello = 0 // as usual
+					s.hello = 0 // the default
 					s.reboot()
 				}
 				for _, s := range all {

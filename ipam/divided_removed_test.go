@@ -9,8 +9,8 @@ import (
 	"github.com/weftnet/weft/ipam/blocks"
 )
 
-// TestDividedRemoved: of networks that are removed on all hosts, these ask each other nothing more. But a host that has
-// such a network again gets all addresses.
+// TestDividedRemoved: hosts stop exchanging messages about networks that all of them have removed. A host that
+// recreates such a network gets all addresses.
 func TestDividedRemoved(t *testing.T) {
 	t.Parallel()
 	for name, after := range map[string]func(l *lan, all []*site){
@@ -58,8 +58,8 @@ func TestDividedRemoved(t *testing.T) {
 	}
 }
 
-// TestDividedReturnsForBlocks: a host that has the network was off when another one removed it. It gets that one's
-// addresses when it is back, also if the plugin there was restarted.
+// TestDividedReturnsForBlocks: a host that has the network was off when another host removed it. When it is back, it
+// gets the other host's addresses, even if the plugin on that host was restarted.
 func TestDividedReturnsForBlocks(t *testing.T) {
 	t.Parallel()
 	for _, again := range []bool{false, true} {
@@ -83,7 +83,7 @@ func TestDividedReturnsForBlocks(t *testing.T) {
 	}
 }
 
-// TestDividedRemovedApart: two hosts remove a network while they are cut off from each other. The one that has it again
+// TestDividedRemovedApart: two hosts remove a network while they are cut off from each other. The one that recreates it
 // gets all addresses.
 func TestDividedRemovedApart(t *testing.T) {
 	t.Parallel()
@@ -107,8 +107,8 @@ func TestDividedRemovedApart(t *testing.T) {
 	})
 }
 
-// TestDividedLeaveFromBackup: a host that comes back from a backup and removes the network does not give back a single
-// address that it has given to a third host since.
+// TestDividedLeaveFromBackup: a host is restored from a backup and removes the network. It does not return a
+// single-address block that it transferred to a third host after the backup.
 func TestDividedLeaveFromBackup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -275,8 +275,8 @@ func TestDividedSpace(t *testing.T) {
 	}
 }
 
-// TestDividedBoot: a host that has booted asks another one before it assigns addresses, and asks again
-// after a refusal. A restart of the plugin is no boot.
+// TestDividedBoot: after a reboot, a host asks another one before it assigns addresses, and asks again after a refusal.
+// A restart of the plugin does not count as a reboot.
 func TestDividedBoot(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 2)
@@ -296,7 +296,8 @@ func TestDividedBoot(t *testing.T) {
 	settled(t, all, div24)
 }
 
-// TestDividedBackup: a host that comes back from a backup does not assign what it has given away since.
+// TestDividedBackup: a host that is restored from a backup does not assign addresses that it transferred after the
+// backup.
 func TestDividedBackup(t *testing.T) {
 	t.Parallel()
 	for name, boots := range map[string]int{"of the host": 1, "of the data directory": 0} {
@@ -326,8 +327,8 @@ func TestDividedBackup(t *testing.T) {
 	}
 }
 
-// TestDividedLostRecord: without its record, or with a damaged one, a host takes what others say is its
-// own, and its other pools work meanwhile.
+// TestDividedLostRecord: if its record is lost or damaged, a host learns its blocks from the others. Its other pools
+// work meanwhile.
 func TestDividedLostRecord(t *testing.T) {
 	t.Parallel()
 	for name, value := range map[string]string{
@@ -335,7 +336,7 @@ func TestDividedLostRecord(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l, all := newSites(t, 3) // gamma answers, and knows nothing
+			l, all := newSites(t, 3) // gamma answers, but does not know the pool
 			play(t, l, all, div24, `
 				alpha: pool local 10.44.0.0/24 space=blue -> P
 				alpha: pool local 10.1.0.0/24 -> weft-local,10.1.0.0/24
@@ -365,7 +366,7 @@ func TestDividedLostRecord(t *testing.T) {
 	}
 }
 
-// TestDividedWriteFails: another host is told of a gift only once it is on disk, however often it asks.
+// TestDividedWriteFails: another host learns of a transfer only once it is on disk, however often that host asks.
 func TestDividedWriteFails(t *testing.T) {
 	t.Parallel()
 	l := &lan{hosts: map[string]*port{}, cut: map[string]bool{}}
@@ -387,7 +388,7 @@ func TestDividedWriteFails(t *testing.T) {
 		beta: addr P -> error: …
 		beta: addr P 10.44.0.1 -> error: …
 		alpha: addr P 10.44.0.250 -> error: …is in the block of another host; this host is transferring it to another host; try again`)
-	alpha.again() // it has forgotten the gifts
+	alpha.again() // the transfers were never written
 	broken.Store(false)
 	play(t, l, all, div24, `
 		alpha: addr P 10.44.0.250 -> 10.44.0.250/24
@@ -410,7 +411,7 @@ func (b brokenLedger) Write(ctx context.Context, w store.Batch) (uint64, error) 
 	return b.records.Write(ctx, w)
 }
 
-// TestDividedLostAnswer: a host that did not hear that it was given addresses gets the same ones again.
+// TestDividedLostAnswer: a host that missed the answer with its new addresses gets the same ones again.
 func TestDividedLostAnswer(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 2)
@@ -430,8 +431,7 @@ func TestDividedLostAnswer(t *testing.T) {
 		beta: addr P -> 10.44.0.247/24`)
 }
 
-// TestDividedLateAnswer: an address that another host gives too late for the container that requested it goes to no
-// other one.
+// TestDividedLateAnswer: if a requested address is transferred too late for its container, no other container gets it.
 func TestDividedLateAnswer(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 2)
@@ -459,8 +459,8 @@ func TestDividedLateAnswer(t *testing.T) {
 		beta: addr P -> 10.44.0.253/24`)
 }
 
-// TestDividedAnswerThenGone: the owner gives an address, the answer is lost, and the owner is cut off before it is asked
-// again. The address goes to no other container when the news of it arrives.
+// TestDividedAnswerThenGone: the owner transfers an address, the answer is lost, and the owner is cut off before the
+// retry. When the transfer becomes known, no other container gets the address.
 func TestDividedAnswerThenGone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -499,7 +499,7 @@ func TestDividedClone(t *testing.T) {
 		alpha: addr P -> 10.44.0.1/24`)
 }
 
-// TestDividedSingles: requests for single addresses take single addresses, and a host gets as many as it needs.
+// TestDividedSingles: a request for one address transfers only that address, and a host gets as many as it needs.
 func TestDividedSingles(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -2,7 +2,7 @@ package ipam
 
 import "testing"
 
-// TestDividedStranger: a host with another password runs, so nobody is told to create a space without it.
+// TestDividedStranger: if a host runs with another password, the error does not advise creating the space without it.
 func TestDividedStranger(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 3)

@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// slowLedger is a disk that writes ledgers only when it may.
+// slowLedger is a disk that delays writes of ledgers until the test allows them.
 type slowLedger struct {
 	records
 	may *atomic.Pointer[chan struct{}] // nil: at once
@@ -24,12 +24,12 @@ func (s slowLedger) Write(ctx context.Context, w store.Batch) (uint64, error) {
 	return s.records.Write(ctx, w)
 }
 
-// TestDividedLateNews: beta takes over from alpha and gamma. A message of gamma was on its way, and tells of addresses that
-// beta did not know gamma had. They are beta's all the same, whether it arrives during the takeover or afterwards.
+// TestDividedLateNews: beta takes over from alpha and gamma. A delayed message from gamma shows addresses that beta did
+// not know gamma had. Beta gets them too, whether the message arrives during the takeover or afterwards.
 func TestDividedLateNews(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		gamma  string // what it did before
+		gamma  string // gamma's earlier call
 		during bool
 	}{
 		"a gift, during":     {"addr P 10.44.0.9 -> 10.44.0.9/24", true},
@@ -52,7 +52,7 @@ func TestDividedLateNews(t *testing.T) {
 				if strings.HasPrefix(c.gamma, "takeover") {
 					all[0].off()
 				}
-				l.set(func() { // beta answers, and hears nothing
+				l.set(func() { // beta answers, but ignores the maps that it receives
 					beta.port.answer = func(ctx context.Context, from string, b []byte) []byte {
 						var q question
 						if err := json.Unmarshal(b, &q); err != nil {

@@ -83,8 +83,8 @@ func (x *auxHosts) marked() {
 	})
 }
 
-// TestSharedAuxiliary: all hosts create a network with the same --aux-address. No container gets the address, whoever
-// leaves.
+// TestSharedAuxiliary: all hosts create a network with the same --aux-address. No container gets the address, whichever
+// host leaves.
 func TestSharedAuxiliary(t *testing.T) {
 	t.Parallel()
 	const refused = `

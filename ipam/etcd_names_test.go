@@ -236,7 +236,7 @@ func TestSharedStranded(t *testing.T) {
 	if s := alpha.Status(t.Context()).Pools[0].Stranded; s != nil {
 		t.Errorf("too early: %v", s)
 	}
-	alpha.stop() // it reads the clock
+	alpha.stop() // the loops read the clock
 	alpha.stop = func() {}
 	alpha.now = func() time.Time { return time.Now().Add(11 * time.Minute) }
 	if s := fmt.Sprint(alpha.Status(t.Context()).Pools[0].Stranded); s != "[10.44.0.2 10.44.0.4]" {
@@ -284,7 +284,7 @@ func TestSharedReserveCut(t *testing.T) {
 		alpha: pool local 10.44.0.0/16 space=blue -> BLUE
 		alpha: addr BLUE for db -> 10.44.0.1/16
 		alpha: free BLUE 10.44.0.1 -> ok`)
-	alpha.knowsNames("db 10.44.0.1 -") // or there is nothing to take away
+	alpha.knowsNames("db 10.44.0.1 -") // the binding must exist before it can be removed
 	s.mu.Lock()
 	s.mode, s.at = "crash before", s.n.Load()+1 // the write after the table's
 	s.mu.Unlock()

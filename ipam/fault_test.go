@@ -42,7 +42,7 @@ type faulty struct {
 	hit  string // the call that failed
 }
 
-// call carries out a write or not, and reports the outcome or not.
+// call carries out or skips a write, and reports or hides its outcome, depending on the mode.
 func (f *faulty) call(what string, do func() error) error {
 	f.mu.Lock()
 	n := f.n
@@ -149,7 +149,7 @@ func failOnce(t *testing.T, mode string, at int) (string, bool) {
 		t.Helper()
 		t.Fatalf("%s at call %d: %s", mode, at, fmt.Sprintf(format, args...))
 	}
-	// The user repeats a failed request; nobody repeats a release.
+	// The user repeats a failed request; the engine never repeats a release.
 	ask := func(line string) string {
 		got := h.do(line)
 		if !strings.HasPrefix(got, "error") {
@@ -195,7 +195,7 @@ func failOnce(t *testing.T, mode string, at int) (string, bool) {
 	}
 	settled := func() {
 		if n := h.settle(t.Context()); n != 0 && !f.dead {
-			n = h.settle(t.Context()) // the failure hit the settling
+			n = h.settle(t.Context()) // the failure hit the cleanup
 			hit = true
 			if n != 0 {
 				fatal("%d things left to clean up", n)
@@ -405,7 +405,7 @@ func (s *slow) Write(ctx context.Context, b store.Batch) (uint64, error) {
 	rev, err := s.records.Write(ctx, b)
 	if !slices.ContainsFunc(b.Set, func(r store.Record) bool {
 		return strings.HasPrefix(r.Key, addressPrefix) || strings.HasPrefix(r.Key, poolPrefix)
-	}) { // as with Delete
+	}) { // deletions do not hang
 		return rev, err
 	}
 	select {
@@ -513,7 +513,7 @@ func TestConcurrent(t *testing.T) {
 		})
 	}
 	wg.Go(func() {
-		for range 50 { // other pools come and go meanwhile
+		for range 50 { // other pools are created and released meanwhile
 			other := h.do("pool local 4")
 			h.do("addr " + other)
 			if got := h.do("unpool " + other); got != "ok" {
@@ -532,7 +532,7 @@ func TestConcurrent(t *testing.T) {
 	}
 }
 
-// TestTakeOverWhileSettling: the cleanup leaves an address alone that is being written again.
+// TestTakeOverWhileSettling: the cleanup skips an address that is being written again.
 func TestTakeOverWhileSettling(t *testing.T) {
 	h := newHouse(t)
 	id := h.do("pool local 10.1.0.0/24")
@@ -594,8 +594,8 @@ func TestSamePoolAgainAfterFailedRelease(t *testing.T) {
 	}
 }
 
-// TestReleasePoolWaits: ReleasePool waits for addresses that are being written. Written after the
-// pool's records are deleted, they would stay for ever.
+// TestReleasePoolWaits: ReleasePool waits for addresses that are being written. If they were written after the pool's
+// records are deleted, they would stay forever.
 func TestReleasePoolWaits(t *testing.T) {
 	h := newHouse(t)
 	id := h.do("pool local 10.1.0.0/24")

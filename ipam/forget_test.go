@@ -103,8 +103,8 @@ func TestForgottenSubnet(t *testing.T) {
 	}
 }
 
-// TestForgetGoesOn: if the disk fails, the records of a forgotten pool are deleted later, because
-// nobody asks again. Its subnet is available at once.
+// TestForgetGoesOn: if the disk fails, the records of a forgotten pool are deleted later, because the call is not
+// repeated. Its subnet is available at once.
 func TestForgetGoesOn(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		h := newHouse(t)

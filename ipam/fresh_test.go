@@ -23,7 +23,7 @@ func TestFreshLease(t *testing.T) {
 	l.inhabited(leasedSubnet)
 	l.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { // this takes some time
 		l.dhcp.CheckResume()
-		l.server.carrier += 2 // it is back
+		l.server.carrier += 2 // the carrier was lost and is back
 		l.dhcp.CheckResume()
 		l.run()
 		return nil
@@ -34,8 +34,8 @@ func TestFreshLease(t *testing.T) {
 	}
 }
 
-// TestOptionsOfBefore: a record of an earlier release does not say which network gave the options.
-// They stay as long as one of those networks exists.
+// TestOptionsOfBefore: a record of an earlier release does not say which network set the options. They stay as long as
+// one of those networks exists.
 func TestOptionsOfBefore(t *testing.T) {
 	h := newHouse(t)
 	a := h.do("pool local 10.1.0.0/24 sub 10.1.0.64/26 reserve.web=10.1.0.100")
@@ -105,8 +105,8 @@ func (s *bounded) Write(ctx context.Context, b store.Batch) (uint64, error) {
 	return s.records.Write(ctx, b)
 }
 
-// TestTakenBackInTime: an address that is assigned and released within one call is released in
-// limited time, although the call's own time may be over.
+// TestTakenBackInTime: if a call assigns an address and then releases it, the release has its own deadline, because the
+// call's may have passed.
 func TestTakenBackInTime(t *testing.T) {
 	h := newHouse(t)
 	id := h.do("pool local 10.1.0.0/24")

@@ -9,9 +9,8 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// TestGatewaysOnDisk: the owners of gateways are read as written. In records from before owners
-// were written, each network has all gateways. A gateway without an owner is deleted: the process
-// died before it recorded one.
+// TestGatewaysOnDisk: the owners of gateways are read as written. In older records without owners, each network has all
+// gateways. A gateway without an owner is deleted: the process died before it recorded one.
 func TestGatewaysOnDisk(t *testing.T) {
 	key := space.Pool{Space: "weft-local", Prefix: netip.MustParsePrefix("10.1.0.0/24")}
 	const a, b = "weft-local,10.1.0.0/24,10.1.0.64/26", "weft-local,10.1.0.0/24,10.1.0.128/25"

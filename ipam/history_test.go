@@ -39,7 +39,7 @@ func (h *house) wantPast(what string, q history.Query, want ...string) {
 	}
 }
 
-// left returns the records on disk without the history, which outlives its subjects.
+// left returns the records on disk except the history, which outlives pools and addresses.
 func (h *house) left() ([]store.Record, error) {
 	h.tb.Helper()
 	list, err := h.bolt.List(h.tb.Context(), "")

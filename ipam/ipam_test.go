@@ -28,7 +28,7 @@ const (
 	swarmID = "n2x8v0q1w2e3r4t5y6u7i8o9p"
 )
 
-// house is an IPAM on a real store file that can be restarted.
+// house is an IPAM on a real store file. Tests can restart it.
 type house struct {
 	tb    testing.TB
 	path  string
@@ -43,10 +43,10 @@ type house struct {
 	shared cluster
 	name   string
 	more   func(*Config) // sets what else the test needs
-	hello  time.Duration // how long hosts wait for each other; 0: as usual
+	hello  time.Duration // how long hosts wait for each other; 0: the default
 	stop   func()        // ends the loops
 	clock  time.Time     // zero: the real one
-	keep   time.Duration // of the history; 0: a month
+	keep   time.Duration // retention of the history; 0: a month
 	*IPAM
 }
 

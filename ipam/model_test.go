@@ -17,12 +17,12 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// modelPool is a pool as a person would keep it on paper.
+// modelPool is a simple model of a pool.
 type modelPool struct {
 	key      space.Pool
 	parts    []netip.Prefix                       // the ranges of its networks, in order of request
-	idle     map[netip.Prefix]bool                // of those: not used since the restart
-	gave     map[netip.Prefix]bool                // of those: with options
+	idle     map[netip.Prefix]bool                // ranges not used since the restart
+	gave     map[netip.Prefix]bool                // ranges whose network set options
 	taken    map[netip.Addr]int                   // the number of the grant; negative if not chosen by weft
 	last     netip.Addr                           // chosen last
 	gateways []netip.Addr                         // newest last
@@ -33,8 +33,8 @@ type modelPool struct {
 	unconfirmed bool
 
 	opts  options.Pool
-	since map[netip.Addr]time.Time // released and resting
-	// releases has released addresses, resting or not; after a restart, true: taken before it.
+	since map[netip.Addr]time.Time // released and in quarantine
+	// releases has the released addresses, in quarantine or not. before has those taken before the last restart.
 	releases map[netip.Addr]modelBack
 	before   map[netip.Addr]bool
 	names    map[string]netip.Addr
@@ -68,7 +68,7 @@ func (p *modelPool) keeper(a netip.Addr) (name string, reserved bool) {
 type model struct {
 	pools map[space.Pool]*modelPool
 	held  map[netip.Prefix]string
-	led   bool // by a swarm's leader
+	led   bool // this host leads a swarm
 	n     int
 	// elected: an allocator has started and made no request yet
 	elected bool
@@ -76,7 +76,7 @@ type model struct {
 	started time.Time
 }
 
-// expire ends the rest of addresses that have rested long enough.
+// expire ends the quarantines that are over.
 func (m *model) expire(p *modelPool) {
 	for a, at := range p.since {
 		name, _ := p.keeper(a)
@@ -195,7 +195,7 @@ func (m *model) requestPool(id space.ID, o options.Pool) bool {
 		}
 		p.part()
 	} else {
-		// Conflicting parts are deleted if nobody needs them.
+		// Conflicting ranges are deleted if no network uses them.
 		var stay []netip.Prefix
 		unused := true
 		for _, sub := range p.parts {
@@ -312,7 +312,7 @@ func (m *model) requestAddress(r addressRequest) (netip.Addr, bool) {
 	if !ok || m.n == n { // not assigned, or granted once more
 		return got, ok
 	}
-	// Whoever has it now, it does not rest, and no other name keeps it.
+	// The assigned address leaves quarantine, and no other name keeps it.
 	delete(p.since, got)
 	for name, b := range p.names {
 		if b == got && name != r.name {
@@ -409,7 +409,7 @@ func (m *model) grant(p *modelPool, r addressRequest) (netip.Addr, bool) {
 func (m *model) releaseAddress(id space.ID, a netip.Addr) {
 	if p := m.pools[id.Pool]; p != nil {
 		if len(p.parts) > 1 && slices.Contains(p.gateways, a) {
-			return // it belongs to the others too
+			return // other networks share it
 		}
 		name, reserved := p.keeper(a)
 		if _, ok := p.taken[a]; ok && !slices.Contains(p.gateways, a) {

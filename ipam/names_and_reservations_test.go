@@ -20,7 +20,7 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// newClock returns a house whose clock stands still.
+// newClock returns a test host whose clock stands still.
 func newClock(tb testing.TB) *house {
 	tb.Helper()
 	h := newHouse(tb)
@@ -104,7 +104,7 @@ func TestQuarantine(t *testing.T) {
 		h.do("free " + id + " 10.1.0." + a)
 		h.clock = h.clock.Add(20 * time.Second)
 	}
-	for _, want := range []string{"10.1.0.3/29", "10.1.0.1/29"} { // the first has rested long enough
+	for _, want := range []string{"10.1.0.3/29", "10.1.0.1/29"} { // the first one's quarantine is over
 		if got := h.do("addr " + id); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
@@ -166,8 +166,8 @@ func TestManyNames(t *testing.T) {
 	}
 }
 
-// TestBoundAndSquatted: while a station on the LAN uses it, an address bound to a name is skipped,
-// but a reserved one is not.
+// TestBoundAndSquatted: while a device on the LAN uses it, an address bound to a name is skipped, but a reserved one is
+// not.
 func TestBoundAndSquatted(t *testing.T) {
 	h := newHouse(t)
 	id, err := h.pooled("10.1.0.0/24", map[string]string{"reserve.db": "10.1.0.20"})
@@ -253,8 +253,8 @@ func TestOlderEngineLeases(t *testing.T) {
 	}
 }
 
-// TestStrandedAll: stranded addresses are freed by one order, or if a container would otherwise
-// find no address, but not as long as the engine may still release them.
+// TestStrandedAll: stranded addresses are freed by one command, or if a container would otherwise find no address, but
+// not as long as the engine may still release them.
 func TestStrandedAll(t *testing.T) {
 	h := newClock(t)
 	id := h.do("pool local 10.1.0.0/29") // 1 to 6
@@ -435,9 +435,8 @@ func TestStranded(t *testing.T) {
 	}
 }
 
-// TestCrashes ends the process between any two writes of random calls. Addresses that the engine
-// was told it has stay its own. An address whose request was in flight is free once no endpoint has
-// come for it.
+// TestCrashes ends the process between any two writes of random calls. Addresses that were granted to the engine stay
+// assigned. An address whose request was in flight is freed if no endpoint is created for it.
 func TestCrashes(t *testing.T) {
 	cut := map[bool]int{} // writes, by whether they had reached the disk
 	rapid.Check(t, func(r *rapid.T) {
@@ -455,7 +454,7 @@ func TestCrashes(t *testing.T) {
 		h.hold("10.1.0.0/29", localID)
 		live := map[string]string{} // the engine's addresses, and their containers
 		name := rapid.SampledFrom([]string{"", "a", "b", "r"})
-		// doing lets the process die at some write of a call, or not at all.
+		// doing runs a call, and may crash the process at one of its writes.
 		doing := func(r *rapid.T, do func() string) (answer string, died bool) {
 			f.mu.Lock()
 			f.mode = rapid.SampledFrom([]string{"crash before", "crash after"}).Draw(r, "mode")

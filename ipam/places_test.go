@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// away is the store of a cluster that does not answer.
+// away is a cluster store that does not answer.
 type away struct {
 	cluster
 	asked chan struct{}

@@ -376,8 +376,8 @@ func TestFailedRanges(t *testing.T) {
 	}
 }
 
-// TestRangesAtOnce: while one network chooses addresses, another requests them by number in its
-// range, and a third one comes and goes, no address is assigned twice.
+// TestRangesAtOnce: one network chooses addresses, another requests explicit ones in that range, and a third is
+// repeatedly created and deleted. No address is assigned twice.
 func TestRangesAtOnce(t *testing.T) {
 	h := newHouse(t)
 	a := h.do("pool local 10.1.0.0/24 sub 10.1.0.64/26")

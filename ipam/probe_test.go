@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestSquatters: addresses used by stations on the LAN are skipped, or refused if requested by
-// number, and released.
+// TestSquatters: addresses that devices on the LAN use are skipped, or refused if requested explicitly, and then
+// released.
 func TestSquatters(t *testing.T) {
 	h := newHouse(t)
 	squats := map[string]bool{"10.1.0.2": true, "10.1.0.3": true, "10.1.0.9": true}
@@ -58,7 +58,7 @@ func TestSquatters(t *testing.T) {
 	}
 }
 
-// TestRefusedNotKept: an address that was refused is kept for nobody, one that a container had is.
+// TestRefusedNotKept: a refused address is not kept for the name, but one that the container had is.
 func TestRefusedNotKept(t *testing.T) {
 	h := newHouse(t)
 	const id = "weft-local,10.1.0.0/24"
@@ -105,7 +105,7 @@ func TestVetHoldsNoLock(t *testing.T) {
 	wait.Add(8)
 	h.checkFree = func(context.Context, netip.Prefix, netip.Addr) error {
 		wait.Done()
-		wait.Wait() // until all eight are here
+		wait.Wait() // until all eight probes have started
 		return nil
 	}
 	var calls sync.WaitGroup

@@ -45,8 +45,8 @@ func (s *slowPut) Write(ctx context.Context, b store.Batch) (uint64, error) {
 	return s.records.Write(ctx, b)
 }
 
-// TestKeptWhileWritten: if only resting addresses are left in a pool, the one that is just being
-// assigned to its name does not go to another container.
+// TestKeptWhileWritten: if only held-back addresses are left in a pool, the one that is being assigned to its name does
+// not go to another container.
 func TestKeptWhileWritten(t *testing.T) {
 	h := newHouse(t)
 	id := h.do("pool local 10.1.0.0/29")
@@ -107,7 +107,7 @@ func TestGrantedTooLate(t *testing.T) {
 		case err := <-done:
 			t.Fatalf("want %q: answered without a write: %v", want, err)
 		}
-		cancel() // the call's time is over
+		cancel() // the call's deadline has passed
 		close(slow.goes)
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			t.Errorf("want %q: %v", want, err)

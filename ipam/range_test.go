@@ -22,7 +22,8 @@ func TestRange(t *testing.T) {
 	}
 }
 
-// TestSourceDivided: all hosts of a space name it alike. If another pool has the subnet, nothing is known.
+// TestSourceDivided: Source returns the same name for a space on all its hosts. If another pool has the subnet too, it
+// returns nothing.
 func TestSourceDivided(t *testing.T) {
 	t.Parallel()
 	l, all := newSites(t, 2)

@@ -8,9 +8,8 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// TestSameID: a machine was cloned, and two hosts have one ID. Neither takes the other's
-// claims for late writes of its own: a rule that deletes every claim in a host's name
-// that the host does not know would give their addresses out twice.
+// TestSameID: a machine was cloned, so two hosts have the same ID. Neither mistakes the other's claims for its own late
+// writes. If a host deleted every unknown claim with its ID, those addresses would be assigned twice.
 func TestSameID(t *testing.T) {
 	t.Parallel()
 	c, all := newHosts(t, 1)

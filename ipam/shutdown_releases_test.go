@@ -29,7 +29,7 @@ func (c *crowd) do(line string) {
 		}
 		c.clock = c.clock.Add(d)
 		return
-	case "end": // of the plugin's process
+	case "end": // the plugin's process ends
 		if err := c.saveShutdownReleases(c.tb.Context()); err != nil {
 			c.tb.Fatal(err)
 		}

@@ -15,8 +15,7 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// newStranded returns a house with a full pool of six addresses that have had no endpoint for an
-// hour.
+// newStranded returns a test host with a full pool of six addresses that have had no endpoint for an hour.
 func newStranded(t *testing.T) (h *house, id string) {
 	t.Helper()
 	h = newHouse(t)
@@ -105,7 +104,7 @@ func TestStrandedClock(t *testing.T) {
 	}
 }
 
-// TestStrandedFails: an order that fails halfway says what it has done.
+// TestStrandedFails: a command that fails halfway says what it has done.
 func TestStrandedFails(t *testing.T) {
 	h, _ := newStranded(t)
 	h.store.Store = &faulty{records: h.store, at: 1, mode: "fail"}
@@ -245,7 +244,8 @@ func TestStoppedMeanwhile(t *testing.T) {
 	}
 }
 
-// TestReleasedForAnother: the engine stops a container that weft had forgotten, while another one has its address.
+// TestReleasedForAnother: the engine stops a container that weft had forgotten, while another container has its
+// address.
 func TestReleasedForAnother(t *testing.T) {
 	h := newHouse(t)
 	held := true

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestDisplacedRecords: a pool that gives way to another one is deleted with all its records, even
-// if the disk fails at first.
+// TestDisplacedRecords: a pool that another one displaces is deleted with all its records, even if the disk fails at
+// first.
 func TestDisplacedRecords(t *testing.T) {
 	for _, mode := range []string{"none", "fail", "uncertain before", "uncertain after"} {
 		for at := range 2 {
@@ -71,7 +71,7 @@ func TestRepeatAgainstOverlap(t *testing.T) {
 	}
 }
 
-// TestReclaimOnce: the last address that the allocator has not named goes to one task only.
+// TestReclaimOnce: the last address that the allocator has not confirmed goes to one task only.
 func TestReclaimOnce(t *testing.T) {
 	for range 50 {
 		h := newHouse(t)

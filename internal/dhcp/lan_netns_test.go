@@ -93,7 +93,7 @@ func awaitCarrier(tb testing.TB, link string) {
 	tb.Fatalf("%s: %v", link, err)
 }
 
-// identity returns one of many stations on the test's host.
+// identity returns the identity of one of many DHCP clients on the test's host.
 func identity(n int) Identity {
 	return Identity{
 		MAC:  [6]byte{2, 0x77, 0, 0, byte(n >> 8), byte(n)},
@@ -102,18 +102,18 @@ func identity(n int) Identity {
 	}
 }
 
-// hasty returns a client that gives up after 0.7 s, which is less than servers of a LAN need.
+// hasty returns a client that gives up after 0.7 s, sooner than some servers answer.
 func hasty() *Client {
 	return &Client{waits: []time.Duration{200 * time.Millisecond, 200 * time.Millisecond, 300 * time.Millisecond}}
 }
 
-// persistent returns a client that asks as often as a hasty one, but for 10 s: for answers that have
-// to arrive.
+// persistent returns a client that retransmits as often as a hasty one, but for 10 s. Tests use it when they need an
+// answer.
 func persistent() *Client {
 	return &Client{waits: slices.Repeat([]time.Duration{200 * time.Millisecond}, 50)}
 }
 
-// unhurried returns a client that repeats no message on a busy machine: for tests that count them.
+// unhurried returns a client that does not retransmit even on a busy machine. Tests use it when they count messages.
 func unhurried() *Client {
 	return &Client{waits: []time.Duration{10 * time.Second, 10 * time.Second}}
 }

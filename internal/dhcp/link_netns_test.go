@@ -13,9 +13,8 @@ import (
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 )
 
-// An unusable link is reported at once, in one line. patience is how long a real client waits if
-// nobody answers. A test that ends sooner did not wait for that; a tighter limit would measure the
-// machine.
+// patience returns how long a real client waits if no server answers. A test that ends sooner did not wait for that
+// timeout; a tighter limit would depend on the speed of the machine.
 func patience() (all time.Duration) {
 	for _, w := range waits {
 		all += w
@@ -94,7 +93,7 @@ func TestLateCarrier(t *testing.T) {
 	}
 }
 
-// A carrier that was away for a moment is noticed afterwards.
+// A short loss of the carrier is detected afterwards.
 func TestCarrier(t *testing.T) {
 	host, router := newLAN(t)
 	linkPoll := func() (changes uint32, up bool) {
@@ -195,7 +194,7 @@ func TestLateServer(t *testing.T) {
 	}
 }
 
-// A parent that is unplugged and plugged in again is another link of the same name.
+// A parent that is unplugged and plugged in again is a new link with the same name.
 func TestPluggedInAgain(t *testing.T) {
 	t.Parallel()
 	host, router := newLAN(t)

@@ -9,8 +9,8 @@ import (
 	"github.com/insomniacslk/dhcp/dhcpv4"
 )
 
-// TestToldOptions: the user's options are in each message that has room for them, also after the
-// station was read from disk.
+// TestToldOptions: the user's options are in each message that allows them, also after the client's identity was read
+// from disk.
 func TestToldOptions(t *testing.T) {
 	plain, s := identity(1), identity(1)
 	plain.Name, s.Name = "Web_1", "Web_1"
@@ -49,10 +49,10 @@ func TestToldOptions(t *testing.T) {
 		}
 		check("vendor class", get(s, dhcpv4.OptionClassIdentifier), "docker")
 		check("host name", get(s, dhcpv4.OptionHostName), "web-1")
-		check("name to register", get(s, dhcpv4.OptionFQDN), "\x05\x00\x00\x05web-1") // E and S; part of a name
+		check("name to register", get(s, dhcpv4.OptionFQDN), "\x05\x00\x00\x05web-1") // flags E and S; a partial name
 	}
-	// A name with a final zero would be a whole one, to which a server adds no domain.
-	for want, s := range map[string]Identity{"\x04\x05web-1": plain, "\x01\x05web-1": s} { // N, S
+	// A name with a final zero would be fully qualified, and a server would add no domain to it.
+	for want, s := range map[string]Identity{"\x04\x05web-1": plain, "\x01\x05web-1": s} { // flags N and S
 		if sent := (&v6{identity: s}).compose(discover, Lease{}, 0); !bytes.HasSuffix(sent, []byte("\x00\x27\x00\x07"+want)) {
 			t.Errorf("DHCPv6, register %t: %q", s.Register, sent)
 		}
@@ -80,8 +80,7 @@ func TestStoredStation(t *testing.T) {
 	}
 }
 
-// TestWhatAnybodySays: excess data, and control characters for terminals, do not get from a server
-// into records.
+// TestWhatAnybodySays: excess data and terminal control characters from a server do not reach the records.
 func TestWhatAnybodySays(t *testing.T) {
 	d := &v4{identity: identity(1)}
 	question, err := dhcpv4.FromBytes(d.compose(discover, Lease{}, 0))
@@ -110,7 +109,7 @@ func TestWhatAnybodySays(t *testing.T) {
 	if len(l.Routes) != maxRoutes || l.MoreRoutes != 400-maxRoutes || len(l.DNS) != maxNames || len(l.Search) > maxNames || len(l.Search) == 0 {
 		t.Errorf("kept %d routes and %d more, %d name servers, domains %q", len(l.Routes), l.MoreRoutes, len(l.DNS), l.Search)
 	}
-	if l.Domain != "" { // the rest has a bracket
+	if l.Domain != "" { // the domain is invalid: it contains a bracket
 		t.Errorf("domain %q", l.Domain)
 	}
 	for _, s := range l.Search {

@@ -48,7 +48,7 @@ func newResponder6(t *testing.T, router *netnstest.NS, say func(*dhcpv6.Message)
 	}()
 }
 
-// answer6 returns the answer of the server with a number, which offers fd77:: and that number.
+// answer6 returns the answer of a numbered server. The server offers the address in fd77:: that ends in its number.
 func answer6(m *dhcpv6.Message, server, preference byte) []byte {
 	a := &dhcpv6.Message{MessageType: dhcpv6.MessageTypeReply, TransactionID: m.TransactionID}
 	if m.MessageType == dhcpv6.MessageTypeSolicit {
@@ -63,8 +63,8 @@ func answer6(m *dhcpv6.Message, server, preference byte) []byte {
 	return a.ToBytes()
 }
 
-// TestPreferredServer: the server of the highest preference is chosen, not the fastest. The first station on a link waits
-// for it, unless its preference is the highest possible, and the others do not.
+// TestPreferredServer: the client chooses the server with the highest preference, not the fastest. The first client on
+// a link waits for all offers, unless one has the maximum preference. Later clients do not wait.
 func TestPreferredServer(t *testing.T) {
 	t.Parallel()
 	_, router := newLAN(t)
@@ -118,7 +118,7 @@ func TestShortPatience(t *testing.T) {
 	}
 }
 
-// TestAround: stations that ask at the same time do not ask again at the same time.
+// TestAround: clients that send at the same time do not retransmit at the same time.
 func TestAround(t *testing.T) {
 	seen := map[time.Duration]bool{}
 	for range 100 {

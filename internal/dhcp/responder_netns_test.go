@@ -156,8 +156,8 @@ func TestLiesAreIgnored(t *testing.T) {
 	}
 }
 
-// A server may refuse its own offer because another station was faster; it then offers another
-// address. If it refuses the same address twice, it is not asked again.
+// A server may refuse its own offer because another client was faster; it then offers another address. If it refuses
+// the same address twice, the client gives up.
 func TestRefusedAfterOffer(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -235,8 +235,8 @@ func TestNoOffer(t *testing.T) {
 	}
 }
 
-// TestManyServers: a station that offers in the name of many servers neither fills the list nor keeps
-// the client listening.
+// TestManyServers: a device that sends offers in the name of many servers neither fills the list nor keeps the client
+// listening.
 func TestManyServers(t *testing.T) {
 	t.Parallel()
 	_, router := newLAN(t)
@@ -265,7 +265,7 @@ func TestRefusedExtension(t *testing.T) {
 	if _, err := persistent().Extend(t.Context(), "lan0", identity(1), l); !errors.Is(err, ErrRefused) || err.Error() != want {
 		t.Errorf("got %v; want %s", err, want)
 	}
-	// Another server may refuse only if all servers were asked.
+	// A refusal from another server counts only if the request was addressed to all servers.
 	l.Server = addr("10.77.0.2")
 	if _, err := hasty().Extend(t.Context(), "lan0", identity(1), l); !errors.Is(err, ErrSilent) {
 		t.Errorf("refused by another server before T2: %v", err)
@@ -276,8 +276,8 @@ func TestRefusedExtension(t *testing.T) {
 	}
 }
 
-// Servers that ignore the broadcast flag answer the station itself. Its frames are not addressed to
-// the link, whether or not a container already receives them.
+// Servers that ignore the broadcast flag answer to the client's MAC address. Those frames are not addressed to the
+// link, whether or not a container already receives them.
 func TestUnicastAnswers(t *testing.T) {
 	t.Parallel()
 	for _, link := range []string{"lan0", "br0"} {
@@ -376,8 +376,8 @@ func TestCallerLosesInterest(t *testing.T) {
 	}
 }
 
-// TestBusyWithinTheCall: if a server answers others but never this station, the caller gets
-// ErrSilent when its own time ends.
+// TestBusyWithinTheCall: if a server answers other clients but never this one, the caller gets ErrSilent at its own
+// deadline.
 func TestBusyWithinTheCall(t *testing.T) {
 	t.Parallel()
 	_, router := newLAN(t)

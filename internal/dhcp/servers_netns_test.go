@@ -21,7 +21,7 @@ var byValue = cmp.Options{
 	cmp.Comparer(func(a, b netip.Prefix) bool { return a == b }),
 }
 
-// lan is a server with stations on lan0.
+// lan is a server with clients on lan0.
 type lan struct {
 	*testing.T
 	kind   dhcptest.Kind
@@ -55,7 +55,7 @@ func kinds(cfg dhcptest.Config) []dhcptest.Kind {
 	return all
 }
 
-// acquire uses a new client each time, without any memory.
+// acquire uses a new Client each time, so that no state is carried over.
 func (n *lan) acquire(s Identity, want netip.Addr) Lease {
 	n.Helper()
 	l, err := new(Client).Acquire(n.Context(), "lan0", s, want, n.within)
@@ -104,7 +104,7 @@ func (n *lan) eventually(ok func() bool, format string, arg ...any) {
 	n.Errorf(format+"; it holds %v", append(arg, n.server.Leases())...)
 }
 
-// expecting returns a client that gives up soon only if the server is to be silent.
+// expecting returns a client that gives up early only if the test expects no answer.
 func expecting(result error) *Client {
 	if errors.Is(result, ErrSilent) {
 		return hasty()
@@ -185,7 +185,7 @@ func TestSameStationSameAddress(t *testing.T) {
 				moved.MAC[5] = 99
 				for _, s := range []Identity{identity(1), moved} {
 					if n.kind == dhcptest.Udhcpd && s.MAC == moved.MAC {
-						continue // a server that knows only MAC addresses takes it for another station
+						continue // a server that knows only MAC addresses treats it as another client
 					}
 					if again := n.acquire(s, netip.Addr{}); again.Address != l.Address {
 						n.Errorf("the same station has %s, and then %s", l.Address, again.Address)
@@ -218,8 +218,8 @@ func TestWantedAddress(t *testing.T) {
 	}
 }
 
-// dnsmasq grants at least two minutes, the others four seconds, which are long over at the end. All
-// run concurrently: most of the time is waiting.
+// dnsmasq grants at least two minutes; the other servers grant four seconds, which have long expired when the test
+// ends. All servers run concurrently, because the test mostly waits.
 func TestExtendTenTimes(t *testing.T) {
 	t.Parallel()
 	type held struct {
@@ -305,7 +305,7 @@ func TestReleaseFreesTheAddress(t *testing.T) {
 				}
 				n.wantFree(l.Address.Addr())
 				if n.kind == dhcptest.Udhcpd {
-					return // in the second of the release, it offers another address, which is allowed
+					return // within a second of the release, it offers another address, which is allowed
 				}
 				if again := n.acquire(identity(2), l.Address.Addr()); again.Address != l.Address {
 					n.Errorf("after its release %s is not to be had: %s", l.Address, again.Address)
@@ -332,8 +332,8 @@ func TestDeclinedAddressIsNotOfferedAgain(t *testing.T) {
 	}
 }
 
-// Servers treat a lease that they do not know differently: they do not answer, refuse it, or grant
-// it if nobody else has it. They must not grant an address of another subnet.
+// Servers differ in how they treat an unknown lease: they do not answer, refuse it, or grant it if the address is free.
+// They must not grant an address of another subnet.
 func TestExtendUnknownLease(t *testing.T) {
 	here := Lease{
 		Address: netip.PrefixFrom(addr("10.77.0.222"), 24), Server: addr("10.77.0.1"), Granted: time.Now(),
@@ -365,8 +365,7 @@ func TestExtendUnknownLease(t *testing.T) {
 	}
 }
 
-// The host name reaches the server, and a station gets the address reserved for its name, client ID
-// or MAC address.
+// The host name reaches the server, and a client gets the address reserved for its name, client ID or MAC address.
 func TestReservations(t *testing.T) {
 	t.Parallel()
 	one := identity(1)
@@ -398,7 +397,7 @@ func TestReservations(t *testing.T) {
 	}
 }
 
-// Two servers first check whether somebody uses the address.
+// dnsmasq and ISC dhcpd ping an address before they offer it.
 func TestServerThatPings(t *testing.T) {
 	cfg := config4
 	cfg.Ping = true
@@ -426,7 +425,7 @@ func TestNoAddressLeft(t *testing.T) {
 	}
 }
 
-// As many containers as an engine starts at once; fewer if the server pings each address first.
+// The test starts as many clients as an engine starts containers at once; fewer if the server pings each address first.
 func TestManyAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {

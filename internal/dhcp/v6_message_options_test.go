@@ -10,7 +10,7 @@ import (
 	"github.com/insomniacslk/dhcp/iana"
 )
 
-// reply6 returns a reply to station 1, changed by the test.
+// reply6 returns a reply to client 1, with the test's changes.
 func reply6(change func(*dhcpv6.Message, *dhcpv6.OptIANA)) []byte {
 	d := &v6{identity: identity(1)}
 	ia := &dhcpv6.OptIANA{IaId: d.iaid(), T1: time.Minute, T2: 90 * time.Second}
@@ -87,7 +87,7 @@ func TestAnswer6(t *testing.T) {
 	}
 }
 
-// Each request names the station, and the server if only one is asked.
+// Each request names the client. It also names the server if it is addressed to only one.
 func TestQuestions6(t *testing.T) {
 	s := identity(1)
 	s.Name = "web_1"

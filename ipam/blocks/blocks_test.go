@@ -54,7 +54,7 @@ func TestGive(t *testing.T) {
 	if _, err := m.Give("a", "c", "gamma", single("10.0.0.15")); err == nil {
 		t.Error("a gives the broadcast address")
 	}
-	// Blocks that meet become one again.
+	// Adjacent blocks of one owner are merged.
 	m = ok(m.Give("b", "a", "alpha", single("10.0.0.5")))
 	m = ok(m.Give("a", "b", "beta", single("10.0.0.14")))
 	if got, want := m.text(), "10.0.0.1-10.0.0.13 a3, 10.0.0.14-10.0.0.14 b2"; got != want {
@@ -94,7 +94,7 @@ func TestSpare(t *testing.T) {
 	}
 }
 
-// TestOrigin: no host makes others advertise an origin that nobody accepts.
+// TestOrigin: Merge rejects an invalid origin, so that a host cannot make others advertise one.
 func TestOrigin(t *testing.T) {
 	t.Parallel()
 	for _, origin := range []string{"", "a/b", "a b", "ä", strings.Repeat("a", 65)} {
@@ -105,7 +105,7 @@ func TestOrigin(t *testing.T) {
 	}
 }
 
-// TestMergeRefuses: no message makes a map that a host could not read again.
+// TestMergeRefuses: no message results in a map that a host could not read again.
 func TestMergeRefuses(t *testing.T) {
 	t.Parallel()
 	mine := New("o", netip.MustParsePrefix("10.0.0.0/16"), nil, "a", "alpha")
@@ -142,7 +142,7 @@ func TestMergeRefuses(t *testing.T) {
 	if _, err := mine.Merge(change(func(m *Map) { m.Origin = "p" })); !errors.Is(err, ErrOther) {
 		t.Errorf("another space: %v", err)
 	}
-	// Two maps can be valid, and what they say together too long.
+	// Two valid maps can have too many blocks when they are merged.
 	both, err := crowd(1+1, "b").Merge(crowd(1+2, "c"))
 	if err == nil && both.Check() != nil {
 		t.Error("the sum of two maps is damaged")
@@ -152,7 +152,7 @@ func TestMergeRefuses(t *testing.T) {
 	}
 }
 
-// TestZones: an address with a zone is no other address. A block between the two would be empty.
+// TestZones: Merge rejects addresses with a zone. A block between an address and its zoned form would be empty.
 func TestZones(t *testing.T) {
 	t.Parallel()
 	mine := New("o", netip.MustParsePrefix("fd00::/64"), nil, "a", "alpha")
@@ -168,7 +168,7 @@ func TestZones(t *testing.T) {
 	}
 }
 
-// TestGateways: if two hosts choose a gateway at once, all keep the same one, whatever they hear first.
+// TestGateways: if two hosts choose a gateway at once, all hosts keep the same one, in any order of messages.
 func TestGateways(t *testing.T) {
 	t.Parallel()
 	none := Terms{Revision: 1}
@@ -216,7 +216,7 @@ func TestTakeOver(t *testing.T) {
 	ok := must(t)
 	m := New("o", netip.MustParsePrefix("10.0.0.0/28"), nil, "a", "alpha")
 	m = ok(m.Give("a", "b", "beta", netipx.IPRangeFrom(addr("10.0.0.8"), addr("10.0.0.14"))))
-	// b gives something away that a never hears of, and is gone.
+	// b transfers addresses without a's knowledge, and then disappears.
 	theirs := ok(m.Give("b", "a", "alpha", single("10.0.0.14")))
 	theirs = ok(theirs.Give("b", "c", "gamma", single("10.0.0.13")))
 	m = ok(m.TakeOver(map[string]bool{"b": true}, "a", "alpha"), nil)

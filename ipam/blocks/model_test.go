@@ -12,8 +12,8 @@ import (
 	"go4.org/netipx"
 )
 
-// site is a host as package ipam uses a Map: it assigns what both the newest and the written map give it,
-// and tells others only what is written.
+// site models how package ipam uses a Map on one host. It assigns only addresses that it owns in both the newest and
+// the written map, and sends other hosts only the written map.
 type site struct {
 	id         string
 	now, disk  Map
@@ -26,7 +26,7 @@ type site struct {
 
 func (s *site) own(a netip.Addr) bool { return s.now.Owner(a) == s.id && s.disk.Owner(a) == s.id }
 
-// boot is the end of the process and of its containers.
+// boot simulates a reboot, which ends the process and its containers.
 func (s *site) boot() { s.now, s.used, s.compared = s.disk, map[netip.Addr]bool{}, false }
 
 type world struct {
@@ -41,7 +41,7 @@ func (w *world) failf(format string, args ...any) {
 	w.tb.Fatalf("%s\nafter %v", fmt.Sprintf(format, args...), w.trace[max(0, len(w.trace)-40):])
 }
 
-// learn reports whether the host has written what it learnt.
+// learn merges another host's map, and reports whether the result was written.
 func (w *world) learn(s *site, m Map) bool {
 	next, err := s.now.Merge(m)
 	if err != nil {
@@ -49,7 +49,7 @@ func (w *world) learn(s *site, m Map) bool {
 	}
 	s.now = next
 	if w.rand.IntN(50) == 0 {
-		s.boot() // it dies before it has written it
+		s.boot() // the host crashes before the write
 		return false
 	}
 	s.disk = s.now
@@ -67,7 +67,8 @@ func (w *world) compare(s *site) bool {
 			there++
 		}
 	}
-	// What only hosts know that are away, nobody can tell a host that has forgotten it.
+	// A host that was restored from a backup needs all other hosts: an unreachable one may be the only one that knows
+	// of a transfer.
 	if there == 0 || s.fromBackup && there < len(w.sites)-1 {
 		return false
 	}
@@ -80,7 +81,7 @@ func (w *world) compare(s *site) bool {
 	return true
 }
 
-// give is the whole way of a question for addresses. Each side may die at any point.
+// give simulates a whole request for addresses. Either host may crash at any point.
 func (w *world) give(to, from *site) {
 	if to.group != from.group || !w.compare(from) {
 		return
@@ -112,7 +113,7 @@ func (w *world) give(to, from *site) {
 				from.boot()
 				return
 			case 1:
-				return // the write failed; perhaps it comes later
+				return // the write failed; it may land later
 			}
 			from.disk = from.now
 		}
@@ -181,7 +182,7 @@ func (w *world) check() {
 	}
 }
 
-// TestModel: whatever dies, is cut off or comes back from a backup, no two hosts assign one address.
+// TestModel: no two hosts assign the same address, despite crashes, partitions and restores from backups.
 func TestModel(t *testing.T) {
 	t.Parallel()
 	worlds := 50
@@ -202,7 +203,7 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// end fails if the hosts do not agree once they hear each other.
+// end fails if the hosts do not agree once they can reach each other.
 func (w *world) end() {
 	for range 2 {
 		for _, s := range w.sites {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestAwaited: an address is given up after two checks in a row without an endpoint, unless it was
-// released or its endpoint came.
+// TestAwaited: an address is freed after two checks in a row find no endpoint, unless it was released or its endpoint
+// was created.
 func TestAwaited(t *testing.T) {
 	a, start := netip.MustParseAddr("10.0.0.5"), time.Now()
 	late := start.Add(awaitTime)

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// page is a book as a person would keep it on paper: a line for each address.
+// page is a simple model of a Book, with one line for each address.
 type page struct {
 	order        Order
 	rules        Rules
@@ -24,9 +24,9 @@ type page struct {
 type line struct {
 	addr                          netip.Addr
 	taken, chosen, doubtful, old  bool
-	name                          string    // that keeps it
-	rests                         time.Time // resting since; zero: it does not rest
-	forName                       bool      // it rests because a name keeps it
+	name                          string    // the name that keeps it
+	rests                         time.Time // held back since; zero: not held back
+	forName                       bool      // it is held back because a name keeps it
 	back                          time.Time // when it was last released
 	backAtStart, backed, reserved bool
 	key                           string
@@ -133,8 +133,7 @@ func (p *page) next(s Search) (netip.Addr, bool) {
 	return free[max(at, 0)].addr, true
 }
 
-// recent returns those of some lines whose address was released by a container that may be
-// restarting.
+// recent returns the lines whose address was released by a container that may be restarting.
 func (p *page) recent(of []*line) []*line {
 	back := slices.DeleteFunc(slices.Clone(of), func(l *line) bool { return !l.backed })
 	if len(back) == 0 || p.order == OwnFirst {
@@ -147,7 +146,7 @@ func (p *page) recent(of []*line) []*line {
 	})
 }
 
-// oldest returns the address whose rest a search ends.
+// oldest returns the held-back address that a search frees first.
 func (p *page) oldest(s Search) (netip.Addr, bool) {
 	rest := slices.DeleteFunc(p.all(), func(l *line) bool {
 		return l.taken || l.rests.IsZero() || l.addr.Less(s.First) || s.Last.Less(l.addr) || s.Skip(l.addr)
@@ -176,7 +175,7 @@ func printBook(b *Book, p *page) (s string) {
 	return s
 }
 
-// TestModel makes random entries in a book and on a page, and compares every answer.
+// TestModel applies random operations to a Book and to the model, and compares every answer.
 func TestModel(t *testing.T) {
 	t.Parallel()
 	first := netip.MustParseAddr("10.0.0.1")

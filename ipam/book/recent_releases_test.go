@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestTogether: of two addresses that came back together none is taken for that of a
-// container that restarts alone, also when the first of them is just too old for that.
+// TestTogether: if two addresses were released together, neither is treated as the address of a single restarting
+// container, even when the first release has just become too old to count.
 func TestTogether(t *testing.T) {
 	start := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 	addr := func(s string) netip.Addr { return netip.MustParseAddr(s) }

@@ -7,7 +7,7 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// FuzzAddress: the short way of reading a record gives what encoding/json gives.
+// FuzzAddress: the fast path decodes a record as encoding/json does.
 func FuzzAddress(f *testing.F) {
 	for _, s := range []string{
 		`{"Version":1,"Kind":"auto","Created":"2026-12-21T22:07:23.123456789Z"}`,

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestReleased reads what hosts of earlier releases ask and answer, a question or an answer in each line. Never change
-// these files: such hosts still run. This release writes the same again, so it reads every field, and leaves out its own
-// while they are empty.
+// TestReleased reads the messages of earlier releases, one question or answer per line. Never change these files: such
+// hosts still run. This release must encode each message identically, which shows that it reads every field and omits
+// its new fields while they are empty.
 func TestReleased(t *testing.T) {
 	files, err := filepath.Glob("testdata/*/questions.txt")
 	if err != nil || len(files) == 0 {

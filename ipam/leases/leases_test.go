@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 )
 
-// whole is a pool in which nothing happens.
+// whole is a stub Pool: no address is being written, and none is unused.
 type whole struct{ sync.Mutex }
 
 func (*whole) Settled(netip.Addr) bool       { return true }
@@ -72,7 +72,8 @@ func TestLeasesDoNotMeet(t *testing.T) {
 	}
 }
 
-// TestStationStays: a container that is created again after an upgrade is the station that the first release had stored.
+// TestStationStays: a container that is recreated after an upgrade has the client identity that the first release
+// stored.
 func TestStationStays(t *testing.T) {
 	duid, err := base64.StdEncoding.DecodeString("AAQnR1kE9QWKvrcH/nV6lwxw")
 	if err != nil {
@@ -84,8 +85,8 @@ func TestStationStays(t *testing.T) {
 	}
 }
 
-// TestSameStation: if a server takes two stations for one, an offer that one of them turns down
-// would be lost to the other.
+// TestSameStation: if a server treats two clients as one, an offer that one of them turns down would be lost to the
+// other.
 func TestSameStation(t *testing.T) {
 	a, b := dhcp.Identity{MAC: [6]byte{2, 1}}, dhcp.Identity{MAC: [6]byte{2, 2}}
 	if sameClient(a, b) || !sameClient(a, a) {

@@ -10,8 +10,7 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// FuzzOptions: accepted options are read back from their record unchanged, and a reserved address
-// is one of the pool.
+// FuzzOptions: accepted options are read back from their record unchanged, and a reserved address is in the pool.
 func FuzzOptions(f *testing.F) {
 	for _, s := range [][5]string{
 		{"reserve.web", "10.0.0.5", "keep", "24h", "10.0.0.0/24"}, {"reserve.web", "fd00::5, 10.0.0.5,02:00:00:00:00:05", "quarantine", "0", "fd00::/64"},
