@@ -66,30 +66,3 @@ func (l *Lease) times() {
 		l.Renew = min(l.Valid/2, l.Rebind)
 	}
 }
-
-// whyUnusable returns the reason why a client cannot use the address of a lease, or must not because it is outside the
-// requested prefix; "" if it can.
-func (l *Lease) whyUnusable(within netip.Prefix) string {
-	a := l.Address.Addr()
-	switch {
-	case !l.Address.IsValid() || a.IsUnspecified() || a.IsMulticast() || a.IsLoopback():
-		return "which is not a usable unicast address"
-	case within.IsValid() && !within.Contains(a):
-		return "which is outside " + within.Masked().String()
-	case a == l.Router:
-		return "which is the router's address"
-	case edge(l.Address) || within.IsValid() && edge(netip.PrefixFrom(a, within.Bits())):
-		return "which is the network or broadcast address"
-	}
-	return ""
-}
-
-// edge reports whether the address of a prefix is its network or broadcast address. The last address of an IPv6 prefix
-// is usable, and prefixes of two addresses have neither (RFC 3021, RFC 6164).
-func edge(p netip.Prefix) bool {
-	a := p.Addr()
-	if a.BitLen()-p.Bits() < 2 {
-		return false
-	}
-	return a == p.Masked().Addr() || a.Is4() && !p.Contains(a.Next())
-}

@@ -22,6 +22,7 @@ func patience() (all time.Duration) {
 	return all
 }
 
+// TestUnusableLinks: an unusable link is reported at once, in one line.
 func TestUnusableLinks(t *testing.T) {
 	t.Parallel()
 	host, router := newLAN(t)

@@ -80,42 +80,6 @@ func dial(link string, s Identity, six bool) (_ codec, _ *socket, err error) {
 	return codec, c, nil
 }
 
-// usable returns the index of a link if it is up and has a carrier.
-func usable(fd int, link string) (int, error) {
-	req, err := unix.NewIfreq(link)
-	if err != nil {
-		return 0, fmt.Errorf("%q is not the name of a link", link)
-	}
-	var flags, hardware uint16
-	if err = unix.IoctlIfreq(fd, unix.SIOCGIFFLAGS, req); err == nil {
-		flags = req.Uint16()
-		err = unix.IoctlIfreq(fd, unix.SIOCGIFHWADDR, req)
-		hardware = req.Uint16()
-	}
-	if err == nil {
-		err = unix.IoctlIfreq(fd, unix.SIOCGIFINDEX, req)
-	}
-	switch {
-	case errors.Is(err, unix.ENODEV):
-		return 0, errors.New("there is no such link; check the name, or set --subnet if the network is to create the link (a VLAN)")
-	case err != nil:
-		return 0, fmt.Errorf("look up link: %w", err)
-	case flags&unix.IFF_LOOPBACK != 0 || hardware != unix.ARPHRD_ETHER:
-		return 0, errors.New("the link is not Ethernet; choose the link to the LAN")
-	case flags&unix.IFF_UP == 0:
-		return 0, notYet("the link is down; set it up")
-	case flags&unix.IFF_RUNNING == 0:
-		return 0, notYet("the link has no carrier; check the cable, or a bridge's ports")
-	}
-	return int(req.Uint32()), nil
-}
-
-// notYet is a temporary error of a link.
-type notYet string
-
-func (e notYet) Error() string        { return string(e) }
-func (e notYet) Is(target error) bool { return target == errNotYet }
-
 // acceptMAC lets the network card accept frames to the client's own address: servers that ignore the broadcast flag
 // answer there.
 func acceptMAC(fd, index int, mac [6]byte) error {

@@ -1,0 +1,183 @@
+package dhcp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"sync"
+	"time"
+)
+
+// Errors that callers distinguish. After ErrSilent, the same request may be repeated later. After
+// ErrRefused, the address must no longer be relied on. Other errors come from this host: a link
+// does not exist or is down.
+var (
+	ErrSilent  = errors.New("no DHCP server answered")
+	ErrRefused = errors.New("refused by DHCP server")
+)
+
+// ErrNoOffer is returned by a caller that rejects an offer; see AcquireAfter.
+var ErrNoOffer = errors.New("the DHCP server offers an address that it should know is taken")
+
+// rounds limits how many offers one call requests. A server may offer one address to many clients that ask at the same
+// time, and only the first gets it. The pause between rounds is random, up to roundPause, which doubles each round up
+// to 0.64 s.
+const (
+	rounds     = 12
+	roundPause = 20 * time.Millisecond
+)
+
+// Client requests leases. The zero value is ready to use and safe for concurrent use. A host has
+// one.
+type Client struct {
+	waits []time.Duration // nil: the default above; tests wait less
+
+	mu     sync.Mutex
+	served map[string]time.Time // when a client was last answered, by link
+	first  map[string][]byte    // the preferred DHCPv6 server's DUID, by link
+}
+
+// Offer returns what a server would grant, without taking it: the subnet, router and options of a
+// LAN. DHCPv6 (six) gives neither mask nor router, so the address then has 0 bits. Errors are as
+// with Acquire.
+func (c *Client) Offer(ctx context.Context, link string, s Identity, six bool) (Lease, error) {
+	var within netip.Prefix
+	if six {
+		within = netip.PrefixFrom(netip.IPv6Unspecified(), 0)
+	}
+	x, err := c.open(ctx, link, s, within, false)
+	if err != nil {
+		return Lease{}, err
+	}
+	defer x.close()
+	return x.best(netip.Addr{})
+}
+
+// Acquire leases an address on a link of this host: want, unless that is the zero Addr, and only
+// one in the prefix within, if that is valid. With an IPv6 prefix, it uses DHCPv6 and non-temporary
+// addresses (IA_NA).
+//
+// It returns within 8 s, or within 24 s as long as a server answers other clients on that link, or within the client's
+// patience, if set. Before that, a link that is down or has no carrier gets 8 s to come up. If a server offers another
+// address than want, it has refused (ErrRefused). Other unsuitable answers are ignored; if no suitable one follows, the
+// error is ErrSilent.
+func (c *Client) Acquire(ctx context.Context, link string, s Identity, want netip.Addr, within netip.Prefix) (Lease, error) {
+	return c.AcquireAfter(ctx, link, s, want, within, func(Lease) error { return nil })
+}
+
+// AcquireAfter is Acquire, but it calls first with the offer before it requests the address. The
+// caller can then record the lease: the server considers the address leased before its answer
+// arrives here. If first returns an error, nothing is leased, and with ErrNoOffer another offer is
+// requested. first is called again with the next offer if a server refuses its own.
+func (c *Client) AcquireAfter(ctx context.Context, link string, s Identity, want netip.Addr, within netip.Prefix, first func(Lease) error) (Lease, error) {
+	if want.IsValid() && !within.Contains(want) && (within.IsValid() || want.Is6()) {
+		return Lease{}, fmt.Errorf("DHCP on %s: the requested address %s is outside %s", link, want, within)
+	}
+	x, err := c.open(ctx, link, s, within, true)
+	if err != nil {
+		return Lease{}, err
+	}
+	defer x.close()
+	tried := map[netip.Addr]bool{}
+	for round := 1; ; round++ {
+		offer, err := x.best(want)
+		if err != nil {
+			return Lease{}, err
+		}
+		var l Lease
+		if err = first(offer); err == nil {
+			l, err = x.ask(request, offer, x.answerTo(offer, true))
+		}
+		a := offer.Address.Addr()
+		switch {
+		case !errors.Is(err, ErrRefused) && !errors.Is(err, ErrNoOffer), round == rounds:
+			return l, err
+		case tried[a] && errors.Is(err, ErrRefused):
+			return l, fmt.Errorf("%w (it has offered %s twice, and refused it both times: see its log)", err, a)
+		case tried[a], !x.sleep(rand.N(roundPause << min(round-1, 5))):
+			return l, err
+		}
+		tried[a] = true
+	}
+}
+
+// sleep waits, and reports whether there is time left.
+func (x *exchange) sleep(d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-x.ctx.Done():
+		return false
+	}
+}
+
+// Extend requests more time for a lease: at T1, again until its end, and after a restart. Before
+// T2, only the server that granted the lease may answer; after T2, any server may. The answer may
+// differ in everything but the address. After ErrRefused, the lease has ended. After other errors,
+// it is valid until its end.
+func (c *Client) Extend(ctx context.Context, link string, s Identity, l Lease) (Lease, error) {
+	x, err := c.reopen(ctx, link, s, l)
+	if err != nil {
+		return Lease{}, err
+	}
+	defer x.close()
+	if time.Since(l.Granted) < l.Rebind {
+		return x.ask(renew, l, x.answerTo(l, true))
+	}
+	return x.ask(rebind, l, x.answerTo(l, false))
+}
+
+// Release returns a lease to its server. Over IPv4, servers do not confirm that. Over IPv6,
+// ErrSilent means that no server did.
+func (c *Client) Release(ctx context.Context, link string, s Identity, l Lease) error {
+	return c.endLease(ctx, link, s, l, release)
+}
+
+// Decline tells the server that somebody else uses the address of a lease, so that it does not
+// assign the address for a while. Confirmation is as with Release.
+func (c *Client) Decline(ctx context.Context, link string, s Identity, l Lease) error {
+	return c.endLease(ctx, link, s, l, decline)
+}
+
+func (c *Client) endLease(ctx context.Context, link string, s Identity, l Lease, k kind) error {
+	x, err := c.reopen(ctx, link, s, l)
+	if err != nil {
+		return err
+	}
+	defer x.close()
+	if l.Address.Addr().Is4() {
+		return x.send(k, l)
+	}
+	// A server that does not know the lease says so, which is enough.
+	_, err = x.ask(k, l, func(a answer) (bool, error) { return a.verdict != offered, nil })
+	return err
+}
+
+// kind is the kind of a request; each protocol has its own message for it.
+type kind int
+
+const (
+	discover kind = iota
+	request
+	renew
+	rebind
+	release
+	decline
+)
+
+// codec is DHCPv4 or DHCPv6.
+type codec interface {
+	// compose returns a client's message for one request. Only the parts of the lease that the request needs are used.
+	// waited is how long the client has been asking.
+	compose(k kind, about Lease, waited time.Duration) []byte
+	// read parses an answer to this client; it returns an error if the answer is not usable. If an address has no mask
+	// of its own, it gets this many bits.
+	read(b []byte, bits int) (answer, error)
+}
+
+// hostPrefix returns a prefix of this address alone, or the zero Prefix for the zero Addr.
+func hostPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }

@@ -1,0 +1,67 @@
+package dhcp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// errNotYet is wrapped by link errors that may clear within seconds: at boot, network cards come up while weft starts.
+var errNotYet = errors.New("the link is not usable yet")
+
+// linkPoll is the time between checks of such a link.
+const linkPoll = 50 * time.Millisecond
+
+// dial opens the socket, and waits for the link to become usable if patient is set.
+func (x *exchange) dial(ctx context.Context, s Identity, within time.Duration, patient bool) (err error) {
+	for end := time.Now().Add(within); ; {
+		x.codec, x.conn, err = dial(x.link, s, x.within.Addr().Is6())
+		if !patient || !errors.Is(err, errNotYet) || time.Now().After(end) {
+			return err
+		}
+		select {
+		case <-time.After(linkPoll):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// usable returns the index of a link if it is up and has a carrier.
+func usable(fd int, link string) (int, error) {
+	req, err := unix.NewIfreq(link)
+	if err != nil {
+		return 0, fmt.Errorf("%q is not the name of a link", link)
+	}
+	var flags, hardware uint16
+	if err = unix.IoctlIfreq(fd, unix.SIOCGIFFLAGS, req); err == nil {
+		flags = req.Uint16()
+		err = unix.IoctlIfreq(fd, unix.SIOCGIFHWADDR, req)
+		hardware = req.Uint16()
+	}
+	if err == nil {
+		err = unix.IoctlIfreq(fd, unix.SIOCGIFINDEX, req)
+	}
+	switch {
+	case errors.Is(err, unix.ENODEV):
+		return 0, errors.New("there is no such link; check the name, or set --subnet if the network is to create the link (a VLAN)")
+	case err != nil:
+		return 0, fmt.Errorf("look up link: %w", err)
+	case flags&unix.IFF_LOOPBACK != 0 || hardware != unix.ARPHRD_ETHER:
+		return 0, errors.New("the link is not Ethernet; choose the link to the LAN")
+	case flags&unix.IFF_UP == 0:
+		return 0, notYet("the link is down; set it up")
+	case flags&unix.IFF_RUNNING == 0:
+		return 0, notYet("the link has no carrier; check the cable, or a bridge's ports")
+	}
+	return int(req.Uint32()), nil
+}
+
+// notYet is a temporary error of a link.
+type notYet string
+
+func (e notYet) Error() string        { return string(e) }
+func (e notYet) Is(target error) bool { return target == errNotYet }
