@@ -226,27 +226,6 @@ func (i *IPAM) assignNext(ctx context.Context, p *pool, r addressRequest) (netip
 	}
 }
 
-// makeRoom frees an unused address of a full pool, and reports whether the caller should search again. It sets searched
-// once it has looked for stranded addresses and found none.
-func (i *IPAM) makeRoom(ctx context.Context, p *pool, r addressRequest, searched *bool) (again bool, err error) {
-	lost := func(netip.Addr) bool { return true } // the leader knows of no endpoints
-	if !p.Global() {
-		lost = i.noEndpoint(p)
-	}
-	p.mu.Lock()
-	old, b := p.pickUnconfirmed(r.id, lost)
-	p.mu.Unlock()
-	if b != nil {
-		return true, i.free(ctx, p, old, b)
-	}
-	if *searched {
-		return false, nil
-	}
-	freed, _ := i.freeStranded(ctx, p, &r) // an error counts as none
-	*searched = len(freed) == 0            // another request may take the freed address first
-	return true, nil
-}
-
 // assignExplicit assigns the requested address, and reports whether it was assigned before.
 func (i *IPAM) assignExplicit(ctx context.Context, p *pool, r addressRequest) (again bool, err error) {
 	shared, asked, sought := p.Global(), !i.led, false

@@ -35,7 +35,7 @@
 //     And a local pool that was read from disk and has no network is granted once more, with its
 //     addresses: the process died between the pool and the network.
 //   - A new swarm allocator on this host first repeats all that it knows. Whatever it omits is unconfirmed, and may be
-//     reassigned by its other requests: see swarm_leader.go.
+//     reassigned by its other requests: see swarm_unconfirmed_pools.go.
 //   - In a shared space, a host's view of the others may be late. The write to the store decides:
 //     see package claims. Until the store has answered once, requests for shared spaces fail;
 //     others do not wait for it.

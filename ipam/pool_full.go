@@ -1,7 +1,9 @@
 package ipam
 
 import (
+	"context"
 	"fmt"
+	"net/netip"
 
 	"github.com/weftnet/weft/ipam/divided"
 	"github.com/weftnet/weft/ipam/options"
@@ -36,4 +38,25 @@ func (p *pool) fullError(r addressRequest) error {
 		larger = ""
 	}
 	return fmt.Errorf("no free address left in pool %s: %d of %s are in use%s; remove a container%s", p.Prefix, p.Len(), p.Size(), also, larger)
+}
+
+// makeRoom frees an unused address of a full pool, and reports whether the caller should search again. It sets searched
+// once it has looked for stranded addresses and found none.
+func (i *IPAM) makeRoom(ctx context.Context, p *pool, r addressRequest, searched *bool) (again bool, err error) {
+	lost := func(netip.Addr) bool { return true } // the leader knows of no endpoints
+	if !p.Global() {
+		lost = i.noEndpoint(p)
+	}
+	p.mu.Lock()
+	old, b := p.pickUnconfirmed(r.id, lost)
+	p.mu.Unlock()
+	if b != nil {
+		return true, i.free(ctx, p, old, b)
+	}
+	if *searched {
+		return false, nil
+	}
+	freed, _ := i.freeStranded(ctx, p, &r) // an error counts as none
+	*searched = len(freed) == 0            // another request may take the freed address first
+	return true, nil
 }

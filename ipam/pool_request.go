@@ -138,7 +138,7 @@ func (i *IPAM) requestExistingPool(ctx context.Context, p *pool, r options.Reque
 		p.repeated = map[netip.Addr]bool{}
 	}
 	switch {
-	case p.Global(): // see swarm_leader.go
+	case p.Global(): // see swarm_unconfirmed_pools.go
 	case !joins:
 		p.Doubt()
 		for _, a := range p.claims.Others() {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"sync"
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
@@ -15,33 +14,11 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// Store is the cluster's store. Put and Remove change exactly the given revision, or nothing.
-type Store interface {
-	List(ctx context.Context, prefix string) ([]store.Record, error)
-	Get(ctx context.Context, key string) (store.Record, error)
-	Put(ctx context.Context, r store.Record) (store.Record, error)
-	Remove(ctx context.Context, r store.Record) error
-}
-
 // ErrOtherGateway rejects a gateway because the hosts have just agreed on another one.
 var ErrOtherGateway = errors.New("another host has set another gateway for the pool meanwhile")
 
 // ErrPoolGone rejects a change to a pool that no host has any more.
 var ErrPoolGone = errors.New("the pool is being released")
-
-// ErrNoCluster rejects requests for shared spaces on a host without a cluster, also for pools that
-// were created when there was one.
-var ErrNoCluster = errors.New("shared address spaces need etcd; set STORE=etcd://host:2379 on every host")
-
-// none is the store of a host without a cluster: every call fails.
-type none struct{}
-
-func (none) List(context.Context, string) ([]store.Record, error) { return nil, ErrNoCluster }
-func (none) Get(context.Context, string) (store.Record, error)    { return store.Record{}, ErrNoCluster }
-func (none) Put(context.Context, store.Record) (store.Record, error) {
-	return store.Record{}, ErrNoCluster
-}
-func (none) Remove(context.Context, store.Record) error { return ErrNoCluster }
 
 // Grant says for whom an address is. Kept is the revision of the claim that keeps the address for
 // the name, if known.
@@ -49,114 +26,6 @@ type Grant struct {
 	As   book.Kind
 	Name string
 	Kept uint64
-}
-
-// Disk is the host's own store.
-type Disk interface {
-	List(ctx context.Context, prefix string) ([]store.Record, error)
-	Delete(ctx context.Context, key string) error
-	Write(ctx context.Context, b store.Batch) (rev uint64, err error)
-}
-
-// Host makes the claims of one host and remembers its unfinished writes.
-type Host struct {
-	ID, Name string // Name is for messages
-	store    Store
-	disk     Disk
-
-	mu sync.Mutex
-	// doubt has the nonces of writes with an unknown outcome. Such a write may still land, even
-	// if it was repeated successfully.
-	doubt map[string]doubt
-	owed  map[string]bool // keys that the disk lists for deletion
-}
-
-// NewHost returns a host without pending releases; see [Host.Load]. Without a cluster, s is nil.
-func NewHost(id, name string, s Store, d Disk) *Host {
-	if s == nil {
-		s = none{}
-	}
-	return &Host{ID: id, Name: name, store: s, disk: d, doubt: map[string]doubt{}, owed: map[string]bool{}}
-}
-
-// Terms are a host's settings for a pool.
-type Terms struct {
-	SubPool           netip.Prefix
-	Options, Reserved map[string]string
-}
-
-// Join adds a reference of this host to a pool. accept adopts the settings that the hosts agreed
-// on, or rejects them.
-func (s *Host) Join(ctx context.Context, k space.Pool, want Terms, accept func(*TablePool) error) error {
-	if err := s.Forget(ctx, owedKey(k)); err != nil {
-		return err
-	}
-	m := Member{Name: s.Name, SubPool: want.SubPool, Nonce: rand.Text()}
-	return s.change(ctx, k, func(t *Table) (bool, error) {
-		for prefix, o := range t.Pools {
-			if prefix != k.Prefix && prefix.Overlaps(k.Prefix) {
-				return false, fmt.Errorf("subnet %s overlaps %s, which host %s has in space %s; set the same subnet on every host, or choose another space",
-					k.Prefix, prefix, o.names(), k.SpaceName())
-			}
-		}
-		tp := t.at(k.Prefix)
-		have, ok := tp.Hosts[s.ID]
-		changed, err := tp.agree(k, want, ok)
-		if err == nil {
-			err = accept(tp)
-		}
-		tp.Hosts[s.ID] = m
-		return changed || !ok || have.Name != m.Name || have.SubPool != m.SubPool, err
-	})
-}
-
-// Leave removes this host's reference and addresses. With the last reference, it removes all that
-// is left of the pool.
-//
-// It first records this on disk, so that a host that dies midway finishes after its restart.
-func (s *Host) Leave(ctx context.Context, k space.Pool) error {
-	if err := s.owe(ctx, owedKey(k), nil); err != nil {
-		return err
-	}
-	if err := s.leave(ctx, k); err != nil {
-		return err
-	}
-	return s.Forget(ctx, owedKey(k))
-}
-
-func (s *Host) leave(ctx context.Context, k space.Pool) error {
-	for {
-		// List before changing the table: a host that joins after the change cannot have
-		// written any of these revisions.
-		list, err := s.store.List(ctx, claimKeys(k))
-		if err != nil {
-			return err
-		}
-		last := false
-		err = s.change(ctx, k, func(t *Table) (bool, error) {
-			p := t.at(k.Prefix)
-			_, had := p.Hosts[s.ID]
-			delete(p.Hosts, s.ID)
-			last = len(p.Hosts) == 0
-			return had, nil
-		})
-		if err != nil {
-			return err
-		}
-		n := 0
-		for _, r := range list {
-			if c := Decode(r); !last && (c.Host != s.ID || c.Kind == book.Gateway) {
-				continue
-			}
-			if err := s.store.Remove(ctx, r); err != nil && !errors.Is(err, store.ErrConflict) {
-				return err
-			}
-			n++
-		}
-		if n == 0 {
-			return nil
-		}
-	}
 }
 
 // Take claims an address. A gateway is claimed for all hosts.

@@ -2,10 +2,8 @@ package divided
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/netip"
 	"reflect"
 	"strconv"
@@ -58,9 +56,6 @@ func (h *ledgerRecord) encode() ([]byte, error) {
 	}
 	return b, err
 }
-
-// sum returns the checksum of a record, as kept in the Boot store.
-func sum(record []byte) string { return fmt.Sprintf("%q", fmt.Sprintf("%x", sha256.Sum256(record))) }
 
 // outcome is the result of the last request to other hosts. The token of Ledger.asking or Ledger.comparing guards it.
 type outcome struct {
@@ -274,55 +269,6 @@ func hold(ctx context.Context, token chan struct{}) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-// knowsAll reports whether the ledger was compared with others since the last of the reachable hosts joined. A host
-// that returns may have taken over blocks meanwhile.
-func (l *Ledger) knowsAll(hosts map[string]string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	maps.DeleteFunc(l.met, func(id, _ string) bool { return hosts[id] == "" })
-	return l.met != nil && len(l.met) == len(hosts)
-}
-
-// isConfirmed reports whether the record is the newest one, as far as any host knew since this one booted.
-func (l *Ledger) isConfirmed() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.confirmed
-}
-
-// confirm records that no reachable host knows of a newer record. The confirmation lasts until the next reboot, and
-// covers this record only: another one may be an old backup.
-func (l *Ledger) confirm(ctx context.Context, c survey) error {
-	if err := hold(ctx, l.writing); err != nil {
-		return err
-	}
-	defer func() { <-l.writing }()
-	l.mu.Lock()
-	confirmed, sum := l.confirmed, l.sum
-	l.mu.Unlock()
-	if !confirmed {
-		if err := l.note(ctx, sum); err != nil {
-			return err
-		}
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.confirmed = true
-	if c.answered > 0 || len(c.hosts) == 0 {
-		l.met = maps.Clone(c.hosts)
-	}
-	return nil
-}
-
-// note writes the checksum of a record to the Boot store; writing is held.
-func (l *Ledger) note(ctx context.Context, sum string) error {
-	if l.in.Boot == nil {
-		return nil
-	}
-	_, err := l.in.Boot.Write(ctx, store.Batch{Set: []store.Record{{Key: ledgerKeys + l.key.String(), Value: []byte(sum)}}})
-	return err
 }
 
 // refusedBy remembers why a host cannot divide the pool with this one. "": it can.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -23,8 +22,6 @@ const (
 	// crossing allows for messages that overtake each other: a lease requested at most this
 	// long before an offer may still be unknown to the server.
 	crossing = 200 * time.Millisecond
-	// declinedTime is how long offers of an address are rejected after a device on the LAN was found to use it.
-	declinedTime = time.Minute
 )
 
 // Acquire leases an address for a client. It calls first with the offer; if first returns an error, the offer is not
@@ -169,31 +166,4 @@ func (b *Book) relearn(ctx context.Context, which func(*Lease) bool, asked *sync
 			asked.Go(b.extending(ctx, l))
 		}
 	}
-}
-
-// declined says when an address was declined, and who uses it.
-type declined struct {
-	at  time.Time
-	why string
-}
-
-// Decline notes that somebody uses a leased address: a device on the LAN, or the host itself. why names the user; its
-// advice, after a semicolon, is for addresses that are chosen here.
-func (b *Book) Decline(l *Lease, why error) {
-	who, _, _ := strings.Cut(why.Error(), ";")
-	l.Conflict, b.declined[l.Lease.Address.Addr()] = true, declined{b.host.now(), who}
-}
-
-// Again returns an error if the server repeats the offer of an address that was just declined.
-func (b *Book) Again(offer dhcp.Lease) error {
-	a := offer.Address.Addr()
-	was, ok := b.declined[a]
-	if !ok {
-		return nil
-	}
-	if b.host.now().Sub(was.at) >= declinedTime {
-		delete(b.declined, a)
-		return nil
-	}
-	return fmt.Errorf("%w: %s offers %s again after weft declined it (%s); exclude it from the server's range", dhcp.ErrNoOffer, offer.Server, a, was.why)
 }

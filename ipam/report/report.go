@@ -3,8 +3,6 @@ package report
 
 import (
 	"cmp"
-	"fmt"
-	"math/big"
 	"net"
 	"net/netip"
 	"slices"
@@ -72,13 +70,6 @@ type Name struct {
 
 // NoName stands for the unknown name of a container that requested an address by number.
 const NoName = "--ip"
-
-// nearlyFull is the usage in percent from which status warns. Subnets of fewer than smallPool
-// addresses are meant to be full.
-const (
-	nearlyFull = 90
-	smallPool  = 8
-)
 
 // pool has the parts of a pool.
 type pool struct {
@@ -153,52 +144,4 @@ func names(p pool) []Name {
 	}
 	slices.SortFunc(out, func(a, b Name) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.Address.Compare(b.Address)) })
 	return out
-}
-
-// warning returns a warning if the pool is nearly full or uses its fallback range, and the remedy.
-func warning(p pool, unleased int) (what, remedy string) {
-	if unleased > 0 {
-		return fmt.Sprintf("%d addresses are of dhcp_fallback, because no DHCP server answered on %s when they were requested", unleased, p.DHCP()),
-			"create the containers again when the server is back"
-	}
-	if p.DHCP() != "" { // the server knows how many addresses there are
-		return "", ""
-	}
-	if all := p.Size(); all.IsInt64() && all.Int64() < smallPool {
-		return "", ""
-	}
-	for _, sub := range p.Ranges() {
-		id := space.ID{Pool: p.Pool, Sub: sub}
-		size, used := id.AutoSize(), p.Within(id.Auto())
-		if n, _ := size.Float64(); float64(used)*100 < n*nearlyFull {
-			continue
-		}
-		if sub.IsValid() {
-			return fmt.Sprintf("%d of %s addresses of --ip-range %s are in use", used, size, sub),
-				"create the network again with a larger --ip-range, or free what no container has: weft address release --stranded"
-		}
-		return fmt.Sprintf("%d of %s addresses are in use", used, size),
-			"create another network, or free what no container has: weft address release --stranded"
-	}
-	return "", ""
-}
-
-// size returns the number of addresses that containers can have without asking for one, and of those in use elsewhere
-// in the subnet, such as a gateway. So the size less the addresses in use is the number of free addresses.
-func size(p pool) *big.Int {
-	all, outside := new(big.Int), p.Len()
-	for _, sub := range p.Ranges() {
-		id := space.ID{Pool: p.Pool, Sub: sub}
-		all.Add(all, id.AutoSize())
-		outside -= p.Within(id.Auto())
-	}
-	return all.Add(all, new(big.Int).SetUint64(outside))
-}
-
-// unleased returns the number of containers with an address of the fallback range.
-func unleased(p pool) int {
-	if p.DHCP() == "" || !p.Options.FallbackIn(p.Prefix).IsValid() {
-		return 0
-	}
-	return max(0, int(p.Len())-len(p.leases.All())-len(p.Gateways()))
 }

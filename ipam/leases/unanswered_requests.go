@@ -8,76 +8,6 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 )
 
-// snapshot holds the observations of the last [Host.CheckResume].
-type snapshot struct {
-	slept   time.Duration
-	carrier map[string]uint32 // by link: how often its carrier came or went; nil the first time
-}
-
-// CheckResume ages leases by the time for which the machine slept. It renews the leases of a link
-// whose carrier was away: the link may be in another LAN now, or the server may have restarted with
-// the switch. Only one call may run at a time.
-func (h *Host) CheckResume() {
-	now, total, before := h.now(), h.Asleep(), h.last
-	slept := total - before.slept
-	h.last = snapshot{total, make(map[string]uint32, len(before.carrier))}
-	for _, b := range h.books() {
-		if slept >= time.Second && before.carrier != nil {
-			b.ageBy(now, slept)
-		}
-		n, up := h.Carrier(b.link)
-		if !up { // look again when it is up
-			n = before.carrier[b.link]
-		}
-		h.last.carrier[b.link] = n
-		if old, known := before.carrier[b.link]; known && n != old {
-			b.renewSoon(now, func(*Lease) bool { return true })
-		}
-	}
-}
-
-// ageBy ages the leases of a pool by the time slept.
-func (b *Book) ageBy(now time.Time, slept time.Duration) {
-	b.Lock()
-	defer b.Unlock()
-	for _, l := range b.leases {
-		left := l.Next.Sub(now)
-		l.Lease.Granted = now.UTC().Add(-now.Sub(l.Lease.Granted) - slept)
-		l.Next = now.Add(left - slept)
-	}
-}
-
-// renewSoon makes leases of a pool due now, extendAtOnce of them per second.
-func (b *Book) renewSoon(now time.Time, which func(*Lease) bool) {
-	b.Lock()
-	defer b.Unlock()
-	n := 0
-	for _, l := range b.leases {
-		if !which(l) {
-			continue
-		}
-		if at := now.Add(time.Duration(n/extendAtOnce) * time.Second); at.Before(l.Next) {
-			l.Next = at
-		}
-		n++
-	}
-}
-
-// renewSoon makes the matching leases of all pools of a link due.
-func (h *Host) renewSoon(link string, which func(*Lease) bool) {
-	for _, b := range h.books() {
-		if b.link == link {
-			b.renewSoon(h.now(), which)
-		}
-	}
-	h.Wake()
-}
-
-// unanswered reports whether the last request to extend a lease got no answer.
-func (l *Lease) unanswered() bool {
-	return l.Trouble != "" && !strings.HasPrefix(l.Trouble, refused)
-}
-
 // served identifies the DHCP servers of one IP family on a link.
 type served struct {
 	link string
@@ -157,4 +87,9 @@ func (h *Host) noteAnswer(link string, six bool, err error, short bool) {
 			return l.Lease.Address.Addr().Is6() == six && l.Lease.Granted.Before(then)
 		})
 	}
+}
+
+// unanswered reports whether the last request to extend a lease got no answer.
+func (l *Lease) unanswered() bool {
+	return l.Trouble != "" && !strings.HasPrefix(l.Trouble, refused)
 }

@@ -1,10 +1,7 @@
 package blocks
 
 import (
-	"encoding/binary"
 	"fmt"
-	"math"
-	"math/bits"
 	"net/netip"
 	"slices"
 
@@ -110,90 +107,4 @@ func (m Map) Return(host string, used func(netip.Addr) bool) Map {
 		}
 	}
 	return out
-}
-
-// Share returns how many addresses a host should ask for: as many as it already has, so that it seldom asks. The first
-// share is small, to leave room for many hosts.
-func (m Map) Share(host string) uint64 {
-	first := uint64(4)
-	if bits := m.Subnet.Addr().BitLen() - m.Subnet.Bits(); bits > 8 {
-		first = 1 << min(bits-6, 16)
-	}
-	return max(Size(m.Of(host)), first)
-}
-
-// Spare returns a range inside within that a host can give away: the upper half of its largest gap between used
-// addresses, but no more than most addresses. It takes the upper half because addresses are assigned from the lowest.
-// used lists the addresses that the host needs.
-func (m Map) Spare(host string, within netipx.IPRange, used []netip.Addr, most uint64) (netipx.IPRange, bool) {
-	used = slices.Clone(used)
-	slices.SortFunc(used, netip.Addr.Compare)
-	var gap netipx.IPRange
-	larger := func(first, last netip.Addr) {
-		if r := netipx.IPRangeFrom(first, last); r.IsValid() && (!gap.IsValid() || size(gap) < size(r)) {
-			gap = r
-		}
-	}
-	for _, r := range m.Of(host) {
-		first, last := r.From(), r.To()
-		if first.Less(within.From()) {
-			first = within.From()
-		}
-		if within.To().Less(last) {
-			last = within.To()
-		}
-		for _, a := range used {
-			if !a.Less(first) && !last.Less(a) {
-				larger(first, a.Prev())
-				first = a.Next()
-			}
-		}
-		larger(first, last)
-	}
-	if !gap.IsValid() {
-		return gap, false
-	}
-	n := min(most, size(gap)/2+size(gap)%2)
-	return netipx.IPRangeFrom(before(gap.To(), n-1), gap.To()), true
-}
-
-// Between returns the range from a to a neighboring block of the host to, so that transferring it adds no block to the
-// map. The range lies in one block of host, and contains no address of used except a.
-func (m Map) Between(host, to string, a netip.Addr, used []netip.Addr) (r netipx.IPRange, ok bool) {
-	add := func(n int, with netipx.IPRange) {
-		needed := func(u netip.Addr) bool { return u != a && with.Contains(u) }
-		if n >= 0 && n < len(m.Blocks) && m.Blocks[n].Host == to && !slices.ContainsFunc(used, needed) && (!ok || size(with) < size(r)) {
-			r, ok = with, true
-		}
-	}
-	for n, b := range m.Blocks {
-		if end := m.end(n); b.Host == host && !a.Less(b.From) && !end.Less(a) {
-			add(n-1, netipx.IPRangeFrom(b.From, a))
-			add(n+1, netipx.IPRangeFrom(a, end))
-		}
-	}
-	return r, ok
-}
-
-// size returns the number of addresses in a range, capped at math.MaxUint64.
-func size(r netipx.IPRange) uint64 {
-	first, last := r.From().As16(), r.To().As16()
-	low, borrow := bits.Sub64(binary.BigEndian.Uint64(last[8:]), binary.BigEndian.Uint64(first[8:]), 0)
-	high, _ := bits.Sub64(binary.BigEndian.Uint64(last[:8]), binary.BigEndian.Uint64(first[:8]), borrow)
-	if high > 0 || low == math.MaxUint64 {
-		return math.MaxUint64
-	}
-	return low + 1
-}
-
-// before returns the nth address before one.
-func before(a netip.Addr, n uint64) netip.Addr {
-	b := a.As16()
-	low, borrow := bits.Sub64(binary.BigEndian.Uint64(b[8:]), n, 0)
-	binary.BigEndian.PutUint64(b[8:], low)
-	binary.BigEndian.PutUint64(b[:8], binary.BigEndian.Uint64(b[:8])-borrow)
-	if a.Is4() {
-		return netip.AddrFrom16(b).Unmap()
-	}
-	return netip.AddrFrom16(b)
 }

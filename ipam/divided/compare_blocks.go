@@ -1,0 +1,169 @@
+package divided
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weftnet/weft/ipam/blocks"
+)
+
+// survey collects the answers of all reachable hosts about a pool.
+type survey struct {
+	hosts    map[string]string // names of reachable hosts, by ID
+	missing  []string          // names of hosts that should be there
+	answered int
+	// members has the IDs of hosts that know the pool, and whether they have the network.
+	members     map[string]bool
+	waits       string          // the name of a host that is about to create the space
+	refused     string          // the refusal of a host, with its name
+	unreachable string          // the name of a member that did not answer
+	lost        map[string]bool // IDs of hosts that have the network, but no record of the blocks
+}
+
+// consult asks all hosts about a pool.
+func (l *Ledger) consult(ctx context.Context) (c survey, err error) {
+	hosts, missing, err := l.in.Peers.Hosts()
+	if err != nil {
+		return c, err
+	}
+	c.hosts, c.missing, c.members, c.lost = hosts, missing, map[string]bool{}, map[string]bool{}
+	over := map[string]*blocks.Map{} // by the host that has left the space
+	live := map[string]string{}      // origins of the others
+	var mu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(16)
+	for id, name := range hosts {
+		g.Go(func() error {
+			a, err := l.askHost(ctx, id, question{})
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case err != nil:
+				c.unreachable = name
+				return nil
+			case a.Refused != "":
+				c.refused = "host " + name + " " + a.Refused
+			case a.Waits:
+				c.waits = name
+			case a.Over && a.Map != nil:
+				over[id] = a.Map
+			case a.Map != nil:
+				c.members[id], live[id] = a.Uses, a.Map.Origin
+			case a.Uses:
+				c.lost[id] = true
+			}
+			c.answered++
+			return nil
+		})
+	}
+	_ = g.Wait()
+	for id, origin := range live {
+		if origin != l.state().Map.Origin { // this host has heard of two
+			c.refused = "host " + hosts[id] + " " + otherSpace
+			delete(c.members, id)
+		}
+	}
+	// If no live space exists, revive one that is over. Of several, all hosts choose the same one.
+	for _, id := range slices.SortedFunc(maps.Keys(over), func(a, b string) int { return strings.Compare(over[a].Origin, over[b].Origin) }) {
+		if h := l.state(); h.Map.Origin == "" || len(live) == 0 && h.over(l.host) && over[id].Origin < h.Map.Origin {
+			if err := l.learn(ctx, over[id], true); err != nil {
+				c.refused = "host " + hosts[id] + " sent an invalid answer: " + err.Error()
+			}
+		}
+		if l.state().Map.Origin == over[id].Origin {
+			c.members[id] = false
+		}
+	}
+	return c, nil
+}
+
+// answers reports whether a host knows the pool, or has the network.
+func (c survey) answers(id string) bool {
+	_, ok := c.members[id]
+	return ok || c.lost[id]
+}
+
+// unused reports whether no other host has the network: all that could were asked.
+func (c survey) unused(m blocks.Map, self string) bool {
+	for id := range m.Names {
+		if _, asked := c.members[id]; !asked && id != self {
+			return false
+		}
+	}
+	return !slices.Contains(slices.Collect(maps.Values(c.members)), true)
+}
+
+// Compare makes sure that this host has compared its blocks with the other hosts that are there. While none
+// answers, it asks again each time.
+func (l *Ledger) Compare(ctx context.Context) error {
+	if hosts, _, err := l.in.Peers.Hosts(); err != nil || l.knowsAll(hosts) {
+		return err
+	}
+	start := time.Now()
+	if err := hold(ctx, l.comparing); err != nil {
+		return fmt.Errorf("wait for the comparison of blocks with other hosts: %w", err)
+	}
+	defer func() { <-l.comparing }()
+	if l.compared.at.After(start) {
+		return l.compared.err
+	}
+	_, err := l.synchronize(ctx, nil)
+	if ctx.Err() == nil {
+		l.compared = outcome{at: time.Now(), err: err}
+	}
+	return err
+}
+
+// knowsAll reports whether the ledger was compared with others since the last of the reachable hosts joined. A host
+// that returns may have taken over blocks meanwhile.
+func (l *Ledger) knowsAll(hosts map[string]string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.met, func(id, _ string) bool { return hosts[id] == "" })
+	return l.met != nil && len(l.met) == len(hosts)
+}
+
+// compareWithNew compares the ledger with each host that joins or returns. Either side may have taken over blocks of
+// the other one.
+func (l *Ledger) compareWithNew(ctx context.Context) error {
+	hosts, _, err := l.in.Peers.Hosts()
+	if h := l.state(); err != nil || h.over(l.host) || l.knowsAll(hosts) {
+		return nil //nolint:nilerr // the next request says why
+	}
+	l.mu.Lock()
+	met := maps.Clone(l.met)
+	l.mu.Unlock()
+	if met == nil {
+		return nil
+	}
+	for id, name := range hosts {
+		if _, ok := met[id]; ok {
+			continue
+		}
+		a, err := l.askHost(ctx, id, question{})
+		l.mu.Lock()
+		if err != nil {
+			l.met = nil // the next request compares again: the host may have taken over blocks
+		} else if l.met != nil {
+			l.met[id] = name
+			// If this host has left, hand its blocks over: either the other host needs them, or both have left and one
+			// collects them all.
+			l.news = l.news || l.saved.Left && (a.Uses || len(l.saved.Map.Of(l.host)) > 0)
+		}
+		l.mu.Unlock()
+		if err != nil {
+			return fmt.Errorf("compare the blocks with host %s: %w", name, err)
+		}
+		if a.Refused != "" {
+			return fmt.Errorf("host %s %s", name, a.Refused)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,80 @@
+package divided
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/ipam/blocks"
+)
+
+// isConfirmed reports whether the record is the newest one, as far as any host knew since this one booted.
+func (l *Ledger) isConfirmed() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.confirmed
+}
+
+// confirm records that no reachable host knows of a newer record. The confirmation lasts until the next reboot, and
+// covers this record only: another one may be an old backup.
+func (l *Ledger) confirm(ctx context.Context, c survey) error {
+	if err := hold(ctx, l.writing); err != nil {
+		return err
+	}
+	defer func() { <-l.writing }()
+	l.mu.Lock()
+	confirmed, sum := l.confirmed, l.sum
+	l.mu.Unlock()
+	if !confirmed {
+		if err := l.note(ctx, sum); err != nil {
+			return err
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.confirmed = true
+	if c.answered > 0 || len(c.hosts) == 0 {
+		l.met = maps.Clone(c.hosts)
+	}
+	return nil
+}
+
+// note writes the checksum of a record to the Boot store; writing is held.
+func (l *Ledger) note(ctx context.Context, sum string) error {
+	if l.in.Boot == nil {
+		return nil
+	}
+	_, err := l.in.Boot.Write(ctx, store.Batch{Set: []store.Record{{Key: ledgerKeys + l.key.String(), Value: []byte(sum)}}})
+	return err
+}
+
+// sum returns the checksum of a record, as kept in the Boot store.
+func sum(record []byte) string { return fmt.Sprintf("%q", fmt.Sprintf("%x", sha256.Sum256(record))) }
+
+// oldRecord says what to do if no other host can confirm this host's record. It never suggests taking over a reachable
+// host, whatever it answers.
+func (c survey) oldRecord(m blocks.Map, self string) error {
+	const old = "this host's record of its addresses may be outdated, and "
+	if c.unreachable != "" {
+		return fmt.Errorf(old+"host %s, which may know that, has not answered in time; try again", c.unreachable)
+	}
+	var gone []string
+	for id := range m.Names {
+		if id != self && c.hosts[id] == "" {
+			gone = append(gone, m.Name(id))
+		}
+	}
+	slices.Sort(gone)
+	start := "host " + strings.Join(gone, " or ")
+	if len(gone) == 0 && c.refused != "" {
+		return errors.New(c.refused)
+	} else if len(gone) == 0 {
+		start, gone = "a host that had this network", []string{m.Name(self)}
+	}
+	return fmt.Errorf(old+"no other host answers that knows which ones it gave away since; start %s, or, if it will never return, run `weft address takeover %s`", start, strings.Join(gone, " "))
+}
