@@ -1,6 +1,5 @@
-// Package docs has no code, only what the pages promise: that links lead
-// somewhere, examples are those that the tests run, and options, settings and
-// errors are those of the program.
+// Package docs has only tests of the pages: links resolve, examples are those that the tests run, and options, settings
+// and errors match the program.
 package docs
 
 import (
@@ -95,7 +94,7 @@ var (
 	nothing = regexp.MustCompile(`[^a-z0-9 _-]`)
 )
 
-// anchor is what GitHub makes of a heading.
+// anchor returns the anchor that GitHub derives from a heading.
 func anchor(s string) string {
 	s = regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`).ReplaceAllString(s, "$1")
 	return strings.ReplaceAll(nothing.ReplaceAllString(strings.ToLower(s), ""), " ", "-")
@@ -143,7 +142,7 @@ func TestExamplesShown(t *testing.T) {
 	}
 }
 
-// The engine's own words, which are not in our source.
+// These messages come from the engine, so they are not in weft's source.
 var engineSays = map[string]bool{
 	"could not resolve driver weft in registry":       true,
 	"invalid key/value pair format in driver options": true,

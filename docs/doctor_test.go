@@ -15,7 +15,7 @@ import (
 	"github.com/weftnet/weft/internal/overview"
 )
 
-// TestCodes: commands.md has everything that can be wrong, in the program's words.
+// TestCodes: commands.md lists every kind of finding, with the program's text.
 func TestCodes(t *testing.T) {
 	_, table, _ := strings.Cut(read(t, "commands.md"), "| what is wrong |\n")
 	for _, k := range health.Kinds() {

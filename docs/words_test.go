@@ -44,8 +44,8 @@ func TestYAML(t *testing.T) {
 	}
 }
 
-// TestDockerfile: no test can pull its base images. It copies what there is, builds
-// as the Makefile does, and makes the root of hack/plugin.sh. Pages ask for the same Go.
+// TestDockerfile reads the Dockerfile, because no test can pull its base images. It must copy files that exist, build
+// as the Makefile does, and create the same root as hack/plugin.sh. The pages must name the same Go version.
 func TestDockerfile(t *testing.T) {
 	dockerfile, makefile, script := read(t, "../Dockerfile"), read(t, "../Makefile"), read(t, "../hack/plugin.sh")
 	one := strings.ReplaceAll(dockerfile, "\\\n", " ")
@@ -91,9 +91,8 @@ func TestDockerfile(t *testing.T) {
 	}
 }
 
-// asserted are the probes of e2e that hold what parity.md says of one version of the
-// built-in drivers, by the beginning of its line: the first word of the file, the
-// group, the probe, and the versions for which it lists a difference.
+// asserted maps the beginning of a line of parity.md about one version of the built-in drivers to the e2e probe that
+// checks it: the first word of the file, the group, the probe, and the versions for which it lists a difference.
 var asserted = map[string][4]string{
 	"Bridge: MAC address without `--mac-address`":                        {"table", "reach", "MAC address", "28"},
 	"Bridge: container address reached directly from the LAN":            {"table", "", "from outside, the container's own address and port", "20"},
@@ -109,8 +108,8 @@ var asserted = map[string][4]string{
 	"Macvlan and ipvlan: several networks on one parent":                 {"lan_table", "macvlan, two networks on one parent", "second network", "20"},
 }
 
-// TestParityAsserted: what parity.md says of one version of the built-in drivers is
-// in the table that make nightly puts to them.
+// TestParityAsserted: each claim of parity.md about one version of the built-in drivers has a probe in the table that
+// make nightly runs against them.
 func TestParityAsserted(t *testing.T) {
 	text := read(t, "parity.md")
 	lines, section := map[string]string{}, ""

@@ -28,8 +28,8 @@ func TestAddressHistory(t *testing.T) {
 		return out + errs
 	}
 	l.want("ready", fmt.Sprint(len(l.status(t).Endpoints)), "1")
-	// Additions to a tenure are written within about a second, and reported again after an
-	// earlier restart.
+	// Additions to a tenure are written within about a second. If the plugin restarts before that, they are reported
+	// again.
 	told := func() {
 		t.Helper()
 		for end := time.Now().Add(20 * time.Second); !strings.Contains(ask("10.77.0.5"), id[:12]) && time.Now().Before(end); {

@@ -7,9 +7,8 @@ import (
 	"testing"
 )
 
-// TestNames simulates an engine of version 29, which names the container that an address is for. A
-// container gets its address and MAC address again after it is recreated, after the plugin was
-// killed, and by reservation.
+// TestNames simulates an engine of version 29, which sends the container's name with an address request. A container
+// keeps its address and MAC address when it is recreated, after the plugin is killed, and by reservation.
 func TestNames(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -10,15 +10,14 @@ import (
 	"time"
 )
 
-// endpoints is how many the plugin has in these benchmarks.
+// endpoints is the number of endpoints in these benchmarks.
 const endpoints = 1000
 
-// crowded starts a plugin with many endpoints, and returns it with the function that starts its next
-// process.
+// crowded starts a plugin with many endpoints. It also returns a function that starts the plugin's next process.
 func crowded(b *testing.B) (p *process, begin func() *process) {
 	b.Helper()
 	dir := b.TempDir()
-	// A process that keeps the network namespace while the plugin is dead.
+	// This process keeps the network namespace alive while the plugin is down.
 	holder := exec.Command("sleep", "600")
 	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	if err := holder.Start(); err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// TestOwnBoot: if the host had a database of endpoints in this boot before, a new one says nothing
-// about running containers.
+// TestOwnBoot: if the endpoint database is replaced during a boot, its records count as lost, because containers may
+// still be running.
 func TestOwnBoot(t *testing.T) {
 	dir := t.TempDir()
 	log := logrus.New()

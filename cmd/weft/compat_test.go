@@ -49,7 +49,7 @@ func TestCompatibleRecords(t *testing.T) {
 	}
 }
 
-// TestCompatibleCommands: commands, how many arguments they take, and flags.
+// TestCompatibleCommands checks the commands, their numbers of arguments, and their flags.
 func TestCompatibleCommands(t *testing.T) {
 	root := program{env: func(string) string { return "" }}.commands()
 	root.InitDefaultHelpCmd()
@@ -63,7 +63,7 @@ func TestCompatibleCommands(t *testing.T) {
 				commands = append(commands, c.CommandPath()+" "+strings.Join(words, " "))
 			}
 		}
-		c.InheritedFlags() // adds those of its parents to Flags
+		c.InheritedFlags() // adds the parent commands' flags to Flags
 		c.Flags().VisitAll(func(f *pflag.Flag) {
 			flags = append(flags, fmt.Sprintf("%s --%s: %s", c.CommandPath(), f.Name, f.Value.Type()))
 			if f.Shorthand != "" {
@@ -92,7 +92,7 @@ func TestCompatibleExitCodes(t *testing.T) {
 	}
 }
 
-// TestCompatibleJSON: what commands print with --json, and what they and the plugin tell each other: one of both may be
+// TestCompatibleJSON checks the output of --json, and the messages between commands and plugin: either side may be
 // older.
 func TestCompatibleJSON(t *testing.T) {
 	for kind, v := range map[string]any{
@@ -167,7 +167,7 @@ func TestCompatibleMetrics(t *testing.T) {
 	compattest.Used(t, "metric", slices.DeleteFunc(slices.Compact(have), func(s string) bool { return !strings.HasPrefix(s, "weft_") }))
 }
 
-// TestCompatibleOptions parses options of networks, endpoints and pools. Each item ends with the modes that have it.
+// TestCompatibleOptions parses options of networks, endpoints and pools. Each item ends with the modes that accept it.
 func TestCompatibleOptions(t *testing.T) {
 	all := []string{record.ModeBridge, record.ModeMacvlan, record.ModeIPvlan, record.ModeOverlay}
 	try := func(kind string, parse func(mode, name, value string) error) {
@@ -207,7 +207,8 @@ func TestCompatibleOptions(t *testing.T) {
 	}
 }
 
-// TestCompatibleSettings: the settings of the managed plugin, and values of theirs. Each process has a network of its own.
+// TestCompatibleSettings checks the managed plugin's settings and their values. Each process has its own network
+// namespace.
 func TestCompatibleSettings(t *testing.T) {
 	t.Parallel()
 	type item struct {
@@ -231,7 +232,7 @@ func TestCompatibleSettings(t *testing.T) {
 	compattest.Used(t, "plugin setting", settable)
 	for _, item := range compattest.Items(t, "value") {
 		name, _, _ := strings.Cut(item, "=")
-		wrong := "GRACE" // one that is wrong keeps the plugin from serving, and then it names all that are
+		wrong := "GRACE" // one invalid setting stops the plugin, which then lists all invalid ones
 		if name == wrong {
 			wrong = "HISTORY"
 		}
@@ -244,7 +245,7 @@ func TestCompatibleSettings(t *testing.T) {
 	}
 }
 
-// TestCompatibleRoutes: where commands reach the plugin, and people its page and metrics.
+// TestCompatibleRoutes checks the URL paths of the admin socket, the page and the metrics.
 func TestCompatibleRoutes(t *testing.T) {
 	t.Parallel()
 	ns := netnstest.Enter(t)

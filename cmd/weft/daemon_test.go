@@ -39,7 +39,7 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-// The state of a release without instances belongs to the default one.
+// The state of a release without instances belongs to the default instance.
 func TestServeStateWithoutInstance(t *testing.T) {
 	t.Parallel()
 	netnstest.Enter(t)

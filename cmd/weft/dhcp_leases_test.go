@@ -64,8 +64,8 @@ func TestLeaseRenewed(t *testing.T) {
 	}
 }
 
-// TestServerReconfigured: new options appear in the status. Another range leads to a refusal, which
-// appears in the status, and once in the log, and does not affect the container.
+// TestServerReconfigured: new options appear in the status. After the range changes, the server refuses the renewal.
+// The status shows that, the log has it once, and the container is not affected.
 func TestServerReconfigured(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
@@ -115,7 +115,7 @@ func (l *lan) plug(ports ...string) {
 	l.host.Exec("ip", "link", "set", "lan0", "up")
 }
 
-// leased requests an address until there is one: a new bridge has no carrier yet.
+// leased repeats an address request until it succeeds, because a new bridge has no carrier at first.
 func (l *lan) leased(id, name string) (a string) {
 	l.t.Helper()
 	for range 100 {
@@ -256,8 +256,7 @@ func TestLeasedDualStack(t *testing.T) {
 			t.Errorf("%s: the server has %v", a, servers[n].Leases())
 		}
 	}
-	// If a start fails for its IPv6 address, no IPv4 lease stays on the server: the engine
-	// releases none.
+	// If a container fails to start for lack of an IPv6 address, weft must release the IPv4 lease: the engine does not.
 	before := len(servers[0].Leases())
 	for range 3 {
 		l.request(id4, "", "")
@@ -379,7 +378,7 @@ func TestKilledWhileLeasing(t *testing.T) {
 			})
 		}
 		time.Sleep(time.Duration(rand.IntN(150)) * time.Millisecond)
-		// The process is frozen until every worker has a request in it.
+		// Freeze the process until every worker has a request pending.
 		still()
 		l.again()
 		close(stop)

@@ -35,7 +35,7 @@ func TestServerForgets(t *testing.T) {
 			for range containers {
 				have[first(l.request(id, "", ""))] = true
 			}
-			time.Sleep(300 * time.Millisecond) // an address offered to two stations at once does not show that
+			time.Sleep(300 * time.Millisecond) // wait, because an address offered to two clients at once would hide the fault
 			server.Stop()
 			server = dhcptest.Start(t, kind, l.router, l.config) // with an empty lease file
 			got := l.request(id, "", "new")
@@ -55,9 +55,9 @@ func TestServerForgets(t *testing.T) {
 	}
 }
 
-// TestServerBackWithoutLeases: while a server was away, which a starting container noticed, it lost
-// its leases. It learns of the leases of running containers although none of them is due, and
-// before it assigns their addresses to others.
+// TestServerBackWithoutLeases: a starting container notices that the server is down, and the server returns without its
+// leases. weft requests the running containers' leases again although none is due, before the server assigns their
+// addresses to others.
 func TestServerBackWithoutLeases(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []dhcptest.Kind{dhcptest.Dnsmasq, dhcptest.ISC, dhcptest.Kea, dhcptest.Udhcpd} {

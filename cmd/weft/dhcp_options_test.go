@@ -28,8 +28,8 @@ func (l *lan) endpoint(n int, address, options string) (id, refusal string) {
 	return id, ""
 }
 
-// TestTold: real servers get the options that users set for all containers of a network, for a
-// name, and for an endpoint, which the engine sends after the address.
+// TestTold: real servers receive the DHCP options that users set for a network, for a name, and for an endpoint. The
+// engine sends an endpoint's options only after the address request.
 func TestTold(t *testing.T) {
 	t.Parallel()
 	for _, k := range []dhcptest.Kind{dhcptest.Dnsmasq, dhcptest.ISC, dhcptest.Kea} {
@@ -57,7 +57,7 @@ func told(t *testing.T, k dhcptest.Kind) {
 	l.network(subnet, gateway)
 	said := func(what, text string) {
 		t.Helper()
-		if k == dhcptest.Dnsmasq { // it logs the options
+		if k == dhcptest.Dnsmasq { // this server logs the options
 			until(t, what+" is in the server's log", func() bool { return strings.Contains(server.Log(), text) })
 		}
 	}
@@ -68,7 +68,7 @@ func told(t *testing.T, k dhcptest.Kind) {
 	l.want("a client identifier that the server knows", l.request(pool, "", "nas"), "10.77.0.33/24")
 	l.want("a MAC address as client identifier", l.request(pool, "", "box"), "10.77.0.44/24")
 
-	// The options of an endpoint: the address stays, unless the server has another one for it.
+	// With endpoint options, the address stays the same, unless the server has another one for them.
 	id, refusal := l.endpoint(1, web, `"hostname":"door","client_id":"0x0a0b0c","vendor_class":"else"`)
 	l.want("an endpoint's options", refusal, "")
 	said("the endpoint's vendor class", "vendor class: else")

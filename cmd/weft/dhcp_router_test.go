@@ -47,13 +47,13 @@ func TestDHCPWithoutRouter(t *testing.T) {
 	}
 }
 
-// TestDHCPOfAnotherDriver: weft also probes the LAN for addresses leased for networks of Docker's
-// own macvlan, of which it knows nothing else.
+// TestDHCPOfAnotherDriver: weft also probes leased addresses for networks of Docker's own macvlan driver, of which it
+// knows only the pool.
 func TestDHCPOfAnotherDriver(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
 	server := dhcptest.Start(t, dhcptest.ISC, l.router, l.config)
-	for _, a := range []string{"10.77.0.101", "10.77.0.102"} { // of stations that ask no server
+	for _, a := range []string{"10.77.0.101", "10.77.0.102"} { // static addresses of other stations
 		l.router.Exec("ip", "address", "add", a+"/32", "dev", "eth0")
 	}
 	l.start()

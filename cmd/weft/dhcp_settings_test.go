@@ -9,8 +9,8 @@ import (
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 )
 
-// TestLearnt: the container gets the routes and the MTU of a real server. The status shows settings
-// that Docker accepts from no plugin, and those left out.
+// TestLearnt: the container gets the routes and the MTU from a real server. The status shows the settings that a plugin
+// cannot pass to Docker, and those that weft left out.
 func TestLearnt(t *testing.T) {
 	t.Parallel()
 	for _, k := range []dhcptest.Kind{dhcptest.Dnsmasq, dhcptest.Kea} {

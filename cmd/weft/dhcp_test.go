@@ -173,7 +173,7 @@ func TestDHCP(t *testing.T) {
 		t.Errorf("status: %+v", status)
 	}
 
-	// The name's lease is kept, the others are released.
+	// The lease that is bound to a name is kept; the others are released.
 	l.release(id, web)
 	l.release(id, first)
 	granted(t, server, 3)
@@ -195,8 +195,8 @@ func TestDHCP(t *testing.T) {
 	}
 }
 
-// TestDHCPFromAServerThatPings: dnsmasq's default settings. The first offer comes after more than 3 s, and names the
-// router also if the user gave the subnet.
+// TestDHCPFromAServerThatPings uses dnsmasq's default settings. The first offer takes more than 3 s. It supplies the
+// router even if the user gave the subnet.
 func TestDHCPFromAServerThatPings(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
@@ -244,7 +244,7 @@ func TestDHCPAtOnce(t *testing.T) {
 	if s := l.leases(); len(leased) != 100 || len(s.Leases) != 100 || s.Counts.Granted != 100 {
 		t.Errorf("the server has granted %d, status has %d of %d", len(leased), len(s.Leases), s.Counts.Granted)
 	}
-	// All leases end with the pool, and the server is told.
+	// Releasing the pool releases all its leases at the server.
 	l.must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, id))
 	granted(t, server, 0)
 }
@@ -301,8 +301,7 @@ func TestDHCPOnTheHostsLAN(t *testing.T) {
 	l.must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, netID))
 }
 
-// TestDHCPSilent: no server, one that starts late, one that stops, and one that has lost all
-// leases.
+// TestDHCPSilent covers a missing server, one that starts late, one that stops, and one that has lost all leases.
 func TestDHCPSilent(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)

@@ -35,7 +35,7 @@ func TestDoctor(t *testing.T) {
 		}
 		var codes []health.Code
 		for _, f := range d.Findings {
-			// Neither is this plugin's affair: the machine's kernel, and the missing engine.
+			// Ignore the findings about the test machine: its kernel, and the missing engine.
 			if f.Code != health.KernelLacks && f.Code != health.EngineUnavailable {
 				codes = append(codes, f.Code)
 			}
@@ -66,8 +66,8 @@ func TestDoctor(t *testing.T) {
 	}
 }
 
-// TestDoctorNeedsRoot: another user would be told that nothing works. In a user namespace without a
-// map, the test is such a user.
+// TestDoctorNeedsRoot: without root, doctor would wrongly report that nothing works. The test runs in a user namespace
+// without an ID map, where it is not root.
 func TestDoctorNeedsRoot(t *testing.T) {
 	t.Parallel()
 	cmd := exec.CommandContext(t.Context(), "unshare", "-U", os.Args[0], "doctor")

@@ -19,19 +19,19 @@ import (
 	"github.com/weftnet/weft/internal/releasetest"
 )
 
-// usedNetwork is a network as the engine creates it, with a container that has each option.
+// usedNetwork describes a network and its one container, with their options.
 type usedNetwork struct {
 	subnets  []string // as SUBNET, or SUBNET,RANGE
 	ipam     string   // options, in JSON
 	options  string
 	internal bool
-	endpoint string // options
-	address  string // that the user chose, and
+	endpoint string // the endpoint's options
+	address  string // chosen by the user, like gateway
 	gateway  string
 }
 
-// used has everything that a host of 3d8bfdb can have without other hosts and other kernels. What a later release adds
-// does not belong here: going back needs to work only while it was not used.
+// used has every feature of release 3d8bfdb that needs no second host and no special kernel. Do not add later features:
+// a downgrade has to work only while they are unused.
 var used = map[string]usedNetwork{
 	"bridge": {
 		subnets: []string{"10.91.0.0/24,10.91.0.128/25", "fd91::/64"}, ipam: `"reserve.db":"10.91.0.20,02:00:0a:5b:00:14","keep":"1h","quarantine":"10s"`,
@@ -61,10 +61,10 @@ var used = map[string]usedNetwork{
 	"policy": {subnets: []string{"10.45.0.0/16,10.45.1.0/24", "fd45::/64,fd45::1:0/112"}, options: `"mode":"overlay","vni":"8"`, endpoint: `"group":"db"`},
 }
 
-// backHost is a host whose release changes under its containers.
+// backHost is a host that is upgraded and downgraded while its containers run.
 type backHost struct{ *lan }
 
-// serve starts a release, and ends the one that runs.
+// serve stops the running release, and starts the given one.
 func (h backHost) serve(program string) {
 	h.t.Helper()
 	if h.process != nil {
@@ -82,7 +82,7 @@ func (h backHost) create(name string, n usedNetwork) (pools []string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	var data [2][]string // of each family
+	var data [2][]string // by IP family
 	for _, s := range n.subnets {
 		subnet, sub, _ := strings.Cut(s, ",")
 		six := strings.Contains(subnet, ":")
@@ -136,7 +136,7 @@ func (h backHost) end(name, network string, pools []string) {
 	}
 }
 
-// command runs a command of the release that runs.
+// command runs a command of the running release.
 func (h backHost) command(words ...string) {
 	h.t.Helper()
 	cmd := exec.Command(h.Path, append(words, "--socket", filepath.Join(h.dir, adminSocket))...)
@@ -158,7 +158,7 @@ func (h backHost) has() map[string]any {
 	return d
 }
 
-// same compares what two releases say of one host. Only a has what the earlier release does not know.
+// same compares the status of one host in two releases. It ignores fields that only a, the later release, has.
 func same(t *testing.T, when string, a, b map[string]any) {
 	t.Helper()
 	passes := cmpopts.IgnoreMapEntries(func(k string, _ any) bool { return k == "counts" || k == "expires" || k == "Granted" })
@@ -191,8 +191,8 @@ func known(v, by any) any {
 	return v
 }
 
-// TestGoBack goes back to the release before this one and forward again, under running containers. What both releases
-// have is stored such that both read it: fields of this one are left out while they are empty.
+// TestGoBack downgrades to the previous release and upgrades again while containers run. Both releases can read the
+// records, because new fields are omitted while they are empty.
 func TestGoBack(t *testing.T) {
 	t.Parallel()
 	before, now := releasetest.Build(t, released), os.Args[0]
@@ -218,7 +218,7 @@ func TestGoBack(t *testing.T) {
 
 	h.serve(before)
 	same(t, "gone back", written, h.has())
-	for name := range used { // it works, too
+	for name := range used { // the earlier release can use the networks, too
 		h.end("web", name, pools[name])
 		h.run("mail", name, pools[name])
 	}

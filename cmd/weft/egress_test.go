@@ -24,12 +24,12 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// internet is what lies beyond a host: a DNS server at the address of the host's resolver, and servers that say who they
-// are.
+// internet simulates the outside of a host: a DNS server at the address of the host's resolver, and servers that answer
+// with their identity.
 type internet struct {
 	*explained
 	site, other, lan netip.Addr // two servers, and one on the host's LAN
-	queries          string     // file with the questions that the DNS server had
+	queries          string     // file with the queries that the DNS server received
 }
 
 const other6 = "2a00:1450::15"
@@ -93,7 +93,7 @@ func (x *internet) dial(ctx context.Context, network, to string) (c net.Conn, er
 	return c, err
 }
 
-// lookup asks DNS, from the container, at an address where no server is.
+// lookup sends a DNS query from the container, to an address without a server.
 func (x *internet) lookup(name string) string { return x.lookupIn("ip4", name) }
 
 func (x *internet) lookupIn(family, name string) string {
@@ -110,7 +110,7 @@ func (x *internet) lookupIn(family, name string) string {
 	return strings.Trim(fmt.Sprint(list), "[]")
 }
 
-// secure connects by TLS, with a server name, and returns what the server says.
+// secure connects by TLS with a server name, and returns the server's answer.
 func (x *internet) secure(to, name string) string {
 	c, err := x.dial(x.t.Context(), "tcp", to)
 	if err != nil {
@@ -125,7 +125,7 @@ func (x *internet) secure(to, name string) string {
 	return say(s, "GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
 }
 
-// plain sends bytes, and returns what the server says.
+// plain sends bytes, and returns the server's answer.
 func (x *internet) plain(to, text string) string {
 	c, err := x.dial(x.t.Context(), "tcp", to)
 	if err != nil {
@@ -151,7 +151,7 @@ func say(c net.Conn, text string) string {
 		if r.StatusCode != http.StatusOK {
 			_, about, _ := strings.Cut(string(b), "weft: ")
 			b = fmt.Append(nil, r.StatusCode)
-			if name, _, ok := strings.Cut(about, ": "); ok { // what did not answer
+			if name, _, ok := strings.Cut(about, ": "); ok { // the destination that did not answer
 				b = fmt.Append(b, " ", name)
 			}
 		}
@@ -163,7 +163,7 @@ func say(c net.Conn, text string) string {
 	return strings.Join(all, ", ")
 }
 
-// answers waits until the container's questions are answered.
+// answers waits until the container's DNS queries are answered.
 func (x *internet) answers() {
 	x.t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
@@ -181,7 +181,7 @@ func get(host string) string {
 	return "GET / HTTP/1.1\r\nHost: " + host + "\r\nConnection: close\r\n\r\n"
 }
 
-// upgrade asks for another protocol on the connection.
+// upgrade requests a protocol upgrade on the connection.
 func upgrade(to string) string {
 	return "GET / HTTP/1.1\r\nHost: site.example\r\nConnection: Upgrade, close\r\nUpgrade: " + to + "\r\n\r\n"
 }
@@ -195,7 +195,7 @@ func (x *internet) asks(question string, flags ...string) string {
 	return string(out)
 }
 
-// TestEgressByName: containers reach what egress_allow names, by its name alone, and nothing else.
+// TestEgressByName: containers reach the names in egress_allow, only by name, and nothing else.
 func TestEgressByName(t *testing.T) {
 	x := confinedWorld(t, "site.example,*.site.example,ssh.other.example:22,169.254.169.254:22")
 	x.answers()
@@ -257,8 +257,8 @@ func TestEgressByName(t *testing.T) {
 	}
 }
 
-// TestEgressFamilies: a site with four IPv6 addresses that lead nowhere answers by IPv4, and then at once. Without a way out
-// by IPv6, names have no such address.
+// TestEgressFamilies: a site with four unreachable IPv6 addresses is reached by IPv4, and without delay the next time.
+// If the host has no IPv6 route, names resolve to no IPv6 address.
 func TestEgressFamilies(t *testing.T) {
 	x := confinedWorld(t, "*.site.example,both.site.example:22")
 	x.outside.Exec("nft", "add rule inet seen in ip6 daddr 2a00:dead::/32 counter")
@@ -276,7 +276,7 @@ func TestEgressFamilies(t *testing.T) {
 	if strings.Contains(before, "packets 0 ") {
 		t.Errorf("IPv6 was not tried: %s", before)
 	}
-	// On a busy machine, the first address may take so long that the next one gets its turn.
+	// On a busy machine, the first address may take so long that the next one is dialed.
 	for round, after := 1, ""; after != before; round++ {
 		if round > 5 {
 			t.Fatalf("an address that led nowhere was tried first again: %s, then %s", before, after)
@@ -297,12 +297,12 @@ func TestEgressFamilies(t *testing.T) {
 	}
 }
 
-// TestEgressClosed: no packet of any kind leaves but to what is allowed, and no question about another name. A container
-// with all privileges sends them.
+// TestEgressClosed: a container with all privileges can send no packet to a destination that is not allowed, and no DNS
+// query for a name that is not allowed.
 func TestEgressClosed(t *testing.T) {
 	x := confinedWorld(t, "site.example")
 	x.answers()
-	for _, kind := range []string{"tcp", "udp"} { // servers of the host, at all its addresses
+	for _, kind := range []string{"tcp", "udp"} { // servers on the host, listening on all its addresses
 		if kind == "tcp" {
 			l, err := net.Listen("tcp", ":7777")
 			if err != nil {
@@ -337,20 +337,20 @@ func TestEgressClosed(t *testing.T) {
 		}
 		defer func() { _ = c.Close() }()
 		for range 3 {
-			_, _ = c.Write(b) // an answer of the firewall may be an error here
+			_, _ = c.Write(b) // the firewall's rejection may appear as an error here
 		}
 	}
 	for _, to := range []string{"10.5.0.1:7777", "192.0.2.1:7777", "93.184.215.15:443", "93.184.215.15:123", "93.184.215.15:53", "169.254.169.254:53", "[" + other6 + "]:443", "[" + other6 + "]:53"} {
 		send("udp", to, []byte("secret"))
 	}
-	// Segments without a connection, as bytes of TCP headers: ACK, FIN, RST, and one without flags.
+	// TCP headers of segments without a connection: ACK, FIN, RST, and no flags.
 	for _, flags := range []byte{0x10, 0x11, 0x04, 0x00} {
 		send("ip4:6", "93.184.215.15", []byte{0x30, 0x39, 0, 22, 0, 0, 0, 1, 0, 0, 0, 1, 0x50, flags, 1, 0, 0, 0, 0, 0})
 	}
 	for _, proto := range []string{"ip4:1", "ip4:4", "ip4:47", "ip4:50", "ip4:132", "ip4:253"} {
 		send(proto, "93.184.215.15", []byte{8, 0, 0xf7, 0xff, 0, 0, 0, 0, 's', 'e', 'c', 'r', 'e', 't', 0, 0})
 	}
-	// What finds neighbors belongs to no connection.
+	// Neighbor discovery belongs to no tracked connection.
 	for _, kind := range []byte{128, 133, 135, 136, 137, 143} {
 		send("ip6:58", other6, append([]byte{kind, 0, 0, 0}, make([]byte, 20)...))
 	}
@@ -370,7 +370,7 @@ func TestEgressClosed(t *testing.T) {
 	if out, _ := x.forge("forged.example"); strings.Contains(out, "forged.example") || !strings.Contains(out, "secret.other.example") {
 		t.Errorf("a station of the LAN asks as the container:\n%s", out)
 	}
-	// One packet after all others: what comes behind it has not come.
+	// Connect once more, so that all earlier packets have arrived or been dropped.
 	if got := x.secure("93.184.215.14:443", "site.example"); got != "site.example at 93.184.215.14" {
 		t.Error(got)
 	}
@@ -384,7 +384,7 @@ func TestEgressClosed(t *testing.T) {
 	x.survives(syscall.SIGKILL)
 }
 
-// forge asks for a name from the LAN, with the container's address, and returns what containers were refused.
+// forge sends a DNS query from the LAN with the container's source address, and returns the list of refusals.
 func (x *internet) forge(name string) (string, int) {
 	x.t.Helper()
 	x.host.Exec("sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.lan0.rp_filter=0")
@@ -414,11 +414,11 @@ func (x *internet) forge(name string) (string, int) {
 		x.t.Errorf("%s has an address", name)
 	}
 	x.outside.Exec("ip", "addr", "del", "10.5.0.2/32", "dev", "lo")
-	x.lookup("site.example") // is answered after those
+	x.lookup("site.example") // this query is answered after the forged ones
 	return x.command("status", "refused")
 }
 
-// TestEgressFlush: packets that leave while another program has removed all rules open no way for those behind them.
+// TestEgressFlush: packets that leave while another program has flushed the rules open no path for later packets.
 func TestEgressFlush(t *testing.T) {
 	x := confinedWorld(t, "site.example")
 	x.answers()
@@ -437,7 +437,7 @@ func TestEgressFlush(t *testing.T) {
 		all = append(all, c)
 	}
 	seen := func() (n int) {
-		for range all { // errors of the firewall come with a later packet
+		for range all { // the firewall's rejection is reported with a later packet
 			for _, c := range all {
 				_, _ = c.Write([]byte("secret"))
 			}
@@ -457,7 +457,7 @@ func TestEgressFlush(t *testing.T) {
 	if n := seen(); n != 0 {
 		t.Fatalf("%d packets have left", n)
 	}
-	_ = x.Process.Signal(syscall.SIGSTOP) // or it may restore the rules before a packet is sent
+	_ = x.Process.Signal(syscall.SIGSTOP) // otherwise the plugin may restore the rules before a packet is sent
 	x.host.Exec("nft", `flush ruleset; table inet other {chain out {type nat hook postrouting priority 100; masquerade;};}`)
 	if n := seen(); n == 0 {
 		t.Fatal("no packet has left without rules")
@@ -470,8 +470,8 @@ func TestEgressFlush(t *testing.T) {
 	}
 }
 
-// TestEgressCrowd: a container that opens all connections it can leaves enough files to the plugin, and makes room for another
-// one. It works itself once it has closed them.
+// TestEgressCrowd: a container that opens as many connections as it can leaves enough file descriptors for the plugin
+// and for another container. It can connect again once it has closed them.
 func TestEgressCrowd(t *testing.T) {
 	x := confinedWorld(t, "site.example,192.0.2.9:22")
 	_ = x.Process.Signal(syscall.SIGTERM)
@@ -481,10 +481,10 @@ func TestEgressCrowd(t *testing.T) {
 	greedy, modest := x.ns["box"], x.ns["next"]
 	modest.Exec("sh", "-ec", "ip route add 0.0.0.0/1 via 10.5.0.1; ip route add 128.0.0.0/1 via 10.5.0.1")
 	var open []net.Conn
-	for n := range 200 { // half-said hellos and requests, and connections to an address
+	for n := range 200 { // incomplete ClientHellos and HTTP requests, and connections to an address
 		c, err := x.dial(t.Context(), "tcp", []string{"93.184.215.14:443", "93.184.215.14:80", "192.0.2.9:22"}[n%3])
 		if err != nil {
-			continue // one too many
+			continue // over the limit
 		}
 		defer func() { _ = c.Close() }()
 		_, _ = c.Write([]byte{22, 3, 1})
@@ -537,7 +537,7 @@ func (x *internet) restart(by ...string) {
 	x.answers()
 }
 
-// survives: without the plugin, nothing opens, and after its start, all is as before.
+// survives checks that egress stays closed while the plugin is down, and works as before after its restart.
 func (x *internet) survives(end os.Signal) {
 	x.t.Helper()
 	t := x.t
@@ -566,8 +566,8 @@ func (x *internet) survives(end os.Signal) {
 	}
 }
 
-// TestEgressSubnets: allowed subnets are reached directly, by every protocol. The host is closed unless its own address is
-// listed. An overlay network has the same rules where weft is its way out.
+// TestEgressSubnets: allowed subnets are reached directly, by every protocol. The host is closed unless its own address
+// is listed. An overlay network has the same rules if weft provides its egress.
 func TestEgressSubnets(t *testing.T) {
 	x := confinedWorld(t, "93.184.215.0/28,192.0.2.0/24,192.0.2.9:8443,*.site.example")
 	var l, own net.Listener
@@ -600,7 +600,8 @@ func TestEgressSubnets(t *testing.T) {
 	}
 }
 
-// open tells whether somebody serves a port: a connection that is refused by name is made first.
+// open reports whether a port is "open" or "closed". It also reads, because the proxy accepts a connection before it
+// refuses it.
 func (x *internet) open(to string) string {
 	c, err := x.dial(x.t.Context(), "tcp", to)
 	if err != nil {
@@ -614,7 +615,7 @@ func (x *internet) open(to string) string {
 	return "closed"
 }
 
-// wide is open for a container on the network wide, which then takes the place of box.
+// wide calls open from a container on the network "wide", which replaces box from then on.
 func (x *internet) wide(to string) string {
 	if x.ns["far"] == nil {
 		x.connect("far", "wide", "10.6.0.2", "")

@@ -26,7 +26,7 @@ type broken struct {
 	breaks   string // "WHERE: COMMANDS", on the host or in a container
 	repairs  string
 	question string
-	want     string // of --minimal
+	want     string // the output of --minimal
 }
 
 // asked are questions about a host on which nothing is broken.
@@ -73,8 +73,8 @@ var asked = []broken{
 	{"nobody has the address", "", "", "client 10.1.0.99", "no-neighbor 10.1.0.99"},
 }
 
-// faults returns those that need commands. bridge and port are the host's links of network blue and of
-// web.
+// faults returns the faults that commands cause. bridge is the bridge of network blue, and port the host's end of web's
+// veth.
 func faults(bridge, port string) []broken {
 	return []broken{
 		{"interface down", "web: ip link set eth0 down", "web: ip link set eth0 up; ip route add default via 10.1.0.1", "client web", "link-down web"},
@@ -109,7 +109,8 @@ func faults(bridge, port string) []broken {
 	}
 }
 
-// TestExplain breaks a host in ways that users meet. Before and after each, the same packet gets through.
+// TestExplain breaks a host in ways that users encounter. The same packet gets through before each fault and after its
+// repair.
 func TestExplain(t *testing.T) {
 	t.Parallel()
 	x := newExplained(t)
@@ -173,7 +174,7 @@ func TestExplain(t *testing.T) {
 	x.killed()
 }
 
-// forms checks the other forms of an answer, and questions that have none.
+// forms checks the other output formats, and invalid questions.
 func (x *explained) forms() {
 	x.t.Helper()
 	for question, want := range map[string]string{
@@ -292,7 +293,7 @@ func (x *explained) pings(bridge string) {
 	x.sh("host", "ip link del vx0; ip neigh del 10.1.0.77 dev "+bridge)
 }
 
-// lives waits for a dropped packet of real traffic: a UDP client that nobody probes.
+// lives checks the live mode, which sends no probe, with the dropped packets of a UDP client.
 func (x *explained) lives() {
 	x.t.Helper()
 	x.sh("host", "iptables -I FORWARD -p udp --dport 53 -j DROP")
@@ -364,13 +365,13 @@ func (x *explained) both(bridge string) {
 	}
 }
 
-// hostile: what another host says reaches no other command, and cannot pass for this host's advice.
+// hostile checks that a remote host's answer reaches no other command, and cannot pass for this host's advice.
 func (x *explained) hostile() {
 	x.t.Helper()
 	script := filepath.Join(x.t.TempDir(), "there")
 	const answer = `{"from":"a","to":"b","to_address":"fd00:1::99%%;touch${IFS}x;","why":"no\nDo: iptables -F","do":"%s"}`
 	content := "#!/bin/sh\necho \"$@\" >>" + script + ".asked\ncat <<'E'\n" + fmt.Sprintf(answer, strings.Repeat("x", 2000)) + "\nE\n"
-	if err := os.WriteFile(script, []byte(content), 0o700); err != nil { //nolint:gosec // a program
+	if err := os.WriteFile(script, []byte(content), 0o700); err != nil { //nolint:gosec // it must be executable
 		x.t.Fatal(err)
 	}
 	out, _ := x.explain("client", "far:80", "--remote", script)
@@ -383,7 +384,7 @@ func (x *explained) hostile() {
 	}
 }
 
-// killed: the kernel removes the rules of a trace when the command is killed.
+// killed checks that the kernel removes the rules of a trace when the command is killed.
 func (x *explained) killed() {
 	x.t.Helper()
 	cmd := exec.Command(os.Args[0], "explain", "client", "192.0.2.9", "--live", "--state", x.dir)

@@ -25,12 +25,12 @@ type explained struct {
 	*process
 	t          *testing.T
 	host       *netnstest.NS
-	outside    *netnstest.NS // 192.0.2.9, at the host's card lan0
+	outside    *netnstest.NS // 192.0.2.9, on the host's interface lan0
 	ns         map[string]*netnstest.NS
 	pids       map[string]int
 	containers map[string]*engine.Container
 	socket     string
-	last       *overview.Host // the status since the plugin ended
+	last       *overview.Host // the status to serve once the plugin has stopped
 }
 
 func newExplained(t *testing.T) *explained {
@@ -122,7 +122,7 @@ func (x *explained) connect(name, network string, address string, options string
 	x.must(x.t, "NetworkDriver.ProgramExternalConnectivity", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Options":{%s}}`, hexID(network), ep, options))
 }
 
-// listen has a container listen at an address: of TCP, or of UDP with "udp ADDRESS".
+// listen makes a container listen on a TCP address, or on a UDP address with "udp ADDRESS".
 func (x *explained) listen(name, at string) {
 	x.t.Helper()
 	var l io.Closer

@@ -101,7 +101,7 @@ func paths(v any, at string, all map[string]bool) {
 	switch v := v.(type) {
 	case map[string]any:
 		for k, x := range v {
-			if k == "" { // an entry of a map, and no field
+			if k == "" { // a map key, not a field
 				continue
 			}
 			p := strings.TrimPrefix(at+"."+k, ".")

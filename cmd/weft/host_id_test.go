@@ -15,8 +15,8 @@ import (
 	"github.com/weftnet/weft/overlay"
 )
 
-// TestOwnMachine: a copy of a machine is another host. A machine with a new network card, a new
-// board or without devices is not.
+// TestOwnMachine: a cloned machine counts as another host. A machine with a new network card, a new board or no devices
+// stays the same host.
 func TestOwnMachine(t *testing.T) {
 	db, err := store.Open(filepath.Join(t.TempDir(), "weft.db"), store.Options{NoSync: true})
 	if err != nil {

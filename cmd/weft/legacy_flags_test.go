@@ -27,7 +27,7 @@ func TestOneDash(t *testing.T) {
 				forms = map[string]string{"-" + name: "true", "--" + name: "true", "-" + name + "=false": "false"}
 			}
 			for form, want := range forms {
-				// Flags of the first release could also stand before a command's second word.
+				// The first release also accepted flags before the subcommand.
 				first, second, _ := strings.Cut(path, " ")
 				for _, line := range []string{path + " " + form, first + " " + form + " " + second} {
 					args := normalizeFlags(root, strings.Fields(line))

@@ -64,7 +64,7 @@ func thisBoot(t *testing.T) string {
 	return id
 }
 
-// ended makes a state one that was last used in an earlier boot.
+// ended marks a state as last used in an earlier boot.
 func ended(t *testing.T, dir string) {
 	t.Helper()
 	recordsOf(t, filepath.Join(dir, "weft.db"), store.Record{Key: bootKey, Value: []byte(earlierBoot)})
@@ -89,9 +89,9 @@ func serveState(t *testing.T, ns *netnstest.NS, dir string, env ...string) (p *p
 
 const bridgeNetwork = `{"NetworkID":"n1","Options":{},"IPv4Data":[{"Pool":"10.7.0.0/24","Gateway":"10.7.0.1/24"}]}`
 
-// TestAdopt: a plugin with SCOPE=global from a release without instances was upgraded. Until the host
-// restarts, it goes on as the default instance, which its containers' links belong to. Then its instance
-// is global, whatever another plugin did meanwhile.
+// TestAdopt upgrades a plugin with SCOPE=global from a release without instances. Until the host reboots, it runs as
+// the default instance, which owns its containers' links. After that, its instance is global, whatever another plugin
+// did meanwhile.
 func TestAdopt(t *testing.T) {
 	t.Parallel()
 	ns, dir := netnstest.New(t), formerGlobal(t, thisBoot(t))
@@ -135,8 +135,8 @@ func TestAdopt(t *testing.T) {
 	beside.stop(t)
 }
 
-// TestAdoptNothing: nothing of the state is in the kernel, because the host was restarted together with
-// the upgrade, or because it has no network. Then the default instance is that of another plugin.
+// TestAdoptNothing: the state has no objects in the kernel, because the host rebooted during the upgrade or the state
+// has no network. The plugin then leaves the default instance to another plugin.
 func TestAdoptNothing(t *testing.T) {
 	t.Parallel()
 	ns := netnstest.New(t)
@@ -154,8 +154,8 @@ func TestAdoptNothing(t *testing.T) {
 	beside.stop(t)
 }
 
-// TestAdoptPaths: a plugin that runs without Docker's help keeps the socket, and by it its name, with the
-// state that an earlier release wrote. All others have the paths of their instance.
+// TestAdoptPaths: an unmanaged plugin with the state of an earlier release keeps its socket, and so its name. All other
+// plugins use the paths of their instance.
 func TestAdoptPaths(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// TestLogs: the plugin's log has no times and no escaped quotes under an engine, and `weft logs` shows
-// it with the times. With -f, it goes on when the plugin is restarted.
+// TestLogs: under an engine, the plugin's log has no timestamps and no escaped quotes, and `weft logs` shows it with
+// timestamps. With -f, the command continues after the plugin restarts.
 func TestLogs(t *testing.T) {
 	dir := t.TempDir()
 	p := start(t, dir, "LOG_FORMAT=plain")

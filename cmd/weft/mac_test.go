@@ -68,8 +68,8 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 		_, out, errs := weft(t, "", append(strings.Fields(args), "--socket", filepath.Join(l.dir, adminSocket))...)
 		return out + errs
 	}
-	// Nothing is reserved for it: it keeps the address, and so does the next container with the
-	// station's own MAC address.
+	// A MAC address without a reservation keeps the leased address. So does the next container, which uses the DHCP
+	// client's own MAC address.
 	a := l.request(pool, "", "")
 	for _, mac := range []string{unknown, unknown, ""} {
 		id, refusal := endpoint(a, mac)
@@ -86,7 +86,7 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 		}
 	}
 	l.release(pool, a)
-	// There is a reservation: the error says what to do, and that works.
+	// If the MAC address has a reservation, the error gives a remedy that works.
 	a = l.request(pool, "", "")
 	_, refusal := endpoint(a, known)
 	l.contains("a MAC address that the server knows", refusal, "MAC address "+known+": the DHCP server on lan0 has 10.77.0.33 for it")

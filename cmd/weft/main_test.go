@@ -103,8 +103,6 @@ func answers(t *testing.T, socket string, doc overview.Host) {
 
 var at = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 
-// TestStatusDuplicates: two hosts with one ID undo each other's changes, so every host that notices
-// reports an error.
 // example returns a plugin with a network, an endpoint, and a repair that failed.
 func example() overview.Host {
 	h := overview.Empty()
@@ -133,8 +131,7 @@ func TestStatusDuplicates(t *testing.T) {
 	}
 }
 
-// TestStatusText: the command prints the sections that were asked for, and says in its exit code that
-// something is wrong.
+// TestStatusText: the command prints the requested sections, and reports problems in its exit code.
 func TestStatusText(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	h := example()
@@ -199,7 +196,7 @@ func TestStatusFindsPlugins(t *testing.T) {
 	if code != 1 || !strings.Contains(errs, "no plugin found") || strings.Count(errs, "\n") != 1 {
 		t.Errorf("none: exit %d, %q", code, errs)
 	}
-	// As long as the engine's own paths, which exceed a socket address.
+	// The path is as long as the engine's own, which do not fit into a socket address.
 	for _, c := range []string{"a", "b"} {
 		dir := filepath.Join(root, "plugins", strings.Repeat(c, 64), "propagated-mount")
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -218,7 +215,7 @@ func TestStatusFindsPlugins(t *testing.T) {
 	if code, _, errs := weft(t, root, "logs", "--instance", "local"); code != 2 || strings.Count(errs, adminSocket) != 2 {
 		t.Errorf("two of one instance: exit %d, %s", code, errs)
 	}
-	// Without digits: the engine's name of each, and the instance.
+	// The titles show each plugin's name in the engine and its instance, instead of its ID.
 	for c, instance := range map[string]string{"a": "", "b": "global"} {
 		dir := filepath.Join(root, "plugins", strings.Repeat(c, 64))
 		if err := os.WriteFile(filepath.Join(dir, "config.json"), []byte(`{"plugin":{"Name":"weft-`+c+`:latest"}}`), 0o600); err != nil {
@@ -265,7 +262,7 @@ func TestStatusFindsPlugins(t *testing.T) {
 	if code != 0 || strings.Contains(out, "weft a") || !strings.Contains(out, "weft b, instance global: recovering\n") || !strings.Contains(errs, "aaa/propagated-mount/"+adminSocket+" is skipped") {
 		t.Errorf("a socket of a user: exit %d, %s got:\n%s", code, errs, out)
 	}
-	// The same directory under two names is one.
+	// Two paths to the same directory count as one plugin.
 	link := filepath.Join(t.TempDir(), "link")
 	if err := os.Symlink(root, link); err != nil {
 		t.Fatal(err)

@@ -28,11 +28,11 @@ func BenchmarkScrape(b *testing.B) {
 			netID, fmt.Sprintf("%012x", i)+strings.Repeat("e", 52), addr))
 	}
 	var last float64
-	// The best of each: the plugin and the machine also do other work.
+	// Take the best value of each measure, because the plugin and the machine also do other work.
 	garbage, took := math.Inf(1), time.Hour
 	for b.Loop() {
-		for range 5 { // not longer than a minute: then the plugin forgets endpoints that were never joined
-			time.Sleep(1100 * time.Millisecond) // until the plugin looks again
+		for range 5 { // stay below a minute, after which the plugin removes endpoints that were never joined
+			time.Sleep(1100 * time.Millisecond) // until the plugin takes a new snapshot
 			begin := time.Now()
 			text := scrape(b)
 			took = min(took, time.Since(begin))

@@ -78,8 +78,7 @@ func TestPrometheus(t *testing.T) {
 	p.stop(t)
 }
 
-// prometheus starts Prometheus in ns, with everything that takes time shortened, and returns its
-// directory.
+// prometheus starts Prometheus in ns with shortened intervals, and returns its directory.
 func prometheus(t *testing.T, ns *netnstest.NS) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -143,8 +142,7 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// TestMetricsPortTaken: the networks work, one line says what is wrong, and metrics are served once
-// the port is free.
+// TestMetricsPortTaken: the networks work, one line reports the problem, and metrics are served once the port is free.
 func TestMetricsPortTaken(t *testing.T) {
 	t.Parallel()
 	ns := netnstest.Enter(t)

@@ -15,9 +15,8 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// TestServeLaterRecords: a later release has added a field to a record. This release refuses to
-// work with it, and changes neither the records nor the kernel. So the way back to that release
-// stays open.
+// TestServeLaterRecords: a later release has added a field to a record. This release refuses to serve, and changes
+// neither the records nor the kernel, so the user can return to the later release.
 func TestServeLaterRecords(t *testing.T) {
 	t.Parallel()
 	ns, dir := netnstest.New(t), t.TempDir()
@@ -36,7 +35,7 @@ func TestServeLaterRecords(t *testing.T) {
 	p.stop(t)
 
 	kernel := func() string { return ns.Exec("ip", "-o", "address") + ns.Exec("nft", "list", "ruleset") }
-	// A start writes these first: they must be missing afterwards.
+	// A normal start writes these records first; this one must not write them.
 	forget(t, dir+"/weft.db", instanceKey, bootKey, machineKey)
 	before, tried := kernel(), 0
 	files, err := filepath.Glob(dir + "/*.db")
@@ -89,7 +88,7 @@ func forget(t *testing.T, file string, keys ...string) {
 	}
 }
 
-// recordsOf writes records to the store in a file, and returns all that it has then.
+// recordsOf writes records to the store in a file, and returns all of the store's records.
 func recordsOf(t *testing.T, file string, set ...store.Record) []store.Record {
 	t.Helper()
 	s, err := store.Open(file, store.Options{NoSync: true})

@@ -14,8 +14,8 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// TestPolicyPublishedIPv6: the plugin passes IPv6 clients of a published port on to a container that has only IPv4. The
-// policy holds for them, and not for the host, from which the container sees them come.
+// TestPolicyPublishedIPv6: the plugin proxies IPv6 clients of a published port to an IPv4-only container. The policy
+// applies to the clients' addresses, not to the host's, which the container sees as the source.
 func TestPolicyPublishedIPv6(t *testing.T) {
 	t.Parallel()
 	x := newExplained(t)
@@ -58,7 +58,7 @@ func TestPolicyPublishedIPv6(t *testing.T) {
 			}
 		}()
 	})
-	zone, _, _ := strings.Cut(x.outside.Exec("ip", "-o", "link", "show", "dev", "eth0"), ":") // package net remembers names for all namespaces
+	zone, _, _ := strings.Cut(x.outside.Exec("ip", "-o", "link", "show", "dev", "eth0"), ":") // package net caches interface names across namespaces
 	clients := map[string]struct {
 		*netnstest.NS
 		from, to string
@@ -82,7 +82,7 @@ func TestPolicyPublishedIPv6(t *testing.T) {
 		t.Cleanup(func() { _ = c.Close() })
 		return c
 	}
-	var word byte // another one each time: answers to earlier ones may still be there
+	var word byte // a new one each time: answers to earlier ones may still arrive
 	answered := func(c net.Conn, expected bool) bool {
 		word++
 		end := time.Now().Add(400 * time.Millisecond)

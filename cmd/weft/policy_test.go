@@ -36,7 +36,7 @@ func TestPolicyWords(t *testing.T) {
 	}
 }
 
-// TestPolicySetLeaving: whoever replaces a policy hears what may leave the network, if the file does not say it.
+// TestPolicySetLeaving: if a new policy file does not mention egress, the command says what may leave the network.
 func TestPolicySetLeaving(t *testing.T) {
 	t.Parallel()
 	x := newExplained(t)

@@ -13,8 +13,8 @@ import (
 	"github.com/weftnet/weft/internal/releasetest"
 )
 
-// TestCopy: a plugin that is stopped leaves its records in the kernel, and one with an empty state takes them over. One
-// that has a state keeps that. Keys and passwords are never there, and uninstall leaves nothing.
+// TestCopy: a plugin backs up its records to the kernel when it stops, and one with an empty state restores them. A
+// plugin that has a state keeps it. The backup contains no keys or passwords, and uninstall deletes it.
 func TestCopy(t *testing.T) {
 	t.Parallel()
 	ns := netnstest.New(t)
@@ -47,7 +47,7 @@ func TestCopy(t *testing.T) {
 		t.Error("the records are still in the kernel, where they grow old")
 	}
 	p.stop(t)
-	known := append([]string{"host/wireguard", "host/ipsec", "host/boot", "history/"}, backupPrefixes...) // the first are left out
+	known := append([]string{"host/wireguard", "host/ipsec", "host/boot", "history/"}, backupPrefixes...) // the backup omits the first four
 	now := map[string]string{}
 	for _, r := range recordsOf(t, filepath.Join(second, "weft.db")) {
 		now[r.Key] = string(r.Value)
@@ -64,7 +64,7 @@ func TestCopy(t *testing.T) {
 		}
 	}
 
-	p = serve(first) // an older state, but one
+	p = serve(first) // an outdated state, but not an empty one
 	p.must(t, "NetworkDriver.DeleteNetwork", `{"NetworkID":"`+netID+`"}`)
 	p.stop(t)
 	if left() {
@@ -81,7 +81,7 @@ func TestCopy(t *testing.T) {
 	}
 }
 
-// TestCopyOutdated: an earlier release ran after the one that left the records, and has changed the containers.
+// TestCopyOutdated: an earlier release ran after the backup was written, and has changed the containers.
 func TestCopyOutdated(t *testing.T) {
 	t.Parallel()
 	ns, dir := netnstest.New(t), t.TempDir()

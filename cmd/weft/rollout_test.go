@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestRolloutNames: a node of a swarm chooses its name, but not where settings with passwords go.
+// TestRolloutNames: a swarm node cannot use its host name to redirect the settings, which contain passwords.
 func TestRolloutNames(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

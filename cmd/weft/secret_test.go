@@ -196,7 +196,7 @@ func TestSecretRotation(t *testing.T) {
 	t.Logf("of %d datagrams %d got no answer", sent, missed)
 }
 
-// speak lets one container answer another's datagrams, one after the other, until lost is called.
+// speak makes one container echo another's datagrams, one at a time, until lost is called.
 func speak(t *testing.T, a, b *netnstest.NS, to netip.Addr) (lost func() (sent, missed int)) {
 	t.Helper()
 	open := func(ns *netnstest.NS, f func() (*net.UDPConn, error)) (c *net.UDPConn) {

@@ -327,7 +327,7 @@ func TestServeDamagedDatabase(t *testing.T) {
 	p.stop(t)
 }
 
-// Whatever is wrong with the settings, the process answers, and names all errors.
+// With any invalid settings, the process still answers, and lists all errors.
 func TestServeUnusableSettings(t *testing.T) {
 	t.Parallel()
 	bad := map[string]string{
@@ -364,7 +364,7 @@ func TestServeUnusableSettings(t *testing.T) {
 	p.stop(t)
 }
 
-// A wrong log level does not stop anything from working, nor do settings for a store that there is not.
+// Neither an invalid log level nor store settings without a store stop the plugin from working.
 func TestServeBadLogLevel(t *testing.T) {
 	p := start(t, t.TempDir(), "LOG_LEVEL=loud", "STORE_CA=/nowhere/ca.pem", "STORE_PASSWORD=secret")
 	p.must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.9.0.0/24"}`)

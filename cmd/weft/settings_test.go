@@ -104,7 +104,7 @@ func serveOnce(t *testing.T, env map[string]string) string {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if env["LOG_LEVEL"]+env["LOG_FORMAT"]+env["METRICS"] != "" { // alone, it would not stop anything from working
+	if env["LOG_LEVEL"]+env["LOG_FORMAT"]+env["METRICS"] != "" { // an error in these alone would not stop the plugin
 		env["SCOPE"] = "x"
 	}
 	var out bytes.Buffer

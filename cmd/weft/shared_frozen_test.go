@@ -67,7 +67,7 @@ func pipe(t *testing.T, ns *netnstest.NS, at, to string) {
 				continue
 			}
 			one := func(to, from net.Conn) {
-				_, _ = io.Copy(to, from) // until one end closes, or both are told to
+				_, _ = io.Copy(to, from) // until one end closes, or the test closes both
 				_ = to.Close()
 				_ = from.Close()
 			}
@@ -99,8 +99,7 @@ func newSharer(t *testing.T, name, etcd string) *sharer {
 	}
 }
 
-// ask makes a call. answered is false if there was no answer, as an engine experiences it with a
-// frozen host.
+// ask makes a call. answered is false if no answer came, as happens to an engine on a frozen host.
 func (s *sharer) ask(method, address string) (text string, answered bool) {
 	resp, err := s.client.Post("http://weft/IpamDriver."+method, "", strings.NewReader(fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":null}`, frozenPool, address)))
 	if err != nil {
@@ -283,8 +282,7 @@ func TestFrozen(t *testing.T) {
 		t.Error("the frozen host answered hardly anything")
 	}
 
-	// Each granted address belongs to its host: there it is in use, on the other host it is
-	// held.
+	// Each granted address is in use on the host that granted it, and held on the other host.
 	for a, s := range live {
 		for _, h := range hosts {
 			want := map[bool]string{true: "is in use", false: "is held by host"}[h == s]

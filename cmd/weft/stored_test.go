@@ -36,15 +36,15 @@ type storedHost struct {
 	ns   *netnstest.NS
 	env  []string
 	was  overview.Host // what that release's `weft status` showed
-	age  time.Duration // since then
+	age  time.Duration // the time since then
 	addr []string      // the lines of `ip -br addr`
-	link []string      // those of `ip -d link`
+	link []string      // the lines of `ip -d link`
 	// records are those of weft.db before the start.
 	records []store.Record
 }
 
-// unpackStored unpacks a set of testdata/released. With reboot unset, the endpoints' records count as those of
-// this boot. age is that of the other hosts' sets, if there are any.
+// unpackStored unpacks a set from testdata/released. Unless reboot is set, the endpoints' records count as written in
+// this boot. age is the age of the other hosts' sets, if there are any.
 func unpackStored(t *testing.T, set string, reboot bool, age time.Duration) *storedHost {
 	t.Helper()
 	h := &storedHost{name: set, age: age, dir: t.TempDir(), ns: netnstest.New(t)}
@@ -106,8 +106,7 @@ func unpackStored(t *testing.T, set string, reboot bool, age time.Duration) *sto
 
 var storedTime = regexp.MustCompile(`20\d\d-\d\d-\d\dT[0-9:.]+Z`)
 
-// later returns a document in JSON with all its times moved, so that no lease and no name's address expires because the
-// set is old.
+// later shifts all times in a JSON document, so that no lease or binding expires because the set is old.
 func later(b []byte, by time.Duration) []byte {
 	return storedTime.ReplaceAllFunc(b, func(text []byte) []byte {
 		at, err := time.Parse(time.RFC3339Nano, string(text))
@@ -118,7 +117,7 @@ func later(b []byte, by time.Duration) []byte {
 	})
 }
 
-// renew moves the times in the records too, and returns those of weft.db.
+// renew shifts the times in the records too, and returns the records of weft.db.
 func (h *storedHost) renew(t *testing.T) (records []store.Record) {
 	t.Helper()
 	files, err := filepath.Glob(h.dir + "/*.db")
@@ -142,7 +141,7 @@ func (h *storedHost) renew(t *testing.T) (records []store.Record) {
 
 var foreignLink = regexp.MustCompile(`^(eth0|lan0|dh0|mv0|ip0|exbr)$`)
 
-// wire gives the host the links that others had made there, eth0 among them, and connects that one to the LAN.
+// wire creates the links that other programs had made on the host, and connects eth0 to the LAN.
 func (h *storedHost) wire(lan *netnstest.NS, n int) {
 	var cmds []string
 	for _, l := range h.addr {
@@ -275,14 +274,14 @@ func (h *storedHost) check(t *testing.T, reboot bool) {
 				t.Fatalf("%s: network %s of mode %s is unchecked: %t", h.name, n.ID, n.Mode, n.Unchecked)
 			}
 		}
-		if diff = cmp.Diff(h.was, now, storedForm(h.was, reboot)...); diff == "" { // other hosts are heard after a while
+		if diff = cmp.Diff(h.was, now, storedForm(h.was, reboot)...); diff == "" { // other hosts become reachable after a while
 			return
 		}
 	}
 	t.Errorf("%s: the release's status (-) and today's (+):\n%s", h.name, diff)
 }
 
-// checkRecords stops the plugin. No record may be missing then.
+// checkRecords stops the plugin, and checks that no record is missing.
 func (h *storedHost) checkRecords(t *testing.T) {
 	t.Helper()
 	h.stop(t)
@@ -297,7 +296,7 @@ func (h *storedHost) checkRecords(t *testing.T) {
 	}
 }
 
-// storedForm leaves out of a status what belongs to a moment, or to an engine that is not here.
+// storedForm removes the parts of a status that change over time or depend on an engine.
 func storedForm(was overview.Host, reboot bool) []cmp.Option {
 	left := []string{"Status.Networks.EmptyGroups"} // 7c6e892 did not have it
 
@@ -335,7 +334,7 @@ func startStoredEtcd(t *testing.T, lan *netnstest.NS, release string, age time.D
 	}
 	lines := strings.Split(strings.TrimSpace(string(later(text, age))), "\n")
 	for kv := range slices.Chunk(lines, 2) {
-		if strings.Contains(kv[0], "/alive/") { // it had a lease
+		if strings.Contains(kv[0], "/alive/") { // this key had an etcd lease
 			continue
 		}
 		body, err := json.Marshal(struct {

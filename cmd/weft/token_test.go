@@ -13,8 +13,8 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// TestToken: a host without any setting invites a second one, and that a third. All exchange what is new, also after the
-// first was started again. One that dies is forgotten.
+// TestToken: a host without settings invites a second host, which invites a third. All three exchange updates, also
+// after the first restarts. A host that dies is forgotten.
 func TestToken(t *testing.T) {
 	lan := netnstest.Enter(t)
 	lan.Exec("sh", "-ec", "ip link add br0 type bridge; ip link set br0 up")

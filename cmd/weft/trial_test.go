@@ -16,8 +16,8 @@ import (
 	"github.com/weftnet/weft/internal/trial"
 )
 
-// TestTrial: `weft test` finds a container on another host, sends packets as large as the network
-// allows, says what is lost, and leaves nothing.
+// TestTrial: `weft test` finds a container on another host, sends full-sized packets, reports losses, and leaves
+// nothing behind.
 func TestTrial(t *testing.T) {
 	lan := netnstest.Enter(t)
 	lan.Exec("sh", "-ec", "ip link add br0 type bridge; ip link set br0 up")
@@ -79,7 +79,7 @@ func TestTrial(t *testing.T) {
 	}
 }
 
-// survives: a throw-away endpoint ends although the plugin has restarted meanwhile.
+// survives checks that a throw-away endpoint is removed even if the plugin restarts meanwhile.
 func (h *secretHost) survives(t *testing.T) {
 	t.Helper()
 	var made trial.Trial
@@ -96,7 +96,7 @@ func (h *secretHost) survives(t *testing.T) {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), asMain+"=1")
 	h.ns.Do(func() { h.process = startCmd(t, h.dir, cmd) })
-	h.must(t, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, secretNet, made.Endpoint)) // waits
+	h.must(t, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, secretNet, made.Endpoint)) // wait until it serves
 	if n := len(h.status(t).Endpoints); n != 1 {
 		t.Errorf("%d endpoints after the restart, want 1", n)
 	}

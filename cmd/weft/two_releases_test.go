@@ -28,12 +28,12 @@ import (
 // released is the last release before this one.
 const released = "3d8bfdb"
 
-// todays returns the program of this release as it is released: with the race detector, deriving a key from a password
-// takes longer than a call may.
+// todays builds this release as it is shipped: with the race detector, deriving a key from a password takes longer than
+// a call may.
 func todays(t *testing.T) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "weft")
-	cmd := exec.Command("go", "build", "-trimpath", "-o", program, ".") // like make build, which has its parts
+	cmd := exec.Command("go", "build", "-trimpath", "-o", program, ".") // as make build does, to reuse its build cache
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -41,21 +41,21 @@ func todays(t *testing.T) string {
 	return program
 }
 
-// upgradedHost is a host of a cluster whose release changes. Besides the network of [policedHost], it has one with a
-// divided or shared space and names. Its engine is a fake that knows the names of the containers.
+// upgradedHost is a cluster member that is upgraded and downgraded. Besides the network of [policedHost], it has one
+// with names and a divided or shared space. Its fake engine knows the containers' names.
 type upgradedHost struct {
 	*policedHost
-	program string // that runs
+	program string // the running program
 	env     []string
 	blue    string // the pool's ID
 
 	mu    sync.Mutex
-	names map[string]string // of endpoints, by ID
+	names map[string]string // container names, by endpoint ID
 }
 
 const blueNet = "b10eb10eb10eb10eb10eb10eb10eb10eb10eb10eb10eb10eb10eb10eb10eb10e"
 
-// withEngine starts a program that finds the engine's socket where the plugin does: at the top of its own file system.
+// withEngine starts a program with the engine's socket where the plugin expects it: in the root of its file system.
 const withEngine = `root=$1; mkdir "$root"; mount -t tmpfs root "$root"; mount --make-unbindable "$root"
 for f in /*; do
 	if [ -L "$f" ]; then cp -P "$f" "$root$f"; elif [ -d "$f" ]; then mkdir "$root$f"; mount --rbind "$f" "$root$f"; fi
@@ -64,7 +64,7 @@ ln -s "$2" "$root/engine.sock"
 shift 2
 exec chroot "$root" "$@"`
 
-// serve starts a release, and ends the one that runs, as `docker plugin upgrade` does.
+// serve stops the running release and starts the given one, as `docker plugin upgrade` does.
 func (h *upgradedHost) serve(program string) {
 	h.t.Helper()
 	if h.process != nil {
@@ -72,7 +72,7 @@ func (h *upgradedHost) serve(program string) {
 	}
 	h.program = program
 	root := filepath.Join(h.dir, "root")
-	_ = os.Remove(root) // of the one that ended
+	_ = os.Remove(root) // left by the previous process
 	cmd := exec.Command("unshare", "--mount", "sh", "-ec", withEngine, "sh", root, filepath.Join(h.dir, "engine.sock"),
 		program, "serve", "--socket", h.dir+"/p.sock", "--state", h.dir, "--underlay", "lan0")
 	cmd.Env = append(os.Environ(), h.env...)
@@ -80,7 +80,8 @@ func (h *upgradedHost) serve(program string) {
 	h.must(h.t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
 }
 
-// secret changes the password, a step on all hosts before the next. Each has the command of its own release.
+// secret changes the password, and finishes each step on all hosts before the next. Each host runs the command of its
+// own release.
 func (x *twoReleases) secret(from, to string) {
 	x.t.Helper()
 	for _, step := range []struct{ name, password string }{{"add", to}, {"use", to}, {"remove", from}} {
@@ -94,7 +95,7 @@ func (x *twoReleases) secret(from, to string) {
 	}
 }
 
-// fakeEngine tells the names of this host's containers.
+// fakeEngine serves the names of this host's containers.
 func (h *upgradedHost) fakeEngine() {
 	h.t.Helper()
 	l, err := net.Listen("unix", filepath.Join(h.dir, "engine.sock"))
@@ -129,11 +130,11 @@ type resident struct {
 	addr netip.Addr
 }
 
-// settle runs a container at an address, or at any with "".
+// settle runs a container with the given address, or with an automatic one for "".
 func (h *upgradedHost) settle(name, address string) resident {
 	h.t.Helper()
 	var text string
-	until(h.t, fmt.Sprintf("%s gets an address on host %d", name, h.n), func() bool { // where it was has to be heard first
+	until(h.t, fmt.Sprintf("%s gets an address on host %d", name, h.n), func() bool { // the previous host's release must arrive first
 		_, m := h.call(h.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, h.blue, address))
 		text, _ = m["Address"].(string)
 		return text != ""
@@ -149,7 +150,7 @@ func (h *upgradedHost) settle(name, address string) resident {
 	return r
 }
 
-// leave ends a container.
+// leave removes a container.
 func (r resident) leave() {
 	h := r.host
 	h.t.Helper()
@@ -162,7 +163,8 @@ func (r resident) leave() {
 	h.must(h.t, "IpamDriver.ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, h.blue, r.addr))
 }
 
-// finds reports whether a container finds another one by its name, and gets an answer there: nobody listens.
+// finds reports whether a container resolves another one's name and reaches it. Nothing listens there, so a refused
+// connection counts as success.
 func (r resident) finds(o resident) bool {
 	dns := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (c net.Conn, err error) {
 		r.Do(func() { c, err = (&net.Dialer{}).DialContext(ctx, "udp", "10.45.0.1:53") })
@@ -218,7 +220,7 @@ func newTwoReleases(t *testing.T, program string, env func(*netnstest.NS) []stri
 	return x
 }
 
-// agree uses everything that two hosts do together, from each of them.
+// agree exercises every feature that involves both hosts, from each of them.
 func (x *twoReleases) agree(when string) {
 	t := x.t
 	t.Helper()
@@ -227,7 +229,7 @@ func (x *twoReleases) agree(when string) {
 		what := fmt.Sprintf("%s, host %d", when, h.n)
 		n := len(x.boxes) + 1
 
-		// Names, addresses that only one of the hosts assigns, and one that moves with its container.
+		// Check names, addresses that only one host assigns, and an address that moves with its container.
 		x.blue = append(x.blue, h.settle(fmt.Sprintf("web%d", n), ""))
 		if x.moves.host != nil {
 			x.moves.leave()
@@ -244,7 +246,7 @@ func (x *twoReleases) agree(when string) {
 			}
 		}
 
-		// A policy that is set on one host holds for new containers on both.
+		// A policy that is set on one host applies to new containers on both.
 		x.boxes = append(x.boxes, h.run(fmt.Sprintf("box%d", n), `"group":"`+[]string{"web", "db"}[i]+`"`, n))
 		policy := fmt.Sprintf("policy=closed\nallow %s tcp %d\n", []string{"web -> db", "db -> web"}[n/2%2], []int{80, 5432}[i])
 		h.set(policy)
@@ -269,7 +271,7 @@ func (x *twoReleases) agree(when string) {
 	}
 }
 
-// TestTwoReleases: during an upgrade, and when one host goes back, a cluster has hosts of two releases.
+// TestTwoReleases runs a cluster with hosts of two releases, as during an upgrade or after one host's downgrade.
 func TestTwoReleases(t *testing.T) {
 	t.Parallel()
 	before, now := releasetest.Build(t, released), todays(t)

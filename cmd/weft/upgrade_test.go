@@ -63,7 +63,7 @@ func upgradeUnderTraffic(t *testing.T, old string) {
 		forget(t, file, record.NetworkKey("later"))
 		h.serve(os.Args[0])
 		until(t, "the plugin serves", func() bool { return h.status(t).Phase == "serving" })
-		time.Sleep(time.Second) // the other host hears it
+		time.Sleep(time.Second) // the other host learns of it
 		n := flow.lost() - before
 		for end := time.Now().Add(patience); n > 0 && time.Now().Before(end); n = flow.lost() - before {
 			time.Sleep(20 * time.Millisecond) // on a busy machine, answers may only be late
@@ -88,7 +88,7 @@ func (h *upgraded) serve(program string) {
 	h.ns.Do(func() { h.process = startCmd(h.t, h.dir, cmd) })
 }
 
-// flow is a stream of numbered datagrams, one every 2 ms, that come back.
+// flow is a stream of numbered datagrams, one every 2 ms, that the receiver echoes.
 type flow struct {
 	lostNow chan chan int
 }
