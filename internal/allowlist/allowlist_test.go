@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestParse: each entry is read as it is printed; what could mean more than the user thinks is refused.
+// TestParse: each entry parses from its printed form. Entries that could allow more than the user expects are refused.
 func TestParse(t *testing.T) {
 	for v, want := range map[string]string{
 		"api.github.com, *.pypi.org,10.0.0.0/8":              "api.github.com,*.pypi.org,10.0.0.0/8",
@@ -67,7 +67,7 @@ func TestAllows(t *testing.T) {
 	}
 }
 
-// FuzzParse: what is accepted means the same when it is read again, and never allows everything by name.
+// FuzzParse: an accepted list keeps its meaning when it is printed and parsed again, and never allows all names.
 func FuzzParse(f *testing.F) {
 	for _, v := range []string{"api.github.com,*.pypi.org,10.0.0.0/8", "[fd00::1]:53,a:1", "*.*.a", "*.com"} {
 		f.Add(v)

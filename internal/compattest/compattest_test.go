@@ -32,7 +32,7 @@ func TestFields(t *testing.T) {
 	}
 }
 
-// TestKept: what is taken away or gets another type is found, and so is a new field that an earlier release would refuse.
+// TestKept: the check finds a removed field, a changed type, and a new field that an earlier release would refuse.
 func TestKept(t *testing.T) {
 	released := []string{"ID: string", "MTU: integer, optional", "Ports[]: object", "Ports[].Proto: integer"}
 	for _, c := range []struct{ have, gone, unknown string }{

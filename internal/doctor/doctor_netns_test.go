@@ -96,12 +96,12 @@ func (h *host) write(path, text string) {
 	}
 }
 
-// engineFirewall adds the chain of the engine after which weft's rule has its place.
+// engineFirewall adds the engine's chain DOCKER-USER, which weft's rule must follow.
 func (h *host) engineFirewall() {
 	h.Exec("sh", "-ec", "iptables-nft -N DOCKER-USER; iptables-nft -I FORWARD -j DOCKER-USER")
 }
 
-// beside adds another host behind a wire that carries less than lan0.
+// beside adds another host behind a link with a smaller MTU than lan0.
 func (h *host) beside(mtu string) *netnstest.NS {
 	other := netnstest.New(h.t)
 	other.Take("wire", "eth0", netip.MustParsePrefix("192.0.2.2/24"))
@@ -110,8 +110,8 @@ func (h *host) beside(mtu string) *netnstest.NS {
 	return other
 }
 
-// TestFindings breaks one thing at a time on a host with real links and firewalls. Each is found,
-// and nothing else.
+// TestFindings breaks one thing at a time on a host with real links and firewalls. Doctor must find that fault and no
+// other.
 func TestFindings(t *testing.T) {
 	for _, c := range []struct {
 		code health.Code // "" for a healthy host
@@ -125,7 +125,7 @@ func TestFindings(t *testing.T) {
 			h.plugin.Networks = append(h.plugin.Networks, status.Network{ID: "dddddddddddd", Mode: "overlay", VNI: 8, MTU: 8950, Underlay: netip.MustParseAddr("192.0.2.1")})
 			h.engine.Networks = append(h.engine.Networks, engine.Network{ID: "dddddddddddd", Driver: "weft:latest", Scope: "local"})
 		}},
-		{"", "", func(h *host) { // a VPN for everything, as OpenVPN sets it up
+		{"", "", func(h *host) { // a VPN for all traffic, as OpenVPN sets it up
 			h.Exec("sh", "-ec", "ip tuntap add tun0 mode tun; ip link set tun0 up; ip route add 0.0.0.0/1 dev tun0; ip route add 128.0.0.0/1 dev tun0")
 		}},
 		{"", "", func(h *host) { // a bridge that the host had before
@@ -256,8 +256,8 @@ func TestServersAtOnce(t *testing.T) {
 	}
 }
 
-// TestUnreachable says why another host is unreachable: its plugin is stopped, a firewall is closed
-// for TCP, or for UDP only.
+// TestUnreachable: doctor says why another host is unreachable: its plugin is stopped, or a firewall blocks TCP, or
+// only UDP.
 func TestUnreachable(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -293,7 +293,7 @@ func TestUnreachable(t *testing.T) {
 	}
 }
 
-// TestPluginDown: while no plugin answers, the switch for forwarding is judged by the bridges.
+// TestPluginDown: while no plugin answers, the bridges decide whether the host needs IP forwarding.
 func TestPluginDown(t *testing.T) {
 	h := newHost(t)
 	h.plugin = Plugin{Error: "no plugin found"}

@@ -17,7 +17,7 @@ import (
 	"github.com/weftnet/weft/internal/overview"
 )
 
-// TestFeatures: what only one kind of network needs is no error.
+// TestFeatures: a missing kernel feature that only one kind of network needs is not an error.
 func TestFeatures(t *testing.T) {
 	f := Facts{Host: survey.Host{Kernel: "6.1", Lacks: []survey.Feature{{Name: "bridge"}, {Name: "ipvlan", For: "mode=ipvlan"}}}}
 	list := f.Findings()
@@ -32,7 +32,7 @@ func TestEngineUnavailable(t *testing.T) {
 	}
 }
 
-// TestEngineStopped: the plugin stops with Docker, so Docker is to be started first.
+// TestEngineStopped: the plugin stops with Docker, so the remedy is to start Docker.
 func TestEngineStopped(t *testing.T) {
 	list := (Facts{Silent: "connection refused", Plugins: []Plugin{{Error: "connection refused"}}}).Findings()
 	if len(list) != 2 || list[0].Code != health.EngineUnavailable || list[1].Code != health.PluginDown || !strings.HasPrefix(list[1].Do, "start Docker first") {
@@ -40,7 +40,7 @@ func TestEngineStopped(t *testing.T) {
 	}
 }
 
-// TestPluginRemoved: what the engine does not have cannot be enabled.
+// TestPluginRemoved: the remedy must not be to enable a plugin that the engine no longer has.
 func TestPluginRemoved(t *testing.T) {
 	for want, drivers := range map[string]map[string]string{
 		"install the plugin again": {"p1": "vieux/sshfs:latest"}, "docker plugin enable weft": {"p2": "weft:latest"},
@@ -53,7 +53,7 @@ func TestPluginRemoved(t *testing.T) {
 	}
 }
 
-// TestNetworksElsewhere: a network that another engine or another plugin has is in order.
+// TestNetworksElsewhere: a network of another engine or another plugin is not a finding.
 func TestNetworksElsewhere(t *testing.T) {
 	const mine, other = "aaaaaaaaaaaa", "bbbbbbbbbbbb"
 	plugin := func(socket, network string) Plugin {
@@ -93,7 +93,7 @@ func TestNoParent(t *testing.T) {
 	}
 }
 
-// TestNames: people know networks and containers by their names.
+// TestNames: findings show networks and containers by name.
 func TestNames(t *testing.T) {
 	f := Facts{Engine: &engine.Engine{
 		Networks:   []engine.Network{{ID: strings.Repeat("ab", 32), Name: "blue"}},
@@ -120,7 +120,7 @@ func TestEndpointLost(t *testing.T) {
 	}
 }
 
-// TestLeft: everything of weft's on the host is named, with the command that removes it.
+// TestLeft: doctor lists all that weft left on the host, with the command that removes it.
 func TestLeft(t *testing.T) {
 	if d := (Facts{Plugins: []Plugin{{Error: "none found"}}}).Left(nil); d.Bad() || len(d.Findings) != 0 {
 		t.Errorf("a clean host: %+v", d)
@@ -181,8 +181,8 @@ func TestPrint(t *testing.T) {
 	}
 }
 
-// TestUnreachableOnce: people read one finding about a host that is unreachable, the one that says most. Programs get all
-// of them.
+// TestUnreachableOnce: the text shows only the most specific finding about an unreachable host. The JSON has all of
+// them.
 func TestUnreachableOnce(t *testing.T) {
 	door := netip.MustParseAddrPort("192.0.2.2:7947")
 	for _, c := range []struct {

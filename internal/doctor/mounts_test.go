@@ -10,8 +10,8 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 )
 
-// TestMissingMounts: the engine crashes at its start if a path of engine.source is missing, so each path is found that a
-// boot may take away.
+// TestMissingMounts: the engine crashes at its start if a path of engine.source is missing, so doctor reports each path
+// that may be missing after a boot.
 func TestMissingMounts(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()

@@ -55,7 +55,7 @@ func TestHidden(t *testing.T) {
 	}
 }
 
-// TestLongURLs: a name with many URLs in one line, which anybody may give a network, takes no time.
+// TestLongURLs: redaction stays fast on a line with many URLs, which anybody may use as a network's name.
 func TestLongURLs(t *testing.T) {
 	line, begin := []byte(strings.Repeat("://a ", 20_000)), time.Now()
 	if got := urls.ReplaceAllFunc(line, redactURL); !bytes.Equal(got, line) {

@@ -28,7 +28,8 @@ func of(t *testing.T, allow string) *network {
 	return newNetwork(Config{Local: local, Log: logrus.New()}, record.Network{Options: record.Options{EgressAllow: list}}, "")
 }
 
-// TestReachable: the owner of an allowed name cannot make it lead inside. Not even a listed subnet opens this host.
+// TestReachable: the owner of an allowed name cannot point it at an internal address. Even a listed subnet does not
+// allow this host's addresses.
 func TestReachable(t *testing.T) {
 	for allow, want := range map[string]string{
 		"a.example":                      "8.8.8.8 64:ff9b::808:808",
@@ -52,7 +53,7 @@ func TestReachable(t *testing.T) {
 	}
 }
 
-// TestBegin: a container whose names are not answered does not keep others from being answered.
+// TestBegin: one container's unanswered lookups do not block those of other containers.
 func TestBegin(t *testing.T) {
 	n := of(t, "a.example")
 	a, b := netip.MustParseAddr("10.5.0.2"), netip.MustParseAddr("10.5.0.3")
@@ -67,7 +68,7 @@ func TestBegin(t *testing.T) {
 	}
 }
 
-// TestIdle: a client that says nothing does not keep the plugin from ending.
+// TestIdle: an idle client does not delay the plugin's shutdown.
 func TestIdle(t *testing.T) {
 	n := of(t, "a.example")
 	n.rec.Subnets = []record.Subnet{{Pool: netip.MustParsePrefix("127.0.0.0/8")}}
@@ -101,7 +102,7 @@ func TestIdle(t *testing.T) {
 	}
 }
 
-// TestRefusedText: what a client sends stays on its line of the list.
+// TestRefusedText: a client's text cannot add a line to the list of refusals.
 func TestRefusedText(t *testing.T) {
 	n := of(t, "a.example")
 	n.log = logrus.New()
@@ -111,7 +112,7 @@ func TestRefusedText(t *testing.T) {
 	}
 }
 
-// TestListedNAT64: an address of NAT64 is listed as it is written, or by the IPv4 address in it.
+// TestListedNAT64: a NAT64 address may be listed in its IPv6 form, or by its embedded IPv4 address.
 func TestListedNAT64(t *testing.T) {
 	for allow, want := range map[string]bool{"[64:ff9b::808:808]:853": true, "8.8.8.8:853": true, "8.8.8.8:53": false, "8.8.4.4:853": false} {
 		if got := of(t, allow).listed(netip.MustParseAddr("64:ff9b::808:808"), 853); got != want {

@@ -10,7 +10,7 @@ import (
 	"testing/iotest"
 )
 
-// received is a connection on which a client has said everything.
+// received is a connection on which the client has finished sending.
 type received struct {
 	net.Conn
 	io.Reader
@@ -25,7 +25,7 @@ func listenTo(tb testing.TB, r io.Reader) (string, []byte, error) {
 	return readClientHello(tb.Context(), received{here, r})
 }
 
-// sized puts the length before b, in that many bytes.
+// sized prefixes b with its length, in the given number of bytes.
 func sized(size int, b ...byte) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(b)))[4-size:], b...)
 }
@@ -60,7 +60,7 @@ func clientHello(record int, extensions ...[]byte) []byte {
 	return out
 }
 
-// TestHello: there is one server name, or none. What the server will read is what was heard.
+// TestHello: a ClientHello yields exactly one server name, or an error. The server gets the same bytes that were read.
 func TestHello(t *testing.T) {
 	for what, c := range map[string]struct {
 		received []byte
@@ -91,7 +91,7 @@ func TestHello(t *testing.T) {
 	}
 }
 
-// FuzzHello: nothing that a container sends harms, and a name was in it.
+// FuzzHello: no input causes a panic, and an accepted ClientHello has a server name.
 func FuzzHello(f *testing.F) {
 	f.Add(clientHello(1<<14, serverName("site.example")))
 	f.Add(clientHello(7, serverName("site.example"), extension(encryptedHello, nil)))

@@ -29,7 +29,7 @@ func TestRunning(t *testing.T) {
 
 // TestExits: engines choose the network with a container's default route differently.
 func TestExits(t *testing.T) {
-	const none = "<nil>" // what 20.10 says
+	const none = "<nil>" // the answer of 20.10
 	eps := map[string]Endpoint{
 		"a": {ID: "internal", Network: "inside", Gateway4: "10.1.0.1", Gateway6: "fd01::1"}, "b": {ID: "without", Gateway4: none},
 		"c": {ID: "v4", Gateway4: "10.2.0.1"}, "d": {ID: "v6", Gateway6: "fd03::1"},

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestNames: aliases of a container are asked for once. The answers are those of 20.10 and of 28.5.
+// TestNames: a container's aliases are requested only once. The answers come from engines 20.10 and 28.5.
 func TestNames(t *testing.T) {
 	answers := map[string]string{
 		"/containers/json": `[

@@ -19,7 +19,7 @@ var (
 	far          = netip.MustParseAddr("192.0.2.9")
 )
 
-// facts returns those of two containers on a network, between which everything works.
+// facts returns the facts of two containers on one network that reach each other.
 func facts() Facts {
 	side := func(name string, a netip.Addr, link int) Side {
 		return Side{
@@ -55,7 +55,7 @@ func onLAN(f *Facts) {
 	}
 }
 
-// TestBehind: a port of this host may lead to a container on another one.
+// TestBehind: a published port of this host may lead to a container on another host.
 func TestBehind(t *testing.T) {
 	f := facts()
 	f.To, f.Port = Side{Kind: ThisHost, Addr: far}, 8080
@@ -76,7 +76,7 @@ func TestBehind(t *testing.T) {
 	}
 }
 
-// TestNoSite: a name with a dot that means no single container is a wrong argument, like one without.
+// TestNoSite: a name with a dot that matches no single container is an invalid argument, like a name without a dot.
 func TestNoSite(t *testing.T) {
 	e := &engine.Engine{Containers: []engine.Container{{Name: "a", Service: "web.v2"}, {Name: "b", Service: "web.v2"}}}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -89,11 +89,11 @@ func TestNoSite(t *testing.T) {
 	}
 }
 
-// TestExplain has what the tests of the command cannot set up on every kernel.
+// TestExplain covers the faults that the command's tests cannot set up on every kernel.
 func TestExplain(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(f *Facts)
-		want   string // of Minimal
+		want   string // the result of Minimal
 		text   string // in the verdict or in what differs
 	}{
 		"works": {func(*Facts) {}, "reachable", "a reaches b"},

@@ -45,9 +45,8 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// TestRepeated: a line that comes all the time is written a few times a minute, whatever its duration
-// field says, and then with the number of those left out, although it never comes again, and although
-// many others do.
+// TestRepeated: a repeated line is written only a few times a minute, even if its duration field varies. A summary then
+// counts the suppressed repeats, even if the line never recurs and many other lines follow.
 func TestRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, l := New("plain", io.Discard, io.Discard)

@@ -77,15 +77,15 @@ func example() overview.Host {
 			{Expires: time.Now().Add(time.Hour)}, {Expires: time.Now().Add(time.Hour), Trouble: "silence"}, {Expires: time.Now().Add(-time.Hour)}, {Expires: time.Now().Add(time.Hour)},
 		}}},
 	}
-	h.DHCP = leases.Counts{Extended: 5, Silent: 3, Refused: 2} // most by pools that are gone
+	h.DHCP = leases.Counts{Extended: 5, Silent: 3, Refused: 2} // mostly from deleted pools
 	h.Cluster.Peers = []cluster.Peer{
 		{ID: "1", Name: "one", Tunnel: &cluster.Tunnel{Sent: 9, Received: 8, Answered: 7}}, {ID: "2", Name: "two", Unreachable: time.Now()}, {ID: "3", Name: "one", Indirect: time.Now()},
 	}
 	return h
 }
 
-// TestHost: each fact has its metric, from the containers' side, and no name from elsewhere can add
-// a line or a label.
+// TestHost: each fact has its metric, traffic is counted from the containers' side, and no untrusted name can add a
+// line or a label.
 func TestHost(t *testing.T) {
 	traffic := func(n uint64) datapath.Traffic {
 		return datapath.Traffic{In: datapath.Count{Bytes: n, Packets: n + 1, Drops: n + 2}, Out: datapath.Count{Bytes: n + 3, Packets: n + 4, Drops: n + 5}}
@@ -140,7 +140,7 @@ func TestHost(t *testing.T) {
 	}
 }
 
-// TestShared: however many ask within a second, the text is made for the first and once for the others.
+// TestShared: within a second, the text is rendered once for the first scrape and once for all the others.
 func TestShared(t *testing.T) {
 	made := 0
 	m := New(Config{
@@ -158,7 +158,7 @@ func TestShared(t *testing.T) {
 	}
 }
 
-// TestLimits: neither endpoints nor calls can add series without end.
+// TestLimits: the number of series is bounded, for endpoints and for calls.
 func TestLimits(t *testing.T) {
 	m := New(Config{
 		Watch: overview.NewWatch(func(context.Context) (overview.Host, error) {

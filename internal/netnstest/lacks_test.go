@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// verdict is a test that Lacks may end, and its output.
+// verdict is a fake test that Lacks may end. It records the output.
 type verdict struct {
 	testing.TB
 	name, said string

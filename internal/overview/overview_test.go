@@ -14,7 +14,7 @@ import (
 	"github.com/weftnet/weft/ipam/report"
 )
 
-// TestFindings: everything that the document says is wrong is a finding, the worst first.
+// TestFindings: every problem in the status becomes a finding, the worst first.
 func TestFindings(t *testing.T) {
 	for want, change := range map[health.Code]func(*Host){
 		"":                      func(*Host) {},
@@ -55,7 +55,7 @@ func TestFindings(t *testing.T) {
 			t.Errorf("%q: found %v", want, got)
 		}
 	}
-	// What the source knows of the subject and the remedy is passed on, whatever the text says.
+	// A finding keeps the subject and the remedy that its source gave, regardless of its text.
 	known := Empty()
 	known.Networks = []status.Network{{ID: "n", Warning: "a; b", Remedy: "do"}}
 	known.Pools = []report.Pool{{Pool: "p", Warning: "a; b", Remedy: "do"}}

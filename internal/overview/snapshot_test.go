@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// TestWatch: everybody shares a look for a second, and a client that goes away spoils it for nobody.
+// TestWatch: all clients share a snapshot for a second, and a client that disconnects does not affect the others.
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		looks, broken := 0, errors.New("no counters")

@@ -116,7 +116,7 @@ cdababababab  -          abababababab  10.1.0.2   up     -      group=metrics,we
 	}
 }
 
-// TestVNI: other hosts need it to create the same network.
+// TestVNI: the status shows the VNI, which other hosts need to create the same network.
 func TestVNI(t *testing.T) {
 	h := example()
 	h.Networks[0].VNI = 4242
@@ -131,7 +131,7 @@ func TestVNI(t *testing.T) {
 	}
 }
 
-// TestAlone: the whole status says it, although there is no peer to show.
+// TestAlone: the full status warns that this host knows no other host, although it has no peer to show.
 func TestAlone(t *testing.T) {
 	h := example()
 	h.Cluster.Alone = at
@@ -144,7 +144,7 @@ func TestAlone(t *testing.T) {
 	}
 }
 
-// TestPoolsAlone: without a space in etcd, nobody counts the addresses of all hosts.
+// TestPoolsAlone: without a space in etcd, the status has no count of addresses across all hosts.
 func TestPoolsAlone(t *testing.T) {
 	h := example()
 	h.Pools = h.Pools[1:2]
@@ -302,7 +302,7 @@ func TestContainerNames(t *testing.T) {
 	}
 }
 
-// TestInternal: the short form says too that a network leads nowhere.
+// TestInternal: the short form also shows that a network is internal.
 func TestInternal(t *testing.T) {
 	doc := example()
 	doc.Networks[0].Internal, doc.Networks[0].Options = true, map[string]string{"parent": "eth0"}
@@ -317,7 +317,7 @@ func TestInternal(t *testing.T) {
 	}
 }
 
-// TestKept: an address that a container without a known name requested says for whom it is kept.
+// TestKept: if a container without a known name requested an address, the status shows for whom the address is kept.
 func TestKept(t *testing.T) {
 	doc := Host{Phase: "serving", Now: at.Add(time.Minute), Pools: []report.Pool{{Space: "weft-local", Pool: "10.1.0.0/24", Size: "254", Names: []report.Name{
 		{Name: report.NoName, Address: netip.MustParseAddr("10.1.0.2"), Released: at}, {Name: "web", Address: netip.MustParseAddr("10.1.0.3"), Released: at},

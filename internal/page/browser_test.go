@@ -8,12 +8,12 @@ import (
 	"testing"
 )
 
-// open serves a page and waits until it has two moments to compare.
+// open serves a page and waits until it has two snapshots to compare.
 func (b *browser) open(c Config, fragment string) {
 	b.t.Helper()
 	srv := httptest.NewServer(New(c))
 	b.t.Cleanup(func() {
-		b.call("Page.navigate", map[string]any{"url": "about:blank"}, nil) // it would miss its server
+		b.call("Page.navigate", map[string]any{"url": "about:blank"}, nil) // the page would report that its server is gone
 		srv.Close()
 	})
 	b.call("Page.navigate", map[string]any{"url": srv.URL + "/" + fragment}, nil)
@@ -50,7 +50,7 @@ func (b *browser) text(selector string) string {
 	return b.eval(`document.querySelector(` + quote(selector) + `)?.innerText ?? 'none'`)
 }
 
-// has reports an element that lacks some text.
+// has fails the test if an element lacks a text.
 func (b *browser) has(selector string, want ...string) {
 	b.t.Helper()
 	text := b.text(selector)
@@ -61,7 +61,7 @@ func (b *browser) has(selector string, want ...string) {
 	}
 }
 
-// TestBrowser uses the page as people do, in one browser, and leaves pictures of it in build/page.
+// TestBrowser uses the page as people do, in one browser, and saves screenshots in build/page.
 func TestBrowser(t *testing.T) {
 	b := browse(t)
 	for name, use := range map[string]func(*browser){
@@ -136,7 +136,7 @@ func useKeyboard(b *browser) {
 	b.has("#clock", "s ago")
 }
 
-// useMarkup: names from elsewhere are text, in the picture, the table and the panel.
+// useMarkup checks that untrusted names are shown as text in the picture, the table and the panel.
 func useMarkup(b *browser) {
 	b.open(hostile().config(), "")
 	const seen = "<img src=x onerror=alert(1)>"
@@ -150,7 +150,7 @@ func useMarkup(b *browser) {
 	if n := b.eval("document.querySelectorAll('img, iframe, [onerror]').length"); n != "0" {
 		b.t.Errorf("%s elements came from names", n)
 	}
-	// The last guard, if a script should ever make markup of text: the policy refuses it.
+	// If a script ever turns text into markup, the content security policy refuses it.
 	if got := b.eval("(() => { try { document.body.innerHTML = '<b>x</b>'; return 'made' } catch (e) { return e.name } })()"); got != "TypeError" {
 		b.t.Errorf("markup from text: %s", got)
 	}
@@ -206,12 +206,12 @@ func (b *browser) cost(do func()) float64 {
 	return now() - before
 }
 
-// useBig: 500 endpoints on ten hosts, first as the page draws them, then each one by one.
+// useBig shows 500 endpoints on ten hosts: first in the default layout, then each one individually.
 func useBig(b *browser) {
 	b.call("Performance.enable", map[string]any{"timeDomain": "threadTicks"}, nil)
 	b.resize(1600, 900)
 	b.open(big().config(), "")
-	// All endpoints of a large network are in trouble: none is left for the node of the others.
+	// If all endpoints of a large network have a problem, none is left for the node that groups the others.
 	if n := b.eval(`import('/layout.js').then(({layout}) => {
 		const endpoints = [...Array(13).keys()].map(i => ({id: 'e' + i, network: 'n', state: 'ok'}));
 		const drawing = layout({hosts: [{id: 'h'}], networks: [{id: 'n', host: 'h'}], endpoints}, new Set(), new Set(endpoints.map(e => e.id)), {room: 4, across: 4});

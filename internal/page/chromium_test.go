@@ -23,7 +23,7 @@ type browser struct {
 	answers chan message
 	session string
 	id      int
-	// complaints are what the page wrote on its console, which are errors and violations of its policy.
+	// complaints are the page's console messages: errors, and violations of its content security policy.
 	complaints []string
 }
 
@@ -59,7 +59,7 @@ func browse(t *testing.T) *browser {
 	_, _ = ends[0].Close(), ends[3].Close()
 	b := &browser{t: t, in: ends[1], answers: make(chan message, 1024)}
 	t.Cleanup(func() {
-		_ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL) // with its helpers, which write into the directory
+		_ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL) // also its child processes, which write into the directory
 		<-done
 		_, _ = ends[1].Close(), ends[2].Close()
 	})
@@ -179,7 +179,7 @@ func (b *browser) press(x, y float64) {
 	}
 }
 
-// keys presses keys, one after the other. A key of one letter also writes it.
+// keys presses keys, one after the other. A single letter is also typed as text.
 func (b *browser) keys(list ...string) {
 	b.t.Helper()
 	codes := map[string]int{"Tab": 9, "Enter": 13, "Escape": 27, "ArrowLeft": 37, "ArrowUp": 38, "ArrowRight": 39, "ArrowDown": 40}
@@ -200,7 +200,7 @@ func (b *browser) resize(width, height int) {
 	b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
 }
 
-// shot keeps a picture of the page in build/page, for people to look at.
+// shot saves a screenshot of the page in build/page.
 func (b *browser) shot(name string) {
 	b.t.Helper()
 	b.eval("new Promise(f => requestAnimationFrame(() => requestAnimationFrame(f)))")

@@ -20,7 +20,7 @@ type site struct {
 	overview.Host
 	reports []cluster.Report
 	began   time.Time
-	rates   map[string]counters // a second, by endpoint ID
+	rates   map[string]counters // per second, by endpoint ID
 }
 
 func (s *site) config() Config {
@@ -95,7 +95,7 @@ func (s *site) other(name string, third byte, endpoints int) *cluster.Peer {
 	return &s.Cluster.Peers[len(s.Cluster.Peers)-1]
 }
 
-// shop is a small cluster in which something of each kind is wrong.
+// shop is a small cluster with one problem of each kind.
 func shop() *site {
 	s := newSite()
 	s.network("overlay", "10.44.0.0/16", 4242, "web", "api", "worker", "cache")

@@ -34,7 +34,7 @@ func ask(h http.Handler, method, url, from, to string, header ...string) *httpte
 	return w
 }
 
-// TestClosed: the files tell nothing of the host; its data needs the token.
+// TestClosed: the static files reveal nothing about the host, and the data needs the token.
 func TestClosed(t *testing.T) {
 	const me, wire, other = "127.0.0.1:9100", "192.168.1.11:9100", "192.168.1.50:40000"
 	c := shop().config()
@@ -72,7 +72,7 @@ func TestClosed(t *testing.T) {
 	}
 }
 
-// TestFiles: everything that the page loads is its own, and has the right type.
+// TestFiles: the page loads only its own files, and each has the right content type.
 func TestFiles(t *testing.T) {
 	h := New(shop().config())
 	get := func(path string, header ...string) *httptest.ResponseRecorder {
@@ -109,7 +109,7 @@ func TestLibrary(t *testing.T) {
 	}
 }
 
-// TestData: browsers share a look at the host, and get the picture once.
+// TestData: browsers share a snapshot of the host, and each gets the picture only once.
 func TestData(t *testing.T) {
 	s, asked, drawn := shop(), 0, 0
 	c := s.config()
@@ -139,7 +139,7 @@ func TestData(t *testing.T) {
 	}
 }
 
-// TestBusy: a status that hangs holds a bounded number of requests.
+// TestBusy: while the status hangs, only a bounded number of requests wait for it.
 func TestBusy(t *testing.T) {
 	c, release := shop().config(), make(chan struct{})
 	c.Watch = overview.NewWatch(func(context.Context) (overview.Host, error) {

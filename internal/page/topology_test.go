@@ -15,7 +15,7 @@ import (
 	"github.com/weftnet/weft/ipam/report"
 )
 
-// TestStates: whatever status warns of is seen at the part that it is about.
+// TestStates: each warning of the status appears on the part of the picture that it is about.
 func TestStates(t *testing.T) {
 	s := shop()
 	s.Networks[2].Warning = "parent eth0 is down"
@@ -45,8 +45,8 @@ func TestStates(t *testing.T) {
 	}
 }
 
-// TestSameNames: of several hosts with one name, which many clouds and images give, only the one that is
-// unreachable is drawn so.
+// TestSameNames: if several hosts have the same name, as is common with clouds and images, only the unreachable one is
+// drawn as unreachable.
 func TestSameNames(t *testing.T) {
 	s := newSite()
 	s.network("overlay", "10.44.0.0/16", 4242, "web")
@@ -64,8 +64,8 @@ func TestSameNames(t *testing.T) {
 	}
 }
 
-// TestManyRemote: other hosts advertise as much as a cluster allows, all of it at one address that is in
-// conflict. The picture stays small, shows a part of each host, and says how much is missing.
+// TestManyRemote: remote hosts advertise as many endpoints as a cluster allows, all with one conflicting address. The
+// picture stays small, shows a part of each host, and says how much is missing.
 func TestManyRemote(t *testing.T) {
 	s := newSite()
 	const hosts, endpoints = 64, 1022
@@ -104,7 +104,7 @@ func TestFailed(t *testing.T) {
 
 const evil = "<img src=x onerror=alert(1)>\x1b[2J\u009b31m\u202egnp\n$(reboot)"
 
-// hostile has markup and terminal escapes wherever text comes from elsewhere.
+// hostile has markup and terminal escapes in every untrusted text.
 func hostile() *site {
 	s := shop()
 	s.Pools[0].Names[0].Name = evil

@@ -157,7 +157,7 @@ func nop(context.Context, network.LeaveRequest) (plugin.Empty, error) { return p
 
 const leave = `{"NetworkID":"n1","EndpointID":"e1"}`
 
-// Bodies as engines send them, and the requests that have to reach the handler.
+// Each case is a body as engines send it, and the request that must reach the handler.
 func TestRecordedRequests(t *testing.T) {
 	s := serve(t, 0)
 	recorded(t, s, plugin.PathCreateNetwork,

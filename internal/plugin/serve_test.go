@@ -54,7 +54,7 @@ func TestRecovery(t *testing.T) {
 			status, body := s.post(t, plugin.PathLeave, leave)
 			wantError(t, 500, status, body, "weft.db: page 3 is damaged")
 		}
-		s.Ready(nil) // solved
+		s.Ready(nil) // the problem is solved
 		if status, body := s.post(t, plugin.PathLeave, leave); status != 200 {
 			t.Errorf("once it was mended: %d %s", status, body)
 		}

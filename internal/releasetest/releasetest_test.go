@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// TestBuild builds the release from which records and messages are kept in the tree.
+// TestBuild builds the release whose records and messages are kept in the repository.
 func TestBuild(t *testing.T) {
 	program := Build(t, "3d8bfdb")
 	out, err := exec.Command(program, "version").CombinedOutput()
@@ -23,7 +23,7 @@ func TestBuild(t *testing.T) {
 	}
 }
 
-// TestMissing: without the commit, a test is skipped, or fails where all commits have to be there.
+// TestMissing: if the commit is missing, a test is skipped, or fails with REQUIRE_HISTORY=1.
 func TestMissing(t *testing.T) {
 	for require, want := range map[string]string{"": "--- SKIP", "1": "--- FAIL"} {
 		if os.Getenv("RELEASETEST_MISSING") != "" {
@@ -32,7 +32,7 @@ func TestMissing(t *testing.T) {
 		}
 		cmd := exec.Command(os.Args[0], "-test.run=^TestMissing$", "-test.v")
 		cmd.Env = append(os.Environ(), "RELEASETEST_MISSING=1", "REQUIRE_HISTORY="+require)
-		out, _ := cmd.CombinedOutput() // it fails where it has to
+		out, _ := cmd.CombinedOutput() // one case is expected to fail
 		if !strings.Contains(string(out), want) || !strings.Contains(string(out), "needs commit 0123456789") {
 			t.Errorf("REQUIRE_HISTORY=%s: %s", require, out)
 		}

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var web4, web6 = netip.MustParseAddr("10.44.0.2"), netip.MustParseAddr("fd44::2")
 
-// serve runs a resolver at a free port of an address that may ask, and returns its address.
+// serve runs a resolver on a free port of a permitted client address, and returns its address.
 func serve(t *testing.T, change func(*Config)) string {
 	t.Helper()
 	free, err := net.Listen("tcp", "127.0.0.1:0")
@@ -102,7 +102,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// outside runs a resolver of the host, and returns its address.
+// outside runs an upstream resolver, and returns its address.
 func outside(t *testing.T, h dns.HandlerFunc) string {
 	t.Helper()
 	p, err := net.ListenPacket("udp", "127.0.0.1:0")
@@ -116,7 +116,7 @@ func outside(t *testing.T, h dns.HandlerFunc) string {
 	return p.LocalAddr().String()
 }
 
-// TestForwards: other names are those of the host's resolvers. The next one is asked if one fails.
+// TestForwards: other names are forwarded to the host's resolvers. If one fails, the next one is asked.
 func TestForwards(t *testing.T) {
 	var refused atomic.Int32
 	bad := outside(t, func(w dns.ResponseWriter, q *dns.Msg) {
@@ -125,7 +125,7 @@ func TestForwards(t *testing.T) {
 	})
 	good := outside(t, func(w dns.ResponseWriter, q *dns.Msg) {
 		a := new(dns.Msg).SetReply(q)
-		for i := range 100 { // more than a packet without EDNS has
+		for i := range 100 { // more than fits into a packet without EDNS
 			a.Answer = append(a.Answer, &dns.A{Hdr: dns.RR_Header{Name: q.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.IPv4(192, 0, 2, byte(i))})
 		}
 		_ = w.WriteMsg(a)
@@ -155,11 +155,12 @@ func TestForwards(t *testing.T) {
 	}
 }
 
-// TestEDNS: whoever speaks EDNS gets an answer of this server in EDNS, also about names of others, and nobody else does.
+// TestEDNS: a query with EDNS gets this server's own OPT record, even if it is forwarded. A query without EDNS gets
+// none.
 func TestEDNS(t *testing.T) {
 	far := outside(t, func(w dns.ResponseWriter, q *dns.Msg) {
 		a := new(dns.Msg).SetReply(q)
-		if o := q.IsEdns0(); o != nil && len(o.Option) > 0 { // options are for the next server only
+		if o := q.IsEdns0(); o != nil && len(o.Option) > 0 { // options are hop-by-hop
 			a.Rcode = dns.RcodeFormatError
 		}
 		a.SetEdns0(4096, false)
@@ -190,7 +191,7 @@ func TestEDNS(t *testing.T) {
 			{"example.org.", []dns.RR{opt(1, false)}, "BADVERS version 0 size 1232 do false options 0"},
 		} {
 			if network == "tcp" && c.name == "example.org." {
-				continue // the server outside has only UDP
+				continue // the upstream resolver has only UDP
 			}
 			q := new(dns.Msg).SetQuestion(c.name, dns.TypeA)
 			q.Extra = c.opts
@@ -200,7 +201,7 @@ func TestEDNS(t *testing.T) {
 			}
 			got := dns.RcodeToString[a.Rcode]
 			if a.Rcode == dns.RcodeBadVers {
-				got = "BADVERS" // the number has two names
+				got = "BADVERS" // code 16 is also named BADSIG
 			}
 			for _, rr := range a.Extra {
 				if o, ok := rr.(*dns.OPT); ok {
@@ -214,8 +215,7 @@ func TestEDNS(t *testing.T) {
 	}
 }
 
-// TestOutdated: whoever runs the resolver learns that the host has replaced the file with its resolvers, once they do
-// not answer.
+// TestOutdated: if the host has replaced resolv.conf and the old resolvers do not answer, the resolver calls Outdated.
 func TestOutdated(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "resolv.conf")
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
@@ -246,7 +246,7 @@ func TestOutdated(t *testing.T) {
 	}
 }
 
-// TestStrangers: others get no answer, not even a refusal, and their connections end.
+// TestStrangers: clients that are not permitted get no answer, not even a refusal, and their connections are closed.
 func TestStrangers(t *testing.T) {
 	at := serve(t, nil)
 	from := func(network string) error {
@@ -361,10 +361,10 @@ func TestReversed(t *testing.T) {
 	}
 }
 
-// TestLookup: only a complete answer with addresses is good for longer. A server may send anything.
+// TestLookup: only a complete answer with addresses may be cached for long. A server may send anything.
 func TestLookup(t *testing.T) {
 	for what, c := range map[string]struct {
-		a    func(a *dns.Msg) // changes the answer about IPv4
+		a    func(a *dns.Msg) // changes the answer to the A query
 		want string
 	}{
 		"both families":                   {func(*dns.Msg) {}, "[10.44.0.2 fd44::2] 30m0s"},
@@ -395,7 +395,8 @@ func TestLookup(t *testing.T) {
 	}
 }
 
-// TestLoopback: engines before 26 ask such resolvers from the host. They ask those behind systemd-resolved from the container.
+// TestLoopback: engines before 26 query loopback resolvers from the host, but the servers behind systemd-resolved from
+// the container.
 func TestLoopback(t *testing.T) {
 	for conf, want := range map[string]string{
 		"nameserver 127.0.0.53\noptions edns0 trust-ad": "",

@@ -13,8 +13,8 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
-// TestForged: a station of the LAN that asks with a container's address is not heard. Otherwise, it could use up what the
-// container may ask.
+// TestForged: queries from a LAN station with a container's source address are ignored. Otherwise, they could use up
+// the container's rate limit.
 func TestForged(t *testing.T) {
 	host, station, container := netnstest.Enter(t), netnstest.New(t), netnstest.New(t)
 	host.Exec("sh", "-ec", `

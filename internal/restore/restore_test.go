@@ -16,7 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// fake is a plugin that writes down what it is asked for.
+// fake is a plugin that records the calls that it receives.
 type fake struct {
 	has    map[string]bool
 	refuse string // the call that fails
@@ -42,7 +42,7 @@ func (f *fake) call(_ context.Context, path string, req, resp any) error {
 	answer := map[string]any{}
 	switch path {
 	case plugin.PathRequestPool:
-		if answer["Pool"] = r.Pool; r.Pool == "" { // a LAN's
+		if answer["Pool"] = r.Pool; r.Pool == "" { // a LAN's pool
 			answer["Pool"], answer["Data"] = "0.0.0.0/0", map[string]string{plugin.RequestAddressGateway: "10.0.0.1/24"}
 		}
 		answer["PoolID"] = "weft-local," + r.Pool
@@ -213,7 +213,7 @@ func TestNetwork(t *testing.T) {
 			want:    []string{`RequestAddress {"PoolID":"weft-local,10.0.0.0/24","Address":"10.0.0.9","Options":{"weft.chosen":""}}`},
 			done:    "1 running",
 		},
-		"an address is refused": { // the next attempt takes it
+		"an address is refused": { // the next attempt gets it
 			network: `{` + id + `,"IPAM":{"Driver":"weft:latest","Config":[{"Subnet":"10.0.0.0/24"}]},"Containers":[` + web + `}]}`,
 			has:     []string{"n1"}, refuse: "RequestAddress",
 			want: []string{`vouch [10.0.0.9]`, `RequestAddress {"PoolID":"weft-local,10.0.0.0/24","Address":"10.0.0.9","Options":{"weft.chosen":""}}`},
@@ -268,8 +268,8 @@ func TestNetwork(t *testing.T) {
 	}
 }
 
-// TestLost: the oldest network comes first. Those of other drivers, settings alone, and a swarm's networks without a
-// container here are left out.
+// TestLost: the oldest network comes first. Networks of other drivers, config-only networks, and swarm networks without
+// a local container are left out.
 func TestLost(t *testing.T) {
 	var e engine.Engine
 	err := json.Unmarshal([]byte(`{"Networks":[
@@ -293,7 +293,8 @@ func TestLost(t *testing.T) {
 	}
 }
 
-// TestClashes: two containers have one address, and only one can keep it. Whoever chose it starts first.
+// TestClashes: two containers have the same address, and only one can keep it. The one with the static address starts
+// first.
 func TestClashes(t *testing.T) {
 	on := func(name, addr, chosen string) Container {
 		return Container{Name: name, Endpoint: engine.Endpoint{IPv4: netip.MustParseAddr(addr), Bits4: 24, IPAMConfig: &struct{ IPv4Address, IPv6Address string }{chosen, ""}}}

@@ -33,8 +33,8 @@ func TestPoolOf(t *testing.T) {
 	}
 }
 
-// TestSwarm: no address is taken from a network whose addresses the leader of a swarm assigns. If the
-// nodes do so themselves, as on a LAN, they can be tried.
+// TestSwarm: no address is taken from a network whose addresses the swarm's leader assigns. A network whose nodes
+// assign them, as on a LAN, can be tested.
 func TestSwarm(t *testing.T) {
 	const id = "n3rbq4trs8vhx1y0kgm2dpc5w"
 	for vni, want := range map[uint32]string{7: "only the swarm's leader", 0: "a call"} {
@@ -54,8 +54,8 @@ func TestSwarm(t *testing.T) {
 	}
 }
 
-// TestRecover: an endpoint that an earlier process left ends after its time, at the second try if the
-// first one fails. That of a container does not.
+// TestRecover: a throw-away endpoint left by an earlier process is removed when it expires, with a retry if that fails.
+// A container's endpoint stays.
 func TestRecover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := overview.Host{Phase: overview.Serving, Pools: []report.Pool{{ID: "a", Pool: "10.0.0.0/24"}}}
@@ -85,7 +85,7 @@ func TestRecover(t *testing.T) {
 	})
 }
 
-// TestContacts: containers that the network keeps apart are not tried.
+// TestContacts: containers that the network isolates from each other are not pinged.
 func TestContacts(t *testing.T) {
 	h := overview.Host{}
 	h.Endpoints = []status.Endpoint{{ID: "web", Network: "n", State: "up", Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")}}}

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// TestMemory: a folder whose process is gone goes with the next run, and no other.
+// TestMemory: the next run removes the directories of processes that have ended, and no others.
 func TestMemory(t *testing.T) {
 	killed := "/dev/shm/w-killed"
 	if err := os.MkdirAll(filepath.Join(killed, "test"), 0o700); err != nil {
@@ -36,7 +36,7 @@ func TestMemory(t *testing.T) {
 	exists(second, false)
 }
 
-// TestStart: a process survives the thread of whoever started it.
+// TestStart: a process outlives the thread that started it.
 func TestStart(t *testing.T) {
 	cmd := exec.Command("sleep", "60")
 	done, err := Start(cmd, nil)

@@ -30,8 +30,8 @@ func TestAddress(t *testing.T) {
 	}
 }
 
-// TestGuard attacks a server from a web page whose name leads there (DNS rebinding), and one on the
-// loopback interface from a container that reaches the address by a route.
+// TestGuard: the server refuses a web page whose name resolves to it (DNS rebinding). On the loopback interface, it
+// also refuses a container that reaches the address by a route.
 func TestGuard(t *testing.T) {
 	const far, near = "192.0.2.9:4000", "127.0.0.1:4000"
 	for _, c := range []struct {
@@ -159,7 +159,7 @@ func dial(t *testing.T, from, to, text string) net.Conn {
 	return c
 }
 
-// TestFlood: clients that send requests without end get few answers.
+// TestFlood: the rate of answers stays limited while clients flood the server.
 func TestFlood(t *testing.T) {
 	var answers atomic.Int64
 	addr := start(t, func(http.ResponseWriter, *http.Request) { answers.Add(1) })
@@ -179,7 +179,7 @@ func TestFlood(t *testing.T) {
 	}
 }
 
-// TestHoarder: a client that keeps connections keeps no others out, whatever it sent on them.
+// TestHoarder: a client that holds connections open does not lock out others, whatever it sent on them.
 func TestHoarder(t *testing.T) {
 	addr := start(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") })
 	const request = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"
