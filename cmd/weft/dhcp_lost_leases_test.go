@@ -35,7 +35,8 @@ func TestServerForgets(t *testing.T) {
 			for range containers {
 				have[first(l.request(id, "", ""))] = true
 			}
-			time.Sleep(300 * time.Millisecond) // wait, because an address offered to two clients at once would hide the fault
+			// Wait, because an address offered to two clients at once would hide the fault.
+			time.Sleep(300 * time.Millisecond)
 			server.Stop()
 			server = dhcptest.Start(t, kind, l.router, l.config) // with an empty lease file
 			got := l.request(id, "", "new")

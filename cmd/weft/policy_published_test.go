@@ -58,7 +58,8 @@ func TestPolicyPublishedIPv6(t *testing.T) {
 			}
 		}()
 	})
-	zone, _, _ := strings.Cut(x.outside.Exec("ip", "-o", "link", "show", "dev", "eth0"), ":") // package net caches interface names across namespaces
+	// Package net caches interface names across namespaces.
+	zone, _, _ := strings.Cut(x.outside.Exec("ip", "-o", "link", "show", "dev", "eth0"), ":")
 	clients := map[string]struct {
 		*netnstest.NS
 		from, to string

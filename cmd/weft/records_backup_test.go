@@ -47,7 +47,8 @@ func TestCopy(t *testing.T) {
 		t.Error("the records are still in the kernel, where they grow old")
 	}
 	p.stop(t)
-	known := append([]string{"host/wireguard", "host/ipsec", "host/boot", "history/"}, backupPrefixes...) // the backup omits the first four
+	// The backup omits the first four.
+	known := append([]string{"host/wireguard", "host/ipsec", "host/boot", "history/"}, backupPrefixes...)
 	now := map[string]string{}
 	for _, r := range recordsOf(t, filepath.Join(second, "weft.db")) {
 		now[r.Key] = string(r.Value)

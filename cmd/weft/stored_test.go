@@ -274,7 +274,8 @@ func (h *storedHost) check(t *testing.T, reboot bool) {
 				t.Fatalf("%s: network %s of mode %s is unchecked: %t", h.name, n.ID, n.Mode, n.Unchecked)
 			}
 		}
-		if diff = cmp.Diff(h.was, now, storedForm(h.was, reboot)...); diff == "" { // other hosts become reachable after a while
+		// Other hosts become reachable after a while.
+		if diff = cmp.Diff(h.was, now, storedForm(h.was, reboot)...); diff == "" {
 			return
 		}
 	}

@@ -96,7 +96,8 @@ func (h *secretHost) survives(t *testing.T) {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), asMain+"=1")
 	h.ns.Do(func() { h.process = startCmd(t, h.dir, cmd) })
-	h.must(t, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, secretNet, made.Endpoint)) // wait until it serves
+	// Wait until it serves.
+	h.must(t, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, secretNet, made.Endpoint))
 	if n := len(h.status(t).Endpoints); n != 1 {
 		t.Errorf("%d endpoints after the restart, want 1", n)
 	}

@@ -134,7 +134,8 @@ type resident struct {
 func (h *upgradedHost) settle(name, address string) resident {
 	h.t.Helper()
 	var text string
-	until(h.t, fmt.Sprintf("%s gets an address on host %d", name, h.n), func() bool { // the previous host's release must arrive first
+	// The previous host's release must arrive first.
+	until(h.t, fmt.Sprintf("%s gets an address on host %d", name, h.n), func() bool {
 		_, m := h.call(h.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, h.blue, address))
 		text, _ = m["Address"].(string)
 		return text != ""

@@ -13,7 +13,8 @@ func (b *browser) open(c Config, fragment string) {
 	b.t.Helper()
 	srv := httptest.NewServer(New(c))
 	b.t.Cleanup(func() {
-		b.call("Page.navigate", map[string]any{"url": "about:blank"}, nil) // the page would report that its server is gone
+		// The page would report that its server is gone.
+		b.call("Page.navigate", map[string]any{"url": "about:blank"}, nil)
 		srv.Close()
 	})
 	b.call("Page.navigate", map[string]any{"url": srv.URL + "/" + fragment}, nil)
