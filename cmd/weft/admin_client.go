@@ -1,85 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
-	"strings"
-	"syscall"
-	"time"
-
-	"github.com/spf13/pflag"
 
 	"github.com/weftnet/weft/internal/admin"
-	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/overview"
-	"github.com/weftnet/weft/internal/terminal"
 )
-
-// socketsFlags adds the flags that select plugins. It returns a function that finds the plugins'
-// sockets once the flags are parsed.
-func (p program) socketsFlags(fs *pflag.FlagSet) func() ([]string, error) {
-	socket := fs.String("socket", "", "socket of the plugin (default: found automatically)")
-	state := fs.String("state", "", "the plugin's state directory (default: found automatically)")
-	instance := fs.String("instance", "", "which plugin, if there are several: its setting INSTANCE, or global with SCOPE=global")
-	return func() (list []string, err error) {
-		if list = []string{*socket}; *socket == "" {
-			list, err = p.findSockets(*state)
-		}
-		if err != nil || *instance == "" {
-			return list, err
-		}
-		names := p.instances(list)
-		i := slices.Index(names, *instance)
-		if i < 0 {
-			return nil, usageErrorf("--instance %s: no such plugin on this host, or more than one; choose from %s", *instance, strings.Join(names, ", "))
-		}
-		return list[i : i+1], nil
-	}
-}
-
-// instances returns the instance name of the plugin behind each socket. It returns the socket's path instead if the
-// plugin does not answer, or if two have the same name.
-func (p program) instances(sockets []string) (names []string) {
-	ctx, cancel := context.WithTimeout(context.Background(), instanceNameTimeout)
-	defer cancel()
-	for _, s := range sockets {
-		h, err := p.fetchStatus(ctx, s)
-		if err != nil {
-			names = append(names, s)
-			continue
-		}
-		names = append(names, cmp.Or(h.Instance, datapath.DefaultInstance))
-	}
-	said := slices.Clone(names)
-	for i, name := range said {
-		if first := slices.Index(said, name); first < i {
-			names[first], names[i] = sockets[first], sockets[i]
-		}
-	}
-	return names
-}
-
-// instanceNameTimeout is how long a command waits for the names of plugins.
-const instanceNameTimeout = 5 * time.Second
-
-// socketFlags is socketsFlags for commands that ask one plugin.
-func (p program) socketFlags(fs *pflag.FlagSet) func() (string, error) {
-	find := p.socketsFlags(fs)
-	return func() (string, error) {
-		sockets, err := find()
-		if err == nil && len(sockets) > 1 {
-			err = fmt.Errorf("there are several plugins; choose one with --instance: %s", strings.Join(p.instances(sockets), ", "))
-		}
-		if err != nil {
-			return "", err
-		}
-		return sockets[0], nil
-	}
-}
 
 // post sends a request to the plugin and decodes its answer.
 func (p program) post(ctx context.Context, find func() (string, error), path string, request, into any) error {
@@ -121,66 +48,4 @@ func (p program) fetchNamedStatus(ctx context.Context, find func() (string, erro
 		h.SetNames(p.engineNames(ctx))
 	}
 	return socket, h, err
-}
-
-// findSockets returns the plugins' admin sockets. With a state directory, it returns the socket there, whether a
-// plugin answers or not. Otherwise it searches the default state directories (an unmanaged plugin, or the inside of
-// a managed one) and the engines' data directories (managed plugins).
-func (p program) findSockets(state string) ([]string, error) {
-	if state != "" {
-		return []string{filepath.Join(state, adminSocket)}, nil
-	}
-	own := filepath.Join(defaultState, adminSocket)
-	found, err := filepath.Glob(defaultState + "*/" + adminSocket) // other instances are next to it
-	if err != nil {
-		return nil, fmt.Errorf("look for %s: %w", own, err)
-	}
-	pattern := ""
-	for _, root := range p.dataRoots() {
-		pattern = filepath.Join(root, "plugins", "*", "propagated-mount", adminSocket)
-		list, err := filepath.Glob(pattern)
-		if err != nil {
-			return nil, fmt.Errorf("look for %s: %w", pattern, err)
-		}
-		found = append(found, list...)
-	}
-	if found = p.trustedSockets(found); len(found) == 0 {
-		hint := "is the plugin enabled? if the engine's data is elsewhere, use --socket"
-		if os.Geteuid() != 0 {
-			hint = "run this as root"
-		}
-		return nil, fmt.Errorf("no plugin found at %s or %s: %s", own, pattern, hint)
-	}
-	return found, nil
-}
-
-// dataRoots returns the data directories of the engines on this host.
-func (p program) dataRoots() []string {
-	list := []string{p.dataRoot}
-	if p.engines != nil {
-		list = append(list, p.engines()...)
-	}
-	for i, root := range list { // /var/lib/docker may be a symlink to the engine's directory
-		if real, err := filepath.EvalSymlinks(root); err == nil {
-			list[i] = real
-		}
-	}
-	slices.Sort(list)
-	return slices.Compact(list)
-}
-
-// trustedSockets returns the sockets that belong to root or the calling user, and reports the others.
-func (p program) trustedSockets(sockets []string) (list []string) {
-	for _, s := range sockets {
-		info, err := os.Stat(s)
-		if err != nil {
-			continue // just deleted
-		}
-		if st, ok := info.Sys().(*syscall.Stat_t); !ok || st.Uid != 0 && int(st.Uid) != os.Geteuid() {
-			_, _ = fmt.Fprintf(p.err, "weft: %s is skipped: it does not belong to root; use --socket to ask it anyway\n", terminal.Printable(s))
-			continue
-		}
-		list = append(list, s)
-	}
-	return list
 }

@@ -115,6 +115,7 @@ func example() overview.Host {
 	return h
 }
 
+// TestStatusDuplicates: two hosts with one ID undo each other's changes, so every host that notices reports an error.
 func TestStatusDuplicates(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	doc := overview.Host{Version: "1.0", Phase: "serving", Now: at.Add(3 * time.Minute)}

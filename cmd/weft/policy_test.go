@@ -36,7 +36,7 @@ func TestPolicyWords(t *testing.T) {
 	}
 }
 
-// TestPolicySetLeaving: if a new policy file does not mention egress, the command says what may leave the network.
+// TestPolicySetLeaving: `weft policy set` reports a change of egress_policy, and a restriction that the file omits.
 func TestPolicySetLeaving(t *testing.T) {
 	t.Parallel()
 	x := newExplained(t)

@@ -47,7 +47,7 @@ func TestCopy(t *testing.T) {
 		t.Error("the records are still in the kernel, where they grow old")
 	}
 	p.stop(t)
-	// The backup omits the first four.
+	// The backup omits the four prefixes that are named here.
 	known := append([]string{"host/wireguard", "host/ipsec", "host/boot", "history/"}, backupPrefixes...)
 	now := map[string]string{}
 	for _, r := range recordsOf(t, filepath.Join(second, "weft.db")) {
