@@ -15,9 +15,6 @@ import (
 	"github.com/weftnet/weft/internal/overview"
 )
 
-// maxCallNames limits the values of the label "call": an engine may send names that weft does not know.
-const maxCallNames = 50
-
 // Config holds the sources of the metrics.
 type Config struct {
 	Watch *overview.Watch
@@ -52,18 +49,11 @@ func New(c Config) *Metrics {
 
 // Call counts a call of the engine.
 func (m *Metrics) Call(name string, took time.Duration, err error) {
-	m.knownMu.Lock()
-	if !m.known[name] && len(m.known) >= maxCallNames {
-		name = "other"
-	} else {
-		m.known[name] = true
-	}
-	m.knownMu.Unlock()
 	result := "ok"
 	if err != nil {
 		result = "failed"
 	}
-	m.calls.WithLabelValues(name, result).Observe(took.Seconds())
+	m.calls.WithLabelValues(m.callLabel(name), result).Observe(took.Seconds())
 }
 
 // ServeHTTP implements [http.Handler].

@@ -7,9 +7,6 @@ import (
 	"strings"
 )
 
-// maxSeries limits the series of each metric.
-const maxSeries = 2000
-
 // text writes metrics in the Prometheus text format. The client library would allocate 300 bytes per series, and
 // 1,000 endpoints have 6,000 series.
 type text struct {
@@ -31,8 +28,7 @@ func (t *text) metric(name, kind, help string) {
 
 // add writes a series of the current metric. labels are names and values in turn.
 func (t *text) add(value float64, labels ...string) {
-	if t.series++; t.series > maxSeries {
-		t.leftOut++
+	if !t.admitSeries() {
 		return
 	}
 	_, _ = t.w.WriteString(t.name)
@@ -59,12 +55,6 @@ func (t *text) add(value float64, labels ...string) {
 func (t *text) single(name, kind, help string, value float64) {
 	t.metric(name, kind, help)
 	t.add(value)
-}
-
-// end writes how many series were left out, and flushes.
-func (t *text) end() error {
-	t.single("weft_series_left_out", "gauge", "Series above the limit for each metric, which are missing here.", float64(t.leftOut))
-	return t.w.Flush()
 }
 
 var escaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)

@@ -1,0 +1,33 @@
+package metrics
+
+// maxSeries limits the series of each metric.
+const maxSeries = 2000
+
+// admitSeries counts a series of the current metric, and reports whether it is within the limit.
+func (t *text) admitSeries() bool {
+	if t.series++; t.series > maxSeries {
+		t.leftOut++
+		return false
+	}
+	return true
+}
+
+// end writes how many series were left out, and flushes.
+func (t *text) end() error {
+	t.single("weft_series_left_out", "gauge", "Series above the limit for each metric, which are missing here.", float64(t.leftOut))
+	return t.w.Flush()
+}
+
+// maxCallNames limits the values of the label "call": an engine may send names that weft does not know.
+const maxCallNames = 50
+
+// callLabel returns the label for a call: its name, or "other" for a new name above the limit.
+func (m *Metrics) callLabel(name string) string {
+	m.knownMu.Lock()
+	defer m.knownMu.Unlock()
+	if !m.known[name] && len(m.known) >= maxCallNames {
+		return "other"
+	}
+	m.known[name] = true
+	return name
+}
