@@ -2,11 +2,14 @@ package doctor
 
 import (
 	"errors"
+	"net/netip"
 	"slices"
+	"strconv"
 	"syscall"
 
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/health"
+	"github.com/weftnet/weft/internal/overview"
 )
 
 // checkGossipPorts reports why a host is unreachable.
@@ -57,4 +60,55 @@ func checkClock(f Facts) []health.Finding {
 		}
 	}
 	return nil
+}
+
+// tunnelPacketSize returns the size of the largest tunnel packet that this host sends to a peer, or 0 if they share
+// no network. over is the encapsulation overhead within that size.
+func tunnelPacketSize(h overview.Host, to cluster.Peer) (most, over int) {
+	for _, n := range h.Networks {
+		if n.VNI == 0 || !slices.Contains(to.Networks, n.VNI) {
+			continue
+		}
+		adds := 50 // VXLAN over IPv4
+		switch {
+		case n.Options["encrypted"] != "":
+			adds = 70 + 80 // in WireGuard over IPv6
+		case n.Underlay.Is6():
+			adds = 70
+		}
+		if n.MTU+adds > most {
+			most, over = n.MTU+adds, adds
+		}
+	}
+	return most, over
+}
+
+// peerAddrs returns the tunnel addresses of all reachable hosts with a common network.
+func peerAddrs(h overview.Host) (list []netip.Addr) {
+	for _, p := range h.Cluster.Peers {
+		if p.VTEP.IsValid() && p.Unreachable.IsZero() {
+			list = append(list, p.VTEP)
+		}
+	}
+	return list
+}
+
+// unreachableGossipAddrs returns the gossip addresses of unreachable hosts, or nil if the cluster uses etcd.
+func (p Plugin) unreachableGossipAddrs() (list []netip.AddrPort) {
+	if p.Settings == nil || p.Settings["STORE"] != "" {
+		return nil
+	}
+	port := uint64(7947)
+	if p.Settings["SCOPE"] == "global" {
+		port = 7948
+	}
+	if n, err := strconv.ParseUint(p.Settings["GOSSIP_PORT"], 10, 16); err == nil {
+		port = n
+	}
+	for _, o := range p.Cluster.Peers {
+		if o.VTEP.IsValid() && !o.Unreachable.IsZero() {
+			list = append(list, netip.AddrPortFrom(o.VTEP, uint16(port)))
+		}
+	}
+	return list
 }

@@ -2,6 +2,8 @@ package doctor
 
 import (
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -123,4 +125,22 @@ func (f Facts) forwarded(n status.Network, e status.Endpoint) bool {
 	}
 	// On a bridge that the host had before, only published ports need it.
 	return n.Egress == record.EgressDriver && slices.ContainsFunc(f.Host.Links, func(l link) bool { return l.Ours && l.Name == n.Link })
+}
+
+// flushingConfigs returns the configuration files of an enabled nftables service that contain "flush ruleset".
+func flushingConfigs(root string) (list []string) {
+	enabled, _ := filepath.Glob(filepath.Join(root, "etc/systemd/system/*.wants/nftables.service")) // the pattern is valid
+	for _, path := range []string{"/etc/nftables.conf", "/etc/sysconfig/nftables.conf"} {
+		b, err := os.ReadFile(filepath.Join(root, path))
+		if err != nil || len(enabled) == 0 {
+			continue
+		}
+		for l := range strings.Lines(string(b)) {
+			if strings.HasPrefix(strings.TrimSpace(l), "flush ruleset") {
+				list = append(list, path)
+				break
+			}
+		}
+	}
+	return list
 }
