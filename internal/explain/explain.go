@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/driver/status"
-	"github.com/weftnet/weft/internal/allowlist"
 	"github.com/weftnet/weft/internal/kernel/look"
 )
 
@@ -72,46 +70,6 @@ func Explain(f Facts) Answer {
 		a.Steps = append(a.Steps, Step{Where: f.From.Name, Found: fmt.Sprintf("its interface allows packets of %d bytes; %s", f.Full, a.Why), Stops: true})
 	}
 	return a
-}
-
-// egressAllowlist returns the name of the sender's network and its egress_allow, if that list applies to the
-// receiver.
-func (f *Facts) egressAllowlist() (string, allowlist.List) {
-	from, _ := f.From.endpoint()
-	to, _ := f.To.endpoint()
-	n, ok := f.network(from.Network)
-	if !ok || n.Options["egress_allow"] == "" || to.Network == from.Network {
-		return "", nil
-	}
-	if f.To.Kind == Address && slices.ContainsFunc(n.Subnets, func(s status.Subnet) bool { return s.Pool.Contains(f.To.Addr) }) {
-		return "", nil // a container of this network on another host
-	}
-	list, _ := allowlist.Parse(n.Options["egress_allow"]) // the plugin has written it
-	return from.NetworkName, list
-}
-
-// listed reports whether egress_allow allows the receiver's address.
-func (f *Facts) listed(list allowlist.List) bool {
-	return list.Reaches(f.To.Addr, f.Port, f.To.Kind == ThisHost)
-}
-
-// site reports whether the user wrote the name of a site.
-func (f *Facts) site() bool { return f.To.Kind == Address && f.To.Named }
-
-// checkEgress checks that egress_allow lists the receiver, or may list its name. The probe cannot show this,
-// because weft's proxy accepts the connection before it decides.
-func (w *pathCheck) checkEgress() {
-	by, list := w.egressAllowlist()
-	if by == "" || w.Port == 0 || w.UDP || w.listed(list) {
-		return
-	}
-	if w.site() && !list.Name(w.To.Name, w.Port) || w.To.Kind == ThisHost || !list.NamesAt(w.Port) {
-		w.block("host", egressRefused(by))
-	}
-}
-
-func egressRefused(network string) cause {
-	return cause{EgressRefused, network, fmt.Sprintf("egress_allow of network %s does not allow it", network), "create the network again with it in egress_allow"}
 }
 
 // target returns the receiver and its port for messages.
@@ -204,83 +162,4 @@ func networkNames(s Side) string {
 	}
 	slices.Sort(names)
 	return strings.Join(names, " and ")
-}
-
-// checkSender checks that the sender has an interface, an address and a route.
-func (w *pathCheck) checkSender() {
-	if w.From.Kind == Address {
-		return // on another host
-	}
-	if w.checkInterface(w.From); w.stop != nil {
-		return
-	}
-	r := w.From.View.Route
-	if r.Error == "" {
-		l, _ := w.From.View.Link(r.Link)
-		via := "directly"
-		if r.Via.IsValid() {
-			via = "through " + r.Via.String()
-		}
-		w.pass(w.From.Name, "sends to %s %s, by %s from %s", w.To.Addr, via, l.Name, w.From.Addr)
-		return
-	}
-	for _, e := range w.From.Endpoints {
-		if n, ok := w.network(e.Network); ok && n.Internal {
-			w.block(w.From.Name, cause{InternalNetwork, e.NetworkName, fmt.Sprintf("network %s is internal, so %s has no route to %s", e.NetworkName, w.From.Name, w.To.Addr),
-				"connect the container to a network without --internal too: docker network connect NETWORK " + w.From.Name})
-			return
-		}
-	}
-	w.block(w.From.Name, cause{NoRoute, w.From.Name, fmt.Sprintf("%s has no route to %s", w.From.Name, w.To.Addr), restartCommand(w.From)})
-}
-
-// checkInterface checks that a container's interface has its address and is up.
-func (w *pathCheck) checkInterface(s Side) {
-	e, ok := s.endpoint()
-	if !ok || s.Kind != Container {
-		return
-	}
-	l, ok := s.View.With(s.Addr)
-	switch {
-	case !ok:
-		w.block(s.Name, cause{AddressMissing, s.Name, fmt.Sprintf("no interface in %s has its address %s on network %s", s.Name, s.Addr, e.NetworkName), restartCommand(s)})
-	case !l.Up:
-		w.block(s.Name, cause{LinkDown, s.Name, fmt.Sprintf("interface %s in %s is down", l.Name, s.Name), restartCommand(s)})
-	default:
-		w.pass(s.Name, "has %s on interface %s, which is up", s.Addr, l.Name)
-	}
-}
-
-// restartCommand returns the command that recreates a container's interfaces and routes. The container keeps its
-// addresses and names.
-func restartCommand(s Side) string { return "docker restart " + s.Name }
-
-// checkNextHop checks that the next hop answers ARP or neighbor discovery.
-func (w *pathCheck) checkNextHop() {
-	r := w.From.View.Route
-	hop := r.Via
-	if !hop.IsValid() {
-		hop = w.To.Addr
-	}
-	for _, n := range w.From.View.Neighbors {
-		if n.Link != r.Link || n.Addr != hop || r.Local {
-			continue
-		}
-		if !n.Failed {
-			w.pass(w.From.Name, "knows the MAC address of %s: %s", hop, n.MAC)
-			return
-		}
-		if w.To.Kind == Address || r.Via.IsValid() { // for a container, the reason follows
-			w.block(w.From.Name, cause{NoNeighbor, hop.String(), fmt.Sprintf("nobody answers for %s on the network", hop), w.neighborRemedy(hop)})
-		}
-		return
-	}
-}
-
-// neighborRemedy returns the remedy for a next hop that does not answer.
-func (w *pathCheck) neighborRemedy(a netip.Addr) string {
-	if a == w.To.Addr {
-		return "check that the address is right: weft status endpoints"
-	}
-	return "check that the router is running; it is the network's gateway (weft status networks), or its --aux-address DefaultGatewayIPv4"
 }

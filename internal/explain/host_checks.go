@@ -161,9 +161,6 @@ func (f *Facts) remote() (at netip.Addr, peer cluster.Peer, ok bool) {
 	return at, peer, false
 }
 
-// checkReceiver checks that the receiver has its interface and address.
-func (w *pathCheck) checkReceiver() { w.checkInterface(w.To) }
-
 // passed reports whether the trace saw a packet of the flow in one of the hooks of a namespace. Bridged frames pass
 // the inet hooks only with br_netfilter.
 func (f *Facts) passed(at Where, back bool, hooks ...string) bool {

@@ -16,8 +16,6 @@ const (
 	pingTimeout = 700 * time.Millisecond
 	// tracePollInterval is the time between two reads of the traces.
 	tracePollInterval = 20 * time.Millisecond
-	// mtuProbeTimeout is how long a ping waits on a path that is known to work.
-	mtuProbeTimeout = 200 * time.Millisecond
 )
 
 // probe sends the probe and traces it in each namespace that it may pass.
@@ -110,48 +108,4 @@ func (c *collector) trace(b look.Probe) map[Where]*look.Tracer {
 		tracers[at] = t
 	}
 	return tracers
-}
-
-// probeMTU detects an MTU black hole: if full-sized packets are lost without an ICMP error, it finds the largest
-// size that arrives.
-func (c *collector) probeMTU(ctx context.Context, b look.Probe) error {
-	l, ok := c.From.View.Link(c.From.View.Route.Link)
-	if !ok || c.From.View.Route.Local {
-		return nil
-	}
-	try := func(size int) (look.Outcome, error) {
-		ctx, stop := context.WithTimeout(ctx, mtuProbeTimeout)
-		defer stop()
-		b.Proto, b.Size, b.Whole = "icmp", size, true
-		got, _, err := c.from.Send(ctx, b)
-		return got, err
-	}
-	least := 576
-	if b.To.Is6() {
-		least = 1280
-	}
-	if got, err := try(least); err != nil || got != look.Answered {
-		return err // it does not answer pings
-	}
-	for range 2 { // one may be lost by chance
-		if got, err := try(l.MTU); err != nil || got != look.Silent {
-			return err
-		}
-	}
-	c.Full = l.MTU
-	for low, high := least, l.MTU; ; {
-		if high-low <= 1 {
-			c.Fits = low
-			return nil
-		}
-		middle := (low + high) / 2
-		switch got, err := try(middle); {
-		case err != nil:
-			return err
-		case got == look.Answered:
-			low = middle
-		default:
-			high = middle
-		}
-	}
 }

@@ -141,3 +141,6 @@ func (w *pathCheck) checkAnswered() {
 	}
 	w.block("host", cause{Unexplained, "", "the probe got no answer: " + last, "weft status; weft logs"})
 }
+
+// checkReceiver checks that the receiver has its interface and address.
+func (w *pathCheck) checkReceiver() { w.checkInterface(w.To) }
