@@ -18,11 +18,6 @@ var Formats = []string{"plain", "text", "json"}
 const (
 	keptLines   = 1000 // lines that are remembered
 	maxLineSize = 2048 // bytes of a remembered line
-	// maxRepeats is how often a line is written within period; further repeats are only counted.
-	maxRepeats = 5
-	period     = time.Minute
-	// maxDistinctLines limits the number of lines that are counted.
-	maxDistinctLines = 1000
 )
 
 // Line is a remembered line. The first one has number 1.
@@ -41,13 +36,6 @@ type Log struct {
 	lines []Line // the oldest first
 	n     uint64
 	seen  map[string]*repeated // in the last period
-}
-
-// repeated counts a line for a period.
-type repeated struct {
-	since time.Time
-	n     int
-	last  *logrus.Entry // the last suppressed entry
 }
 
 // New returns a logger that writes to out, and errors to err: the engine logs the lines of each under
@@ -107,36 +95,6 @@ func (l *Log) write(e *logrus.Entry) error {
 	}
 	_, err = to.Write(b)
 	return err
-}
-
-// allow counts an entry, and reports whether to write it. The caller holds l.mu.
-func (l *Log) allow(e *logrus.Entry) bool {
-	text := plain(e, "duration")
-	r := l.seen[text]
-	if r == nil || time.Since(r.since) >= period {
-		if len(l.seen) >= maxDistinctLines {
-			clear(l.seen)
-		}
-		l.seen[text] = &repeated{since: time.Now(), n: 1}
-		return true
-	}
-	if r.n++; r.n <= maxRepeats {
-		return true
-	}
-	if r.last == nil {
-		time.AfterFunc(period-time.Since(r.since), func() { l.writeSummary(r) })
-	}
-	r.last = e
-	return false
-}
-
-// writeSummary writes the last suppressed entry, with the number of suppressed repeats.
-func (l *Log) writeSummary(r *repeated) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	e := r.last.WithField("repeated", r.n-maxRepeats)
-	e.Time, e.Level, e.Message = r.last.Time, r.last.Level, r.last.Message
-	_ = l.write(e) // there is nowhere to report a failure to log
 }
 
 // Since returns the kept lines after line number n, limited to the last most, and the number of the newest line.
