@@ -1,37 +1,19 @@
 package plugin
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"runtime/debug"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/sirupsen/logrus"
 )
 
-const (
-	// maxBody is far more than the engine sends, except for a container that publishes
-	// thousands of ports.
-	maxBody = 1 << 20
-	// maxPortsBody is the limit for those calls, where each published port takes about 110
-	// bytes. Calls above maxBody are handled one at a time.
-	maxPortsBody = 16 << 20
-	// defaultTimeout is less than the 15 s after which the engine gives up on a socket, and far
-	// less than the 30 s of its own client.
-	defaultTimeout = 10 * time.Second
-
-	contentType = "application/vnd.docker.plugins.v1.2+json"
-)
+const contentType = "application/vnd.docker.plugins.v1.2+json"
 
 // Config holds the settings for New.
 type Config struct {
@@ -181,14 +163,6 @@ func (m *Mux) refused() error {
 	return m.readyErr
 }
 
-// refusal is an error about the request itself, with its HTTP status.
-type refusal struct {
-	status int
-	text   string
-}
-
-func (r *refusal) Error() string { return r.text }
-
 // serve answers one request. ctx is not the request's own: it ends when the process has to stop
 // without further waiting.
 func (m *Mux) serve(ctx context.Context, w http.ResponseWriter, r *http.Request) {
@@ -281,79 +255,6 @@ func (m *Mux) await(ctx, client context.Context) error {
 	}
 }
 
-// run calls h in its own goroutine, so that the answer is sent in time even if h ignores its
-// context.
-func (m *Mux) run(ctx context.Context, call string, h handler, body []byte) ([]byte, error) {
-	type result struct {
-		answer []byte
-		err    error
-	}
-	done := make(chan result, 1)
-	m.running.Go(func() {
-		var r result
-		returned := false
-		defer func() {
-			if !returned {
-				p := recover()
-				m.log.WithField("call", call).WithField("stack", string(debug.Stack())).Errorf("panic: %v", p)
-				m.panicked(call)
-				r = result{err: fmt.Errorf("internal error: %v", p)}
-			}
-			if ctx.Err() != nil {
-				m.log.WithField("call", call).WithError(r.err).Warn("call finished after its deadline")
-			}
-			done <- r
-		}()
-		r.answer, r.err = h(ctx, body)
-		returned = true
-	})
-	select {
-	case r := <-done:
-		return r.answer, r.err
-	case <-ctx.Done():
-	}
-	select {
-	case r := <-done: // both at once: prefer the result
-		return r.answer, r.err
-	default:
-	}
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return nil, fmt.Errorf("no result within %v", m.timeout) // the engine adds the call's name itself
-	}
-	return nil, errors.New("interrupted: the plugin is stopping; try again")
-}
-
-// readBody rejects an empty body: if the engine repeats a call whose connection broke, it has used
-// up the body and sends none.
-func (m *Mux) readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
-	rc := http.NewResponseController(w)
-	_ = rc.SetReadDeadline(time.Now().Add(m.timeout))
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
-	_ = rc.SetReadDeadline(time.Time{}) // if it passed, the client would seem to have gone away
-	if tooLarge := (*http.MaxBytesError)(nil); errors.As(err, &tooLarge) {
-		if limit == maxPortsBody {
-			return nil, &refusal{http.StatusRequestEntityTooLarge, "the container publishes more than 100,000 ports; publish fewer"}
-		}
-		return nil, &refusal{http.StatusRequestEntityTooLarge, fmt.Sprintf("request body is larger than %d bytes", tooLarge.Limit)}
-	}
-	if err != nil {
-		return nil, &refusal{http.StatusBadRequest, fmt.Sprintf("read request body: %v", err)}
-	}
-	body = bytes.Trim(body, " \t\r\n") // the white space of JSON
-	if len(body) == 0 {
-		return nil, &refusal{http.StatusBadRequest, "request body is empty: the plugin was restarted during the call, and the engine repeats it without a body; try again"}
-	}
-	if body[0] != '{' {
-		return nil, &refusal{http.StatusBadRequest, "request body is not a JSON object"}
-	}
-	return body, nil
-}
-
-// carriesPorts reports whether a call includes all published ports of a container.
-func carriesPorts(path string) bool {
-	return path == PathCreateEndpoint || path == PathJoin || path == PathProgramExternal
-}
-
 // encode makes sure that a success is a JSON object: the engine takes an empty body for a failure.
 func encode(v any) ([]byte, error) {
 	b, err := json.Marshal(v)
@@ -367,65 +268,4 @@ func encode(v any) ([]byte, error) {
 		return nil, fmt.Errorf("encode answer: %T is not an object", v)
 	}
 	return b, nil
-}
-
-// encodeError fills both fields: the engine reads Err from a network driver
-// and Error from an IPAM driver.
-func encodeError(err error) []byte {
-	text := oneLine(err.Error())
-	b, merr := json.Marshal(struct{ Err, Error string }{text, text})
-	if merr != nil { // two strings: cannot happen
-		return []byte(`{"Err":"internal error","Error":"internal error"}`)
-	}
-	return b
-}
-
-// maxError is the maximum length of an error in bytes; the engine prints errors unchanged.
-const maxError = 4096
-
-// oneLine makes a text safe to print: it may contain another host's name or a server's answer.
-func oneLine(s string) string {
-	s = strings.ReplaceAll(strings.TrimSpace(s), "\n", "; ")
-	s = strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) && r != utf8.RuneError {
-			return r
-		}
-		return '?'
-	}, s)
-	if len(s) > maxError {
-		s = strings.ToValidUTF8(s[:maxError], "") + "…"
-	}
-	return s
-}
-
-func callName(path string) string { return clip(strings.TrimPrefix(path, "/")) }
-
-// clip limits how much of an untrusted text gets into a log line or an error.
-func clip(s string) string { return s[:min(len(s), 64)] }
-
-func (m *Mux) logCall(path string, body []byte, took time.Duration, err error) {
-	if err == nil && !m.debugs() {
-		return
-	}
-	log := m.log.WithField("call", callName(path)).WithField("duration", took)
-	var ids struct{ NetworkID, EndpointID, PoolID string }
-	_ = json.Unmarshal(body, &ids) // use what can be decoded; the handler reports the rest
-	for _, f := range [...]struct{ name, value string }{
-		{"network", ids.NetworkID}, {"endpoint", ids.EndpointID}, {"pool", ids.PoolID},
-	} {
-		if f.value != "" {
-			log = log.WithField(f.name, clip(f.value))
-		}
-	}
-	if err != nil {
-		log.WithError(err).Warn("call failed")
-		return
-	}
-	log.Debug("call done")
-}
-
-// debugs reports whether successful calls are logged.
-func (m *Mux) debugs() bool {
-	l, ok := m.log.(*logrus.Logger)
-	return !ok || l.IsLevelEnabled(logrus.DebugLevel)
 }

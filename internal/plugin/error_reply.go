@@ -1,0 +1,45 @@
+package plugin
+
+import (
+	"encoding/json"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// refusal is an error about the request itself, with its HTTP status.
+type refusal struct {
+	status int
+	text   string
+}
+
+func (r *refusal) Error() string { return r.text }
+
+// encodeError fills both fields: the engine reads Err from a network driver
+// and Error from an IPAM driver.
+func encodeError(err error) []byte {
+	text := oneLine(err.Error())
+	b, merr := json.Marshal(struct{ Err, Error string }{text, text})
+	if merr != nil { // two strings: cannot happen
+		return []byte(`{"Err":"internal error","Error":"internal error"}`)
+	}
+	return b
+}
+
+// maxError is the maximum length of an error in bytes; the engine prints errors unchanged.
+const maxError = 4096
+
+// oneLine makes a text safe to print: it may contain another host's name or a server's answer.
+func oneLine(s string) string {
+	s = strings.ReplaceAll(strings.TrimSpace(s), "\n", "; ")
+	s = strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) && r != utf8.RuneError {
+			return r
+		}
+		return '?'
+	}, s)
+	if len(s) > maxError {
+		s = strings.ToValidUTF8(s[:maxError], "") + "…"
+	}
+	return s
+}
