@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -25,13 +24,10 @@ const Port = 53
 
 const (
 	// ttl is the TTL of answers about containers, in seconds. It is short: a replacement may have another address.
-	ttl = 5
-	// forwardTimeout covers all of the host's resolvers together. The engine waits 4 s for this server.
-	forwardTimeout = 3500 * time.Millisecond
+	ttl            = 5
 	tcpIdleTimeout = 5 * time.Second // until an idle connection is closed
 	maxTCPQueries  = 32              // per connection
 	maxUDPSize     = 1232            // bytes; avoids fragmentation on any path
-	resolvConf     = "/etc/resolv.conf"
 )
 
 // Config says whom to answer, and what.
@@ -214,60 +210,6 @@ func (s *server) find(q *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 		s.Outdated()
 	}
 	return a.SetRcode(q, dns.RcodeServerFailure)
-}
-
-// forward returns the answer of a resolver of this host, or nil.
-func (s *server) forward(q *dns.Msg, tcp bool) *dns.Msg {
-	list, err := s.upstream()
-	if err != nil || len(list) == 0 {
-		return nil
-	}
-	c := &dns.Client{Timeout: forwardTimeout / time.Duration(len(list)), UDPSize: dns.MaxMsgSize}
-	if tcp {
-		c.Net = "tcp"
-	}
-	for _, at := range list {
-		got, err := s.exchange(c, q, at)
-		if err == nil && got.Rcode != dns.RcodeServerFailure && got.Rcode != dns.RcodeRefused {
-			got.Compress = true
-			return got
-		}
-	}
-	return nil
-}
-
-// exchange asks one resolver. It ends with the server.
-func (s *server) exchange(c *dns.Client, q *dns.Msg, at string) (*dns.Msg, error) {
-	to, err := c.DialContext(s.ctx, at)
-	if err != nil {
-		return nil, err //nolint:wrapcheck // the caller only tests for nil
-	}
-	defer context.AfterFunc(s.ctx, func() { _ = to.Close() })()
-	defer func() { _ = to.Close() }()
-	got, _, err := c.ExchangeWithConn(q, to)
-	return got, err //nolint:wrapcheck // as above
-}
-
-// upstream returns the resolvers of this host. The file may change.
-func upstream() (list []string, err error) {
-	c, err := dns.ClientConfigFromFile(resolvConf)
-	if err != nil {
-		return nil, fmt.Errorf("read the host's resolvers: %w", err)
-	}
-	for _, a := range c.Servers[:min(len(c.Servers), 3)] {
-		list = append(list, net.JoinHostPort(a, c.Port))
-	}
-	return list, nil
-}
-
-// replaced reports whether a bind-mounted file has been deleted or replaced on the host.
-func replaced(path string) bool {
-	f, err := os.Stat(path)
-	if err != nil {
-		return false
-	}
-	s, ok := f.Sys().(*syscall.Stat_t)
-	return ok && s.Nlink == 0
 }
 
 // parseReverseName returns the address for a name below in-addr.arpa or ip6.arpa (RFC 1035, 3.5, and RFC 3596,
