@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -94,6 +95,8 @@ type Config struct {
 	IPAM
 	// Egress serves the containers of networks with egress_allow; nil if no mode supports that.
 	Egress egress
+	// Names asks the engine for the running containers on a network; nil if the plugin does not have its socket.
+	Names func(ctx context.Context, network string) ([]engine.Named, error)
 	// RecordsLost reports that endpoint records of this boot existed and are lost. An address
 	// without an endpoint may then belong to a running container.
 	RecordsLost bool
@@ -116,6 +119,9 @@ type IPAM struct {
 	// Assigned passes on which endpoint has an address, and its MAC address unless that is
 	// zero. It does not block.
 	Assigned func(lan string, subnet netip.Prefix, a netip.Addr, endpointID string, mac datapath.MAC)
+	// RequestedBy returns the name of the container for which the engine has just requested an address, or "" if the
+	// engine did not say.
+	RequestedBy func(lan string, subnet netip.Prefix, a netip.Addr) string
 	// Chosen reports whether the subnet and the gateway of a network were chosen automatically.
 	// ours is false if another IPAM assigned them.
 	Chosen func(pool netip.Prefix, gateway netip.Addr) (subnet, address, ours bool)
@@ -146,5 +152,6 @@ func New(c Config) (*Driver, error) {
 		ipam: c.IPAM, log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: time.Now, started: time.Now(),
 		networks: map[string]*network{}, siblings: map[string][]*endpoint{}, lingers: map[datapath.MAC]time.Time{},
 		announcements: make(chan announcement, maxAnnouncements), deletions: make(chan deletion, maxDeletions),
+		names: c.Names, namesDue: make(chan struct{}, 1),
 	}, nil
 }

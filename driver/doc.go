@@ -44,6 +44,6 @@
 // No lock is held while the driver probes the LAN for an address ([Driver.CheckFree]) or announces one
 // ([Driver.Announce]).
 //
-// Entry points: [New], [Driver.Recover], [Driver.Run], [Driver.Announce], [Driver.Sweep], [Driver.Register],
-// [Driver.Reconcile], [Driver.Status], [Driver.Subnets], [Driver.CheckFree].
+// Entry points: [New], [Driver.Recover], [Driver.Run], [Driver.Announce], [Driver.Sweep], [Driver.WatchNames],
+// [Driver.Register], [Driver.Reconcile], [Driver.Status], [Driver.Subnets], [Driver.CheckFree].
 package driver

@@ -19,6 +19,7 @@ import (
 	"github.com/weftnet/weft/driver/request"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/engine"
 )
 
 // Driver is the network driver. The package comment describes its locks.
@@ -41,6 +42,8 @@ type Driver struct {
 	announcements chan announcement // for Announce
 	deletions     chan deletion     // for Sweep
 	sweeping      atomic.Bool
+	names         func(ctx context.Context, network string) ([]engine.Named, error)
+	namesDue      chan struct{} // wakes WatchNames
 
 	hooked       atomic.Bool // see ensureNewEndpoint
 	loggedIfName atomic.Bool // see logIfName
@@ -87,6 +90,8 @@ type network struct {
 	behind           bool
 	// serves is set while the network has service addresses. It changes with mu locked.
 	serves atomic.Bool
+	// poll says when WatchNames asks about the network. Driver.mu guards it.
+	poll engine.Schedule
 }
 
 func (d *Driver) newNetwork(rec record.Network) *network {
@@ -107,6 +112,8 @@ type endpoint struct {
 	joined   bool // this process answered Join
 
 	sandbox string // the container's, from Join
+	// container has what is known of the container's names; see container_names.go.
+	container engine.Named
 	// taker is the endpoint of the sandbox that takes over its IPv6 ports, "" if none; yields is set while this is in
 	// effect. See ipv6_ports.go.
 	taker  string

@@ -39,7 +39,7 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 	if err := d.completeEndpoint(r.n, &r.rec); err != nil {
 		return none, err
 	}
-	return request.EndpointAnswer(req, r.rec), d.createEndpoint(ctx, r.n, r.rec)
+	return request.EndpointAnswer(req, r.rec), d.createEndpoint(ctx, r.n, r.rec, r.name)
 }
 
 // endpointRequest is a parsed CreateEndpoint request.
@@ -48,7 +48,8 @@ type endpointRequest struct {
 	netRec      record.Network  // a copy of n.rec, for use until n is locked
 	rec         record.Endpoint // the new endpoint
 	dhcpOptions map[string]string
-	repeated    bool // the network already has an endpoint with this ID
+	name        string // the container's, if the engine told the IPAM
+	repeated    bool   // the network already has an endpoint with this ID
 }
 
 // parseEndpoint looks up the network of a request and parses the request.
@@ -65,6 +66,9 @@ func (d *Driver) parseEndpoint(req plugin.CreateEndpointRequest) (r endpointRequ
 		return r, unknownNetwork(req.NetworkID)
 	}
 	r.rec, r.dhcpOptions, err = request.Endpoint(r.netRec, r.n.traits, req)
+	if err == nil {
+		r.name = d.requestedBy(r.netRec, r.rec)
+	}
 	return r, err
 }
 
@@ -142,7 +146,7 @@ func (d *Driver) completeEndpoint(n *network, rec *record.Endpoint) error {
 
 // createEndpoint adds an endpoint to the table, writes its record and creates its kernel objects. If a step fails, it
 // undoes the earlier ones. The call may be repeated. The caller has locked the network with lockForEndpoint.
-func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endpoint) error {
+func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endpoint, name string) error {
 	rec.Created = d.now().UTC()
 	if n.traits.Spans {
 		rec.Timestamp, rec.MTU = d.cluster.Timestamp(), n.rec.MTU
@@ -154,6 +158,11 @@ func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endp
 	defer e.mu.Unlock()
 	if !fresh {
 		return d.repeatCreate(ctx, n, e, rec)
+	}
+	if name != "" {
+		d.mu.Lock()
+		e.container.Names = []string{name}
+		d.mu.Unlock()
 	}
 	first := !n.table.Load().Knows(rec.Groups) // then the network is locked for writing
 	if err = d.saveEndpoint(ctx, e, rec); err == nil && first {

@@ -60,7 +60,7 @@ func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, sand
 	if err := d.openJoinPorts(ctx, n, e, sandbox, portMap); err != nil {
 		return err
 	}
-	d.markJoined(e, sandbox)
+	d.markJoined(n, e, sandbox)
 	d.queueAnnouncement(n, e)
 	return nil
 }
@@ -122,11 +122,12 @@ func (d *Driver) openJoinPorts(ctx context.Context, n *network, e *endpoint, san
 }
 
 // markJoined notes in memory that the endpoint is in the sandbox. The endpoint is locked.
-func (d *Driver) markJoined(e *endpoint, sandbox string) {
+func (d *Driver) markJoined(n *network, e *endpoint, sandbox string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	e.joined = true
 	d.setSandbox(e, sandbox)
+	d.askNamesSoon(n)
 }
 
 // handleLeave disconnects an endpoint from its container, and updates the container's other endpoints.

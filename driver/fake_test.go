@@ -802,6 +802,7 @@ func otherIPAM() IPAM {
 		},
 		DHCPSettings: func(string, netip.Prefix, netip.Addr) (lease.Settings, bool) { return lease.Settings{}, false },
 		Assigned:     func(string, netip.Prefix, netip.Addr, string, datapath.MAC) {},
+		RequestedBy:  func(string, netip.Prefix, netip.Addr) string { return "" },
 		Chosen:       func(netip.Prefix, netip.Addr) (_, _, _ bool) { return false, false, false },
 		Source:       func(netip.Prefix) (netip.Prefix, string) { return netip.Prefix{}, "/" },
 	}

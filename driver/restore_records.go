@@ -57,7 +57,7 @@ func (d *Driver) Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sa
 		if err := d.enterSandbox(ctx, n, e, sandbox); err != nil {
 			return err
 		}
-		d.markJoined(e, sandbox)
+		d.markJoined(n, e, sandbox)
 		return nil
 	})
 	if err == nil {

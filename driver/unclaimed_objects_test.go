@@ -348,7 +348,7 @@ func TestForgetNetworkInUse(t *testing.T) {
 		r.d.change.Unlock()
 	}
 	time.Sleep(20 * time.Millisecond) // now it waits for the endpoint
-	err := r.d.createEndpoint(t.Context(), n, record.Endpoint{Version: store.RecordVersion, ID: ep2, Network: net2, Addrs: []netip.Prefix{netip.MustParsePrefix("10.2.0.2/24")}})
+	err := r.d.createEndpoint(t.Context(), n, record.Endpoint{Version: store.RecordVersion, ID: ep2, Network: net2, Addrs: []netip.Prefix{netip.MustParsePrefix("10.2.0.2/24")}}, "")
 	unlock()
 	if err != nil {
 		t.Error(err)

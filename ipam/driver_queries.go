@@ -82,6 +82,20 @@ func (i *IPAM) MACOf(lan string, prefix netip.Prefix, a netip.Addr) (options.MAC
 	return options.MAC{}, false
 }
 
+// RequestedBy returns the name of the container for which the engine has just requested an address, or "" if it did not
+// say. The name of a binding or a reservation does not count: before version 29, any container may get that address.
+func (i *IPAM) RequestedBy(lan string, prefix netip.Prefix, a netip.Addr) string {
+	for _, p := range i.poolsOnLAN(lan, prefix) {
+		p.mu.Lock()
+		name := p.Requester(a)
+		p.mu.Unlock()
+		if name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 // Chosen reports whether the subnet of a pool of this host, and the gateway, were chosen by weft or
 // the engine rather than the user. ours is false if no pool of weft has the subnet; then nothing is
 // known.

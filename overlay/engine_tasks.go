@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/engine"
 )
 
 // Task is what the engine knows of a container: its service in a swarm, or else its names.
@@ -34,46 +35,13 @@ func (c Config) ask() func(ctx context.Context, network string) (map[string]Task
 	return c.Names
 }
 
-// The engine lists a task once it runs or is healthy, but sends no notification. So weft polls a network while
-// containers are missing from the list: often after a change, then with a backoff. Once all are listed, it polls a few
-// more times in the first minute: if a service was replaced by one of the same name, the engine gives the new tasks
-// the old address until all nodes have caught up. Then polling stops, because each query makes the engine log errors
-// about its own ingress network.
-const (
-	askEngineSoon  = 100 * time.Millisecond
-	askEngineMost  = 30 * time.Second
-	askEngineIdle  = 24 * time.Hour
-	askEngineAgain = time.Second // with all in the list; each pause is then three times what has passed
-	askEngineSure  = time.Minute
-	servicesKey    = "services/"
-)
-
-// pollSchedule says when to query the engine about a network.
-type pollSchedule struct{ changed, due time.Time }
-
-// again schedules the next query. took is the duration of the last one, and missing is true if the engine's list
-// lacked containers.
-func (a *pollSchedule) again(now time.Time, took time.Duration, missing bool) {
-	if a.changed.IsZero() { // the first question after the start
-		a.changed = now
-	}
-	passed, pause := now.Sub(a.changed), askEngineIdle
-	switch {
-	case missing:
-		pause = min(max(askEngineSoon, passed/4, 10*took), askEngineMost)
-	case passed < askEngineSure:
-		pause = max(askEngineAgain, 3*passed)
-	}
-	a.due = now.Add(pause)
-}
+// servicesKey is the prefix of the records that saveTasks writes.
+const servicesKey = "services/"
 
 // pollSoon schedules a query to the engine after a network's local containers changed. Further changes do not postpone
 // it; mu is held.
 func (c *Cluster) pollSoon(n *network) {
-	n.ask.changed = time.Now()
-	if soon := n.ask.changed.Add(askEngineSoon); n.ask.due.After(soon) || n.ask.due.IsZero() {
-		n.ask.due = soon
-	}
+	n.ask.Changed(time.Now())
 	cluster.Wake(c.served)
 }
 
@@ -81,16 +49,16 @@ func (c *Cluster) pollSoon(n *network) {
 func (c *Cluster) watchTasks(ctx context.Context) error {
 	for {
 		c.mu.Lock()
-		now, next := time.Now(), time.Now().Add(askEngineIdle)
+		now, next := time.Now(), time.Now().Add(engine.PollIdle)
 		ids := map[uint32]string{}
 		for vni, n := range c.networks {
 			if len(n.endpoints) == 0 || c.c.Tasks == nil && !n.rec.Options.DNS { // nobody asks for its names
 				continue
 			}
-			if !n.ask.due.After(now) {
+			if !n.ask.Due.After(now) {
 				ids[vni] = n.rec.ID
-			} else if n.ask.due.Before(next) {
-				next = n.ask.due
+			} else if n.ask.Due.Before(next) {
+				next = n.ask.Due
 			}
 		}
 		c.mu.Unlock()
@@ -132,7 +100,7 @@ func (c *Cluster) readTasks(ctx context.Context, vni uint32, id string) {
 	if _, host := n.endpoints[n.rec.Host.ID]; host { // the host itself
 		containers--
 	}
-	n.ask.again(time.Now(), time.Since(start), len(mine) < containers)
+	n.ask.Asked(time.Now(), time.Since(start), len(mine) < containers)
 	changed := err == nil && !maps.EqualFunc(n.tasks, mine, Task.same)
 	if changed {
 		n.tasks = mine

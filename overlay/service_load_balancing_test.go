@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -42,34 +41,6 @@ func TestShare(t *testing.T) {
 		t.Errorf("%d slots got another task, and %d a new one", moved, expected)
 	}
 	t.Logf("%d slots changed, %d had to", moved, expected)
-}
-
-// TestAsking: a task that starts within two seconds is known half a second after the engine lists it. A slow engine is
-// polled less often.
-func TestAsking(t *testing.T) {
-	start := time.Now()
-	for took, most := range map[time.Duration]int{5 * time.Millisecond: 20, 100 * time.Millisecond: 3} {
-		a, asked := pollSchedule{changed: start, due: start}, 0
-		for now := start; now.Before(start.Add(2500 * time.Millisecond)); now = a.due {
-			asked++
-			a.again(now, took, true)
-			if pause := a.due.Sub(now); took < 10*time.Millisecond && now.Sub(start) <= 2*time.Second && pause > 500*time.Millisecond {
-				t.Errorf("after %v, it is asked again in %v", now.Sub(start), pause)
-			}
-		}
-		if asked > most {
-			t.Errorf("asked %d times in 2.5 s, with answers after %v", asked, took)
-		}
-		// Polling continues when all tasks are listed: one may still have the address of a service that it replaced.
-		asked = 0
-		for now := start; now.Before(start.Add(time.Hour)); now = a.due {
-			asked++
-			a.again(now, took, false)
-		}
-		if asked < 4 || asked > 6 || a.due.Before(start.Add(askEngineIdle)) {
-			t.Errorf("with all in the list, it is asked %d times, and then in %v", asked, a.due.Sub(start))
-		}
-	}
 }
 
 // TestServices: a service address maps to the tasks of a host, also after a restart while the engine does not answer.

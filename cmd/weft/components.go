@@ -19,6 +19,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/egress"
+	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam"
@@ -137,6 +138,7 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 			Assigned: func(lan string, subnet netip.Prefix, a netip.Addr, endpoint string, mac datapath.MAC) {
 				p.ipam.Assigned(lan, subnet, a, endpoint, mac)
 			},
+			RequestedBy: func(lan string, subnet netip.Prefix, a netip.Addr) string { return p.ipam.RequestedBy(lan, subnet, a) },
 			Chosen: func(subnet netip.Prefix, gateway netip.Addr) (bool, bool, bool) {
 				return p.ipam.Chosen(subnet, gateway)
 			},
@@ -152,6 +154,9 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 	}
 	if s.scope == scopeGlobal {
 		c.Swarm = p.cluster
+	}
+	if hasEngineSocket() {
+		c.Names = (&engine.Names{Socket: engineSocket}).On
 	}
 	if p.driver, err = driver.New(c); err != nil {
 		return p, err
@@ -194,6 +199,7 @@ func (p *components) loops() map[string]func(context.Context) error {
 		"watching the firewall":          p.kernel.Watch,
 		"announcing containers":          p.driver.Announce,
 		"deleting what containers leave": p.driver.Sweep,
+		"asking for containers' names":   p.driver.WatchNames,
 		"egress by name":                 p.egress.Run,
 	}
 	maps.Copy(all, p.ipam.Loops())

@@ -99,6 +99,14 @@ func (b *Book) Since(a netip.Addr) time.Time {
 	return time.Time{}
 }
 
+// Requester returns the name of the container for which an address was requested, while its endpoint is awaited.
+func (b *Book) Requester(a netip.Addr) string {
+	if w := b.awaited.Get(a); w != nil {
+		return w.who
+	}
+	return ""
+}
+
 // Awaited returns the addresses whose endpoints are awaited for a container, and since when.
 func (b *Book) Awaited(who string) map[netip.Addr]time.Time {
 	return b.waits(func(w *waiting) bool { return w.who == who })

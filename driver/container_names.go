@@ -1,0 +1,133 @@
+package driver
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// The engine never tells a network driver which container an endpoint is for. weft has two other sources:
+//
+//   - From version 29 on, the engine sends the container's name with its request for an address. So the name is known
+//     at CreateEndpoint, if the network uses weft's IPAM.
+//   - If the engine's socket is mounted, WatchNames asks it, some 100 ms after the container has started. Only this
+//     source has aliases, the container's ID and the network's name.
+//
+// weft never infers a name from an address, because containers may swap addresses. Names are kept in memory only.
+
+// name returns the name of the endpoint's container, or "" if it is unknown. d.mu is held.
+func (e *endpoint) name() string {
+	if len(e.container.Names) == 0 {
+		return ""
+	}
+	return e.container.Names[0]
+}
+
+// requestedBy returns the name that the engine sent with its request for an endpoint's addresses, or "".
+func (d *Driver) requestedBy(n record.Network, e record.Endpoint) string {
+	for _, a := range e.Addrs {
+		s, _ := n.Subnet(a.Addr())
+		if name := d.ipam.RequestedBy(d.traits(n).LAN, s.Pool, a.Addr()); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+// needsNames reports whether a network has a use for the names of its containers. d.mu is held.
+func (d *Driver) needsNames(n *network) bool {
+	return len(n.endpoints) > 0
+}
+
+// applyName does what depends on a container's name, after the engine's socket has told it. The endpoint is locked.
+func (d *Driver) applyName(ctx context.Context, n *network, e *endpoint) error {
+	return nil
+}
+
+// askNamesSoon makes WatchNames ask about a network. d.mu is held.
+func (d *Driver) askNamesSoon(n *network) {
+	n.poll.Changed(time.Now())
+	select {
+	case d.namesDue <- struct{}{}:
+	default:
+	}
+}
+
+// WatchNames asks the engine for the names of containers until ctx ends. It does nothing without Config.Names.
+func (d *Driver) WatchNames(ctx context.Context) error {
+	for d.names != nil && ctx.Err() == nil {
+		due, next := d.dueForNames(time.Now())
+		for _, n := range due {
+			d.readNames(ctx, n)
+		}
+		if len(due) == 0 {
+			select {
+			case <-ctx.Done():
+			case <-d.namesDue:
+			case <-time.After(time.Until(next)):
+			}
+		}
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// dueForNames returns the networks to ask about, and when the next of the others is due.
+func (d *Driver) dueForNames(now time.Time) (due []*network, next time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	next = now.Add(engine.PollIdle)
+	for _, n := range d.networks {
+		switch {
+		case n.deleting || !d.needsNames(n) || !n.lacksNames():
+		case !n.poll.Due.After(now):
+			due = append(due, n)
+		case n.poll.Due.Before(next):
+			next = n.poll.Due
+		}
+	}
+	return due, next
+}
+
+// lacksNames reports whether the network has a container that the engine has not listed yet. d.mu is held.
+func (n *network) lacksNames() bool {
+	for _, e := range n.endpoints {
+		if e.holds() && e.container.Container == "" && e.rec.ID != n.rec.Host.ID {
+			return true
+		}
+	}
+	return false
+}
+
+// readNames asks the engine about one network, and applies the names that are new.
+func (d *Driver) readNames(ctx context.Context, n *network) {
+	start, log := time.Now(), d.log.WithField("network", n.id)
+	list, err := d.names(ctx, n.id)
+	if err != nil && ctx.Err() == nil {
+		log.WithError(err).Debug("ask the engine for the names of containers") // it does not answer while it starts
+	}
+	took := time.Since(start)
+	d.mu.Lock()
+	list = slices.DeleteFunc(list, func(c engine.Named) bool {
+		e := n.endpoints[c.Endpoint]
+		return e == nil || !e.holds() || e.container.Container != ""
+	})
+	d.mu.Unlock()
+	for _, c := range list {
+		err := d.withEndpointIfAny(n.id, c.Endpoint, func(n *network, e *endpoint) error {
+			d.mu.Lock()
+			e.container = c
+			d.mu.Unlock()
+			return d.applyName(ctx, n, e)
+		})
+		if err != nil && ctx.Err() == nil {
+			log.WithField("endpoint", c.Endpoint).WithError(err).Warn("apply the container's name")
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n.poll.Asked(time.Now(), took, true) // a network without missing names is not asked about
+}

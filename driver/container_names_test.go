@@ -1,0 +1,79 @@
+package driver
+
+import (
+	"context"
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// watchNames runs WatchNames until the returned function is called.
+func (r *rig) watchNames() (stop func()) {
+	ctx, cancel := context.WithCancel(r.t.Context())
+	d, ended := r.d, make(chan error)
+	go func() { ended <- d.WatchNames(ctx) }()
+	return func() {
+		cancel()
+		if err := <-ended; err != nil {
+			r.t.Error(err)
+		}
+	}
+}
+
+// nameOf returns the name that the driver has for an endpoint's container.
+func (r *rig) nameOf(network, endpoint string) string {
+	r.d.mu.Lock()
+	defer r.d.mu.Unlock()
+	return r.d.networks[network].endpoints[endpoint].name()
+}
+
+// awaitName waits until the driver has a name for an endpoint's container, and has applied it.
+func (r *rig) awaitName(net, id, name string) {
+	r.t.Helper()
+	for end := time.Now().Add(30 * time.Second); r.nameOf(net, id) != name; <-time.After(5 * time.Millisecond) {
+		if time.Now().After(end) {
+			r.t.Fatalf("the container's name is %q, want %q", r.nameOf(net, id), name)
+		}
+	}
+	if err := r.d.withEndpoint(net, id, func(*network, *endpoint) error { return nil }); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func TestNameFromAddressRequest(t *testing.T) {
+	r := newRigWith(t, func(c *Config) {
+		c.RequestedBy = func(_ string, _ netip.Prefix, a netip.Addr) string {
+			return map[string]string{"10.1.0.2": "web"}[a.String()]
+		}
+	})
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
+	r.must("CreateEndpoint", createEndpoint(net1, ep2, "10.1.0.3/24", ""))
+	if one, two := r.nameOf(net1, ep1), r.nameOf(net1, ep2); one != "web" || two != "" {
+		t.Errorf("names %q and %q, want web and none", one, two)
+	}
+}
+
+// TestNameFromSocket has an engine that lists the container only at the third query.
+func TestNameFromSocket(t *testing.T) {
+	var asked atomic.Int32
+	r := newRigWith(t, func(c *Config) {
+		c.Names = func(context.Context, string) ([]engine.Named, error) {
+			if asked.Add(1) < 3 {
+				return nil, nil
+			}
+			return []engine.Named{{Container: "c1", Endpoint: ep1, Names: []string{"web"}}}, nil
+		}
+	})
+	defer r.watchNames()()
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
+	r.must("Join", joinBody(net1, ep1))
+	r.awaitName(net1, ep1, "web")
+	if due, _ := r.d.dueForNames(time.Now().Add(engine.PollIdle)); len(due) > 0 {
+		t.Error("the driver asks again, although it has all names")
+	}
+}
