@@ -114,6 +114,9 @@ type IPAM struct {
 	// SetDHCPClient passes on the MAC address that the user chose for an address, zero if none, and
 	// the data that the DHCP server is to receive.
 	SetDHCPClient func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, mac datapath.MAC, dhcpOptions map[string]string) error
+	// SetContainerName passes on the name of the container that has an address, for the DHCP server. It does not wait
+	// for the server.
+	SetContainerName func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, name string) error
 	// DHCPSettings returns the settings that a DHCP server sent with an address of a subnet.
 	DHCPSettings func(lan string, subnet netip.Prefix, a netip.Addr) (lease.Settings, bool)
 	// Assigned passes on which endpoint has an address, and its MAC address unless that is

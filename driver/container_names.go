@@ -39,12 +39,12 @@ func (d *Driver) requestedBy(n record.Network, e record.Endpoint) string {
 
 // needsNames reports whether a network has a use for the names of its containers. d.mu is held.
 func (d *Driver) needsNames(n *network) bool {
-	return len(n.endpoints) > 0
+	return len(n.endpoints) > 0 || n.mayLease()
 }
 
 // applyName does what depends on a container's name, after the engine's socket has told it. The endpoint is locked.
 func (d *Driver) applyName(ctx context.Context, n *network, e *endpoint) error {
-	return nil
+	return d.nameLeases(ctx, n, e)
 }
 
 // askNamesSoon makes WatchNames ask about a network. d.mu is held.

@@ -800,6 +800,9 @@ func otherIPAM() IPAM {
 		SetDHCPClient: func(context.Context, string, netip.Prefix, netip.Addr, datapath.MAC, map[string]string) error {
 			return nil
 		},
+		SetContainerName: func(context.Context, string, netip.Prefix, netip.Addr, string) error {
+			return nil
+		},
 		DHCPSettings: func(string, netip.Prefix, netip.Addr) (lease.Settings, bool) { return lease.Settings{}, false },
 		Assigned:     func(string, netip.Prefix, netip.Addr, string, datapath.MAC) {},
 		RequestedBy:  func(string, netip.Prefix, netip.Addr) string { return "" },

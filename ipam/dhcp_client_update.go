@@ -52,6 +52,7 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	p.leases.StopExtending(l) // no other extension starts
 	p.mu.Lock()
 	old, lease := l.Station, l.Lease
+	l.EndpointOptions = t
 	t = t.Over(p.Options.DHCPOptionsFor(leases.NameOf(l.Key)))
 	p.mu.Unlock()
 	s := old

@@ -146,6 +146,9 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 			SetDHCPClient: func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, mac datapath.MAC, told map[string]string) error {
 				return p.ipam.SetDHCPClient(ctx, lan, subnet, a, mac, told)
 			},
+			SetContainerName: func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, name string) error {
+				return p.ipam.SetContainerName(ctx, lan, subnet, a, name)
+			},
 		},
 		Backends: map[string]mode.Backend{
 			"bridge": mode.Bridge{}, "macvlan": mode.Parent{Kind: "macvlan"}, "ipvlan": mode.Parent{Kind: "ipvlan"},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/ipam/options"
 )
 
 // keys is the prefix of the keys of leases; the pool and the address follow.
@@ -30,6 +31,11 @@ type Record struct {
 // Lease is the lease of an endpoint.
 type Lease struct {
 	Record
+	// EndpointOptions are the endpoint's own options for the server. They are not stored, so they are unknown if Loaded
+	// is set: the lease is from before this process.
+	EndpointOptions options.DHCPOptions
+	Loaded          bool
+
 	Next     time.Time // when to extend it
 	Trouble  string    // why the last extension failed, or ""
 	Conflict bool      // a device on the LAN uses the address
@@ -157,7 +163,7 @@ func (h *Host) Load(ctx context.Context) (map[string][]*Lease, error) {
 	}
 	all := map[string][]*Lease{}
 	for _, r := range list {
-		l := &Lease{}
+		l := &Lease{Loaded: true}
 		if err := store.Decode(r.Key, r.Value, &l.Record); err != nil {
 			return nil, err
 		}

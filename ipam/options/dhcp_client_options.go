@@ -140,15 +140,18 @@ func (t DHCPOptions) Apply(s *dhcp.Identity, name string) {
 	default:
 		s.ClientID, _ = clientID(t.clientID) // checked by set
 	}
+	s.Name, s.Vendor, s.Register, s.Patience = t.Hostname(name), t.vendor, t.register == "true", t.timeout
+}
+
+// Hostname returns the host name to send for the container of a name, or "" for none.
+func (t DHCPOptions) Hostname(name string) string {
 	switch t.hostname {
 	case "", byName:
-		s.Name = name
+		return name
 	case noName:
-		s.Name = ""
-	default:
-		s.Name = t.hostname
+		return ""
 	}
-	s.Vendor, s.Register, s.Patience = t.vendor, t.register == "true", t.timeout
+	return t.hostname
 }
 
 // setDHCPOption parses an option for a DHCP server, and reports whether key is one.

@@ -1,0 +1,18 @@
+package driver
+
+import "context"
+
+// mayLease reports whether a DHCP server may have leased the network's addresses. Only the IPAM knows whether one has.
+func (n *network) mayLease() bool { return n.traits.LAN != "" }
+
+// nameLeases passes the name of an endpoint's container to the IPAM, for the DHCP server. The endpoint is locked.
+func (d *Driver) nameLeases(ctx context.Context, n *network, e *endpoint) (err error) {
+	if !n.mayLease() || !e.holds() { // otherwise, the addresses may be another container's already
+		return nil
+	}
+	for _, a := range e.rec.Addrs {
+		s, _ := n.rec.Subnet(a.Addr())
+		err = join(err, d.ipam.SetContainerName(ctx, n.traits.LAN, s.Pool, a.Addr(), e.name()))
+	}
+	return err
+}
