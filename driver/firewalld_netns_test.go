@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/netnstest"
 )
 
@@ -52,7 +53,7 @@ func (f *firewalld) until(what string, ok func() bool) {
 
 // TestFirewalld: the firewall of Fedora and RHEL rejects traffic that no zone allows. Published
 // ports are accepted, because they are translated. Outgoing traffic of containers and connections
-// to routed networks need the commands from the documentation.
+// to routed networks need the commands from the documentation. Only a policy closes a published port.
 func TestFirewalld(t *testing.T) {
 	w := newWalled(t)
 	f := newFirewalld(t, w.host)
@@ -69,4 +70,14 @@ func TestFirewalld(t *testing.T) {
 	w.ask("documented, routed", true, w.in...)
 	w.host.Exec("env", f.env, "firewall-cmd", "--add-port=8080/tcp")
 	w.ask("open to the host, through the plugin", true, proxied)
+
+	w.host.Exec("env", f.env, "firewall-cmd", "--add-rich-rule=rule port port=8080 protocol=tcp reject")
+	w.ask("rejected, through the plugin", false, proxied)
+	w.ask("rejected, published", true, w.published...)
+	for lan, reached := range map[string]bool{"10.9.0.0/24,fd00:9::/64": true, "10.8.0.0/24,fd00:8::/64": false} {
+		p, err := policy.Parse("policy=closed\nallow *,host," + lan + " -> *")
+		w.ok("Parse", err)
+		w.ok("setPolicy", w.d.setPolicy(t.Context(), w.d.networks[net1], p, 0))
+		w.ask("a policy for "+lan, reached, w.published...)
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/doctor"
 	"github.com/weftnet/weft/internal/engine"
@@ -79,6 +80,9 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 		} else if err := admin.Post(ctx, s, admin.PathSettings, struct{}{}, &x.Settings); err != nil {
 			f.Unread = append(f.Unread, err.Error())
 		}
+		if x.Policies, err = policyTexts(ctx, x); err != nil {
+			f.Unread = append(f.Unread, err.Error())
+		}
 		f.Plugins = append(f.Plugins, x)
 	}
 	socket, err := engine.Path(p.env("DOCKER_HOST"))
@@ -101,4 +105,21 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 	log.SetOutput(io.Discard) // errors appear as findings
 	f.Read(ctx, log, p.root)
 	return f, nil
+}
+
+// policyTexts asks a plugin for the policies of its networks, if its status shows any.
+func policyTexts(ctx context.Context, x doctor.Plugin) (map[string]string, error) {
+	texts := map[string]string{}
+	for _, n := range x.Networks {
+		if n.Options["policy"] == "" {
+			continue
+		}
+		var list []matrix.Network
+		err := admin.Post(ctx, x.Socket, admin.PathPolicy, policyRequest{}, &list)
+		for _, m := range list {
+			texts[m.ID] = m.Policy
+		}
+		return texts, err
+	}
+	return texts, nil
 }

@@ -12,7 +12,7 @@ import (
 // checks lists all checks. Each covers one subject.
 var checks = []func(Facts) []health.Finding{
 	checkUnread, checkPlugins, checkVersions, checkResources,
-	checkForwardChains, checkFirewalls, checkForwarding, checkDefaultRoute, checkKernelFeatures,
+	checkForwardChains, checkFirewalls, checkUFW, checkForwarding, checkDefaultRoute, checkKernelFeatures,
 	checkEngine, checkMounts, checkNetworks, checkServices, checkSubnetOverlaps, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 }
 

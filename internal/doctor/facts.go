@@ -40,6 +40,8 @@ type Plugin struct {
 	overview.Host
 	// Settings holds the settings that have a value; nil if they are unknown.
 	Settings map[string]string
+	// Policies holds the text of each network's policy, by network ID; empty if no network has one, or they are unknown.
+	Policies map[string]string
 	Socket   string // of its admin interface; empty if there is none
 	Error    string // why it does not answer
 	// Bytes and Inodes are the free space on the file system of its records.

@@ -33,6 +33,7 @@ const (
 	ForwardDrops      Code = "forward-drops"
 	FirewallCloses    Code = "firewall-closes"
 	FirewallFlushes   Code = "firewall-flushes"
+	UFWBypassed       Code = "ufw-bypassed"
 	ForwardingOff     Code = "forwarding-off"
 	RouteMissing      Code = "route-missing"
 	KernelUnfit       Code = "kernel-unfit"
@@ -194,6 +195,11 @@ var kinds = map[Code]Kind{
 		Severity: Note, Title: "a reload of the firewall removes weft's rules too",
 		Follows: "a running plugin restores them within a second; a stopped one leaves networks open to each other",
 		Do:      "reload the firewall only while the plugin runs",
+	},
+	UFWBypassed: {
+		Severity: Warning, Title: "published ports bypass ufw's rules",
+		Follows: "whoever reaches this host reaches them, unless a policy closes them to all but the LAN",
+		Do:      "set such a policy: docs/firewall.md, ufw",
 	},
 	ForwardingOff: {
 		Severity: Error, Title: "IP forwarding is off", Cuts: true, From: []Code{PluginDown},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -19,6 +20,8 @@ type Forward struct {
 	// Above lists the rules before the position of weft's rule that drop all packets, or all packets from or to one
 	// interface.
 	Above []string
+	// UFW lists the rules that ufw's user has for connections to the host. It is empty while ufw is inactive.
+	UFW []string
 }
 
 // dropsAll matches a rule that drops packets with no condition other than interfaces. It may have a comment.
@@ -64,7 +67,30 @@ func (h *Hook) Inspect(ctx context.Context) ([]Forward, error) {
 				f.Above = append(f.Above, rule)
 			}
 		}
+		if f.UFW, err = c.ufwRules(); err != nil {
+			return nil, err
+		}
 		list = append(list, f)
 	}
 	return list, nil
+}
+
+// ufwRules returns the lines of ufw's chain for its user's incoming rules. That chain exists only while ufw is active;
+// the jumps from FORWARD stay.
+func (c forwardChain) ufwRules() ([]string, error) {
+	for _, prefix := range []string{"ufw", "ufw6"} {
+		if !slices.Contains(c.list, "-A FORWARD -j "+prefix+"-before-forward") {
+			continue
+		}
+		chains, err := c.ipt.ListChains("filter")
+		var rules []string
+		if name := prefix + "-user-input"; slices.Contains(chains, name) {
+			rules, err = c.ipt.List("filter", name)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("list ufw's rules with %s: %w", c.name, err)
+		}
+		return rules, nil
+	}
+	return nil, nil
 }

@@ -1,0 +1,157 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// ufwHost is a host with Debian's ufw, and a machine beyond the router of its LAN.
+type ufwHost struct {
+	*engine
+	far *machine
+}
+
+func newUFWHost(t *testing.T) ufwHost {
+	t.Helper()
+	if _, err := exec.LookPath("ufw"); err != nil {
+		t.Fatalf("needs ufw: %v", err)
+	}
+	h := ufwHost{newEngine(t, nil), newMachine(t, "far", "")}
+	h.installPlugin(t)
+	router := h.lan.client
+	router.net(t, "ip", "link", "add", "wan0", "type", "veth", "peer", "name", "wan0", "netns", h.far.pid())
+	router.net(t, "sh", "-ec", `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
+		ip addr add 203.0.113.1/24 dev wan0; ip addr add 2001:db8:2::1/64 dev wan0 nodad; ip link set wan0 up`)
+	h.far.net(t, "sh", "-ec", `ip addr add 203.0.113.2/24 dev wan0; ip addr add 2001:db8:2::2/64 dev wan0 nodad; ip link set wan0 up
+		ip route add default via 203.0.113.1; ip route add default via 2001:db8:2::1`)
+	h.net(t, "sh", "-ec", "ip route replace default via "+client4+"; ip route replace default via "+client6)
+	if err := os.Symlink(suite.weft, filepath.Join(h.dir, "weft")); err != nil {
+		t.Fatal(err)
+	}
+	h.net(t, "sh", "-ec", `cp -a /etc/ufw "$0"; cp /usr/share/ufw/iptables/*.rules /usr/share/ufw/ufw.conf "$0"`, filepath.Join(h.dir, "ufw"))
+	return h
+}
+
+// ufw runs a script with this machine's ufw in the host's network. ufw writes files, so it gets directories of its own.
+func (h ufwHost) ufw(t *testing.T, script string) {
+	t.Helper()
+	h.net(t, "unshare", "--mount", "sh", "-ec", `mount --bind "$0" /etc/ufw; mount -t tmpfs none /run; `+script, filepath.Join(h.dir, "ufw"))
+}
+
+// sh runs a script on the host, as its administrator would.
+func (h ufwHost) sh(t *testing.T, script string) string {
+	t.Helper()
+	out, err := output(h.inside("env", "DOCKER_HOST=unix://"+h.socket(), "PATH="+h.dir+":"+os.Getenv("PATH"), "sh", "-ec", script))
+	if err != nil {
+		t.Fatal(err, out)
+	}
+	return out
+}
+
+// remedy returns the command that doctor prints because of ufw, or "".
+func (h ufwHost) remedy(t *testing.T) string {
+	t.Helper()
+	var d struct{ Findings []struct{ Code, Do string } }
+	if out := h.sh(t, "weft doctor --json || true"); json.Unmarshal([]byte(out), &d) != nil { // the kernel may lack something
+		t.Fatalf("weft doctor --json: %s", out)
+	}
+	for _, f := range d.Findings {
+		if f.Code == "ufw-bypassed" {
+			if out := h.sh(t, "weft doctor || true"); !strings.Contains(out, "\n  do: "+f.Do+"\n") {
+				t.Errorf("weft doctor does not print %s:\n%s", f.Do, out)
+			}
+			return f.Do
+		}
+	}
+	return ""
+}
+
+func (h ufwHost) silent(t *testing.T, when string) {
+	t.Helper()
+	if do := h.remedy(t); do != "" {
+		t.Errorf("%s: doctor says %s", when, do)
+	}
+}
+
+// open checks that a machine reaches web at port 8080, in both families.
+func (h ufwHost) open(t *testing.T, from *machine) {
+	t.Helper()
+	h.sees(t, from, host4+":8080", "web")
+	h.sees(t, from, "["+host6+"]:8080", "web")
+}
+
+// closed checks that the machine beyond the LAN does not reach port 8080.
+func (h ufwHost) closed(t *testing.T) {
+	t.Helper()
+	var both sync.WaitGroup
+	for _, to := range []string{host4 + ":8080", "[" + host6 + "]:8080"} {
+		both.Go(func() {
+			if out, err := output(h.far.inNet(suite.probe, "dial", "-timeout", "1s", "tcp", to)); err != nil || !strings.Contains(out, `"err"`) {
+				t.Errorf("%s from beyond the LAN: %s %v", to, out, err)
+			}
+		})
+	}
+	both.Wait()
+}
+
+// TestUFW shows that ufw does not close a published port, and that the command from doctor does.
+func TestUFW(t *testing.T) {
+	t.Parallel()
+	everydayOn(t, 28)
+	h := newUFWHost(t)
+	h.oursNetwork(t, "shop", "--subnet", net1, "--ipv6", "--subnet", net1v6, "-o", "deny=* -> db tcp 80")
+	h.run(t, "web", "--network", "shop", "-p", "8080:80", "-p", "5353:53/udp")
+	h.run(t, "api", "--network", "shop")
+	h.run(t, "db", "--network", "name=shop,driver-opt=group=db")
+
+	h.ufw(t, "ufw deny 8080")
+	h.silent(t, "ufw is inactive")
+	h.ufw(t, "ufw --force enable")
+	h.open(t, h.far)
+	do := h.remedy(t)
+	t.Log(do)
+	if !strings.Contains(do, lan4+","+lan6+" -> *") {
+		t.Fatalf("the command lacks the LAN's subnets: %q", do)
+	}
+	h.ufw(t, "ufw allow 8080; ufw deny 9090")
+	h.silent(t, "ufw allows the port, and denies another")
+	h.ufw(t, "ufw delete allow 8080")
+	h.silent(t, "ufw has no rule for the port")
+	h.ufw(t, "ufw allow from "+lan4+" to any port 8000:8100 proto tcp")
+	if again := h.remedy(t); again != do {
+		t.Errorf("ufw allows only the LAN: %q", again)
+	}
+	h.ufw(t, "ufw deny 8080")
+
+	h.sh(t, do)
+	h.silent(t, "after the command")
+	h.closed(t)
+	h.open(t, h.lan.client)
+	h.open(t, h.machine)
+	for _, a := range h.addresses(t, "web", "shop") {
+		h.dials(t, "api", a, "web")
+	}
+	if out, err := output(h.far.inNet(suite.probe, "dial", "-timeout", "1s", "-wait", "5s", "udp", host4+":5353")); err != nil || !strings.Contains(out, `"web"`) {
+		t.Errorf("the port without a rule of ufw: %s %v", out, err)
+	}
+	if out := h.sh(t, "weft policy test api db tcp 80 || true"); !strings.Contains(out, "deny * -> db tcp 80") {
+		t.Errorf("the network's own rule is gone: %s", out)
+	}
+
+	h.sh(t, `printf 'policy=closed\nallow any -> * tcp 80\n' | weft policy set shop -`)
+	h.open(t, h.far)
+	h.sh(t, h.remedy(t))
+	h.closed(t)
+	h.open(t, h.lan.client)
+
+	h.sh(t, "echo policy=open | weft policy set shop -")
+	h.ufw(t, "ufw disable")
+	h.silent(t, "ufw was disabled")
+}
