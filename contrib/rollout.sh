@@ -24,11 +24,15 @@ fi
 on() { docker -H "$url" "$@"; }
 say() { echo "$host: $*"; }
 stop() { say "$*; stopped here" >&2; exit 1; }
-upgrade() { on plugin upgrade --skip-remote-check --grant-all-permissions weft "$1" >/dev/null; }
+# upgrade IMAGE keeps the engine.source that change has found: Docker resets it.
+upgrade() {
+	on plugin upgrade --skip-remote-check --grant-all-permissions weft "$1" >/dev/null || return
+	[ "${socket:-/dev/null}" = /dev/null ] || on plugin set weft "engine.source=$socket"
+}
 
 # change HOST brings one host to the wanted version and settings.
 change() {
-	local host=$1 url=$1 want=$image arch is env enabled s new=() old=()
+	local host=$1 url=$1 want=$image arch is env socket enabled s new=() old=()
 	[[ $url == *://* ]] || url=ssh://$host
 	arch=$(on version -f '{{.Server.Arch}}') || stop "its engine does not answer"
 	[ "$arch" = amd64 ] || want+=-$arch
@@ -40,6 +44,7 @@ change() {
 	fi
 	enabled=$(on plugin inspect -f '{{.Enabled}}' weft)
 	env=$(on plugin inspect -f '{{range .Settings.Env}}{{println .}}{{end}}' weft)
+	socket=$(on plugin inspect -f '{{range .Config.Mounts}}{{if eq .Name "engine"}}{{.Source}}{{end}}{{end}}' weft)
 	for s in "${settings[@]}"; do
 		grep -Fxq -e "$s" <<<"$env" && continue
 		new+=("$s")
