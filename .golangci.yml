@@ -115,7 +115,7 @@ linters:
             - {pkg: go.etcd.io, desc: only internal/store touches the disk}
         wire:
           list-mode: lax
-          files: ["$all", "!$test", "!**/internal/plugin/**", "!**/internal/admin/**", "!**/internal/egress/**", "!**/internal/engine/**", "!**/internal/metrics/**", "!**/internal/page/**", "!**/internal/web/**", "!**/e2e/**"]
+          files: ["$all", "!$test", "!**/internal/plugin/**", "!**/internal/admin/**", "!**/internal/egress/**", "!**/internal/engine/**", "!**/internal/metrics/**", "!**/internal/page/**", "!**/internal/upgrade/**", "!**/internal/web/**", "!**/e2e/**"]
           deny:
             - {pkg: net/http, desc: only these packages speak HTTP}
         numbers:
@@ -125,7 +125,7 @@ linters:
             - {pkg: github.com/prometheus, desc: only internal/metrics speaks to Prometheus}
         engine:
           list-mode: lax
-          files: ["$all", "!**/docs/**", "!**/cmd/weft/**", "!**/internal/doctor/**", "!**/internal/explain/**", "!**/internal/engine/**", "!**/internal/restore/**"]
+          files: ["$all", "!**/docs/**", "!**/cmd/weft/**", "!**/internal/doctor/**", "!**/internal/explain/**", "!**/internal/engine/**", "!**/internal/restore/**", "!**/internal/upgrade/**"]
           deny:
             - {pkg: github.com/weftnet/weft/internal/engine, desc: only cmd and its commands ask the engine}
         inside:

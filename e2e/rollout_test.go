@@ -63,7 +63,13 @@ func TestRollout(t *testing.T) {
 		}
 		if i == 0 { // from here on, the plugin is in use
 			two.oursNetwork(t, "net1", "--subnet", net1)
+			one.must(t, "plugin", "disable", pluginName)
+			one.must(t, "plugin", "set", pluginName, "engine.source="+one.socket())
+			one.must(t, "plugin", "enable", pluginName)
 		}
+	}
+	if s := one.settings(t); !strings.Contains(s, one.socket()) {
+		t.Errorf("engine.source is lost: %s", s)
 	}
 	for _, e := range all {
 		s, err := e.status(t)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,16 +20,21 @@ import (
 // lastRelease is the release that most hosts run.
 const lastRelease = "3d8bfdb"
 
-// TestUpgrade installs the last release from a registry, upgrades it under running containers, downgrades it and
-// upgrades it again, with the commands of docs/install.md.
+// laterRelease is the last one without weft upgrade.
+const laterRelease = "278611b"
+
+// TestUpgrade installs the last release from a registry, and upgrades and downgrades it under running containers, from
+// the registry and from bundles, with the commands of docs/install.md. A bundle that fails leaves the version as it is.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, nil)
 	hub := e.registry(t, "127.0.0.1:5000")
 	needPlugin(t)
 	e.must(t, "plugin", "rm", pluginName) // installed by the seed
-	e.publish(t, hub+"/weft:1.0.0", releasetest.Bundle(t, lastRelease))
-	e.publish(t, hub+"/weft:1.1.0", e.build(t, "1.1.0"))
+	last, current := releasetest.Bundle(t, lastRelease), e.build(t, "1.1.0")
+	e.publish(t, hub+"/weft:1.0.0", last)
+	e.publish(t, hub+"/weft:1.1.0", current)
+	file := e.pack(t, current, "1.1.0")
 	begin := time.Now()
 	e.typed(t, "../docs/install.md", "docker plugin install", hub, "1.0.0")
 	e.waitPlugin(t)
@@ -46,18 +50,44 @@ func TestUpgrade(t *testing.T) {
 	e.sees(t, e.lan.client, lease+":80", "leased") // its program needs a moment
 
 	was := e.records(t)
-	first := was.Version
-	for _, next := range []string{"1.1.0", "1.0.0", "1.1.0"} {
+	first, settings := was.Version, e.settings(t)
+	type change struct {
+		to, version string
+		do          func()
+	}
+	pull := func(tag string) func() {
+		return func() { e.typed(t, "../docs/install.md", "docker plugin upgrade", hub, tag) }
+	}
+	unpack := func() { e.shell(t, "../docs/install.md", "weft upgrade", file) }
+	changes := []change{
+		{"1.1.0 in a registry", "1.1.0", pull("1.1.0")},
+		{"1.0.0 in a registry", first, pull("1.0.0")},
+		{"1.1.0 in a bundle", "1.1.0", unpack},
+		{"a bundle that does not serve", "1.1.0", func() { e.failsToUpgrade(t, `"serve",`, `"serve", "--pools=none",`, "none") }},
+	}
+	if nightly("TestUpgrade: back by a bundle, and a bundle that does not start") {
+		changes = append(changes, change{"1.0.0 in a bundle", first, func() {
+			if _, err := e.installed("upgrade", last); err != nil {
+				t.Fatal(err)
+			}
+		}}, change{"a bundle that does not start", first, func() { e.failsToUpgrade(t, `"/weft"`, `"/missing"`, "/missing") }},
+			change{"1.1.0 in a bundle again", "1.1.0", unpack})
+	}
+	for _, c := range changes {
+		next := c.to
 		flows := map[string]*streamer{}
 		for what, to := range map[string]string{"a published port": host4 + ":8053", "a LAN address": lease + ":53"} {
 			flows[what] = startUntilClosed(t, e.lan.client.inNet(suite.probe, "flow", to))
 		}
 		held := startStream(t, e.lan.client, host4+":8080")
 		begin := time.Now()
-		e.typed(t, "../docs/install.md", "docker plugin upgrade", hub, next)
+		c.do()
 		e.waitPlugin(t)
 		took := time.Since(begin)
-		was.Version = map[string]string{"1.1.0": "1.1.0", "1.0.0": first}[next]
+		if now := e.settings(t); now != settings {
+			t.Errorf("change to %s: settings %s, were %s", next, now, settings)
+		}
+		was.Version = c.version
 		if diff := cmp.Diff(was, e.records(t)); diff != "" {
 			t.Errorf("records before (-) and after (+) the change to %s:\n%s", next, diff)
 		}
@@ -154,22 +184,26 @@ func (e *engine) build(tb testing.TB, version string) string {
 	return bundle
 }
 
-// typed runs the commands of the code block in a documentation page that contains the text with. It substitutes this
-// registry and this version.
-func (e *engine) typed(tb testing.TB, page, with, hub, version string) {
+// codeBlock returns the first code block of a documentation page that contains the text with.
+func codeBlock(tb testing.TB, page, with string) string {
 	tb.Helper()
 	b, err := os.ReadFile(page)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	blocks := strings.Split(string(b), "\n```")
-	at := slices.IndexFunc(blocks, func(s string) bool {
-		return strings.HasPrefix(s, "\n") && strings.Contains(s, with) && strings.Contains(s, "REGISTRY/weft:")
-	})
-	if at < 0 {
-		tb.Fatalf("%s has no block with %q", page, with)
+	for i, block := range strings.Split(string(b), "\n```") {
+		if i%2 == 1 && strings.Contains(block, with) {
+			return block
+		}
 	}
-	for l := range strings.Lines(strings.ReplaceAll(blocks[at], "\\\n", " ")) {
+	tb.Fatalf("%s has no block with %q", page, with)
+	return ""
+}
+
+// typed runs the docker commands of a code block. It substitutes this registry and this version.
+func (e *engine) typed(tb testing.TB, page, with, hub, version string) {
+	tb.Helper()
+	for l := range strings.Lines(strings.ReplaceAll(codeBlock(tb, page, with), "\\\n", " ")) {
 		f := strings.Fields(l)
 		for i, w := range f {
 			if strings.HasPrefix(w, "REGISTRY/weft:") {

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Makes a release for amd64 with a key of its own, and checks what people get:
-# packages, checksums, signature, SBOM.
+# bundle, packages, checksums, signature, SBOM, and the program of go install.
+# The tests with an engine install and upgrade a bundle.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 top=$PWD
@@ -27,9 +28,11 @@ cd "$dir/out/1.2.0"
 # The commands of docs/install.md.
 minisign -Vm SHA256SUMS -p "$dir/key.pub"
 sha256sum --check --quiet --ignore-missing SHA256SUMS
-echo >>weft_1.2.0_amd64.deb
-! sha256sum --check --status SHA256SUMS || bad "a changed package has the right sum"
-truncate -s -1 weft_1.2.0_amd64.deb
+for file in weft_1.2.0_amd64.deb weft-plugin-1.2.0-amd64.tar.gz; do
+	echo >>$file
+	! sha256sum --check --status SHA256SUMS || bad "a changed $file has the right sum"
+	truncate -s -1 $file
+done
 echo >>SHA256SUMS
 ! minisign -QVm SHA256SUMS -p "$dir/key.pub" 2>/dev/null || bad "changed checksums have a valid signature"
 
@@ -41,6 +44,27 @@ has "the .rpm" "$(rpm -qlp weft-1.2.0-1.x86_64.rpm)" "${files[@]}"
 has "the .rpm's settings" "$(rpm -qcp weft-1.2.0-1.x86_64.rpm)" '^/etc/default/weft$'
 has "the SBOM" "$(<weft_1.2.0_linux_amd64.cdx.json)" '"bomFormat": "CycloneDX"' 'pkg:golang/go.etcd.io/bbolt@'
 
+has "the bundle" "$(tar -tvzf weft-plugin-1.2.0-amd64.tar.gz)" ' weft-plugin/LICENSE$' '^-rwxr-xr-x 0/0 .* weft-plugin/rootfs/weft$' \
+	' weft-plugin/rootfs/usr/sbin/iptables-nft -> xtables-nft-multi$'
+tar -xzf weft-plugin-1.2.0-amd64.tar.gz -C "$dir"
+cmp "$dir/weft-plugin/config.json" "$top/plugin.json"
+cmp "$dir/weft-plugin/rootfs/weft" weft_1.2.0_linux_amd64
+
+# go install, with a repository of this tree's files in the place of the public
+# one. Other modules come from this machine's cache, which stays as it is, and
+# -trimpath shares compiled packages with the release.
+module=$(cd "$top" && go list -m)
+git init -q --bare "$dir/git"
+repository=(git -C "$top" --git-dir "$dir/git" --work-tree "$top" -c user.name=test -c user.email=test@example.invalid -c commit.gpgsign=false)
+"${repository[@]}" add -A
+"${repository[@]}" commit -qm test
+commit=$("${repository[@]}" rev-parse --short=12 HEAD)
+proxy=file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)
+GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=url.file://$dir/git.insteadOf GIT_CONFIG_VALUE_0=https://$module GIT_ALLOW_PROTOCOL=file \
+	GONOPROXY=$module GONOSUMDB='*' GOPROXY=$proxy GOMODCACHE=$dir/modules GOBIN=$dir/out/go GOFLAGS='-trimpath -modcacherw' \
+	CGO_ENABLED=0 go install "$module/cmd/weft@$commit" 2>"$dir/log" || bad "go install: $(<"$dir/log")"
+has "the version after go install" "$("$dir/out/go/weft" version)" "^weft 0\.0\.0-[0-9]{14}-$commit \(commit $commit,"
+
 dpkg-deb -x weft_1.2.0_amd64.deb "$dir/root"
 has "weft version" "$("$dir/root/usr/bin/weft" version)" '^weft 1\.2\.0 '
 has "the man page" "$(zcat "$dir/root/usr/share/man/man8/weft-status.8.gz")" '\.TH "WEFT-STATUS" "8"'
@@ -48,11 +72,34 @@ has "the completion" "$("$dir/root/usr/bin/weft" __complete stat 2>/dev/null)" '
 sed -i "s,=/usr/bin/,=$dir/root/usr/bin/," "$dir/root/usr/lib/systemd/system/weft.service"
 systemd-analyze verify --man=no "$dir/root/usr/lib/systemd/system/weft.service" 2>"$dir/unit" || bad "weft.service: $(<"$dir/unit")"
 
-# The package's service, under systemd.
-"$top/hack/systemd.sh" . bash -e <<'EOF' >"$dir/service" 2>&1 || bad "the service: $(<"$dir/service")"
-trap 'echo "line $LINENO"; journalctl -u weft --no-pager' ERR
-package=/run/dir/weft_1.2.0_amd64.deb
+# The package's service under systemd, then the program of go install, each with
+# a first network of a real engine.
+"$top/hack/systemd.sh" .. bash -e <<'EOF' >"$dir/service" 2>&1 || bad "the service: $(<"$dir/service")"
+trap '[ $? = 0 ] || { echo "failed: $BASH_COMMAND"; journalctl -u weft -u engine -u installed --no-pager; }' EXIT
+package=/run/dir/1.2.0/weft_1.2.0_amd64.deb
+cd /
 ip link set lo up
+export DOCKER_HOST=unix:///run/engine.sock
+echo '{}' >/run/engine.json
+systemd-run -u engine -p Delegate=yes dockerd --config-file /run/engine.json --host $DOCKER_HOST --data-root /run/engine \
+	--log-level warn --storage-driver vfs --exec-opt native.cgroupdriver=cgroupfs
+soon() {
+	for _ in $(seq 300); do "$@" >/dev/null 2>&1 && return || sleep 0.2; done
+	"$@"
+}
+# first_network WEFT has two containers talk through the engine's FORWARD chain.
+first_network() {
+	soon docker version
+	tar -cC / bin/busybox | docker import - busybox
+	docker network create -d weft --ipam-driver weft net1
+	docker run -d --name web --network net1 -p 8081:80 busybox /bin/busybox httpd -f -h /etc
+	soon curl -fm 2 --noproxy '*' http://127.0.0.1:8081/hostname
+	docker run --rm --network net1 busybox /bin/busybox wget -qO- http://web/hostname
+	iptables -S FORWARD | grep weft
+	"$1" status endpoints | grep web
+	docker rm -f web
+	docker network rm net1
+}
 echo >/usr/local/bin/weft
 dpkg -i $package | grep '^/usr/local/bin/weft hides /usr/bin/weft'
 rm /usr/local/bin/weft
@@ -60,6 +107,7 @@ rm /usr/local/bin/weft
 systemctl enable --now weft
 for _ in $(seq 50); do weft status | grep serving && break || sleep 0.1; done
 weft status --json | grep '"version": "1.2.0"'
+first_network weft
 process=$(systemctl show -P MainPID weft)
 dpkg -i $package # an upgrade restarts it
 for _ in $(seq 50); do weft status | grep serving && break || sleep 0.1; done
@@ -70,6 +118,11 @@ systemctl unmask weft
 dpkg -r weft
 [ -e /var/lib/weft/weft.db ]
 dpkg -P weft
-[ ! -e /var/lib/weft ] && [ ! -e /etc/default/weft ]
+[ ! -e /var/lib/weft ]
+[ ! -e /etc/default/weft ]
+/run/dir/go/weft uninstall
+systemd-run -u installed /run/dir/go/weft serve
+soon /run/dir/go/weft status
+first_network /run/dir/go/weft
 EOF
 echo "release: $(ls | wc -l) files are as they should be"

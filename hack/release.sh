@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Makes a release: hack/release.sh DIR puts 1.2.0 into DIR/1.2.0, and leaves
-# others alone. For each architecture the static program, a .deb, an .rpm and a
-# list of the modules in it (SBOM), the plugin in a registry, and signed
-# checksums.
+# others alone. For each architecture the plugin's bundle, the static program, a
+# .deb, an .rpm and a list of the modules in it (SBOM), the plugin in a registry,
+# and signed checksums.
 #   VERSION   such as 1.2.0, or the tag v1.2.0
 #   ARCHES    "amd64 arm64"
 #   REGISTRY  where the plugin goes, with the engine that DOCKER_HOST names; if
@@ -38,6 +38,7 @@ for shell in bash zsh fish; do "$work/weft-man" completion $shell >"$work/weft.$
 for arch in $arches; do
 	program=$out/weft_${version}_linux_$arch
 	make --no-print-directory plugin ARCH="$arch" VERSION="$version" BINARY="$program" BUNDLE="$work/$arch"
+	hack/bundle.sh "$work/$arch" "$out/weft-plugin-$version-$arch.tar.gz"
 	cp "$program" "$work/weft"
 	for kind in deb rpm; do
 		ARCH=$arch VERSION=$version FILES=$work go run $nfpm package -f hack/nfpm.yaml -p $kind -t "$out/"

@@ -181,8 +181,8 @@ func get(host string) string {
 	return "GET / HTTP/1.1\r\nHost: " + host + "\r\nConnection: close\r\n\r\n"
 }
 
-// upgrade requests a protocol upgrade on the connection.
-func upgrade(to string) string {
+// upgradeConnection requests a protocol upgrade on the connection.
+func upgradeConnection(to string) string {
 	return "GET / HTTP/1.1\r\nHost: site.example\r\nConnection: Upgrade, close\r\nUpgrade: " + to + "\r\n\r\n"
 }
 
@@ -219,9 +219,9 @@ func TestEgressByName(t *testing.T) {
 		{"no host", x.plain("93.184.215.14:80", "GET / HTTP/1.0\r\n\r\n"), "403"},
 		{"a body in chunks, with an extension", x.plain("93.184.215.14:80", "POST / HTTP/1.1\nHost: site.example\nTransfer-Encoding: chunked\n\n1;a=b\r\nx\r\n0\r\n\r\n"+get("other.example")), "site.example at 93.184.215.14, 403"},
 		{"HTTP/2", x.plain("93.184.215.14:80", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), "403"},
-		{"an upgrade to HTTP/2", x.plain("93.184.215.14:80", upgrade("h2c")), "site.example at 93.184.215.14"},
-		{"an upgrade to TLS", x.plain("93.184.215.14:80", upgrade("TLS/1.2")), "site.example at 93.184.215.14"},
-		{"a WebSocket", x.plain("93.184.215.14:80", upgrade("WebSocket")), "site.example asked for WebSocket at 93.184.215.14"},
+		{"an upgrade to HTTP/2", x.plain("93.184.215.14:80", upgradeConnection("h2c")), "site.example at 93.184.215.14"},
+		{"an upgrade to TLS", x.plain("93.184.215.14:80", upgradeConnection("TLS/1.2")), "site.example at 93.184.215.14"},
+		{"a WebSocket", x.plain("93.184.215.14:80", upgradeConnection("WebSocket")), "site.example asked for WebSocket at 93.184.215.14"},
 		{"a tunnel", x.plain("93.184.215.14:80", "CONNECT site.example:80 HTTP/1.1\r\nHost: site.example\r\nConnection: close\r\n\r\n"), "403"},
 		{"another container", x.beside(), "x at 10.5.0.3"},
 		{"SSH", x.lookup("ssh.other.example") + x.plain("93.184.215.15:22", get("x")), "93.184.215.15x at 93.184.215.15"},

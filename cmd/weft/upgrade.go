@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/overview"
+	"github.com/weftnet/weft/internal/terminal"
+	"github.com/weftnet/weft/internal/upgrade"
+)
+
+// startTimeout is how long `weft upgrade` waits for a plugin to serve.
+const startTimeout = 2 * time.Minute
+
+// upgrade implements `weft upgrade`.
+func (p program) upgrade() *cobra.Command {
+	c := &cobra.Command{
+		Use: "upgrade DIRECTORY", Short: "Replace the plugin with an unpacked bundle, and keep records and settings", Args: argCount(1, 1),
+		Long: `Replace the plugin with the later or earlier version in an unpacked bundle, grant the permissions that it asks for,
+and enable it. Records and settings stay, and running containers keep their traffic. If that version does not start,
+the earlier one runs again, and the exit code is 1. The command weft itself is not replaced.`,
+	}
+	name := c.Flags().String("plugin", "weft", "its name in docker plugin ls")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		socket, err := engine.Path(p.env("DOCKER_HOST"))
+		if err != nil {
+			return err
+		}
+		plugin, err := engine.Manage(c.Context(), socket, *name)
+		if errors.Is(err, engine.ErrNoPlugin) {
+			return fmt.Errorf("plugin %s: not installed; choose one of docker plugin ls with --plugin, or type docker plugin create %[1]s %s", *name, args[0])
+		} else if err != nil {
+			return err
+		}
+		signal.Ignore(syscall.SIGHUP) // a lost terminal must not leave the plugin disabled
+		var s startStatus
+		if err := upgrade.Run(c.Context(), plugin, args[0], func(ctx context.Context) error {
+			return s.await(ctx, filepath.Join(plugin.Dir, "propagated-mount", adminSocket))
+		}); err != nil {
+			return err
+		}
+		_, err = fmt.Fprintln(p.out, terminal.Printable(fmt.Sprintf("plugin %s runs version %s (commit %s)", plugin.Name, s.Version, s.Commit)))
+		return err
+	}
+	return c
+}
+
+// startStatus is the part of a plugin's status that is the same in all releases.
+type startStatus struct{ Phase, Error, Version, Commit string }
+
+// await asks for the status until the plugin serves or has failed.
+func (s *startStatus) await(ctx context.Context, socket string) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for {
+		*s = startStatus{}
+		err := admin.Get(ctx, socket, admin.PathStatus, s)
+		switch s.Phase {
+		case overview.Serving:
+			return nil
+		case overview.Failed:
+			return errors.New(s.Error)
+		}
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-ctx.Done():
+			if err == nil {
+				err = errors.New(s.Phase)
+			}
+			return fmt.Errorf("not serving after %v: %w", startTimeout, err)
+		}
+	}
+}

@@ -1,0 +1,141 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/weftnet/weft/internal/releasetest"
+)
+
+// TestBundle installs the bundle with the README's four lines, and again for a swarm. Then weft upgrade takes the
+// leader, whose records have no copy in the kernel, to an earlier release and back, under the tasks of a service.
+func TestBundle(t *testing.T) {
+	t.Parallel()
+	needPlugin(t)
+	earlier := releasetest.Bundle(t, laterRelease)
+	all := newMembers(t, 2)
+	one, two := all[0], all[1]
+	one.initSwarm(t)
+	two.joinSwarm(t, one, "worker")
+	one.must(t, "plugin", "rm", pluginName) // installed by the seed
+	one.shell(t, "../README.md", "docker plugin create", one.pack(t, suite.bundle, "1.0.0"))
+	one.waitPlugin(t)
+	one.oursNetwork(t, "net1")
+	one.must(t, "network", "rm", "net1")
+	if _, err := one.installed("upgrade", "--plugin", "other", earlier); err == nil || !strings.Contains(err.Error(), "plugin other: not installed") {
+		t.Errorf("upgrade of a missing plugin: %v", err)
+	}
+	one.must(t, "plugin", "rm", "-f", pluginName)
+	if _, err := one.installed("uninstall"); err != nil {
+		t.Fatal(err)
+	}
+	one.must(t, "plugin", "create", pluginName, filepath.Join(one.home(), "weft-plugin"))
+	for _, e := range all {
+		e.installPlugin(t, "SCOPE=global", "engine.source="+e.socket())
+	}
+	one.must(t, "network", "create", "-d", ours, "--ipam-driver", ours, "--subnet", "10.45.0.0/16", "green")
+	one.globalService(t, "web", "green", "--endpoint-mode", "vip")
+	tasks := all.tasks(t, "web", "green")
+	all.talk(t, tasks)
+	one.finds(t, tasks[0].container, "web")
+
+	kept := func() []any {
+		s, err := one.status(t)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return []any{s.Instance, s.Endpoints, s.Pools, one.settings(t)}
+	}
+	was := kept()
+	for _, next := range []string{earlier, suite.bundle} {
+		c, err := two.in(tasks[1].container, "/probe", "flow", tasks[0].addr+":53")
+		if err != nil {
+			t.Fatal(err)
+		}
+		flow := startUntilClosed(t, c)
+		if next == suite.bundle { // as a killed upgrade leaves it
+			one.must(t, "plugin", "disable", "-f", pluginName)
+		}
+		if out, err := one.installed("upgrade", next); err != nil || strings.Contains(out, "runs version "+laterRelease) != (next == earlier) {
+			t.Fatalf("upgrade to %s: %q, %v", next, out, err)
+		}
+		all.exact(t, "green", 30*time.Second)
+		if diff := cmp.Diff(was, kept()); diff != "" {
+			t.Errorf("records and settings before (-) and after (+) the change to %s:\n%s", next, diff)
+		}
+		if lost, outage := flow.lost(t); lost > 0 {
+			t.Errorf("change to %s: %d datagrams between the nodes were lost, up to %v in a row", next, lost, outage)
+		}
+	}
+	one.globalService(t, "later", "green", "--endpoint-mode", "vip")
+	later := all.tasks(t, "later", "green")
+	all.talk(t, later)
+	one.finds(t, later[0].container, "later") // only with the engine's socket
+}
+
+// settings returns all that docker plugin set can change.
+func (e *engine) settings(tb testing.TB) string {
+	tb.Helper()
+	return e.must(tb, "plugin", "inspect", "-f", "{{.Settings.Env}}{{range .Config.Mounts}} {{.Source}}{{end}}", e.plugin)
+}
+
+// home is the directory in which the host's user types. It also stands for /usr/local/bin.
+func (e *engine) home() string { return filepath.Join(e.dir, "home") }
+
+// pack returns the file that a release has for a bundle.
+func (e *engine) pack(tb testing.TB, bundle, version string) string {
+	tb.Helper()
+	file := filepath.Join(e.dir, "weft-plugin-"+version+"-amd64.tar.gz")
+	if _, err := output(exec.Command("../hack/bundle.sh", bundle, file)); err != nil {
+		tb.Fatal(err)
+	}
+	return file
+}
+
+// shell runs the code block of a page that contains the text with, as it is written, in a directory that has file.
+func (e *engine) shell(tb testing.TB, page, with, file string) {
+	tb.Helper()
+	script := fmt.Sprintf("docker() { %s \"$@\"; }\nmkdir -p %s; cd %[2]s; ln -f %s .%s", strings.Join(e.client, " "), e.home(), file,
+		strings.ReplaceAll(codeBlock(tb, page, with), "/usr/local/bin", e.home()))
+	if _, err := e.asUser("bash", "-ec", script); err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// installed runs the command that shell has installed.
+func (e *engine) installed(args ...string) (string, error) {
+	return e.asUser(append([]string{filepath.Join(e.home(), "weft")}, args...)...)
+}
+
+// asUser runs a command in the host's network, with its engine.
+func (e *engine) asUser(args ...string) (string, error) {
+	c := e.inNet(args...)
+	c.Env = append(os.Environ(), "DOCKER_HOST=unix://"+e.socket(), "DOCKER_CONFIG="+e.dir, "DOCKER_CONTEXT=")
+	return output(c)
+}
+
+// failsToUpgrade upgrades to a copy of build/plugin with a replacement in its config.json, which must fail for that
+// reason and bring the earlier version back.
+func (e *engine) failsToUpgrade(tb testing.TB, old, replacement, reason string) {
+	tb.Helper()
+	dir := tb.TempDir()
+	if _, err := output(exec.Command("sh", "-ec", `ln -s "$1/rootfs" "$2"; sed "s|$3|$4|" "$1/config.json" >"$2/config.json"`,
+		"sh", suite.bundle, dir, old, replacement)); err != nil {
+		tb.Fatal(err)
+	}
+	_, err := e.installed("upgrade", dir)
+	if err == nil || !strings.Contains(err.Error(), "exit status 1") || !strings.Contains(err.Error(), reason) ||
+		!strings.HasSuffix(err.Error(), "the earlier version runs again") {
+		tb.Fatalf("upgrade with %s: %v, want %q and the earlier version", replacement, err, reason)
+	}
+	tb.Log(err)
+}

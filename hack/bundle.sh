@@ -1,0 +1,8 @@
+#!/usr/bin/env bash
+# Packs the directory that hack/plugin.sh made into one file, which unpacks to
+# weft-plugin: hack/bundle.sh DIR FILE. The same files make the same archive.
+set -euo pipefail
+[ $# = 2 ] || { echo "usage: hack/bundle.sh DIR FILE" >&2; exit 2; }
+top=$(cd "$(dirname "$0")/.." && pwd)
+tar -c --sort=name --owner=0 --group=0 --numeric-owner --mode=u+rw,go=rX --mtime="@${SOURCE_DATE_EPOCH:-$(date +%s)}" \
+	--transform 's,^,weft-plugin/,S' -C "$(realpath "$1")" config.json rootfs -C "$top" LICENSE | gzip -n >"$2"

@@ -1,0 +1,132 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"time"
+)
+
+const (
+	// changeTimeout limits one change of a plugin. The engine may wait 20 s for a process, or unpack on a slow disk.
+	changeTimeout = 3 * time.Minute
+	// maxChangeSize limits the response to one change.
+	maxChangeSize = 16 << 20
+)
+
+// ErrNoPlugin means that the engine has no plugin of that name.
+var ErrNoPlugin = errors.New("no such plugin")
+
+// Managed is a managed plugin, as the engine had it when [Manage] asked. Only commands may change one.
+type Managed struct {
+	ID     string          `json:"Id"`
+	Name   string          // with its tag
+	Config json.RawMessage // its config.json, with the sources of mounts as docker plugin set has changed them
+	Dir    string          `json:"-"` // DATA-ROOT/plugins/ID, with rootfs and propagated-mount
+
+	client *http.Client
+}
+
+// Manage asks the engine behind a socket for a plugin.
+func Manage(ctx context.Context, socket, name string) (*Managed, error) {
+	e := open(socket, maxItemSize)
+	defer e.client.CloseIdleConnections()
+	m := &Managed{client: &http.Client{Timeout: changeTimeout, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return (&net.Dialer{Timeout: headerTimeout}).DialContext(ctx, "unix", socket)
+		},
+	}}}
+	if err := e.get(ctx, "/plugins/"+url.PathEscape(name)+"/json", m); errors.Is(err, errNotFound) {
+		return nil, ErrNoPlugin
+	} else if err != nil {
+		return nil, err
+	}
+	var info struct{ DockerRootDir string }
+	if err := m.decode(ctx, "/info", &info); err != nil {
+		return nil, err
+	}
+	m.Dir = filepath.Join(info.DockerRootDir, "plugins", m.ID)
+	return m, nil
+}
+
+// Disable stops the plugin, also if networks use it. It does nothing if the plugin is disabled.
+func (m *Managed) Disable(ctx context.Context) error {
+	var now struct{ Enabled bool }
+	if err := m.decode(ctx, "/plugins/"+m.ID+"/json", &now); err != nil || !now.Enabled {
+		return err
+	}
+	return m.change(ctx, "disable?force=1", nil)
+}
+
+// Enable starts the plugin. Its calls get the time limit that docker plugin enable gives them.
+func (m *Managed) Enable(ctx context.Context) error { return m.change(ctx, "enable?timeout=30", nil) }
+
+// Privileges has the engine fetch the configuration of a plugin in a registry, and returns what that asks for.
+func (m *Managed) Privileges(ctx context.Context, remote string) (json.RawMessage, error) {
+	var list []json.RawMessage
+	if err := m.decode(ctx, "/plugins/privileges?remote="+url.QueryEscape(remote), &list); err != nil {
+		return nil, err
+	}
+	if len(list) == 0 { // the engine's answer if it cannot reach the registry
+		return nil, fmt.Errorf("the engine cannot fetch %s", remote)
+	}
+	return json.Marshal(list)
+}
+
+// Upgrade replaces the files and the configuration of the disabled plugin with those in a registry.
+func (m *Managed) Upgrade(ctx context.Context, remote string, privileges json.RawMessage) error {
+	return m.change(ctx, "upgrade?remote="+url.QueryEscape(remote), privileges)
+}
+
+// change posts an action, by name: an upgrade refuses the ID. Once the engine has begun to report progress,
+// an error is one of its messages.
+func (m *Managed) change(ctx context.Context, action string, body []byte) error {
+	b, err := m.call(ctx, http.MethodPost, "/plugins/"+m.Name+"/"+action, body)
+	for d := json.NewDecoder(bytes.NewReader(b)); err == nil && d.More(); {
+		var progress struct{ ErrorDetail struct{ Message string } }
+		if err = d.Decode(&progress); progress.ErrorDetail.Message != "" {
+			err = errors.New(progress.ErrorDetail.Message)
+		}
+	}
+	return err
+}
+
+func (m *Managed) decode(ctx context.Context, path string, into any) error {
+	b, err := m.call(ctx, http.MethodGet, path, nil)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, into)
+}
+
+// call returns the body of a response, or the engine's own words for a failure.
+func (m *Managed) call(ctx context.Context, method, path string, body []byte) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://docker"+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, fmt.Errorf("ask the engine for %s: %w", path, err)
+	}
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := m.client.Do(req)
+	if err != nil {
+		return nil, fmt.Errorf("ask the engine: %w", errors.Unwrap(err)) // without the URL, which is made up
+	}
+	defer func() { _ = resp.Body.Close() }()
+	b, err := io.ReadAll(io.LimitReader(resp.Body, maxChangeSize))
+	if err != nil {
+		return nil, fmt.Errorf("ask the engine for %s: %w", path, err)
+	}
+	if resp.StatusCode != http.StatusOK {
+		failure := struct{ Message string }{resp.Status}
+		_ = json.Unmarshal(b, &failure) // otherwise the status has to do
+		return nil, errors.New(failure.Message)
+	}
+	return b, nil
+}
