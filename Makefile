@@ -4,6 +4,7 @@ SHELL      := /bin/bash
 .ONESHELL:
 GO         ?= go
 LINT       := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+ACTIONLINT := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 ENGINE     ?= 20
 FUZZTIME   ?= 3s
 export GOFLAGS := -tags=nosystemd -buildvcs=false
@@ -27,7 +28,7 @@ UNRACED_IN := /internal/kernel(/nft|/netdev|/rtnl)?$$
 # Compilers, tests, engines and their clients collect garbage less often. A plugin in an engine has its own environment.
 test test-all: export GOGC := 400
 
-.PHONY: cytoscape help build plugin plugin-arm64 release release-test run test test-all nightly everyday unit race e2e e2e-20 e2e-26 e2e-28 engine released soak vm fuzz lint bench deps deps-all clean
+.PHONY: cytoscape help build plugin bundle plugin-arm64 release release-test run test test-all nightly everyday unit race e2e e2e-20 e2e-26 e2e-28 engine released soak vm fuzz lint bench deps deps-all clean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
@@ -39,10 +40,14 @@ build: ## the static binary, build/weft; ARCH=arm64 makes build/weft-arm64
 plugin: build ## the bundle for `docker plugin create`: build/plugin, or build/plugin-arm64 with ARCH=arm64
 	hack/plugin.sh $(BUNDLE) $(ARCH) $(BINARY)
 
+bundle: plugin ## the same as one file, as a release has it: build/weft-plugin-VERSION-ARCH.tar.gz
+	rm -f build/weft-plugin-*.tar.gz
+	hack/bundle.sh $(BUNDLE) build/weft-plugin-$(VERSION)-$(ARCH).tar.gz
+
 plugin-arm64: # a cross build, of which every file is checked to be for arm64
 	$(MAKE) plugin ARCH=arm64
 
-release: ## packages, programs and the plugin in a registry: VERSION=1.2.0 REGISTRY=NAME SIGN_KEY=FILE
+release: ## bundles, packages, programs and the plugin in a registry: VERSION=1.2.0 REGISTRY=NAME SIGN_KEY=FILE
 	VERSION='$(VERSION)' REGISTRY='$(REGISTRY)' SIGN_KEY='$(SIGN_KEY)' hack/release.sh build/release
 
 release-test: ## a release for amd64, and all that is in it
@@ -103,8 +108,9 @@ vm: plugin ## what other kernels may lack and what Debian's has to do, under tha
 fuzz: ## every fuzz target for FUZZTIME
 	hack/fuzz.sh $(FUZZTIME)
 
-lint: ## the linter, with the rules of the house
+lint: ## the linter, with the rules of the house, and that of GitHub's workflows
 	$(GO) run $(LINT) run
+	$(GO) run $(ACTIONLINT) -shellcheck= -pyflakes= .github/workflows/*.yml
 
 CYTOSCAPE := 3.35.1
 cytoscape: ## fetch the page's graph library from npm and compare it with the committed one (needs npm)

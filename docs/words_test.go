@@ -72,6 +72,11 @@ func TestDockerfile(t *testing.T) {
 			t.Errorf("%s asks for another Go than that of go.mod, %s", page, version[1])
 		}
 	}
+	for _, workflow := range []string{"test.yml", "release.yml"} {
+		if !strings.Contains(read(t, "../.github/workflows/"+workflow), "image: golang:"+version[1]+"-bookworm\n") {
+			t.Errorf("%s builds with another Go than that of go.mod, %s", workflow, version[1])
+		}
+	}
 	copies := 0
 	for _, m := range regexp.MustCompile(`(?m)^COPY ([^-\s]\S*) |cp (\S+\.json) `).FindAllStringSubmatch(dockerfile, -1) {
 		copies++
