@@ -105,9 +105,9 @@ linters:
             - {pkg: github.com/insomniacslk/dhcp, desc: only internal/dhcp speaks DHCP}
         questions:
           list-mode: lax
-          files: ["$all", "!**/internal/resolver/**"]
+          files: ["$all", "!**/internal/resolver/**", "!**/internal/discovery/**", "!**/e2e/probe/**"]
           deny:
-            - {pkg: github.com/miekg/dns, desc: only internal/resolver speaks DNS}
+            - {pkg: github.com/miekg/dns, desc: only internal/resolver and internal/discovery speak DNS}
         disk:
           list-mode: lax
           files: ["$all", "!**/internal/store/**"]

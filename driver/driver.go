@@ -33,6 +33,7 @@ type Driver struct {
 	cluster       cluster
 	swarm         allocator
 	egress        egress
+	discovery     discovery
 	ipam          IPAM
 	log           logrus.FieldLogger
 	damaged       <-chan struct{}

@@ -72,6 +72,7 @@ func (d *Driver) setUpNetwork(ctx context.Context, n *network) error {
 	}
 	d.advertise(n)
 	d.openEgress(n.rec)
+	d.openDiscovery(n.rec)
 	return ctx.Err() // the engine saw a failure and never deletes it
 }
 
@@ -193,6 +194,7 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 		d.cluster.Withdraw(n.rec)
 	}
 	d.closeEgress(n.rec)
+	d.closeDiscovery(n.rec)
 	d.mu.Lock()
 	delete(d.networks, n.rec.ID)
 	d.mu.Unlock()

@@ -54,7 +54,7 @@ func (d *Driver) handleCreateNetwork(ctx context.Context, req wire.CreateNetwork
 	if err := d.settleGateways(ctx, &n, modern); err != nil {
 		return plugin.Empty{}, err
 	}
-	if err := join(d.admitEgress(n, modern), d.probeHostAddresses(ctx, n)); err != nil {
+	if err := join(d.admitEgress(n, modern), d.admitDiscovery(ctx, n), d.probeHostAddresses(ctx, n)); err != nil {
 		return plugin.Empty{}, err
 	}
 	if d.traits(n).Spans {

@@ -79,6 +79,7 @@ func (d *Driver) load(ctx context.Context) error {
 		networks[rec.ID] = n
 		if !n.deleting {
 			d.openEgress(rec)
+			d.openDiscovery(rec)
 		}
 	}
 	if err := d.loadAntispoof(ctx, networks); err != nil {

@@ -6,9 +6,9 @@ need=(busybox-static ca-certificates conntrack curl dnsmasq-base docker-registry
 	iptables kmod nftables procps tcpdump)
 command -v dockerd >/dev/null || need+=(docker.io) # any engine will do
 if [ "${1:-}" = all ]; then
-	need+=(chromium cpio debootstrap docker-compose docker.io firewalld fonts-dejavu-core gcc
+	need+=(avahi-daemon chromium cpio debootstrap docker-compose docker.io firewalld fonts-dejavu-core gcc
 		ipvsadm isc-dhcp-server kea-dhcp4-server kea-dhcp6-server libc6-dev minisign prometheus
-		qemu-system-x86 rpm systemd tinc ufw wireguard-go)
+		miniupnpc qemu-system-x86 rpm systemd tinc ufw wireguard-go)
 fi
 missing=()
 for p in "${need[@]}"; do
@@ -29,7 +29,8 @@ apt-get install -q -y --no-install-recommends "${missing[@]}"
 # The packages of these have them start at the next boot.
 declare -A service=([docker-registry]=docker-registry [etcd-server]=etcd [firewalld]=firewalld
 	[ipvsadm]=ipvsadm [isc-dhcp-server]=isc-dhcp-server [kea-dhcp4-server]=kea-dhcp4-server
-	[kea-dhcp6-server]=kea-dhcp6-server [prometheus]=prometheus [tinc]=tinc)
+	[kea-dhcp6-server]=kea-dhcp6-server [prometheus]=prometheus [tinc]=tinc
+	[avahi-daemon]=avahi-daemon)
 for p in "${missing[@]}"; do
 	if [[ -n ${service[$p]:-} && -d /run/systemd/system ]]; then
 		systemctl disable -q "${service[$p]}"

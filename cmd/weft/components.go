@@ -18,6 +18,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/discovery"
 	"github.com/weftnet/weft/internal/egress"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel"
@@ -36,6 +37,7 @@ type components struct {
 	ipam      *ipam.IPAM
 	cluster   *overlay.Cluster
 	egress    *egress.Gate
+	discovery *discovery.Relay
 	shared    *store.Etcd // nil without STORE
 }
 
@@ -155,6 +157,10 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 			record.ModeOverlay: overlay.Backend{},
 		},
 	}
+	p.discovery = discovery.New(discovery.Config{Host: p.kernel, HostName: name, Log: log, Published: func(network string, a netip.Addr) []record.PublishedPort {
+		return p.driver.PublishedBy(network, a) // p.driver is set below, before the relay runs
+	}})
+	c.Discovery = p.discovery
 	if s.scope == scopeGlobal {
 		c.Swarm = p.cluster
 	}
@@ -203,6 +209,7 @@ func (p *components) loops() map[string]func(context.Context) error {
 		"announcing containers":          p.driver.Announce,
 		"deleting what containers leave": p.driver.Sweep,
 		"asking for containers' names":   p.driver.WatchNames,
+		"relaying discovery":             p.discovery.Run,
 		"egress by name":                 p.egress.Run,
 	}
 	maps.Copy(all, p.ipam.Loops())

@@ -74,6 +74,8 @@ type Options struct {
 	// Reply makes containers reply through this network to requests that arrive through it; "" leaves that to their
 	// routes.
 	Reply Reply `json:",omitempty"`
+	// Discovery is what the host relays between the network and the LAN.
+	Discovery Discovery `json:",omitzero"`
 	// Host4 and Host6 are the source addresses of masqueraded traffic.
 	Host4, Host6 netip.Addr
 	// Policy defines which traffic is allowed. Groups are the default for containers that name none.
@@ -262,6 +264,9 @@ var options = map[string]option{
 		s.NoAntispoof = !on
 		return err
 	}},
+	"discovery":                    {bridgeOnly, setDiscovery},
+	"discovery_lan":                {bridgeOnly, setDiscoveryLAN},
+	"discovery_types":              {bridgeOnly, setDiscoveryTypes},
 	"reply":                        {bridgeOnly, setChoice(func(s *settings) *Reply { return &s.Reply }, ReplySame)},
 	"com.docker.network.host_ipv4": {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.Host4 }, IPv4)},
 	"com.docker.network.host_ipv6": {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.Host6 }, IPv6)},

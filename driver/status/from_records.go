@@ -54,6 +54,9 @@ func notable(n record.Network) map[string]string {
 	if len(o.EgressAllow) > 0 {
 		m["egress_allow"] = o.EgressAllow.String()
 	}
+	if o.Discovery.On() {
+		m["discovery"] = o.Discovery.String()
+	}
 	if o.NoAntispoof {
 		m["antispoof"] = "false"
 	}

@@ -23,7 +23,7 @@ func main() {
 
 func run(args []string, out io.Writer) error {
 	if len(args) == 0 {
-		return errors.New("usage: probe init|serve|dial|stream|flow|send|rounds|calls|carry|ping|beat|hear|shout|ask|knock|forge|sniff|advertise|facts|free|site|get")
+		return errors.New("usage: probe init|serve|dial|stream|flow|send|rounds|calls|carry|ping|beat|hear|shout|ask|knock|forge|sniff|advertise|facts|free|site|get|mdns|upnp|emit|overhear")
 	}
 	switch cmd, args := args[0], args[1:]; cmd {
 	case "init":
@@ -68,6 +68,14 @@ func run(args []string, out io.Writer) error {
 		return site(args)
 	case "get":
 		return get(args, out)
+	case "mdns":
+		return mdns(args, out)
+	case "upnp":
+		return upnp(args)
+	case "emit":
+		return emit(args)
+	case "overhear":
+		return overhear(args, out)
 	case "facts":
 		f, err := facts()
 		if err != nil {

@@ -1,0 +1,55 @@
+package driver
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/driver/record"
+)
+
+// discovery relays mDNS, SSDP and Wake-on-LAN between networks and the LAN.
+type discovery interface {
+	Open(n record.Network, bridge string) // may be repeated
+	Close(id string)
+}
+
+// admitDiscovery rejects a discovery_lan that cannot be the LAN.
+func (d *Driver) admitDiscovery(ctx context.Context, n record.Network) error {
+	name := n.Options.Discovery.LAN
+	if name == "" {
+		return nil
+	}
+	link, ok, err := d.host.Link(ctx, name)
+	if err == nil && (!ok || link.Ours || link.Other || link.Master != "" && len(link.Addrs) == 0) {
+		err = fmt.Errorf("option discovery_lan: %s is not this host's interface on a LAN; choose the one with its address there from `ip -br addr`", name)
+	}
+	return err
+}
+
+// openDiscovery starts relaying for a network, if it has discovery.
+func (d *Driver) openDiscovery(n record.Network) {
+	if d.discovery != nil && n.Options.Discovery.On() {
+		d.discovery.Open(n, d.backends[n.Mode].Network(n).Bridges[0].Name)
+	}
+}
+
+// closeDiscovery stops relaying for a network.
+func (d *Driver) closeDiscovery(n record.Network) {
+	if d.discovery != nil {
+		d.discovery.Close(n.ID)
+	}
+}
+
+// PublishedBy returns the ports that a network publishes for the container with an address.
+func (d *Driver) PublishedBy(networkID string, a netip.Addr) []record.PublishedPort {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if n := d.networks[networkID]; n != nil {
+		if e := n.holders[a.String()]; e != nil && e.holds() {
+			return slices.Clone(e.rec.Ports)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,345 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"bufio"
+	"encoding/hex"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// vantage is a network namespace in which the test runs programs from its own file system.
+type vantage struct {
+	tb          testing.TB
+	netns, link string
+}
+
+func (m *machine) vantage(tb testing.TB) vantage {
+	tb.Helper()
+	return vantage{tb, "/proc/" + m.pid() + "/ns/net", "lan0"}
+}
+
+func (e *engine) vantageOf(tb testing.TB, container string) vantage {
+	tb.Helper()
+	return vantage{tb, "/proc/" + e.pid() + "/root/proc/" + e.must(tb, "inspect", "-f", "{{.State.Pid}}", container) + "/ns/net", "eth0"}
+}
+
+func (p vantage) command(args ...string) *exec.Cmd {
+	return exec.Command("nsenter", append([]string{"--net=" + p.netns, "--"}, args...)...)
+}
+
+func (p vantage) run(args ...string) string {
+	p.tb.Helper()
+	out, err := output(p.command(args...))
+	if err != nil {
+		p.tb.Fatal(err)
+	}
+	return out
+}
+
+// start runs a program until the test ends, and returns a function that reads its output so far.
+func (p vantage) start(args ...string) func() string {
+	p.tb.Helper()
+	f, err := os.CreateTemp(p.tb.TempDir(), "")
+	if err != nil {
+		p.tb.Fatal(err)
+	}
+	c := p.command(args...)
+	c.Stdout, c.Stderr = f, f
+	if err := c.Start(); err != nil {
+		p.tb.Fatal(err)
+	}
+	p.tb.Cleanup(func() { end(c); _ = f.Close() })
+	return func() string {
+		b, _ := os.ReadFile(f.Name()) // callers wait for a text
+		return string(b)
+	}
+}
+
+// await waits until read returns all texts, and returns the whole.
+func await(tb testing.TB, read func() string, texts ...string) (all string) {
+	tb.Helper()
+	eventually(tb, 30*time.Second, strings.Join(texts, ", "), func() error {
+		if all = read(); slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(all, s) }) {
+			return fmt.Errorf("only this:\n%s", all)
+		}
+		return nil
+	})
+	return all
+}
+
+func lacks(tb testing.TB, all string, texts ...string) {
+	tb.Helper()
+	for _, s := range texts {
+		if strings.Contains(all, s) {
+			tb.Errorf("%q is in:\n%s", s, all)
+		}
+	}
+}
+
+// overhear records the discovery protocols.
+func (p vantage) overhear() func() string {
+	p.tb.Helper()
+	read := p.start(suite.probe, "overhear", p.link, "224.0.0.251:5353", "239.255.255.250:1900", "0.0.0.0:7", "0.0.0.0:9")
+	await(p.tb, read, "ready")
+	return read
+}
+
+// ask waits for the mDNS response that contains a text.
+func (p vantage) ask(name, kind, text string, flags ...string) string {
+	p.tb.Helper()
+	out := p.run(slices.Concat([]string{suite.probe, "mdns", "-wait", (30 * time.Second * suite.slow).String()}, flags, []string{p.link, name, kind, text})...)
+	if !strings.Contains(out, "TTL 255\n") {
+		p.tb.Fatalf("%s %s %v, waiting for %q: %s", name, kind, flags, text, out)
+	}
+	return out
+}
+
+// avahi starts avahi-daemon with services, each "NAME TYPE PORT [TXT...]". It returns a function that has the daemon
+// resolve a host's name.
+func (p vantage) avahi(host string, services ...string) (resolve func(name string) string) {
+	p.tb.Helper()
+	dir, err := os.MkdirTemp(suite.dir, "avahi-") // a path short enough for sockets
+	if err != nil {
+		p.tb.Fatal(err)
+	}
+	p.tb.Cleanup(func() { _ = os.RemoveAll(dir) })
+	files := map[string]string{"run/empty": "", "etc/avahi-daemon.conf": "[server]\nhost-name=" + host + "\nallow-interfaces=" + p.link +
+		"\nuse-ipv6=no\nenable-dbus=no\ncheck-response-ttl=yes\n[wide-area]\nenable-wide-area=no\n"}
+	for _, s := range services {
+		f := strings.Fields(s)
+		text := fmt.Sprintf("<service-group><name>%s</name><service><type>%s</type><port>%s</port>", f[0], f[1], f[2])
+		for _, txt := range f[3:] {
+			text += "<txt-record>" + txt + "</txt-record>"
+		}
+		files["etc/services/"+f[0]+".service"] = text + "</service></service-group>"
+	}
+	for name, text := range files {
+		if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755); err != nil {
+			p.tb.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+			p.tb.Fatal(err)
+		}
+	}
+	read := p.start("unshare", "--mount", "--propagation", "private", "sh", "-ec", `mount -t tmpfs tmpfs /run; mkdir /run/avahi-daemon
+		mount --bind "$0/run" /run/avahi-daemon; mount --bind "$0/etc" /etc/avahi; exec avahi-daemon --no-drop-root --no-chroot --no-rlimits`, dir)
+	await(p.tb, read, "Loading service file")
+	p.tb.Cleanup(func() { lacks(p.tb, read(), "conflict", "Invalid", "invalid") })
+	return func(name string) string {
+		c, err := net.Dial("unix", filepath.Join(dir, "run/socket"))
+		if err != nil {
+			return err.Error()
+		}
+		defer func() { _ = c.Close() }()
+		_, _ = fmt.Fprintln(c, "RESOLVE-HOSTNAME-IPV4", name) // if it fails, so does reading
+		line, _ := bufio.NewReader(c).ReadString('\n')
+		return line
+	}
+}
+
+// home is the running examples/discovery.yaml on a LAN with one device.
+type home struct {
+	e                 *engine
+	lan, host, inside vantage
+	addr              string // the container's
+
+	heardOnLAN, heardInside func() string
+}
+
+// instance returns the name that the container's service has on the LAN.
+func (h home) instance() string { return "Home (" + h.e.name + ":8124)._home-assistant._tcp.local." }
+
+// TestDiscovery runs examples/discovery.yaml, with avahi-daemon on the LAN, on the host and in the container.
+func TestDiscovery(t *testing.T) {
+	t.Parallel()
+	const file, name = "../examples/discovery.yaml", "ghcr.io/home-assistant/home-assistant:stable"
+	e := newEngine(t, nil)
+	e.net(t, "ip", "route", "replace", "default", "via", client4)
+	e.installPlugin(t)
+	e.must(t, "import", "--change", standIns[name], suite.image, name)
+	if err := e.compose(file, "example", "up", "-d"); err != nil {
+		t.Fatal(err)
+	}
+	container := e.must(t, "ps", "-q")
+	addr := e.must(t, "inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", container)
+	await(t, func() string { return strings.Join(e.pluginLog(t), "\n") }, "relaying mdns,ssdp,wol")
+	t.Run("running", func(t *testing.T) {
+		h := home{e: e, lan: e.lan.client.vantage(t), host: e.vantage(t), inside: e.vantageOf(t, container), addr: addr}
+		h.heardOnLAN, h.heardInside = h.lan.overhear(), h.inside.overhear()
+		h.wol(t)
+		searched := h.ssdp(t)
+		h.mdns(t)
+		h.twice(t)
+		searched()
+
+		e.killPlugin(t)
+		e.waitPlugin(t)
+		h.lan.ask(h.instance(), "SRV", "8124", "-legacy")
+
+		binary := strconv.Quote(string(netip.MustParseAddr(addr).AsSlice()))
+		lacks(t, h.heardOnLAN(), addr, strings.Trim(binary, `"`), "Secret", `\tassistant`, "admin=", "taken.xml", "closed.xml", "short!", "longer")
+		lacks(t, h.heardInside(), "Login")
+		if nightly(t.Name() + ": the time of an answer; another default route") {
+			h.measure(t)
+			h.move(t)
+		}
+	})
+	if _, err := e.docker("network", "create", "-d", ours, "-o", "discovery=wol", "-o", "discovery_lan=lan9", "typo"); err == nil || !strings.Contains(err.Error(), "lan9 is not this host's interface") {
+		t.Errorf("a network with a missing discovery_lan: %v", err)
+	}
+	if err := e.compose(file, "example", "down", "-t", "0"); err != nil {
+		t.Error(err)
+	}
+	eventually(t, 30*time.Second, "the relay's sockets close", func() error {
+		if left := e.net(t, "ss", "-Hwan4"); left != "" {
+			return fmt.Errorf("left: %s", left)
+		}
+		return nil
+	})
+	e.checkClean(t)
+}
+
+func (h home) mdns(t *testing.T) {
+	t.Helper()
+	lanResolves := h.lan.avahi("printer", "Office _ipp._tcp 631", "Stick _zigate._tcp 9999", "Login _ssh._tcp 22")
+	h.host.avahi("nas", "Files _http._tcp 5000")
+	insideResolves := h.inside.avahi("assistant", "Home _home-assistant._tcp 8123 url=http://"+h.addr+":8123/ admin=http://"+h.addr+":81/ v=1",
+		"Secret _home-assistant._tcp 81")
+
+	h.inside.ask("_ipp._tcp.local.", "PTR", "0 0 631 printer.local.")
+	h.inside.ask("_zigate._tcp.local.", "PTR", "Stick", "-qu")
+	h.inside.ask("printer.local.", "A", client4, "-legacy")
+	h.inside.ask("_http._tcp.local.", "PTR", "Files")
+	h.inside.ask("nas.local.", "A", host4, "-legacy")
+	await(t, func() string { return insideResolves("printer.local") }, client4)
+
+	const target = "weft-198-51-100-1.local"
+	for _, flags := range [][]string{nil, {"-legacy"}} {
+		out := h.lan.ask("_home-assistant._tcp.local.", "PTR", "0 0 8124 "+target, flags...)
+		await(t, func() string { return out }, h.instance(), target+". "+host4, `"url=http://`+host4+`:8124/"`, `"v=1"`)
+	}
+	h.lan.ask(h.instance(), "SRV", "8124", "-legacy")
+	h.lan.ask(target+".", "A", host4, "-legacy")
+	h.lan.ask("_services._dns-sd._udp.local.", "PTR", "_home-assistant._tcp", "-legacy")
+	await(t, func() string { return lanResolves(target) }, host4)
+	for range 10 { // the host's own responder gets all its unicast
+		h.lan.ask("nas.local.", "A", host4, "-legacy", "-server", host4)
+	}
+	h.lan.ask("_ssh._tcp.local.", "PTR", "Login", "-qu")
+}
+
+// move takes the default route to another interface, and deletes that.
+func (h home) move(t *testing.T) {
+	t.Helper()
+	h.host.run("sh", "-ec", `ip link add lan1 up type veth peer name lan2; ip link set lan2 up
+		ip addr add 203.0.113.1/24 dev lan1; ip route prepend default via 203.0.113.2`)
+	await(t, func() string { return strings.Join(h.e.pluginLog(t), "\n") }, "(interface=lan1")
+	h.host.run("ip", "link", "del", "lan1")
+	h.lan.ask(h.instance(), "SRV", "8124", "-legacy")
+}
+
+// measure logs how long the LAN's device takes to answer the container, and to answer the host without the relay.
+func (h home) measure(t *testing.T) {
+	t.Helper()
+	for _, q := range [][]string{{"printer.local.", "A", client4}, {"_ipp._tcp.local.", "PTR", "Office"}} {
+		took := map[vantage][]float64{}
+		for range 11 {
+			for _, p := range []vantage{h.inside, h.host} {
+				time.Sleep(1100 * time.Millisecond) // a responder repeats a record once a second
+				ms, _ := strconv.ParseFloat(strings.Fields(p.ask(q[0], q[1], q[2]))[0], 64)
+				took[p] = append(took[p], ms)
+			}
+		}
+		for p, how := range map[vantage]string{h.inside: "across", h.host: "without the relay"} {
+			slices.Sort(took[p])
+			t.Logf("%s %s: median %.1f ms, at most %.1f ms", q[1], how, took[p][5], took[p][10])
+		}
+	}
+}
+
+// ssdp starts devices on both sides, and upnpc to search for them. That takes eight seconds, so it returns a function
+// that waits for the results.
+func (h home) ssdp(t *testing.T) (wait func()) {
+	t.Helper()
+	device := func(p vantage, args ...string) { p.start(append([]string{suite.probe, "upnp", p.link}, args...)...) }
+	own, published := "http://"+h.addr, "http://"+host4+":8124/home.xml"
+	device(h.lan, "quiet-tv", "http://"+client4+":1/quiet.xml", "quiet")
+	device(h.lan, "tv", "http://"+client4+":1/tv.xml")
+	await(t, h.heardInside, "tv.xml")
+	device(h.inside, "tv", own+":8123/taken.xml")
+	device(h.inside, "quiet-tv", own+":8123/taken.xml")
+	device(h.inside, "closed", own+":81/closed.xml")
+	device(h.inside, "home", own+":8123/home.xml")
+	await(t, h.heardOnLAN, "LOCATION: "+published)
+
+	search := func(p vantage) func() string {
+		start := func() func() string { return p.start("stdbuf", "-oL", "upnpc", "-m", p.link, "-P") }
+		read, began := start(), time.Now()
+		return func() string {
+			out := read()
+			if time.Since(began) > 12*time.Second { // on a busy machine, the answer may have come too late
+				read, began = start(), time.Now()
+			}
+			return out
+		}
+	}
+	inside, onLAN := search(h.inside), search(h.lan)
+	return func() {
+		await(t, inside, "desc: http://"+client4+":1/quiet.xml")
+		lacks(t, await(t, onLAN, "desc: "+published), h.addr, "taken.xml", "closed.xml")
+	}
+}
+
+func (h home) wol(t *testing.T) {
+	t.Helper()
+	magic := func(mac string) string {
+		return "=ffffffffffff" + strings.Repeat(hex.EncodeToString([]byte(mac)), 16)
+	}
+	h.inside.run(suite.probe, "emit", "255.255.255.255:9"+magic("short!")[:201], "255.255.255.255:9"+magic("longer")+"00",
+		"255.255.255.255:9"+magic("first!"), "198.51.100.255:7"+magic("second"))
+	await(t, h.heardOnLAN, host4+` > 255.255.255.255:9 "\xff\xff\xff\xff\xff\xfffirst!`, host4+` > 198.51.100.255:7 "\xff\xff\xff\xff\xff\xffsecond`)
+}
+
+// twice adds a second relay to the LAN: that of another network, or in make nightly that of another host.
+func (h home) twice(t *testing.T) {
+	t.Helper()
+	e := h.e
+	if nightly(t.Name() + ": on two hosts") {
+		e = e.lan.host(t, "other", []string{"198.51.100.3/24"}, nil, func(*engine) {})
+		e.installPlugin(t)
+	}
+	w := newWorld(t, e, ours)
+	defer w.close()
+	w.network("second", "-o", "discovery=mdns,ssdp", "-o", "discovery_lan=lan0")
+	w.run("second", "--network", "second", "-p", "1900:1900/udp") // the relays hold no port
+	await(t, func() string { return strings.Join(e.pluginLog(t), "\n") }, "relaying mdns,ssdp (")
+	heardOnLAN, heardFirst, heardSecond := h.heardOnLAN, h.heardInside, e.vantageOf(t, "second").overhear()
+	say := func(p vantage, word string) {
+		p.run(suite.probe, "mdns", "-wait", "1ms", p.link, word+"q._sub._http._tcp.local.", "PTR", "never")
+		p.run(suite.probe, "emit", "239.255.255.250:1900="+hex.EncodeToString([]byte("M-SEARCH * HTTP/1.1\r\nST: uuid:"+word+"s\r\n\r\n")))
+	}
+	h.lan.run("ip", "route", "replace", "239.255.255.250", "dev", "lan0")
+	say(h.inside, "inner")
+	await(t, heardOnLAN, "innerq", "inners")
+	say(h.lan, "outer")
+	await(t, heardFirst, "outerq", "outers")
+	lacks(t, await(t, heardSecond, "outerq", "outers"), "inner")
+	for _, word := range []string{"innerq", "inners", "outerq", "outers"} {
+		for where, heard := range map[string]string{"on the LAN": heardOnLAN(), "in the first network": heardFirst(), "in the second": heardSecond()} {
+			if n := strings.Count(heard, word); n > 1 {
+				t.Errorf("%s was heard %d times %s", word, n, where)
+			}
+		}
+	}
+}

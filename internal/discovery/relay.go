@@ -1,0 +1,164 @@
+package discovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/weftnet/weft/driver/record"
+)
+
+// host answers questions about the host's network.
+type host interface {
+	DefaultRoute(ctx context.Context) (link string, mtu int, err error)
+	Addressed(ctx context.Context, in ...netip.Prefix) (map[string][]netip.Prefix, error)
+}
+
+// Config is what New needs.
+type Config struct {
+	Host     host
+	HostName string
+	// Published returns the ports that a network publishes for the container with an address, at this moment.
+	Published func(network string, container netip.Addr) []record.PublishedPort
+	Log       logrus.FieldLogger
+}
+
+// Relay serves all networks with the option discovery.
+type Relay struct {
+	Config
+	changed chan struct{} // capacity 1
+	outward limiter       // for the containers of all networks
+
+	mu       sync.Mutex
+	networks map[string]*network // by ID
+}
+
+// New returns a Relay without networks.
+func New(c Config) *Relay {
+	return &Relay{Config: c, changed: make(chan struct{}, 1), networks: map[string]*network{}}
+}
+
+// Open makes Run relay between a network's bridge and the LAN.
+func (r *Relay) Open(rec record.Network, bridge string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.networks[rec.ID] == nil {
+		r.networks[rec.ID] = &network{relay: r, rec: rec, bridge: bridge, log: r.Log.WithField("network", rec.ID)}
+		r.wake()
+	}
+}
+
+// Close stops relaying for a network.
+func (r *Relay) Close(id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.networks, id)
+	r.wake()
+}
+
+func (r *Relay) wake() {
+	select {
+	case r.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Run relays until ctx ends.
+func (r *Relay) Run(ctx context.Context) error {
+	running := map[*network]context.CancelFunc{}
+	var all sync.WaitGroup
+	defer all.Wait()
+	for {
+		r.mu.Lock()
+		want := slices.Collect(maps.Values(r.networks))
+		r.mu.Unlock()
+		for n, stop := range running {
+			if !slices.Contains(want, n) {
+				stop()
+				delete(running, n)
+			}
+		}
+		for _, n := range want {
+			if running[n] == nil {
+				var one context.Context
+				one, running[n] = context.WithCancel(ctx)
+				all.Go(func() { n.serve(one) })
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-r.changed:
+		}
+	}
+}
+
+// network is the relay of one network.
+type network struct {
+	relay  *Relay
+	rec    record.Network
+	bridge string
+	log    logrus.FieldLogger
+
+	view     atomic.Pointer[view]
+	inward   limiter
+	services services
+	devices  devices
+}
+
+const (
+	retryInterval = time.Second     // after a failure: the LAN or the bridge may not be there yet
+	lookInterval  = 3 * time.Second // between looks at the host's links and addresses
+)
+
+// errMoved ends a session whose sockets are on the wrong links.
+var errMoved = errors.New("the LAN's interface or the bridge has changed")
+
+// serve runs one session after another until ctx ends, and logs each new error.
+func (n *network) serve(ctx context.Context) {
+	for last := ""; ctx.Err() == nil; {
+		err := n.runSession(ctx)
+		if errors.Is(err, errMoved) {
+			last = ""
+			continue
+		}
+		if ctx.Err() == nil && err.Error() != last {
+			last = err.Error()
+			n.log.WithError(err).Warn("discovery: nothing is relayed; trying again")
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(retryInterval):
+		}
+	}
+}
+
+// look finds the LAN and the host's addresses.
+func (n *network) look(ctx context.Context) (v *view, err error) {
+	link := n.rec.Options.Discovery.LAN
+	if link == "" {
+		if link, _, err = n.relay.Host.DefaultRoute(ctx); err != nil {
+			return nil, err
+		}
+		if link == "" {
+			return nil, errors.New("this host has no default route; name the LAN's interface with -o discovery_lan")
+		}
+	}
+	addrs, err := n.relay.Host.Addressed(ctx, record.IPv4.All(), record.IPv6.All())
+	if err != nil {
+		return nil, err
+	}
+	v = newView(n.rec, n.relay.HostName, link, addrs, func(a netip.Addr) []record.PublishedPort { return n.relay.Published(n.rec.ID, a) })
+	if len(v.lan) == 0 {
+		return nil, fmt.Errorf("interface %s has no IPv4 address", link)
+	}
+	return v, nil
+}

@@ -1,0 +1,220 @@
+package discovery
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weftnet/weft/internal/kernel/multicast"
+)
+
+// session is a network's relay while the LAN's interface and the bridge stay the same.
+type session struct {
+	*network
+	fail  context.CancelCauseFunc
+	tasks sync.WaitGroup
+	taps  []*multicast.Tap
+}
+
+// side is one protocol on the LAN or on the bridge.
+type side struct {
+	*session
+	onLAN bool
+	link  multicast.Link
+	group netip.AddrPort
+	tap   *multicast.Tap
+	other *side
+
+	nextPort atomic.Uint32
+	mu       sync.Mutex
+	asking   map[netip.Addr]int // open questions on this side, by who asked on the other
+}
+
+// runSession relays until ctx ends or something fails, and returns the reason.
+func (n *network) runSession(ctx context.Context) error {
+	v, err := n.look(ctx)
+	if err != nil {
+		return err
+	}
+	n.view.Store(v)
+	ctx, fail := context.WithCancelCause(ctx)
+	s := &session{network: n, fail: fail}
+	defer s.tasks.Wait()
+	defer fail(nil)
+	if n.rec.Options.Discovery.MDNS {
+		s.join(ctx, mdnsGroup, mdnsHops, (*side).relayMDNS)
+	}
+	if n.rec.Options.Discovery.SSDP {
+		s.join(ctx, ssdpGroup, ssdpHops, (*side).relaySSDP)
+	}
+	if n.rec.Options.Discovery.WOL {
+		s.relayWOL(ctx)
+	}
+	if ctx.Err() == nil {
+		n.log.WithField("interface", v.link).Info("discovery: relaying " + n.rec.Options.Discovery.String())
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(lookInterval):
+		}
+		next, err := n.look(ctx)
+		if err != nil {
+			return err
+		}
+		for _, t := range s.taps {
+			if t.Stale() || next.link != v.link {
+				return errMoved
+			}
+		}
+		n.view.Store(next)
+	}
+}
+
+// open returns a Tap that closes with the session. If that fails, it ends the session and returns nil.
+func (s *session) open(ctx context.Context, l multicast.Link, to netip.Addr, ports ...uint16) *multicast.Tap {
+	t, err := multicast.Open(ctx, l, to, ports...)
+	if err != nil {
+		s.fail(err)
+		return nil
+	}
+	s.taps = append(s.taps, t)
+	s.tasks.Go(func() {
+		<-ctx.Done()
+		_ = t.Close() // nothing is buffered
+	})
+	return t
+}
+
+// read passes each datagram of a Tap to handle.
+func (s *session) read(t *multicast.Tap, handle func(multicast.Datagram)) {
+	s.tasks.Go(func() {
+		for {
+			d, err := t.Read()
+			if err != nil {
+				s.fail(err)
+				return
+			}
+			handle(d)
+		}
+	})
+}
+
+// join passes a group's datagrams to relay, with the side on which they arrive. The host's own programs count as
+// devices of the LAN, so they hear what is sent there.
+func (s *session) join(ctx context.Context, group netip.AddrPort, ttl int, relay func(*side, context.Context, multicast.Datagram)) {
+	lan := &side{session: s, group: group, onLAN: true, link: multicast.Link{Name: s.view.Load().link, TTL: ttl, Loop: true}}
+	bridge := &side{session: s, group: group, other: lan, link: multicast.Link{Name: s.bridge, TTL: ttl}}
+	lan.other = bridge
+	for _, x := range []*side{lan, bridge} {
+		x.asking = map[netip.Addr]int{}
+		if x.tap = s.open(ctx, x.link, group.Addr(), group.Port()); x.tap == nil {
+			return
+		}
+	}
+	for _, x := range []*side{lan, bridge} {
+		s.read(x.tap, func(d multicast.Datagram) {
+			if s.admit(x.onLAN, d.From.Addr()) {
+				relay(x, ctx, d)
+			}
+		})
+	}
+}
+
+// admit reports whether a sender belongs on its side, and is within the limits.
+func (n *network) admit(onLAN bool, from netip.Addr) bool {
+	v := n.view.Load()
+	if onLAN {
+		return v.onLAN(from) && n.inward.admit(from)
+	}
+	return v.isContainer(from) && n.relay.outward.admit(from)
+}
+
+// addr returns the host's address on this side.
+func (x *side) addr() netip.Addr {
+	if x.onLAN {
+		return x.view.Load().lan[0].Addr()
+	}
+	return x.view.Load().gateway
+}
+
+// send sends a message from the protocol's port, unless it is empty.
+func (x *side) send(to netip.AddrPort, message []byte) {
+	if len(message) == 0 {
+		return
+	}
+	if err := x.tap.Write(multicast.Datagram{From: netip.AddrPortFrom(x.addr(), x.group.Port()), To: to, Data: message}); err != nil {
+		x.log.WithError(err).Debug("discovery: send")
+	}
+}
+
+// Each question with unicast answers has a port of its own, which tells whose answers they are. The range is fixed, so
+// that a firewall can open it, and lies above the ports that the kernel chooses.
+const (
+	firstAskPort = 61900
+	askPorts     = 100
+	maxAsking    = 25 // open questions of one sender
+)
+
+// ask sends a question to the group on behalf of a sender, and passes the unicast answers to handle for some time. It
+// reports whether the question was sent.
+func (x *side) ask(ctx context.Context, sender netip.Addr, question []byte, wait time.Duration, handle func(from netip.Addr, answer []byte)) bool {
+	if len(question) == 0 || !x.countAsking(sender, 1) {
+		return false
+	}
+	c, err := x.dial(ctx)
+	if err == nil {
+		if _, err = c.WriteToUDPAddrPort(question, x.group); err != nil {
+			_ = c.Close() // the first error counts
+		}
+	}
+	if err != nil {
+		x.countAsking(sender, -1)
+		x.log.WithError(err).Debug("discovery: ask")
+		return false
+	}
+	x.tasks.Go(func() {
+		defer x.countAsking(sender, -1)
+		ctx, cancel := context.WithTimeout(ctx, wait)
+		defer cancel()
+		context.AfterFunc(ctx, func() { _ = c.Close() })
+		for buf := make([]byte, maxMessage); ; {
+			n, from, err := c.ReadFromUDPAddrPort(buf)
+			if err != nil {
+				return
+			}
+			if x.admit(x.onLAN, from.Addr()) {
+				handle(from.Addr(), buf[:n])
+			}
+		}
+	})
+	return true
+}
+
+// dial returns a socket with the next free port. Ports take turns, so that a late answer finds its port closed.
+func (x *side) dial(ctx context.Context) (c *net.UDPConn, err error) {
+	for range askPorts {
+		port := uint16(firstAskPort + x.nextPort.Add(1)%askPorts)
+		if c, err = multicast.Dial(ctx, x.link, netip.AddrPortFrom(x.addr(), port)); err == nil {
+			break
+		}
+	}
+	return c, err
+}
+
+// countAsking changes the number of a sender's open questions, unless that would exceed the limit.
+func (x *side) countAsking(sender netip.Addr, by int) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.asking[sender]+by > maxAsking {
+		return false
+	}
+	if x.asking[sender] += by; x.asking[sender] == 0 {
+		delete(x.asking, sender)
+	}
+	return true
+}
