@@ -130,7 +130,7 @@ linters:
             - {pkg: github.com/weftnet/weft/internal/engine, desc: only cmd and its commands ask the engine}
         inside:
           list-mode: lax
-          files: ["$all", "!**/internal/explain/**", "!**/internal/kernel/look/**"]
+          files: ["$all", "!**/internal/explain/**", "!**/internal/kernel/look/**", "!**/cmd/weft/publish.go"]
           deny:
             - {pkg: github.com/weftnet/weft/internal/kernel/look, desc: commands enter containers; the plugin never does}
         onlookers:

@@ -39,11 +39,12 @@ func (d *Driver) requestedBy(n record.Network, e record.Endpoint) string {
 
 // needsNames reports whether a network has a use for the names of its containers. d.mu is held.
 func (d *Driver) needsNames(n *network) bool {
-	return len(n.endpoints) > 0 || n.mayLease()
+	return n.hasAdded() || n.mayLease()
 }
 
 // applyName does what depends on a container's name, after the engine's socket has told it. The endpoint is locked.
 func (d *Driver) applyName(ctx context.Context, n *network, e *endpoint) error {
+	d.inheritAdded(ctx, n, e, true)
 	return d.nameLeases(ctx, n, e)
 }
 
@@ -126,6 +127,7 @@ func (d *Driver) readNames(ctx context.Context, n *network) {
 		if err != nil && ctx.Err() == nil {
 			log.WithField("endpoint", c.Endpoint).WithError(err).Warn("apply the container's name")
 		}
+		d.shareAdded(ctx, d.sandboxOf(n.id, c.Endpoint))
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

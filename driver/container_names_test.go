@@ -72,6 +72,8 @@ func TestNameFromSocket(t *testing.T) {
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
 	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
 	r.must("Join", joinBody(net1, ep1))
+	r.must("ProgramExternalConnectivity", program(net1, ep1))
+	r.mustAdd("8080:80") // gives the network a use for names
 	r.awaitName(net1, ep1, "web")
 	if due, _ := r.d.dueForNames(time.Now().Add(engine.PollIdle)); len(due) > 0 {
 		t.Error("the driver asks again, although it has all names")

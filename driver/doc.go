@@ -24,12 +24,13 @@
 //  2. network.mu: calls about one endpoint hold it for reading. So a hundred of them can wait for
 //     the kernel in parallel (deleting a veth pair waits 17 ms for a grace period), and none waits
 //     for another network's write to disk. Create, delete and repair hold it for writing. Repair
-//     takes all of them, in no particular order. This is safe because only repair holds more than
-//     one, and it holds change first.
+//     takes all of them, in no particular order. This is safe because only repair and the commands
+//     about a container's ports hold more than one, and they hold change first.
 //  3. endpoint.mu: allows one call per endpoint at a time.
 //  4. network.repairing: if several calls find the network's parent replaced, one of them recreates
 //     the objects on it. The calls hold the locks above for reading, or for their own endpoints,
-//     and would create the same links in parallel.
+//     and would create the same links in parallel. Likewise, network.remembering lets one call at a
+//     time write the network's remembered ports.
 //  5. Driver.mu: guards the tables and the contents of the records. It is held for memory access
 //     only, never during a kernel or store operation. Writers hold it and the lock above, so
 //     readers need only one of the two.

@@ -83,6 +83,10 @@ type network struct {
 	deleting bool // to be deleted; no longer wanted
 	// antispoof is set if a separate record overrides the option antispoof. Writers hold both mu and Driver.mu.
 	antispoof antispoof
+	// remembered has the ports of `weft publish` by container name; see added_ports.go. Writers hold mu for reading,
+	// remembering and Driver.mu.
+	remembered  map[string][]record.Mapping
+	remembering sync.Mutex
 	// probed has the time of each probe that found an address free.
 	probed map[netip.Addr]time.Time
 	// remote has the kernel objects needed to reach endpoints on other hosts, and followed those last written to the

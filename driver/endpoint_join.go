@@ -27,7 +27,7 @@ func (d *Driver) handleJoin(ctx context.Context, req plugin.JoinRequest) (plugin
 	if n == nil {
 		return resp, unknownNetwork(req.NetworkID)
 	}
-	if len(portMap.Bindings) > 0 { // first, because it locks the network for writing
+	if len(portMap.Bindings) > 0 || d.expectsAdded(n, req.SandboxKey) { // first, because it locks the network for writing
 		if err := d.ensureHostInterface(ctx, n); err != nil {
 			return resp, err
 		}
@@ -43,6 +43,7 @@ func (d *Driver) handleJoin(ctx context.Context, req plugin.JoinRequest) (plugin
 	})
 	if err == nil {
 		d.updateSiblings(ctx, req.SandboxKey)
+		d.shareAdded(ctx, req.SandboxKey)
 	}
 	return resp, err
 }
@@ -61,6 +62,7 @@ func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, sand
 		return err
 	}
 	d.markJoined(n, e, sandbox)
+	d.inheritAdded(ctx, n, e, true)
 	d.queueAnnouncement(n, e)
 	return nil
 }

@@ -41,6 +41,7 @@ var stories = map[string]story{
 	"macvlan, ports":       {acts: parentActs(`{"mode":"macvlan","parent":"eth0"}`), between: carried},
 	"macvlan, passthru":    {acts: aloneActs(`{"mode":"macvlan","parent":"eth0.10","macvlan_mode":"passthru"}`), between: carried, slow: true},
 	"ipvlan":               {acts: parentActs(`{"mode":"ipvlan","parent":"eth0.10.20"}`), between: carried},
+	"macvlan, added ports": {acts: addedActs(`{"mode":"macvlan","parent":"eth0"}`), between: carried},
 	"overlay":              {acts: overlayActs, between: movedIn},
 }
 
@@ -267,11 +268,13 @@ Expose: write network; write network, done; ensure; set bridge; ensured; remove;
 CreateEndpoint: write endpoint; write endpoint, done; ensure; make veth; make child; make entries; forward; ensured
 Join: write network; write network, done; write endpoint; write endpoint, done; ensure; make rules; make child; make route; make veth; forward; hook; ensured
 ProgramExternalConnectivity: reserve port; write endpoint; write endpoint, done; ensure; make veth; hold port; open ports; ensured
+AddPorts: write network; write network, done; ensure; make rules; make child; hook; ensured; reserve port; write endpoint; write endpoint, done; make route; forward; hold port; open ports; write published; write published, done
+RemovePorts: write published; write published, done; remove; close ports; let go of port; removed; write endpoint; write endpoint, done
 RevokeExternalConnectivity: remove; close ports; let go of port; removed; write endpoint; write endpoint, done
 Leave: remove; close ports; let go of port; drop entries; drop route; drop rules; removed; write endpoint; write endpoint, done
 DeleteEndpoint: remove; drop veth; drop child; removed; delete endpoint; delete endpoint, done
 DeleteEndpoint: after the answer, remove; after the answer, drop child; after the answer, drop veth; after the answer, removed; after the answer, delete endpoint; after the answer, delete endpoint, done
-DeleteNetwork: remove; drop entries; drop veth; drop child; drop parent; drop vxlan; drop bridge; drop rules; drop hook; removed; delete endpoint; delete endpoint, done; delete network; delete network, done
+DeleteNetwork: remove; drop entries; drop veth; drop child; drop parent; drop vxlan; drop bridge; drop rules; drop hook; removed; delete endpoint; delete endpoint, done; delete network; delete network, done; delete published; delete published, done
 `
 
 // TestSteps: every step of the kernel package is interrupted in at least one call.

@@ -190,6 +190,11 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 			return err
 		}
 	}
+	if len(n.remembered) > 0 { // a start deletes what a crash leaves here
+		if err := d.saveRemembered(ctx, n.id, nil); err != nil {
+			return err
+		}
+	}
 	if n.traits.Spans {
 		d.cluster.Withdraw(n.rec)
 	}

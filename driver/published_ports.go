@@ -44,7 +44,8 @@ func (d *Driver) publishPorts(ctx context.Context, n *network, e *endpoint, port
 	if len(wishes) > 0 && n.traits.Closed != nil {
 		return fmt.Errorf("publish %s: %w, or remove -p", wishes[0], n.traits.Closed)
 	}
-	ports, err := publish.Choose(ctx, d.kernel.Reserve, e.rec.Ports, wishes)
+	given, added := publish.Split(e.rec.Ports)
+	ports, err := publish.Choose(ctx, d.kernel.Reserve, given, wishes)
 	if err != nil {
 		return d.releasePorts(ctx, ports, err)
 	}
@@ -54,7 +55,7 @@ func (d *Driver) publishPorts(ctx context.Context, n *network, e *endpoint, port
 		}
 	}
 	rec := e.rec
-	rec.Programmed, rec.Ports = true, ports
+	rec.Programmed, rec.Ports = true, slices.Concat(ports, added)
 	rec.Hairpin = rec.Hairpin || mode.Translated(ports)
 	if len(ports) > 0 {
 		rec.Sandbox = e.sandbox
@@ -63,6 +64,7 @@ func (d *Driver) publishPorts(ctx context.Context, n *network, e *endpoint, port
 		return err
 	}
 	d.advertiseEndpoint(n, e)
+	d.reopenAdded(ctx, n, e, e.rec.Added, portMap.No6To4)
 	return nil
 }
 

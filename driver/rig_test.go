@@ -210,6 +210,9 @@ func (r *rig) call(method, body string) (string, error) {
 		r.host.addressed = nil // its interface has the scenario's subnet, as on a LAN
 		return "", r.d.Expose(r.t.Context(), net1, prefixes(strings.Fields(body)...))
 	}
+	if method == addPorts || method == removePorts {
+		return "", r.changePorts(method, body)
+	}
 	resp, err := r.client.Post("http://plugin/NetworkDriver."+method, "", strings.NewReader(body))
 	if err != nil {
 		return "", err
@@ -299,6 +302,9 @@ func (r *rig) synced() {
 		want[record.NetworkKey(n.rec.ID)] = text(n.asStored(n.rec))
 		if n.antispoof != "" {
 			want[antispoofPrefix+n.rec.ID] = string(n.antispoof)
+		}
+		if len(n.remembered) > 0 {
+			want[record.RememberedPrefix+n.id] = text(record.Remembered{Version: store.RecordVersion, Ports: n.remembered})
 		}
 		for _, e := range n.endpoints {
 			want[record.EndpointKey(n.rec.ID, e.rec.ID)] = text(e.rec)

@@ -47,6 +47,9 @@ func Readable(ctx context.Context, nets, eps records) error {
 	if err != nil {
 		return err
 	}
+	if _, err := readRemembered(ctx, nets); err != nil {
+		return err
+	}
 	list, err = eps.List(ctx, record.EndpointPrefix)
 	for _, r := range list {
 		if err == nil {
@@ -83,6 +86,9 @@ func (d *Driver) load(ctx context.Context) error {
 		}
 	}
 	if err := d.loadAntispoof(ctx, networks); err != nil {
+		return err
+	}
+	if err := d.loadRemembered(ctx, networks); err != nil {
 		return err
 	}
 	if list, err = d.eps.List(ctx, record.EndpointPrefix); err != nil {

@@ -78,6 +78,7 @@ func (d *Driver) statusFromMemory() status.Status {
 		}
 		ns.Ports = status.Elsewhere(n.remote.Elements)
 		ns.EmptyGroups = n.table.Load().Empty(n.containersLocked())
+		ns.Remembered = status.Remembered(n.remembered)
 		ns.Unchecked = n.antispoof == antispoofFormer
 		for _, e := range n.endpoints {
 			if e.deleting {

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/cluster"
@@ -43,6 +44,7 @@ import (
 func TestCompatibleRecords(t *testing.T) {
 	for kind, v := range map[string]any{
 		"network": record.Network{}, "endpoint": record.Endpoint{}, "history": history.Tenure{}, "ipam/lease": leases.Record{}, "host/machine": machineRecord{},
+		"published":         record.Remembered{},
 		"etcd overlay/part": cluster.Advertisement{}, "etcd space/addr": claims.Claim{}, "etcd space/pools": claims.Table{},
 	} {
 		compattest.Stored(t, kind, v)
@@ -99,6 +101,7 @@ func TestCompatibleJSON(t *testing.T) {
 		"status --json": overview.Host{}, "address history --json": []history.Tenure{}, "policy show --json": policyDocument{}, "policy test --json": matrix.Answer{},
 		"explain --json": explain.Answer{}, "ping --json": []explain.Layer{}, "doctor --json": doctor.Document{},
 		"request /v1/secret": secretRequest{}, "request /v1/address": ipam.Order{}, "request /v1/expose": exposeRequest{}, "request /v1/policy": policyRequest{},
+		"request /v1/publish": publish.Request{}, "answer /v1/publish": publish.Answer{},
 		"request /v1/history": history.Query{}, "request /v1/trial": trial.Request{}, "request /v1/logs": logQuery{},
 		"answer /v1/policy": []matrix.Network{}, "answer /v1/trial": trial.Trial{}, "answer /v1/trial with Endpoint": []trial.Contact{}, "answer /v1/logs": logAnswer{}, "answer /v1/settings": map[string]string{},
 	} {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/explain"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -94,11 +93,7 @@ func (p program) answerQuestion(ctx context.Context, find func() ([]string, erro
 // explainSources queries the engine and the plugins. A missing plugin is not an error: the kernel still shows most
 // of the path.
 func (p program) explainSources(ctx context.Context, find func() ([]string, error)) (src explain.Sources, err error) {
-	path, err := engine.Path(p.env("DOCKER_HOST"))
-	if err != nil {
-		return src, err
-	}
-	if src.Engine, err = engine.Ask(ctx, path); err != nil {
+	if src.Engine, err = p.askEngine(ctx); err != nil {
 		return src, err
 	}
 	src.Say = func(line string) { _, _ = fmt.Fprintln(terminal.Writer{Writer: p.err}, line) }

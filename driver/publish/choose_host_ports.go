@@ -36,6 +36,11 @@ func checkAmount(wishes []Wish) error {
 		ports += int(w.more) + 1
 		entries += len(w.targets)
 	}
+	return checkCounts(ports, entries)
+}
+
+// checkCounts is checkAmount for the numbers of ports and entries.
+func checkCounts(ports, entries int) error {
 	switch {
 	case ports > maxPorts:
 		return fmt.Errorf("publish %d ports: a container can publish at most %d; publish fewer", ports, maxPorts)
@@ -186,26 +191,30 @@ func Choose(ctx context.Context, reserve Reserve, have []record.PublishedPort, w
 	old := newCurrent(have)
 	var ports, reserved []record.PublishedPort
 	for _, w := range wishes {
-		kept := old.find(w)
-		var fresh []record.PublishedPort
-		if kept == nil {
-			var rest Wish
-			var err error
-			kept, rest = old.part(w)
-			fresh, err = rest.reserve(ctx, reserve)
-			if err != nil && len(kept) > 0 && w.freedom() > 1 {
-				kept = nil
-				fresh, err = w.reserve(ctx, reserve)
-			}
-			if err != nil {
-				return reserved, err
-			}
+		kept, fresh, err := old.choose(ctx, reserve, w)
+		if err != nil {
+			return reserved, err
 		}
-		old.keep(kept)
 		ports = append(append(ports, kept...), fresh...)
 		reserved = append(reserved, fresh...)
 	}
 	return ports, nil
+}
+
+// choose returns the ports for one mapping: those that exist, and those that it reserved. With an error, it has reserved
+// none.
+func (c current) choose(ctx context.Context, reserve Reserve, w Wish) (kept, fresh []record.PublishedPort, err error) {
+	if kept = c.find(w); kept == nil {
+		var rest Wish
+		kept, rest = c.part(w)
+		fresh, err = rest.reserve(ctx, reserve)
+		if err != nil && len(kept) > 0 && w.freedom() > 1 {
+			kept = nil
+			fresh, err = w.reserve(ctx, reserve)
+		}
+	}
+	c.keep(kept)
+	return kept, fresh, err
 }
 
 // String names the container's port or ports.

@@ -4,5 +4,6 @@
 // of the endpoint's. It neither holds nor remembers ports: the caller passes the endpoint's current
 // ports and a function that reserves new ones.
 //
-// Entry points: [ParseMap], [Map.Wishes], [Choose]; [Direct] for ports that need no host port.
+// Entry points: [ParseMap], [Map.Wishes], [Choose]; [Direct] for ports that need no host port. For
+// `weft publish` and `weft unpublish`: [Request], [ParseMappings], [Open]; [ParseSelectors], [Close].
 package publish

@@ -95,6 +95,8 @@ type Endpoint struct {
 	// Ports are the container's published ports with their chosen host ports. They are present
 	// between ProgramExternalConnectivity and RevokeExternalConnectivity.
 	Ports []PublishedPort `json:",omitempty"`
+	// Added are the mappings of `weft publish`. Every endpoint of the container has them, whether it opens them or not.
+	Added []Mapping `json:",omitempty"`
 	// Sandbox is the engine's name of the container's network namespace. It is set on a LAN
 	// from Join on, and elsewhere from the first published port on or once the container is on
 	// a LAN: ports can pass between endpoints of one sandbox, and endpoints with ports need to
@@ -150,6 +152,8 @@ type PublishedPort struct {
 	Container netip.AddrPort
 	// More is the number of further consecutive ports, on both sides.
 	More uint16 `json:",omitempty"`
+	// Added is set if the port comes from `weft publish`, not from -p.
+	Added bool `json:",omitempty"`
 }
 
 // Has reports whether the network has a subnet of the family.

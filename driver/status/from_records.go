@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
@@ -100,6 +101,18 @@ func Elsewhere(elements []datapath.Element) (list []Port) {
 	return slices.Compact(list) // a container has several slots
 }
 
+// Remembered returns a network's remembered ports as users write them.
+func Remembered(ports map[string][]record.Mapping) map[string][]string {
+	if len(ports) == 0 {
+		return nil
+	}
+	texts := map[string][]string{}
+	for name, list := range ports {
+		texts[name] = publish.Texts(list)
+	}
+	return texts
+}
+
 // Check sets the warning and the remedy of a network on a parent. f describes the parent, if it exists.
 func (n *Network) Check(t mode.Traits, f datapath.LinkFacts, exists bool) {
 	switch {
@@ -136,7 +149,7 @@ func OfEndpoint(e record.Endpoint, link string, lost bool) Endpoint {
 		s.State = "lost"
 	}
 	for _, p := range e.Ports {
-		ps := Port{Proto: p.Proto.String(), Container: p.Container, More: p.More}
+		ps := Port{Proto: p.Proto.String(), Container: p.Container, More: p.More, Added: p.Added}
 		if p.Host.IsValid() {
 			ps.Host = p.Host.String()
 		}

@@ -47,6 +47,8 @@ type Network struct {
 	// entries.
 	Ports   []Port    `json:"ports,omitempty"`
 	Created time.Time `json:"created"`
+	// Remembered has the ports of `weft publish` that containers get when they start, by their names.
+	Remembered map[string][]string `json:"remembered,omitempty"`
 	// Unchecked is set if containers may send from any address because the network is older than anti-spoofing.
 	Unchecked bool `json:"unchecked,omitempty"`
 	// EmptyGroups lists the groups that the policy names and no container has. They may be misspelled.
@@ -115,6 +117,8 @@ type Port struct {
 	Container netip.AddrPort `json:"container"`
 	// More is the number of further consecutive ports, on both sides.
 	More uint16 `json:"more,omitempty"`
+	// Added is set if the port comes from `weft publish`.
+	Added bool `json:"added,omitempty"`
 }
 
 // Drift is the result of the last repairs.

@@ -36,6 +36,9 @@ const (
 	PathLogs      = "/v1/logs"
 	// PathSettings answers with the plugin's settings, without secrets.
 	PathSettings = "/v1/settings"
+	// PathPublish and PathUnpublish add and remove ports of a container.
+	PathPublish   = "/v1/publish"
+	PathUnpublish = "/v1/unpublish"
 )
 
 // Call answers a request with a value, or with an error of one line. body is empty for PathStatus.

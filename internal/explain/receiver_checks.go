@@ -68,7 +68,7 @@ func (s Side) location() string {
 // listenerRemedy returns the remedy for a port without a listener.
 func (w *pathCheck) listenerRemedy() string {
 	if w.To.Kind == ThisHost {
-		return fmt.Sprintf("publish the port with -p %d:PORT, or start the program; `weft status endpoints` lists published ports", w.Port)
+		return fmt.Sprintf("publish the port with -p %d:PORT or `weft publish`, or start the program; `weft status endpoints` lists published ports", w.Port)
 	}
 	return fmt.Sprintf("check that the program is running, and on which port: docker logs %s", w.To.Name)
 }

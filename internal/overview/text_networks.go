@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/status"
@@ -51,6 +52,9 @@ func (d Host) networks(wide bool) [][]string {
 		}
 		if len(n.EmptyGroups) > 0 {
 			table = append(table, []string{fmt.Sprintf("network %s: %s", Title(n), policy.Unused(n.EmptyGroups))})
+		}
+		for _, name := range slices.Sorted(maps.Keys(n.Remembered)) {
+			table = append(table, []string{fmt.Sprintf("network %s: publishes %s whenever %s runs", Title(n), strings.Join(n.Remembered[name], ", "), name)})
 		}
 		if n.Unchecked {
 			f := antispoofUndecided(n)

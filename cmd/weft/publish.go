@@ -1,0 +1,202 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/driver"
+	"github.com/weftnet/weft/driver/publish"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/kernel/look"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// maxPortArgs limits the arguments of `weft publish` and `weft unpublish`.
+const maxPortArgs = 4096
+
+// publish implements `weft publish`.
+func (p program) publish() *cobra.Command {
+	c := &cobra.Command{
+		Use: "publish CONTAINER PORT...", Short: "Publish ports of a running container", Args: argCount(2, maxPortArgs),
+		Long: `Publish ports of a running container. Write each PORT as after docker run -p. Without a host port, weft
+chooses a free one, and keeps it.
+
+If the plugin learns the names of containers (from Docker 29 on, or with its setting engine.source), the ports come
+back whenever a container with this name starts on the network. Otherwise they end when the container stops.`,
+		Example: "  weft publish web 8080:80\n  weft publish web 53:53/udp 127.0.0.1:9000-9009:9000-9009",
+	}
+	find := p.socketFlags(c.Flags())
+	c.RunE = func(c *cobra.Command, words []string) error {
+		ctx := c.Context()
+		if _, err := publish.ParseMappings(words[1:]); err != nil {
+			return usageError{err}
+		}
+		e, err := p.askEngine(ctx)
+		if err != nil {
+			return err
+		}
+		container, err := findContainer(e, words[0])
+		if err != nil {
+			return err
+		}
+		req := portsRequest(e, container, words[1:])
+		switch {
+		case container.ID == "":
+			return fmt.Errorf("container %s: no such container; see docker ps", words[0])
+		case container.State != "running" && container.State != "paused":
+			return fmt.Errorf("container %s: not running; run docker start %[1]s first", container.Name)
+		}
+		var a publish.Answer
+		if err := p.post(ctx, find, admin.PathPublish, req, &a); err != nil {
+			return err
+		}
+		if err := addRoutes(ctx, e, container, a.Routes); err != nil {
+			return fmt.Errorf("container %s: the ports are published, but it cannot reply: %w; restart it, and repeat this command", container.Name, err)
+		}
+		until := "This ends when the container stops: Docker does not tell the plugin its name. That needs the plugin's\nsetting engine.source, or Docker 29 and weft's IPAM."
+		if a.Remembered {
+			until = fmt.Sprintf("This comes back whenever a container named %s starts on the network, until `weft unpublish`.", container.Name)
+		}
+		_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "%s: published %s\n%s\n", container.Name, strings.Join(a.Ports, ", "), until)
+		return err
+	}
+	return c
+}
+
+// unpublish implements `weft unpublish`.
+func (p program) unpublish() *cobra.Command {
+	c := &cobra.Command{
+		Use: "unpublish CONTAINER PORT...", Short: "Close ports that weft publish opened", Args: argCount(2, maxPortArgs),
+		Long: `Close ports that weft publish opened, and forget them. PORT is the host's port, or what you published.
+The container may be stopped or removed. Ports of docker run -p are part of the container, and stay.`,
+		Example: "  weft unpublish web 8080\n  weft unpublish web 53/udp 127.0.0.1:9000-9009",
+	}
+	find := p.socketFlags(c.Flags())
+	c.RunE = func(c *cobra.Command, words []string) error {
+		ctx := c.Context()
+		if _, err := publish.ParseSelectors(words[1:]); err != nil {
+			return usageError{err}
+		}
+		e, err := p.askEngine(ctx)
+		if err != nil {
+			return err
+		}
+		socket, h, err := p.fetchNamedStatus(ctx, find)
+		if err != nil {
+			return err
+		}
+		container, err := findContainer(e, words[0])
+		remembered := slices.ContainsFunc(h.Networks, func(n status.Network) bool { return n.Remembered[words[0]] != nil })
+		if remembered && container.Name != words[0] { // a removed container, not a service with its name
+			container, err = engine.Container{Name: words[0]}, nil
+		}
+		if err != nil {
+			return err
+		}
+		var a publish.Answer
+		if err := admin.Post(ctx, socket, admin.PathUnpublish, portsRequest(e, container, words[1:]), &a); err != nil {
+			return err
+		}
+		text := fmt.Sprintf("%s: unpublished %s\n", container.Name, strings.Join(a.Ports, ", "))
+		if len(a.Given) > 0 {
+			text += fmt.Sprintf("Still open, because -p publishes it too: %s\n", strings.Join(a.Given, ", "))
+		}
+		_, err = fmt.Fprint(terminal.Writer{Writer: p.out}, text)
+		return err
+	}
+	return c
+}
+
+// askEngine asks this host's engine for its networks and containers.
+func (p program) askEngine(ctx context.Context) (*engine.Engine, error) {
+	path, err := engine.Path(p.env("DOCKER_HOST"))
+	if err != nil {
+		return nil, err
+	}
+	return engine.Ask(ctx, path)
+}
+
+// findContainer finds a container by its name, its Compose service, or at least 12 characters of its ID. If there is
+// none, the result has only the name.
+func findContainer(e *engine.Engine, word string) (engine.Container, error) {
+	found, names := engine.Container{Name: word}, []string{}
+	for _, c := range e.Containers {
+		switch {
+		case c.Name == word:
+			return c, nil
+		case word != "" && c.Service == word, len(word) >= 12 && strings.HasPrefix(c.ID, word):
+			found, names = c, append(names, c.Name)
+		}
+	}
+	if len(names) > 1 {
+		return engine.Container{}, fmt.Errorf("container %s: there are several; choose from %s", word, strings.Join(names, ", "))
+	}
+	return found, nil
+}
+
+// portsRequest returns the request about a container's ports.
+func portsRequest(e *engine.Engine, c engine.Container, ports []string) publish.Request {
+	req := publish.Request{Container: c.Name, Ports: ports}
+	for _, ep := range c.Endpoints {
+		ownIPAM := slices.ContainsFunc(e.Networks, func(n engine.Network) bool {
+			return n.ID == ep.Network && strings.TrimSuffix(n.IPAM.Driver, ":latest") == strings.TrimSuffix(n.Driver, ":latest")
+		})
+		if ep.ID != "" {
+			req.Endpoints = append(req.Endpoints, publish.Place{Network: ep.Network, Endpoint: ep.ID, Named: ownIPAM && e.Year() >= 29})
+		}
+	}
+	return req
+}
+
+// addRoutes gives a container on a LAN its route to the host sub-interface. The engine adds routes only when a
+// container joins a network, and the plugin never enters one.
+func addRoutes(ctx context.Context, e *engine.Engine, c engine.Container, routes []publish.Route) error {
+	if len(routes) == 0 {
+		return nil
+	}
+	pid, err := e.Process(ctx, c.ID)
+	if err != nil {
+		return err
+	}
+	inside, err := look.Of(pid)
+	if err != nil {
+		return err
+	}
+	defer inside.Close()
+	for _, r := range routes {
+		if err := inside.AddRoute(ctx, r.From, r.To); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addPorts handles `weft publish`.
+func (d *daemon) addPorts(ctx context.Context, body []byte) (any, error) {
+	return d.changePorts(ctx, body, (*driver.Driver).AddPorts)
+}
+
+// removePorts handles `weft unpublish`.
+func (d *daemon) removePorts(ctx context.Context, body []byte) (any, error) {
+	return d.changePorts(ctx, body, (*driver.Driver).RemovePorts)
+}
+
+// changePorts decodes a request, and passes it to a method of the driver.
+func (d *daemon) changePorts(ctx context.Context, body []byte, change func(*driver.Driver, context.Context, publish.Request) (publish.Answer, error)) (any, error) {
+	var req publish.Request
+	if err := json.Unmarshal(body, &req); err != nil {
+		return nil, fmt.Errorf("decode: %w", err)
+	}
+	p, err := d.recoveredComponents()
+	if err != nil {
+		return nil, err
+	}
+	return change(p.driver, ctx, req)
+}

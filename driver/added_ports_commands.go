@@ -1,0 +1,211 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/weftnet/weft/driver/publish"
+	"github.com/weftnet/weft/driver/record"
+)
+
+// attached is one endpoint of a container.
+type attached struct {
+	n     *network
+	e     *endpoint
+	named bool // see publish.Place
+}
+
+// lockContainer locks the networks that have an endpoint of the container, or remember ports for its name, for writing.
+// It returns these networks and the endpoints, those with a default route first.
+func (d *Driver) lockContainer(req publish.Request) (networks []*network, list []attached, unlock func()) {
+	d.change.Lock()
+	for _, n := range d.networks { // stable: change is held
+		d.mu.Lock()
+		remembers := len(n.remembered[req.Container]) > 0
+		d.mu.Unlock()
+		i := slices.IndexFunc(req.Endpoints, func(p publish.Place) bool { return p.Network == n.id })
+		if i < 0 && !remembers || !d.lockNetwork(n, &n.mu) {
+			continue
+		}
+		networks = append(networks, n)
+		if i < 0 {
+			continue
+		}
+		d.mu.Lock()
+		if e := n.endpoints[req.Endpoints[i].Endpoint]; e != nil && e.holds() {
+			list = append(list, attached{n, e, req.Endpoints[i].Named || e.name() != ""})
+		}
+		d.mu.Unlock()
+	}
+	rank := map[bool]int{true: 0, false: 1}
+	slices.SortFunc(list, func(a, b attached) int {
+		return cmp.Or(cmp.Compare(rank[a.e.rec.Programmed], rank[b.e.rec.Programmed]), cmp.Compare(a.n.id, b.n.id))
+	})
+	return networks, list, func() {
+		for _, n := range networks {
+			n.mu.Unlock()
+		}
+		d.change.Unlock()
+	}
+}
+
+// AddPorts publishes ports of a running container: all of them, or none. A repeated call changes nothing, unless it
+// leaves the choice of the host port to weft.
+func (d *Driver) AddPorts(ctx context.Context, req publish.Request) (answer publish.Answer, err error) {
+	asked, err := publish.ParseMappings(req.Ports)
+	if err != nil {
+		return answer, err
+	}
+	for _, p := range req.Endpoints {
+		if n := d.lookup(p.Network); n != nil {
+			if err := d.ensureHostInterface(ctx, n); err != nil {
+				return answer, err
+			}
+		}
+	}
+	networks, list, unlock := d.lockContainer(req)
+	defer unlock()
+	if err := checkPublisher(req.Container, list); err != nil {
+		return answer, err
+	}
+	had := addedOf(req.Container, networks, list)
+	if answer.Ports, err = d.openAsked(ctx, list, asked); err == nil {
+		answer.Remembered, err = d.rememberAdded(ctx, req.Container, list)
+	}
+	if err != nil {
+		ctx, cancel := cleanup(ctx)
+		defer cancel()
+		fresh := publish.Without(addedOf(req.Container, networks, list), had)
+		return publish.Answer{}, join(err, d.removeAdded(ctx, req.Container, networks, list, fresh))
+	}
+	for _, a := range list {
+		for _, addr := range a.e.rec.Addrs {
+			if a.e.rec.Reach {
+				answer.Routes = append(answer.Routes, publish.Route{From: addr.Addr(), To: a.n.rec.Hop(record.FamilyOf(addr.Addr()))})
+			}
+		}
+	}
+	return answer, nil
+}
+
+// checkPublisher returns an error if -p would not make weft publish the container's ports. The networks are locked.
+func checkPublisher(name string, list []attached) error {
+	var engine, routed, driver bool
+	for _, a := range list {
+		o := a.n.rec.Options
+		if a.e.rec.Programmed {
+			if a.n.traits.Closed != nil {
+				return fmt.Errorf("container %s: %w", name, a.n.traits.Closed)
+			}
+			return nil
+		}
+		engine, driver = engine || o.Egress == record.EgressEngine, driver || o.Egress == record.EgressDriver
+		routed = routed || o.Gateway4 == record.GatewayRouted || o.Gateway6 == record.GatewayRouted
+	}
+	switch {
+	case routed:
+		return nil
+	case len(list) == 0:
+		return fmt.Errorf("container %s: on no network of this plugin; connect it to one, or create it again with -p", name)
+	case driver:
+		return fmt.Errorf("container %s: its default route, and with it its ports, is not on a network of this plugin; disconnect the other network, or create the container again with -p", name)
+	case engine:
+		return fmt.Errorf("container %s: Docker publishes the ports of its network (egress=engine); create the container again with -p, or use a network with -o egress=driver", name)
+	}
+	return fmt.Errorf("container %s: its network is internal or has egress=none, and publishes no ports; connect it to another network", name)
+}
+
+// addedOf returns the mappings that a container has, open or remembered. The networks are locked.
+func addedOf(name string, networks []*network, list []attached) (all []record.Mapping) {
+	for _, a := range list {
+		all = append(all, a.e.rec.Added...)
+	}
+	for _, n := range networks {
+		all = append(all, n.remembered[name]...)
+	}
+	return publish.Merge(all)
+}
+
+// openAsked adds mappings to all endpoints of a container, and returns a line for each. The first endpoint chooses the
+// host ports. The networks are locked.
+func (d *Driver) openAsked(ctx context.Context, list []attached, asked []record.Mapping) ([]string, error) {
+	asked = publish.Merge(asked)
+	lines := make([]string, len(asked))
+	for _, a := range list {
+		others := publish.Without(a.e.rec.Added, asked)
+		outcomes, err := d.openAdded(ctx, a.n, a.e, slices.Concat(others, asked), false)
+		if err != nil {
+			return nil, err
+		}
+		for i, o := range outcomes[min(len(others), len(outcomes)):] {
+			if o.Err != nil {
+				return nil, o.Err
+			}
+			if asked[i] = o.Mapping; lines[i] == "" {
+				lines[i] = o.String()
+			}
+		}
+	}
+	if i := slices.Index(lines, ""); i >= 0 {
+		return nil, fmt.Errorf("publish %s: the container's network serves no host ports of this IP family; name another host address, or none", asked[i])
+	}
+	return lines, nil
+}
+
+// rememberAdded makes the container's networks remember its mappings, and reports whether one of them will learn the
+// name when the container starts again. The networks are locked.
+func (d *Driver) rememberAdded(ctx context.Context, name string, list []attached) (remembered bool, err error) {
+	for _, a := range list {
+		if a.n.rec.Options.Egress == record.EgressDriver && (a.named || d.names != nil) {
+			if err := d.remember(ctx, a.n, name, a.e.rec.Added, nil); err != nil {
+				return false, err
+			}
+			remembered = true
+			d.mu.Lock()
+			d.askNamesSoon(a.n)
+			d.mu.Unlock()
+		}
+	}
+	return remembered, nil
+}
+
+// RemovePorts takes back what AddPorts did. The container need not run or exist. Ports of -p stay.
+func (d *Driver) RemovePorts(ctx context.Context, req publish.Request) (answer publish.Answer, err error) {
+	selectors, err := publish.ParseSelectors(req.Ports)
+	if err != nil {
+		return answer, err
+	}
+	networks, list, unlock := d.lockContainer(req)
+	defer unlock()
+	var open []record.PublishedPort
+	for _, a := range list {
+		open = append(open, a.e.rec.Ports...)
+	}
+	var gone []record.Mapping
+	added := addedOf(req.Container, networks, list)
+	for _, s := range selectors {
+		selected, err := s.Select(added, open)
+		if err != nil {
+			return answer, fmt.Errorf("container %s: %w", req.Container, err)
+		}
+		if gone = publish.Merge(gone, selected); s.Given(open) {
+			answer.Given = append(answer.Given, s.String())
+		}
+	}
+	answer.Ports = publish.Texts(gone)
+	return answer, d.removeAdded(ctx, req.Container, networks, list, gone)
+}
+
+// removeAdded takes mappings from the networks' memory and from the endpoints. It continues after an error. The
+// networks are locked.
+func (d *Driver) removeAdded(ctx context.Context, name string, networks []*network, list []attached, gone []record.Mapping) (err error) {
+	for _, n := range networks {
+		err = join(err, d.remember(ctx, n, name, nil, gone))
+	}
+	for _, a := range list {
+		err = join(err, d.closeAdded(ctx, a.n, a.e, gone))
+	}
+	return err
+}
