@@ -97,6 +97,8 @@ type Config struct {
 	Egress egress
 	// Discovery serves the networks with that option; nil if no mode supports it.
 	Discovery discovery
+	// DNS answers for networks with dns=true; nil if nothing does.
+	DNS nameServer
 	// Names asks the engine for the running containers on a network; nil if the plugin does not have its socket.
 	Names func(ctx context.Context, network string) ([]engine.Named, error)
 	// RecordsLost reports that endpoint records of this boot existed and are lost. An address
@@ -157,7 +159,6 @@ func New(c Config) (*Driver, error) {
 		ipam: c.IPAM, log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: time.Now, started: time.Now(),
 		networks: map[string]*network{}, siblings: map[string][]*endpoint{}, lingers: map[datapath.MAC]time.Time{},
 		announcements: make(chan announcement, maxAnnouncements), deletions: make(chan deletion, maxDeletions),
-		discovery: c.Discovery,
-		names:     c.Names, namesDue: make(chan struct{}, 1),
+		discovery: c.Discovery, dns: c.DNS, names: c.Names, namesDue: make(chan struct{}, 1),
 	}, nil
 }

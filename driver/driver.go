@@ -34,6 +34,7 @@ type Driver struct {
 	swarm         allocator
 	egress        egress
 	discovery     discovery
+	dns           nameServer
 	ipam          IPAM
 	log           logrus.FieldLogger
 	damaged       <-chan struct{}

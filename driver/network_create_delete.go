@@ -73,6 +73,7 @@ func (d *Driver) setUpNetwork(ctx context.Context, n *network) error {
 	d.advertise(n)
 	d.openEgress(n.rec)
 	d.openDiscovery(n.rec)
+	d.openDNS(n.rec)
 	return ctx.Err() // the engine saw a failure and never deletes it
 }
 
@@ -200,6 +201,7 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 	}
 	d.closeEgress(n.rec)
 	d.closeDiscovery(n.rec)
+	d.closeDNS(n.rec)
 	d.mu.Lock()
 	delete(d.networks, n.rec.ID)
 	d.mu.Unlock()

@@ -57,6 +57,9 @@ func (d *Driver) handleCreateNetwork(ctx context.Context, req wire.CreateNetwork
 	if err := join(d.admitEgress(n, modern), d.admitDiscovery(ctx, n), d.probeHostAddresses(ctx, n)); err != nil {
 		return plugin.Empty{}, err
 	}
+	if err := d.admitDNS(n); err != nil {
+		return plugin.Empty{}, err
+	}
 	if d.traits(n).Spans {
 		if err := d.admit(ctx, &n); err != nil {
 			return plugin.Empty{}, err

@@ -83,6 +83,7 @@ func (d *Driver) load(ctx context.Context) error {
 		if !n.deleting {
 			d.openEgress(rec)
 			d.openDiscovery(rec)
+			d.openDNS(rec)
 		}
 	}
 	if err := d.loadAntispoof(ctx, networks); err != nil {

@@ -191,6 +191,9 @@ func TestExamples(t *testing.T) {
 		if filepath.Base(f) == "discovery.yaml" {
 			continue // runs with every engine: see TestDiscovery
 		}
+		if filepath.Base(f) == "names.yaml" {
+			continue // needs the engine's socket: see TestDNS
+		}
 		x, ok := table[filepath.Base(f)]
 		if !ok {
 			t.Errorf("%s is not tested", f)

@@ -27,18 +27,19 @@ func TestOverlayNames(t *testing.T) {
 	}
 	const gateway = "10.44.0.1"
 	resolver := all[0].siteDNS(t)
-	all.network(t, "blue", "-o", "dns=true", "--gateway", gateway)
+	all.network(t, "blue", "-o", "dns=true", "-o", "names=*.shop.test=beta", "--gateway", gateway)
 	for i, e := range all {
 		e.run(t, []string{"alpha", "beta"}[i], "--network", "blue", "--network-alias", fmt.Sprintf("db%d", i+1), "--dns", gateway, "--dns", resolver)
 	}
 	alpha, beta := all[0], all[1]
-	for _, name := range []string{"beta", "BETA", "db2", "beta.blue", "beta.host2"} {
+	for _, name := range []string{"beta", "BETA", "db2", "beta.blue", "beta.host2", "www.shop.test"} {
 		alpha.finds(t, "alpha", name)
 	}
 	for _, name := range []string{"alpha", "db1", "alpha.blue"} {
 		beta.finds(t, "beta", name)
 	}
 	addrs := beta.addresses(t, "beta", "blue")
+	resolves(t, alpha.inNet, "beta.blue", hostNames, addrs[0])
 	for _, a := range addrs {
 		alpha.looksUp(t, a, "beta.blue")
 		alpha.looksUp(t, "beta", a)

@@ -8,13 +8,27 @@ command -v dockerd >/dev/null || need+=(docker.io) # any engine will do
 if [ "${1:-}" = all ]; then
 	need+=(avahi-daemon chromium cpio debootstrap docker-compose docker.io firewalld fonts-dejavu-core gcc
 		ipvsadm isc-dhcp-server kea-dhcp4-server kea-dhcp6-server libc6-dev minisign prometheus
-		miniupnpc qemu-system-x86 rpm systemd tinc ufw wireguard-go)
+		miniupnpc qemu-system-x86 rpm runit-helper systemd tinc ufw wireguard-go)
 fi
 missing=()
 for p in "${need[@]}"; do
 	dpkg-query -W -f '${Status}' "$p" 2>/dev/null | grep -q 'ok installed' || missing+=("$p")
 done
-[ ${#missing[@]} -eq 0 ] && exit 0
+# download fetches packages that only test hosts install: here, they would take
+# over this machine's DNS.
+download() {
+	[ "$1" = all ] || return 0
+	local p
+	mkdir -p /var/cache/weft/debs
+	for p in dnsmasq=dnsmasq-base systemd-resolved=systemd; do # each with the version of the other
+		local name=${p%=*} version
+		version=$(dpkg-query -W -f '${Version}' "${p#*=}")
+		compgen -G "/var/cache/weft/debs/${name}_${version}_*.deb" >/dev/null && continue
+		(cd /var/cache/weft/debs && rm -f "$name"_*.deb && apt-get download -q "$name=$version") ||
+			echo "hack/deps.sh: no $name $version, which make nightly needs; upgrade ${p#*=}" >&2
+	done
+}
+[ ${#missing[@]} -eq 0 ] && { download "${1:-}"; exit 0; }
 echo "installing: ${missing[*]}"
 # The tests start all services themselves: keep the packages from starting them.
 policy=/usr/sbin/policy-rc.d
@@ -26,6 +40,7 @@ fi
 export DEBIAN_FRONTEND=noninteractive
 apt-get update -q
 apt-get install -q -y --no-install-recommends "${missing[@]}"
+download "${1:-}"
 # The packages of these have them start at the next boot.
 declare -A service=([docker-registry]=docker-registry [etcd-server]=etcd [firewalld]=firewalld
 	[ipvsadm]=ipvsadm [isc-dhcp-server]=isc-dhcp-server [kea-dhcp4-server]=kea-dhcp4-server

@@ -6,6 +6,9 @@
 # systemd has this machine's files below a layer of memory, and its own
 # namespaces and cgroup. Whatever of the machine it could change is read-only:
 # at its start it empties /tmp and sets the kernel's parameters.
+#
+# With DISK=DIR, that layer is in DIR, so that the next call is a reboot. With
+# NETWORK_OF=PID, systemd has the network namespace of that process.
 set -euo pipefail
 [ $# -gt 1 ] || { echo "usage: hack/systemd.sh DIR COMMAND [ARG...]" >&2; exit 2; }
 shared=$(cd "$1" && pwd)
@@ -28,8 +31,9 @@ trap 'exit 143' TERM
 boot() {
 	mount --make-rprivate /
 	mount -t tmpfs memory "$work"
-	mkdir "$work"/{root,files,work}
-	mount -t overlay -o "lowerdir=/,upperdir=$work/files,workdir=$work/work" overlay "$work/root"
+	layer=${DISK:-$work}
+	mkdir -p "$work"/root "$layer"/{files,work}
+	mount -t overlay -o "lowerdir=/,upperdir=$layer/files,workdir=$layer/work" overlay "$work/root"
 	cd "$work/root"
 	mount -t proc proc proc
 	mount --bind proc/sys/net proc/sys/net # of its own network namespace
@@ -57,8 +61,10 @@ boot() {
 export -f boot
 export work shared
 mkdir "$cgroup"
+network="unshare --net"
+[ -z "${NETWORK_OF:-}" ] || network="nsenter -n -t $NETWORK_OF"
 # A cgroup namespace begins where the process is that makes it.
-bash -c 'echo $$ >"$1/cgroup.procs" && exec unshare --cgroup --pid --fork --kill-child --mount --net --uts --ipc bash -ec boot' - "$cgroup" &
+bash -c 'echo $$ >"$1/cgroup.procs" && exec $2 unshare --cgroup --pid --fork --kill-child --mount --uts --ipc bash -ec boot' - "$cgroup" "$network" &
 pid=$!
 first=
 for _ in $(seq 100); do

@@ -85,7 +85,6 @@ func (c *Cluster) Publish(n record.Network, list []record.Endpoint) {
 	c.pollSoon(x)
 	c.advertise(x)
 	cluster.Wake(c.wanted)
-	cluster.Wake(c.gateways)
 	r, ok := c.saved[n.VNI]
 	if !ok {
 		return
@@ -157,7 +156,6 @@ func (c *Cluster) Withdraw(n record.Network) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.networks, n.VNI)
-	cluster.Wake(c.gateways)
 	c.table.Set(cluster.Advertisement{Name: c.c.Name, VNI: n.VNI, Gone: true})
 	if n.Options.Encrypted != "" { // its hosts may have no other one in common
 		cluster.Wake(c.wanted)

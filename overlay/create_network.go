@@ -14,9 +14,6 @@ import (
 // Admit completes a new network with its underlay, port, VNI, encryption, MTU and policy. It returns an error if the
 // network conflicts with that of another host.
 func (c *Cluster) Admit(ctx context.Context, n *record.Network) error {
-	if err := c.admitDNS(*n); err != nil {
-		return err
-	}
 	if n.Options.Join != "" {
 		if err := c.learn(ctx, n.Options.Join); err != nil {
 			return err

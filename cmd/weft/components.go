@@ -22,6 +22,7 @@ import (
 	"github.com/weftnet/weft/internal/egress"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel"
+	"github.com/weftnet/weft/internal/names"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/options"
@@ -38,6 +39,7 @@ type components struct {
 	cluster   *overlay.Cluster
 	egress    *egress.Gate
 	discovery *discovery.Relay
+	dns       *names.Server
 	shared    *store.Etcd // nil without STORE
 }
 
@@ -126,8 +128,12 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 		return p, err
 	}
 	p.egress = egress.New(egress.Config{Local: p.kernel.Local, Enter: p.kernel.Enter, Log: log})
+	if p.dns, err = newNameServer(p, s.instance, log); err != nil {
+		return p, err
+	}
 	c := driver.Config{
 		Egress:   p.egress,
+		DNS:      p.dns,
 		Networks: p.weft, Endpoints: p.run, RecordsLost: lost, Kernel: p.kernel, Damaged: p.kernel.Damaged(), Host: p.kernel, HostName: name, Cluster: p.cluster, Log: log,
 		IPAM: driver.IPAM{
 			MACOf: func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool) {
@@ -211,6 +217,7 @@ func (p *components) loops() map[string]func(context.Context) error {
 		"asking for containers' names":   p.driver.WatchNames,
 		"relaying discovery":             p.discovery.Run,
 		"egress by name":                 p.egress.Run,
+		"answering DNS questions":        p.dns.Run,
 	}
 	maps.Copy(all, p.ipam.Loops())
 	maps.Copy(all, p.cluster.Loops(p.driver))

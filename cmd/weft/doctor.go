@@ -16,6 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/doctor"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/hostdns"
 )
 
 // doctor implements `weft doctor`.
@@ -53,13 +54,13 @@ do. It changes nothing. The exit code is 1 if something does not work.`,
 	return c
 }
 
-// leftoverFiles returns weft's state directories and sockets that exist outside a managed plugin.
+// leftoverFiles returns weft's state directories, sockets and resolver settings that exist outside a managed plugin.
 func (p program) leftoverFiles() (list []string) {
 	for _, pattern := range []string{defaultState + "*", strings.TrimSuffix(defaultSocket, ".sock") + "*.sock"} {
 		found, _ := filepath.Glob(filepath.Join(p.root, pattern)) // the patterns are valid
 		list = append(list, found...)
 	}
-	return list
+	return append(list, hostdns.Files(p.root)...)
 }
 
 // collectFacts collects what the plugins, the engine and the host report. A failure to reach one of them is

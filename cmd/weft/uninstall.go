@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/hostdns"
 	"github.com/weftnet/weft/internal/kernel"
 )
 
@@ -44,6 +45,12 @@ func (p program) uninstallInstance(ctx context.Context, name string) error {
 	}
 	defer k.Close()
 	removed, err := k.Uninstall(ctx)
+	if err == nil {
+		in, _ := datapath.InstanceOf(name) // the caller has checked the name
+		var files []string
+		files, err = hostdns.Host{Root: p.root, Instance: in}.Remove(ctx)
+		removed = append(removed, files...)
+	}
 	for _, line := range removed {
 		_, _ = fmt.Fprintln(p.out, "removed: "+line)
 	}

@@ -53,7 +53,7 @@ func (Bridge) Validate(n *record.Network) error {
 	if err := checkExisting(*n); err != nil {
 		return err
 	}
-	return cmp.Or(checkPolicy(*n), checkEgressAllow(*n), checkDiscovery(*n), checkRoutes(*n))
+	return cmp.Or(checkPolicy(*n), checkEgressAllow(*n), checkDiscovery(*n), checkDNS(*n), checkRoutes(*n))
 }
 
 // checkEgress fills in the default egress and rejects options that have no effect with it.

@@ -57,8 +57,10 @@ type Options struct {
 	// Encrypted is how an overlay network is encrypted between hosts; "" means that it is not. In a request, ""
 	// means the host's default, and encryptNone that it is not.
 	Encrypted Encryption `json:",omitempty"`
-	// DNS makes the host answer the DNS queries of an overlay network's containers at the gateway's address.
+	// DNS makes the host answer the DNS queries of the network's containers at the gateway's address.
 	DNS bool `json:",omitempty"`
+	// Names are further names for containers; they imply DNS.
+	Names Names `json:",omitempty"`
 	// IPv6Subnet is the IPv6 subnet of a swarm network, whose containers the engine gives only
 	// IPv4 addresses: see [Network.Derived].
 	IPv6Subnet netip.Prefix `json:",omitzero"`
@@ -169,6 +171,7 @@ type option struct {
 type settings struct {
 	Options
 	internal   bool
+	dnsGiven   bool
 	masquerade string // as written: the default depends on another option
 }
 
@@ -241,7 +244,8 @@ var options = map[string]option{
 	"egress_allow":   {switched, setEgressAllow},
 	"publish":        {overlayOnly, setChoice(func(s *settings) *Publish { return &s.Publish }, PublishHost, PublishAll)},
 	OptionEncrypted:  {overlayOnly, setEncrypted},
-	"dns":            {overlayOnly, setBool(func(s *settings) *bool { return &s.DNS })},
+	"dns":            {switched, setDNS},
+	"names":          {switched, setNames},
 	OptionIPv6Subnet: {nil, setIPv6Subnet}, // in all modes, so that the driver says what to use instead
 	OptionJoin:       {overlayOnly, func(s *settings, v string) error { s.Join = v; return nil }},
 	"probe": {nil, func(s *settings, v string) error {

@@ -73,6 +73,9 @@ func notable(n record.Network) map[string]string {
 	if o.DNS {
 		m["dns"] = "true"
 	}
+	if len(o.Names) > 0 {
+		m["names"] = o.Names.String()
+	}
 	if o.Encrypted != "" {
 		m["encrypted"] = string(o.Encrypted)
 	}

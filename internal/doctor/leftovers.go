@@ -8,6 +8,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/health"
+	"github.com/weftnet/weft/internal/hostdns"
 )
 
 // maxListed limits the objects that a finding names.
@@ -49,7 +50,11 @@ func (f Facts) Left(files []string) Document {
 		d.Findings = append(d.Findings, health.LeftBehind.Of("kernel", "%s", detail).Doing("%s", do))
 	}
 	for _, path := range files {
-		d.Findings = append(d.Findings, health.LeftBehind.Of("file", "%s", path).Doing("rm -r %s", path))
+		do := "rm -r " + path
+		if instance, ok := hostdns.InstanceOf(path); ok { // the resolver must be told, too
+			do = "weft uninstall --instance " + instance
+		}
+		d.Findings = append(d.Findings, health.LeftBehind.Of("file", "%s", path).Doing("%s", do))
 	}
 	if d.Findings == nil {
 		d.Findings = []health.Finding{}

@@ -44,6 +44,11 @@ type Config struct {
 	Name func(a, from netip.Addr) (name string, ok bool)
 	// Forward sends queries for other names to this host's resolvers.
 	Forward bool
+	// Withheld reports whether a forwarded answer with this address for the name is replaced by "no such name". It may
+	// be nil.
+	Withheld func(name string, a netip.Addr) bool
+	// Complete answers "no such name" for other names, because the client has no other server for them.
+	Complete bool
 	// Outdated is called when none of these resolvers answers and the host has replaced resolv.conf. The engine
 	// bind-mounts that file, so the plugin reads the old one until it restarts.
 	Outdated func()
@@ -115,6 +120,23 @@ func (c Config) listen(ctx context.Context, l *net.ListenConfig) (*net.UDPConn, 
 	}
 	return packets, nil
 }
+
+// CheckPort returns an error if another program has the DNS port on all addresses. unused is an address of this host at
+// which no program listens by name.
+func CheckPort(unused netip.Addr) error {
+	probing.Lock()
+	defer probing.Unlock()
+	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(unused, Port)))
+	if err == nil {
+		_ = c.Close()
+	} else if errors.Is(err, syscall.EADDRINUSE) {
+		return errors.New("another program has port 53 on all addresses of this host; for dnsmasq or Pi-hole, set bind-dynamic and except-interface=wfb*; for a container, publish the port at one address, as in -p 192.168.1.10:53:53/udp")
+	}
+	return nil
+}
+
+// probing keeps one call of CheckPort from finding the socket of another.
+var probing sync.Mutex
 
 func listenError(at netip.AddrPort, err error) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -199,11 +221,18 @@ func (s *server) find(q *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 		}
 		return a
 	}
+	if s.Complete {
+		a.Authoritative = true
+		return a.SetRcode(q, dns.RcodeNameError)
+	}
 	if !s.Forward || ask.Qtype == dns.TypeAXFR || ask.Qtype == dns.TypeIXFR || !s.limits.beginForward(from) {
 		return a.SetRcode(q, dns.RcodeRefused) // the engine asks the next server
 	}
 	defer s.limits.endForward(from)
 	if got := s.forward(q, tcp); got != nil {
+		if s.Withheld != nil && slices.ContainsFunc(got.Answer, s.withholds) {
+			return a.SetRcode(q, dns.RcodeNameError)
+		}
 		return got
 	}
 	if s.Outdated != nil && replaced(s.conf) {

@@ -1,8 +1,8 @@
-// Package resolver is a DNS server for containers.
+// Package resolver is a DNS server for containers and their host.
 //
 // It owns the messages, the sockets, and the limits on both. [Config] decides who may query and which names exist;
 // the package knows nothing of networks or hosts. It can forward other queries to this host's resolvers, and caches
 // nothing.
 //
-// Entry points: [Run], [Lookup].
+// Entry points: [Run], [Lookup], [CheckPort].
 package resolver

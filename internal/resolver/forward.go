@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
+	"strings"
 	"syscall"
 	"time"
 
@@ -35,6 +37,19 @@ func (s *server) forward(q *dns.Msg, tcp bool) *dns.Msg {
 		}
 	}
 	return nil
+}
+
+// withholds reports whether a record of a forwarded answer must not reach the client.
+func (s *server) withholds(r dns.RR) bool {
+	var ip net.IP
+	switch r := r.(type) {
+	case *dns.A:
+		ip = r.A
+	case *dns.AAAA:
+		ip = r.AAAA
+	}
+	a, ok := netip.AddrFromSlice(ip)
+	return ok && s.Withheld(strings.ToLower(strings.TrimSuffix(r.Header().Name, ".")), a.Unmap())
 }
 
 // exchange asks one resolver. It ends with the server.

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/sirupsen/logrus"
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/hostdns"
+	"github.com/weftnet/weft/internal/names"
+)
+
+// dns implements `weft dns`.
+func (p program) dns() *cobra.Command {
+	c := &cobra.Command{
+		Use: "dns [DOMAIN...]", Short: "Let this host find containers by name",
+		Long: `Make this host's systemd-resolved or dnsmasq send domains to weft, also after a reboot. A domain is the name
+of a network with dns=true, that name with .internal, or a domain of the option names below .test, .internal
+or .home.arpa. The network need not exist yet. Without a domain, list those that are sent.`,
+		Example: "  weft dns backend shop.test\n  weft dns --remove shop.test",
+	}
+	remove := c.Flags().Bool("remove", false, "stop sending these domains")
+	instance := c.Flags().String("instance", datapath.DefaultInstance, "to which plugin: its setting INSTANCE")
+	c.RunE = func(c *cobra.Command, words []string) error {
+		in, err := datapath.InstanceOf(*instance)
+		if err != nil {
+			return usageErrorf("--instance: %v", err)
+		}
+		h := hostdns.Host{Root: p.root, Instance: in}
+		domains, err := changeDomains(h.Domains(), words, *remove)
+		if err == nil && len(words) > 0 {
+			err = p.sendDomains(c.Context(), h, domains)
+		}
+		if err != nil {
+			return err
+		}
+		if len(domains) == 0 {
+			_, err = fmt.Fprintln(p.out, "this host sends no domain to weft")
+			return err
+		}
+		_, err = fmt.Fprintf(p.out, "this host sends names below %s to weft at %s, which answers for networks with dns=true\n", strings.Join(domains, ", "), hostdns.Address(in))
+		return err
+	}
+	return c
+}
+
+// changeDomains adds the domains in words to a list, or removes them.
+func changeDomains(list, words []string, remove bool) ([]string, error) {
+	if remove && len(words) == 0 {
+		return nil, usageErrorf("--remove takes a domain; weft dns lists them")
+	}
+	for _, w := range words {
+		domain := strings.ToLower(strings.TrimSuffix(strings.TrimPrefix(w, "*."), "."))
+		switch i := slices.Index(list, domain); {
+		case remove && i < 0:
+			return nil, fmt.Errorf("%q: this host does not send it to weft; weft dns lists the domains", record.Clip(w))
+		case remove:
+			list = slices.Delete(list, i, i+1)
+		case i < 0:
+			if err := hostdns.CheckDomain(domain); err != nil {
+				return nil, usageErrorf("%v", err)
+			}
+			list = append(list, domain)
+		}
+	}
+	slices.Sort(list)
+	return list, nil
+}
+
+// sendDomains configures the host's resolver.
+func (p program) sendDomains(ctx context.Context, h hostdns.Host, domains []string) error {
+	if os.Geteuid() != 0 {
+		return errors.New("dns: only root may configure the host's resolver; run this as root")
+	}
+	if len(domains) == 0 {
+		_, err := h.Remove(ctx)
+		return err
+	}
+	file, err := h.Send(ctx, domains)
+	if err == nil {
+		_, err = fmt.Fprintln(p.out, "wrote "+file)
+	}
+	return err
+}
+
+// newNameServer returns the server for networks with dns=true. It uses p's driver only after that exists.
+func newNameServer(p *components, instance string, log logrus.FieldLogger) (*names.Server, error) {
+	in, err := datapath.InstanceOf(instance)
+	if err != nil {
+		return nil, err
+	}
+	return names.New(names.Config{Host: hostdns.Address(in), Log: log, Directory: func(n record.Network) names.Directory {
+		if n.Mode == record.ModeOverlay {
+			return p.cluster
+		}
+		return p.driver
+	}}), nil
+}

@@ -1,0 +1,114 @@
+package driver
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// nameServer answers DNS for networks with dns=true. The Driver is its directory for bridge networks.
+type nameServer interface {
+	// CheckPort returns an error if another program has the DNS port on all addresses of the host.
+	CheckPort() error
+	Open(n record.Network, bridge datapath.Bridge) // may be repeated
+	Close(id string)
+}
+
+// admitDNS rejects dns=true if this host cannot answer.
+func (d *Driver) admitDNS(n record.Network) error {
+	switch {
+	case !n.Options.DNS:
+	case d.names == nil:
+		return fmt.Errorf("option %s: only Docker knows the names of containers; disable the plugin, run docker plugin set weft:latest engine.source=/var/run/docker.sock, and enable it", n.Options.DNSOption())
+	case d.dns != nil && !d.traits(n).Spans: // on an overlay, the option also serves other hosts
+		if err := d.dns.CheckPort(); err != nil {
+			return fmt.Errorf("option %s: %w", n.Options.DNSOption(), err)
+		}
+	}
+	return nil
+}
+
+// openDNS starts answering for a network, if it has dns=true.
+func (d *Driver) openDNS(n record.Network) {
+	if d.dns != nil && n.Options.DNS {
+		d.dns.Open(n, d.stateOf(n).Bridges[0])
+	}
+}
+
+// closeDNS stops answering for a network.
+func (d *Driver) closeDNS(n record.Network) {
+	if d.dns != nil && n.Options.DNS {
+		d.dns.Close(n.ID)
+	}
+}
+
+// answersDNS reports whether the Driver is the directory of a network. d.mu is held.
+func (n *network) answersDNS() bool { return n.rec.Options.DNS && !n.traits.Spans }
+
+// eachContainer yields the endpoints of a network that hold their addresses, with d.mu held.
+func (d *Driver) eachContainer(id string) func(func(*endpoint) bool) {
+	return func(yield func(*endpoint) bool) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if n := d.networks[id]; n != nil {
+			for _, e := range n.endpoints {
+				if e.holds() && !yield(e) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// has reports whether a is an address of the endpoint. d.mu is held.
+func (e *endpoint) has(a netip.Addr) bool {
+	return slices.ContainsFunc(e.rec.Addrs, func(p netip.Prefix) bool { return p.Addr() == a })
+}
+
+// ContainerAt implements names.Directory.
+func (d *Driver) ContainerAt(n record.Network, a netip.Addr) (id string, ok bool) {
+	for e := range d.eachContainer(n.ID) {
+		if e.has(a) {
+			return e.container.Container, true
+		}
+	}
+	return "", false
+}
+
+// NetworkName implements names.Directory.
+func (d *Driver) NetworkName(n record.Network, container string) (name string, attached bool) {
+	for e := range d.eachContainer(n.ID) {
+		if e.container.Container != "" {
+			if name = e.container.Network; e.container.Container == container {
+				return name, true
+			}
+		}
+	}
+	return name, false
+}
+
+// AddressesOf implements names.Directory.
+func (d *Driver) AddressesOf(n record.Network, name string) (list []netip.Addr) {
+	for e := range d.eachContainer(n.ID) {
+		if slices.ContainsFunc(e.container.Names, func(s string) bool { return strings.EqualFold(s, name) }) {
+			for _, a := range e.rec.Addrs {
+				list = append(list, a.Addr())
+			}
+		}
+	}
+	return list
+}
+
+// NameOf implements names.Directory.
+func (d *Driver) NameOf(n record.Network, a netip.Addr) string {
+	for e := range d.eachContainer(n.ID) {
+		if e.has(a) {
+			return e.name()
+		}
+	}
+	return ""
+}

@@ -1,0 +1,87 @@
+package record
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// maxNames limits the entries of the option names, which each query searches.
+const maxNames = 64
+
+// Name is one entry of the option names.
+type Name struct {
+	Pattern   string // a DNS name, or "*." and a domain for all names below it
+	Container string // a name or alias of containers on the network
+}
+
+// Names is the value of the option names, in lower case.
+type Names []Name
+
+// String returns the list as users write it.
+func (l Names) String() string {
+	parts := make([]string, len(l))
+	for i, n := range l {
+		parts[i] = n.Pattern + "=" + n.Container
+	}
+	return strings.Join(parts, ",")
+}
+
+// Match returns the entry for a name in lower case: the exact one, or else the longest wildcard.
+func (l Names) Match(name string) (best Name, ok bool) {
+	for _, n := range l {
+		if n.Pattern == name {
+			return n, true
+		}
+		if suffix, wild := strings.CutPrefix(n.Pattern, "*"); wild && strings.HasSuffix(name, suffix) && len(n.Pattern) > len(best.Pattern) {
+			best, ok = n, true
+		}
+	}
+	return best, ok
+}
+
+// IsDNSName reports whether a name consists of labels of 1 to 63 lower-case letters, digits, hyphens and underscores.
+func IsDNSName(name string) bool {
+	for label := range strings.SplitSeq(name, ".") {
+		if label == "" || len(label) > 63 || strings.Trim(label, "-_0123456789abcdefghijklmnopqrstuvwxyz") != "" {
+			return false
+		}
+	}
+	return len(name) < 254
+}
+
+func setNames(s *settings, v string) error {
+	for entry := range strings.SplitSeq(strings.ToLower(v), ",") {
+		pattern, container, _ := strings.Cut(entry, "=")
+		n := Name{strings.TrimSuffix(strings.TrimSpace(pattern), "."), strings.TrimSpace(container)}
+		switch {
+		case !IsDNSName(strings.TrimPrefix(n.Pattern, "*.")) || !IsDNSName(n.Container):
+			return fmt.Errorf("%q is not NAME=CONTAINER; write shop.test=web or *.shop.test=web, with commas between entries", Clip(strings.TrimSpace(entry)))
+		case slices.ContainsFunc(s.Names, func(o Name) bool { return o.Pattern == n.Pattern }):
+			return fmt.Errorf("%s is listed twice; remove one, or give the containers a common alias", Clip(n.Pattern))
+		case len(s.Names) == maxNames:
+			return fmt.Errorf("more than %d entries; use a wildcard such as *.shop.test=web", maxNames)
+		}
+		s.Names = append(s.Names, n)
+	}
+	if s.dnsGiven && !s.DNS { // options are applied in the order of their names
+		return errors.New("has no effect with dns=false; remove one of the two")
+	}
+	s.DNS = true
+	return nil
+}
+
+func setDNS(s *settings, v string) (err error) {
+	s.dnsGiven = true
+	s.DNS, err = parseBool(v)
+	return err
+}
+
+// DNSOption returns the option that errors about DNS name: names implies dns=true.
+func (o Options) DNSOption() string {
+	if len(o.Names) > 0 {
+		return "names"
+	}
+	return "dns"
+}

@@ -1,0 +1,204 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// hostNames is where the plugin answers its host.
+const hostNames = "127.101.102.116:153"
+
+var answerAddress = regexp.MustCompile(`(?m)^Name:.*\nAddress: (\S+)`)
+
+// nslookup returns the IPv4 address of a name, the DNS error, or "no answer". at returns a command at the client.
+func nslookup(at func(...string) *exec.Cmd, name, server string) string {
+	out, _ := output(at("busybox", "nslookup", "-type=a", "-timeout=2", "-retry=1", name, server)) // it fails without an address
+	if m := answerAddress.FindStringSubmatch(out); m != nil {
+		return m[1]
+	}
+	for _, code := range []string{"NXDOMAIN", "REFUSED", "SERVFAIL"} {
+		if strings.Contains(out, code) {
+			return code
+		}
+	}
+	return "no answer"
+}
+
+// resolves waits until nslookup returns want.
+func resolves(tb testing.TB, at func(...string) *exec.Cmd, name, server, want string) {
+	tb.Helper()
+	eventually(tb, 20*time.Second, name+" at "+server, func() error {
+		if got := nslookup(at, name, server); got != want {
+			return fmt.Errorf("%s, want %s", got, want)
+		}
+		return nil
+	})
+}
+
+// commandsIn returns a function that makes commands in a running container.
+func (e *engine) commandsIn(tb testing.TB, container string) func(...string) *exec.Cmd {
+	tb.Helper()
+	pid := e.must(tb, "inspect", "-f", "{{.State.Pid}}", container)
+	return func(args ...string) *exec.Cmd { return e.enter(pid, args...) }
+}
+
+// TestDNS runs examples/names.yaml, and checks who learns which name.
+func TestDNS(t *testing.T) {
+	t.Parallel()
+	e := newEngine(t, nil)
+	e.installPlugin(t, "engine.source="+e.socket())
+	wildcard := e.serve(t, "udp:53")
+	if _, err := e.docker("network", "create", "-d", ours, "-o", "dns=true", "refused"); err == nil || !strings.Contains(err.Error(), "bind-dynamic") {
+		t.Errorf("another program has port 53 on all addresses: %v", err)
+	}
+	end(wildcard)
+	// The host's resolver sends two domains to weft, and weft forwards to it.
+	e.siteDNS(t, "--server=/backend/shop.test/"+strings.Replace(hostNames, ":", "#", 1))
+	for _, name := range []string{"nginx:alpine", "redis:alpine"} {
+		e.must(t, "import", "--change", standIns[name], suite.image, name)
+	}
+	e.runExample(t, "../examples/names.yaml", example{probes: []probe{
+		{name: "a wildcard", ask: dial("cache", "tcp", "name/www.shop.test:80", "-wait", "20s"), want: "web sees cache"},
+		{name: "the others", ask: func(w *world) string { checkNames(w); return "" }},
+	}})
+}
+
+func checkNames(w *world) {
+	const gateway = "10.46.0.1"
+	e, web := w.e, w.address["web"]
+	cache := func(args ...string) *exec.Cmd { return w.at("cache", args...) }
+	for name, want := range map[string]string{"a.b.shop.test": web, "web.backend.internal": web, "www.site.test": "192.0.2.7", "nobody.backend": "NXDOMAIN"} {
+		resolves(w, cache, name, "127.0.0.11", want)
+	}
+	for name, want := range map[string]string{"web.backend": web, "CACHE.backend.internal": w.address["cache"], "www.shop.test": web, "web": "NXDOMAIN", "www.site.test": "NXDOMAIN"} {
+		resolves(w, e.inNet, name, hostNames, want)
+	}
+
+	e.oursNetwork(w, "other", "--subnet", "10.47.0.0/24", "--gateway", "10.47.0.1", "-o", "names=*.example.com=guest")
+	e.run(w, "guest", "--network", "other", "--dns", "10.47.0.1")
+	guest := e.commandsIn(w, "guest")
+	resolves(w, guest, "www.example.com", "127.0.0.11", e.addresses(w, "guest", "other")[0])
+	resolves(w, e.inNet, "www.example.com", hostNames, "NXDOMAIN")
+	resolves(w, guest, "web.backend", "127.0.0.11", "NXDOMAIN")
+	for who, at := range map[string]func(...string) *exec.Cmd{"another network": guest, "the LAN": e.lan.client.inNet} {
+		if got := nslookup(at, "web.backend", gateway); got != "no answer" {
+			w.Errorf("%s gets %s", who, got)
+		}
+	}
+	e.must(w, "rm", "-f", "guest")
+	resolves(w, e.inNet, "guest.other", hostNames, "NXDOMAIN")
+	e.must(w, "network", "rm", "other")
+
+	e.killPlugin(w)
+	e.waitPlugin(w)
+	resolves(w, cache, "www.shop.test", "127.0.0.11", web)
+	resolves(w, e.inNet, "web.backend", hostNames, web)
+}
+
+// TestDNSOnHost runs `weft dns` against Debian's systemd-resolved and dnsmasq, each under a systemd in the network
+// of a host with an engine.
+func TestDNSOnHost(t *testing.T) {
+	t.Parallel()
+	onlyNightly(t, "weft dns with the host's resolvers, through reboots")
+	for _, service := range []string{"systemd-resolved", "dnsmasq"} {
+		t.Run(service, func(t *testing.T) { t.Parallel(); namesOnHost(t, service) })
+	}
+}
+
+// installResolver has the commands that make a service the host's resolver, with $site as its upstream server.
+var installResolver = map[string]string{
+	"systemd-resolved": `printf '[Resolve]\nDNS=%s\nFallbackDNS=\n' "$site" >>/etc/systemd/resolved.conf
+		ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf`,
+	"dnsmasq": `printf 'server=%s\nno-resolv\nstop-dns-rebind\nrebind-domain-ok=/site.test/\nbind-dynamic\nlisten-address=127.0.0.1\n' "$site" >/etc/dnsmasq.d/site.conf
+		echo DNSMASQ_EXCEPT=lo >>/etc/default/dnsmasq
+		rm /etc/resolv.conf; echo nameserver 127.0.0.1 >/etc/resolv.conf`,
+}
+
+// hostScript starts each script of namesOnHost.
+const hostScript = `weft=/run/dir/weft PS4='+ $SECONDS s: '
+set -x
+fail() { echo "$*"; journalctl -n 40 --no-pager; exit 1; }
+finds() { for _ in $(seq 100); do getent hosts "$1" | grep -q "^$2 " && return; sleep 0.2; done; fail "$1 is not $2"; }
+lacks() { ! RES_OPTIONS="timeout:1 attempts:1" getent hosts "$1" || fail "$1 is found"; }
+`
+
+func namesOnHost(t *testing.T, service string) {
+	t.Helper()
+	e := newEngine(t, nil)
+	e.installPlugin(t, "engine.source="+e.socket())
+	site := e.siteDNS(t)
+	shared, disk := filepath.Join(e.dir, "shared"), filepath.Join(e.dir, "disk")
+	if _, err := output(exec.Command("sh", "-ec", `mkdir "$0" "$1"; cp "$2" "$0/weft"; cp /var/cache/weft/debs/"$3"_*.deb "$0"`, shared, disk, suite.weft, service)); err != nil {
+		t.Fatalf("needs the package that hack/deps.sh all downloads: %v", err)
+	}
+	boot := func(what, script string) {
+		t.Helper()
+		c := exec.Command("../hack/systemd.sh", shared, "bash", "-ec", hostScript+script)
+		c.Env = append(os.Environ(), "DISK="+disk, "NETWORK_OF="+e.pid(), "site="+site, "service="+service)
+		out, err := c.CombinedOutput()
+		t.Logf("%s:\n%s", what, out)
+		if err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+	}
+	up := func(addr string) {
+		e.oursNetwork(t, "backend", "--subnet", addr+"/24", "-o", "names=*.shop.test=web")
+		e.run(t, "web", "--network", "backend", "--ip", strings.TrimSuffix(addr, "0")+"9")
+	}
+	down := func() {
+		e.must(t, "rm", "-f", "web")
+		e.must(t, "network", "rm", "backend")
+	}
+	// Only basic.target starts by itself.
+	const start = `[ $service = systemd-resolved ] || systemctl start $service
+		finds www.site.test 192.0.2.7
+		`
+	up("10.46.0.0")
+	boot("set up", `$weft dns backend 2>&1 | grep -q 'neither its systemd-resolved' || fail accepted without a resolver
+		dpkg -i --no-triggers /run/dir/*.deb
+		`+installResolver[service]+`
+		systemctl enable $service; systemctl restart $service
+		finds www.site.test 192.0.2.7
+		lacks web.backend
+		before=$(cksum /etc/resolv.conf)
+		$weft dns backend shop.test old.test; for _ in $(seq 6); do $weft dns backend.internal; done; $weft dns --remove old.test
+		$weft dns | grep -q 'below backend, backend.internal, shop.test to'
+		for name in web.backend web.backend.internal www.shop.test; do finds $name 10.46.0.9; done
+		lacks nobody.backend
+		finds www.site.test 192.0.2.7
+		[ "$before" = "$(cksum /etc/resolv.conf)" ] || fail resolv.conf has changed
+		if [ $service = systemd-resolved ]; then
+			! grep 127.101 /run/systemd/resolve/resolv.conf || fail the engine would ask weft
+			! journalctl -u $service | grep 'degraded.*127.101' || fail weft does not answer by UDP
+			resolvectl default-route wfn77656674 | grep -q ': no'
+		fi
+		systemctl restart $service
+		finds web.backend 10.46.0.9`)
+	down()
+	e.boot(t)
+	if err := os.Remove(filepath.Join(e.dir, "dnsmasq-dns")); err != nil { // the earlier server still runs it
+		t.Fatal(err)
+	}
+	e.siteDNS(t)
+	up("10.48.0.0")
+	boot("after a reboot, with a new bridge", start+"finds web.backend 10.48.0.9")
+	down()
+	e.must(t, "plugin", "disable", e.plugin)
+	boot("without the plugin", start+`[ $service = dnsmasq ] || systemctl start weft-dns-local # waits for it
+		lacks web.backend
+		$weft doctor --clean | grep -q weft-dns-local || fail doctor does not see the file
+		$weft uninstall | grep weft-dns-local
+		! $weft doctor --clean | grep weft-dns || fail doctor sees the file
+		! { find /etc -name 'weft-dns*'; ip -br link; } | grep 'weft-dns\|wfn' || fail left behind
+		finds www.site.test 192.0.2.7`)
+	e.must(t, "plugin", "enable", e.plugin)
+	e.checkClean(t)
+}

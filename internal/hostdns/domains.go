@@ -1,0 +1,43 @@
+package hostdns
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"golang.org/x/net/publicsuffix"
+
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// port is not 53, which the host's resolver may have on all addresses. It is below 1024, so that no user can answer
+// in place of a stopped plugin.
+const port = 153
+
+// Address returns the loopback address at which an instance answers the host.
+func Address(in datapath.Instance) netip.AddrPort {
+	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, byte(in.Group >> 16), byte(in.Group >> 8), byte(in.Group)}), port)
+}
+
+// IsPrivate reports whether a name is below a domain that is reserved for private use.
+func IsPrivate(name string) bool {
+	return strings.HasSuffix(name, ".test") || strings.HasSuffix(name, ".internal") || strings.HasSuffix(name, ".home.arpa")
+}
+
+// shared has the top-level names that are not on the internet, but that hosts and routers use.
+var shared = []string{"corp", "home", "internal", "lan", "local", "localdomain", "localhost", "test"}
+
+// CheckDomain returns an error unless a domain, in lower case, can be sent to weft without hiding the names of others.
+func CheckDomain(domain string) error {
+	if !record.IsDNSName(domain) {
+		return fmt.Errorf("%q is not a domain; write the name of a network, or a domain such as shop.test", record.Clip(domain))
+	}
+	top := domain[strings.LastIndexByte(domain, '.')+1:]
+	_, public := publicsuffix.PublicSuffix("x." + top)
+	if IsPrivate(domain) || !public && len(top) != 2 && !slices.Contains(shared, top) { // two letters are for countries
+		return nil
+	}
+	return fmt.Errorf("%s: others have names below .%s, which this host would no longer find; write %[1]s.internal, and look containers up as web.%[1]s.internal", domain, top)
+}

@@ -1,0 +1,218 @@
+package hostdns
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// The services that can send a domain to weft.
+const (
+	resolved = "systemd-resolved"
+	dnsmasq  = "dnsmasq"
+)
+
+// paths has each service's file, with a place for the instance's name.
+var paths = map[string]string{resolved: "/etc/systemd/system/weft-dns-%s.service", dnsmasq: "/etc/dnsmasq.d/weft-dns-%s.conf"}
+
+// heading starts the first line of a file; the domains follow.
+const heading = "# Written by weft dns, for: "
+
+// commandTime limits each call of systemctl.
+const commandTime = time.Minute
+
+// Host is the host's resolver, as far as one instance is concerned.
+type Host struct {
+	Root     string // of the file system; "" for /
+	Instance datapath.Instance
+}
+
+// Files returns the files of all instances.
+func Files(root string) (list []string) {
+	for _, service := range []string{resolved, dnsmasq} {
+		found, _ := filepath.Glob(filepath.Join(root, fmt.Sprintf(paths[service], "*"))) // the pattern is valid
+		list = append(list, found...)
+	}
+	return list
+}
+
+// InstanceOf returns the instance to which one of Files belongs.
+func InstanceOf(file string) (name string, ok bool) {
+	return strings.CutPrefix(strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)), "weft-dns-")
+}
+
+func (h Host) file(service string) string {
+	return filepath.Join(h.Root, fmt.Sprintf(paths[service], h.Instance.Name))
+}
+
+// Domains returns the domains that the host sends to weft.
+func (h Host) Domains() (list []string) {
+	for service := range paths {
+		text, _ := os.ReadFile(h.file(service)) // without a file there are none
+		first, _, _ := strings.Cut(string(text), "\n")
+		if rest, ok := strings.CutPrefix(first, heading); ok {
+			list = append(list, strings.Fields(rest)...)
+		}
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// Send makes the host send exactly these domains to weft, and returns the file that says so. If the resolver rejects
+// them, it restores the earlier ones.
+func (h Host) Send(ctx context.Context, domains []string) (file string, err error) {
+	service, err := h.choose(ctx, domains)
+	if err != nil {
+		return "", err
+	}
+	before := h.Domains()
+	if err := h.write(ctx, service, domains); err != nil {
+		ctx := context.WithoutCancel(ctx)
+		if len(before) > 0 {
+			return "", errors.Join(err, h.write(ctx, service, before))
+		}
+		_, undo := h.remove(ctx, service, "restart")
+		return "", errors.Join(err, undo)
+	}
+	other := map[string]string{resolved: dnsmasq, dnsmasq: resolved}[service] // the host may have changed its resolver
+	_, err = h.remove(ctx, other, "try-restart")
+	return h.file(service), err
+}
+
+// choose returns the service that the host's programs ask.
+func (h Host) choose(ctx context.Context, domains []string) (string, error) {
+	conf, _ := os.ReadFile(filepath.Join(h.Root, "/etc/resolv.conf")) // without it, programs ask 127.0.0.1
+	first := "127.0.0.1"
+	for line := range strings.Lines(string(conf)) {
+		if f := strings.Fields(line); len(f) > 1 && f[0] == "nameserver" {
+			first = f[1]
+			break
+		}
+	}
+	service := dnsmasq
+	if first == "127.0.0.53" {
+		service = resolved
+	}
+	if (strings.HasPrefix(first, "127.") || first == "::1") && systemctl(ctx, "is-active", service) == nil {
+		return service, nil
+	}
+	return "", fmt.Errorf("this host asks %s for names, which is neither its systemd-resolved nor its dnsmasq service; install one of them, or give another DNS server on this host the equivalent of %s", first, h.serverLine(domains))
+}
+
+func (h Host) serverLine(domains []string) string {
+	at := Address(h.Instance)
+	return fmt.Sprintf("server=/%s/%s#%d", strings.Join(domains, "/"), at.Addr(), at.Port())
+}
+
+// unit configures systemd-resolved whenever that starts. A server of its global settings would get all queries, so
+// this one has a link of its own, which outlives the bridges. The link counts only if it has a carrier, and an address
+// with a scope wider than the link.
+const unit = `[Unit]
+Description=Names of weft's containers for this host
+After=systemd-resolved.service
+PartOf=systemd-resolved.service
+
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStartPre=-ip link delete {link}
+ExecStart=ip link add {link} type veth peer name {link}p
+ExecStart=ip address add {address}/32 scope site dev {link}
+ExecStart=ip link set {link}p up
+ExecStart=ip link set {link} up
+ExecStart=resolvectl default-route {link} no
+ExecStart=resolvectl llmnr {link} no
+ExecStart=resolvectl dnssec {link} no
+ExecStart=resolvectl dnsovertls {link} no
+ExecStart=resolvectl domain {link} {domains}
+ExecStart=resolvectl dns {link} {server}
+ExecStopPost=-ip link delete {link}
+
+[Install]
+WantedBy=systemd-resolved.service
+`
+
+// text returns the contents of a service's file.
+func (h Host) text(service string, domains []string) string {
+	first, at := heading+strings.Join(domains, " ")+"\n", Address(h.Instance)
+	if service == dnsmasq { // stop-dns-rebind would drop the private addresses
+		return first + h.serverLine(domains) + "\nrebind-domain-ok=/" + strings.Join(domains, "/") + "/\n"
+	}
+	return first + strings.NewReplacer("{link}", fmt.Sprintf("wfn%08x", h.Instance.Group), "{address}", at.Addr().String(),
+		"{server}", at.String(), "{domains}", "~"+strings.Join(domains, " ~")).Replace(unit)
+}
+
+// write writes a service's file and applies it.
+func (h Host) write(ctx context.Context, service string, domains []string) error {
+	file := h.file(service)
+	if err := os.WriteFile(file, []byte(h.text(service, domains)), 0o644); err != nil { //nolint:gosec // it has no secret
+		return fmt.Errorf("configure %s: %w", service, err)
+	}
+	if service == dnsmasq {
+		return restart(ctx, "restart", dnsmasq) // a reload does not read the configuration
+	}
+	if err := systemctl(ctx, "enable", filepath.Base(file)); err != nil {
+		return err
+	}
+	return restart(ctx, "restart", filepath.Base(file))
+}
+
+// Remove undoes Send, and returns the files that it has removed.
+func (h Host) Remove(ctx context.Context) (removed []string, err error) {
+	for _, service := range []string{resolved, dnsmasq} {
+		there, failed := h.remove(ctx, service, "try-restart")
+		if there && failed == nil {
+			removed = append(removed, h.file(service))
+		}
+		err = errors.Join(err, failed)
+	}
+	return removed, err
+}
+
+// remove removes a service's file, if there is one. verb is the command of systemctl for dnsmasq.
+func (h Host) remove(ctx context.Context, service, verb string) (there bool, err error) {
+	file := h.file(service)
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if service == resolved {
+		if err := systemctl(ctx, "disable", "--now", filepath.Base(file)); err != nil {
+			return true, err
+		}
+	}
+	if err := os.Remove(file); err != nil {
+		return true, fmt.Errorf("configure %s: %w", service, err)
+	}
+	switch {
+	case service == resolved:
+		return true, systemctl(ctx, "daemon-reload")
+	case systemctl(ctx, "cat", dnsmasq) != nil:
+		return true, nil //nolint:nilerr // it has been uninstalled
+	}
+	return true, restart(ctx, verb, dnsmasq)
+}
+
+// restart resets a unit's count of starts first: systemd refuses a sixth within ten seconds, which would leave the host
+// without DNS.
+func restart(ctx context.Context, verb, name string) error {
+	_ = systemctl(ctx, "reset-failed", name) // it fails for a unit that is not loaded, which has no count
+	return systemctl(ctx, verb, name)
+}
+
+func systemctl(ctx context.Context, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, commandTime)
+	defer cancel()
+	if out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput(); err != nil { //nolint:gosec // the arguments are weft's own
+		return fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, strings.Join(strings.Fields(string(out)), " "))
+	}
+	return nil
+}
