@@ -11,7 +11,7 @@ import (
 
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/listing"
 )
 
 // addPorts and removePorts are a user's commands about the container web. Their body has the ports.
@@ -254,8 +254,8 @@ func TestRememberedPortsFail(t *testing.T) {
 // TestRememberedOnOtherNetwork has a container whose default route is on a network that remembers nothing.
 func TestRememberedOnOtherNetwork(t *testing.T) {
 	r := newRigWith(t, func(c *Config) {
-		c.Names = func(_ context.Context, network string) ([]engine.Named, error) {
-			return []engine.Named{{Container: "c1", Endpoint: map[string]string{net1: ep1, net2: ep2}[network], Names: []string{"web"}}}, nil
+		c.Names = func(_ context.Context, network string) ([]listing.Container, error) {
+			return []listing.Container{{ID: "c1", Endpoint: map[string]string{net1: ep1, net2: ep2}[network], Names: []string{"web"}}}, nil
 		}
 	})
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))

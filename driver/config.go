@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -100,7 +100,7 @@ type Config struct {
 	// DNS answers for networks with dns=true; nil if nothing does.
 	DNS nameServer
 	// Names asks the engine for the running containers on a network; nil if the plugin does not have its socket.
-	Names func(ctx context.Context, network string) ([]engine.Named, error)
+	Names func(ctx context.Context, network string) ([]listing.Container, error)
 	// RecordsLost reports that endpoint records of this boot existed and are lost. An address
 	// without an endpoint may then belong to a running container.
 	RecordsLost bool

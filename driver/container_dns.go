@@ -32,20 +32,6 @@ func (d *Driver) admitDNS(n record.Network) error {
 	return nil
 }
 
-// openDNS starts answering for a network, if it has dns=true.
-func (d *Driver) openDNS(n record.Network) {
-	if d.dns != nil && n.Options.DNS {
-		d.dns.Open(n, d.stateOf(n).Bridges[0])
-	}
-}
-
-// closeDNS stops answering for a network.
-func (d *Driver) closeDNS(n record.Network) {
-	if d.dns != nil && n.Options.DNS {
-		d.dns.Close(n.ID)
-	}
-}
-
 // answersDNS reports whether the Driver is the directory of a network. d.mu is held.
 func (n *network) answersDNS() bool { return n.rec.Options.DNS && !n.traits.Spans }
 
@@ -73,7 +59,7 @@ func (e *endpoint) has(a netip.Addr) bool {
 func (d *Driver) ContainerAt(n record.Network, a netip.Addr) (id string, ok bool) {
 	for e := range d.eachContainer(n.ID) {
 		if e.has(a) {
-			return e.container.Container, true
+			return e.container.ID, true
 		}
 	}
 	return "", false
@@ -82,8 +68,8 @@ func (d *Driver) ContainerAt(n record.Network, a netip.Addr) (id string, ok bool
 // NetworkName implements names.Directory.
 func (d *Driver) NetworkName(n record.Network, container string) (name string, attached bool) {
 	for e := range d.eachContainer(n.ID) {
-		if e.container.Container != "" {
-			if name = e.container.Network; e.container.Container == container {
+		if e.container.ID != "" {
+			if name = e.container.Network; e.container.ID == container {
 				return name, true
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/listing"
 )
 
 // The engine never tells a network driver which container an endpoint is for. weft has two other sources:
@@ -80,7 +80,7 @@ func (d *Driver) WatchNames(ctx context.Context) error {
 func (d *Driver) dueForNames(now time.Time) (due []*network, next time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	next = now.Add(engine.PollIdle)
+	next = now.Add(listing.PollIdle)
 	for _, n := range d.networks {
 		switch {
 		case n.deleting || !d.needsNames(n) || !n.lacksNames():
@@ -96,7 +96,7 @@ func (d *Driver) dueForNames(now time.Time) (due []*network, next time.Time) {
 // lacksNames reports whether the network has a container that the engine has not listed yet. d.mu is held.
 func (n *network) lacksNames() bool {
 	for _, e := range n.endpoints {
-		if e.holds() && e.container.Container == "" && e.rec.ID != n.rec.Host.ID {
+		if e.holds() && e.container.ID == "" && e.rec.ID != n.rec.Host.ID {
 			return true
 		}
 	}
@@ -112,9 +112,9 @@ func (d *Driver) readNames(ctx context.Context, n *network) {
 	}
 	took := time.Since(start)
 	d.mu.Lock()
-	list = slices.DeleteFunc(list, func(c engine.Named) bool {
+	list = slices.DeleteFunc(list, func(c listing.Container) bool {
 		e := n.endpoints[c.Endpoint]
-		return e == nil || !e.holds() || e.container.Container != ""
+		return e == nil || !e.holds() || e.container.ID != ""
 	})
 	d.mu.Unlock()
 	for _, c := range list {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/listing"
 )
 
 // watchNames runs WatchNames until the returned function is called.
@@ -61,11 +61,11 @@ func TestNameFromAddressRequest(t *testing.T) {
 func TestNameFromSocket(t *testing.T) {
 	var asked atomic.Int32
 	r := newRigWith(t, func(c *Config) {
-		c.Names = func(context.Context, string) ([]engine.Named, error) {
+		c.Names = func(context.Context, string) ([]listing.Container, error) {
 			if asked.Add(1) < 3 {
 				return nil, nil
 			}
-			return []engine.Named{{Container: "c1", Endpoint: ep1, Names: []string{"web"}}}, nil
+			return []listing.Container{{ID: "c1", Endpoint: ep1, Names: []string{"web"}}}, nil
 		}
 	})
 	defer r.watchNames()()
@@ -75,7 +75,7 @@ func TestNameFromSocket(t *testing.T) {
 	r.must("ProgramExternalConnectivity", program(net1, ep1))
 	r.mustAdd("8080:80") // gives the network a use for names
 	r.awaitName(net1, ep1, "web")
-	if due, _ := r.d.dueForNames(time.Now().Add(engine.PollIdle)); len(due) > 0 {
+	if due, _ := r.d.dueForNames(time.Now().Add(listing.PollIdle)); len(due) > 0 {
 		t.Error("the driver asks again, although it has all names")
 	}
 }

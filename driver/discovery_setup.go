@@ -28,20 +28,6 @@ func (d *Driver) admitDiscovery(ctx context.Context, n record.Network) error {
 	return err
 }
 
-// openDiscovery starts relaying for a network, if it has discovery.
-func (d *Driver) openDiscovery(n record.Network) {
-	if d.discovery != nil && n.Options.Discovery.On() {
-		d.discovery.Open(n, d.backends[n.Mode].Network(n).Bridges[0].Name)
-	}
-}
-
-// closeDiscovery stops relaying for a network.
-func (d *Driver) closeDiscovery(n record.Network) {
-	if d.discovery != nil {
-		d.discovery.Close(n.ID)
-	}
-}
-
 // PublishedBy returns the ports that a network publishes for the container with an address.
 func (d *Driver) PublishedBy(networkID string, a netip.Addr) []record.PublishedPort {
 	d.mu.Lock()

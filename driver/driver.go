@@ -19,7 +19,7 @@ import (
 	"github.com/weftnet/weft/driver/request"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/listing"
 )
 
 // Driver is the network driver. The package comment describes its locks.
@@ -44,7 +44,7 @@ type Driver struct {
 	announcements chan announcement // for Announce
 	deletions     chan deletion     // for Sweep
 	sweeping      atomic.Bool
-	names         func(ctx context.Context, network string) ([]engine.Named, error)
+	names         func(ctx context.Context, network string) ([]listing.Container, error)
 	namesDue      chan struct{} // wakes WatchNames
 
 	hooked       atomic.Bool // see ensureNewEndpoint
@@ -97,7 +97,7 @@ type network struct {
 	// serves is set while the network has service addresses. It changes with mu locked.
 	serves atomic.Bool
 	// poll says when WatchNames asks about the network. Driver.mu guards it.
-	poll engine.Schedule
+	poll listing.Schedule
 }
 
 func (d *Driver) newNetwork(rec record.Network) *network {
@@ -119,7 +119,7 @@ type endpoint struct {
 
 	sandbox string // the container's, from Join
 	// container has what is known of the container's names; see container_names.go.
-	container engine.Named
+	container listing.Container
 	// taker is the endpoint of the sandbox that takes over its IPv6 ports, "" if none; yields is set while this is in
 	// effect. See ipv6_ports.go.
 	taker  string

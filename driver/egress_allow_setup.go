@@ -17,20 +17,6 @@ func (d *Driver) admitEgress(n record.Network, modern bool) error {
 	return d.egress.CheckEngineDNS()
 }
 
-// openEgress starts serving the containers of a network, if it has egress_allow.
-func (d *Driver) openEgress(n record.Network) {
-	if d.egress != nil && len(n.Options.EgressAllow) > 0 {
-		d.egress.Open(n, d.backends[n.Mode].Network(n).Bridges[0].Name)
-	}
-}
-
-// closeEgress stops serving the containers of a network.
-func (d *Driver) closeEgress(n record.Network) {
-	if d.egress != nil {
-		d.egress.Close(n.ID)
-	}
-}
-
 // publishAtJoin publishes the ports of a container on a network with egress_allow. The container has no default route
 // there, so the engine does not call ProgramExternalConnectivity. If another endpoint of the container has published
 // the ports, that endpoint keeps them.

@@ -71,9 +71,7 @@ func (d *Driver) setUpNetwork(ctx context.Context, n *network) error {
 		return err
 	}
 	d.advertise(n)
-	d.openEgress(n.rec)
-	d.openDiscovery(n.rec)
-	d.openDNS(n.rec)
+	d.openServers(n.rec)
 	return ctx.Err() // the engine saw a failure and never deletes it
 }
 
@@ -199,9 +197,7 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 	if n.traits.Spans {
 		d.cluster.Withdraw(n.rec)
 	}
-	d.closeEgress(n.rec)
-	d.closeDiscovery(n.rec)
-	d.closeDNS(n.rec)
+	d.closeServers(n.rec)
 	d.mu.Lock()
 	delete(d.networks, n.rec.ID)
 	d.mu.Unlock()
@@ -254,4 +250,30 @@ func (d *Driver) withRemote(n *network, s datapath.State) datapath.State {
 	s.Add(n.remote)
 	s.Forward4 = false // see followRemote
 	return s
+}
+
+// openServers starts what serves a network's containers from inside the plugin. It may be repeated.
+func (d *Driver) openServers(n record.Network) {
+	if d.egress != nil && len(n.Options.EgressAllow) > 0 {
+		d.egress.Open(n, d.stateOf(n).Bridges[0].Name)
+	}
+	if d.discovery != nil && n.Options.Discovery.On() {
+		d.discovery.Open(n, d.stateOf(n).Bridges[0].Name)
+	}
+	if d.dns != nil && n.Options.DNS {
+		d.dns.Open(n, d.stateOf(n).Bridges[0])
+	}
+}
+
+// closeServers ends what openServers started.
+func (d *Driver) closeServers(n record.Network) {
+	if d.egress != nil {
+		d.egress.Close(n.ID)
+	}
+	if d.discovery != nil {
+		d.discovery.Close(n.ID)
+	}
+	if d.dns != nil && n.Options.DNS {
+		d.dns.Close(n.ID)
+	}
 }

@@ -81,9 +81,7 @@ func (d *Driver) load(ctx context.Context) error {
 		n.deleting = rec.Pending
 		networks[rec.ID] = n
 		if !n.deleting {
-			d.openEgress(rec)
-			d.openDiscovery(rec)
-			d.openDNS(rec)
+			d.openServers(rec)
 		}
 	}
 	if err := d.loadAntispoof(ctx, networks); err != nil {

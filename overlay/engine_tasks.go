@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/cluster"
-	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/listing"
 )
 
 // Task is what the engine knows of a container: its service in a swarm, or else its names.
@@ -49,7 +49,7 @@ func (c *Cluster) pollSoon(n *network) {
 func (c *Cluster) watchTasks(ctx context.Context) error {
 	for {
 		c.mu.Lock()
-		now, next := time.Now(), time.Now().Add(engine.PollIdle)
+		now, next := time.Now(), time.Now().Add(listing.PollIdle)
 		ids := map[uint32]string{}
 		for vni, n := range c.networks {
 			if len(n.endpoints) == 0 || c.c.Tasks == nil && !n.rec.Options.DNS { // nobody asks for its names

@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/listing"
 )
 
 // network is what the Cluster keeps about one overlay network.
@@ -24,7 +24,7 @@ type network struct {
 	conflicts []cluster.Conflict
 	disputed  map[cluster.Conflict]time.Time // when each conflict began, including those not reported yet
 	tasks     map[string]Task                // what the engine lists, by the endpoint's ID
-	ask       engine.Schedule
+	ask       listing.Schedule
 	// took is how long the last full update of the network took. late means that incremental updates have followed it,
 	// so another full update is due.
 	took         time.Duration

@@ -38,7 +38,7 @@ func newNameLookup() func(ctx context.Context, network string) (map[string]overl
 		list, err := known.On(ctx, network)
 		all := map[string]overlay.Task{}
 		for _, c := range list {
-			all[c.Endpoint] = overlay.Task{Container: c.Container, Names: c.Names, Network: c.Network}
+			all[c.Endpoint] = overlay.Task{Container: c.ID, Names: c.Names, Network: c.Network}
 		}
 		return all, err
 	}

@@ -6,15 +6,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
-)
 
-// Named is a container on a network, with the names by which other containers find it.
-type Named struct {
-	Container string // its ID
-	Endpoint  string
-	Network   string   // the network's name
-	Names     []string // the container's own first, then its aliases
-}
+	"github.com/weftnet/weft/internal/listing"
+)
 
 // Names finds the names of this host's containers. It caches the aliases of running containers, which take one
 // request each. It is safe for concurrent use.
@@ -26,7 +20,7 @@ type Names struct {
 }
 
 // On returns the running containers on a network.
-func (n *Names) On(ctx context.Context, network string) (list []Named, err error) {
+func (n *Names) On(ctx context.Context, network string) (list []listing.Container, err error) {
 	e := open(n.Socket, maxItemSize)
 	defer e.client.CloseIdleConnections()
 	type settings struct {
@@ -62,7 +56,8 @@ func (n *Names) On(ctx context.Context, network string) (list []Named, err error
 			}
 			now[s.EndpointID] = aliases
 			short := c.ID[:min(len(c.ID), 12)] // among the aliases, and of no use to people
-			list = append(list, Named{c.ID, s.EndpointID, title, slices.DeleteFunc(slices.Concat(ownName(c.Names), aliases), func(a string) bool { return a == short })})
+			names := slices.DeleteFunc(slices.Concat(ownName(c.Names), aliases), func(a string) bool { return a == short })
+			list = append(list, listing.Container{ID: c.ID, Endpoint: s.EndpointID, Network: title, Names: names})
 		}
 	}
 	n.mu.Lock()

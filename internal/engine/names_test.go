@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/weftnet/weft/internal/listing"
 )
 
 // TestNames: a container's aliases are requested only once. The answers come from engines 20.10 and 28.5.
@@ -19,7 +21,10 @@ func TestNames(t *testing.T) {
 		"/containers/fedcba9876543210/json": `{"NetworkSettings":{"Networks":{"Blue":{"Aliases":null,"DNSNames":["db","fedcba987654","store"]}}}}`,
 	}
 	n := Names{Socket: serve(t, answers)}
-	want := []Named{{"0123456789abcdef", "e1", "Blue", []string{"shop-web-1", "web"}}, {"fedcba9876543210", "e3", "Blue", []string{"db", "db", "store"}}}
+	want := []listing.Container{
+		{ID: "0123456789abcdef", Endpoint: "e1", Network: "Blue", Names: []string{"shop-web-1", "web"}},
+		{ID: "fedcba9876543210", Endpoint: "e3", Network: "Blue", Names: []string{"db", "db", "store"}},
+	}
 	for range 2 {
 		got, err := n.On(t.Context(), "n1")
 		if err != nil {
