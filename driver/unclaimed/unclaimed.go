@@ -19,20 +19,24 @@ type Network struct {
 // names are the links and subnets by which objects are assigned to networks.
 type names struct {
 	links   map[string]bool
+	tables  map[uint32]bool // routing tables
 	subnets []netip.Prefix
 	beside  unrecorded
 }
 
 func named(links ...string) names {
-	x := names{links: make(map[string]bool, len(links))}
+	x := names{links: make(map[string]bool, len(links)), tables: map[uint32]bool{}}
 	for _, l := range links {
 		x.links[l] = true
 	}
 	return x
 }
 
-// add adds the links of a State.
+// add adds the links and routing tables of a State.
 func (x names) add(s datapath.State) {
+	for _, r := range s.Rules {
+		x.tables[r.Table] = true
+	}
 	for _, b := range s.Bridges {
 		x.links[b.Name] = true
 	}
@@ -63,14 +67,21 @@ func (x names) of(link string, addrs ...netip.Addr) bool {
 // part returns the objects of s that belong to the names, or with want=false the others.
 func (x names) part(s datapath.State, want bool) datapath.State {
 	return datapath.State{
-		Bridges:   filter(s.Bridges, func(b datapath.Bridge) bool { return x.links[b.Name] == want }),
-		VXLANs:    filter(s.VXLANs, func(v datapath.VXLAN) bool { return (x.links[v.Name] || x.links[v.Master] && want) == want }),
-		Parents:   filter(s.Parents, func(p datapath.Parent) bool { return x.links[p.Name] == want }),
-		Children:  filter(s.Children, func(c datapath.Child) bool { return (x.links[c.Name] || x.links[c.Parent] && want) == want }),
-		Veths:     filter(s.Veths, func(v datapath.Veth) bool { return (x.links[v.Name] || x.links[v.Master] && want) == want }),
-		Routes:    filter(s.Routes, func(r datapath.Route) bool { return (x.links[r.Link] && !x.beside.have(r.To)) == want }),
-		Forwards:  filter(s.Forwards, func(f datapath.Forward) bool { return x.links[f.Link] == want }),
-		Neighbors: filter(s.Neighbors, func(n datapath.Neighbor) bool { return x.links[n.Link] == want }),
+		Bridges:  filter(s.Bridges, func(b datapath.Bridge) bool { return x.links[b.Name] == want }),
+		VXLANs:   filter(s.VXLANs, func(v datapath.VXLAN) bool { return (x.links[v.Name] || x.links[v.Master] && want) == want }),
+		Parents:  filter(s.Parents, func(p datapath.Parent) bool { return x.links[p.Name] == want }),
+		Children: filter(s.Children, func(c datapath.Child) bool { return (x.links[c.Name] || x.links[c.Parent] && want) == want }),
+		Veths:    filter(s.Veths, func(v datapath.Veth) bool { return (x.links[v.Name] || x.links[v.Master] && want) == want }),
+		Routes:   filter(s.Routes, func(r datapath.Route) bool { return (x.links[r.Link] && !x.beside.have(r.To)) == want }),
+		Forwards: filter(s.Forwards, func(f datapath.Forward) bool { return x.links[f.Link] == want }),
+		Neighbors: filter(s.Neighbors, func(n datapath.Neighbor) bool {
+			nextHop := slices.ContainsFunc(s.TableRoutes, func(r datapath.TableRoute) bool { return r.Via == n.Addr })
+			return (x.links[n.Link] && (!nextHop || !x.beside.have(n.Addr))) == want
+		}),
+		Rules: filter(s.Rules, func(r datapath.Rule) bool { return x.links[r.Link] == want }),
+		TableRoutes: filter(s.TableRoutes, func(r datapath.TableRoute) bool {
+			return ((x.tables[r.Table] || x.links[r.Link]) && !x.beside.have(r.Via)) == want
+		}),
 		Shortcuts: filter(s.Shortcuts, func(c datapath.Shortcut) bool {
 			return ((x.links[c.Tunnel] || x.links[c.Link]) && !x.beside.links[c.Link]) == want
 		}),

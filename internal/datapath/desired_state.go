@@ -16,6 +16,8 @@ type State struct {
 	Parents        []Parent
 	Children       []Child
 	Routes         []Route
+	Rules          []Rule
+	TableRoutes    []TableRoute
 	Veths          []Veth
 	Forwards       []Forward
 	Neighbors      []Neighbor
@@ -41,6 +43,9 @@ type State struct {
 	// Forward4 and Forward6 turn on IP forwarding in the host's namespace. Remove never turns
 	// it off: other programs may rely on it.
 	Forward4, Forward6 bool
+	// SourceMarks makes reverse path filtering, if the host has any, heed the marks of packets. Remove never turns it
+	// off. Owned reports it only together with Rules.
+	SourceMarks bool
 	// Hook adds an accept rule to the FORWARD chain of other programs. Without it, their policy
 	// DROP would override weft's table.
 	Hook bool

@@ -28,6 +28,8 @@ var kinds = []kind{
 	of[Parent, Parent, string]{func(s *State) *[]Parent { return &s.Parents }, whole[Parent], func(p Parent) string { return p.Name }, func(p Parent) bool { return p.Existing }},
 	of[Child, string, string]{func(s *State) *[]Child { return &s.Children }, Child.value, func(c Child) string { return c.Name }, nil},
 	of[Route, Route, Route]{func(s *State) *[]Route { return &s.Routes }, Route.Value, Route.Key, nil},
+	of[Rule, Rule, Rule]{func(s *State) *[]Rule { return &s.Rules }, whole[Rule], Rule.Key, nil},
+	of[TableRoute, TableRoute, TableRoute]{func(s *State) *[]TableRoute { return &s.TableRoutes }, whole[TableRoute], TableRoute.Key, nil},
 	of[Veth, Veth, string]{func(s *State) *[]Veth { return &s.Veths }, Veth.value, func(v Veth) string { return v.Name }, nil},
 	of[Forward, Forward, Forward]{func(s *State) *[]Forward { return &s.Forwards }, whole[Forward], Forward.Key, nil},
 	of[Neighbor, Neighbor, Neighbor]{func(s *State) *[]Neighbor { return &s.Neighbors }, whole[Neighbor], Neighbor.Key, nil},
@@ -120,6 +122,7 @@ func (s *State) Add(o State) {
 	}
 	s.Forward4 = s.Forward4 || o.Forward4
 	s.Forward6 = s.Forward6 || o.Forward6
+	s.SourceMarks = s.SourceMarks || o.SourceMarks
 	s.Hook = s.Hook || o.Hook
 }
 
@@ -153,6 +156,7 @@ func (s State) Minus(o State) (out State) {
 		k.minus(&out, &s, &o)
 	}
 	out.Forward4, out.Forward6, out.Hook = s.Forward4 && !o.Forward4, s.Forward6 && !o.Forward6, s.Hook && !o.Hook && !o.NoHook
+	out.SourceMarks = s.SourceMarks && !o.SourceMarks
 	return out
 }
 
@@ -163,7 +167,7 @@ func (s State) Without(o State) State { return o.Index().pick(s, false) }
 
 // Empty reports whether the State has no objects and no switches.
 func (s State) Empty() bool {
-	return !s.Forward4 && !s.Forward6 && !s.Hook && !slices.ContainsFunc(kinds, func(k kind) bool { return k.len(&s) > 0 })
+	return !s.Forward4 && !s.Forward6 && !s.SourceMarks && !s.Hook && !slices.ContainsFunc(kinds, func(k kind) bool { return k.len(&s) > 0 })
 }
 
 // String prints the State as an operator would type it: one object per line, elements sorted.
@@ -180,6 +184,9 @@ func (s State) String() string {
 	if s.Forward6 {
 		b.WriteString("sysctl net.ipv6.conf.all.forwarding=1\n")
 	}
+	if s.SourceMarks {
+		b.WriteString("sysctl net.ipv4.conf.all.src_valid_mark=1\n")
+	}
 	if s.Hook {
 		b.WriteString("iptables hook\n")
 	}
@@ -195,7 +202,7 @@ type Index struct {
 
 // Index returns an index of s.
 func (s State) Index() Index {
-	x := Index{state: State{Forward4: s.Forward4, Forward6: s.Forward6, Hook: s.Hook}}
+	x := Index{state: State{Forward4: s.Forward4, Forward6: s.Forward6, SourceMarks: s.SourceMarks, Hook: s.Hook}}
 	for _, k := range kinds {
 		x.keys = append(x.keys, k.index(&s))
 	}
@@ -206,6 +213,7 @@ func (s State) Index() Index {
 func (x Index) Within(s State) State {
 	out := x.pick(s, true)
 	out.Forward4, out.Forward6 = s.Forward4 && x.state.Forward4, s.Forward6 && x.state.Forward6
+	out.SourceMarks = s.SourceMarks && x.state.SourceMarks
 	return out
 }
 

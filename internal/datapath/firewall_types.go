@@ -49,6 +49,12 @@ const (
 	SetReachHost  Set = "reach_host"  // Link, Net (host): the same for one address, also of the host
 )
 
+// The sets for bridges whose traffic leaves through one of their containers.
+const (
+	SetDiverted    Set = "diverted"     // Link: such a bridge
+	SetDivertedNet Set = "diverted_net" // Net: its subnet
+)
+
 // Element is one entry of a set of the nftables tables. Only the fields named at its Set are used.
 // The others are zero, so that elements compare with ==.
 type Element struct {

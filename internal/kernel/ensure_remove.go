@@ -76,6 +76,11 @@ func (k *Kernel) ensure(ctx context.Context, s datapath.State, d *datapath.Done)
 	if err := k.ensureElements(ctx, ports, d); err != nil {
 		return err
 	}
+	if s.SourceMarks {
+		if err := k.sysctl.HeedMarks(d); err != nil {
+			return err
+		}
+	}
 	if err := k.ensureForwarding(ctx, s.Forward4, s.Forward6, d); err != nil {
 		return err
 	}
@@ -230,6 +235,13 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	}
 	if s.Forward6, err = k.sysctl.On(sysctl.Forward6); err != nil {
 		return datapath.State{}, err
+	}
+	if len(s.Rules) > 0 {
+		ignores, err := k.sysctl.IgnoresMarks()
+		if err != nil {
+			return datapath.State{}, err
+		}
+		s.SourceMarks = !ignores
 	}
 	if s.Hook, s.NoHook, err = k.hook.Present(ctx, k.firewall.Generation(ctx)); err != nil {
 		return datapath.State{}, err

@@ -10,8 +10,8 @@ import (
 )
 
 // Uninstall removes all kernel objects of the instance and returns them, one per line. Only
-// forwarding stays unchanged: other programs may rely on it. It refuses while running containers use
-// the objects.
+// forwarding and src_valid_mark stay: other programs may rely on them. It refuses while running
+// containers use the objects.
 func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 	tables, err := k.firewall.Tables(ctx) // before Owned, which may create weft's table
 	if err != nil {
@@ -24,7 +24,7 @@ func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 	if err := k.unused(ctx, have); err != nil {
 		return nil, err
 	}
-	have.Forward4, have.Forward6, have.Hook = false, false, false
+	have.Forward4, have.Forward6, have.SourceMarks, have.Hook = false, false, false, false
 	if err := k.Remove(ctx, have); err != nil {
 		return nil, err
 	}

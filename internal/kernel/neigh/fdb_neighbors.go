@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -62,7 +63,7 @@ func (t *Tables) Remove(ctx context.Context, s datapath.State) error {
 }
 
 // Owned adds to s the entries that lead to other hosts: those of its VXLAN devices, and of the
-// bridges with one.
+// bridges with one. It also adds the neighbors of bridges with a Rule.
 func (t *Tables) Owned(ctx context.Context, s *datapath.State) error {
 	tunnelled := make(map[string]bool, len(s.VXLANs))
 	for _, v := range s.VXLANs {
@@ -74,7 +75,7 @@ func (t *Tables) Owned(ctx context.Context, s *datapath.State) error {
 		s.Forwards = append(s.Forwards, list...)
 	}
 	for _, b := range s.Bridges {
-		if !tunnelled[b.Name] {
+		if !tunnelled[b.Name] && !slices.ContainsFunc(s.Rules, func(r datapath.Rule) bool { return r.Link == b.Name }) {
 			continue
 		}
 		list, err := t.neighborsOf(ctx, b.Name)

@@ -16,6 +16,9 @@ import (
 // Ensure makes the links of s match it, with their addresses and sysctls, and the routes to
 // containers. Each object comes after those it depends on.
 func (l *Links) Ensure(ctx context.Context, s datapath.State, d *datapath.Done) error {
+	if err := l.ensureRules(ctx, s.Rules, d); err != nil { // first, so that no packet of their bridges gets past them
+		return err
+	}
 	if err := each(ctx, s.Bridges, func(b datapath.Bridge) error { return l.ensureBridge(ctx, b, d) }); err != nil {
 		return err
 	}
@@ -37,6 +40,9 @@ func (l *Links) Ensure(ctx context.Context, s datapath.State, d *datapath.Done) 
 		if err := l.ensureRoutes(ctx, s.Routes, d); err != nil {
 			return err
 		}
+	}
+	if err := l.ensureTableRoutes(ctx, s.TableRoutes, d); err != nil {
+		return err
 	}
 	if err := each(ctx, s.Veths, func(v datapath.Veth) error { return l.veth(v, d) }); err != nil {
 		return err
@@ -88,6 +94,9 @@ func (l *Links) Remove(ctx context.Context, s datapath.State) error {
 	for _, r := range s.Routes {
 		errs = append(errs, l.removeRoute(r))
 	}
+	for _, r := range s.TableRoutes {
+		errs = append(errs, l.removeTableRoute(r))
+	}
 	for _, c := range s.Children {
 		children = append(children, deletion{c.Name, c.Kind, !c.Stays})
 	}
@@ -125,7 +134,10 @@ func (l *Links) Remove(ctx context.Context, s datapath.State) error {
 			}
 		}
 	}
-	return errors.Join(append(errs, l.remove(ctx, vxlans), l.remove(ctx, bridges))...)
+	if err := errors.Join(append(errs, l.remove(ctx, vxlans), l.remove(ctx, bridges))...); err != nil {
+		return err // a bridge that may still exist keeps its rule
+	}
+	return l.removeRules(ctx, s.Rules)
 }
 
 // Get returns the link with a name.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	socket "github.com/mdlayher/netlink"
 	"github.com/sirupsen/logrus"
@@ -39,6 +40,7 @@ type Links struct {
 	log      logrus.FieldLogger
 	sysctl   *sysctl.Settings
 	localnet localnet
+	hasRules atomic.Bool // set once the instance has had a routing rule
 }
 
 // NewLinks opens the sockets in the calling thread's network namespace. group is the group of
@@ -277,6 +279,12 @@ func (l *Links) owned(ctx context.Context, list []Link) (s datapath.State, err e
 		}
 	}
 	if s.Shapers, err = l.ownedShapers(ctx, list, at); err != nil {
+		return s, err
+	}
+	if s.Rules, err = l.ownedRules(ctx); err != nil {
+		return s, err
+	}
+	if s.TableRoutes, err = l.ownedTableRoutes(ctx, func(index int) (Link, error) { return at[index], nil }); err != nil {
 		return s, err
 	}
 	s.Routes, err = l.ownedRoutes(ctx, list)

@@ -21,14 +21,15 @@ const eventBuffer = 4 << 20
 
 // Watch calls damaged when one of weft's links that belongs to a network is deleted, set down, or
 // loses an address, when a container is removed from its bridge, and when the addresses of a parent
-// change: the kernel deletes the routes that have one as their source. weft's own changes may count
-// too. It calls moved when a link or an address changes through which other hosts may reach this
-// one. It does not watch routes and settings. It runs until ctx ends.
+// change: the kernel deletes the routes that have one as their source. If weft has routing rules, any
+// change of a rule counts. weft's own changes may count too. It calls moved when a link or an
+// address changes through which other hosts may reach this one. It does not watch routes and
+// settings. It runs until ctx ends.
 func (l *Links) Watch(ctx context.Context, damaged, moved func()) error {
 	if err := l.events.SetReadBuffer(eventBuffer); err != nil {
 		return fmt.Errorf("listen to changes of links: %w", err)
 	}
-	for _, group := range []uint32{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR} {
+	for _, group := range []uint32{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE} {
 		if err := l.events.JoinGroup(group); err != nil {
 			return fmt.Errorf("listen to changes of links: %w", err)
 		}
@@ -85,6 +86,8 @@ func (l *Links) damages(ctx context.Context, m netlink.Message) bool {
 			return err == nil && l.leadsToContainers(ctx, x)
 		}
 		return m.Header.Type == unix.RTM_DELADDR && x.ofNetwork()
+	case unix.RTM_NEWRULE, unix.RTM_DELRULE:
+		return l.hasRules.Load()
 	default:
 		return false
 	}

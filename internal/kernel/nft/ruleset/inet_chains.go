@@ -73,6 +73,10 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		"confined_sent",
 		// Chain confined_input applies egress_allow to packets for this host.
 		"confined_input",
+		// Chain diverted_forward filters packets that would leave a bridge past the container that is its way out.
+		"diverted_forward",
+		// Chain diverted_input filters packets from such a bridge to this host.
+		"diverted_input",
 		// Chain ok accepts a packet and marks it, so that weft's rule in the FORWARD chain of iptables accepts it too.
 		"ok",
 	} {

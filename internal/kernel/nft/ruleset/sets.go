@@ -68,6 +68,7 @@ func setDefs() []Set {
 		{Set: datapath.SetSwitched, Key: []field{fieldLink}},
 		{Set: datapath.SetResolver, Key: []field{fieldLink}},
 		{Set: datapath.SetConfined, Key: []field{fieldLink}},
+		{Set: datapath.SetDiverted, Key: []field{fieldLink}},
 		{Set: datapath.SetTunnels, Key: []field{fieldPort}},
 		{Set: datapath.SetEncrypted, Key: []field{fieldPort}},
 		{Set: SetUplinks, Key: []field{fieldLink}},
@@ -81,6 +82,7 @@ func setDefs() []Set {
 			Set{Set: datapath.SetExposed, v6: v6, Key: []field{fieldHost, fieldProto, fieldPort}},
 			Set{Set: datapath.SetTrusted, v6: v6, Key: []field{fieldLink, fieldHost, fieldProto, fieldPort}},
 			Set{Set: datapath.SetMasquerade, v6: v6, Key: []field{fieldSubnet}},
+			Set{Set: datapath.SetDivertedNet, v6: v6, Key: []field{fieldSubnet}},
 			Set{Set: datapath.SetSNAT, v6: v6, Key: []field{fieldSubnet}, data: []field{fieldTo}},
 			Set{Set: datapath.SetHairpin, v6: v6, Key: []field{fieldSubnet, fieldLink}},
 			Set{Set: datapath.SetBeside, v6: v6, Key: []field{fieldSubnet, fieldTo}},
@@ -150,7 +152,7 @@ func (d Set) Name() string {
 func (d Set) perFamily() bool {
 	switch d.Set {
 	case datapath.SetBridges, datapath.SetPass, datapath.SetInternal, datapath.SetOwn, datapath.SetSwitched, datapath.SetResolver, datapath.SetConfined, datapath.SetTunnels, datapath.SetEncrypted, SetUplinks, SetGuard, SetLifted,
-		datapath.SetPorts, datapath.SetSenders:
+		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted:
 		return false
 	case datapath.SetPoliced,
 		datapath.SetFramePort, datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut:

@@ -1,0 +1,39 @@
+package ruleset
+
+import (
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+// egressContainer returns the rules for bridges whose traffic leaves through one of their containers.
+//
+// A routing rule leads their packets to that container, or nowhere, and needs no firewall. These rules mark the
+// packets of published ports, which exempts them from it. They also close the host, and drop what gets past the routing
+// rule.
+func egressContainer() []Rule {
+	published := ctBits(expr.CtKeySTATUS, ctStatusDNAT)
+	rs := []Rule{
+		// Replies to the clients of published ports.
+		in("translated", isIn("diverted", iif), published, isReply(), setAcceptMark(), verdict(expr.VerdictAccept)),
+	}
+	for _, v6 := range families {
+		rs = append(rs,
+			// A container that forged a client's address could send replies there.
+			in("translated", isIn("diverted", iif), published, family(v6), isNotIn(suffix("hairpin", v6), saddr(v6), iif), drop()),
+			// Requests: reverse path filtering looks up the route of their replies.
+			in("translated", published, family(v6), isIn(suffix("diverted_net", v6), daddr(v6)), setAcceptMark()),
+		)
+	}
+	return append(rs,
+		// Only replies at published ports leave through the host.
+		in("forward", isIn("diverted", iif), isNotIn("pass", iif, oif), goTo("diverted_forward")),
+		in("diverted_forward", published, isReply(), goTo("from_bridge")),
+		in("diverted_forward", counter(), drop()),
+		// A resolver or proxy on the host would lead past the container. Replies and ICMP are allowed.
+		in("input", isIn("diverted", iif), goTo("diverted_input")),
+		in("diverted_input", isReply(), verdict(expr.VerdictAccept)),
+		in("diverted_input", isByte(l4proto, unix.IPPROTO_ICMP), verdict(expr.VerdictAccept)),
+		in("diverted_input", isByte(l4proto, unix.IPPROTO_ICMPV6), verdict(expr.VerdictAccept)),
+		in("diverted_input", counter(), drop()),
+	)
+}

@@ -1,0 +1,228 @@
+package rtnl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/kernel/rtsock"
+)
+
+// A datapath.Rule is two rules of the kernel for each family, with the same priority: one looks up the table, and the
+// next ends the search.
+//
+// systemd-networkd deletes rules of other programs unless their protocol is "kernel", so the protocol cannot mark a rule
+// as weft's. The bits of its fwmark that the mask ignores do: they are those of the instance's link group.
+
+// ruleActions are the actions of the two rules, in their order.
+var ruleActions = []byte{unix.FR_ACT_TO_TBL, unix.FR_ACT_UNREACHABLE}
+
+// ruleRoom is how far weft's rules come after the lookup of the table local, unless another rule is closer. The
+// priorities in between stay free, because the kernel puts a new rule without a priority before all others.
+const ruleRoom = 999
+
+// ruleEntry is a rule of the kernel.
+type ruleEntry struct {
+	family, action              byte
+	priority, table, mark, mask int
+	link                        string
+}
+
+// ofGroup reports whether the rule belongs to the instance with that link group.
+func (r ruleEntry) ofGroup(group uint32) bool {
+	return r.mask == datapath.AcceptMark && uint32(r.mark) == group&^datapath.AcceptMark
+}
+
+// ofWeft reports whether the rule belongs to any instance.
+func (r ruleEntry) ofWeft() bool {
+	return r.ofGroup(datapath.Group&^0xffffff | uint32(r.mark)&0xffffff)
+}
+
+// ruleList has the kernel's rules of one family, in their order.
+type ruleList struct {
+	family   byte
+	all      []ruleEntry
+	mine     map[datapath.Rule][]ruleEntry
+	priority int // the right one for weft's rules
+}
+
+// intact reports whether both parts of a rule are there, once, in their order and at the right priority.
+func (x ruleList) intact(r datapath.Rule) bool {
+	return slices.EqualFunc(x.mine[r], ruleActions, func(e ruleEntry, action byte) bool { return e.action == action && e.priority == x.priority })
+}
+
+// firstPriority returns a priority after the lookup of the table local, and before the rules of other programs that
+// follow it.
+func firstPriority(all []ruleEntry) int {
+	local := 0
+	if i := slices.IndexFunc(all, func(e ruleEntry) bool { return e.table == unix.RT_TABLE_LOCAL }); i >= 0 {
+		local, all = all[i].priority, all[i+1:]
+	}
+	for _, e := range all {
+		if !e.ofWeft() {
+			return max(local, min(e.priority-1, local+ruleRoom))
+		}
+	}
+	return local + ruleRoom
+}
+
+// rules returns the rules of IPv4, and those of IPv6 if the kernel has any.
+func (l *Links) rules(ctx context.Context) ([]ruleList, error) {
+	msgs, err := rtsock.Dump(ctx, func() ([][]byte, error) {
+		req := nl.NewNetlinkRequest(unix.RTM_GETRULE, unix.NLM_F_DUMP)
+		req.AddData(&nl.RtMsg{}) // as long as struct fib_rule_hdr
+		return l.dumps.Execute(req, unix.RTM_NEWRULE)
+	})
+	if err != nil && !errors.Is(err, unix.EOPNOTSUPP) { // a kernel without policy routing
+		return nil, fmt.Errorf("list routing rules: %w", err)
+	}
+	lists := []ruleList{{family: unix.AF_INET}, {family: unix.AF_INET6}}
+	for i := range lists {
+		x := &lists[i]
+		x.mine = map[datapath.Rule][]ruleEntry{}
+		for _, msg := range msgs {
+			if len(msg) < unix.SizeofRtMsg || msg[0] != x.family {
+				continue
+			}
+			e, err := parseRule(msg)
+			if err != nil {
+				return nil, fmt.Errorf("list routing rules: %w", err)
+			}
+			if x.all = append(x.all, e); e.ofGroup(l.dumps.group) {
+				r := datapath.Rule{Link: e.link, Table: uint32(e.table)}
+				x.mine[r] = append(x.mine[r], e)
+			}
+		}
+		x.priority = firstPriority(x.all)
+	}
+	if len(lists[1].all) == 0 {
+		return lists[:1], nil
+	}
+	return lists, nil
+}
+
+// parseRule parses an RTM_NEWRULE message without its netlink header.
+func parseRule(msg []byte) (ruleEntry, error) {
+	e := ruleEntry{family: msg[0], action: msg[7]}
+	numbers := map[uint16]*int{unix.FRA_PRIORITY: &e.priority, unix.FRA_TABLE: &e.table, unix.FRA_FWMARK: &e.mark, unix.FRA_FWMASK: &e.mask}
+	err := rtsock.EachAttr(msg[unix.SizeofRtMsg:], func(kind uint16, b []byte) error {
+		if kind == unix.FRA_IIFNAME {
+			e.link = unix.ByteSliceToString(b)
+		} else if n := numbers[kind]; n != nil {
+			return intAttr(b, n)
+		}
+		return nil
+	})
+	return e, err
+}
+
+// changeRule adds a rule after the others of its priority, or deletes the first such rule.
+func (c *conn) changeRule(kind int, e ruleEntry) error {
+	flags := unix.NLM_F_ACK
+	if kind == unix.RTM_NEWRULE {
+		flags |= unix.NLM_F_CREATE
+	}
+	req := nl.NewNetlinkRequest(kind, flags)
+	req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: e.family, Type: e.action}})
+	req.AddData(nl.NewRtAttr(unix.FRA_PRIORITY, nl.Uint32Attr(uint32(e.priority))))
+	req.AddData(nl.NewRtAttr(unix.FRA_TABLE, nl.Uint32Attr(uint32(e.table))))
+	req.AddData(nl.NewRtAttr(unix.FRA_FWMARK, nl.Uint32Attr(c.group&^datapath.AcceptMark)))
+	req.AddData(nl.NewRtAttr(unix.FRA_FWMASK, nl.Uint32Attr(datapath.AcceptMark)))
+	req.AddData(nl.NewRtAttr(unix.FRA_IIFNAME, nl.ZeroTerminated(e.link)))
+	req.AddData(nl.NewRtAttr(unix.FRA_PROTOCOL, []byte{unix.RTPROT_KERNEL}))
+	_, err := c.Execute(req, 0)
+	return err
+}
+
+// ensureRules creates or repairs rules. It adds the new parts before it deletes the old ones, so no packet gets past.
+func (l *Links) ensureRules(ctx context.Context, want []datapath.Rule, d *datapath.Done) error {
+	if len(want) == 0 {
+		return nil
+	}
+	l.hasRules.Store(true)
+	lists, err := l.rules(ctx)
+	if err != nil {
+		return err
+	}
+	return each(ctx, want, func(r datapath.Rule) error {
+		if !slices.ContainsFunc(lists, func(x ruleList) bool { return len(x.mine[r]) > 0 }) {
+			if err := tableIsFree(lists, r.Table); err != nil {
+				return err
+			}
+			d.Made.Rules = append(d.Made.Rules, r)
+		}
+		for _, x := range lists {
+			if x.intact(r) {
+				continue
+			}
+			for _, action := range ruleActions {
+				e := ruleEntry{family: x.family, action: action, priority: x.priority, table: int(r.Table), link: r.Link}
+				if err := l.change.changeRule(unix.RTM_NEWRULE, e); err != nil {
+					return fmt.Errorf("add the routing rule of %s: %w", r.Link, err)
+				}
+			}
+			if err := l.deleteRules(x.mine[r]); err != nil {
+				return err
+			}
+			d.Say("%s: routing rule for table %d at priority %d", r.Link, r.Table, x.priority)
+		}
+		return nil
+	})
+}
+
+// tableIsFree returns an error if a rule leads to the table.
+func tableIsFree(lists []ruleList, table uint32) error {
+	for _, x := range lists {
+		if slices.ContainsFunc(x.all, func(e ruleEntry) bool { return uint32(e.table) == table }) {
+			return fmt.Errorf("routing table %d is in use (`ip rule` shows it); create the network again, which chooses another", table)
+		}
+	}
+	return nil
+}
+
+func (l *Links) deleteRules(list []ruleEntry) error {
+	for _, e := range list {
+		if err := l.change.changeRule(unix.RTM_DELRULE, e); err != nil && !errors.Is(err, unix.ENOENT) {
+			return fmt.Errorf("remove the routing rule of %s: %w", e.link, err)
+		}
+	}
+	return nil
+}
+
+// removeRules deletes rules, wherever they are.
+func (l *Links) removeRules(ctx context.Context, gone []datapath.Rule) error {
+	if len(gone) == 0 {
+		return nil
+	}
+	lists, err := l.rules(ctx)
+	for _, x := range lists {
+		for _, r := range gone {
+			err = errors.Join(err, l.deleteRules(x.mine[r.Key()]))
+		}
+	}
+	return err
+}
+
+// ownedRules returns the instance's rules.
+func (l *Links) ownedRules(ctx context.Context) (owned []datapath.Rule, err error) {
+	lists, err := l.rules(ctx)
+	seen := map[datapath.Rule]bool{}
+	for _, x := range lists {
+		for _, e := range x.all {
+			r := datapath.Rule{Link: e.link, Table: uint32(e.table)}
+			if !e.ofGroup(l.dumps.group) || seen[r] {
+				continue
+			}
+			seen[r] = true
+			r.Altered = slices.ContainsFunc(lists, func(x ruleList) bool { return !x.intact(r) })
+			owned = append(owned, r)
+			l.hasRules.Store(true)
+		}
+	}
+	return owned, err
+}

@@ -1,0 +1,98 @@
+package rtnl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// A route in another table than main belongs to the instance if it has weft's protocol and one of the instance's links.
+// An unreachable route has no link: its metric is the instance's link group.
+
+// tableRoute returns r in the library's form.
+func (l *Links) tableRoute(r datapath.TableRoute) (_ *netlink.Route, err error) {
+	out := &netlink.Route{Table: int(r.Table), Protocol: routeProtocol, Gw: r.Via.AsSlice(),
+		Dst: &net.IPNet{IP: r.To.Addr().AsSlice(), Mask: net.CIDRMask(r.To.Bits(), r.To.Addr().BitLen())}}
+	if r.Link == "" {
+		out.Type, out.Priority = unix.RTN_UNREACHABLE, int(l.change.group)
+		return out, nil
+	}
+	if r.Via.IsValid() {
+		out.Flags = unix.RTNH_F_ONLINK // the table need not have a route to the next hop
+	} else if r.To.Addr().Is4() {
+		out.Scope = netlink.SCOPE_LINK
+	}
+	out.LinkIndex, err = l.Index(r.Link)
+	return out, err
+}
+
+// ensureTableRoutes creates routes, or replaces their next hops.
+func (l *Links) ensureTableRoutes(ctx context.Context, want []datapath.TableRoute, d *datapath.Done) error {
+	if len(want) == 0 {
+		return nil
+	}
+	lists, err := l.rules(ctx)
+	if err != nil {
+		return err
+	}
+	have, err := l.ownedTableRoutes(ctx, l.At)
+	if err != nil {
+		return err
+	}
+	return each(ctx, want, func(r datapath.TableRoute) error {
+		if slices.Contains(have, r) {
+			return nil
+		}
+		if r.To.Addr().Is6() && len(lists) == 1 { // such a kernel would put the route into the table main
+			return errors.New("this kernel has no routing tables for IPv6 (CONFIG_IPV6_MULTIPLE_TABLES); create the network without --ipv6")
+		}
+		route, err := l.tableRoute(r)
+		if err == nil {
+			err = l.lib.RouteReplace(route)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", r, err)
+		}
+		d.Made.TableRoutes = append(d.Made.TableRoutes, r)
+		d.Say("%s", r)
+		return nil
+	})
+}
+
+// removeTableRoute deletes a route. A missing one is success, including one that went with its link.
+func (l *Links) removeTableRoute(r datapath.TableRoute) error {
+	route, err := l.tableRoute(r)
+	if err == nil {
+		err = l.lib.RouteDel(route)
+	}
+	if err != nil && !errors.Is(err, datapath.ErrAbsent) && !errors.Is(err, unix.ESRCH) {
+		return fmt.Errorf("remove the route to %s from table %d: %w", r.To, r.Table, err)
+	}
+	return nil
+}
+
+// ownedTableRoutes returns the instance's routes outside the table main. at returns the link with an index.
+func (l *Links) ownedTableRoutes(ctx context.Context, at func(int) (Link, error)) (owned []datapath.TableRoute, err error) {
+	list, err := l.routes(ctx, unix.RT_TABLE_UNSPEC, byte(routeProtocol))
+	for _, e := range list {
+		r := datapath.TableRoute{Table: uint32(e.Table), To: e.To}
+		switch {
+		case e.Table == unix.RT_TABLE_MAIN:
+		case e.Type == unix.RTN_UNREACHABLE && uint32(e.Metric) == l.dumps.group:
+			owned = append(owned, r)
+		case e.Type == unix.RTN_UNICAST && len(e.Hops) == 1:
+			if link, err := at(e.Hops[0].Link); err == nil && link.Ours() {
+				r.Link, r.Via = link.Name, e.Hops[0].Router
+				owned = append(owned, r)
+			}
+		}
+	}
+	return owned, err
+}

@@ -1,0 +1,42 @@
+package sysctl
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// sourceMarks makes reverse path filtering look up the route back with the packet's mark.
+const sourceMarks = "net/ipv4/conf/all/src_valid_mark"
+
+// IgnoresMarks reports whether a link has reverse path filtering that ignores the marks of packets.
+func (s *Settings) IgnoresMarks() (bool, error) {
+	if on, err := s.On(sourceMarks); on || err != nil {
+		return false, err
+	}
+	links, err := os.ReadDir(filepath.Join(s.root, "net/ipv4/conf"))
+	if err != nil {
+		return false, fmt.Errorf("read sysctls: %w", err)
+	}
+	for _, l := range links {
+		if on, err := s.On("net/ipv4/conf/" + l.Name() + "/rp_filter"); on || err != nil {
+			return on, err
+		}
+	}
+	return false, nil
+}
+
+// HeedMarks makes reverse path filtering heed the marks of packets. The setting affects other programs' marks too, so
+// it stays unchanged on a host that does not filter.
+func (s *Settings) HeedMarks(d *datapath.Done) error {
+	if needed, err := s.IgnoresMarks(); !needed {
+		return err
+	}
+	changed, err := s.Set(sourceMarks, "1")
+	if changed {
+		d.Say("sysctl net.ipv4.conf.all.src_valid_mark=1")
+	}
+	return err
+}
