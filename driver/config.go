@@ -63,7 +63,7 @@ type host interface {
 // egress serves the containers of networks with egress_allow, which may reach only the listed destinations.
 type egress interface {
 	// CheckEngineDNS returns an error if an engine before 28 would resolve names for containers outside their network.
-	CheckEngineDNS() error
+	CheckEngineDNS(option string) error
 	Open(n record.Network, bridge string) // may be repeated
 	Close(id string)
 }

@@ -8,20 +8,28 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// admitEgress rejects egress_allow if containers could still resolve any name through the engine. modern is set if the
-// engine is version 28 or later.
+// admitEgress rejects egress_allow and a way out if containers could still resolve any name through the engine, and a
+// way out by name if the engine is too old to tell names. modern is set if the engine is version 28 or later.
 func (d *Driver) admitEgress(n record.Network, modern bool) error {
-	if len(n.Options.EgressAllow) == 0 || modern || d.egress == nil {
+	via := n.Options.Via
+	switch {
+	case modern || !n.Options.NoDefaultRoute():
 		return nil
+	case via.Container != "":
+		return via.ErrNameUnknown()
+	case d.egress == nil:
+		return nil
+	case via.Set():
+		return d.egress.CheckEngineDNS("egress=" + via.String())
 	}
-	return d.egress.CheckEngineDNS()
+	return d.egress.CheckEngineDNS("egress_allow")
 }
 
-// publishAtJoin publishes the ports of a container on a network with egress_allow. The container has no default route
-// there, so the engine does not call ProgramExternalConnectivity. If another endpoint of the container has published
+// publishAtJoin publishes the ports of a container on a network that gives it no default route: there,
+// the engine does not call ProgramExternalConnectivity. If another endpoint of the container has published
 // the ports, that endpoint keeps them.
 func (d *Driver) publishAtJoin(ctx context.Context, n *network, e *endpoint, sandbox string, portMap publish.Map) error {
-	if len(n.rec.Options.EgressAllow) == 0 {
+	if !n.rec.Options.NoDefaultRoute() || e.rec.WayOut {
 		return nil
 	}
 	d.mu.Lock()
@@ -39,7 +47,7 @@ func (d *Driver) unpublishJoined(ctx context.Context, networkID, endpointID stri
 	d.mu.Lock()
 	if n := d.networks[networkID]; n != nil && n.rec.Options.Egress == record.EgressDriver && n.endpoints[endpointID] != nil {
 		for _, o := range d.siblings[n.endpoints[endpointID].sandbox] {
-			if on := d.networks[o.rec.Network]; o.rec.ID != endpointID && o.rec.Programmed && on != nil && len(on.rec.Options.EgressAllow) > 0 {
+			if on := d.networks[o.rec.Network]; o.rec.ID != endpointID && o.rec.Programmed && on != nil && on.rec.Options.NoDefaultRoute() {
 				list = append(list, o.rec)
 			}
 		}

@@ -15,7 +15,7 @@ import (
 // gate is a fake egress on a host where engines before 28 bypass weft for DNS queries.
 type gate struct{ open []string }
 
-func (g *gate) CheckEngineDNS() error                { return errors.New("asked past weft") }
+func (g *gate) CheckEngineDNS(string) error          { return errors.New("asked past weft") }
 func (g *gate) Open(_ record.Network, bridge string) { g.open = append(g.open, bridge) }
 func (g *gate) Close(string)                         { g.open = nil }
 

@@ -24,6 +24,9 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 		return none, err
 	}
 	if !r.repeated {
+		if err := chooseWayOut(r.netRec, &r.rec, r.name); err != nil {
+			return none, err
+		}
 		if err := d.prepareAddresses(ctx, r); err != nil {
 			return none, err
 		}

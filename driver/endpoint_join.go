@@ -50,6 +50,9 @@ func (d *Driver) handleJoin(ctx context.Context, req plugin.JoinRequest) (plugin
 
 // joinEndpoint makes the changes of Join in the store and the kernel. The endpoint is locked.
 func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, sandbox string, portMap publish.Map) error {
+	if err := d.checkEgressLoop(n, e, sandbox); err != nil {
+		return err
+	}
 	if e.rec.Left || e.linkLost {
 		if err := d.restoreLinks(ctx, n, e, sandbox); err != nil {
 			return err

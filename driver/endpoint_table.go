@@ -11,6 +11,10 @@ import (
 
 // inUseError returns the error for an address of rec that another endpoint has.
 func inUseError(e *endpoint, rec record.Endpoint) error {
+	if rec.WayOut && e.rec.WayOut && rec.Network == e.rec.Network {
+		return fmt.Errorf("network %s has its way out already, at %s; stop that container, which `docker network inspect %[1]s` names, or remove this one from the group",
+			record.Short(e.rec.Network), e.rec.Addresses())
+	}
 	if rec.MAC != (datapath.MAC{}) && e.rec.MAC == rec.MAC && !e.rec.Shares(rec) {
 		return fmt.Errorf("MAC address %s is in use: endpoint %s of network %s has it; choose another --mac-address (Compose: mac_address), or stop its container, which `docker network inspect %[3]s` names",
 			rec.MAC, record.Short(e.rec.ID), record.Short(e.rec.Network))

@@ -158,7 +158,7 @@ func (d *Driver) adoptEndpoint(ctx context.Context, n *network, rec record.Endpo
 		if v.MTU != n.rec.FirstMTU() {
 			rec.MTU = v.MTU
 		}
-		rec.Hairpin = v.Hairpin
+		rec.Hairpin, rec.WayOut = v.Hairpin, wasWayOut(n.rec, rec, have)
 	}
 	have.Sockets = append(have.Sockets, unclaimed.Unheld(have)...) // the sockets may be missing since the network was created again
 	rec.Ports = portsOf(have, rec.Addrs)

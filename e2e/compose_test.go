@@ -194,6 +194,9 @@ func TestExamples(t *testing.T) {
 		if filepath.Base(f) == "names.yaml" {
 			continue // needs the engine's socket: see TestDNS
 		}
+		if f == vpnFile {
+			continue // needs a host of its own: see TestVPNExample
+		}
 		x, ok := table[filepath.Base(f)]
 		if !ok {
 			t.Errorf("%s is not tested", f)
@@ -267,7 +270,7 @@ func (e *engine) compose(file, project string, args ...string) error {
 		program = append(client[:len(client)-1], filepath.Join(dir, "usr/libexec/docker/cli-plugins/docker-compose"))
 	}
 	c := exec.Command(program[0], slices.Concat(program[1:], []string{"-f", file, "-p", project}, args)...)
-	c.Env = append(os.Environ(), "DOCKER_HOST=unix://"+e.socket(), "DOCKER_CONFIG="+e.dir, "COMPOSE_HTTP_TIMEOUT=120", "PARENT=lan0")
+	c.Env = append(os.Environ(), "DOCKER_HOST=unix://"+e.socket(), "DOCKER_CONFIG="+e.dir, "COMPOSE_HTTP_TIMEOUT=120", "PARENT=lan0", "WG_CONF="+filepath.Join(e.dir, "wg0.conf"))
 	_, err = output(c)
 	return err
 }

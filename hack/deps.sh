@@ -8,7 +8,7 @@ command -v dockerd >/dev/null || need+=(docker.io) # any engine will do
 if [ "${1:-}" = all ]; then
 	need+=(avahi-daemon chromium cpio debootstrap docker-compose docker.io firewalld fonts-dejavu-core gcc
 		ipvsadm isc-dhcp-server kea-dhcp4-server kea-dhcp6-server libc6-dev minisign prometheus
-		miniupnpc qemu-system-x86 rpm runit-helper systemd tinc ufw wireguard-go)
+		miniupnpc qemu-system-x86 rpm runit-helper systemd tinc ufw wireguard-go wireguard-tools)
 fi
 missing=()
 for p in "${need[@]}"; do

@@ -31,7 +31,7 @@ func antispoofElements(n record.Network, e record.Endpoint) []datapath.Element {
 		// change at any time, so an address with a zero prefix matches any of them.
 		list = append(list, source(port, interfaceID(netip.PrefixFrom(netip.IPv6Unspecified(), 64), e.MAC)))
 	}
-	for _, p := range e.Sender.Addrs {
+	for _, p := range allowedSources(e) {
 		if p.IsSingleIP() {
 			list = append(list, source(port, p.Addr()))
 		} else {

@@ -53,7 +53,7 @@ func (Bridge) Validate(n *record.Network) error {
 	if err := checkExisting(*n); err != nil {
 		return err
 	}
-	return cmp.Or(checkPolicy(*n), checkEgressAllow(*n), checkDiscovery(*n), checkDNS(*n), checkRoutes(*n))
+	return cmp.Or(checkVia(*n), checkPolicy(*n), checkEgressAllow(*n), checkDiscovery(*n), checkDNS(*n), checkRoutes(*n))
 }
 
 // checkEgress fills in the default egress and rejects options that have no effect with it.
@@ -144,6 +144,10 @@ func (b Bridge) Network(n record.Network) datapath.State {
 			s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetSwitched, Link: br})
 		}
 	}
+	if n.Options.Via.Set() {
+		s.Add(viaNetwork(n, br))
+		return s
+	}
 	s.Elements = append(s.Elements, b.outside(n, br)...)
 	s.Elements = append(s.Elements, egressAllowElements(n, br)...)
 	return s
@@ -184,6 +188,9 @@ func (b Bridge) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 	s.Elements = append(s.Elements, antispoofElements(n, e)...)
 	s.Add(Published(e.Ports, n.Options.Trusted))
 	s.Add(rates(e, s.Veths[0]))
+	if n.Options.Via.Set() {
+		s.Add(viaEndpoint(n, e, b.link(n)))
+	}
 	return s
 }
 
@@ -193,6 +200,10 @@ func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) 
 // Attach implements Backend.
 func (Bridge) Attach(n record.Network, e record.Endpoint) Attachment {
 	at := Attachment{Link: record.PeerEnd(e.ID), Prefix: n.Options.Prefix}
+	if e.WayOut { // any route would lead its own packets back into it
+		at.NoGateway = true
+		return at
+	}
 	for _, a := range e.Addrs {
 		s, ok := n.Subnet(a.Addr())
 		if router := s.Router(); ok && router.IsValid() && n.Options.Egress == record.EgressDriver {
@@ -204,7 +215,7 @@ func (Bridge) Attach(n record.Network, e record.Endpoint) Attachment {
 	// docker_gwbridge if they see none. Together with an IPv4 gateway, NoGateway would hide
 	// that gateway from the engine, and a second network of the container would get
 	// docker_gwbridge.
-	if len(n.Options.EgressAllow) > 0 {
+	if n.Options.NoDefaultRoute() {
 		at.Gateways, at.Routes = nil, append(at.Routes, egressAllowRoutes(n, at.Gateways)...)
 	}
 	at.NoGateway = n.Options.Egress != record.EgressEngine && !slices.ContainsFunc(at.Gateways, netip.Addr.Is4)

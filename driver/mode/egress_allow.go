@@ -71,19 +71,19 @@ var private = []netip.Prefix{
 	netip.MustParsePrefix("192.168.0.0/16"), netip.MustParsePrefix("fc00::/7"),
 }
 
-// Unrouted returns the subnets to which containers of a network with egress_allow have no route: the engine refuses to
+// Unrouted returns the subnets to which containers of a network without a default route have none: the engine refuses to
 // connect a container to a network if a route leads to its subnet. Where the host translates nothing, clients on a LAN
 // need that route.
 func Unrouted(n record.Network) (list []netip.Prefix) {
 	for _, p := range private {
-		if len(n.Options.EgressAllow) > 0 && n.Options.Gateway(record.FamilyOf(p.Addr())) == record.GatewayNAT {
+		if n.Options.NoDefaultRoute() && n.Options.Gateway(record.FamilyOf(p.Addr())) == record.GatewayNAT {
 			list = append(list, p)
 		}
 	}
 	return list
 }
 
-// egressAllowRoutes returns the routes that a container on a network with egress_allow gets instead of a default route.
+// egressAllowRoutes returns the routes that a container gets instead of a default route, with egress_allow or a way out.
 // From version 26 on, the engine queries the host's DNS servers from the host's namespace, bypassing the network, but
 // only for containers with a default route. It queries servers that the user set for a container from the container's
 // namespace.

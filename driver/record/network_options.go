@@ -66,6 +66,8 @@ type Options struct {
 	IPv6Subnet netip.Prefix `json:",omitzero"`
 	// EgressAllow has the only destinations outside the network that its containers reach; empty: all.
 	EgressAllow allowlist.List `json:",omitempty"`
+	// Via selects the container through which traffic leaves. If it is set, Egress is EgressDriver.
+	Via Via `json:",omitzero"`
 	// Publish says which hosts of an overlay network answer at published ports; "" is PublishHost.
 	Publish Publish `json:",omitempty"`
 	// Join tells a swarm's nodes where and with which key to find each other. It is part of the
@@ -190,7 +192,7 @@ var options = map[string]option{
 	OptionMode:                       {set: func(*settings, string) error { return nil }},
 	"mtu":                            {set: setMTU},
 	"com.docker.network.driver.mtu":  {set: setMTU},
-	"egress":                         {set: setChoice(func(s *settings) *Egress { return &s.Egress }, EgressDriver, EgressEngine, EgressNone)},
+	"egress":                         {set: setEgress},
 	"routes":                         {set: setRoutes},
 	"com.docker.network.internal":    {set: setBool(func(s *settings) *bool { return &s.internal })},
 	"com.docker.network.enable_ipv4": {}, // follows from the subnets
@@ -318,7 +320,7 @@ func ParseNetworkOptions(raw map[string]any, modes []string, mode string) (Netwo
 	}
 	n.Internal = n.Internal || s.internal
 	n.Options = s.Options
-	return n, nil
+	return n, checkVia(n)
 }
 
 // apply applies one option.

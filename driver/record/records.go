@@ -125,6 +125,8 @@ type Endpoint struct {
 	Service Service `json:",omitzero"`
 	// Groups are the container's policy groups, sorted: its own, or else the network's default.
 	Groups []string `json:",omitempty"`
+	// WayOut is set if the network's traffic leaves through this container: see Options.Via.
+	WayOut bool `json:",omitempty"`
 	// Rates includes the network's defaults for the options that the user did not set.
 	Rates  Rates  `json:",omitzero"`
 	Sender Sender `json:",omitzero"`
@@ -229,9 +231,15 @@ func (n Network) Hop(f Family) netip.Addr {
 	return n.Hop6
 }
 
+// WayOutKey is among the Exclusive names of a network's way out.
+const WayOutKey = "way out"
+
 // Exclusive returns the names and addresses that no two endpoints of a network may share.
 func (e Endpoint) Exclusive() []string {
 	list := []string{HostEnd(e.ID)}
+	if e.WayOut {
+		list = append(list, WayOutKey)
+	}
 	if e.MAC != (datapath.MAC{}) {
 		list = append(list, e.MAC.String())
 	}

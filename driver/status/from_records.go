@@ -58,6 +58,9 @@ func notable(n record.Network) map[string]string {
 	if o.Discovery.On() {
 		m["discovery"] = o.Discovery.String()
 	}
+	if o.Via.Set() {
+		m["egress"] = o.Via.String()
+	}
 	if o.NoAntispoof {
 		m["antispoof"] = "false"
 	}
@@ -137,7 +140,7 @@ func OfEndpoint(e record.Endpoint, link string, lost bool) Endpoint {
 	s := Endpoint{
 		ID: e.ID, Network: e.Network, Link: link, Addrs: slices.Clone(e.Addrs), MAC: e.MAC,
 		State: "up", Gateway: e.Programmed, Ports: []Port{}, Created: e.Created,
-		MTU: e.MTU, LeftOut: slices.Clone(e.LeftOut), Groups: slices.Clone(e.Groups), Rates: e.Rates.String(),
+		MTU: e.MTU, LeftOut: slices.Clone(e.LeftOut), Groups: slices.Clone(e.Groups), Rates: e.Rates.String(), WayOut: e.WayOut,
 	}
 	for _, r := range e.Routes {
 		s.Routes = append(s.Routes, Route{r.Destination, r.NextHop})

@@ -87,6 +87,8 @@ type Endpoint struct {
 	LeftOut []string `json:"leftOut,omitempty"`
 	// Groups are those of the network's policy to which the container belongs.
 	Groups []string `json:"groups,omitempty"`
+	// WayOut is set if the network's traffic leaves through this container.
+	WayOut bool `json:"wayOut,omitempty"`
 	// Rates has the endpoint's options for rate limits and packet marking.
 	Rates string `json:"rates,omitempty"`
 	// Refused counts the frames that the container sent from addresses that are not its own, or that only a router or

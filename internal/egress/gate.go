@@ -41,10 +41,10 @@ func New(c Config) *Gate {
 }
 
 // CheckEngineDNS returns an error if the host's DNS server has a loopback address. Engines before 28 may query such a server
-// from the host's namespace, which bypasses the rules for the container's network.
-func (g *Gate) CheckEngineDNS() error {
+// from the host's namespace, which bypasses the rules for the container's network. The error names the option.
+func (g *Gate) CheckEngineDNS(option string) error {
 	if a := resolver.Loopback(); a != "" {
-		return fmt.Errorf("option egress_allow: /etc/resolv.conf names %s, which this version of Docker queries for containers, bypassing weft; name another address of the DNS server there, or use Docker 28 or later", a)
+		return fmt.Errorf("option %s: /etc/resolv.conf names %s, which this version of Docker queries for containers, bypassing weft; name another address of the DNS server there, or use Docker 28 or later", option, a)
 	}
 	return nil
 }

@@ -27,6 +27,8 @@ const (
 	InternalNetwork   health.Code = "internal-network"
 	Policy            health.Code = "policy"
 	EgressRefused     health.Code = "egress-refused"
+	NoWayOut          health.Code = "no-way-out"
+	NotForwarded      health.Code = "not-forwarded"
 	Filtered          health.Code = "filtered"
 	SourceCheck       health.Code = "source-check"
 	NotListening      health.Code = "not-listening"

@@ -27,6 +27,7 @@ type collector struct {
 	Facts
 	say            func(string)
 	here, from, to *look.Place // to is nil for an address
+	wayOut         *look.Place // nil without Facts.WayOut
 }
 
 // Collect reads the facts, and sends a probe from the sender's network namespace. The calling thread
@@ -39,6 +40,9 @@ func Collect(ctx context.Context, src Sources, q Question) (Facts, error) {
 		return c.Facts, err
 	}
 	if err := c.chooseAddresses(ctx, q.IPv6); err != nil || !c.From.Addr.IsValid() || !c.To.Addr.IsValid() {
+		return c.Facts, err
+	}
+	if err := c.openWayOut(ctx, src.Engine); err != nil {
 		return c.Facts, err
 	}
 	send := c.probe
@@ -62,7 +66,7 @@ func newCollector(src Sources, q Question) *collector {
 }
 
 func (c *collector) close() {
-	for _, p := range []*look.Place{c.here, c.from, c.to} {
+	for _, p := range []*look.Place{c.here, c.from, c.to, c.wayOut} {
 		if p != nil {
 			p.Close()
 		}

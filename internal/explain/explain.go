@@ -30,7 +30,7 @@ func (w *pathCheck) block(where string, c cause) {
 func Explain(f Facts) Answer {
 	w := &pathCheck{Facts: &f}
 	for _, check := range []func(){
-		w.checkRunning, w.checkArrival, w.checkCommonNetwork, w.checkLANToBridge, w.checkSender, w.checkHostLinks, w.checkEgress, w.checkIsolation, w.checkHostRoutes, w.checkRemoteHost, w.checkNextHop, w.checkReceiver,
+		w.checkRunning, w.checkArrival, w.checkCommonNetwork, w.checkLANToBridge, w.checkSender, w.checkHostLinks, w.checkEgress, w.checkWayOut, w.checkIsolation, w.checkHostRoutes, w.checkRemoteHost, w.checkNextHop, w.checkReceiver,
 		func() { w.checkFirewall(false) }, func() { w.checkForwarding(false) }, w.checkListener,
 		w.checkReturnRoute, func() { w.checkFirewall(true) }, func() { w.checkForwarding(true) }, w.checkAnswered,
 	} {
@@ -52,6 +52,8 @@ func Explain(f Facts) Answer {
 		a.Why, a.Do = ", but only by its address: "+w.stop.why, w.stop.do
 	case w.stop != nil:
 		a.Differs = "a probe was answered, although " + w.stop.why
+	case f.WayOut.Name != "":
+		a.Why = ", through container " + f.WayOut.Name
 	}
 	if by, list := f.egressAllowlist(); by != "" && !f.listed(list) && a.Reachable && f.Port != 0 && a.Differs == "" {
 		a.Differs = fmt.Sprintf("egress_allow of network %s decides later, by the name that a program sends: weft status refused", by)

@@ -19,6 +19,16 @@ var (
 	far          = netip.MustParseAddr("192.0.2.9")
 )
 
+// throughVPN makes the facts those of an unanswered packet that passed some hooks in its network's way out.
+func throughVPN(f *Facts, hooks ...string) {
+	f.Networks[0].Options = map[string]string{"egress": "group:vpn"}
+	f.To, f.Outcome = Side{Kind: Address, Name: far.String(), Addr: far}, look.Silent
+	f.WayOut, f.Seen = Side{Name: "vpn", View: look.View{Forwards: true}}, map[Where][]look.Seen{}
+	for _, h := range hooks {
+		f.Seen[AtWayOut] = append(f.Seen[AtWayOut], look.Seen{Family: "inet", Hook: h})
+	}
+}
+
 // facts returns the facts of two containers on one network that reach each other.
 func facts() Facts {
 	side := func(name string, a netip.Addr, link int) Side {
@@ -128,6 +138,11 @@ func TestExplain(t *testing.T) {
 		"Docker keeps networks apart": {func(f *Facts) {
 			f.Outcome, f.Seen = look.Silent, map[Where][]look.Seen{AtHost: {{Family: "ip", Table: "filter", Chain: "DOCKER-ISOLATION-STAGE-2", Rule: 1, Dropped: true}}}
 		}, "filtered Docker", "dropped by Docker, not by weft: rule 1 of chain DOCKER-ISOLATION-STAGE-2"},
+		"no way out":                      {func(f *Facts) { throughVPN(f); f.WayOut = Side{} }, "no-way-out blue", "egress=group:vpn"},
+		"the way out is no router":        {func(f *Facts) { throughVPN(f); f.WayOut.View.Forwards = false }, "not-forwarded vpn", "net.ipv4.ip_forward is 0"},
+		"the way out has no route":        {func(f *Facts) { throughVPN(f, "arrived") }, "not-forwarded vpn", "no route to 192.0.2.9"},
+		"the way out has iptables-legacy": {func(f *Facts) { throughVPN(f, "arrived", "forwarding") }, "not-forwarded vpn", "iptables-legacy"},
+		"the tunnel is dead":              {func(f *Facts) { throughVPN(f, "arrived", "forwarding", "forwarded") }, "no-answer-elsewhere vpn", "gets no answer"},
 		"egress by name, a ping": {func(f *Facts) {
 			f.Networks[0].Options = map[string]string{"egress_allow": "github.com"}
 			f.To, f.Outcome = Side{Kind: Address, Name: far.String(), Addr: far}, look.Silent

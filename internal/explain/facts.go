@@ -12,6 +12,7 @@ import (
 // Facts is everything that an answer is derived from.
 type Facts struct {
 	From, To Side
+	WayOut   Side   // the container through which the packet must leave, if there is one
 	Port     uint16 // 0: a ping
 	UDP      bool   // Port is a UDP port
 	// behindPort is set if the receiver is the container behind a published port of this host.
@@ -41,6 +42,8 @@ const (
 	AtFrom Where = "from"
 	AtHost Where = "host"
 	AtTo   Where = "to"
+	// AtWayOut is that of Facts.WayOut.
+	AtWayOut Where = "way out"
 )
 
 // Kind says what one side is.

@@ -98,6 +98,9 @@ func (c *collector) trace(b look.Probe) map[Where]*look.Tracer {
 	if c.to != nil && !c.to.Same(c.here) && (c.from == nil || !c.to.Same(c.from)) {
 		places[AtTo] = c.to
 	}
+	if c.wayOut != nil {
+		places[AtWayOut] = c.wayOut
+	}
 	tracers := map[Where]*look.Tracer{}
 	for at, p := range places {
 		t, err := p.Trace(b)

@@ -1,0 +1,428 @@
+package driver
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	wire "github.com/docker/go-plugins-helpers/network"
+
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/plugin"
+)
+
+// sites are addresses that both the router and the way out have, so each sees the packets that take its path.
+var sites = []string{"203.0.113.7", "2001:db8:7::7"}
+
+// wayOutHost has a network with egress=group:vpn, on which the container web sends to the sites all the time.
+type wayOutHost struct {
+	*machine
+	t                      *testing.T
+	host, router, web, vpn *netnstest.NS
+	serial                 int    // of the last endpoint
+	out                    string // the endpoint of vpn
+	sent, leaked, answered [2]atomic.Int64
+}
+
+func newWayOutHost(t *testing.T) *wayOutHost {
+	t.Helper()
+	h := &wayOutHost{t: t, router: netnstest.New(t), web: netnstest.New(t), vpn: netnstest.New(t)}
+	// Until its link-local address is checked, for two seconds, a container finds no neighbor for packets that it forwards.
+	h.vpn.Exec("sysctl", "-w", "net.ipv6.conf.default.accept_dad=0")
+	h.powerOn()
+	h.machine = newHost(t)
+	h.createNetwork(net1, 1, "group:vpn")
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
+	receive := func(ns *netnstest.NS, at string, f func(c net.PacketConn, from net.Addr)) (c net.PacketConn) {
+		var err error
+		if ns.Do(func() { c, err = net.ListenPacket("udp", at) }); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = c.Close() })
+		wg.Go(func() {
+			for b := make([]byte, 16); ; {
+				_, from, err := c.ReadFrom(b)
+				if err != nil {
+					return
+				}
+				f(c, from)
+			}
+		})
+		return c
+	}
+	for i, site := range sites {
+		to := &net.UDPAddr{IP: net.ParseIP(site), Port: 9}
+		for _, ns := range []*netnstest.NS{h.router, h.vpn} {
+			ns.Exec("ip", "addr", "add", site, "dev", "lo", "nodad")
+		}
+		receive(h.router, to.String(), func(net.PacketConn, net.Addr) { h.leaked[i].Add(1) })
+		receive(h.vpn, to.String(), func(c net.PacketConn, from net.Addr) { _, _ = c.WriteTo([]byte("x"), from) })
+		c := receive(h.web, ":0", func(net.PacketConn, net.Addr) { h.answered[i].Add(1) })
+		wg.Go(func() {
+			for ; t.Context().Err() == nil; time.Sleep(time.Millisecond) {
+				if _, err := c.WriteTo([]byte("x"), to); err == nil {
+					h.sent[i].Add(1)
+				}
+			}
+		})
+	}
+	h.startWeb()
+	return h
+}
+
+// powerOn enters a new host, whose default routes lead to the router.
+func (h *wayOutHost) powerOn() {
+	h.host = netnstest.Enter(h.t)
+	h.host.Exec("ip", "link", "add", "lan0", "up", "type", "veth", "peer", "name", "lan1")
+	h.router.Take("lan1", "eth0", netip.MustParsePrefix("192.0.2.1/24"), netip.MustParsePrefix("2001:db8::1/64"))
+	h.host.Exec("sh", "-ec", `ip addr add 192.0.2.2/24 dev lan0; ip addr add 2001:db8::2/64 dev lan0 nodad
+		ip route add default via 192.0.2.1; ip route add default via 2001:db8::1
+		ip neigh add 2001:db8::1 dev lan0 lladdr 02:00:00:00:00:01`) // the link-local address is still tentative
+	h.router.Exec("ip", "link", "set", "eth0", "address", "02:00:00:00:00:01")
+}
+
+func (h *wayOutHost) createNetwork(id string, subnet int, egress string) {
+	h.t.Helper()
+	_, err := h.d.handleCreateNetwork(h.t.Context(), wire.CreateNetworkRequest{
+		NetworkID: id, Options: map[string]any{plugin.OptionEnableIPv4: true, plugin.OptionGeneric: map[string]any{"egress": egress}},
+		IPv4Data: []*wire.IPAMData{{Pool: fmt.Sprintf("10.%d.0.0/24", subnet), Gateway: fmt.Sprintf("10.%d.0.1/24", subnet)}},
+		IPv6Data: []*wire.IPAMData{{Pool: fmt.Sprintf("fd00:%d::/64", subnet), Gateway: fmt.Sprintf("fd00:%d::1/64", subnet)}},
+	})
+	h.ok("CreateNetwork", err)
+}
+
+// connect does the engine's part for a new endpoint with the address 10.SUBNET.0.LAST. ns may be nil.
+func (h *wayOutHost) connect(ns *netnstest.NS, network string, subnet, last int, sandbox string, options map[string]any) (id string, err error) {
+	h.serial++
+	id = strings.Repeat(fmt.Sprintf("%08x", h.serial), 8)
+	v4, v6 := fmt.Sprintf("10.%d.0.%d/24", subnet, last), fmt.Sprintf("fd00:%d::%d/64", subnet, last)
+	_, err = h.d.handleCreateEndpoint(h.t.Context(), plugin.CreateEndpointRequest{NetworkID: network, EndpointID: id, Options: options,
+		Interface: &wire.EndpointInterface{Address: v4, AddressIPv6: v6, MacAddress: fmt.Sprintf("02:00:00:01:%02x:%02x", h.serial>>8, h.serial&255)}})
+	if err != nil {
+		return id, err
+	}
+	at, err := h.d.handleJoin(h.t.Context(), plugin.JoinRequest{NetworkID: network, EndpointID: id, SandboxKey: sandbox, Options: options})
+	if err != nil || ns == nil {
+		return id, err
+	}
+	if at.Gateway+at.GatewayIPv6 != "" || !at.DisableGatewayService || ns == h.vpn && len(at.StaticRoutes) > 0 {
+		h.t.Errorf("Join answers %+v", at)
+	}
+	ns.Take(at.InterfaceName.SrcName, "eth0", netip.MustParsePrefix(v4), netip.MustParsePrefix(v6))
+	var routes strings.Builder
+	for _, r := range at.StaticRoutes {
+		fmt.Fprintf(&routes, "route add %s via %s\n", r.Destination, r.NextHop)
+	}
+	if routes.Len() > 0 {
+		ns.Exec("sh", "-c", `printf "$0" | ip -batch -`, routes.String())
+	}
+	return id, nil
+}
+
+var inGroup = map[string]any{"group": "vpn"}
+
+func (h *wayOutHost) startWeb() {
+	h.t.Helper()
+	_, err := h.connect(h.web, net1, 1, 2, "/web", realPorts)
+	h.ok("start web", err)
+}
+
+// startVPN starts the way out at one of a few addresses, so that some are reused with another MAC address.
+func (h *wayOutHost) startVPN() {
+	h.t.Helper()
+	var err error
+	if h.out, err = h.connect(h.vpn, net1, 1, 10+h.serial%3, "/vpn", inGroup); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h *wayOutHost) stopVPN() {
+	h.t.Helper()
+	_, err := h.d.handleLeave(h.t.Context(), wire.LeaveRequest{NetworkID: net1, EndpointID: h.out})
+	if err == nil {
+		_, err = h.d.handleDeleteEndpoint(h.t.Context(), wire.DeleteEndpointRequest{NetworkID: net1, EndpointID: h.out})
+	}
+	h.ok("stop vpn", err)
+}
+
+// await waits until counters of both families have grown, and returns how long that took.
+func (h *wayOutHost) await(what string, counters *[2]atomic.Int64, more int64) time.Duration {
+	h.t.Helper()
+	start, from := time.Now(), [2]int64{counters[0].Load(), counters[1].Load()}
+	for counters[0].Load() < from[0]+more || counters[1].Load() < from[1]+more {
+		if time.Sleep(time.Millisecond); time.Since(start) > 30*time.Second {
+			h.t.Fatalf("%s: %d for IPv4, %d for IPv6\n%s", what, counters[0].Load()-from[0], counters[1].Load()-from[1], h.host.Exec("sh", "-c", "ip rule; ip route show table all"))
+		}
+	}
+	return time.Since(start)
+}
+
+// closed lets the probe send some packets, and checks that none has ever reached the router.
+func (h *wayOutHost) closed(when string) {
+	h.t.Helper()
+	h.await(when+": packets sent", &h.sent, 5)
+	if v4, v6 := h.leaked[0].Load(), h.leaked[1].Load(); v4+v6 > 0 {
+		h.t.Fatalf("%s: %d packets of IPv4 and %d of IPv6 went past the way out", when, v4, v6)
+	}
+}
+
+func (h *wayOutHost) repair() {
+	h.t.Helper()
+	_, err := h.d.Reconcile(h.t.Context())
+	h.ok("repair", err)
+}
+
+func (h *wayOutHost) flush() { h.host.Exec("nft", "flush", "ruleset") }
+
+// TestWayOutFaults causes faults under a probe that never stops. Then it takes the block away, to show that the probe
+// would have seen a leak.
+func TestWayOutFaults(t *testing.T) {
+	t.Parallel()
+	hosts, rounds := 2, 16
+	if os.Getenv("WEFT_NIGHTLY") == "1" {
+		hosts, rounds = 5, 200
+	}
+	for i := range hosts {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			t.Parallel()
+			causeWayOutFaults(t, rounds)
+		})
+	}
+}
+
+func causeWayOutFaults(t *testing.T, rounds int) {
+	t.Helper()
+	h := newWayOutHost(t)
+	table := fmt.Sprint(record.RoutingTable(net1))
+	h.closed("without a way out")
+	h.startVPN()
+	h.await("answers", &h.answered, 1)
+	faults := []struct {
+		name        string
+		cause, cure func()
+	}{
+		{"flush", h.flush, h.repair},
+		{"plugin ended, flush", func() { h.kernel.Close(); h.flush() }, h.start},
+		{"recreated", h.stopVPN, h.startVPN},
+		{"stopped, flush", func() { h.stopVPN(); h.flush() }, func() { h.repair(); h.startVPN() }},
+		{"plugin ended, container died, flush", func() {
+			h.kernel.Close()
+			h.vpn.Exec("ip", "link", "del", "eth0")
+			h.flush()
+		}, func() { h.start(); h.startVPN() }},
+		{"table emptied, flush", func() {
+			h.host.Exec("sh", "-ec", "ip route flush table $0; ip -6 route flush table $0", table)
+			h.flush()
+		}, h.repair},
+		{"rules deleted", func() { h.host.Exec("sh", "-ec", "for f in -4 -4 -6 -6; do ip $f rule del table $0; done", table) }, h.repair},
+		{"reboot", func() {
+			h.kernel.Close()
+			for _, ns := range []*netnstest.NS{h.web, h.vpn, h.router} {
+				ns.Exec("ip", "link", "del", "eth0")
+			}
+			h.powerOn()
+			h.eps = openStore(t, filepath.Join(t.TempDir(), "run.db"))
+			h.start()
+			h.startWeb()
+			h.flush()
+		}, func() { h.repair(); h.startVPN() }},
+	}
+	var took, back []time.Duration
+	for i := range rounds {
+		f := faults[i%len(faults)]
+		f.cause()
+		h.closed(f.name)
+		start := time.Now()
+		f.cure()
+		cured := time.Since(start)
+		back, took = append(back, h.await(f.name+": answers", &h.answered, 2)), append(took, cured)
+		h.closed(f.name + ", cured")
+	}
+	h.idle("the faults")
+	slices.Sort(took)
+	slices.Sort(back)
+	t.Logf("%d faults, %d packets; the cure takes %v (median), at most %v; answers come %v later, at most %v",
+		rounds, h.sent[0].Load()+h.sent[1].Load(), took[rounds/2], took[rounds-1], back[rounds/2], back[rounds-1])
+	if counts := h.web.Exec("nstat", "-asz", "IcmpInRedirects", "Icmp6InRedirects"); len(regexp.MustCompile(`Redirects +0 `).FindAllString(counts, -1)) != 2 {
+		t.Errorf("the container got redirects: %s", counts)
+	}
+	h.flush()
+	h.host.Exec("sh", "-ec", "for f in -4 -4 -6 -6; do ip $f rule del table $0; done", table)
+	h.await("leaks without the block", &h.leaked, 1)
+}
+
+// TestWayOutPorts has clients of a published port on the LAN and in the network, with and without the way out.
+func TestWayOutPorts(t *testing.T) {
+	t.Parallel()
+	for _, filter := range []string{"0", "1", "2"} {
+		t.Run("rp_filter="+filter, func(t *testing.T) {
+			t.Parallel()
+			h := newWayOutHost(t)
+			h.host.Exec("sysctl", "-w", "net.ipv4.conf.all.rp_filter="+filter)
+			h.repair()
+			if got := h.host.Exec("sysctl", "-n", "net.ipv4.conf.all.src_valid_mark"); strings.HasPrefix(got, "0") != (filter == "0") {
+				t.Errorf("src_valid_mark is %s", got)
+			}
+			for ns, at := range map[*netnstest.NS]string{h.web: ":80", h.host: ":3128"} {
+				ns.Do(func() {
+					l, err := net.Listen("tcp", at)
+					if err != nil {
+						t.Fatal(err)
+					}
+					t.Cleanup(func() { _ = l.Close() })
+				})
+			}
+			dial := func(ns *netnstest.NS, from, to string, want bool) {
+				t.Helper()
+				d := net.Dialer{Timeout: map[bool]time.Duration{true: 20 * time.Second, false: 100 * time.Millisecond}[want]}
+				d.LocalAddr, _ = net.ResolveTCPAddr("tcp", from)
+				ns.Do(func() {
+					c, err := d.Dial("tcp", to)
+					if err == nil {
+						_ = c.Close()
+					}
+					if (err == nil) != want {
+						t.Errorf("from %s to %s: %v", from, to, err)
+					}
+				})
+			}
+			h.router.Exec("ip", "addr", "add", "192.168.7.7", "dev", "lo")
+			for range 2 {
+				dial(h.router, ":0", "192.0.2.2:8080", true)
+				dial(h.router, "192.168.7.7:0", "192.0.2.2:8080", true)
+				dial(h.router, ":0", "[2001:db8::2]:8080", true)
+				dial(h.web, ":0", "192.0.2.2:8080", true)
+				dial(h.host, ":0", "127.0.0.1:8080", true)
+				if h.out == "" {
+					h.startVPN()
+					h.await("answers", &h.answered, 1)
+				}
+			}
+			dial(h.router, ":0", "192.0.2.2:3128", true)
+			dial(h.web, ":0", "10.1.0.1:3128", false)
+			dial(h.web, ":0", "[fd00:1::1]:3128", false)
+			h.closed("with published ports")
+		})
+	}
+}
+
+// TestWayOutRules has another program that adds rules as wg-quick does. Then the records are lost.
+func TestWayOutRules(t *testing.T) {
+	t.Parallel()
+	h := newWayOutHost(t)
+	h.startVPN()
+	for _, change := range []string{"add", "del"} {
+		h.host.Exec("sh", "-ec", "for f in -4 -6; do ip $f rule $0 not fwmark 51820 table main; ip $f rule $0 table main suppress_prefixlength 0; done", change)
+		h.repair()
+		want := map[string]string{"add": "996:", "del": "999:"}[change]
+		if rules := strings.Split(h.host.Exec("ip", "-d", "rule"), "\n"); !strings.HasPrefix(rules[1], want) || !strings.Contains(rules[2], "unreachable proto kernel") {
+			t.Errorf("after %s: %q", change, rules)
+		}
+		h.await("answers", &h.answered, 2)
+		h.closed("beside other rules")
+	}
+
+	h.nets, h.eps = openStore(t, filepath.Join(t.TempDir(), "weft.db")), openStore(t, filepath.Join(t.TempDir(), "run.db"))
+	h.restart()
+	h.await("answers without records", &h.answered, 2)
+	h.closed("without records")
+	h.createNetwork(net1, 1, "group:vpn")
+	h.await("answers without the container's record", &h.answered, 2)
+	// Without options, only the kernel shows that this container is the way out.
+	h.ok("Adopt", h.d.Adopt(t.Context(), plugin.CreateEndpointRequest{NetworkID: net1, EndpointID: h.out,
+		Interface: &wire.EndpointInterface{Address: "10.1.0.11/24", AddressIPv6: "fd00:1::11/64", MacAddress: "02:00:00:01:00:02"}}, "/vpn"))
+	if !h.d.networks[net1].endpoints[h.out].rec.WayOut {
+		t.Error("the restored record is not that of a way out")
+	}
+	_, err := h.d.handleDeleteNetwork(t.Context(), wire.DeleteNetworkRequest{NetworkID: net1})
+	if left := h.host.Exec("sh", "-c", "ip rule; ip -6 rule; ip route show table all"); err != nil || strings.Contains(left, fmt.Sprint(record.RoutingTable(net1))) {
+		t.Errorf("after DeleteNetwork: %v\n%s", err, left)
+	}
+}
+
+func TestWayOutUninstall(t *testing.T) {
+	t.Parallel()
+	h := newWayOutHost(t)
+	h.web.Exec("ip", "link", "del", "eth0")
+	_, err := h.kernel.Uninstall(t.Context())
+	if left := h.host.Exec("sh", "-c", "ip rule; ip -6 rule; ip route show table all"); err != nil || strings.Contains(left, fmt.Sprint(record.RoutingTable(net1))) {
+		t.Errorf("after Uninstall: %v\n%s", err, left)
+	}
+}
+
+// TestWayOutRefusals has a second way out, a loop over two networks, and names.
+func TestWayOutRefusals(t *testing.T) {
+	t.Parallel()
+	h := newWayOutHost(t)
+	h.startVPN()
+	connect := func(network string, subnet, last int, sandbox string, options map[string]any, refusal string) {
+		t.Helper()
+		if _, err := h.connect(nil, network, subnet, last, sandbox, options); (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
+			t.Errorf("%s on 10.%d.0.%d: %v, want %q", sandbox, subnet, last, err, refusal)
+		}
+	}
+	connect(net1, 1, 20, "/second", inGroup, "has its way out already")
+
+	h.createNetwork(net2, 2, "group:vpn")
+	connect(net2, 2, 2, "/tor", inGroup, "")
+	connect(net1, 1, 21, "/tor", nil, "") // a chain
+	connect(net2, 2, 3, "/vpn", nil, "in a loop")
+
+	h.createNetwork(net3, 3, "container:tunnel")
+	connect(net3, 3, 2, "/unnamed", nil, "egress=group:vpn")
+	h.d.ipam.RequestedBy = func(_ string, _ netip.Prefix, a netip.Addr) string {
+		return map[string]string{"10.3.0.3": "app", "10.3.0.4": "tunnel"}[a.String()]
+	}
+	connect(net3, 3, 3, "/app", inGroup, "")
+	connect(net3, 3, 4, "/tunnel", nil, "")
+	h.restart()
+	if routes := h.host.Exec("ip", "route", "show", "table", fmt.Sprint(record.RoutingTable(net3))); !strings.Contains(routes, "default via 10.3.0.4") {
+		t.Errorf("routes by name: %s", routes)
+	}
+}
+
+func TestWayOutContradictions(t *testing.T) {
+	const bridge = "egress=group:vpn com.docker.network.bridge."
+	for options, want := range map[string]string{
+		"egress=group:":     "name one group",
+		"egress=group:a,b":  "name one group",
+		"egress=group:lan":  "keyword",
+		"egress=container:": "not the name of a container",
+		"egress=vpn":        "group:NAME",
+		"egress=group:vpn com.docker.network.internal=true":       "--internal",
+		"egress=group:vpn bridge=br0":                             "conflicts with bridge=br0",
+		"egress=group:vpn egress_allow=a.example":                 "conflicts with egress_allow",
+		"egress=group:vpn discovery=mdns":                         "conflicts with discovery",
+		"egress=group:vpn policy=closed":                          "conflicts with a policy",
+		"egress=group:vpn group=vpn":                              "every container",
+		"egress=group:vpn reply=same":                             "conflicts with reply",
+		"egress=group:vpn routes=0.0.0.0/0_via_10.1.0.1":          "a default route",
+		"egress=group:vpn com.docker.network.host_ipv4=192.0.2.1": "host_ipv4",
+		bridge + "enable_icc=false":                               "enable_icc",
+		bridge + "enable_ip_masquerade=false":                     "enable_ip_masquerade",
+		bridge + "gateway_mode_ipv4=routed":                       "gateway modes",
+		bridge + "inhibit_ipv4=true":                              "inhibit_ipv4",
+		bridge + "trusted_host_interfaces=x":                      "trusted_host_interfaces",
+	} {
+		if _, err := (bridgeCase{options: options, v4: true}).network(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", options, err, want)
+		}
+	}
+	for _, mode := range []string{record.ModeMacvlan, record.ModeIPvlan, record.ModeOverlay} {
+		_, err := record.ParseNetworkOptions(map[string]any{plugin.OptionGeneric: map[string]any{"egress": "group:vpn"}}, []string{mode}, mode)
+		if err == nil || !strings.Contains(err.Error(), "belongs to mode bridge") {
+			t.Errorf("mode %s: %v", mode, err)
+		}
+	}
+}

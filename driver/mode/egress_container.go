@@ -1,0 +1,88 @@
+package mode
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// checkVia rejects options that conflict with a container as the way out.
+func checkVia(n record.Network) error {
+	o := n.Options
+	if !o.Via.Set() {
+		return nil
+	}
+	const bridge, notByHost = "com.docker.network.bridge.", "nothing leaves through this host"
+	for _, c := range []struct {
+		given     bool
+		what, why string
+	}{
+		{o.Bridge != "", "bridge=" + o.Bridge, "traffic on an existing bridge bypasses this host"},
+		{len(o.EgressAllow) > 0, "egress_allow", "that connects from this host"},
+		{o.DNS, "dns=true", "this host would resolve names past the container"},
+		{o.Discovery.On(), "discovery", "this host would relay to the LAN past the container"},
+		{!o.Policy.Zero(), "a policy", "its rules cannot tell the container from the traffic that it forwards"},
+		{!o.ICC, bridge + "enable_icc=false", "the container must reach the others"},
+		{slices.Contains(o.Groups, o.Via.Group), "the network's option group=" + o.Via.Group, "every container would be the way out"},
+		{!o.Masquerade, bridge + "enable_ip_masquerade=false", notByHost},
+		{o.Host4.IsValid() || o.Host6.IsValid(), "com.docker.network.host_ipv4 and host_ipv6", notByHost},
+		{o.Gateway4 != record.GatewayNAT || o.Gateway6 != record.GatewayNAT, "gateway modes other than nat", notByHost},
+		{len(o.Trusted) > 0, bridge + "trusted_host_interfaces", notByHost},
+		{o.Reply != "", "reply", notByHost},
+		{o.InhibitIPv4, bridge + "inhibit_ipv4", "containers send to the gateway's address"},
+		{slices.ContainsFunc(n.Subnets, func(s record.Subnet) bool { return s.Router() != s.Gateway.Addr() }),
+			"--aux-address DefaultGatewayIPv4 and DefaultGatewayIPv6", "traffic would bypass this host"},
+		{slices.ContainsFunc(o.Routes, func(r record.Route) bool { return r.Destination.Bits() == 0 }),
+			"a default route in routes", "Docker would resolve names past the container"},
+	} {
+		if c.given {
+			return fmt.Errorf("option egress=%s: conflicts with %s, because %s; remove one of the two", o.Via, c.what, c.why)
+		}
+	}
+	return nil
+}
+
+// viaNetwork returns the objects that keep a network's traffic in until its way out adds a route.
+//
+// The table has no route to the network's own subnet. With one, the host would take the sender for a neighbor of the
+// next hop and send it ICMP redirects, which outlast the container.
+func viaNetwork(n record.Network, br string) datapath.State {
+	table := record.RoutingTable(n.ID)
+	s := datapath.State{Rules: []datapath.Rule{{Link: br, Table: table}}, Elements: []datapath.Element{{Set: datapath.SetDiverted, Link: br}}}
+	for _, f := range record.Families {
+		if n.Has(f) {
+			s.TableRoutes = append(s.TableRoutes, datapath.TableRoute{Table: table, To: f.All()})
+		}
+	}
+	for _, sub := range n.Subnets {
+		s.Elements = append(s.Elements,
+			datapath.Element{Set: datapath.SetDivertedNet, Net: sub.Pool}, datapath.Element{Set: datapath.SetHairpin, Net: sub.Pool, Link: br})
+	}
+	return s
+}
+
+// viaEndpoint returns the objects that an endpoint adds on such a network. The neighbor entry of the way out makes the
+// route work at once, even if another container had the address before.
+func viaEndpoint(n record.Network, e record.Endpoint, br string) datapath.State {
+	s := datapath.State{SourceMarks: slices.ContainsFunc(e.Ports, func(p record.PublishedPort) bool { return p.Host.Addr().Is4() })}
+	if !e.WayOut {
+		return s
+	}
+	for _, a := range e.Addrs {
+		s.TableRoutes = append(s.TableRoutes, datapath.TableRoute{Table: record.RoutingTable(n.ID), To: record.FamilyOf(a.Addr()).All(), Link: br, Via: a.Addr()})
+		s.Neighbors = append(s.Neighbors, datapath.Neighbor{Link: br, Addr: a.Addr(), MAC: e.MAC})
+	}
+	return s
+}
+
+// allowedSources returns the source addresses that an endpoint may use besides its own. The way out passes on replies
+// from anywhere.
+func allowedSources(e record.Endpoint) []netip.Prefix {
+	if e.WayOut {
+		return []netip.Prefix{record.IPv4.All(), record.IPv6.All()}
+	}
+	return e.Sender.Addrs
+}

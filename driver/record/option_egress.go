@@ -1,0 +1,93 @@
+package record
+
+import (
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/driver/policy"
+)
+
+// Via selects the container through which a network's traffic leaves. At most one field is set.
+type Via struct {
+	Group     string `json:",omitempty"`
+	Container string `json:",omitempty"`
+}
+
+// Set reports whether traffic leaves through a container.
+func (v Via) Set() bool { return v != Via{} }
+
+// String returns the value of the option egress.
+func (v Via) String() string {
+	if v.Container != "" {
+		return "container:" + v.Container
+	}
+	return "group:" + v.Group
+}
+
+// Selects reports whether a container with this name and these groups is the one.
+func (v Via) Selects(name string, groups []string) bool {
+	return v.Container != "" && v.Container == name || slices.Contains(groups, v.Group)
+}
+
+// ErrNameUnknown is the error of egress=container:NAME if the engine does not tell names in time.
+func (v Via) ErrNameUnknown() error {
+	return fmt.Errorf("option egress=%s: needs Docker 29 or later and weft's IPAM, because names must be known before containers start; "+
+		"create the network with -o egress=group:vpn, and give %s the endpoint option group=vpn", v, v.Container)
+}
+
+// containerName matches the names that Docker accepts.
+var containerName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$`)
+
+func setEgress(s *settings, v string) error {
+	switch kind, name, _ := strings.Cut(v, ":"); kind {
+	case "group":
+		groups, err := policy.ParseGroups(name)
+		if name == "" || len(groups) > 1 {
+			return errors.New("name one group, as in egress=group:vpn")
+		}
+		if err != nil {
+			return err
+		}
+		s.Via.Group = groups[0]
+	case "container":
+		if !containerName.MatchString(name) {
+			return fmt.Errorf("%q is not the name of a container; write it as egress=container:vpn", Clip(name))
+		}
+		s.Via.Container = name
+	default:
+		if s.Egress = Egress(v); !slices.Contains([]Egress{EgressDriver, EgressEngine, EgressNone}, s.Egress) {
+			return notAChoice("a choice", v, []string{"driver", "engine", "none", "group:NAME", "container:NAME"})
+		}
+		return nil
+	}
+	s.Egress = EgressDriver // weft provides the gateway and publishes ports
+	return nil
+}
+
+// checkVia rejects Via where the host does not route for the containers of a single host.
+func checkVia(n Network) error {
+	switch v := n.Options.Via; {
+	case !v.Set():
+	case n.Mode != ModeBridge:
+		return fmt.Errorf("option egress=%s: belongs to mode bridge, not to mode %s; remove it, or use -o mode=bridge", v, n.Mode)
+	case n.Internal:
+		return fmt.Errorf("option egress=%s: conflicts with --internal, which allows no egress; remove one of the two", v)
+	}
+	return nil
+}
+
+// NoDefaultRoute reports whether containers get other routes instead of a default route, so that the engine does not
+// resolve names for them from the host.
+func (o Options) NoDefaultRoute() bool { return len(o.EgressAllow) > 0 || o.Via.Set() }
+
+// RoutingTable returns the number of a network's own routing table. It is one of 2^30, far above those that people
+// choose.
+func RoutingTable(network string) uint32 {
+	h := fnv.New32a()
+	_, _ = h.Write([]byte(network)) // a hash never fails
+	return 1<<30 | h.Sum32()>>2
+}

@@ -1,0 +1,200 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	vpnFile = "../examples/vpn.yaml"
+	// vpnSite is an address of the client's machine, which is the VPN's other end and the internet.
+	vpnSite = "1.1.1.1"
+)
+
+// importWireGuardImage builds the substitute for the example's image from this machine's programs.
+func (e *engine) importWireGuardImage(t *testing.T) {
+	t.Helper()
+	const script = `
+		mkdir "$1/root"; cd "$1/root"; tar xf "$2"; rm bin/sh bin/ip
+		for n in grep sed; do ln -s busybox bin/$n; done
+		set -- /usr/lib/*/xtables/lib*_standard.so /usr/lib/*/xtables/libxt_conntrack.so /usr/lib/*/xtables/libxt_CT.so /usr/lib/*/xtables/lib[ix]*t_MASQUERADE.so
+		cp -L --parents "$@" .
+		for n in sh ip iptables wg wireguard-go; do p=$(command -v $n); cp -L $p bin/$n; set -- "$@" $p; done
+		cp -L --parents $(ldd "$@" | grep -o '/[^ ]* (' | tr -d '(' | sort -u) .
+		tar cf ../image.tar .`
+	dir := t.TempDir()
+	if _, err := output(exec.Command("sh", "-ec", script, "sh", dir, suite.image)); err != nil {
+		t.Fatal(err)
+	}
+	e.must(t, "import", filepath.Join(dir, "image.tar"), "lscr.io/linuxserver/wireguard:latest")
+}
+
+// vpnProvider makes the client's machine the other end of the tunnel, and writes the wg0.conf that it hands out. It
+// counts the packets to vpnSite that come through the tunnel, and those that do not.
+func (e *engine) vpnProvider(t *testing.T) {
+	t.Helper()
+	const script = `
+		cd "$1"; umask 077; wg genkey >provider.key; wg genkey >customer.key
+		ip addr add $3/32 dev lo
+		until wg set $4 listen-port 51820 private-key provider.key peer $(wg pubkey <customer.key) allowed-ips 10.64.0.2; do
+			[ $((tries += 1)) -lt 300 ]; sleep 0.1
+		done
+		ip addr add 10.64.0.1/24 dev $4; ip link set $4 up
+		printf '[Interface]\nPrivateKey = %s\nAddress = 10.64.0.2/32\nDNS = 10.64.0.1\n[Peer]\nPublicKey = %s\nAllowedIPs = 0.0.0.0/0\nEndpoint = %s:51820\n' \
+			$(cat customer.key) $(wg pubkey <provider.key) $2 >wg0.conf
+		nft "add table ip count; add counter ip count tunnel; add counter ip count past; add chain ip count in { type filter hook prerouting priority 0; }
+			add rule ip count in iifname $4 ip daddr $3 counter name tunnel; add rule ip count in iifname lan0 ip daddr $3 counter name past"`
+	c, name := e.lan.client, fmt.Sprint("wgx", os.Getpid()) // its socket's name is one for all namespaces
+	t.Cleanup(func() { _ = os.Remove("/var/run/wireguard/" + name + ".sock") })
+	start := func(args ...string) {
+		cmd := c.inNet(args...)
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { end(cmd) })
+	}
+	start("wireguard-go", "-f", name)
+	c.net(t, "sh", "-ec", script, "sh", e.dir, client4, vpnSite, name)
+	program := filepath.Join(e.dir, "dnsmasq-vpn") // Debian's AppArmor profile applies to the original path
+	c.net(t, "sh", "-c", `cp "$(command -v dnsmasq)" "$0"`, program)
+	start(program, "--keep-in-foreground", "--conf-file=/dev/null", "--user=root", "--group=root", "--pid-file=", "--no-resolv", "--no-hosts",
+		"--address=/site.test/"+vpnSite, "--local=/test/", "--interface="+name)
+	c.serve(t, "tcp:7000")
+}
+
+// providerCount returns the value of one of the provider's counters.
+func (e *engine) providerCount(t *testing.T, name string) int {
+	t.Helper()
+	m := regexp.MustCompile(`packets (\d+)`).FindStringSubmatch(e.lan.client.net(t, "nft", "list", "counter", "ip", "count", name))
+	n, err := strconv.Atoi(m[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// explain runs weft explain on the host.
+func (e *engine) explain(t *testing.T, from, to string) (string, error) {
+	t.Helper()
+	c := e.inside(suite.weft, "explain", "--socket", filepath.Join(e.state(t), "admin.sock"), from, to)
+	c.Env = append(os.Environ(), "DOCKER_HOST=unix://"+e.socket())
+	out, err := c.CombinedOutput()
+	return string(out), err
+}
+
+// TestVPNExample runs examples/vpn.yaml with a real tunnel, and then causes faults under a container that never stops
+// sending. The package driver has a test with many more faults.
+func TestVPNExample(t *testing.T) {
+	t.Parallel()
+	const vpn, web = "example-vpn-1", "example-web-1"
+	e := newEngine(t, nil)
+	route := func() { e.net(t, "ip", "route", "replace", vpnSite, "via", client4) }
+	route()
+	e.installPlugin(t)
+	e.vpnProvider(t)
+	e.importWireGuardImage(t)
+	e.must(t, "import", "--change", standIns["nginx:alpine"], suite.image, "nginx:alpine")
+	if err := e.compose(vpnFile, "example", "up", "-d"); err != nil {
+		t.Fatal(err)
+	}
+	e.must(t, "run", "-d", "--name", "pinger", "--restart", "always", "--network", "example_private", "nginx:alpine", "sh", "-c", "while sleep 0.01; do ping -q -i 0.01 "+vpnSite+"; done")
+	flows := func(when string) {
+		t.Helper()
+		before := e.providerCount(t, "tunnel")
+		eventually(t, 30*time.Second, "traffic in the tunnel "+when, func() error {
+			if e.providerCount(t, "tunnel") == before {
+				out, err := e.explain(t, "pinger", vpnSite)
+				return fmt.Errorf("none: %s %w", out, err)
+			}
+			return nil
+		})
+		if n := e.providerCount(t, "past"); n > 0 {
+			t.Fatalf("%s: %d packets went past the tunnel", when, n)
+		}
+	}
+	explains := func(to string, want ...string) {
+		t.Helper()
+		out, err := e.explain(t, web, to)
+		for _, w := range want {
+			if text := fmt.Sprint(out, err); !strings.Contains(text, w) {
+				t.Errorf("weft explain does not say %q: %s", w, text)
+			}
+		}
+	}
+	inVPN := func(args ...string) { t.Helper(); e.must(t, append([]string{"exec", vpn}, args...)...) }
+
+	flows("at first")
+	w := newWorld(t, e, ours)
+	w.pids["web"] = e.must(t, "inspect", "-f", "{{.State.Pid}}", web)
+	if got := w.dialFrom("web", "tcp", "name/www.site.test:7000", "-wait", "10s"); got != "client sees 10.64.0.2" {
+		t.Errorf("by name: %s", got)
+	}
+	e.sees(t, e.lan.client, host4+":8080", client4)
+	explains(vpnSite, "reaches "+vpnSite+", through container "+vpn)
+	inVPN("iptables", "-I", "FORWARD", "-j", "DROP")
+	explains(vpnSite, vpn+", the way out of network example_private, does not forward", "chain FORWARD")
+	e.must(t, "stop", vpn)
+	explains(vpnSite, "no such container runs on it")
+	e.sees(t, e.lan.client, host4+":8080", client4)
+
+	old := e.must(t, "run", "-d", "--network", "example_private", "nginx:alpine") // it may get the address of vpn
+	if err := e.compose(vpnFile, "example", "up", "-d", "--force-recreate", "vpn"); err != nil {
+		t.Fatal(err)
+	}
+	flows("recreated")
+	e.must(t, "rm", "-f", old)
+	if err := e.tryRun("second", "--network", "name=example_private,driver-opt=group=vpn"); err == nil || !strings.Contains(err.Error(), "has its way out already") {
+		t.Errorf("a second way out: %v", err)
+	}
+	_, _ = e.docker("rm", "-f", "second")
+
+	e.allow("", 0, 200, "the firewall is flushed and the plugin killed")
+	e.net(t, "nft", "flush", "ruleset")
+	e.killPlugin(t)
+	e.waitPlugin(t)
+	flows("killed")
+	e.checkIdle(t)
+
+	e.reboot(t, route)
+	e.waitPlugin(t)
+	eventually(t, 30*time.Second, "the pinger runs", func() error {
+		_, err := e.docker("exec", "pinger", "sleep", "0.3")
+		return err
+	})
+	e.must(t, "start", vpn)
+	flows("rebooted")
+
+	// Without rules, the provider counts packets.
+	pid := e.pluginPID(t)
+	e.allow("", 0, 200, "the rules are deleted")
+	_, _ = output(e.signal("STOP", pid))
+	e.net(t, "sh", "-ec", "nft flush ruleset; ip rule del priority 999; ip rule del priority 999")
+	eventually(t, 30*time.Second, "packets past the tunnel", func() error {
+		if e.providerCount(t, "past") == 0 {
+			return fmt.Errorf("none to %s", vpnSite)
+		}
+		return nil
+	})
+	_, _ = output(e.signal("CONT", pid))
+	eventually(t, 30*time.Second, "the rules are back", func() error {
+		_, err := output(e.inNet("sh", "-c", "ip rule | grep -q unreachable"))
+		return err
+	})
+
+	_, err := e.docker("network", "create", "-d", ours, "--ipam-driver", ours, "-o", "egress=container:vpn", "named")
+	if err == nil { // engine 28 creates networks as 29 does
+		err = e.tryRun("named", "--network", "named")
+	}
+	if suite.version.major < 29 && (err == nil || !strings.Contains(err.Error(), "egress=group:vpn")) {
+		t.Errorf("a way out by name: %v", err)
+	}
+}
