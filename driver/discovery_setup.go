@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 )
 
@@ -38,4 +39,19 @@ func (d *Driver) PublishedBy(networkID string, a netip.Addr) []record.PublishedP
 		}
 	}
 	return nil
+}
+
+// PolicyOf returns a network's policy, and the container with an address. If no container has the address, the parties
+// stand for every container. An unknown network allows nothing.
+func (d *Driver) PolicyOf(networkID string, a netip.Addr) (policy.Policy, []policy.Party) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	p := policy.Policy{Closed: true, Egress: policy.EgressNone}
+	if n := d.networks[networkID]; n != nil {
+		p = n.rec.Options.Policy
+		if e := n.holders[a.String()]; e != nil && e.holds() {
+			return p, []policy.Party{{Member: true, Groups: e.rec.Groups}}
+		}
+	}
+	return p, p.EveryMember()
 }

@@ -177,6 +177,7 @@ func TestDiscovery(t *testing.T) {
 	t.Run("running", func(t *testing.T) {
 		h := home{e: e, lan: e.lan.client.vantage(t), host: e.vantage(t), inside: e.vantageOf(t, container), addr: addr}
 		h.heardOnLAN, h.heardInside = h.lan.overhear(), h.inside.overhear()
+		h.setPolicy(t, "policy=closed\nallow *,host,198.51.100.0/24 -> *")
 		h.wol(t)
 		searched := h.ssdp(t)
 		h.mdns(t)
@@ -186,6 +187,9 @@ func TestDiscovery(t *testing.T) {
 		e.killPlugin(t)
 		e.waitPlugin(t)
 		h.lan.ask(h.instance(), "SRV", "8124", "-legacy")
+
+		h.forbidden(t)
+		h.flood(t)
 
 		binary := strconv.Quote(string(netip.MustParseAddr(addr).AsSlice()))
 		lacks(t, h.heardOnLAN(), addr, strings.Trim(binary, `"`), "Secret", `\tassistant`, "admin=", "taken.xml", "closed.xml", "short!", "longer")
@@ -237,6 +241,43 @@ func (h home) mdns(t *testing.T) {
 		h.lan.ask("nas.local.", "A", host4, "-legacy", "-server", host4)
 	}
 	h.lan.ask("_ssh._tcp.local.", "PTR", "Login", "-qu")
+}
+
+func (h home) setPolicy(t *testing.T, rules string) {
+	t.Helper()
+	file := filepath.Join(h.e.dir, "policy")
+	if err := os.WriteFile(file, []byte(rules), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := h.e.weft(t, "policy", "set", h.e.networkID(t, "example_home"), file); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// forbidden checks that the relay follows a change of the policy. It handles the packets of one link in order, so a
+// later one that arrives proves that an earlier one was dropped.
+func (h home) forbidden(t *testing.T) {
+	t.Helper()
+	h.setPolicy(t, "deny * -> 198.51.100.99/32 udp 7")
+	h.inside.run(suite.probe, "emit", "255.255.255.255:7"+magic("denied"), "255.255.255.255:9"+magic("passed"))
+	lacks(t, await(t, h.heardOnLAN, "passed"), "denied")
+	h.setPolicy(t, "policy=open")
+}
+
+// flood sends more magic packets than the limit. The bound grows with the time taken, so speed does not matter.
+func (h home) flood(t *testing.T) {
+	t.Helper()
+	began := time.Now()
+	for range 10 { // in bursts that fit into a socket's buffer
+		h.inside.run(append([]string{suite.probe, "emit"}, slices.Repeat([]string{"255.255.255.255:9" + magic("plenty")}, 100)...)...)
+	}
+	heard := await(t, func() string {
+		h.inside.run(suite.probe, "emit", "255.255.255.255:9"+magic("latest"))
+		return h.heardOnLAN()
+	}, "latest")
+	if n, most := strings.Count(heard, `\xffplenty`), 100*(int(time.Since(began).Seconds())+2); n == 0 || n > most {
+		t.Errorf("%d of 1,000 packets crossed, want 1 to %d", n, most)
+	}
 }
 
 // move takes the default route to another interface, and deletes that.
@@ -301,11 +342,13 @@ func (h home) ssdp(t *testing.T) (wait func()) {
 	}
 }
 
+// magic returns a Wake-on-LAN packet as probe emit takes it.
+func magic(mac string) string {
+	return "=ffffffffffff" + strings.Repeat(hex.EncodeToString([]byte(mac)), 16)
+}
+
 func (h home) wol(t *testing.T) {
 	t.Helper()
-	magic := func(mac string) string {
-		return "=ffffffffffff" + strings.Repeat(hex.EncodeToString([]byte(mac)), 16)
-	}
 	h.inside.run(suite.probe, "emit", "255.255.255.255:9"+magic("short!")[:201], "255.255.255.255:9"+magic("longer")+"00",
 		"255.255.255.255:9"+magic("first!"), "198.51.100.255:7"+magic("second"))
 	await(t, h.heardOnLAN, host4+` > 255.255.255.255:9 "\xff\xff\xff\xff\xff\xfffirst!`, host4+` > 198.51.100.255:7 "\xff\xff\xff\xff\xff\xffsecond`)

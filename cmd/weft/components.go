@@ -15,6 +15,7 @@ import (
 	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/driver/lease"
 	"github.com/weftnet/weft/driver/mode"
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/dhcp"
@@ -165,6 +166,8 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 	}
 	p.discovery = discovery.New(discovery.Config{Host: p.kernel, HostName: name, Log: log, Published: func(network string, a netip.Addr) []record.PublishedPort {
 		return p.driver.PublishedBy(network, a) // p.driver is set below, before the relay runs
+	}, Policy: func(network string, a netip.Addr) (policy.Policy, []policy.Party) {
+		return p.driver.PolicyOf(network, a)
 	}})
 	c.Discovery = p.discovery
 	if s.scope == scopeGlobal {

@@ -1,13 +1,16 @@
 package mode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
 )
 
 // checkDiscovery rejects discovery where the relay would be a way past the network's limits, or has nothing to do.
@@ -26,14 +29,32 @@ func checkDiscovery(n record.Network) error {
 		return fmt.Errorf("option discovery: would bypass egress=%s; remove one of the two", o.Egress)
 	case len(o.EgressAllow) > 0:
 		return errors.New("option discovery: would bypass egress_allow; remove one of the two")
-	case !o.Policy.Zero():
-		return errors.New("option discovery: would bypass the network's policy; use a network of its own for each")
 	case slices.ContainsFunc(n.Subnets, func(s record.Subnet) bool { return s.Router() != s.Gateway.Addr() }):
 		return errors.New("option discovery: would bypass the router that --aux-address DefaultGatewayIPv4 or DefaultGatewayIPv6 names; remove one of the two")
 	case !slices.ContainsFunc(gateways(n), func(p netip.Prefix) bool { return p.Addr().Is4() }):
 		return errors.New("option discovery: needs an IPv4 address on the bridge; add an IPv4 --subnet, or remove com.docker.network.bridge.inhibit_ipv4")
 	}
-	return checkDiscoveryTypes(o.Discovery)
+	return cmp.Or(checkDiscoveryTypes(o.Discovery), checkDiscoveryPolicy(o.Discovery, o.Policy))
+}
+
+// checkDiscoveryPolicy rejects a policy that cuts the relay off: it runs on the host, and all containers hear it.
+func checkDiscoveryPolicy(d record.Discovery, p policy.Policy) error {
+	host := policy.Party{Host: true}
+	for _, x := range []struct {
+		on, inward bool
+		port       uint16
+	}{{d.MDNS, true, 5353}, {d.SSDP, true, 1900}, {d.WOL, false, 9}} {
+		if x.on && x.inward && !p.AllowsAll([]policy.Party{host}, p.EveryMember(), datapath.UDP, x.port) {
+			return fmt.Errorf("option discovery: the policy keeps the relay from some containers; it must allow 'lan -> * udp %d'", x.port)
+		}
+		// "" stands for a container without groups.
+		if x.on && !slices.ContainsFunc(append(p.Groups(), ""), func(g string) bool {
+			return p.Decide(policy.Party{Member: true, Groups: []string{g}}, host, datapath.UDP, x.port).Allowed
+		}) {
+			return errors.New("option discovery: the policy keeps all containers from the relay; it must allow '* -> lan udp', or that for a group")
+		}
+	}
+	return nil
 }
 
 // checkDiscoveryTypes rejects a type without its protocol, and a protocol without a type.

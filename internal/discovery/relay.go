@@ -13,6 +13,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 )
 
@@ -28,7 +29,10 @@ type Config struct {
 	HostName string
 	// Published returns the ports that a network publishes for the container with an address, at this moment.
 	Published func(network string, container netip.Addr) []record.PublishedPort
-	Log       logrus.FieldLogger
+	// Policy returns a network's policy at this moment, and the container with an address. If no container has the
+	// address, the parties stand for every container.
+	Policy func(network string, container netip.Addr) (policy.Policy, []policy.Party)
+	Log    logrus.FieldLogger
 }
 
 // Relay serves all networks with the option discovery.
@@ -156,7 +160,9 @@ func (n *network) look(ctx context.Context) (v *view, err error) {
 	if err != nil {
 		return nil, err
 	}
-	v = newView(n.rec, n.relay.HostName, link, addrs, func(a netip.Addr) []record.PublishedPort { return n.relay.Published(n.rec.ID, a) })
+	v = newView(n.rec, n.relay.HostName, link, addrs)
+	v.published = func(a netip.Addr) []record.PublishedPort { return n.relay.Published(n.rec.ID, a) }
+	v.policy = func(a netip.Addr) (policy.Policy, []policy.Party) { return n.relay.Policy(n.rec.ID, a) }
 	if len(v.lan) == 0 {
 		return nil, fmt.Errorf("interface %s has no IPv4 address", link)
 	}

@@ -118,20 +118,20 @@ func (s *session) join(ctx context.Context, group netip.AddrPort, ttl int, relay
 	}
 	for _, x := range []*side{lan, bridge} {
 		s.read(x.tap, func(d multicast.Datagram) {
-			if s.admit(x.onLAN, d.From.Addr()) {
+			if s.admit(x.onLAN, d.From.Addr(), group.Port()) {
 				relay(x, ctx, d)
 			}
 		})
 	}
 }
 
-// admit reports whether a sender belongs on its side, and is within the limits.
-func (n *network) admit(onLAN bool, from netip.Addr) bool {
+// admit reports whether a sender belongs on its side, is within the limits, and may send to a port on the other side.
+func (n *network) admit(onLAN bool, from netip.Addr, port uint16) bool {
 	v := n.view.Load()
 	if onLAN {
-		return v.onLAN(from) && n.inward.admit(from)
+		return v.onLAN(from) && n.inward.admit(from) && v.mayTellContainers(from, port)
 	}
-	return v.isContainer(from) && n.relay.outward.admit(from)
+	return v.isContainer(from) && n.relay.outward.admit(from) && v.mayTellLAN(from, port)
 }
 
 // addr returns the host's address on this side.
@@ -187,7 +187,7 @@ func (x *side) ask(ctx context.Context, sender netip.Addr, question []byte, wait
 			if err != nil {
 				return
 			}
-			if x.admit(x.onLAN, from.Addr()) {
+			if x.admit(x.onLAN, from.Addr(), x.group.Port()) {
 				handle(from.Addr(), buf[:n])
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
@@ -20,14 +21,15 @@ type view struct {
 	subnets   []record.Subnet
 	hidden    []netip.Prefix // subnets that the LAN is not told about
 	published func(container netip.Addr) []record.PublishedPort
+	policy    func(container netip.Addr) (policy.Policy, []policy.Party)
 }
 
 const maxHostName = 20
 
-// newView returns the view of a network. addrs has the host's addresses by interface.
-func newView(n record.Network, hostName, link string, addrs map[string][]netip.Prefix, published func(netip.Addr) []record.PublishedPort) *view {
+// newView returns the view of a network, without published and policy. addrs has the host's addresses by interface.
+func newView(n record.Network, hostName, link string, addrs map[string][]netip.Prefix) *view {
 	hostName, _, _ = strings.Cut(hostName, ".")
-	v := &view{types: n.Options.Discovery.Types, hostName: clip(hostName, maxHostName), link: link, subnets: n.Subnets, published: published}
+	v := &view{types: n.Options.Discovery.Types, hostName: clip(hostName, maxHostName), link: link, subnets: n.Subnets}
 	for _, s := range n.Subnets {
 		v.hidden = append(v.hidden, s.Pool)
 		if a := s.Gateway.Addr(); a.Is4() && !v.gateway.IsValid() {
@@ -71,7 +73,7 @@ func (v *view) outside(proto datapath.Proto, inside netip.AddrPort) (netip.AddrP
 	for _, p := range v.published(inside.Addr()) {
 		offset := int(inside.Port()) - int(p.Container.Port())
 		if host, ok := v.hostOf(p); ok && p.Proto == proto && p.Container.Addr() == inside.Addr() && offset >= 0 && offset <= int(p.More) {
-			return netip.AddrPortFrom(host, p.Host.Port()+uint16(offset)), true
+			return netip.AddrPortFrom(host, p.Host.Port()+uint16(offset)), v.openToLAN(proto, inside)
 		}
 	}
 	return netip.AddrPort{}, false
@@ -82,7 +84,8 @@ func (v *view) leadsTo(at netip.AddrPort, container netip.Addr) bool {
 	return slices.ContainsFunc(v.published(container), func(p record.PublishedPort) bool {
 		host, ok := v.hostOf(p)
 		offset := int(at.Port()) - int(p.Host.Port())
-		return ok && host == at.Addr() && p.Proto == datapath.TCP && offset >= 0 && offset <= int(p.More)
+		return ok && host == at.Addr() && p.Proto == datapath.TCP && offset >= 0 && offset <= int(p.More) &&
+			v.openToLAN(p.Proto, netip.AddrPortFrom(container, p.Container.Port()+uint16(offset)))
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
@@ -25,7 +26,9 @@ func testView(types ...string) *view {
 	n := record.Network{Subnets: []record.Subnet{{Pool: p("10.1.0.0/24"), Gateway: p("10.1.0.1/24")}, {Pool: p("fd00:1::/64")}}}
 	n.Options.Discovery.Types = types
 	addrs := map[string][]netip.Prefix{"eth0": {p("192.168.1.10/24"), p("192.168.1.11/24")}, "docker0": {p("172.17.0.1/16")}}
-	return newView(n, "nas.example.org", "eth0", addrs, func(a netip.Addr) []record.PublishedPort {
+	v := newView(n, "nas.example.org", "eth0", addrs)
+	v.policy = func(netip.Addr) (p policy.Policy, _ []policy.Party) { return p, p.EveryMember() }
+	v.published = func(a netip.Addr) []record.PublishedPort {
 		if a != web {
 			return nil
 		}
@@ -34,7 +37,8 @@ func testView(types ...string) *view {
 			port(datapath.UDP, "0.0.0.0:8083", 83, 0), port(datapath.TCP, "[::]:8084", 84, 0), port(datapath.TCP, "", 85, 0),
 			port(datapath.TCP, "0.0.0.0:9000", 90, 2),
 		}
-	})
+	}
+	return v
 }
 
 func TestOutside(t *testing.T) {
@@ -71,7 +75,7 @@ func TestSenders(t *testing.T) {
 	n := &network{relay: New(Config{})}
 	n.view.Store(testView())
 	for from, want := range map[string][2]bool{"192.168.1.7": {true, false}, "192.168.1.10": {true, false}, "10.1.0.2": {false, true}, "10.1.0.1": {}, "203.0.113.1": {}} {
-		if a := netip.MustParseAddr(from); n.admit(true, a) != want[0] || n.admit(false, a) != want[1] {
+		if a := netip.MustParseAddr(from); n.admit(true, a, 5353) != want[0] || n.admit(false, a, 5353) != want[1] {
 			t.Errorf("%s: want %v on the LAN, %v on the bridge", from, want[0], want[1])
 		}
 	}

@@ -34,7 +34,7 @@ func (s *session) relayWOL(ctx context.Context) {
 		return
 	}
 	s.read(bridge, func(d multicast.Datagram) {
-		if v := s.view.Load(); v.wakes(d.To.Addr(), d.Data) && s.admit(false, d.From.Addr()) {
+		if v := s.view.Load(); v.wakes(d.To.Addr(), d.Data) && s.admit(false, d.From.Addr(), d.To.Port()) {
 			d.From = netip.AddrPortFrom(v.lan[0].Addr(), d.To.Port())
 			if err := lan.Write(d); err != nil {
 				s.log.WithError(err).Debug("discovery: send")
