@@ -57,7 +57,8 @@ func checkUFW(f Facts) (list []health.Finding) {
 func (f Facts) ufwFinding(p Plugin, n status.Network, rules policy.Policy, bypass, others []publishedPort) health.Finding {
 	names := portNames(bypass)
 	x := health.UFWBypassed.Of("network "+terminal.Short(n.ID), "%s", clipList(names)).About(n.ID)
-	if n.Mode == record.ModeMacvlan || n.Mode == record.ModeIPvlan || n.Options["publish"] == "all" || n.Options["enable_icc"] == "false" {
+	wayOut := n.Options["egress"] != "" // the status has it only for a container
+	if n.Mode == record.ModeMacvlan || n.Mode == record.ModeIPvlan || wayOut || n.Options["publish"] == "all" || n.Options["enable_icc"] == "false" {
 		return x.Doing("this network can have no policy: publish on 127.0.0.1, or on a network that can")
 	}
 	var listeners []policy.Listener

@@ -33,6 +33,7 @@ func TestUFWRules(t *testing.T) {
 		{"-p tcp -m tcp --dport 9005 -j DROP", "tcp 1-104,106-65535 ", func(f *Facts) { publish(f, "0.0.0.0:9000", "10.7.0.2:100", 9) }},
 		{deny, "also closes 80/tcp", func(f *Facts) { publish(f, "0.0.0.0:80", "10.7.0.3:80", 0) }},
 		{deny, "can have no policy", func(f *Facts) { f.Plugins[0].Networks[0].Mode = "macvlan" }},
+		{deny, "can have no policy", func(f *Facts) { f.Plugins[0].Networks[0].Options = map[string]string{"egress": "group:vpn"} }},
 		{deny, "on all hosts", func(f *Facts) { f.Plugins[0].Networks[0].Mode = "overlay" }},
 		{deny, "policy --socket '/run/a' set", func(f *Facts) { f.Plugins = append(f.Plugins, Plugin{}) }},
 		{deny, "", func(f *Facts) { f.Plugins[0].Networks[0].Options = map[string]string{"policy": "open"} }}, // and its text is unknown
