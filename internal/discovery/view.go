@@ -118,7 +118,14 @@ func (v *view) translate(text string, container netip.Addr) (string, bool) {
 
 // reveals reports whether text contains an address that the LAN is not told about.
 func (v *view) reveals(text string) bool {
-	found := ipv6Text.FindAllString(text, -1)
+	var found []string
+	for _, s := range ipv6Text.FindAllString(text, -1) {
+		// A match may include the end of a label, as in id:fd00::2, and a colon or a port.
+		_, rest, _ := strings.Cut(s, ":")
+		for _, s := range []string{s, rest} {
+			found = append(found, s, s[:strings.LastIndexByte(s, ':')])
+		}
+	}
 	for _, s := range ipv4Text.FindAllString(text, -1) {
 		s, _, _ = strings.Cut(s, ":")
 		found = append(found, s)

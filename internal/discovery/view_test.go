@@ -53,6 +53,7 @@ func TestTranslate(t *testing.T) {
 	for text, want := range map[string]string{
 		"url=http://10.1.0.2:80/x": "url=http://192.168.1.10:8080/x", "version=10.8.13.0": "version=10.8.13.0", "id=aa:bb:cc:dd:ee:ff": "id=aa:bb:cc:dd:ee:ff",
 		"http://10.1.0.2:81": "", "ip=10.1.0.2": "", "10.1.0.3:80": "", "172.17.0.5": "", "http://[fd00:1::2]:80": "",
+		"addr:fd00:1::2": "", "id:fd00:1::2": "", "at fd00:1::2: up": "", "fd00:1::2:50000": "", "id:2a00::1": "id:2a00::1",
 	} {
 		if got, ok := testView().translate(text, web); ok != (want != "") || ok && got != want {
 			t.Errorf("%s: %q, %v; want %q", text, got, ok, want)
