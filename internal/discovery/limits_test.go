@@ -42,6 +42,13 @@ func TestOpenQuestions(t *testing.T) {
 	if !x.countAsking(other, 1) || !x.countAsking(other, -1) || len(x.asking) != 1 {
 		t.Errorf("another sender: %v", x.asking)
 	}
+	open := maxAsking
+	for from := other; open <= askPorts && x.countAsking(from, 1); from = from.Next() {
+		open++
+	}
+	if open != askPorts || !x.countAsking(web, -1) {
+		t.Errorf("%d open questions for %d ports", open, askPorts)
+	}
 }
 
 func TestTableIsBounded(t *testing.T) {

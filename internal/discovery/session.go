@@ -28,9 +28,10 @@ type side struct {
 	tap   *multicast.Tap
 	other *side
 
-	nextPort atomic.Uint32
-	mu       sync.Mutex
-	asking   map[netip.Addr]int // open questions on this side, by who asked on the other
+	nextPort  atomic.Uint32
+	mu        sync.Mutex
+	asking    map[netip.Addr]int // open questions on this side, by who asked on the other
+	allAsking int                // their sum
 }
 
 // runSession relays until ctx ends or something fails, and returns the reason.
@@ -206,13 +207,14 @@ func (x *side) dial(ctx context.Context) (c *net.UDPConn, err error) {
 	return c, err
 }
 
-// countAsking changes the number of a sender's open questions, unless that would exceed the limit.
+// countAsking changes the number of a sender's open questions, unless that would exceed its limit, or the ports.
 func (x *side) countAsking(sender netip.Addr, by int) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.asking[sender]+by > maxAsking {
+	if x.asking[sender]+by > maxAsking || x.allAsking+by > askPorts {
 		return false
 	}
+	x.allAsking += by
 	if x.asking[sender] += by; x.asking[sender] == 0 {
 		delete(x.asking, sender)
 	}
