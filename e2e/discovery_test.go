@@ -258,10 +258,11 @@ func (h home) setPolicy(t *testing.T, rules string) {
 // later one that arrives proves that an earlier one was dropped.
 func (h home) forbidden(t *testing.T) {
 	t.Helper()
-	h.setPolicy(t, "deny * -> 198.51.100.99/32 udp 7")
+	h.setPolicy(t, "policy=closed\nallow lan -> * udp\nallow * -> lan udp\ndeny * -> 198.51.100.99/32 udp 7") // as the refusals advise
+	h.inside.ask("printer.local.", "A", client4, "-legacy")
 	h.inside.run(suite.probe, "emit", "255.255.255.255:7"+magic("denied"), "255.255.255.255:9"+magic("passed"))
 	lacks(t, await(t, h.heardOnLAN, "passed"), "denied")
-	h.setPolicy(t, "policy=open")
+	h.setPolicy(t, "egress_policy=any")
 }
 
 // flood sends more magic packets than the limit. The bound grows with the time taken, so speed does not matter.

@@ -44,8 +44,9 @@ func checkDiscoveryPolicy(d record.Discovery, p policy.Policy) error {
 		on, inward bool
 		port       uint16
 	}{{d.MDNS, true, 5353}, {d.SSDP, true, 1900}, {d.WOL, false, 9}} {
+		// The advice names no port, because answers to searches go to any.
 		if x.on && x.inward && !p.AllowsAll([]policy.Party{host}, p.EveryMember(), datapath.UDP, x.port) {
-			return fmt.Errorf("option discovery: the policy keeps the relay from some containers; it must allow 'lan -> * udp %d'", x.port)
+			return errors.New("option discovery: the policy keeps the relay from some containers; it must allow 'lan -> * udp'")
 		}
 		// "" stands for a container without groups.
 		if x.on && !slices.ContainsFunc(append(p.Groups(), ""), func(g string) bool {
