@@ -8,6 +8,7 @@ import (
 	"testing"
 	"unicode"
 
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
@@ -42,6 +43,19 @@ func TestStates(t *testing.T) {
 	}
 	if p.Endpoints[9].Name != "web2" {
 		t.Errorf("a container on another host has the name %q", p.Endpoints[9].Name)
+	}
+}
+
+// TestAddedPort: a port of `weft publish` is listed like one of -p.
+func TestAddedPort(t *testing.T) {
+	s := newSite()
+	s.network("bridge", "172.20.0.0/24", 0, "web")
+	e := s.Endpoints[0]
+	s.Endpoints[0] = status.OfEndpoint(record.Endpoint{ID: e.ID, Network: e.Network, Addrs: e.Addrs, Ports: []record.PublishedPort{
+		{Proto: datapath.TCP, Host: netip.MustParseAddrPort("0.0.0.0:8080"), Container: netip.MustParseAddrPort("172.20.0.2:80"), Added: true},
+	}}, e.Link, false)
+	if got := fmt.Sprint(draw("alpha", s.Host, nil).Endpoints[0].Facts); !strings.Contains(got, "published 0.0.0.0:8080->80/tcp") {
+		t.Errorf("the container's facts are %s", got)
 	}
 }
 
