@@ -16,7 +16,7 @@ type Names struct {
 	Socket string
 
 	mu      sync.Mutex
-	aliases map[string]map[string][]string // by network and endpoint
+	aliases map[string]map[string][]string // by network, then by endpoint and name
 }
 
 // On returns the running containers on a network.
@@ -45,7 +45,8 @@ func (n *Names) On(ctx context.Context, network string) (list []listing.Containe
 			if s.NetworkID != network || s.EndpointID == "" {
 				continue
 			}
-			aliases, known := before[s.EndpointID]
+			key := s.EndpointID + strings.Join(ownName(c.Names), "") // DNSNames has the name, which docker rename changes
+			aliases, known := before[key]
 			if !known {
 				var whole container
 				if err := e.get(ctx, "/containers/"+url.PathEscape(c.ID)+"/json", &struct{ NetworkSettings any }{&whole.NetworkSettings}); err != nil {
@@ -54,7 +55,7 @@ func (n *Names) On(ctx context.Context, network string) (list []listing.Containe
 				s := whole.NetworkSettings.Networks[title]
 				aliases = slices.Concat(s.Aliases, s.DNSNames)
 			}
-			now[s.EndpointID] = aliases
+			now[key] = aliases
 			short := c.ID[:min(len(c.ID), 12)] // among the aliases, and of no use to people
 			names := slices.DeleteFunc(slices.Concat(ownName(c.Names), aliases), func(a string) bool { return a == short })
 			list = append(list, listing.Container{ID: c.ID, Endpoint: s.EndpointID, Network: title, Names: names})

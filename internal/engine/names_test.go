@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/internal/listing"
 )
 
-// TestNames: a container's aliases are requested only once. The answers come from engines 20.10 and 28.5.
+// TestNames: a container's aliases are requested only once for each name. The answers come from engines 20.10 and 28.5.
 func TestNames(t *testing.T) {
 	answers := map[string]string{
 		"/containers/json": `[
@@ -34,6 +34,11 @@ func TestNames(t *testing.T) {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
 		answers["/containers/0123456789abcdef/json"] = `{}`
+	}
+	answers["/containers/json"] = strings.Replace(answers["/containers/json"], `"/db"`, `"/old"`, 1)
+	answers["/containers/fedcba9876543210/json"] = strings.Replace(answers["/containers/fedcba9876543210/json"], `"db"`, `"old"`, 1)
+	if got, err := n.On(t.Context(), "n1"); len(got) != 2 || !cmp.Equal(got[1].Names, []string{"old", "old", "store"}) {
+		t.Errorf("after docker rename: %v, %v", got, err)
 	}
 	answers["/containers/json"] = `[]`
 	if got, err := n.On(t.Context(), "n1"); len(got)+len(n.aliases) > 0 || err != nil {
