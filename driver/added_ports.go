@@ -107,22 +107,24 @@ func (n *network) hasAdded() bool {
 	return len(n.remembered) > 0
 }
 
-// inheritAdded gives an endpoint the mappings of its siblings. If byName is set, it adds those that the network remembers
-// for the container, and makes the network remember all. That is only right just after the engine has told the name:
-// later, docker rename may have given it to another container. The endpoint is locked.
-func (d *Driver) inheritAdded(ctx context.Context, n *network, e *endpoint, byName bool) {
-	d.mu.Lock()
-	name, holds := "", e.holds()
-	if byName && n.rec.Options.Egress == record.EgressDriver {
-		name = e.name()
+// inheritAdded gives an endpoint the mappings of its siblings. Unless name is "", it adds those that the network
+// remembers under it, and makes the network remember all. Pass a name only just after the engine has told it: later,
+// docker rename may have given it to another container. The endpoint is locked.
+func (d *Driver) inheritAdded(ctx context.Context, n *network, e *endpoint, name string) {
+	if n.rec.Options.Egress != record.EgressDriver {
+		name = ""
 	}
-	list := publish.Merge(e.rec.Added, d.addedTo(e.sandbox), n.remembered[name])
+	d.mu.Lock()
+	holds, list := e.holds(), publish.Merge(e.rec.Added, d.addedTo(e.sandbox), n.remembered[name])
 	d.mu.Unlock()
 	if !holds || len(list) == 0 {
 		return
 	}
 	if len(list) > len(e.rec.Added) {
 		d.reopenAdded(ctx, n, e, list, false)
+		d.mu.Lock()
+		d.askNamesSoon(n) // the network has a use for names now
+		d.mu.Unlock()
 	}
 	if name == "" {
 		return
@@ -145,7 +147,7 @@ func (d *Driver) shareAdded(ctx context.Context, sandbox string) {
 	d.mu.Unlock()
 	for _, rec := range list {
 		_ = d.withEndpoint(rec.Network, rec.ID, func(n *network, e *endpoint) error { // fails only if the endpoint is gone
-			d.inheritAdded(ctx, n, e, false)
+			d.inheritAdded(ctx, n, e, "")
 			return nil
 		})
 	}

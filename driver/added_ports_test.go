@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // addPorts and removePorts are a user's commands about the container web. Their body has the ports.
@@ -163,6 +165,24 @@ func TestAddedPortsRouted(t *testing.T) {
 	r.wantOpen()
 }
 
+// TestRestoreClosesAddedPorts: after the records were lost, only the ports that the engine knows stay open.
+func TestRestoreClosesAddedPorts(t *testing.T) {
+	r := newRig(t)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+	r.startOn(net1, ep1, "10.1.0.2/24")
+	r.mustAdd("8080:80")
+	mac := r.report().Endpoints[0].MAC
+	r.lose()
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+	if err := r.adopt(ep1, "10.1.0.2/24", "", mac.String()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.d.Publish(t.Context(), plugin.ProgramExternalRequest{NetworkID: net1, EndpointID: ep1}, true); err != nil {
+		t.Fatal(err)
+	}
+	r.wantOpen()
+}
+
 // namingRig returns a rig whose engine sends the name in who with each request for an address, as 29 does.
 func namingRig(t *testing.T, who *string) *rig {
 	t.Helper()
@@ -227,6 +247,25 @@ func TestRememberedAfterRename(t *testing.T) {
 	r.wantOpen("7080>10.1.0.3:80")
 }
 
+// TestLateJoinAfterRename has the engine join a container again whose name has passed to another one.
+func TestLateJoinAfterRename(t *testing.T) {
+	for _, calls := range [][]string{{"Join"}, {"RevokeExternalConnectivity", "Leave", "Join"}} {
+		who := "web"
+		r := namingRig(t, &who)
+		r.must(removePorts, "8080 8081")
+		r.startOn(net1, ep3, "10.1.0.3/24")
+		r.startOn(net1, ep1, "10.1.0.2/24")
+		r.mustAdd("8080:80")
+		r.leaveNet1(ep1)
+
+		for _, method := range calls {
+			r.must(method, joinAlone(net1, ep3))
+		}
+		r.must("ProgramExternalConnectivity", program(net1, ep3))
+		r.wantOpen()
+	}
+}
+
 // TestRememberedPortsFail makes each step fail by which a starting container gets its ports back.
 func TestRememberedPortsFail(t *testing.T) {
 	for k := 1; ; k++ {
@@ -268,10 +307,16 @@ func TestRememberedOnOtherNetwork(t *testing.T) {
 	if due, _ := r.d.dueForNames(r.d.lookup(net2).poll.Due); len(due) > 0 {
 		t.Error("the driver asks for names that it has no use for")
 	}
+	if time.Until(r.d.lookup(net2).poll.Due) < time.Hour {
+		t.Error("each container that starts makes the driver search this network's endpoints again")
+	}
 	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
 	r.must("Join", strings.Replace(joinBody(net1, ep1), "0123456789ab", ep2, 1))
 	r.kernel.moveIn(veth1)
 	r.wantOpen()
 	r.d.readNames(t.Context(), r.d.lookup(net1))
 	r.wantOpen("8080>10.2.0.2:80")
+	if due, _ := r.d.dueForNames(time.Now().Add(time.Minute)); len(due) != 1 || due[0].id != net2 {
+		t.Error("the driver does not ask for the name under which the other network is to remember the port")
+	}
 }

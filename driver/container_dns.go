@@ -50,17 +50,22 @@ func (d *Driver) eachContainer(id string) func(func(*endpoint) bool) {
 	}
 }
 
-// has reports whether a is an address of the endpoint. d.mu is held.
-func (e *endpoint) has(a netip.Addr) bool {
-	return slices.ContainsFunc(e.rec.Addrs, func(p netip.Prefix) bool { return p.Addr() == a })
+// endpointAt returns the endpoint of a network that holds an address, or nil. d.mu is held.
+func (d *Driver) endpointAt(id string, a netip.Addr) *endpoint {
+	if n := d.networks[id]; n != nil {
+		if e := n.holders[a.String()]; e != nil && e.holds() {
+			return e
+		}
+	}
+	return nil
 }
 
 // ContainerAt implements names.Directory.
 func (d *Driver) ContainerAt(n record.Network, a netip.Addr) (id string, ok bool) {
-	for e := range d.eachContainer(n.ID) {
-		if e.has(a) {
-			return e.container.ID, true
-		}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if e := d.endpointAt(n.ID, a); e != nil {
+		return e.container.ID, true
 	}
 	return "", false
 }
@@ -69,8 +74,8 @@ func (d *Driver) ContainerAt(n record.Network, a netip.Addr) (id string, ok bool
 func (d *Driver) NetworkName(n record.Network, container string) (name string, attached bool) {
 	for e := range d.eachContainer(n.ID) {
 		if e.container.ID != "" {
-			if name = e.container.Network; e.container.ID == container {
-				return name, true
+			if name = e.container.Network; container == "" || e.container.ID == container {
+				return name, container != ""
 			}
 		}
 	}
@@ -91,10 +96,10 @@ func (d *Driver) AddressesOf(n record.Network, name string) (list []netip.Addr) 
 
 // NameOf implements names.Directory.
 func (d *Driver) NameOf(n record.Network, a netip.Addr) string {
-	for e := range d.eachContainer(n.ID) {
-		if e.has(a) {
-			return e.name()
-		}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if e := d.endpointAt(n.ID, a); e != nil {
+		return e.name()
 	}
 	return ""
 }

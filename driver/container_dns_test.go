@@ -2,6 +2,8 @@ package driver
 
 import (
 	"context"
+	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/weftnet/weft/internal/listing"
@@ -15,4 +17,31 @@ func TestDNSNeedsSocket(t *testing.T) {
 		c.Names = func(context.Context, string) ([]listing.Container, error) { return nil, nil }
 	})
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"dns":"true"}`))
+}
+
+// TestDNSAfterRename has a container that was started as web and renamed, and a new one with that name.
+func TestDNSAfterRename(t *testing.T) {
+	listed := []listing.Container{{ID: "c1", Endpoint: ep1, Network: "shop", Names: []string{"web"}}}
+	r := newRigWith(t, func(c *Config) {
+		c.Names = func(context.Context, string) ([]listing.Container, error) { return slices.Clone(listed), nil }
+	})
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"dns":"true"}`))
+	n, first, second := r.d.lookup(net1), netip.MustParseAddr("10.1.0.2"), netip.MustParseAddr("10.1.0.3")
+	r.startOn(net1, ep1, "10.1.0.2/24")
+	r.d.readNames(t.Context(), n)
+
+	listed[0].Names = []string{"old"}
+	listed = append(listed, listing.Container{ID: "c2", Endpoint: ep2, Network: "shop", Names: []string{"web"}})
+	r.startOn(net1, ep2, "10.1.0.3/24")
+	r.d.readNames(t.Context(), n)
+	if got := r.d.AddressesOf(n.rec, "web"); !slices.Equal(got, []netip.Addr{second}) {
+		t.Errorf("web has the addresses %v", got)
+	}
+	if id, _ := r.d.ContainerAt(n.rec, first); id != "c1" || r.d.NameOf(n.rec, first) != "old" {
+		t.Errorf("container %q has the name %q", id, r.d.NameOf(n.rec, first))
+	}
+	r.must("Leave", ids(net1, ep1))
+	if _, ok := r.d.ContainerAt(n.rec, first); ok || r.d.NameOf(n.rec, first) != "" {
+		t.Error("a container that has left keeps its address")
+	}
 }

@@ -18,7 +18,8 @@ import (
 //
 // weft never infers a name from an address, because containers may swap addresses. Names are kept in memory only.
 
-// name returns the name of the endpoint's container, or "" if it is unknown. d.mu is held.
+// name returns the name of the endpoint's container, or "" if it is unknown. d.mu is held, except in WatchNames,
+// which alone changes a name.
 func (e *endpoint) name() string {
 	if len(e.container.Names) == 0 {
 		return ""
@@ -44,7 +45,7 @@ func (d *Driver) needsNames(n *network) bool {
 
 // applyName does what depends on a container's name, after the engine's socket has told it. The endpoint is locked.
 func (d *Driver) applyName(ctx context.Context, n *network, e *endpoint) error {
-	d.inheritAdded(ctx, n, e, true)
+	d.inheritAdded(ctx, n, e, e.name())
 	return d.nameLeases(ctx, n, e)
 }
 
@@ -83,11 +84,14 @@ func (d *Driver) dueForNames(now time.Time) (due []*network, next time.Time) {
 	next = now.Add(listing.PollIdle)
 	for _, n := range d.networks {
 		switch {
-		case n.deleting || !d.needsNames(n) || !n.lacksNames():
-		case !n.poll.Due.After(now):
+		case n.poll.Due.After(now):
+			if n.poll.Due.Before(next) {
+				next = n.poll.Due
+			}
+		case !n.deleting && d.needsNames(n) && n.lacksNames():
 			due = append(due, n)
-		case n.poll.Due.Before(next):
-			next = n.poll.Due
+		default: // its endpoints are not searched again until askNamesSoon
+			n.poll.Due = now.Add(listing.PollIdle)
 		}
 	}
 	return due, next
@@ -103,7 +107,8 @@ func (n *network) lacksNames() bool {
 	return false
 }
 
-// readNames asks the engine about one network, and applies the names that are new.
+// readNames asks the engine about one network, and applies the names of the containers that it lists for the first time.
+// The others only get their present names: one of them may have been renamed to make room for a new container.
 func (d *Driver) readNames(ctx context.Context, n *network) {
 	start, log := time.Now(), d.log.WithField("network", n.id)
 	list, err := d.names(ctx, n.id)
@@ -114,7 +119,11 @@ func (d *Driver) readNames(ctx context.Context, n *network) {
 	d.mu.Lock()
 	list = slices.DeleteFunc(list, func(c listing.Container) bool {
 		e := n.endpoints[c.Endpoint]
-		return e == nil || !e.holds() || e.container.ID != ""
+		if e != nil && e.container.ID != "" {
+			e.container = c
+			return true
+		}
+		return e == nil || !e.holds()
 	})
 	d.mu.Unlock()
 	for _, c := range list {

@@ -120,6 +120,8 @@ type endpoint struct {
 	sandbox string // the container's, from Join
 	// container has what is known of the container's names; see container_names.go.
 	container listing.Container
+	// requester is the name that came with the request for an address, until the first Join has used it. mu guards it.
+	requester string
 	// taker is the endpoint of the sandbox that takes over its IPv6 ports, "" if none; yields is set while this is in
 	// effect. See ipv6_ports.go.
 	taker  string

@@ -164,7 +164,7 @@ func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endp
 	}
 	if name != "" {
 		d.mu.Lock()
-		e.container.Names = []string{name}
+		e.container.Names, e.requester = []string{name}, name
 		d.mu.Unlock()
 	}
 	first := !n.table.Load().Knows(rec.Groups) // then the network is locked for writing

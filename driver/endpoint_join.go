@@ -65,7 +65,8 @@ func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, sand
 		return err
 	}
 	d.markJoined(n, e, sandbox)
-	d.inheritAdded(ctx, n, e, true)
+	d.inheritAdded(ctx, n, e, e.requester)
+	e.requester = ""
 	d.queueAnnouncement(n, e)
 	return nil
 }

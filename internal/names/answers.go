@@ -95,7 +95,10 @@ func (s *Server) zonesOf(first zone, a netip.Addr) []zone {
 	list := []zone{first}
 	if id, _ := first.ContainerAt(first.rec, a); id != "" {
 		for _, z := range s.all() {
-			if _, attached := z.NetworkName(z.rec, id); attached && z.rec.ID != first.rec.ID {
+			if z.rec.ID == first.rec.ID {
+				continue
+			}
+			if _, attached := z.NetworkName(z.rec, id); attached {
 				list = append(list, z)
 			}
 		}
