@@ -83,7 +83,7 @@ func checkNames(w *world) {
 	}
 
 	e.oursNetwork(w, "other", "--subnet", "10.47.0.0/24", "--gateway", "10.47.0.1", "-o", "names=*.example.com=guest")
-	e.run(w, "guest", "--network", "other", "--dns", "10.47.0.1")
+	e.run(w, "guest", "--network", "other", "--dns", "10.47.0.1", "--hostname", "box") // a host name is an alias, and outlasts docker rename
 	guest := e.commandsIn(w, "guest")
 	resolves(w, guest, "www.example.com", "127.0.0.11", e.addresses(w, "guest", "other")[0])
 	resolves(w, e.inNet, "www.example.com", hostNames, "NXDOMAIN")
@@ -93,9 +93,21 @@ func checkNames(w *world) {
 			w.Errorf("%s gets %s", who, got)
 		}
 	}
+	e.must(w, "rename", "guest", "former")
+	e.run(w, "guest", "--network", "other")
+	resolves(w, e.inNet, "former.other", hostNames, e.addresses(w, "former", "other")[0])
 	e.must(w, "rm", "-f", "guest")
 	resolves(w, e.inNet, "guest.other", hostNames, "NXDOMAIN")
+	e.must(w, "rm", "-f", "former")
 	e.must(w, "network", "rm", "other")
+
+	e.oursNetwork(w, "closed", "--internal", "--subnet", "10.48.0.0/24", "--gateway", "10.48.0.1", "-o", "names=*.closed.test=inner")
+	e.run(w, "inner", "--network", "closed", "--dns", "10.48.0.1")
+	inner := e.commandsIn(w, "inner")
+	resolves(w, inner, "www.closed.test", "127.0.0.11", e.addresses(w, "inner", "closed")[0])
+	resolves(w, inner, "www.site.test", "10.48.0.1", "REFUSED")
+	e.must(w, "rm", "-f", "inner")
+	e.must(w, "network", "rm", "closed")
 
 	e.killPlugin(w)
 	e.waitPlugin(w)
