@@ -24,6 +24,9 @@ func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 	if err := k.unused(ctx, have); err != nil {
 		return nil, err
 	}
+	if have.TableRoutes, err = k.links.AllTableRoutes(ctx); err != nil {
+		return nil, err
+	}
 	have.Forward4, have.Forward6, have.SourceMarks, have.Hook = false, false, false, false
 	if err := k.Remove(ctx, have); err != nil {
 		return nil, err

@@ -40,7 +40,8 @@ type Links struct {
 	log      logrus.FieldLogger
 	sysctl   *sysctl.Settings
 	localnet localnet
-	hasRules atomic.Bool // set once the instance has had a routing rule
+	// lastPriority is the last priority that weft's rules may have. It is 0 until the instance has had one.
+	lastPriority atomic.Int64
 }
 
 // NewLinks opens the sockets in the calling thread's network namespace. group is the group of
@@ -284,7 +285,11 @@ func (l *Links) owned(ctx context.Context, list []Link) (s datapath.State, err e
 	if s.Rules, err = l.ownedRules(ctx); err != nil {
 		return s, err
 	}
-	if s.TableRoutes, err = l.ownedTableRoutes(ctx, func(index int) (Link, error) { return at[index], nil }); err != nil {
+	var tables []uint32
+	for _, r := range s.Rules {
+		tables = append(tables, r.Table)
+	}
+	if s.TableRoutes, err = l.ownedTableRoutes(ctx, tables, func(index int) (Link, error) { return at[index], nil }); err != nil {
 		return s, err
 	}
 	s.Routes, err = l.ownedRoutes(ctx, list)

@@ -31,10 +31,10 @@ type Hop struct {
 
 // Routes returns the routes of a table for both families. RT_TABLE_UNSPEC means all tables.
 func (l *Links) Routes(ctx context.Context, table byte) ([]RouteEntry, error) {
-	return l.routes(ctx, table, unix.RTPROT_UNSPEC)
+	return l.routes(ctx, uint32(table), unix.RTPROT_UNSPEC)
 }
 
-func (l *Links) routes(ctx context.Context, table, protocol byte) ([]RouteEntry, error) {
+func (l *Links) routes(ctx context.Context, table uint32, protocol byte) ([]RouteEntry, error) {
 	list, err := rtsock.Dump(ctx, func() ([]RouteEntry, error) { return l.dumps.routes(table, protocol) })
 	if err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
@@ -43,9 +43,10 @@ func (l *Links) routes(ctx context.Context, table, protocol byte) ([]RouteEntry,
 }
 
 // routes returns the routes of a table that have the protocol. 0 means any.
-func (c *conn) routes(table, protocol byte) ([]RouteEntry, error) {
+func (c *conn) routes(table uint32, protocol byte) ([]RouteEntry, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
-	req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Table: table, Protocol: protocol}})
+	req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Protocol: protocol}})
+	req.AddData(nl.NewRtAttr(unix.RTA_TABLE, nl.Uint32Attr(table)))
 	msgs, err := c.Execute(req, unix.RTM_NEWROUTE)
 	if err != nil {
 		return nil, err

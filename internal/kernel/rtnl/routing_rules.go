@@ -49,6 +49,7 @@ type ruleList struct {
 	all      []ruleEntry
 	mine     map[datapath.Rule][]ruleEntry
 	priority int // the right one for weft's rules
+	last     int // what it would be without the rules of other programs
 }
 
 // intact reports whether both parts of a rule are there, once, in their order and at the right priority.
@@ -57,18 +58,35 @@ func (x ruleList) intact(r datapath.Rule) bool {
 }
 
 // firstPriority returns a priority after the lookup of the table local, and before the rules of other programs that
-// follow it.
-func firstPriority(all []ruleEntry) int {
+// follow it. last is the priority if there are no such rules.
+func firstPriority(all []ruleEntry) (priority, last int) {
 	local := 0
 	if i := slices.IndexFunc(all, func(e ruleEntry) bool { return e.table == unix.RT_TABLE_LOCAL }); i >= 0 {
 		local, all = all[i].priority, all[i+1:]
 	}
+	last = local + ruleRoom
 	for _, e := range all {
 		if !e.ofWeft() {
-			return max(local, min(e.priority-1, local+ruleRoom))
+			return max(local, min(e.priority-1, last)), last
 		}
 	}
-	return local + ruleRoom
+	return last, last
+}
+
+// watchRules makes Watch report the changes that may displace the instance's rules.
+func (l *Links) watchRules(lists []ruleList) {
+	l.lastPriority.Store(int64(max(lists[0].last, lists[len(lists)-1].last)))
+}
+
+// displacesRules reports whether a message is about one of the instance's rules, or about one that decides their
+// priority.
+func (l *Links) displacesRules(msg []byte) bool {
+	last := l.lastPriority.Load()
+	if last == 0 || len(msg) < unix.SizeofRtMsg {
+		return false
+	}
+	e, err := parseRule(msg)
+	return err != nil || int64(e.priority) <= last
 }
 
 // rules returns the rules of IPv4, and those of IPv6 if the kernel has any.
@@ -98,7 +116,7 @@ func (l *Links) rules(ctx context.Context) ([]ruleList, error) {
 				x.mine[r] = append(x.mine[r], e)
 			}
 		}
-		x.priority = firstPriority(x.all)
+		x.priority, x.last = firstPriority(x.all)
 	}
 	if len(lists[1].all) == 0 {
 		return lists[:1], nil
@@ -136,6 +154,9 @@ func (c *conn) changeRule(kind int, e ruleEntry) error {
 	req.AddData(nl.NewRtAttr(unix.FRA_IIFNAME, nl.ZeroTerminated(e.link)))
 	req.AddData(nl.NewRtAttr(unix.FRA_PROTOCOL, []byte{unix.RTPROT_KERNEL}))
 	_, err := c.Execute(req, 0)
+	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EAFNOSUPPORT) {
+		return fmt.Errorf("this kernel has no policy routing (CONFIG_IP_MULTIPLE_TABLES); use another kernel, or remove the option egress: %w", err)
+	}
 	return err
 }
 
@@ -144,17 +165,19 @@ func (l *Links) ensureRules(ctx context.Context, want []datapath.Rule, d *datapa
 	if len(want) == 0 {
 		return nil
 	}
-	l.hasRules.Store(true)
 	lists, err := l.rules(ctx)
 	if err != nil {
 		return err
 	}
+	l.watchRules(lists)
 	return each(ctx, want, func(r datapath.Rule) error {
 		if !slices.ContainsFunc(lists, func(x ruleList) bool { return len(x.mine[r]) > 0 }) {
 			if err := tableIsFree(lists, r.Table); err != nil {
 				return err
 			}
-			d.Made.Rules = append(d.Made.Rules, r)
+			if !l.exists(r.Link) { // otherwise this is a repair, and an undo would let the link's packets past
+				d.Made.Rules = append(d.Made.Rules, r)
+			}
 		}
 		for _, x := range lists {
 			if x.intact(r) {
@@ -221,8 +244,10 @@ func (l *Links) ownedRules(ctx context.Context) (owned []datapath.Rule, err erro
 			seen[r] = true
 			r.Altered = slices.ContainsFunc(lists, func(x ruleList) bool { return !x.intact(r) })
 			owned = append(owned, r)
-			l.hasRules.Store(true)
 		}
+	}
+	if len(owned) > 0 {
+		l.watchRules(lists)
 	}
 	return owned, err
 }

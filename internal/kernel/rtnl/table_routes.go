@@ -42,7 +42,11 @@ func (l *Links) ensureTableRoutes(ctx context.Context, want []datapath.TableRout
 	if err != nil {
 		return err
 	}
-	have, err := l.ownedTableRoutes(ctx, l.At)
+	var tables []uint32
+	for _, r := range want {
+		tables = append(tables, r.Table)
+	}
+	have, err := l.ownedTableRoutes(ctx, tables, l.At)
 	if err != nil {
 		return err
 	}
@@ -78,9 +82,22 @@ func (l *Links) removeTableRoute(r datapath.TableRoute) error {
 	return nil
 }
 
-// ownedTableRoutes returns the instance's routes outside the table main. at returns the link with an index.
-func (l *Links) ownedTableRoutes(ctx context.Context, at func(int) (Link, error)) (owned []datapath.TableRoute, err error) {
-	list, err := l.routes(ctx, unix.RT_TABLE_UNSPEC, byte(routeProtocol))
+// AllTableRoutes returns the instance's routes outside the table main, including those to which no rule leads. The
+// kernel walks every route of the host for this, so Owned reads only the tables of the instance's rules.
+func (l *Links) AllTableRoutes(ctx context.Context) ([]datapath.TableRoute, error) {
+	return l.ownedTableRoutes(ctx, []uint32{unix.RT_TABLE_UNSPEC}, l.At)
+}
+
+// ownedTableRoutes returns the instance's routes in the tables, except main. at returns the link with an index.
+func (l *Links) ownedTableRoutes(ctx context.Context, tables []uint32, at func(int) (Link, error)) (owned []datapath.TableRoute, err error) {
+	var list []RouteEntry
+	for _, table := range slices.Compact(slices.Sorted(slices.Values(tables))) {
+		more, err := l.routes(ctx, table, byte(routeProtocol))
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, more...)
+	}
 	for _, e := range list {
 		r := datapath.TableRoute{Table: uint32(e.Table), To: e.To}
 		switch {
@@ -94,5 +111,5 @@ func (l *Links) ownedTableRoutes(ctx context.Context, at func(int) (Link, error)
 			}
 		}
 	}
-	return owned, err
+	return owned, nil
 }

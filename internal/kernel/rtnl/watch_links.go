@@ -21,8 +21,8 @@ const eventBuffer = 4 << 20
 
 // Watch calls damaged when one of weft's links that belongs to a network is deleted, set down, or
 // loses an address, when a container is removed from its bridge, and when the addresses of a parent
-// change: the kernel deletes the routes that have one as their source. If weft has routing rules, any
-// change of a rule counts. weft's own changes may count too. It calls moved when a link or an
+// change: the kernel deletes the routes that have one as their source. If weft has routing rules, so does
+// a change of a rule up to their priority. weft's own changes may count too. It calls moved when a link or an
 // address changes through which other hosts may reach this one. It does not watch routes and
 // settings. It runs until ctx ends.
 func (l *Links) Watch(ctx context.Context, damaged, moved func()) error {
@@ -87,7 +87,7 @@ func (l *Links) damages(ctx context.Context, m netlink.Message) bool {
 		}
 		return m.Header.Type == unix.RTM_DELADDR && x.ofNetwork()
 	case unix.RTM_NEWRULE, unix.RTM_DELRULE:
-		return l.hasRules.Load()
+		return l.displacesRules(m.Data)
 	default:
 		return false
 	}
