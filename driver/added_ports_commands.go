@@ -109,6 +109,8 @@ func checkPublisher(name string, list []attached) error {
 		return nil
 	case len(list) == 0:
 		return fmt.Errorf("container %s: on no network of this plugin; connect it to one, or create it again with -p", name)
+	case len(list) == 1 && list[0].e.rec.WayOut:
+		return fmt.Errorf("container %s: a way out has its ports on its second network, and has none of this plugin; connect it to one, or create it again with -p", name)
 	case driver:
 		return fmt.Errorf("container %s: its default route, and with it its ports, is not on a network of this plugin; disconnect the other network, or create the container again with -p", name)
 	case engine:

@@ -351,12 +351,15 @@ func TestWayOutRules(t *testing.T) {
 	}
 }
 
+// TestWayOutUninstall also has a route in a table whose rules another program has deleted.
 func TestWayOutUninstall(t *testing.T) {
 	t.Parallel()
 	h := newWayOutHost(t)
+	h.createNetwork(net2, 2, "group:vpn")
+	h.host.Exec("sh", "-ec", "for f in -4 -4 -6 -6; do ip $f rule del table $0; done", fmt.Sprint(record.RoutingTable(net2)))
 	h.web.Exec("ip", "link", "del", "eth0")
 	_, err := h.kernel.Uninstall(t.Context())
-	if left := h.host.Exec("sh", "-c", "ip rule; ip -6 rule; ip route show table all"); err != nil || strings.Contains(left, fmt.Sprint(record.RoutingTable(net1))) {
+	if left := h.host.Exec("sh", "-c", "ip rule; ip -6 rule; ip route show table all"); err != nil || strings.Contains(left, "unreachable") || strings.Contains(left, "iif") {
 		t.Errorf("after Uninstall: %v\n%s", err, left)
 	}
 }
@@ -403,6 +406,8 @@ func TestWayOutContradictions(t *testing.T) {
 		"egress=group:vpn com.docker.network.internal=true":       "--internal",
 		"egress=group:vpn bridge=br0":                             "conflicts with bridge=br0",
 		"egress=group:vpn egress_allow=a.example":                 "conflicts with egress_allow",
+		"egress=group:vpn dns=true":                               "conflicts with dns,",
+		"egress=group:vpn names=*.shop.test=web":                  "conflicts with names,",
 		"egress=group:vpn discovery=mdns":                         "conflicts with discovery",
 		"egress=group:vpn policy=closed":                          "conflicts with a policy",
 		"egress=group:vpn group=vpn":                              "every container",

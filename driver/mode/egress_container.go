@@ -22,7 +22,7 @@ func checkVia(n record.Network) error {
 	}{
 		{o.Bridge != "", "bridge=" + o.Bridge, "traffic on an existing bridge bypasses this host"},
 		{len(o.EgressAllow) > 0, "egress_allow", "that connects from this host"},
-		{o.DNS, "dns=true", "this host would resolve names past the container"},
+		{o.DNS, o.DNSOption(), "this host would resolve names past the container"},
 		{o.Discovery.On(), "discovery", "this host would relay to the LAN past the container"},
 		{!o.Policy.Zero(), "a policy", "its rules cannot tell the container from the traffic that it forwards"},
 		{!o.ICC, bridge + "enable_icc=false", "the container must reach the others"},
