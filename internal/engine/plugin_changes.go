@@ -24,6 +24,9 @@ const (
 // ErrNoPlugin means that the engine has no plugin of that name.
 var ErrNoPlugin = errors.New("no such plugin")
 
+// ErrNoAnswer means that the engine may or may not have done what was asked.
+var ErrNoAnswer = errors.New("no complete answer from the engine")
+
 // Managed is a managed plugin, as the engine had it when [Manage] asked. Only commands may change one.
 type Managed struct {
 	ID     string          `json:"Id"`
@@ -116,12 +119,12 @@ func (m *Managed) call(ctx context.Context, method, path string, body []byte) ([
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := m.client.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("ask the engine: %w", errors.Unwrap(err)) // without the URL, which is made up
+		return nil, fmt.Errorf("%w: %w", ErrNoAnswer, errors.Unwrap(err)) // without the URL, which is made up
 	}
 	defer func() { _ = resp.Body.Close() }()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxChangeSize))
 	if err != nil {
-		return nil, fmt.Errorf("ask the engine for %s: %w", path, err)
+		return nil, fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		failure := struct{ Message string }{resp.Status}

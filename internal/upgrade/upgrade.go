@@ -2,7 +2,7 @@
 //
 // The engine keeps a plugin's state and settings only in an upgrade, and upgrades only from a registry. So this package
 // is a read-only registry on the loopback for that moment. It also serves the installed version, to go back to it. It
-// never reads or writes the plugin's records, and has no locks.
+// never reads or writes the plugin's records. A lock on the plugin's directory keeps out a second upgrade.
 //
 // Entry point: [Run].
 package upgrade
@@ -12,7 +12,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -26,6 +28,14 @@ const (
 // Run upgrades the plugin to the bundle in dir and enables it. works waits until the plugin serves. If it does not, or
 // if another step fails, Run enables the earlier version again. Once the plugin is stopped, Run ignores the end of ctx.
 func Run(ctx context.Context, plugin *engine.Managed, dir string, works func(context.Context) error) error {
+	lock, err := os.Open(plugin.Dir)
+	if err != nil {
+		return fmt.Errorf("lock the plugin: %w; run this as root, on Docker's host", err)
+	}
+	defer func() { _ = lock.Close() }()
+	if errors.Is(syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+		return fmt.Errorf("plugin %s: another weft upgrade is running; wait until it ends", plugin.Name)
+	}
 	earlier, err := pack(plugin.Config, filepath.Join(plugin.Dir, "rootfs"))
 	if errors.Is(err, errNotWeft) {
 		return fmt.Errorf("plugin %s: not weft; choose another one with --plugin", plugin.Name)
@@ -58,10 +68,11 @@ func Run(ctx context.Context, plugin *engine.Managed, dir string, works func(con
 			return err
 		}
 		if replace {
-			if err := plugin.Upgrade(ctx, remote+tag, privileges[tag]); err != nil {
+			err := plugin.Upgrade(ctx, remote+tag, privileges[tag])
+			replaced = err == nil || errors.Is(err, engine.ErrNoAnswer)
+			if err != nil {
 				return err
 			}
-			replaced = true
 		}
 		if err := plugin.Enable(ctx); err != nil {
 			return err
@@ -72,7 +83,8 @@ func Run(ctx context.Context, plugin *engine.Managed, dir string, works func(con
 	if failed == nil {
 		return nil
 	}
-	// A failed upgrade leaves the earlier files in place. On a full disk, a second one would fail too.
+	// An upgrade that the engine reports as failed leaves the earlier files in place. On a full disk, a second one would
+	// fail too.
 	if err := start(tagEarlier, replaced); err != nil {
 		return fmt.Errorf("bundle %s: %w; the earlier version fails too: %w; see weft doctor", dir, failed, err)
 	}
