@@ -171,7 +171,10 @@ func roundTrip(ctx context.Context, socket, method, path string, send io.Reader,
 		if json.Unmarshal(body, &f) != nil || f.Error == "" {
 			f.Error = resp.Status
 		}
-		if method == http.MethodPost && resp.StatusCode != http.StatusNotFound {
+		if method == http.MethodPost && resp.StatusCode == http.StatusNotFound {
+			return fmt.Errorf("ask %s for %s: the plugin is older than this command; upgrade it, see weft upgrade --help", socket, path)
+		}
+		if method == http.MethodPost {
 			return errors.New(f.Error) // the error is about the request, so it does not name the socket
 		}
 		return fmt.Errorf("ask %s for %s: %s", socket, path, f.Error)

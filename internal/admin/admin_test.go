@@ -88,6 +88,9 @@ func TestPost(t *testing.T) {
 	if err := admin.Get(t.Context(), socket, admin.PathSecret, new(any)); err == nil || !strings.Contains(err.Error(), "takes POST only") {
 		t.Error(err)
 	}
+	if err := admin.Post(t.Context(), socket, "/v1/later", "", new(any)); err == nil || !strings.Contains(err.Error(), "the plugin is older") {
+		t.Errorf("an unknown path: %v", err)
+	}
 	if err := admin.Post(t.Context(), socket, admin.PathSecret, strings.Repeat("x", 1<<20), new(any)); err == nil || !strings.Contains(err.Error(), "too large") {
 		t.Error(err)
 	}
