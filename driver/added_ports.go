@@ -23,7 +23,7 @@ func (d *Driver) openAdded(ctx context.Context, n *network, e *endpoint, list []
 	rec.Added = list
 	if n.traits.Closed == nil {
 		rec.Reach = rec.Reach || rec.Joined && n.rec.Access
-		rec, outcomes = publish.Open(ctx, d.kernel.Reserve, n.rec, rec, no6to4 || d.siblingServesIPv6(e))
+		rec, outcomes = publish.Open(ctx, d.reserve, n.rec, rec, no6to4 || d.siblingServesIPv6(e))
 		rec.Hairpin = rec.Hairpin || mode.Translated(rec.Ports)
 	}
 	if record.Equal(rec, e.rec) {
@@ -115,7 +115,11 @@ func (d *Driver) inheritAdded(ctx context.Context, n *network, e *endpoint, name
 		name = ""
 	}
 	d.mu.Lock()
-	holds, list := e.holds(), publish.Merge(e.rec.Added, d.addedTo(e.sandbox), n.remembered[name])
+	list := publish.Merge(e.rec.Added, d.addedTo(e.sandbox))
+	if len(list) > 0 && len(publish.Without(list, d.rememberedForOthers(name))) < len(list) {
+		name = "" // it was renamed while it ran
+	}
+	holds, list := e.holds(), publish.Merge(list, n.remembered[name])
 	d.mu.Unlock()
 	if !holds || len(list) == 0 {
 		return
@@ -131,6 +135,16 @@ func (d *Driver) inheritAdded(ctx context.Context, n *network, e *endpoint, name
 	}
 	if err := d.remember(ctx, n, name, e.rec.Added, nil); err != nil {
 		d.log.WithField("endpoint", e.rec.ID).WithError(err).Warn("could not remember the ports of `weft publish`")
+	}
+}
+
+// warnNameless logs that a container that joins cannot get remembered ports. The endpoint is locked.
+func (d *Driver) warnNameless(n *network, e *endpoint) {
+	d.mu.Lock()
+	remembers := len(n.remembered) > 0
+	d.mu.Unlock()
+	if remembers && d.names == nil && e.requester == "" && e.name() == "" {
+		d.log.WithField("endpoint", e.rec.ID).Warn("the container's name is unknown, so it gets no remembered ports of `weft publish`; set the plugin's engine.source")
 	}
 }
 

@@ -70,9 +70,14 @@ func (d *Driver) AddPorts(ctx context.Context, req publish.Request) (answer publ
 	if err := checkPublisher(req.Container, list); err != nil {
 		return answer, err
 	}
-	had := addedOf(req.Container, networks, list)
+	if err := d.checkRemembered(req.Container, asked); err != nil {
+		return answer, err
+	}
+	had, open := addedOf(req.Container, networks, list), openPortsOf(list)
 	if answer.Ports, err = d.openAsked(ctx, list, asked); err == nil {
-		answer.Remembered, err = d.rememberAdded(ctx, req.Container, list)
+		answer.Remembered, err = d.rememberAdded(ctx, req.Container, list, asked)
+	} else {
+		err = cmp.Or(publish.CheckOwn(asked, open), err)
 	}
 	if err != nil {
 		ctx, cancel := cleanup(ctx)
@@ -130,6 +135,14 @@ func addedOf(name string, networks []*network, list []attached) (all []record.Ma
 	return publish.Merge(all)
 }
 
+// openPortsOf returns the open ports of a container. The networks are locked.
+func openPortsOf(list []attached) (open []record.PublishedPort) {
+	for _, a := range list {
+		open = append(open, a.e.rec.Ports...)
+	}
+	return open
+}
+
 // openAsked adds mappings to all endpoints of a container, and returns a line for each. The first endpoint chooses the
 // host ports. The networks are locked.
 func (d *Driver) openAsked(ctx context.Context, list []attached, asked []record.Mapping) ([]string, error) {
@@ -158,10 +171,13 @@ func (d *Driver) openAsked(ctx context.Context, list []attached, asked []record.
 
 // rememberAdded makes the container's networks remember its mappings, and reports whether one of them will learn the
 // name when the container starts again. The networks are locked.
-func (d *Driver) rememberAdded(ctx context.Context, name string, list []attached) (remembered bool, err error) {
+func (d *Driver) rememberAdded(ctx context.Context, name string, list []attached, asked []record.Mapping) (remembered bool, err error) {
+	d.mu.Lock()
+	others := publish.Without(d.rememberedForOthers(name), asked)
+	d.mu.Unlock()
 	for _, a := range list {
 		if a.n.rec.Options.Egress == record.EgressDriver && (a.named || d.names != nil) {
-			if err := d.remember(ctx, a.n, name, a.e.rec.Added, nil); err != nil {
+			if err := d.remember(ctx, a.n, name, publish.Without(a.e.rec.Added, others), nil); err != nil {
 				return false, err
 			}
 			remembered = true
@@ -181,12 +197,11 @@ func (d *Driver) RemovePorts(ctx context.Context, req publish.Request) (answer p
 	}
 	networks, list, unlock := d.lockContainer(req)
 	defer unlock()
-	var open []record.PublishedPort
-	for _, a := range list {
-		open = append(open, a.e.rec.Ports...)
-	}
 	var gone []record.Mapping
-	added := addedOf(req.Container, networks, list)
+	added, open := addedOf(req.Container, networks, list), openPortsOf(list)
+	if len(added) == 0 && !slices.ContainsFunc(selectors, func(s publish.Selector) bool { return s.Given(open) }) {
+		return answer, fmt.Errorf("%s has %w; see `weft status`", req.Container, publish.ErrNoneAdded)
+	}
 	for _, s := range selectors {
 		selected, err := s.Select(added, open)
 		if err != nil {
@@ -197,7 +212,14 @@ func (d *Driver) RemovePorts(ctx context.Context, req publish.Request) (answer p
 		}
 	}
 	answer.Ports = publish.Texts(gone)
-	return answer, d.removeAdded(ctx, req.Container, networks, list, gone)
+	d.mu.Lock()
+	earlier := publish.Without(gone, publish.Without(gone, d.rememberedForOthers(req.Container)))
+	d.mu.Unlock()
+	if err := d.removeAdded(ctx, req.Container, networks, list, gone); err != nil {
+		return answer, err
+	}
+	answer.Renamed = d.openOn(networks, gone)
+	return answer, d.forgetEarlierNames(ctx, networks, earlier)
 }
 
 // removeAdded takes mappings from the networks' memory and from the endpoints. It continues after an error. The

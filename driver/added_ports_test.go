@@ -44,7 +44,7 @@ func (r *rig) changePorts(method, ports string) error {
 		_, err := r.d.AddPorts(r.t.Context(), req)
 		return err
 	}
-	if _, err := r.d.RemovePorts(r.t.Context(), req); !errors.Is(err, publish.ErrNotAdded) {
+	if _, err := r.d.RemovePorts(r.t.Context(), req); !errors.Is(err, publish.ErrNotAdded) && !errors.Is(err, publish.ErrNoneAdded) {
 		return err
 	}
 	return nil
@@ -131,6 +131,8 @@ func TestAddedPortsFollowDefaultRoute(t *testing.T) {
 func TestAddedPortsRefused(t *testing.T) {
 	for _, c := range []struct{ options, ports, want string }{
 		{"", "8081:80 9000:80", "publish port 80/tcp"},
+		{"", "7080:81", "has this host port already, as 0.0.0.0:7080:80/tcp"},
+		{"", "8082:80 8082:81", "8082:80/tcp asks for the same host port"},
 		{"", "7080:80", "already published by -p"},
 		{"", "1-40000:1-40000/udp", "at most 32768"},
 		{`{"egress":"engine"}`, "8080:80", "egress=engine"},

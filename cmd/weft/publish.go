@@ -62,12 +62,24 @@ back whenever a container with this name starts on the network. Otherwise they e
 		}
 		until := "This ends when the container stops: Docker does not tell the plugin its name. That needs the plugin's\nsetting engine.source, or Docker 29 and weft's IPAM."
 		if a.Remembered {
-			until = fmt.Sprintf("This comes back whenever a container named %s starts on the network, until `weft unpublish`.", container.Name)
+			until = fmt.Sprintf("This comes back whenever a container named %s starts on the network, until `weft unpublish`.", container.Name) + swarmLimit(e, container)
 		}
 		_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "%s: published %s\n%s\n", container.Name, strings.Join(a.Ports, ", "), until)
 		return err
 	}
 	return c
+}
+
+// swarmLimit returns a line for each swarm network of a container: remembered ports go with their network.
+func swarmLimit(e *engine.Engine, c engine.Container) (text string) {
+	for _, n := range e.Networks {
+		for _, ep := range c.Endpoints {
+			if ep.Network == n.ID && n.Scope == "swarm" && n.Driver != "overlay" {
+				text += fmt.Sprintf("\nBut swarm network %s forgets it when its last container on this node stops, even for a restart.", n.Name)
+			}
+		}
+	}
+	return text
 }
 
 // unpublish implements `weft unpublish`.
@@ -107,6 +119,9 @@ The container may be stopped or removed. Ports of docker run -p are part of the 
 		text := fmt.Sprintf("%s: unpublished %s\n", container.Name, strings.Join(a.Ports, ", "))
 		if len(a.Given) > 0 {
 			text += fmt.Sprintf("Still open, because -p publishes it too: %s\n", strings.Join(a.Given, ", "))
+		}
+		for _, addr := range a.Renamed {
+			text += fmt.Sprintf("Still open on the container at %s, which was renamed; unpublish it under its present name.\n", addr)
 		}
 		_, err = fmt.Fprint(terminal.Writer{Writer: p.out}, text)
 		return err

@@ -25,6 +25,8 @@ type Answer struct {
 	Remembered bool `json:",omitempty"`
 	// Given has the arguments of `weft unpublish` that stay open, because -p published them too.
 	Given []string `json:",omitempty"`
+	// Renamed has the addresses of containers that had the name earlier, and keep unpublished ports open.
+	Renamed []string `json:",omitempty"`
 	// Routes are those that the container needs for its replies. The command adds them.
 	Routes []Route `json:",omitempty"`
 }

@@ -144,16 +144,19 @@ func (s Selector) Select(added []record.Mapping, open []record.PublishedPort) (l
 	case len(added) > 0:
 		return nil, fmt.Errorf("port %s: %w; choose from %s", s, ErrNotAdded, strings.Join(Texts(added), ", "))
 	}
-	return nil, fmt.Errorf("port %s: %w, nor is any other; see `weft status`", s, ErrNotAdded)
+	return nil, fmt.Errorf("port %s: %w; see `weft status`", s, ErrNotAdded)
 }
 
 // ErrNotAdded is wrapped by [Selector.Select] if the container has no such port.
 var ErrNotAdded = errors.New("not published by `weft publish`")
 
+// ErrNoneAdded means that a container has no added ports at all.
+var ErrNoneAdded = errors.New("no ports from `weft publish`")
+
 // Given reports whether the selector names one of the ports that -p published.
 func (s Selector) Given(open []record.PublishedPort) bool {
 	return slices.ContainsFunc(open, func(p record.PublishedPort) bool {
-		some, _ := s.meets(record.Mapping{Proto: p.Proto, HostIP: p.Host.Addr(), HostPort: p.Host.Port(), Port: p.Container.Port(), More: p.More})
+		some, _ := s.meets(mappingOf(p))
 		return some && !p.Added
 	})
 }

@@ -1,0 +1,49 @@
+package publish
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/driver/record"
+)
+
+// overlap reports whether two mappings name a common port of the host.
+func overlap(a, b record.Mapping) bool {
+	covers := func(x, y netip.Addr) bool { return !x.IsValid() || x == y || x.IsUnspecified() && x.Is4() == y.Is4() }
+	return a.Proto == b.Proto && a.HostPort != 0 && b.HostPort != 0 && a.HostEnd == 0 && b.HostEnd == 0 &&
+		a.HostPort <= b.HostPort+b.More && b.HostPort <= a.HostPort+a.More && (covers(a.HostIP, b.HostIP) || covers(b.HostIP, a.HostIP))
+}
+
+// CheckRemembered returns an error if a mapping asks for a host port that is remembered for the owner.
+func CheckRemembered(asked, remembered []record.Mapping, owner string) error {
+	for _, m := range asked {
+		if i := slices.IndexFunc(remembered, func(o record.Mapping) bool { return overlap(m, o) }); i >= 0 {
+			return fmt.Errorf("publish %s: the host port is remembered for %s; choose another, or run weft unpublish %[2]s %s first", m, owner, remembered[i])
+		}
+	}
+	return nil
+}
+
+// CheckOwn returns an error if mappings ask for a host port twice, or for one that leads to another port of their
+// container.
+func CheckOwn(asked []record.Mapping, open []record.PublishedPort) error {
+	for i, m := range asked {
+		for _, o := range asked[:i] {
+			if o != m && overlap(m, o) {
+				return fmt.Errorf("publish %s: %s asks for the same host port; choose another for one of them", m, o)
+			}
+		}
+		for _, p := range open {
+			if o := mappingOf(p); overlap(m, o) && m.HostPort-m.Port != o.HostPort-o.Port {
+				return fmt.Errorf("publish %s: the container has this host port already, as %s; choose another", m, o)
+			}
+		}
+	}
+	return nil
+}
+
+// mappingOf returns the mapping that asks for exactly this port.
+func mappingOf(p record.PublishedPort) record.Mapping {
+	return record.Mapping{Proto: p.Proto, HostIP: p.Host.Addr(), HostPort: p.Host.Port(), Port: p.Container.Port(), More: p.More}
+}
