@@ -91,6 +91,7 @@ func (d *Driver) statusFromMemory() status.Status {
 			}
 			s.Endpoints = append(s.Endpoints, status.OfEndpoint(rec, n.link(rec.ID), e.linkLost))
 		}
+		ns.CheckWayOut(s.Endpoints[len(s.Endpoints)-ns.Endpoints:])
 		s.Networks = append(s.Networks, ns)
 	}
 	slices.SortFunc(s.Networks, func(a, b status.Network) int { return strings.Compare(a.ID, b.ID) })

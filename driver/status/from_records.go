@@ -134,6 +134,20 @@ func (n *Network) Check(t mode.Traits, f datapath.LinkFacts, exists bool) {
 	}
 }
 
+// CheckWayOut sets WayOutMissing from the network's endpoints.
+func (n *Network) CheckWayOut(list []Endpoint) {
+	n.WayOutMissing = n.Options["egress"] != "" && slices.ContainsFunc(list, func(e Endpoint) bool { return e.State == "up" }) &&
+		!slices.ContainsFunc(list, func(e Endpoint) bool { return e.State == "up" && e.WayOut })
+}
+
+// WayOutRemedy returns what to do if the network's way out is missing.
+func (n Network) WayOutRemedy() string {
+	if group, ok := strings.CutPrefix(n.Options["egress"], "group:"); ok {
+		return "start that container, or connect it with --driver-opt group=" + group
+	}
+	return "start that container, or connect it"
+}
+
 // OfEndpoint returns the status of an endpoint. link is its link on the host, and lost reports
 // whether that has vanished.
 func OfEndpoint(e record.Endpoint, link string, lost bool) Endpoint {

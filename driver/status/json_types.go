@@ -51,6 +51,8 @@ type Network struct {
 	Remembered map[string][]string `json:"remembered,omitempty"`
 	// Unchecked is set if containers may send from any address because the network is older than anti-spoofing.
 	Unchecked bool `json:"unchecked,omitempty"`
+	// WayOutMissing is set if containers run on the network, but not the one through which their traffic leaves.
+	WayOutMissing bool `json:"wayOutMissing,omitempty"`
 	// EmptyGroups lists the groups that the policy names and no container has. They may be misspelled.
 	EmptyGroups []string `json:"emptyGroups,omitempty"`
 	// Warning explains why containers cannot be reached although the kernel matches the

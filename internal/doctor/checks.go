@@ -13,7 +13,7 @@ import (
 var checks = []func(Facts) []health.Finding{
 	checkUnread, checkPlugins, checkVersions, checkResources,
 	checkForwardChains, checkFirewalls, checkUFW, checkForwarding, checkDefaultRoute, checkKernelFeatures,
-	checkEngine, checkMounts, checkNetworks, checkServices, checkSubnetOverlaps, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
+	checkEngine, checkMounts, checkNetworks, checkWayOuts, checkServices, checkSubnetOverlaps, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 }
 
 // Findings returns everything that is wrong, the worst first.

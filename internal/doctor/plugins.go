@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/health"
+	"github.com/weftnet/weft/internal/overview"
 )
 
 // checkPlugins returns each plugin's own findings, or the finding that it does not answer.
@@ -15,6 +16,9 @@ func checkPlugins(f Facts) (list []health.Finding) {
 			for _, x := range p.Findings() {
 				if name := f.container(x.ID); name != "" && x.Code == health.EndpointLost {
 					x = x.Doing("if the container runs: docker restart %s", name)
+				}
+				if x.Code == health.SenderRefused && f.isWayOut(f.container(x.ID)) {
+					x.Do = overview.KeepAntispoofing
 				}
 				list = append(list, x)
 			}

@@ -10,6 +10,7 @@ const (
 	EndpointLost     Code = "endpoint-lost"
 	SenderRefused    Code = "sender-refused"
 	SenderUnchecked  Code = "sender-unchecked"
+	WayOutMissing    Code = "way-out-missing"
 	PoolFull         Code = "pool-full"
 	DHCPFallback     Code = "dhcp-fallback"
 	AddressStranded  Code = "address-stranded"
@@ -34,6 +35,7 @@ const (
 	FirewallCloses    Code = "firewall-closes"
 	FirewallFlushes   Code = "firewall-flushes"
 	UFWBypassed       Code = "ufw-bypassed"
+	WayOutBypassed    Code = "way-out-bypassed"
 	ForwardingOff     Code = "forwarding-off"
 	RouteMissing      Code = "route-missing"
 	KernelUnfit       Code = "kernel-unfit"
@@ -99,7 +101,17 @@ var kinds = map[Code]Kind{
 	SenderRefused: {
 		Severity: Note, Title: "a container uses a forged source address",
 		Follows: "weft drops these frames, and nobody else gets them",
-		Do:      "if the container may do that, connect it with endpoint option allowed_addresses= or antispoof=false: docs/firewall.md",
+		Do:      "if the container may do that, connect it with endpoint option allowed_addresses= or antispoof=false, but never a network's way out: docs/firewall.md",
+	},
+	WayOutMissing: {
+		Severity: Warning, Title: "a network's way out is missing", Cuts: true,
+		Follows: "its containers reach only each other; published ports still work",
+		Do:      "start that container",
+	},
+	WayOutBypassed: {
+		Severity: Warning, Title: "a container can bypass its way out",
+		Follows: "it may reach the LAN and the internet past the tunnel, and Docker may resolve its names from the host",
+		Do:      "disconnect it from the other network, or create that with --internal",
 	},
 	PoolFull: {
 		Severity: Warning, Title: "a pool is nearly full",

@@ -42,6 +42,9 @@ func (d Host) Findings() []health.Finding {
 		if n.Unchecked {
 			add(antispoofUndecided(n))
 		}
+		if n.WayOutMissing {
+			add(wayOutMissing(n))
+		}
 	}
 	for _, e := range d.Endpoints {
 		if e.State == "lost" {
@@ -54,7 +57,7 @@ func (d Host) Findings() []health.Finding {
 			if holders == nil {
 				holders = d.Holders()
 			}
-			add(d.forgedSource(cmp.Or(container(e, holders), "endpoint "+terminal.Short(e.ID)), e))
+			add(d.forgedSource(cmp.Or(container(e, holders), "endpoint "+terminal.Short(e.ID)), e, holders))
 		}
 	}
 	for _, p := range d.Pools {
@@ -72,6 +75,15 @@ func antispoofUndecided(n status.Network) health.Finding {
 		Doing("weft network antispoof %s on, unless one of them routes or has further addresses; or off, to keep it that way", name)
 }
 
+// wayOutMissing returns the finding for a network whose containers lack their way out.
+func wayOutMissing(n status.Network) health.Finding {
+	who := strings.NewReplacer("group:", "container of group ", "container:", "container ").Replace(n.Options["egress"])
+	return health.WayOutMissing.Of("network "+Title(n), "no %s runs, so nothing leaves", who).About(n.ID).Doing("%s", n.WayOutRemedy())
+}
+
+// KeepAntispoofing is the remedy for the dropped frames of a container that is a way out.
+const KeepAntispoofing = "this is normal while a way out starts; keep anti-spoofing on, or what it forwards leaves past its tunnel"
+
 // unclaimed returns the finding about objects without a record. There may be many for each container.
 func unclaimed(list []string) health.Finding {
 	return health.Unclaimed.Of("", "`weft status -o wide` lists %d", len(list))
@@ -79,8 +91,12 @@ func unclaimed(list []string) health.Finding {
 
 // forgedSource returns the finding that weft drops an endpoint's frames. Without an IPAM, weft knows no address of
 // the container, even if a DHCP client inside it obtains one.
-func (d Host) forgedSource(subject string, e status.Endpoint) health.Finding {
+func (d Host) forgedSource(subject string, e status.Endpoint, holders map[netip.Addr]string) health.Finding {
 	f := health.SenderRefused.Of(subject, "%s", describeDrops(e)).About(e.ID)
+	name := container(e, holders)
+	if name != "" && slices.ContainsFunc(d.Endpoints, func(o status.Endpoint) bool { return o.WayOut && container(o, holders) == name }) {
+		return f.Doing(KeepAntispoofing)
+	}
 	for _, n := range d.Networks {
 		if n.ID == e.Network && len(n.Subnets) == 0 {
 			return f.Doing("for an address from the LAN's DHCP server, create the network with --ipam-driver weft:latest --ipam-opt dhcp=%s, and without a DHCP client in the container", n.Link)

@@ -39,7 +39,7 @@ func (d Host) endpoints(wide bool) [][]string {
 			table = append(table, []string{fmt.Sprintf("! endpoint %s: not taken from the DHCP server: %s", terminal.Short(e.ID), strings.Join(e.LeftOut, "; "))})
 		}
 		if len(e.Refused) > 0 {
-			f := d.forgedSource("endpoint "+terminal.Short(e.ID), e)
+			f := d.forgedSource("endpoint "+terminal.Short(e.ID), e, names)
 			table = append(table, []string{warning(f.Subject, f.Title+": "+f.Detail, f.Do)})
 		}
 	}

@@ -29,7 +29,7 @@ func (d Host) networks(wide bool) [][]string {
 			return each(n.Subnets, func(s status.Subnet) string { return terminal.OrDash(s.Gateway) })
 		}},
 		{"MTU", true, func(n status.Network) []string { return number(n.MTU, "parent's") }},
-		{"EGRESS", true, func(n status.Network) []string { return []string{string(n.Egress)} }},
+		{"EGRESS", true, func(n status.Network) []string { return []string{cmp.Or(n.Options["egress"], string(n.Egress))} }},
 		{"INTERNAL", true, func(n status.Network) []string { return []string{yesNo(n.Internal)} }},
 		{"ENDPOINTS", false, func(n status.Network) []string { return []string{fmt.Sprint(n.Endpoints)} }},
 		{"OPTIONS", false, func(n status.Network) []string {
@@ -49,6 +49,10 @@ func (d Host) networks(wide bool) [][]string {
 	for _, n := range d.Networks {
 		if n.Warning != "" {
 			table = append(table, []string{warning("network "+Title(n), n.Warning, n.Remedy)})
+		}
+		if n.WayOutMissing {
+			f := wayOutMissing(n)
+			table = append(table, []string{warning(f.Subject, f.Detail, f.Do)})
 		}
 		if len(n.EmptyGroups) > 0 {
 			table = append(table, []string{fmt.Sprintf("network %s: %s", Title(n), policy.Unused(n.EmptyGroups))})

@@ -12,6 +12,9 @@ import (
 // Of returns a network with its local containers, and with this host if it has an address on the network.
 func Of(n record.Network, here []record.Endpoint) Network {
 	v := Network{ID: n.ID, VNI: n.VNI, Policy: n.Options.Policy.String(), EgressAllow: n.Options.EgressAllow.String(), Members: []Member{}}
+	if n.Options.Via.Set() {
+		v.WayOut = n.Options.Via.String()
+	}
 	if n.PolicySet != 0 {
 		v.Set = time.Unix(0, int64(n.PolicySet)).UTC()
 	}

@@ -82,6 +82,9 @@ func Ask(list []Network, q Question) (Answer, error) {
 		return a, missing(list, q)
 	}
 	for _, s := range together {
+		if s.network.WayOut != "" && s.from.Member != s.to.Member {
+			return a, s.network.errWayOut()
+		}
 		p, err := policy.Parse(s.network.Policy)
 		if err != nil {
 			return a, fmt.Errorf("the policy of network %s: %w", s.network.Title(), err)

@@ -23,8 +23,10 @@ type Network struct {
 	// Set is when `weft policy set` last changed it; zero if the policy still comes from the network's options.
 	Set time.Time `json:"set,omitzero"`
 	// EgressAllow is the value of the option egress_allow. If set, it alone decides which traffic leaves the network.
-	EgressAllow string   `json:"egressAllow,omitempty"`
-	Members     []Member `json:"members"`
+	EgressAllow string `json:"egressAllow,omitempty"`
+	// WayOut is the value of the option egress, if traffic leaves through a container. Such a network has no policy.
+	WayOut  string   `json:"wayOut,omitempty"`
+	Members []Member `json:"members"`
 }
 
 // Member is a container of a network, or the host itself.
@@ -56,6 +58,9 @@ const noGroup = "(no group)"
 // Matrix returns a cell for each pair of groups that containers or rules have, and for this host and what lies outside
 // of the network. From outside to outside there are none.
 func (n Network) Matrix() ([]Cell, error) {
+	if n.WayOut != "" {
+		return nil, n.errWayOut()
+	}
 	p, err := policy.Parse(n.Policy)
 	if err != nil {
 		return nil, fmt.Errorf("the policy of the network: %w", err)
@@ -73,6 +78,11 @@ func (n Network) Matrix() ([]Cell, error) {
 		}
 	}
 	return cells, nil
+}
+
+// errWayOut refuses a question that routes and the way out decide, not a policy.
+func (n Network) errWayOut() error {
+	return fmt.Errorf("network %s: has no policy, because with egress=%s the host and the LAN are closed and that container decides the rest; use weft explain FROM TO", n.Title(), n.WayOut)
 }
 
 // parties returns the rows of the matrix: each group, each combination of groups that a container has, and then the

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/driver/record"
 )
 
 func addrs(s string) []netip.Addr { return []netip.Addr{netip.MustParseAddr(s)} }
@@ -118,6 +120,19 @@ func TestAsk(t *testing.T) {
 		}
 		if !strings.Contains(got, want) || err == nil && got != want {
 			t.Errorf("%s: %s, want %s", question, got, want)
+		}
+	}
+}
+
+// TestWayOut: no policy tells what leaves a network through a container.
+func TestWayOut(t *testing.T) {
+	n := Of(record.Network{ID: "n", Options: record.Options{Via: record.Via{Group: "vpn"}}}, []record.Endpoint{{ID: "web1"}, {ID: "web2"}})
+	if cells, err := n.Matrix(); err == nil || !strings.Contains(err.Error(), "egress=group:vpn") {
+		t.Errorf("the table: %v, %v", cells, err)
+	}
+	for to, refused := range map[string]bool{"host": true, "lan": true, "web2": false} {
+		if a, err := Ask([]Network{n}, Question{From: "web1", To: to}); (err != nil) != refused {
+			t.Errorf("to %s: %+v, %v", to, a, err)
 		}
 	}
 }
