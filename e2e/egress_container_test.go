@@ -144,6 +144,12 @@ func TestVPNExample(t *testing.T) {
 	explains(vpnSite, vpn+", the way out of network example_private, does not forward", "chain FORWARD")
 	e.must(t, "stop", vpn)
 	explains(vpnSite, "no such container runs on it")
+	explains("www.site.test:80", "give an address")
+	explains("host:22", "by design")
+	explains("192.168.77.50", "private addresses")
+	if out, err := output(e.inside(suite.weft, "status", "--socket", filepath.Join(e.state(t), "admin.sock"))); !strings.Contains(out, "no container of group vpn runs") {
+		t.Errorf("weft status does not miss the way out: %s %v", out, err)
+	}
 	e.sees(t, e.lan.client, host4+":8080", client4)
 
 	old := e.must(t, "run", "-d", "--network", "example_private", "nginx:alpine") // it may get the address of vpn
@@ -151,6 +157,9 @@ func TestVPNExample(t *testing.T) {
 		t.Fatal(err)
 	}
 	flows("recreated")
+	e.must(t, "network", "disconnect", "example_private", vpn)
+	e.must(t, "network", "connect", "--driver-opt", "group=vpn", "example_private", vpn)
+	flows("connected by hand")
 	e.must(t, "rm", "-f", old)
 	if err := e.tryRun("second", "--network", "name=example_private,driver-opt=group=vpn"); err == nil || !strings.Contains(err.Error(), "has its way out already") {
 		t.Errorf("a second way out: %v", err)

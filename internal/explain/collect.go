@@ -83,7 +83,7 @@ func (c *collector) openSides(ctx context.Context, e *engine.Engine, q Question)
 	if c.From, from, err = resolveSide(e, q.From); err != nil {
 		return false, QuestionError{err}
 	}
-	if c.To, to, err = resolveReceiver(ctx, e, q.To, q.IPv6); err != nil {
+	if c.To, to, err = resolveReceiver(ctx, e, q.To, q.IPv6, c.hasWayOut()); err != nil {
 		return false, QuestionError{err}
 	}
 	for _, s := range []Side{c.From, c.To} {

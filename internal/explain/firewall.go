@@ -87,6 +87,9 @@ func (w *pathCheck) weftDropCause(s look.Seen) cause {
 	case s.Chain == "to_bridge" && from.Network != "":
 		return cause{NetworksApart, to.NetworkName, fmt.Sprintf("weft keeps networks %s and %s apart", from.NetworkName, to.NetworkName), w.connectCommand() + "; or publish the port with -p"}
 	case s.Chain == "diverted_input" || s.Chain == "diverted_forward":
+		if c, ok := w.closedByWayOut(EgressRefused); ok {
+			return c
+		}
 		return cause{EgressRefused, from.NetworkName, fmt.Sprintf("network %s leaves only through a container, and this host is closed to it", from.NetworkName), w.connectCommand()}
 	case s.Chain == "guard":
 		return cause{Filtered, "weft", "weft switched forwarding on, and forwards only for containers", "set FORWARD_GUARD=off if this host is to forward for all"}

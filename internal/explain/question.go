@@ -52,12 +52,15 @@ func Parse(from, to string) (Question, error) {
 var errNoContainer = errors.New("no such container")
 
 // resolveReceiver is resolveSide for the receiver. If no container has a name with a dot, it looks the name up in
-// DNS.
-func resolveReceiver(ctx context.Context, e *engine.Engine, word string, v6 bool) (Side, *engine.Container, error) {
+// DNS, unless the sender's names must stay in a tunnel.
+func resolveReceiver(ctx context.Context, e *engine.Engine, word string, v6, tunneled bool) (Side, *engine.Container, error) {
 	s, c, err := resolveSide(e, word)
 	name := strings.TrimSuffix(strings.ToLower(word), ".")
 	if !errors.Is(err, errNoContainer) || !strings.Contains(name, ".") || !allowlist.IsName(name) {
 		return s, c, err
+	}
+	if tunneled {
+		return s, nil, fmt.Errorf("%s: %w, and this host would look the name up past the sender's way out; give an address", word, errNoContainer)
 	}
 	list, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name+".")
 	if err != nil {

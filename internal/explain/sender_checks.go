@@ -23,6 +23,10 @@ func (w *pathCheck) checkSender() {
 		w.pass(w.From.Name, "sends to %s %s, by %s from %s", w.To.Addr, via, l.Name, w.From.Addr)
 		return
 	}
+	if c, ok := w.closedByWayOut(NoRoute); ok {
+		w.block(w.From.Name, c)
+		return
+	}
 	for _, e := range w.From.Endpoints {
 		if n, ok := w.network(e.Network); ok && n.Internal {
 			w.block(w.From.Name, cause{InternalNetwork, e.NetworkName, fmt.Sprintf("network %s is internal, so %s has no route to %s", e.NetworkName, w.From.Name, w.To.Addr),

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/health"
 	"github.com/weftnet/weft/internal/kernel/look"
 )
 
@@ -19,6 +20,41 @@ func (f *Facts) wayOutOption() (from engine.Endpoint, option string) {
 		return from, ""
 	}
 	return from, n.Options["egress"]
+}
+
+// hasWayOut reports whether one of the sender's networks leaves through a container.
+func (f *Facts) hasWayOut() bool {
+	return slices.ContainsFunc(f.From.Endpoints, func(e engine.Endpoint) bool {
+		n, _ := f.network(e.Network)
+		return n.Options["egress"] != ""
+	})
+}
+
+// sharedSpace is private too: RFC 6598.
+var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
+
+// closedByWayOut returns why a sender behind a way out does not reach this host or a private address, if that is the case.
+func (w *pathCheck) closedByWayOut(code health.Code) (c cause, ok bool) {
+	from, _ := w.From.endpoint()
+	n, _ := w.network(from.Network)
+	a := w.To.Addr
+	c = cause{code, from.NetworkName, fmt.Sprintf("network %s leaves only through a container, and ", from.NetworkName), ""}
+	switch {
+	case n.Options["egress"] == "":
+		return c, false
+	case w.To.Kind == ThisHost:
+		c.why += "this host is closed to it"
+		c.do = "that is by design; run the service in a container on network " + from.NetworkName
+	case w.To.Kind == Address && (a.IsPrivate() || sharedSpace.Contains(a)):
+		c.why += "private addresses, such as the LAN's, are closed to it"
+		c.do = fmt.Sprintf("for one behind the tunnel, create the network with --subnet and -o routes='%s via GATEWAY'", netip.PrefixFrom(a, a.BitLen()))
+	case w.To.Kind == Container && len(w.commonNetworks()) == 0:
+		c.why += "other networks are closed to it"
+		c.do = "connect both to a network with --internal"
+	default:
+		return c, false
+	}
+	return c, true
 }
 
 // openWayOut finds the container through which the packet must leave, and opens and reads its namespace.
@@ -48,15 +84,16 @@ func (w *pathCheck) checkWayOut() {
 	}
 	name := w.WayOut.Name
 	if name == "" {
+		n, _ := w.network(from.Network)
 		w.block("host", cause{NoWayOut, from.NetworkName, fmt.Sprintf("network %s has egress=%s, and no such container runs on it, so nothing leaves", from.NetworkName, option),
-			"start that container"})
+			n.WayOutRemedy()})
 		return
 	}
 	w.pass("host", "network %s leaves through container %s (egress=%s)", from.NetworkName, name, option)
 	stop := func(why, do string) {
 		w.block(name, cause{NotForwarded, name, fmt.Sprintf("%s, the way out of network %s, does not forward the packet: %s", name, from.NetworkName, why), do})
 	}
-	allow := fmt.Sprintf("allow forwarding into the tunnel in %s, and masquerade there, as examples/vpn.yaml does", name)
+	allow := fmt.Sprintf("check that the tunnel is up; allow forwarding into the tunnel in %s, and masquerade there, as examples/vpn.yaml does", name)
 	dropped := slices.IndexFunc(w.Seen[AtWayOut], func(s look.Seen) bool { return s.Dropped })
 	switch {
 	case w.Outcome == look.Answered:
