@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel/look"
 	"github.com/weftnet/weft/internal/overview"
@@ -61,6 +63,11 @@ func newCollector(src Sources, q Question) *collector {
 		c.Networks = append(c.Networks, h.Networks...)
 		c.Endpoints = append(c.Endpoints, h.Endpoints...)
 		c.Peers = append(c.Peers, h.Cluster.Peers...)
+	}
+	for _, n := range src.Engine.Networks {
+		if i := slices.IndexFunc(c.Networks, func(s status.Network) bool { return s.ID == n.ID }); i >= 0 {
+			c.Networks[i].Name = n.Name
+		}
 	}
 	return c
 }

@@ -3,6 +3,7 @@ package explain
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel/look"
+	"github.com/weftnet/weft/internal/overview"
 )
 
 var (
@@ -76,6 +78,15 @@ func TestBehind(t *testing.T) {
 	if got := (&pathCheck{Facts: &f}).policyTestCommand(); got != "weft policy test a 10.1.0.3 tcp 80" {
 		t.Errorf("to ask the policy: %s", got)
 	}
+	f.From = Side{Kind: Address, Name: "203.0.113.9"}
+	f.Networks[0].Subnets = []status.Subnet{{Pool: netip.MustParsePrefix("10.1.0.0/24")}}
+	src := Sources{Engine: &engine.Engine{Networks: []engine.Network{{ID: "n1", Name: "blue"}}}, Hosts: make([]overview.Host, 1)}
+	src.Hosts[0].Networks = f.Networks
+	f.Networks = newCollector(src, Question{}).Networks
+	if got := fmt.Sprint((&pathCheck{Facts: &f}).weftDropCause(look.Seen{Chain: "into_network4"})); !strings.Contains(got, "policy of network blue does") {
+		t.Errorf("a policy behind the port: %s", got)
+	}
+	f.From = facts().From
 	site := Facts{From: f.From, To: Side{Kind: Address, Name: "example.com", Named: true, Addr: netip.MustParseAddr("192.0.2.7")}}
 	if got := (&pathCheck{Facts: &site}).policyTestCommand(); got != "weft policy test a 192.0.2.7" {
 		t.Errorf("to ask the policy about a site: %s", got)

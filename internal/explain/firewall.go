@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/kernel/look"
+	"github.com/weftnet/weft/internal/overview"
 )
 
 // checkFirewall checks that no nftables chain dropped the packet or, if back is set, the reply.
@@ -76,9 +78,10 @@ func (w *pathCheck) weftDropCause(s look.Seen) cause {
 		return egressRefused(by)
 	case slices.Contains(policyChains, chain):
 		// The chains *asks and *answered enforce the sender's policy, all others the receiver's.
-		name := cmp.Or(to.NetworkName, from.NetworkName)
+		receiver := cmp.Or(to.NetworkName, w.publishingNetwork())
+		name := cmp.Or(receiver, from.NetworkName)
 		if strings.HasSuffix(chain, "asks") || strings.HasSuffix(chain, "answered") {
-			name = cmp.Or(from.NetworkName, to.NetworkName)
+			name = cmp.Or(from.NetworkName, receiver)
 		}
 		return cause{Policy, name, fmt.Sprintf("the policy of network %s does not allow it", name), w.policyTestCommand()}
 	case s.Chain == "to_bridge" && from.Network == to.Network:
@@ -95,6 +98,17 @@ func (w *pathCheck) weftDropCause(s look.Seen) cause {
 		return cause{Filtered, "weft", "weft switched forwarding on, and forwards only for containers", "set FORWARD_GUARD=off if this host is to forward for all"}
 	}
 	return cause{Filtered, "weft", fmt.Sprintf("weft drops it in its chain %s", s.Chain), fmt.Sprintf("nft list chain %s %s %s", s.Family, s.Table, s.Chain)}
+}
+
+// publishingNetwork returns the name of the network behind the receiver's published port, or "".
+func (w *pathCheck) publishingNetwork() string {
+	target, _ := w.publishedTarget()
+	for _, n := range w.Networks {
+		if slices.ContainsFunc(n.Subnets, func(s status.Subnet) bool { return s.Pool.Contains(target.Addr()) }) {
+			return overview.Title(n)
+		}
+	}
+	return ""
 }
 
 // policyChains lists the chains that enforce policies, without their suffix for the IP family.
