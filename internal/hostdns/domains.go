@@ -35,9 +35,17 @@ func CheckDomain(domain string) error {
 		return fmt.Errorf("%q is not a domain; write the name of a network, or a domain such as shop.test", record.Clip(domain))
 	}
 	top := domain[strings.LastIndexByte(domain, '.')+1:]
+	if strings.Trim(top, "0123456789") == "" {
+		return fmt.Errorf("%s: a domain cannot end in a number; for a network of that name, write %[1]s.internal", domain)
+	}
 	_, public := publicsuffix.PublicSuffix("x." + top)
-	if IsPrivate(domain) || !public && len(top) != 2 && !slices.Contains(shared, top) { // two letters are for countries
+	country := len(top) == 2 && !strings.ContainsAny(top, "0123456789")
+	if IsPrivate(domain) || !public && !country && !slices.Contains(shared, top) {
 		return nil
 	}
-	return fmt.Errorf("%s: others have names below .%s, which this host would no longer find; write %[1]s.internal, and look containers up as web.%[1]s.internal", domain, top)
+	hint := ""
+	if top != domain {
+		hint = "; the option names needs a domain below .test, .internal or .home.arpa"
+	}
+	return fmt.Errorf("%s: others have names below .%s, which this host would no longer find; write %[1]s.internal, and look containers up as web.%[1]s.internal%[3]s", domain, top, hint)
 }

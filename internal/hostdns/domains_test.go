@@ -1,7 +1,9 @@
 package hostdns
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +17,7 @@ func TestCheckDomain(t *testing.T) {
 		"backend": "", "shop_default": "", "dev.internal": "", "shop.test": "", "lab.home.arpa": "",
 		"com": "com.internal", "dev": "dev.internal", "shop": "shop.internal", "za": "za.internal", "example.org": "below .org",
 		"lan": "lan.internal", "local": "local.internal", "internal": "below .internal", "home.arpa": "below .arpa",
+		"n1": "", "10": "end in a number", "1.2.3.4": "end in a number", "home.example.com": "below .test, .internal or .home.arpa",
 		"": "not a domain", "a b": "not a domain", "a/b": "not a domain", "a\nb.test": "not a domain", "%n.test": "not a domain",
 	} {
 		if err := CheckDomain(domain); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
@@ -45,5 +48,41 @@ func TestFiles(t *testing.T) {
 	}
 	if len(Files(root)) != 2 || len(addresses) != 2 || !addresses["127.101.102.116:153"] { // hosts have it in their files
 		t.Errorf("files %v, addresses %v", Files(root), addresses)
+	}
+}
+
+// TestSend has a systemctl for which only dnsmasq is active.
+func TestSend(t *testing.T) {
+	root := t.TempDir()
+	write := func(name, text string) {
+		t.Helper()
+		if err := os.WriteFile(filepath.Join(root, name), []byte(text), 0o700); err != nil { //nolint:gosec // one is a program
+			t.Fatal(err)
+		}
+	}
+	if err := os.MkdirAll(filepath.Join(root, "etc/dnsmasq.d"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	write("systemctl", "#!/bin/sh\n[ \"$2\" = dnsmasq ]\n")
+	t.Setenv("PATH", root+":"+os.Getenv("PATH")+":/usr/sbin")
+	var domains []string
+	for i := range 60 {
+		domains = append(domains, fmt.Sprintf("project-%02d_default.internal", i))
+	}
+	h := Host{root, datapath.Instance{Name: "local"}}
+	write("etc/resolv.conf", "nameserver 192.0.2.1\n")
+	if _, err := h.Send(t.Context(), domains); err == nil || !strings.Contains(err.Error(), `"nameserver 127.0.0.1"`) {
+		t.Errorf("the host asks its router: %v", err)
+	}
+	write("etc/resolv.conf", "nameserver 127.0.0.1\n")
+	file, err := h.Send(t.Context(), domains)
+	if err != nil || !slices.Equal(h.Domains(), domains) {
+		t.Fatalf("domains %v: %v", h.Domains(), err)
+	}
+	if out, err := exec.CommandContext(t.Context(), "dnsmasq", "--test", "--conf-file="+file).CombinedOutput(); err != nil { //nolint:gosec // the test's own file
+		t.Errorf("dnsmasq: %v: %s", err, out)
+	}
+	if _, err := (Host{root, datapath.Instance{Name: "second"}}).Send(t.Context(), domains[:1]); err == nil || !strings.Contains(err.Error(), "--instance local --remove") {
+		t.Errorf("a domain of another instance: %v", err)
 	}
 }

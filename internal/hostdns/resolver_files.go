@@ -24,7 +24,7 @@ const (
 // paths has each service's file, with a place for the instance's name.
 var paths = map[string]string{resolved: "/etc/systemd/system/weft-dns-%s.service", dnsmasq: "/etc/dnsmasq.d/weft-dns-%s.conf"}
 
-// heading starts the first line of a file; the domains follow.
+// heading starts the lines of a file that list its domains.
 const heading = "# Written by weft dns, for: "
 
 // commandTime limits each call of systemctl.
@@ -58,9 +58,10 @@ func (h Host) file(service string) string {
 func (h Host) Domains() (list []string) {
 	for service := range paths {
 		text, _ := os.ReadFile(h.file(service)) // without a file there are none
-		first, _, _ := strings.Cut(string(text), "\n")
-		if rest, ok := strings.CutPrefix(first, heading); ok {
-			list = append(list, strings.Fields(rest)...)
+		for line := range strings.Lines(string(text)) {
+			if rest, ok := strings.CutPrefix(line, heading); ok {
+				list = append(list, strings.Fields(rest)...)
+			}
 		}
 	}
 	slices.Sort(list)
@@ -70,11 +71,19 @@ func (h Host) Domains() (list []string) {
 // Send makes the host send exactly these domains to weft, and returns the file that says so. If the resolver rejects
 // them, it restores the earlier ones.
 func (h Host) Send(ctx context.Context, domains []string) (file string, err error) {
+	before := h.Domains()
+	for _, file := range Files(h.Root) {
+		name, _ := InstanceOf(file)
+		for _, d := range (Host{h.Root, datapath.Instance{Name: name}}).Domains() {
+			if slices.Contains(domains, d) && !slices.Contains(before, d) {
+				return "", fmt.Errorf("%s: this host sends it to instance %s; first run weft dns --instance %[2]s --remove %[1]s", d, name)
+			}
+		}
+	}
 	service, err := h.choose(ctx, domains)
 	if err != nil {
 		return "", err
 	}
-	before := h.Domains()
 	if err := h.write(ctx, service, domains); err != nil {
 		ctx := context.WithoutCancel(ctx)
 		if len(before) > 0 {
@@ -104,6 +113,11 @@ func (h Host) choose(ctx context.Context, domains []string) (string, error) {
 	}
 	if (strings.HasPrefix(first, "127.") || first == "::1") && systemctl(ctx, "is-active", service) == nil {
 		return service, nil
+	}
+	for _, s := range [][2]string{{dnsmasq, "127.0.0.1"}, {resolved, "127.0.0.53"}} {
+		if systemctl(ctx, "is-active", s[0]) == nil {
+			return "", fmt.Errorf("%s runs, but this host asks %s for names; make \"nameserver %s\" the first line of /etc/resolv.conf", s[0], first, s[1])
+		}
 	}
 	return "", fmt.Errorf("this host asks %s for names, which is neither its systemd-resolved nor its dnsmasq service; install one of them, or give another DNS server on this host the equivalent of %s", first, h.serverLine(domains))
 }
@@ -143,10 +157,14 @@ WantedBy=systemd-resolved.service
 
 // text returns the contents of a service's file.
 func (h Host) text(service string, domains []string) string {
-	first, at := heading+strings.Join(domains, " ")+"\n", Address(h.Instance)
-	if service == dnsmasq { // stop-dns-rebind would drop the private addresses
-		return first + h.serverLine(domains) + "\nrebind-domain-ok=/" + strings.Join(domains, "/") + "/\n"
+	if service == dnsmasq { // it reads 1,024 bytes of a line, and stop-dns-rebind would drop the private addresses
+		var b strings.Builder
+		for _, d := range domains {
+			fmt.Fprintf(&b, "%s%s\n%s\nrebind-domain-ok=/%[2]s/\n", heading, d, h.serverLine([]string{d}))
+		}
+		return b.String()
 	}
+	first, at := heading+strings.Join(domains, " ")+"\n", Address(h.Instance)
 	return first + strings.NewReplacer("{link}", fmt.Sprintf("wfn%08x", h.Instance.Group), "{address}", at.Addr().String(),
 		"{server}", at.String(), "{domains}", "~"+strings.Join(domains, " ~")).Replace(unit)
 }
