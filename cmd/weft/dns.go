@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/hostdns"
 	"github.com/weftnet/weft/internal/names"
@@ -46,9 +48,26 @@ or .home.arpa. The network need not exist yet. Without a domain, list those that
 			return err
 		}
 		_, err = fmt.Fprintf(p.out, "this host sends names below %s to weft at %s, which answers for networks with dns=true\n", strings.Join(domains, ", "), hostdns.Address(in))
+		if err == nil && len(words) > 0 {
+			sockets, _ := p.findSockets("") // without a plugin, nobody answers
+			_, err = fmt.Fprint(p.out, p.unansweredNote(c.Context(), sockets, in.Name))
+		}
 		return err
 	}
 	return c
+}
+
+// unansweredNote returns a line of warning, unless the instance runs and has a network with dns=true.
+func (p program) unansweredNote(ctx context.Context, sockets []string, instance string) string {
+	ctx, cancel := context.WithTimeout(ctx, instanceNameTimeout)
+	defer cancel()
+	for _, s := range sockets {
+		h, err := p.fetchStatus(ctx, s)
+		if err == nil && cmp.Or(h.Instance, datapath.DefaultInstance) == instance && slices.ContainsFunc(h.Networks, func(n status.Network) bool { return n.Options["dns"] != "" }) {
+			return ""
+		}
+	}
+	return "lookups of these names time out until the plugin runs and has such a network; create one with -o dns=true\n"
 }
 
 // changeDomains adds the domains in words to a list, or removes them.

@@ -2,6 +2,10 @@ package main
 
 import (
 	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -20,6 +24,34 @@ func TestChangeDomains(t *testing.T) {
 	} {
 		if got := fmt.Sprintln(changeDomains([]string{"backend", "old.test"}, strings.Fields(c.words), c.remove)); !strings.Contains(got, c.want) {
 			t.Errorf("%q: %s, want %s", c.words, got, c.want)
+		}
+	}
+}
+
+// answering returns the socket of a plugin that has one answer to all requests.
+func answering(t *testing.T, answer string) string {
+	t.Helper()
+	socket := filepath.Join(t.TempDir(), "s")
+	l, err := new(net.ListenConfig).Listen(t.Context(), "unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, answer) }))
+	_ = s.Listener.Close()
+	s.Listener = l
+	s.Start()
+	t.Cleanup(s.Close)
+	return socket
+}
+
+func TestUnansweredNote(t *testing.T) {
+	for answer, warns := range map[string]bool{
+		`{"networks":[{"options":{"dns":"true"}}]}`:                     false,
+		`{"networks":[{}]}`:                                             true,
+		`{"instance":"second","networks":[{"options":{"dns":"true"}}]}`: true,
+	} {
+		if got := (program{}).unansweredNote(t.Context(), []string{answering(t, answer)}, "local"); (got != "") != warns {
+			t.Errorf("%s: %q", answer, got)
 		}
 	}
 }

@@ -33,6 +33,9 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 	if n, err = findPolicy(list, n.ID); err != nil {
 		return err
 	}
+	if file == "-" {
+		file = "standard input"
+	}
 	empty, _ := n.Empty() // the plugin has read the policy
 	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s has the policy of %s\n%s%s", n.Title(), file, emptyGroupsNote(empty), egressPolicyNote(was, text, n.Policy))
 	return err
