@@ -18,12 +18,15 @@ type nameServer interface {
 	Close(id string)
 }
 
+// giveSocket is the remedy for a plugin that cannot ask for names.
+const giveSocket = "disable the plugin, run docker plugin set weft:latest engine.source=/var/run/docker.sock, and enable it"
+
 // admitDNS rejects dns=true if this host cannot answer.
 func (d *Driver) admitDNS(n record.Network) error {
 	switch {
 	case !n.Options.DNS:
 	case d.names == nil:
-		return fmt.Errorf("option %s: only Docker knows the names of containers; disable the plugin, run docker plugin set weft:latest engine.source=/var/run/docker.sock, and enable it", n.Options.DNSOption())
+		return fmt.Errorf("option %s: only Docker knows the names of containers; %s", n.Options.DNSOption(), giveSocket)
 	case d.dns != nil && !d.traits(n).Spans: // on an overlay, the option also serves other hosts
 		if err := d.dns.CheckPort(); err != nil {
 			return fmt.Errorf("option %s: %w", n.Options.DNSOption(), err)

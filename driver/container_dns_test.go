@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/internal/listing"
@@ -17,6 +18,14 @@ func TestDNSNeedsSocket(t *testing.T) {
 		c.Names = func(context.Context, string) ([]listing.Container, error) { return nil, nil }
 	})
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"dns":"true"}`))
+	if n := r.d.statusFromMemory().Networks[0]; n.Warning != "" {
+		t.Errorf("with the socket: %s", n.Warning)
+	}
+	r.change = func(*Config) {}
+	r.restart()
+	if n := r.d.statusFromMemory().Networks[0]; n.Warning == "" || !strings.Contains(n.Remedy, "engine.source") {
+		t.Errorf("without the socket: warning %q, remedy %q", n.Warning, n.Remedy)
+	}
 }
 
 // TestDNSAfterRename has a container that was started as web and renamed, and a new one with that name.

@@ -79,6 +79,9 @@ func (d *Driver) statusFromMemory() status.Status {
 		ns.Ports = status.Elsewhere(n.remote.Elements)
 		ns.EmptyGroups = n.table.Load().Empty(n.containersLocked())
 		ns.Remembered = status.Remembered(n.remembered)
+		if n.rec.Options.DNS && d.names == nil {
+			ns.Warning, ns.Remedy = "dns=true finds no containers: the plugin lacks Docker's socket", giveSocket
+		}
 		ns.Unchecked = n.antispoof == antispoofFormer
 		for _, e := range n.endpoints {
 			if e.deleting {

@@ -7,6 +7,7 @@ const (
 	MetricsUnserved  Code = "metrics-unserved"
 	RepairIncomplete Code = "repair-incomplete"
 	NetworkCut       Code = "network-cut"
+	NamesUnserved    Code = "names-unserved"
 	EndpointLost     Code = "endpoint-lost"
 	SenderRefused    Code = "sender-refused"
 	SenderUnchecked  Code = "sender-unchecked"
@@ -87,6 +88,11 @@ var kinds = map[Code]Kind{
 		Severity: Error, Title: "the containers of a network reach nobody, or not the host", Cuts: true,
 		Follows: "the network's containers have no traffic on that parent",
 		Do:      "look at the parent: ip link",
+	},
+	NamesUnserved: {
+		Severity: Warning, Title: "weft's DNS finds no containers",
+		Follows: "the host and other hosts do not find the network's containers by name",
+		Do:      "set the plugin's engine.source: docs/install.md, Settings",
 	},
 	EndpointLost: {
 		Severity: Warning, Title: "the link of an endpoint has vanished", Cuts: true,

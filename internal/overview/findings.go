@@ -37,7 +37,11 @@ func (d Host) Findings() []health.Finding {
 	}
 	for _, n := range d.Networks {
 		if n.Warning != "" {
-			add(withRemedy(health.NetworkCut.Of("network "+Title(n), "%s", n.Warning), n.Remedy).About(n.ID))
+			code := health.NetworkCut
+			if n.Options["dns"] != "" { // such a network has no parent
+				code = health.NamesUnserved
+			}
+			add(withRemedy(code.Of("network "+Title(n), "%s", n.Warning), n.Remedy).About(n.ID))
 		}
 		if n.Unchecked {
 			add(antispoofUndecided(n))

@@ -23,13 +23,16 @@ func TestFindings(t *testing.T) {
 		health.MetricsUnserved:  func(h *Host) { h.SetFailed(map[string]error{"METRICS": errors.New("port")}, "METRICS") },
 		health.RepairIncomplete: func(h *Host) { h.Drift.Error = "busy" },
 		health.Unclaimed:        func(h *Host) { h.Unclaimed = []string{"bridge wfx"} },
-		health.NetworkCut:       func(h *Host) { h.Networks = []status.Network{{ID: "n", Warning: "parent eth0 is down"}} },
-		health.EndpointLost:     func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", State: "up"}, {ID: "f", State: "lost"}} },
-		health.SenderRefused:    func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", Refused: map[string]uint64{"arp": 3}}} },
-		health.SenderUnchecked:  func(h *Host) { h.Networks = []status.Network{{ID: "n", Unchecked: true}} },
-		health.PoolFull:         func(h *Host) { h.Pools = []report.Pool{{Warning: "nearly full"}} },
-		health.DHCPFallback:     func(h *Host) { h.Pools = []report.Pool{{Fallback: 1, Warning: "no server answered"}} },
-		health.AddressStranded:  func(h *Host) { h.Pools = []report.Pool{{Stranded: []netip.Addr{netip.IPv6Loopback()}}} },
+		health.NamesUnserved: func(h *Host) {
+			h.Networks = []status.Network{{ID: "n", Warning: "no socket", Options: map[string]string{"dns": "true"}}}
+		},
+		health.NetworkCut:      func(h *Host) { h.Networks = []status.Network{{ID: "n", Warning: "parent eth0 is down"}} },
+		health.EndpointLost:    func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", State: "up"}, {ID: "f", State: "lost"}} },
+		health.SenderRefused:   func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", Refused: map[string]uint64{"arp": 3}}} },
+		health.SenderUnchecked: func(h *Host) { h.Networks = []status.Network{{ID: "n", Unchecked: true}} },
+		health.PoolFull:        func(h *Host) { h.Pools = []report.Pool{{Warning: "nearly full"}} },
+		health.DHCPFallback:    func(h *Host) { h.Pools = []report.Pool{{Fallback: 1, Warning: "no server answered"}} },
+		health.AddressStranded: func(h *Host) { h.Pools = []report.Pool{{Stranded: []netip.Addr{netip.IPv6Loopback()}}} },
 		health.LeaseTrouble: func(h *Host) {
 			h.Pools = []report.Pool{{DHCP: &leases.Status{Leases: []leases.LeaseStatus{{}, {Trouble: "it says no"}}}}}
 		},
