@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 
 	"github.com/weftnet/weft/driver/policy"
@@ -16,6 +17,9 @@ type discovery interface {
 	Close(id string)
 }
 
+// hostOnly matches the loopback interface and the names that Docker gives its bridges.
+var hostOnly = regexp.MustCompile(`^(lo|docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
+
 // admitDiscovery rejects a discovery_lan that cannot be the LAN.
 func (d *Driver) admitDiscovery(ctx context.Context, n record.Network) error {
 	name := n.Options.Discovery.LAN
@@ -23,7 +27,7 @@ func (d *Driver) admitDiscovery(ctx context.Context, n record.Network) error {
 		return nil
 	}
 	link, ok, err := d.host.Link(ctx, name)
-	if err == nil && (!ok || link.Ours || link.Other || link.Master != "" && len(link.Addrs) == 0) {
+	if err == nil && (!ok || hostOnly.MatchString(name) || link.Ours || link.Other || link.Master != "" && len(link.Addrs) == 0) {
 		err = fmt.Errorf("option discovery_lan: %s is not this host's interface on a LAN; choose the one with its address there from `ip -br addr`", name)
 	}
 	return err

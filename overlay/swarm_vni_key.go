@@ -12,6 +12,9 @@ import (
 // the leader generates a key and distributes it in that option, as swarm does for its own overlay. Whoever can read
 // the network's options can read the key.
 func (c *Cluster) Allocate(ctx context.Context, n record.Network) (vni uint32, join string, err error) {
+	if err := checkDNS(n); err != nil {
+		return 0, "", err
+	}
 	c.vnis.Confirm(n.ID)
 	if n.Options.Join != "" { // our own answer, or that of the leader before us
 		if err := c.learn(ctx, n.Options.Join); err != nil {

@@ -3,6 +3,7 @@ package record
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 )
@@ -55,7 +56,10 @@ func setNames(s *settings, v string) error {
 	for entry := range strings.SplitSeq(strings.ToLower(v), ",") {
 		pattern, container, _ := strings.Cut(entry, "=")
 		n := Name{strings.TrimSuffix(strings.TrimSpace(pattern), "."), strings.TrimSpace(container)}
+		_, notAddress := netip.ParseAddr(n.Container)
 		switch {
+		case notAddress == nil:
+			return fmt.Errorf("%s is an address; write the name of a container, or use --add-host", Clip(n.Container))
 		case !IsDNSName(strings.TrimPrefix(n.Pattern, "*.")) || !IsDNSName(n.Container):
 			return fmt.Errorf("%q is not NAME=CONTAINER; write shop.test=web or *.shop.test=web, with commas between entries", Clip(strings.TrimSpace(entry)))
 		case slices.ContainsFunc(s.Names, func(o Name) bool { return o.Pattern == n.Pattern }):

@@ -19,6 +19,7 @@ func TestOptionNames(t *testing.T) {
 		{"a.*.test=web", "true", "is not NAME=CONTAINER"},
 		{"a.test", "true", "is not NAME=CONTAINER"},
 		{"a.test=web,a.test=db", "true", "listed twice"},
+		{"a.test=1.2.3.4", "true", "is an address"},
 		{many, "true", "more than 64"},
 	} {
 		n, err := ParseNetworkOptions(map[string]any{"com.docker.network.generic": map[string]any{"names": c.names, "dns": c.dns}}, []string{ModeBridge}, ModeBridge)
