@@ -6,7 +6,7 @@
 services:
   web:
     image: nginx:alpine
-    container_name: web # the router lists this name, from Docker 29 on
+    container_name: web # the router lists it, with engine.source or Docker 29
     ports:
       - "8080:80"
     networks: [lan]
