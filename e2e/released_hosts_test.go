@@ -64,6 +64,8 @@ var ofEveryKind = []network{
 		run: []container{{name: "named1", args: "-p 8089:80"}}},
 	{name: "world", args: "--subnet 10.216.0.0/24", options: []string{"egress_policy=lan", "deny=* -> host tcp 22", "priority=5"},
 		run: []container{{name: "world1", options: []string{"com.docker.network.endpoint.ifname=lan0"}}}},
+	{name: "found", args: "--subnet 10.220.0.0/24", options: []string{"discovery=mdns,ssdp,wol", "discovery_lan=eth0", "names=*.shop.test=found1"},
+		run: []container{{name: "found1", args: "-p 8092:80"}}},
 	{name: "ipam-engine", args: "--subnet 10.214.0.0/24 --ipam-driver default", run: []container{{name: "ipam-engine1"}}},
 	{name: "ipam-weft", args: "--subnet 10.215.0.0/24 -d bridge", run: []container{{name: "ipam-weft1"}}},
 	{name: "over", args: "--subnet 10.217.0.0/24", options: []string{"mode=overlay", "vni=4217"}, run: []container{{name: "over1", args: "-p 8091:80"}}},
@@ -113,8 +115,17 @@ func releasedEngine(t *testing.T, dir string) {
 	if h.has(t, "changed", "egress_policy") {
 		h.setPolicy(t, "changed", "policy=closed\nallow any -> web tcp 80\nallow web -> lan udp 53\n")
 	}
+	if h.has(t, "found", "discovery") { // the same release has weft publish and a container as the way out
+		h.create(t, behindWayOut)
+		h.must(t, "network", "connect", "--driver-opt", "group=vpn", "private", "plain-tcp")
+		h.tell(t, "", "publish", "found1", "8094:81", "127.0.0.1:8095:82/udp")
+	}
 	writeSets(t, dir, h)
 }
+
+// behindWayOut is a network that leaves through a container.
+var behindWayOut = network{name: "private", args: "--subnet 10.221.0.0/24", options: []string{"egress=group:vpn"},
+	run: []container{{name: "private1", args: "-p 8093:80"}}}
 
 // leasedLAN gives a machine the card dh0, on a LAN with a DHCP server.
 func leasedLAN(tb testing.TB, m *machine) *dnsmasq {
