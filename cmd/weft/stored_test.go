@@ -200,6 +200,7 @@ func (h *storedHost) start(t *testing.T) {
 func TestStored(t *testing.T) {
 	t.Parallel()
 	for _, hosts := range [][]string{
+		{"e9fc855/engine-20.10"},
 		{"278611b/engine-20.10"}, {"278611b/names"}, {"278611b/peers-a", "278611b/peers-b", "278611b/peers-joined"},
 		{"278611b/etcd-a", "278611b/etcd-b"}, {"278611b/swarm-manager", "278611b/swarm-worker"},
 		{"7c6e892/engine-20.10"}, {"7c6e892/names"}, {"7c6e892/peers-a", "7c6e892/peers-b", "7c6e892/peers-joined"},
@@ -269,7 +270,10 @@ func (h *storedHost) check(t *testing.T, reboot bool) {
 		if h.was.Phase == "" && now.Phase == overview.Serving { // the set has no status
 			return
 		}
-		for _, n := range now.Networks {
+		for i, n := range now.Networks {
+			if strings.HasSuffix(n.Warning, "lacks Docker's socket") { // the release had one, and this test has no engine
+				now.Networks[i].Warning, now.Networks[i].Remedy = "", ""
+			}
 			if old := h.was.Instance == ""; n.Unchecked != (old && (n.Mode == "bridge" || n.Mode == "overlay")) {
 				t.Fatalf("%s: network %s of mode %s is unchecked: %t", h.name, n.ID, n.Mode, n.Unchecked)
 			}
