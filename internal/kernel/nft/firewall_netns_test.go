@@ -459,7 +459,7 @@ func TestFirewallListing(t *testing.T) {
 		"iifname @bridges iifname != @internal iifname . iifname != @pass return",
 		"iifname . oifname @pass goto ok",
 		"iifname @internal ip6 daddr . meta l4proto . th dport @proxied_range6 drop",
-		"oifname . ip6 daddr @attached6 goto ok",
+		"oifname . ip6 daddr @attached6 goto to_attached",
 		`meta iifkind "bridge" iifname != @uplinks accept`,
 		"ct state established,related goto ok",
 		"ct status dnat ip saddr . oifname @hairpin4 masquerade",

@@ -57,12 +57,16 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		"publish",
 		// Chain elsewhere translates a port that only containers on other hosts publish.
 		"elsewhere",
+		// Chain relay_pairs selects the packets of relayed pairs.
+		"relay_pairs",
 		// Chain relay forwards relayed packets, but not from or to containers.
 		"relay",
 		// Chain relay_source translates the source of relayed packets.
 		"relay_source",
 		// Chain to_bridge filters packets to containers on weft's bridges.
 		"to_bridge",
+		// Chain to_attached filters packets to containers on an existing bridge, or behind the host sub-interface.
+		"to_attached",
 		// Chain from_bridge filters packets from containers.
 		"from_bridge",
 		// Chain resolve lets containers reach the host only for DNS and ICMP.
@@ -73,6 +77,8 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		"confined_sent",
 		// Chain confined_input applies egress_allow to packets for this host.
 		"confined_input",
+		// Chain diverted_published filters translated connections from a bridge that has a container as its way out.
+		"diverted_published",
 		// Chain diverted_forward filters packets that would leave a bridge past the container that is its way out.
 		"diverted_forward",
 		// Chain diverted_input filters packets from such a bridge to this host.

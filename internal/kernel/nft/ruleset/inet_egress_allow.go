@@ -22,7 +22,11 @@ import (
 // too.
 func egressAllow() []Rule {
 	icmp, icmp6 := isByte(l4proto, unix.IPPROTO_ICMP), isByte(l4proto, unix.IPPROTO_ICMPV6)
-	rs := []Rule{in("confined_nat", isNotIn("confined", iif), verdict(expr.VerdictAccept))}
+	rs := []Rule{
+		in("confined_nat", isNotIn("confined", iif), verdict(expr.VerdictAccept)),
+		// Packets without a connection.
+		in("confined_sent", noDirection, goTo("stateless")),
+	}
 	for _, v6 := range families {
 		at := func(port uint16) []expr.Any { return atPort(dnat(string(datapath.SetConfinedAt), v6, iif), v6, port) }
 		host, direct := isIn(suffix("reach_host", v6), iif, daddr(v6)), isIn(suffix("reach", v6), daddr(v6), iif)
@@ -46,7 +50,6 @@ func egressAllow() []Rule {
 		in("confined_nat", icmp6, toLink(), verdict(expr.VerdictAccept)),
 		in("confined_nat", counter(), drop()),
 		// Packets of containers under egress_allow.
-		in("translated", isIn("confined", iif), ctBits(expr.CtKeySTATE, expr.CtStateBitINVALID|expr.CtStateBitUNTRACKED), goTo("stateless")),
 		in("translated", isIn("confined", iif), goTo("confined_sent")),
 		// Replies to clients.
 		in("confined_sent", isReply(), verdict(expr.VerdictAccept)),

@@ -13,15 +13,17 @@ import (
 func egressContainer() []Rule {
 	published := ctBits(expr.CtKeySTATUS, ctStatusDNAT)
 	rs := []Rule{
+		// Connections to published ports, from a bridge with a way out.
+		in("translated", published, isIn("diverted", iif), jump("diverted_published")),
 		// Replies to the clients of published ports.
-		in("translated", isIn("diverted", iif), published, isReply(), setAcceptMark(), verdict(expr.VerdictAccept)),
+		in("diverted_published", isReply(), setAcceptMark(), verdict(expr.VerdictAccept)),
 	}
 	for _, v6 := range families {
 		rs = append(rs,
 			// A container that forged a client's address could send replies there.
-			in("translated", isIn("diverted", iif), published, family(v6), isNotIn(suffix("hairpin", v6), saddr(v6), iif), drop()),
+			in("diverted_published", family(v6), isNotIn(suffix("hairpin", v6), saddr(v6), iif), drop()),
 			// Requests: reverse path filtering looks up the route of their replies.
-			in("translated", published, family(v6), isIn(suffix("diverted_net", v6), daddr(v6)), setAcceptMark()),
+			in("translated", family(v6), published, isIn(suffix("diverted_net", v6), daddr(v6)), setAcceptMark()),
 		)
 	}
 	return append(rs,

@@ -22,15 +22,17 @@ func forward() []Rule {
 	for _, v6 := range families {
 		att := suffix("attached", v6)
 		rs = append(rs,
+			// To a container on an existing bridge, or behind the host sub-interface.
+			in("forward", family(v6), isIn(att, oif, daddr(v6)), goTo("to_attached")),
 			// Containers of an existing bridge that does not pass traffic to itself: its isolated ports (ICC off)
 			// keep them apart, but not if one sends to the host's MAC address.
-			in("forward", isBridge(metaIIFKind), family(v6), isIn(att, iif, saddr(v6)), isIn(att, oif, saddr(v6)), isIn(att, oif, daddr(v6)), drop()),
-			// To a container on an existing bridge, or behind the host sub-interface.
-			in("forward", family(v6), isIn(att, oif, daddr(v6)), goTo("ok")),
+			in("to_attached", isBridge(metaIIFKind), family(v6), isIn(att, iif, saddr(v6)), isIn(att, oif, saddr(v6)), drop()),
 			// In and out through the source's own bridge: switched, not routed.
 			in("forward", family(v6), isIn(att, oif, saddr(v6)), isIn(att, iif, saddr(v6)), goTo("ok")),
 		)
 	}
+	// Everyone else may reach them.
+	rs = append(rs, in("to_attached", goTo("ok")))
 	// From a container.
 	rs = append(rs, in("forward", isIn("bridges", iif), goTo("from_bridge")))
 	for _, v6 := range families {
@@ -112,11 +114,11 @@ func fromBridge() []Rule {
 // (nft_meta_get_eval_kind).
 func guard() []Rule {
 	return []Rule{
+		// An instance of weft has accepted the packet.
+		in("guard", allowed(), verdict(expr.VerdictAccept)),
 		// The host forwards this family for everyone.
 		in("guard", isNotIn("guard", nfproto), verdict(expr.VerdictAccept)),
 		in("guard", isIn("lifted", nfproto), verdict(expr.VerdictAccept)),
-		// An instance of weft has accepted the packet.
-		in("guard", allowed(), verdict(expr.VerdictAccept)),
 		// From or to a container bridge, whoever owns it.
 		in("guard", isBridge(metaIIFKind), isNotIn("uplinks", iif), verdict(expr.VerdictAccept)),
 		in("guard", isBridge(metaOIFKind), isNotIn("uplinks", oif), verdict(expr.VerdictAccept)),

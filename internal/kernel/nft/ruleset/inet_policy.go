@@ -166,7 +166,7 @@ func policies() []Rule {
 		in("to_host", isLoopback(), accept),
 		// A container may send replies from its addresses on other networks. With a new connection from such an
 		// address, it would pass for a client on the LAN.
-		in("translated", isIn(policed, iif), isIn("bridges", iif), ctBits(expr.CtKeySTATE, expr.CtStateBitNEW), failsReversePath(), drop()),
+		in("translated", ctBits(expr.CtKeySTATE, expr.CtStateBitNEW), isIn(policed, iif), isIn("bridges", iif), failsReversePath(), drop()),
 		// The proxy has checked the policy for its real client. It marks its packets, and the connection keeps the mark
 		// for the replies.
 		in("from_host", request, allowed(), setConnAcceptMark(), accept),

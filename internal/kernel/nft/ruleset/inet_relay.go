@@ -28,6 +28,8 @@ func relays() []Rule {
 		in("relay", counter(), goTo("ok")),
 	}
 	udp := isByte(l4proto, unix.IPPROTO_UDP)
+	// Relayed packets are translated UDP.
+	rs = append(rs, in("forward", udp, ctBits(expr.CtKeySTATUS, ctStatusDNAT), jump("relay_pairs")))
 	empty := is(payload(expr.PayloadBaseTransportHeader, 4, 2), binary.BigEndian.AppendUint16(nil, emptyPacket))
 	for _, v6 := range families {
 		relayed := isIn(suffix(string(datapath.SetRelayed), v6), saddr(v6), daddr(v6), dport)
@@ -36,8 +38,8 @@ func relays() []Rule {
 			// A packet to a relay port goes to the other host of its pair.
 			in("prerouting", udp, family(v6), toHost(), dnat(string(datapath.SetRelay), v6, saddr(v6), dport)),
 			// Both directions of a pair that is still relayed.
-			in("forward", ctBits(expr.CtKeySTATUS, ctStatusDNAT), udp, family(v6), relayed, goTo("relay")),
-			in("forward", ctBits(expr.CtKeySTATUS, ctStatusDNAT), udp, family(v6), isReply(), reply, goTo("relay")),
+			in("relay_pairs", udp, family(v6), relayed, goTo("relay")),
+			in("relay_pairs", udp, family(v6), isReply(), reply, goTo("relay")),
 			// A relayed packet must come from this host.
 			in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT), udp, family(v6), relayed, goTo("relay_source")),
 			in("relay_source", udp, family(v6), snatFromPairPort(v6)), // nft needs the protocol to load a saved rule
