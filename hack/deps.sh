@@ -6,8 +6,8 @@ need=(busybox-static ca-certificates conntrack curl dnsmasq-base docker-registry
 	iptables kmod nftables procps tcpdump)
 command -v dockerd >/dev/null || need+=(docker.io) # any engine will do
 if [ "${1:-}" = all ]; then
-	need+=(avahi-daemon chromium cpio debootstrap docker-compose docker.io firewalld fonts-dejavu-core gcc
-		ipvsadm isc-dhcp-server kea-dhcp4-server kea-dhcp6-server libc6-dev minisign prometheus
+	need+=(avahi-daemon bird2 chromium cpio debootstrap docker-compose docker.io firewalld fonts-dejavu-core gcc
+		frr ipvsadm isc-dhcp-server kea-dhcp4-server kea-dhcp6-server libc6-dev minisign prometheus
 		miniupnpc qemu-system-x86 rpm runit-helper systemd tinc ufw wireguard-go wireguard-tools)
 fi
 missing=()
@@ -45,7 +45,7 @@ download "${1:-}"
 declare -A service=([docker-registry]=docker-registry [etcd-server]=etcd [firewalld]=firewalld
 	[ipvsadm]=ipvsadm [isc-dhcp-server]=isc-dhcp-server [kea-dhcp4-server]=kea-dhcp4-server
 	[kea-dhcp6-server]=kea-dhcp6-server [prometheus]=prometheus [tinc]=tinc
-	[avahi-daemon]=avahi-daemon)
+	[avahi-daemon]=avahi-daemon [bird2]=bird [frr]=frr)
 for p in "${missing[@]}"; do
 	if [[ -n ${service[$p]:-} && -d /run/systemd/system ]]; then
 		systemctl disable -q "${service[$p]}"

@@ -1,0 +1,217 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// speaker is router software, FRR or BIRD, in the network of a machine. It ends with the test.
+type speaker struct {
+	m       *machine
+	dir     string // its /run
+	isFRR   bool
+	daemons map[string]*exec.Cmd
+}
+
+func (m *machine) newSpeaker(tb testing.TB, config string) *speaker {
+	tb.Helper()
+	dir, err := os.MkdirTemp(m.dir, "bgp") //nolint:usetesting // its path would be too long for sockets
+	if err != nil {
+		tb.Fatal(err)
+	}
+	s := &speaker{m: m, dir: dir, daemons: map[string]*exec.Cmd{}}
+	// FRR runs as a user of its own.
+	if err := errors.Join(os.Chmod(dir, 0o777), os.WriteFile(filepath.Join(dir, "config"), []byte(config), 0o644)); err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() {
+		if tb.Failed() {
+			log, _ := os.ReadFile(filepath.Join(dir, "log"))
+			state, _ := s.ask("show protocols all")
+			if s.isFRR {
+				state, _ = s.ask("show bgp summary", "show bgp all", "show bfd peers brief")
+			}
+			tb.Logf("router software of %s:\n%s\n%s", m.name, log[max(0, len(log)-2000):], state)
+		}
+		for name := range s.daemons {
+			s.kill(name)
+		}
+	})
+	return s
+}
+
+// bird starts BIRD with the text of a bird.conf.
+func (m *machine) bird(tb testing.TB, config string) *speaker {
+	tb.Helper()
+	s := m.newSpeaker(tb, config)
+	s.startBGP(tb)
+	return s
+}
+
+// frr starts FRR's zebra, bfdd and bgpd with the text of an frr.conf.
+func (m *machine) frr(tb testing.TB, config string) *speaker {
+	tb.Helper()
+	s := m.newSpeaker(tb, config)
+	s.isFRR = true
+	s.startFRR(tb, "zebra")
+	s.startFRR(tb, "bfdd")
+	s.startBGP(tb)
+	return s
+}
+
+// crash kills the process that speaks BGP and starts it again, as a graceful restart.
+func (s *speaker) crash(tb testing.TB) {
+	tb.Helper()
+	s.kill("bgpd")
+	s.kill("bird")
+	s.startBGP(tb, "-R")
+}
+
+func (s *speaker) startBGP(tb testing.TB, birdArgs ...string) {
+	tb.Helper()
+	if s.isFRR {
+		s.startFRR(tb, "bgpd")
+		if out, err := output(s.command("vtysh", "-f", "/run/config")); err != nil {
+			tb.Fatalf("%v\n%s", err, out)
+		}
+		return
+	}
+	s.start(tb, "/usr/sbin/bird", append([]string{"-f", "-c", "/run/config", "-s", "/run/bird.ctl"}, birdArgs...)...)
+	eventually(tb, 20*time.Second, "BIRD answers", func() error {
+		_, err := s.ask("show status")
+		return err
+	})
+}
+
+func (s *speaker) startFRR(tb testing.TB, daemon string) {
+	tb.Helper()
+	socket := filepath.Join(s.dir, "frr", daemon+".vty")
+	_ = os.Remove(socket)
+	s.start(tb, "/usr/lib/frr/"+daemon, "-f", "/dev/null", "-P", "0", "--log", "stdout")
+	eventually(tb, 20*time.Second, daemon+" listens", func() error {
+		_, err := os.Stat(socket)
+		return err
+	})
+}
+
+// command runs among the machine's processes, so that it ends with them, and writes only to the speaker's directory.
+func (s *speaker) command(args ...string) *exec.Cmd {
+	const private = `mount -n --bind "$0" /run && mount -n --bind /run /var/tmp && exec "$@"`
+	return exec.Command("nsenter", append([]string{"-t", s.m.pid(), "-n", "-u", "-p", "--", "unshare", "-m", "sh", "-c", private, s.dir}, args...)...)
+}
+
+func (s *speaker) start(tb testing.TB, program string, args ...string) {
+	tb.Helper()
+	if _, err := os.Stat(program); err != nil {
+		tb.Fatalf("needs Debian's frr and bird2: %v", err)
+	}
+	log, err := os.OpenFile(filepath.Join(s.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	defer func() { _ = log.Close() }() // the daemon has its own copy
+	c := s.command(append([]string{program}, args...)...)
+	c.Stdout, c.Stderr = log, log
+	run := filepath.Join(s.dir, "frr")
+	if err := errors.Join(os.MkdirAll(run, 0o777), os.Chmod(run, 0o777), c.Start()); err != nil {
+		tb.Fatal(err)
+	}
+	s.daemons[filepath.Base(program)] = c
+}
+
+// kill sends SIGKILL to a daemon, if it runs. The daemon is the child of nsenter, which ends with it.
+func (s *speaker) kill(daemon string) {
+	c := s.daemons[daemon]
+	if c == nil {
+		return
+	}
+	delete(s.daemons, daemon)
+	child, _ := output(exec.Command("pgrep", "-P", strconv.Itoa(c.Process.Pid)))
+	if pid, err := strconv.Atoi(strings.TrimSpace(child)); err == nil {
+		_ = syscall.Kill(pid, syscall.SIGKILL)
+	} else {
+		_ = c.Process.Kill()
+	}
+	_ = c.Wait() // it was killed
+}
+
+// ask gives commands to vtysh, or one to birdc.
+func (s *speaker) ask(commands ...string) (string, error) {
+	if !s.isFRR {
+		return output(s.command(append([]string{"/usr/sbin/birdc", "-s", "/run/bird.ctl"}, commands...)...))
+	}
+	args := []string{"vtysh"}
+	for _, c := range commands {
+		args = append(args, "-c", c)
+	}
+	return output(s.command(args...))
+}
+
+// says waits until the answer to a command contains a text.
+func (s *speaker) says(tb testing.TB, command, text string) {
+	tb.Helper()
+	eventually(tb, 60*time.Second, s.m.name+": "+command, func() error {
+		out, err := s.ask(command)
+		if err == nil && !strings.Contains(out, text) {
+			err = fmt.Errorf("no %q in %s", text, out)
+		}
+		return err
+	})
+}
+
+// nextHops returns the sorted gateways of the machine's route to exactly this prefix.
+func (m *machine) nextHops(prefix string) ([]string, error) {
+	family := "-4"
+	if strings.Contains(prefix, ":") {
+		family = "-6"
+	}
+	out, err := output(m.inNet("ip", "-j", family, "route", "show", "exact", prefix))
+	if err != nil {
+		return nil, err
+	}
+	var routes []struct {
+		Gateway  string
+		Nexthops []struct{ Gateway string }
+	}
+	if err := json.Unmarshal([]byte(out), &routes); err != nil {
+		return nil, err
+	}
+	var hops []string
+	for _, r := range routes {
+		if r.Gateway != "" {
+			hops = append(hops, r.Gateway)
+		}
+		for _, h := range r.Nexthops {
+			hops = append(hops, h.Gateway)
+		}
+	}
+	slices.Sort(hops)
+	return hops, nil
+}
+
+// routes waits until the machine routes a prefix through exactly these gateways; without any, until the route is
+// gone. It returns how long that took. A link-local gateway, which BGP prefers for IPv6, stands for any IPv6 address.
+func (m *machine) routes(tb testing.TB, prefix string, via ...string) time.Duration {
+	tb.Helper()
+	start, want := time.Now(), slices.Sorted(slices.Values(via))
+	eventually(tb, 60*time.Second, m.name+"'s route to "+prefix, func() error {
+		have, err := m.nextHops(prefix)
+		if err == nil && !slices.EqualFunc(have, want, func(h, w string) bool { return h == w || strings.HasPrefix(h, "fe80:") }) {
+			err = fmt.Errorf("via %v, want %v", have, want)
+		}
+		return err
+	})
+	return time.Since(start)
+}
