@@ -25,9 +25,9 @@ func (d *Driver) completeNetwork(ctx context.Context, rec *record.Network, old *
 		rec.MTU = old.rec.MTU // the path may have changed since
 	case t.Parent: // the parent's, as of each container's start
 	default:
-		_, mtu, err := d.host.DefaultRoute(ctx)
+		mtu, err := d.defaultMTU(ctx, rec.Options.Bridge)
 		if err != nil {
-			return fmt.Errorf("find the default route's MTU: %w; set one with -o mtu=1500", err)
+			return fmt.Errorf("%w; set one with -o mtu=1500", err)
 		}
 		rec.MTU = mtu
 	}
@@ -41,4 +41,22 @@ func (d *Driver) completeNetwork(ctx context.Context, rec *record.Network, old *
 		rec.Access = rec.Access || rec.Options.HostAccess
 	}
 	return d.backends[rec.Mode].Validate(rec)
+}
+
+// defaultMTU returns the MTU of an existing bridge, whose ports may be tunnels, or else that of the default route.
+func (d *Driver) defaultMTU(ctx context.Context, bridge string) (int, error) {
+	if bridge != "" {
+		link, found, err := d.host.Link(ctx, bridge)
+		if err != nil {
+			return 0, fmt.Errorf("find the MTU of bridge %s: %w", bridge, err)
+		}
+		if found { // a missing bridge is refused later
+			return link.MTU, nil
+		}
+	}
+	_, mtu, err := d.host.DefaultRoute(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("find the default route's MTU: %w", err)
+	}
+	return mtu, nil
 }
