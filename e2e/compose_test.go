@@ -188,6 +188,9 @@ func TestExamples(t *testing.T) {
 		if filepath.Base(f) == "cluster" {
 			continue // needs several hosts: see TestClusterExamples
 		}
+		if filepath.Base(f) == "routed" {
+			continue // needs routers: see TestAnnounced
+		}
 		if filepath.Base(f) == "discovery.yaml" {
 			continue // runs with every engine: see TestDiscovery
 		}

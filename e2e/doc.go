@@ -4,7 +4,8 @@
 // It owns the machines made of namespaces (machine_test.go), the engines in them (engine_test.go,
 // seed_test.go), the parity tables against the built-in drivers (parity_test.go, *table_test.go,
 // lan_kinds_test.go), networks on a LAN (lan_*.go), addresses that stay or are leased (lease_*.go),
-// networks across hosts (overlay_*.go), the conditions that hold after every test
+// networks across hosts (overlay_*.go), FRR and BIRD (routers_test.go, announced_test.go,
+// evpn_test.go), the conditions that hold after every test
 // (settled_test.go), faults, the Compose files of examples/, and the benchmarks that need an
 // engine.
 //

@@ -122,7 +122,8 @@ func (s *speaker) start(tb testing.TB, program string, args ...string) {
 		tb.Fatal(err)
 	}
 	defer func() { _ = log.Close() }() // the daemon has its own copy
-	c := s.command(append([]string{program}, args...)...)
+	// BFD takes a daemon that waits for the processor for a dead one.
+	c := s.command(append([]string{"nice", "-n", "-20", program}, args...)...)
 	c.Stdout, c.Stderr = log, log
 	run := filepath.Join(s.dir, "frr")
 	if err := errors.Join(os.MkdirAll(run, 0o777), os.Chmod(run, 0o777), c.Start()); err != nil {

@@ -1,0 +1,307 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	routedExample = "../examples/routed"
+	visitor4      = "203.0.113.2"
+	visitor6      = "2001:db8:9::2"
+	bothRouted    = "-o com.docker.network.bridge.gateway_mode_ipv4=routed -o com.docker.network.bridge.gateway_mode_ipv6=routed"
+)
+
+// routedSite has two hosts with a subnet each. The first runs examples/routed with Compose, the second FRR with the
+// example's frr.conf.
+type routedSite struct {
+	hosts   members
+	frr     *speaker    // of the second host
+	peers   [2]*speaker // the router of each host
+	top     *machine    // the router that chooses between the hosts
+	via     [2]string   // its next hop to each host
+	visitor *machine    // a client behind it
+}
+
+// TestAnnounced has both hosts on the LAN of one router, which runs FRR.
+func TestAnnounced(t *testing.T) {
+	t.Parallel()
+	everydayOn(t, 20)
+	l := rack(t, 1)
+	config := "bfd\n profile fast\n  receive-interval 100\n  transmit-interval 100\n exit\nexit\n" +
+		"router bgp 65000\n no bgp ebgp-requires-policy\n bgp graceful-restart\n bgp bestpath as-path multipath-relax\n"
+	via := [2]string{"192.168.1.11", "192.168.1.12"}
+	for _, a := range via {
+		config += strings.ReplaceAll(" neighbor A remote-as external\n neighbor A timers connect 1\n neighbor A bfd\n neighbor A bfd profile fast\n"+
+			" address-family ipv6 unicast\n  neighbor A activate\n exit-address-family\n", "A", a)
+	}
+	router := l.client.frr(t, config)
+	s := &routedSite{top: l.client, via: via, peers: [2]*speaker{router, router}}
+	s.hosts = members{l.rackHost(t, 1, 1), l.rackHost(t, 1, 2)}
+	s.check(t, strings.NewReplacer())
+}
+
+// TestAnnouncedLeaves has each host under a leaf of its own, and a spine. All three run BIRD.
+func TestAnnouncedLeaves(t *testing.T) {
+	t.Parallel()
+	onlyNightly(t, "leaves and a spine that run BIRD")
+	const common = `protocol device {} protocol bfd { interface "*" { interval 100 ms; multiplier 3; }; }
+		protocol kernel { merge paths; ipv4 { export all; }; } protocol kernel { merge paths; ipv6 { export all; }; }
+		template bgp peer { graceful restart; connect delay time 1; error wait time 1, 2; ipv4 { import all; export all; }; ipv6 { import all; export all; }; }
+		`
+	s := &routedSite{top: newMachine(t, "spine", "")}
+	spine := common + "router id 10.0.0.100;"
+	for i := range 2 {
+		n, as := i+1, 65000+10*i
+		l := rack(t, n)
+		up, up6 := fmt.Sprintf("10.0.%d.", n), fmt.Sprintf("2001:db8:f%d::", n)
+		cable(t, s.top, l.client, fmt.Sprint("leaf", n), up, up6)
+		s.via[i] = up + "2"
+		spine += fmt.Sprintf("protocol bgp from peer { local as 65100; neighbor %s2 as %d; }", up, as)
+		s.peers[i] = l.client.bird(t, common+fmt.Sprintf(`router id %[1]s2;
+			protocol bgp from peer { local as %[2]d; neighbor %[1]s1 as 65100; }
+			protocol bgp from peer { local as %[2]d; neighbor 192.168.%[3]d.1%[3]d as 6500%[3]d; bfd; }`, up, as, n))
+		s.hosts = append(s.hosts, l.rackHost(t, n, n))
+	}
+	s.top.bird(t, spine)
+	s.check(t, strings.NewReplacer("192.168.1.1", "192.168.2.1", "65000", "65010"))
+}
+
+// rack returns the nth LAN, whose client is its router. The router drops BFD until the table "nobfd" is deleted, so
+// that a busy machine cannot end a session.
+func rack(t *testing.T, n int) *lan {
+	t.Helper()
+	l := newLANOf(t, "lan0", fmt.Sprintf("192.168.%d.1/24", n), fmt.Sprintf("2001:db8:%d::1/64", n))
+	l.client.net(t, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
+	l.client.net(t, "nft", "add table inet nobfd; add chain inet nobfd in { type filter hook input priority 0; }; add rule inet nobfd in udp dport 3784 drop")
+	return l
+}
+
+func (l *lan) rackHost(t *testing.T, rack, n int) *engine {
+	t.Helper()
+	v4, v6 := fmt.Sprintf("192.168.%d.1", rack), fmt.Sprintf("2001:db8:%d::1", rack)
+	e := l.host(t, fmt.Sprint("host", n), []string{fmt.Sprint(v4, n, "/24"), fmt.Sprint(v6, n, "/64")}, nil, func(*engine) {})
+	e.net(t, "ip", "route", "add", "default", "via", v4)
+	e.net(t, "ip", "route", "add", "default", "via", v6)
+	e.installPlugin(t)
+	return e
+}
+
+// cable joins two machines. The upper one gets the addresses that end in 1 and is the default router of the lower one.
+func cable(t *testing.T, upper, lower *machine, name, net4, net6 string) {
+	t.Helper()
+	upper.net(t, "ip", "link", "add", name, "type", "veth", "peer", "name", name, "netns", lower.pid())
+	for i, m := range []*machine{upper, lower} {
+		m.net(t, "ip", "addr", "add", fmt.Sprint(net4, i+1, "/24"), "dev", name)
+		m.net(t, "ip", "addr", "add", fmt.Sprint(net6, i+1, "/64"), "dev", name, "nodad")
+		m.net(t, "ip", "link", "set", name, "up")
+	}
+	lower.net(t, "ip", "route", "add", "default", "via", net4+"1")
+	lower.net(t, "ip", "route", "add", "default", "via", net6+"1")
+}
+
+// check starts the hosts' router software and runs all cases. edit fits frr.conf to the second host's router.
+func (s *routedSite) check(t *testing.T, edit *strings.Replacer) {
+	t.Helper()
+	s.visitor = newMachine(t, "visitor", "")
+	cable(t, s.top, s.visitor, "out0", "203.0.113.", "2001:db8:9::")
+	s.top.net(t, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.fib_multipath_hash_policy=1")
+	config, err := os.ReadFile(routedExample + "/frr.conf")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.frr = s.hosts[1].frr(t, edit.Replace(string(config)))
+	s.hosts[0].composeBIRD(t)
+	s.hosts[1].oursNetwork(t, "example_site", strings.Fields(bothRouted+" --ipv6 --subnet 10.44.2.0/24 --subnet fd44:2::/64")...)
+	for i, e := range s.hosts {
+		e.run(t, "echo", "--network", "example_site", "--hostname", e.name, "-p", "53/udp", "--ip", subnetOf(i, "10.44.%d.9"), "--ip6", subnetOf(i, "fd44:%d::9"))
+	}
+	_ = t.Run("announce", s.announce) && t.Run("anycast", s.anycast) && t.Run("killed", s.killed) &&
+		t.Run("withdraw", s.withdraw) && t.Run("cut off", s.cutOff)
+}
+
+func subnetOf(host int, format string) string { return fmt.Sprintf(format, host+1) }
+
+// composeBIRD runs the example. No registry is in reach, so its image is made of Debian's BIRD on this machine.
+func (e *engine) composeBIRD(t *testing.T) {
+	t.Helper()
+	const pack = `cp -r "$1" "$0/routed" && tar -chf "$0/bird.tar" /usr/sbin/bird $(ldd /usr/sbin/bird | grep -o '/[^ ]*') --no-recursion /run`
+	if _, err := output(exec.Command("sh", "-c", pack, e.dir, routedExample)); err != nil {
+		t.Fatal(err)
+	}
+	e.must(t, "import", filepath.Join(e.dir, "bird.tar"), "weft-bird")
+	e.must(t, "import", "--change", standIns["nginx:alpine"], suite.image, "nginx:alpine")
+	if err := e.compose(filepath.Join(e.dir, "routed/compose.yaml"), "example", "up", "-d"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (e *engine) composed(t *testing.T, service string) string {
+	t.Helper()
+	return e.must(t, "ps", "-aq", "--filter", "label=com.docker.compose.service="+service)
+}
+
+// known waits until the site routes both subnets of a host to it, and a visitor gets answers.
+func (s *routedSite) known(t *testing.T, i int) {
+	t.Helper()
+	s.top.routes(t, subnetOf(i, "10.44.%d.0/24"), s.via[i])
+	for visitor, to := range map[string]string{visitor4: "10.44.%d.9:53", visitor6: "[fd44:%d::9]:53"} {
+		eventually(t, 60*time.Second, subnetOf(i, to), func() error {
+			out, err := output(s.visitor.inNet(suite.probe, "dial", "udp", subnetOf(i, to)))
+			if err == nil && !(strings.Contains(out, s.hosts[i].name) && strings.Contains(out, visitor)) {
+				err = fmt.Errorf("%s, want that %s sees %s", out, s.hosts[i].name, visitor)
+			}
+			return err
+		})
+	}
+}
+
+func (s *routedSite) announce(t *testing.T) {
+	one, two := s.hosts[0], s.hosts[1]
+	s.known(t, 0)
+	s.known(t, 1)
+	for _, a := range one.addresses(t, one.composed(t, "web"), "example_site") {
+		visitor := visitor4
+		if strings.Contains(a, ":") {
+			visitor = visitor6
+		}
+		one.sees(t, s.visitor, net.JoinHostPort(a, "80"), visitor)
+	}
+	// The manual's way to open all ports to containers, and none to others.
+	two.oursNetwork(t, "open", "--subnet", "10.46.2.0/24", "-o", "com.docker.network.bridge.gateway_mode_ipv4=nat-unprotected",
+		"-o", "com.docker.network.bridge.enable_ip_masquerade=false", "-o", "policy=closed", "-o", "allow=10.44.0.0/14 -> *; * -> *")
+	two.run(t, "open", "--network", "open", "--ip", "10.46.2.9")
+	s.top.routes(t, "10.46.2.0/24", s.via[1])
+	one.dials(t, "echo", "10.46.2.9", "open")
+	unpublished, err := one.in("echo", "/probe", "dial", "-timeout", "300ms", "tcp", "10.44.2.9:80")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []*exec.Cmd{unpublished, s.visitor.inNet(suite.probe, "dial", "-timeout", "300ms", "tcp", "10.46.2.9:80")} {
+		if out, err := output(c); err != nil || !strings.Contains(out, "timeout") {
+			t.Errorf("%v: %s, %v; want a timeout", c.Args, out, err)
+		}
+	}
+}
+
+func (s *routedSite) anycast(t *testing.T) {
+	const subnet, service = "10.45.0.0/24", "10.45.0.10"
+	for _, e := range s.hosts {
+		e.oursNetwork(t, "any", "--subnet", subnet, "-o", "com.docker.network.bridge.gateway_mode_ipv4=routed")
+		e.run(t, "any", "--network", "any", "--hostname", e.name, "--ip", service, "-p", "80")
+	}
+	// who returns who answers a new connection.
+	who := func() string {
+		var a struct{ Name string }
+		out := s.visitor.net(t, suite.probe, "dial", "-timeout", "10s", "tcp", service+":80")
+		if err := json.Unmarshal([]byte(out), &a); err != nil || a.Name == "" {
+			t.Fatalf("%s: %s, %v", service, out, err)
+		}
+		return a.Name
+	}
+	s.top.routes(t, subnet, s.via[:]...)
+	seen := map[string]bool{}
+	for i := 0; len(seen) < 2; i++ {
+		if seen[who()] = true; i == 64 {
+			t.Fatalf("only %v answers", seen)
+		}
+	}
+	s.hosts[0].must(t, "stop", "any")
+	s.top.routes(t, subnet, s.via[1])
+	for range 8 {
+		if name := who(); name != "host2" {
+			t.Errorf("%s answers after it stopped", name)
+		}
+	}
+}
+
+// killed kills the router software and the plugin of both hosts under traffic.
+func (s *routedSite) killed(t *testing.T) {
+	for i, f := range s.crashes(t) {
+		t.Run(fmt.Sprint("flow ", i), func(t *testing.T) { f.whole(t) })
+	}
+}
+
+// crashes returns flows to each host, by IPv4 and IPv6, that have run through the crashes.
+func (s *routedSite) crashes(t *testing.T) (flows []*streamer) {
+	t.Helper()
+	for i := range s.hosts {
+		for _, to := range []string{"10.44.%d.9:53", "[fd44:%d::9]:53"} {
+			flows = append(flows, startUntilClosed(t, s.visitor.inNet(suite.probe, "flow", subnetOf(i, to))))
+		}
+	}
+	bird := s.hosts[0].composed(t, "bird")
+	s.hosts[0].must(t, "kill", bird)
+	s.hosts[0].must(t, "start", bird)
+	s.frr.crash(t)
+	for _, e := range s.hosts {
+		e.killPlugin(t)
+	}
+	for i, e := range s.hosts {
+		e.waitPlugin(t)
+		// A subnet that is new to the router shows that the session is back.
+		e.oursNetwork(t, "new", "--subnet", subnetOf(i, "10.47.%d.0/24"))
+		e.run(t, "new", "--network", "new")
+		s.top.routes(t, subnetOf(i, "10.47.%d.0/24"), s.via[i])
+	}
+	for i, e := range s.hosts {
+		e.must(t, "rm", "-f", "new")
+		e.must(t, "network", "rm", "new")
+		s.top.routes(t, subnetOf(i, "10.47.%d.0/24"))
+	}
+	return flows
+}
+
+// withdraw stops the last container of each subnet.
+func (s *routedSite) withdraw(t *testing.T) {
+	s.hosts[0].must(t, "kill", s.hosts[0].composed(t, "web"))
+	for i, e := range s.hosts {
+		e.must(t, "stop", "echo")
+		gone := s.top.routes(t, subnetOf(i, "10.44.%d.0/24"))
+		s.top.routes(t, subnetOf(i, "fd44:%d::/64"))
+		e.must(t, "start", "echo")
+		t.Logf("%s: withdrawn %v after docker stop, announced %v after docker start", e.name, gone, s.top.routes(t, subnetOf(i, "10.44.%d.0/24"), s.via[i]))
+		s.known(t, i)
+	}
+}
+
+// cutOff takes each host off its switch, with the links up. The hold time is longer than the test waits, so only BFD
+// can remove the routes.
+func (s *routedSite) cutOff(t *testing.T) {
+	for _, e := range s.hosts {
+		e.lan.client.net(t, "nft", "add table inet nobfd; delete table inet nobfd")
+	}
+	up := func(i int) {
+		host, _, _ := strings.Cut(s.hosts[i].addrs[0], "/")
+		if p := s.peers[i]; p.isFRR {
+			p.says(t, "show bfd peer "+host, "Status: up")
+		} else {
+			p.says(t, "show bfd sessions", " Up ")
+		}
+		time.Sleep(time.Second) // a session starts with intervals of 1 s
+		s.known(t, i)
+	}
+	if nightly(t.Name() + ": crashes while BFD watches") {
+		up(0)
+		up(1)
+		for i, f := range s.crashes(t) {
+			lost, outage := f.lost(t)
+			t.Logf("crashes with BFD, flow %d: %d lost, %v in a row", i, lost, outage)
+		}
+	}
+	for i, e := range s.hosts {
+		up(i)
+		e.lan.wire.net(t, "ip", "link", "set", "p-"+e.name, "nomaster")
+		t.Logf("%s: withdrawn %v after the cut", e.name, s.top.routes(t, subnetOf(i, "10.44.%d.0/24")))
+		s.top.routes(t, subnetOf(i, "fd44:%d::/64"))
+	}
+}
