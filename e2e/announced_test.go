@@ -157,7 +157,7 @@ func (s *routedSite) known(t *testing.T, i int) {
 	for visitor, to := range map[string]string{visitor4: "10.44.%d.9:53", visitor6: "[fd44:%d::9]:53"} {
 		eventually(t, 60*time.Second, subnetOf(i, to), func() error {
 			out, err := output(s.visitor.inNet(suite.probe, "dial", "udp", subnetOf(i, to)))
-			if err == nil && !(strings.Contains(out, s.hosts[i].name) && strings.Contains(out, visitor)) {
+			if err == nil && (!strings.Contains(out, s.hosts[i].name) || !strings.Contains(out, visitor)) {
 				err = fmt.Errorf("%s, want that %s sees %s", out, s.hosts[i].name, visitor)
 			}
 			return err
