@@ -8,15 +8,21 @@ import (
 // Rule makes the host route packets that arrive on Link by Table alone, in both IP families: if the table has no route,
 // the destination is unreachable. Packets for the host itself, and those with AcceptMark, are exempt. The rule comes
 // before those of other programs, and applies to any link of that name, even if it is created later.
+//
+// Without Link, the rule applies to packets from anywhere, and the search goes on if the table has no route.
 type Rule struct {
 	Link  string
 	Table uint32
+	// Idle makes a rule that routes nothing. It only tells Owned that Table, which other programs may use too, has
+	// routes of weft's.
+	Idle bool
 	// Altered is set only by Owned: a part of the rule is missing, or another program's rule comes before it.
 	Altered bool
 }
 
-// TableRoute is a route in a routing table other than main. Ensure replaces the next hop of a destination. Remove
-// leaves a route unchanged if its next hop has been replaced.
+// TableRoute is a route in a routing table other than main, or one with a Metric in main. Ensure replaces the next hop
+// of a destination. Remove leaves a route unchanged if its next hop has been replaced. A route without a next hop
+// replaces none.
 type TableRoute struct {
 	Table uint32
 	To    netip.Prefix
@@ -24,15 +30,31 @@ type TableRoute struct {
 	// route to the destination wins.
 	Link string
 	Via  netip.Addr // the next hop; zero if the destination is on the link
+	// Metric is set in MainTable, and only there: from 1 to MaxUserTable.
+	Metric uint32
 }
 
+// MainTable is the host's ordinary routing table. The numbers from 1 to MaxUserTable are those that people choose.
+const (
+	MainTable    = 254
+	MaxUserTable = 252
+)
+
 // Key returns the fields that identify the rule in the kernel.
-func (r Rule) Key() Rule { return Rule{Link: r.Link, Table: r.Table} }
+func (r Rule) Key() Rule { return Rule{Link: r.Link, Table: r.Table, Idle: r.Idle} }
 
 // Key returns the fields that identify the route in the kernel.
-func (r TableRoute) Key() TableRoute { return TableRoute{Table: r.Table, To: r.To, Link: r.Link} }
+func (r TableRoute) Key() TableRoute {
+	return TableRoute{Table: r.Table, To: r.To, Link: r.Link, Metric: r.Metric}
+}
 
 func (r Rule) String() string {
+	switch {
+	case r.Idle:
+		return fmt.Sprintf("rule add iif %s fwmark 0/%#x lookup %d nop", r.Link, AcceptMark, r.Table)
+	case r.Link == "":
+		return fmt.Sprintf("rule add fwmark 0/%#x lookup %d", AcceptMark, r.Table)
+	}
 	return fmt.Sprintf("rule add iif %s fwmark 0/%#x lookup %d\nrule add iif %[1]s fwmark 0/%#[2]x unreachable", r.Link, AcceptMark, r.Table)
 }
 
@@ -40,6 +62,8 @@ func (r TableRoute) String() string {
 	switch {
 	case r.Link == "":
 		return fmt.Sprintf("route add unreachable %s table %d", r.To, r.Table)
+	case r.Metric != 0:
+		return fmt.Sprintf("route add %s dev %s metric %d", r.To, r.Link, r.Metric)
 	case r.Via.IsValid():
 		return fmt.Sprintf("route add %s via %s dev %s table %d", r.To, r.Via, r.Link, r.Table)
 	}

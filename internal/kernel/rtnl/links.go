@@ -289,10 +289,16 @@ func (l *Links) owned(ctx context.Context, list []Link) (s datapath.State, err e
 	for _, r := range s.Rules {
 		tables = append(tables, r.Table)
 	}
-	if s.TableRoutes, err = l.ownedTableRoutes(ctx, tables, func(index int) (Link, error) { return at[index], nil }); err != nil {
+	linkAt := func(index int) (Link, error) { return at[index], nil }
+	if s.TableRoutes, err = l.ownedTableRoutes(ctx, tables, linkAt); err != nil {
 		return s, err
 	}
-	s.Routes, err = l.ownedRoutes(ctx, list)
+	inMain, err := l.routes(ctx, datapath.MainTable, byte(routeProtocol)) // once, because the kernel walks the whole table
+	if err != nil {
+		return s, err
+	}
+	s.TableRoutes = append(s.TableRoutes, l.tableRoutesIn(inMain, linkAt)...)
+	s.Routes, err = l.routesIn(ctx, inMain, list)
 	return s, err
 }
 

@@ -158,8 +158,16 @@ func (l *Links) removeRoute(r datapath.Route) error {
 // ownedRoutes returns weft's routes. all has all links; if nil, they are read.
 func (l *Links) ownedRoutes(ctx context.Context, all []Link) ([]datapath.Route, error) {
 	list, err := l.routes(ctx, unix.RT_TABLE_MAIN, byte(routeProtocol))
-	if err != nil || len(list) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	return l.routesIn(ctx, list, all)
+}
+
+// routesIn is ownedRoutes for the routes of the table main that have weft's protocol.
+func (l *Links) routesIn(ctx context.Context, list []RouteEntry, all []Link) (_ []datapath.Route, err error) {
+	if len(list) == 0 {
+		return nil, nil
 	}
 	if all == nil {
 		if all, err = l.List(ctx); err != nil {

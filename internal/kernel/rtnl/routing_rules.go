@@ -1,6 +1,7 @@
 package rtnl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,13 +15,21 @@ import (
 )
 
 // A datapath.Rule is two rules of the kernel for each family, with the same priority: one looks up the table, and the
-// next ends the search.
+// next ends the search. An idle rule, and one without a link, is a single rule.
 //
 // systemd-networkd deletes rules of other programs unless their protocol is "kernel", so the protocol cannot mark a rule
 // as weft's. The bits of its fwmark that the mask ignores do: they are those of the instance's link group.
 
-// ruleActions are the actions of the two rules, in their order.
-var ruleActions = []byte{unix.FR_ACT_TO_TBL, unix.FR_ACT_UNREACHABLE}
+// ruleActions returns the actions of the kernel's rules for r, in their order.
+func ruleActions(r datapath.Rule) []byte {
+	switch {
+	case r.Idle:
+		return []byte{unix.FR_ACT_NOP}
+	case r.Link == "":
+		return []byte{unix.FR_ACT_TO_TBL}
+	}
+	return []byte{unix.FR_ACT_TO_TBL, unix.FR_ACT_UNREACHABLE}
+}
 
 // ruleRoom is how far weft's rules come after the lookup of the table local, unless another rule is closer. The
 // priorities in between stay free, because the kernel puts a new rule without a priority before all others.
@@ -31,6 +40,11 @@ type ruleEntry struct {
 	family, action              byte
 	priority, table, mark, mask int
 	link                        string
+}
+
+// rule returns the Rule of which the entry is a part.
+func (r ruleEntry) rule() datapath.Rule {
+	return datapath.Rule{Link: r.link, Table: uint32(r.table), Idle: r.action == unix.FR_ACT_NOP}
 }
 
 // ofGroup reports whether the rule belongs to the instance with that link group.
@@ -52,9 +66,9 @@ type ruleList struct {
 	last     int // what it would be without the rules of other programs
 }
 
-// intact reports whether both parts of a rule are there, once, in their order and at the right priority.
+// intact reports whether all parts of a rule are there, once, in their order and at the right priority.
 func (x ruleList) intact(r datapath.Rule) bool {
-	return slices.EqualFunc(x.mine[r], ruleActions, func(e ruleEntry, action byte) bool { return e.action == action && e.priority == x.priority })
+	return slices.EqualFunc(x.mine[r], ruleActions(r), func(e ruleEntry, action byte) bool { return e.action == action && e.priority == x.priority })
 }
 
 // firstPriority returns a priority after the lookup of the table local, and before the rules of other programs that
@@ -112,7 +126,7 @@ func (l *Links) rules(ctx context.Context) ([]ruleList, error) {
 				return nil, fmt.Errorf("list routing rules: %w", err)
 			}
 			if x.all = append(x.all, e); e.ofGroup(l.dumps.group) {
-				r := datapath.Rule{Link: e.link, Table: uint32(e.table)}
+				r := e.rule()
 				x.mine[r] = append(x.mine[r], e)
 			}
 		}
@@ -151,11 +165,13 @@ func (c *conn) changeRule(kind int, e ruleEntry) error {
 	req.AddData(nl.NewRtAttr(unix.FRA_TABLE, nl.Uint32Attr(uint32(e.table))))
 	req.AddData(nl.NewRtAttr(unix.FRA_FWMARK, nl.Uint32Attr(c.group&^datapath.AcceptMark)))
 	req.AddData(nl.NewRtAttr(unix.FRA_FWMASK, nl.Uint32Attr(datapath.AcceptMark)))
-	req.AddData(nl.NewRtAttr(unix.FRA_IIFNAME, nl.ZeroTerminated(e.link)))
+	if e.link != "" {
+		req.AddData(nl.NewRtAttr(unix.FRA_IIFNAME, nl.ZeroTerminated(e.link)))
+	}
 	req.AddData(nl.NewRtAttr(unix.FRA_PROTOCOL, []byte{unix.RTPROT_KERNEL}))
 	_, err := c.Execute(req, 0)
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EAFNOSUPPORT) {
-		return fmt.Errorf("this kernel has no policy routing (CONFIG_IP_MULTIPLE_TABLES); use another kernel, or remove the option egress: %w", err)
+		return fmt.Errorf("this kernel has no policy routing (CONFIG_IP_MULTIPLE_TABLES); use another kernel, or remove the option egress or mode=routed: %w", err)
 	}
 	return err
 }
@@ -172,7 +188,7 @@ func (l *Links) ensureRules(ctx context.Context, want []datapath.Rule, d *datapa
 	l.watchRules(lists)
 	return each(ctx, want, func(r datapath.Rule) error {
 		if !slices.ContainsFunc(lists, func(x ruleList) bool { return len(x.mine[r]) > 0 }) {
-			if err := tableIsFree(lists, r.Table); err != nil {
+			if err := tableIsFree(lists, r.Table); err != nil && !r.Idle {
 				return err
 			}
 			if !l.exists(r.Link) { // otherwise this is a repair, and an undo would let the link's packets past
@@ -183,7 +199,7 @@ func (l *Links) ensureRules(ctx context.Context, want []datapath.Rule, d *datapa
 			if x.intact(r) {
 				continue
 			}
-			for _, action := range ruleActions {
+			for _, action := range ruleActions(r) {
 				e := ruleEntry{family: x.family, action: action, priority: x.priority, table: int(r.Table), link: r.Link}
 				if err := l.change.changeRule(unix.RTM_NEWRULE, e); err != nil {
 					return fmt.Errorf("add the routing rule of %s: %w", r.Link, err)
@@ -192,7 +208,7 @@ func (l *Links) ensureRules(ctx context.Context, want []datapath.Rule, d *datapa
 			if err := l.deleteRules(x.mine[r]); err != nil {
 				return err
 			}
-			d.Say("%s: routing rule for table %d at priority %d", r.Link, r.Table, x.priority)
+			d.Say("%s: routing rule for table %d at priority %d", cmp.Or(r.Link, "all links"), r.Table, x.priority)
 		}
 		return nil
 	})
@@ -237,7 +253,7 @@ func (l *Links) ownedRules(ctx context.Context) (owned []datapath.Rule, err erro
 	seen := map[datapath.Rule]bool{}
 	for _, x := range lists {
 		for _, e := range x.all {
-			r := datapath.Rule{Link: e.link, Table: uint32(e.table)}
+			r := e.rule()
 			if !e.ofGroup(l.dumps.group) || seen[r] {
 				continue
 			}

@@ -74,7 +74,7 @@ func TestRuleDamage(t *testing.T) {
 		t.Error("a rule counts although weft has none")
 	}
 	ensureLinks(t, l, diverted())
-	for range ruleActions {
+	for range ruleActions(diverted().Rules[0]) {
 		damages()
 	}
 	for _, x := range []struct {

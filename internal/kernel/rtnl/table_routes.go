@@ -14,11 +14,12 @@ import (
 )
 
 // A route in another table than main belongs to the instance if it has weft's protocol and one of the instance's links.
-// An unreachable route has no link: its metric is the instance's link group.
+// An unreachable route has no link: its metric is the instance's link group. In main, its metric tells such a route from a
+// datapath.Route, which has the kernel's default: 0 for IPv4, 1024 for IPv6.
 
 // tableRoute returns r in the library's form.
 func (l *Links) tableRoute(r datapath.TableRoute) (_ *netlink.Route, err error) {
-	out := &netlink.Route{Table: int(r.Table), Protocol: routeProtocol, Gw: r.Via.AsSlice(),
+	out := &netlink.Route{Table: int(r.Table), Protocol: routeProtocol, Gw: r.Via.AsSlice(), Priority: int(r.Metric),
 		Dst: &net.IPNet{IP: r.To.Addr().AsSlice(), Mask: net.CIDRMask(r.To.Bits(), r.To.Addr().BitLen())}}
 	if r.Link == "" {
 		out.Type, out.Priority = unix.RTN_UNREACHABLE, int(l.change.group)
@@ -33,6 +34,9 @@ func (l *Links) tableRoute(r datapath.TableRoute) (_ *netlink.Route, err error) 
 	return out, err
 }
 
+// onLink reports whether the route's destination is on its link.
+func onLink(r datapath.TableRoute) bool { return r.Link != "" && !r.Via.IsValid() }
+
 // ensureTableRoutes creates routes, or replaces their next hops.
 func (l *Links) ensureTableRoutes(ctx context.Context, want []datapath.TableRoute, d *datapath.Done) error {
 	if len(want) == 0 {
@@ -44,7 +48,9 @@ func (l *Links) ensureTableRoutes(ctx context.Context, want []datapath.TableRout
 	}
 	var tables []uint32
 	for _, r := range want {
-		tables = append(tables, r.Table)
+		if !onLink(r) {
+			tables = append(tables, r.Table)
+		}
 	}
 	have, err := l.ownedTableRoutes(ctx, tables, l.At)
 	if err != nil {
@@ -58,7 +64,13 @@ func (l *Links) ensureTableRoutes(ctx context.Context, want []datapath.TableRout
 			return errors.New("this kernel has no routing tables for IPv6 (CONFIG_IPV6_MULTIPLE_TABLES); create the network without --ipv6")
 		}
 		route, err := l.tableRoute(r)
-		if err == nil {
+		switch {
+		case err != nil:
+		case onLink(r): // reads no table, and leaves another program's route to the same destination
+			if err = l.lib.RouteAppend(route); errors.Is(err, unix.EEXIST) {
+				return nil
+			}
+		default:
 			err = l.lib.RouteReplace(route)
 		}
 		if err != nil {
@@ -82,14 +94,14 @@ func (l *Links) removeTableRoute(r datapath.TableRoute) error {
 	return nil
 }
 
-// AllTableRoutes returns the instance's routes outside the table main, including those to which no rule leads. The
+// AllTableRoutes returns the instance's routes of this kind, including those to which no rule leads. The
 // kernel walks every route of the host for this, so Owned reads only the tables of the instance's rules.
 func (l *Links) AllTableRoutes(ctx context.Context) ([]datapath.TableRoute, error) {
 	return l.ownedTableRoutes(ctx, []uint32{unix.RT_TABLE_UNSPEC}, l.At)
 }
 
-// ownedTableRoutes returns the instance's routes in the tables, except main. at returns the link with an index.
-func (l *Links) ownedTableRoutes(ctx context.Context, tables []uint32, at func(int) (Link, error)) (owned []datapath.TableRoute, err error) {
+// ownedTableRoutes returns the instance's routes in the tables. at returns the link with an index.
+func (l *Links) ownedTableRoutes(ctx context.Context, tables []uint32, at func(int) (Link, error)) ([]datapath.TableRoute, error) {
 	var list []RouteEntry
 	for _, table := range slices.Compact(slices.Sorted(slices.Values(tables))) {
 		more, err := l.routes(ctx, table, byte(routeProtocol))
@@ -98,10 +110,18 @@ func (l *Links) ownedTableRoutes(ctx context.Context, tables []uint32, at func(i
 		}
 		list = append(list, more...)
 	}
+	return l.tableRoutesIn(list, at), nil
+}
+
+// tableRoutesIn returns the instance's routes among routes with weft's protocol.
+func (l *Links) tableRoutesIn(list []RouteEntry, at func(int) (Link, error)) (owned []datapath.TableRoute) {
 	for _, e := range list {
 		r := datapath.TableRoute{Table: uint32(e.Table), To: e.To}
+		if e.Table == unix.RT_TABLE_MAIN {
+			r.Metric = uint32(e.Metric)
+		}
 		switch {
-		case e.Table == unix.RT_TABLE_MAIN:
+		case e.Table == unix.RT_TABLE_MAIN && (e.Metric == 0 || e.Metric > datapath.MaxUserTable):
 		case e.Type == unix.RTN_UNREACHABLE && uint32(e.Metric) == l.dumps.group:
 			owned = append(owned, r)
 		case e.Type == unix.RTN_UNICAST && len(e.Hops) == 1:
@@ -111,5 +131,5 @@ func (l *Links) ownedTableRoutes(ctx context.Context, tables []uint32, at func(i
 			}
 		}
 	}
-	return owned, nil
+	return owned
 }
