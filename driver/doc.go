@@ -46,5 +46,5 @@
 // ([Driver.Announce]).
 //
 // Entry points: [New], [Driver.Recover], [Driver.Run], [Driver.Announce], [Driver.Sweep], [Driver.WatchNames],
-// [Driver.Register], [Driver.Reconcile], [Driver.Status], [Driver.Subnets], [Driver.CheckFree].
+// [Driver.WatchHealth], [Driver.Register], [Driver.Reconcile], [Driver.Status], [Driver.Subnets], [Driver.CheckFree].
 package driver

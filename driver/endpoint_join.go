@@ -108,6 +108,9 @@ func (d *Driver) enterSandbox(ctx context.Context, n *network, e *endpoint, sand
 			return nil
 		}
 		rec.Sandbox = sandbox
+		if n.rec.Options.RouteTable != 0 { // its routes begin
+			return d.updateEndpoint(ctx, n, e, rec, d.endpointState(n, e))
+		}
 		return d.saveEndpoint(ctx, e, rec)
 	}
 	rec.Joined, rec.Sandbox, rec.Reach, rec.Host = true, sandbox, n.rec.Access, nil
@@ -169,6 +172,7 @@ func (d *Driver) leave(ctx context.Context, n *network, e *endpoint) error {
 	}
 	rec := e.rec
 	rec.Left, rec.Programmed, rec.Ports = true, false, nil
+	rec.Drained, rec.Healthy = false, false
 	rec.Joined, rec.Reach, rec.Host, rec.Sandbox = false, false, nil, ""
 	d.mu.Lock()
 	e.joined, e.linkLost, e.siblingLANs, e.siblingAddrs = false, false, nil, nil

@@ -57,7 +57,7 @@ func (d *Driver) handleCreateNetwork(ctx context.Context, req wire.CreateNetwork
 	if err := join(d.admitEgress(n, modern), d.admitDiscovery(ctx, n), d.probeHostAddresses(ctx, n)); err != nil {
 		return plugin.Empty{}, err
 	}
-	if err := d.admitDNS(n); err != nil {
+	if err := join(d.admitDNS(n), d.admitRouteWhen(n)); err != nil {
 		return plugin.Empty{}, err
 	}
 	if d.traits(n).Spans {

@@ -184,7 +184,7 @@ func (r *rig) drain() {
 }
 
 func allBackends() map[string]mode.Backend {
-	return map[string]mode.Backend{"bridge": mode.Bridge{}, "macvlan": mode.Parent{Kind: "macvlan"}, "ipvlan": mode.Parent{Kind: "ipvlan"}}
+	return map[string]mode.Backend{"bridge": mode.Bridge{}, "routed": mode.Routed{}, "macvlan": mode.Parent{Kind: "macvlan"}, "ipvlan": mode.Parent{Kind: "ipvlan"}}
 }
 
 func quiet() logrus.FieldLogger {

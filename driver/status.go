@@ -82,6 +82,9 @@ func (d *Driver) statusFromMemory() status.Status {
 		if n.rec.Options.DNS && d.names == nil {
 			ns.Warning, ns.Remedy = "dns=true finds no containers: the plugin lacks Docker's socket", giveSocket
 		}
+		if n.rec.Options.RouteWhen == record.RouteHealthy && d.names == nil {
+			ns.Warning, ns.Remedy = "route_when=healthy announces no new containers: the plugin lacks Docker's socket", giveSocket
+		}
 		ns.Unchecked = n.antispoof == antispoofFormer
 		for _, e := range n.endpoints {
 			if e.deleting {
@@ -92,7 +95,9 @@ func (d *Driver) statusFromMemory() status.Status {
 			if e.yields {
 				rec.Ports = filter(rec.Ports, func(p record.PublishedPort) bool { return !p.Fallback() })
 			}
-			s.Endpoints = append(s.Endpoints, status.OfEndpoint(rec, n.link(rec.ID), e.linkLost))
+			es := status.OfEndpoint(rec, n.link(rec.ID), e.linkLost)
+			es.Announcement = rec.Announcement(n.rec.Options)
+			s.Endpoints = append(s.Endpoints, es)
 		}
 		ns.CheckWayOut(s.Endpoints[len(s.Endpoints)-ns.Endpoints:])
 		s.Networks = append(s.Networks, ns)

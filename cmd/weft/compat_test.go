@@ -172,7 +172,7 @@ func TestCompatibleMetrics(t *testing.T) {
 
 // TestCompatibleOptions parses options of networks, endpoints and pools. Each item ends with the modes that accept it.
 func TestCompatibleOptions(t *testing.T) {
-	all := []string{record.ModeBridge, record.ModeMacvlan, record.ModeIPvlan, record.ModeOverlay}
+	all := []string{record.ModeBridge, record.ModeMacvlan, record.ModeIPvlan, record.ModeOverlay, record.ModeRouted}
 	try := func(kind string, parse func(mode, name, value string) error) {
 		for _, item := range compattest.Items(t, kind) {
 			at := strings.LastIndex(item, ": ")

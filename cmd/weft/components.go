@@ -161,7 +161,7 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 		},
 		Backends: map[string]mode.Backend{
 			"bridge": mode.Bridge{}, "macvlan": mode.Parent{Kind: "macvlan"}, "ipvlan": mode.Parent{Kind: "ipvlan"},
-			record.ModeOverlay: overlay.Backend{},
+			record.ModeOverlay: overlay.Backend{}, record.ModeRouted: mode.Routed{},
 		},
 	}
 	p.discovery = discovery.New(discovery.Config{Host: p.kernel, HostName: name, Log: log, Published: func(network string, a netip.Addr) []record.PublishedPort {
@@ -218,6 +218,7 @@ func (p *components) loops() map[string]func(context.Context) error {
 		"announcing containers":          p.driver.Announce,
 		"deleting what containers leave": p.driver.Sweep,
 		"asking for containers' names":   p.driver.WatchNames,
+		"asking for containers' health":  p.driver.WatchHealth,
 		"relaying discovery":             p.discovery.Run,
 		"egress by name":                 p.egress.Run,
 		"answering DNS questions":        p.dns.Run,

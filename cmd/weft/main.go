@@ -119,7 +119,7 @@ needs root. It exits with 1 if it failed or found trouble, and with 2 if its arg
 	)
 	for id, list := range map[string][]*cobra.Command{
 		groupLook:   {p.status(), p.explain(), p.ping(), p.test(), p.doctor(), p.logs(), p.support()},
-		groupChange: {p.address(), p.network(), p.policy(), p.publish(), p.unpublish(), p.expose(), p.dns(), p.cluster(), p.secret(), p.upgrade(), p.uninstall()},
+		groupChange: {p.address(), p.network(), p.policy(), p.publish(), p.unpublish(), p.drain(), p.expose(), p.dns(), p.cluster(), p.secret(), p.upgrade(), p.uninstall()},
 		groupRun:    {p.serve(), p.version()},
 	} {
 		for _, c := range list {

@@ -104,7 +104,7 @@ func (d *daemon) serveAdmin(ctx context.Context) {
 	path := filepath.Join(d.settings.state, adminSocket)
 	l, err := plugin.Listen(path)
 	if err == nil {
-		err = admin.Serve(ctx, l, map[string]admin.Call{admin.PathStatus: d.status, admin.PathSecret: d.secret, admin.PathNewID: d.newID, admin.PathToken: d.token, admin.PathForget: d.forgetHost, admin.PathAddress: d.address, admin.PathHistory: d.history, admin.PathNetwork: d.network, admin.PathRestore: d.restorer.Answer, admin.PathExpose: d.expose, admin.PathPublish: d.addPorts, admin.PathUnpublish: d.removePorts, admin.PathPolicy: d.policies, admin.PathAntispoof: d.antispoof, admin.PathLogs: d.logLines, admin.PathSettings: d.explicitSettings, admin.PathTrial: d.trials.Answer}, d.log)
+		err = admin.Serve(ctx, l, map[string]admin.Call{admin.PathStatus: d.status, admin.PathSecret: d.secret, admin.PathNewID: d.newID, admin.PathToken: d.token, admin.PathForget: d.forgetHost, admin.PathAddress: d.address, admin.PathHistory: d.history, admin.PathNetwork: d.network, admin.PathRestore: d.restorer.Answer, admin.PathExpose: d.expose, admin.PathPublish: d.addPorts, admin.PathUnpublish: d.removePorts, admin.PathPolicy: d.policies, admin.PathAntispoof: d.antispoof, admin.PathDrain: d.drain, admin.PathLogs: d.logLines, admin.PathSettings: d.explicitSettings, admin.PathTrial: d.trials.Answer}, d.log)
 	}
 	if err != nil {
 		d.log.WithError(fmt.Errorf("serve status: %w", err)).Error("weft status will not work")

@@ -80,6 +80,9 @@ type Options struct {
 	Reply Reply `json:",omitempty"`
 	// Discovery is what the host relays between the network and the LAN.
 	Discovery Discovery `json:",omitzero"`
+	// RouteTable is the routing table in which a routed network announces its containers. RouteWhen says from when.
+	RouteTable uint32    `json:",omitempty"`
+	RouteWhen  RouteWhen `json:",omitempty"`
 	// Host4 and Host6 are the source addresses of masqueraded traffic.
 	Host4, Host6 netip.Addr
 	// Policy defines which traffic is allowed. Groups are the default for containers that name none.
@@ -145,6 +148,7 @@ const (
 	ModeMacvlan = "macvlan"
 	ModeIPvlan  = "ipvlan"
 	ModeOverlay = "overlay"
+	ModeRouted  = "routed"
 )
 
 // Options that other code refers to.
@@ -183,8 +187,11 @@ var (
 	ipvlanOnly  = []string{ModeIPvlan}
 	parentOnly  = []string{ModeMacvlan, ModeIPvlan}
 	overlayOnly = []string{ModeOverlay}
-	// switched are the modes in which the host has a link to each container.
-	switched = []string{ModeBridge, ModeOverlay}
+	routedOnly  = []string{ModeRouted}
+	// switched are the modes in which the host has a link to each container. In those of oneLink, the containers also
+	// share a link.
+	switched = []string{ModeBridge, ModeOverlay, ModeRouted}
+	oneLink  = []string{ModeBridge, ModeOverlay}
 )
 
 // options has all option names, in the built-in drivers' spelling if they have the option.
@@ -243,11 +250,11 @@ var options = map[string]option{
 	OptionVNI:      {overlayOnly, setVNI},
 	"com.docker.network.driver.overlay.vxlanid_list": {overlayOnly, setVNI},
 	"port":           {overlayOnly, setTunnelPort},
-	"egress_allow":   {switched, setEgressAllow},
+	"egress_allow":   {oneLink, setEgressAllow},
 	"publish":        {overlayOnly, setChoice(func(s *settings) *Publish { return &s.Publish }, PublishHost, PublishAll)},
 	OptionEncrypted:  {overlayOnly, setEncrypted},
-	"dns":            {switched, setDNS},
-	"names":          {switched, setNames},
+	"dns":            {oneLink, setDNS},
+	"names":          {oneLink, setNames},
 	OptionIPv6Subnet: {nil, setIPv6Subnet}, // in all modes, so that the driver says what to use instead
 	OptionJoin:       {overlayOnly, func(s *settings, v string) error { s.Join = v; return nil }},
 	"probe": {nil, func(s *settings, v string) error {
@@ -270,6 +277,8 @@ var options = map[string]option{
 		s.NoAntispoof = !on
 		return err
 	}},
+	"route_table":                  {routedOnly, setRouteTable},
+	"route_when":                   {routedOnly, setChoice(func(s *settings) *RouteWhen { return &s.RouteWhen }, RouteRunning, RouteHealthy)},
 	"discovery":                    {bridgeOnly, setDiscovery},
 	"discovery_lan":                {bridgeOnly, setDiscoveryLAN},
 	"discovery_types":              {bridgeOnly, setDiscoveryTypes},

@@ -127,6 +127,10 @@ type Endpoint struct {
 	Groups []string `json:",omitempty"`
 	// WayOut is set if the network's traffic leaves through this container: see Options.Via.
 	WayOut bool `json:",omitempty"`
+	// Drained is set from `weft drain`, and Healthy while the container passes its health check, both until Leave at most:
+	// see [Endpoint.Announcement].
+	Drained bool `json:",omitempty"`
+	Healthy bool `json:",omitempty"`
 	// Rates includes the network's defaults for the options that the user did not set.
 	Rates  Rates  `json:",omitzero"`
 	Sender Sender `json:",omitzero"`

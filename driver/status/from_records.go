@@ -39,9 +39,12 @@ func OfNetwork(n record.Network, t mode.Traits, link string) Network {
 func notable(n record.Network) map[string]string {
 	o, m := n.Options, map[string]string{}
 	for name, v := range map[string]record.GatewayMode{"gateway_mode_ipv4": o.Gateway4, "gateway_mode_ipv6": o.Gateway6} {
-		if v != "" && v != record.GatewayNAT {
+		if v != "" && v != record.GatewayNAT && o.RouteTable == 0 {
 			m[name] = string(v)
 		}
+	}
+	if o.RouteTable != 0 {
+		m["route_table"], m["route_when"] = fmt.Sprint(o.RouteTable), string(o.RouteWhen)
 	}
 	if !o.ICC {
 		m["enable_icc"] = "false"

@@ -91,6 +91,8 @@ type Endpoint struct {
 	Groups []string `json:"groups,omitempty"`
 	// WayOut is set if the network's traffic leaves through this container.
 	WayOut bool `json:"wayOut,omitempty"`
+	// Announcement is set on a routed network: announced, drained, or waiting (to start, or to be healthy).
+	Announcement string `json:"announcement,omitempty"`
 	// Rates has the endpoint's options for rate limits and packet marking.
 	Rates string `json:"rates,omitempty"`
 	// Refused counts the frames that the container sent from addresses that are not its own, or that only a router or
@@ -98,11 +100,14 @@ type Endpoint struct {
 	Refused map[string]uint64 `json:"refused,omitempty"`
 }
 
-// Options returns the endpoint's groups and rates, as users write them.
+// Options returns the endpoint's groups and rates, as users write them, and why it is not announced.
 func (e Endpoint) Options() []string {
 	list := strings.Fields(e.Rates)
 	if len(e.Groups) > 0 {
 		list = append([]string{"group=" + strings.Join(e.Groups, ",")}, list...)
+	}
+	if e.Announcement != "" && e.Announcement != record.Announced {
+		list = append(list, e.Announcement)
 	}
 	return list
 }

@@ -31,6 +31,8 @@ const (
 	PathHistory = "/v1/history"
 	PathTrial   = "/v1/trial"
 	PathRestore = "/v1/network/restore"
+	// PathDrain withdraws the routes to containers, or announces them again.
+	PathDrain = "/v1/drain"
 	// PathAntispoof turns a network's source address check on or off.
 	PathAntispoof = "/v1/network/antispoof"
 	PathLogs      = "/v1/logs"

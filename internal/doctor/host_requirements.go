@@ -36,7 +36,7 @@ func checkDefaultRoute(f Facts) []health.Finding {
 	}
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
-			if n.Mode == record.ModeBridge && n.Egress == record.EgressDriver && n.Endpoints > 0 &&
+			if (n.Mode == record.ModeBridge || n.Mode == record.ModeRouted) && n.Egress == record.EgressDriver && n.Endpoints > 0 &&
 				slices.ContainsFunc(n.Subnets, func(s status.Subnet) bool { return s.Pool.Addr().Is4() }) {
 				return []health.Finding{health.RouteMissing.Of("", "ip route show default prints nothing")}
 			}

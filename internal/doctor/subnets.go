@@ -16,7 +16,7 @@ func checkSubnetOverlaps(f Facts) (list []health.Finding) {
 		ours[l.Name] = l.Ours && l.Kind == "bridge"
 	}
 	for _, r := range f.Host.Routes {
-		if !ours[r.Link] {
+		if !ours[r.Link] || r.To.IsSingleIP() { // a routed network shares its subnet on purpose
 			continue
 		}
 		for _, o := range f.Host.Routes {

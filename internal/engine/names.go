@@ -30,6 +30,7 @@ func (n *Names) On(ctx context.Context, network string) (list []listing.Containe
 	type container struct {
 		ID              string `json:"Id"`
 		Names           []string
+		Status          string
 		NetworkSettings struct{ Networks map[string]settings }
 	}
 	running, err := getList[container](ctx, e, "/containers/json?filters="+url.QueryEscape(`{"network":["`+network+`"]}`))
@@ -58,7 +59,7 @@ func (n *Names) On(ctx context.Context, network string) (list []listing.Containe
 			now[key] = aliases
 			short := c.ID[:min(len(c.ID), 12)] // among the aliases, and of no use to people
 			names := slices.DeleteFunc(slices.Concat(ownName(c.Names), aliases), func(a string) bool { return a == short })
-			list = append(list, listing.Container{ID: c.ID, Endpoint: s.EndpointID, Network: title, Names: names})
+			list = append(list, listing.Container{ID: c.ID, Endpoint: s.EndpointID, Network: title, Names: names, Health: healthIn(c.Status)})
 		}
 	}
 	n.mu.Lock()
@@ -70,6 +71,18 @@ func (n *Names) On(ctx context.Context, network string) (list []listing.Containe
 		delete(n.aliases, network)
 	}
 	return list, nil
+}
+
+// healthIn reads a container's health from its status, such as "Up 2 minutes (healthy)". Before version 29, the engine's
+// list has it nowhere else.
+func healthIn(status string) listing.Health {
+	switch {
+	case strings.HasSuffix(status, "(unhealthy)"), strings.HasSuffix(status, "(Paused)"):
+		return listing.Unhealthy
+	case strings.HasSuffix(status, "(health: starting)"), !strings.HasPrefix(status, "Up"):
+		return listing.Starting
+	}
+	return listing.Healthy
 }
 
 // ownName returns a container's name. Links of other containers have a second slash.

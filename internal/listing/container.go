@@ -10,4 +10,15 @@ type Container struct {
 	Endpoint string
 	Network  string   // the network's name
 	Names    []string // the container's own first, then its aliases
+	Health   Health
 }
+
+// Health is the result of a container's health check.
+type Health uint8
+
+// The values of Health.
+const (
+	Starting  Health = iota // no result yet
+	Healthy                 // also without a health check
+	Unhealthy               // also while it is paused
+)

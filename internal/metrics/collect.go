@@ -84,7 +84,7 @@ func networks(t *text, l *overview.Look) {
 				continue
 			}
 			traffic := *x
-			if n.Mode != "bridge" { // the link leads away from the containers
+			if n.Mode != "bridge" && n.Mode != "routed" { // the link leads away from the containers
 				traffic.In, traffic.Out = traffic.Out, traffic.In
 			}
 			t.add(float64(c.of(&traffic)), "network", terminal.Short(n.ID))

@@ -36,7 +36,7 @@ func New(name string, features Features) (*Tables, error) {
 	t := &nftables.Table{Name: name, Family: nftables.TableFamilyINet}
 	rs := &Tables{Name: name, Tables: []*nftables.Table{t}, Chains: append(chains(t), policyChains(t)...), BySet: map[Lookup]Set{}}
 	rs.addSets(t, setDefs())
-	rs.Rules = slices.Concat(encrypted(features.IPsec), relays(), prerouting(), fromMembers(), egressContainer(), forward(), toBridge(), fromBridge(), guard(), postrouting(), policies(), egressAllow())
+	rs.Rules = slices.Concat(encrypted(features.IPsec), relays(), prerouting(), fromMembers(), egressContainer(), forward(), toBridge(), fromBridge(), guard(), postrouting(), noRedirects(), policies(), egressAllow())
 	if features.Sockets {
 		rs.Rules = append(rs.Rules, remotePorts()...)
 	}

@@ -1,0 +1,123 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// drainRequest is the request of `weft drain` for one endpoint.
+type drainRequest struct {
+	Network, Endpoint string
+	Undo              bool
+}
+
+// drain implements `weft drain`.
+func (p program) drain() *cobra.Command {
+	c := &cobra.Command{
+		Use: "drain CONTAINER...", Short: "Withdraw the routes to containers before you stop them",
+		Long: `Withdraw the routes to containers on networks with mode=routed, and wait for the routers to follow. The
+containers keep running, and still get what arrives. A container's drain ends with its next start, or with --undo.
+
+--all drains the containers that run on this host now. Those that start later are announced.`,
+		Example: "  weft drain web && docker stop web\n  weft drain --all",
+	}
+	find := p.socketFlags(c.Flags())
+	all := c.Flags().Bool("all", false, "drain all containers of this host")
+	undo := c.Flags().Bool("undo", false, "announce the containers again")
+	wait := c.Flags().Duration("wait", 5*time.Second, "time for the routers to follow")
+	c.RunE = func(c *cobra.Command, words []string) error {
+		ctx := c.Context()
+		switch {
+		case *all == (len(words) > 0):
+			return usageErrorf("drain: write either the names of containers or --all")
+		case *wait < 0:
+			return usageErrorf("--wait %s: is negative; write it as 5s", *wait)
+		case *undo && c.Flags().Changed("wait"):
+			return usageErrorf("--wait: has no effect with --undo; remove it")
+		}
+		socket, h, err := p.fetchNamedStatus(ctx, find)
+		if err != nil {
+			return err
+		}
+		list, err := p.routedEndpoints(ctx, h.Endpoints, words)
+		if err != nil {
+			return err
+		}
+		var text strings.Builder
+		for _, e := range list {
+			if err := admin.Post(ctx, socket, admin.PathDrain, drainRequest{e.Network, e.ID, *undo}, new(struct{})); err != nil {
+				return err
+			}
+			done := map[bool]string{false: "drained", true: "no longer drained"}[*undo]
+			fmt.Fprintf(&text, "%s: %s on network %s\n", cmp.Or(e.Container, terminal.Short(e.ID)), done, terminal.Short(e.Network))
+		}
+		if len(list) == 0 {
+			text.WriteString("no container runs on a network with mode=routed\n")
+		} else if !*undo {
+			select {
+			case <-ctx.Done():
+				return errors.New("the routes are withdrawn, but routers may not have followed yet; repeat the command")
+			case <-time.After(*wait):
+			}
+		}
+		_, err = fmt.Fprint(terminal.Writer{Writer: p.out}, text.String())
+		return err
+	}
+	return c
+}
+
+// routedEndpoints returns the endpoints that the named containers have on routed networks; without names, those of all.
+func (p program) routedEndpoints(ctx context.Context, all []status.Endpoint, names []string) (list []status.Endpoint, err error) {
+	all = slices.DeleteFunc(all, func(e status.Endpoint) bool { return e.Announcement == "" || e.State != "up" })
+	if len(names) == 0 {
+		return all, nil
+	}
+	e, err := p.askEngine(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		c, err := findContainer(e, name)
+		if err != nil {
+			return nil, err
+		}
+		before := len(list)
+		for _, ep := range c.Endpoints {
+			if i := slices.IndexFunc(all, func(x status.Endpoint) bool { return x.ID == ep.ID }); i >= 0 {
+				list = append(list, all[i])
+			}
+		}
+		switch {
+		case c.ID == "":
+			return nil, fmt.Errorf("container %s: no such container; see docker ps", name)
+		case len(list) == before:
+			return nil, fmt.Errorf("container %s: does not run on a network with mode=routed, so it has no route to withdraw; see weft status", c.Name)
+		}
+	}
+	return list, nil
+}
+
+// drain handles `weft drain`.
+func (d *daemon) drain(ctx context.Context, body []byte) (any, error) {
+	var req drainRequest
+	if err := json.Unmarshal(body, &req); err != nil {
+		return nil, fmt.Errorf("decode: %w", err)
+	}
+	p, err := d.recoveredComponents()
+	if err != nil {
+		return nil, err
+	}
+	return struct{}{}, p.driver.Drain(ctx, req.Network, req.Endpoint, !req.Undo)
+}

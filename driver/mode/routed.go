@@ -1,0 +1,109 @@
+package mode
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// defaultRouteTable is the default of the option route_table.
+const defaultRouteTable = 77
+
+// Routed is the Backend of -o mode=routed: a bridge without translation whose subnet is on other hosts too. Each
+// container has a route in a table that the host's router software announces. The zero value is ready to use.
+//
+// The host has no route to the whole subnet. It finds its own containers in the network's own table, which comes before
+// main and which router software does not see, and all others as it finds any address.
+type Routed struct{ bridge Bridge }
+
+// Traits implements Backend.
+func (r Routed) Traits(n record.Network) Traits { return r.bridge.Traits(n) }
+
+// Validate implements Backend.
+func (r Routed) Validate(n *record.Network) error {
+	o := &n.Options
+	const byGateway = "containers send everything to this host"
+	for _, c := range []struct {
+		given     bool
+		what, why string
+	}{
+		{n.Internal, "--internal", "containers reach each other through the site's routers"},
+		{!hasEgress(*n), "egress=" + string(o.Egress), byGateway},
+		{len(o.Routes) > 0, "routes", byGateway},
+		{slices.ContainsFunc(n.Subnets, func(s record.Subnet) bool { return s.Router() != s.Gateway.Addr() }),
+			"--aux-address DefaultGatewayIPv4 and DefaultGatewayIPv6", byGateway},
+	} {
+		if c.given {
+			return fmt.Errorf("option mode=routed: conflicts with %s, because %s; remove one of the two", c.what, c.why)
+		}
+	}
+	for _, s := range n.Subnets {
+		if s.Pool.Addr().BitLen()-s.Pool.Bits() < 2 || !s.Gateway.IsValid() {
+			return fmt.Errorf("subnet %s: mode routed needs a gateway and at least four addresses; choose a larger --subnet", s.Pool)
+		}
+	}
+	// A host knows the groups of its own containers only, so such a rule would let those of other hosts through.
+	member := func(p policy.Peer) bool { return p.Kind == policy.KindGroup || p.Kind == policy.KindMembers }
+	for _, rule := range o.Policy.Deny {
+		if slices.ContainsFunc(rule.From, member) && slices.ContainsFunc(rule.To, member) {
+			return fmt.Errorf("rule deny %s: in mode routed, it would not hold between hosts; use policy=closed, and allow what is needed", rule)
+		}
+	}
+	o.Gateway4, o.Gateway6, o.Masquerade = record.GatewayRouted, record.GatewayRouted, false
+	o.RouteTable, o.RouteWhen = cmp.Or(o.RouteTable, defaultRouteTable), cmp.Or(o.RouteWhen, record.RouteRunning)
+	return r.bridge.Validate(n)
+}
+
+// Network implements Backend.
+func (r Routed) Network(n record.Network) datapath.State {
+	s := r.bridge.Network(n)
+	br := &s.Bridges[0]
+	for i, a := range br.Addrs {
+		br.Addrs[i] = single(a.Addr())
+	}
+	s.Rules = []datapath.Rule{{Table: record.RoutingTable(n.ID)}, {Link: br.Name, Table: n.Options.RouteTable, Idle: true}}
+	for _, sub := range n.Subnets {
+		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetFellows, Net: sub.Pool, Link: br.Name})
+	}
+	return s
+}
+
+// Endpoint implements Backend.
+func (r Routed) Endpoint(n record.Network, e record.Endpoint) datapath.State {
+	s := r.bridge.Endpoint(n, e)
+	for _, a := range e.Addrs {
+		add := func(table, metric uint32) {
+			s.TableRoutes = append(s.TableRoutes, datapath.TableRoute{Table: table, To: single(a.Addr()), Link: r.bridge.link(n), Metric: metric})
+		}
+		add(record.RoutingTable(n.ID), 0)
+		if e.Announcement(n.Options) != record.Announced {
+			continue
+		}
+		add(n.Options.RouteTable, 0)
+		// For FRR, which selects these by their metric. It imports other tables for IPv4 only, and misses the route of a
+		// bridge's first container there, which comes before the carrier.
+		add(datapath.MainTable, n.Options.RouteTable)
+	}
+	return s
+}
+
+// Attach implements Backend. The engine gives the container a route to its whole subnet, on its link. Routes to the two
+// halves override that one. The gateway needs a route of its own then: the engine accepts only one that is on the link.
+func (r Routed) Attach(n record.Network, e record.Endpoint) Attachment {
+	at := r.bridge.Attach(n, e)
+	for _, gateway := range at.Gateways {
+		s, _ := n.Subnet(gateway)
+		bits, upper := s.Pool.Bits(), s.Pool.Addr().AsSlice()
+		upper[bits/8] |= 0x80 >> (bits % 8)
+		middle, _ := netip.AddrFromSlice(upper)
+		at.Routes = append(at.Routes, record.Route{Destination: single(gateway)},
+			record.Route{Destination: netip.PrefixFrom(s.Pool.Addr(), bits+1), NextHop: gateway},
+			record.Route{Destination: netip.PrefixFrom(middle, bits+1), NextHop: gateway})
+	}
+	return at
+}
