@@ -116,14 +116,14 @@ The container may be stopped or removed. Ports of docker run -p are part of the 
 		if err := admin.Post(ctx, socket, admin.PathUnpublish, portsRequest(e, container, words[1:]), &a); err != nil {
 			return err
 		}
-		text := fmt.Sprintf("%s: unpublished %s\n", container.Name, strings.Join(a.Ports, ", "))
+		lines := []string{fmt.Sprintf("%s: unpublished %s", container.Name, strings.Join(a.Ports, ", "))}
 		if len(a.Given) > 0 {
-			text += fmt.Sprintf("Still open, because -p publishes it too: %s\n", strings.Join(a.Given, ", "))
+			lines = append(lines, "Still open, because -p publishes it too: "+strings.Join(a.Given, ", "))
 		}
 		for _, addr := range a.Renamed {
-			text += fmt.Sprintf("Still open on the container at %s, which was renamed; unpublish it under its present name.\n", addr)
+			lines = append(lines, fmt.Sprintf("Still open on the container at %s, which was renamed; unpublish it under its present name.", addr))
 		}
-		_, err = fmt.Fprint(terminal.Writer{Writer: p.out}, text)
+		_, err = fmt.Fprintln(terminal.Writer{Writer: p.out}, strings.Join(lines, "\n"))
 		return err
 	}
 	return c
