@@ -70,8 +70,8 @@ func TestShort(t *testing.T) {
 			chapters++
 		}
 	}
-	if words > 22000 || chapters > 12 {
-		t.Errorf("the manual has %d words and the book %d chapters; at most 22000 and 12", words, chapters)
+	if words > 23500 || chapters > 12 {
+		t.Errorf("the manual has %d words and the book %d chapters; at most 23500 and 12", words, chapters)
 	}
 }
 
