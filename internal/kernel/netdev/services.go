@@ -225,7 +225,7 @@ func (s *Services) partsLocked(until time.Time, p servicePort) (have parts, corr
 	if exists {
 		have.sets = []string{p.flows()}
 	}
-	return have, exists && tags == len(p.rules()) && len(have.chains) == 3, err
+	return have, exists && p.Addr.Is4() && tags == len(p.rules()) && len(have.chains) == 3, err
 }
 
 func (s *Services) entryLocked(until time.Time, name string, key []byte) (data []byte, exists bool, err error) {
@@ -316,7 +316,8 @@ func (s *Services) readLocked(until time.Time) (x services, err error) {
 		}
 	}
 	for n := range rules {
-		if link, end, ok := strings.Cut(n, "."); ok && "."+end != markerChain && !slices.ContainsFunc(returnPath{}.chains(), func(c nfChain) bool { return c.name == "."+end }) {
+		link, _, _ := strings.Cut(n, ".")
+		if p := (servicePort{Link: link}); n == p.from() || n == p.to() || n == p.service() {
 			links[link] = true
 		}
 	}
@@ -329,7 +330,7 @@ func (s *Services) readLocked(until time.Time) (x services, err error) {
 			p.Tunnel = tunnel
 		}
 		other := func(r string) bool { return r != p.tag() }
-		p.Altered = len(all) != len(p.rules()) || slices.ContainsFunc(all, other) || !sets[p.flows()]
+		p.Altered = !p.Addr.Is4() || len(all) != len(p.rules()) || slices.ContainsFunc(all, other) || !sets[p.flows()]
 		x.ports = append(x.ports, datapath.ServicePort(p))
 	}
 	for _, t := range x.tunnels {

@@ -468,3 +468,22 @@ func BenchmarkServices(b *testing.B) {
 		b.ReportMetric(middle(took[w.name])/middle(took["direct"]), w.name+"/direct-connect")
 	}
 }
+
+// TestServicesFlushed has another program flush the table's rules and add a chain. The ports must be reported as
+// altered, and the chain must not pass for a port.
+func TestServicesFlushed(t *testing.T) {
+	x := newServed(t, 2)
+	x.ensure(entries(1, 2))
+	x.host.Exec("nft", "flush table netdev weft; add chain netdev weft p9.other; add rule netdev weft p9.other counter")
+	ports, _, _, err := x.s.Owned(t.Context())
+	if err != nil || len(ports) != 2 || !ports[0].Altered || !ports[1].Altered {
+		t.Fatalf("ports %+v, error %v; want two altered ones", ports, err)
+	}
+	if err := x.s.Remove(t.Context(), ports[1:], nil); err != nil {
+		t.Error(err)
+	}
+	x.ensure(entries(1, 2))
+	if got := x.who(0, "tcp", "80"); got != "1,2" {
+		t.Errorf("after the repair, %s answer", got)
+	}
+}
