@@ -68,7 +68,7 @@ func (r Routed) Network(n record.Network) datapath.State {
 	}
 	s.Rules = []datapath.Rule{{Table: record.RoutingTable(n.ID)}, {Link: br.Name, Table: n.Options.RouteTable, Idle: true}}
 	for _, sub := range n.Subnets {
-		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetFellows, Net: sub.Pool, Link: br.Name})
+		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetRoutedNets, Net: sub.Pool, Link: br.Name})
 	}
 	return s
 }

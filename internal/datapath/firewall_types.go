@@ -55,8 +55,8 @@ const (
 	SetDivertedNet Set = "diverted_net" // Net: its subnet
 )
 
-// SetFellows has Net, Link: a subnet that spans hosts by routes, and its bridge. Its addresses reach all ports there.
-const SetFellows Set = "fellows"
+// SetRoutedNets has Net, Link: a subnet that spans hosts by routes, and its bridge. Its addresses reach all ports there.
+const SetRoutedNets Set = "routed_nets"
 
 // Element is one entry of a set of the nftables tables. Only the fields named at its Set are used.
 // The others are zero, so that elements compare with ==.

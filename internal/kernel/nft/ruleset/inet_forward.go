@@ -59,7 +59,7 @@ func toBridge() []Rule {
 		// too.
 		in("to_bridge", isIn("bridges", iif), isNotIn("pass", iif, iif), drop()),
 	}
-	rs = append(rs, fromFellows()...)
+	rs = append(rs, fromRoutedNets()...)
 	// The following is open to everyone, including other networks on this host. For networks of
 	// other programs, such as the engine's, their owner decides first (see Hook).
 	for _, v6 := range families {

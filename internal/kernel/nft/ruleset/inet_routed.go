@@ -2,14 +2,14 @@ package ruleset
 
 import "golang.org/x/sys/unix"
 
-// fromFellows returns the rules for packets to a routed network from its containers on other hosts.
-func fromFellows() (rs []Rule) {
+// fromRoutedNets returns the rules for packets to a routed network from its containers on other hosts.
+func fromRoutedNets() (rs []Rule) {
 	for _, v6 := range families {
-		fellow := isIn(suffix("fellows", v6), saddr(v6), oif)
+		member := isIn(suffix("routed_nets", v6), saddr(v6), oif)
 		rs = append(rs,
 			// A routed network's own addresses reach all ports, but only from the link to which their route leads.
-			in("to_bridge", family(v6), fellow, failsReversePath(), drop()),
-			in("to_bridge", family(v6), fellow, goTo("ok")),
+			in("to_bridge", family(v6), member, failsReversePath(), drop()),
+			in("to_bridge", family(v6), member, goTo("ok")),
 		)
 	}
 	return rs
@@ -23,7 +23,7 @@ func noRedirects() (rs []Rule) {
 			icmp, redirect = unix.IPPROTO_ICMPV6, 137
 		}
 		// After a redirect, a container would look for its peer on the bridge even when that has moved to another host.
-		rs = append(rs, in("from_host", family(v6), isByte(l4proto, icmp), isByte(icmpType, redirect), isIn(suffix("fellows", v6), daddr(v6), oif), drop()))
+		rs = append(rs, in("from_host", family(v6), isByte(l4proto, icmp), isByte(icmpType, redirect), isIn(suffix("routed_nets", v6), daddr(v6), oif), drop()))
 	}
 	return rs
 }
