@@ -9,7 +9,8 @@ import (
 // the destination is unreachable. Packets for the host itself, and those with AcceptMark, are exempt. The rule comes
 // before those of other programs, and applies to any link of that name, even if it is created later.
 //
-// Without Link, the rule applies to packets from anywhere, and the search goes on if the table has no route.
+// Without Link, the rule applies to packets from anywhere, and the search goes on if the table has no route. Such a
+// rule comes after those with a Link.
 type Rule struct {
 	Link  string
 	Table uint32

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/vishvananda/netlink/nl"
@@ -66,8 +67,17 @@ type ruleList struct {
 	last     int // what it would be without the rules of other programs
 }
 
-// intact reports whether all parts of a rule are there, once, in their order and at the right priority.
+// intact reports whether all parts of a rule are there, once, in their order and at the right priority. A rule for all
+// links must also come after those that confine a link, of any instance: it would lead that link's packets past them.
 func (x ruleList) intact(r datapath.Rule) bool {
+	if r.Link == "" && len(x.mine[r]) > 0 {
+		later := x.all[slices.Index(x.all, x.mine[r][0]):]
+		if slices.ContainsFunc(later, func(e ruleEntry) bool {
+			return e.ofWeft() && e.priority == x.priority && e.action == unix.FR_ACT_UNREACHABLE
+		}) {
+			return false
+		}
+	}
 	return slices.EqualFunc(x.mine[r], ruleActions(r), func(e ruleEntry, action byte) bool { return e.action == action && e.priority == x.priority })
 }
 
@@ -186,6 +196,24 @@ func (l *Links) ensureRules(ctx context.Context, want []datapath.Rule, d *datapa
 		return err
 	}
 	l.watchRules(lists)
+	var forAll []datapath.Rule // they go last, including those that exist already
+	for _, r := range slices.Concat(want, slices.Collect(maps.Keys(lists[0].mine))) {
+		if r.Link == "" && !slices.Contains(forAll, r) {
+			forAll = append(forAll, r)
+		}
+	}
+	want = slices.DeleteFunc(slices.Clone(want), func(r datapath.Rule) bool { return r.Link == "" })
+	if err := l.placeRules(ctx, lists, want, d); err != nil || len(forAll) == 0 {
+		return err
+	}
+	if lists, err = l.rules(ctx); err != nil {
+		return err
+	}
+	return l.placeRules(ctx, lists, forAll, d)
+}
+
+// placeRules puts the rules that are not intact after the others of their priority.
+func (l *Links) placeRules(ctx context.Context, lists []ruleList, want []datapath.Rule, d *datapath.Done) error {
 	return each(ctx, want, func(r datapath.Rule) error {
 		if !slices.ContainsFunc(lists, func(x ruleList) bool { return len(x.mine[r]) > 0 }) {
 			if err := tableIsFree(lists, r.Table); err != nil && !r.Idle {
