@@ -35,7 +35,9 @@ func named(links ...string) names {
 // add adds the links and routing tables of a State.
 func (x names) add(s datapath.State) {
 	for _, r := range s.Rules {
-		x.tables[r.Table] = true
+		if !r.Idle { // the table of an idle rule is shared with other networks
+			x.tables[r.Table] = true
+		}
 	}
 	for _, b := range s.Bridges {
 		x.links[b.Name] = true
@@ -80,7 +82,8 @@ func (x names) part(s datapath.State, want bool) datapath.State {
 		}),
 		Rules: filter(s.Rules, func(r datapath.Rule) bool { return x.links[r.Link] == want }),
 		TableRoutes: filter(s.TableRoutes, func(r datapath.TableRoute) bool {
-			return ((x.tables[r.Table] || x.links[r.Link]) && !x.beside.have(r.Via)) == want
+			unrecorded := x.beside.have(r.Via) || toContainer(r) && x.beside.have(r.To.Addr())
+			return ((x.tables[r.Table] || x.links[r.Link]) && !unrecorded) == want
 		}),
 		Shortcuts: filter(s.Shortcuts, func(c datapath.Shortcut) bool {
 			return ((x.links[c.Tunnel] || x.links[c.Link]) && !x.beside.links[c.Link]) == want
@@ -103,6 +106,11 @@ func (x names) part(s datapath.State, want bool) datapath.State {
 		}),
 		Hook: s.Hook && !want,
 	}
+}
+
+// toContainer reports whether a route leads to one container of a routed network.
+func toContainer(r datapath.TableRoute) bool {
+	return r.To.IsSingleIP() && r.Link != "" && !r.Via.IsValid()
 }
 
 // ofPorts are the sets whose elements belong to an endpoint's link, whatever the address.
@@ -137,6 +145,10 @@ func Split(stray datapath.State, records []Network) (unclaimed, rest datapath.St
 			return e.Set == datapath.SetPublished || e.Set == datapath.SetProxied
 		})
 	}
+	// A bridge without such containers announces none.
+	unclaimed.TableRoutes = slices.DeleteFunc(unclaimed.TableRoutes, func(r datapath.TableRoute) bool {
+		return toContainer(r) && !slices.ContainsFunc(unclaimed.Veths, func(v datapath.Veth) bool { return v.Master == r.Link })
+	})
 	rest = stray.Without(unclaimed)
 	rest.Elements = stray.Minus(unclaimed).Elements // an element with another value for the same key is another element
 	return unclaimed, rest
