@@ -37,6 +37,13 @@ func (d *Driver) changeAnnouncement(ctx context.Context, networkID, endpointID s
 		if err := d.updateEndpoint(ctx, n, e, rec, d.endpointState(n, e)); err != nil {
 			return err
 		}
+		if rec.Drained { // an earlier call may have failed after it saved the record
+			announced, backend := rec, d.backends[n.rec.Mode]
+			announced.Drained, announced.Healthy = false, true
+			if err := d.kernel.Remove(ctx, backend.Endpoint(n.rec, announced).Without(backend.Endpoint(n.rec, rec))); err != nil {
+				return err
+			}
+		}
 		d.log.WithField("endpoint", endpointID).Infof("routes to %s: %s", rec.Addresses(), rec.Announcement(n.rec.Options))
 		return nil
 	})

@@ -96,7 +96,9 @@ func (d *Driver) statusFromMemory() status.Status {
 				rec.Ports = filter(rec.Ports, func(p record.PublishedPort) bool { return !p.Fallback() })
 			}
 			es := status.OfEndpoint(rec, n.link(rec.ID), e.linkLost)
-			es.Announcement = rec.Announcement(n.rec.Options)
+			if e.holds() { // others have no routes, and wait for none
+				es.Announcement = rec.Announcement(n.rec.Options)
+			}
 			s.Endpoints = append(s.Endpoints, es)
 		}
 		ns.CheckWayOut(s.Endpoints[len(s.Endpoints)-ns.Endpoints:])

@@ -107,7 +107,7 @@ func (e Endpoint) Options() []string {
 		list = append([]string{"group=" + strings.Join(e.Groups, ",")}, list...)
 	}
 	if e.Announcement != "" && e.Announcement != record.Announced {
-		list = append(list, e.Announcement)
+		list = append(list, "route="+e.Announcement)
 	}
 	return list
 }

@@ -59,6 +59,16 @@ func TestAddedPort(t *testing.T) {
 	}
 }
 
+// TestDrained: the page says that a container has no route.
+func TestDrained(t *testing.T) {
+	s := newSite()
+	s.network("routed", "172.20.0.0/24", 0, "web")
+	s.Endpoints[0].Announcement = record.Drained
+	if got := fmt.Sprint(draw("alpha", s.Host, nil).Endpoints[0].Facts); !strings.Contains(got, "route drained") {
+		t.Errorf("the container's facts are %s", got)
+	}
+}
+
 // TestSameNames: if several hosts have the same name, as is common with clouds and images, only the unreachable one is
 // drawn as unreachable.
 func TestSameNames(t *testing.T) {

@@ -1,0 +1,206 @@
+package driver
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	wire "github.com/docker/go-plugins-helpers/network"
+
+	"github.com/weftnet/weft/driver/publish"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/plugin"
+)
+
+// routedHost is a host with a routed network, and a container at 10.1.0.2 and fd00:1::2. Its default routes lead to
+// the machine uplink, and its routes to 10.1.0.200 and fd00:1::200 to the machine peer, on another link.
+type routedHost struct {
+	*machine
+	host, container, uplink, peer *netnstest.NS
+}
+
+func newRoutedHost(t *testing.T) routedHost {
+	t.Helper()
+	h := routedHost{host: netnstest.Enter(t), container: netnstest.New(t), uplink: netnstest.New(t), peer: netnstest.New(t)}
+	for n, ns := range map[string]*netnstest.NS{"8": h.uplink, "9": h.peer} {
+		link, v4, v6 := "lan"+n, "10."+n+".0.", "fd00:"+n+"::"
+		self(t, "link", "add", link, "up", "type", "veth", "peer", "name", "far")
+		self(t, "addr", "add", v4+"10/24", "dev", link)
+		self(t, "addr", "add", v6+"10/64", "dev", link, "nodad")
+		h.host.Exec("sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf."+link+".rp_filter=0")
+		ns.Take("far", "eth0", netip.MustParsePrefix(v4+"50/24"), netip.MustParsePrefix(v6+"50/64"))
+		ns.Gateway(netip.MustParseAddr(v4 + "10"))
+		ns.Gateway(netip.MustParseAddr(v6 + "10"))
+	}
+	for to, via := range map[string]string{"0.0.0.0/0": "10.8.0.50", "::/0": "fd00:8::50", "10.1.0.200": "10.9.0.50", "fd00:1::200": "fd00:9::50"} {
+		self(t, "route", "add", to, "via", via)
+	}
+	h.machine = newHost(t)
+	_, err := h.d.handleCreateNetwork(t.Context(), wire.CreateNetworkRequest{
+		NetworkID: net1, Options: map[string]any{plugin.OptionGeneric: map[string]any{"mode": "routed", "rate_in": "100mbit", "rate_out": "100mbit"}},
+		IPv4Data: []*wire.IPAMData{{Pool: "10.1.0.0/24", Gateway: "10.1.0.1/24"}},
+		IPv6Data: []*wire.IPAMData{{Pool: "fd00:1::/64", Gateway: "fd00:1::1/64"}},
+	})
+	h.ok("CreateNetwork", err)
+	lanHost{machine: h.machine, container: h.container}.joinBridge()
+	return h
+}
+
+// arrives reports whether a datagram from that address of the machine reaches port 80 of the container. It needs no
+// reply, which would not find a forger.
+func (h routedHost) arrives(ns *netnstest.NS, from string, expected bool) bool {
+	h.t.Helper()
+	src, to := netip.MustParseAddr(from), "10.1.0.2:80"
+	if src.Is6() {
+		to = "[fd00:1::2]:80"
+	}
+	ns.Exec("ip", "addr", "replace", from, "dev", "eth0", "nodad")
+	var l net.PacketConn
+	var c net.Conn
+	var err error
+	h.container.Do(func() { l, err = net.ListenPacket("udp", to) })
+	h.ok("listen", err)
+	defer func() { _ = l.Close() }()
+	ns.Do(func() { c, err = (&net.Dialer{LocalAddr: &net.UDPAddr{IP: src.AsSlice()}}).Dial("udp", to) })
+	h.ok("dial", err)
+	defer func() { _ = c.Close() }()
+	for range map[bool]int{true: 400, false: 4}[expected] {
+		_, _ = c.Write([]byte(from))
+		_ = l.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
+		got := make([]byte, 64)
+		if n, _, err := l.ReadFrom(got); err == nil && string(got[:n]) == from {
+			return true
+		}
+	}
+	return false
+}
+
+// TestRoutedSenders: the network's addresses reach all ports, but only from the link to which their route leads.
+func TestRoutedSenders(t *testing.T) {
+	t.Parallel()
+	h := newRoutedHost(t)
+	lanHost{machine: h.machine, container: netnstest.New(t)}.join(net1, ep2, "10.1.0.3/24", "fd00:1::3/64", "eth0")
+	for _, c := range []struct {
+		what   string
+		ns     *netnstest.NS
+		v4, v6 string
+		want   bool
+	}{
+		{"by the default route", h.uplink, "10.1.0.100", "fd00:1::100", true},
+		{"by its own route", h.peer, "10.1.0.200", "fd00:1::200", true},
+		{"not by the default route", h.peer, "10.1.0.101", "fd00:1::101", false},
+		{"by the default route, although it has its own", h.uplink, "10.1.0.200", "fd00:1::200", false},
+		{"a container of this host", h.uplink, "10.1.0.3", "fd00:1::3", false},
+		{"no address of the network", h.uplink, "10.8.0.51", "fd00:8::51", false},
+	} {
+		for _, from := range []string{c.v4, c.v6} {
+			if got := h.arrives(c.ns, from, c.want); got != c.want {
+				t.Errorf("%s: a datagram from %s arrives: %t", c.what, from, got)
+			}
+		}
+	}
+	h.idle("all")
+}
+
+// TestRoutedPublish: `weft publish` opens a port to everyone, at the container's address.
+func TestRoutedPublish(t *testing.T) {
+	t.Parallel()
+	h := newRoutedHost(t)
+	req := publish.Request{Container: "web", Ports: []string{"80/udp"}, Endpoints: []publish.Place{{Network: net1, Endpoint: ep1}}}
+	for _, change := range []struct {
+		do   func(context.Context, publish.Request) (publish.Answer, error)
+		open bool
+	}{{h.d.AddPorts, true}, {h.d.RemovePorts, false}} {
+		answer, err := change.do(h.t.Context(), req)
+		h.ok("change the ports", err)
+		for _, from := range []string{"10.8.0.51", "fd00:8::51"} {
+			if got := h.arrives(h.uplink, from, change.open); got != change.open {
+				t.Errorf("after %q, a datagram from %s arrives: %t", answer.Ports, from, got)
+			}
+		}
+		t.Log(answer.Ports)
+		h.idle("the change")
+	}
+	if shapers := h.host.Exec("tc", "qdisc", "show"); strings.Count(shapers, "rate 100Mbit") < 2 {
+		t.Errorf("rates are missing:\n%s", shapers)
+	}
+}
+
+// announced returns the routes that router software would import.
+func (h routedHost) announced() (list []string) {
+	for line := range strings.Lines(h.host.Exec("ip", "route", "show", "table", "all", "proto", "119")) {
+		if strings.Contains(line, "table 77 ") || strings.Contains(line, "metric 77 ") {
+			list = append(list, line)
+		}
+	}
+	return list
+}
+
+// TestRoutedWithdrawal: routes go with the container's link, and with a drain that is repeated after it failed halfway.
+func TestRoutedWithdrawal(t *testing.T) {
+	t.Parallel()
+	for name, event := range map[string]func(h routedHost){
+		"the link vanishes": func(h routedHost) {
+			h.host.Exec("ip", "link", "del", record.HostEnd(ep1))
+			_, err := h.d.Reconcile(h.t.Context())
+			h.ok("Reconcile", err)
+		},
+		"the link vanishes while the plugin is away": func(h routedHost) {
+			h.host.Exec("ip", "link", "del", record.HostEnd(ep1))
+			h.restart()
+		},
+		"the engine takes the link back while the plugin is away": func(h routedHost) {
+			h.container.Return("eth0", record.PeerEnd(ep1))
+			h.restart()
+			h.d.now = func() time.Time { return time.Now().Add(joinTime) }
+			_, err := h.d.Reconcile(h.t.Context())
+			h.ok("Reconcile", err)
+		},
+		"a drain is repeated": func(h routedHost) {
+			h.ok("Drain", h.d.Drain(h.t.Context(), net1, ep1, true))
+			h.host.Exec("ip", "route", "add", "10.1.0.2", "dev", record.BridgeName(net1), "table", "77", "proto", "119")
+			h.ok("Drain", h.d.Drain(h.t.Context(), net1, ep1, true))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newRoutedHost(t)
+			if list := h.announced(); len(list) != 4 {
+				t.Fatalf("at first: %q", list)
+			}
+			event(h)
+			if list := h.announced(); len(list) > 0 {
+				t.Errorf("still announced: %q", list)
+			}
+			for _, e := range h.d.statusFromMemory().Endpoints {
+				if e.Announcement == record.Announced {
+					t.Errorf("the status calls it announced: %+v", e)
+				}
+			}
+			h.idle("all")
+		})
+	}
+}
+
+// TestRoutedBesideWayOut: the rules of a way out come before that of a routed network, even if that is older. Otherwise
+// only the firewall would keep their packets from the routed containers.
+func TestRoutedBesideWayOut(t *testing.T) {
+	t.Parallel()
+	h := newRoutedHost(t)
+	_, err := h.d.handleCreateNetwork(t.Context(), wire.CreateNetworkRequest{
+		NetworkID: net2, Options: map[string]any{plugin.OptionGeneric: map[string]any{"egress": "group:vpn"}},
+		IPv4Data: []*wire.IPAMData{{Pool: "10.2.0.0/24", Gateway: "10.2.0.1/24"}},
+		IPv6Data: []*wire.IPAMData{{Pool: "fd00:2::/64", Gateway: "fd00:2::1/64"}},
+	})
+	h.ok("CreateNetwork", err)
+	for to, from := range map[string]string{"10.1.0.2": "10.2.0.2", "fd00:1::2": "fd00:2::2"} {
+		if out, err := h.host.Output("ip", "route", "get", to, "from", from, "iif", record.BridgeName(net2)); err == nil {
+			t.Errorf("a route leads past the way out: %s%s", out, h.host.Exec("ip", "rule"))
+		}
+	}
+	h.idle("all")
+}
