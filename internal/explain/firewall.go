@@ -89,6 +89,8 @@ func (w *pathCheck) weftDropCause(s look.Seen) cause {
 			"publish the port, or create the network without that option"}
 	case s.Chain == "to_bridge" && from.Network != "":
 		return cause{NetworksApart, to.NetworkName, fmt.Sprintf("weft keeps networks %s and %s apart", from.NetworkName, to.NetworkName), w.connectCommand() + "; or publish the port with -p"}
+	case s.Chain == "to_bridge" && w.routedMode(w.To):
+		return w.routedDropCause()
 	case s.Chain == "diverted_input" || s.Chain == "diverted_forward":
 		if c, ok := w.closedByWayOut(EgressRefused); ok {
 			return c

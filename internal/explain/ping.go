@@ -51,7 +51,7 @@ func Ping(ctx context.Context, src Sources, q Question, count uint) ([]Layer, er
 	w := &pathCheck{Facts: &c.Facts}
 	for _, s := range []Side{c.From, c.To} {
 		// Skip networks on which the host has no address.
-		if link, ok := w.ingressLink(s); s.Kind != Container || !ok || !onLink(link, s.Addr) {
+		if link, ok := w.ingressLink(s); s.Kind != Container || !ok || !onLink(link, s.Addr) && !w.routedMode(s) {
 			continue
 		}
 		kind := "bridge"

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -79,6 +80,7 @@ func (w *pathCheck) checkArrival() {
 		}); ok {
 			do = fmt.Sprintf("if it uses the published port, ask for host:%d", p)
 		}
+		do = cmp.Or(w.unannounced(), do)
 		w.block("host", cause{NotArriving, w.From.Name, fmt.Sprintf("weft saw no attempt within %s", watchTimeout), do})
 		return
 	}
