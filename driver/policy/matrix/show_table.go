@@ -24,6 +24,8 @@ type Network struct {
 	Set time.Time `json:"set,omitzero"`
 	// EgressAllow is the value of the option egress_allow. If set, it alone decides which traffic leaves the network.
 	EgressAllow string `json:"egressAllow,omitempty"`
+	// LocalGroups is set if the network has containers on other hosts, and rules take these for outside addresses.
+	LocalGroups bool `json:"localGroups,omitempty"`
 	// WayOut is the value of the option egress, if traffic leaves through a container. Such a network has no policy.
 	WayOut  string   `json:"wayOut,omitempty"`
 	Members []Member `json:"members"`
