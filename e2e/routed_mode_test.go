@@ -269,7 +269,28 @@ func TestRoutedMode(t *testing.T) {
 
 	s.checkHealth(t)
 	s.checkGroups(t)
+	s.checkCommands(t)
 	a.announces(t, "10.45.0.9", true)
+}
+
+// checkCommands checks what the commands that look say about routed networks.
+func (s *spanned) checkCommands(t *testing.T) {
+	t.Helper()
+	s.a.mustDrain(t, "--wait", "0s", "local")
+	for command, want := range map[string]string{
+		"explain one web-a:80":       "one reaches web-a:80",
+		"explain one 10.44.0.200:80": "one reaches 10.44.0.200:80",
+		"explain local server:82":    "the policy of network ruled",
+		"ping one web-a":             "bridge",
+		"policy show ruled":          "groups hold on this host only",
+		"status endpoints":           "route=drained",
+	} {
+		args := slices.Concat([]string{"env", "DOCKER_HOST=unix://" + s.a.socket(), suite.weft}, strings.Fields(command), []string{"--socket", s.a.state(t) + "/admin.sock"})
+		out, err := s.a.inside(args...).CombinedOutput()
+		if !strings.Contains(string(out), want) {
+			t.Errorf("weft %s does not say %q (%v):\n%s", command, want, err, out)
+		}
+	}
 }
 
 // checkHealth checks route_when=healthy: host a has Docker's socket, and b lacks it.
