@@ -107,15 +107,50 @@ func (n *network) lacksNames() bool {
 	return false
 }
 
+// listContainers asks the engine for the containers of a network, and notes for the status whether it answered.
+func (d *Driver) listContainers(ctx context.Context, id string) ([]listing.Container, error) {
+	list, err := d.names(ctx, id)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if n := d.networks[id]; n != nil {
+		n.unanswered = err != nil
+	}
+	return list, err
+}
+
+// socketWarning returns a warning and its remedy if a network needs the engine's socket, and that is missing or dead.
+// d.mu is held.
+func (d *Driver) socketWarning(n *network) (warning, remedy string) {
+	var effect string
+	var asking bool
+	switch {
+	case n.rec.Options.DNS:
+		effect, asking = "dns=true finds no containers", n.lacksNames()
+	case n.rec.Options.RouteWhen == record.RouteHealthy:
+		effect, asking = "route_when=healthy announces no new containers", len(n.endpoints) > 0
+	default:
+		return "", ""
+	}
+	switch {
+	case d.names == nil:
+		return effect + ": the plugin lacks Docker's socket", giveSocket
+	case asking && n.unanswered:
+		// With live-restore, the plugin outlives the engine, and keeps a mount of the socket that the engine replaced.
+		return effect + ": Docker does not answer the plugin", "if Docker has restarted, disable the plugin with -f, and enable it"
+	}
+	return "", ""
+}
+
 // readNames asks the engine about one network, and applies the names of the containers that it lists for the first time.
 // The others only get their present names: one of them may have been renamed to make room for a new container.
 func (d *Driver) readNames(ctx context.Context, n *network) {
 	start, log := time.Now(), d.log.WithField("network", n.id)
-	list, err := d.names(ctx, n.id)
-	if err != nil && ctx.Err() == nil {
-		log.WithError(err).Debug("ask the engine for the names of containers") // it does not answer while it starts
-	}
+	list, err := d.listContainers(ctx, n.id)
 	took := time.Since(start)
+	if err != nil { // it does not answer while it starts, which is no reason to wait longer
+		log.WithError(err).Debug("ask the engine for the names of containers")
+		took = 0
+	}
 	d.mu.Lock()
 	list = slices.DeleteFunc(list, func(c listing.Container) bool {
 		e := n.endpoints[c.Endpoint]

@@ -98,6 +98,8 @@ type network struct {
 	serves atomic.Bool
 	// poll says when WatchNames asks about the network. Driver.mu guards it.
 	poll listing.Schedule
+	// unanswered is set while the last query for its containers has failed. Driver.mu guards it.
+	unanswered bool
 }
 
 func (d *Driver) newNetwork(rec record.Network) *network {

@@ -87,7 +87,7 @@ func (d *Driver) knownHealth() map[string]map[string]bool {
 // and then reports healthy containers as starting.
 func (d *Driver) readHealth(ctx context.Context, id string, healthy map[string]bool) {
 	log := d.log.WithField("network", id)
-	list, err := d.names(ctx, id)
+	list, err := d.listContainers(ctx, id)
 	if err != nil && ctx.Err() == nil {
 		log.WithError(err).Debug("ask the engine for the health of containers")
 	}

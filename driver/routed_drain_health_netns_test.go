@@ -85,6 +85,9 @@ func TestRoutedAnnouncement(t *testing.T) {
 	check("healthy", true)
 	h.restart()
 	says(0, errors.New("connection refused"))
+	if w := h.d.statusFromMemory().Networks[0].Warning; !strings.Contains(w, "Docker does not answer") {
+		t.Errorf("with a dead socket, the status warns %q", w)
+	}
 	says(listing.Starting, nil)
 	check("the plugin and the engine restarted", true)
 

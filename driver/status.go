@@ -79,11 +79,8 @@ func (d *Driver) statusFromMemory() status.Status {
 		ns.Ports = status.Elsewhere(n.remote.Elements)
 		ns.EmptyGroups = n.table.Load().Empty(n.containersLocked())
 		ns.Remembered = status.Remembered(n.remembered)
-		if n.rec.Options.DNS && d.names == nil {
-			ns.Warning, ns.Remedy = "dns=true finds no containers: the plugin lacks Docker's socket", giveSocket
-		}
-		if n.rec.Options.RouteWhen == record.RouteHealthy && d.names == nil {
-			ns.Warning, ns.Remedy = "route_when=healthy announces no new containers: the plugin lacks Docker's socket", giveSocket
+		if warning, remedy := d.socketWarning(n); warning != "" {
+			ns.Warning, ns.Remedy = warning, remedy
 		}
 		ns.Unchecked = n.antispoof == antispoofFormer
 		for _, e := range n.endpoints {
