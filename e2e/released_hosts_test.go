@@ -120,6 +120,11 @@ func releasedEngine(t *testing.T, dir string) {
 		h.must(t, "network", "connect", "--driver-opt", "group=vpn", "private", "plain-tcp")
 		h.tell(t, "", "publish", "found1", "8094:81", "127.0.0.1:8095:82/udp")
 	}
+	if strings.Contains(h.tell(t, "", "drain", "--help"), "--undo") { // the same release has mode routed
+		h.create(t, network{name: "announced", args: "--subnet 10.222.0.0/24", options: []string{"mode=routed", "route_table=78", "route_when=healthy"},
+			run: []container{{name: "announced1", args: "-p 80"}, {name: "announced2"}}})
+		h.tell(t, "", "drain", "--wait", "0s", "announced2")
+	}
 	writeSets(t, dir, h)
 }
 
