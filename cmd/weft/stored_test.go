@@ -200,7 +200,7 @@ func (h *storedHost) start(t *testing.T) {
 func TestStored(t *testing.T) {
 	t.Parallel()
 	for _, hosts := range [][]string{
-		{"e9fc855/engine-20.10"},
+		{"56b52dc/engine-20.10"}, {"e9fc855/engine-20.10"},
 		{"278611b/engine-20.10"}, {"278611b/names"}, {"278611b/peers-a", "278611b/peers-b", "278611b/peers-joined"},
 		{"278611b/etcd-a", "278611b/etcd-b"}, {"278611b/swarm-manager", "278611b/swarm-worker"},
 		{"7c6e892/engine-20.10"}, {"7c6e892/names"}, {"7c6e892/peers-a", "7c6e892/peers-b", "7c6e892/peers-joined"},
