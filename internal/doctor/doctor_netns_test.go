@@ -249,6 +249,8 @@ func TestServersAtOnce(t *testing.T) {
 		ns.Exec("sh", "-ec", fmt.Sprintf("ip link add card%d type veth peer name wire%d; ip link set card%d up; ip link set wire%d up", i, i, i, i))
 		h.Pools = append(h.Pools, report.Pool{Pool: "192.0.2.0/24", DHCP: &leased.Status{Link: fmt.Sprintf("card%d", i)}})
 	}
+	// A work queue of the kernel reports the carrier, some time after the link is set up.
+	ns.Exec("timeout", "30", "sh", "-c", "until [ $(ip -br link | grep -c '^card.* UP ') = 5 ]; do sleep 0.05; done")
 	begin := time.Now()
 	heard, err := findDHCPServers(t.Context(), h)
 	if took := time.Since(begin); err != nil || len(heard) != 5 || took > 3*dhcpProbeClient.Patience {
