@@ -3,12 +3,14 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // says runs a command of weft that asks the engine, and fails unless its output or its error has the text.
@@ -29,7 +31,16 @@ func (w *world) reaches(when, to, want string) {
 	if want == "refused" {
 		wait = nil
 	}
-	if got := w.dialFrom("client", "tcp", to, wait...); !strings.HasPrefix(got, want) {
+	var got string
+	// A port that returns after its container has started is held a moment before it is translated. Meanwhile the
+	// proxy serves it, and the container sees the gateway.
+	eventually(w, 20*time.Second, when+": "+to+" is translated", func() error {
+		if got = w.dialFrom("client", "tcp", to, wait...); strings.Contains(got, "sees gw.") && !strings.HasPrefix(got, want) {
+			return errors.New(got)
+		}
+		return nil
+	})
+	if !strings.HasPrefix(got, want) {
 		w.Errorf("%s: %s: %s, want %s", when, to, got, want)
 	}
 }
