@@ -8,10 +8,9 @@ import (
 const (
 	// period limits how long damage by other programs lasts.
 	period = 30 * time.Second
-	// pauseFactor is the ratio of the pause between reconciliations to the duration of one. A pass keeps up to two
-	// processors busy, so a host with a thousand networks spends less than 0.2 % of one on them, and finds such damage
-	// up to twice as late.
-	pauseFactor = 1000
+	// manyNetworks is the number of networks from which the period doubles, so that a host with a thousand spends less
+	// than 0.2 % of a processor on reconciliations. The duration of a pass is no measure: on a busy host, each is slow.
+	manyNetworks = 500
 	// minWait and maxWait limit the time between reconciliations for damage to the firewall.
 	// A firewall reload makes several changes, and a program that damages the firewall
 	// repeatedly must not keep weft busy.
@@ -44,10 +43,9 @@ func (d *Driver) Run(ctx context.Context) error {
 			wait, before = min(2*wait, maxWait), time.Now()
 		}
 		pass, cancel := context.WithTimeout(ctx, passTime)
-		start := time.Now()
 		_, err := d.Reconcile(pass)
 		cancel()
-		tick.Reset(min(max(period, pauseFactor*time.Since(start)), 2*period))
+		tick.Reset(d.pause())
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -60,6 +58,16 @@ func (d *Driver) Run(ctx context.Context) error {
 		}
 		last = text
 	}
+}
+
+// pause returns the time until the next reconciliation.
+func (d *Driver) pause() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.networks) >= manyNetworks {
+		return 2 * period
+	}
+	return period
 }
 
 // liftGuard lifts the guard if the last container has gone and the process ends before the next

@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,5 +40,38 @@ func TestRunSaysOnce(t *testing.T) {
 		}
 		cancel()
 		synctest.Wait()
+	})
+}
+
+// busyKernel takes a second for each reading, and counts them.
+type busyKernel struct {
+	kernel
+	reads *atomic.Int32
+}
+
+func (k busyKernel) Owned(ctx context.Context) (datapath.State, error) {
+	time.Sleep(time.Second)
+	k.reads.Add(1)
+	return k.kernel.Owned(ctx)
+}
+
+// TestRunOnBusyHost: a slow pass does not delay the next one.
+func TestRunOnBusyHost(t *testing.T) {
+	r := newRig(t)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+	var reads atomic.Int32
+	idle := r.d.kernel
+	r.d.kernel = busyKernel{idle, &reads}
+	defer func() { r.d.kernel = idle }()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go func() { _ = r.d.Run(ctx) }() // it returns nil
+		time.Sleep(period + 5*time.Second)
+		first := reads.Load()
+		time.Sleep(period)
+		if now := reads.Load(); first == 0 || now != 2*first {
+			t.Errorf("%d readings after one period, %d after two", first, now)
+		}
 	})
 }
