@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -289,6 +290,14 @@ func (l *lan) plug(tb testing.TB, m *machine, addrs ...string) {
 	// connections. With more attempts, each one reaches its own timeout.
 	m.net(tb, "sysctl", "-qw", "net.ipv4.neigh."+l.card+".mcast_solicit=20")
 	m.net(tb, "ip", "link", "set", l.card, "up")
+	// A work queue of the kernel tells the switch of the carrier. Until then, the port drops all frames.
+	eventually(tb, 30*time.Second, "the switch forwards to "+m.name, func() error {
+		out, err := output(l.wire.inNet("ip", "-d", "link", "show", "dev", port))
+		if err == nil && !strings.Contains(out, "state forwarding") {
+			err = errors.New(out)
+		}
+		return err
+	})
 }
 
 // station creates a machine with one address and no engine.
