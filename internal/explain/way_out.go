@@ -22,11 +22,11 @@ func (f *Facts) wayOutOption() (from engine.Endpoint, option string) {
 	return from, n.Options["egress"]
 }
 
-// hasWayOut reports whether one of the sender's networks leaves through a container.
+// hasWayOut reports whether one of the sender's networks leaves through another container.
 func (f *Facts) hasWayOut() bool {
 	return slices.ContainsFunc(f.From.Endpoints, func(e engine.Endpoint) bool {
 		n, _ := f.network(e.Network)
-		return n.Options["egress"] != ""
+		return n.Options["egress"] != "" && !slices.ContainsFunc(f.Endpoints, func(x status.Endpoint) bool { return x.ID == e.ID && x.WayOut })
 	})
 }
 

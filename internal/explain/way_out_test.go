@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel/look"
 	"github.com/weftnet/weft/internal/overview"
@@ -24,6 +25,11 @@ func TestWayOutNoLookup(t *testing.T) {
 	_, err := Collect(ctx, Sources{Engine: e, Hosts: []overview.Host{h}}, Question{From: "a", To: "a.test", Port: 80})
 	if !errors.As(err, new(QuestionError)) || !strings.Contains(err.Error(), "give an address") {
 		t.Errorf("%T %[1]v", err)
+	}
+	h.Endpoints = []status.Endpoint{{ID: "a", Network: "n1", WayOut: true}}
+	_, err = Collect(ctx, Sources{Engine: e, Hosts: []overview.Host{h}}, Question{From: "a", To: "a.test", Port: 80})
+	if err == nil || !strings.Contains(err.Error(), "this host finds no address") {
+		t.Errorf("the way out itself is not behind one, but: %v", err)
 	}
 }
 
