@@ -131,14 +131,13 @@ func (s *routedSite) check(t *testing.T, edit *strings.Replacer) {
 
 func subnetOf(host int, format string) string { return fmt.Sprintf(format, host+1) }
 
-// composeBIRD runs the example. No registry is in reach, so its image is made of Debian's BIRD on this machine.
+// composeBIRD runs the example.
 func (e *engine) composeBIRD(t *testing.T) {
 	t.Helper()
-	const pack = `cp -r "$1" "$0/routed" && tar -chf "$0/bird.tar" /usr/sbin/bird $(ldd /usr/sbin/bird | grep -o '/[^ ]*') --no-recursion /run`
-	if _, err := output(exec.Command("sh", "-c", pack, e.dir, routedExample)); err != nil {
+	if _, err := output(exec.Command("cp", "-r", routedExample, e.dir)); err != nil {
 		t.Fatal(err)
 	}
-	e.must(t, "import", filepath.Join(e.dir, "bird.tar"), "weft-bird")
+	e.birdImage(t, filepath.Join(e.dir, "routed"))
 	e.must(t, "import", "--change", standIns["nginx:alpine"], suite.image, "nginx:alpine")
 	if err := e.compose(filepath.Join(e.dir, "routed/compose.yaml"), "example", "up", "-d"); err != nil {
 		t.Fatal(err)
