@@ -4,11 +4,13 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -22,7 +24,8 @@ const (
 )
 
 // routedSite has two hosts with a subnet each. The first runs examples/routed with Compose, the second FRR with the
-// example's frr.conf.
+// example's frr.conf. Their routers ask for BFD only once a second until cutOff, so that a busy machine does not end a
+// session.
 type routedSite struct {
 	hosts   members
 	frr     *speaker    // of the second host
@@ -30,6 +33,7 @@ type routedSite struct {
 	top     *machine    // the router that chooses between the hosts
 	via     [2]string   // its next hop to each host
 	visitor *machine    // a client behind it
+	ownBFD  bool        // the first host runs BFD in a second BIRD
 }
 
 // TestAnnounced has both hosts on the LAN of one router, which runs FRR.
@@ -37,11 +41,11 @@ func TestAnnounced(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 20)
 	l := rack(t, 1)
-	config := "bfd\n profile fast\n  receive-interval 100\n  transmit-interval 100\n exit\nexit\n" +
+	config := "bfd\n profile hosts\n  receive-interval 1000\n  transmit-interval 1000\n exit\nexit\n" +
 		"router bgp 65000\n no bgp ebgp-requires-policy\n bgp graceful-restart\n bgp bestpath as-path multipath-relax\n"
 	via := [2]string{"192.168.1.11", "192.168.1.12"}
 	for _, a := range via {
-		config += strings.ReplaceAll(" neighbor A remote-as external\n neighbor A timers connect 1\n neighbor A bfd\n neighbor A bfd profile fast\n"+
+		config += strings.ReplaceAll(" neighbor A remote-as external\n neighbor A timers connect 1\n neighbor A bfd\n neighbor A bfd profile hosts\n"+
 			" address-family ipv6 unicast\n  neighbor A activate\n exit-address-family\n", "A", a)
 	}
 	router := l.client.frr(t, config)
@@ -54,7 +58,7 @@ func TestAnnounced(t *testing.T) {
 func TestAnnouncedLeaves(t *testing.T) {
 	t.Parallel()
 	onlyNightly(t, "leaves and a spine that run BIRD")
-	const common = `protocol device {} protocol bfd { interface "*" { interval 100 ms; multiplier 3; }; }
+	const common = `protocol device {} protocol bfd { interface "*" { interval 1000 ms; multiplier 3; }; }
 		protocol kernel { merge paths; ipv4 { export all; }; } protocol kernel { merge paths; ipv6 { export all; }; }
 		template bgp peer { graceful restart; connect delay time 1; error wait time 1, 2; ipv4 { import all; export all; }; ipv6 { import all; export all; }; }
 		`
@@ -74,15 +78,16 @@ func TestAnnouncedLeaves(t *testing.T) {
 	}
 	s.top.bird(t, spine)
 	s.check(t, strings.NewReplacer("192.168.1.1", "192.168.2.1", "65000", "65010"))
+	if !t.Failed() {
+		t.Run("second BIRD", s.secondBIRD)
+	}
 }
 
-// rack returns the nth LAN, whose client is its router. The router drops BFD until the table "nobfd" is deleted, so
-// that a busy machine cannot end a session.
+// rack returns the nth LAN, whose client is its router.
 func rack(t *testing.T, n int) *lan {
 	t.Helper()
 	l := newLANOf(t, "lan0", fmt.Sprintf("192.168.%d.1/24", n), fmt.Sprintf("2001:db8:%d::1/64", n))
 	l.client.net(t, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
-	l.client.net(t, "nft", "add table inet nobfd; add chain inet nobfd in { type filter hook input priority 0; }; add rule inet nobfd in udp dport 3784 drop")
 	return l
 }
 
@@ -223,25 +228,32 @@ func (s *routedSite) anycast(t *testing.T) {
 	}
 }
 
-// killed kills the router software and the plugin of both hosts under traffic.
-func (s *routedSite) killed(t *testing.T) {
-	for i, f := range s.crashes(t) {
-		t.Run(fmt.Sprint("flow ", i), func(t *testing.T) { f.whole(t) })
-	}
+// address returns a host's IPv4 address.
+func (s *routedSite) address(i int) string {
+	a, _, _ := strings.Cut(s.hosts[i].addrs[0], "/")
+	return a
 }
 
-// crashes returns flows to each host, by IPv4 and IPv6, that have run through the crashes.
-func (s *routedSite) crashes(t *testing.T) (flows []*streamer) {
-	t.Helper()
+// killed kills the router software and the plugin of both hosts under traffic, while BFD watches. Nothing may be lost,
+// except where BFD ends with BIRD and the router is a BIRD too: that obeys BFD even during a graceful restart.
+func (s *routedSite) killed(t *testing.T) {
+	var flows [2][]*streamer
 	for i := range s.hosts {
+		s.peers[i].bfdIs(t, s.address(i), "Up")
 		for _, to := range []string{"10.44.%d.9:53", "[fd44:%d::9]:53"} {
-			flows = append(flows, startUntilClosed(t, s.visitor.inNet(suite.probe, "flow", subnetOf(i, to))))
+			flows[i] = append(flows[i], startUntilClosed(t, s.visitor.inNet(suite.probe, "flow", subnetOf(i, to))))
 		}
 	}
-	bird := s.hosts[0].composed(t, "bird")
+	bird, dropped := s.hosts[0].composed(t, "bird"), !s.peers[0].isFRR && !s.ownBFD
 	s.hosts[0].must(t, "kill", bird)
-	s.hosts[0].must(t, "start", bird)
 	s.frr.crash(t)
+	if !s.ownBFD {
+		s.peers[0].bfdIs(t, s.address(0), "Down")
+	}
+	if dropped {
+		s.top.routes(t, "10.44.1.0/24")
+	}
+	s.hosts[0].must(t, "start", bird)
 	for _, e := range s.hosts {
 		e.killPlugin(t)
 	}
@@ -257,7 +269,17 @@ func (s *routedSite) crashes(t *testing.T) (flows []*streamer) {
 		e.must(t, "network", "rm", "new")
 		s.top.routes(t, subnetOf(i, "10.47.%d.0/24"))
 	}
-	return flows
+	for i := range s.hosts {
+		s.known(t, i)
+		for _, f := range flows[i] {
+			if i == 0 && dropped {
+				lost, outage := f.lost(t)
+				t.Logf("BIRD under BIRD: %d lost, %v in a row", lost, outage)
+			} else {
+				t.Run(s.hosts[i].name, func(t *testing.T) { f.whole(t) })
+			}
+		}
+	}
 }
 
 // withdraw stops the last container of each subnet.
@@ -276,26 +298,17 @@ func (s *routedSite) withdraw(t *testing.T) {
 // cutOff takes each host off its switch, with the links up. The hold time is longer than the test waits, so only BFD
 // can remove the routes.
 func (s *routedSite) cutOff(t *testing.T) {
-	for _, e := range s.hosts {
-		e.lan.client.net(t, "nft", "add table inet nobfd; delete table inet nobfd")
+	for _, p := range s.peers {
+		p.bfdEvery(t, 100)
 	}
 	up := func(i int) {
-		host, _, _ := strings.Cut(s.hosts[i].addrs[0], "/")
-		if p := s.peers[i]; p.isFRR {
-			p.says(t, "show bfd peer "+host, "Status: up")
-		} else {
-			p.says(t, "show bfd sessions", " Up ")
-		}
-		time.Sleep(time.Second) // a session starts with intervals of 1 s
+		s.peers[i].bfdIsFast(t, s.address(i))
 		s.known(t, i)
 	}
-	if nightly(t.Name() + ": crashes while BFD watches") {
+	if nightly(t.Name() + ": crashes with BFD every 100 ms") {
 		up(0)
 		up(1)
-		for i, f := range s.crashes(t) {
-			lost, outage := f.lost(t)
-			t.Logf("crashes with BFD, flow %d: %d lost, %v in a row", i, lost, outage)
-		}
+		t.Run("killed", s.killed)
 	}
 	for i, e := range s.hosts {
 		up(i)
@@ -303,4 +316,22 @@ func (s *routedSite) cutOff(t *testing.T) {
 		t.Logf("%s: withdrawn %v after the cut", e.name, s.top.routes(t, subnetOf(i, "10.44.%d.0/24")))
 		s.top.routes(t, subnetOf(i, "fd44:%d::/64"))
 	}
+}
+
+// secondBIRD reconnects the hosts, and follows the manual's remedy for BIRD under a BIRD router.
+func (s *routedSite) secondBIRD(t *testing.T) {
+	e, file := s.hosts[0], filepath.Join(s.hosts[0].dir, "routed/bird.conf")
+	config, err := os.ReadFile(file)
+	bfd := regexp.MustCompile(`protocol bfd .*`).FindString(string(config))
+	if err := errors.Join(err, os.WriteFile(file, []byte(strings.NewReplacer(bfd, "", " bfd;", "").Replace(string(config))), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	e.must(t, "restart", e.composed(t, "bird"))
+	e.bird(t, "protocol device {}\n"+strings.Replace(bfd, "{", "{ neighbor 192.168.1.1;", 1))
+	s.ownBFD = true
+	for i, e := range s.hosts {
+		e.lan.wire.net(t, "ip", "link", "set", "p-"+e.name, "master", "sw0")
+		s.known(t, i)
+	}
+	t.Run("cut off", s.cutOff)
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -170,6 +171,48 @@ func (s *speaker) says(tb testing.TB, command, text string) {
 		}
 		return err
 	})
+}
+
+// bfdEvery sets the interval of a router's BFD sessions; with FRR, of those that have the profile "hosts". The slower
+// side sets the pace for both.
+func (s *speaker) bfdEvery(tb testing.TB, ms int) {
+	tb.Helper()
+	commands := []string{"configure", "bfd", "profile hosts", fmt.Sprint("receive-interval ", ms), fmt.Sprint("transmit-interval ", ms)}
+	if !s.isFRR {
+		file := filepath.Join(s.dir, "config")
+		config, err := os.ReadFile(file)
+		config = regexp.MustCompile(`interval \d+ ms`).ReplaceAll(config, fmt.Appendf(nil, "interval %d ms", ms))
+		if err := errors.Join(err, os.WriteFile(file, config, 0o644)); err != nil {
+			tb.Fatal(err)
+		}
+		commands = []string{"configure"}
+	}
+	if out, err := s.ask(commands...); err != nil {
+		tb.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// bfdIs waits until the BFD session with a peer is "Up" or "Down". A BIRD must have no other session.
+func (s *speaker) bfdIs(tb testing.TB, peer, state string) {
+	tb.Helper()
+	if s.isFRR {
+		s.says(tb, "show bfd peer "+peer, "Status: "+strings.ToLower(state))
+	} else {
+		s.says(tb, "show bfd sessions", " "+state+" ")
+	}
+}
+
+// bfdIsFast waits until a peer has promised a packet every 100 ms, and is dead after missing three.
+func (s *speaker) bfdIsFast(tb testing.TB, peer string) {
+	tb.Helper()
+	s.bfdIs(tb, peer, "Up")
+	if s.isFRR {
+		s.says(tb, "show bfd peer "+peer+" json", `"remote-transmit-interval":100,`)
+		s.says(tb, "show bfd peer "+peer+" json", `"remote-detect-multiplier":3`)
+	} else {
+		s.says(tb, "show bfd sessions", " 0.300")
+	}
+	time.Sleep(time.Second) // a packet may still be due at the old interval
 }
 
 // nextHops returns the sorted gateways of the machine's route to exactly this prefix.
