@@ -121,6 +121,8 @@ type Endpoint struct {
 	// that it does not apply, with the reasons.
 	Routes  []Route  `json:",omitempty"`
 	LeftOut []string `json:",omitempty"`
+	// Labels are what the address server says of the container's port in a switch, such as iface-id.
+	Labels map[string]string `json:",omitempty"`
 	// Service is how clients reach the container besides its own address.
 	Service Service `json:",omitzero"`
 	// Groups are the container's policy groups, sorted: its own, or else the network's default.
