@@ -115,9 +115,15 @@ linters:
             - {pkg: go.etcd.io, desc: only internal/store touches the disk}
         wire:
           list-mode: lax
-          files: ["$all", "!$test", "!**/internal/plugin/**", "!**/internal/admin/**", "!**/internal/egress/**", "!**/internal/engine/**", "!**/internal/metrics/**", "!**/internal/page/**", "!**/internal/upgrade/**", "!**/internal/web/**", "!**/e2e/**"]
+          files: ["$all", "!$test", "!**/internal/plugin/**", "!**/internal/admin/**", "!**/internal/egress/**", "!**/internal/engine/**", "!**/internal/metrics/**", "!**/internal/page/**", "!**/internal/upgrade/**", "!**/internal/web/**", "!**/contrib/**", "!**/e2e/**"]
           deny:
             - {pkg: net/http, desc: only these packages speak HTTP}
+        outside:
+          list-mode: lax
+          files: ["$all", "!$test", "!**/contrib/**"]
+          deny:
+            - {pkg: github.com/weftnet/weft/contrib, desc: the plugin knows address servers by their contract alone}
+            - {pkg: github.com/gophercloud, desc: only weft-ipam speaks to a site's systems}
         numbers:
           list-mode: lax
           files: ["$all", "!**/internal/metrics/**"]
@@ -223,7 +229,7 @@ linters:
         - {pattern: '^netlink\.(Link|Addr|Route|Neigh|Rule|Bridge).*(Add|Del|List|ByName|ByIndex|Set.*)$', pkg: '^github.com/vishvananda/netlink$', msg: use a handle; dumps go through the one retrying wrapper}
   exclusions:
     rules:
-      - path: (_test\.go|^cmd/|^e2e/)
+      - path: (_test\.go|^cmd/|^contrib/weft-ipam/main\.go|^e2e/)
         linters: [forbidigo]
         text: (os\.|context\.|time\.Sleep|fmt\.Print|net\.|netlink\.)
       - path: ^internal/(netnstest|releasetest|waittest|store/etcdtest|dhcp/dhcptest)/

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/sirupsen/logrus"
+	"github.com/spf13/pflag"
+	"golang.org/x/net/netutil"
+
+	"github.com/weftnet/weft/contrib/weft-ipam/server"
+)
+
+const (
+	maxConnections = 512
+	minToken       = 16 // characters
+)
+
+// listener is where hosts reach the server, and how they prove who they are.
+type listener struct{ address, cert, key, tokenFile string }
+
+func (l *listener) flags(f *pflag.FlagSet) {
+	f.StringVar(&l.address, "listen", ":8443", "[address]:port for HTTPS, or unix:PATH")
+	f.StringVar(&l.cert, "cert", "", "file with the server's certificate")
+	f.StringVar(&l.key, "key", "", "file with its key")
+	f.StringVar(&l.tokenFile, "token-file", "", "file with the token that hosts present")
+}
+
+func (l *listener) check() error {
+	if !strings.HasPrefix(l.address, "unix:") && (l.cert == "" || l.key == "" || l.tokenFile == "") {
+		return fmt.Errorf("--listen %s: hosts use HTTPS and a token; give --cert, --key and --token-file", l.address)
+	}
+	return nil
+}
+
+// serve answers until ctx ends, and lets running calls finish.
+func (l *listener) serve(ctx context.Context, b server.Backend, out io.Writer) error {
+	ln, token, err := l.open(ctx)
+	if err != nil {
+		return err
+	}
+	log := logrus.New()
+	log.SetOutput(out)
+	s := &http.Server{Handler: server.Handler(b, token, log), ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}
+	failed := make(chan error, 1)
+	go func() { failed <- s.Serve(ln) }()
+	log.Infof("listening on %s", ln.Addr())
+	select {
+	case err := <-failed:
+		return err
+	case <-ctx.Done():
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
+	return s.Shutdown(ctx)
+}
+
+func (l *listener) open(ctx context.Context) (ln net.Listener, token string, err error) {
+	if path, ok := strings.CutPrefix(l.address, "unix:"); ok {
+		ln, err = listenUnix(ctx, path)
+		return ln, "", err
+	}
+	text, err := os.ReadFile(l.tokenFile)
+	if err != nil {
+		return nil, "", fmt.Errorf("--token-file: %w", err)
+	}
+	if token = strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")); len(token) < minToken || strings.ContainsAny(token, " \r\n") {
+		return nil, "", fmt.Errorf("--token-file %s: want one word of at least %d characters; make one with openssl rand -hex 32", l.tokenFile, minToken)
+	}
+	cert, err := tls.LoadX509KeyPair(l.cert, l.key)
+	if err != nil {
+		return nil, "", fmt.Errorf("--cert and --key: %w", err)
+	}
+	if ln, err = new(net.ListenConfig).Listen(ctx, "tcp", l.address); err != nil {
+		return nil, "", err
+	}
+	return tls.NewListener(netutil.LimitListener(ln, maxConnections), &tls.Config{Certificates: []tls.Certificate{cert}}), token, nil
+}
+
+// listenUnix listens on a socket that only this user can use. It replaces one that a killed server has left.
+func listenUnix(ctx context.Context, path string) (net.Listener, error) {
+	if info, err := os.Lstat(path); err == nil && info.Mode().Type() == os.ModeSocket {
+		c, err := new(net.Dialer).DialContext(ctx, "unix", path)
+		if err == nil {
+			return nil, errors.Join(fmt.Errorf("--listen unix:%s: another server listens there; stop it first", path), c.Close())
+		}
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			_ = os.Remove(path) // if it stays, Listen says so
+		}
+	}
+	ln, err := new(net.ListenConfig).Listen(ctx, "unix", path)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Chmod(path, 0o600); err != nil {
+		return nil, errors.Join(err, ln.Close())
+	}
+	return ln, nil
+}

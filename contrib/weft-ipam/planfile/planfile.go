@@ -1,0 +1,237 @@
+// Package planfile is the reference address server. It keeps its plan in one JSON file, which it reads for each call,
+// so people can edit it.
+package planfile
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"go4.org/netipx"
+
+	"github.com/weftnet/weft/contrib/weft-ipam/server"
+	"github.com/weftnet/weft/internal/ipamapi"
+)
+
+// Plan is the content of the file.
+type Plan struct {
+	Ranges   []netip.Prefix `json:"ranges,omitempty"` // new subnets come from these
+	Networks []*Network     `json:"networks,omitempty"`
+}
+
+// Network is a subnet of the plan, and also its ID.
+type Network struct {
+	Name    string          `json:"name,omitempty"`
+	Subnet  netip.Prefix    `json:"subnet"`
+	Gateway netip.Addr      `json:"gateway,omitzero"`
+	MTU     int             `json:"mtu,omitempty"`
+	Routes  []ipamapi.Route `json:"routes,omitempty"`
+	// Created is set if a host asked for the network. It then goes with its last host.
+	Created   bool                    `json:"created,omitempty"`
+	Hosts     map[string]string       `json:"hosts,omitempty"` // the key of each host's request
+	Addresses map[netip.Addr]*Address `json:"addresses,omitempty"`
+}
+
+// Address is in use. Without a host, it belongs to another device.
+type Address struct {
+	Host     string `json:"host,omitempty"`
+	Key      string `json:"key,omitempty"`
+	Endpoint string `json:"endpoint,omitempty"`
+	MAC      string `json:"mac,omitempty"`
+	Name     string `json:"name,omitempty"`
+}
+
+// File is a [server.Backend].
+type File struct {
+	Path string
+	mu   sync.Mutex
+}
+
+// update applies f to the plan, and replaces the file if f succeeds and has changed something.
+func (p *File) update(f func(*Plan, *ipamapi.Answer) error) (a ipamapi.Answer, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	plan, err := Read(p.Path)
+	if err != nil {
+		return a, err
+	}
+	before, _ := json.MarshalIndent(plan, "", "  ") // it was JSON a moment ago
+	if err := f(plan, &a); err != nil {
+		return ipamapi.Answer{}, err
+	}
+	after, err := json.MarshalIndent(plan, "", "  ")
+	if err != nil || bytes.Equal(before, after) {
+		return a, err
+	}
+	return a, replace(p.Path, append(after, '\n'))
+}
+
+// Network finds a network by name or subnet, or creates it.
+func (p *File) Network(_ context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
+	return p.update(func(plan *Plan, a *ipamapi.Answer) (err error) {
+		if err := noOptions(q); err != nil {
+			return err
+		}
+		n := plan.find(func(n *Network) bool {
+			named := q.NetworkName != "" && n.Name == q.NetworkName && n.Subnet.Addr().Is6() == q.IPv6
+			return named || n.Hosts[q.Host] == q.Key || q.NetworkName == "" && n.Subnet == q.Subnet
+		})
+		if n == nil {
+			if n, err = plan.create(q); err != nil {
+				return err
+			}
+		}
+		if q.Subnet.IsValid() && q.Subnet != n.Subnet {
+			return server.Refuse("network %s has subnet %s, not %s", n.Name, n.Subnet, q.Subnet)
+		}
+		n.Hosts[q.Host] = q.Key
+		*a = ipamapi.Answer{Network: n.Subnet.String(), Subnet: n.Subnet, Gateway: n.Gateway, MTU: n.MTU, Routes: n.Routes}
+		return nil
+	})
+}
+
+func (plan *Plan) create(q ipamapi.Request) (*Network, error) {
+	var b netipx.IPSetBuilder
+	for _, r := range plan.Ranges {
+		if r.Addr().Is6() == q.IPv6 {
+			b.AddPrefix(r)
+		}
+	}
+	for _, n := range plan.Networks {
+		b.RemovePrefix(n.Subnet)
+	}
+	free, err := b.IPSet()
+	if err != nil {
+		return nil, err
+	}
+	subnet, ok := q.Subnet, false
+	switch {
+	case subnet.IsValid():
+		if !free.ContainsPrefix(subnet) {
+			return nil, server.Refuse("subnet %s is neither a network of the plan nor free in its ranges", subnet)
+		}
+	case q.PrefixLength == 0:
+		return nil, server.Refuse("the plan has no network %q; to create one, give a subnet or a prefix length", q.NetworkName)
+	default:
+		if subnet, _, ok = free.RemoveFreePrefix(uint8(q.PrefixLength)); !ok {
+			return nil, server.Refuse("the plan's ranges have no free /%d", q.PrefixLength)
+		}
+	}
+	n := &Network{Name: q.NetworkName, Subnet: subnet, Gateway: subnet.Addr().Next(), Created: true, Hosts: map[string]string{}}
+	plan.Networks = append(plan.Networks, n)
+	return n, nil
+}
+
+// Take grants the requested address, or the lowest free one.
+func (p *File) Take(_ context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
+	return p.inNetwork(q, func(n *Network, a *ipamapi.Answer) error {
+		for addr, x := range n.Addresses {
+			if x.Host == q.Host && (addr == q.Address || x.Key == q.Key && !q.Address.IsValid()) {
+				a.Address = addr
+				return nil
+			}
+		}
+		if a.Address = q.Address; !a.Address.IsValid() {
+			for a.Address = n.Subnet.Addr().Next(); n.Subnet.Contains(a.Address) && !n.free(a.Address); {
+				a.Address = a.Address.Next()
+			}
+			if !n.free(a.Address) {
+				return server.Refuse("network %s is full", n.Subnet)
+			}
+		} else if !n.free(a.Address) {
+			return server.Refuse("address %s is not free in %s", a.Address, n.Subnet)
+		}
+		n.Addresses[a.Address] = &Address{Host: q.Host, Key: q.Key}
+		return nil
+	})
+}
+
+func (n *Network) free(a netip.Addr) bool {
+	return n.Subnet.Contains(a) && a != n.Subnet.Addr() && a != netipx.PrefixLastIP(n.Subnet) && a != n.Gateway && n.Addresses[a] == nil
+}
+
+// Bind notes who uses an address.
+func (p *File) Bind(_ context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
+	return p.inNetwork(q, func(n *Network, _ *ipamapi.Answer) error {
+		x := n.Addresses[q.Address]
+		if x == nil || x.Host != q.Host {
+			return server.Refuse("address %s was not granted to this host", q.Address)
+		}
+		x.Endpoint, x.MAC, x.Name = q.Endpoint, q.MAC, q.Name
+		return noOptions(q)
+	})
+}
+
+// GiveBack frees an address, if the host has it.
+func (p *File) GiveBack(_ context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
+	return p.update(func(plan *Plan, _ *ipamapi.Answer) error {
+		if n := plan.byID(q.Network); n != nil {
+			maps.DeleteFunc(n.Addresses, func(a netip.Addr, x *Address) bool { return a == q.Address && x.Host == q.Host })
+		}
+		return nil
+	})
+}
+
+// List returns the host's addresses.
+func (p *File) List(_ context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
+	return p.inNetwork(q, func(n *Network, a *ipamapi.Answer) error {
+		for addr, x := range n.Addresses {
+			if x.Host == q.Host {
+				a.Addresses = append(a.Addresses, addr)
+			}
+		}
+		slices.SortFunc(a.Addresses, netip.Addr.Compare)
+		return nil
+	})
+}
+
+// ReleaseNetwork frees the host's addresses, and deletes a created network that nobody else uses.
+func (p *File) ReleaseNetwork(_ context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
+	return p.update(func(plan *Plan, _ *ipamapi.Answer) error {
+		n := plan.byID(q.Network)
+		if q.Network == "" {
+			n = plan.find(func(n *Network) bool { return n.Hosts[q.Host] == q.Key })
+		}
+		if n == nil {
+			return nil
+		}
+		delete(n.Hosts, q.Host)
+		maps.DeleteFunc(n.Addresses, func(_ netip.Addr, x *Address) bool { return x.Host == q.Host })
+		if n.Created && len(n.Hosts)+len(n.Addresses) == 0 {
+			plan.Networks = slices.DeleteFunc(plan.Networks, func(o *Network) bool { return o == n })
+		}
+		return nil
+	})
+}
+
+func (p *File) inNetwork(q ipamapi.Request, f func(*Network, *ipamapi.Answer) error) (ipamapi.Answer, error) {
+	return p.update(func(plan *Plan, a *ipamapi.Answer) error {
+		n := plan.byID(q.Network)
+		if n == nil {
+			return server.Refuse("the plan has no network %s", q.Network)
+		}
+		return f(n, a)
+	})
+}
+
+func (plan *Plan) byID(id string) *Network {
+	return plan.find(func(n *Network) bool { return n.Subnet.String() == id })
+}
+
+func (plan *Plan) find(match func(*Network) bool) *Network {
+	if i := slices.IndexFunc(plan.Networks, match); i >= 0 {
+		return plan.Networks[i]
+	}
+	return nil
+}
+
+func noOptions(q ipamapi.Request) error {
+	if len(q.Options) > 0 {
+		return server.Refuse("option server.%s is not known here; leave it out", slices.Min(slices.Collect(maps.Keys(q.Options))))
+	}
+	return nil
+}

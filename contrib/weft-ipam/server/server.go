@@ -1,0 +1,116 @@
+// Package server answers weft's calls over HTTP with a [Backend]. It checks the token and the form of each request,
+// so a backend has only its own system to deal with.
+package server
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"path"
+	"regexp"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/weftnet/weft/internal/ipamapi"
+)
+
+const (
+	maxRequest = 64 << 10 // bytes
+	// callTime limits a call. weft has given up by then, but a backend that is cut short may leave half of its work.
+	callTime = 30 * time.Second
+)
+
+// Backend keeps the address plan; docs/address-server.yaml says what each call does. Calls may come at once, and a
+// repeated one may come while the first is still running.
+type Backend interface {
+	Network(context.Context, ipamapi.Request) (ipamapi.Answer, error)
+	Take(context.Context, ipamapi.Request) (ipamapi.Answer, error)
+	Bind(context.Context, ipamapi.Request) (ipamapi.Answer, error)
+	GiveBack(context.Context, ipamapi.Request) (ipamapi.Answer, error)
+	List(context.Context, ipamapi.Request) (ipamapi.Answer, error)
+	ReleaseNetwork(context.Context, ipamapi.Request) (ipamapi.Answer, error)
+}
+
+// Refusal is an error that repeating the call will not cure. The user who asked reads it. After any other error, weft
+// treats the server as away.
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) }
+
+// Refuse returns a [Refusal].
+func Refuse(format string, a ...any) error { return Refusal(fmt.Sprintf(format, a...)) }
+
+// Handler serves the calls below any path. token is what hosts must present; "" admits all.
+func Handler(b Backend, token string, log logrus.FieldLogger) http.Handler {
+	calls := map[string]func(context.Context, ipamapi.Request) (ipamapi.Answer, error){
+		ipamapi.Network: b.Network, ipamapi.Take: b.Take, ipamapi.Bind: b.Bind,
+		ipamapi.GiveBack: b.GiveBack, ipamapi.List: b.List, ipamapi.ReleaseNetwork: b.ReleaseNetwork,
+	}
+	want := sha256.Sum256([]byte("Bearer " + token))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if got := sha256.Sum256([]byte(r.Header.Get("Authorization"))); token != "" && subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
+			reply(w, http.StatusUnauthorized, ipamapi.Answer{Error: "the token is missing or wrong"})
+			return
+		}
+		name := path.Base(r.URL.Path)
+		if calls[name] == nil || r.Method != http.MethodPost {
+			reply(w, http.StatusNotFound, ipamapi.Answer{Error: "no such call"})
+			return
+		}
+		var q ipamapi.Request
+		err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&q)
+		if err == nil {
+			err = check(name, q)
+		}
+		if err != nil {
+			reply(w, http.StatusBadRequest, ipamapi.Answer{Error: err.Error()})
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), callTime)
+		defer cancel()
+		a, err := calls[name](ctx, q)
+		entry := log.WithFields(logrus.Fields{"host": q.HostName, "network": q.Network})
+		switch {
+		case errors.As(err, new(Refusal)):
+			entry.WithError(err).Infof("%s refused", name)
+			reply(w, http.StatusConflict, ipamapi.Answer{Error: err.Error()})
+		case err != nil:
+			entry.WithError(err).Warnf("%s failed", name)
+			reply(w, http.StatusBadGateway, ipamapi.Answer{Error: err.Error()})
+		default:
+			reply(w, http.StatusOK, a)
+		}
+	})
+}
+
+// word matches IDs and keys, which backends put into their records and queries.
+var word = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
+
+// check returns an error if a request lacks a field that its call needs.
+func check(call string, q ipamapi.Request) error {
+	keyed := call == ipamapi.Network || call == ipamapi.Take || call == ipamapi.ReleaseNetwork && q.Network == ""
+	switch {
+	case !word.MatchString(q.Host):
+		return errors.New("host: want 1 to 64 letters, digits, dots, dashes or underscores")
+	case (keyed || q.Key != "") && !word.MatchString(q.Key):
+		return errors.New("key: want 1 to 64 letters, digits, dots, dashes or underscores")
+	case q.Network == "" && call != ipamapi.Network && call != ipamapi.ReleaseNetwork:
+		return errors.New("network is missing")
+	case !q.Address.IsValid() && (call == ipamapi.Bind || call == ipamapi.GiveBack):
+		return errors.New("address is missing")
+	case q.Address.Zone() != "" || q.Subnet != q.Subnet.Masked() || q.PrefixLength < 0 || q.PrefixLength > 128:
+		return errors.New("address, subnet or prefixLength is malformed")
+	}
+	return nil
+}
+
+func reply(w http.ResponseWriter, status int, a ipamapi.Answer) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(a) // a host that got no answer asks again
+}
