@@ -1,0 +1,338 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// pipeworkRuns has the rows that TestPipework types, by their first cell.
+var pipeworkRuns = map[string]func(p *piped){
+	"new `br1`": func(p *piped) {
+		p.connect()
+		p.says(p.e.net(p, "ip", "link", "show", "master", "br1"), "wfv")
+		p.reaches(p.e.machine)
+	},
+	"existing `br1`": func(p *piped) {
+		p.e.net(p, "ip", "link", "add", "br1", "up", "type", "bridge")
+		p.e.net(p, "ip", "addr", "add", "10.1.0.1/24", "dev", "br1")
+		p.connect()
+		p.reaches(p.e.machine)
+		p.remove()
+		p.e.net(p, "ip", "link", "del", "br1")
+	},
+	"host's address on `br1`": func(p *piped) {
+		p.connect()
+		p.says(p.e.net(p, "ip", "route", "get", "10.1.0.5"), "src 10.1.0.254 ")
+		p.reaches(p.e.machine)
+	},
+	"`/20`":       func(p *piped) { p.connect(); p.has("10.1.0.5/20", "addr") },
+	"`@10.1.0.9`": func(p *piped) { p.connect(); p.has("default via 10.1.0.9 ", "route") },
+	"`-i lan0`":   func(p *piped) { p.connect(); p.has("10.1.0.5/24", "addr", "show", "lan0") },
+	"`eth0`": func(p *piped) {
+		p.onLAN().connect()
+		p.reaches(p.e.lan.client)
+	},
+	"`eth0`, `@10.1.0.9`": func(p *piped) { p.onLAN().connect(); p.has("default via 198.51.100.9 ", "route") },
+	"`mac:…`": func(p *piped) {
+		p.onLAN().connect()
+		p.reaches(p.e.lan.client)
+	},
+	"macvlan for the host": func(p *piped) {
+		p.onLAN().connect()
+		p.reaches(p.e.machine)
+	},
+	"`--wait`": func(p *piped) {
+		p.create()
+		p.says(p.command("ip", "route"), "10.1.0.0/24 dev ")
+	},
+	"`0/0`": func(p *piped) {
+		p.withoutAddress().connect()
+		p.e.run(p, "peer", "--network", "net")
+		for i, c := range []string{"web", "peer"} {
+			links, err := parseFacts(p.in(c, "/probe", "facts"))
+			if err != nil || len(links) != 2-i || len(links[1-i].Addrs) > 0 {
+				p.Fatalf("%s: want a last interface without an address: %+v %v", c, links, err)
+			}
+			p.in(c, "ip", "addr", "add", fmt.Sprintf("10.1.0.%d/24", 5+i), "dev", links[1-i].Name)
+		}
+		p.e.dials(p, "peer", "10.1.0.5", "web")
+		p.e.must(p, "rm", "-f", "peer")
+	},
+	"`dhcp`, `dhclient`, `udhcpc`, `dhcpcd`": func(p *piped) {
+		server := p.e.lan.dhcpHost(p)
+		p.onLAN().withoutAddress().connect()
+		addr := p.e.placeOf(p, "web", "net").IPAddress
+		server.has(p, addr)
+		p.e.sees(p, p.e.lan.client, addr+":80", "web")
+	},
+	"DHCP host name, options": func(p *piped) {
+		server := p.e.lan.dhcpHost(p)
+		p.onLAN().with("`dhcp`, `dhclient`, `udhcpc`, `dhcpcd`").withoutAddress().connect()
+		eventually(p, 30*time.Second, "the server learns the name", func() error {
+			if !strings.Contains(server.log(p), "client provides name: web") {
+				return errors.New("not in its log")
+			}
+			return nil
+		})
+	},
+	"MAC address": func(p *piped) { p.connect(); p.has("02:00:00:00:00:05", "link") },
+	"`U:web`":     func(p *piped) { p.connect(); p.has("02:00:00:00:00:06", "link") },
+	"`route add`": func(p *piped) { p.connect(); p.has("10.5.0.0/16 via 10.1.0.9 ", "route") },
+	"`rule`, any `route` or `tc`": func(p *piped) {
+		p.connect()
+		p.command()
+		p.has("from 10.1.0.5 lookup 1", "rule")
+		p.typed = p.typed[:slices.Index(p.typed, "IMAGE")+1]
+		p.command("ip", "route", "add", "default", "via", "10.1.0.9", "table", "1")
+		p.has("default via 10.1.0.9 ", "route", "show", "table", "1")
+	},
+	"cleanup": func(p *piped) {
+		p.connect()
+		p.command()
+		if out := p.in("web", "ip", "addr") + p.e.net(p, "ip", "link"); strings.Contains(out, "10.1.0.5") || strings.Contains(out, "wfv") {
+			p.Errorf("an end of the link remains:\n%s", out)
+		}
+		p.connected = false
+	},
+}
+
+// pipeworkElsewhere has the rows that other tests of `make test-all` cover: the options in the row, and the test's
+// package and name.
+var pipeworkElsewhere = map[string]struct{ typed, dir, test string }{
+	"promiscuous mode in hypervisors":     {"-o mode=ipvlan", "internal/kernel", "TestLANIPvlanAccess"}, // make vm
+	"`dummy`":                             {"-o mode=macvlan", "internal/kernel", "TestLANDummy"},       // make vm
+	"VLAN `@10`":                          {"-o parent=eth0.10", "internal/kernel", "TestLANVLANs"},     // make vm
+	"`dhcp:-f`, `dhclient-f`, `udhcpc-f`": {"", "cmd/weft", "TestLeaseRenewed"},
+	"`tc` for rates":                      {"--driver-opt rate_out=20mbit", "e2e", "TestRates"},
+	"`ovsbr0`":                            {"-o bridge=ovs:ovsbr0", "e2e", "TestOVS"},
+	"`ovsbr0`, VLAN `@10`":                {"-o vlan=10", "e2e", "TestOVS"},
+	"gratuitous ARP":                      {"", "internal/kernel", "TestLANAnnounce"},
+	"Compose":                             {"driver_opts", "e2e", "TestExamples"},
+}
+
+// pipeworkPage is the part about pipework in docs/other-plugins.md.
+type pipeworkPage struct {
+	create, connect []string          // the two commands, without "docker"
+	rows            []string          // first cells
+	cells           map[string]string // second cells, by the first
+}
+
+func readPipework(t *testing.T) pipeworkPage {
+	t.Helper()
+	b, err := os.ReadFile("../docs/other-plugins.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, part, _ := strings.Cut(string(b), "\n## pipework\n")
+	part, _, _ = strings.Cut(strings.ReplaceAll(part, "\\\n", ""), "\n## ")
+	commands := regexp.MustCompile(`(?m)^docker (.*)$`).FindAllStringSubmatch(part, -1)
+	rows := regexp.MustCompile(`(?m)^\| (.*?) \| (.*) \|$`).FindAllStringSubmatch(part, -1)
+	if len(commands) != 2 || len(rows) < 2 {
+		t.Fatalf("the page has %d commands and %d rows about pipework", len(commands), len(rows))
+	}
+	page := pipeworkPage{create: strings.Fields(commands[0][1]), connect: strings.Fields(commands[1][1]), cells: map[string]string{}}
+	for _, r := range rows[1:] {
+		page.rows, page.cells[r[1]] = append(page.rows, r[1]), r[2]
+	}
+	return page
+}
+
+// code returns the words in backticks of a row's second cell, as a shell splits them.
+func (page pipeworkPage) code(row string) (words []string) {
+	for _, span := range regexp.MustCompile("`([^`]*)`").FindAllStringSubmatch(page.cells[row], -1) {
+		for _, w := range regexp.MustCompile(`"[^"]*"|\S+`).FindAllString(span[1], -1) {
+			words = append(words, strings.Trim(w, `"`))
+		}
+	}
+	return words
+}
+
+// TestPipeworkRows: each row has a test or says why weft lacks the feature, and each test has a row.
+func TestPipeworkRows(t *testing.T) {
+	t.Parallel()
+	page := readPipework(t)
+	tested := 0
+	for _, row := range page.rows {
+		other, elsewhere := pipeworkElsewhere[row]
+		switch typed := strings.Join(page.code(row), " "); {
+		case pipeworkRuns[row] != nil:
+			tested++
+		case elsewhere:
+			tested++
+			if typed != other.typed {
+				t.Errorf("row %s says %q, but %s in %s covers %q", row, typed, other.test, other.dir, other.typed)
+			}
+		case !strings.HasPrefix(page.cells[row], "no: ") || typed != "":
+			t.Errorf("row %s has no test; add it to pipeworkRuns or pipeworkElsewhere", row)
+		}
+	}
+	if all := len(pipeworkRuns) + len(pipeworkElsewhere); tested != all {
+		t.Errorf("%d rows have a test, but there are tests for %d", tested, all)
+	}
+}
+
+// TestPipework types the page's two commands with each row's options, for a container that runs all the time.
+func TestPipework(t *testing.T) {
+	t.Parallel()
+	everydayOn(t, 28)
+	page := readPipework(t)
+	e := newEngine(t, nil)
+	e.installPlugin(t)
+	e.run(t, "web")
+	for _, row := range page.rows {
+		run := pipeworkRuns[row]
+		if run == nil {
+			continue
+		}
+		ok := t.Run(strings.NewReplacer("`", "", "/", " ").Replace(row), func(t *testing.T) {
+			p := &piped{T: t, e: e, page: page, row: row, typed: page.code(row), local: strings.NewReplacer()}
+			p.creates, p.connects = slices.Clone(page.create), slices.Clone(page.connect)
+			run(p)
+			p.remove()
+		})
+		if !ok {
+			return // its network is in the way of the next row
+		}
+	}
+	e.removeAll(t)
+	e.checkClean(t)
+}
+
+// piped is one row on its way through the engine.
+type piped struct {
+	*testing.T
+	e                  *engine
+	page               pipeworkPage
+	row                string
+	typed              []string          // the row's code
+	creates, connects  []string          // the two commands so far
+	local              *strings.Replacer // from the page's names to those of the test's LAN
+	created, connected bool
+}
+
+// with adds a row's options to the commands. They replace those of the same name.
+func (p *piped) with(row string) *piped {
+	words := p.page.code(row)
+	if len(words) == 0 || words[0] == "docker" {
+		return p
+	}
+	for option := range slices.Chunk(words, 2) {
+		to := &p.creates
+		if option[0] == "--driver-opt" || option[0] == "--gw-priority" {
+			to = &p.connects
+		}
+		if option[0] == "--gw-priority" && suite.version.major < 28 {
+			// The default route belongs to the first network by name, so leave no other.
+			p.e.must(p, "network", "disconnect", "bridge", "web")
+			p.Cleanup(func() { p.e.must(p, "network", "connect", "bridge", "web") })
+			continue
+		}
+		if option[0] == "--subnet" || option[0] == "--ipam-driver" {
+			*to = withoutFlag(*to, option[0])
+		}
+		*to = append(*to, option...) // of two values for one -o, the last counts
+	}
+	return p
+}
+
+func withoutFlag(args []string, flag string) []string {
+	if i := slices.Index(args, flag); i >= 0 {
+		return slices.Delete(args, i, i+2)
+	}
+	return args
+}
+
+func (p *piped) withoutAddress() *piped {
+	p.creates, p.connects = withoutFlag(p.creates, "--subnet"), withoutFlag(p.connects, "--ip")
+	return p
+}
+
+// onLAN puts the network on the host's card, as the row for eth0 says.
+func (p *piped) onLAN() *piped {
+	p.local = strings.NewReplacer("10.1.0.", "198.51.100.", "eth0", p.e.lan.card)
+	return p.with("`eth0`")
+}
+
+func (p *piped) docker(args []string) string {
+	p.Helper()
+	args = slices.Clone(args)
+	for i, a := range args {
+		args[i] = p.local.Replace(a)
+	}
+	return p.e.must(p, args...)
+}
+
+func (p *piped) create() {
+	p.Helper()
+	p.with(p.row).docker(p.creates)
+	p.created = true
+}
+
+func (p *piped) connect() {
+	p.Helper()
+	p.create()
+	p.docker(p.connects)
+	p.connected = true
+}
+
+func (p *piped) remove() {
+	p.Helper()
+	if p.connected {
+		p.e.must(p, "network", "disconnect", "net", "web")
+	}
+	if p.created {
+		p.e.must(p, "network", "rm", "net")
+	}
+	p.created, p.connected = false, false
+}
+
+// command runs the row's docker command, with more arguments.
+func (p *piped) command(more ...string) string {
+	p.Helper()
+	args := slices.Concat(p.typed[1:], more)
+	if i := slices.Index(args, "IMAGE"); i >= 0 {
+		args[i] = image
+	}
+	return p.docker(args)
+}
+
+// in runs a command in a container.
+func (p *piped) in(container string, args ...string) string {
+	p.Helper()
+	c, err := p.e.in(container, args...)
+	if err != nil {
+		p.Fatal(err)
+	}
+	out, err := output(c)
+	if err != nil {
+		p.Fatal(err)
+	}
+	return out
+}
+
+// has fails unless ip prints the text in web.
+func (p *piped) has(text string, args ...string) {
+	p.Helper()
+	p.says(p.in("web", append([]string{"ip"}, args...)...), text)
+}
+
+func (p *piped) says(out, text string) {
+	p.Helper()
+	if !strings.Contains(out, text) {
+		p.Errorf("no %q in:\n%s", text, out)
+	}
+}
+
+// reaches fails unless a machine reaches web at the page's address.
+func (p *piped) reaches(from *machine) {
+	p.Helper()
+	p.e.sees(p, from, p.local.Replace("10.1.0.5:80"), "web")
+}
