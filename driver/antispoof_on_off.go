@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/swarm"
 )
@@ -103,6 +104,11 @@ func (d *Driver) setAntispoof(ctx context.Context, id string, on bool, why antis
 	}
 	if !n.rec.Switched() {
 		return fmt.Errorf("network %s has mode %s, and weft checks senders only on bridge and overlay networks", record.Short(id), n.rec.Mode)
+	}
+	if _, ovs := n.rec.Options.OVS(); ovs && on {
+		return fmt.Errorf("network %s: %w", record.Short(id), mode.ErrOVSUnchecked)
+	} else if ovs {
+		return nil
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -151,6 +151,9 @@ func (d *Driver) completeEndpoint(n *network, rec *record.Endpoint) error {
 // undoes the earlier ones. The call may be repeated. The caller has locked the network with lockForEndpoint.
 func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endpoint, name string) error {
 	rec.Created = d.now().UTC()
+	if _, ovs := n.rec.Options.OVS(); ovs {
+		rec.Container = name
+	}
 	if n.traits.Spans {
 		rec.Timestamp, rec.MTU = d.cluster.Timestamp(), n.rec.MTU
 	}

@@ -17,6 +17,9 @@ func (d *Driver) parseNetwork(ctx context.Context, id string, raw map[string]any
 	if err != nil {
 		return n, err
 	}
+	if _, ok := n.Options.OVS(); ok {
+		return n, nil
+	}
 	if n.Options.Bridge != "" {
 		return n, d.isFree(ctx, id, n.Options.Bridge)
 	}

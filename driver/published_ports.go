@@ -71,7 +71,7 @@ func (d *Driver) publishPorts(ctx context.Context, n *network, e *endpoint, port
 // baseState returns the objects that an endpoint in use has whatever ports it publishes.
 func (d *Driver) baseState(n *network, e *endpoint) datapath.State {
 	s := d.endpointState(n, e)
-	return datapath.State{Veths: s.Veths, Shapers: s.Shapers, Markers: s.Markers, Forward4: s.Forward4, Forward6: s.Forward6}
+	return datapath.State{Veths: s.Veths, Shapers: s.Shapers, Markers: s.Markers, OVSPorts: s.OVSPorts, Forward4: s.Forward4, Forward6: s.Forward6}
 }
 
 // openRoutedPorts opens the published ports that need no host port (gateway mode routed), whether or not the

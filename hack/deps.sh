@@ -8,7 +8,7 @@ command -v dockerd >/dev/null || need+=(docker.io) # any engine will do
 if [ "${1:-}" = all ]; then
 	need+=(avahi-daemon bird2 chromium cpio debootstrap docker-compose docker.io firewalld fonts-dejavu-core gcc
 		frr ipvsadm isc-dhcp-server kea-dhcp4-server kea-dhcp6-server libc6-dev minisign prometheus
-		miniupnpc qemu-system-x86 rpm runit-helper systemd tinc ufw wireguard-go wireguard-tools)
+		miniupnpc openvswitch-switch qemu-system-x86 rpm runit-helper systemd tinc ufw wireguard-go wireguard-tools)
 fi
 missing=()
 for p in "${need[@]}"; do
@@ -45,7 +45,7 @@ download "${1:-}"
 declare -A service=([docker-registry]=docker-registry [etcd-server]=etcd [firewalld]=firewalld
 	[ipvsadm]=ipvsadm [isc-dhcp-server]=isc-dhcp-server [kea-dhcp4-server]=kea-dhcp4-server
 	[kea-dhcp6-server]=kea-dhcp6-server [prometheus]=prometheus [tinc]=tinc
-	[avahi-daemon]=avahi-daemon [bird2]=bird [frr]=frr)
+	[avahi-daemon]=avahi-daemon [bird2]=bird [frr]=frr [openvswitch-switch]=openvswitch-switch)
 for p in "${missing[@]}"; do
 	if [[ -n ${service[$p]:-} && -d /run/systemd/system ]]; then
 		systemctl disable -q "${service[$p]}"

@@ -112,7 +112,8 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 	admits := func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) bool {
 		return p.driver.Admits(client, proto, to) // p.driver is set below, before any port is published
 	}
-	if p.kernel, err = kernel.New(kernel.Config{Instance: s.instance, Unguarded: s.guard == "off", Admits: admits, Log: log}); err != nil {
+	if p.kernel, err = kernel.New(kernel.Config{Instance: s.instance, Unguarded: s.guard == "off", Admits: admits, Log: log,
+		OVSDB: filepath.Join(s.state, "ovsdb.sock"), OVSDBOnHost: filepath.Join(stateOnHost(s.state), "ovsdb.sock")}); err != nil {
 		return p, err
 	}
 	if s.store.Endpoints != "" {

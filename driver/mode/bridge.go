@@ -17,6 +17,9 @@ type Bridge struct{}
 
 // Traits implements Backend.
 func (Bridge) Traits(n record.Network) Traits {
+	if br, ok := n.Options.OVS(); ok {
+		return ovsTraits(n, br)
+	}
 	return Traits{LAN: n.Options.Bridge, Gateway: hasEgress(n), MeetsHost: true}
 }
 
@@ -53,7 +56,7 @@ func (Bridge) Validate(n *record.Network) error {
 	if err := checkExisting(*n); err != nil {
 		return err
 	}
-	return cmp.Or(checkVia(*n), checkPolicy(*n), checkEgressAllow(*n), checkDiscovery(*n), checkDNS(*n), checkRoutes(*n))
+	return cmp.Or(checkOVS(*n), checkVia(*n), checkPolicy(*n), checkEgressAllow(*n), checkDiscovery(*n), checkDNS(*n), checkRoutes(*n))
 }
 
 // checkEgress fills in the default egress and rejects options that have no effect with it.
@@ -127,6 +130,9 @@ func (b Bridge) Network(n record.Network) datapath.State {
 	br := b.link(n)
 	if n.Options.Bridge != "" {
 		s.Bridges = []datapath.Bridge{{Name: br, Existing: true}}
+		if _, ok := n.Options.OVS(); ok { // its frames pass no firewall of the host
+			return datapath.State{Bridges: s.Bridges}
+		}
 		if n.Options.ICC {
 			s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPass, Link: br, Out: br})
 		}
@@ -172,6 +178,9 @@ func (b Bridge) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 		Name: record.HostEnd(e.ID), Peer: record.PeerEnd(e.ID), Master: b.link(n), MTU: cmp.Or(e.MTU, n.FirstMTU()), PeerMAC: e.MAC,
 		Isolated: !n.Options.ICC, Hairpin: e.Hairpin,
 	}}}
+	if br, ok := n.Options.OVS(); ok {
+		return ovsEndpoint(n, e, br, s.Veths[0])
+	}
 	existing := n.Options.Bridge != ""
 	for _, a := range e.Addrs {
 		if existing {

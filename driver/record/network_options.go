@@ -11,6 +11,7 @@ import (
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/allowlist"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/store"
 )
@@ -29,6 +30,7 @@ type Options struct {
 	// one.
 	Bridge     string `json:",omitempty"`
 	BridgeName string `json:",omitempty"`
+	VLANs      VLANs  `json:",omitzero"` // of the ports in a bridge of Open vSwitch
 	ICC        bool   // containers of the network may talk to each other
 	Masquerade bool
 	// HostBinding is the host address of published ports that name none.
@@ -213,8 +215,10 @@ var options = map[string]option{
 
 	"bridge": {bridgeOnly, func(s *settings, v string) error {
 		s.Bridge = v
-		return checkLinkName(v, 15)
+		return checkLinkName(strings.TrimPrefix(v, datapath.OVS), 15)
 	}},
+	"vlan":   {bridgeOnly, func(s *settings, v string) error { return s.VLANs.setTag(v) }},
+	"trunks": {bridgeOnly, func(s *settings, v string) error { return s.VLANs.setTrunks(v) }},
 	OptionBridgeName: {bridgeOnly, func(s *settings, v string) error {
 		s.BridgeName = v
 		return checkLinkName(v, 15)
@@ -326,6 +330,9 @@ func ParseNetworkOptions(raw map[string]any, modes []string, mode string) (Netwo
 	}
 	if a, b := generic["vni"], generic["com.docker.network.driver.overlay.vxlanid_list"]; a != "" && b != "" && a != b {
 		return n, fmt.Errorf("options vni=%s and com.docker.network.driver.overlay.vxlanid_list=%s: they conflict; remove one", a, b)
+	}
+	if _, ovs := s.OVS(); ovs && generic["antispoof"] == "" {
+		s.NoAntispoof = true
 	}
 	n.Internal = n.Internal || s.internal
 	n.Options = s.Options

@@ -95,6 +95,7 @@ func (x names) part(s datapath.State, want bool) datapath.State {
 		ReturnPaths:    filter(s.ReturnPaths, func(r datapath.ReturnPath) bool { return x.links[r.Tunnel] == want }),
 		Shapers:        filter(s.Shapers, func(p datapath.Shaper) bool { return x.links[p.Link] == want }),
 		Markers:        filter(s.Markers, func(m datapath.Marker) bool { return x.links[m.Link] == want }),
+		OVSPorts:       filter(s.OVSPorts, func(p datapath.OVSPort) bool { return x.links[p.Name] == want }),
 		Elements: filter(s.Elements, func(e datapath.Element) bool {
 			if slices.Contains(ofPorts, e.Set) {
 				return (x.links[e.Link] && !x.beside.links[e.Link]) == want
@@ -145,6 +146,7 @@ func Split(stray datapath.State, records []Network) (unclaimed, rest datapath.St
 			return e.Set == datapath.SetPublished || e.Set == datapath.SetProxied
 		})
 	}
+	unclaimed.OVSPorts = filter(unclaimed.OVSPorts, func(p datapath.OVSPort) bool { _, ok := unclaimed.Veth(p.Name); return ok })
 	// A bridge without such containers announces none.
 	unclaimed.TableRoutes = slices.DeleteFunc(unclaimed.TableRoutes, func(r datapath.TableRoute) bool {
 		return toContainer(r) && !slices.ContainsFunc(unclaimed.Veths, func(v datapath.Veth) bool { return v.Master == r.Link })

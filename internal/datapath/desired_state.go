@@ -29,6 +29,7 @@ type State struct {
 	ReturnPaths    []ReturnPath
 	Shapers        []Shaper
 	Markers        []Marker
+	OVSPorts       []OVSPort
 	// NoShortcuts is set only by Owned: the kernel does not support shortcuts, and Minus does
 	// not report them as missing.
 	NoShortcuts bool
@@ -38,6 +39,8 @@ type State struct {
 	NoReturns bool
 	// NoFrames is the same for the Elements of the table bridge weft.
 	NoFrames bool
+	// NoOVS is the same for OVSPorts, if Open vSwitch does not answer.
+	NoOVS bool
 	// NoHook is the same for Hook, if no other program drops forwarded packets.
 	NoHook bool
 	// Forward4 and Forward6 turn on IP forwarding in the host's namespace. Remove never turns

@@ -39,6 +39,7 @@ var kinds = []kind{
 	of[ReturnPath, ReturnPath, ReturnPath]{func(s *State) *[]ReturnPath { return &s.ReturnPaths }, whole[ReturnPath], ReturnPath.Key, nil},
 	of[Shaper, Shaper, Shaper]{func(s *State) *[]Shaper { return &s.Shapers }, whole[Shaper], Shaper.Key, nil},
 	of[Marker, Marker, string]{func(s *State) *[]Marker { return &s.Markers }, whole[Marker], Marker.Key, nil},
+	of[OVSPort, string, string]{func(s *State) *[]OVSPort { return &s.OVSPorts }, OVSPort.String, func(p OVSPort) string { return p.Name }, nil},
 	of[Element, Element, Element]{func(s *State) *[]Element { return &s.Elements }, whole[Element], Element.Key, nil},
 	of[Socket, Socket, Socket]{func(s *State) *[]Socket { return &s.Sockets }, whole[Socket], Socket.Key, nil},
 }
@@ -147,6 +148,9 @@ func (s State) Minus(o State) (out State) {
 	if o.NoReturns {
 		s.ReturnPaths = nil
 		s.Elements = slices.DeleteFunc(slices.Clone(s.Elements), func(e Element) bool { return e.Set == SetElsewhere })
+	}
+	if o.NoOVS {
+		s.OVSPorts = nil
 	}
 	if o.NoFrames {
 		s.Elements = slices.DeleteFunc(slices.Clone(s.Elements), func(e Element) bool { return e.Set.Switched() })

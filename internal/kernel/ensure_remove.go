@@ -65,6 +65,9 @@ func (k *Kernel) ensure(ctx context.Context, s datapath.State, d *datapath.Done)
 	if err := k.markers.Ensure(ctx, s.Markers, k.links.Index, d); err != nil {
 		return err
 	}
+	if err := k.ovs.Ensure(ctx, s, d); err != nil {
+		return err
+	}
 	if err := k.sockets.Ensure(ctx, s.Sockets, d); err != nil {
 		return err
 	}
@@ -155,7 +158,7 @@ func (k *Kernel) Remove(ctx context.Context, s datapath.State) error {
 	for _, x := range s.Sockets {
 		errs = append(errs, k.sockets.Release(ctx, x))
 	}
-	links := errors.Join(k.markers.Remove(ctx, s.Markers), k.returns.Remove(ctx, s.ReturnPaths), k.services.Remove(ctx, s.ServicePorts, s.ServiceEntries), k.shortcuts.Remove(ctx, s.Shortcuts), k.neigh.Remove(ctx, s), k.links.Remove(ctx, s))
+	links := errors.Join(k.ovs.Remove(ctx, s.OVSPorts), k.markers.Remove(ctx, s.Markers), k.returns.Remove(ctx, s.ReturnPaths), k.services.Remove(ctx, s.ServicePorts, s.ServiceEntries), k.shortcuts.Remove(ctx, s.Shortcuts), k.neigh.Remove(ctx, s), k.links.Remove(ctx, s))
 	errs = append(errs, links)
 	// As long as one of the links exists, keep the rules that protect it. The next Remove
 	// deletes both.
@@ -223,6 +226,8 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	if s.Markers, err = k.markers.Owned(ctx, names); err != nil {
 		return datapath.State{}, err
 	}
+	s.OVSPorts, can = k.ovs.Owned(ctx)
+	s.NoOVS = !can
 	// Not earlier: setting them repairs a damaged table, and the caller must see and log the
 	// damage first.
 	if err := k.setUplinks(ctx, all); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/weftnet/weft/internal/kernel/neigh"
 	"github.com/weftnet/weft/internal/kernel/netdev"
 	"github.com/weftnet/weft/internal/kernel/nft"
+	"github.com/weftnet/weft/internal/kernel/ovs"
 	"github.com/weftnet/weft/internal/kernel/ports"
 	"github.com/weftnet/weft/internal/kernel/rtnl"
 	"github.com/weftnet/weft/internal/kernel/sysctl"
@@ -30,7 +31,9 @@ type Config struct {
 	// Admits reports whether the policies let a client other than this host connect to a container. If it is nil,
 	// all clients may. It may be called while Exchange runs.
 	Admits func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) bool
-	Log    logrus.FieldLogger
+	// OVSDB is the path of the socket of Open vSwitch's database, and OVSDBOnHost how users write it.
+	OVSDB, OVSDBOnHost string
+	Log                logrus.FieldLogger
 }
 
 // Kernel gives access to the kernel. Its methods may be called concurrently; the package comment
@@ -49,6 +52,7 @@ type Kernel struct {
 	services  *netdev.Services
 	returns   *netdev.Returns
 	markers   *netdev.Markers
+	ovs       *ovs.Switch
 	hook      *nft.Hook
 	cipher    *wireguard.Device
 	ipsec     *xfrm.Interface
@@ -100,6 +104,7 @@ func New(c Config) (_ *Kernel, err error) {
 		k.links.Close()
 		return nil, err
 	}
+	k.ovs = &ovs.Switch{Socket: c.OVSDB, OnHost: c.OVSDBOnHost, Instance: in.Name, Links: k.links}
 	k.sockets = ports.NewSockets(ports.Config{Log: c.Log, Admits: k.admits(c.Admits)})
 	k.flows = newFlows(c.Log, k.links.AddressesOf)
 	// While there was no table, packets went to the held sockets.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -64,6 +65,9 @@ func each[T fmt.Stringer](ctx context.Context, list []T, f func(T) error) error 
 }
 
 func (l *Links) ensureBridge(ctx context.Context, b datapath.Bridge, d *datapath.Done) error {
+	if strings.HasPrefix(b.Name, datapath.OVS) {
+		return nil
+	}
 	if b.Existing {
 		return l.existing(b.Name)
 	}

@@ -272,7 +272,11 @@ func (l *Links) owned(ctx context.Context, list []Link) (s datapath.State, err e
 			if x.isQueue() {
 				continue
 			}
-			s.Veths = append(s.Veths, datapath.Veth{Name: x.Name, Peer: below, Master: at[x.Master].Name, MTU: x.MTU, Isolated: x.isolated, Hairpin: x.hairpin, Down: !x.Up})
+			master := at[x.Master].Name
+			if x.inOVS() {
+				master = datapath.OVS
+			}
+			s.Veths = append(s.Veths, datapath.Veth{Name: x.Name, Peer: below, Master: master, MTU: x.MTU, Isolated: x.isolated, Hairpin: x.hairpin, Down: !x.Up})
 		case kindVLAN, kindDummy:
 			s.Parents = append(s.Parents, datapath.Parent{Name: x.Name, Lower: below, VLAN: x.vlan, Down: !x.Up, Narrow: below != "" && x.MTU != lower.vlanMTU()})
 		case kindMacvlan, kindIPvlan:

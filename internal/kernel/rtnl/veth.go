@@ -3,6 +3,7 @@ package rtnl
 import (
 	"errors"
 	"fmt"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -11,13 +12,13 @@ import (
 
 // veth creates or repairs a pair. A container start waits for it, so a new pair without port flags
 // costs only one message.
-func (l *Links) veth(v datapath.Veth, d *datapath.Done) error {
-	master, err := l.Index(v.Master)
-	if err != nil {
+func (l *Links) veth(v datapath.Veth, d *datapath.Done) (err error) {
+	want := Link{Name: v.Name, Kind: "veth", MTU: v.MTU, MAC: hostMAC(v.PeerMAC), Up: true, isolated: v.Isolated, hairpin: v.Hairpin}
+	if v.Master == datapath.OVS {
+		want.MAC[1] = ovsMark
+	} else if want.Master, err = l.Index(v.Master); err != nil {
 		return fmt.Errorf("create veth %s: bridge %s: %w", v.Name, v.Master, err)
 	}
-	want := Link{Name: v.Name, Kind: "veth", Master: master, MTU: v.MTU, MAC: hostMAC(v.PeerMAC), Up: true,
-		isolated: v.Isolated, hairpin: v.Hairpin}
 	// A pair gets hairpin mode after its creation, with the first published port. A rejected
 	// creation would wait for all other changes of links.
 	err = unix.EEXIST
@@ -29,7 +30,7 @@ func (l *Links) veth(v datapath.Veth, d *datapath.Done) error {
 	case made, errors.Is(err, unix.EEXIST):
 	case errors.Is(err, unix.EXFULL):
 		return fmt.Errorf("create veth %s: bridge %s has no port left (the kernel allows 1023)", v.Name, v.Master)
-	case l.existing(v.Master) != nil:
+	case want.Master != 0 && l.existing(v.Master) != nil:
 		return fmt.Errorf("create veth %s: %w", v.Name, l.existing(v.Master))
 	default:
 		return fmt.Errorf("create veth %s in %s: %w", v.Name, v.Master, err)
@@ -37,6 +38,9 @@ func (l *Links) veth(v datapath.Veth, d *datapath.Done) error {
 	if made {
 		d.Made.Veths = append(d.Made.Veths, v)
 		d.Say("veth %s: made in %s", v.Name, v.Master)
+		if v.Master == datapath.OVS {
+			return l.sysctl.OVSPort(v, d)
+		}
 		if !v.Isolated && !v.Hairpin {
 			return nil
 		}
@@ -67,10 +71,31 @@ func hostMAC(peer datapath.MAC) datapath.MAC {
 	}
 	host := peer
 	host[0], host[1] = 0xfe, 0xff
-	if host == peer {
+	if host == peer || peer[0] == 0xfe && peer[1] == ovsMark {
 		host[0] = 0xfa
 	}
 	return host
+}
+
+// ovsMark is the second byte of the MAC address of a host end for Open vSwitch. Its master does not tell: that is
+// ovs-system, or none with the userspace data path.
+const ovsMark = 0xfe
+
+func (l Link) inOVS() bool { return l.Kind == "veth" && l.MAC[0]|4 == 0xfe && l.MAC[1] == ovsMark }
+
+// NoOffload makes a link compute the checksums of what it sends. A link that has left the host is no error.
+func (l *Links) NoOffload(name string) error {
+	req := struct { // struct ifreq with a struct ethtool_value
+		name  [unix.IFNAMSIZ]byte
+		value *[2]uint32
+		_     [16]byte
+	}{value: &[2]uint32{unix.ETHTOOL_STXCSUM, 0}}
+	copy(req.name[:unix.IFNAMSIZ-1], name)
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(l.ioctl), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&req))) //nolint:gosec // x/sys has no call for it
+	if errno != 0 && errno != unix.ENODEV {
+		return fmt.Errorf("turn off the checksum offload of %s: %w", name, errno)
+	}
+	return nil
 }
 
 // portFlags sets the port flags that differ from the wanted ones.

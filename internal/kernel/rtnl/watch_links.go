@@ -72,7 +72,7 @@ func (l *Links) damages(ctx context.Context, m netlink.Message) bool {
 		return err == nil && x.mine && x.ofNetwork()
 	case unix.RTM_NEWLINK:
 		x, err := l.dumps.parse(m.Data)
-		if err != nil || !x.mine || x.isQueue() || x.Kind == "veth" && x.Master != 0 || x.Kind != "veth" && (x.Up || !x.ofNetwork()) {
+		if err != nil || !x.mine || x.isQueue() || x.Kind == "veth" && (x.Master != 0 || x.inOVS()) || x.Kind != "veth" && (x.Up || !x.ofNetwork()) {
 			return false
 		}
 		now, err := l.dumps.get(x.Name)

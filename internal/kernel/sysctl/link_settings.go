@@ -69,6 +69,12 @@ func (s *Settings) Child(c datapath.Child, d *datapath.Done) error {
 	return s.link(c.Kind, c.Name, append(want, quiet6(has6)...), d)
 }
 
+// OVSPort keeps the host from receiving on a port of Open vSwitch: the userspace data path only copies its frames. With
+// rp_filter, a link without an address accepts no IPv4 source.
+func (s *Settings) OVSPort(v datapath.Veth, d *datapath.Done) error {
+	return s.link("veth", v.Name, []setting{{name: "ipv4/rp_filter", value: "1"}, {name: "ipv4/arp_ignore", value: "8"}, {name: "ipv6/disable_ipv6", value: "1"}}, d)
+}
+
 func bothFamilies(list []netip.Prefix) (has4, has6 bool) {
 	for _, a := range list {
 		has4 = has4 || a.Addr().Is4()

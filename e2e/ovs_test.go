@@ -1,0 +1,108 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weftnet/weft/internal/netnstest"
+)
+
+// vswitch is Open vSwitch in the network of a host. dir has its database, sockets and logs.
+type vswitch struct {
+	e   *engine
+	dir string
+}
+
+// startOVS starts ovsdb-server and ovs-vswitchd on a host, with bridges that have the userspace data path.
+func (e *engine) startOVS(tb testing.TB, bridges ...string) *vswitch {
+	tb.Helper()
+	netnstest.Program(tb, "ovs-vswitchd")
+	v := &vswitch{e, filepath.Join(e.dir, "ovs")}
+	if err := os.Mkdir(v.dir, 0o755); err != nil {
+		tb.Fatal(err)
+	}
+	if _, err := output(v.command("ovsdb-tool", "create")); err != nil {
+		tb.Fatal(err)
+	}
+	v.daemon(tb, "ovsdb-server", "--remote=punix:"+filepath.Join(v.dir, "db.sock"), "--remote=db:Open_vSwitch,Open_vSwitch,manager_options")
+	v.ctl(tb, "--retry", "--no-wait", "init")
+	v.daemon(tb, "ovs-vswitchd")
+	for _, b := range bridges {
+		v.ctl(tb, "add-br", b, "--", "set", "bridge", b, "datapath_type=netdev")
+	}
+	return v
+}
+
+// command returns a program of Open vSwitch that finds all its files in v.dir.
+func (v *vswitch) command(args ...string) *exec.Cmd {
+	c := v.e.inNet(args...)
+	c.Env = append(os.Environ(), "OVS_RUNDIR="+v.dir, "OVS_DBDIR="+v.dir, "OVS_LOGDIR="+v.dir, "OVS_SYSCONFDIR="+v.dir)
+	return c
+}
+
+// daemon starts a program that ends with the test.
+func (v *vswitch) daemon(tb testing.TB, args ...string) {
+	tb.Helper()
+	c := v.command(append(args, "--pidfile", "--log-file")...)
+	if err := c.Start(); err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() { end(c) })
+}
+
+// ctl runs ovs-vsctl.
+func (v *vswitch) ctl(tb testing.TB, args ...string) string {
+	tb.Helper()
+	out, err := output(v.command(append([]string{"ovs-vsctl", "--timeout=60"}, args...)...))
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return strings.TrimSpace(out)
+}
+
+// admitPlugin lets the database listen in the state directory of the plugin, which is installed. Remove all networks
+// before the test ends: the switch ends first, and repair would miss it.
+func (v *vswitch) admitPlugin(tb testing.TB) {
+	tb.Helper()
+	socket := filepath.Join(v.e.state(tb), "ovsdb.sock")
+	v.ctl(tb, "set-manager", "punix:"+socket)
+	eventually(tb, 30*time.Second, "the socket of ovsdb-server", func() error {
+		_, err := os.Stat(socket)
+		return err
+	})
+}
+
+// TestOVS runs containers of a real engine in Open vSwitch.
+func TestOVS(t *testing.T) {
+	t.Parallel()
+	everydayOn(t, 28)
+	e := newEngine(t, nil)
+	e.installPlugin(t)
+	v := e.startOVS(t, "br0")
+	e.refuses(t, []string{"ovs-vsctl set-manager punix:$(docker info", strings.TrimPrefix(e.state(t), e.data()) + "/ovsdb.sock"}, "network", "create", "-d", ours, "-o", "bridge=ovs:br0", "early")
+	v.admitPlugin(t)
+	e.oursNetwork(t, "slow", "-o", "bridge=ovs:br0", "-o", "vlan=10", "--subnet", "10.4.0.0/24")
+	e.run(t, "one", "--network", "slow")
+	e.run(t, "two", "--network", "name=slow,driver-opt=rate_in=20mbit")
+	e.sendsAt(t, "one", "two", 20e6)
+	id := e.must(t, "inspect", "-f", "{{.NetworkSettings.Networks.slow.EndpointID}}", "one")
+	if port := v.ctl(t, "--bare", "--columns=name", "find", "interface", "external_ids:endpoint="+id); v.ctl(t, "get", "port", port, "tag") != "10" {
+		t.Errorf("port %s is not in VLAN 10", port)
+	}
+	e.checkIdle(t)
+	e.removeAll(t)
+	e.checkClean(t)
+	eventually(t, 10*time.Second, "no port is left", func() error {
+		if left := v.ctl(t, "list-ports", "br0") + v.ctl(t, "list", "qos"); left != "" {
+			return errors.New(left)
+		}
+		return nil
+	})
+}
