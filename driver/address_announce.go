@@ -30,9 +30,6 @@ type announcement struct {
 // before the engine moves their interface: a later announcement would reach the container itself, and its kernel would
 // report a duplicate address.
 func (d *Driver) queueAnnouncement(n *network, e *endpoint) {
-	if _, ovs := n.rec.Options.OVS(); ovs { // it would learn the container's MAC address on the host's port
-		return
-	}
 	x := announcement{network: n.rec.ID, endpoint: e.rec.ID, link: n.traits.LAN, left: announceTimes}
 	if x.link == "" {
 		v, ok := d.backends[n.rec.Mode].Endpoint(n.rec, e.rec).Veth(record.HostEnd(e.rec.ID))
@@ -82,7 +79,7 @@ func (d *Driver) announce(x announcement) {
 		return
 	}
 	e := n.endpoints[x.endpoint]
-	if e == nil || !e.holds() {
+	if e == nil || !e.holds() || n.rec.Options.OVS() != "" { // that would learn the MAC address on the host's port
 		d.mu.Unlock()
 		return
 	}

@@ -105,10 +105,8 @@ func (d *Driver) setAntispoof(ctx context.Context, id string, on bool, why antis
 	if !n.rec.Switched() {
 		return fmt.Errorf("network %s has mode %s, and weft checks senders only on bridge and overlay networks", record.Short(id), n.rec.Mode)
 	}
-	if _, ovs := n.rec.Options.OVS(); ovs && on {
-		return fmt.Errorf("network %s: %w", record.Short(id), mode.ErrOVSUnchecked)
-	} else if ovs {
-		return nil
+	if n.rec.Options.OVS() != "" && on {
+		return mode.ErrOVSUnchecked
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

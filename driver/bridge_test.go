@@ -50,6 +50,7 @@ var bridgeCases = []bridgeCase{
 	{name: "existing", options: "bridge=br0", v4: true, v6: true, ports: web},
 	{name: "existing-none", options: "bridge=br0 egress=none com.docker.network.bridge.enable_icc=false", v4: true},
 	{name: "existing-masquerade", options: "bridge=br0 com.docker.network.bridge.enable_ip_masquerade=true", v4: true},
+	{name: "ovs", options: "bridge=ovs:br-int vlan=10 trunks=30,20 rate_in=200mbit", v4: true, v6: true},
 	{name: "egress-none", options: "egress=none", v4: true, ports: web},
 	{name: "egress-engine", options: "egress=engine", v4: true, v6: true, ports: web},
 	{name: "rates", options: "rate_in=200mbit rate_out=1.5gbit dscp=ef", v4: true, v6: true},

@@ -16,8 +16,7 @@ import (
 //   - If the engine's socket is mounted, WatchNames asks it, some 100 ms after the container has started. Only this
 //     source has aliases, the container's ID and the network's name.
 //
-// weft never infers a name from an address, because containers may swap addresses. Names are kept in memory only,
-// except that of a port in Open vSwitch.
+// weft never infers a name from an address, because containers may swap addresses. Only a port in Open vSwitch stores one.
 
 // name returns the name of the endpoint's container, or "" if it is unknown. d.mu is held, except in WatchNames,
 // which alone changes a name.
@@ -47,21 +46,11 @@ func (d *Driver) needsNames(n *network) bool {
 // applyName does what depends on a container's name, after the engine's socket has told it. The endpoint is locked.
 func (d *Driver) applyName(ctx context.Context, n *network, e *endpoint) error {
 	d.inheritAdded(ctx, n, e, e.name())
-	return join(d.nameLeases(ctx, n, e), d.nameOVSPort(ctx, n, e))
-}
-
-// nameOVSPort gives a port in Open vSwitch its container's name. If only the switch fails, repair does it.
-func (d *Driver) nameOVSPort(ctx context.Context, n *network, e *endpoint) error {
-	rec := e.rec
-	if _, ovs := n.rec.Options.OVS(); !ovs || rec.Container == e.name() {
-		return nil
+	if rec := e.rec; n.rec.Options.OVS() != "" && rec.Container != e.name() {
+		rec.Container = e.name()
+		return join(d.nameLeases(ctx, n, e), d.updateEndpoint(ctx, n, e, rec, d.baseState(n, e)))
 	}
-	rec.Container = e.name()
-	if err := d.saveEndpoint(ctx, e, rec); err != nil {
-		return err
-	}
-	_, err := d.kernel.Ensure(ctx, d.endpointState(n, e))
-	return err
+	return d.nameLeases(ctx, n, e)
 }
 
 // askNamesSoon makes WatchNames ask about a network. d.mu is held.

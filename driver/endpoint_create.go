@@ -151,7 +151,7 @@ func (d *Driver) completeEndpoint(n *network, rec *record.Endpoint) error {
 // undoes the earlier ones. The call may be repeated. The caller has locked the network with lockForEndpoint.
 func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endpoint, name string) error {
 	rec.Created = d.now().UTC()
-	if _, ovs := n.rec.Options.OVS(); ovs {
+	if n.rec.Options.OVS() != "" {
 		rec.Container = name
 	}
 	if n.traits.Spans {

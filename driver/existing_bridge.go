@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -17,11 +18,8 @@ func (d *Driver) parseNetwork(ctx context.Context, id string, raw map[string]any
 	if err != nil {
 		return n, err
 	}
-	if _, ok := n.Options.OVS(); ok {
-		return n, nil
-	}
 	if n.Options.Bridge != "" {
-		return n, d.isFree(ctx, id, n.Options.Bridge)
+		return n, d.isFree(ctx, id, cmp.Or(n.Options.OVS(), n.Options.Bridge))
 	}
 	name := n.Options.BridgeName
 	if name == "" {

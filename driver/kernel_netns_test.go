@@ -30,6 +30,7 @@ type machine struct {
 	nets, eps *store.Bolt
 	faults    *faults   // nil: the process does not end early
 	now       time.Time // of the last start
+	ovsdb     string    // the socket of Open vSwitch, if it has one
 }
 
 func newHost(tb testing.TB) *machine {
@@ -54,7 +55,7 @@ func newHostWith(tb testing.TB, f *faults) *machine {
 
 func (h *machine) start() {
 	h.t.Helper()
-	k, err := realkernel.New(realkernel.Config{Log: quiet(), Admits: func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) bool {
+	k, err := realkernel.New(realkernel.Config{Log: quiet(), OVSDB: h.ovsdb, Admits: func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) bool {
 		return h.d.Admits(client, proto, to)
 	}})
 	if err != nil {

@@ -1,13 +1,12 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/weftnet/weft/driver/parent"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/datapath"
 )
 
 // completeNetwork fills in settings that the request leaves open. old is the network with the same ID, if
@@ -27,7 +26,7 @@ func (d *Driver) completeNetwork(ctx context.Context, rec *record.Network, old *
 		rec.MTU = old.rec.MTU // the path may have changed since
 	case t.Parent: // the parent's, as of each container's start
 	default:
-		mtu, err := d.defaultMTU(ctx, strings.TrimPrefix(rec.Options.Bridge, datapath.OVS))
+		mtu, err := d.defaultMTU(ctx, cmp.Or(rec.Options.OVS(), rec.Options.Bridge))
 		if err != nil {
 			return fmt.Errorf("%w; set one with -o mtu=1500", err)
 		}

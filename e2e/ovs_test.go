@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -96,6 +97,38 @@ func TestOVS(t *testing.T) {
 	if port := v.ctl(t, "--bare", "--columns=name", "find", "interface", "external_ids:endpoint="+id); v.ctl(t, "get", "port", port, "tag") != "10" {
 		t.Errorf("port %s is not in VLAN 10", port)
 	}
+	e.refuses(t, []string{"use the container's own address"}, "run", "--name", "open", "--network", "slow", "-p", "8080:80", image)
+	says := func(words string, args ...string) {
+		t.Helper()
+		if out, err := e.weft(t, args...); !strings.Contains(fmt.Sprint(out, err), words) {
+			t.Errorf("weft %s: no %q in %s %v", args, words, out, err)
+		} else {
+			t.Log(out, err)
+		}
+	}
+	says("ovs:br0", "status")
+	says("what Open vSwitch does", "explain", "one", "two:80")
+	says("use the container's own address", "publish", "one", "8080:80")
+	says("", "doctor")
+
+	// With the host's card in the bridge, containers are on the LAN.
+	v.ctl(t, "add-port", "br0", e.lan.card)
+	e.net(t, "ip", "addr", "flush", "dev", e.lan.card)
+	e.net(t, "ip", "addr", "add", host4+"/24", "dev", "br0")
+	e.net(t, "ip", "link", "set", "br0", "up")
+	server := e.lan.dhcpHost(t)
+	e.leaseNetwork(t, "lan", "br0", "-o", "bridge=ovs:br0")
+	e.run(t, "leased", "--network", "lan")
+	at := e.addresses(t, "leased", "lan")[0]
+	if !strings.Contains(server.log(t), at) {
+		t.Errorf("%s is not from the DHCP server", at)
+	}
+	e.sees(t, e.machine, at+":80", "leased")
+	says("what Open vSwitch does", "explain", "host", "leased:80")
+	says("", "explain", "host", "two:80")
+	says("", "explain", "leased", "two:80")
+	says("", "ping", "host", "leased")
+	v.ctl(t, "del-port", e.lan.card)
 	e.checkIdle(t)
 	e.removeAll(t)
 	e.checkClean(t)

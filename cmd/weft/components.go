@@ -112,8 +112,12 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 	admits := func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) bool {
 		return p.driver.Admits(client, proto, to) // p.driver is set below, before any port is published
 	}
-	if p.kernel, err = kernel.New(kernel.Config{Instance: s.instance, Unguarded: s.guard == "off", Admits: admits, Log: log,
-		OVSDB: filepath.Join(s.state, "ovsdb.sock"), OVSDBOnHost: filepath.Join(stateOnHost(s.state), "ovsdb.sock")}); err != nil {
+	ovsdb := filepath.Join(s.state, "ovsdb.sock")
+	onHost := ovsdb
+	if id := managedPluginID("/proc/self/mountinfo", s.state); id != "" {
+		onHost = "$(docker info -f '{{.DockerRootDir}}')/plugins/" + id + "/propagated-mount/ovsdb.sock"
+	}
+	if p.kernel, err = kernel.New(kernel.Config{Instance: s.instance, Unguarded: s.guard == "off", Admits: admits, OVSDB: ovsdb, OVSDBOnHost: onHost, Log: log}); err != nil {
 		return p, err
 	}
 	if s.store.Endpoints != "" {

@@ -48,14 +48,6 @@ func (d *daemon) autoRestore(ctx context.Context) {
 	})
 }
 
-// stateOnHost returns the state directory as a user writes it in the host's shell.
-func stateOnHost(state string) string {
-	if id := managedPluginID("/proc/self/mountinfo", state); id != "" {
-		return "$(docker info -f '{{.DockerRootDir}}')/plugins/" + id + "/propagated-mount"
-	}
-	return state
-}
-
 // managedPluginID returns the plugin's ID in the engine, taken from the source path of its state mount, or "" if
 // the engine did not start the plugin.
 func managedPluginID(mountinfo, state string) string {

@@ -17,10 +17,14 @@ type Bridge struct{}
 
 // Traits implements Backend.
 func (Bridge) Traits(n record.Network) Traits {
-	if br, ok := n.Options.OVS(); ok {
-		return ovsTraits(n, br)
+	t := Traits{LAN: n.Options.Bridge, Gateway: hasEgress(n), MeetsHost: true}
+	if br := n.Options.OVS(); br != "" {
+		t.LAN, t.Closed = br, errors.New("the host does not forward to containers in Open vSwitch; use the container's own address")
+		if n.Options.VLAN != 0 { // the bridge's own interface is not in the VLAN; the host may have this one
+			t.LAN = fmt.Sprintf("%.10s.%d", br, n.Options.VLAN)
+		}
 	}
-	return Traits{LAN: n.Options.Bridge, Gateway: hasEgress(n), MeetsHost: true}
+	return t
 }
 
 // hasEgress reports whether weft provides the network's egress. Egress may still be empty.
@@ -56,7 +60,7 @@ func (Bridge) Validate(n *record.Network) error {
 	if err := checkExisting(*n); err != nil {
 		return err
 	}
-	return cmp.Or(checkOVS(*n), checkVia(*n), checkPolicy(*n), checkEgressAllow(*n), checkDiscovery(*n), checkDNS(*n), checkRoutes(*n))
+	return cmp.Or(CheckOVS(*o), checkVia(*n), checkPolicy(*n), checkEgressAllow(*n), checkDiscovery(*n), checkDNS(*n), checkRoutes(*n))
 }
 
 // checkEgress fills in the default egress and rejects options that have no effect with it.
@@ -130,7 +134,7 @@ func (b Bridge) Network(n record.Network) datapath.State {
 	br := b.link(n)
 	if n.Options.Bridge != "" {
 		s.Bridges = []datapath.Bridge{{Name: br, Existing: true}}
-		if _, ok := n.Options.OVS(); ok { // its frames pass no firewall of the host
+		if n.Options.OVS() != "" { // its frames pass no firewall of the host
 			return datapath.State{Bridges: s.Bridges}
 		}
 		if n.Options.ICC {
@@ -178,8 +182,8 @@ func (b Bridge) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 		Name: record.HostEnd(e.ID), Peer: record.PeerEnd(e.ID), Master: b.link(n), MTU: cmp.Or(e.MTU, n.FirstMTU()), PeerMAC: e.MAC,
 		Isolated: !n.Options.ICC, Hairpin: e.Hairpin,
 	}}}
-	if br, ok := n.Options.OVS(); ok {
-		return ovsEndpoint(n, e, br, s.Veths[0])
+	if n.Options.OVS() != "" {
+		return ovsEndpoint(n, e, s.Veths[0])
 	}
 	existing := n.Options.Bridge != ""
 	for _, a := range e.Addrs {

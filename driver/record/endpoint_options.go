@@ -47,8 +47,7 @@ var endpointOptions = map[string]endpointOption{
 	"priority":          {switched, ofEndpoint(setPriority)},
 	"allowed_addresses": {switched, setAllowed},
 	"antispoof":         {switched, setEndpointAntispoof},
-	"vlan":              {bridgeOnly, func(o *EndpointOptions, v string) error { return o.VLANs.setTag(v) }},
-	"trunks":            {bridgeOnly, func(o *EndpointOptions, v string) error { return o.VLANs.setTrunks(v) }},
+	"vlan":              {bridgeOnly, func(o *EndpointOptions, v string) error { return setVLAN(&o.VLAN, v) }},
 	"mac":               {nil, setMAC},
 }
 
@@ -60,7 +59,7 @@ type EndpointOptions struct {
 	Groups      []string // for the network's policy
 	Rates       Rates
 	Sender      Sender
-	VLANs       VLANs
+	VLAN        int
 	MAC         datapath.MAC // the zero MAC: the engine or weft chooses it
 }
 

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -30,7 +31,8 @@ type Options struct {
 	// one.
 	Bridge     string `json:",omitempty"`
 	BridgeName string `json:",omitempty"`
-	VLANs      VLANs  `json:",omitzero"` // of the ports in a bridge of Open vSwitch
+	VLAN       int    `json:",omitempty"` // in Open vSwitch: of untagged frames
+	Trunks     []int  `json:",omitempty"` // and of tagged ones
 	ICC        bool   // containers of the network may talk to each other
 	Masquerade bool
 	// HostBinding is the host address of published ports that name none.
@@ -136,6 +138,14 @@ func (o Options) Gateway(f Family) GatewayMode {
 	return o.Gateway6
 }
 
+// OVS returns the network's bridge in Open vSwitch, or "".
+func (o Options) OVS() string {
+	if name, ok := strings.CutPrefix(o.Bridge, datapath.OVS); ok {
+		return name
+	}
+	return ""
+}
+
 // Host returns the configured source address for one family, or the zero Addr.
 func (o Options) Host(f Family) netip.Addr {
 	if f == IPv4 {
@@ -215,10 +225,10 @@ var options = map[string]option{
 
 	"bridge": {bridgeOnly, func(s *settings, v string) error {
 		s.Bridge = v
-		return checkLinkName(strings.TrimPrefix(v, datapath.OVS), 15)
+		return checkLinkName(cmp.Or(s.OVS(), v), 15)
 	}},
-	"vlan":   {bridgeOnly, func(s *settings, v string) error { return s.VLANs.setTag(v) }},
-	"trunks": {bridgeOnly, func(s *settings, v string) error { return s.VLANs.setTrunks(v) }},
+	"vlan":   {bridgeOnly, func(s *settings, v string) error { return setVLAN(&s.VLAN, v) }},
+	"trunks": {bridgeOnly, func(s *settings, v string) (err error) { s.Trunks, err = parseVLANs(v, 4094); return err }},
 	OptionBridgeName: {bridgeOnly, func(s *settings, v string) error {
 		s.BridgeName = v
 		return checkLinkName(v, 15)
@@ -331,9 +341,7 @@ func ParseNetworkOptions(raw map[string]any, modes []string, mode string) (Netwo
 	if a, b := generic["vni"], generic["com.docker.network.driver.overlay.vxlanid_list"]; a != "" && b != "" && a != b {
 		return n, fmt.Errorf("options vni=%s and com.docker.network.driver.overlay.vxlanid_list=%s: they conflict; remove one", a, b)
 	}
-	if _, ovs := s.OVS(); ovs && generic["antispoof"] == "" {
-		s.NoAntispoof = true
-	}
+	s.NoAntispoof = s.NoAntispoof || s.OVS() != "" && generic["antispoof"] == ""
 	n.Internal = n.Internal || s.internal
 	n.Options = s.Options
 	return n, checkVia(n)

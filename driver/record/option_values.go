@@ -110,3 +110,20 @@ func setEgressAllow(s *settings, v string) (err error) {
 	s.EgressAllow, err = allowlist.Parse(v)
 	return err
 }
+
+// parseVLANs reads at most most VLANs, and sorts them. A plus separates them too, because --network splits at commas.
+func parseVLANs(text string, most int) (list []int, err error) {
+	for word := range strings.SplitSeq(strings.ReplaceAll(text, "+", ","), ",") {
+		n, err := strconv.Atoi(strings.TrimSpace(word))
+		if list = append(list, n); err != nil || n < 1 || n > 4094 || len(list) > most {
+			return []int{0}, fmt.Errorf("%q is not valid; write a VLAN from 1 to 4094, and trunks as 10,20 or 10+20", Clip(text))
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(list))), nil
+}
+
+func setVLAN(to *int, text string) error {
+	list, err := parseVLANs(text, 1)
+	*to = list[0]
+	return err
+}

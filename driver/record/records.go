@@ -122,10 +122,9 @@ type Endpoint struct {
 	Routes  []Route  `json:",omitempty"`
 	LeftOut []string `json:",omitempty"`
 	// Labels are what the address server says of the container's port in a switch, such as iface-id.
-	Labels map[string]string `json:",omitempty"`
-	// VLANs are those that the user set for this endpoint, and Container is the name that its port in Open vSwitch shows.
-	VLANs     VLANs  `json:",omitzero"`
-	Container string `json:",omitempty"`
+	Labels    map[string]string `json:",omitempty"`
+	VLAN      int               `json:",omitempty"` // in Open vSwitch, instead of the network's
+	Container string            `json:",omitempty"` // the name that its port there shows
 	// Service is how clients reach the container besides its own address.
 	Service Service `json:",omitzero"`
 	// Groups are the container's policy groups, sorted: its own, or else the network's default.

@@ -284,3 +284,19 @@ func (f Forward) Key() Forward {
 // Key returns the fields that identify the entry in the kernel, without the MAC, which can be
 // replaced.
 func (n Neighbor) Key() Neighbor { return Neighbor{Link: n.Link, Addr: n.Addr} }
+
+// OVS starts the name of a Bridge of Open vSwitch. Alone, it is the Master of a Veth with an OVSPort.
+const OVS = "ovs:"
+
+// OVSPort makes the host's end of a veth pair a port in a bridge of Open vSwitch.
+type OVSPort struct {
+	Name, Bridge   string
+	Tag            int               // the VLAN of untagged frames; 0 leaves it to the switch's controller
+	Trunks         []int             // the VLANs of tagged frames, sorted
+	IDs            map[string]string // the interface's external_ids; other programs may add their own
+	Shaped, Marked bool              // the link has a Shaper's queue, a Marker; not compared
+}
+
+func (p OVSPort) String() string {
+	return fmt.Sprintf("ovs port %s in %s tag %d trunks %v external_ids %q", p.Name, p.Bridge, p.Tag, p.Trunks, p.IDs)
+}

@@ -3,9 +3,11 @@ package explain
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/health"
 	"github.com/weftnet/weft/internal/kernel/look"
 )
@@ -48,6 +50,13 @@ func (w *pathCheck) onParent(s Side) bool {
 	return ok && in.Kind != "veth"
 }
 
+// inOVS reports whether a container's link is a port of Open vSwitch.
+func (w *pathCheck) inOVS(s Side) bool {
+	e, _ := s.endpoint()
+	n, known := w.network(e.Network)
+	return known && strings.HasPrefix(n.Link, datapath.OVS)
+}
+
 // checkHostLink checks that a container's parent, or its veth and bridge, are up and connected.
 func (w *pathCheck) checkHostLink(s Side) {
 	in, out, ok := w.hostLink(s)
@@ -70,6 +79,8 @@ func (w *pathCheck) checkHostLink(s Side) {
 	bridge, ok := w.Host.Link(out.Master)
 	n, known := w.network(e.Network)
 	switch {
+	case w.inOVS(s): // its master is ovs-system, which is down, or none
+		w.pass("host", "%s leads to %s in %s; weft does not see what Open vSwitch does with its frames: ovs-vsctl show", out.Name, in.Name, s.Name)
 	case !ok && known:
 		w.block("host", cause{PortMissing, out.Name, fmt.Sprintf("%s, the host's end of %s in %s, is not a port of bridge %s", out.Name, in.Name, s.Name, n.Link),
 			w.repairRemedy(fmt.Sprintf("ip link set %s master %s", out.Name, n.Link))})
@@ -224,7 +235,7 @@ func (w *pathCheck) checkHostRoutes() {
 	}{{w.From, w.Back}, {w.To, w.Host.Route}} {
 		in, _, ok := w.hostLink(x.side)
 		l, ok2 := w.ingressLink(x.side)
-		if !ok || !ok2 || in.Kind != "veth" || x.r.Link == l.Index {
+		if !ok || !ok2 || in.Kind != "veth" || x.r.Link == l.Index || w.inOVS(x.side) {
 			continue
 		}
 		leads := "it has none"

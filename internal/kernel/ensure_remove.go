@@ -226,8 +226,7 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	if s.Markers, err = k.markers.Owned(ctx, names); err != nil {
 		return datapath.State{}, err
 	}
-	s.OVSPorts, can = k.ovs.Owned(ctx)
-	s.NoOVS = !can
+	k.ovs.Owned(ctx, &s)
 	// Not earlier: setting them repairs a damaged table, and the caller must see and log the
 	// damage first.
 	if err := k.setUplinks(ctx, all); err != nil {

@@ -104,7 +104,7 @@ func New(c Config) (_ *Kernel, err error) {
 		k.links.Close()
 		return nil, err
 	}
-	k.ovs = &ovs.Switch{Socket: c.OVSDB, OnHost: c.OVSDBOnHost, Instance: in.Name, Links: k.links}
+	k.ovs = &ovs.Switch{Socket: c.OVSDB, OnHost: c.OVSDBOnHost, Instance: in.Name, Index: k.links.Index, NoOffload: k.links.NoOffload}
 	k.sockets = ports.NewSockets(ports.Config{Log: c.Log, Admits: k.admits(c.Admits)})
 	k.flows = newFlows(c.Log, k.links.AddressesOf)
 	// While there was no table, packets went to the held sockets.

@@ -3,6 +3,7 @@ package kernel
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -30,6 +31,9 @@ func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 	have.Forward4, have.Forward6, have.SourceMarks, have.Hook = false, false, false, false
 	if err := k.Remove(ctx, have); err != nil {
 		return nil, err
+	}
+	if have.NoOVS && slices.ContainsFunc(have.Veths, func(v datapath.Veth) bool { return v.Master == datapath.OVS }) {
+		k.log.Warnf("ports may be left in Open vSwitch; to list them: ovs-vsctl find port external_ids:weft-instance=%s", k.instance.Name)
 	}
 	var removed []string
 	if text := strings.TrimSpace(have.String()); text != "" {
