@@ -310,7 +310,7 @@ func TestOVSLabelsAndRepair(t *testing.T) {
 		"set interface P external_ids:attached-mac=none", "del-port P -- add-port br1 P external_ids:weft-instance=local"} {
 		h.ctl(strings.ReplaceAll(damage, "P", a.port))
 		h.mends(damage)
-		h.shows("port-to-br "+a.port+" -- get port "+a.port+" tag trunks -- "+ids(a, "iface-id")+" -- --bare --columns=type list qos", "br0 7 [] mine linux-noop")
+		h.shows("port-to-br "+a.port+" -- get port "+a.port+" tag trunks -- "+ids(a, "iface-id")+" -- --columns=type list qos", "br0 7 [] mine type : linux-noop")
 	}
 
 	// A port of that name that somebody else added is theirs.
