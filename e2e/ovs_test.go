@@ -93,6 +93,7 @@ func TestOVS(t *testing.T) {
 	e.run(t, "one", "--network", "slow")
 	e.run(t, "two", "--network", "name=slow,driver-opt=rate_in=20mbit")
 	e.sendsAt(t, "one", "two", 20e6)
+	e.run(t, "apart", "--network", "name=slow,driver-opt=vlan=11")
 	id := e.must(t, "inspect", "-f", "{{.NetworkSettings.Networks.slow.EndpointID}}", "one")
 	if port := v.ctl(t, "--bare", "--columns=name", "find", "interface", "external_ids:endpoint="+id); v.ctl(t, "get", "port", port, "tag") != "10" {
 		t.Errorf("port %s is not in VLAN 10", port)
@@ -100,16 +101,14 @@ func TestOVS(t *testing.T) {
 	e.refuses(t, []string{"use the container's own address"}, "run", "--name", "open", "--network", "slow", "-p", "8080:80", image)
 	says := func(words string, args ...string) {
 		t.Helper()
-		if out, err := e.weft(t, args...); !strings.Contains(fmt.Sprint(out, err), words) {
+		if out, err := output(e.inside(append([]string{"env", "DOCKER_HOST=unix://" + e.socket(), suite.weft}, args...)...)); !strings.Contains(fmt.Sprintf("%s%v", out, err), words) {
 			t.Errorf("weft %s: no %q in %s %v", args, words, out, err)
-		} else {
-			t.Log(out, err)
 		}
 	}
-	says("ovs:br0", "status")
-	says("what Open vSwitch does", "explain", "one", "two:80")
+	says("bridge=ovs:br0", "status")
+	says("what Open vSwitch does", "explain", "--detail", "one", "two:80")
+	says("ovs-vsctl show", "explain", "one", "apart:80")
 	says("use the container's own address", "publish", "one", "8080:80")
-	says("", "doctor")
 
 	// With the host's card in the bridge, containers are on the LAN.
 	v.ctl(t, "add-port", "br0", e.lan.card)
@@ -124,10 +123,7 @@ func TestOVS(t *testing.T) {
 		t.Errorf("%s is not from the DHCP server", at)
 	}
 	e.sees(t, e.machine, at+":80", "leased")
-	says("what Open vSwitch does", "explain", "host", "leased:80")
-	says("", "explain", "host", "two:80")
-	says("", "explain", "leased", "two:80")
-	says("", "ping", "host", "leased")
+	says("host reaches leased:80.\n<nil>", "explain", "host", "leased:80")
 	v.ctl(t, "del-port", e.lan.card)
 	e.checkIdle(t)
 	e.removeAll(t)

@@ -85,6 +85,12 @@ func notable(n record.Network) map[string]string {
 	if o.Encrypted != "" {
 		m["encrypted"] = string(o.Encrypted)
 	}
+	if o.OVS() != "" {
+		m["bridge"] = o.Bridge
+	}
+	if o.VLAN != 0 {
+		m["vlan"] = fmt.Sprint(o.VLAN)
+	}
 	if o.Parent != "" {
 		m["parent"] = o.Parent
 	}

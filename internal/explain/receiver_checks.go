@@ -134,6 +134,9 @@ func (w *pathCheck) checkAnswered() {
 		w.block("host", cause{NoAnswerElsewhere, w.To.Addr.String(), fmt.Sprintf("the packet left by %s for %s, and no answer came back", parent.Name, to),
 			fmt.Sprintf("check that %s forwards it, and that %s is running", to, w.To.Addr)})
 		return
+	case w.inOVS(w.From) || w.inOVS(w.To):
+		w.block("host", cause{Unexplained, "", "the probe got no answer, and weft does not see into Open vSwitch", "compare the ports' tags in ovs-vsctl show, and check the controller's rules"})
+		return
 	case w.passed(AtHost, false, "arrived", "sent"):
 		last = "it was last seen on this host"
 	case w.passed(AtFrom, false, "left"):
