@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -170,6 +171,9 @@ func TestPipeworkRows(t *testing.T) {
 			if typed != other.typed {
 				t.Errorf("row %s says %q, but %s in %s covers %q", row, typed, other.test, other.dir, other.typed)
 			}
+			if !hasTest(t, other.dir, other.test) {
+				t.Errorf("row %s: %s has no %s", row, other.dir, other.test)
+			}
 		case !strings.HasPrefix(page.cells[row], "no: ") || typed != "":
 			t.Errorf("row %s has no test; add it to pipeworkRuns or pipeworkElsewhere", row)
 		}
@@ -177,6 +181,19 @@ func TestPipeworkRows(t *testing.T) {
 	if all := len(pipeworkRuns) + len(pipeworkElsewhere); tested != all {
 		t.Errorf("%d rows have a test, but there are tests for %d", tested, all)
 	}
+}
+
+// hasTest reports whether a package declares a test.
+func hasTest(t *testing.T, dir, name string) bool {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join("..", dir, "*_test.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(files, func(file string) bool {
+		b, err := os.ReadFile(file)
+		return err == nil && strings.Contains(string(b), "\nfunc "+name+"(")
+	})
 }
 
 // TestPipework types the page's two commands with each row's options, for a container that runs all the time.
