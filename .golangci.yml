@@ -115,7 +115,7 @@ linters:
             - {pkg: go.etcd.io, desc: only internal/store touches the disk}
         wire:
           list-mode: lax
-          files: ["$all", "!$test", "!**/internal/plugin/**", "!**/internal/admin/**", "!**/internal/egress/**", "!**/internal/engine/**", "!**/internal/metrics/**", "!**/internal/page/**", "!**/internal/upgrade/**", "!**/internal/web/**", "!**/contrib/**", "!**/e2e/**"]
+          files: ["$all", "!$test", "!**/internal/plugin/**", "!**/internal/admin/**", "!**/internal/egress/**", "!**/internal/engine/**", "!**/internal/metrics/**", "!**/internal/page/**", "!**/internal/upgrade/**", "!**/internal/web/**", "!**/ipam/stock/**", "!**/contrib/**", "!**/e2e/**"]
           deny:
             - {pkg: net/http, desc: only these packages speak HTTP}
         outside:

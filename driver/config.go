@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/internal/store"
 )
@@ -123,6 +124,10 @@ type IPAM struct {
 	SetContainerName func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, name string) error
 	// DHCPSettings returns the settings that a DHCP server sent with an address of a subnet.
 	DHCPSettings func(lan string, subnet netip.Prefix, a netip.Addr) (lease.Settings, bool)
+	// Served reports whether an address server grants the addresses of a subnet; nil: none does. It does not block.
+	Served func(subnet netip.Prefix) bool
+	// Bind tells the address server, if there is one, who has an address of a subnet, and returns the labels.
+	Bind func(context.Context, ipamapi.Request) (map[string]string, error)
 	// Assigned passes on which endpoint has an address, and its MAC address unless that is
 	// zero. It does not block.
 	Assigned func(lan string, subnet netip.Prefix, a netip.Addr, endpointID string, mac datapath.MAC)

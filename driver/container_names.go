@@ -40,7 +40,7 @@ func (d *Driver) requestedBy(n record.Network, e record.Endpoint) string {
 
 // needsNames reports whether a network has a use for the names of its containers. d.mu is held.
 func (d *Driver) needsNames(n *network) bool {
-	return n.hasAdded() || n.mayLease() || n.answersDNS()
+	return n.hasAdded() || n.mayLease() || n.answersDNS() || d.served(n.rec)
 }
 
 // applyName does what depends on a container's name, after the engine's socket has told it. The endpoint is locked.

@@ -5,9 +5,9 @@ import "context"
 // mayLease reports whether a DHCP server may have leased the network's addresses. Only the IPAM knows whether one has.
 func (n *network) mayLease() bool { return n.traits.LAN != "" }
 
-// nameLeases passes the name of an endpoint's container to the IPAM, for the DHCP server. The endpoint is locked.
+// nameLeases passes the name of an endpoint's container to the IPAM, for the DHCP or address server. The endpoint is locked.
 func (d *Driver) nameLeases(ctx context.Context, n *network, e *endpoint) (err error) {
-	if !n.mayLease() || !e.holds() { // otherwise, the addresses may be another container's already
+	if !n.mayLease() && !d.served(n.rec) || !e.holds() { // otherwise, the addresses may be another container's already
 		return nil
 	}
 	for _, a := range e.rec.Addrs {

@@ -30,6 +30,9 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 		if err := d.prepareAddresses(ctx, r); err != nil {
 			return none, err
 		}
+		if err := d.bindAddresses(ctx, &r); err != nil {
+			return none, err
+		}
 	}
 	if err := d.applyDHCPSettings(ctx, r.netRec, &r.rec); err != nil {
 		return none, err
@@ -47,12 +50,12 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 
 // endpointRequest is a parsed CreateEndpoint request.
 type endpointRequest struct {
-	n           *network        // not locked
-	netRec      record.Network  // a copy of n.rec, for use until n is locked
-	rec         record.Endpoint // the new endpoint
-	dhcpOptions map[string]string
-	name        string // the container's, if the engine told the IPAM
-	repeated    bool   // the network already has an endpoint with this ID
+	n        *network        // not locked
+	netRec   record.Network  // a copy of n.rec, for use until n is locked
+	rec      record.Endpoint // the new endpoint
+	options  record.EndpointOptions
+	name     string // the container's, if the engine told the IPAM
+	repeated bool   // the network already has an endpoint with this ID
 }
 
 // parseEndpoint looks up the network of a request and parses the request.
@@ -68,7 +71,7 @@ func (d *Driver) parseEndpoint(req plugin.CreateEndpointRequest) (r endpointRequ
 	if r.n == nil {
 		return r, unknownNetwork(req.NetworkID)
 	}
-	r.rec, r.dhcpOptions, err = request.Endpoint(r.netRec, r.n.traits, req)
+	r.rec, r.options, err = request.Endpoint(r.netRec, r.n.traits, req)
 	if err == nil {
 		r.name = d.requestedBy(r.netRec, r.rec)
 	}
@@ -89,12 +92,12 @@ func (d *Driver) prepareAddresses(ctx context.Context, r endpointRequest) error 
 	if r.n.traits.ParentMAC {
 		mac = datapath.MAC{} // the endpoint cannot choose it
 	}
-	if mac == (datapath.MAC{}) && r.dhcpOptions == nil {
+	if mac == (datapath.MAC{}) && r.options.DHCPOptions == nil {
 		return nil
 	}
 	for _, a := range r.rec.Addrs {
 		s, _ := r.netRec.Subnet(a.Addr())
-		if err := d.ipam.SetDHCPClient(ctx, lan, s.Pool, a.Addr(), mac, r.dhcpOptions); err != nil {
+		if err := d.ipam.SetDHCPClient(ctx, lan, s.Pool, a.Addr(), mac, r.options.DHCPOptions); err != nil {
 			return err
 		}
 	}

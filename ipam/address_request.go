@@ -38,7 +38,11 @@ type addressRequest struct {
 	// have no claim, because the claim is deleted with the network of the host that wrote it.
 	used func(netip.Addr) string
 	// blocks says which addresses this host owns; nil means all.
-	blocks *divided.Ledger
+	blocks interface {
+		Owns(netip.Addr) bool
+		After(netip.Addr) netip.Addr
+		Assigns(netip.Addr, book.Kind) bool
+	}
 	// relist is called when no address is free, before a name loses its binding. It reads the claims of other hosts
 	// again, or obtains blocks from them. It is nil if there are no other hosts.
 	relist func(context.Context, *pool) error

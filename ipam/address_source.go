@@ -30,6 +30,9 @@ func (i *IPAM) authority(k space.Pool) authority {
 	if k.Divided() {
 		return dividedSpace{local{i}}
 	}
+	if k.Served() { // it asks the server before it takes a lock, and releases in the background
+		return addressServer{local{i}}
+	}
 	return [places]authority{atDisk: local{i}, atCluster: sharedSpace{i}, atServer: dhcpServer{local{i}}}[placeOf(k)]
 }
 

@@ -54,8 +54,8 @@ func (i *IPAM) RequestPool(ctx context.Context, req ipam.RequestPoolRequest) (ip
 	if err != nil {
 		return ipam.RequestPoolResponse{}, err
 	}
-	if r.Options.DHCP != "" {
-		return i.answerDHCPPool(ctx, r)
+	if r.Options.DHCP != "" || r.Options.Server.URL != "" {
+		return i.answerFromServer(ctx, r)
 	}
 	if r.Shared() && i.divides {
 		r.Space = space.Divided(r.SpaceName())
@@ -90,14 +90,17 @@ func (i *IPAM) Answer(ctx context.Context, from string, question []byte) []byte 
 // route. The driver learns the subnet from the gateway's mask.
 const anyPool = "0.0.0.0/0"
 
-// answerDHCPPool creates a pool with DHCP. If the answer cannot name the subnet, the driver learns it
-// from the gateway's mask.
-func (i *IPAM) answerDHCPPool(ctx context.Context, r options.Request) (ipam.RequestPoolResponse, error) {
+// answerFromServer creates a pool with DHCP or an address server. If the answer cannot name the subnet, the driver
+// learns it from the gateway's mask.
+func (i *IPAM) answerFromServer(ctx context.Context, r options.Request) (ipam.RequestPoolResponse, error) {
 	resp := ipam.RequestPoolResponse{Data: map[string]string{}}
-	if i.dhcp.Servers == nil {
+	request := i.requestDHCPPool
+	if r.Options.DHCP == "" {
+		request = i.requestServerPool
+	} else if i.dhcp.Servers == nil {
 		return resp, errors.New("ipam option dhcp: this plugin was built without DHCP; leave it out")
 	}
-	id, router, err := i.requestDHCPPool(ctx, r)
+	id, router, err := request(ctx, r)
 	if err != nil {
 		return resp, err
 	}

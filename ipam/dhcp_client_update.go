@@ -80,9 +80,17 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	return p.leases.Put(ctx, l)
 }
 
-// Lease returns the lease of an address of a network on a LAN; false if it has none.
+// Lease returns the lease of an address of a network on a LAN; false if it has none. An address server's
+// MTU and routes come in the same form.
 func (i *IPAM) Lease(lan string, prefix netip.Prefix, a netip.Addr) (dhcp.Lease, bool) {
 	p, l := i.leased(lan, prefix, a)
+	if s := i.StockOf(prefix, a); p == nil && s != nil {
+		l.MTU = s.Settings().MTU
+		for _, r := range s.Settings().Routes {
+			l.Routes = append(l.Routes, dhcp.Route{To: r.Destination, Via: r.NextHop})
+		}
+		return l, true
+	}
 	return l, p != nil
 }
 

@@ -9,8 +9,12 @@ import (
 
 // SetContainerName gives the lease of an address the host name that belongs to a container, whose name became known only
 // after the address was leased. It does not wait for the server: it makes the lease due, and the extension carries the
-// name. Nothing else about the client changes. lan is the link of the network's LAN.
+// name. Nothing else about the client changes. lan is the link of the network's LAN. An address server learns the
+// name in the same way.
 func (i *IPAM) SetContainerName(ctx context.Context, lan string, prefix netip.Prefix, a netip.Addr, name string) error {
+	if s := i.StockOf(prefix, a); s != nil {
+		return s.Name(ctx, a, name)
+	}
 	p, _ := i.leased(lan, prefix, a)
 	if p == nil {
 		return nil

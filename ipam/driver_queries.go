@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"net"
 	"net/netip"
 	"slices"
 
@@ -142,7 +143,7 @@ func (i *IPAM) Source(prefix netip.Prefix) (alone netip.Prefix, space string) {
 	return alone, "/"
 }
 
-// macOf returns the MAC address of a taken address, from its lease or reservation.
+// macOf returns the MAC address of a taken address, from its lease, its reservation or the address server.
 func (p *pool) macOf(a netip.Addr) (options.MAC, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -156,5 +157,9 @@ func (p *pool) macOf(a netip.Addr) (options.MAC, bool) {
 		return l.Station.MAC, true
 	}
 	r, _ := p.Reservation(p.ReservedFor(a))
+	if r.MAC == (options.MAC{}) && p.stock != nil {
+		mac, _ := net.ParseMAC(p.stock.MAC(a)) // there may be none
+		copy(r.MAC[:], mac)
+	}
 	return r.MAC, r.MAC != options.MAC{}
 }

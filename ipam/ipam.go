@@ -18,6 +18,7 @@ import (
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
+	"github.com/weftnet/weft/ipam/stock"
 )
 
 // records is this host's store. It has to carry out writes in the order of the calls, including
@@ -59,6 +60,9 @@ type Config struct {
 	Elsewhere func(netip.Prefix) func(netip.Addr) (host string, ok bool)
 	// DHCP asks the DHCP servers of LANs. nil: DHCP is not available.
 	DHCP leases.Servers
+	// State is the directory with the sockets and tokens of address servers. Label passes on labels that came late.
+	State string
+	Label stock.Labeler
 	// Pools has the ranges for automatic pools. An IP family without a range uses the defaults.
 	Pools []options.Range
 	// Shared is the cluster's store, for address spaces that its hosts share. nil: there is no
@@ -103,6 +107,7 @@ type IPAM struct {
 	divided     *divided.Host
 	divides     bool // this host has peers, so shared spaces are divided
 	dhcp        *leases.Host
+	stocks      *stock.Host
 	stray       map[space.Pool]*leases.Book // leases of deleted pools, to be released; guarded by the changes of atServer
 	latest      space.Pool                  // the DHCP pool created last; guarded in the same way
 	now         func() time.Time
@@ -156,6 +161,9 @@ func New(c Config) (*IPAM, error) {
 		},
 	})
 	i.dhcp = leases.New(c.DHCP, c.Store, c.Log, i.clock, i.books)
+	i.stocks = &stock.Host{
+		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: stock.CallTime, Disk: c.Store, Label: c.Label, Now: i.clock, Log: c.Log, Wake: make(chan struct{}, 1),
+	}
 	i.auxWaitTime = auxWaitTime
 	i.shared = claims.NewHost(c.HostID, c.HostName, c.Shared, c.Store)
 	for n := range i.cleanups {

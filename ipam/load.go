@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/networks"
 	"github.com/weftnet/weft/ipam/space"
+	"github.com/weftnet/weft/ipam/stock"
 )
 
 // Readable returns an error if this release cannot decode a record of the IPAM. It changes nothing.
@@ -24,7 +25,7 @@ func Readable(ctx context.Context, s disk.Store) error {
 				return err
 			}
 		}
-		return cmp.Or(disk.Check(r), leases.Check(r), divided.Check(r))
+		return cmp.Or(disk.Check(r), leases.Check(r), divided.Check(r), stock.Check(r))
 	})
 }
 
@@ -52,7 +53,7 @@ func (i *IPAM) Load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := i.divided.Load(ctx); err != nil {
+	if err := cmp.Or(i.divided.Load(ctx), i.stocks.Load(ctx)); err != nil {
 		return err
 	}
 	pools := map[space.Pool]*pool{}

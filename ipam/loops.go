@@ -13,6 +13,7 @@ func (i *IPAM) Loops() map[string]func(context.Context) error {
 		"freeing addresses":                     i.clean(atDisk),
 		"freeing addresses of the cluster":      i.clean(atCluster),
 		"releasing leases":                      i.clean(atServer),
+		"updating address servers":              i.stocks.Run,
 		"extending leases":                      i.extend,
 		"freeing addresses without a user":      i.releaseUnusedLoop,
 		"writing the history of addresses":      i.writeHistory,

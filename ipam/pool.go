@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/networks"
 	"github.com/weftnet/weft/ipam/space"
+	"github.com/weftnet/weft/ipam/stock"
 )
 
 // pool is one subnet of one space.
@@ -22,6 +23,7 @@ type pool struct {
 	claims *claims.Book    // nil outside shared spaces
 	blocks *divided.Ledger // nil outside divided spaces
 	leases *leases.Book    // nil without a DHCP server
+	stock  *stock.Stock    // nil without an address server
 	unsure bool            // writing its record failed, and the record may differ
 	// busy holds the addresses that are being written. All of them are taken.
 	busy map[netip.Addr]*busy
@@ -54,6 +56,9 @@ func (i *IPAM) newPool(t networks.Terms) *pool {
 	if p.Divided() {
 		p.blocks = i.divided.Ledger(p.Pool)
 		p.blocks.Serve(owner{p, i}, p.Book, &p.Terms)
+	}
+	if p.Options.Server.URL != "" {
+		p.stock = i.stocks.Serve(p.Pool, owner{p, i})
 	}
 	if link := p.DHCP(); link != "" {
 		p.leases = i.dhcp.Book(owner{p, i}, link, p.String(), p.Prefix, p.Options.FallbackIn(p.Prefix))
@@ -90,7 +95,7 @@ func (p *pool) lacks(id space.ID) bool {
 	return p.Lacks(id.Sub)
 }
 
-// owner adapts a pool to the Pool interfaces of the packages claims, divided and leases.
+// owner adapts a pool to the Pool interfaces of the packages claims, divided, leases and stock.
 type owner struct {
 	*pool
 	in *IPAM

@@ -22,6 +22,7 @@ import (
 	"github.com/weftnet/weft/internal/discovery"
 	"github.com/weftnet/weft/internal/egress"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/names"
 	"github.com/weftnet/weft/internal/store"
@@ -152,6 +153,8 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 			Assigned: func(lan string, subnet netip.Prefix, a netip.Addr, endpoint string, mac datapath.MAC) {
 				p.ipam.Assigned(lan, subnet, a, endpoint, mac)
 			},
+			Served:      func(subnet netip.Prefix) bool { return p.ipam.StockOf(subnet, netip.Addr{}) != nil },
+			Bind:        func(ctx context.Context, q ipamapi.Request) (map[string]string, error) { return p.ipam.Bind(ctx, q) },
 			RequestedBy: func(lan string, subnet netip.Prefix, a netip.Addr) string { return p.ipam.RequestedBy(lan, subnet, a) },
 			Chosen: func(subnet netip.Prefix, gateway netip.Addr) (bool, bool, bool) {
 				return p.ipam.Chosen(subnet, gateway)
@@ -185,6 +188,7 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 		return p, err
 	}
 	a := ipam.Config{
+		State: s.state, Label: p.driver.SetLabels,
 		Led:   s.scope == scopeGlobal,
 		Store: p.weft, HostID: id, HostName: name, Host: p.kernel.InUse, Holders: p.driver.Subnets, CheckFree: p.driver.CheckFree, Used: p.driver.Used, Holds: p.driver.Holds, Lost: p.driver.Lost, Elsewhere: p.driver.Elsewhere, DHCP: new(dhcp.Client), Pools: pools, Log: log, History: history,
 		Addressed: func(ctx context.Context, link string) ([]netip.Prefix, error) {

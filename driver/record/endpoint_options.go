@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -55,6 +56,7 @@ var endpointOptions = map[string]endpointOption{
 type EndpointOptions struct {
 	IfName      string            // the interface's name
 	DHCPOptions map[string]string // for the DHCP server
+	Server      map[string]string // for the address server, without the prefix
 	Service     Service
 	Groups      []string // for the network's policy
 	Rates       Rates
@@ -71,6 +73,12 @@ func ParseEndpointOptions(mode string, raw map[string]any) (o EndpointOptions, e
 				o.DHCPOptions = map[string]string{}
 			}
 			o.DHCPOptions[key] = fmt.Sprint(raw[key])
+			continue
+		}
+		if strings.HasPrefix(key, ipamapi.OptionPrefix) {
+			if err := ipamapi.AddOption(&o.Server, key, fmt.Sprint(raw[key])); err != nil {
+				return o, fmt.Errorf("endpoint option %q: %w", Clip(key), err)
+			}
 			continue
 		}
 		if known, ok := endpointOptions[key]; ok {

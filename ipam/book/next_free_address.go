@@ -34,6 +34,9 @@ func (b *Book) Next(s Search, now time.Time) (netip.Addr, bool) {
 	return b.free(s.First, from.Prev(), s)
 }
 
+// Available reports whether an address is neither taken nor held back.
+func (b *Book) Available(a netip.Addr) bool { _, ok := b.unavailable.next(a, a); return ok }
+
 func (b *Book) free(first, last netip.Addr, s Search) (netip.Addr, bool) {
 	jump := s.Jump
 	if jump == nil {

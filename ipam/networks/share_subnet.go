@@ -104,7 +104,7 @@ func (t *Terms) Refuse(sub, way netip.Prefix, by, gone string, host []netip.Pref
 	switch {
 	case (t.Shared() || t.Divided()) && sub.IsValid():
 		return fmt.Errorf("subnet %s is in use, and a host can have only one network with it in space %s, whatever the ranges; %s", t.Prefix, t.SpaceName(), remove)
-	case t.Shared() || t.Divided() || t.DHCP() != "":
+	case t.Shared() || t.Divided() || t.DHCP() != "" || t.Served():
 		return fmt.Errorf("subnet %s is in use%s; %s%s", t.Prefix, by, remove, gone)
 	case !way.IsValid() && !sub.IsValid():
 		return fmt.Errorf("subnet %s is in use%s; %s%s; on one parent, networks can share it if each has its own --ip-range", t.Prefix, by, remove, gone)

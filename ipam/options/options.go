@@ -21,8 +21,9 @@ const First = "space.first"
 // Pool holds the parsed --ipam-opt options of a pool.
 type Pool struct {
 	Space      string
-	First      bool          // create the space although no other host answers
-	DHCP       string        // the link whose DHCP server assigns the addresses
+	First      bool   // create the space although no other host answers
+	DHCP       string // the link whose DHCP server assigns the addresses
+	Server     Server
 	Quarantine time.Duration // of a released address, or book.QuarantineRemote
 	// Keep is how long a name keeps an address after its release; negative:
 	// until the pool needs it.
@@ -55,6 +56,8 @@ func Parse(all map[string]string, prefix netip.Prefix) (Pool, error) {
 			}
 		case k == "dhcp":
 			o.DHCP, err = v, space.CheckLink(v)
+		case k == "server" || strings.HasPrefix(k, "server."):
+			err = o.Server.set(k, v)
 		case k == "quarantine":
 			o.Quarantine, err = parseTime(v)
 		case k == "keep":
@@ -90,11 +93,11 @@ func Parse(all map[string]string, prefix netip.Prefix) (Pool, error) {
 	if _, ok := o.Raw["quarantine"]; ok && o.DHCP != "" {
 		return o, fmt.Errorf("ipam option dhcp=%s: the server decides when to reuse a released address; leave quarantine out", o.DHCP)
 	}
-	return o, o.needsDHCP()
+	return o, cmp.Or(o.checkServer(), o.needsDHCP())
 }
 
 func unknownOption(key string) error {
-	words := append([]string{"space", First, Ranges, "dhcp", "quarantine", "keep", Fallback}, dhcpKeys...)
+	words := append([]string{"space", First, Ranges, "dhcp", "server", "quarantine", "keep", Fallback}, dhcpKeys...)
 	valid := append(slices.Clone(words), Reserve+"NAME")
 	word, _, _ := strings.Cut(key, ".")
 	near := cmp.Or(plugin.Nearest(key, words), plugin.Nearest(word, append(words, "reserve")))

@@ -49,8 +49,9 @@ func Parse(s string) (ID, error) {
 
 // Validate returns an error if there can be no such pool.
 func (id ID) Validate() error {
-	if id.Shared() || id.Divided() {
-		if err := CheckName(id.SpaceName()); err != nil {
+	if id.Shared() || id.Divided() || id.Served() {
+		_, name, _ := strings.Cut(id.Space, "=")
+		if err := CheckName(name); err != nil {
 			return err
 		}
 	} else if link := id.DHCP(); link != "" {

@@ -20,6 +20,7 @@ const (
 	shared  = "space="
 	divided = "blocks="
 	leased  = "dhcp="
+	served  = "server="
 )
 
 // Shared returns the space that the hosts of a cluster share under a name.
@@ -36,6 +37,9 @@ func Leased(link string, n int) string {
 	}
 	return leased + link
 }
+
+// Served returns the space of the address server with a host name, or with a socket of that name.
+func Served(name string) string { return served + name }
 
 // Pool is a subnet of a space.
 type Pool struct {
@@ -56,6 +60,9 @@ func (k Pool) Shared() bool { return strings.HasPrefix(k.Space, shared) }
 
 // Divided reports whether each host of a cluster owns blocks of the pool.
 func (k Pool) Divided() bool { return strings.HasPrefix(k.Space, divided) }
+
+// Served reports whether an address server grants the addresses.
+func (k Pool) Served() bool { return strings.HasPrefix(k.Space, served) }
 
 // SpaceName returns the NAME of the option space=NAME.
 func (k Pool) SpaceName() string {

@@ -1,0 +1,145 @@
+package ipam
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/divided"
+	"github.com/weftnet/weft/ipam/networks"
+	"github.com/weftnet/weft/ipam/options"
+	"github.com/weftnet/weft/ipam/space"
+	"github.com/weftnet/weft/ipam/stock"
+)
+
+// addressServer is the authority for pools with server=URL. This host assigns and records the addresses of its stock as
+// in a pool of its own.
+type addressServer struct{ local }
+
+func lostStock(subnet netip.Prefix) error {
+	return fmt.Errorf("pool %s: the record of its address server is lost; run `weft network restore`", subnet)
+}
+
+func (s addressServer) keep(ctx context.Context, t *networks.Terms, beside store.Batch) error {
+	if t.Options.Server.URL == "" {
+		return lostStock(t.Prefix)
+	}
+	return s.local.keep(ctx, t, beside)
+}
+
+func (s addressServer) take(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
+	if p.stock == nil {
+		return a, false, lostStock(p.Prefix)
+	}
+	gateway := p.stock.Settings().Gateway
+	if r.kind == book.Gateway && gateway.IsValid() {
+		if r.want = cmp.Or(r.want, gateway); r.want != gateway {
+			return a, false, fmt.Errorf("gateway %s of pool %s: the address server has %s; set the same --gateway, or none", r.want, p.Prefix, gateway)
+		}
+	} else if r.want.IsValid() && r.want == gateway {
+		return a, false, fmt.Errorf("address %s is the gateway of pool %s; choose another", gateway, p.Prefix)
+	}
+	defer p.stock.Changed()
+	asking, cancel := beforeAnswer(ctx) // leaves time to record an address that was kept for a name
+	defer cancel()
+	var refused error
+	r.blocks, r.relist = p.stock, func(context.Context, *pool) error { refused = p.stock.Get(asking, netip.Addr{}); return nil }
+	for range 8 { // what the server grants may go to other requests
+		var other *divided.NotOwnedError
+		if a, reserved, err = s.pick(ctx, p, r); errors.As(err, &other) {
+			if !reserved && !r.want.IsValid() {
+				return a, false, errLostRace // it was kept for the name until just now
+			}
+			refused = p.stock.Get(asking, other.Addr)
+		} else if !errors.Is(err, divided.ErrNoneLeft) {
+			return a, reserved, err
+		}
+		if refused != nil {
+			break
+		}
+	}
+	return a, false, fmt.Errorf("no address in pool %s: %w", p.Prefix, cmp.Or(refused, errLostRace))
+}
+
+// release tells the server later: the engine never repeats a release.
+func (s addressServer) release(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error {
+	err := s.local.release(ctx, p, a, beside)
+	switch {
+	case err != nil || p.stock == nil:
+	case a.IsValid():
+		p.stock.Freed(a)
+	default:
+		p.stock.Leave()
+	}
+	return err
+}
+
+// requestServerPool creates a pool with the subnet and the gateway of an address server.
+func (i *IPAM) requestServerPool(ctx context.Context, r options.Request) (id space.ID, router netip.Prefix, err error) {
+	o := r.Options.Server
+	if r.Global() {
+		return id, router, fmt.Errorf("ipam option server=%s: the leader of a swarm cannot ask for other hosts; create the network with --config-only on each node", o.URL)
+	}
+	if r.Sub.IsValid() {
+		return id, router, fmt.Errorf("ipam option server=%s: the server chooses addresses; leave --ip-range out", o.URL)
+	}
+	q := ipamapi.Request{Subnet: r.Prefix, NetworkName: o.Network, IPv6: r.V6 || r.Prefix.Addr().Is6(), Options: o.Options}
+	switch {
+	case r.Prefix.IsValid():
+	case q.IPv6:
+		q.PrefixLength = cmp.Or(r.Bits, 64)
+	case o.Network == "":
+		q.PrefixLength = cmp.Or(r.Bits, o.Prefix, 24)
+	default: // a misspelt name creates no network
+		q.PrefixLength = cmp.Or(r.Bits, o.Prefix)
+	}
+	s, err := i.stocks.Join(ctx, o.URL, q)
+	if err != nil {
+		return id, router, err
+	}
+	r.Pool = s.Key()
+	if p := i.pool(r.Pool); p.open() && !s.Same(p.stock) {
+		err = i.inUse(r.Prefix, p)
+	} else {
+		id, err = i.requestPool(ctx, r)
+	}
+	if p := i.pool(r.Pool); p == nil || p.stock != s {
+		s.Leave()
+	}
+	s.Changed()
+	return id, r.With(s.Settings().Gateway), err
+}
+
+// Contents returns the pool's book, and how many spare addresses it should have: by default 8, but no more than a
+// sixteenth of the subnet, which other hosts need too. p.mu is held.
+func (p owner) Contents() (*book.Book, int) {
+	if n := p.Options.Server.Spare; n != nil {
+		return p.Book, *n
+	}
+	return p.Book, 1 << min(p.Prefix.Addr().BitLen()-p.Prefix.Bits(), 7) / 16
+}
+
+// StockOf returns the stock of the pool with a subnet if it has assigned a, or if a is zero. Otherwise it returns nil.
+func (i *IPAM) StockOf(subnet netip.Prefix, a netip.Addr) *stock.Stock {
+	for _, p := range i.poolsWithSubnet(subnet) {
+		if p.stock != nil && (!a.IsValid() || p.stock.Taken(a)) {
+			return p.stock
+		}
+	}
+	return nil
+}
+
+// Bind tells the address server of a subnet, if it has one, who has an address. See [stock.Stock.Bind].
+func (i *IPAM) Bind(ctx context.Context, q ipamapi.Request) (labels map[string]string, err error) {
+	ctx, cancel := beforeAnswer(ctx)
+	defer cancel()
+	if s := i.StockOf(q.Subnet, q.Address); s != nil {
+		labels, err = s.Bind(ctx, q.Address, stock.Use{Endpoint: q.Endpoint, Name: q.Name, MAC: q.MAC, Options: q.Options})
+	}
+	return labels, err
+}

@@ -1,0 +1,71 @@
+package options
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/ipam/space"
+)
+
+// Server holds the options for an address server.
+type Server struct {
+	URL, Network string
+	Prefix       int
+	Spare        *int              // nil: the default
+	Options      map[string]string // the other server.KEY=VALUE, by KEY
+}
+
+// ServerName returns the host name or the socket's name in the value of server=, or "" if that is malformed.
+func ServerName(value string) string {
+	name, socket := strings.CutPrefix(value, "unix:")
+	if !socket {
+		u, err := url.Parse(value)
+		if err != nil || u.Scheme != "https" || u.User != nil || len(value) > 255 || strings.ContainsAny(value, "?# ") {
+			return ""
+		}
+		name = strings.ToLower(u.Hostname())
+	}
+	if space.CheckName(name) != nil || name[0] == '.' {
+		return ""
+	}
+	return name
+}
+
+func (s *Server) set(key, v string) (err error) {
+	switch n, nerr := strconv.Atoi(v); key {
+	case "server":
+		if s.URL = v; ServerName(v) == "" {
+			return errors.New("write https://HOSTNAME/PATH, or unix:NAME for a socket in weft's state directory")
+		}
+	case "server.network":
+		s.Network = v
+		return ipamapi.AddOption(new(map[string]string), key, v)
+	case "server.prefix":
+		if s.Prefix = n; nerr != nil || n < 8 || n > 30 {
+			return errors.New("write the length of an IPv4 prefix, from 8 to 30")
+		}
+	case "server.spare":
+		if s.Spare = &n; nerr != nil || n < 0 || n > 256 {
+			return errors.New("write a number from 0 to 256")
+		}
+	default:
+		return ipamapi.AddOption(&s.Options, key, v)
+	}
+	return nil
+}
+
+func (o *Pool) checkServer() error {
+	if o.Server.URL != "" && o.Space+o.DHCP != "" {
+		return fmt.Errorf("ipam option server=%s: the address server assigns the addresses of all hosts; leave space and dhcp out", o.Server.URL)
+	}
+	for k := range o.Raw {
+		if o.Server.URL == "" && strings.HasPrefix(k, ipamapi.OptionPrefix) {
+			return fmt.Errorf("ipam option %s: there is no address server; add server=URL, or leave it out", k)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,134 @@
+package stock
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/internal/terminal"
+	"github.com/weftnet/weft/ipam/options"
+)
+
+const (
+	// CallTime limits a request with all its calls. The engine waits 10 s.
+	CallTime  = 8 * time.Second
+	maxAnswer = 1 << 20 // bytes
+	// silentTime is how long requests do not wait for a server that let a call time out. At boot, each container would.
+	silentTime = 30 * time.Second
+)
+
+// awayError means that the server neither did nor refused what it was asked, as far as this host knows.
+type awayError struct {
+	error
+	untouched bool // the call cannot have changed anything
+}
+
+func away(err error) bool { return errors.As(err, new(awayError)) }
+
+// server is one URL.
+type server struct {
+	url     string
+	joining token                     // held while a network is requested or released
+	silent  atomic.Pointer[time.Time] // when the last call timed out; nil if it did not
+}
+
+func (v *server) errorf(format string, a ...any) error {
+	return fmt.Errorf("address server %s %w", v.url, fmt.Errorf(format, a...))
+}
+
+// token is a lock for whose holder nobody waits longer than a context lasts.
+type token chan struct{}
+
+func (v *server) with(ctx context.Context, t token, f func() error) error {
+	select {
+	case t <- struct{}{}:
+		defer func() { <-t }()
+		return f()
+	case <-ctx.Done():
+		return awayError{v.errorf("has not answered an earlier call"), true}
+	}
+}
+
+// call makes one call. Each has its own connection, so a new token or CA counts at once.
+func (h *Host) call(ctx context.Context, v *server, name string, q ipamapi.Request) (a ipamapi.Answer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, h.CallTime)
+	defer cancel()
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	q.Host, q.HostName = h.ID, h.Name
+	body, _ := json.Marshal(q) // it has nothing that could fail
+	t, base, secret, err := h.transport(v.url)
+	req, rerr := http.NewRequestWithContext(ctx, http.MethodPost, base+"/"+name, bytes.NewReader(body))
+	if err = cmp.Or(err, rerr); err != nil {
+		return a, awayError{v.errorf("cannot be asked: %w", err), true}
+	}
+	req.Header.Set("Content-Type", "application/json")
+	words := func(s string) string { return terminal.Printable(fmt.Sprintf("%.300s", s)) }
+	if secret != "" {
+		req.Header.Set("Authorization", "Bearer "+secret)
+		plain := words
+		words = func(s string) string { return plain(strings.ReplaceAll(s, secret, "TOKEN")) }
+	}
+	resp, err := t.RoundTrip(req) // unlike a client, it follows no redirect
+	if err == nil {
+		defer func() { _ = resp.Body.Close() }()
+		body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	}
+	if v.silent.Store(nil); err != nil {
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			v.silent.Store(new(h.Now()))
+			err = errors.New("the call timed out")
+		}
+		return a, awayError{v.errorf("does not answer: %s", words(err.Error())), !connected.Load()}
+	}
+	err = json.Unmarshal(body, &a)
+	switch code := resp.StatusCode; {
+	case code == http.StatusBadRequest || code == http.StatusConflict:
+		return a, v.errorf("refuses: %s", words(cmp.Or(a.Error, "it gives no reason")))
+	case code != http.StatusOK:
+		return a, awayError{v.errorf("answers with status %d: %s", code, words(cmp.Or(a.Error, http.StatusText(code)))), code >= 300 && code < 500}
+	case err != nil:
+		return a, awayError{v.errorf("sends an unreadable answer: %s", words(err.Error())), false}
+	}
+	return a, nil
+}
+
+// transport returns the way to a server, which uses no proxy, with the URL and the token for it.
+func (h *Host) transport(url string) (t *http.Transport, base, secret string, err error) {
+	t = &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10}
+	name := options.ServerName(url)
+	if strings.HasPrefix(url, "unix:") {
+		t.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(h.Dir, name))
+		}
+		return t, "http://localhost", "", nil
+	}
+	file := filepath.Join("servers", name)
+	text, err := os.ReadFile(filepath.Join(h.Dir, file+".token"))
+	if secret = strings.TrimSpace(string(text)); err != nil || secret == "" || strings.ContainsAny(secret, "\r\n") {
+		return t, "", "", fmt.Errorf("no token; write it, as one line, to %s.token in weft's state directory", file)
+	}
+	if text, err = os.ReadFile(filepath.Join(h.Dir, file+".crt")); !errors.Is(err, fs.ErrNotExist) {
+		t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
+			return t, "", "", fmt.Errorf("%s.crt in weft's state directory has no certificate; write the CA's in PEM form, or remove the file", file)
+		}
+	}
+	return t, strings.TrimSuffix(url, "/"), secret, nil
+}

@@ -1,0 +1,180 @@
+package stock
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/ipam/book"
+)
+
+const (
+	tendEvery    = 5 * time.Second
+	compareEvery = time.Minute
+	// restTime passes before a released address is given back: its container may be restarting, and neighbors
+	// remember its MAC address.
+	restTime = time.Minute
+)
+
+var errIdle = errors.New("nothing to do")
+
+// Changed makes Run look at the stocks.
+func (s *Stock) Changed() {
+	select {
+	case s.host.Wake <- struct{}{}:
+	default: // already awake
+	}
+}
+
+// Run tends the stocks until ctx ends, each by itself, so that a server that hangs delays no other.
+func (h *Host) Run(ctx context.Context) error {
+	var running sync.WaitGroup
+	defer running.Wait()
+	for ctx.Err() == nil {
+		var again <-chan time.Time
+		for _, s := range h.all() {
+			if again = time.After(tendEvery); s.tending.CompareAndSwap(false, true) {
+				running.Go(func() { s.tend(ctx); s.tending.Store(false) })
+			}
+		}
+		select {
+		case <-h.Wake:
+		case <-again:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// Tend does one round of Run, and waits for it.
+func (h *Host) Tend(ctx context.Context) {
+	for _, s := range h.all() {
+		s.tend(ctx)
+	}
+}
+
+// tend makes the calls that are due. Requests get their turn between any two.
+func (s *Stock) tend(ctx context.Context) {
+	var err error
+	for err == nil && s.wanted.Load() && s.pool.Load() != nil {
+		err = s.with(ctx, s.asking, func() error { return s.step(ctx) })
+	}
+	if errors.Is(err, errIdle) {
+		err = nil
+	}
+	if !s.wanted.Load() {
+		err = s.with(ctx, s.joining, func() error { return s.release(ctx) })
+	}
+	r := s.record()
+	for a, g := range r.Grants {
+		if g.Use.Endpoint != "" && len(g.Labels) > 0 && s.host.Label != nil {
+			err = cmp.Or(err, s.host.Label(ctx, r.Subnet, a, g.Use.Endpoint, g.Labels))
+		}
+	}
+	if old := s.trouble.Swap(&err); err != nil && (old == nil || *old == nil) && ctx.Err() == nil {
+		s.host.Log.WithField("pool", r.Subnet.String()).WithError(err).Warn("updating the address server failed; trying again")
+	}
+}
+
+// step does the most urgent thing. asking is held.
+func (s *Stock) step(ctx context.Context) error {
+	r := s.record()
+	if r.Taking != nil {
+		return s.take(ctx, netip.Addr{})
+	}
+	if age := s.host.Now().Sub(s.compared); age >= compareEvery || age < 0 {
+		if err := s.compare(ctx); err != nil {
+			return err
+		}
+		return s.trim(ctx)
+	}
+	for a, g := range r.Grants {
+		switch taken := s.Taken(a); {
+		case g.Back && !taken:
+			if err := s.giveBack(ctx, a); err == nil || away(err) {
+				return err
+			}
+			return s.update(ctx, a, func(g *grant) { g.Back, g.Lost = false, true }) // the next comparison decides
+		case g.Use.Endpoint != "" && !taken:
+			return s.update(ctx, a, func(now *grant) {
+				if now.Use.Endpoint == g.Use.Endpoint {
+					now.Use.Endpoint, now.Use.Name, now.Due = "", "", true
+				}
+			})
+		case g.Due && r.owns(a):
+			if err := s.bind(ctx, a); err == nil || s.record().Grants[a].Due {
+				return err
+			}
+			return nil // the status shows the refusal
+		}
+	}
+	if free, _, spare := s.unused(); len(free) >= spare || s.full != nil {
+		return errIdle
+	}
+	err := s.take(ctx, netip.Addr{})
+	if s.record().Taking == nil {
+		s.full = err
+	}
+	return err
+}
+
+// unused returns the addresses that no container has and no name has reserved: the free ones in ascending order, and
+// those that are kept for a name, the last released first. spare is how many of each the stock should have.
+func (s *Stock) unused() (free, kept []netip.Addr, spare int) {
+	s.inPool(func(b *book.Book, n int) {
+		for _, a := range slices.SortedFunc(maps.Keys(s.record().Grants), netip.Addr.Compare) {
+			switch {
+			case !s.Owns(a) || b.Taken(a) || b.ReservedFor(a) != "":
+			case b.Available(a):
+				free = append(free, a)
+			default:
+				kept = append(kept, a)
+			}
+		}
+		slices.SortStableFunc(kept, func(x, y netip.Addr) int { return b.At(y).Released.Compare(b.At(x).Released) })
+		spare = n
+	})
+	return free, kept, spare
+}
+
+// Freed notes that a container has released an address.
+func (s *Stock) Freed(a netip.Addr) {
+	s.freed.Store(a, s.host.Now())
+	s.Changed()
+}
+
+// trim marks the unused addresses that are too many. asking is held.
+func (s *Stock) trim(ctx context.Context) (err error) {
+	defer s.going.Store(nil)
+	free, kept, spare := s.unused()
+	for _, a := range slices.Concat(free[min(spare, len(free)):], kept[min(spare, len(kept)):]) {
+		if at, _ := s.freed.LoadOrStore(a, s.loaded); err != nil || s.host.Now().Sub(at.(time.Time)) < restTime {
+			continue
+		}
+		var lost []book.Binding
+		s.inPool(func(b *book.Book, _ int) {
+			if s.going.Store(nil); !b.Taken(a) && b.ReservedFor(a) == "" { // otherwise, a request was quicker
+				s.going.Store(&a)
+				lost = b.Unbind(a)
+			}
+		})
+		if (*s.pool.Load()).Forget(ctx, lost); s.going.Load() != nil {
+			err = s.update(ctx, a, func(g *grant) { g.Back = true })
+		}
+	}
+	return err
+}
+
+func (s *Stock) giveBack(ctx context.Context, a netip.Addr) error {
+	if _, err := s.ask(ctx, ipamapi.GiveBack, ipamapi.Request{Address: a}); err != nil {
+		return err
+	}
+	s.freed.Delete(a)
+	return s.change(ctx, func(r *record) { delete(r.Grants, a) })
+}
