@@ -53,16 +53,14 @@ func (d *Driver) otherSubnets(ctx context.Context, n record.Network) (map[netip.
 	out := map[netip.Prefix]string{}
 	for name, list := range links {
 		for _, p := range list {
-			if p = p.Masked(); p.Addr().Is4() {
-				out[p] = "that of " + name + " on the host"
-			}
+			out[p.Masked()] = "that of " + name + " on the host"
 		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for id, o := range d.networks {
 		for _, s := range o.rec.Subnets {
-			if s.Pool.Addr().Is4() && !o.deleting && id != n.ID {
+			if !o.deleting && id != n.ID {
 				out[s.Pool] = "that of network " + record.Short(id)
 			}
 		}

@@ -68,6 +68,7 @@ func TestOtherSubnets(t *testing.T) {
 	want := map[netip.Prefix]string{
 		netip.MustParsePrefix("10.5.0.0/24"): "that of network " + record.Short(net2),
 		netip.MustParsePrefix("10.8.0.0/16"): "that of wg0 on the host",
+		netip.MustParsePrefix("fd00:8::/64"): "that of wg0 on the host",
 	}
 	if err != nil || !maps.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)

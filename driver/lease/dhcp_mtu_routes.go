@@ -28,7 +28,7 @@ const maxRoutes = 32
 // reserved addresses.
 var unroutable = []netip.Prefix{
 	netip.MustParsePrefix("0.0.0.0/8"), netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("169.254.0.0/16"),
-	netip.MustParsePrefix("224.0.0.0/3"),
+	netip.MustParsePrefix("224.0.0.0/3"), netip.MustParsePrefix("::/80"), netip.MustParsePrefix("fe80::/10"), netip.MustParsePrefix("ff00::/8"),
 }
 
 // ApplyMTU applies the server's MTU if the user set none and the parent supports it. Otherwise it
@@ -63,7 +63,7 @@ func ApplyRoutes(n record.Network, e *record.Endpoint, a netip.Addr, l Settings,
 		switch {
 		case taken[to] || own.Pool.Contains(to.Addr()) && own.Pool.Bits() <= to.Bits():
 			continue // set by the user, or unnecessary
-		case !to.Addr().Is4() || slices.ContainsFunc(unroutable, to.Overlaps):
+		case to.Addr().Is4() != a.Is4() || slices.ContainsFunc(unroutable, to.Overlaps):
 			why = "covers addresses that no router leads to"
 		case to.Overlaps(own.Pool):
 			why = "covers the network's own subnet"

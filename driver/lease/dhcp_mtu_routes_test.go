@@ -90,3 +90,16 @@ func TestAnybody(t *testing.T) {
 		}
 	}
 }
+
+// TestIPv6Routes: an address server may send them, unlike a DHCP server.
+func TestIPv6Routes(t *testing.T) {
+	n := record.Network{Subnets: []record.Subnet{{Pool: netip.MustParsePrefix("fd00:1::/64")}}}
+	var e record.Endpoint
+	good := route("fd00:7::/48", "fd00:1::1")
+	left := ApplyRoutes(n, &e, netip.MustParseAddr("fd00:1::2"), Settings{Routes: []record.Route{
+		good, route("::/0", "fd00:1::1"), route("fe80::/64", "fd00:1::1"), route("10.7.0.0/16", "fd00:1::1"), route("fd00:8::/48", "fd00:2::1"),
+	}}, nil)
+	if len(e.Routes) != 1 || e.Routes[0] != good || len(left) != 4 {
+		t.Errorf("applied %v, left out %q", e.Routes, left)
+	}
+}
