@@ -9,9 +9,10 @@ RUN CGO_ENABLED=0 go build -trimpath -tags nosystemd -buildvcs=false \
     -ldflags "-s -w -X main.version=$VERSION -X main.commit=$COMMIT" -o /weft ./cmd/weft
 
 FROM debian:bookworm-slim AS rootfs
-RUN apt-get update && apt-get install -y --no-install-recommends iptables
+RUN apt-get update && apt-get install -y --no-install-recommends iptables ca-certificates
 COPY --from=binary /weft /out/weft
 RUN set -eu; mkdir -p /out/usr/sbin /out/run/docker/plugins /out/var/lib/weft /out/tmp; \
+    install -D -m 644 /etc/ssl/certs/ca-certificates.crt /out/etc/ssl/certs/ca-certificates.crt; \
     modules=$(dirname "$(find /usr/lib -name libxt_mark.so)"); \
     for v in nft legacy; do \
         cp /usr/sbin/xtables-$v-multi /out/usr/sbin/; \

@@ -15,7 +15,7 @@ command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null || { echo "this 
 
 # The iptables variants and what they link with. Downloaded rather than taken
 # from the machine, so that every architecture is built in the same way.
-packages=(iptables libxtables12 libmnl0 libnftnl11 libip4tc2 libip6tc2 libnetfilter-conntrack3 libnfnetlink0 libc6)
+packages=(iptables libxtables12 libmnl0 libnftnl11 libip4tc2 libip6tc2 libnetfilter-conntrack3 libnfnetlink0 libc6 ca-certificates)
 cache=$PWD/build/cache/$arch
 if [ "$(cat "$cache/done" 2>/dev/null)" != "${packages[*]}" ]; then
 	echo "downloading iptables for $arch"
@@ -52,6 +52,9 @@ for f in libxtables.so.12 libmnl.so.0 libnftnl.so.11 libip4tc.so.2 libip6tc.so.2
 	cp -L "$(find_one "$triplet/$f")" "$root/usr/lib/$triplet/$f"
 done
 cp -L "$(find_one "${loader##*/}")" "$root/$loader"
+# The public CAs, for address servers. Those of the machine may include private ones.
+mkdir -p "$root/etc/ssl/certs"
+awk 1 "$from"/usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"
 cp plugin.json "$out/config.json"
 
 # Everything is for this architecture: field e_machine of the ELF header.
