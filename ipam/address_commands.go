@@ -146,6 +146,11 @@ func (i *IPAM) commandRelease(ctx context.Context, p *pool, o Order) (string, er
 	if used != nil {
 		holder = used(o.Address)
 	}
+	if !taken && p.stock != nil {
+		if freed, err := p.stock.ReleaseOrphans(ctx, o.Address); err != nil || len(freed) > 0 {
+			return freedText(freed), err
+		}
+	}
 	switch {
 	case !taken && kept:
 		return "", fmt.Errorf("address %s of pool %s is not taken, but kept for a stopped container; `weft address forget %[1]s` frees it", o.Address, p.Prefix)
@@ -177,7 +182,10 @@ func (i *IPAM) commandReleaseStranded(ctx context.Context, o Order) (string, err
 	var freed []netip.Addr
 	for _, p := range i.poolsWhere(func(k space.Pool) bool { return o.of(k) && !o.Address.IsValid() }) {
 		these, err := i.freeStranded(ctx, p, nil)
-		freed = append(freed, these...)
+		if freed = append(freed, these...); err == nil && p.stock != nil {
+			these, err = p.stock.ReleaseOrphans(ctx, netip.Addr{})
+			freed = append(freed, these...)
+		}
 		if err != nil && len(freed) > 0 {
 			return "", fmt.Errorf("%w (%s before that)", err, freedText(freed))
 		}
@@ -255,6 +263,11 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 		}
 		if err := p.blocks.Get(ctx, r.Addr, false); err != nil {
 			return "", fmt.Errorf("%w; %w", &divided.NotOwnedError{Addr: r.Addr}, err)
+		}
+	}
+	if p.stock != nil && !p.stock.Owns(r.Addr) { // otherwise, the server may grant it to another host
+		if err := p.stock.Get(ctx, r.Addr); err != nil {
+			return "", err
 		}
 	}
 	endpoint := strings.HasPrefix(holder, "endpoint ")

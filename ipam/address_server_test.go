@@ -1,7 +1,23 @@
 package ipam
 
 import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
+	"time"
+
+	"github.com/sirupsen/logrus/hooks/test"
+
+	"github.com/weftnet/weft/contrib/weft-ipam/planfile"
+	"github.com/weftnet/weft/contrib/weft-ipam/server"
+	"github.com/weftnet/weft/internal/ipamapi"
 )
 
 func TestServerLife(t *testing.T) {
@@ -44,5 +60,394 @@ func (s *planned) empty(h served) {
 	list, err := h.bolt.List(s.t.Context(), "ipam/server/")
 	if p := s.plan(); err != nil || len(list) > 0 || s.of(h.name) != nil || len(p.Networks) != 1 || p.Networks[0].Hosts["id-"+h.name] != "" {
 		s.t.Errorf("left: %d records, %d networks, addresses %v, hosts %v; %v", len(list), len(p.Networks), s.of(h.name), p.Networks[0].Hosts, err)
+	}
+}
+
+func TestServerRefusedOptions(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h := s.host("a")
+	const pool = "pool local 4 server=unix:site.sock "
+	h.want("pool local 4 server=http://127.0.0.1 -> error: …write https://HOSTNAME/PATH…", "pool local 4 server=https://me:pw@127.0.0.1 -> error: …write https…",
+		"pool local 4 server=unix:../site.sock -> error: …write https…", "pool local 4 server=unix:.. -> error: …write https…",
+		pool+"dhcp=eth0 -> error: …leave space and dhcp out", "pool local 4 server.spare=1 -> error: …add server=URL…",
+		pool+"server.spare=-1 -> error: …from 0 to 256", pool+"server.prefix=31 -> error: …from 8 to 30",
+		pool+"server.x="+strings.Repeat("x", 513)+" -> error: …512 printable characters…",
+		pool+"server.view=a -> error: address server unix:site.sock refuses: option server.view is not known here; leave it out",
+		pool+"server.network=lap -> error: …has no network \"lap\"…", "pool global 4 server=unix:site.sock -> error: …--config-only…",
+		"pool local 10.88.0.0/24 sub 10.88.0.0/25 server=unix:site.sock -> error: …leave --ip-range out",
+		"pool local 4 server=unix:none.sock -> error: address server unix:none.sock does not answer: …no such file…",
+		"addr POOL -> error: …run `weft network restore`")
+	s.empty(h)
+}
+
+func TestServerHTTPS(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	log, _ := test.NewNullLogger()
+	url, crt := s.https(server.Handler(&planfile.File{Path: s.dir + "/plan.json"}, siteToken, log))
+	h, pool := s.host("a"), "pool local 10.88.0.0/24 server="
+	h.want(pool + url + " -> error: …write it, as one line, to servers/127.0.0.1.token…")
+	s.write("servers/127.0.0.1.token", "another-token\n")
+	h.want(pool + url + " -> error: …does not answer: …certificate…")
+	s.write("servers/127.0.0.1.crt", "nonsense")
+	h.want(pool + url + " -> error: …servers/127.0.0.1.crt…has no certificate…")
+	s.write("servers/127.0.0.1.crt", crt)
+	h.want(pool + url + " -> error: address server " + url + " answers with status 401: the token is missing or wrong")
+	s.write("servers/127.0.0.1.token", siteToken+"\n")
+	moved, _ := s.https(http.RedirectHandler(url+"/network", http.StatusTemporaryRedirect))
+	echo, _ := s.https(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.Error(w, `{"error": "\u001b[2J\n`+r.Header.Get("Authorization")+strings.Repeat("x", 5000)+`"}`, http.StatusForbidden)
+	}))
+	h.want(pool + moved + " -> error: …status 307…")
+	if got := h.do(pool + echo); !strings.Contains(got, "Bearer TOKEN") || strings.ContainsAny(got, "\x1b\n") || len(got) > 500 {
+		t.Errorf("the server's words: %q", got)
+	}
+	s.empty(h) // none of these is tried again
+	h.want(pool+url+" -> server=127.0.0.1,10.88.0.0/24", "addr server=127.0.0.1,10.88.0.0/24 -> 10.88.0.2/24")
+}
+
+func TestServerLies(t *testing.T) {
+	t.Parallel()
+	addr := netip.MustParseAddr
+	for _, c := range []struct {
+		call, want string
+		lie        func(*ipamapi.Answer)
+	}{
+		{"pool", "lacks the subnet", func(a *ipamapi.Answer) { a.Network = "" }},
+		{"pool", "was not asked for", func(a *ipamapi.Answer) { a.Subnet = netip.MustParsePrefix("10.3.0.0/24") }},
+		{"pool", "gateway 10.3.0.1 is not usable", func(a *ipamapi.Answer) { a.Gateway = addr("10.3.0.1") }},
+		{"pool", "malformed", func(a *ipamapi.Answer) { a.Routes = []ipamapi.Route{{}} }},
+		{"addr POOL", "not usable", func(a *ipamapi.Answer) { a.Address = addr("10.3.0.9") }},
+		{"addr POOL", "not usable", func(a *ipamapi.Answer) { a.Address = addr("10.88.0.255") }},
+		{"addr POOL", "the gateway's", func(a *ipamapi.Answer) { a.Address = addr("10.88.0.1") }},
+		{"addr POOL", "has address 10.88.0.2 already", func(a *ipamapi.Answer) { a.Address = addr("10.88.0.2") }},
+		{"addr POOL 10.88.0.9", "not the requested", func(a *ipamapi.Answer) { a.Address = addr("10.88.0.8") }},
+		{"addr POOL", "not a unicast MAC", func(a *ipamapi.Answer) { a.MAC = "01:00:5e:00:00:01" }},
+		{"addr POOL", "belongs to 10.88.0.2", func(a *ipamapi.Answer) { a.MAC = "FA-16-3E-00-00-01" }},
+		{"bind", `label "attached-mac"`, func(a *ipamapi.Answer) { a.Labels["attached-mac"] = "x" }},
+		{"bind", `label "iface-id"`, func(a *ipamapi.Answer) { a.Labels["iface-id"] = "a\nb" }},
+	} {
+		s := newPlanned(t)
+		h := s.lab("a", "server.spare=0")
+		s.set("", func(_ string, a *ipamapi.Answer) { a.MAC = "fa:16:3e:00:00:01" })
+		h.want("addr POOL -> 10.88.0.2/24")
+		if mac, ok := h.MACOf("", siteSubnet, addr("10.88.0.2")); !ok || mac != [6]byte{0xfa, 0x16, 0x3e, 0, 0, 1} {
+			t.Error("MAC address:", mac)
+		}
+		s.set("", func(_ string, a *ipamapi.Answer) { c.lie(a) })
+		switch want := "address server unix:site.sock gives a wrong answer: "; c.call {
+		case "bind":
+			if got := h.bind("10.88.0.2", "e1", nil); !strings.Contains(got, want+c.want) {
+				t.Errorf("%s, want %s", got, c.want)
+			}
+		case "pool":
+			h.want("pool local 10.90.0.0/24 server=unix:site.sock -> error: " + want + "…" + c.want + "…")
+		default:
+			h.want(c.call + " -> error: …" + want + "…" + c.want + "…")
+		}
+		s.set("", nil)
+		h.want("unpool POOL -> ok")
+		s.empty(h)
+	}
+}
+
+func TestServerAway(t *testing.T) {
+	t.Parallel()
+	for fault, words := range map[string]string{"away": "status 502: the database is down", "hangs": "timed out"} {
+		s := newPlanned(t)
+		h := s.lab("a", "server.spare=2")
+		h.want("addr POOL for web -> 10.88.0.2/24")
+		h.after(0)
+		s.set(fault, nil)
+		before := s.count(ipamapi.Take)
+		h.restart()
+		if fault == "hangs" {
+			h.stocks.CallTime = 200 * time.Millisecond
+		}
+		h.want("addr POOL 10.88.0.2 -> error: …in use…", "addr POOL -> 10.88.0.3/24", "addr POOL -> 10.88.0.4/24")
+		for range 10 {
+			h.want("addr POOL -> error: no address in pool 10.88.0.0/24: address server unix:site.sock …" + words + "…")
+		}
+		if n := s.count(ipamapi.Take) - before; fault == "hangs" && n > 1 {
+			t.Errorf("%d requests waited", n)
+		}
+		h.want("free POOL 10.88.0.2 -> ok", "addr POOL for web -> 10.88.0.2/24", "free POOL 10.88.0.2 -> ok", "addr POOL -> 10.88.0.2/24")
+		if h.after(0); !strings.Contains(h.state().Trouble, words) {
+			t.Error("status:", h.state())
+		}
+		h.want("unpool POOL -> ok")
+		h.after(0)
+		h.restart()
+		s.set("lost", nil)
+		h.after(0)
+		h.want("pool local 4 server=unix:site.sock -> error: …does not answer…")
+		s.set("", nil)
+		s.empty(h)
+	}
+}
+
+// TestServerLostNetwork: the host releases a network whose answer was lost, unless it is that of another pool.
+func TestServerLostNetwork(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h := s.lab("a", "server.spare=0")
+	h.want("addr POOL -> 10.88.0.2/24")
+	for _, option := range []string{"server.network=lab", "server.prefix=24"} {
+		s.set("lost", nil)
+		h.want("pool local 4 server=unix:site.sock " + option + " -> error: …does not answer…")
+		s.set("", nil)
+		h.restart()
+		if h.after(0); len(s.of("a")) != 1 || len(s.plan().Networks) != 1 || h.state().Unlisted != nil {
+			t.Errorf("%s: %v in %d networks", option, s.of("a"), len(s.plan().Networks))
+		}
+	}
+}
+
+func TestServerBind(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h, a, late := s.lab("a", ""), netip.MustParseAddr("10.88.0.2"), ""
+	web, db := map[string]string{"groups": "web"}, map[string]string{"groups": "db"}
+	want := func(got, want string) {
+		t.Helper()
+		if got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+	user := func() string { x := s.plan().Networks[0].Addresses[a]; return x.Endpoint + " " + x.Name }
+	h.want("addr POOL -> 10.88.0.2/24")
+	want(h.bind("10.88.0.2", "e1", web), "10.88.0.2-web")
+	must(t, h.SetContainerName(t.Context(), "", siteSubnet, a, "shop"))
+	h.after(0)
+	want(user(), "e1 shop")
+	h.want("free POOL 10.88.0.2 -> ok")
+	h.after(0)
+	want(user(), " ")
+
+	s.set("away", nil)
+	h.restart()
+	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, l map[string]string) error {
+		late = endpoint + " " + l["iface-id"]
+		return nil
+	}
+	h.want("addr POOL -> 10.88.0.2/24")
+	before := s.count(ipamapi.Bind)
+	want(h.bind("10.88.0.2", "e2", web), "10.88.0.2-web")
+	want(fmt.Sprint(s.count(ipamapi.Bind)-before), "0")
+	want(h.bind("10.88.0.2", "e3", db), "") // never those of other options
+	s.set("lost", nil)
+	want(h.bind("10.88.0.2", "e4", web), "") // the server may have done the last bind
+	s.set("", nil)
+	h.after(0)
+	want(user()+late, "e4 e4 10.88.0.2-web")
+
+	odd := map[string]string{"odd": "1"}
+	const refusal = "address server unix:site.sock refuses: option server.odd is not known here; leave it out"
+	want(h.bind("10.88.0.2", "e5", odd), refusal)
+	s.set("away", nil)
+	want(h.bind("10.88.0.2", "e6", odd), "")
+	s.set("", nil)
+	h.after(0)
+	want(h.state().Trouble, "address 10.88.0.2: "+refusal)
+}
+
+// TestServerGivesBack: surplus addresses go back a minute after their release, but not reserved ones.
+func TestServerGivesBack(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h := s.lab("a", "server.spare=1")
+	h.want("addr POOL for c2 -> 10.88.0.2/24", "addr POOL for c3 -> 10.88.0.3/24", "addr POOL -> 10.88.0.4/24", "addr POOL -> 10.88.0.5/24",
+		"reserve server=site.sock 10.88.0.50 db -> …is reserved for db…", "reserve server=site.sock 10.88.0.200 mail -> error: …refuses…")
+	h.after(0)
+	for n := 2; n <= 5; n++ {
+		h.after(time.Second)
+		h.want(fmt.Sprintf("free POOL 10.88.0.%d -> ok", n))
+	}
+	if h.after(56 * time.Second); fmt.Sprint(s.of("a")) != "[10.88.0.2 10.88.0.3 10.88.0.4 10.88.0.5 10.88.0.50]" {
+		t.Error("within the minute:", s.of("a"))
+	}
+	if h.after(time.Minute); fmt.Sprint(s.of("a")) != "[10.88.0.3 10.88.0.4 10.88.0.50]" {
+		t.Error("one kept, one free, one reserved:", s.of("a"))
+	}
+	s.lab("b", "").want("addr POOL -> 10.88.0.2/24")
+	h.want("addr POOL for c2 -> 10.88.0.4/24", "addr POOL for c3 -> 10.88.0.3/24", "addr POOL for db -> 10.88.0.50/24")
+}
+
+func TestServerOrphans(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h, addr := s.lab("a", "server.spare=1"), netip.MustParseAddr
+	h.want("addr POOL -> 10.88.0.2/24", "addr POOL -> 10.88.0.3/24")
+	h.bind("10.88.0.2", "e1", nil)
+	h.after(0)
+	s.edit(func(m map[netip.Addr]*planfile.Address) {
+		delete(m, addr("10.88.0.2"))
+		m[addr("10.88.0.3")].Host, m[addr("10.88.0.4")].Host = "id-b", "id-b"
+		m[addr("10.88.0.60")], m[addr("10.88.0.61")] = &planfile.Address{Host: "id-a"}, &planfile.Address{Host: "id-a"}
+	})
+	h.after(time.Minute)
+	if st := h.state(); fmt.Sprint(st.Unknown, st.Unlisted) != "[10.88.0.60 10.88.0.61] [10.88.0.3 10.88.0.4]" {
+		t.Error(st)
+	}
+	if x := s.plan().Networks[0].Addresses[addr("10.88.0.2")]; x == nil || x.Endpoint != "e1" {
+		t.Error("a container's address was not taken and bound again:", x)
+	}
+	h.want("addr POOL -> 10.88.0.5/24", "release server=site.sock 10.88.0.60 -> free again: 10.88.0.60", "release server=site.sock 10.88.0.70 -> error: …is not taken")
+	for _, want := range []string{"free again: 10.88.0.4 10.88.0.61", "free again: 10.88.0.3"} {
+		if got, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true}); got != want {
+			t.Errorf("%s, %v; want %s", got, err, want)
+		}
+		h.want("free POOL 10.88.0.3 -> ok")
+	}
+	if st := h.state(); len(st.Unknown)+len(st.Unlisted) > 0 || fmt.Sprint(s.of("a"), s.of("b")) != "[10.88.0.2 10.88.0.5] [10.88.0.3 10.88.0.4]" {
+		t.Error(st, s.of("a"), s.of("b"))
+	}
+}
+
+// TestServerOldDisk: a backup has addresses that another host has got since, and a copy has those of its original.
+func TestServerOldDisk(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	a := s.lab("a", "server.spare=2")
+	a.after(0)
+	old, err := os.ReadFile(a.path)
+	must(t, err)
+	a.want("unpool POOL -> ok")
+	a.after(0)
+	s.lab("b", "").want("addr POOL -> 10.88.0.2/24")
+	a.path += ".old"
+	must(t, os.WriteFile(a.path, old, 0o600))
+	a.restart()
+	a.after(0)
+	a.want("addr POOL 10.88.0.2 -> error: …refuses…", "addr POOL -> 10.88.0.3/24")
+	a.name = "c"
+	a.restart()
+	a.want("addr POOL -> 10.88.0.5/24", "unpool POOL -> ok")
+	if s.empty(a); fmt.Sprint(s.of("a")) != "[10.88.0.3 10.88.0.4]" {
+		t.Error("the original has", s.of("a"))
+	}
+}
+
+// TestServerLoop: requests at once, beside the loop, which a server that hangs does not hold up.
+func TestServerLoop(t *testing.T) {
+	t.Parallel()
+	s, other := newPlanned(t), newPlanned(t)
+	must(t, os.Symlink(other.dir+"/site.sock", s.dir+"/other.sock"))
+	h := s.host("a")
+	h.want("pool local 4 server=unix:other.sock -> …/24", "pool local 4 server=unix:site.sock server.network=lab -> POOL")
+	other.set("hangs", nil)
+	h.stocks.CallTime = time.Hour
+	ctx, cancel := context.WithCancel(t.Context())
+	var loop, requests sync.WaitGroup
+	loop.Go(func() { _ = h.stocks.Run(ctx) })
+	defer loop.Wait()
+	defer cancel()
+	for n := range 30 {
+		requests.Go(func() {
+			a, _, _ := strings.Cut(h.do("addr "+sitePool), "/")
+			if _, err := netip.ParseAddr(a); err != nil || h.bind(a, fmt.Sprint("e", n), nil) != a+"-" {
+				t.Error(a)
+			}
+		})
+	}
+	requests.Wait()
+	soon(t, "the spare addresses", func() bool { return len(s.of("a")) == 38 })
+}
+
+// agree checks that the server lists exactly the host's stock, with the addresses that it uses.
+func (s *planned) agree(h served, used []string) {
+	s.t.Helper()
+	for range 3 {
+		h.after(2 * time.Minute)
+	}
+	st, has := h.state(), s.of(h.name)
+	missing := slices.ContainsFunc(used, func(a string) bool { return !slices.Contains(has, netip.MustParsePrefix(a).Addr()) })
+	if missing || st.Trouble != "" || len(st.Unknown)+len(st.Unlisted) > 0 || st.Spare > 4 {
+		s.t.Errorf("%s uses %v, the server lists %v; %+v", h.name, used, has, st)
+	}
+}
+
+// TestServerHosts lets hosts share a server that fails, with restarts.
+func TestServerHosts(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(4) {
+		s, r := newPlanned(t), rand.New(rand.NewPCG(seed, 1))
+		hosts := []served{s.lab("a", "server.spare=2"), s.lab("b", "server.spare=2"), s.lab("c", "server.spare=0")}
+		used := make([][]string, len(hosts))
+		for range 250 {
+			k := r.IntN(len(hosts))
+			switch h, n := hosts[k], r.IntN(20); {
+			case n < 7:
+				a := h.do("addr " + sitePool + []string{"", " for web", " for db", " 10.88.0.7"}[r.IntN(4)])
+				if slices.Contains(slices.Concat(used...), a) {
+					t.Fatalf("seed %d: %s gets %s, which is in use: %v", seed, h.name, a, used)
+				} else if !strings.HasPrefix(a, "error: ") {
+					used[k] = append(used[k], a)
+				}
+			case n < 13 && len(used[k]) > 0:
+				h.want("free POOL " + strings.TrimSuffix(used[k][0], "/24") + " -> ok")
+				used[k] = used[k][1:]
+			case n < 16:
+				s.set([]string{"", "", "away", "lost"}[r.IntN(4)], nil)
+			case n < 19:
+				h.after(40 * time.Second)
+			default:
+				h.restart()
+			}
+		}
+		s.set("", nil)
+		for k, h := range hosts {
+			s.agree(h, used[k])
+		}
+	}
+}
+
+// TestServerDiskFaults fails each write of a network's life, in each way. Nothing is assigned twice or left behind.
+func TestServerDiskFaults(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"fail before", "uncertain after", "crash before", "crash after"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			for at := 0; ; at++ {
+				s, f := newPlanned(t), &faulty{at: -1, mode: mode}
+				h := s.host("a")
+				h.wrap = func(r records) records { f.records = r; return f }
+				h.restart()
+				f.n, f.at = 0, at
+				var used []string
+				do := func(line string) string {
+					got := h.do(line)
+					if h.after(2 * time.Minute); f.dead {
+						f.dead = false
+						h.restart()
+					}
+					h.settle(t.Context())
+					return got
+				}
+				const create = "pool local 4 server=unix:site.sock server.network=lab server.spare=1"
+				if got := do(create); got != sitePool && do(create) != sitePool {
+					t.Fatalf("write %d: %s", at, got)
+				}
+				for _, how := range []string{"", " for web", " 10.88.0.30", ""} {
+					if a := do("addr " + sitePool + how); slices.Contains(used, a) {
+						t.Fatalf("write %d: %s is assigned twice", at, a)
+					} else if !strings.HasPrefix(a, "error: ") {
+						used = append(used, a)
+						h.bind(strings.TrimSuffix(a, "/24"), "e", nil)
+					}
+				}
+				do("free " + sitePool + " " + strings.TrimSuffix(used[0], "/24"))
+				if f.hit != "" {
+					s.agree(h, used[1:])
+				}
+				do("unpool " + sitePool)
+				do("unpool " + sitePool) // as `weft network forget` does after a crash
+				if s.empty(h); t.Failed() || f.hit == "" {
+					t.Logf("ended at write %d: %s", at, f.hit)
+					return
+				}
+			}
+		})
 	}
 }

@@ -128,6 +128,8 @@ func (i *IPAM) Source(prefix netip.Prefix) (alone netip.Prefix, space string) {
 		return alone, p.SpaceName() + "/" + p.blocks.Map().Origin
 	case p.Shared():
 		return alone, p.SpaceName() + "/"
+	case p.Served(): // hosts may reach one server by different URLs
+		return alone, "server=URL/"
 	case !p.Local():
 		return alone, "/"
 	}

@@ -39,6 +39,11 @@ func (i *IPAM) Status(ctx context.Context) Status {
 		}
 		p.mu.Unlock()
 		i.forgetNames(ctx, p, lost)
+		if p.stock != nil {
+			if st.Server = p.stock.Status(); p.stock.Settings().Gateway.IsValid() {
+				st.Gateway = p.stock.Settings().Gateway.String()
+			}
+		}
 		st.Stranded = i.stranded(p)
 		s.Pools = append(s.Pools, st)
 	}

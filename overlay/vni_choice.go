@@ -39,7 +39,7 @@ func (c *Cluster) taken(vni uint32) bool {
 func checkSpaceNeedsVNI(n record.Network) error {
 	for _, s := range n.Subnets {
 		if name, _, _ := strings.Cut(s.Space, "/"); name != "" {
-			return fmt.Errorf("--ipam-opt space=%s shares addresses between hosts, and only hosts with the same VNI share the network: add -o vni=%d, or the number that `weft status networks` shows on a host that has it", name, n.VNI)
+			return fmt.Errorf("--ipam-opt %s shares addresses between hosts, and only hosts with the same VNI share the network: add -o vni=%d, or the number that `weft status networks` shows on a host that has it", cluster.Space(name).Option(), n.VNI)
 		}
 	}
 	return nil

@@ -73,7 +73,7 @@ func (d *daemon) newID(ctx context.Context, _ []byte) (any, error) {
 		return nil, err
 	}
 	for _, pool := range p.ipam.Status(ctx).Pools {
-		if pool.Shared() || pool.Blocks != nil {
+		if pool.Shared() || pool.Blocks != nil || pool.Server != nil {
 			return nil, fmt.Errorf("new-id: this host has addresses of pool %s, space %s, under its present ID; remove the network on this host first", pool.Pool, pool.Space)
 		}
 	}

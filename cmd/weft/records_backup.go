@@ -31,7 +31,7 @@ import (
 // records include other hosts' advertisements: without them, those hosts would be cut off until they answer.
 var (
 	backupPrefixes = []string{instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self",
-		record.NetworkPrefix, "antispoof/", record.RememberedPrefix, "ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/lease/", "ipam/release/", "ipam/back"}
+		record.NetworkPrefix, "antispoof/", record.RememberedPrefix, "ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/lease/", "ipam/server/", "ipam/release/", "ipam/back"}
 	backupBootPrefixes = []string{record.EndpointPrefix, "parts/", "services/"}
 )
 

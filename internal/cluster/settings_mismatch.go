@@ -12,6 +12,11 @@ import (
 // unknown.
 type Space string
 
+// Option returns the IPAM option that selects the space with a name. That of address servers is its own name.
+func (name Space) Option() string {
+	return strings.Replace("space="+string(name), "space=server=", "server=", 1)
+}
+
 // checkSpaces rejects spaces that do not belong to the subnets, or cannot be printed.
 func (p Advertisement) checkSpaces() error {
 	if n := len(p.Spaces); n > 0 && n != len(p.Subnets) {
@@ -35,7 +40,7 @@ func (p Advertisement) Apart(o Advertisement) string {
 		if name == "" {
 			return "without --ipam-opt space"
 		}
-		return "with --ipam-opt space=" + name
+		return "with --ipam-opt " + Space(name).Option()
 	}
 	for n, mine := range p.Spaces {
 		theirs := o.Spaces[n]

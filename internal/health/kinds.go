@@ -16,6 +16,8 @@ const (
 	DHCPFallback     Code = "dhcp-fallback"
 	AddressStranded  Code = "address-stranded"
 	LeaseTrouble     Code = "lease-trouble"
+	ServerTrouble    Code = "server-trouble"
+	AddressOrphan    Code = "address-orphan"
 	Unclaimed        Code = "unclaimed"
 	HostUnreachable  Code = "host-unreachable"
 	HostRefused      Code = "host-refused"
@@ -133,6 +135,16 @@ var kinds = map[Code]Kind{
 		Severity: Note, Title: "an address is assigned, but no endpoint has it",
 		Follows: "the address is not assigned to others until the pool is full",
 		Do:      "weft address release --stranded",
+	},
+	ServerTrouble: {
+		Severity: Warning, Title: "an address server fails or refuses",
+		Follows: "new containers get spare addresses or none, and their ports may lack labels",
+		Do:      "check the server, its log, and its token in weft's state directory",
+	},
+	AddressOrphan: {
+		Severity: Warning, Title: "an address server and this host disagree about an address",
+		Follows: "nobody can use the address, or another host may get it too",
+		Do:      "stop the container that has it, if any; then weft address release --stranded",
 	},
 	LeaseTrouble: {
 		Severity: Warning, Title: "a DHCP server did not extend a lease",

@@ -128,6 +128,22 @@ func withRemedy(f health.Finding, remedy string) health.Finding {
 	return f
 }
 
+func serverFindings(p report.Pool) (list []health.Finding) {
+	if p.Server == nil {
+		return nil
+	}
+	if p.Server.Trouble != "" {
+		list = append(list, health.ServerTrouble.Of("pool "+p.Pool, "%s", p.Server.Trouble).About(p.Pool))
+	}
+	for _, a := range p.Server.Unknown {
+		list = append(list, health.AddressOrphan.Of("pool "+p.Pool, "the server lists %s for this host, which has no record of it", a).About(p.Pool))
+	}
+	for _, a := range p.Server.Unlisted {
+		list = append(list, health.AddressOrphan.Of("pool "+p.Pool, "this host has %s, which the server does not list for it", a).About(p.Pool))
+	}
+	return list
+}
+
 func poolFindings(p report.Pool) (list []health.Finding) {
 	subject := "pool " + p.Pool
 	if p.Warning != "" {
@@ -140,6 +156,7 @@ func poolFindings(p report.Pool) (list []health.Finding) {
 	for _, a := range p.Stranded {
 		list = append(list, health.AddressStranded.Of(subject, "%s", a).About(p.Pool))
 	}
+	list = append(list, serverFindings(p)...)
 	if p.DHCP == nil {
 		return list
 	}

@@ -26,6 +26,12 @@ func (d Host) pools() [][]string {
 	})
 	var lines [][]string
 	for _, p := range d.Pools {
+		if p.Server != nil {
+			lines = append(lines, []string{fmt.Sprintf("pool %s: address server %s, spare addresses: %d", p.Pool, p.Server.URL, p.Server.Spare)})
+		}
+		for _, f := range serverFindings(p) {
+			lines = append(lines, []string{warning(f.Subject, f.Detail, f.Do)})
+		}
 		if n := len(p.MoreSubPools); n > 0 {
 			lines = append(lines, []string{fmt.Sprintf("%d networks share pool %s, each with a range of its own: %s, %s", n+1, p.Pool, p.SubPool, strings.Join(p.MoreSubPools, ", "))})
 		}

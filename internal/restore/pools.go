@@ -13,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -155,6 +156,9 @@ func (n Network) pools() (list []string) {
 	}
 	for _, s := range n.IPAM.Config {
 		id := space.ID{Pool: space.Pool{Space: space.Local}}
+		if url := n.IPAM.Options["server"]; url != "" {
+			id.Space = space.Served(options.ServerName(url))
+		}
 		id.Prefix, _ = netip.ParsePrefix(s.Subnet)
 		id.Sub, _ = netip.ParsePrefix(s.IPRange)
 		if id.Validate() == nil {

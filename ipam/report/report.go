@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/ipam/networks"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
+	"github.com/weftnet/weft/ipam/stock"
 )
 
 // Pool is the status of one pool.
@@ -43,6 +44,8 @@ type Pool struct {
 	Stranded []netip.Addr `json:"stranded,omitempty"`
 	// DHCP is set if the pool's addresses are leased.
 	DHCP *leases.Status `json:"dhcp,omitempty"`
+	// Server is set if an address server grants the addresses.
+	Server *stock.Status `json:"server,omitempty"`
 	// Fallback counts the containers with an address of dhcp_fallback.
 	Fallback int `json:"fallback,omitempty"`
 	// Warning says in one line that the pool is nearly full, or why Fallback is not 0.

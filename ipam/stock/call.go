@@ -79,11 +79,14 @@ func (h *Host) call(ctx context.Context, v *server, name string, q ipamapi.Reque
 		return a, awayError{v.errorf("cannot be asked: %w", err), true}
 	}
 	req.Header.Set("Content-Type", "application/json")
-	words := func(s string) string { return terminal.Printable(fmt.Sprintf("%.300s", s)) }
+	words := func(s string) string { // the server's, as one short line
+		if secret != "" {
+			s = strings.ReplaceAll(s, secret, "TOKEN")
+		}
+		return terminal.Printable(fmt.Sprintf("%.300s", strings.Join(strings.Fields(s), " ")))
+	}
 	if secret != "" {
 		req.Header.Set("Authorization", "Bearer "+secret)
-		plain := words
-		words = func(s string) string { return plain(strings.ReplaceAll(s, secret, "TOKEN")) }
 	}
 	resp, err := t.RoundTrip(req) // unlike a client, it follows no redirect
 	if err == nil {

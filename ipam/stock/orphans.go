@@ -21,8 +21,9 @@ type Status struct {
 	Unlisted []netip.Addr `json:"unlisted,omitempty"`
 }
 
-// Status does not ask the server. The pool must not be locked.
+// Status does not wait for the server. The pool must not be locked.
 func (s *Stock) Status() *Status {
+	s.watched.Store(true)
 	free, kept, _ := s.unused()
 	r, st := s.record(), &Status{URL: s.url, Spare: len(free) + len(kept)}
 	if found := s.unknown.Load(); found != nil {

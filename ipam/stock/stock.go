@@ -66,6 +66,7 @@ type Stock struct {
 	rec          atomic.Pointer[record]
 	pool         atomic.Pointer[Pool]
 	wanted, left atomic.Bool // a pool has it or is about to; none ever will again
+	watched      atomic.Bool // somebody has read the status
 	tending      atomic.Bool
 	writing      sync.Mutex
 	going        atomic.Pointer[netip.Addr]   // is being recorded as one to give back

@@ -16,7 +16,7 @@ import (
 
 const (
 	tendEvery    = 5 * time.Second
-	compareEvery = time.Minute
+	compareEvery = time.Minute // and sooner after somebody has read the status
 	// restTime passes before a released address is given back: its container may be restarting, and neighbors
 	// remember its MAC address.
 	restTime = time.Minute
@@ -88,7 +88,7 @@ func (s *Stock) step(ctx context.Context) error {
 	if r.Taking != nil {
 		return s.take(ctx, netip.Addr{})
 	}
-	if age := s.host.Now().Sub(s.compared); age >= compareEvery || age < 0 {
+	if age := s.host.Now().Sub(s.compared); age >= compareEvery || age >= 2*tendEvery && s.watched.Swap(false) {
 		if err := s.compare(ctx); err != nil {
 			return err
 		}
@@ -97,10 +97,7 @@ func (s *Stock) step(ctx context.Context) error {
 	for a, g := range r.Grants {
 		switch taken := s.Taken(a); {
 		case g.Back && !taken:
-			if err := s.giveBack(ctx, a); err == nil || away(err) {
-				return err
-			}
-			return s.update(ctx, a, func(g *grant) { g.Back, g.Lost = false, true }) // the next comparison decides
+			return s.giveBack(ctx, a)
 		case g.Use.Endpoint != "" && !taken:
 			return s.update(ctx, a, func(now *grant) {
 				if now.Use.Endpoint == g.Use.Endpoint {
@@ -114,8 +111,10 @@ func (s *Stock) step(ctx context.Context) error {
 			return nil // the status shows the refusal
 		}
 	}
-	if free, _, spare := s.unused(); len(free) >= spare || s.full != nil {
+	if free, _, spare := s.unused(); len(free) >= spare {
 		return errIdle
+	} else if s.full != nil {
+		return s.full
 	}
 	err := s.take(ctx, netip.Addr{})
 	if s.record().Taking == nil {
@@ -171,10 +170,12 @@ func (s *Stock) trim(ctx context.Context) (err error) {
 	return err
 }
 
+// giveBack frees an address. If the server refuses, the next comparison finds an orphan. asking is held.
 func (s *Stock) giveBack(ctx context.Context, a netip.Addr) error {
-	if _, err := s.ask(ctx, ipamapi.GiveBack, ipamapi.Request{Address: a}); err != nil {
+	_, err := s.ask(ctx, ipamapi.GiveBack, ipamapi.Request{Address: a})
+	if away(err) {
 		return err
 	}
 	s.freed.Delete(a)
-	return s.change(ctx, func(r *record) { delete(r.Grants, a) })
+	return cmp.Or(err, s.change(ctx, func(r *record) { delete(r.Grants, a) }))
 }

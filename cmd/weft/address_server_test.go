@@ -1,0 +1,96 @@
+package main
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sirupsen/logrus/hooks/test"
+
+	"github.com/weftnet/weft/contrib/weft-ipam/planfile"
+	"github.com/weftnet/weft/contrib/weft-ipam/server"
+	"github.com/weftnet/weft/internal/netnstest"
+)
+
+// TestAddressServer: the commands show and release an orphan, a new installation finds the stock, and the archive of
+// `weft support` has no token.
+func TestAddressServer(t *testing.T) {
+	t.Parallel()
+	netnstest.Enter(t) // for weft support
+	host := newLAN(t)
+	const token = "hunter2-correct-horse"
+	dir := host.dir
+	plan := filepath.Join(dir, "plan.json")
+	write := func(name, text string) {
+		t.Helper()
+		_ = os.MkdirAll(filepath.Dir(name), 0o700)
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write(plan, `{"ranges": ["10.88.0.0/16"]}`)
+	write(filepath.Join(dir, "servers/127.0.0.1.token"), token)
+	l, err := net.Listen("unix", filepath.Join(dir, "s"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	log, _ := test.NewNullLogger()
+	web := &httptest.Server{Listener: l, Config: &http.Server{Handler: server.Handler(&planfile.File{Path: plan}, "", log)}}
+	web.Start()
+	t.Cleanup(web.Close)
+	command := func(args ...string) string {
+		_, out, errs := weft(t, t.TempDir(), append(args, "--socket", filepath.Join(dir, adminSocket))...)
+		return out + errs
+	}
+
+	host.start()
+	p := host.process
+	pool := p.must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Options":{"server":"unix:s","server.spare":"0"}}`)
+	p.must(t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{},"IPv4Data":[{"Pool":%q,"Gateway":%q}]}`,
+		strings.Repeat("a", 64), pool["Pool"], pool["Data"].(map[string]any)["com.docker.network.gateway"]))
+	p.must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q}`, pool["PoolID"]))
+	p.stop(t)
+
+	dbs, _ := filepath.Glob(filepath.Join(dir, "*.db"))
+	for _, db := range dbs {
+		if err := os.Remove(db); err != nil {
+			t.Fatal(err)
+		}
+	}
+	text, _ := os.ReadFile(plan)
+	now, err := planfile.Read(plan)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for id := range now.Networks[0].Hosts {
+		write(plan, strings.Replace(string(text), `"addresses": {`, `"addresses": {"10.88.0.77": {"host": "`+id+`"},`, 1))
+	}
+	host.start()
+	p = host.process
+	const orphan = "the server lists 10.88.0.77 for this host"
+	for end := time.Now().Add(patience); !strings.Contains(command("status", "pools"), orphan); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal(command("status", "pools"))
+		}
+	}
+	if got := command("status", "pools"); !strings.Contains(got, "address server unix:s, spare addresses: 0") || !strings.Contains(got, "10.88.0.1") || strings.Contains(got, "10.88.0.2 ") {
+		t.Error(got)
+	}
+
+	p.call(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Options":{"server":"https://127.0.0.1:1"}}`) // reads the token
+	archive := filepath.Join(t.TempDir(), "report.tar.gz")
+	command("support", archive)
+	files := unpack(t, archive)
+	if all := fmt.Sprint(files); strings.Contains(all, token) || !strings.Contains(files["doctor.txt"], "10.88.0.77") {
+		t.Error(all)
+	}
+	if got := command("address", "release", "--stranded"); got != "free again: 10.88.0.77\n" || strings.Contains(command("status", "pools"), orphan) {
+		t.Error(got)
+	}
+}

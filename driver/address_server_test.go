@@ -1,0 +1,133 @@
+package driver
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	wire "github.com/docker/go-plugins-helpers/ipam"
+
+	"github.com/weftnet/weft/contrib/weft-ipam/planfile"
+	"github.com/weftnet/weft/contrib/weft-ipam/server"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/ipam"
+)
+
+// labeling is the reference server, with MAC addresses, and labels that repeat the option groups.
+type labeling struct {
+	*planfile.File
+	away atomic.Bool
+}
+
+func (l *labeling) Take(ctx context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
+	a, err := l.File.Take(ctx, q)
+	a.MAC = net.HardwareAddr(append([]byte{0xfa, 0x16}, a.Address.AsSlice()...)).String()
+	return a, err
+}
+
+func (l *labeling) Bind(ctx context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
+	if l.away.Load() {
+		return ipamapi.Answer{}, os.ErrDeadlineExceeded
+	}
+	groups := q.Options["groups"]
+	delete(q.Options, "groups")
+	a, err := l.File.Bind(ctx, q)
+	a.Labels = map[string]string{"iface-id": "port-" + groups}
+	return a, err
+}
+
+// TestAddressServer: an endpoint has the server's MAC address and labels, also late ones, and the server its name.
+func TestAddressServer(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := t.TempDir()
+	site := &labeling{File: &planfile.File{Path: filepath.Join(dir, "plan.json")}}
+	check(os.WriteFile(site.Path, []byte(`{"ranges": ["10.1.0.0/16"]}`), 0o600))
+	l, err := net.Listen("unix", filepath.Join(dir, "s"))
+	check(err)
+	web := &httptest.Server{Listener: l, Config: &http.Server{Handler: server.Handler(site, "", quiet())}}
+	web.Start()
+	t.Cleanup(web.Close)
+
+	var addresses *ipam.IPAM
+	r := newRigWith(t, func(c *Config) {
+		c.Served = func(p netip.Prefix) bool { return addresses.StockOf(p, netip.Addr{}) != nil }
+		c.Bind = func(ctx context.Context, q ipamapi.Request) (map[string]string, error) { return addresses.Bind(ctx, q) }
+		c.MACOf = func(lan string, p netip.Prefix, a netip.Addr) (datapath.MAC, bool) { return addresses.MACOf(lan, p, a) }
+		c.SetContainerName = func(ctx context.Context, lan string, p netip.Prefix, a netip.Addr, name string) error {
+			return addresses.SetContainerName(ctx, lan, p, a, name)
+		}
+		c.Names = func(context.Context, string) ([]listing.Container, error) {
+			return []listing.Container{{ID: "c1", Endpoint: ep1, Names: []string{"shop"}}}, nil
+		}
+	})
+	addresses, err = ipam.New(ipam.Config{
+		Store: openStore(t, filepath.Join(dir, "weft.db")), HostID: "a", State: dir, Log: quiet(),
+		Label: r.d.SetLabels, Holders: r.d.Subnets, Used: r.d.Used, Elsewhere: r.d.Elsewhere,
+		Host: func(context.Context) ([]netip.Prefix, error) { return nil, nil },
+	})
+	check(err)
+	check(addresses.Load(t.Context()))
+	pool, err := addresses.RequestPool(t.Context(), wire.RequestPoolRequest{AddressSpace: "weft-local", Options: map[string]string{"server": "unix:s"}})
+	check(err)
+	r.must("CreateNetwork", createNetwork(net1, pool.Pool, ""))
+	with := func(body, option string) string {
+		return strings.Replace(body, `"Options":{`, `"Options":{`+option+",", 1)
+	}
+	create := func(id, option string) string {
+		a, err := addresses.RequestAddress(t.Context(), wire.RequestAddressRequest{PoolID: pool.PoolID})
+		check(err)
+		return with(createEndpoint(net1, id, a.Address, ""), option)
+	}
+	stored := func(id string) string {
+		rec, err := r.eps.Get(t.Context(), record.EndpointKey(net1, id))
+		check(err)
+		return string(rec.Value)
+	}
+
+	if got := r.must("CreateEndpoint", create(ep1, `"server.groups":"web"`)); !strings.Contains(got, "fa:16:0a:01:00:02") || !strings.Contains(stored(ep1), "port-web") {
+		t.Errorf("answer %s, record %s", got, stored(ep1))
+	}
+	r.refused("CreateEndpoint", create(ep2, `"server.odd":"1"`), "address server unix:s refuses: option server.odd is not known")
+	r.refused("CreateEndpoint", create(ep2, `"server.a b":"1"`), "letters, digits")
+	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", ""))
+	r.refused("CreateEndpoint", with(createEndpoint(net2, ep2, "10.2.0.2/24", ""), `"server.groups":"db"`), "has no address server")
+	site.away.Store(true)
+	if r.must("CreateEndpoint", create(ep2, `"server.groups":"db"`)); strings.Contains(stored(ep2), "Labels") {
+		t.Error(stored(ep2))
+	}
+	site.away.Store(false)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- addresses.Loops()["updating address servers"](ctx) }()
+	defer func() { cancel(); <-ended }()
+	defer r.watchNames()()
+	r.must("Join", joinBody(net1, ep1))
+	for end := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+		plan, err := planfile.Read(site.Path)
+		check(err)
+		x := *plan.Networks[0].Addresses[netip.MustParseAddr("10.1.0.2")]
+		if x.Name == "shop" && x.Endpoint == ep1 && x.MAC == "fa:16:0a:01:00:02" && strings.Contains(stored(ep2), "port-db") {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("the plan has %+v, and the record %s", x, stored(ep2))
+		}
+	}
+}
