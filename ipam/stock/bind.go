@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"net/netip"
+	"slices"
 
 	"github.com/weftnet/weft/internal/ipamapi"
 )
@@ -23,13 +24,17 @@ func (u Use) like(o Use) bool { return u.MAC == o.MAC && maps.Equal(u.Options, o
 // Labeler gives the endpoint that has an address its labels, unless it has them.
 type Labeler func(ctx context.Context, subnet netip.Prefix, a netip.Addr, endpoint string, labels map[string]string) error
 
-// Bind notes the new user of an address, and returns its labels. It waits for the server only if the last user was
-// unlike this one. If the server is away, there are no labels yet, and no error.
+// Bind notes the new user of an address, and returns its labels. It does not wait for the server if the last user
+// was like this one, or if the server has accepted these options without giving labels: containers that restart together
+// may swap addresses. If the server is away, there are no labels yet, and no error.
 func (s *Stock) Bind(ctx context.Context, a netip.Addr, u Use) (map[string]string, error) {
 	defer s.Changed()
+	plain := slices.ContainsFunc(slices.Collect(maps.Values(s.record().Grants)), func(g grant) bool {
+		return g.Bound && len(g.Labels) == 0 && maps.Equal(g.Use.Options, u.Options)
+	})
 	err := s.update(ctx, a, func(g *grant) {
-		if g.Bound = g.Bound && g.Use.like(u); !g.Bound {
-			g.Labels = nil
+		if !g.Bound || !g.Use.like(u) {
+			g.Bound, g.Labels = plain, nil
 		}
 		g.Use, g.Due, g.Refused = u, true, ""
 	})
