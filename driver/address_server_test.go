@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"encoding/json"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -21,6 +22,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/ipam"
 )
 
@@ -78,7 +80,10 @@ func TestAddressServer(t *testing.T) {
 	})
 	addresses, err = ipam.New(ipam.Config{
 		Store: openStore(t, filepath.Join(dir, "weft.db")), HostID: "a", State: dir, Log: quiet(),
-		Label: r.d.SetLabels, Holders: r.d.Subnets, Used: r.d.Used, Elsewhere: r.d.Elsewhere,
+		Holders: r.d.Subnets, Used: r.d.Used, Elsewhere: r.d.Elsewhere,
+		Label: func(ctx context.Context, p netip.Prefix, a netip.Addr, id string, labels map[string]string) error {
+			return r.d.SetLabels(ctx, p, a, id, labels) // of the driver that runs by then
+		},
 		Host: func(context.Context) ([]netip.Prefix, error) { return nil, nil },
 	})
 	check(err)
@@ -107,6 +112,18 @@ func TestAddressServer(t *testing.T) {
 	r.refused("CreateEndpoint", create(ep2, `"server.a b":"1"`), "letters, digits")
 	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", ""))
 	r.refused("CreateEndpoint", with(createEndpoint(net2, ep2, "10.2.0.2/24", ""), `"server.groups":"db"`), "has no address server")
+	const restored = "c0ffee0000000000000000000000000000000000000000000000000000000003"
+	var req plugin.CreateEndpointRequest
+	body := create(restored, `"server.groups":"old"`)
+	check(json.Unmarshal([]byte(body), &req))
+	r.must("CreateEndpoint", body)
+	r.must("Join", joinAlone(net1, restored))
+	r.kernel.moveIn(record.HostEnd(restored))
+	check(r.eps.Delete(t.Context(), record.EndpointKey(net1, restored)))
+	r.restart()
+	if check(r.d.Adopt(t.Context(), req, "/var/run/docker/netns/3")); !strings.Contains(stored(restored), "port-old") {
+		t.Error("restored:", stored(restored))
+	}
 	site.away.Store(true)
 	if r.must("CreateEndpoint", create(ep2, `"server.groups":"db"`)); strings.Contains(stored(ep2), "Labels") {
 		t.Error(stored(ep2))

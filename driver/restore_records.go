@@ -126,6 +126,9 @@ func (d *Driver) Unchecked(ctx context.Context, endpoints []string) (bool, error
 
 // restoreEndpoint takes the steps of handleCreateEndpoint that apply to an endpoint whose addresses are in use already.
 func (d *Driver) restoreEndpoint(ctx context.Context, r endpointRequest) error {
+	if err := d.bindAddresses(ctx, &r); err != nil {
+		return err
+	}
 	if err := d.applyDHCPSettings(ctx, r.netRec, &r.rec); err != nil {
 		return err
 	}

@@ -115,13 +115,13 @@ func (i *IPAM) requestServerPool(ctx context.Context, r options.Request) (id spa
 	return id, r.With(s.Settings().Gateway), err
 }
 
-// Contents returns the pool's book, and how many spare addresses it should have: by default 8, but no more than a
-// sixteenth of the subnet, which other hosts need too. p.mu is held.
+// Contents returns the pool's book, and how many spare addresses it should have: by default 8, but no more than an
+// eighth of the subnet, which other hosts need too. p.mu is held.
 func (p owner) Contents() (*book.Book, int) {
 	if n := p.Options.Server.Spare; n != nil {
 		return p.Book, *n
 	}
-	return p.Book, 1 << min(p.Prefix.Addr().BitLen()-p.Prefix.Bits(), 7) / 16
+	return p.Book, 1 << min(p.Prefix.Addr().BitLen()-p.Prefix.Bits(), 6) / 8
 }
 
 // StockOf returns the stock of the pool with a subnet if it has assigned a, or if a is zero. Otherwise it returns nil.

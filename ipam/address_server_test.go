@@ -40,7 +40,7 @@ func TestServerLife(t *testing.T) {
 	h.want("pool local 6 server=unix:site.sock -> server=site.sock,fd90::/64", "addr server=site.sock,fd90::/64 -> fd90::2/64",
 		"pool local 4 server=unix:site.sock server.prefix=27 -> server=site.sock,10.90.0.0/27")
 	h.after(0)
-	if got := s.of("a"); len(got) != 12+9+2 {
+	if got := s.of("a"); len(got) != 12+9+4 {
 		t.Error("a small subnet has fewer spare addresses:", got)
 	}
 	h.want("unpool POOL -> ok", "unpool server=site.sock,fd90::/64 -> ok", "unpool server=site.sock,10.90.0.0/27 -> ok",

@@ -40,8 +40,9 @@ func (i *IPAM) Status(ctx context.Context) Status {
 		p.mu.Unlock()
 		i.forgetNames(ctx, p, lost)
 		if p.stock != nil {
-			if st.Server = p.stock.Status(); p.stock.Settings().Gateway.IsValid() {
-				st.Gateway = p.stock.Settings().Gateway.String()
+			st.Server = p.stock.Status()
+			if a := p.stock.Settings().Gateway; a.IsValid() && st.Gateway == "" { // the engine did not have to request it
+				st.Gateway, st.Used = a.String(), st.Used+1
 			}
 		}
 		st.Stranded = i.stranded(p)
