@@ -133,7 +133,7 @@ func TestAddressServer(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- addresses.Loops()["updating address servers"](ctx) }()
-	defer func() { cancel(); <-ended }()
+	defer func() { cancel(); check(<-ended) }()
 	defer r.watchNames()()
 	r.must("Join", joinBody(net1, ep1))
 	for end := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {

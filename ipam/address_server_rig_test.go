@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"io"
-	stdlog "log"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -82,9 +81,7 @@ func (s *planned) write(name, text string) {
 
 // https serves a handler on loopback, and returns its URL and certificate.
 func (s *planned) https(h http.Handler) (url, crt string) {
-	web := httptest.NewUnstartedServer(h)
-	web.Config.ErrorLog = stdlog.New(io.Discard, "", 0)
-	web.StartTLS()
+	web := httptest.NewTLSServer(h)
 	s.t.Cleanup(web.Close)
 	return web.URL + "/weft", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}))
 }

@@ -59,7 +59,7 @@ func (s *Stock) compare(ctx context.Context) error {
 	var again []netip.Addr
 	for a, g := range old.Grants {
 		// Only a take says whether a lost address that is listed again has the same MAC address.
-		if taken := s.Taken(a); taken && !(listed[a] && old.owns(a)) || g.Lost && listed[a] {
+		if s.Taken(a) && (!listed[a] || !old.owns(a)) || g.Lost && listed[a] {
 			again = append(again, a)
 		}
 		if lost := !listed[a] && !g.Back; err == nil && (lost && !g.Lost || g.Refused != "") {
