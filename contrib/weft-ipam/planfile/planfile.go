@@ -4,6 +4,7 @@ package planfile
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -70,16 +71,13 @@ func (p *File) update(f func(*Plan, *ipamapi.Answer) error) (a ipamapi.Answer, e
 	return a, replace(p.Path, append(after, '\n'))
 }
 
-// Network finds a network by name or subnet, or creates it.
+// Network finds a network by key, name or subnet, or creates it.
 func (p *File) Network(_ context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
 	return p.update(func(plan *Plan, a *ipamapi.Answer) (err error) {
 		if err := noOptions(q); err != nil {
 			return err
 		}
-		n := plan.find(func(n *Network) bool {
-			named := q.NetworkName != "" && n.Name == q.NetworkName && n.Subnet.Addr().Is6() == q.IPv6
-			return named || n.Hosts[q.Host] == q.Key || q.NetworkName == "" && n.Subnet == q.Subnet
-		})
+		n := cmp.Or(plan.byKey(q), plan.byName(q.NetworkName, q.IPv6), plan.byID(q.Subnet.String()))
 		if n == nil {
 			if n, err = plan.create(q); err != nil {
 				return err
@@ -121,6 +119,9 @@ func (plan *Plan) create(q ipamapi.Request) (*Network, error) {
 			return nil, server.Refuse("the plan's ranges have no free /%d", q.PrefixLength)
 		}
 	}
+	if subnet.Addr().BitLen()-subnet.Bits() < 2 {
+		return nil, server.Refuse("a /%d has no room for a gateway and a container; ask for a larger subnet", subnet.Bits())
+	}
 	n := &Network{Name: q.NetworkName, Subnet: subnet, Gateway: subnet.Addr().Next(), Created: true, Hosts: map[string]string{}}
 	plan.Networks = append(plan.Networks, n)
 	return n, nil
@@ -146,12 +147,13 @@ func (p *File) Take(_ context.Context, q ipamapi.Request) (ipamapi.Answer, error
 			return server.Refuse("address %s is not free in %s", a.Address, n.Subnet)
 		}
 		n.Addresses[a.Address] = &Address{Host: q.Host, Key: q.Key}
-		return nil
+		return noOptions(q)
 	})
 }
 
 func (n *Network) free(a netip.Addr) bool {
-	return n.Subnet.Contains(a) && a != n.Subnet.Addr() && a != netipx.PrefixLastIP(n.Subnet) && a != n.Gateway && n.Addresses[a] == nil
+	router := a == n.Gateway || slices.ContainsFunc(n.Routes, func(r ipamapi.Route) bool { return r.NextHop == a })
+	return n.Subnet.Contains(a) && a != n.Subnet.Addr() && a != netipx.PrefixLastIP(n.Subnet) && !router && n.Addresses[a] == nil
 }
 
 // Bind notes who uses an address.
@@ -194,7 +196,7 @@ func (p *File) ReleaseNetwork(_ context.Context, q ipamapi.Request) (ipamapi.Ans
 	return p.update(func(plan *Plan, _ *ipamapi.Answer) error {
 		n := plan.byID(q.Network)
 		if q.Network == "" {
-			n = plan.find(func(n *Network) bool { return n.Hosts[q.Host] == q.Key })
+			n = plan.byKey(q)
 		}
 		if n == nil {
 			return nil
@@ -220,6 +222,14 @@ func (p *File) inNetwork(q ipamapi.Request, f func(*Network, *ipamapi.Answer) er
 
 func (plan *Plan) byID(id string) *Network {
 	return plan.find(func(n *Network) bool { return n.Subnet.String() == id })
+}
+
+func (plan *Plan) byKey(q ipamapi.Request) *Network {
+	return plan.find(func(n *Network) bool { return n.Hosts[q.Host] == q.Key })
+}
+
+func (plan *Plan) byName(name string, ipv6 bool) *Network {
+	return plan.find(func(n *Network) bool { return name != "" && n.Name == name && n.Subnet.Addr().Is6() == ipv6 })
 }
 
 func (plan *Plan) find(match func(*Network) bool) *Network {

@@ -8,6 +8,9 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
+
+	"github.com/weftnet/weft/internal/ipamapi"
 )
 
 // Read returns the plan in a file.
@@ -16,15 +19,32 @@ func Read(path string) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	var plan Plan
-	d := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(text, []byte("\ufeff"))))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&plan); err != nil {
+	plan, err := parse(bytes.TrimPrefix(text, []byte("\ufeff")))
+	if err != nil {
 		return nil, fmt.Errorf("plan %s: %w", path, err)
 	}
+	return plan, nil
+}
+
+func parse(text []byte) (*Plan, error) {
+	if bad, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(any))); ok {
+		return nil, fmt.Errorf(`line %d: %w; want JSON like {"ranges": ["10.20.0.0/16"]}`, 1+bytes.Count(text[:bad.Offset], []byte("\n")), bad)
+	}
+	var plan Plan
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&plan); err != nil {
+		return nil, err
+	}
+	if slices.Contains(plan.Ranges, netip.Prefix{}) {
+		return nil, errors.New(`a range is empty; write it as "10.20.0.0/16"`)
+	}
 	for i, n := range plan.Networks {
-		if n == nil || !n.Subnet.IsValid() || n.Subnet != n.Subnet.Masked() {
-			return nil, fmt.Errorf(`plan %s: network %d has no subnet; write it as "subnet": "10.20.0.0/24"`, path, i+1)
+		if n == nil || !n.Subnet.IsValid() {
+			return nil, fmt.Errorf(`network %d has no subnet; write it as "subnet": "10.20.0.0/24"`, i+1)
+		}
+		if err := n.check(&Plan{Networks: plan.Networks[:i]}); err != nil {
+			return nil, fmt.Errorf("subnet %s: %w", n.Subnet, err)
 		}
 		if n.Hosts == nil {
 			n.Hosts = map[string]string{}
@@ -41,14 +61,40 @@ func Read(path string) (*Plan, error) {
 	return &plan, nil
 }
 
-// replace gives a file new content. After a power failure, it has all of the old or all of the new.
+// check returns an error if hosts could not use a network, or could get one address in two.
+func (n *Network) check(earlier *Plan) error {
+	switch other := earlier.find(func(o *Network) bool { return o.Subnet.Overlaps(n.Subnet) }); {
+	case n.Subnet != n.Subnet.Masked():
+		return fmt.Errorf("it has host bits; write %s", n.Subnet.Masked())
+	case other != nil:
+		return fmt.Errorf("it overlaps %s; remove one", other.Subnet)
+	case earlier.byName(n.Name, n.Subnet.Addr().Is6()) != nil:
+		return fmt.Errorf("another subnet of this family is named %s; rename one", n.Name)
+	case n.Gateway.IsValid() && !n.Subnet.Contains(n.Gateway):
+		return fmt.Errorf("gateway %s is outside it; correct one", n.Gateway)
+	case slices.ContainsFunc(n.Routes, func(r ipamapi.Route) bool { return !r.Destination.IsValid() || !n.Subnet.Contains(r.NextHop) }):
+		return errors.New(`each route needs a "destination", and a "nextHop" in the subnet`)
+	}
+	return nil
+}
+
+// replace gives a file new content, and keeps its mode and symbolic links to it. After a power failure, it has all of the old or
+// all of the new.
 func replace(path string, text []byte) error {
-	f, err := os.Create(path + ".new")
+	path, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return err
+	}
+	old, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
 	_, err = f.Write(text)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(err, f.Chmod(old.Mode()), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	if err := os.Rename(f.Name(), path); err != nil {
