@@ -21,6 +21,7 @@ import (
 
 const (
 	maxRequest = 64 << 10 // bytes
+	maxText    = 255      // bytes of a name or an ID
 	// callTime limits a call. weft has given up by then, but a backend that is cut short may leave half of its work.
 	callTime = 30 * time.Second
 )
@@ -54,6 +55,7 @@ func Handler(b Backend, token string, log logrus.FieldLogger) http.Handler {
 	want := sha256.Sum256([]byte("Bearer " + token))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if got := sha256.Sum256([]byte(r.Header.Get("Authorization"))); token != "" && subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
+			w.Header().Set("WWW-Authenticate", "Bearer")
 			reply(w, http.StatusUnauthorized, ipamapi.Answer{Error: "the token is missing or wrong"})
 			return
 		}
@@ -71,6 +73,7 @@ func Handler(b Backend, token string, log logrus.FieldLogger) http.Handler {
 			reply(w, http.StatusBadRequest, ipamapi.Answer{Error: err.Error()})
 			return
 		}
+		q.IPv6 = q.IPv6 || q.Subnet.Addr().Is6()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), callTime)
 		defer cancel()
 		a, err := calls[name](ctx, q)
@@ -91,7 +94,7 @@ func Handler(b Backend, token string, log logrus.FieldLogger) http.Handler {
 // word matches IDs and keys, which backends put into their records and queries.
 var word = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 
-// check returns an error if a request lacks a field that its call needs.
+// check returns an error if a request lacks a field that its call needs, or has a malformed one.
 func check(call string, q ipamapi.Request) error {
 	keyed := call == ipamapi.Network || call == ipamapi.Take || call == ipamapi.ReleaseNetwork && q.Network == ""
 	switch {
@@ -103,8 +106,14 @@ func check(call string, q ipamapi.Request) error {
 		return errors.New("network is missing")
 	case !q.Address.IsValid() && (call == ipamapi.Bind || call == ipamapi.GiveBack):
 		return errors.New("address is missing")
-	case q.Address.Zone() != "" || q.Subnet != q.Subnet.Masked() || q.PrefixLength < 0 || q.PrefixLength > 128:
-		return errors.New("address, subnet or prefixLength is malformed")
+	case max(len(q.Network), len(q.NetworkName), len(q.HostName), len(q.Endpoint), len(q.Name), len(q.MAC)) > maxText:
+		return fmt.Errorf("a name or an ID is longer than %d bytes", maxText)
+	case q.Address.Zone() != "" || q.Address.Is4In6():
+		return errors.New("address: want a plain IPv4 or IPv6 address")
+	case q.Subnet != q.Subnet.Masked() || q.Subnet.Addr().Is4In6() || q.IPv6 && q.Subnet.Addr().Is4():
+		return fmt.Errorf("subnet %s: want one of the requested family, without host bits", q.Subnet)
+	case q.PrefixLength < 0 || q.PrefixLength > 128 || q.PrefixLength > 32 && !q.IPv6 && !q.Subnet.Addr().Is6():
+		return fmt.Errorf("prefixLength %d: want at most 32, or 128 for IPv6", q.PrefixLength)
 	}
 	return nil
 }
