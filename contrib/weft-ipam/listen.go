@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -36,7 +37,13 @@ func (l *listener) flags(f *pflag.FlagSet) {
 }
 
 func (l *listener) check() error {
-	if !strings.HasPrefix(l.address, "unix:") && (l.cert == "" || l.key == "" || l.tokenFile == "") {
+	path, unix := strings.CutPrefix(l.address, "unix:")
+	switch _, _, err := net.SplitHostPort(l.address); {
+	case unix && path == "", !unix && err != nil:
+		return fmt.Errorf("--listen %s: write it as :8443, 192.0.2.5:8443 or unix:PATH", l.address)
+	case unix && l.cert+l.key+l.tokenFile != "":
+		return fmt.Errorf("--listen %s: a socket has neither TLS nor a token; leave out --cert, --key and --token-file", l.address)
+	case !unix && (l.cert == "" || l.key == "" || l.tokenFile == ""):
 		return fmt.Errorf("--listen %s: hosts use HTTPS and a token; give --cert, --key and --token-file", l.address)
 	}
 	return nil
@@ -66,14 +73,16 @@ func (l *listener) serve(ctx context.Context, b server.Backend, out io.Writer) e
 
 func (l *listener) open(ctx context.Context) (ln net.Listener, token string, err error) {
 	if path, ok := strings.CutPrefix(l.address, "unix:"); ok {
-		ln, err = listenUnix(ctx, path)
-		return ln, "", err
+		if ln, err = listenUnix(ctx, path); err != nil {
+			return nil, "", fmt.Errorf("--listen %s: %w", l.address, err)
+		}
+		return netutil.LimitListener(ln, maxConnections), "", nil
 	}
 	text, err := os.ReadFile(l.tokenFile)
 	if err != nil {
 		return nil, "", fmt.Errorf("--token-file: %w", err)
 	}
-	if token = strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")); len(token) < minToken || strings.ContainsAny(token, " \r\n") {
+	if token = strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")); len(token) < minToken || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return nil, "", fmt.Errorf("--token-file %s: want one word of at least %d characters; make one with openssl rand -hex 32", l.tokenFile, minToken)
 	}
 	cert, err := tls.LoadX509KeyPair(l.cert, l.key)
@@ -81,28 +90,53 @@ func (l *listener) open(ctx context.Context) (ln net.Listener, token string, err
 		return nil, "", fmt.Errorf("--cert and --key: %w", err)
 	}
 	if ln, err = new(net.ListenConfig).Listen(ctx, "tcp", l.address); err != nil {
-		return nil, "", err
+		return nil, "", fmt.Errorf("--listen %s: %w", l.address, err)
 	}
 	return tls.NewListener(netutil.LimitListener(ln, maxConnections), &tls.Config{Certificates: []tls.Certificate{cert}}), token, nil
 }
 
 // listenUnix listens on a socket that only this user can use. It replaces one that a killed server has left.
 func listenUnix(ctx context.Context, path string) (net.Listener, error) {
-	if info, err := os.Lstat(path); err == nil && info.Mode().Type() == os.ModeSocket {
-		c, err := new(net.Dialer).DialContext(ctx, "unix", path)
+	// A socket's address has at most 107 bytes, and the state directory of a managed plugin alone takes 106.
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = dir.Close() }() // only read
+	short := fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(path))
+	if info, err := os.Lstat(path); err == nil {
+		if info.Mode().Type() != os.ModeSocket {
+			return nil, errors.New("it exists, and is no socket; choose another name")
+		}
+		c, err := new(net.Dialer).DialContext(ctx, "unix", short)
 		if err == nil {
-			return nil, errors.Join(fmt.Errorf("--listen unix:%s: another server listens there; stop it first", path), c.Close())
+			return nil, errors.Join(errors.New("another server listens there; stop it first"), c.Close())
 		}
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			_ = os.Remove(path) // if it stays, Listen says so
 		}
 	}
-	ln, err := new(net.ListenConfig).Listen(ctx, "unix", path)
+	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: short})
 	if err != nil {
 		return nil, err
 	}
+	ln.SetUnlinkOnClose(false) // short is valid only until this function returns
+	s := socket{ln, path}
 	if err := os.Chmod(path, 0o600); err != nil {
-		return nil, errors.Join(err, ln.Close())
+		return nil, errors.Join(err, s.Close())
 	}
-	return ln, nil
+	return s, nil
+}
+
+// socket is a listener that knows its real path.
+type socket struct {
+	net.Listener
+	path string
+}
+
+func (s socket) Addr() net.Addr { return &net.UnixAddr{Net: "unix", Name: s.path} }
+
+func (s socket) Close() error {
+	_ = os.Remove(s.path) // if it stays, the next server replaces it
+	return s.Listener.Close()
 }

@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime/debug"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -21,17 +23,30 @@ type backend struct {
 	open    func(ctx context.Context, args []string, env func(string) string) (server.Backend, error)
 }
 
+// version is set by the linker.
+var version string
+
+// release returns the version, which go install takes from the module.
+func release() string {
+	if info, ok := debug.ReadBuildInfo(); ok && version == "" {
+		return strings.TrimPrefix(info.Main.Version, "v")
+	}
+	return version
+}
+
 func main() {
-	ctx, release := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	code := run(ctx, os.Args[1:], os.Getenv, os.Stderr)
-	release()
+	stop()
 	os.Exit(code)
 }
 
 // run returns the exit code: 1 if the server failed, 2 for wrong arguments.
 func run(ctx context.Context, args []string, env func(string) string, log io.Writer) int {
 	root := &cobra.Command{Use: "weft-ipam", Short: "Give Docker hosts with weft addresses from the site's own system", SilenceErrors: true, SilenceUsage: true}
-	root.CompletionOptions.DisableDefaultCmd = true
+	root.Version, root.DisableSuggestions, root.CompletionOptions.DisableDefaultCmd = release(), true, true
+	root.SetVersionTemplate("weft-ipam {{.Version}}\n")
+	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return fmt.Errorf("%w; see %s --help", err, c.CommandPath()) })
 	var l listener
 	l.flags(root.PersistentFlags())
 	code := 2
