@@ -12,6 +12,7 @@ export GOFLAGS := -tags=nosystemd -buildvcs=false
 ARCH       ?= $(shell $(GO) env GOARCH)
 NATIVE     := $(if $(filter $(ARCH),$(shell $(GO) env GOHOSTARCH)),yes)
 BINARY     := build/weft$(if $(NATIVE),,-$(ARCH))
+IPAM       := build/weft-ipam$(if $(NATIVE),,-$(ARCH))
 BUNDLE     := build/plugin$(if $(NATIVE),,-$(ARCH))
 VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 COMMIT     ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
@@ -28,7 +29,7 @@ UNRACED_IN := /internal/kernel(/nft|/netdev|/rtnl)?$$
 # Compilers, tests, engines and their clients collect garbage less often. A plugin in an engine has its own environment.
 test test-all: export GOGC := 400
 
-.PHONY: cytoscape help build plugin bundle plugin-arm64 release release-test run test test-all nightly everyday unit race e2e e2e-20 e2e-26 e2e-28 engine released soak vm fuzz lint bench deps deps-all clean
+.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test run test test-all nightly everyday unit race e2e e2e-20 e2e-26 e2e-28 engine released soak vm fuzz lint bench deps deps-all clean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
@@ -36,6 +37,9 @@ help: ## list the targets
 build: ## the static binary, build/weft; ARCH=arm64 makes build/weft-arm64
 	CGO_ENABLED=0 GOARCH=$(ARCH) $(GO) build -trimpath \
 		-ldflags "-s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)" -o $(BINARY) ./cmd/weft
+
+weft-ipam: ## the address server for a site, build/weft-ipam; ARCH=arm64 makes build/weft-ipam-arm64
+	CGO_ENABLED=0 GOARCH=$(ARCH) $(GO) build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o $(IPAM) ./contrib/weft-ipam
 
 plugin: build ## the bundle for `docker plugin create`: build/plugin, or build/plugin-arm64 with ARCH=arm64
 	hack/plugin.sh $(BUNDLE) $(ARCH) $(BINARY)

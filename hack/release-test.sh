@@ -50,6 +50,16 @@ tar -xzf weft-plugin-1.2.0-amd64.tar.gz -C "$dir"
 cmp "$dir/weft-plugin/config.json" "$top/plugin.json"
 cmp "$dir/weft-plugin/rootfs/weft" weft_1.2.0_linux_amd64
 
+# weft-ipam is a file of its own, and no Docker host gets any of it.
+ipam=weft-ipam_1.2.0_linux_amd64
+has "weft-ipam --version" "$(./$ipam --version)" '^weft-ipam 1\.2\.0$'
+has "weft-ipam's build" "$(go version -m $ipam)" 'CGO_ENABLED=0$'
+has "the checksums" "$(<SHA256SUMS)" " $ipam\$" " $ipam\.cdx\.json\$"
+listed=$(tar -tzf weft-plugin-1.2.0-amd64.tar.gz && dpkg-deb -c weft_1.2.0_amd64.deb && rpm -qlp weft-1.2.0-1.x86_64.rpm)
+! grep weft-ipam <<<"$listed" || bad "the bundle or a package has weft-ipam"
+linked=$(cd "$top" && go list -deps ./cmd/weft)
+! grep -E '/weft/contrib/|gophercloud' <<<"$linked" || bad "the plugin links a part of weft-ipam"
+
 # go install, with a repository of this tree's files in the place of the public
 # one. Other modules come from this machine's cache, which stays as it is, and
 # -trimpath shares compiled packages with the release.

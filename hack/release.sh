@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Makes a release: hack/release.sh DIR puts 1.2.0 into DIR/1.2.0, and leaves
 # others alone. For each architecture the plugin's bundle, the static program, a
-# .deb, an .rpm and a list of the modules in it (SBOM), the plugin in a registry,
-# and signed checksums.
+# .deb, an .rpm, the static weft-ipam and a list of the modules in each program
+# (SBOM), the plugin in a registry, and signed checksums.
 #   VERSION   such as 1.2.0, or the tag v1.2.0
 #   ARCHES    "amd64 arm64"
 #   REGISTRY  where the plugin goes, with the engine that DOCKER_HOST names; if
@@ -43,6 +43,9 @@ for arch in $arches; do
 	for kind in deb rpm; do
 		ARCH=$arch VERSION=$version FILES=$work go run $nfpm package -f hack/nfpm.yaml -p $kind -t "$out/"
 	done
+	go run $sbom bin -json -noserial -notimestamp -std -version "$version" -output "$program.cdx.json" "$program"
+	program=$out/weft-ipam_${version}_linux_$arch
+	make --no-print-directory weft-ipam ARCH="$arch" VERSION="$version" IPAM="$program"
 	go run $sbom bin -json -noserial -notimestamp -std -version "$version" -output "$program.cdx.json" "$program"
 done
 
