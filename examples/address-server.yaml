@@ -1,0 +1,19 @@
+# Containers on the LAN, with addresses from the site's own plan. The server
+# also supplies subnet, gateway, MTU and routes. Its token is not here, but in
+# the plugin's state directory: see docs/addresses.md.
+services:
+  web:
+    image: nginx:alpine
+    networks: [lab]
+
+networks:
+  lab:
+    driver: weft:latest
+    driver_opts:
+      mode: macvlan
+      parent: ${PARENT:-eth0}
+    ipam:
+      driver: weft:latest
+      options:
+        server: ${IPAM_SERVER:-https://ipam.lab.example:8443}
+        server.network: lab # the server's name for the network
