@@ -50,7 +50,8 @@ func (s Site) adopted(t *testing.T) {
 	b.take(netip.Addr{})
 	a.release()
 	a.release()
-	b.releaseByKey()
+	b.releaseByKey() // it may free nothing: a host that has addresses knows the ID
+	b.release()
 	sameNetwork(t, "after its last host left", a.join(s.existing()), n)
 	a.holds()
 	b.join(s.existing())
