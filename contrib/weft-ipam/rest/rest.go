@@ -1,0 +1,158 @@
+// Package rest exchanges JSON with one API of the site. It talks to that host alone, within limits of time and size,
+// and keeps the credentials out of its errors.
+package rest
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/weftnet/weft/contrib/weft-ipam/server"
+)
+
+const (
+	// PageSize and MaxPages limit a search.
+	PageSize, MaxPages = 500, 200
+
+	requestTime = 20 * time.Second
+	maxAnswer   = 8 << 20 // bytes
+	maxWords    = 300     // characters of an error that are passed on
+)
+
+// Config describes an API.
+type Config struct {
+	Name          string   // of the system, for messages
+	URL           string   // all paths are below it
+	CAFile        string   // without it, the machine's authorities are trusted
+	Authorization string   // the header's value
+	Secrets       []string // never appear in errors
+}
+
+// Client is safe for concurrent use.
+type Client struct {
+	config Config
+	http   *http.Client
+}
+
+// New checks the URL and reads the authority's certificate.
+func New(c Config) (*Client, error) {
+	u, err := url.Parse(c.URL)
+	if err != nil || u.Host == "" || u.User != nil || strings.ContainsAny(c.URL, "?#") {
+		return nil, fmt.Errorf("the URL of %s is malformed; write https://HOST/PATH, without credentials or a query", c.Name)
+	}
+	if a, _ := netip.ParseAddr(u.Hostname()); u.Scheme != "https" && (u.Scheme != "http" || !a.IsLoopback()) {
+		return nil, fmt.Errorf("%s: credentials leave this machine only over HTTPS; write https://%s", c.URL, u.Host)
+	}
+	var roots *x509.CertPool
+	if c.CAFile != "" {
+		text, err := os.ReadFile(c.CAFile)
+		if err != nil {
+			return nil, fmt.Errorf("--ca: %w", err)
+		}
+		if roots = x509.NewCertPool(); !roots.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("--ca %s: the file has no certificate; give one in PEM format", c.CAFile)
+		}
+	}
+	c.URL = strings.TrimRight(c.URL, "/") + "/"
+	return &Client{c, &http.Client{
+		Timeout:       requestTime,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, MaxConnsPerHost: 8, MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second},
+	}}, nil
+}
+
+// Error is an answer whose status is not a success.
+type Error struct {
+	Status int
+	text   string
+}
+
+func (e *Error) Error() string { return e.text }
+
+// Unwrap makes a [server.Refusal] of the answers by which a system rejects the request itself.
+func (e *Error) Unwrap() error {
+	if e.Status == http.StatusBadRequest || e.Status == http.StatusConflict {
+		return server.Refusal(e.text)
+	}
+	return nil
+}
+
+// Status returns the HTTP status in err, or 0.
+func Status(err error) int {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.Status
+	}
+	return 0
+}
+
+// Do sends in and reads the answer into out. Either may be nil.
+func (c *Client) Do(ctx context.Context, method, path string, query url.Values, in, out any) (err error) {
+	var body []byte
+	if in != nil {
+		if body, err = json.Marshal(in); err != nil {
+			return err
+		}
+	}
+	r, err := http.NewRequestWithContext(ctx, method, c.config.URL+path, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	r.URL.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20") // for WAPI, a plus is an operator
+	r.Header.Set("Authorization", c.config.Authorization)
+	r.Header.Set("Accept", "application/json")
+	if in != nil {
+		r.Header.Set("Content-Type", "application/json")
+	}
+	answer, err := c.http.Do(r)
+	if errors.As(err, new(*tls.CertificateVerificationError)) {
+		return fmt.Errorf("%s: %w; check the host name, and give its authority's certificate with --ca", c.config.Name, errors.Unwrap(err))
+	} else if err != nil {
+		return fmt.Errorf("%s does not answer: %w", c.config.Name, errors.Unwrap(err))
+	}
+	defer func() { _ = answer.Body.Close() }() // it was only read
+	body, err = io.ReadAll(io.LimitReader(answer.Body, maxAnswer+1))
+	switch {
+	case err != nil:
+		return fmt.Errorf("read the answer of %s: %w", c.config.Name, err)
+	case len(body) > maxAnswer:
+		return fmt.Errorf("the answer of %s is longer than %d MiB", c.config.Name, maxAnswer>>20)
+	case answer.StatusCode/100 != 2:
+		return &Error{answer.StatusCode, fmt.Sprintf("%s answers %d: %s", c.config.Name, answer.StatusCode, c.words(answer.StatusCode, body))}
+	case out != nil && json.Unmarshal(body, out) != nil:
+		return fmt.Errorf("the answer of %s to %s %s is not the expected JSON; check the URL", c.config.Name, method, path)
+	}
+	return nil
+}
+
+// words returns what an error's body says, as one short line. A web page says nothing.
+func (c *Client) words(status int, body []byte) string {
+	var known struct{ Text, Detail string }
+	text := http.StatusText(status)
+	if json.Unmarshal(body, &known) == nil && known.Text+known.Detail != "" {
+		text = known.Text + known.Detail
+	} else if json.Valid(body) {
+		text = string(body)
+	}
+	for _, s := range c.config.Secrets {
+		text = strings.ReplaceAll(text, s, "***")
+	}
+	return Line(text, maxWords)
+}
+
+// Line returns at most limit printable characters of s, with single spaces, and none at either end.
+func Line(s string, limit int) string {
+	r := []rune(strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " "))
+	return strings.TrimSpace(string(r[:min(len(r), limit)]))
+}
