@@ -1,0 +1,244 @@
+package ledger
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/contrib/weft-ipam/rest"
+	"github.com/weftnet/weft/contrib/weft-ipam/server"
+	"github.com/weftnet/weft/internal/ipamapi"
+)
+
+const (
+	// GatewayOption names the gateway of a network.
+	GatewayOption = "gateway"
+
+	maxName = 200 // characters; the shortest field that holds a name
+)
+
+// Network finds a network by key, name or subnet, or creates it.
+func (l *Ledger) Network(ctx context.Context, q ipamapi.Request) (a ipamapi.Answer, err error) {
+	if q.Subnet.IsValid() {
+		q.IPv6 = q.Subnet.Addr().Is6()
+	}
+	if q.NetworkName != rest.Line(q.NetworkName, maxName) {
+		return a, server.Refuse("server.network=%q: want at most %d printable characters, and single spaces between words", q.NetworkName, maxName)
+	}
+	space, err := l.system.Space(ctx, q.Options)
+	if err != nil {
+		return a, err
+	}
+	err = l.plan.do(ctx, func() (err error) {
+		n, err := l.find(ctx, space, q)
+		if err == nil && n == nil {
+			n, err = l.create(ctx, space, q)
+		}
+		if err != nil {
+			return err
+		}
+		a.Network, a.Subnet = n.id(), n.Subnet
+		joined := slices.Contains(n.Users, User(q))
+		err = l.lockOf(n.id()).do(ctx, func() (err error) {
+			a.Gateway, err = l.gateway(ctx, *n, q)
+			return err
+		})
+		switch {
+		case err != nil && joined:
+			return errors.New(err.Error()) // a refusal would tell the host that it has nothing to release
+		case err != nil || joined || !n.Created:
+			return err
+		}
+		n.Users = append(n.Users, User(q))
+		return l.system.SetUsers(ctx, *n)
+	})
+	return a, err
+}
+
+// byKey returns the created network that a host asked for, or nil. An adopted one has no record of its hosts.
+func (l *Ledger) byKey(ctx context.Context, q ipamapi.Request) (*Network, error) {
+	all, err := l.system.Created(ctx)
+	if i := slices.IndexFunc(all, func(n Network) bool { return n.Created && slices.Contains(n.Users, User(q)) }); i >= 0 {
+		return &all[i], err
+	}
+	return nil, err
+}
+
+func (l *Ledger) find(ctx context.Context, space string, q ipamapi.Request) (*Network, error) {
+	n, err := l.byKey(ctx, q)
+	if n != nil || err != nil {
+		return n, err
+	}
+	var found []Network
+	if q.NetworkName != "" {
+		found, err = l.system.Networks(ctx, space, netip.Prefix{}, q.NetworkName)
+		found = slices.DeleteFunc(found, func(n Network) bool { return n.Subnet.Addr().Is6() != q.IPv6 })
+	}
+	if err == nil && len(found) == 0 && q.Subnet.IsValid() {
+		found, err = l.system.Networks(ctx, space, q.Subnet, "")
+	}
+	switch {
+	case err != nil || len(found) == 0:
+		return nil, err
+	case len(found) > 1:
+		return nil, server.Refuse("%d networks match, among them %s and %s; rename or delete all but one", len(found), found[0].Subnet, found[1].Subnet)
+	case q.Subnet.IsValid() && q.Subnet != found[0].Subnet:
+		return nil, server.Refuse("network %s has subnet %s, not %s; leave out --subnet", q.NetworkName, found[0].Subnet, q.Subnet)
+	}
+	return &found[0], nil
+}
+
+func (l *Ledger) create(ctx context.Context, space string, q ipamapi.Request) (*Network, error) {
+	bits, longest := q.PrefixLength, 30
+	if q.Subnet.IsValid() {
+		bits = q.Subnet.Bits()
+	}
+	if q.IPv6 {
+		longest = 126
+	}
+	switch {
+	case bits == 0 && !q.Subnet.IsValid():
+		return nil, server.Refuse("the plan has no network %q; to create one, give --subnet or server.prefix", q.NetworkName)
+	case bits > longest:
+		return nil, server.Refuse("a /%d has no room for a gateway and a container; ask for /%d or a larger network", bits, longest)
+	}
+	if _, err := wantedGateway(q.Subnet, q); err != nil {
+		return nil, err
+	}
+	refusal := server.Refuse("no container has a free /%d; give weft-ipam one with --container", bits)
+	if q.Subnet.IsValid() {
+		refusal = server.Refuse("subnet %s is no network of the plan, and in no --container of weft-ipam; create it in the plan first", q.Subnet)
+	}
+	for _, p := range l.containers {
+		if p.Addr().Is6() != q.IPv6 || p.Bits() >= bits || q.Subnet.IsValid() && !p.Overlaps(q.Subnet) {
+			continue
+		}
+		container, err := l.system.Container(ctx, space, p)
+		if err != nil {
+			return nil, err
+		} else if container == nil {
+			continue // it is in another space
+		}
+		if q.Subnet.IsValid() { // the systems would nest one network in another
+			children, err := l.system.Children(ctx, *container)
+			if err != nil {
+				return nil, err
+			}
+			if i := slices.IndexFunc(children, q.Subnet.Overlaps); i >= 0 {
+				refusal = server.Refuse("subnet %s overlaps %s; choose a free one, or leave out --subnet", q.Subnet, children[i])
+				continue
+			}
+		}
+		if n, err := l.system.CreateNetwork(ctx, *container, q); n != nil || err != nil {
+			return n, err
+		}
+	}
+	return nil, refusal
+}
+
+func wantedGateway(subnet netip.Prefix, q ipamapi.Request) (netip.Addr, error) {
+	text, given := q.Options[GatewayOption]
+	a, _ := netip.ParseAddr(text)
+	if a.IsValid() && a.Is6() != (q.IPv6 || subnet.Addr().Is6()) {
+		return netip.Addr{}, nil // it is for the Docker network's other subnet
+	}
+	if given && !usable(subnet, a) {
+		return a, server.Refuse("server.gateway=%s: want a host's address in the subnet; for a new network, give --subnet too", text)
+	}
+	return a, nil
+}
+
+// gateway returns a network's gateway, and reserves it unless something else keeps it from being granted.
+func (l *Ledger) gateway(ctx context.Context, n Network, q ipamapi.Request) (netip.Addr, error) {
+	if n.Unfit != "" {
+		return netip.Addr{}, server.Refuse("network %s %s", n.Subnet, n.Unfit)
+	}
+	a, err := wantedGateway(n.Subnet, q)
+	if err != nil {
+		return a, err
+	}
+	reserved, err := l.marked(ctx, n, Mark{Gateway: true})
+	switch {
+	case err != nil:
+		return a, err
+	case a.IsValid() && n.Created && len(reserved) > 0 && a != reserved[0].Addr:
+		return a, server.Refuse("network %s has gateway %s, not %s; leave out server.gateway", n.Subnet, reserved[0].Addr, a)
+	case a.IsValid():
+	case usable(n.Subnet, n.Router):
+		a = n.Router
+	case len(reserved) > 0:
+		a = reserved[0].Addr
+	default:
+		a = n.Subnet.Addr().Next()
+	}
+	if slices.ContainsFunc(reserved, func(x Address) bool { return x.Addr == a }) {
+		return a, nil
+	}
+	users, err := l.system.At(ctx, n, a)
+	switch {
+	case err != nil:
+	case len(users) == 0:
+		_, err = l.system.CreateAddress(ctx, n, Mark{Gateway: true}, ipamapi.Request{Address: a, Options: q.Options})
+	case users[0].Host != "":
+		err = server.Refuse("gateway %s is granted to host %s; give the right one with server.gateway", a, users[0].Host)
+	}
+	return a, err
+}
+
+// ReleaseNetwork frees the host's addresses, and deletes a created network that nobody else uses.
+func (l *Ledger) ReleaseNetwork(ctx context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
+	return ipamapi.Answer{}, l.plan.do(ctx, func() error {
+		ofHost := func(user string) bool { return strings.HasPrefix(user, q.Host+"/") }
+		if q.Network == "" {
+			n, err := l.byKey(ctx, q)
+			if n == nil || err != nil {
+				return err
+			}
+			n.Users = slices.DeleteFunc(n.Users, func(user string) bool { return user == User(q) })
+			if slices.ContainsFunc(n.Users, ofHost) { // by another request, which was answered
+				return l.system.SetUsers(ctx, *n)
+			}
+			q.Network = n.id()
+		}
+		return l.in(ctx, q.Network, nil, func(n Network) error {
+			held, err := l.marked(ctx, n, Mark{Host: q.Host})
+			if err == nil {
+				err = l.deleteAll(ctx, held)
+			}
+			if err != nil || !n.Created {
+				return err
+			}
+			// The host stays a user until the last request, so that a repeated call finds the network by its key.
+			before := len(n.Users)
+			if n.Users = slices.DeleteFunc(n.Users, ofHost); len(n.Users) == 0 {
+				if deleted, err := l.deleteIfEmpty(ctx, n); deleted || err != nil {
+					return err
+				}
+			}
+			if len(n.Users) == before {
+				return nil
+			}
+			return l.system.SetUsers(ctx, n)
+		})
+	})
+}
+
+func (l *Ledger) deleteIfEmpty(ctx context.Context, n Network) (bool, error) {
+	reserved, err := l.marked(ctx, n, Mark{Gateway: true})
+	if err != nil {
+		return false, err
+	}
+	var gateway netip.Addr
+	if len(reserved) > 0 {
+		gateway = reserved[0].Addr
+	}
+	if occupied, err := l.system.Occupied(ctx, n, gateway); occupied || err != nil {
+		return false, err
+	}
+	if err := l.deleteAll(ctx, reserved); err != nil {
+		return false, err
+	}
+	return true, l.system.Delete(ctx, n.Ref)
+}
