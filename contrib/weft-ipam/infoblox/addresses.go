@@ -1,0 +1,108 @@
+package infoblox
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+
+	"github.com/weftnet/weft/contrib/weft-ipam/ledger"
+	"github.com/weftnet/weft/contrib/weft-ipam/rest"
+	"github.com/weftnet/weft/internal/ipamapi"
+)
+
+const (
+	maxText = 256 // characters of a name or a comment
+	noMAC   = "00:00:00:00:00:00"
+)
+
+func (s *system) fixed(ctx context.Context, n ledger.Network, query url.Values) (all []ledger.Address, err error) {
+	f := familyOf(n.Subnet)
+	found, err := s.search(ctx, f.fixed, f.addressField+",extattrs", query)
+	for _, o := range found {
+		a := ledger.Address{Ref: o.Ref, Addr: cmp.Or(o.IPv4Addr, o.IPv6Addr)}
+		switch o.Extattrs.text(eaRole) {
+		case "gateway":
+			a.Gateway = true
+		case "address":
+			a.Host, a.Key = o.Extattrs.text(eaHost), o.Extattrs.text(eaKey)
+		}
+		all = append(all, a)
+	}
+	return all, err
+}
+
+func (s *system) At(ctx context.Context, n ledger.Network, a netip.Addr) ([]ledger.Address, error) {
+	f := familyOf(n.Subnet)
+	if found, err := s.fixed(ctx, n, url.Values{"network_view": {n.Space}, f.addressField: {a.String()}}); len(found) > 0 || err != nil {
+		return found, err
+	}
+	// A lease, a host record or a DNS record also uses it.
+	found, err := s.search(ctx, f.usage, "status", url.Values{"network_view": {n.Space}, "ip_address": {a.String()}})
+	if len(found) > 0 && found[0].Status == "USED" {
+		return []ledger.Address{{Addr: a}}, nil
+	}
+	return nil, err
+}
+
+func marks(m ledger.Mark) map[string]string {
+	switch {
+	case m.Gateway:
+		return map[string]string{eaRole: "gateway"}
+	case m.Key == "":
+		return map[string]string{eaRole: "address", eaHost: m.Host}
+	}
+	return map[string]string{eaRole: "address", eaHost: m.Host, eaKey: m.Key}
+}
+
+func (s *system) Marked(ctx context.Context, n ledger.Network, m ledger.Mark) ([]ledger.Address, error) {
+	query := in(n)
+	for name, value := range marks(m) {
+		query.Set("*"+name, value)
+	}
+	return s.fixed(ctx, n, query)
+}
+
+func (s *system) CreateAddress(ctx context.Context, n ledger.Network, m ledger.Mark, q ipamapi.Request) (netip.Addr, error) {
+	ea, err := s.attributes(ctx, q.Options)
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	for name, value := range marks(m) {
+		ea[name] = attribute{value}
+	}
+	f := familyOf(n.Subnet)
+	fields := map[string]any{"network_view": n.Space, "comment": rest.Line(ledger.Purpose(m, q), maxText), "extattrs": ea}
+	if fields[f.addressField] = q.Address; !q.Address.IsValid() {
+		fields[f.addressField] = fmt.Sprintf("func:nextavailableip:%s,%s", n.Subnet, n.Space)
+	}
+	if f == ipv4 {
+		fields["match_client"], fields["mac"] = "RESERVED", noMAC
+	} else { // it needs a DUID, which containers lack: this is one of type 4, and no client's
+		sum := sha256.Sum256(fmt.Append(nil, n.Subnet, m, q.Address))
+		fields["duid"] = "00:04:" + net.HardwareAddr(sum[:16]).String()
+	}
+	var o object
+	err = s.api.Do(ctx, http.MethodPost, f.fixed, url.Values{"_return_fields": {f.addressField}}, fields, &o)
+	return cmp.Or(o.IPv4Addr, o.IPv6Addr), err
+}
+
+func (s *system) Describe(ctx context.Context, a ledger.Address, q ipamapi.Request) error {
+	fields := map[string]string{"name": rest.Line(q.Name, maxText), "comment": rest.Line(ledger.Purpose(a.Mark, q), maxText)}
+	if a.Addr.Is4() {
+		if q.MAC != "" {
+			fields["match_client"], fields["mac"] = "MAC_ADDRESS", q.MAC
+			// Infoblox allows a MAC address once in a network, and the container's last address may still have it.
+			// That must not keep it from starting; the comment has the MAC address too.
+			if err := s.api.Do(ctx, http.MethodPut, a.Ref, nil, fields, nil); rest.Status(err) != http.StatusBadRequest {
+				return err
+			}
+		}
+		fields["match_client"], fields["mac"] = "RESERVED", noMAC
+	}
+	return s.api.Do(ctx, http.MethodPut, a.Ref, nil, fields, nil)
+}

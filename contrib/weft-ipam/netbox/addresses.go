@@ -1,0 +1,92 @@
+package netbox
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/weftnet/weft/contrib/weft-ipam/ledger"
+	"github.com/weftnet/weft/contrib/weft-ipam/rest"
+	"github.com/weftnet/weft/contrib/weft-ipam/server"
+	"github.com/weftnet/weft/internal/ipamapi"
+)
+
+const maxDescription = 200
+
+var dnsName = regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`)
+
+func (r record) address() ledger.Address {
+	a := ledger.Address{Ref: fmt.Sprintf("%s%d/", addresses, r.ID), Addr: r.Address.Addr()}
+	marks, _ := r.marks()
+	for _, mark := range marks {
+		if user, ok := strings.CutPrefix(mark, "granted to "); ok {
+			a.Host, a.Key, _ = strings.Cut(user, "/")
+		}
+		a.Gateway = a.Gateway || mark == "gateway"
+	}
+	return a
+}
+
+// ending ends the description. Comments cannot be searched, so this keeps a take from reading every host's addresses.
+func ending(m ledger.Mark) string {
+	if m.Gateway {
+		return "(weft)"
+	}
+	return fmt.Sprintf("(weft %.12s)", m.Host)
+}
+
+func description(m ledger.Mark, q ipamapi.Request) string {
+	return rest.Line(ledger.Purpose(m, q), maxDescription-len(ending(m))-1) + " " + ending(m)
+}
+
+func (s *system) At(ctx context.Context, n ledger.Network, a netip.Addr) (all []ledger.Address, err error) {
+	found, err := s.searchIn(ctx, n.Space, addresses, url.Values{"address": {a.String()}})
+	for _, r := range found {
+		if r.Address.Addr() == a {
+			all = append(all, r.address())
+		}
+	}
+	return all, err
+}
+
+func (s *system) Marked(ctx context.Context, n ledger.Network, m ledger.Mark) (all []ledger.Address, err error) {
+	query := url.Values{"parent": {n.Subnet.String()}, "tag": {tag}}
+	if m.Gateway || m.Key != "" {
+		query.Set("description__ic", ending(m))
+	}
+	found, err := s.searchIn(ctx, n.Space, addresses, query)
+	for _, r := range found {
+		if r.Address.Bits() == n.Subnet.Bits() { // otherwise it belongs to a prefix within this one
+			all = append(all, r.address())
+		}
+	}
+	return all, err
+}
+
+func (s *system) CreateAddress(ctx context.Context, n ledger.Network, m ledger.Mark, q ipamapi.Request) (netip.Addr, error) {
+	path, fields := n.Ref+"available-ips/", newRecord(n.Space, "weft: granted to "+ledger.User(q), description(m, q))
+	if m.Gateway {
+		fields["comments"], fields["status"] = "weft: gateway", "reserved"
+	}
+	if q.Address.IsValid() {
+		path, fields["address"] = addresses, netip.PrefixFrom(q.Address, n.Subnet.Bits())
+	}
+	var r record
+	err := s.api.Do(ctx, http.MethodPost, path, nil, fields, &r)
+	if rest.Status(err) == http.StatusConflict {
+		err = server.Refuse("network %s is full", n.Subnet)
+	}
+	return r.Address.Addr(), err
+}
+
+func (s *system) Describe(ctx context.Context, a ledger.Address, q ipamapi.Request) error {
+	fields := map[string]string{"description": description(a.Mark, q), "dns_name": ""}
+	if dnsName.MatchString(q.Name) && len(q.Name) <= 255 { // Docker also allows names such as a..b
+		fields["dns_name"] = q.Name
+	}
+	return s.api.Do(ctx, http.MethodPatch, a.Ref, nil, fields, nil)
+}

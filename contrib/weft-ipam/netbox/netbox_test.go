@@ -1,0 +1,103 @@
+package netbox_test
+
+import (
+	"net/http/httptest"
+	"net/netip"
+	"strings"
+	"testing"
+
+	lt "github.com/weftnet/weft/contrib/weft-ipam/ledger/ledgertest"
+	"github.com/weftnet/weft/contrib/weft-ipam/netbox"
+	"github.com/weftnet/weft/internal/ipamapi"
+)
+
+func TestEmulatedNetBox(t *testing.T) {
+	t.Parallel()
+	lt.Run(t, map[string]string{"vrf": "red"}, func(t *testing.T) lt.Emulator {
+		t.Helper()
+		return emulate(t)
+	})
+}
+
+func TestEmulatedRecords(t *testing.T) {
+	t.Parallel()
+	e := emulate(t)
+	e.token = "nbt_abcdefghijkl." + oldToken
+	s := lt.Start(t, e)
+	join := ipamapi.Request{Host: "a", Key: "n", NetworkName: "blue & green", PrefixLength: 24, Options: map[string]string{"vrf": "red"}}
+	q := ipamapi.Request{Host: "a", HostName: "alpha", Key: "k", Network: s.Must(lt.Network, join).Network}
+	s.Shows(`10.2.1.1/24 vrf=1 reserved`)
+	q.Address = s.Must(lt.Take, q).Address
+	q.Endpoint, q.MAC = "e", "02:00:00:00:00:01"
+	for name, dns := range map[string]string{"Shop_web.1": "shop_web.1", "a..b": "", strings.Repeat("x", 300): ""} {
+		q.Name = name
+		s.Must(lt.Bind, q)
+		s.Shows("10.2.1.2/24 vrf=1", `dns="`+dns+`"`, "container "+name[:4], "(weft a)")
+	}
+	q.Name = "web"
+	s.Must(lt.Bind, q)
+	s.Shows(`dns="web" "container web 02:00:00:00:00:01 on alpha (weft a)"`)
+	q.Endpoint = ""
+	s.Must(lt.Bind, q)
+	s.Shows(`dns="" "spare on alpha (weft a)"`)
+
+	s.Locked(func() { // a browser ends lines with CR LF
+		r := e.find(func(r *row) bool { return r.description == join.NetworkName })
+		r.comments = strings.ReplaceAll(r.comments+"\nAsk first.", "\n", "\r\n")
+	})
+	join.Host = "b"
+	s.Must(lt.Network, join)
+	s.Shows(`10.2.1.0/24 vrf=1`, `"Ask first.\nweft: created\nweft: used by a/n\nweft: used by b/n"`)
+}
+
+func TestEmulatedIgnoredFilters(t *testing.T) {
+	t.Parallel()
+	for filter := range strings.FieldsSeq("prefix vrf_id tag description address parent description__ic") {
+		e := emulate(t)
+		s := lt.Start(t, e)
+		s.Locked(func() { e.noFilter = filter })
+		q := ipamapi.Request{Host: "a", Key: "k", NetworkName: "lab", Options: map[string]string{"vrf": "red"}}
+		q.Network = s.Must(lt.Network, q).Network
+		s.Must(lt.Take, q)
+		before := s.Dump()
+		q.Options = nil
+		q.Network = s.Must(lt.Network, q).Network
+		s.Must(lt.Take, q)
+		s.Must(lt.Release, q)
+		s.Has(before)
+	}
+}
+
+func TestEmulatedUnfitPrefixes(t *testing.T) {
+	t.Parallel()
+	e := emulate(t)
+	e.plant(row{table: prefixes, net: lt.P("10.7.0.0/24"), pool: true})
+	e.plant(row{table: prefixes, net: lt.P("10.8.0.0/24"), description: "lab"})
+	s := lt.Start(t, e)
+	s.Refused(lt.Network, ipamapi.Request{Host: "a", Key: "n", Subnet: lt.P("10.7.0.0/24")}, "is a pool")
+	s.Refused(lt.Network, ipamapi.Request{Host: "a", Key: "n", NetworkName: "lab"}, "2 networks match")
+	s.Refused(lt.Network, ipamapi.Request{Host: "a", Key: "n", Subnet: lt.Plans[0].Container}, "no network of the plan")
+}
+
+func TestEmulatedStart(t *testing.T) {
+	t.Parallel()
+	for want, change := range map[string]func(*emulator, *netbox.Config){
+		"Invalid v1 token; check NETBOX_TOKEN": func(_ *emulator, c *netbox.Config) { c.Token = "wrong" },
+		"not one word":                         func(_ *emulator, c *netbox.Config) { c.Token = "Token " + oldToken },
+		"may view ipam/ip-addresses":           func(e *emulator, _ *netbox.Config) { e.denied = "GET " + addresses },
+		`create a tag with the slug "weft"`:    func(e *emulator, _ *netbox.Config) { e.denied = "POST " + tags },
+		"NetBox's own URL":                     func(_ *emulator, c *netbox.Config) { c.URL += "/login" },
+		`0 VRFs named "blue"`:                  func(_ *emulator, c *netbox.Config) { c.VRF = "blue" },
+		"with the status Container":            func(_ *emulator, c *netbox.Config) { c.Containers = []netip.Prefix{lt.Plans[0].Lab} },
+		"":                                     func(_ *emulator, c *netbox.Config) { c.URL, c.VRF = c.URL+"/api/", "red" },
+	} {
+		e := emulate(t)
+		h := httptest.NewServer(e)
+		c := netbox.Config{URL: h.URL, Token: oldToken}
+		change(e, &c)
+		if _, err := netbox.Open(t.Context(), c); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		h.Close()
+	}
+}
