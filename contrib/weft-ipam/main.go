@@ -52,6 +52,8 @@ func run(ctx context.Context, args []string, env func(string) string, log io.Wri
 	code := 2
 	for _, b := range []backend{
 		fileBackend(),
+		infobloxBackend(),
+		netboxBackend(),
 	} {
 		b.command.RunE = func(_ *cobra.Command, args []string) error {
 			if err := l.check(); err != nil {
