@@ -27,6 +27,7 @@ download() {
 		(cd /var/cache/weft/debs && rm -f "$name"_*.deb && apt-get download -q "$name=$version") ||
 			echo "hack/deps.sh: no $name $version, which make nightly needs; upgrade ${p#*=}" >&2
 	done
+	"$(dirname "$0")/neutron.sh" >/dev/null
 }
 [ ${#missing[@]} -eq 0 ] && { download "${1:-}"; exit 0; }
 echo "installing: ${missing[*]}"

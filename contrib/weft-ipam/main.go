@@ -54,6 +54,7 @@ func run(ctx context.Context, args []string, env func(string) string, log io.Wri
 		fileBackend(),
 		infobloxBackend(),
 		netboxBackend(),
+		neutronBackend(),
 	} {
 		b.command.RunE = func(_ *cobra.Command, args []string) error {
 			if err := l.check(); err != nil {
