@@ -29,7 +29,7 @@ UNRACED_IN := /internal/kernel(/nft|/netdev|/rtnl)?$$
 # Compilers, tests, engines and their clients collect garbage less often. A plugin in an engine has its own environment.
 test test-all: export GOGC := 400
 
-.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test run test test-all nightly everyday unit race e2e e2e-20 e2e-26 e2e-28 engine released soak vm fuzz lint bench deps deps-all clean
+.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test run test test-all nightly everyday unit race e2e e2e-20 e2e-26 e2e-28 e2e-site engine released soak vm fuzz lint bench deps deps-all clean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
@@ -69,7 +69,7 @@ test-all: deps-all plugin ## the rest of what has to pass before a change lands:
 nightly: deps-all plugin ## all of both with the cases left out there, on three engines; soak, bench, a minute of each fuzz target
 	failed=0
 	WEFT_NIGHTLY=1 hack/lanes.sh 'e2e-20 e2e-26 e2e-28' 'vm race lint release-test plugin-arm64' || failed=1
-	FUZZTIME=60s hack/lanes.sh 'fuzz soak bench' || failed=1
+	FUZZTIME=60s hack/lanes.sh 'e2e-site fuzz soak bench' || failed=1
 	exit $$failed
 
 everyday: ## the tests of e2e/everyday.txt, with this machine's engine
@@ -87,6 +87,9 @@ e2e: ## tests with a real engine: ENGINE=20 (Debian 12's), 26 (trixie's) or 28 (
 
 e2e-20 e2e-26 e2e-28: e2e-%:
 	$(MAKE) e2e ENGINE=$*
+
+e2e-site: deps-all plugin ## containers on ports of Debian's Neutron, with Keystone, OVN and weft-ipam
+	ENGINE=$(ENGINE) $(GO) test -tags=e2e,site,nosystemd -count=1 -timeout 30m -v -run '^TestSite$$' ./e2e/
 
 engine: ## the engine of ENGINE=26 or ENGINE=28, made once and kept in /var/cache/weft
 	hack/engine.sh $(ENGINE)

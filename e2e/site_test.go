@@ -1,0 +1,273 @@
+//go:build e2e && site
+
+package e2e
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+const cloud4 = "198.51.100.50"
+
+// openStack is a machine with Debian's Keystone, Neutron and OVN, and with weft-ipam.
+type openStack struct {
+	*machine
+	tree  string // from hack/neutron.sh
+	token string // of Keystone's administrator
+}
+
+// neutronRecord has the fields of Neutron's records that the test reads.
+type neutronRecord struct {
+	ID, Name, Status string
+	MAC              string `json:"mac_address"`
+	Host             string `json:"binding:host_id"`
+	FixedIPs         []struct {
+		Address string `json:"ip_address"`
+	} `json:"fixed_ips"`
+}
+
+func newOpenStack(t *testing.T, l *lan) *openStack {
+	t.Helper()
+	tree, err := output(exec.Command("../hack/neutron.sh", "site"))
+	script, err2 := filepath.Abs("../contrib/weft-ipam/neutron/testdata/cloud.sh")
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	o := &openStack{machine: l.station(t, "cloud", cloud4+"/24"), tree: strings.TrimSpace(tree)}
+	o.daemon(t, "neutron", nil, script, o.tree, o.dir, cloud4)
+	return o
+}
+
+// daemon starts a program that ends with the machine, and shows its log if the test fails.
+func (o *openStack) daemon(t *testing.T, name string, env []string, args ...string) {
+	t.Helper()
+	log, err := os.Create(filepath.Join(o.dir, name+".log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = log.Close() }() // the program has its own copy
+	c := o.inside(args...)
+	c.Env, c.Stdout, c.Stderr = append([]string{"PATH=" + os.Getenv("PATH")}, env...), log, log
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			text, _ := os.ReadFile(log.Name())
+			t.Logf("end of the log of %s:\n%s", name, text[max(0, len(text)-5000):])
+		}
+		if err := o.off(); err != nil {
+			t.Error(err)
+		}
+		_ = c.Wait() // it was killed
+	})
+}
+
+func (o *openStack) curl(args ...string) (string, error) {
+	out, err := output(o.inNet(append([]string{"curl", "-sS", "--fail-with-body", "--noproxy", "*", "-m", "60",
+		"-H", "Content-Type: application/json", "-H", "X-Auth-Token: " + o.token}, args...)...))
+	if err != nil {
+		err = fmt.Errorf("%w: %s", err, out)
+	}
+	return out, err
+}
+
+// logIn waits for Keystone and Neutron.
+func (o *openStack) logIn(t *testing.T) {
+	t.Helper()
+	eventually(t, 5*time.Minute, "Neutron", func() (err error) {
+		if _, err = o.curl("http://127.0.0.1:9696/"); err != nil {
+			time.Sleep(time.Second)
+			return err
+		}
+		o.token, err = o.curl("-o", os.DevNull, "-w", "%header{x-subject-token}", "http://127.0.0.1:5000/v3/auth/tokens", "-d", `{"auth": {
+			"identity": {"methods": ["password"], "password": {"user": {"name": "admin", "domain": {"id": "default"}, "password": "admin"}}},
+			"scope": {"project": {"name": "admin", "domain": {"id": "default"}}}}}`)
+		return err
+	})
+}
+
+// send creates or changes a record, and returns its ID.
+func (o *openStack) send(t *testing.T, method, path, format string, a ...any) (id string) {
+	t.Helper()
+	out, err := o.curl("-X", method, "-d", fmt.Sprintf(format, a...), "http://127.0.0.1:9696/v2.0/"+path)
+	var body map[string]neutronRecord
+	if err := cmp.Or(err, json.Unmarshal([]byte(out), &body)); err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range body {
+		id = r.ID
+	}
+	return id
+}
+
+func (o *openStack) list(t *testing.T, kind, filter string) []neutronRecord {
+	t.Helper()
+	out, err := o.curl("http://127.0.0.1:9696/v2.0/" + kind + "?" + filter)
+	var body map[string][]neutronRecord
+	if err := cmp.Or(err, json.Unmarshal([]byte(out), &body)); err != nil {
+		t.Fatal(err)
+	}
+	return body[kind]
+}
+
+// serveAddresses starts weft-ipam, gives the host its token and certificate, and returns its URL.
+func (o *openStack) serveAddresses(t *testing.T, e *engine) string {
+	t.Helper()
+	program, servers := filepath.Join(o.dir, "weft-ipam"), filepath.Join(e.state(t), "servers")
+	cert, key, token := filepath.Join(servers, cloud4+".crt"), filepath.Join(o.dir, "key"), filepath.Join(servers, cloud4+".token")
+	if err := errors.Join(os.MkdirAll(servers, 0o700), os.WriteFile(token, []byte("the-token-of-this-site\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := output(exec.Command("go", "build", "-o", program, "../contrib/weft-ipam")); err != nil {
+		t.Fatal(err)
+	}
+	o.net(t, "openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=cloud", "-addext", "subjectAltName=IP:"+cloud4, "-keyout", key, "-out", cert)
+	o.daemon(t, "weft-ipam", []string{"OS_AUTH_URL=http://127.0.0.1:5000/v3", "OS_USERNAME=admin", "OS_PASSWORD=admin", "OS_PROJECT_NAME=admin",
+		"OS_USER_DOMAIN_NAME=Default", "OS_PROJECT_DOMAIN_NAME=Default"}, program, "neutron", "--cert", cert, "--key", key, "--token-file", token)
+	eventually(t, time.Minute, "weft-ipam", func() error {
+		_, err := output(e.inNet("curl", "-sS", "--noproxy", "*", "--cacert", cert, "https://"+cloud4+":8443/"))
+		return err
+	})
+	return "https://" + cloud4 + ":8443/weft"
+}
+
+// addHost makes a host a chassis of OVN.
+func (o *openStack) addHost(t *testing.T, e *engine) *vswitch {
+	t.Helper()
+	v := e.startOVS(t, "br-int")
+	v.ctl(t, "set", "bridge", "br-int", "fail_mode=secure", "--", "set", "open", ".", "external_ids:system-id="+e.name,
+		"external_ids:ovn-remote=tcp:"+cloud4+":6642", "external_ids:ovn-encap-type=geneve", "external_ids:ovn-encap-ip="+host4,
+		"external_ids:ovn-bridge-datapath-type=netdev")
+	v.daemon(t, "env", "OVN_RUNDIR="+v.dir, "OVN_LOGDIR="+v.dir, "PATH="+o.tree+"/usr/bin:/usr/bin", "ovn-controller")
+	v.admitPlugin(t)
+	eventually(t, time.Minute, "Neutron knows the host", func() error {
+		if len(o.list(t, "agents", "host="+e.name)) == 0 {
+			return errors.New("no agent")
+		}
+		return nil
+	})
+	return v
+}
+
+// TestSite runs containers of a real engine on ports of Neutron, which OVN wires.
+func TestSite(t *testing.T) {
+	begun := time.Now()
+	step := func(what string) { note("TestSite: after %5.1f s, %s", time.Since(begun).Seconds(), what) }
+	l := newLAN(t)
+	o := newOpenStack(t, l)
+	e := l.host(t, "host", []string{host4 + "/24"}, nil, func(*engine) {})
+	e.installPlugin(t, "engine.source="+e.socket()) // for the names of containers
+	o.logIn(t)
+	url, v := o.serveAddresses(t, e), o.addHost(t, e)
+	network := o.send(t, "POST", "networks", `{"network": {"name": "office"}}`)
+	o.send(t, "POST", "subnets", `{"subnet": {"network_id": %q, "ip_version": 4, "cidr": "10.77.0.0/24", "allocation_pools": [{"start": "10.77.0.10", "end": "10.77.0.99"}]}}`, network)
+	for name, rule := range map[string]string{"ping": `"protocol": "icmp"`, "web": `"protocol": "tcp", "port_range_min": 80, "port_range_max": 80`} {
+		group := o.send(t, "POST", "security-groups", `{"security_group": {"name": %q}}`, name)
+		o.send(t, "POST", "security-group-rules", `{"security_group_rule": {"security_group_id": %q, "direction": "ingress", %s}}`, group, rule)
+	}
+	step("the cloud and the host are ready")
+
+	options := []string{"-o", "bridge=ovs:br-int", "--ipam-opt", "server=" + url, "--ipam-opt", "server.spare=2"}
+	e.oursNetwork(t, "office", append(options, "--ipam-opt", "server.network=office")...)
+	step("the Docker network exists")
+
+	// run starts a container, and returns its port once that is active.
+	run := func(name, groups string, flags ...string) (p neutronRecord, address string) {
+		t.Helper()
+		if groups != "" {
+			groups = ",driver-opt=server.security_groups=" + groups
+		}
+		e.run(t, name, append(flags, "--network", "name=office"+groups, "--cap-add", "NET_ADMIN")...)
+		step(name + " runs")
+		eventually(t, time.Minute, "the port of "+name+" is active", func() error {
+			found := o.list(t, "ports", "name="+name)
+			if len(found) != 1 || found[0].Status != "ACTIVE" {
+				return fmt.Errorf("%+v", found)
+			}
+			p = found[0]
+			return nil
+		})
+		step("its port has its name and is active")
+		address = p.FixedIPs[0].Address
+		if has := e.must(t, "exec", name, "ip", "addr"); !strings.Contains(has, " "+address+"/24") || !strings.Contains(has, p.MAC) || !strings.Contains(has, "mtu 1442") || p.Host != e.name {
+			t.Errorf("the port is %+v, and %s has\n%s", p, name, has)
+		}
+		return p, address
+	}
+	pings := func(from, to string, flags ...string) func() error {
+		return func() error {
+			_, err := e.docker(append([]string{"exec", from, "ping", "-c", "1", "-W", "2", to}, flags...)...)
+			return err
+		}
+	}
+	fetches := func(from, to string) func() error {
+		return func() error {
+			out, err := e.docker("exec", from, "/probe", "dial", "-timeout", "2s", "tcp", to+":80")
+			if err == nil && !strings.Contains(out, `"web"`) {
+				err = errors.New(out)
+			}
+			return err
+		}
+	}
+	one, _ := run("one", "")
+	_, web := run("web", "ping")
+	eventually(t, time.Minute, "ping", pings("one", web))
+
+	const forged = "10.77.0.200"
+	e.must(t, "exec", "one", "ip", "addr", "add", forged+"/32", "dev", "eth0")
+	if pings("one", web, "-I", forged)() == nil {
+		t.Error("a forged address passes port security")
+	}
+	o.send(t, "PUT", "ports/"+one.ID, `{"port": {"allowed_address_pairs": [{"ip_address": %q}]}}`, forged)
+	eventually(t, time.Minute, "the same address once Neutron allows it", pings("one", web, "-I", forged))
+
+	if fetches("one", web)() == nil {
+		t.Error("port 80 is open without its security group")
+	}
+	e.must(t, "rm", "-f", "web")
+	eventually(t, time.Minute, "the port of a removed container loses its name", func() error {
+		if found := o.list(t, "ports", "name=web"); len(found) > 0 {
+			return fmt.Errorf("%+v", found)
+		}
+		return nil
+	})
+	step("ping and port security are checked")
+	_, web = run("web", "ping+web")
+	eventually(t, time.Minute, "port 80 with its security group", fetches("one", web))
+	e.must(t, "restart", "web")
+	eventually(t, time.Minute, "port 80 after a restart", fetches("one", e.addresses(t, "web", "office")[0]))
+	_, fixed := run("fixed", "", "--mac-address", "02:00:00:00:00:2a")
+	eventually(t, time.Minute, "ping to the user's MAC address", pings("one", fixed))
+	if err := e.tryRun("typo", "--network", "name=office,driver-opt=server.security_groups=wep"); err == nil || !strings.Contains(err.Error(), `no security group "wep"`) {
+		t.Errorf("a container with an unknown security group: %v", err)
+	}
+	e.oursNetwork(t, "new", append(options, "--subnet", "10.78.0.0/24")...)
+	if found := o.list(t, "subnets", "cidr=10.78.0.0/24"); len(found) != 1 {
+		t.Errorf("a new network has the subnets %+v", found)
+	}
+	e.refuses(t, []string{"without --ipv6"}, slices.Concat([]string{"network", "create", "-d", ours, "--ipam-driver", ours}, options,
+		[]string{"--ipam-opt", "server.network=both", "--subnet", "10.79.0.0/24", "--ipv6", "--subnet", "fd00:79::/64", "both"})...)
+	e.checkIdle(t)
+	step("the other cases are checked")
+
+	e.removeAll(t)
+	eventually(t, time.Minute, "only what the site had is left", func() error {
+		ports, networks := o.list(t, "ports", "device_owner=compute:weft&device_owner=weft:claim"), o.list(t, "networks", "")
+		if plugged := v.ctl(t, "list-ports", "br-int"); len(ports) > 0 || plugged != "" || len(networks) != 1 || networks[0].ID != network {
+			return fmt.Errorf("ports %+v, in the switch %q, networks %+v", ports, plugged, networks)
+		}
+		return nil
+	})
+	step("nothing is left")
+	e.checkClean(t)
+}
