@@ -28,7 +28,8 @@ func (d *Driver) applyDHCPSettings(ctx context.Context, n record.Network, e *rec
 			}
 			n.MTU = f.MTU
 		}
-		if note := lease.ApplyMTU(n, e, l.MTU, t.Parent); note != "" {
+		// With an address server, the switch carries the site's networks, each with its MTU
+		if note := lease.ApplyMTU(n, e, l.MTU, t.Parent || n.Options.OVS() != "" && d.served(n)); note != "" {
 			left = append(left, note)
 		}
 		if len(l.Routes) > 0 && n.Options.Egress != record.EgressNone && !t.Routed {
