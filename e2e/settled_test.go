@@ -401,9 +401,9 @@ func (e *engine) leaks(tb testing.TB) (n int, err error) {
 				continue
 			}
 			// The engine does not show a gateway that no one configured. In a shared space,
-			// and with an address server, the gateway belongs to all hosts.
+			// the gateway belongs to all hosts.
 			addrs = slices.DeleteFunc(slices.Clone(addrs), func(a string) bool { return a == x.Gateway })
-			if x.Gateway != "" && x.UsedByAll == 0 && !strings.HasPrefix(x.Space, "server=") {
+			if x.Gateway != "" && x.UsedByAll == 0 {
 				addrs = append(addrs, x.Gateway)
 			}
 			// No container may take a router's address from the DHCP server.
