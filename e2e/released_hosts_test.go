@@ -125,6 +125,7 @@ func releasedEngine(t *testing.T, dir string) {
 			run: []container{{name: "announced1", args: "-p 80"}, {name: "announced2"}}})
 		h.tell(t, "", "drain", "--wait", "0s", "announced2")
 	}
+	h.ofSite(t)
 	writeSets(t, dir, h)
 }
 
