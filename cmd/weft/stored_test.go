@@ -26,6 +26,7 @@ import (
 	"github.com/weftnet/weft/internal/overview"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/stock"
 )
 
 // storedHost is a host with the state that a release left on disk while its containers ran.
@@ -200,7 +201,7 @@ func (h *storedHost) start(t *testing.T) {
 func TestStored(t *testing.T) {
 	t.Parallel()
 	for _, hosts := range [][]string{
-		{"56b52dc/engine-20.10"}, {"e9fc855/engine-20.10"},
+		{"b31ba8b/engine-20.10"}, {"56b52dc/engine-20.10"}, {"e9fc855/engine-20.10"},
 		{"278611b/engine-20.10"}, {"278611b/names"}, {"278611b/peers-a", "278611b/peers-b", "278611b/peers-joined"},
 		{"278611b/etcd-a", "278611b/etcd-b"}, {"278611b/swarm-manager", "278611b/swarm-worker"},
 		{"7c6e892/engine-20.10"}, {"7c6e892/names"}, {"7c6e892/peers-a", "7c6e892/peers-b", "7c6e892/peers-joined"},
@@ -324,6 +325,7 @@ func storedForm(was overview.Host, reboot bool) []cmp.Option {
 		cmpopts.IgnoreFields(status.Network{}, "Name", "Unchecked"),
 		cmpopts.IgnoreFields(status.Endpoint{}, "Container", "State", "Refused"),
 		cmpopts.IgnoreFields(report.Pool{}, "DHCP", "Resting", "Stranded"),
+		cmpopts.IgnoreFields(stock.Status{}, "Trouble"), // the address server is away
 		cmp.FilterPath(func(p cmp.Path) bool { return slices.Contains(left, p.String()) }, cmp.Ignore()),
 	}
 }
