@@ -1,8 +1,6 @@
-# Containers with addresses from the LAN's router, like any other device. They
-# keep them after "up --force-recreate" and a reboot (before Docker 29, two that
-# start at once may swap theirs), and `docker inspect` shows them. The router
-# needs no special settings. With host_access, the host and the containers reach
-# each other. Published ports work at the host's address, too.
+# Containers with addresses from the LAN's router, which needs no special
+# settings. `docker inspect` shows the addresses. Before Docker 29, two
+# containers that start at once may swap theirs.
 services:
   web:
     image: nginx:alpine

@@ -1,7 +1,5 @@
-# Containers on the LAN, each with its own address. With host_access, the host
-# and the containers reach each other, and containers on the host's bridges
-# reach them. With the built-in driver, the "driver:" lines, mode, parent and
-# host_access differ.
+# Containers on the LAN, each with its own address. With the built-in driver,
+# the "driver:" lines, mode, parent and host_access differ.
 services:
   dns:
     image: nginx:alpine

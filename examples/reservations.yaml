@@ -1,7 +1,5 @@
-# Addresses that stay. From Docker 29 on, a container keeps its last address by
-# its name, and reserve.NAME reserves an address and a MAC address for a name.
-# Earlier versions do not tell weft the name: ask for the reserved address with
-# ipv4_address.
+# reserve.NAME reserves an address and a MAC address for a container's name.
+# Before Docker 29, ask for that address with ipv4_address.
 services:
   db:
     image: redis:alpine
