@@ -1,5 +1,4 @@
-# Backups leave room for everything else: they send at most 20 Mbit/s, and
-# switches and routers that look at the DSCP let other packets go first.
+# Backups send at most 20 Mbit/s, with a DSCP that lets other packets go first.
 services:
   web:
     image: nginx:alpine
