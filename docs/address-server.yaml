@@ -11,6 +11,13 @@ info:
     ignore fields that they do not know. weft follows no redirect, and reads
     1 MiB of an answer at most.
 
+    Subnets and destinations have a prefix length (`10.20.0.0/24`); addresses
+    have none (`10.20.0.2`).
+
+    With `server=unix:NAME`, weft sends plain HTTP to the socket NAME in the
+    plugin's state directory, and the paths have no prefix. That directory's
+    path is too long for a socket: change into it, and bind NAME.
+
     A server never changes or frees an address for another host than the one
     that took it.
 servers:
