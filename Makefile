@@ -22,7 +22,7 @@ EVERYDAY   := ^($(shell awk '/^Test/ {printf "%s%s", sep, $$1; sep = "|"}' e2e/e
 
 # Long tests that make test runs, and only make nightly repeats with the race detector. Most make the calls of other
 # tests one after the other, or in a program that is built without it.
-UNRACED    := ^Test(KillEveryStep|FailEveryStep|FailEveryWriteOnce|GoldenKernel|ManyNetworks|Explain|Stored|TwoReleases|SecretRotation|Shipped)$$
+UNRACED    := ^Test(KillEveryStep|FailEveryStep|FailEveryWriteOnce|GoldenKernel|ManyNetworks|Explain|Stored|TwoReleases|SecretRotation|Shipped|EmulatedFaults)$$
 # The same for whole packages. The tests of driver and overlay call them from many goroutines.
 UNRACED_IN := /internal/kernel(/nft|/netdev|/rtnl)?$$
 

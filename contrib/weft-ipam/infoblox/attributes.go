@@ -82,7 +82,8 @@ func (s *system) define(ctx context.Context) error {
 	return nil
 }
 
-// attributes returns those that the options server.ea.NAME ask for.
+// attributes returns those that the options server.ea.NAME ask for. The key of an option cannot have a space,
+// so an underscore also stands for one.
 func (s *system) attributes(ctx context.Context, options map[string]string) (attributes, error) {
 	all := attributes{}
 	for _, key := range slices.Sorted(maps.Keys(options)) {
@@ -90,10 +91,15 @@ func (s *system) attributes(ctx context.Context, options map[string]string) (att
 		if !ok {
 			continue
 		}
-		if slices.Contains(ownAttributes, name) || name == "" || options[key] == "" {
+		spaced := strings.ReplaceAll(name, "_", " ")
+		if slices.Contains(ownAttributes, spaced) || name == "" || options[key] == "" {
 			return nil, server.Refuse("server.%s: want server.ea.NAME=VALUE, with an attribute that weft-ipam does not set itself", key)
 		}
 		d, err := s.definition(ctx, name)
+		if d == nil && err == nil && spaced != name {
+			name = spaced
+			d, err = s.definition(ctx, name)
+		}
 		switch {
 		case err != nil:
 			return nil, err

@@ -1,7 +1,6 @@
 package infoblox_test
 
 import (
-	"errors"
 	"net/http/httptest"
 	"net/netip"
 	"strings"
@@ -9,16 +8,22 @@ import (
 
 	"github.com/weftnet/weft/contrib/weft-ipam/infoblox"
 	lt "github.com/weftnet/weft/contrib/weft-ipam/ledger/ledgertest"
-	"github.com/weftnet/weft/contrib/weft-ipam/server"
 	"github.com/weftnet/weft/internal/ipamapi"
 )
 
 func TestEmulatedInfoblox(t *testing.T) {
 	t.Parallel()
-	lt.Run(t, map[string]string{"view": "red zone"}, func(t *testing.T) lt.Emulator {
-		t.Helper()
-		return emulate(t)
-	})
+	lt.Run(t, map[string]string{"view": "red zone"}, emulated)
+}
+
+func TestEmulatedFaults(t *testing.T) {
+	t.Parallel()
+	lt.RunFaults(t, map[string]string{"view": "red zone"}, emulated)
+}
+
+func emulated(t *testing.T) lt.Emulator {
+	t.Helper()
+	return emulate(t)
 }
 
 func TestEmulatedRecords(t *testing.T) {
@@ -26,11 +31,11 @@ func TestEmulatedRecords(t *testing.T) {
 	s := lt.Start(t, emulate(t))
 	const ours, mac = `"Cost Center":{"value":"R+D"},`, "02:00:00:00:00:01"
 	q := ipamapi.Request{Host: "a", HostName: "alpha", Key: "1", NetworkName: "blue", PrefixLength: 24}
-	for key, words := range map[string]string{"ea.Floor": "define it there", "ea.VLAN": "want an integer", "ea.Weft Host": "does not set itself", "view": "comma"} {
+	for key, words := range map[string]string{"ea.Floor": "define it there", "ea.VLAN": "want an integer", "ea.Weft_Host": "does not set itself", "view": "comma"} {
 		q.Options = map[string]string{key: "x,y"}
 		s.Refused(lt.Network, q, words)
 	}
-	options := map[string]string{"ea.Cost Center": "R+D", "ea.VLAN": "7"}
+	options := map[string]string{"ea.Cost_Center": "R+D", "ea.VLAN": "7"}
 	q.Options = options
 	q.Network = s.Must(lt.Network, q).Network
 	s.Shows(`"network":"10.2.1.0/24"`, ours+`"Network Name":{"value":"blue"},"VLAN":{"value":7}`)
@@ -94,19 +99,20 @@ func TestEmulatedNetworkInUseStays(t *testing.T) {
 	}
 }
 
-// After a refusal, the host would not release the network that was created.
+// A refused call leaves no network behind, but one that is repeated late frees no address either.
 func TestEmulatedGatewayDenied(t *testing.T) {
 	t.Parallel()
 	e := emulate(t)
 	e.denied = "fixedaddress"
 	s := lt.Start(t, e)
-	before := s.Dump()
 	q := ipamapi.Request{Host: "a", Key: "n", PrefixLength: 24}
-	if _, err := s.Network(t.Context(), q); err == nil || errors.As(err, new(server.Refusal)) || !strings.Contains(err.Error(), "permission") {
-		t.Errorf("got %#v, want the grid's words, but no refusal", err)
-	}
-	s.Must(lt.Release, q)
-	s.Has(before)
+	s.Refused(lt.Network, q, "permission")
+
+	s.Locked(func() { e.denied = "" })
+	n := s.Must(lt.Network, q)
+	s.Must(lt.Take, ipamapi.Request{Host: "a", Key: "k", Network: n.Network})
+	q.Options = map[string]string{"gateway": lt.Nth(n.Subnet, 9).String()}
+	s.Refused(lt.Network, q, "has gateway")
 }
 
 func TestEmulatedStart(t *testing.T) {

@@ -42,19 +42,43 @@ func (l *Ledger) Network(ctx context.Context, q ipamapi.Request) (a ipamapi.Answ
 		a.Network, a.Subnet = n.id(), n.Subnet
 		joined := slices.Contains(n.Users, User(q))
 		err = l.lockOf(n.id()).do(ctx, func() (err error) {
-			a.Gateway, err = l.gateway(ctx, *n, q)
+			if a.Gateway, err = l.gateway(ctx, *n, q); joined && errors.As(err, new(server.Refusal)) {
+				if undone := l.undo(ctx, *n, q); undone != nil { // a refusal would say that there is nothing to release
+					return errors.New(err.Error() + "; " + undone.Error())
+				}
+			}
 			return err
 		})
-		switch {
-		case err != nil && joined:
-			return errors.New(err.Error()) // a refusal would tell the host that it has nothing to release
-		case err != nil || joined || !n.Created:
+		if err != nil || joined || !n.Created {
 			return err
 		}
 		n.Users = append(n.Users, User(q))
 		return l.system.SetUsers(ctx, *n)
 	})
 	return a, err
+}
+
+// undo takes back a refused request for a created network, unless the host has addresses there.
+func (l *Ledger) undo(ctx context.Context, n Network, q ipamapi.Request) error {
+	if held, err := l.marked(ctx, n, Mark{Host: q.Host}); len(held) > 0 || err != nil {
+		return err
+	}
+	return l.leave(ctx, n, func(user string) bool { return user == User(q) })
+}
+
+// leave removes users from a created network, and deletes it with the last. They stay until the last request, so that a
+// repeated call finds the network by its key.
+func (l *Ledger) leave(ctx context.Context, n Network, leaves func(user string) bool) error {
+	before := len(n.Users)
+	if n.Users = slices.DeleteFunc(n.Users, leaves); len(n.Users) == 0 {
+		if deleted, err := l.deleteIfEmpty(ctx, n); deleted || err != nil {
+			return err
+		}
+	}
+	if len(n.Users) == before {
+		return nil
+	}
+	return l.system.SetUsers(ctx, n)
 }
 
 // byKey returns the created network that a host asked for, or nil. An adopted one has no record of its hosts.
@@ -210,17 +234,7 @@ func (l *Ledger) ReleaseNetwork(ctx context.Context, q ipamapi.Request) (ipamapi
 			if err != nil || !n.Created {
 				return err
 			}
-			// The host stays a user until the last request, so that a repeated call finds the network by its key.
-			before := len(n.Users)
-			if n.Users = slices.DeleteFunc(n.Users, ofHost); len(n.Users) == 0 {
-				if deleted, err := l.deleteIfEmpty(ctx, n); deleted || err != nil {
-					return err
-				}
-			}
-			if len(n.Users) == before {
-				return nil
-			}
-			return l.system.SetUsers(ctx, n)
+			return l.leave(ctx, n, ofHost)
 		})
 	})
 }

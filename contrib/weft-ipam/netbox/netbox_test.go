@@ -13,10 +13,17 @@ import (
 
 func TestEmulatedNetBox(t *testing.T) {
 	t.Parallel()
-	lt.Run(t, map[string]string{"vrf": "red"}, func(t *testing.T) lt.Emulator {
-		t.Helper()
-		return emulate(t)
-	})
+	lt.Run(t, map[string]string{"vrf": "red"}, emulated)
+}
+
+func TestEmulatedFaults(t *testing.T) {
+	t.Parallel()
+	lt.RunFaults(t, map[string]string{"vrf": "red"}, emulated)
+}
+
+func emulated(t *testing.T) lt.Emulator {
+	t.Helper()
+	return emulate(t)
 }
 
 func TestEmulatedRecords(t *testing.T) {

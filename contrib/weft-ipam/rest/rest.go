@@ -76,14 +76,16 @@ func New(c Config) (*Client, error) {
 // Error is an answer whose status is not a success.
 type Error struct {
 	Status int
+	method string
 	text   string
 }
 
 func (e *Error) Error() string { return e.text }
 
-// Unwrap makes a [server.Refusal] of the answers by which a system rejects the request itself.
+// Unwrap makes a [server.Refusal] of the answers by which a system rejects the request itself. A missing
+// permission counts only for creating a record: a host must repeat a release until it succeeds.
 func (e *Error) Unwrap() error {
-	if e.Status == http.StatusBadRequest || e.Status == http.StatusConflict {
+	if e.Status == http.StatusBadRequest || e.Status == http.StatusConflict || e.Status == http.StatusForbidden && e.method == http.MethodPost {
 		return server.Refusal(e.text)
 	}
 	return nil
@@ -129,7 +131,7 @@ func (c *Client) Do(ctx context.Context, method, path string, query url.Values, 
 	case len(body) > maxAnswer:
 		return fmt.Errorf("the answer of %s is longer than %d MiB", c.config.Name, maxAnswer>>20)
 	case answer.StatusCode/100 != 2:
-		return &Error{answer.StatusCode, fmt.Sprintf("%s answers %d: %s", c.config.Name, answer.StatusCode, c.words(answer.StatusCode, body))}
+		return &Error{answer.StatusCode, method, fmt.Sprintf("%s answers %d: %s", c.config.Name, answer.StatusCode, c.words(answer.StatusCode, body))}
 	case out != nil && json.Unmarshal(body, out) != nil:
 		return fmt.Errorf("the answer of %s to %s %s is not the expected JSON; check the URL", c.config.Name, method, path)
 	}

@@ -69,11 +69,12 @@ type Site struct {
 	server.Backend
 	URL string
 
-	t        *testing.T
-	emulator Emulator
-	mu       sync.Mutex // guards the emulator too
-	left     int        // requests until one fails
-	lose     bool       // it is carried out, and its answer is cut off
+	t         *testing.T
+	emulator  Emulator
+	mu        sync.Mutex // guards the emulator too
+	left      int        // requests until one fails
+	lose      bool       // it is carried out, and its answer is cut off
+	forbidden string     // nothing may be created at a path that has it
 }
 
 // Start serves an emulator until the test ends.
@@ -98,6 +99,8 @@ func (s *Site) serve(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch s.left--; {
+	case s.forbidden != "" && r.Method == http.MethodPost && strings.Contains(r.URL.Path, s.forbidden):
+		http.Error(w, `{"detail": "no permission"}`, http.StatusForbidden)
 	case s.left != 0:
 		s.emulator.ServeHTTP(w, r)
 	case s.lose:
@@ -190,14 +193,24 @@ func (s *Site) broken(call Call, q ipamapi.Request, nth int, lose bool) (ipamapi
 	return a, hit
 }
 
-// Run runs all tests for both families. options select the second space.
+// Run runs the tests for both families. options select the second space.
 func Run(t *testing.T, options map[string]string, emulate func(*testing.T) Emulator) {
 	t.Helper()
+	run(t, options, emulate, map[string]func(suite){
+		"Contract": suite.contract, "Foreign": suite.foreign, "Gateway": suite.gateway, "Refused": suite.refused, "Plugin": suite.plugin,
+	})
+}
+
+// RunFaults runs the long tests, in which every request fails once. They make one call at a time.
+func RunFaults(t *testing.T, options map[string]string, emulate func(*testing.T) Emulator) {
+	t.Helper()
+	run(t, options, emulate, map[string]func(suite){"Repeated": suite.repeated, "Abandoned": suite.abandoned})
+}
+
+func run(t *testing.T, options map[string]string, emulate func(*testing.T) Emulator, tests map[string]func(suite)) {
+	t.Helper()
 	for i, p := range Plans {
-		for name, test := range map[string]func(suite){
-			"Contract": suite.contract, "Repeated": suite.repeated, "Abandoned": suite.abandoned,
-			"Foreign": suite.foreign, "Gateway": suite.gateway, "Refused": suite.refused,
-		} {
+		for name, test := range tests {
 			t.Run(fmt.Sprintf("IPv%d/%s", 4+2*i, name), func(t *testing.T) {
 				t.Parallel()
 				test(suite{p, t, options, emulate, []int{28, 64}[i], i == 1})
