@@ -129,6 +129,9 @@ func (c *Cloud) claim(ctx context.Context, q ipamapi.Request, n network, claims 
 	if s.Mode == "slaac" || s.Mode == "dhcpv6-stateless" {
 		return s, server.Refuse("subnet %s has address mode %s, in which an address changes with the MAC address; use another subnet", s.CIDR, s.Mode)
 	}
+	if slices.ContainsFunc(claims, func(p port) bool { return p.Name == s.ID }) {
+		return s, nil
+	}
 	_, err = create[port](ctx, c, "port", fields{
 		"network_id": n.ID, "name": s.ID, "description": q.Key, "device_owner": claimOwner, "device_id": device(q.Host),
 		"fixed_ips": []fields{}, "security_groups": []string{}, "admin_state_up": false,

@@ -50,6 +50,11 @@ func (s *site) bind(t *testing.T) {
 	if n.Subnet != office || n.Gateway.String() != "10.20.0.254" || n.MTU != 1400 || !slices.Equal(n.Routes, []ipamapi.Route{route}) {
 		t.Errorf("the network is %+v", n)
 	}
+	// The plugin does not release a second request for a network that it has.
+	must(t, s.Network, request{Host: "a", Key: "again", Subnet: office})
+	if claims := all[port](t, s, "port", "device_owner", claimOwner); len(claims) != 1 {
+		t.Errorf("the claims are %+v, want one", claims)
+	}
 	first := must(t, s.Take, request{Host: "a", Key: "1", Network: n.Network})
 	q := request{Host: "a", HostName: "h1", Network: n.Network, Address: first.Address, Endpoint: "e", MAC: first.MAC, Name: "shop"}
 	bound := func(name, mac string, groups ...string) {
