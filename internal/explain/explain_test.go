@@ -233,3 +233,18 @@ func TestParse(t *testing.T) {
 		}
 	}
 }
+
+// TestHostWithoutRoute: the remedy for the host is not that for a container.
+func TestHostWithoutRoute(t *testing.T) {
+	host := Side{Kind: ThisHost, Name: "host", Addr: far, View: look.View{Route: look.Route{Error: "network is unreachable"}}}
+	from, to := facts(), facts()
+	from.From, to.To = host, host
+	sender, receiver := &pathCheck{Facts: &from}, &pathCheck{Facts: &to}
+	sender.checkSender()
+	receiver.checkReturnRoute()
+	for _, w := range []*pathCheck{sender, receiver} {
+		if got := fmt.Sprint(w.stop); !strings.Contains(got, "ip route") || strings.Contains(got, "docker restart") {
+			t.Error(got)
+		}
+	}
+}

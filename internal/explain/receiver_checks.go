@@ -80,7 +80,7 @@ func (w *pathCheck) checkReturnRoute() {
 	}
 	r := w.To.View.Route
 	if r.Error != "" {
-		w.block(w.To.Name, cause{NoWayBack, w.To.Name, fmt.Sprintf("%s has no route back to %s", w.To.Name, w.From.Addr), restartCommand(w.To)})
+		w.block(w.To.Name, cause{NoWayBack, w.To.Name, fmt.Sprintf("%s has no route back to %s", w.To.Name, w.From.Addr), routeRemedy(w.To)})
 		return
 	}
 	out, _ := w.To.View.Link(r.Link)

@@ -34,7 +34,7 @@ func (w *pathCheck) checkSender() {
 			return
 		}
 	}
-	w.block(w.From.Name, cause{NoRoute, w.From.Name, fmt.Sprintf("%s has no route to %s", w.From.Name, w.To.Addr), restartCommand(w.From)})
+	w.block(w.From.Name, cause{NoRoute, w.From.Name, fmt.Sprintf("%s has no route to %s", w.From.Name, w.To.Addr), routeRemedy(w.From)})
 }
 
 // checkInterface checks that a container's interface has its address and is up.
@@ -57,6 +57,14 @@ func (w *pathCheck) checkInterface(s Side) {
 // restartCommand returns the command that recreates a container's interfaces and routes. The container keeps its
 // addresses and names.
 func restartCommand(s Side) string { return "docker restart " + s.Name }
+
+// routeRemedy returns the remedy for a container or this host that lacks a route.
+func routeRemedy(s Side) string {
+	if s.Kind == ThisHost {
+		return "check the host's routes and its default gateway: ip route, or ip -6 route"
+	}
+	return restartCommand(s)
+}
 
 // checkNextHop checks that the next hop answers ARP or neighbor discovery.
 func (w *pathCheck) checkNextHop() {
