@@ -82,7 +82,7 @@ type Endpoint struct {
 	Gateway bool      `json:"gateway"` // whether it has the container's default route
 	Ports   []Port    `json:"ports"`
 	Created time.Time `json:"created"`
-	// MTU and Routes come from the DHCP server, as far as weft applies them. LeftOut has the
+	// MTU and Routes come from the DHCP or address server, as far as weft applies them. LeftOut has the
 	// settings that it does not apply, with the reasons.
 	MTU     int      `json:"mtu,omitempty"`
 	Routes  []Route  `json:"routes,omitempty"`

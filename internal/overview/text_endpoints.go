@@ -36,7 +36,7 @@ func (d Host) endpoints(wide bool) [][]string {
 	}, func(c column[status.Endpoint]) bool { return c.head == "OPTIONS" && plain }))
 	for _, e := range d.Endpoints {
 		if len(e.LeftOut) > 0 {
-			table = append(table, []string{fmt.Sprintf("! endpoint %s: not taken from the DHCP server: %s", terminal.Short(e.ID), strings.Join(e.LeftOut, "; "))})
+			table = append(table, []string{fmt.Sprintf("! endpoint %s: not taken from the DHCP or address server: %s", terminal.Short(e.ID), strings.Join(e.LeftOut, "; "))})
 		}
 		if len(e.Refused) > 0 {
 			f := d.forgedSource("endpoint "+terminal.Short(e.ID), e, names)

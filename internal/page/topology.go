@@ -227,7 +227,7 @@ func (p *pictureBuilder) endpoint(e status.Endpoint) {
 		v.fact("route", to)
 	}
 	for _, l := range e.LeftOut {
-		v.fact("not taken from the DHCP server", l)
+		v.fact("not taken from the DHCP or address server", l)
 	}
 	v.fact("created", formatTime(e.Created))
 	v.fact("ID", terminal.Short(e.ID))
