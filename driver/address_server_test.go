@@ -109,7 +109,8 @@ func TestAddressServer(t *testing.T) {
 		t.Errorf("answer %s, record %s", got, stored(ep1))
 	}
 	r.refused("CreateEndpoint", create(ep2, `"server.odd":"1"`), "address server unix:s refuses: option server.odd is not known")
-	r.refused("CreateEndpoint", create(ep2, `"server.a b":"1"`), "letters, digits")
+	r.refused("CreateEndpoint", create(ep2, `"server.ea.Cost Center":"1"`), "option server.ea.Cost Center is not known")
+	r.refused("CreateEndpoint", create(ep2, `"server.a ":"1"`), "letters, digits")
 	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", ""))
 	r.refused("CreateEndpoint", with(createEndpoint(net2, ep2, "10.2.0.2/24", ""), `"server.groups":"db"`), "has no address server")
 	const restored = "c0ffee0000000000000000000000000000000000000000000000000000000003"
