@@ -124,14 +124,9 @@ func (p owner) Contents() (*book.Book, int) {
 	return p.Book, 1 << min(p.Prefix.Addr().BitLen()-p.Prefix.Bits(), 6) / 8
 }
 
-// StockOf returns the stock of the pool with a subnet if it has assigned a, or if a is zero. Otherwise it returns nil.
+// StockOf returns the stock of a subnet, or nil. See [stock.Host.Find].
 func (i *IPAM) StockOf(subnet netip.Prefix, a netip.Addr) *stock.Stock {
-	for _, p := range i.poolsWithSubnet(subnet) {
-		if p.stock != nil && (!a.IsValid() || p.stock.Taken(a)) {
-			return p.stock
-		}
-	}
-	return nil
+	return i.stocks.Find(subnet, a)
 }
 
 // Bind tells the address server of a subnet, if it has one, who has an address. See [stock.Stock.Bind].

@@ -93,14 +93,16 @@ func TestServerHTTPS(t *testing.T) {
 	log, _ := test.NewNullLogger()
 	url, crt := s.https(server.Handler(&planfile.File{Path: s.dir + "/plan.json"}, siteToken, log))
 	h, pool := s.host("a"), "pool local 10.88.0.0/24 server="
-	h.want(pool + url + " -> error: …write it, as one line, to servers/127.0.0.1.token…")
+	h.want(pool + url + " -> error: …write it, as one line of ASCII, to servers/127.0.0.1.token…")
 	s.write("servers/127.0.0.1.token", "another-token\n")
 	h.want(pool + url + " -> error: …does not answer: …certificate…")
 	s.write("servers/127.0.0.1.crt", "nonsense")
 	h.want(pool + url + " -> error: …servers/127.0.0.1.crt…has no certificate…")
 	s.write("servers/127.0.0.1.crt", crt)
 	h.want(pool + url + " -> error: address server " + url + " answers with status 401: the token is missing or wrong")
-	s.write("servers/127.0.0.1.token", siteToken+"\n")
+	s.write("servers/127.0.0.1.token", "\xff\xfes\x003\x00") // UTF-16
+	h.want(pool + url + " -> error: …write it, as one line…")
+	s.write("servers/127.0.0.1.token", "\ufeff"+siteToken+"\r\n")
 	moved, _ := s.https(http.RedirectHandler(url+"/network", http.StatusTemporaryRedirect))
 	echo, _ := s.https(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, `{"error": "\u001b[2J\n`+r.Header.Get("Authorization")+strings.Repeat("x", 5000)+`"}`, http.StatusForbidden)
@@ -210,6 +212,23 @@ func TestServerLostNetwork(t *testing.T) {
 	}
 }
 
+// TestServerTwoURLs: a network that reaches the server of another by a second URL does not release that one's addresses.
+func TestServerTwoURLs(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	must(t, os.Symlink("site.sock", s.dir+"/alias.sock"))
+	h := s.lab("a", "server.spare=0")
+	h.want("addr POOL -> 10.88.0.2/24")
+	h.after(0)
+	h.do("pool local 4 server=unix:alias.sock server.network=lab")
+	h.do("unpool server=alias.sock,10.88.0.0/24")
+	if h.after(0); len(s.of("a")) != 1 {
+		t.Error("the server has", s.of("a"))
+	}
+	h.want("unpool POOL -> ok")
+	s.empty(h)
+}
+
 func TestServerBind(t *testing.T) {
 	t.Parallel()
 	s := newPlanned(t)
@@ -256,6 +275,16 @@ func TestServerBind(t *testing.T) {
 	s.set("", nil)
 	h.after(0)
 	want(h.state().Trouble, "address 10.88.0.2: "+refusal)
+
+	// An endpoint that started with the recorded labels loses them if the server does not confirm them.
+	want(h.bind("10.88.0.2", "e7", web), "10.88.0.2-web")
+	want(h.bind("10.88.0.2", "e8", web), "10.88.0.2-web")
+	s.set("", func(_ string, a *ipamapi.Answer) { a.Labels = map[string]string{"odd": "1"} })
+	h.after(0)
+	want(late, "e8 ")
+	s.set("", nil)
+	h.after(time.Minute)
+	want(late, "e8 10.88.0.2-web")
 }
 
 // TestServerWithoutLabels: with any address, a container waits only if the server has not seen its options.

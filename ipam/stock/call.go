@@ -19,6 +19,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"unicode"
 
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/terminal"
@@ -124,8 +125,9 @@ func (h *Host) transport(url string) (t *http.Transport, base, secret string, er
 	}
 	file := filepath.Join("servers", name)
 	text, err := os.ReadFile(filepath.Join(h.Dir, file+".token"))
-	if secret = strings.TrimSpace(string(text)); err != nil || secret == "" || strings.ContainsAny(secret, "\r\n") {
-		return t, "", "", fmt.Errorf("no token; write it, as one line, to %s.token in weft's state directory", file)
+	secret = strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")) // some editors begin with a byte order mark
+	if err != nil || secret == "" || strings.ContainsFunc(secret, unicode.IsControl) {
+		return t, "", "", fmt.Errorf("no token; write it, as one line of ASCII, to %s.token in weft's state directory", file)
 	}
 	if text, err = os.ReadFile(filepath.Join(h.Dir, file+".crt")); !errors.Is(err, fs.ErrNotExist) {
 		t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}

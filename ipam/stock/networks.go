@@ -12,6 +12,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -141,9 +142,9 @@ func (s *Stock) Key() space.Pool {
 	return space.Pool{Space: space.Served(options.ServerName(s.url)), Prefix: s.record().Subnet}
 }
 
-// Same reports whether two stocks are of one network of one server.
+// Same reports whether two stocks are of one network. Their URLs do not tell, because a server may have several.
 func (s *Stock) Same(o *Stock) bool {
-	return o != nil && s.url == o.url && s.record().Network == o.record().Network
+	return o != nil && s.record().Network == o.record().Network && s.record().Subnet == o.record().Subnet
 }
 
 // Serve returns the stock for a pool, or nil if there is none.
@@ -152,6 +153,17 @@ func (h *Host) Serve(k space.Pool, p Pool) *Stock {
 		if s.Key() == k && !s.left.Load() {
 			s.pool.Store(&p)
 			s.wanted.Store(true)
+			return s
+		}
+	}
+	return nil
+}
+
+// Find returns the stock that serves a pool with a subnet, if that has assigned a or a is zero. The driver asks about
+// every network, so Find searches the stocks, of which most hosts have none, and not the pools.
+func (h *Host) Find(subnet netip.Prefix, a netip.Addr) *Stock {
+	for _, s := range h.all() {
+		if s.record().Subnet == subnet && s.pool.Load() != nil && !s.left.Load() && (!a.IsValid() || s.Taken(a)) {
 			return s
 		}
 	}
@@ -179,7 +191,7 @@ func (s *Stock) release(ctx context.Context) error {
 			return err
 		}
 		if !slices.ContainsFunc(all, func(o *Stock) bool {
-			return o.wanted.Load() && o.url == s.url && o.record().Network != "" && (r.Network == "" || s.Same(o))
+			return o.wanted.Load() && o.record().Network != "" && (s.Same(o) || r.Network == "" && o.url == s.url)
 		}) {
 			if _, err = s.host.call(ctx, s.server, ipamapi.ReleaseNetwork, ipamapi.Request{Network: r.Network, Key: r.Request.Key}); away(err) {
 				return err

@@ -73,7 +73,7 @@ func (s *Stock) tend(ctx context.Context) {
 	}
 	r := s.record()
 	for a, g := range r.Grants {
-		if g.Use.Endpoint != "" && len(g.Labels) > 0 && s.host.Label != nil {
+		if g.Use.Endpoint != "" && (g.Bound || g.Refused != "") && s.host.Label != nil { // after a refusal, it has none
 			err = cmp.Or(err, s.host.Label(ctx, r.Subnet, a, g.Use.Endpoint, g.Labels))
 		}
 	}
