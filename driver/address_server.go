@@ -17,8 +17,8 @@ func (d *Driver) served(n record.Network) bool {
 	return d.ipam.Served != nil && slices.ContainsFunc(n.Subnets, func(s record.Subnet) bool { return d.ipam.Served(s.Pool) })
 }
 
-// bindAddresses tells the address server of a new endpoint, and gives that the labels of its first address that has
-// any. The server has to know the MAC address, so that is chosen first; no lock is held while the server answers.
+// bindAddresses tells the address server of a new endpoint, and gives the endpoint the labels of its first address.
+// The server has to know the MAC address, so that is chosen first; no lock is held while the server answers.
 func (d *Driver) bindAddresses(ctx context.Context, r *endpointRequest) error {
 	if !d.served(r.netRec) {
 		if len(r.options.Server) > 0 {
@@ -32,35 +32,40 @@ func (d *Driver) bindAddresses(ctx context.Context, r *endpointRequest) error {
 	}
 	err = d.completeEndpoint(r.n, &r.rec)
 	unlock()
+	if err != nil {
+		return err
+	}
 	q := ipamapi.Request{Endpoint: r.rec.ID, Name: r.name, Options: r.options.Server}
 	if r.rec.MAC != (datapath.MAC{}) {
 		q.MAC = r.rec.MAC.String()
 	}
-	for _, a := range r.rec.Addrs {
-		if s, _ := r.netRec.Subnet(a.Addr()); err == nil {
-			var labels map[string]string
-			q.Subnet, q.Address = s.Pool, a.Addr()
-			if labels, err = d.ipam.Bind(ctx, q); len(r.rec.Labels) == 0 {
-				r.rec.Labels = labels
-			}
+	for i, a := range r.rec.Addrs {
+		s, _ := r.netRec.Subnet(a.Addr())
+		q.Subnet, q.Address = s.Pool, a.Addr()
+		labels, err := d.ipam.Bind(ctx, q)
+		if err != nil {
+			return err
+		}
+		if i == 0 {
+			r.rec.Labels = labels
 		}
 	}
-	return err
+	return nil
 }
 
-// SetLabels gives an endpoint the labels that the address server has for one of its addresses, if they came late or
-// have changed. It does nothing if the endpoint does not have the address, or not yet.
+// SetLabels replaces the labels of an endpoint with those that the address server has for its first address: they may
+// come late, change, or be withdrawn. It does nothing for another address, or if the endpoint does not exist yet.
 func (d *Driver) SetLabels(ctx context.Context, subnet netip.Prefix, a netip.Addr, id string, labels map[string]string) error {
-	n, e := d.holderIn(subnet, a)
-	if e == nil {
+	n, _ := d.holderIn(subnet, a)
+	if n == nil {
 		return nil
 	}
-	return d.withEndpointIfAny(n.id, id, func(n *network, have *endpoint) error {
-		rec := have.rec
-		if have != e || !e.holds() || maps.Equal(rec.Labels, labels) || len(rec.Labels) > 0 && rec.Addrs[0].Addr() != a {
+	return d.withEndpointIfAny(n.id, id, func(n *network, e *endpoint) error {
+		rec := e.rec
+		if !e.holds() || maps.Equal(rec.Labels, labels) || rec.Addrs[0].Addr() != a {
 			return nil
 		}
 		rec.Labels = labels
-		return d.updateEndpoint(ctx, n, e, rec, datapath.State{})
+		return d.updateEndpoint(ctx, n, e, rec, d.baseState(n, e))
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/listing"
 )
 
@@ -46,11 +47,21 @@ func (d *Driver) needsNames(n *network) bool {
 // applyName does what depends on a container's name, after the engine's socket has told it. The endpoint is locked.
 func (d *Driver) applyName(ctx context.Context, n *network, e *endpoint) error {
 	d.inheritAdded(ctx, n, e, e.name())
-	if rec := e.rec; n.rec.Options.OVS() != "" && rec.Container != e.name() {
-		rec.Container = e.name()
-		return join(d.nameLeases(ctx, n, e), d.updateEndpoint(ctx, n, e, rec, d.baseState(n, e)))
+	return join(d.nameLeases(ctx, n, e), d.namePort(ctx, n, e))
+}
+
+// namePort writes a container's name to its port in Open vSwitch. The engine tells it only once, so the record keeps it
+// if the switch is away, and reconciliation finishes the job. The endpoint is locked.
+func (d *Driver) namePort(ctx context.Context, n *network, e *endpoint) error {
+	rec := e.rec
+	if n.rec.Options.OVS() == "" || rec.Container == e.name() {
+		return nil
 	}
-	return d.nameLeases(ctx, n, e)
+	rec.Container = e.name()
+	if err := d.saveEndpoint(ctx, e, rec); err != nil {
+		return err
+	}
+	return d.ensureOn(ctx, n, datapath.State{OVSPorts: d.endpointState(n, e).OVSPorts})
 }
 
 // askNamesSoon makes WatchNames ask about a network. d.mu is held.

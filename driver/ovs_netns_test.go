@@ -134,10 +134,14 @@ func (h *ovsHost) end(g ovsGuest) {
 
 // label changes the labels of a running container, as after a late answer of an address server.
 func (h *ovsHost) label(g ovsGuest, labels map[string]string) error {
+	return h.d.SetLabels(h.t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr(g.addr), g.id, labels)
+}
+
+// name tells the driver a running container's name, as the engine's socket does.
+func (h *ovsHost) name(g ovsGuest, name string) error {
 	return h.d.withEndpoint(net1, g.id, func(n *network, e *endpoint) error {
-		rec := e.rec
-		rec.Labels = labels
-		return h.d.updateEndpoint(h.t.Context(), n, e, rec, h.d.baseState(n, e))
+		e.container.Names = []string{name}
+		return h.d.applyName(h.t.Context(), n, e)
 	})
 }
 
@@ -293,16 +297,17 @@ func TestOVSLabelsAndRepair(t *testing.T) {
 	h.ok("labels", h.label(a, map[string]string{"iface-id": "first", "iface-status": "active"}))
 	h.ctl("set interface " + a.port + " external_ids:ovn-installed=yes -- set port " + b.port + " tag=5")
 	h.idle("a controller's changes")
+	h.ok("another's labels", h.d.SetLabels(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr(b.addr), a.id, nil))
+	h.shows(ids(a, "iface-id"), "first")
+	h.ok("no labels", h.label(a, nil))
+	h.shows(ids(a, "iface-id", "iface-status", "ovn-installed"), "yes")
 	h.ok("other labels", h.label(a, map[string]string{"iface-id": "mine"}))
 	h.shows(ids(a, "iface-id", "iface-status", "ovn-installed"), "mine yes")
 	for _, id := range []string{"taken", "mine"} {
 		refusedWith(t, h.label(b, map[string]string{"iface-id": id}), "another port in Open vSwitch has iface-id "+id)
 	}
 	h.idle("refused labels")
-	h.ok("a late name", h.d.withEndpoint(net1, b.id, func(n *network, e *endpoint) error {
-		e.container.Names = []string{"web"}
-		return h.d.applyName(t.Context(), n, e)
-	}))
+	h.ok("a late name", h.name(b, "web"))
 	h.restart()
 	h.shows(ids(b, "container")+" -- get port "+b.port+" tag", "web 5")
 
@@ -346,6 +351,7 @@ func TestOVSAway(t *testing.T) {
 	repairsOthers()
 	_, err := h.create(5, nil)
 	refusedWith(t, err, "ovs-vsctl set-manager punix:")
+	refusedWith(t, h.name(c, "late"), "no answer from Open vSwitch")
 	h.end(a)
 	h.end(b)
 	h.startDB()
@@ -355,6 +361,7 @@ func TestOVSAway(t *testing.T) {
 		return err
 	}())
 	h.shows("list-ports br0 -- list qos", c.port)
+	h.shows("--if-exists get interface "+c.port+" external_ids:container", "late")
 }
 
 func TestOVSRefusals(t *testing.T) {
