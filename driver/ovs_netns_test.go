@@ -15,9 +15,12 @@ import (
 	"time"
 
 	wire "github.com/docker/go-plugins-helpers/network"
+	logtest "github.com/sirupsen/logrus/hooks/test"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+	realkernel "github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
 )
@@ -350,7 +353,7 @@ func TestOVSAway(t *testing.T) {
 	h.restart()
 	repairsOthers()
 	_, err := h.create(5, nil)
-	refusedWith(t, err, "ovs-vsctl set-manager punix:")
+	refusedWith(t, err, `create manager target=\"punix:`)
 	refusedWith(t, h.name(c, "late"), "no answer from Open vSwitch")
 	h.end(a)
 	h.end(b)
@@ -364,11 +367,36 @@ func TestOVSAway(t *testing.T) {
 	h.shows("--if-exists get interface "+c.port+" external_ids:container", "late")
 }
 
+// TestOVSUninstall runs the command that the warning about leftover ports gives.
+func TestOVSUninstall(t *testing.T) {
+	t.Parallel()
+	h := newOVSHost(t, "netdev", nil)
+	h.ctl("add-port br0 second -- set interface second type=internal -- set port second external_ids:weft-instance=global")
+	for n := 2; n < 4; n++ {
+		_, err := h.create(n, nil)
+		h.ok("CreateEndpoint", err)
+	}
+	log, logged := logtest.NewNullLogger()
+	k, err := realkernel.New(realkernel.Config{Instance: datapath.DefaultInstance, Log: log}) // like the command, without the database
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer k.Close()
+	if _, err := k.Uninstall(t.Context()); err != nil || logged.LastEntry() == nil {
+		t.Fatalf("no warning: %v", err)
+	}
+	_, command, _ := strings.Cut(logged.LastEntry().Message, ": ")
+	h.ns.Exec("env", h.command("sh", "-c", command)...)
+	h.shows("list-ports br0", "second")
+	h.mends("uninstall")
+}
+
 func TestOVSRefusals(t *testing.T) {
 	t.Parallel()
 	h := newOVSHost(t, "netdev", nil)
 	for options, words := range map[string]string{
 		"bridge=ovs:br9":                "ovs-vsctl add-br br9",
+		"bridge=br0":                    "-o bridge=ovs:br0",
 		"bridge=ovs:":                   "not an interface name",
 		"vlan=10":                       "need a network with -o bridge=ovs:NAME",
 		"bridge=ovs:br0 vlan=4095":      "from 1 to 4094",

@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -72,8 +74,35 @@ func (v *vswitch) ctl(tb testing.TB, args ...string) string {
 // before the test ends: the switch ends first, and repair would miss it.
 func (v *vswitch) admitPlugin(tb testing.TB) {
 	tb.Helper()
+	v.ctl(tb, "set-manager", "punix:"+filepath.Join(v.e.state(tb), "ovsdb.sock"))
+	v.awaitSocket(tb)
+}
+
+// shell runs commands as a user types them on the host.
+func (v *vswitch) shell(tb testing.TB, script string) {
+	tb.Helper()
+	docker := fmt.Sprintf(`docker() { command %s -H unix://%s "$@"; }; `, strings.Join(v.e.client, " "), v.e.socket())
+	c := v.command("sh", "-ec", docker+script)
+	c.Env = append(c.Env, "DOCKER_CONFIG="+v.e.dir, "DOCKER_CONTEXT=default")
+	if _, err := output(c); err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// manual runs the command of a page that matches a pattern, after replacing each old string with a new one.
+func (v *vswitch) manual(tb testing.TB, page, pattern string, oldnew ...string) {
+	tb.Helper()
+	text, err := os.ReadFile("../docs/" + page)
+	command := regexp.MustCompile(pattern).Find(text)
+	if err != nil || command == nil {
+		tb.Fatalf("%s has no command %s: %v", page, pattern, err)
+	}
+	v.shell(tb, strings.NewReplacer(oldnew...).Replace(string(command)))
+}
+
+func (v *vswitch) awaitSocket(tb testing.TB) {
+	tb.Helper()
 	socket := filepath.Join(v.e.state(tb), "ovsdb.sock")
-	v.ctl(tb, "set-manager", "punix:"+socket)
 	eventually(tb, 30*time.Second, "the socket of ovsdb-server", func() error {
 		_, err := os.Stat(socket)
 		return err
@@ -87,8 +116,26 @@ func TestOVS(t *testing.T) {
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	v := e.startOVS(t, "br0")
-	e.refuses(t, []string{"ovs-vsctl set-manager punix:$(docker info", strings.TrimPrefix(e.state(t), e.data()) + "/ovsdb.sock"}, "network", "create", "-d", ours, "-o", "bridge=ovs:br0", "early")
-	v.admitPlugin(t)
+	own, other := "punix:"+filepath.Join(e.state(t), "ovsdb.sock"), "punix:"+filepath.Join(v.dir, "other.sock")
+	managers := func(after string, want ...string) {
+		t.Helper()
+		if got := strings.Fields(v.ctl(t, "get-manager")); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+			t.Fatalf("managers after %s: %q, want %q", after, got, want)
+		}
+	}
+	v.ctl(t, "set-manager", other)
+	_, err := e.docker("network", "create", "-d", ours, "-o", "bridge=ovs:br0", "early")
+	_, advice, ok := strings.Cut(fmt.Sprint(err), "listen for weft: ")
+	if !ok {
+		t.Fatalf("without the socket: %v", err)
+	}
+	v.shell(t, advice)
+	managers("the error's command", own, other)
+	v.manual(t, "install.md", "ovs-vsctl remove [^`]*", "UUID", v.ctl(t, "get", "manager", own, "_uuid"))
+	managers("the command for uninstalling", other)
+	v.manual(t, "lan.md", `(?s)ovs-vsctl -- .*? @m\n`, "/var/lib/docker", e.data(), "$id", e.pluginID(t))
+	managers("the manual's command", own, other)
+	v.awaitSocket(t)
 	e.oursNetwork(t, "slow", "-o", "bridge=ovs:br0", "-o", "vlan=10", "--subnet", "10.4.0.0/24")
 	e.run(t, "one", "--network", "slow")
 	e.run(t, "two", "--network", "name=slow,driver-opt=rate_in=20mbit")

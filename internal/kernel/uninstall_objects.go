@@ -33,7 +33,7 @@ func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	if have.NoOVS && slices.ContainsFunc(have.Veths, func(v datapath.Veth) bool { return v.Master == datapath.OVS }) {
-		k.log.Warnf("ports may be left in Open vSwitch; to list them: ovs-vsctl find port external_ids:weft-instance=%s", k.instance.Name)
+		k.log.Warnf("ports may be left in Open vSwitch; to remove them: ovs-vsctl --bare --columns=name find port external_ids:weft-instance=%s | xargs -rn1 ovs-vsctl del-port", k.instance.Name)
 	}
 	var removed []string
 	if text := strings.TrimSpace(have.String()); text != "" {

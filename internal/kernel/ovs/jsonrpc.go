@@ -46,7 +46,7 @@ func (s *set[T]) UnmarshalJSON(b []byte) error {
 func (s *Switch) transact(ctx context.Context, limit time.Duration, ops ...any) ([]result, error) {
 	c, err := (&net.Dialer{Timeout: limit}).DialContext(ctx, "unix", s.Socket)
 	if err != nil {
-		return nil, fmt.Errorf("%w (%w); start it, and let it listen for weft: ovs-vsctl set-manager punix:%s", errAway, errors.Unwrap(err), s.OnHost)
+		return nil, fmt.Errorf(`%w (%w); start it, and let it listen for weft: ovs-vsctl -- --id=@m create manager target=\"punix:%s\" -- add open . manager_options @m`, errAway, errors.Unwrap(err), s.OnHost)
 	}
 	defer func() { _ = c.Close() }()
 	_ = c.SetDeadline(time.Now().Add(limit)) // fails only after Close
