@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -85,7 +87,7 @@ func (l *listener) open(ctx context.Context) (ln net.Listener, token string, err
 	if token = strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")); len(token) < minToken || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return nil, "", fmt.Errorf("--token-file %s: want one word of at least %d characters; make one with openssl rand -hex 32", l.tokenFile, minToken)
 	}
-	cert, err := tls.LoadX509KeyPair(l.cert, l.key)
+	cert, err := l.keyPair()
 	if err != nil {
 		return nil, "", fmt.Errorf("--cert and --key: %w", err)
 	}
@@ -93,6 +95,16 @@ func (l *listener) open(ctx context.Context) (ln net.Listener, token string, err
 		return nil, "", fmt.Errorf("--listen %s: %w", l.address, err)
 	}
 	return tls.NewListener(netutil.LimitListener(ln, maxConnections), &tls.Config{Certificates: []tls.Certificate{cert}}), token, nil
+}
+
+// keyPair reads certificate and key. Some editors begin a file with a byte order mark.
+func (l *listener) keyPair() (tls.Certificate, error) {
+	cert, err1 := os.ReadFile(l.cert)
+	key, err2 := os.ReadFile(l.key)
+	if err := cmp.Or(err1, err2); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(bytes.TrimPrefix(cert, []byte("\ufeff")), bytes.TrimPrefix(key, []byte("\ufeff")))
 }
 
 // listenUnix listens on a socket that only this user can use. It replaces one that a killed server has left.

@@ -36,7 +36,7 @@ func siteFiles(t *testing.T) *x509.CertPool {
 	cert = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})
 	for name, text := range map[string]string{
 		"plan.json": `{"ranges": ["10.20.0.0/16"]}`, "token": "\ufeff" + siteToken + "\r\n", "short": "abc\n", "words": siteToken + "\tx",
-		"crt": string(cert), "key": string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})),
+		"crt": "\ufeff" + string(cert), "key": "\ufeff" + string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})),
 	} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

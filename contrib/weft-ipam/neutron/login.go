@@ -1,6 +1,7 @@
 package neutron
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -99,7 +100,16 @@ func credentials(c Config, env func(string) string) (auth gophercloud.AuthOption
 		if file := env("OS_CLIENT_CONFIG_FILE"); file != "" {
 			options = append(options, clouds.WithLocations(file))
 		}
-		if auth, where, secure, err = clouds.Parse(options...); err != nil {
+		if auth, where, secure, err = clouds.Parse(options...); err != nil && c.CA != "" { // it rejects a byte order mark
+			var own *tls.Config
+			if own, err = trust(c.CA); err != nil {
+				return auth, where, nil, err
+			}
+			if auth, where, secure, err = clouds.Parse(append(options, clouds.WithCACertPath(""))...); err == nil {
+				secure.RootCAs = own.RootCAs
+			}
+		}
+		if err != nil {
 			return auth, where, nil, fmt.Errorf("OS_CLOUD=%s: %w", name, err)
 		}
 		if secure.InsecureSkipVerify {
@@ -152,7 +162,7 @@ func trust(file string) (*tls.Config, error) {
 		return nil, fmt.Errorf("--ca or OS_CACERT: %w", err)
 	}
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(text) {
+	if !roots.AppendCertsFromPEM(bytes.TrimPrefix(text, []byte("\ufeff"))) {
 		return nil, fmt.Errorf("--ca or OS_CACERT: %s has no certificate; give a PEM file", file)
 	}
 	return &tls.Config{RootCAs: roots}, nil

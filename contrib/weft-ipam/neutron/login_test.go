@@ -47,15 +47,19 @@ func TestLogin(t *testing.T) {
 		}
 		return file
 	}
-	ca := write(string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})))
+	cert := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
+	ca, marked := write(cert), " OS_CACERT="+write("\ufeff"+cert)
 	openrc := " OS_AUTH_URL=" + s.URL + "/v3 OS_USERNAME=weft OS_PASSWORD=sesame OS_PROJECT_NAME=lab OS_CACERT=" + ca + " "
 	cloud := `{auth: {auth_url: "` + s.URL + `/v3", application_credential_id: c1, application_credential_secret: sesame}, cacert: ` + ca
-	file := " OS_CLIENT_CONFIG_FILE=" + write("clouds: {lab: "+cloud+"}, lax: "+cloud+", verify: false}}")
+	file := " OS_CLIENT_CONFIG_FILE=" + write("clouds: {lab: "+cloud+"}, bare: "+strings.TrimSuffix(cloud, ", cacert: "+ca)+"}, lax: "+cloud+", verify: false}}")
 	for _, c := range []struct{ url, env, asked, fails string }{
 		{env: openrc + "OS_USER_DOMAIN_NAME=people OS_PROJECT_DOMAIN_ID=d1",
 			asked: `{"domain":{"name":"people"},"name":"weft","password":"sesame"}}},"scope":{"project":{"domain":{"id":"d1"},"name":"lab"}}`},
 		{env: openrc + "OS_APPLICATION_CREDENTIAL_ID=c2 OS_APPLICATION_CREDENTIAL_SECRET=sesame", asked: `{"id":"c2","secret":"sesame"}`},
 		{env: "OS_CLOUD=lab" + file, asked: `{"id":"c1","secret":"sesame"}`},
+		{env: "OS_CLOUD=bare" + file + marked, asked: `"id":"c1"`},
+		{env: openrc + marked, asked: `"name":"weft"`},
+		{env: "OS_CLOUD=lab" + file + " OS_CACERT=" + write("none"), fails: "has no certificate"},
 		{env: "OS_CLOUD=lax" + file, fails: "replace verify: false"},
 		{env: openrc + "OS_PASSWORD=sesame2", fails: "status 401: Who are you?"},
 		{env: openrc + "OS_CACERT=", fails: "certificate"},

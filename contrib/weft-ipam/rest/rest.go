@@ -61,7 +61,7 @@ func New(c Config) (*Client, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--ca: %w", err)
 		}
-		if roots = x509.NewCertPool(); !roots.AppendCertsFromPEM(text) {
+		if roots = x509.NewCertPool(); !roots.AppendCertsFromPEM(bytes.TrimPrefix(text, []byte("\ufeff"))) {
 			return nil, fmt.Errorf("--ca %s: the file has no certificate; give one in PEM format", c.CAFile)
 		}
 	}

@@ -44,7 +44,7 @@ func TestAnswers(t *testing.T) {
 		t.Errorf("with an unknown authority: %v", err)
 	}
 	config.CAFile = filepath.Join(t.TempDir(), "ca.crt")
-	if err := os.WriteFile(config.CAFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: h.Certificate().Raw}), 0o600); err != nil {
+	if err := os.WriteFile(config.CAFile, append([]byte("\ufeff"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: h.Certificate().Raw})...), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]string{
