@@ -113,7 +113,7 @@ func (plan *Plan) create(q ipamapi.Request) (*Network, error) {
 			return nil, server.Refuse("subnet %s is neither a network of the plan nor free in its ranges", subnet)
 		}
 	case q.PrefixLength == 0:
-		return nil, server.Refuse("the plan has no network %q; to create one, give a subnet or a prefix length", q.NetworkName)
+		return nil, server.Refuse("the plan has no network %q; to create one, give --subnet or server.prefix", q.NetworkName)
 	default:
 		if subnet, _, ok = free.RemoveFreePrefix(uint8(q.PrefixLength)); !ok {
 			return nil, server.Refuse("the plan's ranges have no free /%d", q.PrefixLength)

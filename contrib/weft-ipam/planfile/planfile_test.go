@@ -43,6 +43,20 @@ func TestBadPlans(t *testing.T) {
 		networks(`{"subnet": "10.0.0.0/24", "name": "a"}, {"subnet": "10.0.1.0/24", "name": "a"}`): `is named a; rename one`,
 		networks(`{"subnet": "10.0.0.0/24", "gateway": "10.0.1.1"}`):                               `gateway 10.0.1.1 is outside it`,
 		networks(`{"subnet": "10.0.0.0/24", "routes": [{"destination": "10.9.0.0/16"}]}`):          `each route needs`,
+
+		`[]`:                        `line 1: the plan: want an object in { }`,
+		`{"ranges": "10.0.0.0/8"}`:  `line 1: ranges: want a list in [ ]`,
+		`{"ranges": [8]}`:           `line 1: ranges: want text in quotes`,
+		networks(`{"mtu": "1400"}`): `line 1: networks.mtu: want a whole number`,
+		networks("\n" + `{"addresses": ["10.1.0.5"]}`):                       `line 2: networks.addresses: want an object like {"10.1.0.5": {"name": "printer"}}`,
+		networks(`{"addresses": {"printer": {}}}`):                           `"printer" is not an address; write it like 10.20.0.5`,
+		networks(`{"subnet": "10.0.0.0/33"}`):                                `"10.0.0.0/33" is not a subnet; write it like 10.20.0.0/24`,
+		networks(`{"subnet": "10.0.0.0/24", "mtu": 14}`):                     `mtu 14: want 576 to 65535`,
+		networks(`{"subnet": "10.0.0.0/24", "mtu": 65536}`):                  `mtu 65536: want 576 to 65535`,
+		networks(`{"subnet": "fd00::/64", "mtu": 1279}`):                     `mtu 1279: want 1280 to 65535`,
+		networks(`{"subnet": "10.0.0.0/24", "gateway": "10.0.0.0"}`):         `gateway 10.0.0.0 is the subnet's own or broadcast address`,
+		networks(`{"subnet": "10.0.0.0/24", "gateway": "10.0.0.255"}`):       `gateway 10.0.0.255 is the subnet's own or broadcast address`,
+		networks(`{"subnet": "10.0.0.0/24", "addresses": {"10.0.1.5": {}}}`): `address 10.0.1.5 is outside it`,
 	} {
 		p := planned(t, text)
 		_, err := p.List(t.Context(), ipamapi.Request{Host: "a", Network: "10.0.0.0/24"})
@@ -65,7 +79,7 @@ func TestFindNetwork(t *testing.T) {
 		{ipamapi.Request{NetworkName: "lab", Subnet: prefix("10.20.9.0/24")}, "lab has subnet 10.20.0.0/24, not 10.20.9.0/24"},
 		{ipamapi.Request{Subnet: prefix("10.20.0.0/25")}, "nor free in its ranges"},
 		{ipamapi.Request{Subnet: prefix("10.21.0.0/24")}, "nor free in its ranges"},
-		{ipamapi.Request{NetworkName: "lba"}, `no network "lba"`},
+		{ipamapi.Request{NetworkName: "lba"}, `no network "lba"; to create one, give --subnet or server.prefix`},
 		{ipamapi.Request{PrefixLength: 16}, "no free /16"},
 		{ipamapi.Request{PrefixLength: 31}, "a /31 has no room"},
 	} {

@@ -2,13 +2,20 @@ package planfile
 
 import (
 	"bytes"
+	"cmp"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"reflect"
+	"regexp"
 	"slices"
+	"strings"
+
+	"go4.org/netipx"
 
 	"github.com/weftnet/weft/internal/ipamapi"
 )
@@ -34,7 +41,7 @@ func parse(text []byte) (*Plan, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&plan); err != nil {
-		return nil, err
+		return nil, plain(err, text)
 	}
 	if slices.Contains(plan.Ranges, netip.Prefix{}) {
 		return nil, errors.New(`a range is empty; write it as "10.20.0.0/16"`)
@@ -61,8 +68,43 @@ func parse(text []byte) (*Plan, error) {
 	return &plan, nil
 }
 
+// badValue matches the errors of package netip, which have no exported type.
+var badValue = regexp.MustCompile(`Parse(Addr|Prefix)\((".*?")\): `)
+
+// plain words an error of the decoder without Go's types.
+func plain(err error, text []byte) error {
+	if bad, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		want := "an object in { }"
+		switch kind := bad.Type.Kind(); {
+		case kind == reflect.String || reflect.PointerTo(bad.Type).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()):
+			want = "text in quotes"
+		case kind == reflect.Int:
+			want = "a whole number"
+		case kind == reflect.Bool:
+			want = "true or false"
+		case kind == reflect.Slice:
+			want = "a list in [ ]"
+		case strings.HasSuffix(bad.Field, "addresses"):
+			want = `an object like {"10.1.0.5": {"name": "printer"}}`
+		}
+		return fmt.Errorf("line %d: %s: want %s", 1+bytes.Count(text[:bad.Offset], []byte("\n")), cmp.Or(bad.Field, "the plan"), want)
+	}
+	switch m := badValue.FindStringSubmatch(err.Error()); {
+	case m == nil:
+		return errors.New(strings.TrimPrefix(err.Error(), "json: "))
+	case m[1] == "Addr":
+		return fmt.Errorf("%s is not an address; write it like 10.20.0.5", m[2])
+	default:
+		return fmt.Errorf("%s is not a subnet; write it like 10.20.0.0/24", m[2])
+	}
+}
+
 // check returns an error if hosts could not use a network, or could get one address in two.
 func (n *Network) check(earlier *Plan) error {
+	leastMTU := 576
+	if n.Subnet.Addr().Is6() {
+		leastMTU = 1280
+	}
 	switch other := earlier.find(func(o *Network) bool { return o.Subnet.Overlaps(n.Subnet) }); {
 	case n.Subnet != n.Subnet.Masked():
 		return fmt.Errorf("it has host bits; write %s", n.Subnet.Masked())
@@ -72,8 +114,17 @@ func (n *Network) check(earlier *Plan) error {
 		return fmt.Errorf("another subnet of this family is named %s; rename one", n.Name)
 	case n.Gateway.IsValid() && !n.Subnet.Contains(n.Gateway):
 		return fmt.Errorf("gateway %s is outside it; correct one", n.Gateway)
+	case n.Subnet.Bits() < n.Gateway.BitLen()-1 && (n.Gateway == n.Subnet.Addr() || n.Gateway.Is4() && n.Gateway == netipx.PrefixLastIP(n.Subnet)):
+		return fmt.Errorf("gateway %s is the subnet's own or broadcast address; write the router's, such as %s", n.Gateway, n.Subnet.Addr().Next())
+	case n.MTU != 0 && (n.MTU < leastMTU || n.MTU > 65535):
+		return fmt.Errorf("mtu %d: want %d to 65535, or leave it out", n.MTU, leastMTU)
 	case slices.ContainsFunc(n.Routes, func(r ipamapi.Route) bool { return !r.Destination.IsValid() || !n.Subnet.Contains(r.NextHop) }):
 		return errors.New(`each route needs a "destination", and a "nextHop" in the subnet`)
+	}
+	for a := range n.Addresses {
+		if !n.Subnet.Contains(a) {
+			return fmt.Errorf("address %s is outside it; correct or remove the address", a)
+		}
 	}
 	return nil
 }
