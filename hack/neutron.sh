@@ -21,13 +21,14 @@ if [ ! -d "$tree" ]; then
 	# Under another name first: what was interrupted must not pass for finished.
 	new=$tree.unfinished
 	rm -rf "$new"
-	mkdir -p "$new/debs/partial"
+	mkdir -p "$new/debs/partial" "$new/usr"
 	fetch() { # only what this machine lacks
 		apt-get install -qq -y --download-only --no-install-recommends -o Debug::NoLocking=1 -o APT::Sandbox::User=root \
 			-o Dir::Cache::archives="$new/debs" "${packages[@]}"
 	}
 	fetch >&2 || { apt-get update -q && fetch; } >&2 # the list of packages may be old
-	printf '%s\0' "$new"/debs/*.deb | xargs -0 -P 2 -I{} dpkg-deb -x {} "$new"
+	# There are none if the machine has everything.
+	find "$new/debs" -name '*.deb' -print0 | xargs -0 -r -P 2 -I{} dpkg-deb -x {} "$new"
 	rm -r "$new/debs"
 	# Debian has this program in a package with services.
 	printf '#!/usr/bin/python3\nfrom neutron.cmd.eventlet.server import main\nmain()\n' >"$new/neutron-server"
