@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,7 +32,8 @@ type addressRequest struct {
 	previous book.Binding // the name's binding before this request
 	// avoid is an address that a device on the LAN was found to use.
 	avoid     netip.Addr
-	container string // the container's full name, for the history; "" if unknown
+	conflicts []netip.Addr // all such addresses, if an address server grants them
+	container string       // the container's full name, for the history; "" if unknown
 	// remote returns the other host that has an address; nil: there is none.
 	remote func(netip.Addr) (host string, ok bool)
 	// used describes how this host's network uses an address; it is set in shared spaces only. An auxiliary address may
@@ -56,10 +58,10 @@ func (r addressRequest) remoteHolder(a netip.Addr) (host string, ok bool) {
 	return r.remote(a)
 }
 
-// isRemote reports whether this host must skip an address: another host uses or owns it, or it is an auxiliary address.
+// isRemote reports whether this host must skip an address: somebody else uses or owns it, or it is an auxiliary address.
 func (r addressRequest) isRemote(a netip.Addr) bool {
 	_, ok := r.remoteHolder(a)
-	return ok || auxiliary(r.used, a) || r.blocks != nil && !r.blocks.Owns(a)
+	return ok || auxiliary(r.used, a) || slices.Contains(r.conflicts, a) || r.blocks != nil && !r.blocks.Owns(a)
 }
 
 // search returns the addresses that may be chosen for the request.
@@ -107,6 +109,9 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 			return netip.Prefix{}, nil, err
 		}
 		r.avoid = a.Addr()
+		if r.id.Served() { // a stock is small, so its quarantine would offer the address again at once
+			r.conflicts = append(r.conflicts, r.avoid)
+		}
 		if r.id.DHCP() == "" { // with DHCP, the lease has been declined
 			r.name = ""
 		}

@@ -48,14 +48,20 @@ func (s addressServer) take(ctx context.Context, p *pool, r addressRequest) (a n
 	asking, cancel := beforeAnswer(ctx) // leaves time to record an address that was kept for a name
 	defer cancel()
 	var refused error
-	r.blocks, r.relist = p.stock, func(context.Context, *pool) error { refused = p.stock.Get(asking, netip.Addr{}); return nil }
+	r.blocks = p.stock
+	r.relist = func(context.Context, *pool) error {
+		refused = p.stock.Get(asking, netip.Addr{}, r.conflicts...)
+		return nil
+	}
 	for range 8 { // what the server grants may go to other requests
 		var other *divided.NotOwnedError
 		if a, reserved, err = s.pick(ctx, p, r); errors.As(err, &other) {
 			if !reserved && !r.want.IsValid() {
 				return a, false, errLostRace // it was kept for the name until just now
 			}
-			refused = p.stock.Get(asking, other.Addr)
+			if err := p.stock.Get(asking, other.Addr); err != nil {
+				return a, false, fmt.Errorf("address %s of pool %s: %w", other.Addr, p.Prefix, err)
+			}
 		} else if !errors.Is(err, divided.ErrNoneLeft) {
 			return a, reserved, err
 		}
@@ -83,10 +89,13 @@ func (s addressServer) release(ctx context.Context, p *pool, a netip.Addr, besid
 func (i *IPAM) requestServerPool(ctx context.Context, r options.Request) (id space.ID, router netip.Prefix, err error) {
 	o := r.Options.Server
 	if r.Global() {
-		return id, router, fmt.Errorf("ipam option server=%s: the leader of a swarm cannot ask for other hosts; create the network with --config-only on each node", o.URL)
+		return id, router, fmt.Errorf("ipam option server=%s: the leader of a swarm cannot ask for other hosts; use the plugin with local scope, and create the network with --config-only on each node", o.URL)
 	}
 	if r.Sub.IsValid() {
 		return id, router, fmt.Errorf("ipam option server=%s: the server chooses addresses; leave --ip-range out", o.URL)
+	}
+	if name, ok := r.Options.Raw["server.network"]; ok && name == "" && !r.Prefix.IsValid() { // not in Parse, which reads records too
+		return id, router, errors.New("ipam option server.network is empty: write the network's name, or leave it out for a new subnet")
 	}
 	q := ipamapi.Request{Subnet: r.Prefix, NetworkName: o.Network, IPv6: r.V6 || r.Prefix.Addr().Is6(), Options: o.Options}
 	switch {
@@ -103,9 +112,13 @@ func (i *IPAM) requestServerPool(ctx context.Context, r options.Request) (id spa
 		return id, router, err
 	}
 	r.Pool = s.Key()
-	if p := i.pool(r.Pool); p.open() && !s.Same(p.stock) {
-		err = i.inUse(r.Prefix, p)
-	} else {
+	for _, p := range i.poolsWithSubnet(r.Prefix) {
+		// A pool is for one network, and a network has one pool: a second would see the first's addresses as orphans.
+		if samePool := p.Pool == r.Pool; p.open() && samePool != s.Same(p.stock) {
+			err = i.inUse(r.Prefix, p)
+		}
+	}
+	if err == nil {
 		id, err = i.requestPool(ctx, r)
 	}
 	if p := i.pool(r.Pool); p == nil || p.stock != s {

@@ -43,7 +43,7 @@ type planned struct {
 	inner http.Handler
 
 	mu    sync.Mutex
-	fault string // "", "away", "hangs", or "lost": it does what it is asked, and the answer is lost
+	fault string // "", "away", "fails CALL [NETWORK]", "hangs", or "lost": it does what it is asked, and the answer is lost
 	lie   func(call string, a *ipamapi.Answer)
 	calls map[string]int
 }
@@ -107,7 +107,7 @@ func (s *planned) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.calls[call]++
 	s.mu.Unlock()
 	switch fault {
-	case "away":
+	case "away", "fails " + call, "fails " + call + " " + q.NetworkName:
 		http.Error(w, `{"error": "the database is down"}`, http.StatusBadGateway)
 		return
 	case "hangs":

@@ -146,6 +146,9 @@ func New(c Config) (*IPAM, error) {
 	if i.addressed == nil {
 		i.addressed = func(context.Context, string) ([]netip.Prefix, error) { return nil, nil }
 	}
+	if i.remote == nil {
+		i.remote = func(netip.Prefix) func(netip.Addr) (string, bool) { return nil }
+	}
 	if c.Shared != nil {
 		i.feed = c.Shared
 	}

@@ -76,11 +76,10 @@ func (h *house) start() {
 	h.log = hook
 	c := Config{
 		Store: h.wrap(h.bolt), Log: log, Pools: h.pools, Shared: h.shared, HostID: "id-" + h.name, HostName: h.name, History: cmp.Or(h.keep, month),
-		Host:      func(context.Context) ([]netip.Prefix, error) { return h.host, nil },
-		Led:       h.led,
-		Holders:   func(p netip.Prefix) []string { return h.held[p] },
-		Used:      func(netip.Prefix) (func(netip.Addr) string, bool) { return nil, false },
-		Elsewhere: func(netip.Prefix) func(netip.Addr) (string, bool) { return nil },
+		Host:    func(context.Context) ([]netip.Prefix, error) { return h.host, nil },
+		Led:     h.led,
+		Holders: func(p netip.Prefix) []string { return h.held[p] },
+		Used:    func(netip.Prefix) (func(netip.Addr) string, bool) { return nil, false },
 	}
 	if h.more != nil {
 		h.more(&c)

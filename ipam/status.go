@@ -14,6 +14,8 @@ type Status struct {
 	Pools []report.Pool `json:"pools"`
 	// DHCP counts what happened to the leases of all pools, also of those that are gone.
 	DHCP leases.Counts `json:"dhcp"`
+	// Unreleased says which removed networks an address server still has, and why.
+	Unreleased []string `json:"unreleased,omitempty"`
 }
 
 // Status returns the pools in order of space and address.
@@ -22,7 +24,7 @@ func (i *IPAM) Status(ctx context.Context) Status {
 	slices.SortFunc(pools, func(a, b *pool) int {
 		return cmp.Or(-cmp.Compare(a.Space, b.Space), a.Prefix.Addr().Compare(b.Prefix.Addr()), a.Prefix.Bits()-b.Prefix.Bits())
 	})
-	s := Status{Pools: []report.Pool{}, DHCP: i.dhcp.Total()}
+	s := Status{Pools: []report.Pool{}, DHCP: i.dhcp.Total(), Unreleased: i.stocks.Unreleased()}
 	for _, p := range pools {
 		var what, remedy string
 		if p.blocks != nil {

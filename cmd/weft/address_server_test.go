@@ -19,7 +19,7 @@ import (
 )
 
 // TestAddressServer: the commands show and release an orphan, a new installation finds the stock, and the archive of
-// `weft support` has no token.
+// `weft support` has no token. They show a release that fails.
 func TestAddressServer(t *testing.T) {
 	t.Parallel()
 	netnstest.Enter(t) // for weft support
@@ -92,5 +92,17 @@ func TestAddressServer(t *testing.T) {
 	}
 	if got := command("address", "release", "--stranded"); got != "free again: 10.88.0.77\n" || strings.Contains(command("status", "pools"), orphan) {
 		t.Error(got)
+	}
+
+	web.Close()
+	p.must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, strings.Repeat("a", 64)))
+	p.must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, pool["PoolID"]))
+	const pending = "subnet 10.88.0.0/24 is not released yet: address server unix:s does not answer"
+	for _, name := range []string{"status", "doctor"} {
+		for end := time.Now().Add(patience); !strings.Contains(command(name), pending); time.Sleep(20 * time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatal(command(name))
+			}
+		}
 	}
 }

@@ -173,7 +173,7 @@ func (d *daemon) host(ctx context.Context) (overview.Host, error) {
 			return doc, err
 		}
 		addresses := p.ipam.Status(ctx)
-		doc.Pools, doc.DHCP = addresses.Pools, addresses.DHCP
+		doc.Pools, doc.DHCP, doc.Unreleased = addresses.Pools, addresses.DHCP, addresses.Unreleased
 		doc.Cluster = p.cluster.Status()
 		doc.Refused, doc.RefusedTotal = p.egress.Refused()
 	}

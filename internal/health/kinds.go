@@ -138,8 +138,8 @@ var kinds = map[Code]Kind{
 	},
 	ServerTrouble: {
 		Severity: Warning, Title: "an address server fails or refuses",
-		Follows: "new containers get spare addresses or none, and their ports may lack labels",
-		Do:      "check the server, its log, and its token in weft's state directory",
+		Follows: "new containers get spare addresses or none, their ports may lack labels, and removed networks keep their addresses",
+		Do:      "check that the server runs, and read its log",
 	},
 	AddressOrphan: {
 		Severity: Warning, Title: "an address server and this host disagree about an address",

@@ -67,6 +67,7 @@ func (d Host) Findings() []health.Finding {
 	for _, p := range d.Pools {
 		list = append(list, poolFindings(p)...)
 	}
+	list = append(list, d.unreleased()...)
 	list = append(list, clusterFindings(d.Cluster)...)
 	health.Sort(list)
 	return list
@@ -126,6 +127,13 @@ func withRemedy(f health.Finding, remedy string) health.Finding {
 		f.Do = remedy
 	}
 	return f
+}
+
+func (d Host) unreleased() (list []health.Finding) {
+	for _, text := range d.Unreleased {
+		list = append(list, health.ServerTrouble.Of("removed network", "%s", text))
+	}
+	return list
 }
 
 func serverFindings(p report.Pool) (list []health.Finding) {

@@ -35,6 +35,8 @@ type Host struct {
 	Unserved string `json:"unserved,omitempty"`
 	status.Status
 	Pools []report.Pool `json:"pools"`
+	// Unreleased says which removed networks an address server still has, and why.
+	Unreleased []string `json:"unreleased,omitempty"`
 	// DHCP counts what happened to leases since the plugin started, also those of removed pools.
 	DHCP    leases.Counts  `json:"dhcp"`
 	Cluster overlay.Status `json:"cluster"`

@@ -25,6 +25,9 @@ func (d Host) pools() [][]string {
 		{"SIZE", false, func(p report.Pool) []string { return []string{p.Size} }},
 	})
 	var lines [][]string
+	for _, f := range d.unreleased() {
+		lines = append(lines, []string{warning(f.Subject, f.Detail, f.Do)})
+	}
 	for _, p := range d.Pools {
 		if p.Server != nil {
 			lines = append(lines, []string{fmt.Sprintf("pool %s: address server %s, spare addresses: %d", p.Pool, p.Server.URL, p.Server.Spare)})

@@ -1,7 +1,9 @@
 package book
 
 import (
+	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -31,6 +33,9 @@ func IsNumber(name string) bool { return strings.HasPrefix(name, numbered) }
 
 // ReservedFor returns the name that an address is reserved for, or "".
 func (b *Book) ReservedFor(a netip.Addr) string { return b.owners[a] }
+
+// Reserved returns the reserved addresses.
+func (b *Book) Reserved() []netip.Addr { return slices.Collect(maps.Keys(b.owners)) }
 
 // Named returns the binding of a name, or the zero Binding.
 func (b *Book) Named(name string) Binding { return value(b.byName[name]) }

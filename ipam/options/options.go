@@ -75,6 +75,9 @@ func Parse(all map[string]string, prefix netip.Prefix) (Pool, error) {
 			}
 		}
 		if err != nil {
+			if at := strings.LastIndex(v, "@"); k == "server" && at >= 0 { // a password may come before it
+				v = "..." + v[at:]
+			}
 			return o, fmt.Errorf("ipam option %s=%s: %w", k, v, err)
 		}
 		if k != "space" && k != First {

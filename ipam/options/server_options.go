@@ -35,12 +35,23 @@ func ServerName(value string) string {
 	return name
 }
 
+func checkURL(v string) error {
+	switch {
+	case ServerName(v) != "":
+		return nil
+	case strings.Contains(v, "@"):
+		return errors.New("write https://HOSTNAME/PATH without user and password; the token goes to servers/HOSTNAME.token in weft's state directory")
+	case strings.HasPrefix(v, "https://["):
+		return errors.New("an IPv6 address cannot name the pool and the token's file; use a host name")
+	}
+	return errors.New("write https://HOSTNAME/PATH, or unix:NAME for a socket in weft's state directory")
+}
+
 func (s *Server) set(key, v string) (err error) {
 	switch n, nerr := strconv.Atoi(v); key {
 	case "server":
-		if s.URL = v; ServerName(v) == "" {
-			return errors.New("write https://HOSTNAME/PATH, or unix:NAME for a socket in weft's state directory")
-		}
+		s.URL = v
+		return checkURL(v)
 	case "server.network":
 		s.Network = v
 		return ipamapi.AddOption(new(map[string]string), key, v)

@@ -29,7 +29,8 @@ import (
 const (
 	// CallTime limits a request with all its calls. The engine waits 10 s.
 	CallTime  = 8 * time.Second
-	maxAnswer = 1 << 20 // bytes
+	maxAnswer = 1 << 20  // bytes
+	bom       = "\ufeff" // the byte order mark, with which some editors begin a file
 	// silentTime is how long requests do not wait for a server that let a call time out. At boot, each container would.
 	silentTime = 30 * time.Second
 )
@@ -95,9 +96,15 @@ func (h *Host) call(ctx context.Context, v *server, name string, q ipamapi.Reque
 		body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	}
 	if v.silent.Store(nil); err != nil {
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		var dial *net.OpError
+		switch name := options.ServerName(v.url); {
+		case errors.Is(ctx.Err(), context.DeadlineExceeded):
 			v.silent.Store(new(h.Now()))
 			err = errors.New("the call timed out")
+		case errors.As(err, &dial) && dial.Net == "unix": // it has the path inside the plugin
+			err = fmt.Errorf("%s in weft's state directory: %w", name, dial.Err)
+		case errors.As(err, new(x509.UnknownAuthorityError)):
+			err = fmt.Errorf("its certificate is from an unknown authority; write its CA's certificate to servers/%s.crt in weft's state directory", name)
 		}
 		return a, awayError{v.errorf("does not answer: %s", words(err.Error())), !connected.Load()}
 	}
@@ -125,13 +132,13 @@ func (h *Host) transport(url string) (t *http.Transport, base, secret string, er
 	}
 	file := filepath.Join("servers", name)
 	text, err := os.ReadFile(filepath.Join(h.Dir, file+".token"))
-	secret = strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")) // some editors begin with a byte order mark
+	secret = strings.TrimSpace(strings.TrimPrefix(string(text), bom))
 	if err != nil || secret == "" || strings.ContainsFunc(secret, unicode.IsControl) {
 		return t, "", "", fmt.Errorf("no token; write it, as one line of ASCII, to %s.token in weft's state directory", file)
 	}
 	if text, err = os.ReadFile(filepath.Join(h.Dir, file+".crt")); !errors.Is(err, fs.ErrNotExist) {
 		t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-		if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
+		if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(bytes.TrimPrefix(text, []byte(bom))) {
 			return t, "", "", fmt.Errorf("%s.crt in weft's state directory has no certificate; write the CA's in PEM form, or remove the file", file)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -93,30 +94,56 @@ func (h *Host) Join(ctx context.Context, url string, q ipamapi.Request) (*Stock,
 	ctx, cancel := context.WithTimeout(ctx, h.CallTime)
 	defer cancel()
 	q.Key = rand.Text()
-	s, sent := h.add(record{Version: store.RecordVersion, Host: h.ID, URL: url, Request: q}, true), false
+	s := h.add(record{Version: store.RecordVersion, Host: h.ID, URL: url, Request: q}, true)
+	mustRelease := false
 	err := s.with(ctx, s.joining, func() (err error) {
-		for _, o := range h.all() { // a later release would free the addresses of the new network
-			if o.server == s.server && !o.wanted.Load() && err == nil {
-				err = o.release(ctx)
-			}
-		}
-		if err == nil {
-			err = s.change(ctx, func(*record) {})
-		}
-		if err == nil {
-			var a awayError
-			err = s.join(ctx)
-			sent = !errors.As(err, &a) || !a.untouched
-		}
+		mustRelease, err = s.open(ctx)
 		return err
 	})
-	if err != nil && !sent { // a misspelt URL is not tried for ever
+	if err == nil {
+		return s, nil
+	}
+	if !mustRelease { // a misspelt URL is not tried for ever
 		_ = s.forget(context.WithoutCancel(ctx)) // otherwise, Run does
 	}
-	if err != nil {
-		s.Leave()
-	}
+	s.Leave()
 	return s, err
+}
+
+// open records a new stock and gets its network. mustRelease says whether a failure leaves something to release at the
+// server. joining is held.
+func (s *Stock) open(ctx context.Context) (mustRelease bool, err error) {
+	stuck := map[*Stock]error{} // releases that fail
+	for _, o := range s.host.all() {
+		if o.server != s.server || o.wanted.Load() {
+			continue
+		}
+		if err := o.release(ctx); err != nil && s.repeats(o) {
+			return false, err // each attempt would add a record
+		} else if err != nil {
+			stuck[o] = err
+		}
+	}
+	if err := s.change(ctx, func(*record) {}); err != nil {
+		return false, err
+	}
+	if err := s.join(ctx); err != nil {
+		var a awayError
+		return !errors.As(err, &a) || !a.untouched, err
+	}
+	for o, err := range stuck {
+		if s.Same(o) { // the server may still be at that release, which would free the new addresses
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+// repeats reports whether o has made the same request for a network, and has no answer.
+func (s *Stock) repeats(o *Stock) bool {
+	q, old := s.record().Request, o.record()
+	q.Key = old.Request.Key
+	return old.Network == "" && reflect.DeepEqual(q, old.Request)
 }
 
 // join makes the call network, unless its answer is on record.
@@ -190,8 +217,8 @@ func (s *Stock) release(ctx context.Context) error {
 		if away(err) {
 			return err
 		}
-		if !slices.ContainsFunc(all, func(o *Stock) bool {
-			return o.wanted.Load() && o.record().Network != "" && (s.Same(o) || r.Network == "" && o.url == s.url)
+		if !slices.ContainsFunc(all, func(o *Stock) bool { // without an ID, it may be any other's
+			return o.wanted.Load() && o.record().Network != "" && (s.Same(o) || r.Network == "")
 		}) {
 			if _, err = s.host.call(ctx, s.server, ipamapi.ReleaseNetwork, ipamapi.Request{Network: r.Network, Key: r.Request.Key}); away(err) {
 				return err

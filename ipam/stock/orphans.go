@@ -8,12 +8,13 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/ipam/book"
 )
 
 // Status is the state of a stock in weft status.
 type Status struct {
 	URL     string `json:"url"`
-	Spare   int    `json:"spare"` // addresses that new containers can have while the server is away
+	Spare   int    `json:"spare"` // addresses that are neither used, kept for a name nor in quarantine
 	Trouble string `json:"trouble,omitempty"`
 	// Unknown has the addresses that the server lists for this host, which has no record of them.
 	Unknown []netip.Addr `json:"unknown,omitempty"`
@@ -24,8 +25,8 @@ type Status struct {
 // Status does not wait for the server. The pool must not be locked.
 func (s *Stock) Status() *Status {
 	s.watched.Store(true)
-	free, kept, _ := s.unused()
-	r, st := s.record(), &Status{URL: s.url, Spare: len(free) + len(kept)}
+	free, _, _ := s.unused()
+	r, st := s.record(), &Status{URL: s.url, Spare: len(free)}
 	if found := s.unknown.Load(); found != nil {
 		st.Unknown = slices.DeleteFunc(slices.Clone(*found), r.owns)
 	}
@@ -42,7 +43,21 @@ func (s *Stock) Status() *Status {
 	return st
 }
 
-// compare finds the orphans on both sides. It takes again what containers have and the server has lost. asking is held.
+// Unreleased describes the networks whose release has failed so far.
+func (h *Host) Unreleased() (list []string) {
+	for _, s := range h.all() {
+		if err := s.trouble.Load(); s.left.Load() && err != nil && *err != nil {
+			what := "a network that could not be created"
+			if subnet := s.record().Subnet; subnet.IsValid() {
+				what = "subnet " + subnet.String()
+			}
+			list = append(list, fmt.Sprintf("%s is not released yet: %v", what, *err))
+		}
+	}
+	return list
+}
+
+// compare finds the orphans on both sides, and takes the addresses that are missing. asking is held.
 func (s *Stock) compare(ctx context.Context) error {
 	answer, err := s.ask(ctx, ipamapi.List, ipamapi.Request{})
 	if err != nil {
@@ -56,27 +71,37 @@ func (s *Stock) compare(ctx context.Context) error {
 		listed[a] = true
 	}
 	s.unknown.Store(&unknown)
-	var again []netip.Addr
 	for a, g := range old.Grants {
-		// Only a take says whether a lost address that is listed again has the same MAC address.
-		if s.Taken(a) && (!listed[a] || !old.owns(a)) || g.Lost && listed[a] {
-			again = append(again, a)
-		}
-		if lost := !listed[a] && !g.Back; err == nil && (lost && !g.Lost || g.Refused != "") {
-			err = s.update(ctx, a, func(g *grant) { g.Lost, g.Due = g.Lost || lost, true })
-		}
-	}
-	for _, a := range again {
-		if err == nil {
-			if err = s.take(ctx, a); s.record().Taking == nil {
-				err = nil // it stays an orphan
+		lost := !listed[a] && !g.Back
+		if lost && !g.Lost || g.Refused != "" { // a refused bind gets another try
+			if err := s.update(ctx, a, func(g *grant) { g.Lost, g.Due = g.Lost || lost, true }); err != nil {
+				return err
 			}
 		}
 	}
-	if err == nil {
-		s.compared, s.full = s.host.Now(), nil
+	for _, a := range s.missing(listed) {
+		if err := s.take(ctx, a); s.record().Taking != nil { // after a refusal, it stays missing
+			return err
+		}
 	}
-	return err
+	s.compared, s.full = s.host.Now(), nil
+	return nil
+}
+
+// missing returns the addresses to take: those that a container has or a name has reserved, but the stock lacks, and
+// lost ones that are listed again, because only a take tells their MAC address.
+func (s *Stock) missing(listed map[netip.Addr]bool) (list []netip.Addr) {
+	r := s.record()
+	s.inPool(func(b *book.Book, _ int) {
+		list = b.Reserved()
+		for a, g := range r.Grants {
+			if b.Taken(a) || g.Lost && listed[a] {
+				list = append(list, a)
+			}
+		}
+	})
+	slices.SortFunc(list, netip.Addr.Compare)
+	return slices.DeleteFunc(slices.Compact(list), r.owns)
 }
 
 // ReleaseOrphans compares the stock with the server's list, and frees the orphans that no container has: all, or

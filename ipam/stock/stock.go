@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -138,11 +139,13 @@ func (s *Stock) After(a netip.Addr) (next netip.Addr) {
 	return next
 }
 
-// Get adds an address to the stock or, if want is zero, makes sure that it has a free one.
-func (s *Stock) Get(ctx context.Context, want netip.Addr) error {
+// Get adds an address to the stock or, if want is zero, makes sure that it has a free one besides those to avoid.
+func (s *Stock) Get(ctx context.Context, want netip.Addr, avoid ...netip.Addr) error {
 	return s.request(ctx, func(ctx context.Context) error {
 		for range 3 { // an earlier take may have to be finished first
-			if free, _, _ := s.unused(); s.Owns(want) || !want.IsValid() && len(free) > 0 {
+			free, _, _ := s.unused()
+			free = slices.DeleteFunc(free, func(a netip.Addr) bool { return slices.Contains(avoid, a) })
+			if s.Owns(want) || !want.IsValid() && len(free) > 0 {
 				break
 			}
 			earlier := s.record().Taking
@@ -191,20 +194,26 @@ func (s *Stock) take(ctx context.Context, want netip.Addr) error {
 	}
 	inUse := s.Taken(a.Address)
 	written := s.change(ctx, func(r *record) {
-		if r.Taking = nil; err != nil {
+		r.Taking = nil
+		if err != nil { // refused
 			return
 		}
-		if err = r.checkAddress(old.Taking.Address, a.Address, inUse); err == nil {
-			g := grant{Use: r.Grants[a.Address].Use} // a server that had lost the address hears of its user again
-			g.MAC, err = r.checkMAC(a.Address, a.MAC)
-			g.Due, g.Back = g.Use.Endpoint != "", err != nil && !inUse
-			r.Grants[a.Address] = g
-		}
-		if err != nil {
-			err = s.wrong(err)
+		if wrong := r.accept(old.Taking.Address, a, inUse); wrong != nil {
+			err = s.wrong(wrong)
 		}
 	})
 	return cmp.Or(err, written)
+}
+
+// accept checks the answer to a take of want, and adds its grant. inUse means that this host has assigned the address.
+func (r *record) accept(want netip.Addr, a ipamapi.Answer, inUse bool) error {
+	if err := r.checkAddress(want, a.Address, inUse); err != nil {
+		return err
+	}
+	mac, err := r.checkMAC(a.Address, a.MAC)
+	use := r.Grants[a.Address].Use // a server that had lost the address hears of its user again
+	r.Grants[a.Address] = grant{MAC: mac, Use: use, Due: use.Endpoint != "", Back: err != nil && !inUse}
+	return err
 }
 
 // inPool calls f with the pool's lock.

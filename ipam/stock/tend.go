@@ -61,12 +61,9 @@ func (h *Host) Tend(ctx context.Context) {
 
 // tend makes the calls that are due. Requests get their turn between any two.
 func (s *Stock) tend(ctx context.Context) {
-	var err error
-	for err == nil && s.wanted.Load() && s.pool.Load() != nil {
-		err = s.with(ctx, s.asking, func() error { return s.step(ctx) })
-	}
-	if errors.Is(err, errIdle) {
-		err = nil
+	err := s.repeat(ctx, s.step)
+	if err != nil {
+		_ = s.repeat(ctx, s.tell) // a failing list or take holds up no bind; the first error counts
 	}
 	if !s.wanted.Load() {
 		err = s.with(ctx, s.joining, func() error { return s.release(ctx) })
@@ -82,10 +79,20 @@ func (s *Stock) tend(ctx context.Context) {
 	}
 }
 
+// repeat takes steps, with asking held, until one fails or none is left.
+func (s *Stock) repeat(ctx context.Context, step func(context.Context) error) (err error) {
+	for err == nil && s.wanted.Load() && s.pool.Load() != nil {
+		err = s.with(ctx, s.asking, func() error { return step(ctx) })
+	}
+	if errors.Is(err, errIdle) {
+		return nil
+	}
+	return err
+}
+
 // step does the most urgent thing. asking is held.
 func (s *Stock) step(ctx context.Context) error {
-	r := s.record()
-	if r.Taking != nil {
+	if s.record().Taking != nil {
 		return s.take(ctx, netip.Addr{})
 	}
 	if age := s.host.Now().Sub(s.compared); age >= compareEvery || age >= 2*tendEvery && s.watched.Swap(false) {
@@ -94,6 +101,24 @@ func (s *Stock) step(ctx context.Context) error {
 		}
 		return s.trim(ctx)
 	}
+	if err := s.tell(ctx); !errors.Is(err, errIdle) {
+		return err
+	}
+	if free, _, spare := s.unused(); len(free) >= spare {
+		return errIdle
+	} else if s.full != nil {
+		return s.full
+	}
+	err := s.take(ctx, netip.Addr{})
+	if s.record().Taking == nil {
+		s.full = err
+	}
+	return err
+}
+
+// tell passes one change of an address on to the server. asking is held.
+func (s *Stock) tell(ctx context.Context) error {
+	r := s.record()
 	for a, g := range r.Grants {
 		switch taken := s.Taken(a); {
 		case g.Back && !taken:
@@ -111,16 +136,7 @@ func (s *Stock) step(ctx context.Context) error {
 			return nil // the status shows the refusal
 		}
 	}
-	if free, _, spare := s.unused(); len(free) >= spare {
-		return errIdle
-	} else if s.full != nil {
-		return s.full
-	}
-	err := s.take(ctx, netip.Addr{})
-	if s.record().Taking == nil {
-		s.full = err
-	}
-	return err
+	return errIdle
 }
 
 // unused returns the addresses that no container has and no name has reserved: the free ones in ascending order, and
@@ -149,25 +165,34 @@ func (s *Stock) Freed(a netip.Addr) {
 }
 
 // trim marks the unused addresses that are too many. asking is held.
-func (s *Stock) trim(ctx context.Context) (err error) {
-	defer s.going.Store(nil)
+func (s *Stock) trim(ctx context.Context) error {
 	free, kept, spare := s.unused()
 	for _, a := range slices.Concat(free[min(spare, len(free)):], kept[min(spare, len(kept)):]) {
-		if at, _ := s.freed.LoadOrStore(a, s.loaded); err != nil || s.host.Now().Sub(at.(time.Time)) < restTime {
+		if at, _ := s.freed.LoadOrStore(a, s.loaded); s.host.Now().Sub(at.(time.Time)) < restTime {
 			continue
 		}
-		var lost []book.Binding
-		s.inPool(func(b *book.Book, _ int) {
-			if s.going.Store(nil); !b.Taken(a) && b.ReservedFor(a) == "" { // otherwise, a request was quicker
-				s.going.Store(&a)
-				lost = b.Unbind(a)
-			}
-		})
-		if (*s.pool.Load()).Forget(ctx, lost); s.going.Load() != nil {
-			err = s.update(ctx, a, func(g *grant) { g.Back = true })
+		if err := s.retire(ctx, a); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
+}
+
+// retire marks an address as one to give back, unless a request was quicker. asking is held.
+func (s *Stock) retire(ctx context.Context, a netip.Addr) error {
+	defer s.going.Store(nil)
+	var lost []book.Binding
+	s.inPool(func(b *book.Book, _ int) {
+		if !b.Taken(a) && b.ReservedFor(a) == "" {
+			s.going.Store(&a) // no request gets it while the record is written
+			lost = b.Unbind(a)
+		}
+	})
+	if s.going.Load() == nil {
+		return nil
+	}
+	(*s.pool.Load()).Forget(ctx, lost)
+	return s.update(ctx, a, func(g *grant) { g.Back = true })
 }
 
 // giveBack frees an address. If the server refuses, the next comparison finds an orphan. asking is held.
