@@ -8,6 +8,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // The engine never tells a network driver which container an endpoint is for. weft has two other sources:
@@ -67,10 +68,7 @@ func (d *Driver) namePort(ctx context.Context, n *network, e *endpoint) error {
 // askNamesSoon makes WatchNames ask about a network. d.mu is held.
 func (d *Driver) askNamesSoon(n *network) {
 	n.poll.Changed(time.Now())
-	select {
-	case d.namesDue <- struct{}{}:
-	default:
-	}
+	loops.Wake(d.namesDue)
 }
 
 // WatchNames asks the engine for the names of containers until ctx ends. It does nothing without Config.Names.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // healthPause is the time between two questions about the health of a network's containers.
@@ -57,10 +58,7 @@ func (d *Driver) WatchHealth(ctx context.Context) error {
 		for id, healthy := range d.knownHealth() {
 			d.readHealth(ctx, id, healthy)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(healthPause + time.Since(start)): // a slow engine is asked less often
-		}
+		loops.Sleep(ctx, healthPause+time.Since(start)) // a slow engine is asked less often
 	}
 	<-ctx.Done()
 	return nil

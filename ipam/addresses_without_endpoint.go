@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/swarm"
 	"github.com/weftnet/weft/ipam/book"
 )
@@ -132,9 +133,7 @@ func (i *IPAM) freeStranded(ctx context.Context, p *pool, r *addressRequest) (fr
 	}
 	list := i.stranded(p)
 	if len(list) > 0 { // the engine may be about to release one, which must not belong to somebody else by then
-		select {
-		case <-time.After(leaveTime):
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, leaveTime) {
 			return nil, ctx.Err()
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -53,9 +54,7 @@ func (c sharedSpace) claimAuxiliary(ctx context.Context, p *pool, r addressReque
 		if h.Kind != book.Explicit || time.Since(start) >= c.auxWaitTime {
 			return a, false, err
 		}
-		select {
-		case <-time.After(auxRetryEvery):
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, auxRetryEvery) {
 			return a, false, err
 		}
 	}

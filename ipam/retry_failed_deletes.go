@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -73,10 +74,7 @@ func (i *IPAM) queueCleanup(c cleanup) {
 	q.mu.Lock()
 	q.list = append(q.list, c)
 	q.mu.Unlock()
-	select {
-	case q.wake <- struct{}{}:
-	default: // already awake
-	}
+	loops.Wake(q.wake)
 }
 
 // clean processes the cleanup list of a place.
@@ -89,9 +87,7 @@ func (i *IPAM) clean(at place) func(context.Context) error {
 				return nil
 			}
 			for i.settle(ctx, at) > 0 {
-				select {
-				case <-time.After(retryEvery):
-				case <-ctx.Done():
+				if !loops.Sleep(ctx, retryEvery) {
 					return nil
 				}
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // advertisement returns this host's advertisement of a network. asked is true if weft queries the engine for swarm
@@ -84,7 +85,7 @@ func (c *Cluster) Publish(n record.Network, list []record.Endpoint) {
 	c.networks[n.VNI] = x
 	c.pollSoon(x)
 	c.advertise(x)
-	cluster.Wake(c.wanted)
+	loops.Wake(c.wanted)
 	r, ok := c.saved[n.VNI]
 	if !ok {
 		return
@@ -158,6 +159,6 @@ func (c *Cluster) Withdraw(n record.Network) {
 	delete(c.networks, n.VNI)
 	c.table.Set(cluster.Advertisement{Name: c.c.Name, VNI: n.VNI, Gone: true})
 	if n.Options.Encrypted != "" { // its hosts may have no other one in common
-		cluster.Wake(c.wanted)
+		loops.Wake(c.wanted)
 	}
 }

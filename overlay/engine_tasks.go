@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // Task is what the engine knows of a container: its service in a swarm, or else its names.
@@ -42,7 +42,7 @@ const servicesKey = "services/"
 // it; mu is held.
 func (c *Cluster) pollSoon(n *network) {
 	n.ask.Changed(time.Now())
-	cluster.Wake(c.served)
+	loops.Wake(c.served)
 }
 
 // watchTasks polls the engine for the services and names of local containers, and advertises them.

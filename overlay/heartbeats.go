@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/overlay/ways"
 )
 
@@ -247,10 +248,8 @@ func (c *Cluster) watchTunnels(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil && !warned {
 			c.c.Log.WithError(err).Warn("overlay networks: probe the tunnels")
 		}
-		select {
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, c.tunnels.every) {
 			return nil
-		case <-time.After(c.tunnels.every):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/overlay/ipsec"
 )
 
@@ -91,10 +92,8 @@ func (c *Cluster) watchKeys(ctx context.Context) error {
 		if c.has(record.EncryptIPsec) {
 			c.syncEncryption(ctx)
 		}
-		select {
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, checkInterval) {
 			return nil
-		case <-time.After(checkInterval):
 		}
 	}
 }

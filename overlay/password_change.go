@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // joinKey is the key of the record of how this host joins the cluster.
@@ -77,8 +78,8 @@ func (c *Cluster) rejoin(ctx context.Context, change func(JoinConfig) (JoinConfi
 	c.mu.Lock()
 	c.join = next
 	c.mu.Unlock()
-	cluster.Wake(c.wake)
-	cluster.Wake(c.wanted)
+	loops.Wake(c.wake)
+	loops.Wake(c.wanted)
 	return nil
 }
 

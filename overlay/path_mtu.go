@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // The MTU of an interface says nothing about the path behind it: a VPN or a switch may silently drop large packets.
@@ -197,10 +198,8 @@ func (c *Cluster) watchPaths(ctx context.Context) error {
 		if u.MTU > 0 && c.measurePaths(ctx, u) && ctx.Err() == nil {
 			continue
 		}
-		select {
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, c.tunnels.every) {
 			return nil
-		case <-time.After(c.tunnels.every):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // Transport carries advertisements between hosts.
@@ -24,7 +25,7 @@ type Transport interface {
 // runTransport runs one transport at a time, on the current address of the underlay. It
 // returns when the transport does.
 func (c *Cluster) runTransport(ctx context.Context) error {
-	cluster.Wake(c.wake) // there may have been a transport before
+	loops.Wake(c.wake) // there may have been a transport before
 	var running netip.Addr
 	var ended <-chan error // of the one that runs
 	stop := func() {}

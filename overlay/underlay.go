@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 const (
@@ -214,7 +215,7 @@ func (c *Cluster) checkUnderlay(ctx context.Context, f follower) bool {
 	c.mu.Unlock()
 	c.syncEncryption(ctx)
 	if others {
-		cluster.Wake(c.pathsChanged) // the paths depend on the underlays
+		loops.Wake(c.pathsChanged) // the paths depend on the underlays
 	}
 	if u.Addr == before {
 		return true
@@ -229,7 +230,7 @@ func (c *Cluster) checkUnderlay(ctx context.Context, f follower) bool {
 	c.mu.Lock()
 	c.underlay = u.Addr
 	c.mu.Unlock()
-	cluster.Wake(c.wake)
+	loops.Wake(c.wake)
 	return true
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/overlay/ways"
 )
 
@@ -179,7 +180,7 @@ func (c *Cluster) followEncryptedPeers(ctx context.Context) {
 	c.mu.Unlock()
 	if !same {
 		c.syncEncryption(ctx)
-		cluster.Wake(c.pathsChanged)
+		loops.Wake(c.pathsChanged)
 	}
 }
 

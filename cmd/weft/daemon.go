@@ -105,11 +105,9 @@ func (d *daemon) run(ctx context.Context) {
 		if fresh {
 			d.log.WithError(err).Error("recovery failed; every call fails with this error until it is solved")
 		}
-		select {
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, wait) {
 			d.loops.Wait()
 			return
-		case <-time.After(wait):
 		}
 	}
 	for name, run := range d.components.loops() {

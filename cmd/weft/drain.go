@@ -14,6 +14,7 @@ import (
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -66,10 +67,8 @@ containers keep running, and still get what arrives. A container's drain ends wi
 		if len(list) == 0 {
 			text.WriteString("no container runs on a network with mode=routed\n")
 		} else if !*undo {
-			select {
-			case <-ctx.Done():
+			if !loops.Sleep(ctx, *wait) {
 				return errors.New("the routes are withdrawn, but routers may not have followed yet; repeat the command")
-			case <-time.After(*wait):
 			}
 		}
 		_, err = fmt.Fprint(terminal.Writer{Writer: p.out}, text.String())

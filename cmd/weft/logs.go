@@ -10,6 +10,7 @@ import (
 
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/logs"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -67,10 +68,8 @@ func (p program) showLogs(ctx context.Context, socket string, most int, follow b
 		if !follow {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, time.Second) {
 			return nil
-		case <-time.After(time.Second):
 		}
 	}
 }

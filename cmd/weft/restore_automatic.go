@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/restore"
 )
 
@@ -21,10 +22,7 @@ func (d *daemon) autoRestore(ctx context.Context) {
 	d.loops.Go(ctx, "restoring networks", func(ctx context.Context) error {
 		e, err := engine.Ask(ctx, engineSocket)
 		for ; err != nil && ctx.Err() == nil; e, err = engine.Ask(ctx, engineSocket) {
-			select {
-			case <-ctx.Done():
-			case <-time.After(time.Second):
-			}
+			loops.Sleep(ctx, time.Second)
 		}
 		if err != nil {
 			return err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/health"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/overview"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -57,10 +58,8 @@ func (p program) status() *cobra.Command {
 		}
 		err = p.showStatus(c.Context(), sockets, v)
 		for *watch && c.Context().Err() == nil {
-			select {
-			case <-c.Context().Done():
+			if !loops.Sleep(c.Context(), 2*time.Second) {
 				return nil
-			case <-time.After(2 * time.Second):
 			}
 			p.clear()
 			if err = p.showStatus(c.Context(), sockets, v); err != nil && c.Context().Err() == nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/overview"
 	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/internal/upgrade"
@@ -70,9 +71,7 @@ func (s *startStatus) await(ctx context.Context, socket string) error {
 		case overview.Failed:
 			return errors.New(s.Error)
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, 100*time.Millisecond) {
 			if err == nil {
 				err = errors.New(s.Phase)
 			}

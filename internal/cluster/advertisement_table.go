@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // Table holds the advertisements of all hosts for the networks of this one. Its methods may
@@ -69,14 +70,6 @@ func NewTable(self string, grace time.Duration) *Table {
 	}
 }
 
-// Wake signals a channel of capacity 1.
-func Wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // Mine signals one reader, the transport, after advertisements of this host changed.
 func (t *Table) Mine() <-chan struct{} { return t.mine }
 
@@ -102,7 +95,7 @@ func (t *Table) touch(vni uint32) {
 func (t *Table) signal(vni uint32) {
 	delete(t.views, vni)
 	t.dirty[vni] = true
-	Wake(t.changed)
+	loops.Wake(t.changed)
 }
 
 // MarkDirty marks a network as changed, so that it is applied again.

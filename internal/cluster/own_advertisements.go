@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // Own is this host's advertisement of a network.
@@ -94,7 +95,7 @@ func (t *Table) put(p Advertisement) {
 		delete(t.former, p.VNI)
 	}
 	t.replaced(old, p, d, nil)
-	Wake(t.mine)
+	loops.Wake(t.mine)
 }
 
 // Own returns the advertisements of this host, and its withdrawals of the last grace time.

@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // Errors that callers distinguish. After ErrSilent, the same request may be repeated later. After
@@ -96,22 +98,10 @@ func (c *Client) AcquireAfter(ctx context.Context, link string, s Identity, want
 			return l, err
 		case tried[a] && errors.Is(err, ErrRefused):
 			return l, fmt.Errorf("%w (it has offered %s twice, and refused it both times: see its log)", err, a)
-		case tried[a], !x.sleep(rand.N(roundPause << min(round-1, 5))):
+		case tried[a], !loops.Sleep(x.ctx, rand.N(roundPause<<min(round-1, 5))):
 			return l, err
 		}
 		tried[a] = true
-	}
-}
-
-// sleep waits, and reports whether there is time left.
-func (x *exchange) sleep(d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-x.ctx.Done():
-		return false
 	}
 }
 

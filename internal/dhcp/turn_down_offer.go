@@ -3,6 +3,8 @@ package dhcp
 import (
 	"context"
 	"time"
+
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // offerOver is how long udhcpd, whose clock counts whole seconds, keeps a released offer.
@@ -22,10 +24,8 @@ func (c *Client) TurnDown(ctx context.Context, link string, s Identity, offer Le
 	if err := c.Release(ctx, link, s, offer); err != nil {
 		return err
 	}
-	select {
-	case <-time.After(offerOver):
-		return nil
-	case <-ctx.Done():
+	if !loops.Sleep(ctx, offerOver) {
 		return ctx.Err()
 	}
+	return nil
 }

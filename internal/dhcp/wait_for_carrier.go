@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // errNotYet is wrapped by link errors that may clear within seconds: at boot, network cards come up while weft starts.
@@ -22,9 +24,7 @@ func (x *exchange) dial(ctx context.Context, s Identity, within time.Duration, p
 		if !patient || !errors.Is(err, errNotYet) || time.Now().After(end) {
 			return err
 		}
-		select {
-		case <-time.After(linkPoll):
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, linkPoll) {
 			return err
 		}
 	}

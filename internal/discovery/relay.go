@@ -15,6 +15,7 @@ import (
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // host answers questions about the host's network.
@@ -69,10 +70,7 @@ func (r *Relay) Close(id string) {
 }
 
 func (r *Relay) wake() {
-	select {
-	case r.changed <- struct{}{}:
-	default:
-	}
+	loops.Wake(r.changed)
 }
 
 // Run relays until ctx ends.
@@ -138,10 +136,7 @@ func (n *network) serve(ctx context.Context) {
 			last = err.Error()
 			n.log.WithError(err).Warn("discovery: nothing is relayed; trying again")
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryInterval):
-		}
+		loops.Sleep(ctx, retryInterval)
 	}
 }
 

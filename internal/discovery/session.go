@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/kernel/multicast"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // session is a network's relay while the LAN's interface and the bridge stay the same.
@@ -58,10 +59,8 @@ func (n *network) runSession(ctx context.Context) error {
 		n.log.WithField("interface", v.link).Info("discovery: relaying " + n.rec.Options.Discovery.String())
 	}
 	for {
-		select {
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, lookInterval) {
 			return context.Cause(ctx)
-		case <-time.After(lookInterval):
 		}
 		next, err := n.look(ctx)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/kernel/multicast"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 var ssdpGroup = netip.MustParseAddrPort("239.255.255.250:1900")
@@ -77,9 +78,7 @@ func (x *side) relayDevice(ctx context.Context, from netip.Addr, m ssdp, to neti
 		return
 	}
 	x.tasks.Go(func() { // the limiter bounds the number of these
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Until(c.valid)):
+		if loops.Sleep(ctx, time.Until(c.valid)) {
 			send()
 		}
 	})

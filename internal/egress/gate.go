@@ -14,6 +14,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/resolver"
 )
 
@@ -68,10 +69,7 @@ func (g *Gate) Close(id string) {
 }
 
 func (g *Gate) wake() {
-	select {
-	case g.changed <- struct{}{}:
-	default:
-	}
+	loops.Wake(g.changed)
 }
 
 // Run answers until ctx ends.
@@ -130,10 +128,7 @@ func (n *network) keepRunning(ctx context.Context, what string, run func() error
 			last = err.Error()
 			n.log.WithError(err).Warnf("egress_allow: %s of containers refused; trying again", what)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryInterval):
-		}
+		loops.Sleep(ctx, retryInterval)
 	}
 }
 
@@ -162,10 +157,7 @@ func (n *network) listen(ctx context.Context, at netip.AddrPort, web *httpProxy)
 			return nil
 		}
 		if err != nil { // no file descriptor is free
-			select {
-			case <-ctx.Done():
-			case <-time.After(retryInterval):
-			}
+			loops.Sleep(ctx, retryInterval)
 			continue
 		}
 		if c, ok := n.admit(ctx, c.(*net.TCPConn)); ok {

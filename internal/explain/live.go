@@ -3,9 +3,9 @@ package explain
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/weftnet/weft/internal/kernel/look"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // Live sends no probe. It waits until an nftables chain drops a packet between both sides, and explains that drop.
@@ -22,7 +22,7 @@ func Live(ctx context.Context, src Sources, q Question) (a Answer, dropped bool,
 	if c.Trace != "" {
 		return a, false, errors.New(c.Trace)
 	}
-	for ; ctx.Err() == nil; wait(ctx, tracePollInterval) {
+	for ; ctx.Err() == nil; loops.Sleep(ctx, tracePollInterval) {
 		for at, t := range tracers {
 			seen, err := t.Seen()
 			if err != nil {
@@ -41,12 +41,4 @@ func Live(ctx context.Context, src Sources, q Question) (a Answer, dropped bool,
 		}
 	}
 	return a, false, nil
-}
-
-// wait returns after d, or when ctx ends.
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

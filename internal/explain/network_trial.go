@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/kernel/look"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/trial"
 )
 
@@ -37,10 +38,7 @@ func Try(ctx context.Context, ask func(req trial.Request, into any) error, netwo
 			t.failed(err)
 		}
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(wait):
-	}
+	loops.Sleep(ctx, wait)
 	ok = true
 	for i := range list {
 		t := &list[i]

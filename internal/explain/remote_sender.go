@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/kernel/look"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 const (
@@ -34,7 +35,7 @@ func (c *collector) watch(ctx context.Context) error {
 	}
 	ctx, stop := context.WithTimeout(ctx, watchTimeout)
 	defer stop()
-	for last := false; !last; wait(ctx, tracePollInterval) {
+	for last := false; !last; loops.Sleep(ctx, tracePollInterval) {
 		last = ctx.Err() != nil // the traces are read once more after the time is up
 		dropped, err := c.readTraces(tracers)
 		if err != nil {

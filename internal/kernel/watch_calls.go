@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // listenAgain is the wait before subscribing to notifications again after an error.
@@ -28,7 +30,7 @@ func (k *Kernel) Watch(ctx context.Context) error {
 		return k.links.Watch(ctx, damaged, func() {
 			k.moves.Add(1)
 			k.listening.Store(true)
-			wake(k.moved)
+			loops.Wake(k.moved)
 		})
 	}
 	for what, watch := range map[string]func(context.Context, func()) error{"the firewall": k.firewall.Watch, "links": links} {
@@ -40,21 +42,11 @@ func (k *Kernel) Watch(ctx context.Context) error {
 
 func (k *Kernel) listen(ctx context.Context, what string, watch func(context.Context, func()) error) {
 	for logged := false; ctx.Err() == nil; {
-		err := watch(ctx, func() { wake(k.damaged) })
+		err := watch(ctx, func() { loops.Wake(k.damaged) })
 		if err != nil && !logged {
 			logged = true
 			k.log.WithError(err).Warnf("no notifications about changes of %s: repairs take up to 30 s", what)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(listenAgain):
-		}
-	}
-}
-
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default: // a value is waiting already
+		loops.Sleep(ctx, listenAgain)
 	}
 }

@@ -1,4 +1,5 @@
-// Package loops runs functions that last as long as the process, and restarts them if they end.
+// Package loops runs functions that last as long as the process, and restarts them if they end. It also has
+// the ways in which such functions wait and wake each other.
 package loops
 
 import (
@@ -49,10 +50,8 @@ func (g *Group) Go(ctx context.Context, name string, run func(context.Context) e
 			if g.recordExit(name, err) {
 				g.Log.WithError(err).Errorf("%s ended; restarting it", name)
 			}
-			select {
-			case <-ctx.Done():
+			if !Sleep(ctx, pause) {
 				return
-			case <-time.After(pause):
 			}
 		}
 	})

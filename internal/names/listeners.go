@@ -12,6 +12,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/resolver"
 )
 
@@ -55,10 +56,7 @@ func (s *Server) replace(id string, with ...zone) {
 	defer s.mu.Unlock()
 	s.zones = append(slices.DeleteFunc(slices.Clone(s.zones), func(z zone) bool { return z.rec.ID == id }), with...)
 	slices.SortFunc(s.zones, func(a, b zone) int { return strings.Compare(a.rec.ID, b.rec.ID) })
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	loops.Wake(s.changed)
 }
 
 func (s *Server) all() []zone {
@@ -129,9 +127,6 @@ func (s *Server) listen(ctx context.Context, l listener, config resolver.Config)
 			last = err.Error()
 			log.WithError(err).Warn(failed)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(listenPause):
-		}
+		loops.Sleep(ctx, listenPause)
 	}
 }

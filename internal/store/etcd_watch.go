@@ -7,6 +7,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/weftnet/weft/internal/loops"
 )
 
 const (
@@ -94,12 +96,8 @@ func (e *Etcd) retry(ctx context.Context, what string, report func(error), f fun
 			e.log.WithError(err).Warn(what + ": failed; trying again")
 			report(err)
 		}
-		t := time.NewTimer(pause)
-		select {
-		case <-ctx.Done():
-			t.Stop()
+		if !loops.Sleep(ctx, pause) {
 			return ctx.Err()
-		case <-t.C:
 		}
 		pause = min(2*pause, maxPause)
 	}

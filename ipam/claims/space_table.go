@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/options"
@@ -110,7 +111,7 @@ func (s *Host) change(ctx context.Context, k space.Pool, f func(*Table) (bool, e
 			return nil
 		case errors.Is(err, store.ErrConflict), errors.Is(err, store.ErrExists), errors.Is(err, store.ErrNotFound):
 			continue
-		case errors.Is(err, store.ErrUncertain) && s.pause(ctx):
+		case errors.Is(err, store.ErrUncertain) && loops.Sleep(ctx, pauseTime):
 			unsure = true
 			continue
 		case unsure:

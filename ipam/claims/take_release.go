@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/space"
@@ -104,7 +105,7 @@ func (s *Host) claim(ctx context.Context, key string, as book.Kind, owner string
 		if errors.Is(err, store.ErrUncertain) {
 			unsure = true
 			s.doubts(c.Nonce)
-			if s.pause(ctx) {
+			if loops.Sleep(ctx, pauseTime) {
 				continue
 			}
 		}

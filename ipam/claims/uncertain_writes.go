@@ -1,7 +1,6 @@
 package claims
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -22,18 +21,6 @@ const doubtTime = time.Hour
 type doubt struct {
 	rev uint64
 	at  time.Time
-}
-
-// pause waits before another attempt. It returns false if ctx ends first.
-func (s *Host) pause(ctx context.Context) bool {
-	t := time.NewTimer(pauseTime)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 func uncertain(err error) error {

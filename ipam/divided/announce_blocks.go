@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/weftnet/weft/internal/loops"
 )
 
 const (
@@ -51,9 +53,7 @@ func (s *Host) Run(ctx context.Context) error {
 		if only {
 			continue
 		}
-		select {
-		case <-time.After(spreadPause):
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, spreadPause) {
 			return nil
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/ipam/blocks"
 	"github.com/weftnet/weft/ipam/options"
 )
@@ -33,7 +34,7 @@ func (l *Ledger) synchronize(ctx context.Context, o *options.Pool) (c survey, er
 		if err == nil || !soon || time.Since(start) > l.in.Hello || c.refused != "" {
 			return c, err
 		}
-		if !pause(ctx) {
+		if !loops.Sleep(ctx, askPause) {
 			return c, err
 		}
 	}

@@ -200,13 +200,3 @@ func (l *Ledger) askHost(ctx context.Context, host string, q question) (a answer
 	}
 	return a, err
 }
-
-// pause waits before something is tried again, unless ctx ends first.
-func pause(ctx context.Context) bool {
-	select {
-	case <-time.After(askPause):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

@@ -13,6 +13,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/blocks"
 	"github.com/weftnet/weft/ipam/book"
@@ -194,10 +195,7 @@ func (l *Ledger) change(ctx context.Context, f func(*ledgerRecord) error) error 
 	l.saved, l.sum = l.now, sum(value)
 	l.settle()
 	if l.news = l.news || news; l.news { // maintain may have announced the older state
-		select {
-		case l.in.spread <- struct{}{}:
-		default: // already awake
-		}
+		loops.Wake(l.in.spread)
 	}
 	return nil
 }

@@ -3,6 +3,8 @@ package divided
 import (
 	"context"
 	"time"
+
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // Every release answers at most 4 questions of one host at a time and 64 a second, and drops the others. After a boot,
@@ -49,10 +51,8 @@ func (s *Host) ask(ctx context.Context, host string, question []byte, forTransfe
 	wait := time.Until(t.next)
 	t.next = t.next.Add(askEvery)
 	s.mu.Unlock()
-	select {
-	case <-time.After(wait):
-		return s.Peers.Ask(ctx, host, question)
-	case <-ctx.Done():
+	if !loops.Sleep(ctx, wait) {
 		return nil, ctx.Err()
 	}
+	return s.Peers.Ask(ctx, host, question)
 }

@@ -12,6 +12,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/ipam/blocks"
 	"github.com/weftnet/weft/ipam/book"
 )
@@ -43,7 +44,7 @@ var ErrAuxiliary = errors.New(refusedAuxiliary)
 // retries for a while, because an owner that is creating the same network cannot yet tell that it is one there too.
 func (l *Ledger) Get(ctx context.Context, a netip.Addr, auxiliary bool) error {
 	err := l.obtain(ctx, question{Want: a})
-	for start := time.Now(); auxiliary && err != nil && !errors.Is(err, ErrAuxiliary) && time.Since(start) < l.in.Hello && pause(ctx); {
+	for start := time.Now(); auxiliary && err != nil && !errors.Is(err, ErrAuxiliary) && time.Since(start) < l.in.Hello && loops.Sleep(ctx, askPause); {
 		err = l.obtain(ctx, question{Want: a})
 	}
 	return err
@@ -73,7 +74,7 @@ func (l *Ledger) obtain(ctx context.Context, q question) error {
 		return l.asked.err
 	}
 	err := l.askOwners(ctx, q, got, false)
-	for errors.Is(err, ErrUnreachable) && time.Since(start) < l.in.Hello && pause(ctx) {
+	for errors.Is(err, ErrUnreachable) && time.Since(start) < l.in.Hello && loops.Sleep(ctx, askPause) {
 		err = l.askOwners(ctx, q, got, true)
 	}
 	if ctx.Err() == nil {

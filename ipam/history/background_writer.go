@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -23,10 +24,7 @@ func (h *History) note(b store.Batch) {
 		h.pending[r.Key] = r.Value
 	}
 	if len(h.pending) > 0 {
-		select {
-		case h.wake <- struct{}{}:
-		default:
-		}
+		loops.Wake(h.wake)
 	}
 }
 

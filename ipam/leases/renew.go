@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // Timing of extensions. RFC 2131, 4.4.5: wait half of the time until T2, and after T2 half of the
@@ -32,12 +33,7 @@ func dueAt(l dhcp.Lease) time.Time {
 }
 
 // Wake signals that the time of the next extension may have changed.
-func (h *Host) Wake() {
-	select {
-	case h.due <- struct{}{}:
-	default:
-	}
-}
+func (h *Host) Wake() { loops.Wake(h.due) }
 
 // lookTime is the time between checks whether the machine slept or a link's carrier is back. While
 // the machine sleeps, timers stand still too.

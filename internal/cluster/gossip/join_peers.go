@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 const (
@@ -52,7 +53,7 @@ func (g *Gossip) AddPeers(addrs ...string) {
 		}
 		g.seeds[text] = s
 	}
-	cluster.Wake(g.more)
+	loops.Wake(g.more)
 }
 
 // queueJoin schedules a join with a non-member that has sent a message, unless one is pending; mu is held.
@@ -62,7 +63,7 @@ func (g *Gossip) queueJoin(a netip.AddrPort) {
 	}
 	if _, ok := g.unknownHosts[a]; !ok {
 		g.unknownHosts[a] = time.Time{}
-		cluster.Wake(g.more)
+		loops.Wake(g.more)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // meta is the metadata that each member publishes through memberlist.
@@ -161,7 +162,7 @@ func (g delegate) NotifyJoin(n *memberlist.Node) {
 	p.dial.tries, p.dial.next = 0, time.Time{}
 	g.conns.opened(n.Name, nil)
 	g.table.Heard(m.Host, m.Name)
-	cluster.Wake(g.wake)
+	loops.Wake(g.wake)
 }
 
 // NotifyUpdate is part of memberlist.EventDelegate.
@@ -196,7 +197,7 @@ func (g delegate) NotifyLeave(n *memberlist.Node) {
 	p.acks, p.answer, p.want, p.echo, p.useStream, p.via = nil, 0, nil, nil, false, ""
 	g.news = append(g.news, fmt.Sprintf("host %s, %s, is unreachable; its containers may still run", m.Name, n.Addr))
 	g.table.Unreachable(m.Host)
-	cluster.Wake(g.wake)
+	loops.Wake(g.wake)
 	for q := range g.questions {
 		q.leave(m.Host)
 	}

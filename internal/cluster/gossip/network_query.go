@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // question is a call of Ask.
@@ -33,7 +34,7 @@ func (g *Gossip) Ask(ctx context.Context, vni uint32) ([]cluster.Advertisement, 
 	}
 	g.questions[q] = true
 	g.mu.Unlock()
-	cluster.Wake(g.wake)
+	loops.Wake(g.wake)
 
 	var err error
 	select {

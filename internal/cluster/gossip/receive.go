@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // receive handles a message.
@@ -47,7 +48,7 @@ func (g *Gossip) receive(m message) {
 	p.useStream = p.useStream || m.Loud
 	if m.Call {
 		p.dial.wanted, p.dial.needed = true, true
-		cluster.Wake(g.unanswered)
+		loops.Wake(g.unanswered)
 	}
 	if m.Via != "" {
 		p.via = m.Via
@@ -80,7 +81,7 @@ func (g *Gossip) receive(m message) {
 	if m.Answer != 0 && m.Answer == p.query {
 		g.answered(m, p)
 	}
-	cluster.Wake(g.wake)
+	loops.Wake(g.wake)
 }
 
 // forgotten returns the advertisements that a host has lost: those for networks that its first query does not list.

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // peer is the state that this host keeps about another host.
@@ -194,7 +195,7 @@ func (g *Gossip) clean() {
 		}
 		if len(p.nodes) > 0 && g.conns.shouldNotify(p.nodes[len(p.nodes)-1].Name) {
 			p.shut, p.dirty = true, true
-			cluster.Wake(g.wake)
+			loops.Wake(g.wake)
 		}
 		maps.DeleteFunc(p.deliveries, func(vni uint32, _ *delivery) bool { return !own[vni] })
 		maps.DeleteFunc(p.asked, func(vni uint32, _ uint64) bool { return !own[vni] })
@@ -225,7 +226,7 @@ func (g *Gossip) send(list *memberlist.Memberlist, streams *errgroup.Group) time
 			if m.Call || m.Query != 0 || m.Answer != 0 || len(m.Acks)+len(m.Advertisements) > 0 {
 				if m.Loud = stuck; stuck {
 					p.dial.wanted = true
-					cluster.Wake(g.unanswered)
+					loops.Wake(g.unanswered)
 				}
 				envelopes = append(envelopes, envelope{id, p.nodes[len(p.nodes)-1], m.encode(), stuck || useStream})
 				envelopes = append(envelopes, g.detours(m, id, via, stuck)...)

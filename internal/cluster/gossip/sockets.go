@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	socket "github.com/weftnet/weft/internal/kernel/udp"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // transport is UDP and TCP on one address. That of memberlist allocates 64 kB for each
@@ -131,12 +132,7 @@ func (t *transport) offer(s *stream) {
 }
 
 // pause keeps a lasting error, such as too few file descriptors, from using up a processor.
-func (t *transport) pause() {
-	select {
-	case <-time.After(10 * time.Millisecond):
-	case <-t.ctx.Done():
-	}
-}
+func (t *transport) pause() { loops.Sleep(t.ctx, 10*time.Millisecond) }
 
 // sourceOf returns the address that a stream comes from.
 func sourceOf(conn net.Conn) netip.Addr {

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // teardownWait limits the wait for the sub-interfaces of containers that have just ended: the kernel
@@ -39,10 +40,8 @@ func (l *Links) removeVLAN(ctx context.Context, name string) (kept bool, err err
 		if time.Now().After(stop) {
 			break
 		}
-		select {
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, 20*time.Millisecond) {
 			return false, fmt.Errorf("remove %s %s: %w", kindVLAN, name, ctx.Err())
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 	attrs := netlink.NewLinkAttrs()

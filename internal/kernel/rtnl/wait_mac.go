@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // settleTime limits the wait for the kernel to remove a namespace. This takes some tens of
@@ -31,10 +33,8 @@ func (l *Links) WaitMACFree(ctx context.Context, name string) error {
 		if !errors.Is(err, unix.EADDRINUSE) {
 			return fmt.Errorf("set %s up: %w", name, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !loops.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("MAC address %s: a container that is being removed still has it; try again", x.MAC)
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }
