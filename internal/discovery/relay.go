@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,69 +36,27 @@ type Config struct {
 // Relay serves all networks with the option discovery.
 type Relay struct {
 	Config
-	changed chan struct{} // capacity 1
-	outward limiter       // for the containers of all networks
-
-	mu       sync.Mutex
-	networks map[string]*network // by ID
+	outward  limiter // for the containers of all networks
+	networks *loops.Set[*network]
 }
 
 // New returns a Relay without networks.
 func New(c Config) *Relay {
-	return &Relay{Config: c, changed: make(chan struct{}, 1), networks: map[string]*network{}}
+	return &Relay{Config: c, networks: loops.NewSet((*network).serve)}
 }
 
 // Open makes Run relay between a network's bridge and the LAN.
 func (r *Relay) Open(rec record.Network, bridge string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.networks[rec.ID] == nil {
-		r.networks[rec.ID] = &network{relay: r, rec: rec, bridge: bridge, log: r.Log.WithField("network", rec.ID)}
-		r.wake()
-	}
+	r.networks.Add(rec.ID, func() *network {
+		return &network{relay: r, rec: rec, bridge: bridge, log: r.Log.WithField("network", rec.ID)}
+	})
 }
 
 // Close stops relaying for a network.
-func (r *Relay) Close(id string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.networks, id)
-	r.wake()
-}
-
-func (r *Relay) wake() {
-	loops.Wake(r.changed)
-}
+func (r *Relay) Close(id string) { r.networks.Remove(id) }
 
 // Run relays until ctx ends.
-func (r *Relay) Run(ctx context.Context) error {
-	running := map[*network]context.CancelFunc{}
-	var all sync.WaitGroup
-	defer all.Wait()
-	for {
-		r.mu.Lock()
-		want := slices.Collect(maps.Values(r.networks))
-		r.mu.Unlock()
-		for n, stop := range running {
-			if !slices.Contains(want, n) {
-				stop()
-				delete(running, n)
-			}
-		}
-		for _, n := range want {
-			if running[n] == nil {
-				var one context.Context
-				one, running[n] = context.WithCancel(ctx)
-				all.Go(func() { n.serve(one) })
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-r.changed:
-		}
-	}
-}
+func (r *Relay) Run(ctx context.Context) error { return r.networks.Run(ctx) }
 
 // network is the relay of one network.
 type network struct {

@@ -3,10 +3,8 @@ package egress
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -30,15 +28,12 @@ type Config struct {
 // Gate serves DNS and the proxy for all networks with egress_allow.
 type Gate struct {
 	Config
-	changed chan struct{} // capacity 1
-
-	mu       sync.Mutex
-	networks map[string]*network // by ID
+	networks *loops.Set[*network]
 }
 
 // New returns a Gate without networks.
 func New(c Config) *Gate {
-	return &Gate{Config: c, changed: make(chan struct{}, 1), networks: map[string]*network{}}
+	return &Gate{Config: c, networks: loops.NewSet((*network).serve)}
 }
 
 // CheckEngineDNS returns an error if the host's DNS server has a loopback address. Engines before 28 may query such a server
@@ -52,55 +47,14 @@ func (g *Gate) CheckEngineDNS(option string) error {
 
 // Open makes Run serve a network on its bridge.
 func (g *Gate) Open(rec record.Network, bridge string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.networks[rec.ID] == nil {
-		g.networks[rec.ID] = newNetwork(g.Config, rec, bridge)
-		g.wake()
-	}
+	g.networks.Add(rec.ID, func() *network { return newNetwork(g.Config, rec, bridge) })
 }
 
 // Close stops serving a network, and closes its connections.
-func (g *Gate) Close(id string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	delete(g.networks, id)
-	g.wake()
-}
-
-func (g *Gate) wake() {
-	loops.Wake(g.changed)
-}
+func (g *Gate) Close(id string) { g.networks.Remove(id) }
 
 // Run answers until ctx ends.
-func (g *Gate) Run(ctx context.Context) error {
-	running := map[*network]context.CancelFunc{}
-	var all sync.WaitGroup
-	defer all.Wait()
-	for {
-		g.mu.Lock()
-		want := slices.Collect(maps.Values(g.networks))
-		g.mu.Unlock()
-		for n, stop := range running {
-			if !slices.Contains(want, n) {
-				stop()
-				delete(running, n)
-			}
-		}
-		for _, n := range want {
-			if running[n] == nil {
-				var one context.Context
-				one, running[n] = context.WithCancel(ctx)
-				all.Go(func() { n.serve(one) })
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-g.changed:
-		}
-	}
-}
+func (g *Gate) Run(ctx context.Context) error { return g.networks.Run(ctx) }
 
 // retryInterval is the pause after a failure to listen or accept: the bridge may not have its address yet.
 const retryInterval = 500 * time.Millisecond

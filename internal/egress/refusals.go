@@ -70,10 +70,8 @@ func (r *refusals) add(x Refusal) bool {
 
 // Refused returns the recent refusals, newest first, and each network's total since the plugin started.
 func (g *Gate) Refused() ([]Refusal, map[string]uint64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
 	all, total := []Refusal{}, map[string]uint64{}
-	for id, n := range g.networks {
+	for id, n := range g.networks.Members() {
 		n.refused.mu.Lock()
 		all, total[id] = append(all, n.refused.list...), n.refused.total
 		n.refused.mu.Unlock()
