@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/netip"
 
 	"github.com/spf13/cobra"
@@ -80,14 +78,6 @@ func (p program) address() *cobra.Command {
 }
 
 // address handles a request of `weft address`.
-func (d *daemon) address(ctx context.Context, body []byte) (any, error) {
-	var o ipam.Order
-	if err := json.Unmarshal(body, &o); err != nil {
-		return nil, fmt.Errorf("decode: %w", err)
-	}
-	p, err := d.recoveredComponents()
-	if err != nil {
-		return nil, err
-	}
+func (p *components) address(ctx context.Context, o ipam.Order) (any, error) {
 	return p.ipam.Execute(ctx, o)
 }

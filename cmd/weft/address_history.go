@@ -110,14 +110,6 @@ func parsePeriod(s string, now time.Time) (since, until time.Time, err error) {
 }
 
 // history answers a query of `weft address history`.
-func (d *daemon) history(ctx context.Context, body []byte) (any, error) {
-	var q history.Query
-	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("decode: %w", err)
-	}
-	p, err := d.recoveredComponents()
-	if err != nil {
-		return nil, err
-	}
+func (p *components) history(ctx context.Context, q history.Query) (any, error) {
 	return p.ipam.History(ctx, q)
 }

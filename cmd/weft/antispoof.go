@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -45,14 +44,6 @@ func (p program) antispoof(find func() (string, error)) *cobra.Command {
 }
 
 // antispoof handles `weft network antispoof`.
-func (d *daemon) antispoof(ctx context.Context, body []byte) (any, error) {
-	var req antispoofRequest
-	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, fmt.Errorf("decode: %w", err)
-	}
-	p, err := d.recoveredComponents()
-	if err != nil {
-		return nil, err
-	}
+func (p *components) antispoof(ctx context.Context, req antispoofRequest) (any, error) {
 	return struct{}{}, p.driver.SetAntispoof(ctx, req.Network, req.On)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"runtime/debug"
@@ -11,6 +12,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/driver"
+	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/logs"
 	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/metrics"
@@ -189,4 +191,19 @@ func (d *daemon) recoveredComponents() (*components, error) {
 		return nil, errors.New("the plugin has not recovered yet")
 	}
 	return d.components, nil
+}
+
+// handler returns a call that decodes its request, and passes it to the components once they have recovered.
+func handler[R any](d *daemon, handle func(*components, context.Context, R) (any, error)) admin.Call {
+	return func(ctx context.Context, body []byte) (any, error) {
+		var req R
+		if err := json.Unmarshal(body, &req); err != nil {
+			return nil, fmt.Errorf("decode: %w", err)
+		}
+		p, err := d.recoveredComponents()
+		if err != nil {
+			return nil, err
+		}
+		return handle(p, ctx, req)
+	}
 }

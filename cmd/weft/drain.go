@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -109,14 +108,6 @@ func (p program) routedEndpoints(ctx context.Context, all []status.Endpoint, nam
 }
 
 // drain handles `weft drain`.
-func (d *daemon) drain(ctx context.Context, body []byte) (any, error) {
-	var req drainRequest
-	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, fmt.Errorf("decode: %w", err)
-	}
-	p, err := d.recoveredComponents()
-	if err != nil {
-		return nil, err
-	}
+func (p *components) drain(ctx context.Context, req drainRequest) (any, error) {
 	return struct{}{}, p.driver.Drain(ctx, req.Network, req.Endpoint, !req.Undo)
 }

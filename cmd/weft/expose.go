@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -77,14 +76,6 @@ func parseAddress(text string) (netip.Prefix, error) {
 }
 
 // expose handles `weft expose`.
-func (d *daemon) expose(ctx context.Context, body []byte) (any, error) {
-	var req exposeRequest
-	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, fmt.Errorf("decode: %w", err)
-	}
-	p, err := d.recoveredComponents()
-	if err != nil {
-		return nil, err
-	}
+func (p *components) expose(ctx context.Context, req exposeRequest) (any, error) {
 	return struct{}{}, p.driver.Expose(ctx, req.Network, req.Addrs)
 }

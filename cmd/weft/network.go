@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -32,15 +31,7 @@ func (p program) network() *cobra.Command {
 }
 
 // network handles `weft network forget`.
-func (d *daemon) network(ctx context.Context, body []byte) (any, error) {
-	var what string
-	if err := json.Unmarshal(body, &what); err != nil {
-		return nil, fmt.Errorf("decode: %w", err)
-	}
-	p, err := d.recoveredComponents()
-	if err != nil {
-		return nil, err
-	}
+func (p *components) network(ctx context.Context, what string) (any, error) {
 	if what == unclaimed {
 		return p.driver.ForgetUnclaimed(ctx)
 	}

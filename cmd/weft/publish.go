@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
@@ -194,24 +192,11 @@ func addRoutes(ctx context.Context, e *engine.Engine, c engine.Container, routes
 }
 
 // addPorts handles `weft publish`.
-func (d *daemon) addPorts(ctx context.Context, body []byte) (any, error) {
-	return d.changePorts(ctx, body, (*driver.Driver).AddPorts)
+func (p *components) addPorts(ctx context.Context, req publish.Request) (any, error) {
+	return p.driver.AddPorts(ctx, req)
 }
 
 // removePorts handles `weft unpublish`.
-func (d *daemon) removePorts(ctx context.Context, body []byte) (any, error) {
-	return d.changePorts(ctx, body, (*driver.Driver).RemovePorts)
-}
-
-// changePorts decodes a request, and passes it to a method of the driver.
-func (d *daemon) changePorts(ctx context.Context, body []byte, change func(*driver.Driver, context.Context, publish.Request) (publish.Answer, error)) (any, error) {
-	var req publish.Request
-	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, fmt.Errorf("decode: %w", err)
-	}
-	p, err := d.recoveredComponents()
-	if err != nil {
-		return nil, err
-	}
-	return change(p.driver, ctx, req)
+func (p *components) removePorts(ctx context.Context, req publish.Request) (any, error) {
+	return p.driver.RemovePorts(ctx, req)
 }

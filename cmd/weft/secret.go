@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -38,14 +37,6 @@ func (p program) secret() *cobra.Command {
 }
 
 // secret handles a step of `weft secret`.
-func (d *daemon) secret(ctx context.Context, body []byte) (any, error) {
-	var req secretRequest
-	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, fmt.Errorf("decode: %w", err)
-	}
-	p, err := d.recoveredComponents()
-	if err != nil {
-		return nil, err
-	}
+func (p *components) secret(ctx context.Context, req secretRequest) (any, error) {
 	return struct{}{}, p.cluster.Secret(ctx, req.Step, req.Password)
 }

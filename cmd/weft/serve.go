@@ -104,7 +104,26 @@ func (d *daemon) serveAdmin(ctx context.Context) {
 	path := filepath.Join(d.settings.state, adminSocket)
 	l, err := plugin.Listen(path)
 	if err == nil {
-		err = admin.Serve(ctx, l, map[string]admin.Call{admin.PathStatus: d.status, admin.PathSecret: d.secret, admin.PathNewID: d.newID, admin.PathToken: d.token, admin.PathForget: d.forgetHost, admin.PathAddress: d.address, admin.PathHistory: d.history, admin.PathNetwork: d.network, admin.PathRestore: d.restorer.Answer, admin.PathExpose: d.expose, admin.PathPublish: d.addPorts, admin.PathUnpublish: d.removePorts, admin.PathPolicy: d.policies, admin.PathAntispoof: d.antispoof, admin.PathDrain: d.drain, admin.PathLogs: d.logLines, admin.PathSettings: d.explicitSettings, admin.PathTrial: d.trials.Answer}, d.log)
+		err = admin.Serve(ctx, l, map[string]admin.Call{
+			admin.PathStatus:    d.status,
+			admin.PathSecret:    handler(d, (*components).secret),
+			admin.PathNewID:     d.newID,
+			admin.PathToken:     d.token,
+			admin.PathForget:    d.forgetHost,
+			admin.PathAddress:   handler(d, (*components).address),
+			admin.PathHistory:   handler(d, (*components).history),
+			admin.PathNetwork:   handler(d, (*components).network),
+			admin.PathRestore:   d.restorer.Answer,
+			admin.PathExpose:    handler(d, (*components).expose),
+			admin.PathPublish:   handler(d, (*components).addPorts),
+			admin.PathUnpublish: handler(d, (*components).removePorts),
+			admin.PathPolicy:    handler(d, (*components).policies),
+			admin.PathAntispoof: handler(d, (*components).antispoof),
+			admin.PathDrain:     handler(d, (*components).drain),
+			admin.PathLogs:      d.logLines,
+			admin.PathSettings:  d.explicitSettings,
+			admin.PathTrial:     d.trials.Answer,
+		}, d.log)
 	}
 	if err != nil {
 		d.log.WithError(fmt.Errorf("serve status: %w", err)).Error("weft status will not work")
