@@ -120,7 +120,9 @@ func (s *Markers) ensure(ctx context.Context, x datapath.Marker, index func(stri
 	defer s.mu.Unlock()
 	var exists, correct bool
 	err := s.changeLocked(ctx, func(until time.Time) (b nfBatch, err error) {
-		if exists, correct, err = s.chainLocked(until, m); err != nil || correct {
+		var c nfChain
+		c, exists, err = s.chainLocked(until, m.chain())
+		if correct = exists && m.is(c); err != nil || correct {
 			return b, err
 		}
 		b.table(s.name, unix.NFT_MSG_NEWTABLE)
@@ -141,24 +143,6 @@ func (s *Markers) ensure(ctx context.Context, x datapath.Marker, index func(stri
 	}
 	d.Say("nft table netdev %s: marks of %s", s.name, x.Link)
 	return nil
-}
-
-// chainLocked reports whether the chain exists, and whether it is as it should be.
-func (s *Markers) chainLocked(until time.Time, m marker) (exists, correct bool, err error) {
-	msg, err := s.getLocked(until, unix.NFT_MSG_GETCHAIN, m.chain())
-	if errors.Is(err, unix.ENOENT) {
-		return false, false, nil
-	}
-	if err != nil {
-		return false, false, err
-	}
-	c, err := parseNfChain(msg)
-	if err != nil {
-		return false, false, err
-	}
-	rules, err := s.rulesLocked(until, m.chain())
-	c.rules = rules[m.chain()]
-	return true, m.is(c), err
 }
 
 // is reports whether the chain is as create makes it.

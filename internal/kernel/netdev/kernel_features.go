@@ -7,27 +7,42 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// probeLocked creates objects that need the egress hook in a temporary table, and deletes it again. The error says why
-// the kernel does not support them. If known is false, the error is temporary: try again later.
-func (s *table) probeLocked(until time.Time, name string, create func(b *nfBatch, table string)) (known bool, err error) {
+// optional is a manager whose objects the kernel may not support.
+type optional struct {
+	*table
+	log       logrus.FieldLogger
+	supported *bool // nil: not known yet
+}
+
+// probeLocked tests once whether the kernel supports what create makes, in a temporary table that the same transaction
+// deletes, and warns if not. With egress, the objects rewrite packets in the egress hook.
+func (s *optional) probeLocked(until time.Time, name string, egress bool, warning string, create func(b *nfBatch, table string)) bool {
+	if s.supported != nil {
+		return *s.supported
+	}
 	table := datapath.TableName + "." + name // no instance name has a dot
 	var b nfBatch
 	b.table(table, unix.NFT_MSG_NEWTABLE)
 	create(&b, table)
 	b.table(table, unix.NFT_MSG_DELTABLE)
-	err = s.commitLocked(until, b)
+	err := s.commitLocked(until, b)
 	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, unix.ENOBUFS) || errors.Is(err, unix.ENOMEM) {
-		return false, err
+		return false // no result: test again next time
 	}
-	if err == nil {
+	if err == nil && egress {
 		err = checkKernel()
 	}
-	return true, err
+	s.supported = new(err == nil)
+	if err != nil {
+		s.log.WithError(err).Warn(warning)
+	}
+	return err == nil
 }
 
 // checkKernel rejects kernels that write to the wrong offset in the egress hook: those before 0ae8e4cca787 ("netfilter:

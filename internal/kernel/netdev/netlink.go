@@ -369,6 +369,23 @@ func (s *table) chainsLocked(until time.Time) ([]nfChain, error) {
 	return list, nil
 }
 
+// chainLocked returns one chain with the comments of its rules.
+func (s *table) chainLocked(until time.Time, name string) (c nfChain, exists bool, err error) {
+	msg, err := s.getLocked(until, unix.NFT_MSG_GETCHAIN, name)
+	if errors.Is(err, unix.ENOENT) {
+		return c, false, nil
+	}
+	if err != nil {
+		return c, false, err
+	}
+	if c, err = parseNfChain(msg); err != nil {
+		return c, false, err
+	}
+	rules, err := s.rulesLocked(until, name)
+	c.rules = rules[name]
+	return c, err == nil, err
+}
+
 // rulesLocked returns the comments of the rules of each chain, or of one.
 func (s *table) rulesLocked(until time.Time, chain string) (map[string][]string, error) {
 	msgs, err := s.dumpLocked(until, unix.NFT_MSG_GETRULE, chain)
@@ -432,6 +449,22 @@ func (s *table) elementsLocked(until time.Time, name string) (map[string][]byte,
 		return nil, fmt.Errorf("list entries of %s: %w", name, err)
 	}
 	return parseElements(msgs)
+}
+
+// entryLocked returns the data of one entry of a map.
+func (s *table) entryLocked(until time.Time, name string, key []byte) (data []byte, exists bool, err error) {
+	var b nfBatch
+	b.entry(s.name, unix.NFT_MSG_GETSETELEM, name, key, nil)
+	msgs, err := s.queryLocked(until, b)
+	if errors.Is(err, unix.ENOENT) {
+		return nil, false, nil
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	els, err := parseElements(msgs)
+	data, exists = els[string(key)]
+	return data, exists, err
 }
 
 // linkNumber reads the interface index in the data of an entry. 0 is no link.

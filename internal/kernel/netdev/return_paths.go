@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -18,11 +17,7 @@ import (
 
 // Returns manages the return paths to the hosts through which clients came. Each network has chains on its bridge and
 // its tunnel, two sets, and a map that packets fill: `returns_TUNNEL` has the host of each connection.
-type Returns struct {
-	*table
-	log       logrus.FieldLogger
-	supported *bool // whether the kernel supports them; nil: not known yet
-}
+type Returns struct{ optional }
 
 // element returns the set and the key of a ReturnPath that stands for a port or a host.
 func (p returnPath) element() (name string, key []byte) {
@@ -169,25 +164,17 @@ func (s *Returns) dropLocked(until time.Time, b *nfBatch, p returnPath) error {
 func (s *Returns) hooksLocked(until time.Time, p returnPath) (chains []string, correct bool, err error) {
 	tags, correct := 0, true
 	for _, want := range p.chains() {
-		msg, err := s.getLocked(until, unix.NFT_MSG_GETCHAIN, want.name)
-		if errors.Is(err, unix.ENOENT) {
+		have, exists, err := s.chainLocked(until, want.name)
+		if err != nil {
+			return nil, false, err
+		}
+		if !exists {
 			correct = false
 			continue
 		}
-		if err != nil {
-			return nil, false, err
-		}
-		have, err := parseNfChain(msg)
-		if err != nil {
-			return nil, false, err
-		}
 		chains = append(chains, want.name)
 		correct = correct && have.kind == want.kind && have.hook == want.hook && have.priority == 0 && slices.Equal(have.links, want.links)
-		rules, err := s.rulesLocked(until, want.name)
-		if err != nil {
-			return nil, false, err
-		}
-		for _, r := range rules[want.name] {
+		for _, r := range have.rules {
 			if r == p.tag() {
 				tags++
 			}
@@ -210,22 +197,12 @@ func (s *Returns) hasLocked(until time.Time, p returnPath) (bool, error) {
 
 // usableLocked tests once whether the kernel supports everything that return paths need.
 func (s *Returns) usableLocked(until time.Time) bool {
-	if s.supported != nil {
-		return *s.supported
-	}
-	p := returnPath{Tunnel: "lo", Bridge: "lo"}
-	known, err := s.probeLocked(until, "returns", func(b *nfBatch, table string) {
+	const warning = "option publish=all: clients reach published ports only at the container's host; other hosts need Linux 6.1.72, 6.6.11 or 6.7 with nft_fwd_netdev"
+	return s.probeLocked(until, "returns", true, warning, func(b *nfBatch, table string) {
+		p := returnPath{Tunnel: "lo", Bridge: "lo"}
 		p.network(b, table)
 		p.create(b, table)
 	})
-	if !known {
-		return false
-	}
-	supported := err == nil
-	if s.supported = &supported; !supported {
-		s.log.WithError(err).Warn("option publish=all: clients reach published ports only at the container's host; other hosts need Linux 6.1.72, 6.6.11 or 6.7 with nft_fwd_netdev")
-	}
-	return supported
 }
 
 // Owned reads the table back. supported is false if the kernel does not support return paths.

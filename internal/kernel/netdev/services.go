@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -20,11 +19,7 @@ import (
 // task, and `stations_TUNNEL` has the MAC addresses of services and tasks. Each container has chains for both
 // directions, and a map that packets fill: `flows_LINK` keeps a connection with its task when other tasks come and go,
 // and translates the replies.
-type Services struct {
-	*table
-	log       logrus.FieldLogger
-	supported *bool // whether the kernel supports them; nil: not known yet
-}
+type Services struct{ optional }
 
 // entryOf returns the map, key and data of an entry.
 func entryOf(e datapath.ServiceEntry) (name string, key, data []byte) {
@@ -228,47 +223,14 @@ func (s *Services) partsLocked(until time.Time, p servicePort) (have parts, corr
 	return have, exists && p.Addr.Is4() && tags == len(p.rules()) && len(have.chains) == 3, err
 }
 
-func (s *Services) entryLocked(until time.Time, name string, key []byte) (data []byte, exists bool, err error) {
-	var b nfBatch
-	b.entry(s.name, unix.NFT_MSG_GETSETELEM, name, key, nil)
-	msgs, err := s.queryLocked(until, b)
-	if errors.Is(err, unix.ENOENT) {
-		return nil, false, nil
-	}
-	if err != nil {
-		return nil, false, err
-	}
-	els, err := parseElements(msgs)
-	data, exists = els[string(key)]
-	return data, exists, err
-}
-
 // usableLocked tests once whether the kernel supports everything that service addresses need.
 func (s *Services) usableLocked(until time.Time) bool {
-	if s.supported != nil {
-		return *s.supported
-	}
-	p := servicePort{Tunnel: "probe", Link: "lo", Addr: netip.IPv4Unspecified()}
-	known, err := s.probeLocked(until, "services", func(b *nfBatch, table string) {
+	const warning = "no service addresses: they need Linux 6.1.72, 6.6.11 or 6.7 with nft_fwd_netdev and nft_hash; use --endpoint-mode dnsrr"
+	return s.probeLocked(until, "services", true, warning, func(b *nfBatch, table string) {
+		p := servicePort{Tunnel: "probe", Link: "lo", Addr: netip.IPv4Unspecified()}
 		p.network(b, table)
 		p.create(b, table)
 	})
-	if !known {
-		return false
-	}
-	supported := err == nil
-	if s.supported = &supported; !supported {
-		s.log.WithError(err).Warn("no service addresses: they need Linux 6.1.72, 6.6.11 or 6.7 with nft_fwd_netdev and nft_hash; use --endpoint-mode dnsrr")
-	}
-	return supported
-}
-
-// services has the objects that were read from the table.
-type services struct {
-	table   bool
-	tunnels []string // with maps
-	ports   []datapath.ServicePort
-	entries []datapath.ServiceEntry
 }
 
 // Owned reads the table back. supported is false if the kernel does not support service addresses.
@@ -278,39 +240,32 @@ func (s *Services) Owned(ctx context.Context) (ports []datapath.ServicePort, ent
 	if s.supported != nil && !*s.supported {
 		return nil, nil, false, nil
 	}
-	have, err := s.readLocked(deadline(ctx))
-	if err != nil {
+	if ports, entries, err = s.ownedLocked(deadline(ctx)); err != nil {
 		s.closeSocketLocked()
 		return nil, nil, true, fmt.Errorf("read nft table netdev %s: %w", s.name, err)
 	}
-	return have.ports, have.entries, true, nil
+	return ports, entries, true, nil
 }
 
-func (s *Services) readLocked(until time.Time) (x services, err error) {
-	x.table, err = s.hasObjectLocked(until, unix.NFT_MSG_GETTABLE, "")
-	if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
-		return x, nil // the kernel lacks the netdev family
-	}
-	if err != nil || !x.table {
-		return x, err
+func (s *Services) ownedLocked(until time.Time) (ports []datapath.ServicePort, entries []datapath.ServiceEntry, err error) {
+	if exists, err := s.existsLocked(until); err != nil || !exists {
+		return nil, nil, err
 	}
 	rules, err := s.rulesLocked(until, "")
 	if err != nil {
-		return x, err
+		return nil, nil, err
 	}
 	names, err := s.setNamesLocked(until)
 	if err != nil {
-		return x, err
+		return nil, nil, err
 	}
-	sets := map[string]bool{}
+	var tunnels []string // with maps
+	sets, links := map[string]bool{}, map[string]bool{}
 	for _, n := range names {
 		sets[n] = true
 		if t, ok := strings.CutPrefix(n, "slots_"); ok {
-			x.tunnels = append(x.tunnels, t)
+			tunnels = append(tunnels, t)
 		}
-	}
-	links := map[string]bool{}
-	for _, n := range names {
 		if link, ok := strings.CutPrefix(n, "flows_"); ok {
 			links[link] = true
 		}
@@ -331,19 +286,19 @@ func (s *Services) readLocked(until time.Time) (x services, err error) {
 		}
 		other := func(r string) bool { return r != p.tag() }
 		p.Altered = !p.Addr.Is4() || len(all) != len(p.rules()) || slices.ContainsFunc(all, other) || !sets[p.flows()]
-		x.ports = append(x.ports, datapath.ServicePort(p))
+		ports = append(ports, datapath.ServicePort(p))
 	}
-	for _, t := range x.tunnels {
+	for _, t := range tunnels {
 		list, err := s.entriesLocked(until, t)
 		if err != nil {
-			return x, err
+			return nil, nil, err
 		}
-		if len(list) == 0 && !slices.ContainsFunc(x.ports, func(p datapath.ServicePort) bool { return p.Tunnel == t }) {
+		if len(list) == 0 && !slices.ContainsFunc(ports, func(p datapath.ServicePort) bool { return p.Tunnel == t }) {
 			list = []datapath.ServiceEntry{{Tunnel: t}} // a process ended before it deleted the maps
 		}
-		x.entries = append(x.entries, list...)
+		entries = append(entries, list...)
 	}
-	return x, nil
+	return ports, entries, nil
 }
 
 // entriesLocked returns the entries of a network.

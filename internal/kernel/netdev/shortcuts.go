@@ -2,14 +2,11 @@ package netdev
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -23,10 +20,8 @@ import (
 // It remembers no kernel state: a change queries each object that it affects by name, so its cost
 // does not depend on their number.
 type Shortcuts struct {
-	*table
-	log       logrus.FieldLogger
-	probe     string // a link that always exists; tests use others
-	supported *bool  // whether the kernel supports shortcuts; nil: not known yet
+	optional
+	probe string // a link that always exists; tests use others
 }
 
 // shortcuts describes a map of shortcuts for the kernel.
@@ -37,28 +32,14 @@ func shortcuts(m datapath.ShortcutMap) mapping {
 // usableLocked tests once whether the kernel supports everything that shortcuts need. The test
 // removes its objects in the same transaction.
 func (s *Shortcuts) usableLocked(until time.Time) bool {
-	if s.supported != nil {
-		return *s.supported
-	}
-	const table = datapath.TableName + ".probe" // no instance name has a dot
-	var b nfBatch
-	b.table(table, unix.NFT_MSG_NEWTABLE)
-	b.set(table, shortcuts(datapath.ShortcutMap{Tunnel: "probe", Here: true}))
-	b.chain(table, s.probe, s.probe, unix.NF_NETDEV_INGRESS, 0)
-	for _, r := range hookRules(datapath.Shortcut{Tunnel: "probe", Link: "probe"}) {
-		b.rule(table, s.probe, shortcutTag, r.exprs...)
-	}
-	b.table(table, unix.NFT_MSG_DELTABLE)
-	err := s.commitLocked(until, b)
-	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, unix.ENOBUFS) || errors.Is(err, unix.ENOMEM) {
-		return false // no result: test again next time
-	}
-	supported := err == nil
-	s.supported = &supported
-	if !supported {
-		s.log.WithError(err).Warn("no shortcuts past the bridges of overlay networks: the kernel lacks nft_fwd_netdev; the networks work without them, more slowly if bridge netfilter is on")
-	}
-	return supported
+	const warning = "no shortcuts past the bridges of overlay networks: the kernel lacks nft_fwd_netdev; the networks work without them, more slowly if bridge netfilter is on"
+	return s.probeLocked(until, "probe", false, warning, func(b *nfBatch, table string) {
+		b.set(table, shortcuts(datapath.ShortcutMap{Tunnel: "probe", Here: true}))
+		b.chain(table, s.probe, s.probe, unix.NF_NETDEV_INGRESS, 0)
+		for _, r := range hookRules(datapath.Shortcut{Tunnel: "probe", Link: "probe"}) {
+			b.rule(table, s.probe, shortcutTag, r.exprs...)
+		}
+	})
 }
 
 // Ensure creates or repairs shortcuts. If the kernel does not support them, it does nothing, and
@@ -217,38 +198,13 @@ func (s *Shortcuts) removalsLocked(until time.Time, list []datapath.Shortcut) (b
 // hookLocked reports whether a chain with the link's name exists, and whether it is as it should
 // be.
 func (s *Shortcuts) hookLocked(until time.Time, x datapath.Shortcut) (exists, correct bool, err error) {
-	msg, err := s.getLocked(until, unix.NFT_MSG_GETCHAIN, x.Link)
-	if errors.Is(err, unix.ENOENT) {
-		return false, false, nil
-	}
-	if err != nil {
-		return false, false, err
-	}
-	c, err := parseNfChain(msg)
-	if err != nil {
-		return false, false, err
-	}
-	rules, err := s.rulesLocked(until, x.Link)
-	if err != nil {
-		return false, false, err
-	}
-	c.rules = rules[x.Link]
-	return true, c.correct(x), nil
+	c, exists, err := s.chainLocked(until, x.Link)
+	return exists, exists && c.correct(x), err
 }
 
 // entryLocked returns the number of the link to which an entry leads.
 func (s *Shortcuts) entryLocked(until time.Time, x datapath.Shortcut) (number int, exists bool, err error) {
-	var b nfBatch
-	b.element(s.name, unix.NFT_MSG_GETSETELEM, x.Table(), x.MAC, 0)
-	msgs, err := s.queryLocked(until, b)
-	if errors.Is(err, unix.ENOENT) {
-		return 0, false, nil
-	}
-	if err != nil {
-		return 0, false, err
-	}
-	els, err := parseElements(msgs)
-	value, exists := els[string(x.MAC[:])]
+	value, exists, err := s.table.entryLocked(until, x.Table().Name(), x.MAC[:])
 	return linkNumber(value), exists, err
 }
 

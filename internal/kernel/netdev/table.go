@@ -49,7 +49,8 @@ type table struct {
 // the network namespace in the form that netlink libraries use.
 func New(log logrus.FieldLogger, name string, ns func() int) (*Shortcuts, *Services, *Returns, *Markers) {
 	t := &table{name: name, ns: ns}
-	return &Shortcuts{log: log, table: t, probe: "lo"}, &Services{log: log, table: t}, &Returns{log: log, table: t}, &Markers{t}
+	o := optional{table: t, log: log}
+	return &Shortcuts{optional: o, probe: "lo"}, &Services{o}, &Returns{o}, &Markers{t}
 }
 
 // Close closes the socket. Kernel objects stay.
