@@ -70,7 +70,7 @@ func LearnPath(p datapath.TunnelPath, mtu int) error {
 		m[0], m[1] = unreachable, tooBig
 		binary.BigEndian.PutUint16(m[6:], uint16(mtu))
 		m = append(append(m, header...), packet...)
-		binary.BigEndian.PutUint16(m[2:], internetChecksum(m, 0))
+		binary.BigEndian.PutUint16(m[2:], datapath.Checksum(m, 0))
 	} else {
 		family, proto = unix.AF_INET6, unix.IPPROTO_ICMPV6
 		header := make([]byte, ipv6Len)

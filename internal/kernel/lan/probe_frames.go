@@ -136,18 +136,7 @@ func solicitation(a netip.Addr) []byte {
 // checksum returns the checksum of an ICMPv6 packet whose checksum field is still 0. It covers both
 // addresses, length, protocol and everything after the IPv6 header.
 func checksum(b []byte) uint16 {
-	return internetChecksum(b[8:], uint32(binary.BigEndian.Uint16(b[4:]))+uint32(b[6]))
-}
-
-// internetChecksum returns the checksum of an even number of bytes (RFC 1071). sum is the initial value.
-func internetChecksum(b []byte, sum uint32) uint16 {
-	for i := 0; i+1 < len(b); i += 2 {
-		sum += uint32(binary.BigEndian.Uint16(b[i:]))
-	}
-	for sum > 0xffff {
-		sum = sum>>16 + sum&0xffff
-	}
-	return ^uint16(sum)
+	return datapath.Checksum(b[8:], uint32(binary.BigEndian.Uint16(b[4:]))+uint32(b[6]))
 }
 
 // sourceOf returns the MAC address in a packet socket's address.

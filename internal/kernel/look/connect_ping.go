@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weftnet/weft/internal/datapath"
 )
 
 // Outcome is the result of a probe.
@@ -147,7 +149,7 @@ func ping(ctx context.Context, b Probe) (Outcome, error) {
 	msg := make([]byte, max(b.Size-header, 16))
 	msg[0] = echo[b.To.Is6()][0]
 	binary.BigEndian.PutUint16(msg[4:], b.Port)
-	binary.BigEndian.PutUint16(msg[2:], checksum(msg)) // the kernel replaces that of ICMPv6
+	binary.BigEndian.PutUint16(msg[2:], datapath.Checksum(msg, 0)) // the kernel replaces that of ICMPv6
 	if _, err := conn.Write(msg); err != nil {
 		return outcome(err)
 	}
@@ -160,19 +162,4 @@ func ping(ctx context.Context, b Probe) (Outcome, error) {
 			return Answered, nil
 		}
 	}
-}
-
-// checksum returns the Internet checksum (RFC 1071).
-func checksum(b []byte) uint16 {
-	var sum uint32
-	for i := 0; i+1 < len(b); i += 2 {
-		sum += uint32(binary.BigEndian.Uint16(b[i:]))
-	}
-	if len(b)%2 == 1 {
-		sum += uint32(b[len(b)-1]) << 8
-	}
-	for sum > 0xffff {
-		sum = sum>>16 + sum&0xffff
-	}
-	return ^uint16(sum)
 }

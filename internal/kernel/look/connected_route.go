@@ -14,12 +14,7 @@ import (
 // AddRoute adds a connected route to one address, through the link that has the address from. The route goes with that
 // link. An existing route is a success.
 func (p *Place) AddRoute(ctx context.Context, from, to netip.Addr) error {
-	return p.Do(func() error {
-		h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-		if err != nil {
-			return fmt.Errorf("open netlink: %w", err)
-		}
-		defer h.Close()
+	return p.withNetlink(func(h *netlink.Handle) error {
 		list, err := links(ctx, h)
 		if err != nil {
 			return err

@@ -82,14 +82,21 @@ func (v View) With(a netip.Addr) (Link, bool) {
 	return Link{}, false
 }
 
-// View reads the namespace for a packet from one address to another. from may be the zero Addr.
-func (p *Place) View(ctx context.Context, from, to netip.Addr) (v View, err error) {
-	err = p.Do(func() error {
+// withNetlink calls f inside the namespace, with a netlink socket that was opened there.
+func (p *Place) withNetlink(f func(*netlink.Handle) error) error {
+	return p.Do(func() error {
 		h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 		if err != nil {
 			return fmt.Errorf("open netlink: %w", err)
 		}
 		defer h.Close()
+		return f(h)
+	})
+}
+
+// View reads the namespace for a packet from one address to another. from may be the zero Addr.
+func (p *Place) View(ctx context.Context, from, to netip.Addr) (v View, err error) {
+	err = p.withNetlink(func(h *netlink.Handle) error {
 		if v.Links, err = links(ctx, h); err != nil {
 			return err
 		}
@@ -144,12 +151,7 @@ func links(ctx context.Context, h *netlink.Handle) ([]Link, error) {
 
 // Route looks up the route from the namespace to an address.
 func (p *Place) Route(to netip.Addr) (r Route, err error) {
-	err = p.Do(func() error {
-		h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-		if err != nil {
-			return fmt.Errorf("open netlink: %w", err)
-		}
-		defer h.Close()
+	err = p.withNetlink(func(h *netlink.Handle) error {
 		r = route(h, netip.Addr{}, to)
 		return nil
 	})

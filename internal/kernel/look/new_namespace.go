@@ -45,12 +45,7 @@ func (p *Place) Adopt(link string, addrs []netip.Prefix) (mtu int, err error) {
 	if err := h.LinkSetNsFd(l, int(p.file.Fd())); err != nil {
 		return 0, fmt.Errorf("link %s: move: %w", link, err)
 	}
-	return l.Attrs().MTU, p.Do(func() error {
-		h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-		if err != nil {
-			return fmt.Errorf("open netlink: %w", err)
-		}
-		defer h.Close()
+	return l.Attrs().MTU, p.withNetlink(func(h *netlink.Handle) error {
 		l, err := h.LinkByName(link)
 		if err != nil {
 			return fmt.Errorf("link %s: %w", link, err)

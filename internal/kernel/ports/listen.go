@@ -100,51 +100,33 @@ func (s *Sockets) reopenLocked(ctx context.Context, p hostPort, h *held) {
 
 // listenDual opens a socket for both families.
 func listenDual(ctx context.Context, proto datapath.Proto, port uint16) (io.Closer, error) {
-	var lc net.ListenConfig
-	lc.SetMultipathTCP(false) // splice needs plain TCP
-	at := netip.AddrPortFrom(netip.IPv6Unspecified(), port).String()
-	switch proto {
-	case datapath.TCP:
-		l, err := lc.Listen(ctx, "tcp", at)
-		if err != nil {
-			return nil, err
-		}
-		return l, nil
-	case datapath.UDP:
-		c, err := lc.ListenPacket(ctx, "udp", at)
-		if err != nil {
-			return nil, err
-		}
-		return c.(*net.UDPConn), nil
-	default:
-		return nil, unix.EPROTONOSUPPORT
-	}
+	return listenIP(ctx, proto, "", netip.AddrPortFrom(netip.IPv6Unspecified(), port))
 }
 
 // listen opens the socket. IPv6 sockets accept only IPv6, so that both families can hold the same
 // port.
 func listen(ctx context.Context, p hostPort) (io.Closer, error) {
-	family := "6"
-	if p.addr.Addr().Is4() {
-		family = "4"
+	switch {
+	case p.proto != datapath.TCP && p.proto != datapath.UDP:
+		return bindSCTP(p.addr)
+	case p.addr.Addr().Is4():
+		return listenIP(ctx, p.proto, "4", p.addr)
+	default:
+		return listenIP(ctx, p.proto, "6", p.addr)
 	}
+}
+
+// listenIP opens a TCP or UDP socket. family is "4", "6", or "" for both.
+func listenIP(ctx context.Context, proto datapath.Proto, family string, at netip.AddrPort) (io.Closer, error) {
 	var lc net.ListenConfig
 	lc.SetMultipathTCP(false) // splice needs plain TCP
-	switch p.proto {
+	switch proto {
 	case datapath.TCP:
-		l, err := lc.Listen(ctx, "tcp"+family, p.addr.String())
-		if err != nil {
-			return nil, err
-		}
-		return l, nil
+		return lc.Listen(ctx, "tcp"+family, at.String())
 	case datapath.UDP:
-		c, err := lc.ListenPacket(ctx, "udp"+family, p.addr.String())
-		if err != nil {
-			return nil, err
-		}
-		return c.(*net.UDPConn), nil
+		return lc.ListenPacket(ctx, "udp"+family, at.String())
 	default:
-		return bindSCTP(p.addr)
+		return nil, unix.EPROTONOSUPPORT
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weftnet/weft/internal/datapath"
 )
 
 const (
@@ -140,7 +142,7 @@ func (e *echoes) send(size int) error {
 	binary.BigEndian.PutUint16(m[4:], e.id)
 	binary.BigEndian.PutUint16(m[6:], e.last)
 	if e.to.Is4() { // the kernel fills it in for IPv6
-		binary.BigEndian.PutUint16(m[2:], checksum(m))
+		binary.BigEndian.PutUint16(m[2:], datapath.Checksum(m, 0))
 	}
 	_, err := e.conn.Write(m)
 	for _, answer := range []error{unix.EMSGSIZE, unix.ECONNREFUSED, unix.EHOSTUNREACH, unix.ENETUNREACH, unix.ENOBUFS} {
@@ -169,20 +171,4 @@ func (e *echoes) answered(sent map[uint16]int, most int) (best int) {
 		}
 	}
 	return best
-}
-
-// checksum returns the Internet checksum (RFC 1071).
-func checksum(b []byte) uint16 {
-	var sum uint32
-	for i, c := range b {
-		if i%2 == 0 {
-			sum += uint32(c) << 8
-		} else {
-			sum += uint32(c)
-		}
-	}
-	for sum > 0xffff {
-		sum = sum>>16 + sum&0xffff
-	}
-	return ^uint16(sum)
 }
