@@ -37,10 +37,8 @@ func (d *Driver) admitDiscovery(ctx context.Context, n record.Network) error {
 func (d *Driver) PublishedBy(networkID string, a netip.Addr) []record.PublishedPort {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if n := d.networks[networkID]; n != nil {
-		if e := n.holders[a.String()]; e != nil && e.holds() {
-			return slices.Clone(e.rec.Ports)
-		}
+	if e := d.endpointAt(networkID, a); e != nil {
+		return slices.Clone(e.rec.Ports)
 	}
 	return nil
 }

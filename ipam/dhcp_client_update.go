@@ -42,13 +42,7 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	if b == nil {
 		return err
 	}
-	defer func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		close(b.done)
-		p.endWrite(a, b)
-		i.dhcp.Wake()
-	}()
+	defer i.endLeaseUpdate(p, a, b)
 	p.leases.StopExtending(l) // no other extension starts
 	p.mu.Lock()
 	old, lease := l.Station, l.Lease
@@ -78,6 +72,15 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	}
 	p.mu.Unlock()
 	return p.leases.Put(ctx, l)
+}
+
+// endLeaseUpdate ends the busy state of a leased address, whose next extension may now be due.
+func (i *IPAM) endLeaseUpdate(p *pool, a netip.Addr, b *busy) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	close(b.done)
+	p.endWrite(a, b)
+	i.dhcp.Wake()
 }
 
 // Lease returns the lease of an address of a network on a LAN; false if it has none. An address server's

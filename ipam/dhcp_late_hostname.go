@@ -31,13 +31,7 @@ func (i *IPAM) SetContainerName(ctx context.Context, lan string, prefix netip.Pr
 	if b == nil {
 		return err
 	}
-	defer func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		close(b.done)
-		p.endWrite(a, b)
-		i.dhcp.Wake()
-	}()
+	defer i.endLeaseUpdate(p, a, b)
 	p.leases.StopExtending(l) // a request under way lacks the name, and its answer would postpone the next one
 	p.mu.Lock()
 	l.Station.Name, l.Next = hostname, i.now()

@@ -11,7 +11,6 @@ import (
 	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/doctor"
-	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/restore"
 	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/ipam"
@@ -40,11 +39,7 @@ func (p program) restoreAll(ctx context.Context, socket string) error {
 	if err := admin.Post(ctx, socket, admin.PathSettings, struct{}{}, &x.Settings); err != nil {
 		return err
 	}
-	path, err := engine.Path(p.env("DOCKER_HOST"))
-	if err != nil {
-		return err
-	}
-	e, err := engine.Ask(ctx, path)
+	e, err := p.askEngine(ctx)
 	if err != nil {
 		return err
 	}
