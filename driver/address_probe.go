@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -92,11 +93,7 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for old, at := range n.probed {
-		if now.Sub(at) >= probeValidity {
-			delete(n.probed, old)
-		}
-	}
+	maps.DeleteFunc(n.probed, func(_ netip.Addr, at time.Time) bool { return now.Sub(at) >= probeValidity })
 	n.probed[a] = now
 	return nil
 }

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -155,10 +156,7 @@ func (d *Driver) updateFromSiblings(ctx context.Context, n *network, e *endpoint
 // their own, such as those of a deleted network.
 func (d *Driver) updateAllSiblings(ctx context.Context) {
 	d.mu.Lock()
-	list := make([]string, 0, len(d.siblings))
-	for sandbox := range d.siblings {
-		list = append(list, sandbox)
-	}
+	list := slices.Collect(maps.Keys(d.siblings))
 	d.mu.Unlock()
 	for _, sandbox := range list {
 		d.updateSiblings(ctx, sandbox)

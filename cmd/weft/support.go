@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"strings"
 	"time"
@@ -112,10 +113,6 @@ func (d *daemon) explicitSettings(context.Context, []byte) (any, error) {
 			list[name] = "(set)"
 		}
 	}
-	for name, value := range list {
-		if value == "" {
-			delete(list, name)
-		}
-	}
+	maps.DeleteFunc(list, func(_, value string) bool { return value == "" })
 	return list, nil
 }

@@ -45,14 +45,7 @@ func digits(id string) string {
 	return hex.EncodeToString(sum[:])[:nameDigits]
 }
 
-func isHex(s string) bool {
-	for _, c := range []byte(s) {
-		if (c < '0' || c > '9') && (c < 'a' || c > 'f') {
-			return false
-		}
-	}
-	return true
-}
+func isHex(s string) bool { return strings.Trim(s, "0123456789abcdef") == "" }
 
 // BridgeMAC returns a constant MAC address for a network's bridge. So the containers' neighbor
 // entries remain valid if the bridge is recreated, and repair can compare it.

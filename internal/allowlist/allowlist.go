@@ -157,10 +157,8 @@ func IsName(name string) bool {
 		if label == "" || len(label) > 63 || label[0] == '-' || label[len(label)-1] == '-' {
 			return false
 		}
-		for _, c := range []byte(label) {
-			if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' && c != '_' {
-				return false
-			}
+		if strings.Trim(label, "-_0123456789abcdefghijklmnopqrstuvwxyz") != "" {
+			return false
 		}
 	}
 	return true

@@ -16,12 +16,9 @@ import (
 // forwardsForContainers reports whether the host forwards packets for containers: weft has bridges, or
 // sub-interfaces of its own on parents.
 func (f Facts) forwardsForContainers() bool {
-	for _, l := range f.Host.Links {
-		if l.Ours && (l.Kind == "bridge" || strings.HasPrefix(l.Name, "wfs")) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(f.Host.Links, func(l survey.Link) bool {
+		return l.Ours && (l.Kind == "bridge" || strings.HasPrefix(l.Name, "wfs"))
+	})
 }
 
 func checkForwardChains(f Facts) (list []health.Finding) {

@@ -19,12 +19,7 @@ type Document struct {
 
 // Bad reports whether any finding is an error.
 func (d Document) Bad() bool {
-	for _, f := range d.Findings {
-		if f.Severity == health.Error {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(d.Findings, func(f health.Finding) bool { return f.Severity == health.Error })
 }
 
 // isConsequence reports whether another finding about the same host is the cause of f. Print omits such findings.

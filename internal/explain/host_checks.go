@@ -3,6 +3,7 @@ package explain
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -176,10 +177,8 @@ func (f *Facts) remote() (at netip.Addr, peer cluster.Peer, ok bool) {
 // the inet hooks only with br_netfilter.
 func (f *Facts) passed(at Where, back bool, hooks ...string) bool {
 	for _, s := range f.Seen[at] {
-		for _, h := range hooks {
-			if s.Hook == h && s.Back == back && s.Family == "inet" {
-				return true
-			}
+		if slices.Contains(hooks, s.Hook) && s.Back == back && s.Family == "inet" {
+			return true
 		}
 	}
 	return false

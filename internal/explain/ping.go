@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"slices"
 	"strconv"
 	"time"
 
@@ -92,12 +93,7 @@ func (c *collector) prepare(ctx context.Context, e *engine.Engine, q Question) e
 
 // onLink reports whether a link has an address in the subnet of a.
 func onLink(l look.Link, a netip.Addr) bool {
-	for _, p := range l.Addrs {
-		if p.Contains(a) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(l.Addrs, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
 // layer sends the probes of one layer, one after the other.

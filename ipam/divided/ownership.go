@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -231,12 +232,7 @@ func (l *Ledger) used(h *ledgerRecord, kept bool) []netip.Addr {
 func (l *Ledger) Owns(a netip.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, r := range l.own {
-		if r.Contains(a) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(l.own, func(r netipx.IPRange) bool { return r.Contains(a) })
 }
 
 // After returns the next address after a that this host may assign, or the zero address.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"time"
@@ -95,11 +96,7 @@ func newReceiver() (_ *receiver, err error) {
 
 // setFilter makes the socket receive only from these links: containers may send such frames too.
 func (s *receiver) setFilter(tunnels map[int]string) error {
-	var links []int
-	for n := range tunnels {
-		links = append(links, n)
-	}
-	slices.Sort(links)
+	links := slices.Sorted(maps.Keys(tunnels))
 	if slices.Equal(links, s.filtered) {
 		return nil
 	}
