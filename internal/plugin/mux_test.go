@@ -226,11 +226,11 @@ func TestConstants(t *testing.T) {
 	s.Constant(plugin.PathNetworkCapabilities, plugin.NetworkCapabilities{
 		CapabilitiesResponse: network.CapabilitiesResponse{Scope: network.LocalScope, ConnectivityScope: network.LocalScope}, GwAllocChecker: true,
 	})
-	s.Constant(plugin.PathIpamCapabilities, plugin.IpamCapabilities{})
+	s.Constant(plugin.PathIpamCapabilities, ipam.CapabilitiesResponse{})
 	want := map[string]string{
 		plugin.PathActivate:            `{"Implements":["NetworkDriver","IpamDriver"]}`,
 		plugin.PathNetworkCapabilities: `{"Scope":"local","ConnectivityScope":"local","GwAllocChecker":true}`,
-		plugin.PathIpamCapabilities:    `{"RequiresMACAddress":false,"RequiresRequestReplay":false}`,
+		plugin.PathIpamCapabilities:    `{"RequiresMACAddress":false}`,
 	}
 	check := func() {
 		t.Helper()

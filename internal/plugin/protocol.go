@@ -1,7 +1,6 @@
 package plugin
 
 import (
-	"github.com/docker/go-plugins-helpers/ipam"
 	"github.com/docker/go-plugins-helpers/network"
 )
 
@@ -61,8 +60,6 @@ const (
 	// OptionChosen is set by weft itself. It marks an address that its IPAM chose earlier, not one that a user
 	// asked for.
 	OptionChosen = "weft.chosen"
-	// OptionSerial asks for the next free address instead of the lowest.
-	OptionSerial = "com.docker.network.ipam.serial"
 )
 
 // The kinds of StaticRoute in a JoinResponse.
@@ -87,14 +84,6 @@ type NetworkCapabilities struct {
 	network.CapabilitiesResponse
 	// GwAllocChecker asks engines since 28.0 to send PathGwAllocCheck.
 	GwAllocChecker bool
-}
-
-// IpamCapabilities is the answer to PathIpamCapabilities.
-type IpamCapabilities struct {
-	ipam.CapabilitiesResponse
-	// RequiresRequestReplay asks the engine to repeat all requests when it
-	// starts.
-	RequiresRequestReplay bool
 }
 
 // GwAllocCheckRequest has the Options of the coming CreateNetwork.

@@ -46,12 +46,11 @@ type Link struct {
 	MTU           int
 	MAC           datapath.MAC
 	Up            bool
-	Running       bool // it has a carrier, or its driver reports none
-	isolated      bool // as a bridge port
-	hairpin       bool // as a bridge port
-	learning      bool // as a bridge port
-	suppress      bool // as a bridge port: neighbor requests that the bridge can answer do not leave through it
-	noARP         bool
+	Running       bool   // it has a carrier, or its driver reports none
+	isolated      bool   // as a bridge port
+	hairpin       bool   // as a bridge port
+	learning      bool   // as a bridge port
+	suppress      bool   // as a bridge port: neighbor requests that the bridge can answer do not leave through it
 	dormant       bool   // written, never read; see linkModeDormant
 	bucket        bool   // its root qdisc is a token bucket
 	noSnooping    bool   // as a bridge
@@ -267,7 +266,7 @@ func parseLink(msg []byte) (Link, error) {
 	}
 	l.Index = int(int32(binary.NativeEndian.Uint32(msg[4:8])))
 	flags := binary.NativeEndian.Uint32(msg[8:12])
-	l.Up, l.Running, l.noARP = flags&unix.IFF_UP != 0, flags&unix.IFF_RUNNING != 0, flags&(unix.IFF_NOARP|unix.IFF_LOOPBACK) != 0
+	l.Up, l.Running = flags&unix.IFF_UP != 0, flags&unix.IFF_RUNNING != 0
 	err := rtsock.EachAttr(msg[unix.SizeofIfInfomsg:], func(kind uint16, b []byte) error {
 		switch kind {
 		case unix.IFLA_IFNAME:
