@@ -43,8 +43,7 @@ func (d *Driver) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr)
 			n = x
 		}
 		if x.contested() {
-			rec := x.rec
-			span = &rec
+			span = new(x.rec)
 		}
 	}
 	d.mu.Unlock()

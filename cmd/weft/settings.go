@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -38,12 +39,8 @@ type settings struct {
 // explicitly, because each has its own file system. The socket is always set, so that calls are
 // answered even if the settings are wrong.
 func (s *settings) complete() {
-	if s.scope == "" {
-		s.scope = scopeLocal
-	}
-	if s.instance == "" {
-		s.instance = s.scope
-	}
+	s.scope = cmp.Or(s.scope, scopeLocal)
+	s.instance = cmp.Or(s.instance, s.scope)
 	at := s.instance
 	if datapath.CheckInstance(at) != nil {
 		at = datapath.DefaultInstance

@@ -38,13 +38,9 @@ func (Bridge) Validate(n *record.Network) error {
 	if err := checkEgress(n); err != nil {
 		return err
 	}
-	if o.Prefix == "" {
-		o.Prefix = "eth"
-	}
+	o.Prefix = cmp.Or(o.Prefix, "eth")
 	for _, mode := range []*record.GatewayMode{&o.Gateway4, &o.Gateway6} {
-		if *mode == "" {
-			*mode = record.GatewayNAT
-		}
+		*mode = cmp.Or(*mode, record.GatewayNAT)
 		if *mode == record.GatewayIsolated && !n.Internal {
 			return errors.New("gateway mode isolated: needs an internal network; add --internal")
 		}
@@ -73,9 +69,7 @@ func checkEgress(n *record.Network) error {
 		o.Egress = record.EgressNone // like the built-in driver, which ignores the other options there
 		return nil
 	}
-	if o.Egress == "" {
-		o.Egress = record.EgressDriver
-	}
+	o.Egress = cmp.Or(o.Egress, record.EgressDriver)
 	if o.Egress == record.EgressDriver {
 		return nil
 	}

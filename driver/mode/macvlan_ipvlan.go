@@ -35,9 +35,7 @@ func (b Parent) Traits(n record.Network) Traits {
 // Validate implements Backend.
 func (b Parent) Validate(n *record.Network) error {
 	o := &n.Options
-	if o.Prefix == "" {
-		o.Prefix = "eth"
-	}
+	o.Prefix = cmp.Or(o.Prefix, "eth")
 	switch {
 	case b.Kind == record.ModeMacvlan && o.SubMode == "":
 		o.SubMode = "bridge"

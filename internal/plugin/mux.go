@@ -1,6 +1,7 @@
 package plugin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -54,9 +55,7 @@ type handler func(context.Context, []byte) ([]byte, error)
 
 // New returns a Mux that answers only PathActivate.
 func New(c Config) *Mux {
-	if c.Timeout == 0 {
-		c.Timeout = defaultTimeout
-	}
+	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
 	if c.Panicked == nil {
 		c.Panicked = func(string) {}
 	}

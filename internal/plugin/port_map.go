@@ -45,9 +45,7 @@ func ParsePortMap(options map[string]any) ([]PortBinding, error) {
 		if err == nil {
 			b.HostIP, err = parseIP(w.HostIP)
 		}
-		if b.HostPortEnd == 0 {
-			b.HostPortEnd = b.HostPort
-		}
+		b.HostPortEnd = cmp.Or(b.HostPortEnd, b.HostPort)
 		if err == nil && (b.HostPortEnd < b.HostPort || b.HostPort == 0 && b.HostPortEnd != 0) {
 			err = fmt.Errorf("host ports %d to %d are not a range", w.HostPort, w.HostPortEnd)
 		}

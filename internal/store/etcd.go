@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,9 +84,7 @@ func OpenEtcd(c EtcdConfig) (*Etcd, error) {
 	}
 	login.client = client
 	e := &Etcd{client: client, at: c.Endpoints, prefix: c.Prefix, log: c.Log}
-	if e.prefix == "" {
-		e.prefix = etcdPrefix
-	}
+	e.prefix = cmp.Or(e.prefix, etcdPrefix)
 	return e, nil
 }
 

@@ -200,12 +200,10 @@ func (s *bitSet) within(first, last u128) (n uint64) {
 func (s *bitSet) clone() bitSet {
 	c := bitSet{chunks: maps.Clone(s.chunks), n: s.n}
 	for i, p := range c.chunks {
-		d := *p
-		c.chunks[i] = &d
+		c.chunks[i] = new(*p)
 	}
 	if s.full != nil {
-		f := s.full.clone()
-		c.full = &f
+		c.full = new(s.full.clone())
 	}
 	return c
 }

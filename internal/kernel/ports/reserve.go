@@ -1,6 +1,7 @@
 package ports
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,9 +54,7 @@ func normalize(r datapath.PortRequest) (datapath.PortRequest, error) {
 	if len(r.Hosts) == 0 {
 		return r, errors.New("reserve a port: no host address")
 	}
-	if r.Last == 0 {
-		r.Last = r.First
-	}
+	r.Last = cmp.Or(r.Last, r.First)
 	if r.First > r.Last || r.First == 0 && r.Last != 0 {
 		return r, fmt.Errorf("port range %d-%d: invalid", r.First, r.Last)
 	}

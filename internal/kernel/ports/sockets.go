@@ -103,9 +103,7 @@ func NewSockets(c Config) *Sockets {
 	if c.Admits == nil {
 		c.Admits = func(netip.Addr, datapath.Proto, netip.AddrPort) (own, ok bool) { return true, true }
 	}
-	if c.Idle == 0 {
-		c.Idle = udpIdle
-	}
+	c.Idle = cmp.Or(c.Idle, udpIdle)
 	return &Sockets{
 		log:    c.Log,
 		proxy:  newProxy(c, f),

@@ -80,8 +80,7 @@ func (x *Device) Set(c datapath.Cipher, d *datapath.Done) error {
 // difference returns the changes that turn have into want, with a line for each.
 func difference(have *wgtypes.Device, want datapath.Cipher) (change wgtypes.Config, lines []string) {
 	if datapath.Key(have.PublicKey) != want.Key.Public() {
-		key := wgtypes.Key(want.Key.Bytes())
-		change.PrivateKey = &key
+		change.PrivateKey = new(wgtypes.Key(want.Key.Bytes()))
 		lines = append(lines, "key set")
 	}
 	if port := int(want.Port); have.ListenPort != port {
