@@ -98,12 +98,15 @@ func (c *Client) AcquireAfter(ctx context.Context, link string, s Identity, want
 			return l, err
 		case tried[a] && errors.Is(err, ErrRefused):
 			return l, fmt.Errorf("%w (it has offered %s twice, and refused it both times: see its log)", err, a)
-		case tried[a], !loops.Sleep(x.ctx, rand.N(roundPause<<min(round-1, 5))):
+		case tried[a], !x.sleep(rand.N(roundPause << min(round-1, 5))):
 			return l, err
 		}
 		tried[a] = true
 	}
 }
+
+// sleep waits, and reports whether there is time left.
+func (x *exchange) sleep(d time.Duration) bool { return loops.Sleep(x.ctx, d) }
 
 // Extend requests more time for a lease: at T1, again until its end, and after a restart. Before
 // T2, only the server that granted the lease may answer; after T2, any server may. The answer may
