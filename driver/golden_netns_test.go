@@ -19,6 +19,9 @@ import (
 // that an operator would use.
 func TestGoldenKernel(t *testing.T) {
 	for _, c := range bridgeCases {
+		if strings.Contains(c.options, "bridge=ovs:") {
+			continue // its port is not in the kernel: TestOVSTraffic asks ovs-vsctl
+		}
 		t.Run("bridge/"+c.name, func(t *testing.T) {
 			netnstest.Enter(t)
 			if strings.Contains(c.options, "bridge=br0") {
