@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel/look"
 	"github.com/weftnet/weft/internal/overview"
 )
@@ -62,13 +63,9 @@ func (w *pathCheck) explainDrop(at Where, s look.Seen) {
 func (w *pathCheck) weftDropCause(s look.Seen) cause {
 	from, _ := w.From.endpoint()
 	to, _ := w.To.endpoint()
-	for _, e := range []string{to.Network, from.Network} {
-		if n, ok := w.network(e); ok && n.Internal && s.Chain == "forward" {
-			name := to.NetworkName
-			if e == from.Network {
-				name = from.NetworkName
-			}
-			return cause{InternalNetwork, name, fmt.Sprintf("network %s is internal: weft lets nothing in or out", name), w.connectCommand()}
+	for _, e := range []engine.Endpoint{to, from} {
+		if n, ok := w.network(e.Network); ok && n.Internal && s.Chain == "forward" {
+			return cause{InternalNetwork, e.NetworkName, fmt.Sprintf("network %s is internal: weft lets nothing in or out", e.NetworkName), w.connectCommand()}
 		}
 	}
 	by, _ := w.egressAllowlist()
@@ -132,11 +129,7 @@ func (w *pathCheck) policyTestCommand() string {
 	if port == 0 {
 		return command
 	}
-	proto := "tcp"
-	if w.UDP {
-		proto = "udp"
-	}
-	return fmt.Sprintf("%s %s %d", command, proto, port)
+	return fmt.Sprintf("%s %s %d", command, w.proto(), port)
 }
 
 // connectCommand returns the command that connects both sides to one network.
@@ -162,7 +155,6 @@ var owners = []struct{ prefix, name, do string }{
 	{"cali-", "Calico", "iptables -vnL"},
 	{"CNI-", "a CNI plugin", "iptables -vnL"},
 	{"LIBVIRT_", "libvirt", "iptables -vnL"},
-	{"f2b-", "fail2ban", "fail2ban-client status"},
 	{"f2b", "fail2ban", "fail2ban-client status"},
 }
 

@@ -25,7 +25,8 @@ func (w *pathCheck) checkHostLinks() {
 // hostLink returns the host's end of a container's interface: the other end of its veth pair, or its
 // parent.
 func (w *pathCheck) hostLink(s Side) (inside, outside look.Link, ok bool) {
-	if _, ok := s.endpoint(); !ok || s.Kind != Container {
+	e, ok := s.endpoint()
+	if !ok || s.Kind != Container {
 		return inside, outside, false
 	}
 	if inside, ok = s.View.With(s.Addr); !ok {
@@ -33,7 +34,6 @@ func (w *pathCheck) hostLink(s Side) (inside, outside look.Link, ok bool) {
 	}
 	// The peer index inside the container is not trustworthy: the container can create interfaces. So prefer
 	// weft's record; without one, both ends must name each other.
-	e, _ := s.endpoint()
 	for _, known := range w.Endpoints {
 		for _, l := range w.Host.Links {
 			if known.ID == e.ID && l.Name == known.Link {
@@ -176,12 +176,9 @@ func (f *Facts) remote() (at netip.Addr, peer cluster.Peer, ok bool) {
 // passed reports whether the trace saw a packet of the flow in one of the hooks of a namespace. Bridged frames pass
 // the inet hooks only with br_netfilter.
 func (f *Facts) passed(at Where, back bool, hooks ...string) bool {
-	for _, s := range f.Seen[at] {
-		if slices.Contains(hooks, s.Hook) && s.Back == back && s.Family == "inet" {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(f.Seen[at], func(s look.Seen) bool {
+		return slices.Contains(hooks, s.Hook) && s.Back == back && s.Family == "inet"
+	})
 }
 
 // checkForwarding checks that the host forwarded or delivered the packet or, if back is set, the reply.

@@ -37,11 +37,8 @@ func (c *collector) probeMTU(ctx context.Context, b look.Probe) error {
 		}
 	}
 	c.Full = l.MTU
-	for low, high := least, l.MTU; ; {
-		if high-low <= 1 {
-			c.Fits = low
-			return nil
-		}
+	low, high := least, l.MTU
+	for high-low > 1 {
 		middle := (low + high) / 2
 		switch got, err := try(middle); {
 		case err != nil:
@@ -52,4 +49,6 @@ func (c *collector) probeMTU(ctx context.Context, b look.Probe) error {
 			high = middle
 		}
 	}
+	c.Fits = low
+	return nil
 }

@@ -32,9 +32,7 @@ func Try(ctx context.Context, ask func(req trial.Request, into any) error, netwo
 		t.network, t.ok = n, true
 		if err := ask(trial.Request{Network: n}, &t.trial); err != nil {
 			t.failed(err)
-			continue
-		}
-		if err := t.createNamespace(); err != nil {
+		} else if err := t.createNamespace(); err != nil {
 			t.failed(err)
 		}
 	}

@@ -2,9 +2,7 @@ package explain
 
 import (
 	"fmt"
-	"net/netip"
 
-	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/kernel/look"
 )
 
@@ -35,26 +33,13 @@ func (w *pathCheck) checkListener() {
 		w.block(w.To.Name, cause{LoopbackOnly, w.target(), fmt.Sprintf("the program at port %d %s listens at %s only, which nobody else reaches", w.Port, w.To.location(), loopback),
 			"set the program's listen address to 0.0.0.0"})
 	case w.Outcome == look.Refused || w.behindPort || w.passed(AtTo, false, "received") || w.To.Kind == ThisHost && w.passed(AtHost, false, "received"):
-		if own, ok := w.containerPort(w.Port); ok {
+		if _, own, ok := w.published(func(host, own uint16) bool { return host == w.Port && own != host }); ok {
 			w.block(w.To.Name, cause{NotListening, w.target(), fmt.Sprintf("%d is the host's port for port %d %s, and nothing listens at %[1]d there", w.Port, own, w.To.location()),
 				fmt.Sprintf("write %s:%d, or host:%d", w.To.Name, own, w.Port)})
 			return
 		}
 		w.block(w.To.Name, cause{NotListening, w.target(), fmt.Sprintf("nothing listens at port %d %s", w.Port, w.To.location()), w.listenerRemedy()})
 	}
-}
-
-// containerPort returns the receiver's port that the host publishes as port, if the two differ.
-func (w *pathCheck) containerPort(port uint16) (own uint16, ok bool) {
-	_, ok = w.published(func(p status.Port) bool {
-		at, err := netip.ParseAddrPort(p.Host)
-		match := err == nil && p.Container.Addr() == w.To.Addr && at.Port() == port && p.Container.Port() != port
-		if match {
-			own = p.Container.Port()
-		}
-		return match
-	})
-	return own, ok
 }
 
 // location returns "on this host" or "in NAME", for messages.

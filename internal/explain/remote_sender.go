@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/kernel/look"
 	"github.com/weftnet/weft/internal/loops"
 )
@@ -76,9 +75,7 @@ func (w *pathCheck) checkArrival() {
 	}
 	if w.Trace == "" && len(w.Seen[AtHost])+len(w.Seen[AtTo]) == 0 {
 		do := fmt.Sprintf("ask again while %s contacts it; if that is a container on another host, ask there", w.From.Addr)
-		if p, ok := w.published(func(p status.Port) bool {
-			return p.Container.Addr() == w.To.Addr && (w.Port == 0 || p.Container.Port() == w.Port)
-		}); ok {
+		if p, _, ok := w.published(func(_, own uint16) bool { return w.Port == 0 || own == w.Port }); ok {
 			do = fmt.Sprintf("if it uses the published port, ask for host:%d", p)
 		}
 		do = cmp.Or(w.unannounced(), do)
@@ -88,14 +85,15 @@ func (w *pathCheck) checkArrival() {
 	w.pass("host", "packets come from %s", w.From.Addr)
 }
 
-// published returns the host port of the first published port that matches.
-func (f *Facts) published(match func(status.Port) bool) (port uint16, ok bool) {
+// published returns the host's and the container's port of the first published port of the receiver that matches.
+func (f *Facts) published(match func(host, own uint16) bool) (host, own uint16, ok bool) {
 	for _, e := range f.Endpoints {
 		for _, p := range e.Ports {
-			if at, err := netip.ParseAddrPort(p.Host); err == nil && p.Proto == f.proto() && match(p) {
-				return at.Port(), true
+			at, err := netip.ParseAddrPort(p.Host)
+			if err == nil && p.Proto == f.proto() && p.Container.Addr() == f.To.Addr && match(at.Port(), p.Container.Port()) {
+				return at.Port(), p.Container.Port(), true
 			}
 		}
 	}
-	return 0, false
+	return 0, 0, false
 }

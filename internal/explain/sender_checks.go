@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 )
@@ -69,10 +70,7 @@ func routeRemedy(s Side) string {
 // checkNextHop checks that the next hop answers ARP or neighbor discovery.
 func (w *pathCheck) checkNextHop() {
 	r := w.From.View.Route
-	hop := r.Via
-	if !hop.IsValid() {
-		hop = w.To.Addr
-	}
+	hop := cmp.Or(r.Via, w.To.Addr)
 	for _, n := range w.From.View.Neighbors {
 		if n.Link != r.Link || n.Addr != hop || r.Local {
 			continue
