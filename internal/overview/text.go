@@ -36,7 +36,12 @@ type Form struct {
 
 // Print writes the host as text.
 func (d Host) Print(w io.Writer, form Form) error {
-	w = terminal.Writer{Writer: w}
+	_, err := io.WriteString(terminal.Writer{Writer: w}, d.text(form))
+	return err
+}
+
+func (d Host) text(form Form) string {
+	var b strings.Builder
 	if d.Now.IsZero() {
 		d.Now = time.Now()
 	}
@@ -46,17 +51,13 @@ func (d Host) Print(w io.Writer, form Form) error {
 		if d.Instance != "" {
 			name += ", instance " + d.Instance
 		}
-		if _, err := fmt.Fprintf(w, "weft %s: %s\n", name, d.Phase); err != nil {
-			return err
-		}
+		fmt.Fprintf(&b, "weft %s: %s\n", name, d.Phase)
 	}
 	if d.Error != "" {
-		if _, err := fmt.Fprintln(w, d.Error); err != nil {
-			return err
-		}
+		fmt.Fprintln(&b, d.Error)
 	}
 	if d.Phase != Serving {
-		return nil
+		return b.String()
 	}
 	for _, section := range []struct {
 		name string
@@ -73,19 +74,14 @@ func (d Host) Print(w io.Writer, form Form) error {
 			section.rows = shorten(section.rows, form.Most, section.name)
 		}
 		if all || slices.Contains(poolSections, section.name) {
-			if _, err := fmt.Fprintln(w); err != nil {
-				return err
-			}
+			b.WriteString("\n")
 		}
-		if err := terminal.Table(w, section.rows); err != nil {
-			return err
-		}
+		_ = terminal.Table(&b, section.rows) // writing to b cannot fail
 	}
-	if !all {
-		return nil
+	if all {
+		b.WriteString("\n" + d.drift(form))
 	}
-	_, err := fmt.Fprintf(w, "\n%s", d.drift(form))
-	return err
+	return b.String()
 }
 
 // poolSections are the sections that are shown with the pools.

@@ -34,10 +34,7 @@ func (d Host) peers() [][]string {
 		if p.VTEP.IsValid() {
 			address = p.VTEP.String()
 		}
-		var vnis []string
-		for _, v := range p.Networks {
-			vnis = append(vnis, fmt.Sprint(v))
-		}
+		vnis := each(p.Networks, func(v uint32) string { return fmt.Sprint(v) })
 		tunnel := "-"
 		if t := p.Tunnel; t != nil {
 			tunnel = fmt.Sprintf("sent %d, received %d, answered %d", t.Sent, t.Received, t.Answered)

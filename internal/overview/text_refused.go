@@ -3,8 +3,8 @@ package overview
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 
-	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/egress"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -13,9 +13,7 @@ import (
 func (d Host) refused() [][]string {
 	names := d.Holders()
 	return rows(d.Refused, false, []column[egress.Refusal]{
-		{"CONTAINER", false, func(r egress.Refusal) []string {
-			return []string{d.holder(r, func(e status.Endpoint) string { return container(e, names) })}
-		}},
+		{"CONTAINER", false, func(r egress.Refusal) []string { return []string{d.holder(r, names)} }},
 		{"NETWORK", false, func(r egress.Refusal) []string {
 			for _, n := range d.Networks {
 				if n.ID == r.Network {
@@ -32,11 +30,11 @@ func (d Host) refused() [][]string {
 }
 
 // holder returns the name of the refused container, or its address.
-func (d Host) holder(r egress.Refusal, name func(status.Endpoint) string) string {
+func (d Host) holder(r egress.Refusal, names map[netip.Addr]string) string {
 	for _, e := range d.Endpoints {
 		for _, a := range e.Addrs {
 			if e.Network == r.Network && a.Addr() == r.Container {
-				return cmp.Or(name(e), r.Container.String())
+				return cmp.Or(container(e, names), r.Container.String())
 			}
 		}
 	}
