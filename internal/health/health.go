@@ -86,26 +86,17 @@ func Kinds() []Kind {
 // Sort puts the most severe findings first, and causes before their consequences. A cause ranks as high as its most
 // severe consequence.
 func Sort(list []Finding) {
-	order := []Severity{Error, Warning, Note}
-	worst := map[Code]int{}
+	weights := map[Severity]int{Note: 0, Warning: 1, Error: 2}
+	worst := map[Code]int{} // of a code's consequences
 	for _, f := range list {
 		for _, c := range f.Code.causes() {
-			rank := slices.Index(order, f.Severity)
-			if have, ok := worst[c]; !ok || rank < have {
-				worst[c] = rank
-			}
+			worst[c] = max(worst[c], weights[f.Severity])
 		}
 	}
-	rank := func(f Finding) int {
-		own := slices.Index(order, f.Severity)
-		if w, ok := worst[f.Code]; ok {
-			return min(own, w)
-		}
-		return own
-	}
+	weight := func(f Finding) int { return max(weights[f.Severity], worst[f.Code]) }
 	slices.SortStableFunc(list, func(a, b Finding) int {
 		return cmp.Or(
-			cmp.Compare(rank(a), rank(b)),
+			cmp.Compare(weight(b), weight(a)),
 			cmp.Compare(len(a.Code.causes()), len(b.Code.causes())),
 			cmp.Compare(a.Code, b.Code), cmp.Compare(a.Subject, b.Subject))
 	})

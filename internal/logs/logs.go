@@ -3,6 +3,7 @@ package logs
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -113,19 +114,14 @@ func plain(e *logrus.Entry, without string) string {
 	if err := e.Data[logrus.ErrorKey]; err != nil {
 		fmt.Fprintf(&s, ": %v", err)
 	}
-	keys := make([]string, 0, len(e.Data))
-	for k := range e.Data {
+	var fields []string
+	for _, k := range slices.Sorted(maps.Keys(e.Data)) {
 		if k != without && k != logrus.ErrorKey {
-			keys = append(keys, k)
+			fields = append(fields, fmt.Sprintf("%s=%v", k, e.Data[k]))
 		}
 	}
-	slices.Sort(keys)
-	for i, k := range keys {
-		s.WriteString([]string{" (", ", "}[min(i, 1)])
-		fmt.Fprintf(&s, "%s=%v", k, e.Data[k])
-	}
-	if len(keys) > 0 {
-		s.WriteString(")")
+	if len(fields) > 0 {
+		fmt.Fprintf(&s, " (%s)", strings.Join(fields, ", "))
 	}
 	return strings.Map(func(r rune) rune {
 		switch {

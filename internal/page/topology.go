@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -160,9 +161,7 @@ func (p *pictureBuilder) network(n status.Network, h overview.Host) {
 		v.fact("subnet", s.Pool.String())
 		p.mention(&v.Item, s.Pool.String())
 		v.fact("gateway", s.Gateway)
-		if v.Gateway == "" {
-			v.Gateway = text(s.Gateway)
-		}
+		v.Gateway = cmp.Or(v.Gateway, text(s.Gateway))
 		for _, pool := range h.Pools {
 			if pool.Pool == s.Pool.String() {
 				v.fact("addresses in use", fmt.Sprintf("%d of %s", max(pool.Used, pool.UsedByAll), pool.Size))
@@ -200,9 +199,7 @@ func (p *pictureBuilder) endpoint(e status.Endpoint) {
 	}
 	for _, a := range e.Addrs {
 		v.Addresses = append(v.Addresses, a.Addr())
-		if v.Name == "" {
-			v.Name = text(p.names[a.Addr()])
-		}
+		v.Name = cmp.Or(v.Name, text(p.names[a.Addr()]))
 		v.fact("address", a.String())
 		p.mention(&v.Item, a.Addr().String())
 	}
@@ -236,10 +233,7 @@ func (p *pictureBuilder) endpoint(e status.Endpoint) {
 }
 
 func (p *pictureBuilder) peer(peer cluster.Peer, room int) {
-	i := &Item{ID: "host " + peer.ID, Name: text(peer.Name), State: OK}
-	if i.Name == "" {
-		i.Name = text(terminal.Short(peer.ID))
-	}
+	i := &Item{ID: "host " + peer.ID, Name: cmp.Or(text(peer.Name), text(terminal.Short(peer.ID))), State: OK}
 	if peer.VTEP.IsValid() {
 		i.fact("address", peer.VTEP.String())
 	}
@@ -288,9 +282,7 @@ func (p *pictureBuilder) report(a cluster.Advertisement) {
 			Host: n.Host, Network: n.ID, MAC: e.MAC.String(), Addresses: append([]netip.Addr{}, e.Addrs...),
 		}
 		for _, addr := range e.Addrs {
-			if v.Name == "" {
-				v.Name = text(p.remoteNames[addr])
-			}
+			v.Name = cmp.Or(v.Name, text(p.remoteNames[addr]))
 			v.fact("address", addr.String())
 			p.mention(&v.Item, addr.String())
 		}
@@ -314,10 +306,7 @@ func (p *pictureBuilder) finding(f health.Finding) {
 	if len(items) == 0 {
 		items = p.Hosts[:1]
 	}
-	state := states[f.Code]
-	if state == "" {
-		state = Drifted
-	}
+	state := cmp.Or(states[f.Code], Drifted)
 	out := Finding{Finding: f}
 	for _, i := range items {
 		out.Items = append(out.Items, i.ID)
