@@ -94,13 +94,11 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 	if err != nil {
 		f.Silent = err.Error()
 	} else {
-		var errs [3]error
-		f.Backend, errs[0] = f.Engine.Firewall(ctx)
-		f.Drivers, errs[1] = f.Engine.Drivers(ctx)
-		errs[2] = f.ReadServices(ctx, socket)
-		if err := errors.Join(errs[:]...); err != nil {
-			f.Unread = append(f.Unread, strings.Split(err.Error(), "\n")...)
-		}
+		f.Backend, err = f.Engine.Firewall(ctx)
+		f.NoteUnread(err)
+		f.Drivers, err = f.Engine.Drivers(ctx)
+		f.NoteUnread(err)
+		f.NoteUnread(f.ReadServices(ctx, socket))
 	}
 	log := logrus.New()
 	log.SetOutput(io.Discard) // errors appear as findings

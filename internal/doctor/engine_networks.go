@@ -35,7 +35,7 @@ func checkNetworks(f Facts) (list []health.Finding) {
 		return nil
 	}
 	for _, p := range f.Plugins {
-		driver, alone := f.driver(p)
+		driver, alone := DriverOf(p, f.Drivers)
 		if p.Error != "" || p.Phase != overview.Serving || driver == "" {
 			continue
 		}

@@ -55,17 +55,19 @@ type Plugin struct {
 	Servers map[string][]netip.Addr
 }
 
+// NoteUnread adds the lines of an error, if there is one, to Unread.
+func (f *Facts) NoteUnread(err error) {
+	if err != nil {
+		f.Unread = append(f.Unread, strings.Split(err.Error(), "\n")...)
+	}
+}
+
 // Read adds the host's facts. root replaces "/" in tests.
 func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
-	unread := func(err error) {
-		if err != nil {
-			f.Unread = append(f.Unread, strings.Split(err.Error(), "\n")...)
-		}
-	}
 	root = filepath.Join("/", root)
 	var err error
 	f.Host, err = survey.Read(ctx, log, filepath.Join(root, "sys"))
-	unread(err)
+	f.NoteUnread(err)
 	f.Flushers = flushingConfigs(root)
 	f.Mounts = f.mounts(root)
 	for i := range f.Plugins {
@@ -74,12 +76,12 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 			continue
 		}
 		p.Bytes, p.Inodes, err = survey.Free(filepath.Dir(p.Socket))
-		unread(err)
+		f.NoteUnread(err)
 		p.Files, err = survey.Process(p.Socket)
-		unread(err)
+		f.NoteUnread(err)
 		p.GossipPorts = survey.ProbeTCP(ctx, p.unreachableGossipAddrs())
 		p.Servers, err = findDHCPServers(ctx, p.Host)
-		unread(err)
+		f.NoteUnread(err)
 		want := 0
 		for _, o := range p.Cluster.Peers {
 			most, _ := tunnelPacketSize(p.Host, o)
@@ -87,7 +89,7 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 		}
 		if want > 0 {
 			p.Paths, err = survey.Paths(ctx, peerAddrs(p.Host), want)
-			unread(err)
+			f.NoteUnread(err)
 		}
 	}
 }

@@ -17,7 +17,7 @@ const maxListed = 8
 // Left returns what remains on a host after weft was removed, in the order in which to remove it. files lists
 // weft's files that still exist.
 func (f Facts) Left(files []string) Document {
-	d := Document{Checked: "interfaces, nftables, FORWARD, files, Docker's networks", Findings: checkUnread(f)}
+	d := Document{Checked: "interfaces, nftables, FORWARD, files, Docker's networks", Findings: append([]health.Finding{}, checkUnread(f)...)}
 	running := false // containers on weft's networks
 	if f.Engine != nil {
 		for _, n := range f.Engine.Networks {
@@ -55,9 +55,6 @@ func (f Facts) Left(files []string) Document {
 			do = "weft uninstall --instance " + instance
 		}
 		d.Findings = append(d.Findings, health.LeftBehind.Of("file", "%s", path).Doing("%s", do))
-	}
-	if d.Findings == nil {
-		d.Findings = []health.Finding{}
 	}
 	return d
 }

@@ -61,11 +61,8 @@ func checkVersions(f Facts) (list []health.Finding) {
 	return list
 }
 
-// driver returns the name that a plugin has in the engine, or "" if it is another engine's. alone is
-// set if no other engine uses it, which holds for managed plugins.
-func (f Facts) driver(p Plugin) (name string, alone bool) { return DriverOf(p, f.Drivers) }
-
-// DriverOf returns a plugin's name in the engine, like Facts.driver. managed maps the IDs of the engine's managed
+// DriverOf returns the name that a plugin has in the engine, or "" if it is another engine's. alone is
+// set if no other engine uses it, which holds for managed plugins. managed maps the IDs of the engine's managed
 // plugins to their names.
 func DriverOf(p Plugin, managed map[string]string) (name string, alone bool) {
 	if dir := filepath.Dir(p.Socket); filepath.Base(dir) == "propagated-mount" {

@@ -48,10 +48,8 @@ func (d Document) Print(w io.Writer) error {
 	}
 	var counts []string
 	for _, s := range []health.Severity{health.Error, health.Warning, health.Note} {
-		if n := count[s]; n == 1 {
-			counts = append(counts, fmt.Sprintf("1 %s", s))
-		} else if n > 1 {
-			counts = append(counts, fmt.Sprintf("%d %ss", n, s))
+		if count[s] > 0 {
+			counts = append(counts, plural(count[s], string(s)))
 		}
 	}
 	if counts == nil {

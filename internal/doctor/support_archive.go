@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"archive/tar"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"fmt"
@@ -63,10 +64,7 @@ func Pack(w io.Writer, dir string, at time.Time, files []File) error {
 			return fmt.Errorf("pack %s: %w", f.Name, err)
 		}
 	}
-	if err := t.Close(); err != nil {
-		return fmt.Errorf("pack: %w", err)
-	}
-	if err := z.Close(); err != nil {
+	if err := cmp.Or(t.Close(), z.Close()); err != nil {
 		return fmt.Errorf("pack: %w", err)
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/health"
+	"github.com/weftnet/weft/internal/kernel/survey"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -183,11 +184,7 @@ func restricts(rules []ufwRule, x publishedPort) (named bool) {
 func (f Facts) lanSubnets() []netip.Prefix {
 	var uplinks, others []netip.Prefix
 	for _, l := range f.Host.Links {
-		uplink := false
-		for _, r := range f.Host.Defaults {
-			uplink = uplink || r.Link == l.Name
-		}
-		if uplink {
+		if slices.ContainsFunc(f.Host.Defaults, func(r survey.Route) bool { return r.Link == l.Name }) {
 			uplinks = append(uplinks, f.lanOf(l)...)
 		} else {
 			others = append(others, f.lanOf(l)...)
