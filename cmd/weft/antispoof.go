@@ -24,11 +24,7 @@ func (p program) antispoof(find func() (string, error)) *cobra.Command {
 			if words[1] != "on" && words[1] != "off" {
 				return usageErrorf("%s: write on or off", words[1])
 			}
-			socket, h, err := p.fetchNamedStatus(c.Context(), find)
-			if err != nil {
-				return err
-			}
-			n, err := findNetwork(h, words[0])
+			socket, n, err := p.findNetwork(c.Context(), find, words[0])
 			if err != nil {
 				return err
 			}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -47,15 +46,7 @@ func (d *daemon) token(ctx context.Context, _ []byte) (any, error) {
 }
 
 // forgetHost forgets another host.
-func (d *daemon) forgetHost(ctx context.Context, body []byte) (any, error) {
-	var host string
-	if err := json.Unmarshal(body, &host); err != nil {
-		return nil, fmt.Errorf("decode: %w", err)
-	}
-	p, err := d.recoveredComponents()
-	if err != nil {
-		return nil, err
-	}
+func (d *daemon) forgetHost(p *components, ctx context.Context, host string) (any, error) {
 	if p.shared != nil || d.settings.scope == scopeGlobal {
 		return nil, fmt.Errorf("forget %s: only hosts with PEERS or JOIN remember others; with STORE and in a swarm, there is nothing to forget", host)
 	}

@@ -3,10 +3,8 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"net/netip"
-	"os"
 	"strings"
 	"time"
 
@@ -41,23 +39,9 @@ func encryptionPort(gossip uint16) uint16 {
 	return gossip + 10
 }
 
-// identity returns the ID by which other hosts know this one, and its name for messages.
-func identity(ctx context.Context, p *components) (id, name string, err error) {
-	if id, err = overlay.Identity(ctx, p.weft); err != nil {
-		return "", "", fmt.Errorf("read this host's ID: %w", err)
-	}
-	if name, err = os.Hostname(); err != nil {
-		return "", "", fmt.Errorf("read the host's name: %w", err)
-	}
-	return id, name, nil
-}
-
-// newCluster returns the connection to the other hosts, according to the settings.
-func newCluster(ctx context.Context, s settings, p *components, log *logrus.Logger) (*overlay.Cluster, error) {
-	id, name, err := identity(ctx, p)
-	if err != nil {
-		return nil, err
-	}
+// newCluster returns the connection to the other hosts, according to the settings. They know this host by id; name is
+// for messages.
+func newCluster(ctx context.Context, s settings, p *components, id, name string, log *logrus.Logger) (_ *overlay.Cluster, err error) {
 	join := overlay.JoinConfig{}
 	if join.Peers, err = overlay.ParsePeers(s.peers); err != nil {
 		return nil, err

@@ -127,11 +127,15 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 			return p, fmt.Errorf("setting STORE: %w", err)
 		}
 	}
-	if p.cluster, err = newCluster(ctx, s, p, log); err != nil {
-		return p, err
-	}
-	id, name, err := identity(ctx, p)
+	id, err := overlay.Identity(ctx, p.weft)
 	if err != nil {
+		return p, fmt.Errorf("read this host's ID: %w", err)
+	}
+	name, err := os.Hostname()
+	if err != nil {
+		return p, fmt.Errorf("read the host's name: %w", err)
+	}
+	if p.cluster, err = newCluster(ctx, s, p, id, name, log); err != nil {
 		return p, err
 	}
 	p.egress = egress.New(egress.Config{Local: p.kernel.Local, Enter: p.kernel.Enter, Log: log})

@@ -79,15 +79,11 @@ func (p program) answerQuestion(ctx context.Context, find func() ([]string, erro
 		if a, dropped, err = explain.Live(ctx, src, q); err == nil && !dropped {
 			err = errors.New("no packet was dropped while weft waited")
 		}
+		return a, err
 	case len(remote) > 0:
-		a, err = explain.AskBoth(ctx, src, q, explain.By(remote))
-	default:
-		a, err = explain.Ask(ctx, src, q)
+		return explain.AskBoth(ctx, src, q, explain.By(remote))
 	}
-	if errors.As(err, new(explain.QuestionError)) {
-		err = usageError{err}
-	}
-	return a, err
+	return explain.Ask(ctx, src, q)
 }
 
 // explainSources queries the engine and the plugins. A missing plugin is not an error: the kernel still shows most

@@ -41,11 +41,7 @@ with --remove.`,
 			}
 			req.Addrs = append(req.Addrs, a)
 		}
-		socket, h, err := p.fetchNamedStatus(c.Context(), find)
-		if err != nil {
-			return err
-		}
-		n, err := findNetwork(h, words[0])
+		socket, n, err := p.findNetwork(c.Context(), find, words[0])
 		if err != nil {
 			return err
 		}

@@ -65,10 +65,7 @@ func (p program) showLogs(ctx context.Context, socket string, most int, follow b
 				}
 			}
 		}
-		if !follow {
-			return nil
-		}
-		if !loops.Sleep(ctx, time.Second) {
+		if !follow || !loops.Sleep(ctx, time.Second) {
 			return nil
 		}
 	}

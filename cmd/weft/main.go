@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/explain"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -86,7 +87,7 @@ func run(ctx context.Context, args []string, p program) int {
 	}
 	line := strings.NewReplacer("\n\nDid you mean this?\n\t", "; did you mean ", "\n\t", " or ").Replace(strings.TrimSpace(err.Error()))
 	_, _ = fmt.Fprintf(p.err, "weft: %s\n", terminal.Printable(line))
-	if started && !errors.As(err, new(usageError)) {
+	if started && !errors.As(err, new(usageError)) && !errors.As(err, new(explain.QuestionError)) {
 		return 1
 	}
 	_, _ = fmt.Fprintf(p.err, "`%s -h` lists its arguments.\n", cmd.CommandPath())

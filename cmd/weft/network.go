@@ -11,7 +11,6 @@ import (
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
-	"github.com/weftnet/weft/internal/overview"
 )
 
 // unclaimed is the argument of `weft network forget` that selects kernel objects without a record.
@@ -52,12 +51,22 @@ func (p *components) network(ctx context.Context, what string) (any, error) {
 	return done, nil
 }
 
-// findNetwork returns the only network with that name or ID prefix.
-func findNetwork(h overview.Host, word string) (n status.Network, err error) {
-	if word == "" {
-		return n, usageErrorf("the network's name is empty; see weft status networks")
+// findNetwork finds the plugin, and its only network with that name or ID prefix.
+func (p program) findNetwork(ctx context.Context, find func() (string, error), word string) (socket string, n status.Network, err error) {
+	socket, h, err := p.fetchNamedStatus(ctx, find)
+	if err != nil {
+		return socket, n, err
 	}
-	found := slices.DeleteFunc(slices.Clone(h.Networks), func(n status.Network) bool { return !networkMatches(n, word) })
+	if word == "" {
+		return socket, n, usageErrorf("the network's name is empty; see weft status networks")
+	}
+	n, err = onlyNetwork(h.Networks, word, networkMatches)
+	return socket, n, err
+}
+
+// onlyNetwork returns the only network in list that word stands for.
+func onlyNetwork[N any](list []N, word string, matches func(N, string) bool) (n N, err error) {
+	found := slices.DeleteFunc(slices.Clone(list), func(n N) bool { return !matches(n, word) })
 	switch len(found) {
 	case 0:
 		return n, usageErrorf("%s: no such network; see weft status networks", word)

@@ -49,16 +49,13 @@ func (p program) printDocument(v any, asYAML bool) error {
 func escapeJSON(b []byte) []byte {
 	var out []byte
 	for _, r := range string(b) {
-		if r != '\n' && !unicode.IsPrint(r) {
-			if r > 0xffff {
-				hi, lo := utf16.EncodeRune(r)
-				out = fmt.Appendf(out, "\\u%04x\\u%04x", hi, lo)
-				continue
-			}
-			out = fmt.Appendf(out, "\\u%04x", r)
+		if r == '\n' || unicode.IsPrint(r) {
+			out = utf8.AppendRune(out, r)
 			continue
 		}
-		out = utf8.AppendRune(out, r)
+		for _, unit := range utf16.AppendRune(nil, r) {
+			out = fmt.Appendf(out, "\\u%04x", unit)
+		}
 	}
 	return out
 }

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"errors"
-
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/internal/explain"
@@ -34,9 +32,6 @@ The exit code is 0 if TO answers, 1 if not, and 2 if the arguments are wrong. If
 			return err
 		}
 		list, err := explain.Ping(c.Context(), src, q, min(max(*count, 1), 100))
-		if errors.As(err, new(explain.QuestionError)) {
-			return usageError{err}
-		}
 		if err != nil {
 			return err
 		}

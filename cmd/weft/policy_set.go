@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -22,7 +23,7 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 	if err != nil {
 		return err
 	}
-	n, err := findPolicy(list, word)
+	n, err := onlyNetwork(list, word, matrix.Network.Is)
 	if err != nil {
 		return err
 	}
@@ -30,7 +31,7 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 	if list, err = p.policies(ctx, find, policyRequest{Network: n.ID, Policy: text}); err != nil {
 		return err
 	}
-	if n, err = findPolicy(list, n.ID); err != nil {
+	if n, err = onlyNetwork(list, n.ID, matrix.Network.Is); err != nil {
 		return err
 	}
 	if file == "-" {

@@ -126,19 +126,11 @@ func (d *daemon) newRestorer() *restore.Restorer {
 // restoreDriver implements restore.Driver with the driver and the IPAM.
 type restoreDriver struct {
 	*driver.Driver
-	ipam *ipam.IPAM
-}
-
-// Expect implements restore.Driver.
-func (r restoreDriver) Expect(subnet netip.Prefix) { r.ipam.Expect(subnet) }
-
-// HasAddress implements restore.Driver.
-func (r restoreDriver) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
-	return r.ipam.HasAddress(subnet, a)
+	*ipam.IPAM
 }
 
 // HasPool implements restore.Driver.
 func (r restoreDriver) HasPool(subnet netip.Prefix) bool {
-	_, _, ours := r.ipam.Chosen(subnet, netip.Addr{})
+	_, _, ours := r.Chosen(subnet, netip.Addr{})
 	return ours
 }

@@ -109,7 +109,7 @@ func (d *daemon) serveAdmin(ctx context.Context) {
 			admin.PathSecret:    handler(d, (*components).secret),
 			admin.PathNewID:     d.newID,
 			admin.PathToken:     d.token,
-			admin.PathForget:    d.forgetHost,
+			admin.PathForget:    handler(d, d.forgetHost),
 			admin.PathAddress:   handler(d, (*components).address),
 			admin.PathHistory:   handler(d, (*components).history),
 			admin.PathNetwork:   handler(d, (*components).network),

@@ -45,12 +45,8 @@ func (s *settings) complete() {
 	if datapath.CheckInstance(at) != nil {
 		at = datapath.DefaultInstance
 	}
-	if s.state == "" {
-		s.state = instancePath(defaultState, at)
-	}
-	if s.socket == "" {
-		s.socket = instancePath(strings.TrimSuffix(defaultSocket, ".sock"), at) + ".sock"
-	}
+	s.state = cmp.Or(s.state, instancePath(defaultState, at))
+	s.socket = cmp.Or(s.socket, instancePath(strings.TrimSuffix(defaultSocket, ".sock"), at)+".sock")
 }
 
 // instancePath returns path for the default instance, and path-INSTANCE for any other.

@@ -133,13 +133,9 @@ const engineNameTimeout = time.Second
 // engineNames asks the engine for the names of networks and containers, by the IDs of networks and
 // endpoints.
 func (p program) engineNames(ctx context.Context) (networks, containers map[string]string) {
-	path, err := engine.Path(p.env("DOCKER_HOST"))
-	if err != nil {
-		return nil, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, engineNameTimeout)
 	defer cancel()
-	e, err := engine.Ask(ctx, path)
+	e, err := p.askEngine(ctx)
 	if err != nil {
 		return nil, nil
 	}

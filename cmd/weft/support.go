@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -73,10 +74,7 @@ func (p program) supportFiles(ctx context.Context, find func() ([]string, error)
 		files = append(files, doctor.File{Name: name, Text: append(b, '\n')})
 		return err
 	}
-	if err := add("doctor.json", d); err != nil {
-		return nil, err
-	}
-	if err := add("docker.json", f.Engine); err != nil {
+	if err := cmp.Or(add("doctor.json", d), add("docker.json", f.Engine)); err != nil {
 		return nil, err
 	}
 	for i, x := range f.Plugins {
@@ -84,10 +82,7 @@ func (p program) supportFiles(ctx context.Context, find func() ([]string, error)
 			continue // none was found: see doctor.txt
 		}
 		name := fmt.Sprintf("plugin%d-", i+1)
-		if err := add(name+"status.json", x.Host); err != nil {
-			return nil, err
-		}
-		if err := add(name+"settings.json", x.Settings); err != nil {
+		if err := cmp.Or(add(name+"status.json", x.Host), add(name+"settings.json", x.Settings)); err != nil {
 			return nil, err
 		}
 		log := program{out: &text}
