@@ -103,7 +103,10 @@ func unknownOption(key string) error {
 	words := append([]string{"space", First, Ranges, "dhcp", "server", "quarantine", "keep", Fallback}, dhcpKeys...)
 	valid := append(slices.Clone(words), Reserve+"NAME")
 	word, _, _ := strings.Cut(key, ".")
-	near := cmp.Or(plugin.Nearest(key, words), plugin.Nearest(word, append(words, "reserve")))
+	near := plugin.Nearest(word, append(words, "reserve"))
+	if near != "reserve" { // which is only two edits from "server"
+		near = cmp.Or(plugin.Nearest(key, words), near)
+	}
 	if near+"." == Reserve {
 		near += ".NAME"
 	}
