@@ -121,9 +121,9 @@ var realPorts = map[string]any{"com.docker.network.portmap": []any{
 }}
 
 // TestRealKernel runs a container's life, with a plugin restart after each call, and a connection
-// through the published port.
+// through the published port. It does not run in parallel: a process that another test is starting has a copy of every
+// socket until it executes its program, and would hold the port that this test releases and publishes again.
 func TestRealKernel(t *testing.T) {
-	t.Parallel()
 	for _, c := range []struct {
 		name    string
 		generic map[string]any
@@ -138,7 +138,6 @@ func TestRealKernel(t *testing.T) {
 		{name: "existing", generic: map[string]any{"bridge": "br0"}, foreign: "br0"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
 			netnstest.Enter(t)
 			realLife(t, c.generic, c.foreign)
 		})
@@ -147,7 +146,6 @@ func TestRealKernel(t *testing.T) {
 
 // TestLANRealKernel does the same on a parent.
 func TestLANRealKernel(t *testing.T) {
-	t.Parallel()
 	for _, c := range []struct {
 		name  string
 		needs []string
@@ -163,7 +161,6 @@ func TestLANRealKernel(t *testing.T) {
 		{"QinQ", []string{"vlan", "ipvlan"}, "mode=ipvlan parent=lan0.10.20 host_access=true"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
 			for _, kind := range c.needs {
 				netnstest.Needs(t, kind)
 			}
