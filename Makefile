@@ -75,8 +75,8 @@ nightly: deps-all plugin ## all of both with the cases left out there, on three 
 everyday: ## the tests of e2e/everyday.txt, with this machine's engine
 	ENGINE= $(GO) test -tags=e2e,nosystemd -count=1 -parallel 4 -timeout 20m -run '$(EVERYDAY)' -v ./e2e/
 
-unit: ## tests without an engine; those of the kernel run in namespaces of their own
-	REQUIRE_NETNS=1 $(GO) test -vet=off -shuffle=on -p 4 -timeout 20m ./...
+unit: ## tests without an engine; those of the kernel run in namespaces of their own. Neutron is left to make race
+	REQUIRE_NETNS=1 $(GO) test -vet=off -shuffle=on -p 4 -timeout 20m -skip '^TestNeutron$$' ./...
 
 race: ## the same with the race detector, and those that need further programs
 	REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1 $(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m -skip '$(if $(WEFT_NIGHTLY),,$(UNRACED))' \
