@@ -51,10 +51,11 @@ func (t *Tables) Close() {
 
 // Ensure creates or repairs the forwarding and neighbor entries of s. Their links must exist.
 func (t *Tables) Ensure(ctx context.Context, s datapath.State, d *datapath.Done) error {
-	if err := t.ensureForwards(ctx, s.Forwards, d); err != nil {
+	err := t.forwards().ensure(ctx, t, s.Forwards, &d.Made.Forwards, func(link string, n int) { d.Say("vxlan %s: %d forwarding entries", link, n) })
+	if err != nil {
 		return err
 	}
-	return t.ensureNeighbors(ctx, s.Neighbors, d)
+	return t.neighbors().ensure(ctx, t, s.Neighbors, &d.Made.Neighbors, func(link string, n int) { d.Say("bridge %s: %d neighbors", link, n) })
 }
 
 // Remove deletes the entries of s, except those that the kernel deletes with a link of s.
@@ -174,31 +175,17 @@ func byLink[T any](list []T, link func(T) string) [][]T {
 	return out
 }
 
-func (t *Tables) ensureForwards(ctx context.Context, all []datapath.Forward, d *datapath.Done) error {
-	how := t.forwards()
+// ensure creates or repairs entries link by link, and adds the new ones to made. say reports how
+// many it has changed on a link.
+func (how entries[T]) ensure(ctx context.Context, t *Tables, all []T, made *[]T, say func(link string, n int)) error {
 	for _, list := range byLink(all, how.link) {
-		made, repaired, err := ensureEntries(ctx, t, how, list)
-		d.Made.Forwards = append(d.Made.Forwards, made...)
+		fresh, repaired, err := ensureEntries(ctx, t, how, list)
+		*made = append(*made, fresh...)
 		if err != nil {
 			return err
 		}
-		if n := len(made) + repaired; n > 0 {
-			d.Say("vxlan %s: %d forwarding entries", list[0].Link, n)
-		}
-	}
-	return nil
-}
-
-func (t *Tables) ensureNeighbors(ctx context.Context, all []datapath.Neighbor, d *datapath.Done) error {
-	how := t.neighbors()
-	for _, list := range byLink(all, how.link) {
-		made, repaired, err := ensureEntries(ctx, t, how, list)
-		d.Made.Neighbors = append(d.Made.Neighbors, made...)
-		if err != nil {
-			return err
-		}
-		if n := len(made) + repaired; n > 0 {
-			d.Say("bridge %s: %d neighbors", list[0].Link, n)
+		if n := len(fresh) + repaired; n > 0 {
+			say(how.link(list[0]), n)
 		}
 	}
 	return nil

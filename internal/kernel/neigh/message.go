@@ -55,22 +55,8 @@ func (t *Tables) read(ctx context.Context, family byte, link string) ([]neigh, e
 		req := nl.NewNetlinkRequest(unix.RTM_GETNEIGH, unix.NLM_F_DUMP)
 		req.AddData(&netlink.Ndmsg{Family: family})
 		req.AddData(nl.NewRtAttr(unix.NDA_IFINDEX, nl.Uint32Attr(uint32(index))))
-		return t.query(req)
+		return rtsock.Query(t.dumps, req, unix.RTM_NEWNEIGH, parseNeigh)
 	})
-}
-
-func (t *Tables) query(req *nl.NetlinkRequest) ([]neigh, error) {
-	msgs, err := t.dumps.Execute(req, unix.RTM_NEWNEIGH)
-	if err != nil {
-		return nil, err
-	}
-	list := make([]neigh, len(msgs))
-	for i, msg := range msgs {
-		if list[i], err = parseNeigh(msg); err != nil {
-			return nil, err
-		}
-	}
-	return list, nil
 }
 
 // parseNeigh parses an RTM_NEWNEIGH message without its netlink header.
@@ -110,7 +96,7 @@ func (t *Tables) Hear(index int, a netip.Addr, mac datapath.MAC) error {
 	query := nl.NewNetlinkRequest(unix.RTM_GETNEIGH, 0)
 	query.AddData(&netlink.Ndmsg{Family: n.family, Index: uint32(index)})
 	query.AddData(nl.NewRtAttr(unix.NDA_DST, a.AsSlice()))
-	have, err := t.query(query)
+	have, err := rtsock.Query(t.dumps, query, unix.RTM_NEWNEIGH, parseNeigh)
 	if errors.Is(err, unix.ENOENT) || err == nil && (len(have) == 0 || have[0].mac == mac || have[0].state&(unix.NUD_PERMANENT|unix.NUD_NOARP) != 0) {
 		return nil
 	}

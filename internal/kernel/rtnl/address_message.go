@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -27,24 +28,11 @@ func (c *conn) addresses(index int) ([]Address, error) {
 	head := nl.NewIfAddrmsg(unix.AF_UNSPEC)
 	head.Index = uint32(index)
 	req.AddData(head)
-	msgs, err := c.Execute(req, unix.RTM_NEWADDR)
+	list, err := rtsock.Query(c.Socket, req, unix.RTM_NEWADDR, parseAddress)
 	if errors.Is(err, unix.ENODEV) {
 		return nil, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	list := make([]Address, 0, len(msgs))
-	for _, msg := range msgs {
-		a, err := parseAddress(msg)
-		if err != nil {
-			return nil, err
-		}
-		if a.IsValid() {
-			list = append(list, a)
-		}
-	}
-	return list, nil
+	return slices.DeleteFunc(list, func(a Address) bool { return !a.IsValid() }), err
 }
 
 // parseAddress parses an RTM_NEWADDR message without its netlink header. The Address is invalid unless it is an IP

@@ -111,27 +111,13 @@ func (c *conn) look(name string, index int, by ...*nl.RtAttr) (Link, error) {
 
 // list returns all links of the namespace.
 func (c *conn) list(ctx context.Context) ([]Link, error) {
-	return rtsock.Dump(ctx, func() ([]Link, error) { return c.listOnce() })
+	return rtsock.Dump(ctx, c.listOnce)
 }
 
 func (c *conn) listOnce() ([]Link, error) {
 	req := c.request(unix.RTM_GETLINK, unix.NLM_F_DUMP, linkInfo(0, false))
 	req.AddData(nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(skipStatistics)))
-	// Read all messages before parsing: a delay between reads increases the chance that a
-	// change interrupts the dump.
-	msgs, err := c.Execute(req, unix.RTM_NEWLINK)
-	if err != nil {
-		return nil, err
-	}
-	links := make([]Link, 0, len(msgs))
-	for _, msg := range msgs {
-		l, err := c.parse(msg)
-		if err != nil {
-			return nil, err
-		}
-		links = append(links, l)
-	}
-	return links, nil
+	return rtsock.Query(c.Socket, req, unix.RTM_NEWLINK, c.parse)
 }
 
 // create creates one of weft's links in one message. data has the settings of its kind: the other

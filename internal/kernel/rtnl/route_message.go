@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -47,21 +48,8 @@ func (c *conn) routes(table uint32, protocol byte) ([]RouteEntry, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
 	req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Protocol: protocol}})
 	req.AddData(nl.NewRtAttr(unix.RTA_TABLE, nl.Uint32Attr(table)))
-	msgs, err := c.Execute(req, unix.RTM_NEWROUTE)
-	if err != nil {
-		return nil, err
-	}
-	list := make([]RouteEntry, 0, len(msgs))
-	for _, msg := range msgs {
-		r, err := parseRoute(msg)
-		if err != nil {
-			return nil, err
-		}
-		if r.To.IsValid() {
-			list = append(list, r)
-		}
-	}
-	return list, nil
+	list, err := rtsock.Query(c.Socket, req, unix.RTM_NEWROUTE, parseRoute)
+	return slices.DeleteFunc(list, func(r RouteEntry) bool { return !r.To.IsValid() }), err
 }
 
 // parseRoute parses an RTM_NEWROUTE message without its netlink header. To is invalid unless it is an IP route: the

@@ -95,3 +95,19 @@ func EachAttr(b []byte, f func(kind uint16, data []byte) error) error {
 	}
 	return nil
 }
+
+// Query sends a request and parses the answers of one type. It reads all of them first: a delay
+// between reads increases the chance that a change interrupts a dump.
+func Query[T any](s *Socket, req *nl.NetlinkRequest, answers uint16, parse func([]byte) (T, error)) ([]T, error) {
+	msgs, err := s.Execute(req, answers)
+	if err != nil {
+		return nil, err
+	}
+	list := make([]T, len(msgs))
+	for i, msg := range msgs {
+		if list[i], err = parse(msg); err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}
