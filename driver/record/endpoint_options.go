@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/plugin"
@@ -38,7 +39,7 @@ type endpointOption struct {
 // endpointOptions has the remaining endpoint options, by name.
 var endpointOptions = map[string]endpointOption{
 	"affinity":          {overlayOnly, setAffinity},
-	"group":             {switched, setEndpointGroups},
+	"group":             {switched, setParsed(func(o *EndpointOptions) *[]string { return &o.Groups }, policy.ParseGroups)},
 	"ip":                {overlayOnly, setOwnAddress},
 	"vip":               {overlayOnly, setSharedAddress},
 	"rate_in":           {switched, ofEndpoint(setRateIn)},
@@ -49,7 +50,7 @@ var endpointOptions = map[string]endpointOption{
 	"allowed_addresses": {switched, setAllowed},
 	"antispoof":         {switched, setEndpointAntispoof},
 	"vlan":              {bridgeOnly, func(o *EndpointOptions, v string) error { return setVLAN(&o.VLAN, v) }},
-	"mac":               {nil, setMAC},
+	"mac":               {nil, setParsed(func(o *EndpointOptions) *datapath.MAC { return &o.MAC }, ParseMAC)},
 }
 
 // EndpointOptions are a user's --driver-opt for one endpoint.
@@ -130,10 +131,7 @@ func unknownEndpointOption(mode, key string) error {
 		}
 	}
 	slices.Sort(own)
-	has := "mode " + mode + " has none of its own"
-	if len(own) > 0 {
-		has = "mode " + mode + " has " + strings.Join(own, ", ")
-	}
+	has := "mode " + mode + " has " + strings.Join(own, ", ")
 	return fmt.Errorf("endpoint option %q is not known; %s%s. Valid are %s for the interface's name, and for a DHCP server %s; options of a network belong to docker network create -o",
 		Clip(key), suggestion(plugin.Nearest(key, slices.Concat(dhcpOptionNames, own))), has, plugin.OptionIfName, strings.Join(dhcpOptionNames, ", "))
 }

@@ -212,7 +212,7 @@ var options = map[string]option{
 	"mtu":                            {set: setMTU},
 	"com.docker.network.driver.mtu":  {set: setMTU},
 	"egress":                         {set: setEgress},
-	"routes":                         {set: setRoutes},
+	"routes":                         {set: setParsed(func(s *settings) *[]Route { return &s.Routes }, parseRoutes)},
 	"com.docker.network.internal":    {set: setBool(func(s *settings) *bool { return &s.internal })},
 	"com.docker.network.enable_ipv4": {}, // follows from the subnets
 	"com.docker.network.enable_ipv6": {},
@@ -264,7 +264,7 @@ var options = map[string]option{
 	OptionVNI:      {overlayOnly, setVNI},
 	"com.docker.network.driver.overlay.vxlanid_list": {overlayOnly, setVNI},
 	"port":           {overlayOnly, setTunnelPort},
-	"egress_allow":   {oneLink, setEgressAllow},
+	"egress_allow":   {oneLink, setParsed(func(s *settings) *allowlist.List { return &s.EgressAllow }, allowlist.Parse)},
 	"publish":        {overlayOnly, setChoice(func(s *settings) *Publish { return &s.Publish }, PublishHost, PublishAll)},
 	OptionEncrypted:  {overlayOnly, setEncrypted},
 	"dns":            {oneLink, setDNS},
@@ -276,11 +276,11 @@ var options = map[string]option{
 		s.NoProbe = !on
 		return err
 	}},
-	"policy":        {nil, setPolicy}, // in all modes, so that the driver gives the reason
-	"allow":         {nil, setRules(func(s *settings) *[]policy.Rule { return &s.Policy.Allow })},
-	"deny":          {nil, setRules(func(s *settings) *[]policy.Rule { return &s.Policy.Deny })},
-	"egress_policy": {nil, setEgressPolicy},
-	"group":         {nil, setGroups},
+	"policy":        {nil, setParsed(func(s *settings) *bool { return &s.Policy.Closed }, policy.ParseDefault)}, // in all modes, so that the driver gives the reason
+	"allow":         {nil, setParsed(func(s *settings) *[]policy.Rule { return &s.Policy.Allow }, policy.ParseRules)},
+	"deny":          {nil, setParsed(func(s *settings) *[]policy.Rule { return &s.Policy.Deny }, policy.ParseRules)},
+	"egress_policy": {nil, setParsed(func(s *settings) *policy.Egress { return &s.Policy.Egress }, policy.ParseEgress)},
+	"group":         {nil, setParsed(func(s *settings) *[]string { return &s.Groups }, policy.ParseGroups)},
 	"rate_in":       {switched, ofNetwork(setRateIn)},
 	"rate_out":      {switched, ofNetwork(setRateOut)},
 	"burst":         {switched, ofNetwork(setBurst)},

@@ -31,11 +31,6 @@ func ParseMAC(text string) (datapath.MAC, error) {
 	return datapath.MAC(hw), nil
 }
 
-func setMAC(o *EndpointOptions, v string) (err error) {
-	o.MAC, err = ParseMAC(v)
-	return err
-}
-
 func setEndpointAntispoof(o *EndpointOptions, v string) error {
 	on, err := parseBool(v)
 	o.Sender.Any = !on

@@ -44,20 +44,11 @@ func ofEndpoint(set func(*Rates, string) error) func(*EndpointOptions, string) e
 	return func(e *EndpointOptions, v string) error { return set(&e.Rates, v) }
 }
 
-func setRateIn(r *Rates, v string) (err error) {
-	r.In, err = parseRate(v)
-	return err
-}
-
-func setRateOut(r *Rates, v string) (err error) {
-	r.Out, err = parseRate(v)
-	return err
-}
-
-func setBurst(r *Rates, v string) (err error) {
-	r.Burst, err = parseBurst(v)
-	return err
-}
+var (
+	setRateIn  = setParsed(func(r *Rates) *uint64 { return &r.In }, parseRate)
+	setRateOut = setParsed(func(r *Rates) *uint64 { return &r.Out }, parseRate)
+	setBurst   = setParsed(func(r *Rates) *uint32 { return &r.Burst }, parseBurst)
+)
 
 func setDSCP(r *Rates, v string) (err error) {
 	r.DSCP, err = parseDSCP(v)

@@ -7,11 +7,6 @@ import (
 	"strings"
 )
 
-func setRoutes(s *settings, v string) (err error) {
-	s.Routes, err = parseRoutes(v)
-	return err
-}
-
 // parseRoutes reads "10.0.0.0/8 via 10.1.0.254, ...".
 func parseRoutes(v string) ([]Route, error) {
 	var routes []Route

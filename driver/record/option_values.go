@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/weftnet/weft/internal/allowlist"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -32,11 +31,16 @@ func setMasquerade(s *settings, v string) error {
 	return err
 }
 
-func setBool(field func(*settings) *bool) func(*settings, string) error {
-	return func(s *settings, v string) (err error) {
-		*field(s), err = parseBool(v)
+// setParsed returns a setter that stores in a field what parse makes of the option's value.
+func setParsed[S, T any](field func(*S) *T, parse func(string) (T, error)) func(*S, string) error {
+	return func(s *S, v string) (err error) {
+		*field(s), err = parse(v)
 		return err
 	}
+}
+
+func setBool(field func(*settings) *bool) func(*settings, string) error {
+	return setParsed(field, parseBool)
 }
 
 func parseBool(v string) (bool, error) {
@@ -104,11 +108,6 @@ func checkLinkName(name string, most int) error {
 // Clip shortens user input for an error message and keeps it on one line.
 func Clip(s string) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(s[:min(len(s), 80)], "\n", " "), "?")
-}
-
-func setEgressAllow(s *settings, v string) (err error) {
-	s.EgressAllow, err = allowlist.Parse(v)
-	return err
 }
 
 // parseVLANs reads at most most VLANs, and sorts them. A plus separates them too, because --network splits at commas.
