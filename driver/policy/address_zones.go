@@ -23,15 +23,10 @@ var everywhere = prefixes("0.0.0.0/0", "::/0")
 // disjoint, so a zone consists of subnets minus the nested subnets that the rules treat differently.
 func zones(p Policy) []zone {
 	var named []netip.Prefix
-	byKind := p.Leaving() == EgressInternet || p.Leaving() == EgressLAN
-	for _, r := range slices.Concat(p.Allow, p.Deny) {
-		for _, x := range slices.Concat(r.From, r.To) {
-			byKind = byKind || x.Kind == KindInternet || x.Kind == KindLAN
-			if x.Kind == KindNet {
-				named = append(named, x.Net)
-			}
-		}
+	for _, x := range p.peers(KindNet) {
+		named = append(named, x.Net)
 	}
+	byKind := p.Leaving() == EgressInternet || p.Leaving() == EgressLAN || len(p.peers(KindInternet, KindLAN)) > 0
 	nets := slices.Concat(everywhere, named)
 	if byKind {
 		nets = append(nets, privateNets...)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -18,7 +19,7 @@ func (r Rule) String() string {
 			s.WriteString("," + p.numbers())
 			continue
 		}
-		s.WriteString(" " + p.protocol())
+		s.WriteString(" " + ProtocolName(p.Proto))
 		if p.First > 0 {
 			s.WriteString(" " + p.numbers())
 		}
@@ -26,11 +27,12 @@ func (r Rule) String() string {
 	return s.String()
 }
 
-func (x Ports) protocol() string {
-	if x.Proto == ICMP {
+// ProtocolName returns the word for a protocol in rules.
+func ProtocolName(p datapath.Proto) string {
+	if p == ICMP {
 		return "icmp"
 	}
-	return x.Proto.String()
+	return p.String()
 }
 
 func (x Ports) numbers() string {

@@ -20,12 +20,8 @@ func (p Policy) checkSize() error {
 		return fmt.Errorf("rules name %d groups; use at most %d, or * for all", len(groups), maxNamed)
 	}
 	nets := map[Peer]int{} // with those inside: each has a class of its own
-	for _, r := range rules {
-		for _, x := range slices.Concat(r.From, r.To) {
-			if x.Kind == KindNet {
-				nets[x] = 0
-			}
-		}
+	for _, x := range p.peers(KindNet) {
+		nets[x] = 0
 	}
 	if len(nets) > maxNets {
 		return fmt.Errorf("rules name %d subnets; use at most %d, or larger ones", len(nets), maxNets)

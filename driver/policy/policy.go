@@ -197,15 +197,27 @@ func (p Peer) covers(x Party) bool {
 }
 
 // Groups returns the groups that the rules name, sorted.
-func (p Policy) Groups() []string {
-	var out []string
-	for _, r := range slices.Concat(p.Allow, p.Deny) {
-		for _, x := range slices.Concat(r.From, r.To) {
-			if x.Kind == KindGroup {
-				out = append(out, x.Group)
-			}
-		}
+func (p Policy) Groups() (list []string) {
+	for _, x := range p.peers(KindGroup) {
+		list = append(list, x.Group)
 	}
-	slices.Sort(out)
-	return slices.Compact(out)
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// Subnets returns the subnets that the rules name, sorted.
+func (p Policy) Subnets() (list []netip.Prefix) {
+	for _, x := range p.peers(KindNet) {
+		list = append(list, x.Net)
+	}
+	slices.SortFunc(list, netip.Prefix.Compare)
+	return slices.Compact(list)
+}
+
+// peers returns the peers of some kinds, from both sides of all rules.
+func (p Policy) peers(kinds ...Kind) (list []Peer) {
+	for _, r := range slices.Concat(p.Allow, p.Deny) {
+		list = append(list, slices.Concat(r.From, r.To)...)
+	}
+	return slices.DeleteFunc(list, func(x Peer) bool { return !slices.Contains(kinds, x.Kind) })
 }

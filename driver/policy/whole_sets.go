@@ -28,16 +28,8 @@ func (p Policy) EveryMember() []Party {
 // EveryAddress returns parties that stand for all addresses of a subnet: the first one, and each at which a decision
 // can change.
 func (p Policy) EveryAddress(subnet netip.Prefix) []Party {
-	nets := slices.Clone(privateNets)
-	for _, r := range slices.Concat(p.Allow, p.Deny) {
-		for _, x := range slices.Concat(r.From, r.To) {
-			if x.Kind == KindNet {
-				nets = append(nets, x.Net)
-			}
-		}
-	}
 	addrs := []netip.Addr{subnet.Masked().Addr()}
-	for _, n := range nets {
+	for _, n := range slices.Concat(privateNets, p.Subnets()) {
 		addrs = append(addrs, n.Addr(), netipx.PrefixLastIP(n).Next())
 	}
 	slices.SortFunc(addrs, netip.Addr.Compare)

@@ -36,7 +36,7 @@ func ParsePorts(words []string) (proto datapath.Proto, port uint16, err error) {
 		return policy.ICMP, 0, nil
 	}
 	for _, p := range protocols {
-		if protocol(p) == strings.ToLower(words[0]) {
+		if policy.ProtocolName(p) == strings.ToLower(words[0]) {
 			proto = p
 		}
 	}

@@ -106,7 +106,7 @@ func (n Network) parties(p policy.Policy) []party {
 		all = append(all, x)
 	}
 	all = append(all, party{"host", policy.Party{Host: true}}, party{"lan", policy.Party{Addr: sampleAddr(p, true)}}, party{"internet", policy.Party{Addr: sampleAddr(p, false)}})
-	for _, s := range subnets(p) {
+	for _, s := range p.Subnets() {
 		all = append(all, party{s.String(), policy.Party{Addr: s.Addr()}})
 	}
 	return all
@@ -120,22 +120,9 @@ func (n Network) Empty() ([]string, error) {
 	}), err
 }
 
-// subnets returns the subnets that rules name.
-func subnets(p policy.Policy) (list []netip.Prefix) {
-	for _, r := range slices.Concat(p.Allow, p.Deny) {
-		for _, x := range slices.Concat(r.From, r.To) {
-			if x.Kind == policy.KindNet {
-				list = append(list, x.Net)
-			}
-		}
-	}
-	slices.SortFunc(list, netip.Prefix.Compare)
-	return slices.Compact(list)
-}
-
 // sampleAddr returns a private or a public address that is in no subnet that rules name, if there is one.
 func sampleAddr(p policy.Policy, private bool) netip.Addr {
-	first, named := netip.MustParseAddr("8.8.8.8"), subnets(p)
+	first, named := netip.MustParseAddr("8.8.8.8"), p.Subnets()
 	list := []string{"8.8.8.8", "1.1.1.1", "9.9.9.9", "2620:fe::fe"}
 	if private {
 		first, list = netip.MustParseAddr("192.168.1.1"), []string{"192.168.1.1", "10.0.0.1", "172.16.0.1", "fd00::1"}
@@ -162,7 +149,7 @@ func may(p policy.Policy, from, to policy.Party) string {
 	var but []string // the exceptions
 	for _, proto := range protocols {
 		if ports, ok := differing(p, from, to, proto, rest); ok {
-			but = append(but, strings.TrimSpace(protocol(proto)+" "+ports))
+			but = append(but, strings.TrimSpace(policy.ProtocolName(proto)+" "+ports))
 		}
 	}
 	text := strings.Join(but, " ")
@@ -173,13 +160,6 @@ func may(p policy.Policy, from, to policy.Party) string {
 		return "all but " + text
 	}
 	return cmp.Or(text, "none")
-}
-
-func protocol(p datapath.Proto) string {
-	if p == policy.ICMP {
-		return "icmp"
-	}
-	return p.String()
 }
 
 // about returns the rules that cover both parties.
