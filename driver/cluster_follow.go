@@ -78,15 +78,11 @@ func (d *Driver) FollowSome(ctx context.Context, vni uint32, now, gone datapath.
 
 // changeRemote changes entries for other hosts in the kernel.
 func (d *Driver) changeRemote(ctx context.Context, n *network, add, drop datapath.State) error {
-	if !add.Empty() {
-		if _, err := d.kernel.Ensure(ctx, add); err != nil {
-			return fmt.Errorf("network %s: add entries for other hosts: %w", record.Short(n.rec.ID), err)
-		}
+	if err := d.ensureAny(ctx, add); err != nil {
+		return fmt.Errorf("network %s: add entries for other hosts: %w", record.Short(n.rec.ID), err)
 	}
-	if !drop.Empty() {
-		if err := d.kernel.Remove(ctx, drop); err != nil {
-			return fmt.Errorf("network %s: remove entries for other hosts: %w", record.Short(n.rec.ID), err)
-		}
+	if err := d.removeAny(ctx, drop); err != nil {
+		return fmt.Errorf("network %s: remove entries for other hosts: %w", record.Short(n.rec.ID), err)
 	}
 	return nil
 }
@@ -131,9 +127,5 @@ func (d *Driver) restoreSharedElements(ctx context.Context, gone *network, dropp
 	wanted := d.membersLocked(gone)
 	d.mu.Unlock()
 	again := datapath.State{Elements: filter(wanted, func(e datapath.Element) bool { return slices.Contains(dropped.Elements, e) })}
-	if again.Empty() {
-		return nil
-	}
-	_, err := d.kernel.Ensure(ctx, again)
-	return err
+	return d.ensureAny(ctx, again)
 }

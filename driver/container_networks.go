@@ -139,17 +139,11 @@ func (d *Driver) updateFromSiblings(ctx context.Context, n *network, e *endpoint
 	d.mu.Unlock()
 	// An interval set accepts no overlaps: remove first, then add.
 	dropped := datapath.State{Elements: before}.Without(datapath.State{Elements: after})
-	if !dropped.Empty() {
-		if err := d.kernel.Remove(ctx, dropped); err != nil {
-			return err
-		}
+	if err := d.removeAny(ctx, dropped); err != nil {
+		return err
 	}
 	fresh := datapath.State{Elements: after}.Without(datapath.State{Elements: before})
-	if fresh.Empty() {
-		return nil
-	}
-	_, err := d.kernel.Ensure(ctx, fresh)
-	return err
+	return d.ensureAny(ctx, fresh)
 }
 
 // updateAllSiblings calls updateSiblings for every sandbox. It covers endpoints that were removed without a call of

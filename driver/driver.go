@@ -325,3 +325,19 @@ func put(ctx context.Context, s records, key string, v any) error {
 	}
 	return s.Set(ctx, key, value)
 }
+
+// ensureAny creates or repairs the objects of s. If there are none, it does not call the kernel.
+func (d *Driver) ensureAny(ctx context.Context, s datapath.State) (err error) {
+	if !s.Empty() {
+		_, err = d.kernel.Ensure(ctx, s)
+	}
+	return err
+}
+
+// removeAny removes the objects of s. If there are none, it does not call the kernel.
+func (d *Driver) removeAny(ctx context.Context, s datapath.State) error {
+	if s.Empty() {
+		return nil
+	}
+	return d.kernel.Remove(ctx, s)
+}

@@ -194,9 +194,7 @@ func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endp
 		}
 		return err
 	}
-	if n.traits.Spans {
-		d.advertiseEndpoint(n, e)
-	}
+	d.advertiseEndpoint(n, e)
 	d.reportAddresses(n.rec, e.rec)
 	return nil
 }

@@ -160,15 +160,11 @@ func (d *Driver) leave(ctx context.Context, n *network, e *endpoint) error {
 	}
 	all := d.endpointState(n, e)
 	stay := stateAfterLeave(all)
-	if more := stay.Minus(all); !more.Empty() {
-		if _, err := d.kernel.Ensure(ctx, more); err != nil {
-			return err
-		}
+	if err := d.ensureAny(ctx, stay.Minus(all)); err != nil {
+		return err
 	}
-	if rest := all.Without(stay); !rest.Empty() {
-		if err := d.kernel.Remove(ctx, rest); err != nil {
-			return err
-		}
+	if err := d.removeAny(ctx, all.Without(stay)); err != nil {
+		return err
 	}
 	rec := e.rec
 	rec.Left, rec.Programmed, rec.Ports = true, false, nil

@@ -22,10 +22,8 @@ func (d *Driver) chooseMAC(n *network, rec record.Endpoint) (_ datapath.MAC, fro
 		return e.rec.MAC, false
 	}
 	for _, rec.MAC = range record.EndpointMACs(rec.ID, rec.Addrs) {
-		if n.traits.Spans {
-			if _, taken := d.remoteMACHolder(n, rec); taken {
-				continue
-			}
+		if _, taken := d.remoteMACHolder(n, rec); taken {
+			continue
 		}
 		// An endpoint that has the IP address too does not count: addEndpoint evicts it, or fails.
 		if e := cmp.Or(n.holder(rec), d.holderOnSameLAN(n, rec)); e == nil || e.rec.Shares(rec) {

@@ -144,10 +144,7 @@ func (d *Driver) updateEndpoint(ctx context.Context, n *network, e *endpoint, re
 		_, restore := d.kernel.Ensure(ctx, datapath.State{Veths: before.Veths})
 		return join(err, undo, restore, d.commitEndpoint(ctx, e, old))
 	}
-	if dropped := before.Without(after); !dropped.Empty() {
-		return d.kernel.Remove(ctx, dropped)
-	}
-	return nil
+	return d.removeAny(ctx, before.Without(after))
 }
 
 // holderOn returns the endpoint that has an exclusive name or address on a LAN, or nil. d.mu is held.

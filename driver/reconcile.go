@@ -177,10 +177,7 @@ func (p *pass) markLinkLost(w wanted) {
 // ensure adds missing objects in one call. If that fails, it adds each network, endpoint and
 // published port separately, so that only the failing ones are left out.
 func (p *pass) ensure(ctx context.Context, missing []wanted) (err error) {
-	var all datapath.State
-	for _, w := range missing {
-		all.Add(w.state)
-	}
+	all := objectsOf(missing)
 	if all.Empty() {
 		return nil
 	}

@@ -59,6 +59,14 @@ func (d *Driver) wanted() []wanted {
 	return append(nets, eps...)
 }
 
+// objectsOf returns the objects of all parts together.
+func objectsOf(parts []wanted) (all datapath.State) {
+	for _, w := range parts {
+		all.Add(w.state)
+	}
+	return all
+}
+
 // forwards reports for which families a container needs forwarding.
 func (d *Driver) forwards() (v4, v6 bool) {
 	for _, w := range d.wanted() {
@@ -77,10 +85,7 @@ type difference struct {
 
 // compare compares the kernel's state with the wanted one.
 func (p *pass) compare(have datapath.State, want []wanted) difference {
-	var all datapath.State
-	for _, w := range want {
-		all.Add(w.state)
-	}
+	all := objectsOf(want)
 	if p.starting {
 		all.Forward4, all.Forward6 = false, false
 	}

@@ -3,6 +3,8 @@ package driver
 import (
 	"context"
 	"time"
+
+	"github.com/weftnet/weft/internal/loops"
 )
 
 const (
@@ -35,10 +37,8 @@ func (d *Driver) Run(ctx context.Context) error {
 			if time.Since(before) > 10*maxWait {
 				wait = minWait
 			}
-			select {
-			case <-ctx.Done():
+			if !loops.Sleep(ctx, wait) {
 				return nil
-			case <-time.After(wait):
 			}
 			wait, before = min(2*wait, maxWait), time.Now()
 		}

@@ -21,11 +21,7 @@ func (d *Driver) Recover(ctx context.Context) error {
 		return err
 	}
 	d.advertiseAll()
-	var all datapath.State
-	for _, w := range d.wanted() {
-		all.Add(w.state)
-	}
-	if err := d.kernel.Renew(ctx, all); err != nil {
+	if err := d.kernel.Renew(ctx, objectsOf(d.wanted())); err != nil {
 		return err
 	}
 	_, err := d.reconcile(ctx, true)

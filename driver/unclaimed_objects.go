@@ -123,11 +123,7 @@ func (d *Driver) dropUnclaimed(ctx context.Context, links ...string) error {
 
 // unneeded returns the objects of s that no record needs.
 func (d *Driver) unneeded(s datapath.State) datapath.State {
-	var all datapath.State
-	for _, w := range d.wanted() {
-		all.Add(w.state)
-	}
-	return s.Without(all)
+	return s.Without(objectsOf(d.wanted()))
 }
 
 // commonLocked returns the objects of s that belong to no single network and that containers

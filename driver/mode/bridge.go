@@ -113,13 +113,7 @@ func checkExisting(n record.Network) error {
 
 // link returns the name of the network's bridge.
 func (Bridge) link(n record.Network) string {
-	switch o := n.Options; {
-	case o.Bridge != "":
-		return o.Bridge
-	case o.BridgeName != "":
-		return o.BridgeName
-	}
-	return record.BridgeName(n.ID)
+	return cmp.Or(n.Options.Bridge, n.Options.BridgeName, record.BridgeName(n.ID))
 }
 
 // Network implements Backend.

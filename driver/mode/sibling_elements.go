@@ -1,6 +1,7 @@
 package mode
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -33,12 +34,7 @@ func ReplyViaHost(e record.Endpoint, lans []netip.Prefix) (list []datapath.Eleme
 
 // Widest returns the prefixes without those inside others, the widest first.
 func Widest(all []netip.Prefix) (list []netip.Prefix) {
-	slices.SortFunc(all, func(a, b netip.Prefix) int {
-		if a.Bits() != b.Bits() {
-			return a.Bits() - b.Bits()
-		}
-		return a.Addr().Compare(b.Addr())
-	})
+	slices.SortFunc(all, func(a, b netip.Prefix) int { return cmp.Or(a.Bits()-b.Bits(), a.Addr().Compare(b.Addr())) })
 	for _, p := range all {
 		if !slices.ContainsFunc(list, p.Overlaps) {
 			list = append(list, p)
