@@ -27,20 +27,6 @@ func (i *IPAM) await(p *pool, r addressRequest, a netip.Addr) {
 	}
 }
 
-// releaseUnusedLoop frees addresses whose endpoint was never created, until ctx ends.
-func (i *IPAM) releaseUnusedLoop(ctx context.Context) error {
-	tick := time.NewTicker(awaitEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			i.releaseOverdue(ctx)
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
 // releaseOverdue frees the addresses that were awaited long enough and had no endpoint in two checks in
 // a row. After one check only, the engine may be about to release the address, which must not
 // belong to somebody else by then.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"time"
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/book"
@@ -53,11 +52,8 @@ func (d dividedSpace) take(ctx context.Context, p *pool, r addressRequest) (a ne
 	}
 	var refused error
 	r.relist = func(ctx context.Context, p *pool) error {
-		if end, ok := ctx.Deadline(); ok { // if hosts hang, leave time to record a kept address
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithDeadline(ctx, end.Add(-time.Second))
-			defer cancel()
-		}
+		ctx, cancel := beforeAnswer(ctx) // if hosts hang, leave time to record a kept address
+		defer cancel()
 		refused = p.blocks.More(ctx, r.id.Sub, false)
 		return nil // there may still be addresses that are kept for a name
 	}

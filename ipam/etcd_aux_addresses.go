@@ -60,20 +60,11 @@ func (c sharedSpace) claimAuxiliary(ctx context.Context, p *pool, r addressReque
 	}
 }
 
-// markAuxiliary marks this host's claims to auxiliary addresses, until ctx ends. A request for one looks like a request
-// for a container on another driver's network, so this has to wait until the network exists.
-func (i *IPAM) markAuxiliary(ctx context.Context) error {
-	tick := time.NewTicker(retryEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			for _, p := range i.poolsWhere(space.Pool.Shared) {
-				i.markAwaited(ctx, p)
-			}
-		case <-ctx.Done():
-			return nil
-		}
+// markAuxiliary marks this host's claims to auxiliary addresses. A request for one looks like a request for a container
+// on another driver's network, so this has to wait until the network exists.
+func (i *IPAM) markAuxiliary(ctx context.Context) {
+	for _, p := range i.poolsWhere(space.Pool.Shared) {
+		i.markAwaited(ctx, p)
 	}
 }
 

@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"context"
+	"time"
 )
 
 // Loops returns the loops that run as long as the process, until their context ends. They retry
@@ -15,7 +16,7 @@ func (i *IPAM) Loops() map[string]func(context.Context) error {
 		"releasing leases":                      i.clean(atServer),
 		"updating address servers":              i.stocks.Run,
 		"extending leases":                      i.extend,
-		"freeing addresses without a user":      i.releaseUnusedLoop,
+		"freeing addresses without a user":      periodic(awaitEvery, i.releaseOverdue),
 		"writing the history of addresses":      i.writeHistory,
 		"recording the addresses released last": i.recordShutdown,
 	}
@@ -24,7 +25,21 @@ func (i *IPAM) Loops() map[string]func(context.Context) error {
 	}
 	if i.feed != nil {
 		all["following the address spaces of the cluster"] = i.follow
-		all["marking auxiliary addresses"] = i.markAuxiliary
+		all["marking auxiliary addresses"] = periodic(retryEvery, i.markAuxiliary)
 	}
 	return all
+}
+
+// periodic returns a loop that calls f at an interval, until its context ends.
+func periodic(interval time.Duration, f func(context.Context)) func(context.Context) error {
+	return func(ctx context.Context) error {
+		for tick := time.Tick(interval); ; {
+			select {
+			case <-tick:
+				f(ctx)
+			case <-ctx.Done():
+				return nil
+			}
+		}
+	}
 }

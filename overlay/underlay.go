@@ -172,10 +172,8 @@ func (c *Cluster) watchUnderlay(ctx context.Context, f follower) error {
 			pause = min(2*pause, underlayInterval)
 		case <-c.c.Moved:
 			pause = settleTime
-			select {
-			case <-ctx.Done():
+			if !loops.Sleep(ctx, settleTime) {
 				return nil
-			case <-time.After(settleTime):
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package blocks
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -136,12 +137,7 @@ func (m Map) Of(host string) (list []netipx.IPRange) {
 }
 
 // Name returns the name of a host, or its ID.
-func (m Map) Name(host string) string {
-	if name := m.Names[host]; name != "" {
-		return name
-	}
-	return host
-}
+func (m Map) Name(host string) string { return cmp.Or(m.Names[host], host) }
 
 // Merge combines two maps; for each address, the higher version wins. It returns [ErrOther] for a map of another space,
 // and another error if the result would be no valid map. m may be empty.

@@ -43,21 +43,17 @@ func (h *History) Run(ctx context.Context, sweep func(context.Context)) error {
 		case <-ctx.Done():
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 			defer cancel()
-			return ignore(h.flush(last))
+			_ = h.flush(last) // an error at shutdown is discarded
+			return nil
 		case <-every.C:
 			due = true
 		case <-h.wake:
-			select { // collect more: requests wait for each commit
-			case <-time.After(historyLag):
-			case <-ctx.Done():
+			if !loops.Sleep(ctx, historyLag) { // collect more: requests wait for each commit
 				continue
 			}
 			if h.flush(ctx) != nil {
-				select { // the disk is full, or hangs
-				case <-time.After(retryEvery):
-				case <-ctx.Done():
-				}
-				h.Later(store.Batch{}) // try again
+				loops.Sleep(ctx, retryEvery) // the disk is full, or hangs
+				h.Later(store.Batch{})       // try again
 			}
 			h.mu.Lock()
 			due = h.count > maxTenures+maxTenures/10
@@ -65,9 +61,6 @@ func (h *History) Run(ctx context.Context, sweep func(context.Context)) error {
 		}
 	}
 }
-
-// ignore discards an error at shutdown.
-func ignore(error) error { return nil }
 
 // flush writes what is pending.
 func (h *History) flush(ctx context.Context) error {

@@ -1,6 +1,7 @@
 package options
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"net/netip"
@@ -78,10 +79,8 @@ var swarmPools4 = []Range{
 
 // ForSwarm adds the default IPv4 ranges of swarm networks if ranges has no IPv4 range.
 func ForSwarm(ranges []Range) []Range {
-	for _, r := range ranges {
-		if r.Prefix.Addr().Is4() {
-			return ranges
-		}
+	if slices.ContainsFunc(ranges, func(r Range) bool { return r.Prefix.Addr().Is4() }) {
+		return ranges
 	}
 	return append(ranges, swarmPools4...)
 }
@@ -102,10 +101,7 @@ func Choose(ranges []Range, bits int, avoid []netip.Prefix) (netip.Prefix, error
 	avoid = slices.SortedFunc(slices.Values(avoid), func(a, b netip.Prefix) int { return a.Addr().Compare(b.Addr()) })
 	var tried []string
 	for _, r := range ranges {
-		size := r.Size
-		if bits != 0 {
-			size = bits
-		}
+		size := cmp.Or(bits, r.Size)
 		if size < r.Prefix.Bits() {
 			continue
 		}

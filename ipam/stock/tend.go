@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/ipam/book"
 )
 
@@ -25,12 +26,7 @@ const (
 var errIdle = errors.New("nothing to do")
 
 // Changed makes Run look at the stocks.
-func (s *Stock) Changed() {
-	select {
-	case s.host.Wake <- struct{}{}:
-	default: // already awake
-	}
-}
+func (s *Stock) Changed() { loops.Wake(s.host.Wake) }
 
 // Run tends the stocks until ctx ends, each by itself, so that a server that hangs delays no other.
 func (h *Host) Run(ctx context.Context) error {
