@@ -14,8 +14,11 @@ const (
 	maxDeletions = 1024
 )
 
-// deletion is an endpoint that the engine has finished with.
-type deletion struct{ network, endpoint string }
+// deletion is an endpoint that the engine has finished with. By its turn, another one may have its ID.
+type deletion struct {
+	network, id string
+	endpoint    *endpoint
+}
 
 // deferDelete queues an endpoint that has left for Sweep, if Sweep is running: the container's interface is
 // back on the host and down, and the engine need not wait for its deletion. If the parent allows only
@@ -33,7 +36,7 @@ func (d *Driver) deferDelete(n *network, id string) bool {
 		return false
 	}
 	select {
-	case d.deletions <- deletion{n.rec.ID, id}:
+	case d.deletions <- deletion{n.rec.ID, id, e}:
 	default:
 		return false
 	}
@@ -78,13 +81,7 @@ func (d *Driver) deleteQueued(ctx context.Context, w deletion) {
 	if n == nil {
 		return
 	}
-	d.mu.Lock()
-	e := n.endpoints[w.endpoint]
-	d.mu.Unlock()
-	if e == nil {
-		return
-	}
-	if err := d.finishEndpoint(ctx, n, e); err != nil {
-		d.log.WithField("network", w.network).WithField("endpoint", w.endpoint).WithError(err).Warn("could not delete the endpoint yet")
+	if err := d.finishEndpoint(ctx, n, w.endpoint); err != nil {
+		d.log.WithField("network", w.network).WithField("endpoint", w.id).WithError(err).Warn("could not delete the endpoint yet")
 	}
 }

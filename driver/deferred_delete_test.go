@@ -1,0 +1,22 @@
+package driver
+
+import "testing"
+
+// TestLateDeletion: a queued deletion that comes after the endpoint was created again spares the new one.
+func TestLateDeletion(t *testing.T) {
+	r := newRig(t)
+	r.endSweep()
+	r.endSweep = func() {}
+	r.d.sweeping.Store(true) // the test takes the place of Sweep
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
+	r.must("Join", joinBody(net1, ep1))
+	r.must("Leave", ids(net1, ep1))
+	r.must("DeleteEndpoint", ids(net1, ep1))
+	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
+	if len(r.d.deletions) != 1 {
+		t.Fatalf("%d deletions are queued", len(r.d.deletions))
+	}
+	r.d.deleteQueued(t.Context(), <-r.d.deletions)
+	r.must("Join", joinBody(net1, ep1))
+}
