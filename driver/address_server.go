@@ -26,6 +26,7 @@ func (d *Driver) bindAddresses(ctx context.Context, r *endpointRequest) error {
 		}
 		return nil
 	}
+	chosenMAC := r.rec.MAC != (datapath.MAC{})
 	unlock, err := d.lockForEndpoint(r.n, r.rec)
 	if err != nil {
 		return err
@@ -42,7 +43,7 @@ func (d *Driver) bindAddresses(ctx context.Context, r *endpointRequest) error {
 	for i, a := range r.rec.Addrs {
 		s, _ := r.netRec.Subnet(a.Addr())
 		q.Subnet, q.Address = s.Pool, a.Addr()
-		labels, err := d.ipam.Bind(ctx, q)
+		labels, err := d.ipam.Bind(ctx, q, chosenMAC)
 		if err != nil {
 			return err
 		}

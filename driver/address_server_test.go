@@ -69,7 +69,12 @@ func TestAddressServer(t *testing.T) {
 	var addresses *ipam.IPAM
 	r := newRigWith(t, func(c *Config) {
 		c.Served = func(p netip.Prefix) bool { return addresses.StockOf(p, netip.Addr{}) != nil }
-		c.Bind = func(ctx context.Context, q ipamapi.Request) (map[string]string, error) { return addresses.Bind(ctx, q) }
+		c.Bind = func(ctx context.Context, q ipamapi.Request, chosenMAC bool) (map[string]string, error) {
+			return addresses.Bind(ctx, q, chosenMAC)
+		}
+		c.Assigned = func(lan string, p netip.Prefix, a netip.Addr, id string, mac datapath.MAC) {
+			addresses.Assigned(lan, p, a, id, mac)
+		}
 		c.MACOf = func(lan string, p netip.Prefix, a netip.Addr) (datapath.MAC, bool) { return addresses.MACOf(lan, p, a) }
 		c.SetContainerName = func(ctx context.Context, lan string, p netip.Prefix, a netip.Addr, name string) error {
 			return addresses.SetContainerName(ctx, lan, p, a, name)

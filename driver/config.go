@@ -127,7 +127,8 @@ type IPAM struct {
 	// Served reports whether an address server grants the addresses of a subnet; nil: none does. It does not block.
 	Served func(subnet netip.Prefix) bool
 	// Bind tells the address server, if there is one, who has an address of a subnet, and returns the labels.
-	Bind func(context.Context, ipamapi.Request) (map[string]string, error)
+	// chosenMAC means that the user gave the MAC address.
+	Bind func(ctx context.Context, q ipamapi.Request, chosenMAC bool) (map[string]string, error)
 	// Assigned passes on which endpoint has an address, and its MAC address unless that is
 	// zero. It does not block.
 	Assigned func(lan string, subnet netip.Prefix, a netip.Addr, endpointID string, mac datapath.MAC)

@@ -110,7 +110,7 @@ func (s *addressServer) kill() {
 // knows the server as name.
 func (s *addressServer) admit(tb testing.TB, e *engine, name string) (create string) {
 	tb.Helper()
-	files, create, _ := strings.Cut(strings.ReplaceAll(codeBlock(tb, "../docs/addresses.md", "ipam.token"), ipamName, name), "docker network create")
+	files, create, _ := strings.Cut(strings.NewReplacer(ipamName, name, "' weft)", "' "+e.plugin+")").Replace(codeBlock(tb, "../docs/addresses.md", "ipam.token")), "docker network create")
 	if _, err := e.asUser("bash", "-ec", fmt.Sprintf("docker() { command %s \"$@\"; }\ncd %s\n%s", strings.Join(e.client, " "), s.dir, files)); err != nil {
 		tb.Fatal(err)
 	}
@@ -254,8 +254,7 @@ func (s *serverSite) share(t *testing.T) {
 	s.a.must(t, append(both, "--subnet", lab4, "--subnet", lab6)...) // the engine wants them for --ip
 	s.b.must(t, both...)
 	s.a.run(t, "alpha", "--network", "lab", "--restart", "always")
-	// Before Docker 29, the two might swap automatic addresses at a restart, which the server would have to hear of.
-	s.a.run(t, "fixed", "--network", "lab", "--restart", "always", "--ip", fixed, "--ip6", "2001:db8:7::77", "--mac-address", "02:00:00:00:07:77")
+	s.a.run(t, "fixed", "--network", "lab", "--restart", "always", "--ip", fixed, "--mac-address", "02:00:00:00:07:77")
 	s.b.run(t, "beta", "--network", "lab")
 	beta := s.b.addresses(t, "beta", "lab")
 	if len(beta) != 2 || s.a.address(t, "fixed", "lab") != fixed {
@@ -303,16 +302,7 @@ func (s *serverSite) away(t *testing.T) {
 		})
 		s.b.dials(t, "beta", s.a.address(t, name, "lab"), name)
 	}
-	// A call that waits for this server takes nearly 8 s, and any other some milliseconds.
-	calls := regexp.MustCompile(`call=\S+, duration=([^,)]+)`).FindAllStringSubmatch(strings.Join(s.a.pluginLog(t)[logged:], "\n"), -1)
-	if len(calls) == 0 {
-		t.Error("the plugin has logged no call")
-	}
-	for _, m := range calls {
-		if d, err := time.ParseDuration(m[1]); err != nil || d > 7*time.Second {
-			t.Errorf("a restart waited for the server: %s", m[0])
-		}
-	}
+	s.a.neverWaited(t, logged)
 
 	s.kill()
 	for _, name := range []string{"one", "two"} {
@@ -328,6 +318,21 @@ func (s *serverSite) away(t *testing.T) {
 	s.knows(t, s.a, "alpha", "lab")
 	s.knows(t, s.b, "two", "lab")
 	s.b.must(t, "rm", "-f", "one", "two")
+}
+
+// neverWaited fails if a call after so many lines of the log has waited for an address server that hangs. That takes
+// nearly 8 s, and any other call some milliseconds.
+func (e *engine) neverWaited(t *testing.T, logged int) {
+	t.Helper()
+	calls := regexp.MustCompile(`call=\S+, duration=([^,)]+)`).FindAllStringSubmatch(strings.Join(e.pluginLog(t)[logged:], "\n"), -1)
+	if len(calls) == 0 {
+		t.Error("the plugin has logged no call")
+	}
+	for _, m := range calls {
+		if d, err := time.ParseDuration(m[1]); err != nil || d > 7*time.Second {
+			t.Errorf("a restart waited for the server: %s", m[0])
+		}
+	}
 }
 
 // orphans changes the plan like an old backup: it has an address that host b lacks, and lacks a spare of b.

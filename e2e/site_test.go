@@ -246,6 +246,13 @@ func TestSite(t *testing.T) {
 	eventually(t, time.Minute, "port 80 with its security group", fetches("one", web))
 	e.must(t, "restart", "web")
 	eventually(t, time.Minute, "port 80 after a restart", fetches("one", e.addresses(t, "web", "office")[0]))
+	logged := len(e.pluginLog(t))
+	o.net(t, "nft", "add table ip deaf; add chain ip deaf in { type filter hook input priority 0; }; add rule ip deaf in tcp dport 8443 drop")
+	e.must(t, "restart", "-t", "0", "web", "one")
+	e.neverWaited(t, logged)
+	o.net(t, "nft", "delete table ip deaf")
+	eventually(t, time.Minute, "port 80 after a restart without weft-ipam", fetches("one", e.addresses(t, "web", "office")[0]))
+	step("restarts are checked")
 	_, fixed := run("fixed", "", "--mac-address", "02:00:00:00:00:2a")
 	eventually(t, time.Minute, "ping to the user's MAC address", pings("one", fixed))
 	if err := e.tryRun("typo", "--network", "name=office,driver-opt=server.security_groups=wep"); err == nil || !strings.Contains(err.Error(), `no security group "wep"`) {

@@ -143,11 +143,11 @@ func (i *IPAM) StockOf(subnet netip.Prefix, a netip.Addr) *stock.Stock {
 }
 
 // Bind tells the address server of a subnet, if it has one, who has an address. See [stock.Stock.Bind].
-func (i *IPAM) Bind(ctx context.Context, q ipamapi.Request) (labels map[string]string, err error) {
+func (i *IPAM) Bind(ctx context.Context, q ipamapi.Request, chosenMAC bool) (labels map[string]string, err error) {
 	ctx, cancel := beforeAnswer(ctx)
 	defer cancel()
 	if s := i.StockOf(q.Subnet, q.Address); s != nil {
-		labels, err = s.Bind(ctx, q.Address, stock.Use{Endpoint: q.Endpoint, Name: q.Name, MAC: q.MAC, Options: q.Options})
+		labels, err = s.Bind(ctx, q.Address, stock.Use{Endpoint: q.Endpoint, Name: q.Name, MAC: q.MAC, Options: q.Options}, chosenMAC)
 	}
 	return labels, err
 }

@@ -2,9 +2,11 @@ package ipam
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"encoding/pem"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -208,9 +210,14 @@ func (h served) after(d time.Duration) {
 
 func (h served) state() *stock.Status { return h.StockOf(siteSubnet, netip.Addr{}).Status() }
 
-// bind returns the label of a new endpoint, or the error.
+// bind returns the label of a new endpoint, or the error. Its MAC address is the option mac, as if its user chose it,
+// or else follows from the address.
 func (h served) bind(address, endpoint string, options map[string]string) string {
-	labels, err := h.Bind(h.tb.Context(), ipamapi.Request{Subnet: siteSubnet, Address: netip.MustParseAddr(address), Endpoint: endpoint, MAC: "02:00:00:00:00:01", Options: options})
+	a, mac, options := netip.MustParseAddr(address), options["mac"], maps.Clone(options)
+	delete(options, "mac")
+	q := ipamapi.Request{Subnet: siteSubnet, Address: a, Endpoint: endpoint, Options: options}
+	q.MAC = cmp.Or(mac, net.HardwareAddr(append([]byte{2, 0}, a.AsSlice()...)).String())
+	labels, err := h.Bind(h.tb.Context(), q, mac != "")
 	if err != nil {
 		return err.Error()
 	}

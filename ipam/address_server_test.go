@@ -262,6 +262,7 @@ func TestServerBind(t *testing.T) {
 	want(fmt.Sprint(s.count(ipamapi.Bind)-before), "0")
 	want(h.bind("10.88.0.2", "e3", db), "") // never those of other options
 	s.set("lost", nil)
+	h.after(0)
 	want(h.bind("10.88.0.2", "e4", web), "") // the server may have done the last bind
 	s.set("", nil)
 	h.after(0)
@@ -277,7 +278,8 @@ func TestServerBind(t *testing.T) {
 	want(h.state().Trouble, "address 10.88.0.2: "+refusal)
 
 	// An endpoint that started with the recorded labels loses them if the server does not confirm them.
-	want(h.bind("10.88.0.2", "e7", web), "10.88.0.2-web")
+	h.bind("10.88.0.2", "e7", web)
+	h.after(0)
 	want(h.bind("10.88.0.2", "e8", web), "10.88.0.2-web")
 	s.set("", func(_ string, a *ipamapi.Answer) { a.Labels = map[string]string{"odd": "1"} })
 	h.after(0)
@@ -285,23 +287,6 @@ func TestServerBind(t *testing.T) {
 	s.set("", nil)
 	h.after(time.Minute)
 	want(late, "e8 10.88.0.2-web")
-}
-
-// TestServerWithoutLabels: with any address, a container waits only if the server has not seen its options.
-func TestServerWithoutLabels(t *testing.T) {
-	t.Parallel()
-	s := newPlanned(t)
-	h := s.lab("a", "")
-	s.set("", func(_ string, a *ipamapi.Answer) { a.Labels = nil })
-	for n, options := range []map[string]string{nil, nil, {"groups": "db"}} {
-		h.bind(strings.TrimSuffix(h.do("addr "+sitePool), "/24"), "e", options)
-		if got, want := s.count(ipamapi.Bind), []int{1, 1, 2}[n]; got != want {
-			t.Errorf("endpoint %d: %d calls, want %d", n, got, want)
-		}
-	}
-	if h.after(0); s.count(ipamapi.Bind) != 3 {
-		t.Error("the server did not hear of the second")
-	}
 }
 
 // TestServerGivesBack: surplus addresses go back a minute after their release, but not reserved ones.
@@ -390,6 +375,11 @@ func TestServerLoop(t *testing.T) {
 	h.want("pool local 4 server=unix:other.sock -> …/24", "pool local 4 server=unix:site.sock server.network=lab -> POOL")
 	other.set("hangs", nil)
 	h.stocks.CallTime = time.Hour
+	var labels sync.Map
+	h.stocks.Label = func(_ context.Context, _ netip.Prefix, a netip.Addr, endpoint string, l map[string]string) error {
+		labels.Store(endpoint, l["iface-id"] == a.String()+"-")
+		return nil
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var loop, requests sync.WaitGroup
 	loop.Go(func() { _ = h.stocks.Run(ctx) })
@@ -398,13 +388,16 @@ func TestServerLoop(t *testing.T) {
 	for n := range 30 {
 		requests.Go(func() {
 			a, _, _ := strings.Cut(h.do("addr "+sitePool), "/")
-			if _, err := netip.ParseAddr(a); err != nil || h.bind(a, fmt.Sprint("e", n), nil) != a+"-" {
+			if _, err := netip.ParseAddr(a); err != nil || !strings.HasPrefix(a+"-", h.bind(a, fmt.Sprint("e", n), nil)) {
 				t.Error(a)
 			}
 		})
 	}
 	requests.Wait()
 	soon(t, "the spare addresses", func() bool { return len(s.of("a")) == 38 })
+	for n := range 30 {
+		soon(t, "the labels", func() bool { right, _ := labels.Load(fmt.Sprint("e", n)); return right == true })
+	}
 }
 
 // agree checks that the server lists exactly the host's stock, with the addresses that it uses.

@@ -33,6 +33,9 @@ func (i *IPAM) Assigned(lan string, prefix netip.Prefix, a netip.Addr, endpoint 
 		text = net.HardwareAddr(mac[:]).String()
 	}
 	i.history.Assigned(of, endpoint, text)
+	if s := i.StockOf(prefix, a); s != nil {
+		s.Changed() // its labels may have come before the endpoint existed
+	}
 }
 
 // History returns who had which addresses, the earliest first.

@@ -165,7 +165,7 @@ func New(c Config) (*IPAM, error) {
 	})
 	i.dhcp = leases.New(c.DHCP, c.Store, c.Log, i.clock, i.books)
 	i.stocks = &stock.Host{
-		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: stock.CallTime, Disk: c.Store, Label: c.Label, Now: i.clock, Log: c.Log, Wake: make(chan struct{}, 1),
+		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: stock.CallTime, TendTime: stock.TendTime, Disk: c.Store, Label: c.Label, Now: i.clock, Log: c.Log, Wake: make(chan struct{}, 1),
 	}
 	i.auxWaitTime = auxWaitTime
 	i.shared = claims.NewHost(c.HostID, c.HostName, c.Shared, c.Store)

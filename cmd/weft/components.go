@@ -157,8 +157,10 @@ func recoverComponents(ctx context.Context, s settings, log *logrus.Logger) (p *
 			Assigned: func(lan string, subnet netip.Prefix, a netip.Addr, endpoint string, mac datapath.MAC) {
 				p.ipam.Assigned(lan, subnet, a, endpoint, mac)
 			},
-			Served:      func(subnet netip.Prefix) bool { return p.ipam.StockOf(subnet, netip.Addr{}) != nil },
-			Bind:        func(ctx context.Context, q ipamapi.Request) (map[string]string, error) { return p.ipam.Bind(ctx, q) },
+			Served: func(subnet netip.Prefix) bool { return p.ipam.StockOf(subnet, netip.Addr{}) != nil },
+			Bind: func(ctx context.Context, q ipamapi.Request, chosenMAC bool) (map[string]string, error) {
+				return p.ipam.Bind(ctx, q, chosenMAC)
+			},
 			RequestedBy: func(lan string, subnet netip.Prefix, a netip.Addr) string { return p.ipam.RequestedBy(lan, subnet, a) },
 			Chosen: func(subnet netip.Prefix, gateway netip.Addr) (bool, bool, bool) {
 				return p.ipam.Chosen(subnet, gateway)

@@ -3,9 +3,9 @@ package stock
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"net/netip"
-	"slices"
 
 	"github.com/weftnet/weft/internal/ipamapi"
 )
@@ -24,24 +24,61 @@ func (u Use) like(o Use) bool { return u.MAC == o.MAC && maps.Equal(u.Options, o
 // Labeler gives the endpoint that has an address its labels, unless it has them.
 type Labeler func(ctx context.Context, subnet netip.Prefix, a netip.Addr, endpoint string, labels map[string]string) error
 
-// Bind notes the new user of an address, and returns its labels. It does not wait for the server if the last user
-// was like this one, or if the server has accepted these options without giving labels: containers that restart together
-// may swap addresses. If the server is away, there are no labels yet, and no error.
-func (s *Stock) Bind(ctx context.Context, a netip.Addr, u Use) (map[string]string, error) {
+// started holds the uses with which endpoints have started, unless the server has refused them since. A restarting
+// container may get any address, so only these tell it from one whose options nobody has checked.
+type started map[[2]string]bool
+
+// maxStarted is how many entries may gather beyond those of the endpoints on record.
+const maxStarted = 1024
+
+func (u Use) key(withMAC bool) [2]string {
+	if !withMAC {
+		u.MAC = ""
+	}
+	return [2]string{u.MAC, fmt.Sprintf("%q", u.Options)}
+}
+
+func (m started) note(u Use, is bool) { m[u.key(false)], m[u.key(true)] = is, is }
+
+// starts returns s.started, which begins with the uses on record. writing is held.
+func (s *Stock) starts() started {
+	if grants := s.record().Grants; s.started == nil || len(s.started) > maxStarted+2*len(grants) {
+		s.started = started{}
+		for _, g := range grants {
+			if g.Refused == "" && (g.Bound || g.Due) {
+				s.started.note(g.Use, true)
+			}
+		}
+	}
+	return s.started
+}
+
+// Bind notes the new user of an address, and returns the recorded labels if the last user was like this one. It waits
+// for the server only if no endpoint has started with these options and, if the user chose it, this MAC address. Then
+// a refusal is an error. Otherwise, and if the server is away, the labels follow by Host.Label.
+func (s *Stock) Bind(ctx context.Context, a netip.Addr, u Use, chosenMAC bool) (map[string]string, error) {
 	defer s.Changed()
-	plain := slices.ContainsFunc(slices.Collect(maps.Values(s.record().Grants)), func(g grant) bool {
-		return g.Bound && len(g.Labels) == 0 && maps.Equal(g.Use.Options, u.Options)
-	})
+	wait := false
 	err := s.update(ctx, a, func(g *grant) {
 		if !g.Bound || !g.Use.like(u) {
-			g.Bound, g.Labels = plain, nil
+			g.Bound, g.Labels = false, nil
+		}
+		if known := s.starts(); known[u.key(chosenMAC)] {
+			known.note(u, true)
+		} else {
+			wait = !g.Bound
 		}
 		g.Use, g.Due, g.Refused = u, true, ""
 	})
-	if g, ok := s.record().Grants[a]; err == nil && ok && !g.Bound {
-		if err = s.request(ctx, func(ctx context.Context) error { return s.bind(ctx, a) }); away(err) {
-			err = nil
+	if err == nil && wait {
+		if err = s.request(ctx, func(ctx context.Context) error { return s.bind(ctx, a) }); err != nil && !away(err) {
+			return nil, err
 		}
+		s.writing.Lock()
+		defer s.writing.Unlock()
+		g := s.record().Grants[a]
+		s.starts().note(u, g.Refused == "")
+		return g.Labels, nil
 	}
 	return s.record().Grants[a].Labels, err
 }
@@ -72,6 +109,10 @@ func (s *Stock) bind(ctx context.Context, a netip.Addr) error {
 		if !g.Use.like(u) { // the address has gone to another container meanwhile
 			return
 		}
+		// After a refusal, the next endpoint like this one waits, so that its user reads why.
+		if known := s.starts(); u.Endpoint != "" && (err == nil || known[u.key(true)]) {
+			known.note(u, err == nil)
+		}
 		g.Due, g.Refused = g.Use.Endpoint != u.Endpoint || g.Use.Name != u.Name, ""
 		if err != nil {
 			g.Bound, g.Labels, g.Refused = false, nil, err.Error()
@@ -79,4 +120,15 @@ func (s *Stock) bind(ctx context.Context, a netip.Addr) error {
 			g.Bound, g.Labels = true, answer.Labels
 		}
 	}))
+}
+
+// label gives the endpoints the labels on record. After a refusal, they have none.
+func (s *Stock) label(ctx context.Context) (err error) {
+	r := s.record()
+	for a, g := range r.Grants {
+		if g.Use.Endpoint != "" && (g.Bound || g.Refused != "") && s.host.Label != nil {
+			err = cmp.Or(err, s.host.Label(ctx, r.Subnet, a, g.Use.Endpoint, g.Labels))
+		}
+	}
+	return err
 }

@@ -3,8 +3,8 @@
 // A [Stock] has, on disk, the addresses that a server has granted to this host in one network. Some are spare, so
 // neither a restart nor most requests wait for the server. Package ipam assigns them, as in a pool of its own.
 //
-// Locks, in order: server.joining, Stock.asking, Stock.writing, the pool's, Host.mu. Only the first two are held
-// during a call. Entry points: [Host.Load], [Host.Join], [Host.Serve], [Host.Run].
+// Locks, in order: Stock.tending, server.joining, Stock.asking, Stock.writing, the pool's, Host.mu. Only the first
+// three are held during a call. Entry points: [Host.Load], [Host.Join], [Host.Serve], [Host.Run].
 package stock
 
 import (
@@ -35,6 +35,7 @@ type Host struct {
 	ID, Name string
 	Dir      string // the state directory
 	CallTime time.Duration
+	TendTime time.Duration
 	Disk     disk.Store
 	Label    Labeler
 	Now      func() time.Time

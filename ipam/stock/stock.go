@@ -68,8 +68,10 @@ type Stock struct {
 	pool         atomic.Pointer[Pool]
 	wanted, left atomic.Bool // a pool has it or is about to; none ever will again
 	watched      atomic.Bool // somebody has read the status
-	tending      atomic.Bool
+	queued       atomic.Bool // a round of tending waits for the current one, which may have missed a change
+	tending      sync.Mutex
 	writing      sync.Mutex
+	started      started                      // guarded by writing
 	going        atomic.Pointer[netip.Addr]   // is being recorded as one to give back
 	freed        sync.Map                     // by address: when a container released it
 	unknown      atomic.Pointer[[]netip.Addr] // what the server listed last, and the record lacked

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	tendEvery    = 5 * time.Second
+	// TendTime is the pause between rounds if nothing changes.
+	TendTime     = 5 * time.Second
 	compareEvery = time.Minute // and sooner after somebody has read the status
 	// restTime passes before a released address is given back: its container may be restarting, and neighbors
 	// remember its MAC address.
@@ -35,8 +36,13 @@ func (h *Host) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		for _, s := range h.all() {
-			if again = time.After(tendEvery); s.tending.CompareAndSwap(false, true) {
-				running.Go(func() { s.tend(ctx); s.tending.Store(false) })
+			if again = time.After(h.TendTime); s.queued.CompareAndSwap(false, true) {
+				running.Go(func() {
+					s.tending.Lock()
+					defer s.tending.Unlock()
+					s.queued.Store(false)
+					s.tend(ctx)
+				})
 			}
 		}
 		select {
@@ -64,20 +70,16 @@ func (s *Stock) tend(ctx context.Context) {
 	if !s.wanted.Load() {
 		err = s.with(ctx, s.joining, func() error { return s.release(ctx) })
 	}
-	r := s.record()
-	for a, g := range r.Grants {
-		if g.Use.Endpoint != "" && (g.Bound || g.Refused != "") && s.host.Label != nil { // after a refusal, it has none
-			err = cmp.Or(err, s.host.Label(ctx, r.Subnet, a, g.Use.Endpoint, g.Labels))
-		}
-	}
+	err = cmp.Or(err, s.label(ctx))
 	if old := s.trouble.Swap(&err); err != nil && (old == nil || *old == nil) && ctx.Err() == nil {
-		s.host.Log.WithField("pool", r.Subnet.String()).WithError(err).Warn("updating the address server failed; trying again")
+		s.host.Log.WithField("pool", s.record().Subnet.String()).WithError(err).Warn("updating the address server failed; trying again")
 	}
 }
 
 // repeat takes steps, with asking held, until one fails or none is left.
 func (s *Stock) repeat(ctx context.Context, step func(context.Context) error) (err error) {
 	for err == nil && s.wanted.Load() && s.pool.Load() != nil {
+		_ = s.label(ctx) // before the next call, for a container may run without them; tend reports a failure
 		err = s.with(ctx, s.asking, func() error { return step(ctx) })
 	}
 	if errors.Is(err, errIdle) {
@@ -91,7 +93,7 @@ func (s *Stock) step(ctx context.Context) error {
 	if s.record().Taking != nil {
 		return s.take(ctx, netip.Addr{})
 	}
-	if age := s.host.Now().Sub(s.compared); age >= compareEvery || age >= 2*tendEvery && s.watched.Swap(false) {
+	if age := s.host.Now().Sub(s.compared); age >= compareEvery || age >= 2*TendTime && s.watched.Swap(false) {
 		if err := s.compare(ctx); err != nil {
 			return err
 		}

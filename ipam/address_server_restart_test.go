@@ -1,0 +1,137 @@
+package ipam
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/weftnet/weft/internal/ipamapi"
+)
+
+// waits starts an endpoint at 10.88.0.N, and reports whether that called the server.
+func (s *planned) waits(h served, n int, options map[string]string) bool {
+	before := s.count(ipamapi.Bind)
+	h.bind(fmt.Sprint("10.88.0.", n), fmt.Sprint("e", n), options)
+	return s.count(ipamapi.Bind) > before
+}
+
+// TestServerRestarts: containers that have run ask nothing, whichever address they get, and have only their own labels.
+func TestServerRestarts(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h := s.lab("a", "")
+	containers := []map[string]string{nil, {"groups": "web"}, {"groups": "db"}, {"mac": "02:00:00:00:00:2a"}, {"groups": "late"}}
+	for i, options := range containers {
+		h.want(fmt.Sprintf("addr POOL -> 10.88.0.%d/24", 2+i))
+		if options["groups"] == "late" { // the server never answers for this one
+			h.after(0)
+			s.set("away", nil)
+		}
+		if !s.waits(h, 2+i, options) {
+			t.Errorf("%v: the first start did not ask", options)
+		}
+	}
+	h.want("addr POOL -> 10.88.0.7/24") // never bound
+	for shift := range 6 {
+		if shift%2 == 0 {
+			h.restart()
+		}
+		for i, options := range containers {
+			n, before := 2+(i+shift+1)%6, s.count(ipamapi.Bind)
+			if got := h.bind(fmt.Sprint("10.88.0.", n), fmt.Sprint("e", n), options); got != "" || s.count(ipamapi.Bind) > before {
+				t.Errorf("%v at .%d: label %q after %d calls", options, n, got, s.count(ipamapi.Bind)-before)
+			}
+		}
+	}
+	labels := map[string]string{}
+	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, l map[string]string) error {
+		labels[endpoint] = l["iface-id"]
+		return nil
+	}
+	s.set("", nil)
+	h.after(0)
+	delete(labels, "e7")
+	if want := map[string]string{"e2": "10.88.0.2-", "e3": "10.88.0.3-web", "e4": "10.88.0.4-db", "e5": "10.88.0.5-", "e6": "10.88.0.6-late"}; !maps.Equal(labels, want) {
+		t.Error(labels)
+	}
+}
+
+// TestServerRefusesLater: options that the server refuses fail a start again, until it accepts them.
+func TestServerRefusesLater(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h, web := s.lab("a", ""), map[string]string{"groups": "web"}
+	h.want("addr POOL -> 10.88.0.2/24", "addr POOL -> 10.88.0.3/24", "addr POOL -> 10.88.0.4/24")
+	h.bind("10.88.0.2", "e2", web)
+	s.set("", func(_ string, a *ipamapi.Answer) { a.Labels = map[string]string{"odd": "1"} })
+	refused := func(options map[string]string) {
+		t.Helper()
+		if got := h.bind("10.88.0.4", "e4", options); !strings.Contains(got, "wrong answer") {
+			t.Errorf("%v: %q", options, got)
+		}
+	}
+	refused(map[string]string{"groups": "web", "mac": "02:00:00:00:00:2a"})
+	if s.waits(h, 3, web) {
+		t.Error("a refused MAC address counts against the options")
+	}
+	h.after(0)
+	refused(web)
+	refused(web)
+	s.set("", nil)
+	h.after(time.Minute)
+	if s.waits(h, 4, web) {
+		t.Error("a start waits although the server has accepted the options again")
+	}
+}
+
+// TestServerLabelsFirst: an endpoint gets its labels before the stock is filled up.
+func TestServerLabelsFirst(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h, takes := s.lab("a", ""), 0
+	h.want("addr POOL -> 10.88.0.2/24", "addr POOL -> 10.88.0.3/24")
+	h.bind("10.88.0.2", "e2", nil)
+	h.bind("10.88.0.3", "e3", nil)
+	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, _ map[string]string) error {
+		if endpoint == "e3" && takes == 0 {
+			takes = s.count(ipamapi.Take)
+		}
+		return nil
+	}
+	if h.after(0); takes != 2 {
+		t.Errorf("after %d takes", takes)
+	}
+}
+
+// TestServerLabelsAtOnce: labels need no timer, although the endpoint comes to exist at the very end of a round.
+func TestServerLabelsAtOnce(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h, a := s.lab("a", "server.spare=0"), netip.MustParseAddr("10.88.0.2")
+	h.want("addr POOL -> 10.88.0.2/24")
+	h.bind("10.88.0.2", "e1", nil)
+	h.after(0)
+	h.stocks.TendTime = time.Hour
+	var calls atomic.Int32
+	h.stocks.Label = func(context.Context, netip.Prefix, netip.Addr, string, map[string]string) error {
+		if calls.Add(1) == 2 { // the last of an idle round
+			h.Assigned("", siteSubnet, a, "e1", [6]byte{})
+			soon(t, "the loop wakes", func() bool { return len(h.stocks.Wake) == 0 })
+			time.Sleep(10 * time.Millisecond)
+		}
+		return nil
+	}
+	<-h.stocks.Wake
+	ctx, cancel := context.WithCancel(t.Context())
+	var loop sync.WaitGroup
+	loop.Go(func() { _ = h.stocks.Run(ctx) })
+	defer loop.Wait()
+	defer cancel()
+	soon(t, "another round", func() bool { return calls.Load() > 2 })
+}
