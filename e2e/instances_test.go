@@ -3,6 +3,8 @@
 package e2e
 
 import (
+	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -72,6 +74,59 @@ func TestTwoInstances(t *testing.T) {
 		p.checkCleanIn(t, 20*time.Second)
 	}
 	e.must(t, "swarm", "leave", "--force")
+}
+
+// TestSiteTwoInstances gives two instances one address server and one Open vSwitch. Neither takes the other's addresses
+// or ports for orphans.
+func TestSiteTwoInstances(t *testing.T) {
+	t.Parallel()
+	everydayOn(t, 28)
+	e := newEngine(t, nil)
+	e.installPlugin(t)
+	both := []*engine{e, e.instance(t, "weft-two", "INSTANCE=two")}
+	s, v := e.lan.addressServer(t), e.startOVS(t, "br0")
+	v.ctl(t, "set-manager", "punix:"+filepath.Join(both[0].state(t), "ovsdb.sock"), "punix:"+filepath.Join(both[1].state(t), "ovsdb.sock"))
+	for _, p := range both {
+		s.admit(t, p, ipam4)
+		(&vswitch{e: p}).awaitSocket(t)
+		e.must(t, "network", "create", "-d", p.plugin+":latest", "--ipam-driver", p.plugin+":latest", "-o", "bridge=ovs:br0",
+			"--ipam-opt", "server=https://"+ipam4+":8443", "--ipam-opt", "server.spare=1", p.plugin)
+		e.run(t, p.plugin+"-a", "--network", p.plugin)
+		e.run(t, p.plugin+"-b", "--network", p.plugin)
+	}
+	check := func(plugins []*engine) {
+		t.Helper()
+		for _, p := range plugins {
+			e.dials(t, p.plugin+"-a", e.address(t, p.plugin+"-b", p.plugin), p.plugin+"-b")
+			s.knows(t, e, p.plugin+"-b", p.plugin)
+		}
+		s.grants(t, 3*len(plugins))
+		eventually(t, 10*time.Second, "two ports for each instance", func() error {
+			if ports := strings.Fields(v.ctl(t, "list-ports", "br0")); len(ports) != 2*len(plugins) {
+				return fmt.Errorf("%q", ports)
+			}
+			return nil
+		})
+	}
+	check(both)
+	ports := v.ctl(t, "--columns=_uuid,name", "--format=table", "list", "port")
+	for _, p := range both {
+		p.killPlugin(t)
+		p.waitPlugin(t)
+		check(both)
+	}
+	if now := v.ctl(t, "--columns=_uuid,name", "--format=table", "list", "port"); now != ports {
+		t.Errorf("ports before:\n%s\nafter the kills:\n%s", ports, now)
+	}
+	for i, p := range both {
+		e.must(t, "rm", "-f", p.plugin+"-a", p.plugin+"-b")
+		e.must(t, "network", "rm", p.plugin)
+		check(both[i+1:])
+	}
+	s.unused(t)
+	for _, p := range both {
+		p.checkClean(t)
+	}
 }
 
 // TestPolicyTwoInstances has two instances whose networks have opposite policies. Each policy must stay in force

@@ -94,6 +94,13 @@ var pipeworkRuns = map[string]func(p *piped){
 		p.typed = p.typed[:slices.Index(p.typed, "IMAGE")+1]
 		p.command("ip", "route", "add", "default", "via", "10.1.0.9", "table", "1")
 		p.has("default via 10.1.0.9 ", "route", "show", "table", "1")
+		// Busybox's tc only shows, so the container borrows this machine's.
+		libraries, _ := filepath.Glob("/lib*")
+		for _, dir := range append(libraries, "/usr") {
+			p.typed = slices.Insert(p.typed, 2, "-v", dir+":"+dir+":ro")
+		}
+		p.command("/usr/sbin/tc", "qdisc", "add", "dev", "eth1", "root", "tbf", "rate", "1mbit", "burst", "32k", "latency", "50ms")
+		p.says(p.in("web", "busybox", "tc", "qdisc", "show", "dev", "eth1"), "qdisc tbf ")
 	},
 	"cleanup": func(p *piped) {
 		p.connect()
