@@ -248,7 +248,16 @@ func TestSite(t *testing.T) {
 	eventually(t, time.Minute, "port 80 after a restart", fetches("one", e.addresses(t, "web", "office")[0]))
 	logged := len(e.pluginLog(t))
 	o.net(t, "nft", "add table ip deaf; add chain ip deaf in { type filter hook input priority 0; }; add rule ip deaf in tcp dport 8443 drop")
-	e.must(t, "restart", "-t", "0", "web", "one")
+	order := []string{"one", "web"} // so that they swap addresses
+	slices.SortFunc(order, func(a, b string) int { return cmp.Compare(e.address(t, b, "office"), e.address(t, a, "office")) })
+	before := e.address(t, "web", "office")
+	e.must(t, "stop", "-t", "0", "one", "web")
+	for _, name := range order {
+		e.must(t, "start", name)
+	}
+	if e.address(t, "web", "office") == before && suite.version.major < 29 {
+		t.Errorf("web has %s again, so its labels were on record", before)
+	}
 	e.neverWaited(t, logged)
 	o.net(t, "nft", "delete table ip deaf")
 	eventually(t, time.Minute, "port 80 after a restart without weft-ipam", fetches("one", e.addresses(t, "web", "office")[0]))
