@@ -21,9 +21,9 @@ const (
 
 // releaseSibling frees an address if the engine has just been refused the address of the other IP family for the same
 // endpoint. The engine creates the endpoints of a network one after the other, so it is the address that no endpoint
-// has. If another network has the same subnet, there may be two; releaseUnusedLoop frees them later.
+// has. If another network has the same subnet, there may be two; releaseOverdue frees them later.
 //
-// For networks of other drivers, endpoints are unknown, and releaseUnusedLoop does nothing. There, releaseSibling frees
+// For networks of other drivers, endpoints are unknown, and releaseOverdue does nothing. There, releaseSibling frees
 // the address only if exactly one IPv4 address, which the engine requests first, was just leased on that link.
 func (i *IPAM) releaseSibling(ctx context.Context, r addressRequest, asked time.Time) {
 	id, held := i.holder(r.id.Prefix)

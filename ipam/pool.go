@@ -110,7 +110,7 @@ func (p owner) Forget(ctx context.Context, lost []book.Binding) { p.in.forgetNam
 
 func (p owner) Settled(a netip.Addr) bool { return p.busy[a] == nil && !p.closed }
 
-// Unused marks addresses without an endpoint as awaited, so that releaseUnusedLoop frees them.
+// Unused marks addresses without an endpoint as awaited, so that releaseOverdue frees them.
 func (p owner) Unused() func(netip.Addr) bool {
 	unused := p.in.noEndpoint(p.pool)
 	return func(a netip.Addr) bool {

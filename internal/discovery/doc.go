@@ -7,7 +7,7 @@
 // The functions in mdns_message.go, ssdp_message.go, wol.go and view.go do no I/O. The sockets are those of
 // internal/kernel/multicast. Nothing is stored, and no kernel object outlives the process.
 //
-// Locking: [Relay].mu guards the set of networks. Each limiter, table and side has a lock of its own. None is held
+// Locking: a loops.Set guards the networks. Each limiter, table and side has a lock of its own. None is held
 // during I/O, or while another is taken.
 //
 // Entry points: [New], [Relay.Open], [Relay.Close], [Relay.Run].

@@ -7,7 +7,7 @@
 // On ports 80 and 443, the name in the Host header or the TLS server name decides. On any other port, the
 // destination must be an address that the DNS server returned for an allowed name.
 //
-// Locking: [Gate].mu guards the set of networks, and network.mu a network's caches. Neither is held during I/O.
+// Locking: a loops.Set guards the networks, and network.mu a network's caches. No lock is held during I/O.
 //
 // Entry points: [New], [Gate.Open], [Gate.Run], [Gate.Refused].
 package egress
