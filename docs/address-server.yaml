@@ -140,7 +140,7 @@ paths:
               schema:
                 properties:
                   labels:
-                    description: The `external_ids` of an Open vSwitch port.
+                    description: The `external_ids` of an Open vSwitch port. Of two addresses, those of IPv4 count.
                     additionalProperties: false
                     properties:
                       iface-id: {type: string}

@@ -3,6 +3,7 @@ package ipam
 import (
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"net/netip"
 	"strings"
@@ -41,6 +42,7 @@ func TestServerRestarts(t *testing.T) {
 	for shift := range 6 {
 		if shift%2 == 0 {
 			h.restart()
+			h.after(0)
 		}
 		for i, options := range containers {
 			n, before := 2+(i+shift+1)%6, s.count(ipamapi.Bind)
@@ -59,6 +61,59 @@ func TestServerRestarts(t *testing.T) {
 	delete(labels, "e7")
 	if want := map[string]string{"e2": "10.88.0.2-", "e3": "10.88.0.3-web", "e4": "10.88.0.4-db", "e5": "10.88.0.5-", "e6": "10.88.0.6-late"}; !maps.Equal(labels, want) {
 		t.Error(labels)
+	}
+}
+
+// TestServerSwapCutShort: the plugin restarts after one container has taken the address of another, with its record.
+func TestServerSwapCutShort(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h, web, db := s.lab("a", ""), map[string]string{"groups": "web"}, map[string]string{"groups": "db"}
+	h.want("addr POOL -> 10.88.0.2/24", "addr POOL -> 10.88.0.3/24")
+	h.bind("10.88.0.2", "e2", web)
+	h.bind("10.88.0.3", "e3", db)
+	h.bind("10.88.0.2", "e4", db)
+	if h.restart(); s.waits(h, 3, web) {
+		t.Error("web waits")
+	}
+	if h.after(0); !s.waits(h, 2, map[string]string{"groups": "new"}) {
+		t.Error("new options are not checked")
+	}
+}
+
+// TestServerRefusesMACLater: that costs other containers with the same options nothing.
+func TestServerRefusesMACLater(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h := s.lab("a", "")
+	h.want("addr POOL -> 10.88.0.2/24", "addr POOL -> 10.88.0.3/24", "addr POOL -> 10.88.0.4/24")
+	h.bind("10.88.0.2", "e2", nil)
+	s.set("away", nil)
+	h.bind("10.88.0.3", "e3", map[string]string{"mac": "02:00:00:00:00:2a"})
+	s.set("", func(_ string, a *ipamapi.Answer) { a.Labels = map[string]string{"odd": "1"} })
+	if h.after(0); !strings.Contains(h.state().Trouble, "10.88.0.3") || s.waits(h, 4, nil) {
+		t.Errorf("no refusal, or a start waits: %+v", h.state())
+	}
+}
+
+// TestServerFailsOneBind: one round brings the labels of the others and the spares. If the switch takes no label, the
+// round does not try them all again before each call.
+func TestServerFailsOneBind(t *testing.T) {
+	t.Parallel()
+	const endpoints = 30
+	s := newPlanned(t)
+	h, tries, labeled := s.lab("a", ""), 0, map[string]bool{}
+	s.set("fails bind e2", nil)
+	for n := 2; n < 2+endpoints; n++ {
+		h.want(fmt.Sprintf("addr POOL -> 10.88.0.%d/24", n))
+		s.waits(h, n, nil)
+	}
+	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, _ map[string]string) error {
+		tries, labeled[endpoint] = tries+1, true
+		return io.EOF
+	}
+	if h.after(0); len(labeled) != endpoints-1 || tries > 3*endpoints || h.state().Spare != 8 || !strings.Contains(h.state().Trouble, "502") {
+		t.Errorf("%d endpoints in %d tries; %+v", len(labeled), tries, h.state())
 	}
 }
 

@@ -45,7 +45,7 @@ type planned struct {
 	inner http.Handler
 
 	mu    sync.Mutex
-	fault string // "", "away", "fails CALL [NETWORK]", "hangs", or "lost": it does what it is asked, and the answer is lost
+	fault string // "", "away", "fails CALL [NETWORK or ENDPOINT]", "hangs", or "lost": it does what it is asked, and the answer is lost
 	lie   func(call string, a *ipamapi.Answer)
 	calls map[string]int
 }
@@ -109,7 +109,7 @@ func (s *planned) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.calls[call]++
 	s.mu.Unlock()
 	switch fault {
-	case "away", "fails " + call, "fails " + call + " " + q.NetworkName:
+	case "away", "fails " + call, "fails " + call + " " + q.NetworkName + q.Endpoint:
 		http.Error(w, `{"error": "the database is down"}`, http.StatusBadGateway)
 		return
 	case "hangs":

@@ -16,6 +16,7 @@ type Use struct {
 	Name     string            `json:",omitempty"`
 	MAC      string            `json:",omitempty"`
 	Options  map[string]string `json:",omitempty"`
+	chosen   bool              // the user gave the MAC address
 }
 
 // like reports whether the labels of one use hold for the other. They may stand for security groups.
@@ -38,15 +39,13 @@ func (u Use) key(withMAC bool) [2]string {
 	return [2]string{u.MAC, fmt.Sprintf("%q", u.Options)}
 }
 
-func (m started) note(u Use, is bool) { m[u.key(false)], m[u.key(true)] = is, is }
-
 // starts returns s.started, which begins with the uses on record. writing is held.
 func (s *Stock) starts() started {
 	if grants := s.record().Grants; s.started == nil || len(s.started) > maxStarted+2*len(grants) {
 		s.started = started{}
 		for _, g := range grants {
 			if g.Refused == "" && (g.Bound || g.Due) {
-				s.started.note(g.Use, true)
+				s.started[g.Use.key(false)], s.started[g.Use.key(true)] = true, true // the record lacks chosen
 			}
 		}
 	}
@@ -58,29 +57,29 @@ func (s *Stock) starts() started {
 // a refusal is an error. Otherwise, and if the server is away, the labels follow by Host.Label.
 func (s *Stock) Bind(ctx context.Context, a netip.Addr, u Use, chosenMAC bool) (map[string]string, error) {
 	defer s.Changed()
-	wait := false
+	u.chosen = chosenMAC
+	key, isNew := u.key(chosenMAC), false
 	err := s.update(ctx, a, func(g *grant) {
 		if !g.Bound || !g.Use.like(u) {
 			g.Bound, g.Labels = false, nil
 		}
-		if known := s.starts(); known[u.key(chosenMAC)] {
-			known.note(u, true)
-		} else {
-			wait = !g.Bound
-		}
+		isNew = !s.starts()[key] && !g.Bound
 		g.Use, g.Due, g.Refused = u, true, ""
 	})
-	if err == nil && wait {
-		if err = s.request(ctx, func(ctx context.Context) error { return s.bind(ctx, a) }); err != nil && !away(err) {
-			return nil, err
-		}
-		s.writing.Lock()
-		defer s.writing.Unlock()
-		g := s.record().Grants[a]
-		s.starts().note(u, g.Refused == "")
-		return g.Labels, nil
+	if err != nil || !isNew {
+		return s.record().Grants[a].Labels, err
 	}
-	return s.record().Grants[a].Labels, err
+	if s.tried.Load() { // otherwise, the plugin has just started, and so do the containers that ran before
+		err = s.request(ctx, func(ctx context.Context) error { return s.bind(ctx, a) })
+	}
+	if err != nil && !away(err) {
+		return nil, err
+	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	g := s.record().Grants[a]
+	s.starts()[key] = g.Refused == ""
+	return g.Labels, nil
 }
 
 // Name notes the name of the container that has an address. It does not wait for the server.
@@ -109,9 +108,8 @@ func (s *Stock) bind(ctx context.Context, a netip.Addr) error {
 		if !g.Use.like(u) { // the address has gone to another container meanwhile
 			return
 		}
-		// After a refusal, the next endpoint like this one waits, so that its user reads why.
-		if known := s.starts(); u.Endpoint != "" && (err == nil || known[u.key(true)]) {
-			known.note(u, err == nil)
+		if u.Endpoint != "" { // after a refusal, the next like it waits, so that its user reads why
+			s.starts()[u.key(u.chosen)] = err == nil
 		}
 		g.Due, g.Refused = g.Use.Endpoint != u.Endpoint || g.Use.Name != u.Name, ""
 		if err != nil {

@@ -48,6 +48,7 @@ type server struct {
 	url     string
 	joining token                     // held while a network is requested or released
 	silent  atomic.Pointer[time.Time] // when the last call timed out; nil if it did not
+	tried   atomic.Bool               // a call has ended
 }
 
 func (v *server) errorf(format string, a ...any) error {
@@ -71,6 +72,7 @@ func (v *server) with(ctx context.Context, t token, f func() error) error {
 func (h *Host) call(ctx context.Context, v *server, name string, q ipamapi.Request) (a ipamapi.Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, h.CallTime)
 	defer cancel()
+	defer v.tried.Store(true)
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	q.Host, q.HostName = h.ID, h.Name

@@ -78,8 +78,8 @@ func (s *Stock) tend(ctx context.Context) {
 
 // repeat takes steps, with asking held, until one fails or none is left.
 func (s *Stock) repeat(ctx context.Context, step func(context.Context) error) (err error) {
-	for err == nil && s.wanted.Load() && s.pool.Load() != nil {
-		_ = s.label(ctx) // before the next call, for a container may run without them; tend reports a failure
+	for labels := true; err == nil && s.wanted.Load() && s.pool.Load() != nil; {
+		labels = labels && s.label(ctx) == nil // a container may run without them; tend reports a failure
 		err = s.with(ctx, s.asking, func() error { return step(ctx) })
 	}
 	if errors.Is(err, errIdle) {
@@ -99,11 +99,9 @@ func (s *Stock) step(ctx context.Context) error {
 		}
 		return s.trim(ctx)
 	}
-	if err := s.tell(ctx); !errors.Is(err, errIdle) {
-		return err
-	}
-	if free, _, spare := s.unused(); len(free) >= spare {
-		return errIdle
+	told := s.tell(ctx)
+	if free, _, spare := s.unused(); told == nil || len(free) >= spare {
+		return told
 	} else if s.full != nil {
 		return s.full
 	}
@@ -114,8 +112,9 @@ func (s *Stock) step(ctx context.Context) error {
 	return err
 }
 
-// tell passes one change of an address on to the server. asking is held.
-func (s *Stock) tell(ctx context.Context) error {
+// tell passes one change of an address on to the server. If a bind fails, but not by a timeout, it tries all others
+// before it returns the error. asking is held.
+func (s *Stock) tell(ctx context.Context) (failed error) {
 	r := s.record()
 	for a, g := range r.Grants {
 		switch taken := s.Taken(a); {
@@ -128,13 +127,15 @@ func (s *Stock) tell(ctx context.Context) error {
 				}
 			})
 		case g.Due && r.owns(a):
-			if err := s.bind(ctx, a); err == nil || s.record().Grants[a].Due {
-				return err
+			if err := s.bind(ctx, a); err != nil && s.record().Grants[a].Due { // the status shows a refusal
+				failed = err
 			}
-			return nil // the status shows the refusal
+			if failed == nil || s.silent.Load() != nil {
+				return failed
+			}
 		}
 	}
-	return errIdle
+	return cmp.Or(failed, errIdle)
 }
 
 // unused returns the addresses that no container has and no name has reserved: the free ones in ascending order, and
