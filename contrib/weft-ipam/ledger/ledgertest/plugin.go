@@ -58,7 +58,7 @@ func (x suite) plugin() {
 	must(pool, err)
 	a, err := i.RequestAddress(ctx, docker.RequestAddressRequest{PoolID: pool.PoolID})
 	must(a, err)
-	must(i.Bind(ctx, ipamapi.Request{Subnet: P(a.Address).Masked(), Address: P(a.Address).Addr(), Endpoint: "e", Name: "web", MAC: "02:00:00:00:00:01"}))
+	must(i.Bind(ctx, ipamapi.Request{Subnet: P(a.Address).Masked(), Address: P(a.Address).Addr(), Endpoint: "e", Name: "web", MAC: "02:00:00:00:00:01"}, false))
 	s.Shows(P(a.Address).Addr().String(), "container web 02:00:00:00:00:01 on alpha")
 	must(i.ReleasePool(ctx, docker.ReleasePoolRequest{PoolID: pool.PoolID}))
 
