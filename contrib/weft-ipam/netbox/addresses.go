@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 
+	"go4.org/netipx"
+
 	"github.com/weftnet/weft/contrib/weft-ipam/ledger"
 	"github.com/weftnet/weft/contrib/weft-ipam/rest"
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
@@ -50,7 +52,22 @@ func (s *system) At(ctx context.Context, n ledger.Network, a netip.Addr) (all []
 			all = append(all, r.address())
 		}
 	}
-	return all, err
+	if len(all) > 0 || err != nil {
+		return all, err
+	}
+	// A populated range stands for its addresses, and NetBox allows no record in it.
+	found, err = s.rangesIn(ctx, n)
+	for _, r := range found {
+		if r.Populated && netipx.IPRangeFrom(r.Start.Addr(), r.End.Addr()).Contains(a) {
+			return []ledger.Address{{Addr: a}}, nil
+		}
+	}
+	return nil, err
+}
+
+// rangesIn returns all IP ranges of a prefix. NetBox's filter for one address, "contains", also compares the masks.
+func (s *system) rangesIn(ctx context.Context, n ledger.Network) ([]record, error) {
+	return s.searchIn(ctx, n.Space, ranges, url.Values{"parent": {n.Subnet.String()}})
 }
 
 func (s *system) Marked(ctx context.Context, n ledger.Network, m ledger.Mark) (all []ledger.Address, err error) {

@@ -35,7 +35,8 @@ type row struct {
 	id, vrf                                          int
 	table, name, status, description, comments, host string
 	net                                              netip.Prefix
-	tagged, pool, foreign                            bool
+	last                                             netip.Addr // of a range, which begins at net
+	tagged, pool, populated, foreign                 bool
 }
 
 type problem struct {
@@ -50,14 +51,16 @@ func invalid(field, text string) problem     { return problem{400, object{field:
 
 const (
 	prefixes, addresses, vrfs, tags = "ipam/prefixes", "ipam/ip-addresses", "ipam/vrfs", "extras/tags"
+	ranges                          = "ipam/ip-ranges"
 	oldToken                        = "0123456789abcdef0123456789abcdef01234567"
 )
 
 var (
-	route   = regexp.MustCompile(`^/api/(ipam/prefixes|ipam/ip-addresses|ipam/vrfs|extras/tags)/(?:(\d+)/(?:available-(ips|prefixes)/)?)?$`)
+	route   = regexp.MustCompile(`^/api/(ipam/prefixes|ipam/ip-addresses|ipam/ip-ranges|ipam/vrfs|extras/tags)/(?:(\d+)/(?:available-(ips|prefixes)/)?)?$`)
 	dnsName = regexp.MustCompile(`^(\*|[-\w]+)(\.[-\w]+)*\.?$`)
 	filters = map[string]string{
 		prefixes: "prefix within vrf_id status tag description", addresses: "address parent vrf_id tag description__ic", vrfs: "name", tags: "slug",
+		ranges: "parent vrf_id",
 	}
 	writable = map[string]string{
 		prefixes: "prefix vrf status tags description comments", addresses: "address vrf status tags description comments dns_name", tags: "name slug",
@@ -192,7 +195,7 @@ func (e *emulator) list(table string, r *http.Request) problem {
 			case "within":
 				return !within(x.net, p)
 			case "parent":
-				return !p.Contains(x.net.Addr())
+				return !p.Contains(x.net.Addr()) || table == ranges && !p.Contains(x.last)
 			case "address":
 				return x.net.Addr().String() != v && x.net != p
 			case "vrf_id":
@@ -223,6 +226,8 @@ func (e *emulator) list(table string, r *http.Request) problem {
 	return problem{200, page}
 }
 
+func (r *row) span() netipx.IPRange { return netipx.IPRangeFrom(r.net.Addr(), r.last) }
+
 func (r *row) json() object {
 	o := object{"id": r.id, "description": r.description, "comments": r.comments, "tags": []object{}, "vrf": nil, "custom_fields": object{}}
 	if r.vrf != 0 {
@@ -236,6 +241,8 @@ func (r *row) json() object {
 		o["prefix"], o["is_pool"], o["status"] = r.net, r.pool, status
 	case addresses:
 		o["address"], o["dns_name"], o["status"] = r.net, r.host, status
+	case ranges:
+		o["start_address"], o["end_address"], o["mark_populated"] = r.net, netip.PrefixFrom(r.last, r.net.Bits()), r.populated
 	default:
 		o["name"] = r.name
 	}
@@ -248,6 +255,8 @@ func (e *emulator) available(parent *row, ips bool, fields object) problem {
 	for _, x := range e.rows {
 		if x.vrf == parent.vrf && ips && x.table == addresses {
 			b.Remove(x.net.Addr())
+		} else if x.vrf == parent.vrf && ips && x.populated {
+			b.RemoveRange(x.span())
 		} else if x.vrf == parent.vrf && !ips && x.table == prefixes && within(x.net, parent.net) {
 			b.RemovePrefix(x.net)
 		}
@@ -316,6 +325,8 @@ func (e *emulator) save(r row, fields object) problem {
 		return x.id != r.id && x.table == r.table && x.vrf == 0 && x.net.Addr() == r.net.Addr() && (r.table == addresses || x.net == r.net)
 	}) != nil:
 		return invalid("address", "Duplicate found in global table: "+r.net.String())
+	case r.table == addresses && r.id == 0 && e.find(func(x *row) bool { return x.populated && x.vrf == r.vrf && x.span().Contains(r.net.Addr()) }) != nil:
+		return invalid("address", "Cannot create IP address "+r.net.String()+" inside range.")
 	}
 	if old := e.find(func(x *row) bool { return x.id == r.id }); old != nil {
 		*old = r

@@ -25,6 +25,7 @@ import (
 const (
 	prefixes  = "ipam/prefixes/"
 	addresses = "ipam/ip-addresses/"
+	ranges    = "ipam/ip-ranges/"
 	tag       = "weft"
 )
 
@@ -45,7 +46,10 @@ type record struct {
 	ID                          int
 	Name, Description, Comments string
 	Prefix, Address             netip.Prefix
-	IsPool                      bool `json:"is_pool"`
+	IsPool                      bool         `json:"is_pool"`
+	Start                       netip.Prefix `json:"start_address"`
+	End                         netip.Prefix `json:"end_address"`
+	Populated                   bool         `json:"mark_populated"`
 	VRF                         struct{ ID int }
 	Status                      struct{ Value string }
 	Tags                        []slug
@@ -72,7 +76,7 @@ func Open(ctx context.Context, c Config) (server.Backend, error) {
 		return nil, err
 	}
 	s := &system{api, c.VRF}
-	for _, path := range []string{prefixes, addresses, "extras/tags/"} {
+	for _, path := range []string{prefixes, addresses, ranges, "extras/tags/"} {
 		err := api.Do(ctx, http.MethodGet, path, url.Values{"limit": {"1"}}, nil, new(struct{}))
 		if status := rest.Status(err); status == http.StatusUnauthorized || status == http.StatusForbidden {
 			return nil, fmt.Errorf("%w; check NETBOX_TOKEN, and that its user may view %s", err, path)

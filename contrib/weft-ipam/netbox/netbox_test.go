@@ -86,12 +86,44 @@ func TestEmulatedUnfitPrefixes(t *testing.T) {
 	s.Refused(lt.Network, ipamapi.Request{Host: "a", Key: "n", Subnet: lt.Plans[0].Container}, "no network of the plan")
 }
 
+func TestEmulatedRanges(t *testing.T) {
+	t.Parallel()
+	for _, p := range lt.Plans {
+		e := emulate(t)
+		s := lt.Start(t, e)
+		plant := func(in netip.Prefix, first, last int, populated bool) {
+			s.Locked(func() {
+				e.plant(row{table: ranges, net: netip.PrefixFrom(lt.Nth(in, first), in.Bits()), last: lt.Nth(in, last), populated: populated})
+			})
+		}
+		plant(p.Bare, 1, 20, true) // it has the gateway
+		plant(p.Bare, 21, 30, false)
+		q := ipamapi.Request{Host: "a", Key: "k", Subnet: p.Bare}
+		n := s.Must(lt.Network, q)
+		q.Network = n.Network
+		if got := s.Must(lt.Take, q).Address; n.Gateway != lt.Nth(p.Bare, 1) || got != lt.Nth(p.Bare, 21) {
+			t.Errorf("gateway %s and address %s, want numbers 1 and 21", n.Gateway, got)
+		}
+		q.Address = lt.Nth(p.Bare, 20)
+		s.Refused(lt.Take, q, "not free")
+		q.Address = lt.Nth(p.Bare, 22)
+		s.Must(lt.Take, q)
+
+		q = ipamapi.Request{Host: "a", Key: "n", PrefixLength: p.Bare.Bits(), IPv6: p.Bare.Addr().Is6()}
+		n = s.Must(lt.Network, q)
+		plant(n.Subnet, 5, 9, false)
+		s.Must(lt.Release, q)
+		s.Shows(prefixes + " " + n.Subnet.String())
+	}
+}
+
 func TestEmulatedStart(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*emulator, *netbox.Config){
 		"Invalid v1 token; check NETBOX_TOKEN": func(_ *emulator, c *netbox.Config) { c.Token = "wrong" },
 		"not one word":                         func(_ *emulator, c *netbox.Config) { c.Token = "Token " + oldToken },
 		"may view ipam/ip-addresses":           func(e *emulator, _ *netbox.Config) { e.denied = "GET " + addresses },
+		"may view ipam/ip-ranges":              func(e *emulator, _ *netbox.Config) { e.denied = "GET " + ranges },
 		`create a tag with the slug "weft"`:    func(e *emulator, _ *netbox.Config) { e.denied = "POST " + tags },
 		"NetBox's own URL":                     func(_ *emulator, c *netbox.Config) { c.URL += "/login" },
 		`0 VRFs named "blue"`:                  func(_ *emulator, c *netbox.Config) { c.VRF = "blue" },

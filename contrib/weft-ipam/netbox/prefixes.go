@@ -100,6 +100,9 @@ func (s *system) Occupied(ctx context.Context, n ledger.Network, gateway netip.A
 	if children, err := s.Children(ctx, n); len(children) > 0 || err != nil {
 		return true, err
 	}
+	if found, err := s.rangesIn(ctx, n); len(found) > 0 || err != nil {
+		return true, err
+	}
 	found, err := s.searchIn(ctx, n.Space, addresses, url.Values{"parent": {n.Subnet.String()}})
 	return slices.ContainsFunc(found, func(r record) bool { return r.Address.Addr() != gateway || !r.address().Gateway }), err
 }
