@@ -205,11 +205,11 @@ func (e *emulator) list(table string, r *http.Request) problem {
 			case "tag":
 				return !x.tagged
 			case "description":
-				return x.description != v
+				return x.description != v || v == "null"
 			case "description__ic":
 				return !strings.Contains(strings.ToLower(x.description), strings.ToLower(v))
 			}
-			return x.name != v
+			return x.name != v || v == "null"
 		})
 	}
 	slices.SortStableFunc(rows, func(x, y *row) int { return x.net.Addr().Compare(y.net.Addr()) })

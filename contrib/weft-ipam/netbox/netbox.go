@@ -126,6 +126,14 @@ func (s *system) search(ctx context.Context, path string, query url.Values) (all
 	return nil, fmt.Errorf("NetBox has more than %d pages of %s", rest.MaxPages, path)
 }
 
+// equal returns a filter for a text, or none for "null", which NetBox takes for a missing value.
+func equal(field, text string) url.Values {
+	if text == "null" {
+		return url.Values{}
+	}
+	return url.Values{field: {text}}
+}
+
 // searchIn searches one VRF. NetBox ignores filters that it does not know, so callers check what they get.
 func (s *system) searchIn(ctx context.Context, space, path string, query url.Values) ([]record, error) {
 	query.Set("vrf_id", space)
@@ -148,7 +156,7 @@ func (s *system) Space(ctx context.Context, options map[string]string) (string, 
 	if name == "" {
 		return "", nil
 	}
-	found, err := s.search(ctx, "ipam/vrfs/", url.Values{"name": {name}})
+	found, err := s.search(ctx, "ipam/vrfs/", equal("name", name))
 	if found = slices.DeleteFunc(found, func(r record) bool { return r.Name != name }); err != nil {
 		return "", err
 	} else if len(found) != 1 {

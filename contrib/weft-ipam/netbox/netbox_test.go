@@ -117,6 +117,19 @@ func TestEmulatedRanges(t *testing.T) {
 	}
 }
 
+func TestEmulatedNameNull(t *testing.T) {
+	t.Parallel()
+	e := emulate(t)
+	e.find(func(r *row) bool { return r.table == vrfs }).name = "null"
+	s := lt.Start(t, e)
+	q := ipamapi.Request{Host: "a", Key: "n", NetworkName: "null", PrefixLength: 24, Options: map[string]string{"vrf": "null"}}
+	first := s.Must(lt.Network, q).Network
+	q.Host = "b"
+	if second := s.Must(lt.Network, q).Network; second != first {
+		t.Errorf("one name gave %s and %s", first, second)
+	}
+}
+
 func TestEmulatedStart(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*emulator, *netbox.Config){

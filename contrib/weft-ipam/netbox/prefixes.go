@@ -45,7 +45,7 @@ func (s *system) Created(ctx context.Context) (all []ledger.Network, err error) 
 }
 
 func (s *system) Networks(ctx context.Context, space string, subnet netip.Prefix, name string) (all []ledger.Network, err error) {
-	query := url.Values{"description": {name}}
+	query := equal("description", name)
 	if subnet.IsValid() {
 		query = url.Values{"prefix": {subnet.String()}}
 	}
