@@ -130,6 +130,15 @@ func TestEmulatedNameNull(t *testing.T) {
 	}
 }
 
+func TestEmulatedDeletedVRF(t *testing.T) {
+	t.Parallel()
+	s := lt.Start(t, emulate(t))
+	q := ipamapi.Request{Host: "a", Network: "10.2.0.0/24@999", Address: netip.MustParseAddr("10.2.0.2")}
+	s.Must(lt.Give, q)
+	s.Must(lt.Release, q)
+	s.Refused(lt.List, q, "no network")
+}
+
 func TestEmulatedStart(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*emulator, *netbox.Config){

@@ -50,6 +50,9 @@ func (s *system) Networks(ctx context.Context, space string, subnet netip.Prefix
 		query = url.Values{"prefix": {subnet.String()}}
 	}
 	found, err := s.searchIn(ctx, space, prefixes, query)
+	if rest.Status(err) == http.StatusBadRequest && strings.Contains(err.Error(), `"vrf_id"`) {
+		return nil, nil // the VRF was deleted, which NetBox allows only after its prefixes
+	}
 	for _, r := range found {
 		if r.Status.Value != "container" && (r.Prefix == subnet || !subnet.IsValid() && r.Description == name) {
 			all = append(all, r.network())
