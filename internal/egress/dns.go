@@ -15,6 +15,7 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/allowlist"
+	"github.com/weftnet/weft/internal/loops"
 	"github.com/weftnet/weft/internal/resolver"
 )
 
@@ -35,13 +36,13 @@ type network struct {
 	allowed  allowlist.List
 	log      logrus.FieldLogger
 	inflight singleflight.Group
+	pending  loops.Tally[netip.Addr] // lookups, by container
 	refused  refusals
 	files    int // file descriptors of its connections; see Config.Enter
 
-	mu      sync.Mutex
-	names   map[string]answer
-	slow    map[netip.Addr]time.Time // until when each slow address is dialed last
-	pending map[netip.Addr]int       // lookups in progress, by container
+	mu    sync.Mutex
+	names map[string]answer
+	slow  map[netip.Addr]time.Time // until when each slow address is dialed last
 }
 
 // answer has the addresses of a name.
@@ -54,7 +55,7 @@ type answer struct {
 func newNetwork(c Config, rec record.Network, bridge string) *network {
 	return &network{
 		Config: c, rec: rec, bridge: bridge, allowed: rec.Options.EgressAllow, log: c.Log.WithField("network", rec.ID),
-		names: map[string]answer{}, slow: map[netip.Addr]time.Time{}, pending: map[netip.Addr]int{},
+		names: map[string]answer{}, slow: map[netip.Addr]time.Time{},
 	}
 }
 
@@ -79,10 +80,10 @@ func (n *network) lookup(ctx context.Context, name string, from netip.Addr) (ans
 		return a, nil
 	}
 	got, err, _ := n.inflight.Do(name, func() (any, error) {
-		if !n.beginLookup(from) {
+		if !n.pending.Begin(from, maxLookups) {
 			return nil, errors.New("too many names at once")
 		}
-		defer n.endLookup(from)
+		defer n.pending.End(from)
 		list, ttl, err := resolver.Lookup(ctx, name)
 		if err != nil {
 			return nil, err
@@ -107,25 +108,6 @@ func (n *network) lookup(ctx context.Context, name string, from netip.Addr) (ans
 		return answer{}, err
 	}
 	return got.(answer), nil
-}
-
-// beginLookup reports whether a container may start another lookup. If so, the caller must call endLookup.
-func (n *network) beginLookup(from netip.Addr) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.pending[from] >= maxLookups {
-		return false
-	}
-	n.pending[from]++
-	return true
-}
-
-func (n *network) endLookup(from netip.Addr) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.pending[from]--; n.pending[from] == 0 {
-		delete(n.pending, from)
-	}
 }
 
 func (n *network) remember(name string, all, some []netip.Addr, ttl time.Duration) answer {

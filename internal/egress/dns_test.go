@@ -53,21 +53,6 @@ func TestReachable(t *testing.T) {
 	}
 }
 
-// TestBegin: one container's unanswered lookups do not block those of other containers.
-func TestBegin(t *testing.T) {
-	n := of(t, "a.example")
-	a, b := netip.MustParseAddr("10.5.0.2"), netip.MustParseAddr("10.5.0.3")
-	for range maxLookups {
-		n.beginLookup(a)
-	}
-	if n.beginLookup(a) || !n.beginLookup(b) {
-		t.Error("the limit is not one for each container")
-	}
-	if n.endLookup(a); !n.beginLookup(a) {
-		t.Error("a name that was answered counts")
-	}
-}
-
 // TestIdle: an idle client does not delay the plugin's shutdown.
 func TestIdle(t *testing.T) {
 	n := of(t, "a.example")

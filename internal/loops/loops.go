@@ -1,5 +1,5 @@
 // Package loops runs functions that last as long as the process, and restarts them if they end. It also has
-// the ways in which such functions wait and wake each other.
+// the ways in which such functions wait, wake each other, and limit their work for a client.
 package loops
 
 import (

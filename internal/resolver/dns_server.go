@@ -225,10 +225,10 @@ func (s *server) find(q *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 		a.Authoritative = true
 		return a.SetRcode(q, dns.RcodeNameError)
 	}
-	if !s.Forward || ask.Qtype == dns.TypeAXFR || ask.Qtype == dns.TypeIXFR || !s.limits.beginForward(from) {
+	if !s.Forward || ask.Qtype == dns.TypeAXFR || ask.Qtype == dns.TypeIXFR || !s.limits.waiting.Begin(from, maxForwarded) {
 		return a.SetRcode(q, dns.RcodeRefused) // the engine asks the next server
 	}
-	defer s.limits.endForward(from)
+	defer s.limits.waiting.End(from)
 	if got := s.forward(q, tcp); got != nil {
 		if s.Withheld != nil && slices.ContainsFunc(got.Answer, s.withholds) {
 			return a.SetRcode(q, dns.RcodeNameError)

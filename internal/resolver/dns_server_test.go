@@ -277,18 +277,18 @@ func TestLimits(t *testing.T) {
 		if l.admit(a) {
 			admitted++
 		}
-		if l.beginForward(a) {
+		if l.waiting.Begin(a, maxForwarded) {
 			begun++
 		}
 	}
 	if admitted < maxQueriesPerSecond || admitted > 3*maxQueriesPerSecond || begun != maxForwarded { // a second or two may begin meanwhile
 		t.Errorf("%d questions are answered, %d wait", admitted, begun)
 	}
-	if !l.admit(b) || !l.beginForward(b) {
+	if !l.admit(b) || !l.waiting.Begin(b, maxForwarded) {
 		t.Error("another container is not answered")
 	}
-	l.endForward(a)
-	if !l.beginForward(a) || l.beginForward(a) {
+	l.waiting.End(a)
+	if !l.waiting.Begin(a, maxForwarded) || l.waiting.Begin(a, maxForwarded) {
 		t.Error("a question that has ended makes room for another one, not for two")
 	}
 	at := serve(t, nil)

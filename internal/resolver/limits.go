@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/kernel/udp"
+	"github.com/weftnet/weft/internal/loops"
 )
 
 // Per-container limits, so that no container starves the others or floods the upstream resolvers.
@@ -20,11 +21,11 @@ const (
 // bounded.
 type limits struct {
 	allowed func(netip.Addr) bool
+	waiting loops.Tally[netip.Addr] // forwarded queries
 
 	mu      sync.Mutex
 	second  time.Time // start of the second that queries counts
 	queries map[netip.Addr]int
-	waiting map[netip.Addr]int
 	conns   map[net.Conn]netip.Addr
 	closed  bool
 }
@@ -44,28 +45,6 @@ func (l *limits) admit(from netip.Addr) bool {
 	defer l.mu.Unlock()
 	l.queries[from]++
 	return l.queries[from] <= maxQueriesPerSecond
-}
-
-// beginForward reports whether another query may be forwarded. If so, the caller must call endForward.
-func (l *limits) beginForward(from netip.Addr) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.waiting[from] >= maxForwarded {
-		return false
-	}
-	if l.waiting == nil {
-		l.waiting = map[netip.Addr]int{}
-	}
-	l.waiting[from]++
-	return true
-}
-
-func (l *limits) endForward(from netip.Addr) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.waiting[from]--; l.waiting[from] == 0 {
-		delete(l.waiting, from)
-	}
 }
 
 // open registers a new connection, and reports whether it is permitted and within the limit.

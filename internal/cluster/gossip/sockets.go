@@ -30,12 +30,12 @@ type transport struct {
 	streams chan net.Conn
 	free    chan struct{}                         // a token for each stream that may come
 	takes   atomic.Pointer[func(netip.Addr) bool] // see restrictTo
+	from    loops.Tally[netip.Addr]               // streams of others, by where they come from
 	wg      sync.WaitGroup
 
 	mu   sync.Mutex
-	open map[*stream]bool   // nil after Shutdown
-	from map[netip.Addr]int // streams of others, by where they come from
-	held int                // bytes, of maxHeld
+	open map[*stream]bool // nil after Shutdown
+	held int              // bytes, of maxHeld
 }
 
 // listen opens the sockets of an address.
@@ -65,7 +65,7 @@ func listen(ctx context.Context, addr netip.AddrPort, l *natConns) (memberlist.N
 	t := &transport{
 		ctx: ctx, cancel: cancel, addr: addr, source: addr.Addr(), tcp: tcp, udp: udp, conns: l,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
-		free: make(chan struct{}, maxStreams), open: map[*stream]bool{}, from: map[netip.Addr]int{},
+		free: make(chan struct{}, maxStreams), open: map[*stream]bool{},
 	}
 	l.t = t
 	t.wg.Go(t.receive)
@@ -106,12 +106,12 @@ func (t *transport) accept() {
 			continue
 		}
 		source := sourceOf(conn)
-		if !t.isFor(conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr()) || !t.admit(source) {
+		if !t.isFor(conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr()) || !t.from.Begin(source, maxFromOne) {
 			<-t.free
 			_ = conn.Close()
 			continue
 		}
-		if s, err := t.track(conn, func() { t.dismiss(source); <-t.free }); err == nil {
+		if s, err := t.track(conn, func() { t.from.End(source); <-t.free }); err == nil {
 			t.wg.Go(func() {
 				if first, _ := s.in.Peek(1); len(first) > 0 && first[0] == tagNATConn {
 					t.conns.accept(s)

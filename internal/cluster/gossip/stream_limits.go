@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -63,24 +62,6 @@ type stream struct {
 	begun   bool
 	read    int // bytes
 	held    int // of maxHeld; guarded by t.mu
-}
-
-func (t *transport) admit(source netip.Addr) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.from[source] >= maxFromOne {
-		return false
-	}
-	t.from[source]++
-	return true
-}
-
-func (t *transport) dismiss(source netip.Addr) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.from[source]--; t.from[source] <= 0 {
-		delete(t.from, source)
-	}
 }
 
 // track makes sure that a stream is closed.

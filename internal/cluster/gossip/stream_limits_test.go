@@ -145,7 +145,7 @@ func FuzzStream(f *testing.F) {
 	f.Add([]byte{tagLabel, 4, 'w', 'e', 'f', 't', tagPing, 1, 2, 3})
 	f.Add([]byte{tagEncrypt, 0, 0, 0, 1, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		tr := &transport{open: map[*stream]bool{}, from: map[netip.Addr]int{}}
+		tr := &transport{open: map[*stream]bool{}}
 		x, y := net.Pipe()
 		go func() {
 			_, _ = x.Write(b)

@@ -1,0 +1,17 @@
+package loops
+
+import "testing"
+
+func TestTally(t *testing.T) {
+	t.Parallel()
+	var work Tally[string]
+	if !work.Begin("a", 2) || !work.Begin("a", 2) || work.Begin("a", 2) || !work.Begin("b", 2) {
+		t.Error("the limit is not one for each client")
+	}
+	if work.End("a"); !work.Begin("a", 2) || work.Begin("a", 2) {
+		t.Error("an end makes room for one, not for two")
+	}
+	if work.End("b"); len(work.n) != 1 {
+		t.Error("an idle client stays on record")
+	}
+}
