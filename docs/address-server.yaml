@@ -110,12 +110,15 @@ paths:
     post:
       summary: Say who uses an address
       description: |
-        Each bind replaces the last. It is repeated when the host learns the
-        container's name, and may come late if the server was away. Without
-        `endpoint`, the address is spare again: the server clears the name, and
-        keeps what the last options did, because the host may give the address
-        to a container with the same options and the same labels before it can
-        bind again.
+        Each bind replaces the last, so one that weft has stopped waiting for
+        must not take effect after a later one.
+
+        A bind is repeated when the host learns the container's name. It may
+        come after the container's start, if that is a restart or the server
+        was away. Without `endpoint`, the address is spare again: the server
+        clears the name, and keeps what the last options did, because the host
+        may give the address to a container with the same options and the same
+        labels before it can bind again.
       requestBody:
         content:
           application/json:
@@ -140,7 +143,10 @@ paths:
               schema:
                 properties:
                   labels:
-                    description: The `external_ids` of an Open vSwitch port. Of two addresses, those of IPv4 count.
+                    description: |
+                      The `external_ids` of an Open vSwitch port. A value has 1 to
+                      128 letters, digits or `._:-`. Of two addresses, only the
+                      labels of IPv4 count.
                     additionalProperties: false
                     properties:
                       iface-id: {type: string}

@@ -38,16 +38,20 @@ func TestServerRestarts(t *testing.T) {
 			t.Errorf("%v: the first start did not ask", options)
 		}
 	}
-	h.want("addr POOL -> 10.88.0.7/24") // never bound
+	h.want("addr POOL -> 10.88.0.7/24", "free POOL 10.88.0.7 -> ok") // never bound
 	for shift := range 6 {
+		for i := range containers {
+			h.want(fmt.Sprintf("free POOL 10.88.0.%d -> ok", 2+(i+shift)%6))
+		}
 		if shift%2 == 0 {
 			h.restart()
-			h.after(0)
 		}
+		h.after(time.Hour)
 		for i, options := range containers {
-			n, before := 2+(i+shift+1)%6, s.count(ipamapi.Bind)
-			if got := h.bind(fmt.Sprint("10.88.0.", n), fmt.Sprint("e", n), options); got != "" || s.count(ipamapi.Bind) > before {
-				t.Errorf("%v at .%d: label %q after %d calls", options, n, got, s.count(ipamapi.Bind)-before)
+			a, before := fmt.Sprint("10.88.0.", 2+(i+shift+1)%6), s.count(ipamapi.Bind)
+			h.want("addr POOL " + a + " -> " + a + "/24")
+			if got := h.bind(a, "e"+a[len("10.88.0."):], options); got != "" || s.count(ipamapi.Bind) > before {
+				t.Errorf("%v at %s: label %q after %d calls", options, a, got, s.count(ipamapi.Bind)-before)
 			}
 		}
 	}
@@ -58,10 +62,29 @@ func TestServerRestarts(t *testing.T) {
 	}
 	s.set("", nil)
 	h.after(0)
-	delete(labels, "e7")
 	if want := map[string]string{"e2": "10.88.0.2-", "e3": "10.88.0.3-web", "e4": "10.88.0.4-db", "e5": "10.88.0.5-", "e6": "10.88.0.6-late"}; !maps.Equal(labels, want) {
 		t.Error(labels)
 	}
+}
+
+// TestServerAnotherOfAKind: an additional container starts with its labels, unless one like it has only just stopped.
+func TestServerAnotherOfAKind(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h := s.lab("a", "")
+	start := func(n int, waits bool) {
+		t.Helper()
+		if h.want(fmt.Sprintf("addr POOL 10.88.0.%d -> …/24", n)); s.waits(h, n, nil) != waits {
+			t.Errorf("at .%d: want waiting %v", n, waits)
+		}
+	}
+	start(2, true)
+	start(3, true)
+	h.want("free POOL 10.88.0.2 -> ok")
+	start(4, false) // gets in between
+	start(5, false)
+	h.after(time.Minute)
+	start(6, true)
 }
 
 // TestServerSwapCutShort: the plugin restarts after one container has taken the address of another, with its record.
@@ -91,7 +114,8 @@ func TestServerRefusesMACLater(t *testing.T) {
 	s.set("away", nil)
 	h.bind("10.88.0.3", "e3", map[string]string{"mac": "02:00:00:00:00:2a"})
 	s.set("", func(_ string, a *ipamapi.Answer) { a.Labels = map[string]string{"odd": "1"} })
-	if h.after(0); !strings.Contains(h.state().Trouble, "10.88.0.3") || s.waits(h, 4, nil) {
+	h.after(0)
+	if h.want("free POOL 10.88.0.2 -> ok"); !strings.Contains(h.state().Trouble, "10.88.0.3") || s.waits(h, 4, nil) {
 		t.Errorf("no refusal, or a start waits: %+v", h.state())
 	}
 }
@@ -103,17 +127,42 @@ func TestServerFailsOneBind(t *testing.T) {
 	const endpoints = 30
 	s := newPlanned(t)
 	h, tries, labeled := s.lab("a", ""), 0, map[string]bool{}
-	s.set("fails bind e2", nil)
 	for n := 2; n < 2+endpoints; n++ {
 		h.want(fmt.Sprintf("addr POOL -> 10.88.0.%d/24", n))
+	}
+	h.restart()
+	for n := 2; n < 2+endpoints; n++ {
 		s.waits(h, n, nil)
 	}
+	s.set("fails bind e2", nil)
 	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, _ map[string]string) error {
 		tries, labeled[endpoint] = tries+1, true
 		return io.EOF
 	}
 	if h.after(0); len(labeled) != endpoints-1 || tries > 3*endpoints || h.state().Spare != 8 || !strings.Contains(h.state().Trouble, "502") {
 		t.Errorf("%d endpoints in %d tries; %+v", len(labeled), tries, h.state())
+	}
+}
+
+// TestServerHangsOnOneBind: the others have their turn before that call is repeated.
+func TestServerHangsOnOneBind(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h := s.lab("a", "server.spare=0")
+	h.want("addr POOL -> 10.88.0.2/24", "addr POOL -> 10.88.0.3/24", "addr POOL -> 10.88.0.4/24")
+	h.restart()
+	for n := 2; n < 5; n++ {
+		s.waits(h, n, nil)
+	}
+	s.set("hangs on e2", nil)
+	h.stocks.CallTime = time.Second
+	soon(t, "the other binds", func() bool {
+		h.after(0)
+		all := s.plan().Networks[0].Addresses
+		return all[netip.MustParseAddr("10.88.0.3")].Endpoint+all[netip.MustParseAddr("10.88.0.4")].Endpoint == "e3e4"
+	})
+	if got := h.state().Trouble; !strings.Contains(got, "address 10.88.0.2: ") {
+		t.Error(got)
 	}
 }
 
@@ -132,7 +181,7 @@ func TestServerRefusesLater(t *testing.T) {
 		}
 	}
 	refused(map[string]string{"groups": "web", "mac": "02:00:00:00:00:2a"})
-	if s.waits(h, 3, web) {
+	if h.want("free POOL 10.88.0.2 -> ok"); s.waits(h, 3, web) {
 		t.Error("a refused MAC address counts against the options")
 	}
 	h.after(0)
@@ -140,8 +189,8 @@ func TestServerRefusesLater(t *testing.T) {
 	refused(web)
 	s.set("", nil)
 	h.after(time.Minute)
-	if s.waits(h, 4, web) {
-		t.Error("a start waits although the server has accepted the options again")
+	if h.want("free POOL 10.88.0.3 -> ok"); s.waits(h, 4, web) {
+		t.Error("a restart waits although the server has accepted the options again")
 	}
 }
 
@@ -152,6 +201,7 @@ func TestServerLabelsFirst(t *testing.T) {
 	h, takes := s.lab("a", ""), 0
 	h.want("addr POOL -> 10.88.0.2/24", "addr POOL -> 10.88.0.3/24")
 	h.bind("10.88.0.2", "e2", nil)
+	h.want("free POOL 10.88.0.2 -> ok")
 	h.bind("10.88.0.3", "e3", nil)
 	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, _ map[string]string) error {
 		if endpoint == "e3" && takes == 0 {

@@ -45,7 +45,7 @@ type planned struct {
 	inner http.Handler
 
 	mu    sync.Mutex
-	fault string // "", "away", "fails CALL [NETWORK or ENDPOINT]", "hangs", or "lost": it does what it is asked, and the answer is lost
+	fault string // "", "away", "fails CALL [NETWORK or ENDPOINT]", "hangs [on ENDPOINT]", or "lost": it acts, but does not answer
 	lie   func(call string, a *ipamapi.Answer)
 	calls map[string]int
 }
@@ -112,7 +112,7 @@ func (s *planned) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "away", "fails " + call, "fails " + call + " " + q.NetworkName + q.Endpoint:
 		http.Error(w, `{"error": "the database is down"}`, http.StatusBadGateway)
 		return
-	case "hangs":
+	case "hangs", "hangs on " + q.Endpoint:
 		_, _ = io.Copy(io.Discard, r.Body)
 		<-r.Context().Done()
 		return

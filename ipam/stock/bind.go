@@ -3,7 +3,6 @@ package stock
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"net/netip"
 
@@ -25,61 +24,26 @@ func (u Use) like(o Use) bool { return u.MAC == o.MAC && maps.Equal(u.Options, o
 // Labeler gives the endpoint that has an address its labels, unless it has them.
 type Labeler func(ctx context.Context, subnet netip.Prefix, a netip.Addr, endpoint string, labels map[string]string) error
 
-// started holds the uses with which endpoints have started, unless the server has refused them since. A restarting
-// container may get any address, so only these tell it from one whose options nobody has checked.
-type started map[[2]string]bool
-
-// maxStarted is how many entries may gather beyond those of the endpoints on record.
-const maxStarted = 1024
-
-func (u Use) key(withMAC bool) [2]string {
-	if !withMAC {
-		u.MAC = ""
-	}
-	return [2]string{u.MAC, fmt.Sprintf("%q", u.Options)}
-}
-
-// starts returns s.started, which begins with the uses on record. writing is held.
-func (s *Stock) starts() started {
-	if grants := s.record().Grants; s.started == nil || len(s.started) > maxStarted+2*len(grants) {
-		s.started = started{}
-		for _, g := range grants {
-			if g.Refused == "" && (g.Bound || g.Due) {
-				s.started[g.Use.key(false)], s.started[g.Use.key(true)] = true, true // the record lacks chosen
-			}
-		}
-	}
-	return s.started
-}
-
-// Bind notes the new user of an address, and returns the recorded labels if the last user was like this one. It waits
-// for the server only if no endpoint has started with these options and, if the user chose it, this MAC address. Then
-// a refusal is an error. Otherwise, and if the server is away, the labels follow by Host.Label.
+// Bind notes the new user of an address, and returns its labels. It does not wait for the server if the last user was
+// like this one, or if the container may be restarting. If it does not wait, or the server is away, there may be no
+// labels yet, and there is no refusal: Host.Label has the outcome.
 func (s *Stock) Bind(ctx context.Context, a netip.Addr, u Use, chosenMAC bool) (map[string]string, error) {
 	defer s.Changed()
+	wait := false
 	u.chosen = chosenMAC
-	key, isNew := u.key(chosenMAC), false
 	err := s.update(ctx, a, func(g *grant) {
 		if !g.Bound || !g.Use.like(u) {
 			g.Bound, g.Labels = false, nil
 		}
-		isNew = !s.starts()[key] && !g.Bound
+		wait = !s.restarts(u) && !g.Bound
 		g.Use, g.Due, g.Refused = u, true, ""
 	})
-	if err != nil || !isNew {
-		return s.record().Grants[a].Labels, err
+	if err == nil && wait {
+		if err = s.request(ctx, func(ctx context.Context) error { return s.bind(ctx, a) }); away(err) {
+			err = nil
+		}
 	}
-	if s.tried.Load() { // otherwise, the plugin has just started, and so do the containers that ran before
-		err = s.request(ctx, func(ctx context.Context) error { return s.bind(ctx, a) })
-	}
-	if err != nil && !away(err) {
-		return nil, err
-	}
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	g := s.record().Grants[a]
-	s.starts()[key] = g.Refused == ""
-	return g.Labels, nil
+	return s.record().Grants[a].Labels, err
 }
 
 // Name notes the name of the container that has an address. It does not wait for the server.
@@ -108,12 +72,10 @@ func (s *Stock) bind(ctx context.Context, a netip.Addr) error {
 		if !g.Use.like(u) { // the address has gone to another container meanwhile
 			return
 		}
-		if u.Endpoint != "" { // after a refusal, the next like it waits, so that its user reads why
-			s.starts()[u.key(u.chosen)] = err == nil
-		}
 		g.Due, g.Refused = g.Use.Endpoint != u.Endpoint || g.Use.Name != u.Name, ""
 		if err != nil {
 			g.Bound, g.Labels, g.Refused = false, nil, err.Error()
+			delete(s.stops(), u.kind(u.chosen)) // the next of its kind waits, so that its user reads why
 		} else if u.Endpoint != "" {
 			g.Bound, g.Labels = true, answer.Labels
 		}

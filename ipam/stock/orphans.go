@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/ipam/book"
@@ -30,16 +31,18 @@ func (s *Stock) Status() *Status {
 	if found := s.unknown.Load(); found != nil {
 		st.Unknown = slices.DeleteFunc(slices.Clone(*found), r.owns)
 	}
+	var troubles []string
+	if err := s.trouble.Load(); err != nil && *err != nil {
+		troubles = append(troubles, (*err).Error())
+	}
 	for _, a := range slices.SortedFunc(maps.Keys(r.Grants), netip.Addr.Compare) {
 		if g := r.Grants[a]; g.Lost {
 			st.Unlisted = append(st.Unlisted, a)
 		} else if g.Refused != "" && g.Use.Endpoint != "" {
-			st.Trouble = fmt.Sprintf("address %s: %s", a, g.Refused)
+			troubles = append(troubles, fmt.Sprintf("address %s: %s", a, g.Refused))
 		}
 	}
-	if err := s.trouble.Load(); err != nil && *err != nil {
-		st.Trouble = (*err).Error()
-	}
+	st.Trouble = strings.Join(troubles[:min(len(troubles), 8)], "; ")
 	return st
 }
 

@@ -71,15 +71,16 @@ type Stock struct {
 	queued       atomic.Bool // a round of tending waits for the current one, which may have missed a change
 	tending      sync.Mutex
 	writing      sync.Mutex
-	started      started                      // guarded by writing
+	stopped      map[kind]stopped             // guarded by writing
 	going        atomic.Pointer[netip.Addr]   // is being recorded as one to give back
 	freed        sync.Map                     // by address: when a container released it
 	unknown      atomic.Pointer[[]netip.Addr] // what the server listed last, and the record lacked
 	trouble      atomic.Pointer[error]        // of the last round of tending
 
-	asking   token     // held during a call; guards the rest
-	compared time.Time // zero after a doubt
-	full     error     // why no spare address was granted since then
+	asking   token                    // held during a call; guards the rest
+	compared time.Time                // zero after a doubt
+	failed   map[netip.Addr]time.Time // when its last bind got no answer
+	full     error                    // why no spare address was granted since then
 }
 
 func (s *Stock) record() record { return *s.rec.Load() }

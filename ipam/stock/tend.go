@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -113,11 +114,11 @@ func (s *Stock) step(ctx context.Context) error {
 }
 
 // tell passes one change of an address on to the server. If a bind fails, but not by a timeout, it tries all others
-// before it returns the error. asking is held.
+// before it returns the error. That address comes last from then on. asking is held.
 func (s *Stock) tell(ctx context.Context) (failed error) {
 	r := s.record()
-	for a, g := range r.Grants {
-		switch taken := s.Taken(a); {
+	for _, a := range slices.SortedFunc(maps.Keys(r.Grants), func(a, b netip.Addr) int { return cmp.Or(s.failed[a].Compare(s.failed[b]), a.Compare(b)) }) {
+		switch g, taken := r.Grants[a], s.Taken(a); {
 		case g.Back && !taken:
 			return s.giveBack(ctx, a)
 		case g.Use.Endpoint != "" && !taken:
@@ -127,8 +128,9 @@ func (s *Stock) tell(ctx context.Context) (failed error) {
 				}
 			})
 		case g.Due && r.owns(a):
+			delete(s.failed, a)
 			if err := s.bind(ctx, a); err != nil && s.record().Grants[a].Due { // the status shows a refusal
-				failed = err
+				failed, s.failed[a] = fmt.Errorf("address %s: %w", a, err), time.Now()
 			}
 			if failed == nil || s.silent.Load() != nil {
 				return failed
@@ -155,12 +157,6 @@ func (s *Stock) unused() (free, kept []netip.Addr, spare int) {
 		spare = n
 	})
 	return free, kept, spare
-}
-
-// Freed notes that a container has released an address.
-func (s *Stock) Freed(a netip.Addr) {
-	s.freed.Store(a, s.host.Now())
-	s.Changed()
 }
 
 // trim marks the unused addresses that are too many. asking is held.
