@@ -67,7 +67,11 @@ func (s *system) At(ctx context.Context, n ledger.Network, a netip.Addr) (all []
 
 // rangesIn returns all IP ranges of a prefix. NetBox's filter for one address, "contains", also compares the masks.
 func (s *system) rangesIn(ctx context.Context, n ledger.Network) ([]record, error) {
-	return s.searchIn(ctx, n.Space, ranges, url.Values{"parent": {n.Subnet.String()}})
+	found, err := s.searchIn(ctx, n.Space, ranges, url.Values{"parent": {n.Subnet.String()}})
+	if rest.Status(err) == http.StatusForbidden {
+		return nil, nil // this permission is optional
+	}
+	return found, err
 }
 
 func (s *system) Marked(ctx context.Context, n ledger.Network, m ledger.Mark) (all []ledger.Address, err error) {

@@ -76,7 +76,7 @@ func Open(ctx context.Context, c Config) (server.Backend, error) {
 		return nil, err
 	}
 	s := &system{api, c.VRF}
-	for _, path := range []string{prefixes, addresses, ranges, "extras/tags/"} {
+	for _, path := range []string{prefixes, addresses, "extras/tags/"} {
 		err := api.Do(ctx, http.MethodGet, path, url.Values{"limit": {"1"}}, nil, new(struct{}))
 		if status := rest.Status(err); status == http.StatusUnauthorized || status == http.StatusForbidden {
 			return nil, fmt.Errorf("%w; check NETBOX_TOKEN, and that its user may view %s", err, path)

@@ -117,6 +117,16 @@ func TestEmulatedRanges(t *testing.T) {
 	}
 }
 
+func TestEmulatedRangesHidden(t *testing.T) {
+	t.Parallel()
+	e := emulate(t)
+	e.denied = "GET " + ranges
+	s, q := lt.Start(t, e), ipamapi.Request{Host: "a", Key: "n", PrefixLength: 24}
+	q.Network = s.Must(lt.Network, q).Network
+	s.Must(lt.Take, q)
+	s.Must(lt.Release, q)
+}
+
 func TestEmulatedNameNull(t *testing.T) {
 	t.Parallel()
 	e := emulate(t)
@@ -145,7 +155,6 @@ func TestEmulatedStart(t *testing.T) {
 		"Invalid v1 token; check NETBOX_TOKEN": func(_ *emulator, c *netbox.Config) { c.Token = "wrong" },
 		"not one word":                         func(_ *emulator, c *netbox.Config) { c.Token = "Token " + oldToken },
 		"may view ipam/ip-addresses":           func(e *emulator, _ *netbox.Config) { e.denied = "GET " + addresses },
-		"may view ipam/ip-ranges":              func(e *emulator, _ *netbox.Config) { e.denied = "GET " + ranges },
 		`create a tag with the slug "weft"`:    func(e *emulator, _ *netbox.Config) { e.denied = "POST " + tags },
 		"NetBox's own URL":                     func(_ *emulator, c *netbox.Config) { c.URL += "/login" },
 		`0 VRFs named "blue"`:                  func(_ *emulator, c *netbox.Config) { c.VRF = "blue" },
