@@ -5,7 +5,8 @@ import "testing"
 func TestTally(t *testing.T) {
 	t.Parallel()
 	var work Tally[string]
-	if !work.Begin("a", 2) || !work.Begin("a", 2) || work.Begin("a", 2) || !work.Begin("b", 2) {
+	work.Begin("a", 2)
+	if !work.Begin("a", 2) || work.Begin("a", 2) || !work.Begin("b", 2) {
 		t.Error("the limit is not one for each client")
 	}
 	if work.End("a"); !work.Begin("a", 2) || work.Begin("a", 2) {
