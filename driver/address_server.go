@@ -19,14 +19,13 @@ func (d *Driver) served(n record.Network) bool {
 
 // bindAddresses tells the address server of a new endpoint, and gives the endpoint the labels of its first address.
 // The server has to know the MAC address, so that is chosen first; no lock is held while the server answers.
-func (d *Driver) bindAddresses(ctx context.Context, r *endpointRequest) error {
+func (d *Driver) bindAddresses(ctx context.Context, r *endpointRequest, chosenMAC bool) error {
 	if !d.served(r.netRec) {
 		if len(r.options.Server) > 0 {
 			return errors.New("endpoint options server.KEY: the network has no address server; create it with --ipam-opt server=URL, or leave them out")
 		}
 		return nil
 	}
-	chosenMAC := r.rec.MAC != (datapath.MAC{})
 	unlock, err := d.lockForEndpoint(r.n, r.rec)
 	if err != nil {
 		return err

@@ -126,7 +126,7 @@ func (d *Driver) Unchecked(ctx context.Context, endpoints []string) (bool, error
 
 // restoreEndpoint takes the steps of handleCreateEndpoint that apply to an endpoint whose addresses are in use already.
 func (d *Driver) restoreEndpoint(ctx context.Context, r endpointRequest) error {
-	if err := d.bindAddresses(ctx, &r); err != nil {
+	if err := d.bindAddresses(ctx, &r, false); err != nil { // the engine does not say who chose the MAC address
 		return err
 	}
 	if err := d.applyDHCPSettings(ctx, r.netRec, &r.rec); err != nil {

@@ -74,12 +74,12 @@ func (s addressServer) take(ctx context.Context, p *pool, r addressRequest) (a n
 
 // release tells the server later: the engine never repeats a release.
 func (s addressServer) release(ctx context.Context, p *pool, a netip.Addr, beside store.Batch) error {
+	if p.stock != nil && a.IsValid() {
+		p.stock.Freeing(a)
+		defer p.stock.Changed()
+	}
 	err := s.local.release(ctx, p, a, beside)
-	switch {
-	case err != nil || p.stock == nil:
-	case a.IsValid():
-		p.stock.Freed(a)
-	default:
+	if err == nil && p.stock != nil && !a.IsValid() {
 		p.stock.Leave()
 	}
 	return err

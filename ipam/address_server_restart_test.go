@@ -84,7 +84,23 @@ func TestServerAnotherOfAKind(t *testing.T) {
 	start(4, false) // gets in between
 	start(5, false)
 	h.after(time.Minute)
+	h.want("addr POOL 10.88.0.2 -> 10.88.0.2/24", "free POOL 10.88.0.2 -> ok") // a start that fails early is no stop
 	start(6, true)
+}
+
+// TestServerLateStart: a container that was on record at the plugin's start does not wait, although its address is gone.
+func TestServerLateStart(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h := s.lab("a", "server.spare=0")
+	h.want("addr POOL -> 10.88.0.2/24")
+	h.bind("10.88.0.2", "e2", nil)
+	h.want("free POOL 10.88.0.2 -> ok")
+	h.restart()
+	h.after(time.Hour)
+	if h.want("addr POOL 10.88.0.9 -> 10.88.0.9/24"); len(s.of("a")) != 1 || s.waits(h, 9, nil) {
+		t.Error("it waits, or the server has", s.of("a"))
+	}
 }
 
 // TestServerSwapCutShort: the plugin restarts after one container has taken the address of another, with its record.
@@ -142,6 +158,14 @@ func TestServerFailsOneBind(t *testing.T) {
 	if h.after(0); len(labeled) != endpoints-1 || tries > 3*endpoints || h.state().Spare != 8 || !strings.Contains(h.state().Trouble, "502") {
 		t.Errorf("%d endpoints in %d tries; %+v", len(labeled), tries, h.state())
 	}
+	for n := 2; n < 2+endpoints; n++ {
+		must(t, h.SetContainerName(t.Context(), "", siteSubnet, netip.MustParseAddr(fmt.Sprint("10.88.0.", n)), "named"))
+	}
+	s.set("fails bind", nil)
+	before := s.count(ipamapi.Bind)
+	if h.after(0); s.count(ipamapi.Bind)-before > 2 {
+		t.Errorf("%d calls in one round to a server that fails", s.count(ipamapi.Bind)-before)
+	}
 }
 
 // TestServerHangsOnOneBind: the others have their turn before that call is repeated.
@@ -166,31 +190,23 @@ func TestServerHangsOnOneBind(t *testing.T) {
 	}
 }
 
-// TestServerRefusesLater: options that the server refuses fail a start again, until it accepts them.
+// TestServerRefusesLater: a refusal costs other containers nothing, and fails the next start of its own.
 func TestServerRefusesLater(t *testing.T) {
 	t.Parallel()
 	s := newPlanned(t)
 	h, web := s.lab("a", ""), map[string]string{"groups": "web"}
-	h.want("addr POOL -> 10.88.0.2/24", "addr POOL -> 10.88.0.3/24", "addr POOL -> 10.88.0.4/24")
+	h.want("addr POOL -> 10.88.0.2/24", "addr POOL -> 10.88.0.3/24", "addr POOL -> 10.88.0.4/24", "addr POOL -> 10.88.0.5/24")
 	h.bind("10.88.0.2", "e2", web)
+	s.set("away", nil)
+	h.bind("10.88.0.3", "e3", web)
 	s.set("", func(_ string, a *ipamapi.Answer) { a.Labels = map[string]string{"odd": "1"} })
-	refused := func(options map[string]string) {
-		t.Helper()
-		if got := h.bind("10.88.0.4", "e4", options); !strings.Contains(got, "wrong answer") {
-			t.Errorf("%v: %q", options, got)
-		}
+	h.want("free POOL 10.88.0.2 -> ok")
+	if h.after(time.Minute); !strings.Contains(h.state().Trouble, "10.88.0.3") || s.waits(h, 4, web) {
+		t.Errorf("no refusal, or the other's restart waits: %+v", h.state())
 	}
-	refused(map[string]string{"groups": "web", "mac": "02:00:00:00:00:2a"})
-	if h.want("free POOL 10.88.0.2 -> ok"); s.waits(h, 3, web) {
-		t.Error("a refused MAC address counts against the options")
-	}
-	h.after(0)
-	refused(web)
-	refused(web)
-	s.set("", nil)
-	h.after(time.Minute)
-	if h.want("free POOL 10.88.0.3 -> ok"); s.waits(h, 4, web) {
-		t.Error("a restart waits although the server has accepted the options again")
+	h.want("free POOL 10.88.0.3 -> ok")
+	if got := h.bind("10.88.0.5", "e5", web); !strings.Contains(got, "wrong answer") {
+		t.Errorf("the refused container starts with %q", got)
 	}
 }
 

@@ -75,7 +75,6 @@ func (s *Stock) bind(ctx context.Context, a netip.Addr) error {
 		g.Due, g.Refused = g.Use.Endpoint != u.Endpoint || g.Use.Name != u.Name, ""
 		if err != nil {
 			g.Bound, g.Labels, g.Refused = false, nil, err.Error()
-			delete(s.stops(), u.kind(u.chosen)) // the next of its kind waits, so that its user reads why
 		} else if u.Endpoint != "" {
 			g.Bound, g.Labels = true, answer.Labels
 		}

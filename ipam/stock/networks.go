@@ -74,6 +74,7 @@ func (h *Host) Load(ctx context.Context) error {
 func (h *Host) add(r record, wanted bool) *Stock {
 	s := &Stock{host: h, server: &server{url: r.URL, joining: make(token, 1)}, asking: make(token, 1), failed: map[netip.Addr]time.Time{}, loaded: h.Now()}
 	s.rec.Store(&r)
+	s.stops() // before any address is given back
 	s.wanted.Store(wanted)
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -25,8 +25,8 @@ type stopped struct {
 	last time.Time
 }
 
-// ran reports whether the last user has started, and was not refused.
-func (g grant) ran() bool { return g.Refused == "" && (g.Bound || g.Due) }
+// ran reports whether the server has accepted the last user, or has yet to answer.
+func (g grant) ran() bool { return g.Bound || g.Due }
 
 // stops returns s.stopped. At first, all endpoints on record count, as after a reboot. writing is held.
 func (s *Stock) stops() map[kind]stopped {
@@ -41,13 +41,12 @@ func (s *Stock) stops() map[kind]stopped {
 	return s.stopped
 }
 
-// Freed notes that a container has released an address.
-func (s *Stock) Freed(a netip.Addr) {
-	defer s.Changed()
+// Freeing notes that a container is about to release an address. Afterwards, the record may have lost its endpoint.
+func (s *Stock) Freeing(a netip.Addr) {
 	s.freed.Store(a, s.host.Now())
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	if g, all := s.record().Grants[a], s.stops(); g.ran() {
+	if g, all := s.record().Grants[a], s.stops(); g.ran() && g.Use.Endpoint != "" {
 		k := g.Use.kind(g.Use.chosen)
 		all[k] = stopped{all[k].n + 1, s.host.Now()}
 	}

@@ -113,9 +113,8 @@ func (s *Stock) step(ctx context.Context) error {
 	return err
 }
 
-// tell passes one change of an address on to the server. If a bind fails, but not by a timeout, it tries all others
-// before it returns the error. That address comes last from then on. asking is held.
-func (s *Stock) tell(ctx context.Context) (failed error) {
+// tell passes one change of an address on to the server. One whose bind has failed comes last. asking is held.
+func (s *Stock) tell(ctx context.Context) error {
 	r := s.record()
 	for _, a := range slices.SortedFunc(maps.Keys(r.Grants), func(a, b netip.Addr) int { return cmp.Or(s.failed[a].Compare(s.failed[b]), a.Compare(b)) }) {
 		switch g, taken := r.Grants[a], s.Taken(a); {
@@ -129,15 +128,14 @@ func (s *Stock) tell(ctx context.Context) (failed error) {
 			})
 		case g.Due && r.owns(a):
 			delete(s.failed, a)
-			if err := s.bind(ctx, a); err != nil && s.record().Grants[a].Due { // the status shows a refusal
-				failed, s.failed[a] = fmt.Errorf("address %s: %w", a, err), time.Now()
+			if err := s.bind(ctx, a); err != nil && s.record().Grants[a].Due {
+				s.failed[a] = time.Now()
+				return fmt.Errorf("address %s: %w", a, err)
 			}
-			if failed == nil || s.silent.Load() != nil {
-				return failed
-			}
+			return nil // the status shows a refusal
 		}
 	}
-	return cmp.Or(failed, errIdle)
+	return errIdle
 }
 
 // unused returns the addresses that no container has and no name has reserved: the free ones in ascending order, and
@@ -197,5 +195,6 @@ func (s *Stock) giveBack(ctx context.Context, a netip.Addr) error {
 		return err
 	}
 	s.freed.Delete(a)
+	delete(s.failed, a)
 	return cmp.Or(err, s.change(ctx, func(r *record) { delete(r.Grants, a) }))
 }
