@@ -289,6 +289,23 @@ func TestServerBind(t *testing.T) {
 	want(late, "e8 10.88.0.2-web")
 }
 
+// TestServerWithoutLabels: with any address, a container waits only if the server has not seen its options.
+func TestServerWithoutLabels(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h := s.lab("a", "")
+	s.set("", func(_ string, a *ipamapi.Answer) { a.Labels = nil })
+	for n, options := range []map[string]string{nil, nil, {"groups": "db"}} {
+		h.bind(strings.TrimSuffix(h.do("addr "+sitePool), "/24"), "e", options)
+		if got, want := s.count(ipamapi.Bind), []int{1, 1, 2}[n]; got != want {
+			t.Errorf("endpoint %d: %d calls, want %d", n, got, want)
+		}
+	}
+	if h.after(0); s.count(ipamapi.Bind) != 3 {
+		t.Error("the server did not hear of the second")
+	}
+}
+
 // TestServerGivesBack: surplus addresses go back a minute after their release, but not reserved ones.
 func TestServerGivesBack(t *testing.T) {
 	t.Parallel()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"net/netip"
+	"slices"
 
 	"github.com/weftnet/weft/internal/ipamapi"
 )
@@ -25,15 +26,18 @@ func (u Use) like(o Use) bool { return u.MAC == o.MAC && maps.Equal(u.Options, o
 type Labeler func(ctx context.Context, subnet netip.Prefix, a netip.Addr, endpoint string, labels map[string]string) error
 
 // Bind notes the new user of an address, and returns its labels. It does not wait for the server if the last user was
-// like this one, or if the container may be restarting. If it does not wait, or the server is away, there may be no
-// labels yet, and there is no refusal: Host.Label has the outcome.
+// like this one, if the server has accepted these options without giving labels, or if the container may be restarting.
+// Then, and if the server is away, there may be no labels yet, and there is no refusal: Host.Label has the outcome.
 func (s *Stock) Bind(ctx context.Context, a netip.Addr, u Use, chosenMAC bool) (map[string]string, error) {
 	defer s.Changed()
+	plain := slices.ContainsFunc(slices.Collect(maps.Values(s.record().Grants)), func(g grant) bool {
+		return g.Bound && len(g.Labels) == 0 && maps.Equal(g.Use.Options, u.Options)
+	})
 	wait := false
 	u.chosen = chosenMAC
 	err := s.update(ctx, a, func(g *grant) {
 		if !g.Bound || !g.Use.like(u) {
-			g.Bound, g.Labels = false, nil
+			g.Bound, g.Labels = plain, nil
 		}
 		wait = !s.restarts(u) && !g.Bound
 		g.Use, g.Due, g.Refused = u, true, ""
