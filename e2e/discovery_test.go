@@ -240,7 +240,7 @@ func (h home) mdns(t *testing.T) {
 	for range 10 { // the host's own responder gets all its unicast
 		h.lan.ask("nas.local.", "A", host4, "-legacy", "-server", host4)
 	}
-	h.lan.ask("_ssh._tcp.local.", "PTR", "Login", "-qu")
+	h.host.ask("_ssh._tcp.local.", "PTR", "Login") // not from the LAN, whose own avahi does not hear the probe
 }
 
 func (h home) setPolicy(t *testing.T, rules string) {
