@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"strconv"
@@ -22,6 +23,14 @@ const (
 func (w *world) advertise(prefix string) {
 	w.Helper()
 	c := w.e.lan.client
+	// The probe cannot bind to the link-local address until duplicate address detection has ended.
+	eventually(w, 30*time.Second, "the router's link-local address", func() error {
+		out, err := output(c.inNet("ip", "-6", "-o", "addr", "show", "dev", "lan0", "scope", "link", "-tentative"))
+		if err == nil && !strings.Contains(out, "fe80::") {
+			err = errors.New("it is missing or tentative")
+		}
+		return err
+	})
 	w.learn("router", linkLocal(w, c, "lan0"))
 	c.net(w, "ip", "addr", "replace", netip.MustParsePrefix(prefix).Addr().Next().String()+"/64", "dev", "lan0", "nodad")
 	// A neighbor advertisement says whether its sender is a router. Stations delete their routes through a neighbor
