@@ -62,6 +62,7 @@ func awaitLocal(t *testing.T, a netip.Addr) {
 	}
 }
 
+// awaitCarrier waits for a link's IFF_RUNNING, which a work queue of the kernel changes some time after the carrier.
 func awaitCarrier(t *testing.T, k *Kernel, link string, want bool) {
 	t.Helper()
 	for range 300 {

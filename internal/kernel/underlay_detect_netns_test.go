@@ -35,6 +35,9 @@ func TestUnderlay(t *testing.T) {
 		ip addr add 2001:db8:3::9/64 dev l3 nodad preferred_lft 0; ip addr add 2001:db8:3::5/64 dev l3 nodad
 		ip link set p4 down
 		ip -6 route add default via 2001:db8:2::1 metric 1`)
+	for _, link := range []string{"l1", "l2", "l3"} {
+		awaitCarrier(t, k, link, true)
+	}
 	check("", "2001:db8:2::5", "l2", 9000)
 	host.Exec("ip", "route", "add", "default", "via", "192.0.1.1", "metric", "200")
 	check("", "192.0.1.5", "l1", 1400)
@@ -71,6 +74,7 @@ func TestUnderlay(t *testing.T) {
 		t.Errorf("a peer beside the default route: %v, %v", got, err)
 	}
 	host.Exec("ip", "link", "set", "p3", "down")
+	awaitCarrier(t, k, "l3", false)
 	for _, want := range []string{"l3", "2001:db8:3::9"} {
 		if got, err := k.Underlay(t.Context(), want); err != nil || !got.Dead {
 			t.Errorf("underlay %s without a carrier: %+v, %v", want, got, err)
