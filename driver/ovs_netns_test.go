@@ -372,8 +372,9 @@ func TestOVSUninstall(t *testing.T) {
 	t.Parallel()
 	h := newOVSHost(t, "netdev", nil)
 	h.ctl("add-port br0 second -- set interface second type=internal -- set port second external_ids:weft-instance=global")
-	for n := 2; n < 4; n++ {
-		_, err := h.create(n, nil)
+	h.ctl("create qos type=linux-htb external_ids:weft-port=global/second")
+	for n, options := range []map[string]any{nil, {"rate_in": "1gbit"}} {
+		_, err := h.create(2+n, options)
 		h.ok("CreateEndpoint", err)
 	}
 	log, logged := logtest.NewNullLogger()
@@ -387,7 +388,7 @@ func TestOVSUninstall(t *testing.T) {
 	}
 	_, command, _ := strings.Cut(logged.LastEntry().Message, ": ")
 	h.ns.Exec("env", h.command("sh", "-c", command)...)
-	h.shows("list-ports br0", "second")
+	h.shows("list-ports br0 -- --columns=type list qos", "second type : linux-htb")
 	h.mends("uninstall")
 }
 

@@ -33,7 +33,8 @@ func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	if have.NoOVS && slices.ContainsFunc(have.Veths, func(v datapath.Veth) bool { return v.Master == datapath.OVS }) {
-		k.log.Warnf("ports may be left in Open vSwitch; to remove them: ovs-vsctl --bare --columns=name find port external_ids:weft-instance=%s | xargs -rn1 ovs-vsctl del-port", k.instance.Name)
+		k.log.Warnf("ports may be left in Open vSwitch; to remove them: for p in $(ovs-vsctl --bare --columns=name find port external_ids:weft-instance=%s); "+
+			"do ovs-vsctl del-port $p; ovs-vsctl --bare --columns=_uuid find qos external_ids:weft-port=%[1]s/$p | xargs -r ovs-vsctl destroy qos; done", k.instance.Name)
 	}
 	var removed []string
 	if text := strings.TrimSpace(have.String()); text != "" {
