@@ -97,21 +97,24 @@ func TestLateCarrier(t *testing.T) {
 // A short loss of the carrier is detected afterwards.
 func TestCarrier(t *testing.T) {
 	host, router := newLAN(t)
-	linkPoll := func() (changes uint32, up bool) {
-		host.Do(func() { changes, up = new(Client).Carrier("lan0") })
-		return changes, up
+	changesWhen := func(want bool) (changes uint32) {
+		t.Helper()
+		for range 500 { // a work queue of the kernel reports the carrier
+			var up bool
+			if host.Do(func() { changes, up = new(Client).Carrier("lan0") }); up == want {
+				return changes
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+		t.Fatalf("lan0: up is not %t", want)
+		return 0
 	}
-	first, up := linkPoll()
-	if !up {
-		t.Fatal("lan0 is not up")
-	}
+	first := changesWhen(true)
 	router.Exec("ip", "link", "set", "eth0", "down")
-	if _, up := linkPoll(); up {
-		t.Error("lan0 is up without a carrier")
-	}
+	changesWhen(false)
 	router.Exec("ip", "link", "set", "eth0", "up")
-	if n, up := linkPoll(); !up || n != first+2 {
-		t.Errorf("%d changes of the carrier, up %t; before %d", n, up, first)
+	if n := changesWhen(true); n != first+2 {
+		t.Errorf("%d changes of the carrier; before %d", n, first)
 	}
 	host.Do(func() {
 		if n, up := new(Client).Carrier("none0"); n != 0 || up {

@@ -101,11 +101,19 @@ func (h *host) engineFirewall() {
 	h.Exec("sh", "-ec", "iptables-nft -N DOCKER-USER; iptables-nft -I FORWARD -j DOCKER-USER")
 }
 
+// awaitUp waits until a link passes frames. A work queue of the kernel reports the carrier, some time after the link is
+// set up.
+func awaitUp(ns *netnstest.NS, link string) {
+	ns.Exec("timeout", "30", "sh", "-c", "until ip -br link show "+link+" | grep -q ' UP '; do sleep 0.05; done")
+}
+
 // beside adds another host behind a link with a smaller MTU than lan0.
 func (h *host) beside(mtu string) *netnstest.NS {
 	other := netnstest.New(h.t)
 	other.Take("wire", "eth0", netip.MustParsePrefix("192.0.2.2/24"))
 	other.Exec("ip", "link", "set", "eth0", "mtu", mtu)
+	awaitUp(other, "eth0")
+	awaitUp(h.NS, "lan0")
 	h.plugin.Cluster.Peers = []cluster.Peer{{Name: "host2", VTEP: netip.MustParseAddr("192.0.2.2"), Networks: []uint32{7}}}
 	return other
 }
@@ -229,6 +237,7 @@ func TestServers(t *testing.T) {
 			if n == 0 { // a link without a carrier is another finding
 				h.Exec("sh", "-ec", "ip link add card0 type veth peer name wire0; ip link set wire0 up; ip link set card0 master br0 up")
 			}
+			awaitUp(h.NS, "br0")
 			var got []health.Code
 			for _, f := range h.findings() {
 				got = append(got, f.Code)
@@ -248,9 +257,8 @@ func TestServersAtOnce(t *testing.T) {
 	for i := range 5 {
 		ns.Exec("sh", "-ec", fmt.Sprintf("ip link add card%d type veth peer name wire%d; ip link set card%d up; ip link set wire%d up", i, i, i, i))
 		h.Pools = append(h.Pools, report.Pool{Pool: "192.0.2.0/24", DHCP: &leased.Status{Link: fmt.Sprintf("card%d", i)}})
+		awaitUp(ns, fmt.Sprintf("card%d", i))
 	}
-	// A work queue of the kernel reports the carrier, some time after the link is set up.
-	ns.Exec("timeout", "30", "sh", "-c", "until [ $(ip -br link | grep -c '^card.* UP ') = 5 ]; do sleep 0.05; done")
 	begin := time.Now()
 	heard, err := findDHCPServers(t.Context(), h)
 	if took := time.Since(begin); err != nil || len(heard) != 5 || took > 3*dhcpProbeClient.Patience {

@@ -175,8 +175,8 @@ func TestBridgeForwardsIPv6AtOnce(t *testing.T) {
 		}
 	}
 	// The kernel clears the flag a moment later. Duplicate address detection takes more than a second.
-	for stop := time.Now().Add(900 * time.Millisecond); linkLocal("tentative") != ""; time.Sleep(time.Millisecond) {
-		if time.Now().After(stop) {
+	for start, asked := time.Now(), time.Now(); linkLocal("tentative") != ""; asked = time.Now() {
+		if asked.Sub(start) > 900*time.Millisecond {
 			t.Fatalf("not usable yet: %s", linkLocal())
 		}
 	}

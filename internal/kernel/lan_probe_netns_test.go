@@ -329,10 +329,12 @@ func TestProbeErrors(t *testing.T) {
 }
 
 func TestProbeGivesUpWithItsContext(t *testing.T) {
+	const oneProbe = 100 * time.Millisecond
 	k, _, _ := newLAN(t)
 	for _, a := range vacant {
 		fastest := time.Hour
-		for range 3 {
+		// Closing a packet socket takes long while other namespaces delete links.
+		for stop := time.Now().Add(patience); fastest >= oneProbe && time.Now().Before(stop); {
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 			defer cancel()
 			start := time.Now()
@@ -345,7 +347,7 @@ func TestProbeGivesUpWithItsContext(t *testing.T) {
 				t.Errorf("probe %s with a dead context: %v", a, err)
 			}
 		}
-		if fastest >= 100*time.Millisecond { // the time of one probe
+		if fastest >= oneProbe {
 			t.Errorf("probe %s: gave up after %s", a, fastest)
 		}
 	}

@@ -29,6 +29,8 @@ func lanWorld(t *testing.T) (k *Kernel, host, station *netnstest.NS) {
 		ip addr add 2001:db8:1::10/64 dev lan0 nodad
 		ip link set lan0 up`)
 	station.Take("far", "eth0", prefix("192.0.2.50/24"), prefix("2001:db8:1::50/64"))
+	passes(t, host, "lan0")
+	passes(t, station, "eth0")
 	return k, host, station
 }
 

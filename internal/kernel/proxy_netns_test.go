@@ -46,6 +46,7 @@ func proxiedAs(t *testing.T, proto datapath.Proto, c ports.Config) (k *Kernel, c
 	container.Take("wfap", "eth0", prefix("10.7.0.2/24"))
 	container.Gateway(netip.MustParseAddr("10.7.0.1"))
 	reachable(t, "10.7.0.2")
+	awaitLocal(t, lanAddr("fd07::1"))
 	return k, container
 }
 

@@ -112,11 +112,12 @@ func measure(t *testing.T, all []*netnstest.NS, list ...stream) {
 	}
 	time.Sleep(200 * time.Millisecond) // the first burst
 	type count struct {
-		n  uint64
-		at time.Time
+		before time.Time // the test may stall between reading the counter and the clock
+		n      uint64
+		at     time.Time
 	}
 	first, last, best := make([]count, len(list)), make([]count, len(list)), make([]float64, len(list))
-	now := func(i int) count { return count{list[i].arrived(t, all[list[i].to-1]), time.Now()} }
+	now := func(i int) count { return count{time.Now(), list[i].arrived(t, all[list[i].to-1]), time.Now()} }
 	for i := range list {
 		first[i] = now(i)
 		last[i] = first[i]
@@ -139,7 +140,7 @@ func measure(t *testing.T, all []*netnstest.NS, list ...stream) {
 				open++
 			}
 			burst := float64(max(s.bits/8/100, 15000))
-			if most := 1.05*float64(s.bits)/8*is.at.Sub(first[i].at).Seconds() + burst; float64(is.n-first[i].n) > most {
+			if most := 1.05*float64(s.bits)/8*is.at.Sub(first[i].before).Seconds() + burst; float64(is.n-first[i].n) > most {
 				t.Fatalf("%s: %.3f of it on the whole", s, share(first[i]))
 			}
 			last[i] = is

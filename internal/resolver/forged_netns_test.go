@@ -26,6 +26,10 @@ func TestForged(t *testing.T) {
 	station.Take("outside", "eth0", netip.MustParsePrefix("192.0.2.2/24"), netip.MustParsePrefix("2001:db8::2/64"))
 	station.Exec("sh", "-ec", `ip addr add 10.44.0.2/32 dev lo; ip addr add fd44::2/128 dev lo nodad
 		ip route add 10.44.0.1 via 192.0.2.1; ip route add fd44::1 via 2001:db8::1`)
+	// A packet from an address of lo solicits no neighbor while the link-local address is tentative. These do.
+	for _, gateway := range []string{"192.0.2.1", "2001:db8::1"} {
+		station.Exec("busybox", "ping", "-c1", "-W10", gateway)
+	}
 	for _, x := range [][2]string{{"10.44.0.1", "10.44.0.2"}, {"fd44::1", "fd44::2"}} {
 		for _, link := range []string{"", "wfb0"} {
 			var heard atomic.Int32

@@ -297,6 +297,8 @@ func TestOwnedUnderChurn(t *testing.T) {
 func TestLinkCarries(t *testing.T) {
 	k, host := openLinks(t)
 	host.Exec("sh", "-ec", "ip link add lan0 type veth peer name far; ip link set lan0 up; ip link set far up")
+	// A work queue of the kernel reports the carrier.
+	host.Exec("timeout", "30", "sh", "-c", "until ip -br link show lan0 | grep -q ' UP '; do sleep 0.05; done")
 	lan, err := k.change.get("lan0")
 	if err != nil {
 		t.Fatal(err)
