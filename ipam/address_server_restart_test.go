@@ -1,11 +1,13 @@
 package ipam
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"maps"
 	"net/netip"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -64,6 +66,70 @@ func TestServerRestarts(t *testing.T) {
 	h.after(0)
 	if want := map[string]string{"e2": "10.88.0.2-", "e3": "10.88.0.3-web", "e4": "10.88.0.4-db", "e5": "10.88.0.5-", "e6": "10.88.0.6-late"}; !maps.Equal(labels, want) {
 		t.Error(labels)
+	}
+}
+
+// TestServerRestartsInTwoPools: containers with an address in each of two pools swap them while the servers hang. They
+// ask nothing, also after a restart of the plugin, and get their own labels in both pools when the servers are back.
+func TestServerRestartsInTwoPools(t *testing.T) {
+	t.Parallel()
+	for name, second := range map[string]string{"dual stack": "6 server=unix:site.sock", "one server": "4 server=unix:site.sock", "two servers": "4 server=unix:other.sock"} {
+		for _, plugin := range []string{"runs on", "restarts before the stop", "restarts after the stop"} {
+			t.Run(name+", plugin "+plugin, func(t *testing.T) {
+				t.Parallel()
+				s, other := newPlanned(t), newPlanned(t)
+				must(t, os.Symlink(other.dir+"/site.sock", s.dir+"/other.sock"))
+				h := s.lab("a", "server.spare=0")
+				pools := []string{sitePool, h.do("pool local " + second + " server.spare=0")}
+				calls := func() int {
+					return s.count(ipamapi.Take) + s.count(ipamapi.Bind) + other.count(ipamapi.Take) + other.count(ipamapi.Bind)
+				}
+				var frees []string
+				want, got := map[string]string{}, map[string]string{} // labels by endpoint and address
+				start := func(endpoint, group, chosenMAC string) (labels string) {
+					for _, pool := range pools {
+						a := netip.MustParsePrefix(h.do("addr " + pool))
+						q := ipamapi.Request{Subnet: a.Masked(), Address: a.Addr(), Endpoint: endpoint, Options: map[string]string{"groups": group}}
+						q.MAC = cmp.Or(chosenMAC, fmt.Sprintf("02:00:00:00:00:%02x", a.Addr().As16()[15]))
+						l, err := h.Bind(t.Context(), q, chosenMAC != "")
+						must(t, err)
+						labels += l["iface-id"]
+						frees = append(frees, fmt.Sprint("free ", pool, " ", a.Addr(), " -> ok"))
+						want[fmt.Sprint(endpoint, " ", a.Addr())] = fmt.Sprint(a.Addr(), "-", group)
+					}
+					return labels
+				}
+				const mac = "02:00:00:00:00:2a"
+				start("e1", "web", "")
+				start("e2", "db", mac)
+				if plugin == "restarts before the stop" {
+					h.restart()
+				}
+				h.want(frees...)
+				if plugin == "restarts after the stop" {
+					h.restart()
+				}
+				h.after(0) // before a call has ended, nobody would wait
+				s.set("hangs", nil)
+				other.set("hangs", nil)
+				h.clock = h.clock.Add(time.Hour) // nor soon after a stop
+				clear(want)
+				before := calls()
+				if labels := start("e3", "db", mac) + start("e4", "web", ""); labels != "" || calls() > before {
+					t.Errorf("labels %q after %d calls", labels, calls()-before)
+				}
+				s.set("", nil)
+				other.set("", nil)
+				h.restart() // the binds that are due are on record
+				h.stocks.Label = func(_ context.Context, _ netip.Prefix, a netip.Addr, endpoint string, l map[string]string) error {
+					got[fmt.Sprint(endpoint, " ", a)] = l["iface-id"]
+					return nil
+				}
+				if h.after(0); !maps.Equal(got, want) {
+					t.Errorf("labels %v, want %v", got, want)
+				}
+			})
+		}
 	}
 }
 
