@@ -234,6 +234,50 @@ func TestServerFailsOneBind(t *testing.T) {
 	}
 }
 
+// TestServerFailsGiveBack: an address that cannot be given back holds up no other's labels.
+func TestServerFailsGiveBack(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h, label := s.lab("a", "server.spare=0"), ""
+	h.want("addr POOL -> 10.88.0.2/24", "addr POOL -> 10.88.0.3/24", "addr POOL -> 10.88.0.4/24", "free POOL 10.88.0.2 -> ok")
+	h.bind("10.88.0.3", "old", nil)
+	s.set("fails "+ipamapi.GiveBack, nil)
+	h.after(time.Hour)
+	h.want("free POOL 10.88.0.3 -> ok")
+	h.bind("10.88.0.4", "restarted", nil)
+	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, l map[string]string) error {
+		if endpoint == "restarted" {
+			label = l["iface-id"]
+		}
+		return nil
+	}
+	for range 3 {
+		h.after(5 * time.Second)
+	}
+	if label == "" {
+		t.Errorf("no labels: %+v", h.state())
+	}
+}
+
+// TestServerRefusedStop: a refused container's next start shows the refusal, also if it stops while its bind is due again.
+func TestServerRefusedStop(t *testing.T) {
+	t.Parallel()
+	s := newPlanned(t)
+	h, odd := s.lab("a", ""), map[string]string{"odd": "1"}
+	h.want("addr POOL -> 10.88.0.2/24")
+	s.set("away", nil)
+	h.bind("10.88.0.2", "e1", odd)
+	s.set("", nil)
+	h.after(0)
+	s.set("fails "+ipamapi.Bind, nil)
+	h.after(time.Minute)
+	s.set("", nil)
+	h.want("free POOL 10.88.0.2 -> ok", "addr POOL -> 10.88.0.2/24")
+	if got := h.bind("10.88.0.2", "e2", odd); !strings.Contains(got, "odd") {
+		t.Errorf("got %q, want the refusal", got)
+	}
+}
+
 // TestServerHangsOnOneBind: the others have their turn before that call is repeated.
 func TestServerHangsOnOneBind(t *testing.T) {
 	t.Parallel()

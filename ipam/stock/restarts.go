@@ -25,8 +25,8 @@ type stopped struct {
 	last time.Time
 }
 
-// ran reports whether the server has accepted the last user, or has yet to answer.
-func (g grant) ran() bool { return g.Bound || g.Due }
+// ran reports whether the server has accepted the last user, or has yet to answer. A refused bind may be due again.
+func (g grant) ran() bool { return g.Refused == "" && (g.Bound || g.Due) }
 
 // stops returns s.stopped. At first, all endpoints on record count, as after a reboot. writing is held.
 func (s *Stock) stops() map[kind]stopped {

@@ -79,7 +79,7 @@ type Stock struct {
 
 	asking   token                    // held during a call; guards the rest
 	compared time.Time                // zero after a doubt
-	failed   map[netip.Addr]time.Time // when its last bind got no answer
+	failed   map[netip.Addr]time.Time // when its last call got no answer
 	full     error                    // why no spare address was granted since then
 }
 

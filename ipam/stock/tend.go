@@ -113,12 +113,13 @@ func (s *Stock) step(ctx context.Context) error {
 	return err
 }
 
-// tell passes one change of an address on to the server. One whose bind has failed comes last. asking is held.
+// tell passes one change of an address on to the server. One whose call has failed comes last. asking is held.
 func (s *Stock) tell(ctx context.Context) error {
 	r := s.record()
 	for _, a := range slices.SortedFunc(maps.Keys(r.Grants), func(a, b netip.Addr) int { return cmp.Or(s.failed[a].Compare(s.failed[b]), a.Compare(b)) }) {
 		switch g, taken := r.Grants[a], s.Taken(a); {
 		case g.Back && !taken:
+			s.failed[a] = time.Now() // until it is done
 			return s.giveBack(ctx, a)
 		case g.Use.Endpoint != "" && !taken:
 			return s.update(ctx, a, func(now *grant) {
