@@ -20,8 +20,8 @@ import (
 // TestLANClientOfAContainerBeside: a container's default route leads through a bridge, and it also
 // has a link to a LAN. A client on that LAN connects to the port published at the host's address.
 // The container must not reply over its LAN link, from an address that the client did not contact.
+// Like TestRealKernel, it does not run in parallel.
 func TestLANClientOfAContainerBeside(t *testing.T) {
-	t.Parallel()
 	for _, onLAN := range []map[string]any{
 		{"mode": "macvlan", "parent": "lan0", "probe": "false"},
 		{"bridge": "br0", "probe": "false"},
@@ -35,7 +35,6 @@ func TestLANClientOfAContainerBeside(t *testing.T) {
 				name += ", by a bridge"
 			}
 			t.Run(name, func(t *testing.T) {
-				t.Parallel()
 				besideLAN(t, onLAN, lanFirst)
 			})
 		}

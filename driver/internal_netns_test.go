@@ -14,16 +14,14 @@ import (
 
 // TestInternalLANIsKeptIn: a container of an internal LAN network with host_access and the host
 // reach each other. But through the host, the container reaches neither published ports nor other
-// networks, whatever routes it adds.
+// networks, whatever routes it adds. Like TestRealKernel, it does not run in parallel.
 func TestInternalLANIsKeptIn(t *testing.T) {
-	t.Parallel()
 	for _, internal := range []bool{false, true} {
 		name := "open"
 		if internal {
 			name = "internal"
 		}
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			internalLAN(t, internal)
 		})
 	}
@@ -31,7 +29,7 @@ func TestInternalLANIsKeptIn(t *testing.T) {
 
 func internalLAN(t *testing.T, internal bool) {
 	t.Helper()
-	netnstest.Enter(t)
+	host := netnstest.Enter(t)
 	inside, other, beyond := netnstest.New(t), netnstest.New(t), netnstest.New(t)
 	self(t, "link", "set", "lo", "up")
 	self(t, "link", "add", "lan0", "type", "veth", "peer", "name", "lan1")
@@ -43,6 +41,8 @@ func internalLAN(t *testing.T, internal bool) {
 	self(t, "link", "add", "docker0", "type", "bridge")
 	self(t, "addr", "add", "10.8.0.1/24", "dev", "docker0")
 	self(t, "addr", "add", "fd00:8::1/64", "dev", "docker0", "nodad")
+	// While its link-local address is tentative, the host finds no neighbor for packets that it forwards.
+	host.Exec("sysctl", "-w", "net.ipv6.conf.docker0.accept_dad=0")
 	self(t, "link", "set", "docker0", "up")
 	self(t, "link", "add", "port0", "type", "veth", "peer", "name", "port1")
 	self(t, "link", "set", "port0", "master", "docker0", "up")

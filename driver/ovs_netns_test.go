@@ -323,7 +323,10 @@ func TestOVSLabelsAndRepair(t *testing.T) {
 
 	// A port of that name that somebody else added is theirs.
 	h.ctl("del-port " + b.port + " -- add-port br1 " + b.port)
-	_, err := h.d.Reconcile(t.Context())
+	var err error
+	for stop := time.Now().Add(time.Minute); err == nil && time.Now().Before(stop); { // a stalled server counts as away
+		_, err = h.d.Reconcile(t.Context())
+	}
 	refusedWith(t, err, "constraint violation")
 	h.end(b)
 	h.end(a)

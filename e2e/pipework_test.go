@@ -105,9 +105,12 @@ var pipeworkRuns = map[string]func(p *piped){
 	"cleanup": func(p *piped) {
 		p.connect()
 		p.command()
-		if out := p.in("web", "ip", "addr") + p.e.net(p, "ip", "link"); strings.Contains(out, "10.1.0.5") || strings.Contains(out, "wfv") {
-			p.Errorf("an end of the link remains:\n%s", out)
-		}
+		eventually(p, 10*time.Second, "both ends of the link go", func() error { // in the background
+			if out := p.in("web", "ip", "addr") + p.e.net(p, "ip", "link"); strings.Contains(out, "10.1.0.5") || strings.Contains(out, "wfv") {
+				return errors.New(out)
+			}
+			return nil
+		})
 		p.connected = false
 	},
 }

@@ -287,7 +287,7 @@ func TestEncryptedThreats(t *testing.T) {
 	if v.hears("user", func() { asUser(t, a.ns, 65534, at, v.frame("user")) }) {
 		t.Error("a user of a host sends into the network")
 	}
-	if !v.hears("root", func() { asUser(t, a.ns, 0, at, v.frame("root")) }) {
+	if !v.gets("root", func() { asUser(t, a.ns, 0, at, v.frame("root")) }) {
 		t.Error("nor does root: the test proves nothing")
 	}
 
@@ -300,7 +300,7 @@ func TestEncryptedThreats(t *testing.T) {
 		}
 	})
 	inside := netip.AddrPortFrom(v.endpoints[0].Addrs[0].Addr(), 9)
-	if !v.hears("by the host's address", func() { asUser(t, a.ns, 65534, inside, []byte("by the host's address")) }) {
+	if !v.gets("by the host's address", func() { asUser(t, a.ns, 65534, inside, []byte("by the host's address")) }) {
 		t.Error("a user of a host that has an address in the network does not reach a container")
 	}
 
@@ -343,7 +343,7 @@ func TestEncryptedThreats(t *testing.T) {
 		t.Error("a container of another network sends into this one")
 	}
 	a.ns.Exec("nft", "flush", "table", "inet", "weft")
-	if !v.hears("container", container) {
+	if !v.gets("container", container) {
 		t.Error("nor without the rules: the test proves nothing")
 	}
 }

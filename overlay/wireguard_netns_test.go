@@ -417,6 +417,10 @@ func TestEncryptedForged(t *testing.T) {
 		}
 		return err == nil
 	}
+	until(t, 10*time.Second, "the kernel's work queues open the port and add the address", func() bool {
+		return strings.Contains(lan.Exec("ip", "-d", "link", "show", "dev", "px"), "state forwarding") &&
+			strings.Contains(a.ns.Exec("ip", "-6", "route", "show", "table", "local"), "local 2001:db8::1 ")
+	})
 	if arrives() {
 		t.Error("a forged frame in the clear arrives")
 	}

@@ -261,6 +261,7 @@ func TestEgressByName(t *testing.T) {
 // If the host has no IPv6 route, names resolve to no IPv6 address.
 func TestEgressFamilies(t *testing.T) {
 	x := confinedWorld(t, "*.site.example,both.site.example:22")
+	until(t, "dnsmasq answers", func() bool { return x.lookup("a.site.example") == x.site.String() })
 	x.outside.Exec("nft", "add rule inet seen in ip6 daddr 2a00:dead::/32 counter")
 	tried := func() string {
 		return strings.TrimSpace(x.outside.Exec("sh", "-c", "nft list chain inet seen in | grep dead"))
@@ -570,6 +571,7 @@ func (x *internet) survives(end os.Signal) {
 // is listed. An overlay network has the same rules if weft provides its egress.
 func TestEgressSubnets(t *testing.T) {
 	x := confinedWorld(t, "93.184.215.0/28,192.0.2.0/24,192.0.2.9:8443,*.site.example")
+	until(t, "dnsmasq answers", func() bool { return x.lookup("a.site.example") == x.site.String() })
 	var l, own net.Listener
 	var err error
 	if l, err = net.Listen("tcp", "192.0.2.1:7777"); err == nil {

@@ -71,9 +71,7 @@ func TestTrial(t *testing.T) {
 		t.Errorf("no such network: exit %d", code)
 	}
 	one.survives(t)
-	if after := one.ns.Exec("ip", "-br", "link"); after != before {
-		t.Errorf("left behind: %s\nbefore: %s", after, before)
-	}
+	until(t, "the links are as before:\n"+before, func() bool { return one.ns.Exec("ip", "-br", "link") == before }) // deleted in the background
 	if h := one.status(t); len(h.Endpoints) > 0 || h.Pools[0].Used > 1 || slices.ContainsFunc(h.Drift.Repaired, func(l string) bool { return strings.Contains(l, "wfv") }) {
 		t.Errorf("left behind: %+v %+v %+v", h.Endpoints, h.Pools, h.Drift)
 	}
