@@ -37,6 +37,10 @@ func TestTrial(t *testing.T) {
 		hosts = append(hosts, h)
 	}
 	one, two := hosts[0], hosts[1]
+	links := func() string { return one.ns.Exec("sh", "-ec", "ip -br link | cut -d ' ' -f 1") }
+	before := links()
+	// This comes first: if the plugin is killed while it deletes an endpoint, it finishes that only a minute later.
+	one.survives(t)
 	to4, to6 := netip.MustParsePrefix("10.77.2.9/16"), netip.MustParsePrefix("fd00:77::2:9/64")
 	id := strings.Repeat("2b", 32)
 	two.must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q}}`, secretNet, id, to4, to6))
@@ -44,11 +48,7 @@ func TestTrial(t *testing.T) {
 	link := m["InterfaceName"].(map[string]any)["SrcName"].(string)
 	container := netnstest.New(t)
 	two.ns.Do(func() { container.Take(link, "eth0", to4, to6) })
-	for end := time.Now().Add(patience); !strings.Contains(one.ns.Exec("bridge", "fdb", "show"), "192.0.2.2"); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the hosts do not find each other")
-		}
-	}
+	until(t, "host 1 hears of the container", func() bool { return strings.Contains(one.ns.Exec("ip", "neigh", "show", "nud", "all"), to4.Addr().String()+" ") })
 	try := func(words ...string) (out string, code int) {
 		cmd := exec.Command(os.Args[0], append([]string{"test", "--socket", filepath.Join(one.dir, adminSocket)}, words...)...)
 		cmd.Env = append(os.Environ(), asMain+"=1")
@@ -58,7 +58,6 @@ func TestTrial(t *testing.T) {
 		})
 		return out, code
 	}
-	before := one.ns.Exec("ip", "-br", "link")
 	out, code := try()
 	if code != 0 || strings.Count(out, to4.Addr().String()+" ") != 2 || strings.Count(out, to6.Addr().String()+" ") != 2 || !strings.Contains(out, " 1450 ") {
 		t.Errorf("exit %d\n%s", code, out)
@@ -70,8 +69,13 @@ func TestTrial(t *testing.T) {
 	if _, code := try("nothing"); code != 2 {
 		t.Errorf("no such network: exit %d", code)
 	}
-	one.survives(t)
-	until(t, "the links are as before:\n"+before, func() bool { return one.ns.Exec("ip", "-br", "link") == before }) // deleted in the background
+	for stop := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) { // links are deleted in the background
+		if after := links(); after == before {
+			break
+		} else if time.Now().After(stop) {
+			t.Fatalf("left behind: %s\nbefore: %s", after, before)
+		}
+	}
 	if h := one.status(t); len(h.Endpoints) > 0 || h.Pools[0].Used > 1 || slices.ContainsFunc(h.Drift.Repaired, func(l string) bool { return strings.Contains(l, "wfv") }) {
 		t.Errorf("left behind: %+v %+v %+v", h.Endpoints, h.Pools, h.Drift)
 	}
