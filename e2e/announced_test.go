@@ -202,6 +202,7 @@ func (s *routedSite) anycast(t *testing.T) {
 	for _, e := range s.hosts {
 		e.oursNetwork(t, "any", "--subnet", subnet, "-o", "com.docker.network.bridge.gateway_mode_ipv4=routed")
 		e.run(t, "any", "--network", "any", "--hostname", e.name, "--ip", service, "-p", "80")
+		e.dials(t, "any", service, e.name) // its route may be there before it listens
 	}
 	// who returns who answers a new connection.
 	who := func() string {

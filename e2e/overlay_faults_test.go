@@ -362,9 +362,7 @@ func (all members) partition(t *testing.T, d time.Duration, others string) {
 			}
 			return err
 		})
-		if e.said(t, what) == 0 {
-			t.Errorf("the log of %s does not say that %s was given twice", e.name, twice)
-		}
+		await(t, func() string { return strings.Join(e.pluginLog(t), "\n") }, what)
 	}
 	one.must(t, "rm", "-f", "first", "new-"+one.name)
 	two.must(t, "rm", "-f", "new-"+two.name)

@@ -105,8 +105,11 @@ var pipeworkRuns = map[string]func(p *piped){
 	"cleanup": func(p *piped) {
 		p.connect()
 		p.command()
-		eventually(p, 10*time.Second, "both ends of the link go", func() error { // in the background
-			if out := p.in("web", "ip", "addr") + p.e.net(p, "ip", "link"); strings.Contains(out, "10.1.0.5") || strings.Contains(out, "wfv") {
+		if out := p.in("web", "ip", "addr"); strings.Contains(out, "10.1.0.5") {
+			p.Errorf("the container's end remains:\n%s", out)
+		}
+		eventually(p, 10*time.Second, "the host's end is deleted", func() error { // in the background
+			if out := p.e.net(p, "ip", "link"); strings.Contains(out, "wfv") {
 				return errors.New(out)
 			}
 			return nil

@@ -92,7 +92,15 @@ func TestPolicyMatrix(t *testing.T) {
 	for range many(t, 5, 1, "more random policies") {
 		seed := rand.Uint64()
 		text, want := randomPolicy(seed)
+		const applied = "has the policy that was set on host"
+		before := all[1].said(t, applied)
 		all[0].setPolicy(t, "blue", text)
+		eventually(t, 10*time.Second, "host2 applies the policy", func() error {
+			if all[1].said(t, applied) == before {
+				return errors.New("its log does not say so")
+			}
+			return nil
+		})
 		checkCells(t, fmt.Sprintf("random policy %d, set on host1", seed), list, want)
 		all[1].checkOracle(t, list, want)
 	}

@@ -190,8 +190,13 @@ func TestExistingBridge(t *testing.T) {
 	nic.net(t, "ip", "addr", "add", "10.210.0.9/24", "dev", "lan0")
 	nic.net(t, "ip", "link", "set", "lan0", "up")
 	nic.serve(t, "tcp:7000")
-	time.Sleep(2 * time.Second) // until the kernel's own IPv6 addresses are usable
-	before := e.snapshot(t, "br0")
+	var before string
+	eventually(t, 30*time.Second, "the bridge's link-local address is usable", func() error {
+		if before = e.snapshot(t, "br0"); !strings.Contains(before, `"operstate":"UP"`) || !strings.Contains(before, "fe80:") || strings.Contains(before, "tentative") {
+			return errors.New(before)
+		}
+		return nil
+	})
 
 	e.oursNetwork(t, "lan", "--subnet", "10.210.0.0/24", "--gateway", "10.210.0.1", "--ip-range", "10.210.0.128/25", "-o", "bridge=br0")
 	e.run(t, "alpha", "--network", "lan", "-p", "8080:80")
