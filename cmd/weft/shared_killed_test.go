@@ -280,6 +280,11 @@ func (f *fleet) check(h *mortalHost) {
 	h.t.Logf("containers %v, cut off %v", run, h.cut)
 	for _, p := range doc.Pools {
 		cut := h.cut[p.Pool+" IpamDriver.RequestAddress"] + h.cut[p.Pool+" IpamDriver.ReleaseAddress"]
+		// If both calls for one sub-interface are cut off, it is gone but on record as joined. It counts as in its
+		// container until a reconciliation has searched for it, so the release may be ignored.
+		if strings.Contains(sharedModes[p.Pool], "macvlan") {
+			cut += min(h.cut[p.Pool+" NetworkDriver.Leave"], h.cut[p.Pool+" NetworkDriver.DeleteEndpoint"])
+		}
 		if n := int(p.Used); n < run[p.Pool] || n > run[p.Pool]+cut {
 			h.t.Errorf("pool %s: %d addresses are in use, of %d containers, and %d calls about them were cut off", p.Pool, n, run[p.Pool], cut)
 		}

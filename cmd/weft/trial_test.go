@@ -48,7 +48,9 @@ func TestTrial(t *testing.T) {
 	link := m["InterfaceName"].(map[string]any)["SrcName"].(string)
 	container := netnstest.New(t)
 	two.ns.Do(func() { container.Take(link, "eth0", to4, to6) })
-	until(t, "host 1 hears of the container", func() bool { return strings.Contains(one.ns.Exec("ip", "neigh", "show", "nud", "all"), to4.Addr().String()+" ") })
+	until(t, "host 1 hears of the container", func() bool {
+		return strings.Contains(one.ns.Exec("ip", "neigh", "show", "nud", "all"), to4.Addr().String()+" ")
+	})
 	try := func(words ...string) (out string, code int) {
 		cmd := exec.Command(os.Args[0], append([]string{"test", "--socket", filepath.Join(one.dir, adminSocket)}, words...)...)
 		cmd.Env = append(os.Environ(), asMain+"=1")

@@ -48,6 +48,7 @@ type upgradedHost struct {
 	program string // the running program
 	env     []string
 	blue    string // the pool's ID
+	settled int    // containers so far
 
 	mu    sync.Mutex
 	names map[string]string // container names, by endpoint ID
@@ -141,7 +142,9 @@ func (h *upgradedHost) settle(name, address string) resident {
 		return text != ""
 	})
 	p := netip.MustParsePrefix(text)
-	r := resident{netnstest.New(h.t), h, hexID(name), name, p.Addr()}
+	// Like the engine, never reuse an ID: the counters of dropped frames outlive a link, under its name.
+	h.settled++
+	r := resident{netnstest.New(h.t), h, hexID(fmt.Sprint(h.n, ".", h.settled, name)), name, p.Addr()}
 	h.must(h.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, blueNet, r.ep, text))
 	h.must(h.t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/s/%s"}`, blueNet, r.ep, name))
 	h.ns.Do(func() { r.Take(record.PeerEnd(r.ep), "eth0", p) })
