@@ -542,16 +542,43 @@ func TestCutOff(t *testing.T) {
 	}
 }
 
-// unpool releases a pool. It retries if the store did not answer in time, as on a busy machine with many records.
+// unpool releases a host's only pool, once as the engine does, and waits until it is gone. With many records on a
+// busy machine, the call runs out of time and the host finishes in the background.
 func (h *house) unpool(t *testing.T, id string) {
 	t.Helper()
-	soon(t, "the release of the pool", func() bool {
-		got := h.do("unpool " + id)
-		if got != "ok" && !strings.Contains(got, "does not answer") {
+	if got := h.do("unpool " + id); got != "ok" && !strings.Contains(got, "does not answer") && !strings.Contains(got, "deadline exceeded") {
+		t.Fatal(got)
+	}
+	for end := time.Now().Add(2 * time.Minute); len(h.Status(t.Context()).Pools) > 0; time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("%s still has its pool after 2 minutes", h.name)
+		}
+	}
+}
+
+// slowRemove is a cluster's store that takes 100 ms longer to delete a record.
+type slowRemove struct{ cluster }
+
+func (s slowRemove) Remove(ctx context.Context, r store.Record) error {
+	time.Sleep(100 * time.Millisecond)
+	return s.cluster.Remove(ctx, r)
+}
+
+// TestSlowRelease: a host finishes the release of a pool that takes longer than the engine waits.
+func TestSlowRelease(t *testing.T) {
+	t.Parallel()
+	c := etcdtest.Start(t, etcdtest.Config{})
+	h := newHost(t, "alpha", slowRemove{openEtcd(t, c.Endpoints, "")})
+	h.do("pool local 10.44.0.0/16 space=blue")
+	for range (sharedTime + time.Second) / (100 * time.Millisecond) {
+		if got := h.do("addr " + blue16); strings.HasPrefix(got, "error") {
 			t.Fatal(got)
 		}
-		return got == "ok"
-	})
+	}
+	h.unpool(t, blue16)
+	if left := inEtcd(t, h.shared); len(left) > 0 {
+		t.Errorf("%d left in etcd", len(left))
+	}
 }
 
 // TestLeaderKilled: requests continue when etcd's leader is killed, and each has a definite result.
