@@ -156,6 +156,28 @@ func (h *wayOutHost) stopVPN() {
 	h.ok("stop vpn", err)
 }
 
+// endPlugin closes the plugin's sockets and waits until their ports are free: a process that another test is starting
+// has a copy of every socket until it executes its program.
+func (h *wayOutHost) endPlugin() {
+	h.t.Helper()
+	h.kernel.Close()
+	for start := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		held := h.host.Exec("ss", "-Htuln")
+		if strings.TrimSpace(held) == "" {
+			return
+		}
+		if time.Since(start) > 30*time.Second {
+			h.t.Fatalf("ports are still held:\n%s", held)
+		}
+	}
+}
+
+func (h *wayOutHost) restart() {
+	h.t.Helper()
+	h.endPlugin()
+	h.start()
+}
+
 // await waits until counters of both families have grown, and returns how long that took.
 func (h *wayOutHost) await(what string, counters *[2]atomic.Int64, more int64) time.Duration {
 	h.t.Helper()
@@ -213,11 +235,11 @@ func causeWayOutFaults(t *testing.T, rounds int) {
 		cause, cure func()
 	}{
 		{"flush", h.flush, h.repair},
-		{"plugin ended, flush", func() { h.kernel.Close(); h.flush() }, h.start},
+		{"plugin ended, flush", func() { h.endPlugin(); h.flush() }, h.start},
 		{"recreated", h.stopVPN, h.startVPN},
 		{"stopped, flush", func() { h.stopVPN(); h.flush() }, func() { h.repair(); h.startVPN() }},
 		{"plugin ended, container died, flush", func() {
-			h.kernel.Close()
+			h.endPlugin()
 			h.vpn.Exec("ip", "link", "del", "eth0")
 			h.flush()
 		}, func() { h.start(); h.startVPN() }},
