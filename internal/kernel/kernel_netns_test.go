@@ -163,21 +163,17 @@ func TestEnsureAgainOwnedRemove(t *testing.T) {
 // neighbors when it forwards, is usable at once.
 func TestBridgeForwardsIPv6AtOnce(t *testing.T) {
 	k, host := newKernel(t)
+	host.Exec("sysctl", "-w", "net.ipv6.conf.default.dad_transmits=200") // duplicate address detection would take minutes
 	ensure(t, k, network())
 	container := netnstest.New(t)
 	container.Take("wfap", "eth0", prefix("10.7.0.2/24"))
 	linkLocal := func(more ...string) string {
 		return host.Exec("ip", append([]string{"-6", "-o", "addr", "show", "dev", "wfnet", "scope", "link"}, more...)...)
 	}
-	for stop := time.Now().Add(5 * time.Second); linkLocal() == ""; time.Sleep(time.Millisecond) {
+	// The kernel adds the address as tentative, and clears the flag a moment later.
+	for stop := time.Now().Add(20 * time.Second); linkLocal("-tentative") == ""; time.Sleep(time.Millisecond) {
 		if time.Now().After(stop) {
-			t.Fatal("the bridge has no link-local address")
-		}
-	}
-	// The kernel clears the flag a moment later. Duplicate address detection takes more than a second.
-	for start, asked := time.Now(), time.Now(); linkLocal("tentative") != ""; asked = time.Now() {
-		if asked.Sub(start) > 900*time.Millisecond {
-			t.Fatalf("not usable yet: %s", linkLocal())
+			t.Fatalf("the bridge has no usable link-local address: %s", linkLocal())
 		}
 	}
 }

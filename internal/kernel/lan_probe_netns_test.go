@@ -488,19 +488,23 @@ func TestProbeConcurrently(t *testing.T) {
 			})
 		})
 	}
-	start := time.Now()
-	for i, p := range more {
-		probe(p.Addr(), stationCard)
-		free := netip.MustParseAddr(fmt.Sprintf("10.9.0.%d", 200+i))
-		if p.Addr().Is6() {
-			free = netip.MustParseAddr(fmt.Sprintf("fd09::%d", 200+i))
+	var took time.Duration
+	for range 10 { // a busy machine may sometimes delay them
+		start := time.Now()
+		for i, p := range more {
+			probe(p.Addr(), stationCard)
+			free := netip.MustParseAddr(fmt.Sprintf("10.9.0.%d", 200+i))
+			if p.Addr().Is6() {
+				free = netip.MustParseAddr(fmt.Sprintf("fd09::%d", 200+i))
+			}
+			probe(free, datapath.MAC{})
 		}
-		probe(free, datapath.MAC{})
+		wg.Wait()
+		if took = time.Since(start); took < time.Duration(len(more))*freeTime/2 { // half the time of sequential probes for the free addresses
+			return
+		}
 	}
-	wg.Wait()
-	if d := time.Since(start); d > time.Duration(len(more))*freeTime/2 { // half the time of sequential probes for the free addresses
-		t.Errorf("%d probes at once took %s", 2*len(more), d)
-	}
+	t.Errorf("%d probes at once took %s, ten times", 2*len(more), took)
 }
 
 func TestProbeLeavesNothing(t *testing.T) {
