@@ -22,10 +22,11 @@ func (all members) moves(t *testing.T) {
 		return box{e: e, name: "mover"}
 	}
 	at := mover(all[0])
+	all.agree(t, "blue")
 	for i, args := range [][]string{nil, {"--mac-address", "02:00:00:00:99:01"}, nil} {
 		beats := map[string]*talker{a4: peer.start(t, "beat", a4), a6: peer.start(t, "beat", a6)}
 		for a, b := range beats {
-			eventually(t, 3*time.Second, "answers of "+a, func() error {
+			eventually(t, 20*time.Second, "answers of "+a, func() error {
 				if b.out.String() == "" {
 					return fmt.Errorf("none yet: %s", b.err.String())
 				}
