@@ -273,7 +273,7 @@ func (l *Links) owned(ctx context.Context, list []Link) (s datapath.State, err e
 				continue
 			}
 			master := at[x.Master].Name
-			if x.inOVS() {
+			if x.inOVS() && !at[x.Master].Ours() { // a random MAC address may have the mark
 				master = datapath.OVS
 			}
 			s.Veths = append(s.Veths, datapath.Veth{Name: x.Name, Peer: below, Master: master, MTU: x.MTU, Isolated: x.isolated, Hairpin: x.hairpin, Down: !x.Up})

@@ -241,6 +241,16 @@ func BenchmarkOwned1000(b *testing.B) {
 	}
 }
 
+// TestRandomHostMAC: a port of weft's bridge is one even if the kernel chose a MAC address with the mark for Open vSwitch.
+func TestRandomHostMAC(t *testing.T) {
+	k, host := openLinks(t)
+	s := pairs(1)
+	s.Veths[0].PeerMAC = datapath.MAC{}
+	ensureLinks(t, k, s)
+	host.Exec("ip", "link", "set", "wf0", "address", "fe:fe:00:00:00:01")
+	sameLinks(t, k, s)
+}
+
 func TestOwnedUnderChurn(t *testing.T) {
 	k, _ := openLinks(t)
 	s := datapath.State{Bridges: []datapath.Bridge{{Name: "wfnet", MAC: mac(1), MTU: 1500}}}
