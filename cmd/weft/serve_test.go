@@ -142,12 +142,29 @@ func awaitClosed(socket string) {
 // call makes one of the engine's calls and decodes its answer.
 func (p *process) call(tb testing.TB, method, body string) (int, map[string]any) {
 	tb.Helper()
+	p.awaitRecovery()
 	for end := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
 		status, m := p.callOnce(tb, method, body)
 		if status == http.StatusInternalServerError && starting(m) && time.Now().Before(end) {
 			continue
 		}
 		return status, m
+	}
+}
+
+// awaitRecovery waits while the log shows that the plugin is starting. A call's time limit includes its wait for the
+// start, which on a busy machine may leave too little for the call itself.
+func (p *process) awaitRecovery() {
+	for end := time.Now().Add(patience); time.Now().Before(end); {
+		said := p.said()
+		if !strings.Contains(said, "listening (") || strings.Contains(said, "recovered, serving") || strings.Contains(said, "recovery failed") {
+			return
+		}
+		select {
+		case <-p.ended:
+			return
+		case <-time.After(10 * time.Millisecond):
+		}
 	}
 }
 
