@@ -13,7 +13,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -165,7 +164,16 @@ func merge(text, kind string, fresh []string) string {
 	return strings.Join(lines, "")
 }
 
+// path returns the file of a list. Tests run in their package's directory, so it searches upwards for the module's
+// root. The path of this source file would not do: -trimpath removes it.
 func path(list string) string {
-	_, here, _, _ := runtime.Caller(0)
-	return filepath.Join(filepath.Dir(here), list)
+	root := "."
+	const maxDepth = 10
+	for range maxDepth {
+		if _, err := os.Stat(filepath.Join(root, "go.mod")); err == nil {
+			break
+		}
+		root = filepath.Join(root, "..")
+	}
+	return filepath.Join(root, "internal", "compattest", list)
 }
