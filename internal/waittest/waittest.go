@@ -1,10 +1,8 @@
-// Package waittest runs the tests of packages that wait more than they work: for
-// leases to end, for other processes, for the kernel.
+// Package waittest is for tests that wait: for a condition, for leases to end, for other processes, for the kernel.
 //
-// It owns how many of a package's parallel tests run at a time and where their files
-// are, and nothing else.
-// It is never imported outside tests. Entry points: [Run], and [Memory] for files that
-// are in memory whatever runs.
+// It owns the one polling loop of all tests, how many of a package's parallel tests run at a time, and where their
+// files are. It is never imported outside tests. Entry points: [Until] and [For] wait for a condition, [Run] is for
+// TestMain, [Memory] for files in memory, and [Start] for processes that must not outlive the test binary.
 package waittest
 
 import (
