@@ -13,7 +13,7 @@
 // Use [Run] (or Enter, in benchmarks) for the "host" and [New] for each "container". [NS.Take]
 // moves a link into a container, like the engine.
 //
-// Without the privilege to create namespaces, a test is skipped with a message. With
+// Without root, a test that creates a namespace is skipped with a message ([NeedRoot]). With
 // REQUIRE_NETNS=1 in the environment, it fails instead. [Needs] and [Lacks] do the same for
 // features that the kernel may lack, with REQUIRE_KERNEL=1, but skip only tests that make vm runs.
 package netnstest

@@ -56,12 +56,25 @@ func New(tb testing.TB) *NS {
 	if werr != nil {
 		tb.Fatalf("settings of the new network namespace: %v", werr)
 	}
+	for _, name := range namespacePrograms {
+		Program(tb, name)
+	}
 	h := ns.handle()
 	defer h.Close()
 	if err := h.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo", Index: 1}}); err != nil {
 		tb.Fatalf("set lo up: %v", err)
 	}
 	return ns
+}
+
+// namespacePrograms are what tests with a namespace run without asking [Program] first.
+var namespacePrograms = []string{"busybox", "conntrack", "ip", "iptables-legacy", "iptables-nft", "nft", "sysctl", "tc"}
+
+// NeedRoot skips a test that needs root for something other than [New], such as a mount, chown or a process in a
+// namespace of its own. It tries to make a namespace, because root in a container may lack the privilege too.
+func NeedRoot(tb testing.TB) {
+	tb.Helper()
+	New(tb)
 }
 
 // resetSysctls resets the sysctls that a new namespace inherits from the machine: an engine leaves forwarding on,
@@ -82,7 +95,7 @@ func missing(tb testing.TB, err error) {
 	if !errors.Is(err, unix.EPERM) || os.Getenv("REQUIRE_NETNS") == "1" {
 		tb.Fatalf("make a network namespace: %v", err)
 	}
-	tb.Skipf("needs the privilege to make network namespaces (CAP_SYS_ADMIN): %v", err)
+	tb.Skipf("needs root, to make a network namespace: %v", err)
 }
 
 // Do runs f in the namespace, on the calling goroutine.

@@ -3,21 +3,38 @@ package netnstest
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"testing"
+
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
-// Program returns the path of a program that a test needs. make deps installs the common ones. Without another one, the
-// test is skipped, and fails with REQUIRE_PROGRAMS=1: make deps-all installs all of them.
+// commonPrograms are those that make deps installs.
+var commonPrograms = []string{
+	"busybox", "conntrack", "curl", "dnsmasq", "docker-registry", "etcd", "ip", "iptables-legacy", "iptables-nft", "nft",
+	"sysctl", "tc", "tcpdump",
+}
+
+// Program returns the path of a program that a test needs. Without it, the test is skipped, or fails with
+// REQUIRE_PROGRAMS=1 in the environment.
+//
+// A test that needs more than make deps installs is left to make test-all, whether this machine has the program or not.
 func Program(tb testing.TB, name string) string {
 	tb.Helper()
+	target := "deps"
+	if !slices.Contains(commonPrograms, name) {
+		tiertest.OnlyAll(tb, "needs "+filepath.Base(name))
+		target = "deps-all"
+	}
 	path, err := exec.LookPath(name)
 	switch {
 	case err == nil:
 		return path
 	case os.Getenv("REQUIRE_PROGRAMS") == "1":
-		tb.Fatalf("needs %s: make deps-all installs it", name)
+		tb.Fatalf("needs %s: make %s installs it", name, target)
 	default:
-		tb.Skipf("needs %s (make deps-all installs it, and make test-all runs this test)", name)
+		tb.Skipf("needs %s: make %s installs it", name, target)
 	}
 	return ""
 }
