@@ -2,12 +2,14 @@ package look
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // routed is a host that forwards between two containers.
@@ -35,6 +37,15 @@ func newRouted(t *testing.T) *routed {
 	return r
 }
 
+// awaitForwarding waits until a reaches b: a link that was just set up may drop frames.
+func (r *routed) awaitForwarding() {
+	r.t.Helper()
+	waittest.For(r.t, "a reaches b", func() error {
+		_, err := r.a.Output("busybox", "ping", "-c1", "-W1", addrB.String())
+		return err
+	})
+}
+
 func place(t *testing.T) *Place {
 	t.Helper()
 	p, err := Here()
@@ -45,8 +56,9 @@ func place(t *testing.T) *Place {
 	return p
 }
 
-// send sends a probe from a, and returns what the host's chains did with it.
-func (r *routed) send(b Probe, limit time.Duration) (Outcome, []Seen) {
+// send sends a probe from a, and returns what the host's chains did with it. It stops waiting for an answer once the
+// trace shows the path deadEnd, unless that is empty.
+func (r *routed) send(b Probe, deadEnd string) (Outcome, []Seen) {
 	r.t.Helper()
 	var err error
 	if b.Port, err = r.from.Port(); err != nil {
@@ -58,7 +70,7 @@ func (r *routed) send(b Probe, limit time.Duration) (Outcome, []Seen) {
 		r.t.Fatal(err)
 	}
 	defer trace.Close()
-	ctx, stop := context.WithTimeout(r.t.Context(), limit)
+	ctx, stop := context.WithTimeout(r.t.Context(), waittest.Timeout)
 	defer stop()
 	if b.Proto == "tcp" { // the trace must ignore another connection from the same port
 		other, stop := context.WithTimeout(ctx, 50*time.Millisecond)
@@ -69,14 +81,35 @@ func (r *routed) send(b Probe, limit time.Duration) (Outcome, []Seen) {
 		}
 		stop()
 	}
-	got, _, err := r.from.Send(ctx, b)
-	if err != nil {
+	var got Outcome
+	sent := make(chan error, 1)
+	go func() {
+		var err error
+		got, _, err = r.from.Send(ctx, b)
+		sent <- err
+	}()
+	var seen []Seen
+	readTrace := func() {
+		more, err := trace.Seen()
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		seen = append(seen, more...)
+	}
+	if deadEnd != "" {
+		waittest.For(r.t, "the path "+deadEnd, func() error {
+			readTrace()
+			if path(seen) != deadEnd {
+				return errors.New(path(seen))
+			}
+			return nil
+		})
+		stop()
+	}
+	if err := <-sent; err != nil {
 		r.t.Fatal(err)
 	}
-	seen, err := trace.Seen()
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	readTrace()
 	return got, seen
 }
 
@@ -100,7 +133,7 @@ func path(seen []Seen) string {
 
 func TestTrace(t *testing.T) {
 	r := newRouted(t)
-	r.a.Exec("busybox", "ping", "-c1", "-W5", addrB.String()) // a link that was just set up may drop frames
+	r.awaitForwarding()
 	const there, back = "arrived, forwarding, forwarded, left", "<arrived, <forwarding, <forwarded, <left"
 	for _, c := range []struct {
 		name  string
@@ -119,11 +152,11 @@ func TestTrace(t *testing.T) {
 		{"legacy", "iptables-legacy -A FORWARD -j DROP", Probe{Proto: "icmp"}, Silent, "arrived, forwarding"},
 	} {
 		r.host.Exec("sh", "-ec", "nft add table ip f; "+c.rules)
-		limit := 5 * time.Second
+		deadEnd := ""
 		if c.want == Silent {
-			limit = 300 * time.Millisecond
+			deadEnd = c.path
 		}
-		got, seen := r.send(c.probe, limit)
+		got, seen := r.send(c.probe, deadEnd)
 		if got != c.want || path(seen) != c.path {
 			t.Errorf("%s: %s, %s\nwant %s, %s", c.name, got, path(seen), c.want, c.path)
 		}

@@ -20,6 +20,13 @@ import (
 // traceGroup is NFNLGRP_NFTRACE.
 const traceGroup = 9
 
+// eventBuffer is the size of the receive buffer for trace events, in bytes. The kernel doubles it.
+const eventBuffer = 1 << 20
+
+// maxEvents ends one call of [Tracer.Seen] if events arrive as fast as they are read. It is more than the buffer
+// holds, because the kernel charges over 256 bytes for each.
+const maxEvents = 2 * eventBuffer / 256
+
 // Seen is the verdict of one nftables chain on a packet of the traced flow. This includes iptables, except
 // iptables-legacy.
 type Seen struct {
@@ -60,7 +67,7 @@ var startChains = []string{"arrived", "sent", "forwarding", "receiving"}
 // Tracer follows one flow through the chains of a namespace.
 type Tracer struct {
 	rules, events *netlink.Conn
-	ns            int // file descriptor of the namespace, which the caller keeps open
+	rulePositions *rulePositions
 	table         string
 	probe         Probe
 	packets       map[uint32]packet // by trace ID
@@ -76,17 +83,18 @@ type packet struct {
 // Trace starts to trace a probe, which the caller sends afterwards. The tracer's table is owned by its socket, so
 // the kernel deletes both together. This needs Linux 5.12.
 func (p *Place) Trace(b Probe) (_ *Tracer, err error) {
-	t := &Tracer{ns: int(p.file.Fd()), table: fmt.Sprintf("weft-explain-%d", os.Getpid()), probe: b, packets: map[uint32]packet{}}
+	ns := int(p.file.Fd()) // the caller keeps it open
+	t := &Tracer{rulePositions: newRulePositions(ns), table: fmt.Sprintf("weft-explain-%d", os.Getpid()), probe: b, packets: map[uint32]packet{}}
 	defer func() {
 		if err != nil {
 			t.Close()
 		}
 	}()
-	cfg := &netlink.Config{NetNS: t.ns}
+	cfg := &netlink.Config{NetNS: ns}
 	if t.events, err = netlink.Dial(unix.NETLINK_NETFILTER, cfg); err != nil {
 		return nil, fmt.Errorf("open netfilter socket: %w", err)
 	}
-	if err := errors.Join(t.events.SetReadBuffer(1<<20), t.events.JoinGroup(traceGroup)); err != nil {
+	if err := errors.Join(t.events.SetReadBuffer(eventBuffer), t.events.JoinGroup(traceGroup)); err != nil {
 		return nil, fmt.Errorf("listen to traces: %w", err)
 	}
 	if t.rules, err = netlink.Dial(unix.NETLINK_NETFILTER, cfg); err != nil {
@@ -261,38 +269,54 @@ func begin(ae *netlink.AttributeEncoder, family byte, match []expr.Any) error {
 	return nil
 }
 
-// Seen returns the verdicts on the flow since the last call. To find the end of the pending events, it sends a
-// request on the same socket: the reply comes after them.
+// Seen returns the verdicts on the flow since the last call. It does not wait: the kernel queues an event while the
+// packet passes the chain. If the socket has overflowed, the verdicts that did not fit are missing.
 func (t *Tracer) Seen() ([]Seen, error) {
+	t.rulePositions.forget()
 	var out []Seen
-	ask := true
-	if err := t.events.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
-		return nil, fmt.Errorf("read a trace: %w", err)
-	}
-	for {
-		if ask {
-			if _, err := t.events.Send(message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETGEN, 0, 0, nil)); err != nil {
-				return out, fmt.Errorf("read a trace: %w", err)
-			}
+	for range maxEvents {
+		pending, err := readable(t.events)
+		if err != nil {
+			return out, fmt.Errorf("read a trace: %w", err)
+		}
+		if !pending {
+			break
 		}
 		msgs, err := t.events.Receive()
-		if ask = errors.Is(err, unix.ENOBUFS); ask {
-			continue // the buffer overflowed, and the reply may be lost
+		if errors.Is(err, unix.ENOBUFS) {
+			continue // the kernel queues events again once the socket is drained
 		}
 		if err != nil {
 			return out, fmt.Errorf("read a trace: %w", err)
 		}
 		for _, m := range msgs {
-			if m.Header.Type == unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWGEN {
-				return out, nil
-			}
-			if s, ok, err := t.parse(m); err != nil {
+			s, ok, err := t.parse(m)
+			if err != nil {
 				return out, err
-			} else if ok {
+			}
+			if ok {
 				out = append(out, s)
 			}
 		}
 	}
+	return out, nil
+}
+
+// readable reports whether a socket has a message or an error to read.
+func readable(conn *netlink.Conn) (bool, error) {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return false, err
+	}
+	var ready int
+	var pollErr error
+	err = raw.Control(func(fd uintptr) {
+		pollErr = unix.EINTR
+		for errors.Is(pollErr, unix.EINTR) {
+			ready, pollErr = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+		}
+	})
+	return ready > 0, errors.Join(err, pollErr)
 }
 
 // parse reads one event. ok is false if it only says that a rule did not decide.
@@ -361,7 +385,7 @@ func (t *Tracer) parse(m netlink.Message) (s Seen, ok bool, err error) {
 		return s, kind == unix.NFT_TRACETYPE_POLICY, nil
 	}
 	if s.Dropped && handle != 0 {
-		s.Rule = t.number(m.Data[0], s, handle)
+		s.Rule = t.rulePositions.of(chainID{nftables.TableFamily(m.Data[0]), s.Table, s.Chain}, handle)
 	}
 	return s, s.Dropped, nil
 }
@@ -375,21 +399,6 @@ func sanitize(s string) string {
 		}
 		return '_'
 	}, s)
-}
-
-// number returns the position of a rule in its chain, or -1.
-func (t *Tracer) number(family byte, s Seen, handle uint64) int {
-	conn, err := nftables.New(nftables.WithNetNSFd(t.ns))
-	if err != nil {
-		return -1
-	}
-	table := &nftables.Table{Name: s.Table, Family: nftables.TableFamily(family)}
-	rules, err := conn.GetRules(table, &nftables.Chain{Name: s.Chain, Table: table})
-	i := slices.IndexFunc(rules, func(r *nftables.Rule) bool { return r.Handle == handle })
-	if err != nil || i < 0 {
-		return -1
-	}
-	return i + 1
 }
 
 // has reports whether a packet with these headers belongs to the probe. An outside receiver may reply to an address
