@@ -56,6 +56,7 @@ func TestLacks(t *testing.T) {
 
 // TestNeedsKindThatNoKernelHas: a kind that no kernel supports, in a test that is not in the list.
 func TestNeedsKindThatNoKernelHas(t *testing.T) {
+	NeedRoot(t)
 	t.Setenv("REQUIRE_KERNEL", "")
 	v := &verdict{TB: t, name: t.Name()}
 	Needs(v, "nosuchkind")
@@ -121,6 +122,7 @@ func TestSkips(t *testing.T) {
 		"internal/netnstest/program.go":       "make deps-all installs all programs, which REQUIRE_PROGRAMS=1 asks for",
 		"internal/netnstest/netns.go":         "a test may lack privileges, which REQUIRE_NETNS=1 asks for",
 		"internal/netnstest/netns_test.go":    "leaves a namespace by it",
+		"internal/tiertest/tiertest.go":       "make test-all runs it, with WEFT_TEST_ALL=1",
 		"internal/store/full_test.go":         "the same",
 		"internal/releasetest/releasetest.go": "a copy of the project may lack its history, which REQUIRE_HISTORY=1 asks for",
 		"e2e/lease_names_test.go":             "it is about engines before 29, and all that make test-all runs are",

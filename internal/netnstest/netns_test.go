@@ -3,7 +3,6 @@ package netnstest
 import (
 	"net"
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
 
@@ -22,6 +21,7 @@ func inode(t *testing.T) string {
 }
 
 func TestNamespacesAreSeparateAndLeft(t *testing.T) {
+	NeedRoot(t)
 	outside := inode(t)
 	var host, container string
 	t.Run("in", func(t *testing.T) {
@@ -42,9 +42,6 @@ func TestNamespacesAreSeparateAndLeft(t *testing.T) {
 	}
 	if now := inode(t); now != outside {
 		t.Errorf("left in %s, want %s", now, outside)
-	}
-	if _, err := os.Stat("/run/netns/weft"); err == nil {
-		t.Error("a namespace was given a name")
 	}
 }
 

@@ -41,14 +41,19 @@ func Run(m *testing.M) int {
 // possible. The name is short, because a socket's path is limited to 107 bytes. Directories of killed runs are
 // deleted first.
 func Memory() (dir string, remove func()) {
-	left, _ := filepath.Glob("/dev/shm/w-*") // the pattern is good
+	return claimDirectory("/dev/shm")
+}
+
+// claimDirectory is [Memory] in the directory root.
+func claimDirectory(root string) (dir string, remove func()) {
+	left, _ := filepath.Glob(filepath.Join(root, "w-*")) // the pattern is good
 	for _, dir := range left {
 		if remove := claim(dir); remove != nil {
 			remove()
 		}
 	}
 	for i := range 100 {
-		dir := "/dev/shm/w-" + strconv.Itoa(i)
+		dir := filepath.Join(root, "w-"+strconv.Itoa(i))
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			continue
 		}

@@ -12,12 +12,13 @@ import (
 
 // TestMemory: the next run removes the directories of processes that have ended, and no others.
 func TestMemory(t *testing.T) {
-	killed := "/dev/shm/w-killed"
+	root := t.TempDir()
+	killed := filepath.Join(root, "w-killed")
 	if err := os.MkdirAll(filepath.Join(killed, "test"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	first, removeFirst := Memory()
-	second, removeSecond := Memory()
+	first, removeFirst := claimDirectory(root)
+	second, removeSecond := claimDirectory(root)
 	if first == "" || second == "" || first == second {
 		t.Fatalf("made %q and %q", first, second)
 	}
