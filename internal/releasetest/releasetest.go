@@ -9,7 +9,6 @@
 package releasetest
 
 import (
-	"cmp"
 	"errors"
 	"os"
 	"os/exec"
@@ -19,11 +18,16 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
-// Build returns the program `weft` of a commit. Only the first call on a machine builds it, in about a minute.
+// Build returns the program `weft` of a commit. Only the first call on a machine builds it, in about a minute, so
+// the test is left to make test-all.
 func Build(tb testing.TB, commit string) (program string) {
 	tb.Helper()
+	tiertest.OnlyAll(tb, "builds an earlier release")
 	return artifact(tb, commit, "build", "weft")
 }
 
@@ -45,7 +49,11 @@ func artifact(tb testing.TB, commit, target, name string) string {
 		tb.Skipf("needs commit %s, which this copy of the project lacks (git fetch --unshallow gets it): %s", commit, full)
 	}
 	commit = strings.TrimSpace(string(full))
-	cache := cmp.Or(os.Getenv("WEFT_CACHE"), "/var/cache/weft")
+	cache := os.Getenv("WEFT_CACHE")
+	if cache == "" {
+		netnstest.NeedRoot(tb)
+		cache = "/var/cache/weft"
+	}
 	path := filepath.Join(cache, name+"-"+commit[:12])
 	if err := errors.Join(os.MkdirAll(cache, 0o755), once(path, func(dir string) error {
 		tb.Logf("building %s", path)

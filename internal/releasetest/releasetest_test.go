@@ -31,7 +31,7 @@ func TestMissing(t *testing.T) {
 			t.Fatal("built what does not exist")
 		}
 		cmd := exec.Command(os.Args[0], "-test.run=^TestMissing$", "-test.v")
-		cmd.Env = append(os.Environ(), "RELEASETEST_MISSING=1", "REQUIRE_HISTORY="+require)
+		cmd.Env = append(os.Environ(), "RELEASETEST_MISSING=1", "WEFT_TEST_ALL=1", "REQUIRE_HISTORY="+require)
 		out, _ := cmd.CombinedOutput() // one case is expected to fail
 		if !strings.Contains(string(out), want) || !strings.Contains(string(out), "needs commit 0123456789") {
 			t.Errorf("REQUIRE_HISTORY=%s: %s", require, out)
