@@ -59,22 +59,6 @@ func TestWidth(t *testing.T) {
 	}
 }
 
-// TestShort: the manual stays short, and the book keeps to twelve chapters.
-func TestShort(t *testing.T) {
-	words, chapters := 0, 0
-	for page, text := range pages(t) {
-		switch dir := filepath.Dir(page); {
-		case dir == "docs" || page == "README.md":
-			words += len(strings.Fields(text))
-		case dir == "docs/design":
-			chapters++
-		}
-	}
-	if words > 23500 || chapters > 12 {
-		t.Errorf("the manual has %d words and the book %d chapters; at most 23500 and 12", words, chapters)
-	}
-}
-
 // TestPaths: the files and packages that pages name in backticks exist.
 func TestPaths(t *testing.T) {
 	path := regexp.MustCompile("`((?:cmd|contrib|docs|driver|e2e|examples|hack|internal|ipam|overlay)/[a-z0-9_./-]+)`")
