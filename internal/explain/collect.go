@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -21,7 +22,15 @@ type Sources struct {
 	Hosts  []overview.Host // the status of each plugin on this host
 	Plugin string          // the error if no plugin answers
 	// Say prints a progress line while weft waits. It may be nil.
-	Say func(line string)
+	Say      func(line string)
+	Timeouts Timeouts
+}
+
+// Timeouts replace the default time limits of a question, except for those that are 0.
+type Timeouts struct {
+	Probe time.Duration // for the answer to a probe
+	MTU   time.Duration // for the answer to each ping that looks for an MTU black hole
+	Watch time.Duration // for a packet of a sender on another host
 }
 
 // collector gathers the Facts for one question, and holds the open namespaces.
@@ -59,6 +68,7 @@ func Collect(ctx context.Context, src Sources, q Question) (Facts, error) {
 
 func newCollector(src Sources, q Question) *collector {
 	c := &collector{say: src.Say, Facts: Facts{Port: q.Port, UDP: q.UDP, behindPort: q.behindPort, Plugin: src.Plugin, Seen: map[Where][]look.Seen{}}}
+	c.timeouts = src.Timeouts
 	for _, h := range src.Hosts {
 		c.Networks = append(c.Networks, h.Networks...)
 		c.Endpoints = append(c.Endpoints, h.Endpoints...)

@@ -17,6 +17,7 @@ type Facts struct {
 	UDP      bool   // Port is a UDP port
 	// behindPort is set if the receiver is the container behind a published port of this host.
 	behindPort bool
+	timeouts   Timeouts
 	Host       look.View  // towards the receiver
 	Back       look.Route // from the host to the sender
 	// Networks and Peers are what the plugins of this host know, and Endpoints the endpoints.

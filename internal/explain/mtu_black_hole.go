@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -18,7 +19,7 @@ func (c *collector) probeMTU(ctx context.Context, b look.Probe) error {
 		return nil
 	}
 	try := func(size int) (look.Outcome, error) {
-		ctx, stop := context.WithTimeout(ctx, mtuProbeTimeout)
+		ctx, stop := context.WithTimeout(ctx, cmp.Or(c.timeouts.MTU, mtuProbeTimeout))
 		defer stop()
 		b.Proto, b.Size, b.Whole = "icmp", size, true
 		got, _, err := c.from.Send(ctx, b)

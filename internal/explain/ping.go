@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -105,7 +106,7 @@ func (c *collector) layer(ctx context.Context, name string, at *look.Place, from
 			return l, err
 		}
 		b.Port = port
-		one, stop := context.WithTimeout(ctx, pingTimeout)
+		one, stop := context.WithTimeout(ctx, cmp.Or(c.timeouts.Probe, pingTimeout))
 		got, took, err := at.Send(one, b)
 		stop()
 		if err != nil {

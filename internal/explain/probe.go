@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -39,7 +40,7 @@ func (c *collector) probe(ctx context.Context) error {
 	}
 	tracers := c.trace(b)
 	defer closeAll(tracers)
-	ctx, stop := context.WithTimeout(ctx, wait)
+	ctx, stop := context.WithTimeout(ctx, cmp.Or(c.timeouts.Probe, wait))
 	defer stop()
 	done := make(chan error, 1)
 	go func() {

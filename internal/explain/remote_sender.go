@@ -18,6 +18,9 @@ const (
 	replyTimeout = 500 * time.Millisecond
 )
 
+// watchTime returns how long watch waits for the sender's first packet.
+func (f *Facts) watchTime() time.Duration { return cmp.Or(f.timeouts.Watch, watchTimeout) }
+
 // watch replaces the probe if the sender is on another host. It traces that sender's packets until the receiver
 // replies or a packet is dropped.
 func (c *collector) watch(ctx context.Context) error {
@@ -30,9 +33,9 @@ func (c *collector) watch(ctx context.Context) error {
 	}
 	clear(c.Seen)
 	if c.say != nil {
-		c.say(fmt.Sprintf("%s is not a container on this host: let it contact %s now; weft waits %s", c.From.Addr, c.target(), watchTimeout))
+		c.say(fmt.Sprintf("%s is not a container on this host: let it contact %s now; weft waits %s", c.From.Addr, c.target(), c.watchTime()))
 	}
-	ctx, stop := context.WithTimeout(ctx, watchTimeout)
+	ctx, stop := context.WithTimeout(ctx, c.watchTime())
 	defer stop()
 	for last := false; !last; loops.Sleep(ctx, tracePollInterval) {
 		last = ctx.Err() != nil // the traces are read once more after the time is up
@@ -79,7 +82,7 @@ func (w *pathCheck) checkArrival() {
 			do = fmt.Sprintf("if it uses the published port, ask for host:%d", p)
 		}
 		do = cmp.Or(w.unannounced(), do)
-		w.block("host", cause{NotArriving, w.From.Name, fmt.Sprintf("weft saw no attempt within %s", watchTimeout), do})
+		w.block("host", cause{NotArriving, w.From.Name, fmt.Sprintf("weft saw no attempt within %s", w.watchTime()), do})
 		return
 	}
 	w.pass("host", "packets come from %s", w.From.Addr)
