@@ -26,7 +26,9 @@ func everyday(t *testing.T, table []group) []group {
 // with every engine, and `make test` with the installed one.
 func everydayOn(t *testing.T, engine int) {
 	t.Helper()
-	if (suite.version.major < 27) == (engine < 27) || soak() || os.Getenv("ENGINE") == "" {
+	// The name decides, not the release: ENGINE=20 is this machine's engine, which may be a later one.
+	chosen := os.Getenv("ENGINE")
+	if chosen == "" || soak() || (chosen == "28") == (engine == 28) {
 		return
 	}
 	if !nightly(fmt.Sprintf("%s, which runs every day with ENGINE=%d", t.Name(), engine)) {

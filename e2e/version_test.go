@@ -15,8 +15,9 @@ import (
 	"testing"
 )
 
-// known has the releases for which the tests have expectations. Differences between engines are
-// listed with the expectation, by major number.
+// known has the releases for which the tests have expectations, the oldest first. Differences between engines are
+// listed with the expectation, by the major number from which they hold. So a later release takes the expectations of
+// the newest known one.
 var known = []string{"20.10", "26.1", "28.5"}
 
 // version is an engine that the tests can run.
@@ -37,7 +38,7 @@ func otherVersion(t *testing.T) version {
 		return suite.version
 	}
 	which := "28"
-	if suite.version.major == 28 {
+	if os.Getenv("ENGINE") == "28" {
 		which = "20"
 	}
 	v, err := chooseVersion(which)
@@ -78,10 +79,9 @@ func chooseVersion(engine string) (version, error) {
 		return version{}, err
 	}
 	v.name = release + " (" + from + ")"
-	if v.major, err = checkRelease(release); err != nil && engine == "" {
-		note("%v. They expect what Docker %s does", err, known[len(known)-1])
-	} else if err != nil {
-		return version{}, fmt.Errorf("ENGINE=%s, %s: %w", engine, from, err)
+	v.major = majorOf(release)
+	if remark := unknownRelease(release); remark != "" {
+		note("%s", remark)
 	}
 	if v.major < 27 {
 		// With these two settings, the built-in bridge of these engines behaves like that
@@ -134,29 +134,44 @@ func releaseOf(root string) (string, error) {
 	return m[1], nil
 }
 
-// checkRelease returns the major number of a release, and an error if it is not known.
-func checkRelease(release string) (int, error) {
+// majorOf returns the major number of a release such as 28.5.2.
+func majorOf(release string) int {
 	major, _, _ := strings.Cut(release, ".")
-	n, err := strconv.Atoi(major)
-	if err == nil && !slices.Contains(known, release[:strings.LastIndex(release, ".")]) {
-		err = fmt.Errorf("this is Docker %s, and the tests know %s: see what it does differently, then add it to known in e2e/version_test.go",
-			release, strings.Join(known, ", "))
-	}
-	return n, err
+	n, _ := strconv.Atoi(major) // releaseOf has matched digits
+	return n
 }
 
-// TestUnknownRelease checks that an unknown engine release is rejected with an explanation instead of being tried.
-func TestUnknownRelease(t *testing.T) {
+// unknownRelease returns a remark for the summary if the tests have no expectations for a release, otherwise "".
+func unknownRelease(release string) string {
+	series := release[:strings.LastIndex(release, ".")]
+	if slices.Contains(known, series) {
+		return ""
+	}
+	expected := known[0]
+	if majorOf(release) == 26 {
+		expected = "26.1"
+	}
+	if majorOf(release) >= 27 {
+		expected = known[len(known)-1]
+	}
+	return fmt.Sprintf("Docker %s is not in known (e2e/version_test.go): the tests expect of it what Docker %s does", release, expected)
+}
+
+// TestUnknownReleaseGetsARemark: an engine that the tables do not know is tested too, for Debian's suites move on.
+func TestUnknownReleaseGetsARemark(t *testing.T) {
 	t.Parallel()
-	for release, want := range map[string]int{"20.10.24": 20, "26.1.5": 26, "28.5.2": 28} {
-		if got, err := checkRelease(release); err != nil || got != want {
-			t.Errorf("%s: major %d, %v; want %d", release, got, err, want)
+	for release, expected := range map[string]string{
+		"20.10.24": "", "26.1.5": "", "28.5.2": "",
+		"24.0.7": "20.10", "26.0.1": "26.1", "27.5.1": "28.5", "28.6.0": "28.5", "29.1.2": "28.5",
+	} {
+		remark := unknownRelease(release)
+		if expected == "" && remark != "" || expected != "" && !strings.HasSuffix(remark, "what Docker "+expected+" does") {
+			t.Errorf("%s: remark %q, want the expectations of %q", release, remark, expected)
 		}
 	}
-	for _, release := range []string{"28.6.0", "29.1.2", "2.10.1"} {
-		if _, err := checkRelease(release); err == nil || !strings.Contains(err.Error(), "this is Docker "+release) {
-			t.Errorf("%s: %v, want it refused by name", release, err)
-		}
+	differs := probe{want: "weft's", differs: map[int]string{20: "old", 28: "newest known"}}
+	if got, _ := differs.builtinWant(majorOf("30.0.1")); got != "newest known" {
+		t.Errorf("of Docker 30, the tables expect %q", got)
 	}
 }
 
