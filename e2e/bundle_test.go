@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -116,10 +115,12 @@ func (e *engine) installed(args ...string) (string, error) {
 	return e.asUser(append([]string{filepath.Join(e.home(), "weft")}, args...)...)
 }
 
-// asUser runs a command in the host's network, with its engine.
+// asUser runs a command among the host's processes and in its network, with its engine. It sees the files of the test
+// process, such as bundles, except those of the real machine's Docker and weft.
 func (e *engine) asUser(args ...string) (string, error) {
-	c := e.inNet(args...)
-	c.Env = append(os.Environ(), "DOCKER_HOST=unix://"+e.socket(), "DOCKER_CONFIG="+e.dir, "DOCKER_CONTEXT=")
+	apart := []string{"-t", e.pid(), "-n", "-u", "-p", "--", "unshare", "--mount", suite.probe, "apart"}
+	c := exec.Command("nsenter", append(apart, args...)...)
+	c.Env = append(hostEnv(), "DOCKER_HOST=unix://"+e.socket(), "DOCKER_CONFIG="+e.dir)
 	return output(c)
 }
 

@@ -274,7 +274,7 @@ func (e *engine) compose(file, project string, args ...string) error {
 		program = append(client[:len(client)-1], filepath.Join(dir, "usr/libexec/docker/cli-plugins/docker-compose"))
 	}
 	c := exec.Command(program[0], slices.Concat(program[1:], []string{"-f", file, "-p", project}, args)...)
-	c.Env = append(os.Environ(), "DOCKER_HOST=unix://"+e.socket(), "DOCKER_CONFIG="+e.dir, "COMPOSE_HTTP_TIMEOUT=120", "PARENT=lan0", "IPAM_SERVER=https://"+ipam4+":8443", "WG_CONF="+filepath.Join(e.dir, "wg0.conf"))
+	c.Env = append(hostEnv(), "DOCKER_HOST=unix://"+e.socket(), "DOCKER_CONFIG="+e.dir, "COMPOSE_HTTP_TIMEOUT=120", "PARENT=lan0", "IPAM_SERVER=https://"+ipam4+":8443", "WG_CONF="+filepath.Join(e.dir, "wg0.conf"))
 	_, err = output(c)
 	return err
 }

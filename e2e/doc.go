@@ -16,7 +16,8 @@
 //
 // A machine is one process with its own network, mount, host name and process namespaces. When that
 // process ends, for whatever reason, the kernel ends everything in them and deletes every link. So
-// a killed test leaves only a directory.
+// a killed test leaves only a directory. A machine has its own /run and /etc/resolv.conf, and sees
+// nothing of a Docker or weft that runs on the real machine.
 //
 // All files except this one have the build tag e2e: they need root and an engine. Settings:
 //

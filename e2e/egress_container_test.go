@@ -86,7 +86,7 @@ func (e *engine) providerCount(t *testing.T, name string) int {
 func (e *engine) explain(t *testing.T, from, to string) (string, error) {
 	t.Helper()
 	c := e.inside(suite.weft, "explain", "--socket", filepath.Join(e.state(t), "admin.sock"), from, to)
-	c.Env = append(os.Environ(), "DOCKER_HOST=unix://"+e.socket())
+	c.Env = append(hostEnv(), "DOCKER_HOST=unix://"+e.socket())
 	out, err := c.CombinedOutput()
 	return string(out), err
 }

@@ -112,7 +112,7 @@ func (e *engine) start(tb testing.TB) {
 			"--pidfile", filepath.Join(e.dir, "pid"), "--cgroup-parent", e.cgroup())
 		e.daemon.Stdout, e.daemon.Stderr = logFile, logFile
 		if e.path != "" {
-			e.daemon.Env = append(os.Environ(), "PATH="+e.path+":"+os.Getenv("PATH"))
+			e.daemon.Env = append(hostEnv(), "PATH="+e.path+":"+os.Getenv("PATH"))
 		}
 		e.daemon.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		return e.daemon.Start()
@@ -240,7 +240,7 @@ func (e *engine) docker(args ...string) (string, error) {
 	defer cancel()
 	all := slices.Concat(e.client[1:], []string{"-H", "unix://" + e.socket()}, args)
 	c := exec.CommandContext(ctx, e.client[0], all...)
-	c.Env = append(os.Environ(), "DOCKER_CONFIG="+e.dir, "DOCKER_CONTEXT=default")
+	c.Env = append(hostEnv(), "DOCKER_CONFIG="+e.dir, "DOCKER_CONTEXT=default")
 	out, err := output(c)
 	return strings.TrimSpace(out), err
 }

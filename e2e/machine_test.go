@@ -54,7 +54,7 @@ func newMachine(tb testing.TB, name, root string) *machine {
 // on boots the machine: new namespaces, with only loopback.
 func (m *machine) on(tb testing.TB) {
 	tb.Helper()
-	args := []string{"init", "-name", m.name}
+	args := []string{"init", "-name", m.name, "-resolv-conf", suite.resolvConf}
 	if m.root != "" {
 		args = append(args, "-root", m.root, "-keep", suite.dir)
 	}
@@ -136,14 +136,36 @@ func rmdirSoon(dir string) error {
 
 func (m *machine) pid() string { return strconv.Itoa(m.init.Process.Pid) }
 
-// inNet returns a command that runs in m's network namespace, with the file system of the test process.
+// hostEnv returns the environment of programs on the test's machines. It lacks the user's proxies, language, and
+// settings for Docker and weft.
+func hostEnv() []string {
+	var env []string
+	for _, name := range []string{"PATH", "HOME", "TMPDIR", "GOGC"} {
+		if value, ok := os.LookupEnv(name); ok {
+			env = append(env, name+"="+value)
+		}
+	}
+	return env
+}
+
+// inNet returns a command that runs in m's network namespace, with the file system of the test process. There it sees
+// the real machine's Docker and weft, so commands of weft that ask a plugin run with inside or engine.asUser.
 func (m *machine) inNet(args ...string) *exec.Cmd {
-	return exec.Command("nsenter", append([]string{"-t", m.pid(), "-n", "-u", "--"}, args...)...)
+	c := exec.Command("nsenter", append([]string{"-t", m.pid(), "-n", "-u", "--"}, args...)...)
+	c.Env = append(hostEnv(), "XTABLES_LOCKFILE="+filepath.Join(m.dir, "xtables.lock"))
+	return c
 }
 
 // inside returns a command that runs in all of m's namespaces, with m's file system.
 func (m *machine) inside(args ...string) *exec.Cmd {
-	return exec.Command("nsenter", append([]string{"-t", m.pid(), "-n", "-m", "-u", "-i", "-p", "--"}, args...)...)
+	c := exec.Command("nsenter", append([]string{"-t", m.pid(), "-n", "-m", "-u", "-i", "-p", "--"}, args...)...)
+	c.Env = hostEnv()
+	return c
+}
+
+// file returns the path at which the test process finds a file of m's file system.
+func (m *machine) file(path ...string) string {
+	return filepath.Join("/proc", m.pid(), "root", filepath.Join(path...))
 }
 
 // net runs a command in the machine's network and returns its output.
@@ -241,6 +263,9 @@ const (
 	second4, second6 = "198.51.100.2", "2001:db8:1::2"
 	client4, client6 = "198.51.100.100", "2001:db8:1::100"
 )
+
+// nameServer is in every machine's /etc/resolv.conf. It answers only after engine.siteDNS.
+const nameServer = "10.255.0.53"
 
 // lan is a switch with a client and other machines.
 type lan struct {

@@ -20,14 +20,15 @@ import (
 
 // suite is shared by all tests of a run. TestMain fills it in.
 var suite struct {
-	dir     string // every file of this run
-	probe   string // the probe's binary
-	image   string // tar of the probe image
-	bundle  string // build/plugin
-	weft    string // the bundle's program, for "weft status"
-	past    bool   // the bundle is of an earlier release than the tests
-	version version
-	slow    time.Duration // factor for time limits
+	dir        string // every file of this run
+	probe      string // the probe's binary
+	image      string // tar of the probe image
+	bundle     string // build/plugin
+	weft       string // the bundle's program, for "weft status"
+	resolvConf string // of all machines
+	past       bool   // the bundle is of an earlier release than the tests
+	version    version
+	slow       time.Duration // factor for time limits
 
 	mu      sync.Mutex
 	notes   []string
@@ -81,6 +82,10 @@ func runSuite(m *testing.M) (code int, err error) {
 		return 1, err
 	}
 	if err := copyWeft(); err != nil {
+		return 1, err
+	}
+	suite.resolvConf = filepath.Join(suite.dir, "resolv.conf")
+	if err := os.WriteFile(suite.resolvConf, []byte("nameserver "+nameServer+"\n"), 0o644); err != nil {
 		return 1, err
 	}
 	suite.image = filepath.Join(suite.dir, "image.tar")

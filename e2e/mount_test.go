@@ -13,7 +13,7 @@ func TestMountMissing(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 20)
 	e := newEngine(t, nil)
-	const file = "/run/containerd/proxy.sock" // each host has this directory to itself, in memory
+	const file = "/run/proxy.sock" // each host has /run to itself, in memory
 	sh := func(script string) {
 		t.Helper()
 		if out, err := output(e.inside("sh", "-ec", script)); err != nil {

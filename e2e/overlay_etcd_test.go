@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
@@ -28,7 +27,7 @@ func etcdOn(tb testing.TB, m *machine) *exec.Cmd {
 		"--listen-peer-urls", "http://127.0.0.1:2380", "--initial-advertise-peer-urls", "http://127.0.0.1:2380",
 		"--initial-cluster", "default=http://127.0.0.1:2380")
 	if runtime.GOARCH != "amd64" { // otherwise 3.4 does not start
-		c.Env = append(os.Environ(), "ETCD_UNSUPPORTED_ARCH="+runtime.GOARCH)
+		c.Env = append(hostEnv(), "ETCD_UNSUPPORTED_ARCH="+runtime.GOARCH)
 	}
 	if err := c.Start(); err != nil {
 		tb.Fatal(err)
@@ -103,7 +102,11 @@ func TestOverlayEtcd(t *testing.T) {
 	}
 	var pools strings.Builder
 	for _, e := range all {
-		pools.WriteString(e.net(t, suite.weft, "status", "--socket", filepath.Join(e.state(t), "admin.sock"), "pools"))
+		out, err := e.weft(t, "status", "pools")
+		if err != nil {
+			t.Fatal(err)
+		}
+		pools.WriteString(out + "\n")
 	}
 	if n := strings.Count(pools.String(), "blue"); n != 3 {
 		t.Errorf("weft status pools:\n%s", pools.String())

@@ -5,8 +5,6 @@ package e2e
 import (
 	"errors"
 	"fmt"
-	"net/netip"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -63,30 +61,22 @@ func TestOverlayNames(t *testing.T) {
 	}
 }
 
-// siteDNS starts a DNS server on the host at the resolver address from /etc/resolv.conf, and returns that address.
+// siteDNS starts a DNS server on the host at the resolver address from its /etc/resolv.conf, and returns that address.
 // The server knows www.site.test; more has further options for dnsmasq.
 func (e *engine) siteDNS(tb testing.TB, more ...string) string {
 	tb.Helper()
-	b, err := os.ReadFile("/etc/resolv.conf") // the plugin uses the same resolver
-	if err != nil {
-		tb.Fatal(err)
-	}
-	_, rest, _ := strings.Cut("\n"+string(b), "\nnameserver ")
-	at, _, _ := strings.Cut(rest, "\n")
-	if at = strings.TrimSpace(at); !netip.MustParseAddr(at).IsLoopback() {
-		e.net(tb, "ip", "addr", "add", at, "dev", "lo")
-	}
+	e.net(tb, "ip", "addr", "add", nameServer, "dev", "lo")
 	program := filepath.Join(e.dir, "dnsmasq-dns") // Debian's AppArmor profile applies to the original path
 	if _, err := output(exec.Command("sh", "-c", `cp "$(command -v dnsmasq)" "$0"`, program)); err != nil {
 		tb.Fatal(err)
 	}
 	c := e.inNet(append([]string{program, "--keep-in-foreground", "--conf-file=/dev/null", "--user=root", "--group=root", "--pid-file=", "--no-resolv", "--no-hosts",
-		"--bind-interfaces", "--listen-address=" + at, "--host-record=www.site.test,192.0.2.7", "--local=/site.test/"}, more...)...)
+		"--bind-interfaces", "--listen-address=" + nameServer, "--host-record=www.site.test,192.0.2.7", "--local=/site.test/"}, more...)...)
 	if err := c.Start(); err != nil {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() { end(c) })
-	return at
+	return nameServer
 }
 
 // looksUp waits until a DNS query from the container alpha gets an answer that contains the given text.

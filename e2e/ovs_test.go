@@ -46,7 +46,7 @@ func (e *engine) startOVS(tb testing.TB, bridges ...string) *vswitch {
 // command returns a program of Open vSwitch that finds all its files in v.dir.
 func (v *vswitch) command(args ...string) *exec.Cmd {
 	c := v.e.inNet(args...)
-	c.Env = append(os.Environ(), "OVS_RUNDIR="+v.dir, "OVS_DBDIR="+v.dir, "OVS_LOGDIR="+v.dir, "OVS_SYSCONFDIR="+v.dir)
+	c.Env = append(hostEnv(), "OVS_RUNDIR="+v.dir, "OVS_DBDIR="+v.dir, "OVS_LOGDIR="+v.dir, "OVS_SYSCONFDIR="+v.dir)
 	return c
 }
 

@@ -220,7 +220,7 @@ func (e *engine) has(tb testing.TB, network, option string) bool {
 func (e *engine) tell(tb testing.TB, text string, args ...string) string {
 	tb.Helper()
 	c := e.inside(append([]string{suite.weft, args[0], "--socket", filepath.Join(e.state(tb), "admin.sock")}, args[1:]...)...)
-	c.Stdin, c.Env = strings.NewReader(text), append(os.Environ(), "DOCKER_HOST=unix://"+e.socket())
+	c.Stdin, c.Env = strings.NewReader(text), append(hostEnv(), "DOCKER_HOST=unix://"+e.socket())
 	out, err := output(c)
 	if err != nil && strings.Contains(err.Error(), "there is no command") {
 		leaveOut(tb, "weft %s", args[0])

@@ -149,7 +149,7 @@ func pressed(tb testing.TB, text string) []byte {
 func (h left) report(tb testing.TB) []byte {
 	tb.Helper()
 	c := h.inside(suite.weft, "status", "--socket", filepath.Join(h.state, "admin.sock"), "--json")
-	c.Env = append(os.Environ(), "DOCKER_HOST=unix://"+h.socket())
+	c.Env = append(hostEnv(), "DOCKER_HOST=unix://"+h.socket())
 	out, err := output(c)
 	if !json.Valid([]byte(out)) { // the exit code also reports problems
 		tb.Fatalf("%s: status %q: %v", h.name, out, err)

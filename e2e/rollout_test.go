@@ -48,7 +48,7 @@ func TestRollout(t *testing.T) {
 		{args: "weft:1.1.0 HISTORY=2h", want: "changed from " + hub + "/weft:1.0.0 to " + hub + "/weft:1.1.0"},
 	} {
 		c := exec.Command("../contrib/rollout.sh", strings.Fields(hub+"/"+x.args)...)
-		c.Env = append(os.Environ(), "PATH="+ssh+":"+os.Getenv("PATH"), "DOCKER_CONFIG="+one.dir, "DOCKER_CONTEXT=", "DOCKER_HOST=unix://"+one.socket())
+		c.Env = append(hostEnv(), "PATH="+ssh+":"+os.Getenv("PATH"), "DOCKER_CONFIG="+one.dir, "DOCKER_CONTEXT=", "DOCKER_HOST=unix://"+one.socket())
 		out, err := output(c)
 		if x.fail != "" {
 			if err == nil || !strings.Contains(err.Error(), x.fail) || out != "" {

@@ -3,10 +3,13 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strings"
 
@@ -14,13 +17,14 @@ import (
 )
 
 // runInit is process 1 of a machine. It starts in new namespaces, creates the mounts of a separate
-// machine, and prints "ready". Then it only reaps processes until its stdin closes. The pipe's
+// machine, and prints "ready". Then it only waits until its stdin closes. The pipe's
 // other end is the test process, so the machine ends with the test.
 func runInit(args []string, out io.Writer) error {
 	fs := flag.NewFlagSet("init", flag.ContinueOnError)
 	name := fs.String("name", "machine", "host name")
 	root := fs.String("root", "", "directory that becomes /")
 	keep := fs.String("keep", "", "directories kept visible at the same path inside root, comma separated")
+	resolvConf := fs.String("resolv-conf", "", "file that becomes /etc/resolv.conf")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -39,32 +43,80 @@ func runInit(args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	// A new namespace inherits IPv4 settings from the first one (kernel documentation,
-	// net.core.devconf_inherit_init_net), where an engine may have run. An engine that finds
-	// forwarding on does not change the policy of FORWARD.
-	if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("0"), 0); err != nil {
-		return fmt.Errorf("switch forwarding off: %w", err)
+	if err := replaceResolvConf(*resolvConf); err != nil {
+		return err
 	}
+	if err := resetSysctls(); err != nil {
+		return err
+	}
+	// The kernel then reaps the orphans that process 1 inherits, usually container shims.
+	signal.Ignore(unix.SIGCHLD)
 	if _, err := io.WriteString(out, "ready\n"); err != nil {
 		return err
 	}
-	go reap()
 	_, err = io.Copy(io.Discard, os.Stdin)
 	return err
 }
 
-// reap waits for the orphans that process 1 inherits, usually container shims.
-func reap() {
-	for {
-		var s unix.Siginfo
-		// WNOWAIT is not needed: this process starts no children of its own.
-		if err := unix.Waitid(unix.P_ALL, 0, &s, unix.WEXITED, nil); err != nil {
-			// There is no child at the moment. A pause is simpler than waiting for
-			// SIGCHLD.
-			ts := unix.Timespec{Nsec: 20e6}
-			_ = unix.Nanosleep(&ts, nil)
+// runApart runs a program with the files of the real machine, but without its Docker and weft. The caller has made a
+// new mount namespace, with private mounts.
+func runApart(args []string) error {
+	if len(args) == 0 {
+		return errors.New("usage: unshare --mount probe apart PROGRAM [ARGUMENT ...]")
+	}
+	if err := sameRoot(); err != nil {
+		return err
+	}
+	program, err := exec.LookPath(args[0])
+	if err != nil {
+		return err
+	}
+	return unix.Exec(program, args, os.Environ())
+}
+
+// resetSysctls resets the IPv4 settings that a new namespace inherits from the first one (kernel documentation,
+// net.core.devconf_inherit_init_net). An engine leaves forwarding on there, and systemd sets rp_filter. An engine that
+// finds forwarding on does not change the policy of FORWARD.
+func resetSysctls() error {
+	names := []string{"ip_forward"}
+	for _, of := range []string{"all", "default"} {
+		for _, name := range []string{"rp_filter", "route_localnet", "arp_ignore", "arp_announce", "arp_filter", "accept_local", "proxy_arp"} {
+			names = append(names, "conf/"+of+"/"+name)
 		}
 	}
+	for _, name := range names {
+		if err := os.WriteFile("/proc/sys/net/ipv4/"+name, []byte("0"), 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// replaceResolvConf mounts a file on /etc/resolv.conf. That is often a symbolic link into /run, which is empty here.
+func replaceResolvConf(file string) error {
+	path := "/etc/resolv.conf"
+	for range 8 { // links may lead to links
+		target, err := os.Readlink(path)
+		if err != nil {
+			break
+		}
+		if !filepath.IsAbs(target) {
+			target = filepath.Join(filepath.Dir(path), target)
+		}
+		path = target
+	}
+	if strings.HasPrefix(path, "/run/") || strings.HasPrefix(path, "/var/run/") {
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			return err
+		}
+		if err := os.WriteFile(path, nil, 0o644); err != nil {
+			return err
+		}
+	}
+	if err := unix.Mount(file, path, "", unix.MS_BIND, ""); err != nil {
+		return fmt.Errorf("mount %s on %s: %w", file, path, err)
+	}
+	return nil
 }
 
 // sameRoot keeps the machine's files and replaces those that distinguish machines.
@@ -90,13 +142,27 @@ func sameRoot() error {
 			return fmt.Errorf("mount %s on %s: %w", s.src, s.dst, err)
 		}
 	}
-	// Hide other engines, their containerd and the firewall lock.
-	for _, d := range []string{"/run/docker", "/run/containerd", "/etc/docker"} {
-		if err := os.MkdirAll(d, 0o755); err != nil {
+	return hideServices()
+}
+
+// hideServices covers the directories of the real machine's Docker and weft with empty ones.
+func hideServices() error {
+	// Engine 20 would create it, and write its key there.
+	if err := os.MkdirAll("/etc/docker", 0o755); err != nil {
+		return err
+	}
+	// /run has the sockets of Docker, containerd and D-Bus, through which an engine would change firewalld. An engine
+	// that sees /run/systemd with cgroup v2 has systemd create its control groups, and rejects --cgroup-parent.
+	for _, pattern := range []string{"/run", "/etc/docker", "/opt/containerd", "/var/lib/containerd", "/var/lib/docker", "/var/lib/weft*"} {
+		dirs, err := filepath.Glob(pattern)
+		if err != nil {
 			return err
 		}
-		if err := unix.Mount("tmpfs", d, "tmpfs", 0, ""); err != nil {
-			return fmt.Errorf("mount tmpfs on %s: %w", d, err)
+		for _, d := range dirs {
+			err := unix.Mount("tmpfs", d, "tmpfs", 0, "mode=755")
+			if err != nil && !errors.Is(err, unix.ENOTDIR) {
+				return fmt.Errorf("mount tmpfs on %s: %w", d, err)
+			}
 		}
 	}
 	return nil
