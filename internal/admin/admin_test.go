@@ -10,11 +10,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/pipetest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 type document struct {
@@ -50,7 +53,7 @@ func serve(t *testing.T, status func(context.Context) (any, error)) (socket stri
 		case err := <-done:
 			done <- err
 			return err
-		case <-time.After(5 * time.Second):
+		case <-time.After(waittest.Timeout):
 			return errors.New("Serve did not return")
 		}
 	}
@@ -119,27 +122,40 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// A status call that hangs delays neither the stop nor its caller.
+// A status call that hangs delays the stop, and its caller, only by the grace period.
 func TestStopWhileAsked(t *testing.T) {
-	asked := make(chan struct{})
-	socket, stop := serve(t, func(ctx context.Context) (any, error) {
-		close(asked)
-		<-ctx.Done()
-		return nil, ctx.Err()
+	synctest.Test(t, func(t *testing.T) {
+		asked := make(chan struct{})
+		calls := map[string]admin.Call{admin.PathStatus: func(ctx context.Context, _ []byte) (any, error) {
+			close(asked)
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}}
+		l := pipetest.Listen()
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		done := make(chan error, 1)
+		go func() { done <- admin.Serve(ctx, l, calls, logrus.New()) }()
+		conn, err := l.Dial()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.WriteString(conn, "GET /v1/status HTTP/1.0\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		<-asked
+		start := time.Now()
+		stop()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+		if answer, _ := io.ReadAll(conn); len(answer) > 0 {
+			t.Errorf("the caller got an answer: %q", answer)
+		}
+		if took := time.Since(start); took != 2*time.Second {
+			t.Errorf("the stop took %v, want 2 s", took)
+		}
 	})
-	answer := make(chan error, 1)
-	go func() { answer <- admin.Get(context.Background(), socket, admin.PathStatus, &document{}) }()
-	<-asked
-	start := time.Now()
-	if err := stop(); err != nil {
-		t.Error(err)
-	}
-	if took := time.Since(start); took > 4*time.Second {
-		t.Errorf("stop took %v", took)
-	}
-	if err := <-answer; err == nil {
-		t.Error("the caller got an answer")
-	}
 }
 
 func TestOnlyReads(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
@@ -142,20 +143,21 @@ func TestHost(t *testing.T) {
 
 // TestShared: within a second, the text is rendered once for the first scrape and once for all the others.
 func TestShared(t *testing.T) {
-	made := 0
-	m := New(Config{
-		Watch:    overview.NewWatch(func(context.Context) (overview.Host, error) { return example(), nil }, func(func(string, datapath.Traffic)) error { return nil }),
-		Restarts: func() map[string]int { made++; return map[string]int{"repair": 3} },
-	})
-	begin := time.Now()
-	for range 20 {
-		if got := value(t, read(t, m), "weft_task_restarts_total", "task=repair"); got != 3 {
-			t.Errorf("%v restarts", got)
+	synctest.Test(t, func(t *testing.T) {
+		made := 0
+		m := New(Config{
+			Watch:    overview.NewWatch(func(context.Context) (overview.Host, error) { return example(), nil }, func(func(string, datapath.Traffic)) error { return nil }),
+			Restarts: func() map[string]int { made++; return map[string]int{"repair": 3} },
+		})
+		for range 20 {
+			if got := value(t, read(t, m), "weft_task_restarts_total", "task=repair"); got != 3 {
+				t.Errorf("%v restarts", got)
+			}
 		}
-	}
-	if most := 2 * (1 + int(time.Since(begin)/time.Second)); made > most {
-		t.Errorf("the text was made %d times, want %d at most", made, most)
-	}
+		if made != 2 {
+			t.Errorf("the text was made %d times, want 2", made)
+		}
+	})
 }
 
 // TestLimits: the number of series is bounded, for endpoints and for calls.

@@ -10,11 +10,13 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/docker/go-plugins-helpers/ipam"
@@ -23,13 +25,14 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/sirupsen/logrus"
 
+	"github.com/weftnet/weft/internal/pipetest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
-// server is a Mux on a real socket.
+// server is a Mux that is being served.
 type server struct {
 	*plugin.Mux
-	socket string
 	client *http.Client
 	log    *record
 	stop   func()     // ends the context of Serve
@@ -57,52 +60,64 @@ func (r *record) String() string {
 // wait returns the log once it contains want: the line of a call is written after its answer.
 func (r *record) wait(t *testing.T, want string) string {
 	t.Helper()
-	for range 500 {
-		if s := r.String(); strings.Contains(s, want) {
-			return s
+	waittest.For(t, "the log line "+want, func() error {
+		if s := r.String(); !strings.Contains(s, want) {
+			return fmt.Errorf("the log has:\n%s", s)
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Fatalf("no %q in the log:\n%s", want, r)
-	return ""
+		return nil
+	})
+	return r.String()
 }
 
-func serve(t *testing.T, timeout time.Duration) *server {
+// serve serves a Mux on a real socket. No call reaches its timeout, even on a busy machine.
+func serve(t *testing.T) *server {
 	t.Helper()
-	s := &server{socket: filepath.Join(t.TempDir(), "d", "p.sock"), log: &record{}, done: make(chan error, 1)}
-	log := logrus.New()
-	level, err := logrus.ParseLevel("debug")
+	socket := filepath.Join(t.TempDir(), "d", "p.sock")
+	l, err := plugin.Listen(socket)
 	if err != nil {
 		t.Fatal(err)
 	}
-	log.SetLevel(level)
+	t.Cleanup(func() {
+		if _, err := os.Lstat(socket); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the socket after the stop: %v", err)
+		}
+	})
+	return serveOn(t, l, func() (net.Conn, error) { return net.Dial("unix", socket) }, waittest.Timeout)
+}
+
+// serveInMemory serves a Mux for a test under synctest. A timeout of 0 is the default.
+func serveInMemory(t *testing.T, timeout time.Duration) *server {
+	t.Helper()
+	l := pipetest.Listen()
+	return serveOn(t, l, l.Dial, timeout)
+}
+
+func serveOn(t *testing.T, l net.Listener, dial func() (net.Conn, error), timeout time.Duration) *server {
+	t.Helper()
+	s := &server{log: &record{}, done: make(chan error, 1)}
+	log := logrus.New()
+	log.SetLevel(logrus.DebugLevel)
 	log.SetFormatter(&logrus.JSONFormatter{})
 	log.SetOutput(s.log)
 	s.Mux = plugin.New(plugin.Config{Log: log, Timeout: timeout})
-	l, err := plugin.Listen(s.socket)
-	if err != nil {
-		t.Fatal(err)
-	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.stop = cancel
 	go func() { s.done <- s.Serve(ctx, l) }()
-	s.client = &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "unix", s.socket)
-		},
+	s.client = &http.Client{Timeout: waittest.Timeout, Transport: &http.Transport{
+		DialContext:         func(context.Context, string, string) (net.Conn, error) { return dial() },
 		MaxIdleConnsPerHost: 64,
 	}}
 	t.Cleanup(func() {
+		s.client.CloseIdleConnections() // the stop would wait for those that have carried no call
 		cancel()
 		select {
 		case err := <-s.done:
 			if err != nil {
 				t.Errorf("Serve: %v", err)
 			}
-		case <-time.After(10 * time.Second):
+		case <-time.After(waittest.Timeout):
 			t.Error("Serve did not return")
 		}
-		s.client.CloseIdleConnections()
 	})
 	return s
 }
@@ -159,7 +174,7 @@ const leave = `{"NetworkID":"n1","EndpointID":"e1"}`
 
 // Each case is a body as engines send it, and the request that must reach the handler.
 func TestRecordedRequests(t *testing.T) {
-	s := serve(t, 0)
+	s := serve(t)
 	recorded(t, s, plugin.PathCreateNetwork,
 		`{"NetworkID":"f3","Options":{"com.docker.network.enable_ipv4":true,"com.docker.network.enable_ipv6":false,"com.docker.network.generic":{"k":"v"}},`+
 			`"IPv4Data":[{"AddressSpace":"L","Pool":"10.5.0.0/24","Gateway":"10.5.0.1/24","AuxAddresses":{"a1":"10.5.0.5/24"}}],"IPv6Data":[]}`+"\n",
@@ -222,7 +237,7 @@ func recorded[Req, Resp any](t *testing.T, s *server, path, body string, want Re
 }
 
 func TestConstants(t *testing.T) {
-	s := serve(t, 0)
+	s := serve(t)
 	s.Constant(plugin.PathNetworkCapabilities, plugin.NetworkCapabilities{
 		CapabilitiesResponse: network.CapabilitiesResponse{Scope: network.LocalScope, ConnectivityScope: network.LocalScope}, GwAllocChecker: true,
 	})
@@ -253,7 +268,7 @@ func TestConstants(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	s := serve(t, 0)
+	s := serve(t)
 	var calls atomic.Int32
 	plugin.Handle(s.Mux, plugin.PathLeave, func(context.Context, network.LeaveRequest) (plugin.Empty, error) {
 		calls.Add(1)
@@ -292,7 +307,7 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestLargestBody(t *testing.T) {
-	s := serve(t, 0)
+	s := serve(t)
 	plugin.Handle(s.Mux, plugin.PathLeave, nop)
 	s.Ready(nil)
 	body := leave + strings.Repeat(" ", 1<<20-len(leave))
@@ -305,7 +320,7 @@ func TestLargestBody(t *testing.T) {
 
 // Ten thousand published ports, as the engine sends them: two megabytes.
 func TestBodyOfManyPorts(t *testing.T) {
-	s := serve(t, 0)
+	s := serve(t)
 	var got []plugin.PortBinding
 	for _, path := range []string{plugin.PathCreateEndpoint, plugin.PathJoin, plugin.PathProgramExternal} {
 		plugin.Handle(s.Mux, path, func(_ context.Context, r plugin.ProgramExternalRequest) (_ plugin.Empty, err error) {
@@ -342,7 +357,7 @@ func TestBodyOfManyPorts(t *testing.T) {
 }
 
 func TestHandlerErrors(t *testing.T) {
-	s := serve(t, 0)
+	s := serve(t)
 	plugin.Handle(s.Mux, "/A.Error", func(context.Context, plugin.Empty) (plugin.Empty, error) {
 		return plugin.Empty{}, errors.New(`no "quotes"` + "\nsecond line")
 	})
@@ -370,70 +385,74 @@ func TestHandlerErrors(t *testing.T) {
 }
 
 func TestHangingHandler(t *testing.T) {
-	s := serve(t, 300*time.Millisecond)
-	release, cancelled := make(chan struct{}), make(chan error, 1)
-	plugin.Handle(s.Mux, plugin.PathJoin, func(ctx context.Context, _ network.JoinRequest) (plugin.Empty, error) {
-		<-ctx.Done()
-		cancelled <- ctx.Err()
-		<-release // like a disk that does not return
-		return plugin.Empty{}, nil
+	synctest.Test(t, func(t *testing.T) {
+		s := serveInMemory(t, 300*time.Millisecond)
+		release, cancelled := make(chan struct{}), make(chan error, 1)
+		plugin.Handle(s.Mux, plugin.PathJoin, func(ctx context.Context, _ network.JoinRequest) (plugin.Empty, error) {
+			<-ctx.Done()
+			cancelled <- ctx.Err()
+			<-release // like a disk that does not return
+			return plugin.Empty{}, nil
+		})
+		plugin.Handle(s.Mux, plugin.PathLeave, nop)
+		s.Ready(nil)
+		start := time.Now()
+		status, body := s.post(t, plugin.PathJoin, leave)
+		// The engine adds the call's name itself.
+		if want := `{"Err":"no result within 300ms","Error":"no result within 300ms"}`; status != 500 || body != want {
+			t.Errorf("got %d %s, want 500 %s", status, body, want)
+		}
+		if took := time.Since(start); took != 300*time.Millisecond { // while the handler hangs
+			t.Errorf("answered after %v", took)
+		}
+		if err := <-cancelled; !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the handler's context: %v", err)
+		}
+		if status, _ := s.post(t, plugin.PathLeave, leave); status != 200 {
+			t.Errorf("a call beside the hanging one: %d", status)
+		}
+		close(release)
+		s.log.wait(t, "finished after its deadline")
 	})
-	plugin.Handle(s.Mux, plugin.PathLeave, nop)
-	s.Ready(nil)
-	start := time.Now()
-	status, body := s.post(t, plugin.PathJoin, leave)
-	// The engine adds the call's name itself.
-	if want := `{"Err":"no result within 300ms","Error":"no result within 300ms"}`; status != 500 || body != want {
-		t.Errorf("got %d %s, want 500 %s", status, body, want)
-	}
-	if took := time.Since(start); took < 300*time.Millisecond { // while the handler hangs
-		t.Errorf("answered after %v", took)
-	}
-	if err := <-cancelled; !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("the handler's context: %v", err)
-	}
-	if status, _ := s.post(t, plugin.PathLeave, leave); status != 200 {
-		t.Errorf("a call beside the hanging one: %d", status)
-	}
-	close(release)
-	s.log.wait(t, "finished after its deadline")
 }
 
 func TestCallerGoesAway(t *testing.T) {
-	s := serve(t, 0)
-	started, gone, result := make(chan struct{}), make(chan struct{}), make(chan error, 1)
-	plugin.Handle(s.Mux, plugin.PathJoin, func(ctx context.Context, _ network.JoinRequest) (plugin.Empty, error) {
-		close(started)
-		<-gone
-		select {
-		case <-ctx.Done():
-		case <-time.After(200 * time.Millisecond):
+	synctest.Test(t, func(t *testing.T) {
+		s := serveInMemory(t, 0)
+		started, gone, result := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+		plugin.Handle(s.Mux, plugin.PathJoin, func(ctx context.Context, _ network.JoinRequest) (plugin.Empty, error) {
+			close(started)
+			<-gone
+			select {
+			case <-ctx.Done():
+			case <-time.After(200 * time.Millisecond):
+			}
+			result <- ctx.Err()
+			return plugin.Empty{}, nil
+		})
+		s.Ready(nil)
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() {
+			<-started
+			cancel()
+			close(gone)
+		}()
+		req, err := http.NewRequestWithContext(ctx, "POST", "http://weft"+plugin.PathJoin, strings.NewReader(leave))
+		if err != nil {
+			t.Fatal(err)
 		}
-		result <- ctx.Err()
-		return plugin.Empty{}, nil
+		if resp, err := s.client.Do(req); err == nil {
+			_ = resp.Body.Close()
+			t.Error("the request was not cut off")
+		}
+		if err := <-result; err != nil {
+			t.Errorf("the handler was cancelled with its client: %v", err)
+		}
 	})
-	s.Ready(nil)
-	ctx, cancel := context.WithCancel(t.Context())
-	go func() {
-		<-started
-		cancel()
-		close(gone)
-	}()
-	req, err := http.NewRequestWithContext(ctx, "POST", "http://weft"+plugin.PathJoin, strings.NewReader(leave))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if resp, err := s.client.Do(req); err == nil {
-		_ = resp.Body.Close()
-		t.Error("the request was not cut off")
-	}
-	if err := <-result; err != nil {
-		t.Errorf("the handler was cancelled with its client: %v", err)
-	}
 }
 
 func TestConcurrentCalls(t *testing.T) {
-	s := serve(t, 0)
+	s := serve(t)
 	var inside, most atomic.Int32
 	all := make(chan struct{})
 	plugin.Handle(s.Mux, plugin.PathLeave, func(ctx context.Context, r network.LeaveRequest) (map[string]string, error) {
@@ -466,7 +485,7 @@ func TestConcurrentCalls(t *testing.T) {
 }
 
 func TestLogLines(t *testing.T) {
-	s := serve(t, 0)
+	s := serve(t)
 	plugin.Handle(s.Mux, plugin.PathLeave, nop)
 	plugin.Handle(s.Mux, plugin.PathReleasePool, func(context.Context, ipam.ReleasePoolRequest) (plugin.Empty, error) {
 		return plugin.Empty{}, errors.New("no such thing")

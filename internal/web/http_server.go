@@ -71,6 +71,11 @@ func (s *Server) Run(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("%s: %w", s.addr, err)
 	}
+	return s.serve(ctx, l)
+}
+
+// serve answers on l until ctx ends, and closes it.
+func (s *Server) serve(ctx context.Context, l net.Listener) error {
 	srv := &http.Server{
 		Handler:     s.guard(s.mux),
 		BaseContext: func(net.Listener) context.Context { return ctx },

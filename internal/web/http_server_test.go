@@ -11,7 +11,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/weftnet/weft/internal/pipetest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 func TestAddress(t *testing.T) {
@@ -69,136 +73,146 @@ func TestGuard(t *testing.T) {
 	}
 }
 
-// TestRun: a taken port is an error, and the server ends with its context although a client is
-// silent.
+func sayHere(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") }
+
+// TestRun: a taken port is an error, and Run succeeds once the port is free.
 func TestRun(t *testing.T) {
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+	// While this connection exists, the kernel gives the port to nobody who asks for a free one.
+	keeper, err := net.Dial("tcp", other.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = keeper.Close() }()
+	kept, err := other.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = kept.Close() }()
+
 	s := New(other.Addr().(*net.TCPAddr).AddrPort(), "nas")
-	s.Handle("/x", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") }))
+	s.Handle("/x", http.HandlerFunc(sayHere))
 	if err := s.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "another program uses this port") {
 		t.Errorf("on a taken port: %v", err)
 	}
 	_ = other.Close()
 	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx) }()
-	var body []byte
-	for end := time.Now().Add(10 * time.Second); string(body) != "here"; time.Sleep(10 * time.Millisecond) {
+	waittest.For(t, "an answer", func() error {
 		resp, err := http.Get("http://" + s.addr.String() + "/x")
-		if err == nil {
-			body, _ = io.ReadAll(resp.Body)
-			_ = resp.Body.Close()
-		}
-		if time.Now().After(end) {
-			t.Fatalf("no answer: %q, %v", body, err)
-		}
-	}
-	silent, err := net.Dial("tcp", s.addr.String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = silent.Close() }()
-	cancel()
-	select {
-	case err := <-ended:
 		if err != nil {
-			t.Error(err)
+			return err
 		}
-	case <-time.After(10 * time.Second):
-		t.Error("it does not end")
+		defer func() { _ = resp.Body.Close() }()
+		if body, err := io.ReadAll(resp.Body); string(body) != "here" {
+			t.Errorf("answer %q, %v", body, err)
+		}
+		return nil
+	})
+	cancel()
+	if err := <-ended; err != nil {
+		t.Error(err)
 	}
 }
 
-// start runs a server with a handler at a free port of the loopback interface, and returns its address.
-func start(t *testing.T, h http.HandlerFunc) string {
+// start runs a server with a handler in memory, for a test under synctest. stop returns when the server has ended.
+func start(t *testing.T, h http.HandlerFunc) (l *pipetest.Listener, stop func()) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := New(l.Addr().(*net.TCPAddr).AddrPort(), "nas")
+	l = pipetest.Listen()
+	s := New(netip.MustParseAddrPort("127.0.0.1:9793"), "nas")
 	s.Handle("/", h)
-	_ = l.Close()
 	ended := make(chan error, 1)
 	ctx, cancel := context.WithCancel(t.Context())
-	go func() { ended <- s.Run(ctx) }()
-	t.Cleanup(func() {
+	go func() { ended <- s.serve(ctx, l) }()
+	return l, func() {
 		cancel()
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
-	})
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
-		c, err := net.Dial("tcp", s.addr.String())
-		if err == nil {
-			_ = c.Close()
-			return s.addr.String()
-		}
-		if time.Now().After(end) {
-			t.Fatal(err)
-		}
 	}
 }
 
-// dial connects from an address of the loopback interface, and sends a text.
-func dial(t *testing.T, from, to, text string) net.Conn {
+// dial connects from an address, and sends a text.
+func dial(t *testing.T, from string, to *pipetest.Listener, text string) net.Conn {
 	t.Helper()
-	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
-	c, err := d.DialContext(t.Context(), "tcp", to)
+	c, err := to.DialFrom(netip.MustParseAddr(from))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = c.Close() })
-	if err := c.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
-		t.Fatal(err)
-	}
-	_, _ = io.WriteString(c, text) // the server may have closed it
+	go func() { _, _ = io.WriteString(c, text) }() // the server may close the connection before it has read all
 	return c
+}
+
+const request = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"
+
+func TestSilentClientDoesNotDelayStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, stop := start(t, sayHere)
+		silent := dial(t, "127.0.0.1", l, "")
+		synctest.Wait()
+		begin := time.Now()
+		stop()
+		_, _ = io.Copy(io.Discard, silent)
+		if took := time.Since(begin); took != 0 {
+			t.Errorf("the server and its connection ended after %v", took)
+		}
+	})
 }
 
 // TestFlood: the rate of answers stays limited while clients flood the server.
 func TestFlood(t *testing.T) {
-	var answers atomic.Int64
-	addr := start(t, func(http.ResponseWriter, *http.Request) { answers.Add(1) })
-	begin := time.Now()
-	var all sync.WaitGroup
-	for range 8 {
-		all.Go(func() {
-			for time.Since(begin) < 300*time.Millisecond {
-				c := dial(t, "127.0.0.1", addr, strings.Repeat("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n", 100))
-				_, _ = io.Copy(io.Discard, c)
-			}
-		})
-	}
-	all.Wait()
-	if n, most := answers.Load(), int64(time.Since(begin)/responseInterval)+1; n == 0 || n > most {
-		t.Errorf("%d answers, want 1 to %d", n, most)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var answers atomic.Int64
+		l, stop := start(t, func(http.ResponseWriter, *http.Request) { answers.Add(1) })
+		defer stop()
+		begin := time.Now()
+		var all sync.WaitGroup
+		for range 8 {
+			all.Go(func() {
+				for range 5 {
+					c := dial(t, "127.0.0.1", l, strings.Repeat(request, 100))
+					_, _ = io.Copy(io.Discard, c)
+				}
+			})
+		}
+		all.Wait()
+		if n, took := answers.Load(), time.Since(begin); n != 40 || took != 39*responseInterval {
+			t.Errorf("%d answers in %v, want one for each of 40 connections, %v apart", n, took, responseInterval)
+		}
+	})
 }
 
 // TestHoarder: a client that holds connections open does not lock out others, whatever it sent on them.
 func TestHoarder(t *testing.T) {
-	addr := start(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") })
-	const request = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"
-	slow := dial(t, "127.0.0.2", addr, request[:9])
-	for _, text := range []string{"", "GET", request, "GET / HTTP/1.1\r\nHost: evil.example\r\n\r\n", "GET / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n"} {
-		for range maxConns {
-			dial(t, "127.0.0.1", addr, text)
+	synctest.Test(t, func(t *testing.T) {
+		l, stop := start(t, sayHere)
+		slow := dial(t, "127.0.0.2", l, request[:9])
+		for _, text := range []string{
+			"", "GET", request, "GET / HTTP/1.1\r\nHost: evil.example\r\n\r\n", "GET / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n",
+		} {
+			for range maxConns {
+				dial(t, "127.0.0.1", l, text)
+				synctest.Wait()
+			}
 		}
-	}
-	begin := time.Now()
-	for _, c := range []net.Conn{dial(t, "127.0.0.1", addr, request), slow} {
-		if c == slow {
-			_, _ = io.WriteString(c, request[9:])
+		begin := time.Now()
+		for _, c := range []net.Conn{dial(t, "127.0.0.1", l, request), slow} {
+			if c == slow {
+				_, _ = io.WriteString(c, request[9:])
+			}
+			if answer, err := io.ReadAll(c); !strings.HasSuffix(string(answer), "here") {
+				t.Errorf("%q, %v", answer, err)
+			}
 		}
-		if answer, err := io.ReadAll(c); !strings.HasSuffix(string(answer), "here") {
-			t.Errorf("%q, %v", answer, err)
+		if took := time.Since(begin); took > 2*responseInterval {
+			t.Errorf("two answers took %v", took)
 		}
-	}
-	if took := time.Since(begin); took > 2*time.Second {
-		t.Errorf("it took %v", took)
-	}
+		stop()
+		time.Sleep(time.Second) // net/http lingers on a connection whose body it has not read
+	})
 }
