@@ -66,14 +66,6 @@ type server struct {
 
 // Run answers until ctx ends. If it cannot listen, it returns an error, and may be called again.
 func Run(ctx context.Context, c Config) error {
-	if c.upstream == nil {
-		c.upstream = upstream
-	}
-	c.conf = cmp.Or(c.conf, resolvConf)
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	s := &server{Config: c, ctx: ctx}
-	s.limits.allowed = c.Asks
 	listen := new(net.ListenConfig)
 	packets, err := c.listen(ctx, listen)
 	if err != nil {
@@ -84,6 +76,19 @@ func Run(ctx context.Context, c Config) error {
 		_ = packets.Close()
 		return listenError(c.At, err)
 	}
+	return c.serve(ctx, packets, streams)
+}
+
+// serve answers on the sockets until ctx ends, and closes them.
+func (c Config) serve(ctx context.Context, packets *net.UDPConn, streams net.Listener) (err error) {
+	if c.upstream == nil {
+		c.upstream = upstream
+	}
+	c.conf = cmp.Or(c.conf, resolvConf)
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	s := &server{Config: c, ctx: ctx}
+	s.limits.allowed = c.Asks
 	servers := []*dns.Server{
 		{PacketConn: filteredPacketConn{packets, c.Link, &s.limits}, Handler: s, UDPSize: maxUDPSize},
 		{Listener: filteredListener{streams, &s.limits}, Handler: s, MaxTCPQueries: maxTCPQueries, IdleTimeout: func() time.Duration { return tcpIdleTimeout }},

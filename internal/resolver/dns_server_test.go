@@ -12,27 +12,27 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/miekg/dns"
 	"go.uber.org/goleak"
+
+	"github.com/weftnet/weft/internal/pipetest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	forwardTimeout = waittest.Timeout // every upstream resolver of these tests answers
+	goleak.VerifyTestMain(m)
+}
 
 var web4, web6 = netip.MustParseAddr("10.44.0.2"), netip.MustParseAddr("fd44::2")
 
 // serve runs a resolver on a free port of a permitted client address, and returns its address.
 func serve(t *testing.T, change func(*Config)) string {
 	t.Helper()
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := free.Addr().String()
-	_ = free.Close()
 	c := Config{
-		At:   netip.MustParseAddrPort(at),
 		Asks: func(a netip.Addr) bool { return a == netip.MustParseAddr("127.0.0.1") },
 		Find: func(name string, _ netip.Addr) ([]netip.Addr, bool) { return []netip.Addr{web4, web6}, name == "web" },
 		Name: func(a, _ netip.Addr) (string, bool) {
@@ -43,30 +43,36 @@ func serve(t *testing.T, change func(*Config)) string {
 	if change != nil {
 		change(&c)
 	}
+	var streams net.Listener
+	var packets *net.UDPConn
+	waittest.For(t, "a port that is free for TCP and UDP", func() (err error) {
+		streams, err = net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return err
+		}
+		c.At = netip.MustParseAddrPort(streams.Addr().String())
+		packets, err = c.listen(t.Context(), new(net.ListenConfig))
+		if err != nil {
+			_ = streams.Close()
+		}
+		return err
+	})
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- Run(ctx, c) }()
+	go func() { ended <- c.serve(ctx, packets, streams) }()
 	t.Cleanup(func() {
 		stop()
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
 	})
-	for {
-		if c, err := net.Dial("tcp", at); err == nil {
-			_ = c.Close()
-			return at
-		}
-		if len(ended) > 0 {
-			t.Fatal("the resolver has ended")
-		}
-	}
+	return c.At.String()
 }
 
 // ask returns the code and the data of an answer.
 func ask(t *testing.T, network, at, name string, kind uint16) string {
 	t.Helper()
-	c := dns.Client{Net: network, Timeout: 10 * time.Second}
+	c := dns.Client{Net: network, Timeout: waittest.Timeout}
 	a, _, err := c.Exchange(new(dns.Msg).SetQuestion(name, kind), at)
 	if err != nil {
 		t.Fatalf("%s %s by %s: %v", name, dns.TypeToString[kind], network, err)
@@ -134,7 +140,7 @@ func TestForwards(t *testing.T) {
 	at := serve(t, func(c *Config) {
 		c.Forward, c.upstream = true, func() ([]string, error) { return list, nil }
 	})
-	a, _, err := new(dns.Client).Exchange(new(dns.Msg).SetQuestion("example.org.", dns.TypeA), at)
+	a, _, err := (&dns.Client{Timeout: waittest.Timeout}).Exchange(new(dns.Msg).SetQuestion("example.org.", dns.TypeA), at)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,7 +201,7 @@ func TestEDNS(t *testing.T) {
 			}
 			q := new(dns.Msg).SetQuestion(c.name, dns.TypeA)
 			q.Extra = c.opts
-			a, _, err := (&dns.Client{Net: network, Timeout: 10 * time.Second}).Exchange(q, at)
+			a, _, err := (&dns.Client{Net: network, Timeout: waittest.Timeout}).Exchange(q, at)
 			if err != nil {
 				t.Fatalf("%s with %v by %s: %v", c.name, c.opts, network, err)
 			}
@@ -250,11 +256,11 @@ func TestOutdated(t *testing.T) {
 func TestStrangers(t *testing.T) {
 	at := serve(t, nil)
 	from := func(network string) error {
-		d := &net.Dialer{Timeout: time.Second, LocalAddr: &net.UDPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+		d := &net.Dialer{LocalAddr: &net.UDPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 		if network == "tcp" {
 			d.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}
 		}
-		c := dns.Client{Net: network, Dialer: d, Timeout: 300 * time.Millisecond}
+		c := dns.Client{Net: network, Dialer: d, Timeout: 300 * time.Millisecond} // the window in which no answer may come
 		_, _, err := c.Exchange(new(dns.Msg).SetQuestion("web.", dns.TypeA), at)
 		return err
 	}
@@ -270,41 +276,66 @@ func TestStrangers(t *testing.T) {
 
 // TestLimits: one container cannot use up what others need.
 func TestLimits(t *testing.T) {
-	a, b := netip.MustParseAddr("10.44.0.2"), netip.MustParseAddr("10.44.0.3")
-	l := limits{allowed: func(netip.Addr) bool { return true }}
-	admitted, begun := 0, 0
-	for range 10 * maxQueriesPerSecond {
-		if l.admit(a) {
-			admitted++
+	synctest.Test(t, func(t *testing.T) {
+		a, b := netip.MustParseAddr("10.44.0.2"), netip.MustParseAddr("10.44.0.3")
+		l := limits{allowed: func(netip.Addr) bool { return true }}
+		admitted, begun := 0, 0
+		for range 10 * maxQueriesPerSecond {
+			if l.admit(a) {
+				admitted++
+			}
+			if l.waiting.Begin(a, maxForwarded) {
+				begun++
+			}
 		}
-		if l.waiting.Begin(a, maxForwarded) {
-			begun++
+		if admitted != maxQueriesPerSecond || begun != maxForwarded {
+			t.Errorf("%d questions are answered, %d wait", admitted, begun)
 		}
-	}
-	if admitted < maxQueriesPerSecond || admitted > 3*maxQueriesPerSecond || begun != maxForwarded { // a second or two may begin meanwhile
-		t.Errorf("%d questions are answered, %d wait", admitted, begun)
-	}
-	if !l.admit(b) || !l.waiting.Begin(b, maxForwarded) {
-		t.Error("another container is not answered")
-	}
-	l.waiting.End(a)
-	if !l.waiting.Begin(a, maxForwarded) || l.waiting.Begin(a, maxForwarded) {
-		t.Error("a question that has ended makes room for another one, not for two")
-	}
-	at := serve(t, nil)
-	var open []net.Conn
-	for range maxConns + 1 {
-		c, err := net.Dial("tcp", at)
-		if err != nil {
-			t.Fatal(err)
+		if !l.admit(b) || !l.waiting.Begin(b, maxForwarded) {
+			t.Error("another container is not answered")
 		}
-		defer func() { _ = c.Close() }()
-		open = append(open, c)
-	}
-	_ = open[maxConns].SetReadDeadline(time.Now().Add(4 * time.Second))
-	if _, err := open[maxConns].Read(make([]byte, 1)); err == nil || errors.Is(err, context.DeadlineExceeded) || strings.Contains(err.Error(), "timeout") {
-		t.Errorf("one connection too many stays: %v", err)
-	}
+		l.waiting.End(a)
+		if !l.waiting.Begin(a, maxForwarded) || l.waiting.Begin(a, maxForwarded) {
+			t.Error("a question that has ended makes room for another one, not for two")
+		}
+		time.Sleep(time.Second)
+		if !l.admit(a) {
+			t.Error("no question is answered in the next second")
+		}
+	})
+}
+
+// TestConnectionLimit: a container's connection beyond the limit is closed at once. Other containers still connect.
+func TestConnectionLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pipes := pipetest.Listen()
+		l := filteredListener{pipes, &limits{allowed: func(netip.Addr) bool { return true }}}
+		defer func() { _ = l.Close() }()
+		go func() {
+			for {
+				if _, err := l.Accept(); err != nil {
+					return
+				}
+			}
+		}()
+		staysOpen := func(from netip.Addr) bool {
+			c, err := pipes.DialFrom(from)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = c.SetReadDeadline(time.Now().Add(time.Second))
+			_, err = c.Read(make([]byte, 1))
+			return errors.Is(err, os.ErrDeadlineExceeded)
+		}
+		for i := range maxConns + 1 {
+			if open := staysOpen(web4); open != (i < maxConns) {
+				t.Errorf("connection %d stays open: %t", i+1, open)
+			}
+		}
+		if !staysOpen(web6) {
+			t.Error("the connection of another container is closed")
+		}
+	})
 }
 
 func TestTaken(t *testing.T) {

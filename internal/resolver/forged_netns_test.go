@@ -11,6 +11,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestForged: queries from a LAN station with a container's source address are ignored. Otherwise, they could use up
@@ -28,48 +29,59 @@ func TestForged(t *testing.T) {
 		ip route add 10.44.0.1 via 192.0.2.1; ip route add fd44::1 via 2001:db8::1`)
 	// A packet from an address of lo solicits no neighbor while the link-local address is tentative. These do.
 	for _, gateway := range []string{"192.0.2.1", "2001:db8::1"} {
-		station.Exec("busybox", "ping", "-c1", "-W10", gateway)
+		waittest.For(t, "a ping to "+gateway, func() error {
+			_, err := station.Output("busybox", "ping", "-c1", "-W1", gateway)
+			return err
+		})
 	}
 	for _, x := range [][2]string{{"10.44.0.1", "10.44.0.2"}, {"fd44::1", "fd44::2"}} {
 		for _, link := range []string{"", "wfb0"} {
-			var heard atomic.Int32
+			var heard atomic.Int32 // forged questions
 			ctx, stop := context.WithCancel(t.Context())
 			ended := make(chan error, 1)
 			go host.Do(func() {
 				ended <- Run(ctx, Config{
 					At: netip.AddrPortFrom(netip.MustParseAddr(x[0]), Port), Link: link, Asks: func(netip.Addr) bool { return true },
-					Find: func(string, netip.Addr) ([]netip.Addr, bool) { heard.Add(1); return []netip.Addr{web4}, true },
+					Find: func(name string, _ netip.Addr) ([]netip.Addr, bool) {
+						if name == "forged" {
+							heard.Add(1)
+						}
+						return []netip.Addr{web4}, true
+					},
 				})
 			})
-			ask := func(ns *netnstest.NS, from string) (ok bool) {
+			// ask reports whether an answer comes within 100 ms.
+			ask := func(ns *netnstest.NS, name string) (ok bool) {
 				ns.Do(func() {
-					c, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(from), 0)), net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(x[0]), Port)))
+					c, err := net.DialUDP("udp", &net.UDPAddr{IP: net.ParseIP(x[1])}, &net.UDPAddr{IP: net.ParseIP(x[0]), Port: Port})
 					if err != nil {
 						t.Fatal(err)
 					}
 					defer func() { _ = c.Close() }()
-					q, err := new(dns.Msg).SetQuestion("web.", dns.TypeA).Pack()
+					q, err := new(dns.Msg).SetQuestion(name, dns.TypeA).Pack()
 					if err != nil {
 						t.Fatal(err)
 					}
 					_, _ = c.Write(q)
-					_ = c.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
+					_ = c.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
 					_, err = c.Read(make([]byte, 512))
 					ok = err == nil
 				})
 				return ok
 			}
-			for n := 0; !ask(container, x[1]); n++ { // the links need a moment
-				if n == 50 {
-					t.Fatalf("link %q: a container gets no answer from %s", link, x[0])
+			waittest.Until(t, "an answer to the container from "+x[0], func() bool { return ask(container, "web.") })
+			if link == "" {
+				waittest.Until(t, "a forged question at "+x[0]+" without the check of the link", func() bool {
+					ask(station, "forged.")
+					return heard.Load() > 0
+				})
+			} else {
+				for range 5 {
+					ask(station, "forged.")
 				}
-			}
-			heard.Store(0)
-			for range 5 {
-				ask(station, x[1])
-			}
-			if got := heard.Load(); (got > 0) != (link == "") {
-				t.Errorf("link %q: %d forged questions are heard at %s", link, got, x[0])
+				if got := heard.Load(); got > 0 {
+					t.Errorf("%d forged questions are heard at %s", got, x[0])
+				}
 			}
 			stop()
 			if err := <-ended; err != nil {

@@ -13,11 +13,10 @@ import (
 	"github.com/miekg/dns"
 )
 
-const (
-	// forwardTimeout covers all of the host's resolvers together. The engine waits 4 s for this server.
-	forwardTimeout = 3500 * time.Millisecond
-	resolvConf     = "/etc/resolv.conf"
-)
+const resolvConf = "/etc/resolv.conf"
+
+// forwardTimeout covers all of the host's resolvers together. The engine waits 4 s for this server. Tests raise it.
+var forwardTimeout = 3500 * time.Millisecond
 
 // forward returns the answer of a resolver of this host, or nil.
 func (s *server) forward(q *dns.Msg, tcp bool) *dns.Msg {
