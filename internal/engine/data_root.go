@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// infoTimeout is how long Roots waits for the engine.
-const infoTimeout = time.Second
+// infoTimeout is how long Roots waits for the engine. Tests raise it.
+var infoTimeout = time.Second
 
 // Roots returns the data directories of this host's engines, from three sources: the engine behind socket, its
 // configuration file, and the command lines of running engines, which may not answer or may use other sockets.

@@ -17,11 +17,15 @@ import (
 
 const (
 	// Socket is where the engine listens unless DOCKER_HOST says otherwise.
-	Socket          = "/var/run/docker.sock"
-	headerTimeout   = 5 * time.Second  // until the response header arrives
-	responseTimeout = 30 * time.Second // for the whole response
+	Socket = "/var/run/docker.sock"
 	// maxItemSize limits the JSON of one container or network. Labels alone may take 65 MB.
 	maxItemSize = 256 << 20
+)
+
+// Tests raise these.
+var (
+	headerTimeout   = 5 * time.Second  // until the response header arrives
+	responseTimeout = 30 * time.Second // for the whole response
 )
 
 // Engine is what the engine said about its containers and networks.

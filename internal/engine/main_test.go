@@ -1,0 +1,13 @@
+package engine
+
+import (
+	"testing"
+
+	"github.com/weftnet/weft/internal/waittest"
+)
+
+// TestMain gives the fake engines time to answer on a busy machine.
+func TestMain(m *testing.M) {
+	infoTimeout, headerTimeout, responseTimeout = waittest.Timeout, waittest.Timeout, waittest.Timeout
+	m.Run()
+}
