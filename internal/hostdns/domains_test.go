@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/netnstest"
 )
 
 func TestCheckDomain(t *testing.T) {
@@ -51,6 +52,26 @@ func TestFiles(t *testing.T) {
 	}
 }
 
+// manyDomains returns more domains than fit into one line of dnsmasq's configuration.
+func manyDomains() (list []string) {
+	for i := range 60 {
+		list = append(list, fmt.Sprintf("project-%02d_default.internal", i))
+	}
+	return list
+}
+
+func TestDnsmasqAcceptsFile(t *testing.T) {
+	program := netnstest.Program(t, "dnsmasq")
+	h := Host{t.TempDir(), datapath.Instance{Name: "local"}}
+	file := filepath.Join(h.Root, "weft.conf")
+	if err := os.WriteFile(file, []byte(h.text(dnsmasq, manyDomains())), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(t.Context(), program, "--test", "--conf-file="+file).CombinedOutput(); err != nil { //nolint:gosec // the test's own file
+		t.Errorf("dnsmasq: %v: %s", err, out)
+	}
+}
+
 // TestSend has a systemctl for which only dnsmasq is active.
 func TestSend(t *testing.T) {
 	root := t.TempDir()
@@ -64,11 +85,8 @@ func TestSend(t *testing.T) {
 		t.Fatal(err)
 	}
 	write("systemctl", "#!/bin/sh\n[ \"$2\" = dnsmasq ]\n")
-	t.Setenv("PATH", root+":"+os.Getenv("PATH")+":/usr/sbin")
-	var domains []string
-	for i := range 60 {
-		domains = append(domains, fmt.Sprintf("project-%02d_default.internal", i))
-	}
+	t.Setenv("PATH", root) // without the machine's systemctl
+	domains := manyDomains()
 	h := Host{root, datapath.Instance{Name: "local"}}
 	write("etc/resolv.conf", "nameserver 192.0.2.1\n")
 	if _, err := h.Send(t.Context(), domains); err == nil || !strings.Contains(err.Error(), `"nameserver 127.0.0.1"`) {
@@ -76,11 +94,8 @@ func TestSend(t *testing.T) {
 	}
 	write("etc/resolv.conf", "nameserver 127.0.0.1\n")
 	file, err := h.Send(t.Context(), domains)
-	if err != nil || !slices.Equal(h.Domains(), domains) {
-		t.Fatalf("domains %v: %v", h.Domains(), err)
-	}
-	if out, err := exec.CommandContext(t.Context(), "dnsmasq", "--test", "--conf-file="+file).CombinedOutput(); err != nil { //nolint:gosec // the test's own file
-		t.Errorf("dnsmasq: %v: %s", err, out)
+	if err != nil || file != h.file(dnsmasq) || !slices.Equal(h.Domains(), domains) {
+		t.Fatalf("domains %v in %s: %v", h.Domains(), file, err)
 	}
 	if _, err := (Host{root, datapath.Instance{Name: "second"}}).Send(t.Context(), domains[:1]); err == nil || !strings.Contains(err.Error(), "--instance local --remove") {
 		t.Errorf("a domain of another instance: %v", err)
