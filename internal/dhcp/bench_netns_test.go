@@ -2,21 +2,18 @@ package dhcp
 
 import (
 	"net/netip"
-	"os/exec"
 	"testing"
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
+	"github.com/weftnet/weft/internal/netnstest"
 )
 
 // BenchmarkAcquire leases from a local dnsmasq, alternating with udhcpc on the same link. The ratio
 // compares with udhcpc's time without its process start, which weft does not have; 1.2 is the
 // limit.
 func BenchmarkAcquire(b *testing.B) {
-	busybox, err := exec.LookPath("busybox")
-	if err != nil {
-		b.Fatalf("%v: hack/deps.sh installs it", err)
-	}
+	busybox := netnstest.Program(b, "busybox")
 	host, router := newLAN(b)
 	dhcptest.Start(b, dhcptest.Dnsmasq, router, config4)
 	var ours, theirs, start time.Duration

@@ -1,6 +1,8 @@
 package dhcp
 
 import (
+	"context"
+	"errors"
 	"net/netip"
 	"os"
 	"slices"
@@ -9,13 +11,14 @@ import (
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 func prefix(s string) netip.Prefix { return netip.MustParsePrefix(s) }
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-// The LANs of the tests, and the settings that their servers assign.
+// The LANs of the tests, and the settings that their servers assign. No lease ends by itself during a test.
 var (
 	lan4 = prefix("10.77.0.0/24")
 	lan6 = prefix("fd77::/64")
@@ -26,7 +29,7 @@ var config4 = dhcptest.Config{
 	Subnet: lan4,
 	First:  addr("10.77.0.100"),
 	Last:   addr("10.77.0.250"),
-	Lease:  2 * time.Minute,
+	Lease:  time.Hour,
 	DNS:    []netip.Addr{addr("10.77.0.1"), addr("9.9.9.9")},
 	Domain: "lan.example",
 	MTU:    1400,
@@ -42,7 +45,7 @@ var config6 = dhcptest.Config{
 	Subnet: lan6,
 	First:  addr("fd77::1000"),
 	Last:   addr("fd77::1fff"),
-	Lease:  2 * time.Minute,
+	Lease:  time.Hour,
 	DNS:    []netip.Addr{addr("fd77::1")},
 	Domain: "lan.example",
 }
@@ -60,6 +63,7 @@ func newLAN(tb testing.TB) (host, router *netnstest.NS) {
 	host.Exec("ip", "link", "set", "lan0", "up")
 	router.Take("lan1", "eth0", prefix("10.77.0.1/24"), prefix("fd77::1/64"))
 	awaitCarrier(tb, "lan0")
+	router.Do(func() { awaitCarrier(tb, "eth0") })
 	return host, router
 }
 
@@ -81,16 +85,22 @@ func withoutDAD(tb testing.TB) {
 // awaitCarrier waits until the link of this namespace is usable for both protocols.
 func awaitCarrier(tb testing.TB, link string) {
 	tb.Helper()
-	var err error
-	for range 300 {
-		var c *socket
-		if _, c, err = dial(link, identity(1), true); err == nil {
+	waittest.For(tb, "a usable link "+link, func() error {
+		_, c, err := dial(link, identity(1), true)
+		if err == nil {
 			c.close()
-			return
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	tb.Fatalf("%s: %v", link, err)
+		return err
+	})
+}
+
+// awaitNoCarrier waits until a work queue of the kernel has reported that a link of this namespace has no carrier.
+func awaitNoCarrier(tb testing.TB, link string) {
+	tb.Helper()
+	waittest.Until(tb, link+" loses its carrier", func() bool {
+		_, up := new(Client).Carrier(link)
+		return !up
+	})
 }
 
 // identity returns the identity of one of many DHCP clients on the test's host.
@@ -102,18 +112,35 @@ func identity(n int) Identity {
 	}
 }
 
-// hasty returns a client that gives up after 0.7 s, sooner than some servers answer.
+// hasty returns a client that gives up after 0.7 s. Tests use it when they expect no answer.
 func hasty() *Client {
 	return &Client{waits: []time.Duration{200 * time.Millisecond, 200 * time.Millisecond, 300 * time.Millisecond}}
 }
 
-// persistent returns a client that retransmits as often as a hasty one, but for 10 s. Tests use it when they need an
-// answer.
-func persistent() *Client {
-	return &Client{waits: slices.Repeat([]time.Duration{200 * time.Millisecond}, 50)}
+// persistent returns a client that retransmits as often as a hasty one, but does not give up on a busy machine. Tests
+// use it when they need an answer.
+func persistent() *Client { return retransmitting(200 * time.Millisecond) }
+
+// retransmitting returns a client that retransmits at an interval, until waittest.Timeout.
+func retransmitting(interval time.Duration) *Client {
+	return &Client{waits: slices.Repeat([]time.Duration{interval}, int(waittest.Timeout/interval))}
 }
 
-// unhurried returns a client that does not retransmit even on a busy machine. Tests use it when they count messages.
+// unhurried returns a client that neither retransmits nor gives up during a test. Tests use it with [bounded] when they
+// count messages, or to show that a call does not wait for a timeout.
 func unhurried() *Client {
-	return &Client{waits: []time.Duration{10 * time.Second, 10 * time.Second}}
+	return &Client{waits: []time.Duration{time.Hour, time.Hour}}
+}
+
+// bounded returns a context that ends after waittest.Timeout, and then fails the test.
+func bounded(tb testing.TB) context.Context {
+	tb.Helper()
+	ctx, cancel := context.WithTimeout(tb.Context(), waittest.Timeout)
+	tb.Cleanup(func() {
+		cancel()
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			tb.Error("a call has waited for its timeout")
+		}
+	})
+	return ctx
 }

@@ -3,6 +3,7 @@ package dhcp
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -11,52 +12,45 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
+	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
-// patience returns how long a real client waits if no server answers. A test that ends sooner did not wait for that
-// timeout; a tighter limit would depend on the speed of the machine.
-func patience() (all time.Duration) {
+// TestDefaultRetransmissions: a client gives up within the engine's 10 s, but outlasts a server that pings for 3 s.
+func TestDefaultRetransmissions(t *testing.T) {
+	var all time.Duration
 	for _, w := range waits {
 		all += w
 	}
-	return all
+	if all != 8*time.Second || len(waits) != 3 {
+		t.Errorf("%d questions within %s, want 3 within 8 s", len(waits), all)
+	}
 }
 
-// TestUnusableLinks: an unusable link is reported at once, in one line.
+// TestUnusableLinks: an unusable link is reported in one line, and at once unless it may become usable.
 func TestUnusableLinks(t *testing.T) {
 	t.Parallel()
 	host, router := newLAN(t)
-	host.Exec("ip", "link", "add", "down0", "type", "veth", "peer", "name", "down1")
-	host.Exec("ip", "addr", "flush", "dev", "lan0", "scope", "link")
-	router.Exec("ip", "link", "set", "eth0", "down")
-	type call struct {
-		link   string
-		within netip.Prefix
-		want   string
-	}
-	check := func(tc call) {
+	check := func(c *Client, link string, within netip.Prefix, want string) {
 		t.Helper()
-		start := time.Now()
-		_, err := hasty().Acquire(t.Context(), tc.link, identity(1), netip.Addr{}, tc.within)
-		if err == nil || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("%s: %v; want %q", tc.link, err, tc.want)
-		}
-		if d := time.Since(start); d >= patience() {
-			t.Errorf("%s: after %s, as if somebody were asked", tc.link, d)
+		_, err := c.Acquire(bounded(t), link, identity(1), netip.Addr{}, within)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("%s: %v; want %q", link, err, want)
 		}
 	}
-	for _, tc := range []call{
-		{"none0", lan4, "DHCP on none0: there is no such link; check the name, or set --subnet if"},
-		{"a-name-that-is-too-long", lan4, "is not the name of a link"},
-		{"lo", lan4, "the link is not Ethernet"},
-		{"down0", lan4, "DHCP on down0: the link is down; set it up"},
-		{"lan0", lan4, "the link has no carrier"},
-	} {
-		check(tc)
-	}
-	router.Exec("ip", "link", "set", "eth0", "up")
-	host.Exec("ip", "addr", "flush", "dev", "lan0", "scope", "link")
-	check(call{"lan0", lan6, "the link has no IPv6 link-local address"})
+	check(unhurried(), "none0", lan4, "DHCP on none0: there is no such link; check the name, or set --subnet if")
+	check(unhurried(), "a-name-that-is-too-long", lan4, "is not the name of a link")
+	check(unhurried(), "lo", lan4, "the link is not Ethernet")
+
+	host.Exec("ip", "link", "add", "down0", "type", "veth", "peer", "name", "down1")
+	check(hasty(), "down0", lan4, "DHCP on down0: the link is down; set it up")
+
+	host.Exec("sysctl", "-qw", "net.ipv6.conf.lan0.disable_ipv6=1")
+	check(hasty(), "lan0", lan6, "the link has no IPv6 link-local address")
+
+	router.Exec("ip", "link", "set", "eth0", "down")
+	awaitNoCarrier(t, "lan0")
+	check(hasty(), "lan0", lan4, "the link has no carrier")
 }
 
 // A network card that comes up late, as at boot, gets as much time as a server.
@@ -66,48 +60,46 @@ func TestLateCarrier(t *testing.T) {
 	n := &lan{t, dhcptest.Dnsmasq, dhcptest.Start(t, dhcptest.Dnsmasq, router, config4), lan4}
 	router.Exec("ip", "link", "set", "eth0", "down")
 	host.Exec("ip", "link", "set", "lan0", "down")
-	start := time.Now()
-	if _, err := new(Client).Offer(t.Context(), "lan0", identity(1), false); err == nil || time.Since(start) >= patience() {
-		t.Errorf("what there is on a link that is down, after %s: %v", time.Since(start), err)
+	if _, err := unhurried().Offer(bounded(t), "lan0", identity(1), false); !errors.Is(err, errNotYet) {
+		t.Errorf("an offer on a link that is down: %v", err)
 	}
 	done := make(chan Lease, 1)
 	go host.Do(func() {
-		l, err := new(Client).Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, lan4)
+		l, err := persistent().Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, lan4)
 		if err != nil {
 			t.Error(err)
 		}
 		done <- l
 	})
-	time.Sleep(200 * time.Millisecond)
+	time.Sleep(4 * linkPoll) // the client must not give up while the link is down
 	host.Exec("ip", "link", "set", "lan0", "up")
-	time.Sleep(time.Second)
+	time.Sleep(4 * linkPoll) // nor while it has no carrier
 	router.Exec("ip", "link", "set", "eth0", "up")
 	if l := <-done; l.Address.IsValid() {
 		n.extend(identity(1), l)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	router.Exec("ip", "link", "set", "eth0", "down")
+	awaitNoCarrier(t, "lan0")
 	time.AfterFunc(100*time.Millisecond, cancel)
-	start = time.Now()
-	if _, err := new(Client).Acquire(ctx, "lan0", identity(1), netip.Addr{}, lan4); err == nil || time.Since(start) >= patience() {
-		t.Errorf("nobody waits any more, after %s: %v", time.Since(start), err)
+	if _, err := unhurried().Acquire(ctx, "lan0", identity(1), netip.Addr{}, lan4); !errors.Is(err, errNotYet) {
+		t.Errorf("nobody waits any more: %v", err)
 	}
 }
 
 // A short loss of the carrier is detected afterwards.
 func TestCarrier(t *testing.T) {
+	t.Parallel()
 	host, router := newLAN(t)
 	changesWhen := func(want bool) (changes uint32) {
 		t.Helper()
-		for range 500 { // a work queue of the kernel reports the carrier
+		// A work queue of the kernel reports the carrier.
+		waittest.Until(t, fmt.Sprintf("lan0 has a carrier: %t", want), func() bool {
 			var up bool
-			if host.Do(func() { changes, up = new(Client).Carrier("lan0") }); up == want {
-				return changes
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
-		t.Fatalf("lan0: up is not %t", want)
-		return 0
+			changes, up = new(Client).Carrier("lan0")
+			return up == want
+		})
+		return changes
 	}
 	first := changesWhen(true)
 	router.Exec("ip", "link", "set", "eth0", "down")
@@ -168,16 +160,10 @@ func TestNoServer(t *testing.T) {
 		if err != nil && strings.Contains(err.Error(), " s over "+name+": ") != within.Addr().Is6() {
 			t.Errorf("%s: %v", name, err)
 		}
-		if d := time.Since(start); d >= patience() {
-			t.Errorf("%s: after %s", name, d)
-		}
-	}
-	if all := patience(); all > 8*time.Second || len(waits) != 3 {
-		t.Errorf("%d questions within %s", len(waits), all)
 	}
 }
 
-// The second attempt finds a server that started late.
+// A later attempt finds a server that started late.
 func TestLateServer(t *testing.T) {
 	t.Parallel()
 	host, router := newLAN(t)
@@ -187,11 +173,11 @@ func TestLateServer(t *testing.T) {
 	go func() {
 		defer close(done)
 		host.Do(func() {
-			_, err := new(Client).Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, lan4)
+			_, err := persistent().Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, lan4)
 			done <- err
 		})
 	}()
-	time.Sleep(200 * time.Millisecond)
+	time.Sleep(200 * time.Millisecond) // the client must not give up after its first attempt
 	n.server.Resume()
 	if err := <-done; err != nil {
 		t.Error(err)
@@ -223,6 +209,7 @@ func TestTwoServers(t *testing.T) {
 	t.Parallel()
 	for name, cfg := range families {
 		t.Run(name, func(t *testing.T) {
+			netnstest.Program(t, string(dhcptest.ISC))
 			host, router := newLAN(t)
 			host.Exec("ip", "link", "add", "br0", "type", "bridge")
 			host.Exec("ip", "link", "set", "br0", "up")
@@ -241,12 +228,12 @@ func TestTwoServers(t *testing.T) {
 				dhcptest.Start(t, dhcptest.Dnsmasq, router, cfg),
 				dhcptest.Start(t, dhcptest.ISC, second, other),
 			}
-			l, err := new(Client).Acquire(t.Context(), "br0", identity(1), netip.Addr{}, cfg.Subnet)
+			l, err := persistent().Acquire(t.Context(), "br0", identity(1), netip.Addr{}, cfg.Subnet)
 			if err != nil {
 				t.Fatal(err)
 			}
 			for range 3 {
-				next, err := new(Client).Extend(t.Context(), "br0", identity(1), l)
+				next, err := persistent().Extend(t.Context(), "br0", identity(1), l)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -257,12 +244,12 @@ func TestTwoServers(t *testing.T) {
 			}
 			// Over IPv6, dnsmasq empties and rewrites its file after it has answered.
 			var held []netip.Addr
-			(&lan{T: t, server: servers[0]}).eventually(func() bool {
+			waittest.Until(t, "a server holds a lease", func() bool {
 				for _, s := range servers {
 					held = slices.AppendSeq(held, maps.Keys(s.Leases()))
 				}
 				return len(held) > 0
-			}, "no server holds a lease")
+			})
 			for _, a := range held {
 				if a != l.Address.Addr() {
 					t.Errorf("a server holds %s, the station has %s", a, l.Address)

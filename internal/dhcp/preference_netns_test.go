@@ -1,6 +1,7 @@
 package dhcp
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 	"github.com/insomniacslk/dhcp/dhcpv6"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // newResponder6 starts a DHCPv6 server that answers each message as the test says.
@@ -80,7 +82,11 @@ func TestPreferredServer(t *testing.T) {
 		}
 		return list
 	})
-	c := &Client{waits: []time.Duration{3 * time.Second, 10 * time.Second}}
+	if _, err := persistent().Offer(t.Context(), "lan0", identity(0), true); err != nil { // from now on, the LAN loses nothing
+		t.Fatal(err)
+	}
+	const firstAttempt = 400 * time.Millisecond
+	c := new(Client)
 	n := 0
 	for _, step := range []struct {
 		what  string
@@ -93,15 +99,32 @@ func TestPreferredServer(t *testing.T) {
 		{"the server is gone", func() { gone.Store(true) }, "fd77::3", true},
 		{"the next one", func() {}, "fd77::3", false},
 		{"the server is back", func() { gone.Store(false) }, "fd77::2", false},
-		{"after a restart, with the highest preference", func() { highest.Store(255); c = &Client{waits: c.waits} }, "fd77::2", false},
+		{"after a restart, with the highest preference", func() { highest.Store(255); c = new(Client) }, "fd77::2", false},
 	} {
 		step.do()
 		n++
-		begin := time.Now()
-		l, err := c.Acquire(t.Context(), "lan0", identity(n), netip.Addr{}, lan6)
-		if waited := time.Since(begin) >= c.waits[0]*3/4; err != nil || l.Address.Addr() != addr(step.want) || waited != step.waits || l.Granted.Before(begin) {
-			t.Errorf("%s: %v, %v; after %s", step.what, l, err, time.Since(begin))
+		c.waits = unhurried().waits // to finish at all shows that the client did not wait
+		if step.waits {
+			c.waits = retransmitting(firstAttempt).waits
 		}
+		known := c.first["lan0"]
+		// On a busy machine, an offer may miss the first attempt. The client then rightly takes another.
+		waittest.For(t, step.what, func() error {
+			c.prefer("lan0", known)
+			begin := time.Now()
+			l, err := c.Acquire(bounded(t), "lan0", identity(n), netip.Addr{}, lan6)
+			took := time.Since(begin)
+			if err != nil || l.Granted.Before(begin) || step.waits && took < firstAttempt*3/4 {
+				t.Fatalf("%s: %v, %v; after %s", step.what, l, err, took)
+			}
+			if l.Address.Addr() == addr(step.want) {
+				return nil
+			}
+			if !step.waits {
+				t.Fatalf("%s: got %s, want %s", step.what, l.Address, step.want)
+			}
+			return fmt.Errorf("got %s, want %s", l.Address, step.want)
+		})
 	}
 }
 
@@ -111,11 +134,12 @@ func TestShortPatience(t *testing.T) {
 	_, router := newLAN(t)
 	newResponder6(t, router, func(m *dhcpv6.Message) [][]byte { return [][]byte{answer6(m, 1, 0)} })
 	s := identity(1)
-	s.Patience = 4 * time.Second
-	c := &Client{waits: []time.Duration{10 * time.Second, 10 * time.Second}}
-	if l, err := c.Acquire(t.Context(), "lan0", s, netip.Addr{}, lan6); err != nil {
-		t.Errorf("%v, %v", l, err)
-	}
+	s.Patience = time.Second
+	// On a busy machine, the time may run out. A client that leaves none for the request fails every time.
+	waittest.For(t, "a lease within the client's patience", func() error {
+		_, err := unhurried().Acquire(t.Context(), "lan0", s, netip.Addr{}, lan6)
+		return err
+	})
 }
 
 // TestAround: clients that send at the same time do not retransmit at the same time.

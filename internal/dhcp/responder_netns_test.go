@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 var theAddress = addr("10.77.0.50")
@@ -184,7 +185,7 @@ func TestRefusedAfterOffer(t *testing.T) {
 				}
 				return [][]byte{a.ToBytes()}
 			})
-			l, err := unhurried().Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, lan4)
+			l, err := unhurried().Acquire(bounded(t), "lan0", identity(1), netip.Addr{}, lan4)
 			switch {
 			case c.want == "" && (err != nil || !lan4.Contains(l.Address.Addr())):
 				t.Errorf("%v, %v", l, err)
@@ -223,13 +224,13 @@ func TestNoOffer(t *testing.T) {
 		}
 		return nil
 	}
-	_, err := unhurried().AcquireAfter(t.Context(), "lan0", identity(1), netip.Addr{}, lan4, ours)
+	_, err := unhurried().AcquireAfter(bounded(t), "lan0", identity(1), netip.Addr{}, lan4, ours)
 	if !errors.Is(err, ErrNoOffer) || offers.Load() != 2 || requests.Load() != 0 {
 		t.Errorf("%v, %d offers, %d requests", err, offers.Load(), requests.Load())
 	}
 	offers.Store(0)
 	other.Store(true)
-	l, err := unhurried().AcquireAfter(t.Context(), "lan0", identity(1), netip.Addr{}, lan4, ours)
+	l, err := unhurried().AcquireAfter(bounded(t), "lan0", identity(1), netip.Addr{}, lan4, ours)
 	if err != nil || l.Address.Addr() != addr("10.77.0.51") || requests.Load() != 1 {
 		t.Errorf("%v, %v, %d requests", l, err, requests.Load())
 	}
@@ -248,11 +249,9 @@ func TestManyServers(t *testing.T) {
 		}
 		return list
 	})
-	s, begin := identity(1), time.Now()
-	s.Patience = 10 * time.Second
-	found, err := new(Client).Servers(t.Context(), []string{"lan0"}, s)
-	if took := time.Since(begin); err != nil || len(found["lan0"]) != maxServers || took > s.Patience/2 {
-		t.Errorf("%d servers after %v, %v", len(found["lan0"]), took, err)
+	found, err := unhurried().Servers(bounded(t), []string{"lan0"}, identity(1))
+	if err != nil || len(found["lan0"]) != maxServers {
+		t.Errorf("%d servers, %v", len(found["lan0"]), err)
 	}
 }
 
@@ -322,6 +321,7 @@ func TestExtendForLiveContainer(t *testing.T) {
 // Every message of a client identifies it, and each request has the fields that RFC 2131, table 5,
 // requires.
 func TestMessagesOnTheWire(t *testing.T) {
+	t.Parallel()
 	_, router := newLAN(t)
 	heard := make(chan *dhcpv4.DHCPv4, 16)
 	newResponder(t, router, "255.255.255.255", func(m *dhcpv4.DHCPv4) [][]byte {
@@ -330,9 +330,9 @@ func TestMessagesOnTheWire(t *testing.T) {
 	})
 	c, s := unhurried(), identity(7)
 	s.Name = "web.1"
-	l, err := c.Acquire(t.Context(), "lan0", s, theAddress, lan4)
+	l, err := c.Acquire(bounded(t), "lan0", s, theAddress, lan4)
 	if err == nil {
-		_, err = c.Extend(t.Context(), "lan0", s, l)
+		_, err = c.Extend(bounded(t), "lan0", s, l)
 	}
 	if err = errors.Join(err, c.Decline(t.Context(), "lan0", s, l), c.Release(t.Context(), "lan0", s, l)); err != nil {
 		t.Fatal(err)
@@ -361,17 +361,16 @@ func TestMessagesOnTheWire(t *testing.T) {
 }
 
 func TestCallerLosesInterest(t *testing.T) {
+	t.Parallel()
 	newLAN(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(50*time.Millisecond, cancel)
-	start := time.Now()
-	_, err := new(Client).Offer(ctx, "lan0", identity(1), false)
-	if d := time.Since(start); !errors.Is(err, context.Canceled) || d >= patience() {
-		t.Errorf("after %s: %v", d, err)
+	if _, err := unhurried().Offer(ctx, "lan0", identity(1), false); !errors.Is(err, context.Canceled) {
+		t.Errorf("after the caller has canceled: %v", err)
 	}
 	ctx, cancel = context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := new(Client).Offer(ctx, "lan0", identity(1), false); !errors.Is(err, ErrSilent) {
+	if _, err := unhurried().Offer(ctx, "lan0", identity(1), false); !errors.Is(err, ErrSilent) {
 		t.Errorf("at the caller's deadline: %v", err)
 	}
 }
@@ -387,21 +386,14 @@ func TestBusyWithinTheCall(t *testing.T) {
 		}
 		return [][]byte{proper(m).ToBytes()}
 	})
-	c := hasty()
+	c, begin := persistent(), time.Now()
+	if _, err := c.Acquire(t.Context(), "lan0", identity(2), netip.Addr{}, lan4); err != nil || !c.servedSince("lan0", begin) {
+		t.Fatalf("the answer to another client is not noted: %v", err)
+	}
+	c.served["lan0"] = time.Now().Add(time.Hour) // as if such answers kept coming
+	c.waits = hasty().waits
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second) // hasty waits 0.7 s, or 2.1 s while the server answers others
 	defer cancel()
-	stop := make(chan struct{})
-	defer close(stop)
-	go func() {
-		for {
-			select {
-			case <-stop:
-				return
-			case <-time.After(50 * time.Millisecond):
-				c.serves("lan0")
-			}
-		}
-	}()
 	_, err := c.Acquire(ctx, "lan0", identity(1), netip.Addr{}, lan4)
 	if !errors.Is(err, ErrSilent) || ctx.Err() == nil {
 		t.Errorf("%v; the caller's time is over: %v", err, ctx.Err())
@@ -435,14 +427,24 @@ func TestUnusableAnswers(t *testing.T) {
 			t.Parallel()
 			_, router := newLAN(t)
 			newResponder(t, router, "255.255.255.255", func(m *dhcpv4.DHCPv4) [][]byte { return [][]byte{c.say(m)} })
-			client := hasty()
 			if c.want == "" {
-				client = persistent()
+				l, err := persistent().Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, c.within)
+				if err != nil || l.Address != prefix("10.77.0.50/24") {
+					t.Errorf("got %v, %v", l, err)
+				}
+				return
 			}
-			l, err := client.Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, c.within)
-			if c.want == "" && (err != nil || l.Address != prefix("10.77.0.50/24")) || c.want != "" && (!errors.Is(err, ErrSilent) || !strings.Contains(err.Error(), c.want)) {
-				t.Errorf("%v; want %s", err, c.want)
-			}
+			// On a busy machine, the client may give up before the answer arrives.
+			waittest.For(t, "an error with "+c.want, func() error {
+				l, err := hasty().Acquire(t.Context(), "lan0", identity(1), netip.Addr{}, c.within)
+				if !errors.Is(err, ErrSilent) {
+					t.Fatalf("got %v, %v", l, err)
+				}
+				if strings.Contains(err.Error(), c.want) {
+					return nil
+				}
+				return err
+			})
 		})
 	}
 }

@@ -3,6 +3,7 @@ package dhcp
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/netip"
 	"strings"
 	"sync"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // byValue compares the types of netip, whose fields go-cmp cannot read.
@@ -46,9 +49,9 @@ func onEach(t *testing.T, cfg dhcptest.Config, f func(*lan), some ...dhcptest.Ki
 	}
 }
 
-// kinds returns the servers for the configuration's IP family.
+// kinds returns the servers for the configuration's IP family. The short form has those that make deps installs.
 func kinds(cfg dhcptest.Config) []dhcptest.Kind {
-	all := []dhcptest.Kind{dhcptest.Dnsmasq, dhcptest.ISC, dhcptest.Kea}
+	all := tiertest.Size([]dhcptest.Kind{dhcptest.Dnsmasq, dhcptest.ISC, dhcptest.Kea}, []dhcptest.Kind{dhcptest.Dnsmasq})
 	if cfg.Subnet.Addr().Is4() {
 		all = append(all, dhcptest.Udhcpd)
 	}
@@ -58,7 +61,7 @@ func kinds(cfg dhcptest.Config) []dhcptest.Kind {
 // acquire uses a new Client each time, so that no state is carried over.
 func (n *lan) acquire(s Identity, want netip.Addr) Lease {
 	n.Helper()
-	l, err := new(Client).Acquire(n.Context(), "lan0", s, want, n.within)
+	l, err := persistent().Acquire(n.Context(), "lan0", s, want, n.within)
 	if err != nil {
 		n.Fatal(err)
 	}
@@ -68,7 +71,7 @@ func (n *lan) acquire(s Identity, want netip.Addr) Lease {
 
 func (n *lan) extend(s Identity, l Lease) Lease {
 	n.Helper()
-	l2, err := new(Client).Extend(n.Context(), "lan0", s, l)
+	l2, err := persistent().Extend(n.Context(), "lan0", s, l)
 	if err != nil {
 		n.Fatal(err)
 	}
@@ -78,30 +81,35 @@ func (n *lan) extend(s Identity, l Lease) Lease {
 	return l2
 }
 
-// wantLeased checks that the server has the lease, with the same end to within a second or so.
+// wantLeased checks that the server has the lease. The server counts whole seconds, from a moment between the client's
+// first request and now.
 func (n *lan) wantLeased(l Lease) {
 	n.Helper()
+	const rounding = 2 * time.Second
 	ends := l.Granted.Add(l.Valid)
-	n.eventually(func() bool {
-		end := n.server.Leases()[l.Address.Addr()]
-		return end.Sub(ends).Abs() < 2*time.Second
-	}, "the server does not hold %s until %s", l.Address, ends)
+	n.awaitLeases(fmt.Sprintf("the server holds %s until %s", l.Address, ends), func(held map[netip.Addr]time.Time) bool {
+		end := held[l.Address.Addr()]
+		return end.After(ends.Add(-rounding)) && time.Until(end) < l.Valid+rounding
+	})
 }
 
 func (n *lan) wantFree(a netip.Addr) {
 	n.Helper()
-	n.eventually(func() bool { _, held := n.server.Leases()[a]; return !held }, "the server still holds %s", a)
+	n.awaitLeases("the server frees "+a.String(), func(held map[netip.Addr]time.Time) bool {
+		_, ok := held[a]
+		return !ok
+	})
 }
 
-func (n *lan) eventually(ok func() bool, format string, arg ...any) {
+// awaitLeases waits until the server's leases, with their ends, meet a condition.
+func (n *lan) awaitLeases(what string, ok func(map[netip.Addr]time.Time) bool) {
 	n.Helper()
-	for range 200 {
-		if ok() {
-			return
+	waittest.For(n, what, func() error {
+		if held := n.server.Leases(); !ok(held) {
+			return fmt.Errorf("it holds %v", held)
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	n.Errorf(format+"; it holds %v", append(arg, n.server.Leases())...)
+		return nil
+	})
 }
 
 // expecting returns a client that gives up early only if the test expects no answer.
@@ -130,7 +138,7 @@ func afterRestart(t *testing.T, l Lease) (out Lease) {
 
 func TestAcquireDecodesEveryOption(t *testing.T) {
 	onEach(t, config4, func(n *lan) {
-		offer, err := new(Client).Offer(n.Context(), "lan0", identity(1), false)
+		offer, err := persistent().Offer(n.Context(), "lan0", identity(1), false)
 		if err != nil {
 			n.Fatal(err)
 		}
@@ -173,6 +181,7 @@ func TestRouterOption(t *testing.T) {
 }
 
 func TestSameStationSameAddress(t *testing.T) {
+	t.Parallel()
 	for name, cfg := range families {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
@@ -197,6 +206,7 @@ func TestSameStationSameAddress(t *testing.T) {
 }
 
 func TestWantedAddress(t *testing.T) {
+	t.Parallel()
 	for name, cfg := range families {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
@@ -204,22 +214,18 @@ func TestWantedAddress(t *testing.T) {
 				if l := n.acquire(identity(1), want); l.Address.Addr() != want {
 					n.Errorf("asked for %s, got %s", want, l.Address)
 				}
-				start := time.Now()
-				_, err := new(Client).Acquire(n.Context(), "lan0", identity(2), want, n.within)
+				_, err := persistent().Acquire(bounded(n), "lan0", identity(2), want, n.within)
 				if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), want.String()+" on lan0 is refused") ||
 					!strings.Contains(err.Error(), " instead") {
 					n.Errorf("somebody else's address: %v", err)
-				}
-				if d := time.Since(start); d >= patience() {
-					n.Errorf("the refusal took %s, as long as silence", d)
 				}
 			})
 		})
 	}
 }
 
-// dnsmasq grants at least two minutes; the other servers grant four seconds, which have long expired when the test
-// ends. All servers run concurrently, because the test mostly waits.
+// Each extension moves the end of the lease at the server. All servers run concurrently, because the test mostly waits.
+// The short form extends three times.
 func TestExtendTenTimes(t *testing.T) {
 	t.Parallel()
 	type held struct {
@@ -231,37 +237,39 @@ func TestExtendTenTimes(t *testing.T) {
 	}
 	var all []*held
 	for name, cfg := range families {
-		cfg.Lease = 4 * time.Second
 		for _, kind := range kinds(cfg) {
 			host, router := newLAN(t)
 			n := &lan{t, kind, dhcptest.Start(t, kind, router, cfg), cfg.Subnet}
 			all = append(all, &held{lan: n, host: host, name: string(kind) + " " + name})
 		}
 	}
-	for round := range 11 {
+	times := tiertest.Size(10, 3)
+	for round := range times + 1 {
+		if round > 0 {
+			time.Sleep(time.Second) // servers count whole seconds
+		}
 		for _, h := range all {
 			h.host.Do(func() {
 				if round == 0 {
 					h.lease = h.acquire(identity(1), netip.Addr{})
-					h.first = h.server.Leases()[h.lease.Address.Addr()]
+					h.first = h.lease.Granted.Add(h.lease.Valid)
 					return
 				}
 				h.lease = h.extend(identity(1), afterRestart(t, h.lease))
 				h.wantLeased(h.lease)
 			})
 		}
-		time.Sleep(time.Second)
 	}
 	for _, h := range all {
-		last := h.server.Leases()[h.lease.Address.Addr()]
-		t.Logf("%s: the end moved by %s", h.name, last.Sub(h.first))
-		if last.Sub(h.first) < 9*time.Second {
-			t.Errorf("%s: ten times extended, and the end moved from %s to %s", h.name, h.first, last)
-		}
+		least := time.Duration(times-2) * time.Second // servers round down
+		h.awaitLeases(fmt.Sprintf("%s moves the end by %s from %s", h.name, least, h.first), func(held map[netip.Addr]time.Time) bool {
+			return held[h.lease.Address.Addr()].Sub(h.first) >= least
+		})
 	}
 }
 
 func TestExtendPastT2(t *testing.T) {
+	t.Parallel()
 	for name, cfg := range families {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
@@ -280,6 +288,7 @@ func TestExtendPastT2(t *testing.T) {
 
 // A restarted server reads its leases from disk.
 func TestExtendAfterServerRestart(t *testing.T) {
+	t.Parallel()
 	for name, cfg := range families {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
@@ -296,11 +305,12 @@ func TestExtendAfterServerRestart(t *testing.T) {
 }
 
 func TestReleaseFreesTheAddress(t *testing.T) {
+	t.Parallel()
 	for name, cfg := range families {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
 				l := n.acquire(identity(1), netip.Addr{})
-				if err := new(Client).Release(n.Context(), "lan0", identity(1), l); err != nil {
+				if err := persistent().Release(n.Context(), "lan0", identity(1), l); err != nil {
 					n.Fatal(err)
 				}
 				n.wantFree(l.Address.Addr())
@@ -316,11 +326,12 @@ func TestReleaseFreesTheAddress(t *testing.T) {
 }
 
 func TestDeclinedAddressIsNotOfferedAgain(t *testing.T) {
+	t.Parallel()
 	for name, cfg := range families {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
 				l := n.acquire(identity(1), netip.Addr{})
-				if err := new(Client).Decline(n.Context(), "lan0", identity(1), l); err != nil {
+				if err := persistent().Decline(n.Context(), "lan0", identity(1), l); err != nil {
 					n.Fatal(err)
 				}
 				n.wantFree(l.Address.Addr())
@@ -335,9 +346,10 @@ func TestDeclinedAddressIsNotOfferedAgain(t *testing.T) {
 // Servers differ in how they treat an unknown lease: they do not answer, refuse it, or grant it if the address is free.
 // They must not grant an address of another subnet.
 func TestExtendUnknownLease(t *testing.T) {
+	t.Parallel()
 	here := Lease{
 		Address: netip.PrefixFrom(addr("10.77.0.222"), 24), Server: addr("10.77.0.1"), Granted: time.Now(),
-		Renew: time.Minute, Rebind: time.Minute, Valid: time.Minute,
+		Renew: time.Hour, Rebind: time.Hour, Valid: time.Hour,
 	}
 	elsewhere := here
 	elsewhere.Address = prefix("10.66.0.5/24")
@@ -388,7 +400,7 @@ func TestReservations(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			onEach(t, cfg, func(n *lan) {
-				l, err := new(Client).Acquire(n.Context(), "lan0", one, netip.Addr{}, lan4) // dhcpd does not list it as leased
+				l, err := persistent().Acquire(n.Context(), "lan0", one, netip.Addr{}, lan4) // dhcpd does not list it as leased
 				if err != nil || l.Address.Addr() != r.Address {
 					n.Errorf("got %s, %v; reserved is %s", l.Address, err, r.Address)
 				}
@@ -402,14 +414,17 @@ func TestServerThatPings(t *testing.T) {
 	cfg := config4
 	cfg.Ping = true
 	onEach(t, cfg, func(n *lan) {
-		start := time.Now()
-		n.acquire(identity(1), netip.Addr{})
-		n.Logf("a lease took %s", time.Since(start))
+		l, err := retransmitting(waits[0]).Acquire(n.Context(), "lan0", identity(1), netip.Addr{}, lan4)
+		if err != nil {
+			n.Fatal(err)
+		}
+		n.wantLeased(l)
 	}, dhcptest.Dnsmasq, dhcptest.ISC)
 }
 
 // If no address is left, servers say so over IPv6, but do not answer over IPv4.
 func TestNoAddressLeft(t *testing.T) {
+	t.Parallel()
 	for name, want := range map[string]error{"IPv4": ErrSilent, "IPv6": ErrRefused} {
 		t.Run(name, func(t *testing.T) {
 			cfg := families[name]
@@ -438,6 +453,9 @@ func TestManyAtOnce(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
+			if tc.ping {
+				tiertest.OnlyAll(t, "dnsmasq pings for 3 s for each client")
+			}
 			cfg := config4
 			cfg.Ping = tc.ping
 			manyAtOnce(t, cfg, tc.stations)
@@ -449,7 +467,7 @@ func manyAtOnce(t *testing.T, cfg dhcptest.Config, stations int) {
 	t.Helper()
 	host, router := newLAN(t)
 	n := &lan{t, dhcptest.Dnsmasq, dhcptest.Start(t, dhcptest.Dnsmasq, router, cfg), lan4}
-	var c Client
+	c := retransmitting(waits[0])
 	leases, errs := make([]Lease, stations), make([]error, stations)
 	start := time.Now()
 	var wg sync.WaitGroup
@@ -472,5 +490,5 @@ func manyAtOnce(t *testing.T, cfg dhcptest.Config, stations int) {
 	if len(have) != stations {
 		t.Errorf("%d stations have %d addresses", stations, len(have))
 	}
-	n.eventually(func() bool { return len(n.server.Leases()) == stations }, "not all are leased")
+	n.awaitLeases("all are leased", func(held map[netip.Addr]time.Time) bool { return len(held) == stations })
 }

@@ -70,6 +70,7 @@ func (s *Server) isc(six bool) []string {
 	var b strings.Builder
 	line := func(format string, arg ...any) { fmt.Fprintf(&b, format+";\n", arg...) }
 	line("ddns-update-style none")
+	line("dhcp-cache-threshold 0") // otherwise a lease is not extended in its first quarter
 	line("ping-check %t", c.Ping)
 	line("default-lease-time %[1]d;max-lease-time %[1]d;min-lease-time %[1]d", int(c.Lease.Seconds()))
 	if c.Authoritative {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // Leases returns the leased addresses with the ends of their leases, read from the server's lease
@@ -111,14 +113,11 @@ func (s *Server) written(file string) string {
 	if s.cmd.Process.Signal(syscall.SIGUSR1) != nil {
 		return file
 	}
-	for range 200 {
-		if _, err := os.Stat(file + ".whole"); err == nil {
-			return file + ".whole"
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	s.tb.Fatal("udhcpd wrote no leases when it was told to")
-	return ""
+	waittest.For(s.tb, "udhcpd writes its leases", func() error {
+		_, err := os.Stat(file + ".whole")
+		return err
+	})
+	return file + ".whole"
 }
 
 // udhcpdLeases reads the time when the file was written, then 36 bytes per lease: seconds left,

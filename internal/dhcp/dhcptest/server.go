@@ -28,9 +28,6 @@ const (
 	Udhcpd  Kind = "udhcpd"
 )
 
-// startTime is how long a server may take to open its socket.
-const startTime = 20 * time.Second
-
 // Namespace is the network namespace of a server: Do calls f on a thread in it. *netnstest.NS
 // implements it.
 type Namespace interface{ Do(f func()) }
@@ -150,21 +147,16 @@ func (s *Server) Resume() {
 	if s.cfg.Subnet.Addr().Is6() {
 		table, port = "udp6", ":0223 "
 	}
-	for end := time.Now().Add(startTime); ; {
-		// The table of the process's namespace.
-		b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/net/%s", s.cmd.Process.Pid, table))
-		if bytes.Contains(b, []byte(port)) && s.ready() {
-			return
-		}
+	waittest.Until(s.tb, string(s.kind)+" listens", func() bool {
 		select {
 		case <-s.done:
 			s.tb.Fatalf("%s has ended:\n%s", s.kind, s.Log())
-		case <-time.After(20 * time.Millisecond):
+		default:
 		}
-		if time.Now().After(end) {
-			s.tb.Fatalf("%s does not listen:\n%s", s.kind, s.Log())
-		}
-	}
+		// The table of the process's namespace.
+		b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/net/%s", s.cmd.Process.Pid, table))
+		return bytes.Contains(b, []byte(port)) && s.ready()
+	})
 }
 
 // ready reports whether a server reads from its socket, which it does some time after opening it.
