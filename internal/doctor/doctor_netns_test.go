@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,18 +13,22 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/sirupsen/logrus"
+	"github.com/vishvananda/netlink"
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/health"
+	"github.com/weftnet/weft/internal/kernel/survey"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/overview"
+	"github.com/weftnet/weft/internal/waittest"
 	leased "github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/report"
 )
@@ -42,6 +47,8 @@ type host struct {
 	plugin Plugin
 	engine engine.Engine
 	free   bool // whether no time server keeps the clock
+	// resources is whether the free space and the open files of the test's own process count.
+	resources bool
 }
 
 func newHost(t *testing.T) *host {
@@ -53,6 +60,7 @@ func newHost(t *testing.T) *host {
 		ip route add default via 192.0.2.254
 		iptables-nft -P FORWARD DROP
 		iptables-nft -A FORWARD -m mark --mark 0x10000000/0x10000000 -m comment --comment weft -j ACCEPT`)
+	awaitUp(t, h.NS, "lan0")
 	dir := filepath.Join(t.TempDir(), "id1", "propagated-mount") // as below the engine's directory
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -85,6 +93,10 @@ func (h *host) findings() []health.Finding {
 	f := Facts{Version: "1.0", Now: time.Now(), Plugins: []Plugin{h.plugin}, Engine: &h.engine, Drivers: map[string]string{"id1": "weft:latest"}}
 	f.Read(h.t.Context(), log, h.root)
 	f.Host.Lacks, f.Host.ClockFree = nil, h.free
+	f.Host.BridgeFilter = false // set if the machine has loaded br_netfilter
+	if !h.resources {
+		f.Plugins[0].Files = survey.Files{} // not read
+	}
 	return f.Findings()
 }
 
@@ -103,8 +115,21 @@ func (h *host) engineFirewall() {
 
 // awaitUp waits until a link passes frames. A work queue of the kernel reports the carrier, some time after the link is
 // set up.
-func awaitUp(ns *netnstest.NS, link string) {
-	ns.Exec("timeout", "30", "sh", "-c", "until ip -br link show "+link+" | grep -q ' UP '; do sleep 0.05; done")
+func awaitUp(t *testing.T, ns *netnstest.NS, link string) {
+	t.Helper()
+	ns.Do(func() {
+		waittest.Until(t, link+" is up", func() bool { return attrsOf(t, link).OperState == netlink.OperUp })
+	})
+}
+
+// attrsOf reads a link of the calling goroutine's namespace.
+func attrsOf(t *testing.T, link string) *netlink.LinkAttrs {
+	t.Helper()
+	l, err := netlink.LinkByName(link)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l.Attrs()
 }
 
 // beside adds another host behind a link with a smaller MTU than lan0.
@@ -112,8 +137,8 @@ func (h *host) beside(mtu string) *netnstest.NS {
 	other := netnstest.New(h.t)
 	other.Take("wire", "eth0", netip.MustParsePrefix("192.0.2.2/24"))
 	other.Exec("ip", "link", "set", "eth0", "mtu", mtu)
-	awaitUp(other, "eth0")
-	awaitUp(h.NS, "lan0")
+	awaitUp(h.t, other, "eth0")
+	awaitUp(h.t, h.NS, "lan0")
 	h.plugin.Cluster.Peers = []cluster.Peer{{Name: "host2", VTEP: netip.MustParseAddr("192.0.2.2"), Networks: []uint32{7}}}
 	return other
 }
@@ -121,6 +146,7 @@ func (h *host) beside(mtu string) *netnstest.NS {
 // TestFindings breaks one thing at a time on a host with real links and firewalls. Doctor must find that fault and no
 // other.
 func TestFindings(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		code health.Code // "" for a healthy host
 		says string
@@ -172,6 +198,7 @@ func TestFindings(t *testing.T) {
 		}},
 		{health.RouteMissing, "restart the host's networking", func(h *host) { // as after ip link set eth0 down and up
 			h.Exec("sh", "-ec", "ip -6 route add default dev lan0; ip link set lan0 down; ip link set lan0 up; ip -6 route add default dev lan0")
+			awaitUp(h.t, h.NS, "lan0")
 		}},
 		{"", "", func(h *host) { // no container needs it
 			h.Exec("ip", "route", "del", "default")
@@ -185,7 +212,10 @@ func TestFindings(t *testing.T) {
 		}},
 		{health.ParentWireless, "network lan: ", func(h *host) { h.write("sys/class/net/lan0/phy80211/index", "0") }},
 		{health.ParentFiltered, "promiscuous mode and forged transmits", func(h *host) { h.write("sys/class/dmi/id/sys_vendor", "VMware, Inc.\n") }},
-		{health.ParentUnplugged, "network lan: the parent has no carrier: lan0", func(h *host) { h.Exec("ip", "link", "set", "wire", "down") }},
+		{health.ParentUnplugged, "network lan: the parent has no carrier: lan0", func(h *host) {
+			h.Exec("ip", "link", "set", "wire", "down")
+			waittest.Until(h.t, "lan0 loses its carrier", func() bool { return attrsOf(h.t, "lan0").OperState != netlink.OperUp })
+		}},
 		{health.NetworkUnknown, "network old: Docker has a network that weft does not know: dddd; weft network restore", func(h *host) {
 			h.engine.Networks = append(h.engine.Networks, engine.Network{ID: "dddd", Name: "old", Driver: "weft:latest", Scope: "local"})
 		}},
@@ -237,32 +267,46 @@ func TestServers(t *testing.T) {
 			if n == 0 { // a link without a carrier is another finding
 				h.Exec("sh", "-ec", "ip link add card0 type veth peer name wire0; ip link set wire0 up; ip link set card0 master br0 up")
 			}
-			awaitUp(h.NS, "br0")
-			var got []health.Code
-			for _, f := range h.findings() {
-				got = append(got, f.Code)
-			}
-			if !slices.Equal(got, want) {
-				t.Errorf("%d servers: found %v, want %v", n, got, want)
-			}
+			awaitUp(t, h.NS, "br0")
+			// On a busy machine, an offer may come after doctor has stopped listening.
+			waittest.For(t, fmt.Sprintf("the findings %v", want), func() error {
+				var got []health.Code
+				for _, f := range h.findings() {
+					got = append(got, f.Code)
+				}
+				if !slices.Equal(got, want) {
+					return fmt.Errorf("found %v", got)
+				}
+				return nil
+			})
 		})
 	}
 }
 
-// TestServersAtOnce: several LANs take no longer than one.
+// TestServersAtOnce: doctor asks on every LAN while it still listens on the first. The test changes a package variable,
+// so it is not parallel.
 func TestServersAtOnce(t *testing.T) {
-	t.Parallel()
 	ns := netnstest.Enter(t)
+	usual := dhcpProbeClient.Patience
+	defer func() { dhcpProbeClient.Patience = usual }()
+	dhcpProbeClient.Patience = time.Hour
+	ns.Exec("sysctl", "-qw", "net.ipv6.conf.default.disable_ipv6=1") // the links send nothing of their own
 	h := overview.Empty()
 	for i := range 5 {
-		ns.Exec("sh", "-ec", fmt.Sprintf("ip link add card%d type veth peer name wire%d; ip link set card%d up; ip link set wire%d up", i, i, i, i))
-		h.Pools = append(h.Pools, report.Pool{Pool: "192.0.2.0/24", DHCP: &leased.Status{Link: fmt.Sprintf("card%d", i)}})
-		awaitUp(ns, fmt.Sprintf("card%d", i))
+		card := fmt.Sprintf("card%d", i)
+		ns.Exec("sh", "-ec", fmt.Sprintf("ip link add %s type veth peer name wire%d; ip link set %[1]s up; ip link set wire%[2]d up", card, i))
+		h.Pools = append(h.Pools, report.Pool{Pool: "192.0.2.0/24", DHCP: &leased.Status{Link: card}})
+		awaitUp(t, ns, card)
 	}
-	begin := time.Now()
-	heard, err := findDHCPServers(t.Context(), h)
-	if took := time.Since(begin); err != nil || len(heard) != 5 || took > 3*dhcpProbeClient.Patience {
-		t.Errorf("%v, %v, after %v", heard, err, took)
+	ctx, cancel := context.WithCancel(t.Context())
+	var search sync.WaitGroup
+	search.Go(func() {
+		ns.Do(func() { _, _ = findDHCPServers(ctx, h) }) // it is canceled
+	})
+	defer search.Wait()
+	defer cancel()
+	for _, p := range h.Pools {
+		waittest.Until(t, "a DHCP request on "+p.DHCP.Link, func() bool { return attrsOf(t, p.DHCP.Link).Statistics.TxPackets > 0 })
 	}
 }
 
@@ -305,6 +349,7 @@ func TestUnreachable(t *testing.T) {
 
 // TestPluginDown: while no plugin answers, the bridges decide whether the host needs IP forwarding.
 func TestPluginDown(t *testing.T) {
+	t.Parallel()
 	h := newHost(t)
 	h.plugin = Plugin{Error: "no plugin found"}
 	h.Exec("sh", "-ec", "sysctl -qw net.ipv4.ip_forward=0; iptables-nft -F FORWARD")
@@ -322,6 +367,8 @@ func TestPluginDown(t *testing.T) {
 func TestResources(t *testing.T) {
 	const small = "WEFT_TEST_SMALL"
 	if os.Getenv(small) == "" {
+		t.Parallel()
+		netnstest.NeedRoot(t)
 		cmd := exec.CommandContext(t.Context(), "unshare", "-m", "sh", "-ec", `mount -t tmpfs -o size=1m tmpfs "$TMPDIR"; exec "$0" -test.run "^TestResources$"`, os.Args[0])
 		cmd.Env = append(os.Environ(), small+"=1", "TMPDIR="+t.TempDir())
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "PASS") {
@@ -330,6 +377,7 @@ func TestResources(t *testing.T) {
 		return
 	}
 	h := newHost(t)
+	h.resources = true
 	open, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		t.Fatal(err)

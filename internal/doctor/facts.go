@@ -33,6 +33,8 @@ type Facts struct {
 	// Flushers lists the firewall configuration files that flush the whole ruleset on reload.
 	Flushers []string
 	Unread   []string // what could not be read, and why
+
+	usualSocket string // replaces engine.Socket in tests
 }
 
 // Plugin is a plugin on this host.

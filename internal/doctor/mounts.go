@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -37,6 +38,9 @@ func (f Facts) mounts(root string) (list []Mount) {
 	return list
 }
 
+// defaultSocket returns where an engine listens unless it is told otherwise.
+func (f Facts) defaultSocket() string { return cmp.Or(f.usualSocket, engine.Socket) }
+
 // whyMissing says why a path may be missing after a boot.
 func (f Facts) whyMissing(root, path string) string {
 	real := resolve(path)
@@ -44,7 +48,7 @@ func (f Facts) whyMissing(root, path string) string {
 		return ""
 	}
 	_, err := os.Stat(path)
-	if real == resolve(engine.Socket) && (err == nil || f.Engine == nil) {
+	if real == resolve(f.defaultSocket()) && (err == nil || f.Engine == nil) {
 		return "" // it comes with the engine, or before it from systemd
 	}
 	if err != nil {
@@ -108,7 +112,7 @@ func checkMounts(f Facts) (list []health.Finding) {
 			continue
 		}
 		name := strings.TrimSuffix(m.Plugin, ":latest")
-		socket := engine.Socket
+		socket := f.defaultSocket()
 		if resolve(m.Path) == resolve(socket) { // the engine answers elsewhere
 			socket = f.EngineSocket
 		}

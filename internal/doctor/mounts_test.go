@@ -47,6 +47,7 @@ func TestMissingMounts(t *testing.T) {
 		write("docker/plugins/p1/config.json", fmt.Sprintf(`{"plugin":{"Enabled":true,"Name":"weft:latest","Config":{"Mounts":[
 			{"Name":"sysctl","Source":"/none","Destination":"/sysctl/net"},{"Name":"engine","Source":%q,"Destination":"/engine.sock"}]}}}`, path))
 		f := Facts{Roots: []string{filepath.Join(root, "docker")}, Engine: &engine.Engine{}, EngineSocket: "/elsewhere.sock"}
+		f.usualSocket = filepath.Join(root, "usual.sock")
 		f.Mounts = f.mounts(root)
 		list := checkMounts(f)
 		if len(f.Mounts) != 1 || f.Mounts[0].Missing != want || (len(list) == 1) != (want != "") {
@@ -75,12 +76,13 @@ func TestOwnSocket(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(root, "proc/self/mountinfo"), []byte("22 1 0:1 / / rw - tmpfs none rw\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+	usual := filepath.Join(root, "usual.sock")
 	for _, own := range []string{"", "/elsewhere.sock"} {
-		if why := (Facts{EngineSocket: own}).whyMissing(root, engine.Socket); why != "" {
+		if why := (Facts{EngineSocket: own, usualSocket: usual}).whyMissing(root, usual); why != "" {
 			t.Errorf("the usual socket, and no answer at %q: %s", own, why)
 		}
 	}
-	f := Facts{Engine: &engine.Engine{}, EngineSocket: "/elsewhere.sock", Mounts: []Mount{{"weft:latest", engine.Socket, "it does not exist"}}}
+	f := Facts{Engine: &engine.Engine{}, EngineSocket: "/elsewhere.sock", Mounts: []Mount{{"weft:latest", usual, "it does not exist"}}, usualSocket: usual}
 	if list := checkMounts(f); len(list) != 1 || !strings.Contains(list[0].Do, "set weft engine.source=/elsewhere.sock;") {
 		t.Errorf("an engine with another socket: %+v", list)
 	}

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 func TestMask(t *testing.T) {
@@ -55,13 +57,19 @@ func TestHidden(t *testing.T) {
 	}
 }
 
-// TestLongURLs: redaction stays fast on a line with many URLs, which anybody may use as a network's name.
+// TestLongURLs: redaction takes linear time on a line with many URLs, which anybody may use as a network's name. In
+// quadratic time, this line would take far longer than a test waits.
 func TestLongURLs(t *testing.T) {
-	line, begin := []byte(strings.Repeat("://a ", 20_000)), time.Now()
-	if got := urls.ReplaceAllFunc(line, redactURL); !bytes.Equal(got, line) {
-		t.Errorf("%d bytes have become %d", len(line), len(got))
-	}
-	if took := time.Since(begin); took > 2*time.Second {
-		t.Errorf("it took %v", took)
+	t.Parallel()
+	line := []byte(strings.Repeat("://a ", 400_000))
+	redacted := make(chan []byte, 1)
+	go func() { redacted <- urls.ReplaceAllFunc(line, redactURL) }()
+	select {
+	case got := <-redacted:
+		if !bytes.Equal(got, line) {
+			t.Errorf("%d bytes have become %d", len(line), len(got))
+		}
+	case <-time.After(waittest.Timeout):
+		t.Error("the redaction does not end")
 	}
 }
