@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/internal/servetest"
 )
 
 // TestNames simulates an engine of version 29, which sends the container's name with an address request. A container
@@ -12,7 +14,7 @@ import (
 func TestNames(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	p := start(t, dir)
+	p := servetest.Start(t, dir)
 	const pool = "weft-local,10.99.0.0/24"
 	request := func(address, name string) string {
 		t.Helper()
@@ -20,7 +22,7 @@ func TestNames(t *testing.T) {
 		if name != "" {
 			options = fmt.Sprintf(`{"com.docker.network.endpoint.name":%q}`, name)
 		}
-		status, m := p.call(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":%s}`, pool, address, options))
+		status, m := p.Call(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":%s}`, pool, address, options))
 		if status != 200 {
 			return fmt.Sprint(m["Error"])
 		}
@@ -31,14 +33,14 @@ func TestNames(t *testing.T) {
 		t.Helper()
 		n++
 		id := fmt.Sprintf("%012x", n) + strings.Repeat("e", 52)
-		m := p.must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(
+		m := p.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(
 			`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":"%s/24","AddressIPv6":"","MacAddress":""},"Options":{}}`, netID, id, address))
 		return fmt.Sprint(m["Interface"].(map[string]any)["MacAddress"]), id
 	}
 	remove := func(endpoint, address string) {
 		t.Helper()
-		p.must(t, "NetworkDriver.DeleteEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, endpoint))
-		p.must(t, "IpamDriver.ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, pool, address))
+		p.Must(t, "NetworkDriver.DeleteEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, endpoint))
+		p.Must(t, "IpamDriver.ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, pool, address))
 	}
 	want := func(what, got, want string) {
 		t.Helper()
@@ -58,10 +60,10 @@ func TestNames(t *testing.T) {
 		return out + errs
 	}
 
-	p.must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.99.0.0/24","SubPool":"","V6":false,`+
+	p.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.99.0.0/24","SubPool":"","V6":false,`+
 		`"Options":{"reserve.db":"10.99.0.20,02:00:00:00:00:20","reserve.dns":"10.99.0.2"}}`)
-	p.must(t, "IpamDriver.RequestAddress", `{"PoolID":"`+pool+`","Address":"","Options":{"RequestAddressType":"com.docker.network.gateway"}}`)
-	p.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},`+
+	p.Must(t, "IpamDriver.RequestAddress", `{"PoolID":"`+pool+`","Address":"","Options":{"RequestAddressType":"com.docker.network.gateway"}}`)
+	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},`+
 		`"IPv4Data":[{"AddressSpace":"weft-local","Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}],"IPv6Data":[]}`)
 
 	want("the first one passes what is reserved over", request("", "web"), "10.99.0.3")
@@ -71,20 +73,20 @@ func TestNames(t *testing.T) {
 	dbMAC, db := mac("10.99.0.20")
 	want("its MAC", dbMAC, "02:00:00:00:00:20")
 	want("a second one of the name", request("", "web"), "10.99.0.5")
-	p.says(t, "10.99.0.3 is kept for web")
+	p.AwaitLog(t, "10.99.0.3 is kept for web")
 	contains("somebody else's", request("10.99.0.2", "web2"), "is reserved for dns")
 	want("with --ip of an engine that tells no names", request("10.99.0.2", ""), "10.99.0.2")
 	remove(web, "10.99.0.3")
 	remove(db, "10.99.0.20")
 	want("somebody else meanwhile", request("", "other"), "10.99.0.6")
 	want("a task of swarm", request("", "svc.2.n2x8v0q1w2e3r4t5y6u7i8o9p"), "10.99.0.7")
-	p.must(t, "IpamDriver.ReleaseAddress", `{"PoolID":"`+pool+`","Address":"10.99.0.7"}`)
+	p.Must(t, "IpamDriver.ReleaseAddress", `{"PoolID":"`+pool+`","Address":"10.99.0.7"}`)
 
 	if err := p.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	<-p.ended
-	p = start(t, dir)
+	<-p.Ended
+	p = servetest.Start(t, dir)
 	want("recreated after a kill", request("", "web"), "10.99.0.3")
 	again, web := mac("10.99.0.3")
 	want("its MAC", again, webMAC)

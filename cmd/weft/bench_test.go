@@ -8,13 +8,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/servetest"
 )
 
 // endpoints is the number of endpoints in these benchmarks.
 const endpoints = 1000
 
 // crowded starts a plugin with many endpoints. It also returns a function that starts the plugin's next process.
-func crowded(b *testing.B) (p *process, begin func() *process) {
+func crowded(b *testing.B) (p *servetest.Plugin, begin func() *servetest.Plugin) {
 	b.Helper()
 	dir := b.TempDir()
 	// This process keeps the network namespace alive while the plugin is down.
@@ -27,20 +29,20 @@ func crowded(b *testing.B) (p *process, begin func() *process) {
 		_ = holder.Process.Kill()
 		_ = holder.Wait()
 	})
-	begin = func() *process {
+	begin = func() *servetest.Plugin {
 		b.Helper()
 		cmd := exec.Command("nsenter", fmt.Sprintf("--net=/proc/%d/ns/net", holder.Process.Pid),
 			os.Args[0], "serve", "--socket", dir+"/p.sock", "--state", dir)
-		cmd.Env = append(os.Environ(), asMain+"=1", "LOG_LEVEL=error")
-		return startCmd(b, dir, cmd)
+		cmd.Env = servetest.Env("LOG_LEVEL=error")
+		return servetest.StartCommand(b, dir, cmd)
 	}
 	p = begin()
-	p.must(b, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},`+
+	p.Must(b, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},`+
 		`"IPv4Data":[{"AddressSpace":"l","Pool":"10.99.0.0/16","Gateway":"10.99.0.1/16"}],"IPv6Data":[]}`)
 	for i := range endpoints {
-		p.must(b, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":"10.99.%d.%d/16"},"Options":{}}`,
+		p.Must(b, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":"10.99.%d.%d/16"},"Options":{}}`,
 			netID, benchID(i), 1+i/250, 1+i%250))
-		p.must(b, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x%d","Options":{}}`, netID, benchID(i), i))
+		p.Must(b, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x%d","Options":{}}`, netID, benchID(i), i))
 	}
 	return p, begin
 }
@@ -52,8 +54,8 @@ func BenchmarkStatus(b *testing.B) {
 	p, _ := crowded(b)
 	b.ResetTimer()
 	for b.Loop() {
-		cmd := exec.Command(os.Args[0], "status", "--state", p.dir)
-		cmd.Env = append(os.Environ(), asMain+"=1")
+		cmd := exec.Command(os.Args[0], "status", "--state", p.StateDir)
+		cmd.Env = servetest.Env()
 		out, err := cmd.CombinedOutput()
 		if n := strings.Count(string(out), "\n"); err != nil || n < endpoints {
 			b.Fatalf("%d lines, %v", n, err)
@@ -74,13 +76,13 @@ func BenchmarkRestart(b *testing.B) {
 		if err := p.Process.Kill(); err != nil {
 			b.Fatal(err)
 		}
-		<-p.ended
+		<-p.Ended
 		b.StartTimer()
 		p = begin()
-		p.must(b, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, benchID(1)))
+		p.Must(b, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, benchID(1)))
 	}
 	b.StopTimer()
-	d := p.status(b)
+	d := p.Status(b)
 	if d.Phase != "serving" || len(d.Endpoints) != endpoints {
 		b.Errorf("after the restart: %s %s, %d endpoints", d.Phase, d.Error, len(d.Endpoints))
 	}

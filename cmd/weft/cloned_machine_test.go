@@ -2,8 +2,6 @@ package main
 
 import (
 	"errors"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,6 +9,7 @@ import (
 	logtest "github.com/sirupsen/logrus/hooks/test"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/overlay"
 )
@@ -95,11 +94,11 @@ func TestOwnMachine(t *testing.T) {
 // TestNewID requests a new ID, which applies after the next start, once.
 func TestNewID(t *testing.T) {
 	netnstest.Enter(t)
-	p := serveIn(t)
+	p := servetest.StartHere(t)
 	id := func() string {
 		t.Helper()
-		p.stop(t)
-		db, err := store.Open(filepath.Join(p.dir, "weft.db"), store.Options{})
+		p.Stop(t)
+		db, err := store.Open(filepath.Join(p.StateDir, "weft.db"), store.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -107,15 +106,14 @@ func TestNewID(t *testing.T) {
 		if err := errors.Join(err, db.Close()); err != nil {
 			t.Fatal(err)
 		}
-		cmd := exec.Command(os.Args[0], "serve", "--socket", p.dir+"/p.sock", "--state", p.dir)
-		cmd.Env = append(os.Environ(), asMain+"=1")
-		p = startCmd(t, p.dir, cmd)
-		p.must(t, "NetworkDriver.Leave", leaveNothing)
+		cmd := servetest.ServeCommand(p.StateDir)
+		p = servetest.StartCommand(t, p.StateDir, cmd)
+		p.Must(t, "NetworkDriver.Leave", leaveNothing)
 		return id
 	}
-	p.must(t, "NetworkDriver.Leave", leaveNothing)
+	p.Must(t, "NetworkDriver.Leave", leaveNothing)
 	first := id()
-	socket := filepath.Join(p.dir, adminSocket)
+	socket := filepath.Join(p.StateDir, adminSocket)
 	if code, out, errs := weft(t, t.TempDir(), "cluster", "new-id", "--socket", socket); code != 0 || !strings.Contains(out, "docker plugin disable -f") {
 		t.Fatalf("exit %d, %s%s", code, out, errs)
 	}
@@ -126,7 +124,7 @@ func TestNewID(t *testing.T) {
 	if third := id(); second == first || third != second {
 		t.Errorf("IDs %s, %s, %s: want one change", first, second, third)
 	}
-	p.stop(t)
+	p.Stop(t)
 	for _, words := range [][]string{{"cluster"}, {"cluster", "new-name"}, {"cluster", "new-id", "x"}} {
 		if code, _, errs := weft(t, t.TempDir(), words...); code != 2 || !strings.Contains(errs, "new-id") {
 			t.Errorf("%q: exit %d, %s", words, code, errs)

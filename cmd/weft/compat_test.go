@@ -32,6 +32,7 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/overview"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/trial"
 	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/claims"
@@ -239,12 +240,12 @@ func TestCompatibleSettings(t *testing.T) {
 		if name == wrong {
 			wrong = "HISTORY"
 		}
-		p := start(t, t.TempDir(), item, wrong+"=x")
-		_, answer := p.call(t, "NetworkDriver.Leave", leaveNothing)
+		p := servetest.Start(t, t.TempDir(), item, wrong+"=x")
+		_, answer := p.Call(t, "NetworkDriver.Leave", leaveNothing)
 		if said := fmt.Sprint(answer["Err"]); !strings.Contains(said, wrong+"=") || strings.Contains(said, name+"=") {
 			t.Errorf("%s: a release accepts it; now: %s", item, said)
 		}
-		p.stop(t)
+		p.Stop(t)
 	}
 }
 
@@ -253,11 +254,11 @@ func TestCompatibleRoutes(t *testing.T) {
 	t.Parallel()
 	ns := netnstest.Enter(t)
 	ns.Exec("ip", "link", "set", "lo", "up")
-	p := serveIn(t, "--metrics", ":9793")
-	p.must(t, "NetworkDriver.Leave", leaveNothing)
+	p := servetest.StartHere(t, "--metrics", ":9793")
+	p.Must(t, "NetworkDriver.Leave", leaveNothing)
 	for _, item := range compattest.Items(t, "admin route") {
 		path, method, _ := strings.Cut(item, ": ")
-		err := admin.Get(t.Context(), p.dir+"/"+adminSocket, path, new(any))
+		err := admin.Get(t.Context(), p.StateDir+"/"+adminSocket, path, new(any))
 		if method == "GET" && err != nil || method == "POST" && (err == nil || !strings.Contains(err.Error(), "takes POST only")) {
 			t.Errorf("admin route %s: a release has it; now: %v", item, err)
 		}
@@ -267,5 +268,5 @@ func TestCompatibleRoutes(t *testing.T) {
 			t.Errorf("page route %s: a release has it; now: %v %s", path, err, out)
 		}
 	}
-	p.stop(t)
+	p.Stop(t)
 }

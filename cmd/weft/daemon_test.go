@@ -14,6 +14,7 @@ import (
 
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/overview"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -44,14 +45,14 @@ func TestServeStateWithoutInstance(t *testing.T) {
 	t.Parallel()
 	netnstest.Enter(t)
 	dir := t.TempDir()
-	begin := func(args ...string) *process {
+	begin := func(args ...string) *servetest.Plugin {
 		cmd := exec.Command(os.Args[0], append([]string{"serve", "--socket", dir + "/p.sock", "--state", dir}, args...)...)
-		cmd.Env = append(os.Environ(), asMain+"=1")
-		return startCmd(t, dir, cmd)
+		cmd.Env = servetest.Env()
+		return servetest.StartCommand(t, dir, cmd)
 	}
 	p := begin("--scope", "local")
-	p.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n1","Options":{},"IPv4Data":[{"Pool":"10.7.0.0/24","Gateway":"10.7.0.1/24"}]}`)
-	p.stop(t)
+	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n1","Options":{},"IPv4Data":[{"Pool":"10.7.0.0/24","Gateway":"10.7.0.1/24"}]}`)
+	p.Stop(t)
 	db, err := store.Open(dir+"/weft.db", store.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -60,12 +61,12 @@ func TestServeStateWithoutInstance(t *testing.T) {
 		t.Fatal(err)
 	}
 	p = begin("--scope", "global")
-	status, m := p.call(t, "NetworkDriver.Leave", leaveNothing)
+	status, m := p.Call(t, "NetworkDriver.Leave", leaveNothing)
 	if text := fmt.Sprint(m["Err"]); status != 500 || !strings.Contains(text, "belongs to instance local") || !strings.Contains(text, "set INSTANCE=local") {
 		t.Errorf("the state of before: %d %v", status, m)
 	}
-	p.stop(t)
+	p.Stop(t)
 	p = begin("--scope", "global", "--instance", "local")
-	p.must(t, "NetworkDriver.Leave", leaveNothing)
-	p.stop(t)
+	p.Must(t, "NetworkDriver.Leave", leaveNothing)
+	p.Stop(t)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/doctor"
 	"github.com/weftnet/weft/internal/health"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 )
 
 // TestDoctor examines a host on which the plugin works, then is killed while the firewall is
@@ -21,11 +22,11 @@ func TestDoctor(t *testing.T) {
 	ns := netnstest.Enter(t)
 	ns.Exec("sh", "-ec", `iptables-nft -P FORWARD DROP
 		ip link add lan0 type bridge; ip addr add 192.0.2.1/24 dev lan0; ip link set lan0 up; ip route add default via 192.0.2.254`)
-	p := serveIn(t)
-	p.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n1","Options":{},"IPv4Data":[{"Pool":"10.7.0.0/24","Gateway":"10.7.0.1/24"}]}`)
-	p.must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"n1","EndpointID":"e1","Interface":{"Address":"10.7.0.2/24"}}`)
-	p.must(t, "NetworkDriver.Join", `{"NetworkID":"n1","EndpointID":"e1","SandboxKey":"x"}`)
-	socket := filepath.Join(p.dir, adminSocket)
+	p := servetest.StartHere(t)
+	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n1","Options":{},"IPv4Data":[{"Pool":"10.7.0.0/24","Gateway":"10.7.0.1/24"}]}`)
+	p.Must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"n1","EndpointID":"e1","Interface":{"Address":"10.7.0.2/24"}}`)
+	p.Must(t, "NetworkDriver.Join", `{"NetworkID":"n1","EndpointID":"e1","SandboxKey":"x"}`)
+	socket := filepath.Join(p.StateDir, adminSocket)
 	examine := func(flags ...string) (int, []health.Code) {
 		t.Helper()
 		code, out, errs := weft(t, t.TempDir(), append([]string{"doctor", "--json", "--socket", socket}, flags...)...)
@@ -49,7 +50,7 @@ func TestDoctor(t *testing.T) {
 		t.Errorf("not uninstalled: exit %d, %v", code, codes)
 	}
 	_ = p.Process.Kill()
-	<-p.ended
+	<-p.Ended
 	ns.Exec("sh", "-ec", "iptables-nft -F FORWARD; sysctl -qw net.ipv4.ip_forward=0")
 	if code, codes := examine(); code != 1 || !slices.Equal(codes, []health.Code{health.PluginDown, health.ForwardClosed, health.ForwardingOff}) {
 		t.Errorf("exit %d, %v", code, codes)
@@ -71,7 +72,7 @@ func TestDoctor(t *testing.T) {
 func TestDoctorNeedsRoot(t *testing.T) {
 	t.Parallel()
 	cmd := exec.CommandContext(t.Context(), "unshare", "-U", os.Args[0], "doctor")
-	cmd.Env = append(os.Environ(), asMain+"=1")
+	cmd.Env = servetest.Env()
 	if out, err := cmd.CombinedOutput(); err == nil || string(out) != "weft: doctor: only root sees the plugin and the firewall; run this as root\n" {
 		t.Errorf("%v\n%s", err, out)
 	}

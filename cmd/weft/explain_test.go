@@ -18,6 +18,7 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/explain"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 )
 
 // broken is a fault, and what weft explain says about it.
@@ -114,37 +115,37 @@ func faults(bridge, port string) []broken {
 func TestExplain(t *testing.T) {
 	t.Parallel()
 	x := newExplained(t)
-	x.network("blue", 1, "")
-	x.network("red", 2, "")
-	x.network("inner", 3, `"com.docker.network.internal":true`)
-	x.network("apart", 4, `"com.docker.network.generic":{"com.docker.network.bridge.enable_icc":"false"}`)
-	x.connect("web", "blue", "10.1.0.2", `"com.docker.network.portmap":[{"Proto":6,"Port":80,"HostPort":8080,"HostPortEnd":8080},{"Proto":6,"Port":82,"HostPort":8082,"HostPortEnd":8082},`+
+	x.Network("blue", 1, "")
+	x.Network("red", 2, "")
+	x.Network("inner", 3, `"com.docker.network.internal":true`)
+	x.Network("apart", 4, `"com.docker.network.generic":{"com.docker.network.bridge.enable_icc":"false"}`)
+	x.Connect("web", "blue", "10.1.0.2", `"com.docker.network.portmap":[{"Proto":6,"Port":80,"HostPort":8080,"HostPortEnd":8080},{"Proto":6,"Port":82,"HostPort":8082,"HostPortEnd":8082},`+
 		`{"Proto":17,"Port":53,"HostPort":8053,"HostPortEnd":8053},{"Proto":17,"Port":54,"HostPort":8054,"HostPortEnd":8054}]`)
-	x.connect("client", "blue", "10.1.0.3", "")
-	x.connect("both", "blue", "10.1.0.4", "")
-	x.connect("both", "red", "10.2.0.4", "")
-	x.connect("db", "red", "10.2.0.2", "")
-	x.connect("vault", "inner", "10.3.0.2", "")
-	x.connect("ada", "apart", "10.4.0.2", "")
-	x.connect("bob", "apart", "10.4.0.3", "")
-	x.connect("old", "blue", "10.1.0.9", "")
-	x.network("shop", 6, `"com.docker.network.generic":{"policy":"closed","egress_policy":"none","allow":"api -> store tcp 81"}`)
-	x.connect("api", "shop", "10.6.0.2", `"group":"api"`)
-	x.connect("store", "shop", "10.6.0.3", `"group":"store"`)
-	x.network("lan", 5, `"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}`)
-	x.connect("cam", "lan", "10.5.0.2", `"com.docker.network.portmap":[{"Proto":6,"Port":83,"HostPort":8083,"HostPortEnd":8083}]`)
-	x.network("hall", 7, `"com.docker.network.generic":{"mode":"macvlan","parent":"lan0","host_access":"true"}`)
-	x.connect("tv", "hall", "10.7.0.2", "")
-	x.connect("plain", "red", "10.2.0.7", "")
-	x.sh("plain", "ip -6 addr flush dev eth0")
-	x.containers["plain"].Endpoints[0].IPv6 = netip.Addr{}
-	x.connect("frozen", "blue", "10.1.0.8", "")
-	x.containers["frozen"].State = "paused"
-	x.containers["old"].State = "exited"
-	x.containers["web"].Service = "shop"
-	x.containers["sidecar"] = &engine.Container{ID: hexID("sidecar"), Name: "sidecar", State: "running"}
-	x.containers["agent"] = &engine.Container{ID: hexID("agent"), Name: "agent", State: "running"}
-	x.pids[hexID("sidecar")], x.pids[hexID("agent")] = x.pids[hexID("web")], x.host.Start("sleep", "600").Process.Pid
+	x.Connect("client", "blue", "10.1.0.3", "")
+	x.Connect("both", "blue", "10.1.0.4", "")
+	x.Connect("both", "red", "10.2.0.4", "")
+	x.Connect("db", "red", "10.2.0.2", "")
+	x.Connect("vault", "inner", "10.3.0.2", "")
+	x.Connect("ada", "apart", "10.4.0.2", "")
+	x.Connect("bob", "apart", "10.4.0.3", "")
+	x.Connect("old", "blue", "10.1.0.9", "")
+	x.Network("shop", 6, `"com.docker.network.generic":{"policy":"closed","egress_policy":"none","allow":"api -> store tcp 81"}`)
+	x.Connect("api", "shop", "10.6.0.2", `"group":"api"`)
+	x.Connect("store", "shop", "10.6.0.3", `"group":"store"`)
+	x.Network("lan", 5, `"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}`)
+	x.Connect("cam", "lan", "10.5.0.2", `"com.docker.network.portmap":[{"Proto":6,"Port":83,"HostPort":8083,"HostPortEnd":8083}]`)
+	x.Network("hall", 7, `"com.docker.network.generic":{"mode":"macvlan","parent":"lan0","host_access":"true"}`)
+	x.Connect("tv", "hall", "10.7.0.2", "")
+	x.Connect("plain", "red", "10.2.0.7", "")
+	x.Sh("plain", "ip -6 addr flush dev eth0")
+	x.Containers["plain"].Endpoints[0].IPv6 = netip.Addr{}
+	x.Connect("frozen", "blue", "10.1.0.8", "")
+	x.Containers["frozen"].State = "paused"
+	x.Containers["old"].State = "exited"
+	x.Containers["web"].Service = "shop"
+	x.Containers["sidecar"] = &engine.Container{ID: servetest.HexID("sidecar"), Name: "sidecar", State: "running"}
+	x.Containers["agent"] = &engine.Container{ID: servetest.HexID("agent"), Name: "agent", State: "running"}
+	x.PIDs[servetest.HexID("sidecar")], x.PIDs[servetest.HexID("agent")] = x.PIDs[servetest.HexID("web")], x.Host.Start("sleep", "600").Process.Pid
 	x.listen("web", "0.0.0.0:80")
 	x.listen("outside", "0.0.0.0:80")
 	x.listen("web", "127.0.0.1:81")
@@ -153,7 +154,7 @@ func TestExplain(t *testing.T) {
 	x.last.Cluster.Peers = []cluster.Peer{{Name: "host2", VTEP: netip.MustParseAddr("192.0.2.77"), Unreachable: time.Now()}}
 
 	x.forms()
-	bridge, port := record.BridgeName(hexID("blue")), record.HostEnd(hexID("weblue"))
+	bridge, port := record.BridgeName(servetest.HexID("blue")), record.HostEnd(servetest.HexID("weblue"))
 	for _, c := range append(asked, faults(bridge, port)...) {
 		x.breaks(c.breaks)
 		out, code := x.explain(append(strings.Fields(c.question), "--minimal")...)
@@ -213,7 +214,7 @@ func (x *explained) forms() {
 func (x *explained) devices() {
 	x.t.Helper()
 	for _, filtered := range []string{"1", "0"} {
-		x.sh("host", "sysctl -qw net.bridge.bridge-nf-call-iptables="+filtered)
+		x.Sh("host", "sysctl -qw net.bridge.bridge-nf-call-iptables="+filtered)
 		for _, c := range []struct {
 			proto string
 			port  int
@@ -225,7 +226,7 @@ func (x *explained) devices() {
 			asked := make(chan struct{})
 			var calls sync.WaitGroup
 			calls.Go(func() {
-				x.outside.Do(func() {
+				x.Outside.Do(func() {
 					for {
 						select {
 						case <-asked:
@@ -247,11 +248,11 @@ func (x *explained) devices() {
 			}
 		}
 		const silent = "nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'"
-		x.sh("outside", silent)
+		x.Sh("outside", silent)
 		if out, _ := x.explain("client", "192.0.2.9", "--minimal"); strings.TrimSpace(out) != "no-answer-elsewhere 192.0.2.9" {
 			x.t.Errorf("no answer from the LAN, frames filtered %s: %s", filtered, out)
 		}
-		x.sh("outside", "nft delete table ip own")
+		x.Sh("outside", "nft delete table ip own")
 	}
 }
 
@@ -270,7 +271,7 @@ func (x *explained) pings(bridge string) {
 		}
 		return strings.Join(got, ", "), code
 	}
-	x.sh("host", "ip link add vx0 type vxlan id 5 dstport 4793; ip link set vx0 up; ip neigh add 10.1.0.77 lladdr 02:00:00:00:00:77 dev "+bridge+
+	x.Sh("host", "ip link add vx0 type vxlan id 5 dstport 4793; ip link set vx0 up; ip neigh add 10.1.0.77 lladdr 02:00:00:00:00:77 dev "+bridge+
 		"; bridge fdb add 02:00:00:00:00:77 dev vx0 dst 192.0.2.9")
 	x.last.Cluster.Peers = []cluster.Peer{{Name: "host2", VTEP: netip.MustParseAddr("192.0.2.9"), Tunnel: &cluster.Tunnel{Received: 9, Answered: 8}}}
 	for _, c := range []struct {
@@ -290,15 +291,15 @@ func (x *explained) pings(bridge string) {
 	if !strings.HasPrefix(out, "LAYER ") || strings.Count(out, "\n") != 4 {
 		x.t.Errorf("weft ping:\n%s", out)
 	}
-	x.sh("host", "ip link del vx0; ip neigh del 10.1.0.77 dev "+bridge)
+	x.Sh("host", "ip link del vx0; ip neigh del 10.1.0.77 dev "+bridge)
 }
 
 // lives checks the live mode, which sends no probe, with the dropped packets of a UDP client.
 func (x *explained) lives() {
 	x.t.Helper()
-	x.sh("host", "iptables -I FORWARD -p udp --dport 53 -j DROP")
+	x.Sh("host", "iptables -I FORWARD -p udp --dport 53 -j DROP")
 	var conn net.Conn
-	x.ns["client"].Do(func() {
+	x.NS["client"].Do(func() {
 		var err error
 		if conn, err = net.Dial("udp", "192.0.2.9:53"); err != nil {
 			x.t.Fatal(err)
@@ -323,26 +324,26 @@ func (x *explained) lives() {
 	close(stop)
 	<-ended
 	_ = conn.Close()
-	x.sh("host", "iptables -D FORWARD -p udp --dport 53 -j DROP")
+	x.Sh("host", "iptables -D FORWARD -p udp --dport 53 -j DROP")
 }
 
 // both asks two hosts about a container on the other one. A cable between bridges stands for the tunnel.
 func (x *explained) both(bridge string) {
 	x.t.Helper()
-	x.sh("host", "ip link add tun0 type veth peer name tun1; ip link set tun0 master "+bridge+" up")
-	x.outside.Take("tun1", "tun1")
-	y := &explained{t: x.t, host: x.outside, ns: map[string]*netnstest.NS{"far": netnstest.New(x.t)}, pids: map[string]int{}, containers: map[string]*engine.Container{}}
-	x.ns["far"] = y.ns["far"]
-	x.sh("outside", "ip link add br0 type bridge; ip link set br0 up; ip link set tun1 master br0; ip link add far0 type veth peer name far1; ip link set far0 master br0 up")
-	x.outside.Do(func() { y.ns["far"].Take("far1", "eth0", netip.MustParsePrefix("10.1.0.50/24")) })
-	id := hexID("far")
-	y.containers["far"] = &engine.Container{ID: id, Name: "far", State: "running", Endpoints: []engine.Endpoint{
-		{ID: hexID("farblue"), Network: hexID("blue"), NetworkName: "blue", IPv4: netip.MustParseAddr("10.1.0.50")},
+	x.Sh("host", "ip link add tun0 type veth peer name tun1; ip link set tun0 master "+bridge+" up")
+	x.Outside.Take("tun1", "tun1")
+	y := &explained{World: servetest.NewWorldWithoutPlugin(x.t, x.Outside), t: x.t}
+	y.NS["far"] = netnstest.New(x.t)
+	x.NS["far"] = y.NS["far"]
+	x.Sh("outside", "ip link add br0 type bridge; ip link set br0 up; ip link set tun1 master br0; ip link add far0 type veth peer name far1; ip link set far0 master br0 up")
+	x.Outside.Do(func() { y.NS["far"].Take("far1", "eth0", netip.MustParsePrefix("10.1.0.50/24")) })
+	id := servetest.HexID("far")
+	y.Containers["far"] = &engine.Container{ID: id, Name: "far", State: "running", Endpoints: []engine.Endpoint{
+		{ID: servetest.HexID("farblue"), Network: servetest.HexID("blue"), NetworkName: "blue", IPv4: netip.MustParseAddr("10.1.0.50")},
 	}}
-	y.pids[id] = y.ns["far"].Start("sleep", "600").Process.Pid
+	y.PIDs[id] = y.NS["far"].Start("sleep", "600").Process.Pid
 	y.listen("far", "0.0.0.0:80")
-	y.fakeEngine()
-	there := fmt.Sprintf("nsenter --net=/proc/%d/ns/net env %s=1 DOCKER_HOST=unix://%s %s", x.outside.Start("sleep", "600").Process.Pid, asMain, y.socket, os.Args[0])
+	there := fmt.Sprintf("nsenter --net=/proc/%d/ns/net env %s=1 DOCKER_HOST=unix://%s %s", x.Outside.Start("sleep", "600").Process.Pid, asMain, y.EngineSocket, os.Args[0])
 
 	for _, c := range []broken{
 		{"nothing is wrong", "", "", "client far:80", "reachable"},
@@ -387,14 +388,14 @@ func (x *explained) hostile() {
 // killed checks that the kernel removes the rules of a trace when the command is killed.
 func (x *explained) killed() {
 	x.t.Helper()
-	cmd := exec.Command(os.Args[0], "explain", "client", "192.0.2.9", "--live", "--state", x.dir)
-	cmd.Env = append(os.Environ(), asMain+"=1", "DOCKER_HOST=unix://"+x.socket)
+	cmd := exec.Command(os.Args[0], "explain", "client", "192.0.2.9", "--live", "--state", x.StateDir)
+	cmd.Env = servetest.Env("DOCKER_HOST=unix://" + x.EngineSocket)
 	if err := cmd.Start(); err != nil {
 		x.t.Fatal(err)
 	}
 	await := func(there bool) {
 		x.t.Helper()
-		for end := time.Now().Add(patience); strings.Contains(x.host.Exec("nft", "list", "tables"), "weft-explain") != there; time.Sleep(20 * time.Millisecond) {
+		for end := time.Now().Add(patience); strings.Contains(x.Host.Exec("nft", "list", "tables"), "weft-explain") != there; time.Sleep(20 * time.Millisecond) {
 			if time.Now().After(end) {
 				x.t.Errorf("the table of the trace: there is %v, want %v", !there, there)
 				return
@@ -411,6 +412,6 @@ func (x *explained) killed() {
 func (x *explained) breaks(line string) {
 	x.t.Helper()
 	if where, commands, ok := strings.Cut(line, ": "); ok {
-		x.sh(where, commands)
+		x.Sh(where, commands)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -78,12 +79,10 @@ func ended(t *testing.T, dir string) {
 
 // serveState starts a process with a state in a network namespace, and waits until it serves, or has
 // failed.
-func serveState(t *testing.T, ns *netnstest.NS, dir string, env ...string) (p *process) {
+func serveState(t *testing.T, ns *netnstest.NS, dir string, env ...string) (p *servetest.Plugin) {
 	t.Helper()
-	cmd := exec.Command(os.Args[0], "serve", "--socket", dir+"/p.sock", "--state", dir)
-	cmd.Env = append(append(os.Environ(), asMain+"=1"), env...)
-	ns.Do(func() { p = startCmd(t, dir, cmd) })
-	p.call(t, "NetworkDriver.Leave", leaveNothing)
+	p = servetest.StartIn(t, ns, dir, env...)
+	p.Call(t, "NetworkDriver.Leave", leaveNothing)
 	return p
 }
 
@@ -97,10 +96,10 @@ func TestAdopt(t *testing.T) {
 	ns, dir := netnstest.New(t), formerGlobal(t, thisBoot(t))
 	for range 2 { // the second start finds the links of the first
 		p := serveState(t, ns, dir, "SCOPE=global")
-		if d := p.status(t); d.Phase != "serving" || d.Instance != "local" || len(d.Networks) != 1 || len(d.Endpoints) != 1 {
+		if d := p.Status(t); d.Phase != "serving" || d.Instance != "local" || len(d.Networks) != 1 || len(d.Endpoints) != 1 {
 			t.Errorf("in the same boot: %s %s, instance %s, %d networks, %d endpoints", d.Phase, d.Error, d.Instance, len(d.Networks), len(d.Endpoints))
 		}
-		p.stop(t)
+		p.Stop(t)
 	}
 	if links := ns.Exec("ip", "-o", "link"); !strings.Contains(links, " wfxf00df00df00d") {
 		t.Errorf("its network is not in the kernel: %s", links)
@@ -108,31 +107,31 @@ func TestAdopt(t *testing.T) {
 
 	p := serveState(t, ns, dir, "SCOPE=global")
 	beside := serveState(t, ns, t.TempDir())
-	beside.says(t, "recovery failed") // the status has it by then
-	if d := beside.status(t); !strings.Contains(d.Error, "instance local runs already") {
+	beside.AwaitLog(t, "recovery failed") // the status has it by then
+	if d := beside.Status(t); !strings.Contains(d.Error, "instance local runs already") {
 		t.Errorf("a new plugin beside it: %s %s", d.Phase, d.Error)
 	}
-	beside.stop(t)
+	beside.Stop(t)
 	beside = serveState(t, ns, t.TempDir(), "INSTANCE=lab")
-	beside.must(t, "NetworkDriver.CreateNetwork", bridgeNetwork)
-	beside.stop(t)
-	p.stop(t)
+	beside.Must(t, "NetworkDriver.CreateNetwork", bridgeNetwork)
+	beside.Stop(t)
+	p.Stop(t)
 
 	ended(t, dir)
 	ns = netnstest.New(t)
 	beside = serveState(t, ns, t.TempDir())
-	beside.must(t, "NetworkDriver.CreateNetwork", bridgeNetwork)
+	beside.Must(t, "NetworkDriver.CreateNetwork", bridgeNetwork)
 	for range 2 {
 		p = serveState(t, ns, dir, "SCOPE=global")
-		if d := p.status(t); d.Phase != "serving" || d.Instance != "global" || len(d.Networks) != 1 || len(d.Endpoints) != 0 {
+		if d := p.Status(t); d.Phase != "serving" || d.Instance != "global" || len(d.Networks) != 1 || len(d.Endpoints) != 0 {
 			t.Errorf("after a reboot: %s %s, instance %s, %d networks, %d endpoints", d.Phase, d.Error, d.Instance, len(d.Networks), len(d.Endpoints))
 		}
-		p.stop(t)
+		p.Stop(t)
 	}
-	if d := beside.status(t); len(d.Networks) != 1 || d.Drift.Repairs != 0 {
+	if d := beside.Status(t); len(d.Networks) != 1 || d.Drift.Repairs != 0 {
 		t.Errorf("the plugin beside it: %d networks, repaired %v", len(d.Networks), d.Drift.Repaired)
 	}
-	beside.stop(t)
+	beside.Stop(t)
 }
 
 // TestAdoptNothing: the state has no objects in the kernel, because the host rebooted during the upgrade or the state
@@ -141,17 +140,17 @@ func TestAdoptNothing(t *testing.T) {
 	t.Parallel()
 	ns := netnstest.New(t)
 	beside := serveState(t, ns, t.TempDir())
-	beside.must(t, "NetworkDriver.CreateNetwork", bridgeNetwork)
+	beside.Must(t, "NetworkDriver.CreateNetwork", bridgeNetwork)
 	idle := formerGlobal(t, thisBoot(t))
 	deleteRecord(t, idle, "network/"+netID)
 	for name, dir := range map[string]string{"restarted": formerGlobal(t, earlierBoot), "idle": idle} {
 		p := serveState(t, ns, dir, "SCOPE=global")
-		if d := p.status(t); d.Phase != "serving" || d.Instance != "global" {
+		if d := p.Status(t); d.Phase != "serving" || d.Instance != "global" {
 			t.Errorf("%s: %s %s, instance %s", name, d.Phase, d.Error, d.Instance)
 		}
-		p.stop(t)
+		p.Stop(t)
 	}
-	beside.stop(t)
+	beside.Stop(t)
 }
 
 // TestAdoptPaths: an unmanaged plugin with the state of an earlier release keeps its socket, and so its name. All other
@@ -172,8 +171,8 @@ func TestAdoptPaths(t *testing.T) {
 		"another's": {func(lib string) {
 			dir := t.TempDir()
 			p := serveState(t, netnstest.New(t), dir)
-			p.must(t, "NetworkDriver.CreateNetwork", bridgeNetwork)
-			p.stop(t)
+			p.Must(t, "NetworkDriver.CreateNetwork", bridgeNetwork)
+			p.Stop(t)
 			deleteRecord(t, dir, instanceKey) // as if an earlier release had written it
 			move(t, dir, lib+"/weft")
 		}, "weft-global.sock"},
@@ -196,11 +195,11 @@ func TestAdoptPaths(t *testing.T) {
 					mount --bind "$1/plugins" /run/docker/plugins
 					mount --bind "$1/lib" /var/lib
 					exec "$0" serve --scope global`, os.Args[0], dir)
-				cmd.Env = append(os.Environ(), asMain+"=1")
-				var p *process
-				ns.Do(func() { p = startCmd(t, dir, cmd) })
-				p.must(t, "NetworkDriver.Leave", leaveNothing)
-				p.stop(t)
+				cmd.Env = servetest.Env()
+				var p *servetest.Plugin
+				ns.Do(func() { p = servetest.StartCommand(t, dir, cmd) })
+				p.Must(t, "NetworkDriver.Leave", leaveNothing)
+				p.Stop(t)
 			}
 		})
 	}

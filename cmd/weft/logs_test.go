@@ -7,23 +7,26 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestLogs: under an engine, the plugin's log has no timestamps and no escaped quotes, and `weft logs` shows it with
 // timestamps. With -f, the command continues after the plugin restarts.
 func TestLogs(t *testing.T) {
 	dir := t.TempDir()
-	p := start(t, dir, "LOG_FORMAT=plain")
+	p := servetest.Start(t, dir, "LOG_FORMAT=plain")
 	ask := func(words ...string) (string, int) {
 		var out bytes.Buffer
 		code := run(t.Context(), append([]string{"logs", "--state", dir}, words...), program{out: &out, err: &out, env: func(string) string { return "" }})
 		return out.String(), code
 	}
-	_, answer := p.call(t, "NetworkDriver.Join", `{"NetworkID":"`+strings.Repeat("ab", 32)+`","EndpointID":"`+strings.Repeat("cd", 32)+`"}`)
+	_, answer := p.Call(t, "NetworkDriver.Join", `{"NetworkID":"`+strings.Repeat("ab", 32)+`","EndpointID":"`+strings.Repeat("cd", 32)+`"}`)
 	reason, _ := answer["Err"].(string)
 	want := "warning: call failed: " + reason + " ("
-	p.says(t, want)
-	if said := p.said(); !strings.Contains(said, "\n"+want) || strings.ContainsAny(said, `"\`) || strings.Contains(said, "time=") {
+	p.AwaitLog(t, want)
+	if said := p.Log(); !strings.Contains(said, "\n"+want) || strings.ContainsAny(said, `"\`) || strings.Contains(said, "time=") {
 		t.Errorf("the log has a time or quotes, or no line %s:\n%s", want, said)
 	}
 	if out, code := ask(); code != 0 || !strings.Contains(out, " "+want) || reason == "" {
@@ -42,10 +45,10 @@ func TestLogs(t *testing.T) {
 	go func() {
 		ended <- run(ctx, []string{"logs", "-f", "-n", "1", "--state", dir}, program{out: &out, err: &out, env: func(string) string { return "" }})
 	}()
-	until(t, "the last line of the first process is shown", func() bool { return out.String() != "" })
+	waittest.Until(t, "the last line of the first process is shown", func() bool { return out.String() != "" })
 	_ = p.Process.Kill()
-	<-p.ended
-	start(t, dir, "LOG_FORMAT=plain")
+	<-p.Ended
+	servetest.Start(t, dir, "LOG_FORMAT=plain")
 	for end := time.Now().Add(patience); !strings.Contains(out.String(), " info: listening ("); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("nothing of the new process:\n%s", out.String())

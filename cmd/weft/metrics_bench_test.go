@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 )
 
 // BenchmarkScrape measures a scrape of a plugin with 1,000 endpoints; the limits are 50 ms and 1.5 MB
@@ -19,12 +20,12 @@ import (
 func BenchmarkScrape(b *testing.B) {
 	ns := netnstest.Enter(b)
 	ns.Exec("ip", "link", "set", "lo", "up")
-	p := serveIn(b, "--metrics", ":9793", "--log-level", "error")
-	p.must(b, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{},"IPv4Data":[{"Pool":"10.99.0.0/16","Gateway":"10.99.0.1/16"}]}`)
-	pool := fmt.Sprint(p.must(b, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.99.0.0/16"}`)["PoolID"])
+	p := servetest.StartHere(b, "--metrics", ":9793", "--log-level", "error")
+	p.Must(b, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{},"IPv4Data":[{"Pool":"10.99.0.0/16","Gateway":"10.99.0.1/16"}]}`)
+	pool := fmt.Sprint(p.Must(b, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.99.0.0/16"}`)["PoolID"])
 	for i := range 1000 {
-		addr := p.must(b, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Options":{"com.docker.network.endpoint.name":"shop-web-%d"}}`, pool, i))["Address"]
-		p.must(b, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`,
+		addr := p.Must(b, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Options":{"com.docker.network.endpoint.name":"shop-web-%d"}}`, pool, i))["Address"]
+		p.Must(b, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`,
 			netID, fmt.Sprintf("%012x", i)+strings.Repeat("e", 52), addr))
 	}
 	var last float64

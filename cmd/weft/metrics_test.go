@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 )
 
 const contrib = "../../contrib/prometheus/"
@@ -22,11 +23,11 @@ func TestPrometheus(t *testing.T) {
 	t.Parallel()
 	ns := netnstest.Enter(t)
 	ns.Exec("sh", "-ec", "ip link set lo up; ip link add lan0 type veth peer name lan1; ip link set lan0 up; ip link set lan1 up; ip addr add 10.8.0.1/24 dev lan0")
-	p := serveIn(t, "--metrics", ":9793")
-	p.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{},"IPv4Data":[{"Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}]}`)
-	p.must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
-	p.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"lan","Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},"IPv4Data":[{"Pool":"10.8.0.0/24","Gateway":"10.8.0.2/24"}]}`)
-	if status, _ := p.call(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"none"}`); status == 200 {
+	p := servetest.StartHere(t, "--metrics", ":9793")
+	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{},"IPv4Data":[{"Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}]}`)
+	p.Must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
+	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"lan","Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},"IPv4Data":[{"Pool":"10.8.0.0/24","Gateway":"10.8.0.2/24"}]}`)
+	if status, _ := p.Call(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"none"}`); status == 200 {
 		t.Error("an endpoint without a network")
 	}
 	dir := prometheus(t, ns)
@@ -75,7 +76,7 @@ func TestPrometheus(t *testing.T) {
 			}
 		}
 	}
-	p.stop(t)
+	p.Stop(t)
 }
 
 // prometheus starts Prometheus in ns with shortened intervals, and returns its directory.
@@ -147,20 +148,20 @@ func TestMetricsPortTaken(t *testing.T) {
 	t.Parallel()
 	ns := netnstest.Enter(t)
 	ns.Exec("ip", "link", "set", "lo", "up")
-	first := serveIn(t, "--metrics", ":9793")
-	first.must(t, "NetworkDriver.Leave", leaveNothing)
-	second := serveIn(t, "--instance", "lab", "--metrics", ":9793")
-	second.must(t, "NetworkDriver.Leave", leaveNothing)
+	first := servetest.StartHere(t, "--metrics", ":9793")
+	first.Must(t, "NetworkDriver.Leave", leaveNothing)
+	second := servetest.StartHere(t, "--instance", "lab", "--metrics", ":9793")
+	second.Must(t, "NetworkDriver.Leave", leaveNothing)
 	const line = "127.0.0.1:9793: another program uses this port"
-	for end := time.Now().Add(patience); second.status(t).Unserved == ""; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(patience); second.Status(t).Unserved == ""; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("status does not say that there are no metrics")
 		}
 	}
-	if h := second.status(t); !strings.Contains(h.Unserved, line) || len(h.Failing) > 0 || statusError(h) != nil {
+	if h := second.Status(t); !strings.Contains(h.Unserved, line) || len(h.Failing) > 0 || statusError(h) != nil {
 		t.Errorf("status: %s, %v, %v", h.Unserved, h.Failing, statusError(h))
 	}
-	first.stop(t)
+	first.Stop(t)
 	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
 		if out, err := ns.Output("busybox", "wget", "-q", "-O", "-", "http://localhost:9793/metrics"); err == nil && strings.Contains(out, `instance_name="lab"`) {
 			break
@@ -168,8 +169,8 @@ func TestMetricsPortTaken(t *testing.T) {
 			t.Fatalf("no metrics when the port is free: %v", err)
 		}
 	}
-	second.stop(t)
-	if n := strings.Count(second.said(), line); n != 1 {
+	second.Stop(t)
+	if n := strings.Count(second.Log(), line); n != 1 {
 		t.Errorf("it was logged %d times", n)
 	}
 }

@@ -2,13 +2,12 @@ package main
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 )
 
 // TestForgetNetwork: the engine removed a network while the plugin was down. The error about its
@@ -16,24 +15,23 @@ import (
 func TestForgetNetwork(t *testing.T) {
 	t.Parallel()
 	netnstest.Enter(t)
-	p := serveIn(t)
+	p := servetest.StartHere(t)
 	const id = "1a2b3c4d5e6f1a2b3c4d5e6f1a2b3c4d5e6f1a2b3c4d5e6f1a2b3c4d5e6f1a2b"
 	pool := `{"AddressSpace":"weft-local","Pool":"10.7.0.0/24"}`
 	network := func(id string) string {
 		return fmt.Sprintf(`{"NetworkID":%q,"Options":{},"IPv4Data":[{"Pool":"10.7.0.0/24","Gateway":"10.7.0.1/24"}]}`, id)
 	}
-	p.must(t, "IpamDriver.RequestPool", pool)
-	p.must(t, "NetworkDriver.CreateNetwork", network(id))
-	p.stop(t)
-	cmd := exec.Command(os.Args[0], "serve", "--socket", p.dir+"/p.sock", "--state", p.dir)
-	cmd.Env = append(os.Environ(), asMain+"=1")
-	p = startCmd(t, p.dir, cmd)
-	status, m := p.call(t, "IpamDriver.RequestPool", pool)
+	p.Must(t, "IpamDriver.RequestPool", pool)
+	p.Must(t, "NetworkDriver.CreateNetwork", network(id))
+	p.Stop(t)
+	cmd := servetest.ServeCommand(p.StateDir)
+	p = servetest.StartCommand(t, p.StateDir, cmd)
+	status, m := p.Call(t, "IpamDriver.RequestPool", pool)
 	command := "weft network forget " + id[:12]
 	if text := fmt.Sprint(m["Err"]); status != 500 || !strings.Contains(text, command) {
 		t.Fatalf("%d %v, want it to name %q", status, m, command)
 	}
-	socket := filepath.Join(p.dir, adminSocket)
+	socket := filepath.Join(p.StateDir, adminSocket)
 	for what, want := range map[string]string{"nothing-like-it": "weft status networks"} {
 		if code, _, errs := weft(t, t.TempDir(), "network", "forget", what, "--socket", socket); code != 1 || !strings.Contains(errs, want) {
 			t.Errorf("forget %s: exit %d, %s", what, code, errs)
@@ -42,12 +40,12 @@ func TestForgetNetwork(t *testing.T) {
 	if code, out, errs := weft(t, t.TempDir(), "network", "forget", id[:12], "--socket", socket); code != 0 || !strings.Contains(out, id[:12]) {
 		t.Fatalf("exit %d, %s%s", code, out, errs)
 	}
-	p.must(t, "IpamDriver.RequestPool", pool)
-	p.must(t, "NetworkDriver.CreateNetwork", network(strings.Repeat("5", 64)))
+	p.Must(t, "IpamDriver.RequestPool", pool)
+	p.Must(t, "NetworkDriver.CreateNetwork", network(strings.Repeat("5", 64)))
 	if code, out, errs := weft(t, t.TempDir(), "network", "forget", "unclaimed", "--socket", socket); code != 0 || !strings.Contains(out, "nothing is unclaimed") {
 		t.Errorf("exit %d, %s%s", code, out, errs)
 	}
-	p.stop(t)
+	p.Stop(t)
 }
 
 // TestForgetOneOfTwo: two networks on a LAN have the same subnet, and one is forgotten. The other's
@@ -56,29 +54,29 @@ func TestForgetOneOfTwo(t *testing.T) {
 	t.Parallel()
 	ns := netnstest.Enter(t)
 	ns.Exec("sh", "-ec", "ip link add lan0 type bridge; ip link set lan0 up")
-	p := serveIn(t)
+	p := servetest.StartHere(t)
 	const mine, others = "aa", "bb" // weft assigns addresses for the first, another driver for the second
-	p.must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.7.0.0/24"}`)
-	p.must(t, "IpamDriver.RequestAddress", `{"PoolID":"weft-local,10.7.0.0/24","Address":"10.7.0.9"}`)
+	p.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.7.0.0/24"}`)
+	p.Must(t, "IpamDriver.RequestAddress", `{"PoolID":"weft-local,10.7.0.0/24","Address":"10.7.0.9"}`)
 	for n, digits := range []string{mine, others} {
-		p.must(t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
+		p.Must(t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
 			`"IPv4Data":[{"Pool":"10.7.0.0/24","Gateway":"10.7.0.%d/24"}]}`, strings.Repeat(digits, 32), n+1))
 	}
 	forget := func(digits, want string) {
 		t.Helper()
-		if code, out, errs := weft(t, t.TempDir(), "network", "forget", digits, "--socket", filepath.Join(p.dir, adminSocket)); code != 0 || !strings.Contains(out, want) {
+		if code, out, errs := weft(t, t.TempDir(), "network", "forget", digits, "--socket", filepath.Join(p.StateDir, adminSocket)); code != 0 || !strings.Contains(out, want) {
 			t.Errorf("forget %s: exit %d, %s%s; want %q", digits, code, out, errs, want)
 		}
 	}
 	forget(others, "addresses of 10.7.0.0/24 stay taken, because another network has that subnet")
-	if d := p.status(t); len(d.Pools) != 1 || d.Pools[0].Used != 1 {
+	if d := p.Status(t); len(d.Pools) != 1 || d.Pools[0].Used != 1 {
 		t.Errorf("pools %+v, want the one of the network that is left", d.Pools)
 	}
 	forget(mine, "is forgotten")
-	if d := p.status(t); len(d.Pools) != 0 {
+	if d := p.Status(t); len(d.Pools) != 0 {
 		t.Errorf("left %+v", d.Pools)
 	}
-	p.stop(t)
+	p.Stop(t)
 }
 
 // TestUninstall removes everything that a deleted plugin left, and nothing while one is running.
@@ -90,11 +88,11 @@ func TestUninstall(t *testing.T) {
 		return ns.Exec("sh", "-c", "ip -o link | cut -d: -f2; nft list tables | grep weft; iptables-nft -S FORWARD; true")
 	}
 	before := left()
-	p := serveIn(t)
-	p.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n1","Options":{},"IPv4Data":[{"Pool":"10.7.0.0/24","Gateway":"10.7.0.1/24"}]}`)
-	p.must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"n1","EndpointID":"e1","Interface":{"Address":"10.7.0.2/24"}}`)
-	other := serveIn(t, "--instance", "lab")
-	other.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n2","Options":{},"IPv4Data":[{"Pool":"10.8.0.0/24","Gateway":"10.8.0.1/24"}]}`)
+	p := servetest.StartHere(t)
+	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n1","Options":{},"IPv4Data":[{"Pool":"10.7.0.0/24","Gateway":"10.7.0.1/24"}]}`)
+	p.Must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"n1","EndpointID":"e1","Interface":{"Address":"10.7.0.2/24"}}`)
+	other := servetest.StartHere(t, "--instance", "lab")
+	other.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n2","Options":{},"IPv4Data":[{"Pool":"10.8.0.0/24","Gateway":"10.8.0.1/24"}]}`)
 	running := left()
 	if code, _, errs := weft(t, t.TempDir(), "uninstall"); code != 1 || !strings.Contains(errs, "docker plugin disable and docker plugin rm") || strings.Contains(errs, "INSTANCE") {
 		t.Errorf("beside its plugin: exit %d, %s", code, errs)
@@ -103,7 +101,7 @@ func TestUninstall(t *testing.T) {
 		t.Error("it removed something all the same")
 	}
 	_ = p.Process.Kill()
-	<-p.ended
+	<-p.Ended
 	if code, out, errs := weft(t, t.TempDir(), "uninstall"); code != 0 || !strings.Contains(out, "removed: link add wfb") || !strings.Contains(out, "nothing of instance local is left") ||
 		!strings.Contains(out, "removed: nft table inet weft\n") || !strings.Contains(out, "removed: iptables-nft FORWARD ") {
 		t.Errorf("exit %d, %s%s", code, out, errs)
@@ -118,7 +116,7 @@ func TestUninstall(t *testing.T) {
 		t.Errorf("the other instance was touched, or this one was not removed:\n%s", got)
 	}
 	_ = other.Process.Kill()
-	<-other.ended
+	<-other.Ended
 	for _, want := range []string{"removed: nft table inet weft_lab\n", "there is nothing of instance lab on this host\n"} {
 		if code, out, errs := weft(t, t.TempDir(), "uninstall", "--instance", "lab"); code != 0 || !strings.Contains(out, want) || strings.HasPrefix(want, "there") && out != want {
 			t.Errorf("exit %d, %s%s; want %q", code, out, errs, want)

@@ -3,8 +3,6 @@ package main
 import (
 	"bytes"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -20,19 +19,17 @@ import (
 func TestServeLaterRecords(t *testing.T) {
 	t.Parallel()
 	ns, dir := netnstest.New(t), t.TempDir()
-	serve := func() (p *process) {
-		cmd := exec.Command(os.Args[0], "serve", "--socket", dir+"/p.sock", "--state", dir)
-		cmd.Env = append(os.Environ(), asMain+"=1")
-		ns.Do(func() { p = startCmd(t, dir, cmd) })
+	serve := func() (p *servetest.Plugin) {
+		p = servetest.StartIn(t, ns, dir)
 		return p
 	}
 	p := serve()
-	pool := p.must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.99.0.0/24"}`)
-	p.must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"10.99.0.2"}`, pool["PoolID"]))
-	p.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},`+
+	pool := p.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.99.0.0/24"}`)
+	p.Must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"10.99.0.2"}`, pool["PoolID"]))
+	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},`+
 		`"IPv4Data":[{"AddressSpace":"l","Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}],"IPv6Data":[]}`)
-	p.must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
-	p.stop(t)
+	p.Must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
+	p.Stop(t)
 
 	kernel := func() string { return ns.Exec("ip", "-o", "address") + ns.Exec("nft", "list", "ruleset") }
 	// A normal start writes these records first; this one must not write them.
@@ -52,11 +49,11 @@ func TestServeLaterRecords(t *testing.T) {
 			later.Value = append(bytes.TrimSuffix(bytes.Clone(r.Value), []byte("}")), `,"Later":1}`...)
 			want := recordsOf(t, file, later)
 			p := serve()
-			status, m := p.call(t, "NetworkDriver.Leave", leaveNothing)
+			status, m := p.Call(t, "NetworkDriver.Leave", leaveNothing)
 			if text := fmt.Sprint(m["Err"]); status != 500 || !strings.Contains(text, r.Key) || !strings.Contains(text, "use the release that wrote it") {
 				t.Errorf("%s: %d %s", r.Key, status, text)
 			}
-			p.stop(t)
+			p.Stop(t)
 			if diff := cmp.Diff(want, recordsOf(t, file)); diff != "" {
 				t.Errorf("%s: records were changed:\n%s", r.Key, diff)
 			}
@@ -70,8 +67,8 @@ func TestServeLaterRecords(t *testing.T) {
 		t.Errorf("%d records were tried, want a pool, an address, a network and an endpoint", tried)
 	}
 	p = serve()
-	p.must(t, "NetworkDriver.EndpointOperInfo", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`"}`)
-	p.stop(t)
+	p.Must(t, "NetworkDriver.EndpointOperInfo", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`"}`)
+	p.Stop(t)
 }
 
 func forget(t *testing.T, file string, keys ...string) {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/releasetest"
+	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestCopy: a plugin backs up its records to the kernel when it stops, and one with an empty state restores them. A
@@ -18,35 +20,33 @@ import (
 func TestCopy(t *testing.T) {
 	t.Parallel()
 	ns := netnstest.New(t)
-	serve := func(dir string) (p *process) {
-		cmd := exec.Command(os.Args[0], "serve", "--socket", dir+"/p.sock", "--state", dir)
-		cmd.Env = append(os.Environ(), asMain+"=1")
-		ns.Do(func() { p = startCmd(t, dir, cmd) })
+	serve := func(dir string) (p *servetest.Plugin) {
+		p = servetest.StartIn(t, ns, dir)
 		return p
 	}
 	left := func() bool { return strings.Contains(ns.Exec("nft", "list", "tables"), "weft.records") }
 	first := t.TempDir()
 	p := serve(first)
-	p.must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.99.0.0/24"}`)
-	p.stop(t)
+	p.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.99.0.0/24"}`)
+	p.Stop(t)
 	if left() {
 		t.Error("records without a network are in the kernel")
 	}
 	p = serve(first)
-	p.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{},"IPv4Data":[{"Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}]}`)
-	p.must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
-	p.stop(t)
+	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{},"IPv4Data":[{"Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}]}`)
+	p.Must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
+	p.Stop(t)
 	if !left() {
 		t.Fatal("no records are in the kernel")
 	}
 
 	second := t.TempDir()
 	p = serve(second)
-	p.must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x"}`, netID, epID))
+	p.Must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x"}`, netID, epID))
 	if left() {
 		t.Error("the records are still in the kernel, where they grow old")
 	}
-	p.stop(t)
+	p.Stop(t)
 	// The backup omits the four prefixes that are named here.
 	known := append([]string{"host/wireguard", "host/ipsec", "host/boot", "history/"}, backupPrefixes...)
 	now := map[string]string{}
@@ -66,15 +66,15 @@ func TestCopy(t *testing.T) {
 	}
 
 	p = serve(first) // an outdated state, but not an empty one
-	p.must(t, "NetworkDriver.DeleteNetwork", `{"NetworkID":"`+netID+`"}`)
-	p.stop(t)
+	p.Must(t, "NetworkDriver.DeleteNetwork", `{"NetworkID":"`+netID+`"}`)
+	p.Stop(t)
 	if left() {
 		t.Error("records without a network are in the kernel")
 	}
 
 	p = serve(second)
-	p.must(t, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, epID))
-	p.stop(t)
+	p.Must(t, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, epID))
+	p.Stop(t)
 	var out string
 	ns.Do(func() { _, out, _ = weft(t, t.TempDir(), "uninstall") })
 	if !strings.Contains(out, "records of the stopped plugin") || left() {
@@ -86,26 +86,26 @@ func TestCopy(t *testing.T) {
 func TestCopyOutdated(t *testing.T) {
 	t.Parallel()
 	ns, dir := netnstest.New(t), t.TempDir()
-	serve := func(program, dir string) (p *process) {
+	serve := func(program, dir string) (p *servetest.Plugin) {
 		cmd := exec.Command(program, "serve", "--socket", dir+"/p.sock", "--state", dir)
-		cmd.Env = append(os.Environ(), asMain+"=1")
-		ns.Do(func() { p = startCmd(t, dir, cmd) })
+		cmd.Env = servetest.Env()
+		ns.Do(func() { p = servetest.StartCommand(t, dir, cmd) })
 		return p
 	}
 	p := serve(os.Args[0], dir)
-	p.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{},"IPv4Data":[{"Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}]}`)
-	p.stop(t)
-	p = serve(releasetest.Build(t, released), dir)
-	p.must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
-	p.stop(t)
+	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{},"IPv4Data":[{"Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}]}`)
+	p.Stop(t)
+	p = serve(releasetest.Build(t, servetest.PreviousRelease), dir)
+	p.Must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
+	p.Stop(t)
 	next := t.TempDir()
 	p = serve(os.Args[0], next)
-	p.says(t, "lack some of its bridges and containers")
-	until(t, "the plugin serves", func() bool { return p.status(t).Phase == "serving" })
-	if s := p.status(t); len(s.Networks) > 0 || len(s.Unclaimed) == 0 {
+	p.AwaitLog(t, "lack some of its bridges and containers")
+	waittest.Until(t, "the plugin serves", func() bool { return p.Status(t).Phase == "serving" })
+	if s := p.Status(t); len(s.Networks) > 0 || len(s.Unclaimed) == 0 {
 		t.Errorf("%d networks, unclaimed %q", len(s.Networks), s.Unclaimed)
 	}
-	p.stop(t)
+	p.Stop(t)
 	id := func(dir string) string {
 		for _, r := range recordsOf(t, filepath.Join(dir, "weft.db")) {
 			if r.Key == "host/id" {

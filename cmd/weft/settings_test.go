@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store/etcdtest"
 )
 
@@ -131,12 +131,12 @@ func TestGossipPortDefault(t *testing.T) {
 func TestSettingsObeyed(t *testing.T) {
 	t.Parallel()
 	one, two := netnstest.New(t), netnstest.New(t)
-	begin := func(ns *netnstest.NS, env ...string) *process {
+	begin := func(ns *netnstest.NS, env ...string) *servetest.Plugin {
 		dir := t.TempDir()
-		cmd := exec.Command(os.Args[0], "serve", "--socket", dir+"/p.sock", "--state", dir)
-		cmd.Env = append(append(os.Environ(), asMain+"=1", "GOSSIP_PORT=7999", "UNDERLAY=lan0"), env...)
-		var p *process
-		ns.Do(func() { p = startCmd(t, dir, cmd) })
+		cmd := servetest.ServeCommand(dir)
+		cmd.Env = append(servetest.Env("GOSSIP_PORT=7999", "UNDERLAY=lan0"), env...)
+		var p *servetest.Plugin
+		ns.Do(func() { p = servetest.StartCommand(t, dir, cmd) })
 		return p
 	}
 	one.Exec("sh", "-ec", fmt.Sprintf("ip link set lo up; ip link add lan0 type veth peer name lan0 netns /proc/%d/fd/%d", os.Getpid(), two.Fd()))
@@ -146,29 +146,29 @@ func TestSettingsObeyed(t *testing.T) {
 	a := begin(one, "PEERS=192.0.2.2", "POOLS=10.77.0.0/16:26", "INSTANCE=lab", "FORWARD_GUARD=off", "SECRET=pass")
 	b := begin(two, "PEERS=192.0.2.1", "SECRET=pass")
 	swarm := begin(two, "SCOPE=global")
-	if got := swarm.must(t, "NetworkDriver.GetCapabilities", "")["Scope"]; got != "global" {
+	if got := swarm.Must(t, "NetworkDriver.GetCapabilities", "")["Scope"]; got != "global" {
 		t.Errorf("SCOPE=global: scope %v", got)
 	}
-	pool := fmt.Sprint(a.must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local"}`)["Pool"])
+	pool := fmt.Sprint(a.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local"}`)["Pool"])
 	if !regexp.MustCompile(`^10\.77\.\d+\.\d+/26$`).MatchString(pool) {
 		t.Errorf("POOLS=10.77.0.0/16:26: %s", pool)
 	}
-	for p, guard := range map[*process]string{a: "[]", b: "[ipv4]"} {
-		p.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},"IPv4Data":[{"Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}]}`)
-		p.must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
-		if got := fmt.Sprint(p.status(t).Guard); got != guard {
-			t.Errorf("instance %s: guard %s, want %s", p.status(t).Instance, got, guard)
+	for p, guard := range map[*servetest.Plugin]string{a: "[]", b: "[ipv4]"} {
+		p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},"IPv4Data":[{"Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}]}`)
+		p.Must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
+		if got := fmt.Sprint(p.Status(t).Guard); got != guard {
+			t.Errorf("instance %s: guard %s, want %s", p.Status(t).Instance, got, guard)
 		}
 	}
-	if got := a.status(t).Instance; got != "lab" {
+	if got := a.Status(t).Instance; got != "lab" {
 		t.Errorf("INSTANCE=lab: %s", got)
 	}
-	for p, what := range map[*process]string{a: "one", b: "two"} {
+	for p, what := range map[*servetest.Plugin]string{a: "one", b: "two"} {
 		for end := time.Now().Add(10 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-			if peers := p.status(t).Cluster.Peers; len(peers) == 1 && peers[0].Unreachable.IsZero() {
+			if peers := p.Status(t).Cluster.Peers; len(peers) == 1 && peers[0].Unreachable.IsZero() {
 				break
 			} else if time.Now().After(end) {
-				t.Fatalf("host %s hears %+v, %+v at GOSSIP_PORT=7999", what, peers, p.status(t).Cluster.Troubles)
+				t.Fatalf("host %s hears %+v, %+v at GOSSIP_PORT=7999", what, peers, p.Status(t).Cluster.Troubles)
 			}
 		}
 	}
@@ -177,8 +177,8 @@ func TestSettingsObeyed(t *testing.T) {
 			t.Errorf("ss %s: %s", args, out)
 		}
 	}
-	for _, p := range []*process{a, b, swarm} {
-		p.stop(t)
+	for _, p := range []*servetest.Plugin{a, b, swarm} {
+		p.Stop(t)
 	}
 }
 
@@ -195,16 +195,15 @@ func TestStoreSettings(t *testing.T) {
 	ask := func(env map[string]string) (int, string) {
 		ns, dir := netnstest.New(t), t.TempDir()
 		ns.Exec("ip", "link", "set", "lo", "up")
-		pipe(t, ns, host, host)
-		cmd := exec.Command(os.Args[0], "serve", "--socket", dir+"/p.sock", "--state", dir)
-		cmd.Env = append(os.Environ(), asMain+"=1")
+		servetest.Forward(t, ns, host, host)
+		cmd := servetest.ServeCommand(dir)
 		for name, value := range env {
 			cmd.Env = append(cmd.Env, name+"="+value)
 		}
-		var p *process
-		ns.Do(func() { p = startCmd(t, dir, cmd) })
-		status, m := p.call(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.44.0.0/22","Options":{"space":"blue"}}`)
-		p.stop(t)
+		var p *servetest.Plugin
+		ns.Do(func() { p = servetest.StartCommand(t, dir, cmd) })
+		status, m := p.Call(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.44.0.0/22","Options":{"space":"blue"}}`)
+		p.Stop(t)
 		return status, fmt.Sprint(m["PoolID"], m["Err"])
 	}
 	if status, said := ask(good); status != 200 || !strings.HasPrefix(said, "space=blue,10.44.0.0/22") {

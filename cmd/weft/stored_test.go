@@ -10,7 +10,6 @@ import (
 	"io"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -24,6 +23,7 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/overview"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/report"
 	"github.com/weftnet/weft/ipam/stock"
@@ -31,7 +31,7 @@ import (
 
 // storedHost is a host with the state that a release left on disk while its containers ran.
 type storedHost struct {
-	*process
+	*servetest.Plugin
 	name string
 	dir  string
 	ns   *netnstest.NS
@@ -191,9 +191,7 @@ func (h *storedHost) connect(t *testing.T) {
 
 func (h *storedHost) start(t *testing.T) {
 	t.Helper()
-	cmd := exec.Command(os.Args[0], "serve", "--socket", h.dir+"/p.sock", "--state", h.dir)
-	cmd.Env = append(os.Environ(), append(h.env, asMain+"=1", "HISTORY=1000000h")...)
-	h.ns.Do(func() { h.process = startCmd(t, h.dir, cmd) })
+	h.Plugin = servetest.StartIn(t, h.ns, h.dir, append(h.env, "HISTORY=1000000h")...)
 }
 
 // TestStored opens the state that released versions wrote, as an upgrade does with running containers and as a
@@ -264,7 +262,7 @@ func (h *storedHost) check(t *testing.T, reboot bool) {
 	t.Helper()
 	diff := ""
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		now := h.status(t)
+		now := h.Status(t)
 		if now.Phase == overview.Failed {
 			t.Fatalf("%s: %s", h.name, now.Error)
 		}
@@ -290,7 +288,7 @@ func (h *storedHost) check(t *testing.T, reboot bool) {
 // checkRecords stops the plugin, and checks that no record is missing.
 func (h *storedHost) checkRecords(t *testing.T) {
 	t.Helper()
-	h.stop(t)
+	h.Stop(t)
 	left := map[string]bool{}
 	for _, r := range recordsOf(t, filepath.Join(h.dir, "weft.db")) {
 		left[r.Key] = true

@@ -1,43 +1,13 @@
 package main
 
 import (
-	"archive/tar"
-	"compress/gzip"
-	"errors"
-	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 )
-
-// unpack returns the files of an archive, by their names without the directory.
-func unpack(t *testing.T, path string) map[string]string {
-	t.Helper()
-	f, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = f.Close() }()
-	z, err := gzip.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	files := map[string]string{}
-	for r := tar.NewReader(z); ; {
-		h, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return files
-		}
-		b, rerr := io.ReadAll(r)
-		if err = errors.Join(err, rerr); err != nil {
-			t.Fatal(err)
-		}
-		files[filepath.Base(h.Name)] = string(b)
-	}
-}
 
 // TestSupport: the archive has what a bug report needs, and no secret, wherever the user put it.
 func TestSupport(t *testing.T) {
@@ -50,12 +20,12 @@ func TestSupport(t *testing.T) {
 		"mistake": {"SECRET=" + secret, "STORE_USER=root", "STORE_PASSWORD=" + secret, "STORE=etcd://root:1&" + secret + "@198.18.5.9:2379", "METRICS=127.0.0.1:9102"},
 	} {
 		dir := t.TempDir()
-		start(t, dir, env...).status(t)
+		servetest.Start(t, dir, env...).Status(t)
 		path := filepath.Join(t.TempDir(), "report.tar.gz")
 		if code, out, errs := weft(t, t.TempDir(), "support", "--mask", "--socket", filepath.Join(dir, adminSocket), path); code != 0 || !strings.HasPrefix(out, path+" has ") {
 			t.Fatalf("%s: exit %d, %s%s", name, code, out, errs)
 		}
-		files := unpack(t, path)
+		files := servetest.Unpack(t, path)
 		for file, want := range map[string]string{
 			"doctor.txt": "checked: kernel", "doctor.json": `"findings"`, "plugin1-status.json": `"phase"`, "plugin1-settings.json": `"METRICS": "127.0.0.1:910`,
 			"plugin1-log.txt": "listening", "links.txt": "lan0", "addresses.txt": "inet address-", "routes.txt": "dev lan0", "version.txt": "weft dev",

@@ -16,7 +16,9 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/releasetest"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestUpgradeTraffic upgrades hosts while a container of one sends to a container of the other. Nothing is lost, also
@@ -43,9 +45,9 @@ func upgradeUnderTraffic(t *testing.T, old string) {
 		h.ns.Exec("sh", "-ec", fmt.Sprintf("ip addr add 192.0.2.%d/24 dev lan0; ip link set lan0 up", n))
 		h.serve(old)
 		id, ep := strings.Repeat(fmt.Sprint(n), 64), strings.Repeat(fmt.Sprintf("a%d", n), 32)
-		h.must(t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.generic":{"mode":"overlay","vni":"7"}},"IPv4Data":[{"Pool":"10.44.0.0/16"}]}`, id))
-		h.must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":"10.44.0.%d/16"},"Options":{}}`, id, ep, n))
-		h.must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/s/%d"}`, id, ep, n))
+		h.Must(t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.generic":{"mode":"overlay","vni":"7"}},"IPv4Data":[{"Pool":"10.44.0.0/16"}]}`, id))
+		h.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":"10.44.0.%d/16"},"Options":{}}`, id, ep, n))
+		h.Must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/s/%d"}`, id, ep, n))
 		box := netnstest.New(t)
 		h.ns.Do(func() { box.Take(record.PeerEnd(ep), "eth0", netip.MustParsePrefix(fmt.Sprintf("10.44.0.%d/16", n))) })
 		hosts, boxes = append(hosts, h), append(boxes, box)
@@ -53,16 +55,16 @@ func upgradeUnderTraffic(t *testing.T, old string) {
 	flow := startFlow(t, boxes[0], boxes[1], "10.44.0.2:9")
 	for i, h := range hosts {
 		before := flow.lost()
-		h.stop(t)
+		h.Stop(t)
 		file := filepath.Join(h.dir, "weft.db")
 		recordsOf(t, file, store.Record{Key: record.NetworkKey("later"), Value: []byte(`{"Version":2}`)})
 		h.serve(os.Args[0])
-		until(t, "the plugin refuses to start", func() bool { return h.status(t).Phase == "failed" })
+		waittest.Until(t, "the plugin refuses to start", func() bool { return h.Status(t).Phase == "failed" })
 		time.Sleep(time.Second)
-		h.stop(t)
+		h.Stop(t)
 		forget(t, file, record.NetworkKey("later"))
 		h.serve(os.Args[0])
-		until(t, "the plugin serves", func() bool { return h.status(t).Phase == "serving" })
+		waittest.Until(t, "the plugin serves", func() bool { return h.Status(t).Phase == "serving" })
 		time.Sleep(time.Second) // the other host learns of it
 		n := flow.lost() - before
 		for end := time.Now().Add(patience); n > 0 && time.Now().Before(end); n = flow.lost() - before {
@@ -75,7 +77,7 @@ func upgradeUnderTraffic(t *testing.T, old string) {
 }
 
 type upgraded struct {
-	*process
+	*servetest.Plugin
 	t         *testing.T
 	ns        *netnstest.NS
 	dir, peer string
@@ -84,8 +86,8 @@ type upgraded struct {
 func (h *upgraded) serve(program string) {
 	h.t.Helper()
 	cmd := exec.Command(program, "serve", "--socket", h.dir+"/p.sock", "--state", h.dir)
-	cmd.Env = append(os.Environ(), asMain+"=1", "PEERS="+h.peer, "UNDERLAY=lan0")
-	h.ns.Do(func() { h.process = startCmd(h.t, h.dir, cmd) })
+	cmd.Env = servetest.Env("PEERS="+h.peer, "UNDERLAY=lan0")
+	h.ns.Do(func() { h.Plugin = servetest.StartCommand(h.t, h.dir, cmd) })
 }
 
 // flow is a stream of numbered datagrams, one every 2 ms, that the receiver echoes.
@@ -162,7 +164,7 @@ func startFlow(t *testing.T, from, to *netnstest.NS, addr string) *flow {
 			}
 		}
 	}()
-	until(t, "the containers reach each other", func() bool { return f.lost() >= 0 })
+	waittest.Until(t, "the containers reach each other", func() bool { return f.lost() >= 0 })
 	return f
 }
 

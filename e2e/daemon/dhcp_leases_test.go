@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
@@ -7,7 +9,6 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/ipam/leases"
 )
 
@@ -89,7 +91,7 @@ func TestServerReconfigured(t *testing.T) {
 	if len(s.Leases) != 1 || s.Leases[0].Address != first(web) {
 		t.Errorf("%s: %+v", web, s)
 	}
-	if n := strings.Count(l.said(), "was not extended"); n != 1 {
+	if n := strings.Count(l.Log(), "was not extended"); n != 1 {
 		t.Errorf("said %d times that the lease was not extended", n)
 	}
 	l.release(id, web)
@@ -207,12 +209,12 @@ func TestLeasedDualStack(t *testing.T) {
 	l.contains("an unknown option", refusal, `"x"`)
 	id4, _, _ := l.pool("", `"dhcp":"lan0"`)
 	learn := func() map[string]any {
-		_, m := l.call(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"","SubPool":"","V6":true,"Options":{"dhcp":"lan0"}}`)
+		_, m := l.Call(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"","SubPool":"","V6":true,"Options":{"dhcp":"lan0"}}`)
 		return m
 	}
 	m := learn()
 	l.want("subnet, learnt", fmt.Sprint(m["Pool"], m["Data"]), "fd77::/64map[com.docker.network.gateway:::/64]")
-	l.must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, m["PoolID"]))
+	l.Must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, m["PoolID"]))
 	if granted := servers[1].Leases(); len(granted) > 0 {
 		t.Errorf("asking which subnet there is took %v", granted)
 	}
@@ -222,16 +224,16 @@ func TestLeasedDualStack(t *testing.T) {
 	id6, pool6, none := l.pool("fd77::/64", `"dhcp":"lan0"`)
 	l.want("subnet", pool6, "fd77::/64")
 	l.want("gateway, which engines up to 27 else ask for", none, "::/64")
-	l.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.enable_ipv6":true,"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
+	l.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.enable_ipv6":true,"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
 		`"IPv4Data":[{"AddressSpace":"weft-local","Pool":"10.77.0.0/24","Gateway":"10.77.0.1/24"}],"IPv6Data":[{"AddressSpace":"weft-local","Pool":"fd77::/64","Gateway":"`+none+`"}]}`)
 	a4, a6 := l.request(id4, "", "web"), l.request(id6, "", "web")
 	if !strings.HasPrefix(a4, "10.77.0.") || !strings.HasPrefix(a6, "fd77::1") {
 		t.Fatalf("%s and %s", a4, a6)
 	}
-	m = l.must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{}}`, netID, epID, a4, a6))
+	m = l.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{}}`, netID, epID, a4, a6))
 	mac := m["Interface"].(map[string]any)["MacAddress"]
 	six := func() (s leases.Status) {
-		for _, p := range l.status(t).Pools {
+		for _, p := range l.Status(t).Pools {
 			for _, lease := range p.DHCP.Leases {
 				if lease.MAC != mac {
 					t.Errorf("the endpoint has %v, leased was %+v", mac, lease)
@@ -263,11 +265,11 @@ func TestLeasedDualStack(t *testing.T) {
 		l.contains("an address that DHCPv6 does not have", l.request(id6, "fd77::9", ""), "refused by DHCP server")
 	}
 	granted(t, servers[0], before)
-	l.must(t, "NetworkDriver.DeleteEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, epID))
+	l.Must(t, "NetworkDriver.DeleteEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, epID))
 	l.release(id6, a6)
 	l.again()
 	l.want("recreated, after a kill", l.request(id6, "", "web"), a6)
-	l.must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, netID))
+	l.Must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, netID))
 }
 
 // TestLeaseByHand: reservations with a MAC address, and releases with `weft address`.
@@ -279,7 +281,7 @@ func TestLeaseByHand(t *testing.T) {
 	id, _, _ := l.pool("10.77.0.0/24", `"dhcp":"lan0","reserve.db":"10.77.0.150,02:00:00:00:00:50","reserve.far":"10.77.0.20"`)
 	weft := func(args string) string {
 		t.Helper()
-		_, out, errs := weft(t, "", append(strings.Fields(args), "--socket", filepath.Join(l.dir, adminSocket))...)
+		_, out, errs := l.Weft(t, strings.Fields(args)...)
 		return out + errs
 	}
 	l.want("reserved", l.request(id, "", "db"), "10.77.0.150/24")
@@ -323,20 +325,18 @@ func TestKilledWhileLeasing(t *testing.T) {
 	live := map[string]bool{}
 	cut := map[string]int{} // calls interrupted by a kill
 	// call returns false if the process died meanwhile.
-	call := func(client *http.Client, method, body string, into *string) bool {
-		resp, err := client.Post("http://weft/IpamDriver."+method, "", strings.NewReader(body))
+	call := func(client *servetest.Plugin, method, body string, into *string) bool {
+		status, m, err := client.Post("IpamDriver."+method, body)
 		if err != nil {
 			mu.Lock()
 			defer mu.Unlock()
 			cut[method]++
 			return false
 		}
-		defer func() { _ = resp.Body.Close() }()
-		m, err := decoded(resp.Body)
-		if into != nil && err == nil {
+		if into != nil {
 			*into, _ = m["Address"].(string)
 		}
-		return err == nil && resp.StatusCode == http.StatusOK
+		return status == http.StatusOK
 	}
 	still := func() {
 		t.Helper()
@@ -346,7 +346,7 @@ func TestKilledWhileLeasing(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	for round := range 12 {
-		client, stop := l.client, make(chan struct{})
+		client, stop := l.Plugin, make(chan struct{})
 		var wg sync.WaitGroup
 		for worker := range 3 {
 			wg.Go(func() {
@@ -386,7 +386,7 @@ func TestKilledWhileLeasing(t *testing.T) {
 	}
 	// Releases are quick, so send many at once.
 	for round := 0; round < 5 && cut["ReleaseAddress"] == 0; round++ {
-		client := l.client
+		client := l.Plugin
 		var list []string
 		for range 16 {
 			list = append(list, l.request(id, "", ""))
@@ -410,7 +410,7 @@ func TestKilledWhileLeasing(t *testing.T) {
 	// Leases left by the last kill are released.
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		known = map[netip.Addr]bool{}
-		for _, p := range l.status(t).Pools {
+		for _, p := range l.Status(t).Pools {
 			for _, lease := range p.DHCP.Leases {
 				known[lease.Address] = true
 			}

@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"bytes"
@@ -6,20 +8,19 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 )
 
 // secretHost is a separate host that runs `weft serve` and has an overlay network.
 type secretHost struct {
-	*process
+	*servetest.Plugin
 	t *testing.T
 	n int // its address is 192.0.2.n
 	// plain is the program without the race detector, with which deriving a key from a password
@@ -37,19 +38,19 @@ const secretNet = "5ec0e75ec0e75ec0e75ec0e75ec0e75ec0e75ec0e75ec0e75ec0e75ec0e75
 func (h *secretHost) begin() {
 	h.t.Helper()
 	dir := h.t.TempDir()
-	if h.process != nil {
-		dir = h.dir
+	if h.Plugin != nil {
+		dir = h.StateDir
 	}
 	cmd := exec.Command(h.plain, "serve", "--socket", dir+"/p.sock", "--state", dir, "--peers", "192.0.2.1,192.0.2.2,192.0.2.3", "--underlay", "eth0")
-	cmd.Env = append(os.Environ(), "SECRET=old")
-	h.ns.Do(func() { h.process = startCmd(h.t, dir, cmd) })
-	h.must(h.t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
+	cmd.Env = servetest.Env("SECRET=old")
+	h.ns.Do(func() { h.Plugin = servetest.StartCommand(h.t, dir, cmd) })
+	h.Must(h.t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
 }
 
 func (h *secretHost) kill() {
 	h.kills++
 	_ = h.Process.Kill()
-	<-h.ended
+	<-h.Ended
 }
 
 // step runs a step of `weft secret`. If refusal is not empty, the step has to fail with that text.
@@ -59,11 +60,11 @@ func (h *secretHost) step(step, password, refusal string) {
 	if refusal != "" {
 		h.refused++
 	}
-	var errs bytes.Buffer
-	code := run(h.t.Context(), []string{"secret", step, "--socket", filepath.Join(h.dir, adminSocket)},
-		program{in: strings.NewReader(password + "\n"), out: &errs, err: &errs, env: func(string) string { return "" }})
-	if refused := code != 0; refused != (refusal != "") || !strings.Contains(errs.String(), refusal) {
-		h.t.Errorf("host %d, secret %s %s: exit code %d, %q; want %q", h.n, step, password, code, errs.String(), refusal)
+	cmd := servetest.Command("secret", step)
+	cmd.Stdin = strings.NewReader(password + "\n")
+	code, out, errs := h.RunCommand(h.t, cmd)
+	if refused := code != 0; refused != (refusal != "") || !strings.Contains(out+errs, refusal) {
+		h.t.Errorf("host %d, secret %s %s: exit code %d, %q; want %q", h.n, step, password, code, out+errs, refusal)
 	}
 }
 
@@ -73,7 +74,7 @@ func (h *secretHost) endpoint() (id, address, mac string) {
 	h.made++
 	id = fmt.Sprintf("%02x%03x%059x", h.n, h.made, 0)
 	address, mac = fmt.Sprintf("10.77.%d.%d/16", h.n, h.made), fmt.Sprintf("02:77:00:00:%02x:%02x", h.n, h.made)
-	h.must(h.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"MacAddress":%q}}`, secretNet, id, address, mac))
+	h.Must(h.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"MacAddress":%q}}`, secretNet, id, address, mac))
 	return id, address, mac
 }
 
@@ -81,7 +82,7 @@ func (h *secretHost) endpoint() (id, address, mac string) {
 func (h *secretHost) container() (c *netnstest.NS, address netip.Addr) {
 	h.t.Helper()
 	id, text, _ := h.endpoint()
-	m := h.must(h.t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/var/run/docker/netns/%d"}`, secretNet, id, h.n))
+	m := h.Must(h.t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/var/run/docker/netns/%d"}`, secretNet, id, h.n))
 	name := m["InterfaceName"].(map[string]any)["SrcName"].(string)
 	c = netnstest.New(h.t)
 	p := netip.MustParsePrefix(text)
@@ -103,7 +104,7 @@ func news(t *testing.T, after string, hosts ...*secretHost) {
 		for _, to := range hosts {
 			for end := time.Now().Add(40 * time.Second); to != from && !to.knows(mac); time.Sleep(20 * time.Millisecond) {
 				if time.Now().After(end) {
-					t.Fatalf("after %s host %d does not hear what is new on host %d; its peers: %+v", after, to.n, from.n, to.status(t).Cluster)
+					t.Fatalf("after %s host %d does not hear what is new on host %d; its peers: %+v", after, to.n, from.n, to.Status(t).Cluster)
 				}
 			}
 		}
@@ -115,10 +116,7 @@ func news(t *testing.T, after string, hosts ...*secretHost) {
 // step, and one host that is down throughout.
 func TestSecretRotation(t *testing.T) {
 	lan := netnstest.Enter(t)
-	plain := filepath.Join(t.TempDir(), "weft")
-	if out, err := exec.Command("go", "build", "-o", plain, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	plain := shippedProgram(t)
 	lan.Exec("sh", "-ec", "ip link add br0 type bridge; ip link set br0 up")
 	var hosts []*secretHost
 	for n := 1; n <= 3; n++ {
@@ -126,7 +124,7 @@ func TestSecretRotation(t *testing.T) {
 		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add h%[1]d type veth peer name p%[1]d; ip link set h%[1]d master br0 up", n))
 		h.ns.Take(fmt.Sprintf("p%d", n), "eth0", netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", n)))
 		h.begin()
-		h.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+secretNet+`","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"77"}},"IPv4Data":[{"Pool":"10.77.0.0/16"}]}`)
+		h.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+secretNet+`","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"77"}},"IPv4Data":[{"Pool":"10.77.0.0/16"}]}`)
 		hosts = append(hosts, h)
 	}
 	one, two, three := hosts[0], hosts[1], hosts[2]
@@ -163,9 +161,9 @@ func TestSecretRotation(t *testing.T) {
 	news(t, "removing the old one, and a kill", one, two)
 
 	three.begin() // with the old password only
-	for end := time.Now().Add(40 * time.Second); !strings.Contains(fmt.Sprint(three.status(t).Cluster.Troubles), "another password"); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(40 * time.Second); !strings.Contains(fmt.Sprint(three.Status(t).Cluster.Troubles), "another password"); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("the host that was down does not say why it hears nobody: %+v", three.status(t).Cluster)
+			t.Fatalf("the host that was down does not say why it hears nobody: %+v", three.Status(t).Cluster)
 		}
 	}
 	_, _, mac := three.endpoint()
@@ -177,12 +175,12 @@ func TestSecretRotation(t *testing.T) {
 		t.Error("what was made while the password was wrong is not told later")
 	}
 	for _, h := range hosts {
-		for end := time.Now().Add(20 * time.Second); len(h.status(t).Cluster.Troubles) > 0; time.Sleep(50 * time.Millisecond) {
+		for end := time.Now().Add(20 * time.Second); len(h.Status(t).Cluster.Troubles) > 0; time.Sleep(50 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("host %d still has troubles: %v", h.n, h.status(t).Cluster.Troubles)
+				t.Fatalf("host %d still has troubles: %v", h.n, h.Status(t).Cluster.Troubles)
 			}
 		}
-		if d := h.status(t).Drift; d.Error != "" {
+		if d := h.Status(t).Drift; d.Error != "" {
 			t.Errorf("host %d: %s", h.n, d.Error)
 		}
 	}

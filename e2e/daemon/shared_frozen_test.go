@@ -1,15 +1,13 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/netip"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,6 +17,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store/etcdtest"
 	"github.com/weftnet/weft/ipam/report"
 )
@@ -36,45 +35,9 @@ const frozenPool = "space=blue,10.44.0.0/22"
 
 // sharer is a host that assigns addresses of a shared pool.
 type sharer struct {
-	*process
+	*servetest.Plugin
 	t    *testing.T
 	name string
-}
-
-// pipe forwards connections to an address in the namespace to another address in this one.
-func pipe(t *testing.T, ns *netnstest.NS, at, to string) {
-	t.Helper()
-	var l net.Listener
-	var err error
-	ns.Do(func() { l, err = net.Listen("tcp", at) })
-	if err != nil {
-		t.Fatal(err)
-	}
-	var pipes sync.WaitGroup
-	t.Cleanup(func() {
-		_ = l.Close()
-		pipes.Wait()
-	})
-	pipes.Go(func() {
-		for {
-			in, err := l.Accept()
-			if err != nil {
-				return
-			}
-			out, err := net.Dial("tcp", to)
-			if err != nil {
-				_ = in.Close()
-				continue
-			}
-			one := func(to, from net.Conn) {
-				_, _ = io.Copy(to, from) // until one end closes, or the test closes both
-				_ = to.Close()
-				_ = from.Close()
-			}
-			pipes.Go(func() { one(in, out) })
-			pipes.Go(func() { one(out, in) })
-		}
-	})
 }
 
 // newSharer starts a plugin in its own namespace. etcd, which is on the loopback of the test's
@@ -82,13 +45,13 @@ func pipe(t *testing.T, ns *netnstest.NS, at, to string) {
 func newSharer(t *testing.T, name, etcd string) *sharer {
 	t.Helper()
 	ns, dir := netnstest.New(t), t.TempDir()
-	pipe(t, ns, "127.0.0.1:2379", etcd)
-	cmd := exec.Command(os.Args[0], "serve", "--socket", dir+"/p.sock", "--state", dir)
-	cmd.Env = append(os.Environ(), asMain+"=1", "STORE=etcd://127.0.0.1:2379")
+	servetest.Forward(t, ns, "127.0.0.1:2379", etcd)
+	cmd := servetest.ServeCommand(dir)
+	cmd.Env = servetest.Env("STORE=etcd://127.0.0.1:2379")
 	s := &sharer{t: t, name: name}
-	ns.Do(func() { s.process = startCmd(t, dir, cmd) })
+	ns.Do(func() { s.Plugin = servetest.StartCommand(t, dir, cmd) })
 	for i := 0; ; i++ {
-		status, m := s.call(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.44.0.0/22","SubPool":"","Options":{"space":"blue"},"V6":false}`)
+		status, m := s.Call(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.44.0.0/22","SubPool":"","Options":{"space":"blue"},"V6":false}`)
 		if status == http.StatusOK && m["PoolID"] == frozenPool {
 			return s
 		}
@@ -101,16 +64,11 @@ func newSharer(t *testing.T, name, etcd string) *sharer {
 
 // ask makes a call. answered is false if no answer came, as happens to an engine on a frozen host.
 func (s *sharer) ask(method, address string) (text string, answered bool) {
-	resp, err := s.client.Post("http://weft/IpamDriver."+method, "", strings.NewReader(fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":null}`, frozenPool, address)))
+	status, m, err := s.Post("IpamDriver."+method, fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":null}`, frozenPool, address))
 	if err != nil {
 		return "", false
 	}
-	defer func() { _ = resp.Body.Close() }()
-	m, err := decoded(resp.Body)
-	if err != nil {
-		return "", false
-	}
-	if resp.StatusCode != http.StatusOK {
+	if status != http.StatusOK {
 		return fmt.Sprint(m["Error"]), true
 	}
 	return fmt.Sprint(m["Address"]), true
@@ -125,19 +83,19 @@ func TestNamesMove(t *testing.T) {
 	alpha, beta := newSharer(t, "alpha", endpoint), newSharer(t, "beta", endpoint)
 	request := func(s *sharer, name string) string {
 		t.Helper()
-		m := s.must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"","Options":{"com.docker.network.endpoint.name":%q}}`, frozenPool, name))
+		m := s.Must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"","Options":{"com.docker.network.endpoint.name":%q}}`, frozenPool, name))
 		return fmt.Sprint(m["Address"])
 	}
 	release := func(s *sharer, address string) {
 		t.Helper()
-		s.must(t, "IpamDriver.ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, frozenPool, strings.TrimSuffix(address, "/22")))
+		s.Must(t, "IpamDriver.ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, frozenPool, strings.TrimSuffix(address, "/22")))
 	}
 	// free waits until a host knows that nobody has db's address. In practice, too, a container
 	// is recreated on another host some milliseconds later.
 	free := func(s *sharer) {
 		t.Helper()
 		for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-			if pools := s.status(t).Pools; slices.ContainsFunc(pools[0].Names, func(n report.Name) bool { return n.Name == "db" && !n.Held }) {
+			if pools := s.Status(t).Pools; slices.ContainsFunc(pools[0].Names, func(n report.Name) bool { return n.Name == "db" && !n.Held }) {
 				return
 			}
 		}
@@ -153,7 +111,7 @@ func TestNamesMove(t *testing.T) {
 	if second == db {
 		t.Errorf("two containers have %s", db)
 	}
-	alpha.says(t, "is kept for db, but another container of that name has it")
+	alpha.AwaitLog(t, "is kept for db, but another container of that name has it")
 	release(alpha, second)
 	release(beta, db)
 	free(alpha)
@@ -162,11 +120,11 @@ func TestNamesMove(t *testing.T) {
 	}
 
 	// A reservation on one host applies on the other, including the MAC address.
-	if _, out, errs := weft(t, "", "address", "reserve", "--space", "blue", "mail", "10.44.0.77", "02:00:00:00:00:77", "--socket", filepath.Join(alpha.dir, adminSocket)); !strings.Contains(out, "is reserved for mail") {
+	if _, out, errs := alpha.Weft(t, "address", "reserve", "--space", "blue", "mail", "10.44.0.77", "02:00:00:00:00:77"); !strings.Contains(out, "is reserved for mail") {
 		t.Fatal(out, errs)
 	}
 	named := func() bool {
-		pools := beta.status(t).Pools
+		pools := beta.Status(t).Pools
 		return slices.ContainsFunc(pools[0].Names, func(n report.Name) bool { return n.Name == "mail" })
 	}
 	for i := 0; !named(); i++ {
@@ -178,14 +136,14 @@ func TestNamesMove(t *testing.T) {
 	if got := request(beta, "mail"); got != "10.44.0.77/22" {
 		t.Errorf("by reservation: %s", got)
 	}
-	beta.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},`+
+	beta.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},`+
 		`"IPv4Data":[{"AddressSpace":"weft-local","Pool":"10.44.0.0/22","Gateway":"10.44.0.1/22"}],"IPv6Data":[]}`)
-	m := beta.must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(
+	m := beta.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(
 		`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":"10.44.0.77/22","AddressIPv6":"","MacAddress":""},"Options":{}}`, netID, strings.Repeat("e", 64)))
 	if mac := m["Interface"].(map[string]any)["MacAddress"]; mac != "02:00:00:00:00:77" {
 		t.Errorf("its MAC address is %v", mac)
 	}
-	_, out, _ := weft(t, "", "status", "pools", "--socket", filepath.Join(beta.dir, adminSocket))
+	_, out, _ := beta.Weft(t, "status", "pools")
 	for _, line := range []string{"db .* in use on ", "mail +10.44.0.77 +02:00:00:00:00:77 .* reserved, in use\n"} {
 		if !regexp.MustCompile(line).MatchString(out) {
 			t.Errorf("status lacks %q:\n%s", line, out)

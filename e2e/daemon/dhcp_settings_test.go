@@ -1,9 +1,10 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
 	"net/netip"
-	"path/filepath"
 	"testing"
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
@@ -34,11 +35,11 @@ func TestLearnt(t *testing.T) {
 			l.network(subnet, gateway)
 			id, refusal := l.endpoint(1, l.request(pool, "", "web"), "")
 			l.want("endpoint", refusal, "")
-			m := l.must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/run/netns/x","Options":{}}`, netID, id))
+			m := l.Must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/run/netns/x","Options":{}}`, netID, id))
 			l.want("routes", fmt.Sprint(m["StaticRoutes"]), "[map[Destination:10.80.0.0/12 NextHop:10.77.0.2 RouteType:0]]")
 			link := fmt.Sprint(m["InterfaceName"].(map[string]any)["SrcName"])
 			l.contains("the container's link", l.host.Exec("ip", "link", "show", "dev", link), "mtu 1400")
-			_, out, errs := weft(t, "", "status", "--socket", filepath.Join(l.dir, adminSocket))
+			_, out, errs := l.Weft(t, "status")
 			for _, want := range []string{
 				"the DHCP server on lan0 names resolvers, which Docker accepts from no plugin; to use them: --dns 10.77.0.9 --dns-search lan.example",
 				"! endpoint " + id[:12] + ": not taken from the DHCP or address server: route 10.99.0.0/16 covers 10.99.0.0/24, which is that of wg0 on the host",

@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
@@ -15,14 +17,13 @@ import (
 
 	"github.com/weftnet/weft/contrib/weft-ipam/planfile"
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
-	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 )
 
 // TestAddressServer: the commands show and release an orphan, a new installation finds the stock, and the archive of
 // `weft support` has no token. They show a release that fails.
 func TestAddressServer(t *testing.T) {
 	t.Parallel()
-	netnstest.Enter(t) // for weft support
 	host := newLAN(t)
 	const token = "hunter2-correct-horse"
 	dir := host.dir
@@ -45,17 +46,17 @@ func TestAddressServer(t *testing.T) {
 	web.Start()
 	t.Cleanup(web.Close)
 	command := func(args ...string) string {
-		_, out, errs := weft(t, t.TempDir(), append(args, "--socket", filepath.Join(dir, adminSocket))...)
+		_, out, errs := host.Weft(t, args...)
 		return out + errs
 	}
 
 	host.start()
-	p := host.process
-	pool := p.must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Options":{"server":"unix:s","server.spare":"0"}}`)
-	p.must(t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{},"IPv4Data":[{"Pool":%q,"Gateway":%q}]}`,
+	p := host.Plugin
+	pool := p.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Options":{"server":"unix:s","server.spare":"0"}}`)
+	p.Must(t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{},"IPv4Data":[{"Pool":%q,"Gateway":%q}]}`,
 		strings.Repeat("a", 64), pool["Pool"], pool["Data"].(map[string]any)["com.docker.network.gateway"]))
-	p.must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q}`, pool["PoolID"]))
-	p.stop(t)
+	p.Must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q}`, pool["PoolID"]))
+	p.Stop(t)
 
 	dbs, _ := filepath.Glob(filepath.Join(dir, "*.db"))
 	for _, db := range dbs {
@@ -72,7 +73,7 @@ func TestAddressServer(t *testing.T) {
 		write(plan, strings.Replace(string(text), `"addresses": {`, `"addresses": {"10.88.0.77": {"host": "`+id+`"},`, 1))
 	}
 	host.start()
-	p = host.process
+	p = host.Plugin
 	const orphan = "the server lists 10.88.0.77 for this host"
 	for end := time.Now().Add(patience); !strings.Contains(command("status", "pools"), orphan); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -83,10 +84,10 @@ func TestAddressServer(t *testing.T) {
 		t.Error(got)
 	}
 
-	p.call(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Options":{"server":"https://127.0.0.1:1"}}`) // reads the token
+	p.Call(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Options":{"server":"https://127.0.0.1:1"}}`) // reads the token
 	archive := filepath.Join(t.TempDir(), "report.tar.gz")
 	command("support", archive)
-	files := unpack(t, archive)
+	files := servetest.Unpack(t, archive)
 	if all := fmt.Sprint(files); strings.Contains(all, token) || !strings.Contains(files["doctor.txt"], "10.88.0.77") {
 		t.Error(all)
 	}
@@ -95,8 +96,8 @@ func TestAddressServer(t *testing.T) {
 	}
 
 	web.Close()
-	p.must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, strings.Repeat("a", 64)))
-	p.must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, pool["PoolID"]))
+	p.Must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, strings.Repeat("a", 64)))
+	p.Must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, pool["PoolID"]))
 	const pending = "subnet 10.88.0.0/24 is not released yet: address server unix:s does not answer"
 	for _, name := range []string{"status", "doctor"} {
 		for end := time.Now().Add(patience); !strings.Contains(command(name), pending); time.Sleep(20 * time.Millisecond) {

@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
@@ -12,23 +14,24 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 )
 
 // TestPolicyPublishedIPv6: the plugin proxies IPv6 clients of a published port to an IPv4-only container. The policy
 // applies to the clients' addresses, not to the host's, which the container sees as the source.
 func TestPolicyPublishedIPv6(t *testing.T) {
 	t.Parallel()
-	x := newExplained(t)
-	x.host.Exec("sh", "-ec", "ip addr add fd00:9::1/64 dev lan0 nodad; ip addr add fe80::1/64 dev lan0 nodad; ip route add 2a00::8 via fd00:9::2")
-	x.outside.Exec("sh", "-ec", "ip addr add fd00:9::2/64 dev eth0 nodad; ip addr add fe80::2/64 dev eth0 nodad; ip link set lo up; ip addr add 2a00::8/128 dev lo")
-	x.must(t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.generic":{"egress_policy":"internet"}},"IPv4Data":[{"Pool":"10.6.0.0/24","Gateway":"10.6.0.1/24"}]}`, hexID("shop")))
-	ep, web := hexID("web"), netnstest.New(t)
-	x.must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":"10.6.0.2/24"},"Options":{"group":"web"}}`, hexID("shop"), ep))
-	join := x.must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x","Options":{}}`, hexID("shop"), ep))
+	x := servetest.NewWorld(t)
+	x.Host.Exec("sh", "-ec", "ip addr add fd00:9::1/64 dev lan0 nodad; ip addr add fe80::1/64 dev lan0 nodad; ip route add 2a00::8 via fd00:9::2")
+	x.Outside.Exec("sh", "-ec", "ip addr add fd00:9::2/64 dev eth0 nodad; ip addr add fe80::2/64 dev eth0 nodad; ip link set lo up; ip addr add 2a00::8/128 dev lo")
+	x.Must(t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.generic":{"egress_policy":"internet"}},"IPv4Data":[{"Pool":"10.6.0.0/24","Gateway":"10.6.0.1/24"}]}`, servetest.HexID("shop")))
+	ep, web := servetest.HexID("web"), netnstest.New(t)
+	x.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":"10.6.0.2/24"},"Options":{"group":"web"}}`, servetest.HexID("shop"), ep))
+	join := x.Must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x","Options":{}}`, servetest.HexID("shop"), ep))
 	link, _ := join["InterfaceName"].(map[string]any)
 	web.Take(fmt.Sprint(link["SrcName"]), "eth0", netip.MustParsePrefix("10.6.0.2/24"))
 	web.Gateway(netip.MustParseAddr("10.6.0.1"))
-	x.must(t, "NetworkDriver.ProgramExternalConnectivity", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Options":{"com.docker.network.portmap":[{"Proto":6,"Port":80,"HostPort":8081},{"Proto":17,"Port":80,"HostPort":8081}]}}`, hexID("shop"), ep))
+	x.Must(t, "NetworkDriver.ProgramExternalConnectivity", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Options":{"com.docker.network.portmap":[{"Proto":6,"Port":80,"HostPort":8081},{"Proto":17,"Port":80,"HostPort":8081}]}}`, servetest.HexID("shop"), ep))
 	web.Do(func() {
 		l, err := net.Listen("tcp4", ":80")
 		if err != nil {
@@ -59,13 +62,13 @@ func TestPolicyPublishedIPv6(t *testing.T) {
 		}()
 	})
 	// Package net caches interface names across namespaces.
-	zone, _, _ := strings.Cut(x.outside.Exec("ip", "-o", "link", "show", "dev", "eth0"), ":")
+	zone, _, _ := strings.Cut(x.Outside.Exec("ip", "-o", "link", "show", "dev", "eth0"), ":")
 	clients := map[string]struct {
 		*netnstest.NS
 		from, to string
 	}{
-		"lan": {x.outside, "fd00:9::2", "fd00:9::1"}, "lan, link-local": {x.outside, "fe80::2%" + zone, "fe80::1%" + zone}, "internet": {x.outside, "2a00::8", "fd00:9::1"},
-		"host": {x.host, "fd00:9::1", "fd00:9::1"}, "host, loopback": {x.host, "::1", "::1"}, "host, from another address": {x.host, "fd00:9::1", "::1"},
+		"lan": {x.Outside, "fd00:9::2", "fd00:9::1"}, "lan, link-local": {x.Outside, "fe80::2%" + zone, "fe80::1%" + zone}, "internet": {x.Outside, "2a00::8", "fd00:9::1"},
+		"host": {x.Host, "fd00:9::1", "fd00:9::1"}, "host, loopback": {x.Host, "::1", "::1"}, "host, from another address": {x.Host, "fd00:9::1", "::1"},
 	}
 	open := func(who, proto string) net.Conn {
 		t.Helper()
@@ -120,8 +123,8 @@ func TestPolicyPublishedIPv6(t *testing.T) {
 			if err := os.WriteFile(file, []byte(p.text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if out, code := x.command("policy", "set", hexID("shop"), file); code != 0 {
-				t.Fatal(out)
+			if code, out, errs := x.Weft(t, "policy", "set", servetest.HexID("shop"), file); code != 0 {
+				t.Fatal(out, errs)
 			}
 		}
 		for who := range clients {

@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
@@ -17,6 +19,7 @@ import (
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 	"github.com/weftnet/weft/internal/releasetest"
+	"github.com/weftnet/weft/internal/servetest"
 )
 
 // usedNetwork describes a network and its one container, with their options.
@@ -67,13 +70,13 @@ type backHost struct{ *lan }
 // serve stops the running release, and starts the given one.
 func (h backHost) serve(program string) {
 	h.t.Helper()
-	if h.process != nil {
-		h.stop(h.t.(*testing.T))
+	if h.Plugin != nil {
+		h.Stop(h.t)
 	}
 	cmd := exec.Command(program, "serve", "--socket", h.dir+"/p.sock", "--state", h.dir)
-	cmd.Env = append(os.Environ(), asMain+"=1", "PEERS=10.77.0.3", "SECRET=old", "UNDERLAY=lan0")
-	h.host.Do(func() { h.process = startCmd(h.t, h.dir, cmd) })
-	h.must(h.t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
+	cmd.Env = servetest.Env("PEERS=10.77.0.3", "SECRET=old", "UNDERLAY=lan0")
+	h.host.Do(func() { h.Plugin = servetest.StartCommand(h.t, h.dir, cmd) })
+	h.Must(h.t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
 }
 
 func (h backHost) create(name string, n usedNetwork) (pools []string) {
@@ -90,8 +93,8 @@ func (h backHost) create(name string, n usedNetwork) (pools []string) {
 		if six {
 			options = ""
 		}
-		p := h.must(h.t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":%q,"SubPool":%q,"V6":%v,"Options":{%s}}`, subnet, sub, six, options))
-		gw := h.must(h.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":{"RequestAddressType":"com.docker.network.gateway"}}`, p["PoolID"], n.gateway))
+		p := h.Must(h.t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":%q,"SubPool":%q,"V6":%v,"Options":{%s}}`, subnet, sub, six, options))
+		gw := h.Must(h.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":{"RequestAddressType":"com.docker.network.gateway"}}`, p["PoolID"], n.gateway))
 		i := 0
 		if six {
 			i = 1
@@ -99,8 +102,8 @@ func (h backHost) create(name string, n usedNetwork) (pools []string) {
 		data[i] = append(data[i], fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":%q,"Gateway":%q}`, subnet, gw["Address"]))
 		pools = append(pools, fmt.Sprint(p["PoolID"]))
 	}
-	h.must(h.t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.internal":%v,"com.docker.network.generic":{%s}},"IPv4Data":[%s],"IPv6Data":[%s]}`,
-		hexID(name), n.internal, n.options, strings.Join(data[0], ","), strings.Join(data[1], ",")))
+	h.Must(h.t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.internal":%v,"com.docker.network.generic":{%s}},"IPv4Data":[%s],"IPv6Data":[%s]}`,
+		servetest.HexID(name), n.internal, n.options, strings.Join(data[0], ","), strings.Join(data[1], ",")))
 	return pools
 }
 
@@ -112,24 +115,24 @@ func (h backHost) run(name, network string, pools []string) {
 	for i, p := range pools {
 		addrs[i] = h.request(p, map[bool]string{true: n.address}[i == 0], name)
 	}
-	e := fmt.Sprintf(`"NetworkID":%q,"EndpointID":%q`, hexID(network), hexID(name+network))
-	h.must(h.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{%s,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{%s}}`, e, addrs[0], addrs[1], n.endpoint))
-	h.must(h.t, "NetworkDriver.Join", fmt.Sprintf(`{%s,"SandboxKey":"/s/%s","Options":{%s}}`, e, name+network, n.endpoint))
-	h.must(h.t, "NetworkDriver.ProgramExternalConnectivity", fmt.Sprintf(`{%s,"Options":{%s}}`, e, n.endpoint))
+	e := fmt.Sprintf(`"NetworkID":%q,"EndpointID":%q`, servetest.HexID(network), servetest.HexID(name+network))
+	h.Must(h.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{%s,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{%s}}`, e, addrs[0], addrs[1], n.endpoint))
+	h.Must(h.t, "NetworkDriver.Join", fmt.Sprintf(`{%s,"SandboxKey":"/s/%s","Options":{%s}}`, e, name+network, n.endpoint))
+	h.Must(h.t, "NetworkDriver.ProgramExternalConnectivity", fmt.Sprintf(`{%s,"Options":{%s}}`, e, n.endpoint))
 }
 
 // end removes a container.
 func (h backHost) end(name, network string, pools []string) {
 	h.t.Helper()
-	id := hexID(name + network)
+	id := servetest.HexID(name + network)
 	var addrs []netip.Prefix
-	for _, e := range h.status(h.t).Endpoints {
+	for _, e := range h.Status(h.t).Endpoints {
 		if e.ID == id {
 			addrs = e.Addrs
 		}
 	}
 	for _, method := range []string{"RevokeExternalConnectivity", "Leave", "DeleteEndpoint"} {
-		h.must(h.t, "NetworkDriver."+method, fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, hexID(network), id))
+		h.Must(h.t, "NetworkDriver."+method, fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, servetest.HexID(network), id))
 	}
 	for i, p := range pools {
 		h.release(p, addrs[i].String())
@@ -139,19 +142,17 @@ func (h backHost) end(name, network string, pools []string) {
 // command runs a command of the running release.
 func (h backHost) command(words ...string) {
 	h.t.Helper()
-	cmd := exec.Command(h.Path, append(words, "--socket", filepath.Join(h.dir, adminSocket))...)
-	cmd.Env = h.Env
-	if out, err := cmd.CombinedOutput(); err != nil {
-		h.t.Fatalf("weft %q: %v: %s", words, err, out)
+	if code, out, errs := h.RunCommand(h.t, exec.Command(h.Path, words...)); code != 0 {
+		h.t.Fatalf("weft %q: exit code %d: %s%s", words, code, out, errs)
 	}
 }
 
 // has returns the networks, endpoints and pools of the host's status as JSON values.
 func (h backHost) has() map[string]any {
 	h.t.Helper()
-	h.status(h.t) // this socket opens after the engine's
+	h.Status(h.t) // this socket opens after the engine's
 	var d map[string]any
-	if err := admin.Get(h.t.Context(), filepath.Join(h.dir, adminSocket), admin.PathStatus, &d); err != nil {
+	if err := admin.Get(h.t.Context(), h.AdminSocket(), admin.PathStatus, &d); err != nil {
 		h.t.Fatal(err)
 	}
 	maps.DeleteFunc(d, func(k string, _ any) bool { return k != "networks" && k != "endpoints" && k != "pools" })
@@ -195,7 +196,7 @@ func known(v, by any) any {
 // records, because new fields are omitted while they are empty.
 func TestGoBack(t *testing.T) {
 	t.Parallel()
-	before, now := releasetest.Build(t, released), os.Args[0]
+	before, now := releasetest.Build(t, servetest.PreviousRelease), servetest.Program
 	h := backHost{newLAN(t)}
 	h.host.Exec("sh", "-ec", `ip link add lan2 type veth peer name far2; ip link set lan2 up; ip link set far2 up
 		ip link add exbr type bridge; ip addr add 192.168.70.1/24 dev exbr; ip link set exbr up
@@ -211,8 +212,8 @@ func TestGoBack(t *testing.T) {
 	if err := os.WriteFile(policy, []byte("policy=closed\nallow web -> db tcp 5432\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	h.command("policy", "set", hexID("policy"), policy)
-	h.command("expose", hexID("policy"), "10.45.9.1/16")
+	h.command("policy", "set", servetest.HexID("policy"), policy)
+	h.command("expose", servetest.HexID("policy"), "10.45.9.1/16")
 	h.command("address", "reserve", "mail", "10.92.0.25")
 	written := h.has()
 
@@ -226,18 +227,18 @@ func TestGoBack(t *testing.T) {
 
 	h.serve(now)
 	same(t, "forward again", h.has(), written)
-	d := h.status(t)
+	d := h.Status(t)
 	if f := d.Findings(); len(f) > 0 || d.Drift.Repairs > 0 {
 		t.Errorf("after the earlier release: %+v, repaired %q", f, d.Drift.Repaired)
 	}
 	for name := range used {
 		h.end("mail", name, pools[name])
 		for _, p := range pools[name] {
-			h.must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, p))
+			h.Must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, p))
 		}
-		h.must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, hexID(name)))
+		h.Must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, servetest.HexID(name)))
 	}
-	if d := h.status(t); len(d.Networks)+len(d.Endpoints)+len(d.Pools)+len(d.Unclaimed) > 0 {
+	if d := h.Status(t); len(d.Networks)+len(d.Endpoints)+len(d.Pools)+len(d.Unclaimed) > 0 {
 		t.Errorf("left after all was removed: %+v", d)
 	}
 	if links := h.host.Exec("ip", "-o", "link"); strings.Contains(links, " wf") {

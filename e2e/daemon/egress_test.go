@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"bufio"
@@ -22,12 +24,15 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // internet simulates the outside of a host: a DNS server at the address of the host's resolver, and servers that answer
 // with their identity.
 type internet struct {
-	*explained
+	*servetest.World
+	t                *testing.T
 	site, other, lan netip.Addr // two servers, and one on the host's LAN
 	queries          string     // file with the queries that the DNS server received
 }
@@ -37,23 +42,18 @@ const other6 = "2a00:1450::15"
 // confinedWorld has a container "box" on a network with egress_allow=allow.
 func confinedWorld(t *testing.T, allow string) *internet {
 	t.Helper()
-	x := &internet{explained: newExplained(t), site: netip.MustParseAddr("93.184.215.14"), other: netip.MustParseAddr("93.184.215.15"), lan: netip.MustParseAddr("192.0.2.9")}
-	b, err := os.ReadFile("/etc/resolv.conf")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rest, _ := strings.Cut("\n"+string(b), "\nnameserver ")
-	resolver, _, _ := strings.Cut(rest, "\n")
-	x.outside.Exec("sh", "-ec", fmt.Sprintf(`for a in %s %s %s %s 169.254.169.254; do ip addr add $a dev lo; done; ip route add default via 192.0.2.1; ip addr add fe80::9/64 dev eth0 nodad; ip route add default via fe80::1 dev eth0
+	x := &internet{World: servetest.NewWorld(t), t: t, site: netip.MustParseAddr("93.184.215.14"), other: netip.MustParseAddr("93.184.215.15"), lan: netip.MustParseAddr("192.0.2.9")}
+	const resolver = servetest.Resolver
+	x.Outside.Exec("sh", "-ec", fmt.Sprintf(`for a in %s %s %s %s 169.254.169.254; do ip addr add $a dev lo; done; ip route add default via 192.0.2.1; ip addr add fe80::9/64 dev eth0 nodad; ip route add default via fe80::1 dev eth0
 		nft 'add table inet seen; add set inet seen ports {type inet_service; flags dynamic;}; add chain inet seen in {type filter hook prerouting priority -300;}'
 		nft 'add rule inet seen in ip daddr {%[3]s, 169.254.169.254} counter; add rule inet seen in ip6 daddr %[4]s counter'`, resolver, x.site, x.other, other6))
-	x.host.Exec("sh", "-ec", "ip addr add fe80::1/64 dev lan0 nodad; ip route add default via fe80::9 dev lan0")
+	x.Host.Exec("sh", "-ec", "ip addr add fe80::1/64 dev lan0 nodad; ip route add default via fe80::9 dev lan0")
 	x.queries = t.TempDir() + "/queries"
-	x.outside.Start("dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--user=root", "--group=root", "--pid-file=", "--no-resolv", "--no-hosts", "--bind-interfaces",
+	x.Outside.Start("dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--user=root", "--group=root", "--pid-file=", "--no-resolv", "--no-hosts", "--bind-interfaces",
 		"--log-queries", "--log-facility="+x.queries, "--listen-address="+resolver, fmt.Sprintf("--address=/site.example/%s", x.site), fmt.Sprintf("--address=/other.example/%s", x.other),
 		"--address=/lan.site.example/"+x.lan.String(), "--address=/meta.site.example/169.254.169.254", "--address=/gone.site.example/", "--address=/host.site.example/192.0.2.1",
 		"--host-record=both.site.example,"+x.site.String()+",2a00:dead::1", "--host-record=both.site.example,2a00:dead::2", "--host-record=both.site.example,2a00:dead::3", "--host-record=both.site.example,2a00:dead::4")
-	x.outside.Do(func() {
+	x.Outside.Do(func() {
 		for _, a := range []netip.Addr{x.site, x.other, x.lan, netip.MustParseAddr("169.254.169.254")} {
 			says := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				name := r.Host
@@ -81,15 +81,15 @@ func confinedWorld(t *testing.T, allow string) *internet {
 			}
 		}
 	})
-	x.network("cage", 5, fmt.Sprintf(`"com.docker.network.generic":{"egress_allow":%q}`, allow))
-	x.connect("box", "cage", "10.5.0.2", "")
-	x.sh("box", "ip route add 0.0.0.0/1 via 10.5.0.1; ip route add 128.0.0.0/1 via 10.5.0.1; ip route add ::/1 via fd00:5::1; ip route add 8000::/1 via fd00:5::1")
+	x.Network("cage", 5, fmt.Sprintf(`"com.docker.network.generic":{"egress_allow":%q}`, allow))
+	x.Connect("box", "cage", "10.5.0.2", "")
+	x.Sh("box", "ip route add 0.0.0.0/1 via 10.5.0.1; ip route add 128.0.0.0/1 via 10.5.0.1; ip route add ::/1 via fd00:5::1; ip route add 8000::/1 via fd00:5::1")
 	return x
 }
 
 // dial connects from the container.
 func (x *internet) dial(ctx context.Context, network, to string) (c net.Conn, err error) {
-	x.ns["box"].Do(func() { c, err = (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, network, to) })
+	x.NS["box"].Do(func() { c, err = (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, network, to) })
 	return c, err
 }
 
@@ -186,15 +186,6 @@ func upgradeConnection(to string) string {
 	return "GET / HTTP/1.1\r\nHost: site.example\r\nConnection: Upgrade, close\r\nUpgrade: " + to + "\r\n\r\n"
 }
 
-// asks runs weft explain in a process of its own, because Go looks names up on other threads.
-func (x *internet) asks(question string, flags ...string) string {
-	x.t.Helper()
-	cmd := exec.Command(os.Args[0], append([]string{"explain", "box", question, "--state", x.dir}, flags...)...)
-	cmd.Env = append(os.Environ(), asMain+"=1", "DOCKER_HOST=unix://"+x.socket)
-	out, _ := cmd.CombinedOutput() // 1 if it is refused
-	return string(out)
-}
-
 // TestEgressByName: containers reach the names in egress_allow, only by name, and nothing else.
 func TestEgressByName(t *testing.T) {
 	x := confinedWorld(t, "site.example,*.site.example,ssh.other.example:22,169.254.169.254:22")
@@ -234,7 +225,7 @@ func TestEgressByName(t *testing.T) {
 			t.Errorf("%s: %s, want %s", c.what, c.got, c.want)
 		}
 	}
-	before := x.status(t).RefusedTotal
+	before := x.Status(t).RefusedTotal
 	for question, want := range map[string]string{
 		"site.example:443": "reachable", "other.example:443": "egress-refused cage", "ssh.other.example:22": "reachable", "site.example:22": "egress-refused cage",
 		"93.184.215.15:8443": "egress-refused cage", "93.184.215.15:22": "reachable", "93.184.215.15:443": "reachable",
@@ -244,7 +235,7 @@ func TestEgressByName(t *testing.T) {
 		}
 	}
 	out, _ := x.command("status", "refused")
-	if now := x.status(t).RefusedTotal; !maps.Equal(now, before) {
+	if now := x.Status(t).RefusedTotal; !maps.Equal(now, before) {
 		t.Errorf("weft explain's own probes are among what was refused: %v, before %v\n%s", now, before, out)
 	}
 	for _, want := range []string{"box", "other.example", "TLS server name not allowed", "site.example:8443", "port not allowed", "192.0.2.9"} {
@@ -252,7 +243,7 @@ func TestEgressByName(t *testing.T) {
 			t.Errorf("status without %s:\n%s", want, out)
 		}
 	}
-	if h := x.status(t); h.RefusedTotal[hexID("cage")] < 5 {
+	if h := x.Status(t); h.RefusedTotal[servetest.HexID("cage")] < 5 {
 		t.Errorf("refused: %v", h.RefusedTotal)
 	}
 }
@@ -261,10 +252,10 @@ func TestEgressByName(t *testing.T) {
 // If the host has no IPv6 route, names resolve to no IPv6 address.
 func TestEgressFamilies(t *testing.T) {
 	x := confinedWorld(t, "*.site.example,both.site.example:22")
-	until(t, "dnsmasq answers", func() bool { return x.lookup("a.site.example") == x.site.String() })
-	x.outside.Exec("nft", "add rule inet seen in ip6 daddr 2a00:dead::/32 counter")
+	waittest.Until(t, "dnsmasq answers", func() bool { return x.lookup("a.site.example") == x.site.String() })
+	x.Outside.Exec("nft", "add rule inet seen in ip6 daddr 2a00:dead::/32 counter")
 	tried := func() string {
-		return strings.TrimSpace(x.outside.Exec("sh", "-c", "nft list chain inet seen in | grep dead"))
+		return strings.TrimSpace(x.Outside.Exec("sh", "-c", "nft list chain inet seen in | grep dead"))
 	}
 	if got := strings.Count(x.lookupIn("ip6", "both.site.example"), "2a00:dead::"); got != 4 {
 		t.Errorf("%d IPv6 addresses, want 4", got)
@@ -292,7 +283,7 @@ func TestEgressFamilies(t *testing.T) {
 		}
 		after = tried()
 	}
-	x.host.Exec("ip", "-6", "route", "del", "default")
+	x.Host.Exec("ip", "-6", "route", "del", "default")
 	if got := x.lookupIn("ip6", "both.site.example") + " " + x.lookup("both.site.example"); got != "none "+x.site.String() {
 		t.Errorf("without a way out by IPv6, addresses are %s", got)
 	}
@@ -375,7 +366,7 @@ func TestEgressClosed(t *testing.T) {
 	if got := x.secure("93.184.215.14:443", "site.example"); got != "site.example at 93.184.215.14" {
 		t.Error(got)
 	}
-	if seen := x.outside.Exec("nft", "list", "chain", "inet", "seen", "in"); strings.Count(seen, "counter packets 0 ") != 2 {
+	if seen := x.Outside.Exec("nft", "list", "chain", "inet", "seen", "in"); strings.Count(seen, "counter packets 0 ") != 2 {
 		t.Errorf("packets have left:\n%s", seen)
 	}
 	if b, err := os.ReadFile(x.queries); err != nil || strings.Contains(string(b), "secret") || strings.Contains(string(b), "TXT") || !strings.Contains(string(b), "site.example") {
@@ -388,8 +379,8 @@ func TestEgressClosed(t *testing.T) {
 // forge sends a DNS query from the LAN with the container's source address, and returns the list of refusals.
 func (x *internet) forge(name string) (string, int) {
 	x.t.Helper()
-	x.host.Exec("sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.lan0.rp_filter=0")
-	x.outside.Exec("sh", "-ec", "ip addr add 10.5.0.2 dev lo; ip route add 10.5.0.1 via 192.0.2.1")
+	x.Host.Exec("sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.lan0.rp_filter=0")
+	x.Outside.Exec("sh", "-ec", "ip addr add 10.5.0.2 dev lo; ip route add 10.5.0.1 via 192.0.2.1")
 	// A lookup that times out leaves a goroutine behind, which may dial again.
 	var mu sync.Mutex
 	over := false
@@ -404,7 +395,7 @@ func (x *internet) forge(name string) (string, int) {
 		if over {
 			return nil, net.ErrClosed
 		}
-		x.outside.Do(func() {
+		x.Outside.Do(func() {
 			c, err = net.DialUDP("udp", &net.UDPAddr{IP: net.IPv4(10, 5, 0, 2)}, &net.UDPAddr{IP: net.IPv4(10, 5, 0, 1), Port: datapath.NamesPort})
 		})
 		return c, err
@@ -414,7 +405,7 @@ func (x *internet) forge(name string) (string, int) {
 	if _, err := r.LookupNetIP(ctx, "ip4", name+"."); err == nil {
 		x.t.Errorf("%s has an address", name)
 	}
-	x.outside.Exec("ip", "addr", "del", "10.5.0.2/32", "dev", "lo")
+	x.Outside.Exec("ip", "addr", "del", "10.5.0.2/32", "dev", "lo")
 	x.lookup("site.example") // this query is answered after the forged ones
 	return x.command("status", "refused")
 }
@@ -443,7 +434,7 @@ func TestEgressFlush(t *testing.T) {
 				_, _ = c.Write([]byte("secret"))
 			}
 		}
-		for _, f := range strings.Split(x.outside.Exec("nft", "list", "chain", "inet", "seen", "in"), "counter packets ")[1:] {
+		for _, f := range strings.Split(x.Outside.Exec("nft", "list", "chain", "inet", "seen", "in"), "counter packets ")[1:] {
 			var k int
 			_, _ = fmt.Sscan(f, &k)
 			n += k
@@ -459,7 +450,7 @@ func TestEgressFlush(t *testing.T) {
 		t.Fatalf("%d packets have left", n)
 	}
 	_ = x.Process.Signal(syscall.SIGSTOP) // otherwise the plugin may restore the rules before a packet is sent
-	x.host.Exec("nft", `flush ruleset; table inet other {chain out {type nat hook postrouting priority 100; masquerade;};}`)
+	x.Host.Exec("nft", `flush ruleset; table inet other {chain out {type nat hook postrouting priority 100; masquerade;};}`)
 	if n := seen(); n == 0 {
 		t.Fatal("no packet has left without rules")
 	}
@@ -476,10 +467,10 @@ func TestEgressFlush(t *testing.T) {
 func TestEgressCrowd(t *testing.T) {
 	x := confinedWorld(t, "site.example,192.0.2.9:22")
 	_ = x.Process.Signal(syscall.SIGTERM)
-	<-x.ended
+	<-x.Ended
 	x.restart("sh", "-c", `ulimit -n 1024; exec "$0" "$@"`)
 	x.beside()
-	greedy, modest := x.ns["box"], x.ns["next"]
+	greedy, modest := x.NS["box"], x.NS["next"]
 	modest.Exec("sh", "-ec", "ip route add 0.0.0.0/1 via 10.5.0.1; ip route add 128.0.0.0/1 via 10.5.0.1")
 	var open []net.Conn
 	for n := range 200 { // incomplete ClientHellos and HTTP requests, and connections to an address
@@ -497,11 +488,11 @@ func TestEgressCrowd(t *testing.T) {
 	if files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", x.Process.Pid)); err != nil || len(files) > 1024/4+100 {
 		t.Errorf("%d files are open, %v", len(files), err)
 	}
-	x.ns["box"] = modest
+	x.NS["box"] = modest
 	if got := x.lookup("site.example") + x.secure("93.184.215.14:443", "site.example"); got != "93.184.215.14site.example at 93.184.215.14" {
 		t.Errorf("another container: %s", got)
 	}
-	x.ns["box"] = greedy
+	x.NS["box"] = greedy
 	for _, c := range open {
 		_ = c.Close()
 	}
@@ -514,11 +505,11 @@ func TestEgressCrowd(t *testing.T) {
 
 // beside returns what another container on the network answers, on a host that filters bridged frames.
 func (x *internet) beside() string {
-	x.host.Exec("sysctl", "-qw", "net.bridge.bridge-nf-call-iptables=1")
-	x.connect("next", "cage", "10.5.0.3", "")
+	x.Host.Exec("sysctl", "-qw", "net.bridge.bridge-nf-call-iptables=1")
+	x.Connect("next", "cage", "10.5.0.3", "")
 	var l net.Listener
 	var err error
-	x.ns["next"].Do(func() { l, err = net.Listen("tcp", ":80") })
+	x.NS["next"].Do(func() { l, err = net.Listen("tcp", ":80") })
 	if err != nil {
 		x.t.Fatal(err)
 	}
@@ -533,8 +524,8 @@ func (x *internet) restart(by ...string) {
 	x.t.Helper()
 	args := slices.Concat(by, x.Args)
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Env = append(os.Environ(), asMain+"=1")
-	x.process = startCmd(x.t, x.dir, cmd)
+	cmd.Env = servetest.Env()
+	x.Plugin = servetest.StartCommand(x.t, x.StateDir, cmd)
 	x.answers()
 }
 
@@ -548,7 +539,7 @@ func (x *internet) survives(end os.Signal) {
 	}
 	defer func() { _ = c.Close() }()
 	_ = x.Process.Signal(end)
-	<-x.ended
+	<-x.Ended
 	if got := say(c, get("site.example")); got != "refused" {
 		t.Errorf("a connection lives on: %s", got)
 	}
@@ -571,7 +562,7 @@ func (x *internet) survives(end os.Signal) {
 // is listed. An overlay network has the same rules if weft provides its egress.
 func TestEgressSubnets(t *testing.T) {
 	x := confinedWorld(t, "93.184.215.0/28,192.0.2.0/24,192.0.2.9:8443,*.site.example")
-	until(t, "dnsmasq answers", func() bool { return x.lookup("a.site.example") == x.site.String() })
+	waittest.Until(t, "dnsmasq answers", func() bool { return x.lookup("a.site.example") == x.site.String() })
 	var l, own net.Listener
 	var err error
 	if l, err = net.Listen("tcp", "192.0.2.1:7777"); err == nil {
@@ -581,7 +572,7 @@ func TestEgressSubnets(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _, _ = l.Close(), own.Close() }()
-	x.network("wide", 6, `"com.docker.network.generic":{"mode":"overlay","vni":"66","egress":"driver","egress_allow":"192.0.2.1,10.5.0.0/16,site.example"}`)
+	x.Network("wide", 6, `"com.docker.network.generic":{"mode":"overlay","vni":"66","egress":"driver","egress_allow":"192.0.2.1,10.5.0.0/16,site.example"}`)
 	for _, c := range []struct{ what, got, want string }{
 		{"an address", x.secure("93.184.215.15:8443", "other.example"), "other.example at 93.184.215.15"},
 		{"the LAN", x.plain("192.0.2.9:22", get("x")), "x at 192.0.2.9"},
@@ -619,10 +610,26 @@ func (x *internet) open(to string) string {
 
 // wide calls open from a container on the network "wide", which replaces box from then on.
 func (x *internet) wide(to string) string {
-	if x.ns["far"] == nil {
-		x.connect("far", "wide", "10.6.0.2", "")
-		x.sh("far", "ip route add 0.0.0.0/1 via 10.6.0.1; ip route add 128.0.0.0/1 via 10.6.0.1")
-		x.ns["box"] = x.ns["far"]
+	if x.NS["far"] == nil {
+		x.Connect("far", "wide", "10.6.0.2", "")
+		x.Sh("far", "ip route add 0.0.0.0/1 via 10.6.0.1; ip route add 128.0.0.0/1 via 10.6.0.1")
+		x.NS["box"] = x.NS["far"]
 	}
 	return x.open(to)
+}
+
+// command runs a command of weft on the host, with the fake engine.
+func (x *internet) command(words ...string) (string, int) {
+	x.t.Helper()
+	cmd := servetest.Command(words...)
+	cmd.Env = servetest.Env("DOCKER_HOST=unix://" + x.EngineSocket)
+	code, out, errs := x.RunCommand(x.t, cmd)
+	return out + errs, code
+}
+
+// asks returns what weft explain says about a destination of the container.
+func (x *internet) asks(question string, flags ...string) string {
+	x.t.Helper()
+	out, _ := x.command(append([]string{"explain", "box", question}, flags...)...)
+	return out
 }

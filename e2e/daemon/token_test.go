@@ -1,16 +1,16 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
 	"net/netip"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 )
 
 // TestToken: a host without settings invites a second host, which invites a third. All three exchange updates, also
@@ -21,17 +21,15 @@ func TestToken(t *testing.T) {
 	begin := func(h *secretHost, env ...string) {
 		t.Helper()
 		dir := t.TempDir()
-		if h.process != nil {
-			dir = h.dir
+		if h.Plugin != nil {
+			dir = h.StateDir
 		}
-		cmd := exec.Command(os.Args[0], "serve", "--socket", dir+"/p.sock", "--state", dir)
-		cmd.Env = append(append(os.Environ(), asMain+"=1"), env...)
-		h.ns.Do(func() { h.process = startCmd(t, dir, cmd) })
-		h.must(t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
+		h.Plugin = servetest.StartIn(t, h.ns, dir, env...)
+		h.Must(t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
 	}
 	token := func(h *secretHost) string {
 		t.Helper()
-		code, out, errs := weft(t, t.TempDir(), "cluster", "token", "--socket", filepath.Join(h.dir, adminSocket))
+		code, out, errs := h.Weft(t, "cluster", "token")
 		if out = strings.TrimSpace(out); code != 0 || !strings.HasPrefix(out, "JOIN=") || !strings.Contains(out, fmt.Sprintf("@192.0.2.%d:7947", h.n)) {
 			t.Fatalf("exit code %d, %q %q", code, out, errs)
 		}
@@ -48,29 +46,29 @@ func TestToken(t *testing.T) {
 		} else {
 			begin(h, token(hosts[n-2]))
 		}
-		h.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+secretNet+`","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"77"}},"IPv4Data":[{"Pool":"10.77.0.0/16"}]}`)
+		h.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+secretNet+`","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"77"}},"IPv4Data":[{"Pool":"10.77.0.0/16"}]}`)
 		hosts = append(hosts, h)
 	}
 	news(t, "joining", hosts...)
 	first := token(hosts[0])
-	hosts[0].stop(t)
+	hosts[0].Stop(t)
 	begin(hosts[0])
 	news(t, "starting the first one again", hosts...)
 	if again := token(hosts[0]); strings.Split(again, "@")[0] != strings.Split(first, "@")[0] {
 		t.Error("the key of the cluster changed")
 	}
 	for _, h := range hosts {
-		if peers := h.status(t).Cluster.Peers; len(peers) != 2 {
+		if peers := h.Status(t).Cluster.Peers; len(peers) != 2 {
 			t.Errorf("host %d has peers %+v", h.n, peers)
 		}
 	}
 	forget := func() (code int, out, errs string) {
-		return weft(t, t.TempDir(), "cluster", "forget", "192.0.2.3", "--socket", filepath.Join(hosts[0].dir, adminSocket))
+		return hosts[0].Weft(t, "cluster", "forget", "192.0.2.3")
 	}
 	if code, _, errs := forget(); code != 1 || !strings.Contains(errs, "this host hears it") {
 		t.Errorf("forget a host that runs: exit code %d, %q", code, errs)
 	}
-	hosts[2].stop(t)
+	hosts[2].Stop(t)
 	for end := time.Now().Add(20 * time.Second); ; time.Sleep(50 * time.Millisecond) {
 		code, out, errs := forget()
 		if code == 0 && strings.Contains(out, "has forgotten 192.0.2.3") {
@@ -80,9 +78,9 @@ func TestToken(t *testing.T) {
 			t.Fatalf("forget a host that is dead: exit code %d, %q %q", code, out, errs)
 		}
 	}
-	if peers := hosts[0].status(t).Cluster.Peers; len(peers) != 1 {
+	if peers := hosts[0].Status(t).Cluster.Peers; len(peers) != 1 {
 		t.Errorf("after one was forgotten: %+v", peers)
 	}
-	hosts[0].stop(t)
-	hosts[1].stop(t)
+	hosts[0].Stop(t)
+	hosts[1].Stop(t)
 }

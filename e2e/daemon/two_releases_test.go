@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"context"
@@ -22,24 +24,10 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/releasetest"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/waittest"
 )
-
-// released is the last release before this one.
-const released = "3d8bfdb"
-
-// todays builds this release as it is shipped: with the race detector, deriving a key from a password takes longer than
-// a call may.
-func todays(t *testing.T) string {
-	t.Helper()
-	program := filepath.Join(t.TempDir(), "weft")
-	cmd := exec.Command("go", "build", "-trimpath", "-o", program, ".") // as make build does, to reuse its build cache
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	return program
-}
 
 // upgradedHost is a cluster member that is upgraded and downgraded. Besides the network of [policedHost], it has one
 // with names and a divided or shared space. Its fake engine knows the containers' names.
@@ -68,17 +56,17 @@ exec chroot "$root" "$@"`
 // serve stops the running release and starts the given one, as `docker plugin upgrade` does.
 func (h *upgradedHost) serve(program string) {
 	h.t.Helper()
-	if h.process != nil {
-		h.stop(h.t)
+	if h.Plugin != nil {
+		h.Stop(h.t)
 	}
 	h.program = program
 	root := filepath.Join(h.dir, "root")
 	_ = os.Remove(root) // left by the previous process
 	cmd := exec.Command("unshare", "--mount", "sh", "-ec", withEngine, "sh", root, filepath.Join(h.dir, "engine.sock"),
 		program, "serve", "--socket", h.dir+"/p.sock", "--state", h.dir, "--underlay", "lan0")
-	cmd.Env = append(os.Environ(), h.env...)
-	h.ns.Do(func() { h.process = startCmd(h.t, h.dir, cmd) })
-	h.must(h.t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
+	cmd.Env = servetest.Env(h.env...)
+	h.ns.Do(func() { h.Plugin = servetest.StartCommand(h.t, h.dir, cmd) })
+	h.Must(h.t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
 }
 
 // secret changes the password, and finishes each step on all hosts before the next. Each host runs the command of its
@@ -87,10 +75,10 @@ func (x *twoReleases) secret(from, to string) {
 	x.t.Helper()
 	for _, step := range []struct{ name, password string }{{"add", to}, {"use", to}, {"remove", from}} {
 		for _, h := range x.hosts {
-			cmd := exec.Command(h.program, "secret", step.name, "--socket", filepath.Join(h.dir, adminSocket))
+			cmd := exec.Command(h.program, "secret", step.name)
 			cmd.Stdin = strings.NewReader(step.password + "\n")
-			if out, err := cmd.CombinedOutput(); err != nil {
-				x.t.Fatalf("host %d: secret %s: %v: %s", h.n, step.name, err, out)
+			if code, out, errs := h.RunCommand(x.t, cmd); code != 0 {
+				x.t.Fatalf("host %d: secret %s: exit code %d: %s%s", h.n, step.name, code, out, errs)
 			}
 		}
 	}
@@ -136,17 +124,17 @@ func (h *upgradedHost) settle(name, address string) resident {
 	h.t.Helper()
 	var text string
 	// The previous host's release must arrive first.
-	until(h.t, fmt.Sprintf("%s gets an address on host %d", name, h.n), func() bool {
-		_, m := h.call(h.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, h.blue, address))
+	waittest.Until(h.t, fmt.Sprintf("%s gets an address on host %d", name, h.n), func() bool {
+		_, m := h.Call(h.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, h.blue, address))
 		text, _ = m["Address"].(string)
 		return text != ""
 	})
 	p := netip.MustParsePrefix(text)
 	// Like the engine, never reuse an ID: the counters of dropped frames outlive a link, under its name.
 	h.settled++
-	r := resident{netnstest.New(h.t), h, hexID(fmt.Sprint(h.n, ".", h.settled, name)), name, p.Addr()}
-	h.must(h.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, blueNet, r.ep, text))
-	h.must(h.t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/s/%s"}`, blueNet, r.ep, name))
+	r := resident{netnstest.New(h.t), h, servetest.HexID(fmt.Sprint(h.n, ".", h.settled, name)), name, p.Addr()}
+	h.Must(h.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, blueNet, r.ep, text))
+	h.Must(h.t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/s/%s"}`, blueNet, r.ep, name))
 	h.ns.Do(func() { r.Take(record.PeerEnd(r.ep), "eth0", p) })
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -162,9 +150,9 @@ func (r resident) leave() {
 	delete(h.names, r.ep)
 	h.mu.Unlock()
 	for _, method := range []string{"Leave", "DeleteEndpoint"} {
-		h.must(h.t, "NetworkDriver."+method, fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, blueNet, r.ep))
+		h.Must(h.t, "NetworkDriver."+method, fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, blueNet, r.ep))
 	}
-	h.must(h.t, "IpamDriver.ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, h.blue, r.addr))
+	h.Must(h.t, "IpamDriver.ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, h.blue, r.addr))
 }
 
 // finds reports whether a container resolves another one's name and reaches it. Nothing listens there, so a refused
@@ -208,8 +196,8 @@ func newTwoReleases(t *testing.T, program string, env func(*netnstest.NS) []stri
 		x.hosts = append(x.hosts, h)
 	}
 	for _, h := range x.hosts {
-		until(t, "the hosts hear each other", func() bool {
-			peers := h.status(t).Cluster.Peers
+		waittest.Until(t, "the hosts hear each other", func() bool {
+			peers := h.Status(t).Cluster.Peers
 			return len(peers) == 1 && !peers[0].Unheard
 		})
 	}
@@ -217,9 +205,9 @@ func newTwoReleases(t *testing.T, program string, env func(*netnstest.NS) []stri
 		if status, m := h.create(`,"policy":"closed"`); status != 200 {
 			t.Fatal(m)
 		}
-		h.blue = fmt.Sprint(h.must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.45.0.0/16","Options":{"space":"blue"}}`)["PoolID"])
-		h.must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"10.45.0.1","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, h.blue))
-		h.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+blueNet+`","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"9","dns":"true"}},"IPv4Data":[{"Pool":"10.45.0.0/16","Gateway":"10.45.0.1/16"}]}`)
+		h.blue = fmt.Sprint(h.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.45.0.0/16","Options":{"space":"blue"}}`)["PoolID"])
+		h.Must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"10.45.0.1","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, h.blue))
+		h.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+blueNet+`","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"9","dns":"true"}},"IPv4Data":[{"Pool":"10.45.0.0/16","Gateway":"10.45.0.1/16"}]}`)
 	}
 	return x
 }
@@ -242,7 +230,7 @@ func (x *twoReleases) agree(when string) {
 		for _, r := range x.blue {
 			for _, to := range append(x.blue, x.moves) {
 				if r.host != to.host { // Docker's own DNS knows the others
-					until(t, what+": "+r.name+" finds "+to.name, func() bool { return r.finds(to) })
+					waittest.Until(t, what+": "+r.name+" finds "+to.name, func() bool { return r.finds(to) })
 				}
 				if r.name != to.name && r.addr == to.addr {
 					t.Errorf("%s: %s and %s have %s", what, r.name, to.name, r.addr)
@@ -261,15 +249,15 @@ func (x *twoReleases) agree(when string) {
 	}
 	for _, h := range x.hosts {
 		last := ""
-		until(t, fmt.Sprintf("%s: nothing is wrong on host %d", when, h.n), func() bool {
-			found := h.status(t).Findings()
+		waittest.Until(t, fmt.Sprintf("%s: nothing is wrong on host %d", when, h.n), func() bool {
+			found := h.Status(t).Findings()
 			if text := fmt.Sprintf("%+v", found); len(found) > 0 && text != last {
 				last = text
 				t.Logf("%s: host %d finds %s", when, h.n, text)
 			}
 			return len(found) == 0
 		})
-		if d := h.status(t).Drift; d.Repairs > 0 {
+		if d := h.Status(t).Drift; d.Repairs > 0 {
 			t.Errorf("%s: host %d repaired %q", when, h.n, d.Repaired)
 		}
 	}
@@ -278,7 +266,7 @@ func (x *twoReleases) agree(when string) {
 // TestTwoReleases runs a cluster with hosts of two releases, as during an upgrade or after one host's downgrade.
 func TestTwoReleases(t *testing.T) {
 	t.Parallel()
-	before, now := releasetest.Build(t, released), todays(t)
+	before, now := releasetest.Build(t, servetest.PreviousRelease), shippedProgram(t)
 	for _, first := range []int{0, 1} {
 		t.Run(fmt.Sprintf("host %d first", first+1), func(t *testing.T) {
 			t.Parallel()
@@ -290,7 +278,7 @@ func TestTwoReleases(t *testing.T) {
 		t.Parallel()
 		etcd := etcdtest.Start(t, etcdtest.Config{})
 		x := newTwoReleases(t, before, func(ns *netnstest.NS) []string {
-			pipe(t, ns, "127.0.0.1:2379", strings.TrimPrefix(etcd.Endpoints, "etcd://"))
+			servetest.Forward(t, ns, "127.0.0.1:2379", strings.TrimPrefix(etcd.Endpoints, "etcd://"))
 			return []string{"STORE=etcd://127.0.0.1:2379"}
 		})
 		x.upgrade(0, false, now, before)
@@ -302,7 +290,7 @@ func (x *twoReleases) upgrade(first int, password bool, now, before string) {
 	lost := speak(x.t, x.blue[0].NS, x.blue[1].NS, x.blue[1].addr)
 	x.hosts[first].serve(now)
 	x.agree("one upgraded")
-	if x.hosts[0].status(x.t).Commit == x.hosts[1].status(x.t).Commit {
+	if x.hosts[0].Status(x.t).Commit == x.hosts[1].Status(x.t).Commit {
 		x.t.Error("both hosts have the same release")
 	}
 	if password {

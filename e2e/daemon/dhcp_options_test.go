@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
@@ -8,12 +10,13 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // network creates the macvlan network of a pool.
 func (l *lan) network(subnet, gateway string) {
 	l.t.Helper()
-	l.must(l.t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
+	l.Must(l.t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
 		`"IPv4Data":[{"AddressSpace":"weft-local","Pool":"`+subnet+`","Gateway":"`+gateway+`"}]}`)
 }
 
@@ -21,7 +24,7 @@ func (l *lan) network(subnet, gateway string) {
 func (l *lan) endpoint(n int, address, options string) (id, refusal string) {
 	l.t.Helper()
 	id = fmt.Sprintf("%012x", n) + strings.Repeat("e", 52)
-	status, m := l.call(l.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{%s}}`, netID, id, address, options))
+	status, m := l.Call(l.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{%s}}`, netID, id, address, options))
 	if status != 200 {
 		return id, fmt.Sprint(m["Err"])
 	}
@@ -58,7 +61,7 @@ func told(t *testing.T, k dhcptest.Kind) {
 	said := func(what, text string) {
 		t.Helper()
 		if k == dhcptest.Dnsmasq { // this server logs the options
-			until(t, what+" is in the server's log", func() bool { return strings.Contains(server.Log(), text) })
+			waittest.Until(t, what+" is in the server's log", func() bool { return strings.Contains(server.Log(), text) })
 		}
 	}
 	web := l.request(pool, "", "web")
@@ -81,7 +84,7 @@ func told(t *testing.T, k dhcptest.Kind) {
 			t.Errorf("status: %+v", lease)
 		}
 	}
-	l.must(t, "NetworkDriver.DeleteEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, id))
+	l.Must(t, "NetworkDriver.DeleteEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, id))
 	l.release(pool, web)
 	l.release(pool, "10.77.0.33/24")
 	other := l.request(pool, "", "")
@@ -126,7 +129,7 @@ func TestDHCPFallback(t *testing.T) {
 	}
 	_, refusal := l.endpoint(1, web, "")
 	l.want("its endpoint", refusal, "")
-	for _, p := range l.status(t).Pools {
+	for _, p := range l.Status(t).Pools {
 		l.contains("status", p.Warning, "2 addresses are of dhcp_fallback, because no DHCP server answered on lan0")
 	}
 }

@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
@@ -20,9 +22,9 @@ func TestDHCPBesideSubnet(t *testing.T) {
 	l.start()
 	leases, subnet, gateway := l.pool("", `"dhcp":"lan0"`)
 	l.network(subnet, gateway)
-	m := l.must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.77.0.0/24","SubPool":"10.77.0.100/30","Options":{}}`)
+	m := l.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.77.0.0/24","SubPool":"10.77.0.100/30","Options":{}}`)
 	static, other := fmt.Sprint(m["PoolID"]), strings.Repeat("b", 64)
-	l.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+other+`","Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
+	l.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+other+`","Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
 		`"IPv4Data":[{"AddressSpace":"weft-local","Pool":"10.77.0.0/24","Gateway":"10.77.0.1/24"}]}`)
 
 	// A container that has stopped gets its address again, unless another one took it
@@ -30,7 +32,7 @@ func TestDHCPBesideSubnet(t *testing.T) {
 	web := l.request(leases, "", "web")
 	l.release(leases, web)
 	l.want("chosen by hand", l.request(static, first(web).String(), ""), web)
-	l.must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, other, strings.Repeat("c", 64), web))
+	l.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, other, strings.Repeat("c", 64), web))
 	have := map[string]bool{web: true}
 	for n, name := range []string{"web", "db"} {
 		a := l.request(leases, "", name)
@@ -44,6 +46,6 @@ func TestDHCPBesideSubnet(t *testing.T) {
 		t.Errorf("three containers have %v", have)
 	}
 	l.want("the next of the range that no container has", l.request(static, "", ""), "10.77.0.103/24")
-	l.must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, other))
-	l.must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, netID))
+	l.Must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, other))
+	l.Must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, netID))
 }

@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"encoding/json"
@@ -6,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -16,11 +17,13 @@ import (
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // policedHost is one host of a cluster whose hosts all have the same network.
 type policedHost struct {
-	*process
+	*servetest.Plugin
 	t    *testing.T
 	n    int // the host's number, from 1
 	ns   *netnstest.NS
@@ -47,23 +50,13 @@ func policedHosts(t *testing.T, count int) (all []*policedHost, lan *netnstest.N
 
 func (h *policedHost) start() {
 	h.t.Helper()
-	cmd := exec.Command(os.Args[0], "serve", "--socket", h.dir+"/p.sock", "--state", h.dir)
-	cmd.Env = append(os.Environ(), asMain+"=1", "PEERS=192.0.2.1,192.0.2.2", "SECRET=correct horse battery staple", "UNDERLAY=lan0")
-	h.ns.Do(func() { h.process = startCmd(h.t, h.dir, cmd) })
-}
-
-func (h *policedHost) kill() {
-	h.t.Helper()
-	if err := h.Process.Kill(); err != nil {
-		h.t.Fatal(err)
-	}
-	<-h.ended
+	h.Plugin = servetest.StartIn(h.t, h.ns, h.dir, "PEERS=192.0.2.1,192.0.2.2", "SECRET=correct horse battery staple", "UNDERLAY=lan0")
 }
 
 // create creates the network with these options, in addition to the common ones.
 func (h *policedHost) create(options string) (status int, answer map[string]any) {
 	h.t.Helper()
-	return h.call(h.t, "NetworkDriver.CreateNetwork", fmt.Sprintf(
+	return h.Call(h.t, "NetworkDriver.CreateNetwork", fmt.Sprintf(
 		`{"NetworkID":%q,"Options":{"com.docker.network.generic":{"mode":"overlay","vni":"7"%s}},"IPv4Data":[{"Pool":"10.44.0.0/16"}],"IPv6Data":[{"Pool":"fd44::/64"}]}`, h.id, options))
 }
 
@@ -78,8 +71,8 @@ func (h *policedHost) run(name, groups string, n int) policedBox {
 	h.t.Helper()
 	ep, b := strings.Repeat(fmt.Sprintf("%x", n), 64), policedBox{NS: netnstest.New(h.t), name: name}
 	a4, a6 := fmt.Sprintf("10.44.%d.%d/16", h.n, n), fmt.Sprintf("fd44::%d:%x/64", h.n, n)
-	h.must(h.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{%s}}`, h.id, ep, a4, a6, groups))
-	h.must(h.t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/s/%d"}`, h.id, ep, n))
+	h.Must(h.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{%s}}`, h.id, ep, a4, a6, groups))
+	h.Must(h.t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/s/%d"}`, h.id, ep, n))
 	p4, p6 := netip.MustParsePrefix(a4), netip.MustParsePrefix(a6)
 	h.ns.Do(func() { b.Take(record.PeerEnd(ep), "eth0", p4, p6) })
 	b.addrs = []netip.Addr{p4.Addr(), p6.Addr()}
@@ -116,18 +109,12 @@ func (b policedBox) dials(a netip.Addr, port uint16, wait time.Duration) bool {
 	return err == nil
 }
 
-// weft runs a command on the host.
-func (h *policedHost) weft(words ...string) (code int, out, errs string) {
-	h.t.Helper()
-	return weft(h.t, h.dir, append(words, "--socket", filepath.Join(h.dir, adminSocket))...)
-}
-
 func (h *policedHost) set(policy string) {
 	h.t.Helper()
 	if err := os.WriteFile(h.file, []byte(policy), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
-	if code, out, errs := h.weft("policy", "set", h.id, h.file); code != 0 || !strings.Contains(out, "has the policy of") {
+	if code, out, errs := h.Weft(h.t, "policy", "set", h.id, h.file); code != 0 || !strings.Contains(out, "has the policy of") {
 		h.t.Fatalf("exit %d, %s%s", code, out, errs)
 	}
 }
@@ -135,7 +122,7 @@ func (h *policedHost) set(policy string) {
 // policy returns the host's current policy, or an error while the plugin starts.
 func (h *policedHost) policy() string {
 	h.t.Helper()
-	code, out, errs := h.weft("policy", "show", h.id, "--json")
+	code, out, errs := h.Weft(h.t, "policy", "show", h.id, "--json")
 	var n matrix.Network
 	if err := json.Unmarshal([]byte(out), &n); err != nil || code != 0 {
 		return out + errs
@@ -147,19 +134,9 @@ func (h *policedHost) policy() string {
 func have(t *testing.T, all []*policedHost, when, policy string) {
 	t.Helper()
 	for _, h := range all {
-		until(t, fmt.Sprintf("%s, host %d has the policy", when, h.n), func() bool { return h.policy() == policy })
+		waittest.Until(t, fmt.Sprintf("%s, host %d has the policy", when, h.n), func() bool { return h.policy() == policy })
 		// The record changes before the kernel. A call for the network waits for both.
-		h.must(t, "NetworkDriver.Leave", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, h.id, hexID("nobody")))
-	}
-}
-
-// until waits for a condition.
-func until(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !f(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v", what, patience)
-		}
+		h.Must(t, "NetworkDriver.Leave", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, h.id, servetest.HexID("nobody")))
 	}
 }
 
@@ -173,7 +150,7 @@ func cells(t *testing.T, when string, on *policedHost, boxes []policedBox) (allo
 				if from.name == to.name {
 					continue
 				}
-				code, out, errs := on.weft("policy", "test", from.addrs[0].String(), to.addrs[0].String(), "tcp", fmt.Sprint(port))
+				code, out, errs := on.Weft(t, "policy", "test", from.addrs[0].String(), to.addrs[0].String(), "tcp", fmt.Sprint(port))
 				if code != 0 && code != 1 || errs != "" {
 					t.Fatalf("exit %d, %s%s", code, out, errs)
 				}
@@ -207,8 +184,8 @@ func TestPolicyHosts(t *testing.T) {
 			t.Fatal(m)
 		}
 	}
-	until(t, "host 3 hears the others", func() bool {
-		peers := all[2].status(t).Cluster.Peers
+	waittest.Until(t, "host 3 hears the others", func() bool {
+		peers := all[2].Status(t).Cluster.Peers
 		return len(peers) == 2 && !peers[0].Unheard && !peers[1].Unheard
 	})
 	if status, m := all[2].create(""); status == 200 || !strings.Contains(fmt.Sprint(m["Err"]), "has it with another policy") {
@@ -222,8 +199,8 @@ func TestPolicyHosts(t *testing.T) {
 		all[2].run("both3", `"group":"guest,web"`, 4), all[2].run("none3", ``, 5),
 	}
 	for _, from := range []policedBox{boxes[0], boxes[3]} {
-		until(t, "host 2 hears of "+from.name, func() bool {
-			code, _, _ := all[1].weft("policy", "test", from.addrs[0].String(), boxes[1].addrs[0].String(), "tcp", "5432")
+		waittest.Until(t, "host 2 hears of "+from.name, func() bool {
+			code, _, _ := all[1].Weft(t, "policy", "test", from.addrs[0].String(), boxes[1].addrs[0].String(), "tcp", "5432")
 			return code == 0
 		})
 	}
@@ -236,7 +213,7 @@ func TestPolicyHosts(t *testing.T) {
 	cells(t, "open", all[0], boxes)
 
 	// One host is off, and one is out of reach. Both change the policy.
-	all[1].kill()
+	all[1].Kill()
 	lan.Exec("ip", "link", "set", "p3", "down")
 	all[2].set("policy=closed\n")
 	all[0].set("policy=closed\nallow * -> web tcp 80\n")

@@ -1,10 +1,10 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
 	"net/netip"
-	"os"
-	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -13,13 +13,14 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/ipam/leases"
 )
 
 // lan is a host with a network card lan0, a router at the other end of its cable, and a plugin on
 // the host, called through its real socket.
 type lan struct {
-	*process
+	*servetest.Plugin
 	t            testing.TB
 	dir          string
 	host, router *netnstest.NS
@@ -49,11 +50,9 @@ func newLAN(tb testing.TB) *lan {
 	return l
 }
 
-func (l *lan) start() {
+func (l *lan) start(settings ...string) {
 	l.t.Helper()
-	cmd := exec.Command(os.Args[0], "serve", "--socket", l.dir+"/p.sock", "--state", l.dir)
-	cmd.Env = append(os.Environ(), asMain+"=1")
-	l.host.Do(func() { l.process = startCmd(l.t, l.dir, cmd) })
+	l.Plugin = servetest.StartIn(l.t, l.host, l.dir, settings...)
 }
 
 // again kills the plugin and restarts it.
@@ -62,13 +61,13 @@ func (l *lan) again() {
 	if err := l.Process.Kill(); err != nil {
 		l.t.Fatal(err)
 	}
-	<-l.ended
+	<-l.Ended
 	l.start()
 }
 
 func (l *lan) pool(subnet, options string) (id, pool, gateway string) {
 	l.t.Helper()
-	status, m := l.call(l.t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":%q,"SubPool":"","V6":%v,"Options":{%s}}`,
+	status, m := l.Call(l.t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":%q,"SubPool":"","V6":%v,"Options":{%s}}`,
 		subnet, strings.Contains(subnet, ":"), options))
 	if status != 200 {
 		return "", fmt.Sprint(m["Error"]), ""
@@ -86,7 +85,7 @@ func (l *lan) request(pool, address, name string) string {
 	if name != "" {
 		options = fmt.Sprintf(`{"com.docker.network.endpoint.name":%q}`, name)
 	}
-	status, m := l.call(l.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":%s}`, pool, address, options))
+	status, m := l.Call(l.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":%s}`, pool, address, options))
 	if status != 200 {
 		return fmt.Sprint(m["Error"])
 	}
@@ -96,7 +95,7 @@ func (l *lan) request(pool, address, name string) string {
 func (l *lan) release(pool, address string) {
 	l.t.Helper()
 	a, _, _ := strings.Cut(address, "/")
-	l.must(l.t, "IpamDriver.ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, pool, a))
+	l.Must(l.t, "IpamDriver.ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, pool, a))
 }
 
 func (l *lan) want(what, got, want string) {
@@ -118,7 +117,7 @@ func (l *lan) leases() leases.Status {
 	l.t.Helper()
 	// The plugin may be starting.
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		for _, p := range l.status(l.t).Pools {
+		for _, p := range l.Status(l.t).Pools {
 			if p.DHCP != nil {
 				return *p.DHCP
 			}
@@ -189,8 +188,8 @@ func TestDHCP(t *testing.T) {
 	l.again()
 	l.want("after a kill without any lease", l.request(id, "", "web"), web)
 	l.release(id, web)
-	l.must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, id))
-	if d := l.status(t); len(d.Pools) != 0 {
+	l.Must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, id))
+	if d := l.Status(t); len(d.Pools) != 0 {
 		t.Errorf("left: %+v", d.Pools)
 	}
 }
@@ -245,7 +244,7 @@ func TestDHCPAtOnce(t *testing.T) {
 		t.Errorf("the server has granted %d, status has %d of %d", len(leased), len(s.Leases), s.Counts.Granted)
 	}
 	// Releasing the pool releases all its leases at the server.
-	l.must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, id))
+	l.Must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, id))
 	granted(t, server, 0)
 }
 
@@ -267,7 +266,7 @@ func BenchmarkDHCPAtOnce(b *testing.B) {
 			b.Errorf("100 leases at once took %v", took)
 		}
 		all += took
-		l.must(b, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, id))
+		l.Must(b, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, id))
 	}
 	b.ReportMetric(all.Seconds()/float64(b.N), "s/100")
 }
@@ -283,11 +282,11 @@ func TestDHCPOnTheHostsLAN(t *testing.T) {
 	id, pool, gateway := l.pool("", `"dhcp":"lan0"`)
 	l.want("subnet", pool, "0.0.0.0/0")
 	l.want("gateway", gateway, "10.77.0.1/24")
-	l.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
+	l.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
 		`"IPv4Data":[{"AddressSpace":"weft-local","Pool":"0.0.0.0/0","Gateway":"10.77.0.1/24"}],"IPv6Data":[]}`)
 	web := l.request(id, "", "web")
 	end := strings.Repeat("e", 64)
-	m := l.must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, netID, end, web))
+	m := l.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, netID, end, web))
 	mac := m["Interface"].(map[string]any)["MacAddress"]
 	if s := l.leases().Leases; len(s) != 1 || s[0].MAC != mac {
 		t.Errorf("the endpoint has %v, leased were %+v", mac, s)
@@ -297,8 +296,8 @@ func TestDHCPOnTheHostsLAN(t *testing.T) {
 	if other := l.request(given, "", "web"); other == web || !strings.HasPrefix(other, "10.77.0.") {
 		t.Errorf("the same name there: %s, here %s", other, web)
 	}
-	l.must(t, "NetworkDriver.DeleteEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, end))
-	l.must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, netID))
+	l.Must(t, "NetworkDriver.DeleteEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, end))
+	l.Must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, netID))
 }
 
 // TestDHCPSilent covers a missing server, one that starts late, one that stops, and one that has lost all leases.
@@ -335,7 +334,7 @@ func TestDHCPSilent(t *testing.T) {
 // gateway requests an automatic gateway, as engines before 28 do, and returns the answer or the error.
 func (l *lan) gateway(pool string) string {
 	l.t.Helper()
-	status, m := l.call(l.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, pool))
+	status, m := l.Call(l.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, pool))
 	if status != 200 {
 		return fmt.Sprint(m["Error"])
 	}

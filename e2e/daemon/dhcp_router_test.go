@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
@@ -7,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestDHCPWithoutRouter: if a LAN has no router, or an unusable one, its containers have no default
@@ -29,20 +32,20 @@ func TestDHCPWithoutRouter(t *testing.T) {
 			l.start()
 			id, pool, gateway := l.pool("", `"dhcp":"lan0"`)
 			l.want("subnet", pool, "0.0.0.0/0")
-			l.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
+			l.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
 				`"IPv4Data":[{"AddressSpace":"weft-local","Pool":"0.0.0.0/0","Gateway":"`+gateway+`"}],"IPv6Data":[]}`)
-			n := l.status(t).Networks
+			n := l.Status(t).Networks
 			if len(n) != 1 || len(n[0].Subnets) != 1 || n[0].Subnets[0].Pool.String() != "10.77.0.0/24" || n[0].Subnets[0].Gateway != "" {
 				t.Errorf("%+v", n)
 			}
 			end := strings.Repeat("e", 64)
-			l.must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, netID, end, l.request(id, "", "web")))
-			m := l.must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/var/run/docker/netns/x","Options":{}}`, netID, end))
+			l.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, netID, end, l.request(id, "", "web")))
+			m := l.Must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/var/run/docker/netns/x","Options":{}}`, netID, end))
 			if g, _ := m["Gateway"].(string); g != "" || m["DisableGatewayService"] != true {
 				t.Errorf("%v", m)
 			}
-			l.must(t, "NetworkDriver.DeleteEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, end))
-			l.must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, netID))
+			l.Must(t, "NetworkDriver.DeleteEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, end))
+			l.Must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, netID))
 		})
 	}
 }
@@ -61,7 +64,7 @@ func TestDHCPOfAnotherDriver(t *testing.T) {
 	if got := first(l.request(id, "", "web")); !got.IsValid() || got.String() == "10.77.0.101" || got.String() == "10.77.0.102" {
 		t.Errorf("leased %s", got)
 	}
-	until(t, "the server logs the decline", func() bool { return strings.Contains(server.Log(), "DHCPDECLINE of 10.77.0.101") })
+	waittest.Until(t, "the server logs the decline", func() bool { return strings.Contains(server.Log(), "DHCPDECLINE of 10.77.0.101") })
 	if n := strings.Count(server.Log(), "DHCPDECLINE of 10.77.0.101"); n != 1 {
 		t.Errorf("declined %d times", n)
 	}

@@ -1,11 +1,11 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +13,9 @@ import (
 
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/trial"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestTrial: `weft test` finds a container on another host, sends full-sized packets, reports losses, and leaves
@@ -24,16 +26,15 @@ func TestTrial(t *testing.T) {
 	var hosts []*secretHost
 	const net = `{"NetworkID":"` + secretNet + `","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"77"}},"IPv4Data":[{"AddressSpace":"weft-local","Pool":"10.77.0.0/16"}],"IPv6Data":[{"AddressSpace":"weft-local","Pool":"fd00:77::/64"}]}`
 	for n := 1; n <= 2; n++ {
-		h := &secretHost{t: t, n: n, ns: netnstest.New(t), plain: os.Args[0]}
+		h := &secretHost{t: t, n: n, ns: netnstest.New(t), plain: servetest.Program}
 		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add h%[1]d type veth peer name p%[1]d; ip link set h%[1]d master br0 up", n))
 		h.ns.Take(fmt.Sprintf("p%d", n), "eth0", netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", n)))
 		dir := t.TempDir()
-		cmd := exec.Command(os.Args[0], "serve", "--socket", dir+"/p.sock", "--state", dir, "--peers", "192.0.2.1,192.0.2.2", "--underlay", "eth0")
-		cmd.Env = append(os.Environ(), asMain+"=1")
-		h.ns.Do(func() { h.process = startCmd(t, dir, cmd) })
-		h.must(t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":"10.77.0.0/16","SubPool":"10.77.%d.0/24"}`, n))
-		h.must(t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":"fd00:77::/64","SubPool":"fd00:77::%d:0/112","V6":true}`, n))
-		h.must(t, "NetworkDriver.CreateNetwork", net)
+		cmd := servetest.ServeCommand(dir, "--peers", "192.0.2.1,192.0.2.2", "--underlay", "eth0")
+		h.ns.Do(func() { h.Plugin = servetest.StartCommand(t, dir, cmd) })
+		h.Must(t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":"10.77.0.0/16","SubPool":"10.77.%d.0/24"}`, n))
+		h.Must(t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":"fd00:77::/64","SubPool":"fd00:77::%d:0/112","V6":true}`, n))
+		h.Must(t, "NetworkDriver.CreateNetwork", net)
 		hosts = append(hosts, h)
 	}
 	one, two := hosts[0], hosts[1]
@@ -43,22 +44,17 @@ func TestTrial(t *testing.T) {
 	one.survives(t)
 	to4, to6 := netip.MustParsePrefix("10.77.2.9/16"), netip.MustParsePrefix("fd00:77::2:9/64")
 	id := strings.Repeat("2b", 32)
-	two.must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q}}`, secretNet, id, to4, to6))
-	m := two.must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x"}`, secretNet, id))
+	two.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q}}`, secretNet, id, to4, to6))
+	m := two.Must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x"}`, secretNet, id))
 	link := m["InterfaceName"].(map[string]any)["SrcName"].(string)
 	container := netnstest.New(t)
 	two.ns.Do(func() { container.Take(link, "eth0", to4, to6) })
-	until(t, "host 1 hears of the container", func() bool {
+	waittest.Until(t, "host 1 hears of the container", func() bool {
 		return strings.Contains(one.ns.Exec("ip", "neigh", "show", "nud", "all"), to4.Addr().String()+" ")
 	})
 	try := func(words ...string) (out string, code int) {
-		cmd := exec.Command(os.Args[0], append([]string{"test", "--socket", filepath.Join(one.dir, adminSocket)}, words...)...)
-		cmd.Env = append(os.Environ(), asMain+"=1")
-		one.ns.Do(func() {
-			b, _ := cmd.CombinedOutput()
-			out, code = string(b), cmd.ProcessState.ExitCode()
-		})
-		return out, code
+		code, out, errs := one.Weft(t, append([]string{"test"}, words...)...)
+		return out + errs, code
 	}
 	out, code := try()
 	if code != 0 || strings.Count(out, to4.Addr().String()+" ") != 2 || strings.Count(out, to6.Addr().String()+" ") != 2 || !strings.Contains(out, " 1450 ") {
@@ -78,7 +74,7 @@ func TestTrial(t *testing.T) {
 			t.Fatalf("left behind: %s\nbefore: %s", after, before)
 		}
 	}
-	if h := one.status(t); len(h.Endpoints) > 0 || h.Pools[0].Used > 1 || slices.ContainsFunc(h.Drift.Repaired, func(l string) bool { return strings.Contains(l, "wfv") }) {
+	if h := one.Status(t); len(h.Endpoints) > 0 || h.Pools[0].Used > 1 || slices.ContainsFunc(h.Drift.Repaired, func(l string) bool { return strings.Contains(l, "wfv") }) {
 		t.Errorf("left behind: %+v %+v %+v", h.Endpoints, h.Pools, h.Drift)
 	}
 }
@@ -89,20 +85,20 @@ func (h *secretHost) survives(t *testing.T) {
 	var made trial.Trial
 	post := func(req trial.Request, into any) {
 		t.Helper()
-		if err := admin.Post(t.Context(), filepath.Join(h.dir, adminSocket), admin.PathTrial, req, into); err != nil {
+		if err := admin.Post(t.Context(), h.AdminSocket(), admin.PathTrial, req, into); err != nil {
 			t.Fatal(err)
 		}
 	}
 	post(trial.Request{Network: secretNet}, &made)
 	args := h.Args
 	_ = h.Process.Kill()
-	<-h.ended
+	<-h.Ended
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Env = append(os.Environ(), asMain+"=1")
-	h.ns.Do(func() { h.process = startCmd(t, h.dir, cmd) })
+	cmd.Env = servetest.Env()
+	h.ns.Do(func() { h.Plugin = servetest.StartCommand(t, h.StateDir, cmd) })
 	// Wait until it serves.
-	h.must(t, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, secretNet, made.Endpoint))
-	if n := len(h.status(t).Endpoints); n != 1 {
+	h.Must(t, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, secretNet, made.Endpoint))
+	if n := len(h.Status(t).Endpoints); n != 1 {
 		t.Errorf("%d endpoints after the restart, want 1", n)
 	}
 	post(trial.Request{Endpoint: made.Endpoint, End: true}, &struct{}{})

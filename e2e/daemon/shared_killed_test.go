@@ -1,4 +1,6 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"errors"
@@ -8,7 +10,6 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
 )
@@ -30,7 +32,7 @@ var sharedModes = map[string]string{
 
 // mortalHost is a host with one network per mode, whose plugin gets killed.
 type mortalHost struct {
-	*process
+	*servetest.Plugin
 	t    *testing.T
 	ns   *netnstest.NS
 	dir  string
@@ -52,16 +54,16 @@ func newMortalHosts(t *testing.T, etcd string) (all []*mortalHost) {
 	for n := range 2 {
 		h := &mortalHost{t: t, ns: netnstest.New(t), dir: t.TempDir(), nets: map[string]string{}, cut: map[string]int{}}
 		all = append(all, h)
-		pipe(t, h.ns, "127.0.0.1:2379", etcd)
+		servetest.Forward(t, h.ns, "127.0.0.1:2379", etcd)
 		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add p%d type veth peer name lan0 netns /proc/%d/fd/%d; ip link set p%[1]d master lan up", n, os.Getpid(), h.ns.Fd()))
 		h.ns.Exec("sh", "-ec", fmt.Sprintf("ip addr add 192.0.2.%d/24 dev lan0; ip link set lan0 up", n+1))
 		h.start()
 		for subnet, options := range sharedModes {
 			id := strings.Repeat(fmt.Sprintf("%x%c", n, subnet[6]), 32)
 			h.nets[subnet] = id
-			h.must(t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":%q,"Options":{"space":"blue"}}`, subnet))
-			gw := h.must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":"space=blue,%s","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, subnet))
-			h.must(t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.generic":%s},"IPv4Data":[{"Pool":%q,"Gateway":%q}]}`,
+			h.Must(t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":%q,"Options":{"space":"blue"}}`, subnet))
+			gw := h.Must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":"space=blue,%s","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, subnet))
+			h.Must(t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.generic":%s},"IPv4Data":[{"Pool":%q,"Gateway":%q}]}`,
 				id, options, subnet, gw["Address"]))
 		}
 	}
@@ -70,9 +72,7 @@ func newMortalHosts(t *testing.T, etcd string) (all []*mortalHost) {
 
 func (h *mortalHost) start() {
 	h.t.Helper()
-	cmd := exec.Command(os.Args[0], "serve", "--socket", h.dir+"/p.sock", "--state", h.dir)
-	cmd.Env = append(os.Environ(), asMain+"=1", "STORE=etcd://127.0.0.1:2379", "UNDERLAY=lan0")
-	h.ns.Do(func() { h.process = startCmd(h.t, h.dir, cmd) })
+	h.Plugin = servetest.StartIn(h.t, h.ns, h.dir, "STORE=etcd://127.0.0.1:2379", "UNDERLAY=lan0")
 }
 
 // again kills the plugin, in the middle of calls or between them, and restarts it.
@@ -88,20 +88,16 @@ func (h *mortalHost) again(between bool) {
 		h.up.Lock()
 	}
 	defer h.up.Unlock()
-	<-h.ended
+	<-h.Ended
 	h.start()
 }
 
 // engine makes a call as the engine does: it repeats the call if nobody listens, but not if the
 // call was interrupted, which gives no answer.
-func (h *mortalHost) engine(subnet, method, body string) (answer map[string]any) {
+func (h *mortalHost) engine(subnet, method, body string) map[string]any {
 	for end := time.Now().Add(patience); ; {
 		h.up.RLock()
-		resp, err := h.client.Post("http://weft/"+method, "", strings.NewReader(body))
-		if err == nil {
-			answer, err = decoded(resp.Body)
-			_ = resp.Body.Close()
-		}
+		status, answer, err := h.Post(method, body)
 		h.up.RUnlock()
 		var dial *net.OpError
 		switch {
@@ -113,9 +109,9 @@ func (h *mortalHost) engine(subnet, method, body string) (answer map[string]any)
 			h.cut[subnet]++
 			h.cut[subnet+" "+method]++
 			return nil
-		case starting(answer) && time.Now().Before(end):
+		case servetest.Starting(answer) && time.Now().Before(end):
 			continue
-		case resp.StatusCode != http.StatusOK:
+		case status != http.StatusOK:
 			h.t.Errorf("%s %s: %v", method, body, answer)
 		}
 		return answer
@@ -226,7 +222,7 @@ func TestKilledWhileSharing(t *testing.T) {
 	for a, c := range f.live {
 		for _, h := range hosts {
 			want := map[bool]string{true: "is in use", false: "is held by host"}[h == c.host]
-			if _, m := h.call(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":"space=blue,%s","Address":%q}`, c.subnet, a)); !strings.Contains(fmt.Sprint(m["Err"]), want) {
+			if _, m := h.Call(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":"space=blue,%s","Address":%q}`, c.subnet, a)); !strings.Contains(fmt.Sprint(m["Err"]), want) {
 				t.Errorf("%s, asked for again: %v, want %q", a, m, want)
 			}
 		}
@@ -243,8 +239,8 @@ func TestKilledWhileSharing(t *testing.T) {
 	}
 	for _, h := range hosts {
 		for subnet, id := range h.nets {
-			h.must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":"space=blue,%s"}`, subnet))
-			h.must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, id))
+			h.Must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":"space=blue,%s"}`, subnet))
+			h.Must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, id))
 		}
 	}
 	shared, err := store.OpenEtcd(store.EtcdConfig{Endpoints: etcd.Endpoints, Log: logrus.New()})
@@ -263,7 +259,7 @@ func TestKilledWhileSharing(t *testing.T) {
 // address, for a while.
 func (f *fleet) check(h *mortalHost) {
 	h.t.Helper()
-	doc := h.status(h.t)
+	doc := h.Status(h.t)
 	has := map[netip.Addr]bool{}
 	for _, e := range doc.Endpoints {
 		has[e.Addrs[0].Addr()] = true

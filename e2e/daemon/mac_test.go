@@ -1,13 +1,15 @@
-package main
+//go:build e2e
+
+package daemon
 
 import (
 	"fmt"
 	"net/netip"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestChosenMAC: users choose MAC addresses, which the engine sends only after it has requested the
@@ -33,14 +35,14 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 	if pool == "" {
 		t.Fatal(subnet)
 	}
-	l.must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
+	l.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
 		`"IPv4Data":[{"AddressSpace":"weft-local","Pool":"`+subnet+`","Gateway":"`+gateway+`"}]}`)
 	n := 0
 	endpoint := func(address, mac string) (id, refusal string) {
 		t.Helper()
 		n++
 		id = fmt.Sprintf("%012x", n) + strings.Repeat("e", 52)
-		status, m := l.call(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"MacAddress":%q},"Options":{}}`, netID, id, address, mac))
+		status, m := l.Call(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"MacAddress":%q},"Options":{}}`, netID, id, address, mac))
 		if status != 200 {
 			return id, fmt.Sprint(m["Err"])
 		}
@@ -48,12 +50,12 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 	}
 	gone := func(id, address string) {
 		t.Helper()
-		l.must(t, "NetworkDriver.DeleteEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, id))
+		l.Must(t, "NetworkDriver.DeleteEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, id))
 		l.release(pool, address)
 	}
 	leasedTo := func(address, mac string) {
 		t.Helper()
-		until(t, "the server logs "+mac, func() bool { return strings.Contains(server.Log(), mac) })
+		waittest.Until(t, "the server logs "+mac, func() bool { return strings.Contains(server.Log(), mac) })
 		if _, ok := server.Leases()[first(address)]; !ok && k != dhcptest.ISC { // ISC's server has no leases for reserved addresses
 			t.Errorf("the server has leased %s to somebody else than %s, or not at all", address, mac)
 		}
@@ -65,7 +67,7 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 	}
 	order := func(args string) string {
 		t.Helper()
-		_, out, errs := weft(t, "", append(strings.Fields(args), "--socket", filepath.Join(l.dir, adminSocket))...)
+		_, out, errs := l.Weft(t, strings.Fields(args)...)
 		return out + errs
 	}
 	// A MAC address without a reservation keeps the leased address. So does the next container, which uses the DHCP

@@ -1,0 +1,124 @@
+package servetest
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+)
+
+// Resolver is the name server in the /etc/resolv.conf of every process. Nothing answers there unless a test sees to it.
+const Resolver = "203.0.113.53"
+
+// sharedEtc is what a process sees of the machine's /etc: what programs such as iptables need to run, and the time zone.
+var sharedEtc = []string{"alternatives", "ethertypes", "ld.so.cache", "localtime", "protocols", "services"}
+
+// ownEtc is the rest of its /etc.
+var ownEtc = map[string]string{
+	"group":       "root:x:0:\n",
+	"hosts":       "127.0.0.1 localhost\n::1 localhost\n",
+	"passwd":      "root:x:0:0::/root:/bin/sh\n",
+	"resolv.conf": "nameserver " + Resolver + "\n",
+}
+
+// startIsolated starts a command in a network namespace, and in a new mount namespace that hides the machine. A command
+// without an environment gets a clean one.
+func startIsolated(network netns.NsHandle, cmd *exec.Cmd) error {
+	if cmd.Env == nil {
+		cmd.Env = Env()
+	}
+	return onSpareThread(func() error {
+		if err := netns.Set(network); err != nil {
+			return fmt.Errorf("enter the network namespace: %w", err)
+		}
+		if err := hideMachine(); err != nil {
+			return err
+		}
+		return cmd.Start() // the child inherits the namespaces of this thread
+	})
+}
+
+// onSpareThread runs f on a thread that ends afterwards.
+func onSpareThread(f func() error) error {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread()
+		if unix.Gettid() != os.Getpid() {
+			done <- f()
+			return
+		}
+		// The main thread never ends, and /proc/self shows its namespaces. While it is locked here, f gets another one.
+		defer runtime.UnlockOSThread()
+		done <- onSpareThread(f)
+	}()
+	return <-done
+}
+
+// hideMachine gives the calling thread a mount namespace with an empty /run and /var/lib, and its own /etc. Engines in
+// /proc need no hiding: commands ignore those of other mount namespaces.
+func hideMachine() error {
+	if err := unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_FS); err != nil {
+		return fmt.Errorf("make a mount namespace: %w", err)
+	}
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		return fmt.Errorf("make the mounts private: %w", err)
+	}
+	for _, dir := range []string{"/run", "/var/run", "/var/lib"} {
+		if err := mountEmpty(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if err := replaceEtc(); err != nil {
+		return fmt.Errorf("replace /etc: %w", err)
+	}
+	return nil
+}
+
+func mountEmpty(dir string) error {
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "mode=755"); err != nil {
+		return fmt.Errorf("hide %s: %w", dir, err)
+	}
+	return nil
+}
+
+// replaceEtc assembles a directory in the private /run, and mounts it on /etc.
+func replaceEtc() error {
+	const etc = "/run/etc"
+	if err := os.Mkdir(etc, 0o755); err != nil {
+		return err
+	}
+	for name, text := range ownEtc {
+		if err := os.WriteFile(filepath.Join(etc, name), []byte(text), 0o644); err != nil {
+			return err
+		}
+	}
+	for _, name := range sharedEtc {
+		if err := bind(filepath.Join("/etc", name), filepath.Join(etc, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return unix.Mount(etc, "/etc", "", unix.MS_BIND|unix.MS_REC, "")
+}
+
+// bind makes a file or a directory appear at a path that does not exist yet.
+func bind(source, target string) error {
+	info, err := os.Stat(source)
+	if err != nil {
+		return err
+	}
+	if info.IsDir() {
+		err = os.Mkdir(target, 0o755)
+	} else {
+		err = os.WriteFile(target, nil, 0o644)
+	}
+	if err != nil {
+		return err
+	}
+	return unix.Mount(source, target, "", unix.MS_BIND, "")
+}
