@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -23,12 +24,15 @@ import (
 
 	logtest "github.com/sirupsen/logrus/hooks/test"
 
+	"github.com/weftnet/weft/internal/cluster/gossip/gossiptest"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // wires is the network that connects the hosts of a test.
 type wires struct {
-	memory bool // no sockets
+	memory bool   // no sockets
+	port   uint16 // of all hosts
 	loss   atomic.Int32
 
 	mu    sync.Mutex
@@ -39,16 +43,46 @@ type wires struct {
 	bytes map[netip.Addr]int // sent by each host
 }
 
+// newWires returns a network for hosts that do not run, or that run in network namespaces.
 func newWires() *wires {
-	return &wires{cut: map[[2]netip.Addr]bool{}, mute: map[[2]netip.Addr]bool{}, ends: map[string]*memory{}, bytes: map[netip.Addr]int{}}
+	return &wires{
+		port: Port,
+		cut:  map[[2]netip.Addr]bool{}, mute: map[[2]netip.Addr]bool{}, ends: map[string]*memory{}, bytes: map[netip.Addr]int{},
+	}
 }
 
-var lastAddr atomic.Uint32
+// loopback returns a network of real sockets, on a port that the kernel chooses.
+func loopback(t *testing.T) *wires {
+	t.Helper()
+	w := newWires()
+	w.port = gossiptest.Port(t)
+	return w
+}
 
-// addr returns an address that no other test or test run uses.
-func (w *wires) addr() netip.Addr {
-	n := lastAddr.Add(1)
-	return netip.AddrFrom4([4]byte{127, byte(10 + os.Getpid()%200), byte(n >> 8), byte(n)})
+// simulate runs a test on a network without sockets or latency, and on the fake clock of testing/synctest.
+func simulate(t *testing.T, test func(t *testing.T, w *wires)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // timers of memberlist outlive the hosts
+		w := newWires()
+		w.memory = true
+		test(t, w)
+	})
+}
+
+// addr returns an address that no other host has.
+func (w *wires) addr() netip.Addr { return gossiptest.Addr() }
+
+// lookup stands in for the machine's resolver. The only name that it knows is localhost.
+func lookup(_ context.Context, _, host string) ([]netip.Addr, error) {
+	if host == "localhost" {
+		return []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.IPv6Loopback()}, nil
+	}
+	a, err := netip.ParseAddr(host)
+	if err != nil {
+		return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+	}
+	return []netip.Addr{a}, nil
 }
 
 // separate partitions two sets of hosts, or reconnects them.
@@ -77,6 +111,7 @@ func (w *wires) pass(from netip.Addr, to string, b []byte) bool {
 func (w *wires) listen(ctx context.Context, a netip.AddrPort, l *natConns) (memberlist.NodeAwareTransport, error) {
 	if w.memory {
 		m := &memory{wires: w, addr: a, packets: make(chan *memberlist.Packet, 4096), streams: make(chan net.Conn, 256)}
+		m.limits.open = map[*stream]bool{}
 		w.mu.Lock()
 		w.ends[a.String()] = m
 		w.mu.Unlock()
@@ -141,6 +176,7 @@ type memory struct {
 	addr    netip.AddrPort
 	packets chan *memberlist.Packet
 	streams chan net.Conn
+	limits  transport // applies the deadline and size limits of real streams
 }
 
 func (m *memory) end(addr string) *memory {
@@ -164,13 +200,61 @@ func (m *memory) DialAddressTimeout(a memberlist.Address, _ time.Duration) (net.
 	if to == nil {
 		return nil, errors.New("connection refused")
 	}
-	x, y := net.Pipe()
-	_ = x.SetDeadline(time.Now().Add(streamTime))
+	near, far := connect(m.addr, to.addr)
+	dialed, err := m.limits.track(near, func() {})
+	if err != nil {
+		_ = far.Close()
+		return nil, err
+	}
+	accepted, err := to.limits.track(far, func() {})
+	if err != nil {
+		_ = dialed.Close()
+		return nil, err
+	}
 	select {
-	case to.streams <- y:
-		return x, nil
+	case to.streams <- accepted:
+		return dialed, nil
 	default:
+		_ = dialed.Close()
+		_ = accepted.Close()
 		return nil, errors.New("connection refused")
+	}
+}
+
+// pipeEnd is one end of a stream without sockets.
+type pipeEnd struct {
+	net.Conn
+	remote netip.AddrPort
+}
+
+func (c pipeEnd) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
+
+// connect returns the two ends of a stream. As with TCP, a write does not wait for the other end to read.
+func connect(from, to netip.AddrPort) (near, far net.Conn) {
+	near, nearInside := net.Pipe()
+	far, farInside := net.Pipe()
+	go copyBuffered(farInside, nearInside)
+	go copyBuffered(nearInside, farInside)
+	return pipeEnd{near, to}, pipeEnd{far, from}
+}
+
+// copyBuffered copies one direction of a stream, and then closes it.
+func copyBuffered(to, from net.Conn) {
+	segments := make(chan []byte, 64)
+	defer close(segments)
+	go func() {
+		for b := range segments {
+			_, _ = to.Write(b)
+		}
+		_ = to.Close()
+	}()
+	b := make([]byte, 4096)
+	for {
+		n, err := from.Read(b)
+		if err != nil {
+			return
+		}
+		segments <- bytes.Clone(b[:n])
 	}
 }
 
@@ -189,8 +273,15 @@ func (m *memory) PacketCh() <-chan *memberlist.Packet { return m.packets }
 func (m *memory) StreamCh() <-chan net.Conn           { return m.streams }
 func (m *memory) Shutdown() error {
 	m.wires.mu.Lock()
-	defer m.wires.mu.Unlock()
 	delete(m.wires.ends, m.addr.String())
+	m.wires.mu.Unlock()
+	m.limits.mu.Lock()
+	open := m.limits.open
+	m.limits.open = nil
+	m.limits.mu.Unlock()
+	for s := range open {
+		_ = s.Close()
+	}
 	return nil
 }
 
@@ -207,7 +298,7 @@ type node struct {
 func (w *wires) host(i int, peers ...string) Config {
 	return Config{
 		Table: cluster.NewTable(fmt.Sprintf("id-%d", i), testGrace), Name: fmt.Sprintf("host-%d", i),
-		Bind: w.addr(), Peers: peers,
+		Bind: w.addr(), Port: w.port, Peers: peers,
 	}
 }
 
@@ -225,6 +316,7 @@ func (w *wires) run(t *testing.T, c Config) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
+	g.lookup = lookup
 	g.listen = func(ctx context.Context, a netip.AddrPort, l *natConns) (memberlist.NodeAwareTransport, error) {
 		t, err := w.listen(ctx, a, l)
 		if err == nil {
@@ -244,7 +336,7 @@ func (w *wires) run(t *testing.T, c Config) *node {
 			if err != nil {
 				t.Errorf("Run: %v", err)
 			}
-		case <-time.After(5 * time.Second):
+		case <-time.After(waittest.Timeout):
 			t.Error("Run does not end with its context")
 		}
 	})
@@ -267,7 +359,7 @@ func (w *wires) cluster(t *testing.T, n int, change ...func(*Config)) []*node {
 		}
 		nodes = append(nodes, w.run(t, c))
 	}
-	within(t, 10*time.Second, "all hosts are members", func() bool {
+	waittest.Until(t, "all hosts are members", func() bool {
 		return !slices.ContainsFunc(nodes, func(x *node) bool { return x.members() < n-1 })
 	})
 	return nodes
@@ -340,20 +432,19 @@ func (x *node) logged(text string) (lines []string) {
 	return lines
 }
 
-// within waits for a condition and returns how long that took.
+// within waits for a condition and returns how long that took. The limit is for the fake clock of [simulate].
 func within(t *testing.T, limit time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	start := time.Now()
-	for !ok() {
-		if time.Since(start) > limit {
-			t.Fatalf("not within %s: %s", limit, what)
-		}
-		time.Sleep(time.Millisecond)
+	waittest.Until(t, what, ok)
+	took := time.Since(start)
+	if took > limit {
+		t.Fatalf("%s: after %s, want at most %s", what, took, limit)
 	}
-	return time.Since(start)
+	return took
 }
 
-// churn makes changes on all hosts in turn, and returns their propagation times in order.
+// churn makes changes on all hosts in turn, and returns their propagation times in order. It needs [simulate].
 func churn(t *testing.T, nodes []*node, vni uint32, n int) []time.Duration {
 	t.Helper()
 	var took []time.Duration

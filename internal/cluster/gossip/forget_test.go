@@ -15,61 +15,62 @@ import (
 // returns, it is an ordinary member.
 func TestForget(t *testing.T) {
 	t.Parallel()
-	w := newWires()
-	s := openStore(t)
-	nodes := w.cluster(t, 3, func(c *Config) {
-		if c.Table.Self == "id-0" {
-			c.Store = s
+	simulate(t, func(t *testing.T, w *wires) {
+		s := openStore(t)
+		nodes := w.cluster(t, 3, func(c *Config) {
+			if c.Table.Self == "id-0" {
+				c.Store = s
+			}
+		})
+		a, b, dead := nodes[0], nodes[1], nodes[2]
+		for n, x := range nodes {
+			x.set(5, n)
 		}
-	})
-	a, b, dead := nodes[0], nodes[1], nodes[2]
-	for n, x := range nodes {
-		x.set(5, n)
-	}
-	within(t, 10*time.Second, "all know all", func() bool { return a.sees(5, b, 1) && a.sees(5, dead, 2) && b.sees(5, dead, 2) })
-	refused := func(host, reason string) {
-		t.Helper()
-		if err := a.Forget(t.Context(), host); err == nil || !strings.Contains(err.Error(), reason) {
-			t.Errorf("forget %s: %v, want %q", host, err, reason)
+		within(t, 10*time.Second, "all know all", func() bool { return a.sees(5, b, 1) && a.sees(5, dead, 2) && b.sees(5, dead, 2) })
+		refused := func(host, reason string) {
+			t.Helper()
+			if err := a.Forget(t.Context(), host); err == nil || !strings.Contains(err.Error(), reason) {
+				t.Errorf("forget %s: %v, want %q", host, err, reason)
+			}
 		}
-	}
-	records := func() int {
-		list, err := s.List(t.Context(), peerPrefix)
-		if err != nil {
+		records := func() int {
+			list, err := s.List(t.Context(), peerPrefix)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return len(list)
+		}
+		missing := func() []string { _, list, _ := a.Hosts(); return list }
+		within(t, 10*time.Second, "both are recorded", func() bool { return records() == 2 })
+		refused("host-2", "hears it")
+		dead.stop()
+		within(t, 15*time.Second, "it is missing", func() bool { return slices.Equal(missing(), []string{"host-2"}) && b.unreachable(dead) })
+		refused("host-9", "missing: host-2")
+		a.AddPeers(dead.addr.String())
+		within(t, 10*time.Second, "its address is a peer's", func() bool {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			return len(a.seeds[dead.addr.String()].addrs) > 0
+		})
+		refused("host-2", "PEERS")
+		a.mu.Lock()
+		clear(a.seeds)
+		a.mu.Unlock()
+
+		if err := a.Forget(t.Context(), "host-2"); err != nil {
 			t.Fatal(err)
 		}
-		return len(list)
-	}
-	missing := func() []string { _, list, _ := a.Hosts(); return list }
-	within(t, 10*time.Second, "both are recorded", func() bool { return records() == 2 })
-	refused("host-2", "hears it")
-	dead.stop()
-	within(t, 15*time.Second, "it is missing", func() bool { return slices.Equal(missing(), []string{"host-2"}) && b.unreachable(dead) })
-	refused("host-9", "missing: host-2")
-	a.AddPeers(dead.addr.String())
-	within(t, 10*time.Second, "its address is a peer's", func() bool {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		return len(a.seeds[dead.addr.String()].addrs) > 0
+		a.hearAll(t, b)
+		if list, n := missing(), records(); len(list) > 0 || n != 1 || a.table.Knows(dead.id) {
+			t.Errorf("missing: %v, %d records, known: %t", list, n, a.table.Knows(dead.id))
+		}
+
+		c := w.host(2, b.addr.String())
+		c.Bind, c.Table = dead.addr, cluster.NewTable(dead.id, testGrace)
+		back := w.run(t, c)
+		back.set(5, 3)
+		within(t, 15*time.Second, "it is back", func() bool { return a.sees(5, back, 3) && records() == 2 })
 	})
-	refused("host-2", "PEERS")
-	a.mu.Lock()
-	clear(a.seeds)
-	a.mu.Unlock()
-
-	if err := a.Forget(t.Context(), "host-2"); err != nil {
-		t.Fatal(err)
-	}
-	a.hearAll(t, b)
-	if list, n := missing(), records(); len(list) > 0 || n != 1 || a.table.Knows(dead.id) {
-		t.Errorf("missing: %v, %d records, known: %t", list, n, a.table.Knows(dead.id))
-	}
-
-	c := w.host(2, b.addr.String())
-	c.Bind, c.Table = dead.addr, cluster.NewTable(dead.id, testGrace)
-	back := w.run(t, c)
-	back.set(5, 3)
-	within(t, 15*time.Second, "it is back", func() bool { return a.sees(5, back, 3) && records() == 2 })
 }
 
 // TestForgetUnrecorded: members are saved only periodically. A member that is not saved yet can also be forgotten by

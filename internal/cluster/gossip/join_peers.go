@@ -204,7 +204,7 @@ func (g *Gossip) resolve(ctx context.Context, there map[netip.AddrPort]bool) map
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, resolveLimit)
 			defer cancel()
-			addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", s.host)
+			addrs, err := g.lookup(ctx, "ip", s.host)
 			if err != nil {
 				if g.shouldLog("name " + s.host) {
 					g.log.Warnf("peer %s: %v", s.host, err)

@@ -28,44 +28,45 @@ func openStore(t *testing.T) *store.Bolt {
 // returns with only its saved peers, and without one of its networks.
 func TestGossipRestart(t *testing.T) {
 	t.Parallel()
-	w := newWires()
-	s := openStore(t)
-	nodes := w.cluster(t, 3, func(c *Config) {
-		if c.Table.Self == "id-2" {
-			c.Store = s
-		}
-	})
-	for i, x := range nodes {
-		x.set(1, i+1)
-		x.set(2, i+11)
-	}
-	ok := func() bool { return nodes[0].sees(1, nodes[2], 3) && nodes[1].sees(2, nodes[2], 13) }
-	within(t, 5*time.Second, "all see all", ok)
-	within(t, 5*time.Second, "peers are stored", func() bool {
-		list, err := s.List(t.Context(), peerPrefix)
-		return err == nil && len(list) == 2
-	})
-	nodes[2].stop()
-	took := within(t, 10*time.Second, "unreachable", func() bool { return nodes[0].unreachable(nodes[2]) && nodes[1].unreachable(nodes[2]) })
-	t.Logf("unreachable after %s", took)
-	if !ok() {
-		t.Error("what leads to an unreachable host is gone")
-	}
-	nodes[0].set(1, 1, 21)
-
-	c := w.host(2)
-	c.Bind, c.Store = nodes[2].addr, s
-	nodes[2] = w.run(t, c)
-	nodes[2].set(1, 3, 33)
-	took = within(t, 5*time.Second, "back", func() bool {
-		for _, x := range nodes[:2] {
-			if x.unreachable(nodes[2]) || !x.sees(1, nodes[2], 3, 33) || len(x.table.View(2).VTEPs) != 1 {
-				return false
+	simulate(t, func(t *testing.T, w *wires) {
+		s := openStore(t)
+		nodes := w.cluster(t, 3, func(c *Config) {
+			if c.Table.Self == "id-2" {
+				c.Store = s
 			}
+		})
+		for i, x := range nodes {
+			x.set(1, i+1)
+			x.set(2, i+11)
 		}
-		return nodes[2].sees(1, nodes[0], 1, 21) && nodes[2].sees(1, nodes[1], 2)
+		ok := func() bool { return nodes[0].sees(1, nodes[2], 3) && nodes[1].sees(2, nodes[2], 13) }
+		within(t, 5*time.Second, "all see all", ok)
+		within(t, 5*time.Second, "peers are stored", func() bool {
+			list, err := s.List(t.Context(), peerPrefix)
+			return err == nil && len(list) == 2
+		})
+		nodes[2].stop()
+		took := within(t, 10*time.Second, "unreachable", func() bool { return nodes[0].unreachable(nodes[2]) && nodes[1].unreachable(nodes[2]) })
+		t.Logf("unreachable after %s", took)
+		if !ok() {
+			t.Error("what leads to an unreachable host is gone")
+		}
+		nodes[0].set(1, 1, 21)
+
+		c := w.host(2)
+		c.Bind, c.Store = nodes[2].addr, s
+		nodes[2] = w.run(t, c)
+		nodes[2].set(1, 3, 33)
+		took = within(t, 5*time.Second, "back", func() bool {
+			for _, x := range nodes[:2] {
+				if x.unreachable(nodes[2]) || !x.sees(1, nodes[2], 3, 33) || len(x.table.View(2).VTEPs) != 1 {
+					return false
+				}
+			}
+			return nodes[2].sees(1, nodes[0], 1, 21) && nodes[2].sees(1, nodes[1], 2)
+		})
+		t.Logf("back after %s", took)
 	})
-	t.Logf("back after %s", took)
 }
 
 // TestGossipNextLeader: a node learns only the current leader's address. The next leader contacts only that leader.
@@ -73,128 +74,132 @@ func TestGossipRestart(t *testing.T) {
 // saved.
 func TestGossipNextLeader(t *testing.T) {
 	t.Parallel()
-	w := newWires()
-	leader := w.run(t, w.host(0))
-	told := leader.addr.String()
-	configs := []Config{w.host(1, told), w.host(2, told)} // the node, and the next leader
-	start := func() (node, next *node) {
-		for i := range configs {
-			configs[i].Table = cluster.NewTable(configs[i].Table.Self, testGrace)
+	simulate(t, func(t *testing.T, w *wires) {
+		leader := w.run(t, w.host(0))
+		told := leader.addr.String()
+		configs := []Config{w.host(1, told), w.host(2, told)} // the node, and the next leader
+		start := func() (node, next *node) {
+			for i := range configs {
+				configs[i].Table = cluster.NewTable(configs[i].Table.Self, testGrace)
+			}
+			node, next = w.run(t, configs[0]), w.run(t, configs[1])
+			node.set(1, 11)
+			next.set(1, 12)
+			return node, next
 		}
-		node, next = w.run(t, configs[0]), w.run(t, configs[1])
-		node.set(1, 11)
-		next.set(1, 12)
-		return node, next
-	}
-	stores := make([]*store.Bolt, len(configs))
-	for i := range configs {
-		stores[i] = openStore(t)
-		configs[i].Store = stores[i]
-	}
-	one, two := start()
-	met := func() bool { return one.sees(1, two, 12) && two.sees(1, one, 11) }
-	within(t, 5*time.Second, "the node hears the next leader", met)
-	leader.stop()
-	for _, s := range stores {
-		within(t, 5*time.Second, "both keep each other", func() bool {
-			list, err := s.List(t.Context(), peerPrefix)
-			return err == nil && len(list) == 2
-		})
-	}
-	one.stop()
-	two.stop()
-	one, two = start()
-	within(t, 5*time.Second, "after a restart, without the old leader", met)
+		stores := make([]*store.Bolt, len(configs))
+		for i := range configs {
+			stores[i] = openStore(t)
+			configs[i].Store = stores[i]
+		}
+		one, two := start()
+		met := func() bool { return one.sees(1, two, 12) && two.sees(1, one, 11) }
+		within(t, 5*time.Second, "the node hears the next leader", met)
+		leader.stop()
+		for _, s := range stores {
+			within(t, 5*time.Second, "both keep each other", func() bool {
+				list, err := s.List(t.Context(), peerPrefix)
+				return err == nil && len(list) == 2
+			})
+		}
+		one.stop()
+		two.stop()
+		one, two = start()
+		within(t, 5*time.Second, "after a restart, without the old leader", met)
+	})
 }
 
 // TestGossipRestartAtOnce: the host restarts before any other host notices.
 func TestGossipRestartAtOnce(t *testing.T) {
 	t.Parallel()
-	w := newWires()
-	nodes := w.cluster(t, 3)
-	for i, x := range nodes {
-		x.set(1, i+1)
-		x.set(2, i+11)
-	}
-	within(t, 5*time.Second, "all see all", func() bool {
-		return nodes[0].sees(1, nodes[2], 3) && nodes[1].sees(2, nodes[2], 13) && nodes[2].sees(1, nodes[0], 1)
-	})
-	nodes[2].stop()
-	c := w.host(2, nodes[1].addr.String())
-	c.Bind = nodes[2].addr
-	c.Table.Now = func() time.Time { return time.Now().Add(-time.Hour) } // and its clock is wrong
-	nodes[2] = w.run(t, c)
-	nodes[2].set(1, 4)
-	took := within(t, 5*time.Second, "back", func() bool {
-		for _, x := range nodes[:2] {
-			if !x.sees(1, nodes[2], 4) || len(x.table.View(2).VTEPs) != 1 {
-				return false
-			}
+	simulate(t, func(t *testing.T, w *wires) {
+		nodes := w.cluster(t, 3)
+		for i, x := range nodes {
+			x.set(1, i+1)
+			x.set(2, i+11)
 		}
-		return nodes[2].sees(1, nodes[0], 1) && nodes[2].sees(1, nodes[1], 2)
+		within(t, 5*time.Second, "all see all", func() bool {
+			return nodes[0].sees(1, nodes[2], 3) && nodes[1].sees(2, nodes[2], 13) && nodes[2].sees(1, nodes[0], 1)
+		})
+		nodes[2].stop()
+		c := w.host(2, nodes[1].addr.String())
+		c.Bind = nodes[2].addr
+		c.Table.Now = func() time.Time { return time.Now().Add(-time.Hour) } // and its clock is wrong
+		nodes[2] = w.run(t, c)
+		nodes[2].set(1, 4)
+		took := within(t, 5*time.Second, "back", func() bool {
+			for _, x := range nodes[:2] {
+				if !x.sees(1, nodes[2], 4) || len(x.table.View(2).VTEPs) != 1 {
+					return false
+				}
+			}
+			return nodes[2].sees(1, nodes[0], 1) && nodes[2].sees(1, nodes[1], 2)
+		})
+		t.Logf("back after %s", took)
 	})
-	t.Logf("back after %s", took)
 }
 
 // TestGossipStranger: a host sends messages although memberlist's announcement of it was lost.
 func TestGossipStranger(t *testing.T) {
 	t.Parallel()
-	w := newWires()
-	x, y := w.run(t, w.host(0)), w.run(t, w.host(1))
-	within(t, 5*time.Second, "joined", func() bool {
-		x.receive(message{From: y.id, At: y.bind, Query: 1})
-		x.receive(message{From: "id-9", At: netip.AddrPortFrom(w.addr(), 7947), Query: 1}) // nothing listens there
-		return x.members() == 1 && y.members() == 1
+	simulate(t, func(t *testing.T, w *wires) {
+		x, y := w.run(t, w.host(0)), w.run(t, w.host(1))
+		within(t, 5*time.Second, "joined", func() bool {
+			x.receive(message{From: y.id, At: y.bind, Query: 1})
+			x.receive(message{From: "id-9", At: netip.AddrPortFrom(w.addr(), 7947), Query: 1}) // nothing listens there
+			return x.members() == 1 && y.members() == 1
+		})
+		for range 2 * 256 {
+			x.receive(message{From: "id-9", At: netip.AddrPortFrom(w.addr(), 7947)})
+		}
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		if n := len(x.unknownHosts); n > 256 {
+			t.Errorf("%d strangers", n)
+		}
 	})
-	for range 2 * 256 {
-		x.receive(message{From: "id-9", At: netip.AddrPortFrom(w.addr(), 7947)})
-	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if n := len(x.unknownHosts); n > 256 {
-		t.Errorf("%d strangers", n)
-	}
 }
 
 // TestGossipPeersAreBounded: long-absent hosts are forgotten, but not by a host that is alone, because its clock may be
 // wrong.
 func TestGossipPeersAreBounded(t *testing.T) {
 	t.Parallel()
-	w := newWires()
-	s := openStore(t)
-	put := func(id string, age time.Duration) {
-		k := pastPeer{Addr: netip.AddrPortFrom(w.addr(), 7947), Name: id, Seen: time.Now().Add(-age)}
-		if err := (&Gossip{store: s}).save(t.Context(), id, &k); err != nil {
+	simulate(t, func(t *testing.T, w *wires) {
+		s := openStore(t)
+		put := func(id string, age time.Duration) {
+			k := pastPeer{Addr: netip.AddrPortFrom(w.addr(), 7947), Name: id, Seen: time.Now().Add(-age)}
+			if err := (&Gossip{store: s}).save(t.Context(), id, &k); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for i := range 256 + 10 {
+			put(fmt.Sprintf("old-%d", i), time.Duration(i)*time.Hour)
+		}
+		put("ancient", 30*24*time.Hour+time.Hour)
+		if err := s.Set(t.Context(), peerPrefix+"damaged", []byte("{")); err != nil {
 			t.Fatal(err)
 		}
-	}
-	for i := range 256 + 10 {
-		put(fmt.Sprintf("old-%d", i), time.Duration(i)*time.Hour)
-	}
-	put("ancient", 30*24*time.Hour+time.Hour)
-	if err := s.Set(t.Context(), peerPrefix+"damaged", []byte("{")); err != nil {
-		t.Fatal(err)
-	}
-	count := func() int {
-		list, err := s.List(t.Context(), peerPrefix)
-		if err != nil {
-			t.Fatal(err)
+		count := func() int {
+			list, err := s.List(t.Context(), peerPrefix)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return len(list)
 		}
-		return len(list)
-	}
-	c := w.host(0)
-	c.Store = s
-	x := w.run(t, c)
-	time.Sleep(2 * time.Second)
-	if n := count(); n != 256+11 {
-		t.Errorf("alone: %d records", n)
-	}
-	w.run(t, w.host(1, x.addr.String()))
-	within(t, 15*time.Second, "the oldest are forgotten", func() bool { return count() == 256 })
-	list, _ := s.List(t.Context(), peerPrefix+"ancient")
-	if len(list) != 0 {
-		t.Error("one that was not there for 30 days is still known")
-	}
+		c := w.host(0)
+		c.Store = s
+		x := w.run(t, c)
+		time.Sleep(2 * time.Second)
+		if n := count(); n != 256+11 {
+			t.Errorf("alone: %d records", n)
+		}
+		w.run(t, w.host(1, x.addr.String()))
+		within(t, 15*time.Second, "the oldest are forgotten", func() bool { return count() == 256 })
+		list, _ := s.List(t.Context(), peerPrefix+"ancient")
+		if len(list) != 0 {
+			t.Error("one that was not there for 30 days is still known")
+		}
+	})
 }
 
 func TestAddPeers(t *testing.T) {
@@ -206,6 +211,7 @@ func TestAddPeers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	g.lookup = lookup
 	g.AddPeers("192.0.2.3:x", "")
 	if len(logs.AllEntries()) != 1 || len(g.seeds) != 5 {
 		t.Errorf("%d seeds, %v", len(g.seeds), logs.AllEntries())

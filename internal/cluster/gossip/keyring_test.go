@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,36 +23,37 @@ func TestGossipWrongKey(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newWires()
-			nodes := w.cluster(t, 2, func(c *Config) { c.Keys = keys[0] })
-			c := w.host(2, nodes[0].addr.String())
-			c.Keys = keys[1]
-			stranger := w.run(t, c)
-			nodes[0].AddPeers(stranger.addr.String())
-			for i, x := range append(slices.Clone(nodes), stranger) {
-				x.set(1, i+1)
-			}
-			within(t, 5*time.Second, "warned", func() bool {
-				return len(nodes[0].logged("another password")) > 0 && len(stranger.logged("another password")) > 0
+			simulate(t, func(t *testing.T, w *wires) {
+				nodes := w.cluster(t, 2, func(c *Config) { c.Keys = keys[0] })
+				c := w.host(2, nodes[0].addr.String())
+				c.Keys = keys[1]
+				stranger := w.run(t, c)
+				nodes[0].AddPeers(stranger.addr.String())
+				for i, x := range append(slices.Clone(nodes), stranger) {
+					x.set(1, i+1)
+				}
+				within(t, 5*time.Second, "warned", func() bool {
+					return len(nodes[0].logged("another password")) > 0 && len(stranger.logged("another password")) > 0
+				})
+				time.Sleep(4 * time.Second) // some more rounds
+				if n := len(stranger.table.Peers()); n != 0 || stranger.members() != 0 || nodes[0].members() != 1 {
+					t.Errorf("strangers know each other: %d peers, %d and %d members", n, stranger.members(), nodes[0].members())
+				}
+				for _, x := range nodes {
+					if slices.ContainsFunc(x.table.Reports(), func(k cluster.Report) bool { return k.Advertisement.Host == "id-2" }) {
+						t.Errorf("%s has learnt something of a stranger", x.name)
+					}
+				}
+				for _, x := range []*node{nodes[0], stranger} {
+					if lines := x.logged("another password"); len(lines) != 1 {
+						t.Errorf("%s was warned %d times: %q", x.name, len(lines), lines)
+					}
+				}
+				t.Log(nodes[0].logged("another password")[0])
+				if n := len(stranger.logged("clear text")); n != 1-len(keys[1]) {
+					t.Errorf("%d warnings of clear text with %d keys", n, len(keys[1]))
+				}
 			})
-			time.Sleep(4 * time.Second) // some more rounds
-			if n := len(stranger.table.Peers()); n != 0 || stranger.members() != 0 || nodes[0].members() != 1 {
-				t.Errorf("strangers know each other: %d peers, %d and %d members", n, stranger.members(), nodes[0].members())
-			}
-			for _, x := range nodes {
-				if slices.ContainsFunc(x.table.Reports(), func(k cluster.Report) bool { return k.Advertisement.Host == "id-2" }) {
-					t.Errorf("%s has learnt something of a stranger", x.name)
-				}
-			}
-			for _, x := range []*node{nodes[0], stranger} {
-				if lines := x.logged("another password"); len(lines) != 1 {
-					t.Errorf("%s was warned %d times: %q", x.name, len(lines), lines)
-				}
-			}
-			t.Log(nodes[0].logged("another password")[0])
-			if n := len(stranger.logged("clear text")); n != 1-len(keys[1]) {
-				t.Errorf("%d warnings of clear text with %d keys", n, len(keys[1]))
-			}
 		})
 	}
 }
@@ -60,22 +61,27 @@ func TestGossipWrongKey(t *testing.T) {
 // TestGossipNewKey changes the key of a running cluster.
 func TestGossipNewKey(t *testing.T) {
 	t.Parallel()
-	w := newWires()
-	old, third, fresh := testKey(1), testKey(3), testKey(2)
-	nodes := w.cluster(t, 3, func(c *Config) { c.Keys = [][]byte{old, third} })
-	for _, x := range nodes {
-		x.set(1, 1)
-	}
-	stop := make(chan struct{})
-	var took []time.Duration
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for i := 0; ; i++ {
-			select {
-			case <-stop:
-				return
-			default:
+	simulate(t, func(t *testing.T, w *wires) {
+		old, third, fresh := testKey(1), testKey(3), testKey(2)
+		nodes := w.cluster(t, 3, func(c *Config) { c.Keys = [][]byte{old, third} })
+		for _, x := range nodes {
+			x.set(1, 1)
+		}
+		var rotated atomic.Bool
+		go func() {
+			defer rotated.Store(true)
+			for _, keys := range [][][]byte{{old, third, fresh}, {fresh, old, third}, {fresh, third}, {fresh}} {
+				for _, x := range nodes {
+					if err := x.SetKeys(keys); err != nil {
+						t.Error(err)
+					}
+					time.Sleep(100 * time.Millisecond)
+				}
 			}
+			time.Sleep(300 * time.Millisecond)
+		}()
+		var took []time.Duration
+		for i := 0; !rotated.Load(); i++ {
 			x := nodes[i%3]
 			x.set(1, 100+i)
 			took = append(took, within(t, 2*time.Second, "a change is everywhere", func() bool {
@@ -83,36 +89,20 @@ func TestGossipNewKey(t *testing.T) {
 			}))
 			time.Sleep(10 * time.Millisecond)
 		}
-	})
-	step := func(keys ...[]byte) {
-		t.Helper()
+		slices.Sort(took)
+		logTimes(t, "changes meanwhile", took)
 		for _, x := range nodes {
-			if err := x.SetKeys(keys); err != nil {
-				t.Error(err)
+			if lines := x.logged("is unreachable"); lines != nil {
+				t.Error(lines)
 			}
-			time.Sleep(100 * time.Millisecond)
+			if diff := cmp.Diff([][]byte{fresh}, x.ring.GetKeys()); diff != "" {
+				t.Error(diff)
+			}
+			if x.SetKeys(nil) == nil || x.SetKeys([][]byte{fresh, []byte("short")}) == nil {
+				t.Error("the last key goes, or one that is none comes")
+			}
 		}
-	}
-	step(old, third, fresh)
-	step(fresh, old, third)
-	step(fresh, third)
-	step(fresh)
-	time.Sleep(300 * time.Millisecond)
-	close(stop)
-	wg.Wait()
-	slices.Sort(took)
-	logTimes(t, "changes meanwhile", took)
-	for _, x := range nodes {
-		if lines := x.logged("is unreachable"); lines != nil {
-			t.Error(lines)
-		}
-		if diff := cmp.Diff([][]byte{fresh}, x.ring.GetKeys()); diff != "" {
-			t.Error(diff)
-		}
-		if x.SetKeys(nil) == nil || x.SetKeys([][]byte{fresh, []byte("short")}) == nil {
-			t.Error("the last key goes, or one that is none comes")
-		}
-	}
+	})
 }
 
 func TestRemoveKeyFromTheMiddle(t *testing.T) {
@@ -148,46 +138,45 @@ func TestGossipSecret(t *testing.T) {
 	for name, keys := range map[string][][]byte{"key": {testKey(1)}, "clear": nil} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newWires()
-			secret := mac(4321)
-			ip := addr(4321).As4()
-			found := map[string]bool{}
-			w.tap = func(b []byte) {
-				for what, text := range map[string][]byte{"name": []byte("host-1"), "ID": []byte("id-1"), "MAC": secret[:], "address": ip[:]} {
-					if bytes.Contains(b, text) {
-						found[what] = true
+			simulate(t, func(t *testing.T, w *wires) {
+				secret := mac(4321)
+				ip := addr(4321).As4()
+				found := map[string]bool{}
+				w.tap = func(b []byte) {
+					for what, text := range map[string][]byte{"name": []byte("host-1"), "ID": []byte("id-1"), "MAC": secret[:], "address": ip[:]} {
+						if bytes.Contains(b, text) {
+							found[what] = true
+						}
 					}
 				}
-			}
-			nodes := w.cluster(t, 3, func(c *Config) { c.Keys = keys })
-			for _, x := range nodes {
-				x.set(1, 1)
-			}
-			nodes[1].set(1, 4321)
-			var list []int
-			for i := range 200 {
-				list = append(list, i+4321)
-			}
-			within(t, 5*time.Second, "seen", func() bool { return nodes[2].sees(1, nodes[1], 4321) })
-			nodes[1].set(1, list...) // large enough for a stream
-			within(t, 5*time.Second, "seen", func() bool { return nodes[2].sees(1, nodes[1], list...) })
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			if keys == nil && len(found) != 4 {
-				t.Errorf("the test finds only %v in clear text", found)
-			}
-			if keys != nil && len(found) != 0 {
-				t.Errorf("on the wire: %v", found)
-			}
+				nodes := w.cluster(t, 3, func(c *Config) { c.Keys = keys })
+				for _, x := range nodes {
+					x.set(1, 1)
+				}
+				nodes[1].set(1, 4321)
+				var list []int
+				for i := range 200 {
+					list = append(list, i+4321)
+				}
+				within(t, 5*time.Second, "seen", func() bool { return nodes[2].sees(1, nodes[1], 4321) })
+				nodes[1].set(1, list...) // large enough for a stream
+				within(t, 5*time.Second, "seen", func() bool { return nodes[2].sees(1, nodes[1], list...) })
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				if keys == nil && len(found) != 4 {
+					t.Errorf("the test finds only %v in clear text", found)
+				}
+				if keys != nil && len(found) != 0 {
+					t.Errorf("on the wire: %v", found)
+				}
+			})
 		})
 	}
 }
 
 // TestKey: all releases must derive the same key from a password.
 func TestKey(t *testing.T) {
-	start := time.Now()
 	k := cluster.Key("correct horse")
-	t.Logf("made in %s", time.Since(start))
 	if got := fmt.Sprintf("%x", k[:4]); len(k) != cluster.KeyLen || got != "50390a77" {
 		t.Errorf("%d bytes, %s", len(k), got)
 	}

@@ -6,26 +6,28 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/sirupsen/logrus"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestCallAsked: a host opens a NAT connection as soon as another host requests one, even if none was needed just
 // before.
 func TestCallAsked(t *testing.T) {
 	t.Parallel()
-	w := newWires()
+	w := loopback(t)
 	nodes := w.cluster(t, 2, func(c *Config) { c.Keys = [][]byte{testKey(1)} })
 	a, b := nodes[0], nodes[1]
 	a.mu.Lock()
-	a.peers[b.id].dial.next = time.Now().Add(maxRedial) // as after finding that it needs no connection
+	a.peers[b.id].dial.next = time.Now().Add(time.Hour) // as after finding that it needs no connection
 	a.mu.Unlock()
 	a.receive(message{From: b.id, At: b.bind, Call: true})
-	within(t, 10*time.Second, "there is a line", func() bool { l, _ := a.conns.to(memberName(b.id, b.addr)); return l != nil })
+	waittest.Until(t, "there is a line", func() bool { l, _ := a.conns.to(memberName(b.id, b.addr)); return l != nil })
 }
 
 // TestCallApart: two hosts count as blocked from each other only while they are.
 func TestCallApart(t *testing.T) {
 	t.Parallel()
-	w := newWires()
+	w := loopback(t)
 	a, b, gone := newParty(t, w, "a", key(1)), newParty(t, w, "b", key(1)), memberName("gone", w.addr())
 	a.conns.closed(b.name)
 	a.conns.closed(gone)

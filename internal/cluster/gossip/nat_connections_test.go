@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // party is a transport without a memberlist.
@@ -29,7 +31,7 @@ func newParty(t *testing.T, w *wires, id string, keys ...[]byte) party {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := netip.AddrPortFrom(w.addr(), Port)
+	a := netip.AddrPortFrom(w.addr(), w.port)
 	l := newNATConns(memberName(id, a.Addr()), ring)
 	tr, err := listen(t.Context(), a, l)
 	if err != nil {
@@ -59,13 +61,23 @@ func (p party) call(t *testing.T, to memberlist.Address) error {
 	}
 }
 
+// awaitConn waits for the NAT connection to another party, and returns this party's end.
+func (p party) awaitConn(t *testing.T, other party) (l *natConn) {
+	t.Helper()
+	waittest.Until(t, p.name+" has a NAT connection to "+other.name, func() bool {
+		l, _ = p.conns.to(other.name)
+		return l != nil
+	})
+	return l
+}
+
 func key(n byte) []byte { return testKey(n) }
 
 // TestLineRefused: a host gets a NAT connection only if its address is translated and it proves that it belongs to the
 // cluster.
 func TestLineRefused(t *testing.T) {
 	t.Parallel()
-	w := newWires()
+	w := loopback(t)
 	b := newParty(t, w, "b", key(1), key(2))
 	old := newParty(t, w, "old", key(2))
 	old.translate()
@@ -105,7 +117,7 @@ func TestLineRefused(t *testing.T) {
 // TestLineOverheard: a recorded handshake cannot be replayed.
 func TestLineOverheard(t *testing.T) {
 	t.Parallel()
-	w := newWires()
+	w := loopback(t)
 	a, b := newParty(t, w, "a", key(1)), newParty(t, w, "b", key(1))
 	var said bytes.Buffer
 	var mu sync.Mutex
@@ -128,8 +140,7 @@ func TestLineOverheard(t *testing.T) {
 	if err := a.call(t, memberlist.Address{Addr: between.Addr().String(), Name: b.name}); err != nil {
 		t.Fatal(err)
 	}
-	within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.conns.to(a.name); return l != nil })
-	before, _ := b.conns.to(a.name)
+	before := b.awaitConn(t, a)
 	mu.Lock()
 	again := bytes.Clone(said.Bytes())
 	mu.Unlock()
@@ -139,7 +150,7 @@ func TestLineOverheard(t *testing.T) {
 	}
 	defer func() { _ = conn.Close() }()
 	_, _ = conn.Write(again)
-	_ = conn.SetReadDeadline(time.Now().Add(10 * time.Second))
+	_ = conn.SetReadDeadline(time.Now().Add(waittest.Timeout))
 	if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the connection stays open")
 	}
@@ -165,14 +176,14 @@ func (c recorded) Write(b []byte) (int, error) {
 // TestLinePassesOn: a host relays packets and streams only between hosts that have a NAT connection to it.
 func TestLinePassesOn(t *testing.T) {
 	t.Parallel()
-	w := newWires()
+	w := loopback(t)
 	a, b, c, d := newParty(t, w, "a", key(1)), newParty(t, w, "b", key(1)), newParty(t, w, "c", key(1)), newParty(t, w, "d", key(1))
 	for _, x := range []party{a, c} {
 		x.translate()
 		if err := x.call(t, b.address()); err != nil {
 			t.Fatal(err)
 		}
-		within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.conns.to(x.name); return l != nil })
+		b.awaitConn(t, x)
 	}
 	arrives := func(x party, packet string, wait time.Duration) bool {
 		select {
@@ -190,15 +201,16 @@ func TestLinePassesOn(t *testing.T) {
 		if x.to != b && x.from != b {
 			x.from.conns.setRelayed(x.to.name, true)
 		}
-		wait := 10 * time.Second
+		wait := waittest.Timeout
 		if !x.want {
 			wait = 300 * time.Millisecond
 		}
-		unreached := memberlist.Address{Addr: "192.0.2.1:9", Name: x.to.name} // at this site, the address belongs to another host
+		// At this site, the address belongs to another host.
+		unreached := memberlist.Address{Addr: netip.AddrPortFrom(w.addr(), w.port).String(), Name: x.to.name}
 		if _, err := x.from.WriteToAddress([]byte(x.what), unreached); err != nil || arrives(x.to, x.what, wait) != x.want {
 			t.Errorf("packet from %s: %v, want it to arrive: %v", x.what, err, x.want)
 		}
-		conn, err := x.from.DialAddressTimeout(unreached, time.Second)
+		conn, err := x.from.DialAddressTimeout(unreached, waittest.Timeout)
 		if err != nil {
 			t.Errorf("stream from %s: %v", x.what, err)
 			continue
@@ -227,15 +239,16 @@ func TestLinePassesOn(t *testing.T) {
 // TestLineFlood: one host cannot exhaust the resources that another host shares among all its connections.
 func TestLineFlood(t *testing.T) {
 	t.Parallel()
-	w := newWires()
+	w := loopback(t)
 	a, b := newParty(t, w, "a", key(1)), newParty(t, w, "b", key(1))
 	a.translate()
 	if err := a.call(t, b.address()); err != nil {
 		t.Fatal(err)
 	}
+	l := b.awaitConn(t, a)
 	var open []net.Conn
 	for range 3 * maxConnStreams {
-		if conn, err := a.DialAddressTimeout(b.address(), time.Second); err == nil {
+		if conn, err := a.DialAddressTimeout(b.address(), waittest.Timeout); err == nil {
 			open = append(open, conn)
 		}
 	}
@@ -249,14 +262,13 @@ func TestLineFlood(t *testing.T) {
 		select {
 		case <-b.streams:
 			n++
-		case <-time.After(300 * time.Millisecond):
+		case <-time.After(300 * time.Millisecond): // for any stream above the limit
 			more = false
 		}
 	}
 	if n > maxConnStreams {
 		t.Errorf("%d streams of one line are open", n)
 	}
-	l, _ := b.conns.to(a.name)
 	for range 10 * maxQueued { // a does not read them
 		l.push("", make([]byte, maxPacket))
 	}
@@ -268,7 +280,7 @@ func TestLineFlood(t *testing.T) {
 // TestLineBothCall: if both hosts are behind NAT and dial at the same time, one of the two connections stays.
 func TestLineBothCall(t *testing.T) {
 	t.Parallel()
-	w := newWires()
+	w := loopback(t)
 	for n := range 10 {
 		a, b := newParty(t, w, fmt.Sprint("a", n), key(1)), newParty(t, w, fmt.Sprint("b", n), key(1))
 		a.translate()
@@ -277,7 +289,7 @@ func TestLineBothCall(t *testing.T) {
 		both.Go(func() { _ = a.call(t, b.address()) })
 		both.Go(func() { _ = b.call(t, a.address()) })
 		both.Wait()
-		within(t, 5*time.Second, "both have the line that a opened", func() bool {
+		waittest.Until(t, "both have the line that a opened", func() bool {
 			there, _ := a.conns.to(b.name)
 			here, _ := b.conns.to(a.name)
 			return there != nil && here != nil && there.dialed && !here.dialed
@@ -288,15 +300,13 @@ func TestLineBothCall(t *testing.T) {
 // TestLineUnclosed: streams that the other end does not close leak no memory.
 func TestLineUnclosed(t *testing.T) {
 	t.Parallel()
-	w := newWires()
+	w := loopback(t)
 	a, b := newParty(t, w, "a", key(1)), newParty(t, w, "b", key(1))
 	a.translate()
 	if err := a.call(t, b.address()); err != nil {
 		t.Fatal(err)
 	}
-	within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.conns.to(a.name); return l != nil })
-	from, _ := a.conns.to(b.name)
-	at, _ := b.conns.to(a.name)
+	from, at := a.awaitConn(t, b), b.awaitConn(t, a)
 	for range 20 * maxConnStreams {
 		s, err := from.Open()
 		if err != nil {
@@ -308,24 +318,24 @@ func TestLineUnclosed(t *testing.T) {
 			t.Fatalf("%d streams are held", n)
 		}
 	}
-	within(t, 5*time.Second, "the line ends", at.IsClosed)
+	waittest.Until(t, "the line ends", at.IsClosed)
 }
 
 // TestLineShared: a host that opens many streams through a relay leaves room for the relay's own streams.
 func TestLineShared(t *testing.T) {
 	t.Parallel()
-	w := newWires()
+	w := loopback(t)
 	a, b, c := newParty(t, w, "a", key(1)), newParty(t, w, "b", key(1)), newParty(t, w, "c", key(1))
 	for _, x := range []party{a, c} {
 		x.translate()
 		if err := x.call(t, b.address()); err != nil {
 			t.Fatal(err)
 		}
-		within(t, 5*time.Second, "b has the line", func() bool { l, _ := b.conns.to(x.name); return l != nil })
+		b.awaitConn(t, x)
 	}
 	a.conns.setRelayed(c.name, true)
 	for range maxConnStreams {
-		conn, err := a.DialAddressTimeout(c.address(), time.Second)
+		conn, err := a.DialAddressTimeout(c.address(), waittest.Timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -334,11 +344,11 @@ func TestLineShared(t *testing.T) {
 	for n := range maxConnStreams / 2 {
 		select {
 		case <-c.streams:
-		case <-time.After(2 * time.Second):
+		case <-time.After(waittest.Timeout):
 			t.Fatalf("%d streams of a arrive", n)
 		}
 	}
-	conn, err := b.DialAddressTimeout(c.address(), time.Second)
+	conn, err := b.DialAddressTimeout(c.address(), waittest.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -350,7 +360,7 @@ func TestLineShared(t *testing.T) {
 		if _, err := io.ReadFull(s, got); err != nil || got[1] != 'b' {
 			t.Errorf("%q, %v", got, err)
 		}
-	case <-time.After(2 * time.Second):
+	case <-time.After(waittest.Timeout):
 		t.Error("the stream of b does not arrive")
 	}
 }

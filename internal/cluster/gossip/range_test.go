@@ -14,19 +14,20 @@ import (
 // range.
 func TestGossipRanges(t *testing.T) {
 	t.Parallel()
-	w := newWires()
-	nodes := w.cluster(t, 2)
-	set := func(x *node, text string) {
-		p := advertise(0, 1)
-		p.Name, p.VTEP, p.Ranges = x.name, x.addr, []netip.Prefix{netip.MustParsePrefix(text)}
-		x.table.Set(p)
-	}
-	told := func(x *node) bool {
-		return slices.ContainsFunc(x.table.View(1).Conflicts, func(c cluster.Conflict) bool { return strings.Contains(c.Remedy, "--ip-range") })
-	}
-	set(nodes[0], "10.0.1.0/24")
-	set(nodes[1], "10.0.0.0/16")
-	within(t, 10*time.Second, "the overlap is told", func() bool { return told(nodes[0]) && told(nodes[1]) })
-	set(nodes[1], "10.0.2.0/24")
-	within(t, 10*time.Second, "it is over", func() bool { return !told(nodes[0]) && !told(nodes[1]) })
+	simulate(t, func(t *testing.T, w *wires) {
+		nodes := w.cluster(t, 2)
+		set := func(x *node, text string) {
+			p := advertise(0, 1)
+			p.Name, p.VTEP, p.Ranges = x.name, x.addr, []netip.Prefix{netip.MustParsePrefix(text)}
+			x.table.Set(p)
+		}
+		told := func(x *node) bool {
+			return slices.ContainsFunc(x.table.View(1).Conflicts, func(c cluster.Conflict) bool { return strings.Contains(c.Remedy, "--ip-range") })
+		}
+		set(nodes[0], "10.0.1.0/24")
+		set(nodes[1], "10.0.0.0/16")
+		within(t, 10*time.Second, "the overlap is told", func() bool { return told(nodes[0]) && told(nodes[1]) })
+		set(nodes[1], "10.0.2.0/24")
+		within(t, 10*time.Second, "it is over", func() bool { return !told(nodes[0]) && !told(nodes[1]) })
+	})
 }

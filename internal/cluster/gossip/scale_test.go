@@ -8,17 +8,27 @@ import (
 	"time"
 )
 
-// TestGossipScale starts many hosts at once in one process. With WEFT_SOAK set, it uses the promised size: 200 hosts,
-// and 50 networks of 20 endpoints. Otherwise it uses few hosts, because on a shared machine, hosts that get too little
-// processor time consider each other unreachable.
+// TestGossipScale starts many hosts at once in one process, on the fake clock. With WEFT_SOAK set, it measures the
+// promised size on the real clock instead: 200 hosts, and 50 networks of 20 endpoints.
 func TestGossipScale(t *testing.T) {
-	hosts, networks, endpoints, idle, pace, limit := 8, 10, 20, time.Second, 20*time.Millisecond, time.Minute
-	if soak() {
-		hosts, networks, idle, pace, limit = 200, 50, 30*time.Second, 100*time.Millisecond, 10*time.Second // 200 hosts share one machine
-		defer debug.SetGCPercent(debug.SetGCPercent(800))                                                  // and one garbage collector
+	if !soak() {
+		simulate(t, func(t *testing.T, w *wires) { testScale(t, w, 8, 10) })
+		return
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the hosts share one garbage collector
 	w := newWires()
 	w.memory = true
+	testScale(t, w, 200, 50)
+}
+
+func testScale(t *testing.T, w *wires, hosts, networks int) {
+	t.Helper()
+	const (
+		endpoints = 20
+		idle      = 30 * time.Second
+		pace      = 100 * time.Millisecond // between the starts of two hosts
+		limit     = 10 * time.Second
+	)
 	before := heap()
 	// Endpoint e of network v is on host (7v + e) mod hosts.
 	mine := make([]map[uint32][]int, hosts)
@@ -60,9 +70,8 @@ func TestGossipScale(t *testing.T) {
 		}
 		return true
 	}
-	start := within(t, time.Minute, "all see all", func() bool { time.Sleep(10 * time.Millisecond); return complete() })
+	start := within(t, time.Minute, "all see all", complete)
 	members := start + within(t, 5*time.Minute, "all are members", func() bool {
-		time.Sleep(50 * time.Millisecond)
 		return !slices.ContainsFunc(nodes, func(x *node) bool { return x.members() < hosts-1 })
 	})
 	t.Logf("%d hosts, %d networks of %d endpoints: all see all after %s, all are members after %s; %.0f kB per host",
@@ -92,14 +101,10 @@ func TestGossipScale(t *testing.T) {
 
 	last := nodes[hosts-1]
 	last.stop()
-	unreachable := within(t, max(limit, 15*time.Second), "a stopped host is unreachable everywhere", func() bool {
-		time.Sleep(20 * time.Millisecond)
+	unreachable := within(t, limit, "a stopped host is unreachable everywhere", func() bool {
 		return !slices.ContainsFunc(nodes[:hosts-1], func(x *node) bool { return !x.unreachable(last) })
 	})
 	t.Logf("a stopped host is unreachable everywhere after %s", unreachable)
-	if unreachable > limit {
-		t.Error("that is too late")
-	}
 	wrong := 0
 	for _, x := range nodes[:hosts-1] {
 		wrong += len(x.logged("is unreachable")) - 1

@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // announce returns the start of a stream that announces a size but has no content.
 func announce(t *testing.T, to netip.AddrPort, from string, head []byte) net.Conn {
 	t.Helper()
-	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Timeout: time.Second}
+	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Timeout: waittest.Timeout}
 	conn, err := d.Dial("tcp", to.String())
 	if err != nil {
 		return nil
@@ -35,9 +37,9 @@ func userHeader(size uint32) []byte {
 // TestStreamsAreBounded: streams that announce a large size, from one address or many, take little memory and do not
 // block real messages.
 func TestStreamsAreBounded(t *testing.T) {
-	w := newWires()
+	w := loopback(t)
 	x := w.run(t, w.host(0))
-	within(t, 5*time.Second, "listening", func() bool {
+	waittest.Until(t, "listening", func() bool {
 		conn, err := net.Dial("tcp", x.bind.String())
 		if err == nil {
 			_ = conn.Close()
@@ -74,21 +76,22 @@ func TestStreamsAreBounded(t *testing.T) {
 	y := w.run(t, w.host(1, x.bind.String()))
 	x.set(5, 1)
 	y.set(5, 2)
-	within(t, 15*time.Second, "hosts talk to each other", func() bool { return x.sees(5, y, 2) && y.sees(5, x, 1) })
+	waittest.Until(t, "hosts talk to each other", func() bool { return x.sees(5, y, 2) && y.sees(5, x, 1) })
 }
 
 // TestStreamAnswer: a host that packets do not reach answers on a stream, also without a password.
 func TestStreamAnswer(t *testing.T) {
-	w := newWires()
+	t.Parallel()
+	w := loopback(t)
 	x := w.run(t, w.host(0))
-	tr, err := listen(t.Context(), netip.AddrPortFrom(w.addr(), 7947), newNATConns("", nil))
+	tr, err := listen(t.Context(), netip.AddrPortFrom(w.addr(), w.port), newNATConns("", nil))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = tr.Shutdown() }()
 	var conn net.Conn
-	within(t, 5*time.Second, "listening", func() bool {
-		conn, err = tr.DialAddressTimeout(memberlist.Address{Addr: x.bind.String()}, time.Second)
+	waittest.Until(t, "listening", func() bool {
+		conn, err = tr.DialAddressTimeout(memberlist.Address{Addr: x.bind.String()}, waittest.Timeout)
 		return err == nil
 	})
 	defer func() { _ = conn.Close() }()
@@ -105,8 +108,9 @@ func TestStreamAnswer(t *testing.T) {
 
 // TestStreamsOfOneSource: the number of streams from one address is limited.
 func TestStreamsOfOneSource(t *testing.T) {
-	w := newWires()
-	tr, err := listen(t.Context(), netip.AddrPortFrom(w.addr(), 7947), newNATConns("", nil))
+	t.Parallel()
+	w := loopback(t)
+	tr, err := listen(t.Context(), netip.AddrPortFrom(w.addr(), w.port), newNATConns("", nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +120,7 @@ func TestStreamsOfOneSource(t *testing.T) {
 		announce(t, to, "127.251.0.1", userHeader(10))
 	}
 	got := 0
-	for wait := time.After(10 * time.Second); wait != nil; {
+	for wait := time.After(waittest.Timeout); wait != nil; {
 		select {
 		case <-tr.StreamCh():
 			if got++; got == maxFromOne {
@@ -132,7 +136,7 @@ func TestStreamsOfOneSource(t *testing.T) {
 	announce(t, to, "127.251.0.2", userHeader(10))
 	select {
 	case <-tr.StreamCh():
-	case <-time.After(10 * time.Second):
+	case <-time.After(waittest.Timeout):
 		t.Error("another address is not let in")
 	}
 }
