@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // host is a host with a simulated kernel that applies every request.
@@ -20,6 +21,7 @@ type host struct {
 	at     netip.Addr
 	keys   *Keys
 	told   datapath.Key          // the epoch that it advertises
+	toldOf *epoch                // the epoch that told is the public key of
 	heard  map[datapath.Key]Peer // what other hosts advertise
 	states map[uint32]*state
 	out    map[netip.Addr]uint32 // policies
@@ -99,7 +101,9 @@ func (h *host) plan(now time.Time) {
 			delete(h.states, spi)
 		}
 	}
-	h.told = h.keys.Epoch()
+	if latest := h.keys.own[0]; latest != h.toldOf { // computing a public key is slow
+		h.told, h.toldOf = h.keys.Epoch(), latest
+	}
 }
 
 // sends reports whether a packet arrives.
@@ -154,6 +158,7 @@ func exchange(t *testing.T, seed uint64, step int, all []*host) {
 // TestReplaced: keys are replaced every hour and when a process starts. No packet is lost, however late other hosts
 // learn of it, and old keys are eventually retired.
 func TestReplaced(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(5) {
 		random, now := mathrand.New(mathrand.NewPCG(seed, 1)), time.Now()
 		all := []*host{newHost(t, 1, now), newHost(t, 2, now), newHost(t, 3, now)}
@@ -199,7 +204,8 @@ func TestReplaced(t *testing.T) {
 
 // TestLost: a deleted SA is recreated with new keys, and no key is ever installed twice.
 func TestLost(t *testing.T) {
-	for seed := range uint64(5) {
+	t.Parallel()
+	for seed := range tiertest.Size[uint64](5, 1) {
 		random, now := mathrand.New(mathrand.NewPCG(seed, 2)), time.Now()
 		all := []*host{newHost(t, 1, now), newHost(t, 2, now), newHost(t, 3, now)}
 		meet(&now, all...)
@@ -245,6 +251,7 @@ func TestLostMeanwhile(t *testing.T) {
 // TestDeaf: a host that learns of no new epochs, for however long, loses no packet, and the number of SAs stays
 // bounded. The other hosts keep replacing their keys.
 func TestDeaf(t *testing.T) {
+	t.Parallel()
 	now := time.Now()
 	a, b, c := newHost(t, 1, now), newHost(t, 2, now), newHost(t, 3, now)
 	all := []*host{a, b, c}
