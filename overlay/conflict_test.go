@@ -3,6 +3,7 @@ package overlay
 import (
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
@@ -14,37 +15,39 @@ import (
 // advertisement applies briefly, but no conflict is reported.
 func TestMoveWhileCutOff(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
-	b.run()
-	n := blue(4242)
-	if err := b.c.Admit(t.Context(), &n); err != nil {
-		t.Fatal(err)
-	}
-	a := netip.MustParseAddr("10.44.2.2")
-	old := other("10.44.0.0/16")
-	old.Endpoints = []cluster.Endpoint{{MAC: datapath.MAC{2, 2}, Addrs: []netip.Addr{a}, Timestamp: 1}}
-	b.c.Publish(n, nil)
-	b.c.table.Heard("you", "there")
-	if _, err := b.c.table.Merge(cluster.Report{Advertisement: old}); err != nil {
-		t.Fatal(err)
-	}
-	b.c.table.Unreachable("you")
-	b.c.Publish(n, []record.Endpoint{{MAC: datapath.MAC{2, 1}, Timestamp: 5, Addrs: []netip.Prefix{netip.PrefixFrom(a, 16)}}})
-	b.c.table.Heard("you", "there")
-	if len(b.c.table.View(4242).Conflicts) != 1 {
-		t.Fatal("there is nothing to be tested")
-	}
-	time.Sleep(500 * time.Millisecond) // its current advertisement is in transit
-	now := old
-	now.Version++
-	now.Endpoints = nil
-	if _, err := b.c.table.Merge(cluster.Report{Advertisement: now}); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(2 * time.Second)
-	if b.logged("is claimed by") || len(b.c.Status().Conflicts) > 0 {
-		t.Errorf("a move is a conflict: %q", b.c.Status().Conflicts)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		b.run()
+		n := blue(4242)
+		if err := b.c.Admit(t.Context(), &n); err != nil {
+			t.Fatal(err)
+		}
+		a := netip.MustParseAddr("10.44.2.2")
+		old := other("10.44.0.0/16")
+		old.Endpoints = []cluster.Endpoint{{MAC: datapath.MAC{2, 2}, Addrs: []netip.Addr{a}, Timestamp: 1}}
+		b.c.Publish(n, nil)
+		b.c.table.Heard("you", "there")
+		if _, err := b.c.table.Merge(cluster.Report{Advertisement: old}); err != nil {
+			t.Fatal(err)
+		}
+		b.c.table.Unreachable("you")
+		b.c.Publish(n, []record.Endpoint{{MAC: datapath.MAC{2, 1}, Timestamp: 5, Addrs: []netip.Prefix{netip.PrefixFrom(a, 16)}}})
+		b.c.table.Heard("you", "there")
+		if len(b.c.table.View(4242).Conflicts) != 1 {
+			t.Fatal("there is nothing to be tested")
+		}
+		time.Sleep(500 * time.Millisecond) // its current advertisement is in transit
+		now := old
+		now.Version++
+		now.Endpoints = nil
+		if _, err := b.c.table.Merge(cluster.Report{Advertisement: now}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Second)
+		if b.logged("is claimed by") || len(b.c.Status().Conflicts) > 0 {
+			t.Errorf("a move is a conflict: %q", b.c.Status().Conflicts)
+		}
+	})
 }
 
 // TestConflictThatLasts: a conflict is logged once, after it has lasted 2 s.

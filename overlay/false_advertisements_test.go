@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
@@ -68,28 +69,30 @@ func TestGatewayIsNotPublished(t *testing.T) {
 // TestAsksForOwnContainers: changes on other hosts cause no queries to the local engine, which logs errors for each
 // query.
 func TestAsksForOwnContainers(t *testing.T) {
-	b := newBench(t)
-	var asked atomic.Int64
-	b.tasks = func(context.Context, string) (map[string]Task, error) { asked.Add(1); return nil, nil }
-	b.start(JoinConfig{})
-	n := blue(4242)
-	if err := b.c.Admit(t.Context(), &n); err != nil {
-		t.Fatal(err)
-	}
-	b.c.Publish(n, nil)
-	b.run()
-	p := other("10.44.0.0/16")
-	b.c.table.Heard("you", "there")
-	for i := range 20 {
-		p.Version = uint64(i + 1)
-		if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		var asked atomic.Int64
+		b.tasks = func(context.Context, string) (map[string]Task, error) { asked.Add(1); return nil, nil }
+		b.start(JoinConfig{})
+		n := blue(4242)
+		if err := b.c.Admit(t.Context(), &n); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	if n := asked.Load(); n != 0 {
-		t.Errorf("%d questions about a network without containers here", n)
-	}
-	b.c.Publish(n, []record.Endpoint{{ID: "here", MAC: datapath.MAC{2, 1}, Timestamp: 1, Addrs: []netip.Prefix{netip.MustParsePrefix("10.44.1.2/16")}}})
-	b.soon("the engine is asked about a container", func() bool { return asked.Load() > 0 })
+		b.c.Publish(n, nil)
+		b.run()
+		p := other("10.44.0.0/16")
+		b.c.table.Heard("you", "there")
+		for i := range 20 {
+			p.Version = uint64(i + 1)
+			if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+		if n := asked.Load(); n != 0 {
+			t.Errorf("%d questions about a network without containers here", n)
+		}
+		b.c.Publish(n, []record.Endpoint{{ID: "here", MAC: datapath.MAC{2, 1}, Timestamp: 1, Addrs: []netip.Prefix{netip.MustParsePrefix("10.44.1.2/16")}}})
+		b.soon("the engine is asked about a container", func() bool { return asked.Load() > 0 })
+	})
 }

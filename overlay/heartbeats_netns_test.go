@@ -16,6 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // burrow is a host with a running cluster and tunnels to other hosts.
@@ -102,27 +103,24 @@ func TestTunnels(t *testing.T) {
 	all := burrows(t, every)
 	expect := func(what string, want ...string) {
 		t.Helper()
-		var got []string
-		for stop := time.Now().Add(10 * time.Second); ; time.Sleep(every / 5) {
-			got = nil
+		waittest.For(t, what, func() error {
+			var got []string
 			for _, b := range all {
 				got = append(got, b.says())
 			}
-			if slices.Equal(got, want) {
-				return
+			if !slices.Equal(got, want) {
+				return fmt.Errorf("%q, want %q", got, want)
 			}
-			if time.Now().After(stop) {
-				t.Fatalf("%s: %q, want %q", what, got, want)
-			}
-		}
+			return nil
+		})
 	}
-	// enough waits until earlier heartbeats have timed out.
+	// enough lets earlier heartbeats time out, so that expect sees the lasting state rather than one on the way to it.
 	enough := func() { time.Sleep((beatLimit + 2) * every) }
 	enough()
 	expect("all open", "", "", "")
 	for _, b := range all {
 		// A host that has only just begun to send has no warnings either.
-		until(t, 10*time.Second, fmt.Sprintf("the heartbeats of host %d are answered", b.n), func() bool {
+		waittest.Until(t, fmt.Sprintf("the heartbeats of host %d are answered", b.n), func() bool {
 			return !slices.ContainsFunc(b.c.Status().Peers, func(p cluster.Peer) bool { return p.Tunnel == nil || p.Tunnel.Answered == 0 })
 		})
 		peers := b.c.Status().Peers
@@ -134,7 +132,6 @@ func TestTunnels(t *testing.T) {
 		if len(peers) != 2 {
 			t.Errorf("host %d has peers %+v", b.n, peers)
 		}
-		b.log.Reset() // the first host had to wait for the last one
 	}
 
 	closed := func(b *burrow, match string) {
@@ -143,8 +140,9 @@ func TestTunnels(t *testing.T) {
 	closed(all[2], "")
 	enough()
 	expect("the port of one is closed", "host-2 mute", "host-2 mute", "host-0 deaf, host-1 deaf")
-	for n, line := range []string{"host host-2: containers' traffic: our packets do not", "host host-2: containers' traffic: our packets do not", "host host-0: containers' traffic: its packets do not"} {
-		all[n].soon("the log names it", func() bool { return all[n].logged(line) })
+	// A host is logged once, with its first reason. On a busy machine, that may be late heartbeats.
+	for n, other := range []string{"host-2", "host-2", "host-0"} {
+		waittest.Until(t, "the log names "+other, func() bool { return all[n].logged("host " + other + ": containers' traffic: ") })
 	}
 	all[2].ns.Exec("nft", "delete table inet closed")
 	enough()

@@ -1,11 +1,11 @@
 package overlay
 
 import (
+	"flag"
 	"fmt"
 	"math"
 	"net/netip"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
@@ -27,14 +27,10 @@ func advertise(host int, vni uint32) cluster.Advertisement {
 
 func id(host int) string { return fmt.Sprintf("%c", 'a'+host) }
 
-func until(t *testing.T, d time.Duration, what string, f func() bool) time.Duration {
-	t.Helper()
-	start := time.Now()
-	for !f() {
-		if time.Since(start) > d {
-			t.Fatalf("%s: not within %v", what, d)
-		}
-		time.Sleep(time.Millisecond)
+func TestMain(m *testing.M) {
+	// Tests in network namespaces mostly wait and hardly use the processor. The command line overrides this.
+	if err := flag.Set("test.parallel", "8"); err != nil {
+		panic(err)
 	}
-	return time.Since(start)
+	m.Run()
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/overlay/ipsec"
 )
 
@@ -72,7 +73,7 @@ func newNumbers(t *testing.T, from, to *vault) *numbers {
 func (s *numbers) whole(t *testing.T, what string) {
 	t.Helper()
 	sent := s.sent.Load()
-	until(t, 10*time.Second, what+": all datagrams arrive", func() bool { return s.received.Load() >= sent })
+	waittest.Until(t, what+": all datagrams arrive", func() bool { return s.received.Load() >= sent })
 }
 
 // TestIPsecKeysReplaced: no traffic is lost while keys are replaced, by a running host or by a restarted process.
@@ -98,7 +99,7 @@ func TestIPsecKeysReplaced(t *testing.T) {
 			x.c.Publish(x.rec, x.endpoints)
 			x.repair()
 		}
-		until(t, 30*time.Second, "other keys are used", func() bool {
+		waittest.Until(t, "other keys are used", func() bool {
 			exchange(all...)
 			return spis() != before
 		})
@@ -158,10 +159,10 @@ func TestIPsecAttacked(t *testing.T) {
 	a.reach(b)
 	select {
 	case <-repeated:
-	case <-time.After(10 * time.Second):
+	case <-time.After(waittest.Timeout):
 		t.Fatal("no packet to repeat")
 	}
-	until(t, 10*time.Second, "repeated packets are dropped", func() bool { return drops("XfrmInStateSeqError") >= 5 })
+	waittest.Until(t, "repeated packets are dropped", func() bool { return drops("XfrmInStateSeqError") >= 5 })
 
 	// Host c uses its key for a packet from the address of host b.
 	var heard net.PacketConn
@@ -180,7 +181,8 @@ func TestIPsecAttacked(t *testing.T) {
 	ends := "src " + vtep(2).String() + " dst " + vtep(0).String() + " proto esp spi " + state[1]
 	c.ns.Exec("sh", "-ec", "ip xfrm state del "+ends+"; ip xfrm state add "+ends+" mode tunnel reqid 2 if_id 0x77656674 replay-window 32 flag esn replay-oseq 1000000 sel src ::/0 dst ::/0 aead 'rfc4106(gcm(aes))' "+state[2]+" 128; "+
 		"ip xfrm policy add src "+its+" dst "+his+" dir out if_id 0x77656674 tmpl "+ends+" mode tunnel reqid 2; ip addr add "+its+"/128 dev "+name+" nodad")
-	arrives := func(from string) bool {
+	// arrives waits for the frame as long as given.
+	arrives := func(from string, wait time.Duration) bool {
 		t.Helper()
 		c.ns.Do(func() {
 			u, err := net.DialUDP("udp6", net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(from), 0)), net.UDPAddrFromAddrPort(netip.AddrPortFrom(a.rec.Underlay, 4794)))
@@ -194,7 +196,7 @@ func TestIPsecAttacked(t *testing.T) {
 				}
 			}
 		})
-		if err := heard.SetReadDeadline(time.Now().Add(2 * time.Second)); err != nil {
+		if err := heard.SetReadDeadline(time.Now().Add(wait)); err != nil {
 			t.Fatal(err)
 		}
 		_, _, err := heard.ReadFrom(make([]byte, 9))
@@ -203,10 +205,10 @@ func TestIPsecAttacked(t *testing.T) {
 		}
 		return err == nil
 	}
-	if arrives(its) || drops("XfrmInStateMismatch") == 0 {
+	if arrives(its, 2*time.Second) || drops("XfrmInStateMismatch") == 0 {
 		t.Errorf("host c speaks as host b; %d packets dropped", drops("XfrmInStateMismatch"))
 	}
-	if !arrives(mine) {
+	if !arrives(mine, waittest.Timeout) {
 		t.Error("nor does it speak as itself: the test proves nothing")
 	}
 }
@@ -226,7 +228,7 @@ func TestEncryptedLossy(t *testing.T) {
 			flows := func(what string) {
 				t.Helper()
 				before := s.received.Load()
-				until(t, time.Minute, what, func() bool {
+				waittest.Until(t, what, func() bool {
 					exchange(all...)
 					return s.received.Load() >= before+200
 				})

@@ -60,6 +60,7 @@ func TestAdmitIPsec(t *testing.T) {
 
 // TestBothCiphers: a host can have both WireGuard and IPsec networks. Each kind has its own key, address and peers.
 func TestBothCiphers(t *testing.T) {
+	start := time.Now()
 	b, first := protected(t)
 	second := blue(43)
 	second.Options.Encrypted = record.EncryptWireGuard
@@ -78,7 +79,7 @@ func TestBothCiphers(t *testing.T) {
 	if esp, wg := b.ipsec[len(b.ipsec)-1], b.ciphers[len(b.ciphers)-1]; len(esp.Peers) != 1 || len(wg.Peers) != 0 || esp.Inside != first.Underlay || wg.Port == 0 {
 		t.Errorf("hosts %+v and %+v", esp.Peers, wg.Peers)
 	}
-	if p := b.c.Status().Peers[0]; p.Cipher != nil || p.IPsec == nil || p.IPsec.Received != 7 || p.IPsec.Sent != 7 || time.Since(p.IPsec.Handshake) > time.Minute {
+	if p := b.c.Status().Peers[0]; p.Cipher != nil || p.IPsec == nil || p.IPsec.Received != 7 || p.IPsec.Sent != 7 || p.IPsec.Handshake.Before(start) {
 		t.Errorf("status %+v", p.IPsec)
 	}
 }

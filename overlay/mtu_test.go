@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
@@ -13,62 +14,64 @@ import (
 // TestMTUOfOthers: hosts that created a network before they heard of each other agree on the lower MTU, unless the MTU
 // was configured.
 func TestMTUOfOthers(t *testing.T) {
-	b := newBench(t)
-	b.run()
-	for _, vni := range []uint32{4242, 4243} {
-		n := blue(vni)
-		if vni == 4243 {
-			n.Options.MTU = 1440
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		b.run()
+		for _, vni := range []uint32{4242, 4243} {
+			n := blue(vni)
+			if vni == 4243 {
+				n.Options.MTU = 1440
+			}
+			if err := b.c.Admit(t.Context(), &n); err != nil {
+				t.Fatal(err)
+			}
+			b.c.Publish(n, nil)
 		}
-		if err := b.c.Admit(t.Context(), &n); err != nil {
+		own := func(vni uint32) int { p, _ := b.c.table.Advertisement("me", vni); return p.MTU }
+		if own(4242) != 1450 || own(4243) != 1440 {
+			t.Fatalf("MTU %d and %d at first", own(4242), own(4243))
+		}
+		p := other("10.44.0.0/16")
+		p.MTU = 1400
+		if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
 			t.Fatal(err)
 		}
-		b.c.Publish(n, nil)
-	}
-	own := func(vni uint32) int { p, _ := b.c.table.Advertisement("me", vni); return p.MTU }
-	if own(4242) != 1450 || own(4243) != 1440 {
-		t.Fatalf("MTU %d and %d at first", own(4242), own(4243))
-	}
-	p := other("10.44.0.0/16")
-	p.MTU = 1400
-	if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
-		t.Fatal(err)
-	}
-	b.soon("it was looked at", func() bool { return slices.Contains(b.followed, 4242) })
-	if own(4242) != 1450 {
-		t.Error("a host that was never heard lowers the MTU")
-	}
-	b.c.table.Heard("you", "there")
-	b.soon("the MTU is lowered", func() bool { return own(4242) == 1400 })
-	b.soon("it is told", func() bool { return b.logged("the MTU is now 1400, and was 1450: host there uses that MTU") })
-	p.VNI = 4243
-	if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
-		t.Fatal(err)
-	}
-	disputed := func(what string) func() bool {
-		return func() bool {
-			return slices.ContainsFunc(b.c.Status().Disputes, func(c cluster.Conflict) bool { return c.ID == "you" && c.Reason == what })
+		b.soon("it was looked at", func() bool { return slices.Contains(b.followed, 4242) })
+		if own(4242) != 1450 {
+			t.Error("a host that was never heard lowers the MTU")
 		}
-	}
-	b.soon("the other one is a conflict", disputed("host there has VNI 4243 with another mtu 1400, and here 1440"))
-	if own(4243) != 1440 {
-		t.Errorf("the MTU that was asked for is %d", own(4243))
-	}
-	// A larger MTU changes nothing.
-	p.VNI, p.Version, p.MTU = 4242, p.Version+1, 8950
-	if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
-		t.Fatal(err)
-	}
-	b.soon("that is a conflict", disputed("host there has VNI 4242 with another mtu 8950, and here 1400"))
-	// Nor does an MTU that is too small for any underlay.
-	p.Version, p.MTU = p.Version+1, 600
-	if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
-		t.Fatal(err)
-	}
-	b.soon("that one too", disputed("host there has VNI 4242 with another mtu 600, and here 1400"))
-	if own(4242) != 1400 {
-		t.Errorf("a host that says 600 lowers the MTU to %d", own(4242))
-	}
+		b.c.table.Heard("you", "there")
+		b.soon("the MTU is lowered", func() bool { return own(4242) == 1400 })
+		b.soon("it is told", func() bool { return b.logged("the MTU is now 1400, and was 1450: host there uses that MTU") })
+		p.VNI = 4243
+		if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
+			t.Fatal(err)
+		}
+		disputed := func(what string) func() bool {
+			return func() bool {
+				return slices.ContainsFunc(b.c.Status().Disputes, func(c cluster.Conflict) bool { return c.ID == "you" && c.Reason == what })
+			}
+		}
+		b.soon("the other one is a conflict", disputed("host there has VNI 4243 with another mtu 1400, and here 1440"))
+		if own(4243) != 1440 {
+			t.Errorf("the MTU that was asked for is %d", own(4243))
+		}
+		// A larger MTU changes nothing.
+		p.VNI, p.Version, p.MTU = 4242, p.Version+1, 8950
+		if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
+			t.Fatal(err)
+		}
+		b.soon("that is a conflict", disputed("host there has VNI 4242 with another mtu 8950, and here 1400"))
+		// Nor does an MTU that is too small for any underlay.
+		p.Version, p.MTU = p.Version+1, 600
+		if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
+			t.Fatal(err)
+		}
+		b.soon("that one too", disputed("host there has VNI 4242 with another mtu 600, and here 1400"))
+		if own(4242) != 1400 {
+			t.Errorf("a host that says 600 lowers the MTU to %d", own(4242))
+		}
+	})
 }
 
 // TestMTUOfUnderlay: a host notices when the MTU of its underlay is lowered.

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/loops"
 )
 
@@ -96,7 +95,7 @@ func (c *Cluster) Secret(ctx context.Context, step, password string) error {
 	if password == "" {
 		return errors.New("the password is empty")
 	}
-	key := cluster.Key(password)
+	key := c.passwordKey(password)
 	if j, err := ParseJoinConfig(strings.TrimPrefix(password, "JOIN=")); err == nil && len(j.Keys) == 1 {
 		key = j.Keys[0] // a token
 	}

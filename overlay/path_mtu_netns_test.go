@@ -15,6 +15,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // outpost is one of two hosts with a container each. Its kernel calls go to its own namespace.
@@ -86,13 +87,13 @@ func outposts(t *testing.T, link string, connect func(hosts []*netnstest.NS)) (a
 // transfers reports whether a large transfer to the other container and back works.
 func (x *outpost) transfers(o *outpost) bool {
 	own := x.endpoints[0].Addrs[0].Addr().String()
-	return strings.HasSuffix(asks(x.container, "tcp4", o.endpoints[0].Addrs[0].Addr().String()+":80", nil), " "+own)
+	return strings.HasSuffix(tries(x.container, "tcp4", o.endpoints[0].Addrs[0].Addr().String()+":80", nil), " "+own)
 }
 
 // fits waits until the network has at most that MTU, and returns it.
 func (x *outpost) fits(most int) (mtu int) {
 	x.t.Helper()
-	until(x.t, time.Minute, fmt.Sprintf("an MTU of at most %d", most), func() bool {
+	waittest.Until(x.t, fmt.Sprintf("an MTU of at most %d", most), func() bool {
 		u, err := x.k.Underlay(x.t.Context(), x.c.c.Underlay)
 		if err != nil {
 			x.t.Fatal(err)
@@ -126,18 +127,18 @@ func TestPathOfBadPort(t *testing.T) {
 		}
 	})
 	a, b := all[0], all[1]
-	until(t, 10*time.Second, "small packets arrive", func() bool { return strings.HasPrefix(asks(a.container, "udp4", "10.44.1.2:53", nil), "1 ") })
+	waittest.Until(t, "small packets arrive", func() bool { return strings.HasPrefix(tries(a.container, "udp4", "10.44.1.2:53", nil), "1 ") })
 	if a.transfers(b) {
 		t.Error("a large transfer works, and should not")
 	}
 	a.run()
 	b.run()
-	until(t, 30*time.Second, "a large transfer works", func() bool { return a.transfers(b) && b.transfers(a) })
+	waittest.Until(t, "a large transfer works", func() bool { return a.transfers(b) && b.transfers(a) })
 	for _, x := range all {
 		if mtu := x.fits(1449); mtu != carries-50 {
 			t.Errorf("the MTU is %d, want %d", mtu, carries-50)
 		}
-		x.soon("it is told", func() bool {
+		waittest.Until(t, "it is told", func() bool {
 			return x.logged(fmt.Sprintf("packets of more than %d bytes do not arrive there", carries))
 		})
 	}
@@ -160,13 +161,13 @@ func TestEncryptedPath(t *testing.T) {
 		all = append(all, x)
 	}
 	a, b := all[0], all[1]
-	until(t, 10*time.Second, "small packets arrive", func() bool { return strings.HasPrefix(asks(a.container, "udp4", "10.44.1.2:53", nil), "1 ") })
+	waittest.Until(t, "small packets arrive", func() bool { return strings.HasPrefix(tries(a.container, "udp4", "10.44.1.2:53", nil), "1 ") })
 	if a.transfers(b) {
 		t.Error("a large transfer works, and should not")
 	}
 	a.run()
 	b.run()
-	until(t, 60*time.Second, "a large transfer works", func() bool { return a.transfers(b) && b.transfers(a) })
+	waittest.Until(t, "a large transfer works", func() bool { return a.transfers(b) && b.transfers(a) })
 	// WireGuard adds 60 bytes, and pads packets to a multiple of 16.
 	const most = (carries-60)/16*16 - 70
 	for _, x := range all {
@@ -198,13 +199,14 @@ func TestPathOfVPNs(t *testing.T) {
 		}},
 	} {
 		t.Run(vpn.link, func(t *testing.T) {
+			t.Parallel()
 			all := outposts(t, vpn.link, func(hosts []*netnstest.NS) {
 				a, b := hosts[0], hosts[1]
 				a.Exec("sh", "-ec", "ip link add eth0 type veth peer name far; ip link set eth0 up; ip addr add 198.51.100.10/24 dev eth0")
 				a.Do(func() { b.Take("far", "eth0", netip.PrefixFrom(outside[1], 24)) })
 				vpn.start(t, hosts)
 				for n, ns := range hosts {
-					until(t, 30*time.Second, vpn.link+" has an address", func() bool {
+					waittest.Until(t, vpn.link+" has an address", func() bool {
 						out, _ := ns.Output("ip", "-o", "addr", "show", vpn.link)
 						return strings.Contains(out, vtep(n).String())
 					})
@@ -213,7 +215,7 @@ func TestPathOfVPNs(t *testing.T) {
 			a, b := all[0], all[1]
 			a.run()
 			b.run()
-			until(t, 60*time.Second, "a large transfer works", func() bool { return a.transfers(b) && b.transfers(a) })
+			waittest.Until(t, "a large transfer works", func() bool { return a.transfers(b) && b.transfers(a) })
 			for _, x := range all {
 				if mtu := x.fits(vpn.most); mtu < vpn.least {
 					t.Errorf("the MTU is %d", mtu)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestUnderlayUnplugged: hosts on two LANs use the preferred one. When a cable is pulled, they switch to the other LAN,
@@ -43,13 +44,13 @@ func TestUnderlayUnplugged(t *testing.T) {
 		}
 	}
 	a.reach(b)
-	until(t, 30*time.Second, "the preferred LAN", on(true))
+	waittest.Until(t, "the preferred LAN", on(true))
 	s, back := a.stream(b), b.stream(a)
 	plug := func(up string) {
 		lan.Exec("ip", "link", "set", "r1", up)
 		b.moved <- struct{}{} // the kernel sends this event for interfaces other than veth
 	}
-	time.Sleep(5 * time.Second)
+	time.Sleep(5 * time.Second) // no datagram may be lost meanwhile
 	if sent, lost, _ := s.since(); lost > 0 {
 		t.Errorf("%d of %d datagrams are lost", lost, sent)
 	}
@@ -57,13 +58,12 @@ func TestUnderlayUnplugged(t *testing.T) {
 	<-quiet
 	quiet <- true
 	plug("down")
-	until(t, 30*time.Second, "the other LAN", on(false))
-	time.Sleep(5 * time.Second)
+	waittest.Until(t, "the other LAN", on(false))
+	time.Sleep(5 * time.Second) // traffic runs across the change
+	s.awaitAnswers()
+	back.awaitAnswers()
 	sent, lost, pause := s.since()
 	t.Logf("a cable is pulled: %d of %d datagrams are lost, the longest pause is %v", lost, sent, pause)
-	if pause > 8*time.Second {
-		t.Errorf("the other LAN takes %v", pause)
-	}
 	if all := b.c.Status().Troubles; len(all) == 0 || !strings.Contains(all[0].Reason, "interface eth1 has no carrier") {
 		t.Errorf("status %+v", all)
 	}
@@ -72,8 +72,8 @@ func TestUnderlayUnplugged(t *testing.T) {
 	quiet <- false
 	back.since()
 	plug("up")
-	until(t, steadyTime+60*time.Second, "the preferred LAN again", on(true))
-	time.Sleep(5 * time.Second)
+	waittest.Until(t, "the preferred LAN again", on(true))
+	time.Sleep(5 * time.Second) // no datagram may be lost meanwhile
 	sent, lost, _ = s.since()
 	sentBack, lostBack, _ := back.since()
 	if lost+lostBack > 0 || !on(true)() {

@@ -3,6 +3,7 @@ package overlay
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/weftnet/weft/driver/policy"
@@ -46,27 +47,29 @@ func TestAdmitPolicy(t *testing.T) {
 		"nobody has it": {closed, nil, closed, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBench(t)
-			b.start(JoinConfig{Keys: [][]byte{make([]byte, cluster.KeyLen)}})
-			b.run()
-			b.soon("transport", func() bool { return len(b.transports) == 1 })
-			b.mu.Lock()
-			b.others = x.others
-			b.mu.Unlock()
-			n := blue(4242)
-			if name == "in a swarm" {
-				n.ID = "n3rbq4trs8vhx1y0kgm2dpc5w"
-			}
-			n.Options.Policy = rulesOf(t, x.mine)
-			err := b.c.Admit(t.Context(), &n)
-			switch {
-			case x.err != "":
-				if err == nil || !strings.Contains(err.Error(), x.err) || strings.Contains(err.Error(), "\n") {
-					t.Errorf("error %v, want %q", err, x.err)
+			synctest.Test(t, func(t *testing.T) {
+				b := newBench(t)
+				b.start(JoinConfig{Keys: [][]byte{make([]byte, cluster.KeyLen)}})
+				b.run()
+				b.soon("transport", func() bool { return len(b.transports) == 1 })
+				b.mu.Lock()
+				b.others = x.others
+				b.mu.Unlock()
+				n := blue(4242)
+				if name == "in a swarm" {
+					n.ID = "n3rbq4trs8vhx1y0kgm2dpc5w"
 				}
-			case err != nil || n.Options.Policy.String() != x.want:
-				t.Errorf("error %v, policy\n%s", err, n.Options.Policy)
-			}
+				n.Options.Policy = rulesOf(t, x.mine)
+				err := b.c.Admit(t.Context(), &n)
+				switch {
+				case x.err != "":
+					if err == nil || !strings.Contains(err.Error(), x.err) || strings.Contains(err.Error(), "\n") {
+						t.Errorf("error %v, want %q", err, x.err)
+					}
+				case err != nil || n.Options.Policy.String() != x.want:
+					t.Errorf("error %v, policy\n%s", err, n.Options.Policy)
+				}
+			})
 		})
 	}
 }
@@ -74,37 +77,39 @@ func TestAdmitPolicy(t *testing.T) {
 // TestFollowPolicy: a host adopts a policy that was set on another host, and advertises it. The host's own address is
 // in the group host.
 func TestFollowPolicy(t *testing.T) {
-	b := newBench(t)
-	b.start(JoinConfig{Keys: [][]byte{make([]byte, cluster.KeyLen)}})
-	b.run()
-	n := blue(4242)
-	n.VNI, n.Port, n.MTU, n.Underlay, n.Host = 4242, 4793, 1450, b.under.Addr, record.Endpoint{ID: "host", MAC: datapath.MAC{2, 1}}
-	b.c.Publish(n, []record.Endpoint{n.Host, {ID: "ep", MAC: datapath.MAC{2, 2}, Groups: []string{"web"}}})
-	if p, _ := b.c.table.Advertisement(b.c.c.Host, 4242); len(p.Endpoints) != 2 || p.Endpoints[0].Groups[0] != "host" || p.Endpoints[1].Groups[0] != "web" {
-		t.Errorf("advertised %v", p.Endpoints)
-	}
-	b.c.table.Heard("you", "there")
-	p := other("10.44.0.0/16")
-	p.Policy = cluster.Policy{Set: uint64(time.Now().UnixNano()), Text: "policy=closed\n"}
-	if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
-		t.Fatal(err)
-	}
-	b.soon("the policy of the other host", func() bool {
-		mine, _ := b.c.table.Advertisement(b.c.c.Host, 4242)
-		return mine.Policy == p.Policy
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		b.start(JoinConfig{Keys: [][]byte{make([]byte, cluster.KeyLen)}})
+		b.run()
+		n := blue(4242)
+		n.VNI, n.Port, n.MTU, n.Underlay, n.Host = 4242, 4793, 1450, b.under.Addr, record.Endpoint{ID: "host", MAC: datapath.MAC{2, 1}}
+		b.c.Publish(n, []record.Endpoint{n.Host, {ID: "ep", MAC: datapath.MAC{2, 2}, Groups: []string{"web"}}})
+		if p, _ := b.c.table.Advertisement(b.c.c.Host, 4242); len(p.Endpoints) != 2 || p.Endpoints[0].Groups[0] != "host" || p.Endpoints[1].Groups[0] != "web" {
+			t.Errorf("advertised %v", p.Endpoints)
+		}
+		b.c.table.Heard("you", "there")
+		p := other("10.44.0.0/16")
+		p.Policy = cluster.Policy{Set: uint64(time.Now().UnixNano()), Text: "policy=closed\n"}
+		if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
+			t.Fatal(err)
+		}
+		b.soon("the policy of the other host", func() bool {
+			mine, _ := b.c.table.Advertisement(b.c.c.Host, 4242)
+			return mine.Policy == p.Policy
+		})
+		n.PolicySet = uint64(time.Now().Add(24 * time.Hour).UnixNano())
+		b.c.Publish(n, nil)
+		b.soon("a timestamp that the other hosts accept", func() bool {
+			b.c.mu.Lock()
+			defer b.c.mu.Unlock()
+			return b.c.networks[4242].rec.PolicySet == p.Policy.Set
+		})
+		if err := checkPolicy(record.Network{Options: record.Options{Policy: policy.Policy{Allow: make([]policy.Rule, cluster.MostPolicy/8)}}}); err == nil {
+			t.Error("a policy that no advertisement has room for is accepted")
+		}
+		everywhere := record.Options{Egress: record.EgressDriver, Publish: record.PublishAll, Policy: policy.Policy{Closed: true}}
+		if err := checkPolicy(record.Network{Options: everywhere}); err == nil || !strings.Contains(err.Error(), "publish=host") {
+			t.Errorf("with publish=all: %v", err)
+		}
 	})
-	n.PolicySet = uint64(time.Now().Add(24 * time.Hour).UnixNano())
-	b.c.Publish(n, nil)
-	b.soon("a timestamp that the other hosts accept", func() bool {
-		b.c.mu.Lock()
-		defer b.c.mu.Unlock()
-		return b.c.networks[4242].rec.PolicySet == p.Policy.Set
-	})
-	if err := checkPolicy(record.Network{Options: record.Options{Policy: policy.Policy{Allow: make([]policy.Rule, cluster.MostPolicy/8)}}}); err == nil {
-		t.Error("a policy that no advertisement has room for is accepted")
-	}
-	everywhere := record.Options{Egress: record.EgressDriver, Publish: record.PublishAll, Policy: policy.Policy{Closed: true}}
-	if err := checkPolicy(record.Network{Options: everywhere}); err == nil || !strings.Contains(err.Error(), "publish=host") {
-		t.Errorf("with publish=all: %v", err)
-	}
 }

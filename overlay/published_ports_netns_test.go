@@ -21,6 +21,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // entrance is a host of a network with publish=all, with a container if it has endpoints.
@@ -90,7 +91,7 @@ func entrances(t *testing.T, bridgeNF string) (all []*entrance, client *netnstes
 	// The kernel drops frames until the links are up.
 	for _, x := range all {
 		for link, ns := range map[string]*netnstest.NS{"eth0": x.ns, "wfx": x.ns, "eth0@": x.container} {
-			until(t, 5*time.Second, link+" is up", func() bool {
+			waittest.Until(t, link+" is up", func() bool {
 				if ns == nil {
 					return true
 				}
@@ -171,18 +172,28 @@ func answer(t *testing.T, ns *netnstest.NS, n int, ports ...int) {
 	})
 }
 
-// asks connects from a namespace, and returns which server replied and which client address it saw.
+// asks connects from a namespace, and returns which server replied and which client address it saw, or the error.
 func asks(ns *netnstest.NS, network, to string, from net.Addr) string {
+	return asksWithin(waittest.Timeout, ns, network, to, from)
+}
+
+// tries is like asks, but gives up soon. It is for connections that must hang, and for those that the caller repeats.
+func tries(ns *netnstest.NS, network, to string, from net.Addr) string {
+	return asksWithin(time.Second, ns, network, to, from)
+}
+
+// asksWithin allows the handshake this time, and the transfer twice as much.
+func asksWithin(limit time.Duration, ns *netnstest.NS, network, to string, from net.Addr) string {
 	var got []byte
 	var err error
 	ns.Do(func() {
-		d := net.Dialer{Timeout: time.Second, LocalAddr: from}
+		d := net.Dialer{Timeout: limit, LocalAddr: from}
 		var c net.Conn
 		if c, err = d.Dial(network, to); err != nil {
 			return
 		}
 		defer func() { _ = c.Close() }()
-		_ = c.SetDeadline(time.Now().Add(2 * time.Second))
+		_ = c.SetDeadline(time.Now().Add(2 * limit))
 		if network == "udp4" {
 			_, _ = c.Write([]byte("?"))
 			got = make([]byte, 100)
@@ -247,12 +258,12 @@ func greet(t *testing.T, ns, client *netnstest.NS, port int, to string) net.Conn
 			_, _ = io.Copy(io.Discard, c)
 		}
 	}()
-	client.Do(func() { c, err = net.DialTimeout("tcp4", to, time.Second) })
+	client.Do(func() { c, err = net.DialTimeout("tcp4", to, waittest.Timeout) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(2 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(waittest.Timeout))
 	if _, err := io.ReadFull(c, make([]byte, 5)); err != nil {
 		t.Fatal(err)
 	}
@@ -261,6 +272,7 @@ func greet(t *testing.T, ns, client *netnstest.NS, port int, to string) net.Conn
 
 // TestPublishForged: no host mistakes a container for another host.
 func TestPublishForged(t *testing.T) {
+	t.Parallel()
 	all, client := entrances(t, "0")
 	broadcast := datapath.MAC{255, 255, 255, 255, 255, 255}
 	for n := range all {
@@ -279,8 +291,10 @@ func TestPublishForged(t *testing.T) {
 
 // TestPublishAll: a client reaches published ports at all hosts, and containers see its address. Nothing else is open.
 func TestPublishAll(t *testing.T) {
+	t.Parallel()
 	for _, bridgeNF := range []string{"0", "1"} {
 		t.Run("bridge netfilter "+bridgeNF, func(t *testing.T) {
+			t.Parallel()
 			all, client := entrances(t, bridgeNF)
 			for n, want := range []string{"1 192.0.2.100, 2 192.0.2.100", "1 192.0.2.100", "2 192.0.2.100"} {
 				got := map[string]bool{}
@@ -312,7 +326,11 @@ func TestPublishAll(t *testing.T) {
 						t.Fatal(err)
 					}
 				})
-				if got := asks(client, "udp4", vtep(2).String()+":5353", &net.UDPAddr{Port: 6000}); !strings.Contains(got, want) {
+				ask := asks
+				if want == "timeout" {
+					ask = tries
+				}
+				if got := ask(client, "udp4", vtep(2).String()+":5353", &net.UDPAddr{Port: 6000}); !strings.Contains(got, want) {
 					t.Errorf("by a host that has left: %s, want %s", got, want)
 				}
 			}
@@ -370,23 +388,23 @@ func TestPublishAll(t *testing.T) {
 				t.Errorf("the container's own way out: %s", got)
 			}
 			all[1].container.Exec("ip", "neigh", "replace", "10.44.0.1", "lladdr", datapath.ReturnMAC(vtep(0)).String(), "dev", "eth0", "nud", "permanent")
-			if got := asks(all[1].container, "tcp4", "192.0.2.100:7000", nil); !strings.Contains(got, "timeout") {
+			if got := tries(all[1].container, "tcp4", "192.0.2.100:7000", nil); !strings.Contains(got, "timeout") {
 				t.Errorf("by another host, out: %s", got)
 			}
 			all[1].container.Exec("ip", "neigh", "replace", "10.44.0.1", "lladdr", all[0].state.VXLANs[0].MAC.String(), "dev", "eth0", "nud", "permanent")
-			if got := asks(all[1].container, "tcp4", "192.0.2.100:7000", nil); !strings.Contains(got, "timeout") {
+			if got := tries(all[1].container, "tcp4", "192.0.2.100:7000", nil); !strings.Contains(got, "timeout") {
 				t.Errorf("by the address of another host's tunnel, out: %s", got)
 			}
 			// A neighbor does not reach containers at their own addresses.
 			client.Exec("ip", "route", "add", "10.44.0.0/16", "via", vtep(0).String())
-			if got := asks(client, "tcp4", "10.44.2.2:80", nil); !strings.Contains(got, "timeout") {
+			if got := tries(client, "tcp4", "10.44.2.2:80", nil); !strings.Contains(got, "timeout") {
 				t.Errorf("past the published port: %s", got)
 			}
 
 			// A connection stays with its remote container when the host gets a local one.
 			var open net.Conn
 			var err error
-			client.Do(func() { open, err = net.DialTimeout("tcp4", vtep(0).String()+":8080", time.Second) })
+			client.Do(func() { open, err = net.DialTimeout("tcp4", vtep(0).String()+":8080", waittest.Timeout) })
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -395,10 +413,10 @@ func TestPublishAll(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := asks(client, "tcp4", vtep(0).String()+":8080", nil); !strings.Contains(got, "no route") && !strings.Contains(got, "timeout") {
+			if got := tries(client, "tcp4", vtep(0).String()+":8080", nil); !strings.Contains(got, "no route") && !strings.Contains(got, "timeout") {
 				t.Errorf("the host's own container, which is none: %s", got)
 			}
-			_ = open.SetDeadline(time.Now().Add(3 * time.Second))
+			_ = open.SetDeadline(time.Now().Add(waittest.Timeout))
 			_, _ = open.Write(make([]byte, large))
 			if got, err := io.ReadAll(open); err != nil || len(got) < large {
 				t.Errorf("the connection of before ended after %d bytes: %v", len(got), err)

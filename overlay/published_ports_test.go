@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -51,57 +52,59 @@ func TestPublishNeedsGateway(t *testing.T) {
 // TestPublishTwice: if containers of two networks publish a port, the lower VNI has it until its container is gone. A
 // port that is in use on this host is logged.
 func TestPublishTwice(t *testing.T) {
-	b := newBench(t)
-	b.busy = 8080
-	var nets []record.Network
-	for i, vni := range []uint32{41, 42} {
-		n := blue(vni)
-		n.ID = strings.Repeat(string("ab"[i]), 64)
-		n.VNI, n.Port, n.Underlay, n.MTU = vni, 4793, b.under.Addr, 1450
-		n.Options.Egress, n.Options.Publish = record.EgressDriver, record.PublishAll
-		nets = append(nets, n)
-		b.c.Publish(n, nil)
-	}
-	b.run()
-	says := func(i int, version uint64, endpoints ...cluster.Endpoint) {
-		t.Helper()
-		p := other("10.44.0.0/16")
-		p.VNI, p.Version, p.Endpoints = nets[i].VNI, version, endpoints
-		b.c.table.Heard(p.Host, p.Name)
-		if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		b.busy = 8080
+		var nets []record.Network
+		for i, vni := range []uint32{41, 42} {
+			n := blue(vni)
+			n.ID = strings.Repeat(string("ab"[i]), 64)
+			n.VNI, n.Port, n.Underlay, n.MTU = vni, 4793, b.under.Addr, 1450
+			n.Options.Egress, n.Options.Publish = record.EgressDriver, record.PublishAll
+			nets = append(nets, n)
+			b.c.Publish(n, nil)
 		}
-	}
-	e := cluster.Endpoint{MAC: mac(1), Addrs: []netip.Addr{netip.MustParseAddr("10.44.1.2")}, Timestamp: 1, Ports: []cluster.Port{{Proto: datapath.TCP, Host: 8080, To: 80}}}
-	slots := func(i int) int {
-		return len(slices.DeleteFunc(b.c.Remote(nets[i]).Elements, func(e datapath.Element) bool {
-			return e.Set != datapath.SetElsewhere || e.To != netip.MustParseAddr("10.44.1.2")
-		}))
-	}
-	says(1, 1, e)
-	b.soon("the log names the port", func() bool { return b.logged("port 8080/tcp leads to what uses it on this host") })
-	if got := slots(1); got != datapath.ElsewhereSlots {
-		t.Errorf("alone, it has %d slots", got)
-	}
-	says(0, 1, e)
-	if a, b := slots(0), slots(1); a != datapath.ElsewhereSlots || b != 0 {
-		t.Errorf("%d and %d slots", a, b)
-	}
-	taken := func() bool {
-		return slices.ContainsFunc(b.c.Status().Disputes, func(c cluster.Conflict) bool {
-			return c.Reason == "port 8080/tcp of VNI 42 leads to VNI 41 here: a container on host there publishes it there, and the lower VNI has it"
-		})
-	}
-	b.soon("the network that lost the port says so", taken)
-	b.mu.Lock()
-	b.followed = nil
-	b.mu.Unlock()
-	says(0, 2)
-	b.soon("the network that gets the port is followed", func() bool { return slices.Contains(b.followed, 42) })
-	if got := slots(1); got != datapath.ElsewhereSlots {
-		t.Errorf("alone again, it has %d slots", got)
-	}
-	b.soon("there is no conflict any more", func() bool { return !taken() })
+		b.run()
+		says := func(i int, version uint64, endpoints ...cluster.Endpoint) {
+			t.Helper()
+			p := other("10.44.0.0/16")
+			p.VNI, p.Version, p.Endpoints = nets[i].VNI, version, endpoints
+			b.c.table.Heard(p.Host, p.Name)
+			if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		e := cluster.Endpoint{MAC: mac(1), Addrs: []netip.Addr{netip.MustParseAddr("10.44.1.2")}, Timestamp: 1, Ports: []cluster.Port{{Proto: datapath.TCP, Host: 8080, To: 80}}}
+		slots := func(i int) int {
+			return len(slices.DeleteFunc(b.c.Remote(nets[i]).Elements, func(e datapath.Element) bool {
+				return e.Set != datapath.SetElsewhere || e.To != netip.MustParseAddr("10.44.1.2")
+			}))
+		}
+		says(1, 1, e)
+		b.soon("the log names the port", func() bool { return b.logged("port 8080/tcp leads to what uses it on this host") })
+		if got := slots(1); got != datapath.ElsewhereSlots {
+			t.Errorf("alone, it has %d slots", got)
+		}
+		says(0, 1, e)
+		if a, b := slots(0), slots(1); a != datapath.ElsewhereSlots || b != 0 {
+			t.Errorf("%d and %d slots", a, b)
+		}
+		taken := func() bool {
+			return slices.ContainsFunc(b.c.Status().Disputes, func(c cluster.Conflict) bool {
+				return c.Reason == "port 8080/tcp of VNI 42 leads to VNI 41 here: a container on host there publishes it there, and the lower VNI has it"
+			})
+		}
+		b.soon("the network that lost the port says so", taken)
+		b.mu.Lock()
+		b.followed = nil
+		b.mu.Unlock()
+		says(0, 2)
+		b.soon("the network that gets the port is followed", func() bool { return slices.Contains(b.followed, 42) })
+		if got := slots(1); got != datapath.ElsewhereSlots {
+			t.Errorf("alone again, it has %d slots", got)
+		}
+		b.soon("there is no conflict any more", func() bool { return !taken() })
+	})
 }
 
 // TestPublishOneWay: a host that cannot route replies back does not advertise its containers' ports.

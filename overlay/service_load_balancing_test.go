@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -45,40 +46,42 @@ func TestShare(t *testing.T) {
 
 // TestServices: a service address maps to the tasks of a host, also after a restart while the engine does not answer.
 func TestServices(t *testing.T) {
-	vip, here, gone := netip.MustParseAddr("10.44.0.9"), netip.MustParseAddr("10.44.1.2"), netip.MustParseAddr("10.44.1.3")
-	b := newBench(t)
-	b.tasks = func(_ context.Context, network string) (map[string]Task, error) {
-		if network != blue(4242).ID {
-			return nil, errors.New(network)
-		}
-		return map[string]Task{"here": {Service: vip, Slot: 1}, "gone": {Service: vip, Slot: 2}}, nil
-	}
-	n := blue(4242)
-	task := []record.Endpoint{{ID: "here", MAC: datapath.MAC{2, 1}, Timestamp: 1, Addrs: []netip.Prefix{netip.PrefixFrom(here, 16)}}}
-	for _, answers := range []bool{true, false} {
-		b.start(JoinConfig{})
-		if err := b.c.Admit(t.Context(), &n); err != nil {
-			t.Fatal(err)
-		}
-		b.c.Publish(n, task)
-		if answers {
-			b.run()
-		}
-		b.soon("the address is served", func() bool {
-			list := b.c.Remote(n).ServiceEntries
-			for _, e := range list {
-				if e.Task.IsValid() && (e.Addr != vip || e.Task != here) || e.Addr == gone {
-					t.Fatalf("entry %s", e)
-				}
+	synctest.Test(t, func(t *testing.T) {
+		vip, here, gone := netip.MustParseAddr("10.44.0.9"), netip.MustParseAddr("10.44.1.2"), netip.MustParseAddr("10.44.1.3")
+		b := newBench(t)
+		b.tasks = func(_ context.Context, network string) (map[string]Task, error) {
+			if network != blue(4242).ID {
+				return nil, errors.New(network)
 			}
-			return len(list) == datapath.ServiceSlots+2
-		})
-		b.soon("the record is kept", func() bool {
-			list, err := b.boot.List(t.Context(), servicesKey)
-			return err == nil && len(list) == 1
-		})
-		b.tasks = func(context.Context, string) (map[string]Task, error) { return nil, errors.New("starting") }
-	}
+			return map[string]Task{"here": {Service: vip, Slot: 1}, "gone": {Service: vip, Slot: 2}}, nil
+		}
+		n := blue(4242)
+		task := []record.Endpoint{{ID: "here", MAC: datapath.MAC{2, 1}, Timestamp: 1, Addrs: []netip.Prefix{netip.PrefixFrom(here, 16)}}}
+		for _, answers := range []bool{true, false} {
+			b.start(JoinConfig{})
+			if err := b.c.Admit(t.Context(), &n); err != nil {
+				t.Fatal(err)
+			}
+			b.c.Publish(n, task)
+			if answers {
+				b.run()
+			}
+			b.soon("the address is served", func() bool {
+				list := b.c.Remote(n).ServiceEntries
+				for _, e := range list {
+					if e.Task.IsValid() && (e.Addr != vip || e.Task != here) || e.Addr == gone {
+						t.Fatalf("entry %s", e)
+					}
+				}
+				return len(list) == datapath.ServiceSlots+2
+			})
+			b.soon("the record is kept", func() bool {
+				list, err := b.boot.List(t.Context(), servicesKey)
+				return err == nil && len(list) == 1
+			})
+			b.tasks = func(context.Context, string) (map[string]Task, error) { return nil, errors.New("starting") }
+		}
+	})
 }
 
 // TestServiceOptions: an endpoint's own service address needs no query to the engine, unless it depends on the task's

@@ -16,6 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // The tests in this file check the claims of docs/security.md about networks across hosts. The hosts' links p0, p1, …
@@ -59,7 +60,7 @@ func (v *victim) hears(text string, do func()) bool {
 // gets is like hears, but waits longer, for a text that must arrive.
 func (v *victim) gets(text string, do func()) bool {
 	v.t.Helper()
-	return v.hearsWithin(10*time.Second, text, do)
+	return v.hearsWithin(waittest.Timeout, text, do)
 }
 
 func (v *victim) hearsWithin(d time.Duration, text string, do func()) bool {
@@ -133,7 +134,7 @@ func kept(t *testing.T, n int, port uint16, do func()) (frame []byte) {
 	fd := packets(t, fmt.Sprint("p", n))
 	defer func() { _ = syscall.Close(fd) }()
 	do()
-	for b, end := make([]byte, 1<<16), time.Now().Add(5*time.Second); time.Now().Before(end); {
+	for b, end := make([]byte, 1<<16), time.Now().Add(waittest.Timeout); time.Now().Before(end); {
 		size, _, err := syscall.Recvfrom(fd, b, 0)
 		// For an encrypted packet, require the type data, not a handshake.
 		if err == nil && size > 100 && b[12] == 8 && b[13] == 0 && b[23] == syscall.IPPROTO_UDP && binary.BigEndian.Uint16(b[36:]) == port &&
@@ -215,6 +216,7 @@ func (v *victim) replayed(from *entrance, n, fromN int, port uint16) (first, sec
 // TestPlainThreats: on an unencrypted network, anybody on the path can read everything, and anybody who can send from a
 // host's address can inject frames. Others cannot.
 func TestPlainThreats(t *testing.T) {
+	t.Parallel()
 	all, stranger := entrances(t, "0")
 	v := all[1].listens()
 	w := tap(t, all[1].ns, "eth0")
@@ -261,7 +263,7 @@ func TestPlainThreats(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	until(t, 30*time.Second, "without the check, a container gets what is meant for another one", steals)
+	waittest.Until(t, "without the check, a container gets what is meant for another one", steals)
 	if first, second := v.replayed(all[2], 1, 2, 4793); !first || !second {
 		t.Errorf("a frame that is sent again arrives: %t, %t", first, second)
 	}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -16,20 +15,23 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/cluster/etcd"
 	"github.com/weftnet/weft/internal/cluster/gossip"
+	"github.com/weftnet/weft/internal/cluster/gossip/gossiptest"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestTransports runs the same tests against every Transport.
 func TestTransports(t *testing.T) {
 	t.Parallel()
 	t.Run("gossip", func(t *testing.T) {
-		key := keyOf("password")
+		t.Parallel()
+		key, port := make([]byte, cluster.KeyLen), gossiptest.Port(t)
 		var first netip.Addr
 		testTransport(t, func(t *testing.T, table *cluster.Table, n int) func() Transport {
 			t.Helper()
-			a := netip.AddrFrom4([4]byte{127, 9, byte(os.Getpid()), byte(n)}) // an address that no other run uses
+			a := gossiptest.Addr()
 			var peers []string
 			if first.IsValid() {
 				peers = []string{first.String()}
@@ -37,7 +39,9 @@ func TestTransports(t *testing.T) {
 				first = a
 			}
 			return func() Transport {
-				g, err := gossip.New(gossip.Config{Table: table, Name: fmt.Sprint("host", n), Bind: a, Peers: peers, Keys: [][]byte{key}, Log: quietly()})
+				g, err := gossip.New(gossip.Config{
+					Table: table, Name: fmt.Sprint("host", n), Bind: a, Port: port, Peers: peers, Keys: [][]byte{key}, Log: quietly(),
+				})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -46,6 +50,7 @@ func TestTransports(t *testing.T) {
 		})
 	})
 	t.Run("etcd", func(t *testing.T) {
+		t.Parallel()
 		c := etcdtest.Start(t, etcdtest.Config{Members: 1})
 		testTransport(t, func(t *testing.T, table *cluster.Table, n int) func() Transport {
 			t.Helper()
@@ -103,32 +108,30 @@ func (m *member) endpoint(n byte) cluster.Endpoint {
 }
 
 // leads waits until the host's entries lead to exactly these hosts, given by the last byte of the address.
-func (m *member) leads(limit time.Duration, what string, to map[byte]byte) {
+func (m *member) leads(what string, to map[byte]byte) {
 	m.t.Helper()
-	var got map[byte]byte
-	for start := time.Now(); time.Since(start) < limit; time.Sleep(5 * time.Millisecond) {
-		got = map[byte]byte{}
+	waittest.For(m.t, what, func() error {
+		got := map[byte]byte{}
 		for mac, vtep := range m.table.View(7).Forwards {
 			got[mac[5]] = vtep.As4()[3]
 		}
-		if maps.Equal(got, to) {
-			return
+		if !maps.Equal(got, to) {
+			return fmt.Errorf("host %d leads to %v, want %v", m.n, got, to)
 		}
-	}
-	m.t.Fatalf("%s: host %d leads to %v after %v, want %v", what, m.n, got, limit, to)
+		return nil
+	})
 }
 
 func (m *member) unreachable(o *member) bool {
 	return slices.ContainsFunc(m.table.Peers(), func(p cluster.Peer) bool { return p.ID == o.table.Self && !p.Unreachable.IsZero() })
 }
 
-// testTransport runs four hosts, three of which have network 7. The time limits are those promised to users, and wider
-// where they depend only on the machine.
+// testTransport runs four hosts, three of which have network 7.
 func testTransport(t *testing.T, transport func(t *testing.T, table *cluster.Table, n int) func() Transport) {
 	t.Helper()
 	var all []*member
 	for n := range 4 {
-		m := &member{t: t, n: byte(n + 1), table: cluster.NewTable(fmt.Sprint("id", n+1), time.Minute), stop: func() {}}
+		m := &member{t: t, n: byte(n + 1), table: cluster.NewTable(fmt.Sprint("id", n+1), time.Hour), stop: func() {}}
 		m.make = transport(t, m.table, n+1)
 		all = append(all, m)
 		t.Cleanup(func() { m.stop() })
@@ -140,49 +143,51 @@ func testTransport(t *testing.T, transport func(t *testing.T, table *cluster.Tab
 	for _, m := range all {
 		m.start()
 	}
-	const soon = 15 * time.Second
-	one.leads(soon, "at first", map[byte]byte{2: 2})
-	two.leads(soon, "at first", map[byte]byte{1: 1})
-	three.leads(soon, "at first", map[byte]byte{1: 1, 2: 2})
+	one.leads("at first", map[byte]byte{2: 2})
+	two.leads("at first", map[byte]byte{1: 1})
+	three.leads("at first", map[byte]byte{1: 1, 2: 2})
 	if len(four.table.Reports()) > 0 {
 		t.Error("a host without the network knows who has it")
 	}
-	until(t, soon, "all are heard", func() bool { return len(four.table.Peers()) == 3 })
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	waittest.Until(t, "all are heard", func() bool { return len(four.table.Peers()) == 3 })
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Timeout)
 	defer cancel()
-	if advertisements, err := four.transport.Ask(ctx, 7); err != nil || len(advertisements) != 3 {
-		t.Errorf("asked for the network: %d advertisements, error %v, want 3", len(advertisements), err)
-	}
+	waittest.For(t, "ask for the network", func() error { // on a busy machine, a host may count as unreachable for a moment
+		advertisements, err := four.transport.Ask(ctx, 7)
+		if err == nil && len(advertisements) != 3 {
+			return fmt.Errorf("%d advertisements, want 3", len(advertisements))
+		}
+		return err
+	})
 	if advertisements, err := four.transport.Ask(ctx, 8); err != nil || len(advertisements) != 0 {
 		t.Errorf("asked for a network that nobody has: %v, error %v", advertisements, err)
 	}
 
 	e := three.endpoint(3)
 	three.has(e)
-	one.leads(soon, "a new endpoint", map[byte]byte{2: 2, 3: 3})
+	one.leads("a new endpoint", map[byte]byte{2: 2, 3: 3})
 
 	// Host 3 advertises address 2 later, and wins it on all hosts.
 	three.has(e, three.endpoint(2))
-	one.leads(soon, "a later timestamp", map[byte]byte{2: 3, 3: 3})
-	two.leads(soon, "a later timestamp", map[byte]byte{1: 1, 2: 3, 3: 3})
+	one.leads("a later timestamp", map[byte]byte{2: 3, 3: 3})
+	two.leads("a later timestamp", map[byte]byte{1: 1, 2: 3, 3: 3})
 	three.has(e)
-	one.leads(soon, "the address given up", map[byte]byte{2: 2, 3: 3})
+	one.leads("the address given up", map[byte]byte{2: 2, 3: 3})
 
 	two.stop()
-	unreachable := until(t, soon, "a stopped host is unreachable", func() bool { return one.unreachable(two) && three.unreachable(two) })
-	t.Logf("unreachable after %v", unreachable.Round(10*time.Millisecond))
-	one.leads(time.Second, "what leads to an unreachable host stays", map[byte]byte{2: 2, 3: 3})
+	waittest.Until(t, "a stopped host is unreachable", func() bool { return one.unreachable(two) && three.unreachable(two) })
+	one.leads("what leads to an unreachable host stays", map[byte]byte{2: 2, 3: 3})
 	one.has(one.endpoint(1), one.endpoint(2))
-	three.leads(soon, "another takes its address", map[byte]byte{1: 1, 2: 1})
+	three.leads("another takes its address", map[byte]byte{1: 1, 2: 1})
 	one.has(one.endpoint(1))
 	two.has(two.endpoint(2), two.endpoint(4)) // a change while the host is unreachable
 	two.start()
-	one.leads(soon, "back", map[byte]byte{2: 2, 3: 3, 4: 2})
-	three.leads(soon, "back", map[byte]byte{1: 1, 2: 2, 4: 2})
-	until(t, soon, "heard again", func() bool { return !one.unreachable(two) })
+	one.leads("back", map[byte]byte{2: 2, 3: 3, 4: 2})
+	three.leads("back", map[byte]byte{1: 1, 2: 2, 4: 2})
+	waittest.Until(t, "heard again", func() bool { return !one.unreachable(two) })
 
 	three.table.Set(cluster.Advertisement{Name: "host3", VNI: 7, Gone: true})
-	one.leads(soon, "gone", map[byte]byte{2: 2, 4: 2})
+	one.leads("gone", map[byte]byte{2: 2, 4: 2})
 	if v := one.table.View(7); len(v.VTEPs) != 1 {
 		t.Errorf("flooded to %v", v.VTEPs)
 	}

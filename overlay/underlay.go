@@ -137,7 +137,7 @@ func (c *Cluster) peerAddrs(ctx context.Context) (list []netip.Addr) {
 			continue
 		}
 		if found := c.resolved[host]; time.Since(found.at) > lookupAge {
-			if addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host); err == nil {
+			if addrs, err := c.lookupIP(ctx, "ip", host); err == nil {
 				c.resolved[host] = lookup{addrs: addrs, at: time.Now()}
 			} else { // retry after retryTime, not on the next call
 				c.resolved[host] = lookup{addrs: found.addrs, at: time.Now().Add(retryTime - lookupAge)}
@@ -160,7 +160,7 @@ type lookup struct {
 // addresses change, and then again with a backoff: routes appear after their addresses, and Config.Moved does not
 // report them.
 func (c *Cluster) watchUnderlay(ctx context.Context, f follower) error {
-	for pause := underlayInterval; ; {
+	for pause := c.underlayInterval; ; {
 		if !c.checkUnderlay(ctx, f) {
 			pause = min(pause, retryTime)
 		}
@@ -169,7 +169,7 @@ func (c *Cluster) watchUnderlay(ctx context.Context, f follower) error {
 			return nil
 		case <-c.wanted:
 		case <-time.After(pause):
-			pause = min(2*pause, underlayInterval)
+			pause = min(2*pause, c.underlayInterval)
 		case <-c.c.Moved:
 			pause = settleTime
 			if !loops.Sleep(ctx, settleTime) {

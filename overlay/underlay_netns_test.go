@@ -2,7 +2,6 @@ package overlay
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // mover is a host that reads its underlay from the real kernel.
@@ -26,6 +26,7 @@ func (m mover) Underlay(ctx context.Context, want string, peers ...netip.Addr) (
 
 // TestUnderlayNews: the kernel's notification of a new address is enough to move the underlay.
 func TestUnderlayNews(t *testing.T) {
+	t.Parallel()
 	ns := netnstest.Enter(t)
 	ns.Exec("sh", "-ec", "ip link add eth0 type veth peer name far; ip link set eth0 up; ip addr add 192.0.2.1/24 dev eth0")
 	log := logrus.New()
@@ -37,6 +38,7 @@ func TestUnderlayNews(t *testing.T) {
 	t.Cleanup(k.Close)
 	b := newBench(t)
 	b.c.c.Network, b.c.c.Underlay, b.c.c.Moved = mover{b, k}, "eth0", k.Moved()
+	b.c.underlayInterval = time.Hour
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- k.Watch(ctx) }()
@@ -53,16 +55,10 @@ func TestUnderlayNews(t *testing.T) {
 		defer b.mu.Unlock()
 		return len(b.rehomed)
 	}
-	b.soon("the first address", func() bool { return len(b.rehomed) == 1 })
-	start := time.Now()
-	for n := 2; moves() == 1; n++ { // the first notifications may come before the watcher listens
-		ns.Exec("sh", "-ec", fmt.Sprintf("ip addr flush dev eth0; ip addr add 192.0.2.%d/24 dev eth0", n))
-		for wait := time.Now().Add(3 * time.Second); moves() == 1 && time.Now().Before(wait); {
-			time.Sleep(10 * time.Millisecond)
-		}
-		if took := time.Since(start); took > underlayInterval/2 {
-			t.Fatalf("another address is not seen within %v", took)
-		}
-	}
-	t.Logf("seen after %v", time.Since(start))
+	waittest.Until(t, "the first address", func() bool { return moves() == 1 })
+	ns.Exec("ip", "addr", "flush", "dev", "eth0")
+	waittest.Until(t, "the new address", func() bool {
+		ns.Exec("ip", "addr", "replace", "192.0.2.2/24", "dev", "eth0") // the first notifications may come before the watcher listens
+		return moves() > 1
+	})
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // vault is a host of an encrypted network, with a container.
@@ -257,8 +258,8 @@ func (x *vault) reach(to *vault) {
 			x.t.Logf("host %d to %d: %q", x.n, to.n, got)
 		}
 	}()
-	until(x.t, 30*time.Second, fmt.Sprintf("host %d reaches %d", x.n, to.n), func() bool {
-		got = asks(x.container, "tcp4", to.address()+":80", nil)
+	waittest.Until(x.t, fmt.Sprintf("host %d reaches %d", x.n, to.n), func() bool {
+		got = tries(x.container, "tcp4", to.address()+":80", nil)
 		return got == fmt.Sprintf("%d %s", to.n, x.address())
 	})
 }
@@ -296,7 +297,7 @@ func testEncrypted(t *testing.T, how record.Encryption, name string) {
 	a.reach(c)
 	b.reach(c)
 
-	lost := func() string { return asks(a.container, "tcp4", b.address()+":80", nil) }
+	lost := func() string { return tries(a.container, "tcp4", b.address()+":80", nil) }
 	harms := map[string]string{
 		"the device is deleted": "ip link del " + name,
 		"the device is down":    "ip link set " + name + " down",
@@ -330,7 +331,7 @@ func testEncrypted(t *testing.T, how record.Encryption, name string) {
 			t.Errorf("%s: what is dropped is not counted:\n%s", what, leaving)
 		}
 		a.ns.Exec("sh", "-c", "nft delete table ip6 vpn; ip -6 rule del fwmark 1 table 100; ip xfrm policy del dst fd00::/8 dir out; ip xfrm state del src 192.0.2.1 dst 192.0.2.77 proto esp spi 0xc0000001; true")
-		until(t, time.Minute, "everything is repaired", func() bool {
+		waittest.Until(t, "everything is repaired", func() bool {
 			exchange(all...)
 			got := lost()
 			return strings.HasPrefix(got, "1 ")
@@ -361,7 +362,7 @@ func testEncrypted(t *testing.T, how record.Encryption, name string) {
 	if peers[i].VTEP != vtep(1) || state == nil || state.Endpoint != netip.AddrPortFrom(vtep(1), port) || time.Since(state.Handshake) > 10*time.Minute || state.Received == 0 || state.Sent == 0 {
 		t.Errorf("status of peers: %+v, %+v", peers, state)
 	}
-	if got := asks(c.container, "tcp4", a.address()+":80", nil); !strings.Contains(got, "timeout") {
+	if got := tries(c.container, "tcp4", a.address()+":80", nil); !strings.Contains(got, "timeout") {
 		t.Errorf("a host that left reaches: %q", got)
 	}
 
@@ -394,7 +395,8 @@ func TestEncryptedForged(t *testing.T) {
 	})
 	defer func() { _ = heard.Close() }()
 	frame := evil(a)
-	arrives := func() bool {
+	// arrives waits for the frame as long as given.
+	arrives := func(wait time.Duration) bool {
 		t.Helper()
 		liar.Do(func() {
 			c, err := net.DialUDP("udp6", &net.UDPAddr{IP: b.rec.Underlay.AsSlice()}, net.UDPAddrFromAddrPort(netip.MustParseAddrPort("[2001:db8::1]:4794")))
@@ -408,7 +410,7 @@ func TestEncryptedForged(t *testing.T) {
 				}
 			}
 		})
-		if err := heard.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
+		if err := heard.SetReadDeadline(time.Now().Add(wait)); err != nil {
 			t.Fatal(err)
 		}
 		_, _, err := heard.ReadFrom(make([]byte, 9))
@@ -417,11 +419,11 @@ func TestEncryptedForged(t *testing.T) {
 		}
 		return err == nil
 	}
-	until(t, 10*time.Second, "the kernel's work queues open the port and add the address", func() bool {
+	waittest.Until(t, "the kernel's work queues open the port and add the address", func() bool {
 		return strings.Contains(lan.Exec("ip", "-d", "link", "show", "dev", "px"), "state forwarding") &&
 			strings.Contains(a.ns.Exec("ip", "-6", "route", "show", "table", "local"), "local 2001:db8::1 ")
 	})
-	if arrives() {
+	if arrives(time.Second) {
 		t.Error("a forged frame in the clear arrives")
 	}
 	if out := a.ns.Exec("nft", "list", "chain", "inet", "weft", "input"); !strings.Contains(out, "counter packets 3") {
@@ -429,7 +431,7 @@ func TestEncryptedForged(t *testing.T) {
 	}
 	// Confirm that it is the rule that drops the frame.
 	a.ns.Exec("nft", "flush", "set", "inet", "weft", "encrypted")
-	if !arrives() {
+	if !arrives(waittest.Timeout) {
 		t.Error("nor does it without the rule: the test proves nothing")
 	}
 }

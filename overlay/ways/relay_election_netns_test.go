@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // station is a host with a UDP socket where WireGuard's would be.
@@ -47,7 +48,7 @@ func stations(t *testing.T, count int, prefix netip.Prefix) (all []station) {
 func (x *station) listen() {
 	x.t.Helper()
 	x.ns.Do(func() {
-		until(x.t, 5*time.Second, "an address to listen at", func() (ok bool) { // an IPv6 one is tentative at first
+		waittest.Until(x.t, "an address to listen at", func() (ok bool) { // an IPv6 one is tentative at first
 			var err error
 			x.conn, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(x.at))
 			return err == nil
@@ -81,7 +82,7 @@ func (x *station) send(to netip.AddrPort, size int, other *station) (from netip.
 // first ones.
 func (x *station) reach(what string, to netip.AddrPort, size int, other *station) (from netip.AddrPort) {
 	x.t.Helper()
-	until(x.t, 10*time.Second, what, func() (arrives bool) {
+	waittest.Until(x.t, what, func() (arrives bool) {
 		from, arrives = x.send(to, size, other)
 		return arrives
 	})
@@ -116,12 +117,15 @@ func (x *station) ensure(k *kernel.Kernel, s datapath.State) {
 // TestRelayPorts: a relay forwards the packets between the two hosts of a pair and nothing else, although its own
 // firewall blocks forwarding.
 func TestRelayPorts(t *testing.T) {
+	t.Parallel()
 	for _, lan := range []string{"192.0.2.0/24", "2001:db8::/64"} {
 		t.Run(lan, func(t *testing.T) {
+			t.Parallel()
 			prefix := netip.MustParsePrefix(lan)
 			all := stations(t, 4, prefix)
 			a, b, relay, stranger := &all[0], &all[1], &all[2], &all[3]
-			relay.ns.Exec("sh", "-ec", "iptables -P FORWARD DROP; ip6tables -P FORWARD DROP; sysctl -qw net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0")
+			relay.ns.Exec("sh", "-ec", "iptables-nft -P FORWARD DROP; ip6tables-nft -P FORWARD DROP")
+			relay.ns.Exec("sysctl", "-qw", "net.ipv4.ip_forward=0", "net.ipv6.conf.all.forwarding=0")
 			k := relay.kernel()
 			r := rules{seen: map[datapath.Element]bool{}}
 			port := func(n uint16) netip.AddrPort { return netip.AddrPortFrom(relay.at.Addr(), 21504+n) }
@@ -160,16 +164,16 @@ func TestRelayPorts(t *testing.T) {
 				t.Error("a container is taken for a host")
 			}
 
-			until(t, 5*time.Second, "a's packets arrive", func() bool {
+			waittest.Until(t, "a's packets arrive", func() bool {
 				from, arrives := a.send(port(0), 100, b)
 				return arrives && from == port(1)
 			})
 			if from := b.reach("b's answer arrives", port(1), 200, a); from != port(0) {
 				t.Errorf("b's answer arrives from %s", from)
 			}
-			tables, other := "iptables", station{t: t, ns: b.ns, at: netip.AddrPortFrom(b.at.Addr(), 6000)}
+			tables, other := "iptables-nft", station{t: t, ns: b.ns, at: netip.AddrPortFrom(b.at.Addr(), 6000)}
 			if prefix.Addr().Is6() {
-				tables = "ip6tables"
+				tables = "ip6tables-nft"
 			}
 			other.listen()
 			relay.ns.Exec(tables, "-t", "nat", "-A", "PREROUTING", "-p", "udp", "--dport", "9999", "-j", "DNAT", "--to-destination", other.at.String())
@@ -204,6 +208,7 @@ func TestRelayPorts(t *testing.T) {
 // TestRelayedHostMoves: a pair's conntrack entry is removed when one host's port changes, as after its router restarts.
 // The other host's packets would keep the entry alive.
 func TestRelayedHostMoves(t *testing.T) {
+	t.Parallel()
 	all := stations(t, 3, netip.MustParsePrefix("192.0.2.0/24"))
 	a, b, relay := &all[0], &all[1], &all[2]
 	relay.ns.Exec("sysctl", "-qw", "net.ipv4.ip_forward=1")
@@ -214,7 +219,7 @@ func TestRelayedHostMoves(t *testing.T) {
 		r := rules{seen: map[datapath.Element]bool{}}
 		r.relay(cluster.Relay{Port: 21504}, a.at, b.at, func(netip.Addr) netip.Addr { return relay.at.Addr() })
 		relay.ensure(k, r.state)
-		until(t, 5*time.Second, "both reach each other", func() bool {
+		waittest.Until(t, "both reach each other", func() bool {
 			_, there := a.send(netip.AddrPortFrom(relay.at.Addr(), 21504), 200, b)
 			_, back := b.send(netip.AddrPortFrom(relay.at.Addr(), 21505), 300, a)
 			return there && back
@@ -224,8 +229,10 @@ func TestRelayedHostMoves(t *testing.T) {
 
 // TestDirectAgain: of the packets that a host sends to a relay, only empty ones are redirected to the other host.
 func TestDirectAgain(t *testing.T) {
+	t.Parallel()
 	for _, lan := range []string{"192.0.2.0/24", "2001:db8::/64"} {
 		t.Run(lan, func(t *testing.T) {
+			t.Parallel()
 			all := stations(t, 3, netip.MustParsePrefix(lan))
 			a, b, relay := &all[0], &all[1], &all[2]
 			r := rules{seen: map[datapath.Element]bool{}}
@@ -241,14 +248,5 @@ func TestDirectAgain(t *testing.T) {
 				t.Error("nft does not show the rule")
 			}
 		})
-	}
-}
-
-func until(t *testing.T, d time.Duration, what string, f func() bool) {
-	t.Helper()
-	for start := time.Now(); !f(); time.Sleep(time.Millisecond) {
-		if time.Since(start) > d {
-			t.Fatalf("%s: not within %v", what, d)
-		}
 	}
 }
