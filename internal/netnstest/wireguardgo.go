@@ -6,10 +6,11 @@ import (
 	"net/netip"
 	"os"
 	"testing"
-	"time"
 
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // WireGuardGo connects two hosts with Debian's wireguard-go, which needs no WireGuard in the kernel. The hosts
@@ -37,14 +38,7 @@ func WireGuardGo(tb testing.TB, hosts [2]*NS, outside, inside [2]netip.Addr) {
 			PublicKey: keys[1-n].PublicKey(), Endpoint: &net.UDPAddr{IP: outside[1-n].AsSlice(), Port: port},
 			AllowedIPs: []net.IPNet{{IP: inside[1-n].AsSlice(), Mask: net.CIDRMask(32, 32)}},
 		}}}
-		for end := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-			if err = client.ConfigureDevice(name, config); err == nil {
-				break
-			}
-			if time.Now().After(end) {
-				tb.Fatalf("wireguard-go takes no configuration: %v", err)
-			}
-		}
+		waittest.For(tb, "wireguard-go takes its configuration", func() error { return client.ConfigureDevice(name, config) })
 		ns.Exec("sh", "-ec", fmt.Sprintf("ip link set %s name wg0; ip addr add %s/24 dev wg0; ip link set wg0 up", name, inside[n]))
 	}
 }
