@@ -13,7 +13,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 const (
@@ -159,7 +160,7 @@ func (s *routedSite) known(t *testing.T, i int) {
 	t.Helper()
 	s.top.routes(t, subnetOf(i, "10.44.%d.0/24"), s.via[i])
 	for visitor, to := range map[string]string{visitor4: "10.44.%d.9:53", visitor6: "[fd44:%d::9]:53"} {
-		eventually(t, 60*time.Second, subnetOf(i, to), func() error {
+		waittest.For(t, subnetOf(i, to), func() error {
 			out, err := output(s.visitor.inNet(suite.probe, "dial", "udp", subnetOf(i, to)))
 			if err == nil && (!strings.Contains(out, s.hosts[i].name) || !strings.Contains(out, visitor)) {
 				err = fmt.Errorf("%s, want that %s sees %s", out, s.hosts[i].name, visitor)
@@ -207,7 +208,7 @@ func (s *routedSite) anycast(t *testing.T) {
 	// who returns who answers a new connection.
 	who := func() string {
 		var a struct{ Name string }
-		out := s.visitor.net(t, suite.probe, "dial", "-timeout", "10s", "tcp", service+":80")
+		out := s.visitor.net(t, suite.probe, "dial", "-timeout", patience(), "tcp", service+":80")
 		if err := json.Unmarshal([]byte(out), &a); err != nil || a.Name == "" {
 			t.Fatalf("%s: %s, %v", service, out, err)
 		}

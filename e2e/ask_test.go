@@ -52,7 +52,7 @@ func (w *world) dialFrom(from, proto, to string, flags ...string) string {
 	if err != nil {
 		return err.Error()
 	}
-	// A dropped packet costs the whole timeout. A delivered one takes milliseconds, even on a busy machine.
+	// A dropped packet costs the whole timeout. Callers that expect an answer pass -wait, or use askAgain.
 	args := slices.Concat([]string{suite.probe, "dial", "-timeout", "1500ms"}, flags, []string{proto, t})
 	out, err := output(w.at(from, args...))
 	if err != nil {

@@ -4,11 +4,8 @@ package e2e
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,10 +17,7 @@ import (
 // post sends one request over a unix socket. A docker process per call would cost more than the
 // measured call.
 func post(socket, path, body string) error {
-	c := http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", socket)
-	}}}
-	r, err := c.Post("http://plugin"+path, "application/json", strings.NewReader(body))
+	r, err := unixClient(socket).Post("http://plugin"+path, "application/json", strings.NewReader(body))
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -48,7 +47,7 @@ func TestBundle(t *testing.T) {
 	one.finds(t, tasks[0].container, "web")
 
 	kept := func() []any {
-		s, err := one.status(t)
+		s, err := one.printedStatus(t)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -67,7 +66,7 @@ func TestBundle(t *testing.T) {
 		if out, err := one.installed("upgrade", next); err != nil || strings.Contains(out, "runs version "+laterRelease) != (next == earlier) {
 			t.Fatalf("upgrade to %s: %q, %v", next, out, err)
 		}
-		all.exact(t, "green", 30*time.Second)
+		all.exact(t, "green")
 		if diff := cmp.Diff(was, kept()); diff != "" {
 			t.Errorf("records and settings before (-) and after (+) the change to %s:\n%s", next, diff)
 		}
@@ -118,7 +117,7 @@ func (e *engine) installed(args ...string) (string, error) {
 // asUser runs a command among the host's processes and in its network, with its engine. It sees the files of the test
 // process, such as bundles, except those of the real machine's Docker and weft.
 func (e *engine) asUser(args ...string) (string, error) {
-	apart := []string{"-t", e.pid(), "-n", "-u", "-p", "--", "unshare", "--mount", suite.probe, "apart"}
+	apart := []string{"-t", e.pid(), "-n", "-u", "-p", "--", suite.probe, "apart"}
 	c := exec.Command("nsenter", append(apart, args...)...)
 	c.Env = append(hostEnv(), "DOCKER_HOST=unix://"+e.socket(), "DOCKER_CONFIG="+e.dir)
 	return output(c)

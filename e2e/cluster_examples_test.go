@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // TestClusterExamples runs every file of examples/cluster on two hosts.
@@ -57,7 +56,7 @@ func (all members) namesExample(t *testing.T, file string) {
 		if err := e.compose(file, "shop", "down"); err != nil {
 			t.Error(err)
 		}
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 }
 
@@ -100,7 +99,7 @@ func (all members) peersExample(t *testing.T, file string) {
 		}
 	}
 	for _, e := range all {
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 }
 
@@ -131,7 +130,7 @@ func (all members) stackExample(t *testing.T, file string) {
 	all[0].must(t, "stack", "rm", "shop")
 	all.empty(t)
 	for _, e := range all {
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 	for i := range all {
 		all[len(all)-1-i].must(t, "swarm", "leave", "--force")
@@ -151,5 +150,5 @@ func (all members) tasksTalk(t *testing.T, filter, network string) {
 			checkTask(t, from, ids[i], to.addresses(t, ids[j], network)[0], to.must(t, "inspect", "-f", "{{.Config.Hostname}}", ids[j]))
 		}
 	}
-	all.exact(t, network, 15*time.Second)
+	all.exact(t, network)
 }

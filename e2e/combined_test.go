@@ -7,7 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // combined is a host that combines the set-ups of several tests: an existing bridge, a passthru parent, a LAN network
@@ -48,7 +49,7 @@ func (c combined) check(t *testing.T, when string) {
 	c.sees(t, c.machine, "10.218.0.2:80", "alone")
 	c.dials(t, "both", c.address(t, "beside1", "net1"), "beside1")
 	c.dials(t, "both", c.address(t, "beside2", "net2"), "beside2")
-	out, err := c.in("station", "/probe", "dial", "-wait", "3s", "tcp", client4+":7000")
+	out, err := c.in("station", "/probe", "dial", "-wait", patience(), "tcp", client4+":7000")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +74,7 @@ func client4or6(a string) string {
 func (c combined) started(t *testing.T) {
 	t.Helper()
 	for _, n := range []string{"web", "station", "alone", "both", "beside1", "beside2", "twin", "joined"} {
-		eventually(t, 30*time.Second, n+" runs", func() error {
+		waittest.For(t, n+" runs", func() error {
 			_, err := c.docker("start", n)
 			return err
 		})
@@ -145,7 +146,7 @@ func TestCombined(t *testing.T) {
 	c.must(t, "rm", "-f", "twin")
 	c.must(t, "network", "rm", "theirs")
 	for _, p := range []*engine{c.engine, c.second} {
-		p.checkCleanIn(t, 20*time.Second)
+		p.checkClean(t)
 	}
 	if _, err := output(c.inNet("ip", "link", "show", "br7")); err != nil {
 		t.Error(errors.Join(fmt.Errorf("the host's own bridge is gone"), err))

@@ -34,13 +34,13 @@ type example struct {
 func exampleTable() map[string]example {
 	return map[string]example{
 		"compose.yaml": {probes: []probe{
-			{name: "from outside", ask: dial("client", "tcp", "host:8080", "-wait", "5s"), want: "web sees client"},
+			{name: "from outside", ask: dial("client", "tcp", "host:8080", "-wait", patience()), want: "web sees client"},
 			{name: "to the cache by name", ask: dial("web", "tcp", "name/cache:6379"), want: "cache sees web@back"},
 			{name: "web to outside", ask: dial("web", "tcp", "client:7000"), want: "client sees host"},
 			{name: "cache to outside", ask: dial("cache", "tcp", "client:7000"), want: "unreachable"},
 		}},
 		"addresses.yaml": {probes: []probe{
-			{name: "from outside", ask: dial("client", "tcp", "host:8080", "-wait", "5s"), want: "web sees client"},
+			{name: "from outside", ask: dial("client", "tcp", "host:8080", "-wait", patience()), want: "web sees client"},
 			{name: "from outside, IPv6", ask: dial("client", "tcp", "host6:8080"), want: "web sees client"},
 			{name: "addresses", ask: fact("web", func(_ *world, ifs []iface) string { return strings.Join(ifs[0].Addrs, " ") }), want: "10.42.0.10/24 fd42::10/64"},
 			{name: "interface", ask: fact("web", interfaceFacts), want: "eth0 mtu 1400 up"},
@@ -49,18 +49,18 @@ func exampleTable() map[string]example {
 		"dhcp.yaml": {
 			before: func(w *world) { w.e.lan.dhcpHost(w) },
 			probes: []probe{
-				{name: "from the LAN", ask: dial("client", "tcp", "web:80", "-wait", "5s"), want: "web sees client"},
+				{name: "from the LAN", ask: dial("client", "tcp", "web:80", "-wait", patience()), want: "web sees client"},
 				{name: "to the LAN", ask: dial("web", "tcp", "client:7000"), want: "client sees web"},
 				{name: "from the host", ask: dial("host", "tcp", "web:80"), want: "web sees host"},
 				{name: "published, from the LAN", ask: answered("client", "host:8080"), want: "web"},
 			},
 		},
 		"reservations.yaml": {probes: []probe{
-			{name: "to what has a reservation", ask: dial("web", "tcp", "name/db:6379", "-wait", "5s"), want: "db sees web"},
+			{name: "to what has a reservation", ask: dial("web", "tcp", "name/db:6379", "-wait", patience()), want: "db sees web"},
 			{name: "its address", ask: fact("db", func(_ *world, ifs []iface) string { return ifs[0].Addrs[0] + " " + ifs[0].MAC }), want: "10.45.0.20/24 02:00:0a:2d:00:14"},
 		}},
 		"rates.yaml": {probes: []probe{
-			{name: "from outside", ask: dial("client", "tcp", "host:8080", "-wait", "5s"), want: "web sees client"},
+			{name: "from outside", ask: dial("client", "tcp", "host:8080", "-wait", patience()), want: "web sees client"},
 			{name: "the backup to outside", ask: dial("backup", "tcp", "client:7000"), want: "client sees host"},
 			{name: "its limit", ask: limits, want: "tbf 2500000"},
 		}},
@@ -71,13 +71,13 @@ func exampleTable() map[string]example {
 				w.e.net(w, "ip", "link", "set", "br0", "up")
 			},
 			probes: []probe{
-				{name: "from the host", ask: dial("host", "tcp", "web:80", "-wait", "5s"), want: "web sees 10.43.0.1"},
+				{name: "from the host", ask: dial("host", "tcp", "web:80", "-wait", patience()), want: "web sees 10.43.0.1"},
 			},
 		},
 		"lan.yaml": {
 			before: homeLAN,
 			probes: []probe{
-				{name: "from the LAN", ask: dial("client", "tcp", "dns:80", "-wait", "5s"), want: "dns sees router"},
+				{name: "from the LAN", ask: dial("client", "tcp", "dns:80", "-wait", patience()), want: "dns sees router"},
 				{name: "to the LAN", ask: dial("web", "tcp", "router:7000"), want: "client sees web"},
 				{name: "address", ask: fact("dns", func(_ *world, ifs []iface) string { return ifs[0].Addrs[0] }), want: "192.168.1.200/24"},
 				{name: "from the host", ask: dial("host", "tcp", "web:80"), want: "web sees lan.host"},
@@ -89,7 +89,7 @@ func exampleTable() map[string]example {
 		"home-lab.yaml": {
 			before: homeLAN,
 			probes: []probe{
-				{name: "DNS, from the LAN", ask: dial("client", "udp", "pihole:53", "-wait", "5s"), want: "pihole sees router"},
+				{name: "DNS, from the LAN", ask: dial("client", "udp", "pihole:53", "-wait", patience()), want: "pihole sees router"},
 				{name: "DNS, from the host", ask: dial("host", "udp", "pihole:53"), want: "pihole sees lan.host"},
 				{name: "addresses", ask: func(w *world) string {
 					return strings.Join([]string{w.address["pihole"], w.address["homeassistant"], w.address["plex"]}, " ")
@@ -99,7 +99,7 @@ func exampleTable() map[string]example {
 			},
 		},
 		"routed.yaml": {probes: []probe{
-			{name: "from outside at its own address", ask: dial("client", "tcp", "web:80", "-wait", "5s"), want: "web sees client"},
+			{name: "from outside at its own address", ask: dial("client", "tcp", "web:80", "-wait", patience()), want: "web sees client"},
 			{name: "to outside", ask: dial("web", "tcp", "client:7000"), want: "client sees web"},
 		}},
 		"policy.yaml": {
@@ -111,7 +111,7 @@ func exampleTable() map[string]example {
 				w.learn("internet", "9.9.9.9")
 			},
 			probes: []probe{
-				{name: "published, from the LAN", ask: dial("client", "tcp", "host:8080", "-wait", "5s"), want: "web sees client"},
+				{name: "published, from the LAN", ask: dial("client", "tcp", "host:8080", "-wait", patience()), want: "web sees client"},
 				{name: "web to api", ask: dial("web", "tcp", "name/api:80"), want: "api sees web"},
 				{name: "api to db", ask: dial("api", "tcp", "name/db:6379"), want: "db sees api"},
 				{name: "api to the internet", ask: dial("api", "tcp", "internet:443"), want: "client sees host"},
@@ -127,7 +127,7 @@ func exampleTable() map[string]example {
 		"agent-sandbox.yaml":  sandboxExample(),
 		"address-server.yaml": serverExample(),
 		"isolated-tenants.yaml": {probes: []probe{
-			{name: "from outside", ask: dial("client", "tcp", "host:8081", "-wait", "5s"), want: "one sees client"},
+			{name: "from outside", ask: dial("client", "tcp", "host:8081", "-wait", patience()), want: "one sees client"},
 			{name: "from outside, host only", ask: dial("client", "tcp", "host:8082"), want: "refused"},
 			{name: "from the host", ask: dial("host", "tcp", "lo:8082"), want: "two sees gateway"},
 			{name: "one to the other", ask: dial("one", "tcp", "two:80"), want: "timeout"},
@@ -227,7 +227,7 @@ func (e *engine) runExample(t *testing.T, file string, x example) {
 	}()
 	w.lookCompose()
 	for _, p := range x.probes {
-		if got := p.ask(w); got != p.want {
+		if got := w.askAgain(p); got != p.want {
 			t.Errorf("%s: %q, want %q", p.name, got, p.want)
 		}
 	}
@@ -238,7 +238,7 @@ func (w *world) lookCompose() {
 	w.Helper()
 	for id := range strings.FieldsSeq(w.e.must(w, "ps", "-q")) {
 		service := w.e.must(w, "inspect", "-f", `{{index .Config.Labels "com.docker.compose.service"}}`, id)
-		w.pids[service] = w.e.must(w, "inspect", "-f", "{{.State.Pid}}", id)
+		w.pids[service] = w.e.containerPID(w, id)
 		// The probe answers with its host name, which Compose leaves to the engine.
 		host := w.e.must(w, "inspect", "-f", "{{.Config.Hostname}}", id)
 		w.names[host] = service

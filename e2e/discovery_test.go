@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // vantage is a network namespace in which the test runs programs from its own file system.
@@ -31,7 +33,7 @@ func (m *machine) vantage(tb testing.TB) vantage {
 
 func (e *engine) vantageOf(tb testing.TB, container string) vantage {
 	tb.Helper()
-	return vantage{tb, "/proc/" + e.pid() + "/root/proc/" + e.must(tb, "inspect", "-f", "{{.State.Pid}}", container) + "/ns/net", "eth0"}
+	return vantage{tb, "/proc/" + e.pid() + "/root/proc/" + e.containerPID(tb, container) + "/ns/net", "eth0"}
 }
 
 func (p vantage) command(args ...string) *exec.Cmd {
@@ -69,7 +71,7 @@ func (p vantage) start(args ...string) func() string {
 // await waits until read returns all texts, and returns the whole.
 func await(tb testing.TB, read func() string, texts ...string) (all string) {
 	tb.Helper()
-	eventually(tb, 30*time.Second, strings.Join(texts, ", "), func() error {
+	waittest.For(tb, strings.Join(texts, ", "), func() error {
 		if all = read(); slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(all, s) }) {
 			return fmt.Errorf("only this:\n%s", all)
 		}
@@ -98,7 +100,7 @@ func (p vantage) overhear() func() string {
 // ask waits for the mDNS response that contains a text.
 func (p vantage) ask(name, kind, text string, flags ...string) string {
 	p.tb.Helper()
-	out := p.run(slices.Concat([]string{suite.probe, "mdns", "-wait", (30 * time.Second * suite.slow).String()}, flags, []string{p.link, name, kind, text})...)
+	out := p.run(slices.Concat([]string{suite.probe, "mdns", "-wait", patience()}, flags, []string{p.link, name, kind, text})...)
 	if !strings.Contains(out, "TTL 255\n") {
 		p.tb.Fatalf("%s %s %v, waiting for %q: %s", name, kind, flags, text, out)
 	}
@@ -205,7 +207,7 @@ func TestDiscovery(t *testing.T) {
 	if err := e.compose(file, "example", "down", "-t", "0"); err != nil {
 		t.Error(err)
 	}
-	eventually(t, 30*time.Second, "the relay's sockets close", func() error {
+	waittest.For(t, "the relay's sockets close", func() error {
 		if left := e.net(t, "ss", "-Hwan4"); left != "" {
 			return fmt.Errorf("left: %s", left)
 		}

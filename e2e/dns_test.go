@@ -10,7 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // hostNames is where the plugin answers its host.
@@ -35,7 +36,7 @@ func nslookup(at func(...string) *exec.Cmd, name, server string) string {
 // resolves waits until nslookup returns want.
 func resolves(tb testing.TB, at func(...string) *exec.Cmd, name, server, want string) {
 	tb.Helper()
-	eventually(tb, 20*time.Second, name+" at "+server, func() error {
+	waittest.For(tb, name+" at "+server, func() error {
 		if got := nslookup(at, name, server); got != want {
 			return fmt.Errorf("%s, want %s", got, want)
 		}
@@ -46,7 +47,7 @@ func resolves(tb testing.TB, at func(...string) *exec.Cmd, name, server, want st
 // commandsIn returns a function that makes commands in a running container.
 func (e *engine) commandsIn(tb testing.TB, container string) func(...string) *exec.Cmd {
 	tb.Helper()
-	pid := e.must(tb, "inspect", "-f", "{{.State.Pid}}", container)
+	pid := e.containerPID(tb, container)
 	return func(args ...string) *exec.Cmd { return e.enter(pid, args...) }
 }
 
@@ -66,7 +67,7 @@ func TestDNS(t *testing.T) {
 		e.must(t, "import", "--change", standIns[name], suite.image, name)
 	}
 	e.runExample(t, "../examples/names.yaml", example{probes: []probe{
-		{name: "a wildcard", ask: dial("cache", "tcp", "name/www.shop.test:80", "-wait", "20s"), want: "web sees cache"},
+		{name: "a wildcard", ask: dial("cache", "tcp", "name/www.shop.test:80", "-wait", patience()), want: "web sees cache"},
 		{name: "the others", ask: func(w *world) string { checkNames(w); return "" }},
 	}})
 }

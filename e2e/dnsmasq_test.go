@@ -10,7 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // The router's subnet, if the host has no address on the LAN.
@@ -26,7 +27,7 @@ type dnsmasq struct {
 	cmd  *exec.Cmd
 }
 
-// dhcp starts a server that assigns a range of a /24. It ends with the test.
+// dhcp starts a server that assigns a range of a /24. It ends with the test, before any lease is renewed or expires.
 func (l *lan) dhcp(tb testing.TB, link, router, first, last string) *dnsmasq {
 	tb.Helper()
 	dir, err := os.MkdirTemp(l.client.dir, "dhcp") //nolint:usetesting // it is removed with the machine's directory
@@ -44,7 +45,7 @@ func (l *lan) dhcp(tb testing.TB, link, router, first, last string) *dnsmasq {
 	}
 	s.args = []string{s.file("dnsmasq"), "--keep-in-foreground", "--conf-file=/dev/null", "--user=root", "--group=root", "--pid-file=",
 		"--port=0", "--no-ping", "--log-dhcp", "--log-facility=" + s.file("log"), "--interface=" + link, "--except-interface=lo",
-		"--dhcp-leasefile=" + s.file("leases"), "--dhcp-range=" + first + "," + last + ",255.255.255.0,2m",
+		"--dhcp-leasefile=" + s.file("leases"), "--dhcp-range=" + first + "," + last + ",255.255.255.0,12h",
 		"--dhcp-option=3," + router, "--dhcp-authoritative"}
 	tb.Cleanup(func() {
 		s.stop()
@@ -78,7 +79,7 @@ func (s *dnsmasq) start(tb testing.TB) {
 	if err := s.cmd.Start(); err != nil {
 		tb.Fatal(err)
 	}
-	eventually(tb, 10*time.Second, "dnsmasq listens", func() error {
+	waittest.For(tb, "dnsmasq listens", func() error {
 		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/udp", s.cmd.Process.Pid))
 		if err == nil && !strings.Contains(string(b), ":0043 ") {
 			err = fmt.Errorf("not yet: %s", s.log(tb))
@@ -120,7 +121,7 @@ func (s *dnsmasq) leases(tb testing.TB) map[string]string {
 func (s *dnsmasq) has(tb testing.TB, want ...string) {
 	tb.Helper()
 	slices.Sort(want)
-	eventually(tb, 5*time.Second, "the server's leases", func() error {
+	waittest.For(tb, "the server's leases", func() error {
 		var have []string
 		for a := range s.leases(tb) {
 			if suite.version.major < 29 || slices.Contains(want, a) {
@@ -141,11 +142,11 @@ type place struct{ IPAddress, MacAddress, Gateway string }
 // placeOf returns a container's place, from docker inspect.
 func (e *engine) placeOf(tb testing.TB, container, network string) place {
 	tb.Helper()
-	out := strings.Fields(e.must(tb, "inspect", "-f", fmt.Sprintf("{{with index .NetworkSettings.Networks %q}}{{.IPAddress}} {{.MacAddress}} {{.Gateway}}{{end}}", network), container))
-	if len(out) < 2 {
-		tb.Fatalf("%s has no address on %s: %q", container, network, out)
+	n := e.inspect(tb, container).NetworkSettings.Networks[network]
+	if n.IPAddress == "" {
+		tb.Fatalf("%s has no address on %s: %+v", container, network, n)
 	}
-	return place{out[0], out[1], strings.Join(out[2:], "")}
+	return place{n.IPAddress, n.MacAddress, n.Gateway}
 }
 
 // leaseNetwork creates a weft network with leased addresses on a link.

@@ -12,7 +12,7 @@
 // It also writes the state of releases that later ones have to open (released_*.go).
 //
 // It never imports the code under test. It knows the plugin by its bundle (build/plugin), its
-// driver name, and the output of "weft status --json".
+// driver name, and the document of "weft status --json", which it also reads from the admin socket.
 //
 // A machine is one process with its own network, mount, host name and process namespaces. When that
 // process ends, for whatever reason, the kernel ends everything in them and deletes every link. So

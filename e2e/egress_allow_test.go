@@ -5,7 +5,6 @@ package e2e
 import (
 	"strings"
 	"testing"
-	"time"
 )
 
 // sandboxExample has the checks for examples/agent-sandbox.yaml. The client's machine is the internet: a web
@@ -46,7 +45,7 @@ func sandboxExample() example {
 			{name: "without dns:", ask: func(w *world) string {
 				w.e.run(w, "plain", "--network", "example_sandbox")
 				defer w.e.must(w, "rm", "-f", "plain")
-				w.pids["plain"] = w.e.must(w, "inspect", "-f", "{{.State.Pid}}", "plain")
+				w.pids["plain"] = w.e.containerPID(w, "plain")
 				got := fetch("plain", "http://api.github.com/")(w)
 				// If the host's DNS server has a public address.
 				if got == "no DNS" || suite.version.major < 26 && got == "api.github.com at "+site {
@@ -55,12 +54,8 @@ func sandboxExample() example {
 				return got
 			}, want: "as the engine does"},
 			{name: "told", ask: func(w *world) string {
-				for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-					if strings.Contains(strings.Join(w.e.pluginLog(w), ""), "refused") {
-						return "yes"
-					}
-				}
-				return "no"
+				await(w, func() string { return strings.Join(w.e.pluginLog(w), "") }, "refused")
+				return "yes"
 			}, want: "yes"},
 		},
 	}
@@ -80,9 +75,9 @@ func TestEgressAllowBeside(t *testing.T) {
 	e.oursNetwork(t, "sandbox", "--subnet", "10.61.0.0/24", "-o", "egress_allow=a.example")
 	e.oursNetwork(t, "back", "--internal")
 	e.oursNetwork(t, "front")
-	reaches := func(from, to string) bool {
+	reaches := func(from, to, wait string) bool {
 		t.Helper()
-		c, err := e.in(from, "/probe", "dial", "tcp", to+":7000")
+		c, err := e.in(from, "/probe", "dial", "-wait", wait, "tcp", to+":7000")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +87,7 @@ func TestEgressAllowBeside(t *testing.T) {
 	closed := func(when string) {
 		t.Helper()
 		for _, to := range []string{client4, private} {
-			if reaches("agent", to) {
+			if reaches("agent", to, "0s") {
 				t.Errorf("%s, the agent reaches %s", when, to)
 			}
 		}
@@ -117,7 +112,7 @@ func TestEgressAllowBeside(t *testing.T) {
 	e.sees(t, client, host4+":8082", "agent")
 
 	e.run(t, "web", "--network", "front", "-p", "8083:80")
-	if !reaches("web", client4) || !reaches("web", private) {
+	if !reaches("web", client4, patience()) || !reaches("web", private, patience()) {
 		t.Error("the LAN is closed to all")
 	}
 	e.must(t, "network", "connect", "sandbox", "web")

@@ -11,7 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 const (
@@ -46,7 +47,7 @@ func (e *engine) vpnProvider(t *testing.T) {
 		cd "$1"; umask 077; wg genkey >provider.key; wg genkey >customer.key
 		ip addr add $3/32 dev lo
 		until wg set $4 listen-port 51820 private-key provider.key peer $(wg pubkey <customer.key) allowed-ips 10.64.0.2; do
-			[ $((tries += 1)) -lt 300 ]; sleep 0.1
+			[ $((tries += 1)) -lt 1200 ]; sleep 0.1
 		done
 		ip addr add 10.64.0.1/24 dev $4; ip link set $4 up
 		printf '[Interface]\nPrivateKey = %s\nAddress = 10.64.0.2/32\nDNS = 10.64.0.1\n[Peer]\nPublicKey = %s\nAllowedIPs = 0.0.0.0/0\nEndpoint = %s:51820\n' \
@@ -110,7 +111,7 @@ func TestVPNExample(t *testing.T) {
 	flows := func(when string) {
 		t.Helper()
 		before := e.providerCount(t, "tunnel")
-		eventually(t, 30*time.Second, "traffic in the tunnel "+when, func() error {
+		waittest.For(t, "traffic in the tunnel "+when, func() error {
 			if e.providerCount(t, "tunnel") == before {
 				out, err := e.explain(t, "pinger", vpnSite)
 				return fmt.Errorf("none: %s %w", out, err)
@@ -134,8 +135,8 @@ func TestVPNExample(t *testing.T) {
 
 	flows("at first")
 	w := newWorld(t, e, ours)
-	w.pids["web"] = e.must(t, "inspect", "-f", "{{.State.Pid}}", web)
-	if got := w.dialFrom("web", "tcp", "name/www.site.test:7000", "-wait", "10s"); got != "client sees 10.64.0.2" {
+	w.pids["web"] = e.containerPID(t, web)
+	if got := w.dialFrom("web", "tcp", "name/www.site.test:7000", "-wait", patience()); got != "client sees 10.64.0.2" {
 		t.Errorf("by name: %s", got)
 	}
 	e.sees(t, e.lan.client, host4+":8080", client4)
@@ -175,7 +176,7 @@ func TestVPNExample(t *testing.T) {
 
 	e.reboot(t, route)
 	e.waitPlugin(t)
-	eventually(t, 30*time.Second, "the pinger runs", func() error {
+	waittest.For(t, "the pinger runs", func() error {
 		_, err := e.docker("exec", "pinger", "sleep", "0.3")
 		return err
 	})
@@ -187,14 +188,14 @@ func TestVPNExample(t *testing.T) {
 	e.allow("", 0, 200, "the rules are deleted")
 	_, _ = output(e.signal("STOP", pid))
 	e.net(t, "sh", "-ec", "nft flush ruleset; ip rule del priority 999; ip rule del priority 999")
-	eventually(t, 30*time.Second, "packets past the tunnel", func() error {
+	waittest.For(t, "packets past the tunnel", func() error {
 		if e.providerCount(t, "past") == 0 {
 			return fmt.Errorf("none to %s", vpnSite)
 		}
 		return nil
 	})
 	_, _ = output(e.signal("CONT", pid))
-	eventually(t, 30*time.Second, "the rules are back", func() error {
+	waittest.For(t, "the rules are back", func() error {
 		_, err := output(e.inNet("sh", "-c", "ip rule | grep -q unreachable"))
 		return err
 	})

@@ -8,7 +8,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // BenchmarkEncrypted measures traffic between two hosts on plain and encrypted networks in turn: weft's, and a
@@ -36,7 +37,7 @@ func BenchmarkEncrypted(b *testing.B) {
 		}
 		at := boxAddr(11+i, 2)
 		boxes[1].serve(b, "tcp:80", "udp:53")
-		eventually(b, 10*time.Second, name, func() error {
+		waittest.For(b, name, func() error {
 			out, err := output(boxes[0].inNet(suite.probe, "dial", "-timeout", "1s", "tcp", at+":80"))
 			if err == nil && strings.Contains(out, `"err"`) {
 				err = errors.New(out)

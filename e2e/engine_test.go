@@ -8,16 +8,17 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // The names under which the plugin is created, and the name of the probe's image.
@@ -121,8 +122,8 @@ func (e *engine) start(tb testing.TB) {
 		tb.Fatal(err)
 	}
 	tries := 1
-	eventually(tb, 90*time.Second, "engine", func() error {
-		err := e.ping()
+	waittest.For(tb, "engine", func() error {
+		err := e.get("/_ping", nil)
 		if err == nil || !ended(e.daemon.Process.Pid) {
 			return err
 		}
@@ -142,22 +143,6 @@ func ended(pid int) bool {
 	return err == nil && strings.Contains(string(b), ") Z ")
 }
 
-// ping queries the engine's API without a docker process per attempt.
-func (e *engine) ping() error {
-	c := http.Client{Timeout: 2 * time.Second * suite.slow, Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", e.socket())
-	}}}
-	r, err := c.Get("http://engine/_ping")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = r.Body.Close() }() // read to its end, or not needed
-	if r.StatusCode != http.StatusOK {
-		return fmt.Errorf("ping: %s", r.Status)
-	}
-	return nil
-}
-
 // daemonPID is dockerd's process ID inside the machine.
 func (e *engine) daemonPID(tb testing.TB) string {
 	tb.Helper()
@@ -172,12 +157,12 @@ func (e *engine) daemonPID(tb testing.TB) string {
 func (e *engine) kill(tb testing.TB) {
 	tb.Helper()
 	e.allowDeaths(tb)
-	e.signalDaemon(tb, "KILL", 20*time.Second)
+	e.signalDaemon(tb, "KILL")
 }
 
 func (e *engine) stop(tb testing.TB) {
 	tb.Helper()
-	e.signalDaemon(tb, "TERM", 60*time.Second)
+	e.signalDaemon(tb, "TERM")
 }
 
 // signal returns a command that sends a signal to a process of the host. A minimal Debian has only
@@ -186,9 +171,8 @@ func (e *engine) signal(name, pid string) *exec.Cmd {
 	return e.inside("sh", "-c", "kill -"+name+" "+pid)
 }
 
-func (e *engine) signalDaemon(tb testing.TB, sig string, limit time.Duration) {
+func (e *engine) signalDaemon(tb testing.TB, sig string) {
 	tb.Helper()
-	limit *= suite.slow
 	if out, err := e.signal(sig, e.daemonPID(tb)).CombinedOutput(); err != nil {
 		tb.Fatalf("kill -%s dockerd: %v %s", sig, err, out)
 	}
@@ -199,8 +183,8 @@ func (e *engine) signalDaemon(tb testing.TB, sig string, limit time.Duration) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(limit):
-		tb.Fatalf("dockerd still runs %v after SIG%s", limit, sig)
+	case <-time.After(waittest.Timeout):
+		tb.Fatalf("dockerd still runs %v after SIG%s", waittest.Timeout, sig)
 	}
 	_ = os.Remove(filepath.Join(e.dir, "pid"))
 }
@@ -236,7 +220,7 @@ func (e *engine) boot(tb testing.TB, boot ...func()) {
 
 // docker runs the CLI against this engine.
 func (e *engine) docker(args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute*suite.slow)
+	ctx, cancel := context.WithTimeout(context.Background(), waittest.Timeout)
 	defer cancel()
 	all := slices.Concat(e.client[1:], []string{"-H", "unix://" + e.socket()}, args)
 	c := exec.CommandContext(ctx, e.client[0], all...)
@@ -275,11 +259,11 @@ func (e *engine) tryRun(name string, args ...string) error {
 // in returns a command in a container's network and files, without the 100 ms that the engine needs
 // for an exec.
 func (e *engine) in(container string, args ...string) (*exec.Cmd, error) {
-	pid, err := e.docker("inspect", "-f", "{{.State.Pid}}", container)
+	c, err := e.tryInspect(container)
 	if err != nil {
 		return nil, err
 	}
-	return e.enter(pid, args...), nil
+	return e.enter(strconv.Itoa(c.State.Pid), args...), nil
 }
 
 // enter returns a command in the namespaces of a process of this host. The first nsenter gives
@@ -342,14 +326,14 @@ const processes = "/run/docker/runtime-runc/plugins.moby"
 // pluginPID returns the plugin's process ID inside the machine, or "" if it is not running.
 func (e *engine) pluginPID(tb testing.TB) string {
 	tb.Helper()
-	files, err := output(e.inside("sh", "-c", "cat "+processes+"/"+e.pluginID(tb)+"/state.json"))
+	b, err := os.ReadFile(e.file(processes, e.pluginID(tb), "state.json"))
 	if err != nil {
 		return ""
 	}
 	var s struct {
 		PID int `json:"init_process_pid"`
 	}
-	if err := json.Unmarshal([]byte(files), &s); err != nil || s.PID == 0 {
+	if err := json.Unmarshal(b, &s); err != nil || s.PID == 0 {
 		return ""
 	}
 	return fmt.Sprint(s.PID)

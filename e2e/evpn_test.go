@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestEVPN puts containers of two hosts on the site's VXLAN bridge, which FRR fills. A third VTEP runs no weft.
@@ -68,7 +69,7 @@ func TestEVPN(t *testing.T) {
 // floodsTo waits until the machine's VXLAN device knows another VTEP.
 func (m *machine) floodsTo(t *testing.T, vtep string) {
 	t.Helper()
-	eventually(t, 60*time.Second, m.name+" knows "+vtep, func() error {
+	waittest.For(t, m.name+" knows "+vtep, func() error {
 		if out := m.net(t, "bridge", "fdb", "show", "dev", "vx100"); !strings.Contains(out, "00:00:00:00:00:00 dst "+vtep+" ") {
 			return errors.New(out)
 		}

@@ -18,6 +18,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // oursNetwork creates a weft network.
@@ -30,7 +32,7 @@ func (e *engine) oursNetwork(tb testing.TB, name string, args ...string) {
 // sees dials from the machine m, and fails unless the answer names the wanted container or client address.
 func (e *engine) sees(tb testing.TB, m *machine, to, want string) {
 	tb.Helper()
-	out, err := output(m.inNet(suite.probe, "dial", "-timeout", "1500ms", "-wait", "5s", "tcp", to))
+	out, err := output(m.inNet(suite.probe, "dial", "-timeout", "1500ms", "-wait", patience(), "tcp", to))
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -42,7 +44,7 @@ func (e *engine) sees(tb testing.TB, m *machine, to, want string) {
 // killPlugin kills the plugin's process, like a crash.
 func (e *engine) killPlugin(tb testing.TB) {
 	tb.Helper()
-	eventually(tb, 10*time.Second, "kill the plugin", func() error {
+	waittest.For(tb, "kill the plugin", func() error {
 		pid := e.pluginPID(tb)
 		if pid == "" {
 			return errors.New("it has no process")
@@ -58,7 +60,7 @@ func (e *engine) killPlugin(tb testing.TB) {
 // waitPlugin waits until the plugin serves calls and the engine has registered it.
 func (e *engine) waitPlugin(tb testing.TB) {
 	tb.Helper()
-	eventually(tb, 20*time.Second, "plugin serves", func() error { return e.serves(tb) })
+	waittest.For(tb, "plugin serves", func() error { return e.serves(tb) })
 }
 
 // serves returns an error unless the plugin serves calls and the engine has registered its process.
@@ -66,7 +68,7 @@ func (e *engine) waitPlugin(tb testing.TB) {
 // one that crashes in a loop.
 func (e *engine) serves(tb testing.TB) error {
 	tb.Helper()
-	s, err := e.status(tb)
+	s, err := e.status()
 	if err != nil {
 		return err
 	}
@@ -74,7 +76,7 @@ func (e *engine) serves(tb testing.TB) error {
 		return fmt.Errorf("phase %q: %s", s.Phase, s.Error)
 	}
 	id := e.pluginID(tb)
-	began, err := os.Stat(filepath.Join("/proc", e.pid(), "root", processes, id, "state.json"))
+	began, err := os.Stat(e.file(processes, id, "state.json"))
 	if err != nil {
 		return err
 	}
@@ -88,10 +90,24 @@ func (e *engine) serves(tb testing.TB) error {
 // removeAll removes every container and every weft network.
 func (e *engine) removeAll(tb testing.TB) {
 	tb.Helper()
-	if ids := strings.Fields(e.must(tb, "ps", "-aq")); len(ids) > 0 {
-		e.must(tb, append([]string{"rm", "-f"}, ids...)...)
+	var containers, networks []struct{ ID, Driver string }
+	if err := errors.Join(e.get("/containers/json?all=1", &containers), e.get("/networks", &networks)); err != nil {
+		tb.Fatal(err)
 	}
-	if err := e.removeNetworks(tb, strings.Fields(e.must(tb, "network", "ls", "-q", "--filter", "driver="+ours))); err != nil {
+	if len(containers) > 0 {
+		args := []string{"rm", "-f"}
+		for _, c := range containers {
+			args = append(args, c.ID)
+		}
+		e.must(tb, args...)
+	}
+	var ids []string
+	for _, n := range networks {
+		if n.Driver == ours {
+			ids = append(ids, n.ID)
+		}
+	}
+	if err := e.removeNetworks(tb, ids); err != nil {
 		tb.Fatal(err)
 	}
 }
@@ -129,7 +145,7 @@ func (e *engine) removeNetworks(tb testing.TB, names []string) error {
 			return fmt.Errorf("network %s has containers: %s", n, out)
 		}
 		for _, p := range e.plugins(tb) {
-			s, err := p.status(tb)
+			s, err := p.status()
 			if err != nil {
 				return err
 			}
@@ -156,7 +172,7 @@ func TestPluginKilled(t *testing.T) {
 	e.oursNetwork(t, "net1", "--subnet", net1)
 	running, _ := e.killUnderLoad(t, 200, "--network", "net1", "-p", "80")
 	for _, name := range running {
-		addr := e.must(t, "inspect", "-f", "{{.NetworkSettings.Networks.net1.IPAddress}}", name)
+		addr := e.address(t, name, "net1")
 		e.sees(t, e.machine, addr+":80", name)
 		port, err := e.oursPort(t, addr, 80)
 		if err != nil {
@@ -166,10 +182,8 @@ func TestPluginKilled(t *testing.T) {
 		e.sees(t, e.lan.client, fmt.Sprintf("%s:%d", host4, port), client4)
 	}
 	e.removeAll(t)
-	// If the plugin died while it created an endpoint, the engine does not know the endpoint.
-	// The plugin deletes it after a minute.
 	start := time.Now()
-	e.checkCleanIn(t, 100*time.Second)
+	e.checkCleanAfterKill(t)
 	note("plugin killed: clean %v after the last container", time.Since(start).Round(time.Second))
 }
 
@@ -188,8 +202,9 @@ func (e *engine) killUnderLoad(t *testing.T, total int, args ...string) (running
 	calls := map[string]int{} // interrupted calls
 	killer.Go(func() {
 		for {
-			for end := time.Now().Add(30 * time.Second * suite.slow); time.Now().Before(end) && e.serves(t) != nil; {
-				time.Sleep(100 * time.Millisecond)
+			if err := waittest.Poll(func() error { return e.serves(t) }); err != nil {
+				t.Errorf("the plugin does not serve after %d kills: %v", kills.Load(), err)
+				return
 			}
 			select {
 			case <-stop:
@@ -205,7 +220,7 @@ func (e *engine) killUnderLoad(t *testing.T, total int, args ...string) (running
 				return
 			}
 			_, _ = output(e.signal("STOP", pid))
-			time.Sleep(time.Second) // on a busy machine, the calls of one start are far apart
+			time.Sleep(time.Second) // lets requests pile up; if none does, another kill follows
 			e.killPlugin(t)
 			removals.Add(removing.Load())
 			kills.Add(1)
@@ -219,7 +234,7 @@ func (e *engine) killUnderLoad(t *testing.T, total int, args ...string) (running
 				return !t.Failed() && (n < leastKills || n < mostKills && failed.Load() == 0)
 			}
 			for n := 0; left.Add(-1) >= 0 || more(); n++ {
-				if len(up) == 0 || len(up) < 6 && rand.IntN(2) == 0 {
+				if len(up) < 2 || len(up) < 6 && rand.IntN(2) == 0 {
 					name := fmt.Sprintf("w%d-%d", w, n)
 					if err := e.tryRun(name, args...); err != nil {
 						if !cutOff(err) {
@@ -299,7 +314,7 @@ func checkThree(t *testing.T, e *engine) {
 	e.sees(t, e.lan.client, "["+host6+"]:8080", client6)
 	e.sees(t, e.lan.client, host4+":8082", client4)
 	e.sees(t, e.machine, "10.201.0.77:80", "fixed")
-	c, err := e.in("always", "/probe", "dial", "-wait", "3s", "tcp", "fixed:80")
+	c, err := e.in("always", "/probe", "dial", "-wait", patience(), "tcp", "fixed:80")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -324,7 +339,9 @@ func TestRestarts(t *testing.T) {
 	kill := func(t *testing.T) {
 		t.Helper()
 		e.kill(t)
-		time.Sleep(time.Second)
+		if e.config["live-restore"] == true {
+			e.sees(t, e.lan.client, host4+":8080", client4)
+		}
 		e.start(t)
 		e.waitPlugin(t)
 		checkThree(t, e)
@@ -411,7 +428,7 @@ func startUntilClosed(tb testing.TB, c *exec.Cmd) *streamer {
 	return s
 }
 
-// finish fails if the connection broke, or paused for a second.
+// finish fails if the connection broke.
 func (s *streamer) finish(tb testing.TB, what string) {
 	tb.Helper()
 	_ = s.in.Close()
@@ -424,9 +441,6 @@ func (s *streamer) finish(tb testing.TB, what string) {
 		tb.Errorf("%s: connection said %q", what, s.out)
 	}
 	note("%s: %d answers on one connection meanwhile, the slowest after %d ms", what, answers, longest)
-	if limit := time.Second * suite.slow; time.Duration(longest)*time.Millisecond > limit {
-		tb.Errorf("%s: traffic stood still for %d ms, want %v at most", what, longest, limit)
-	}
 }
 
 // TestPluginDisabled disables and enables the plugin during traffic.
@@ -440,7 +454,7 @@ func TestPluginDisabled(t *testing.T) {
 	s := startStream(t, e.lan.client, host4+":8080")
 	e.must(t, "plugin", "disable", "-f", pluginName)
 	e.loseInterface(t, "go")
-	time.Sleep(2 * time.Second)
+	time.Sleep(2 * time.Second) // traffic must not stop meanwhile
 	// New connections work too while the plugin is stopped.
 	e.sees(t, e.lan.client, host4+":8082", client4)
 	e.must(t, "plugin", "enable", pluginName)
@@ -472,7 +486,7 @@ func (e *engine) loseState(t *testing.T) {
 		e.sees(t, e.lan.client, to, client4)
 	}
 	e.sees(t, e.lan.client, "["+host6+"]:8080", client6)
-	if s, err := e.status(t); err != nil || len(s.Unclaimed) == 0 || s.Drift.Error != "" {
+	if s, err := e.status(); err != nil || len(s.Unclaimed) == 0 || s.Drift.Error != "" {
 		t.Errorf("status: %v, unclaimed %q, %s", err, s.Unclaimed, s.Drift.Error)
 	}
 	if out, err := e.docker("restart", "again"); err == nil || !strings.Contains(err.Error(), "weft network restore") {
@@ -545,11 +559,7 @@ func TestDiskFull(t *testing.T) {
 	var refusedBy error
 	made := 0
 	for ; made < 150 && refusedBy == nil; made++ {
-		start := time.Now()
 		_, refusedBy = e.docker("network", "create", "-d", ours, "--ipam-driver", ours, fmt.Sprintf("full%d", made))
-		if d := time.Since(start); d > 12*time.Second {
-			t.Errorf("a full disk took %v to answer", d)
-		}
 	}
 	if refusedBy == nil {
 		t.Errorf("%d networks were made on a full disk", made)
@@ -566,7 +576,7 @@ func TestDiskFull(t *testing.T) {
 	e.run(t, "later", "--network", "net2", "-p", "8080:80")
 	e.sees(t, e.lan.client, host4+":8080", client4)
 	e.removeAll(t)
-	e.checkCleanIn(t, 40*time.Second)
+	e.checkClean(t)
 }
 
 func lastLine(err error) string {

@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // instance installs another plugin on the host. The engine that it returns stands for that plugin.
@@ -61,7 +62,7 @@ func TestTwoInstances(t *testing.T) {
 	swarm.waitPlugin(t)
 	e.must(t, "start", "web", "near")
 	e.allow("forgotten, it was never joined", 0, 4, "a start that fails while the swarm is not ready leaves its endpoint, which weft removes after a minute")
-	eventually(t, 30*time.Second, "the swarm's containers start", func() error {
+	waittest.For(t, "the swarm's containers start", func() error {
 		_, err := e.docker("start", "one", "two")
 		return err
 	})
@@ -71,7 +72,7 @@ func TestTwoInstances(t *testing.T) {
 	e.sees(t, e.lan.client, host4+":8080", client4)
 	e.removeAll(t)
 	for _, p := range []*engine{e, swarm} {
-		p.checkCleanIn(t, 20*time.Second)
+		p.checkClean(t)
 	}
 	e.must(t, "swarm", "leave", "--force")
 }
@@ -101,7 +102,7 @@ func TestSiteTwoInstances(t *testing.T) {
 			s.knows(t, e, p.plugin+"-b", p.plugin)
 		}
 		s.grants(t, 3*len(plugins))
-		eventually(t, 10*time.Second, "two ports for each instance", func() error {
+		waittest.For(t, "two ports for each instance", func() error {
 			if ports := strings.Fields(v.ctl(t, "list-ports", "br0")); len(ports) != 2*len(plugins) {
 				return fmt.Errorf("%q", ports)
 			}
@@ -179,7 +180,7 @@ func TestPolicyTwoInstances(t *testing.T) {
 	check("alone", "mine-web>mine-api", "mine-api>mine-web")
 	e.removeAll(t)
 	for _, p := range []*engine{e, second} {
-		p.checkCleanIn(t, 20*time.Second)
+		p.checkClean(t)
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // weft marks its links with the letters "weft", and its routes with "w".
@@ -75,7 +77,7 @@ func (w *world) publishedPort(container string, port uint16) (uint16, error) {
 func (e *engine) oursPort(tb testing.TB, addr string, port uint16) (uint16, error) {
 	tb.Helper()
 	want := netip.AddrPortFrom(netip.MustParseAddr(addr), port).String()
-	s, err := e.status(tb)
+	s, err := e.status()
 	if err != nil {
 		return 0, err
 	}
@@ -135,8 +137,8 @@ type pool struct {
 	}
 }
 
-// status queries the running plugin.
-func (e *engine) status(tb testing.TB) (status, error) {
+// printedStatus is status through the weft command, which prints the same form for the plugins of all releases.
+func (e *engine) printedStatus(tb testing.TB) (status, error) {
 	tb.Helper()
 	var s status
 	out, err := output(e.inside(suite.weft, "status", "--json", "--socket", filepath.Join(e.state(tb), "admin.sock")))
@@ -153,22 +155,34 @@ func (e *engine) status(tb testing.TB) (status, error) {
 // on its way.
 func (e *engine) checkClean(tb testing.TB) {
 	tb.Helper()
-	e.checkCleanIn(tb, 5*time.Second)
+	e.checkCleanWith(tb, waittest.Poll)
 }
 
-func (e *engine) checkCleanIn(tb testing.TB, limit time.Duration) {
+// checkCleanAfterKill is checkClean after a kill that may have interrupted the start of containers. The engine does
+// not know their endpoints, and the plugin deletes them with the first reconciliation after a minute.
+func (e *engine) checkCleanAfterKill(tb testing.TB) {
 	tb.Helper()
-	var left []string
-	for stop := time.Now().Add(limit * suite.slow); ; time.Sleep(100 * time.Millisecond) {
-		if left = e.remains(tb); len(left) == 0 {
-			e.checkRepaired(tb)
-			return
+	e.checkCleanWith(tb, pollLong)
+}
+
+func (e *engine) checkCleanWith(tb testing.TB, poll func(func() error) error) {
+	tb.Helper()
+	err := poll(func() error {
+		// The records cost much less to read than the kernel's objects.
+		left := e.recorded(tb)
+		if len(left) == 0 {
+			left = e.remains(tb)
 		}
-		if time.Now().After(stop) {
-			tb.Errorf("left behind:\n  %s", strings.Join(left, "\n  "))
-			return
+		if len(left) > 0 {
+			return errors.New("\n  " + strings.Join(left, "\n  "))
 		}
+		return nil
+	})
+	if err != nil {
+		tb.Errorf("left behind: %v", err)
+		return
 	}
+	e.checkRepaired(tb)
 }
 
 // remains returns the plugin's objects, except the permanent ones: an empty table and the hook.
@@ -192,22 +206,30 @@ func (e *engine) remains(tb testing.TB) []string {
 			left = append(left, strings.TrimSpace(l))
 		}
 	}
-	for _, program := range []string{"iptables", "ip6tables"} {
+	for _, program := range []string{"iptables-save", "ip6tables-save"} {
 		var rules []string
-		for _, table := range []string{"filter", "nat", "mangle", "raw"} {
-			for l := range strings.SplitSeq(e.net(tb, program, "-t", table, "-S"), "\n") {
-				if strings.Contains(l, "weft") {
-					rules = append(rules, table+" "+l)
-				}
+		table := ""
+		for l := range strings.SplitSeq(e.net(tb, program), "\n") {
+			if name, ok := strings.CutPrefix(l, "*"); ok {
+				table = name
+			} else if strings.Contains(l, "weft") {
+				rules = append(rules, table+" "+l)
 			}
 		}
-		if slices.Sort(rules); len(slices.Compact(slices.Clone(rules))) != len(rules) {
+		slices.Sort(rules)
+		if len(slices.Compact(slices.Clone(rules))) != len(rules) {
 			left = append(left, fmt.Sprintf("%s: more than one rule of an instance: %q", program, rules))
 		}
 	}
-	s, err := e.status(tb)
+	return append(left, e.recorded(tb)...)
+}
+
+// recorded returns the objects in the plugin's status, and its errors.
+func (e *engine) recorded(tb testing.TB) (left []string) {
+	tb.Helper()
+	s, err := e.status()
 	if err != nil {
-		return append(left, err.Error())
+		return []string{err.Error()}
 	}
 	for _, n := range s.Networks {
 		left = append(left, "record of network "+n.ID)
@@ -275,7 +297,7 @@ func (e *engine) elementsOf(tb testing.TB, table string) []string {
 func (e *engine) checkAgrees(tb testing.TB) {
 	tb.Helper()
 	var wrong []string
-	eventually(tb, 5*time.Second, "status agrees with the kernel", func() error {
+	waittest.For(tb, "status agrees with the kernel", func() error {
 		wrong = e.disagreements(tb)
 		if len(wrong) > 0 {
 			return errors.New(strings.Join(wrong, "; "))
@@ -288,7 +310,7 @@ func (e *engine) checkAgrees(tb testing.TB) {
 
 func (e *engine) disagreements(tb testing.TB) []string {
 	tb.Helper()
-	s, err := e.status(tb)
+	s, err := e.status()
 	if err != nil {
 		return []string{err.Error()}
 	}

@@ -22,7 +22,7 @@ func TestLANKilled(t *testing.T) {
 	running, _ := e.killUnderLoad(t, 100, "--network", "lan", "-p", "80")
 	seen := map[string]string{}
 	for _, name := range running {
-		addr := e.must(t, "inspect", "-f", "{{.NetworkSettings.Networks.lan.IPAddress}}", name)
+		addr := e.address(t, name, "lan")
 		if other := seen[addr]; other != "" {
 			t.Errorf("%s and %s have the same address %s", name, other, addr)
 		}
@@ -38,7 +38,7 @@ func TestLANKilled(t *testing.T) {
 	}
 	e.removeAll(t)
 	start := time.Now()
-	e.checkCleanIn(t, 100*time.Second)
+	e.checkCleanAfterKill(t)
 	note("plugin killed, LAN: clean %v after the last container", time.Since(start).Round(time.Second))
 }
 
@@ -84,7 +84,7 @@ func TestLANMany(t *testing.T) {
 				t.Errorf("%s or %s is there twice", x.IPAddress, x.MacAddress)
 			}
 			seen[x.IPAddress], seen[x.MacAddress] = true, true
-			out, err := output(e.lan.client.inNet(suite.probe, "dial", "-timeout", "1500ms", "-wait", "3s", "tcp", x.IPAddress+":80"))
+			out, err := output(e.lan.client.inNet(suite.probe, "dial", "-timeout", "1500ms", "-wait", patience(), "tcp", x.IPAddress+":80"))
 			if err != nil || !strings.Contains(out, fmt.Sprintf("%q", b.Config.Hostname)) {
 				t.Errorf("%s of %s: %s %v", x.IPAddress, b.Config.Hostname, strings.TrimSpace(out), err)
 			}

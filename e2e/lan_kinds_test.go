@@ -84,7 +84,7 @@ func ipvlanTable() []group {
 			),
 			steps: []probe{
 				{name: "restart: started again", ask: restart("beta"), want: "ok"},
-				{name: "restart: from the LAN", ask: dial("client", "tcp", "beta:80", "-wait", "5s"), want: "beta sees client"},
+				{name: "restart: from the LAN", ask: dial("client", "tcp", "beta:80", "-wait", patience()), want: "beta sees client"},
 			},
 		})
 	}

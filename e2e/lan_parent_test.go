@@ -10,7 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // refusal is a network that must be rejected, with the words of the error.
@@ -213,7 +214,7 @@ func replaceParent(t *testing.T, e *engine) {
 	more := func(what string, n *atomic.Int64) {
 		t.Helper()
 		was := n.Load()
-		eventually(t, time.Minute, what, func() error {
+		waittest.For(t, what, func() error {
 			if n.Load() == was {
 				return errors.New("none")
 			}
@@ -233,21 +234,21 @@ func replaceParent(t *testing.T, e *engine) {
 	if err := e.tryRun("after", args...); err != nil {
 		t.Errorf("the parent is back, but a container does not start: %s", lastLine(err))
 		// The next reconciliation should fix that. The remaining checks still apply.
-		eventually(t, repairTime, "start", func() error {
+		waittest.For(t, "start", func() error {
 			_, _ = e.docker("rm", "-f", "after")
 			return e.tryRun("after", args...)
 		})
 	}
 	e.sees(t, e.lan.client, "198.51.100.191:80", "after")
 	// Objects on the host itself are repaired by the next reconciliation at the latest.
-	eventually(t, repairTime, "host to container", func() error {
+	waittest.For(t, "host to container", func() error {
 		out, err := output(e.inNet(suite.probe, "dial", "-timeout", "500ms", "tcp", "198.51.100.191:80"))
 		if err == nil && !strings.Contains(out, `"after"`) {
 			err = fmt.Errorf("%s", out)
 		}
 		return err
 	})
-	e.works(t, 5*time.Second, host4+":8080")
+	e.works(t, host4+":8080")
 	// A container that lost its interface gets a new one when it restarts.
 	e.must(t, "restart", "before")
 	e.sees(t, e.lan.client, "198.51.100.190:80", "before")
@@ -276,7 +277,7 @@ func probeLAN(t *testing.T, e *engine, taken, next, link string, args []string) 
 	t.Helper()
 	e.oursNetwork(t, "lan", args...)
 	e.run(t, "alpha", "--network", "lan", "--ip6", "2001:db8:1::a05")
-	if got := e.must(t, "inspect", "-f", "{{.NetworkSettings.Networks.lan.IPAddress}}", "alpha"); got != next {
+	if got := e.address(t, "alpha", "lan"); got != next {
 		t.Errorf("%s is a station's: the container was given %s, want %s", taken, got, next)
 	}
 	for flag, addr := range map[string]string{
@@ -290,7 +291,7 @@ func probeLAN(t *testing.T, e *engine, taken, next, link string, args []string) 
 	e.removeAll(t)
 	e.oursNetwork(t, "lan", append(slices.Clone(args), "-o", "probe=false")...)
 	e.run(t, "alpha", "--network", "lan")
-	if got := e.must(t, "inspect", "-f", "{{.NetworkSettings.Networks.lan.IPAddress}}", "alpha"); got != taken {
+	if got := e.address(t, "alpha", "lan"); got != taken {
 		t.Errorf("probe=false: the container was given %s, want %s", got, taken)
 	}
 	e.removeAll(t)

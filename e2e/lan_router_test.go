@@ -6,10 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // The LAN's router, which is the client, advertises a prefix that no network has and an MTU below the card's.
@@ -24,7 +25,7 @@ func (w *world) advertise(prefix string) {
 	w.Helper()
 	c := w.e.lan.client
 	// The probe cannot bind to the link-local address until duplicate address detection has ended.
-	eventually(w, 30*time.Second, "the router's link-local address", func() error {
+	waittest.For(w, "the router's link-local address", func() error {
 		out, err := output(c.inNet("ip", "-6", "-o", "addr", "show", "dev", "lan0", "scope", "link", "-tentative"))
 		if err == nil && !strings.Contains(out, "fe80::") {
 			err = errors.New("it is missing or tentative")
@@ -53,38 +54,28 @@ func linkLocal(tb testing.TB, m *machine, link string) string {
 // receives it.
 func advertised(who, prefix string) func(*world) string {
 	return func(w *world) string {
-		var before, now [2]int
-		count := func(n *[2]int) (err error) {
-			for i, x := range []string{"host", who} {
-				if n[i], err = w.advertisements(x); err != nil {
-					return err
-				}
-			}
-			return nil
-		}
-		if err := count(&before); err != nil {
-			return err.Error()
-		}
+		before := map[string]int{"host": w.advertisements("host"), who: w.advertisements(who)}
 		w.advertise(prefix)
-		for stop := time.Now().Add(time.Second * suite.slow); time.Now().Before(stop); time.Sleep(20 * time.Millisecond) {
-			if err := count(&now); err != nil {
-				return err.Error()
-			}
-			if now[1] > before[1] {
-				// The kernel counts an advertisement before it processes it.
-				time.Sleep(200 * time.Millisecond * suite.slow)
-				return "arrives"
-			}
+		waittest.Until(w, "the advertisement is received", func() bool {
+			return w.advertisements("host") > before["host"] || w.advertisements(who) > before[who]
+		})
+		if w.advertisements(who) == before[who] {
+			time.Sleep(time.Second * suite.slow) // the window in which it must not arrive
 		}
-		if now[0] == before[0] {
-			return "reaches nobody"
+		if w.advertisements(who) == before[who] {
+			return "timeout"
 		}
-		return "timeout"
+		// The kernel counts an advertisement before it processes it, and counts the next one after that.
+		counted := w.advertisements(who)
+		w.advertise(prefix)
+		waittest.Until(w, who+" receives a second advertisement", func() bool { return w.advertisements(who) > counted })
+		return "arrives"
 	}
 }
 
 // advertisements returns how many router advertisements the kernel received for who.
-func (w *world) advertisements(who string) (int, error) {
+func (w *world) advertisements(who string) int {
+	w.Helper()
 	read := []string{"cat", "/proc/net/snmp6"}
 	if who != "host" {
 		// With the container's files, /proc shows only the container's processes.
@@ -92,14 +83,14 @@ func (w *world) advertisements(who string) (int, error) {
 	}
 	out, err := output(w.e.inside(read...))
 	if err != nil {
-		return 0, err
+		w.Fatal(err)
 	}
-	for l := range strings.Lines(out) {
-		if f := strings.Fields(l); f[0] == "Icmp6InRouterAdvertisements" {
-			return strconv.Atoi(f[1])
-		}
+	var n int
+	_, count, _ := strings.Cut(out, "Icmp6InRouterAdvertisements")
+	if _, err := fmt.Sscan(count, &n); err != nil {
+		w.Fatalf("%s does not count advertisements: %v", who, err)
 	}
-	return 0, fmt.Errorf("%s does not count advertisements", who)
+	return n
 }
 
 // setting6 returns an IPv6 setting of who's interface.

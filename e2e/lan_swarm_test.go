@@ -3,13 +3,11 @@
 package e2e
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 // lanRanges are the parts of the LAN from which the hosts of TestLANSwarm choose addresses.
@@ -23,7 +21,7 @@ func TestLANSwarm(t *testing.T) {
 	everydayOn(t, 20)
 	manager := newEngine(t, nil)
 	worker := manager.lan.host(t, "other", []string{"198.51.100.3/24", "2001:db8:1::3/64"}, nil, func(*engine) {})
-	hosts := []*engine{manager, worker}
+	hosts := members{manager, worker}
 	etcdOn(t, manager.lan.client)
 	for _, e := range hosts {
 		e.installPlugin(t, "STORE=etcd://"+client4+":2379", "UNDERLAY=lan0")
@@ -46,31 +44,23 @@ func TestLANSwarm(t *testing.T) {
 		// A replicated service could keep both tasks on one host if the other host came back late.
 		"--mode", "global", "--hostname", "{{.Node.Hostname}}", "--stop-signal", "KILL", image)
 
-	tasks := waitTasks(t, hosts)
+	tasks := hosts.tasks(t, "web", "lan")
 	checkTasks(t, hosts, tasks)
 	manager.run(t, "attached", "--network", "lan")
 	checkTask(t, manager, "attached", tasks[1].addr, "other")
 
 	worker.kill(t)
-	time.Sleep(time.Second)
 	worker.start(t)
 	worker.waitPlugin(t)
-	tasks = waitTasks(t, hosts)
+	tasks = hosts.tasks(t, "web", "lan")
 	checkTasks(t, hosts, tasks)
 
 	manager.must(t, "rm", "-f", "attached")
 	manager.must(t, "service", "rm", "web")
-	eventually(t, 20*time.Second, "tasks end", func() error {
-		for _, e := range hosts {
-			if out := e.must(t, "ps", "-q"); out != "" {
-				return fmt.Errorf("%s still runs %s", e.name, out)
-			}
-		}
-		return nil
-	})
+	hosts.empty(t)
 	manager.must(t, "network", "rm", "lan", "shared")
 	for _, e := range slices.Backward(hosts) {
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 	etcdEmpty(t, manager.lan.client)
 	worker.must(t, "swarm", "leave")
@@ -79,29 +69,6 @@ func TestLANSwarm(t *testing.T) {
 
 // task is one task of the service.
 type task struct{ container, addr string }
-
-// waitTasks waits until each host runs one task of the service, and returns the tasks.
-func waitTasks(t *testing.T, hosts []*engine) []task {
-	t.Helper()
-	tasks := make([]task, len(hosts))
-	eventually(t, 60*time.Second, "one task on each host", func() error {
-		for i, e := range hosts {
-			ids := strings.Fields(e.must(t, "ps", "-q", "--filter", "label=com.docker.swarm.service.name=web"))
-			if len(ids) != 1 {
-				out, err := hosts[0].docker("service", "ps", "--no-trunc", "--format", "{{.Node}} {{.CurrentState}} {{.Error}}", "web")
-				nodes, nerr := hosts[0].docker("node", "ls")
-				return errors.Join(fmt.Errorf("%s runs %d tasks: %s\n%s", e.name, len(ids), out, nodes), err, nerr)
-			}
-			addr, err := e.docker("inspect", "-f", "{{.NetworkSettings.Networks.lan.IPAddress}}", ids[0])
-			if err != nil || addr == "" {
-				return fmt.Errorf("task on %s has address %q: %w", e.name, addr, err)
-			}
-			tasks[i] = task{ids[0], addr}
-		}
-		return nil
-	})
-	return tasks
-}
 
 // checkTasks fails unless each task has a unique address in its host's range, reaches the other task and the LAN, and
 // is reachable from the LAN.
@@ -126,7 +93,7 @@ func checkTasks(t *testing.T, hosts []*engine, tasks []task) {
 // checkTask dials from a container to an address, at which name must answer.
 func checkTask(t *testing.T, e *engine, container, addr, name string) {
 	t.Helper()
-	c, err := e.in(container, "/probe", "dial", "-timeout", "1500ms", "-wait", "5s", "tcp", addr+":80")
+	c, err := e.in(container, "/probe", "dial", "-timeout", "1500ms", "-wait", patience(), "tcp", addr+":80")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -130,13 +130,14 @@ func lanReachTable() []group {
 			),
 			steps: []probe{
 				{name: "restart: started again", ask: restart("beta"), want: "ok"},
-				{name: "restart: reached by name", ask: dial("alpha", "tcp", "name/beta:80", "-wait", "5s"), want: "beta sees alpha"},
-				{name: "restart: from the LAN", ask: dial("client", "tcp", "beta:80", "-wait", "5s"), want: "beta sees client"},
+				{name: "restart: reached by name", ask: dial("alpha", "tcp", "name/beta:80", "-wait", patience()), want: "beta sees alpha"},
+				{name: "restart: from the LAN", ask: dial("client", "tcp", "beta:80", "-wait", patience()), want: "beta sees client"},
 			},
 		},
 		{
 			name: "macvlan, same MAC after a restart", twin: "macvlan", builtinSince: never,
 			setup: func(w *world) {
+				w.e.lan.client.keepNeighbors(w)
 				w.onLAN("lan", "macvlan", lan4Args()...)
 				w.run("alpha", "--network", "lan", "--ip", "198.51.100.180")
 			},
@@ -145,7 +146,7 @@ func lanReachTable() []group {
 				{name: "known to the client", ask: dial("client", "tcp", "alpha:80"), want: "alpha sees client"},
 				{name: "started again", ask: restart("alpha"), want: "ok"},
 				{name: "after", ask: fact("alpha", mac), want: "02:42:c6:33:64:b4"},
-				{name: "reached at once", ask: dial("client", "tcp", "alpha:80", "-wait", "1s"), want: "alpha sees client"},
+				{name: "reached at once", ask: dial("client", "tcp", "alpha:80", "-wait", patience()), want: "alpha sees client"},
 			},
 		},
 		{
@@ -172,6 +173,7 @@ func lanReachTable() []group {
 		{
 			name: "macvlan, address that another station had", twin: "macvlan",
 			setup: func(w *world) {
+				w.e.lan.client.keepNeighbors(w)
 				w.onLAN("lan", "macvlan", lan6Args()...)
 				for _, a := range []string{"198.51.100.181", "2001:db8:1::a81"} {
 					w.e.lan.client.net(w, "ip", "neigh", "replace", a, "lladdr", "02:00:00:00:00:99", "dev", "lan0", "nud", "stale")

@@ -237,6 +237,9 @@ func arping(from, addr string) func(*world) string {
 				all = append(all, strings.ToLower(m))
 			}
 		}
+		if len(all) == 0 {
+			return "no answer"
+		}
 		slices.Sort(all)
 		return strings.Join(slices.Compact(all), ", ")
 	}
@@ -298,7 +301,7 @@ func publishOnMacvlan(w *world) {
 	w.e.waitPlugin(w)
 	w.check("plugin killed: ", published...)
 	w.check("", probe{name: "restart: started again", ask: restart("alpha"), want: "ok"})
-	w.check("restart: ", probe{name: "from the LAN", ask: dial("client", "tcp", "host:8080", "-wait", "5s"), want: "alpha sees hop"})
+	w.check("restart: ", probe{name: "from the LAN", ask: dial("client", "tcp", "host:8080", "-wait", patience()), want: "alpha sees hop"})
 	w.check("", probe{name: "stopped: port free", ask: stopThen("alpha", hostPort("tcp", ":8080")), want: "free"})
 	w.check("stopped: ",
 		probe{name: "udp port free", ask: hostPort("udp", ":8053"), want: "free"},

@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // clients returns the server's leases without their times: MAC address or IAID, address, name, client identifier.
@@ -31,7 +32,7 @@ func (s *dnsmasq) clients(tb testing.TB) (list [][]string) {
 func (s *dnsmasq) names(tb testing.TB, e *engine, container, want string) (identity string) {
 	tb.Helper()
 	addrs := e.addresses(tb, container, "lan")
-	eventually(tb, 30*time.Second, "the server lists "+container+" as "+want, func() error {
+	waittest.For(tb, "the server lists "+container+" as "+want, func() error {
 		var found []string
 		all := s.clients(tb)
 		for _, c := range all {
@@ -59,9 +60,6 @@ func TestLeaseNames(t *testing.T) {
 	e.installPlugin(t, "engine.source="+e.socket())
 	s := e.lan.dhcpHost(t)
 	s.stop()
-	for i := range s.args { // no regular renewal during the test
-		s.args[i] = strings.Replace(s.args[i], ",2m", ",12h", 1)
-	}
 	s.args = append(s.args, "--dhcp-range=2001:db8:1::600,2001:db8:1::6ff,64,12h")
 	s.start(t)
 	e.leaseNetwork(t, "lan", "lan0", append(onMacvlan, "--ipv6", "--subnet", lan6,
@@ -95,7 +93,7 @@ func TestLeaseNames(t *testing.T) {
 	e.run(t, "first", "--network", "lan")
 	identity := s.names(t, e, "first", "first")
 	for container, want := range map[string]int{"shy": 2, "quiet": 2, "gate": 4, "nas": 4, "my_web": 4} {
-		eventually(t, 10*time.Second, "requests for "+container, func() error {
+		waittest.For(t, "requests for "+container, func() error {
 			if n := requests(container); n != want {
 				return fmt.Errorf("%d, want %d", n, want)
 			}

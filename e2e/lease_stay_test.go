@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestExamplesStay runs the examples in which containers keep their addresses, recreates the containers in every
@@ -60,7 +61,7 @@ func TestExamplesStay(t *testing.T) {
 		}
 		s.has(t, web.IPAddress)
 		for _, m := range []*machine{e.lan.client, e.machine} {
-			if out, err := output(m.inNet(suite.probe, "dial", "-timeout", "1500ms", "-wait", "5s", "tcp", web.IPAddress+":80")); err != nil {
+			if out, err := output(m.inNet(suite.probe, "dial", "-timeout", "1500ms", "-wait", patience(), "tcp", web.IPAddress+":80")); err != nil {
 				t.Errorf("%s: web from %s: %s %v", what, m.name, out, err)
 			}
 		}
@@ -176,7 +177,7 @@ func leaseCutOff(t *testing.T, e *engine, s *dnsmasq) {
 	e.lan.client.net(t, "nft", "add table ip hold; add chain ip hold out { type filter hook output priority 0; }; add rule ip hold out udp sport 67 @th,2000,8 5 drop")
 	failed := make(chan error, 1)
 	go func() { failed <- e.tryRun("alpha", "--network", "lan") }()
-	eventually(t, 8*time.Second, "the server has granted it", func() error {
+	waittest.For(t, "the server has granted it", func() error {
 		if n := len(s.leases(t)); n != 1 {
 			return fmt.Errorf("%d leases", n)
 		}
@@ -254,7 +255,7 @@ func leaseUnderLoad(t *testing.T, e *engine, s *dnsmasq) {
 // leasedAddresses returns the addresses of the plugin's leases.
 func (e *engine) leasedAddresses(tb testing.TB) []string {
 	tb.Helper()
-	s, err := e.status(tb)
+	s, err := e.status()
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -285,5 +284,5 @@ func leaseBridge(t *testing.T, e *engine) {
 // address returns a container's address on a network.
 func (e *engine) address(tb testing.TB, container, network string) string {
 	tb.Helper()
-	return e.must(tb, "inspect", "-f", fmt.Sprintf("{{with index .NetworkSettings.Networks %q}}{{.IPAddress}}{{end}}", network), container)
+	return e.inspect(tb, container).NetworkSettings.Networks[network].IPAddress
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // leaseOnVLANRebooted has two instances on one VLAN, each with a lease there, and cuts the power.
@@ -32,7 +34,7 @@ func leaseOnVLANRebooted(t *testing.T, all members) {
 	e.waitPlugin(t)
 	two.waitPlugin(t)
 	for box, before := range places {
-		eventually(t, 30*time.Second, box+" runs again", func() error {
+		waittest.For(t, box+" runs again", func() error {
 			if out := e.must(t, "inspect", "-f", "{{.State.Running}}", box); out != "true" {
 				return fmt.Errorf("running: %s", out)
 			}
@@ -74,9 +76,7 @@ func killedOnIPvlan(t *testing.T, all members) {
 	second.leaves(t)
 	e.checkAgrees(t)
 	e.removeAll(t)
-	// The engine does not know the interrupted endpoints. The plugin deletes them a minute
-	// later.
-	e.checkCleanIn(t, 100*time.Second)
+	e.checkCleanAfterKill(t)
 }
 
 // killedStarts starts containers and kills the plugin during each start, as soon as the container's
@@ -95,7 +95,7 @@ func (e *engine) killedStarts(t *testing.T, prefix string, args ...string) (name
 		go func() { done <- e.tryRun(name, args...) }()
 		select {
 		case <-made:
-		case <-time.After(20 * time.Second * suite.slow):
+		case <-time.After(waittest.Timeout):
 			t.Fatalf("%s: no link was made", name)
 		}
 		kill()

@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestLeast has a minimal case for each kind of network, for kernels on which no other test runs,
@@ -65,7 +66,7 @@ func leastBridge(t *testing.T, all members) {
 	e.run(t, "near", "--network", "net1")
 	e.dials(t, "near", e.address(t, "web", "net1"), "web")
 	e.lan.client.serve(t, "tcp:7000")
-	c, err := e.in("near", "/probe", "dial", "-timeout", "3s", "tcp", client4+":7000")
+	c, err := e.in("near", "/probe", "dial", "-wait", patience(), "tcp", client4+":7000")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +99,7 @@ func leastOverlay(t *testing.T, all members) {
 		e.must(t, "network", "rm", "blue")
 	}
 	for _, e := range all {
-		e.checkCleanIn(t, 40*time.Second) // each waits for the other's withdrawal
+		e.checkClean(t) // each waits for the other's withdrawal
 	}
 }
 
@@ -147,7 +148,7 @@ func (all members) encrypted(t *testing.T, how, sealed, key string) {
 		e.must(t, "network", "rm", "blue")
 	}
 	for _, e := range all {
-		e.checkCleanIn(t, 40*time.Second) // each waits for the other's withdrawal
+		e.checkClean(t) // each waits for the other's withdrawal
 	}
 }
 
@@ -212,7 +213,7 @@ func hostVLAN(t *testing.T, all members) {
 	e.net(t, "ip", "link", "add", "link", "lan0", "name", "lan0.30", "type", "vlan", "id", "30")
 	e.net(t, "ip", "link", "set", "lan0.30", "addrgenmode", "none", "up")
 	// The kernel reports the state with a short delay.
-	eventually(t, 5*time.Second, "lan0.30 up", func() error {
+	waittest.For(t, "lan0.30 up", func() error {
 		if s := e.snapshot(t, "lan0.30"); !strings.Contains(s, `"operstate":"UP"`) || strings.Contains(s, "tentative") {
 			return fmt.Errorf("%s", s)
 		}

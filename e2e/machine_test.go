@@ -18,7 +18,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // machine is a process with its own namespaces. Everything started in it dies with that process,
@@ -91,7 +92,13 @@ func (m *machine) off() error {
 	_ = m.init.Process.Kill()
 	_ = m.init.Wait() // it was killed
 	m.init = nil
-	return removeCgroups(m.cgroup())
+	// An engine creates the groups of its plugins outside --cgroup-parent.
+	plugins, err := filepath.Glob(filepath.Join(m.dir, "data/plugins/*/config.json"))
+	for _, config := range plugins {
+		id := filepath.Base(filepath.Dir(config))
+		err = errors.Join(err, removeCgroups("/"+id), removeCgroups("/plugins.moby/"+id))
+	}
+	return errors.Join(err, removeCgroups(m.cgroup()))
 }
 
 // cgroup is the parent of the machine's containers' control groups.
@@ -121,17 +128,15 @@ func removeCgroups(name string) error {
 	return nil
 }
 
-// rmdirSoon retries for a second: a killed process leaves its group only when the kernel has
+// rmdirSoon waits until a control group can be removed: a killed process leaves its group only when the kernel has
 // finished with it.
 func rmdirSoon(dir string) error {
-	var err error
-	for range 50 {
-		if err = os.Remove(dir); err == nil || os.IsNotExist(err) {
-			return nil
+	return waittest.Poll(func() error {
+		if err := os.Remove(dir); !os.IsNotExist(err) {
+			return err
 		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	return err
+		return nil
+	})
 }
 
 func (m *machine) pid() string { return strconv.Itoa(m.init.Process.Pid) }
@@ -192,7 +197,7 @@ func output(c *exec.Cmd) (string, error) {
 func (m *machine) serve(tb testing.TB, specs ...string) *exec.Cmd {
 	tb.Helper()
 	c := m.inNet(append([]string{suite.probe, "serve"}, specs...)...)
-	var stderr bytes.Buffer
+	var stderr transcript
 	c.Stderr = &stderr
 	if err := c.Start(); err != nil {
 		tb.Fatal(err)
@@ -204,7 +209,7 @@ func (m *machine) serve(tb testing.TB, specs ...string) *exec.Cmd {
 		if !strings.Contains(addr, ":") {
 			addr = ":" + addr
 		}
-		eventually(tb, 3*time.Second, "server on "+s, func() error {
+		waittest.For(tb, "server on "+s, func() error {
 			out, err := output(m.inNet(suite.probe, "free", proto, addr))
 			if err != nil {
 				return err
@@ -225,19 +230,6 @@ func end(c *exec.Cmd) {
 		_ = c.Process.Kill()
 		_ = c.Wait() // it was killed
 	}
-}
-
-// eventually calls f until it succeeds.
-func eventually(tb testing.TB, limit time.Duration, what string, f func() error) {
-	tb.Helper()
-	var err error
-	limit *= suite.slow
-	for stop := time.Now().Add(limit); time.Now().Before(stop); time.Sleep(50 * time.Millisecond) {
-		if err = f(); err == nil {
-			return
-		}
-	}
-	tb.Fatalf("%s: not within %v: %v", what, limit, err)
 }
 
 // iface is one interface as "probe facts" prints it.
@@ -316,7 +308,7 @@ func (l *lan) plug(tb testing.TB, m *machine, addrs ...string) {
 	m.net(tb, "sysctl", "-qw", "net.ipv4.neigh."+l.card+".mcast_solicit=20")
 	m.net(tb, "ip", "link", "set", l.card, "up")
 	// A work queue of the kernel tells the switch of the carrier. Until then, the port drops all frames.
-	eventually(tb, 30*time.Second, "the switch forwards to "+m.name, func() error {
+	waittest.For(tb, "the switch forwards to "+m.name, func() error {
 		out, err := output(l.wire.inNet("ip", "-d", "link", "show", "dev", port))
 		if err == nil && !strings.Contains(out, "state forwarding") {
 			err = errors.New(out)
@@ -324,6 +316,17 @@ func (l *lan) plug(tb testing.TB, m *machine, addrs ...string) {
 		return err
 	})
 }
+
+// keepNeighbors keeps the machine's kernel from asking again for a neighbor whose MAC address it knows, until the test
+// ends. Otherwise it would correct an old entry after some seconds, also without an announcement.
+func (m *machine) keepNeighbors(tb testing.TB) {
+	tb.Helper()
+	m.net(tb, "sh", "-ec", neighborDelay, "3600")
+	tb.Cleanup(func() { m.net(tb, "sh", "-ec", neighborDelay, "5") })
+}
+
+// neighborDelay is a script that sets the seconds for which all interfaces use a stale neighbor entry to $0.
+const neighborDelay = `for f in /proc/sys/net/ipv[46]/neigh/*/delay_first_probe_time; do echo $0 >$f; done`
 
 // station creates a machine with one address and no engine.
 func (l *lan) station(tb testing.TB, name string, addrs ...string) *machine {

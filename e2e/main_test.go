@@ -16,6 +16,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // suite is shared by all tests of a run. TestMain fills it in.
@@ -74,6 +76,7 @@ func runSuite(m *testing.M) (code int, err error) {
 		}
 		suite.slow = time.Duration(n)
 	}
+	waittest.Timeout *= suite.slow
 	if suite.version, err = chooseVersion(os.Getenv("ENGINE")); err != nil {
 		return 1, err
 	}

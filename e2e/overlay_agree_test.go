@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 )
 
 // tunnelEnd is one host's VXLAN tunnel endpoint on an overlay network.
@@ -39,11 +38,4 @@ func (e *engine) overlay(tb testing.TB, network string) tunnelEnd {
 		tb.Fatalf("%s: %s: %v", e.name, t.device, err)
 	}
 	return t
-}
-
-// agree waits until every host has exactly the entries that lead to the other hosts' running
-// containers.
-func (all members) agree(tb testing.TB, network string) {
-	tb.Helper()
-	all.exact(tb, network, 5*time.Second)
 }

@@ -21,6 +21,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // newOverlays returns two hosts with the built-in overlay, "theirs", and weft's.
@@ -44,7 +46,7 @@ func (all members) dissolve(b *testing.B) {
 	for _, e := range slices.Backward(all) {
 		e.removeAll(b)
 		e.must(b, "swarm", "leave", "--force")
-		e.checkCleanIn(b, 40*time.Second)
+		e.checkClean(b)
 	}
 }
 
@@ -69,7 +71,7 @@ func BenchmarkOverlayThroughput(b *testing.B) {
 		all[1].run(b, "to-"+n, "--network", n)
 		at := all[1].addresses(b, "to-"+n, n)[0]
 		all[0].dials(b, "from-"+n, at, "to-"+n)
-		pid := all[0].must(b, "inspect", "-f", "{{.State.Pid}}", "from-"+n)
+		pid := all[0].containerPID(b, "from-"+n)
 		commands[n] = func() *exec.Cmd { return all[0].enter(pid, "/probe", "send", at+":80", "400ms") }
 	}
 	for b.Loop() {
@@ -115,7 +117,7 @@ func newLonely(b *testing.B, l *lan, n int, settings func(i int) (flags, env []s
 		all[i] = &lonely{m, &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", socket)
 		}}}}
-		eventually(b, 10*time.Second, "weft serve", func() error { return all[i].call("NetworkDriver.EndpointOperInfo", ids("a", "b")) })
+		waittest.For(b, "weft serve", func() error { return all[i].call("NetworkDriver.EndpointOperInfo", ids("a", "b")) })
 	}
 	return all
 }
@@ -202,7 +204,7 @@ func benchPropagation(b *testing.B, by string, all []*lonely) {
 	for _, x := range all[1:] {
 		channels = append(channels, x.news(b))
 	}
-	eventually(b, 10*time.Second, "the hosts know each other", func() error {
+	waittest.For(b, "the hosts know each other", func() error {
 		for _, x := range all {
 			out, err := output(x.inNet("bridge", "fdb", "show"))
 			if n := strings.Count(out, "00:00:00:00:00:00 dev wfx"); err != nil || n != len(all)-1 {
@@ -226,7 +228,7 @@ func benchPropagation(b *testing.B, by string, all []*lonely) {
 			}
 			start := time.Now()
 			for j, ch := range channels {
-				limit := time.After(10 * time.Second)
+				limit := time.After(waittest.Timeout)
 				for found := false; !found; {
 					select {
 					case u := <-ch:

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // box is a container on one of the hosts.
@@ -54,7 +56,7 @@ func reachAll(tb testing.TB, list []box) {
 			}
 			for _, a := range to.addrs {
 				from.e.dials(tb, from.name, a, to.name)
-				if out, err := from.probe("ping", a); err != nil || strings.Contains(out, `"err"`) {
+				if out, err := from.probe("ping", "-wait", patience(), a); err != nil || strings.Contains(out, `"err"`) {
 					tb.Errorf("%s pings %s at %s: %s %v", from.name, to.name, a, out, err)
 				}
 			}
@@ -96,7 +98,7 @@ func (b box) start(tb testing.TB, args ...string) *talker {
 		tb.Fatal(err)
 	}
 	t := &talker{cmd: c}
-	c.Stdout, c.Stderr, c.WaitDelay = &t.out, &t.err, 5*time.Second
+	c.Stdout, c.Stderr, c.WaitDelay = &t.out, &t.err, waittest.Timeout
 	if t.in, err = c.StdinPipe(); err != nil {
 		tb.Fatal(err)
 	}
@@ -136,7 +138,7 @@ func manyOnce(t *testing.T, list []box) {
 		ears[i] = b.start(t, "hear", b.addrs[0], shoutPort, group4, group6)
 	}
 	for i, b := range list {
-		eventually(t, 5*time.Second, b.name+" listens", func() error {
+		waittest.For(t, b.name+" listens", func() error {
 			if !strings.HasPrefix(ears[i].out.String(), "ready\n") {
 				return fmt.Errorf("said %q %q", ears[i].out.String(), ears[i].err.String())
 			}
@@ -151,18 +153,16 @@ func manyOnce(t *testing.T, list []box) {
 			}
 		}
 	}
-	const last = " to 255.255.255.255"
 	for i, b := range list {
-		eventually(t, 5*time.Second, b.name+" hears the last", func() error {
-			want := list[len(list)-1].name + last
-			if i == len(list)-1 {
-				want = list[i-1].name + last
+		var want []string
+		for _, from := range list {
+			for _, addr := range to {
+				if from.name != b.name {
+					want = append(want, from.name+" to "+addr)
+				}
 			}
-			if !strings.Contains(ears[i].out.String(), want) {
-				return fmt.Errorf("heard %q, not %q", ears[i].out.String(), want)
-			}
-			return nil
-		})
+		}
+		await(t, ears[i].out.String, want...)
 	}
 	time.Sleep(300 * time.Millisecond) // for frames that must not arrive
 	for i, b := range list {
@@ -215,7 +215,7 @@ func TestOverlayData(t *testing.T) {
 	list := all.boxes(t, "blue")
 	t.Run("reach", func(t *testing.T) {
 		reachAll(t, list)
-		all.agree(t, "blue")
+		all.exact(t, "blue")
 	})
 	t.Run("many", func(t *testing.T) { manyOnce(t, list) })
 	t.Run("elsewhere", func(t *testing.T) { all.elsewhere(t) })
@@ -225,7 +225,7 @@ func TestOverlayData(t *testing.T) {
 	t.Run("moves", func(t *testing.T) { all.moves(t) })
 	t.Run("mtu", func(t *testing.T) { all[:2].mtus(t) })
 	t.Run("repair", func(t *testing.T) { all.repair(t, list) })
-	all.agree(t, "blue")
+	all.exact(t, "blue")
 	all.answered(t)
 	all.end(t)
 }
@@ -234,7 +234,7 @@ func TestOverlayData(t *testing.T) {
 func (all members) answered(t *testing.T) {
 	t.Helper()
 	for _, e := range all {
-		eventually(t, 30*time.Second, "all answer "+e.name+" through the tunnels", func() error {
+		waittest.For(t, "all answer "+e.name+" through the tunnels", func() error {
 			out, err := e.peers(t)
 			if err != nil {
 				return err
@@ -257,7 +257,7 @@ func (all members) end(t *testing.T) {
 		e.removeAll(t)
 	}
 	for _, e := range all {
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 }
 
@@ -281,7 +281,7 @@ func (all members) elsewhere(t *testing.T) {
 		}
 	}
 	reachAll(t, list)
-	two.agree(t, "red")
+	two.exact(t, "red")
 	for i, e := range all {
 		if got, want := e.counted(t), i < 2; got != want {
 			t.Errorf("%s got packets of a network of host1 and host2: %v, want %v", e.name, got, want)

@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// asks dials and returns the answer, or the reason why none came.
+// asks dials and returns the answer, or the error. It is not for traffic that is dropped.
 func (b box) asks(to string) string {
-	out, err := b.probe("dial", "-timeout", "1500ms", "tcp", to)
+	out, err := b.probe("dial", "-timeout", patience(), "tcp", to)
 	if err != nil {
 		return err.Error()
 	}
@@ -85,14 +85,14 @@ func (all members) egress(t *testing.T) {
 		e.sees(t, client, "["+v6+"]:8081", b.name)
 	}
 	reachAll(t, list)
-	all.agree(t, "out")
+	all.exact(t, "out")
 	for i, e := range all {
 		// All hosts have the gateway's address, so duplicate address detection must be off.
 		if out := e.net(t, "ip", "-6", "addr", "show", "dadfailed"); out != "" {
 			t.Errorf("%s: addresses taken for duplicates:\n%s", e.name, out)
 		}
 		for _, gw := range []string{"10.46.0.1", "fd46::1"} {
-			if out, err := list[i].probe("ping", gw); err != nil || strings.Contains(out, `"err"`) {
+			if out, err := list[i].probe("ping", "-wait", patience(), gw); err != nil || strings.Contains(out, `"err"`) {
 				t.Errorf("%s pings the gateway %s: %s %v", list[i].name, gw, out, err)
 			}
 		}
@@ -136,7 +136,7 @@ func (all members) egress(t *testing.T) {
 			}
 		}
 		reachAll(t, list)
-		all[:2].agree(t, name)
+		all[:2].exact(t, name)
 		all[:2].drop(t, name, list)
 	}
 }

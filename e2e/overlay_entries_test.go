@@ -12,14 +12,16 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // exact waits until each host has exactly the entries that lead to the running containers of the
 // other engines, and returns how long that took.
-func (all members) exact(tb testing.TB, network string, limit time.Duration) time.Duration {
+func (all members) exact(tb testing.TB, network string) time.Duration {
 	tb.Helper()
 	start := time.Now()
-	eventually(tb, limit, "entries of network "+network, func() error { return all.inexact(tb, network) })
+	waittest.For(tb, "entries of network "+network, func() error { return all.inexact(tb, network) })
 	return time.Since(start).Round(100 * time.Millisecond)
 }
 
@@ -116,27 +118,20 @@ func (e *engine) vtep() string {
 // attachedTo returns the containers that run on a network here, according to the engine. A swarm
 // node has a network only while it runs a task on it.
 func (e *engine) attachedTo(network string) (list []attached, has bool, err error) {
-	out, err := e.docker("ps", "-q", "--no-trunc", "--filter", "network="+network)
+	ids, err := e.running("network", network)
 	if err != nil {
 		return nil, false, err
 	}
-	ids := strings.Fields(out)
-	if len(ids) > 0 {
-		format := fmt.Sprintf("{{.State.StartedAt}} {{with index .NetworkSettings.Networks %q}}{{.MacAddress}} {{.IPAddress}} {{.GlobalIPv6Address}}{{end}}", network)
-		if out, err = e.docker(slices.Concat([]string{"inspect", "-f", format}, ids)...); err != nil {
+	for _, id := range ids {
+		c, err := e.tryInspect(id)
+		if err != nil {
 			return nil, false, err
 		}
-		for line := range strings.Lines(out) {
-			f := strings.Fields(line)
-			if len(f) < 3 {
-				return nil, false, fmt.Errorf("container on %s is not all there yet: %s", e.name, line)
-			}
-			started, err := time.Parse(time.RFC3339Nano, f[0])
-			if err != nil {
-				return nil, false, err
-			}
-			list = append(list, attached{started: started, mac: f[1], addrs: f[2:]})
+		a := attached{started: c.State.StartedAt, mac: c.NetworkSettings.Networks[network].MacAddress, addrs: c.addressesOn(network)}
+		if a.mac == "" || len(a.addrs) == 0 {
+			return nil, false, fmt.Errorf("container on %s is not all there yet: %+v", e.name, a)
 		}
+		list = append(list, a)
 	}
 	link, err := e.linkOf(network)
 	if err != nil {
@@ -147,33 +142,24 @@ func (e *engine) attachedTo(network string) (list []attached, has bool, err erro
 
 // linkOf returns the bridge of a network, or "" if the host has none.
 func (e *engine) linkOf(network string) (string, error) {
-	id, err := e.docker("network", "ls", "-q", "--no-trunc", "--filter", "name=^"+network+"$")
-	if err != nil || id == "" {
+	var all []engineNetwork
+	if err := e.get("/networks", &all); err != nil {
 		return "", err
 	}
-	s, err := e.pluginStatus()
+	i := slices.IndexFunc(all, func(n engineNetwork) bool { return n.Name == network })
+	if i < 0 {
+		return "", nil
+	}
+	s, err := e.status()
 	if err != nil {
 		return "", err
 	}
 	for _, n := range s.Networks {
-		if n.ID == id {
+		if n.ID == all[i].ID {
 			return n.Link, nil
 		}
 	}
 	return "", nil
-}
-
-// pluginStatus is status, but returns errors instead of failing a test.
-func (e *engine) pluginStatus() (s status, err error) {
-	id, err := e.docker("plugin", "inspect", "-f", "{{.ID}}", e.plugin)
-	if err != nil {
-		return s, err
-	}
-	out, err := output(e.inside(suite.weft, "status", "--json", "--socket", filepath.Join(e.data(), "plugins", id, "propagated-mount/admin.sock")))
-	if err != nil && out == "" { // the exit code also reports problems
-		return s, err
-	}
-	return s, json.Unmarshal([]byte(out), &s)
 }
 
 // entries returns the host's entries for the network's tunnel and bridge.
@@ -234,10 +220,10 @@ func (e *engine) peers(tb testing.TB) (string, error) {
 }
 
 // hears waits until the host shows a remote host as "reachable" or "unreachable", and returns how long that took.
-func (e *engine) hears(tb testing.TB, name, state string, limit time.Duration) time.Duration {
+func (e *engine) hears(tb testing.TB, name, state string) time.Duration {
 	tb.Helper()
 	start := time.Now()
-	eventually(tb, limit, fmt.Sprintf("%s is %s on %s", name, state, e.name), func() error {
+	waittest.For(tb, fmt.Sprintf("%s is %s on %s", name, state, e.name), func() error {
 		out, err := e.peers(tb)
 		if err != nil {
 			return err

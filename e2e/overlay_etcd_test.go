@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // etcdOn starts etcd on the client of a LAN, at all its addresses. The process ends with the test.
@@ -33,7 +35,7 @@ func etcdOn(tb testing.TB, m *machine) *exec.Cmd {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() { end(c) })
-	eventually(tb, 10*time.Second, "etcd answers", func() error {
+	waittest.For(tb, "etcd answers", func() error {
 		_, err := etcdKeys(m)
 		return err
 	})
@@ -44,7 +46,7 @@ func etcdOn(tb testing.TB, m *machine) *exec.Cmd {
 func etcdKeys(m *machine) ([]string, error) {
 	enc := base64.StdEncoding.EncodeToString
 	ask := fmt.Sprintf(`{"key":%q,"range_end":%q,"keys_only":true}`, enc([]byte("/weft/")), enc([]byte("/weft0")))
-	out, err := output(m.inNet("curl", "-sS", "--max-time", "2", "-d", ask, "http://127.0.0.1:2379/v3/kv/range"))
+	out, err := output(m.inNet("curl", "-sS", "--max-time", fmt.Sprint(waittest.Timeout.Seconds()), "-d", ask, "http://127.0.0.1:2379/v3/kv/range"))
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +64,7 @@ func etcdKeys(m *machine) ([]string, error) {
 // etcdEmpty waits until weft has no keys in etcd, except those of running hosts.
 func etcdEmpty(tb testing.TB, m *machine) {
 	tb.Helper()
-	eventually(tb, 20*time.Second, "nothing is left in etcd", func() error {
+	waittest.For(tb, "nothing is left in etcd", func() error {
 		keys, err := etcdKeys(m)
 		left := slices.DeleteFunc(keys, func(k string) bool { return strings.Contains(k, "/overlay/alive/") })
 		if err == nil && len(left) > 0 {
@@ -123,7 +125,7 @@ func TestOverlayEtcd(t *testing.T) {
 	all[2].must(t, "rm", "-f", "late")
 	all[1].must(t, "rm", "-f", "beta") // released once etcd is back
 	etcdOn(t, client)
-	eventually(t, 20*time.Second, "a container after etcd is back", func() error {
+	waittest.For(t, "a container after etcd is back", func() error {
 		out, err := all[1].docker("run", "-d", "--name", "beta", "--hostname", all[1].name, "--network", "blue", image)
 		if err != nil {
 			_, _ = all[1].docker("rm", "-f", "beta")
@@ -137,7 +139,7 @@ func TestOverlayEtcd(t *testing.T) {
 		e.must(t, "network", "rm", "blue")
 	}
 	for _, e := range all {
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 	etcdEmpty(t, client)
 }

@@ -7,7 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // exposed gives the first host an address on the network. The host and the containers of all hosts must reach each
@@ -23,7 +24,7 @@ func (all members) exposed(t *testing.T, list []box) {
 	}
 	both := func(when string) {
 		t.Helper()
-		eventually(t, 10*time.Second, "the host and the containers reach each other "+when, func() error {
+		waittest.For(t, "the host and the containers reach each other "+when, func() error {
 			for _, b := range list {
 				for _, a := range []string{addr, addr6} {
 					out, err := b.probe("ping", a)
@@ -57,5 +58,5 @@ func (all members) exposed(t *testing.T, list []box) {
 	if out, err := list[2].probe("ping", addr); err == nil && !strings.Contains(out, `"err"`) {
 		t.Errorf("the host still answers at %s: %s", addr, out)
 	}
-	all.agree(t, "blue")
+	all.exact(t, "blue")
 }

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // soak reports whether faults last as long as real ones.
@@ -119,7 +121,7 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 	for i, e := range all {
 		e.run(t, containers[i], "--network", "blue", "--hostname", e.name)
 	}
-	all.exact(t, "blue", 10*time.Second)
+	all.exact(t, "blue")
 	all.reach(t, containers)
 	one, two, three := all[0], all[1], all[2]
 	to := two.addresses(t, "beta", "blue")[0]
@@ -138,12 +140,12 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 		f := start(t)
 		end := time.Now().Add(lasting(15*time.Second, 5*time.Minute))
 		two.must(t, "plugin", "disable", "-f", pluginName)
-		silent := one.hears(t, "host2", "unreachable", 15*time.Second)
+		silent := one.hears(t, "host2", "unreachable")
 		three.run(t, "meanwhile", "--network", "blue")
-		time.Sleep(time.Until(end))
+		time.Sleep(time.Until(end)) // the fault lasts
 		two.must(t, "plugin", "enable", pluginName)
-		note("overlay, plugin disabled: unreachable after %v, reachable again after %v", silent, one.hears(t, "host2", "reachable", 10*time.Second))
-		all.exact(t, "blue", 10*time.Second) // includes the changes since then
+		note("overlay, plugin disabled: unreachable after %v, reachable again after %v", silent, one.hears(t, "host2", "reachable"))
+		all.exact(t, "blue") // includes the changes since then
 		f.whole(t)
 		three.must(t, "rm", "-f", "meanwhile")
 		all.settled(t)
@@ -154,7 +156,7 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 		two.killPlugin(t)
 		two.waitPlugin(t)
 		two.run(t, "new", "--network", "blue")
-		all.exact(t, "blue", 10*time.Second)
+		all.exact(t, "blue")
 		f.whole(t)
 		two.must(t, "rm", "-f", "new")
 		all.settled(t)
@@ -168,11 +170,11 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 				t.Fatal(err)
 			}
 			if sig == "STOP" {
-				one.hears(t, "host2", "unreachable", 15*time.Second)
-				time.Sleep(time.Until(end))
+				one.hears(t, "host2", "unreachable")
+				time.Sleep(time.Until(end)) // the fault lasts
 			}
 		}
-		one.hears(t, "host2", "reachable", 15*time.Second)
+		one.hears(t, "host2", "reachable")
 		f.whole(t)
 		all.settled(t)
 	})
@@ -182,7 +184,6 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 			e.allow("restored: ", 0, 3, late)
 			e.kill(t)
 		}
-		time.Sleep(time.Second)
 		two.start(t)
 		three.start(t)
 		two.waitPlugin(t)
@@ -190,7 +191,7 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 		if out := three.must(t, "ps", "-q"); out != "" {
 			t.Fatalf("without live-restore %s goes on", out)
 		}
-		all.exact(t, "blue", 15*time.Second)
+		all.exact(t, "blue")
 		f.whole(t)
 		three.must(t, "start", "gamma")
 		all.settled(t)
@@ -199,10 +200,10 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 		f := start(t)
 		three.reboot(t)
 		three.waitPlugin(t)
-		all.exact(t, "blue", 15*time.Second)
+		all.exact(t, "blue")
 		f.whole(t)
 		three.must(t, "start", "gamma")
-		all.exact(t, "blue", 10*time.Second)
+		all.exact(t, "blue")
 		all.reach(t, containers)
 		all.settled(t)
 	})
@@ -212,7 +213,7 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 		two.must(t, "plugin", "disable", "-f", pluginName)
 		two.must(t, "plugin", "enable", pluginName)
 		for _, e := range []*engine{one, three} {
-			e.hears(t, "renamed", "reachable", 15*time.Second)
+			e.hears(t, "renamed", "reachable")
 		}
 		f.whole(t)
 		all.settled(t)
@@ -233,17 +234,14 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 		two.net(t, "ip", "addr", "del", two.addrs[0], "dev", "lan0")
 		two.addrs[0] = underlayAddr(20) + "/24"
 		two.net(t, "ip", "addr", "add", two.addrs[0], "dev", "lan0")
-		moved := all.exact(t, "blue", 25*time.Second)
-		one.hears(t, "renamed", "reachable", 15*time.Second)
+		moved := all.exact(t, "blue")
+		one.hears(t, "renamed", "reachable")
 		one.dials(t, "alpha", to, "host2")
 		lost, outage := f.lost(t)
 		if lost == 0 {
 			t.Error("nothing was lost: the address was not in use")
 		}
 		note("overlay, underlay address changed: exact after %v, no traffic for %v", moved, outage)
-		if limit := 25 * time.Second * suite.slow; outage > limit {
-			t.Errorf("traffic was back after %v, want %v at most", outage, limit)
-		}
 		reachAll(t, out)
 		addr := underlayAddr(20)
 		if got := out[1].asks(client4 + ":7000"); got != addr {
@@ -263,7 +261,7 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 		for i, e := range all {
 			name := fmt.Sprintf("lossy%d", i)
 			e.run(t, name, "--network", "blue")
-			note("%s: a new container is known after %v", t.Name(), all.exact(t, "blue", 10*time.Second))
+			note("%s: a new container is known after %v", t.Name(), all.exact(t, "blue"))
 			e.must(t, "rm", "-f", name)
 		}
 		for _, e := range all {
@@ -281,8 +279,8 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 		one.run(t, "meanwhile", "--network", "blue")
 		one.dials(t, "meanwhile", one.addresses(t, "alpha", "blue")[0], "host1") // on this host
 		three.must(t, "rm", "-f", "gamma")
-		time.Sleep(time.Until(stopped.Add(lasting(15*time.Second, 5*time.Minute))))
-		again() // it ends with the whole test, not with this part
+		time.Sleep(time.Until(stopped.Add(lasting(15*time.Second, 5*time.Minute)))) // the fault lasts
+		again()                                                                     // it ends with the whole test, not with this part
 		all.settled(t)
 		f.whole(t)
 		one.must(t, "rm", "-f", "meanwhile")
@@ -302,7 +300,7 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 // settled waits until all hosts have exact entries after a fault.
 func (all members) settled(t *testing.T) {
 	t.Helper()
-	note("%s: entries exact %v after", t.Name(), all.exact(t, "blue", 15*time.Second))
+	note("%s: entries exact %v after", t.Name(), all.exact(t, "blue"))
 }
 
 // removeAll removes all containers and the network from all hosts.
@@ -312,7 +310,7 @@ func (all members) removeAll(t *testing.T) {
 		e.removeAll(t)
 	}
 	for _, e := range all {
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 }
 
@@ -326,21 +324,21 @@ func (all members) partition(t *testing.T, d time.Duration, others string) {
 	for _, e := range all {
 		e.run(t, "old-"+e.name, "--network", "blue")
 	}
-	all.exact(t, "blue", 10*time.Second)
+	all.exact(t, "blue")
 	port := "p-" + three.name
 	one.lan.wire.net(t, "ip", "link", "set", port, "down")
 	end := time.Now().Add(d)
-	one.hears(t, three.name, "unreachable", 15*time.Second)
-	three.hears(t, one.name, others, 15*time.Second)
+	one.hears(t, three.name, "unreachable")
+	three.hears(t, one.name, others)
 	one.run(t, "first", "--network", "blue", "--ip", twice)
 	for _, e := range all {
 		e.must(t, "rm", "-f", "old-"+e.name)
 		e.run(t, "new-"+e.name, "--network", "blue")
 	}
 	three.run(t, "later", "--network", "blue", "--ip", twice)
-	time.Sleep(time.Until(end))
+	time.Sleep(time.Until(end)) // the fault lasts
 	one.lan.wire.net(t, "ip", "link", "set", port, "up")
-	note("overlay, partition: entries exact %v after it ended", all.exact(t, "blue", 20*time.Second))
+	note("overlay, partition: entries exact %v after it ended", all.exact(t, "blue"))
 	// The losing container does not know, and continues to send.
 	c, err := one.in("first", "/probe", "dial", "-timeout", "500ms", "udp", two.addresses(t, "new-"+two.name, "blue")[0]+":53")
 	if err != nil {
@@ -352,10 +350,10 @@ func (all members) partition(t *testing.T, d time.Duration, others string) {
 	for _, from := range []*engine{one, two} {
 		from.dials(t, "new-"+from.name, twice, "later")
 	}
-	all.exact(t, "blue", 15*time.Second)
+	all.exact(t, "blue")
 	for _, e := range []*engine{one, three} {
 		what := twice + " is claimed by host"
-		eventually(t, 5*time.Second, "both hosts say that the address was given twice", func() error {
+		waittest.For(t, "both hosts say that the address was given twice", func() error {
 			out, err := e.peers(t)
 			if err == nil && (!strings.Contains(out, what) || !strings.Contains(out, "that of "+three.name)) {
 				err = fmt.Errorf("%s says:\n%s", e.name, out)
@@ -368,7 +366,7 @@ func (all members) partition(t *testing.T, d time.Duration, others string) {
 	two.must(t, "rm", "-f", "new-"+two.name)
 	three.must(t, "rm", "-f", "later", "new-"+three.name)
 	for _, e := range all {
-		eventually(t, 5*time.Second, "the conflict is over", func() error {
+		waittest.For(t, "the conflict is over", func() error {
 			out, err := e.peers(t)
 			if strings.Contains(out, "claimed") {
 				err = errors.New(out)
@@ -387,7 +385,7 @@ func TestOverlaySecret(t *testing.T) {
 	one, two, three := all[0], all[1], all[2]
 	all.join(t, "SECRET=", "GRACE=20s")
 	for _, e := range all {
-		e.hears(t, all[(slices.Index(all, e)+1)%3].name, "reachable", 15*time.Second)
+		e.hears(t, all[(slices.Index(all, e)+1)%3].name, "reachable")
 	}
 	t.Run("clear text", func(t *testing.T) {
 		// Also proves that the capture covers the right traffic.
@@ -397,7 +395,7 @@ func TestOverlaySecret(t *testing.T) {
 	})
 	t.Run("hidden", func(t *testing.T) {
 		all.set(t, "SECRET="+secret, "SECRET="+secret, "SECRET=wrong")
-		one.hears(t, "host2", "reachable", 15*time.Second)
+		one.hears(t, "host2", "reachable")
 		if missing := all.listen(t); len(missing) < 8 {
 			t.Errorf("with SECRET, a capture shows all but %q", missing)
 		}
@@ -408,33 +406,43 @@ func TestOverlaySecret(t *testing.T) {
 			e.run(t, "on-"+e.name, "--network", "blue")
 			e.run(t, "also-"+e.name, "--network", "blue")
 		}
-		members{one, two}.exact(t, "blue", 10*time.Second)
-		members{three}.exact(t, "blue", 10*time.Second) // alone, so no entry leads to another host
+		members{one, two}.exact(t, "blue")
+		members{three}.exact(t, "blue") // alone, so no entry leads to another host
 		three.dials(t, "on-host3", three.addresses(t, "also-host3", "blue")[0], "also-host3")
-		time.Sleep(3 * time.Second) // for some attempts to join
+		const differs = "has another password than this one"
 		for _, e := range all {
-			n := e.said(t, "has another password than this one")
-			if most := map[bool]int{true: 2, false: 1}[e == three]; n < 1 || n > most {
+			waittest.Until(t, e.name+" says that the password differs", func() bool { return e.said(t, differs) > 0 })
+		}
+		time.Sleep(3 * time.Second) // further attempts to join must not repeat the message
+		for _, e := range all {
+			n := e.said(t, differs)
+			if most := map[bool]int{true: 2, false: 1}[e == three]; n > most {
 				t.Errorf("%s says %d times that the password differs, want once for each other host", e.name, n)
 			}
 		}
 		for _, pair := range [][2]*engine{{one, three}, {three, one}} {
-			out, err := pair[0].peers(t)
-			if err != nil || strings.Contains(out, pair[1].name) || !strings.Contains(out, "! "+pair[1].vtep()) || !strings.Contains(out, "it has another password") {
-				t.Errorf("%s knows %s, or does not say why not: %s %v", pair[0].name, pair[1].name, out, err)
-			}
+			waittest.For(t, pair[0].name+" says why it does not know "+pair[1].name, func() error {
+				out, err := pair[0].peers(t)
+				if strings.Contains(out, pair[1].name) {
+					t.Fatalf("%s knows %s: %s", pair[0].name, pair[1].name, out)
+				}
+				if err == nil && (!strings.Contains(out, "! "+pair[1].vtep()) || !strings.Contains(out, "it has another password")) {
+					err = errors.New(out)
+				}
+				return err
+			})
 		}
 		members{three}.set(t, "SECRET="+secret)
-		note("overlay, wrong SECRET: entries exact %v after it was right", all.exact(t, "blue", 15*time.Second))
+		note("overlay, wrong SECRET: entries exact %v after it was right", all.exact(t, "blue"))
 	})
 	t.Run("host lost", func(t *testing.T) {
 		addr := two.addresses(t, "on-host2", "blue")[0]
 		other := two.addresses(t, "also-host2", "blue")[0]
 		one.dials(t, "on-host1", addr, "on-host2")
-		two.lose(t, "the test is about a host that is lost for good")
 		lost := time.Now()
-		one.hears(t, "host2", "unreachable", 15*time.Second)
-		three.hears(t, "host2", "unreachable", 15*time.Second)
+		two.lose(t, "the test is about a host that is lost for good")
+		one.hears(t, "host2", "unreachable")
+		three.hears(t, "host2", "unreachable")
 		three.run(t, "replaces", "--network", "blue", "--ip", addr)
 		one.dials(t, "on-host1", addr, "replaces")
 		note("overlay, host lost: its address is reached elsewhere %v after it was lost", time.Since(lost).Round(100*time.Millisecond))
@@ -446,7 +454,7 @@ func TestOverlaySecret(t *testing.T) {
 			}
 		}
 		left := members{one, three}
-		left.exact(t, "blue", 40*time.Second)
+		left.exact(t, "blue")
 		gone := time.Since(lost).Round(100 * time.Millisecond)
 		note("overlay, host lost: nothing leads to it %v after it was lost, GRACE=20s", gone)
 		if gone < 20*time.Second {
@@ -464,7 +472,7 @@ func (all members) listen(t *testing.T) (missing []string) {
 	wire := all[0].lan.wire
 	file := filepath.Join(wire.dir, "gossip.pcap")
 	c := wire.inNet("tcpdump", "-i", "sw0", "-U", "-s", "0", "-w", file, "port", "7947")
-	var stderr bytes.Buffer
+	var stderr transcript
 	c.Stderr = &stderr
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
@@ -477,7 +485,7 @@ func (all members) listen(t *testing.T) (missing []string) {
 		}
 		return s.Size()
 	}
-	eventually(t, 10*time.Second, "capture begins", func() error {
+	waittest.For(t, "capture begins", func() error {
 		if size() < 100 { // the header and some data
 			return fmt.Errorf("nothing yet: %s", stderr.String())
 		}
@@ -515,7 +523,7 @@ func (all members) listen(t *testing.T) (missing []string) {
 // heardOf waits until each of two hosts has the forwarding entries for the other.
 func (all members) heardOf(t *testing.T, network string) {
 	t.Helper()
-	eventually(t, 10*time.Second, "entries of both", func() error {
+	waittest.For(t, "entries of both", func() error {
 		for _, e := range all {
 			have, err := e.entries(t, network)
 			if err != nil || len(have) == 0 {

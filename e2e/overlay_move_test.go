@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // moves moves a container, with its addresses, from one host to the next, while a peer on the third
@@ -17,16 +19,21 @@ func (all members) moves(t *testing.T) {
 	const a4, a6 = "10.44.9.9", "fd44::9:9"
 	peer := box{e: all[2], name: "peer"}
 	peer.e.run(t, peer.name, "--network", "blue")
+	// Only an announcement can correct the peer's neighbor entries.
+	pid := peer.e.containerPID(t, peer.name)
+	if _, err := output(peer.e.inside("nsenter", "-t", pid, "-n", "sh", "-ec", neighborDelay, "3600")); err != nil {
+		t.Fatal(err)
+	}
 	mover := func(e *engine, args ...string) box {
 		e.run(t, "mover", append([]string{"--network", "blue", "--ip", a4, "--ip6", a6}, args...)...)
 		return box{e: e, name: "mover"}
 	}
 	at := mover(all[0])
-	all.agree(t, "blue")
+	all.exact(t, "blue")
 	for i, args := range [][]string{nil, {"--mac-address", "02:00:00:00:99:01"}, nil} {
 		beats := map[string]*talker{a4: peer.start(t, "beat", a4), a6: peer.start(t, "beat", a6)}
 		for a, b := range beats {
-			eventually(t, 20*time.Second, "answers of "+a, func() error {
+			waittest.For(t, "answers of "+a, func() error {
 				if b.out.String() == "" {
 					return fmt.Errorf("none yet: %s", b.err.String())
 				}
@@ -37,11 +44,8 @@ func (all members) moves(t *testing.T) {
 		at.e.must(t, "rm", "-f", at.name)
 		at = mover(to, args...)
 		started := time.Now()
-		// After an announcement, the peer gets an answer within milliseconds. Without one,
-		// its kernel would send a new request only after five seconds
-		// (delay_first_probe_time).
 		for a, b := range beats {
-			eventually(t, 3*time.Second, fmt.Sprintf("move %d to %s: an answer of %s", i+1, to.name, a), func() error {
+			waittest.For(t, fmt.Sprintf("move %d to %s: an answer of %s", i+1, to.name, a), func() error {
 				if last := b.last(t); last.Before(started) {
 					return fmt.Errorf("the last came %v before", started.Sub(last))
 				}
@@ -62,7 +66,7 @@ func (all members) moves(t *testing.T) {
 				t.Errorf("move %d to %s: the peer does not have %s at %s:\n%s", i+1, to.name, a, mac, neigh)
 			}
 		}
-		all.agree(t, "blue")
+		all.exact(t, "blue")
 	}
 	at.e.must(t, "rm", "-f", at.name)
 	peer.e.must(t, "rm", "-f", peer.name)

@@ -62,7 +62,7 @@ func (all members) carries(t *testing.T, network string, mtu int) {
 			t.Errorf("%s on %s: %+v, want MTU %d", b.name, b.e.name, ifs, mtu)
 		}
 	}
-	all.agree(t, network)
+	all.exact(t, network)
 	for _, e := range all {
 		if got := e.overlay(t, network).mtu; got != mtu {
 			t.Errorf("%s: the tunnel's MTU is %d, want %d", e.name, got, mtu)
@@ -72,7 +72,7 @@ func (all members) carries(t *testing.T, network string, mtu int) {
 	for _, pair := range [][2]box{{list[0], list[2]}, {list[2], list[1]}} { // between the hosts, in both directions
 		for _, a := range pair[1].addrs {
 			for size, want := range map[int]string{mtu: fmt.Sprintf(`{"src":%q}`, a), mtu + 1: `{"err":"too long"}`} {
-				if out, err := pair[0].probe("ping", "-size", fmt.Sprint(size), a); err != nil || out != want {
+				if out, err := pair[0].probe("ping", "-wait", patience(), "-size", fmt.Sprint(size), a); err != nil || out != want {
 					t.Errorf("%s to %s with %d bytes: %s %v, want %s", pair[0].name, a, size, out, err, want)
 				}
 			}

@@ -10,7 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestOverlayNames checks that containers resolve the names of containers on remote hosts, also after a crash of the
@@ -57,7 +58,7 @@ func TestOverlayNames(t *testing.T) {
 	for i, e := range slices.Backward(all) {
 		e.must(t, "rm", "-f", []string{"alpha", "gamma"}[i])
 		e.must(t, "network", "rm", "blue")
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 }
 
@@ -82,7 +83,7 @@ func (e *engine) siteDNS(tb testing.TB, more ...string) string {
 // looksUp waits until a DNS query from the container alpha gets an answer that contains the given text.
 func (e *engine) looksUp(tb testing.TB, question, answer string) {
 	tb.Helper()
-	eventually(tb, 10*time.Second, "alpha looks up "+question, func() error {
+	waittest.For(tb, "alpha looks up "+question, func() error {
 		c, err := e.in("alpha", "busybox", "nslookup", question, "127.0.0.11")
 		if err != nil {
 			return err

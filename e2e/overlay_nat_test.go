@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestOverlayNAT has a host behind a NAT router join a host with a public address, using that host's token.
@@ -35,7 +36,7 @@ func TestOverlayNAT(t *testing.T) {
 	}
 	inside.installPlugin(t, token)
 	for e, want := range map[*engine]string{public: "reachable, behind NAT at " + underlayAddr(9), inside: "reachable from behind NAT at " + underlayAddr(9)} {
-		eventually(t, 15*time.Second, e.name+" says where the other one is", func() error {
+		waittest.For(t, e.name+" says where the other one is", func() error {
 			out, err := e.weft(t, "status", "peers")
 			if err == nil && !strings.Contains(out, want) {
 				err = fmt.Errorf("no %q in\n%s", want, out)
@@ -47,6 +48,6 @@ func TestOverlayNAT(t *testing.T) {
 	inside.refuses(t, []string{"VNI " + blueVNI, "host1", "-o encrypted=true"}, inside.overlayArgs("blue", 44, "-o", "vni="+blueVNI)...)
 	public.must(t, "network", "rm", "blue")
 	for _, e := range []*engine{public, inside} {
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 }

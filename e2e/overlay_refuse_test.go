@@ -71,5 +71,5 @@ func (all members) refusals(t *testing.T, list []box) {
 		}
 	}
 	host1.must(t, "network", "rm", "mine")
-	all.agree(t, "blue")
+	all.exact(t, "blue")
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // repair damages the entries that lead to other hosts on all three hosts, and waits for one period.
@@ -50,9 +52,9 @@ func (all members) repair(t *testing.T, list []box) {
 	e.net(t, "nft", "delete", "table", "netdev", "weft")
 
 	for i, e := range all {
-		eventually(t, repairTime, e.name+": the tunnel is as it was", func() error { return e.tunnelFit(ends[i]) })
+		waittest.For(t, e.name+": the tunnel is as it was", func() error { return e.tunnelFit(ends[i]) })
 	}
-	all.agree(t, "blue")
+	all.exact(t, "blue")
 	note("overlay: damage on three hosts mended after %v", time.Since(damaged).Round(time.Second))
 	reachAll(t, list)
 	for i, words := range [][]string{

@@ -10,13 +10,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // vni returns the VNI that the swarm's leader chose for a network.
 func (e *engine) vni(tb testing.TB, network string) string {
 	tb.Helper()
 	var vni string
-	eventually(tb, 15*time.Second, "network "+network+" has a VNI", func() error {
+	waittest.For(tb, "network "+network+" has a VNI", func() error {
 		out, err := e.docker("network", "inspect", "-f", "{{.Options.vni}}", network)
 		if err == nil && (out == "" || strings.Contains(out, "no value")) {
 			err = errors.New("it has none")
@@ -31,7 +33,7 @@ func (e *engine) vni(tb testing.TB, network string) string {
 func (all members) leader(tb testing.TB, ask *engine, not string) *engine {
 	tb.Helper()
 	var leader *engine
-	eventually(tb, 60*time.Second, "the swarm has a leader", func() error {
+	waittest.For(tb, "the swarm has a leader", func() error {
 		out, err := ask.docker("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}")
 		if err != nil {
 			return err
@@ -66,7 +68,7 @@ func (all members) makeLeader(tb testing.TB, e *engine) {
 // returns, and rejects the removal until then. Any other error fails the test.
 func (e *engine) removeSoon(tb testing.TB, network string) {
 	tb.Helper()
-	eventually(tb, 20*time.Second, "remove network "+network, func() error {
+	waittest.For(tb, "remove network "+network, func() error {
 		_, err := e.docker("network", "rm", network)
 		if err != nil && !strings.Contains(err.Error(), " is in use by task ") && !strings.Contains(err.Error(), "has active endpoints") {
 			tb.Fatalf("remove network %s: %v", network, err)
@@ -102,12 +104,12 @@ func TestOverlaySwarmLeader(t *testing.T) {
 		all.talk(t, tasks)
 		all[2].finds(t, tasks[2].container, "on-"+name)
 		all[2].finds(t, tasks[2].container, "tasks.on-"+name)
-		all.exact(t, name, 15*time.Second)
+		all.exact(t, name)
 	}
 
 	// The command has ended by then, so the error appears only in the leader's log.
 	first.must(t, "network", "create", "-d", ours, "-o", "mode=macvlan", "-o", "parent=lan0", "refused")
-	eventually(t, 10*time.Second, "mode macvlan is refused", func() error {
+	waittest.For(t, "mode macvlan is refused", func() error {
 		b, err := os.ReadFile(first.log())
 		if err == nil && !strings.Contains(string(b), "only mode overlay spans a swarm; create it on each node with --config-only") {
 			err = errors.New("the leader's log does not say what to do instead")
@@ -123,7 +125,7 @@ func TestOverlaySwarmLeader(t *testing.T) {
 	with := append(slices.Clone(all), late)
 	tasks := with.tasks(t, "on-green", "green")
 	with.talk(t, tasks)
-	with.exact(t, "green", 15*time.Second)
+	with.exact(t, "green")
 
 	first.kill(t)
 	rest := slices.DeleteFunc(slices.Clone(with), func(e *engine) bool { return e == first })
@@ -154,7 +156,7 @@ func TestOverlaySwarmLeader(t *testing.T) {
 		tasks := with.tasks(t, "on-"+name, name)
 		with.talk(t, tasks)
 		first.finds(t, tasks[slices.Index(with, first)].container, "tasks.on-"+name)
-		note("swarm, leader killed and back: entries of %s exact after %v", name, with.exact(t, name, 30*time.Second))
+		note("swarm, leader killed and back: entries of %s exact after %v", name, with.exact(t, name))
 	}
 	if now := first.vni(t, "green"); now != green {
 		t.Errorf("network green has VNI %s on the old leader, had %s", now, green)
@@ -166,11 +168,11 @@ func TestOverlaySwarmLeader(t *testing.T) {
 	with.empty(t)
 	next.must(t, "network", "rm", "green", "lime", "olive")
 	for _, e := range rest {
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 	// The swarm releases an allocation through the current leader. The leader that allocated it
 	// is not told, and its IPAM keeps the pool.
-	eventually(t, 40*time.Second, "the old leader is clean", func() error {
+	waittest.For(t, "the old leader is clean", func() error {
 		left := slices.DeleteFunc(first.remains(t), func(l string) bool {
 			return strings.HasPrefix(l, "pool weft-global,")
 		})
@@ -198,7 +200,7 @@ func TestOverlaySwarmLeader(t *testing.T) {
 		first.must(t, "rm", "-f", x.name+"1")
 		late.must(t, "rm", "-f", x.name+"2")
 		first.removeSoon(t, x.name)
-		first.checkCleanIn(t, 40*time.Second)
+		first.checkClean(t)
 	}
 	for _, e := range slices.Backward(with) {
 		e.must(t, "swarm", "leave", "--force")
@@ -273,7 +275,7 @@ func TestOverlaySwarmVersions(t *testing.T) {
 	var at []string
 	for i := 1; i <= 4; i++ {
 		a := fmt.Sprintf("10.45.9.%d", i)
-		eventually(t, 10*time.Second, a+" leads to a task", func() error {
+		waittest.For(t, a+" leads to a task", func() error {
 			name, err := manager.answers(tasks[0].container, a)
 			if err == nil {
 				at = append(at, name)
@@ -284,7 +286,7 @@ func TestOverlaySwarmVersions(t *testing.T) {
 	if slices.Sort(at); !slices.Equal(at, []string{"host1", "host2", "host3", "host4"}) {
 		t.Errorf("the tasks' own addresses lead to %s", at)
 	}
-	all.exact(t, "green", 15*time.Second)
+	all.exact(t, "green")
 	all[3].must(t, "rm", "-f", "attached")
 	manager.must(t, "service", "rm", "web", "fixed")
 	all.disband(t)

@@ -10,7 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // The subnets of overlay networks.
@@ -60,8 +61,7 @@ func (all members) network(tb testing.TB, name string, options ...string) {
 // addresses returns a container's addresses on a network.
 func (e *engine) addresses(tb testing.TB, container, network string) []string {
 	tb.Helper()
-	format := fmt.Sprintf("{{with index .NetworkSettings.Networks %q}}{{.IPAddress}} {{.GlobalIPv6Address}}{{end}}", network)
-	return strings.Fields(e.must(tb, "inspect", "-f", format, container))
+	return e.inspect(tb, container).addressesOn(network)
 }
 
 // reach waits until every container in the list reaches every other one on the network blue.
@@ -84,7 +84,7 @@ func (e *engine) dials(tb testing.TB, container, addr, name string) {
 		addr = "[" + addr + "]"
 	}
 	for proto, port := range map[string]string{"tcp": ":80", "udp": ":53"} {
-		eventually(tb, 5*time.Second, fmt.Sprintf("%s on %s reaches %s by %s", container, e.name, addr, proto), func() error {
+		waittest.For(tb, fmt.Sprintf("%s on %s reaches %s by %s", container, e.name, addr, proto), func() error {
 			c, err := e.in(container, "/probe", "dial", "-timeout", "1s", proto, addr+port)
 			if err != nil {
 				return err
@@ -112,7 +112,7 @@ func TestOverlayPeers(t *testing.T) {
 		e.run(t, containers[i], "--network", "blue", "--hostname", e.name)
 	}
 	all.reach(t, containers)
-	all.agree(t, "blue")
+	all.exact(t, "blue")
 	for _, e := range all {
 		e.checkAgrees(t)
 		for l := range strings.Lines(e.net(t, "conntrack", "-L")) {
@@ -130,7 +130,7 @@ func TestOverlayPeers(t *testing.T) {
 	second.untouched(t, underlayAddr(3))
 	second.leaves(t)
 	for _, e := range all {
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 }
 
@@ -157,7 +157,7 @@ func TestOverlaySwarm(t *testing.T) {
 	for i := range all {
 		all[1].dials(t, "attached", tasks[i].addr, all[i].name)
 	}
-	all.agree(t, "green")
+	all.exact(t, "green")
 	for _, name := range []string{"web", "tasks.web", "attached"} {
 		all[2].finds(t, tasks[2].container, name)
 	}
@@ -204,7 +204,7 @@ func (e *engine) spread(tb testing.TB, container, service string) string {
 	tb.Helper()
 	names := map[string]bool{}
 	for range 40 {
-		name, err := e.answers(container, service)
+		name, err := e.answers(container, service, "-timeout", patience())
 		if err != nil {
 			tb.Error(err)
 			break
@@ -215,8 +215,8 @@ func (e *engine) spread(tb testing.TB, container, service string) string {
 }
 
 // answers returns which host's task answers a container at a service's name or address.
-func (e *engine) answers(container, service string) (name string, err error) {
-	c, err := e.in(container, "/probe", "dial", "-timeout", "2s", "tcp", service+":80")
+func (e *engine) answers(container, service string, flags ...string) (name string, err error) {
+	c, err := e.in(container, slices.Concat([]string{"/probe", "dial", "-timeout", "2s"}, flags, []string{"tcp", service + ":80"})...)
 	if err != nil {
 		return "", err
 	}
@@ -244,7 +244,7 @@ func (all members) talk(tb testing.TB, tasks []task) {
 // finds waits until a container reaches another by name.
 func (e *engine) finds(tb testing.TB, container, name string) {
 	tb.Helper()
-	eventually(tb, 10*time.Second, "by the name "+name, func() error {
+	waittest.For(tb, "by the name "+name, func() error {
 		c, err := e.in(container, "/probe", "dial", "-timeout", "2s", "tcp", name+":80")
 		if err != nil {
 			return err
@@ -261,9 +261,9 @@ func (e *engine) finds(tb testing.TB, container, name string) {
 func (all members) empty(tb testing.TB) {
 	tb.Helper()
 	for _, e := range all {
-		eventually(tb, 20*time.Second, "tasks end", func() error {
-			if out := e.must(tb, "ps", "-q"); out != "" {
-				return fmt.Errorf("%s still runs %s", e.name, out)
+		waittest.For(tb, "tasks end", func() error {
+			if ids := e.mustRunning(tb, "status", "running"); len(ids) > 0 {
+				return fmt.Errorf("%s still runs %s", e.name, ids)
 			}
 			return nil
 		})
@@ -277,7 +277,7 @@ func (all members) disband(t *testing.T) {
 	all.empty(t)
 	all[0].must(t, "network", "rm", "green")
 	for _, e := range slices.Backward(all) {
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 		e.must(t, "swarm", "leave", "--force")
 	}
 }
@@ -286,12 +286,11 @@ func (all members) disband(t *testing.T) {
 func (all members) tasks(tb testing.TB, service, network string) []task {
 	tb.Helper()
 	tasks := make([]task, len(all))
-	eventually(tb, 60*time.Second, "one task on each host", func() error {
+	err := waittest.Poll(func() error {
 		for i, e := range all {
-			ids := strings.Fields(e.must(tb, "ps", "-q", "--filter", "label=com.docker.swarm.service.name="+service))
+			ids := e.mustRunning(tb, "label", "com.docker.swarm.service.name="+service)
 			if len(ids) != 1 {
-				out, err := all[0].docker("service", "ps", "--no-trunc", "--format", "{{.Node}} {{.CurrentState}} {{.Error}}", service)
-				return errors.Join(fmt.Errorf("%s runs %d tasks: %s", e.name, len(ids), out), err)
+				return fmt.Errorf("%s runs %d tasks", e.name, len(ids))
 			}
 			addrs := e.addresses(tb, ids[0], network)
 			if len(addrs) == 0 {
@@ -301,5 +300,10 @@ func (all members) tasks(tb testing.TB, service, network string) []task {
 		}
 		return nil
 	})
+	if err != nil {
+		states, statesErr := all[0].docker("service", "ps", "--no-trunc", "--format", "{{.Node}} {{.CurrentState}} {{.Error}}", service)
+		nodes, nodesErr := all[0].docker("node", "ls")
+		tb.Fatalf("one task on each host: %v\n%s\n%s", errors.Join(err, statesErr, nodesErr), states, nodes)
+	}
 	return tasks
 }

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestOverlayIPv6 has three hosts with IPv6 tunnels, on a LAN with both families.
@@ -35,7 +35,7 @@ func TestOverlayIPv6(t *testing.T) {
 	list := all.boxes(t, "blue")
 	reachAll(t, list)
 	manyOnce(t, list)
-	all.agree(t, "blue")
+	all.exact(t, "blue")
 	for _, e := range all {
 		_, own := e.hostAddrs()
 		if got := e.overlay(t, "blue").local.String(); got != own {
@@ -67,7 +67,7 @@ func TestOverlayTinc(t *testing.T) {
 		t.Cleanup(func() { end(c) })
 	}
 	for n, e := range all {
-		eventually(t, 30*time.Second, "the VPN", func() error {
+		waittest.For(t, "the VPN", func() error {
 			_, err := output(e.inNet("busybox", "ping", "-c", "1", "-W", "1", inside[1-n].String()))
 			return err
 		})
@@ -83,7 +83,7 @@ func TestOverlayTinc(t *testing.T) {
 		}
 	}
 	carry()
-	eventually(t, 2*time.Minute, "the status says what the VPN carries", func() error {
+	waitLong(t, "the status says what the VPN carries", func() error {
 		out, err := output(all[0].inside(suite.weft, "status", "peers", "--socket", filepath.Join(all[0].state(t), "admin.sock")))
 		if !strings.Contains(out, ", MTU 14") {
 			return fmt.Errorf("%w in %s", cmp.Or(err, errors.New("no MTU")), out)
@@ -91,8 +91,8 @@ func TestOverlayTinc(t *testing.T) {
 		return nil
 	})
 	carry()
-	eventually(t, 5*time.Minute, "the network follows", func() error {
-		s, err := all[1].status(t)
+	waitLong(t, "the network follows", func() error {
+		s, err := all[1].status()
 		if err == nil && (len(s.Networks) != 1 || s.Networks[0].MTU >= 1450) {
 			err = fmt.Errorf("networks %+v", s.Networks)
 		}
@@ -127,7 +127,7 @@ func TestOverlayBeside(t *testing.T) {
 	check := func() {
 		reachAll(t, foreign)
 		reachAll(t, own)
-		all.agree(t, "ours")
+		all.exact(t, "ours")
 	}
 	check()
 	for _, e := range all {

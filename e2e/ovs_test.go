@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // vswitch is Open vSwitch in the network of a host. dir has its database, sockets and logs.
@@ -103,7 +103,7 @@ func (v *vswitch) manual(tb testing.TB, page, pattern string, oldnew ...string) 
 func (v *vswitch) awaitSocket(tb testing.TB) {
 	tb.Helper()
 	socket := filepath.Join(v.e.state(tb), "ovsdb.sock")
-	eventually(tb, 30*time.Second, "the socket of ovsdb-server", func() error {
+	waittest.For(tb, "the socket of ovsdb-server", func() error {
 		_, err := os.Stat(socket)
 		return err
 	})
@@ -175,7 +175,7 @@ func TestOVS(t *testing.T) {
 	e.checkIdle(t)
 	e.removeAll(t)
 	e.checkClean(t)
-	eventually(t, 10*time.Second, "no port is left", func() error {
+	waittest.For(t, "no port is left", func() error {
 		if left := v.ctl(t, "list-ports", "br0") + v.ctl(t, "list", "qos"); left != "" {
 			return errors.New(left)
 		}

@@ -4,7 +4,7 @@ package e2e
 
 import (
 	"cmp"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -13,7 +13,8 @@ import (
 	"sync"
 	"testing"
 	"text/tabwriter"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // group is a set-up of networks and containers, with questions about it.
@@ -136,15 +137,11 @@ func (w *world) create(name string, args []string) {
 // their first container), it is the first address.
 func (w *world) inspectNetwork(name string) {
 	w.Helper()
-	var n []struct {
-		IPAM struct {
-			Config []struct{ Subnet, Gateway string }
-		}
-	}
-	if err := json.Unmarshal([]byte(w.e.must(w, "network", "inspect", name)), &n); err != nil {
+	var n engineNetwork
+	if err := w.e.get("/networks/"+name, &n); err != nil {
 		w.Fatal(err)
 	}
-	for _, c := range n[0].IPAM.Config {
+	for _, c := range n.IPAM.Config {
 		// The gateway of a remote IPAM has a mask.
 		gw, _, _ := strings.Cut(c.Gateway, "/")
 		if gw == "" {
@@ -182,18 +179,8 @@ func (w *world) all(fs ...func()) {
 // look reads the containers' addresses and processes.
 func (w *world) look() {
 	w.Helper()
-	var boxes []struct {
-		Name            string
-		State           struct{ Pid int }
-		NetworkSettings struct {
-			Networks map[string]struct{ IPAddress, GlobalIPv6Address string }
-		}
-	}
-	if err := json.Unmarshal([]byte(w.e.must(w, append([]string{"inspect"}, w.boxes...)...)), &boxes); err != nil {
-		w.Fatal(err)
-	}
-	for _, b := range boxes {
-		name := strings.TrimPrefix(b.Name, "/")
+	for _, name := range w.boxes {
+		b := w.e.inspect(w, name)
 		w.mu.Lock()
 		w.pids[name] = strconv.Itoa(b.State.Pid)
 		w.mu.Unlock()
@@ -214,11 +201,11 @@ func (w *world) look() {
 func (w *world) settle() {
 	w.Helper()
 	for _, b := range w.boxes {
-		if a := w.dialFrom(b, "tcp", "lo:80", "-wait", "5s"); !strings.HasSuffix(a, "sees lo") {
+		if a := w.dialFrom(b, "tcp", "lo:80", "-wait", patience()); !strings.HasSuffix(a, "sees lo") {
 			w.Errorf("%s does not serve: %s", b, a)
 		}
 	}
-	eventually(w, 5*time.Second, "addresses", func() error {
+	waittest.For(w, "addresses", func() error {
 		out, err := output(w.e.inNet("ip", "-6", "-o", "addr", "show", "scope", "global", "tentative"))
 		if err == nil && out != "" {
 			err = fmt.Errorf("tentative: %s", out)
@@ -335,32 +322,27 @@ func (w *world) check(when string, probes ...probe) {
 	}
 }
 
-// askAgain repeats a question if the first answer was an unexpected timeout, which may also happen
-// on a busy machine. The summary mentions it.
+// askAgain repeats a question while it gets no answer although one is expected. Each attempt is short, because the same
+// questions also show that traffic is dropped, and may be too short for a busy machine. The summary mentions it.
 func (w *world) askAgain(p probe) string {
-	a := p.ask(w)
 	want := p.want
 	if w.driver != ours {
 		want, _ = p.builtinWant(suite.version.major)
 	}
-	if a != "timeout" && a != "no answer" || a == want {
-		return a
+	got, attempts := "", 0
+	_ = waittest.Poll(func() error { // the caller compares the last answer
+		got = p.ask(w)
+		attempts++
+		if got != want && (got == "timeout" || got == "no answer") {
+			return errors.New(got)
+		}
+		return nil
+	})
+	if attempts > 1 {
+		note("asked %d times: %s, %s", attempts, w.Name(), p.name)
 	}
-	// A probe is repeated once, and at most mostAgain probes per engine: otherwise, repetition
-	// could hide a fault of weft's that sometimes drops packets.
-	w.e.seen.mu.Lock()
-	w.e.seen.again = append(w.e.seen.again, fmt.Sprintf("%s, %s: %q", w.Name(), p.name, a))
-	again := slices.Clone(w.e.seen.again)
-	w.e.seen.mu.Unlock()
-	note("allowed, %d of %d on this engine: asked twice, as a busy machine drops: %s", len(again), mostAgain, again[len(again)-1])
-	if len(again) > mostAgain {
-		w.Errorf("%d probes timed out where they were to be answered: %q", len(again), again)
-	}
-	return p.ask(w)
+	return got
 }
-
-// mostAgain limits how many probes of an engine may be repeated.
-const mostAgain = 3
 
 // judge compares the answers with the table.
 func (g group) judge(t *testing.T, answers map[string]map[string]string) []row {

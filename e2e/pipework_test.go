@@ -11,7 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // pipeworkRuns has the rows that TestPipework types, by their first cell.
@@ -77,7 +78,7 @@ var pipeworkRuns = map[string]func(p *piped){
 	"DHCP host name, options": func(p *piped) {
 		server := p.e.lan.dhcpHost(p)
 		p.onLAN().with("`dhcp`, `dhclient`, `udhcpc`, `dhcpcd`").withoutAddress().connect()
-		eventually(p, 30*time.Second, "the server learns the name", func() error {
+		waittest.For(p, "the server learns the name", func() error {
 			if !strings.Contains(server.log(p), "client provides name: web") {
 				return errors.New("not in its log")
 			}
@@ -108,7 +109,7 @@ var pipeworkRuns = map[string]func(p *piped){
 		if out := p.in("web", "ip", "addr"); strings.Contains(out, "10.1.0.5") {
 			p.Errorf("the container's end remains:\n%s", out)
 		}
-		eventually(p, 10*time.Second, "the host's end is deleted", func() error { // in the background
+		waittest.For(p, "the host's end is deleted", func() error { // in the background
 			if out := p.e.net(p, "ip", "link"); strings.Contains(out, "wfv") {
 				return errors.New(out)
 			}

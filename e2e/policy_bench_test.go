@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 )
 
 // manyRules returns n rules, of which the first one is for the ports of the probe. All of them concern
@@ -57,7 +56,7 @@ func BenchmarkPolicyOverlay(b *testing.B) {
 	all[0].comparePolicies(b, "overlay")
 	for _, e := range all {
 		e.removeAll(b)
-		e.checkCleanIn(b, 40*time.Second)
+		e.checkClean(b)
 	}
 }
 
@@ -72,7 +71,7 @@ func (e *engine) comparePolicies(b *testing.B, kind string) {
 		e.run(b, "to-"+n, "--network", "name="+n+",driver-opt=group=api", "--cpuset-cpus", last)
 		at := e.addresses(b, "to-"+n, n)[0]
 		e.dials(b, "from-"+n, at, "to-"+n)
-		pid := e.must(b, "inspect", "-f", "{{.State.Pid}}", "from-"+n)
+		pid := e.containerPID(b, "from-"+n)
 		commands["TCP"][n] = func() *exec.Cmd { return onFirstCPU(e.enter(pid, "/probe", "rounds", "-tcp", at+":80", "400ms")) }
 		commands["UDP"][n] = func() *exec.Cmd { return onFirstCPU(e.enter(pid, "/probe", "rounds", at+":53", "400ms")) }
 	}

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // neverOpen has policies under which web may reach api by UDP, and no one may reach vault.
@@ -72,13 +74,13 @@ func (all members) neverOpen(t *testing.T, network, addr4, addr6 string) {
 			}
 			ended <- err
 		}()
-		eventually(t, 20*time.Second, "a change", func() error {
+		waittest.For(t, "a change", func() error {
 			if changes.Load() == 0 {
 				return errors.New("none yet")
 			}
 			return nil
 		})
-		time.Sleep(time.Duration(rand.IntN(200)) * time.Millisecond)
+		time.Sleep(time.Duration(rand.IntN(200)) * time.Millisecond) // the kill hits a change at any point
 		one.allow("restored: ", 0, 200, "the kill cuts off a change between record and kernel")
 		one.killPlugin(t)
 		killed.Store(true)
@@ -97,7 +99,7 @@ func (all members) neverOpen(t *testing.T, network, addr4, addr6 string) {
 	if len(all) == 1 || nightly(t.Name()+": a host boots") {
 		one.reboot(t)
 		one.waitPlugin(t)
-		eventually(t, 60*time.Second, "the containers start again", func() error {
+		waittest.For(t, "the containers start again", func() error {
 			if out := one.must(t, "ps", "--format", "{{.Names}}"); !strings.Contains(out, "vault") || !strings.Contains(out, "api") || !strings.Contains(out, "near") {
 				return errors.New(out)
 			}
@@ -109,7 +111,7 @@ func (all members) neverOpen(t *testing.T, network, addr4, addr6 string) {
 
 	// Control: the same packets must arrive when the policy allows them.
 	one.setPolicy(t, network, "policy=open\n")
-	eventually(t, 10*time.Second, "the knocks arrive", func() error {
+	waittest.For(t, "the knocks arrive", func() error {
 		n, err := vault.arrived()
 		if err == nil && n == 0 {
 			err = errors.New("nothing arrives in an open network")
@@ -121,7 +123,7 @@ func (all members) neverOpen(t *testing.T, network, addr4, addr6 string) {
 		e.removeAll(t)
 	}
 	for _, e := range all {
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 }
 
@@ -133,8 +135,8 @@ func (all members) cut(t *testing.T, network string, from, to box) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	open := from.keeps(t, "stream", to.addrs[0]+":80")
-	eventually(t, 10*time.Second, "a busy connection", func() error {
+	open := from.keeps(t, "stream", "-timeout", "3s", to.addrs[0]+":80")
+	waittest.For(t, "a busy connection", func() error {
 		n, err := to.arrived()
 		if err == nil && n < before+20 {
 			err = fmt.Errorf("%d packets", n-before)
@@ -149,7 +151,7 @@ func (all members) cut(t *testing.T, network string, from, to box) {
 		if err == nil || !strings.Contains(open.out.String(), "timeout") || strings.Contains(open.out.String(), "after 0 answers") {
 			t.Errorf("the connection ended otherwise: %v %s", err, open.out)
 		}
-	case <-time.After(20 * time.Second * suite.slow):
+	case <-time.After(waittest.Timeout):
 		t.Error("a connection goes on although no rule allows it any more")
 	}
 }
@@ -202,7 +204,7 @@ func (b box) arrived() (total int, err error) {
 // gets waits until the container has an answer to a question of "probe ask".
 func (b box) gets(tb testing.TB, question string) {
 	tb.Helper()
-	eventually(tb, 20*time.Second, b.name+" asks "+question, func() error {
+	waittest.For(tb, b.name+" asks "+question, func() error {
 		out, err := b.probe("ask", question)
 		if err == nil && out != question+" answer" {
 			err = errors.New(out)

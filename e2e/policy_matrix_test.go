@@ -14,6 +14,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // traffic lists the kinds of traffic that the policy tests send, each with its letter in the tables.
@@ -95,7 +97,7 @@ func TestPolicyMatrix(t *testing.T) {
 		const applied = "has the policy that was set on host"
 		before := all[1].said(t, applied)
 		all[0].setPolicy(t, "blue", text)
-		eventually(t, 10*time.Second, "host2 applies the policy", func() error {
+		waittest.For(t, "host2 applies the policy", func() error {
 			if all[1].said(t, applied) == before {
 				return errors.New("its log does not say so")
 			}
@@ -108,7 +110,7 @@ func TestPolicyMatrix(t *testing.T) {
 		e.removeAll(t)
 	}
 	for _, e := range all {
-		e.checkCleanIn(t, 40*time.Second)
+		e.checkClean(t)
 	}
 }
 
@@ -195,19 +197,20 @@ func cells(list []member, want matrix) (all []cell) {
 func checkCells(tb testing.TB, what string, list []member, want matrix) {
 	tb.Helper()
 	all := cells(list, want)
-	for try, timeout := 1, time.Second*suite.slow; ; try, timeout = try+1, 2*timeout {
+	try, timeout := 0, time.Second*suite.slow
+	waittest.For(tb, what, func() error {
+		try++
 		leaks, lacks := probeCells(list, all, timeout)
 		if len(leaks) > 0 {
 			tb.Fatalf("%s: %d of %d cells pass that must not, such as\n%s", what, len(leaks), len(all), some(leaks))
 		}
-		if len(lacks) == 0 {
-			note("%s: %d cells, %s, attempt %d", tb.Name(), len(all), what, try)
-			return
+		if len(lacks) > 0 {
+			timeout = min(2*timeout, waittest.Timeout/4)
+			return fmt.Errorf("%d of %d cells do not pass, such as\n%s", len(lacks), len(all), some(lacks))
 		}
-		if try == 4 {
-			tb.Fatalf("%s: %d of %d cells do not pass, such as\n%s", what, len(lacks), len(all), some(lacks))
-		}
-	}
+		return nil
+	})
+	note("%s: %d cells, %s, attempt %d", tb.Name(), len(all), what, try)
 }
 
 // probeCells asks all questions at once. It returns the forbidden ones that were answered, and the allowed ones that

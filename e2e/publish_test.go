@@ -10,7 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // says runs a command of weft that asks the engine, and fails unless its output or its error has the text.
@@ -27,14 +28,14 @@ func (w *world) says(command, want string) string {
 // reaches checks what the LAN's client gets at a TCP port of the host. It waits for an answer, but not for a refusal.
 func (w *world) reaches(when, to, want string) {
 	w.Helper()
-	wait := []string{"-wait", "20s"}
+	wait := []string{"-wait", patience()}
 	if want == "refused" {
-		wait = nil
+		wait = []string{"-timeout", patience()}
 	}
 	var got string
 	// A port that returns after its container has started is held a moment before it is translated. Meanwhile the
 	// proxy serves it, and the container sees the gateway.
-	eventually(w, 20*time.Second, when+": "+to+" is translated", func() error {
+	waittest.For(w, when+": "+to+" is translated", func() error {
 		if got = w.dialFrom("client", "tcp", to, wait...); strings.Contains(got, "sees gw.") && !strings.HasPrefix(got, want) {
 			return errors.New(got)
 		}
@@ -74,7 +75,7 @@ func TestPublishRunning(t *testing.T) {
 		w.reaches(when, "host:7080", "web sees client")
 		w.reaches(when, "host:"+free, "web sees client")
 		w.reaches(when, "host:9081", "refused")
-		for _, got := range []string{w.dialFrom("client", "udp", "host:8053", "-wait", "20s"), w.dialFrom("host", "tcp", "lo:9081", "-wait", "20s")} {
+		for _, got := range []string{w.dialFrom("client", "udp", "host:8053", "-wait", patience()), w.dialFrom("host", "tcp", "lo:9081", "-wait", patience())} {
 			if !strings.HasPrefix(got, "web sees") {
 				t.Errorf("%s: %s", when, got)
 			}
@@ -156,7 +157,7 @@ func TestPublishBesideDNS(t *testing.T) {
 	w := newWorld(t, e, ours)
 	w.network("shop", "--subnet", "10.201.0.0/24", "-o", "dns=true")
 	w.run("web", append([]string{"--network", "shop", "-p", host4 + ":53:53/udp"}, servers("tcp:80", "udp:53")...)...)
-	if got := w.dialFrom("client", "udp", "host:53", "-wait", "20s"); !strings.HasPrefix(got, "web sees") {
+	if got := w.dialFrom("client", "udp", "host:53", "-wait", patience()); !strings.HasPrefix(got, "web sees") {
 		t.Errorf("at one address: %s", got)
 	}
 	w.says("publish web 53:80", "weft itself answers")

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestRates checks rate limits on real engines: set by network and by endpoint options, while the plugin is down, and
@@ -44,34 +46,22 @@ func TestRates(t *testing.T) {
 	e.checkClean(t)
 }
 
-// sendsAt fails unless a container sends to another at a rate in bits per second, to within 5 %, for half a second.
+// sendsAt waits until a container sends to another at a rate in bits per second, to within 5 %, for half a second.
 func (e *engine) sendsAt(t *testing.T, from, to string, rate float64) {
 	t.Helper()
 	at := e.addresses(t, to, "slow")[0]
 	e.dials(t, from, at, to)
-	c, err := e.in(from, "/probe", "send", at+":80", "20s")
-	if err == nil {
-		err = c.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = c.Wait() }()
-	defer func() { _ = c.Process.Kill() }()
-	var got []string
-	last, since := e.received(t, to), time.Now()
-	for range 30 {
+	sender := box{e: e, name: from}.start(t, "send", at+":80")
+	defer sender.stop(t)
+	waittest.For(t, fmt.Sprintf("%s sends to %s at %.0f Mbit/s", from, to, rate/1e6), func() error {
+		before, since := e.received(t, to), time.Now()
 		time.Sleep(500 * time.Millisecond)
-		n, now := e.received(t, to), time.Now()
-		share := (n - last) * 8 / now.Sub(since).Seconds() / rate
-		got = append(got, fmt.Sprintf("%.2f", share))
-		if share > 0.95 && share < 1.05 {
-			t.Logf("%s to %s: %s of %.0f Mbit/s", from, to, strings.Join(got, " "), rate/1e6)
-			return
+		share := (e.received(t, to) - before) * 8 / time.Since(since).Seconds() / rate
+		if share < 0.95 || share > 1.05 {
+			return fmt.Errorf("%.2f times that", share)
 		}
-		last, since = n, now
-	}
-	t.Errorf("%s to %s: %s of %.0f Mbit/s", from, to, strings.Join(got, " "), rate/1e6)
+		return nil
+	})
 }
 
 // received returns how many bytes a container has received, including the headers of every segment. The kernel counts
@@ -79,7 +69,7 @@ func (e *engine) sendsAt(t *testing.T, from, to string, rate float64) {
 func (e *engine) received(t *testing.T, container string) float64 {
 	t.Helper()
 	const header, full = 14 + 20 + 32, 1514
-	pid := e.must(t, "inspect", "-f", "{{.State.Pid}}", container)
+	pid := e.containerPID(t, container)
 	out, err := output(e.inside("nsenter", "-t", pid, "-n", "cat", "/proc/net/dev"))
 	if err != nil {
 		t.Fatal(err)

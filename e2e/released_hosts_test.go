@@ -11,7 +11,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // ofEveryKind has networks of every mode with every group of options, for one host.
@@ -142,7 +143,7 @@ func leasedLAN(tb testing.TB, m *machine) *dnsmasq {
 	s := l.dhcp(tb, "dh0", "192.168.50.254", "192.168.50.100", "192.168.50.199")
 	s.stop()
 	for i, a := range s.args { // a lease must not have expired when a test opens the set
-		s.args[i] = strings.ReplaceAll(a, ",2m", ",3650d")
+		s.args[i] = strings.ReplaceAll(a, ",12h", ",3650d")
 	}
 	s.args = append(s.args, "--dhcp-range=fd50::100,fd50::1ff,64,3650d",
 		"--dhcp-option=6,192.168.50.254", "--dhcp-option=26,1400", "--dhcp-option=119,lan.test", "--dhcp-option=121,10.251.0.0/16,192.168.50.253,0.0.0.0/0,192.168.50.254")
@@ -219,7 +220,7 @@ func meet(tb testing.TB, hosts []left) {
 	tb.Helper()
 	for _, h := range hosts {
 		for _, other := range hosts {
-			eventually(tb, 20*time.Second, h.name+" hears "+other.name, func() error {
+			waittest.For(tb, h.name+" hears "+other.name, func() error {
 				out, err := h.peers(tb)
 				if err == nil && h.name != other.name && !regexp.MustCompile(`(?m)^`+other.name+` .*\b(heard|reachable)\b`).MatchString(out) {
 					err = errors.New(out)
@@ -268,7 +269,8 @@ func releasedEtcd(t *testing.T, dir string) {
 // writeEtcd writes all keys and values of etcd, as text and like "etcdctl -w json".
 func writeEtcd(tb testing.TB, dir string, m *machine) {
 	tb.Helper()
-	all := m.net(tb, "curl", "-sS", "--max-time", "5", "-d", `{"key":"AA==","range_end":"AA=="}`, "http://127.0.0.1:2379/v3/kv/range")
+	all := m.net(tb, "curl", "-sS", "--max-time", fmt.Sprint(waittest.Timeout.Seconds()),
+		"-d", `{"key":"AA==","range_end":"AA=="}`, "http://127.0.0.1:2379/v3/kv/range")
 	all = regexp.MustCompile(`"(\w*(?:revision|version|lease|count|_id|_term))":"(\d+)"`).ReplaceAllString(all, `"$1":$2`)
 	var answer struct{ Kvs []struct{ Key, Value []byte } }
 	if err := json.Unmarshal([]byte(all), &answer); err != nil || len(answer.Kvs) == 0 {

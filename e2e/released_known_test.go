@@ -13,7 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // An earlier release may not know every current option. If the plugin rejects one, the test leaves it out and lists
@@ -126,7 +127,7 @@ func (e *engine) createGlobal(tb testing.TB, n network) {
 			return err
 		}
 		e.must(tb, append(n.command(options), "--attachable")...)
-		return within(tb, 15*time.Second, func() (bool, error) {
+		return outcome(func() (bool, error) {
 			if vni, err := e.docker("network", "inspect", "-f", "{{.Options.vni}}", n.name); err == nil && vni != "" && vni != "<no value>" {
 				return true, nil
 			}
@@ -150,7 +151,7 @@ func (e *engine) service(tb testing.TB, c container, network string, tasks int) 
 		args := []string{"service", "create", "--detach", "--no-resolve-image", "--name", c.name, "--hostname", "{{.Node.Hostname}}", "--stop-signal", "KILL",
 			"--network", on(network, options)}
 		e.must(tb, append(append(args, strings.Fields(c.args)...), image)...)
-		return within(tb, 90*time.Second, func() (bool, error) {
+		return outcome(func() (bool, error) {
 			out, err := e.docker("service", "ps", "--no-trunc", "--format", "{{.CurrentState}} {{.Error}}", c.name)
 			if err != nil {
 				return false, err
@@ -164,15 +165,18 @@ func (e *engine) service(tb testing.TB, c container, network string, tasks int) 
 	})
 }
 
-// within calls f until it is done or fails.
-func within(tb testing.TB, limit time.Duration, f func() (done bool, err error)) error {
-	tb.Helper()
-	for stop := time.Now().Add(limit * suite.slow); time.Now().Before(stop); time.Sleep(100 * time.Millisecond) {
-		if done, err := f(); done || err != nil {
-			return err
+// outcome waits until f is done or fails, and returns its error.
+func outcome(f func() (done bool, err error)) error {
+	var failure error
+	err := waittest.Poll(func() error {
+		var done bool
+		done, failure = f()
+		if !done && failure == nil {
+			return errors.New("not done")
 		}
-	}
-	return fmt.Errorf("not within %v", limit)
+		return nil
+	})
+	return errors.Join(failure, err)
 }
 
 // on returns the value of --network for an endpoint with options.

@@ -15,7 +15,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // releasedNames simulates the plugin calls of Docker 29, which the tests cannot run. That engine names the container
@@ -36,7 +37,7 @@ func releasedNames(t *testing.T, dir string) {
 	p := caller{&http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)
 	}}}}
-	eventually(t, 20*time.Second, "plugin serves", func() error {
+	waittest.For(t, "plugin serves", func() error {
 		_, err := p.call("IpamDriver.GetCapabilities", nil)
 		return err
 	})

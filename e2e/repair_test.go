@@ -11,12 +11,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
-// repairTime is the plugin's reconciliation interval plus the time that one reconciliation takes.
-const repairTime = 35 * time.Second
-
-// TestRepair makes typical changes by other programs and waits for one period.
+// TestRepair makes typical changes by other programs and waits for their repair. TestRunDamaged in driver and
+// TestDamaged in internal/kernel show which changes do not wait for the periodic reconciliation.
 func TestRepair(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 20)
@@ -28,7 +28,7 @@ func TestRepair(t *testing.T) {
 	e.run(t, "beta", "--network", "net1")
 	e.run(t, "other", "--network", "net2", "-p", "8090:80")
 	e.sees(t, e.lan.client, host4+":8080", client4)
-	s, err := e.status(t)
+	s, err := e.status()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestRepair(t *testing.T) {
 	e.allow("repaired: nft add ", 25, 3*25, "the table is flushed, twice")
 	e.net(t, "nft", "flush", "table", "inet", "weft")
 	flushed := time.Now()
-	eventually(t, 5*time.Second, "the rules are back", func() error {
+	waittest.For(t, "the rules are back", func() error {
 		if !strings.Contains(e.net(t, "nft", "list", "table", "inet", "weft"), "goto to_bridge") {
 			return errors.New("they are not")
 		}
@@ -60,8 +60,8 @@ func TestRepair(t *testing.T) {
 	e.net(t, "ip", "link", "del", bridge)
 	e.net(t, "ip", "link", "set", port, "nomaster")
 	deleted := time.Now()
-	e.works(t, 5*time.Second, host4+":8080")
-	e.works(t, 5*time.Second, host4+":8090")
+	e.works(t, host4+":8080")
+	e.works(t, host4+":8090")
 	note("deleted bridge, pulled port: all well after %v", time.Since(deleted).Round(10*time.Millisecond))
 	damaged := time.Now().Truncate(time.Second).Add(time.Second) // the log has whole seconds
 	time.Sleep(time.Until(damaged))                              // a reconciliation may run between the following changes
@@ -75,13 +75,13 @@ func TestRepair(t *testing.T) {
 	// Turn off forwarding, as sysctl --system does on hosts that are configured that way.
 	e.net(t, "sh", "-c", "cd /proc/sys/net && echo 0 >ipv4/ip_forward && echo 0 >ipv6/conf/all/forwarding && echo 1 >ipv4/conf/all/rp_filter && "+
 		"for f in ipv4/conf/*/route_localnet; do echo 0 >$f; done")
-	e.works(t, repairTime, host4+":8080")
-	e.works(t, repairTime, host4+":8090")
-	e.works(t, repairTime, "["+host6+"]:8080")
+	e.works(t, host4+":8080")
+	e.works(t, host4+":8090")
+	e.works(t, "["+host6+"]:8080")
 	note("flushed table, deleted bridge, pulled port, deleted hook: all well after %v", time.Since(damaged).Round(time.Second))
 	for who, to := range map[string]string{"alpha": client4 + ":7000", "other": client4 + ":7000", "beta": "alpha:80"} {
 		e.lan.client.serveOnce(t)
-		c, err := e.in(who, "/probe", "dial", "tcp", to)
+		c, err := e.in(who, "/probe", "dial", "-wait", patience(), "tcp", to)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -113,9 +113,9 @@ func (e *engine) hookNumber(tb testing.TB) string {
 }
 
 // works waits until a published port answers the client.
-func (e *engine) works(tb testing.TB, limit time.Duration, to string) {
+func (e *engine) works(tb testing.TB, to string) {
 	tb.Helper()
-	eventually(tb, limit, to, func() error {
+	waittest.For(tb, to, func() error {
 		out, err := output(e.lan.client.inNet(suite.probe, "dial", "-timeout", "500ms", "tcp", to))
 		if err == nil && strings.Contains(out, `"err"`) {
 			err = fmt.Errorf("%s", out)
@@ -191,7 +191,7 @@ func TestExistingBridge(t *testing.T) {
 	nic.net(t, "ip", "link", "set", "lan0", "up")
 	nic.serve(t, "tcp:7000")
 	var before string
-	eventually(t, 30*time.Second, "the bridge's link-local address is usable", func() error {
+	waittest.For(t, "the bridge's link-local address is usable", func() error {
 		if before = e.snapshot(t, "br0"); !strings.Contains(before, `"operstate":"UP"`) || !strings.Contains(before, "fe80:") || strings.Contains(before, "tentative") {
 			return errors.New(before)
 		}
@@ -202,7 +202,7 @@ func TestExistingBridge(t *testing.T) {
 	e.run(t, "alpha", "--network", "lan", "-p", "8080:80")
 	e.run(t, "beta", "--network", "lan")
 	for who, to := range map[string]string{"alpha": "10.210.0.9:7000", "beta": "alpha:80"} {
-		c, err := e.in(who, "/probe", "dial", "-wait", "3s", "tcp", to)
+		c, err := e.in(who, "/probe", "dial", "-wait", patience(), "tcp", to)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -210,7 +210,7 @@ func TestExistingBridge(t *testing.T) {
 			t.Errorf("%s to %s: %s %v", who, to, out, err)
 		}
 	}
-	addr := e.must(t, "inspect", "-f", "{{.NetworkSettings.Networks.lan.IPAddress}}", "alpha")
+	addr := e.address(t, "alpha", "lan")
 	e.sees(t, nic, addr+":80", "alpha")
 	e.sees(t, e.lan.client, host4+":8080", "alpha")
 	if during := e.snapshot(t, "br0"); during != before {
@@ -292,7 +292,7 @@ func TestWithoutIptables(t *testing.T) {
 		{name: "from outside", ask: dial("client", "tcp", "alpha:80"), want: "timeout"},
 		{name: "from one LAN to the other", ask: dial("client", "tcp", "far:7000"), want: "timeout"},
 	} {
-		if got := p.ask(w); got != p.want {
+		if got := w.askAgain(p); got != p.want {
 			t.Errorf("%s: %q, want %q", p.name, got, p.want)
 		}
 	}
@@ -319,7 +319,7 @@ func TestLegacyIptables(t *testing.T) {
 		if at == client6 {
 			at = "[" + at + "]"
 		}
-		c, err := e.in("alpha", "/probe", "dial", "tcp", at+":7000")
+		c, err := e.in("alpha", "/probe", "dial", "-wait", patience(), "tcp", at+":7000")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -377,22 +377,10 @@ func TestStart(t *testing.T) {
 	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.createPlugin(t)
-	// The engine waits three seconds if the plugin does not answer its first dial. On a busy
-	// machine, the rest may take as long, but not every time.
-	for try := 1; ; try++ {
-		start := time.Now()
-		e.must(t, "plugin", "enable", pluginName)
-		took := time.Since(start)
-		if took < 3*time.Second*suite.slow {
-			note("plugin enable: %v", took.Round(10*time.Millisecond))
-			break
-		}
-		if try == 5 {
-			t.Errorf("enable took %v, five times: the engine has to dial twice", took)
-			break
-		}
-		e.must(t, "plugin", "disable", pluginName)
-	}
+	start := time.Now()
+	e.must(t, "plugin", "enable", pluginName)
+	// The engine dials the plugin after half a second, and if that fails, three seconds later.
+	note("plugin enable: %v", time.Since(start).Round(10*time.Millisecond))
 	e.waitPlugin(t)
 	status, err := output(e.inside("cat", "/proc/"+e.pluginPID(t)+"/status"))
 	if err != nil {

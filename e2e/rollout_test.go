@@ -72,7 +72,7 @@ func TestRollout(t *testing.T) {
 		t.Errorf("engine.source is lost: %s", s)
 	}
 	for _, e := range all {
-		s, err := e.status(t)
+		s, err := e.status()
 		if env := e.must(t, "plugin", "inspect", "-f", "{{.Settings.Env}}", pluginName); err != nil || s.Version != "1.1.0" || !strings.Contains(env, "HISTORY=2h") {
 			t.Errorf("%s has weft %s with %s: %v", e.name, s.Version, env, err)
 		}

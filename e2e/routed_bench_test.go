@@ -16,6 +16,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // BenchmarkRouteWithdrawal measures how long the routes of a container in mode routed stay in the host's table 77 after
@@ -56,8 +58,8 @@ func moment(b *testing.B, c <-chan time.Time, what string) time.Time {
 	select {
 	case at := <-c:
 		return at
-	case <-time.After(time.Minute):
-		b.Fatalf("%s: not within a minute", what)
+	case <-time.After(waittest.Timeout):
+		b.Fatalf("%s: not within %v", what, waittest.Timeout)
 		return time.Time{}
 	}
 }

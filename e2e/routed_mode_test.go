@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // The lines of docs/routed.md that import weft's table.
@@ -122,7 +124,7 @@ func (*spanned) knows(t *testing.T, m *machine, n int, hosts ...[]string) {
 func (*spanned) answers(t *testing.T, from func(...string) *exec.Cmd, n int, server string, client ...string) {
 	t.Helper()
 	for f, a := range spannedAddrs(n) {
-		eventually(t, 20*time.Second, server+" answers at "+a, func() error {
+		waittest.For(t, server+" answers at "+a, func() error {
 			out, err := output(from("dial", "-timeout", "1500ms", "tcp", port80(a)))
 			if err == nil && (!strings.Contains(out, `"`+server+`"`) || len(client) > 0 && !strings.Contains(out, client[f])) {
 				err = fmt.Errorf("answer %s", out)
@@ -329,7 +331,10 @@ func (s *spanned) checkGroups(t *testing.T) {
 		out, _ := output(e.commandsIn(t, from)("/probe", "dial", "-timeout", "500ms", "-wait", wait, "tcp", "10.47.0.70:"+port))
 		return strings.Contains(out, `"server"`)
 	}
-	if local, byAddress, byGroup := reaches(s.a, "local", "80", "20s"), reaches(s.b, "remote", "81", "20s"), reaches(s.b, "remote", "80", "0s"); !local || !byAddress || byGroup {
+	local := reaches(s.a, "local", "80", patience())
+	byAddress := reaches(s.b, "remote", "81", patience())
+	byGroup := reaches(s.b, "remote", "80", "0s")
+	if !local || !byAddress || byGroup {
 		t.Errorf("admitted by group on one host: %t; from another host by address: %t, by group: %t", local, byAddress, byGroup)
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // speaker is router software, FRR or BIRD, in the network of a machine. It ends with the test.
@@ -90,7 +92,7 @@ func (s *speaker) startBGP(tb testing.TB, birdArgs ...string) {
 		return
 	}
 	s.start(tb, "/usr/sbin/bird", append([]string{"-f", "-c", "/run/config", "-s", "/run/bird.ctl"}, birdArgs...)...)
-	eventually(tb, 20*time.Second, "BIRD answers", func() error {
+	waittest.For(tb, "BIRD answers", func() error {
 		_, err := s.ask("show status")
 		return err
 	})
@@ -101,7 +103,7 @@ func (s *speaker) startFRR(tb testing.TB, daemon string) {
 	socket := filepath.Join(s.dir, "frr", daemon+".vty")
 	_ = os.Remove(socket)
 	s.start(tb, "/usr/lib/frr/"+daemon, "-f", "/dev/null", "-P", "0", "--log", "stdout")
-	eventually(tb, 20*time.Second, daemon+" listens", func() error {
+	waittest.For(tb, daemon+" listens", func() error {
 		_, err := os.Stat(socket)
 		return err
 	})
@@ -164,7 +166,7 @@ func (s *speaker) ask(commands ...string) (string, error) {
 // says waits until the answer to a command contains a text.
 func (s *speaker) says(tb testing.TB, command, text string) {
 	tb.Helper()
-	eventually(tb, 60*time.Second, s.m.name+": "+command, func() error {
+	waittest.For(tb, s.m.name+": "+command, func() error {
 		out, err := s.ask(command)
 		if err == nil && !strings.Contains(out, text) {
 			err = fmt.Errorf("no %q in %s", text, out)
@@ -250,7 +252,7 @@ func (m *machine) nextHops(prefix string) ([]string, error) {
 func (m *machine) routes(tb testing.TB, prefix string, via ...string) time.Duration {
 	tb.Helper()
 	start, want := time.Now(), slices.Sorted(slices.Values(via))
-	eventually(tb, 60*time.Second, m.name+"'s route to "+prefix, func() error {
+	waittest.For(tb, m.name+"'s route to "+prefix, func() error {
 		have, err := m.nextHops(prefix)
 		if err == nil && !slices.EqualFunc(have, want, func(h, w string) bool { return h == w || strings.HasPrefix(h, "fe80:") }) {
 			err = fmt.Errorf("via %v, want %v", have, want)

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // procStatus returns a number of /proc/PID/status in kB.
@@ -68,7 +70,10 @@ func (s *plainServe) restart(b *testing.B) time.Duration {
 		b.Fatal(err)
 	}
 	defer func() { _ = keep.Process.Kill(); _ = keep.Wait() }()
-	time.Sleep(200 * time.Millisecond) // let nsenter join before the process ends
+	waittest.Until(b, "nsenter has joined the namespace", func() bool {
+		name, _ := os.ReadFile("/proc/" + strconv.Itoa(keep.Process.Pid) + "/comm")
+		return string(name) == "sleep\n"
+	})
 	s.kill()
 	begin := time.Now()
 	s.start(b, "/proc/"+strconv.Itoa(keep.Process.Pid)+"/ns/net")

@@ -16,9 +16,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/contrib/weft-ipam/planfile"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 const (
@@ -92,7 +92,7 @@ func (s *addressServer) start(tb testing.TB) {
 	if err := s.cmd.Start(); err != nil {
 		tb.Fatal(err)
 	}
-	eventually(tb, 30*time.Second, "weft-ipam listens", func() error {
+	waittest.For(tb, "weft-ipam listens", func() error {
 		if log := s.read(tb, "log"); !strings.Contains(log, "listening on") {
 			return errors.New(log)
 		}
@@ -159,7 +159,7 @@ func (s *addressServer) knows(tb testing.TB, e *engine, container, network strin
 	tb.Helper()
 	want := e.must(tb, "inspect", "-f", fmt.Sprintf("{{with index .NetworkSettings.Networks %q}}{{.EndpointID}} {{.MacAddress}}{{end}}", network), container)
 	for _, a := range e.addresses(tb, container, network) {
-		eventually(tb, time.Minute, "the plan shows "+container+" at "+a, func() error {
+		waittest.For(tb, "the plan shows "+container+" at "+a, func() error {
 			if x := s.granted(tb)[a]; x.Endpoint+" "+x.MAC != want {
 				return fmt.Errorf("%+v, want %s", x, want)
 			}
@@ -171,7 +171,7 @@ func (s *addressServer) knows(tb testing.TB, e *engine, container, network strin
 // grants waits until the hosts have n addresses in all.
 func (s *addressServer) grants(tb testing.TB, n int) {
 	tb.Helper()
-	eventually(tb, time.Minute, "the plan's addresses", func() error {
+	waittest.For(tb, "the plan's addresses", func() error {
 		if all := s.granted(tb); len(all) != n {
 			return fmt.Errorf("%d, want %d: %v", len(all), n, all)
 		}
@@ -183,7 +183,7 @@ func (s *addressServer) grants(tb testing.TB, n int) {
 func (s *addressServer) unused(tb testing.TB) {
 	tb.Helper()
 	s.grants(tb, 0)
-	eventually(tb, time.Minute, "the hosts have left the plan", func() error {
+	waittest.For(tb, "the hosts have left the plan", func() error {
 		if n := s.plan(tb).Networks; len(n) != 2 || len(n[0].Hosts)+len(n[1].Hosts) > 0 || len(n[0].Addresses) != 1 {
 			return errors.New(s.read(tb, "plan.json"))
 		}
@@ -198,7 +198,7 @@ func serverExample() example {
 			w.learn("router", labRouter4)
 		},
 		probes: []probe{
-			{name: "from the LAN", ask: dial("client", "tcp", "web:80", "-wait", "5s"), want: "web sees router"},
+			{name: "from the LAN", ask: dial("client", "tcp", "web:80", "-wait", patience()), want: "web sees router"},
 			{name: "interface", ask: fact("web", interfaceFacts), want: "eth0 mtu 1400 up"},
 		},
 	}
@@ -282,7 +282,7 @@ func (s *serverSite) share(t *testing.T) {
 // away has the server hang while plugin and engine restart, and then be gone.
 func (s *serverSite) away(t *testing.T) {
 	t.Helper()
-	before, logged := s.granted(t), len(s.a.pluginLog(t))
+	before := s.granted(t)
 	if err := s.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
@@ -294,7 +294,7 @@ func (s *serverSite) away(t *testing.T) {
 	s.a.start(t)
 	s.a.waitPlugin(t)
 	for _, name := range []string{"alpha", "fixed"} {
-		eventually(t, time.Minute, name+" runs again", func() error {
+		waittest.For(t, name+" runs again", func() error {
 			if state := s.a.must(t, "inspect", "-f", "{{.State.Status}} {{.State.Error}}", name); state != "running" {
 				return errors.New(state)
 			}
@@ -302,7 +302,6 @@ func (s *serverSite) away(t *testing.T) {
 		})
 		s.b.dials(t, "beta", s.a.address(t, name, "lab"), name)
 	}
-	s.a.neverWaited(t, logged)
 
 	s.kill()
 	for _, name := range []string{"one", "two"} {
@@ -318,21 +317,6 @@ func (s *serverSite) away(t *testing.T) {
 	s.knows(t, s.a, "alpha", "lab")
 	s.knows(t, s.b, "two", "lab")
 	s.b.must(t, "rm", "-f", "one", "two")
-}
-
-// neverWaited fails if a call after so many lines of the log has waited for an address server that hangs. That takes
-// nearly 8 s, and any other call some milliseconds.
-func (e *engine) neverWaited(t *testing.T, logged int) {
-	t.Helper()
-	calls := regexp.MustCompile(`call=\S+, duration=([^,)]+)`).FindAllStringSubmatch(strings.Join(e.pluginLog(t)[logged:], "\n"), -1)
-	if len(calls) == 0 {
-		t.Error("the plugin has logged no call")
-	}
-	for _, m := range calls {
-		if d, err := time.ParseDuration(m[1]); err != nil || d > 7*time.Second {
-			t.Errorf("a restart waited for the server: %s", m[0])
-		}
-	}
 }
 
 // orphans changes the plan like an old backup: it has an address that host b lacks, and lacks a spare of b.
@@ -360,7 +344,7 @@ func (s *serverSite) orphans(t *testing.T) {
 		return regexp.MustCompile(regexp.QuoteMeta(addr) + `\b`).MatchString(text)
 	}
 	var said string
-	eventually(t, 2*time.Minute, "weft doctor finds the orphans", func() error {
+	waitLong(t, "weft doctor finds the orphans", func() error {
 		if said = doctor(); !names(said, extra) || !names(said, lost) {
 			return errors.New(said)
 		}

@@ -4,12 +4,8 @@ package e2e
 
 import (
 	"bytes"
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
 	"net/netip"
 	"os"
 	"slices"
@@ -17,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // These conditions must hold for every host after every test: repair has nothing to do, and has
@@ -37,7 +35,6 @@ type seen struct {
 	mu      sync.Mutex
 	allowed []*allowance
 	read    int       // how much of the log was checked
-	again   []string  // probes that were repeated
 	killed  time.Time // when the plugin was last killed
 	recount int       // restarts of an engine that miscounted endpoints
 }
@@ -59,7 +56,8 @@ func (e *engine) allow(what string, least, most int, why string) {
 func (e *engine) allowForgotten(most int, why string) {
 	e.seen.mu.Lock()
 	defer e.seen.mu.Unlock()
-	e.seen.allowed = append(e.seen.allowed, &allowance{what: "forgotten, ", most: most, why: why, until: time.Now().Add(100 * time.Second)})
+	until := time.Now().Add(longWaits * waittest.Timeout)
+	e.seen.allowed = append(e.seen.allowed, &allowance{what: "forgotten, ", most: most, why: why, until: until})
 }
 
 // allowBoot allows a host that is about to boot to recreate all its objects.
@@ -68,7 +66,7 @@ func (e *engine) allowBoot(tb testing.TB) {
 	e.checkRepaired(tb)
 	most, endpoints, plugins := 0, 0, e.plugins(tb)
 	for _, p := range plugins {
-		s, err := p.status(tb)
+		s, err := p.status()
 		if err != nil {
 			tb.Errorf("before a reboot: %v", err)
 		}
@@ -99,7 +97,7 @@ func (e *engine) allowDeaths(tb testing.TB) {
 	}
 	endpoints, ports := 0, 0
 	for _, p := range e.plugins(tb) {
-		s, err := p.status(tb)
+		s, err := p.status()
 		if err != nil {
 			tb.Errorf("before a kill: %v", err)
 		}
@@ -186,7 +184,7 @@ func (e *engine) checkIdle(tb testing.TB) {
 	}
 	woken := e.look(tb)
 	for _, p := range e.plugins(tb) {
-		s, err := p.status(tb)
+		s, err := p.status()
 		if err != nil || s.Drift.Error != "" || s.Drift.RepairedAt.After(woken) {
 			tb.Errorf("%s: nothing was broken, and %s repaired %q: %v %s", e.name, p.plugin, s.Drift.Repaired, err, s.Drift.Error)
 		}
@@ -200,14 +198,14 @@ func (e *engine) look(tb testing.TB) (woken time.Time) {
 	woken = time.Now()
 	for _, p := range e.plugins(tb) {
 		err := p.wake(tb)
-		for stop := time.Now().Add(30 * time.Second * suite.slow); err == nil; time.Sleep(20 * time.Millisecond) {
-			s, err2 := p.status(tb)
-			if err2 == nil && s.Drift.Checked.After(woken) {
-				break
-			}
-			if time.Now().After(stop) {
-				err = errors.Join(err2, fmt.Errorf("it last did at %v, woken at %v", s.Drift.Checked, woken))
-			}
+		if err == nil {
+			err = waittest.Poll(func() error {
+				s, err := p.status()
+				if err == nil && !s.Drift.Checked.After(woken) {
+					err = fmt.Errorf("it last did at %v, woken at %v", s.Drift.Checked, woken)
+				}
+				return err
+			})
 		}
 		if err != nil {
 			tb.Errorf("%s: %s does not look at the kernel: %v", e.name, p.plugin, err)
@@ -220,7 +218,7 @@ func (e *engine) look(tb testing.TB) (woken time.Time) {
 // no table, but the notification is the same.
 func (e *engine) wake(tb testing.TB) error {
 	tb.Helper()
-	s, err := e.status(tb)
+	s, err := e.status()
 	if err != nil {
 		return err
 	}
@@ -228,11 +226,11 @@ func (e *engine) wake(tb testing.TB) error {
 	if s.Instance != "local" {
 		table = "weft_" + s.Instance
 	}
-	what, with := "set inet "+table+" woken", " { type inet_service; }"
-	if _, err := output(e.inNet("nft", "list", "table", "inet", table)); err != nil {
-		what, with = "table inet "+table, ""
+	set := "set inet " + table + " woken"
+	_, err = output(e.inNet("nft", "add "+set+" { type inet_service; }; delete "+set))
+	if err != nil && strings.Contains(err.Error(), "No such file") {
+		_, err = output(e.inNet("nft", "create table inet "+table+"; delete table inet "+table))
 	}
-	_, err = output(e.inNet("nft", "add "+what+with+"; delete "+what))
 	return err
 }
 
@@ -258,22 +256,6 @@ func (e *engine) lose(tb testing.TB, why string) {
 		tb.Fatal(err)
 	}
 	_ = e.daemon.Wait() // killed with the machine
-}
-
-// get queries the engine's API without a docker process.
-func (e *engine) get(path string, into any) error {
-	c := http.Client{Timeout: 20 * time.Second * suite.slow, Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", e.socket())
-	}}}
-	r, err := c.Get("http://engine" + path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = r.Body.Close() }() // read to its end or of no use
-	if r.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", path, r.Status)
-	}
-	return json.NewDecoder(r.Body).Decode(into)
 }
 
 // plugins returns weft's plugins on the host, each as an engine. A plugin that has run and is
@@ -381,7 +363,7 @@ func (e *engine) leaks(tb testing.TB) (n int, err error) {
 	tb.Helper()
 	for _, p := range e.plugins(tb) {
 		has, err2 := p.held()
-		s, err3 := p.status(tb)
+		s, err3 := p.status()
 		if err := errors.Join(err2, err3); err != nil {
 			return n, err
 		}
@@ -426,23 +408,18 @@ func (e *engine) checkAddresses(tb testing.TB) {
 	e.seen.mu.Lock()
 	killed := e.seen.killed
 	e.seen.mu.Unlock()
-	start := time.Now()
-	stop := start.Add(5 * time.Second * suite.slow)
-	if late := killed.Add(2*time.Minute + 10*time.Second*suite.slow); late.After(stop) {
-		stop = late
+	poll := waittest.Poll
+	if !killed.IsZero() {
+		poll = pollLong
 	}
-	most := 0
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, 2*time.Second) {
+	start, most := time.Now(), 0
+	err := poll(func() error {
 		n, err := e.leaks(tb)
-		if err == nil {
-			break
-		}
 		most = max(most, n)
-		if time.Now().After(stop) {
-			tb.Errorf("addresses leaked: %v", err)
-			break
-		}
-		time.Sleep(pause)
+		return err
+	})
+	if err != nil {
+		tb.Errorf("addresses leaked: %v", err)
 	}
 	if most > 0 && !killed.IsZero() {
 		note("%s: %d addresses were nobody's after a kill, none %v later", tb.Name(), most, time.Since(start).Round(time.Second))

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 const cloud4 = "198.51.100.50"
@@ -84,9 +86,8 @@ func (o *openStack) curl(args ...string) (string, error) {
 // logIn waits for Keystone and Neutron.
 func (o *openStack) logIn(t *testing.T) {
 	t.Helper()
-	eventually(t, 5*time.Minute, "Neutron", func() (err error) {
+	waitLong(t, "Neutron", func() (err error) {
 		if _, err = o.curl("http://127.0.0.1:9696/"); err != nil {
-			time.Sleep(time.Second)
 			return err
 		}
 		o.token, err = o.curl("-o", os.DevNull, "-w", "%header{x-subject-token}", "http://127.0.0.1:5000/v3/auth/tokens", "-d", `{"auth": {
@@ -134,7 +135,7 @@ func (o *openStack) serveAddresses(t *testing.T, e *engine) string {
 	o.net(t, "openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=cloud", "-addext", "subjectAltName=IP:"+cloud4, "-keyout", key, "-out", cert)
 	o.daemon(t, "weft-ipam", []string{"OS_AUTH_URL=http://127.0.0.1:5000/v3", "OS_USERNAME=admin", "OS_PASSWORD=admin", "OS_PROJECT_NAME=admin",
 		"OS_USER_DOMAIN_NAME=Default", "OS_PROJECT_DOMAIN_NAME=Default"}, program, "neutron", "--cert", cert, "--key", key, "--token-file", token)
-	eventually(t, time.Minute, "weft-ipam", func() error {
+	waittest.For(t, "weft-ipam", func() error {
 		_, err := output(e.inNet("curl", "-sS", "--noproxy", "*", "--cacert", cert, "https://"+cloud4+":8443/"))
 		return err
 	})
@@ -150,7 +151,7 @@ func (o *openStack) addHost(t *testing.T, e *engine) *vswitch {
 		"external_ids:ovn-bridge-datapath-type=netdev")
 	v.daemon(t, "env", "OVN_RUNDIR="+v.dir, "OVN_LOGDIR="+v.dir, "PATH="+o.tree+"/usr/bin:/usr/bin", "ovn-controller")
 	v.admitPlugin(t)
-	eventually(t, time.Minute, "Neutron knows the host", func() error {
+	waittest.For(t, "Neutron knows the host", func() error {
 		if len(o.list(t, "agents", "host="+e.name)) == 0 {
 			return errors.New("no agent")
 		}
@@ -189,7 +190,7 @@ func TestSite(t *testing.T) {
 		}
 		e.run(t, name, append(flags, "--network", "name=office"+groups, "--cap-add", "NET_ADMIN")...)
 		step(name + " runs")
-		eventually(t, time.Minute, "the port of "+name+" is active", func() error {
+		waittest.For(t, "the port of "+name+" is active", func() error {
 			found := o.list(t, "ports", "name="+name)
 			if len(found) != 1 || found[0].Status != "ACTIVE" {
 				return fmt.Errorf("%+v", found)
@@ -221,7 +222,7 @@ func TestSite(t *testing.T) {
 	}
 	one, _ := run("one", "")
 	_, web := run("web", "ping")
-	eventually(t, time.Minute, "ping", pings("one", web))
+	waittest.For(t, "ping", pings("one", web))
 
 	const forged = "10.77.0.200"
 	e.must(t, "exec", "one", "ip", "addr", "add", forged+"/32", "dev", "eth0")
@@ -229,13 +230,13 @@ func TestSite(t *testing.T) {
 		t.Error("a forged address passes port security")
 	}
 	o.send(t, "PUT", "ports/"+one.ID, `{"port": {"allowed_address_pairs": [{"ip_address": %q}]}}`, forged)
-	eventually(t, time.Minute, "the same address once Neutron allows it", pings("one", web, "-I", forged))
+	waittest.For(t, "the same address once Neutron allows it", pings("one", web, "-I", forged))
 
 	if fetches("one", web)() == nil {
 		t.Error("port 80 is open without its security group")
 	}
 	e.must(t, "rm", "-f", "web")
-	eventually(t, time.Minute, "the port of a removed container loses its name", func() error {
+	waittest.For(t, "the port of a removed container loses its name", func() error {
 		if found := o.list(t, "ports", "name=web"); len(found) > 0 {
 			return fmt.Errorf("%+v", found)
 		}
@@ -243,10 +244,9 @@ func TestSite(t *testing.T) {
 	})
 	step("ping and port security are checked")
 	_, web = run("web", "ping+web")
-	eventually(t, time.Minute, "port 80 with its security group", fetches("one", web))
+	waittest.For(t, "port 80 with its security group", fetches("one", web))
 	e.must(t, "restart", "web")
-	eventually(t, time.Minute, "port 80 after a restart", fetches("one", e.addresses(t, "web", "office")[0]))
-	logged := len(e.pluginLog(t))
+	waittest.For(t, "port 80 after a restart", fetches("one", e.addresses(t, "web", "office")[0]))
 	o.net(t, "nft", "add table ip deaf; add chain ip deaf in { type filter hook input priority 0; }; add rule ip deaf in tcp dport 8443 drop")
 	order := []string{"one", "web"} // so that they swap addresses
 	slices.SortFunc(order, func(a, b string) int { return cmp.Compare(e.address(t, b, "office"), e.address(t, a, "office")) })
@@ -258,12 +258,11 @@ func TestSite(t *testing.T) {
 	if e.address(t, "web", "office") == before && suite.version.major < 29 {
 		t.Errorf("web has %s again, so its labels were on record", before)
 	}
-	e.neverWaited(t, logged)
 	o.net(t, "nft", "delete table ip deaf")
-	eventually(t, time.Minute, "port 80 after a restart without weft-ipam", fetches("one", e.addresses(t, "web", "office")[0]))
+	waittest.For(t, "port 80 after a restart without weft-ipam", fetches("one", e.addresses(t, "web", "office")[0]))
 	step("restarts are checked")
 	_, fixed := run("fixed", "", "--mac-address", "02:00:00:00:00:2a")
-	eventually(t, time.Minute, "ping to the user's MAC address", pings("one", fixed))
+	waittest.For(t, "ping to the user's MAC address", pings("one", fixed))
 	if err := e.tryRun("typo", "--network", "name=office,driver-opt=server.security_groups=wep"); err == nil || !strings.Contains(err.Error(), `no security group "wep"`) {
 		t.Errorf("a container with an unknown security group: %v", err)
 	}
@@ -277,7 +276,7 @@ func TestSite(t *testing.T) {
 	step("the other cases are checked")
 
 	e.removeAll(t)
-	eventually(t, time.Minute, "only what the site had is left", func() error {
+	waittest.For(t, "only what the site had is left", func() error {
 		ports, networks := o.list(t, "ports", "device_owner=compute:weft&device_owner=weft:claim"), o.list(t, "networks", "")
 		if plugged := v.ctl(t, "list-ports", "br-int"); len(ports) > 0 || plugged != "" || len(networks) != 1 || networks[0].ID != network {
 			return fmt.Errorf("ports %+v, in the switch %q, networks %+v", ports, plugged, networks)

@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"testing"
-	"time"
 )
 
 // TestSpaceKilled has two hosts that share a subnet through etcd, in each mode. The plugin of one is
@@ -63,7 +62,7 @@ func TestSpaceKilled(t *testing.T) {
 	}
 	// The engine does not know the interrupted endpoints. The plugin deletes them a minute later.
 	for _, e := range all {
-		e.checkCleanIn(t, 100*time.Second)
+		e.checkCleanAfterKill(t)
 	}
 	etcdEmpty(t, client)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/frametest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestLeaveByContainer routes the traffic of an internal network out through one of its containers, as the error
@@ -36,7 +37,7 @@ func TestLeaveByContainer(t *testing.T) {
 	// The error suggests this too.
 	e.must(t, "network", "connect", "--ip", "10.201.0.9", "--driver-opt", "allowed_addresses=0.0.0.0/0", "inner", "way")
 	e.run(t, "shut", "--network", "inner")
-	pid := e.must(t, "inspect", "-f", "{{.State.Pid}}", "way")
+	pid := e.containerPID(t, "way")
 	if out, err := output(e.inside("nsenter", "-t", pid, "-n", "iptables", "-t", "nat", "-A", "POSTROUTING", "-s", net1, "-j", "MASQUERADE")); err != nil {
 		t.Fatal(out, err)
 	}
@@ -65,7 +66,7 @@ func sendAsAnother(t *testing.T, e *engine) {
 	e.run(t, "thief", "--network", "ours", "--cap-add", "NET_ADMIN")
 	const stolen = "10.201.0.77"
 	to := e.placeOf(t, "victim", "ours").IPAddress
-	e.must(t, "exec", "thief", "busybox", "ping", "-c1", "-W9", to)
+	e.must(t, "exec", "thief", "busybox", "ping", "-c1", "-W100", to)
 	e.must(t, "exec", "thief", "busybox", "ip", "addr", "add", stolen+"/32", "dev", "eth0")
 	steal := []string{"exec", "thief", "busybox", "ping", "-c2", "-W2", "-I", stolen, to}
 	if out, err := e.docker(steal...); err == nil {
@@ -77,7 +78,10 @@ func sendAsAnother(t *testing.T, e *engine) {
 	e.must(t, "network", "disconnect", "ours", "thief")
 	e.must(t, "network", "connect", "--driver-opt", "allowed_addresses="+stolen, "ours", "thief")
 	e.must(t, "exec", "thief", "busybox", "sh", "-c", "ip addr add "+stolen+"/32 dev $(ls /sys/class/net | grep eth)")
-	e.must(t, steal...)
+	waittest.For(t, "an answer to the allowed address", func() error {
+		_, err := e.docker(steal...)
+		return err
+	})
 	e.removeAll(t)
 }
 
@@ -89,9 +93,9 @@ func sendForOthers(t *testing.T, e *engine) {
 	e.oursNetwork(t, "net2", "--subnet", net2, "-o", modeOption+"nat-unprotected")
 	e.oursNetwork(t, "green", "-o", "mode=overlay", "--subnet", "10.45.0.0/24")
 
-	asks := func(from, proto, to string) string {
+	asks := func(from string, args ...string) string {
 		t.Helper()
-		c, err := e.in(from, "/probe", "dial", "-timeout", "1s", proto, to)
+		c, err := e.in(from, append([]string{"/probe", "dial"}, args...)...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -112,7 +116,7 @@ func sendForOthers(t *testing.T, e *engine) {
 		if out := asks(server, "udp", at+":68"); !strings.Contains(out, "timeout") {
 			t.Errorf("%s: any container may answer for DHCP: %s", network, out)
 		}
-		if out := asks(allowed, "udp", at+":68"); !strings.Contains(out, client) {
+		if out := asks(allowed, "-wait", patience(), "udp", at+":68"); !strings.Contains(out, client) {
 			t.Errorf("%s: a DHCP server with antispoof=false does not reach its client: %s", network, out)
 		}
 	}
@@ -123,14 +127,14 @@ func sendForOthers(t *testing.T, e *engine) {
 	if got := e.placeOf(t, "vrrp", "net1").MacAddress; got != "02:00:00:00:00:42" {
 		t.Errorf("MAC address %s", got)
 	}
-	pid := e.must(t, "inspect", "-f", "{{.State.Pid}}", "vrrp")
+	pid := e.containerPID(t, "vrrp")
 	if _, err := output(e.inside("nsenter", "-t", pid, "-n", "sh", "-ec", `
 		ip link add vrrp.51 link eth1 address 00:00:5e:00:01:33 type macvlan mode bridge
 		ip link set vrrp.51 up
 		ip addr add 10.201.0.50/24 dev vrrp.51`)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 5*time.Second, "the shared address", func() error {
+	waittest.For(t, "the shared address", func() error {
 		if out := asks("net1-server", "tcp", "10.201.0.50:80"); !strings.Contains(out, "vrrp") {
 			return errors.New(out)
 		}
@@ -176,7 +180,7 @@ func forgedFrames(t *testing.T, e *engine) {
 		ear := box{e, "receiver", nil}.start(t, "sniff", "10.1.0.3")
 		hears := func(text string) {
 			t.Helper()
-			eventually(t, 10*time.Second, text, func() error {
+			waittest.For(t, text, func() error {
 				if !strings.Contains(ear.out.String(), text) {
 					return fmt.Errorf("heard %q %q", ear.out.String(), ear.err.String())
 				}
@@ -212,8 +216,10 @@ func forgedFrames(t *testing.T, e *engine) {
 				t.Errorf("%s: %s arrives: %t", network, f.Name, got)
 			}
 		}
-		// The engine announces a container for two seconds. The kernel takes less.
-		time.Sleep(3 * time.Second)
+		if network == "ours" {
+			// The engine announces a container for two seconds, the kernel for less. None of that may be dropped.
+			time.Sleep(3 * time.Second)
+		}
 		out, err := e.weft(t, "status", "endpoints")
 		if err != nil {
 			t.Fatal(err)

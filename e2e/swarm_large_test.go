@@ -30,14 +30,14 @@ func TestOverlaySwarmLarge(t *testing.T) {
 		manager.must(t, "service", "create", "--detach", "--no-resolve-image", "--name", name, "--network", "green", "--replicas", strconv.Itoa(replicas),
 			"--hostname", name, "--stop-signal", "KILL", image)
 		if i%5 == 4 {
-			eventually(t, 5*time.Minute, name+" and those before it run", func() error { return manager.allRun(t, i+1) })
+			waitLong(t, name+" and those before it run", func() error { return manager.allRun(t, i+1) })
 		}
 	}
 	note("%d services of %d tasks on %d nodes ran after %v", services, replicas, len(all), time.Since(start).Round(time.Second))
 	for _, e := range all {
 		for i := range services {
 			name := fmt.Sprintf("web%d", i)
-			eventually(t, 10*time.Second, name+" answers on "+e.name, func() error {
+			waittest.For(t, name+" answers on "+e.name, func() error {
 				if got, err := e.answers("client", name); err != nil || got != name {
 					return fmt.Errorf("%s answers, %w", got, err)
 				}
@@ -45,7 +45,7 @@ func TestOverlaySwarmLarge(t *testing.T) {
 			})
 		}
 	}
-	all.exact(t, "green", 30*time.Second)
+	all.exact(t, "green")
 
 	var news []chan time.Time
 	for _, e := range all {
@@ -64,7 +64,7 @@ func TestOverlaySwarmLarge(t *testing.T) {
 				select {
 				case at := <-news[j]:
 					heard = append(heard, at)
-				case <-time.After(30 * time.Second):
+				case <-time.After(waittest.Timeout):
 					t.Fatalf("%s learned nothing of a task's %s", e.name, x.what)
 				}
 			}
@@ -92,7 +92,7 @@ func TestOverlaySwarmLarge(t *testing.T) {
 	for i := range services {
 		manager.must(t, "service", "rm", fmt.Sprintf("web%d", i))
 		if i%5 == 4 {
-			eventually(t, time.Minute, "the tasks end", func() error {
+			waittest.For(t, "the tasks end", func() error {
 				n, left := 0, (services-1-i)*replicas+len(all)
 				for _, e := range all {
 					n += len(strings.Fields(e.must(t, "ps", "-q")))

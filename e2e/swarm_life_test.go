@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestOverlaySwarmLife creates, scales, updates, moves and removes services again and again, for an hour
@@ -37,11 +39,11 @@ func TestOverlaySwarmLife(t *testing.T) {
 		manager.must(t, "node", "update", "--availability", "drain", "host2")
 		all.webLeadsTo(t, 9)
 		manager.must(t, "node", "update", "--availability", "active", "host2")
-		all.exact(t, "green", time.Minute)
+		all.exact(t, "green")
 		manager.must(t, "service", "rm", "web")
-		eventually(t, time.Minute, "no host serves a service that is gone", func() (err error) {
+		waittest.For(t, "no host serves a service that is gone", func() (err error) {
 			for _, e := range all {
-				s, serr := e.status(t)
+				s, serr := e.status()
 				err = errors.Join(err, serr)
 				for _, n := range s.Networks {
 					if len(n.Services) > 0 {
@@ -63,7 +65,7 @@ func TestOverlaySwarmLife(t *testing.T) {
 func (all members) webLeadsTo(t *testing.T, n int) {
 	t.Helper()
 	manager := all[0]
-	eventually(t, 90*time.Second, fmt.Sprintf("web leads to %d tasks", n), func() error {
+	waittest.For(t, fmt.Sprintf("web leads to %d tasks", n), func() error {
 		var want []string
 		for l := range strings.Lines(manager.must(t, "service", "ps", "--no-trunc", "--filter", "desired-state=running", "--format", "{{.Name}}.{{.ID}} {{.CurrentState}}", "web")) {
 			if name, state, _ := strings.Cut(strings.TrimSpace(l), " "); strings.HasPrefix(state, "Running") {

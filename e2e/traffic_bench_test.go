@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // rates has the numbers that commands printed, by command name. Numbers at the same index were measured back to back.
@@ -99,7 +101,7 @@ func (e *engine) compareTraffic(b *testing.B, kind string, tcp, udp float64) {
 		e.run(b, "to-"+n, "--network", n)
 		at := e.addresses(b, "to-"+n, n)[0]
 		e.dials(b, "from-"+n, at, "to-"+n)
-		pid := e.must(b, "inspect", "-f", "{{.State.Pid}}", "from-"+n)
+		pid := e.containerPID(b, "from-"+n)
 		stream[n] = func() *exec.Cmd { return e.enter(pid, "/probe", "send", at+":80", "400ms") }
 		rounds[n] = func() *exec.Cmd { return e.enter(pid, "/probe", "rounds", at+":53", "400ms") }
 	}
@@ -160,7 +162,7 @@ func BenchmarkRun(b *testing.B) {
 			for n, addr := range map[string]string{"theirs": "10.203.0.9", "ours": "10.204.0.9"} {
 				start := time.Now()
 				e.run(b, "web", "--network", n, "--ip", addr)
-				eventually(b, 10*time.Second, "an answer", func() error {
+				waittest.For(b, "an answer", func() error {
 					_, err := output(e.inNet("busybox", "ping", "-c", "1", "-W", "1", addr))
 					return err
 				})

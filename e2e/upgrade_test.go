@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weftnet/weft/internal/releasetest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // lastRelease is the release that most hosts run.
@@ -121,7 +122,7 @@ func (e *engine) oldAndNew(t *testing.T) {
 // records returns what the plugin has on record. It must have the settings of the installation.
 func (e *engine) records(t *testing.T) status {
 	t.Helper()
-	s, err := e.status(t)
+	s, err := e.printedStatus(t)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +151,7 @@ func (m *machine) registry(tb testing.TB, addr string) string {
 		tb.Fatalf("needs docker-registry: %v", err)
 	}
 	tb.Cleanup(func() { end(c) })
-	eventually(tb, 10*time.Second, "registry", func() error {
+	waittest.For(tb, "registry", func() error {
 		out, err := output(m.inNet(suite.probe, "free", "tcp", addr))
 		if err == nil && !strings.Contains(out, "in use") {
 			err = net.ErrClosed

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // stayAndGo starts two containers with leases on the LAN.
@@ -36,8 +38,8 @@ func (e *engine) loseInterface(t *testing.T, container string) {
 func (e *engine) lostAlone(t *testing.T, s *dnsmasq) {
 	t.Helper()
 	stay, gone := e.address(t, "stay", "lan"), e.address(t, "go", "lan")
-	eventually(t, repairTime, "the plugin looks into the containers", func() error {
-		st, err := e.status(t)
+	waittest.For(t, "the plugin looks into the containers", func() error {
+		st, err := e.status()
 		if err != nil {
 			return err
 		}

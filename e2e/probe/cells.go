@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -60,11 +59,7 @@ func knock(args []string, out io.Writer) error {
 	if len(args) == 0 {
 		return errors.New("usage: probe knock ADDRESS [ADDRESS ...]")
 	}
-	stop := make(chan struct{})
-	go func() {
-		defer close(stop)
-		_, _ = io.Copy(io.Discard, os.Stdin)
-	}()
+	stop := inputClosed()
 	sent := make(chan int, len(args))
 	for _, a := range args {
 		to, err := netip.ParseAddr(a)

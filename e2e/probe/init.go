@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -58,11 +59,17 @@ func runInit(args []string, out io.Writer) error {
 	return err
 }
 
-// runApart runs a program with the files of the real machine, but without its Docker and weft. The caller has made a
-// new mount namespace, with private mounts.
+// runApart runs a program with the files of the real machine, but without its Docker and weft.
 func runApart(args []string) error {
 	if len(args) == 0 {
-		return errors.New("usage: unshare --mount probe apart PROGRAM [ARGUMENT ...]")
+		return errors.New("usage: probe apart PROGRAM [ARGUMENT ...]")
+	}
+	runtime.LockOSThread() // only this thread gets the new namespace
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		return fmt.Errorf("new mount namespace: %w", err)
+	}
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		return fmt.Errorf("make mounts private: %w", err)
 	}
 	if err := sameRoot(); err != nil {
 		return err

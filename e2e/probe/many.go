@@ -140,17 +140,23 @@ func ping(args []string, out io.Writer) error {
 	fs := flag.NewFlagSet("ping", flag.ContinueOnError)
 	size := fs.Int("size", 64, "bytes, with the IP header")
 	timeout := fs.Duration("timeout", time.Second, "for the answer")
+	wait := fs.Duration("wait", 0, "try again for this long while no answer comes")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
 	if fs.NArg() != 1 {
-		return errors.New("usage: probe ping [-size BYTES] [-timeout D] ADDRESS")
+		return errors.New("usage: probe ping [-size BYTES] [-timeout D] [-wait D] ADDRESS")
 	}
 	to, err := netip.ParseAddr(fs.Arg(0))
 	if err != nil {
 		return err
 	}
-	if err := echo(to, *size, *timeout); err != nil {
+	end := time.Now().Add(*wait)
+	err = echo(to, *size, *timeout)
+	for errors.Is(err, os.ErrDeadlineExceeded) && time.Now().Before(end) {
+		err = echo(to, *size, *timeout)
+	}
+	if err != nil {
 		return json.NewEncoder(out).Encode(answer{Err: word(err)})
 	}
 	return json.NewEncoder(out).Encode(answer{Src: to.String()})
@@ -166,11 +172,7 @@ func beat(args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	stop := make(chan struct{})
-	go func() {
-		defer close(stop)
-		_, _ = io.Copy(io.Discard, os.Stdin)
-	}()
+	stop := inputClosed()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -260,7 +262,7 @@ func carry(args []string) error {
 	if err != nil {
 		return err
 	}
-	c, err := net.DialTimeout("tcp", args[0], 5*time.Second)
+	c, err := net.DialTimeout("tcp", args[0], hangTimeout)
 	if err != nil {
 		return err
 	}
@@ -279,7 +281,7 @@ func carry(args []string) error {
 	want := io.LimitReader(rand.NewChaCha8([32]byte{}), total)
 	a, b := make([]byte, 64<<10), make([]byte, 64<<10)
 	for at := int64(0); at < total; {
-		if err := c.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
+		if err := c.SetDeadline(time.Now().Add(hangTimeout)); err != nil {
 			return err
 		}
 		n, err := c.Read(a)

@@ -11,16 +11,31 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/netip"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 )
+
+// hangTimeout ends every wait for something that must happen.
+const hangTimeout = 2 * time.Minute
+
+// inputClosed returns a channel that closes when stdin does.
+func inputClosed() <-chan struct{} {
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		_, _ = io.Copy(io.Discard, os.Stdin)
+	}()
+	return closed
+}
 
 // answer is the server's answer, which the dialer prints.
 type answer struct {
@@ -71,9 +86,9 @@ func serve(specs []string) error {
 
 // persist retries listen while the port is in use, because a check whether the port is free binds it for a moment.
 func persist[T any](listen func() (T, error)) (T, error) {
-	for try := 0; ; try++ {
+	for start := time.Now(); ; {
 		l, err := listen()
-		if try == 50 || !errors.Is(err, syscall.EADDRINUSE) {
+		if time.Since(start) > hangTimeout || !errors.Is(err, syscall.EADDRINUSE) {
 			return l, err
 		}
 		time.Sleep(20 * time.Millisecond)
@@ -208,30 +223,24 @@ func exchange(proto, addr string, timeout time.Duration) (answer, error) {
 // stream keeps one TCP connection busy until stdin closes. It then prints the number of answers and
 // the longest delay.
 func stream(args []string, out io.Writer) error {
-	if len(args) != 1 {
-		return errors.New("usage: probe stream address:port")
+	fs := flag.NewFlagSet("stream", flag.ContinueOnError)
+	timeout := fs.Duration("timeout", hangTimeout, "for each answer after the first")
+	if err := fs.Parse(args); err != nil {
+		return err
 	}
-	c, err := net.DialTimeout("tcp", args[0], 5*time.Second)
+	if fs.NArg() != 1 {
+		return errors.New("usage: probe stream [-timeout D] address:port")
+	}
+	c, err := net.DialTimeout("tcp", fs.Arg(0), hangTimeout)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }() // nothing can be lost
-	stop := make(chan struct{})
-	go func() {
-		defer close(stop)
-		_, _ = io.Copy(io.Discard, os.Stdin)
-	}()
-	var answers int
-	var longest time.Duration
-	for r := bufio.NewReader(c); ; answers++ {
-		select {
-		case <-stop:
-			_, err := fmt.Fprintf(out, "%d %d\n", answers, longest.Milliseconds())
-			return err
-		default:
-		}
+	stop, r := inputClosed(), bufio.NewReader(c)
+	answers, longest, limit := 0, time.Duration(0), hangTimeout
+	for {
 		start := time.Now()
-		if err := c.SetDeadline(start.Add(5 * time.Second)); err != nil {
+		if err := c.SetDeadline(start.Add(limit)); err != nil {
 			return err
 		}
 		if _, err := io.WriteString(c, who); err != nil {
@@ -240,10 +249,19 @@ func stream(args []string, out io.Writer) error {
 		if _, err := r.ReadBytes('\n'); err != nil {
 			return fmt.Errorf("after %d answers: %w", answers, err)
 		}
-		longest = max(longest, time.Since(start))
-		time.Sleep(5 * time.Millisecond)
+		answers++
+		longest, limit = max(longest, time.Since(start)), *timeout
+		select {
+		case <-stop:
+			_, err := fmt.Fprintf(out, "%d %d\n", answers, longest.Milliseconds())
+			return err
+		case <-time.After(pace):
+		}
 	}
 }
+
+// pace is the time between two messages of stream and flow.
+const pace = 20 * time.Millisecond
 
 // flow sends a numbered datagram every 20 ms, which the server returns, until stdin closes. It
 // prints how many it sent, how many did not return, and the longest run of those in milliseconds.
@@ -256,12 +274,7 @@ func flow(args []string, out io.Writer) error {
 		return err
 	}
 	defer func() { _ = c.Close() }() // nothing can be lost
-	stop := make(chan struct{})
-	go func() {
-		defer close(stop)
-		_, _ = io.Copy(io.Discard, os.Stdin)
-	}()
-	const pace = 20 * time.Millisecond
+	stop := inputClosed()
 	var mu sync.Mutex
 	var back []bool
 	go func() {
@@ -281,25 +294,41 @@ func flow(args []string, out io.Writer) error {
 			}
 		}
 	}()
+	// next sends a datagram, waits for the time of the next one, and returns how many it has sent.
 	tick := time.NewTicker(pace)
 	defer tick.Stop()
+	next := func() int {
+		mu.Lock()
+		back = append(back, false)
+		sent := len(back)
+		mu.Unlock()
+		_, _ = c.Write(strconv.AppendInt(nil, int64(sent-1), 10)) // a failed write counts as lost
+		<-tick.C
+		return sent
+	}
+	counted := 0
 	for sending := true; sending; {
+		counted = next()
 		select {
 		case <-stop:
 			sending = false
-		case <-tick.C:
-			mu.Lock()
-			back = append(back, false)
-			i := len(back) - 1
-			mu.Unlock()
-			_, _ = c.Write(strconv.AppendInt(nil, int64(i), 10)) // a failed write counts as lost
+		default:
 		}
 	}
-	time.Sleep(time.Second) // for the last ones
+	// A datagram is lost when 50 later ones have returned before it. Those are not counted.
+	settled := func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		later := slices.DeleteFunc(slices.Clone(back[counted:]), func(returned bool) bool { return !returned })
+		return !slices.Contains(back[:counted], false) || len(later) >= 50
+	}
+	for start := time.Now(); !settled() && time.Since(start) < hangTimeout; {
+		next()
+	}
 	mu.Lock()
 	defer mu.Unlock()
 	var lost, run, longest int
-	for _, b := range back {
+	for _, b := range back[:counted] {
 		if run++; b {
 			run = 0
 		} else {
@@ -307,32 +336,47 @@ func flow(args []string, out io.Writer) error {
 		}
 		longest = max(longest, run)
 	}
-	_, err = fmt.Fprintf(out, "%d %d %d\n", len(back), lost, (time.Duration(longest) * pace).Milliseconds())
+	_, err = fmt.Fprintf(out, "%d %d %d\n", counted, lost, (time.Duration(longest) * pace).Milliseconds())
 	return err
 }
 
-// send sends as much as a connection accepts for some time, and prints the bytes per second. A
+// send sends as much as a connection accepts, for some time or until stdin closes, and prints the bytes per second. A
 // server of the probe accepts the data after a line that requests it.
 func send(args []string, out io.Writer) error {
-	if len(args) != 2 {
-		return errors.New("usage: probe send address:port duration")
+	if len(args) != 1 && len(args) != 2 {
+		return errors.New("usage: probe send address:port [duration]")
 	}
-	d, err := time.ParseDuration(args[1])
-	if err != nil {
-		return err
+	var stop <-chan struct{}
+	d := time.Duration(math.MaxInt64)
+	if len(args) == 1 {
+		stop = inputClosed()
+	} else {
+		var err error
+		if d, err = time.ParseDuration(args[1]); err != nil {
+			return err
+		}
 	}
-	c, err := net.DialTimeout("tcp", args[0], 5*time.Second)
+	c, err := net.DialTimeout("tcp", args[0], hangTimeout)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }() // nothing can be lost
+	// Without this, the kernel would go on sending what it has buffered after the program has ended.
+	if err := c.(*net.TCPConn).SetLinger(0); err != nil {
+		return err
+	}
 	if _, err := io.WriteString(c, "sink\n"); err != nil {
 		return err
 	}
 	block := make([]byte, 256<<10)
 	start, total := time.Now(), 0
-	for time.Since(start) < d {
-		if err := c.SetWriteDeadline(time.Now().Add(5 * time.Second)); err != nil {
+	for sending := true; sending && time.Since(start) < d; {
+		select {
+		case <-stop:
+			sending = false
+		default:
+		}
+		if err := c.SetWriteDeadline(time.Now().Add(hangTimeout)); err != nil {
 			return err
 		}
 		n, err := c.Write(block)
@@ -359,7 +403,7 @@ func rounds(args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	c, err := net.DialTimeout(proto, args[0], 5*time.Second)
+	c, err := net.DialTimeout(proto, args[0], hangTimeout)
 	if err != nil {
 		return err
 	}
@@ -370,7 +414,7 @@ func rounds(args []string, out io.Writer) error {
 	}
 	start, total := time.Now(), 0
 	for ; time.Since(start) < d; total++ {
-		if err := c.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
+		if err := c.SetDeadline(time.Now().Add(hangTimeout)); err != nil {
 			return err
 		}
 		if _, err := c.Write(question); err != nil {
@@ -407,12 +451,12 @@ func calls(args []string, out io.Writer) error {
 
 // call asks one question on a new connection. It ends with a reset, so that no port stays in TIME-WAIT.
 func call(addr string) error {
-	c, err := net.DialTimeout("tcp", addr, 5*time.Second)
+	c, err := net.DialTimeout("tcp", addr, hangTimeout)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }() // nothing can be lost
-	if err := errors.Join(c.(*net.TCPConn).SetLinger(0), c.SetDeadline(time.Now().Add(5*time.Second))); err != nil {
+	if err := errors.Join(c.(*net.TCPConn).SetLinger(0), c.SetDeadline(time.Now().Add(hangTimeout))); err != nil {
 		return err
 	}
 	if _, err := io.WriteString(c, who); err != nil {

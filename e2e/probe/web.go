@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"time"
 )
 
 // site serves HTTP and HTTPS at the given addresses until it is killed. It answers with the requested host name and
@@ -37,7 +36,7 @@ func site(addrs []string) error {
 
 // get fetches a URL and prints the page, the status, or the reason why the request failed.
 func get(args []string, out io.Writer) error {
-	c := http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	c := http.Client{Timeout: hangTimeout, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	r, err := c.Get(args[0])
 	var name *net.DNSError
 	switch {
