@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weftnet/weft/internal/datapath"
-
 	logtest "github.com/sirupsen/logrus/hooks/test"
 	"golang.org/x/sys/unix"
 
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // served returns a network with one container that echoes data on port 8080 of the protocols, and a
@@ -54,6 +54,8 @@ func served(t *testing.T) (k *Kernel, host, client *netnstest.NS, s datapath.Sta
 	client = netnstest.New(t)
 	host.Exec("sh", "-ec", "ip link add lan type veth peer name lan2; ip addr add 192.0.2.1/24 dev lan; ip link set lan up; sysctl -qw net.ipv4.ip_forward=1")
 	client.Take("lan2", "eth0", prefix("192.0.2.9/24"))
+	passes(t, host, "lan")
+	passes(t, client, "eth0")
 	return k, host, client, s
 }
 
@@ -84,6 +86,7 @@ func portTo(p datapath.Proto, to string) []datapath.Element {
 // TestTCPEndsWithItsPort: a connection to a port that was released, or now leads to another
 // container, is reset when its client sends again.
 func TestTCPEndsWithItsPort(t *testing.T) {
+	t.Parallel()
 	for name, after := range map[string]func(k *Kernel, s datapath.State){
 		"given up": func(k *Kernel, s datapath.State) {
 			remove(t, k, datapath.State{Elements: portTo(datapath.TCP, "10.7.0.2"), Veths: s.Veths[:1]})
@@ -102,7 +105,7 @@ func TestTCPEndsWithItsPort(t *testing.T) {
 			var c, idle net.Conn
 			client.Do(func() {
 				var err error
-				if c, err = net.DialTimeout("tcp", "192.0.2.1:8080", 3*time.Second); err != nil {
+				if c, err = net.DialTimeout("tcp", "192.0.2.1:8080", waittest.Timeout); err != nil {
 					t.Fatal(err)
 				}
 			})
@@ -114,13 +117,13 @@ func TestTCPEndsWithItsPort(t *testing.T) {
 			t.Cleanup(func() { _ = l.Close() })
 			go echo(l)
 			client.Do(func() {
-				if idle, err = net.DialTimeout("tcp", "192.0.2.1:9090", 3*time.Second); err != nil {
+				if idle, err = net.DialTimeout("tcp", "192.0.2.1:9090", waittest.Timeout); err != nil {
 					t.Fatal(err)
 				}
 			})
 			t.Cleanup(func() { _ = idle.Close() })
 			say := func(c net.Conn) error {
-				_ = c.SetDeadline(time.Now().Add(2 * time.Second))
+				_ = c.SetDeadline(time.Now().Add(waittest.Timeout))
 				if _, err := c.Write([]byte("x")); err != nil {
 					return err
 				}
@@ -147,6 +150,7 @@ func TestTCPEndsWithItsPort(t *testing.T) {
 // TestRebuildPutsFlowsRight: connections that reached the held socket while the table was missing go to the container
 // once the table is back, whichever call restored it.
 func TestRebuildPutsFlowsRight(t *testing.T) {
+	t.Parallel()
 	for name, again := range map[string]func(k *Kernel) error{
 		"publishing another port": func(k *Kernel) error {
 			_, err := k.Ensure(t.Context(), datapath.State{Elements: []datapath.Element{{Set: datapath.SetPublished, Net: prefix("0.0.0.0/0"), Proto: datapath.UDP, Port: 53, To: netip.MustParseAddr("10.7.0.2"), ToPort: 53}}})
@@ -198,6 +202,7 @@ func TestRebuildPutsFlowsRight(t *testing.T) {
 // TestFlowsCannotBeRead: if the kernel does not list its flows, this is logged once and blocks
 // nothing.
 func TestFlowsCannotBeRead(t *testing.T) {
+	t.Parallel()
 	k, _ := newKernel(t)
 	log, hook := logtest.NewNullLogger()
 	k.flows.log = log

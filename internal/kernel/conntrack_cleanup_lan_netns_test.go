@@ -15,6 +15,7 @@ import (
 // TestFlowsBeside: when a container joins a LAN, the flows of that LAN's clients to its published
 // ports are deleted, and no others.
 func TestFlowsBeside(t *testing.T) {
+	t.Parallel()
 	k, host := newKernel(t)
 	host.Exec("sh", "-ec", "ip link add lan type veth peer name lan2; ip link set lan2 up; ip addr add 192.0.2.1/24 dev lan; ip addr add fd99::1/64 dev lan nodad; ip link set lan up")
 	s := datapath.State{Elements: []datapath.Element{

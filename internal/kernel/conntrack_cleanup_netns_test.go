@@ -71,6 +71,7 @@ func tracked(tb testing.TB) []string {
 // TestFlowsOfRanges: one walk finds the stale flows of many ports, port ranges and both families,
 // and deletes no others.
 func TestFlowsOfRanges(t *testing.T) {
+	t.Parallel()
 	k, host := newKernel(t)
 	host.Exec("sh", "-ec", "ip link add lan type veth peer name lan2; ip link set lan2 up; ip addr add 192.0.2.1/24 dev lan; ip addr add fd99::1/64 dev lan nodad; ip link set lan up")
 	v4, v6 := addrPort("192.0.2.9:5000"), addrPort("[fd99::9]:5000")
@@ -112,6 +113,7 @@ func TestFlowsOfRanges(t *testing.T) {
 // TestFlowsEndWithTheirPort: the flows of every protocol and family from a published port to its
 // container are deleted, and no others.
 func TestFlowsEndWithTheirPort(t *testing.T) {
+	t.Parallel()
 	for _, p := range []datapath.Proto{datapath.TCP, datapath.UDP, datapath.SCTP} {
 		t.Run(p.String(), func(t *testing.T) {
 			k, _ := newKernel(t)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/ports"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // openFiles returns the number of this process's open files.
@@ -42,9 +43,9 @@ func TestProxyLimitsConnections(t *testing.T) {
 	})
 	count := func(addr string) (served []*net.TCPConn) {
 		for range flood {
-			c, err := net.DialTimeout("tcp", addr, patience)
+			c, err := net.DialTimeout("tcp", addr, waittest.Timeout)
 			if err == nil {
-				_ = c.SetDeadline(time.Now().Add(patience))
+				_ = c.SetDeadline(time.Now().Add(waittest.Timeout))
 				if _, err = io.ReadFull(c, make([]byte, 5)); err != nil {
 					_ = c.Close()
 				}
@@ -60,7 +61,7 @@ func TestProxyLimitsConnections(t *testing.T) {
 		}
 		return served
 	}
-	before := openFiles(t)
+	begin, before := time.Now(), openFiles(t)
 	first := count("[::1]:8080")
 	if len(first) != aPort {
 		t.Errorf("one port serves %d connections, want %d", len(first), aPort)
@@ -78,19 +79,14 @@ func TestProxyLimitsConnections(t *testing.T) {
 	for _, e := range records.AllEntries() {
 		said = append(said, e.Message)
 	}
-	if len(said) != 1 || !strings.Contains(said[0], "too many connections") {
+	most := 1 + int(time.Since(begin)/time.Minute)
+	if len(said) == 0 || len(said) > most || !strings.Contains(said[0], "too many connections") {
 		t.Errorf("%d lines were logged: %q", len(said), said)
 	}
 	for _, c := range append(first, second...) {
 		_ = c.Close()
 	}
-	for range 200 { // until the proxy has seen the connections end
-		if len(count("[::1]:8080")) > 0 {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Error("no connection is served after the others ended")
+	waittest.Until(t, "a connection is served after the others ended", func() bool { return len(count("[::1]:8080")) > 0 })
 }
 
 // TestProxyShares: a client with many idle connections does not keep other clients out.
@@ -110,12 +106,12 @@ func TestProxyShares(t *testing.T) {
 	})
 	open := func(at string, n int) (served int) {
 		for range n {
-			c, err := net.DialTimeout("tcp", at, patience)
+			c, err := net.DialTimeout("tcp", at, waittest.Timeout)
 			if err != nil {
 				continue // reset
 			}
 			t.Cleanup(func() { _ = c.Close() })
-			_ = c.SetDeadline(time.Now().Add(patience))
+			_ = c.SetDeadline(time.Now().Add(waittest.Timeout))
 			if _, err := io.ReadFull(c, make([]byte, 5)); err == nil {
 				served++
 			}

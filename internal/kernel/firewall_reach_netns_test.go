@@ -12,6 +12,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // reach has the probes whose results are the same on every host, whatever other programs filter.
@@ -132,8 +133,13 @@ func (w *world) ping(want map[[2]string]bool) {
 	for p, want := range want {
 		for _, a := range w.addr[p[1]] {
 			wg.Go(func() {
-				if out, err := w.ns[p[0]].Output("busybox", "ping", "-c1", "-W1", a.String()); (err == nil) != want {
-					w.t.Errorf("ping from %s to %s (%s): got %v, want success %t\n%s", p[0], p[1], a, err, want, out)
+				ping := func() error { return pingOnce(w.ns[p[0]], a.String()) }
+				if want {
+					if err := waittest.Poll(ping); err != nil {
+						w.t.Errorf("from %s to %s: %v", p[0], p[1], err)
+					}
+				} else if ping() == nil {
+					w.t.Errorf("%s (%s) answers a ping from %s", p[1], a, p[0])
 				}
 			})
 		}
@@ -144,6 +150,7 @@ func (w *world) ping(want map[[2]string]bool) {
 // TestReachHostLoopback: weft's bridges route 127.0.0.0/8, and a port published at the host's loopback address is
 // translated before the kernel checks for martians. Devices on the host's links must reach neither.
 func TestReachHostLoopback(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, true)
 	w.serve("host", 7000)
 	w.neighbor("l1", "wfs1", 152) // the LAN, through the host sub-interface
@@ -182,10 +189,7 @@ func TestReachHostLoopback(t *testing.T) {
 	// this; for the others, rp_filter does.)
 	w.sysctl("ipv4/conf/all/rp_filter", "0")
 	w.sysctl("ipv4/conf/wfa/rp_filter", "0")
-	heard := func() bool {
-		w.mu.Lock()
-		clear(w.heard)
-		w.mu.Unlock()
+	send := func() {
 		w.ns["a2"].Do(func() {
 			w.sysctl("ipv4/conf/all/route_localnet", "1")
 			d := net.Dialer{LocalAddr: &net.UDPAddr{IP: net.IPv4(127, 0, 0, 2)}}
@@ -196,20 +200,17 @@ func TestReachHostLoopback(t *testing.T) {
 			_, _ = c.Write([]byte("?"))
 			_ = c.Close()
 		})
-		time.Sleep(300 * time.Millisecond)
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return w.heard["host 127.0.0.2"]
 	}
-	if heard() {
+	send()
+	time.Sleep(silence)
+	if w.hasHeard("host", "127.0.0.2", "?") {
 		t.Error("the host heard a container as 127.0.0.2")
 	}
 	w.host.Exec("nft", "delete table inet weft")
-	for stop := time.Now().Add(patience); !heard(); { // otherwise the test would prove nothing
-		if time.Now().After(stop) {
-			t.Fatal("without the rule it did not either")
-		}
-	}
+	waittest.Until(t, "without the rule, the host hears it", func() bool { // otherwise the test would prove nothing
+		send()
+		return w.hasHeard("host", "127.0.0.2", "?")
+	})
 }
 
 // TestReachGuard: the guard drops packets that are forwarded between two outside links. It passes
@@ -347,7 +348,7 @@ func TestReachUntranslated(t *testing.T) {
 				_ = c.Close()
 			})
 		}
-		_ = at.SetReadDeadline(time.Now().Add(5 * time.Second))
+		_ = at.SetReadDeadline(time.Now().Add(waittest.Timeout))
 		_, a, err := at.ReadFrom(make([]byte, 100))
 		if err != nil {
 			t.Fatal(err)
@@ -364,6 +365,7 @@ func TestReachUntranslated(t *testing.T) {
 // with which the engine, from version 28 on, drops packets before connection tracking. LAN
 // containers reach the published ports of the others.
 func TestReachLAN(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, true)
 	w.engine("nft")
 	w.neighbor("l1", "wfs1", 152)
@@ -407,6 +409,7 @@ func TestReachLAN(t *testing.T) {
 // TestReachLinkLocal: no rule translates a link-local address of the host. The proxy behind the
 // held port serves it.
 func TestReachLinkLocal(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, true)
 	w.serve("host", 80)
 	if _, err := w.fw.Add(t.Context(), w.elements()); err != nil {
@@ -415,21 +418,21 @@ func TestReachLinkLocal(t *testing.T) {
 	for from, link := range map[string]string{"out": "eth0", "a2": "wfa", "host": "eth0"} {
 		// Use the index: the net package caches interface names from other tests' namespaces.
 		zone, _, _ := strings.Cut(w.ns[from].Exec("ip", "-o", "link", "show", "eth0"), ":")
-		to := netip.AddrPortFrom(linkLocal(t, w, link).WithZone(zone), 80)
-		if got := w.ask(from, "tcp", to, 5*time.Second); !strings.HasPrefix(got, "host 80 ") {
+		to := netip.AddrPortFrom(linkLocal(t, link).WithZone(zone), 80)
+		if got := w.awaitAnswer(from, "tcp", to, ""); !strings.HasPrefix(got, "host 80 ") {
 			t.Errorf("from %s to %s: %q answers, want the host", from, to, got)
 		}
 	}
 }
 
-// linkLocal returns the address that the kernel gave to a link of the host.
-func linkLocal(t *testing.T, w *world, link string) (a netip.Addr) {
+// linkLocal waits for the address that the kernel gives to a link of the host.
+func linkLocal(t *testing.T, link string) (a netip.Addr) {
 	t.Helper()
-	w.host.Do(func() {
-		i, err := net.InterfaceByName(link)
-		if err != nil {
-			t.Fatal(err)
-		}
+	i, err := net.InterfaceByName(link)
+	if err != nil {
+		t.Fatal(err)
+	}
+	waittest.Until(t, link+" has a link-local address", func() bool {
 		list, err := i.Addrs()
 		if err != nil {
 			t.Fatal(err)
@@ -439,10 +442,8 @@ func linkLocal(t *testing.T, w *world, link string) (a netip.Addr) {
 				a = p.Addr()
 			}
 		}
+		return a.IsValid()
 	})
-	if !a.IsValid() {
-		t.Fatalf("%s has no link-local address", link)
-	}
 	return a
 }
 

@@ -18,6 +18,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // world is a host with every kind of network, weft's and an engine's, and two neighbors outside:
@@ -30,8 +32,11 @@ type world struct {
 	fw   *nft.Firewall
 	hook *nft.Hook
 
+	starting []func() // waits for the links and addresses that were added since the last settle
+	runs     int
+
 	mu    sync.Mutex
-	heard map[string]bool // "server client", for every datagram that arrived
+	heard map[string]bool // "server client text", for every datagram that arrived
 }
 
 // nets are the bridges, by the number n in their subnets: 10.n.0.0/24 and fd00:n::/64, with gateway
@@ -66,12 +71,7 @@ func newWorld(t *testing.T, bridgeNF bool) *world {
 	w.sysctl("ipv4/ip_forward", "1")
 	w.sysctl("ipv6/conf/all/forwarding", "1")
 	w.sysctl("ipv6/conf/default/accept_dad", "0")
-	nf := "0"
-	if bridgeNF {
-		nf = "1"
-	}
-	w.sysctl("bridge/bridge-nf-call-iptables", nf)
-	w.sysctl("bridge/bridge-nf-call-ip6tables", nf)
+	w.filterBridges(bridgeNF)
 	for i, out := range []string{"out", "far"} {
 		w.neighbor(out, fmt.Sprintf("eth%d", i), 200+i)
 	}
@@ -97,7 +97,36 @@ func newWorld(t *testing.T, bridgeNF bool) *world {
 	}
 	t.Cleanup(w.fw.Close)
 	w.hook = nft.NewHook(quiet(), "weft")
+	w.settle()
 	return w
+}
+
+// filterBridges sets whether bridged packets pass the IP firewall. Engines from version 27 on may not have loaded the
+// module for that, and a test must not load it: it changes how the machine's own bridges work.
+func (w *world) filterBridges(on bool) {
+	w.t.Helper()
+	_, err := os.Stat("/proc/sys/net/bridge")
+	switch {
+	case err != nil && !on:
+		return
+	case err != nil && !tiertest.All():
+		w.t.Skip("needs br_netfilter: modprobe br_netfilter")
+	}
+	value := "0"
+	if on {
+		value = "1"
+	}
+	w.sysctl("bridge/bridge-nf-call-iptables", value)
+	w.sysctl("bridge/bridge-nf-call-ip6tables", value)
+}
+
+// settle waits until new links and addresses work, so that no packet is lost for another reason than the firewall.
+func (w *world) settle() {
+	w.t.Helper()
+	for _, wait := range w.starting {
+		wait()
+	}
+	w.starting = nil
 }
 
 func (w *world) sysctl(name, value string) {
@@ -126,25 +155,33 @@ func (w *world) neighbor(name, link string, n int) {
 	w.ns[name] = netnstest.New(w.t)
 	gw := subnet(n, 1)
 	w.host.Exec("sh", "-ec", fmt.Sprintf("ip link add %[1]s type veth peer name peer; ip addr add %[2]s dev %[1]s; ip addr add %[3]s dev %[1]s nodad; ip link set %[1]s up", link, gw[0], gw[1]))
-	w.take(name, "peer", n, 2)
+	w.take(name, link, n, 2)
 }
 
 func (w *world) container(name, link string, n, last int) {
 	w.t.Helper()
 	w.ns[name] = netnstest.New(w.t)
 	w.host.Exec("sh", "-ec", fmt.Sprintf("ip link add h-%[1]s type veth peer name peer; ip link set h-%[1]s master %[2]s; ip link set h-%[1]s up; bridge link set dev h-%[1]s hairpin on", name, link))
-	w.take(name, "peer", n, last)
+	w.starting = append(w.starting, func() { passes(w.t, w.host, "h-"+name) })
+	w.take(name, link, n, last)
 }
 
+// take moves the link "peer" into a namespace whose gateway is on the host's link.
 func (w *world) take(name, link string, n, last int) {
 	w.t.Helper()
 	p, gw := subnet(n, last), subnet(n, 1)
-	w.ns[name].Take(link, "eth0", p[0], p[1])
+	w.ns[name].Take("peer", "eth0", p[0], p[1])
 	w.ns[name].Gateway(gw[0].Addr())
 	w.ns[name].Gateway(gw[1].Addr())
 	w.addr[name] = [2]netip.Addr{p[0].Addr(), p[1].Addr()}
 	w.serve(name, 8080)
 	w.serve(name, 8081)
+	w.starting = append(w.starting, func() {
+		passes(w.t, w.ns[name], "eth0")
+		passes(w.t, w.host, link)
+		w.ns[name].Do(func() { awaitLocal(w.t, p[1].Addr()) })
+		awaitLocal(w.t, gw[1].Addr())
+	})
 }
 
 // serve answers TCP and UDP requests with the requested port and the client's address.
@@ -187,45 +224,57 @@ func (w *world) serveUDP(name string, on netip.Addr, port int) {
 	go func() {
 		b := make([]byte, 10)
 		for {
-			_, a, err := u.ReadFrom(b)
+			n, a, err := u.ReadFrom(b)
 			if err != nil {
 				return
 			}
 			w.mu.Lock()
-			w.heard[name+" "+a.(*net.UDPAddr).AddrPort().Addr().Unmap().String()] = true
+			w.heard[name+" "+a.(*net.UDPAddr).AddrPort().Addr().Unmap().String()+" "+string(b[:n])] = true
 			w.mu.Unlock()
 			_, _ = u.WriteTo(fmt.Appendf(nil, "%s %d %s", name, port, a), a)
 		}
 	}()
 }
 
-// ask connects and returns "name port client", or "" without an answer.
-func (w *world) ask(from, network string, to netip.AddrPort, patience time.Duration) string {
-	var got string
+// hasHeard reports whether a server has received a datagram with that text from a client's address.
+func (w *world) hasHeard(server, client, text string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.heard[server+" "+client+" "+text]
+}
+
+// ask connects once and returns "name port client", or "" if no answer comes within the limit. Over UDP, it sends text.
+func (w *world) ask(from, network string, to netip.AddrPort, text string, limit time.Duration) (got string) {
 	w.ns[from].Do(func() {
-		c, err := net.DialTimeout(network, to.String(), patience)
+		c, err := net.DialTimeout(network, to.String(), limit)
 		if err != nil {
 			return
 		}
 		defer func() { _ = c.Close() }()
-		b := make([]byte, 200)
-		var n int
-		for end := time.Now().Add(patience); n == 0 && time.Now().Before(end); {
-			_ = c.SetDeadline(end)
-			if network == "udp" { // datagrams may get lost on a busy machine
-				_ = c.SetDeadline(time.Now().Add(400 * time.Millisecond))
-				_, _ = c.Write([]byte("?"))
-			}
-			if n, err = c.Read(b); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-				return
-			}
+		if network == "udp" {
+			_, _ = c.Write([]byte(text))
 		}
-		if n == 0 {
+		_ = c.SetDeadline(time.Now().Add(limit))
+		b := make([]byte, 200)
+		n, err := c.Read(b)
+		if err != nil {
 			return
 		}
 		f := strings.Fields(string(b[:n]))
 		client := netip.MustParseAddrPort(f[2])
 		got = fmt.Sprintf("%s %s %s", f[0], f[1], client.Addr().Unmap())
+	})
+	return got
+}
+
+// awaitAnswer repeats ask until there is an answer. It returns "" if none ever comes.
+func (w *world) awaitAnswer(from, network string, to netip.AddrPort, text string) (got string) {
+	_ = waittest.Poll(func() error { // the caller reports a missing answer
+		got = w.ask(from, network, to, text, time.Second)
+		if got == "" {
+			return errors.New("no answer")
+		}
+		return nil
 	})
 	return got
 }
@@ -241,20 +290,28 @@ type probe struct {
 	want string
 }
 
+// run makes all probes at once. After a failure it does nothing, because each missing answer takes long.
 func (w *world) run(family int, probes []probe) {
 	w.t.Helper()
-	w.mu.Lock()
-	clear(w.heard)
-	w.mu.Unlock()
+	if w.t.Failed() {
+		return
+	}
+	w.settle()
+	w.runs++
+	text := fmt.Sprint("run ", w.runs) // a datagram of an earlier run may be read late
 	var wg sync.WaitGroup
 	for _, p := range probes {
 		for _, network := range []string{"tcp", "udp"} {
 			wg.Go(func() {
-				to, patience := w.resolve(family, p.to), 5*time.Second
-				if p.want == "" {
-					patience = 400 * time.Millisecond
+				to, want := w.resolve(family, p.to), w.wanted(family, p.want)
+				var got string
+				if want == "" {
+					got = w.ask(p.from, network, to, text, silence)
+				} else {
+					got = w.awaitAnswer(p.from, network, to, text)
 				}
-				if got, want := w.ask(p.from, network, to, patience), w.wanted(family, p.want); got != want && (got == "" || !strings.HasSuffix(want, " ") || !strings.HasPrefix(got, want)) {
+				anyClient := strings.HasSuffix(want, " ")
+				if got != want && (!anyClient || !strings.HasPrefix(got, want)) {
 					w.t.Errorf("%s from %s to %s (%s): got %q, want %q", network, p.from, p.to, to, got, want)
 				}
 			})
@@ -262,11 +319,9 @@ func (w *world) run(family int, probes []probe) {
 	}
 	wg.Wait()
 	// The answer may have been lost, so check that no request arrived.
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	for _, p := range probes {
 		to, _, _ := strings.Cut(p.to, ":")
-		if from := w.addr[p.from][family]; p.want == "" && w.heard[to+" "+from.String()] && !w.answers(probes, p.from, to) {
+		if from := w.addr[p.from][family]; p.want == "" && w.hasHeard(to, from.String(), text) && !w.answers(probes, p.from, to) {
 			w.t.Errorf("%s heard %s (%s)", to, p.from, from)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // pulse is one host's heartbeat in a test.
@@ -66,20 +67,13 @@ func beat(t *testing.T, k *Kernel, host *netnstest.NS, said string) *pulse {
 // TestHeartbeat: heartbeats go only through the tunnel, and do not arrive if the tunnel's port is
 // closed.
 func TestHeartbeat(t *testing.T) {
+	t.Parallel()
 	for _, v6 := range []bool{false, true} {
 		t.Run(vtep(1, v6).String(), func(t *testing.T) {
 			a, b := tunnelled(t, v6, 1500)
-			soon := func(what string, ok func() bool) {
-				t.Helper()
-				for stop := time.Now().Add(5 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-					if time.Now().After(stop) {
-						t.Fatal(what)
-					}
-				}
-			}
 			noise := capture(t, b.container, "ether proto 0x88b5")
 			pa, pb := beat(t, a.k, a.host, "a "), beat(t, b.k, b.host, "b ")
-			soon("nothing comes through", func() bool { return pa.has("wfx0 b wfx0") && pb.has("wfx0 a wfx0") })
+			waittest.Until(t, "both hosts hear each other", func() bool { return pa.has("wfx0 b wfx0") && pb.has("wfx0 a wfx0") })
 
 			// A container sends the same frames, and neither host accepts them.
 			var fd int
@@ -105,8 +99,8 @@ func TestHeartbeat(t *testing.T) {
 			// Earlier heartbeats may still be queued in a socket, so later ones carry another message.
 			pa.say("later a ")
 			pb.say("later b ")
-			soon("the open direction is closed", func() bool { return pb.has("wfx0 later a wfx0") })
-			time.Sleep(100 * time.Millisecond)
+			waittest.Until(t, "the other direction stays open", func() bool { return pb.has("wfx0 later a wfx0") })
+			time.Sleep(100 * time.Millisecond) // five heartbeats, none of which may arrive
 			if pa.has("wfx0 later b wfx0") {
 				t.Error("heard through a closed port")
 			}
@@ -116,7 +110,7 @@ func TestHeartbeat(t *testing.T) {
 				}
 			}
 			a.host.Exec("nft", "delete table inet closed")
-			soon("it is open again", func() bool { return pa.has("wfx0 later b wfx0") })
+			waittest.Until(t, "it is open again", func() bool { return pa.has("wfx0 later b wfx0") })
 			if got := noise(0); got != "" {
 				t.Errorf("a container hears heartbeats:\n%s", got)
 			}

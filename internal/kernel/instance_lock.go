@@ -80,8 +80,8 @@ func serveDescription(l net.Listener, about string) {
 	}
 }
 
-// lockAnswer limits the wait for the holder's description.
-const lockAnswer = time.Second
+// lockAnswer limits the wait for the holder's description. Tests raise it.
+var lockAnswer = time.Second
 
 // holderOf describes the process that holds a lock. answers reports whether it sent a description, and root whether
 // it runs as root or as weft's own user.

@@ -6,7 +6,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft"
@@ -67,6 +66,7 @@ func TestInstancesApart(t *testing.T) {
 // TestReachInstances: both firewalls check every packet. Containers of one instance reach those of
 // the other like those of an engine's bridge, and the guard of one does not block the other.
 func TestReachInstances(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, true)
 	w.engine("nft")
 	w.bridge("br0", 150)
@@ -176,7 +176,13 @@ func TestLockOfEndingProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	time.AfterFunc(100*time.Millisecond, func() { _ = ending.Close() })
+	go func() { // it ends while the new process asks who it is
+		c, err := ending.Accept()
+		_ = ending.Close()
+		if err == nil {
+			_ = c.Close()
+		}
+	}()
 	l, err := Acquire(t.Context(), discard(), "", "x")
 	if err != nil {
 		t.Fatal(err)

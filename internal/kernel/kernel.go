@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
@@ -57,7 +58,8 @@ type Kernel struct {
 	cipher    *wireguard.Device
 	ipsec     *xfrm.Interface
 
-	resolvConf string // path; tests change it
+	resolvConf    string        // path; tests change it
+	probeInterval time.Duration // tests change it
 
 	unguarded bool
 	damaged   chan struct{} // capacity 1; see Watch
@@ -81,16 +83,17 @@ func New(c Config) (_ *Kernel, err error) {
 		return nil, err
 	}
 	k := &Kernel{
-		instance:   in,
-		unguarded:  c.Unguarded,
-		log:        c.Log,
-		sysctl:     sysctl.New(),
-		hook:       nft.NewHook(c.Log, in.Table),
-		cipher:     &wireguard.Device{Name: in.Cipher()},
-		ipsec:      &xfrm.Interface{ID: in.Group},
-		resolvConf: "/etc/resolv.conf",
-		damaged:    make(chan struct{}, 1),
-		moved:      make(chan struct{}, 1),
+		instance:      in,
+		unguarded:     c.Unguarded,
+		log:           c.Log,
+		sysctl:        sysctl.New(),
+		hook:          nft.NewHook(c.Log, in.Table),
+		cipher:        &wireguard.Device{Name: in.Cipher()},
+		ipsec:         &xfrm.Interface{ID: in.Group},
+		resolvConf:    "/etc/resolv.conf",
+		probeInterval: lan.ProbeInterval,
+		damaged:       make(chan struct{}, 1),
+		moved:         make(chan struct{}, 1),
 	}
 	if k.links, err = rtnl.NewLinks(c.Log, in.Group, k.sysctl); err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package kernel
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net"
@@ -10,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -20,6 +20,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/ports"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 func discard() logrus.FieldLogger {
@@ -32,8 +33,6 @@ func discard() logrus.FieldLogger {
 func newKernel(tb testing.TB) (*Kernel, *netnstest.NS) {
 	tb.Helper()
 	host := netnstest.Enter(tb)
-	// A new namespace inherits the settings of the machine.
-	host.Exec("sysctl", "-qw", "net.ipv4.ip_forward=0", "net.ipv6.conf.all.forwarding=0")
 	k, err := New(Config{Log: discard()})
 	if err != nil {
 		tb.Fatal(err)
@@ -163,19 +162,15 @@ func TestEnsureAgainOwnedRemove(t *testing.T) {
 // neighbors when it forwards, is usable at once.
 func TestBridgeForwardsIPv6AtOnce(t *testing.T) {
 	k, host := newKernel(t)
-	host.Exec("sysctl", "-w", "net.ipv6.conf.default.dad_transmits=200") // duplicate address detection would take minutes
+	// Duplicate address detection would outlast the wait: it sends one solicitation a second.
+	host.Exec("sysctl", "-w", fmt.Sprintf("net.ipv6.conf.default.dad_transmits=%.0f", 2*waittest.Timeout.Seconds()))
 	ensure(t, k, network())
 	container := netnstest.New(t)
 	container.Take("wfap", "eth0", prefix("10.7.0.2/24"))
-	linkLocal := func(more ...string) string {
-		return host.Exec("ip", append([]string{"-6", "-o", "addr", "show", "dev", "wfnet", "scope", "link"}, more...)...)
-	}
 	// The kernel adds the address as tentative, and clears the flag a moment later.
-	for stop := time.Now().Add(20 * time.Second); linkLocal("-tentative") == ""; time.Sleep(time.Millisecond) {
-		if time.Now().After(stop) {
-			t.Fatalf("the bridge has no usable link-local address: %s", linkLocal())
-		}
-	}
+	waittest.Until(t, "the bridge has a usable link-local address", func() bool {
+		return host.Exec("ip", "-6", "-o", "addr", "show", "dev", "wfnet", "scope", "link", "-tentative") != ""
+	})
 }
 
 // TestOwnedPeer: Owned distinguishes a veth pair whose container end was never moved from one in use.

@@ -43,7 +43,7 @@ func (k *Kernel) probe(ctx context.Context, link string, a netip.Addr) (datapath
 	if yes, err := k.links.Connected(link); !yes || err != nil {
 		return datapath.MAC{}, false, err
 	}
-	return lan.Probe(ctx, index, a)
+	return lan.Probe(ctx, index, a, k.probeInterval)
 }
 
 // ownAddress reports whether the host itself has an address, and returns the MAC address of that link. Unlike

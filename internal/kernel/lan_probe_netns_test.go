@@ -6,18 +6,20 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"runtime"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/kernel/lan"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // The LAN of the tests has the host's lan0 and one other device.
@@ -30,14 +32,18 @@ var (
 
 // newLAN returns a host with the interface lan0, and a device at the other end of the link. The device has two
 // addresses and those in more.
+//
+// The host waits forever for the answer to a probe. So if a probe returns at all, it has not waited for its interval.
 func newLAN(t *testing.T, more ...netip.Prefix) (k *Kernel, host, station *netnstest.NS) {
 	t.Helper()
 	k, host = newKernel(t)
+	k.probeInterval = forever
 	station = netnstest.New(t)
 	host.Exec("ip", "link", "add", "lan0", "address", hostCard.String(), "type", "veth", "peer", "name", "lan1", "address", stationCard.String())
 	host.Exec("ip", "link", "set", "lan0", "up")
 	station.Take("lan1", "eth0", append(more, prefix("10.9.0.2/24"), prefix("fd09::2/64"))...)
 	awaitCarrier(t, k, "lan0", true)
+	passes(t, station, "eth0")
 	station.Do(func() {
 		awaitLocal(t, occupied[1])
 		for _, p := range more {
@@ -47,76 +53,55 @@ func newLAN(t *testing.T, more ...netip.Prefix) (k *Kernel, host, station *netns
 	return k, host, station
 }
 
-// awaitLocal waits until this namespace answers at a new address. The kernel completes an IPv6
-// address in a work queue, even without duplicate address detection.
-func awaitLocal(t *testing.T, a netip.Addr) {
-	t.Helper()
-	for stop := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
-		routes, err := netlink.RouteGet(a.AsSlice())
-		if err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {
-			return
+// findHolder probes an address until a probe returns. With an endless interval, a probe does not repeat a lost frame,
+// so findHolder starts a new one each second.
+func findHolder(ctx context.Context, k *Kernel, link string, a netip.Addr) (holder datapath.MAC, taken bool, err error) {
+	_ = waittest.Poll(func() error { // err has the last error
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		holder, taken, err = k.Probe(ctx, link, a)
+		if errors.Is(err, context.DeadlineExceeded) {
+			return err
 		}
-		if time.Now().After(stop) {
-			t.Fatalf("%s is not local: %v, %v", a, routes, err)
-		}
-	}
+		return nil
+	})
+	return holder, taken, err
 }
 
-// awaitCarrier waits for a link's IFF_RUNNING, which a work queue of the kernel changes some time after the carrier.
-func awaitCarrier(t *testing.T, k *Kernel, link string, want bool) {
-	t.Helper()
-	for range 300 {
-		up, err := k.links.Connected(link)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if up == want {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Fatalf("%s: carrier is not %t", link, want)
-}
-
-// freeTime is the documented duration of a probe for a free address.
-const freeTime = 300 * time.Millisecond
-
-// sooner fails if f always takes at least as long as a probe for a free address. A busy machine may
-// sometimes delay it.
-func sooner(t *testing.T, what string, f func()) {
-	t.Helper()
-	var took time.Duration
-	for range 10 {
-		start := time.Now()
-		f()
-		if took = time.Since(start); took < freeTime {
-			return
-		}
-	}
-	t.Errorf("%s took %s, ten times", what, took)
-}
-
+// wantHolder expects that the holder's answer ends the probe.
 func wantHolder(t *testing.T, k *Kernel, link string, a netip.Addr, want datapath.MAC) {
 	t.Helper()
-	sooner(t, fmt.Sprintf("the answer to probe %s on %s", a, link), func() {
-		got, taken, err := k.Probe(t.Context(), link, a)
-		if err != nil || !taken || got != want {
-			t.Fatalf("probe %s on %s: holder %q, taken %t, %v; want %s", a, link, got, taken, err, want)
-		}
-	})
+	if got, taken, err := findHolder(t.Context(), k, link, a); err != nil || !taken || got != want {
+		t.Fatalf("probe %s on %s: holder %q, taken %t, %v; want %s", a, link, got, taken, err, want)
+	}
 }
 
+// wantFree expects the result "free" after a probe with the usual interval.
 func wantFree(t *testing.T, k *Kernel, link string, a netip.Addr) {
 	t.Helper()
-	if got, taken, err := k.Probe(t.Context(), link, a); err != nil || taken || got != (datapath.MAC{}) {
+	k.probeInterval = lan.ProbeInterval
+	defer func() { k.probeInterval = forever }()
+	wantSilence(t, k, link, a)
+}
+
+// wantSilence expects the result "free". With an endless interval, that shows that the probe did not wait for an answer.
+func wantSilence(t *testing.T, k *Kernel, link string, a netip.Addr) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Timeout)
+	defer cancel()
+	if got, taken, err := k.Probe(ctx, link, a); err != nil || taken || got != (datapath.MAC{}) {
 		t.Errorf("probe %s on %s: holder %q, taken %t, %v; want it free", a, link, got, taken, err)
 	}
 }
 
-// wantSilence expects the result "free" without a probe.
-func wantSilence(t *testing.T, k *Kernel, link string, a netip.Addr) {
+// awaitProbes waits until exactly n probes listen on the host's lan0.
+func awaitProbes(t *testing.T, host *netnstest.NS, n int) {
 	t.Helper()
-	sooner(t, fmt.Sprintf("probe %s on %s, where nobody is,", a, link), func() { wantFree(t, k, link, a) })
+	const iface = 4 // column
+	index := strconv.Itoa(indexIn(t, host, "lan0"))
+	waittest.Until(t, fmt.Sprintf("%d packet sockets on lan0", n), func() bool {
+		return len(slices.DeleteFunc(procNet(t, "packet"), func(row []string) bool { return row[iface] != index })) == n
+	})
 }
 
 // indexIn returns the index of a link in another namespace.
@@ -187,7 +172,7 @@ func shout(t *testing.T, station *netnstest.NS, frames ...[]byte) (stop func()) 
 					t.Errorf("send %x: %v", f, err)
 				}
 			}
-			time.Sleep(5 * time.Millisecond)
+			time.Sleep(5 * time.Millisecond) // paces the frames
 		}
 	})
 	stop = sync.OnceFunc(func() {
@@ -200,6 +185,7 @@ func shout(t *testing.T, station *netnstest.NS, frames ...[]byte) (stop func()) 
 }
 
 func TestProbeFindsHolder(t *testing.T) {
+	t.Parallel()
 	k, _, station := newLAN(t)
 	for _, a := range occupied {
 		wantHolder(t, k, "lan0", a, stationCard)
@@ -214,27 +200,27 @@ func TestProbeFindsHolder(t *testing.T) {
 // questions is a tcpdump filter that matches probes.
 const questions = "arp or icmp6[icmp6type] == icmp6-neighborsolicit"
 
-// TestProbeFreeAddress: a free address takes three probes and less than half a second.
+// TestProbeFreeAddress: a free address takes three probes, and 100 ms for the answer to each.
 func TestProbeFreeAddress(t *testing.T) {
+	t.Parallel()
+	const interval = 100 * time.Millisecond
+	if k, _ := newKernel(t); k.probeInterval != interval {
+		t.Errorf("a probe waits %s for an answer, want %s", k.probeInterval, interval)
+	}
 	k, _, station := newLAN(t)
 	for _, a := range vacant {
-		fastest := time.Hour
-		for range 3 { // a busy machine may sometimes delay it
-			heard := capture(t, station, questions)
-			start := time.Now()
-			wantFree(t, k, "lan0", a)
-			fastest = min(fastest, time.Since(start))
-			out := heard(3)
-			asked := strings.Count(out, hostCard.String()+" > ff:ff:ff:ff:ff:ff, ethertype ARP")
-			if a.Is6() {
-				asked = strings.Count(out, "who has "+a.String())
-			}
-			if asked != 3 {
-				t.Errorf("probe %s: %d questions, want 3:\n%s", a, asked, out)
-			}
+		question := hostCard.String() + " > ff:ff:ff:ff:ff:ff, ethertype ARP"
+		if a.Is6() {
+			question = "who has " + a.String()
 		}
-		if fastest < freeTime || fastest > 500*time.Millisecond {
-			t.Errorf("probe %s: %s for a free address", a, fastest)
+		heard := capture(t, station, questions)
+		start := time.Now()
+		wantFree(t, k, "lan0", a)
+		if took := time.Since(start); took < 3*interval {
+			t.Errorf("probe %s: only %s for a free address", a, took)
+		}
+		if out := heard(3, question); strings.Count(out, question) != 3 {
+			t.Errorf("probe %s: want 3 questions:\n%s", a, out)
 		}
 	}
 }
@@ -242,6 +228,7 @@ func TestProbeFreeAddress(t *testing.T) {
 // TestProbeOwnAddress: the host's own addresses are taken, on any link and even if the link is
 // down.
 func TestProbeOwnAddress(t *testing.T) {
+	t.Parallel()
 	k, host, _ := newLAN(t)
 	host.Exec("sh", "-ec", `ip addr add 10.9.0.1/24 dev lan0; ip addr add fd09::1/64 dev lan0; ip addr add fe80::1/64 dev lan0
 		ip link add other0 address 02:42:00:00:00:07 type veth peer name other1; ip addr add 10.9.0.8/32 dev other0; ip addr add 10.9.0.9/32 dev lo`)
@@ -256,6 +243,7 @@ func TestProbeOwnAddress(t *testing.T) {
 }
 
 func TestProbeWhereNobodyCanAnswer(t *testing.T) {
+	t.Parallel()
 	k, host, station := newLAN(t)
 	// A bridge that never had a port reports a carrier.
 	host.Exec("sh", "-ec", "ip link add br0 type bridge; ip link set br0 up; ip link add port0 type veth peer name port1; ip link set port0 master br0 up")
@@ -286,25 +274,24 @@ func TestProbeWhereNobodyCanAnswer(t *testing.T) {
 
 // TestProbeLinkGoesDown: if the link goes down during a probe, the probe finds no device.
 func TestProbeLinkGoesDown(t *testing.T) {
+	t.Parallel()
 	k, host, _ := newLAN(t)
 	var wg sync.WaitGroup
-	defer wg.Wait()
+	t.Cleanup(wg.Wait)
 	for _, a := range vacant {
-		sooner(t, fmt.Sprintf("probe %s on a link that went down", a), func() {
-			host.Exec("ip", "link", "set", "lan0", "up")
-			awaitCarrier(t, k, "lan0", true)
-			wg.Go(func() {
-				time.Sleep(50 * time.Millisecond) // the probe takes 300 ms
-				host.Exec("ip", "link", "set", "lan0", "down")
-			})
-			wantFree(t, k, "lan0", a)
-			wg.Wait()
-		})
+		host.Exec("ip", "link", "set", "lan0", "up")
+		awaitCarrier(t, k, "lan0", true)
+		awaitProbes(t, host, 0)
+		wg.Go(func() { host.Do(func() { wantSilence(t, k, "lan0", a) }) })
+		awaitProbes(t, host, 1)
+		host.Exec("ip", "link", "set", "lan0", "down")
+		wg.Wait()
 	}
 }
 
 // TestProbeFullQueue: probes that a full queue drops count as lost on the wire.
 func TestProbeFullQueue(t *testing.T) {
+	t.Parallel()
 	k, host, _ := newLAN(t)
 	if out, err := host.Output("tc", "qdisc", "add", "dev", "lan0", "root", "pfifo", "limit", "0"); err != nil {
 		netnstest.Lacks(t, "queues of no length (tc, pfifo)", fmt.Errorf("%w: %s", err, out))
@@ -329,31 +316,30 @@ func TestProbeErrors(t *testing.T) {
 }
 
 func TestProbeGivesUpWithItsContext(t *testing.T) {
-	const oneProbe = 100 * time.Millisecond
-	k, _, _ := newLAN(t)
+	k, host, _ := newLAN(t)
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
 	for _, a := range vacant {
-		fastest := time.Hour
-		// Closing a packet socket takes long while other namespaces delete links.
-		for stop := time.Now().Add(patience); fastest >= oneProbe && time.Now().Before(stop); {
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-			defer cancel()
-			start := time.Now()
-			_, taken, err := k.Probe(ctx, "lan0", a)
-			if !errors.Is(err, context.DeadlineExceeded) || taken {
-				t.Errorf("probe %s: taken %t, %v; want a deadline", a, taken, err)
-			}
-			fastest = min(fastest, time.Since(start))
-			if _, _, err := k.Probe(ctx, "lan0", a); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("probe %s with a dead context: %v", a, err)
-			}
-		}
-		if fastest >= oneProbe {
-			t.Errorf("probe %s: gave up after %s", a, fastest)
-		}
+		ctx, cancel := context.WithCancel(t.Context())
+		awaitProbes(t, host, 0)
+		wg.Go(func() { host.Do(func() { wantCanceled(ctx, t, k, a) }) })
+		awaitProbes(t, host, 1)
+		cancel()
+		wg.Wait()
+		wantCanceled(ctx, t, k, a) // with a context that has ended before
+	}
+}
+
+// wantCanceled expects that a probe on lan0 runs until ctx is canceled.
+func wantCanceled(ctx context.Context, t *testing.T, k *Kernel, a netip.Addr) {
+	t.Helper()
+	if holder, taken, err := k.Probe(ctx, "lan0", a); !errors.Is(err, context.Canceled) || taken {
+		t.Errorf("probe %s: holder %q, taken %t, %v; want it canceled", a, holder, taken, err)
 	}
 }
 
 func TestProbeThroughBridge(t *testing.T) {
+	t.Parallel()
 	k, host, _ := newLAN(t)
 	host.Exec("sh", "-ec", "ip link add br0 address 02:42:00:00:00:09 type bridge; ip link set br0 up; ip link set lan0 master br0; ip addr add 10.9.0.1/24 dev br0")
 	awaitCarrier(t, k, "br0", true)
@@ -389,6 +375,7 @@ func TestProbeOnParent(t *testing.T) {
 
 // TestProbeSimultaneous: an address counts as taken if another device probes for it at the same time.
 func TestProbeSimultaneous(t *testing.T) {
+	t.Parallel()
 	k, _, station := newLAN(t)
 	stop := shout(t, station,
 		ether(datapath.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, stationCard, unix.ETH_P_ARP, arpPacket(1, stationCard, "0.0.0.0", "10.9.0.99")),
@@ -405,26 +392,29 @@ func TestProbeSimultaneous(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer there.Close()
+	there.probeInterval = forever
 	for _, a := range vacant {
+		// The first one that hears the other ends both probes.
+		ctx, cancel := context.WithTimeout(t.Context(), waittest.Timeout)
 		var wg sync.WaitGroup
 		var from datapath.MAC
 		var lost bool
 		wg.Go(func() {
-			station.Do(func() { from, lost, err = there.Probe(t.Context(), "eth0", a) })
+			defer cancel()
+			station.Do(func() { from, lost, err = there.Probe(ctx, "eth0", a) })
 		})
-		holder, taken, e := k.Probe(t.Context(), "lan0", a)
+		holder, taken, hostErr := k.Probe(ctx, "lan0", a)
+		cancel()
 		wg.Wait()
-		if err != nil || e != nil {
-			t.Fatalf("probe %s: %v, %v", a, e, err)
-		}
 		if !taken && !lost || taken && holder != stationCard || lost && from != hostCard {
-			t.Errorf("probe %s: the host found %q (%t), the station %q (%t)", a, holder, taken, from, lost)
+			t.Errorf("probe %s: the host found %q (%t, %v), the station %q (%t, %v)", a, holder, taken, hostErr, from, lost, err)
 		}
 	}
 }
 
 // TestProbeIgnores: none of these frames shows that the addresses are taken.
 func TestProbeIgnores(t *testing.T) {
+	t.Parallel()
 	k, _, station := newLAN(t)
 	all, nodes, group := datapath.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, datapath.MAC{0x33, 0x33, 0, 0, 0, 1}, datapath.MAC{0x33, 0x33, 0xff, 0, 0, 0x99}
 	truth := arpPacket(2, stationCard, "10.9.0.99", "0.0.0.0")
@@ -459,11 +449,12 @@ func TestProbeIgnores(t *testing.T) {
 	} {
 		stop := shout(t, station, frames[:]...)
 		for _, a := range vacant {
-			if holder, taken, err := k.Probe(t.Context(), "lan0", a); taken || err != nil {
-				t.Errorf("%s: probe %s: holder %q, taken %t, %v", name, a, holder, taken, err)
-			}
+			wantFree(t, k, "lan0", a)
 		}
 		stop()
+		if t.Failed() {
+			t.Fatalf("with %s", name)
+		}
 	}
 	// As a control, valid frames that are sent in the same way show that the addresses are taken.
 	defer shout(t, station, ether(hostCard, stationCard, unix.ETH_P_ARP, truth), ether(nodes, stationCard, unix.ETH_P_IPV6, advert("fd09::99")))()
@@ -472,39 +463,36 @@ func TestProbeIgnores(t *testing.T) {
 	}
 }
 
+// TestProbeConcurrently: probes for free addresses wait at the same time. They do not delay other probes, and do not
+// take the answers to those for their own.
 func TestProbeConcurrently(t *testing.T) {
 	var more []netip.Prefix
 	for i := range 8 {
 		more = append(more, prefix(fmt.Sprintf("10.9.0.%d/24", 100+i)), prefix(fmt.Sprintf("fd09::%d/64", 100+i)))
 	}
 	k, host, _ := newLAN(t, more...)
-	var wg sync.WaitGroup
-	probe := func(a netip.Addr, want datapath.MAC) {
-		wg.Go(func() {
+	ctx, cancel := context.WithCancel(t.Context())
+	var waiting, answered sync.WaitGroup
+	defer waiting.Wait()
+	defer cancel()
+	for i, p := range more {
+		free := netip.MustParseAddr(fmt.Sprintf("10.9.0.%d", 200+i))
+		if p.Addr().Is6() {
+			free = netip.MustParseAddr(fmt.Sprintf("fd09::%d", 200+i))
+		}
+		waiting.Go(func() { host.Do(func() { wantCanceled(ctx, t, k, free) }) })
+	}
+	awaitProbes(t, host, len(more))
+	for _, p := range more {
+		answered.Go(func() {
 			host.Do(func() {
-				if got, taken, err := k.Probe(t.Context(), "lan0", a); err != nil || taken != (want != datapath.MAC{}) || got != want {
-					t.Errorf("probe %s: holder %q, taken %t, %v; want %q", a, got, taken, err, want)
+				if got, taken, err := findHolder(ctx, k, "lan0", p.Addr()); err != nil || !taken || got != stationCard {
+					t.Errorf("probe %s: holder %q, taken %t, %v; want %q", p.Addr(), got, taken, err, stationCard)
 				}
 			})
 		})
 	}
-	var took time.Duration
-	for range 10 { // a busy machine may sometimes delay them
-		start := time.Now()
-		for i, p := range more {
-			probe(p.Addr(), stationCard)
-			free := netip.MustParseAddr(fmt.Sprintf("10.9.0.%d", 200+i))
-			if p.Addr().Is6() {
-				free = netip.MustParseAddr(fmt.Sprintf("fd09::%d", 200+i))
-			}
-			probe(free, datapath.MAC{})
-		}
-		wg.Wait()
-		if took = time.Since(start); took < time.Duration(len(more))*freeTime/2 { // half the time of sequential probes for the free addresses
-			return
-		}
-	}
-	t.Errorf("%d probes at once took %s, ten times", 2*len(more), took)
+	answered.Wait()
 }
 
 func TestProbeLeavesNothing(t *testing.T) {
@@ -519,25 +507,17 @@ func TestProbeLeavesNothing(t *testing.T) {
 		}
 		wantFree(t, k, "lan0", vacant[0])
 		host.Exec("ip", "link", "set", "lan0", "arp", "off")
-		wantFree(t, k, "lan0", occupied[0])
+		wantSilence(t, k, "lan0", occupied[0])
 		host.Exec("ip", "link", "set", "lan0", "arp", "on")
-	}
-	fds := func() int {
-		t.Helper()
-		list, err := os.ReadDir("/proc/self/fd")
-		if err != nil {
-			t.Fatal(err)
-		}
-		return len(list)
 	}
 	round()
 	runtime.GC() // collect what earlier tests left to finalizers
-	files, routines := fds(), runtime.NumGoroutine()
+	files, routines := openFiles(t), runtime.NumGoroutine()
 	for range 4 {
 		round()
 	}
 	goroutines(t, routines)
-	if n := fds(); n > files {
+	if n := openFiles(t); n > files {
 		t.Errorf("%d file descriptors, were %d", n, files)
 	}
 }

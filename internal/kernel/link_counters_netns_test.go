@@ -19,31 +19,40 @@ func TestTraffic(t *testing.T) {
 		Veths:   []datapath.Veth{{Name: "wfe1", Peer: "wfp1", Master: "wfb1"}},
 	})
 	container.Take("wfp1", "eth0", prefix("10.9.0.2/24"))
-	container.Exec("busybox", "ping", "-c", "1", "-s", "1000", "-W", "5", "10.9.0.1")
+	awaitPing(t, container, "10.9.0.1", "-s", "1000")
+	type count struct{ Bytes, Packets, Dropped uint64 }
+	type link struct {
+		Ifname  string
+		Stats64 struct{ Rx, Tx count }
+	}
+	show := func() (links []link) {
+		if err := json.Unmarshal([]byte(host.Exec("ip", "-j", "-s", "link", "show")), &links); err != nil {
+			t.Fatal(err)
+		}
+		return links
+	}
+	// Neighbor discovery may add packets at any time.
+	before := show()
 	got := map[string]datapath.Traffic{}
 	if err := k.Traffic(func(link string, t datapath.Traffic) { got[link] = t }); err != nil {
 		t.Fatal(err)
 	}
-	type count struct{ Bytes, Packets, Dropped uint64 }
-	var want []struct {
-		Ifname  string
-		Stats64 struct{ Rx, Tx count }
+	after := show()
+	if len(before) != len(got) {
+		t.Errorf("%d links, ip shows %d", len(got), len(before))
 	}
-	if err := json.Unmarshal([]byte(host.Exec("ip", "-j", "-s", "link", "show")), &want); err != nil {
-		t.Fatal(err)
+	between := func(n datapath.Count, low, high count) bool {
+		return low.Bytes <= n.Bytes && n.Bytes <= high.Bytes &&
+			low.Packets <= n.Packets && n.Packets <= high.Packets &&
+			low.Dropped <= n.Drops && n.Drops <= high.Dropped
 	}
-	if len(want) != len(got) {
-		t.Errorf("%d links, ip shows %d", len(got), len(want))
-	}
-	for _, l := range want {
-		for n, m := range map[datapath.Count]count{got[l.Ifname].In: l.Stats64.Rx, got[l.Ifname].Out: l.Stats64.Tx} {
-			// Neighbor discovery may have added packets since.
-			if n.Bytes > m.Bytes || n.Packets > m.Packets || m.Packets > n.Packets+10 || n.Drops > m.Dropped {
-				t.Errorf("%s: %+v, ip shows %+v", l.Ifname, got[l.Ifname], l.Stats64)
-			}
-			if l.Ifname != "lo" && (n.Bytes < 1000 || n.Packets == 0) {
-				t.Errorf("%s: %+v after a ping of 1000 bytes", l.Ifname, got[l.Ifname])
-			}
+	for i, l := range before {
+		n, low, high := got[l.Ifname], l.Stats64, after[i].Stats64
+		if !between(n.In, low.Rx, high.Rx) || !between(n.Out, low.Tx, high.Tx) {
+			t.Errorf("%s: %+v, ip shows %+v before and %+v after", l.Ifname, n, low, high)
+		}
+		if l.Ifname != "lo" && min(n.In.Bytes, n.Out.Bytes) < 1000 {
+			t.Errorf("%s: %+v after a ping of 1000 bytes", l.Ifname, n)
 		}
 	}
 }

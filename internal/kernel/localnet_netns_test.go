@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // udpFrame returns a datagram to port 7000 behind that many tags of VLAN 0, which the kernel
@@ -76,21 +77,20 @@ func localnetClosed(t *testing.T, w *world) {
 
 	w.host.Exec("nft", "flush", "ruleset")
 	w.run(0, closed)
-	if got := w.forged(); len(got) != 0 {
+	w.forge()
+	time.Sleep(silence)
+	if got := w.heardForged(); len(got) != 0 {
 		t.Errorf("the host heard %q", got)
 	}
 	w.host.Exec("sh", "-ec", "tc qdisc del dev wfk clsact; tc qdisc del dev wfsl clsact")
 	w.run(0, []probe{{"k1", "local:7000", "host:7000 k1"}, {"l1", "local:7000", "host:7000 l1"}}) // otherwise the test would prove nothing
-	got := w.forged()
-	for range 9 { // packets may be late on a busy machine
-		if len(got) == 4 {
-			break
+	waittest.For(t, "without the filter, the host hears all forged packets", func() error {
+		w.forge()
+		if got := w.heardForged(); len(got) != len(forgedSources) {
+			return fmt.Errorf("it heard only %q", got)
 		}
-		got = w.forged()
-	}
-	if len(got) != 4 {
-		t.Errorf("without the filter the host heard only %q", got)
-	}
+		return nil
+	})
 
 	lack := s.Minus(owned(t, k))
 	if len(lack.Bridges) != 1 || len(lack.Children) != 1 {
@@ -115,15 +115,18 @@ func localnetClosed(t *testing.T, w *world) {
 	same(t, k, datapath.State{Forward4: true, Forward6: true})
 }
 
-// forged sends packets from k1 that its kernel would reject, and returns those that the host
-// received.
-func (w *world) forged() (heard []string) {
+// forgedSources has the source address of each packet that forge sends.
+var forgedSources = []string{"10.160.0.7", "10.160.0.8", "10.160.0.9", "127.0.0.2"}
+
+// heardForged returns the sources of the forged packets that the host has received.
+func (w *world) heardForged() []string {
+	return slices.DeleteFunc(slices.Clone(forgedSources), func(from string) bool { return !w.hasHeard("host", from, "?") })
+}
+
+// forge sends packets from k1 that its kernel would reject.
+func (w *world) forge() {
 	w.t.Helper()
-	w.mu.Lock()
-	clear(w.heard)
-	w.mu.Unlock()
 	host, home := subnet(200, 1)[0].Addr(), netip.MustParseAddr("127.0.0.1")
-	froms := []string{"10.160.0.7", "10.160.0.8", "10.160.0.9", "127.0.0.2"}
 	w.ns["k1"].Do(func() {
 		i, err := net.InterfaceByName("eth0")
 		if err != nil {
@@ -133,7 +136,7 @@ func (w *world) forged() (heard []string) {
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		for tags, from := range froms {
+		for tags, from := range forgedSources {
 			to := home
 			if from == "127.0.0.2" {
 				to, tags = host, 0
@@ -145,10 +148,4 @@ func (w *world) forged() (heard []string) {
 			w.t.Fatal(err)
 		}
 	})
-	for end := time.Now().Add(500 * time.Millisecond); time.Now().Before(end) && len(heard) < len(froms); time.Sleep(20 * time.Millisecond) {
-		w.mu.Lock()
-		heard = slices.DeleteFunc(slices.Clone(froms), func(from string) bool { return !w.heard["host "+from] })
-		w.mu.Unlock()
-	}
-	return heard
 }

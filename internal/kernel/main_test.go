@@ -7,4 +7,7 @@ import (
 	"github.com/weftnet/weft/internal/waittest"
 )
 
-func TestMain(m *testing.M) { os.Exit(waittest.Run(m)) }
+func TestMain(m *testing.M) {
+	lockAnswer = waittest.Timeout
+	os.Exit(waittest.Run(m))
+}

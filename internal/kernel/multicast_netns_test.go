@@ -1,12 +1,15 @@
 package kernel
 
 import (
+	"errors"
+	"fmt"
 	"net"
-	"strings"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestLANMulticast: a LAN container and a program on the host receive each other's multicast if the
@@ -18,6 +21,8 @@ func TestLANMulticast(t *testing.T) {
 	box := netnstest.New(t)
 	box.Take("wfa", "eth0", prefix("192.0.2.5/24"), prefix("2001:db8:1::5/64"))
 	box.Exec("sh", "-ec", "ip route add 169.254.7.7 dev eth0; ip route add 224.0.0.0/4 dev eth0")
+	passes(t, box, "eth0")
+	passes(t, host, "wfsnet")
 	station.Exec("ip", "route", "add", "224.0.0.0/4", "dev", "eth0")
 	for _, group := range []net.UDPAddr{{IP: net.IPv4(224, 0, 0, 251), Port: 5353}, {IP: net.ParseIP("ff02::fb"), Port: 5353}} {
 		join := func(ns *netnstest.NS, link string) (c *net.UDPConn) {
@@ -34,47 +39,40 @@ func TestLANMulticast(t *testing.T) {
 			t.Cleanup(func() { _ = c.Close() })
 			return c
 		}
-		say := func(ns *netnstest.NS, link, word string) {
+		say := func(ns *netnstest.NS, link, word string) (err error) {
 			t.Helper()
-			ns.Do(func() {
-				to := group
-				if to.IP.To4() == nil {
-					// Use the index: the net package caches interface names from other tests' namespaces.
-					to.Zone, _, _ = strings.Cut(ns.Exec("ip", "-o", "link", "show", link), ":")
-				}
-				c, err := net.DialUDP("udp", nil, &to)
-				if err != nil {
-					t.Fatal(err)
-				}
-				if _, err := c.Write([]byte(word)); err != nil {
-					t.Fatal(err)
-				}
-				_ = c.Close()
-			})
+			to := group
+			if to.IP.To4() == nil {
+				// Use the index: the net package caches interface names from other tests' namespaces.
+				to.Zone = strconv.Itoa(indexIn(t, ns, link))
+			}
+			var c *net.UDPConn
+			ns.Do(func() { c, err = net.DialUDP("udp", nil, &to) })
+			if err != nil {
+				return err
+			}
+			_, err = c.Write([]byte(word))
+			return errors.Join(err, c.Close())
 		}
 		// The kernel adds a group to a macvlan link's filter in a work queue, after the join has returned. So the
 		// sender repeats its datagram, as mDNS does.
-		hears := func(c *net.UDPConn, from *netnstest.NS, link, word string) bool {
+		hears := func(c *net.UDPConn, from *netnstest.NS, link, word string) {
 			t.Helper()
-			b := make([]byte, 100)
-			for range 50 {
-				say(from, link, word)
+			waittest.For(t, fmt.Sprintf("the %s is heard in group %s", word, group.IP), func() error {
+				if err := say(from, link, word); err != nil {
+					return err
+				}
 				_ = c.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
-				for n, _, err := c.ReadFrom(b); err == nil; n, _, err = c.ReadFrom(b) {
-					if string(b[:n]) == word {
-						return true
+				for b := make([]byte, 100); ; {
+					if n, err := c.Read(b); err != nil || string(b[:n]) == word {
+						return err
 					}
 				}
-			}
-			return false
+			})
 		}
 		own, inside := join(host, "wfsnet"), join(box, "eth0")
-		if !hears(own, box, "eth0", "container") {
-			t.Errorf("%s: the host does not hear the container", group.IP)
-		}
+		hears(own, box, "eth0", "container")
 		host.Exec("ip", "route", "replace", "224.0.0.0/4", "dev", "wfsnet")
-		if !hears(inside, host, "wfsnet", "host") {
-			t.Errorf("%s: the container does not hear the host", group.IP)
-		}
+		hears(inside, host, "wfsnet", "host")
 	}
 }

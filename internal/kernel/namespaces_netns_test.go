@@ -3,13 +3,15 @@ package kernel
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // everywhere returns the sub-interfaces found, each with the last byte of its MAC address and its
@@ -118,26 +120,17 @@ func TestEverywhereNested(t *testing.T) {
 func TestEverywhereUser(t *testing.T) {
 	k, host, _ := lanWorld(t)
 	containers(t, k)
-	cmd := host.Start("unshare", "-Urn", "sleep", "60")
-	wait := time.Now().Add(5 * time.Second)
-	for same := host.Output; ; {
-		if now, err := same("readlink", fmt.Sprintf("/proc/%d/ns/net", cmd.Process.Pid), "/proc/self/ns/net"); err == nil {
-			if two := strings.Fields(now); len(two) == 2 && two[0] != two[1] {
-				break
-			}
-		}
-		if time.Now().After(wait) {
-			t.Fatal("no namespace was made")
-		}
+	cmd := exec.CommandContext(t.Context(), "busybox", "sleep", "3600")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER | syscall.CLONE_NEWNET}
+	ended, err := waittest.Start(cmd, host.Do)
+	if err != nil {
+		t.Fatal(err)
 	}
 	host.Exec("ip", "link", "set", "wfc", "netns", fmt.Sprint(cmd.Process.Pid))
 	wantEverywhere(t, k, "5 192.0.2.5", "6 192.0.2.6", "7 ")
 	_ = cmd.Process.Kill()
-	_ = cmd.Wait()
-	wait = time.Now().Add(5 * time.Second)
-	for len(everywhere(t, k)) > 2 && time.Now().Before(wait) { // the namespace is removed after its process has ended
-		time.Sleep(10 * time.Millisecond)
-	}
+	<-ended
+	waittest.Until(t, "the namespace is removed after its process has ended", func() bool { return len(everywhere(t, k)) <= 2 })
 	wantEverywhere(t, k, "5 192.0.2.5", "6 192.0.2.6")
 }
 

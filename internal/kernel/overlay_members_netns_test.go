@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // hearer records the texts that it receives.
@@ -52,15 +52,16 @@ func (l *hearer) has(text string) bool {
 	return l.heard[text]
 }
 
-// waits reports whether the text arrives in time.
-func (l *hearer) waits(text string, send func()) bool {
-	for stop := time.Now().Add(3 * time.Second); time.Now().Before(stop); time.Sleep(20 * time.Millisecond) {
+// await calls send until the text has arrived.
+func (l *hearer) await(t *testing.T, text string, send func()) {
+	t.Helper()
+	waittest.Until(t, fmt.Sprintf("%q arrives", text), func() bool {
 		if l.has(text) {
 			return true
 		}
 		send()
-	}
-	return false
+		return false
+	})
 }
 
 // vxlanFrame returns the payload of a tunnel packet: a datagram for a container.
@@ -139,6 +140,7 @@ func members(t *testing.T, v6 bool) (a, b *tunnelEnd, foreign, liar *netnstest.N
 // TestOverlayMembers: a host accepts a network's frames only from hosts that have the network, and no container can
 // spoof such a host.
 func TestOverlayMembers(t *testing.T) {
+	t.Parallel()
 	for _, v6 := range []bool{false, true} {
 		t.Run(vtep(1, v6).String(), func(t *testing.T) {
 			a, b, foreign, liar := members(t, v6)
@@ -150,26 +152,10 @@ func TestOverlayMembers(t *testing.T) {
 			b.host.Exec("ip", "addr", "add", hostPrefix(stranger).String(), "dev", "eth0", "nodad")
 			b.host.Exec("ip", "route", "add", hostPrefix(gw).String(), "via", vtep(1, v6).String())
 			liar.Exec("ip", "addr", "add", hostPrefix(vtep(2, v6)).String(), "dev", "lo", "nodad")
-			// Another instance uses the same port, with its own hosts.
-			a.host.Do(func() {
-				other, err := nft.NewFirewall(quiet(), "weft_other", nil)
-				if err != nil {
-					t.Fatal(err)
-				}
-				t.Cleanup(other.Close)
-				if _, err := other.Add(t.Context(), []datapath.Element{
-					{Set: datapath.SetTunnels, Port: 4789}, {Set: datapath.SetMembers, Net: hostPrefix(vtep(77, v6)), Port: 4789},
-				}); err != nil {
-					t.Fatal(err)
-				}
-			})
 			here, there := hearken(t, a.container, 9999), hearken(t, b.container, 9999)
 			at := func(n int) netip.AddrPort { return netip.AddrPortFrom(vtep(n, v6), 4789) }
 			frame := func(n byte, text string) []byte {
 				return vxlanFrame(4097, mac(n), lanAddr(fmt.Sprintf("10.7.0.%d", n)), 9999, text)
-			}
-			if !here.waits("member", func() { sendUDP(t, b.host, vtep(2, v6), at(1), frame(1, "member")) }) {
-				t.Fatal("a member's frame does not arrive")
 			}
 			// The device's socket accepts broadcast and multicast too.
 			everybody := map[string]netip.Addr{"by broadcast": lanAddr("192.0.2.255"), "by multicast": lanAddr("224.0.0.1")}
@@ -185,51 +171,72 @@ func TestOverlayMembers(t *testing.T) {
 				b.host.Exec("ip", "route", "add", "224.0.0.0/4", "dev", "eth0")
 				foreign.Exec("ip", "route", "add", "224.0.0.0/4", "dev", "eth0")
 			}
-			attack := func() {
-				for how, to := range everybody {
-					sendUDP(t, b.host, stranger, netip.AddrPortFrom(to, 4789), frame(1, "stranger, "+how))
-				}
-				for how, to := range near {
-					sendUDP(t, foreign, netip.Addr{}, netip.AddrPortFrom(to, 4789), frame(1, "container, "+how))
-				}
-				sendUDP(t, b.host, stranger, at(1), frame(1, "stranger"))
-				sendUDP(t, b.host, stranger, netip.AddrPortFrom(gw, 4789), frame(1, "stranger, by another address"))
-				sendUDP(t, foreign, netip.Addr{}, netip.AddrPortFrom(gw, 4789), frame(1, "container, to its gateway"))
-				sendUDP(t, foreign, netip.Addr{}, at(1), frame(1, "container, to its host"))
-				sendUDP(t, liar, vtep(2, v6), netip.AddrPortFrom(gw, 4789), frame(1, "container, as a member"))
-				sendUDP(t, foreign, netip.Addr{}, at(2), frame(2, "container, to a member"))
-				sendUDP(t, foreign, netip.Addr{}, netip.AddrPortFrom(second, 4789), frame(2, "container, to a member's second address"))
+			type forgery struct {
+				name   string
+				ns     *netnstest.NS
+				source netip.Addr // any, if zero
+				to     netip.Addr
+				host   byte // whose container the frame is for
 			}
-			attack()
-			// Frames that were sent earlier arrive earlier.
-			for n, l := range map[byte]*hearer{1: here, 2: there} {
-				from := map[byte]*tunnelEnd{1: b, 2: a}[n]
-				if !l.waits("last", func() { sendUDP(t, from.host, vtep(int(3-n), v6), at(int(n)), frame(n, "last")) }) {
-					t.Errorf("a member's frame does not reach host %d", n)
-				}
+			forgeries := []forgery{
+				{"stranger", b.host, stranger, vtep(1, v6), 1},
+				{"stranger, by another address", b.host, stranger, gw, 1},
+				{"container, to its gateway", foreign, netip.Addr{}, gw, 1},
+				{"container, to its host", foreign, netip.Addr{}, vtep(1, v6), 1},
+				{"container, as a member", liar, vtep(2, v6), gw, 1},
+				{"container, to a member", foreign, netip.Addr{}, vtep(2, v6), 2},
+				{"container, to a member's second address", foreign, netip.Addr{}, second, 2},
 			}
-			attacks := []string{"stranger", "stranger, by another address", "container, to its gateway", "container, to its host", "container, as a member", "container, to a member", "container, to a member's second address"}
 			for how := range near {
-				attacks = append(attacks, "stranger, "+how, "container, "+how)
+				forgeries = append(forgeries,
+					forgery{"stranger, " + how, b.host, stranger, everybody[how], 1},
+					forgery{"container, " + how, foreign, netip.Addr{}, near[how], 1})
 			}
-			for _, text := range attacks {
-				if here.has(text) || there.has(text) {
-					t.Errorf("taken: %s", text)
-				}
+			containers := map[byte]*hearer{1: here, 2: there}
+			send := func(f forgery, text string) {
+				sendUDP(t, f.ns, f.source, netip.AddrPortFrom(f.to, 4789), frame(f.host, text))
 			}
+
+			// Without the rules, every frame arrives. This comes first, because it also resolves all neighbors. Until
+			// then, a frame may wait for a second or more, or be lost, whatever the rules say.
+			for _, e := range []*tunnelEnd{a, b} {
+				e.host.Exec("nft", "delete table inet weft")
+			}
+			for _, f := range forgeries {
+				text := "without rules: " + f.name
+				containers[f.host].await(t, text, func() { send(f, text) })
+			}
+
+			for _, e := range []*tunnelEnd{a, b} {
+				e.host.Do(func() {
+					owned(t, e.k) // notices the deletion
+					ensure(t, e.k, e.state)
+				})
+			}
+			// Another instance uses the same port, with its own hosts.
+			other, err := nft.NewFirewall(quiet(), "weft_other", nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(other.Close)
+			if _, err := other.Add(t.Context(), []datapath.Element{
+				{Set: datapath.SetTunnels, Port: 4789}, {Set: datapath.SetMembers, Net: hostPrefix(vtep(77, v6)), Port: 4789},
+			}); err != nil {
+				t.Fatal(err)
+			}
+			for _, f := range forgeries {
+				send(f, f.name)
+			}
+			// Members' frames arrive, and frames that were sent earlier would have arrived earlier.
+			here.await(t, "member", func() { sendUDP(t, b.host, vtep(2, v6), at(1), frame(1, "member")) })
+			there.await(t, "member", func() { sendUDP(t, a.host, vtep(1, v6), at(2), frame(2, "member")) })
 			for _, e := range []*tunnelEnd{a, b} {
 				e.ping(t, "10.7.0.1")
 				e.ping(t, "10.7.0.2")
 			}
-			a.host.Exec("nft", "delete table inet weft; delete table inet weft_other")
-			b.host.Exec("nft", "delete table inet weft")
-			for _, text := range attacks { // otherwise the test would prove nothing
-				l := here
-				if strings.HasPrefix(text, "container, to a member") {
-					l = there
-				}
-				if !l.waits(text, attack) {
-					t.Errorf("without the rules it is not taken either: %s", text)
+			for _, f := range forgeries {
+				if containers[f.host].has(f.name) {
+					t.Errorf("taken: %s", f.name)
 				}
 			}
 		})
@@ -239,6 +246,7 @@ func TestOverlayMembers(t *testing.T) {
 // TestOverlaySilent: the host has no address on the bridge of an overlay network. Containers on the
 // network reach neither the host at its other addresses nor other networks through the host.
 func TestOverlaySilent(t *testing.T) {
+	t.Parallel()
 	a, b, _, _ := members(t, false)
 	host, beyond := hearken(t, a.host, 7000), hearken(t, b.host, 7000)
 	for _, to := range []string{"192.0.2.1", "192.0.2.2"} {
@@ -257,7 +265,6 @@ func TestOverlaySilent(t *testing.T) {
 		t.Errorf("heard by the host: %t, by one beyond: %t", host.has("?"), beyond.has("?"))
 	}
 	a.host.Exec("nft", "delete table inet weft")
-	if !host.waits("?", send) || !beyond.waits("?", send) { // otherwise the test would prove nothing
-		t.Error("without the rules nobody hears it either")
-	}
+	host.await(t, "?", send) // otherwise the test would prove nothing
+	beyond.await(t, "?", send)
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // tunnelEnd is one of two hosts that share an underlay, with a container.
@@ -93,18 +95,10 @@ func tunnelled(t *testing.T, v6 bool, underlay int) (a, b *tunnelEnd) {
 		passes(t, e.container, "eth0")
 	}
 	// An IPv6 address becomes usable some milliseconds after its interface.
-	a.host.Exec("sh", "-ec", fmt.Sprintf("for i in 1 2 3; do busybox ping -c 1 -W 1 %s && exit; done; exit 1", vtep(2, v6)))
+	b.host.Do(func() { awaitLocal(t, vtep(2, true)) })
+	awaitLocal(t, vtep(1, true))
+	awaitPing(t, a.host, vtep(2, v6).String())
 	return a, b
-}
-
-// passes waits until a link passes frames: until then, the kernel drops them.
-func passes(t *testing.T, ns *netnstest.NS, link string) {
-	t.Helper()
-	for stop := time.Now().Add(5 * time.Second); !strings.Contains(ns.Exec("ip", "-br", "link", "show", link), " UP "); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(stop) {
-			t.Fatalf("%s is not up", link)
-		}
-	}
 }
 
 func (e *tunnelEnd) same(t *testing.T) {
@@ -115,35 +109,39 @@ func (e *tunnelEnd) same(t *testing.T) {
 // ping fails the test unless the container reaches the address.
 func (e *tunnelEnd) ping(t *testing.T, to string) {
 	t.Helper()
-	if out, err := e.container.Output("busybox", "ping", "-c", "1", "-W", "3", to); err != nil {
-		t.Errorf("ping %s: %v\n%s", to, err, out)
-	}
+	awaitPing(t, e.container, to)
 }
 
-// capture starts to capture on a namespace's eth0. The returned function waits for that many
-// frames, stops the capture and returns the output.
-func capture(t *testing.T, ns *netnstest.NS, filter string) (heard func(least int) string) {
+// capture starts to capture on a namespace's eth0. The returned function waits for that many frames, counting only
+// those that have all the texts. Then it stops the capture and returns all frames.
+func capture(t *testing.T, ns *netnstest.NS, filter string) (heard func(least int, texts ...string) string) {
 	t.Helper()
+	tcpdump := netnstest.Program(t, "tcpdump")
 	file := filepath.Join(t.TempDir(), "heard")
-	cmd := ns.Start("sh", "-c", "exec tcpdump --immediate-mode -l -n -e -i eth0 '"+filter+"' >"+file+" 2>&1")
-	for stop := time.Now().Add(5 * time.Second); !strings.Contains(read(t, file), "listening"); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(stop) {
-			t.Fatal("tcpdump does not listen: ", read(t, file))
+	cmd := ns.Start("sh", "-c", "exec "+tcpdump+" --immediate-mode -l -n -e -i eth0 '"+filter+"' >"+file+" 2>&1")
+	waittest.For(t, "tcpdump listens", func() error {
+		if out := read(t, file); !strings.Contains(out, "listening") {
+			return fmt.Errorf("it says %q", out)
 		}
-	}
-	frames := func() (lines []string) {
+		return nil
+	})
+	frames := func(texts ...string) (lines []string) {
 		for line := range strings.Lines(read(t, file)) {
-			if strings.Contains(line, " > ") && strings.Contains(line, "length") {
+			lacks := func(text string) bool { return !strings.Contains(line, text) }
+			if !lacks(" > ") && !lacks("length") && !slices.ContainsFunc(texts, lacks) {
 				lines = append(lines, line)
 			}
 		}
 		return lines
 	}
-	return func(least int) string {
+	return func(least int, texts ...string) string {
 		t.Helper()
-		for stop := time.Now().Add(3 * time.Second); len(frames()) < least && time.Now().Before(stop); {
-			time.Sleep(10 * time.Millisecond)
-		}
+		waittest.For(t, fmt.Sprintf("%d frames of %q with %q", least, filter, texts), func() error {
+			if len(frames(texts...)) < least {
+				return fmt.Errorf("tcpdump says:\n%s", read(t, file))
+			}
+			return nil
+		})
 		time.Sleep(100 * time.Millisecond) // give an unexpected extra frame time to arrive
 		_ = cmd.Process.Signal(os.Interrupt)
 		_ = cmd.Wait()
@@ -152,6 +150,7 @@ func capture(t *testing.T, ns *netnstest.NS, filter string) (heard func(least in
 }
 
 func TestOverlayEnsureOwnedRemove(t *testing.T) {
+	t.Parallel()
 	for _, v6 := range []bool{false, true} {
 		t.Run(vtep(1, v6).String(), func(t *testing.T) {
 			k, host := newKernel(t)
@@ -272,7 +271,7 @@ func largest(t *testing.T, from *tunnelEnd, to string, mtu int) {
 			t.Fatal(err)
 		}
 		defer func() { _ = unix.Close(fd) }()
-		tv := unix.NsecToTimeval((3 * time.Second).Nanoseconds())
+		tv := unix.NsecToTimeval(waittest.Timeout.Nanoseconds())
 		err = unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &tv)
 		level, discover, pmtu := unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, unix.IP_MTU
 		if a.Is6() {
@@ -292,7 +291,11 @@ func largest(t *testing.T, from *tunnelEnd, to string, mtu int) {
 		if _, err := unix.Write(fd, make([]byte, mtu-headers)); err != nil {
 			t.Errorf("%d bytes to %s: %v", mtu, to, err)
 		}
-		if _, err := unix.Read(fd, make([]byte, 1)); err != unix.ECONNREFUSED {
+		_, err = unix.Read(fd, make([]byte, 1))
+		for err == unix.EINTR { // the kernel does not restart a read with a timeout after a signal
+			_, err = unix.Read(fd, make([]byte, 1))
+		}
+		if err != unix.ECONNREFUSED {
 			t.Errorf("%d bytes to %s did not arrive: %v", mtu, to, err)
 		}
 		if _, err := unix.Write(fd, make([]byte, mtu-headers+1)); err != unix.EMSGSIZE {
@@ -307,6 +310,7 @@ func largest(t *testing.T, from *tunnelEnd, to string, mtu int) {
 // TestOverlayFlood: broadcast frames reach the other host's containers, and so do frames for an
 // unknown MAC address.
 func TestOverlayFlood(t *testing.T) {
+	t.Parallel()
 	for _, v6 := range []bool{false, true} {
 		t.Run(vtep(1, v6).String(), func(t *testing.T) {
 			a, b := tunnelled(t, v6, 1500)
@@ -350,27 +354,25 @@ func TestOverlayAnswersForOthers(t *testing.T) {
 	a, b := tunnelled(t, false, 1500)
 	b.host.Exec("ip", "link", "set", "wfx0", "down")
 	heard := capture(t, a.host, "udp port 4789")
-	a.container.Exec("sh", "-ec", "ip neigh flush dev eth0; busybox arping -c 1 -w 2 -I eth0 10.7.0.2 >/dev/null; busybox ping -c 1 -W 1 fd07::2 || true; busybox ping -c 1 -W 1 10.7.0.2 || true")
-	for _, addr := range []string{"10.7.0.2", "fd07::2"} {
-		if got := a.container.Exec("ip", "neigh", "show", addr); !strings.Contains(got, mac(2).String()) {
-			t.Errorf("%s is known as %q, want %s", addr, got, mac(2))
-		}
+	a.container.Exec("ip", "neigh", "flush", "dev", "eth0")
+	for _, addr := range []string{"fd07::2", "10.7.0.2"} {
+		sendUDP(t, a.container, netip.Addr{}, netip.AddrPortFrom(lanAddr(addr), 999), []byte("?"))
+		awaitNeighbor(t, a.container, addr, mac(2).String())
 	}
 	// The container may still be running duplicate address detection for its link-local address.
-	if got := heard(2); strings.Contains(got, "ARP") || strings.Contains(got, "who has fd07::2") {
+	if got := heard(1, "10.7.0.2.999"); strings.Contains(got, "ARP") || strings.Contains(got, "who has fd07::2") {
 		t.Errorf("asked the other host:\n%s", got)
 	}
 	// Requests for an unknown address go to the other host.
 	heard = capture(t, a.host, "udp port 4789")
-	_, _ = a.container.Output("busybox", "ping", "-c", "1", "-W", "1", "10.7.0.99")
-	if got := heard(2); !strings.Contains(got, "who-has 10.7.0.99") {
-		t.Errorf("an unknown address was not asked for:\n%s", got)
-	}
+	sendUDP(t, a.container, netip.Addr{}, addrPort("10.7.0.99:999"), []byte("?"))
+	heard(1, "who-has 10.7.0.99")
 }
 
 // TestOverlayAnnounce: an announcement on the bridge reaches the host's own containers, and does
 // not leave the host.
 func TestOverlayAnnounce(t *testing.T) {
+	t.Parallel()
 	a, b := tunnelled(t, false, 1500)
 	heard := capture(t, b.container, "arp or icmp6")
 	for _, addr := range []string{"10.7.0.9", "fd07::9"} {
@@ -380,13 +382,7 @@ func TestOverlayAnnounce(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
-		got := ""
-		for stop := time.Now().Add(2 * time.Second); time.Now().Before(stop) && !strings.Contains(got, mac(9).String()); time.Sleep(5 * time.Millisecond) {
-			got = a.container.Exec("ip", "neigh", "show", addr)
-		}
-		if !strings.Contains(got, mac(9).String()) {
-			t.Errorf("%s is known as %s, want %s", addr, got, mac(9))
-		}
+		awaitNeighbor(t, a.container, addr, mac(9).String())
 	}
 	if got := heard(0); strings.Contains(got, mac(9).String()) {
 		t.Errorf("the announcement went through the tunnel:\n%s", got)
@@ -458,6 +454,7 @@ func TestOverlayMends(t *testing.T) {
 // TestOverlayOtherLocal: if the host's address changes, the device is recreated, with all entries
 // that lead to other hosts.
 func TestOverlayOtherLocal(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(*datapath.VXLAN){
 		"local": func(v *datapath.VXLAN) { v.Local = lanAddr("192.0.2.11") },
 		"IPv6":  func(v *datapath.VXLAN) { v.Local = lanAddr("2001:db8::1") },
@@ -485,6 +482,7 @@ func TestOverlayOtherLocal(t *testing.T) {
 }
 
 func TestOverlayRefusals(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		how   string
 		v6    bool
@@ -578,6 +576,7 @@ func TestOverlayMovedContainer(t *testing.T) {
 // TestOverlayUsurpedMAC: after a partition, containers on two hosts may have one MAC address.
 // Frames sent by the local one must not redirect frames for the other.
 func TestOverlayUsurpedMAC(t *testing.T) {
+	t.Parallel()
 	a, _ := tunnelled(t, false, 1500)
 	a.container.Exec("ip", "link", "set", "eth0", "address", mac(2).String())
 	for range 2 {
@@ -593,6 +592,7 @@ func TestOverlayUsurpedMAC(t *testing.T) {
 // TestOverlayFailingLeavesNothing: a cancelled Ensure leaves nothing, and the next call succeeds.
 // If any object cannot be created, none of the others remain, and older objects stay.
 func TestOverlayFailingLeavesNothing(t *testing.T) {
+	t.Parallel()
 	k, _ := newKernel(t)
 	s := overlay(1, false, 1400)
 	for step := 0; ; step++ {

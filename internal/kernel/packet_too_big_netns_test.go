@@ -11,11 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestPathMTU: a switch between two hosts silently drops large packets. SendUnfragmented shows which sizes pass. After
 // LearnPath, the kernel reports the path MTU to a container that is already running.
 func TestPathMTU(t *testing.T) {
+	t.Parallel()
 	for _, v6 := range []bool{false, true} {
 		t.Run(vtep(1, v6).String(), func(t *testing.T) {
 			a, b := tunnelled(t, v6, 1500)
@@ -30,32 +32,25 @@ func TestPathMTU(t *testing.T) {
 					}
 				})
 			}
-			gets := func(said string) bool {
-				for stop := time.Now().Add(5 * time.Second); time.Now().Before(stop); time.Sleep(5 * time.Millisecond) {
-					if heard.hasPrefix("wfx0 " + said) {
-						return true
-					}
-				}
-				return false
+			arrives := func(size int, said string) {
+				t.Helper()
+				waittest.Until(t, fmt.Sprintf("%q arrives in %d bytes", said, size), func() bool {
+					send(size, said)
+					return heard.hasPrefix("wfx0 " + said)
+				})
 			}
-			for !heard.hasPrefix("wfx0 ready") { // until b listens
-				send(0, "ready")
-				time.Sleep(5 * time.Millisecond)
-			}
+			arrives(0, "ready") // b listens
 			send(1500, "full")
 			send(1501, "more than the link carries")
 			send(1401, "one more")
-			send(1400, "fits")
-			if !gets("fits") {
-				t.Error("1400 bytes do not arrive")
-			}
+			arrives(1400, "fits")
 			for _, said := range []string{"full", "more", "one more"} {
 				if heard.hasPrefix("wfx0 " + said) {
 					t.Errorf("%q arrived", said)
 				}
 			}
 
-			large := func(want error) {
+			large := func(want error, limit time.Duration) {
 				t.Helper()
 				a.container.Do(func() {
 					conn, err := net.Dial("udp4", "10.7.0.2:9")
@@ -74,7 +69,7 @@ func TestPathMTU(t *testing.T) {
 						_, err = conn.Write(make([]byte, 1500-overhead(v6)-28))
 					}
 					if err == nil {
-						_ = conn.SetReadDeadline(time.Now().Add(300 * time.Millisecond))
+						_ = conn.SetReadDeadline(time.Now().Add(limit))
 						_, err = conn.Read(make([]byte, 1))
 					}
 					if got := fmt.Sprint(err); !strings.Contains(got, want.Error()) {
@@ -82,18 +77,15 @@ func TestPathMTU(t *testing.T) {
 					}
 				})
 			}
-			large(errors.New("i/o timeout")) // the black hole
+			large(errors.New("i/o timeout"), silence) // the black hole
 			a.host.Do(func() {
 				if err := a.k.LearnPath(path, 1400); err != nil {
 					t.Fatal(err)
 				}
 			})
-			large(unix.EMSGSIZE)
+			large(unix.EMSGSIZE, waittest.Timeout)
 			b.host.Exec("nft", "delete", "table", "netdev", "narrow")
-			send(1500, "better")
-			if !gets("better") {
-				t.Error("what the kernel has learnt limits the probes")
-			}
+			arrives(1500, "better") // what the kernel has learnt does not limit the probes
 			a.same(t)
 		})
 	}

@@ -1,17 +1,11 @@
 package kernel
 
 import (
-	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
@@ -119,6 +113,7 @@ func TestLANMacvlanMends(t *testing.T) {
 // TestLANMacvlanAccess: host and container reach each other at their own addresses, and the LAN
 // sees no second MAC address for the host.
 func TestLANMacvlanAccess(t *testing.T) {
+	t.Parallel()
 	k, host, lan := lanWorld(t)
 	ensure(t, k, lanNetwork())
 	c := netnstest.New(t)
@@ -126,13 +121,7 @@ func TestLANMacvlanAccess(t *testing.T) {
 	c.Exec("sh", "-ec", `
 		ip route add 169.254.7.7/32 dev eth0; ip route add fd77::7/128 dev eth0
 		ip route add 192.0.2.10/32 via 169.254.7.7; ip route add 2001:db8:1::10/128 via fd77::7`)
-	heard := filepath.Join(t.TempDir(), "heard")
-	listener := lan.Start("sh", "-c", "exec tcpdump -l -n -i eth0 'arp[6:2] = 2' >"+heard+" 2>&1")
-	for stop := time.Now().Add(5 * time.Second); !strings.Contains(read(t, heard), "listening"); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(stop) {
-			t.Fatal("tcpdump does not listen: ", read(t, heard))
-		}
-	}
+	heard := capture(t, lan, "arp[6:2] = 2")
 	for _, p := range []struct {
 		from *netnstest.NS
 		to   string
@@ -140,29 +129,15 @@ func TestLANMacvlanAccess(t *testing.T) {
 		{host, "192.0.2.5"}, {host, "2001:db8:1::5"}, {c, "192.0.2.10"}, {c, "2001:db8:1::10"},
 		{lan, "192.0.2.5"}, {lan, "192.0.2.10"}, {c, "192.0.2.50"}, {lan, "2001:db8:1::10"}, {c, "2001:db8:1::50"},
 	} {
-		if out, err := p.from.Output("busybox", "ping", "-c", "1", "-W", "2", p.to); err != nil {
-			t.Errorf("ping %s: %v\n%s", p.to, err, out)
-		}
+		awaitPing(t, p.from, p.to)
 	}
 	own := strings.Fields(host.Exec("ip", "-br", "link", "show", "lan0"))[2]
-	for stop := time.Now().Add(patience); !strings.Contains(read(t, heard), "Reply 192.0.2.10 is-at ") && time.Now().Before(stop); {
-		time.Sleep(10 * time.Millisecond)
-	}
-	// A second answer would arrive later. This device would ignore it, but not every switch would.
-	time.Sleep(200 * time.Millisecond)
-	_ = listener.Process.Signal(os.Interrupt)
-	_ = listener.Wait()
-	answers := 0
-	for line := range strings.Lines(read(t, heard)) {
-		if _, mac, ok := strings.Cut(line, "Reply 192.0.2.10 is-at "); ok {
-			answers++
-			if !strings.HasPrefix(mac, own) {
-				t.Errorf("the LAN hears %s", line)
-			}
+	// This device would ignore a second answer, but not every switch would.
+	const reply = "Reply 192.0.2.10 is-at "
+	for line := range strings.Lines(heard(1, reply)) {
+		if _, mac, ok := strings.Cut(line, reply); ok && !strings.HasPrefix(mac, own) {
+			t.Errorf("the LAN hears %s", line)
 		}
-	}
-	if answers == 0 {
-		t.Errorf("nobody answered for the host: %s", read(t, heard))
 	}
 	for _, a := range []string{"192.0.2.10", "2001:db8:1::10"} {
 		if got := lan.Exec("ip", "neigh", "show", a); !strings.Contains(got, own) {
@@ -275,6 +250,7 @@ func TestLANMacvlanFailingLeavesNothing(t *testing.T) {
 
 // TestLANParentDown: sub-interfaces of a parent that is down work once it is up.
 func TestLANParentDown(t *testing.T) {
+	t.Parallel()
 	k, host, station := lanWorld(t)
 	host.Exec("ip", "link", "set", "lan0", "down")
 	s := lanNetwork()
@@ -286,16 +262,8 @@ func TestLANParentDown(t *testing.T) {
 	if lines := ensure(t, k, datapath.State{Parents: s.Parents, Children: s.Children[:1], Routes: s.Routes}); len(lines) != 0 {
 		t.Errorf("to be mended when the card is up: %q", lines)
 	}
-	for name, from := range map[string]*netnstest.NS{"the host": host, "a station": station} {
-		from.Do(func() {
-			c, err := net.DialTimeout("tcp", "192.0.2.5:9", 5*time.Second)
-			if err == nil {
-				_ = c.Close()
-			}
-			if !errors.Is(err, unix.ECONNREFUSED) { // the container must answer, although no program listens there
-				t.Errorf("%s does not reach it: %v", name, err)
-			}
-		})
+	for _, from := range []*netnstest.NS{host, station} {
+		from.Do(func() { reachable(t, "192.0.2.5") })
 	}
 }
 
@@ -314,13 +282,7 @@ func TestLANAnnounce(t *testing.T) {
 			if err := k.Announce("lan0", lanAddr(a), c.mac); err != nil {
 				t.Fatal(err)
 			}
-			got := ""
-			for stop := time.Now().Add(2 * time.Second); time.Now().Before(stop) && !strings.Contains(got, c.want); time.Sleep(5 * time.Millisecond) {
-				got = lan.Exec("ip", "neigh", "show", a)
-			}
-			if !strings.Contains(got, c.want) {
-				t.Errorf("%s is known as %s, want %s", a, got, c.want)
-			}
+			awaitNeighbor(t, lan, a, c.want)
 			if got := host.Exec("ip", "neigh", "show", a); !strings.Contains(got, c.want) {
 				t.Errorf("the host knows %s as %s, want %s", a, got, c.want)
 			}

@@ -118,9 +118,7 @@ func TestLANIPvlanAccess(t *testing.T) {
 				{host, addrs[0].Addr().String()}, {host, addrs[1].Addr().String()}, {c, "192.0.2.10"}, {c, "2001:db8:1::10"},
 				{c, "192.0.2.50"}, {c, "2001:db8:1::50"}, {lan, addrs[0].Addr().String()}, {lan, "192.0.2.10"},
 			} {
-				if out, err := p.from.Output("busybox", "ping", "-c", "1", "-W", "3", p.to); err != nil {
-					t.Errorf("ping %s: %v\n%s", p.to, err, out)
-				}
+				awaitPing(t, p.from, p.to)
 			}
 			remove(t, k, s)
 		})

@@ -11,12 +11,14 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestProxyKeepsInternalNetworksOut: a container of an internal network cannot reach other
 // networks' published ports through the proxy. Containers of other networks can. All reach ports
 // that the host itself serves.
 func TestProxyKeepsInternalNetworksOut(t *testing.T) {
+	t.Parallel()
 	k, container := proxied(t, datapath.TCP)
 	udp := socketsOf(datapath.UDP, 8080, "10.7.0.2:80", "::")
 	one := socketsOf(datapath.TCP, 8081, "10.7.0.2:80", "fd07::1")
@@ -55,6 +57,10 @@ func TestProxyKeepsInternalNetworksOut(t *testing.T) {
 		ns.Take(link+"p", "eth0", prefix(fmt.Sprintf("fd%d::2/64", 20+i)))
 		ns.Exec("ip", "route", "add", "default", "via", fmt.Sprintf("fd%d::1", 20+i))
 		within[link] = ns
+		passes(t, ns, "eth0")
+		awaitCarrier(t, k, link, true)
+		awaitLocal(t, lanAddr(fmt.Sprintf("fd%d::1", 20+i)))
+		ns.Do(func() { awaitLocal(t, lanAddr(fmt.Sprintf("fd%d::2", 20+i))) })
 	}
 
 	serveTCP(t, container, func(c *net.TCPConn) { _, _ = io.WriteString(c, "served") })
@@ -68,7 +74,7 @@ func TestProxyKeepsInternalNetworksOut(t *testing.T) {
 	// An unpublished port behaves as before, and this connection resolves the neighbors for
 	// the next ones.
 	within["wfin"].Do(func() {
-		c, err := net.DialTimeout("tcp", "[fd20::1]:22", patience)
+		c, err := net.DialTimeout("tcp", "[fd20::1]:22", waittest.Timeout)
 		if err != nil {
 			t.Fatalf("the host's own service: %v", err)
 		}
@@ -85,9 +91,9 @@ func TestProxyKeepsInternalNetworksOut(t *testing.T) {
 			if to[1] == 'H' {
 				to = fmt.Sprintf("[fd%d::1]%s", 21-i, to[6:])
 			}
-			limit := patience
+			limit := waittest.Timeout
 			if link == "wfin" { // where no program answers
-				limit = 300 * time.Millisecond
+				limit = silence
 			}
 			got := reaches(within[link], c.network, to, limit)
 			if link == "wfout" && got != nil {

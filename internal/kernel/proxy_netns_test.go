@@ -8,9 +8,10 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"os/exec"
-	"regexp"
-	"runtime"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -23,9 +24,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/ports"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
-
-const patience = 5 * time.Second
 
 // proxied returns a host with one IPv4-only container, and a port published on all IPv6 addresses
 // of the host.
@@ -56,24 +56,6 @@ func abort(c *net.TCPConn) {
 	_ = c.Close()
 }
 
-// reachable waits for a container whose link was just set up. The kernel reports the carrier to the
-// bridge up to a second later, and drops frames until then.
-func reachable(t *testing.T, addr string) {
-	t.Helper()
-	for range 50 {
-		c, err := net.DialTimeout("tcp", net.JoinHostPort(addr, "1"), 100*time.Millisecond)
-		if errors.Is(err, syscall.ECONNREFUSED) {
-			return
-		}
-		if err == nil {
-			_ = c.Close()
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Fatalf("%s cannot be reached", addr)
-}
-
 // serveTCP runs f for each connection to the container's port 80.
 func serveTCP(t *testing.T, container *netnstest.NS, f func(*net.TCPConn)) {
 	t.Helper()
@@ -93,7 +75,8 @@ func serveTCP(t *testing.T, container *netnstest.NS, f func(*net.TCPConn)) {
 			}
 			wg.Go(func() {
 				defer func() { _ = c.Close() }()
-				_ = c.SetDeadline(time.Now().Add(patience))
+				stop := context.AfterFunc(t.Context(), func() { _ = c.Close() })
+				defer stop()
 				f(c.(*net.TCPConn))
 			})
 		}
@@ -106,12 +89,12 @@ func serveTCP(t *testing.T, container *netnstest.NS, f func(*net.TCPConn)) {
 
 func dialTCP(t *testing.T, addr string) *net.TCPConn {
 	t.Helper()
-	c, err := net.DialTimeout("tcp", addr, patience)
+	c, err := net.DialTimeout("tcp", addr, waittest.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
 		t.Fatal(err)
 	}
 	return c.(*net.TCPConn)
@@ -164,7 +147,7 @@ func TestProxyTCPServerEndsFirst(t *testing.T) {
 		if got != "bye" {
 			t.Errorf("container read %q after closing its half", got)
 		}
-	case <-time.After(patience):
+	case <-time.After(waittest.Timeout):
 		t.Error("the container's half never ended")
 	}
 }
@@ -206,7 +189,7 @@ func TestProxyTCPReset(t *testing.T) {
 	_, _ = c.Write([]byte("x"))
 	select {
 	case <-arrived: // a reset overtakes data
-	case <-time.After(patience):
+	case <-time.After(waittest.Timeout):
 		t.Fatal("the container never read")
 	}
 	abort(c)
@@ -215,7 +198,7 @@ func TestProxyTCPReset(t *testing.T) {
 		if !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("the container saw %v, want a reset", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(waittest.Timeout):
 		t.Error("the container never saw the reset")
 	}
 }
@@ -223,10 +206,10 @@ func TestProxyTCPReset(t *testing.T) {
 func TestProxyTCPNothingListens(t *testing.T) {
 	proxied(t, datapath.TCP)
 	// The reset may arrive before the client's connect returns.
-	c, err := net.DialTimeout("tcp", "[::1]:8080", patience)
+	c, err := net.DialTimeout("tcp", "[::1]:8080", waittest.Timeout)
 	if err == nil {
 		defer func() { _ = c.Close() }()
-		_ = c.SetDeadline(time.Now().Add(patience))
+		_ = c.SetDeadline(time.Now().Add(waittest.Timeout))
 		_, err = c.Read(make([]byte, 1))
 	}
 	if !errors.Is(err, syscall.ECONNRESET) {
@@ -238,7 +221,6 @@ func TestProxyTCPNothingListens(t *testing.T) {
 func TestProxyTCPCloseEndsEverything(t *testing.T) {
 	k, container := proxied(t, datapath.TCP)
 	serveTCP(t, container, func(c *net.TCPConn) { _, _ = io.Copy(c, c) })
-	n := runtime.NumGoroutine()
 	conns := make([]*net.TCPConn, 20)
 	for i := range conns {
 		conns[i] = dialTCP(t, "[::1]:8080")
@@ -247,14 +229,12 @@ func TestProxyTCPCloseEndsEverything(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if runtime.NumGoroutine() <= n {
-		t.Error("no goroutines to end: this test shows nothing")
-	}
+	proxyGoroutines(t, 1+2*len(conns)) // the listener's, and one for each direction
 	remove(t, k, socketsOf(datapath.TCP, 8080, "10.7.0.2:80", "::"))
 	if _, err := conns[0].Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("an open connection saw %v, want a reset", err)
 	}
-	goroutines(t, n-1) // the listener's goroutine has ended too
+	proxyGoroutines(t, 0)
 }
 
 // TestProxyTCPCloseWhileDialling: closing does not wait for a container that does not answer the
@@ -277,7 +257,7 @@ func TestProxyTCPCloseWhileDialling(t *testing.T) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(patience):
+	case <-time.After(waittest.Timeout):
 		t.Error("close hangs on a dial")
 	}
 }
@@ -323,7 +303,7 @@ func serveUDP(t *testing.T, container *netnstest.NS) (froms func() int) {
 
 // ask sends a datagram and returns the answer.
 func ask(c net.Conn, question []byte) ([]byte, error) {
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
 		return nil, err
 	}
 	if _, err := c.Write(question); err != nil {
@@ -345,9 +325,8 @@ func dialUDP(t *testing.T, addr string) net.Conn {
 }
 
 func TestProxyUDP(t *testing.T) {
-	k, container := proxied(t, datapath.UDP)
+	k, container := proxiedAs(t, datapath.UDP, ports.Config{Idle: forever})
 	froms := serveUDP(t, container)
-	n := runtime.NumGoroutine()
 	const clients = 10
 	for i := range clients {
 		// A connected socket accepts answers only from the address to which it sent, and
@@ -364,11 +343,9 @@ func TestProxyUDP(t *testing.T) {
 	if got := froms(); got != clients {
 		t.Errorf("the container saw %d clients, want %d", got, clients)
 	}
-	if got := runtime.NumGoroutine() - n; got != clients {
-		t.Errorf("%d goroutines for %d clients", got, clients)
-	}
+	proxyGoroutines(t, 1+clients)
 	remove(t, k, socketsOf(datapath.UDP, 8080, "10.7.0.2:80", "::"))
-	goroutines(t, n-1)
+	proxyGoroutines(t, 0)
 }
 
 // TestProxyUDPAnswersFromTheAddressAsked: the answer comes from the address to which the client
@@ -399,92 +376,122 @@ func TestProxyUDPAnswersFromTheAddressAsked(t *testing.T) {
 	}
 }
 
+// askAgain repeats a datagram until there is an answer, for cases in which the proxy may lose one.
+func askAgain(t *testing.T, c net.Conn) {
+	t.Helper()
+	waittest.For(t, "an answer", func() error {
+		if _, err := c.Write([]byte("x")); err != nil {
+			return err
+		}
+		_ = c.SetReadDeadline(time.Now().Add(time.Second))
+		_, err := c.Read(make([]byte, 1))
+		return err
+	})
+}
+
+// countSessions returns a configuration that counts the UDP sessions that a proxy opens.
+func countSessions(idle time.Duration, sessions *atomic.Int64) ports.Config {
+	return ports.Config{Idle: idle, Admits: func(netip.Addr, datapath.Proto, netip.AddrPort) (own, ok bool) {
+		sessions.Add(1)
+		return true, true
+	}}
+}
+
+// udpCounter returns a UDP counter of the calling thread's namespace, as /proc/net/snmp names it.
+func udpCounter(t *testing.T, name string) int {
+	t.Helper()
+	rows := slices.DeleteFunc(procNet(t, "snmp"), func(row []string) bool { return row[0] != "Udp:" })
+	names, values := rows[0], rows[1]
+	n, err := strconv.Atoi(values[slices.Index(names, name)])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
 func TestProxyUDPIdleSessionsEnd(t *testing.T) {
 	const idle = 200 * time.Millisecond
-	_, container := proxiedAs(t, datapath.UDP, ports.Config{Idle: idle})
-	froms := serveUDP(t, container)
-	n := runtime.NumGoroutine()
+	var sessions atomic.Int64
+	_, container := proxiedAs(t, datapath.UDP, countSessions(idle, &sessions))
+	serveUDP(t, container)
 	c := dialUDP(t, "[::1]:8080")
-	most, asked := 1, time.Now()
+	most, asked := int64(1), time.Now()
 	for range 5 { // longer than the idle time in total
-		begun := asked
+		previous := asked
 		asked = time.Now()
-		if _, err := ask(c, []byte("x")); err != nil {
-			t.Fatal(err)
-		}
-		if time.Since(begun) >= idle { // only if the machine delayed this test
-			most++
-		}
-		time.Sleep(80 * time.Millisecond)
+		askAgain(t, c)
+		most += int64(time.Since(previous) / idle) // only if the machine delayed this test
+		time.Sleep(80 * time.Millisecond)          // paces the client
 	}
-	kept := froms()
+	proxyGoroutines(t, 1) // only the listener's
+	kept := sessions.Load()
 	if kept > most {
 		t.Errorf("%d sessions for a client that keeps asking, with %d pauses of the idle time", kept, most-1)
 	}
-	goroutines(t, n)
-	if _, err := ask(c, []byte("y")); err != nil {
-		t.Errorf("after the idle time: %v", err)
-	}
-	if got := froms(); got != kept+1 {
-		t.Errorf("%d sessions after %d, want the old one ended and a new one", got, kept)
-	}
+	askAgain(t, c)
+	waittest.Until(t, "a new session after the idle time", func() bool { return sessions.Load() > kept })
 }
 
 // TestProxyUDPContainerComesBack: a closed port in the container, reported by ICMP, does not end
 // the session.
 func TestProxyUDPContainerComesBack(t *testing.T) {
-	_, container := proxied(t, datapath.UDP)
+	var sessions atomic.Int64
+	_, container := proxiedAs(t, datapath.UDP, countSessions(forever, &sessions))
 	c := dialUDP(t, "[::1]:8080")
-	_, _ = c.Write([]byte("lost"))
-	refused := regexp.MustCompile(`(?m)^Udp: \d+ [1-9]`) // the second number counts datagrams for closed ports
-	for stop := time.Now().Add(patience); !refused.MatchString(container.Exec("cat", "/proc/net/snmp")); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(stop) {
-			t.Fatal("the first datagram does not reach the container")
-		}
-	}
-	time.Sleep(100 * time.Millisecond) // let the proxy read the error
+	container.Do(func() {
+		waittest.Until(t, "three datagrams reach the closed port", func() bool {
+			_, _ = c.Write([]byte("lost"))
+			return udpCounter(t, "NoPorts") >= 3
+		})
+	})
 	serveUDP(t, container)
-	if a, err := ask(c, []byte("found")); err != nil || string(a) != "found" {
-		t.Errorf("answer %q, %v", a, err)
+	askAgain(t, c) // a datagram that meets the last ICMP error is lost
+	if n := sessions.Load(); n != 1 {
+		t.Errorf("%d sessions for one client", n)
 	}
 }
 
-func TestProxyUDPLimitsSessions(t *testing.T) {
-	k, container := proxiedAs(t, datapath.UDP, ports.Config{Idle: time.Hour})
-	froms := serveUDP(t, container)
-	n := runtime.NumGoroutine()
-	var failed atomic.Int32
-	for i := range 1024 + 20 {
-		c := dialUDP(t, "[::1]:8080")
-		if i >= 1024 {
-			_ = c.SetDeadline(time.Now().Add(50 * time.Millisecond))
-			_, _ = c.Write([]byte("x"))
-			if _, err := c.Read(make([]byte, 1)); err != nil {
-				failed.Add(1)
-			}
-			continue
-		}
-		if _, err := ask(c, []byte("x")); err != nil {
+// maxSessions is the limit of UDP sessions for one port.
+const maxSessions = 1024
+
+// fullProxy returns a proxy that has all the UDP sessions that one port may have, and its last client.
+func fullProxy(t *testing.T, idle time.Duration) (k *Kernel, froms func() int, last net.Conn) {
+	t.Helper()
+	// The default share of files depends on the machine's limit.
+	k, container := proxiedAs(t, datapath.UDP, ports.Config{Idle: idle, Connections: maxSessions, OfOnePort: maxSessions})
+	froms = serveUDP(t, container)
+	for i := range maxSessions {
+		last = dialUDP(t, "[::1]:8080")
+		if _, err := ask(last, []byte("x")); err != nil {
 			t.Fatalf("client %d: %v", i, err)
 		}
 	}
-	if froms() != 1024 || failed.Load() != 20 {
-		t.Errorf("%d sessions, %d clients refused", froms(), failed.Load())
+	return k, froms, last
+}
+
+func TestProxyUDPLimitsSessions(t *testing.T) {
+	k, froms, last := fullProxy(t, forever)
+	for range 20 {
+		if _, err := dialUDP(t, "[::1]:8080").Write([]byte("x")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// The proxy and the container handle datagrams in order.
+	if _, err := ask(last, []byte("x")); err != nil {
+		t.Fatal(err)
+	}
+	if n := froms(); n != maxSessions {
+		t.Errorf("the container saw %d clients, want %d", n, maxSessions)
 	}
 	k.sockets.Close()
-	goroutines(t, n-1)
+	proxyGoroutines(t, 0)
 }
 
 // TestProxyUDPYields: a client that uses up all sessions does not keep other clients out.
 func TestProxyUDPYields(t *testing.T) {
-	_, container := proxiedAs(t, datapath.UDP, ports.Config{Idle: 45 * time.Second})
-	serveUDP(t, container)
-	for i := range 1024 {
-		if _, err := ask(dialUDP(t, "[::1]:8080"), []byte("x")); err != nil {
-			t.Fatalf("client %d: %v", i, err)
-		}
-	}
-	time.Sleep(500 * time.Millisecond)
+	const yieldsAfter = 500 * time.Millisecond
+	fullProxy(t, 90*yieldsAfter)
+	time.Sleep(yieldsAfter) // the sessions age
 	for i := range 20 {
 		if _, err := ask(dialUDP(t, "[::1]:8080"), []byte("x")); err != nil {
 			t.Errorf("client %d beyond the limit: %v", i, err)
@@ -496,37 +503,22 @@ func TestProxyUDPYields(t *testing.T) {
 func TestProxySilentContainer(t *testing.T) {
 	k, container := proxied(t, datapath.TCP)
 	serveTCP(t, container, func(c *net.TCPConn) { _, _ = c.Write([]byte("ok")) })
-	var s datapath.State
-	s.Add(socketsOf(datapath.UDP, 9090, "10.7.0.9:53", "::")) // no container has this address
-	ensure(t, k, s)
-	c := dialUDP(t, "[::1]:9090")
-	stop, done := make(chan struct{}), make(chan struct{})
-	defer func() { close(stop); <-done }()
-	go func() {
-		defer close(done)
-		// The kernel keeps datagrams of different sizes until the socket's buffer is full.
-		for i := 0; ; i++ {
-			select {
-			case <-stop:
-				return
-			case <-time.After(time.Millisecond):
-				_, _ = c.Write(make([]byte, []int{100, 700, 1400}[i%3]))
-			}
-		}
-	}()
-	for end := time.Now().Add(4 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		begun := time.Now()
-		tcp, err := net.DialTimeout("tcp", "[::1]:8080", 20*time.Second)
-		if err != nil {
+	// The kernel never gives up on ARP, and keeps all datagrams meanwhile. So the proxy's socket stays full.
+	for _, name := range []string{"mcast_solicit", "unres_qlen_bytes"} {
+		if err := os.WriteFile("/proc/sys/net/ipv4/neigh/wfnet/"+name, []byte("1000000000"), 0); err != nil {
 			t.Fatal(err)
 		}
-		_ = tcp.SetDeadline(time.Now().Add(20 * time.Second))
-		b, err := io.ReadAll(tcp)
-		_ = tcp.Close()
-		// The kernel gives up on ARP after 3 s.
-		if took := time.Since(begun); string(b) != "ok" || err != nil || took > 1500*time.Millisecond {
-			t.Fatalf("another port answers %q after %v, %v", b, took, err)
+	}
+	ensure(t, k, socketsOf(datapath.UDP, 9090, "10.7.0.9:53", "::")) // no container has this address
+	c := dialUDP(t, "[::1]:9090")
+	waittest.Until(t, "the socket towards the silent container is full", func() bool {
+		for range 64 {
+			_, _ = c.Write(make([]byte, 1400))
 		}
+		return udpCounter(t, "SndbufErrors") > 0
+	})
+	if b, err := io.ReadAll(dialTCP(t, "[::1]:8080")); string(b) != "ok" || err != nil {
+		t.Errorf("another port answers %q, %v", b, err)
 	}
 }
 
@@ -575,6 +567,8 @@ func TestUDPFlowsAreForgotten(t *testing.T) {
 	client := netnstest.New(t)
 	host.Exec("sh", "-ec", "ip link add lan type veth peer name lan2; ip addr add 192.0.2.1/24 dev lan; ip link set lan up; sysctl -qw net.ipv4.ip_forward=1")
 	client.Take("lan2", "eth0", prefix("192.0.2.9/24"))
+	passes(t, host, "lan")
+	passes(t, client, "eth0")
 	var c net.Conn
 	client.Do(func() { c = dialUDP(t, "192.0.2.1:53") })
 	published := func(to string) datapath.State {
@@ -587,9 +581,9 @@ func TestUDPFlowsAreForgotten(t *testing.T) {
 			t.Errorf("answer %q, %v, want %q", a, err, want)
 		}
 	}
-	_, _ = c.Write([]byte("before anything is published: the host itself"))
-	time.Sleep(50 * time.Millisecond)
-	_, _ = c.Read(make([]byte, 1)) // clears the socket's ICMP error
+	if _, err := ask(c, []byte("?")); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Fatalf("before anything is published, the host itself must refuse: %v", err)
+	}
 	ensure(t, k, published("10.7.0.2"))
 	check("10.7.0.2")
 	tracked := func() bool { return strings.Contains(host.Exec("conntrack", "-L", "-p", "udp"), "10.7.0.2") }

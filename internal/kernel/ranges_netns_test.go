@@ -8,7 +8,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
@@ -24,28 +25,57 @@ func rtp(host, to string) datapath.State {
 	return s
 }
 
-// TestTenThousandPorts: ten thousand ports are published in well under a second, without a
-// goroutine for each, and are free again at once.
+// limitFiles sets the process's limit of open files to 20,000 until the test ends. Kernels that are opened meanwhile
+// can hold 13,976 ports, on any machine. It is not for parallel tests.
+func limitFiles(tb testing.TB) {
+	tb.Helper()
+	const files = 20000
+	netnstest.NeedRoot(tb)
+	var old unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &old); err != nil {
+		tb.Fatal(err)
+	}
+	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: files, Max: max(files, old.Max)}); err != nil {
+		tb.Skipf("needs a limit of %d open files (ulimit -Hn): %v", files, err)
+	}
+	tb.Cleanup(func() {
+		if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &old); err != nil {
+			tb.Error(err)
+		}
+	})
+}
+
+// BenchmarkTenThousandPorts reserves, publishes and withdraws them.
+func BenchmarkTenThousandPorts(b *testing.B) {
+	limitFiles(b)
+	k, _ := newKernel(b)
+	s := rtp("0.0.0.0", "10.7.0.2")
+	for b.Loop() {
+		reserve(b, k, datapath.PortRequest{Proto: datapath.UDP, Hosts: addrs("0.0.0.0"), First: 10000, Last: 10000, More: 10000})
+		ensure(b, k, s)
+		remove(b, k, s)
+	}
+}
+
+// TestTenThousandPorts: ten thousand ports are published as one range, with little memory and without a goroutine for
+// each, and are free again at once.
 func TestTenThousandPorts(t *testing.T) {
+	limitFiles(t)
 	k, _ := newKernel(t)
 	n := runtime.NumGoroutine()
 	runtime.GC()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	s := rtp("0.0.0.0", "10.7.0.2")
-	start := time.Now()
 	if _, err := k.Reserve(t.Context(), datapath.PortRequest{Proto: datapath.UDP, Hosts: addrs("0.0.0.0"), First: 10000, Last: 10000, More: 10000}); err != nil {
 		t.Fatal(err)
 	}
-	reserved := time.Since(start)
 	ensure(t, k, s)
-	took := time.Since(start)
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	heap := int64(after.HeapAlloc) - int64(before.HeapAlloc)
-	t.Logf("10001 ports: reserved in %s, published in %s, %d bytes of heap a port", reserved, took, heap/10001)
-	if took > 5*time.Second || heap/10001 > 4096 {
-		t.Error("too much")
+	if heap/10001 > 4096 {
+		t.Errorf("%d bytes of heap a port", heap/10001)
 	}
 	goroutines(t, n+1)
 	same(t, k, s)
@@ -61,9 +91,7 @@ func TestTenThousandPorts(t *testing.T) {
 	wantError(t, err, "20000/udp", "published for 10.7.0.2:20000")
 	_, err = k.Reserve(t.Context(), datapath.PortRequest{Proto: datapath.UDP, Hosts: addrs("0.0.0.0", "::"), First: 30000, Last: 30000, More: 20000})
 	wantError(t, err, "ports can be held", "10001 are", "20001 more", "LimitNOFILE")
-	start = time.Now()
 	remove(t, k, s)
-	t.Logf("withdrawn in %s", time.Since(start))
 	same(t, k, datapath.State{})
 	goroutines(t, n)
 	if !free(t, "udp4", "0.0.0.0:10000") || !free(t, "udp4", "0.0.0.0:20000") {
@@ -187,6 +215,7 @@ func TestRangeOnBothFamiliesIsProxied(t *testing.T) {
 // TestRangeTaken: if one port of a range is in use, the whole range is released, and the error
 // names the port.
 func TestRangeTaken(t *testing.T) {
+	limitFiles(t)
 	k, _ := newKernel(t)
 	closeLater(t)(net.ListenPacket("udp6", "[::]:10700"))
 	_, err := k.Reserve(t.Context(), datapath.PortRequest{Proto: datapath.UDP, Hosts: addrs("0.0.0.0", "::"), First: 10000, Last: 10000, More: 1000})
@@ -202,6 +231,7 @@ func TestRangeTaken(t *testing.T) {
 // TestRangeReachesTheContainer: a range is translated as a range, from other hosts and from this
 // one. Connections that cannot be translated are proxied, each port to its own destination.
 func TestRangeReachesTheContainer(t *testing.T) {
+	limitFiles(t)
 	k, host := newKernel(t)
 	s := network()
 	s.Elements, s.Sockets = []datapath.Element{{Set: datapath.SetBridges, Link: "wfnet"}}, nil
@@ -223,6 +253,8 @@ func TestRangeReachesTheContainer(t *testing.T) {
 	host.Exec("sh", "-ec", "ip link add lan type veth peer name lan2; ip addr add 192.0.2.1/24 dev lan; ip link set lan up; sysctl -qw net.ipv4.ip_forward=1")
 	client := netnstest.New(t)
 	client.Take("lan2", "eth0", prefix("192.0.2.9/24"))
+	passes(t, host, "lan")
+	passes(t, client, "eth0")
 	check := func(addr, want string) {
 		t.Helper()
 		if a, err := ask(dialUDP(t, addr), []byte("?")); err != nil || string(a) != want {

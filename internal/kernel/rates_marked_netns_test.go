@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // sendMarked sends a datagram with a DSCP of the container's own choice (cs1), and with ECN.
@@ -68,6 +70,7 @@ func TestMarks(t *testing.T) {
 			heard := capture(t, all[1], "udp port 7 and (ip[1] == 0xb9 or (ip6 and ip6[0] == 0x6b and (ip6[1] & 0xf0) == 0x90))")
 			for _, to := range []string{"10.7.0.2:7", "[fd07::2]:7"} {
 				sendMarked(t, all[0], to)
+				_ = l.SetReadDeadline(time.Now().Add(waittest.Timeout))
 				if n, _, err := l.ReadFrom(make([]byte, 8)); n != 4 || err != nil { // UDP verifies the checksum
 					t.Errorf("%s: %d bytes, %v", to, n, err)
 				}
@@ -116,7 +119,7 @@ func TestRatesService(t *testing.T) {
 			_ = c.Close()
 		}
 	}()
-	if err := reaches(all[0], "tcp4", "10.7.0.200:7", 5*time.Second); err != nil {
+	if err := reaches(all[0], "tcp4", "10.7.0.200:7", waittest.Timeout); err != nil {
 		t.Error(err)
 	}
 }
@@ -155,13 +158,15 @@ func marksRouted(t *testing.T, policy ...datapath.Element) {
 		nft add rule netdev seen out udp dport 7 meta priority 0:6 counter
 		nft add rule netdev seen out udp dport 7 counter`)
 	passes(t, host, "eth0")
+	passes(t, host, "wfb0")
+	awaitLocal(t, lanAddr("fd07::254"))
 	for _, to := range []string{"192.0.2.2:7", "[2001:db8::2]:7"} {
 		sendMarked(t, all[0], to)
 	}
-	out := ""
-	for stop := time.Now().Add(5 * time.Second); strings.Count(out, "packets 2 ") < 2; time.Sleep(10 * time.Millisecond) {
-		if out = host.Exec("nft", "list", "chain", "netdev", "seen", "out"); time.Now().After(stop) {
-			t.Fatalf("the host does not see the priority:\n%s", out)
+	waittest.For(t, "the host sees the priority", func() error {
+		if out := host.Exec("nft", "list", "chain", "netdev", "seen", "out"); strings.Count(out, "packets 2 ") < 2 {
+			return errors.New(out)
 		}
-	}
+		return nil
+	})
 }

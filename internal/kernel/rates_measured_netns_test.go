@@ -3,7 +3,6 @@ package kernel
 import (
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"os"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // stream is traffic that one container sends to another as fast as it can.
@@ -40,8 +40,8 @@ func (s stream) headers() uint64 {
 }
 
 // run starts the stream. It runs until the test ends.
-func (s stream) run(t *testing.T, all []*netnstest.NS) {
-	t.Helper()
+func (s stream) run(tb testing.TB, all []*netnstest.NS) {
+	tb.Helper()
 	to := net.JoinHostPort(fmt.Sprintf("10.7.0.%d", s.to), "0")
 	if strings.HasSuffix(s.network, "6") {
 		to = net.JoinHostPort(fmt.Sprintf("fd07::%d", s.to), "0")
@@ -50,25 +50,26 @@ func (s stream) run(t *testing.T, all []*netnstest.NS) {
 	var err error
 	if strings.HasPrefix(s.network, "udp") {
 		var p net.PacketConn
-		all[s.to-1].Do(func() { p, err = new(net.ListenConfig).ListenPacket(t.Context(), s.network, to) })
+		all[s.to-1].Do(func() { p, err = new(net.ListenConfig).ListenPacket(tb.Context(), s.network, to) })
 		if err == nil {
 			in, to = p.(*net.UDPConn), p.LocalAddr().String()
-			all[s.from-1].Do(func() { out, err = new(net.Dialer).DialContext(t.Context(), s.network, to) })
+			all[s.from-1].Do(func() { out, err = new(net.Dialer).DialContext(tb.Context(), s.network, to) })
 		}
 	} else {
 		var l net.Listener
-		all[s.to-1].Do(func() { l, err = new(net.ListenConfig).Listen(t.Context(), s.network, to) })
+		all[s.to-1].Do(func() { l, err = new(net.ListenConfig).Listen(tb.Context(), s.network, to) })
 		if err == nil {
-			all[s.from-1].Do(func() { out, err = new(net.Dialer).DialContext(t.Context(), s.network, l.Addr().String()) })
+			all[s.from-1].Do(func() { out, err = new(net.Dialer).DialContext(tb.Context(), s.network, l.Addr().String()) })
 		}
 		if err == nil {
 			in, err = l.Accept()
+			_ = l.Close()
 		}
 	}
 	if err != nil {
-		t.Fatalf("%s: %v", s, err)
+		tb.Fatalf("%s: %v", s, err)
 	}
-	t.Cleanup(func() { _, _ = in.Close(), out.Close() })
+	tb.Cleanup(func() { _, _ = in.Close(), out.Close() })
 	size := 1514 - s.headers()
 	if strings.HasPrefix(s.network, "tcp") {
 		size = 1 << 16
@@ -87,12 +88,12 @@ func (s stream) run(t *testing.T, all []*netnstest.NS) {
 
 // arrived returns how many bytes a container has received, as its limit counts them: the kernel counts the headers only
 // once for segments that it has coalesced.
-func (s stream) arrived(t *testing.T, ns *netnstest.NS) (n uint64) {
-	t.Helper()
+func (s stream) arrived(tb testing.TB, ns *netnstest.NS) (n uint64) {
+	tb.Helper()
 	ns.Do(func() {
 		l, err := netlink.LinkByName("eth0")
 		if err != nil {
-			t.Fatal(err)
+			tb.Fatal(err)
 		}
 		x, h := l.Attrs().Statistics, s.headers()
 		n = x.RxBytes
@@ -103,52 +104,62 @@ func (s stream) arrived(t *testing.T, ns *netnstest.NS) (n uint64) {
 	return n
 }
 
-// measure runs all streams at once, until each has been within 5 % of its limit for half a second. On a busy host,
-// senders stall and then send a burst, but no stream may ever exceed its limit on average.
+// wantBucket checks the token bucket that the kernel has for a Shaper, in the calling thread's namespace.
+func wantBucket(t *testing.T, s datapath.Shaper) {
+	t.Helper()
+	name := s.Link
+	if s.From {
+		name = s.Queue()
+	}
+	link, err := netlink.LinkByName(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	qdiscs, err := netlink.QdiscList(link)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, q := range qdiscs {
+		if tbf, ok := q.(*netlink.Tbf); ok {
+			// TCP does not reach the rate with a queue of less than 50 ms, or of less than 32 frames.
+			queue := max(s.Rate/20, 32*1514)
+			if tbf.Rate != s.Rate || tbf.Buffer != datapath.BucketTicks(s.Rate, s.Burst) || uint64(tbf.Limit) < queue {
+				t.Errorf("%s has %+v for %+v", name, *tbf, s)
+			}
+			return
+		}
+	}
+	t.Errorf("%s has no token bucket: %v", name, qdiscs)
+}
+
+// measure runs all streams at once, until each has delivered what its limit allows in half a second. None may ever be
+// ahead of its limit. A busy machine may leave them far behind it: wantBucket shows that the limit is not too low, and
+// BenchmarkRates how close a stream comes.
 func measure(t *testing.T, all []*netnstest.NS, list ...stream) {
 	t.Helper()
+	begin := time.Now()
+	first := make([]uint64, len(list))
+	for i, s := range list {
+		first[i] = s.arrived(t, all[s.to-1])
+	}
 	for _, s := range list {
 		s.run(t, all)
 	}
-	time.Sleep(200 * time.Millisecond) // the first burst
-	type count struct {
-		before time.Time // the test may stall between reading the counter and the clock
-		n      uint64
-		at     time.Time
-	}
-	first, last, best := make([]count, len(list)), make([]count, len(list)), make([]float64, len(list))
-	now := func(i int) count { return count{time.Now(), list[i].arrived(t, all[list[i].to-1]), time.Now()} }
-	for i := range list {
-		first[i] = now(i)
-		last[i] = first[i]
-	}
-	good := func(share float64) bool { return math.Abs(share-1) <= 0.05 }
-	for open := len(list); open > 0; {
-		time.Sleep(500 * time.Millisecond)
-		open = 0
+	waittest.For(t, "all streams deliver", func() (behind error) {
 		for i, s := range list {
-			is := now(i)
-			share := func(since count) float64 {
-				return float64(is.n-since.n) * 8 / is.at.Sub(since.at).Seconds() / float64(s.bits)
+			got := float64(s.arrived(t, all[s.to-1]) - first[i])
+			took := time.Since(begin)
+			rate := float64(s.bits / 8)
+			extra := 2 * max(rate/100, 15000) // the first burst, and as much again for others' broadcasts
+			if got > 1.05*rate*took.Seconds()+extra {
+				t.Fatalf("%s: %.0f bytes in %s", s, got, took)
 			}
-			got := share(last[i])
-			t.Logf("%s: %.3f of it", s, got)
-			if math.Abs(got-1) < math.Abs(best[i]-1) {
-				best[i] = got
+			if got < rate/2+extra {
+				behind = fmt.Errorf("%s: only %.0f bytes", s, got)
 			}
-			if !good(best[i]) {
-				open++
-			}
-			burst := float64(max(s.bits/8/100, 15000))
-			if most := 1.05*float64(s.bits)/8*is.at.Sub(first[i].before).Seconds() + burst; float64(is.n-first[i].n) > most {
-				t.Fatalf("%s: %.3f of it on the whole", s, share(first[i]))
-			}
-			last[i] = is
 		}
-		if open > 0 && time.Since(first[0].at) > 20*time.Second {
-			t.Fatalf("%v: at best %.3f of it", list, best)
-		}
-	}
+		return behind
+	})
 }
 
 // TestRates: each container receives and sends at its own rate, whatever the others do.
@@ -168,6 +179,9 @@ func TestRates(t *testing.T) {
 		list = append(list, stream{n, n + 4, there, bits}, stream{n + 4, n, back, bits})
 	}
 	ensure(t, k, s)
+	for _, x := range s.Shapers {
+		wantBucket(t, x)
+	}
 	measure(t, start(t, host, s), list...)
 	same(t, k, s)
 }
@@ -178,6 +192,11 @@ func TestRatesOverlay(t *testing.T) {
 	a.state.Shapers = []datapath.Shaper{limited("wfv0", false, 50e6), limited("wfv0", true, 100e6)}
 	a.state.Markers = []datapath.Marker{{Link: "wfv0", Shaped: true}}
 	a.host.Do(func() { ensure(t, a.k, a.state) })
+	for _, x := range a.state.Shapers {
+		wantBucket(t, x)
+	}
+	a.ping(t, "fd07::2")
+	b.ping(t, "fd07::1")
 	measure(t, []*netnstest.NS{a.container, b.container}, stream{1, 2, "tcp4", 100e6}, stream{2, 1, "tcp6", 50e6})
 	a.same(t)
 }
@@ -195,17 +214,47 @@ func TestRatesEach(t *testing.T) {
 			}
 			for _, from := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s/%d/%t", network, bits/1e6, from), func(t *testing.T) {
-					k, host := newKernel(t)
-					s := rated(2)
-					link, markers := "wfv2", []datapath.Marker(nil)
-					if from {
-						link, markers = "wfv1", []datapath.Marker{{Link: "wfv1", Shaped: true}}
-					}
-					s.Shapers, s.Markers = []datapath.Shaper{limited(link, from, bits)}, markers
-					ensure(t, k, s)
-					measure(t, start(t, host, s), stream{1, 2, network, bits})
+					shaper, all := limitedPair(t, from, bits)
+					wantBucket(t, shaper)
+					measure(t, all, stream{1, 2, network, bits})
 				})
 			}
+		}
+	}
+}
+
+// limitedPair returns two containers with a limit on the way from the first to the second: on what the first sends, if
+// from is true, otherwise on what the second receives.
+func limitedPair(tb testing.TB, from bool, bits uint64) (datapath.Shaper, []*netnstest.NS) {
+	tb.Helper()
+	k, host := newKernel(tb)
+	s := rated(2)
+	link := "wfv2"
+	if from {
+		link = "wfv1"
+		s.Markers = []datapath.Marker{{Link: link, Shaped: true}}
+	}
+	s.Shapers = []datapath.Shaper{limited(link, from, bits)}
+	ensure(tb, k, s)
+	return s.Shapers[0], start(tb, host, s)
+}
+
+// BenchmarkRates measures which share of its limit a TCP stream reaches.
+func BenchmarkRates(b *testing.B) {
+	for _, bits := range []uint64{1e6, 10e6, 100e6, 1e9} {
+		for _, from := range []bool{false, true} {
+			b.Run(fmt.Sprintf("%d/%t", bits/1e6, from), func(b *testing.B) {
+				_, all := limitedPair(b, from, bits)
+				s := stream{1, 2, "tcp4", bits}
+				s.run(b, all)
+				time.Sleep(200 * time.Millisecond) // the first burst
+				before := s.arrived(b, all[1])
+				for b.Loop() {
+					time.Sleep(500 * time.Millisecond) // the stream runs
+				}
+				got := float64(s.arrived(b, all[1])-before) * 8 / b.Elapsed().Seconds()
+				b.ReportMetric(got/float64(bits), "rate/limit")
+			})
 		}
 	}
 }

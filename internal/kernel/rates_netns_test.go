@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // limited returns a Shaper with a burst of 10 ms.
@@ -27,16 +28,17 @@ func rated(n int) (s datapath.State) {
 }
 
 // start moves the containers' links to namespaces.
-func start(t *testing.T, host *netnstest.NS, s datapath.State) (all []*netnstest.NS) {
-	t.Helper()
+func start(tb testing.TB, host *netnstest.NS, s datapath.State) (all []*netnstest.NS) {
+	tb.Helper()
 	for i, v := range s.Veths {
-		c := netnstest.New(t)
+		c := netnstest.New(tb)
 		c.Take(v.Peer, "eth0", prefix(fmt.Sprintf("10.7.0.%d/24", i+1)), prefix(fmt.Sprintf("fd07::%d/64", i+1)))
 		all = append(all, c)
 	}
 	for i, v := range s.Veths {
-		passes(t, host, v.Name)
-		passes(t, all[i], "eth0")
+		passes(tb, host, v.Name)
+		passes(tb, all[i], "eth0")
+		all[i].Do(func() { awaitLocal(tb, lanAddr(fmt.Sprintf("fd07::%d", i+1))) })
 	}
 	return all
 }
@@ -55,9 +57,7 @@ func TestRatesRepaired(t *testing.T) {
 	all := start(t, host, s)
 	ping := func(when string) {
 		t.Helper()
-		if out, err := all[0].Output("busybox", "ping", "-c", "1", "-W", "3", "10.7.0.2"); err != nil {
-			t.Errorf("%s: %v\n%s", when, err, out)
-		}
+		waittest.For(t, when, func() error { return pingOnce(all[0], "10.7.0.2") })
 	}
 	ping("at first")
 	for _, damage := range []string{

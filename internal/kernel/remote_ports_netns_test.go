@@ -6,11 +6,11 @@ import (
 	"net"
 	"net/netip"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestElsewhereYields: if another program on this host translates a port, for example to a virtual machine, it wins
@@ -24,6 +24,8 @@ func TestElsewhereYields(t *testing.T) {
 		host.Exec("sh", "-ec", fmt.Sprintf("ip link add h%d type veth peer name p%[1]d; ip addr add 10.%[1]d.0.1/24 dev h%[1]d; ip link set h%[1]d up", i))
 		at[name].Take(fmt.Sprint("p", i), "eth0", netip.MustParsePrefix(fmt.Sprintf("10.%d.0.2/24", i)))
 		at[name].Gateway(netip.MustParseAddr(fmt.Sprintf("10.%d.0.1", i)))
+		passes(t, at[name], "eth0")
+		passes(t, host, fmt.Sprint("h", i))
 		if i == 0 {
 			continue
 		}
@@ -65,7 +67,7 @@ func TestElsewhereYields(t *testing.T) {
 		add rule ip other pre tcp dport 8081 dnat to 10.1.0.2:80`)
 	for port, want := range map[int]string{8080: "machine", 8081: "machine", 8082: "container"} {
 		at["client"].Do(func() {
-			c, err := net.DialTimeout("tcp4", fmt.Sprint("10.0.0.1:", port), 5*time.Second)
+			c, err := net.DialTimeout("tcp4", fmt.Sprint("10.0.0.1:", port), waittest.Timeout)
 			if err != nil {
 				t.Fatal(port, err)
 			}

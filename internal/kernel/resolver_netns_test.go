@@ -4,18 +4,20 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"strings"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestResolverAlone: if the host has an address on a network only for DNS, containers reach no other port at any of the
 // host's addresses.
 func TestResolverAlone(t *testing.T) {
+	t.Parallel()
 	host, container := netnstest.Enter(t), netnstest.New(t)
 	host.Exec("sh", "-ec", `
 		ip link set lo up; ip addr add 10.9.0.1/32 dev lo
@@ -30,22 +32,18 @@ func TestResolverAlone(t *testing.T) {
 		}
 		defer func() { _ = l.Close() }()
 	}
-	reaches := func() string {
-		var list []string
-		container.Do(func() {
-			for _, at := range []string{"10.44.0.1:53", "10.44.0.1:80", "10.9.0.1:80", "10.9.0.1:53", "[fd44::1]:53", "[fd44::1]:80"} {
-				if c, err := net.DialTimeout("tcp", at, 500*time.Millisecond); err == nil {
-					_ = c.Close()
-					list = append(list, at)
-				}
-			}
-		})
-		return strings.Join(list, " ")
-	}
-	for n := 0; len(strings.Fields(reaches())) != 6; n++ { // the links need a moment
-		if n == 20 {
-			t.Fatalf("without the table: %s", reaches())
+	connect := func(to string, limit time.Duration) (err error) {
+		var c net.Conn
+		container.Do(func() { c, err = net.DialTimeout("tcp", to, limit) })
+		if err != nil {
+			return err
 		}
+		return c.Close()
+	}
+	open := []string{"10.44.0.1:53", "[fd44::1]:53"}
+	closed := []string{"10.44.0.1:80", "10.9.0.1:80", "10.9.0.1:53", "[fd44::1]:80"}
+	for _, to := range slices.Concat(open, closed) { // the links need a moment
+		waittest.For(t, "without the table", func() error { return connect(to, time.Second) })
 	}
 	fw, err := nft.NewFirewall(quiet(), "weft", nil)
 	if err != nil {
@@ -55,8 +53,15 @@ func TestResolverAlone(t *testing.T) {
 	if _, err := fw.Add(t.Context(), []datapath.Element{{Set: datapath.SetBridges, Link: "wfb0"}, {Set: datapath.SetInternal, Link: "wfb0"}, {Set: datapath.SetResolver, Link: "wfb0"}}); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := reaches(), "10.44.0.1:53 [fd44::1]:53"; got != want {
-		t.Errorf("a container reaches %s, want %s", got, want)
+	for _, to := range open {
+		if err := connect(to, waittest.Timeout); err != nil {
+			t.Error(err)
+		}
 	}
-	container.Exec("busybox", "ping", "-c1", "-W5", "10.44.0.1")
+	for _, to := range closed {
+		if connect(to, silence) == nil {
+			t.Errorf("a container reaches %s", to)
+		}
+	}
+	awaitPing(t, container, "10.44.0.1")
 }

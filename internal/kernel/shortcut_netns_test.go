@@ -3,12 +3,14 @@ package kernel
 import (
 	"fmt"
 	"net"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // connects reports whether a TCP connection from one container to a port of the other carries a
@@ -41,7 +43,7 @@ func connects(t *testing.T, from, to *netnstest.NS, addr string, limit time.Dura
 			return
 		}
 		defer func() { _ = c.Close() }()
-		_ = c.SetDeadline(time.Now().Add(patience))
+		_ = c.SetDeadline(time.Now().Add(waittest.Timeout))
 		b := make([]byte, 4)
 		_, werr := c.Write([]byte("weft"))
 		_, rerr := c.Read(b)
@@ -70,9 +72,9 @@ func TestShortcut(t *testing.T) {
 			try := func(when string, want bool) {
 				t.Helper()
 				for _, addr := range []string{"10.7.0.2", "fd07::2"} {
-					limit := 300 * time.Millisecond // an answer would not take longer
+					limit := silence
 					if want {
-						limit = 5 * time.Second
+						limit = waittest.Timeout
 					}
 					if got := connects(t, a.container, b.container, addr, limit); got != want {
 						t.Errorf("%s: %s reached: %t, want %t", when, addr, got, want)
@@ -108,6 +110,7 @@ func TestShortcut(t *testing.T) {
 
 // TestShortcutOnOneHost: frames between containers of one host do not need the bridge either.
 func TestShortcutOnOneHost(t *testing.T) {
+	t.Parallel()
 	k, host := newKernel(t)
 	s := overlay(1, false, 1400)
 	second := datapath.Shortcut{Tunnel: "wfx0", Link: "wfv3", MAC: mac(3)}
@@ -121,11 +124,11 @@ func TestShortcutOnOneHost(t *testing.T) {
 		passes(t, e.container, "eth0")
 	}
 	host.Exec("sh", "-ec", "ip link set wfv0 nomaster; ip link set wfv3 nomaster")
-	if !connects(t, ends[1].container, ends[3].container, "10.7.0.3", 5*time.Second) {
+	if !connects(t, ends[1].container, ends[3].container, "10.7.0.3", waittest.Timeout) {
 		t.Error("not reached past the bridge")
 	}
 	remove(t, k, datapath.State{Shortcuts: []datapath.Shortcut{second}})
-	if connects(t, ends[1].container, ends[3].container, "10.7.0.3", 300*time.Millisecond) {
+	if connects(t, ends[1].container, ends[3].container, "10.7.0.3", silence) {
 		t.Error("reached without a shortcut, although the bridge has no ports")
 	}
 }
@@ -133,6 +136,7 @@ func TestShortcutOnOneHost(t *testing.T) {
 // TestShortcutOfAnotherNetwork: a container cannot reach those of another network, whatever MAC
 // address it sends to.
 func TestShortcutOfAnotherNetwork(t *testing.T) {
+	t.Parallel()
 	a, b := tunnelled(t, false, 1500)
 	other := netnstest.New(t)
 	a.host.Do(func() {
@@ -147,7 +151,7 @@ func TestShortcutOfAnotherNetwork(t *testing.T) {
 	passes(t, other, "eth0")
 	other.Exec("ip", "neigh", "replace", "10.7.0.2", "lladdr", mac(2).String(), "dev", "eth0", "nud", "permanent")
 	heard := capture(t, b.container, "host 10.7.0.9")
-	if connects(t, other, b.container, "10.7.0.2", 300*time.Millisecond) {
+	if connects(t, other, b.container, "10.7.0.2", silence) {
 		t.Error("reached from another network")
 	}
 	if got := heard(0); got != "" {
@@ -203,7 +207,8 @@ func TestShortcutReadable(t *testing.T) {
 			t.Errorf("lacks %q:\n%s", want, got)
 		}
 	}
-	host.Exec("sh", "-ec", "nft list table netdev weft >saved; nft delete table netdev weft; nft -f saved; rm saved")
+	saved := filepath.Join(t.TempDir(), "saved")
+	host.Exec("sh", "-ec", "nft list table netdev weft >"+saved+"; nft delete table netdev weft; nft -f "+saved)
 	same(t, k, s)
 }
 

@@ -224,20 +224,6 @@ func TestReserveSCTP(t *testing.T) {
 	}
 }
 
-// goroutines waits until there are at most n. If that does not happen, it fails with all their
-// stacks.
-func goroutines(tb testing.TB, n int) {
-	tb.Helper()
-	for range 200 {
-		if runtime.NumGoroutine() <= n {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	buf := make([]byte, 1<<20)
-	tb.Errorf("%d goroutines, want %d:\n%s", runtime.NumGoroutine(), n, buf[:runtime.Stack(buf, true)])
-}
-
 // TestThousandHeldPorts measures the cost of 1000 held ports of each protocol, and checks that they
 // are released.
 func TestThousandHeldPorts(t *testing.T) {

@@ -17,19 +17,20 @@ import (
 // A container's start waits for the probe, so it is short. Devices answer within about a millisecond; the standards
 // wait for seconds only because links may come up slowly. The probe is repeated because a frame may be lost.
 const (
-	probeTimes    = 3
-	probeInterval = 100 * time.Millisecond
+	probeTimes = 3
+	// ProbeInterval is the usual wait for an answer to each of the frames.
+	ProbeInterval = 100 * time.Millisecond
 )
 
 // Probe reports whether a device on a link uses an address or is probing for it. If the link has just gone down,
-// the address counts as free.
-func Probe(ctx context.Context, index int, a netip.Addr) (holder datapath.MAC, taken bool, err error) {
+// the address counts as free. interval is the wait for an answer to each frame.
+func Probe(ctx context.Context, index int, a netip.Addr, interval time.Duration) (holder datapath.MAC, taken bool, err error) {
 	q, err := newProber(index, a)
 	if err != nil {
 		return datapath.MAC{}, false, err
 	}
 	defer func() { _ = q.file.Close() }()
-	holder, taken, err = q.probe(ctx)
+	holder, taken, err = q.probe(ctx, interval)
 	if errors.Is(err, unix.ENETDOWN) {
 		return datapath.MAC{}, false, nil
 	}
@@ -122,12 +123,12 @@ func filterNeighbors(fd, index int, solicited datapath.MAC) error {
 }
 
 // probe sends probes until there is an answer or the time is over.
-func (q *prober) probe(ctx context.Context) (datapath.MAC, bool, error) {
+func (q *prober) probe(ctx context.Context, interval time.Duration) (datapath.MAC, bool, error) {
 	stop := context.AfterFunc(ctx, func() { _ = q.file.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	for range probeTimes {
 		// From now, not from the start: on a busy host, each probe gets its full time too.
-		if err := q.file.SetReadDeadline(time.Now().Add(probeInterval)); err != nil {
+		if err := q.file.SetReadDeadline(time.Now().Add(interval)); err != nil {
 			return datapath.MAC{}, false, fmt.Errorf("set deadline: %w", err)
 		}
 		if err := ctx.Err(); err != nil { // only now: the new deadline may have replaced that of a context that ended

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestProbeFilter: the IPv6 socket receives neighbor discovery, and no other traffic of the LAN.
@@ -41,8 +41,7 @@ func TestProbeFilter(t *testing.T) {
 			t.Errorf("the card does not let in %s:\n%s", g, groups)
 		}
 	}
-	send := func() {
-		var errs error
+	send := func() (errs error) {
 		station.Do(func() {
 			peer, err := net.InterfaceByName("eth0")
 			if err != nil {
@@ -59,23 +58,21 @@ func TestProbeFilter(t *testing.T) {
 				errs = errors.Join(errs, unix.Sendto(s.fd, ethernet(nodes, datapath.MAC{2, 1}, unix.ETH_P_IPV6, b), 0, &unix.SockaddrLinklayer{Ifindex: peer.Index}))
 			}
 		})
-		if errs != nil {
-			t.Fatal(errs)
-		}
+		return errs
 	}
-	for seen, end := 0, time.Now().Add(5*time.Second); seen < 5; {
-		send()
-		if err := q.file.SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
-			t.Fatal(err)
-		}
+	for seen := 0; seen < 5; {
 		var b [200]byte
-		n, err := q.file.Read(b[:])
-		if errors.Is(err, os.ErrDeadlineExceeded) && time.Now().Before(end) { // the link is not up yet
-			continue
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		var n int
+		waittest.For(t, "a frame", func() error { // frames are lost until the link is up
+			if err := send(); err != nil {
+				return err
+			}
+			if err := q.file.SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
+				return err
+			}
+			n, err = q.file.Read(b[:])
+			return err
+		})
 		m, ok := parseNeighbor(b[:n])
 		if !ok {
 			t.Fatalf("the socket heard %x", b[:n])

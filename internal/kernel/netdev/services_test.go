@@ -19,6 +19,8 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // served is a bridge whose containers are the tasks of a service.
@@ -32,9 +34,6 @@ type served struct {
 
 const virtual = "10.4.0.200"
 
-// patience limits the wait for an expected packet.
-const patience = 5 * time.Second
-
 func newServed(tb testing.TB, n int) *served {
 	tb.Helper()
 	x := &served{t: tb, host: netnstest.Enter(tb)}
@@ -47,9 +46,24 @@ func newServed(tb testing.TB, n int) *served {
 		x.ports = append(x.ports, datapath.ServicePort{Tunnel: "vx", Link: link, Addr: addr})
 		x.listen(ns, i)
 	}
+	for i, ns := range x.ns {
+		awaitRunning(tb, x.host, x.ports[i].Link)
+		awaitRunning(tb, ns, "eth0")
+	}
 	_, x.s, _, _ = New(logrus.New(), "weft", func() int { return 0 })
 	tb.Cleanup(x.s.Close)
 	return x
+}
+
+// awaitRunning waits until a link passes frames: until then, the kernel drops them.
+func awaitRunning(tb testing.TB, ns *netnstest.NS, link string) {
+	tb.Helper()
+	ns.Do(func() {
+		waittest.Until(tb, link+" is running", func() bool {
+			i, err := net.InterfaceByName(link)
+			return err == nil && i.Flags&net.FlagRunning != 0
+		})
+	})
 }
 
 func macOf(i int) datapath.MAC { return datapath.MAC{2, 0, 0, 0, 0, byte(i)} }
@@ -97,7 +111,7 @@ func (x *served) dial(i int, network, port string) (net.Conn, string) {
 	x.t.Helper()
 	var c net.Conn
 	var err error
-	x.ns[i].Do(func() { c, err = net.DialTimeout(network, virtual+":"+port, patience) })
+	x.ns[i].Do(func() { c, err = net.DialTimeout(network, virtual+":"+port, waittest.Timeout) })
 	if err != nil {
 		return nil, err.Error()
 	}
@@ -109,7 +123,7 @@ func (x *served) dial(i int, network, port string) (net.Conn, string) {
 
 func read(c net.Conn) string {
 	b := make([]byte, 1)
-	_ = c.SetReadDeadline(time.Now().Add(patience))
+	_ = c.SetReadDeadline(time.Now().Add(waittest.Timeout))
 	if _, err := io.ReadFull(c, b); err != nil {
 		return err.Error()
 	}
@@ -126,7 +140,7 @@ func (x *served) ping(i int) string {
 		return err.Error()
 	}
 	defer func() { _ = c.Close() }()
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(waittest.Timeout))
 	if _, err := c.Write([]byte{8, 0, 0xf7, 0xfe, 0, 1, 0, 0}); err != nil {
 		return err.Error()
 	}
@@ -147,9 +161,13 @@ func (x *served) who(i int, network, port string) string {
 	got := map[string]bool{}
 	for range 40 {
 		c, who := x.dial(i, network, port)
-		if got[who] = true; c != nil {
+		if c != nil {
 			_ = c.Close()
 		}
+		if len(who) != 1 {
+			return who // an error
+		}
+		got[who] = true
 	}
 	return strings.Join(slices.Sorted(maps.Keys(got)), ",")
 }
@@ -261,6 +279,8 @@ func TestServices(t *testing.T) {
 func TestServicesFull(t *testing.T) {
 	x := newServed(t, 2)
 	x.ensure(entries(2))
+	// During an ARP request, the container's kernel would keep only a few of the datagrams.
+	x.ns[0].Exec("ip", "neigh", "replace", virtual, "lladdr", datapath.ServiceMAC.String(), "dev", "eth0", "nud", "permanent")
 	x.ns[0].Do(func() {
 		for port := range maxFlows / 2 {
 			c, err := net.DialUDP("udp4", &net.UDPAddr{Port: 1024 + port}, &net.UDPAddr{IP: net.ParseIP(virtual), Port: 53})
@@ -285,7 +305,7 @@ func TestServicesFull(t *testing.T) {
 // TestServicesScaled opens connections (11,000 in make nightly) while tasks are added and removed. No connection to a
 // running task may break.
 func TestServicesScaled(t *testing.T) {
-	each := 50 // connections per container and round
+	each := tiertest.Size(50, 10) // connections per container and round
 	if os.Getenv("WEFT_NIGHTLY") == "1" {
 		each = 200
 	}
@@ -346,7 +366,7 @@ func TestPortAgain(t *testing.T) {
 
 	for _, to := range []string{virtual, "10.4.0.2", virtual} {
 		x.ns[0].Do(func() {
-			d := net.Dialer{Timeout: patience, LocalAddr: &net.TCPAddr{Port: 5000}, Control: func(_, _ string, c syscall.RawConn) error {
+			d := net.Dialer{Timeout: waittest.Timeout, LocalAddr: &net.TCPAddr{Port: 5000}, Control: func(_, _ string, c syscall.RawConn) error {
 				return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEADDR, 1) })
 			}}
 			c, err := d.Dial("tcp4", to+":80")

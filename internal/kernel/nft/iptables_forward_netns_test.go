@@ -97,9 +97,9 @@ func TestHook(t *testing.T) {
 	if out := ns.Exec("nft", "list", "ruleset"); out != "" {
 		t.Errorf("looking made a table:\n%s", out)
 	}
-	for _, f := range []string{"/proc/net/ip_tables_names", "/proc/net/ip6_tables_names"} {
-		if out := ns.Exec("cat", f); out != "" {
-			t.Errorf("%s: %q", f, out)
+	for _, f := range []string{"ip_tables_names", "ip6_tables_names"} { // missing until the module is loaded
+		if made, err := lists("/proc/thread-self/net/"+f, "filter"); made || err != nil {
+			t.Errorf("%s has the table filter: %t, %v", f, made, err)
 		}
 	}
 

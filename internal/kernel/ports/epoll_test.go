@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // noSocket makes every accept fail, like a lack of file descriptors.
@@ -42,7 +44,15 @@ func TestWatcherGoesOnBesideFailedAccept(t *testing.T) {
 	var tries atomic.Int64
 	failing := &tcpProxy{proxy: p, raw: noSocket{raw, &tries}, to: netip.MustParseAddrPort("10.1.0.2:80")}
 	start := time.Now()
-	unwatch, err := p.watcher.add(raw, failing.ready)
+	paused := make(chan struct{})
+	unwatch, err := p.watcher.add(raw, func() time.Duration {
+		pause := failing.ready()
+		if tries.Load() != 4 {
+			return pause
+		}
+		close(paused)
+		return time.Hour // the other port must be served during this pause
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,36 +88,28 @@ func TestWatcherGoesOnBesideFailedAccept(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
-	fast := 0
-	for tries.Load() < 4 {
-		sent := time.Now()
+	select {
+	case <-paused:
+	case <-time.After(waittest.Timeout):
+		t.Fatal("the port is not tried again")
+	}
+	if took := time.Since(start); took < 3*acceptPause {
+		t.Errorf("four tries in %s, want a pause of %s after each", took, acceptPause)
+	}
+	for range 20 {
 		if _, err := c.Write([]byte("x")); err != nil {
 			t.Fatal(err)
 		}
 		select {
 		case <-served:
-		case <-time.After(10 * time.Second):
+		case <-time.After(waittest.Timeout):
 			t.Fatal("the port beside it is not served")
 		}
-		if time.Since(sent) < acceptPause/4 {
-			fast++
-		}
-		if time.Since(start) > 30*time.Second {
-			t.Fatal("the port is not tried again")
-		}
 	}
-	if fast < 20 {
-		t.Errorf("%d datagrams for the port beside it were served at once", fast)
-	}
-	if n, most := tries.Load(), int64(time.Since(start)/acceptPause)+1; n > most {
-		t.Errorf("%d tries, want at most %d", n, most)
+	if n := tries.Load(); n != 4 {
+		t.Errorf("%d tries during the pause", n-4)
 	}
 	unwatch()
-	after := tries.Load()
-	time.Sleep(2 * acceptPause)
-	if n := tries.Load(); n != after {
-		t.Errorf("%d tries after its end", n-after)
-	}
 	unwatchOther()
 	if p.watcher.loop != nil {
 		t.Error("a loop without sockets")
@@ -130,21 +132,25 @@ func TestWatcherEndsInPause(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 300 {
-		var calls, ended atomic.Int64
+		var ended atomic.Bool
+		calls := make(chan struct{}, 3)
 		unwatch, err := w.add(raw, func() time.Duration {
-			if ended.Load() > 0 {
+			if ended.Load() {
 				t.Error("called after its end")
 			}
-			calls.Add(1)
+			select {
+			case calls <- struct{}{}:
+			default:
+			}
 			return 100 * time.Microsecond
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for calls.Load() < int64(1+i%3) {
-			time.Sleep(10 * time.Microsecond)
+		for range 1 + i%3 {
+			<-calls
 		}
 		unwatch()
-		ended.Store(1)
+		ended.Store(true)
 	}
 }

@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/netnstest"
 )
 
 func TestBusy(t *testing.T) {
+	netnstest.Enter(t) // on the machine, another program may use the same port number
 	for _, x := range []struct {
 		network, addr string
 		proto         datapath.Proto
@@ -46,6 +48,7 @@ func TestBusy(t *testing.T) {
 
 // TestBeside: Beside finds sockets of the other IP family, which would not keep a tunnel from binding the same port.
 func TestBeside(t *testing.T) {
+	netnstest.Enter(t) // on the machine, another program may use the same port number
 	for _, x := range []struct {
 		network, addr  string
 		below4, below6 bool

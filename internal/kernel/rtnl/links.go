@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	socket "github.com/mdlayher/netlink"
 	"github.com/sirupsen/logrus"
@@ -40,6 +41,7 @@ type Links struct {
 	log      logrus.FieldLogger
 	sysctl   *sysctl.Settings
 	localnet localnet
+	macWait  time.Duration // limit of WaitMACFree; tests change it
 	// lastPriority is the last priority that weft's rules may have. It is 0 until the instance has had one.
 	lastPriority atomic.Int64
 }
@@ -47,7 +49,7 @@ type Links struct {
 // NewLinks opens the sockets in the calling thread's network namespace. group is the group of
 // weft's links.
 func NewLinks(log logrus.FieldLogger, group uint32, s *sysctl.Settings) (_ *Links, err error) {
-	l := &Links{deletes: make(chan *conn, deleters), ioctl: -1, log: log, sysctl: s}
+	l := &Links{deletes: make(chan *conn, deleters), ioctl: -1, log: log, sysctl: s, macWait: settleTime}
 	defer func() {
 		if err != nil {
 			l.Close()

@@ -12,15 +12,15 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
-
-	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/kernel/sysctl"
-
 	logtest "github.com/sirupsen/logrus/hooks/test"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/kernel/sysctl"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // openLinks enters a new namespace, the host, and returns a Links for it.
@@ -251,6 +251,8 @@ func TestRandomHostMAC(t *testing.T) {
 	sameLinks(t, k, s)
 }
 
+// TestOwnedUnderChurn: Owned is complete although other links come and go during its dump, which the kernel then
+// interrupts. Each call meets a few changes only, so it never runs out of tries.
 func TestOwnedUnderChurn(t *testing.T) {
 	k, _ := openLinks(t)
 	s := datapath.State{Bridges: []datapath.Bridge{{Name: "wfnet", MAC: mac(1), MTU: 1500}}}
@@ -258,57 +260,37 @@ func TestOwnedUnderChurn(t *testing.T) {
 		s.Veths = append(s.Veths, datapath.Veth{Name: fmt.Sprintf("wf%d", i), Peer: fmt.Sprintf("wp%d", i), Master: "wfnet", MTU: 1500})
 	}
 	ensureLinks(t, k, s)
-	// The changes keep pace with the dumps, however fast this machine is: some interrupt a
-	// dump, and some dumps fit between two changes.
-	begin := time.Now()
-	const quiet = 5
-	for range quiet {
-		if _, err := k.dumps.listOnce(); err != nil {
-			t.Fatal(err)
+	others := &conn{Socket: k.change.Socket} // group 0 is not weft's, so Owned never returns these links
+	churn := func() error {
+		if err := others.create(Link{Name: "churn", Kind: "bridge"}); err != nil {
+			return err
 		}
+		l, err := others.get("churn")
+		if err != nil {
+			return err
+		}
+		return others.remove(l.Index)
 	}
-	pause := 2 * time.Since(begin) / quiet
-	stop := make(chan struct{})
-	ended := make(chan struct{})
-	end := sync.OnceFunc(func() { close(stop); <-ended })
-	t.Cleanup(end)
-	go func() {
-		defer close(ended)
-		c := &conn{Socket: k.change.Socket} // group 0
-		for i := 0; ; i++ {
-			select {
-			case <-stop:
-				return
-			case <-time.After(pause):
-			}
-			name := fmt.Sprintf("churn%d", i)
-			if err := c.create(Link{Name: name, Kind: "bridge"}); err != nil {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for range tiertest.Size(40, 10) {
+		wg.Go(func() {
+			if err := churn(); err != nil {
 				t.Errorf("churn: %v", err)
-				return
 			}
-			// Group 0 is not weft's, so Owned never returns these links.
-			if l, err := c.get(name); err == nil {
-				_ = c.remove(l.Index)
-			}
-		}
-	}()
-	interrupted := 0
-	for range 40 {
-		if _, err := k.dumps.listOnce(); err != nil {
-			interrupted++
-		}
+		})
 		sameLinks(t, k, s)
+		wg.Wait()
 	}
-	end()
-	t.Logf("%d of 40 single dumps were interrupted", interrupted)
 }
 
 // TestLinkCarries: sub-interfaces in containers count too, and the check leaves nothing behind.
 func TestLinkCarries(t *testing.T) {
 	k, host := openLinks(t)
 	host.Exec("sh", "-ec", "ip link add lan0 type veth peer name far; ip link set lan0 up; ip link set far up")
-	// A work queue of the kernel reports the carrier.
-	host.Exec("timeout", "30", "sh", "-c", "until ip -br link show lan0 | grep -q ' UP '; do sleep 0.05; done")
+	waittest.Until(t, "a work queue of the kernel reports the carrier", func() bool {
+		return strings.Contains(host.Exec("ip", "-br", "link", "show", "lan0"), " UP ")
+	})
 	lan, err := k.change.get("lan0")
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // diverted returns a bridge with a rule, and the block in the rule's table.
@@ -63,7 +64,7 @@ func TestRuleDamage(t *testing.T) {
 	}
 	damages := func() bool {
 		t.Helper()
-		_ = l.events.SetReadDeadline(time.Now().Add(time.Minute))
+		_ = l.events.SetReadDeadline(time.Now().Add(waittest.Timeout))
 		msgs, err := l.events.Receive()
 		if err != nil {
 			t.Fatal(err)

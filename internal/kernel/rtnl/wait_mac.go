@@ -19,7 +19,7 @@ const settleTime = 5 * time.Second
 // is being deleted keeps its address until the kernel has finished, for which there is no notification. Until then,
 // the new one cannot be set up. WaitMACFree leaves the link down, as before.
 func (l *Links) WaitMACFree(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, settleTime)
+	ctx, cancel := context.WithTimeout(ctx, l.macWait)
 	defer cancel()
 	x, err := l.change.get(name)
 	if err != nil {

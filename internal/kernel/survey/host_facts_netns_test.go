@@ -40,7 +40,7 @@ func TestRead(t *testing.T) {
 	ns := netnstest.Enter(t)
 	list := func() string { return ns.Exec("sh", "-c", "ip -o link; nft list ruleset; iptables-nft -S") }
 	before := list()
-	if h := read(t, "/sys"); len(h.Chains)+len(h.Leftovers()) > 0 || h.Forward4 || h.Kernel == "" || slices.ContainsFunc(h.Forward, func(f forward) bool { return f.Closed }) {
+	if h := read(t, t.TempDir()); len(h.Chains)+len(h.Leftovers()) > 0 || h.Forward4 || h.Kernel == "" || slices.ContainsFunc(h.Forward, func(f forward) bool { return f.Closed }) {
 		t.Errorf("an empty host: %+v", h)
 	}
 	if now := list(); now != before {
@@ -102,7 +102,7 @@ func TestLacks(t *testing.T) {
 	if err := h.LinkAdd(below); err != nil {
 		t.Fatal(err)
 	}
-	lacking := read(t, "/sys").Lacks
+	lacking := read(t, t.TempDir()).Lacks
 	err = h.LinkAdd(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "d"}}) // the parent of LAN networks without one
 	if got := slices.ContainsFunc(lacking, func(f Feature) bool { return f.Name == "dummy" }); got != errors.Is(err, unix.EOPNOTSUPP) {
 		t.Errorf("dummy: lacking %t, but creating one: %v", got, err)
@@ -146,7 +146,7 @@ func TestProcessAndFree(t *testing.T) {
 	if err != nil || before.Open < 4 || before.Limit <= before.Open {
 		t.Fatalf("%+v, %v", before, err)
 	}
-	for range 10 {
+	for range 20 { // finalizers may close a few files of earlier tests meanwhile
 		f, err := os.Open(os.DevNull)
 		if err != nil {
 			t.Fatal(err)
@@ -154,7 +154,7 @@ func TestProcessAndFree(t *testing.T) {
 		defer func() { _ = f.Close() }()
 	}
 	if now, err := Process(socket); err != nil || now.Open < before.Open+10 {
-		t.Errorf("%+v, %v; 10 more than %+v are open", now, err, before)
+		t.Errorf("%+v, %v; 20 more than %+v are open", now, err, before)
 	}
 	if bytes, files, err := Free(filepath.Dir(socket)); err != nil || bytes == 0 || files == 0 {
 		t.Errorf("%d bytes, %d files, %v", bytes, files, err)

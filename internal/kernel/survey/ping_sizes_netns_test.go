@@ -1,13 +1,14 @@
 package survey
 
 import (
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestPaths: a router between two hosts has a smaller MTU, and sends no ICMP error about it.
@@ -26,14 +27,15 @@ func TestPaths(t *testing.T) {
 	for a, size := range map[string]int{"10.2.0.2": 1400, "fd02::2": 1400, "10.1.0.1": 1500, "fd01::1": 1500, "10.2.0.9": 0} {
 		want[netip.MustParseAddr(a)] = size
 	}
-	var got map[netip.Addr]int
-	var err error
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if got, err = Paths(t.Context(), slices.Collect(maps.Keys(want)), 1500); err != nil || maps.Equal(got, want) {
-			break // earlier tries may fail during IPv6 duplicate address detection
+	// Tries may fail during IPv6 duplicate address detection, and if the machine delays a reply.
+	waittest.For(t, "path MTUs", func() error {
+		got, err := Paths(t.Context(), slices.Collect(maps.Keys(want)), 1500)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if !maps.Equal(got, want) || err != nil {
-		t.Errorf("got %v, %v; want %v", got, err, want)
-	}
+		if !maps.Equal(got, want) {
+			return fmt.Errorf("got %v, want %v", got, want)
+		}
+		return nil
+	})
 }
