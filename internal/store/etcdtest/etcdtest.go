@@ -1,10 +1,10 @@
 // Package etcdtest runs a real etcd cluster for a test.
 //
-// It owns the members' processes, data and certificates for the duration of one test. Each member
-// has its own loopback address with etcd's usual ports, so that a restarted member finds its port
-// free. It is never imported outside tests.
+// It owns the members' processes, data, ports and certificates for the duration of one test. The
+// ports stay reserved while a member is down, so that it finds them free when it restarts. It is
+// never imported outside tests.
 //
-// Without etcd on the PATH, the test fails; hack/deps.sh installs it (Debian: etcd-server).
+// Without etcd on the PATH, the test is skipped; make deps installs it (Debian: etcd-server).
 //
 // Start with [Start].
 package etcdtest
@@ -13,29 +13,36 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
+	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/waittest"
 )
 
-// startTime is how long members may take to elect a leader.
-const startTime = 30 * time.Second
+// host is the address of all members.
+const host = "127.0.0.1"
+
+// tryTime limits one attempt of a request that is repeated: a member that is down or frozen never answers.
+const tryTime = 5 * time.Second
 
 // Config holds the settings for Start; the zero value is one member without TLS.
 type Config struct {
@@ -58,7 +65,6 @@ type Cluster struct {
 
 type member struct {
 	name string
-	host string
 	url  string // for clients
 	args []string
 	cmd  *exec.Cmd
@@ -69,35 +75,38 @@ type member struct {
 // Start starts a cluster that is stopped after the test.
 func Start(tb testing.TB, config Config) *Cluster {
 	tb.Helper()
-	binary, err := exec.LookPath("etcd")
-	if err != nil {
-		tb.Fatalf("%v: hack/deps.sh installs it", err)
-	}
+	binary := netnstest.Program(tb, "etcd")
 	n := max(config.Members, 1)
 	c := &Cluster{tb: tb}
-	hosts := freeHosts(tb, n)
 	scheme, admin := "http", clientv3.Config{Logger: zap.NewNop(), DialOptions: []grpc.DialOption{
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.5, MaxDelay: time.Second}}),
+		grpc.WithConnectParams(grpc.ConnectParams{
+			Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, MaxDelay: time.Second},
+			MinConnectTimeout: tryTime,
+		}),
 	}}
 	if config.TLS {
 		scheme = "https"
-		admin.TLS = c.certificates(hosts)
+		admin.TLS = c.certificates()
 	}
 	dir := memory(tb)
-	var peers, clients []string
-	for i, h := range hosts {
-		peers = append(peers, fmt.Sprintf("m%d=http://%s", i, net.JoinHostPort(h, "2380")))
-		clients = append(clients, net.JoinHostPort(h, "2379"))
+	var peers, named, clients []string
+	for i := range n {
+		peers = append(peers, "http://"+ReservePort(tb))
+		named = append(named, fmt.Sprintf("m%d=%s", i, peers[i]))
+		clients = append(clients, ReservePort(tb))
 	}
 	c.Endpoints = strings.Replace(scheme, "http", "etcd", 1) + "://" + strings.Join(clients, ",")
-	for i, h := range hosts {
-		m := &member{name: fmt.Sprintf("m%d", i), host: h, url: scheme + "://" + clients[i]}
-		peer := "http://" + net.JoinHostPort(h, "2380")
+	for i, peer := range peers {
+		m := &member{name: fmt.Sprintf("m%d", i), url: scheme + "://" + clients[i]}
 		m.args = []string{
 			binary, "--name", m.name, "--data-dir", filepath.Join(dir, m.name), "--log-level", "warn", "--logger", "zap",
 			"--listen-client-urls", m.url, "--advertise-client-urls", m.url,
 			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-			"--initial-cluster", strings.Join(peers, ","), "--initial-cluster-token", dir,
+			"--initial-cluster", strings.Join(named, ","), "--initial-cluster-token", dir,
+			"--bcrypt-cost", "4", // the least: a login takes milliseconds
+		}
+		if n == 1 { // it elects itself sooner, and cannot lose an election on a busy machine
+			m.args = append(m.args, "--heartbeat-interval", "40", "--election-timeout", "200")
 		}
 		if config.Quota != 0 {
 			m.args = append(m.args, "--quota-backend-bytes", strconv.Itoa(config.Quota))
@@ -112,6 +121,7 @@ func Start(tb testing.TB, config Config) *Cluster {
 	for i := range c.members {
 		c.run(i)
 	}
+	var err error
 	if c.admin, err = clientv3.New(admin); err != nil {
 		tb.Fatalf("connect to etcd: %v", err)
 	}
@@ -121,25 +131,27 @@ func Start(tb testing.TB, config Config) *Cluster {
 	return c
 }
 
-// freeHosts returns loopback addresses. 127.0.0.0/8 has enough of them for all tests that run at a
-// time, and outgoing connections do not take their ports.
-func freeHosts(tb testing.TB, n int) []string {
+// ReservePort returns a loopback address with a TCP port that the kernel gives to nobody else until the test ends.
+// Connections to it are refused, unless a server listens there. That server must set SO_REUSEADDR, as Go's do.
+func ReservePort(tb testing.TB) string {
 	tb.Helper()
-	for range 100 {
-		net24 := fmt.Sprintf("127.%d.%d.", 1+rand.IntN(254), rand.IntN(256))
-		l, err := net.Listen("tcp", net.JoinHostPort(net24+"1", "2379"))
-		if err != nil {
-			continue
-		}
-		_ = l.Close()
-		var hosts []string
-		for i := range n {
-			hosts = append(hosts, fmt.Sprintf("%s%d", net24, i+1))
-		}
-		return hosts
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		tb.Fatalf("reserve a port: %v", err)
 	}
-	tb.Fatal("no free loopback address")
-	return nil
+	tb.Cleanup(func() { _ = syscall.Close(fd) })
+	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err != nil {
+		tb.Fatalf("reserve a port: %v", err)
+	}
+	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: netip.MustParseAddr(host).As4()}); err != nil {
+		tb.Fatalf("reserve a port: %v", err)
+	}
+	name, err := syscall.Getsockname(fd)
+	bound, ok := name.(*syscall.SockaddrInet4)
+	if !ok {
+		tb.Fatalf("read the reserved port: %v", err)
+	}
+	return net.JoinHostPort(host, strconv.Itoa(bound.Port))
 }
 
 // memory returns a directory in memory. On a disk, each write of etcd waits for the disk, for
@@ -162,8 +174,9 @@ func (c *Cluster) run(i int) {
 	m.log = &bytes.Buffer{}
 	m.cmd = exec.Command(m.args[0], m.args[1:]...)
 	m.cmd.Stdout, m.cmd.Stderr = m.log, m.log
+	m.cmd.Env = []string{}         // etcd would obey the user's ETCD_* and proxy variables
 	if runtime.GOARCH != "amd64" { // otherwise, 3.4 refuses to start
-		m.cmd.Env = append(os.Environ(), "ETCD_UNSUPPORTED_ARCH="+runtime.GOARCH)
+		m.cmd.Env = append(m.cmd.Env, "ETCD_UNSUPPORTED_ARCH="+runtime.GOARCH)
 	}
 	var err error
 	if m.done, err = waittest.Start(m.cmd, nil); err != nil {
@@ -175,23 +188,30 @@ func (c *Cluster) run(i int) {
 func (c *Cluster) wait(i int) {
 	c.tb.Helper()
 	m := c.members[i]
-	ctx, cancel := context.WithTimeout(c.tb.Context(), startTime)
-	defer cancel()
-	for {
-		try, stop := context.WithTimeout(ctx, time.Second)
-		s, err := c.admin.Status(try, m.url)
-		stop()
-		if err == nil && s.Leader != 0 {
-			return
-		}
-		select {
-		case <-m.done:
+	waittest.For(c.tb, "etcd "+m.name+" has a leader", func() error {
+		if m.ended() {
 			c.tb.Fatalf("etcd %s has ended:\n%s", m.name, m.log)
-		case <-ctx.Done():
-			c.kill(m)
-			c.tb.Fatalf("etcd %s does not answer (%v):\n%s", m.name, err, m.log)
-		case <-time.After(50 * time.Millisecond):
 		}
+		s, err := c.status(m)
+		if err == nil && s.Leader == 0 {
+			return errors.New("it knows none")
+		}
+		return err
+	})
+}
+
+func (c *Cluster) status(m *member) (*clientv3.StatusResponse, error) {
+	ctx, cancel := context.WithTimeout(c.tb.Context(), tryTime)
+	defer cancel()
+	return c.admin.Status(ctx, m.url)
+}
+
+func (m *member) ended() bool {
+	select {
+	case <-m.done:
+		return true
+	default:
+		return false
 	}
 }
 
@@ -235,9 +255,7 @@ func (c *Cluster) Start(i int) {
 func (c *Cluster) Wait() {
 	c.tb.Helper()
 	for i, m := range c.members {
-		select {
-		case <-m.done:
-		default:
+		if !m.ended() {
 			c.wait(i)
 		}
 	}
@@ -270,11 +288,7 @@ func (c *Cluster) Freeze(i int) {
 	// The signal stops one thread after the other: on a busy machine the last
 	// ones still answer for a while.
 	tasks := fmt.Sprintf("/proc/%d/task/*/stat", c.members[i].cmd.Process.Pid)
-	for end := time.Now().Add(time.Minute); !stopped(tasks); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			c.tb.Fatalf("etcd %s still runs a minute after SIGSTOP", c.members[i].name)
-		}
-	}
+	waittest.Until(c.tb, "etcd "+c.members[i].name+" stops after SIGSTOP", func() bool { return stopped(tasks) })
 }
 
 // stopped reports whether all threads with these stat files are stopped.
@@ -305,16 +319,22 @@ func (c *Cluster) signal(i int, s syscall.Signal) {
 	}
 }
 
-// Leader returns the member that leads.
-func (c *Cluster) Leader() int {
+// Leader returns the member that leads, after the election if there is one.
+func (c *Cluster) Leader() (leader int) {
 	c.tb.Helper()
-	for i, m := range c.members {
-		if s, err := c.admin.Status(c.tb.Context(), m.url); err == nil && s.Header.MemberId == s.Leader {
-			return i
-		}
+	waittest.Until(c.tb, "etcd has a leader", func() bool {
+		leader = slices.IndexFunc(c.members, c.leads)
+		return leader >= 0
+	})
+	return leader
+}
+
+func (c *Cluster) leads(m *member) bool {
+	if m.ended() {
+		return false
 	}
-	c.tb.Fatal("etcd has no leader")
-	return 0
+	s, err := c.status(m)
+	return err == nil && s.Header.MemberId == s.Leader
 }
 
 // Client returns a client with all rights, for operations that weft itself never does.
@@ -323,13 +343,19 @@ func (c *Cluster) Client() *clientv3.Client { return c.admin }
 // Compact makes etcd drop every revision but the last.
 func (c *Cluster) Compact() {
 	c.tb.Helper()
-	now, err := c.admin.Get(c.tb.Context(), "none")
-	if err == nil {
-		_, err = c.admin.Compact(c.tb.Context(), now.Header.Revision, clientv3.WithCompactPhysical())
-	}
-	if err != nil {
-		c.tb.Fatalf("compact etcd: %v", err)
-	}
+	waittest.For(c.tb, "compact etcd", func() error {
+		ctx, cancel := context.WithTimeout(c.tb.Context(), tryTime)
+		defer cancel()
+		now, err := c.admin.Get(ctx, "none")
+		if err != nil {
+			return err
+		}
+		_, err = c.admin.Compact(ctx, now.Header.Revision, clientv3.WithCompactPhysical())
+		if errors.Is(err, rpctypes.ErrCompacted) { // by an attempt whose answer was lost
+			return nil
+		}
+		return err
+	})
 }
 
 // Protect enables the cluster's password login, and adds a user with full rights below a prefix and
@@ -357,11 +383,11 @@ func (c *Cluster) Protect(user, password, prefix string) {
 }
 
 // certificates creates an authority, and one certificate for all members and clients.
-func (c *Cluster) certificates(hosts []string) *tls.Config {
+func (c *Cluster) certificates() *tls.Config {
 	c.tb.Helper()
 	ca := NewAuthority(c.tb)
 	c.CA = ca.File
-	c.Cert, c.Key = ca.Issue(c.tb, hosts)
+	c.Cert, c.Key = ca.Issue(c.tb, []string{host})
 	pair, err := tls.LoadX509KeyPair(c.Cert, c.Key)
 	if err != nil {
 		c.tb.Fatal(err)
