@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
+	"testing/synctest"
 )
 
 // TestShrink: a mostly empty file shrinks at the next start. It keeps its records, and revisions keep growing.
@@ -68,24 +68,26 @@ func size(t *testing.T, path string) int64 {
 // TestReplacedWhileWaiting: a process that waits for a file does not write to the one that a copy has
 // replaced.
 func TestReplacedWhileWaiting(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s.db")
-	if err := create(path, Options{}); err != nil {
-		t.Fatal(err)
-	}
-	first, err := openFile(path, options(Options{}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	waited := make(chan error)
-	go func() {
-		_, err := openFile(path, options(Options{}))
-		waited <- err
-	}()
-	time.Sleep(lockTimeout / 4) // the other call must be waiting by now, or the test proves nothing
-	if err := errors.Join(os.Rename(path, path+".old"), create(path, Options{}), first.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-waited; !errors.Is(err, ErrBusy) {
-		t.Errorf("it opened the old file: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "s.db")
+		if err := create(path, Options{}); err != nil {
+			t.Fatal(err)
+		}
+		first, err := openFile(path, options(Options{}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		waited := make(chan error)
+		go func() {
+			_, err := openFile(path, options(Options{}))
+			waited <- err
+		}()
+		synctest.Wait() // until the other call waits for the lock
+		if err := errors.Join(os.Rename(path, path+".old"), create(path, Options{}), first.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-waited; !errors.Is(err, ErrBusy) {
+			t.Errorf("it opened the old file: %v", err)
+		}
+	})
 }

@@ -7,19 +7,23 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"go.etcd.io/bbolt"
+
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 func open(tb testing.TB, path string) *Bolt {
@@ -102,15 +106,17 @@ func TestLeftoverOfCreateIsRemoved(t *testing.T) {
 
 func TestBusy(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "s.db")
-	open(t, path)
-	start := time.Now()
-	if b, err := Open(path, Options{}); !errors.Is(err, ErrBusy) || !strings.Contains(err.Error(), path) {
-		t.Errorf("second open: %v, %v", b, err)
-	}
-	if d := time.Since(start); d > 10*time.Second {
-		t.Errorf("it took %v", d)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "s.db")
+		open(t, path)
+		start := time.Now()
+		if b, err := Open(path, Options{}); !errors.Is(err, ErrBusy) || !strings.Contains(err.Error(), path) {
+			t.Errorf("second open: %v, %v", b, err)
+		}
+		if d := time.Since(start); d > lockTimeout {
+			t.Errorf("it took %v", d)
+		}
+	})
 }
 
 func TestOpenRefuses(t *testing.T) {
@@ -199,92 +205,100 @@ func TestOpenBoot(t *testing.T) {
 // TestSharing: a write that is given up does not fail the writes that share its commit, and 64
 // callers need far fewer than 64 commits per round.
 func TestSharing(t *testing.T) {
-	b := open(t, filepath.Join(t.TempDir(), "s.db"))
-	mustSet(t, b, "shared", "")
-	var commits atomic.Int64
-	slow := b.commit
-	b.commit = func(f func(*bbolt.Tx) error) error { commits.Add(1); return slow(f) }
-	const callers, times = 64, 20
-	var wg sync.WaitGroup
-	for c := range callers {
-		wg.Go(func() {
-			for i := range times {
-				if c%4 == 0 {
-					gone, cancel := context.WithCancel(t.Context())
-					time.AfterFunc(time.Duration(i)*50*time.Microsecond, cancel)
-					if err := b.Set(gone, "shared", nil); err != nil && !errors.Is(err, context.Canceled) {
-						t.Errorf("write that may be given up: %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, filepath.Join(t.TempDir(), "s.db"))
+		mustSet(t, b, "shared", "")
+		var commits atomic.Int64
+		slow := b.commit
+		b.commit = func(f func(*bbolt.Tx) error) error {
+			commits.Add(1)
+			time.Sleep(time.Millisecond) // the disk
+			return slow(f)
+		}
+		const callers, times = 64, 20
+		var wg sync.WaitGroup
+		for c := range callers {
+			wg.Go(func() {
+				for i := range times {
+					if c%4 == 0 {
+						gone, cancel := context.WithCancel(t.Context())
+						time.AfterFunc(time.Duration(i)*50*time.Microsecond, cancel)
+						if err := b.Set(gone, "shared", nil); err != nil && !errors.Is(err, context.Canceled) {
+							t.Errorf("write that may be given up: %v", err)
+						}
+						cancel()
+						continue
 					}
-					cancel()
-					continue
+					key := fmt.Sprintf("k-%d-%d", c, i)
+					if err := b.Set(t.Context(), key, []byte(key)); err != nil {
+						t.Error(err)
+					}
+					if r, err := b.Get(t.Context(), key); err != nil || string(r.Value) != key {
+						t.Errorf("read back %v, %v", r, err)
+					}
 				}
-				key := fmt.Sprintf("k-%d-%d", c, i)
-				if err := b.Set(t.Context(), key, []byte(key)); err != nil {
-					t.Error(err)
-				}
-				if r, err := b.Get(t.Context(), key); err != nil || string(r.Value) != key {
-					t.Errorf("read back %v, %v", r, err)
-				}
-			}
-		})
-	}
-	wg.Wait()
-	if got, want := len(all(t, b)), callers*3/4*times+1; got != want {
-		t.Errorf("%d records, want %d", got, want)
-	}
-	if n := commits.Load(); n > callers*times/4 {
-		t.Errorf("%d writes took %d commits", callers*times, n)
-	}
+			})
+		}
+		wg.Wait()
+		if got, want := len(all(t, b)), callers*3/4*times+1; got != want {
+			t.Errorf("%d records, want %d", got, want)
+		}
+		if n := commits.Load(); n > callers*times/4 {
+			t.Errorf("%d writes took %d commits", callers*times, n)
+		}
+	})
 }
 
 // TestDiskHangs: every call returns when its context ends. Only writes that were handed over are
 // uncertain, and afterwards everything works again.
 func TestDiskHangs(t *testing.T) {
 	t.Parallel()
-	b := open(t, filepath.Join(t.TempDir(), "s.db"))
-	mustSet(t, b, "old", "")
-	hung, release := make(chan struct{}), make(chan struct{})
-	real := b.commit
-	var once sync.Once
-	b.commit = func(f func(*bbolt.Tx) error) error {
-		err := real(f)
-		once.Do(func() { close(hung); <-release })
-		return err
-	}
-	within := func(d time.Duration) context.Context {
-		ctx, cancel := context.WithTimeout(t.Context(), d)
-		t.Cleanup(cancel)
-		return ctx
-	}
-	short := func() context.Context { return within(50 * time.Millisecond) }
-	start := time.Now()
-	err := b.Set(within(time.Second), "handed over", nil) // a busy machine needs some time until it is written
-	if !errors.Is(err, ErrUncertain) || !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("first put: %v", err)
-	}
-	<-hung
-	err = b.Set(short(), "waited", nil)
-	if errors.Is(err, ErrUncertain) || !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("second put: %v", err)
-	}
-	if err := b.Delete(short(), "old"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("delete: %v", err)
-	}
-	if _, err := b.Get(short(), "old"); err != nil && !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("get: %v", err)
-	}
-	if d := time.Since(start); d > 5*time.Second {
-		t.Errorf("a call of 1 s and three of 50 ms took %v", d)
-	}
-	close(release)
-	mustSet(t, b, "later", "")
-	var keys []string
-	for _, r := range all(t, b) {
-		keys = append(keys, r.Key)
-	}
-	if d := cmp.Diff([]string{"handed over", "later", "old"}, keys); d != "" {
-		t.Errorf("records (-want +got):\n%s", d)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, filepath.Join(t.TempDir(), "s.db"))
+		mustSet(t, b, "old", "")
+		hung, release := make(chan struct{}), make(chan struct{})
+		real := b.commit
+		var once sync.Once
+		b.commit = func(f func(*bbolt.Tx) error) error {
+			err := real(f)
+			once.Do(func() { close(hung); <-release })
+			return err
+		}
+		within := func(d time.Duration) context.Context {
+			ctx, cancel := context.WithTimeout(t.Context(), d)
+			t.Cleanup(cancel)
+			return ctx
+		}
+		short := func() context.Context { return within(50 * time.Millisecond) }
+		start := time.Now()
+		err := b.Set(within(time.Second), "handed over", nil)
+		if !errors.Is(err, ErrUncertain) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("first put: %v", err)
+		}
+		<-hung
+		err = b.Set(short(), "waited", nil)
+		if errors.Is(err, ErrUncertain) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("second put: %v", err)
+		}
+		if err := b.Delete(short(), "old"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("delete: %v", err)
+		}
+		if _, err := b.Get(short(), "old"); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("get: %v", err)
+		}
+		if d := time.Since(start); d > time.Second+3*50*time.Millisecond {
+			t.Errorf("a call of 1 s and three of 50 ms took %v", d)
+		}
+		close(release)
+		mustSet(t, b, "later", "")
+		var keys []string
+		for _, r := range all(t, b) {
+			keys = append(keys, r.Key)
+		}
+		if d := cmp.Diff([]string{"handed over", "later", "old"}, keys); d != "" {
+			t.Errorf("records (-want +got):\n%s", d)
+		}
+	})
 }
 
 // TestAbandonedWrite: the writer does not touch the variables of a caller that has given up (for
@@ -378,8 +392,22 @@ func TestDamage(t *testing.T) {
 	}
 	bad := filepath.Join(dir, "bad.db")
 	refused, same, older := 0, 0, 0
+	file, err := os.Create(bad)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = file.Close() }()
+	created, err := file.Stat()
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The file is overwritten in place and buffers are used again: allocating pages would cost more than opening it.
+	after, flipped := make([]byte, len(good)+1), make([]byte, len(good))
 	try := func(what string, content []byte) {
-		if err := os.WriteFile(bad, content, 0o600); err != nil {
+		if _, err := file.WriteAt(content, 0); err != nil {
+			t.Fatal(err)
+		}
+		if err := file.Truncate(int64(len(content))); err != nil {
 			t.Fatal(err)
 		}
 		b, err := Open(bad, Options{NoSync: true})
@@ -388,8 +416,11 @@ func TestDamage(t *testing.T) {
 			if !errors.Is(err, ErrDamaged) && !strings.Contains(err.Error(), "schema") || !strings.Contains(err.Error(), bad) {
 				t.Fatalf("%s: error %v", what, err)
 			}
-			if after, err := os.ReadFile(bad); err != nil || !bytes.Equal(after, content) {
+			if n, err := file.ReadAt(after, 0); !errors.Is(err, io.EOF) || !bytes.Equal(after[:n], content) {
 				t.Fatalf("%s: the refused file was changed (%v)", what, err)
+			}
+			if now, err := os.Stat(bad); err != nil || !os.SameFile(now, created) {
+				t.Fatalf("%s: the refused file was replaced (%v)", what, err)
 			}
 			return
 		}
@@ -398,30 +429,40 @@ func TestDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 		switch {
-		case reflect.DeepEqual(got, want):
+		case slices.EqualFunc(got, want, sameRecord):
 			same++
-		case reflect.DeepEqual(got, before):
+		case slices.EqualFunc(got, before, sameRecord):
 			older++
 		default:
 			t.Fatalf("%s: opened with %d records, not what was written", what, len(got))
 		}
 	}
+	flip := func(i int) {
+		copy(flipped, good)
+		flipped[i] ^= byte(1 + i%255)
+		try(fmt.Sprintf("byte %d", i), flipped)
+	}
 	step := 13
 	if raceEnabled {
 		step = 61
 	}
-	for i := 0; i < len(good); i += step {
-		c := bytes.Clone(good)
-		c[i] ^= byte(1 + i%255)
-		try(fmt.Sprintf("byte %d", i), c)
+	for i := 0; i < len(good); i += tiertest.Size(step, 257) {
+		flip(i)
 	}
-	for n := 0; n < len(good); n += 512 {
+	const transactionID = 64 // its offset in both meta pages, which a long step misses
+	flip(transactionID)
+	flip(os.Getpagesize() + transactionID)
+	for n := 0; n < len(good); n += tiertest.Size(1, 7) * 512 {
 		try(fmt.Sprintf("cut at %d", n), good[:n])
 	}
 	t.Logf("%d refused, %d without effect, %d back by one transaction", refused, same, older)
 	if refused == 0 || same == 0 || older == 0 || older > 200 {
 		t.Error("that is not plausible")
 	}
+}
+
+func sameRecord(a, b Record) bool {
+	return a.Key == b.Key && a.Rev == b.Rev && bytes.Equal(a.Value, b.Value)
 }
 
 // TestDamageUnderway: if a file is damaged while it is open, calls return errors.
@@ -432,8 +473,12 @@ func TestDamageUnderway(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var many Batch
 	for i := range 2000 {
-		mustSet(t, b, fmt.Sprintf("key-%04d", i), strings.Repeat("value ", 5))
+		many.Set = append(many.Set, Record{Key: fmt.Sprintf("key-%04d", i), Value: bytes.Repeat([]byte("value "), 5)})
+	}
+	if _, err := b.Write(t.Context(), many); err != nil {
+		t.Fatal(err)
 	}
 	if err := os.Truncate(path, 8192); err != nil { // the rest of the memory map now faults
 		t.Fatal(err)

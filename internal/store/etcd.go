@@ -40,10 +40,11 @@ const (
 
 // Etcd is a store of records in an etcd cluster that hosts share.
 type Etcd struct {
-	client *clientv3.Client
-	at     string // its members, for messages
-	prefix string
-	log    logrus.FieldLogger
+	client   *clientv3.Client
+	at       string // its members, for messages
+	prefix   string
+	callTime time.Duration
+	log      logrus.FieldLogger
 }
 
 // Check returns an error if the settings are wrong, as far as that shows without etcd.
@@ -83,7 +84,7 @@ func OpenEtcd(c EtcdConfig) (*Etcd, error) {
 		return nil, fmt.Errorf("open store %q: %w", c.Endpoints, err)
 	}
 	login.client = client
-	e := &Etcd{client: client, at: c.Endpoints, prefix: c.Prefix, log: c.Log}
+	e := &Etcd{client: client, at: c.Endpoints, prefix: c.Prefix, callTime: cmp.Or(c.CallTime, callTime), log: c.Log}
 	e.prefix = cmp.Or(e.prefix, etcdPrefix)
 	return e, nil
 }
@@ -240,7 +241,7 @@ func (e *Etcd) call(ctx context.Context, f func(context.Context) error) (sent bo
 		return false, ErrClosed
 	}
 	var c call
-	bounded, cancel := context.WithTimeout(context.WithValue(ctx, callKey{}, &c), callTime)
+	bounded, cancel := context.WithTimeout(context.WithValue(ctx, callKey{}, &c), e.callTime)
 	defer cancel()
 	err = f(bounded)
 	switch {

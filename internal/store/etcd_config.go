@@ -9,6 +9,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/sirupsen/logrus"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -30,7 +31,9 @@ type EtcdConfig struct {
 	User, Password string
 	// Prefix comes before every key; empty: /weft/v1/.
 	Prefix string
-	Log    logrus.FieldLogger
+	// CallTime limits a call whose context has no earlier deadline; 0: 5 s. Only tests set it.
+	CallTime time.Duration
+	Log      logrus.FieldLogger
 }
 
 // client returns the client's configuration, or an error if the settings are wrong.

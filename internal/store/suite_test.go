@@ -5,15 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // records has the methods common to both stores, and Set, which Etcd lacks.
@@ -81,12 +83,17 @@ func TestEtcdSuite(t *testing.T) {
 	t.Parallel()
 	for _, members := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d members", members), func(t *testing.T) {
+			if members > 1 {
+				tiertest.OnlyAll(t, "waits for an election of etcd")
+			}
 			c := etcdtest.Start(t, etcdtest.Config{Members: members})
 			n := 0
 			open := func(t *testing.T) *store.Etcd {
 				t.Helper()
 				n++
-				return openEtcd(t, store.EtcdConfig{Endpoints: c.Endpoints, Prefix: fmt.Sprintf("/test%d/", n)})
+				config := patient(c)
+				config.Prefix = fmt.Sprintf("/test%d/", n)
+				return openEtcd(t, config)
 			}
 			suite(t, func(t *testing.T) records { t.Helper(); return over{open(t)} })
 			for name, f := range map[string]func(*testing.T, *store.Etcd){"create": testCreate, "swap": testSwap, "one winner": testOneWinner, "counter": testCounter} {
@@ -211,7 +218,7 @@ func testContext(t *testing.T, s records) {
 	_, err = s.List(ctx, "")
 	wantErr(t, "list", err, context.Canceled)
 	wantErr(t, "delete", s.Delete(ctx, "a"), context.Canceled)
-	ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel = context.WithTimeout(t.Context(), waittest.Timeout)
 	defer cancel()
 	if err := s.Set(ctx, "a", nil); err != nil {
 		t.Errorf("set after a cancelled one: %v", err)
@@ -221,18 +228,15 @@ func testContext(t *testing.T, s records) {
 func testDeletePrefix(t *testing.T, s *store.Bolt) {
 	t.Helper()
 	const n = 12_000 // more than one transaction
-	var wg sync.WaitGroup
-	for w := range 64 {
-		wg.Go(func() {
-			for i := w; i < n; i += 64 {
-				if err := s.Set(t.Context(), fmt.Sprintf("p/%05d", i), nil); err != nil {
-					t.Error(err)
-					return
-				}
-			}
-		})
+	var many store.Batch
+	for i := range n {
+		many.Set = append(many.Set, store.Record{Key: fmt.Sprintf("p/%05d", i)})
 	}
-	wg.Wait()
+	for part := range slices.Chunk(many.Set, 1000) {
+		if _, err := s.Write(t.Context(), store.Batch{Set: part}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	set(t, s, "o", "stays")
 	set(t, s, "p0", "stays") // '0' comes after '/'
 	for range 2 {            // the second time, nothing is left
@@ -293,7 +297,8 @@ func testSwap(t *testing.T, e *store.Etcd) {
 // testOneWinner creates the same records from many callers at once.
 func testOneWinner(t *testing.T, e *store.Etcd) {
 	t.Helper()
-	const callers, keys = 32, 20
+	const callers = 32
+	keys := tiertest.Size(20, 5)
 	var mu sync.Mutex
 	won := map[string]int{}
 	var wg sync.WaitGroup
@@ -324,7 +329,8 @@ func testOneWinner(t *testing.T, e *store.Etcd) {
 // testCounter increments one number from many callers by compare-and-swap.
 func testCounter(t *testing.T, e *store.Etcd) {
 	t.Helper()
-	const callers, times = 8, 25
+	const callers = 8
+	times := tiertest.Size(25, 5)
 	put(t, e, "n", "0", 0)
 	var wg sync.WaitGroup
 	for range callers {
