@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestMoves: one change of address is a move; alternating addresses mean two hosts.
@@ -45,7 +46,7 @@ func TestEtcdDuplicate(t *testing.T) {
 	duplicate.open(t, c.Endpoints)
 	duplicate.set(7, 1)
 	duplicate.run(t)
-	until(t, 10*time.Second, "all tell of it", func() bool {
+	waittest.Until(t, "all tell of it", func() bool {
 		for _, h := range []*etcdHost{hosts[0], hosts[1], duplicate} {
 			list := h.transport.Troubles()
 			if len(list) != 1 || !list[0].Duplicate || list[0].Peer != "hosts 192.0.2.2 and 192.0.2.9" || !strings.Contains(list[0].Reason, "one ID, id-2") {
@@ -61,11 +62,13 @@ func TestEtcdDuplicate(t *testing.T) {
 		}
 		return r.Rev
 	}
+	start := time.Now()
 	before := rev()
-	time.Sleep(2 * time.Second)
+	time.Sleep(2 * time.Second) // the window in which there must be no flood
+	writes := rev() - before
 	// Revisions count all writes to the store. Each of the two hosts writes its advertisement and its liveness record
-	// at most once a second, three times in this window.
-	if n := rev() - before; n > 2*2*3 {
-		t.Errorf("%d writes in 2 s", n)
+	// at most once a second.
+	if window := time.Since(start); writes > 2*2*uint64(window/time.Second+1) {
+		t.Errorf("%d writes in %v", writes, window)
 	}
 }

@@ -8,20 +8,21 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/sirupsen/logrus"
-
-	"github.com/weftnet/weft/internal/cluster"
-
 	logtest "github.com/sirupsen/logrus/hooks/test"
 
+	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // etcdHost is a host with its table and, while it runs, its transport.
@@ -128,18 +129,6 @@ func (h *etcdHost) unreachable(o *etcdHost) (unreachable, ok bool) {
 	return false, false
 }
 
-func until(t *testing.T, d time.Duration, what string, f func() bool) time.Duration {
-	t.Helper()
-	start := time.Now()
-	for !f() {
-		if time.Since(start) > d {
-			t.Fatalf("%s: not within %v", what, d)
-		}
-		time.Sleep(time.Millisecond)
-	}
-	return time.Since(start)
-}
-
 // etcdHosts returns hosts that all have network 7 and know each other.
 func etcdHosts(t *testing.T, c *etcdtest.Cluster, n int, grace time.Duration) []*etcdHost {
 	t.Helper()
@@ -150,8 +139,15 @@ func etcdHosts(t *testing.T, c *etcdtest.Cluster, n int, grace time.Duration) []
 		h.run(t)
 		hosts = append(hosts, h)
 	}
+	awaitEachOther(t, hosts)
+	return hosts
+}
+
+// awaitEachOther waits until the hosts know each other as alive, with network 7.
+func awaitEachOther(t *testing.T, hosts []*etcdHost) {
+	t.Helper()
 	for _, h := range hosts {
-		until(t, 20*time.Second, h.id+" sees the others", func() bool {
+		waittest.Until(t, h.id+" sees the others", func() bool {
 			for _, o := range hosts {
 				if s, ok := h.unreachable(o); o != h && (s || !ok) {
 					return false
@@ -160,7 +156,6 @@ func etcdHosts(t *testing.T, c *etcdtest.Cluster, n int, grace time.Duration) []
 			return h.sees(7, hosts...)
 		})
 	}
-	return hosts
 }
 
 func TestEtcdConverges(t *testing.T) {
@@ -172,7 +167,7 @@ func TestEtcdConverges(t *testing.T) {
 	for _, h := range hosts[:3] {
 		h.set(8, 3)
 	}
-	until(t, 5*time.Second, "network 8", func() bool { return a.sees(8, hosts...) && b.sees(8, hosts...) })
+	waittest.Until(t, "network 8", func() bool { return a.sees(8, hosts...) && b.sees(8, hosts...) })
 	if !last.sees(8) {
 		t.Error("a host has advertisements of a network that it does not have")
 	}
@@ -181,17 +176,14 @@ func TestEtcdConverges(t *testing.T) {
 		t.Errorf("asked for network 8: %d advertisements, error %v", len(advertisements), err)
 	}
 	last.set(8, 1)
-	t.Logf("advertisements of a new network after %v", until(t, time.Second, "new network", func() bool { return last.sees(8, hosts...) }))
+	waittest.Until(t, "new network", func() bool { return last.sees(8, hosts...) })
 
-	var took []time.Duration
-	for i := 3; i <= 202; i++ {
+	for i := 3; i <= tiertest.Size(202, 22); i++ {
 		a.set(7, i)
-		took = append(took, until(t, 5*time.Second, "new endpoint", func() bool { _, ok := b.table.View(7).Forwards[a.mac(i)]; return ok }))
-	}
-	slices.Sort(took)
-	t.Logf("new endpoint: p50 %v, p99 %v, max %v", took[100], took[198], took[199])
-	if took[198] > time.Second {
-		t.Errorf("p99 is %v", took[198])
+		waittest.Until(t, "new endpoint", func() bool {
+			_, ok := b.table.View(7).Forwards[a.mac(i)]
+			return ok
+		})
 	}
 
 	// Two hosts assign the same address.
@@ -199,22 +191,18 @@ func TestEtcdConverges(t *testing.T) {
 	p.Endpoints = append(slices.Clone(p.Endpoints), cluster.Endpoint{MAC: b.mac(99), Addrs: []netip.Addr{a.addr(1)}, Timestamp: a.table.Timestamp()})
 	b.table.Set(p)
 	for _, h := range hosts {
-		until(t, 5*time.Second, "conflict on "+h.id, func() bool { return len(h.table.View(7).Conflicts) == 1 })
+		waittest.Until(t, "conflict on "+h.id, func() bool { return len(h.table.View(7).Conflicts) == 1 })
 		if got := h.table.View(7).Neighbors[a.addr(1)]; h != b && got != b.mac(99) {
 			t.Errorf("on %s the address is at %s, not with the later timestamp", h.id, got)
 		}
 	}
 
-	took = nil
 	for _, h := range hosts[1:] {
-		start := time.Now()
 		h.leave(7)
-		until(t, time.Second, "withdrawal", func() bool { p, _ := a.table.Advertisement(h.id, 7); return p.Gone })
-		took = append(took, time.Since(start))
+		waittest.Until(t, "withdrawal", func() bool { p, _ := a.table.Advertisement(h.id, 7); return p.Gone })
 	}
-	t.Logf("withdrawals took %v", took)
 	b.set(7, 1) // and comes back
-	until(t, 5*time.Second, "return", func() bool { return a.sees(7, a, b) })
+	waittest.Until(t, "return", func() bool { return a.sees(7, a, b) })
 	list, err := a.store.List(t.Context(), advertisementKeys+"7/")
 	if err != nil || len(list) != 2 {
 		t.Errorf("%d advertisements of network 7 in the store, error %v", len(list), err)
@@ -224,49 +212,51 @@ func TestEtcdConverges(t *testing.T) {
 // TestEtcdUnreachable: a stopped host becomes unreachable and is then forgotten on every host. It reappears only when
 // it runs again.
 func TestEtcdUnreachable(t *testing.T) {
+	tiertest.OnlyAll(t, "outlasts two leases of etcd")
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{})
-	const grace = 12 * time.Second
-	hosts := etcdHosts(t, c, 3, grace)
+	const grace = time.Hour
+	var skipped atomic.Int64 // the test moves the clocks of all hosts
+	start := func(n, endpoints int) *etcdHost {
+		h := newEtcdHost(t, c.Endpoints, n, grace)
+		h.table.Now = func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
+		h.set(7, endpoints)
+		h.run(t)
+		return h
+	}
+	hosts := []*etcdHost{start(1, 2), start(2, 2), start(3, 2)}
+	awaitEachOther(t, hosts)
 	a, b, gone := hosts[0], hosts[1], hosts[2]
 	gone.stop(t)
-	took := until(t, 10*time.Second, "unreachable", func() bool { s, _ := a.unreachable(gone); return s })
-	t.Logf("unreachable after %v", took)
+	waittest.Until(t, "unreachable", func() bool { s, _ := a.unreachable(gone); return s })
 	if !a.sees(7, hosts...) {
 		t.Error("what leads to an unreachable host is gone at once")
 	}
-	until(t, 5*time.Second, "note that it is unreachable", func() bool {
+	noted := func() error {
 		_, err := a.store.Get(t.Context(), unreachableKeys+gone.id)
-		return err == nil
-	})
+		return err
+	}
+	waittest.For(t, "note that it is unreachable", noted)
 	gone.run(t)
-	took = until(t, 5*time.Second, "return", func() bool { s, ok := a.unreachable(gone); return ok && !s && a.sees(7, hosts...) })
-	t.Logf("back after %v", took)
-	until(t, 5*time.Second, "note that it is unreachable deleted", func() bool {
-		_, err := a.store.Get(t.Context(), unreachableKeys+gone.id)
-		return errors.Is(err, store.ErrNotFound)
-	})
+	waittest.Until(t, "return", func() bool { s, ok := a.unreachable(gone); return ok && !s && a.sees(7, hosts...) })
+	waittest.Until(t, "note that it is unreachable deleted", func() bool { return errors.Is(noted(), store.ErrNotFound) })
 
 	gone.stop(t)
-	until(t, 10*time.Second, "unreachable", func() bool { s, _ := b.unreachable(gone); return s })
-	// A plugin that starts halfway through the grace time does not restart it.
-	time.Sleep(grace / 2)
-	late := newEtcdHost(t, c.Endpoints, 4, grace)
-	late.set(7, 1)
-	start := time.Now()
-	late.run(t)
-	until(t, 5*time.Second, "advertisements", func() bool { return late.sees(7, hosts...) })
-	until(t, grace, "forgotten by the late host", func() bool { return late.sees(7, a, b) })
-	if took = time.Since(start); took > grace/2+3*time.Second {
-		t.Errorf("the late host waited for %v", took)
+	for _, h := range []*etcdHost{a, b} {
+		waittest.Until(t, "unreachable on "+h.id, func() bool { s, _ := h.unreachable(gone); return s })
 	}
-	until(t, 3*time.Second, "forgotten by the others", func() bool { return a.sees(7, a, b, late) && b.sees(7, a, b, late) })
+	waittest.For(t, "note that it is unreachable again", noted)
+	// A plugin that starts halfway through the grace time does not restart it.
+	skipped.Add(int64(grace / 2))
+	late := start(4, 1)
+	waittest.Until(t, "advertisements", func() bool { return late.sees(7, hosts...) })
+	skipped.Add(int64(grace / 2))
+	waittest.Until(t, "forgotten by the late host", func() bool { return late.sees(7, a, b) })
+	waittest.Until(t, "forgotten by the others", func() bool { return a.sees(7, a, b, late) && b.sees(7, a, b, late) })
 	// A plugin that starts after the grace time never learns of the host.
-	later := newEtcdHost(t, c.Endpoints, 5, grace)
-	later.set(7, 1)
-	later.run(t)
-	until(t, 5*time.Second, "advertisements", func() bool { return later.sees(7, a, b, late) })
-	time.Sleep(2 * time.Second)
+	later := start(5, 1)
+	waittest.Until(t, "advertisements", func() bool { return later.sees(7, a, b, late) })
+	time.Sleep(2 * time.Second) // two rounds of retries, in which it must not come back
 	if !later.sees(7, a, b, late) {
 		t.Error("a dead host comes back on one that starts")
 	}
@@ -277,12 +267,13 @@ func TestEtcdUnreachable(t *testing.T) {
 	gone.run(t)
 	all := append(slices.Clone(hosts), late, later)
 	for _, h := range all {
-		until(t, 5*time.Second, "all on "+h.id, func() bool { return h.sees(7, all...) })
+		waittest.Until(t, "all on "+h.id, func() bool { return h.sees(7, all...) })
 	}
 }
 
 // TestEtcdStoreAway: an outage of the store makes no host unreachable, and changes during it are delivered afterwards.
 func TestEtcdStoreAway(t *testing.T) {
+	tiertest.OnlyAll(t, "outlasts two leases of etcd")
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{Members: 3})
 	hosts := etcdHosts(t, c, 3, time.Minute)
@@ -301,30 +292,34 @@ func TestEtcdStoreAway(t *testing.T) {
 	hosts[1].set(9, 1)
 	hosts[2].set(9, 1)
 	hosts[2].leave(7)
-	for end := time.Now().Add(8 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if n := unreachable(); n > 0 {
-			t.Fatalf("%d hosts are taken for unreachable", n)
+	// allStayReachable watches the hosts for longer than a lease lasts.
+	allStayReachable := func(when string) {
+		for range 160 {
+			if n := unreachable(); n > 0 {
+				t.Fatalf("%d hosts are taken for unreachable %s", n, when)
+			}
+			time.Sleep(50 * time.Millisecond)
 		}
 	}
+	allStayReachable("during the outage")
 	c.StartAll()
 	start := time.Now()
 	most := 0
-	until(t, 20*time.Second, "all is told", func() bool {
+	waittest.Until(t, "all is told", func() bool {
 		most = max(most, unreachable())
 		return hosts[1].sees(7, hosts...) && hosts[0].sees(7, hosts...) && hosts[1].sees(9, hosts...) && hosts[2].sees(9, hosts...)
 	})
 	t.Logf("all is told %v after the start", time.Since(start))
-	for end := time.Now().Add(8 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		most = max(most, unreachable())
-	}
+	allStayReachable("after the return")
 	if most > 0 {
-		t.Errorf("%d hosts are taken for unreachable after the return", most)
+		t.Errorf("%d hosts are taken for unreachable at the return", most)
 	}
 }
 
 // TestEtcdCutOff: the etcd leader, which is the only member that one host uses, is killed. When it returns, etcd has
 // compacted the changes that the host missed.
 func TestEtcdCutOff(t *testing.T) {
+	tiertest.OnlyAll(t, "waits for an election and a lease of etcd")
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{Members: 3})
 	members := strings.Split(strings.TrimPrefix(c.Endpoints, "etcd://"), ",")
@@ -334,21 +329,21 @@ func TestEtcdCutOff(t *testing.T) {
 	cut.set(7, 1)
 	cut.run(t)
 	hosts = append(hosts, cut)
-	until(t, 10*time.Second, "advertisements", func() bool { return cut.sees(7, hosts...) && hosts[0].sees(7, hosts...) })
+	waittest.Until(t, "advertisements", func() bool { return cut.sees(7, hosts...) && hosts[0].sees(7, hosts...) })
 	c.Kill(leader)
 	hosts[0].set(7, 9)
 	hosts[1].leave(7)
 	start := time.Now()
-	until(t, 20*time.Second, "changes without the leader", func() bool { return hosts[2].sees(7, hosts...) })
+	waittest.Until(t, "changes without the leader", func() bool { return hosts[2].sees(7, hosts...) })
 	t.Logf("changes known %v after the leader was killed", time.Since(start))
-	until(t, 20*time.Second, "the host that is cut off is unreachable", func() bool { s, _ := hosts[2].unreachable(cut); return s })
+	waittest.Until(t, "the host that is cut off is unreachable", func() bool { s, _ := hosts[2].unreachable(cut); return s })
 	c.Compact()
 	cut.set(7, 3)
 	c.Start(leader)
 	c.Wait()
 	start = time.Now()
 	for _, h := range []*etcdHost{hosts[0], hosts[2], cut} {
-		until(t, 20*time.Second, "all on "+h.id, func() bool { s, _ := h.unreachable(cut); return !s && h.sees(7, hosts...) })
+		waittest.Until(t, "all on "+h.id, func() bool { s, _ := h.unreachable(cut); return !s && h.sees(7, hosts...) })
 	}
 	t.Logf("all know all %v after its return", time.Since(start))
 }
@@ -421,14 +416,14 @@ func TestEtcdStateLost(t *testing.T) {
 	a, b := hosts[0], hosts[1]
 	b.set(8, 1)
 	a.set(8, 1)
-	until(t, 5*time.Second, "network 8", func() bool { return a.sees(8, a, b) })
+	waittest.Until(t, "network 8", func() bool { return a.sees(8, a, b) })
 	b.stop(t)
 	before := b.table.Own()
 	b.table = cluster.NewTable(b.id, time.Minute)
 	b.open(t, c.Endpoints)
 	b.set(7, 1) // the part that it still knows, with the old timestamps
 	b.run(t)
-	until(t, 5*time.Second, "what is left", func() bool { return a.sees(8) && a.sees(7, b) })
+	waittest.Until(t, "what is left", func() bool { return a.sees(8) && a.sees(7, b) })
 	for _, p := range b.table.Own() {
 		for _, old := range before {
 			if p.VNI == old.VNI && p.Version <= old.Version {
@@ -444,7 +439,7 @@ func TestEtcdStateLost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	until(t, 10*time.Second, "all is back", func() bool {
+	waittest.Until(t, "all is back", func() bool {
 		list, err := a.store.List(t.Context(), keys)
 		sa, _ := b.unreachable(a)
 		sb, _ := a.unreachable(b)

@@ -9,7 +9,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -157,6 +159,49 @@ func TestWritesWhatChanged(t *testing.T) {
 	if puts, _ := e.pending(); len(puts) != 1 {
 		t.Errorf("%d records to be written after a change", len(puts))
 	}
+}
+
+// quiet is a feed without news.
+type quiet struct{}
+
+func (quiet) Follow(ctx context.Context, _ string, _ func([]store.Record), _ func(store.Event)) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func (quiet) Alive(ctx context.Context, _ string, _ []byte, _ func(error)) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// TestChangesWaitForNoTimer: a new network, a new endpoint and a withdrawal reach the store while the clock stands still.
+func TestChangesWaitForNoTimer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, s := newShelf(t)
+		s.feed = quiet{}
+		var wg sync.WaitGroup
+		wg.Go(func() { _ = e.Run(t.Context()) })
+		t.Cleanup(wg.Wait)
+		synctest.Wait()
+		const key = advertisementKeys + "2/a"
+
+		e.Table.Set(advertise(0, 2))
+		synctest.Wait()
+		first := s.records[key].Rev
+		if first == 0 || !e.Table.View(2).Forwards[mac(1)].IsValid() {
+			t.Error("a new network is not written, or the other host's advertisement is not read")
+		}
+		e.Table.Set(advertise(0, 2, cluster.Endpoint{MAC: mac(2), Addrs: []netip.Addr{addr(2)}}))
+		synctest.Wait()
+		if s.records[key].Rev == first {
+			t.Error("a new endpoint is not written")
+		}
+		e.Table.Set(cluster.Advertisement{VNI: 2, Gone: true})
+		synctest.Wait()
+		if _, ok := s.records[key]; ok {
+			t.Error("a withdrawn advertisement is not deleted")
+		}
+	})
 }
 
 // TestUnreachableElsewhere: a host that never returns also expires on hosts that shared no network with it.
