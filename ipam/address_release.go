@@ -10,7 +10,7 @@ import (
 
 // releaseAddress implements ReleaseAddress. For unknown addresses and pools it succeeds.
 func (i *IPAM) releaseAddress(ctx context.Context, id space.ID, a netip.Addr) error {
-	ctx, cancel := withClusterTimeout(ctx, id.Pool)
+	ctx, cancel := i.withClusterTimeout(ctx, id.Pool)
 	defer cancel()
 	if err := i.ensureLoadedOrDefer(ctx, id.Pool, a); err != nil {
 		return err

@@ -80,7 +80,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 	if first, last := r.id.Usable(); r.want.IsValid() && (!r.id.Prefix.Contains(r.want) || r.want.Less(first) || last.Less(r.want)) {
 		return netip.Prefix{}, nil, fmt.Errorf("address %s: not usable in pool %s; choose one from %s to %s", r.want, r.id.Prefix, first, last)
 	}
-	ctx, cancel := withClusterTimeout(ctx, r.id.Pool)
+	ctx, cancel := i.withClusterTimeout(ctx, r.id.Pool)
 	defer cancel()
 	p := i.pool(r.id.Pool)
 	kept := p.isBound(r.want)

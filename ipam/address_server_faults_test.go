@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // localhost serves the plan by HTTPS as localhost and 127.0.0.1, and returns the port with its colon.
@@ -40,8 +41,9 @@ func (s *planned) localhost() string {
 // TestServerSpellings: a refused request for a live network by another spelling of the URL frees none of its addresses.
 func TestServerSpellings(t *testing.T) {
 	t.Parallel()
+	sequels := []string{"", "restart", "lost", "lost, restart", "lost, unusable"}
 	for _, url := range []string{"https://LOCALHOST%s", "https://localhost%s/", "https://127.0.0.1%s"} {
-		for _, then := range []string{"", "restart", "lost", "lost, restart", "lost, unusable"} {
+		for _, then := range tiertest.Size(sequels, sequels[3:]) {
 			s := newPlanned(t)
 			h, port := s.host("a"), s.localhost()
 			const create, pool = "pool local 4 server.network=lab server.spare=1 server=", "server=localhost,10.88.0.0/24"

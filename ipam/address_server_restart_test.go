@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // waits starts an endpoint at 10.88.0.N, and reports whether that called the server.
@@ -289,8 +290,8 @@ func TestServerHangsOnOneBind(t *testing.T) {
 		s.waits(h, n, nil)
 	}
 	s.set("hangs on e2", nil)
-	h.stocks.CallTime = time.Second
-	soon(t, "the other binds", func() bool {
+	h.stocks.CallTime = time.Second // the others get another turn if a busy machine exceeds it
+	waittest.Until(t, "the other binds", func() bool {
 		h.after(0)
 		all := s.plan().Networks[0].Addresses
 		return all[netip.MustParseAddr("10.88.0.3")].Endpoint+all[netip.MustParseAddr("10.88.0.4")].Endpoint == "e3e4"
@@ -353,8 +354,8 @@ func TestServerLabelsAtOnce(t *testing.T) {
 	h.stocks.Label = func(context.Context, netip.Prefix, netip.Addr, string, map[string]string) error {
 		if calls.Add(1) == 2 { // the last of an idle round
 			h.Assigned("", siteSubnet, a, "e1", [6]byte{})
-			soon(t, "the loop wakes", func() bool { return len(h.stocks.Wake) == 0 })
-			time.Sleep(10 * time.Millisecond)
+			waittest.Until(t, "the loop wakes", func() bool { return len(h.stocks.Wake) == 0 })
+			time.Sleep(10 * time.Millisecond) // a slow switch, so that the loop finds this round still running
 		}
 		return nil
 	}
@@ -364,5 +365,5 @@ func TestServerLabelsAtOnce(t *testing.T) {
 	loop.Go(func() { _ = h.stocks.Run(ctx) })
 	defer loop.Wait()
 	defer cancel()
-	soon(t, "another round", func() bool { return calls.Load() > 2 })
+	waittest.Until(t, "another round", func() bool { return calls.Load() > 2 })
 }

@@ -18,6 +18,8 @@ import (
 	"github.com/weftnet/weft/contrib/weft-ipam/planfile"
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
 	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 func TestServerLife(t *testing.T) {
@@ -411,9 +413,9 @@ func TestServerLoop(t *testing.T) {
 		})
 	}
 	requests.Wait()
-	soon(t, "the spare addresses", func() bool { return len(s.of("a")) == 38 })
+	waittest.Until(t, "the spare addresses", func() bool { return len(s.of("a")) == 38 })
 	for n := range 30 {
-		soon(t, "the labels", func() bool { right, _ := labels.Load(fmt.Sprint("e", n)); return right == true })
+		waittest.Until(t, "the labels", func() bool { right, _ := labels.Load(fmt.Sprint("e", n)); return right == true })
 	}
 }
 
@@ -433,7 +435,7 @@ func (s *planned) agree(h served, used []string) {
 // TestServerHosts lets hosts share a server that fails, with restarts.
 func TestServerHosts(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(4) {
+	for seed := range tiertest.Size[uint64](4, 1) {
 		s, r := newPlanned(t), rand.New(rand.NewPCG(seed, 1))
 		hosts := []served{s.lab("a", "server.spare=2"), s.lab("b", "server.spare=2"), s.lab("c", "server.spare=0")}
 		used := make([][]string, len(hosts))
@@ -471,7 +473,7 @@ func TestServerDiskFaults(t *testing.T) {
 	for _, mode := range []string{"fail before", "uncertain after", "crash before", "crash after"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			for at := 0; ; at++ {
+			for at := 0; ; at += tiertest.Size(1, 4) {
 				s, f := newPlanned(t), &faulty{at: -1, mode: mode}
 				h := s.host("a")
 				h.wrap = func(r records) records { f.records = r; return f }

@@ -134,7 +134,7 @@ func (i *IPAM) freeStranded(ctx context.Context, p *pool, r *addressRequest) (fr
 		if b == nil {
 			continue
 		}
-		ctx, cancel := withClusterTimeout(ctx, p.Pool)
+		ctx, cancel := i.withClusterTimeout(ctx, p.Pool)
 		err := i.free(ctx, p, a, b)
 		cancel()
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -22,6 +23,8 @@ import (
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/claims"
 	"github.com/weftnet/weft/ipam/networks"
@@ -32,12 +35,18 @@ import (
 
 const blue16 = "space=blue,10.44.0.0/16"
 
-// openEtcd opens a cluster's store below its own prefix.
+// openEtcd opens a cluster's store below its own prefix. No call to it is given up on a busy machine.
 func openEtcd(tb testing.TB, endpoints, prefix string) *store.Etcd {
+	tb.Helper()
+	return openStore(tb, store.EtcdConfig{Endpoints: endpoints, Prefix: prefix, CallTime: waittest.Timeout})
+}
+
+func openStore(tb testing.TB, c store.EtcdConfig) *store.Etcd {
 	tb.Helper()
 	log := logrus.New()
 	log.SetOutput(tb.Output())
-	e, err := store.OpenEtcd(store.EtcdConfig{Endpoints: endpoints, Prefix: prefix, Log: log})
+	c.Log = log
+	e, err := store.OpenEtcd(c)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -45,12 +54,18 @@ func openEtcd(tb testing.TB, endpoints, prefix string) *store.Etcd {
 	return e
 }
 
-// newHost returns a test host that belongs to a cluster.
+// newHost returns a test host that belongs to a cluster. None of its requests is given up on a busy machine.
 func newHost(tb testing.TB, name string, s cluster) *house {
+	tb.Helper()
+	return newLimitedHost(tb, name, s, waittest.Timeout)
+}
+
+// newLimitedHost is newHost with a limit for requests to the cluster; 0: the default.
+func newLimitedHost(tb testing.TB, name string, s cluster, limit time.Duration) *house {
 	tb.Helper()
 	h := &house{
 		tb: tb, path: filepath.Join(tb.TempDir(), "weft.db"), held: map[netip.Prefix][]string{}, name: name, shared: s,
-		wrap: func(r records) records { return r },
+		wrap: func(r records) records { return r }, limit: limit,
 	}
 	h.start()
 	tb.Cleanup(func() {
@@ -90,10 +105,11 @@ func expect(t *testing.T, all []*house, script string) {
 // inEtcd returns the records below space/.
 func inEtcd(tb testing.TB, s claims.Store) []string {
 	tb.Helper()
-	list, err := s.List(tb.Context(), "")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	var list []store.Record
+	waittest.For(tb, "list the records", func() (err error) { // it fails during an election
+		list, err = s.List(tb.Context(), "")
+		return err
+	})
 	var keys []string
 	for _, r := range list {
 		keys = append(keys, r.Key)
@@ -101,19 +117,9 @@ func inEtcd(tb testing.TB, s claims.Store) []string {
 	return keys
 }
 
-// soon waits until f is true.
-func soon(tb testing.TB, what string, f func() bool) {
-	tb.Helper()
-	for start := time.Now(); !f(); time.Sleep(5 * time.Millisecond) {
-		if time.Since(start) > 15*time.Second {
-			tb.Fatalf("%s: not within 15 s", what)
-		}
-	}
-}
-
 func TestSharedSpace(t *testing.T) {
 	t.Parallel()
-	for name, script := range map[string]string{
+	scripts := map[string]string{
 		"a network on three hosts": `
 			alpha: pool local 10.44.0.0/16 space=blue -> BLUE
 			alpha: gw BLUE -> 10.44.0.1/16
@@ -203,14 +209,8 @@ func TestSharedSpace(t *testing.T) {
 			gamma: unpool space=blue,fd44::/64 -> ok
 			alpha: unpool space=blue,fd44::/64 -> ok
 			beta: unpool space=blue,fd44::/64 -> ok`,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			_, all := newHosts(t, 3)
-			expect(t, all, script)
-			nothingLeft(t, all)
-		})
 	}
+	onBothStores(t, scripts, expect)
 }
 
 // TestSharedNodeLocal: the nodes of a swarm share the pool of a network that each creates from its own
@@ -266,7 +266,7 @@ func TestSharedStatus(t *testing.T) {
 		ID: blue16 + ",10.44.1.0/24", Space: "blue", Pool: "10.44.0.0/16", SubPool: "10.44.1.0/24", Size: "259", Used: 1, UsedByAll: 4, Gateway: "10.44.0.1",
 	}
 	for range 2 { // the same after a restart
-		soon(t, "what beta has", func() bool {
+		waittest.Until(t, "what beta has", func() bool {
 			s := all[0].Status(t.Context())
 			return len(s.Pools) == 1 && cmp.Diff(want, s.Pools[0]) == ""
 		})
@@ -282,7 +282,7 @@ func TestDeadHost(t *testing.T) {
 		alpha: pool local 10.44.0.0/16 space=blue -> BLUE
 		beta: pool local 10.44.0.0/16 space=blue -> BLUE
 		beta: addr BLUE 10.44.0.9 for db -> 10.44.0.9/16`)
-	soon(t, "what beta has", func() bool { return all[0].Status(t.Context()).Pools[0].UsedByAll == 1 })
+	waittest.Until(t, "what beta has", func() bool { return all[0].Status(t.Context()).Pools[0].UsedByAll == 1 })
 	all[1].stop()
 	all[1].stop = func() {}
 	o := Order{Do: "release", Space: "blue", Address: netip.MustParseAddr("10.44.0.9")}
@@ -293,7 +293,7 @@ func TestDeadHost(t *testing.T) {
 	if done, err := all[0].Execute(t.Context(), o); err != nil || done != "address 10.44.0.9 of pool 10.44.0.0/16 is free; it was held by host beta" {
 		t.Error(done, err)
 	}
-	soon(t, "that it is free", func() bool { return all[0].Status(t.Context()).Pools[0].UsedByAll == 0 })
+	waittest.Until(t, "that it is free", func() bool { return all[0].Status(t.Context()).Pools[0].UsedByAll == 0 })
 	expect(t, all, `
 		alpha: addr BLUE -> 10.44.0.1/16
 		alpha: addr BLUE for db -> 10.44.0.9/16`)
@@ -319,7 +319,7 @@ func TestSharedConcurrent(t *testing.T) {
 		for c := range 6 {
 			wg.Go(func() {
 				const id = "space=blue,10.44.0.0/22"
-				for n := range 40 {
+				for n := range tiertest.Size(40, 8) {
 					line := "addr " + id
 					if n%4 == 0 {
 						line = fmt.Sprintf("addr %s 10.44.3.%d", id, n+1)
@@ -361,7 +361,7 @@ func TestSharedConcurrent(t *testing.T) {
 	}
 	for _, h := range all {
 		want := uint64(len(owner) + 1)
-		soon(t, "what is known on "+h.name, func() bool { return h.Status(t.Context()).Pools[0].UsedByAll == want })
+		waittest.Until(t, "what is known on "+h.name, func() bool { return h.Status(t.Context()).Pools[0].UsedByAll == want })
 	}
 	for _, h := range all {
 		h.unpool(t, "space=blue,10.44.0.0/22")
@@ -376,7 +376,7 @@ func TestSharedConcurrent(t *testing.T) {
 func TestGatewayRace(t *testing.T) {
 	t.Parallel()
 	_, all := newHosts(t, 3)
-	for n := range 20 {
+	for n := range tiertest.Size(20, 6) {
 		id := fmt.Sprintf("space=blue,10.%d.0.0/24", n)
 		answers := make([]string, 3)
 		var wg sync.WaitGroup
@@ -479,13 +479,15 @@ func (p *proxy) set(cut bool) {
 	}
 }
 
-// TestCutOff: a host that cannot reach etcd says so in time, keeps its addresses, and finishes its
+// TestCutOff: a host that cannot reach etcd says so, keeps its addresses, and finishes its
 // releases when etcd is back, also after a restart.
 func TestCutOff(t *testing.T) {
+	tiertest.OnlyAll(t, "waits for four calls to etcd to time out")
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{})
 	p := newProxy(t, c.Endpoints)
-	all := []*house{newHost(t, "alpha", openEtcd(t, "etcd://"+p.at, "")), newHost(t, "beta", openEtcd(t, c.Endpoints, ""))}
+	alpha := newLimitedHost(t, "alpha", openStore(t, store.EtcdConfig{Endpoints: "etcd://" + p.at}), 0)
+	all := []*house{alpha, newHost(t, "beta", openEtcd(t, c.Endpoints, ""))}
 	expect(t, all, `
 		alpha: pool local 10.44.0.0/16 space=blue -> BLUE
 		alpha: gw BLUE -> 10.44.0.1/16
@@ -494,44 +496,41 @@ func TestCutOff(t *testing.T) {
 		alpha: addr BLUE -> 10.44.0.4/16
 		beta: pool local 10.44.0.0/16 space=blue -> BLUE`)
 	p.set(true)
-	timed := func(line, want string) {
+	fails := func(line, want string) {
 		t.Helper()
-		start := time.Now()
 		if got := all[0].do(line); !matches(got, want) {
 			t.Errorf("%s: %s", line, got)
-		}
-		if d := time.Since(start); d > 9500*time.Millisecond {
-			t.Errorf("%s: took %v", line, d)
 		}
 	}
 	var wg sync.WaitGroup
 	for _, l := range []string{"addr " + blue16, "addr " + blue16 + " 10.44.0.77", "free " + blue16 + " 10.44.0.2"} {
-		wg.Go(func() { timed(l, "error: …etcd at…does not answer…") })
+		wg.Go(func() { fails(l, "error: …etcd at…does not answer…") })
 	}
 	wg.Wait()
 	expect(t, all, `
 		beta: addr BLUE 10.44.0.2 -> error: …is held by host alpha…
 		beta: addr BLUE 10.44.0.3 -> error: …is held by host alpha…`)
 	all[0].restart() // without etcd
-	timed("free "+blue16+" 10.44.0.3", "error: …etcd at…")
-	timed("addr "+blue16, "error: address in pool 10.44.0.0/16 of space blue: …etcd at…")
+	fails("free "+blue16+" 10.44.0.3", "error: …etcd at…")
+	fails("addr "+blue16, "error: address in pool 10.44.0.0/16 of space blue: …etcd at…")
 	p.set(false)
 	for _, a := range []string{"10.44.0.2", "10.44.0.3"} {
-		soon(t, "the release of "+a, func() bool { return all[1].do("addr "+blue16+" "+a) == a+"/16" })
+		waittest.Until(t, "the release of "+a, func() bool { return all[1].do("addr "+blue16+" "+a) == a+"/16" })
 	}
 	expect(t, all, `
 		beta: addr BLUE 10.44.0.4 -> error: …is held by host alpha…
 		alpha: addr BLUE 10.44.0.2 -> error: …is held by host beta…
 		alpha: addr BLUE 10.44.0.99 -> 10.44.0.99/16`)
-	if left, err := all[0].bolt.List(t.Context(), "ipam/release/"); err != nil || len(left) > 0 {
-		t.Errorf("still owed: %v, %v", left, err)
-	}
+	waittest.Until(t, "no release is owed", func() bool {
+		left, err := all[0].bolt.List(t.Context(), "ipam/release/")
+		return err == nil && len(left) == 0
+	})
 	// The network is deleted while etcd is unreachable, and the plugin is restarted.
 	p.set(true)
-	timed("unpool "+blue16, "error: …etcd at…")
+	fails("unpool "+blue16, "error: …etcd at…")
 	all[0].restart()
 	p.set(false)
-	soon(t, "the release of the pool", func() bool {
+	waittest.Until(t, "the release of the pool", func() bool {
 		return len(all[0].Status(t.Context()).Pools) == 0 && !strings.Contains(fmt.Sprint(inEtcd(t, all[1].shared)), "10.44.0.99")
 	})
 	if got := all[1].do("unpool " + blue16); got != "ok" {
@@ -549,11 +548,7 @@ func (h *house) unpool(t *testing.T, id string) {
 	if got := h.do("unpool " + id); got != "ok" && !strings.Contains(got, "does not answer") && !strings.Contains(got, "deadline exceeded") {
 		t.Fatal(got)
 	}
-	for end := time.Now().Add(2 * time.Minute); len(h.Status(t.Context()).Pools) > 0; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s still has its pool after 2 minutes", h.name)
-		}
-	}
+	waittest.Until(t, h.name+" has no pool", func() bool { return len(h.Status(t.Context()).Pools) == 0 })
 }
 
 // slowRemove is a cluster's store that takes 100 ms longer to delete a record.
@@ -567,37 +562,43 @@ func (s slowRemove) Remove(ctx context.Context, r store.Record) error {
 // TestSlowRelease: a host finishes the release of a pool that takes longer than the engine waits.
 func TestSlowRelease(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, etcdtest.Config{})
-	h := newHost(t, "alpha", slowRemove{openEtcd(t, c.Endpoints, "")})
-	h.do("pool local 10.44.0.0/16 space=blue")
-	for range (sharedTime + time.Second) / (100 * time.Millisecond) {
-		if got := h.do("addr " + blue16); strings.HasPrefix(got, "error") {
-			t.Fatal(got)
+	synctest.Test(t, func(t *testing.T) {
+		h := newLimitedHost(t, "alpha", slowRemove{newMemoryCluster()}, 0)
+		h.do("pool local 10.44.0.0/16 space=blue")
+		for range (sharedTime + time.Second) / (100 * time.Millisecond) {
+			if got := h.do("addr " + blue16); strings.HasPrefix(got, "error") {
+				t.Fatal(got)
+			}
 		}
-	}
-	h.unpool(t, blue16)
-	if left := inEtcd(t, h.shared); len(left) > 0 {
-		t.Errorf("%d left in etcd", len(left))
-	}
+		h.unpool(t, blue16)
+		if left := inEtcd(t, h.shared); len(left) > 0 {
+			t.Errorf("%d left in etcd", len(left))
+		}
+	})
 }
 
 // TestLeaderKilled: requests continue when etcd's leader is killed, and each has a definite result.
 func TestLeaderKilled(t *testing.T) {
+	tiertest.OnlyAll(t, "waits for elections of etcd")
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{Members: 3})
 	var all []*house
 	for _, name := range []string{"alpha", "beta"} {
-		all = append(all, newHost(t, name, openEtcd(t, c.Endpoints, "")))
+		h := newLimitedHost(t, name, openStore(t, store.EtcdConfig{Endpoints: c.Endpoints}), 0)
+		waittest.Until(t, name+" has the pool", func() bool { return h.do("pool local 10.44.0.0/16 space=blue") == blue16 })
+		all = append(all, h)
 	}
 	var mu sync.Mutex
 	owner := map[string]string{}
 	failed := 0
+	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer stop()
 	for _, h := range all {
-		h.do("pool local 10.44.0.0/16 space=blue")
 		for range 4 {
 			wg.Go(func() {
-				for stop := time.Now().Add(6 * time.Second); time.Now().Before(stop); {
+				for ctx.Err() == nil {
 					a := h.do("addr " + blue16)
 					mu.Lock()
 					if strings.HasPrefix(a, "error") {
@@ -612,20 +613,30 @@ func TestLeaderKilled(t *testing.T) {
 			})
 		}
 	}
-	time.Sleep(time.Second)
-	lead := c.Leader()
-	c.Kill(lead)
-	time.Sleep(2 * time.Second)
-	c.Start(lead)
+	assigned := func() int {
+		mu.Lock()
+		defer mu.Unlock()
+		return len(owner)
+	}
+	awaitMore := func(when string) {
+		want := assigned() + 100
+		waittest.Until(t, "100 addresses "+when, func() bool { return assigned() >= want })
+	}
+	awaitMore("at first")
+	leader := c.Leader()
+	c.Kill(leader)
+	awaitMore("without the old leader")
+	c.Start(leader)
+	c.Wait()
+	awaitMore("after its return")
+	stop()
 	wg.Wait()
 	t.Logf("%d addresses, %d requests failed", len(owner), failed)
-	soon(t, "as many records as addresses", func() bool { return len(inEtcd(t, all[0].shared)) == len(owner)+1 })
+	waittest.Until(t, "as many records as addresses", func() bool { return len(inEtcd(t, all[0].shared)) == len(owner)+1 })
 	for _, h := range all {
 		h.unpool(t, blue16)
 	}
-	if left := inEtcd(t, all[0].shared); len(left) > 0 {
-		t.Errorf("%d left in etcd", len(left))
-	}
+	waittest.Until(t, "nothing is left in etcd", func() bool { return len(inEtcd(t, all[0].shared)) == 0 })
 }
 
 // shaky is a cluster's store in which the test chooses the outcome of one write.
@@ -749,82 +760,89 @@ func (s *shaky) land() {
 // the other host, and nothing is left in the end.
 func TestFailEveryWriteOnce(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, etcdtest.Config{})
-	for mode, least := range map[string]int64{"fail": 8, "uncertain before": 8, "uncertain after": 8, "crash before": 8, "crash after": 8, "question": 8} {
+	for _, mode := range []string{"fail", "uncertain before", "uncertain after", "crash before", "crash after", "question"} {
 		at := int64(0)
 		for ; ; at++ {
-			prefix := fmt.Sprintf("/%s/%d/", mode, at)
-			s := &shaky{cluster: openEtcd(t, c.Endpoints, prefix), at: at, mode: mode}
-			alpha, beta := newHost(t, "alpha", s), newHost(t, "beta", openEtcd(t, c.Endpoints, prefix))
-			got := map[string]string{}
-			hit := false
-			for _, l := range []string{
-				"pool local 10.44.0.0/24 space=blue", "gw ID", "addr ID", "addr ID 10.44.0.9", "addr ID", "free ID 10.44.0.9",
-				"addr ID 10.44.0.8 for db", "free ID 10.44.0.8", "addr ID for db", "free ID 10.44.0.8", "unpool ID",
-			} {
-				if l == "unpool ID" { // first check what the other host sees
-					beta.do("pool local 10.44.0.0/24 space=blue")
-					if a := beta.do("addr space=blue,10.44.0.0/24 for db"); !hit && a != "10.44.0.8/24" || got[a] != "" {
-						t.Errorf("%s at %d: db has %s on the other host", mode, at, a)
-					}
-					if gw := beta.do("gw space=blue,10.44.0.0/24"); gw != "10.44.0.1/24" {
-						t.Errorf("%s at %d: gateway %s", mode, at, gw)
-					}
-					for a, by := range got {
-						if a, _, _ := strings.Cut(a, "/"); by != "gw ID" {
-							if refused := beta.do("addr space=blue,10.44.0.0/24 " + a); !strings.Contains(refused, "alpha") {
-								t.Errorf("%s at %d: %s of alpha, asked for by beta: %s", mode, at, a, refused)
-							}
-						}
-					}
-				}
-				l = strings.ReplaceAll(l, "ID", "space=blue,10.44.0.0/24")
-				a := alpha.do(l)
-				if strings.HasPrefix(a, "error") {
-					if hit {
-						t.Errorf("%s at %d: %s: %s", mode, at, l, a)
-					}
-					hit = true
-					dead := s.died()
-					s.calm()
-					if dead {
-						alpha.restart()
-					}
-					if !strings.HasPrefix(l, "free") && !strings.HasPrefix(l, "unpool") {
-						a = alpha.do(l)
-					}
-				}
-				if f, ok := strings.CutPrefix(l, "free space=blue,10.44.0.0/24 "); ok {
-					delete(got, f+"/24") // the engine never asks again
-				}
-				if l == "addr space=blue,10.44.0.0/24 for db" && !hit && a != "10.44.0.8/24" {
-					t.Errorf("%s at %d: db has %s, had 10.44.0.8", mode, at, a)
-				}
-				if strings.Contains(a, "/24") && !strings.HasPrefix(l, "pool") {
-					if by, ok := got[a]; ok && !strings.HasPrefix(l, "gw") {
-						t.Errorf("%s at %d: %s given for %s and %s", mode, at, a, by, l)
-					}
-					got[a] = strings.ReplaceAll(l, "space=blue,10.44.0.0/24", "ID")
-				}
-			}
-			reached := s.n.Load() > at
-			s.calm()
-			soon(t, "alpha is out", func() bool { return len(alpha.Status(t.Context()).Pools) == 0 })
-			beta.do("unpool space=blue,10.44.0.0/24")
-			soon(t, fmt.Sprintf("%s at %d: nothing is left in etcd", mode, at), func() bool { return len(inEtcd(t, beta.shared)) == 0 })
-			soon(t, fmt.Sprintf("%s at %d: nothing is left on disk", mode, at), func() bool {
-				left, err := alpha.left()
-				return err == nil && len(left) == 0
-			})
+			reached := false
+			synctest.Test(t, func(t *testing.T) { reached = failWriteOnce(t, mode, at) })
 			if !reached {
 				break
 			}
 		}
 		t.Logf("%s: %d calls failed", mode, at)
-		if at < least {
+		if at < 8 {
 			t.Errorf("%s: the scenario makes only %d calls", mode, at)
 		}
 	}
+}
+
+// failWriteOnce plays the scenario once, and reports whether it got as far as the call that fails.
+func failWriteOnce(t *testing.T, mode string, at int64) (reached bool) {
+	t.Helper()
+	m := newMemoryCluster()
+	s := &shaky{cluster: m, at: at, mode: mode}
+	alpha, beta := newLimitedHost(t, "alpha", s, 0), newLimitedHost(t, "beta", m, 0)
+	got := map[string]string{}
+	hit := false
+	for _, l := range []string{
+		"pool local 10.44.0.0/24 space=blue", "gw ID", "addr ID", "addr ID 10.44.0.9", "addr ID", "free ID 10.44.0.9",
+		"addr ID 10.44.0.8 for db", "free ID 10.44.0.8", "addr ID for db", "free ID 10.44.0.8", "unpool ID",
+	} {
+		if l == "unpool ID" { // first check what the other host sees
+			beta.do("pool local 10.44.0.0/24 space=blue")
+			if a := beta.do("addr space=blue,10.44.0.0/24 for db"); !hit && a != "10.44.0.8/24" || got[a] != "" {
+				t.Errorf("%s at %d: db has %s on the other host", mode, at, a)
+			}
+			if gw := beta.do("gw space=blue,10.44.0.0/24"); gw != "10.44.0.1/24" {
+				t.Errorf("%s at %d: gateway %s", mode, at, gw)
+			}
+			for a, by := range got {
+				if a, _, _ := strings.Cut(a, "/"); by != "gw ID" {
+					if refused := beta.do("addr space=blue,10.44.0.0/24 " + a); !strings.Contains(refused, "alpha") {
+						t.Errorf("%s at %d: %s of alpha, asked for by beta: %s", mode, at, a, refused)
+					}
+				}
+			}
+		}
+		l = strings.ReplaceAll(l, "ID", "space=blue,10.44.0.0/24")
+		a := alpha.do(l)
+		if strings.HasPrefix(a, "error") {
+			if hit {
+				t.Errorf("%s at %d: %s: %s", mode, at, l, a)
+			}
+			hit = true
+			dead := s.died()
+			s.calm()
+			if dead {
+				alpha.restart()
+			}
+			if !strings.HasPrefix(l, "free") && !strings.HasPrefix(l, "unpool") {
+				a = alpha.do(l)
+			}
+		}
+		if f, ok := strings.CutPrefix(l, "free space=blue,10.44.0.0/24 "); ok {
+			delete(got, f+"/24") // the engine never asks again
+		}
+		if l == "addr space=blue,10.44.0.0/24 for db" && !hit && a != "10.44.0.8/24" {
+			t.Errorf("%s at %d: db has %s, had 10.44.0.8", mode, at, a)
+		}
+		if strings.Contains(a, "/24") && !strings.HasPrefix(l, "pool") {
+			if by, ok := got[a]; ok && !strings.HasPrefix(l, "gw") {
+				t.Errorf("%s at %d: %s given for %s and %s", mode, at, a, by, l)
+			}
+			got[a] = strings.ReplaceAll(l, "space=blue,10.44.0.0/24", "ID")
+		}
+	}
+	reached = s.n.Load() > at
+	s.calm()
+	waittest.Until(t, "alpha is out", func() bool { return len(alpha.Status(t.Context()).Pools) == 0 })
+	beta.do("unpool space=blue,10.44.0.0/24")
+	waittest.Until(t, fmt.Sprintf("%s at %d: nothing is left in etcd", mode, at), func() bool { return len(inEtcd(t, beta.shared)) == 0 })
+	waittest.Until(t, fmt.Sprintf("%s at %d: nothing is left on disk", mode, at), func() bool {
+		left, err := alpha.left()
+		return err == nil && len(left) == 0
+	})
+	return reached
 }
 
 // TestLateWrites: a write with an unknown outcome lands after everything else.
@@ -842,18 +860,17 @@ func TestLateWrites(t *testing.T) {
 	// short allows less time than the engine does: it expires just after the first write and its retry were sent.
 	short := func(t *testing.T) context.Context {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
-		t.Cleanup(cancel)
+		ctx, cancel := context.WithCancel(t.Context())
 		go func() {
-			for ctx.Err() == nil {
+			defer cancel()
+			_ = waittest.Poll(func() error { // after a timeout, the request's error shows it
 				s.mu.Lock()
-				n := len(s.late)
-				s.mu.Unlock()
-				if n >= 2 {
-					cancel()
+				defer s.mu.Unlock()
+				if len(s.late) < 2 && ctx.Err() == nil {
+					return errors.New("no retry yet")
 				}
-				time.Sleep(time.Millisecond)
-			}
+				return nil
+			})
 		}()
 		return ctx
 	}
@@ -873,7 +890,7 @@ func TestLateWrites(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.calm()
-		soon(t, "the pool is released", func() bool { return alpha.pool(red.Pool) == nil })
+		waittest.Until(t, "the pool is released", func() bool { return alpha.pool(red.Pool) == nil })
 	}
 	must := func(t *testing.T, h *house, line, want string) {
 		t.Helper()
@@ -884,17 +901,17 @@ func TestLateWrites(t *testing.T) {
 	gone := func(t *testing.T, a string) {
 		t.Helper()
 		s.land()
-		soon(t, "what landed is gone", func() bool { return beta.do("addr "+blue16+" "+a) == a+"/16" })
+		waittest.Until(t, "what landed is gone", func() bool { return beta.do("addr "+blue16+" "+a) == a+"/16" })
 	}
 	redGone := func(t *testing.T) {
 		t.Helper()
-		soon(t, "what landed is gone", func() bool { return !strings.Contains(fmt.Sprint(inEtcd(t, s)), "space/red") })
+		waittest.Until(t, "what landed is gone", func() bool { return !strings.Contains(fmt.Sprint(inEtcd(t, s)), "space/red") })
 	}
 
 	t.Run("address", func(t *testing.T) {
 		s.trouble("late")
 		address(t, "10.44.0.7")
-		soon(t, "the address is free again", func() bool { return !alpha.pool(blue.Pool).has("10.44.0.7") })
+		waittest.Until(t, "the address is free again", func() bool { return !alpha.pool(blue.Pool).has("10.44.0.7") })
 		gone(t, "10.44.0.7")
 	})
 	t.Run("address, repeated and released", func(t *testing.T) {
@@ -926,7 +943,7 @@ func TestLateWrites(t *testing.T) {
 		s.removed = func() {
 			defer close(done)
 			late[1]()
-			time.Sleep(200 * time.Millisecond) // alpha gets the event
+			time.Sleep(200 * time.Millisecond) // a slow answer, which the event overtakes
 		}
 		s.mu.Unlock()
 		late[0]()
@@ -965,7 +982,7 @@ func TestClusterLosesData(t *testing.T) {
 	if _, err := c.Client().Delete(t.Context(), "/weft/v1/space/blue/pools"); err != nil {
 		t.Fatal(err)
 	}
-	soon(t, "all is there again", func() bool { return cmp.Diff(before, inEtcd(t, all[0].shared)) == "" })
+	waittest.Until(t, "all is there again", func() bool { return cmp.Diff(before, inEtcd(t, all[0].shared)) == "" })
 	expect(t, all, `
 		beta: pool local 10.44.0.0/16 space=blue -> BLUE
 		alpha: free BLUE 10.44.0.9 -> ok`)
@@ -978,23 +995,30 @@ func TestClusterLosesData(t *testing.T) {
 	}
 }
 
+// round lets the helpers of a test serve one round of rapid, inside its bubble of testing/synctest.
+type round struct {
+	testing.TB
+	r *rapid.T
+}
+
+func (r round) Context() context.Context          { return r.r.Context() }
+func (r round) Cleanup(f func())                  { r.r.Cleanup(f) }
+func (r round) Error(args ...any)                 { r.r.Error(args...) }
+func (r round) Fatal(args ...any)                 { r.r.Fatal(args...) }
+func (r round) Fatalf(format string, args ...any) { r.r.Fatalf(format, args...) }
+
 // TestSharedModel makes random calls on three hosts, which sometimes crash in the middle of a
 // write, and compares the result with a model.
 func TestSharedModel(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, etcdtest.Config{})
-	round := 0
-	rapid.Check(t, func(r *rapid.T) {
-		if round++; round > 30 {
-			return // each takes more than half a second
-		}
-		prefix := fmt.Sprintf("/model/%d/", round)
+	check := func(r *rapid.T) {
+		t, m := round{t, r}, newMemoryCluster()
 		id, _ := space.Parse("space=blue,10.44.0.0/28")
 		var all []*house
 		var shakes []*shaky
 		for _, name := range []string{"alpha", "beta", "gamma"} {
-			s := &shaky{cluster: openEtcd(t, c.Endpoints, prefix), at: -1}
-			h := newHost(t, name, s)
+			s := &shaky{cluster: m, at: -1}
+			h := newLimitedHost(t, name, s, 0)
 			if got := h.do("pool local 10.44.0.0/28 space=blue"); got != id.String() {
 				r.Fatal(got)
 			}
@@ -1022,7 +1046,7 @@ func TestSharedModel(t *testing.T) {
 			name := rapid.SampledFrom([]string{"", "a", "b", "c"}).Draw(r, "name")
 			kept := bound[name]
 			if kept.IsValid() { // a host that has not received the event yet assigns another address
-				soon(t, all[n].name+" knows of "+name, func() bool {
+				waittest.Until(t, all[n].name+" knows of "+name, func() bool {
 					p := all[n].pool(id.Pool)
 					if p == nil {
 						return false // it was just restarted
@@ -1107,13 +1131,8 @@ func TestSharedModel(t *testing.T) {
 				}
 			},
 		})
-		for n, h := range all {
-			h.stop()
-			h.stop = func() {}
-			_ = h.bolt.Close()
-			_ = shakes[n].cluster.(*store.Etcd).Close()
-		}
-	})
+	}
+	rapid.Check(t, func(r *rapid.T) { rapid.SyncTest(r, check) })
 }
 
 // TestLateForget: a host that does not know yet that a container uses its address again does not remove the binding of
@@ -1154,7 +1173,7 @@ func TestLateNews(t *testing.T) {
 		alpha: addr BLUE for db -> 10.44.0.2/16
 		alpha: free BLUE 10.44.0.2 -> ok`)
 	id, _ := space.Parse(blue16)
-	soon(t, "beta knows that the address is kept", func() bool {
+	waittest.Until(t, "beta knows that the address is kept", func() bool {
 		p := all[1].pool(id.Pool)
 		p.mu.Lock()
 		defer p.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/docker/go-plugins-helpers/ipam"
@@ -548,25 +549,28 @@ func TestLeaseClock(t *testing.T) {
 
 // TestSilentSurvey: a LAN without a server does not hold up other networks.
 func TestSilentSurvey(t *testing.T) {
-	l := newLeasing(t, nil)
-	l.server.hang = make(chan struct{})
-	asked := make(chan error)
-	go func() {
-		_, err := l.pooled("", map[string]string{"dhcp": "lan1"})
-		asked <- err
-	}()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
-	for range 20 {
-		if _, err := l.RequestPool(ctx, ipam.RequestPoolRequest{AddressSpace: "weft-local"}); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeasing(t, nil)
+		l.server.hang = make(chan struct{})
+		asked := make(chan error)
+		go func() {
+			_, err := l.pooled("", map[string]string{"dhcp": "lan1"})
+			asked <- err
+		}()
+		synctest.Wait() // until the request waits for the server
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		for range 20 {
+			if _, err := l.RequestPool(ctx, ipam.RequestPoolRequest{AddressSpace: "weft-local"}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Millisecond)
 		}
-		time.Sleep(time.Millisecond)
-	}
-	close(l.server.hang)
-	if err := <-asked; err != nil {
-		t.Error(err)
-	}
+		close(l.server.hang)
+		if err := <-asked; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestStrayOfAGonePool: the process died while it released a pool. Created again, the pool has none

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/docker/go-plugins-helpers/ipam"
@@ -320,28 +321,30 @@ func (s *patience) AcquireAfter(ctx context.Context, link string, st dhcp.Identi
 // TestServerBeforeTheCall: the server gets less time than the call, so that the answer can say what
 // the server did.
 func TestServerBeforeTheCall(t *testing.T) {
-	l := newLeasing(t, nil)
-	s := &patience{modelServer: l.server}
-	l.dhcp.Servers = s
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	end, _ := ctx.Deadline()
-	if _, err := l.RequestAddress(ctx, ipam.RequestAddressRequest{PoolID: leasedPool}); err != nil {
-		t.Fatal(err)
-	}
-	for _, six := range []bool{false, true} {
-		if _, err := l.RequestPool(ctx, ipam.RequestPoolRequest{AddressSpace: "weft-local", V6: six, Options: map[string]string{"dhcp": "lan1"}}); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeasing(t, nil)
+		s := &patience{modelServer: l.server}
+		l.dhcp.Servers = s
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		end, _ := ctx.Deadline()
+		if _, err := l.RequestAddress(ctx, ipam.RequestAddressRequest{PoolID: leasedPool}); err != nil {
 			t.Fatal(err)
 		}
-	}
-	for _, got := range s.until {
-		if got.IsZero() || end.Sub(got) < answerTime {
-			t.Errorf("it has until %v, the call until %v", got, end)
+		for _, six := range []bool{false, true} {
+			if _, err := l.RequestPool(ctx, ipam.RequestPoolRequest{AddressSpace: "weft-local", V6: six, Options: map[string]string{"dhcp": "lan1"}}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if len(s.until) != 3 {
-		t.Errorf("asked %d times", len(s.until))
-	}
+		for _, got := range s.until {
+			if got.IsZero() || end.Sub(got) < answerTime {
+				t.Errorf("it has until %v, the call until %v", got, end)
+			}
+		}
+		if len(s.until) != 3 {
+			t.Errorf("asked %d times", len(s.until))
+		}
+	})
 }
 
 // TestMaskOfOne: some providers' servers send a /32 mask. If the subnet is given, the rest of such a lease is accepted.

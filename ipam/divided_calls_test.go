@@ -6,20 +6,25 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
+
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // TestDividedCalls: hosts get random requests while they restart, reboot, leave, rejoin, are partitioned or lose
 // messages. No address is assigned twice, and none is lost.
 func TestDividedCalls(t *testing.T) {
 	t.Parallel()
-	seeds := 6
+	seeds := tiertest.Size(6, 2)
 	if os.Getenv("WEFT_SOAK") != "" {
 		seeds = 200
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			chaos(t, rand.New(rand.NewPCG(7, uint64(seed)))) //nolint:gosec // a test that can be repeated
+			synctest.Test(t, func(t *testing.T) {
+				chaos(t, rand.New(rand.NewPCG(7, uint64(seed)))) //nolint:gosec // a test that can be repeated
+			})
 		})
 	}
 }

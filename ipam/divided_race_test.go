@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -19,104 +21,116 @@ import (
 	members "github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/cluster/gossip"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/blocks"
 )
 
 // TestDividedRaces: hosts request, release, leave and rejoin concurrently. No two hosts have the same address.
 func TestDividedRaces(t *testing.T) {
 	t.Parallel()
-	_, all := newSites(t, 3)
-	for _, s := range all {
-		if got := s.do("pool local 10.44.0.0/24 space=blue"); got != div24 {
-			t.Fatal(got)
+	synctest.Test(t, func(t *testing.T) {
+		_, all := newSites(t, 3)
+		for _, s := range all {
+			if got := s.do("pool local 10.44.0.0/24 space=blue"); got != div24 {
+				t.Fatal(got)
+			}
 		}
-	}
-	var mu sync.Mutex
-	users := map[string]string{}
-	var g sync.WaitGroup
-	for n, s := range all {
-		for worker := range 3 {
-			g.Go(func() {
-				r := rand.New(rand.NewPCG(uint64(n), uint64(worker))) //nolint:gosec // a test that can be repeated
-				for range 60 {
-					call := "addr " + div24
-					if r.IntN(2) == 0 {
-						call += fmt.Sprintf(" 10.44.0.%d", 1+r.IntN(20))
-					}
-					a := s.do(call)
-					if strings.HasPrefix(a, "error") {
-						continue
-					}
-					mu.Lock()
-					if other := users[a]; other != "" {
-						t.Errorf("%s and %s have %s", other, s.name, a)
-					}
-					users[a] = s.name
-					mu.Unlock()
-					if r.IntN(3) > 0 {
+		var mu sync.Mutex
+		users := map[string]string{}
+		var g sync.WaitGroup
+		for n, s := range all {
+			for worker := range 3 {
+				g.Go(func() {
+					r := rand.New(rand.NewPCG(uint64(n), uint64(worker))) //nolint:gosec // a test that can be repeated
+					for range 60 {
+						call := "addr " + div24
+						if r.IntN(2) == 0 {
+							call += fmt.Sprintf(" 10.44.0.%d", 1+r.IntN(20))
+						}
+						a := s.do(call)
+						if strings.HasPrefix(a, "error") {
+							continue
+						}
 						mu.Lock()
-						delete(users, a)
+						if other := users[a]; other != "" {
+							t.Errorf("%s and %s have %s", other, s.name, a)
+						}
+						users[a] = s.name
 						mu.Unlock()
-						s.do("free " + div24 + " " + strings.TrimSuffix(a, "/24"))
+						if r.IntN(3) > 0 {
+							mu.Lock()
+							delete(users, a)
+							mu.Unlock()
+							s.do("free " + div24 + " " + strings.TrimSuffix(a, "/24"))
+						}
 					}
-				}
-			})
+				})
+			}
 		}
-	}
-	g.Wait()
-	if n := settled(t, all, div24); n != len(users) || n == 0 {
-		t.Errorf("%d addresses, want %d", n, len(users))
-	}
+		g.Wait()
+		if n := settled(t, all, div24); n != len(users) || n == 0 {
+			t.Errorf("%d addresses, want %d", n, len(users))
+		}
+	})
 }
 
 // TestDividedLeaving: a host leaves and rejoins while others request addresses from it and transfer theirs to it. No
 // address is lost.
 func TestDividedLeaving(t *testing.T) {
 	t.Parallel()
-	_, all := newSites(t, 3)
-	for _, s := range all {
-		if got := s.do("pool local 10.44.0.0/24 space=blue"); got != div24 {
-			t.Fatal(got)
+	synctest.Test(t, func(t *testing.T) {
+		_, all := newSites(t, 3)
+		for _, s := range all {
+			if got := s.do("pool local 10.44.0.0/24 space=blue"); got != div24 {
+				t.Fatal(got)
+			}
 		}
-	}
-	var g sync.WaitGroup
-	for _, s := range all[:2] {
+		var g sync.WaitGroup
+		for _, s := range all[:2] {
+			g.Go(func() {
+				for range 15 {
+					if got := s.do("unpool " + div24); got != "ok" {
+						t.Errorf("%s: %s", s.name, got)
+					}
+					if got := s.do("pool local 10.44.0.0/24 space=blue"); got != div24 {
+						t.Errorf("%s: %s", s.name, got)
+					}
+					s.do("addr " + div24)
+				}
+			})
+		}
 		g.Go(func() {
-			for range 15 {
-				if got := s.do("unpool " + div24); got != "ok" {
-					t.Errorf("%s: %s", s.name, got)
+			for range 100 {
+				if a := all[2].do("addr " + div24); !strings.HasPrefix(a, "error") {
+					all[2].do("free " + div24 + " " + strings.TrimSuffix(a, "/24"))
 				}
-				if got := s.do("pool local 10.44.0.0/24 space=blue"); got != div24 {
-					t.Errorf("%s: %s", s.name, got)
-				}
-				s.do("addr " + div24)
 			}
 		})
-	}
-	g.Go(func() {
-		for range 100 {
-			if a := all[2].do("addr " + div24); !strings.HasPrefix(a, "error") {
-				all[2].do("free " + div24 + " " + strings.TrimSuffix(a, "/24"))
-			}
+		g.Wait()
+		settled(t, all, div24)
+		for _, s := range all[:2] {
+			s.do("unpool " + div24)
 		}
-	})
-	g.Wait()
-	settled(t, all, div24)
-	for _, s := range all[:2] {
-		s.do("unpool " + div24)
-	}
-	soon(t, "gamma has all addresses", func() bool {
-		return blocks.Size(all[2].blocksOf(div24).Of("id-gamma")) == 254
+		waittest.Until(t, "gamma has all addresses", func() bool {
+			return blocks.Size(all[2].blocksOf(div24).Of("id-gamma")) == 254
+		})
 	})
 }
 
 // TestDividedLarge measures how many questions many hosts exchange until a subnet is full, and how long requests take.
 func TestDividedLarge(t *testing.T) {
 	t.Parallel()
-	hosts, subnet, room := 12, "10.44.0.0/24", 254
-	if os.Getenv("WEFT_SOAK") != "" {
-		hosts, subnet, room = 100, "10.44.0.0/21", 2046
+	if os.Getenv("WEFT_SOAK") != "" { // in real time, for the measurement
+		fillDivided(t, 100, "10.44.0.0/21", 2046)
+		return
 	}
+	synctest.Test(t, func(t *testing.T) { fillDivided(t, 12, "10.44.0.0/24", 254) })
+}
+
+// fillDivided lets hosts request all addresses of a subnet that has room for so many.
+func fillDivided(t *testing.T, hosts int, subnet string, room int) {
+	t.Helper()
 	l := &lan{hosts: map[string]*port{}, cut: map[string]bool{}, trip: time.Millisecond}
 	var all []*site
 	took := map[string][]time.Duration{}
@@ -174,24 +188,44 @@ func (c carrier) Ask(ctx context.Context, host string, question []byte) ([]byte,
 	return c.Question(ctx, host, question)
 }
 
+// reserveTCPAndUDP returns a port that this test holds at 127.0.0.1. So nobody has it on all addresses.
+func reserveTCPAndUDP(t *testing.T) (port uint16) {
+	t.Helper()
+	waittest.For(t, "a port that is free for UDP too", func() error {
+		at := netip.MustParseAddrPort(etcdtest.ReservePort(t))
+		c, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(at))
+		if err != nil {
+			return err
+		}
+		t.Cleanup(func() { _ = c.Close() })
+		port = at.Port()
+		return nil
+	})
+	return port
+}
+
 // TestDividedGossip: hosts divide a space over real connections.
 func TestDividedGossip(t *testing.T) {
 	t.Parallel()
 	var all []*house
+	// Hosts of a cluster have one port. Addresses that follow from a reserved port are this test's alone.
+	port := reserveTCPAndUDP(t)
+	address := func(n int) netip.Addr { return netip.AddrFrom4([4]byte{127, byte(port >> 8), byte(port), byte(1 + n)}) }
 	for n := range 3 {
 		name := fmt.Sprintf("host-%d", n)
 		log := logrus.New()
 		log.SetOutput(t.Output())
 		h := newHouse(t)
 		h.stop, h.name = nil, name
+		h.limit = waittest.Timeout
 		_ = h.bolt.Close()
 		c := gossip.Config{
-			Table: members.NewTable("id-"+name, time.Minute), Name: name, Bind: netip.AddrFrom4([4]byte{127, 0, 44, byte(1 + n)}), Port: 17947, Log: log,
-			Keys:   [][]byte{members.Key("secret")},
+			Table: members.NewTable("id-"+name, time.Minute), Name: name, Bind: address(n), Port: port, Log: log,
+			Keys:   [][]byte{[]byte("a key of 32 bytes, without a KDF")},
 			Answer: func(ctx context.Context, host string, b []byte) []byte { return h.Answer(ctx, host, b) },
 		}
 		if n > 0 {
-			c.Peers = []string{"127.0.44.1"}
+			c.Peers = []string{address(0).String()}
 		}
 		g, err := gossip.New(c)
 		if err != nil {
@@ -224,9 +258,12 @@ func TestDividedGossip(t *testing.T) {
 		users[got] = h.name
 	}
 	for _, h := range all {
-		if got := h.do("pool local 10.44.0.0/24 space=blue"); got != div24 {
-			t.Fatalf("%s: %s", h.name, got)
-		}
+		waittest.For(t, h.name+" has the pool", func() error { // it is refused until the hosts have met
+			if got := h.do("pool local 10.44.0.0/24 space=blue"); got != div24 {
+				return errors.New(got)
+			}
+			return nil
+		})
 		if got := h.do("gw " + div24); got != "10.44.0.1/24" {
 			t.Errorf("%s has the gateway %s", h.name, got)
 		}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/report"
 )
 
@@ -269,8 +271,10 @@ func TestDividedSpace(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l, all := newSites(t, 3)
-			play(t, l, all, div24, script)
+			synctest.Test(t, func(t *testing.T) {
+				l, all := newSites(t, 3)
+				play(t, l, all, div24, script)
+			})
 		})
 	}
 }
@@ -279,21 +283,23 @@ func TestDividedSpace(t *testing.T) {
 // A restart of the plugin does not count as a reboot.
 func TestDividedBoot(t *testing.T) {
 	t.Parallel()
-	l, all := newSites(t, 2)
-	play(t, l, all, div24, `
-		alpha: pool local 10.44.0.0/24 space=blue -> P
-		beta: pool local 10.44.0.0/24 space=blue -> P
-		beta: addr P -> 10.44.0.251/24
-		part: beta
-		alpha: again
-		alpha: addr P -> 10.44.0.1/24
-		alpha: reboot
-		alpha: addr P -> error: space blue: this host's record of its addresses may be outdated, and no other host answers that knows which ones it gave away since; start host beta, or, if it will never return, run …weft address takeover beta…
-		alpha: addr P 10.44.0.9 -> error: …start host beta…
-		part:
-		alpha: addr P -> 10.44.0.2/24
-		beta: addr P 10.44.0.2 -> error: …host alpha uses it`)
-	settled(t, all, div24)
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P -> 10.44.0.251/24
+			part: beta
+			alpha: again
+			alpha: addr P -> 10.44.0.1/24
+			alpha: reboot
+			alpha: addr P -> error: space blue: this host's record of its addresses may be outdated, and no other host answers that knows which ones it gave away since; start host beta, or, if it will never return, run …weft address takeover beta…
+			alpha: addr P 10.44.0.9 -> error: …start host beta…
+			part:
+			alpha: addr P -> 10.44.0.2/24
+			beta: addr P 10.44.0.2 -> error: …host alpha uses it`)
+		settled(t, all, div24)
+	})
 }
 
 // TestDividedBackup: a host that is restored from a backup does not assign addresses that it transferred after the
@@ -303,26 +309,28 @@ func TestDividedBackup(t *testing.T) {
 	for name, boots := range map[string]int{"of the host": 1, "of the data directory": 0} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l, all := newSites(t, 2)
-			play(t, l, all, div24, `
-				alpha: pool local 10.44.0.0/24 space=blue -> P
-				beta: pool local 10.44.0.0/24 space=blue -> P
-				beta: addr P -> 10.44.0.251/24`)
-			disk := all[0].save()
-			play(t, l, all, div24, `
-				beta: addr P 10.44.0.1 -> 10.44.0.1/24`)
-			all[0].boot += boots
-			all[0].restore(disk)
-			play(t, l, all, div24, `
-				part: beta
-				alpha: addr P -> error: …start host beta…
-				alpha: unpool P -> ok
-				alpha: pool local 10.44.0.0/24 space=blue space.first=true -> error: …start host beta…
-				part:
-				alpha: pool local 10.44.0.0/24 space=blue space.first=true -> P
-				alpha: addr P 10.44.0.1 -> error: …host beta uses it
-				alpha: addr P -> …/24`)
-			settled(t, all, div24)
+			synctest.Test(t, func(t *testing.T) {
+				l, all := newSites(t, 2)
+				play(t, l, all, div24, `
+					alpha: pool local 10.44.0.0/24 space=blue -> P
+					beta: pool local 10.44.0.0/24 space=blue -> P
+					beta: addr P -> 10.44.0.251/24`)
+				disk := all[0].save()
+				play(t, l, all, div24, `
+					beta: addr P 10.44.0.1 -> 10.44.0.1/24`)
+				all[0].boot += boots
+				all[0].restore(disk)
+				play(t, l, all, div24, `
+					part: beta
+					alpha: addr P -> error: …start host beta…
+					alpha: unpool P -> ok
+					alpha: pool local 10.44.0.0/24 space=blue space.first=true -> error: …start host beta…
+					part:
+					alpha: pool local 10.44.0.0/24 space=blue space.first=true -> P
+					alpha: addr P 10.44.0.1 -> error: …host beta uses it
+					alpha: addr P -> …/24`)
+				settled(t, all, div24)
+			})
 		})
 	}
 }
@@ -336,32 +344,34 @@ func TestDividedLostRecord(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l, all := newSites(t, 3) // gamma answers, but does not know the pool
-			play(t, l, all, div24, `
-				alpha: pool local 10.44.0.0/24 space=blue -> P
-				alpha: pool local 10.1.0.0/24 -> weft-local,10.1.0.0/24
-				beta: pool local 10.44.0.0/24 space=blue -> P
-				beta: addr P -> 10.44.0.251/24
-				alpha: addr P -> 10.44.0.1/24`)
-			soon(t, "beta knows the blocks of alpha", func() bool { return len(all[1].blocksOf(div24).Of("id-alpha")) > 0 })
-			var err error
-			if key := ledgerKeys + div24; value == "" {
-				err = all[0].bolt.Delete(t.Context(), key)
-			} else {
-				_, err = all[0].bolt.Write(t.Context(), store.Batch{Set: []store.Record{{Key: key, Value: []byte(value)}}})
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			play(t, l, all, div24, `
-				part: beta
-				alpha: again
-				alpha: addr weft-local,10.1.0.0/24 -> 10.1.0.1/24
-				alpha: addr P -> error: …this host has lost its record of the space, and no other host answers that knows it…
-				part:
-				alpha: addr P -> 10.44.0.2/24
-				alpha: addr P 10.44.0.251 -> error: …host beta uses it`)
-			settled(t, all, div24)
+			synctest.Test(t, func(t *testing.T) {
+				l, all := newSites(t, 3) // gamma answers, but does not know the pool
+				play(t, l, all, div24, `
+					alpha: pool local 10.44.0.0/24 space=blue -> P
+					alpha: pool local 10.1.0.0/24 -> weft-local,10.1.0.0/24
+					beta: pool local 10.44.0.0/24 space=blue -> P
+					beta: addr P -> 10.44.0.251/24
+					alpha: addr P -> 10.44.0.1/24`)
+				waittest.Until(t, "beta knows the blocks of alpha", func() bool { return len(all[1].blocksOf(div24).Of("id-alpha")) > 0 })
+				var err error
+				if key := ledgerKeys + div24; value == "" {
+					err = all[0].bolt.Delete(t.Context(), key)
+				} else {
+					_, err = all[0].bolt.Write(t.Context(), store.Batch{Set: []store.Record{{Key: key, Value: []byte(value)}}})
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				play(t, l, all, div24, `
+					part: beta
+					alpha: again
+					alpha: addr weft-local,10.1.0.0/24 -> 10.1.0.1/24
+					alpha: addr P -> error: …this host has lost its record of the space, and no other host answers that knows it…
+					part:
+					alpha: addr P -> 10.44.0.2/24
+					alpha: addr P 10.44.0.251 -> error: …host beta uses it`)
+				settled(t, all, div24)
+			})
 		})
 	}
 }
@@ -369,33 +379,35 @@ func TestDividedLostRecord(t *testing.T) {
 // TestDividedWriteFails: another host learns of a transfer only once it is on disk, however often that host asks.
 func TestDividedWriteFails(t *testing.T) {
 	t.Parallel()
-	l := &lan{hosts: map[string]*port{}, cut: map[string]bool{}}
-	var broken atomic.Bool
-	alpha, beta := l.add(t, "alpha"), l.add(t, "beta")
-	alpha.wrap = func(r records) records { return brokenLedger{r, &broken} }
-	alpha.again()
-	all := []*site{alpha, beta}
-	play(t, l, all, div24, `
-		alpha: pool local 10.44.0.0/24 space=blue -> P
-		beta: pool local 10.44.0.0/24 space=blue -> P
-		beta: addr P -> 10.44.0.251/24
-		beta: addr P -> 10.44.0.252/24
-		beta: addr P -> 10.44.0.253/24
-		beta: addr P -> 10.44.0.254/24`)
-	broken.Store(true)
-	play(t, l, all, div24, `
-		beta: addr P -> error: …
-		beta: addr P -> error: …
-		beta: addr P 10.44.0.1 -> error: …
-		alpha: addr P 10.44.0.250 -> error: …is in the block of another host; this host is transferring it to another host; try again`)
-	alpha.again() // the transfers were never written
-	broken.Store(false)
-	play(t, l, all, div24, `
-		alpha: addr P 10.44.0.250 -> 10.44.0.250/24
-		alpha: addr P 10.44.0.1 -> 10.44.0.1/24
-		beta: addr P 10.44.0.1 -> error: …host alpha uses it
-		beta: addr P -> …/24`)
-	settled(t, all, div24)
+	synctest.Test(t, func(t *testing.T) {
+		l := &lan{hosts: map[string]*port{}, cut: map[string]bool{}}
+		var broken atomic.Bool
+		alpha, beta := l.add(t, "alpha"), l.add(t, "beta")
+		alpha.wrap = func(r records) records { return brokenLedger{r, &broken} }
+		alpha.again()
+		all := []*site{alpha, beta}
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P -> 10.44.0.251/24
+			beta: addr P -> 10.44.0.252/24
+			beta: addr P -> 10.44.0.253/24
+			beta: addr P -> 10.44.0.254/24`)
+		broken.Store(true)
+		play(t, l, all, div24, `
+			beta: addr P -> error: …
+			beta: addr P -> error: …
+			beta: addr P 10.44.0.1 -> error: …
+			alpha: addr P 10.44.0.250 -> error: …is in the block of another host; this host is transferring it to another host; try again`)
+		alpha.again() // the transfers were never written
+		broken.Store(false)
+		play(t, l, all, div24, `
+			alpha: addr P 10.44.0.250 -> 10.44.0.250/24
+			alpha: addr P 10.44.0.1 -> 10.44.0.1/24
+			beta: addr P 10.44.0.1 -> error: …host alpha uses it
+			beta: addr P -> …/24`)
+		settled(t, all, div24)
+	})
 }
 
 // brokenLedger is a disk that fails to write ledgers.
@@ -414,49 +426,53 @@ func (b brokenLedger) Write(ctx context.Context, w store.Batch) (uint64, error) 
 // TestDividedLostAnswer: a host that missed the answer with its new addresses gets the same ones again.
 func TestDividedLostAnswer(t *testing.T) {
 	t.Parallel()
-	l, all := newSites(t, 2)
-	play(t, l, all, div24, `
-		alpha: pool local 10.44.0.0/24 space=blue -> P
-		beta: pool local 10.44.0.0/24 space=blue -> P
-		beta: addr P -> 10.44.0.251/24
-		beta: addr P -> 10.44.0.252/24
-		beta: addr P -> 10.44.0.253/24
-		beta: addr P -> 10.44.0.254/24`)
-	l.set(func() { l.lost = func(from string, answer bool) bool { return answer == (from == "beta") } })
-	play(t, l, all, div24, `
-		beta: addr P -> error: …host alpha does not answer
-		beta: addr P -> error: …host alpha does not answer`)
-	l.set(func() { l.lost = nil })
-	play(t, l, all, div24, `
-		beta: addr P -> 10.44.0.247/24`)
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P -> 10.44.0.251/24
+			beta: addr P -> 10.44.0.252/24
+			beta: addr P -> 10.44.0.253/24
+			beta: addr P -> 10.44.0.254/24`)
+		l.set(func() { l.lost = func(from string, answer bool) bool { return answer == (from == "beta") } })
+		play(t, l, all, div24, `
+			beta: addr P -> error: …host alpha does not answer
+			beta: addr P -> error: …host alpha does not answer`)
+		l.set(func() { l.lost = nil })
+		play(t, l, all, div24, `
+			beta: addr P -> 10.44.0.247/24`)
+	})
 }
 
 // TestDividedLateAnswer: if a requested address is transferred too late for its container, no other container gets it.
 func TestDividedLateAnswer(t *testing.T) {
 	t.Parallel()
-	l, all := newSites(t, 2)
-	play(t, l, all, div24, `
-		alpha: pool local 10.44.0.0/24 space=blue -> P
-		beta: pool local 10.44.0.0/24 space=blue -> P
-		alpha: addr P 10.44.0.8 -> 10.44.0.8/24`)
-	l.set(func() { l.lost = func(from string, answer bool) bool { return answer == (from == "beta") } })
-	play(t, l, all, div24, `
-		beta: addr P 10.44.0.9 -> error: …host alpha does not answer; try again`)
-	l.set(func() { l.lost = nil })
-	play(t, l, all, div24, `
-		beta: addr P 10.44.0.8 -> error: …host alpha uses it; choose another address`)
-	if got := all[1].blocksOf(div24).Owner(netip.MustParseAddr("10.44.0.9")); got != "id-beta" {
-		t.Fatalf("%s has the address", got)
-	}
-	play(t, l, all, div24, `
-		beta: addr P -> 10.44.0.251/24
-		beta: again
-		beta: addr P -> 10.44.0.252/24
-		beta: addr P 10.44.0.9 -> 10.44.0.9/24
-		alpha: free P 10.44.0.8 -> ok
-		beta: addr P 10.44.0.8 -> 10.44.0.8/24
-		beta: free P 10.44.0.9 -> ok
-		beta: addr P -> 10.44.0.253/24`)
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			alpha: addr P 10.44.0.8 -> 10.44.0.8/24`)
+		l.set(func() { l.lost = func(from string, answer bool) bool { return answer == (from == "beta") } })
+		play(t, l, all, div24, `
+			beta: addr P 10.44.0.9 -> error: …host alpha does not answer; try again`)
+		l.set(func() { l.lost = nil })
+		play(t, l, all, div24, `
+			beta: addr P 10.44.0.8 -> error: …host alpha uses it; choose another address`)
+		if got := all[1].blocksOf(div24).Owner(netip.MustParseAddr("10.44.0.9")); got != "id-beta" {
+			t.Fatalf("%s has the address", got)
+		}
+		play(t, l, all, div24, `
+			beta: addr P -> 10.44.0.251/24
+			beta: again
+			beta: addr P -> 10.44.0.252/24
+			beta: addr P 10.44.0.9 -> 10.44.0.9/24
+			alpha: free P 10.44.0.8 -> ok
+			beta: addr P 10.44.0.8 -> 10.44.0.8/24
+			beta: free P 10.44.0.9 -> ok
+			beta: addr P -> 10.44.0.253/24`)
+	})
 }
 
 // TestDividedAnswerThenGone: the owner transfers an address, the answer is lost, and the owner is cut off before the
@@ -484,19 +500,21 @@ func TestDividedAnswerThenGone(t *testing.T) {
 // TestDividedClone: a copy of a host assigns nothing while the original runs.
 func TestDividedClone(t *testing.T) {
 	t.Parallel()
-	l, all := newSites(t, 3)
-	play(t, l, all, div24, `
-		alpha: pool local 10.44.0.0/24 space=blue -> P
-		beta: pool local 10.44.0.0/24 space=blue -> P`)
-	gamma := all[2]
-	gamma.off()
-	gamma.port.id = "id-alpha"
-	gamma.on()
-	play(t, l, all, div24, `
-		gamma: pool local 10.44.0.0/24 space=blue -> error: …host alpha has this host's ID
-		alpha: addr P -> error: …host gamma has this host's ID
-		gamma: off
-		alpha: addr P -> 10.44.0.1/24`)
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 3)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P`)
+		gamma := all[2]
+		gamma.off()
+		gamma.port.id = "id-alpha"
+		gamma.on()
+		play(t, l, all, div24, `
+			gamma: pool local 10.44.0.0/24 space=blue -> error: …host alpha has this host's ID
+			alpha: addr P -> error: …host gamma has this host's ID
+			gamma: off
+			alpha: addr P -> 10.44.0.1/24`)
+	})
 }
 
 // TestDividedSingles: a request for one address transfers only that address, and a host gets as many as it needs.
@@ -507,7 +525,8 @@ func TestDividedSingles(t *testing.T) {
 		play(t, l, all, div6, `
 			alpha: pool local fd44::/64 space=blue -> P
 			beta: pool local fd44::/64 space=blue -> P`)
-		for n := range 240 {
+		singles := tiertest.Size(240, 100)
+		for n := range singles {
 			if n == 90 {
 				play(t, l, all, div6, `
 					alpha: addr P -> fd44::1/64
@@ -519,8 +538,8 @@ func TestDividedSingles(t *testing.T) {
 				t.Fatalf("%s: %s", a, got)
 			}
 		}
-		if n := settled(t, all, div6); n != 243 {
-			t.Errorf("%d addresses, want 243", n)
+		if n := settled(t, all, div6); n != singles+3 {
+			t.Errorf("%d addresses, want %d", n, singles+3)
 		}
 	})
 }
@@ -528,42 +547,46 @@ func TestDividedSingles(t *testing.T) {
 // TestDividedTogether: several hosts create one space at the same moment.
 func TestDividedTogether(t *testing.T) {
 	t.Parallel()
-	for range 5 {
-		l, all := newSites(t, 3)
-		var g sync.WaitGroup
-		for _, s := range all {
-			g.Go(func() {
-				if got := s.do("pool local 10.44.0.0/24 space=blue"); got != div24 {
-					t.Errorf("%s: %s", s.name, got)
-				}
-				if got := s.do("addr " + div24); strings.HasPrefix(got, "error") {
-					t.Errorf("%s: %s", s.name, got)
-				}
-			})
+	synctest.Test(t, func(t *testing.T) {
+		for range 5 {
+			l, all := newSites(t, 3)
+			var g sync.WaitGroup
+			for _, s := range all {
+				g.Go(func() {
+					if got := s.do("pool local 10.44.0.0/24 space=blue"); got != div24 {
+						t.Errorf("%s: %s", s.name, got)
+					}
+					if got := s.do("addr " + div24); strings.HasPrefix(got, "error") {
+						t.Errorf("%s: %s", s.name, got)
+					}
+				})
+			}
+			g.Wait()
+			settled(t, all, div24)
+			l.part()
 		}
-		g.Wait()
-		settled(t, all, div24)
-		l.part()
-	}
+	})
 }
 
 // TestDividedStatus: a host shows what it may assign.
 func TestDividedStatus(t *testing.T) {
 	t.Parallel()
-	l, all := newSites(t, 2)
-	play(t, l, all, div24, `
-		alpha: pool local 10.44.0.0/24 space=blue -> P
-		alpha: gw P -> 10.44.0.1/24
-		beta: pool local 10.44.0.0/24 space=blue -> P
-		beta: addr P -> 10.44.0.251/24
-		alpha: addr P -> 10.44.0.2/24`)
-	for n, want := range []string{"[10.44.0.2-10.44.0.250] 248 10.44.0.1 blue", "[10.44.0.251-10.44.0.254] 3  blue"} {
-		p := all[n].Status(t.Context()).Pools[0]
-		if got := fmt.Sprint(p.Blocks, " ", p.Free, " ", p.Gateway, " ", p.Space); got != want {
-			t.Errorf("%s shows %s, want %s", all[n].name, got, want)
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			alpha: gw P -> 10.44.0.1/24
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P -> 10.44.0.251/24
+			alpha: addr P -> 10.44.0.2/24`)
+		for n, want := range []string{"[10.44.0.2-10.44.0.250] 248 10.44.0.1 blue", "[10.44.0.251-10.44.0.254] 3  blue"} {
+			p := all[n].Status(t.Context()).Pools[0]
+			if got := fmt.Sprint(p.Blocks, " ", p.Free, " ", p.Gateway, " ", p.Space); got != want {
+				t.Errorf("%s shows %s, want %s", all[n].name, got, want)
+			}
 		}
-	}
-	if b, err := json.Marshal(report.Pool{Blocks: []string{}}); err != nil || !strings.Contains(string(b), `"blocks":[]`) {
-		t.Errorf("a host without a block shows %s, %v", b, err)
-	}
+		if b, err := json.Marshal(report.Pool{Blocks: []string{}}); err != nil || !strings.Contains(string(b), `"blocks":[]`) {
+			t.Errorf("a host without a block shows %s, %v", b, err)
+		}
+	})
 }

@@ -1,14 +1,19 @@
 package ipam
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+)
 
 // TestDividedStranger: if a host runs with another password, the error does not advise creating the space without it.
 func TestDividedStranger(t *testing.T) {
 	t.Parallel()
-	l, all := newSites(t, 3)
-	l.set(func() { l.other = "gamma" })
-	play(t, l, all, div24, `
-		part: gamma
-		alpha: pool local 10.44.0.0/24 space=blue -> error: subnet 10.44.0.0/24 in space blue: host gamma cannot be asked if it has this space: it has another password; set the same
-		alpha: pool local 10.44.0.0/24 space=blue space.first=true -> P`)
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 3)
+		l.set(func() { l.other = "gamma" })
+		play(t, l, all, div24, `
+			part: gamma
+			alpha: pool local 10.44.0.0/24 space=blue -> error: subnet 10.44.0.0/24 in space blue: host gamma cannot be asked if it has this space: it has another password; set the same
+			alpha: pool local 10.44.0.0/24 space=blue space.first=true -> P`)
+	})
 }

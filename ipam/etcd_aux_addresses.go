@@ -80,7 +80,7 @@ func (i *IPAM) markAwaited(ctx context.Context, p *pool) {
 	if len(revs) == 0 {
 		return
 	}
-	ctx, cancel := withClusterTimeout(ctx, p.Pool)
+	ctx, cancel := i.withClusterTimeout(ctx, p.Pool)
 	defer cancel()
 	used, _ := i.used(p.Prefix) // without the lock: it calls the driver
 	for a, rev := range revs {

@@ -6,7 +6,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/claims"
 )
@@ -16,7 +18,7 @@ const (
 	auxAddr = "10.44.0.5"
 )
 
-// auxHosts are hosts on one etcd whose networks, once they exist, have the auxiliary address auxAddr.
+// auxHosts are hosts of one cluster whose networks, once they exist, have the auxiliary address auxAddr.
 type auxHosts struct {
 	t      *testing.T
 	all    []*house
@@ -26,7 +28,8 @@ type auxHosts struct {
 func newAuxHosts(t *testing.T, network string) *auxHosts {
 	t.Helper()
 	x := &auxHosts{t: t}
-	_, x.all = newHosts(t, len(x.exists))
+	m := newMemoryCluster()
+	x.all = []*house{newHost(t, "alpha", m), newHost(t, "beta", m), newHost(t, "gamma", m)}
 	for n, h := range x.all {
 		h.hello = auxWaitTime
 		h.more = func(c *Config) {
@@ -76,7 +79,7 @@ func (x *auxHosts) expect(script string) {
 // marked waits until alpha's claim says that the address is auxiliary.
 func (x *auxHosts) marked() {
 	x.t.Helper()
-	soon(x.t, "alpha's claim", func() bool {
+	waittest.Until(x.t, "alpha's claim", func() bool {
 		r, err := x.all[0].shared.Get(x.t.Context(), "space/blue/addr/10.44.0.0/29/"+auxAddr)
 		h := claims.Decode(r)
 		return err == nil && h.Kind == book.Auxiliary && h.Name == "alpha"
@@ -93,78 +96,88 @@ func TestSharedAuxiliary(t *testing.T) {
 		beta: addr P 10.44.0.5 for web -> error: …`
 	t.Run("one after the other", func(t *testing.T) {
 		t.Parallel()
-		x := newAuxHosts(t, localID)
-		x.create(0)
-		x.create(1)
-		x.expect(refused + `
-			alpha: restart
-			beta: restart` + refused)
-		x.remove(1)
-		x.marked()
-		x.create(1)
-		x.remove(0)
-		x.expect(`
-			beta: addr P 10.44.0.5 -> error: …is in use…
-			beta: restart
-			beta: addr P 10.44.0.5 for web -> error: …is in use…
-			beta: addr P -> 10.44.0.2/29
-			beta: addr P -> 10.44.0.3/29
-			beta: addr P -> 10.44.0.4/29
-			beta: addr P -> 10.44.0.6/29
-			beta: addr P -> error: no free address…`)
-		x.create(2)
-		x.remove(2, 1)
-		nothingLeft(t, x.all)
+		synctest.Test(t, func(t *testing.T) {
+			x := newAuxHosts(t, localID)
+			x.create(0)
+			x.create(1)
+			x.expect(refused + `
+				alpha: restart
+				beta: restart` + refused)
+			x.remove(1)
+			x.marked()
+			x.create(1)
+			x.remove(0)
+			x.expect(`
+				beta: addr P 10.44.0.5 -> error: …is in use…
+				beta: restart
+				beta: addr P 10.44.0.5 for web -> error: …is in use…
+				beta: addr P -> 10.44.0.2/29
+				beta: addr P -> 10.44.0.3/29
+				beta: addr P -> 10.44.0.4/29
+				beta: addr P -> 10.44.0.6/29
+				beta: addr P -> error: no free address…`)
+			x.create(2)
+			x.remove(2, 1)
+			nothingLeft(t, x.all)
+		})
 	})
 	t.Run("a swarm's node repeats its requests after a crash", func(t *testing.T) {
 		t.Parallel()
-		x := newAuxHosts(t, swarmID)
-		x.create(0)
-		x.create(1)
-		for n := range 2 {
-			x.all[n].restart()
-			x.create(n)
-		}
-		x.expect(refused)
-		x.remove(0)
-		x.expect("beta: addr P 10.44.0.5 -> error: …is in use…")
-		x.remove(1)
-		nothingLeft(t, x.all)
+		synctest.Test(t, func(t *testing.T) {
+			x := newAuxHosts(t, swarmID)
+			x.create(0)
+			x.create(1)
+			for n := range 2 {
+				x.all[n].restart()
+				x.create(n)
+			}
+			x.expect(refused)
+			x.remove(0)
+			x.expect("beta: addr P 10.44.0.5 -> error: …is in use…")
+			x.remove(1)
+			nothingLeft(t, x.all)
+		})
 	})
 	t.Run("at once", func(t *testing.T) {
 		t.Parallel()
-		x := newAuxHosts(t, localID)
-		var g sync.WaitGroup
-		for n := range x.all {
-			g.Go(func() { x.create(n) })
-		}
-		g.Wait()
-		x.expect(refused)
-		x.remove(0, 1, 2)
-		nothingLeft(t, x.all)
+		synctest.Test(t, func(t *testing.T) {
+			x := newAuxHosts(t, localID)
+			var g sync.WaitGroup
+			for n := range x.all {
+				g.Go(func() { x.create(n) })
+			}
+			g.Wait()
+			x.expect(refused)
+			x.remove(0, 1, 2)
+			nothingLeft(t, x.all)
+		})
 	})
 	t.Run("a container has it", func(t *testing.T) { // on another driver's network, its request looks the same
 		t.Parallel()
-		x := newAuxHosts(t, localID)
-		x.expect(`
-			alpha: pool local 10.44.0.0/29 space=blue -> P
-			alpha: addr P 10.44.0.5 -> 10.44.0.5/29
-			beta: pool local 10.44.0.0/29 space=blue -> P
-			beta: addr P 10.44.0.5 -> error: …is held by host alpha…`)
+		synctest.Test(t, func(t *testing.T) {
+			x := newAuxHosts(t, localID)
+			x.expect(`
+				alpha: pool local 10.44.0.0/29 space=blue -> P
+				alpha: addr P 10.44.0.5 -> 10.44.0.5/29
+				beta: pool local 10.44.0.0/29 space=blue -> P
+				beta: addr P 10.44.0.5 -> error: …is held by host alpha…`)
+		})
 	})
 	t.Run("the claim was lost", func(t *testing.T) {
 		t.Parallel()
-		x := newAuxHosts(t, localID)
-		x.create(0)
-		x.marked()
-		s := x.all[0].shared
-		r, err := s.Get(t.Context(), "space/blue/addr/10.44.0.0/29/"+auxAddr)
-		if err == nil {
-			err = s.Remove(t.Context(), r)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		x.marked()
+		synctest.Test(t, func(t *testing.T) {
+			x := newAuxHosts(t, localID)
+			x.create(0)
+			x.marked()
+			s := x.all[0].shared
+			r, err := s.Get(t.Context(), "space/blue/addr/10.44.0.0/29/"+auxAddr)
+			if err == nil {
+				err = s.Remove(t.Context(), r)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			x.marked()
+		})
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // names formats the names that status shows for the first pool: NAME ADDRESS, and HOST if another
@@ -37,18 +38,17 @@ func (h *house) usedByAll() string {
 // knowsNames waits until a host knows exactly these names.
 func (h *house) knowsNames(want string) {
 	h.tb.Helper()
-	start := time.Now()
-	for h.names() != want {
-		if time.Since(start) > 10*time.Second {
-			h.tb.Fatalf("%s knows %q, want %q", h.name, h.names(), want)
+	waittest.For(h.tb, h.name+" knows the names", func() error {
+		if got := h.names(); got != want {
+			return fmt.Errorf("%q, want %q", got, want)
 		}
-		time.Sleep(5 * time.Millisecond)
-	}
+		return nil
+	})
 }
 
 func TestSharedNames(t *testing.T) {
 	t.Parallel()
-	for name, script := range map[string]string{
+	scripts := map[string]string{
 		"from host to host": `
 			alpha: pool local 10.44.0.0/16 space=blue -> BLUE
 			beta: pool local 10.44.0.0/16 space=blue -> BLUE
@@ -148,6 +148,7 @@ func TestSharedNames(t *testing.T) {
 			alpha: addr P29 for b -> 10.44.0.2/29
 			alpha: addr P29 for c -> 10.44.0.3/29
 			alpha: free P29 10.44.0.2 -> ok
+			beta: knows a 10.44.0.1 alpha, b 10.44.0.2 -, c 10.44.0.3 alpha
 			alpha: free P29 10.44.0.1 -> ok
 			beta: knows a 10.44.0.1 -, b 10.44.0.2 -, c 10.44.0.3 alpha
 			beta: addr P29 -> 10.44.0.4/29
@@ -195,24 +196,21 @@ func TestSharedNames(t *testing.T) {
 			alpha: addr BLUE 10.44.0.1 -> 10.44.0.1/16
 			alpha: unpool BLUE -> ok
 			beta: unpool BLUE -> ok`,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			_, all := newHosts(t, 3)
-			for line := range strings.SplitSeq(script, "\n") {
-				who, rest, _ := strings.Cut(strings.TrimSpace(line), ": ")
-				at := slices.IndexFunc(all, func(h *house) bool { return h.name == who })
-				if names, ok := strings.CutPrefix(rest, "knows"); ok {
-					all[at].knowsNames(strings.TrimSpace(names))
-				} else if n, ok := strings.CutPrefix(rest, "sees "); ok {
-					soon(t, line, func() bool { return n == all[at].usedByAll() })
-				} else if rest != "" {
-					expect(t, all, strings.NewReplacer("P29", "space=blue,10.44.0.0/29", "P6", "space=blue,fd44::/64").Replace(line))
-				}
-			}
-			nothingLeft(t, all)
-		})
 	}
+	onBothStores(t, scripts, func(t *testing.T, all []*house, script string) {
+		t.Helper()
+		for line := range strings.SplitSeq(script, "\n") {
+			who, rest, _ := strings.Cut(strings.TrimSpace(line), ": ")
+			at := slices.IndexFunc(all, func(h *house) bool { return h.name == who })
+			if names, ok := strings.CutPrefix(rest, "knows"); ok {
+				all[at].knowsNames(strings.TrimSpace(names))
+			} else if n, ok := strings.CutPrefix(rest, "sees "); ok {
+				waittest.Until(t, line, func() bool { return n == all[at].usedByAll() })
+			} else if rest != "" {
+				expect(t, all, strings.NewReplacer("P29", "space=blue,10.44.0.0/29", "P6", "space=blue,fd44::/64").Replace(line))
+			}
+		}
+	})
 }
 
 // TestSharedStranded: addresses without an endpoint on this host are listed and freed.
@@ -289,7 +287,7 @@ func TestSharedReserveCut(t *testing.T) {
 	s.mode, s.at = "crash before", s.n.Load()+1 // the write after the table's
 	s.mu.Unlock()
 	alpha.do("reserve blue 10.44.0.1 web")
-	soon(t, "the host is dead", s.died)
+	waittest.Until(t, "the host is dead", s.died)
 	s.calm()
 	alpha.restart()
 	expect(t, all, `

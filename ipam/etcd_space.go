@@ -80,7 +80,7 @@ func (c sharedSpace) release(ctx context.Context, p *pool, a netip.Addr, beside 
 
 // shareReserved changes the reservations in a shared space for all hosts. The caller holds the changes lock.
 func (i *IPAM) shareReserved(ctx context.Context, p *pool, change func(map[string]options.Reservation) error) error {
-	ctx, cancel := withClusterTimeout(ctx, p.Pool)
+	ctx, cancel := i.withClusterTimeout(ctx, p.Pool)
 	defer cancel()
 	agreed, err := i.shared.Reserve(ctx, p.Pool, func(was map[string]string) (map[string]string, error) {
 		added, err := options.ParseReserved(was, p.Prefix)

@@ -230,9 +230,9 @@ func (i *IPAM) restoreRecord(ctx context.Context, c cleanup) error {
 }
 
 // withClusterTimeout limits the time of a request to the cluster.
-func withClusterTimeout(ctx context.Context, k space.Pool) (context.Context, context.CancelFunc) {
+func (i *IPAM) withClusterTimeout(ctx context.Context, k space.Pool) (context.Context, context.CancelFunc) {
 	if !k.Shared() && !k.Divided() {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, sharedTime)
+	return context.WithTimeout(ctx, i.sharedTime)
 }

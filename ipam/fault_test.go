@@ -9,12 +9,15 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/report"
@@ -115,7 +118,7 @@ func TestFailEveryStepOnce(t *testing.T) {
 	for _, mode := range []string{"fail", "uncertain before", "uncertain after", "crash before", "crash after"} {
 		t.Run(mode, func(t *testing.T) {
 			cut := map[string]int{}
-			for at := 0; ; at++ {
+			for at := 0; ; at += tiertest.Size(1, 3) {
 				hit, reached := failOnce(t, mode, at)
 				if !reached {
 					t.Logf("failed: %v", cut)
@@ -306,41 +309,41 @@ func failOnce(t *testing.T, mode string, at int) (string, bool) {
 // TestFailedReleases makes each step of a release fail: the engine does not repeat it, so the loops
 // have to.
 func TestFailedReleases(t *testing.T) {
-	for _, mode := range []string{"fail", "uncertain before", "uncertain after"} {
-		for at := range 5 {
-			h := newHouse(t)
-			f := &faulty{records: h.store, at: -1, mode: mode}
-			h.store.Store = f
-			id := h.do("pool local 10.1.0.0/24")
-			h.do("addr " + id)
-			h.do("addr " + id)
-			f.n, f.at = 0, at
-			got := []string{h.do("free " + id + " 10.1.0.1"), h.do("free " + id + " 10.1.0.1"), h.do("unpool " + id)}
-			if failed := strings.Contains(strings.Join(got, "\n"), "error"); failed != (at < 4) {
-				t.Errorf("%s at %d: %q", mode, at, got)
-			}
-			// During the release, nobody gets the address. A request for the same pool
-			// finishes the release first.
-			if 1 <= at && at <= 3 {
-				if got := h.do("pool local 10.1.0.0/25"); !strings.Contains(got, "overlaps") {
-					t.Errorf("%s at %d: overlapping pool: %s", mode, at, got)
+	synctest.Test(t, func(t *testing.T) {
+		for _, mode := range []string{"fail", "uncertain before", "uncertain after"} {
+			for at := range 5 {
+				h := newHouse(t)
+				f := &faulty{records: h.store, at: -1, mode: mode}
+				h.store.Store = f
+				id := h.do("pool local 10.1.0.0/24")
+				h.do("addr " + id)
+				h.do("addr " + id)
+				f.n, f.at = 0, at
+				got := []string{h.do("free " + id + " 10.1.0.1"), h.do("free " + id + " 10.1.0.1"), h.do("unpool " + id)}
+				if failed := strings.Contains(strings.Join(got, "\n"), "error"); failed != (at < 4) {
+					t.Errorf("%s at %d: %q", mode, at, got)
+				}
+				// During the release, nobody gets the address. A request for the same pool
+				// finishes the release first.
+				if 1 <= at && at <= 3 {
+					if got := h.do("pool local 10.1.0.0/25"); !strings.Contains(got, "overlaps") {
+						t.Errorf("%s at %d: overlapping pool: %s", mode, at, got)
+					}
+				}
+				ctx, cancel := context.WithCancel(t.Context())
+				done := make(chan error)
+				go func() { done <- runLoops(ctx, h.IPAM) }()
+				waittest.Until(t, "the pool is released", func() bool { return len(h.Status(ctx).Pools) == 0 })
+				cancel()
+				if err := <-done; err != nil {
+					t.Errorf("Run: %v", err)
+				}
+				if left, err := h.left(); err != nil || len(left) != 0 || len(h.Status(t.Context()).Pools) != 0 {
+					t.Errorf("%s at %d: left %v, %v, error %v", mode, at, left, h.Status(t.Context()), err)
 				}
 			}
-			ctx, cancel := context.WithCancel(t.Context())
-			done := make(chan error)
-			go func() { done <- runLoops(ctx, h.IPAM) }()
-			for wait := 0; len(h.Status(ctx).Pools) != 0 && wait < 200; wait++ {
-				time.Sleep(10 * time.Millisecond)
-			}
-			cancel()
-			if err := <-done; err != nil {
-				t.Errorf("Run: %v", err)
-			}
-			if left, err := h.left(); err != nil || len(left) != 0 || len(h.Status(t.Context()).Pools) != 0 {
-				t.Errorf("%s at %d: left %v, %v, error %v", mode, at, left, h.Status(t.Context()), err)
-			}
 		}
-	}
+	})
 }
 
 // TestTakeOver: an address whose last write had an unknown outcome goes to the next request for it,
@@ -420,58 +423,60 @@ func (s *slow) Write(ctx context.Context, b store.Batch) (uint64, error) {
 // not wait for a pool whose write hangs. An address that may be on disk is not assigned.
 func TestDiskHangs(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
-	id := h.do("pool local 10.1.0.0/24")
-	pid, err := space.Parse(id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &slow{records: h.store, hang: make(chan struct{})}
-	h.store.Store = s
-	short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	var wg sync.WaitGroup
-	start := time.Now()
-	for range 10 {
-		wg.Go(func() {
-			if a, _, err := h.requestAddress(short, addressRequest{id: pid, kind: book.Auto}); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("address %v, error %v", a, err)
-			}
-		})
-		wg.Go(func() {
-			_, _, err := h.requestAddress(short, addressRequest{id: pid, want: netip.MustParseAddr("10.1.0.99"), kind: book.Explicit})
-			if !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("explicit address: error %v", err)
-			}
-		})
-		wg.Go(func() {
-			p := options.Request{ID: space.ID{Pool: space.Pool{Space: "weft-local", Prefix: netip.MustParsePrefix("10.2.0.0/24")}}}
-			if _, err := h.requestPool(short, p); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("pool: error %v", err)
-			}
-		})
-	}
-	if used := h.Status(t.Context()).Pools[0].Used; used > 11 {
-		t.Errorf("%d used", used)
-	}
-	wg.Wait()
-	if d := time.Since(start); d > 5*time.Second {
-		t.Errorf("calls of 100 ms took %v", d)
-	}
-	close(s.hang)
-	if got := h.do("addr " + id); got != "10.1.0.11/24" {
-		t.Errorf("ten addresses are in doubt, and the next is %s", got)
-	}
-	if n := h.settle(t.Context()); n != 0 {
-		t.Errorf("%d left", n)
-	}
-	left, err := h.left()
-	if err != nil || len(left) != 2 { // the pool and 10.1.0.11
-		t.Errorf("left on disk: %v, %v", left, err)
-	}
-	if st := h.Status(t.Context()); len(st.Pools) != 1 || st.Pools[0].Used != 1 {
-		t.Errorf("status %v", st)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		h := newHouse(t)
+		id := h.do("pool local 10.1.0.0/24")
+		pid, err := space.Parse(id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := &slow{records: h.store, hang: make(chan struct{})}
+		h.store.Store = s
+		short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		var wg sync.WaitGroup
+		start := time.Now()
+		for range 10 {
+			wg.Go(func() {
+				if a, _, err := h.requestAddress(short, addressRequest{id: pid, kind: book.Auto}); !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("address %v, error %v", a, err)
+				}
+			})
+			wg.Go(func() {
+				_, _, err := h.requestAddress(short, addressRequest{id: pid, want: netip.MustParseAddr("10.1.0.99"), kind: book.Explicit})
+				if !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("explicit address: error %v", err)
+				}
+			})
+			wg.Go(func() {
+				p := options.Request{ID: space.ID{Pool: space.Pool{Space: "weft-local", Prefix: netip.MustParsePrefix("10.2.0.0/24")}}}
+				if _, err := h.requestPool(short, p); !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("pool: error %v", err)
+				}
+			})
+		}
+		if used := h.Status(t.Context()).Pools[0].Used; used > 11 {
+			t.Errorf("%d used", used)
+		}
+		wg.Wait()
+		if d := time.Since(start); d != 100*time.Millisecond {
+			t.Errorf("calls of 100 ms took %v", d)
+		}
+		close(s.hang)
+		if got := h.do("addr " + id); got != "10.1.0.11/24" {
+			t.Errorf("ten addresses are in doubt, and the next is %s", got)
+		}
+		if n := h.settle(t.Context()); n != 0 {
+			t.Errorf("%d left", n)
+		}
+		left, err := h.left()
+		if err != nil || len(left) != 2 { // the pool and 10.1.0.11
+			t.Errorf("left on disk: %v, %v", left, err)
+		}
+		if st := h.Status(t.Context()); len(st.Pools) != 1 || st.Pools[0].Used != 1 {
+			t.Errorf("status %v", st)
+		}
+	})
 }
 
 // TestConcurrent: with many callers on one pool, no address is assigned twice.
@@ -545,7 +550,7 @@ func TestTakeOverWhileSettling(t *testing.T) {
 	go func() { answer <- h.do("addr " + id + " 10.1.0.7") }()
 	pid, _ := space.Parse(id)
 	p, a := h.pool(pid.Pool), netip.MustParseAddr("10.1.0.7")
-	soon(t, "the address is taken over", func() bool {
+	waittest.Until(t, "the address is taken over", func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return !p.busy[a].queued
@@ -597,33 +602,36 @@ func TestSamePoolAgainAfterFailedRelease(t *testing.T) {
 // TestReleasePoolWaits: ReleasePool waits for addresses that are being written. If they were written after the pool's
 // records are deleted, they would stay forever.
 func TestReleasePoolWaits(t *testing.T) {
-	h := newHouse(t)
-	id := h.do("pool local 10.1.0.0/24")
-	s := &slow{records: h.store, hang: make(chan struct{})}
-	h.store.Store = s
-	pid, _ := space.Parse(id)
-	p := h.pool(pid.Pool)
-	written, released := make(chan string), make(chan string)
-	go func() { written <- h.do("addr " + id) }()
-	soon(t, "the address is being written", func() bool {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return len(p.busy) > 0
+	synctest.Test(t, func(t *testing.T) {
+		h := newHouse(t)
+		id := h.do("pool local 10.1.0.0/24")
+		s := &slow{records: h.store, hang: make(chan struct{})}
+		h.store.Store = s
+		pid, _ := space.Parse(id)
+		p := h.pool(pid.Pool)
+		written, released := make(chan string), make(chan string)
+		go func() { written <- h.do("addr " + id) }()
+		waittest.Until(t, "the address is being written", func() bool {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			return len(p.busy) > 0
+		})
+		go func() { released <- h.do("unpool " + id) }()
+		synctest.Wait()
+		select {
+		case got := <-released:
+			t.Fatalf("released (%s) while an address was being written", got)
+		default:
+		}
+		close(s.hang)
+		if got := <-written; got != "10.1.0.1/24" {
+			t.Errorf("address: %s", got)
+		}
+		if got := <-released; got != "ok" {
+			t.Errorf("release: %s", got)
+		}
+		if left, err := h.left(); err != nil || len(left) != 0 {
+			t.Errorf("left: %v, %v", left, err)
+		}
 	})
-	go func() { released <- h.do("unpool " + id) }()
-	select {
-	case got := <-released:
-		t.Errorf("released (%s) while an address was being written", got)
-	case <-time.After(50 * time.Millisecond):
-	}
-	close(s.hang)
-	if got := <-written; got != "10.1.0.1/24" {
-		t.Errorf("address: %s", got)
-	}
-	if got := <-released; got != "ok" {
-		t.Errorf("release: %s", got)
-	}
-	if left, err := h.left(); err != nil || len(left) != 0 {
-		t.Errorf("left: %v, %v", left, err)
-	}
 }

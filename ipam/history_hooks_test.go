@@ -109,6 +109,7 @@ func TestHistoryOfBefore(t *testing.T) {
 	h.keep = -1
 	h.restart()
 	id := h.do("pool local 10.1.0.0/24")
+	before := time.Now().Truncate(time.Second)
 	h.addressFor(id, "web", "")
 	if left, err := h.bolt.List(t.Context(), "history/"); err != nil || len(left) > 0 {
 		t.Errorf("kept %v %v", left, err)
@@ -118,7 +119,7 @@ func TestHistoryOfBefore(t *testing.T) {
 	}
 	h.keep = 0
 	h.restart()
-	if list, err := h.History(t.Context(), history.Query{}); err != nil || len(list) != 1 || list[0].Name != "web" || !list[0].To.IsZero() || time.Since(list[0].From) > time.Minute {
+	if list, err := h.History(t.Context(), history.Query{}); err != nil || len(list) != 1 || list[0].Name != "web" || !list[0].To.IsZero() || list[0].From.Before(before) {
 		t.Errorf("%+v %v", list, err)
 	}
 	h.keep = -1

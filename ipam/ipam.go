@@ -104,6 +104,7 @@ type IPAM struct {
 	unreadable  map[string]error
 	feed        feed          // nil without a cluster
 	auxWaitTime time.Duration // the constant of that name; tests shorten it
+	sharedTime  time.Duration // the constant of that name; tests with a real etcd lengthen it
 	divided     *divided.Host
 	divides     bool // this host has peers, so shared spaces are divided
 	dhcp        *leases.Host
@@ -168,6 +169,7 @@ func New(c Config) (*IPAM, error) {
 		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: stock.CallTime, TendTime: stock.TendTime, Disk: c.Store, Label: c.Label, Now: i.clock, Log: c.Log, Wake: make(chan struct{}, 1),
 	}
 	i.auxWaitTime = auxWaitTime
+	i.sharedTime = sharedTime
 	i.shared = claims.NewHost(c.HostID, c.HostName, c.Shared, c.Store)
 	for n := range i.cleanups {
 		i.cleanups[n].wake, i.changes[n] = make(chan struct{}, 1), make(chan struct{}, 1)

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/claims"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
@@ -44,6 +45,7 @@ type house struct {
 	name   string
 	more   func(*Config) // sets what else the test needs
 	hello  time.Duration // how long hosts wait for each other; 0: the default
+	limit  time.Duration // of a request to the cluster; 0: the default
 	stop   func()        // ends the loops
 	clock  time.Time     // zero: the real one
 	keep   time.Duration // retention of the history; 0: a month
@@ -92,7 +94,9 @@ func (h *house) start() {
 		h.now = func() time.Time { return h.clock }
 	}
 	h.divided.Hello = cmp.Or(h.hello, h.divided.Hello)
-	h.auxWaitTime = h.hello // most tests have no networks, so every requested address might be an auxiliary one
+	h.sharedTime = cmp.Or(h.limit, h.sharedTime)
+	h.stocks.CallTime = waittest.Timeout // tests of a server that hangs shorten it
+	h.auxWaitTime = h.hello              // most tests have no networks, so every requested address might be an auxiliary one
 	if err := h.Load(h.tb.Context()); err != nil {
 		h.tb.Fatal(err)
 	}

@@ -8,11 +8,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/docker/go-plugins-helpers/ipam"
 	"pgregory.net/rapid"
 
+	"github.com/weftnet/weft/internal/tiertest"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/history"
 	"github.com/weftnet/weft/ipam/options"
@@ -147,15 +149,29 @@ func TestKeep(t *testing.T) {
 
 // TestManyNames: names without a container are forgotten, the oldest first.
 func TestManyNames(t *testing.T) {
+	tiertest.OnlyAll(t, "writes 4,096 names; package book tests the limit without a disk")
 	const mostKept = 4096
 	t.Parallel()
 	h := newClock(t)
 	id := h.do("pool local 10.0.0.0/8")
-	for n := range mostKept + 10 {
-		a := h.addressFor(id, fmt.Sprint("n", n), "")
-		h.clock = h.clock.Add(time.Second)
+	use := func(name string) {
+		a := h.addressFor(id, name, "")
 		h.do("free " + id + " " + strings.TrimSuffix(a, "/8"))
 	}
+	for n := range 10 {
+		use(fmt.Sprint("n", n))
+		h.clock = h.clock.Add(time.Second)
+	}
+	const callers = 64 // their writes share commits
+	var wg sync.WaitGroup
+	for c := range callers {
+		wg.Go(func() {
+			for n := range mostKept / callers {
+				use(fmt.Sprintf("later-%d-%d", c, n))
+			}
+		})
+	}
+	wg.Wait()
 	names := h.Status(t.Context()).Pools[0].Names
 	if len(names) != mostKept || slices.ContainsFunc(names, func(n report.Name) bool { return n.Name == "n9" }) {
 		t.Errorf("%d names", len(names))
@@ -256,48 +272,50 @@ func TestOlderEngineLeases(t *testing.T) {
 // TestStrandedAll: stranded addresses are freed by one command, or if a container would otherwise find no address, but
 // not as long as the engine may still release them.
 func TestStrandedAll(t *testing.T) {
-	h := newClock(t)
-	id := h.do("pool local 10.1.0.0/29") // 1 to 6
-	h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
-		return func(a netip.Addr) string { return map[string]string{"10.1.0.5": "endpoint e1"}[a.String()] }, true
-	}
-	h.do("gw " + id)
-	for range 5 {
-		h.do("addr " + id)
-	}
-	all := func(want string) {
-		t.Helper()
-		got, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true})
-		if got != want || err != nil {
-			t.Errorf("release --stranded: %s %v, want %s", got, err, want)
+	synctest.Test(t, func(t *testing.T) {
+		h := newClock(t)
+		id := h.do("pool local 10.1.0.0/29") // 1 to 6
+		h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+			return func(a netip.Addr) string { return map[string]string{"10.1.0.5": "endpoint e1"}[a.String()] }, true
 		}
-	}
-	h.clock = time.Now().Add(9 * time.Minute)
-	full := "error: no free address left in pool 10.1.0.0/29: 6 of 6 are in use; remove a container, or create the network with a larger --subnet"
-	if got := h.do("addr " + id); got != full {
-		t.Error(got)
-	}
-	all("no address is stranded: all that were assigned more than ten minutes ago are in use")
-	h.restart()
-	h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
-		return func(a netip.Addr) string { return map[string]string{"10.1.0.5": "endpoint e1"}[a.String()] }, true
-	}
-	h.clock = h.clock.Add(9 * time.Minute)
-	if got := h.do("addr " + id); got != full {
-		t.Errorf("nine minutes after a start: %s", got)
-	}
-	h.hold("10.1.0.0/29", localID)
-	h.clock = h.clock.Add(2 * time.Minute)
-	if got := h.do("addr " + id); got != "10.1.0.2/29" {
-		t.Errorf("rather than none: %s", got)
-	}
-	h.clock = h.clock.Add(time.Minute)
-	if got, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true, Pool: netip.MustParsePrefix("10.9.0.0/29")}); err != nil || !strings.HasPrefix(got, "no address") {
-		t.Error(got, err)
-	}
-	h.clock = time.Now().Add(12 * time.Minute)
-	h.started = h.clock.Add(-time.Hour)
-	all("free again: 10.1.0.2 10.1.0.3 10.1.0.4 10.1.0.6")
+		h.do("gw " + id)
+		for range 5 {
+			h.do("addr " + id)
+		}
+		all := func(want string) {
+			t.Helper()
+			got, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true})
+			if got != want || err != nil {
+				t.Errorf("release --stranded: %s %v, want %s", got, err, want)
+			}
+		}
+		h.clock = time.Now().Add(9 * time.Minute)
+		full := "error: no free address left in pool 10.1.0.0/29: 6 of 6 are in use; remove a container, or create the network with a larger --subnet"
+		if got := h.do("addr " + id); got != full {
+			t.Error(got)
+		}
+		all("no address is stranded: all that were assigned more than ten minutes ago are in use")
+		h.restart()
+		h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+			return func(a netip.Addr) string { return map[string]string{"10.1.0.5": "endpoint e1"}[a.String()] }, true
+		}
+		h.clock = h.clock.Add(9 * time.Minute)
+		if got := h.do("addr " + id); got != full {
+			t.Errorf("nine minutes after a start: %s", got)
+		}
+		h.hold("10.1.0.0/29", localID)
+		h.clock = h.clock.Add(2 * time.Minute)
+		if got := h.do("addr " + id); got != "10.1.0.2/29" {
+			t.Errorf("rather than none: %s", got)
+		}
+		h.clock = h.clock.Add(time.Minute)
+		if got, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true, Pool: netip.MustParsePrefix("10.9.0.0/29")}); err != nil || !strings.HasPrefix(got, "no address") {
+			t.Error(got, err)
+		}
+		h.clock = time.Now().Add(12 * time.Minute)
+		h.started = h.clock.Add(-time.Hour)
+		all("free again: 10.1.0.2 10.1.0.3 10.1.0.4 10.1.0.6")
+	})
 }
 
 // TestElsewhere: an address of a container on another host is skipped, even for a name that had it,

@@ -4,7 +4,9 @@ import (
 	"context"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
@@ -32,46 +34,100 @@ func (a away) Follow(ctx context.Context, _ string, _ func([]store.Record), _ fu
 func TestPlaces(t *testing.T) {
 	own := func(t *testing.T, h *house) {
 		t.Helper()
-		made := make(chan string, 1)
-		go func() { made <- h.do("pool local 10.1.0.0/24") }()
-		select {
-		case got := <-made:
-			if got != "weft-local,10.1.0.0/24" {
-				t.Error(got)
-			}
-		case <-time.After(2 * time.Second):
-			t.Error("a pool of this host waits")
+		start := time.Now()
+		if got := h.do("pool local 10.1.0.0/24"); got != "weft-local,10.1.0.0/24" {
+			t.Error(got)
+		}
+		if d := time.Since(start); d != 0 {
+			t.Errorf("a pool of this host waits for %v", d)
 		}
 	}
 	t.Run("cluster", func(t *testing.T) {
 		t.Parallel()
-		s := away{asked: make(chan struct{})}
-		h := newHost(t, "alpha", s)
-		done := make(chan string)
-		go func() { done <- h.do("pool local 10.44.0.0/16 space=blue") }()
-		<-s.asked
-		own(t, h)
-		if got := <-done; !matches(got, "error: …blue…deadline…") {
-			t.Error(got)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			s := away{asked: make(chan struct{})}
+			h := newLimitedHost(t, "alpha", s, 0)
+			done := make(chan string)
+			go func() { done <- h.do("pool local 10.44.0.0/16 space=blue") }()
+			<-s.asked
+			own(t, h)
+			if got := <-done; !matches(got, "error: …blue…deadline…") {
+				t.Error(got)
+			}
+		})
 	})
 	t.Run("server", func(t *testing.T) {
 		t.Parallel()
-		l := newLeasing(t, nil)
-		l.addressFor(leasedPool, "", "")
-		asked, answer := make(chan struct{}), make(chan struct{})
-		l.server.step = func(do func() error) error {
-			close(asked)
-			<-answer
-			return do()
-		}
-		done := make(chan string)
-		go func() { done <- l.do("unpool " + leasedPool) }()
-		<-asked
-		own(t, l.house)
-		close(answer)
-		if got := <-done; got != "ok" {
-			t.Error(got)
+		synctest.Test(t, func(t *testing.T) {
+			l := newLeasing(t, nil)
+			l.addressFor(leasedPool, "", "")
+			asked, answer := make(chan struct{}), make(chan struct{})
+			l.server.step = func(do func() error) error {
+				close(asked)
+				<-answer
+				return do()
+			}
+			done := make(chan string)
+			go func() { done <- l.do("unpool " + leasedPool) }()
+			<-asked
+			own(t, l.house)
+			close(answer)
+			if got := <-done; got != "ok" {
+				t.Error(got)
+			}
+		})
+	})
+}
+
+// hanging is a cluster's store whose calls, once it hangs, end only with their context.
+type hanging struct {
+	cluster
+	hangs atomic.Bool
+}
+
+func (s *hanging) wait(ctx context.Context) context.Context {
+	if s.hangs.Load() {
+		<-ctx.Done()
+	}
+	return ctx
+}
+
+func (s *hanging) List(ctx context.Context, prefix string) ([]store.Record, error) {
+	return s.cluster.List(s.wait(ctx), prefix)
+}
+
+func (s *hanging) Get(ctx context.Context, key string) (store.Record, error) {
+	return s.cluster.Get(s.wait(ctx), key)
+}
+
+func (s *hanging) Put(ctx context.Context, r store.Record) (store.Record, error) {
+	return s.cluster.Put(s.wait(ctx), r)
+}
+
+func (s *hanging) Remove(ctx context.Context, r store.Record) error {
+	return s.cluster.Remove(s.wait(ctx), r)
+}
+
+// TestClusterHangsAnswerInTime: while the cluster hangs, every request fails before the engine gives up after 10 s, also
+// after a restart.
+func TestClusterHangsAnswerInTime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := &hanging{cluster: newMemoryCluster()}
+		h := newLimitedHost(t, "alpha", s, 0)
+		expect(t, []*house{h}, `
+			alpha: pool local 10.44.0.0/16 space=blue -> BLUE
+			alpha: addr BLUE -> 10.44.0.1/16
+			alpha: addr BLUE -> 10.44.0.2/16`)
+		s.hangs.Store(true)
+		for _, line := range []string{
+			"addr BLUE", "addr BLUE 10.44.0.77", "free BLUE 10.44.0.1", "restart", "free BLUE 10.44.0.2", "addr BLUE", "unpool BLUE",
+		} {
+			start := time.Now()
+			expect(t, []*house{h}, "alpha: "+line+" -> error: …deadline exceeded…")
+			if d := time.Since(start); d > 9500*time.Millisecond {
+				t.Errorf("%s: took %v", line, d)
+			}
 		}
 	})
 }

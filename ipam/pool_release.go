@@ -15,7 +15,7 @@ import (
 // releasePool implements ReleasePool. It succeeds for unknown pools, and for an ID whose range no
 // network has: the pool belongs to other networks.
 func (i *IPAM) releasePool(ctx context.Context, id space.ID) error {
-	ctx, cancel := withClusterTimeout(ctx, id.Pool)
+	ctx, cancel := i.withClusterTimeout(ctx, id.Pool)
 	defer cancel()
 	if err := i.ensureLoadedOrDefer(ctx, id.Pool, netip.Addr{}); err != nil {
 		return err

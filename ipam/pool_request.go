@@ -16,7 +16,7 @@ import (
 
 func (i *IPAM) requestPool(ctx context.Context, r options.Request) (space.ID, error) {
 	i.confirm(r.Pool)
-	ctx, cancel := withClusterTimeout(ctx, r.Pool)
+	ctx, cancel := i.withClusterTimeout(ctx, r.Pool)
 	defer cancel()
 	if err := i.ensureLoaded(ctx, r.Pool); err != nil {
 		return space.ID{}, fmt.Errorf("subnet %s in space %s: %w", r.Prefix, r.SpaceName(), err)

@@ -319,6 +319,7 @@ func TestRangesOnDisk(t *testing.T) {
 // keeps everything, the loops finish the release, a gateway that only the second network requested
 // is deleted with it, and another attempt succeeds.
 func TestFailedRanges(t *testing.T) {
+	t.Parallel()
 	for _, mode := range []string{"fail", "uncertain before", "uncertain after", "crash before", "crash after"} {
 		for n := range 13 {
 			at, gateway, calls := n, "10.1.0.1", 5

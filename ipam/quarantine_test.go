@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/docker/go-plugins-helpers/ipam"
@@ -48,40 +49,42 @@ func (s *slowPut) Write(ctx context.Context, b store.Batch) (uint64, error) {
 // TestKeptWhileWritten: if only held-back addresses are left in a pool, the one that is being assigned to its name does
 // not go to another container.
 func TestKeptWhileWritten(t *testing.T) {
-	h := newHouse(t)
-	id := h.do("pool local 10.1.0.0/29")
-	h.do("gw " + id)
-	for _, name := range []string{"a", "b", "c", "d", "e"} {
-		a := strings.TrimSuffix(h.addressFor(id, name, ""), "/29")
-		defer h.do("free " + id + " " + a)
-	}
-	h.do("free " + id + " 10.1.0.2") // a's address, released first
-	h.do("free " + id + " 10.1.0.3")
-	key := space.Pool{Space: "weft-local", Prefix: netip.MustParsePrefix("10.1.0.0/29")}
-	slow := newSlowPut(h.store, disk.AddressKey(key, netip.MustParseAddr("10.1.0.2")))
-	h.store.Store = slow
-	first := make(chan string)
-	go func() { first <- h.addressFor(id, "a", "") }()
-	select {
-	case <-slow.came:
-	case got := <-first:
-		t.Fatalf("a has %s without a write", got)
-	}
-	second := make(chan string)
-	go func() { second <- h.do("addr " + id) }()
-	select {
-	case got := <-second:
-		if got != "10.1.0.3/29" {
-			t.Errorf("the other one: %s", got)
+	synctest.Test(t, func(t *testing.T) {
+		h := newHouse(t)
+		id := h.do("pool local 10.1.0.0/29")
+		h.do("gw " + id)
+		for _, name := range []string{"a", "b", "c", "d", "e"} {
+			a := strings.TrimSuffix(h.addressFor(id, name, ""), "/29")
+			defer h.do("free " + id + " " + a)
 		}
-		close(slow.goes)
-	case <-time.After(5 * time.Second): // both write one record
-		close(slow.goes)
-		t.Errorf("the other one waited, and has %s", <-second)
-	}
-	if got := <-first; got != "10.1.0.2/29" {
-		t.Errorf("a has %s", got)
-	}
+		h.do("free " + id + " 10.1.0.2") // a's address, released first
+		h.do("free " + id + " 10.1.0.3")
+		key := space.Pool{Space: "weft-local", Prefix: netip.MustParsePrefix("10.1.0.0/29")}
+		slow := newSlowPut(h.store, disk.AddressKey(key, netip.MustParseAddr("10.1.0.2")))
+		h.store.Store = slow
+		first := make(chan string)
+		go func() { first <- h.addressFor(id, "a", "") }()
+		select {
+		case <-slow.came:
+		case got := <-first:
+			t.Fatalf("a has %s without a write", got)
+		}
+		second := make(chan string)
+		go func() { second <- h.do("addr " + id) }()
+		select {
+		case got := <-second:
+			if got != "10.1.0.3/29" {
+				t.Errorf("the other one: %s", got)
+			}
+			close(slow.goes)
+		case <-time.After(5 * time.Second): // both write one record
+			close(slow.goes)
+			t.Errorf("the other one waited, and has %s", <-second)
+		}
+		if got := <-first; got != "10.1.0.2/29" {
+			t.Errorf("a has %s", got)
+		}
+	})
 }
 
 // TestGrantedTooLate: if a request ends after the engine was told that it failed, its address is

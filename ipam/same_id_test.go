@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -30,7 +31,7 @@ func TestSameID(t *testing.T) {
 	blue, _ := space.Parse(blue16)
 	for a := range seen {
 		for _, h := range all {
-			soon(t, "each knows of "+a, func() bool { return h.pool(blue.Pool).has(a) })
+			waittest.Until(t, "each knows of "+a, func() bool { return h.pool(blue.Pool).has(a) })
 		}
 	}
 	claims := 0

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
@@ -48,40 +49,44 @@ func (s onDelete) Write(ctx context.Context, b store.Batch) (uint64, error) {
 // TestStrandedGrantedAgain: if a stranded address is freed and assigned again while others are
 // being freed, it is not freed again.
 func TestStrandedGrantedAgain(t *testing.T) {
-	h, id := newStranded(t)
-	good, h2, last := h.store, h, netip.MustParseAddr("10.1.0.6")
-	key := space.Pool{Space: "weft-local", Prefix: netip.MustParsePrefix("10.1.0.0/29")}
-	h.store.Store = onDelete{good, func(k string) {
-		if k != disk.AddressKey(key, netip.MustParseAddr("10.1.0.1")) {
-			return
+	synctest.Test(t, func(t *testing.T) {
+		h, id := newStranded(t)
+		good, h2, last := h.store, h, netip.MustParseAddr("10.1.0.6")
+		key := space.Pool{Space: "weft-local", Prefix: netip.MustParsePrefix("10.1.0.0/29")}
+		h.store.Store = onDelete{good, func(k string) {
+			if k != disk.AddressKey(key, netip.MustParseAddr("10.1.0.1")) {
+				return
+			}
+			h2.do("free " + id + " " + last.String())
+			h2.now = time.Now // it has the address from now on
+			if got := h2.do("addr " + id + " " + last.String()); got != last.String()+"/29" {
+				t.Error(got)
+			}
+		}}
+		if _, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true}); err != nil {
+			t.Error(err)
 		}
-		h2.do("free " + id + " " + last.String())
-		h2.now = time.Now // it has the address from now on
-		if got := h2.do("addr " + id + " " + last.String()); got != last.String()+"/29" {
-			t.Error(got)
+		if !h.pool(key).Taken(last) {
+			t.Errorf("%s was taken away from who was given it just now", last)
 		}
-	}}
-	if _, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true}); err != nil {
-		t.Error(err)
-	}
-	if !h.pool(key).Taken(last) {
-		t.Errorf("%s was taken away from who was given it just now", last)
-	}
+	})
 }
 
 // TestStrandedOne: a container that needs an address does not wait until all stranded ones are
 // freed. On the nodes of a swarm, they are those of tasks that ended with the engine.
 func TestStrandedOne(t *testing.T) {
-	for _, network := range []string{localID, swarmID} {
-		h, id := newStranded(t)
-		h.hold("10.1.0.0/29", network)
-		if got := h.do("addr " + id); got != "10.1.0.1/29" {
-			t.Error(got)
+	synctest.Test(t, func(t *testing.T) {
+		for _, network := range []string{localID, swarmID} {
+			h, id := newStranded(t)
+			h.hold("10.1.0.0/29", network)
+			if got := h.do("addr " + id); got != "10.1.0.1/29" {
+				t.Error(got)
+			}
+			if n := h.Status(t.Context()).Pools[0].Used; n != 6 {
+				t.Errorf("%d used, want 6", n)
+			}
 		}
-		if n := h.Status(t.Context()).Pools[0].Used; n != 6 {
-			t.Errorf("%d used, want 6", n)
-		}
-	}
+	})
 }
 
 // TestStrandedClock: setting the clock forward does not make addresses older.
@@ -106,12 +111,14 @@ func TestStrandedClock(t *testing.T) {
 
 // TestStrandedFails: a command that fails halfway says what it has done.
 func TestStrandedFails(t *testing.T) {
-	h, _ := newStranded(t)
-	h.store.Store = &faulty{records: h.store, at: 1, mode: "fail"}
-	_, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true})
-	if err == nil || !strings.Contains(err.Error(), "free again: 10.1.0.1 before that") {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		h, _ := newStranded(t)
+		h.store.Store = &faulty{records: h.store, at: 1, mode: "fail"}
+		_, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true})
+		if err == nil || !strings.Contains(err.Error(), "free again: 10.1.0.1 before that") {
+			t.Error(err)
+		}
+	})
 }
 
 // TestBackUnreadable: an unreadable hint does not keep the plugin from starting.
@@ -131,30 +138,32 @@ func TestBackUnreadable(t *testing.T) {
 // TestStrandedForAMoment: a container that starts while a pool is full does not get the address
 // that the engine is just releasing: the next container would get it too.
 func TestStrandedForAMoment(t *testing.T) {
-	h, id := newStranded(t)
-	var gone atomic.Bool // the endpoint of 10.1.0.3
-	h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
-		return func(a netip.Addr) string {
-			if gone.Load() && a.As4()[3] == 3 {
-				return ""
-			}
-			return "endpoint e"
-		}, true
-	}
-	gone.Store(true)
-	var engine sync.WaitGroup
-	engine.Go(func() {
-		time.Sleep(leaveTime / 5)
-		h.do("free " + id + " 10.1.0.3")
+	synctest.Test(t, func(t *testing.T) {
+		h, id := newStranded(t)
+		var gone atomic.Bool // the endpoint of 10.1.0.3
+		h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+			return func(a netip.Addr) string {
+				if gone.Load() && a.As4()[3] == 3 {
+					return ""
+				}
+				return "endpoint e"
+			}, true
+		}
+		gone.Store(true)
+		var engine sync.WaitGroup
+		engine.Go(func() {
+			time.Sleep(leaveTime / 5)
+			h.do("free " + id + " 10.1.0.3")
+		})
+		if got := h.do("addr " + id); got != "10.1.0.3/29" {
+			t.Error(got)
+		}
+		gone.Store(false)
+		engine.Wait()
+		if got := h.do("addr " + id); !strings.Contains(got, "no free address left") {
+			t.Errorf("two containers have %s", got)
+		}
 	})
-	if got := h.do("addr " + id); got != "10.1.0.3/29" {
-		t.Error(got)
-	}
-	gone.Store(false)
-	engine.Wait()
-	if got := h.do("addr " + id); !strings.Contains(got, "no free address left") {
-		t.Errorf("two containers have %s", got)
-	}
 }
 
 // TestAfterCrash: after a crash, the engine of a swarm's node requests the pool again, and addresses

@@ -3,6 +3,7 @@ package ipam
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/weftnet/weft/internal/store"
 )
@@ -20,27 +21,29 @@ func TestUnreadableSpace(t *testing.T) {
 		"reservation":   `{"Version":1,"Pools":{"10.9.0.0/24":{"Reserved":{"web":"192.0.2.4"},` + here + `}}}`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, all := newHosts(t, 2)
-			expect(t, all, `
-			alpha: pool local 10.44.0.0/16 space=blue -> BLUE
-			alpha: addr BLUE for web -> 10.44.0.1/16`)
-			r, err := all[0].shared.Put(t.Context(), store.Record{Key: "space/green/pools", Value: []byte(table)})
-			if err != nil {
-				t.Fatal(err)
-			}
-			expect(t, all, `
-			alpha: restart
-			alpha: addr BLUE for db -> 10.44.0.2/16
-			alpha: free BLUE 10.44.0.1 -> ok
-			alpha: pool local 10.45.0.0/16 space=red -> space=red,10.45.0.0/16`)
-			const pool = "pool local 10.46.0.0/16 space=green"
-			if got := all[0].do(pool); !strings.HasPrefix(got, "error") {
-				t.Errorf("%s: %s, although the space has an invalid record", pool, got)
-			}
-			if err := all[0].shared.Remove(t.Context(), r); err != nil {
-				t.Fatal(err)
-			}
-			expect(t, all, "alpha: "+pool+" -> space=green,10.46.0.0/16")
+			synctest.Test(t, func(t *testing.T) {
+				all := []*house{newHost(t, "alpha", newMemoryCluster())}
+				expect(t, all, `
+				alpha: pool local 10.44.0.0/16 space=blue -> BLUE
+				alpha: addr BLUE for web -> 10.44.0.1/16`)
+				r, err := all[0].shared.Put(t.Context(), store.Record{Key: "space/green/pools", Value: []byte(table)})
+				if err != nil {
+					t.Fatal(err)
+				}
+				expect(t, all, `
+				alpha: restart
+				alpha: addr BLUE for db -> 10.44.0.2/16
+				alpha: free BLUE 10.44.0.1 -> ok
+				alpha: pool local 10.45.0.0/16 space=red -> space=red,10.45.0.0/16`)
+				const pool = "pool local 10.46.0.0/16 space=green"
+				if got := all[0].do(pool); !strings.HasPrefix(got, "error") {
+					t.Errorf("%s: %s, although the space has an invalid record", pool, got)
+				}
+				if err := all[0].shared.Remove(t.Context(), r); err != nil {
+					t.Fatal(err)
+				}
+				expect(t, all, "alpha: "+pool+" -> space=green,10.46.0.0/16")
+			})
 		})
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"go4.org/netipx"
+
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // site models how package ipam uses a Map on one host. It assigns only addresses that it owns in both the newest and
@@ -185,7 +187,7 @@ func (w *world) check() {
 // TestModel: no two hosts assign the same address, despite crashes, partitions and restores from backups.
 func TestModel(t *testing.T) {
 	t.Parallel()
-	worlds := 50
+	worlds := tiertest.Size(50, 8)
 	if os.Getenv("WEFT_SOAK") != "" {
 		worlds = 500
 	}
