@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -12,7 +13,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	wire "github.com/docker/go-plugins-helpers/ipam"
 
@@ -23,6 +23,7 @@ import (
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam"
 )
 
@@ -51,6 +52,7 @@ func (l *labeling) Bind(ctx context.Context, q ipamapi.Request) (ipamapi.Answer,
 
 // TestAddressServer: an endpoint has the server's MAC address and labels, also late ones, and the server its name.
 func TestAddressServer(t *testing.T) {
+	t.Parallel()
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -142,15 +144,13 @@ func TestAddressServer(t *testing.T) {
 	defer func() { cancel(); check(<-ended) }()
 	defer r.watchNames()()
 	r.must("Join", joinBody(net1, ep1))
-	for end := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+	waittest.For(t, "the server has the name, and the record the labels", func() error {
 		plan, err := planfile.Read(site.Path)
 		check(err)
 		x := *plan.Networks[0].Addresses[netip.MustParseAddr("10.1.0.2")]
 		if x.Name == "shop" && x.Endpoint == ep1 && x.MAC == "fa:16:0a:01:00:02" && strings.Contains(stored(ep2), "port-db") {
-			return
+			return nil
 		}
-		if time.Now().After(end) {
-			t.Fatalf("the plan has %+v, and the record %s", x, stored(ep2))
-		}
-	}
+		return fmt.Errorf("the plan has %+v, and the record %s", x, stored(ep2))
+	})
 }

@@ -174,12 +174,8 @@ func (c *fakeCluster) Discover(_ context.Context, a netip.Addr, self bool) error
 // newSpanningRig returns a rig with mode overlay.
 func newSpanningRig(t *testing.T) (*rig, *fakeCluster) {
 	t.Helper()
-	c := &fakeCluster{elsewhere: map[netip.Addr]string{}, published: map[uint32]map[string]netip.Addr{}, vnis: map[string]uint32{}}
-	r := newRigWith(t, func(conf *Config) {
-		conf.Backends = maps.Clone(conf.Backends)
-		conf.Backends["overlay"] = spanning{}
-		conf.Cluster = c
-	})
+	c := newFakeCluster()
+	r := newRigWith(t, c.configure)
 	r.cluster = c
 	return r, c
 }
@@ -187,12 +183,22 @@ func newSpanningRig(t *testing.T) (*rig, *fakeCluster) {
 // newSwarmRig returns a rig with scope global.
 func newSwarmRig(t *testing.T) (*rig, *fakeCluster) {
 	t.Helper()
-	c := &fakeCluster{elsewhere: map[netip.Addr]string{}, published: map[uint32]map[string]netip.Addr{}, vnis: map[string]uint32{}}
+	c := newFakeCluster()
 	return newRigWith(t, func(conf *Config) {
-		conf.Backends = maps.Clone(conf.Backends)
-		conf.Backends["overlay"] = spanning{}
-		conf.Cluster, conf.Swarm = c, c
+		c.configure(conf)
+		conf.Swarm = c
 	}), c
+}
+
+func newFakeCluster() *fakeCluster {
+	return &fakeCluster{elsewhere: map[netip.Addr]string{}, published: map[uint32]map[string]netip.Addr{}, vnis: map[string]uint32{}}
+}
+
+// configure gives a driver the cluster, and mode overlay.
+func (c *fakeCluster) configure(conf *Config) {
+	conf.Backends = maps.Clone(conf.Backends)
+	conf.Backends[record.ModeOverlay] = spanning{}
+	conf.Cluster = c
 }
 
 // follow adds an endpoint of another host to net1, or removes it.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // watchNames runs WatchNames until the returned function is called.
@@ -33,11 +34,7 @@ func (r *rig) nameOf(network, endpoint string) string {
 // awaitName waits until the driver has a name for an endpoint's container, and has applied it.
 func (r *rig) awaitName(net, id, name string) {
 	r.t.Helper()
-	for end := time.Now().Add(30 * time.Second); r.nameOf(net, id) != name; <-time.After(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			r.t.Fatalf("the container's name is %q, want %q", r.nameOf(net, id), name)
-		}
-	}
+	waittest.Until(r.t, "the container's name is "+name, func() bool { return r.nameOf(net, id) == name })
 	if err := r.d.withEndpoint(net, id, func(*network, *endpoint) error { return nil }); err != nil {
 		r.t.Fatal(err)
 	}

@@ -15,6 +15,8 @@ import (
 
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestLANClientOfAContainerBeside: a container's default route leads through a bridge, and it also
@@ -26,7 +28,7 @@ func TestLANClientOfAContainerBeside(t *testing.T) {
 		{"mode": "macvlan", "parent": "lan0", "probe": "false"},
 		{"bridge": "br0", "probe": "false"},
 	} {
-		for _, lanFirst := range []bool{false, true} {
+		for _, lanFirst := range tiertest.Size([]bool{false, true}, []bool{onLAN["bridge"] != nil}) {
 			name := "LAN connected later"
 			if lanFirst {
 				name = "LAN first"
@@ -44,14 +46,13 @@ func TestLANClientOfAContainerBeside(t *testing.T) {
 // lanHost is a host with a network card on a LAN, a client there, and a container.
 type lanHost struct {
 	*machine
-	container, client *netnstest.NS
+	host, container, client *netnstest.NS
 }
 
 // newLANHost creates net1, a bridge, and net2, which is on the LAN.
 func newLANHost(t *testing.T, onLAN map[string]any) lanHost {
 	t.Helper()
-	netnstest.Enter(t)
-	h := lanHost{container: netnstest.New(t), client: netnstest.New(t)}
+	h := lanHost{host: netnstest.Enter(t), container: netnstest.New(t), client: netnstest.New(t)}
 	// Use the highest possible MAC address: the bridge must keep it, whatever other ports it gets.
 	self(t, "link", "add", "lan0", "address", "fe:f0:00:00:00:01", "type", "veth", "peer", "name", "lan1")
 	card := "lan0"
@@ -150,7 +151,7 @@ func (h lanHost) serveSeen() (want func(v4, v6 string, from ...string)) {
 		for i, at := range []string{"10.9.0.10:8080", "[fd00:9::10]:8080"} {
 			who := []string{v4, v6}[i]
 			h.client.Do(func() {
-				dialer := &net.Dialer{Timeout: 5 * time.Second}
+				dialer := &net.Dialer{Timeout: waittest.Timeout}
 				if len(from) > 0 {
 					dialer.LocalAddr = &net.TCPAddr{IP: net.ParseIP(from[i])}
 				}
@@ -201,7 +202,7 @@ func besideLAN(t *testing.T, onLAN map[string]any, lanFirst bool) {
 // does not lead through the bridge, so the bridge endpoint has published nothing.
 func TestPublishingBesideALANAfterARestart(t *testing.T) {
 	t.Parallel()
-	for _, lanFirst := range []bool{false, true} {
+	for _, lanFirst := range tiertest.Size([]bool{false, true}, []bool{false}) {
 		h := newLANHost(t, map[string]any{"mode": "macvlan", "parent": "lan0", "probe": "false"})
 		if lanFirst {
 			h.joinLAN()
@@ -291,25 +292,27 @@ func TestConnectingALANWhileClientsSpeak(t *testing.T) {
 	for _, at := range []string{"tcp 10.9.0.10:8080", "tcp [fd00:9::10]:8080", "udp 10.9.0.10:5353", "udp [fd00:9::10]:5353"} {
 		network, address, _ := strings.Cut(at, " ")
 		h.client.Do(func() {
-			c, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, network, address)
+			c, err := (&net.Dialer{Timeout: waittest.Timeout}).DialContext(ctx, network, address)
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = c.Close() })
 			open[at] = c
 		})
-		if err := say(open[at], 20*time.Second); err != nil { // only once: an extra echo would be mistaken for a reply below
+		if err := say(open[at], waittest.Timeout); err != nil { // only once: an extra echo would be mistaken for a reply below
 			t.Fatalf("%s: %v", at, err)
 		}
 	}
 	h.joinLAN()
 	for at, c := range open {
 		var err error
-		for stop := time.Now().Add(20 * time.Second); time.Now().Before(stop); { // connection tracking entries are removed in the background
-			if err = say(c, 500*time.Millisecond); err == nil || errors.Is(err, syscall.ECONNRESET) {
-				break
+		waittest.For(t, at+" replies or ends", func() error { // connection tracking entries are removed in the background
+			err = say(c, silence)
+			if errors.Is(err, syscall.ECONNRESET) {
+				return nil
 			}
-		}
+			return err
+		})
 		if strings.HasPrefix(at, "udp") && err != nil || strings.HasPrefix(at, "tcp") && !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("%s after the LAN was connected: %v", at, err)
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // TestHammerMates: containers join and leave two networks while repair runs. Repair must find nothing to do.
@@ -40,7 +41,7 @@ func TestHammerMates(t *testing.T) {
 	}
 	for i := range 16 {
 		calls.Go(func() {
-			for round := range 20 {
+			for round := range tiertest.Size(20, 4) {
 				a, b := numbered(1+i*1000+round), numbered(500+i*1000+round)
 				box := func(n, e string) string {
 					return strings.Replace(joinBody(n, e), "0123456789ab", fmt.Sprintf("%012x", 1+i*100+round), 1)

@@ -5,13 +5,13 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestWayOutAddedPorts publishes ports of a running container behind the way out, and of the way out itself, on a host
@@ -32,12 +32,7 @@ func TestWayOutAddedPorts(t *testing.T) {
 		t.Cleanup(func() { _ = l.Close() })
 	}
 	dial := func(to string) (err error) {
-		h.router.Do(func() {
-			var c net.Conn
-			if c, err = net.DialTimeout("tcp", to, 20*time.Second); err == nil {
-				_ = c.Close()
-			}
-		})
+		h.router.Do(func() { err = dialTCP(t.Context(), "", to, true) })
 		return err
 	}
 	serve(app)
@@ -48,9 +43,8 @@ func TestWayOutAddedPorts(t *testing.T) {
 	req.Ports = []string{"9090"}
 	_, err = h.d.RemovePorts(t.Context(), req)
 	h.ok("unpublish for app", err)
-	if dial("192.0.2.2:9090") == nil {
-		t.Error("the port is still open")
-	}
+	// A process that another test is starting has a copy of the plugin's socket until it executes its program.
+	waittest.Until(t, "the port is closed", func() bool { return dial("192.0.2.2:9090") != nil })
 
 	serve(h.vpn)
 	req = publish.Request{Container: "vpn", Ports: []string{"9091:80"}, Endpoints: []publish.Place{{Network: net1, Endpoint: h.out}}}

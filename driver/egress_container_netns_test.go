@@ -19,6 +19,8 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // sites are addresses that both the router and the way out have, so each sees the packets that take its path.
@@ -70,7 +72,8 @@ func newWayOutHost(t *testing.T) *wayOutHost {
 		receive(h.vpn, to.String(), func(c net.PacketConn, from net.Addr) { _, _ = c.WriteTo([]byte("x"), from) })
 		c := receive(h.web, ":0", func(net.PacketConn, net.Addr) { h.answered[i].Add(1) })
 		wg.Go(func() {
-			for ; t.Context().Err() == nil; time.Sleep(time.Millisecond) {
+			pace := tiertest.Size(time.Millisecond, 5*time.Millisecond)
+			for ; t.Context().Err() == nil; time.Sleep(pace) {
 				if _, err := c.WriteTo([]byte("x"), to); err == nil {
 					h.sent[i].Add(1)
 				}
@@ -156,22 +159,6 @@ func (h *wayOutHost) stopVPN() {
 	h.ok("stop vpn", err)
 }
 
-// endPlugin closes the plugin's sockets and waits until their ports are free: a process that another test is starting
-// has a copy of every socket until it executes its program.
-func (h *wayOutHost) endPlugin() {
-	h.t.Helper()
-	h.kernel.Close()
-	for start := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		held := h.host.Exec("ss", "-Htuln")
-		if strings.TrimSpace(held) == "" {
-			return
-		}
-		if time.Since(start) > 30*time.Second {
-			h.t.Fatalf("ports are still held:\n%s", held)
-		}
-	}
-}
-
 func (h *wayOutHost) restart() {
 	h.t.Helper()
 	h.endPlugin()
@@ -182,10 +169,15 @@ func (h *wayOutHost) restart() {
 func (h *wayOutHost) await(what string, counters *[2]atomic.Int64, more int64) time.Duration {
 	h.t.Helper()
 	start, from := time.Now(), [2]int64{counters[0].Load(), counters[1].Load()}
-	for counters[0].Load() < from[0]+more || counters[1].Load() < from[1]+more {
-		if time.Sleep(time.Millisecond); time.Since(start) > 30*time.Second {
-			h.t.Fatalf("%s: %d for IPv4, %d for IPv6\n%s", what, counters[0].Load()-from[0], counters[1].Load()-from[1], h.host.Exec("sh", "-c", "ip rule; ip route show table all"))
+	err := waittest.Poll(func() error {
+		v4, v6 := counters[0].Load()-from[0], counters[1].Load()-from[1]
+		if v4 < more || v6 < more {
+			return fmt.Errorf("%d for IPv4, %d for IPv6", v4, v6)
 		}
+		return nil
+	})
+	if err != nil {
+		h.t.Fatalf("%s: %v\n%s", what, err, h.host.Exec("sh", "-c", "ip rule; ip route show table all"))
 	}
 	return time.Since(start)
 }
@@ -211,7 +203,7 @@ func (h *wayOutHost) flush() { h.host.Exec("nft", "flush", "ruleset") }
 // would have seen a leak.
 func TestWayOutFaults(t *testing.T) {
 	t.Parallel()
-	hosts, rounds := 2, 16
+	hosts, rounds := tiertest.Size(2, 1), tiertest.Size(16, 8) // eight rounds have each fault once
 	if os.Getenv("WEFT_NIGHTLY") == "1" {
 		hosts, rounds = 5, 200
 	}
@@ -287,7 +279,7 @@ func causeWayOutFaults(t *testing.T, rounds int) {
 // TestWayOutPorts has clients of a published port on the LAN and in the network, with and without the way out.
 func TestWayOutPorts(t *testing.T) {
 	t.Parallel()
-	for _, filter := range []string{"0", "1", "2"} {
+	for _, filter := range tiertest.Size([]string{"0", "1", "2"}, []string{"1"}) {
 		t.Run("rp_filter="+filter, func(t *testing.T) {
 			t.Parallel()
 			h := newWayOutHost(t)
@@ -307,33 +299,28 @@ func TestWayOutPorts(t *testing.T) {
 			}
 			dial := func(ns *netnstest.NS, from, to string, want bool) {
 				t.Helper()
-				d := net.Dialer{Timeout: map[bool]time.Duration{true: 20 * time.Second, false: 100 * time.Millisecond}[want]}
-				d.LocalAddr, _ = net.ResolveTCPAddr("tcp", from)
 				ns.Do(func() {
-					c, err := d.Dial("tcp", to)
-					if err == nil {
-						_ = c.Close()
-					}
+					err := dialTCP(t.Context(), from, to, want)
 					if (err == nil) != want {
-						t.Errorf("from %s to %s: %v", from, to, err)
+						t.Errorf("from %q to %s: %v", from, to, err)
 					}
 				})
 			}
 			h.router.Exec("ip", "addr", "add", "192.168.7.7", "dev", "lo")
 			for range 2 {
-				dial(h.router, ":0", "192.0.2.2:8080", true)
-				dial(h.router, "192.168.7.7:0", "192.0.2.2:8080", true)
-				dial(h.router, ":0", "[2001:db8::2]:8080", true)
-				dial(h.web, ":0", "192.0.2.2:8080", true)
-				dial(h.host, ":0", "127.0.0.1:8080", true)
+				dial(h.router, "", "192.0.2.2:8080", true)
+				dial(h.router, "192.168.7.7", "192.0.2.2:8080", true)
+				dial(h.router, "", "[2001:db8::2]:8080", true)
+				dial(h.web, "", "192.0.2.2:8080", true)
+				dial(h.host, "", "127.0.0.1:8080", true)
 				if h.out == "" {
 					h.startVPN()
 					h.await("answers", &h.answered, 1)
 				}
 			}
-			dial(h.router, ":0", "192.0.2.2:3128", true)
-			dial(h.web, ":0", "10.1.0.1:3128", false)
-			dial(h.web, ":0", "[fd00:1::1]:3128", false)
+			dial(h.router, "", "192.0.2.2:3128", true)
+			dial(h.web, "", "10.1.0.1:3128", false)
+			dial(h.web, "", "[fd00:1::1]:3128", false)
 			h.closed("with published ports")
 		})
 	}

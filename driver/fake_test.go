@@ -79,7 +79,7 @@ func (k *fakeKernel) Ensure(ctx context.Context, s datapath.State) (lines []stri
 		k.seen(s)
 	}
 	var made datapath.State
-	have := k.owned()
+	have := k.unsorted()
 	for _, p := range parts(s, have) {
 		if !p.state.Minus(have).Empty() && k.faults.fails(p.what) {
 			err = errFault
@@ -350,12 +350,14 @@ func (k *fakeKernel) Remove(ctx context.Context, s datapath.State) error {
 // dismantle continues after an error, like the real one. But elements that protect a link stay as
 // long as the link does.
 func (k *fakeKernel) dismantle(s datapath.State) (err error) {
-	have := k.owned()
+	have := k.unsorted()
+	index := have.Index()
 	linked := false
 	for _, p := range removals(s) {
+		exists := index.Meets(&p.state) || p.state.Hook && have.Hook
 		switch {
 		case linked && p.what == dropRules:
-		case p.state.Without(have).String() != p.state.String() && k.faults.fails(p.what):
+		case exists && k.faults.fails(p.what):
 			err = errFault
 			linked = linked || p.state.Links() > 0
 		default:
@@ -451,8 +453,10 @@ func (k *fakeKernel) Owned(ctx context.Context) (datapath.State, error) {
 	return s, nil
 }
 
-func (k *fakeKernel) owned() datapath.State {
+// unsorted returns all objects, in the order of the maps. k.mu is held.
+func (k *fakeKernel) unsorted() datapath.State {
 	s := datapath.State{Forward4: k.forward4, Forward6: k.forward6, Hook: k.hook}
+	s.Elements = slices.Grow(s.Elements, len(k.elements))
 	for _, b := range k.bridges {
 		s.Bridges = append(s.Bridges, b)
 	}
@@ -498,23 +502,45 @@ func (k *fakeKernel) owned() datapath.State {
 			s.Sockets = append(s.Sockets, x)
 		}
 	}
-	slices.SortFunc(s.Bridges, func(a, b datapath.Bridge) int { return compareText(a, b) })
-	slices.SortFunc(s.VXLANs, func(a, b datapath.VXLAN) int { return compareText(a, b) })
-	slices.SortFunc(s.Forwards, func(a, b datapath.Forward) int { return compareText(a, b) })
-	slices.SortFunc(s.Neighbors, func(a, b datapath.Neighbor) int { return compareText(a, b) })
-	slices.SortFunc(s.ServicePorts, func(a, b datapath.ServicePort) int { return compareText(a, b) })
-	slices.SortFunc(s.ServiceEntries, func(a, b datapath.ServiceEntry) int { return compareText(a, b) })
-	slices.SortFunc(s.Shortcuts, func(a, b datapath.Shortcut) int { return compareText(a, b) })
-	slices.SortFunc(s.Parents, func(a, b datapath.Parent) int { return compareText(a, b) })
-	slices.SortFunc(s.Children, func(a, b datapath.Child) int { return compareText(a, b) })
-	slices.SortFunc(s.Routes, func(a, b datapath.Route) int { return compareText(a, b) })
-	slices.SortFunc(s.Veths, func(a, b datapath.Veth) int { return compareText(a, b) })
-	slices.SortFunc(s.Sockets, func(a, b datapath.Socket) int { return compareText(a, b) })
 	return s
 }
 
-func compareText(a, b fmt.Stringer) int {
-	return slices.Compare([]string{a.String()}, []string{b.String()})
+// owned returns all objects, sorted except for the elements. k.mu is held.
+func (k *fakeKernel) owned() datapath.State {
+	s := k.unsorted()
+	sortByText(s.Bridges)
+	sortByText(s.VXLANs)
+	sortByText(s.Forwards)
+	sortByText(s.Neighbors)
+	sortByText(s.ServicePorts)
+	sortByText(s.ServiceEntries)
+	sortByText(s.Shortcuts)
+	sortByText(s.Parents)
+	sortByText(s.Children)
+	sortByText(s.Routes)
+	sortByText(s.Veths)
+	sortByText(s.Sockets)
+	return s
+}
+
+// sortByText sorts objects by their text, and formats each only once.
+func sortByText[T fmt.Stringer](list []T) {
+	if len(list) < 2 {
+		return
+	}
+	type entry struct {
+		text   string
+		object *T
+	}
+	objects := slices.Clone(list)
+	entries := make([]entry, len(objects))
+	for i := range objects {
+		entries[i] = entry{objects[i].String(), &objects[i]}
+	}
+	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.text, b.text) })
+	for i, e := range entries {
+		list[i] = *e.object
+	}
 }
 
 // LiftGuard records the families that need the guard. The kernel package tests the guard itself.

@@ -21,11 +21,11 @@ var errFault = errors.New("fault for the test")
 // of them fails, or the process ends there and does nothing more.
 type faults struct {
 	mu    sync.Mutex
-	count int
-	at    int    // the step that fails, from 1; 0 means none
-	late  bool   // only writes count, and the chosen one fails after it is done
-	dead  bool   // the process does nothing more
-	hit   string // the step that failed
+	steps []string // since the last arm
+	at    int      // the step that fails, from 1; 0 means none
+	late  bool     // only writes count, and the chosen one fails after it is done
+	dead  bool     // the process does nothing more
+	hit   string   // the step that failed
 	// fresh, if set, has the steps that have failed before. The first step that is not in it
 	// fails, before or after it is done.
 	fresh map[string]bool
@@ -58,7 +58,7 @@ func (f *faults) answered() {
 func (f *faults) arm(at int, late bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.count, f.at, f.late, f.hit = 0, at, late, ""
+	f.steps, f.at, f.late, f.hit = nil, at, late, ""
 }
 
 // disarm ends a fault, and revives the process.
@@ -100,8 +100,8 @@ func (f *faults) write(what string) (early, late bool) {
 // next counts a step and reports whether it is the one to fail. f.mu is held.
 func (f *faults) next(what string) bool {
 	what = f.when + what
-	f.count++
-	if f.fresh != nil && f.fresh[what] || f.fresh == nil && f.count != f.at {
+	f.steps = append(f.steps, what)
+	if f.fresh != nil && f.fresh[what] || f.fresh == nil && len(f.steps) != f.at {
 		return false
 	}
 	f.hit = what
@@ -115,9 +115,9 @@ func (f *faults) died() bool {
 	return f.dead && f.hit != ""
 }
 
-// faultyStore is a real store with injected faults.
+// faultyStore is a store with injected faults.
 type faultyStore struct {
-	*store.Bolt
+	records
 	faults *faults
 }
 
@@ -128,11 +128,11 @@ func kind(key string) string {
 }
 
 func (s faultyStore) Set(ctx context.Context, key string, value []byte) error {
-	return s.do("write "+kind(key), func() error { return s.Bolt.Set(ctx, key, value) })
+	return s.do("write "+kind(key), func() error { return s.records.Set(ctx, key, value) })
 }
 
 func (s faultyStore) Delete(ctx context.Context, key string) error {
-	return s.do("delete "+kind(key), func() error { return s.Bolt.Delete(ctx, key) })
+	return s.do("delete "+kind(key), func() error { return s.records.Delete(ctx, key) })
 }
 
 func (s faultyStore) do(what string, write func() error) error {
@@ -258,6 +258,12 @@ func (c tally) add(method, hit string) {
 	if hit != "" {
 		c[method+": "+hit]++
 	}
+}
+
+func (c tally) has(method, step string) bool {
+	tallying.Lock()
+	defer tallying.Unlock()
+	return c[method+": "+step] > 0
 }
 
 // check prints the counts, and fails for each kind of step that was never interrupted.

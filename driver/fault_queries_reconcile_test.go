@@ -38,6 +38,7 @@ func (r *askedRig) drift() status.Drift {
 // TestPassFailsEveryQuestion makes each query of a reconciliation fail once, after each call of each scenario, both
 // without damage and with heavy damage. The reconciliation reports the failure, and the next one completes the work.
 func TestPassFailsEveryQuestion(t *testing.T) {
+	t.Parallel()
 	q := &questions{asked: map[string]int{}}
 	count := 0
 	for name, s := range askStories() {
@@ -92,6 +93,7 @@ func (r *askedRig) failPass(k int, damage func()) (fired bool) {
 // unchanged. Otherwise it restores everything that does not depend on the query, and the next reconciliation does the
 // rest. The same holds if the records are lost.
 func TestStartFailsEveryQuestion(t *testing.T) {
+	t.Parallel()
 	q := &questions{asked: map[string]int{}}
 	count, ended := 0, 0
 	for name, s := range askStories() {

@@ -16,6 +16,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // In fault_test.go, changes fail. Here, queries fail: for weft's objects in the kernel, the host's network, and the
@@ -148,11 +149,14 @@ func (h askedHost) WaitMACFree(ctx context.Context, link string) error {
 	return h.fakeHost.WaitMACFree(ctx, link)
 }
 
-// askStories returns the scenarios of fault_test.go and those that query the host most.
+// askStories returns the scenarios of fault_test.go and those that query the host most. The short form has two.
 func askStories() map[string]story {
 	all := maps.Clone(stories)
 	all["existing bridge"] = story{acts: existingActs, between: stories["bridge"].between}
 	all["overlay"] = story{acts: spanningActs, between: stories["bridge"].between}
+	if !tiertest.All() {
+		return map[string]story{"bridge": all["bridge"], "macvlan, host access": all["macvlan, host access"]}
+	}
 	return all
 }
 
@@ -180,10 +184,10 @@ type askedRig struct {
 func newAskedRig(t *testing.T, q *questions) *askedRig {
 	t.Helper()
 	r := &askedRig{q: q}
-	cluster := &fakeCluster{elsewhere: map[netip.Addr]string{}, published: map[uint32]map[string]netip.Addr{}, vnis: map[string]uint32{}}
+	cluster := newFakeCluster()
 	q.disarm()
 	ready := false
-	r.rig = newRigWith(t, func(c *Config) {
+	r.rig = newMemoryRig(t, func(c *Config) {
 		if !ready { // before the first start
 			h := c.Host.(*fakeHost)
 			h.bridge("br0", "10.1.0.1/24", "fd00:1::1/64")
@@ -191,9 +195,7 @@ func newAskedRig(t *testing.T, q *questions) *askedRig {
 			h.addressed = map[string][]netip.Prefix{"lo": {netip.MustParsePrefix("127.0.0.1/8")}}
 			ready = true
 		}
-		c.Backends = maps.Clone(c.Backends)
-		c.Backends[record.ModeOverlay] = spanning{}
-		c.Cluster = cluster
+		cluster.configure(c)
 		c.Networks = askedStore{c.Networks.(faultyStore), q}
 		c.Endpoints = askedStore{c.Endpoints.(faultyStore), q}
 		c.Kernel = askedKernel{c.Kernel.(*fakeKernel), q}
@@ -226,6 +228,7 @@ func eachQuestion(t *testing.T, q *questions, f func(k int) (fired bool)) (count
 // TestFailEveryQuestion makes each query of each call fail once. The call may succeed without the result. If it fails,
 // it leaves everything unchanged, and succeeds when the engine repeats it.
 func TestFailEveryQuestion(t *testing.T) {
+	t.Parallel()
 	q := &questions{asked: map[string]int{}}
 	calls := 0
 	for name, s := range askStories() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // act is one call of a scenario.
@@ -144,7 +146,9 @@ func (r *rig) play(s story, acts []act) {
 // tellRig returns a rig for a scenario. The scenario decides when deferred deletions run.
 func tellRig(t *testing.T) *rig {
 	t.Helper()
-	r, _ := newSpanningRig(t)
+	cluster := newFakeCluster()
+	r := newMemoryRig(t, cluster.configure)
+	r.cluster = cluster
 	r.endSweep()
 	r.slow = true
 	r.sweep()
@@ -163,16 +167,56 @@ func (r *rig) cutAct(c act, k int, late bool) (hit string, answered bool, err er
 	return r.faults.hit, true, err
 }
 
-// eachAct runs f for every call of every scenario, with its index.
-func eachAct(t *testing.T, f func(t *testing.T, s story, i int)) {
+// cutPoint is the k-th step of call i of a scenario. With late, only writes count, and fail after they are done.
+type cutPoint struct {
+	story story
+	i, k  int
+	late  bool
+}
+
+// eachStep runs interrupt in a subtest for every step of every call of every scenario. interrupt returns the name of
+// the step. The short form leaves out steps whose name it has seen with the same method.
+func eachStep(t *testing.T, interrupt func(t *testing.T, at cutPoint) (hit string)) {
 	t.Helper()
-	for name, s := range stories {
+	cut := tally{}
+	for _, name := range slices.Sorted(maps.Keys(stories)) {
 		t.Run(name, func(t *testing.T) {
-			for i := range s.acts {
-				f(t, s, i)
+			s := stories[name]
+			for _, late := range []bool{false, true} {
+				for i, names := range stepsOf(t, s, late) {
+					method := s.acts[i].method
+					for n, step := range names {
+						if !tiertest.All() && cut.has(method, step) {
+							continue
+						}
+						t.Run(fmt.Sprintf("%d %s %d late=%t", i, method, n+1, late), func(t *testing.T) {
+							hit := interrupt(t, cutPoint{story: s, i: i, k: n + 1, late: late})
+							if hit != step {
+								t.Errorf("interrupted at %q, want %q", hit, step)
+							}
+							cut.add(method, hit)
+						})
+					}
+				}
 			}
 		})
 	}
+	cut.check(t, steps)
+}
+
+// stepsOf runs a scenario without faults, and returns the steps of each call.
+func stepsOf(t *testing.T, s story, late bool) (names [][]string) {
+	t.Helper()
+	for i, c := range s.acts {
+		r := tellRig(t)
+		r.play(s, s.acts[:i])
+		if _, _, err := r.cutAct(c, 0, late); err != nil {
+			t.Fatalf("call %d, %s: %v", i, c.method, err)
+		}
+		names = append(names, r.faults.steps)
+		r.faults.disarm()
+	}
+	return names
 }
 
 func TestStory(t *testing.T) {
@@ -191,30 +235,15 @@ func TestStory(t *testing.T) {
 // TestFailEveryStep makes each call of each scenario fail at each of its own kernel and store calls, before and after
 // the work is done.
 func TestFailEveryStep(t *testing.T) {
-	cut := tally{}
-	eachAct(t, func(t *testing.T, s story, i int) {
-		t.Helper()
-		c := s.acts[i]
-		for _, late := range []bool{false, true} {
-			for k := 1; ; k++ {
-				hit := ""
-				t.Run(fmt.Sprintf("%d %s %d late=%t", i, c.method, k, late), func(t *testing.T) {
-					hit = failStep(t, s, i, k, late)
-				})
-				if hit == "" {
-					break
-				}
-				cut.add(c.method, hit)
-			}
-		}
-	})
-	cut.check(t, steps)
+	t.Parallel()
+	eachStep(t, failStep)
 }
 
-// failStep runs the scenario up to call i, whose k-th step fails. The engine then either continues without the call or
-// repeats it. failStep returns the failed step, or "" if there is no k-th step.
-func failStep(t *testing.T, s story, i, k int, late bool) (hit string) {
+// failStep runs the scenario up to a call, of which one step fails. The engine then either continues without the call or
+// repeats it. failStep returns the failed step.
+func failStep(t *testing.T, at cutPoint) (hit string) {
 	t.Helper()
+	s, i := at.story, at.i
 	for _, again := range []bool{false, true} {
 		r := tellRig(t)
 		r.play(s, s.acts[:i])
@@ -222,13 +251,10 @@ func failStep(t *testing.T, s story, i, k int, late bool) (hit string) {
 		records := strings.Join(r.records(), " ")
 		var answered bool
 		var err error
-		hit, answered, err = r.cutAct(s.acts[i], k, late)
+		hit, answered, err = r.cutAct(s.acts[i], at.k, at.late)
 		r.faults.disarm()
 		if (err == nil) != answered {
 			t.Errorf("%q failed, answered: %v", hit, err)
-		}
-		if hit == "" {
-			return ""
 		}
 		if again {
 			r.play(s, s.acts[i:])
@@ -305,38 +331,25 @@ func trim(text string) string {
 // TestKillEveryStep kills the process at each step of each call. The next start, the engine's next
 // calls, or a later reconciliation must complete or undo what the call began.
 func TestKillEveryStep(t *testing.T) {
-	cut := tally{}
-	eachAct(t, func(t *testing.T, s story, i int) {
+	t.Parallel()
+	eachStep(t, func(t *testing.T, at cutPoint) (hit string) {
 		t.Helper()
-		for _, late := range []bool{false, true} {
-			for k := 1; ; k++ {
-				hit := ""
-				for _, then := range []func(*rig, story, int, string){afterKillWhile, afterKillAgain, afterKillAnother} {
-					t.Run(fmt.Sprintf("%d %s %d late=%t", i, s.acts[i].method, k, late), func(t *testing.T) {
-						hit = killStep(t, s, i, k, late, then)
-					})
-				}
-				if hit == "" {
-					break
-				}
-				cut.add(s.acts[i].method, hit)
-			}
+		for _, then := range []func(*rig, story, int, string){afterKillWhile, afterKillAgain, afterKillAnother} {
+			hit = killStep(t, at, then)
 		}
+		return hit
 	})
-	cut.check(t, steps)
 }
 
-// killStep runs the scenario up to call i, kills the process at its k-th step, and starts another with the same records
-// and kernel.
-func killStep(t *testing.T, s story, i, k int, late bool, then func(*rig, story, int, string)) string {
+// killStep runs the scenario up to a call, kills the process at one of its steps, and starts another with the same
+// records and kernel.
+func killStep(t *testing.T, at cutPoint, then func(*rig, story, int, string)) string {
 	t.Helper()
+	s, i := at.story, at.i
 	r := tellRig(t)
 	r.play(s, s.acts[:i])
 	before := r.kernel.text()
-	hit := r.killed(s.acts[i], k, late)
-	if hit == "" {
-		return ""
-	}
+	hit := r.killed(s.acts[i], at.k, at.late)
 	// All objects of answered calls must exist, except the hairpin flag, which a Join after Leave clears.
 	if s.acts[i].method == "Join" && s.acts[i-1].method == "Leave" {
 		before = strings.Replace(before, "bridge link set dev "+veth1+" hairpin on\n", "", 1)

@@ -8,9 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
@@ -24,12 +22,6 @@ type walled struct {
 	*machine
 	host, bridged, routed, client *netnstest.NS
 	published, out, in            []connection
-}
-
-// connection is a TCP connection to try.
-type connection struct {
-	from *netnstest.NS
-	to   string
 }
 
 func newWalled(t *testing.T) *walled {
@@ -99,33 +91,7 @@ func (w *walled) networks(t *testing.T) {
 // ask tries connections in parallel and checks which ones succeed.
 func (w *walled) ask(when string, reached bool, tries ...connection) {
 	w.t.Helper()
-	errs := make([]error, len(tries))
-	var wg sync.WaitGroup
-	for i, x := range tries {
-		wg.Go(func() {
-			x.from.Do(func() {
-				c, err := (&net.Dialer{Timeout: patience(reached)}).DialContext(w.t.Context(), "tcp", x.to)
-				if errs[i] = err; err == nil {
-					_ = c.Close()
-				}
-			})
-		})
-	}
-	wg.Wait()
-	for i, x := range tries {
-		if reached != (errs[i] == nil) {
-			w.t.Errorf("%s, %s: reached %t, not %t: %v", when, x.to, errs[i] == nil, reached, errs[i])
-		}
-	}
-}
-
-// patience returns the timeout. It is longer for connections that must succeed: dropped packets
-// give no answer.
-func patience(reached bool) time.Duration {
-	if reached {
-		return 5 * time.Second
-	}
-	return time.Second
+	wantReached(w.t, when, reached, tries...)
 }
 
 // documented runs the commands that docs/firewall.md gives after a text, line by line.
@@ -169,6 +135,7 @@ const dropPolicies = `table inet filter {
 // drop stops all forwarded packets until it has the rule from the documentation. Published ports
 // need no rule in input, except those that pass through the plugin.
 func TestNativeDropPolicies(t *testing.T) {
+	t.Parallel()
 	w := newWalled(t)
 	rules := filepath.Join(t.TempDir(), "nftables.conf")
 	if err := os.WriteFile(rules, []byte(dropPolicies), 0o600); err != nil {

@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // firewallBus allows everything to everyone: only this test can reach the bus.
@@ -18,43 +18,37 @@ const firewallBus = `<busconfig><type>session</type><listen>unix:path=%s</listen
 
 // firewalld is a real firewalld in a namespace, with its own bus.
 type firewalld struct {
-	t    *testing.T
-	host *netnstest.NS
-	env  string
+	env string
 }
 
 func newFirewalld(t *testing.T, host *netnstest.NS) *firewalld {
 	t.Helper()
-	netnstest.Program(t, "firewalld")
 	dir := t.TempDir()
 	bus, conf := filepath.Join(dir, "bus"), filepath.Join(dir, "bus.conf")
 	if err := os.WriteFile(conf, fmt.Appendf(nil, firewallBus, bus), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f := &firewalld{t, host, "DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + bus}
+	f := &firewalld{env: "DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + bus}
 	host.Start("dbus-daemon", "--config-file="+conf, "--nofork", "--nopidfile")
-	f.until("the bus", func() bool { _, err := os.Stat(bus); return err == nil })
+	waittest.For(t, "the bus starts", func() error {
+		_, err := os.Stat(bus)
+		return err
+	})
 	host.Start("env", f.env, "firewalld", "--nofork", "--nopid", "--system-config", filepath.Join(dir, "config"), "--log-file", filepath.Join(dir, "log"))
-	f.until("firewalld", func() bool {
+	waittest.Until(t, "firewalld starts", func() bool {
 		out, err := host.Output("env", f.env, "firewall-cmd", "--state")
 		return err == nil && strings.HasPrefix(out, "running")
 	})
 	return f
 }
 
-func (f *firewalld) until(what string, ok func() bool) {
-	f.t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			f.t.Fatalf("%s does not start", what)
-		}
-	}
-}
-
 // TestFirewalld: the firewall of Fedora and RHEL rejects traffic that no zone allows. Published
 // ports are accepted, because they are translated. Outgoing traffic of containers and connections
 // to routed networks need the commands from the documentation. Only a policy closes a published port.
 func TestFirewalld(t *testing.T) {
+	t.Parallel()
+	netnstest.Program(t, "firewalld")
+	netnstest.Program(t, "dbus-daemon")
 	w := newWalled(t)
 	f := newFirewalld(t, w.host)
 	w.networks(t)

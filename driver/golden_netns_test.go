@@ -13,14 +13,21 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	realkernel "github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
+// plainParents are the cases that the short form of TestGoldenKernel leaves out. make vm runs none of them.
+var plainParents = []string{"macvlan", "macvlan-address", "macvlan-private", "macvlan-internal", "macvlan-engine"}
+
 // TestGoldenKernel compares the golden files with the kernel: it looks for each line with the tools
-// that an operator would use.
+// that an operator would use. The short form has three of the bridges. Like TestRealKernel, it does not run in parallel.
 func TestGoldenKernel(t *testing.T) {
 	for _, c := range bridgeCases {
 		if strings.Contains(c.options, "bridge=ovs:") {
 			continue // its port is not in the kernel: TestOVSTraffic asks ovs-vsctl
+		}
+		if !tiertest.All() && !slices.Contains([]string{"dual", "existing", "rates"}, c.name) {
+			continue
 		}
 		t.Run("bridge/"+c.name, func(t *testing.T) {
 			netnstest.Enter(t)
@@ -40,6 +47,9 @@ func TestGoldenKernel(t *testing.T) {
 		})
 	}
 	for _, c := range parentCases {
+		if !tiertest.All() && slices.Contains(plainParents, c.name) {
+			continue
+		}
 		t.Run("parent/"+c.name, func(t *testing.T) {
 			for kind, word := range map[string]string{"ipvlan": "mode=ipvlan", "vlan": "parent=eth0.10", "dummy": "mode=macvlan"} {
 				if strings.Contains(c.options, word) && (kind != "dummy" || !strings.Contains(c.options, "parent=")) {
@@ -79,8 +89,9 @@ func saidByKernel(t *testing.T, b mode.Backend, n record.Network, endpoints []re
 		if _, err := k.Ensure(t.Context(), s); err != nil {
 			t.Fatal(err)
 		}
+		ask := askOnce(t)
 		for line := range strings.Lines(s.String()) {
-			if err := kernelSays(t, strings.TrimSpace(line)); err != nil {
+			if err := kernelSays(ask, strings.TrimSpace(line)); err != nil {
 				t.Errorf("%s: %v", strings.TrimSpace(line), err)
 			}
 			lines++
@@ -108,9 +119,28 @@ func asked(t *testing.T, program string, args ...string) (string, error) {
 	return string(out), nil
 }
 
-// kernelSays checks that the object in a line of a golden file exists.
-func kernelSays(t *testing.T, line string) error {
+// asker returns the output of a program.
+type asker func(program string, args ...string) (string, error)
+
+// askOnce returns an asker that runs each command only once, for a kernel that does not change meanwhile.
+func askOnce(t *testing.T) asker {
 	t.Helper()
+	outputs := map[string]string{}
+	return func(program string, args ...string) (string, error) {
+		command := program + " " + strings.Join(args, " ")
+		if out, ok := outputs[command]; ok {
+			return out, nil
+		}
+		out, err := asked(t, program, args...)
+		if err == nil {
+			outputs[command] = out
+		}
+		return out, err
+	}
+}
+
+// kernelSays checks that the object in a line of a golden file exists.
+func kernelSays(ask asker, line string) error {
 	w := strings.Fields(line)
 	// after returns the word that follows another one.
 	after := func(word string) string {
@@ -129,15 +159,15 @@ func kernelSays(t *testing.T, line string) error {
 	switch {
 	case line == "iptables hook":
 		var out6 string
-		out, err = asked(t, "iptables", "-S", "FORWARD")
-		out6, _ = asked(t, "ip6tables", "-S", "FORWARD")
+		out, err = ask("iptables", "-S", "FORWARD")
+		out6, _ = ask("ip6tables", "-S", "FORWARD")
 		out, words = out+out6, []string{"-m comment --comment weft -j ACCEPT"}
 	case w[0] == "tc":
-		out, err = asked(t, "tc", "-j", "qdisc", "show", "dev", after("dev"))
+		out, err = ask("tc", "-j", "qdisc", "show", "dev", after("dev"))
 		bits, _ := strconv.Atoi(after("rate"))
 		words = []string{`"tbf"`, fmt.Sprintf(`"rate":%d,"burst":%s,`, bits/8, after("burst"))}
 	case w[0] == "nft" && w[2] == "chain":
-		out, err = asked(t, "nft", "-n", "list", "chain", "netdev", "weft", w[5])
+		out, err = ask("nft", "-n", "list", "chain", "netdev", "weft", w[5])
 		if v, e := strconv.Atoi(after("dscp")); e == nil {
 			words = []string{fmt.Sprintf("ip dscp set 0x%02x", v), fmt.Sprintf("ip6 dscp set 0x%02x", v)}
 		}
@@ -145,17 +175,17 @@ func kernelSays(t *testing.T, line string) error {
 			words = append(words, `fwd to "`+v+`"`)
 		}
 	case w[0] == "nft":
-		out, err = asked(t, "nft", "-n", "list", "table", w[3], "weft")
+		out, err = ask("nft", "-n", "list", "table", w[3], "weft")
 		if err == nil && !hasElement(out, w[5], w[7:len(w)-1]) {
 			err = fmt.Errorf("no such element in\n%s", out)
 		}
 		return err
 	case w[0] == "sysctl":
 		name, value, _ := strings.Cut(w[1], "=")
-		out, err = asked(t, "cat", "/proc/sys/"+strings.ReplaceAll(name, ".", "/"))
+		out, err = ask("cat", "/proc/sys/"+strings.ReplaceAll(name, ".", "/"))
 		out, words = "="+out, []string{"=" + value + "\n"}
 	case w[0] == "listen":
-		out, err = asked(t, "ss", "-Hnl", map[string]string{"tcp": "-t", "udp": "-u"}[w[1]])
+		out, err = ask("ss", "-Hnl", map[string]string{"tcp": "-t", "udp": "-u"}[w[1]])
 		words = []string{strings.Replace(w[2], "[::]", "*", 1) + " "}
 		if strings.Contains(out, " [::]:") {
 			words = []string{w[2] + " "}
@@ -165,7 +195,7 @@ func kernelSays(t *testing.T, line string) error {
 		if n := after("name"); n != "" {
 			name = n
 		}
-		out, err = asked(t, "ip", "-d", "-o", "link", "show", "dev", name)
+		out, err = ask("ip", "-d", "-o", "link", "show", "dev", name)
 		for _, key := range []string{"master", "mtu", "mode", "id"} {
 			if v := after(key); v != "" {
 				words = append(words, " "+key+" "+v+" ")
@@ -182,24 +212,24 @@ func kernelSays(t *testing.T, line string) error {
 			words = append(words, " link/ether "+mac+" ")
 		default: // the MAC address of the other end
 			var peer string
-			peer, err = asked(t, "ip", "-o", "link", "show", "dev", after("peer"))
+			peer, err = ask("ip", "-o", "link", "show", "dev", after("peer"))
 			out += peer
 			words = append(words, " link/ether "+mac+" ")
 		}
 	case w[0] == "addr":
-		out, err = asked(t, "ip", "-o", "addr", "show", "dev", after("dev"))
+		out, err = ask("ip", "-o", "addr", "show", "dev", after("dev"))
 		words = []string{" " + w[2] + " "}
 	case w[0] == "bridge":
-		out, err = asked(t, "bridge", "-d", "link", "show", "dev", after("dev"))
+		out, err = ask("bridge", "-d", "link", "show", "dev", after("dev"))
 		words = []string{" " + w[5] + " " + w[6] + " "}
 	case w[0] == "route":
-		out, err = asked(t, "ip", family, "route", "show", "dev", after("dev"))
+		out, err = ask("ip", family, "route", "show", "dev", after("dev"))
 		words = []string{w[2] + " "}
 		if src := after("src"); src != "" && src != "of" {
 			words = append(words, "src "+src)
 		}
 	case w[0] == "neigh":
-		out, err = asked(t, "ip", family, "neigh", "show", "dev", after("dev"), "nud", "permanent")
+		out, err = ask("ip", family, "neigh", "show", "dev", after("dev"), "nud", "permanent")
 		words = []string{w[2] + " "}
 		if mac := after("lladdr"); mac != "of" {
 			words = append(words, "lladdr "+mac)
@@ -217,6 +247,8 @@ func kernelSays(t *testing.T, line string) error {
 	}
 	return nil
 }
+
+var punctuation = strings.NewReplacer("elements = {", "", "}", "", `"`, "")
 
 // hasElement looks for an element in a table as nft lists it. Each family has one or two copies of
 // a set, with its own order of fields, and without the address if any address matches.
@@ -237,7 +269,7 @@ func hasElement(table, set string, element []string) bool {
 		if !in {
 			continue
 		}
-		line = strings.NewReplacer("elements = {", "", "}", "", `"`, "").Replace(line)
+		line = punctuation.Replace(line)
 		for one := range strings.SplitSeq(line, ",") {
 			have := strings.Fields(one)
 			if len(element) > 0 && !slices.ContainsFunc(element, func(w string) bool { return !slices.Contains(have, w) }) {

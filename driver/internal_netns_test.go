@@ -4,7 +4,6 @@ import (
 	"net"
 	"net/netip"
 	"testing"
-	"time"
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
@@ -110,49 +109,21 @@ func internalLAN(t *testing.T, internal bool) {
 	for _, ns := range []*netnstest.NS{inside, other, beyond} {
 		listen(ns, "[::]:80")
 	}
-	reached := func(at string, patience time.Duration) bool {
-		c, err := (&net.Dialer{Timeout: patience}).DialContext(ctx, "tcp", at)
-		if err == nil {
-			_ = c.Close()
-		}
-		return err == nil
-	}
 	check := func(when string) {
 		t.Helper()
-		for _, at := range []string{"10.9.0.10:22", "[fd00:9::10]:22"} { // the host also learns the neighbor entry
-			inside.Do(func() {
-				if !reached(at, 5*time.Second) {
-					t.Errorf("%s: the host is not reached at %s", when, at)
-				}
-			})
-		}
-		for _, at := range []string{"10.9.0.20:80", "[fd00:9::20]:80"} {
-			if !reached(at, 5*time.Second) {
-				t.Errorf("%s: the host does not reach %s", when, at)
-			}
-		}
-		want, patience := true, 5*time.Second
-		if internal {
-			want, patience = false, 300*time.Millisecond
-		}
+		// The host also learns the neighbor entry.
+		wantReached(t, when+", to the host", true, connection{inside, "10.9.0.10:22"}, connection{inside, "[fd00:9::10]:22"})
+		wantReached(t, when+", from the host", true, connection{host, "10.9.0.20:80"}, connection{host, "[fd00:9::20]:80"})
+		var through []connection
 		for _, at := range []string{
 			"10.9.0.10:8080", "[fd00:9::10]:8080", "10.1.0.1:8080", "[fd00:1::1]:8080", // published
 			netip.AddrPortFrom(rec.Hop4, 8080).String(), netip.AddrPortFrom(rec.Hop6, 8080).String(),
 			"10.8.0.2:80", "[fd00:8::2]:80", // need forwarding
 		} {
-			inside.Do(func() {
-				if got := reached(at, patience); got != want {
-					t.Errorf("%s: from inside %s is reached: %t, want %t", when, at, got, want)
-				}
-			})
+			through = append(through, connection{inside, at})
 		}
-		for _, at := range []string{"10.9.0.20:80", "[fd00:9::20]:80"} {
-			beyond.Do(func() {
-				if got := reached(at, patience); got != want {
-					t.Errorf("%s: from a bridge %s is reached: %t, want %t", when, at, got, want)
-				}
-			})
-		}
+		through = append(through, connection{beyond, "10.9.0.20:80"}, connection{beyond, "[fd00:9::20]:80"})
+		wantReached(t, when+", through the host", !internal, through...)
 	}
 	check("joined")
 	h.restart()

@@ -5,11 +5,11 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 const ep6 = "e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6e6"
@@ -198,16 +198,11 @@ func TestFallbackTakenWhileGivenBack(t *testing.T) {
 	}
 	until := func(t *testing.T, r *rig, e *endpoint, taker string) {
 		t.Helper()
-		for range 10000 {
+		waittest.Until(t, fmt.Sprintf("the taker is %q", taker), func() bool {
 			r.d.mu.Lock()
-			done := e.taker == taker
-			r.d.mu.Unlock()
-			if done {
-				return
-			}
-			time.Sleep(time.Millisecond)
-		}
-		t.Fatalf("taker is not %q", taker)
+			defer r.d.mu.Unlock()
+			return e.taker == taker
+		})
 	}
 	decide := func(r *rig, e *endpoint, taker string) {
 		r.d.mu.Lock()

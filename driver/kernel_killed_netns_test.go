@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"net/netip"
+	"strings"
 	"testing"
 
 	realkernel "github.com/weftnet/weft/internal/kernel"
@@ -12,6 +13,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // mortal is the real kernel package in a process that can end between any two parts of a request.
@@ -74,6 +76,12 @@ func (k mortal) LiftGuard(ctx context.Context, needed func() (v4, v6 bool)) erro
 func (h *machine) survive(cut tally, method string, call func() error) {
 	h.t.Helper()
 	seen := map[string]bool{}
+	if !tiertest.All() {
+		for step := range strings.SplitSeq(sparedSteps, "; ") {
+			seen[step] = true
+			seen["after the answer, "+step] = true
+		}
+	}
 	for {
 		h.faults.armFresh(seen)
 		err := call()
@@ -91,7 +99,8 @@ func (h *machine) survive(cut tally, method string, call func() error) {
 		}
 		seen[hit] = true
 		cut.add(method, hit)
-		h.restart()
+		h.endPlugin()
+		h.start()
 		if _, err := h.d.Reconcile(h.t.Context()); err != nil {
 			h.t.Errorf("%s, killed at %s: reconcile: %v", method, hit, err)
 		}
@@ -100,15 +109,20 @@ func (h *machine) survive(cut tally, method string, call func() error) {
 }
 
 // TestRealKernelKilled runs a container's life with a process that is killed at every step of every
-// call.
+// call. The short form has only a bridge, and only the steps that change the kernel.
 func TestRealKernelKilled(t *testing.T) {
+	t.Parallel()
+	netnstest.NeedRoot(t)
 	cut := tally{}
-	t.Cleanup(func() { cut.check(t, killedSteps) })
+	t.Cleanup(func() { cut.check(t, tiertest.Size(killedSteps, killedBridgeSteps)) })
 	for name, generic := range map[string]map[string]any{
 		"bridge":   {},
 		"macvlan":  {"mode": "macvlan", "parent": "lan0", "host_access": "true", "probe": "false"},
 		"passthru": {"mode": "macvlan", "parent": "lan0", "macvlan_mode": "passthru", "probe": "false"},
 	} {
+		if name != "bridge" && !tiertest.All() {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel() // a kill waits for the kernel and for iptables
 			netnstest.Enter(t)
@@ -131,6 +145,17 @@ RevokeExternalConnectivity: close ports; let go of port; write endpoint; write e
 Leave: drop route; drop rules; write endpoint; write endpoint, done
 DeleteEndpoint: drop child; drop veth; delete endpoint; after the answer, drop child; after the answer, drop veth; after the answer, delete endpoint
 DeleteNetwork: drop bridge; drop child; drop rules; drop hook; delete network; delete network, done
+`
+
+// sparedSteps are those at which the short form kills no process.
+const sparedSteps = "ensure; reserve port; write network; write network, done; write endpoint; write endpoint, done; " +
+	"delete network; delete network, done; delete endpoint; delete endpoint, done; delete published; delete published, done"
+
+const killedBridgeSteps = `CreateNetwork: make rules; make bridge; set bridge; hook
+CreateEndpoint: make veth; forward
+ProgramExternalConnectivity: hold port; open ports
+RevokeExternalConnectivity: close ports; let go of port
+DeleteNetwork: drop bridge; drop rules; drop hook
 `
 
 func killedLife(t *testing.T, cut tally, generic map[string]any) {

@@ -1,13 +1,16 @@
 package driver
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -19,6 +22,8 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // machine is a driver on a real kernel. Everything runs on the test's goroutine, which is in the
@@ -55,9 +60,10 @@ func newHostWith(tb testing.TB, f *faults) *machine {
 
 func (h *machine) start() {
 	h.t.Helper()
-	k, err := realkernel.New(realkernel.Config{Log: quiet(), OVSDB: h.ovsdb, Admits: func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) bool {
-		return h.d.Admits(client, proto, to)
-	}})
+	// The proxies of published ports accept connections, but admit no client: their goroutines are not in the test's
+	// namespace, and would connect to the container's address in the machine's network.
+	nobody := func(netip.Addr, datapath.Proto, netip.AddrPort) bool { return false }
+	k, err := realkernel.New(realkernel.Config{Log: quiet(), OVSDB: h.ovsdb, Admits: nobody})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -96,6 +102,20 @@ func (h *machine) restart() {
 	h.t.Helper()
 	h.kernel.Close()
 	h.start()
+}
+
+// endPlugin closes the plugin's sockets and waits until their ports are free: a process that another test is starting
+// has a copy of every socket until it executes its program. Nothing else may listen in the namespace.
+func (h *machine) endPlugin() {
+	h.t.Helper()
+	h.kernel.Close()
+	waittest.For(h.t, "the ports are free", func() error {
+		held, err := exec.CommandContext(h.t.Context(), "ss", "-Htuln").Output()
+		if err == nil && len(bytes.TrimSpace(held)) > 0 {
+			return fmt.Errorf("still held:\n%s", held)
+		}
+		return err
+	})
 }
 
 // idle checks the invariant of every test: after any request, a reconciliation changes nothing.
@@ -138,6 +158,9 @@ func TestRealKernel(t *testing.T) {
 		{name: "existing", generic: map[string]any{"bridge": "br0"}, foreign: "br0"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if c.name != "default" {
+				tiertest.OnlyAll(t, "a variant of the default")
+			}
 			netnstest.Enter(t)
 			realLife(t, c.generic, c.foreign)
 		})
@@ -161,6 +184,9 @@ func TestLANRealKernel(t *testing.T) {
 		{"QinQ", []string{"vlan", "ipvlan"}, "mode=ipvlan parent=lan0.10.20 host_access=true"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if strings.HasPrefix(c.name, "macvlan, ") {
+				tiertest.OnlyAll(t, "a variant of macvlan")
+			}
 			for _, kind := range c.needs {
 				netnstest.Needs(t, kind)
 			}
@@ -242,6 +268,49 @@ func realLife(t *testing.T, generic map[string]any, foreign string) {
 	}
 }
 
+// silence is how long a test listens for a reply that must not come.
+const silence = 300 * time.Millisecond
+
+// patience returns how long to wait for a reply. Dropped packets give no answer.
+func patience(expected bool) time.Duration {
+	if expected {
+		return waittest.Timeout
+	}
+	return silence
+}
+
+// dialTCP opens a connection in the goroutine's namespace and closes it. from is a local address, or "".
+func dialTCP(ctx context.Context, from, to string, expected bool) error {
+	d := net.Dialer{Timeout: patience(expected), LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
+	c, err := d.DialContext(ctx, "tcp", to)
+	if err != nil {
+		return err
+	}
+	return c.Close()
+}
+
+// connection is a TCP connection to try.
+type connection struct {
+	from *netnstest.NS
+	to   string
+}
+
+// wantReached tries connections in parallel and checks that all succeed, or none.
+func wantReached(tb testing.TB, when string, want bool, tries ...connection) {
+	tb.Helper()
+	var wg sync.WaitGroup
+	for _, x := range tries {
+		wg.Go(func() {
+			var err error
+			x.from.Do(func() { err = dialTCP(tb.Context(), "", x.to, want) })
+			if got := err == nil; got != want {
+				tb.Errorf("%s, %s: reached %t, want %t: %v", when, x.to, got, want, err)
+			}
+		})
+	}
+	wg.Wait()
+}
+
 // self runs ip in the goroutine's namespace.
 func self(t *testing.T, arg ...string) {
 	t.Helper()
@@ -273,11 +342,12 @@ func serve(t *testing.T, container *netnstest.NS) {
 		}
 	}()
 	for _, at := range []string{"127.0.0.1:8080", "10.1.0.1:8080", "[fd00:1::1]:8080"} {
-		c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", at)
+		c, err := (&net.Dialer{Timeout: waittest.Timeout}).DialContext(t.Context(), "tcp", at)
 		if err != nil {
 			t.Errorf("%s: %v", at, err)
 			continue
 		}
+		_ = c.SetDeadline(time.Now().Add(waittest.Timeout))
 		b, err := io.ReadAll(c)
 		if err != nil || !strings.Contains(string(b), "10.1.0.1") && !strings.Contains(string(b), "[fd00:1::1]") {
 			t.Errorf("%s answered %q, %v", at, b, err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // newCrowd returns a host with many networks, an interface with the default route, and what the engine sets up: a
@@ -78,6 +79,7 @@ func create(h *machine, i int) {
 // memory, because every reply from the kernel allocates some. The dumps of links, routes and addresses still grow with
 // the number of networks.
 func TestManyNetworks(t *testing.T) {
+	tiertest.OnlyAll(t, "creates and deletes 300 bridges")
 	var bytes [2]uint64
 	for k, networks := range []int{5, 300} {
 		ns, h := newCrowd(t, networks)
@@ -97,6 +99,7 @@ func TestManyNetworks(t *testing.T) {
 
 // TestNothingDrops: a reconciliation needs no extra work on a host where no other program drops forwarded packets.
 func TestNothingDrops(t *testing.T) {
+	t.Parallel()
 	ns, h := newCrowd(t, 3)
 	for _, policy := range []string{"DROP", "ACCEPT"} {
 		ns.Exec("sh", "-ec", "iptables-nft -P FORWARD "+policy+"; ip6tables-nft -P FORWARD "+policy)

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -23,6 +24,7 @@ import (
 	realkernel "github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // ovsHost is a machine with Open vSwitch, the bridge br0, and the network net1 in it.
@@ -151,13 +153,13 @@ func (h *ovsHost) name(g ovsGuest, name string) error {
 // mends fails unless repair changes something, and then has nothing to do.
 func (h *ovsHost) mends(what string) {
 	h.test.Helper()
-	var lines []string
-	for stop := time.Now().Add(time.Minute); len(lines) == 0; { // a stalled server counts as away
-		var err error
-		if lines, err = h.d.Reconcile(h.t.Context()); len(lines) == 0 && time.Now().After(stop) {
-			h.t.Fatalf("%s: not repaired: %v", what, err)
+	waittest.For(h.t, "repair after "+what, func() error { // a stalled server counts as away
+		lines, err := h.d.Reconcile(h.t.Context())
+		if len(lines) == 0 {
+			return errors.Join(errors.New("nothing changed"), err)
 		}
-	}
+		return nil
+	})
 	h.idle(what)
 }
 
@@ -175,7 +177,7 @@ func refusedWith(t *testing.T, err error, words string) {
 	}
 }
 
-// transfer sends bytes by TCP, and returns the rate in bits per second.
+// transfer sends bytes by TCP, and returns the rate in bits per second. A slow machine only lowers it.
 func transfer(t *testing.T, from, to ovsGuest, size int) float64 {
 	t.Helper()
 	var l net.Listener
@@ -185,13 +187,12 @@ func transfer(t *testing.T, from, to ovsGuest, size int) float64 {
 		t.Fatal(err)
 	}
 	defer func() { _ = l.Close() }()
-	for stop := time.Now().Add(time.Minute); c == nil; time.Sleep(10 * time.Millisecond) {
-		if from.Do(func() {
-			c, err = (&net.Dialer{Timeout: 5 * time.Second}).DialContext(t.Context(), "tcp", l.Addr().String())
-		}); err != nil && time.Now().After(stop) {
-			t.Fatal(err)
-		}
-	}
+	waittest.For(t, "a connection", func() error { // the switch may not forward yet
+		from.Do(func() {
+			c, err = (&net.Dialer{Timeout: waittest.Timeout}).DialContext(t.Context(), "tcp", l.Addr().String())
+		})
+		return err
+	})
 	start := time.Now()
 	go func() {
 		_, _ = c.Write(make([]byte, size))
@@ -202,7 +203,7 @@ func transfer(t *testing.T, from, to ovsGuest, size int) float64 {
 		t.Fatal(err)
 	}
 	defer func() { _ = in.Close() }()
-	_ = in.SetDeadline(start.Add(2 * time.Minute))
+	_ = in.SetDeadline(start.Add(waittest.Timeout))
 	if n, err := io.Copy(io.Discard, in); err != nil || int(n) != size {
 		t.Fatalf("%d of %d bytes: %v", n, size, err)
 	}
@@ -213,7 +214,7 @@ func transfer(t *testing.T, from, to ovsGuest, size int) float64 {
 func silent(t *testing.T, from ovsGuest, addr string) {
 	t.Helper()
 	from.Do(func() {
-		_, err := (&net.Dialer{Timeout: 300 * time.Millisecond}).DialContext(t.Context(), "tcp", addr+":9")
+		err := dialTCP(t.Context(), "", addr+":9", false)
 		if err == nil || strings.Contains(err.Error(), "refused") {
 			t.Errorf("%s reaches %s: %v", from.addr, addr, err)
 		}
@@ -324,9 +325,10 @@ func TestOVSLabelsAndRepair(t *testing.T) {
 	// A port of that name that somebody else added is theirs.
 	h.ctl("del-port " + b.port + " -- add-port br1 " + b.port)
 	var err error
-	for stop := time.Now().Add(time.Minute); err == nil && time.Now().Before(stop); { // a stalled server counts as away
+	waittest.Until(t, "repair fails", func() bool { // a stalled server counts as away
 		_, err = h.d.Reconcile(t.Context())
-	}
+		return err != nil
+	})
 	refusedWith(t, err, "constraint violation")
 	h.end(b)
 	h.end(a)

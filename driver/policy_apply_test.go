@@ -7,7 +7,6 @@ import (
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/store"
 )
 
 // inGroups returns createEndpoint with the groups.
@@ -109,8 +108,8 @@ func TestAdmitsWithoutRecords(t *testing.T) {
 	for option, want := range map[string]bool{"open": true, "closed": false} {
 		for what, lose := range map[string]func(*rig){
 			"all records":         (*rig).lose,
-			"those of networks":   func(r *rig) { r.loseOf(map[string]**store.Bolt{"weft.db": &r.nets}) },
-			"those of containers": func(r *rig) { r.loseOf(map[string]**store.Bolt{"run.db": &r.eps}) },
+			"those of networks":   func(r *rig) { r.loseOf(map[string]*records{"weft.db": &r.nets}) },
+			"those of containers": func(r *rig) { r.loseOf(map[string]*records{"run.db": &r.eps}) },
 		} {
 			t.Run(option+", "+what, func(t *testing.T) {
 				r := newRig(t)

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
@@ -18,6 +17,8 @@ import (
 	"github.com/weftnet/weft/internal/frametest"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 func tcp(from, to uint16, flags byte, text string) []byte {
@@ -86,7 +87,7 @@ func TestPolicyFrames(t *testing.T) {
 		// The default verdict is the opposite here.
 		"open": {"deny": "web -> api tcp 22,40000,81-82 udp icmp"},
 	} {
-		for _, antispoof := range []string{"true", "false"} {
+		for _, antispoof := range tiertest.Size([]string{"true", "false"}, []string{"false"}) {
 			t.Run(name+", antispoof="+antispoof, func(t *testing.T) {
 				t.Parallel()
 				netnstest.Enter(t)
@@ -122,6 +123,7 @@ func TestPolicyFrames(t *testing.T) {
 // earlier flows.
 func TestPolicyManyQuestions(t *testing.T) {
 	t.Parallel()
+	tiertest.OnlyAll(t, "sends and lists 20,000 flows")
 	netnstest.Enter(t)
 	h := newHost(t)
 	_, err := h.d.handleCreateNetwork(t.Context(), wire.CreateNetworkRequest{NetworkID: net1,
@@ -162,7 +164,7 @@ func TestPolicyManyQuestions(t *testing.T) {
 	}
 	next := 1000
 	for i := range known {
-		for range 400 { // 20,000, in less than a second
+		for range 400 { // 20,000 in all
 			ask4(next)
 			next++
 		}
@@ -176,10 +178,17 @@ func TestPolicyManyQuestions(t *testing.T) {
 	}
 }
 
-// settle waits until the link-local address is no longer tentative.
-func (s station) settle() {
-	for !strings.Contains(s.ns.Exec("ip", "-6", "addr", "show", "scope", "link", "-tentative"), "fe80") { // also waits until the address exists
-		time.Sleep(10 * time.Millisecond)
+// awaitLinkLocal waits until each namespace has a link-local address, and none that is tentative.
+func awaitLinkLocal(tb testing.TB, all ...*netnstest.NS) {
+	tb.Helper()
+	for _, ns := range all {
+		waittest.For(tb, "link-local addresses", func() error {
+			out := ns.Exec("ip", "-6", "addr", "show", "scope", "link")
+			if !strings.Contains(out, "fe80") || strings.Contains(out, "tentative") {
+				return fmt.Errorf("not usable yet:\n%s", out)
+			}
+			return nil
+		})
 	}
 }
 
@@ -199,7 +208,7 @@ func TestPolicyLinkLocal(t *testing.T) {
 		out := s.ns.Exec("sh", "-c", "ip -6 -o addr show dev $(ip -6 -o addr show to "+to+" | awk '{print $2}') scope link | awk '{print $4}'")
 		return netip.MustParsePrefix(strings.TrimSpace(out)).Addr().String()
 	}
-	web.settle()
+	awaitLinkLocal(t, host.ns, web.ns)
 	bridge := strings.Fields(host.ns.Exec("ip", "-6", "-o", "addr", "show", "to", host.v6))[1]
 	gate, mine := local(host, host.v6), local(web, web.v6)
 	out, in := web.zone("eth0"), host.zone(bridge)

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -20,6 +21,7 @@ import (
 	realkernel "github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // station is a container, the host, or another machine.
@@ -75,35 +77,35 @@ func (s station) answers(t *testing.T) {
 // reaches reports whether the destination replies. If no reply is expected, it uses a short timeout.
 func (s station) reaches(t *testing.T, proto, at string, expected bool) (ok bool) {
 	t.Helper()
-	patience := 400 * time.Millisecond
-	if expected {
-		patience = 20 * time.Second
+	host, _, _ := net.SplitHostPort(at)
+	mine := s.v4
+	if strings.Contains(host, ":") {
+		mine = s.v6
+	}
+	try := func() error {
+		if proto == "icmp" {
+			_, err := s.ns.Output("busybox", "ping", "-c", "1", "-W", "1", "-I", mine, host)
+			return err
+		}
+		d := net.Dialer{Timeout: patience(expected), LocalAddr: &net.TCPAddr{IP: net.ParseIP(mine)}}
+		if proto == "udp" {
+			d.Timeout, d.LocalAddr = patience(false), &net.UDPAddr{IP: net.ParseIP(mine)}
+		}
+		c, err := d.DialContext(t.Context(), proto, at)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = c.Close() }()
+		if !echoes(c, d.Timeout) {
+			return errors.New("no reply")
+		}
+		return nil
 	}
 	s.ns.Do(func() {
-		host, _, _ := net.SplitHostPort(at)
-		mine := s.v4
-		if strings.Contains(host, ":") {
-			mine = s.v6
-		}
-		if proto == "icmp" {
-			_, err := s.ns.Output("busybox", "ping", "-c", "1", "-W", fmt.Sprint(max(1, int(patience.Seconds()))), "-I", mine, host)
-			ok = err == nil
-			return
-		}
-		d := net.Dialer{Timeout: patience, LocalAddr: &net.TCPAddr{IP: net.ParseIP(mine)}}
-		if proto == "udp" {
-			d.LocalAddr = &net.UDPAddr{IP: net.ParseIP(mine)}
-		}
-		for end := time.Now().Add(patience); time.Now().Before(end) && !ok; {
-			c, err := d.DialContext(t.Context(), proto, at)
-			if err != nil {
-				return
-			}
-			_, _ = c.Write([]byte("y"))
-			_ = c.SetReadDeadline(time.Now().Add(min(patience, time.Second)))
-			n, _ := c.Read(make([]byte, 1))
-			ok = n == 1
-			_ = c.Close()
+		if expected && proto != "tcp" { // datagrams may be lost
+			ok = waittest.Poll(try) == nil
+		} else {
+			ok = try() == nil
 		}
 	})
 	return ok
@@ -264,7 +266,7 @@ func (p policed) neverOpen(t *testing.T) {
 				select {
 				case <-end:
 					return
-				case <-time.After(time.Millisecond):
+				case <-time.After(time.Millisecond): // the pace
 					_, _ = c.Write([]byte("x"))
 				}
 			}
@@ -275,8 +277,15 @@ func (p policed) neverOpen(t *testing.T) {
 	p.restart()
 	p.set(t, "policy=closed\nallow api -> db udp 98\nallow web -> db icmp\n")
 	p.add(t, "newer", "ops,web", 41)
-	for start := allowed.Load(); allowed.Load() == start; {
-		time.Sleep(time.Millisecond)
+	start := allowed.Load()
+	err := waittest.Poll(func() error {
+		if allowed.Load() == start {
+			return errors.New("no allowed packet passes")
+		}
+		return nil
+	})
+	if err != nil {
+		t.Error(err)
 	}
 	close(end)
 	senders.Wait()
@@ -310,15 +319,15 @@ func TestPolicyCuts(t *testing.T) {
 			ends := p.talk(t, "web", "api", 0, 82)
 			goesOn := p.talk(t, "api", "web", 0, 82)
 			for _, c := range []net.Conn{ends, goesOn} {
-				if !echoes(c, 20*time.Second) {
+				if !echoes(c, waittest.Timeout) {
 					t.Fatal("nothing passes before the change")
 				}
 			}
 			p.set(t, rules[1])
-			if echoes(ends, 400*time.Millisecond) {
+			if echoes(ends, silence) {
 				t.Error("a connection goes on that no rule allows any more")
 			}
-			if !echoes(goesOn, 20*time.Second) {
+			if !echoes(goesOn, waittest.Timeout) {
 				t.Error("a connection ended that is still allowed")
 			}
 		})
@@ -339,18 +348,22 @@ func TestPolicyWhoBegan(t *testing.T) {
 			for i, to := range []int{82, 50051} {
 				from := from + i
 				c := p.talk(t, "web", "api", from, to)
-				if !echoes(c, 5*time.Second) {
+				if !echoes(c, waittest.Timeout) {
 					t.Errorf("%q closes a connection from port %d to %d", rules[0], from, to)
 				}
 				all[fmt.Sprintf("%d to %d", from, to)] = c
 			}
 		}
 		p.set(t, rules[1])
+		var wg sync.WaitGroup
 		for ports, c := range all {
-			if echoes(c, 400*time.Millisecond) {
-				t.Errorf("%q leaves open a connection from port %s", rules[1], ports)
-			}
+			wg.Go(func() {
+				if echoes(c, silence) {
+					t.Errorf("%q leaves open a connection from port %s", rules[1], ports)
+				}
+			})
 		}
+		wg.Wait()
 	}
 }
 
@@ -377,16 +390,17 @@ func TestPolicyOneQuestion(t *testing.T) {
 		defer func() { _ = client.Close() }()
 		b := make([]byte, 9)
 		var from net.Addr
-		for n := 0; n == 0; { // a container's first datagrams may be lost
+		waittest.For(t, "the question arrives", func() error { // a container's first datagrams may be lost
 			_, _ = client.Write([]byte("x"))
-			_ = server.SetReadDeadline(time.Now().Add(time.Second))
-			n, from, _ = server.ReadFrom(b)
-		}
+			_ = server.SetReadDeadline(time.Now().Add(silence))
+			_, from, err = server.ReadFrom(b)
+			return err
+		})
 		set := []string{"asked_lately4", "asked_lately6"}[i]
 		if _, err := asked(t, "nft", "flush", "set", "bridge", "weft", set); err != nil { // as if a minute had passed
 			t.Fatal(err)
 		}
-		_ = client.SetReadDeadline(time.Now().Add(20 * time.Second))
+		_ = client.SetReadDeadline(time.Now().Add(waittest.Timeout))
 		if _, err := server.WriteTo([]byte("y"), from); err != nil {
 			t.Fatal(err)
 		}
@@ -417,7 +431,7 @@ func (p policed) talk(t *testing.T, from, to string, fromPort, toPort int) (c ne
 		_ = l.Close()
 	}()
 	p.all[from].ns.Do(func() {
-		c, err = (&net.Dialer{Timeout: 20 * time.Second, LocalAddr: &net.TCPAddr{Port: fromPort}}).DialContext(t.Context(), "tcp", at)
+		c, err = (&net.Dialer{Timeout: waittest.Timeout, LocalAddr: &net.TCPAddr{Port: fromPort}}).DialContext(t.Context(), "tcp", at)
 	})
 	if err != nil {
 		t.Fatal(err)

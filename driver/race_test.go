@@ -1,14 +1,19 @@
 package driver
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // numbered returns an endpoint ID like those of the engine.
@@ -19,7 +24,7 @@ func numbered(i int) string { return fmt.Sprintf("%012x%s", i, strings.Repeat("0
 // find nothing to do.
 func TestHammer(t *testing.T) {
 	r := newRig(t)
-	r.kernel.wait = func() { time.Sleep(time.Millisecond) }
+	r.kernel.wait = func() { time.Sleep(time.Millisecond) } // the kernel delays each deletion
 	networks := []string{net1, net2, swm1}
 	for i, id := range networks {
 		r.must("CreateNetwork", createNetwork(id, fmt.Sprintf("10.%d.0.0/24", i+1), ""))
@@ -63,12 +68,12 @@ func TestHammer(t *testing.T) {
 	r.empty()
 }
 
-// live starts and stops container i ten times. Each time, the kernel must have the objects of the
+// live starts and stops container i again and again. Each time, the kernel must have the objects of the
 // answered calls.
 func (r *rig) live(t *testing.T, network string, i int) {
 	t.Helper()
 	addr := fmt.Sprintf("10.%d.0.%d/24", 1+i%2, 10+i)
-	for round := range 10 {
+	for round := range tiertest.Size(10, 2) {
 		id := numbered(1 + i*100 + round)
 		body := createEndpoint(network, id, addr, "")
 		for _, c := range []struct{ method, body string }{
@@ -84,13 +89,10 @@ func (r *rig) live(t *testing.T, network string, i int) {
 			}
 		}
 		if rand.IntN(3) == 0 {
-			time.Sleep(time.Duration(rand.IntN(1000)) * time.Microsecond)
+			time.Sleep(time.Duration(rand.IntN(1000)) * time.Microsecond) // varies the order of the calls
 		}
-		text := r.kernel.text()
-		for _, want := range []string{record.HostEnd(id), fmt.Sprintf("0.0.0.0/0 . tcp . %d", 20000+i), fmt.Sprintf("listen tcp [::]:%d", 20000+i)} {
-			if !strings.Contains(text, want) {
-				t.Errorf("container %d, round %d: %s is not there", i, round, want)
-			}
+		for _, missing := range r.kernel.lacks(record.HostEnd(id), uint16(20000+i)) {
+			t.Errorf("container %d, round %d: %s is not there", i, round, missing)
 		}
 		for _, method := range []string{"RevokeExternalConnectivity", "Leave", "DeleteEndpoint"} {
 			if _, err := r.call(method, ids(network, id)); err != nil {
@@ -98,6 +100,24 @@ func (r *rig) live(t *testing.T, network string, i int) {
 			}
 		}
 	}
+}
+
+// lacks returns which objects of a container with a published TCP port are missing.
+func (k *fakeKernel) lacks(veth string, port uint16) (missing []string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if _, ok := k.veths[veth]; !ok {
+		missing = append(missing, veth)
+	}
+	element := datapath.Element{Set: datapath.SetPublished, Net: netip.MustParsePrefix("0.0.0.0/0"), Proto: datapath.TCP, Port: port}
+	if _, ok := k.elements[element.Key()]; !ok {
+		missing = append(missing, element.String())
+	}
+	socket := datapath.Socket{Proto: datapath.TCP, Host: netip.AddrPortFrom(netip.IPv6Unspecified(), port)}
+	if !k.sockets[socket.Key()].To.IsValid() {
+		missing = append(missing, "the socket at "+socket.Host.String())
+	}
+	return missing
 }
 
 // TestRemovalsOverlap: the kernel delays each deletion. A hundred deletions must wait in parallel.
@@ -112,6 +132,8 @@ func TestRemovalsOverlap(t *testing.T) {
 	var mu sync.Mutex
 	inside, most := 0, 0
 	all := make(chan struct{})
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Timeout)
+	defer cancel()
 	r.kernel.wait = func() {
 		mu.Lock()
 		inside++
@@ -121,7 +143,7 @@ func TestRemovalsOverlap(t *testing.T) {
 		mu.Unlock()
 		select {
 		case <-all:
-		case <-time.After(30 * time.Second): // less than the timeout of the plugin protocol
+		case <-ctx.Done():
 		}
 	}
 	var wg sync.WaitGroup

@@ -9,6 +9,7 @@ import (
 // start beside running containers with ports, and repair. The next start and one reconciliation
 // complete the work.
 func TestKillRepair(t *testing.T) {
+	t.Parallel()
 	cut := tally{}
 	for name, do := range map[string]func(r *rig){
 		"restart": func(r *rig) {

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/store"
 )
 
 // newRunningRig returns a rig with two networks. The first has a running container that publishes a
@@ -225,7 +225,7 @@ func TestReboot(t *testing.T) {
 	}
 }
 
-func deleteAll(t *testing.T, s *store.Bolt) {
+func deleteAll(t *testing.T, s records) {
 	t.Helper()
 	list, err := s.List(t.Context(), "")
 	if err != nil {
@@ -292,13 +292,8 @@ func TestRunTellsOnceAndEnds(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- r.d.Run(ctx) }()
 	cancel()
-	select {
-	case err := <-done:
-		if err != nil {
-			t.Error(err)
-		}
-	case <-time.After(5 * time.Second):
-		t.Fatal("Run goes on")
+	if err := <-done; err != nil {
+		t.Error(err)
 	}
 }
 
@@ -390,35 +385,38 @@ func TestNewWantsEverything(t *testing.T) {
 
 // TestRunDamaged: reported damage is repaired at once, not after 30 s.
 func TestRunDamaged(t *testing.T) {
-	damaged := make(chan struct{}, 1)
-	r := newRigWith(t, func(c *Config) { c.Damaged = damaged })
-	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- r.d.Run(ctx) }()
-	elements := func() []datapath.Element {
-		have, err := r.kernel.Owned(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return have.Elements
-	}
-	for range 2 {
-		gone := datapath.State{Elements: elements()}
-		if err := r.kernel.Remove(ctx, gone); err != nil {
-			t.Fatal(err)
-		}
-		damaged <- struct{}{}
-		for stop := time.Now().Add(5 * time.Second); len(elements()) != len(gone.Elements); time.Sleep(10 * time.Millisecond) {
-			if time.Now().After(stop) {
-				t.Fatal("not repaired")
+	synctest.Test(t, func(t *testing.T) {
+		damaged := make(chan struct{}, 1)
+		r := newMemoryRig(t, func(c *Config) { c.Damaged = damaged })
+		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+		want := r.kernel.text()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		done := make(chan error, 1)
+		go func() { done <- r.d.Run(ctx) }()
+		for range 2 {
+			have, err := r.kernel.Owned(ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := r.kernel.Remove(ctx, datapath.State{Elements: have.Elements}); err != nil {
+				t.Fatal(err)
+			}
+			if r.kernel.text() == want {
+				t.Fatal("nothing is damaged")
+			}
+			damaged <- struct{}{}
+			time.Sleep(maxWait)
+			synctest.Wait()
+			if got := r.kernel.text(); got != want {
+				t.Fatalf("not repaired: %s", cmp.Diff(want, got))
 			}
 		}
-	}
-	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestGuardIsLifted: the host does not forward other devices' packets as long as a container of the family needs

@@ -4,7 +4,6 @@ import (
 	"net"
 	"net/netip"
 	"testing"
-	"time"
 
 	wire "github.com/docker/go-plugins-helpers/network"
 )
@@ -59,9 +58,9 @@ func (h lanHost) answers(from4, from6 string, at ...string) {
 // timeout.
 func (h lanHost) answered(expected bool, from4, from6 string, at ...string) (count int) {
 	h.t.Helper()
-	patience := 3 * time.Second
-	if expected {
-		patience = 20 * time.Second
+	if !expected {
+		// Until then, neighbor discovery would hold back a reply that the test must see.
+		awaitLinkLocal(h.t, h.host, h.client, h.container)
 	}
 	var l net.Listener
 	var err error
@@ -76,10 +75,8 @@ func (h lanHost) answered(expected bool, from4, from6 string, at ...string) (cou
 			from = from6
 		}
 		h.client.Do(func() {
-			c, err := (&net.Dialer{Timeout: patience, LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}).Dial("tcp", to)
-			if err == nil {
+			if dialTCP(h.t.Context(), from, to, expected) == nil {
 				count++
-				_ = c.Close()
 			}
 		})
 	}

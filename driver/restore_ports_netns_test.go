@@ -7,12 +7,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // newPublishing returns a host with a container that publishes TCP ports.
@@ -103,7 +103,7 @@ func TestFlushedPortTakenOverAKillRealKernel(t *testing.T) {
 	h.start()
 	for range 2 {
 		client.Do(func() {
-			c, err := net.DialTimeout("tcp4", "192.0.2.10:8080", 5*time.Second)
+			c, err := net.DialTimeout("tcp4", "192.0.2.10:8080", waittest.Timeout)
 			if err != nil {
 				t.Errorf("the other program has lost its clients: %v", err)
 				return

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -25,9 +26,10 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
-// rig is a driver behind the real plugin protocol, with real stores and a kernel that is a map.
+// rig is a driver behind the real plugin protocol, with real stores and a kernel that is a map (but see newMemoryRig).
 // After every test, and after one more restart, reconcile must have nothing to do.
 type rig struct {
 	t       *testing.T
@@ -41,10 +43,10 @@ type rig struct {
 	logger  *logrus.Logger
 
 	change    func(*Config)
-	nets, eps *store.Bolt
-	client    *http.Client
+	nets, eps records
+	inMemory  bool // of newMemoryRig
+	send      func(method, body string) (string, error)
 	stop      func()
-	lives     int
 
 	// endSweep makes Sweep complete its work and return. With slow, Sweep does nothing until
 	// drain.
@@ -60,24 +62,39 @@ func newRig(t *testing.T) *rig {
 // newRigWith lets the caller change the driver's configuration at each start.
 func newRigWith(t *testing.T, change func(*Config)) *rig {
 	t.Helper()
-	f := &faults{}
-	r := &rig{t: t, faults: f, change: change, kernel: newFakeKernel(f), clock: &clock{at: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}}
+	dir := t.TempDir()
+	r := &rig{t: t, change: change, nets: openStore(t, filepath.Join(dir, "weft.db")), eps: openStore(t, filepath.Join(dir, "run.db"))}
+	r.boot()
+	return r
+}
+
+// newMemoryRig is newRigWith for sweeps, which need thousands of rigs. Its stores are maps, and its calls reach the
+// protocol's handlers without a socket.
+func newMemoryRig(t *testing.T, change func(*Config)) *rig {
+	t.Helper()
+	r := &rig{t: t, change: change, nets: newMemoryStore(), eps: newMemoryStore(), inMemory: true}
+	r.boot()
+	return r
+}
+
+// boot creates the host and starts the first driver.
+func (r *rig) boot() {
+	r.t.Helper()
+	r.faults = &faults{}
+	r.kernel = newFakeKernel(r.faults)
+	r.clock = &clock{at: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	r.host = newFakeHost(r.kernel, 1450)
 	r.host.card(datapath.LinkFacts{Name: "eth0", Up: true, MTU: 1500, MAC: datapath.MAC{2, 0, 0, 0, 0, 1},
 		Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.10/24"), netip.MustParsePrefix("fd00:1::10/64")}})
 	r.logger, r.log = logtest.NewNullLogger()
-	dir := t.TempDir()
-	r.nets = openStore(t, filepath.Join(dir, "weft.db"))
-	r.eps = openStore(t, filepath.Join(dir, "run.db"))
 	r.start()
-	t.Cleanup(func() {
+	r.t.Cleanup(func() {
 		r.faults.disarm()
 		r.idle()
 		r.restart()
 		r.idle()
 		r.stop()
 	})
-	return r
 }
 
 func openStore(tb testing.TB, path string) *store.Bolt {
@@ -111,11 +128,36 @@ func (r *rig) start() {
 	d.now, d.started = r.clock.now, r.clock.now()
 	r.d = d
 
-	m := plugin.New(plugin.Config{Log: quiet(), Timeout: time.Minute}) // the engine's timeout; no test depends on it
+	m := plugin.New(plugin.Config{Log: quiet(), Timeout: waittest.Timeout})
 	m.Constant(plugin.PathNetworkCapabilities, Capabilities(false))
 	d.Register(m)
-	r.lives++
-	path := filepath.Join(r.t.TempDir(), fmt.Sprintf("w%d.sock", r.lives))
+	disconnect := r.connect(m)
+	r.stop = func() {
+		if !r.slow { // a slow rig stops with deletions pending
+			r.endSweep()
+		}
+		disconnect()
+	}
+	err = d.Recover(context.Background())
+	m.Ready(err)
+	if err != nil {
+		r.t.Error("recover:", err)
+	}
+	r.sweep()
+}
+
+// connect makes the rig send its calls to m.
+func (r *rig) connect(m *plugin.Mux) (disconnect func()) {
+	r.t.Helper()
+	if r.inMemory {
+		r.send = func(method, body string) (string, error) {
+			var answer json.RawMessage
+			err := m.Call(context.Background(), "/NetworkDriver."+method, json.RawMessage(body), &answer)
+			return string(answer), err
+		}
+		return func() {}
+	}
+	path := filepath.Join(r.t.TempDir(), "w.sock")
 	l, err := plugin.Listen(path)
 	if err != nil {
 		r.t.Fatal(err)
@@ -123,25 +165,17 @@ func (r *rig) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- m.Serve(ctx, l) }()
-	r.client = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", path)
 	}}}
-	r.stop = func() {
-		if !r.slow { // a slow rig stops with deletions pending
-			r.endSweep()
-		}
-		r.client.CloseIdleConnections()
+	r.send = func(method, body string) (string, error) { return post(client, method, body) }
+	return func() {
+		client.CloseIdleConnections()
 		cancel()
 		if err := <-done; err != nil {
 			r.t.Error(err)
 		}
 	}
-	err = d.Recover(ctx)
-	m.Ready(err)
-	if err != nil {
-		r.t.Error("recover:", err)
-	}
-	r.sweep()
 }
 
 // sweep starts Sweep like the daemon.
@@ -170,11 +204,8 @@ func (r *rig) sweep() {
 // awaitSweep waits until Sweep has started.
 func awaitSweep(t *testing.T, d *Driver) {
 	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !d.sweeping.Load(); runtime.Gosched() {
-		if time.Now().After(end) {
-			t.Fatal("Sweep does not begin")
-		}
-	}
+	runtime.Gosched() // usually saves the first pause
+	waittest.Until(t, "Sweep begins", d.sweeping.Load)
 }
 
 // drain waits until the endpoints queued for Sweep are deleted.
@@ -213,7 +244,12 @@ func (r *rig) call(method, body string) (string, error) {
 	if method == addPorts || method == removePorts {
 		return "", r.changePorts(method, body)
 	}
-	resp, err := r.client.Post("http://plugin/NetworkDriver."+method, "", strings.NewReader(body))
+	return r.send(method, body)
+}
+
+// post makes a call by HTTP.
+func post(client *http.Client, method, body string) (string, error) {
+	resp, err := client.Post("http://plugin/NetworkDriver."+method, "", strings.NewReader(body))
 	if err != nil {
 		return "", err
 	}
@@ -312,7 +348,7 @@ func (r *rig) synced() {
 	}
 	r.d.mu.Unlock()
 	got := map[string]string{}
-	for _, s := range []*store.Bolt{r.nets, r.eps} {
+	for _, s := range []records{r.nets, r.eps} {
 		list, err := s.List(context.Background(), "")
 		if err != nil {
 			r.t.Fatal(err)
@@ -321,8 +357,8 @@ func (r *rig) synced() {
 			got[rec.Key] = string(rec.Value)
 		}
 	}
-	if diff := cmp.Diff(want, got); diff != "" {
-		r.t.Errorf("memory and stores differ:\n%s", diff)
+	if !maps.Equal(want, got) {
+		r.t.Errorf("memory and stores differ:\n%s", cmp.Diff(want, got))
 	}
 }
 
@@ -345,7 +381,7 @@ func (r *rig) empty() {
 // records returns the keys in both stores.
 func (r *rig) records() (keys []string) {
 	r.t.Helper()
-	for _, s := range []*store.Bolt{r.nets, r.eps} {
+	for _, s := range []records{r.nets, r.eps} {
 		list, err := s.List(context.Background(), "")
 		if err != nil {
 			r.t.Fatal(err)

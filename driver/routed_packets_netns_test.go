@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"crypto/rand"
 	"net"
 	"net/netip"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // routedHost is a host with a routed network, and a container at 10.1.0.2 and fd00:1::2. Its default routes lead to
@@ -21,6 +23,7 @@ import (
 type routedHost struct {
 	*machine
 	host, container, uplink, peer *netnstest.NS
+	listener                      net.PacketConn // at port 80 of the container
 }
 
 func newRoutedHost(t *testing.T) routedHost {
@@ -47,6 +50,11 @@ func newRoutedHost(t *testing.T) routedHost {
 	})
 	h.ok("CreateNetwork", err)
 	lanHost{machine: h.machine, container: h.container}.joinBridge()
+	h.container.Do(func() { h.listener, err = net.ListenPacket("udp", "[::]:80") })
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = h.listener.Close() })
 	return h
 }
 
@@ -59,24 +67,28 @@ func (h routedHost) arrives(ns *netnstest.NS, from string, expected bool) bool {
 		to = "[fd00:1::2]:80"
 	}
 	ns.Exec("ip", "addr", "replace", from, "dev", "eth0", "nodad")
-	var l net.PacketConn
 	var c net.Conn
 	var err error
-	h.container.Do(func() { l, err = net.ListenPacket("udp", to) })
-	h.ok("listen", err)
-	defer func() { _ = l.Close() }()
 	ns.Do(func() { c, err = (&net.Dialer{LocalAddr: &net.UDPAddr{IP: src.AsSlice()}}).Dial("udp", to) })
-	h.ok("dial", err)
+	if err != nil {
+		h.t.Fatal(err)
+	}
 	defer func() { _ = c.Close() }()
-	for range map[bool]int{true: 400, false: 4}[expected] {
-		_, _ = c.Write([]byte(from))
-		_ = l.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
-		got := make([]byte, 64)
-		if n, _, err := l.ReadFrom(got); err == nil && string(got[:n]) == from {
-			return true
+	text := rand.Text() // datagrams of earlier calls may still arrive
+	try := func() error {
+		_, _ = c.Write([]byte(text))
+		_ = h.listener.SetReadDeadline(time.Now().Add(silence))
+		for got := make([]byte, 64); ; {
+			n, _, err := h.listener.ReadFrom(got)
+			if err != nil || string(got[:n]) == text {
+				return err
+			}
 		}
 	}
-	return false
+	if expected {
+		return waittest.Poll(try) == nil
+	}
+	return try() == nil
 }
 
 // TestRoutedSenders: the network's addresses reach all ports, but only from the link to which their route leads.

@@ -6,7 +6,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
@@ -18,7 +17,7 @@ import (
 // through the host, whose MAC address any program with a raw socket can send to.
 func TestExistingBridgeApart(t *testing.T) {
 	t.Parallel()
-	netnstest.Enter(t)
+	host := netnstest.Enter(t)
 	client, server := netnstest.New(t), netnstest.New(t)
 	self(t, "link", "set", "lo", "up")
 	self(t, "link", "add", "br0", "type", "bridge")
@@ -55,44 +54,17 @@ func TestExistingBridgeApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = l.Close() }()
-	reached := func(at string, patience time.Duration) bool {
-		c, err := (&net.Dialer{Timeout: patience}).DialContext(ctx, "tcp", at)
-		if err == nil {
-			_ = c.Close()
-		}
-		return err == nil
-	}
-	servers := []string{"10.1.0.3:80", "[fd00:1::3]:80"}
-	for _, at := range servers {
-		if !reached(at, 5*time.Second) {
-			t.Errorf("the host does not reach %s", at)
-		}
-		client.Do(func() {
-			if reached(at, 300*time.Millisecond) {
-				t.Errorf("%s is reached by the bridge", at)
-			}
-		})
-	}
+	const server4, server6 = "10.1.0.3:80", "[fd00:1::3]:80"
+	wantReached(t, "from the host", true, connection{host, server4}, connection{host, server6})
+	wantReached(t, "by the bridge", false, connection{client, server4}, connection{client, server6})
 	client.Exec("ip", "route", "add", "10.1.0.3/32", "via", "10.1.0.1")
 	client.Exec("ip", "route", "add", "fd00:1::3/128", "via", "fd00:1::1")
 	server.Exec("ip", "route", "add", "10.1.0.2/32", "via", "10.1.0.1")
 	server.Exec("ip", "route", "add", "fd00:1::2/128", "via", "fd00:1::1")
-	for _, at := range servers {
-		client.Do(func() {
-			if reached(at, 300*time.Millisecond) {
-				t.Errorf("%s is reached through the host", at)
-			}
-		})
-	}
+	wantReached(t, "through the host", false, connection{client, server4}, connection{client, server6})
 	_, err = h.d.handleProgram(ctx, plugin.ProgramExternalRequest{NetworkID: net1, EndpointID: ep2, Options: realPorts})
 	h.ok("Program", err)
-	for _, at := range []string{"10.1.0.1:8080", "[fd00:1::1]:8080"} {
-		client.Do(func() {
-			if !reached(at, 5*time.Second) {
-				t.Errorf("the port published at %s is not reached", at)
-			}
-		})
-	}
+	wantReached(t, "published", true, connection{client, "10.1.0.1:8080"}, connection{client, "[fd00:1::1]:8080"})
 	if err := create(net2, "true"); err == nil || !strings.Contains(err.Error(), "bridge br0: network 1a2b3c4d5e6f uses it with com.docker.network.bridge.enable_icc=false; use the same") {
 		t.Errorf("a network with enable_icc=true on the same bridge: %v", err)
 	}

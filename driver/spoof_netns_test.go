@@ -9,7 +9,6 @@ import (
 	"os"
 	"syscall"
 	"testing"
-	"time"
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/frametest"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // speaker is a container that sends and reads frames.
@@ -36,6 +36,7 @@ func (h *machine) speaker(ep, v4, v6 string, options map[string]any) *speaker {
 	s := &speaker{t: h.t, ns: netnstest.New(h.t)}
 	s.ns.Take(joined.InterfaceName.SrcName, "eth0", netip.MustParsePrefix(v4), netip.MustParsePrefix(v6))
 	const all = syscall.ETH_P_ALL<<8&0xff00 | syscall.ETH_P_ALL>>8
+	timeout := syscall.NsecToTimeval(waittest.Timeout.Nanoseconds())
 	s.ns.Do(func() {
 		link, err := net.InterfaceByName("eth0")
 		if err != nil {
@@ -47,7 +48,7 @@ func (h *machine) speaker(ep, v4, v6 string, options map[string]any) *speaker {
 		}
 		h.t.Cleanup(func() { _ = syscall.Close(s.fd) })
 		if err := errors.Join(syscall.Bind(s.fd, &syscall.SockaddrLinklayer{Protocol: all, Ifindex: link.Index}),
-			syscall.SetsockoptTimeval(s.fd, syscall.SOL_SOCKET, syscall.SO_RCVTIMEO, &syscall.Timeval{Sec: 20}),
+			syscall.SetsockoptTimeval(s.fd, syscall.SOL_SOCKET, syscall.SO_RCVTIMEO, &timeout),
 			syscall.SetsockoptInt(s.fd, syscall.SOL_SOCKET, syscall.SO_RCVBUF, 4<<20)); err != nil {
 			h.t.Fatal(err)
 		}
@@ -59,10 +60,8 @@ func (h *machine) speaker(ep, v4, v6 string, options map[string]any) *speaker {
 func (s *speaker) reaches(to string) {
 	s.t.Helper()
 	s.ns.Do(func() {
-		c, err := (&net.Dialer{Timeout: 20 * time.Second}).DialContext(s.t.Context(), "tcp", net.JoinHostPort(to, "9"))
-		if err == nil {
-			_ = c.Close()
-		} else if !errors.Is(err, syscall.ECONNREFUSED) {
+		err := dialTCP(s.t.Context(), "", net.JoinHostPort(to, "9"), true)
+		if err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
 			s.t.Error(err)
 		}
 	})
@@ -80,6 +79,9 @@ func (s *speaker) hears(text, end string) (heard bool) {
 	s.t.Helper()
 	for b := make([]byte, 1<<16); ; {
 		n, from, err := syscall.Recvfrom(s.fd, b, 0)
+		if errors.Is(err, syscall.EINTR) { // the kernel does not restart a call with a timeout
+			continue
+		}
 		if err != nil {
 			s.t.Fatalf("not even %q arrives: %v", end, err)
 		}

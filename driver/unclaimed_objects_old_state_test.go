@@ -12,7 +12,7 @@ import (
 )
 
 // copied returns the records of a store.
-func (r *rig) copied(s *store.Bolt) []store.Record {
+func (r *rig) copied(s records) []store.Record {
 	r.t.Helper()
 	list, err := s.List(r.t.Context(), "")
 	if err != nil {
@@ -28,7 +28,7 @@ func (r *rig) restore(nets, eps []store.Record) {
 	r.kernel.die()
 	dir := r.t.TempDir()
 	for name, x := range map[string]struct {
-		s    **store.Bolt
+		s    *records
 		list []store.Record
 	}{"weft.db": {&r.nets, nets}, "run.db": {&r.eps, eps}} {
 		b, err := store.Open(filepath.Join(dir, name), store.Options{NoSync: true}) // in use until the rig ends

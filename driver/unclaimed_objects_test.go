@@ -6,21 +6,21 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // lose simulates a plugin that was removed by force and installed again: the kernel's objects stay,
 // the records are gone.
-func (r *rig) lose() { r.loseOf(map[string]**store.Bolt{"weft.db": &r.nets, "run.db": &r.eps}) }
+func (r *rig) lose() { r.loseOf(map[string]*records{"weft.db": &r.nets, "run.db": &r.eps}) }
 
 // loseOf deletes some of the stores.
-func (r *rig) loseOf(stores map[string]**store.Bolt) {
+func (r *rig) loseOf(stores map[string]*records) {
 	r.t.Helper()
 	r.stop()
 	r.kernel.die()
@@ -107,7 +107,7 @@ func TestStateLostPort(t *testing.T) {
 func TestNetworksLost(t *testing.T) {
 	r := newRunningRig(t)
 	want := r.kernel.text()
-	r.loseOf(map[string]**store.Bolt{"weft.db": &r.nets})
+	r.loseOf(map[string]*records{"weft.db": &r.nets})
 	r.idle()
 	if got := r.kernel.text(); got != want {
 		t.Errorf("the kernel was changed: %s", cmp.Diff(want, got))
@@ -132,8 +132,8 @@ func TestNetworksLost(t *testing.T) {
 func TestStateLostOnLAN(t *testing.T) {
 	for name, lose := range map[string]func(*rig){
 		"all":       (*rig).lose,
-		"networks":  func(r *rig) { r.loseOf(map[string]**store.Bolt{"weft.db": &r.nets}) },
-		"endpoints": func(r *rig) { r.loseOf(map[string]**store.Bolt{"run.db": &r.eps}) },
+		"networks":  func(r *rig) { r.loseOf(map[string]*records{"weft.db": &r.nets}) },
+		"endpoints": func(r *rig) { r.loseOf(map[string]*records{"run.db": &r.eps}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -344,10 +344,13 @@ func TestForgetNetworkInUse(t *testing.T) {
 		_, _, err := r.d.Forget(t.Context(), net2)
 		done <- err
 	}()
-	for r.d.change.TryLock() { // until Forget holds it
-		r.d.change.Unlock()
-	}
-	time.Sleep(20 * time.Millisecond) // now it waits for the endpoint
+	waittest.Until(t, "Forget waits for the network's lock", func() bool {
+		if !n.mu.TryRLock() { // fails as soon as a writer waits
+			return true
+		}
+		n.mu.RUnlock()
+		return false
+	})
 	err := r.d.createEndpoint(t.Context(), n, record.Endpoint{Version: store.RecordVersion, ID: ep2, Network: net2, Addrs: []netip.Prefix{netip.MustParsePrefix("10.2.0.2/24")}}, "")
 	unlock()
 	if err != nil {

@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // TestElementsDecideAlike: the set elements give the same verdicts as Decide.
 func TestElementsDecideAlike(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	for range 100 {
+	for range tiertest.Size(100, 20) {
 		p := random(r)
 		m := NewTable(p, Place{Bridge: "br"}).With([]Container{{Groups: []string{"a", "b"}}}, nil)
 		if m == nil {

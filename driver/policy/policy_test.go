@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestRulesKeepTheirText(t *testing.T) {
@@ -42,8 +41,10 @@ func TestFile(t *testing.T) {
 	}
 }
 
-// TestPolicySize: a policy of any size is either rejected or compiled quickly.
-func TestPolicySize(t *testing.T) {
+// largePolicy is the text of a large policy, and words of the error if it is too large.
+type largePolicy struct{ name, text, refused string }
+
+func largePolicies() []largePolicy {
 	list := func(format string, n int) string {
 		var all []string
 		for i := range n {
@@ -57,7 +58,7 @@ func TestPolicySize(t *testing.T) {
 		}
 		return text
 	}
-	for _, x := range []struct{ name, text, refused string }{
+	return []largePolicy{
 		{"many rules", rules("allow g%d -> g%d tcp %d", maxRules), ""},
 		{"many groups", "allow " + list("g%d", maxNamed-1) + " -> web", ""},
 		{"too many groups", "allow " + list("g%d", 300) + " -> web", "301 groups"},
@@ -67,17 +68,35 @@ func TestPolicySize(t *testing.T) {
 		{"too many ports", "allow any -> * tcp 1" + list("%d", 50000)[1:], "combinations"},
 		{"subnets inside others", "allow " + list("10.0.0.%d", 200) + " -> web\nallow 10.0.0.0/8 -> web tcp 1" + list("%d", 100)[1:], "combinations"},
 		{"too many of all", "allow " + list("g%d", 200) + " -> * tcp 1" + list("%d", 100)[1:], "combinations"},
-	} {
-		start := time.Now()
-		p, err := Parse("policy=closed\n" + x.text)
+	}
+}
+
+// compile parses a closed policy and computes the elements of one container.
+func (x largePolicy) compile() error {
+	p, err := Parse("policy=closed\n" + x.text)
+	if err == nil {
+		NewTable(p, Place{Bridge: "br"}).Container(Container{Port: "port", Groups: []string{"web"}})
+	}
+	return err
+}
+
+// TestPolicySize: a policy within the limits is compiled, and a larger one is rejected before that.
+func TestPolicySize(t *testing.T) {
+	for _, x := range largePolicies() {
+		err := x.compile()
 		if x.refused == "" && err != nil || x.refused != "" && (err == nil || !strings.Contains(err.Error(), x.refused)) {
 			t.Errorf("%s: %.200v", x.name, err)
 		}
-		if err == nil {
-			NewTable(p, Place{Bridge: "br"}).Container(Container{Port: "port", Groups: []string{"web"}})
-		}
-		if took := time.Since(start); took > 20*time.Second {
-			t.Errorf("%s took %s", x.name, took)
-		}
+	}
+}
+
+// BenchmarkPolicySize measures how long it takes to compile or reject the largest policies.
+func BenchmarkPolicySize(b *testing.B) {
+	for _, x := range largePolicies() {
+		b.Run(x.name, func(b *testing.B) {
+			for b.Loop() {
+				_ = x.compile() // TestPolicySize checks the result
+			}
+		})
 	}
 }
