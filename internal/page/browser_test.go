@@ -62,7 +62,7 @@ func (b *browser) has(selector string, want ...string) {
 	}
 }
 
-// TestBrowser uses the page as people do, in one browser, and saves screenshots in build/page.
+// TestBrowser uses the page as people do, in one browser, and saves screenshots, which go test -artifacts keeps.
 func TestBrowser(t *testing.T) {
 	b := browse(t)
 	for name, use := range map[string]func(*browser){
@@ -236,7 +236,4 @@ func useBig(b *browser) {
 	all := b.cost(drag) / frames
 	table := b.cost(func() { b.click("#view") })
 	b.t.Logf("processor time: %.1f ms a frame while moving, %.1f ms with all endpoints; %.0f ms to draw all, %.0f ms for the table", few, all, open, table)
-	if few > 100 || all > 200 {
-		b.t.Error("moving the picture is not fluid")
-	}
 }

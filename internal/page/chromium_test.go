@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,8 +36,6 @@ type message struct {
 	Error  *struct{ Message string }
 }
 
-const patience = 60 * time.Second
-
 // browse starts a browser with an empty tab.
 func browse(t *testing.T) *browser {
 	t.Helper()
@@ -48,8 +47,11 @@ func browse(t *testing.T) *browser {
 			t.Fatal(err)
 		}
 	}
+	home := t.TempDir()
 	c := exec.Command(program, "--headless=new", "--no-sandbox", "--remote-debugging-pipe", "--disable-gpu", "--hide-scrollbars",
-		"--disable-background-networking", "--disable-component-update", "--no-first-run", "--disable-extensions", "--disable-sync", "--user-data-dir="+t.TempDir(), "about:blank")
+		"--disable-background-networking", "--disable-component-update", "--no-first-run", "--disable-extensions", "--disable-sync",
+		"--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--user-data-dir="+home, "about:blank")
+	c.Env = []string{"HOME=" + home, "PATH=" + os.Getenv("PATH")} // not the user's settings, nor the desktop's bus
 	c.ExtraFiles = []*os.File{ends[0], ends[3]}
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	done, err := waittest.Start(c, nil)
@@ -101,7 +103,7 @@ func (b *browser) call(method string, params map[string]any, into any) {
 	if _, err := b.in.Write(append(text, 0)); err != nil {
 		b.t.Fatal(err)
 	}
-	for limit := time.After(patience); ; {
+	for limit := time.After(waittest.Timeout); ; {
 		select {
 		case m, ok := <-b.answers:
 			switch {
@@ -152,11 +154,15 @@ func (b *browser) eval(expression string) string {
 // wait returns when the expression is true.
 func (b *browser) wait(expression string) {
 	b.t.Helper()
-	for end := time.Now().Add(patience); b.eval("Boolean("+expression+")") != "true"; time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			b.shot("failed")
-			b.t.Fatalf("never true: %s; console: %s", expression, strings.Join(b.complaints, "\n"))
+	err := waittest.Poll(func() error {
+		if b.eval("Boolean("+expression+")") != "true" {
+			return errors.New("it is false")
 		}
+		return nil
+	})
+	if err != nil {
+		b.shot("failed")
+		b.t.Fatalf("%s: %v; console: %s", expression, err, strings.Join(b.complaints, "\n"))
 	}
 }
 
@@ -200,7 +206,7 @@ func (b *browser) resize(width, height int) {
 	b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
 }
 
-// shot saves a screenshot of the page in build/page.
+// shot saves a screenshot of the page as an artifact of the test, which go test -artifacts keeps.
 func (b *browser) shot(name string) {
 	b.t.Helper()
 	b.eval("new Promise(f => requestAnimationFrame(() => requestAnimationFrame(f)))")
@@ -210,11 +216,7 @@ func (b *browser) shot(name string) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	dir := filepath.Join("..", "..", "build", "page")
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		b.t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, name+".png"), png, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(b.t.ArtifactDir(), name+".png"), png, 0o644); err != nil {
 		b.t.Fatal(err)
 	}
 }
