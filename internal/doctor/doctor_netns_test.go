@@ -369,7 +369,8 @@ func TestResources(t *testing.T) {
 	if os.Getenv(small) == "" {
 		t.Parallel()
 		netnstest.NeedRoot(t)
-		cmd := exec.CommandContext(t.Context(), "unshare", "-m", "sh", "-ec", `mount -t tmpfs -o size=1m tmpfs "$TMPDIR"; exec "$0" -test.run "^TestResources$"`, os.Args[0])
+		const script = `mount -n -t tmpfs -o size=1m tmpfs "$TMPDIR"; exec "$0" -test.run "^TestResources$"`
+		cmd := exec.CommandContext(t.Context(), "unshare", "-m", "sh", "-ec", script, os.Args[0])
 		cmd.Env = append(os.Environ(), small+"=1", "TMPDIR="+t.TempDir())
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "PASS") {
 			t.Errorf("%v\n%s", err, out)
