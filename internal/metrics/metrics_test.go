@@ -145,8 +145,9 @@ func TestHost(t *testing.T) {
 func TestShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		made := 0
+		host := func(context.Context) (overview.Host, error) { return example(), nil }
 		m := New(Config{
-			Watch:    overview.NewWatch(func(context.Context) (overview.Host, error) { return example(), nil }, func(func(string, datapath.Traffic)) error { return nil }),
+			Watch:    overview.NewWatch(host, func(func(string, datapath.Traffic)) error { return nil }),
 			Restarts: func() map[string]int { made++; return map[string]int{"repair": 3} },
 		})
 		for range 20 {
