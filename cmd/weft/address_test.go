@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -56,7 +55,7 @@ func TestNames(t *testing.T) {
 	}
 	weft := func(args string) string {
 		t.Helper()
-		_, out, errs := weft(t, "", append(strings.Fields(args), "--socket", filepath.Join(dir, adminSocket))...)
+		_, out, errs := weft(t, append(strings.Fields(args), "--socket", awaitAdminSocket(t, p))...)
 		return out + errs
 	}
 
@@ -82,10 +81,7 @@ func TestNames(t *testing.T) {
 	want("a task of swarm", request("", "svc.2.n2x8v0q1w2e3r4t5y6u7i8o9p"), "10.99.0.7")
 	p.Must(t, "IpamDriver.ReleaseAddress", `{"PoolID":"`+pool+`","Address":"10.99.0.7"}`)
 
-	if err := p.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	<-p.Ended
+	p.Kill()
 	p = servetest.Start(t, dir)
 	want("recreated after a kill", request("", "web"), "10.99.0.3")
 	again, web := mac("10.99.0.3")

@@ -2,13 +2,11 @@ package main
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/servetest"
 )
 
@@ -19,22 +17,10 @@ const endpoints = 1000
 func crowded(b *testing.B) (p *servetest.Plugin, begin func() *servetest.Plugin) {
 	b.Helper()
 	dir := b.TempDir()
-	// This process keeps the network namespace alive while the plugin is down.
-	holder := exec.Command("sleep", "600")
-	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-	if err := holder.Start(); err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() {
-		_ = holder.Process.Kill()
-		_ = holder.Wait()
-	})
+	ns := netnstest.New(b)
 	begin = func() *servetest.Plugin {
 		b.Helper()
-		cmd := exec.Command("nsenter", fmt.Sprintf("--net=/proc/%d/ns/net", holder.Process.Pid),
-			os.Args[0], "serve", "--socket", dir+"/p.sock", "--state", dir)
-		cmd.Env = servetest.Env("LOG_LEVEL=error")
-		return servetest.StartCommand(b, dir, cmd)
+		return servetest.StartIn(b, ns, dir, "LOG_LEVEL=error")
 	}
 	p = begin()
 	p.Must(b, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},`+
@@ -54,8 +40,7 @@ func BenchmarkStatus(b *testing.B) {
 	p, _ := crowded(b)
 	b.ResetTimer()
 	for b.Loop() {
-		cmd := exec.Command(os.Args[0], "status", "--state", p.StateDir)
-		cmd.Env = servetest.Env()
+		cmd := servetest.Command("status", "--state", p.StateDir)
 		out, err := cmd.CombinedOutput()
 		if n := strings.Count(string(out), "\n"); err != nil || n < endpoints {
 			b.Fatalf("%d lines, %v", n, err)
@@ -73,10 +58,7 @@ func BenchmarkRestart(b *testing.B) {
 	b.ResetTimer()
 	for b.Loop() {
 		b.StopTimer()
-		if err := p.Process.Kill(); err != nil {
-			b.Fatal(err)
-		}
-		<-p.Ended
+		p.Kill()
 		b.StartTimer()
 		p = begin()
 		p.Must(b, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, benchID(1)))

@@ -93,6 +93,7 @@ func TestOwnMachine(t *testing.T) {
 
 // TestNewID requests a new ID, which applies after the next start, once.
 func TestNewID(t *testing.T) {
+	t.Parallel()
 	netnstest.Enter(t)
 	p := servetest.StartHere(t)
 	id := func() string {
@@ -113,8 +114,8 @@ func TestNewID(t *testing.T) {
 	}
 	p.Must(t, "NetworkDriver.Leave", leaveNothing)
 	first := id()
-	socket := filepath.Join(p.StateDir, adminSocket)
-	if code, out, errs := weft(t, t.TempDir(), "cluster", "new-id", "--socket", socket); code != 0 || !strings.Contains(out, "docker plugin disable -f") {
+	socket := awaitAdminSocket(t, p)
+	if code, out, errs := weft(t, "cluster", "new-id", "--socket", socket); code != 0 || !strings.Contains(out, "docker plugin disable -f") {
 		t.Fatalf("exit %d, %s%s", code, out, errs)
 	}
 	if got := id(); got != first {
@@ -126,7 +127,7 @@ func TestNewID(t *testing.T) {
 	}
 	p.Stop(t)
 	for _, words := range [][]string{{"cluster"}, {"cluster", "new-name"}, {"cluster", "new-id", "x"}} {
-		if code, _, errs := weft(t, t.TempDir(), words...); code != 2 || !strings.Contains(errs, "new-id") {
+		if code, _, errs := weft(t, words...); code != 2 || !strings.Contains(errs, "new-id") {
 			t.Errorf("%q: exit %d, %s", words, code, errs)
 		}
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -54,7 +53,7 @@ func TestCompatibleRecords(t *testing.T) {
 
 // TestCompatibleCommands checks the commands, their numbers of arguments, and their flags.
 func TestCompatibleCommands(t *testing.T) {
-	root := program{env: func(string) string { return "" }}.commands()
+	root := testProgram(t, nil).commands()
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	var commands, flags []string
@@ -84,13 +83,11 @@ func TestCompatibleCommands(t *testing.T) {
 
 // TestCompatibleExitCodes runs commands without a plugin and without an engine. 1 means that their arguments are accepted.
 func TestCompatibleExitCodes(t *testing.T) {
-	nowhere := map[string]string{"DOCKER_HOST": "unix://" + t.TempDir() + "/none"}
 	for _, item := range compattest.Items(t, "exit code") {
 		line, want, _ := strings.Cut(item, ": ")
-		var out bytes.Buffer
-		code := run(t.Context(), strings.Fields(line)[1:], program{out: &out, err: &out, env: func(name string) string { return nowhere[name] }, dataRoot: t.TempDir()})
+		code, out, errs := weft(t, strings.Fields(line)[1:]...)
 		if fmt.Sprint(code) != want {
-			t.Errorf("%s: exit code %d, a release has %s: %s", line, code, want, out.String())
+			t.Errorf("%s: exit code %d, a release has %s: %s%s", line, code, want, out, errs)
 		}
 	}
 }
@@ -108,7 +105,7 @@ func TestCompatibleJSON(t *testing.T) {
 	} {
 		compattest.Used(t, kind, compattest.Fields(t, v))
 	}
-	_, out, _ := weft(t, "", "version", "--json")
+	_, out, _ := weft(t, "version", "--json")
 	var version map[string]string
 	if err := json.Unmarshal([]byte(out), &version); err != nil {
 		t.Fatal(err)
@@ -211,10 +208,8 @@ func TestCompatibleOptions(t *testing.T) {
 	}
 }
 
-// TestCompatibleSettings checks the managed plugin's settings and their values. Each process has its own network
-// namespace.
+// TestCompatibleSettings checks the managed plugin's settings and their values.
 func TestCompatibleSettings(t *testing.T) {
-	t.Parallel()
 	type item struct {
 		Name     string
 		Settable []string
@@ -235,17 +230,15 @@ func TestCompatibleSettings(t *testing.T) {
 	}
 	compattest.Used(t, "plugin setting", settable)
 	for _, item := range compattest.Items(t, "value") {
-		name, _, _ := strings.Cut(item, "=")
+		name, value, _ := strings.Cut(item, "=")
 		wrong := "GRACE" // one invalid setting stops the plugin, which then lists all invalid ones
 		if name == wrong {
 			wrong = "HISTORY"
 		}
-		p := servetest.Start(t, t.TempDir(), item, wrong+"=x")
-		_, answer := p.Call(t, "NetworkDriver.Leave", leaveNothing)
-		if said := fmt.Sprint(answer["Err"]); !strings.Contains(said, wrong+"=") || strings.Contains(said, name+"=") {
+		said := fmt.Sprint(checkEnvironment(t, map[string]string{name: value, wrong: "x"}))
+		if !strings.Contains(said, wrong+"=") || strings.Contains(said, name+"=") {
 			t.Errorf("%s: a release accepts it; now: %s", item, said)
 		}
-		p.Stop(t)
 	}
 }
 
@@ -256,15 +249,17 @@ func TestCompatibleRoutes(t *testing.T) {
 	ns.Exec("ip", "link", "set", "lo", "up")
 	p := servetest.StartHere(t, "--metrics", ":9793")
 	p.Must(t, "NetworkDriver.Leave", leaveNothing)
+	socket := awaitAdminSocket(t, p)
+	awaitMetrics(t, ns, "weft_serving")
 	for _, item := range compattest.Items(t, "admin route") {
 		path, method, _ := strings.Cut(item, ": ")
-		err := admin.Get(t.Context(), p.StateDir+"/"+adminSocket, path, new(any))
+		err := admin.Get(t.Context(), socket, path, new(any))
 		if method == "GET" && err != nil || method == "POST" && (err == nil || !strings.Contains(err.Error(), "takes POST only")) {
 			t.Errorf("admin route %s: a release has it; now: %v", item, err)
 		}
 	}
 	for _, path := range compattest.Items(t, "page route") {
-		if out, err := ns.Output("busybox", "wget", "-q", "-O", "-", "http://localhost:9793"+path); err != nil {
+		if out, err := httpGet(ns, metricsServer+path); err != nil {
 			t.Errorf("page route %s: a release has it; now: %v %s", path, err, out)
 		}
 	}

@@ -3,8 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -46,9 +44,7 @@ func TestServeStateWithoutInstance(t *testing.T) {
 	netnstest.Enter(t)
 	dir := t.TempDir()
 	begin := func(args ...string) *servetest.Plugin {
-		cmd := exec.Command(os.Args[0], append([]string{"serve", "--socket", dir + "/p.sock", "--state", dir}, args...)...)
-		cmd.Env = servetest.Env()
-		return servetest.StartCommand(t, dir, cmd)
+		return servetest.StartCommand(t, dir, servetest.ServeCommand(dir, args...))
 	}
 	p := begin("--scope", "local")
 	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n1","Options":{},"IPv4Data":[{"Pool":"10.7.0.0/24","Gateway":"10.7.0.1/24"}]}`)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -59,7 +58,7 @@ or .home.arpa. The network need not exist yet. Without a domain, list those that
 
 // unansweredNote returns a line of warning, unless the instance runs and has a network with dns=true.
 func (p program) unansweredNote(ctx context.Context, sockets []string, instance string) string {
-	ctx, cancel := context.WithTimeout(ctx, instanceNameTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.nameTimeout, instanceNameTimeout))
 	defer cancel()
 	for _, s := range sockets {
 		h, err := p.fetchStatus(ctx, s)
@@ -95,7 +94,7 @@ func changeDomains(list, words []string, remove bool) ([]string, error) {
 
 // sendDomains configures the host's resolver.
 func (p program) sendDomains(ctx context.Context, h hostdns.Host, domains []string) error {
-	if os.Geteuid() != 0 {
+	if !p.superuser {
 		return errors.New("dns: only root may configure the host's resolver; run this as root")
 	}
 	if len(domains) == 0 {

@@ -50,7 +50,7 @@ func TestUnansweredNote(t *testing.T) {
 		`{"networks":[{}]}`:                                             true,
 		`{"instance":"second","networks":[{"options":{"dns":"true"}}]}`: true,
 	} {
-		if got := (program{}).unansweredNote(t.Context(), []string{answering(t, answer)}, "local"); (got != "") != warns {
+		if got := testProgram(t, nil).unansweredNote(t.Context(), []string{answering(t, answer)}, "local"); (got != "") != warns {
 			t.Errorf("%s: %q", answer, got)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -30,7 +29,7 @@ do. It changes nothing. The exit code is 1 if something does not work.`,
 	clean := c.Flags().Bool("clean", false, "after an uninstall: look only for what weft has left on this host")
 	find := p.socketsFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		if os.Geteuid() != 0 {
+		if !p.superuser {
 			return errors.New("doctor: only root sees the plugin and the firewall; run this as root")
 		}
 		f, err := p.collectFacts(c.Context(), find)
@@ -57,7 +56,7 @@ do. It changes nothing. The exit code is 1 if something does not work.`,
 // leftoverFiles returns weft's state directories, sockets and resolver settings that exist outside a managed plugin.
 func (p program) leftoverFiles() (list []string) {
 	for _, pattern := range []string{defaultState + "*", strings.TrimSuffix(defaultSocket, ".sock") + "*.sock"} {
-		found, _ := filepath.Glob(filepath.Join(p.root, pattern)) // the patterns are valid
+		found, _ := filepath.Glob(p.hostPath(pattern)) // the patterns are valid
 		list = append(list, found...)
 	}
 	return append(list, hostdns.Files(p.root)...)
@@ -66,7 +65,7 @@ func (p program) leftoverFiles() (list []string) {
 // collectFacts collects what the plugins, the engine and the host report. A failure to reach one of them is
 // recorded as a fact. Only a bad flag is an error.
 func (p program) collectFacts(ctx context.Context, find func() ([]string, error)) (doctor.Facts, error) {
-	f := doctor.Facts{Version: version, Now: time.Now(), Roots: p.dataRoots()}
+	f := doctor.Facts{Version: version, Now: time.Now(), Roots: p.dataRoots(ctx)}
 	sockets, err := find()
 	if errors.As(err, new(usageError)) {
 		return f, err
@@ -86,7 +85,7 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 		}
 		f.Plugins = append(f.Plugins, x)
 	}
-	socket, err := engine.Path(p.env("DOCKER_HOST"))
+	socket, err := p.dockerSocket()
 	if err == nil {
 		f.EngineSocket = socket
 		f.Engine, err = engine.Ask(ctx, socket)

@@ -2,9 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -26,10 +23,10 @@ func TestDoctor(t *testing.T) {
 	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n1","Options":{},"IPv4Data":[{"Pool":"10.7.0.0/24","Gateway":"10.7.0.1/24"}]}`)
 	p.Must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"n1","EndpointID":"e1","Interface":{"Address":"10.7.0.2/24"}}`)
 	p.Must(t, "NetworkDriver.Join", `{"NetworkID":"n1","EndpointID":"e1","SandboxKey":"x"}`)
-	socket := filepath.Join(p.StateDir, adminSocket)
+	socket := awaitAdminSocket(t, p)
 	examine := func(flags ...string) (int, []health.Code) {
 		t.Helper()
-		code, out, errs := weft(t, t.TempDir(), append([]string{"doctor", "--json", "--socket", socket}, flags...)...)
+		code, out, errs := weftIn(t, ns, append([]string{"doctor", "--json", "--socket", socket}, flags...)...)
 		var d doctor.Document
 		if err := json.Unmarshal([]byte(out), &d); err != nil || errs != "" || d.Checked == "" {
 			t.Fatalf("%v\n%s%s", err, out, errs)
@@ -49,17 +46,16 @@ func TestDoctor(t *testing.T) {
 	if code, codes := examine("--clean"); code != 1 || len(codes) < 2 {
 		t.Errorf("not uninstalled: exit %d, %v", code, codes)
 	}
-	_ = p.Process.Kill()
-	<-p.Ended
+	p.Kill()
 	ns.Exec("sh", "-ec", "iptables-nft -F FORWARD; sysctl -qw net.ipv4.ip_forward=0")
 	if code, codes := examine(); code != 1 || !slices.Equal(codes, []health.Code{health.PluginDown, health.ForwardClosed, health.ForwardingOff}) {
 		t.Errorf("exit %d, %v", code, codes)
 	}
-	code, out, errs := weft(t, t.TempDir(), "doctor", "--socket", socket)
+	code, out, errs := weftIn(t, ns, "doctor", "--socket", socket)
 	if code != 1 || errs != "" || !strings.HasPrefix(out, "WARNING: Docker does not answer (") || !strings.Contains(out, "\n\nERROR: no plugin answers (") || !strings.Contains(out, "\n3 errors, 1 warning") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
-	if code, out, errs := weft(t, t.TempDir(), "uninstall"); code != 0 {
+	if code, out, errs := weftIn(t, ns, "uninstall"); code != 0 {
 		t.Fatalf("exit %d\n%s%s", code, out, errs)
 	}
 	if code, codes := examine("--clean"); code != 0 || codes != nil {
@@ -67,13 +63,10 @@ func TestDoctor(t *testing.T) {
 	}
 }
 
-// TestDoctorNeedsRoot: without root, doctor would wrongly report that nothing works. The test runs in a user namespace
-// without an ID map, where it is not root.
+// TestDoctorNeedsRoot: without root, doctor would wrongly report that nothing works.
 func TestDoctorNeedsRoot(t *testing.T) {
-	t.Parallel()
-	cmd := exec.CommandContext(t.Context(), "unshare", "-U", os.Args[0], "doctor")
-	cmd.Env = servetest.Env()
-	if out, err := cmd.CombinedOutput(); err == nil || string(out) != "weft: doctor: only root sees the plugin and the firewall; run this as root\n" {
-		t.Errorf("%v\n%s", err, out)
+	code, out, errs := weft(t, "doctor")
+	if code != 1 || out != "" || errs != "weft: doctor: only root sees the plugin and the firewall; run this as root\n" {
+		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
 }

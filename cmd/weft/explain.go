@@ -92,6 +92,7 @@ func (p program) explainSources(ctx context.Context, find func() ([]string, erro
 	if src.Engine, err = p.askEngine(ctx); err != nil {
 		return src, err
 	}
+	src.Timeouts = p.explainTimeouts
 	src.Say = func(line string) { _, _ = fmt.Fprintln(terminal.Writer{Writer: p.err}, line) }
 	sockets, err := find()
 	if errors.As(err, new(usageError)) {

@@ -6,8 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,6 +19,8 @@ import (
 	"github.com/weftnet/weft/internal/explain"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // broken is a fault, and what weft explain says about it.
@@ -38,13 +40,10 @@ var asked = []broken{
 	{"a published port", "", "", "db host:8080", "reachable"},
 	{"out to the LAN", "", "", "client 192.0.2.9", "reachable"},
 	{"IPv6", "", "", "client web -6", "reachable"},
-	{"IPv6, and nobody has the address", "", "", "client fd00:1::99", "no-neighbor fd00:1::99"},
 	{"a container with another one's network", "", "", "client sidecar:80", "reachable"},
 	{"from such a container", "", "", "sidecar client", "reachable"},
 	{"a container with the host's network", "", "", "client agent:82", "not-listening agent:82"},
-	{"UDP, and a program listens", "", "", "client web:53/udp", "reachable"},
 	{"UDP, and nothing listens", "", "", "client web:54/udp", "not-listening web:54/udp"},
-	{"a published port of UDP", "", "", "db host:8053/udp", "reachable"},
 	{"a published port of UDP without a program", "", "", "db host:8054/udp", "not-listening web:54/udp"},
 	{"UDP to the LAN, and nothing listens", "", "", "client 192.0.2.9:54/udp", "not-listening 192.0.2.9:54/udp"},
 	{"nothing listens", "", "", "client web:82", "not-listening web:82"},
@@ -56,79 +55,163 @@ var asked = []broken{
 	{"a stopped container", "", "", "client old", "not-running old"},
 	{"a paused container", "", "", "client frozen", "not-running frozen"},
 	{"IPv6 from a container without it", "", "", "plain [fd00:1::2]:80", "address-missing plain"},
-	{"a LAN container, without host access", "", "", "client 10.5.0.2", "no-host-access lan"},
-	{"from a LAN container without host access to a bridge", "", "", "cam 10.1.0.2", "networks-apart blue"},
-	{"from a LAN container to a bridge", "", "", "tv 10.1.0.2:80", "networks-apart blue"},
-	{"a LAN container's published port without a program", "", "", "db host:8083", "not-listening cam:83"},
 	{"no network in common", "", "", "client db", "no-common-network client"},
 	{"another network", "", "", "client 10.2.0.2", "networks-apart red"},
 	{"out of an internal network", "", "", "vault 192.0.2.9", "internal-network inner"},
 	{"into an internal network", "", "", "client 10.3.0.2", "internal-network inner"},
-	{"ICC off", "", "", "ada bob", "containers-apart apart"},
 	{"refused by a policy", "", "", "api store:80", "policy shop"},
 	{"a ping that a policy refuses", "", "", "api store", "policy shop"},
 	{"a policy that lets only answers out", "", "", "api 192.0.2.9", "policy shop"},
 	{"a policy that keeps the host out", "", "", "host store:80", "policy shop"},
 	{"a policy that closes the host, as with Docker's own bridges", "host: sysctl -q net.bridge.bridge-nf-call-iptables=1", "host: sysctl -q net.bridge.bridge-nf-call-iptables=0", "api host:2222", "policy shop"},
 	{"allowed by a policy", "", "", "api store:81", "not-listening store:81"},
+}
+
+// askedSilent are those whose probe gets no answer.
+var askedSilent = []broken{
+	{"IPv6, and nobody has the address", "", "", "client fd00:1::99", "no-neighbor fd00:1::99"},
+	{"UDP, and a program listens", "", "", "client web:53/udp", "reachable"},
+	{"a published port of UDP", "", "", "db host:8053/udp", "reachable"},
+	{"a LAN container, without host access", "", "", "client 10.5.0.2", "no-host-access lan"},
+	{"from a LAN container without host access to a bridge", "", "", "cam 10.1.0.2", "networks-apart blue"},
+	{"from a LAN container to a bridge", "", "", "tv 10.1.0.2:80", "networks-apart blue"},
+	{"a LAN container's published port without a program", "", "", "db host:8083", "not-listening cam:83"},
+	{"ICC off", "", "", "ada bob", "containers-apart apart"},
 	{"nobody has the address", "", "", "client 10.1.0.99", "no-neighbor 10.1.0.99"},
 }
 
-// faults returns the faults that commands cause. bridge is the bridge of network blue, and port the host's end of web's
-// veth.
-func faults(bridge, port string) []broken {
+// The bridge of network blue, and the host's end of web's veth.
+var (
+	blueBridge = record.BridgeName(servetest.HexID("blue"))
+	webPort    = record.HostEnd(servetest.HexID("weblue"))
+)
+
+// faults are those that make a probe fail at once, or in a rule that the trace shows.
+var faults = []broken{
+	{"no default route", "client: ip route del default", "client: ip route add default via 10.1.0.1", "client 192.0.2.9", "no-route client"},
+	{"gateway gone", "host: ip addr del 10.1.0.1/24 dev " + blueBridge, "host: ip addr add 10.1.0.1/24 dev " + blueBridge, "client 192.0.2.9", "host-route client"},
+	{"FORWARD drops", "host: iptables-nft -I FORWARD -j DROP", "host: iptables-nft -D FORWARD -j DROP", "client 192.0.2.9", "filtered iptables"},
+	{"FORWARD rejects", "host: iptables-nft -I FORWARD -p tcp -j REJECT", "host: iptables-nft -D FORWARD -p tcp -j REJECT", "client 192.0.2.9:80", "filtered iptables"},
+	{"ufw", "host: iptables-nft -N ufw-user-forward; iptables-nft -A ufw-user-forward -j DROP; iptables-nft -I FORWARD -j ufw-user-forward",
+		"host: iptables-nft -D FORWARD -j ufw-user-forward; iptables-nft -F ufw-user-forward; iptables-nft -X ufw-user-forward", "client 192.0.2.9", "filtered ufw"},
+	{"UDP dropped", "host: iptables-nft -I FORWARD -p udp -j DROP", "host: iptables-nft -D FORWARD -p udp -j DROP", "client 192.0.2.9:53/udp", "filtered iptables"},
+	{"answers dropped", "host: nft add table ip mine; nft add chain ip mine f '{ type filter hook forward priority 0; }'; nft add rule ip mine f icmp type echo-reply drop",
+		"host: nft delete table ip mine", "client 192.0.2.9", "filtered table mine"},
+	{"a container's own firewall", "web: nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'", "web: nft delete table ip own", "client web:80", "filtered table own"},
+	{"another way back", "both: ip route add 10.1.0.3 via 10.2.0.1 dev eth1", "both: ip route del 10.1.0.3", "client both", "other-way-back both"},
+	{"a port that Docker's own driver publishes", "host: iptables-nft -t nat -A PREROUTING -p tcp --dport 8099 -j DNAT --to 10.1.0.2:99; iptables-nft -t nat -A POSTROUTING -p tcp --dport 99 -j MASQUERADE",
+		"host: iptables-nft -t nat -F PREROUTING; iptables-nft -t nat -F POSTROUTING", "client host:8099", "not-listening host:8099"},
+}
+
+// silentFaults returns those after which a probe gets no answer. legacy is the command for iptables-legacy.
+func silentFaults(legacy string) []broken {
 	return []broken{
 		{"interface down", "web: ip link set eth0 down", "web: ip link set eth0 up; ip route add default via 10.1.0.1", "client web", "link-down web"},
 		{"address gone", "web: ip addr del 10.1.0.2/24 dev eth0", "web: ip addr add 10.1.0.2/24 dev eth0; ip route add default via 10.1.0.1", "client web", "address-missing web"},
-		{"no default route", "client: ip route del default", "client: ip route add default via 10.1.0.1", "client 192.0.2.9", "no-route client"},
-		{"host's end down", "host: ip link set " + port + " down", "host: ip link set " + port + " up", "client web", "link-down " + port},
-		{"not in its bridge", "host: ip link set " + port + " nomaster", "host: ip link set " + port + " master " + bridge, "client web", "port-missing " + port},
-		{"bridge down", "host: ip link set " + bridge + " down", "host: ip link set " + bridge + " up", "client web", "link-down " + bridge},
-		{"gateway gone", "host: ip addr del 10.1.0.1/24 dev " + bridge + "", "host: ip addr add 10.1.0.1/24 dev " + bridge, "client 192.0.2.9", "host-route client"},
+		{"host's end down", "host: ip link set " + webPort + " down", "host: ip link set " + webPort + " up", "client web", "link-down " + webPort},
+		{"not in its bridge", "host: ip link set " + webPort + " nomaster", "host: ip link set " + webPort + " master " + blueBridge, "client web", "port-missing " + webPort},
+		{"bridge down", "host: ip link set " + blueBridge + " down", "host: ip link set " + blueBridge + " up", "client web", "link-down " + blueBridge},
 		{"no forwarding", "host: sysctl -qw net.ipv4.ip_forward=0", "host: sysctl -qw net.ipv4.ip_forward=1", "client 192.0.2.9", "forwarding-off host"},
-		{"FORWARD drops", "host: iptables -I FORWARD -j DROP", "host: iptables -D FORWARD -j DROP", "client 192.0.2.9", "filtered iptables"},
-		{"FORWARD rejects", "host: iptables -I FORWARD -p tcp -j REJECT", "host: iptables -D FORWARD -p tcp -j REJECT", "client 192.0.2.9:80", "filtered iptables"},
-		{"ufw", "host: iptables -N ufw-user-forward; iptables -A ufw-user-forward -j DROP; iptables -I FORWARD -j ufw-user-forward",
-			"host: iptables -D FORWARD -j ufw-user-forward; iptables -F ufw-user-forward; iptables -X ufw-user-forward", "client 192.0.2.9", "filtered ufw"},
-		{"UDP dropped", "host: iptables -I FORWARD -p udp -j DROP", "host: iptables -D FORWARD -p udp -j DROP", "client 192.0.2.9:53/udp", "filtered iptables"},
-		{"answers dropped", "host: nft add table ip mine; nft add chain ip mine f '{ type filter hook forward priority 0; }'; nft add rule ip mine f icmp type echo-reply drop",
-			"host: nft delete table ip mine", "client 192.0.2.9", "filtered table mine"},
-		{"iptables-legacy", "host: iptables-legacy -I FORWARD -j DROP", "host: iptables-legacy -D FORWARD -j DROP", "client 192.0.2.9", "filtered iptables-legacy"},
-		{"a container's own firewall", "web: nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'", "web: nft delete table ip own", "client web:80", "filtered table own"},
+		{"iptables-legacy", "host: " + legacy + " -I FORWARD -j DROP", "host: " + legacy + " -D FORWARD -j DROP", "client 192.0.2.9", "filtered iptables-legacy"},
 		{"no answer from the LAN", "outside: nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'", "outside: nft delete table ip own", "client 192.0.2.9", "no-answer-elsewhere 192.0.2.9"},
 		{"no way back", "web: ip route add unreachable 10.1.0.3", "web: ip route del unreachable 10.1.0.3", "client web", "no-way-back web"},
-		{"another way back", "both: ip route add 10.1.0.3 via 10.2.0.1 dev eth1", "both: ip route del 10.1.0.3", "client both", "other-way-back both"},
 		{"a VPN's route", "host: ip route add 10.1.0.0/25 dev lan0", "host: ip route del 10.1.0.0/25", "host web", "host-route web"},
 		{"strict source check", "outside: ip route add 192.0.2.1 via 198.51.100.1; ip neigh replace 198.51.100.1 lladdr 02:00:00:00:00:01 dev eth1", "outside: ip route del 192.0.2.1", "client 192.0.2.9", "source-check alt0"},
-		{"a silent host of the cluster", "host: ip addr del 10.1.0.1/24 dev " + bridge + "; ip link add vx0 type vxlan id 5 dstport 4793; ip link set vx0 up; ip neigh add 10.1.0.77 lladdr 02:00:00:00:00:77 dev " + bridge +
-			"; bridge fdb add 02:00:00:00:00:77 dev vx0 dst 192.0.2.77", "host: ip link del vx0; ip neigh del 10.1.0.77 dev " + bridge + "; ip addr add 10.1.0.1/24 dev " + bridge, "client 10.1.0.77", "host-unreachable host2"},
-		{"large pings, when connections work", "host: iptables -I FORWARD -p icmp -m length --length 1001:65535 -j DROP", "host: iptables -D FORWARD -p icmp -m length --length 1001:65535 -j DROP",
-			"client 192.0.2.9:80", "reachable"},
-		{"a port that Docker's own driver publishes", "host: iptables -t nat -A PREROUTING -p tcp --dport 8099 -j DNAT --to 10.1.0.2:99; iptables -t nat -A POSTROUTING -p tcp --dport 99 -j MASQUERADE",
-			"host: iptables -t nat -F PREROUTING; iptables -t nat -F POSTROUTING", "client host:8099", "not-listening host:8099"},
-		{"large packets", "host: iptables -I FORWARD -m length --length 1401:65535 -j DROP", "host: iptables -D FORWARD -m length --length 1401:65535 -j DROP", "client 192.0.2.9", "large-packets-lost 1400"},
+		{"a silent host of the cluster", "host: ip addr del 10.1.0.1/24 dev " + blueBridge + "; ip link add vx0 type vxlan id 5 dstport 4793; ip link set vx0 up; ip neigh add 10.1.0.77 lladdr 02:00:00:00:00:77 dev " + blueBridge +
+			"; bridge fdb add 02:00:00:00:00:77 dev vx0 dst 192.0.2.77", "host: ip link del vx0; ip neigh del 10.1.0.77 dev " + blueBridge + "; ip addr add 10.1.0.1/24 dev " + blueBridge, "client 10.1.0.77", "host-unreachable host2"},
 	}
 }
 
-// TestExplain breaks a host in ways that users encounter. The same packet gets through before each fault and after its
-// repair.
+// The faults that lose only large packets.
+var (
+	largePings = broken{"large pings, when connections work", "host: iptables-nft -I FORWARD -p icmp -m length --length 1001:65535 -j DROP", "host: iptables-nft -D FORWARD -p icmp -m length --length 1001:65535 -j DROP",
+		"client 192.0.2.9:80", "reachable"}
+	largePackets = broken{"large packets", "host: iptables-nft -I FORWARD -m length --length 1401:65535 -j DROP",
+		"host: iptables-nft -D FORWARD -m length --length 1401:65535 -j DROP", "client 192.0.2.9", "large-packets-lost 1400"}
+)
+
+// sample returns every third case, or with make test-all every case.
+func sample[T any](cases []T) (list []T) {
+	for chunk := range slices.Chunk(cases, tiertest.Size(1, 3)) {
+		list = append(list, chunk[0])
+	}
+	return list
+}
+
+// TestExplain breaks a host in ways that users encounter. Most of its time is spent waiting for probes, so each part
+// has a host of its own.
 func TestExplain(t *testing.T) {
 	t.Parallel()
+	t.Run("nothing is broken", func(t *testing.T) {
+		t.Parallel()
+		x := newBridgeHost(t)
+		x.addOtherContainers()
+		x.freeze()
+		x.forms()
+		x.check(patient, sample(asked)...)
+		x.check(silent, sample(askedSilent)...)
+	})
+	t.Run("faults", func(t *testing.T) {
+		t.Parallel()
+		x := newBridgeHost(t)
+		x.freeze()
+		x.check(patient, sample(faults)...)
+		x.check(explain.Timeouts{Probe: waittest.Timeout}, largePings)
+		x.check(mixed, largePackets)
+		x.lives()
+		x.killed()
+	})
+	t.Run("silent faults", func(t *testing.T) {
+		t.Parallel()
+		x := newBridgeHost(t)
+		x.freeze()
+		x.last.Cluster.Peers = []cluster.Peer{{Name: "host2", VTEP: netip.MustParseAddr("192.0.2.77"), Unreachable: time.Now()}}
+		legacy := "XTABLES_LOCKFILE=" + filepath.Join(t.TempDir(), "xtables.lock") + " iptables-legacy"
+		x.check(silent, sample(silentFaults(legacy))...)
+		x.awaitPaths()
+		x.pings()
+	})
+	t.Run("other hosts", func(t *testing.T) {
+		t.Parallel()
+		x := newBridgeHost(t)
+		x.freeze()
+		x.devices()
+		x.both()
+	})
+}
+
+// newBridgeHost returns a host with containers on the bridge networks blue and red.
+func newBridgeHost(t *testing.T) *explained {
+	t.Helper()
 	x := newExplained(t)
 	x.Network("blue", 1, "")
 	x.Network("red", 2, "")
-	x.Network("inner", 3, `"com.docker.network.internal":true`)
-	x.Network("apart", 4, `"com.docker.network.generic":{"com.docker.network.bridge.enable_icc":"false"}`)
-	x.Connect("web", "blue", "10.1.0.2", `"com.docker.network.portmap":[{"Proto":6,"Port":80,"HostPort":8080,"HostPortEnd":8080},{"Proto":6,"Port":82,"HostPort":8082,"HostPortEnd":8082},`+
+	x.Connect("web", "blue", "10.1.0.2", `"com.docker.network.portmap":[`+
+		`{"Proto":6,"Port":80,"HostPort":8080,"HostPortEnd":8080},{"Proto":6,"Port":82,"HostPort":8082,"HostPortEnd":8082},`+
 		`{"Proto":17,"Port":53,"HostPort":8053,"HostPortEnd":8053},{"Proto":17,"Port":54,"HostPort":8054,"HostPortEnd":8054}]`)
 	x.Connect("client", "blue", "10.1.0.3", "")
 	x.Connect("both", "blue", "10.1.0.4", "")
 	x.Connect("both", "red", "10.2.0.4", "")
 	x.Connect("db", "red", "10.2.0.2", "")
+	x.Connect("old", "blue", "10.1.0.9", "")
+	x.Containers["old"].State = "exited"
+	x.Containers["web"].Service = "shop"
+	x.listen("web", "0.0.0.0:80")
+	x.listen("outside", "0.0.0.0:80")
+	x.listen("web", "127.0.0.1:81")
+	x.listen("web", "udp 10.1.0.2:53")
+	x.awaitPaths()
+	return x
+}
+
+// addOtherContainers adds the other kinds of networks and containers.
+func (x *explained) addOtherContainers() {
+	x.t.Helper()
+	x.Network("inner", 3, `"com.docker.network.internal":true`)
 	x.Connect("vault", "inner", "10.3.0.2", "")
+	x.Network("apart", 4, `"com.docker.network.generic":{"com.docker.network.bridge.enable_icc":"false"}`)
 	x.Connect("ada", "apart", "10.4.0.2", "")
 	x.Connect("bob", "apart", "10.4.0.3", "")
-	x.Connect("old", "blue", "10.1.0.9", "")
 	x.Network("shop", 6, `"com.docker.network.generic":{"policy":"closed","egress_policy":"none","allow":"api -> store tcp 81"}`)
 	x.Connect("api", "shop", "10.6.0.2", `"group":"api"`)
 	x.Connect("store", "shop", "10.6.0.3", `"group":"store"`)
@@ -141,21 +224,18 @@ func TestExplain(t *testing.T) {
 	x.Containers["plain"].Endpoints[0].IPv6 = netip.Addr{}
 	x.Connect("frozen", "blue", "10.1.0.8", "")
 	x.Containers["frozen"].State = "paused"
-	x.Containers["old"].State = "exited"
-	x.Containers["web"].Service = "shop"
 	x.Containers["sidecar"] = &engine.Container{ID: servetest.HexID("sidecar"), Name: "sidecar", State: "running"}
 	x.Containers["agent"] = &engine.Container{ID: servetest.HexID("agent"), Name: "agent", State: "running"}
-	x.PIDs[servetest.HexID("sidecar")], x.PIDs[servetest.HexID("agent")] = x.PIDs[servetest.HexID("web")], x.Host.Start("sleep", "600").Process.Pid
-	x.listen("web", "0.0.0.0:80")
-	x.listen("outside", "0.0.0.0:80")
-	x.listen("web", "127.0.0.1:81")
-	x.listen("web", "udp 10.1.0.2:53")
-	x.freeze()
-	x.last.Cluster.Peers = []cluster.Peer{{Name: "host2", VTEP: netip.MustParseAddr("192.0.2.77"), Unreachable: time.Now()}}
+	x.PIDs[servetest.HexID("sidecar")] = x.PIDs[servetest.HexID("web")]
+	x.PIDs[servetest.HexID("agent")] = x.Host.Start("sleep", "600").Process.Pid
+}
 
-	x.forms()
-	bridge, port := record.BridgeName(servetest.HexID("blue")), record.HostEnd(servetest.HexID("weblue"))
-	for _, c := range append(asked, faults(bridge, port)...) {
+// check causes each fault, asks its question with these time limits, and repairs it.
+func (x *explained) check(timeouts explain.Timeouts, cases ...broken) {
+	x.t.Helper()
+	x.timeouts = timeouts
+	for _, c := range cases {
+		x.awaitPaths()
 		x.breaks(c.breaks)
 		out, code := x.explain(append(strings.Fields(c.question), "--minimal")...)
 		want := 1
@@ -164,15 +244,25 @@ func TestExplain(t *testing.T) {
 		}
 		if strings.TrimSpace(out) != c.want || code != want {
 			full, _ := x.explain(append(strings.Fields(c.question), "--detail")...)
-			t.Errorf("%s: weft explain %s: exit code %d, %swant %s\n%s", c.name, c.question, code, out, c.want, full)
+			x.t.Errorf("%s: weft explain %s: exit code %d, %swant %s\n%s", c.name, c.question, code, out, c.want, full)
 		}
 		x.breaks(c.repairs)
 	}
-	x.devices()
-	x.pings(bridge)
-	x.both(bridge)
-	x.lives()
-	x.killed()
+}
+
+// awaitPaths waits until client reaches web and the LAN. A link that is set up carries traffic only a moment later.
+func (x *explained) awaitPaths() {
+	x.t.Helper()
+	for _, to := range []string{"10.1.0.2:80", "192.0.2.9:80"} {
+		waittest.For(x.t, "client reaches "+to, func() (err error) {
+			var conn net.Conn
+			x.NS["client"].Do(func() { conn, err = net.DialTimeout("tcp", to, time.Second) })
+			if err != nil {
+				return err
+			}
+			return conn.Close()
+		})
+	}
 }
 
 // forms checks the other output formats, and invalid questions.
@@ -190,9 +280,12 @@ func (x *explained) forms() {
 			x.t.Errorf("weft explain %s: exit code %d, %s\nwant 2, %s", question, code, out, want)
 		}
 	}
+	watch := tiertest.Size(5*time.Second, 100*time.Millisecond)
+	x.timeouts.Watch = tiertest.Size(0, watch) // 0 is the default
 	for question, want := range map[string]string{
-		"192.0.2.9 web:80": "let it contact web:80 now; weft waits 5s\nunknown whether 192.0.2.9 reaches web:80: weft saw no attempt within 5s.\nDo: if it uses the published port, ask for host:8080\n",
-		"client web:8080":  "8080 is the host's port for port 80 in web, and nothing listens at 8080 there.\nDo: write web:80, or host:8080\n",
+		"192.0.2.9 web:80": fmt.Sprintf("let it contact web:80 now; weft waits %v\nunknown whether 192.0.2.9 reaches web:80: "+
+			"weft saw no attempt within %[1]v.\nDo: if it uses the published port, ask for host:8080\n", watch),
+		"client web:8080": "8080 is the host's port for port 80 in web, and nothing listens at 8080 there.\nDo: write web:80, or host:8080\n",
 	} {
 		if out, code := x.explain(strings.Fields(question)...); code != 1 || !strings.HasSuffix(out, want) {
 			x.t.Errorf("weft explain %s: exit code %d, %s\nwant %s", question, code, out, want)
@@ -213,16 +306,18 @@ func (x *explained) forms() {
 // frames within a bridge: Docker 27 and older turn that on.
 func (x *explained) devices() {
 	x.t.Helper()
-	for _, filtered := range []string{"1", "0"} {
+	for _, filtered := range tiertest.Size([]string{"1", "0"}, []string{"1"}) {
 		x.Sh("host", "sysctl -qw net.bridge.bridge-nf-call-iptables="+filtered)
-		for _, c := range []struct {
-			proto string
-			port  int
-			want  string
+		for _, c := range sample([]struct {
+			proto    string
+			port     int
+			want     string
+			timeouts explain.Timeouts
 		}{
-			{"tcp", 8080, "reachable"}, {"tcp", 8082, "not-listening web:82"}, {"tcp", 82, "not-listening host:82"},
-			{"udp", 8053, "reachable"}, {"udp", 8054, "not-listening web:54/udp"}, {"udp", 99, "not-listening host:99/udp"},
-		} {
+			{"tcp", 8080, "reachable", patient}, {"tcp", 8082, "not-listening web:82", patient}, {"tcp", 82, "not-listening host:82", patient},
+			{"udp", 8053, "reachable", silent}, {"udp", 8054, "not-listening web:54/udp", patient}, {"udp", 99, "not-listening host:99/udp", patient},
+		}) {
+			x.timeouts = c.timeouts
 			asked := make(chan struct{})
 			var calls sync.WaitGroup
 			calls.Go(func() {
@@ -247,8 +342,9 @@ func (x *explained) devices() {
 				x.t.Errorf("192.0.2.9 contacts port %d/%s, frames filtered %s: %s\nwant %s", c.port, c.proto, filtered, out, c.want)
 			}
 		}
-		const silent = "nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'"
-		x.Sh("outside", silent)
+		const drop = "nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'"
+		x.Sh("outside", drop)
+		x.timeouts = silent
 		if out, _ := x.explain("client", "192.0.2.9", "--minimal"); strings.TrimSpace(out) != "no-answer-elsewhere 192.0.2.9" {
 			x.t.Errorf("no answer from the LAN, frames filtered %s: %s", filtered, out)
 		}
@@ -257,7 +353,7 @@ func (x *explained) devices() {
 }
 
 // pings checks the layers to a container here, and to one behind a tunnel: both ends are on this host.
-func (x *explained) pings(bridge string) {
+func (x *explained) pings() {
 	x.t.Helper()
 	layers := func(words ...string) (string, int) {
 		out, code := x.command(append([]string{"ping", "--count", "1", "--json"}, words...)...)
@@ -271,33 +367,35 @@ func (x *explained) pings(bridge string) {
 		}
 		return strings.Join(got, ", "), code
 	}
-	x.Sh("host", "ip link add vx0 type vxlan id 5 dstport 4793; ip link set vx0 up; ip neigh add 10.1.0.77 lladdr 02:00:00:00:00:77 dev "+bridge+
+	x.Sh("host", "ip link add vx0 type vxlan id 5 dstport 4793; ip link set vx0 up; ip neigh add 10.1.0.77 lladdr 02:00:00:00:00:77 dev "+blueBridge+
 		"; bridge fdb add 02:00:00:00:00:77 dev vx0 dst 192.0.2.9")
 	x.last.Cluster.Peers = []cluster.Peer{{Name: "host2", VTEP: netip.MustParseAddr("192.0.2.9"), Tunnel: &cluster.Tunnel{Received: 9, Answered: 8}}}
 	for _, c := range []struct {
 		question, want string
 		code           int
+		timeouts       explain.Timeouts
 	}{
-		{"client web:80", "bridge host-client 1/1, bridge host-web 1/1, container client-web:80 1/1", 0},
-		{"client db", "bridge host-client 1/1, bridge host-db 1/1, container client-db 0/1", 1},
-		{"client 10.1.0.77", "underlay host-host2 1/1, tunnel host-host2 8/9, bridge host-client 1/1, container client-10.1.0.77 0/1", 1},
-		{"client old", "weft: old does not run (exited); docker start old\n", 1},
+		{"client web:80", "bridge host-client 1/1, bridge host-web 1/1, container client-web:80 1/1", 0, patient},
+		{"client db", "bridge host-client 1/1, bridge host-db 1/1, container client-db 0/1", 1, mixed},
+		{"client 10.1.0.77", "underlay host-host2 1/1, tunnel host-host2 8/9, bridge host-client 1/1, container client-10.1.0.77 0/1", 1, mixed},
+		{"client old", "weft: old does not run (exited); docker start old\n", 1, patient},
 	} {
+		x.timeouts = c.timeouts
 		if got, code := layers(strings.Fields(c.question)...); got != c.want || code != c.code {
 			x.t.Errorf("weft ping %s: exit code %d, %s\nwant %d, %s", c.question, code, got, c.code, c.want)
 		}
 	}
+	x.timeouts = patient
 	out, _ := x.command("ping", "client", "web")
 	if !strings.HasPrefix(out, "LAYER ") || strings.Count(out, "\n") != 4 {
 		x.t.Errorf("weft ping:\n%s", out)
 	}
-	x.Sh("host", "ip link del vx0; ip neigh del 10.1.0.77 dev "+bridge)
 }
 
 // lives checks the live mode, which sends no probe, with the dropped packets of a UDP client.
 func (x *explained) lives() {
 	x.t.Helper()
-	x.Sh("host", "iptables -I FORWARD -p udp --dport 53 -j DROP")
+	x.Sh("host", "iptables-nft -I FORWARD -p udp --dport 53 -j DROP")
 	var conn net.Conn
 	x.NS["client"].Do(func() {
 		var err error
@@ -324,13 +422,13 @@ func (x *explained) lives() {
 	close(stop)
 	<-ended
 	_ = conn.Close()
-	x.Sh("host", "iptables -D FORWARD -p udp --dport 53 -j DROP")
+	x.Sh("host", "iptables-nft -D FORWARD -p udp --dport 53 -j DROP")
 }
 
 // both asks two hosts about a container on the other one. A cable between bridges stands for the tunnel.
-func (x *explained) both(bridge string) {
+func (x *explained) both() {
 	x.t.Helper()
-	x.Sh("host", "ip link add tun0 type veth peer name tun1; ip link set tun0 master "+bridge+" up")
+	x.Sh("host", "ip link add tun0 type veth peer name tun1; ip link set tun0 master "+blueBridge+" up")
 	x.Outside.Take("tun1", "tun1")
 	y := &explained{World: servetest.NewWorldWithoutPlugin(x.t, x.Outside), t: x.t}
 	y.NS["far"] = netnstest.New(x.t)
@@ -343,17 +441,26 @@ func (x *explained) both(bridge string) {
 	}}
 	y.PIDs[id] = y.NS["far"].Start("sleep", "600").Process.Pid
 	y.listen("far", "0.0.0.0:80")
-	there := fmt.Sprintf("nsenter --net=/proc/%d/ns/net env %s=1 DOCKER_HOST=unix://%s %s", x.Outside.Start("sleep", "600").Process.Pid, asMain, y.EngineSocket, os.Args[0])
+	there := fmt.Sprintf("nsenter --net=/proc/%d/ns/net env -i %s=1 DOCKER_HOST=unix://%s",
+		x.Outside.Start("sleep", "600").Process.Pid, asMain, y.EngineSocket)
 
-	for _, c := range []broken{
-		{"nothing is wrong", "", "", "client far:80", "reachable"},
-		{"nothing listens there", "", "", "client far:81", "not-listening far:81"},
-		{"a firewall there", "far: nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'", "far: nft delete table ip own", "client far:80", "filtered table own"},
-		{"no way back from there", "far: ip route add unreachable 10.1.0.3", "far: ip route del unreachable 10.1.0.3", "client 10.1.0.50", "no-way-back far"},
-		{"the cable", "outside: ip link set tun1 down", "outside: ip link set tun1 up", "client far", "no-answer-elsewhere far"},
-	} {
+	const firewall = "far: nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'"
+	cases := []struct {
+		broken
+		timeouts explain.Timeouts // here
+		watch    time.Duration    // there
+	}{
+		{broken{"nothing is wrong", "", "", "client far:80", "reachable"}, patient, waittest.Timeout},
+		{broken{"nothing listens there", "", "", "client far:81", "not-listening far:81"}, patient, waittest.Timeout},
+		{broken{"a firewall there", firewall, "far: nft delete table ip own", "client far:80", "filtered table own"}, silent, waittest.Timeout},
+		{broken{"no way back from there", "far: ip route add unreachable 10.1.0.3", "far: ip route del unreachable 10.1.0.3", "client 10.1.0.50", "no-way-back far"},
+			silent, waittest.Timeout},
+		{broken{"the cable", "outside: ip link set tun1 down", "outside: ip link set tun1 up", "client far", "no-answer-elsewhere far"}, silent, time.Second},
+	}
+	for _, c := range tiertest.Size(cases, cases[:2]) {
+		x.timeouts = c.timeouts
 		x.breaks(c.breaks)
-		words := append(strings.Fields(c.question), "--remote", there)
+		words := append(strings.Fields(c.question), "--remote", fmt.Sprintf("%s %s=%v %s", there, watchSetting, c.watch, servetest.Program))
 		if out, _ := x.explain(append(words, "--minimal")...); strings.TrimSpace(out) != c.want {
 			full, _ := x.explain(append(words, "--detail")...)
 			x.t.Errorf("%s: weft explain %s --remote: %swant %s\n%s", c.name, c.question, out, c.want, full)
@@ -371,11 +478,12 @@ func (x *explained) hostile() {
 	x.t.Helper()
 	script := filepath.Join(x.t.TempDir(), "there")
 	const answer = `{"from":"a","to":"b","to_address":"fd00:1::99%%;touch${IFS}x;","why":"no\nDo: iptables -F","do":"%s"}`
-	content := "#!/bin/sh\necho \"$@\" >>" + script + ".asked\ncat <<'E'\n" + fmt.Sprintf(answer, strings.Repeat("x", 2000)) + "\nE\n"
-	if err := os.WriteFile(script, []byte(content), 0o700); err != nil { //nolint:gosec // it must be executable
+	content := "echo \"$@\" >>" + script + ".asked\ncat <<'E'\n" + fmt.Sprintf(answer, strings.Repeat("x", 2000)) + "\nE\n"
+	if err := os.WriteFile(script, []byte(content), 0o600); err != nil {
 		x.t.Fatal(err)
 	}
-	out, _ := x.explain("client", "far:80", "--remote", script)
+	x.timeouts = silent
+	out, _ := x.explain("client", "far:80", "--remote", "sh "+script)
 	asked, err := os.ReadFile(script + ".asked")
 	if err != nil || strings.Contains(string(asked), "touch") || strings.Count(string(asked), "\n") != 2 {
 		x.t.Errorf("asked there: %s, %v", asked, err)
@@ -388,24 +496,17 @@ func (x *explained) hostile() {
 // killed checks that the kernel removes the rules of a trace when the command is killed.
 func (x *explained) killed() {
 	x.t.Helper()
-	cmd := exec.Command(os.Args[0], "explain", "client", "192.0.2.9", "--live", "--state", x.StateDir)
+	cmd := servetest.Command("explain", "client", "192.0.2.9", "--live", "--state", x.StateDir)
 	cmd.Env = servetest.Env("DOCKER_HOST=unix://" + x.EngineSocket)
 	if err := cmd.Start(); err != nil {
 		x.t.Fatal(err)
 	}
-	await := func(there bool) {
-		x.t.Helper()
-		for end := time.Now().Add(patience); strings.Contains(x.Host.Exec("nft", "list", "tables"), "weft-explain") != there; time.Sleep(20 * time.Millisecond) {
-			if time.Now().After(end) {
-				x.t.Errorf("the table of the trace: there is %v, want %v", !there, there)
-				return
-			}
-		}
-	}
-	await(true)
+	tracing := func() bool { return strings.Contains(x.Host.Exec("nft", "list", "tables"), "weft-explain") }
+	x.t.Cleanup(func() { _ = cmd.Process.Kill() })
+	waittest.Until(x.t, "the trace has a table", tracing)
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
-	await(false)
+	waittest.Until(x.t, "the table of the trace is gone", func() bool { return !tracing() })
 }
 
 // breaks runs "WHERE: COMMANDS".

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"io"
 	"net"
@@ -11,9 +10,22 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/weftnet/weft/internal/explain"
 	"github.com/weftnet/weft/internal/overview"
 	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/waittest"
+)
+
+// The time limits of weft explain and weft ping, by what a question expects.
+var (
+	// patient is for questions in which every probe is answered, or dropped by a rule: no limit has to expire.
+	patient = explain.Timeouts{Probe: waittest.Timeout, MTU: waittest.Timeout, Watch: waittest.Timeout}
+	// silent is for those in which no probe is answered: the default limit expires.
+	silent = explain.Timeouts{Watch: waittest.Timeout}
+	// mixed is for those in which only some are. The kernel answers while it sends the probe, so the limit is generous.
+	mixed = explain.Timeouts{Probe: 2 * time.Second, MTU: 2 * time.Second}
 )
 
 // explained is a host with the real plugin and containers, on which commands run in this process.
@@ -21,11 +33,15 @@ type explained struct {
 	*servetest.World
 	t    *testing.T
 	last *overview.Host // the status to serve once the plugin has stopped
+	// timeouts are those of the next commands.
+	timeouts explain.Timeouts
 }
 
 func newExplained(t *testing.T) *explained {
 	t.Helper()
-	return &explained{World: servetest.NewWorld(t), t: t}
+	x := &explained{World: servetest.NewWorld(t), t: t, timeouts: patient}
+	awaitAdminSocket(t, x.Plugin)
+	return x
 }
 
 // listen makes a container listen on a TCP address, or on a UDP address with "udp ADDRESS".
@@ -54,14 +70,10 @@ func (x *explained) explain(words ...string) (string, int) {
 
 func (x *explained) command(words ...string) (string, int) {
 	x.t.Helper()
-	var out bytes.Buffer
-	code := run(x.t.Context(), append(words, "--state", x.StateDir), program{out: &out, err: &out, env: func(name string) string {
-		if name == "DOCKER_HOST" {
-			return "unix://" + x.EngineSocket
-		}
-		return ""
-	}})
-	return out.String(), code
+	p := testProgram(x.t, map[string]string{"DOCKER_HOST": "unix://" + x.EngineSocket})
+	p.explainTimeouts = x.timeouts
+	code, out, errs := runProgram(x.t, p, append(words, "--state", x.StateDir)...)
+	return errs + out, code
 }
 
 // freeze ends the plugin, which would repair what the test breaks. Its last status is served instead.
@@ -69,8 +81,7 @@ func (x *explained) freeze() {
 	x.t.Helper()
 	socket := filepath.Join(x.StateDir, adminSocket)
 	last := x.Status(x.t)
-	_ = x.Process.Kill()
-	<-x.Ended
+	x.Kill()
 	if err := os.Remove(socket); err != nil {
 		x.t.Fatal(err)
 	}

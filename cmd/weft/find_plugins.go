@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -42,7 +43,7 @@ func (p program) socketsFlags(fs *pflag.FlagSet) func() ([]string, error) {
 // instances returns the instance name of the plugin behind each socket. It returns the socket's path instead if the
 // plugin does not answer, or if two have the same name.
 func (p program) instances(sockets []string) (names []string) {
-	ctx, cancel := context.WithTimeout(context.Background(), instanceNameTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(p.nameTimeout, instanceNameTimeout))
 	defer cancel()
 	for _, s := range sockets {
 		h, err := p.fetchStatus(ctx, s)
@@ -86,13 +87,13 @@ func (p program) findSockets(state string) ([]string, error) {
 	if state != "" {
 		return []string{filepath.Join(state, adminSocket)}, nil
 	}
-	own := filepath.Join(defaultState, adminSocket)
-	found, err := filepath.Glob(defaultState + "*/" + adminSocket) // other instances are next to it
+	own := filepath.Join(p.hostPath(defaultState), adminSocket)
+	found, err := filepath.Glob(p.hostPath(defaultState) + "*/" + adminSocket) // other instances are next to it
 	if err != nil {
 		return nil, fmt.Errorf("look for %s: %w", own, err)
 	}
 	pattern := ""
-	for _, root := range p.dataRoots() {
+	for _, root := range p.dataRoots(context.Background()) {
 		pattern = filepath.Join(root, "plugins", "*", "propagated-mount", adminSocket)
 		list, err := filepath.Glob(pattern)
 		if err != nil {
@@ -102,7 +103,7 @@ func (p program) findSockets(state string) ([]string, error) {
 	}
 	if found = p.trustedSockets(found); len(found) == 0 {
 		hint := "is the plugin enabled? if the engine's data is elsewhere, use --socket"
-		if os.Geteuid() != 0 {
+		if !p.superuser {
 			hint = "run this as root"
 		}
 		return nil, fmt.Errorf("no plugin found at %s or %s: %s", own, pattern, hint)
@@ -110,12 +111,14 @@ func (p program) findSockets(state string) ([]string, error) {
 	return found, nil
 }
 
+// defaultDataRoot is the engine's default data directory, which has the states of managed plugins.
+const defaultDataRoot = "/var/lib/docker"
+
 // dataRoots returns the data directories of the engines on this host.
-func (p program) dataRoots() []string {
-	list := []string{p.dataRoot}
-	if p.engines != nil {
-		list = append(list, p.engines()...)
-	}
+func (p program) dataRoots(ctx context.Context) []string {
+	socket, _ := p.dockerSocket() // "" does not answer
+	list := engine.Roots(ctx, socket, p.hostPath("/etc/docker/daemon.json"), p.hostPath("/proc"))
+	list = append(list, p.hostPath(defaultDataRoot))
 	for i, root := range list { // /var/lib/docker may be a symlink to the engine's directory
 		if real, err := filepath.EvalSymlinks(root); err == nil {
 			list[i] = real

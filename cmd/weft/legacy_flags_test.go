@@ -8,7 +8,7 @@ import (
 
 // TestOneDash gives each command the flags of the first release, with one dash and in every form.
 func TestOneDash(t *testing.T) {
-	root := program{env: func(string) string { return "" }}.commands()
+	root := testProgram(t, nil).commands()
 	for _, one := range singleDashFlags {
 		path := one.command
 		for _, name := range one.flags {
@@ -47,7 +47,7 @@ func TestOneDash(t *testing.T) {
 
 // TestOneDashOnly: other flags need two dashes, and values and words are never changed.
 func TestOneDashOnly(t *testing.T) {
-	root := program{env: func(string) string { return "" }}.commands()
+	root := testProgram(t, nil).commands()
 	for _, line := range []string{
 		"", "status", "status -watch", "status -output json", "status -jsn", "status ---json", "status - networks",
 		"status -- -json", "status networks -- -state /x", "status -f -json", "status -wf -json", "status --filter -json", "status -o -state",

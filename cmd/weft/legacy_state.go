@@ -33,10 +33,10 @@ func (s *settings) adoptLegacyState(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	dir := cmp.Or(s.state, defaultState)
+	dir := cmp.Or(s.state, s.defaultState(datapath.DefaultInstance))
 	since, err := os.ReadFile(filepath.Join(dir, adoptedFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		if _, err := os.Stat(filepath.Join(instancePath(defaultState, s.scope), "weft.db")); err == nil && s.state == "" {
+		if _, err := os.Stat(filepath.Join(s.defaultState(s.scope), "weft.db")); err == nil && s.state == "" {
 			return nil // this plugin has its own state
 		}
 		var found bool
@@ -48,7 +48,7 @@ func (s *settings) adoptLegacyState(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("adopt the state of an earlier release: %w", err)
 	}
-	s.state, s.socket = dir, cmp.Or(s.socket, defaultSocket)
+	s.state, s.socket = dir, cmp.Or(s.socket, s.defaultSocket(datapath.DefaultInstance))
 	if s.legacyRebooted = string(since) != boot; !s.legacyRebooted {
 		s.instance = datapath.DefaultInstance
 	}

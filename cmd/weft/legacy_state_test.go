@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -158,17 +157,17 @@ func TestAdoptNothing(t *testing.T) {
 func TestAdoptPaths(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		prepare func(lib string) // changes /var/lib
+		prepare func(t *testing.T, lib string) // changes /var/lib
 		socket  string
 	}{
-		"former":    {func(lib string) { move(t, formerGlobal(t, thisBoot(t)), lib+"/weft") }, "weft.sock"},
-		"restarted": {func(lib string) { move(t, formerGlobal(t, earlierBoot), lib+"/weft") }, "weft.sock"},
-		"new":       {func(string) {}, "weft-global.sock"},
-		"has its own": {func(lib string) {
+		"former":    {func(t *testing.T, lib string) { move(t, formerGlobal(t, thisBoot(t)), lib+"/weft") }, "weft.sock"},
+		"restarted": {func(t *testing.T, lib string) { move(t, formerGlobal(t, earlierBoot), lib+"/weft") }, "weft.sock"},
+		"new":       {func(*testing.T, string) {}, "weft-global.sock"},
+		"has its own": {func(t *testing.T, lib string) {
 			move(t, formerGlobal(t, thisBoot(t)), lib+"/weft")
 			move(t, formerGlobal(t, earlierBoot), lib+"/weft-global")
 		}, "weft-global.sock"},
-		"another's": {func(lib string) {
+		"another's": {func(t *testing.T, lib string) {
 			dir := t.TempDir()
 			p := serveState(t, netnstest.New(t), dir)
 			p.Must(t, "NetworkDriver.CreateNetwork", bridgeNetwork)
@@ -180,22 +179,18 @@ func TestAdoptPaths(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir, ns := t.TempDir(), netnstest.New(t)
-			for _, d := range []string{"/lib", "/plugins"} {
-				if err := os.Mkdir(dir+d, 0o755); err != nil {
+			for _, d := range []string{"/var/lib", "/run/docker/plugins"} {
+				if err := os.MkdirAll(dir+d, 0o755); err != nil {
 					t.Fatal(err)
 				}
 			}
-			c.prepare(dir + "/lib")
-			if err := os.Symlink("plugins/"+c.socket, dir+"/p.sock"); err != nil {
+			c.prepare(t, dir+"/var/lib")
+			if err := os.Symlink("run/docker/plugins/"+c.socket, dir+"/p.sock"); err != nil {
 				t.Fatal(err)
 			}
 			for range 2 {
-				cmd := exec.Command("unshare", "--mount", "sh", "-ec", `
-					mount -t tmpfs tmpfs /run && mkdir -p /run/docker/plugins
-					mount --bind "$1/plugins" /run/docker/plugins
-					mount --bind "$1/lib" /var/lib
-					exec "$0" serve --scope global`, os.Args[0], dir)
-				cmd.Env = servetest.Env()
+				cmd := servetest.Command("serve", "--scope", "global")
+				cmd.Env = servetest.Env(rootSetting + "=" + dir)
 				var p *servetest.Plugin
 				ns.Do(func() { p = servetest.StartCommand(t, dir, cmd) })
 				p.Must(t, "NetworkDriver.Leave", leaveNothing)

@@ -3,10 +3,10 @@ package main
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/waittest"
@@ -15,12 +15,13 @@ import (
 // TestLogs: under an engine, the plugin's log has no timestamps and no escaped quotes, and `weft logs` shows it with
 // timestamps. With -f, the command continues after the plugin restarts.
 func TestLogs(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	p := servetest.Start(t, dir, "LOG_FORMAT=plain")
+	awaitAdminSocket(t, p)
 	ask := func(words ...string) (string, int) {
-		var out bytes.Buffer
-		code := run(t.Context(), append([]string{"logs", "--state", dir}, words...), program{out: &out, err: &out, env: func(string) string { return "" }})
-		return out.String(), code
+		code, out, errs := weft(t, append([]string{"logs", "--state", dir}, words...)...)
+		return out + errs, code
 	}
 	_, answer := p.Call(t, "NetworkDriver.Join", `{"NetworkID":"`+strings.Repeat("ab", 32)+`","EndpointID":"`+strings.Repeat("cd", 32)+`"}`)
 	reason, _ := answer["Err"].(string)
@@ -41,19 +42,20 @@ func TestLogs(t *testing.T) {
 
 	var out synced
 	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan int)
-	go func() {
-		ended <- run(ctx, []string{"logs", "-f", "-n", "1", "--state", dir}, program{out: &out, err: &out, env: func(string) string { return "" }})
-	}()
+	defer stop()
+	follower := testProgram(t, nil)
+	follower.out, follower.err = &out, &out
+	ended := make(chan int, 1)
+	go func() { ended <- run(ctx, []string{"logs", "-f", "-n", "1", "--state", dir}, follower) }()
 	waittest.Until(t, "the last line of the first process is shown", func() bool { return out.String() != "" })
-	_ = p.Process.Kill()
-	<-p.Ended
+	p.Kill()
 	servetest.Start(t, dir, "LOG_FORMAT=plain")
-	for end := time.Now().Add(patience); !strings.Contains(out.String(), " info: listening ("); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("nothing of the new process:\n%s", out.String())
+	waittest.For(t, "the first line of the new process is shown", func() error {
+		if text := out.String(); !strings.Contains(text, " info: listening (") {
+			return fmt.Errorf("the command printed:\n%s", text)
 		}
-	}
+		return nil
+	})
 	stop()
 	if code := <-ended; code != 0 {
 		t.Errorf("exit code %d:\n%s", code, out.String())

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"syscall"
@@ -37,6 +38,15 @@ type usageError struct{ error }
 const shutdownTimeout = 9500 * time.Millisecond
 
 func main() {
+	runProcess(program{root: "/", env: os.Getenv})
+}
+
+// runProcess runs the command line of this process with its standard streams and signals, and exits.
+func runProcess(p program) {
+	p.in, p.out, p.err = os.Stdin, os.Stdout, os.Stderr
+	p.superuser = os.Geteuid() == 0
+	p.exit = func() { os.Exit(1) }
+	p.drop = kernel.DropPrivileges
 	ctx, release := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	context.AfterFunc(ctx, func() {
 		release() // a second signal ends the process
@@ -44,24 +54,35 @@ func main() {
 		fmt.Fprintln(os.Stderr, "weft: shutdown timed out")
 		os.Exit(1)
 	})
-	os.Exit(run(ctx, os.Args[1:], program{in: os.Stdin, out: os.Stdout, err: os.Stderr, env: os.Getenv, exit: func() { os.Exit(1) }, dataRoot: "/var/lib/docker", drop: kernel.DropPrivileges,
-		engines: func() []string {
-			socket, _ := engine.Path(os.Getenv("DOCKER_HOST")) // "" does not answer
-			return engine.Roots(ctx, socket, "/etc/docker/daemon.json", "/proc")
-		}}))
+	os.Exit(run(ctx, os.Args[1:], p))
 }
 
 // program is the environment of a command.
 type program struct {
-	in       io.Reader
-	out, err io.Writer
-	env      func(string) string
-	exit     func()           // ends the process of serve at once; may be nil if nothing panics
-	dataRoot string           // the engine's data directory, which has the states of managed plugins
-	drop     func() error     // drops the privileges that serve does not need; may be nil
-	engines  func() []string  // returns the data directories of further engines; may be nil
-	now      func() time.Time // may be nil
-	root     string           // replaces / in tests that read the host's files
+	in        io.Reader
+	out, err  io.Writer
+	env       func(string) string
+	root      string           // "/", or a test's directory: see hostPath
+	superuser bool             // the effective user is root
+	exit      func()           // ends the process of serve at once; may be nil if nothing panics
+	drop      func() error     // drops the privileges that serve does not need; may be nil
+	now       func() time.Time // may be nil
+
+	// Tests replace time limits with these. 0 is the default.
+	nameTimeout     time.Duration // for the names of plugins, networks and containers
+	explainTimeouts explain.Timeouts
+}
+
+// hostPath returns where one of the host's well-known files is, such as the engine's socket or a default state
+// directory. Commands use no such path without it, so that tests cannot reach the machine's engine or plugin.
+func (p program) hostPath(path string) string { return filepath.Join(p.root, path) }
+
+// dockerSocket returns the path of the engine's socket.
+func (p program) dockerSocket() (string, error) {
+	if host := p.env("DOCKER_HOST"); host != "" {
+		return engine.Path(host)
+	}
+	return p.hostPath(engine.Socket), nil
 }
 
 // run runs a command and returns its exit code: 1 if it failed or found trouble, 2 for wrong arguments.

@@ -1,9 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"net/netip"
 	"os"
@@ -19,18 +20,11 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/overview"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/ipam/report"
 )
-
-// weft runs the command in this process.
-func weft(t *testing.T, dataRoot string, args ...string) (code int, out, errs string) {
-	t.Helper()
-	var o, e bytes.Buffer
-	code = run(t.Context(), args, program{out: &o, err: &e, env: func(string) string { return "" }, dataRoot: dataRoot, now: func() time.Time { return at.Add(3 * time.Minute) }})
-	return code, o.String(), e.String()
-}
 
 func TestArguments(t *testing.T) {
 	for _, c := range []struct {
@@ -72,7 +66,7 @@ func TestArguments(t *testing.T) {
 		{"policy set blue /dev/null", 2, "", "/dev/null: the policy is empty"},
 		{"serve now", 2, "", "serve now"},
 	} {
-		code, out, errs := weft(t, t.TempDir(), strings.Fields(c.args)...)
+		code, out, errs := weft(t, strings.Fields(c.args)...)
 		if code != c.code || !strings.Contains(out, c.out) || !strings.Contains(errs, c.errs) || c.out == "" && out != "" {
 			t.Errorf("weft %s: exit %d, out %q, errors %q; want %d, %q, %q", c.args, code, out, errs, c.code, c.out, c.errs)
 		}
@@ -121,13 +115,13 @@ func TestStatusDuplicates(t *testing.T) {
 	doc := overview.Host{Version: "1.0", Phase: "serving", Now: at.Add(3 * time.Minute)}
 	doc.Cluster.Troubles = []cluster.Trouble{{Peer: "hosts a at 192.0.2.1 and a at 192.0.2.2", Reason: "they have one ID", Since: at}}
 	answers(t, socket, doc)
-	if code, out, errs := weft(t, "", "status", "--socket", socket); code != 0 || !strings.Contains(out, "a at 192.0.2.2") {
+	if code, out, errs := weft(t, "status", "--socket", socket); code != 0 || !strings.Contains(out, "a at 192.0.2.2") {
 		t.Errorf("another trouble: exit %d, %s%s", code, out, errs)
 	}
 	socket += "2"
 	doc.Cluster.Troubles[0].Duplicate = true
 	answers(t, socket, doc)
-	if code, out, errs := weft(t, "", "status", "--socket", socket); code != 1 || !strings.Contains(out, "a at 192.0.2.2") || !strings.Contains(errs, "two hosts have one ID") {
+	if code, out, errs := weft(t, "status", "--socket", socket); code != 1 || !strings.Contains(out, "a at 192.0.2.2") || !strings.Contains(errs, "two hosts have one ID") {
 		t.Errorf("duplicates: exit %d, %s%s", code, out, errs)
 	}
 }
@@ -143,7 +137,7 @@ func TestStatusText(t *testing.T) {
 		if err := h.Print(&want, overview.Form{Sections: strings.Fields(words)}); err != nil {
 			t.Fatal(err)
 		}
-		code, out, errs := weft(t, "", append([]string{"status", "--socket", socket}, strings.Fields(words)...)...)
+		code, out, errs := weft(t, append([]string{"status", "--socket", socket}, strings.Fields(words)...)...)
 		if diff := cmp.Diff(want.String(), out); code != 1 || !strings.Contains(errs, "not everything could be repaired: bridge wfx: busy") || diff != "" {
 			t.Errorf("status %s: exit %d, %s(-want +got):\n%s", words, code, errs, diff)
 		}
@@ -153,7 +147,7 @@ func TestStatusText(t *testing.T) {
 func TestStatusOfFailedPlugin(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	answers(t, socket, overview.Host{Version: "1.0", Phase: "failed", Error: "open store weft.db: damaged"})
-	code, out, _ := weft(t, "", "status", "networks", "--socket", socket)
+	code, out, _ := weft(t, "status", "networks", "--socket", socket)
 	if want := "weft 1.0: failed\nopen store weft.db: damaged\n"; code != 1 || out != want {
 		t.Errorf("exit %d, got %q, want %q", code, out, want)
 	}
@@ -164,7 +158,7 @@ func TestStatusJSON(t *testing.T) {
 	doc := example()
 	doc.Networks[0].Link = "x\u009b31m"
 	answers(t, socket, doc)
-	code, out, errs := weft(t, "", "status", "--json", "--socket", socket)
+	code, out, errs := weft(t, "status", "--json", "--socket", socket)
 	if code != 1 || strings.Contains(out, "\u009b") { // there are failed repairs
 		t.Fatalf("exit %d, %s", code, errs)
 	}
@@ -180,7 +174,7 @@ func TestStatusJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, more := range [][]string{{"networks"}, {"pools", "peers"}, {"endpoints", "-o", "json"}} { // the document is always whole
-		if _, with, _ := weft(t, "", append([]string{"status", "--json", "--socket", socket}, more...)...); with != out {
+		if _, with, _ := weft(t, append([]string{"status", "--json", "--socket", socket}, more...)...); with != out {
 			t.Errorf("status --json %s (-without +with):\n%s", more, cmp.Diff(out, with))
 		}
 	}
@@ -192,8 +186,10 @@ func TestStatusJSON(t *testing.T) {
 }
 
 func TestStatusFindsPlugins(t *testing.T) {
-	root, state := t.TempDir(), filepath.Join(t.TempDir(), "state")
-	code, _, errs := weft(t, root, "status")
+	p := testProgram(t, nil)
+	p.root = t.TempDir()
+	root, state := p.hostPath(defaultDataRoot), filepath.Join(t.TempDir(), "state")
+	code, _, errs := runProgram(t, p, "status")
 	if code != 1 || !strings.Contains(errs, "no plugin found") || strings.Count(errs, "\n") != 1 {
 		t.Errorf("none: exit %d, %q", code, errs)
 	}
@@ -209,11 +205,11 @@ func TestStatusFindsPlugins(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	code, out, errs := weft(t, root, "status")
+	code, out, errs := runProgram(t, p, "status")
 	if code != 0 || !strings.Contains(out, "weft a: recovering\n\n") || !strings.Contains(out, "weft b: recovering\n") || strings.Count(out, adminSocket+":\n") != 2 {
 		t.Errorf("two: exit %d, %s got:\n%s", code, errs, out)
 	}
-	if code, _, errs := weft(t, root, "logs", "--instance", "local"); code != 2 || strings.Count(errs, adminSocket) != 2 {
+	if code, _, errs := runProgram(t, p, "logs", "--instance", "local"); code != 2 || strings.Count(errs, adminSocket) != 2 {
 		t.Errorf("two of one instance: exit %d, %s", code, errs)
 	}
 	// The titles show each plugin's name in the engine and its instance, instead of its ID.
@@ -232,55 +228,64 @@ func TestStatusFindsPlugins(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	code, out, errs = weft(t, root, "status")
+	code, out, errs = runProgram(t, p, "status")
 	if code != 0 || !strings.HasPrefix(out, "weft-a:latest:\nweft a: recovering\n\nweft-b:latest, instance global:\n") {
 		t.Errorf("two with names: exit %d, %s got:\n%s", code, errs, out)
 	}
 	for flags, want := range map[string]string{"--instance global": "weft b, instance global: recovering\n", "--instance local": "weft a: recovering\n", "--instance lab": ""} {
-		code, out, errs = weft(t, root, append([]string{"status"}, strings.Fields(flags)...)...)
+		code, out, errs = runProgram(t, p, append([]string{"status"}, strings.Fields(flags)...)...)
 		if out != want || want == "" && (code != 2 || !strings.Contains(errs, "--instance lab: no such plugin on this host, or more than one; choose from local, global\n")) {
 			t.Errorf("status %s: exit %d, %s got:\n%s", flags, code, errs, out)
 		}
 	}
 	for _, command := range []string{"logs", "address release --stranded", "network forget x", "policy show n", "expose n --remove", "test", "cluster token"} {
-		if code, _, errs := weft(t, root, strings.Fields(command)...); code != 1 || errs != "weft: there are several plugins; choose one with --instance: local, global\n" {
+		if code, _, errs := runProgram(t, p, strings.Fields(command)...); code != 1 || errs != "weft: there are several plugins; choose one with --instance: local, global\n" {
 			t.Errorf("%s: exit %d, %s", command, code, errs)
 		}
-		if code, _, errs := weft(t, root, append(strings.Fields(command), "--instance", "lab")...); code != 2 || !strings.Contains(errs, "choose from local, global") {
+		if code, _, errs := runProgram(t, p, append(strings.Fields(command), "--instance", "lab")...); code != 2 || !strings.Contains(errs, "choose from local, global") {
 			t.Errorf("%s --instance lab: exit %d, %s", command, code, errs)
 		}
 	}
-	code, out, errs = weft(t, root, "status", "--json")
+	code, out, errs = runProgram(t, p, "status", "--json")
 	var docs []overview.Host
 	if err := json.Unmarshal([]byte(out), &docs); code != 0 || err != nil || len(docs) != 2 || docs[1].Version != "b" {
 		t.Errorf("two as JSON: exit %d, %s %v got:\n%s", code, errs, err, out)
 	}
-	forged := filepath.Join(root, "plugins", strings.Repeat("a", 64), "propagated-mount", adminSocket)
-	if err := os.Chown(forged, 12345, -1); err != nil {
-		t.Fatal(err)
-	}
-	code, out, errs = weft(t, root, "status")
-	if code != 0 || strings.Contains(out, "weft a") || !strings.Contains(out, "weft b, instance global: recovering\n") || !strings.Contains(errs, "aaa/propagated-mount/"+adminSocket+" is skipped") {
-		t.Errorf("a socket of a user: exit %d, %s got:\n%s", code, errs, out)
-	}
+	t.Run("a socket of another user", func(t *testing.T) {
+		netnstest.NeedRoot(t)
+		forged := filepath.Join(root, "plugins", strings.Repeat("a", 64), "propagated-mount", adminSocket)
+		if err := os.Chown(forged, 12345, -1); err != nil {
+			t.Fatal(err)
+		}
+		code, out, errs := runProgram(t, p, "status")
+		onlyB := !strings.Contains(out, "weft a") && strings.Contains(out, "weft b, instance global: recovering\n")
+		if code != 0 || !onlyB || !strings.Contains(errs, "aaa/propagated-mount/"+adminSocket+" is skipped") {
+			t.Errorf("exit %d, %s got:\n%s", code, errs, out)
+		}
+	})
 	// Two paths to the same directory count as one plugin.
-	link := filepath.Join(t.TempDir(), "link")
-	if err := os.Symlink(root, link); err != nil {
+	link, config := filepath.Join(t.TempDir(), "link"), p.hostPath("/etc/docker/daemon.json")
+	if err := errors.Join(os.Symlink(root, link), os.MkdirAll(filepath.Dir(config), 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	if got := (program{dataRoot: root, engines: func() []string { return []string{link} }}).dataRoots(); len(got) != 1 {
-		t.Errorf("one directory twice: %q", got)
+	for dataRoot, want := range map[string]int{link: 1, t.TempDir(): 2} {
+		if err := os.WriteFile(config, fmt.Appendf(nil, `{"data-root":%q}`, dataRoot), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := p.dataRoots(t.Context()); len(got) != want {
+			t.Errorf("data-root %s: %q, want %d directories", dataRoot, got, want)
+		}
 	}
 	// Only the given state is used.
-	if code, out, errs := weft(t, root, "status", "--state", state); code != 1 || out != "" || !strings.Contains(errs, filepath.Join(state, adminSocket)) || strings.Count(errs, "\n") != 1 {
+	if code, out, errs := runProgram(t, p, "status", "--state", state); code != 1 || out != "" || !strings.Contains(errs, filepath.Join(state, adminSocket)) || strings.Count(errs, "\n") != 1 {
 		t.Errorf("nobody there: exit %d, %q, %q", code, out, errs)
 	}
 	answers(t, filepath.Join(state, adminSocket), overview.Host{Version: "own", Phase: "recovering"})
-	code, out, errs = weft(t, root, "status", "--state", state)
+	code, out, errs = runProgram(t, p, "status", "--state", state)
 	if want := "weft own: recovering\n"; code != 0 || out != want {
 		t.Errorf("beside the state: exit %d, %s got %q, want %q", code, errs, out, want)
 	}
-	code, _, errs = weft(t, root, "status", "--socket", filepath.Join(state, "gone.sock"))
+	code, _, errs = runProgram(t, p, "status", "--socket", filepath.Join(state, "gone.sock"))
 	if code != 1 || strings.Count(errs, "\n") != 1 || !strings.Contains(errs, "gone.sock") {
 		t.Errorf("unreachable: exit %d, %q", code, errs)
 	}

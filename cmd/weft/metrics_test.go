@@ -2,6 +2,8 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"net/url"
 	"os"
 	"os/exec"
@@ -9,18 +11,40 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 const contrib = "../../contrib/prometheus/"
+
+// metricsServer is where a plugin with --metrics :9793 answers, in its network namespace.
+const metricsServer = "http://127.0.0.1:9793"
+
+// httpGet requests a URL in a network namespace, without the proxy of the environment.
+func httpGet(ns *netnstest.NS, url string) (string, error) {
+	return ns.Output("busybox", "wget", "-q", "-Y", "off", "-O", "-", url)
+}
+
+// awaitMetrics returns the metrics once they contain a text.
+func awaitMetrics(t *testing.T, ns *netnstest.NS, text string) (metrics string) {
+	t.Helper()
+	waittest.For(t, "the metrics have "+text, func() (err error) {
+		metrics, err = httpGet(ns, metricsServer+"/metrics")
+		if err == nil && !strings.Contains(metrics, text) {
+			err = errors.New("they lack it")
+		}
+		return err
+	})
+	return metrics
+}
 
 // TestPrometheus has a real Prometheus scrape a real plugin with the configuration in contrib. The
 // parent of a network is deleted, and the alert for that has to fire.
 func TestPrometheus(t *testing.T) {
 	t.Parallel()
+	promtool := netnstest.Program(t, "promtool")
 	ns := netnstest.Enter(t)
 	ns.Exec("sh", "-ec", "ip link set lo up; ip link add lan0 type veth peer name lan1; ip link set lan0 up; ip link set lan1 up; ip addr add 10.8.0.1/24 dev lan0")
 	p := servetest.StartHere(t, "--metrics", ":9793")
@@ -31,9 +55,16 @@ func TestPrometheus(t *testing.T) {
 		t.Error("an endpoint without a network")
 	}
 	dir := prometheus(t, ns)
-	get := func(url string) string { return ns.Exec("busybox", "wget", "-q", "-O", "-", url) }
+	get := func(url string) string {
+		t.Helper()
+		body, err := httpGet(ns, url)
+		if err != nil {
+			t.Fatalf("%s: %v: %s", url, err, body)
+		}
+		return body
+	}
 
-	scrape := get("http://localhost:9793/metrics")
+	scrape := awaitMetrics(t, ns, "weft_serving")
 	for _, want := range []string{
 		`weft_serving 1`,
 		`weft_network_endpoints{network="f00df00df00d",mode="bridge",link="wfbf00df00df00d",subnets="10.99.0.0/24"} 1`,
@@ -45,27 +76,25 @@ func TestPrometheus(t *testing.T) {
 			t.Errorf("the metrics lack %s", want)
 		}
 	}
-	if data := get("http://localhost:9793/data"); !strings.Contains(data, `"f00df00df00d`) || !strings.Contains(data, `"receivedBytes":`) {
+	if data := get(metricsServer + "/data"); !strings.Contains(data, `"f00df00df00d`) || !strings.Contains(data, `"receivedBytes":`) {
 		t.Errorf("the page shows no network or no traffic: %s", data)
 	}
-	check := exec.Command(netnstest.Program(t, "promtool"), "check", "metrics")
+	check := exec.Command(promtool, "check", "metrics")
 	check.Stdin = strings.NewReader(scrape)
 	if out, err := check.CombinedOutput(); err != nil {
 		t.Errorf("promtool check metrics: %v\n%s", err, out)
 	}
 
 	ns.Exec("ip", "link", "del", "lan0")
-	for end := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
+	waittest.For(t, "the alert fires", func() error {
 		const fires = `ALERTS{alertname="WeftContainersCut",code="network-cut",alertstate="firing"}`
-		alerts, err := ns.Output("busybox", "wget", "-q", "-O", "-", "http://127.0.0.1:9090/api/v1/query?query="+url.QueryEscape(fires))
-		if err == nil && strings.Contains(alerts, "WeftContainersCut") {
-			break
-		}
-		if time.Now().After(end) {
+		alerts, err := httpGet(ns, "http://127.0.0.1:9090/api/v1/query?query="+url.QueryEscape(fires))
+		if err != nil || !strings.Contains(alerts, "WeftContainersCut") {
 			said, _ := os.ReadFile(filepath.Join(dir, "log"))
-			t.Fatalf("no alert: %s, %v\n%s", alerts, err, said)
+			return errors.Join(err, fmt.Errorf("alerts: %s\n%s", alerts, said))
 		}
-	}
+		return nil
+	})
 	for _, expr := range dashboard(t) {
 		if got := get("http://127.0.0.1:9090/api/v1/query?query=" + url.QueryEscape(expr)); !strings.Contains(got, `"status":"success"`) {
 			t.Errorf("%s: %s", expr, got)
@@ -150,25 +179,16 @@ func TestMetricsPortTaken(t *testing.T) {
 	ns.Exec("ip", "link", "set", "lo", "up")
 	first := servetest.StartHere(t, "--metrics", ":9793")
 	first.Must(t, "NetworkDriver.Leave", leaveNothing)
+	awaitMetrics(t, ns, "weft_serving") // it has the port
 	second := servetest.StartHere(t, "--instance", "lab", "--metrics", ":9793")
 	second.Must(t, "NetworkDriver.Leave", leaveNothing)
 	const line = "127.0.0.1:9793: another program uses this port"
-	for end := time.Now().Add(patience); second.Status(t).Unserved == ""; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("status does not say that there are no metrics")
-		}
-	}
+	waittest.Until(t, "the status says that there are no metrics", func() bool { return second.Status(t).Unserved != "" })
 	if h := second.Status(t); !strings.Contains(h.Unserved, line) || len(h.Failing) > 0 || statusError(h) != nil {
 		t.Errorf("status: %s, %v, %v", h.Unserved, h.Failing, statusError(h))
 	}
 	first.Stop(t)
-	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-		if out, err := ns.Output("busybox", "wget", "-q", "-O", "-", "http://localhost:9793/metrics"); err == nil && strings.Contains(out, `instance_name="lab"`) {
-			break
-		} else if time.Now().After(end) {
-			t.Fatalf("no metrics when the port is free: %v", err)
-		}
-	}
+	awaitMetrics(t, ns, `instance_name="lab"`)
 	second.Stop(t)
 	if n := strings.Count(second.Log(), line); n != 1 {
 		t.Errorf("it was logged %d times", n)

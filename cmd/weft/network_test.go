@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -31,18 +30,18 @@ func TestForgetNetwork(t *testing.T) {
 	if text := fmt.Sprint(m["Err"]); status != 500 || !strings.Contains(text, command) {
 		t.Fatalf("%d %v, want it to name %q", status, m, command)
 	}
-	socket := filepath.Join(p.StateDir, adminSocket)
+	socket := awaitAdminSocket(t, p)
 	for what, want := range map[string]string{"nothing-like-it": "weft status networks"} {
-		if code, _, errs := weft(t, t.TempDir(), "network", "forget", what, "--socket", socket); code != 1 || !strings.Contains(errs, want) {
+		if code, _, errs := weft(t, "network", "forget", what, "--socket", socket); code != 1 || !strings.Contains(errs, want) {
 			t.Errorf("forget %s: exit %d, %s", what, code, errs)
 		}
 	}
-	if code, out, errs := weft(t, t.TempDir(), "network", "forget", id[:12], "--socket", socket); code != 0 || !strings.Contains(out, id[:12]) {
+	if code, out, errs := weft(t, "network", "forget", id[:12], "--socket", socket); code != 0 || !strings.Contains(out, id[:12]) {
 		t.Fatalf("exit %d, %s%s", code, out, errs)
 	}
 	p.Must(t, "IpamDriver.RequestPool", pool)
 	p.Must(t, "NetworkDriver.CreateNetwork", network(strings.Repeat("5", 64)))
-	if code, out, errs := weft(t, t.TempDir(), "network", "forget", "unclaimed", "--socket", socket); code != 0 || !strings.Contains(out, "nothing is unclaimed") {
+	if code, out, errs := weft(t, "network", "forget", "unclaimed", "--socket", socket); code != 0 || !strings.Contains(out, "nothing is unclaimed") {
 		t.Errorf("exit %d, %s%s", code, out, errs)
 	}
 	p.Stop(t)
@@ -64,7 +63,7 @@ func TestForgetOneOfTwo(t *testing.T) {
 	}
 	forget := func(digits, want string) {
 		t.Helper()
-		if code, out, errs := weft(t, t.TempDir(), "network", "forget", digits, "--socket", filepath.Join(p.StateDir, adminSocket)); code != 0 || !strings.Contains(out, want) {
+		if code, out, errs := weft(t, "network", "forget", digits, "--socket", awaitAdminSocket(t, p)); code != 0 || !strings.Contains(out, want) {
 			t.Errorf("forget %s: exit %d, %s%s; want %q", digits, code, out, errs, want)
 		}
 	}
@@ -94,20 +93,19 @@ func TestUninstall(t *testing.T) {
 	other := servetest.StartHere(t, "--instance", "lab")
 	other.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n2","Options":{},"IPv4Data":[{"Pool":"10.8.0.0/24","Gateway":"10.8.0.1/24"}]}`)
 	running := left()
-	if code, _, errs := weft(t, t.TempDir(), "uninstall"); code != 1 || !strings.Contains(errs, "docker plugin disable and docker plugin rm") || strings.Contains(errs, "INSTANCE") {
+	if code, _, errs := weftIn(t, ns, "uninstall"); code != 1 || !strings.Contains(errs, "docker plugin disable and docker plugin rm") || strings.Contains(errs, "INSTANCE") {
 		t.Errorf("beside its plugin: exit %d, %s", code, errs)
 	}
 	if left() != running {
 		t.Error("it removed something all the same")
 	}
-	_ = p.Process.Kill()
-	<-p.Ended
-	if code, out, errs := weft(t, t.TempDir(), "uninstall"); code != 0 || !strings.Contains(out, "removed: link add wfb") || !strings.Contains(out, "nothing of instance local is left") ||
+	p.Kill()
+	if code, out, errs := weftIn(t, ns, "uninstall"); code != 0 || !strings.Contains(out, "removed: link add wfb") || !strings.Contains(out, "nothing of instance local is left") ||
 		!strings.Contains(out, "removed: nft table inet weft\n") || !strings.Contains(out, "removed: iptables-nft FORWARD ") {
 		t.Errorf("exit %d, %s%s", code, out, errs)
 	}
 	for _, name := range []string{"local", "nosuch"} {
-		code, out, errs := weft(t, t.TempDir(), "uninstall", "--instance", name)
+		code, out, errs := weftIn(t, ns, "uninstall", "--instance", name)
 		if want := "nothing of instance " + name + " on this host, but there is of instance lab;"; code != 1 || out != "" || !strings.Contains(errs, want) {
 			t.Errorf("%s: exit %d, %s%s", name, code, out, errs)
 		}
@@ -115,17 +113,16 @@ func TestUninstall(t *testing.T) {
 	if got := left(); strings.Contains(got, "table inet weft\n") || !strings.Contains(got, "weft_lab") || !strings.Contains(got, "wfb") {
 		t.Errorf("the other instance was touched, or this one was not removed:\n%s", got)
 	}
-	_ = other.Process.Kill()
-	<-other.Ended
+	other.Kill()
 	for _, want := range []string{"removed: nft table inet weft_lab\n", "there is nothing of instance lab on this host\n"} {
-		if code, out, errs := weft(t, t.TempDir(), "uninstall", "--instance", "lab"); code != 0 || !strings.Contains(out, want) || strings.HasPrefix(want, "there") && out != want {
+		if code, out, errs := weftIn(t, ns, "uninstall", "--instance", "lab"); code != 0 || !strings.Contains(out, want) || strings.HasPrefix(want, "there") && out != want {
 			t.Errorf("exit %d, %s%s; want %q", code, out, errs, want)
 		}
 	}
 	if got := left(); got != before {
 		t.Errorf("left:\n%s\nwant:\n%s", got, before)
 	}
-	if code, _, errs := weft(t, t.TempDir(), "uninstall", "now"); code != 2 || !strings.Contains(errs, "now") {
+	if code, _, errs := weftIn(t, ns, "uninstall", "now"); code != 2 || !strings.Contains(errs, "now") {
 		t.Errorf("exit %d, %s", code, errs)
 	}
 }

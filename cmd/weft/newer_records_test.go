@@ -19,10 +19,7 @@ import (
 func TestServeLaterRecords(t *testing.T) {
 	t.Parallel()
 	ns, dir := netnstest.New(t), t.TempDir()
-	serve := func() (p *servetest.Plugin) {
-		p = servetest.StartIn(t, ns, dir)
-		return p
-	}
+	serve := func() *servetest.Plugin { return servetest.StartIn(t, ns, dir) }
 	p := serve()
 	pool := p.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.99.0.0/24"}`)
 	p.Must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"10.99.0.2"}`, pool["PoolID"]))

@@ -129,7 +129,7 @@ The container may be stopped or removed. Ports of docker run -p are part of the 
 
 // askEngine asks this host's engine for its networks and containers.
 func (p program) askEngine(ctx context.Context) (*engine.Engine, error) {
-	path, err := engine.Path(p.env("DOCKER_HOST"))
+	path, err := p.dockerSocket()
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/releasetest"
 	"github.com/weftnet/weft/internal/servetest"
-	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestCopy: a plugin backs up its records to the kernel when it stops, and one with an empty state restores them. A
@@ -20,10 +18,7 @@ import (
 func TestCopy(t *testing.T) {
 	t.Parallel()
 	ns := netnstest.New(t)
-	serve := func(dir string) (p *servetest.Plugin) {
-		p = servetest.StartIn(t, ns, dir)
-		return p
-	}
+	serve := func(dir string) *servetest.Plugin { return servetest.StartIn(t, ns, dir) }
 	left := func() bool { return strings.Contains(ns.Exec("nft", "list", "tables"), "weft.records") }
 	first := t.TempDir()
 	p := serve(first)
@@ -75,8 +70,7 @@ func TestCopy(t *testing.T) {
 	p = serve(second)
 	p.Must(t, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, netID, epID))
 	p.Stop(t)
-	var out string
-	ns.Do(func() { _, out, _ = weft(t, t.TempDir(), "uninstall") })
+	_, out, _ := weftIn(t, ns, "uninstall")
 	if !strings.Contains(out, "records of the stopped plugin") || left() {
 		t.Errorf("uninstall left them: %s", out)
 	}
@@ -86,22 +80,23 @@ func TestCopy(t *testing.T) {
 func TestCopyOutdated(t *testing.T) {
 	t.Parallel()
 	ns, dir := netnstest.New(t), t.TempDir()
+	previous := releasetest.Build(t, servetest.PreviousRelease)
 	serve := func(program, dir string) (p *servetest.Plugin) {
 		cmd := exec.Command(program, "serve", "--socket", dir+"/p.sock", "--state", dir)
 		cmd.Env = servetest.Env()
 		ns.Do(func() { p = servetest.StartCommand(t, dir, cmd) })
 		return p
 	}
-	p := serve(os.Args[0], dir)
+	p := serve(servetest.Program, dir)
 	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{},"IPv4Data":[{"Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}]}`)
 	p.Stop(t)
-	p = serve(releasetest.Build(t, servetest.PreviousRelease), dir)
+	p = serve(previous, dir)
 	p.Must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
 	p.Stop(t)
 	next := t.TempDir()
-	p = serve(os.Args[0], next)
+	p = serve(servetest.Program, next)
 	p.AwaitLog(t, "lack some of its bridges and containers")
-	waittest.Until(t, "the plugin serves", func() bool { return p.Status(t).Phase == "serving" })
+	p.AwaitServing(t)
 	if s := p.Status(t); len(s.Networks) > 0 || len(s.Unclaimed) == 0 {
 		t.Errorf("%d networks, unclaimed %q", len(s.Networks), s.Unclaimed)
 	}

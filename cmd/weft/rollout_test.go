@@ -9,8 +9,9 @@ import (
 )
 
 // TestRolloutNames: a swarm node cannot use its host name to redirect the settings, which contain passwords.
+//
+// It is not parallel: a child of another test could inherit the open script, which then fails with "text file busy".
 func TestRolloutNames(t *testing.T) {
-	t.Parallel()
 	dir := t.TempDir()
 	docker := `#!/bin/sh
 [ "$1 $2" != "node ls" ] || { printf 'host1\n%s\n' "$NODE"; exit; }
@@ -28,7 +29,7 @@ exit 1
 	} {
 		log := filepath.Join(t.TempDir(), "log")
 		c := exec.Command("../../contrib/rollout.sh", "registry.lan/weft:1.0.0", "SECRET=hunter2")
-		c.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "LOG="+log, "NODE="+name)
+		c.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "LOG=" + log, "NODE=" + name}
 		out, err := c.CombinedOutput()
 		if err == nil || !strings.Contains(string(out), says) {
 			t.Errorf("%q: %v, %s", name, err, out)

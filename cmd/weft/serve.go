@@ -7,6 +7,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weftnet/weft/internal/admin"
@@ -27,7 +28,13 @@ func (p program) serve() *cobra.Command {
 	c := &cobra.Command{Use: "serve", Short: "Run the plugin", Args: argCount(0, 0), RunE: func(c *cobra.Command, _ []string) error {
 		return p.run(c.Context(), s)
 	}}
-	fs := c.Flags()
+	p.settingsFlags(c.Flags(), &s)
+	return c
+}
+
+// settingsFlags fills s from the environment, and adds the flags that override it.
+func (p program) settingsFlags(fs *pflag.FlagSet, s *settings) {
+	s.root = p.root
 	fs.StringVar(&s.logLevel, "log-level", p.env("LOG_LEVEL"), "panic, fatal, error, warn, info, debug or trace (LOG_LEVEL; default info)")
 	fs.StringVar(&s.logFormat, "log-format", p.env("LOG_FORMAT"), "plain for a log that adds the time itself, text, or json (LOG_FORMAT; default plain)")
 	fs.StringVar(&s.pools, "pools", p.env("POOLS"), "ranges for automatic subnets: cidr:size,... (POOLS; default: private ranges that the host does not use)")
@@ -51,7 +58,6 @@ func (p program) serve() *cobra.Command {
 	s.secret = p.env("SECRET") // no flag: everybody on the host can read a command line
 	fs.StringVar(&s.state, "state", "", "directory of the databases and of the socket for weft status (default "+defaultState+", or "+defaultState+"-INSTANCE)")
 	fs.StringVar(&s.socket, "socket", "", "socket on which the engine finds the plugin (default "+defaultSocket+", or .../weft-INSTANCE.sock)")
-	return c
 }
 
 // run runs the plugin. It returns when ctx ends, or if it cannot listen.

@@ -8,36 +8,14 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/tiertest"
 	"github.com/weftnet/weft/internal/waittest"
 )
-
-// asMain makes the test binary run the command, so that a process of it can be started, killed and
-// measured.
-const asMain = "WEFT_TEST_AS_MAIN"
-
-func TestMain(m *testing.M) {
-	if os.Getenv(asMain) != "" {
-		main()
-		return
-	}
-	self, err := os.Executable()
-	if err != nil {
-		panic(err)
-	}
-	servetest.Program, servetest.ProgramEnv = self, []string{asMain + "=1"}
-	os.Exit(waittest.Run(m))
-}
-
-// patience is how long a test waits for an event, however slow the machine is. No successful test
-// takes that long.
-const patience = 30 * time.Second
 
 const (
 	netID = "f00df00df00df00df00df00df00df00df00df00df00df00df00df00df00df00d"
@@ -45,6 +23,7 @@ const (
 )
 
 func TestServe(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	p := servetest.Start(t, dir)
 	if got := p.Must(t, "Plugin.Activate", ""); fmt.Sprint(got["Implements"]) != "[NetworkDriver IpamDriver]" {
@@ -84,10 +63,7 @@ func TestServeAfterKill(t *testing.T) {
 	first := servetest.Start(t, dir)
 	first.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},`+
 		`"IPv4Data":[{"AddressSpace":"l","Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}],"IPv6Data":[]}`)
-	if err := first.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	<-first.Ended
+	first.Kill()
 	second := servetest.Start(t, dir)
 	second.Must(t, "NetworkDriver.EndpointOperInfo", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`"}`)
 	if d := second.Status(t); d.Phase != "serving" || len(d.Networks) != 1 {
@@ -120,19 +96,16 @@ func TestServeDamagedDatabase(t *testing.T) {
 	if err := os.Rename(db, db+".bad"); err != nil {
 		t.Fatal(err)
 	}
-	for i := 0; ; i++ {
-		if status, m = p.Call(t, "NetworkDriver.Leave", `{"NetworkID":"n","EndpointID":"e"}`); status == 200 {
-			break
+	waittest.For(t, "calls are served", func() error {
+		if status, m := p.Call(t, "NetworkDriver.Leave", leaveNothing); status != 200 {
+			return fmt.Errorf("%d %v", status, m)
 		}
-		if i == 100 {
-			t.Fatalf("still refused: %v", m)
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+		return nil
+	})
+	p.Stop(t)
 	if n := strings.Count(p.Log(), "recovery failed"); n != 1 {
 		t.Errorf("the failure was logged %d times", n)
 	}
-	p.Stop(t)
 }
 
 // With any invalid settings, the process still answers, and lists all errors.
@@ -174,6 +147,7 @@ func TestServeUnusableSettings(t *testing.T) {
 
 // Neither an invalid log level nor store settings without a store stop the plugin from working.
 func TestServeBadLogLevel(t *testing.T) {
+	t.Parallel()
 	p := servetest.Start(t, t.TempDir(), "LOG_LEVEL=loud", "STORE_CA=/nowhere/ca.pem", "STORE_PASSWORD=secret")
 	p.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.9.0.0/24"}`)
 	p.Stop(t)
@@ -219,11 +193,9 @@ func TestServeTwice(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	first := servetest.Start(t, dir)
-	second := servetest.ServeCommand(dir)
-	second.Env = servetest.Env()
-	out, err := second.CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "another process answers") {
-		t.Errorf("the second: %v, %s", err, out)
+	code, out, errs := weftIn(t, netnstest.New(t), "serve", "--socket", dir+"/p.sock", "--state", dir)
+	if code != 1 || !strings.Contains(errs, "another process answers") {
+		t.Errorf("the second: exit %d, %s%s", code, out, errs)
 	}
 	first.Must(t, "NetworkDriver.Leave", `{"NetworkID":"n","EndpointID":"e"}`)
 	first.Stop(t)
@@ -233,15 +205,17 @@ func TestServeTwice(t *testing.T) {
 // cgo, the process cannot change the privileges of all its threads.
 func TestShipped(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	tiertest.OnlyAll(t, "builds the program")
+	ns, dir := netnstest.New(t), t.TempDir()
 	build := exec.Command("go", "build", "-tags=nosystemd", "-trimpath", "-ldflags=-s -w", "-o", dir+"/weft", ".")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	cmd := exec.Command(dir+"/weft", "serve", "--socket", dir+"/p.sock", "--state", dir, "--metrics", ":9793")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-	p := servetest.StartCommand(t, dir, cmd)
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH")} // without GOGC, which changes its memory
+	var p *servetest.Plugin
+	ns.Do(func() { p = servetest.StartCommand(t, dir, cmd) })
 	p.Must(t, "NetworkDriver.Leave", `{"NetworkID":"n","EndpointID":"e"}`)
 	t.Run("idle memory", func(t *testing.T) { checkIdleMemory(t, p) })
 	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n","Options":{},"IPv4Data":[{"AddressSpace":"weft-local","Pool":"10.9.0.0/24","Gateway":"10.9.0.1/24"}],"IPv6Data":[]}`)
@@ -316,13 +290,8 @@ func TestServeInstances(t *testing.T) {
 	}
 	named := servetest.StartHere(t, "--instance", "lab")
 	named.Must(t, "NetworkDriver.Leave", leaveNothing)
-	_ = local.Process.Kill()
-	<-local.Ended
-	for end := time.Now().Add(20 * time.Second); twin.Status(t).Phase != "serving"; time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("it does not take over when the first one is gone")
-		}
-	}
+	local.Kill()
+	twin.AwaitServing(t) // it takes over
 	for _, p := range []*servetest.Plugin{global, twin, named} {
 		p.Stop(t)
 	}
@@ -334,8 +303,7 @@ func TestServeStateOfAnotherInstance(t *testing.T) {
 	ns := netnstest.Enter(t)
 	dir := t.TempDir()
 	begin := func(instance string) *servetest.Plugin {
-		cmd := servetest.ServeCommand(dir, "--instance", instance)
-		return servetest.StartCommand(t, dir, cmd)
+		return servetest.StartCommand(t, dir, servetest.ServeCommand(dir, "--instance", instance))
 	}
 	p := begin("one")
 	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n1","Options":{},"IPv4Data":[{"Pool":"10.7.0.0/24","Gateway":"10.7.0.1/24"}]}`)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +31,8 @@ type settings struct {
 	encrypt, join                                              string
 	store                                                      store.EtcdConfig // unused without Endpoints
 	state, socket, metrics                                     string
+	// root is the directory that has the default paths: see program.hostPath.
+	root string
 	// legacyRebooted means that the host has rebooted since a legacy state had kernel objects: see
 	// adoptLegacyState.
 	legacyRebooted bool
@@ -45,8 +48,18 @@ func (s *settings) complete() {
 	if datapath.CheckInstance(at) != nil {
 		at = datapath.DefaultInstance
 	}
-	s.state = cmp.Or(s.state, instancePath(defaultState, at))
-	s.socket = cmp.Or(s.socket, instancePath(strings.TrimSuffix(defaultSocket, ".sock"), at)+".sock")
+	s.state = cmp.Or(s.state, s.defaultState(at))
+	s.socket = cmp.Or(s.socket, s.defaultSocket(at))
+}
+
+// defaultState returns the default state directory of an instance.
+func (s settings) defaultState(instance string) string {
+	return filepath.Join(s.root, instancePath(defaultState, instance))
+}
+
+// defaultSocket returns the default socket of an instance.
+func (s settings) defaultSocket(instance string) string {
+	return filepath.Join(s.root, instancePath(strings.TrimSuffix(defaultSocket, ".sock"), instance)+".sock")
 }
 
 // instancePath returns path for the default instance, and path-INSTANCE for any other.

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -11,11 +9,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/spf13/pflag"
 
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // malformed has, for each setting, an environment in which it is wrong, and the expected error.
@@ -77,43 +77,43 @@ func TestSettings(t *testing.T) {
 		}
 	}
 	slices.Sort(told)
-	var help bytes.Buffer
-	run(t.Context(), []string{"serve", "-h"}, program{out: &help, err: &help, env: func(name string) string { read = append(read, name); return "" }})
+	p := testProgram(t, nil)
+	p.env = func(name string) string {
+		read = append(read, name)
+		return ""
+	}
+	_, help, _ := runProgram(t, p, "serve", "-h")
 	slices.Sort(read)
 	tested := slices.Sorted(maps.Keys(malformed))
 	if !slices.Equal(shipped, told) || !slices.Equal(shipped, read) || !slices.Equal(shipped, tested) {
 		t.Errorf("settings of plugin.json: %v\n of options.md: %v\n read: %v\n tested: %v", shipped, told, read, tested)
 	}
 	for _, name := range shipped {
-		if name != "SECRET" && name != "JOIN" && name != "STORE_PASSWORD" && !strings.Contains(help.String(), "("+name) { // these have no flag
+		if name != "SECRET" && name != "JOIN" && name != "STORE_PASSWORD" && !strings.Contains(help, "("+name) { // these have no flag
 			t.Errorf("weft serve -h does not have %s", name)
 		}
 		if name == "SECRET" {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
-			if said := serveOnce(t, malformed[name].env); !strings.Contains(strings.ReplaceAll(said, "'", `"`), malformed[name].want) {
-				t.Errorf("%v: %s\nwant %s", malformed[name].env, said, malformed[name].want)
+			env, want := maps.Clone(malformed[name].env), malformed[name].want
+			if name == "LOG_LEVEL" || name == "LOG_FORMAT" || name == "METRICS" { // an error in these alone does not stop the plugin
+				env["SCOPE"] = "x"
+			}
+			if err := checkEnvironment(t, env); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%v: %v\nwant %s", env, err, want)
 			}
 		})
 	}
 }
 
-// serveOnce starts the plugin with these settings, stops it, and returns its output.
-func serveOnce(t *testing.T, env map[string]string) string {
+// checkEnvironment returns the error with which weft serve refuses all calls in this environment.
+func checkEnvironment(t *testing.T, env map[string]string) error {
 	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if env["LOG_LEVEL"]+env["LOG_FORMAT"]+env["METRICS"] != "" { // an error in these alone would not stop the plugin
-		env["SCOPE"] = "x"
-	}
-	var out bytes.Buffer
-	dir := t.TempDir()
-	code := run(ctx, []string{"serve", "--state", dir, "--socket", dir + "/s"}, program{out: &out, err: &out, env: func(name string) string { return env[name] }})
-	if code != 0 || !strings.Contains(out.String(), "recovery failed") {
-		t.Errorf("exit %d: it goes on", code)
-	}
-	return out.String()
+	var s settings
+	testProgram(t, env).settingsFlags(pflag.NewFlagSet("serve", pflag.ContinueOnError), &s)
+	s.complete()
+	return s.check()
 }
 
 // TestGossipPortDefault checks the default port given in options.md and install.md.
@@ -132,12 +132,7 @@ func TestSettingsObeyed(t *testing.T) {
 	t.Parallel()
 	one, two := netnstest.New(t), netnstest.New(t)
 	begin := func(ns *netnstest.NS, env ...string) *servetest.Plugin {
-		dir := t.TempDir()
-		cmd := servetest.ServeCommand(dir)
-		cmd.Env = append(servetest.Env("GOSSIP_PORT=7999", "UNDERLAY=lan0"), env...)
-		var p *servetest.Plugin
-		ns.Do(func() { p = servetest.StartCommand(t, dir, cmd) })
-		return p
+		return servetest.StartIn(t, ns, t.TempDir(), append(env, "GOSSIP_PORT=7999", "UNDERLAY=lan0")...)
 	}
 	one.Exec("sh", "-ec", fmt.Sprintf("ip link set lo up; ip link add lan0 type veth peer name lan0 netns /proc/%d/fd/%d", os.Getpid(), two.Fd()))
 	for i, ns := range []*netnstest.NS{one, two} {
@@ -164,13 +159,12 @@ func TestSettingsObeyed(t *testing.T) {
 		t.Errorf("INSTANCE=lab: %s", got)
 	}
 	for p, what := range map[*servetest.Plugin]string{a: "one", b: "two"} {
-		for end := time.Now().Add(10 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-			if peers := p.Status(t).Cluster.Peers; len(peers) == 1 && peers[0].Unreachable.IsZero() {
-				break
-			} else if time.Now().After(end) {
-				t.Fatalf("host %s hears %+v, %+v at GOSSIP_PORT=7999", what, peers, p.Status(t).Cluster.Troubles)
+		waittest.For(t, "host "+what+" hears the other at GOSSIP_PORT=7999", func() error {
+			if c := p.Status(t).Cluster; len(c.Peers) != 1 || !c.Peers[0].Unreachable.IsZero() {
+				return fmt.Errorf("peers %+v, troubles %+v", c.Peers, c.Troubles)
 			}
-		}
+			return nil
+		})
 	}
 	for _, args := range []string{"-Hltn", "-Hlun"} {
 		if out := one.Exec("ss", args); !strings.Contains(out, "192.0.2.1:7999 ") || strings.Contains(out, ":7947 ") || strings.Contains(out, ":7948 ") {
@@ -186,27 +180,27 @@ func TestSettingsObeyed(t *testing.T) {
 // and all together are enough.
 func TestStoreSettings(t *testing.T) {
 	t.Parallel()
+	netnstest.NeedRoot(t)
 	etcd := etcdtest.Start(t, etcdtest.Config{TLS: true})
 	etcd.Protect("weft", "secret", "/weft/")
 	good := map[string]string{
 		"STORE": etcd.Endpoints, "STORE_CA": etcd.CA, "STORE_CERT": etcd.Cert, "STORE_KEY": etcd.Key, "STORE_USER": "weft", "STORE_PASSWORD": "secret",
 	}
 	host := strings.TrimPrefix(etcd.Endpoints, "etcds://")
-	ask := func(env map[string]string) (int, string) {
-		ns, dir := netnstest.New(t), t.TempDir()
-		ns.Exec("ip", "link", "set", "lo", "up")
+	ask := func(t *testing.T, env map[string]string) (int, string) {
+		t.Helper()
+		ns := netnstest.New(t)
 		servetest.Forward(t, ns, host, host)
-		cmd := servetest.ServeCommand(dir)
+		var list []string
 		for name, value := range env {
-			cmd.Env = append(cmd.Env, name+"="+value)
+			list = append(list, name+"="+value)
 		}
-		var p *servetest.Plugin
-		ns.Do(func() { p = servetest.StartCommand(t, dir, cmd) })
+		p := servetest.StartIn(t, ns, t.TempDir(), list...)
 		status, m := p.Call(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.44.0.0/22","Options":{"space":"blue"}}`)
 		p.Stop(t)
 		return status, fmt.Sprint(m["PoolID"], m["Err"])
 	}
-	if status, said := ask(good); status != 200 || !strings.HasPrefix(said, "space=blue,10.44.0.0/22") {
+	if status, said := ask(t, good); status != 200 || !strings.HasPrefix(said, "space=blue,10.44.0.0/22") {
 		t.Fatalf("with all settings: %d %s", status, said)
 	}
 	other := etcdtest.NewAuthority(t)
@@ -226,7 +220,7 @@ func TestStoreSettings(t *testing.T) {
 			t.Parallel()
 			env := maps.Clone(good)
 			maps.Copy(env, c.bad)
-			status, said := ask(env)
+			status, said := ask(t, env)
 			if status != 500 || !strings.Contains(said, c.want) || strings.Contains(said, "secret") || strings.Contains(said, "wrong") {
 				t.Errorf("%d %s\nwant %s", status, said, c.want)
 			}

@@ -133,7 +133,7 @@ const engineNameTimeout = time.Second
 // engineNames asks the engine for the names of networks and containers, by the IDs of networks and
 // endpoints.
 func (p program) engineNames(ctx context.Context) (networks, containers map[string]string) {
-	ctx, cancel := context.WithTimeout(ctx, engineNameTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.nameTimeout, engineNameTimeout))
 	defer cancel()
 	e, err := p.askEngine(ctx)
 	if err != nil {

@@ -25,6 +25,8 @@ import (
 	"github.com/weftnet/weft/internal/overview"
 	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/tiertest"
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/report"
 	"github.com/weftnet/weft/ipam/stock"
 )
@@ -198,7 +200,7 @@ func (h *storedHost) start(t *testing.T) {
 // reboot does.
 func TestStored(t *testing.T) {
 	t.Parallel()
-	for _, hosts := range [][]string{
+	all := [][]string{
 		{"b31ba8b/engine-20.10"}, {"56b52dc/engine-20.10"}, {"e9fc855/engine-20.10"},
 		{"278611b/engine-20.10"}, {"278611b/names"}, {"278611b/peers-a", "278611b/peers-b", "278611b/peers-joined"},
 		{"278611b/etcd-a", "278611b/etcd-b"}, {"278611b/swarm-manager", "278611b/swarm-worker"},
@@ -210,7 +212,9 @@ func TestStored(t *testing.T) {
 		{"3d8bfdb/swarm-manager", "3d8bfdb/swarm-worker"},
 		{"0c4fd87/engine-20.10"}, {"0c4fd87/macvlan-host-access"}, {"0c4fd87/names"}, {"0c4fd87/etcd-a", "0c4fd87/etcd-b"},
 		{"0c4fd87/peers-a", "0c4fd87/peers-b"}, {"0c4fd87/swarm-manager", "0c4fd87/swarm-worker"},
-	} {
+	}
+	short := [][]string{{"b31ba8b/engine-20.10"}, {"3d8bfdb/engine-28.5"}, {"3d8bfdb/swarm-manager", "3d8bfdb/swarm-worker"}}
+	for _, hosts := range tiertest.Size(all, short) {
 		openStored(t, hosts)
 	}
 }
@@ -260,14 +264,13 @@ func openStored(t *testing.T, sets []string) {
 // check compares the status with that of the release.
 func (h *storedHost) check(t *testing.T, reboot bool) {
 	t.Helper()
-	diff := ""
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	waittest.For(t, h.name+": the status is that of the release", func() error {
 		now := h.Status(t)
 		if now.Phase == overview.Failed {
 			t.Fatalf("%s: %s", h.name, now.Error)
 		}
 		if h.was.Phase == "" && now.Phase == overview.Serving { // the set has no status
-			return
+			return nil
 		}
 		for i, n := range now.Networks {
 			if strings.HasSuffix(n.Warning, "lacks Docker's socket") { // the release had one, and this test has no engine
@@ -278,11 +281,11 @@ func (h *storedHost) check(t *testing.T, reboot bool) {
 			}
 		}
 		// Other hosts become reachable after a while.
-		if diff = cmp.Diff(h.was, now, storedForm(h.was, reboot)...); diff == "" {
-			return
+		if diff := cmp.Diff(h.was, now, storedForm(h.was, reboot)...); diff != "" {
+			return fmt.Errorf("the release's (-) and today's (+):\n%s", diff)
 		}
-	}
-	t.Errorf("%s: the release's status (-) and today's (+):\n%s", h.name, diff)
+		return nil
+	})
 }
 
 // checkRecords stops the plugin, and checks that no record is missing.
@@ -332,7 +335,9 @@ func storedForm(was overview.Host, reboot bool) []cmp.Option {
 func startStoredEtcd(t *testing.T, lan *netnstest.NS, release string, age time.Duration) {
 	t.Helper()
 	const url = "http://10.99.0.254:2379"
-	lan.Start("etcd", "--data-dir", t.TempDir(), "--unsafe-no-fsync", "--logger=zap", "--log-level=error", "--listen-client-urls", url, "--advertise-client-urls", url)
+	curl := netnstest.Program(t, "curl")
+	lan.Start(netnstest.Program(t, "etcd"), "--data-dir", t.TempDir(), "--unsafe-no-fsync", "--logger=zap", "--log-level=error",
+		"--listen-client-urls", url, "--advertise-client-urls", url)
 	text, err := os.ReadFile(filepath.Join("testdata/released", release, "etcd.txt"))
 	if err != nil {
 		t.Fatal(err)
@@ -349,6 +354,11 @@ func startStoredEtcd(t *testing.T, lan *netnstest.NS, release string, age time.D
 		if err != nil {
 			t.Fatal(err)
 		}
-		lan.Exec("curl", "-sS", "--fail", "--retry", "50", "--retry-delay", "1", "--retry-connrefused", "-d", string(body), url+"/v3/kv/put")
+		waittest.For(t, "etcd stores "+kv[0], func() error {
+			if out, err := lan.Output(curl, "--disable", "--noproxy", "*", "-sS", "--fail", "-d", string(body), url+"/v3/kv/put"); err != nil {
+				return fmt.Errorf("%w: %s", err, out)
+			}
+			return nil
+		})
 	}
 }

@@ -22,7 +22,7 @@ func TestSupport(t *testing.T) {
 		dir := t.TempDir()
 		servetest.Start(t, dir, env...).Status(t)
 		path := filepath.Join(t.TempDir(), "report.tar.gz")
-		if code, out, errs := weft(t, t.TempDir(), "support", "--mask", "--socket", filepath.Join(dir, adminSocket), path); code != 0 || !strings.HasPrefix(out, path+" has ") {
+		if code, out, errs := weftIn(t, ns, "support", "--mask", "--socket", filepath.Join(dir, adminSocket), path); code != 0 || !strings.HasPrefix(out, path+" has ") {
 			t.Fatalf("%s: exit %d, %s%s", name, code, out, errs)
 		}
 		files := servetest.Unpack(t, path)
@@ -41,7 +41,7 @@ func TestSupport(t *testing.T) {
 				}
 			}
 		}
-		if code, _, errs := weft(t, t.TempDir(), "support", "--socket", "/none", path); code != 1 || !strings.Contains(errs, "exists") {
+		if code, _, errs := weftIn(t, ns, "support", "--socket", "/none", path); code != 1 || !strings.Contains(errs, "exists") {
 			t.Errorf("it overwrites a file: exit %d, %s", code, errs)
 		}
 	}

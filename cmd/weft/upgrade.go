@@ -32,7 +32,7 @@ the earlier one runs again, and the exit code is 1. The command weft itself is n
 	}
 	name := c.Flags().String("plugin", "weft", "its name in docker plugin ls")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		socket, err := engine.Path(p.env("DOCKER_HOST"))
+		socket, err := p.dockerSocket()
 		if err != nil {
 			return err
 		}

@@ -58,21 +58,21 @@ func upgradeUnderTraffic(t *testing.T, old string) {
 		h.Stop(t)
 		file := filepath.Join(h.dir, "weft.db")
 		recordsOf(t, file, store.Record{Key: record.NetworkKey("later"), Value: []byte(`{"Version":2}`)})
-		h.serve(os.Args[0])
+		h.serve(servetest.Program)
 		waittest.Until(t, "the plugin refuses to start", func() bool { return h.Status(t).Phase == "failed" })
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // nothing must be lost meanwhile
 		h.Stop(t)
 		forget(t, file, record.NetworkKey("later"))
-		h.serve(os.Args[0])
-		waittest.Until(t, "the plugin serves", func() bool { return h.Status(t).Phase == "serving" })
-		time.Sleep(time.Second) // the other host learns of it
-		n := flow.lost() - before
-		for end := time.Now().Add(patience); n > 0 && time.Now().Before(end); n = flow.lost() - before {
-			time.Sleep(20 * time.Millisecond) // on a busy machine, answers may only be late
-		}
-		if n > 0 {
-			t.Errorf("host %d: %d datagrams were lost, one every 2 ms", i+1, n)
-		}
+		h.serve(servetest.Program)
+		h.AwaitServing(t)
+		time.Sleep(time.Second) // nothing must be lost while the other host learns of it
+		// On a busy machine, answers may only be late.
+		waittest.For(t, fmt.Sprintf("all datagrams are answered after the upgrade of host %d", i+1), func() error {
+			if n := flow.lost() - before; n > 0 {
+				return fmt.Errorf("%d were lost, one every 2 ms", n)
+			}
+			return nil
+		})
 	}
 }
 

@@ -1,0 +1,88 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"io"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/waittest"
+)
+
+// The environment variables of a test binary that runs as weft, so that a process can be started, killed and measured.
+const (
+	asMain      = "WEFT_TEST_AS_MAIN" // any value makes it run its command line
+	rootSetting = "WEFT_TEST_ROOT"    // replaces noRoot
+	// watchSetting replaces the time for which weft explain waits for the packets of another host.
+	watchSetting = "WEFT_TEST_WATCH"
+)
+
+// noRoot is a root directory that has no files, and in which nobody can create any.
+const noRoot = "/proc/nonexistent"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asMain) != "" {
+		p := program{root: cmp.Or(os.Getenv(rootSetting), noRoot), env: os.Getenv, nameTimeout: waittest.Timeout}
+		p.explainTimeouts.Watch, _ = time.ParseDuration(os.Getenv(watchSetting)) // 0 without the variable
+		runProcess(p)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		panic(err)
+	}
+	servetest.Program, servetest.ProgramEnv = self, []string{asMain + "=1"}
+	os.Exit(waittest.Run(m))
+}
+
+// testProgram returns the only kind of program that runs in the test process. It has no files of the host, and no
+// environment variables but these. It is not root, and cannot serve.
+func testProgram(t *testing.T, env map[string]string) program {
+	t.Helper()
+	return program{
+		out: io.Discard, err: io.Discard, root: noRoot, nameTimeout: waittest.Timeout,
+		env: func(name string) string { return env[name] },
+		drop: func() error {
+			t.Fatal("the plugin would serve in the machine's network namespace: use servetest")
+			return nil
+		},
+	}
+}
+
+// runProgram runs a command in this process.
+func runProgram(t *testing.T, p program, args ...string) (code int, out, errs string) {
+	t.Helper()
+	if slices.Contains(args, "uninstall") || slices.Contains(args, "support") {
+		t.Fatalf("weft %q would use the machine's network namespace: use weftIn", args)
+	}
+	var stdout, stderr bytes.Buffer
+	p.out, p.err = &stdout, &stderr
+	code = run(t.Context(), args, p)
+	return code, stdout.String(), stderr.String()
+}
+
+// weft runs a command in this process, three minutes after the time at.
+func weft(t *testing.T, args ...string) (code int, out, errs string) {
+	t.Helper()
+	p := testProgram(t, nil)
+	p.now = func() time.Time { return at.Add(3 * time.Minute) }
+	return runProgram(t, p, args...)
+}
+
+// weftIn runs a command that reads or changes the kernel, as a process in a network namespace.
+func weftIn(t *testing.T, ns *netnstest.NS, args ...string) (code int, out, errs string) {
+	t.Helper()
+	ns.Do(func() { code, out, errs = servetest.Run(t, servetest.Command(args...)) })
+	return code, out, errs
+}
+
+// awaitAdminSocket returns a plugin's socket for commands once it answers. It opens after the engine's.
+func awaitAdminSocket(t *testing.T, p *servetest.Plugin) string {
+	t.Helper()
+	p.Status(t)
+	return p.AdminSocket()
+}
