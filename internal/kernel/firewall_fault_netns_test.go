@@ -11,6 +11,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // atStep is a context that calls a function at the n-th call of Err. The firewall calls Err before each object and each
@@ -49,6 +50,7 @@ func interrupted(t *testing.T, host *netnstest.NS, n int, do func(), f func(cont
 // table. The next call, or the next process, must complete the firewall, and then find nothing to
 // do.
 func TestFirewallInterrupted(t *testing.T) {
+	tiertest.OnlyAll(t, "rebuilds the tables for every step")
 	flush := func(_ *Kernel, host *netnstest.NS) { host.Exec("nft", "flush", "ruleset") }
 	for name, do := range map[string]func(k *Kernel, host *netnstest.NS){
 		"killed":             func(*Kernel, *netnstest.NS) { runtime.Goexit() },

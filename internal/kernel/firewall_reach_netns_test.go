@@ -12,6 +12,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
+	"github.com/weftnet/weft/internal/tiertest"
 	"github.com/weftnet/weft/internal/waittest"
 )
 
@@ -86,8 +87,8 @@ var reachEngine = []probe{
 
 func TestReach(t *testing.T) {
 	t.Parallel()
-	for _, variant := range []string{"", "nft", "legacy"} {
-		for _, bridgeNF := range []bool{true, false} {
+	for _, variant := range tiertest.Size([]string{"", "nft", "legacy"}, []string{"nft"}) {
+		for _, bridgeNF := range bridgeFilters() {
 			t.Run(fmt.Sprintf("engine=%s,brnf=%t", variant, bridgeNF), func(t *testing.T) {
 				t.Parallel()
 				w := newWorld(t, bridgeNF)
@@ -217,7 +218,7 @@ func TestReachHostLoopback(t *testing.T) {
 // packets from or to a bridge, unless that bridge leads to the LAN.
 func TestReachGuard(t *testing.T) {
 	t.Parallel()
-	for _, bridgeNF := range []bool{true, false} {
+	for _, bridgeNF := range bridgeFilters() {
 		t.Run(fmt.Sprintf("brnf=%t", bridgeNF), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, bridgeNF)
@@ -267,7 +268,7 @@ func TestReachGuard(t *testing.T) {
 // TestReachAttached checks an endpoint on an existing bridge, while the host's FORWARD chain drops by default.
 func TestReachAttached(t *testing.T) {
 	t.Parallel()
-	for _, bridgeNF := range []bool{true, false} {
+	for _, bridgeNF := range bridgeFilters() {
 		t.Run(fmt.Sprintf("brnf=%t", bridgeNF), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, bridgeNF)
@@ -451,7 +452,7 @@ func linkLocal(t *testing.T, link string) (a netip.Addr) {
 // does not lead to the engine's DROP.
 func TestHookAndDockerUser(t *testing.T) {
 	t.Parallel()
-	for _, variant := range []string{"nft", "legacy"} {
+	for _, variant := range tiertest.Size([]string{"nft", "legacy"}, []string{"legacy"}) {
 		t.Run(variant, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, true)

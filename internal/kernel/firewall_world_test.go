@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft"
@@ -57,6 +59,9 @@ var nets = []struct {
 	{9, "brn", 1},     // another program's, internal
 }
 
+// bridgeFilters returns the settings of br_netfilter that a test sweeps.
+func bridgeFilters() []bool { return tiertest.Size([]bool{true, false}, []bool{true}) }
+
 func quiet() *logrus.Logger {
 	l := logrus.New()
 	l.SetOutput(io.Discard)
@@ -87,7 +92,7 @@ func newWorld(t *testing.T, bridgeNF bool) *world {
 			}
 			w.container(name, n.link, n.n, c+2)
 			if n.link == "wfc" {
-				w.host.Exec("bridge", "link", "set", "dev", "h-"+name, "isolated", "on")
+				w.must(netlink.LinkSetIsolated(w.link("h-"+name), true))
 			}
 		}
 	}
@@ -143,25 +148,66 @@ func subnet(n, last int) [2]netip.Prefix {
 	}
 }
 
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// link returns a link of the host.
+func (w *world) link(name string) netlink.Link {
+	w.t.Helper()
+	l, err := netlink.LinkByName(name)
+	w.must(err)
+	return l
+}
+
+// addGateway adds a link to the host, with the gateways of net n. A world has too many links to run ip for each.
+func (w *world) addGateway(l netlink.Link, n int) {
+	w.t.Helper()
+	w.must(netlink.LinkAdd(l))
+	for _, p := range subnet(n, 1) {
+		a, err := netlink.ParseAddr(p.String())
+		w.must(err)
+		if p.Addr().Is6() {
+			a.Flags = unix.IFA_F_NODAD
+		}
+		w.must(netlink.AddrAdd(l, a))
+	}
+	w.must(netlink.LinkSetUp(l))
+}
+
+// vethPair returns a pair whose other end is called "peer".
+func vethPair(name string) *netlink.Veth {
+	v := netlink.NewVeth(netlink.NewLinkAttrs())
+	v.Name, v.PeerName = name, "peer"
+	return v
+}
+
 func (w *world) bridge(link string, n int) {
 	w.t.Helper()
-	p := subnet(n, 1)
-	w.host.Exec("sh", "-ec", fmt.Sprintf("ip link add %[1]s type bridge; ip addr add %[2]s dev %[1]s; ip addr add %[3]s dev %[1]s nodad; ip link set %[1]s up", link, p[0], p[1]))
+	b := &netlink.Bridge{LinkAttrs: netlink.NewLinkAttrs()}
+	b.Name = link
+	w.addGateway(b, n)
 }
 
 // neighbor adds a namespace at the other end of a link of the host.
 func (w *world) neighbor(name, link string, n int) {
 	w.t.Helper()
 	w.ns[name] = netnstest.New(w.t)
-	gw := subnet(n, 1)
-	w.host.Exec("sh", "-ec", fmt.Sprintf("ip link add %[1]s type veth peer name peer; ip addr add %[2]s dev %[1]s; ip addr add %[3]s dev %[1]s nodad; ip link set %[1]s up", link, gw[0], gw[1]))
+	w.addGateway(vethPair(link), n)
 	w.take(name, link, n, 2)
 }
 
 func (w *world) container(name, link string, n, last int) {
 	w.t.Helper()
 	w.ns[name] = netnstest.New(w.t)
-	w.host.Exec("sh", "-ec", fmt.Sprintf("ip link add h-%[1]s type veth peer name peer; ip link set h-%[1]s master %[2]s; ip link set h-%[1]s up; bridge link set dev h-%[1]s hairpin on", name, link))
+	port := vethPair("h-" + name)
+	w.must(netlink.LinkAdd(port))
+	w.must(netlink.LinkSetMaster(port, w.link(link)))
+	w.must(netlink.LinkSetUp(port))
+	w.must(netlink.LinkSetHairpin(port, true))
 	w.starting = append(w.starting, func() { passes(w.t, w.host, "h-"+name) })
 	w.take(name, link, n, last)
 }

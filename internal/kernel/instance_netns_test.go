@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/kernel/nft"
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // second opens another instance in the namespace of the first.
@@ -66,6 +67,7 @@ func TestInstancesApart(t *testing.T) {
 // TestReachInstances: both firewalls check every packet. Containers of one instance reach those of
 // the other like those of an engine's bridge, and the guard of one does not block the other.
 func TestReachInstances(t *testing.T) {
+	tiertest.OnlyAll(t, "sends all probes three times through two firewalls")
 	t.Parallel()
 	w := newWorld(t, true)
 	w.engine("nft")

@@ -20,6 +20,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/ports"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
 	"github.com/weftnet/weft/internal/waittest"
 )
 
@@ -95,6 +96,11 @@ func same(tb testing.TB, k *Kernel, want datapath.State) {
 	if m := have.Minus(want); !m.Empty() {
 		tb.Errorf("surplus in the kernel:\n%s", m)
 	}
+}
+
+// inSweep reports whether a case of a sweep runs: any does in make test-all, otherwise only those in short.
+func inSweep(name string, short ...string) bool {
+	return tiertest.All() || slices.Contains(short, name)
 }
 
 func prefix(s string) netip.Prefix     { return netip.MustParsePrefix(s) }
@@ -215,6 +221,9 @@ func TestEnsureMends(t *testing.T) {
 		{"port flags", "bridge link set dev wfb isolated off; bridge link set dev wfc hairpin off", 2},
 		{"veth gone", "ip link del wfa", 1},
 	} {
+		if !inSweep(c.name, "bridge gone", "bridge address replaced", "sysctl", "port flags") {
+			continue
+		}
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			k, host := newKernel(t)
@@ -383,6 +392,9 @@ func TestEnsureFailingAtEveryObjectLeavesNothing(t *testing.T) {
 		"socket 1": {how: "tcp4 0.0.0.0:8080", word: "8080/tcp"},
 		"socket 2": {how: "udp6 [::]:5353", word: "5353/udp"},
 	} {
+		if !inSweep(name, "veth 2", "socket 2") {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			k, host := newKernel(t)
 			before := datapath.State{

@@ -34,7 +34,7 @@ func udpFrame(to, from datapath.MAC, tags int, src, dst netip.Addr) []byte {
 // even while the table is missing and weft is not running.
 func TestLocalnetClosedWithoutTable(t *testing.T) {
 	t.Parallel()
-	for _, bridgeNF := range []bool{true, false} {
+	for _, bridgeNF := range bridgeFilters() {
 		t.Run(fmt.Sprintf("brnf=%t", bridgeNF), func(t *testing.T) {
 			t.Parallel()
 			localnetClosed(t, newWorld(t, bridgeNF))

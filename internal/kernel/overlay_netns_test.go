@@ -17,6 +17,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
 	"github.com/weftnet/weft/internal/waittest"
 )
 
@@ -431,6 +432,9 @@ func TestOverlayMends(t *testing.T) {
 		"table of shortcuts": "nft delete table netdev weft",
 		"neighbor ages":      "ip neigh replace 10.7.0.2 lladdr 02:42:00:00:00:02 dev wfb0 nud stale",
 	} {
+		if !inSweep(name, "device gone", "entry elsewhere", "neighbor's MAC", "hook idle") {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			k, host := newKernel(t)
@@ -622,6 +626,9 @@ func TestOverlayFailingLeavesNothing(t *testing.T) {
 		"hook's link":     {f: func(s *datapath.State) { s.Shortcuts[1].Link = "none" }, word: "none"},
 		"element":         {f: func(s *datapath.State) { s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPublished}) }, word: "published"},
 	} {
+		if !inSweep(name, "forward's VTEP", "shortcut's link") {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			k, host := newKernel(t)
 			before := overlay(1, false, 1400)
@@ -665,7 +672,8 @@ func TestOverlayManyEntries(t *testing.T) {
 	t.Parallel()
 	k, host := newKernel(t)
 	s := overlay(1, false, 1400)
-	s.Add(manyForwards(5000))
+	n := tiertest.Size(5000, 500)
+	s.Add(manyForwards(n))
 	start := time.Now()
 	ensure(t, k, s)
 	t.Logf("ensure: %v", time.Since(start))
@@ -677,7 +685,7 @@ func TestOverlayManyEntries(t *testing.T) {
 		t.Errorf("the second time changed %q", lines)
 	}
 	t.Logf("ensure again: %v", time.Since(start))
-	many := manyForwards(5000)
+	many := manyForwards(n)
 	start = time.Now()
 	remove(t, k, many)
 	t.Logf("remove: %v", time.Since(start))

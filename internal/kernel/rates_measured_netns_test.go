@@ -13,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
 	"github.com/weftnet/weft/internal/waittest"
 )
 
@@ -167,7 +168,7 @@ func TestRates(t *testing.T) {
 	k, host := newKernel(t)
 	s := rated(8)
 	var list []stream
-	for i, bits := range []uint64{1e6, 10e6, 100e6, 500e6} {
+	for i, bits := range tiertest.Size([]uint64{1e6, 10e6, 100e6, 500e6}, []uint64{1e6, 10e6, 100e6}) {
 		n := i + 1
 		link := fmt.Sprintf("wfv%d", n)
 		s.Shapers = append(s.Shapers, limited(link, false, bits), limited(link, true, bits))

@@ -277,6 +277,7 @@ func TestServices(t *testing.T) {
 
 // TestServicesFull: a container that opens too many connections blocks only its own new connections.
 func TestServicesFull(t *testing.T) {
+	tiertest.OnlyAll(t, "opens 32,000 sockets")
 	x := newServed(t, 2)
 	x.ensure(entries(2))
 	// During an ARP request, the container's kernel would keep only a few of the datagrams.

@@ -19,6 +19,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // sample returns an element for every set, and more for sets with edge cases.
@@ -98,6 +99,15 @@ func openFirewall(tb testing.TB) *Firewall {
 	return f
 }
 
+// newFirewall returns a Firewall in a new namespace, which the test does not enter. A goroutine that is locked to its
+// thread takes twice the processor time to talk to nftables.
+func newFirewall(tb testing.TB) (f *Firewall, ns *netnstest.NS) {
+	tb.Helper()
+	ns = netnstest.New(tb)
+	ns.Do(func() { f = openFirewall(tb) })
+	return f, ns
+}
+
 func mustAdd(tb testing.TB, f *Firewall, els ...datapath.Element) []string {
 	tb.Helper()
 	changed, err := f.Add(tb.Context(), els)
@@ -119,8 +129,7 @@ func wantOwned(tb testing.TB, f *Firewall, want []datapath.Element) {
 }
 
 func TestFirewallElements(t *testing.T) {
-	netnstest.Enter(t)
-	f := openFirewall(t)
+	f, _ := newFirewall(t)
 	wantOwned(t, f, nil)
 	els := sample()
 	changed := mustAdd(t, f, append(els, els[0])...)
@@ -151,8 +160,7 @@ func TestFirewallElements(t *testing.T) {
 }
 
 func TestFirewallHostMoves(t *testing.T) {
-	netnstest.Enter(t)
-	f := openFirewall(t)
+	f, _ := newFirewall(t)
 	host := netip.MustParsePrefix("192.0.2.7/32")
 	for n, a := range []string{"192.0.2.1", "192.0.2.9"} {
 		to := netip.MustParseAddr(a)
@@ -169,8 +177,7 @@ func TestFirewallHostMoves(t *testing.T) {
 }
 
 func TestFirewallRefuses(t *testing.T) {
-	netnstest.Enter(t)
-	f := openFirewall(t)
+	f, _ := newFirewall(t)
 	els := sample()
 	mustAdd(t, f, els...)
 	good := datapath.Element{Set: datapath.SetBridges, Link: "good"}
@@ -245,9 +252,11 @@ var firstRule = regexp.MustCompile(`(?m)chain forward \{[^}]*?# handle \d+\n[^\n
 func TestFirewallRepair(t *testing.T) {
 	t.Parallel()
 	for _, tt := range damages {
+		if !tiertest.All() && !slices.Contains([]string{"flush ruleset", "replace rule", "delete element"}, tt.name) {
+			continue
+		}
 		t.Run(tt.name, func(t *testing.T) {
-			ns := netnstest.Enter(t)
-			f := openFirewall(t)
+			f, ns := newFirewall(t)
 			if err := f.SetFamilies(t.Context(), ruleset.SetGuard, true, false); err != nil {
 				t.Fatal(err)
 			}
@@ -306,8 +315,7 @@ func TestFirewallRepairUnnoticed(t *testing.T) {
 	table := "nft add table inet weft"
 	for _, do := range []string{"flush ruleset", `delete element inet weft bridges { "wf0123456789ab" }`} {
 		t.Run(do, func(t *testing.T) {
-			ns := netnstest.Enter(t)
-			f := openFirewall(t)
+			f, ns := newFirewall(t)
 			els := sample()
 			mustAdd(t, f, els...)
 			ns.Exec("nft", do)
@@ -450,8 +458,7 @@ table inet weft2 {
 
 // TestFirewallListing: nft lists the table as the intended rules.
 func TestFirewallListing(t *testing.T) {
-	ns := netnstest.Enter(t)
-	f := openFirewall(t)
+	f, ns := newFirewall(t)
 	mustAdd(t, f, sample()...)
 	out := ns.Exec("nft", "-s", "list", "table", "inet", "weft")
 	for _, want := range []string{
@@ -501,9 +508,8 @@ func portElements(n int) []datapath.Element {
 
 func TestFirewallTenThousand(t *testing.T) {
 	t.Parallel()
-	ns := netnstest.Enter(t)
-	f := openFirewall(t)
-	els := portElements(10000)
+	f, ns := newFirewall(t)
+	els := portElements(tiertest.Size(10000, 2*nftChunk+1))
 	for range 2 {
 		start := time.Now()
 		mustAdd(t, f, els...)
@@ -525,8 +531,7 @@ func TestFirewallTenThousand(t *testing.T) {
 
 // TestFirewallConcurrent: many changes at once, while other programs change the kernel's rule set.
 func TestFirewallConcurrent(t *testing.T) {
-	ns := netnstest.Enter(t)
-	f := openFirewall(t)
+	f, ns := newFirewall(t)
 	els := portElements(400)
 	var wg sync.WaitGroup
 	for g := range 4 {
@@ -562,8 +567,7 @@ func TestFirewallConcurrent(t *testing.T) {
 
 // TestFirewallReadBetween makes other calls while the tables are being read, before each set.
 func TestFirewallReadBetween(t *testing.T) {
-	ns := netnstest.Enter(t)
-	f := openFirewall(t)
+	f, ns := newFirewall(t)
 	all := sample()
 	stays, goes, comes := all[:len(all)/3], all[len(all)/3:2*len(all)/3], all[2*len(all)/3:]
 	read := func(call func(set int)) error {
@@ -650,8 +654,7 @@ func BenchmarkElement(b *testing.B) {
 // TestFirewallUnchanged: the table is read again after another program's change, and not after f's
 // own.
 func TestFirewallUnchanged(t *testing.T) {
-	ns := netnstest.Enter(t)
-	f := openFirewall(t)
+	f, ns := newFirewall(t)
 	internal := []datapath.Element{{Set: datapath.SetInternal, Link: "wfa"}, {Set: datapath.SetInternal, Link: "wfb"}}
 	mustAdd(t, f, internal...)
 	wantOwned(t, f, internal)
@@ -681,8 +684,7 @@ func TestFirewallUnchanged(t *testing.T) {
 // TestGenerationOfNothing: adding an element that another program has already added does not advance the ruleset's
 // generation, and must not hide that program's other changes.
 func TestGenerationOfNothing(t *testing.T) {
-	ns := netnstest.Enter(t)
-	f := openFirewall(t)
+	f, ns := newFirewall(t)
 	a, b, c := datapath.Element{Set: datapath.SetInternal, Link: "wfa"}, datapath.Element{Set: datapath.SetInternal, Link: "wfb"}, datapath.Element{Set: datapath.SetInternal, Link: "wfc"}
 	mustAdd(t, f, a, b)
 	wantOwned(t, f, []datapath.Element{a, b})
@@ -703,8 +705,7 @@ func TestSavedTable(t *testing.T) {
 		"policies": append(policySample(), datapath.Element{Set: datapath.SetEncrypted, Port: 4794}, datapath.Element{Set: datapath.SetTunnels, Port: 4793}),
 	} {
 		t.Run(name, func(t *testing.T) {
-			ns := netnstest.Enter(t)
-			f := openFirewall(t)
+			f, ns := newFirewall(t)
 			mustAdd(t, f, els...)
 			list := func() []string { return sortedLines(ns.Exec("nft", "-s", "list", "table", "inet", "weft")) }
 			before, saved := list(), filepath.Join(t.TempDir(), "nftables.conf")

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/netnstest"
 )
 
 // breaking is a context that closes the firewall's socket when its error is queried the n-th time.
@@ -26,8 +25,7 @@ func (c *breaking) Err() error {
 // TestFirewallSocketBreaks: if the socket breaks, that call or the next one opens another and
 // completes the request.
 func TestFirewallSocketBreaks(t *testing.T) {
-	netnstest.Enter(t)
-	f := openFirewall(t)
+	f, _ := newFirewall(t)
 	els := sample()
 	mustAdd(t, f, els...)
 	for n := 1; ; n++ {

@@ -114,11 +114,11 @@ func removeTogether(tb testing.TB, k *Links, veths []datapath.Veth) time.Duratio
 	return time.Since(start)
 }
 
-// TestParallelRemove: 200 deletions from 200 callers, and from one, leave no link and lose no
+// TestParallelRemove: more deletions than sockets, from as many callers and from one, leave no link and lose no
 // error. It measures no times.
 func TestParallelRemove(t *testing.T) {
 	k, _ := openLinks(t)
-	s := pairs(200)
+	s := pairs(tiertest.Size(200, 2*deleters))
 	for _, f := range []func(testing.TB, *Links, []datapath.Veth) time.Duration{removeConcurrently, removeTogether} {
 		ensureLinks(t, k, s)
 		sameLinks(t, k, s)
