@@ -203,7 +203,7 @@ func (h *wayOutHost) flush() { h.host.Exec("nft", "flush", "ruleset") }
 // would have seen a leak.
 func TestWayOutFaults(t *testing.T) {
 	t.Parallel()
-	hosts, rounds := tiertest.Size(2, 1), tiertest.Size(16, 8) // eight rounds have each fault once
+	hosts, rounds := tiertest.Size(2, 1), tiertest.Size(16, 3)
 	if os.Getenv("WEFT_NIGHTLY") == "1" {
 		hosts, rounds = 5, 200
 	}

@@ -792,7 +792,16 @@ func (k *fakeKernel) cut(name string) {
 func (k *fakeKernel) text() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	t := k.owned().String()
+	s := k.owned()
+	// The result is that of s.String, which would format two elements for each comparison.
+	elements := make([]string, len(s.Elements))
+	for i, e := range s.Elements {
+		elements[i] = e.String() + "\n"
+	}
+	slices.Sort(elements)
+	last := datapath.State{Sockets: s.Sockets, Forward4: s.Forward4, Forward6: s.Forward6, Hook: s.Hook}
+	s.Elements, s.Sockets, s.Forward4, s.Forward6, s.Hook = nil, nil, false, false, false
+	t := s.String() + strings.Join(elements, "") + last.String()
 	for _, x := range k.sockets {
 		if !x.To.IsValid() {
 			t += fmt.Sprintf("leaked reservation %s %s\n", x.Proto, x.Host)

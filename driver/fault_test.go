@@ -207,14 +207,18 @@ func eachStep(t *testing.T, interrupt func(t *testing.T, at cutPoint) (hit strin
 // stepsOf runs a scenario without faults, and returns the steps of each call.
 func stepsOf(t *testing.T, s story, late bool) (names [][]string) {
 	t.Helper()
+	r := tellRig(t)
 	for i, c := range s.acts {
-		r := tellRig(t)
-		r.play(s, s.acts[:i])
+		if s.slow { // cutAct has run the deletions that must still be pending
+			r = tellRig(t)
+			r.play(s, s.acts[:i])
+		}
 		if _, _, err := r.cutAct(c, 0, late); err != nil {
 			t.Fatalf("call %d, %s: %v", i, c.method, err)
 		}
 		names = append(names, r.faults.steps)
 		r.faults.disarm()
+		s.between(r, c.method)
 	}
 	return names
 }

@@ -3,6 +3,8 @@ package driver
 import (
 	"fmt"
 	"testing"
+
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // TestKillRepair ends the process at every step of its own work: the start after a reboot, the
@@ -10,6 +12,10 @@ import (
 // complete the work.
 func TestKillRepair(t *testing.T) {
 	t.Parallel()
+	kinds := []string{"bridge", "macvlan, host access", "overlay"}
+	if tiertest.All() {
+		kinds = append(kinds, "macvlan, slow", "macvlan, passthru")
+	}
 	cut := tally{}
 	for name, do := range map[string]func(r *rig){
 		"restart": func(r *rig) {
@@ -24,7 +30,7 @@ func TestKillRepair(t *testing.T) {
 		},
 		"repair": func(r *rig) { r.kernel.reboot() },
 	} {
-		for _, kind := range []string{"bridge", "macvlan, host access", "macvlan, slow", "macvlan, passthru", "overlay"} {
+		for _, kind := range kinds {
 			s := stories[kind]
 			running := s.acts[:3]
 			if s.acts[3].method == "ProgramExternalConnectivity" {

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	wire "github.com/docker/go-plugins-helpers/network"
+
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // TestReplies: a container has its default route through a bridge. A client that it reaches only by that route connects
@@ -21,6 +23,9 @@ func TestReplies(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
+			if c.name != "macvlan" {
+				tiertest.OnlyAll(t, "a variant of macvlan")
+			}
 			h := newLANHost(t, c.other)
 			for to, via := range map[string]string{"10.20.0.5/32": "10.9.0.50", "fd00:20::5/128": "fd00:9::50"} {
 				h.client.Exec("ip", "addr", "add", to, "dev", "eth0", "nodad")

@@ -15,6 +15,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/tiertest"
 	"github.com/weftnet/weft/internal/waittest"
 )
 
@@ -180,6 +181,9 @@ func TestRoutedWithdrawal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if name != "the link vanishes" {
+				tiertest.OnlyAll(t, "a rarer cause of a withdrawal")
+			}
 			h := newRoutedHost(t)
 			if list := h.announced(); len(list) != 4 {
 				t.Fatalf("at first: %q", list)
