@@ -59,6 +59,7 @@ func (d dividedSpace) take(ctx context.Context, p *pool, r addressRequest) (a ne
 	}
 	for range 4 { // the blocks that it gets may go to other requests
 		var other *divided.NotOwnedError
+		had := p.blocks.Own()
 		a, reserved, err = d.pick(ctx, p, r)
 		switch {
 		case errors.As(err, &other) && !reserved && !r.want.IsValid():
@@ -72,6 +73,9 @@ func (d dividedSpace) take(ctx context.Context, p *pool, r addressRequest) (a ne
 			}
 		case errors.Is(err, divided.ErrNoneLeft):
 			refused = p.blocks.More(ctx, r.id.Sub, true)
+			if ctx.Err() == nil && p.blocks.Gained(had) { // a host that leaves hands its blocks over unasked
+				refused = nil
+			}
 		default:
 			return a, reserved, err
 		}

@@ -124,6 +124,9 @@ const otherSpace = "has another space with the same name; remove its network the
 // success.
 const refusedAuxiliary = "has it as an --aux-address"
 
+// refusedFull refuses a request for any addresses.
+const refusedFull = "has none to spare"
+
 // knows reports whether the ledger has a map that may be sent to other hosts. If two hosts are about to create the same
 // space, the one with the lower ID does, and the other one waits.
 func (l *Ledger) knows(from string) (known, waits bool) {

@@ -235,6 +235,16 @@ func (l *Ledger) Owns(a netip.Addr) bool {
 	return slices.ContainsFunc(l.own, func(r netipx.IPRange) bool { return r.Contains(a) })
 }
 
+// Own returns the addresses that this host may assign. The caller must not change the list.
+func (l *Ledger) Own() []netipx.IPRange {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.own
+}
+
+// Gained reports whether this host may assign an address that is not in had, an earlier result of [Ledger.Own].
+func (l *Ledger) Gained(had []netipx.IPRange) bool { return gained(had, l.Own()) }
+
 // After returns the next address after a that this host may assign, or the zero address.
 func (l *Ledger) After(a netip.Addr) netip.Addr {
 	l.mu.Lock()

@@ -95,10 +95,18 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 	}
 	var refused, away []string
 	asked, announced, unreachable := map[string]bool{}, false, false
+	// full has the blocks of each host at the time that it had none to spare.
+	full := map[string][]netipx.IPRange{}
 	for range 2 * (len(hosts) + len(l.state().Map.Names) + 1) { // each may name a new owner once
 		m := l.state().Map
 		if got(m) {
 			return nil
+		}
+		for id, had := range full {
+			if gained(had, m.Of(id)) { // for example from a host that leaves
+				delete(full, id)
+				delete(asked, id)
+			}
 		}
 		if owner := m.Owner(q.Want); q.Want.IsValid() && owner == "" {
 			return errors.New("it is or was a gateway")
@@ -136,10 +144,13 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 		if a.Refused == refusedAuxiliary {
 			return fmt.Errorf("host %s %w; choose another address", m.Name(id), ErrAuxiliary)
 		}
-		if a.Refused != "" {
-			refused = append(refused, m.Name(id)+" "+a.Refused)
-		} else {
+		if a.Refused == refusedFull {
+			full[id] = m.Of(id)
+		}
+		if a.Refused == "" {
 			delete(asked, id) // it reported an earlier transfer, or the new owner
+		} else if why := m.Name(id) + " " + a.Refused; !slices.Contains(refused, why) {
+			refused = append(refused, why)
 		}
 	}
 	remedy := "remove a container, or create the network with a larger --subnet"
@@ -156,6 +167,19 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 		remedy = fmt.Sprintf("start host %s, or, if it will never return, run `weft address takeover %s`", strings.Join(away, " or "), strings.Join(away, " "))
 	}
 	return fmt.Errorf("host %s; %s", strings.Join(refused, ", host "), remedy)
+}
+
+// gained reports whether now has an address that had lacks.
+func gained(had, now []netipx.IPRange) bool {
+	var news netipx.IPSetBuilder
+	for _, r := range now {
+		news.AddRange(r)
+	}
+	for _, r := range had {
+		news.RemoveRange(r)
+	}
+	set, err := news.IPSet()
+	return err == nil && len(set.Ranges()) > 0
 }
 
 // transfer gives addresses of this host to the requesting host.
@@ -219,7 +243,7 @@ func (l *Ledger) spare(h *ledgerRecord, to string, q question) (r netipx.IPRange
 	}
 	r, ok := h.Map.Spare(l.host, within, l.used(h, !q.Kept), q.Most)
 	if !ok {
-		return r, refusal("has none to spare")
+		return r, refusal(refusedFull)
 	}
 	return r, nil
 }
