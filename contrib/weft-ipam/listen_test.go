@@ -18,6 +18,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 const siteToken = "0123456789abcdef"
@@ -146,7 +148,7 @@ func TestListenUnix(t *testing.T) {
 
 func refusesToRun(t *testing.T, args string, code int, want string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // in case it runs
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Timeout) // in case it runs
 	defer cancel()
 	var out strings.Builder
 	got := run(ctx, strings.Fields(args), nil, &out)

@@ -22,7 +22,14 @@ import (
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/waittest"
 )
+
+// TestMain allows for Neutron's start, which takes minutes on a busy machine.
+func TestMain(m *testing.M) {
+	waittest.Timeout = 5 * time.Minute
+	m.Run()
+}
 
 // site is Debian's Neutron in a namespace, behind a proxy that can lose an answer.
 type site struct {
@@ -76,18 +83,16 @@ func newSite(t *testing.T) *site {
 	}))
 	t.Cleanup(proxy.Close)
 	s.url = proxy.URL
-	for limit := time.After(5 * time.Minute); ; {
-		if s.Cloud, err = s.open(t, "lab"); err == nil {
-			return s
-		}
+	waittest.For(t, "Neutron's start", func() (err error) {
 		select {
-		case <-time.After(100 * time.Millisecond):
 		case <-ended:
 			t.Fatal("Neutron has ended")
-		case <-limit:
-			t.Fatal(err)
+		default:
 		}
-	}
+		s.Cloud, err = s.open(t, "lab")
+		return err
+	})
+	return s
 }
 
 func (s *site) open(t *testing.T, project string) (*Cloud, error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -17,6 +18,7 @@ import (
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
 	"github.com/weftnet/weft/contrib/weft-ipam/server/servertest"
 	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // Plan is what an emulator has at first, in its default space and in the one that the test's options select.
@@ -271,11 +273,13 @@ func (x suite) life(s *Site, do func(Call, ipamapi.Request) ipamapi.Answer) (his
 	return history
 }
 
-// everyFault runs f for each request's number and both faults, until f says that no call makes that many.
+// everyFault runs f for each request's number and both faults, until f says that no call makes that many. The short
+// form ends after the third request of each call.
 func everyFault(t *testing.T, f func(nth int, lose bool) (hit bool)) {
 	t.Helper()
+	last := tiertest.Size(math.MaxInt, 3)
 	nth := 1
-	for ; f(nth, false) && f(nth, true); nth++ {
+	for ; nth <= last && f(nth, false) && f(nth, true); nth++ {
 		if nth > 50 {
 			t.Fatal("a call makes more than 50 requests")
 		}
@@ -288,6 +292,9 @@ func everyFault(t *testing.T, f func(nth int, lose bool) (hit bool)) {
 // repeated breaks every request of every call. Another process repeats the call, and all must be as without the fault.
 func (x suite) repeated() {
 	t := x.t
+	if x.ipv6 {
+		tiertest.OnlyAll(t, "the short form has IPv4 only")
+	}
 	s := Start(t, x.emulate(t))
 	before := s.Dump()
 	want := x.life(s, s.Must)
