@@ -6,8 +6,8 @@
 // lan_kinds_test.go), networks on a LAN (lan_*.go), addresses that stay or are leased (lease_*.go),
 // networks across hosts (overlay_*.go), FRR and BIRD (routers_test.go, announced_test.go,
 // evpn_test.go), the conditions that hold after every test
-// (settled_test.go), faults, the Compose files of examples/, and the benchmarks that need an
-// engine.
+// (settled_test.go), queries of engines and plugins (api_test.go), faults, the Compose files of
+// examples/, and the benchmarks that need an engine.
 //
 // It also writes the state of releases that later ones have to open (released_*.go).
 //
@@ -26,7 +26,7 @@
 //   - TMPDIR is the directory for the run's files. By default, they are in memory if there is
 //     plenty of it.
 //   - E2E_PROBE=FILE is the probe's binary. By default, the tests build it.
-//   - E2E_SLOW=N multiplies the time limits, for emulated processors.
+//   - E2E_SLOW=N multiplies waittest.Timeout and the other time limits, for emulated processors.
 //   - E2E_LOGS=DIR keeps the daemon logs of failed tests.
 //   - WEFT_NIGHTLY=1 also runs the cases that the summary lists as left out.
 //   - WEFT_RELEASED=COMMIT writes the state that this release leaves, for the tests of later ones.

@@ -138,7 +138,8 @@ func TestUFW(t *testing.T) {
 	for _, a := range h.addresses(t, "web", "shop") {
 		h.dials(t, "api", a, "web")
 	}
-	if out, err := output(h.far.inNet(suite.probe, "dial", "-timeout", "1s", "-wait", patience(), "udp", host4+":5353")); err != nil || !strings.Contains(out, `"web"`) {
+	dial := h.far.inNet(suite.probe, "dial", "-wait", patience(), "udp", host4+":5353")
+	if out, err := output(dial); err != nil || !strings.Contains(out, `"web"`) {
 		t.Errorf("the port without a rule of ufw: %s %v", out, err)
 	}
 	if out := h.sh(t, "weft policy test api db tcp 80 || true"); !strings.Contains(out, "deny * -> db tcp 80") {
