@@ -42,7 +42,7 @@ func newLAN(t *testing.T, more ...netip.Prefix) (k *Kernel, host, station *netns
 	host.Exec("ip", "link", "add", "lan0", "address", hostCard.String(), "type", "veth", "peer", "name", "lan1", "address", stationCard.String())
 	host.Exec("ip", "link", "set", "lan0", "up")
 	station.Take("lan1", "eth0", append(more, prefix("10.9.0.2/24"), prefix("fd09::2/64"))...)
-	awaitCarrier(t, k, "lan0", true)
+	passes(t, host, "lan0")
 	passes(t, station, "eth0")
 	station.Do(func() {
 		awaitLocal(t, occupied[1])
@@ -200,13 +200,17 @@ func TestProbeFindsHolder(t *testing.T) {
 // questions is a tcpdump filter that matches probes.
 const questions = "arp or icmp6[icmp6type] == icmp6-neighborsolicit"
 
-// TestProbeFreeAddress: a free address takes three probes, and 100 ms for the answer to each.
+// TestProbeInterval: with three probes, a free address delays a container's start by the documented 300 ms.
+func TestProbeInterval(t *testing.T) {
+	k, _ := newKernel(t)
+	if want := 100 * time.Millisecond; k.probeInterval != want {
+		t.Errorf("a probe waits %s for an answer, want %s", k.probeInterval, want)
+	}
+}
+
+// TestProbeFreeAddress: a free address takes three probes, and a whole interval for the answer to each.
 func TestProbeFreeAddress(t *testing.T) {
 	t.Parallel()
-	const interval = 100 * time.Millisecond
-	if k, _ := newKernel(t); k.probeInterval != interval {
-		t.Errorf("a probe waits %s for an answer, want %s", k.probeInterval, interval)
-	}
 	k, _, station := newLAN(t)
 	for _, a := range vacant {
 		question := hostCard.String() + " > ff:ff:ff:ff:ff:ff, ethertype ARP"
@@ -216,7 +220,7 @@ func TestProbeFreeAddress(t *testing.T) {
 		heard := capture(t, station, questions)
 		start := time.Now()
 		wantFree(t, k, "lan0", a)
-		if took := time.Since(start); took < 3*interval {
+		if took := time.Since(start); took < 3*lan.ProbeInterval {
 			t.Errorf("probe %s: only %s for a free address", a, took)
 		}
 		if out := heard(3, question); strings.Count(out, question) != 3 {

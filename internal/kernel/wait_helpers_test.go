@@ -29,12 +29,15 @@ const forever = 1000 * time.Hour
 func passes(tb testing.TB, ns *netnstest.NS, link string) {
 	tb.Helper()
 	ns.Do(func() {
-		waittest.Until(tb, link+" is running", func() bool {
+		waittest.Until(tb, link+" is up", func() bool {
 			l, err := netlink.LinkByName(link)
 			if err != nil {
 				tb.Fatalf("%s: %v", link, err)
 			}
-			return l.Attrs().RawFlags&unix.IFF_RUNNING != 0
+			// A bridge that never lost its carrier keeps the state "unknown". Other links have it until the kernel
+			// has looked at their carrier.
+			state := l.Attrs().OperState
+			return state == netlink.OperUp || state == netlink.OperUnknown && l.Type() == "bridge"
 		})
 	})
 }

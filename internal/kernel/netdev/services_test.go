@@ -47,23 +47,18 @@ func newServed(tb testing.TB, n int) *served {
 		x.listen(ns, i)
 	}
 	for i, ns := range x.ns {
-		awaitRunning(tb, x.host, x.ports[i].Link)
-		awaitRunning(tb, ns, "eth0")
+		awaitUp(tb, x.host, x.ports[i].Link)
+		awaitUp(tb, ns, "eth0")
 	}
 	_, x.s, _, _ = New(logrus.New(), "weft", func() int { return 0 })
 	tb.Cleanup(x.s.Close)
 	return x
 }
 
-// awaitRunning waits until a link passes frames: until then, the kernel drops them.
-func awaitRunning(tb testing.TB, ns *netnstest.NS, link string) {
+// awaitUp waits until a link passes frames: until then, the kernel drops them.
+func awaitUp(tb testing.TB, ns *netnstest.NS, link string) {
 	tb.Helper()
-	ns.Do(func() {
-		waittest.Until(tb, link+" is running", func() bool {
-			i, err := net.InterfaceByName(link)
-			return err == nil && i.Flags&net.FlagRunning != 0
-		})
-	})
+	waittest.Until(tb, link+" is up", func() bool { return strings.Contains(ns.Exec("ip", "-br", "link", "show", link), " UP ") })
 }
 
 func macOf(i int) datapath.MAC { return datapath.MAC{2, 0, 0, 0, 0, byte(i)} }

@@ -40,8 +40,10 @@ func TestRead(t *testing.T) {
 	ns := netnstest.Enter(t)
 	list := func() string { return ns.Exec("sh", "-c", "ip -o link; nft list ruleset; iptables-nft -S") }
 	before := list()
-	if h := read(t, t.TempDir()); len(h.Chains)+len(h.Leftovers()) > 0 || h.Forward4 || h.Kernel == "" || slices.ContainsFunc(h.Forward, func(f forward) bool { return f.Closed }) {
-		t.Errorf("an empty host: %+v", h)
+	empty := read(t, t.TempDir())
+	closed := slices.ContainsFunc(empty.Forward, func(f forward) bool { return f.Closed })
+	if len(empty.Chains)+len(empty.Leftovers()) > 0 || empty.Forward4 || empty.Kernel == "" || closed {
+		t.Errorf("an empty host: %+v", empty)
 	}
 	if now := list(); now != before {
 		t.Errorf("it changed something:\n%s", now)
