@@ -153,7 +153,7 @@ func (i *IPAM) resume(ctx context.Context, in func(name string) bool) error {
 			i.pools[k] = p
 			i.mu.Unlock()
 		}
-		if !ok || p == nil || !i.resumeOne(p, a) {
+		if !ok || p == nil || !i.resumeOne(p, a, key) {
 			if err := i.shared.Forget(ctx, key); err != nil {
 				return err
 			}
@@ -163,7 +163,7 @@ func (i *IPAM) resume(ctx context.Context, in func(name string) bool) error {
 }
 
 // resumeOne reports whether there is anything to release.
-func (i *IPAM) resumeOne(p *pool, a netip.Addr) bool {
+func (i *IPAM) resumeOne(p *pool, a netip.Addr, key string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -171,7 +171,7 @@ func (i *IPAM) resumeOne(p *pool, a netip.Addr) bool {
 		p.releasing, p.closed = true, true
 		i.queueCleanup(cleanup{pool: p})
 	case p.busy[a] != nil: // a write is pending
-	case p.claims.Mine(a) != 0:
+	case p.claims.Mine(a) != 0 && i.shared.Owes(key): // otherwise, a request has just assigned it again
 		i.queueCleanup(p.stray(a))
 	default:
 		return false

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/book"
@@ -53,6 +54,14 @@ func (s *Host) Leave(ctx context.Context, k space.Pool) error {
 	}
 	if err := s.leave(ctx, k); err != nil {
 		return err
+	}
+	for _, key := range s.Owed() { // the claims are gone, so nobody repeats their releases
+		if !strings.HasPrefix(key, claimKeys(k)) {
+			continue
+		}
+		if err := s.Forget(ctx, key); err != nil {
+			return err
+		}
 	}
 	return s.Forget(ctx, owedKey(k))
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-func (s *Host) owes(key string) bool {
+// Owes reports whether a key still has to be deleted.
+func (s *Host) Owes(key string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.owed[key]
@@ -42,7 +43,7 @@ func (s *Host) owe(ctx context.Context, key string, err error) error {
 
 // Forget notes that a key no longer has to be deleted.
 func (s *Host) Forget(ctx context.Context, key string) error {
-	if !s.owes(key) {
+	if !s.Owes(key) {
 		return nil
 	}
 	if err := s.disk.Delete(ctx, owedKeys+key); err != nil {

@@ -32,7 +32,7 @@ type Grant struct {
 // Take claims an address. A gateway is claimed for all hosts.
 func (s *Host) Take(ctx context.Context, k space.Pool, a netip.Addr, g Grant) (uint64, error) {
 	key := claimKey(k, a)
-	takeOver := s.owes(key)
+	takeOver := s.Owes(key)
 	if err := s.Forget(ctx, key); err != nil {
 		return 0, err
 	}
