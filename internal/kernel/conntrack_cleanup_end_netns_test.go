@@ -160,6 +160,9 @@ func TestRebuildPutsFlowsRight(t *testing.T) {
 			return k.Remove(t.Context(), datapath.State{Elements: []datapath.Element{{Set: datapath.SetInternal, Link: "wfx"}}})
 		},
 	} {
+		if !inSweep(name, "publishing another port") {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			k, host, client, _ := served(t)
 			ensure(t, k, datapath.State{Elements: append(portTo(datapath.UDP, "10.7.0.2"), datapath.Element{Set: datapath.SetInternal, Link: "wfx"})})

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/tiertest"
 )
 
 // track adds n flows to the conntrack table. Their original direction is from client to to, and their replies have the
@@ -114,7 +115,7 @@ func TestFlowsOfRanges(t *testing.T) {
 // container are deleted, and no others.
 func TestFlowsEndWithTheirPort(t *testing.T) {
 	t.Parallel()
-	for _, p := range []datapath.Proto{datapath.TCP, datapath.UDP, datapath.SCTP} {
+	for _, p := range tiertest.Size([]datapath.Proto{datapath.TCP, datapath.UDP, datapath.SCTP}, []datapath.Proto{datapath.UDP}) {
 		t.Run(p.String(), func(t *testing.T) {
 			k, _ := newKernel(t)
 			s := datapath.State{Elements: []datapath.Element{

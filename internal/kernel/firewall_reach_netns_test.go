@@ -410,6 +410,7 @@ func TestReachLAN(t *testing.T) {
 // TestReachLinkLocal: no rule translates a link-local address of the host. The proxy behind the
 // held port serves it.
 func TestReachLinkLocal(t *testing.T) {
+	tiertest.OnlyAll(t, "builds a whole world for three connections")
 	t.Parallel()
 	w := newWorld(t, true)
 	w.serve("host", 80)

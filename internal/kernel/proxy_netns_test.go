@@ -24,6 +24,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/ports"
 	"github.com/weftnet/weft/internal/netnstest"
+	"github.com/weftnet/weft/internal/tiertest"
 	"github.com/weftnet/weft/internal/waittest"
 )
 
@@ -489,6 +490,7 @@ func TestProxyUDPLimitsSessions(t *testing.T) {
 
 // TestProxyUDPYields: a client that uses up all sessions does not keep other clients out.
 func TestProxyUDPYields(t *testing.T) {
+	tiertest.OnlyAll(t, "opens 2,000 sockets")
 	const yieldsAfter = 500 * time.Millisecond
 	fullProxy(t, 90*yieldsAfter)
 	time.Sleep(yieldsAfter) // the sessions age

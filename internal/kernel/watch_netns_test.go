@@ -81,6 +81,9 @@ func TestDamaged(t *testing.T) {
 		{"table deleted", "delete table inet weft", true},
 		{"ruleset flushed", "flush ruleset", true},
 	} {
+		if !inSweep(x.name, "another table", "chain FORWARD flushed", "ruleset flushed") {
+			continue
+		}
 		t.Run(x.name, func(t *testing.T) {
 			k, host := newKernel(t)
 			ensure(t, k, datapath.State{Elements: []datapath.Element{{Set: datapath.SetBridges, Link: "wfa"}}})
@@ -143,6 +146,9 @@ func TestDamagedRoutes(t *testing.T) {
 		{"deleted, IPv6", "", del6, add6},
 		{"added, IPv6", del6, add6, ""},
 	} {
+		if !inSweep(x.name, "at once") {
+			continue
+		}
 		t.Run(x.name, func(t *testing.T) {
 			k, host, _ := lanWorld(t)
 			// The end of its duplicate address detection would be reported too.

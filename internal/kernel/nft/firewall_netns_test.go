@@ -313,7 +313,8 @@ func sortedLines(s string) []string {
 func TestFirewallRepairUnnoticed(t *testing.T) {
 	extra := datapath.Element{Set: datapath.SetBridges, Link: "new"}
 	table := "nft add table inet weft"
-	for _, do := range []string{"flush ruleset", `delete element inet weft bridges { "wf0123456789ab" }`} {
+	all := []string{"flush ruleset", `delete element inet weft bridges { "wf0123456789ab" }`}
+	for _, do := range tiertest.Size(all, all[:1]) {
 		t.Run(do, func(t *testing.T) {
 			f, ns := newFirewall(t)
 			els := sample()
