@@ -762,14 +762,14 @@ func TestFailEveryWriteOnce(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"fail", "uncertain before", "uncertain after", "crash before", "crash after", "question"} {
 		at := int64(0)
-		for ; ; at++ {
+		for ; ; at += tiertest.Size[int64](1, 3) {
 			reached := false
 			synctest.Test(t, func(t *testing.T) { reached = failWriteOnce(t, mode, at) })
 			if !reached {
 				break
 			}
 		}
-		t.Logf("%s: %d calls failed", mode, at)
+		t.Logf("%s: ended at call %d", mode, at)
 		if at < 8 {
 			t.Errorf("%s: the scenario makes only %d calls", mode, at)
 		}
@@ -838,9 +838,12 @@ func failWriteOnce(t *testing.T, mode string, at int64) (reached bool) {
 	waittest.Until(t, "alpha is out", func() bool { return len(alpha.Status(t.Context()).Pools) == 0 })
 	beta.do("unpool space=blue,10.44.0.0/24")
 	waittest.Until(t, fmt.Sprintf("%s at %d: nothing is left in etcd", mode, at), func() bool { return len(inEtcd(t, beta.shared)) == 0 })
-	waittest.Until(t, fmt.Sprintf("%s at %d: nothing is left on disk", mode, at), func() bool {
+	waittest.For(t, fmt.Sprintf("%s at %d: nothing is left on disk", mode, at), func() error {
 		left, err := alpha.left()
-		return err == nil && len(left) == 0
+		if len(left) > 0 {
+			return fmt.Errorf("%s is", left[0].Key)
+		}
+		return err
 	})
 	return reached
 }

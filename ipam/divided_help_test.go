@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -309,6 +310,16 @@ func play(t *testing.T, l *lan, all []*site, pool, script string) {
 				t.Errorf("%s\n got %s\nwant %s", line, got, long(want))
 			}
 		}
+	}
+}
+
+// promptly waits under testing/synctest for something that must not depend on the comparison once a minute.
+func promptly(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	start := time.Now()
+	waittest.Until(t, what, condition)
+	if d := time.Since(start); d > 15*time.Second {
+		t.Errorf("%s: only after %v", what, d)
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 
 	"go4.org/netipx"
 
-	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/blocks"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -115,7 +114,7 @@ func TestDividedManyBlocks(t *testing.T) {
 		play(t, l, all, div6, `
 			alpha: pool local fd44::/64 space=blue -> P
 			beta: pool local fd44::/64 space=blue -> P`)
-		waittest.Until(t, "both know the same", func() bool { return reflect.DeepEqual(all[0].blocksOf(div6), all[1].blocksOf(div6)) })
+		promptly(t, "both know the same", func() bool { return reflect.DeepEqual(all[0].blocksOf(div6), all[1].blocksOf(div6)) })
 		m := all[0].blocksOf(div6)
 		for a := netip.MustParseAddr("fd44::1000"); len(m.Blocks) <= blocks.MaxBlocks*3/4; a = a.Next().Next() {
 			var err error
@@ -268,7 +267,7 @@ func TestDividedReturn(t *testing.T) {
 			beta: addr P -> 10.44.0.251/24
 			part: alpha`)
 		looks := l.looks.Load() // both hosts list their peers once a second
-		waittest.Until(t, "alpha notices", func() bool { return l.looks.Load() > looks+4 })
+		promptly(t, "alpha notices", func() bool { return l.looks.Load() > looks+4 })
 		play(t, l, all, div24, `
 			beta: takeover blue alpha --force -> …
 			beta: addr P 10.44.0.2 -> 10.44.0.2/24
@@ -318,14 +317,14 @@ func TestDividedReturnSlow(t *testing.T) {
 					alpha: `+alone+`
 					alpha: addr P 10.44.0.9 -> 10.44.0.9/24`)
 				looks := l.looks.Load() // both hosts list their peers once a second
-				waittest.Until(t, "both notice", func() bool { return l.looks.Load() > looks+4 })
+				promptly(t, "both notice", func() bool { return l.looks.Load() > looks+4 })
 				play(t, l, all, div24, `
 					beta: takeover blue alpha --force -> …
 					beta: addr P 10.44.0.2 -> 10.44.0.2/24`)
 				var tried sync.Map
 				l.set(func() { l.lost = func(from string, _ bool) bool { tried.Store(from, true); return true } })
 				l.part()
-				waittest.Until(t, "both have asked", func() bool {
+				promptly(t, "both have asked", func() bool {
 					_, a := tried.Load("alpha")
 					_, b := tried.Load("beta")
 					return a && b
@@ -354,7 +353,7 @@ func TestDividedTwoSpaces(t *testing.T) {
 			beta: unpool P -> ok
 			gamma: unpool P -> ok`)
 		for _, s := range all[1:] {
-			waittest.Until(t, s.name+" joins the other space", func() bool { return s.do("pool local 10.44.0.0/24 space=blue") == div24 })
+			promptly(t, s.name+" joins the other space", func() bool { return s.do("pool local 10.44.0.0/24 space=blue") == div24 })
 		}
 		play(t, l, all, div24, `
 			alpha: addr P 10.44.0.1 -> 10.44.0.1/24
@@ -373,7 +372,7 @@ func TestDividedOnlyRecord(t *testing.T) {
 			alpha: pool local 10.44.0.0/24 space=blue -> P
 			beta: pool local 10.44.0.0/24 space=blue -> P
 			beta: unpool P -> ok`)
-		waittest.Until(t, "alpha has all addresses", func() bool { return blocks.Size(all[0].blocksOf(div24).Of("id-alpha")) == 254 })
+		promptly(t, "alpha has all addresses", func() bool { return blocks.Size(all[0].blocksOf(div24).Of("id-alpha")) == 254 })
 		all[1].off()
 		if err := os.Remove(all[1].path); err != nil {
 			t.Fatal(err)
@@ -457,13 +456,13 @@ func TestDividedDisagree(t *testing.T) {
 					alpha: pool local 10.44.0.0/24 space=blue space.first=true -> P
 					beta: pool local `+c.subnet+` space=blue space.first=true -> blocks=blue,`+c.subnet+`
 					part:`)
-				waittest.Until(t, "alpha shows it", func() bool { return warning(all[0]) == c.alpha })
-				waittest.Until(t, "beta shows it", func() bool { return warning(all[1]) == c.beta })
+				promptly(t, "alpha shows it", func() bool { return warning(all[0]) == c.alpha })
+				promptly(t, "beta shows it", func() bool { return warning(all[1]) == c.beta })
 				play(t, l, all, div24, `
 					beta: unpool blocks=blue,`+c.subnet+` -> ok
 					beta: pool local 10.44.0.0/24 space=blue -> P`)
 				for _, s := range all {
-					waittest.Until(t, s.name+" shows it no longer", func() bool { return warning(s) == ": " })
+					promptly(t, s.name+" shows it no longer", func() bool { return warning(s) == ": " })
 				}
 			})
 		})

@@ -112,7 +112,7 @@ func TestDividedLeaving(t *testing.T) {
 		for _, s := range all[:2] {
 			s.do("unpool " + div24)
 		}
-		waittest.Until(t, "gamma has all addresses", func() bool {
+		promptly(t, "gamma has all addresses", func() bool {
 			return blocks.Size(all[2].blocksOf(div24).Of("id-gamma")) == 254
 		})
 	})

@@ -15,7 +15,6 @@ import (
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/tiertest"
-	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/report"
 )
 
@@ -352,7 +351,7 @@ func TestDividedLostRecord(t *testing.T) {
 					beta: pool local 10.44.0.0/24 space=blue -> P
 					beta: addr P -> 10.44.0.251/24
 					alpha: addr P -> 10.44.0.1/24`)
-				waittest.Until(t, "beta knows the blocks of alpha", func() bool { return len(all[1].blocksOf(div24).Of("id-alpha")) > 0 })
+				promptly(t, "beta knows the blocks of alpha", func() bool { return len(all[1].blocksOf(div24).Of("id-alpha")) > 0 })
 				var err error
 				if key := ledgerKeys + div24; value == "" {
 					err = all[0].bolt.Delete(t.Context(), key)

@@ -119,7 +119,8 @@ func TestHistoryOfBefore(t *testing.T) {
 	}
 	h.keep = 0
 	h.restart()
-	if list, err := h.History(t.Context(), history.Query{}); err != nil || len(list) != 1 || list[0].Name != "web" || !list[0].To.IsZero() || list[0].From.Before(before) {
+	list, err := h.History(t.Context(), history.Query{})
+	if err != nil || len(list) != 1 || list[0].Name != "web" || !list[0].To.IsZero() || list[0].From.Before(before) {
 		t.Errorf("%+v %v", list, err)
 	}
 	h.keep = -1
