@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"syscall"
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
@@ -28,36 +29,47 @@ var ownEtc = map[string]string{
 }
 
 // startIsolated starts a command in a network namespace, and in a new mount namespace that hides the machine. A command
-// without an environment gets a clean one.
-func startIsolated(network netns.NsHandle, cmd *exec.Cmd) error {
+// without an environment gets a clean one. The channel gets the result of cmd.Wait. The process dies with the test binary.
+func startIsolated(network netns.NsHandle, cmd *exec.Cmd) (<-chan error, error) {
 	if cmd.Env == nil {
 		cmd.Env = Env()
 	}
-	return onSpareThread(func() error {
-		if err := netns.Set(network); err != nil {
-			return fmt.Errorf("enter the network namespace: %w", err)
+	if cmd.SysProcAttr == nil {
+		cmd.SysProcAttr = &syscall.SysProcAttr{}
+	}
+	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL // sent when the thread that started it ends
+	started, ended := make(chan error, 1), make(chan error, 1)
+	go onSpareThread(func() {
+		err := netns.Set(network)
+		if err == nil {
+			err = hideMachine()
 		}
-		if err := hideMachine(); err != nil {
-			return err
+		if err == nil {
+			err = cmd.Start() // the child inherits the namespaces of this thread
 		}
-		return cmd.Start() // the child inherits the namespaces of this thread
+		started <- err
+		if err == nil {
+			ended <- cmd.Wait()
+		}
 	})
+	return ended, <-started
 }
 
-// onSpareThread runs f on a thread that ends afterwards.
-func onSpareThread(f func() error) error {
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread()
-		if unix.Gettid() != os.Getpid() {
-			done <- f()
-			return
-		}
-		// The main thread never ends, and /proc/self shows its namespaces. While it is locked here, f gets another one.
-		defer runtime.UnlockOSThread()
-		done <- onSpareThread(f)
-	}()
-	return <-done
+// onSpareThread runs f on a thread that ends with the calling goroutine.
+func onSpareThread(f func()) {
+	runtime.LockOSThread()
+	if unix.Gettid() != os.Getpid() {
+		f()
+		return
+	}
+	// The main thread never ends, and /proc/self shows its namespaces. While it is locked here, f gets another one.
+	defer runtime.UnlockOSThread()
+	locked := make(chan struct{})
+	go onSpareThread(func() {
+		close(locked)
+		f()
+	})
+	<-locked
 }
 
 // hideMachine gives the calling thread a mount namespace with an empty /run and /var/lib, and its own /etc. Engines in

@@ -1,7 +1,6 @@
 package servetest
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,16 +8,17 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/netnstest"
@@ -40,19 +40,7 @@ type Plugin struct {
 	Ended    chan struct{} // closed when the process has ended
 
 	network netns.NsHandle
-	log     logBuffer
-}
-
-// logBuffer collects the output of a process.
-type logBuffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *logBuffer) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
+	logFile string // not a pipe: what the process logs before an answer is there when the answer arrives
 }
 
 // Start starts a plugin with these settings in a new network namespace.
@@ -90,12 +78,18 @@ func StartCommand(tb testing.TB, dir string, cmd *exec.Cmd) *Plugin {
 			return (&net.Dialer{}).DialContext(ctx, "unix", socket)
 		},
 	}}
-	p.Stdout, p.Stderr = &p.log, &p.log
-	if err := startIsolated(p.network, cmd); err != nil {
+	log, err := os.CreateTemp(tb.TempDir(), "log")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	defer func() { _ = log.Close() }()
+	p.logFile, p.Stdout, p.Stderr = log.Name(), log, log
+	ended, err := startIsolated(p.network, cmd)
+	if err != nil {
 		tb.Fatalf("start weft: %v", err)
 	}
 	go func() {
-		_ = p.Wait() // the state is checked instead
+		<-ended
 		if !p.ProcessState.Exited() {
 			awaitClosed(socket)
 		}
@@ -163,6 +157,30 @@ func (p *Plugin) Kill() {
 	<-p.Ended
 }
 
+// Freeze stops the process with SIGSTOP, and waits until all its threads stand still.
+func (p *Plugin) Freeze(tb testing.TB) {
+	tb.Helper()
+	if err := p.Process.Signal(syscall.SIGSTOP); err != nil {
+		tb.Fatal(err)
+	}
+	p.await(tb, "freeze weft", func() error {
+		var info unix.Siginfo
+		err := unix.Waitid(unix.P_PID, p.Process.Pid, &info, unix.WSTOPPED|unix.WNOHANG|unix.WNOWAIT, nil)
+		if err == nil && info.Signo == 0 {
+			return errors.New("it still runs")
+		}
+		return err
+	})
+}
+
+// Thaw lets a frozen process continue.
+func (p *Plugin) Thaw(tb testing.TB) {
+	tb.Helper()
+	if err := p.Process.Signal(syscall.SIGCONT); err != nil {
+		tb.Fatal(err)
+	}
+}
+
 // Stop asks the process to end, and waits for that. It has to exit with code 0.
 func (p *Plugin) Stop(tb testing.TB) {
 	tb.Helper()
@@ -181,9 +199,11 @@ func (p *Plugin) Stop(tb testing.TB) {
 
 // Log returns the output of the process so far.
 func (p *Plugin) Log() string {
-	p.log.mu.Lock()
-	defer p.log.mu.Unlock()
-	return p.log.text.String()
+	text, err := os.ReadFile(p.logFile)
+	if err != nil {
+		return err.Error()
+	}
+	return string(text)
 }
 
 // AwaitLog waits for a text in the log: it may arrive after the answer to the call.
@@ -216,11 +236,17 @@ func (p *Plugin) Call(tb testing.TB, method, body string) (status int, answer ma
 	return status, answer
 }
 
-// recovering reports whether the log shows that the plugin is reading its state.
+// recovering reports whether the plugin has yet to log the result of reading its state. With a chosen log level, it may
+// never do so.
 func (p *Plugin) recovering() bool {
 	log := p.Log()
-	done := strings.Contains(log, "recovered, serving") || strings.Contains(log, "recovery failed")
-	return strings.Contains(log, "listening (") && !done && !p.hasEnded()
+	if strings.Contains(log, "recovered, serving") || strings.Contains(log, "recovery failed") || p.hasEnded() {
+		return false
+	}
+	choosesLevel := func(word string) bool {
+		return strings.HasPrefix(word, "LOG_LEVEL=") || strings.HasPrefix(word, "--log-level")
+	}
+	return strings.Contains(log, "listening (") || !slices.ContainsFunc(slices.Concat(p.Env, p.Args), choosesLevel)
 }
 
 // Starting reports whether a call was refused because the plugin is starting. On a busy machine,

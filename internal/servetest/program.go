@@ -62,10 +62,11 @@ func runIn(tb testing.TB, network netns.NsHandle, cmd *exec.Cmd) (code int, out,
 	tb.Helper()
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	if err := startIsolated(network, cmd); err != nil {
+	ended, err := startIsolated(network, cmd)
+	if err != nil {
 		tb.Fatalf("start %q: %v", cmd.Args, err)
 	}
-	if err := cmd.Wait(); err != nil && !errors.As(err, new(*exec.ExitError)) {
+	if err := <-ended; err != nil && !errors.As(err, new(*exec.ExitError)) {
 		tb.Fatalf("%q: %v", cmd.Args, err)
 	}
 	if hasRaceReport(stderr.String()) {

@@ -73,14 +73,18 @@ func (w *World) fakeEngine() {
 		for _, c := range w.Containers {
 			networks := map[string]any{}
 			for _, e := range c.Endpoints {
-				networks[e.NetworkName] = map[string]string{"NetworkID": e.Network, "EndpointID": e.ID, "IPAddress": text(e.IPv4), "GlobalIPv6Address": text(e.IPv6)}
+				networks[e.NetworkName] = map[string]string{
+					"NetworkID": e.Network, "EndpointID": e.ID, "IPAddress": text(e.IPv4), "GlobalIPv6Address": text(e.IPv6),
+				}
 			}
-			list = append(list, map[string]any{"Id": c.ID, "Names": []string{"/" + c.Name}, "State": c.State, "Labels": map[string]string{"com.docker.compose.service": c.Service}, "NetworkSettings": map[string]any{"Networks": networks}})
+			list = append(list, map[string]any{
+				"Id": c.ID, "Names": []string{"/" + c.Name}, "State": c.State,
+				"Labels": map[string]string{"com.docker.compose.service": c.Service}, "NetworkSettings": map[string]any{"Networks": networks},
+			})
 		}
 		return list
 	})
-	srv := httptest.NewUnstartedServer(mux)
-	srv.Listener = l
+	srv := &httptest.Server{Listener: l, Config: &http.Server{Handler: mux}}
 	srv.Start()
 	w.t.Cleanup(srv.Close)
 }
@@ -95,7 +99,8 @@ func text(a netip.Addr) string {
 // Network creates a network with the subnets 10.n.0.0/24 and fd00:n::/64. options is JSON.
 func (w *World) Network(name string, n int, options string) {
 	w.t.Helper()
-	w.Must(w.t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{%s},"IPv4Data":[{"AddressSpace":"l","Pool":"10.%d.0.0/24","Gateway":"10.%[3]d.0.1/24"}],`+
+	w.Must(w.t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{%s},`+
+		`"IPv4Data":[{"AddressSpace":"l","Pool":"10.%d.0.0/24","Gateway":"10.%[3]d.0.1/24"}],`+
 		`"IPv6Data":[{"AddressSpace":"l","Pool":"fd00:%[3]d::/64","Gateway":"fd00:%[3]d::1/64"}]}`, HexID(name), options, n))
 }
 
@@ -115,7 +120,8 @@ func (w *World) Connect(name, network string, address string, options string) {
 	b := addr.Addr().As4()
 	addr6 := netip.MustParsePrefix(fmt.Sprintf("fd00:%d::%d/64", b[1], b[3]))
 	ep := HexID(name[:2] + network)
-	w.Must(w.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{%s}}`, HexID(network), ep, addr, addr6, options))
+	w.Must(w.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{%s}}`,
+		HexID(network), ep, addr, addr6, options))
 	join := w.Must(w.t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x","Options":{}}`, HexID(network), ep))
 	link, _ := join["InterfaceName"].(map[string]any)
 	w.NS[name].Take(fmt.Sprint(link["SrcName"]), fmt.Sprintf("eth%d", len(c.Endpoints)), addr, addr6)
