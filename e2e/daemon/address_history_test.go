@@ -10,12 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/history"
 )
 
 // TestAddressHistory asks a real plugin who had an address, also after it was killed and restarted,
 // and after the container is gone.
 func TestAddressHistory(t *testing.T) {
+	t.Parallel()
 	l := newLAN(t)
 	l.start()
 	pool, subnet, _ := l.pool("10.77.0.0/24", "")
@@ -33,9 +35,7 @@ func TestAddressHistory(t *testing.T) {
 	// again.
 	told := func() {
 		t.Helper()
-		for end := time.Now().Add(20 * time.Second); !strings.Contains(ask("10.77.0.5"), id[:12]) && time.Now().Before(end); {
-			time.Sleep(50 * time.Millisecond)
-		}
+		waittest.Until(t, "the history has the endpoint", func() bool { return strings.Contains(ask("10.77.0.5"), id[:12]) })
 	}
 	told()
 	l.again()

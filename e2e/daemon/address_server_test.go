@@ -11,13 +11,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/sirupsen/logrus/hooks/test"
 
 	"github.com/weftnet/weft/contrib/weft-ipam/planfile"
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
 	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestAddressServer: the commands show and release an orphan, a new installation finds the stock, and the archive of
@@ -49,6 +49,15 @@ func TestAddressServer(t *testing.T) {
 		_, out, errs := host.Weft(t, args...)
 		return out + errs
 	}
+	awaitOutput := func(want string, args ...string) {
+		t.Helper()
+		waittest.For(t, want, func() error {
+			if got := command(args...); !strings.Contains(got, want) {
+				return fmt.Errorf("weft %s says %s", args, got)
+			}
+			return nil
+		})
+	}
 
 	host.start()
 	p := host.Plugin
@@ -75,12 +84,9 @@ func TestAddressServer(t *testing.T) {
 	host.start()
 	p = host.Plugin
 	const orphan = "the server lists 10.88.0.77 for this host"
-	for end := time.Now().Add(patience); !strings.Contains(command("status", "pools"), orphan); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal(command("status", "pools"))
-		}
-	}
-	if got := command("status", "pools"); !strings.Contains(got, "address server unix:s, spare addresses: 0") || !strings.Contains(got, "10.88.0.1") || strings.Contains(got, "10.88.0.2 ") {
+	awaitOutput(orphan, "status", "pools")
+	if got := command("status", "pools"); !strings.Contains(got, "address server unix:s, spare addresses: 0") || !strings.Contains(got, "10.88.0.1") ||
+		strings.Contains(got, "10.88.0.2 ") {
 		t.Error(got)
 	}
 
@@ -99,11 +105,6 @@ func TestAddressServer(t *testing.T) {
 	p.Must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, strings.Repeat("a", 64)))
 	p.Must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, pool["PoolID"]))
 	const pending = "subnet 10.88.0.0/24 is not released yet: address server unix:s does not answer"
-	for _, name := range []string{"status", "doctor"} {
-		for end := time.Now().Add(patience); !strings.Contains(command(name), pending); time.Sleep(20 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatal(command(name))
-			}
-		}
-	}
+	awaitOutput(pending, "status")
+	awaitOutput(pending, "doctor")
 }

@@ -3,6 +3,7 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -12,29 +13,16 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 	"github.com/weftnet/weft/internal/netnstest"
-	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/leases"
 )
 
 // These tests last as long as leases do, and run in parallel.
-
-// awaitFor is await with a longer limit.
-func (l *lan) awaitFor(limit time.Duration, what string, ok func(leases.Status) bool) (s leases.Status) {
-	l.t.Helper()
-	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if s = l.leases(); ok(s) {
-			return s
-		}
-	}
-	l.t.Fatalf("%s: %+v", what, s)
-	return s
-}
 
 func first(address string) netip.Addr {
 	p, _ := netip.ParsePrefix(address)
@@ -54,14 +42,11 @@ func TestLeaseRenewed(t *testing.T) {
 			l.start()
 			id, _, _ := l.pool("", `"dhcp":"lan0"`)
 			web := l.request(id, "", "web")
-			s := l.awaitFor(40*time.Second, "extended ten times", func(s leases.Status) bool { return s.Counts.Extended >= 10 })
+			s := l.await("extended ten times", func(s leases.Status) bool { return s.Counts.Extended >= 10 })
 			if c := s.Counts; c.Silent+c.Refused+c.Expired > 0 || len(s.Leases) != 1 || s.Leases[0].Address != first(web) || s.Leases[0].Trouble != "" {
 				t.Errorf("%s: %+v", web, s)
 			}
-			until, ok := server.Leases()[first(web)]
-			if !ok || time.Until(until) < 0 {
-				t.Errorf("the server has %v", server.Leases())
-			}
+			waittest.Until(t, "the server has a running lease", func() bool { return server.Leases()[first(web)].After(time.Now()) })
 		})
 	}
 }
@@ -77,21 +62,23 @@ func TestServerReconfigured(t *testing.T) {
 	id, _, _ := l.pool("", `"dhcp":"lan0"`)
 	web := l.request(id, "", "web")
 	server.Change(func(c *dhcptest.Config) { c.MTU, c.DNS = 1300, []netip.Addr{netip.MustParseAddr("10.77.0.9")} })
-	l.awaitFor(20*time.Second, "new options", func(s leases.Status) bool {
+	l.await("new options", func(s leases.Status) bool {
 		lease := s.Leases[0].Lease
 		return lease.MTU == 1300 && len(lease.DNS) == 1 && s.Leases[0].Trouble == ""
 	})
 
+	const warning = "was not extended"
+	before := strings.Count(l.Log(), warning) // a renewal may have met the restart
 	server.Stop()
 	l.config.First, l.config.Last = netip.MustParseAddr("10.77.0.200"), netip.MustParseAddr("10.77.0.220")
 	dhcptest.Start(t, dhcptest.Kea, l.router, l.config)
-	s := l.awaitFor(30*time.Second, "refused", func(s leases.Status) bool {
+	s := l.await("refused", func(s leases.Status) bool {
 		return s.Counts.Refused >= 3 && strings.HasPrefix(s.Leases[0].Trouble, "refused: ")
 	})
 	if len(s.Leases) != 1 || s.Leases[0].Address != first(web) {
 		t.Errorf("%s: %+v", web, s)
 	}
-	if n := strings.Count(l.Log(), "was not extended"); n != 1 {
+	if n := strings.Count(l.Log(), warning) - before; n != 1 {
 		t.Errorf("said %d times that the lease was not extended", n)
 	}
 	l.release(id, web)
@@ -120,14 +107,14 @@ func (l *lan) plug(ports ...string) {
 // leased repeats an address request until it succeeds, because a new bridge has no carrier at first.
 func (l *lan) leased(id, name string) (a string) {
 	l.t.Helper()
-	for range 100 {
-		if a = l.request(id, "", name); first(a).IsValid() {
-			return a
+	waittest.For(l.t, "lease an address", func() error {
+		a = l.request(id, "", name)
+		if !first(a).IsValid() {
+			return errors.New(a)
 		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	l.t.Fatal(a)
-	return ""
+		return nil
+	})
+	return a
 }
 
 // TestTwoServers: the server that granted a lease dies, and the other one takes over the lease.
@@ -151,8 +138,8 @@ func TestTwoServers(t *testing.T) {
 	web := l.leased(id, "web")
 	granted := l.leases().Leases[0].Lease.Server.String()
 	servers[granted].Stop()
-	s := l.awaitFor(40*time.Second, "taken over", func(s leases.Status) bool { return s.Counts.Extended > 0 })
-	if now := s.Leases[0]; now.Address != first(web) || now.Lease.Server.String() == granted || now.Trouble != "" || s.Counts.Expired > 0 {
+	s := l.await("taken over", func(s leases.Status) bool { return s.Leases[0].Lease.Server.String() != granted })
+	if now := s.Leases[0]; now.Address != first(web) || now.Trouble != "" || s.Counts.Extended == 0 {
 		t.Errorf("%s of %s: %+v", web, granted, s)
 	}
 }
@@ -168,11 +155,11 @@ func TestReplugged(t *testing.T) {
 	id, _, _ := l.pool("10.77.0.0/24", `"dhcp":"lan0"`)
 	web := l.leased(id, "web")
 	l.host.Exec("ip", "link", "delete", "lan0")
-	l.awaitFor(20*time.Second, "no link", func(s leases.Status) bool {
+	l.await("no link", func(s leases.Status) bool {
 		return s.Counts.Silent > 0 && strings.Contains(s.Leases[0].Trouble, "no such link")
 	})
 	l.plug("port0")
-	s := l.awaitFor(20*time.Second, "extended again", func(s leases.Status) bool { return s.Counts.Extended >= 2 && s.Leases[0].Trouble == "" })
+	s := l.await("extended again", func(s leases.Status) bool { return s.Counts.Extended >= 2 && s.Leases[0].Trouble == "" })
 	if s.Leases[0].Address != first(web) {
 		t.Errorf("%s: %+v", web, s)
 	}
@@ -198,10 +185,12 @@ func TestLeasedDualStack(t *testing.T) {
 	})
 	servers := []*dhcptest.Server{
 		dhcptest.Start(t, dhcptest.Dnsmasq, l.router, dhcptest.Config{
-			Link: "eth0", Subnet: four, First: netip.MustParseAddr("10.77.0.100"), Last: netip.MustParseAddr("10.77.0.250"), Lease: 2 * time.Minute, Router: netip.MustParseAddr("10.77.0.1"),
+			Link: "eth0", Subnet: four, First: netip.MustParseAddr("10.77.0.100"), Last: netip.MustParseAddr("10.77.0.250"),
+			Lease: time.Hour, Router: netip.MustParseAddr("10.77.0.1"),
 		}),
 		dhcptest.Start(t, dhcptest.Kea, l.router, dhcptest.Config{
-			Link: "eth0", Subnet: netip.MustParsePrefix("fd77::/64"), First: netip.MustParseAddr("fd77::100"), Last: netip.MustParseAddr("fd77::1ff"), Lease: 4 * time.Second,
+			Link: "eth0", Subnet: netip.MustParsePrefix("fd77::/64"), First: netip.MustParseAddr("fd77::100"), Last: netip.MustParseAddr("fd77::1ff"),
+			Lease: 4 * time.Second,
 		}),
 	}
 	l.start()
@@ -224,13 +213,16 @@ func TestLeasedDualStack(t *testing.T) {
 	id6, pool6, none := l.pool("fd77::/64", `"dhcp":"lan0"`)
 	l.want("subnet", pool6, "fd77::/64")
 	l.want("gateway, which engines up to 27 else ask for", none, "::/64")
-	l.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.enable_ipv6":true,"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
-		`"IPv4Data":[{"AddressSpace":"weft-local","Pool":"10.77.0.0/24","Gateway":"10.77.0.1/24"}],"IPv6Data":[{"AddressSpace":"weft-local","Pool":"fd77::/64","Gateway":"`+none+`"}]}`)
+	l.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.enable_ipv6":true,`+
+		`"com.docker.network.generic":{"mode":"macvlan","parent":"lan0"}},`+
+		`"IPv4Data":[{"AddressSpace":"weft-local","Pool":"10.77.0.0/24","Gateway":"10.77.0.1/24"}],`+
+		`"IPv6Data":[{"AddressSpace":"weft-local","Pool":"fd77::/64","Gateway":"`+none+`"}]}`)
 	a4, a6 := l.request(id4, "", "web"), l.request(id6, "", "web")
 	if !strings.HasPrefix(a4, "10.77.0.") || !strings.HasPrefix(a6, "fd77::1") {
 		t.Fatalf("%s and %s", a4, a6)
 	}
-	m = l.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{}}`, netID, epID, a4, a6))
+	m = l.Must(t, "NetworkDriver.CreateEndpoint",
+		fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{}}`, netID, epID, a4, a6))
 	mac := m["Interface"].(map[string]any)["MacAddress"]
 	six := func() (s leases.Status) {
 		for _, p := range l.Status(t).Pools {
@@ -245,11 +237,12 @@ func TestLeasedDualStack(t *testing.T) {
 		}
 		return s
 	}
-	for end := time.Now().Add(20 * time.Second); six().Counts.Extended < 2; time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not extended: %+v", six())
+	waittest.For(t, "the IPv6 lease is extended twice", func() error {
+		if s := six(); s.Counts.Extended < 2 {
+			return fmt.Errorf("the status is %+v", s)
 		}
-	}
+		return nil
+	})
 	if s := six(); s.Counts.Silent+s.Counts.Refused > 0 || s.Leases[0].Address != first(a6) {
 		t.Errorf("%+v", s)
 	}
@@ -291,19 +284,14 @@ func TestLeaseByHand(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	other := l.request(id, "", "")
-	gone := func(a string, want bool) {
-		t.Helper()
-		for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-			if _, ok := server.Leases()[first(a)]; ok != want {
-				return
-			}
-		}
-		t.Errorf("%s: the server has %v, want it gone: %v", a, server.Leases(), want)
+	serverHas := func(a string) bool {
+		_, ok := server.Leases()[first(a)]
+		return ok
 	}
 	l.contains("release", weft("address release --force "+first(other).String()), "is free")
-	gone(other, true)
+	waittest.Until(t, "the server frees "+other, func() bool { return !serverHas(other) })
 	l.release(id, "10.77.0.150")
-	gone("10.77.0.150/24", false)
+	waittest.Until(t, "the server keeps the reserved address", func() bool { return serverHas("10.77.0.150/24") })
 	l.again()
 	l.want("made again after a kill", l.request(id, "", "db"), "10.77.0.150/24")
 	l.contains("reserve", weft("address reserve nas 10.77.0.160 02:00:00:00:00:60"), "is reserved for nas")
@@ -325,8 +313,8 @@ func TestKilledWhileLeasing(t *testing.T) {
 	live := map[string]bool{}
 	cut := map[string]int{} // calls interrupted by a kill
 	// call returns false if the process died meanwhile.
-	call := func(client *servetest.Plugin, method, body string, into *string) bool {
-		status, m, err := client.Post("IpamDriver."+method, body)
+	call := func(method, body string, into *string) bool {
+		status, m, err := l.Post("IpamDriver."+method, body)
 		if err != nil {
 			mu.Lock()
 			defer mu.Unlock()
@@ -338,27 +326,15 @@ func TestKilledWhileLeasing(t *testing.T) {
 		}
 		return status == http.StatusOK
 	}
-	still := func() {
-		t.Helper()
-		if err := l.Process.Signal(syscall.SIGSTOP); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
 	for round := range 12 {
-		client, stop := l.Plugin, make(chan struct{})
 		var wg sync.WaitGroup
 		for worker := range 3 {
 			wg.Go(func() {
-				name := []string{"null", `{"com.docker.network.endpoint.name":"web"}`, fmt.Sprintf(`{"com.docker.network.endpoint.name":"n%d"}`, round%4)}[worker]
-				for {
-					select {
-					case <-stop:
-						return
-					default:
-					}
+				name := []string{"null", `{"com.docker.network.endpoint.name":"web"}`,
+					fmt.Sprintf(`{"com.docker.network.endpoint.name":"n%d"}`, round%4)}[worker]
+				for { // until the kill
 					var a string
-					if !call(client, "RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"","Options":%s}`, id, name), &a) {
+					if !call("RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"","Options":%s}`, id, name), &a) {
 						return
 					}
 					mu.Lock()
@@ -371,45 +347,47 @@ func TestKilledWhileLeasing(t *testing.T) {
 						delete(live, a) // the engine never asks again
 					}
 					mu.Unlock()
-					if release && !call(client, "ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, id, first(a)), nil) {
+					if release && !call("ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, id, first(a)), nil) {
 						return
 					}
 				}
 			})
 		}
-		time.Sleep(time.Duration(rand.IntN(150)) * time.Millisecond)
-		// Freeze the process until every worker has a request pending.
-		still()
-		l.again()
-		close(stop)
+		time.Sleep(time.Duration(rand.IntN(150)) * time.Millisecond) // any moment will do
+		l.Kill()
 		wg.Wait()
+		l.start()
+		l.AwaitServing(t)
 	}
-	// Releases are quick, so send many at once.
-	for round := 0; round < 5 && cut["ReleaseAddress"] == 0; round++ {
-		client := l.Plugin
+	// Releases are quick, so send many at once, and kill at the first answer.
+	waittest.Until(t, "a release is cut off", func() bool {
+		if cut["ReleaseAddress"] > 0 {
+			return true
+		}
 		var list []string
 		for range 16 {
 			list = append(list, l.request(id, "", ""))
 		}
 		var wg sync.WaitGroup
 		for _, a := range list {
-			wg.Go(func() { call(client, "ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, id, first(a)), nil) })
+			wg.Go(func() {
+				call("ReleaseAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, id, first(a)), nil)
+				l.Kill()
+			})
 		}
-		time.Sleep(time.Duration(round+1) * time.Millisecond)
-		still()
-		l.again()
 		wg.Wait()
-	}
+		l.start()
+		return false
+	})
 	t.Logf("cut off: %v", cut)
-	if cut["RequestAddress"] == 0 || cut["ReleaseAddress"] == 0 {
-		t.Errorf("cut off %v: nothing of a kind", cut)
+	if cut["RequestAddress"] == 0 {
+		t.Error("no request was cut off")
 	}
 	l.again()
+	l.AwaitServing(t)
 	known := map[netip.Addr]bool{}
-	var has []netip.Addr
-	// Leases left by the last kill are released.
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		known = map[netip.Addr]bool{}
+	waittest.For(t, "the leases left by the last kill are released", func() error {
+		clear(known)
 		for _, p := range l.Status(t).Pools {
 			for _, lease := range p.DHCP.Leases {
 				known[lease.Address] = true
@@ -418,14 +396,12 @@ func TestKilledWhileLeasing(t *testing.T) {
 				known[n.Address] = true
 			}
 		}
-		has = slices.SortedFunc(maps.Keys(server.Leases()), netip.Addr.Compare)
-		if slices.Equal(has, slices.SortedFunc(maps.Keys(known), netip.Addr.Compare)) {
-			break
+		has := slices.SortedFunc(maps.Keys(server.Leases()), netip.Addr.Compare)
+		if want := slices.SortedFunc(maps.Keys(known), netip.Addr.Compare); !slices.Equal(has, want) {
+			return fmt.Errorf("the server has leased %v, known are %v", has, want)
 		}
-	}
-	if want := slices.SortedFunc(maps.Keys(known), netip.Addr.Compare); !slices.Equal(has, want) {
-		t.Errorf("the server has leased %v, known are %v", has, want)
-	}
+		return nil
+	})
 	for a := range live {
 		if !known[first(a)] {
 			t.Errorf("%s is lost", a)

@@ -37,7 +37,8 @@ func TestServerForgets(t *testing.T) {
 			for range containers {
 				have[first(l.request(id, "", ""))] = true
 			}
-			// Wait, because an address offered to two clients at once would hide the fault.
+			// Let time pass: the plugin takes an offer of an address that was leased in the last 200 ms for one that
+			// was made to two clients at once, which would hide the fault.
 			time.Sleep(300 * time.Millisecond)
 			server.Stop()
 			server = dhcptest.Start(t, kind, l.router, l.config) // with an empty lease file
@@ -49,11 +50,7 @@ func TestServerForgets(t *testing.T) {
 			if strings.Contains(server.Log(), "DECLINE") {
 				t.Errorf("declined what containers have:\n%s", server.Log())
 			}
-			for end := time.Now().Add(5 * time.Second); len(server.Leases()) <= containers; time.Sleep(50 * time.Millisecond) {
-				if time.Now().After(end) {
-					t.Fatalf("the server has %v", server.Leases())
-				}
-			}
+			granted(t, server, containers+1)
 		})
 	}
 }
@@ -67,6 +64,9 @@ func TestServerBackWithoutLeases(t *testing.T) {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
 			l := newLAN(t)
+			// No lease is due before the wait below gives up. Kea and udhcpd refuse the first renewal, and weft asks
+			// again after a tenth of the lease.
+			l.config.Lease = 6 * time.Minute
 			server := dhcptest.Start(t, kind, l.router, l.config)
 			l.start()
 			id, _, _ := l.pool("", `"dhcp":"lan0"`)
@@ -75,25 +75,14 @@ func TestServerBackWithoutLeases(t *testing.T) {
 				have[first(l.request(id, "", ""))] = true
 			}
 			server.Stop()
-			var took [2]time.Duration
-			for n := range took {
-				begun := time.Now()
-				l.contains("while it is away", l.request(id, "", ""), "no DHCP server answered")
-				took[n] = time.Since(begun)
-			}
-			if took[1] > took[0]*3/4 { // the engine starts its containers one after the other
-				t.Errorf("the server was waited for %v", took)
-			}
+			l.contains("while it is away", l.request(id, "", ""), "no DHCP server answered")
+			l.awaitGivingUp(id, 4) // sooner than at first: the engine starts its containers one after the other
 			server = dhcptest.Start(t, kind, l.router, l.config)
 			have[first(l.request(id, "", "new"))] = true
 			if len(have) != 4 {
 				t.Errorf("the containers have %v", have)
 			}
-			for end := time.Now().Add(time.Minute); len(server.Leases()) < 4; time.Sleep(50 * time.Millisecond) {
-				if time.Now().After(end) {
-					t.Fatalf("the server has %v", server.Leases())
-				}
-			}
+			granted(t, server, 4)
 		})
 	}
 }

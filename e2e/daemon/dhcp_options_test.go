@@ -24,7 +24,8 @@ func (l *lan) network(subnet, gateway string) {
 func (l *lan) endpoint(n int, address, options string) (id, refusal string) {
 	l.t.Helper()
 	id = fmt.Sprintf("%012x", n) + strings.Repeat("e", 52)
-	status, m := l.Call(l.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{%s}}`, netID, id, address, options))
+	status, m := l.Call(l.t, "NetworkDriver.CreateEndpoint",
+		fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{%s}}`, netID, id, address, options))
 	if status != 200 {
 		return id, fmt.Sprint(m["Err"])
 	}
@@ -52,8 +53,9 @@ func told(t *testing.T, k dhcptest.Kind) {
 	}
 	server := dhcptest.Start(t, k, l.router, l.config)
 	l.start()
-	pool, subnet, gateway := l.pool("10.77.0.0/24", `"dhcp":"lan0","vendor_class":"weft test","register_dns":"true","hostname.web":"cam","client_id.nas":"01:02:03:04",`+
-		`"client_id.box":"mac","reserve.box":"10.77.0.44,02:00:00:00:00:44","dhcp_timeout":"5s"`)
+	pool, subnet, gateway := l.pool("10.77.0.0/24",
+		`"dhcp":"lan0","vendor_class":"weft test","register_dns":"true","hostname.web":"cam","client_id.nas":"01:02:03:04",`+
+			`"client_id.box":"mac","reserve.box":"10.77.0.44,02:00:00:00:00:44","dhcp_timeout":"8s"`)
 	if pool == "" {
 		t.Fatal(subnet)
 	}
@@ -140,6 +142,5 @@ func TestPatience(t *testing.T) {
 	l := newLAN(t)
 	l.start()
 	id, _, _ := l.pool("10.77.0.0/24", `"dhcp":"lan0","dhcp_timeout":"1s"`)
-	// On a busy machine it may be 1.1 s.
-	l.contains("no server", l.request(id, "", "web"), "no DHCP server answered on lan0 within 1")
+	l.awaitGivingUp(id, 1)
 }

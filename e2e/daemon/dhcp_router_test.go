@@ -39,8 +39,10 @@ func TestDHCPWithoutRouter(t *testing.T) {
 				t.Errorf("%+v", n)
 			}
 			end := strings.Repeat("e", 64)
-			l.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, netID, end, l.request(id, "", "web")))
-			m := l.Must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/var/run/docker/netns/x","Options":{}}`, netID, end))
+			l.Must(t, "NetworkDriver.CreateEndpoint",
+				fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, netID, end, l.request(id, "", "web")))
+			m := l.Must(t, "NetworkDriver.Join",
+				fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/var/run/docker/netns/x","Options":{}}`, netID, end))
 			if g, _ := m["Gateway"].(string); g != "" || m["DisableGatewayService"] != true {
 				t.Errorf("%v", m)
 			}

@@ -32,7 +32,8 @@ func TestDHCPBesideSubnet(t *testing.T) {
 	web := l.request(leases, "", "web")
 	l.release(leases, web)
 	l.want("chosen by hand", l.request(static, first(web).String(), ""), web)
-	l.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, other, strings.Repeat("c", 64), web))
+	l.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`,
+		other, strings.Repeat("c", 64), web))
 	have := map[string]bool{web: true}
 	for n, name := range []string{"web", "db"} {
 		a := l.request(leases, "", name)

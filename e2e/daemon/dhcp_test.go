@@ -3,8 +3,10 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/leases"
 )
 
@@ -36,16 +39,14 @@ func newLAN(tb testing.TB) *lan {
 		l.router.Take("lan1", "eth0", netip.MustParsePrefix("10.77.0.1/24"))
 	})
 	// The kernel reports a carrier a moment after both ends are up.
-	up := false
-	for end := time.Now().Add(patience); !up && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	waittest.Until(tb, "lan0 has a carrier", func() (up bool) {
 		l.host.Do(func() { _, up = new(dhcp.Client).Carrier("lan0") })
-	}
-	if !up {
-		tb.Fatal("lan0 has no carrier")
-	}
+		return up
+	})
+	// No lease is due or ends during a test, so a wait for the server's leases is not ended by either.
 	l.config = dhcptest.Config{
 		Link: "eth0", Subnet: netip.MustParsePrefix("10.77.0.0/24"), First: netip.MustParseAddr("10.77.0.100"), Last: netip.MustParseAddr("10.77.0.250"),
-		Lease: 2 * time.Minute, Router: netip.MustParseAddr("10.77.0.1"), MTU: 1400, Authoritative: true,
+		Lease: time.Hour, Router: netip.MustParseAddr("10.77.0.1"), MTU: 1400, Authoritative: true,
 	}
 	return l
 }
@@ -58,10 +59,7 @@ func (l *lan) start(settings ...string) {
 // again kills the plugin and restarts it.
 func (l *lan) again() {
 	l.t.Helper()
-	if err := l.Process.Kill(); err != nil {
-		l.t.Fatal(err)
-	}
-	<-l.Ended
+	l.Kill()
 	l.start()
 }
 
@@ -115,12 +113,10 @@ func (l *lan) contains(what, got, part string) {
 // leases returns the status of the only pool with DHCP.
 func (l *lan) leases() leases.Status {
 	l.t.Helper()
-	// The plugin may be starting.
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		for _, p := range l.Status(l.t).Pools {
-			if p.DHCP != nil {
-				return *p.DHCP
-			}
+	l.AwaitServing(l.t)
+	for _, p := range l.Status(l.t).Pools {
+		if p.DHCP != nil {
+			return *p.DHCP
 		}
 	}
 	l.t.Fatal("no pool with DHCP")
@@ -130,13 +126,12 @@ func (l *lan) leases() leases.Status {
 // granted waits until the server has this many leases, because a release has no answer.
 func granted(t *testing.T, server *dhcptest.Server, want int) {
 	t.Helper()
-	var has map[netip.Addr]time.Time
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if has = server.Leases(); len(has) == want {
-			return
+	waittest.For(t, "the server's leases", func() error {
+		if has := server.Leases(); len(has) != want {
+			return fmt.Errorf("it has %d, want %d: %v", len(has), want, has)
 		}
-	}
-	t.Errorf("the server knows of %d leases, want %d: %v", len(has), want, has)
+		return nil
+	})
 }
 
 // TestDHCP leases addresses from a real server through the engine's calls.
@@ -182,7 +177,7 @@ func TestDHCP(t *testing.T) {
 	if len(l.leases().Leases) != 4 {
 		t.Errorf("status: %+v", l.leases())
 	}
-	for _, a := range []string{web, "10.77.0.200/24", first, second} {
+	for _, a := range []string{web, wanted, first, second} {
 		l.release(id, a)
 	}
 	l.again()
@@ -206,28 +201,26 @@ func TestDHCPFromAServerThatPings(t *testing.T) {
 	l.want("subnet and gateway", pool+" "+gateway, "10.77.0.0/24 10.77.0.1/24")
 }
 
-// atOnce requests n addresses at the same time, and returns them and the time that it took.
-func (l *lan) atOnce(pool string, n int) (all []string, took time.Duration) {
+// atOnce requests n addresses at the same time.
+func (l *lan) atOnce(pool string, n int) []string {
 	l.t.Helper()
-	all = make([]string, n)
+	all := make([]string, n)
 	var wg sync.WaitGroup
-	begin := time.Now()
 	for i := range n {
 		wg.Go(func() { all[i] = l.request(pool, "", "") })
 	}
 	wg.Wait()
-	return all, time.Since(begin)
+	return all
 }
 
-// TestDHCPAtOnce simulates a host that boots with a hundred containers.
+// TestDHCPAtOnce simulates a host that boots with a hundred containers. It runs alone, because the plugin gives each
+// call 10 s.
 func TestDHCPAtOnce(t *testing.T) {
-	t.Parallel()
 	l := newLAN(t)
 	server := dhcptest.Start(t, dhcptest.Dnsmasq, l.router, l.config)
 	l.start()
 	id, _, _ := l.pool("", `"dhcp":"lan0"`)
-	all, took := l.atOnce(id, 100)
-	t.Logf("100 leases at once: %v", took)
+	all := l.atOnce(id, 100)
 	leased, seen := server.Leases(), map[netip.Addr]bool{}
 	for _, text := range all {
 		a, err := netip.ParsePrefix(text)
@@ -256,7 +249,9 @@ func BenchmarkDHCPAtOnce(b *testing.B) {
 	var all time.Duration
 	for b.Loop() {
 		id, _, _ := l.pool("", `"dhcp":"lan0"`)
-		addresses, took := l.atOnce(id, 100)
+		begin := time.Now()
+		addresses := l.atOnce(id, 100)
+		took := time.Since(begin)
 		for _, a := range addresses {
 			if _, err := netip.ParsePrefix(a); err != nil {
 				b.Fatal(a)
@@ -300,8 +295,8 @@ func TestDHCPOnTheHostsLAN(t *testing.T) {
 	l.Must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, netID))
 }
 
-// TestDHCPSilent covers a missing server, one that starts late, one that stops, and one that has lost all leases.
-func TestDHCPSilent(t *testing.T) {
+// TestDHCPPoolWithoutServer: a pool without a subnet is refused if no server answers, or if the link does not exist.
+func TestDHCPPoolWithoutServer(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
 	l.start()
@@ -309,9 +304,16 @@ func TestDHCPSilent(t *testing.T) {
 	l.contains("no server", refusal, "no DHCP server answered on lan0")
 	_, refusal, _ = l.pool("", `"dhcp":"lan7"`)
 	l.contains("no link", refusal, "lan7")
+}
+
+// TestDHCPSilent covers a missing server, one that starts late, one that stops, and one that has lost all leases.
+func TestDHCPSilent(t *testing.T) {
+	t.Parallel()
+	l := newLAN(t)
+	l.start()
 	id, pool, gateway := l.pool("10.77.0.0/24", `"dhcp":"lan0"`)
 	l.want("no server, but a subnet", pool+gateway, "10.77.0.0/24")
-	refusal = l.request(id, "", "web")
+	refusal := l.request(id, "", "web")
 	l.contains("no server", refusal, "no DHCP server answered on lan0")
 	l.contains("what to do", refusal, "run `docker start` when the server is back, or create the network with --ipam-opt dhcp_fallback=RANGE")
 	l.contains("no router", l.gateway(id), "gateway: no DHCP server answered on lan0")
@@ -328,28 +330,43 @@ func TestDHCPSilent(t *testing.T) {
 	l.await("the lease ends", func(s leases.Status) bool { return s.Counts.Expired == 1 && len(s.Leases) == 1 })
 	server.Resume()
 	l.await("the server is back", func(s leases.Status) bool { return s.Leases[0].Trouble == "" })
-	l.want("recreated", func() string { l.release(id, web); return l.request(id, "", "web") }(), web)
+	l.release(id, web)
+	l.want("recreated", l.request(id, "", "web"), web)
 }
 
 // gateway requests an automatic gateway, as engines before 28 do, and returns the answer or the error.
 func (l *lan) gateway(pool string) string {
 	l.t.Helper()
-	status, m := l.Call(l.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, pool))
+	status, m := l.Call(l.t, "IpamDriver.RequestAddress",
+		fmt.Sprintf(`{"PoolID":%q,"Address":"","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, pool))
 	if status != 200 {
 		return fmt.Sprint(m["Error"])
 	}
 	return fmt.Sprint(m["Address"])
 }
 
-// await waits until the status satisfies ok.
-func (l *lan) await(what string, ok func(leases.Status) bool) {
+// await waits until the status satisfies ok, and returns it.
+func (l *lan) await(what string, ok func(leases.Status) bool) (s leases.Status) {
 	l.t.Helper()
-	var s leases.Status
-	for range 600 {
-		if s = l.leases(); ok(s) {
-			return
+	waittest.For(l.t, what, func() error {
+		s = l.leases()
+		if !ok(s) {
+			return fmt.Errorf("the status is %+v", s)
 		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	l.t.Fatalf("%s: %+v", what, s)
+		return nil
+	})
+	return s
+}
+
+// awaitGivingUp requests addresses from a silent server until the error says that the plugin gave up after this many
+// seconds. The error has the time that really passed, which a stall makes longer.
+func (l *lan) awaitGivingUp(pool string, seconds int) {
+	l.t.Helper()
+	want := regexp.MustCompile(fmt.Sprintf(`no DHCP server answered on lan0 within %d(\.\d+)? s`, seconds))
+	waittest.For(l.t, fmt.Sprintf("the plugin gives up after %d s", seconds), func() error {
+		if got := l.request(pool, "", ""); !want.MatchString(got) {
+			return errors.New(got)
+		}
+		return nil
+	})
 }

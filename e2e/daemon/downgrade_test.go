@@ -38,14 +38,19 @@ type usedNetwork struct {
 var used = map[string]usedNetwork{
 	"bridge": {
 		subnets: []string{"10.91.0.0/24,10.91.0.128/25", "fd91::/64"}, ipam: `"reserve.db":"10.91.0.20,02:00:0a:5b:00:14","keep":"1h","quarantine":"10s"`,
-		options: `"mtu":"1400","routes":"10.250.0.0/16 via 10.91.0.9","policy":"closed","allow":"web -> db tcp 5432; lan -> web tcp 80","egress_policy":"internet","group":"web",` +
-			`"rate_in":"100mbit","burst":"64kb","dscp":"af21","priority":"3","com.docker.network.container_iface_prefix":"lan","com.docker.network.bridge.host_binding_ipv4":"10.77.0.3",` +
+		options: `"mtu":"1400","routes":"10.250.0.0/16 via 10.91.0.9","policy":"closed","allow":"web -> db tcp 5432; lan -> web tcp 80",` +
+			`"egress_policy":"internet","group":"web",` +
+			`"rate_in":"100mbit","burst":"64kb","dscp":"af21","priority":"3","com.docker.network.container_iface_prefix":"lan",` +
+			`"com.docker.network.bridge.host_binding_ipv4":"10.77.0.3",` +
 			`"com.docker.network.bridge.trusted_host_interfaces":"lan0","reply":"same"`,
-		endpoint: `"group":"web,metrics","rate_out":"10mbit","allowed_addresses":"10.91.0.50,10.9.0.0/24,00:00:5e:00:01:33","com.docker.network.endpoint.exposedports":[{"Proto":6,"Port":80}],` +
-			`"com.docker.network.portmap":[{"Proto":6,"Port":80,"HostPort":8080,"HostPortEnd":8080},{"Proto":17,"Port":53,"HostPort":5300,"HostPortEnd":5302},` +
+		endpoint: `"group":"web,metrics","rate_out":"10mbit","allowed_addresses":"10.91.0.50,10.9.0.0/24,00:00:5e:00:01:33",` +
+			`"com.docker.network.endpoint.exposedports":[{"Proto":6,"Port":80}],` +
+			`"com.docker.network.portmap":[{"Proto":6,"Port":80,"HostPort":8080,"HostPortEnd":8080},{"Proto":17,"Port":53,"HostPort":5300,` +
+			`"HostPortEnd":5302},` +
 			`{"Proto":6,"Port":9000,"HostPort":9000,"HostPortEnd":9000},{"Proto":6,"Port":9001,"HostPort":9001,"HostPortEnd":9001}]`,
 	},
-	"routed":   {subnets: []string{"10.92.0.0/24"}, options: `"com.docker.network.bridge.gateway_mode_ipv4":"routed","antispoof":"false","com.docker.network.bridge.enable_icc":"false"`},
+	"routed": {subnets: []string{"10.92.0.0/24"},
+		options: `"com.docker.network.bridge.gateway_mode_ipv4":"routed","antispoof":"false","com.docker.network.bridge.enable_icc":"false"`},
 	"internal": {subnets: []string{"10.93.0.0/24"}, options: `"com.docker.network.bridge.inhibit_ipv4":"true"`, internal: true},
 	"egress":   {subnets: []string{"10.94.0.0/24"}, options: `"egress_allow":"api.github.test,*.pypi.test:443,10.0.0.0/8"`},
 	"existing": {subnets: []string{"192.168.70.0/24,192.168.70.128/25"}, options: `"bridge":"exbr"`, gateway: "192.168.70.1"},
@@ -55,11 +60,13 @@ var used = map[string]usedNetwork{
 	},
 	"dhcp": {
 		subnets: []string{"10.77.0.0/24"}, options: `"mode":"macvlan","parent":"lan0","macvlan_mode":"private","probe":"false"`,
-		ipam: `"dhcp":"lan0","dhcp_fallback":"10.77.0.32/28","client_id":"name","vendor_class":"weft","hostname.web":"cam","register_dns":"true","dhcp_timeout":"5s"`, gateway: "10.77.0.1",
+		ipam: `"dhcp":"lan0","dhcp_fallback":"10.77.0.32/28","client_id":"name","vendor_class":"weft","hostname.web":"cam","register_dns":"true",` +
+			`"dhcp_timeout":"5s"`, gateway: "10.77.0.1",
 	},
 	"overlay": {
 		subnets: []string{"10.44.0.0/16"}, ipam: `"space":"blue"`, options: `"mode":"overlay","vni":"7","port":"4799","egress":"driver","publish":"all"`,
-		endpoint: `"vip":"10.44.9.1","affinity":"source","ip":"10.44.9.2","com.docker.network.portmap":[{"Proto":6,"Port":80,"HostPort":8081,"HostPortEnd":8081}]`,
+		endpoint: `"vip":"10.44.9.1","affinity":"source","ip":"10.44.9.2","com.docker.network.portmap":[{"Proto":6,"Port":80,"HostPort":8081,` +
+			`"HostPortEnd":8081}]`,
 	},
 	"policy": {subnets: []string{"10.45.0.0/16,10.45.1.0/24", "fd45::/64,fd45::1:0/112"}, options: `"mode":"overlay","vni":"8"`, endpoint: `"group":"db"`},
 }
@@ -76,7 +83,7 @@ func (h backHost) serve(program string) {
 	cmd := exec.Command(program, "serve", "--socket", h.dir+"/p.sock", "--state", h.dir)
 	cmd.Env = servetest.Env("PEERS=10.77.0.3", "SECRET=old", "UNDERLAY=lan0")
 	h.host.Do(func() { h.Plugin = servetest.StartCommand(h.t, h.dir, cmd) })
-	h.Must(h.t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
+	h.AwaitServing(h.t)
 }
 
 func (h backHost) create(name string, n usedNetwork) (pools []string) {
@@ -93,8 +100,10 @@ func (h backHost) create(name string, n usedNetwork) (pools []string) {
 		if six {
 			options = ""
 		}
-		p := h.Must(h.t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":%q,"SubPool":%q,"V6":%v,"Options":{%s}}`, subnet, sub, six, options))
-		gw := h.Must(h.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":{"RequestAddressType":"com.docker.network.gateway"}}`, p["PoolID"], n.gateway))
+		p := h.Must(h.t, "IpamDriver.RequestPool",
+			fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":%q,"SubPool":%q,"V6":%v,"Options":{%s}}`, subnet, sub, six, options))
+		gw := h.Must(h.t, "IpamDriver.RequestAddress",
+			fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":{"RequestAddressType":"com.docker.network.gateway"}}`, p["PoolID"], n.gateway))
 		i := 0
 		if six {
 			i = 1
@@ -102,7 +111,8 @@ func (h backHost) create(name string, n usedNetwork) (pools []string) {
 		data[i] = append(data[i], fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":%q,"Gateway":%q}`, subnet, gw["Address"]))
 		pools = append(pools, fmt.Sprint(p["PoolID"]))
 	}
-	h.Must(h.t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.internal":%v,"com.docker.network.generic":{%s}},"IPv4Data":[%s],"IPv6Data":[%s]}`,
+	h.Must(h.t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.internal":%v,`+
+		`"com.docker.network.generic":{%s}},"IPv4Data":[%s],"IPv6Data":[%s]}`,
 		servetest.HexID(name), n.internal, n.options, strings.Join(data[0], ","), strings.Join(data[1], ",")))
 	return pools
 }
@@ -116,7 +126,8 @@ func (h backHost) run(name, network string, pools []string) {
 		addrs[i] = h.request(p, map[bool]string{true: n.address}[i == 0], name)
 	}
 	e := fmt.Sprintf(`"NetworkID":%q,"EndpointID":%q`, servetest.HexID(network), servetest.HexID(name+network))
-	h.Must(h.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{%s,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{%s}}`, e, addrs[0], addrs[1], n.endpoint))
+	h.Must(h.t, "NetworkDriver.CreateEndpoint",
+		fmt.Sprintf(`{%s,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{%s}}`, e, addrs[0], addrs[1], n.endpoint))
 	h.Must(h.t, "NetworkDriver.Join", fmt.Sprintf(`{%s,"SandboxKey":"/s/%s","Options":{%s}}`, e, name+network, n.endpoint))
 	h.Must(h.t, "NetworkDriver.ProgramExternalConnectivity", fmt.Sprintf(`{%s,"Options":{%s}}`, e, n.endpoint))
 }

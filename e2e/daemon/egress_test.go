@@ -18,12 +18,14 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/miekg/dns"
+
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/waittest"
 )
@@ -33,8 +35,16 @@ import (
 type internet struct {
 	*servetest.World
 	t                *testing.T
-	site, other, lan netip.Addr // two servers, and one on the host's LAN
-	queries          string     // file with the queries that the DNS server received
+	site, other, lan netip.Addr    // two servers, and one on the host's LAN
+	queries          string        // file with the queries that the DNS server received
+	wait             time.Duration // for a connection or an answer
+}
+
+// briefly returns a view for what the firewall may drop without an answer, and for one of many attempts.
+func (x *internet) briefly() *internet {
+	view := *x
+	view.wait = window
+	return &view
 }
 
 const other6 = "2a00:1450::15"
@@ -42,17 +52,27 @@ const other6 = "2a00:1450::15"
 // confinedWorld has a container "box" on a network with egress_allow=allow.
 func confinedWorld(t *testing.T, allow string) *internet {
 	t.Helper()
-	x := &internet{World: servetest.NewWorld(t), t: t, site: netip.MustParseAddr("93.184.215.14"), other: netip.MustParseAddr("93.184.215.15"), lan: netip.MustParseAddr("192.0.2.9")}
+	x := &internet{
+		World: servetest.NewWorld(t), t: t, wait: waittest.Timeout,
+		site: netip.MustParseAddr("93.184.215.14"), other: netip.MustParseAddr("93.184.215.15"), lan: netip.MustParseAddr("192.0.2.9"),
+	}
 	const resolver = servetest.Resolver
-	x.Outside.Exec("sh", "-ec", fmt.Sprintf(`for a in %s %s %s %s 169.254.169.254; do ip addr add $a dev lo; done; ip route add default via 192.0.2.1; ip addr add fe80::9/64 dev eth0 nodad; ip route add default via fe80::1 dev eth0
-		nft 'add table inet seen; add set inet seen ports {type inet_service; flags dynamic;}; add chain inet seen in {type filter hook prerouting priority -300;}'
-		nft 'add rule inet seen in ip daddr {%[3]s, 169.254.169.254} counter; add rule inet seen in ip6 daddr %[4]s counter'`, resolver, x.site, x.other, other6))
+	x.Outside.Exec("sh", "-ec", fmt.Sprintf(`for a in %s %s %s %s 169.254.169.254; do ip addr add $a dev lo; done
+		ip route add default via 192.0.2.1; ip addr add fe80::9/64 dev eth0 nodad; ip route add default via fe80::1 dev eth0
+		nft 'add table inet seen; add set inet seen ports {type inet_service; flags dynamic;}'
+		nft 'add chain inet seen in {type filter hook prerouting priority -300;}'
+		nft 'add rule inet seen in ip daddr {%[3]s, 169.254.169.254} counter; add rule inet seen in ip6 daddr %[4]s counter'`,
+		resolver, x.site, x.other, other6))
 	x.Host.Exec("sh", "-ec", "ip addr add fe80::1/64 dev lan0 nodad; ip route add default via fe80::9 dev lan0")
 	x.queries = t.TempDir() + "/queries"
-	x.Outside.Start("dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--user=root", "--group=root", "--pid-file=", "--no-resolv", "--no-hosts", "--bind-interfaces",
-		"--log-queries", "--log-facility="+x.queries, "--listen-address="+resolver, fmt.Sprintf("--address=/site.example/%s", x.site), fmt.Sprintf("--address=/other.example/%s", x.other),
-		"--address=/lan.site.example/"+x.lan.String(), "--address=/meta.site.example/169.254.169.254", "--address=/gone.site.example/", "--address=/host.site.example/192.0.2.1",
-		"--host-record=both.site.example,"+x.site.String()+",2a00:dead::1", "--host-record=both.site.example,2a00:dead::2", "--host-record=both.site.example,2a00:dead::3", "--host-record=both.site.example,2a00:dead::4")
+	x.Outside.Start(netnstest.Program(t, "dnsmasq"), "--keep-in-foreground", "--conf-file=/dev/null",
+		"--user=root", "--group=root", "--pid-file=", "--no-resolv", "--no-hosts", "--bind-interfaces",
+		"--log-queries", "--log-facility="+x.queries, "--listen-address="+resolver, fmt.Sprintf("--address=/site.example/%s", x.site),
+		fmt.Sprintf("--address=/other.example/%s", x.other),
+		"--address=/lan.site.example/"+x.lan.String(), "--address=/meta.site.example/169.254.169.254", "--address=/gone.site.example/",
+		"--address=/host.site.example/192.0.2.1",
+		"--host-record=both.site.example,"+x.site.String()+",2a00:dead::1", "--host-record=both.site.example,2a00:dead::2",
+		"--host-record=both.site.example,2a00:dead::3", "--host-record=both.site.example,2a00:dead::4")
 	x.Outside.Do(func() {
 		for _, a := range []netip.Addr{x.site, x.other, x.lan, netip.MustParseAddr("169.254.169.254")} {
 			says := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -70,8 +90,7 @@ func confinedWorld(t *testing.T, allow string) *internet {
 				if err != nil {
 					t.Fatal(err)
 				}
-				s := httptest.NewUnstartedServer(says)
-				s.Listener = l
+				s := &httptest.Server{Listener: l, Config: &http.Server{Handler: says}}
 				if port%80 == 0 || port == 22 {
 					s.Start()
 				} else {
@@ -83,31 +102,22 @@ func confinedWorld(t *testing.T, allow string) *internet {
 	})
 	x.Network("cage", 5, fmt.Sprintf(`"com.docker.network.generic":{"egress_allow":%q}`, allow))
 	x.Connect("box", "cage", "10.5.0.2", "")
-	x.Sh("box", "ip route add 0.0.0.0/1 via 10.5.0.1; ip route add 128.0.0.0/1 via 10.5.0.1; ip route add ::/1 via fd00:5::1; ip route add 8000::/1 via fd00:5::1")
+	x.Sh("box", "ip route add 0.0.0.0/1 via 10.5.0.1; ip route add 128.0.0.0/1 via 10.5.0.1")
+	x.Sh("box", "ip route add ::/1 via fd00:5::1; ip route add 8000::/1 via fd00:5::1")
 	return x
 }
 
 // dial connects from the container.
 func (x *internet) dial(ctx context.Context, network, to string) (c net.Conn, err error) {
-	x.NS["box"].Do(func() { c, err = (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, network, to) })
+	x.NS["box"].Do(func() { c, err = (&net.Dialer{Timeout: x.wait}).DialContext(ctx, network, to) })
 	return c, err
 }
 
 // lookup sends a DNS query from the container, to an address without a server.
-func (x *internet) lookup(name string) string { return x.lookupIn("ip4", name) }
+func (x *internet) lookup(name string) string { return x.lookupType(dns.TypeA, name) }
 
-func (x *internet) lookupIn(family, name string) string {
-	r := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return x.dial(ctx, network, "9.9.9.9:53")
-	}}
-	list, err := r.LookupNetIP(x.t.Context(), family, name+".")
-	if no, ok := errors.AsType[*net.DNSError](err); ok {
-		if no.IsNotFound {
-			return "none"
-		}
-		return "failed"
-	}
-	return strings.Trim(fmt.Sprint(list), "[]")
+func (x *internet) lookupType(kind uint16, name string) string {
+	return resolve(x.NS["box"], "udp", "9.9.9.9:53", name, kind, x.wait)
 }
 
 // secure connects by TLS with a server name, and returns the server's answer.
@@ -117,7 +127,7 @@ func (x *internet) secure(to, name string) string {
 		return "refused"
 	}
 	defer func() { _ = c.Close() }()
-	_ = c.SetDeadline(time.Now().Add(5 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(x.wait))
 	s := tls.Client(c, &tls.Config{ServerName: name, InsecureSkipVerify: true})
 	if err := s.Handshake(); err != nil {
 		return "refused"
@@ -132,7 +142,7 @@ func (x *internet) plain(to, text string) string {
 		return "refused"
 	}
 	defer func() { _ = c.Close() }()
-	_ = c.SetDeadline(time.Now().Add(5 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(x.wait))
 	return say(c, text)
 }
 
@@ -163,18 +173,15 @@ func say(c net.Conn, text string) string {
 	return strings.Join(all, ", ")
 }
 
-// answers waits until the container's DNS queries are answered.
-func (x *internet) answers() {
+// answers waits until the container's DNS queries for a name of the site are answered.
+func (x *internet) answers(name string) {
 	x.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-		got := x.lookup("site.example")
-		if got == x.site.String() {
-			return
+	waittest.For(x.t, "resolve "+name, func() error {
+		if got := x.briefly().lookup(name); got != x.site.String() {
+			return errors.New(got)
 		}
-		if time.Now().After(end) {
-			x.t.Fatalf("DNS: %s", got)
-		}
-	}
+		return nil
+	})
 }
 
 func get(host string) string {
@@ -188,8 +195,9 @@ func upgradeConnection(to string) string {
 
 // TestEgressByName: containers reach the names in egress_allow, only by name, and nothing else.
 func TestEgressByName(t *testing.T) {
+	t.Parallel()
 	x := confinedWorld(t, "site.example,*.site.example,ssh.other.example:22,169.254.169.254:22")
-	x.answers()
+	x.answers("site.example")
 	for _, c := range []struct{ what, got, want string }{
 		{"a name below", x.lookup("a.b.site.example"), x.site.String()},
 		{"another name", x.lookup("other.example"), "none"},
@@ -200,15 +208,23 @@ func TestEgressByName(t *testing.T) {
 		{"TLS to another address, with an allowed name", x.secure("93.184.215.15:443", "site.example"), "site.example at 93.184.215.14"},
 		{"HTTP", x.plain("93.184.215.14:80", get("site.example")), "site.example at 93.184.215.14"},
 		{"HTTP to another name", x.plain("93.184.215.14:80", get("other.example")), "403"},
-		{"two requests on a connection", x.plain("93.184.215.14:80", "GET / HTTP/1.1\r\nHost: site.example\r\n\r\n"+get("other.example")), "site.example at 93.184.215.14, 403"},
-		{"a URI with another name", x.plain("93.184.215.14:80", "GET http://other.example/ HTTP/1.1\r\nHost: site.example\r\nConnection: close\r\n\r\n"), "403"},
-		{"a URI with an allowed name", x.plain("93.184.215.14:80", "GET http://site.example/ HTTP/1.1\r\nHost: other.example\r\nConnection: close\r\n\r\n"), "site.example at 93.184.215.14"},
-		{"a request inside a body", x.plain("93.184.215.14:80", "POST / HTTP/1.1\r\nHost: site.example\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"+get("other.example")), "site.example at 93.184.215.14, 403"},
-		{"a URI inside a URI", x.plain("93.184.215.14:80", "GET http:http://other.example/ HTTP/1.1\r\nHost: site.example\r\nConnection: close\r\n\r\n"), "400"},
+		{"two requests on a connection", x.plain("93.184.215.14:80", "GET / HTTP/1.1\r\nHost: site.example\r\n\r\n"+get("other.example")),
+			"site.example at 93.184.215.14, 403"},
+		{"a URI with another name", x.plain("93.184.215.14:80", "GET http://other.example/ HTTP/1.1\r\nHost: site.example\r\nConnection: close\r\n\r\n"),
+			"403"},
+		{"a URI with an allowed name", x.plain("93.184.215.14:80", "GET http://site.example/ HTTP/1.1\r\nHost: other.example\r\nConnection: close\r\n\r\n"),
+			"site.example at 93.184.215.14"},
+		{"a request inside a body", x.plain("93.184.215.14:80",
+			"POST / HTTP/1.1\r\nHost: site.example\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"+get("other.example")),
+			"site.example at 93.184.215.14, 403"},
+		{"a URI inside a URI", x.plain("93.184.215.14:80", "GET http:http://other.example/ HTTP/1.1\r\nHost: site.example\r\nConnection: close\r\n\r\n"),
+			"400"},
 		{"two hosts", x.plain("93.184.215.14:80", "GET / HTTP/1.1\r\nHost: site.example\r\n"+get("other.example")[len("GET / HTTP/1.1\r\n"):]), "400"},
 		{"a host behind a host", x.plain("93.184.215.14:80", get("Site.Example.:other.example")), "site.example at 93.184.215.14"},
 		{"no host", x.plain("93.184.215.14:80", "GET / HTTP/1.0\r\n\r\n"), "403"},
-		{"a body in chunks, with an extension", x.plain("93.184.215.14:80", "POST / HTTP/1.1\nHost: site.example\nTransfer-Encoding: chunked\n\n1;a=b\r\nx\r\n0\r\n\r\n"+get("other.example")), "site.example at 93.184.215.14, 403"},
+		{"a body in chunks, with an extension", x.plain("93.184.215.14:80",
+			"POST / HTTP/1.1\nHost: site.example\nTransfer-Encoding: chunked\n\n1;a=b\r\nx\r\n0\r\n\r\n"+get("other.example")),
+			"site.example at 93.184.215.14, 403"},
 		{"HTTP/2", x.plain("93.184.215.14:80", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), "403"},
 		{"an upgrade to HTTP/2", x.plain("93.184.215.14:80", upgradeConnection("h2c")), "site.example at 93.184.215.14"},
 		{"an upgrade to TLS", x.plain("93.184.215.14:80", upgradeConnection("TLS/1.2")), "site.example at 93.184.215.14"},
@@ -216,8 +232,10 @@ func TestEgressByName(t *testing.T) {
 		{"a tunnel", x.plain("93.184.215.14:80", "CONNECT site.example:80 HTTP/1.1\r\nHost: site.example\r\nConnection: close\r\n\r\n"), "403"},
 		{"another container", x.beside(), "x at 10.5.0.3"},
 		{"SSH", x.lookup("ssh.other.example") + x.plain("93.184.215.15:22", get("x")), "93.184.215.15x at 93.184.215.15"},
-		{"an address that is allowed at a port, by its name", x.lookup("meta.site.example") + x.plain("169.254.169.254:22", get("x")), "169.254.169.254x at 169.254.169.254"},
-		{"and at other ports", x.secure("169.254.169.254:443", "meta.site.example") + x.plain("169.254.169.254:80", get("meta.site.example")), "refused502 meta.site.example"},
+		{"an address that is allowed at a port, by its name", x.lookup("meta.site.example") + x.plain("169.254.169.254:22", get("x")),
+			"169.254.169.254x at 169.254.169.254"},
+		{"and at other ports", x.secure("169.254.169.254:443", "meta.site.example") + x.plain("169.254.169.254:80", get("meta.site.example")),
+			"refused502 meta.site.example"},
 		{"another port", x.secure("93.184.215.14:8443", "site.example"), "refused"},
 		{"the LAN", x.plain("192.0.2.9:80", get("lan.site.example")), "502 lan.site.example"},
 	} {
@@ -227,7 +245,8 @@ func TestEgressByName(t *testing.T) {
 	}
 	before := x.Status(t).RefusedTotal
 	for question, want := range map[string]string{
-		"site.example:443": "reachable", "other.example:443": "egress-refused cage", "ssh.other.example:22": "reachable", "site.example:22": "egress-refused cage",
+		"site.example:443": "reachable", "other.example:443": "egress-refused cage", "ssh.other.example:22": "reachable",
+		"site.example:22":    "egress-refused cage",
 		"93.184.215.15:8443": "egress-refused cage", "93.184.215.15:22": "reachable", "93.184.215.15:443": "reachable",
 	} {
 		if got := x.asks(question, "--minimal"); got != want+"\n" {
@@ -238,11 +257,16 @@ func TestEgressByName(t *testing.T) {
 	if now := x.Status(t).RefusedTotal; !maps.Equal(now, before) {
 		t.Errorf("weft explain's own probes are among what was refused: %v, before %v\n%s", now, before, out)
 	}
-	for _, want := range []string{"box", "other.example", "TLS server name not allowed", "site.example:8443", "port not allowed", "192.0.2.9"} {
-		if !strings.Contains(out, want) {
-			t.Errorf("status without %s:\n%s", want, out)
+	// The command shows the container's name only if the engine answers within a second.
+	waittest.For(t, "weft status refused", func() error {
+		out, _ := x.command("status", "refused")
+		for _, want := range []string{"box", "other.example", "TLS server name not allowed", "site.example:8443", "port not allowed", "192.0.2.9"} {
+			if !strings.Contains(out, want) {
+				return fmt.Errorf("it lacks %s:\n%s", want, out)
+			}
 		}
-	}
+		return nil
+	})
 	if h := x.Status(t); h.RefusedTotal[servetest.HexID("cage")] < 5 {
 		t.Errorf("refused: %v", h.RefusedTotal)
 	}
@@ -251,13 +275,14 @@ func TestEgressByName(t *testing.T) {
 // TestEgressFamilies: a site with four unreachable IPv6 addresses is reached by IPv4, and without delay the next time.
 // If the host has no IPv6 route, names resolve to no IPv6 address.
 func TestEgressFamilies(t *testing.T) {
+	t.Parallel()
 	x := confinedWorld(t, "*.site.example,both.site.example:22")
-	waittest.Until(t, "dnsmasq answers", func() bool { return x.lookup("a.site.example") == x.site.String() })
+	x.answers("a.site.example")
 	x.Outside.Exec("nft", "add rule inet seen in ip6 daddr 2a00:dead::/32 counter")
 	tried := func() string {
 		return strings.TrimSpace(x.Outside.Exec("sh", "-c", "nft list chain inet seen in | grep dead"))
 	}
-	if got := strings.Count(x.lookupIn("ip6", "both.site.example"), "2a00:dead::"); got != 4 {
+	if got := strings.Count(x.lookupType(dns.TypeAAAA, "both.site.example"), "2a00:dead::"); got != 4 {
 		t.Errorf("%d IPv6 addresses, want 4", got)
 	}
 	const want = "both.site.example at 93.184.215.14"
@@ -269,22 +294,20 @@ func TestEgressFamilies(t *testing.T) {
 		t.Errorf("IPv6 was not tried: %s", before)
 	}
 	// On a busy machine, the first address may take so long that the next one is dialed.
-	for round, after := 1, ""; after != before; round++ {
-		if round > 5 {
-			t.Fatalf("an address that led nowhere was tried first again: %s, then %s", before, after)
-		}
+	waittest.Until(t, "an address that led nowhere is not tried first again", func() bool {
 		before = tried()
 		for what, got := range map[string]string{
-			"TLS": x.secure("[2a00:dead::1]:443", "both.site.example"), "HTTP": x.plain("[2a00:dead::1]:80", get("both.site.example")), "SSH": x.plain("[2a00:dead::1]:22", get("both.site.example")),
+			"TLS": x.secure("[2a00:dead::1]:443", "both.site.example"), "HTTP": x.plain("[2a00:dead::1]:80", get("both.site.example")),
+			"SSH": x.plain("[2a00:dead::1]:22", get("both.site.example")),
 		} {
 			if got != want {
-				t.Errorf("%s: %s, want %s", what, got, want)
+				t.Fatalf("%s: %s, want %s", what, got, want)
 			}
 		}
-		after = tried()
-	}
+		return tried() == before
+	})
 	x.Host.Exec("ip", "-6", "route", "del", "default")
-	if got := x.lookupIn("ip6", "both.site.example") + " " + x.lookup("both.site.example"); got != "none "+x.site.String() {
+	if got := x.lookupType(dns.TypeAAAA, "both.site.example") + " " + x.lookup("both.site.example"); got != "none "+x.site.String() {
 		t.Errorf("without a way out by IPv6, addresses are %s", got)
 	}
 }
@@ -292,8 +315,9 @@ func TestEgressFamilies(t *testing.T) {
 // TestEgressClosed: a container with all privileges can send no packet to a destination that is not allowed, and no DNS
 // query for a name that is not allowed.
 func TestEgressClosed(t *testing.T) {
+	t.Parallel()
 	x := confinedWorld(t, "site.example")
-	x.answers()
+	x.answers("site.example")
 	for _, kind := range []string{"tcp", "udp"} { // servers on the host, listening on all its addresses
 		if kind == "tcp" {
 			l, err := net.Listen("tcp", ":7777")
@@ -315,8 +339,9 @@ func TestEgressClosed(t *testing.T) {
 			_ = l.Close()
 		}()
 	}
-	for _, to := range []string{"10.5.0.1:7777", "192.0.2.1:7777", "[fd00:5::1]:7777", "10.5.0.1:4796", "192.0.2.9:22", "169.254.169.254:80", "93.184.215.15:22", "[" + other6 + "]:443"} {
-		if got := x.plain(to, get("other.example")); got != "refused" && got != "403" {
+	for _, to := range []string{"10.5.0.1:7777", "192.0.2.1:7777", "[fd00:5::1]:7777", "10.5.0.1:4796", "192.0.2.9:22", "169.254.169.254:80",
+		"93.184.215.15:22", "[" + other6 + "]:443"} {
+		if got := x.briefly().plain(to, get("other.example")); got != "refused" && got != "403" {
 			t.Errorf("TCP to %s: %s", to, got)
 		}
 	}
@@ -332,7 +357,8 @@ func TestEgressClosed(t *testing.T) {
 			_, _ = c.Write(b) // the firewall's rejection may appear as an error here
 		}
 	}
-	for _, to := range []string{"10.5.0.1:7777", "192.0.2.1:7777", "93.184.215.15:443", "93.184.215.15:123", "93.184.215.15:53", "169.254.169.254:53", "[" + other6 + "]:443", "[" + other6 + "]:53"} {
+	for _, to := range []string{"10.5.0.1:7777", "192.0.2.1:7777", "93.184.215.15:443", "93.184.215.15:123", "93.184.215.15:53", "169.254.169.254:53",
+		"[" + other6 + "]:443", "[" + other6 + "]:53"} {
 		send("udp", to, []byte("secret"))
 	}
 	// TCP headers of segments without a connection: ACK, FIN, RST, and no flags.
@@ -351,12 +377,9 @@ func TestEgressClosed(t *testing.T) {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
-	r := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return x.dial(ctx, "tcp", "9.9.9.9:53")
-	}}
-	for _, name := range []string{"site.example.", "secret.other.example."} { // by TCP
-		if list, err := r.LookupTXT(t.Context(), name); err == nil {
-			t.Errorf("TXT of %s: %s", name, list)
+	for _, name := range []string{"site.example", "secret.other.example"} { // by TCP
+		if got := resolve(x.NS["box"], "tcp", "9.9.9.9:53", name, dns.TypeTXT, x.wait); got != "none" && got != "failed" {
+			t.Errorf("TXT of %s: %s", name, got)
 		}
 	}
 	if out, _ := x.forge("forged.example"); strings.Contains(out, "forged.example") || !strings.Contains(out, "secret.other.example") {
@@ -369,7 +392,8 @@ func TestEgressClosed(t *testing.T) {
 	if seen := x.Outside.Exec("nft", "list", "chain", "inet", "seen", "in"); strings.Count(seen, "counter packets 0 ") != 2 {
 		t.Errorf("packets have left:\n%s", seen)
 	}
-	if b, err := os.ReadFile(x.queries); err != nil || strings.Contains(string(b), "secret") || strings.Contains(string(b), "TXT") || !strings.Contains(string(b), "site.example") {
+	if b, err := os.ReadFile(x.queries); err != nil || strings.Contains(string(b), "secret") || strings.Contains(string(b), "TXT") ||
+		!strings.Contains(string(b), "site.example") {
 		t.Errorf("questions have left: %v\n%s", err, b)
 	}
 	x.survives(syscall.SIGTERM)
@@ -381,39 +405,29 @@ func (x *internet) forge(name string) (string, int) {
 	x.t.Helper()
 	x.Host.Exec("sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.lan0.rp_filter=0")
 	x.Outside.Exec("sh", "-ec", "ip addr add 10.5.0.2 dev lo; ip route add 10.5.0.1 via 192.0.2.1")
-	// A lookup that times out leaves a goroutine behind, which may dial again.
-	var mu sync.Mutex
-	over := false
-	defer func() {
-		mu.Lock()
-		defer mu.Unlock()
-		over = true
-	}()
-	r := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (c net.Conn, err error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if over {
-			return nil, net.ErrClosed
-		}
-		x.Outside.Do(func() {
-			c, err = net.DialUDP("udp", &net.UDPAddr{IP: net.IPv4(10, 5, 0, 2)}, &net.UDPAddr{IP: net.IPv4(10, 5, 0, 1), Port: datapath.NamesPort})
-		})
-		return c, err
-	}}
-	ctx, stop := context.WithTimeout(x.t.Context(), 300*time.Millisecond)
-	defer stop()
-	if _, err := r.LookupNetIP(ctx, "ip4", name+"."); err == nil {
-		x.t.Errorf("%s has an address", name)
+	var conn net.Conn
+	var err error
+	x.Outside.Do(func() {
+		conn, err = net.DialUDP("udp", &net.UDPAddr{IP: net.IPv4(10, 5, 0, 2)}, &net.UDPAddr{IP: net.IPv4(10, 5, 0, 1), Port: datapath.NamesPort})
+	})
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	client := dns.Client{Timeout: window}
+	if answer, _, err := client.ExchangeWithConn(new(dns.Msg).SetQuestion(name+".", dns.TypeA), &dns.Conn{Conn: conn}); err == nil {
+		x.t.Errorf("the forged query got an answer: %v", answer)
 	}
 	x.Outside.Exec("ip", "addr", "del", "10.5.0.2/32", "dev", "lo")
-	x.lookup("site.example") // this query is answered after the forged ones
+	x.lookup("site.example") // this query is answered after the forged one
 	return x.command("status", "refused")
 }
 
 // TestEgressFlush: packets that leave while another program has flushed the rules open no path for later packets.
 func TestEgressFlush(t *testing.T) {
+	t.Parallel()
 	x := confinedWorld(t, "site.example")
-	x.answers()
+	x.answers("site.example")
 	host, err := net.ListenPacket("udp", "192.0.2.1:7777")
 	if err != nil {
 		t.Fatal(err)
@@ -439,9 +453,17 @@ func TestEgressFlush(t *testing.T) {
 			_, _ = fmt.Sscan(f, &k)
 			n += k
 		}
+		// The host's own datagram marks the end of those that have arrived.
+		if _, err := host.WriteTo([]byte("end"), host.LocalAddr()); err != nil {
+			t.Fatal(err)
+		}
+		_ = host.SetReadDeadline(time.Now().Add(waittest.Timeout))
 		for b := make([]byte, 10); ; n++ {
-			_ = host.SetReadDeadline(time.Now().Add(10 * time.Millisecond))
-			if _, _, err := host.ReadFrom(b); err != nil {
+			size, _, err := host.ReadFrom(b)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if string(b[:size]) == "end" {
 				return n
 			}
 		}
@@ -449,13 +471,11 @@ func TestEgressFlush(t *testing.T) {
 	if n := seen(); n != 0 {
 		t.Fatalf("%d packets have left", n)
 	}
-	_ = x.Process.Signal(syscall.SIGSTOP) // otherwise the plugin may restore the rules before a packet is sent
+	x.Freeze(t) // otherwise the plugin may restore the rules before a packet is sent
 	x.Host.Exec("nft", `flush ruleset; table inet other {chain out {type nat hook postrouting priority 100; masquerade;};}`)
-	if n := seen(); n == 0 {
-		t.Fatal("no packet has left without rules")
-	}
-	_ = x.Process.Signal(syscall.SIGCONT)
-	x.answers()
+	waittest.Until(t, "packets leave without rules", func() bool { return seen() > 0 })
+	x.Thaw(t)
+	x.answers("site.example")
 	before := seen()
 	if n := seen(); n > before {
 		t.Errorf("%d packets have left behind others", n-before)
@@ -465,9 +485,9 @@ func TestEgressFlush(t *testing.T) {
 // TestEgressCrowd: a container that opens as many connections as it can leaves enough file descriptors for the plugin
 // and for another container. It can connect again once it has closed them.
 func TestEgressCrowd(t *testing.T) {
+	t.Parallel()
 	x := confinedWorld(t, "site.example,192.0.2.9:22")
-	_ = x.Process.Signal(syscall.SIGTERM)
-	<-x.Ended
+	x.Stop(t)
 	x.restart("sh", "-c", `ulimit -n 1024; exec "$0" "$@"`)
 	x.beside()
 	greedy, modest := x.NS["box"], x.NS["next"]
@@ -496,11 +516,7 @@ func TestEgressCrowd(t *testing.T) {
 	for _, c := range open {
 		_ = c.Close()
 	}
-	for end := time.Now().Add(patience); x.secure("93.184.215.14:443", "site.example") == "refused"; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("closed connections count")
-		}
-	}
+	waittest.Until(t, "closed connections no longer count", func() bool { return x.secure("93.184.215.14:443", "site.example") != "refused" })
 }
 
 // beside returns what another container on the network answers, on a host that filters bridged frames.
@@ -524,9 +540,8 @@ func (x *internet) restart(by ...string) {
 	x.t.Helper()
 	args := slices.Concat(by, x.Args)
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Env = servetest.Env()
 	x.Plugin = servetest.StartCommand(x.t, x.StateDir, cmd)
-	x.answers()
+	x.answers("site.example")
 }
 
 // survives checks that egress stays closed while the plugin is down, and works as before after its restart.
@@ -540,14 +555,15 @@ func (x *internet) survives(end os.Signal) {
 	defer func() { _ = c.Close() }()
 	_ = x.Process.Signal(end)
 	<-x.Ended
+	_ = c.SetDeadline(time.Now().Add(window))
 	if got := say(c, get("site.example")); got != "refused" {
 		t.Errorf("a connection lives on: %s", got)
 	}
-	if got := x.lookup("site.example"); got != "failed" {
+	if got := x.briefly().lookup("site.example"); got != "failed" {
 		t.Errorf("DNS without the plugin: %s", got)
 	}
 	for _, to := range []string{"93.184.215.14:443", "93.184.215.14:80", "93.184.215.15:22"} {
-		if c, err := x.dial(t.Context(), "tcp", to); err == nil {
+		if c, err := x.briefly().dial(t.Context(), "tcp", to); err == nil {
 			_ = c.Close()
 			t.Errorf("%s is open without the plugin", to)
 		}
@@ -561,30 +577,31 @@ func (x *internet) survives(end os.Signal) {
 // TestEgressSubnets: allowed subnets are reached directly, by every protocol. The host is closed unless its own address
 // is listed. An overlay network has the same rules if weft provides its egress.
 func TestEgressSubnets(t *testing.T) {
+	t.Parallel()
 	x := confinedWorld(t, "93.184.215.0/28,192.0.2.0/24,192.0.2.9:8443,*.site.example")
-	waittest.Until(t, "dnsmasq answers", func() bool { return x.lookup("a.site.example") == x.site.String() })
-	var l, own net.Listener
-	var err error
-	if l, err = net.Listen("tcp", "192.0.2.1:7777"); err == nil {
-		own, err = net.Listen("tcp", "10.5.0.1:7777")
+	x.answers("a.site.example")
+	for _, at := range []string{"192.0.2.1:7777", "10.5.0.1:7777"} {
+		l, err := net.Listen("tcp", at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		server := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.NotFoundHandler()}}
+		server.Start()
+		t.Cleanup(server.Close)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _, _ = l.Close(), own.Close() }()
 	x.Network("wide", 6, `"com.docker.network.generic":{"mode":"overlay","vni":"66","egress":"driver","egress_allow":"192.0.2.1,10.5.0.0/16,site.example"}`)
 	for _, c := range []struct{ what, got, want string }{
 		{"an address", x.secure("93.184.215.15:8443", "other.example"), "other.example at 93.184.215.15"},
 		{"the LAN", x.plain("192.0.2.9:22", get("x")), "x at 192.0.2.9"},
-		{"the host, in a subnet", x.open("192.0.2.1:7777"), "closed"},
-		{"the gateway", x.open("10.5.0.1:7777"), "closed"},
+		{"the host, in a subnet", x.briefly().open("192.0.2.1:7777"), "closed"},
+		{"the gateway", x.briefly().open("10.5.0.1:7777"), "closed"},
 		{"a name on the LAN", x.lookup("lan.site.example"), "192.0.2.9"},
 		{"a name of the host, in a subnet", x.lookup("host.site.example"), "none"},
-		{"outside the subnet", x.open("169.254.169.254:22"), "closed"},
+		{"outside the subnet", x.briefly().open("169.254.169.254:22"), "closed"},
 		{"DNS of that server itself", x.lookup("site.example"), "none"},
-		{"overlay: nothing else", x.wide("93.184.215.15:22"), "closed"},
+		{"overlay: nothing else", x.briefly().wide("93.184.215.15:22"), "closed"},
 		{"overlay: the host, listed", x.wide("192.0.2.1:7777"), "open"},
-		{"overlay: the host, in a subnet", x.wide("10.5.0.1:7777"), "closed"},
+		{"overlay: the host, in a subnet", x.briefly().wide("10.5.0.1:7777"), "closed"},
 		{"overlay: a name", x.secure("93.184.215.15:443", "site.example"), "site.example at 93.184.215.14"},
 	} {
 		if c.got != c.want {
@@ -593,19 +610,13 @@ func TestEgressSubnets(t *testing.T) {
 	}
 }
 
-// open reports whether a port is "open" or "closed". It also reads, because the proxy accepts a connection before it
-// refuses it.
+// open reports whether a port is "open" or "closed". It sends a request, because the proxy accepts a connection
+// before it refuses it.
 func (x *internet) open(to string) string {
-	c, err := x.dial(x.t.Context(), "tcp", to)
-	if err != nil {
+	if x.plain(to, get("x")) == "refused" {
 		return "closed"
 	}
-	defer func() { _ = c.Close() }()
-	_ = c.SetReadDeadline(time.Now().Add(time.Second))
-	if _, err := c.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
-		return "open"
-	}
-	return "closed"
+	return "open"
 }
 
 // wide calls open from a container on the network "wide", which replaces box from then on.

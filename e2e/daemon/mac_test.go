@@ -42,7 +42,8 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 		t.Helper()
 		n++
 		id = fmt.Sprintf("%012x", n) + strings.Repeat("e", 52)
-		status, m := l.Call(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"MacAddress":%q},"Options":{}}`, netID, id, address, mac))
+		status, m := l.Call(t, "NetworkDriver.CreateEndpoint",
+			fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"MacAddress":%q},"Options":{}}`, netID, id, address, mac))
 		if status != 200 {
 			return id, fmt.Sprint(m["Err"])
 		}
@@ -92,7 +93,8 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 	a = l.request(pool, "", "")
 	_, refusal := endpoint(a, known)
 	l.contains("a MAC address that the server knows", refusal, "MAC address "+known+": the DHCP server on lan0 has 10.77.0.33 for it")
-	l.contains("what to do", refusal, "`weft address reserve CONTAINER 10.77.0.33 "+known+"`, and before Docker 29 use --ip 10.77.0.33 on a network created with --subnet 10.77.0.0/24")
+	l.contains("what to do", refusal, "`weft address reserve CONTAINER 10.77.0.33 "+known+"`, "+
+		"and before Docker 29 use --ip 10.77.0.33 on a network created with --subnet 10.77.0.0/24")
 	l.release(pool, a)
 	l.contains("asked for by number alone", l.request(pool, "10.77.0.33", ""), "if it reserves 10.77.0.33 for a MAC address, run `weft address reserve")
 	l.contains("reserved", order("address reserve nas 10.77.0.33 "+known), "is reserved for nas")

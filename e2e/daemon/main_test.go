@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	netID        = "f00df00df00df00df00df00df00df00df00df00df00df00df00df00df00df00d"
-	epID         = "cafecafecafecafecafecafecafecafecafecafecafecafecafecafecafecafe"
-	leaveNothing = `{"NetworkID":"n","EndpointID":"e"}`
+	netID = "f00df00df00df00df00df00df00df00df00df00df00df00df00df00df00df00d"
+	epID  = "cafecafecafecafecafecafecafecafecafecafecafecafecafecafecafecafe"
 )
 
-// patience is how long a test waits for an event.
-const patience = 30 * time.Second
+// window is how long a test watches for something that must not happen, or waits in one of many attempts. A stall
+// during it cannot fail a test.
+const window = 500 * time.Millisecond
 
 // programDir has the programs under test.
 var programDir string

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +17,8 @@ import (
 
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/waittest"
@@ -40,7 +43,8 @@ func policedHosts(t *testing.T, count int) (all []*policedHost, lan *netnstest.N
 	for n := 1; n <= count; n++ {
 		h := &policedHost{t: t, n: n, ns: netnstest.New(t), dir: t.TempDir(), id: strings.Repeat(fmt.Sprint(n), 64)}
 		h.file = filepath.Join(h.dir, "policy")
-		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add p%d type veth peer name lan0 netns /proc/%d/fd/%d; ip link set p%[1]d master lan up", n, os.Getpid(), h.ns.Fd()))
+		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add p%d type veth peer name lan0 netns /proc/%d/fd/%d; ip link set p%[1]d master lan up", n, os.Getpid(),
+			h.ns.Fd()))
 		h.ns.Exec("sh", "-ec", fmt.Sprintf("ip addr add 192.0.2.%d/24 dev lan0; ip link set lan0 up", n))
 		h.start()
 		all = append(all, h)
@@ -50,28 +54,31 @@ func policedHosts(t *testing.T, count int) (all []*policedHost, lan *netnstest.N
 
 func (h *policedHost) start() {
 	h.t.Helper()
-	h.Plugin = servetest.StartIn(h.t, h.ns, h.dir, "PEERS=192.0.2.1,192.0.2.2", "SECRET=correct horse battery staple", "UNDERLAY=lan0")
+	h.Plugin = servetest.StartIn(h.t, h.ns, h.dir, "PEERS=192.0.2.1,192.0.2.2", "UNDERLAY=lan0")
 }
 
 // create creates the network with these options, in addition to the common ones.
 func (h *policedHost) create(options string) (status int, answer map[string]any) {
 	h.t.Helper()
 	return h.Call(h.t, "NetworkDriver.CreateNetwork", fmt.Sprintf(
-		`{"NetworkID":%q,"Options":{"com.docker.network.generic":{"mode":"overlay","vni":"7"%s}},"IPv4Data":[{"Pool":"10.44.0.0/16"}],"IPv6Data":[{"Pool":"fd44::/64"}]}`, h.id, options))
+		`{"NetworkID":%q,"Options":{"com.docker.network.generic":{"mode":"overlay","vni":"7"%s}},"IPv4Data":[{"Pool":"10.44.0.0/16"}],`+
+			`"IPv6Data":[{"Pool":"fd44::/64"}]}`, h.id, options))
 }
 
 // policedBox is a container that listens at ports 80 and 5432.
 type policedBox struct {
 	*netnstest.NS
+	host  *policedHost
 	name  string
 	addrs []netip.Addr
 }
 
 func (h *policedHost) run(name, groups string, n int) policedBox {
 	h.t.Helper()
-	ep, b := strings.Repeat(fmt.Sprintf("%x", n), 64), policedBox{NS: netnstest.New(h.t), name: name}
+	ep, b := strings.Repeat(fmt.Sprintf("%x", n), 64), policedBox{NS: netnstest.New(h.t), host: h, name: name}
 	a4, a6 := fmt.Sprintf("10.44.%d.%d/16", h.n, n), fmt.Sprintf("fd44::%d:%x/64", h.n, n)
-	h.Must(h.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{%s}}`, h.id, ep, a4, a6, groups))
+	h.Must(h.t, "NetworkDriver.CreateEndpoint",
+		fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{%s}}`, h.id, ep, a4, a6, groups))
 	h.Must(h.t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/s/%d"}`, h.id, ep, n))
 	p4, p6 := netip.MustParsePrefix(a4), netip.MustParsePrefix(a6)
 	h.ns.Do(func() { b.Take(record.PeerEnd(ep), "eth0", p4, p6) })
@@ -140,36 +147,70 @@ func have(t *testing.T, all []*policedHost, when, policy string) {
 	}
 }
 
+// hasNeighbors reports whether a host's kernel has neighbor entries for these addresses. For a container on another
+// host, the plugin adds them after the entries of the policy.
+func hasNeighbors(host *netnstest.NS, addrs ...netip.Addr) bool {
+	known := strings.Fields(host.Exec("ip", "neigh", "show", "nud", "permanent", "nud", "noarp"))
+	return !slices.ContainsFunc(addrs, func(a netip.Addr) bool { return !slices.Contains(known, a.String()) })
+}
+
+// awaitSpread waits until the kernel of every host with a container knows the containers of the others.
+func awaitSpread(t *testing.T, boxes []policedBox) {
+	t.Helper()
+	for _, here := range boxes {
+		var remote []netip.Addr
+		for _, there := range boxes {
+			if there.host != here.host {
+				remote = append(remote, there.addrs...)
+			}
+		}
+		waittest.Until(t, fmt.Sprintf("host %d knows %v", here.host.n, remote), func() bool { return hasNeighbors(here.host.ns, remote...) })
+	}
+}
+
 // cells compares the real connectivity of each pair of containers with the answer of `weft policy test` on a host.
+// The command itself runs for one pair: for all, it would take hundreds of processes.
 func cells(t *testing.T, when string, on *policedHost, boxes []policedBox) (allowed int) {
 	t.Helper()
+	awaitSpread(t, boxes)
+	var networks []matrix.Network
+	if err := admin.Post(t.Context(), on.AdminSocket(), admin.PathPolicy, struct{}{}, &networks); err != nil {
+		t.Fatal(err)
+	}
 	var all sync.WaitGroup
+	defer all.Wait()
 	for _, from := range boxes {
 		for _, to := range boxes {
 			for _, port := range []uint16{80, 5432} {
 				if from.name == to.name {
 					continue
 				}
-				code, out, errs := on.Weft(t, "policy", "test", from.addrs[0].String(), to.addrs[0].String(), "tcp", fmt.Sprint(port))
-				if code != 0 && code != 1 || errs != "" {
-					t.Fatalf("exit %d, %s%s", code, out, errs)
+				question := matrix.Question{From: from.addrs[0].String(), To: to.addrs[0].String(), Proto: datapath.TCP, Port: port}
+				answer, err := matrix.Ask(networks, question)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if from.name == boxes[0].name && to.name == boxes[1].name {
+					code, out, errs := on.Weft(t, "policy", "test", question.From, question.To, "tcp", fmt.Sprint(port))
+					if (code == 0) != answer.Allowed || errs != "" {
+						t.Errorf("%s: exit %d, %s%s; want %+v", when, code, out, errs, answer)
+					}
 				}
 				for _, a := range to.addrs {
-					wait := 500 * time.Millisecond
-					if code == 0 {
+					wait := window
+					if answer.Allowed {
 						allowed++
-						wait = patience
+						wait = waittest.Timeout
 					}
 					all.Go(func() {
-						if got := from.dials(a, port, wait); got != (code == 0) {
-							t.Errorf("%s: %s connects to %s at %s, port %d: %t, but %s", when, from.name, to.name, a, port, got, out)
+						if got := from.dials(a, port, wait); got != answer.Allowed {
+							t.Errorf("%s: %s connects to %s at %s, port %d: %t, but %+v", when, from.name, to.name, a, port, got, answer)
 						}
 					})
 				}
 			}
 		}
 	}
-	all.Wait()
 	return allowed
 }
 
@@ -188,21 +229,23 @@ func TestPolicyHosts(t *testing.T) {
 		peers := all[2].Status(t).Cluster.Peers
 		return len(peers) == 2 && !peers[0].Unheard && !peers[1].Unheard
 	})
-	if status, m := all[2].create(""); status == 200 || !strings.Contains(fmt.Sprint(m["Err"]), "has it with another policy") {
-		t.Errorf("created with another policy: %v", m)
-	}
+	// A host accepts the network if the others do not answer its question within 2 s.
+	waittest.For(t, "a network with another policy is refused", func() error {
+		status, m := all[2].create("")
+		if status == 200 {
+			all[2].Must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, all[2].id))
+		}
+		if !strings.Contains(fmt.Sprint(m["Err"]), "has it with another policy") {
+			return fmt.Errorf("the answer is %d %v", status, m)
+		}
+		return nil
+	})
 	if status, m := all[2].create(closed); status != 200 {
 		t.Fatal(m)
 	}
 	boxes := []policedBox{
 		all[0].run("web1", `"group":"web"`, 1), all[1].run("db2", `"group":"db"`, 2), all[1].run("web2", `"group":"web"`, 3),
 		all[2].run("both3", `"group":"guest,web"`, 4), all[2].run("none3", ``, 5),
-	}
-	for _, from := range []policedBox{boxes[0], boxes[3]} {
-		waittest.Until(t, "host 2 hears of "+from.name, func() bool {
-			code, _, _ := all[1].Weft(t, "policy", "test", from.addrs[0].String(), boxes[1].addrs[0].String(), "tcp", "5432")
-			return code == 0
-		})
 	}
 	if n := cells(t, "as created", all[1], boxes); n != 6 {
 		t.Errorf("%d ways are open, want 3 of each family", n)
@@ -211,6 +254,11 @@ func TestPolicyHosts(t *testing.T) {
 	want := "policy=open\ndeny guest -> *\n"
 	have(t, all, "set on host 3", want)
 	cells(t, "open", all[0], boxes)
+	for _, h := range all {
+		if drift := h.Status(t).Drift; drift.Repairs > 0 {
+			t.Errorf("host %d needed the periodic repair: %q", h.n, drift.Repaired)
+		}
+	}
 
 	// One host is off, and one is out of reach. Both change the policy.
 	all[1].Kill()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // secretHost is a separate host that runs `weft serve` and has an overlay network.
@@ -44,13 +45,12 @@ func (h *secretHost) begin() {
 	cmd := exec.Command(h.plain, "serve", "--socket", dir+"/p.sock", "--state", dir, "--peers", "192.0.2.1,192.0.2.2,192.0.2.3", "--underlay", "eth0")
 	cmd.Env = servetest.Env("SECRET=old")
 	h.ns.Do(func() { h.Plugin = servetest.StartCommand(h.t, dir, cmd) })
-	h.Must(h.t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
+	h.AwaitServing(h.t)
 }
 
 func (h *secretHost) kill() {
 	h.kills++
-	_ = h.Process.Kill()
-	<-h.Ended
+	h.Kill()
 }
 
 // step runs a step of `weft secret`. If refusal is not empty, the step has to fail with that text.
@@ -74,7 +74,8 @@ func (h *secretHost) endpoint() (id, address, mac string) {
 	h.made++
 	id = fmt.Sprintf("%02x%03x%059x", h.n, h.made, 0)
 	address, mac = fmt.Sprintf("10.77.%d.%d/16", h.n, h.made), fmt.Sprintf("02:77:00:00:%02x:%02x", h.n, h.made)
-	h.Must(h.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"MacAddress":%q}}`, secretNet, id, address, mac))
+	h.Must(h.t, "NetworkDriver.CreateEndpoint",
+		fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"MacAddress":%q}}`, secretNet, id, address, mac))
 	return id, address, mac
 }
 
@@ -102,11 +103,12 @@ func news(t *testing.T, after string, hosts ...*secretHost) {
 	for _, from := range hosts {
 		_, _, mac := from.endpoint()
 		for _, to := range hosts {
-			for end := time.Now().Add(40 * time.Second); to != from && !to.knows(mac); time.Sleep(20 * time.Millisecond) {
-				if time.Now().After(end) {
-					t.Fatalf("after %s host %d does not hear what is new on host %d; its peers: %+v", after, to.n, from.n, to.Status(t).Cluster)
+			waittest.For(t, fmt.Sprintf("after %s, host %d hears what is new on host %d", after, to.n, from.n), func() error {
+				if to != from && !to.knows(mac) {
+					return fmt.Errorf("its peers: %+v", to.Status(t).Cluster)
 				}
-			}
+				return nil
+			})
 		}
 	}
 }
@@ -115,6 +117,7 @@ func news(t *testing.T, after string, hosts ...*secretHost) {
 // communicate and gossip continues. It includes a kill after a step, a step too early, a repeated
 // step, and one host that is down throughout.
 func TestSecretRotation(t *testing.T) {
+	t.Parallel()
 	lan := netnstest.Enter(t)
 	plain := shippedProgram(t)
 	lan.Exec("sh", "-ec", "ip link add br0 type bridge; ip link set br0 up")
@@ -124,7 +127,8 @@ func TestSecretRotation(t *testing.T) {
 		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add h%[1]d type veth peer name p%[1]d; ip link set h%[1]d master br0 up", n))
 		h.ns.Take(fmt.Sprintf("p%d", n), "eth0", netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", n)))
 		h.begin()
-		h.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+secretNet+`","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"77"}},"IPv4Data":[{"Pool":"10.77.0.0/16"}]}`)
+		h.Must(t, "NetworkDriver.CreateNetwork",
+			`{"NetworkID":"`+secretNet+`","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"77"}},"IPv4Data":[{"Pool":"10.77.0.0/16"}]}`)
 		hosts = append(hosts, h)
 	}
 	one, two, three := hosts[0], hosts[1], hosts[2]
@@ -161,25 +165,25 @@ func TestSecretRotation(t *testing.T) {
 	news(t, "removing the old one, and a kill", one, two)
 
 	three.begin() // with the old password only
-	for end := time.Now().Add(40 * time.Second); !strings.Contains(fmt.Sprint(three.Status(t).Cluster.Troubles), "another password"); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("the host that was down does not say why it hears nobody: %+v", three.Status(t).Cluster)
+	waittest.For(t, "the host that was down says why it hears nobody", func() error {
+		if cluster := three.Status(t).Cluster; !strings.Contains(fmt.Sprint(cluster.Troubles), "another password") {
+			return fmt.Errorf("it says %+v", cluster)
 		}
-	}
+		return nil
+	})
 	_, _, mac := three.endpoint()
 	three.step("add", "new", "")
 	three.step("use", "new", "")
 	three.step("remove", "old", "")
 	news(t, "the steps on the host that was down", hosts...)
-	if !one.knows(mac) {
-		t.Error("what was made while the password was wrong is not told later")
-	}
+	waittest.Until(t, "what was made while the password was wrong is told later", func() bool { return one.knows(mac) })
 	for _, h := range hosts {
-		for end := time.Now().Add(20 * time.Second); len(h.Status(t).Cluster.Troubles) > 0; time.Sleep(50 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("host %d still has troubles: %v", h.n, h.Status(t).Cluster.Troubles)
+		waittest.For(t, fmt.Sprintf("host %d has no troubles", h.n), func() error {
+			if troubles := h.Status(t).Cluster.Troubles; len(troubles) > 0 {
+				return fmt.Errorf("it has %v", troubles)
 			}
-		}
+			return nil
+		})
 		if d := h.Status(t).Drift; d.Error != "" {
 			t.Errorf("host %d: %s", h.n, d.Error)
 		}
@@ -199,7 +203,8 @@ func speak(t *testing.T, a, b *netnstest.NS, to netip.Addr) (lost func() (sent, 
 	t.Helper()
 	open := func(ns *netnstest.NS, f func() (*net.UDPConn, error)) (c *net.UDPConn) {
 		var err error
-		if ns.Do(func() { c, err = f() }); err != nil {
+		ns.Do(func() { c, err = f() })
+		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = c.Close() })
@@ -229,12 +234,12 @@ func speak(t *testing.T, a, b *netnstest.NS, to netip.Addr) (lost func() (sent, 
 				return
 			case <-t.Context().Done():
 				return
-			case <-time.After(20 * time.Millisecond):
+			case <-time.After(20 * time.Millisecond): // paces the traffic
 			}
 			want := binary.BigEndian.AppendUint64(nil, uint64(sent))
 			sent++
 			got := make([]byte, 8)
-			_ = asks.SetDeadline(time.Now().Add(5 * time.Second))
+			_ = asks.SetDeadline(time.Now().Add(waittest.Timeout))
 			if _, err := asks.Write(want); err != nil {
 				missed++
 			} else if _, err := asks.Read(got); err != nil || !bytes.Equal(got, want) {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/waittest"
 	"github.com/weftnet/weft/ipam/report"
 )
 
@@ -36,7 +38,6 @@ const frozenPool = "space=blue,10.44.0.0/22"
 // sharer is a host that assigns addresses of a shared pool.
 type sharer struct {
 	*servetest.Plugin
-	t    *testing.T
 	name string
 }
 
@@ -46,20 +47,16 @@ func newSharer(t *testing.T, name, etcd string) *sharer {
 	t.Helper()
 	ns, dir := netnstest.New(t), t.TempDir()
 	servetest.Forward(t, ns, "127.0.0.1:2379", etcd)
-	cmd := servetest.ServeCommand(dir)
-	cmd.Env = servetest.Env("STORE=etcd://127.0.0.1:2379")
-	s := &sharer{t: t, name: name}
-	ns.Do(func() { s.Plugin = servetest.StartCommand(t, dir, cmd) })
-	for i := 0; ; i++ {
-		status, m := s.Call(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.44.0.0/22","SubPool":"","Options":{"space":"blue"},"V6":false}`)
-		if status == http.StatusOK && m["PoolID"] == frozenPool {
-			return s
+	s := &sharer{Plugin: servetest.StartIn(t, ns, dir, "STORE=etcd://127.0.0.1:2379"), name: name}
+	waittest.For(t, name+" gets the pool", func() error {
+		status, m := s.Call(t, "IpamDriver.RequestPool",
+			`{"AddressSpace":"weft-local","Pool":"10.44.0.0/22","SubPool":"","Options":{"space":"blue"},"V6":false}`)
+		if status != http.StatusOK || m["PoolID"] != frozenPool {
+			return fmt.Errorf("%v", m)
 		}
-		if i == 50 {
-			t.Fatalf("%s: %v", name, m)
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+		return nil
+	})
+	return s
 }
 
 // ask makes a call. answered is false if no answer came, as happens to an engine on a frozen host.
@@ -83,7 +80,8 @@ func TestNamesMove(t *testing.T) {
 	alpha, beta := newSharer(t, "alpha", endpoint), newSharer(t, "beta", endpoint)
 	request := func(s *sharer, name string) string {
 		t.Helper()
-		m := s.Must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"","Options":{"com.docker.network.endpoint.name":%q}}`, frozenPool, name))
+		m := s.Must(t, "IpamDriver.RequestAddress",
+			fmt.Sprintf(`{"PoolID":%q,"Address":"","Options":{"com.docker.network.endpoint.name":%q}}`, frozenPool, name))
 		return fmt.Sprint(m["Address"])
 	}
 	release := func(s *sharer, address string) {
@@ -94,12 +92,9 @@ func TestNamesMove(t *testing.T) {
 	// is recreated on another host some milliseconds later.
 	free := func(s *sharer) {
 		t.Helper()
-		for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-			if pools := s.Status(t).Pools; slices.ContainsFunc(pools[0].Names, func(n report.Name) bool { return n.Name == "db" && !n.Held }) {
-				return
-			}
-		}
-		t.Error("the other host does not hear that db is gone")
+		waittest.Until(t, s.name+" hears that db is gone", func() bool {
+			return slices.ContainsFunc(s.Status(t).Pools[0].Names, func(n report.Name) bool { return n.Name == "db" && !n.Held })
+		})
 	}
 	db := request(alpha, "db")
 	release(alpha, db)
@@ -120,26 +115,21 @@ func TestNamesMove(t *testing.T) {
 	}
 
 	// A reservation on one host applies on the other, including the MAC address.
-	if _, out, errs := alpha.Weft(t, "address", "reserve", "--space", "blue", "mail", "10.44.0.77", "02:00:00:00:00:77"); !strings.Contains(out, "is reserved for mail") {
+	if _, out, errs := alpha.Weft(t, "address", "reserve", "--space", "blue", "mail", "10.44.0.77",
+		"02:00:00:00:00:77"); !strings.Contains(out, "is reserved for mail") {
 		t.Fatal(out, errs)
 	}
-	named := func() bool {
-		pools := beta.Status(t).Pools
-		return slices.ContainsFunc(pools[0].Names, func(n report.Name) bool { return n.Name == "mail" })
-	}
-	for i := 0; !named(); i++ {
-		if i == 100 {
-			t.Fatal("the other host does not know of a reservation")
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	waittest.Until(t, "beta hears of the reservation", func() bool {
+		return slices.ContainsFunc(beta.Status(t).Pools[0].Names, func(n report.Name) bool { return n.Name == "mail" })
+	})
 	if got := request(beta, "mail"); got != "10.44.0.77/22" {
 		t.Errorf("by reservation: %s", got)
 	}
 	beta.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{}},`+
 		`"IPv4Data":[{"AddressSpace":"weft-local","Pool":"10.44.0.0/22","Gateway":"10.44.0.1/22"}],"IPv6Data":[]}`)
 	m := beta.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(
-		`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":"10.44.0.77/22","AddressIPv6":"","MacAddress":""},"Options":{}}`, netID, strings.Repeat("e", 64)))
+		`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":"10.44.0.77/22","AddressIPv6":"","MacAddress":""},"Options":{}}`,
+		netID, strings.Repeat("e", 64)))
 	if mac := m["Interface"].(map[string]any)["MacAddress"]; mac != "02:00:00:00:00:77" {
 		t.Errorf("its MAC address is %v", mac)
 	}
@@ -163,17 +153,15 @@ func TestFrozen(t *testing.T) {
 	var mu sync.Mutex
 	live := map[netip.Addr]*sharer{}
 	answers := map[*sharer]int{}
-	stop := make(chan struct{})
+	var stop, paced atomic.Bool
 	var wg sync.WaitGroup
 	// worker requests addresses, keeps some, and releases others. An address leaves live before
 	// its release, and enters it when the grant has arrived.
 	worker := func(s *sharer) {
 		var mine []netip.Addr
-		for {
-			select {
-			case <-stop:
-				return
-			default:
+		for !stop.Load() {
+			if paced.Load() {
+				time.Sleep(50 * time.Millisecond) // spares the processor while only one host works
 			}
 			if len(mine) > 20 || len(mine) > 0 && rand.IntN(3) == 0 {
 				n := rand.IntN(len(mine))
@@ -188,7 +176,7 @@ func TestFrozen(t *testing.T) {
 			text, answered := s.ask("RequestAddress", "")
 			p, err := netip.ParsePrefix(text)
 			if !answered || err != nil {
-				time.Sleep(10 * time.Millisecond)
+				time.Sleep(10 * time.Millisecond) // paces the repetition
 				continue
 			}
 			mu.Lock()
@@ -204,41 +192,44 @@ func TestFrozen(t *testing.T) {
 			mine = append(mine, p.Addr())
 		}
 	}
+	frozen, other := hosts[0], hosts[1]
+	frozen.Client.Timeout = 15 * time.Second // the engine gives up on a call, which the plugin may still carry out
+	stopWorkers := func() {
+		stop.Store(true)
+		_ = frozen.Process.Signal(syscall.SIGCONT) // if the test has failed during a freeze
+		wg.Wait()
+	}
+	defer stopWorkers()
 	for _, s := range hosts {
 		for range 4 {
 			wg.Go(func() { worker(s) })
 		}
 	}
-	frozen, other := hosts[0], hosts[1]
-	granted := func() int {
+	granted := func(s *sharer) int {
 		mu.Lock()
 		defer mu.Unlock()
-		return answers[other]
+		return answers[s]
+	}
+	// Each worker may have had an answer on its way, so more than four are new.
+	awaitGrants := func(s *sharer) {
+		t.Helper()
+		before := granted(s)
+		waittest.Until(t, s.name+" hands out addresses", func() bool { return granted(s) >= before+20 })
 	}
 	for _, still := range []time.Duration{300 * time.Millisecond, frozenTime(), time.Second} {
-		time.Sleep(time.Duration(300+rand.IntN(200)) * time.Millisecond)
-		if err := frozen.Process.Signal(syscall.SIGSTOP); err != nil {
-			t.Fatal(err)
-		}
-		before, end := granted(), time.Now().Add(frozenTime())
-		time.Sleep(still)
-		for granted() == before && time.Now().Before(end) { // a busy machine may stall for all of a short freeze
-			time.Sleep(10 * time.Millisecond)
-		}
-		if granted() == before {
-			t.Error("the other host handed out nothing meanwhile")
-		}
-		if err := frozen.Process.Signal(syscall.SIGCONT); err != nil {
-			t.Fatal(err)
-		}
+		awaitGrants(frozen)
+		frozen.Freeze(t)
+		paced.Store(true)
+		time.Sleep(still) // lets the time limits of the plugin and of etcd pass
+		paced.Store(false)
+		awaitGrants(other)
+		frozen.Thaw(t)
 	}
-	time.Sleep(500 * time.Millisecond)
-	close(stop)
-	wg.Wait()
+	awaitGrants(frozen)
+	awaitGrants(other)
+	stopWorkers()
+	frozen.Client.Timeout = waittest.Timeout
 	t.Logf("alpha answered %d requests, beta %d; %d are left", answers[frozen], answers[other], len(live))
-	if answers[frozen] < 10 {
-		t.Error("the frozen host answered hardly anything")
-	}
 
 	// Each granted address is in use on the host that granted it, and held on the other host.
 	for a, s := range live {

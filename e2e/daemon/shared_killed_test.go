@@ -21,6 +21,7 @@ import (
 	"github.com/weftnet/weft/internal/servetest"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // sharedModes has the options of networks whose pools the hosts share, by subnet.
@@ -40,8 +41,9 @@ type mortalHost struct {
 
 	up sync.RWMutex // held during a call, and while there is no process
 
-	mu  sync.Mutex
-	cut map[string]int // calls interrupted by a kill, by subnet, and by subnet and method
+	mu      sync.Mutex
+	started map[string]int // containers that started, by subnet
+	cut     map[string]int // calls interrupted by a kill, by subnet, and by subnet and method
 }
 
 // newMortalHosts returns two hosts on one LAN and one etcd.
@@ -52,19 +54,22 @@ func newMortalHosts(t *testing.T, etcd string) (all []*mortalHost) {
 	lan := netnstest.New(t)
 	lan.Exec("sh", "-ec", "ip link add lan type bridge; ip link set lan up")
 	for n := range 2 {
-		h := &mortalHost{t: t, ns: netnstest.New(t), dir: t.TempDir(), nets: map[string]string{}, cut: map[string]int{}}
+		h := &mortalHost{t: t, ns: netnstest.New(t), dir: t.TempDir(), nets: map[string]string{}, started: map[string]int{}, cut: map[string]int{}}
 		all = append(all, h)
 		servetest.Forward(t, h.ns, "127.0.0.1:2379", etcd)
-		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add p%d type veth peer name lan0 netns /proc/%d/fd/%d; ip link set p%[1]d master lan up", n, os.Getpid(), h.ns.Fd()))
+		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add p%d type veth peer name lan0 netns /proc/%d/fd/%d; ip link set p%[1]d master lan up", n, os.Getpid(),
+			h.ns.Fd()))
 		h.ns.Exec("sh", "-ec", fmt.Sprintf("ip addr add 192.0.2.%d/24 dev lan0; ip link set lan0 up", n+1))
 		h.start()
 		for subnet, options := range sharedModes {
 			id := strings.Repeat(fmt.Sprintf("%x%c", n, subnet[6]), 32)
 			h.nets[subnet] = id
 			h.Must(t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":%q,"Options":{"space":"blue"}}`, subnet))
-			gw := h.Must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":"space=blue,%s","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, subnet))
-			h.Must(t, "NetworkDriver.CreateNetwork", fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.generic":%s},"IPv4Data":[{"Pool":%q,"Gateway":%q}]}`,
-				id, options, subnet, gw["Address"]))
+			gw := h.Must(t, "IpamDriver.RequestAddress",
+				fmt.Sprintf(`{"PoolID":"space=blue,%s","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, subnet))
+			h.Must(t, "NetworkDriver.CreateNetwork",
+				fmt.Sprintf(`{"NetworkID":%q,"Options":{"com.docker.network.generic":%s},"IPv4Data":[{"Pool":%q,"Gateway":%q}]}`,
+					id, options, subnet, gw["Address"]))
 		}
 	}
 	return all
@@ -90,32 +95,55 @@ func (h *mortalHost) again(between bool) {
 	defer h.up.Unlock()
 	<-h.Ended
 	h.start()
+	h.AwaitServing(h.t) // a call that waits for the start has less of its time left
+}
+
+// awaitContainers waits until another container has started on each network.
+func (h *mortalHost) awaitContainers() {
+	h.t.Helper()
+	h.mu.Lock()
+	clear(h.started)
+	h.mu.Unlock()
+	waittest.Until(h.t, "a container starts on each network", func() bool {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return len(h.started) == len(h.nets)
+	})
+}
+
+// cutOff returns how many calls about a subnet were interrupted.
+func (h *mortalHost) cutOff(subnet string) int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.cut[subnet]
 }
 
 // engine makes a call as the engine does: it repeats the call if nobody listens, but not if the
 // call was interrupted, which gives no answer.
-func (h *mortalHost) engine(subnet, method, body string) map[string]any {
-	for end := time.Now().Add(patience); ; {
+func (h *mortalHost) engine(subnet, method, body string) (answer map[string]any) {
+	var status int
+	var err error
+	unheard := waittest.Poll(func() error {
 		h.up.RLock()
-		status, answer, err := h.Post(method, body)
-		h.up.RUnlock()
-		var dial *net.OpError
-		switch {
-		case errors.As(err, &dial) && dial.Op == "dial":
-			continue
-		case err != nil:
-			h.mu.Lock()
-			defer h.mu.Unlock()
-			h.cut[subnet]++
-			h.cut[subnet+" "+method]++
-			return nil
-		case servetest.Starting(answer) && time.Now().Before(end):
-			continue
-		case status != http.StatusOK:
-			h.t.Errorf("%s %s: %v", method, body, answer)
+		defer h.up.RUnlock()
+		status, answer, err = h.Post(method, body)
+		if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
+			return err
 		}
-		return answer
+		return nil
+	})
+	switch {
+	case unheard != nil:
+		h.t.Errorf("%s: %v", method, unheard)
+	case err != nil:
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.cut[subnet]++
+		h.cut[subnet+" "+method]++
+	case status != http.StatusOK:
+		h.t.Errorf("%s %s: %v", method, body, answer)
 	}
+	return answer
 }
 
 // container is a container that has an address.
@@ -147,11 +175,13 @@ func (f *fleet) run(h *mortalHost, subnet string) (c container, ok bool) {
 	}
 	f.live[c.addr] = c
 	f.mu.Unlock()
-	if h.engine(subnet, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, h.nets[subnet], c.ep, p)) == nil {
+	if h.engine(subnet, "NetworkDriver.CreateEndpoint",
+		fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q},"Options":{}}`, h.nets[subnet], c.ep, p)) == nil {
 		c.ep = ""
 		return c, false
 	}
-	return c, h.engine(subnet, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x","Options":{}}`, h.nets[subnet], c.ep)) != nil
+	return c, h.engine(subnet, "NetworkDriver.Join",
+		fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x","Options":{}}`, h.nets[subnet], c.ep)) != nil
 }
 
 // end stops a container, even if it was only partly started.
@@ -185,6 +215,9 @@ func (f *fleet) work(h *mortalHost, subnet string, stop chan struct{}) {
 		}
 		if c, ok := f.run(h, subnet); ok {
 			mine = append(mine, c)
+			h.mu.Lock()
+			h.started[subnet]++
+			h.mu.Unlock()
 		} else {
 			f.end(c)
 		}
@@ -200,29 +233,51 @@ func TestKilledWhileSharing(t *testing.T) {
 	f := &fleet{live: map[netip.Addr]container{}}
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
+	stopWorkers := sync.OnceFunc(func() {
+		close(stop)
+		wg.Wait()
+	})
+	defer stopWorkers()
 	for _, h := range hosts {
 		for subnet := range sharedModes {
 			wg.Go(func() { f.work(h, subnet, stop) })
 		}
 	}
-	for round := range 6 {
-		time.Sleep(time.Duration(100+rand.IntN(200)) * time.Millisecond)
-		hosts[round%2].again(round >= 4)
+	rounds := 0
+	kill := func(between bool) {
+		t.Helper()
+		h := hosts[rounds%2]
+		rounds++
+		h.awaitContainers()
+		time.Sleep(time.Duration(rand.IntN(50)) * time.Millisecond) // any moment will do
+		h.again(between)
 	}
-	close(stop)
-	wg.Wait()
-	for _, h := range hosts {
-		f.check(h)
+	for range 4 {
+		kill(false)
 	}
 	for subnet, mode := range sharedModes {
-		if hosts[0].cut[subnet]+hosts[1].cut[subnet] == 0 {
-			t.Errorf("no call about a network with %s was cut off", mode)
+		waittest.Until(t, "a call about a network with "+mode+" is cut off", func() bool {
+			if hosts[0].cutOff(subnet)+hosts[1].cutOff(subnet) > 0 {
+				return true
+			}
+			kill(false)
+			return false
+		})
+	}
+	for range hosts {
+		kill(true)
+	}
+	stopWorkers()
+	for _, h := range hosts {
+		if err := f.check(h); err != nil {
+			t.Error(err)
 		}
 	}
 	for a, c := range f.live {
 		for _, h := range hosts {
 			want := map[bool]string{true: "is in use", false: "is held by host"}[h == c.host]
-			if _, m := h.Call(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":"space=blue,%s","Address":%q}`, c.subnet, a)); !strings.Contains(fmt.Sprint(m["Err"]), want) {
+			if _, m := h.Call(t, "IpamDriver.RequestAddress",
+				fmt.Sprintf(`{"PoolID":"space=blue,%s","Address":%q}`, c.subnet, a)); !strings.Contains(fmt.Sprint(m["Err"]), want) {
 				t.Errorf("%s, asked for again: %v, want %q", a, m, want)
 			}
 		}
@@ -230,11 +285,10 @@ func TestKilledWhileSharing(t *testing.T) {
 	for _, c := range f.live {
 		f.end(c)
 	}
-	if os.Getenv("WEFT_SOAK") != "" { // an address left by an interrupted call is free within a minute
-		time.Sleep(time.Minute)
+	if os.Getenv("WEFT_SOAK") != "" { // an address left by an interrupted call is freed after about a minute
 		for _, h := range hosts {
 			clear(h.cut)
-			f.check(h)
+			waittest.For(t, "all addresses are free", func() error { return f.check(h) })
 		}
 	}
 	for _, h := range hosts {
@@ -247,9 +301,13 @@ func TestKilledWhileSharing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if left, err := shared.List(t.Context(), "space/"); err != nil || len(left) > 0 {
-		t.Errorf("left in etcd: %v, %v", left, err)
-	}
+	waittest.For(t, "etcd is empty", func() error { // a slow release continues in the background
+		left, err := shared.List(t.Context(), "space/")
+		if len(left) > 0 {
+			return fmt.Errorf("it has %v", left)
+		}
+		return err
+	})
 	if err := shared.Close(); err != nil {
 		t.Error(err)
 	}
@@ -257,8 +315,9 @@ func TestKilledWhileSharing(t *testing.T) {
 
 // check compares a host's status with its running containers. An interrupted call may have left an
 // address, for a while.
-func (f *fleet) check(h *mortalHost) {
+func (f *fleet) check(h *mortalHost) error {
 	h.t.Helper()
+	var wrong []error
 	doc := h.Status(h.t)
 	has := map[netip.Addr]bool{}
 	for _, e := range doc.Endpoints {
@@ -269,11 +328,11 @@ func (f *fleet) check(h *mortalHost) {
 		if c.host != h {
 			continue
 		}
-		if run[c.subnet]++; !has[a] {
-			h.t.Errorf("no endpoint has %s", a)
+		run[c.subnet]++
+		if !has[a] {
+			wrong = append(wrong, fmt.Errorf("no endpoint has %s", a))
 		}
 	}
-	h.t.Logf("containers %v, cut off %v", run, h.cut)
 	for _, p := range doc.Pools {
 		cut := h.cut[p.Pool+" IpamDriver.RequestAddress"] + h.cut[p.Pool+" IpamDriver.ReleaseAddress"]
 		// If both calls for one sub-interface are cut off, it is gone but on record as joined. It counts as in its
@@ -282,7 +341,8 @@ func (f *fleet) check(h *mortalHost) {
 			cut += min(h.cut[p.Pool+" NetworkDriver.Leave"], h.cut[p.Pool+" NetworkDriver.DeleteEndpoint"])
 		}
 		if n := int(p.Used); n < run[p.Pool] || n > run[p.Pool]+cut {
-			h.t.Errorf("pool %s: %d addresses are in use, of %d containers, and %d calls about them were cut off", p.Pool, n, run[p.Pool], cut)
+			wrong = append(wrong, fmt.Errorf("pool %s: %d addresses are in use, of %d containers; cut off: %v", p.Pool, n, run[p.Pool], h.cut))
 		}
 	}
+	return errors.Join(wrong...)
 }

@@ -7,15 +7,16 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/servetest"
+	"github.com/weftnet/weft/internal/waittest"
 )
 
 // TestToken: a host without settings invites a second host, which invites a third. All three exchange updates, also
 // after the first restarts. A host that dies is forgotten.
 func TestToken(t *testing.T) {
+	t.Parallel()
 	lan := netnstest.Enter(t)
 	lan.Exec("sh", "-ec", "ip link add br0 type bridge; ip link set br0 up")
 	begin := func(h *secretHost, env ...string) {
@@ -25,7 +26,7 @@ func TestToken(t *testing.T) {
 			dir = h.StateDir
 		}
 		h.Plugin = servetest.StartIn(t, h.ns, dir, env...)
-		h.Must(t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
+		h.AwaitServing(t)
 	}
 	token := func(h *secretHost) string {
 		t.Helper()
@@ -46,7 +47,8 @@ func TestToken(t *testing.T) {
 		} else {
 			begin(h, token(hosts[n-2]))
 		}
-		h.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+secretNet+`","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"77"}},"IPv4Data":[{"Pool":"10.77.0.0/16"}]}`)
+		h.Must(t, "NetworkDriver.CreateNetwork",
+			`{"NetworkID":"`+secretNet+`","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"77"}},"IPv4Data":[{"Pool":"10.77.0.0/16"}]}`)
 		hosts = append(hosts, h)
 	}
 	news(t, "joining", hosts...)
@@ -58,9 +60,7 @@ func TestToken(t *testing.T) {
 		t.Error("the key of the cluster changed")
 	}
 	for _, h := range hosts {
-		if peers := h.Status(t).Cluster.Peers; len(peers) != 2 {
-			t.Errorf("host %d has peers %+v", h.n, peers)
-		}
+		waittest.Until(t, fmt.Sprintf("host %d has two peers", h.n), func() bool { return len(h.Status(t).Cluster.Peers) == 2 })
 	}
 	forget := func() (code int, out, errs string) {
 		return hosts[0].Weft(t, "cluster", "forget", "192.0.2.3")
@@ -69,15 +69,12 @@ func TestToken(t *testing.T) {
 		t.Errorf("forget a host that runs: exit code %d, %q", code, errs)
 	}
 	hosts[2].Stop(t)
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		code, out, errs := forget()
-		if code == 0 && strings.Contains(out, "has forgotten 192.0.2.3") {
-			break
+	waittest.For(t, "forget a host that is dead", func() error {
+		if code, out, errs := forget(); code != 0 || !strings.Contains(out, "has forgotten 192.0.2.3") {
+			return fmt.Errorf("exit code %d, %q %q", code, out, errs)
 		}
-		if time.Now().After(end) {
-			t.Fatalf("forget a host that is dead: exit code %d, %q %q", code, out, errs)
-		}
-	}
+		return nil
+	})
 	if peers := hosts[0].Status(t).Cluster.Peers; len(peers) != 1 {
 		t.Errorf("after one was forgotten: %+v", peers)
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/netnstest"
@@ -21,12 +20,14 @@ import (
 // TestTrial: `weft test` finds a container on another host, sends full-sized packets, reports losses, and leaves
 // nothing behind.
 func TestTrial(t *testing.T) {
+	t.Parallel()
 	lan := netnstest.Enter(t)
 	lan.Exec("sh", "-ec", "ip link add br0 type bridge; ip link set br0 up")
 	var hosts []*secretHost
-	const net = `{"NetworkID":"` + secretNet + `","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"77"}},"IPv4Data":[{"AddressSpace":"weft-local","Pool":"10.77.0.0/16"}],"IPv6Data":[{"AddressSpace":"weft-local","Pool":"fd00:77::/64"}]}`
+	const net = `{"NetworkID":"` + secretNet + `","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"77"}},` +
+		`"IPv4Data":[{"AddressSpace":"weft-local","Pool":"10.77.0.0/16"}],"IPv6Data":[{"AddressSpace":"weft-local","Pool":"fd00:77::/64"}]}`
 	for n := 1; n <= 2; n++ {
-		h := &secretHost{t: t, n: n, ns: netnstest.New(t), plain: servetest.Program}
+		h := &secretHost{t: t, n: n, ns: netnstest.New(t)}
 		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add h%[1]d type veth peer name p%[1]d; ip link set h%[1]d master br0 up", n))
 		h.ns.Take(fmt.Sprintf("p%d", n), "eth0", netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", n)))
 		dir := t.TempDir()
@@ -44,13 +45,14 @@ func TestTrial(t *testing.T) {
 	one.survives(t)
 	to4, to6 := netip.MustParsePrefix("10.77.2.9/16"), netip.MustParsePrefix("fd00:77::2:9/64")
 	id := strings.Repeat("2b", 32)
-	two.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q}}`, secretNet, id, to4, to6))
+	two.Must(t, "NetworkDriver.CreateEndpoint",
+		fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q}}`, secretNet, id, to4, to6))
 	m := two.Must(t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x"}`, secretNet, id))
 	link := m["InterfaceName"].(map[string]any)["SrcName"].(string)
 	container := netnstest.New(t)
 	two.ns.Do(func() { container.Take(link, "eth0", to4, to6) })
 	waittest.Until(t, "host 1 hears of the container", func() bool {
-		return strings.Contains(one.ns.Exec("ip", "neigh", "show", "nud", "all"), to4.Addr().String()+" ")
+		return hasNeighbors(one.ns, to4.Addr(), to6.Addr())
 	})
 	try := func(words ...string) (out string, code int) {
 		code, out, errs := one.Weft(t, append([]string{"test"}, words...)...)
@@ -67,14 +69,14 @@ func TestTrial(t *testing.T) {
 	if _, code := try("nothing"); code != 2 {
 		t.Errorf("no such network: exit %d", code)
 	}
-	for stop := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) { // links are deleted in the background
-		if after := links(); after == before {
-			break
-		} else if time.Now().After(stop) {
-			t.Fatalf("left behind: %s\nbefore: %s", after, before)
+	waittest.For(t, "links are deleted in the background", func() error {
+		if after := links(); after != before {
+			return fmt.Errorf("left behind: %s\nbefore: %s", after, before)
 		}
-	}
-	if h := one.Status(t); len(h.Endpoints) > 0 || h.Pools[0].Used > 1 || slices.ContainsFunc(h.Drift.Repaired, func(l string) bool { return strings.Contains(l, "wfv") }) {
+		return nil
+	})
+	if h := one.Status(t); len(h.Endpoints) > 0 || h.Pools[0].Used > 1 ||
+		slices.ContainsFunc(h.Drift.Repaired, func(l string) bool { return strings.Contains(l, "wfv") }) {
 		t.Errorf("left behind: %+v %+v %+v", h.Endpoints, h.Pools, h.Drift)
 	}
 }
@@ -91,10 +93,8 @@ func (h *secretHost) survives(t *testing.T) {
 	}
 	post(trial.Request{Network: secretNet}, &made)
 	args := h.Args
-	_ = h.Process.Kill()
-	<-h.Ended
+	h.Kill()
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Env = servetest.Env()
 	h.ns.Do(func() { h.Plugin = servetest.StartCommand(t, h.StateDir, cmd) })
 	// Wait until it serves.
 	h.Must(t, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, secretNet, made.Endpoint))

@@ -3,7 +3,6 @@
 package daemon
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,12 +13,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
-	"time"
+
+	"github.com/miekg/dns"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/netnstest"
@@ -66,7 +65,7 @@ func (h *upgradedHost) serve(program string) {
 		program, "serve", "--socket", h.dir+"/p.sock", "--state", h.dir, "--underlay", "lan0")
 	cmd.Env = servetest.Env(h.env...)
 	h.ns.Do(func() { h.Plugin = servetest.StartCommand(h.t, h.dir, cmd) })
-	h.Must(h.t, "NetworkDriver.Leave", leaveNothing) // wait until it serves
+	h.AwaitServing(h.t)
 }
 
 // secret changes the password, and finishes each step on all hosts before the next. Each host runs the command of its
@@ -91,7 +90,7 @@ func (h *upgradedHost) fakeEngine() {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		all := []map[string]any{}
@@ -104,8 +103,8 @@ func (h *upgradedHost) fakeEngine() {
 			}
 		}
 		_ = json.NewEncoder(w).Encode(all)
-	}))
-	srv.Listener = l
+	})
+	srv := &httptest.Server{Listener: l, Config: &http.Server{Handler: handler}}
 	srv.Start()
 	h.t.Cleanup(srv.Close)
 }
@@ -158,17 +157,11 @@ func (r resident) leave() {
 // finds reports whether a container resolves another one's name and reaches it. Nothing listens there, so a refused
 // connection counts as success.
 func (r resident) finds(o resident) bool {
-	dns := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (c net.Conn, err error) {
-		r.Do(func() { c, err = (&net.Dialer{}).DialContext(ctx, "udp", "10.45.0.1:53") })
-		return c, err
-	}}
-	ctx, cancel := context.WithTimeout(r.host.t.Context(), time.Second)
-	defer cancel()
-	list, err := dns.LookupNetIP(ctx, "ip4", o.name+".")
-	if err != nil || !slices.Equal(list, []netip.Addr{o.addr}) {
+	if resolve(r.NS, "udp", "10.45.0.1:53", o.name, dns.TypeA, window) != o.addr.String() {
 		return false
 	}
-	r.Do(func() { _, err = net.DialTimeout("tcp", netip.AddrPortFrom(o.addr, 9).String(), time.Second) })
+	var err error
+	r.Do(func() { _, err = net.DialTimeout("tcp", netip.AddrPortFrom(o.addr, 9).String(), window) })
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
@@ -187,9 +180,11 @@ func newTwoReleases(t *testing.T, program string, env func(*netnstest.NS) []stri
 	lan := netnstest.New(t)
 	lan.Exec("sh", "-ec", "ip link add lan type bridge; ip link set lan up")
 	for n := 1; n <= 2; n++ {
-		h := &upgradedHost{policedHost: &policedHost{t: t, n: n, ns: netnstest.New(t), dir: t.TempDir(), id: strings.Repeat(fmt.Sprint(n), 64)}, names: map[string]string{}}
+		h := &upgradedHost{policedHost: &policedHost{t: t, n: n, ns: netnstest.New(t), dir: t.TempDir(), id: strings.Repeat(fmt.Sprint(n), 64)},
+			names: map[string]string{}}
 		h.file, h.env = filepath.Join(h.dir, "policy"), env(h.ns)
-		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add p%d type veth peer name lan0 netns /proc/%d/fd/%d; ip link set p%[1]d master lan up", n, os.Getpid(), h.ns.Fd()))
+		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add p%d type veth peer name lan0 netns /proc/%d/fd/%d; ip link set p%[1]d master lan up", n, os.Getpid(),
+			h.ns.Fd()))
 		h.ns.Exec("sh", "-ec", fmt.Sprintf("ip addr add 192.0.2.%d/24 dev lan0; ip link set lan0 up", n))
 		h.fakeEngine()
 		h.serve(program)
@@ -206,8 +201,10 @@ func newTwoReleases(t *testing.T, program string, env func(*netnstest.NS) []stri
 			t.Fatal(m)
 		}
 		h.blue = fmt.Sprint(h.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.45.0.0/16","Options":{"space":"blue"}}`)["PoolID"])
-		h.Must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"10.45.0.1","Options":{"RequestAddressType":"com.docker.network.gateway"}}`, h.blue))
-		h.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+blueNet+`","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"9","dns":"true"}},"IPv4Data":[{"Pool":"10.45.0.0/16","Gateway":"10.45.0.1/16"}]}`)
+		h.Must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":"10.45.0.1",`+
+			`"Options":{"RequestAddressType":"com.docker.network.gateway"}}`, h.blue))
+		h.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+blueNet+`","Options":{"com.docker.network.generic":{"mode":"overlay","vni":"9",`+
+			`"dns":"true"}},"IPv4Data":[{"Pool":"10.45.0.0/16","Gateway":"10.45.0.1/16"}]}`)
 	}
 	return x
 }
