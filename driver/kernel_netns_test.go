@@ -3,6 +3,7 @@ package driver
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -283,6 +285,9 @@ func patience(expected bool) time.Duration {
 func dialTCP(ctx context.Context, from, to string, expected bool) error {
 	d := net.Dialer{Timeout: patience(expected), LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
 	c, err := d.DialContext(ctx, "tcp", to)
+	if errors.Is(err, syscall.ECONNRESET) { // after the handshake: a proxy resets clients that it does not admit
+		return nil
+	}
 	if err != nil {
 		return err
 	}
