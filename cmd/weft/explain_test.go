@@ -63,7 +63,8 @@ var asked = []broken{
 	{"a ping that a policy refuses", "", "", "api store", "policy shop"},
 	{"a policy that lets only answers out", "", "", "api 192.0.2.9", "policy shop"},
 	{"a policy that keeps the host out", "", "", "host store:80", "policy shop"},
-	{"a policy that closes the host, as with Docker's own bridges", "host: sysctl -q net.bridge.bridge-nf-call-iptables=1", "host: sysctl -q net.bridge.bridge-nf-call-iptables=0", "api host:2222", "policy shop"},
+	{"a policy that closes the host, as with Docker's own bridges", "host: sysctl -q net.bridge.bridge-nf-call-iptables=1",
+		"host: sysctl -q net.bridge.bridge-nf-call-iptables=0", "api host:2222", "policy shop"},
 	{"allowed by a policy", "", "", "api store:81", "not-listening store:81"},
 }
 
@@ -89,17 +90,24 @@ var (
 // faults are those that make a probe fail at once, or in a rule that the trace shows.
 var faults = []broken{
 	{"no default route", "client: ip route del default", "client: ip route add default via 10.1.0.1", "client 192.0.2.9", "no-route client"},
-	{"gateway gone", "host: ip addr del 10.1.0.1/24 dev " + blueBridge, "host: ip addr add 10.1.0.1/24 dev " + blueBridge, "client 192.0.2.9", "host-route client"},
+	{"gateway gone", "host: ip addr del 10.1.0.1/24 dev " + blueBridge, "host: ip addr add 10.1.0.1/24 dev " + blueBridge, "client 192.0.2.9",
+		"host-route client"},
 	{"FORWARD drops", "host: iptables-nft -I FORWARD -j DROP", "host: iptables-nft -D FORWARD -j DROP", "client 192.0.2.9", "filtered iptables"},
-	{"FORWARD rejects", "host: iptables-nft -I FORWARD -p tcp -j REJECT", "host: iptables-nft -D FORWARD -p tcp -j REJECT", "client 192.0.2.9:80", "filtered iptables"},
+	{"FORWARD rejects", "host: iptables-nft -I FORWARD -p tcp -j REJECT", "host: iptables-nft -D FORWARD -p tcp -j REJECT", "client 192.0.2.9:80",
+		"filtered iptables"},
 	{"ufw", "host: iptables-nft -N ufw-user-forward; iptables-nft -A ufw-user-forward -j DROP; iptables-nft -I FORWARD -j ufw-user-forward",
-		"host: iptables-nft -D FORWARD -j ufw-user-forward; iptables-nft -F ufw-user-forward; iptables-nft -X ufw-user-forward", "client 192.0.2.9", "filtered ufw"},
-	{"UDP dropped", "host: iptables-nft -I FORWARD -p udp -j DROP", "host: iptables-nft -D FORWARD -p udp -j DROP", "client 192.0.2.9:53/udp", "filtered iptables"},
-	{"answers dropped", "host: nft add table ip mine; nft add chain ip mine f '{ type filter hook forward priority 0; }'; nft add rule ip mine f icmp type echo-reply drop",
+		"host: iptables-nft -D FORWARD -j ufw-user-forward; iptables-nft -F ufw-user-forward; iptables-nft -X ufw-user-forward", "client 192.0.2.9",
+		"filtered ufw"},
+	{"UDP dropped", "host: iptables-nft -I FORWARD -p udp -j DROP", "host: iptables-nft -D FORWARD -p udp -j DROP", "client 192.0.2.9:53/udp",
+		"filtered iptables"},
+	{"answers dropped",
+		"host: nft add table ip mine; nft add chain ip mine f '{ type filter hook forward priority 0; }'; nft add rule ip mine f icmp type echo-reply drop",
 		"host: nft delete table ip mine", "client 192.0.2.9", "filtered table mine"},
-	{"a container's own firewall", "web: nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'", "web: nft delete table ip own", "client web:80", "filtered table own"},
+	{"a container's own firewall", "web: nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'",
+		"web: nft delete table ip own", "client web:80", "filtered table own"},
 	{"another way back", "both: ip route add 10.1.0.3 via 10.2.0.1 dev eth1", "both: ip route del 10.1.0.3", "client both", "other-way-back both"},
-	{"a port that Docker's own driver publishes", "host: iptables-nft -t nat -A PREROUTING -p tcp --dport 8099 -j DNAT --to 10.1.0.2:99; iptables-nft -t nat -A POSTROUTING -p tcp --dport 99 -j MASQUERADE",
+	{"a port that Docker's own driver publishes",
+		"host: iptables-nft -t nat -A PREROUTING -p tcp --dport 8099 -j DNAT --to 10.1.0.2:99; iptables-nft -t nat -A POSTROUTING -p tcp --dport 99 -j MASQUERADE",
 		"host: iptables-nft -t nat -F PREROUTING; iptables-nft -t nat -F POSTROUTING", "client host:8099", "not-listening host:8099"},
 }
 
@@ -107,24 +115,33 @@ var faults = []broken{
 func silentFaults(legacy string) []broken {
 	return []broken{
 		{"interface down", "web: ip link set eth0 down", "web: ip link set eth0 up; ip route add default via 10.1.0.1", "client web", "link-down web"},
-		{"address gone", "web: ip addr del 10.1.0.2/24 dev eth0", "web: ip addr add 10.1.0.2/24 dev eth0; ip route add default via 10.1.0.1", "client web", "address-missing web"},
+		{"address gone", "web: ip addr del 10.1.0.2/24 dev eth0", "web: ip addr add 10.1.0.2/24 dev eth0; ip route add default via 10.1.0.1", "client web",
+			"address-missing web"},
 		{"host's end down", "host: ip link set " + webPort + " down", "host: ip link set " + webPort + " up", "client web", "link-down " + webPort},
-		{"not in its bridge", "host: ip link set " + webPort + " nomaster", "host: ip link set " + webPort + " master " + blueBridge, "client web", "port-missing " + webPort},
+		{"not in its bridge", "host: ip link set " + webPort + " nomaster", "host: ip link set " + webPort + " master " + blueBridge, "client web",
+			"port-missing " + webPort},
 		{"bridge down", "host: ip link set " + blueBridge + " down", "host: ip link set " + blueBridge + " up", "client web", "link-down " + blueBridge},
 		{"no forwarding", "host: sysctl -qw net.ipv4.ip_forward=0", "host: sysctl -qw net.ipv4.ip_forward=1", "client 192.0.2.9", "forwarding-off host"},
-		{"iptables-legacy", "host: " + legacy + " -I FORWARD -j DROP", "host: " + legacy + " -D FORWARD -j DROP", "client 192.0.2.9", "filtered iptables-legacy"},
-		{"no answer from the LAN", "outside: nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'", "outside: nft delete table ip own", "client 192.0.2.9", "no-answer-elsewhere 192.0.2.9"},
+		{"iptables-legacy", "host: " + legacy + " -I FORWARD -j DROP", "host: " + legacy + " -D FORWARD -j DROP", "client 192.0.2.9",
+			"filtered iptables-legacy"},
+		{"no answer from the LAN", "outside: nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'",
+			"outside: nft delete table ip own", "client 192.0.2.9", "no-answer-elsewhere 192.0.2.9"},
 		{"no way back", "web: ip route add unreachable 10.1.0.3", "web: ip route del unreachable 10.1.0.3", "client web", "no-way-back web"},
 		{"a VPN's route", "host: ip route add 10.1.0.0/25 dev lan0", "host: ip route del 10.1.0.0/25", "host web", "host-route web"},
-		{"strict source check", "outside: ip route add 192.0.2.1 via 198.51.100.1; ip neigh replace 198.51.100.1 lladdr 02:00:00:00:00:01 dev eth1", "outside: ip route del 192.0.2.1", "client 192.0.2.9", "source-check alt0"},
-		{"a silent host of the cluster", "host: ip addr del 10.1.0.1/24 dev " + blueBridge + "; ip link add vx0 type vxlan id 5 dstport 4793; ip link set vx0 up; ip neigh add 10.1.0.77 lladdr 02:00:00:00:00:77 dev " + blueBridge +
-			"; bridge fdb add 02:00:00:00:00:77 dev vx0 dst 192.0.2.77", "host: ip link del vx0; ip neigh del 10.1.0.77 dev " + blueBridge + "; ip addr add 10.1.0.1/24 dev " + blueBridge, "client 10.1.0.77", "host-unreachable host2"},
+		{"strict source check", "outside: ip route add 192.0.2.1 via 198.51.100.1; ip neigh replace 198.51.100.1 lladdr 02:00:00:00:00:01 dev eth1",
+			"outside: ip route del 192.0.2.1", "client 192.0.2.9", "source-check alt0"},
+		{"a silent host of the cluster",
+			"host: ip addr del 10.1.0.1/24 dev " + blueBridge + "; ip link add vx0 type vxlan id 5 dstport 4793; ip link set vx0 up; ip neigh add 10.1.0.77 lladdr 02:00:00:00:00:77 dev " + blueBridge +
+				"; bridge fdb add 02:00:00:00:00:77 dev vx0 dst 192.0.2.77",
+			"host: ip link del vx0; ip neigh del 10.1.0.77 dev " + blueBridge + "; ip addr add 10.1.0.1/24 dev " + blueBridge, "client 10.1.0.77",
+			"host-unreachable host2"},
 	}
 }
 
 // The faults that lose only large packets.
 var (
-	largePings = broken{"large pings, when connections work", "host: iptables-nft -I FORWARD -p icmp -m length --length 1001:65535 -j DROP", "host: iptables-nft -D FORWARD -p icmp -m length --length 1001:65535 -j DROP",
+	largePings = broken{"large pings, when connections work", "host: iptables-nft -I FORWARD -p icmp -m length --length 1001:65535 -j DROP",
+		"host: iptables-nft -D FORWARD -p icmp -m length --length 1001:65535 -j DROP",
 		"client 192.0.2.9:80", "reachable"}
 	largePackets = broken{"large packets", "host: iptables-nft -I FORWARD -m length --length 1401:65535 -j DROP",
 		"host: iptables-nft -D FORWARD -m length --length 1401:65535 -j DROP", "client 192.0.2.9", "large-packets-lost 1400"}
@@ -433,7 +450,8 @@ func (x *explained) both() {
 	y := &explained{World: servetest.NewWorldWithoutPlugin(x.t, x.Outside), t: x.t}
 	y.NS["far"] = netnstest.New(x.t)
 	x.NS["far"] = y.NS["far"]
-	x.Sh("outside", "ip link add br0 type bridge; ip link set br0 up; ip link set tun1 master br0; ip link add far0 type veth peer name far1; ip link set far0 master br0 up")
+	x.Sh("outside", "ip link add br0 type bridge; ip link set br0 up; ip link set tun1 master br0")
+	x.Sh("outside", "ip link add far0 type veth peer name far1; ip link set far0 master br0 up")
 	x.Outside.Do(func() { y.NS["far"].Take("far1", "eth0", netip.MustParsePrefix("10.1.0.50/24")) })
 	id := servetest.HexID("far")
 	y.Containers["far"] = &engine.Container{ID: id, Name: "far", State: "running", Endpoints: []engine.Endpoint{
@@ -453,7 +471,8 @@ func (x *explained) both() {
 		{broken{"nothing is wrong", "", "", "client far:80", "reachable"}, patient, waittest.Timeout},
 		{broken{"nothing listens there", "", "", "client far:81", "not-listening far:81"}, patient, waittest.Timeout},
 		{broken{"a firewall there", firewall, "far: nft delete table ip own", "client far:80", "filtered table own"}, silent, waittest.Timeout},
-		{broken{"no way back from there", "far: ip route add unreachable 10.1.0.3", "far: ip route del unreachable 10.1.0.3", "client 10.1.0.50", "no-way-back far"},
+		{broken{"no way back from there", "far: ip route add unreachable 10.1.0.3", "far: ip route del unreachable 10.1.0.3", "client 10.1.0.50",
+			"no-way-back far"},
 			silent, waittest.Timeout},
 		{broken{"the cable", "outside: ip link set tun1 down", "outside: ip link set tun1 up", "client far", "no-answer-elsewhere far"}, silent, time.Second},
 	}

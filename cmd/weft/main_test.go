@@ -239,10 +239,12 @@ func TestStatusFindsPlugins(t *testing.T) {
 		}
 	}
 	for _, command := range []string{"logs", "address release --stranded", "network forget x", "policy show n", "expose n --remove", "test", "cluster token"} {
-		if code, _, errs := runProgram(t, p, strings.Fields(command)...); code != 1 || errs != "weft: there are several plugins; choose one with --instance: local, global\n" {
+		code, _, errs := runProgram(t, p, strings.Fields(command)...)
+		if code != 1 || errs != "weft: there are several plugins; choose one with --instance: local, global\n" {
 			t.Errorf("%s: exit %d, %s", command, code, errs)
 		}
-		if code, _, errs := runProgram(t, p, append(strings.Fields(command), "--instance", "lab")...); code != 2 || !strings.Contains(errs, "choose from local, global") {
+		code, _, errs = runProgram(t, p, append(strings.Fields(command), "--instance", "lab")...)
+		if code != 2 || !strings.Contains(errs, "choose from local, global") {
 			t.Errorf("%s --instance lab: exit %d, %s", command, code, errs)
 		}
 	}
@@ -277,7 +279,8 @@ func TestStatusFindsPlugins(t *testing.T) {
 		}
 	}
 	// Only the given state is used.
-	if code, out, errs := runProgram(t, p, "status", "--state", state); code != 1 || out != "" || !strings.Contains(errs, filepath.Join(state, adminSocket)) || strings.Count(errs, "\n") != 1 {
+	code, out, errs = runProgram(t, p, "status", "--state", state)
+	if code != 1 || out != "" || !strings.Contains(errs, filepath.Join(state, adminSocket)) || strings.Count(errs, "\n") != 1 {
 		t.Errorf("nobody there: exit %d, %q, %q", code, out, errs)
 	}
 	answers(t, filepath.Join(state, adminSocket), overview.Host{Version: "own", Phase: "recovering"})
