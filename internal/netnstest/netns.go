@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"sync"
 	"testing"
 
 	"github.com/vishvananda/netlink"
@@ -59,6 +60,7 @@ func New(tb testing.TB) *NS {
 	for _, name := range namespacePrograms {
 		Program(tb, name)
 	}
+	privateXtablesLock()
 	h := ns.handle()
 	defer h.Close()
 	if err := h.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo", Index: 1}}); err != nil {
@@ -69,6 +71,12 @@ func New(tb testing.TB) *NS {
 
 // namespacePrograms are what tests with a namespace run without asking [Program] first.
 var namespacePrograms = []string{"busybox", "conntrack", "ip", "iptables-legacy", "iptables-nft", "nft", "sysctl", "tc"}
+
+// privateXtablesLock makes each iptables-legacy of this process lock its own network namespace, instead of the
+// machine's /run/xtables.lock, which Docker takes too.
+var privateXtablesLock = sync.OnceFunc(func() {
+	_ = os.Setenv("XTABLES_LOCKFILE", "/proc/self/ns/net") // the name is valid
+})
 
 // NeedRoot skips a test that needs root for something other than [New], such as a mount, chown or a process in a
 // namespace of its own. It tries to make a namespace, because root in a container may lack the privilege too.
