@@ -8,13 +8,15 @@ import (
 )
 
 // Timeout ends every wait for something that must happen. It only keeps a broken test from hanging: a passing test
-// stays far below it on any machine, so no test chooses its own. Only TestMain may raise it, for emulated processors.
+// stays far below it on any machine, so no test chooses its own. Only TestMain may raise it: for emulated processors,
+// or for a program that needs minutes to start.
 var Timeout = 2 * time.Minute
 
-// The pause between two checks grows from minPause to maxPause.
+// The pause between two checks grows from minPause to maxPause. After a slow check, it may be as long as maxRest.
 const (
 	minPause = time.Millisecond
 	maxPause = 200 * time.Millisecond
+	maxRest  = 500 * time.Millisecond
 )
 
 // Poll calls check until it returns nil. After [Timeout], it returns the last error. Tests use [For] or [Until];
@@ -36,8 +38,9 @@ func Poll(check func() error) error {
 			return fmt.Errorf("not within %v: %w", Timeout, err)
 		}
 		// Long waits and expensive checks poll less often, to leave the processor to what is awaited.
-		pause := max(minPause, time.Since(start)/20, time.Since(checkStart))
-		time.Sleep(min(pause, maxPause))
+		backoff := min(max(minPause, time.Since(start)/20), maxPause)
+		rest := min(2*time.Since(checkStart), maxRest)
+		time.Sleep(max(backoff, rest))
 	}
 }
 
