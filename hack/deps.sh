@@ -40,6 +40,10 @@ if [ ! -e $policy ]; then
 fi
 export DEBIAN_FRONTEND=noninteractive
 apt-get update -q
+# From Debian 13 on, the client of docker.io is a package of its own.
+if [[ " ${missing[*]} " == *" docker.io "* ]] && apt-cache show docker-cli >/dev/null 2>&1; then
+	missing+=(docker-cli)
+fi
 apt-get install -q -y --no-install-recommends "${missing[@]}"
 download "${1:-}"
 # The packages of these have them start at the next boot.

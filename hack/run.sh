@@ -20,7 +20,7 @@ show() {
 	"$@"
 }
 answers() { docker version >/dev/null 2>&1; }
-[ "$(id -u)" = 0 ] || { echo "run this as root" >&2; exit 1; }
+[ "$(id -u)" = 0 ] || { echo "hack/run.sh needs root; write: sudo make run" >&2; exit 1; }
 
 missing=()
 command -v docker >/dev/null && { answers || command -v dockerd >/dev/null; } || missing+=(docker.io)
@@ -28,6 +28,10 @@ command -v docker >/dev/null && { answers || command -v dockerd >/dev/null; } ||
 if [ ${#missing[@]} -gt 0 ]; then
 	say "installing ${missing[*]}"
 	apt-get update -q
+	# From Debian 13 on, the client of docker.io is a package of its own.
+	if [ "${missing[0]}" = docker.io ] && apt-cache show docker-cli >/dev/null 2>&1; then
+		missing+=(docker-cli)
+	fi
 	DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${missing[@]}" iptables
 fi
 
