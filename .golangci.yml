@@ -232,7 +232,7 @@ linters:
       - path: (_test\.go|^cmd/|^contrib/weft-ipam/main\.go|^e2e/)
         linters: [forbidigo]
         text: (os\.|context\.|time\.Sleep|fmt\.Print|net\.|netlink\.)
-      - path: ^internal/(netnstest|releasetest|waittest|store/etcdtest|dhcp/dhcptest)/
+      - path: ^internal/(netnstest|releasetest|servetest|tiertest|waittest|store/etcdtest|dhcp/dhcptest)/
         linters: [forbidigo]
       - path: ^internal/kernel/look/
         linters: [forbidigo]

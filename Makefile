@@ -2,15 +2,21 @@
 SHELL      := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .ONESHELL:
+
+# sudo drops Go's directory from PATH, and su leaves out the administrator's programs.
+export PATH := $(if $(SUDO_USER),/usr/local/go/bin:)$(PATH):/usr/local/go/bin:/usr/sbin:/sbin
 GO         ?= go
 LINT       := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 ACTIONLINT := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 ENGINE     ?= 20
 FUZZTIME   ?= 3s
-export GOFLAGS := -tags=nosystemd -buildvcs=false
+# The same for the plugin and for tests, in every clone, so that each package is compiled once.
+export GOFLAGS := -trimpath -tags=nosystemd -buildvcs=false
+export CGO_ENABLED := 0
 
-ARCH       ?= $(shell $(GO) env GOARCH)
-NATIVE     := $(if $(filter $(ARCH),$(shell $(GO) env GOHOSTARCH)),yes)
+GO_ENV     := PATH='$(PATH)' $(GO) env
+ARCH       ?= $(shell $(GO_ENV) GOARCH)
+NATIVE     := $(if $(filter $(ARCH),$(shell $(GO_ENV) GOHOSTARCH)),yes)
 BINARY     := build/weft$(if $(NATIVE),,-$(ARCH))
 IPAM       := build/weft-ipam$(if $(NATIVE),,-$(ARCH))
 BUNDLE     := build/plugin$(if $(NATIVE),,-$(ARCH))
@@ -20,19 +26,24 @@ COMMIT     ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
 # The tests with an engine that make test runs, as a pattern.
 EVERYDAY   := ^($(shell awk '/^Test/ {printf "%s%s", sep, $$1; sep = "|"}' e2e/everyday.txt))$$
 
-# Long tests that make test runs, and only make nightly repeats with the race detector. Most make the calls of other
-# tests one after the other, or in a program that is built without it.
-UNRACED    := ^Test(KillEveryStep|FailEveryStep|FailEveryWriteOnce|GoldenKernel|ManyNetworks|Explain|Stored|TwoReleases|SecretRotation|Shipped|EmulatedFaults)$$
+# Long tests that make test-all runs without the race detector, and only make nightly with it. Most make the calls of
+# other tests one after the other, or in a program that is built without it.
+UNRACED    := Test(KillEveryStep|FailEveryStep|Damage|GoldenKernel|ManyNetworks|Explain|Stored|TwoReleases|SecretRotation|Shipped|EmulatedFaults)
 # The same for whole packages. The tests of driver and overlay call them from many goroutines.
 UNRACED_IN := /internal/kernel(/nft|/netdev|/rtnl)?$$
+
+# Makes a test fail that would skip for want of root or of a program.
+NO_SKIPS   := REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1
+# Adds the long tests, the whole sweeps and the tests with rare programs (internal/tiertest).
+ALL        := WEFT_TEST_ALL=1
 
 # Compilers, tests, engines and their clients collect garbage less often. A plugin in an engine has its own environment.
 test test-all: export GOGC := 400
 
-.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test run test test-all nightly everyday unit race e2e e2e-20 e2e-26 e2e-28 e2e-site engine released soak vm fuzz lint bench deps deps-all clean
+.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test run test test-all nightly everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-site engine released soak vm fuzz lint bench deps deps-all clean
 
 help: ## list the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 14
 
 build: ## the static binary, build/weft; ARCH=arm64 makes build/weft-arm64
 	CGO_ENABLED=0 GOARCH=$(ARCH) $(GO) build -trimpath \
@@ -57,59 +68,76 @@ release: ## bundles, packages, programs and the plugin in a registry: VERSION=1.
 release-test: ## a release for amd64, and all that is in it
 	hack/release-test.sh
 
-run: plugin ## start an engine if there is none, enable the plugin, show two containers on a network (root)
+root: # first among the prerequisites of what needs root, so that nothing is built in vain
+	@[ "$$(id -u)" = 0 ] || { echo "make $(MAKECMDGOALS) needs root; write: sudo make $(MAKECMDGOALS)" >&2; exit 1; }
+
+run: root plugin ## start an engine if there is none, enable the plugin, show two containers on a network (root)
 	hack/run.sh
 
-test: deps plugin ## each everyday promise once with the engine of this machine, and the tests without one (root, Debian 12)
+test: root deps plugin ## each everyday promise once with this machine's Docker, and the short tests without it (root, Debian)
 	hack/lanes.sh 'everyday' 'unit'
 
-test-all: deps-all plugin ## the rest of what has to pass before a change lands: two engines, the kernel of Debian, races, fuzz, linter, release
-	E2E_SKIP='$(EVERYDAY)' hack/lanes.sh 'e2e-20 e2e-28 lint release-test' 'vm race fuzz'
+test-all: root deps-all plugin ## the rest of what has to pass before a change lands: long tests, two engines, Debian's kernel, races, fuzz, linter, release
+	E2E_SKIP='$(EVERYDAY)' hack/lanes.sh 'e2e-20 e2e-28 lint release-test' 'vm race unraced daemon fuzz unprivileged'
 
-nightly: deps-all plugin ## all of both with the cases left out there, on three engines; soak, bench, a minute of each fuzz target
+nightly: root deps-all plugin ## all of both with the cases left out there, on three engines; soak, bench, a minute of each fuzz target
 	failed=0
-	WEFT_NIGHTLY=1 hack/lanes.sh 'e2e-20 e2e-26 e2e-28' 'vm race lint release-test plugin-arm64' || failed=1
+	WEFT_NIGHTLY=1 hack/lanes.sh 'e2e-20 e2e-26 e2e-28' 'vm race daemon unprivileged lint release-test plugin-arm64' || failed=1
 	FUZZTIME=60s hack/lanes.sh 'e2e-site fuzz soak bench' || failed=1
 	exit $$failed
 
 everyday: ## the tests of e2e/everyday.txt, with this machine's engine
-	ENGINE= $(GO) test -tags=e2e,nosystemd -count=1 -parallel 4 -timeout 20m -run '$(EVERYDAY)' -v ./e2e/
+	ENGINE= $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 10 -timeout 20m -run '$(EVERYDAY)' -v ./e2e/
 
-unit: ## tests without an engine; those of the kernel run in namespaces of their own. Neutron is left to make race
-	REQUIRE_NETNS=1 $(GO) test -vet=off -shuffle=on -p 4 -timeout 20m -skip '^TestNeutron$$' ./...
+unit: ## go test ./... as root, where a skip for want of root or of a program is a failure
+	$(NO_SKIPS) $(GO) test -vet=off -shuffle=on -p 4 -timeout 20m ./...
 
-race: ## the same with the race detector, and those that need further programs
-	REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1 $(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m -skip '$(if $(WEFT_NIGHTLY),,$(UNRACED))' \
+unprivileged: ## go test ./... as the user nobody
+	hack/unprivileged.sh -vet=off -shuffle=on -p 4
+
+race: ## the tests without an engine in full, with the race detector; but for those of make unraced
+	$(ALL) $(NO_SKIPS) CGO_ENABLED=1 $(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m -skip '$(if $(WEFT_NIGHTLY),,^$(UNRACED)$$)' \
 		$(if $(WEFT_NIGHTLY),./...,$$($(GO) list ./... | grep -vE '$(UNRACED_IN)'))
 
+unraced: ## the tests that make race leaves out, in full
+	export $(ALL) $(NO_SKIPS)
+	packages=$$($(GO) list -f '{{.Dir}}' ./... | grep -vE '$(UNRACED_IN)|/e2e')
+	packages=$$(find $$packages -maxdepth 1 -name '*_test.go' -exec grep -lE '^func $(UNRACED)\(' {} + | xargs dirname | sort -u)
+	$(GO) test -vet=off -shuffle=on -p 2 -timeout 30m -run '^$(UNRACED)$$' $$packages
+	$(GO) test -vet=off -shuffle=on -p 2 -timeout 30m $$($(GO) list ./... | grep -E '$(UNRACED_IN)')
+
+daemon: ## DHCP, egress, policies and etcd through the whole program, with the race detector and without an engine
+	$(ALL) $(NO_SKIPS) CGO_ENABLED=1 $(GO) test -race -vet=off -tags=e2e,nosystemd -shuffle=on -timeout 30m ./e2e/daemon
+
 e2e: ## tests with a real engine: ENGINE=20 (Debian 12's), 26 (trixie's) or 28 (sid's)
-	ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd -count=1 -parallel 4 -timeout $(if $(WEFT_NIGHTLY),3h,40m) -skip '$(if $(filter 20,$(ENGINE)),$(E2E_SKIP))' -v ./e2e/
+	ENGINE=$(ENGINE) $(ALL) $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 4 -timeout $(if $(WEFT_NIGHTLY),3h,40m) \
+		-skip '$(if $(filter 20,$(ENGINE)),$(E2E_SKIP))' -v ./e2e/
 
 e2e-20 e2e-26 e2e-28: e2e-%:
 	$(MAKE) e2e ENGINE=$*
 
 e2e-site: deps-all plugin ## containers on ports of Debian's Neutron, with Keystone, OVN and weft-ipam
-	ENGINE=$(ENGINE) $(GO) test -tags=e2e,site,nosystemd -count=1 -timeout 30m -v -run '^TestSite$$' ./e2e/
+	ENGINE=$(ENGINE) $(ALL) $(GO) test -tags=e2e,site,nosystemd -count=1 -timeout 30m -v -run '^TestSite$$' ./e2e/
 
 engine: ## the engine of ENGINE=26 or ENGINE=28, made once and kept in /var/cache/weft
 	hack/engine.sh $(ENGINE)
 
 released: deps ## what a commit leaves on hosts that lose power, in build/released, for the tests of later ones: COMMIT=HEAD
 	commit=$$(git rev-parse --verify --short=7 '$(COMMIT)^{commit}')
-	WEFT_RELEASED=$$commit ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd -count=1 -timeout 40m -v -run '^TestReleased$$' ./e2e/
+	WEFT_RELEASED=$$commit ENGINE=$(ENGINE) $(ALL) $(GO) test -tags=e2e,nosystemd -count=1 -timeout 40m -v -run '^TestReleased$$' ./e2e/
 
 soak: deps-all plugin ## faults of clusters as long as real ones, and 200 hosts
 	WEFT_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run 'Gossip|Scale' ./internal/cluster/gossip
 	WEFT_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run 'Divided(Calls|Large)' ./ipam
-	WEFT_SOAK=1 $(GO) test -race -count=1 -timeout 30m -v -run Frozen ./cmd/weft
+	WEFT_SOAK=1 CGO_ENABLED=1 $(GO) test -race -tags=e2e,nosystemd -count=1 -timeout 30m -v -run Frozen ./e2e/daemon
 	WEFT_SOAK=1 ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd -count=1 -timeout 150m -v -run 'Overlay|Cluster' ./e2e/
 
 vm: plugin ## what other kernels may lack and what Debian's has to do, under that kernel in a virtual machine: VM_RUN=PATTERN, or benchmarks: VM_BENCH=PATTERN
 	rm -rf build/vm && mkdir -p build/vm
 	for p in $$(awk '!/^#/ {print $$1}' internal/netnstest/vm.txt | sort -u); do \
-		CGO_ENABLED=0 $(GO) test -c -tags=e2e,nosystemd -o build/vm/$${p##*/}.test ./$$p; \
+		$(GO) test -c -vet=off -tags=e2e,nosystemd -o build/vm/$${p##*/}.test ./$$p; \
 	done
-	CGO_ENABLED=0 $(GO) build -tags=e2e,nosystemd -o build/vm/probe ./e2e/probe
+	$(GO) build -tags=e2e,nosystemd -o build/vm/probe ./e2e/probe
 	VM_TIMEOUT=$${VM_TIMEOUT:-$(if $(WEFT_NIGHTLY),2h,45m)} hack/vm.sh . env VM_RUN='$(VM_RUN)' VM_BENCH='$(VM_BENCH)' WEFT_NIGHTLY='$(WEFT_NIGHTLY)' ENGINE=$(ENGINE) hack/vm-tests.sh
 
 fuzz: ## every fuzz target for FUZZTIME
@@ -131,14 +159,15 @@ cytoscape: ## fetch the page's graph library from npm and compare it with the co
 
 bench: deps-all plugin ## figures beside their goals; profiles and curves in build/bench
 	mkdir -p build/bench
+	export $(ALL)
 	$(GO) test -run '^$$' -bench . -benchtime 2s $$($(GO) list ./... | grep -v '/driver$$')
 	$(GO) test -run '^$$' -bench . -benchtime 2s -outputdir build/bench -cpuprofile cpu.out -memprofile memory.out -mutexprofile mutex.out -o build/bench/driver.test ./driver
-	ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd -count=1 -timeout 40m -run '^$$' -bench . -benchtime 1x ./e2e/
+	ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd -count=1 -p 1 -timeout 40m -run '^$$' -bench . -benchtime 1x ./e2e/ ./e2e/daemon
 
-deps: ## Debian packages that make test needs
+deps: root ## Debian packages that make test needs
 	hack/deps.sh
 
-deps-all: ## those that all tests need
+deps-all: root ## those that all tests need
 	hack/deps.sh all
 
 clean: ## what make made

@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 top=$PWD
 logs=$(mktemp -d)
 trap 'rm -rf "$logs"' EXIT
-export REQUIRE_NETNS=1 REQUIRE_KERNEL=1 E2E_PROBE=$top/build/vm/probe
+export WEFT_TEST_ALL=1 REQUIRE_NETNS=1 REQUIRE_KERNEL=1 E2E_PROBE=$top/build/vm/probe
 export E2E_SLOW=10 # emulated, and beside the other tests
 limit=40m
 [ "${WEFT_NIGHTLY:-}" != 1 ] || limit=110m
