@@ -37,7 +37,7 @@ linters:
       rules:
         kernel:
           list-mode: lax
-          files: ["$all", "!**/internal/kernel/**", "!**/internal/netnstest/**", "!**/internal/dhcp/**", "!**/e2e/**"]
+          files: ["$all", "!**/internal/kernel/**", "!**/internal/netnstest/**", "!**/internal/servetest/**", "!**/internal/dhcp/**", "!**/e2e/**"]
           deny:
             - {pkg: github.com/vishvananda, desc: only internal/kernel touches the kernel}
             - {pkg: github.com/google/nftables, desc: only internal/kernel touches the kernel}
@@ -115,7 +115,7 @@ linters:
             - {pkg: go.etcd.io, desc: only internal/store touches the disk}
         wire:
           list-mode: lax
-          files: ["$all", "!$test", "!**/internal/plugin/**", "!**/internal/admin/**", "!**/internal/egress/**", "!**/internal/engine/**", "!**/internal/metrics/**", "!**/internal/page/**", "!**/internal/upgrade/**", "!**/internal/web/**", "!**/ipam/stock/**", "!**/contrib/**", "!**/e2e/**"]
+          files: ["$all", "!$test", "!**/internal/plugin/**", "!**/internal/admin/**", "!**/internal/egress/**", "!**/internal/engine/**", "!**/internal/metrics/**", "!**/internal/page/**", "!**/internal/servetest/**", "!**/internal/upgrade/**", "!**/internal/web/**", "!**/ipam/stock/**", "!**/contrib/**", "!**/e2e/**"]
           deny:
             - {pkg: net/http, desc: only these packages speak HTTP}
         outside:
@@ -131,7 +131,7 @@ linters:
             - {pkg: github.com/prometheus, desc: only internal/metrics speaks to Prometheus}
         engine:
           list-mode: lax
-          files: ["$all", "!**/docs/**", "!**/cmd/weft/**", "!**/internal/doctor/**", "!**/internal/explain/**", "!**/internal/engine/**", "!**/internal/restore/**", "!**/internal/upgrade/**"]
+          files: ["$all", "!**/docs/**", "!**/cmd/weft/**", "!**/internal/doctor/**", "!**/internal/explain/**", "!**/internal/engine/**", "!**/internal/restore/**", "!**/internal/servetest/**", "!**/internal/upgrade/**"]
           deny:
             - {pkg: github.com/weftnet/weft/internal/engine, desc: only cmd and its commands ask the engine}
         inside:
