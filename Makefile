@@ -28,7 +28,7 @@ EVERYDAY   := ^($(shell awk '/^Test/ {printf "%s%s", sep, $$1; sep = "|"}' e2e/e
 
 # Long tests that make test-all runs without the race detector, and only make nightly with it. Most make the calls of
 # other tests one after the other, or in a program that is built without it.
-UNRACED    := Test(KillEveryStep|FailEveryStep|Damage|GoldenKernel|ManyNetworks|Explain|Stored|TwoReleases|SecretRotation|Shipped|EmulatedFaults)
+UNRACED    := Test(KillEveryStep|FailEveryStep|Damage|GoldenKernel|ManyNetworks|Explain|Stored|Shipped|EmulatedFaults)
 # The same for whole packages. The tests of driver and overlay call them from many goroutines.
 UNRACED_IN := /internal/kernel(/nft|/netdev|/rtnl)?$$
 
@@ -74,10 +74,10 @@ root: # first among the prerequisites of what needs root, so that nothing is bui
 run: root plugin ## start an engine if there is none, enable the plugin, show two containers on a network (root)
 	hack/run.sh
 
-test: root deps plugin ## each everyday promise once with this machine's Docker, and the short tests without it (root, Debian)
+test: root deps plugin ## each everyday promise once with the Docker of this machine, and the short tests without it (root, Debian)
 	hack/lanes.sh 'everyday' 'unit'
 
-test-all: root deps-all plugin ## the rest of what has to pass before a change lands: long tests, two engines, Debian's kernel, races, fuzz, linter, release
+test-all: root deps-all plugin ## the rest of what has to pass before a change lands: long tests, two engines, the kernel of Debian, races, fuzz, linter, release
 	E2E_SKIP='$(EVERYDAY)' hack/lanes.sh 'e2e-20 e2e-28 lint release-test' 'vm race unraced daemon fuzz unprivileged'
 
 nightly: root deps-all plugin ## all of both with the cases left out there, on three engines; soak, bench, a minute of each fuzz target
