@@ -114,8 +114,8 @@ func (w *world) filterBridges(on bool) {
 	switch {
 	case err != nil && !on:
 		return
-	case err != nil && !tiertest.All():
-		w.t.Skip("needs br_netfilter: modprobe br_netfilter")
+	case err != nil:
+		tiertest.OnlyAll(w.t, "needs br_netfilter, which this machine has not loaded")
 	}
 	value := "0"
 	if on {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -174,13 +175,18 @@ func TestOverlayEnsureOwnedRemove(t *testing.T) {
 				t.Errorf("the bridge answers for the host's other addresses: arp_ignore is %s", got)
 			}
 			detail := host.Exec("ip", "-d", "link", "show", "wfx0")
-			for _, want := range []string{"id 4097", "local " + vtep(1, v6).String(), "dstport 4789", "nolearning", "neigh_suppress on", "learning off", "mtu 1400", " udpcsum", "noudp6zerocsumtx"} {
+			for _, want := range []string{"id 4097", "local " + vtep(1, v6).String(), "dstport 4789", "nolearning", "neigh_suppress on", "learning off", "mtu 1400"} {
 				if !strings.Contains(detail, want) {
 					t.Errorf("the device lacks %q: %s", want, detail)
 				}
 			}
-			if got := strings.Contains(detail, " udp6zerocsumrx"); got != v6 {
-				t.Errorf("accepts no checksum: %t, want %t", got, v6)
+			// ip's words for these flags depend on its version.
+			link, err := netlink.LinkByName("wfx0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if x := link.(*netlink.Vxlan); !x.UDPCSum || x.UDP6ZeroCSumTx || x.UDP6ZeroCSumRx != v6 {
+				t.Errorf("sends IPv4 checksums: %t, omits IPv6 checksums: %t, accepts none with IPv6: %t", x.UDPCSum, x.UDP6ZeroCSumTx, x.UDP6ZeroCSumRx)
 			}
 			// First without their links, then with them.
 			entries := datapath.State{Forwards: s.Forwards, Neighbors: s.Neighbors, Shortcuts: s.Shortcuts[1:]}

@@ -16,8 +16,8 @@ import (
 )
 
 // rtp returns the State for the ports that Asterisk publishes, on one family: 10000 to 20000.
-func rtp(host, to string) datapath.State {
-	h, c := netip.MustParseAddr(host), netip.MustParseAddr(to)
+func rtp(host string) datapath.State {
+	h, c := netip.MustParseAddr(host), netip.MustParseAddr("10.7.0.2")
 	s := datapath.State{Sockets: []datapath.Socket{{Proto: datapath.UDP, Host: netip.AddrPortFrom(h, 10000), To: netip.AddrPortFrom(c, 10000), More: 10000}}}
 	if h.Is4() == c.Is4() {
 		s.Elements = []datapath.Element{{Set: datapath.SetPublished, Net: netip.PrefixFrom(h, 0), Proto: datapath.UDP, Port: 10000, More: 10000, To: c}}
@@ -36,7 +36,7 @@ func limitFiles(tb testing.TB) {
 		tb.Fatal(err)
 	}
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: files, Max: max(files, old.Max)}); err != nil {
-		tb.Skipf("needs a limit of %d open files (ulimit -Hn): %v", files, err)
+		tb.Fatalf("needs a limit of %d open files (ulimit -Hn), or CAP_SYS_RESOURCE to raise it: %v", files, err)
 	}
 	tb.Cleanup(func() {
 		if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &old); err != nil {
@@ -49,7 +49,7 @@ func limitFiles(tb testing.TB) {
 func BenchmarkTenThousandPorts(b *testing.B) {
 	limitFiles(b)
 	k, _ := newKernel(b)
-	s := rtp("0.0.0.0", "10.7.0.2")
+	s := rtp("0.0.0.0")
 	for b.Loop() {
 		reserve(b, k, datapath.PortRequest{Proto: datapath.UDP, Hosts: addrs("0.0.0.0"), First: 10000, Last: 10000, More: 10000})
 		ensure(b, k, s)
@@ -66,7 +66,7 @@ func TestTenThousandPorts(t *testing.T) {
 	runtime.GC()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	s := rtp("0.0.0.0", "10.7.0.2")
+	s := rtp("0.0.0.0")
 	if _, err := k.Reserve(t.Context(), datapath.PortRequest{Proto: datapath.UDP, Hosts: addrs("0.0.0.0"), First: 10000, Last: 10000, More: 10000}); err != nil {
 		t.Fatal(err)
 	}
@@ -220,7 +220,7 @@ func TestRangeTaken(t *testing.T) {
 	closeLater(t)(net.ListenPacket("udp6", "[::]:10700"))
 	_, err := k.Reserve(t.Context(), datapath.PortRequest{Proto: datapath.UDP, Hosts: addrs("0.0.0.0", "::"), First: 10000, Last: 10000, More: 1000})
 	wantError(t, err, "port 10700/udp on :: is in use by another program")
-	_, err = k.Ensure(t.Context(), rtp("::", "10.7.0.2"))
+	_, err = k.Ensure(t.Context(), rtp("::"))
 	wantError(t, err, "port 10700/udp on :: is in use by another program")
 	if !free(t, "udp4", "0.0.0.0:10700") || !free(t, "udp6", "[::]:10000") || !free(t, "udp6", "[::]:10699") {
 		t.Error("something is still held")
@@ -235,7 +235,7 @@ func TestRangeReachesTheContainer(t *testing.T) {
 	k, host := newKernel(t)
 	s := network()
 	s.Elements, s.Sockets = []datapath.Element{{Set: datapath.SetBridges, Link: "wfnet"}}, nil
-	s.Add(rtp("0.0.0.0", "10.7.0.2"))
+	s.Add(rtp("0.0.0.0"))
 	// TCP, to different port numbers in the container, as the driver requests it.
 	for i := range uint16(3) {
 		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPublished, Net: prefix("0.0.0.0/0"), Proto: datapath.TCP, Port: 3000 + i, To: netip.MustParseAddr("10.7.0.2"), ToPort: 4000 + i})
