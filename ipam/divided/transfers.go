@@ -97,7 +97,9 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 	asked, announced, unreachable := map[string]bool{}, false, false
 	// full has the blocks of each host at the time that it had none to spare.
 	full := map[string][]netipx.IPRange{}
-	for range 2 * (len(hosts) + len(l.state().Map.Names) + 1) { // each may name a new owner once
+	// Each host is asked once, may name a new owner once, and may gain blocks once.
+	maxRounds := 3 * (len(hosts) + len(l.state().Map.Names) + 1)
+	for range maxRounds {
 		m := l.state().Map
 		if got(m) {
 			return nil
