@@ -37,7 +37,7 @@ linters:
       rules:
         kernel:
           list-mode: lax
-          files: ["$all", "!**/internal/kernel/**", "!**/internal/netnstest/**", "!**/internal/servetest/**", "!**/internal/dhcp/**", "!**/e2e/**"]
+          files: ["$all", "!**/internal/kernel/**", "!**/internal/netnstest/**", "!**/internal/servetest/**", "!**/internal/dhcp/**", "!**/internal/doctor/*_netns_test.go", "!**/e2e/**"]
           deny:
             - {pkg: github.com/vishvananda, desc: only internal/kernel touches the kernel}
             - {pkg: github.com/google/nftables, desc: only internal/kernel touches the kernel}
@@ -105,7 +105,7 @@ linters:
             - {pkg: github.com/insomniacslk/dhcp, desc: only internal/dhcp speaks DHCP}
         questions:
           list-mode: lax
-          files: ["$all", "!**/internal/resolver/**", "!**/internal/discovery/**", "!**/e2e/probe/**"]
+          files: ["$all", "!**/internal/resolver/**", "!**/internal/discovery/**", "!**/e2e/daemon/**", "!**/e2e/probe/**"]
           deny:
             - {pkg: github.com/miekg/dns, desc: only internal/resolver and internal/discovery speak DNS}
         disk:
@@ -234,7 +234,7 @@ linters:
         text: (os\.|context\.|time\.Sleep|fmt\.Print|net\.|netlink\.)
       - path: ^internal/(netnstest|releasetest|servetest|tiertest|waittest|store/etcdtest|dhcp/dhcptest)/
         linters: [forbidigo]
-      - path: ^internal/kernel/look/
+      - path: ^(internal/kernel/look|e2e/probe)/
         linters: [forbidigo]
         text: LockOSThread
       - path: (_test\.go|^e2e/)

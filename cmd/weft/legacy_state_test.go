@@ -160,14 +160,22 @@ func TestAdoptPaths(t *testing.T) {
 		prepare func(t *testing.T, lib string) // changes /var/lib
 		socket  string
 	}{
-		"former":    {func(t *testing.T, lib string) { move(t, formerGlobal(t, thisBoot(t)), lib+"/weft") }, "weft.sock"},
-		"restarted": {func(t *testing.T, lib string) { move(t, formerGlobal(t, earlierBoot), lib+"/weft") }, "weft.sock"},
-		"new":       {func(*testing.T, string) {}, "weft-global.sock"},
+		"former": {func(t *testing.T, lib string) {
+			t.Helper()
+			move(t, formerGlobal(t, thisBoot(t)), lib+"/weft")
+		}, "weft.sock"},
+		"restarted": {func(t *testing.T, lib string) {
+			t.Helper()
+			move(t, formerGlobal(t, earlierBoot), lib+"/weft")
+		}, "weft.sock"},
+		"new": {func(*testing.T, string) {}, "weft-global.sock"},
 		"has its own": {func(t *testing.T, lib string) {
+			t.Helper()
 			move(t, formerGlobal(t, thisBoot(t)), lib+"/weft")
 			move(t, formerGlobal(t, earlierBoot), lib+"/weft-global")
 		}, "weft-global.sock"},
 		"another's": {func(t *testing.T, lib string) {
+			t.Helper()
 			dir := t.TempDir()
 			p := serveState(t, netnstest.New(t), dir)
 			p.Must(t, "NetworkDriver.CreateNetwork", bridgeNetwork)

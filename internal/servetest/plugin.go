@@ -89,8 +89,8 @@ func StartCommand(tb testing.TB, dir string, cmd *exec.Cmd) *Plugin {
 		tb.Fatalf("start weft: %v", err)
 	}
 	go func() {
-		<-ended
-		if !p.ProcessState.Exited() {
+		err := <-ended
+		if err != nil && !p.ProcessState.Exited() {
 			awaitClosed(socket)
 		}
 		close(p.Ended)

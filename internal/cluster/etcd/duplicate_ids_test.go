@@ -40,7 +40,7 @@ func TestMoves(t *testing.T) {
 func TestEtcdDuplicate(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{Members: 1})
-	hosts := etcdHosts(t, c, 2, time.Minute)
+	hosts := etcdHosts(t, c, 2)
 	duplicate := newEtcdHost(t, c.Endpoints, 9, time.Minute)
 	duplicate.id, duplicate.table = hosts[1].id, cluster.NewTable(hosts[1].id, time.Minute)
 	duplicate.open(t, c.Endpoints)

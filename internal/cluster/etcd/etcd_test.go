@@ -130,11 +130,11 @@ func (h *etcdHost) unreachable(o *etcdHost) (unreachable, ok bool) {
 }
 
 // etcdHosts returns hosts that all have network 7 and know each other.
-func etcdHosts(t *testing.T, c *etcdtest.Cluster, n int, grace time.Duration) []*etcdHost {
+func etcdHosts(t *testing.T, c *etcdtest.Cluster, n int) []*etcdHost {
 	t.Helper()
 	var hosts []*etcdHost
 	for i := range n {
-		h := newEtcdHost(t, c.Endpoints, i+1, grace)
+		h := newEtcdHost(t, c.Endpoints, i+1, time.Minute)
 		h.set(7, 2)
 		h.run(t)
 		hosts = append(hosts, h)
@@ -160,7 +160,7 @@ func awaitEachOther(t *testing.T, hosts []*etcdHost) {
 
 func TestEtcdConverges(t *testing.T) {
 	t.Parallel()
-	hosts := etcdHosts(t, etcdtest.Start(t, etcdtest.Config{}), 5, time.Minute)
+	hosts := etcdHosts(t, etcdtest.Start(t, etcdtest.Config{}), 5)
 	a, b, last := hosts[0], hosts[1], hosts[4]
 
 	// Only hosts with a network keep its advertisements, but a host that creates it gets them at once.
@@ -276,7 +276,7 @@ func TestEtcdStoreAway(t *testing.T) {
 	tiertest.OnlyAll(t, "outlasts two leases of etcd")
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{Members: 3})
-	hosts := etcdHosts(t, c, 3, time.Minute)
+	hosts := etcdHosts(t, c, 3)
 	unreachable := func() (n int) {
 		for _, h := range hosts {
 			for _, o := range hosts {
@@ -324,7 +324,7 @@ func TestEtcdCutOff(t *testing.T) {
 	c := etcdtest.Start(t, etcdtest.Config{Members: 3})
 	members := strings.Split(strings.TrimPrefix(c.Endpoints, "etcd://"), ",")
 	leader := c.Leader()
-	hosts := etcdHosts(t, c, 3, time.Minute)
+	hosts := etcdHosts(t, c, 3)
 	cut := newEtcdHost(t, "etcd://"+members[leader], 4, time.Minute)
 	cut.set(7, 1)
 	cut.run(t)
@@ -412,7 +412,7 @@ func TestEtcdRefused(t *testing.T) {
 func TestEtcdStateLost(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, etcdtest.Config{})
-	hosts := etcdHosts(t, c, 2, time.Minute)
+	hosts := etcdHosts(t, c, 2)
 	a, b := hosts[0], hosts[1]
 	b.set(8, 1)
 	a.set(8, 1)
