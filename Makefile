@@ -28,9 +28,11 @@ EVERYDAY   := ^($(shell awk '/^Test/ {printf "%s%s", sep, $$1; sep = "|"}' e2e/e
 
 # Long tests that make test-all runs without the race detector, and only make nightly with it. Most make the calls of
 # other tests one after the other, or in a program that is built without it.
-UNRACED    := Test(KillEveryStep|FailEveryStep|Damage|GoldenKernel|ManyNetworks|Explain|Stored|Shipped|EmulatedFaults)
+UNRACED    := Test(KillEveryStep|FailEveryStep|GoldenKernel|ManyNetworks|Explain|Stored|Shipped|EmulatedFaults)
 # The same for whole packages. The tests of driver and overlay call them from many goroutines.
 UNRACED_IN := /internal/kernel(/nft|/netdev|/rtnl)?$$
+# Tests that it runs both ways, because they try fewer cases with the race detector.
+BOTH_WAYS  := TestDamage
 
 # Makes a test fail that would skip for want of root or of a program.
 NO_SKIPS   := REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1
@@ -101,10 +103,11 @@ race: ## the tests without an engine in full, with the race detector; but for th
 
 unraced: ## the tests that make race leaves out, in full
 	export $(ALL) $(NO_SKIPS)
-	packages=$$($(GO) list -f '{{.Dir}}' ./... | grep -vE '$(UNRACED_IN)|/e2e')
-	packages=$$(find $$packages -maxdepth 1 -name '*_test.go' -exec grep -lE '^func $(UNRACED)\(' {} + | xargs dirname | sort -u)
-	$(GO) test -vet=off -shuffle=on -p 2 -timeout 30m -run '^$(UNRACED)$$' $$packages
-	$(GO) test -vet=off -shuffle=on -p 2 -timeout 30m $$($(GO) list ./... | grep -E '$(UNRACED_IN)')
+	with_long_tests=$$(grep -rlE --include '*_test.go' '^func ($(UNRACED)|$(BOTH_WAYS))\(' cmd contrib driver internal ipam overlay | xargs dirname | sort -u)
+	failed=0
+	$(GO) test -vet=off -shuffle=on -p 2 -timeout 30m -run '^($(UNRACED)|$(BOTH_WAYS))$$' $$(printf './%s ' $$with_long_tests) || failed=1
+	$(GO) test -vet=off -shuffle=on -p 2 -timeout 30m $$($(GO) list ./... | grep -E '$(UNRACED_IN)') || failed=1
+	exit $$failed
 
 daemon: ## DHCP, egress, policies and etcd through the whole program, with the race detector and without an engine
 	$(ALL) $(NO_SKIPS) CGO_ENABLED=1 $(GO) test -race -vet=off -tags=e2e,nosystemd -shuffle=on -timeout 30m ./e2e/daemon

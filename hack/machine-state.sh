@@ -6,9 +6,9 @@ set -euo pipefail
 section() { printf '\n== %s\n' "$1"; }
 
 section "Docker and the plugin, with their processes"
-pgrep -xa 'dockerd|containerd|weft'
+pgrep --ns $$ --nslist net -xa 'dockerd|containerd|weft'
 docker plugin ls --no-trunc --format '{{.ID}} {{.Name}} enabled={{.Enabled}}'
-docker plugin inspect --format '{{.Settings}}' weft:latest
+docker plugin inspect --format '{{json .Settings}}' weft:latest
 section "containers, networks and images"
 docker ps -aq | xargs docker inspect --format '{{.Name}} {{.State.Status}} since {{.State.StartedAt}}' | sort
 docker network ls --no-trunc --format '{{.ID}} {{.Name}} {{.Driver}}' | sort
