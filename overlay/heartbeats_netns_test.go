@@ -137,16 +137,30 @@ func TestTunnels(t *testing.T) {
 	closed := func(b *burrow, match string) {
 		b.ns.Exec("nft", "add table inet closed; add chain inet closed in { type filter hook input priority -10; }; add rule inet closed in "+match+" udp dport 4793 drop")
 	}
-	closed(all[2], "")
-	enough()
-	expect("the port of one is closed", "host-2 mute", "host-2 mute", "host-0 deaf, host-1 deaf")
-	// A host is logged once, with its first reason. On a busy machine, that may be late heartbeats.
-	for n, other := range []string{"host-2", "host-2", "host-0"} {
-		waittest.Until(t, "the log names "+other, func() bool { return all[n].logged("host " + other + ": containers' traffic: ") })
-	}
-	all[2].ns.Exec("nft", "delete table inet closed")
-	enough()
-	expect("open again", "", "", "")
+	// A host is logged once, with its first reason. On a busy machine, that may be late heartbeats: the fault is then repeated.
+	waittest.For(t, "the log names the closed port", func() error {
+		for _, b := range all {
+			b.log.Reset() // the first host had to wait for the last one
+		}
+		closed(all[2], "")
+		enough()
+		expect("the port of one is closed", "host-2 mute", "host-2 mute", "host-0 deaf, host-1 deaf")
+		enough() // the log is written with the next heartbeat
+		var missing error
+		for n, line := range []string{
+			"host host-2: containers' traffic: our packets do not",
+			"host host-2: containers' traffic: our packets do not",
+			"host host-0: containers' traffic: its packets do not",
+		} {
+			if !all[n].logged(line) {
+				missing = fmt.Errorf("host %d has not logged %q", n, line)
+			}
+		}
+		all[2].ns.Exec("nft", "delete table inet closed")
+		enough()
+		expect("open again", "", "", "")
+		return missing
+	})
 
 	closed(all[0], "ip saddr "+vtep(1).String())
 	closed(all[1], "ip saddr "+vtep(0).String())
