@@ -84,6 +84,13 @@ func outposts(t *testing.T, link string, connect func(hosts []*netnstest.NS)) (a
 	return all
 }
 
+// awaitReplyOf waits until the other container replies: with a small packet by UDP, with a large transfer by TCP.
+func (x *outpost) awaitReplyOf(o *outpost, network, port string) {
+	x.t.Helper()
+	to := o.endpoints[0].Addrs[0].Addr().String() + ":" + port
+	awaitReply(x.t, x.container, network, to, " "+x.endpoints[0].Addrs[0].Addr().String())
+}
+
 // transfers reports whether a large transfer to the other container and back works.
 func (x *outpost) transfers(o *outpost) bool {
 	own := x.endpoints[0].Addrs[0].Addr().String()
@@ -127,13 +134,14 @@ func TestPathOfBadPort(t *testing.T) {
 		}
 	})
 	a, b := all[0], all[1]
-	waittest.Until(t, "small packets arrive", func() bool { return strings.HasPrefix(tries(a.container, "udp4", "10.44.1.2:53", nil), "1 ") })
+	a.awaitReplyOf(b, "udp4", "53")
 	if a.transfers(b) {
 		t.Error("a large transfer works, and should not")
 	}
 	a.run()
 	b.run()
-	waittest.Until(t, "a large transfer works", func() bool { return a.transfers(b) && b.transfers(a) })
+	a.awaitReplyOf(b, "tcp4", "80")
+	b.awaitReplyOf(a, "tcp4", "80")
 	for _, x := range all {
 		if mtu := x.fits(1449); mtu != carries-50 {
 			t.Errorf("the MTU is %d, want %d", mtu, carries-50)
@@ -161,13 +169,14 @@ func TestEncryptedPath(t *testing.T) {
 		all = append(all, x)
 	}
 	a, b := all[0], all[1]
-	waittest.Until(t, "small packets arrive", func() bool { return strings.HasPrefix(tries(a.container, "udp4", "10.44.1.2:53", nil), "1 ") })
+	a.awaitReplyOf(b, "udp4", "53")
 	if a.transfers(b) {
 		t.Error("a large transfer works, and should not")
 	}
 	a.run()
 	b.run()
-	waittest.Until(t, "a large transfer works", func() bool { return a.transfers(b) && b.transfers(a) })
+	a.awaitReplyOf(b, "tcp4", "80")
+	b.awaitReplyOf(a, "tcp4", "80")
 	// WireGuard adds 60 bytes, and pads packets to a multiple of 16.
 	const most = (carries-60)/16*16 - 70
 	for _, x := range all {
@@ -215,7 +224,8 @@ func TestPathOfVPNs(t *testing.T) {
 			a, b := all[0], all[1]
 			a.run()
 			b.run()
-			waittest.Until(t, "a large transfer works", func() bool { return a.transfers(b) && b.transfers(a) })
+			a.awaitReplyOf(b, "tcp4", "80")
+			b.awaitReplyOf(a, "tcp4", "80")
 			for _, x := range all {
 				if mtu := x.fits(vpn.most); mtu < vpn.least {
 					t.Errorf("the MTU is %d", mtu)

@@ -2,6 +2,7 @@ package overlay
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -177,9 +178,26 @@ func asks(ns *netnstest.NS, network, to string, from net.Addr) string {
 	return asksWithin(waittest.Timeout, ns, network, to, from)
 }
 
-// tries is like asks, but gives up soon. It is for connections that must hang, and for those that the caller repeats.
+// tries is like asks, but gives up soon. It is for connections that must hang.
 func tries(ns *netnstest.NS, network, to string, from net.Addr) string {
 	return asksWithin(time.Second, ns, network, to, from)
+}
+
+// awaitReply connects from a namespace until the result of asks ends in want. Each timeout doubles the time for the next
+// attempt, since the machine may be slow.
+func awaitReply(t *testing.T, ns *netnstest.NS, network, to, want string) {
+	t.Helper()
+	limit := time.Second
+	waittest.For(t, fmt.Sprintf("the reply %q from %s", want, to), func() error {
+		got := asksWithin(limit, ns, network, to, nil)
+		if strings.Contains(got, "timeout") {
+			limit = min(2*limit, waittest.Timeout/4)
+		}
+		if !strings.HasSuffix(got, want) {
+			return errors.New(got)
+		}
+		return nil
+	})
 }
 
 // asksWithin allows the handshake this time, and the transfer twice as much.

@@ -252,16 +252,7 @@ func (x *vault) address() string { return x.endpoints[0].Addrs[0].Addr().String(
 // reach waits until a container gets a reply from another one.
 func (x *vault) reach(to *vault) {
 	x.t.Helper()
-	got := ""
-	defer func() {
-		if x.t.Failed() {
-			x.t.Logf("host %d to %d: %q", x.n, to.n, got)
-		}
-	}()
-	waittest.Until(x.t, fmt.Sprintf("host %d reaches %d", x.n, to.n), func() bool {
-		got = tries(x.container, "tcp4", to.address()+":80", nil)
-		return got == fmt.Sprintf("%d %s", to.n, x.address())
-	})
+	awaitReply(x.t, x.container, "tcp4", to.address()+":80", fmt.Sprintf("%d %s", to.n, x.address()))
 }
 
 // TestEncrypted: nothing of an encrypted network leaves a host in the clear, whatever happens to the device, and nothing
