@@ -60,10 +60,14 @@ func frameChains(t *nftables.Table) []*nftables.Chain {
 		"content6",
 		// Chain icmp6 keeps a container from acting as a router, and passes neighbor advertisements on.
 		"icmp6",
+		// Chain advertisement6 copies the target of a neighbor advertisement to its source address.
+		"advertisement6",
 		// Chain claimed6 checks the target of a neighbor advertisement, which has been copied to the source address.
 		"claimed6",
 		// Chain unspecified6 checks packets from the address ::.
 		"unspecified6",
+		// Chain solicitation6 copies the target of duplicate address detection to its source address.
+		"solicitation6",
 		// Chain wanted6 checks the target of duplicate address detection, which has been copied to the source address.
 		// It restores the source ::.
 		"wanted6",
@@ -102,6 +106,7 @@ var (
 	arpMAC      = payload(expr.PayloadBaseNetworkHeader, 8, 6)
 	arpAddr     = payload(expr.PayloadBaseNetworkHeader, 14, 4)
 	arpTarget   = payload(expr.PayloadBaseNetworkHeader, 24, 4)
+	ndTarget    = payload(expr.PayloadBaseTransportHeader, 8, 16)
 )
 
 // Types of ICMP and ICMPv6 messages.
@@ -182,10 +187,13 @@ func antiSpoofing() []Rule {
 		in("icmp6", icmp6, isByte(icmpType, redirect6), dropFor(ReasonRouter)),
 		in("icmp6", icmp6, isNot(icmpType, []byte{neighborAdvertisement}), accept),
 		in("icmp6", isLaterFragment(), accept),
-		// nft 1.0.6 cannot print a lookup of the target address. So copy the target to the source address, where it is
-		// valid too.
-		in("icmp6", icmp6, isByte(icmpType, neighborAdvertisement), copyTargetToSource6(), goTo("claimed6")),
+		in("icmp6", icmp6, isByte(icmpType, neighborAdvertisement), goTo("advertisement6")),
 		in("icmp6", dropFor(ReasonNeighbor)),
+		// nft 1.0.6 cannot print a lookup of the target address. So copy the target to the source address, where it is
+		// valid too. The rule must not name ICMPv6: nft 1.1 would print the target as a typed field, and could not load
+		// that rule again.
+		in("advertisement6", setSource6(ndTarget), goTo("claimed6")),
+		in("advertisement6", dropFor(ReasonNeighbor)),
 		in("claimed6", ip6, isIn(sources+"6", iif, saddr(true)), accept),
 		in("claimed6", ip6, isIn(nets+"6", saddr(true), iif), accept),
 		in("claimed6", ip6, isDerived(), accept),
@@ -193,12 +201,13 @@ func antiSpoofing() []Rule {
 
 		// A device without an address solicits routers, reports its multicast groups, and probes its future address.
 		in("unspecified6", isNot(l4proto, []byte{unix.IPPROTO_ICMPV6}), dropFor(ReasonAddress)),
-		in("unspecified6", icmp6, isByte(icmpType, neighborSolicitation), copyTargetToSource6(), goTo("wanted6")),
-		in("unspecified6", icmp6, isByte(icmpType, neighborSolicitation), dropFor(ReasonNeighbor)),
+		in("unspecified6", icmp6, isByte(icmpType, neighborSolicitation), goTo("solicitation6")),
 		in("unspecified6", goTo("icmp6")),
-		in("wanted6", ip6, isIn(sources+"6", iif, saddr(true)), clearSource6(), accept),
-		in("wanted6", ip6, isIn(nets+"6", saddr(true), iif), clearSource6(), accept),
-		in("wanted6", ip6, isDerived(), clearSource6(), accept),
+		in("solicitation6", setSource6(ndTarget), goTo("wanted6")),
+		in("solicitation6", dropFor(ReasonNeighbor)),
+		in("wanted6", ip6, isIn(sources+"6", iif, saddr(true)), setSource6(unspecifiedAddr), accept),
+		in("wanted6", ip6, isIn(nets+"6", saddr(true), iif), setSource6(unspecifiedAddr), accept),
+		in("wanted6", ip6, isDerived(), setSource6(unspecifiedAddr), accept),
 		in("wanted6", dropFor(ReasonNeighbor)),
 	}
 	for _, r := range Reasons {
@@ -213,30 +222,11 @@ func port(n uint16) []byte { return binary.BigEndian.AppendUint16(nil, n) }
 // unspecifiedAddr is the address ::.
 var unspecifiedAddr = source{func(reg uint32) expr.Any { return &expr.Immediate{Register: reg, Data: make([]byte, 16)} }, 4}
 
-// The offsets of the source address in an IPv6 header, and of the target in a neighbor solicitation or advertisement.
-const (
-	source6Offset  = 8
-	ndTargetOffset = 8
-)
-
-// clearSource6 sets the source address of an IPv6 packet to ::.
-func clearSource6() []expr.Any { return writeHeader6(source6Offset, 16, unspecifiedAddr) }
-
-// copyTargetToSource6 overwrites the source address of a neighbor solicitation or advertisement with its target. It
-// copies two halves, which every nft prints as raw payload. For a whole address, nft 1.1 prints one side as a typed
-// field, and then refuses to load the saved rule.
-func copyTargetToSource6() []expr.Any {
-	const half = 8
-	first := payload(expr.PayloadBaseTransportHeader, ndTargetOffset, half)
-	second := payload(expr.PayloadBaseTransportHeader, ndTargetOffset+half, half)
-	return slices.Concat(writeHeader6(source6Offset, half, first), writeHeader6(source6Offset+half, half, second))
-}
-
-// writeHeader6 overwrites bytes of an address in the IPv6 header. For the checksum, see redirect.
-func writeHeader6(offset, length uint32, from source) []expr.Any {
+// setSource6 writes the source address of an IPv6 packet. For the checksum, see redirect.
+func setSource6(from source) []expr.Any {
 	return append(concat(from), &expr.Payload{
-		OperationType: expr.PayloadWrite, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: length, SourceRegister: firstRegister,
-		CsumType: expr.CsumTypeInet, CsumOffset: offset, CsumFlags: unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR,
+		OperationType: expr.PayloadWrite, Base: expr.PayloadBaseNetworkHeader, Offset: 8, Len: 16, SourceRegister: firstRegister,
+		CsumType: expr.CsumTypeInet, CsumOffset: 8, CsumFlags: unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR,
 	})
 }
 
