@@ -85,16 +85,20 @@ func (a anew) ofFirst(t *testing.T) {
 	a.must(t, "exec", "aa", "busybox", "ip", "addr", "add", "10.202.0.99/24", "dev", "eth0")
 	asks := []string{"exec", "aa", "busybox", "ping", "-c1", "-W100", "-I", "10.202.0.99", a.placeOf(t, "ab", "old").IPAddress}
 	a.must(t, asks...)
-	flow := startUntilClosed(t, a.lan.client.inNet(suite.probe, "flow", host4+":8054"))
+	before := startFlow(t, a.lan.client, host4+":8054")
 	a.must(t, "plugin", "rm", "-f", pluginName)
 	a.installPlugin(t)
 	a.waitPlugin(t)
 	a.sees(t, a.lan.client, host4+":8081", client4)
+	during := startFlow(t, a.lan.client, host4+":8054")
+	before.whole(t)
 	if out, err := a.restoreNetworks(t); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	// The first release's tables are replaced with the network, and the container's own rules follow right after.
-	lost, outage := flow.lost(t)
+	// The first release's tables are replaced with the network, and the container's own rules follow in a later
+	// transaction. The machine's speed decides what is lost in between, but the port is open when the command ends.
+	startFlow(t, a.lan.client, host4+":8054").whole(t)
+	lost, outage := during.lost(t)
 	note("first release replaced: %d datagrams to a published port were lost, up to %v in a row", lost, outage)
 	a.sees(t, a.lan.client, host4+":8081", client4)
 	a.must(t, asks...)

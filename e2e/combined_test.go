@@ -96,7 +96,7 @@ func TestCombined(t *testing.T) {
 	c.oursNetwork(t, "lan", lan6Args("-o", "mode=macvlan", "-o", "host_access=true", "-o", "probe=false")...)
 	c.oursNetwork(t, "net1", "--subnet", net1)
 	c.oursNetwork(t, "net2", "--subnet", net2)
-	c.run(t, "web", "--network", "existing", "-p", "8081:80")
+	c.run(t, "web", "--network", "existing", "-p", "8081:80", "-p", "8053:53/udp")
 	c.run(t, "alone", "--network", "pass")
 	c.run(t, "station", "--network", "lan", "-p", "8082:80")
 	c.run(t, "both", "--network", "net1", "-p", "8083:80", "-p", "8084:81")
@@ -115,6 +115,8 @@ func TestCombined(t *testing.T) {
 	}
 	s := startStream(t, c.lan.client, host4+":8081")
 	lan := startStream(t, c.lan.client, c.address(t, "station", "lan")+":80")
+	flow := startFlow(t, c.lan.client, host4+":8053")
+	lanFlow := startFlow(t, c.lan.client, c.address(t, "station", "lan")+":53")
 	for _, p := range []*engine{c.engine, c.second} {
 		p.killPlugin(t)
 		p.waitPlugin(t)
@@ -126,6 +128,8 @@ func TestCombined(t *testing.T) {
 	c.waitPlugin(t)
 	c.second.waitPlugin(t)
 	c.check(t, "the engine killed")
+	flow.whole(t)
+	lanFlow.whole(t)
 	s.finish(t, "published on a bridge of the host: plugins and engine killed")
 	lan.finish(t, "macvlan: plugins and engine killed")
 	// The container "joined" shares the network namespace of "both", and loses it when "both" stops.

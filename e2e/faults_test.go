@@ -302,7 +302,7 @@ func cutOff(err error) bool {
 func threeContainers(t *testing.T, e *engine) {
 	t.Helper()
 	e.oursNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6)
-	e.run(t, "always", "--network", "net1", "--restart", "always", "-p", "8080:80")
+	e.run(t, "always", "--network", "net1", "--restart", "always", "-p", "8080:80", "-p", "8053:53/udp")
 	e.run(t, "again", "--network", "net1", "-p", "8081:80")
 	e.run(t, "fixed", "--network", "net1", "--restart", "always", "--ip", "10.201.0.77", "-p", "8082:80/tcp")
 }
@@ -375,7 +375,9 @@ func TestRestarts(t *testing.T) {
 		{"engine killed with live-restore", func(t *testing.T) {
 			t.Helper()
 			s := startStream(t, e.lan.client, host4+":8080")
+			flow := startFlow(t, e.lan.client, host4+":8053")
 			kill(t)
+			flow.whole(t)
 			s.finish(t, "engine killed with live-restore")
 			e.must(t, "restart", "always")
 		}},
@@ -395,22 +397,51 @@ func TestRestarts(t *testing.T) {
 	e.checkClean(t)
 }
 
-// streamer keeps a connection to a server busy.
+// streamer is a probe that keeps sending to a server.
 type streamer struct {
 	cmd *exec.Cmd
 	in  io.WriteCloser
-	out *strings.Builder
+	out *transcript
 }
 
+// startStream opens a TCP connection, which must not break, and waits for its first answer. TCP retransmits, so only a
+// flow shows an outage.
 func startStream(tb testing.TB, m *machine, to string) *streamer {
 	tb.Helper()
-	return startUntilClosed(tb, m.inNet(suite.probe, "stream", to))
+	s := startUntilClosed(tb, m.inNet(suite.probe, "stream", to))
+	s.awaitAnswer(tb)
+	return s
 }
+
+// startFlow starts to send numbered UDP datagrams, and waits until one has returned.
+func startFlow(tb testing.TB, m *machine, to string) *streamer {
+	tb.Helper()
+	s := startUntilClosed(tb, m.inNet(suite.probe, "flow", to))
+	s.awaitAnswer(tb)
+	return s
+}
+
+// firstAnswer is the line that the probe prints when its first answer arrives.
+const firstAnswer = "answered\n"
+
+// awaitAnswer waits until the probe has got its first answer.
+func (s *streamer) awaitAnswer(tb testing.TB) {
+	tb.Helper()
+	waittest.For(tb, "the first answer", func() error {
+		if out := s.out.String(); !strings.Contains(out, firstAnswer) {
+			return fmt.Errorf("%s printed %q", s.cmd, out)
+		}
+		return nil
+	})
+}
+
+// result returns what the probe printed when it ended.
+func (s *streamer) result() string { return strings.TrimPrefix(s.out.String(), firstAnswer) }
 
 // startUntilClosed starts a command of the probe that runs until its input closes.
 func startUntilClosed(tb testing.TB, c *exec.Cmd) *streamer {
 	tb.Helper()
-	s := &streamer{cmd: c, out: &strings.Builder{}}
+	s := &streamer{cmd: c, out: &transcript{}}
 	var err error
 	if s.in, err = s.cmd.StdinPipe(); err != nil {
 		tb.Fatal(err)
@@ -437,7 +468,7 @@ func (s *streamer) finish(tb testing.TB, what string) {
 		return
 	}
 	var answers, longest int
-	if _, err := fmt.Sscan(s.out.String(), &answers, &longest); err != nil || answers == 0 {
+	if _, err := fmt.Sscan(s.result(), &answers, &longest); err != nil || answers == 0 {
 		tb.Errorf("%s: connection said %q", what, s.out)
 	}
 	note("%s: %d answers on one connection meanwhile, the slowest after %d ms", what, answers, longest)
@@ -452,6 +483,7 @@ func TestPluginDisabled(t *testing.T) {
 	threeContainers(t, e)
 	leases := e.stayAndGo(t)
 	s := startStream(t, e.lan.client, host4+":8080")
+	flow := startFlow(t, e.lan.client, host4+":8053")
 	e.must(t, "plugin", "disable", "-f", pluginName)
 	e.loseInterface(t, "go")
 	time.Sleep(2 * time.Second) // traffic must not stop meanwhile
@@ -464,6 +496,7 @@ func TestPluginDisabled(t *testing.T) {
 	e.killPlugin(t)
 	e.waitPlugin(t)
 	checkThree(t, e)
+	flow.whole(t)
 	s.finish(t, "plugin disabled, enabled and killed")
 	e.run(t, "after", "--network", "net1", "-p", "8083:80")
 	e.sees(t, e.lan.client, host4+":8083", client4)

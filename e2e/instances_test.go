@@ -33,7 +33,7 @@ func TestTwoInstances(t *testing.T) {
 	e.initSwarm(t)
 	e.oursNetwork(t, "net1")
 	e.must(t, "network", "create", "-d", "weft-swarm:latest", "--ipam-driver", "weft-swarm:latest", "--attachable", "green")
-	e.run(t, "web", "--network", "net1", "-p", "8080:80")
+	e.run(t, "web", "--network", "net1", "-p", "8080:80", "-p", "8053:53/udp")
 	e.run(t, "near", "--network", "net1")
 	for _, name := range []string{"one", "two"} {
 		e.run(t, name, "--network", "green")
@@ -47,6 +47,7 @@ func TestTwoInstances(t *testing.T) {
 	check()
 	before := e.linkNames(t)
 	s := startStream(t, e.lan.client, host4+":8080")
+	flow := startFlow(t, e.lan.client, host4+":8053")
 	for _, p := range []*engine{e, swarm} {
 		p.killPlugin(t)
 		p.waitPlugin(t)
@@ -55,6 +56,7 @@ func TestTwoInstances(t *testing.T) {
 			t.Errorf("links before:\n%s\nafter a kill:\n%s", before, after)
 		}
 	}
+	flow.whole(t)
 	s.finish(t, "either instance killed")
 	e.reboot(t)
 	swarm.daemon = e.daemon

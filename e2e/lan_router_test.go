@@ -21,76 +21,101 @@ const (
 )
 
 // advertise sends a router advertisement on the LAN, and gives the router an address in the prefix.
-func (w *world) advertise(prefix string) {
-	w.Helper()
+func (w *world) advertise(prefix string) error {
 	c := w.e.lan.client
 	// The probe cannot bind to the link-local address until duplicate address detection has ended.
-	waittest.For(w, "the router's link-local address", func() error {
-		out, err := output(c.inNet("ip", "-6", "-o", "addr", "show", "dev", "lan0", "scope", "link", "-tentative"))
-		if err == nil && !strings.Contains(out, "fe80::") {
-			err = errors.New("it is missing or tentative")
-		}
+	out, err := output(c.inNet("ip", "-6", "-o", "addr", "show", "dev", "lan0", "scope", "link", "-tentative"))
+	if err != nil {
 		return err
-	})
-	w.learn("router", linkLocal(w, c, "lan0"))
-	c.net(w, "ip", "addr", "replace", netip.MustParsePrefix(prefix).Addr().Next().String()+"/64", "dev", "lan0", "nodad")
-	// A neighbor advertisement says whether its sender is a router. Stations delete their routes through a neighbor
-	// that stops being one.
-	c.net(w, "sh", "-c", "echo 1 >/proc/sys/net/ipv6/conf/lan0/forwarding")
-	c.net(w, suite.probe, "advertise", "lan0", prefix, advertisedMTU)
-}
-
-// linkLocal returns a card's link-local address.
-func linkLocal(tb testing.TB, m *machine, link string) string {
-	tb.Helper()
-	f := strings.Fields(m.net(tb, "ip", "-6", "-o", "addr", "show", "dev", link, "scope", "link"))
-	if len(f) < 4 {
-		tb.Fatalf("%s has no link-local address on %s", m.name, link)
 	}
-	return netip.MustParsePrefix(f[3]).Addr().String()
+	f := strings.Fields(out)
+	if len(f) < 4 {
+		return errors.New("the router's link-local address is missing or tentative")
+	}
+	w.learn("router", netip.MustParsePrefix(f[3]).Addr().String())
+	for _, command := range [][]string{
+		{"ip", "addr", "replace", netip.MustParsePrefix(prefix).Addr().Next().String() + "/64", "dev", "lan0", "nodad"},
+		// A neighbor advertisement says whether its sender is a router. Stations delete their routes through a neighbor
+		// that stops being one.
+		{"sh", "-c", "echo 1 >/proc/sys/net/ipv6/conf/lan0/forwarding"},
+		{suite.probe, "advertise", "lan0", prefix, advertisedMTU},
+	} {
+		if _, err := output(c.inNet(command...)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// advertised sends a router advertisement and reports whether who receives it, whatever its effect. The host always
-// receives it.
+// advertised sends router advertisements and reports whether who receives them, whatever their effect. The host always
+// receives them.
 func advertised(who, prefix string) func(*world) string {
 	return func(w *world) string {
-		before := map[string]int{"host": w.advertisements("host"), who: w.advertisements(who)}
-		w.advertise(prefix)
-		waittest.Until(w, "the advertisement is received", func() bool {
-			return w.advertisements("host") > before["host"] || w.advertisements(who) > before[who]
-		})
-		if w.advertisements(who) == before[who] {
-			time.Sleep(time.Second * suite.slow) // the window in which it must not arrive
+		before, err := w.advertisements(who)
+		if err != nil {
+			return err.Error()
 		}
-		if w.advertisements(who) == before[who] {
+		if err := w.advertiseUntilReceived(prefix, "host", who); err != nil {
+			return err.Error()
+		}
+		after, err := w.advertisements(who)
+		if err == nil && after == before {
+			time.Sleep(time.Second * suite.slow) // the window in which it must not arrive
+			after, err = w.advertisements(who)
+		}
+		if err != nil {
+			return err.Error()
+		}
+		if after == before {
 			return "timeout"
 		}
 		// The kernel counts an advertisement before it processes it, and counts the next one after that.
-		counted := w.advertisements(who)
-		w.advertise(prefix)
-		waittest.Until(w, who+" receives a second advertisement", func() bool { return w.advertisements(who) > counted })
+		if err := w.advertiseUntilReceived(prefix, who); err != nil {
+			return err.Error()
+		}
 		return "arrives"
 	}
 }
 
-// advertisements returns how many router advertisements the kernel received for who.
-func (w *world) advertisements(who string) int {
-	w.Helper()
-	read := []string{"cat", "/proc/net/snmp6"}
-	if who != "host" {
-		// With the container's files, /proc shows only the container's processes.
-		read = append([]string{"nsenter", "-t", w.pids[who], "-n"}, read...)
-	}
-	out, err := output(w.e.inside(read...))
+// advertiseUntilReceived sends router advertisements until one of the receivers has counted one.
+func (w *world) advertiseUntilReceived(prefix string, receivers ...string) error {
+	before, err := w.advertisements(receivers...)
 	if err != nil {
-		w.Fatal(err)
+		return err
 	}
-	var n int
-	_, count, _ := strings.Cut(out, "Icmp6InRouterAdvertisements")
-	if _, err := fmt.Sscan(count, &n); err != nil {
-		w.Fatalf("%s does not count advertisements: %v", who, err)
+	return waittest.Poll(func() error {
+		if err := w.advertise(prefix); err != nil {
+			return err
+		}
+		after, err := w.advertisements(receivers...)
+		if err == nil && after == before {
+			err = fmt.Errorf("no advertisement arrives at %s", strings.Join(receivers, " or "))
+		}
+		return err
+	})
+}
+
+// advertisements returns how many router advertisements the kernel received for the receivers in all.
+func (w *world) advertisements(receivers ...string) (int, error) {
+	total := 0
+	for _, who := range receivers {
+		read := []string{"cat", "/proc/net/snmp6"}
+		if who != "host" {
+			// With the container's files, /proc shows only the container's processes.
+			read = append([]string{"nsenter", "-t", w.pids[who], "-n"}, read...)
+		}
+		out, err := output(w.e.inside(read...))
+		if err != nil {
+			return 0, err
+		}
+		var n int
+		_, count, _ := strings.Cut(out, "Icmp6InRouterAdvertisements")
+		if _, err := fmt.Sscan(count, &n); err != nil {
+			return 0, fmt.Errorf("%s does not count advertisements: %w", who, err)
+		}
+		total += n
 	}
-	return n
+	return total, nil
 }
 
 // setting6 returns an IPv6 setting of who's interface.

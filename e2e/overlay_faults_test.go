@@ -39,7 +39,7 @@ func (s *streamer) lost(tb testing.TB) (lost int, outage time.Duration) {
 		tb.Fatalf("flow: %v %s", err, s.out)
 	}
 	var sent, ms int
-	if _, err := fmt.Sscan(s.out.String(), &sent, &lost, &ms); err != nil || sent == 0 || lost == sent {
+	if _, err := fmt.Sscan(s.result(), &sent, &lost, &ms); err != nil || sent == 0 || lost == sent {
 		tb.Fatalf("flow said %q: nothing passed", s.out)
 	}
 	return lost, time.Duration(ms) * time.Millisecond

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weftnet/weft/internal/waittest"
 )
@@ -84,12 +85,16 @@ func (e *engine) dials(tb testing.TB, container, addr, name string) {
 		addr = "[" + addr + "]"
 	}
 	for proto, port := range map[string]string{"tcp": ":80", "udp": ":53"} {
+		timeout := time.Second
 		waittest.For(tb, fmt.Sprintf("%s on %s reaches %s by %s", container, e.name, addr, proto), func() error {
-			c, err := e.in(container, "/probe", "dial", "-timeout", "1s", proto, addr+port)
+			c, err := e.in(container, "/probe", "dial", "-timeout", timeout.String(), proto, addr+port)
 			if err != nil {
 				return err
 			}
 			out, err := output(c)
+			if strings.Contains(out, `"timeout"`) {
+				timeout = min(2*timeout, waittest.Timeout/4) // the machine may be slow
+			}
 			if err == nil && !strings.Contains(out, fmt.Sprintf("%q", name)) {
 				err = errors.New(strings.TrimSpace(out))
 			}

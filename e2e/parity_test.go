@@ -322,25 +322,35 @@ func (w *world) check(when string, probes ...probe) {
 	}
 }
 
-// askAgain repeats a question while it gets no answer although one is expected. Each attempt is short, because the same
-// questions also show that traffic is dropped, and may be too short for a busy machine. The summary mentions it.
+// askAgain repeats a question that gets no answer although one is expected. Each attempt is short, because the same
+// questions also show that traffic is dropped, and may be too short for a busy machine. The question must then be
+// answered five times in a row, so that a path that drops most packets fails. The summary mentions it.
 func (w *world) askAgain(p probe) string {
+	const inARow = 5
 	want := p.want
 	if w.driver != ours {
 		want, _ = p.builtinWant(suite.version.major)
 	}
-	got, attempts := "", 0
+	unanswered := func(got string) bool { return got != want && (got == "timeout" || got == "no answer") }
+	got := p.ask(w)
+	if !unanswered(got) {
+		return got
+	}
+	attempts := 1
 	_ = waittest.Poll(func() error { // the caller compares the last answer
-		got = p.ask(w)
-		attempts++
-		if got != want && (got == "timeout" || got == "no answer") {
+		for range inARow {
+			got = p.ask(w)
+			attempts++
+			if got != want {
+				break
+			}
+		}
+		if unanswered(got) {
 			return errors.New(got)
 		}
 		return nil
 	})
-	if attempts > 1 {
-		note("asked %d times: %s, %s", attempts, w.Name(), p.name)
-	}
+	note("asked %d times: %s, %s", attempts, w.Name(), p.name)
 	return got
 }
 

@@ -131,28 +131,12 @@ func (all members) neverOpen(t *testing.T, network, addr4, addr6 string) {
 // it.
 func (all members) cut(t *testing.T, network string, from, to box) {
 	t.Helper()
-	before, err := to.arrived()
-	if err != nil {
-		t.Fatal(err)
-	}
-	open := from.keeps(t, "stream", "-timeout", "3s", to.addrs[0]+":80")
-	waittest.For(t, "a busy connection", func() error {
-		n, err := to.arrived()
-		if err == nil && n < before+20 {
-			err = fmt.Errorf("%d packets", n-before)
-		}
-		return err
-	})
+	open := from.keeps(t, "silence", to.addrs[0]+":80")
+	open.awaitAnswer(t)
 	all[0].setPolicy(t, network, neverOpen[0])
-	ended := make(chan error, 1)
-	go func() { ended <- open.cmd.Wait() }()
-	select {
-	case err := <-ended:
-		if err == nil || !strings.Contains(open.out.String(), "timeout") || strings.Contains(open.out.String(), "after 0 answers") {
-			t.Errorf("the connection ended otherwise: %v %s", err, open.out)
-		}
-	case <-time.After(waittest.Timeout):
-		t.Error("a connection goes on although no rule allows it any more")
+	_ = open.in.Close()
+	if err := open.cmd.Wait(); err != nil {
+		t.Errorf("a connection that no rule allows any more does not fall silent: %v %s", err, open.result())
 	}
 }
 

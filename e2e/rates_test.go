@@ -3,12 +3,16 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/waittest"
 )
 
@@ -46,22 +50,58 @@ func TestRates(t *testing.T) {
 	e.checkClean(t)
 }
 
-// sendsAt waits until a container sends to another at a rate in bits per second, to within 5 %, for half a second.
-func (e *engine) sendsAt(t *testing.T, from, to string, rate float64) {
+// sendsAt checks that the traffic from one container to another is limited to a rate in bits per second. It sends what
+// the limit allows in half a second, and must never be ahead of the limit. A busy machine may leave it far behind, so
+// the kernel's token buckets show that the limit is not too low.
+func (e *engine) sendsAt(t *testing.T, from, to string, bits float64) {
 	t.Helper()
+	rate := bits / 8
 	at := e.addresses(t, to, "slow")[0]
 	e.dials(t, from, at, to)
+	queue := datapath.Shaper{Link: e.hostEnd(t, from)}.Queue()
+	if limit := min(e.bucketRate(t, queue), e.bucketRate(t, e.hostEnd(t, to))); limit != rate {
+		t.Errorf("the token buckets from %s to %s allow %.0f bit/s, want %.0f", from, to, limit*8, bits)
+	}
+	begin := time.Now()
+	first := e.received(t, to)
 	sender := box{e: e, name: from}.start(t, "send", at+":80")
 	defer sender.stop(t)
-	waittest.For(t, fmt.Sprintf("%s sends to %s at %.0f Mbit/s", from, to, rate/1e6), func() error {
-		before, since := e.received(t, to), time.Now()
-		time.Sleep(500 * time.Millisecond)
-		share := (e.received(t, to) - before) * 8 / time.Since(since).Seconds() / rate
-		if share < 0.95 || share > 1.05 {
-			return fmt.Errorf("%.2f times that", share)
+	extra := 2 * max(rate/100, 15000) // the first burst, and as much again for other traffic
+	waittest.For(t, fmt.Sprintf("%s sends to %s", from, to), func() error {
+		got := e.received(t, to) - first
+		took := time.Since(begin)
+		if got > 1.05*rate*took.Seconds()+extra {
+			t.Fatalf("%s sent %.0f bytes to %s in %v, above %.0f bit/s", from, got, to, took, bits)
+		}
+		if got < rate/2+extra {
+			return fmt.Errorf("only %.0f bytes", got)
 		}
 		return nil
 	})
+}
+
+// hostEnd returns the host's end of a container's veth pair on the network "slow".
+func (e *engine) hostEnd(t *testing.T, container string) string {
+	t.Helper()
+	return record.HostEnd(e.must(t, "inspect", "-f", "{{.NetworkSettings.Networks.slow.EndpointID}}", container))
+}
+
+// bucketRate returns the bytes per second of a link's token bucket, or infinity if there is none.
+func (e *engine) bucketRate(t *testing.T, link string) float64 {
+	t.Helper()
+	var qdiscs []struct {
+		Kind, Dev string
+		Options   struct{ Rate float64 }
+	}
+	if err := json.Unmarshal([]byte(e.net(t, "tc", "-j", "qdisc", "show")), &qdiscs); err != nil {
+		t.Fatal(err)
+	}
+	for _, q := range qdiscs {
+		if q.Kind == "tbf" && q.Dev == link {
+			return q.Options.Rate
+		}
+	}
+	return math.Inf(1)
 }
 
 // received returns how many bytes a container has received, including the headers of every segment. The kernel counts

@@ -115,13 +115,10 @@ func (e *engine) hookNumber(tb testing.TB) string {
 // works waits until a published port answers the client.
 func (e *engine) works(tb testing.TB, to string) {
 	tb.Helper()
-	waittest.For(tb, to, func() error {
-		out, err := output(e.lan.client.inNet(suite.probe, "dial", "-timeout", "500ms", "tcp", to))
-		if err == nil && strings.Contains(out, `"err"`) {
-			err = fmt.Errorf("%s", out)
-		}
-		return err
-	})
+	out, err := output(e.lan.client.inNet(suite.probe, "dial", "-timeout", "500ms", "-wait", patience(), "tcp", to))
+	if err != nil || strings.Contains(out, `"err"`) {
+		tb.Fatalf("%s: %s %v", to, out, err)
+	}
 }
 
 // serveOnce starts the client's server, unless it is running.

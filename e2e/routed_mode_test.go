@@ -152,7 +152,7 @@ func (s *spanned) lossless(t *testing.T, what string, n int, f func()) {
 	for _, flow := range flows {
 		var sent, lost int
 		err := flow.cmd.Wait()
-		if _, bad := fmt.Sscan(flow.out.String(), &sent, &lost); err != nil || bad != nil || sent == 0 || lost > 0 {
+		if _, bad := fmt.Sscan(flow.result(), &sent, &lost); err != nil || bad != nil || sent == 0 || lost > 0 {
 			t.Errorf("%s: %v: sent, lost, longest gap: %s (%v)", what, flow.cmd.Args[len(flow.cmd.Args)-1], flow.out, err)
 		}
 		all += sent

@@ -78,7 +78,7 @@ func TestUpgrade(t *testing.T) {
 		next := c.to
 		flows := map[string]*streamer{}
 		for what, to := range map[string]string{"a published port": host4 + ":8053", "a LAN address": lease + ":53"} {
-			flows[what] = startUntilClosed(t, e.lan.client.inNet(suite.probe, "flow", to))
+			flows[what] = startFlow(t, e.lan.client, to)
 		}
 		held := startStream(t, e.lan.client, host4+":8080")
 		begin := time.Now()
@@ -97,7 +97,7 @@ func TestUpgrade(t *testing.T) {
 			if lost > 0 {
 				t.Errorf("change to %s: %d datagrams to %s were lost, up to %v in a row", next, lost, what, outage)
 			}
-			sent, _, _ := strings.Cut(f.out.String(), " ")
+			sent, _, _ := strings.Cut(f.result(), " ")
 			note("change to %s in %v: %d of %s datagrams to %s lost", next, took.Round(100*time.Millisecond), lost, sent, what)
 		}
 		held.finish(t, "change to "+next)

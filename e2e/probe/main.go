@@ -23,7 +23,7 @@ func main() {
 
 func run(args []string, out io.Writer) error {
 	if len(args) == 0 {
-		return errors.New("usage: probe init|apart|serve|dial|stream|flow|send|rounds|calls|carry|ping|beat|hear|shout|ask|knock|forge|" +
+		return errors.New("usage: probe init|apart|serve|dial|stream|silence|flow|send|rounds|calls|carry|ping|beat|hear|shout|ask|knock|forge|" +
 			"sniff|advertise|facts|free|site|get|mdns|upnp|emit|overhear")
 	}
 	switch cmd, args := args[0], args[1:]; cmd {
@@ -37,6 +37,8 @@ func run(args []string, out io.Writer) error {
 		return dial(args, out)
 	case "stream":
 		return stream(args, out)
+	case "silence":
+		return silence(args, out)
 	case "flow":
 		return flow(args, out)
 	case "send":

@@ -20,6 +20,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -178,7 +179,7 @@ func serveUDP(c net.PacketConn) error {
 func dial(args []string, out io.Writer) error {
 	fs := flag.NewFlagSet("dial", flag.ContinueOnError)
 	timeout := fs.Duration("timeout", time.Second, "for the whole exchange")
-	wait := fs.Duration("wait", 0, "try again for this long until it works")
+	wait := fs.Duration("wait", 0, "try again for this long until it works; each timeout doubles the next")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -193,6 +194,9 @@ func dial(args []string, out io.Writer) error {
 		}
 		if time.Now().After(end) {
 			return json.NewEncoder(out).Encode(answer{Err: word(err)})
+		}
+		if word(err) == "timeout" {
+			*timeout = min(*timeout*2, hangTimeout/4) // the machine may be slow
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
@@ -220,27 +224,25 @@ func exchange(proto, addr string, timeout time.Duration) (answer, error) {
 	return a, json.Unmarshal(line, &a)
 }
 
+// reportAnswer prints the line with which stream, silence and flow announce their first answer.
+func reportAnswer(out io.Writer) { _, _ = io.WriteString(out, "answered\n") }
+
 // stream keeps one TCP connection busy until stdin closes. It then prints the number of answers and
 // the longest delay.
 func stream(args []string, out io.Writer) error {
-	fs := flag.NewFlagSet("stream", flag.ContinueOnError)
-	timeout := fs.Duration("timeout", hangTimeout, "for each answer after the first")
-	if err := fs.Parse(args); err != nil {
-		return err
+	if len(args) != 1 {
+		return errors.New("usage: probe stream address:port")
 	}
-	if fs.NArg() != 1 {
-		return errors.New("usage: probe stream [-timeout D] address:port")
-	}
-	c, err := net.DialTimeout("tcp", fs.Arg(0), hangTimeout)
+	c, err := net.DialTimeout("tcp", args[0], hangTimeout)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }() // nothing can be lost
 	stop, r := inputClosed(), bufio.NewReader(c)
-	answers, longest, limit := 0, time.Duration(0), hangTimeout
+	answers, longest := 0, time.Duration(0)
 	for {
 		start := time.Now()
-		if err := c.SetDeadline(start.Add(limit)); err != nil {
+		if err := c.SetDeadline(start.Add(hangTimeout)); err != nil {
 			return err
 		}
 		if _, err := io.WriteString(c, who); err != nil {
@@ -250,7 +252,10 @@ func stream(args []string, out io.Writer) error {
 			return fmt.Errorf("after %d answers: %w", answers, err)
 		}
 		answers++
-		longest, limit = max(longest, time.Since(start)), *timeout
+		if answers == 1 {
+			reportAnswer(out)
+		}
+		longest = max(longest, time.Since(start))
 		select {
 		case <-stop:
 			_, err := fmt.Fprintf(out, "%d %d\n", answers, longest.Milliseconds())
@@ -260,7 +265,52 @@ func stream(args []string, out io.Writer) error {
 	}
 }
 
-// pace is the time between two messages of stream and flow.
+// silence keeps one TCP connection busy. After stdin has closed, it waits for three seconds without an answer. It fails
+// if the answers go on, or if the connection breaks.
+func silence(args []string, out io.Writer) error {
+	if len(args) != 1 {
+		return errors.New("usage: probe silence address:port")
+	}
+	c, err := net.DialTimeout("tcp", args[0], hangTimeout)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }() // nothing can be lost
+	var answers atomic.Int64
+	broke := make(chan error, 1)
+	go func() {
+		r := bufio.NewReader(c)
+		for {
+			_, err := io.WriteString(c, who)
+			if err == nil {
+				_, err = r.ReadBytes('\n')
+			}
+			if err != nil {
+				broke <- err
+				return
+			}
+			if answers.Add(1) == 1 {
+				reportAnswer(out)
+			}
+			time.Sleep(pace)
+		}
+	}()
+	<-inputClosed()
+	for start := time.Now(); time.Since(start) < hangTimeout; {
+		before := answers.Load()
+		select {
+		case err := <-broke:
+			return err
+		case <-time.After(3 * time.Second):
+		}
+		if answers.Load() == before {
+			return nil
+		}
+	}
+	return fmt.Errorf("the connection goes on after %d answers", answers.Load())
+}
+
+// pace is the time between two messages of stream, silence and flow.
 const pace = 20 * time.Millisecond
 
 // flow sends a numbered datagram every 20 ms, which the server returns, until stdin closes. It
@@ -279,6 +329,7 @@ func flow(args []string, out io.Writer) error {
 	var back []bool
 	go func() {
 		buf := make([]byte, 64)
+		var first sync.Once
 		for {
 			n, err := c.Read(buf)
 			if errors.Is(err, net.ErrClosed) {
@@ -286,6 +337,7 @@ func flow(args []string, out io.Writer) error {
 			}
 			// Errors come from routers or the other host, and concern one datagram.
 			if i, err := strconv.Atoi(string(buf[:n])); err == nil {
+				first.Do(func() { reportAnswer(out) })
 				mu.Lock()
 				if i < len(back) {
 					back[i] = true
