@@ -125,7 +125,7 @@ var pipeworkElsewhere = map[string]struct{ typed, dir, test string }{
 	"promiscuous mode in hypervisors":     {"-o mode=ipvlan", "internal/kernel", "TestLANIPvlanAccess"}, // make vm
 	"`dummy`":                             {"-o mode=macvlan", "internal/kernel", "TestLANDummy"},       // make vm
 	"VLAN `@10`":                          {"-o parent=eth0.10", "internal/kernel", "TestLANVLANs"},     // make vm
-	"`dhcp:-f`, `dhclient-f`, `udhcpc-f`": {"", "cmd/weft", "TestLeaseRenewed"},
+	"`dhcp:-f`, `dhclient-f`, `udhcpc-f`": {"", "e2e/daemon", "TestLeaseRenewed"},
 	"`tc` for rates":                      {"--driver-opt rate_out=20mbit", "e2e", "TestRates"},
 	"`ovsbr0`":                            {"-o bridge=ovs:ovsbr0", "e2e", "TestOVS"},
 	"`ovsbr0`, VLAN `@10`":                {"-o vlan=10", "e2e", "TestOVS"},
