@@ -24,7 +24,7 @@ VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo d
 COMMIT     ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
 
 # The tests with an engine that make test runs, as a pattern.
-EVERYDAY   := ^($(shell awk '/^Test/ {printf "%s%s", sep, $$1; sep = "|"}' e2e/everyday.txt))$$
+EVERYDAY   := $(shell awk '/^Test/ {gsub("/", "$$/^", $$1); printf "%s^%s$$", sep, $$1; sep = "|"}' e2e/everyday.txt)
 
 # Long tests that make test-all runs without the race detector, and only make nightly with it. Most make the calls of
 # other tests one after the other, or in a program that is built without it.
@@ -141,7 +141,7 @@ vm: plugin ## what other kernels may lack and what Debian's has to do, under tha
 		$(GO) test -c -vet=off -tags=e2e,nosystemd -o build/vm/$${p##*/}.test ./$$p; \
 	done
 	$(GO) build -tags=e2e,nosystemd -o build/vm/probe ./e2e/probe
-	VM_TIMEOUT=$${VM_TIMEOUT:-$(if $(WEFT_NIGHTLY),2h,45m)} hack/vm.sh . env VM_RUN='$(VM_RUN)' VM_BENCH='$(VM_BENCH)' WEFT_NIGHTLY='$(WEFT_NIGHTLY)' ENGINE=$(ENGINE) hack/vm-tests.sh
+	VM_TIMEOUT=$${VM_TIMEOUT:-$(if $(WEFT_NIGHTLY),2h,45m)} $(if $(VM_BENCH),VM_CPU=max) hack/vm.sh . env VM_RUN='$(VM_RUN)' VM_BENCH='$(VM_BENCH)' WEFT_NIGHTLY='$(WEFT_NIGHTLY)' ENGINE=$(ENGINE) hack/vm-tests.sh
 
 fuzz: ## every fuzz target for FUZZTIME
 	hack/fuzz.sh $(FUZZTIME)

@@ -10,8 +10,11 @@
 #
 #   VM_TIMEOUT  after what time the machine is switched off, 45m
 #   VM_CONSOLE  file that keeps the kernel's console
+#   VM_CPU      qemu's processor model, Nehalem; max has today's instructions
 #
 # The processor is emulated: KVM is not there in most places that tests run in.
+# An old model is faster to emulate, and without random addresses (norandmaps)
+# qemu translates a program once instead of at each start.
 set -euo pipefail
 [ $# -ge 2 ] || { echo "usage: hack/vm.sh DIR COMMAND [ARG...]" >&2; exit 2; }
 dir=$(cd "$1" && pwd)
@@ -145,8 +148,8 @@ chmod +x "$tmp/initramfs/init"
 exec 3> >(exec cat)
 reader=$!
 console=${VM_CONSOLE:-$tmp/console}
-qemu=(qemu-system-x86_64 -nodefaults -accel "tcg,thread=multi" -cpu max -m 4096 -smp 2 -nic none -display none -no-reboot
-	-kernel "$kernel/boot/vmlinuz-$version" -initrd "$tmp/initrd" -append "console=ttyS0 quiet panic=-1 mitigations=off"
+qemu=(qemu-system-x86_64 -nodefaults -accel "tcg,thread=multi" -cpu "${VM_CPU:-Nehalem}" -m 4096 -smp 2 -nic none -display none -no-reboot
+	-kernel "$kernel/boot/vmlinuz-$version" -initrd "$tmp/initrd" -append "console=ttyS0 quiet panic=-1 mitigations=off norandmaps init_on_alloc=0"
 	-virtfs "local,path=/,mount_tag=root,security_model=passthrough,readonly=on,multidevs=remap"
 	-serial "file:$console" -device virtio-serial-pci
 	-chardev "file,id=output,path=/dev/fd/3" -device "virtserialport,nr=1,chardev=output"
