@@ -239,6 +239,13 @@ linters:
         text: LockOSThread
       - path: (_test\.go|^e2e/)
         linters: [dupl, contextcheck]
+      - path: ^internal/cluster/gossip/
+        linters: [thelper]
+        source: simulate\(t, func # the body of a test, as for t.Run
+
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
 
 formatters:
   enable: [gofmt, goimports]

@@ -29,8 +29,9 @@ EVERYDAY   := $(shell awk '/^Test/ {gsub("/", "$$/^", $$1); printf "%s^%s$$", se
 # Long tests that make test-all runs without the race detector, and only make nightly with it. Most make the calls of
 # other tests one after the other, or in a program that is built without it.
 UNRACED    := Test(KillEveryStep|FailEveryStep|GoldenKernel|ManyNetworks|Explain|Stored|Shipped|EmulatedFaults)
-# The same for whole packages. The tests of driver and overlay call them from many goroutines.
-UNRACED_IN := /internal/kernel(/nft|/netdev|/rtnl)?$$
+# The same for whole packages: docs only reads files, and the tests of driver and overlay call the others from many
+# goroutines.
+UNRACED_IN := /(docs|internal/kernel(/nft|/netdev|/rtnl)?)$$
 # Tests that it runs both ways, because they try fewer cases with the race detector.
 BOTH_WAYS  := TestDamage
 
@@ -80,7 +81,7 @@ test: root deps plugin ## each everyday promise once with the Docker of this mac
 	hack/lanes.sh 'everyday' 'unit'
 
 test-all: root deps-all plugin ## the rest of what has to pass before a change lands: long tests, two engines, the kernel of Debian, races, fuzz, linter, release
-	E2E_SKIP='$(EVERYDAY)' hack/lanes.sh 'e2e-20 e2e-28 lint release-test' 'vm race unraced daemon fuzz unprivileged'
+	E2E_SKIP='$(EVERYDAY)' hack/lanes.sh 'e2e-20 e2e-28 daemon lint release-test unprivileged' 'vm race unraced fuzz'
 
 nightly: root deps-all plugin ## all of both with the cases left out there, on three engines; soak, bench, a minute of each fuzz target
 	failed=0

@@ -120,9 +120,8 @@ func TestPolicyFrames(t *testing.T) {
 }
 
 // TestPolicyManyQuestions: a container that sends more UDP requests than the sets can track still gets replies on its
-// earlier flows.
+// earlier flows. It does not run beside other tests, because the kernel forgets a flow after a minute.
 func TestPolicyManyQuestions(t *testing.T) {
-	t.Parallel()
 	tiertest.OnlyAll(t, "sends and lists 20,000 flows")
 	netnstest.Enter(t)
 	h := newHost(t)
