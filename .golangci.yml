@@ -239,9 +239,9 @@ linters:
         text: LockOSThread
       - path: (_test\.go|^e2e/)
         linters: [dupl, contextcheck]
-      - path: ^internal/cluster/gossip/
+      - path: _test\.go
         linters: [thelper]
-        source: simulate\(t, func # the body of a test, as for t.Run
+        source: ^\s*(simulate\(t|run\(".*"), func\( # the body of a test, as for t.Run
 
 issues:
   max-issues-per-linter: 0
