@@ -33,6 +33,11 @@ boot() {
 	mount -t tmpfs memory "$work"
 	layer=${DISK:-$work}
 	mkdir -p "$work"/root "$layer"/{files,work}
+	# Whiteouts hide the state of this machine's own Docker and weft.
+	install -d -m 755 "$layer"/files/var/lib
+	for state in /var/lib/{docker,containerd,weft*}; do
+		[ ! -e "$state" ] || [ -e "$layer/files$state" ] || mknod "$layer/files$state" c 0 0
+	done
 	mount -t overlay -o "lowerdir=/,upperdir=$layer/files,workdir=$layer/work" overlay "$work/root"
 	cd "$work/root"
 	mount -t proc proc proc
