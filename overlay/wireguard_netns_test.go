@@ -174,6 +174,8 @@ func tap(t *testing.T, ns *netnstest.NS, link string) *wire {
 			t.Fatal(err)
 		}
 		if err := errors.Join(syscall.Bind(fd, &syscall.SockaddrLinklayer{Protocol: ethernetAll, Ifindex: i.Index}),
+			// A whole transfer has to fit, because the reader may not run meanwhile.
+			syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_RCVBUFFORCE, 8<<20),
 			syscall.SetsockoptTimeval(fd, syscall.SOL_SOCKET, syscall.SO_RCVTIMEO, &syscall.Timeval{Usec: 100_000})); err != nil {
 			t.Fatal(err)
 		}
@@ -201,7 +203,7 @@ func tap(t *testing.T, ns *netnstest.NS, link string) *wire {
 func (w *wire) read() {
 	w.reading.Lock()
 	defer w.reading.Unlock()
-	for range 4096 {
+	for range 1 << 16 {
 		n, _, err := syscall.Recvfrom(w.fd, w.frame[:], syscall.MSG_DONTWAIT)
 		if err != nil {
 			return
