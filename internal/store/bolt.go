@@ -107,6 +107,7 @@ func OpenBoot(path, bootID string) (*Bolt, error) {
 
 func options(opts Options) *bbolt.Options {
 	return &bbolt.Options{
+		OpenFile:   os.OpenFile,
 		Timeout:    lockTimeout,
 		NoSync:     opts.NoSync,
 		NoGrowSync: opts.NoSync,
@@ -122,9 +123,10 @@ func options(opts Options) *bbolt.Options {
 // the file then.
 func openFile(path string, o *bbolt.Options) (db *bbolt.DB, err error) {
 	var file *os.File
+	open := o.OpenFile
 	o.OpenFile = func(name string, flag int, mode os.FileMode) (*os.File, error) {
 		// Without O_CREATE: create has made a missing file, in one piece.
-		f, err := os.OpenFile(name, flag&^os.O_CREATE, mode)
+		f, err := open(name, flag&^os.O_CREATE, mode)
 		file = f
 		return f, err
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"syscall"
 
 	"go.etcd.io/bbolt"
 )
@@ -24,16 +25,19 @@ func check(path string) (mostlyFree bool, err error) {
 	}
 	o := options(Options{})
 	o.ReadOnly = true
+	var f *os.File
+	o.OpenFile = func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
+		f, err = os.OpenFile(name, flag, mode)
+		return f, err
+	}
 	db, err := openFile(path, o) // reads only the meta pages, and locks the file
 	if err != nil {
 		return false, err
 	}
 	defer func() { _ = db.Close() }() // read-only: nothing to lose
-	f, err := os.Open(path)
-	if err != nil {
-		return false, err
-	}
-	defer func() { _ = f.Close() }()
+	// bbolt leaves the unlocking of a read-only file to its closing. A child process that is just starting has the file
+	// open too, and would keep the lock.
+	defer func() { _ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) }()
 	err = guard(func() error {
 		return db.View(func(tx *bbolt.Tx) error {
 			size := uint64(db.Info().PageSize)

@@ -93,6 +93,35 @@ func TestReopen(t *testing.T) {
 	}
 }
 
+// TestOpenDoesNotWaitForChildProcesses: until it executes its program, a child process has all files of its parent open.
+func TestOpenDoesNotWaitForChildProcesses(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "weft.db")
+	var ended atomic.Bool
+	var children sync.WaitGroup
+	defer children.Wait()
+	children.Go(func() {
+		defer ended.Store(true)
+		for range 300 {
+			_ = exec.CommandContext(t.Context(), "/no/such/program").Run() // it fails after the fork
+		}
+	})
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		for !ended.Load() {
+			b, err := Open(path, Options{NoSync: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := b.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if waited := time.Since(start); waited > 0 {
+			t.Errorf("waited %v for the lock", waited)
+		}
+	})
+}
+
 func TestLeftoverOfCreateIsRemoved(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s.db")
 	if err := os.WriteFile(path+newSuffix+"123", []byte("half"), 0o600); err != nil {
