@@ -35,8 +35,8 @@ func check(path string) (mostlyFree bool, err error) {
 		return false, err
 	}
 	defer func() { _ = db.Close() }() // read-only: nothing to lose
-	// bbolt leaves the unlocking of a read-only file to its closing. A child process that is just starting has the file
-	// open too, and would keep the lock.
+	// bbolt closes a read-only file without unlocking it. A child process between fork and exec has the file open too,
+	// and would keep the lock.
 	defer func() { _ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) }()
 	err = guard(func() error {
 		return db.View(func(tx *bbolt.Tx) error {
