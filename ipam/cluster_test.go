@@ -44,7 +44,7 @@ func openEtcd(tb testing.TB, endpoints, prefix string) *store.Etcd {
 func openStore(tb testing.TB, c store.EtcdConfig) *store.Etcd {
 	tb.Helper()
 	log := logrus.New()
-	log.SetOutput(tb.Output())
+	log.SetOutput(waittest.Output(tb))
 	c.Log = log
 	e, err := store.OpenEtcd(c)
 	if err != nil {

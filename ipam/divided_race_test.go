@@ -214,7 +214,7 @@ func TestDividedGossip(t *testing.T) {
 	for n := range 3 {
 		name := fmt.Sprintf("host-%d", n)
 		log := logrus.New()
-		log.SetOutput(t.Output())
+		log.SetOutput(waittest.Output(t))
 		h := newHouse(t)
 		h.stop, h.name = nil, name
 		h.limit = waittest.Timeout

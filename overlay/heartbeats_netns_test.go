@@ -65,7 +65,7 @@ func burrows(t *testing.T, every time.Duration) (all []*burrow) {
 		var err error
 		b.ns.Do(func() {
 			log := logrus.New()
-			log.SetOutput(t.Output())
+			log.SetOutput(waittest.Output(t))
 			if b.kernel, err = kernel.New(kernel.Config{Log: log}); err != nil {
 				return
 			}

@@ -53,7 +53,7 @@ func outposts(t *testing.T, link string, connect func(hosts []*netnstest.NS)) (a
 		var err error
 		ns.Do(func() {
 			log := logrus.New()
-			log.SetOutput(t.Output())
+			log.SetOutput(waittest.Output(t))
 			x.k, err = kernel.New(kernel.Config{Log: log})
 		})
 		if err != nil {

@@ -72,7 +72,7 @@ func entrances(t *testing.T, bridgeNF string) (all []*entrance, client *netnstes
 		var err error
 		x.ns.Do(func() {
 			log := logrus.New()
-			log.SetOutput(t.Output())
+			log.SetOutput(waittest.Output(t))
 			if x.k, err = kernel.New(kernel.Config{Log: log}); err == nil {
 				t.Cleanup(x.k.Close)
 				_, err = x.k.Ensure(t.Context(), x.state)

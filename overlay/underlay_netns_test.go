@@ -30,7 +30,7 @@ func TestUnderlayNews(t *testing.T) {
 	ns := netnstest.Enter(t)
 	ns.Exec("sh", "-ec", "ip link add eth0 type veth peer name far; ip link set eth0 up; ip addr add 192.0.2.1/24 dev eth0")
 	log := logrus.New()
-	log.SetOutput(t.Output())
+	log.SetOutput(waittest.Output(t))
 	k, err := kernel.New(kernel.Config{Log: log})
 	if err != nil {
 		t.Fatal(err)

@@ -74,7 +74,7 @@ func vaults(t *testing.T, count, mtu int, before ...func(x *vault)) (lan *netnst
 		var err error
 		x.ns.Do(func() {
 			log := logrus.New()
-			log.SetOutput(t.Output())
+			log.SetOutput(waittest.Output(t))
 			x.k, err = kernel.New(kernel.Config{Log: log})
 		})
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 // NS is a network namespace that exists as long as its test.
 type NS struct {
 	tb testing.TB
+	mu sync.RWMutex // keeps fd from being closed while a goroutine enters
 	fd netns.NsHandle
 }
 
@@ -48,7 +49,7 @@ func New(tb testing.TB) *NS {
 		missing(tb, err)
 	}
 	ns := &NS{tb: tb, fd: fd}
-	tb.Cleanup(func() { _ = ns.fd.Close() })
+	tb.Cleanup(ns.close)
 	werr := resetSysctls()
 	if err := netns.Set(old); err != nil {
 		tb.Fatalf("leave the new network namespace: %v", err) // the thread is still locked, so it ends with the goroutine
@@ -106,7 +107,16 @@ func missing(tb testing.TB, err error) {
 	tb.Skipf("needs root, to make a network namespace: %v", err)
 }
 
+func (ns *NS) close() {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	_ = ns.fd.Close()
+}
+
 // Do runs f in the namespace, on the calling goroutine.
+//
+// Goroutines of libraries can outlive a test, such as a probe of memberlist or a dial of net/http. Once the
+// namespace is gone, f runs in an empty one, where it reaches nothing.
 func (ns *NS) Do(f func()) {
 	ns.tb.Helper()
 	leave := ns.enter()
@@ -123,7 +133,7 @@ func (ns *NS) enter() (leave func()) {
 		runtime.UnlockOSThread()
 		ns.tb.Fatalf("open this thread's network namespace: %v", err)
 	}
-	if err := netns.Set(ns.fd); err != nil {
+	if err := ns.switchThread(); err != nil {
 		runtime.UnlockOSThread()
 		_ = old.Close()
 		ns.tb.Fatalf("enter network namespace: %v", err)
@@ -136,6 +146,16 @@ func (ns *NS) enter() (leave func()) {
 		}
 		runtime.UnlockOSThread()
 	}
+}
+
+// switchThread switches the locked thread to the namespace, or to an empty one if the namespace is gone.
+func (ns *NS) switchThread() error {
+	ns.mu.RLock()
+	defer ns.mu.RUnlock()
+	if !ns.fd.IsOpen() {
+		return unix.Unshare(unix.CLONE_NEWNET)
+	}
+	return netns.Set(ns.fd)
 }
 
 // Fd returns the namespace's file descriptor, for netlink calls that need one.

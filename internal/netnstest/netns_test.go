@@ -1,6 +1,7 @@
 package netnstest
 
 import (
+	"errors"
 	"net"
 	"net/netip"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
 )
 
 func inode(t *testing.T) string {
@@ -56,6 +58,26 @@ func TestDoRestoresAfterGoexit(t *testing.T) {
 		})
 		ns.Do(func() { t.SkipNow() }) // calls Goexit, like t.Fatal
 	})
+}
+
+// TestDoAfterTheTestReachesNothing: a goroutine that outlives its test neither fails it nor uses the machine's network.
+func TestDoAfterTheTestReachesNothing(t *testing.T) {
+	NeedRoot(t)
+	outside := inode(t)
+	var ns *NS
+	t.Run("ended", func(t *testing.T) { ns = New(t) })
+	var inside string
+	var err error
+	ns.Do(func() {
+		inside = inode(t)
+		_, err = net.Dial("tcp", "127.0.0.1:9")
+	})
+	if inside == outside || !errors.Is(err, unix.ENETUNREACH) {
+		t.Errorf("a dial in namespace %s ended with %v, want ENETUNREACH and another namespace than %s", inside, err, outside)
+	}
+	if now := inode(t); now != outside {
+		t.Errorf("left in %s, want %s", now, outside)
+	}
 }
 
 func TestTakeAndExec(t *testing.T) {

@@ -30,7 +30,7 @@ func openEtcd(t *testing.T, c store.EtcdConfig) *store.Etcd {
 	t.Helper()
 	if c.Log == nil {
 		log := logrus.New()
-		log.SetOutput(t.Output())
+		log.SetOutput(waittest.Output(t))
 		c.Log = log
 	}
 	e, err := store.OpenEtcd(c)

@@ -2,7 +2,8 @@
 //
 // It owns the one polling loop of all tests, how many of a package's parallel tests run at a time, and where their
 // files are. It is never imported outside tests. Entry points: [Until] and [For] wait for a condition, [Run] is for
-// TestMain, [Memory] for files in memory, and [Start] for processes that must not outlive the test binary.
+// TestMain, [Memory] for files in memory, [Start] for processes that must not outlive the test binary, and [Output]
+// for loggers that may outlive a test.
 package waittest
 
 import (

@@ -94,7 +94,7 @@ func (x *station) kernel() (k *kernel.Kernel) {
 	var err error
 	x.ns.Do(func() {
 		log := logrus.New()
-		log.SetOutput(x.t.Output())
+		log.SetOutput(waittest.Output(x.t))
 		k, err = kernel.New(kernel.Config{Log: log})
 	})
 	if err != nil {

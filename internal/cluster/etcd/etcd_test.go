@@ -47,7 +47,7 @@ func newEtcdHost(t *testing.T, endpoints string, n int, grace time.Duration) *et
 func (h *etcdHost) open(t *testing.T, endpoints string) {
 	t.Helper()
 	log := logrus.New()
-	log.SetOutput(t.Output())
+	log.SetOutput(waittest.Output(t))
 	var err error
 	if h.store, err = store.OpenEtcd(store.EtcdConfig{Endpoints: endpoints, Log: log.WithField("on", h.id)}); err != nil {
 		t.Fatal(err)
