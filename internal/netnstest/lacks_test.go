@@ -107,8 +107,9 @@ func testsOf(t *testing.T, pkg string) (all []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range regexp.MustCompile(`(?m)^func (Test\w+)\(`).FindAllSubmatch(b, -1) {
-			all = append(all, string(m[1]))
+		for _, declaration := range strings.Split(string(b), "\nfunc Test")[1:] {
+			name, _, _ := strings.Cut(declaration, "(")
+			all = append(all, "Test"+name)
 		}
 	}
 	return all
@@ -149,7 +150,8 @@ func TestSkips(t *testing.T) {
 		}
 		n := 0
 		for l := range strings.Lines(string(b)) {
-			if n++; skip.MatchString(l) {
+			n++
+			if strings.Contains(l, ".Skip") && skip.MatchString(l) { // the pattern alone takes seconds
 				t.Errorf("%s:%d skips a test: call netnstest.Lacks where the kernel lacks something, give a reason in this test otherwise", name, n)
 			}
 		}
