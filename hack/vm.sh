@@ -11,17 +11,21 @@
 #   VM_TIMEOUT  after what time the machine is switched off, 45m
 #   VM_CONSOLE  file that keeps the kernel's console
 #   VM_CPU      qemu's processor model, Nehalem; max has today's instructions
+#   VM_CPUS     the number of processors, 2; one does the same work for less
+#   WEFT_CACHE  where the kernel is kept, /var/cache/weft
 #
 # The processor is emulated: KVM is not there in most places that tests run in.
 # An old model is faster to emulate, and without random addresses (norandmaps)
-# qemu translates a program once instead of at each start.
+# qemu translates a program once instead of at each start. Huge pages, the
+# ciphers' self-tests and watchdogs only cost time there, and a busy host makes
+# the kernel distrust its fastest clock (tsc=reliable).
 set -euo pipefail
 [ $# -ge 2 ] || { echo "usage: hack/vm.sh DIR COMMAND [ARG...]" >&2; exit 2; }
 dir=$(cd "$1" && pwd)
 shift
 limit=${VM_TIMEOUT:-45m}
 cd "$(dirname "$0")/.."
-cache=$PWD/build/cache/vm
+cache=${WEFT_CACHE:-/var/cache/weft}/vm
 
 [ "$(id -u)" = 0 ] || { echo "hack/vm.sh: run this as root" >&2; exit 1; }
 [ "$(uname -m)" = x86_64 ] || { echo "hack/vm.sh: this machine is $(uname -m), only x86_64 is known" >&2; exit 1; }
@@ -57,6 +61,9 @@ if [ -z "$package" ] || [ ! -d "$cache/$package" ]; then
 	[ -n "$package" ] || { echo "hack/vm.sh: no package linux-image-amd64 in apt's lists" >&2; exit 1; }
 fi
 version=${package#linux-image-}
+mkdir -p "${cache%/*}"
+exec 9>"$cache.lock"
+flock 9
 if [ ! -d "$cache/$package" ]; then
 	echo "downloading $package" >&2
 	# Under another name first: what was interrupted must not pass for finished.
@@ -68,6 +75,7 @@ if [ ! -d "$cache/$package" ]; then
 	mv "$cache/unfinished" "$cache/$package"
 	rm "$tmp"/linux-image-*.deb
 fi
+exec 9>&-
 kernel=$cache/$package
 
 # The first stage: what it takes to reach this machine's files.
@@ -148,8 +156,10 @@ chmod +x "$tmp/initramfs/init"
 exec 3> >(exec cat)
 reader=$!
 console=${VM_CONSOLE:-$tmp/console}
-qemu=(qemu-system-x86_64 -nodefaults -accel "tcg,thread=multi" -cpu "${VM_CPU:-Nehalem}" -m 4096 -smp 2 -nic none -display none -no-reboot
-	-kernel "$kernel/boot/vmlinuz-$version" -initrd "$tmp/initrd" -append "console=ttyS0 quiet panic=-1 mitigations=off norandmaps init_on_alloc=0"
+options="console=ttyS0 quiet panic=-1 mitigations=off norandmaps init_on_alloc=0"
+options+=" transparent_hugepage=never cryptomgr.notests nowatchdog tsc=reliable"
+qemu=(qemu-system-x86_64 -nodefaults -accel "tcg,thread=multi" -cpu "${VM_CPU:-Nehalem}" -m 4096 -smp "${VM_CPUS:-2}" -nic none -display none -no-reboot
+	-kernel "$kernel/boot/vmlinuz-$version" -initrd "$tmp/initrd" -append "$options"
 	-virtfs "local,path=/,mount_tag=root,security_model=passthrough,readonly=on,multidevs=remap"
 	-serial "file:$console" -device virtio-serial-pci
 	-chardev "file,id=output,path=/dev/fd/3" -device "virtserialport,nr=1,chardev=output"
