@@ -32,8 +32,12 @@ UNRACED    := Test(KillEveryStep|FailEveryStep|GoldenKernel|ManyNetworks|Explain
 # The same for whole packages: docs only reads files, and the tests of driver and overlay call the others from many
 # goroutines.
 UNRACED_IN := /(docs|internal/kernel(/nft|/netdev|/rtnl)?)$$
-# Tests that it runs both ways, because they try fewer cases with the race detector.
-BOTH_WAYS  := TestDamage
+# Sweeps that take ten times as long with the race detector. It runs their short form with it, and the whole without.
+SWEEPS     := Test(Crashes|Damage|DividedCalls|DividedSingles|ElementsDecideAlike|FailEveryQuestion|FailEveryStepOnce|FailEveryWriteOnce
+SWEEPS     := $(SWEEPS)|KillRepair|LeaseCrashes|Lost|Model|PassFailsEveryQuestion|ServerDiskFaults|ServerSpellings|SharedModel
+SWEEPS     := $(SWEEPS)|StartFailsEveryQuestion)
+# The packages that have a test of a pattern.
+packages_of = $(shell grep -rlE --include '*_test.go' '^func ($(1))\b' cmd contrib driver internal ipam overlay | xargs dirname | sort -u | sed 's,^,./,')
 
 # Makes a test fail that would skip for want of root or of a program.
 NO_SKIPS   := REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1
@@ -81,7 +85,7 @@ test: root deps plugin ## each everyday promise once with the Docker of this mac
 	hack/lanes.sh 'everyday' 'unit'
 
 test-all: root deps-all plugin ## the rest of what has to pass before a change lands: long tests, two engines, the kernel of Debian, races, fuzz, linter, release
-	E2E_SKIP='$(EVERYDAY)' hack/lanes.sh 'e2e-20 e2e-28 daemon lint release-test unprivileged' 'vm race unraced fuzz'
+	AFTER_EVERYDAY=1 hack/lanes.sh 'release-test lint e2e-20 daemon e2e-28' 'vm race unraced unprivileged fuzz'
 
 nightly: root deps-all plugin ## all of both with the cases left out there, on three engines; soak, bench, a minute of each fuzz target
 	failed=0
@@ -98,15 +102,22 @@ unit: ## go test ./... as root, where a skip for want of root or of a program is
 unprivileged: ## go test ./... as the user nobody
 	hack/unprivileged.sh -vet=off -shuffle=on -p 4
 
-race: ## the tests without an engine in full, with the race detector; but for those of make unraced
-	$(ALL) $(NO_SKIPS) CGO_ENABLED=1 $(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m -skip '$(if $(WEFT_NIGHTLY),,^$(UNRACED)$$)' \
-		$(if $(WEFT_NIGHTLY),./...,$$($(GO) list ./... | grep -vE '$(UNRACED_IN)'))
-
-unraced: ## the tests that make race leaves out, in full
-	export $(ALL) $(NO_SKIPS)
-	with_long_tests=$$(grep -rlE --include '*_test.go' '^func ($(UNRACED)|$(BOTH_WAYS))\(' cmd contrib driver internal ipam overlay | xargs dirname | sort -u)
+race: ## the tests without an engine, with the race detector: in full, but for those of make unraced
+	export $(NO_SKIPS) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
+ifdef WEFT_NIGHTLY
+	$(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m ./...
+else
 	failed=0
-	$(GO) test -vet=off -shuffle=on -p 2 -timeout 30m -run '^($(UNRACED)|$(BOTH_WAYS))$$' $$(printf './%s ' $$with_long_tests) || failed=1
+	$(ALL) $(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m -skip '^($(UNRACED)|$(SWEEPS))$$' \
+		$$($(GO) list ./... | grep -vE '$(UNRACED_IN)') || failed=1
+	$(GO) test -race -vet=off -shuffle=on -p 2 -timeout 30m -run '^$(SWEEPS)$$' $(call packages_of,$(SWEEPS)) || failed=1
+	exit $$failed
+endif
+
+unraced: ## the tests that make race shortens or leaves out, in full
+	export $(ALL) $(NO_SKIPS)
+	failed=0
+	$(GO) test -vet=off -shuffle=on -p 2 -timeout 30m -run '^($(UNRACED)|$(SWEEPS))$$' $(call packages_of,$(UNRACED)|$(SWEEPS)) || failed=1
 	$(GO) test -vet=off -shuffle=on -p 2 -timeout 30m $$($(GO) list ./... | grep -E '$(UNRACED_IN)') || failed=1
 	exit $$failed
 
@@ -115,7 +126,7 @@ daemon: ## DHCP, egress, policies and etcd through the whole program, with the r
 
 e2e: ## tests with a real engine: ENGINE=20 (Debian 12's), 26 (trixie's) or 28 (sid's)
 	ENGINE=$(ENGINE) $(ALL) $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 4 -timeout $(if $(WEFT_NIGHTLY),3h,40m) \
-		-skip '$(if $(filter 20,$(ENGINE)),$(E2E_SKIP))' -v ./e2e/
+		-skip '$(if $(AFTER_EVERYDAY),$(if $(filter 20,$(ENGINE)),$(EVERYDAY)))' -v ./e2e/
 
 e2e-20 e2e-26 e2e-28: e2e-%:
 	$(MAKE) e2e ENGINE=$*
@@ -137,12 +148,14 @@ soak: deps-all plugin ## faults of clusters as long as real ones, and 200 hosts
 	WEFT_SOAK=1 ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd -count=1 -timeout 150m -v -run 'Overlay|Cluster' ./e2e/
 
 vm: plugin ## what other kernels may lack and what Debian's has to do, under that kernel in a virtual machine: VM_RUN=PATTERN, or benchmarks: VM_BENCH=PATTERN
+	export VM_RUN='$(VM_RUN)' VM_BENCH='$(VM_BENCH)' WEFT_NIGHTLY='$(WEFT_NIGHTLY)'
 	rm -rf build/vm && mkdir -p build/vm
-	for p in $$(awk '!/^#/ {print $$1}' internal/netnstest/vm.txt | sort -u); do \
-		$(GO) test -c -vet=off -tags=e2e,nosystemd -o build/vm/$${p##*/}.test ./$$p; \
+	for p in $$(hack/vm-tests.sh packages); do
+		$(GO) test -c -vet=off -tags=e2e,nosystemd -o build/vm/$${p##*/}.test ./$$p
+		[ $$p != e2e ] || $(GO) build -tags=e2e,nosystemd -o build/vm/probe ./e2e/probe
 	done
-	$(GO) build -tags=e2e,nosystemd -o build/vm/probe ./e2e/probe
-	VM_TIMEOUT=$${VM_TIMEOUT:-$(if $(WEFT_NIGHTLY),2h,45m)} $(if $(VM_BENCH),VM_CPU=max) hack/vm.sh . env VM_RUN='$(VM_RUN)' VM_BENCH='$(VM_BENCH)' WEFT_NIGHTLY='$(WEFT_NIGHTLY)' ENGINE=$(ENGINE) hack/vm-tests.sh
+	VM_TIMEOUT=$${VM_TIMEOUT:-$(if $(WEFT_NIGHTLY),2h,45m)} $(if $(VM_BENCH),VM_CPU=max) $(if $(VM_BENCH)$(VM_RUN)$(WEFT_NIGHTLY),,VM_CPUS=1) \
+		hack/vm.sh . env VM_RUN="$$VM_RUN" VM_BENCH="$$VM_BENCH" WEFT_NIGHTLY="$$WEFT_NIGHTLY" ENGINE=$(ENGINE) $${GOGC:+GOGC=$$GOGC} hack/vm-tests.sh
 
 fuzz: ## every fuzz target for FUZZTIME
 	hack/fuzz.sh $(FUZZTIME)

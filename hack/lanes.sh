@@ -2,7 +2,8 @@
 # Runs lanes side by side, each a list of make targets in a row: hack/lanes.sh
 # 'unit lint' 'e2e-20 e2e-28'. What a target prints comes when it has ended. All
 # run to their end, then a table says how long each took and what failed, and what
-# failed says it again.
+# failed says it again. The caller has made the plugin: a lane that made it again
+# would delete it while another reads it.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 logs=$(mktemp -d)
@@ -30,7 +31,7 @@ lane() {
 	trap '[ -z "$make" ] || kill "$make" 2>/dev/null; exit 143' TERM
 	for target; do
 		begun=$SECONDS code=0
-		make --no-print-directory "$target" >"$logs/$target" 2>&1 &
+		make --no-print-directory --old-file=plugin "$target" >"$logs/$target" 2>&1 &
 		make=$!
 		wait $make || code=$?
 		make=

@@ -2,12 +2,23 @@
 # Runs in the machine of hack/vm.sh the tests that make vm compiled into
 # build/vm: those of internal/netnstest/vm.txt. Lists what ran. A test of the
 # list that did not run is a failure here, and so is one that is skipped: this is
-# the kernel that has everything.
+# the kernel that has everything. With the argument "packages", it only lists the
+# packages that have to be compiled.
 #   VM_RUN        pattern of the tests, instead of the list
 #   VM_BENCH      pattern of benchmarks, instead of tests
 #   WEFT_NIGHTLY  1 runs also what the list names as nightly
 set -euo pipefail
 cd "$(dirname "$0")/.."
+
+# packages lists those with something to run. A pattern may match in any of them.
+packages() {
+	awk -v all="${VM_RUN:-}${VM_BENCH:-}${WEFT_NIGHTLY:-}" '!/^#/ && ($3 == "" || all != "") {print $1}' internal/netnstest/vm.txt | sort -u
+}
+if [ "${1:-}" = packages ]; then
+	packages
+	exit
+fi
+
 top=$PWD
 logs=$(mktemp -d)
 trap 'rm -rf "$logs"' EXIT
@@ -23,8 +34,7 @@ wrong=()
 # plugin has to answer a call.
 modprobe -a nf_tables nft_chain_nat nft_compat nft_ct nft_fib_inet nft_fwd_netdev nft_hash nft_masq nft_nat xt_MASQUERADE xt_comment xt_mark \
 	esp4 esp6 xfrm_interface vxlan
-# The first state of IPsec loads eight modules more, whose ciphers the kernel
-# tests: 4 to 8 s here.
+# The first state of IPsec loads eight modules more.
 esp=(src 192.0.2.1 dst 192.0.2.2 proto esp spi 1)
 ip xfrm state add "${esp[@]}" mode tunnel aead 'rfc4106(gcm(aes))' "0x$(printf %072d 0)" 128
 ip xfrm state delete "${esp[@]}"
@@ -55,7 +65,7 @@ run() {
 	done
 }
 
-for package in $(awk '!/^#/ {print $1}' internal/netnstest/vm.txt | sort -u); do
+for package in $(packages); do
 	run "$package"
 done
 

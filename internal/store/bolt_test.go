@@ -471,11 +471,7 @@ func TestDamage(t *testing.T) {
 		flipped[i] ^= byte(1 + i%255)
 		try(fmt.Sprintf("byte %d", i), flipped)
 	}
-	step := 13
-	if raceEnabled {
-		step = 61
-	}
-	for i := 0; i < len(good); i += tiertest.Size(step, 257) {
+	for i := 0; i < len(good); i += tiertest.Size(13, 257) {
 		flip(i)
 	}
 	const transactionID = 64 // its offset in both meta pages, which a long step misses
