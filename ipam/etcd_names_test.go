@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
 	"github.com/weftnet/weft/internal/waittest"
 )
@@ -46,6 +47,21 @@ func (h *house) knowsNames(want string) {
 	})
 }
 
+// catchUp waits until a host without a pool has got all events so far. In a pool that it joins, late events would let
+// an address rest that was released before. Events come in order, so it waits for a new one that beta causes.
+func catchUp(t *testing.T, all []*house, h *house) {
+	t.Helper()
+	long := strings.NewReplacer("HOST", h.name, "RED", "space=red,10.45.0.0/24")
+	expect(t, all, long.Replace(`
+		HOST: pool local 10.45.0.0/24 space=red -> RED
+		beta: pool local 10.45.0.0/24 space=red -> RED
+		beta: addr RED -> 10.45.0.1/24`))
+	waittest.Until(t, h.name+" has all events", func() bool { return h.usedByAll() == "1" })
+	expect(t, all, long.Replace(`
+		beta: unpool RED -> ok
+		HOST: unpool RED -> ok`))
+}
+
 func TestSharedNames(t *testing.T) {
 	t.Parallel()
 	scripts := map[string]string{
@@ -63,6 +79,7 @@ func TestSharedNames(t *testing.T) {
 			beta: free BLUE 10.44.0.1 -> ok
 			alpha: free BLUE 10.44.0.3 -> ok
 			alpha: free BLUE 10.44.0.2 -> ok
+			gamma: catches up
 			gamma: pool local 10.44.0.0/16 space=blue -> BLUE
 			gamma: knows db 10.44.0.1 -, web 10.44.0.2 -
 			gamma: addr BLUE -> 10.44.0.3/16
@@ -88,6 +105,7 @@ func TestSharedNames(t *testing.T) {
 			beta: knows db 10.44.0.1 -
 			beta: addr BLUE 10.44.0.9 for db -> 10.44.0.9/16
 			alpha: knows db 10.44.0.9 beta
+			gamma: catches up
 			gamma: pool local 10.44.0.0/16 space=blue -> BLUE
 			gamma: addr BLUE -> 10.44.0.1/16
 			gamma: unpool BLUE -> ok
@@ -138,6 +156,7 @@ func TestSharedNames(t *testing.T) {
 			alpha: unpool BLUE -> ok
 			beta: unpool BLUE -> ok
 			gamma: unpool BLUE -> ok
+			gamma: catches up
 			gamma: pool local 10.44.0.0/16 space=blue -> BLUE
 			gamma: addr BLUE for db -> 10.44.0.1/16
 			gamma: unpool BLUE -> ok`,
@@ -177,6 +196,7 @@ func TestSharedNames(t *testing.T) {
 			beta: knows 
 			beta: unpool BLUE -> ok
 			alpha: unpool BLUE -> ok
+			alpha: catches up
 			alpha: pool local 10.44.0.0/16 space=blue keep=200ms -> BLUE
 			beta: pool local 10.44.0.0/16 space=blue -> BLUE
 			alpha: addr BLUE for db -> 10.44.0.1/16
@@ -206,6 +226,8 @@ func TestSharedNames(t *testing.T) {
 				all[at].knowsNames(strings.TrimSpace(names))
 			} else if n, ok := strings.CutPrefix(rest, "sees "); ok {
 				waittest.Until(t, line, func() bool { return n == all[at].usedByAll() })
+			} else if rest == "catches up" {
+				catchUp(t, all, all[at])
 			} else if rest != "" {
 				expect(t, all, strings.NewReplacer("P29", "space=blue,10.44.0.0/29", "P6", "space=blue,fd44::/64").Replace(line))
 			}
@@ -268,6 +290,24 @@ func TestSharedNameLate(t *testing.T) {
 		alpha: addr BLUE for db -> 10.44.0.2/16
 		alpha: addr BLUE for web -> 10.44.0.3/16
 		beta: free BLUE 10.44.0.1 -> ok`)
+}
+
+// TestOwnClaimArrivesAfterItsRelease: etcd reports a host's claim only after the host has released the address.
+func TestOwnClaimArrivesAfterItsRelease(t *testing.T) {
+	t.Parallel()
+	_, all := newHosts(t, 1)
+	alpha := all[0]
+	expect(t, all, `alpha: pool local 10.44.0.0/16 space=blue -> BLUE`)
+	alpha.stop() // it gets only the events of this test
+	alpha.stop = func() {}
+	expect(t, all, `alpha: addr BLUE for web -> 10.44.0.1/16`)
+	claim, err := alpha.shared.Get(t.Context(), "space/blue/addr/10.44.0.0/16/10.44.0.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, all, `alpha: free BLUE 10.44.0.1 -> ok`)
+	alpha.event(store.Event{Record: claim})
+	expect(t, all, `alpha: reserve blue 10.44.0.1 mail -> address 10.44.0.1 of pool 10.44.0.0/16 is reserved for mail`)
 }
 
 // TestSharedReserveCut: the host dies after it has recorded a reservation, and before it has taken

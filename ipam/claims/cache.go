@@ -37,11 +37,16 @@ type Book struct {
 	now    func() time.Time
 	mine   map[netip.Addr]uint64 // this host's claims, with their revisions
 	others map[netip.Addr]Held   // all other taken addresses, including gateways
+	// released has the revisions of claims that this host has released, until the event of the release arrives.
+	released map[netip.Addr]uint64
 }
 
 // Book returns a book without claims, which notes in b and t what it learns.
 func (s *Host) Book(p Pool, b *book.Book, t *networks.Terms, now func() time.Time) *Book {
-	return &Book{pool: p, host: s, book: b, terms: t, now: now, mine: map[netip.Addr]uint64{}, others: map[netip.Addr]Held{}}
+	return &Book{
+		pool: p, host: s, book: b, terms: t, now: now,
+		mine: map[netip.Addr]uint64{}, others: map[netip.Addr]Held{}, released: map[netip.Addr]uint64{},
+	}
 }
 
 // Mine returns the revision of this host's claim to an address, or 0.
@@ -71,9 +76,19 @@ func (b *Book) Others() []netip.Addr {
 
 // Released notes that this host has released an address.
 func (b *Book) Released(a netip.Addr) {
-	if b != nil {
+	if rev := b.Mine(a); rev != 0 {
 		delete(b.mine, a)
+		b.released[a] = rev
 	}
+}
+
+// predatesRelease reports whether an event is about a claim that this host has released since, or an even older one.
+func (b *Book) predatesRelease(a netip.Addr, rev uint64) bool {
+	if released, ok := b.released[a]; ok && rev <= released {
+		return true
+	}
+	delete(b.released, a)
+	return false
 }
 
 // Wrote notes who has an address after this host's write of a claim.
@@ -118,6 +133,7 @@ func (b *Book) Adopt(held map[netip.Addr]Held) (ours map[netip.Addr]Held) {
 
 // Refresh applies a listing of all claims of the pool, which may be outdated by now.
 func (b *Book) Refresh(held map[netip.Addr]Held) {
+	clear(b.released) // their events may never arrive
 	for a := range b.others {
 		if _, ok := held[a]; !ok {
 			b.Gone(a, math.MaxUint64)
@@ -145,6 +161,9 @@ func (b *Book) Refresh(held map[netip.Addr]Held) {
 // Note applies a claim to an address.
 func (b *Book) Note(a netip.Addr, h Held) {
 	if b.pool.Postpone(a, func() { b.Note(a, h) }) {
+		return
+	}
+	if b.predatesRelease(a, h.Rev) {
 		return
 	}
 	own, mine := b.mine[a]
@@ -207,6 +226,9 @@ func (b *Book) adoptBinding(a netip.Addr, h Held) {
 // Gone applies the deletion of a claim at a revision.
 func (b *Book) Gone(a netip.Addr, at uint64) {
 	if b.pool.Postpone(a, func() { b.Gone(a, at) }) {
+		return
+	}
+	if b.predatesRelease(a, at) {
 		return
 	}
 	if h, ok := b.others[a]; ok && at < h.Rev {
