@@ -52,9 +52,25 @@ func (p *Place) Port() (port uint16, err error) {
 			return fmt.Errorf("choose a port: %w", err)
 		}
 		port = l.Addr().(*net.TCPAddr).AddrPort().Port()
-		return l.Close()
+		err = releasePort(l)
+		return errors.Join(err, l.Close())
 	})
 	return port, err
+}
+
+// releasePort frees the port that the kernel chose for a listener. Close alone may not: a child process has a copy of
+// the socket until it executes its program.
+func releasePort(l *net.TCPListener) error {
+	raw, err := l.SyscallConn()
+	if err != nil {
+		return fmt.Errorf("release a port: %w", err)
+	}
+	var shutdownErr error
+	err = raw.Control(func(fd uintptr) { shutdownErr = unix.Shutdown(int(fd), unix.SHUT_RD) })
+	if err := errors.Join(err, shutdownErr); err != nil {
+		return fmt.Errorf("release a port: %w", err)
+	}
+	return nil
 }
 
 // Send sends a probe from the namespace and waits for the answer, at most until ctx ends. It returns

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -80,11 +81,17 @@ type packet struct {
 	ours          bool
 }
 
+// traces numbers the tables of this process. A table can outlive [Tracer.Close] for a moment: a child process has a
+// copy of the socket until it executes its program.
+var traces atomic.Uint64
+
 // Trace starts to trace a probe, which the caller sends afterwards. The tracer's table is owned by its socket, so
 // the kernel deletes both together. This needs Linux 5.12.
 func (p *Place) Trace(b Probe) (_ *Tracer, err error) {
 	ns := int(p.file.Fd()) // the caller keeps it open
-	t := &Tracer{rulePositions: newRulePositions(ns), table: fmt.Sprintf("weft-explain-%d", os.Getpid()), probe: b, packets: map[uint32]packet{}}
+	number := traces.Add(1)
+	table := fmt.Sprintf("weft-explain-%d-%d", os.Getpid(), number)
+	t := &Tracer{rulePositions: newRulePositions(ns), table: table, probe: b, packets: map[uint32]packet{}}
 	defer func() {
 		if err != nil {
 			t.Close()
