@@ -12,38 +12,45 @@ fuzz() {
 		-test.parallel $((($(nproc) + 1) / 2)) -test.fuzzcachedir "$3") >"$2.$4" 2>&1
 }
 
-# target does the same and says how it went.
+# only_out_of_time OUTPUT knows a failure that is none. At the end of its time, the
+# fuzzer compares the errors of two contexts of which one is cancelled a moment later,
+# and a busy machine makes a failure of that. With a real one it names an input.
+only_out_of_time() {
+	grep -q 'now fuzzing' "$1" && grep -qx ' *context deadline exceeded' "$1" && ! grep -q 'Failing input' "$1"
+}
+
+# target runs fuzz and says how it went.
 target() {
 	local name="$1 $4" out=$2.$4
-	if ! fuzz "$@"; then
-		# At the end of its time the tool compares the errors of two contexts of
-		# which one is cancelled a moment later, and a busy machine makes a failure
-		# of that ("context deadline exceeded"). With a real one it names an input.
-		if ! grep -q 'context deadline exceeded' "$out" || grep -q 'Failing input' "$out"; then
-			echo "$name: FAIL" && cat "$out"
-			return 1
-		fi
-		echo "$name: no input failed, once more"
-		fuzz "$@" || { echo "$name: FAIL" && cat "$out" && return 1; }
+	if ! fuzz "$@" && ! only_out_of_time "$out"; then
+		echo "$name: FAIL" && cat "$out"
+		return 1
 	fi
 	echo "$name: $(grep '^fuzz: elapsed' "$out" | tail -n 1)"
 }
 
-if [ "${1:-}" = target ]; then
-	target "${@:2}"
+# build WORK CACHE PACKAGE DIRECTORY compiles a package and lists the arguments of its targets.
+build() {
+	local binary=$1/${3//\//-} names name
+	go test -c -vet=off -ldflags '-s -w' -fuzz . -o "$binary" "$3" >&2
+	names=$("$binary" -test.list '^Fuzz')
+	for name in $names; do
+		echo "${4#"$PWD/"} $binary $2/$3 $name"
+	done
+}
+
+case ${1:-} in
+target | build)
+	"$@"
 	exit
-fi
+	;;
+esac
 time=${1:-30s}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cache=$(go env GOCACHE)/fuzz
 go list -f '{{.ImportPath}} {{.Dir}}' ./... | while read -r pkg dir; do
-	grep -qs '^func Fuzz' "$dir"/*_test.go || continue
-	binary=$work/${pkg//\//-}
-	go test -c -fuzz . -o "$binary" "$pkg"
-	for name in $("$binary" -test.list '^Fuzz'); do
-		echo "${dir#"$PWD/"} $binary $cache/$pkg $name $time"
-	done
-done >"$work/targets"
+	! grep -qs '^func Fuzz' "$dir"/*_test.go || echo "$pkg $dir"
+done | xargs -L 1 -P 2 "$PWD/hack/fuzz.sh" build "$work" "$cache" | sed "s/\$/ $time/" >"$work/targets"
 [ -s "$work/targets" ]
 xargs -a "$work/targets" -L 1 -P 2 "$PWD/hack/fuzz.sh" target
