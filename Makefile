@@ -32,7 +32,8 @@ UNRACED    := Test(KillEveryStep|FailEveryStep|GoldenKernel|ManyNetworks|Explain
 # The same for whole packages: docs only reads files, and the tests of driver and overlay call the others from many
 # goroutines.
 UNRACED_IN := /(docs|internal/kernel(/nft|/netdev|/rtnl)?)$$
-# Sweeps that take ten times as long with the race detector. It runs their short form with it, and the whole without.
+# Sweeps that take ten times as long with the race detector. make race runs their short form, make unraced the whole,
+# and only make nightly the whole with the detector.
 SWEEPS     := Test(Crashes|Damage|DividedCalls|DividedSingles|ElementsDecideAlike|FailEveryQuestion|FailEveryStepOnce|FailEveryWriteOnce
 SWEEPS     := $(SWEEPS)|KillRepair|LeaseCrashes|Lost|Model|PassFailsEveryQuestion|ServerDiskFaults|ServerSpellings|SharedModel
 SWEEPS     := $(SWEEPS)|StartFailsEveryQuestion)
@@ -94,7 +95,11 @@ nightly: root deps-all plugin ## all of both with the cases left out there, on t
 	exit $$failed
 
 everyday: ## the tests of e2e/everyday.txt, with this machine's engine
-	ENGINE= $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 10 -timeout 20m -run '$(EVERYDAY)' -v ./e2e/
+	ENGINE= $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 10 -timeout 20m -run '$(EVERYDAY)' -v ./e2e/ \
+		| tee build/everyday.log
+	for name in $$(awk '/^Test/ {print $$1}' e2e/everyday.txt); do
+		grep -qE -e "--- (PASS|SKIP): $${name}[ /]" build/everyday.log || { echo "WRONG: $$name is in e2e/everyday.txt and did not run" >&2; exit 1; }
+	done
 
 unit: ## go test ./... as root, where a skip for want of root or of a program is a failure
 	$(NO_SKIPS) $(GO) test -vet=off -shuffle=on -p 4 -timeout 20m ./...
@@ -151,10 +156,11 @@ vm: plugin ## what other kernels may lack and what Debian's has to do, under tha
 	export VM_RUN='$(VM_RUN)' VM_BENCH='$(VM_BENCH)' WEFT_NIGHTLY='$(WEFT_NIGHTLY)'
 	rm -rf build/vm && mkdir -p build/vm
 	for p in $$(hack/vm-tests.sh packages); do
-		$(GO) test -c -vet=off -tags=e2e,nosystemd -o build/vm/$${p##*/}.test ./$$p
+		$(GO) test -c -vet=off -ldflags '-s -w' -tags=e2e,nosystemd -o build/vm/$${p##*/}.test ./$$p
 		[ $$p != e2e ] || $(GO) build -tags=e2e,nosystemd -o build/vm/probe ./e2e/probe
 	done
-	VM_TIMEOUT=$${VM_TIMEOUT:-$(if $(WEFT_NIGHTLY),2h,45m)} $(if $(VM_BENCH),VM_CPU=max) $(if $(VM_BENCH)$(VM_RUN)$(WEFT_NIGHTLY),,VM_CPUS=1) \
+	VM_TIMEOUT=$${VM_TIMEOUT:-$(if $(WEFT_NIGHTLY),2h,45m)} $(if $(VM_BENCH),VM_CPU=$${VM_CPU:-max}) \
+		$(if $(VM_BENCH)$(VM_RUN)$(WEFT_NIGHTLY),,VM_CPUS=$${VM_CPUS:-1}) \
 		hack/vm.sh . env VM_RUN="$$VM_RUN" VM_BENCH="$$VM_BENCH" WEFT_NIGHTLY="$$WEFT_NIGHTLY" ENGINE=$(ENGINE) $${GOGC:+GOGC=$$GOGC} hack/vm-tests.sh
 
 fuzz: ## every fuzz target for FUZZTIME

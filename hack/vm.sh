@@ -67,7 +67,7 @@ flock 9
 if [ ! -d "$cache/$package" ]; then
 	echo "downloading $package" >&2
 	# Under another name first: what was interrupted must not pass for finished.
-	rm -rf "$cache"
+	rm -rf "$cache/unfinished"
 	mkdir -p "$cache/unfinished"
 	(cd "$tmp" && apt-get download -q -o APT::Sandbox::User=root "$package") >"$tmp/log" 2>&1 || { cat "$tmp/log" >&2; exit 1; }
 	dpkg-deb -x "$tmp"/linux-image-*.deb "$cache/unfinished"
