@@ -73,7 +73,8 @@ func (a anew) asShared(t *testing.T) []string {
 }
 
 // ofFirst replaces a plugin of the first release, whose nftables tables have another layout. Published ports must
-// stay open, and source addresses unchecked, because one container uses an address that is not on record.
+// stay open until the networks are restored, and be open again afterwards. Source addresses must stay unchecked, because
+// one container uses an address that is not on record.
 func (a anew) ofFirst(t *testing.T) {
 	needPlugin(t)
 	a.must(t, "plugin", "rm", pluginName) // installed by the seed

@@ -97,7 +97,8 @@ func (l *Ledger) askOwners(ctx context.Context, q question, got func(blocks.Map)
 	asked, announced, unreachable := map[string]bool{}, false, false
 	// full has the blocks of each host at the time that it had none to spare.
 	full := map[string][]netipx.IPRange{}
-	// Each host is asked once, may name a new owner once, and may gain blocks once.
+	// The limit allows three rounds for each host: to ask it, to follow a new owner that it names, and to ask it again
+	// after it has gained blocks.
 	maxRounds := 3 * (len(hosts) + len(l.state().Map.Names) + 1)
 	for range maxRounds {
 		m := l.state().Map

@@ -191,7 +191,7 @@ func antiSpoofing() []Rule {
 		in("icmp6", dropFor(ReasonNeighbor)),
 		// nft 1.0.6 cannot print a lookup of the target address. So copy the target to the source address, where it is
 		// valid too. The rule must not name ICMPv6: nft 1.1 would print the target as a typed field, and could not load
-		// that rule again.
+		// that rule again. The copy must be one write: Linux 7.3 does not carry out two halves.
 		in("advertisement6", setSource6(ndTarget), goTo("claimed6")),
 		in("advertisement6", dropFor(ReasonNeighbor)),
 		in("claimed6", ip6, isIn(sources+"6", iif, saddr(true)), accept),
