@@ -159,6 +159,7 @@ func TestNativeDropPolicies(t *testing.T) {
 // proxied returns a connection to a port published at a link-local address of the host, which
 // passes through the plugin.
 func (w *walled) proxied() connection {
+	awaitLinkLocal(w.t, w.host) // the host answers no neighbor solicitation for a tentative address
 	words := strings.Fields(w.host.Exec("ip", "-o", "-6", "addr", "show", "dev", "lan0", "scope", "link"))
 	linkLocal, _, _ := strings.Cut(words[slices.Index(words, "inet6")+1], "/")
 	// By number: the net package caches interface names from other tests' namespaces.

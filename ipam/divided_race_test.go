@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -208,6 +209,7 @@ func reserveTCPAndUDP(t *testing.T) (port uint16) {
 func TestDividedGossip(t *testing.T) {
 	t.Parallel()
 	var all []*house
+	var running [3]atomic.Pointer[IPAM] // questions also come while a host restarts
 	// Hosts of a cluster have one port. Addresses that follow from a reserved port are this test's alone.
 	port := reserveTCPAndUDP(t)
 	address := func(n int) netip.Addr { return netip.AddrFrom4([4]byte{127, byte(port >> 8), byte(port), byte(1 + n)}) }
@@ -222,7 +224,7 @@ func TestDividedGossip(t *testing.T) {
 		c := gossip.Config{
 			Table: members.NewTable("id-"+name, time.Minute), Name: name, Bind: address(n), Port: port, Log: log,
 			Keys:   [][]byte{[]byte("a key of 32 bytes, without a KDF")},
-			Answer: func(ctx context.Context, host string, b []byte) []byte { return h.Answer(ctx, host, b) },
+			Answer: func(ctx context.Context, host string, b []byte) []byte { return running[n].Load().Answer(ctx, host, b) },
 		}
 		if n > 0 {
 			c.Peers = []string{address(0).String()}
@@ -233,6 +235,7 @@ func TestDividedGossip(t *testing.T) {
 		}
 		h.more = func(c *Config) { c.Peers, c.HostID = carrier{g}, "id-"+name }
 		h.start()
+		running[n].Store(h.IPAM)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- g.Run(ctx) }()
@@ -274,6 +277,7 @@ func TestDividedGossip(t *testing.T) {
 		}
 	}
 	all[0].restart() // without a Boot store, this counts as a reboot: all its containers start at once
+	running[0].Store(all[0].IPAM)
 	var g sync.WaitGroup
 	for range 120 {
 		g.Go(func() { request(all[0]) })

@@ -32,7 +32,7 @@ func newNumbers(t *testing.T, from, to *vault) *numbers {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = c.SetReadBuffer(1 << 20) // the machine may be busy
+		netnstest.EnlargeBuffer(t, c)
 		in = c
 	})
 	from.container.Do(func() {
@@ -51,7 +51,7 @@ func newNumbers(t *testing.T, from, to *vault) *numbers {
 			case <-stop:
 				return
 			case <-tick.C:
-				if _, err := out.Write(make([]byte, 100)); err == nil || !errors.Is(err, syscall.ECONNREFUSED) {
+				if _, err := out.Write(make([]byte, 100)); !errors.Is(err, syscall.ECONNREFUSED) {
 					s.sent.Add(1)
 				}
 			}
@@ -69,14 +69,14 @@ func newNumbers(t *testing.T, from, to *vault) *numbers {
 	return s
 }
 
-// whole fails the test if a datagram is lost.
+// whole fails the test if the flow has stopped. It does not see single losses: later datagrams make up for them.
 func (s *numbers) whole(t *testing.T, what string) {
 	t.Helper()
 	sent := s.sent.Load()
 	waittest.Until(t, what+": all datagrams arrive", func() bool { return s.received.Load() >= sent })
 }
 
-// TestIPsecKeysReplaced: no traffic is lost while keys are replaced, by a running host or by a restarted process.
+// TestIPsecKeysReplaced: traffic continues while keys are replaced, by a running host or by a restarted process.
 func TestIPsecKeysReplaced(t *testing.T) {
 	netnstest.Needs(t, "xfrm")
 	_, all := vaults(t, 2, 1500, by(record.EncryptIPsec))
@@ -156,12 +156,16 @@ func TestIPsecAttacked(t *testing.T) {
 			}
 		}
 	}()
-	a.reach(b)
-	select {
-	case <-repeated:
-	case <-time.After(waittest.Timeout):
-		t.Fatal("no packet to repeat")
-	}
+	// The socket holds only a part of a transfer, so a reader that is late needs another one.
+	waittest.Until(t, "ten packets are repeated", func() bool {
+		a.reach(b)
+		select {
+		case <-repeated:
+			return true
+		default:
+			return false
+		}
+	})
 	waittest.Until(t, "repeated packets are dropped", func() bool { return drops("XfrmInStateSeqError") >= 5 })
 
 	// Host c uses its key for a packet from the address of host b.

@@ -90,8 +90,11 @@ func entrances(t *testing.T, bridgeNF string) (all []*entrance, client *netnstes
 		}
 	}
 	// The kernel drops frames until the links are up.
+	waittest.Until(t, "the ports of the hosts and the client forward", func() bool {
+		return strings.Count(lan.Exec("ip", "-d", "link", "show", "master", "lan"), "state forwarding") == len(all)+1
+	})
 	for _, x := range all {
-		for link, ns := range map[string]*netnstest.NS{"eth0": x.ns, "wfx": x.ns, "eth0@": x.container} {
+		for link, ns := range map[string]*netnstest.NS{"eth0": x.ns, "wfb": x.ns, "wfx": x.ns, "eth0@": x.container} {
 			waittest.Until(t, link+" is up", func() bool {
 				if ns == nil {
 					return true
@@ -200,6 +203,19 @@ func awaitReply(t *testing.T, ns *netnstest.NS, network, to, want string) {
 	})
 }
 
+// bindWhenFree repeats bind while its port is in use. A child process of another test holds all sockets, also closed
+// ones, until it executes its program.
+func bindWhenFree(bind func() error) (err error) {
+	_ = waittest.Poll(func() error { // after a timeout, err says that the port is in use
+		err = bind()
+		if errors.Is(err, syscall.EADDRINUSE) {
+			return err
+		}
+		return nil
+	})
+	return err
+}
+
 // asksWithin allows the handshake this time, and the transfer twice as much.
 func asksWithin(limit time.Duration, ns *netnstest.NS, network, to string, from net.Addr) string {
 	var got []byte
@@ -207,7 +223,11 @@ func asksWithin(limit time.Duration, ns *netnstest.NS, network, to string, from 
 	ns.Do(func() {
 		d := net.Dialer{Timeout: limit, LocalAddr: from}
 		var c net.Conn
-		if c, err = d.Dial(network, to); err != nil {
+		err = bindWhenFree(func() (err error) {
+			c, err = d.Dial(network, to)
+			return err
+		})
+		if err != nil {
 			return
 		}
 		defer func() { _ = c.Close() }()
@@ -264,8 +284,10 @@ func greet(t *testing.T, ns, client *netnstest.NS, port int, to string) net.Conn
 	t.Helper()
 	var c net.Conn
 	var l net.Listener
-	var err error
-	ns.Do(func() { l, err = net.Listen("tcp4", fmt.Sprint(":", port)) })
+	err := bindWhenFree(func() (err error) {
+		ns.Do(func() { l, err = net.Listen("tcp4", fmt.Sprint(":", port)) })
+		return err
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

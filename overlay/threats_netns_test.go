@@ -340,6 +340,14 @@ func TestEncryptedThreats(t *testing.T) {
 	other := netnstest.New(t)
 	a.ns.Do(func() { other.Take("qc", "eth0", netip.MustParsePrefix("fd77::2/64")) })
 	other.Gateway(netip.MustParseAddr("fd77::1"))
+	// A datagram is dropped if its neighbor solicitations are not answered within 3 s, as on a link that is still new.
+	waittest.For(t, "the container reaches its gateway", func() error {
+		sends(t, other, netip.Addr{}, netip.MustParseAddrPort("[fd77::1]:9"), []byte("?"))
+		if got := other.Exec("ip", "-6", "neigh", "show", "fd77::1"); !strings.Contains(got, "lladdr") {
+			return fmt.Errorf("its neighbor entry is %q", got)
+		}
+		return nil
+	})
 	container := func() { sends(t, other, netip.Addr{}, at, v.frame("container")) }
 	if v.hears("container", container) {
 		t.Error("a container of another network sends into this one")

@@ -64,13 +64,15 @@ func TestPrometheus(t *testing.T) {
 		return body
 	}
 
-	scrape := awaitMetrics(t, ns, "weft_serving")
+	// A call is counted after its answer. This one was the last.
+	const failedCall = `weft_call_duration_seconds_count{call="NetworkDriver.CreateEndpoint",result="failed"} 1`
+	scrape := awaitMetrics(t, ns, failedCall)
 	for _, want := range []string{
 		`weft_serving 1`,
 		`weft_network_endpoints{network="f00df00df00d",mode="bridge",link="wfbf00df00df00d",subnets="10.99.0.0/24"} 1`,
 		`weft_endpoints{state="up"} 1`,
 		`weft_call_duration_seconds_count{call="NetworkDriver.CreateNetwork",result="ok"} 2`,
-		`weft_call_duration_seconds_count{call="NetworkDriver.CreateEndpoint",result="failed"} 1`,
+		failedCall,
 	} {
 		if !strings.Contains(scrape, want+"\n") {
 			t.Errorf("the metrics lack %s", want)

@@ -108,6 +108,8 @@ func startFlow(t *testing.T, from, to *netnstest.NS, addr string) *flow {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _, _ = echo.Close(), conn.Close() })
+	netnstest.EnlargeBuffer(t, echo.(*net.UDPConn))
+	netnstest.EnlargeBuffer(t, conn.(*net.UDPConn))
 	go func() {
 		b := make([]byte, 8)
 		for {

@@ -339,10 +339,17 @@ func TestUnreachable(t *testing.T) {
 					t.Cleanup(func() { _ = l.Close() })
 				})
 			}
-			list := h.findings()
-			if len(list) != 2 || list[0].Code != health.PortClosed || list[1].Code != health.HostUnreachable || !strings.Contains(list[0].String(), c.says) {
-				t.Errorf("found %v, want first %s", list, c.says)
-			}
+			// On a busy machine, doctor's connection may time out although the other host answers.
+			waittest.For(t, "the first finding says "+c.says, func() error {
+				list := h.findings()
+				if len(list) != 2 || list[0].Code != health.PortClosed || list[1].Code != health.HostUnreachable {
+					t.Fatalf("found %v, want a closed port and an unreachable host", list)
+				}
+				if !strings.Contains(list[0].String(), c.says) {
+					return fmt.Errorf("found %v", list)
+				}
+				return nil
+			})
 		})
 	}
 }

@@ -322,3 +322,20 @@ func Unacknowledged(tb testing.TB, c *net.TCPConn) (n int) {
 	}
 	return n
 }
+
+// EnlargeBuffer lets a socket hold thousands of datagrams, because its reader may stall while the sender runs. The
+// default buffer holds about 250, and SetReadBuffer is limited by the machine's net.core.rmem_max.
+func EnlargeBuffer(tb testing.TB, c *net.UDPConn) {
+	tb.Helper()
+	raw, err := c.SyscallConn()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	var setErr error
+	err = raw.Control(func(fd uintptr) {
+		setErr = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 8<<20)
+	})
+	if err := errors.Join(err, setErr); err != nil {
+		tb.Fatal(err)
+	}
+}

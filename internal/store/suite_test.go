@@ -86,7 +86,7 @@ func TestEtcdSuite(t *testing.T) {
 			if members > 1 {
 				tiertest.OnlyAll(t, "waits for an election of etcd")
 			}
-			c := etcdtest.Start(t, etcdtest.Config{Members: members})
+			c := etcdtest.Start(t, etcdtest.Config{Members: members, Steady: true})
 			n := 0
 			open := func(t *testing.T) *store.Etcd {
 				t.Helper()

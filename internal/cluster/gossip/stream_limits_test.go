@@ -50,6 +50,7 @@ func TestStreamsAreBounded(t *testing.T) {
 	state = append(append(state, 0, 0xa0|12), "UserStateLen"...)
 	state = binary.BigEndian.AppendUint32(append(state, 0xce), 19<<20)
 	state = append(append(state, 0xa0|4), "Join\xc3"...)
+	content := make([]byte, 1<<20) // once, because the test's own garbage would count too
 	before := heap()
 	for i := range 400 {
 		from := fmt.Sprintf("127.250.%d.%d", i/20, i%20/7+1)
@@ -60,11 +61,11 @@ func TestStreamsAreBounded(t *testing.T) {
 			announce(t, x.bind, from, state)
 		case 2: // part of the content arrives
 			if conn := announce(t, x.bind, from, binary.BigEndian.AppendUint32([]byte{tagEncrypt}, 19<<20)); conn != nil {
-				_, _ = conn.Write(make([]byte, 1<<20))
+				_, _ = conn.Write(content)
 			}
 		default:
 			if conn := announce(t, x.bind, from, userHeader(12<<20)); conn != nil {
-				_, _ = conn.Write(make([]byte, 1<<20))
+				_, _ = conn.Write(content)
 			}
 		}
 	}

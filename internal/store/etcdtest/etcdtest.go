@@ -49,6 +49,7 @@ type Config struct {
 	Members int  // 0 means 1
 	TLS     bool // clients must present a certificate, too
 	Quota   int  // bytes of a member's database; 0 means etcd's default
+	Steady  bool // several members keep their leader while it stalls for up to 5 s; elections and leases take longer
 }
 
 // Cluster is a running cluster. Its methods fail the test on errors, and return when their effect
@@ -107,6 +108,8 @@ func Start(tb testing.TB, config Config) *Cluster {
 		}
 		if n == 1 { // it elects itself sooner, and cannot lose an election on a busy machine
 			m.args = append(m.args, "--heartbeat-interval", "40", "--election-timeout", "200")
+		} else if config.Steady {
+			m.args = append(m.args, "--election-timeout", "5000")
 		}
 		if config.Quota != 0 {
 			m.args = append(m.args, "--quota-backend-bytes", strconv.Itoa(config.Quota))
