@@ -91,6 +91,7 @@ func TestRepair(t *testing.T) {
 	}
 	e.checkAgrees(t)
 	e.checkLog(t, damaged, bridge, port, "table", "FORWARD")
+	e.checkSaidOnce(t, damaged)
 	e.removeAll(t)
 	e.checkClean(t)
 }
@@ -150,21 +151,27 @@ func (e *engine) repairLines(tb testing.TB, since time.Time) []string {
 	return lines
 }
 
-// checkLog fails unless the log has a repair for each of things, and no repair twice.
+// checkLog fails unless the log has a repair for each of things.
 func (e *engine) checkLog(tb testing.TB, since time.Time, things ...string) {
 	tb.Helper()
-	lines := e.repairLines(tb, since)
+	lines := strings.Join(e.repairLines(tb, since), "\n")
+	for _, x := range things {
+		if !strings.Contains(lines, x) {
+			tb.Errorf("no line says that %s was repaired:\n%s", x, lines)
+		}
+	}
+}
+
+// checkSaidOnce fails if the log has a repair twice. It does not suit lines that only count entries: a pass between two
+// faults rightly says "1 neighbors" for the first, and the next pass for the second.
+func (e *engine) checkSaidOnce(tb testing.TB, since time.Time) {
+	tb.Helper()
 	seen := map[string]int{}
-	for _, l := range lines {
+	for _, l := range e.repairLines(tb, since) {
 		_, what, _ := strings.Cut(l, "repaired: ")
 		seen[what]++
 		if seen[what] == 2 {
 			tb.Errorf("said twice: %s", l)
-		}
-	}
-	for _, x := range things {
-		if !strings.Contains(strings.Join(lines, "\n"), x) {
-			tb.Errorf("no line says that %s was repaired:\n%s", x, strings.Join(lines, "\n"))
 		}
 	}
 }
