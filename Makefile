@@ -32,7 +32,7 @@ UNRACED    := Test(KillEveryStep|FailEveryStep|GoldenKernel|ManyNetworks|Explain
 # The same for whole packages: docs only reads files, and the tests of driver and overlay call the others from many
 # goroutines.
 UNRACED_IN := /(docs|internal/kernel(/nft|/netdev|/rtnl)?)$$
-# Sweeps that take ten times as long with the race detector. make race runs their short form, make unraced the whole,
+# Sweeps that take much longer with the race detector. make race runs their short form, make unraced the whole,
 # and only make nightly the whole with the detector.
 SWEEPS     := Test(Crashes|Damage|DividedCalls|DividedSingles|ElementsDecideAlike|FailEveryQuestion|FailEveryStepOnce|FailEveryWriteOnce
 SWEEPS     := $(SWEEPS)|KillRepair|LeaseCrashes|Lost|Model|PassFailsEveryQuestion|ServerDiskFaults|ServerSpellings|SharedModel
@@ -110,7 +110,7 @@ unprivileged: ## go test ./... as the user nobody
 race: ## the tests without an engine, with the race detector: in full, but for those of make unraced
 	export $(NO_SKIPS) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 ifdef WEFT_NIGHTLY
-	$(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m ./...
+	$(ALL) $(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m ./...
 else
 	failed=0
 	$(ALL) $(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m -skip '^($(UNRACED)|$(SWEEPS))$$' \
