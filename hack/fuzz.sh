@@ -12,9 +12,9 @@ fuzz() {
 		-test.parallel $((($(nproc) + 1) / 2)) -test.fuzzcachedir "$3") >"$2.$4" 2>&1
 }
 
-# only_out_of_time OUTPUT knows a failure that is none. At the end of its time, the
-# fuzzer compares the errors of two contexts of which one is cancelled a moment later,
-# and a busy machine makes a failure of that. With a real one it names an input.
+# only_out_of_time OUTPUT succeeds if the fuzzer failed only because its time was up.
+# It then compares the errors of two contexts, of which one is cancelled a moment later,
+# and on a busy machine they differ. A real failure names an input.
 only_out_of_time() {
 	grep -q 'now fuzzing' "$1" && grep -qx ' *context deadline exceeded' "$1" && ! grep -q 'Failing input' "$1"
 }

@@ -11,7 +11,7 @@
 #   VM_TIMEOUT  after what time the machine is switched off, 45m
 #   VM_CONSOLE  file that keeps the kernel's console
 #   VM_CPU      qemu's processor model, Nehalem; max has today's instructions
-#   VM_CPUS     the number of processors, 2; one does the same work for less
+#   VM_CPUS     the number of emulated processors, 2
 #   WEFT_CACHE  where the kernel is kept, /var/cache/weft
 #
 # The processor is emulated: KVM is not there in most places that tests run in.
