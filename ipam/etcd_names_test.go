@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
 	"github.com/weftnet/weft/internal/waittest"
+	"github.com/weftnet/weft/ipam/space"
 )
 
 // names formats the names that status shows for the first pool: NAME ADDRESS, and HOST if another
@@ -306,6 +307,11 @@ func TestOwnClaimArrivesAfterItsRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, all, `alpha: free BLUE 10.44.0.1 -> ok`)
+	for _, p := range alpha.poolsWhere(space.Pool.Shared) {
+		if err := alpha.relist(t.Context(), p); err != nil { // as when the pool looks full
+			t.Fatal(err)
+		}
+	}
 	alpha.event(store.Event{Record: claim})
 	expect(t, all, `alpha: reserve blue 10.44.0.1 mail -> address 10.44.0.1 of pool 10.44.0.0/16 is reserved for mail`)
 }

@@ -35,7 +35,7 @@ func (i *IPAM) snapshot(ctx context.Context, list []store.Record) {
 		i.log.WithError(err).Warnf("address space %s cannot be read", name)
 	}
 	for _, p := range i.poolsWhere(space.Pool.Shared) {
-		p.refresh(all.Held[p.Pool])
+		p.watchRestarted(all.Held[p.Pool])
 		if _, ok := all.Tables[p.SpaceName()]; !ok && all.Unreadable[p.SpaceName()] == nil {
 			i.noteTable(p.SpaceName(), claims.Table{})
 		}
@@ -93,6 +93,14 @@ func (i *IPAM) relist(ctx context.Context, p *pool) error {
 func (p *pool) refresh(held map[netip.Addr]claims.Held) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.claims.Refresh(held)
+}
+
+// watchRestarted applies the listing with which a new watch begins.
+func (p *pool) watchRestarted(held map[netip.Addr]claims.Held) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.claims.WatchRestarted()
 	p.claims.Refresh(held)
 }
 

@@ -131,9 +131,17 @@ func (b *Book) Adopt(held map[netip.Addr]Held) (ours map[netip.Addr]Held) {
 	return ours
 }
 
+// WatchRestarted notes that the events of this host's earlier releases may never arrive.
+func (b *Book) WatchRestarted() {
+	clear(b.released)
+}
+
 // Refresh applies a listing of all claims of the pool, which may be outdated by now.
 func (b *Book) Refresh(held map[netip.Addr]Held) {
-	clear(b.released) // their events may never arrive
+	// The listing may be ahead of the watch, which then still brings the events of released claims.
+	released := maps.Clone(b.released)
+	defer func() { b.released = released }()
+
 	for a := range b.others {
 		if _, ok := held[a]; !ok {
 			b.Gone(a, math.MaxUint64)
