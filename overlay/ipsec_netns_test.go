@@ -9,6 +9,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -21,7 +22,10 @@ import (
 )
 
 // numbers counts datagrams from one container to another, which flow until the test ends.
-type numbers struct{ sent, received atomic.Int64 }
+type numbers struct {
+	sent, received atomic.Int64
+	sending        sync.Mutex // held to pause the flow
+}
 
 func newNumbers(t *testing.T, from, to *vault) *numbers {
 	t.Helper()
@@ -51,9 +55,7 @@ func newNumbers(t *testing.T, from, to *vault) *numbers {
 			case <-stop:
 				return
 			case <-tick.C:
-				if _, err := out.Write(make([]byte, 100)); !errors.Is(err, syscall.ECONNREFUSED) {
-					s.sent.Add(1)
-				}
+				s.send(out)
 			}
 		}
 	}()
@@ -69,14 +71,24 @@ func newNumbers(t *testing.T, from, to *vault) *numbers {
 	return s
 }
 
-// whole fails the test if the flow has stopped. It does not see single losses: later datagrams make up for them.
+func (s *numbers) send(out net.Conn) {
+	s.sending.Lock()
+	defer s.sending.Unlock()
+	if _, err := out.Write(make([]byte, 100)); !errors.Is(err, syscall.ECONNREFUSED) {
+		s.sent.Add(1)
+	}
+}
+
+// whole fails the test if a datagram is lost. It pauses the flow, because later datagrams would make up for a loss.
 func (s *numbers) whole(t *testing.T, what string) {
 	t.Helper()
+	s.sending.Lock()
+	defer s.sending.Unlock()
 	sent := s.sent.Load()
 	waittest.Until(t, what+": all datagrams arrive", func() bool { return s.received.Load() >= sent })
 }
 
-// TestIPsecKeysReplaced: traffic continues while keys are replaced, by a running host or by a restarted process.
+// TestIPsecKeysReplaced: no traffic is lost while keys are replaced, by a running host or by a restarted process.
 func TestIPsecKeysReplaced(t *testing.T) {
 	netnstest.Needs(t, "xfrm")
 	_, all := vaults(t, 2, 1500, by(record.EncryptIPsec))
