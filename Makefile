@@ -95,6 +95,7 @@ nightly: root deps-all plugin ## all of both with the cases left out there, on t
 	exit $$failed
 
 everyday: ## the tests of e2e/everyday.txt, with this machine's engine
+	mkdir -p build
 	ENGINE= $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 10 -timeout 20m -run '$(EVERYDAY)' -v ./e2e/ \
 		| tee build/everyday.log
 	for name in $$(awk '/^Test/ {print $$1}' e2e/everyday.txt); do

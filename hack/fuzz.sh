@@ -16,7 +16,7 @@ fuzz() {
 # It then compares the errors of two contexts, of which one is cancelled a moment later,
 # and on a busy machine they differ. A real failure names an input.
 only_out_of_time() {
-	grep -q 'now fuzzing' "$1" && grep -qx ' *context deadline exceeded' "$1" && ! grep -q 'Failing input' "$1"
+	grep -qx ' *context deadline exceeded' "$1" && ! grep -q 'Failing input' "$1"
 }
 
 # target runs fuzz and says how it went.

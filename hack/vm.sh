@@ -75,6 +75,9 @@ if [ ! -d "$cache/$package" ]; then
 	mv "$cache/unfinished" "$cache/$package"
 	rm "$tmp"/linux-image-*.deb
 fi
+# An older kernel goes after a month without use. Until then, another run may have it open.
+touch "$cache/$package"
+find "$cache" -mindepth 1 -maxdepth 1 -name 'linux-image-*' -mtime +30 -exec rm -rf {} +
 exec 9>&-
 kernel=$cache/$package
 
