@@ -413,5 +413,9 @@ func printRows(t *testing.T, rows []row) {
 		t.Error(err)
 	}
 	t.Logf("parity on engine %s\n%s", suite.version.name, b.String())
+	if alone == len(rows) {
+		note("parity, %s: %d probes of one driver; a timeout or refusal that is not expected fails the test", t.Name(), alone)
+		return
+	}
 	note("parity, %s: %d probes answered alike, %d differ on purpose, %d asked of one driver only", t.Name(), same, differ, alone)
 }

@@ -47,7 +47,6 @@ if ! answers; then
 		kill -0 $engine 2>/dev/null && [ "$i" -lt 60 ] || { tail -20 build/dockerd.log >&2; echo "the engine did not start" >&2; exit 1; }
 		sleep 0.5
 	done
-	echo "stop it with: kill $engine"
 fi
 echo "engine $(docker version --format '{{.Server.Version}}')"
 
@@ -95,4 +94,17 @@ say "done: weft-web is still running on $network. What the plugin says:"
 id=$(docker plugin inspect -f '{{.Id}}' $plugin)
 root=$(docker info --format '{{.DockerRootDir}}')
 show build/weft status --socket "$root/plugins/$id/propagated-mount/admin.sock"
-echo "clean up with: docker rm -f weft-web; docker network rm $network"
+
+say "to clean up, also before the README's examples, which use $network and port 8080 too"
+sudo=${SUDO_USER:+sudo }
+echo "${sudo}docker rm -f weft-web"
+echo "${sudo}docker network rm $network"
+echo "${sudo}docker rmi $image"
+say "to remove weft too, if no other network uses it"
+echo "${sudo}docker plugin disable $plugin"
+echo "${sudo}docker plugin rm $plugin"
+echo "${sudo}build/weft uninstall"
+if [ -n "${engine:-}" ]; then
+	say "to stop the engine that this has started"
+	echo "${sudo}kill $engine"
+fi
