@@ -24,8 +24,8 @@ const (
 	// a transaction of some hundred messages and then has no room for the answers (ENOBUFS), or
 	// rejects it (EMSGSIZE).
 	nftBuffer = 16 << 20
-	// nftTimeout limits one transaction. The library waits for one answer per message, but the
-	// kernel sends fewer if the commit itself fails.
+	// nftTimeout limits one transaction, or the reading of one set. The library waits for one
+	// answer per message, but the kernel sends fewer if the commit itself fails.
 	nftTimeout = 10 * time.Second
 	// nftChunk is the number of elements per message. A list of elements is one netlink
 	// attribute, which is limited to 64 KiB.
@@ -91,14 +91,14 @@ func NewFirewall(log logrus.FieldLogger, table string, restored func([]datapath.
 func (f *Firewall) start() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	deadline := time.Now().Add(nftTimeout)
-	if err := f.probeFeaturesLocked(deadline); err != nil {
+	nextDeadline := func() time.Time { return time.Now().Add(nftTimeout) }
+	if err := f.probeFeaturesLocked(nextDeadline()); err != nil {
 		return err
 	}
 	if err := f.dialLocked(); err != nil {
 		return err
 	}
-	exists, err := f.loadLocked(deadline)
+	exists, err := f.loadLocked(nextDeadline)
 	f.old = exists && !f.intact
 	return err
 }
@@ -182,15 +182,15 @@ func (f *Firewall) Owned(ctx context.Context) ([]datapath.Element, error) {
 	if err := f.dialLocked(); err != nil {
 		return nil, err
 	}
-	limit := deadline(ctx)
-	_, err := f.loadBetweenLocked(limit, func() error {
+	nextDeadline := func() time.Time { return deadline(ctx) }
+	_, err := f.loadBetweenLocked(nextDeadline(), func() error {
 		f.mu.Unlock()
 		f.mu.Lock()
-		return f.resumeLocked(limit)
+		return f.resumeLocked(nextDeadline())
 	})
 	if errors.Is(err, errSuperseded) {
 		if err = f.dialLocked(); err == nil {
-			_, err = f.loadLocked(limit)
+			_, err = f.loadLocked(nextDeadline)
 		}
 	}
 	if err != nil {

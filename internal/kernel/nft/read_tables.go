@@ -20,8 +20,11 @@ import (
 // loadLocked reads the tables back and sets have and intact. exists is false if the kernel has neither table. Elements
 // of a damaged table are added to have, so that a rebuild loses none. If only f has changed the tables, it reads
 // nothing: with a thousand networks, that saves thousands of elements every 30 s.
-func (f *Firewall) loadLocked(deadline time.Time) (exists bool, err error) {
-	return f.loadBetweenLocked(deadline, func() error { return nil })
+//
+// It asks for a new deadline before each set. A read takes hundreds of requests, and on a busy host that is slow,
+// although the kernel answers each.
+func (f *Firewall) loadLocked(nextDeadline func() time.Time) (exists bool, err error) {
+	return f.loadBetweenLocked(nextDeadline(), func() error { return f.sock.SetDeadline(nextDeadline()) })
 }
 
 // errSuperseded aborts a read during which another call read or rebuilt the tables.

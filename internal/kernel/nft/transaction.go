@@ -59,7 +59,7 @@ func (f *Firewall) applyLocked(ctx context.Context, add, del []datapath.Element)
 		if lerr := f.dialLocked(); lerr != nil {
 			return nil, errors.Join(err, lerr)
 		}
-		if _, lerr := f.loadLocked(deadline(ctx)); lerr != nil {
+		if _, lerr := f.loadLocked(func() time.Time { return deadline(ctx) }); lerr != nil {
 			f.closeSocketLocked()
 			return nil, fmt.Errorf("change nft tables %s: %w", f.rs.Name, errors.Join(err, lerr))
 		}
