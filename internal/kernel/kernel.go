@@ -65,6 +65,8 @@ type Kernel struct {
 	damaged   chan struct{} // capacity 1; see Watch
 	moved     chan struct{} // capacity 1; see Watch
 
+	closed atomic.Bool
+
 	listening        atomic.Bool   // Watch receives link notifications
 	moves, movesSeen atomic.Uint64 // changes reported by Moved: in total, and at the last refreshUplinks
 
@@ -123,8 +125,12 @@ func New(c Config) (_ *Kernel, err error) {
 }
 
 // Close ends the proxies, releases the held ports and closes all sockets. Kernel objects stay:
-// containers continue to work.
+// containers continue to work. A second call does nothing: by then, the numbers of the closed
+// descriptors may belong to other files.
 func (k *Kernel) Close() {
+	if k.closed.Swap(true) {
+		return
+	}
 	k.sockets.Close()
 	k.flows.close()
 	k.shortcuts.Close()
