@@ -47,6 +47,7 @@ if ! answers; then
 		kill -0 $engine 2>/dev/null && [ "$i" -lt 60 ] || { tail -20 build/dockerd.log >&2; echo "the engine did not start" >&2; exit 1; }
 		sleep 0.5
 	done
+	echo "stop it with: ${SUDO_USER:+sudo }kill $engine" # here too, in case a later step fails
 fi
 echo "engine $(docker version --format '{{.Server.Version}}')"
 
