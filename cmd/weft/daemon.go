@@ -24,8 +24,13 @@ import (
 	"github.com/weftnet/weft/ipam"
 )
 
-// maxRecoveryBackoff is the longest pause between two attempts to recover.
-const maxRecoveryBackoff = 30 * time.Second
+const (
+	// maxRecoveryBackoff is the longest pause between two attempts to recover.
+	maxRecoveryBackoff = 30 * time.Second
+	// maxStartWait is how long a command waits for a plugin that is starting. It leaves a part of the 10 s that
+	// a request may take.
+	maxStartWait = 8 * time.Second
+)
 
 // daemon is the plugin behind the two sockets.
 type daemon struct {
@@ -41,13 +46,16 @@ type daemon struct {
 	exit     func() // ends the process
 	crashing sync.Once
 
+	attempted    chan struct{} // closed when the first attempt to recover has ended
+	firstAttempt sync.Once
+
 	mu         sync.Mutex  // guards the fields below
 	components *components // nil until recovered
 	err        error       // the error of the last attempt to recover
 }
 
 func newDaemon(s settings, log *logrus.Logger, lines *logs.Log, exit func()) *daemon {
-	d := &daemon{settings: s, log: log, lines: lines, started: time.Now(), exit: exit}
+	d := &daemon{settings: s, log: log, lines: lines, started: time.Now(), exit: exit, attempted: make(chan struct{})}
 	c := plugin.Config{Log: log, Panicked: d.crash}
 	if d.metrics = d.newMetrics(); d.metrics != nil {
 		c.Observe = d.metrics.Call
@@ -78,7 +86,7 @@ func (d *daemon) crash(what string) {
 		time.AfterFunc(wait, d.exit) // first, because the calls below may block forever too
 		err := fmt.Errorf("weft failed in %s and restarts within %v; see the engine's log", what, wait.Round(time.Second))
 		d.failed(err)
-		d.mux.Ready(err)
+		d.ready(err)
 	})
 }
 
@@ -103,7 +111,7 @@ func (d *daemon) run(ctx context.Context) {
 			break
 		}
 		fresh := d.failed(err) // first, so that the status has the reason before any call fails
-		d.mux.Ready(err)
+		d.ready(err)
 		if fresh {
 			d.log.WithError(err).Error("recovery failed; every call fails with this error until it is solved")
 		}
@@ -128,7 +136,27 @@ func (d *daemon) recovered(p *components) {
 	p.ipam.Register(d.mux)
 	d.mux.Notice(plugin.PathIpamCapabilities, swarm.Election(p.ipam.Elected))
 	d.mux.Notice(plugin.PathNetworkCapabilities, swarm.Election(p.cluster.Elected))
-	d.mux.Ready(nil)
+	d.ready(nil)
+}
+
+// ready lets the waiting calls of the engine and the waiting commands continue. With an error, they fail.
+func (d *daemon) ready(err error) {
+	d.mux.Ready(err)
+	d.firstAttempt.Do(func() { close(d.attempted) })
+}
+
+// afterStart delays a call while the plugin is starting. `docker plugin enable` returns as soon as the plugin's
+// socket exists, so the next command of a script may arrive before the records are read.
+func (d *daemon) afterStart(call admin.Call) admin.Call {
+	return func(ctx context.Context, body []byte) (any, error) {
+		select {
+		case <-d.attempted:
+		case <-time.After(maxStartWait):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		return call(ctx, body)
+	}
 }
 
 // failed records err, and reports whether it differs from the previous error.
@@ -188,7 +216,7 @@ func (d *daemon) recoveredComponents() (*components, error) {
 		return nil, fmt.Errorf("the plugin does not work: %w", d.err)
 	}
 	if d.components == nil {
-		return nil, errors.New("the plugin has not recovered yet")
+		return nil, errors.New("the plugin is still reading its records; try again in a moment")
 	}
 	return d.components, nil
 }

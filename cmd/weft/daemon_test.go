@@ -3,6 +3,8 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/sirupsen/logrus/hooks/test"
 
+	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/netnstest"
 	"github.com/weftnet/weft/internal/overview"
 	"github.com/weftnet/weft/internal/servetest"
@@ -35,6 +38,57 @@ func TestCrash(t *testing.T) {
 				t.Errorf("a process of %v has ended after %v, want %v", age, got, want)
 			}
 		})
+	}
+}
+
+// A script runs `weft cluster token` right after `docker plugin enable`, which does not wait for the recovery.
+func TestCommandsWaitForStart(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		recovery time.Duration
+		answered time.Duration
+		want     string
+	}{
+		{"the answer follows the first attempt", time.Second, time.Second, "disk full"},
+		{"a long start is reported", time.Minute, maxStartWait, "still reading its records"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				log, _ := test.NewNullLogger()
+				d := newDaemon(settings{}, log, nil, func() {})
+				attempt := time.AfterFunc(c.recovery, func() {
+					err := errors.New("disk full")
+					d.failed(err)
+					d.ready(err)
+				})
+				defer attempt.Stop()
+				begun := time.Now()
+				_, err := d.adminCalls()[admin.PathToken](t.Context(), nil)
+				if err == nil || !strings.Contains(err.Error(), c.want) {
+					t.Errorf("got %v, want %q", err, c.want)
+				}
+				if got := time.Since(begun); got != c.answered {
+					t.Errorf("answered after %v, want %v", got, c.answered)
+				}
+			})
+		})
+	}
+}
+
+func TestStateDirectoryIsPrivate(t *testing.T) {
+	t.Parallel()
+	state := filepath.Join(t.TempDir(), "state")
+	l, err := listenForCommands(state)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = l.Close() }()
+	info, err := os.Stat(state)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := info.Mode().Perm(); got != 0o700 {
+		t.Errorf("mode %o, want 700", got)
 	}
 }
 

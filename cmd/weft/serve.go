@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"net"
+	"os"
 	"path/filepath"
 
 	"github.com/sirupsen/logrus"
@@ -88,8 +90,13 @@ func (p program) run(ctx context.Context, s settings) error {
 			log.WithError(err).Warn("dropping privileges failed; continuing with more than needed")
 		}
 	}
+	// This socket comes first, because the engine reports the plugin as enabled as soon as the other one exists.
+	commands, commandsErr := listenForCommands(s.state)
 	l, err := plugin.Listen(s.socket)
 	if err != nil {
+		if commandsErr == nil {
+			_ = commands.Close()
+		}
 		return err
 	}
 	log.WithFields(logrus.Fields{"version": version, "instance": s.instance, "socket": s.socket, "state": s.state}).Info("listening")
@@ -98,40 +105,55 @@ func (p program) run(ctx context.Context, s settings) error {
 	defer d.close() //nolint:contextcheck // ctx has ended by then
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return d.mux.Serve(ctx, l) })
-	g.Go(func() error { d.serveAdmin(ctx); return nil })
+	g.Go(func() error {
+		err := commandsErr
+		if err == nil {
+			err = admin.Serve(ctx, commands, d.adminCalls(), log)
+		}
+		if err != nil { // networks work without it
+			log.WithError(fmt.Errorf("serve status: %w", err)).Error("weft status will not work")
+		}
+		return nil
+	})
 	g.Go(func() error { d.run(ctx); return nil })
 	err = g.Wait()
 	log.Info("stopped")
 	return err
 }
 
-// serveAdmin answers the other commands. Networks work without it, so an error is only logged.
-func (d *daemon) serveAdmin(ctx context.Context) {
-	path := filepath.Join(d.settings.state, adminSocket)
-	l, err := plugin.Listen(path)
-	if err == nil {
-		err = admin.Serve(ctx, l, map[string]admin.Call{
-			admin.PathStatus:    d.status,
-			admin.PathSecret:    handler(d, (*components).secret),
-			admin.PathNewID:     d.newID,
-			admin.PathToken:     d.token,
-			admin.PathForget:    handler(d, d.forgetHost),
-			admin.PathAddress:   handler(d, (*components).address),
-			admin.PathHistory:   handler(d, (*components).history),
-			admin.PathNetwork:   handler(d, (*components).network),
-			admin.PathRestore:   d.restorer.Answer,
-			admin.PathExpose:    handler(d, (*components).expose),
-			admin.PathPublish:   handler(d, (*components).addPorts),
-			admin.PathUnpublish: handler(d, (*components).removePorts),
-			admin.PathPolicy:    handler(d, (*components).policies),
-			admin.PathAntispoof: handler(d, (*components).antispoof),
-			admin.PathDrain:     handler(d, (*components).drain),
-			admin.PathLogs:      d.logLines,
-			admin.PathSettings:  d.explicitSettings,
-			admin.PathTrial:     d.trials.Answer,
-		}, d.log)
+// listenForCommands opens the socket in the state directory, which only root may enter.
+func listenForCommands(state string) (net.Listener, error) {
+	if err := os.MkdirAll(state, 0o700); err != nil {
+		return nil, err
 	}
-	if err != nil {
-		d.log.WithError(fmt.Errorf("serve status: %w", err)).Error("weft status will not work")
+	return plugin.Listen(filepath.Join(state, adminSocket))
+}
+
+// adminCalls returns the answers to the other commands.
+func (d *daemon) adminCalls() map[string]admin.Call {
+	calls := map[string]admin.Call{
+		admin.PathStatus:    d.status,
+		admin.PathSecret:    handler(d, (*components).secret),
+		admin.PathNewID:     d.newID,
+		admin.PathToken:     d.token,
+		admin.PathForget:    handler(d, d.forgetHost),
+		admin.PathAddress:   handler(d, (*components).address),
+		admin.PathHistory:   handler(d, (*components).history),
+		admin.PathNetwork:   handler(d, (*components).network),
+		admin.PathRestore:   d.restorer.Answer,
+		admin.PathExpose:    handler(d, (*components).expose),
+		admin.PathPublish:   handler(d, (*components).addPorts),
+		admin.PathUnpublish: handler(d, (*components).removePorts),
+		admin.PathPolicy:    handler(d, (*components).policies),
+		admin.PathAntispoof: handler(d, (*components).antispoof),
+		admin.PathDrain:     handler(d, (*components).drain),
+		admin.PathTrial:     d.trials.Answer,
 	}
+	for path, call := range calls {
+		calls[path] = d.afterStart(call)
+	}
+	// These need no records, and tell why a start takes long.
+	calls[admin.PathLogs] = d.logLines
+	calls[admin.PathSettings] = d.explicitSettings
+	return calls
 }
