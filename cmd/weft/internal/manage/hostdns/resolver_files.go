@@ -146,7 +146,8 @@ func (h Host) choose(ctx context.Context, domains []string) (string, error) {
 		remedy = "set dns=dnsmasq under [main] in /etc/NetworkManager/NetworkManager.conf and run systemctl reload NetworkManager"
 	}
 	return "", fmt.Errorf("this host asks %s for names, which is neither its systemd-resolved nor its dnsmasq service; "+
-		"%s, or give another DNS server on this host the equivalent of %s", first, remedy, h.serverLine(domains))
+		"%s, or give another DNS server on this host (a container needs --network host) the equivalent of %s",
+		first, remedy, h.serverLine(domains))
 }
 
 func (h Host) serverLine(domains []string) string {
