@@ -9,7 +9,7 @@ services:
       - "8080:80"
     networks: [private]
   vpn:
-    image: lscr.io/linuxserver/wireguard:latest # any with wg, ip and iptables
+    image: lscr.io/linuxserver/wireguard:latest # any with wg, iproute2, iptables
     init: true
     cap_add: [NET_ADMIN]
     devices: [/dev/net/tun] # for wireguard-go
