@@ -2,7 +2,9 @@ package driver
 
 import (
 	"context"
+	"slices"
 
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
 
@@ -34,7 +36,8 @@ func (d *Driver) occupyParent(ctx context.Context, n *network) error {
 	return err
 }
 
-// releaseParent removes the host sub-interface if all of the network's endpoints are being deleted. The network is locked.
+// releaseParent removes the host sub-interface if all of the network's endpoints are being deleted, and no container
+// without a record uses it. The network is locked.
 func (d *Driver) releaseParent(ctx context.Context, n *network) error {
 	if !n.traits.Parent {
 		return nil
@@ -48,7 +51,28 @@ func (d *Driver) releaseParent(ctx context.Context, n *network) error {
 	if !n.releasesParent() {
 		return nil
 	}
+	if used, err := d.usedWithoutRecord(ctx, record.OwnLink(n.id)); used || err != nil {
+		return err
+	}
 	return d.removeAny(ctx, datapath.State{Children: n.state.Children})
+}
+
+// usedWithoutRecord reports whether an idle network's host sub-interface still has routes to containers. It reads the
+// kernel only if records were lost.
+func (d *Driver) usedWithoutRecord(ctx context.Context, link string) (bool, error) {
+	d.mu.Lock()
+	unclaimed := routesThrough(d.unowned, link)
+	d.mu.Unlock()
+	if !unclaimed && !d.restoring() {
+		return false, nil
+	}
+	have, err := d.kernel.Owned(ctx)
+	return routesThrough(have, link), err
+}
+
+// routesThrough reports whether s has a route to a container through the link.
+func routesThrough(s datapath.State, link string) bool {
+	return slices.ContainsFunc(s.Routes, func(r datapath.Route) bool { return r.Link == link })
 }
 
 // hasEndpoints reports whether the network has an endpoint that is not being deleted.

@@ -42,7 +42,10 @@ func (d *Driver) splitUnclaimed(stray datapath.State) (left, rest datapath.State
 	if stray.Empty() {
 		return left, stray
 	}
-	return unclaimed.Split(stray, d.recordedObjects())
+	left, rest = unclaimed.Split(stray, d.recordedObjects())
+	// An idle network's host sub-interface stays as long as the unclaimed routes through it.
+	rest.Children = filter(rest.Children, func(c datapath.Child) bool { return !routesThrough(left, c.Name) })
+	return left, rest
 }
 
 // knowsUnclaimed reports whether the driver already knows the unclaimed objects.
