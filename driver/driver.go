@@ -112,6 +112,10 @@ type network struct {
 	// once the parent has had an IPv4 address in the network's subnets.
 	parentAddrs   atomic.Pointer[[]netip.Addr]
 	hostWasOnLink atomic.Bool
+	// markedOnLink is set once the store has the network's mark; see host_on_link.go.
+	markedOnLink atomic.Bool
+	// parentWatch tells changes of the parent's addresses from damage; see reconcile_host_addresses.go.
+	parentWatch addressWatch
 	// probed has the time of each probe that found an address free.
 	probed map[netip.Addr]time.Time
 	// remote has the kernel objects needed to reach endpoints on other hosts, and followed has the objects last written

@@ -37,6 +37,7 @@ func (n *network) noteParentAddresses(rec record.Network, parent datapath.LinkFa
 		}
 	}
 	n.parentAddrs.Store(&list)
+	n.parentWatch.observe(parent)
 }
 
 // withParentAddresses returns a copy of an endpoint's record in which Host has the parent's present addresses too.

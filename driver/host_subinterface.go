@@ -44,6 +44,7 @@ func (d *Driver) hostAddrs(ctx context.Context, n *network) ([]netip.Addr, error
 	if err != nil {
 		return nil, err
 	}
+	n.parentWatch.observe(f)
 	alone := d.aloneOnParent(n.rec)
 	var list []netip.Addr
 	for _, p := range f.Addrs {

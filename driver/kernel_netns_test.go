@@ -37,6 +37,7 @@ type machine struct {
 	nets, eps *store.Bolt
 	faults    *faults   // faults is nil if no step is made to fail.
 	now       time.Time // now is the fake time of the driver's last start.
+	instance  string    // instance is "" for the default instance.
 	ovsdb     string    // ovsdb is the socket of Open vSwitch, if the machine has one.
 }
 
@@ -53,8 +54,14 @@ func newKillableHost(t *testing.T) *machine {
 
 func newHostWith(tb testing.TB, f *faults) *machine {
 	tb.Helper()
+	return newInstance(tb, "", f)
+}
+
+func newInstance(tb testing.TB, name string, f *faults) *machine {
+	tb.Helper()
 	dir := tb.TempDir()
 	h := &machine{t: tb, faults: f, now: time.Now(), nets: openStore(tb, filepath.Join(dir, "weft.db")), eps: openStore(tb, filepath.Join(dir, "run.db"))}
+	h.instance = name
 	h.start()
 	tb.Cleanup(func() { h.kernel.Close() })
 	return h
@@ -65,7 +72,7 @@ func (h *machine) start() {
 	// The proxies of published ports accept connections, but admit no client: their goroutines are not in the test's
 	// namespace, and would connect to the container's address in the machine's network.
 	nobody := func(netip.Addr, datapath.Proto, netip.AddrPort) bool { return false }
-	k, err := realkernel.New(realkernel.Config{Log: quiet(), OVSDB: h.ovsdb, Admits: nobody})
+	k, err := realkernel.New(realkernel.Config{Instance: h.instance, Log: quiet(), OVSDB: h.ovsdb, Admits: nobody})
 	if err != nil {
 		h.t.Fatal(err)
 	}

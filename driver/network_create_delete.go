@@ -69,6 +69,9 @@ func (d *Driver) setUpNetwork(ctx context.Context, n *network) error {
 	if err := d.tryParent(ctx, n); err != nil {
 		return err
 	}
+	if err := d.markOnLink(ctx, n); err != nil {
+		return err
+	}
 	rec := n.rec
 	rec.Pending = false
 	if err := d.saveNetwork(ctx, n, rec); err != nil {
@@ -197,6 +200,9 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 		if err := d.nets.Delete(ctx, antispoofPrefix+n.rec.ID); err != nil {
 			return err
 		}
+	}
+	if err := d.unmarkOnLink(ctx, n); err != nil {
+		return err
 	}
 	if len(n.remembered) > 0 { // After a crash here, the plugin's next start deletes the remembered ports.
 		if err := d.saveRemembered(ctx, n.id, nil); err != nil {

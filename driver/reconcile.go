@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Reconcile makes the kernel match the records and returns a line for each change. It never
+// Reconcile makes the kernel match the records and returns a line for each repair. It never
 // recreates a link whose other end was in a container: that end is gone too.
 func (d *Driver) Reconcile(ctx context.Context) (changed []string, err error) {
 	return d.reconcile(ctx, false)
@@ -21,7 +21,7 @@ func (d *Driver) reconcile(ctx context.Context, starting bool) ([]string, error)
 	d.returnOrphanedPorts(ctx)
 	d.updateAllSiblings(ctx)
 	unfollowed := d.followParents(ctx)
-	p := &pass{d: d, starting: starting}
+	p := &pass{d: d, starting: starting, readdressed: d.takeReaddressed()}
 	if !starting {
 		p.nowhere = d.findLostLinks(ctx) // The search in containers must precede reading the host's links.
 	}
@@ -32,7 +32,7 @@ func (d *Driver) reconcile(ctx context.Context, starting bool) ([]string, error)
 	if p.nowhere != nil && err == nil {
 		d.searchedLinks.Store(true)
 	}
-	err = join(err, unfollowed, d.syncAllHostAccess(ctx))
+	err = join(err, unfollowed, d.syncAllHostAccess(ctx), d.markAllOnLink(ctx))
 	err = join(err, p.bridges(ctx), d.kernel.LiftGuard(ctx, d.forwards))
 	verb, log := "repaired", d.log.Warn
 	if starting {
@@ -62,6 +62,8 @@ type pass struct {
 	starting bool
 	nowhere  map[string]bool // The field nowhere has the names of the sub-interfaces that are in no namespace.
 	lines    []string        // lines has a line for each change.
+	// readdressed has the networks whose parent has other addresses than in the last pass.
+	readdressed map[*network]bool
 }
 
 func (p *pass) report(format string, args ...any) {
@@ -156,11 +158,13 @@ func (p *pass) apply(ctx context.Context, have datapath.State) error {
 	}
 	left, rest := d.splitUnclaimed(diff.stray)
 	diff.stray = rest
+	updates, err := p.splitReaddressed(ctx, &diff)
 	// Remove an old value before adding the new one: a map of the firewall accepts no second
 	// value for a key.
-	err := p.exchange(ctx, &diff)
+	err = join(err, p.exchange(ctx, &diff))
 	err = join(err, p.remove(ctx, diff.stale))
 	err = join(err, p.ensure(ctx, diff.missing))
+	err = join(err, p.applyReaddressed(ctx, updates))
 	err = join(err, p.holdUnclaimed(ctx, &left))
 	d.noteUnclaimed(left)
 	if d.restoring() {

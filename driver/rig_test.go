@@ -342,6 +342,9 @@ func (r *rig) synced() {
 		if n.antispoof != "" {
 			want[antispoofPrefix+n.rec.ID] = string(n.antispoof)
 		}
+		if n.markedOnLink.Load() {
+			want[onLinkPrefix+n.id] = onLinkValue
+		}
 		if len(n.remembered) > 0 {
 			want[record.RememberedPrefix+n.id] = text(record.Remembered{Version: store.RecordVersion, Ports: n.remembered})
 		}

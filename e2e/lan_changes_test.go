@@ -26,9 +26,6 @@ func TestHostAccessFollowsChangesOfHostNetwork(t *testing.T) {
 			return nil
 		})
 	}
-	const why = "routes and firewall follow the host's addresses"
-	e.allow(": route to ", 1, 8, why)
-	e.allow(" weft near ", 3, 12, why)
 	w.create("theirs", append([]string{"network", "create", "-d", "macvlan"}, lan4Args()...))
 	w.onLAN("lan", "macvlan", lan6Args("-o", "host_access=true", "-o", "probe=false")...)
 	e.net(t, "ip", "addr", "flush", "dev", "lan0", "scope", "global")

@@ -32,6 +32,7 @@ type LinkFacts struct {
 	MAC        MAC
 	Master     string // the bridge or bond that the link is a port of
 	Addrs      []netip.Prefix
+	Tentative  int // how many of Addrs have not passed duplicate address detection
 	// Strict is set if reverse path filtering is strict (rp_filter=1, RFC 3704).
 	Strict bool
 }

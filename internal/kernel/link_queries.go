@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/rtnl"
 )
@@ -82,11 +84,18 @@ func (k *Kernel) Link(ctx context.Context, name string) (f datapath.LinkFacts, o
 	if err != nil {
 		return f, false, err
 	}
-	addrs, err := k.links.AddressesWith(ctx, x.Index, nil)
+	tentative := 0
+	addrs, err := k.links.AddressesWith(ctx, x.Index, func(a rtnl.Address) bool {
+		if a.Flags&unix.IFA_F_TENTATIVE != 0 {
+			tentative++
+		}
+		return true
+	})
 	if err != nil {
 		return f, false, err
 	}
 	f = datapath.LinkFacts{Name: x.Name, Kind: x.Kind, Ours: x.Ours(), Other: x.Another(), Up: x.Up, MTU: x.MTU, MAC: x.MAC, Addrs: addrs[x.Index]}
+	f.Tentative = tentative
 	if f.Strict, err = k.sysctl.Strict(name); err != nil {
 		return f, false, err
 	}
