@@ -90,6 +90,42 @@ func (h rootlessHost) must(t *testing.T, line string) string {
 	return out
 }
 
+// checkMacvlanAsGuest replaces RootlessKit's uplink with the machine's card. The engine then runs as in an unprivileged
+// LXC guest: in a user namespace, and on the LAN.
+func (h rootlessHost) checkMacvlanAsGuest(t *testing.T, l *lan) {
+	t.Helper()
+	const (
+		enter    = "nsenter -n -t $(cat " + rootlessHome + "/docker.pid) "
+		moveCard = "ip link set lan0 netns $(cat " + rootlessHome + "/docker.pid); " + enter +
+			"sh -ec 'ip link set tap0 down; ip link set tap0 name unused0; ip addr add " + host4 + "/24 dev lan0; ip link set lan0 up'"
+		onLAN   = " -o parent=lan0 --subnet 198.51.100.0/24 --gateway 198.51.100.254 lan"
+		address = "198.51.100.190"
+		run     = "docker run -d --name cam --hostname cam --network lan --mac-address 02:00:00:00:01:90 --ip " + address + " -p 8082:80 "
+		remove  = "docker rm -f cam && docker network rm lan"
+	)
+	if _, err := output(h.inside("sh", "-ec", moveCard)); err != nil {
+		t.Fatal(err)
+	}
+	reach := func(what, to string) {
+		t.Helper()
+		out, err := output(l.client.inNet(suite.probe, "dial", "-timeout", "1500ms", "-wait", patience(), "tcp", to))
+		if err != nil || !strings.Contains(out, "cam") {
+			t.Errorf("%s from the LAN: %s %v", what, out, err)
+		}
+	}
+	h.must(t, "docker network create -d macvlan"+onLAN)
+	h.must(t, run+image)
+	reach("the built-in driver's container", address+":80")
+	h.must(t, remove)
+
+	h.must(t, "docker network create -d weft:latest --ipam-driver weft:latest -o mode=macvlan -o host_access=true"+onLAN)
+	h.must(t, run+image)
+	reach("the container", address+":80")
+	reach("its published port", host4+":8082")
+	h.must(t, "docker exec cam /probe dial -timeout 1500ms -wait "+patience()+" tcp "+host4+":8081")
+	h.must(t, remove)
+}
+
 func TestRootlessDockerPublishesPortsOfBridgeNetwork(t *testing.T) {
 	t.Parallel()
 	everydayOn(t, 20)
@@ -133,6 +169,8 @@ func TestRootlessDockerPublishesPortsOfBridgeNetwork(t *testing.T) {
 		}
 	}
 	h.must(t, "docker network create -d weft:latest -o egress=driver -o egress_policy=lan chosen")
+
+	t.Run("macvlan in a user namespace with a card on the LAN", func(t *testing.T) { h.checkMacvlanAsGuest(t, l) })
 
 	h.must(t, "docker rm -f web builtin && docker network rm net1 chosen && docker plugin rm -f weft")
 	h.must(t, "weft uninstall && weft doctor --clean")
