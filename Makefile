@@ -161,7 +161,7 @@ unraced: ## the tests that make race shortens or leaves out, in full
 daemon: ## DHCP, egress, policies and etcd through the whole program, with the race detector and without an engine
 	$(ALL) $(NO_SKIPS) CGO_ENABLED=1 $(GO) test -race -vet=off -tags=e2e,nosystemd -shuffle=on -timeout 30m ./e2e/daemon
 
-e2e: ## tests with a real engine: ENGINE=20 (Debian 12's), 26 (trixie's) or 28 (sid's)
+e2e: ## tests with a real engine: ENGINE=20 (Debian 12's), 26 (trixie's), 28 (sid's) or 29
 	ENGINE=$(ENGINE) $(ALL) $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 4 -timeout $(if $(WEFT_NIGHTLY),3h,40m) \
 		-skip '$(if $(AFTER_EVERYDAY),$(if $(filter 20,$(ENGINE)),$(EVERYDAY)))' -v ./e2e/
 
@@ -171,7 +171,7 @@ e2e-20 e2e-26 e2e-28: e2e-%:
 e2e-site: deps-all plugin ## containers on ports of Debian's Neutron, with Keystone, OVN and weft-ipam
 	ENGINE=$(ENGINE) $(ALL) $(GO) test -tags=e2e,site,nosystemd -count=1 -timeout 30m -v -run '^TestSite$$' ./e2e/
 
-engine: ## the engine of ENGINE=26 or ENGINE=28, made once and kept in /var/cache/weft
+engine: ## the engine of ENGINE=26, 28 or 29, made once and kept in /var/cache/weft
 	hack/engine.sh $(ENGINE)
 
 released: deps ## what a commit leaves on hosts that lose power, in build/released, for the tests of later ones: COMMIT=HEAD

@@ -21,7 +21,7 @@
 //
 // All files except this one have the build tag e2e: they need root and an engine. Settings:
 //
-//   - ENGINE=20 (docker.io of Debian 12), or 26 or 28 (from Debian trixie and sid, see
+//   - ENGINE=20 (docker.io of Debian 12), 26 or 28 (from Debian trixie and sid), or 29 (compiled, see
 //     hack/engine.sh). Without it, this machine's engine, whatever its release.
 //   - TMPDIR is the directory for the run's files. By default, they are in memory if there is
 //     plenty of it.

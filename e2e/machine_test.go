@@ -156,6 +156,10 @@ func hostEnv() []string {
 // inNet returns a command that runs in m's network namespace, with the file system of the test process. Such a command
 // sees the real machine's Docker and weft, so weft commands that call a plugin must use inside or engine.asUser.
 func (m *machine) inNet(args ...string) *exec.Cmd {
+	if args[0] == "nft" && suite.version.major >= 29 && suite.version.root != "" {
+		// An older nft crashes on the sets that the engine's nftables backend creates with the tree's.
+		args = append([]string{"chroot", suite.version.root}, args...)
+	}
 	c := exec.Command("nsenter", append([]string{"-t", m.pid(), "-n", "-u", "--"}, args...)...)
 	c.Env = append(hostEnv(), "XTABLES_LOCKFILE="+filepath.Join(m.dir, "xtables.lock"))
 	return c

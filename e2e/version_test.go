@@ -66,13 +66,13 @@ func chooseVersion(engine string) (version, error) {
 			}
 		}
 		v.client = []string{client}
-	case "26", "28":
+	case "26", "28", "29":
 		from = "a Debian tree"
 		if v.root, v.client, err = tree(engine); err != nil {
 			return version{}, err
 		}
 	default:
-		return version{}, fmt.Errorf("ENGINE=%s: want 20, 26 or 28", engine)
+		return version{}, fmt.Errorf("ENGINE=%s: want 20, 26, 28 or 29", engine)
 	}
 	release, err := releaseOf(v.root)
 	if err != nil {

@@ -1,17 +1,28 @@
 #!/usr/bin/env bash
 # Prints the folder of a Debian tree with an engine in it, and makes the tree
-# first where it is missing (a minute, 600 MB): hack/engine.sh 26|28.
+# first where it is missing (a minute, 600 MB): hack/engine.sh 26|28|29.
+# Debian has no Docker 29: its daemon is compiled from its Go module, which takes
+# some minutes more, and replaces that of sid.
 #
 #   WEFT_CACHE  where the trees are kept, /var/cache/weft
 set -euo pipefail
 case ${1:-} in
 26) suite=trixie ;;
-28) suite=sid ;;
-*) echo "usage: hack/engine.sh 26|28 (trixie's engine, sid's)" >&2; exit 2 ;;
+28 | 29) suite=sid ;;
+*) echo "usage: hack/engine.sh 26|28|29" >&2; exit 2 ;;
 esac
 cache=${WEFT_CACHE:-/var/cache/weft}
 tree=$cache/engine-$1
 mkdir -p "$cache"
+
+# install_docker_29 TREE replaces the tree's daemon. The module's version and the release are tags of one commit.
+install_docker_29() {
+	local module=github.com/moby/moby/v2 version=v2.0.0-beta.18 release=29.6.0
+	rm -f "$1"/usr/{bin,sbin}/{dockerd,docker-proxy}
+	GOBIN=$1/usr/sbin GOFLAGS=-trimpath CGO_ENABLED=0 go install -ldflags "-s -w -X $module/dockerversion.Version=$release" \
+		"$module/cmd/dockerd@$version" "$module/cmd/docker-proxy@$version"
+}
+
 # Two runs that want the same tree make it once.
 exec 9>"$cache/engine-$1.lock"
 flock 9
@@ -21,9 +32,10 @@ if [ ! -d "$tree" ]; then
 	rm -rf "$tree".*.unfinished
 	new=$(mktemp -d "$tree.XXXXXX.unfinished")
 	log=$(mktemp)
-	debootstrap --variant=minbase --include=docker.io,docker-cli,iptables,iproute2,busybox-static "$suite" "$new" >"$log" 2>&1 9>&- ||
+	debootstrap --variant=minbase --include=docker.io,docker-cli,iptables,nftables,iproute2,busybox-static "$suite" "$new" >"$log" 2>&1 9>&- ||
 		{ tail -n 30 "$log" >&2; rm -rf "$new" "$log"; exit 1; }
 	rm -f "$log"
+	[ "$1" != 29 ] || install_docker_29 "$new" >&2 9>&-
 	mv "$new" "$tree"
 fi
 # Debian 12's Compose rejects options of endpoints, and trixie's ignores them.
