@@ -104,3 +104,31 @@ func TestUFWDecidesAboutPortsWithHostFirewall(t *testing.T) {
 		h.open(t, h.far)
 	})
 }
+
+// TestFirstUFWEnableLeavesPortsOpen has an engine that does not use iptables: Docker 29 with its nftables backend, or an
+// earlier one that leaves the firewall alone. So ufw creates the chain FORWARD, with the policy DROP.
+func TestFirstUFWEnableLeavesPortsOpen(t *testing.T) {
+	t.Parallel()
+	everydayOn(t, 28)
+	config := map[string]any{"iptables": false, "ip6tables": false}
+	if suite.version.major >= 29 {
+		config = map[string]any{"firewall-backend": "nftables", "ip-forward": false}
+	}
+	h := newUFWHostWith(t, config)
+	h.oursNetwork(t, "plain", "--subnet", net1, "--ipv6", "--subnet", net1v6)
+	h.oursNetwork(t, "guarded", "--subnet", net2, "-o", "host_firewall=true")
+	h.run(t, "web", "--network", "plain", "-p", "8080:80")
+	h.run(t, "admin", "--network", "guarded", "-p", "8081:80")
+	h.open(t, h.far)
+	h.sees(t, h.far, host4+":8081", "admin")
+
+	h.allow(" -I FORWARD ", 0, hookMoves, "a repair may run just when ufw starts")
+	h.ufw(t, "ufw --force enable")
+	h.open(t, h.far)
+	out, _ := output(h.far.inNet(suite.probe, "dial", "-timeout", "1s", "tcp", host4+":8081")) // The output has the error.
+	if !strings.Contains(out, `"err"`) {
+		t.Errorf("the port of the network with host_firewall=true is open: %s", out)
+	}
+	h.ufw(t, "ufw route allow proto tcp to any port 80")
+	h.sees(t, h.far, host4+":8081", "admin")
+}
