@@ -69,23 +69,49 @@ func checkGatewayDNS(t *testing.T) {
 		if _, err := roundTrip(client, []byte("query")); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("%s without a server: %v, want a refusal", asked, err)
 		}
-		echoOneDatagram(t, listening)
+		echoDatagrams(t, listening)
 		if _, err := roundTrip(client, []byte("query")); err != nil {
 			t.Errorf("UDP: %v", err)
+		}
+		if gateway.Is4() {
+			omitUDPChecksums(t, client)
+			if _, err := roundTrip(client, []byte("query")); err != nil {
+				t.Errorf("UDP without a checksum: %v", err)
+			}
 		}
 		closeLater(t)(net.Listen("tcp", listening))
 		container.Do(func() { closeLater(t)(net.DialTimeout("tcp", asked, waittest.Timeout)) })
 	}
 }
 
-// echoOneDatagram listens at an address, and returns the first datagram to its sender.
-func echoOneDatagram(t *testing.T, at string) {
+// omitUDPChecksums makes an IPv4 socket send datagrams with the checksum 0.
+func omitUDPChecksums(t *testing.T, c net.Conn) {
+	t.Helper()
+	raw, err := c.(*net.UDPConn).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	set := func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_NO_CHECK, 1) }
+	if err := raw.Control(set); err != nil {
+		t.Fatal(err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// echoDatagrams listens at an address, and returns each datagram to its sender.
+func echoDatagrams(t *testing.T, at string) {
 	t.Helper()
 	server, err := net.ListenPacket("udp", at)
 	closeLater(t)(server, err)
 	go func() {
 		buf := make([]byte, 512)
-		if n, from, err := server.ReadFrom(buf); err == nil {
+		for {
+			n, from, err := server.ReadFrom(buf)
+			if err != nil {
+				return
+			}
 			_, _ = server.WriteTo(buf[:n], from)
 		}
 	}()

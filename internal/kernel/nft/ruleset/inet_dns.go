@@ -34,6 +34,13 @@ func gatewayDNS(writes bool) (rs []Rule) {
 // rewriteDNSPort changes the port without NAT, so that the host's firewall sees port 53 in both directions.
 func rewriteDNSPort(v6 bool) (rs []Rule) {
 	const sourcePort, destinationPort = 0, 2 // offsets in the TCP and UDP headers
+	if !v6 {
+		const udpChecksum = 6
+		query := slices.Concat(isByte(l4proto, unix.IPPROTO_UDP), isPort(datapath.DNSPort), toDNSGateway(v6))
+		noChecksum := is(payload(expr.PayloadBaseTransportHeader, udpChecksum, 2), []byte{0, 0})
+		// A UDP checksum of 0 means that the sender computed none (RFC 768). An update would make it a wrong one.
+		rs = append(rs, in("dns_query", query, noChecksum, writePortOnly(destinationPort, datapath.DNSListenPort)))
+	}
 	for _, t := range dnsTransports {
 		query := slices.Concat(isByte(l4proto, t.proto), isPort(datapath.DNSPort), toDNSGateway(v6))
 		response := slices.Concat(isByte(l4proto, t.proto), is(sport, port(datapath.DNSListenPort)), fromDNSGateway(v6))
@@ -98,11 +105,16 @@ func dnatToSameAddress(v6 bool) []expr.Any {
 
 // writePort writes a port number at an offset from the transport header, and updates the checksum at another offset.
 func writePort(offset uint32, number uint16, checksum uint32) []expr.Any {
+	exprs := writePortOnly(offset, number)
+	write := exprs[len(exprs)-1].(*expr.Payload)
+	write.CsumType, write.CsumOffset = expr.CsumTypeInet, checksum
+	return exprs
+}
+
+// writePortOnly writes a port number at an offset from the transport header, and updates no checksum.
+func writePortOnly(offset uint32, number uint16) []expr.Any {
 	return []expr.Any{
 		&expr.Immediate{Register: firstRegister, Data: port(number)},
-		&expr.Payload{
-			OperationType: expr.PayloadWrite, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 2, SourceRegister: firstRegister,
-			CsumType: expr.CsumTypeInet, CsumOffset: checksum,
-		},
+		&expr.Payload{OperationType: expr.PayloadWrite, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 2, SourceRegister: firstRegister},
 	}
 }
