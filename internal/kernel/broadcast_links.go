@@ -1,6 +1,10 @@
 package kernel
 
-import "regexp"
+import (
+	"regexp"
+
+	"github.com/weftnet/weft/internal/kernel/rtnl"
+)
 
 // dockerNetworkBridge matches the names that Docker gives to the bridges of user-defined networks.
 var dockerNetworkBridge = regexp.MustCompile(`^br-[0-9a-f]{12}$`)
@@ -10,8 +14,14 @@ var dockerNetworkBridge = regexp.MustCompile(`^br-[0-9a-f]{12}$`)
 // internal ones. Host sub-interfaces are excluded too, because they get a copy of each broadcast on their parent.
 func (k *Kernel) admitsBroadcasts(index int) bool {
 	link, err := k.links.At(index)
+	return err == nil && k.admitsBroadcastsFrom(link)
+}
+
+func (k *Kernel) admitsBroadcastsFrom(link rtnl.Link) bool {
 	switch {
-	case err != nil, link.Another():
+	case link.Kind == "vlan": // It leads to a LAN, whoever created it.
+		return true
+	case link.Another():
 		return false
 	case link.Ours():
 		return link.Kind == "bridge" && !k.firewall.Internal(link.Name)

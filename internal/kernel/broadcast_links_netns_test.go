@@ -108,6 +108,29 @@ func TestBroadcastsOnHostSubInterfaceAreIgnored(t *testing.T) {
 	}
 }
 
+func TestBroadcastsOnVLANInterfaceOfAnyInstanceAreAdmitted(t *testing.T) {
+	t.Parallel()
+	k, host := newKernel(t)
+	ensure(t, k, network())
+	host.Exec("ip", "link", "add", "wfother", "group", fmt.Sprint(datapath.Group+1), "type", "bridge")
+	for _, name := range []string{"wfnet", "wfother"} {
+		index, err := k.links.Index(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		link, err := k.links.At(index)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for kind, want := range map[string]bool{"vlan": true, "dummy": false} {
+			link.Kind = kind // Many kernels lack these kinds.
+			if got := k.admitsBroadcastsFrom(link); got != want {
+				t.Errorf("%s as %s: admitted %t, want %t", name, kind, got, want)
+			}
+		}
+	}
+}
+
 // A container that repeats what it receives would otherwise cause a loop.
 func TestBroadcastDoesNotReturnToItsSender(t *testing.T) {
 	t.Parallel()
