@@ -32,11 +32,21 @@ const (
 
 // Client requests leases. The zero value is ready to use and safe for concurrent use. A host needs only one Client.
 type Client struct {
+	// Locate, if set, returns the link that has replaced a link, or else the same name. in is an address of its LAN, if known.
+	Locate func(ctx context.Context, link string, in netip.Addr) string
+
 	waits []time.Duration // retransmission timeouts, which tests shorten; nil means the default
 
 	mu     sync.Mutex
 	served map[string]time.Time // when a server last replied to any client, by link
 	first  map[string][]byte    // the preferred DHCPv6 server's DUID, by link
+}
+
+func (c *Client) locate(ctx context.Context, link string, in netip.Addr) string {
+	if c.Locate == nil {
+		return link
+	}
+	return c.Locate(ctx, link, in)
 }
 
 // Offer returns what a server would grant, without taking it: the subnet, router and options of a

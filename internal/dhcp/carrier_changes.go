@@ -1,6 +1,9 @@
 package dhcp
 
 import (
+	"context"
+	"net/netip"
+
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 )
@@ -15,7 +18,7 @@ func (c *Client) Carrier(link string) (changes uint32, up bool) {
 	}
 	defer func() { _ = conn.Close() }()
 	ae := netlink.NewAttributeEncoder()
-	ae.String(unix.IFLA_IFNAME, link)
+	ae.String(unix.IFLA_IFNAME, c.locate(context.Background(), link, netip.Addr{}))
 	attrs, err := ae.Encode()
 	if err != nil {
 		return 0, false

@@ -21,7 +21,8 @@ const linkPoll = 50 * time.Millisecond
 // dial opens the socket, and waits for the link to become usable if patient is set.
 func (x *exchange) dial(ctx context.Context, s Identity, within time.Duration, patient bool) (err error) {
 	for end := time.Now().Add(within); ; {
-		x.codec, x.conn, err = dial(x.link, s, x.within.Addr().Is6())
+		link := x.client.locate(ctx, x.link, x.within.Addr())
+		x.codec, x.conn, err = dial(link, s, x.within.Addr().Is6())
 		if !patient || !errors.Is(err, ErrLinkNotReady) || time.Now().After(end) {
 			return err
 		}
@@ -48,7 +49,8 @@ func usable(fd int, link string) (int, error) {
 	}
 	switch {
 	case errors.Is(err, unix.ENODEV):
-		return 0, errors.New("there is no such link; check the name, or set --subnet if the network is to create the link (a VLAN)")
+		return 0, errors.New("there is no such link; check the name, or set --subnet if the network is to create the link (a VLAN); " +
+			"if it was renamed, give it an address in the subnet")
 	case err != nil:
 		return 0, fmt.Errorf("look up link: %w", err)
 	case flags&unix.IFF_LOOPBACK != 0 || hardware != unix.ARPHRD_ETHER:

@@ -27,8 +27,11 @@ const maxConcurrentLANs = 64
 func findDHCPServers(ctx context.Context, h hoststatus.Host) (map[string][]netip.Addr, error) {
 	var links []string
 	for _, p := range h.Pools {
-		if p.DHCP != nil && !strings.Contains(p.Pool, ":") && !slices.Contains(links, p.DHCP.Link) {
-			links = append(links, p.DHCP.Link)
+		if p.DHCP == nil || strings.Contains(p.Pool, ":") {
+			continue
+		}
+		if link := presentLink(h, p.DHCP.Link, p.Pool); !slices.Contains(links, link) {
+			links = append(links, link)
 		}
 	}
 	byLink := map[string][]netip.Addr{}
@@ -39,6 +42,18 @@ func findDHCPServers(ctx context.Context, h hoststatus.Host) (map[string][]netip
 		errs = append(errs, err)
 	}
 	return byLink, errors.Join(errs...)
+}
+
+// presentLink returns the link that a pool's network uses now, which may have replaced the one that dhcp= names.
+func presentLink(h hoststatus.Host, named, pool string) string {
+	for _, n := range h.Networks {
+		for _, s := range n.Subnets {
+			if n.Options["parent"] == named && s.Pool.String() == pool {
+				return n.Link
+			}
+		}
+	}
+	return named
 }
 
 // checkDHCPServers checks that exactly one DHCP server answers on each LAN.
