@@ -65,7 +65,7 @@ func (h changingHost) run(t *testing.T, network, endpoint, number string) (*netn
 	ns.Gateway(netip.MustParseAddr("fd00:9::1"))
 	for _, r := range joined.StaticRoutes {
 		if r.NextHop == "" {
-			ns.Exec("ip", "route", "add", r.Destination, "dev", "eth0")
+			ns.Exec("ip", "route", "replace", r.Destination, "dev", "eth0")
 		} else {
 			ns.Exec("ip", "route", "add", r.Destination, "via", r.NextHop)
 		}

@@ -56,10 +56,24 @@ func (d *Driver) explainByParent(ctx context.Context, n *network, failure error)
 	if err != nil {
 		return join(failure, err)
 	}
-	if cause, remedy := parentchange.Unusable(n.rec, link); cause != "" {
+	cause, remedy, err := d.unusableParent(ctx, n.rec, link)
+	if cause != "" {
 		return fmt.Errorf("%s; %s", cause, remedy)
 	}
-	return failure
+	return join(failure, err)
+}
+
+// unusableParent says why a network's parent takes no containers, and what to do. Both are "" if it takes them.
+func (d *Driver) unusableParent(ctx context.Context, rec record.Network, link datapath.LinkFacts) (cause, remedy string, err error) {
+	if !parentchange.OnOwnVLAN(rec) {
+		cause, remedy = parentchange.Unusable(rec, link)
+		return cause, remedy, nil
+	}
+	trunk, err := parentchange.Trunk(ctx, d.host, rec)
+	if err == nil && trunk == "" {
+		cause, remedy = parentchange.MissingTrunk(rec)
+	}
+	return cause, remedy, err
 }
 
 // followParent moves a network to the link that has replaced its parent, if any. It returns the record and the parent
@@ -72,7 +86,11 @@ func (d *Driver) followParent(ctx context.Context, n *network) (record.Network, 
 	if parentchange.InIPv4Subnet(rec, link) {
 		n.hostWasOnLink.Store(true)
 	}
-	if err != nil || link.Name == "" || link.Name == rec.Parent() {
+	lowest := link.Name
+	if err == nil && parentchange.OnOwnVLAN(rec) {
+		lowest, err = parentchange.Trunk(ctx, d.host, rec)
+	}
+	if err != nil || lowest == "" || lowest == rec.Parents[0].Name {
 		return rec, link, err
 	}
 	d.change.Lock()
@@ -81,16 +99,20 @@ func (d *Driver) followParent(ctx context.Context, n *network) (record.Network, 
 		return rec, link, nil
 	}
 	defer n.mu.Unlock()
-	if n.rec.Parent() == rec.Parent() { // Otherwise another call has moved the network meanwhile.
-		err = d.moveToParent(ctx, n, link.Name)
+	if slices.Equal(n.rec.Parents, rec.Parents) { // Otherwise another call has moved the network meanwhile.
+		err = d.moveToParent(ctx, n, lowest)
 	}
 	return n.rec, link, err
 }
 
-// moveToParent records another parent. The caller holds d.change and the network's write lock.
+// moveToParent records another parent, or trunk of its VLAN. The caller holds d.change and the network's write lock.
 func (d *Driver) moveToParent(ctx context.Context, n *network, name string) error {
-	rec, old := n.rec, n.rec.Parent()
-	rec.Parents = []datapath.Parent{{Name: name, Existing: true}}
+	rec, old := n.rec, n.rec.Parents[0].Name
+	rec.Parents = slices.Clone(rec.Parents)
+	rec.Parents[0].Name = name
+	if parentchange.OnOwnVLAN(rec) {
+		rec.Parents[1].Lower = name
+	}
 	for _, o := range d.networks {
 		if o == n || o.deleting {
 			continue
@@ -122,7 +144,10 @@ func (d *Driver) describeParent(ctx context.Context, n *network, s *status.Netwo
 		s.Link = link.Name
 	}
 	s.Check(n.traits, link, link.Name != "")
-	cause, remedy := parentchange.Unusable(rec, link)
+	cause, remedy, err := d.unusableParent(ctx, rec, link)
+	if err != nil {
+		return err
+	}
 	joinedOnLink := slices.ContainsFunc(endpoints, func(e record.Endpoint) bool { return slices.ContainsFunc(e.Host, netip.Addr.Is4) })
 	if cause == "" && s.Warning == "" && !n.traits.Routed && (joinedOnLink || n.hostWasOnLink.Load()) {
 		cause, remedy = parentchange.Renumbered(rec, link)

@@ -30,7 +30,7 @@ func Locate(ctx context.Context, h host, n record.Network, inUse bool) (datapath
 		return current, err
 	}
 	usable := exists && current.Master == ""
-	if usable && (inUse || n.Parent() == n.Options.Parent || inSubnet(n, current.Addrs)) {
+	if usable && (inUse || n.Parent() == n.Options.Parent || onLAN(n, current.Addrs)) {
 		return current, nil
 	}
 	list, err := successors(ctx, h, n, current.Master)
@@ -42,11 +42,14 @@ func Locate(ctx context.Context, h host, n record.Network, inUse bool) (datapath
 
 // successors returns the links that have an address in the network's subnets, and are the parent's master, or have the
 // name or the MAC address of the first parent. Neither proves the LAN alone: two LANs may have one subnet, and a card's
-// VLANs share its MAC address.
+// VLANs share its MAC address. A routed network has other subnets than its LAN, so any address counts there.
 func successors(ctx context.Context, h host, n record.Network, master string) (list []datapath.LinkFacts, err error) {
 	var pools []netip.Prefix
 	for _, s := range n.Subnets {
 		pools = append(pools, s.Pool)
+	}
+	if routed(n) {
+		pools = nil
 	}
 	addressed, err := h.Addressed(ctx, pools...)
 	if err != nil {
@@ -57,8 +60,12 @@ func successors(ctx context.Context, h host, n record.Network, master string) (l
 		if err != nil {
 			return nil, err
 		}
-		related := name == master || name == n.Options.Parent || createdOn(n, link.MAC)
-		if exists && related && inSubnet(n, addrs) && parent.Usable(link, false) == nil {
+		sameMAC := createdOn(n, link.MAC)
+		if routed(n) {
+			sameMAC = sameCard(n, n.Options.Parent, link)
+		}
+		related := name == master || name == n.Options.Parent || sameMAC
+		if exists && related && onLAN(n, addrs) && parent.Usable(link, false) == nil {
 			list = append(list, link)
 		}
 	}
@@ -75,6 +82,17 @@ func createdOn(n record.Network, mac datapath.MAC) bool {
 // onHostLink reports whether the network's parent is a link that weft did not create.
 func onHostLink(n record.Network) bool { return len(n.Parents) == 1 && n.Parents[0].Existing }
 
+// routed reports whether the network is in one of ipvlan's layer 3 modes.
+func routed(n record.Network) bool { return n.Options.SubMode == "l3" || n.Options.SubMode == "l3s" }
+
+// onLAN reports whether a link with these addresses may be on the network's LAN.
+func onLAN(n record.Network, addrs []netip.Prefix) bool {
+	if routed(n) {
+		return slices.ContainsFunc(addrs, func(p netip.Prefix) bool { return p.Addr().IsGlobalUnicast() })
+	}
+	return inSubnet(n, addrs)
+}
+
 func inSubnet(n record.Network, addrs []netip.Prefix) bool {
 	return slices.ContainsFunc(addrs, func(p netip.Prefix) bool {
 		_, ok := n.Subnet(p.Addr())
@@ -90,9 +108,12 @@ func Unusable(n record.Network, link datapath.LinkFacts) (cause, remedy string) 
 		cause = fmt.Sprintf("parent %s does not exist", n.Parent())
 		remedy = fmt.Sprintf("plug in or create %s; if it was renamed, give it an address in the network's subnet, "+
 			"or create the network again with another -o parent=", n.Parent())
+		if routed(n) {
+			remedy = restoreName(n.Parent())
+		}
 	case link.Master != "":
 		cause = fmt.Sprintf("parent %s has become a port of %s", link.Name, link.Master)
-		remedy = fmt.Sprintf("give %s an address in the network's subnet, or create the network again with -o parent=%[1]s", link.Master)
+		remedy = fmt.Sprintf("give %s an address in the LAN's subnet, or create the network again with -o parent=%[1]s", link.Master)
 	}
 	return cause, remedy
 }
