@@ -27,9 +27,6 @@ func (d *Driver) SetPolicy(ctx context.Context, id string, p policy.Policy) erro
 	if before := n.rec.Options.Policy.Leaving(); p.Leaving() == policy.EgressAny && before != policy.EgressAny {
 		p.Egress = cmp.Or(p.Egress, before)
 	}
-	if err := d.checkRootlessPolicy(n.rec.Options, p); err != nil {
-		return err
-	}
 	return d.setPolicy(ctx, n, p, d.cluster.Timestamp())
 }
 

@@ -5,17 +5,11 @@ import (
 	"fmt"
 
 	"github.com/weftnet/weft/driver/mode"
-	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 )
 
 // rootlessKernel is a kernel that knows whether it is that of rootless Docker. Any other is assumed not to be.
 type rootlessKernel interface{ Rootless() bool }
-
-func (d *Driver) rootless() bool {
-	k, knows := d.kernel.(rootlessKernel)
-	return knows && k.Rootless()
-}
 
 // rootlessAdvice ends the errors about options that need egress=driver.
 const rootlessAdvice = "with -o egress=driver, published ports answer only inside rootless Docker's namespace"
@@ -23,7 +17,8 @@ const rootlessAdvice = "with -o egress=driver, published ports answer only insid
 // adaptToRootless makes egress=engine the default under rootless Docker, because only the engine can have RootlessKit
 // open a port on the real host. It rejects networks that need the LAN or other hosts.
 func (d *Driver) adaptToRootless(n *record.Network) error {
-	if !d.rootless() {
+	k, knows := d.kernel.(rootlessKernel)
+	if !knows || !k.Rootless() {
 		return nil
 	}
 	o := &n.Options
@@ -44,16 +39,6 @@ func (d *Driver) adaptToRootless(n *record.Network) error {
 		return fmt.Errorf("rootless Docker: the default is egress=engine: %w; %s", err, rootlessAdvice)
 	}
 	return nil
-}
-
-// checkRootlessPolicy rejects a policy for a network with egress=engine that has none, under rootless Docker. The record
-// does not say whether the user chose that egress, but a network gets a policy at creation only with a chosen one.
-func (d *Driver) checkRootlessPolicy(o record.Options, p policy.Policy) error {
-	if o.Egress != record.EgressEngine || !o.Policy.Zero() || p.Zero() || !d.rootless() {
-		return nil
-	}
-	return errors.New("rootless Docker: the network has egress=engine, whose traffic bypasses policies; " +
-		"create it again with the policy, and choose -o egress=engine or -o egress=driver; " + rootlessAdvice)
 }
 
 // validateBridge returns the error that a bridge network would get with the given egress.

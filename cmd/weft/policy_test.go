@@ -101,3 +101,19 @@ func TestPolicySetNotesClosedPortsOnRecreatedNetwork(t *testing.T) {
 	says("8080:80/tcp of web stays closed", "status", "networks")
 	says("# 8080:80/tcp of web opens at its next start: run `docker restart web`", "policy", "set", servetest.HexID("again"), file)
 }
+
+func TestPolicyCommandsNoteThatEngineEgressBypassesPolicy(t *testing.T) {
+	t.Parallel()
+	x := newTestHost(t)
+	x.Network("shop", 6, `"com.docker.network.generic":{"egress":"engine"}`)
+	file := filepath.Join(t.TempDir(), "policy")
+	if err := os.WriteFile(file, []byte("policy=closed"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	shop := servetest.HexID("shop")
+	for _, words := range [][]string{{"policy", "set", shop, file}, {"policy", "show", shop}} {
+		if out, _ := x.command(words...); !strings.Contains(out, "traffic to the outside bypass this policy") {
+			t.Errorf("weft %s: %s", words, out)
+		}
+	}
+}

@@ -16,6 +16,7 @@ func Of(n record.Network, here []record.Endpoint) Network {
 	if n.Options.Via.Set() {
 		v.WayOut = n.Options.Via.String()
 	}
+	v.EngineEgress = n.Options.Egress == record.EgressEngine && !n.Internal
 	if n.PolicySet != 0 {
 		v.Set = time.Unix(0, int64(n.PolicySet)).UTC()
 	}

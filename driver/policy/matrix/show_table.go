@@ -18,6 +18,8 @@ type Network struct {
 	ID   string `json:"id"`
 	Name string `json:"name,omitempty"` // the network's name in the engine
 	VNI  uint32 `json:"vni,omitempty"`
+	// EngineEgress is set if containers reach the host and the outside through docker_gwbridge, past the policy.
+	EngineEgress bool `json:"engineEgress,omitempty"`
 	// Policy is the policy's text, as [policy.Parse] reads it.
 	Policy string `json:"policy"`
 	// Set is when `weft policy set` last changed the policy. It is zero if the policy still comes from the network's
