@@ -18,6 +18,7 @@ type exemptions struct {
 
 	mu      sync.Mutex                // mu guards the fields below, and orders the updates of the kernel
 	bridges map[string][]netip.Prefix // the addresses of the instance's bridges, by name
+	last    rtnl.PolicyRouting        // the result of the last update, which saves a dump per container
 	needed  bool                      // whether the last update found policy routing
 	failed  bool                      // whether the last update failed, and was logged
 }
@@ -44,7 +45,7 @@ func (k *Kernel) exempt(ctx context.Context, s datapath.State, exist bool) {
 		}
 	}
 	if x.needed {
-		k.updateExemptionsLocked(ctx, false)
+		k.updateExemptionsLocked(ctx, x.last)
 	}
 }
 
@@ -60,13 +61,13 @@ func (k *Kernel) refreshExemptions(ctx context.Context, bridges []datapath.Bridg
 			x.bridges[b.Name] = b.Addrs
 		}
 	}
-	k.updateExemptionsLocked(ctx, true)
+	k.updateExemptionsLocked(ctx, rtnl.PolicyRouting{})
 }
 
 // updateExemptionsLocked writes the exemptions. Most policy routing does containers no harm, so an error is only
 // logged, once.
-func (k *Kernel) updateExemptionsLocked(ctx context.Context, renewCopy bool) {
-	err := k.writeExemptionsLocked(ctx, renewCopy)
+func (k *Kernel) updateExemptionsLocked(ctx context.Context, last rtnl.PolicyRouting) {
+	err := k.writeExemptionsLocked(ctx, last)
 	if ctx.Err() != nil {
 		return
 	}
@@ -76,9 +77,9 @@ func (k *Kernel) updateExemptionsLocked(ctx context.Context, renewCopy bool) {
 	k.exemptions.failed = err != nil
 }
 
-func (k *Kernel) writeExemptionsLocked(ctx context.Context, renewCopy bool) error {
+func (k *Kernel) writeExemptionsLocked(ctx context.Context, last rtnl.PolicyRouting) error {
 	var exempt []netip.Prefix
-	found, err := k.links.SetExemptions(ctx, renewCopy, func(v6 bool) []rtnl.Exemption {
+	found, err := k.links.SetExemptions(ctx, last, func(v6 bool) []rtnl.Exemption {
 		all := k.containerPrefixesLocked()
 		ofFamily := only(all, func(p netip.Prefix) bool { return p.Addr().Is6() == v6 })
 		exempt = append(exempt, ofFamily...)
@@ -88,6 +89,7 @@ func (k *Kernel) writeExemptionsLocked(ctx context.Context, renewCopy bool) erro
 		}
 		return rules
 	})
+	k.exemptions.last = found
 	if err != nil {
 		return err
 	}
@@ -152,6 +154,6 @@ func (k *Kernel) containerPrefixesLocked() (disjoint []netip.Prefix) {
 
 // removeExemptions deletes the routing rules of all exemptions.
 func (k *Kernel) removeExemptions(ctx context.Context) error {
-	_, err := k.links.SetExemptions(ctx, false, func(bool) []rtnl.Exemption { return nil })
+	_, err := k.links.SetExemptions(ctx, rtnl.PolicyRouting{}, func(bool) []rtnl.Exemption { return nil })
 	return err
 }

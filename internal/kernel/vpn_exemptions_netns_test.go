@@ -54,6 +54,11 @@ func TestExemptionsOfTwoInstancesFollowPolicyRouting(t *testing.T) {
 			expect(step.change, step.want)
 		}
 	}
+	host.Exec("ip", "rule", "add", "pref", "150", "table", "15")
+	remove(t, other, network)
+	ensure(t, other, network)
+	expect("Ensure and Remove dump no rules", "219 219 219 219 5269 5269")
+	host.Exec("ip", "rule", "del", "pref", "150")
 	remove(t, other, network)
 	expect("without one network", "219 219 5269")
 	restarted := second(t, datapath.DefaultInstance)

@@ -58,6 +58,8 @@ func (r ruleEntry) needsSource() bool { return r.hasSource && !r.inverted }
 type PolicyRouting struct {
 	V4, V6 bool // whether the IP family needs exemptions
 	ByMark bool // whether a rule of IPv4 overrides the main table for marked packets
+
+	rules []ruleList // the rules as SetExemptions left them; nil if it failed
 }
 
 // changesPolicyRouting reports whether a message is about a rule that decides the priority of exemptions.
@@ -91,12 +93,17 @@ func (x ruleList) exemptionPriority(split bool) (priority int, needed bool) {
 }
 
 // SetExemptions replaces the instance's exemptions. It calls wanted for each IP family in which another program has
-// policy routing; the other families get none. It adds rules before it deletes any. It renews an existing copy of the
-// default route only if renewCopy is set, because that reads the whole main table.
-func (l *Links) SetExemptions(ctx context.Context, renewCopy bool, wanted func(v6 bool) []Exemption) (found PolicyRouting, err error) {
-	lists, err := l.rules(ctx)
+// policy routing; the other families get none. It adds rules before it deletes any. Given its last result, it dumps
+// no rules. Given the zero value, it dumps them and renews the copy of the default route, which reads the main table.
+func (l *Links) SetExemptions(ctx context.Context, last PolicyRouting, wanted func(v6 bool) []Exemption) (found PolicyRouting, err error) {
+	lists := last.rules
+	renewCopy := lists == nil
+	if renewCopy {
+		lists, err = l.rules(ctx)
+	}
 	for _, x := range lists {
-		needed, failure := l.setFamilyExemptions(ctx, x, renewCopy, wanted)
+		needed, failure := l.setFamilyExemptions(ctx, &x, renewCopy, wanted)
+		found.rules = append(found.rules, x)
 		err = errors.Join(err, failure)
 		if x.family == unix.AF_INET6 {
 			found.V6 = needed
@@ -105,11 +112,14 @@ func (l *Links) SetExemptions(ctx context.Context, renewCopy bool, wanted func(v
 		found.V4 = needed
 		found.ByMark = slices.ContainsFunc(x.all, func(e ruleEntry) bool { return e.overridesMain() && e.needsMark() })
 	}
+	if err != nil {
+		found.rules = nil
+	}
 	return found, err
 }
 
 // setFamilyExemptions is SetExemptions for one IP family. It reports whether that family needs exemptions.
-func (l *Links) setFamilyExemptions(ctx context.Context, x ruleList, renewCopy bool, wanted func(v6 bool) []Exemption) (needed bool, err error) {
+func (l *Links) setFamilyExemptions(ctx context.Context, x *ruleList, renewCopy bool, wanted func(v6 bool) []Exemption) (needed bool, err error) {
 	split := l.hasSplitDefault(x.internet())
 	priority, needed := x.exemptionPriority(split)
 	var want []Exemption
@@ -138,16 +148,19 @@ func (l *Links) setFamilyExemptions(ctx context.Context, x ruleList, renewCopy b
 	return needed, l.replaceExemptions(x, want, priority)
 }
 
-// replaceExemptions replaces the exemptions of one IP family.
-func (l *Links) replaceExemptions(x ruleList, want []Exemption, priority int) error {
+// replaceExemptions replaces the exemptions of one IP family, in the kernel and in x.
+func (l *Links) replaceExemptions(x *ruleList, want []Exemption, priority int) error {
 	type placed struct {
 		Exemption
 		priority int
 	}
 	unwanted := map[placed]bool{}
+	var after []ruleEntry
 	for _, e := range x.all {
 		if e.isExemption() && uint32(e.mark) == l.dumps.group {
 			unwanted[placed{e.exemption, e.priority}] = true
+		} else {
+			after = append(after, e)
 		}
 	}
 	for _, e := range want {
@@ -155,6 +168,7 @@ func (l *Links) replaceExemptions(x ruleList, want []Exemption, priority int) er
 		if e.defaultCopy {
 			rule.priority++ // the copy must not take packets to containers
 		}
+		after = append(after, ruleEntry{exemption: e, priority: rule.priority, mark: int(l.dumps.group), table: unix.RT_TABLE_MAIN})
 		if unwanted[rule] {
 			delete(unwanted, rule)
 			continue
@@ -168,6 +182,7 @@ func (l *Links) replaceExemptions(x ruleList, want []Exemption, priority int) er
 			return fmt.Errorf("remove the routing rule for %s: %w", e.Net, err)
 		}
 	}
+	x.all = after
 	return nil
 }
 
