@@ -33,6 +33,8 @@ type kernel interface {
 	// Exchange adds elements and removes others, in one transaction.
 	Exchange(ctx context.Context, add, remove []datapath.Element) error
 	Owned(ctx context.Context) (datapath.State, error)
+	// FollowPolicyRouting keeps weft's routing rules ahead of a VPN's. Call it after Owned.
+	FollowPolicyRouting(ctx context.Context)
 	// Renew replaces the firewall tables of another release with those of this release. The new tables contain the
 	// elements of s as soon as they exist. It also lets the veth pairs of earlier releases receive BIG TCP packets.
 	Renew(ctx context.Context, s datapath.State) error

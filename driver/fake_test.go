@@ -440,6 +440,8 @@ func (k *fakeKernel) unlink(name string) {
 	delete(k.home, name)
 }
 
+func (*fakeKernel) FollowPolicyRouting(context.Context) {}
+
 func (k *fakeKernel) Owned(ctx context.Context) (datapath.State, error) {
 	if err := ctx.Err(); err != nil {
 		return datapath.State{}, err

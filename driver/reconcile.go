@@ -26,6 +26,9 @@ func (d *Driver) reconcile(ctx context.Context, starting bool) ([]string, error)
 		p.nowhere = d.findLostLinks(ctx) // The search in containers must precede reading the host's links.
 	}
 	idle, err := p.idle(ctx)
+	if err == nil {
+		d.kernel.FollowPolicyRouting(ctx)
+	}
 	if err == nil && !idle {
 		err = p.repair(ctx)
 	}

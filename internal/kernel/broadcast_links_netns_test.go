@@ -64,7 +64,7 @@ func TestBroadcastsReachPublishedPortOnlyWhereAllowed(t *testing.T) {
 			if c.vpn {
 				host.Exec("sh", "-ec", `ip link add vpn0 up type veth peer name vpn1; ip link set vpn1 up
 					for v in -4 -6; do ip $v route add default dev vpn0 table 52; ip $v rule add pref 5270 lookup 52; done`)
-				owned(t, k)
+				followVPN(t, k)
 			}
 
 			for _, to := range addrs("255.255.255.255", "192.0.2.255", "224.0.0.1", "ff02::1") {

@@ -204,8 +204,8 @@ func (k *Kernel) Kept(ctx context.Context) ([]datapath.Element, error) { return 
 // Owned reads back all objects that carry weft's mark, and the state of IP forwarding and of the hook. It returns
 // held ports only after Ensure has adopted them, so that a reservation in progress is not mistaken for a leak.
 //
-// It also updates what follows other programs and is in no State: the set of uplinks, the exemptions from policy
-// routing, and the position of the FORWARD rule for established connections.
+// It also updates what follows other programs and is in no State: the set of uplinks, and the
+// position of the FORWARD rule for established connections.
 func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	var s datapath.State
 	moves := k.moves.Load()
@@ -251,7 +251,7 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 		return datapath.State{}, err
 	}
 	k.movesSeen.Store(moves)
-	k.refreshExemptions(ctx, s.Bridges, bridgeChanges)
+	k.noteBridges(s.Bridges, bridgeChanges)
 	s.Sockets = k.sockets.Owned()
 	if s.Forward4, err = k.sysctl.On(sysctl.Forward4); err != nil {
 		return datapath.State{}, err

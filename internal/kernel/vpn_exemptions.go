@@ -49,9 +49,9 @@ func (k *Kernel) exempt(ctx context.Context, s datapath.State, exist bool) {
 	}
 }
 
-// refreshExemptions adapts the exemptions to the host's routing rules. changes is the value of exemptions.changes from
+// noteBridges remembers the bridges that Owned has found. changes is the value of exemptions.changes from
 // before the bridges were read: if it has grown, the list is outdated.
-func (k *Kernel) refreshExemptions(ctx context.Context, bridges []datapath.Bridge, changes uint64) {
+func (k *Kernel) noteBridges(bridges []datapath.Bridge, changes uint64) {
 	x := &k.exemptions
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -61,6 +61,13 @@ func (k *Kernel) refreshExemptions(ctx context.Context, bridges []datapath.Bridg
 			x.bridges[b.Name] = b.Addrs
 		}
 	}
+}
+
+// FollowPolicyRouting adapts the exemptions to the host's routing rules. Call it after Owned, which finds the bridges
+// of an earlier process.
+func (k *Kernel) FollowPolicyRouting(ctx context.Context) {
+	k.exemptions.mu.Lock()
+	defer k.exemptions.mu.Unlock()
 	k.updateExemptionsLocked(ctx, rtnl.PolicyRouting{})
 }
 

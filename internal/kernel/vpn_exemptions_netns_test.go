@@ -13,6 +13,13 @@ func bridgeAt(name, gateway string) datapath.State {
 	return datapath.State{Bridges: []datapath.Bridge{{Name: name, MAC: mac(1), MTU: 1500, Addrs: []netip.Prefix{prefix(gateway)}}}}
 }
 
+// followVPN updates the exemptions as a repair does.
+func followVPN(t *testing.T, k *Kernel) {
+	t.Helper()
+	owned(t, k)
+	k.FollowPolicyRouting(t.Context())
+}
+
 // exemptionPriorities returns the priorities of all instances' exemptions, in both IP families.
 func exemptionPriorities(host *netnstest.NS) string {
 	var list []string
@@ -49,8 +56,8 @@ func TestExemptionsOfTwoInstancesFollowPolicyRouting(t *testing.T) {
 	} {
 		host.Exec("sh", "-ec", step.change)
 		for range 2 {
-			owned(t, k)
-			owned(t, other)
+			followVPN(t, k)
+			followVPN(t, other)
 			expect(step.change, step.want)
 		}
 	}
@@ -58,11 +65,13 @@ func TestExemptionsOfTwoInstancesFollowPolicyRouting(t *testing.T) {
 	remove(t, other, network)
 	ensure(t, other, network)
 	expect("Ensure and Remove dump no rules", "219 219 219 219 5269 5269")
+	owned(t, k)
+	expect("Owned writes no rules", "219 219 219 219 5269 5269")
 	host.Exec("ip", "rule", "del", "pref", "150")
 	remove(t, other, network)
 	expect("without one network", "219 219 5269")
 	restarted := second(t, datapath.DefaultInstance)
-	owned(t, restarted)
+	followVPN(t, restarted)
 	expect("after a restart", "219 219 5269")
 	if _, err := restarted.Uninstall(t.Context()); err != nil {
 		t.Fatal(err)
@@ -80,7 +89,7 @@ func TestSourceMarksAreSetOnlyForStrictFilterWithoutTPROXY(t *testing.T) {
 		{"ip rule del table 100", "1"},
 	} {
 		host.Exec("sh", "-ec", step.change)
-		owned(t, k)
+		followVPN(t, k)
 		if got := strings.TrimSpace(host.Exec("sysctl", "-n", "net.ipv4.conf.all.src_valid_mark")); got != step.want {
 			t.Errorf("%s: src_valid_mark is %s, want %s", step.change, got, step.want)
 		}
@@ -112,14 +121,14 @@ func TestCopyOfDefaultRouteFollowsRouterAndEndsWithVPN(t *testing.T) {
 		if copies := host.Exec("ip", "route", "show", "table", "all", "proto", "119"); strings.Contains(copies, "via "+router) {
 			t.Errorf("Ensure has read the main table: %s", copies)
 		}
-		owned(t, k)
+		followVPN(t, k)
 		routes := host.Exec("sh", "-ec", "ip route get 203.0.113.9 from 10.1.0.1 mark $0; ip route get 2001:db8::9 ipproto tcp mark $0", "0x10000000")
 		if !strings.Contains(routes, "via "+router) || !strings.Contains(routes, "via fe80::1") {
 			t.Errorf("replies do not take the default routes: %s", routes)
 		}
 	}
 	host.Exec("ip", "link", "set", "vpn0", "down")
-	owned(t, k)
+	followVPN(t, k)
 	if left := host.Exec("ip", "route", "show", "table", "all", "proto", "119") + exemptionPriorities(host); left != "" {
 		t.Errorf("left without the VPN: %s", left)
 	}
