@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"net/netip"
-	"slices"
 
 	"github.com/weftnet/weft/internal/ipamapi"
 )
@@ -32,39 +31,51 @@ type Labeler func(ctx context.Context, subnet netip.Prefix, a netip.Addr, endpoi
 // no refusal: the outcome is applied later, through Host.Label.
 func (s *Stock) Bind(ctx context.Context, a netip.Addr, u Use, chosenMAC bool) (map[string]string, error) {
 	defer s.Changed()
-	plain := slices.ContainsFunc(slices.Collect(maps.Values(s.record().Grants)), func(g grant) bool {
-		return g.Bound && len(g.Labels) == 0 && maps.Equal(g.Use.Options, u.Options)
-	})
-	wait := false
 	u.chosen = chosenMAC
-	err := s.update(ctx, a, func(g *grant) {
-		if !g.Bound || !g.Use.like(u) {
-			g.Bound, g.Labels = plain, nil
-		}
-		wait = !s.restarts(u) && !g.Bound
-		g.Use, g.Due, g.Refused = u, true, ""
+	now := s.host.Now()
+	wait := false
+	err := s.save(ctx, func(st *state) {
+		st.editGrant(a, func(g *grant) {
+			if !g.Bound || !g.Use.like(u) {
+				g.Bound, g.Labels = st.acceptedWithoutLabels(u.Options), nil
+			}
+			wait = !st.restarts(u, now) && !g.Bound
+			g.Use, g.Due, g.Refused = u, true, ""
+		})
 	})
-	if err == nil && wait {
+	// At the plugin's start, any container may be restarting: a swap of addresses may have overwritten its record.
+	starting := s.host.lastCall(s.server).ended.IsZero()
+	if err == nil && wait && !starting {
 		err = s.request(ctx, func(ctx context.Context) error { return s.bind(ctx, a) })
 		if isUnreachable(err) {
 			err = nil
 		}
 	}
-	return s.record().Grants[a].Labels, err
+	return s.snapshot().Grants[a].Labels, err
+}
+
+// acceptedWithoutLabels reports whether the server has bound an endpoint with these options, and sent no labels.
+func (r record) acceptedWithoutLabels(options map[string]string) bool {
+	for _, g := range r.Grants {
+		if g.Bound && len(g.Labels) == 0 && maps.Equal(g.Use.Options, options) {
+			return true
+		}
+	}
+	return false
 }
 
 // Name notes the name of the container that has an address. It does not wait for the server.
 func (s *Stock) Name(ctx context.Context, a netip.Addr, name string) error {
-	if u := s.record().Grants[a].Use; u.Endpoint == "" || u.Name == name {
+	if u := s.snapshot().Grants[a].Use; u.Endpoint == "" || u.Name == name {
 		return nil
 	}
 	defer s.Changed()
-	return s.update(ctx, a, func(g *grant) { g.Use.Name, g.Due = name, true })
+	return s.saveGrant(ctx, a, func(g *grant) { g.Use.Name, g.Due = name, true })
 }
 
 // bind tells the server which endpoint has an address; callLock is held.
 func (s *Stock) bind(ctx context.Context, a netip.Addr) error {
-	u, q := s.record().Grants[a].Use, ipamapi.Request{Address: a}
+	u, q := s.snapshot().Grants[a].Use, ipamapi.Request{Address: a}
 	if u.Endpoint != "" {
 		q.Endpoint, q.Name, q.MAC, q.Options = u.Endpoint, u.Name, u.MAC, u.Options
 	}
@@ -75,7 +86,7 @@ func (s *Stock) bind(ctx context.Context, a netip.Addr) error {
 	if invalid := checkLabels(response.Labels); err == nil && invalid != nil {
 		err = s.invalid(invalid)
 	}
-	return cmp.Or(err, s.update(ctx, a, func(g *grant) {
+	return cmp.Or(err, s.saveGrant(ctx, a, func(g *grant) {
 		if !g.Use.like(u) { // the address has gone to another container meanwhile
 			return
 		}
@@ -90,7 +101,7 @@ func (s *Stock) bind(ctx context.Context, a netip.Addr) error {
 
 // label applies the recorded labels to the endpoints. After the server has refused a bind, the endpoint has none.
 func (s *Stock) label(ctx context.Context) (err error) {
-	r := s.record()
+	r := s.snapshot()
 	for a, g := range r.Grants {
 		if g.Use.Endpoint != "" && (g.Bound || g.Refused != "") && s.host.Label != nil {
 			err = cmp.Or(err, s.host.Label(ctx, r.Subnet, a, g.Use.Endpoint, g.Labels))

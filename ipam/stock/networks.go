@@ -4,8 +4,8 @@
 // Some are spare, so neither a restart nor most requests wait for the server. Package ipam assigns them, as in a pool
 // of its own.
 //
-// Locks are taken in this order: Stock.syncMu, server.joining, Stock.callLock, Stock.writing, the address pool's lock,
-// Host.mu. Only the first three are held during a call to the server.
+// All that changes in a Stock is one value with one owner; see stateOwner. Two locks put the calls to a server in order:
+// server.joining, and then Stock.callLock. No other lock is held during a call, or while another is taken.
 //
 // Entry points: [Host.Load], [Host.Join], [Host.Serve], [Host.Run].
 package stock
@@ -67,20 +67,19 @@ func (h *Host) Load(ctx context.Context) error {
 		if rec.Host != h.ID { // the disk was copied from another host, which owns the addresses; this host has yet to join
 			rec.Host, rec.Network, rec.Taking, rec.Grants, rec.Request.Subnet = h.ID, "", nil, nil, cmp.Or(rec.Subnet, rec.Request.Subnet)
 		}
-		h.add(rec, false)
+		h.add(rec, unclaimed)
 		return err
 	})
 	// A crash can leave a second, empty Stock for a network. Sort the one with the addresses first, so that Serve finds
 	// it.
-	slices.SortStableFunc(h.stocks, func(a, b *Stock) int { return len(b.record().Grants) - len(a.record().Grants) })
+	slices.SortStableFunc(h.stocks, func(a, b *Stock) int { return len(b.snapshot().Grants) - len(a.snapshot().Grants) })
 	return err
 }
 
-func (h *Host) add(r record, wanted bool) *Stock {
-	s := &Stock{host: h, server: &server{url: r.URL, joining: make(token, 1)}, callLock: make(token, 1), failed: map[netip.Addr]time.Time{}, loaded: h.Now()}
-	s.rec.Store(&r)
-	s.stops() // count the recorded endpoints before any address is released
-	s.wanted.Store(wanted)
+func (h *Host) add(r record, p phase) *Stock {
+	s := &Stock{host: h, server: &server{url: r.URL, joining: make(token, 1)}, callLock: make(token, 1), loaded: h.Now()}
+	s.disk = h.Disk
+	s.current.Store(&state{record: r, phase: p, stopped: r.countEndpoints()})
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if i := slices.IndexFunc(h.stocks, func(o *Stock) bool { return o.url == r.URL }); i >= 0 {
@@ -102,7 +101,7 @@ func (h *Host) Join(ctx context.Context, url string, q ipamapi.Request) (*Stock,
 	ctx, cancel := context.WithTimeout(ctx, h.CallTime)
 	defer cancel()
 	q.Key = rand.Text()
-	s := h.add(record{Version: store.RecordVersion, Host: h.ID, URL: url, Request: q}, true)
+	s := h.add(record{Version: store.RecordVersion, Host: h.ID, URL: url, Request: q}, serving)
 	mustRelease := false
 	err := s.with(ctx, s.joining, func() (err error) {
 		mustRelease, err = s.open(ctx)
@@ -134,7 +133,7 @@ func (s *Stock) Abandon(ctx context.Context) {
 func (s *Stock) open(ctx context.Context) (mustRelease bool, err error) {
 	stuck := map[*Stock]error{} // pending releases that have failed
 	for _, o := range s.host.all() {
-		if o.server != s.server || o.wanted.Load() {
+		if o.server != s.server || o.snapshot().phase == serving {
 			continue
 		}
 		if err := o.release(ctx); err != nil && s.repeats(o) {
@@ -144,7 +143,7 @@ func (s *Stock) open(ctx context.Context) (mustRelease bool, err error) {
 		}
 	}
 	if !plugin.HasRunningContainers(ctx) { // write the record first, so that the next start releases the network after a crash
-		if err := s.change(ctx, func(*record) {}); err != nil {
+		if err := s.save(ctx, func(*state) {}); err != nil {
 			return false, err
 		}
 	}
@@ -162,14 +161,14 @@ func (s *Stock) open(ctx context.Context) (mustRelease bool, err error) {
 
 // repeats reports whether o has made the same request for a network, and got no response.
 func (s *Stock) repeats(o *Stock) bool {
-	q, old := s.record().Request, o.record()
+	q, old := s.snapshot().Request, o.snapshot()
 	q.Key = old.Request.Key
 	return old.Network == "" && reflect.DeepEqual(q, old.Request)
 }
 
 // join makes the server's "network" call, unless its response is already recorded.
 func (s *Stock) join(ctx context.Context) error {
-	old := s.record()
+	old := s.snapshot()
 	if old.Network != "" {
 		return nil
 	}
@@ -180,38 +179,48 @@ func (s *Stock) join(ctx context.Context) error {
 	if err := checkNetwork(old.Request, a); err != nil {
 		return s.invalid(err)
 	}
-	return s.change(ctx, func(r *record) {
+	return s.save(ctx, func(r *state) {
 		r.Network, r.Subnet, r.Gateway, r.MTU, r.Routes = a.Network, a.Subnet, a.Gateway, a.MTU, a.Routes
 	})
 }
 
 // Key returns the address pool that the Stock is for.
 func (s *Stock) Key() space.Pool {
-	return space.Pool{Space: space.Served(options.ServerName(s.url)), Prefix: s.record().Subnet}
+	return space.Pool{Space: space.Served(options.ServerName(s.url)), Prefix: s.snapshot().Subnet}
 }
 
 // Same reports whether two Stocks belong to the same network. URLs are not compared, because a server may have several.
 func (s *Stock) Same(o *Stock) bool {
-	return o != nil && s.record().Network == o.record().Network && s.record().Subnet == o.record().Subnet
+	return o != nil && s.snapshot().Network == o.snapshot().Network && s.snapshot().Subnet == o.snapshot().Subnet
 }
 
 // Serve connects an address pool to its Stock and returns the Stock, or nil if there is none.
 func (h *Host) Serve(k space.Pool, p Pool) *Stock {
 	for _, s := range h.all() {
-		if s.Key() == k && !s.left.Load() {
-			s.pool.Store(&p)
-			s.wanted.Store(true)
+		if s.Key() == k && s.claim(p) {
 			return s
 		}
 	}
 	return nil
 }
 
+// claim connects a pool to the Stock, unless its network is being released.
+func (s *Stock) claim(p Pool) (ok bool) {
+	s.note(func(st *state) {
+		ok = st.phase <= serving
+		if ok {
+			st.phase = serving
+			st.pool = p
+		}
+	})
+	return ok
+}
+
 // Find returns the Stock that serves a pool with the subnet, if that pool has assigned the address a or a is zero. The
 // driver calls Find for every network, so it searches the Stocks, of which most hosts have none, and not the pools.
 func (h *Host) Find(subnet netip.Prefix, a netip.Addr) *Stock {
 	for _, s := range h.all() {
-		if s.record().Subnet == subnet && s.pool.Load() != nil && !s.left.Load() && (!a.IsValid() || s.Taken(a)) {
+		if st := s.snapshot(); st.Subnet == subnet && st.hasPool() && (!a.IsValid() || s.Taken(a)) {
 			return s
 		}
 	}
@@ -220,26 +229,29 @@ func (h *Host) Find(subnet netip.Prefix, a netip.Addr) *Stock {
 
 // Leave marks the Stock as no longer used by a pool. Run then releases the network at the server.
 func (s *Stock) Leave() {
-	s.left.Store(true)
-	s.wanted.Store(false)
+	s.note(func(st *state) { st.phase = max(st.phase, leaving) })
 	s.Changed()
 }
 
 // release frees all that this host has in the network, unless another Stock has the same network; joining is held.
 func (s *Stock) release(ctx context.Context) error {
 	return s.with(ctx, s.callLock, func() error {
-		s.left.Store(true)
-		all := s.host.all()
-		if !slices.Contains(all, s) {
+		s.note(func(st *state) {
+			if st.phase == unclaimed {
+				st.phase = leaving
+			}
+		})
+		if s.snapshot().phase != leaving { // meanwhile, a pool has claimed the Stock, or another release has ended
 			return nil
 		}
+		all := s.host.all()
 		err := s.join(ctx) // if the response was lost, get the network's ID, which shows whether another Stock has the network
-		r := s.record()
+		r := s.snapshot()
 		if isUnreachable(err) {
 			return err
 		}
 		if !slices.ContainsFunc(all, func(o *Stock) bool { // without an ID, the network may be that of any other Stock
-			return o.wanted.Load() && o.record().Network != "" && (s.Same(o) || r.Network == "")
+			return o.snapshot().phase == serving && o.snapshot().Network != "" && (s.Same(o) || r.Network == "")
 		}) {
 			if _, err = s.host.call(ctx, s.server, ipamapi.ReleaseNetwork, ipamapi.Request{Network: r.Network, Key: r.Request.Key}); isUnreachable(err) {
 				return err
@@ -252,9 +264,7 @@ func (s *Stock) release(ctx context.Context) error {
 }
 
 func (s *Stock) forget(ctx context.Context) error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	if err := s.host.Disk.Delete(ctx, keys+s.record().Request.Key); err != nil {
+	if err := s.deleteRecord(ctx); err != nil {
 		return err
 	}
 	s.host.mu.Lock()

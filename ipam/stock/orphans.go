@@ -25,15 +25,15 @@ type Status struct {
 
 // Status returns the state of the prefetch pool, without waiting for the server. The address pool must not be locked.
 func (s *Stock) Status() *Status {
-	s.watched.Store(true)
-	free, _, _ := s.unused()
-	r, st := s.record(), &Status{URL: s.url, Spare: len(free)}
-	if found := s.unknown.Load(); found != nil {
-		st.Unknown = slices.DeleteFunc(slices.Clone(*found), r.owns)
+	if !s.snapshot().watched {
+		s.note(func(st *state) { st.watched = true })
 	}
+	free, _, _ := s.unused()
+	r, st := s.snapshot(), &Status{URL: s.url, Spare: len(free)}
+	st.Unknown = slices.DeleteFunc(slices.Clone(r.unknown), r.owns)
 	var problems []string
-	if err := s.lastErr.Load(); err != nil && *err != nil {
-		problems = append(problems, (*err).Error())
+	if r.syncErr != nil {
+		problems = append(problems, r.syncErr.Error())
 	}
 	for _, a := range slices.SortedFunc(maps.Keys(r.Grants), netip.Addr.Compare) {
 		if g := r.Grants[a]; g.Lost {
@@ -49,12 +49,12 @@ func (s *Stock) Status() *Status {
 // Unreleased describes the networks whose release has failed so far.
 func (h *Host) Unreleased() (list []string) {
 	for _, s := range h.all() {
-		if err := s.lastErr.Load(); s.left.Load() && err != nil && *err != nil {
+		if st := s.snapshot(); st.phase == leaving && st.syncErr != nil {
 			what := "a network that could not be created"
-			if subnet := s.record().Subnet; subnet.IsValid() {
-				what = "subnet " + subnet.String()
+			if st.Subnet.IsValid() {
+				what = "subnet " + st.Subnet.String()
 			}
-			list = append(list, fmt.Sprintf("%s is not released yet: %v", what, *err))
+			list = append(list, fmt.Sprintf("%s is not released yet: %v", what, st.syncErr))
 		}
 	}
 	return list
@@ -67,36 +67,43 @@ func (s *Stock) compare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	listed, unknown, old := map[netip.Addr]bool{}, []netip.Addr{}, s.record()
+	listed, unknown, old := map[netip.Addr]bool{}, []netip.Addr{}, s.snapshot()
 	for _, a := range response.Addresses {
 		if _, ok := old.Grants[a]; !ok && !listed[a] && usable(old.Subnet, a) && len(unknown) < 1024 {
 			unknown = append(unknown, a)
 		}
 		listed[a] = true
 	}
-	s.unknown.Store(&unknown)
+	s.note(func(st *state) {
+		st.unknown = unknown
+		st.watched = false
+	})
 	for a, g := range old.Grants {
 		lost := !listed[a] && !g.Back
 		if lost && !g.Lost || g.Refused != "" { // a bind that the server refused is retried
-			if err := s.update(ctx, a, func(g *grant) { g.Lost, g.Due = g.Lost || lost, true }); err != nil {
+			if err := s.saveGrant(ctx, a, func(g *grant) { g.Lost, g.Due = g.Lost || lost, true }); err != nil {
 				return err
 			}
 		}
 	}
 	for _, a := range s.missing(listed) {
 		err := s.allocate(ctx, a)
-		if s.record().Taking != nil { // if the server refuses, the address stays missing
+		if s.snapshot().Taking != nil { // if the server refuses, the address stays missing
 			return err
 		}
 	}
-	s.compared, s.full = s.host.Now(), nil
+	now := s.host.Now()
+	s.note(func(st *state) {
+		st.compared = now
+		st.full = nil
+	})
 	return nil
 }
 
 // missing returns the addresses to allocate at the server: those that a container has or a name has reserved, but the
 // Stock lacks. It includes lost addresses that are listed again, because only an allocation returns their MAC address.
 func (s *Stock) missing(listed map[netip.Addr]bool) (list []netip.Addr) {
-	r := s.record()
+	r := s.snapshot()
 	s.inPool(func(b *book.Book, _ int) {
 		list = b.Reserved()
 		for a, g := range r.Grants {
@@ -113,7 +120,7 @@ func (s *Stock) missing(listed map[netip.Addr]bool) (list []netip.Addr) {
 // the given one.
 func (s *Stock) ReleaseOrphans(ctx context.Context, only netip.Addr) (freed []netip.Addr, err error) {
 	err = s.request(ctx, func(ctx context.Context) (err error) {
-		if s.record().Taking != nil {
+		if s.snapshot().Taking != nil {
 			err = s.allocate(ctx, netip.Addr{})
 		}
 		if err == nil {
@@ -127,7 +134,8 @@ func (s *Stock) ReleaseOrphans(ctx context.Context, only netip.Addr) (freed []ne
 				}
 			}
 		}
-		s.unknown.Store(new(slices.DeleteFunc(st.Unknown, func(a netip.Addr) bool { return slices.Contains(freed, a) })))
+		remaining := slices.DeleteFunc(st.Unknown, func(a netip.Addr) bool { return slices.Contains(freed, a) })
+		s.note(func(st *state) { st.unknown = remaining })
 		return err
 	})
 	return freed, err

@@ -3,6 +3,7 @@ package stock
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -30,41 +31,45 @@ type stopped struct {
 // bind, even one that is due for a retry.
 func (g grant) ran() bool { return g.Refused == "" && (g.Bound || g.Due) }
 
-// stops returns the counts of stopped endpoints. At first, all recorded endpoints count as stopped, as after a reboot.
-// The caller holds s.writing.
-func (s *Stock) stops() map[kind]stopped {
-	if grants := s.record().Grants; s.stopped == nil || len(s.stopped) > maxKinds+2*len(grants) {
-		s.stopped = map[kind]stopped{}
-		for _, g := range grants {
-			if g.ran() {
-				// Count the endpoint with and without a user-chosen MAC address, because the record does not say which
-				// it had.
-				derived, chosen := g.Use.kind(false), g.Use.kind(true)
-				s.stopped[derived], s.stopped[chosen] = stopped{n: s.stopped[derived].n + 1}, stopped{n: s.stopped[chosen].n + 1}
-			}
+// countEndpoints counts all recorded endpoints as stopped, as they are after a reboot.
+func (r record) countEndpoints() map[kind]stopped {
+	counts := map[kind]stopped{}
+	for _, g := range r.Grants {
+		if !g.ran() {
+			continue
+		}
+		// The record does not say whether the user chose the MAC address, so the endpoint counts as both kinds.
+		for _, k := range slices.Compact([]kind{g.Use.kind(false), g.Use.kind(true)}) {
+			counts[k] = stopped{n: counts[k].n + 1}
 		}
 	}
-	return s.stopped
+	return counts
 }
 
 // Freeing notes that a container is about to release an address. Afterwards, the record may have lost its endpoint.
 func (s *Stock) Freeing(a netip.Addr) {
-	s.freed.Store(a, s.host.Now())
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	if g, all := s.record().Grants[a], s.stops(); g.ran() && g.Use.Endpoint != "" {
-		k := g.Use.kind(g.Use.chosen)
-		all[k] = stopped{all[k].n + 1, s.host.Now()}
-	}
+	now := s.host.Now()
+	s.note(func(st *state) {
+		st.editGrant(a, func(g *grant) { g.freed = now })
+		if len(st.stopped) > maxKinds+2*len(st.Grants) {
+			st.stopped = st.countEndpoints()
+		}
+		if g := st.Grants[a]; g.ran() && g.Use.Endpoint != "" {
+			k := g.Use.kind(g.Use.chosen)
+			st.stopped[k] = stopped{st.stopped[k].n + 1, now}
+		}
+	})
 }
 
 // restarts reports whether a new endpoint may belong to a restarting container, and if so counts that container as
 // started. Soon after a stop, it is true for any number of matching endpoints, because a new container may start in
-// between. Until the first call to the server has ended, it is true for all endpoints, because a swap of addresses may
-// have overwritten their records. The caller holds s.writing.
-func (s *Stock) restarts(u Use) bool {
-	all, k := s.stops(), u.kind(u.chosen)
-	was := all[k]
-	all[k] = stopped{max(was.n-1, 0), was.last}
-	return was.n > 0 || s.host.Now().Sub(was.last) < releaseDelay || !s.tried.Load()
+// between.
+func (st *state) restarts(u Use, now time.Time) bool {
+	k := u.kind(u.chosen)
+	was := st.stopped[k]
+	if was.n == 0 {
+		return now.Sub(was.last) < releaseDelay
+	}
+	st.stopped[k] = stopped{was.n - 1, was.last}
+	return true
 }

@@ -35,17 +35,22 @@ func (s *Stock) Changed() { supervise.Wake(s.host.Wake) }
 func (h *Host) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
+	workers := map[*Stock]chan struct{}{}
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		for _, s := range h.all() {
 			again = time.After(h.TendTime)
-			if s.queued.CompareAndSwap(false, true) {
-				running.Go(func() {
-					s.syncMu.Lock()
-					defer s.syncMu.Unlock()
-					s.queued.Store(false)
-					s.syncRound(ctx)
-				})
+			if workers[s] == nil {
+				wake := make(chan struct{}, 1)
+				workers[s] = wake
+				running.Go(func() { s.syncOnWake(ctx, wake) })
+			}
+		}
+		for s, wake := range workers {
+			supervise.Wake(wake)
+			if s.snapshot().phase == deleted {
+				close(wake)
+				delete(workers, s)
 			}
 		}
 		select {
@@ -55,6 +60,21 @@ func (h *Host) Run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// syncOnWake runs a sync round for each signal, until the channel is closed or ctx ends.
+func (s *Stock) syncOnWake(ctx context.Context, wake <-chan struct{}) {
+	for {
+		select {
+		case _, open := <-wake:
+			if !open {
+				return
+			}
+			s.syncRound(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // Tend syncs all prefetch pools once, as a round of Run does, and waits for the result.
@@ -70,18 +90,20 @@ func (s *Stock) syncRound(ctx context.Context) {
 	if err != nil {
 		_ = s.repeat(ctx, s.pushChange) // a failing list or allocation must not delay binds; only the first error is reported
 	}
-	if !s.wanted.Load() {
+	if s.snapshot().phase != serving {
 		err = s.with(ctx, s.joining, func() error { return s.release(ctx) })
 	}
 	err = cmp.Or(err, s.label(ctx))
-	if old := s.lastErr.Swap(&err); err != nil && (old == nil || *old == nil) && ctx.Err() == nil {
-		s.host.Log.WithField("pool", s.record().Subnet.String()).WithError(err).Warn("updating the address server failed; trying again")
+	previous := s.snapshot().syncErr
+	s.note(func(st *state) { st.syncErr = err })
+	if err != nil && previous == nil && ctx.Err() == nil {
+		s.host.Log.WithField("pool", s.snapshot().Subnet.String()).WithError(err).Warn("updating the address server failed; trying again")
 	}
 }
 
 // repeat calls step, with callLock held, until it fails or has nothing left to do.
 func (s *Stock) repeat(ctx context.Context, step func(context.Context) error) (err error) {
-	for labels := true; err == nil && s.wanted.Load() && s.pool.Load() != nil; {
+	for labels := true; err == nil && s.snapshot().hasPool(); {
 		labels = labels && s.label(ctx) == nil // a container may run without labels; syncRound reports a failure
 		err = s.with(ctx, s.callLock, func() error { return step(ctx) })
 	}
@@ -93,24 +115,36 @@ func (s *Stock) repeat(ctx context.Context, step func(context.Context) error) (e
 
 // step makes the most urgent call to the server; callLock is held.
 func (s *Stock) step(ctx context.Context) error {
-	if s.record().Taking != nil {
+	st := s.snapshot()
+	if st.Taking != nil {
 		return s.allocate(ctx, netip.Addr{})
 	}
-	if age := s.host.Now().Sub(s.compared); age >= compareEvery || age >= 2*TendTime && s.watched.Swap(false) {
+	if age := s.host.Now().Sub(st.compared); age >= compareEvery || age >= 2*TendTime && st.watched {
 		if err := s.compare(ctx); err != nil {
 			return err
 		}
 		return s.trim(ctx)
 	}
 	pushErr := s.pushChange(ctx)
-	if free, _, spare := s.unused(); pushErr == nil || len(free) >= spare {
+	if pushErr == nil || !s.lacksSpare() {
 		return pushErr
-	} else if s.full != nil {
-		return s.full
+	}
+	return s.addSpare(ctx)
+}
+
+func (s *Stock) lacksSpare() bool {
+	free, _, spare := s.unused()
+	return len(free) < spare
+}
+
+// addSpare allocates a spare address. After a refusal, it fails until the next comparison; callLock is held.
+func (s *Stock) addSpare(ctx context.Context) error {
+	if full := s.snapshot().full; full != nil {
+		return full
 	}
 	err := s.allocate(ctx, netip.Addr{})
-	if s.record().Taking == nil {
-		s.full = err
+	if s.snapshot().Taking == nil {
+		s.note(func(st *state) { st.full = err })
 	}
 	return err
 }
@@ -118,22 +152,23 @@ func (s *Stock) step(ctx context.Context) error {
 // pushChange sends one change of an address to the server. An address whose last call failed comes last; callLock is
 // held.
 func (s *Stock) pushChange(ctx context.Context) error {
-	r := s.record()
-	for _, a := range slices.SortedFunc(maps.Keys(r.Grants), func(a, b netip.Addr) int { return cmp.Or(s.failed[a].Compare(s.failed[b]), a.Compare(b)) }) {
+	r := s.snapshot()
+	failedLast := func(a, b netip.Addr) int { return cmp.Or(r.Grants[a].failed.Compare(r.Grants[b].failed), a.Compare(b)) }
+	for _, a := range slices.SortedFunc(maps.Keys(r.Grants), failedLast) {
 		switch g, taken := r.Grants[a], s.Taken(a); {
 		case g.Back && !taken:
-			s.failed[a] = time.Now() // mark the address as failed until the release succeeds
+			s.noteGrant(a, func(g *grant) { g.failed = time.Now() }) // mark the address as failed until the release succeeds
 			return s.releaseAddress(ctx, a)
 		case g.Use.Endpoint != "" && !taken:
-			return s.update(ctx, a, func(now *grant) {
+			return s.saveGrant(ctx, a, func(now *grant) {
 				if now.Use.Endpoint == g.Use.Endpoint {
 					now.Use.Endpoint, now.Use.Name, now.Due = "", "", true
 				}
 			})
 		case g.Due && r.owns(a):
-			delete(s.failed, a)
-			if err := s.bind(ctx, a); err != nil && s.record().Grants[a].Due {
-				s.failed[a] = time.Now()
+			s.noteGrant(a, func(g *grant) { g.failed = time.Time{} })
+			if err := s.bind(ctx, a); err != nil && s.snapshot().Grants[a].Due {
+				s.noteGrant(a, func(g *grant) { g.failed = time.Now() })
 				return fmt.Errorf("address %s: %w", a, err)
 			}
 			return nil // a refusal is not retried; the status shows it
@@ -142,13 +177,18 @@ func (s *Stock) pushChange(ctx context.Context) error {
 	return errIdle
 }
 
-// unused returns the addresses that no container has and no name has reserved: the free ones in ascending order, and
+// needed reports whether an address must stay on this host. The pool's lock is held.
+func (s *Stock) needed(b *book.Book, a netip.Addr) bool {
+	return b.Taken(a) || b.ReservedFor(a) != ""
+}
+
+// unused returns the addresses that need not stay on this host: the free ones in ascending order, and
 // those that are kept for a name, the last released first. spare is how many of each the Stock should have.
 func (s *Stock) unused() (free, kept []netip.Addr, spare int) {
 	s.inPool(func(b *book.Book, n int) {
-		for _, a := range slices.SortedFunc(maps.Keys(s.record().Grants), netip.Addr.Compare) {
+		for _, a := range slices.SortedFunc(maps.Keys(s.snapshot().Grants), netip.Addr.Compare) {
 			switch {
-			case !s.Owns(a) || b.Taken(a) || b.ReservedFor(a) != "":
+			case !s.Owns(a) || s.needed(b, a):
 			case b.Available(a):
 				free = append(free, a)
 			default:
@@ -165,7 +205,7 @@ func (s *Stock) unused() (free, kept []netip.Addr, spare int) {
 func (s *Stock) trim(ctx context.Context) error {
 	free, kept, spare := s.unused()
 	for _, a := range slices.Concat(free[min(spare, len(free)):], kept[min(spare, len(kept)):]) {
-		if at, _ := s.freed.LoadOrStore(a, s.loaded); s.host.Now().Sub(at.(time.Time)) < releaseDelay {
+		if freed := cmp.Or(s.snapshot().Grants[a].freed, s.loaded); s.host.Now().Sub(freed) < releaseDelay {
 			continue
 		}
 		if err := s.retire(ctx, a); err != nil {
@@ -177,19 +217,21 @@ func (s *Stock) trim(ctx context.Context) error {
 
 // retire marks an address for release at the server, unless a request has just assigned it; callLock is held.
 func (s *Stock) retire(ctx context.Context, a netip.Addr) error {
-	defer s.retiring.Store(nil)
+	s.note(func(st *state) { st.retiring = a }) // from here on, no request gets the address
+	defer s.note(func(st *state) { st.retiring = netip.Addr{} })
 	var lost []book.Binding
+	needed := false
 	s.inPool(func(b *book.Book, _ int) {
-		if !b.Taken(a) && b.ReservedFor(a) == "" {
-			s.retiring.Store(&a) // keep requests from getting the address while the record is written
+		needed = s.needed(b, a)
+		if !needed {
 			lost = b.Unbind(a)
 		}
 	})
-	if s.retiring.Load() == nil {
+	if needed {
 		return nil
 	}
-	(*s.pool.Load()).Forget(ctx, lost)
-	return s.update(ctx, a, func(g *grant) { g.Back = true })
+	s.snapshot().pool.Forget(ctx, lost)
+	return s.saveGrant(ctx, a, func(g *grant) { g.Back = true })
 }
 
 // releaseAddress releases an address at the server. If the server refuses, the next comparison finds an orphan;
@@ -199,7 +241,5 @@ func (s *Stock) releaseAddress(ctx context.Context, a netip.Addr) error {
 	if isUnreachable(err) {
 		return err
 	}
-	s.freed.Delete(a)
-	delete(s.failed, a)
-	return cmp.Or(err, s.change(ctx, func(r *record) { delete(r.Grants, a) }))
+	return cmp.Or(err, s.save(ctx, func(r *state) { delete(r.Grants, a) }))
 }
