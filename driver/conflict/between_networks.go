@@ -39,10 +39,11 @@ func Between(backends map[string]mode.Backend, n, o record.Network) error {
 			// Several networks on a LAN may share its subnet: the IPAM, or the LAN's
 			// DHCP server, assigns no address twice.
 			sameLAN := s.Pool == t.Pool && on.LAN != "" && on.LAN == other.LAN
-			if s.Pool.Overlaps(t.Pool) && !sameLAN {
+			derived := s.Pool == n.Options.IPv6Subnet // no IPAM has checked this subnet, so an overlap is a mistake
+			if s.Pool.Overlaps(t.Pool) && !sameLAN && (derived || !mayOverlap(n, o, on, other)) {
 				option, toShare := "--subnet", ""
 				switch {
-				case s.Pool == n.Options.IPv6Subnet:
+				case derived:
 					option = "-o " + record.OptionIPv6Subnet + "="
 				case s.Pool != t.Pool || !other.Parent || other.LAN == "":
 				case on.Parent:

@@ -32,9 +32,19 @@ func network(t *testing.T, id, subnet string, options ...string) record.Network 
 func TestBetweenRejectsNetworksThatCannotCoexist(t *testing.T) {
 	backends := map[string]mode.Backend{"bridge": mode.Bridge{}, "macvlan": mode.Parent{Kind: "macvlan"}, "ipvlan": mode.Parent{Kind: "ipvlan"}}
 	const macvlan, ipvlan = "mode=macvlan parent=eth0", "mode=ipvlan parent=eth0"
+	const isolated = "egress=engine com.docker.network.bridge.gateway_mode_ipv6=isolated"
 	for _, c := range []struct{ name, subnet, options, otherSubnet, otherOptions, want string }{
 		{"apart", "10.1.0.0/24", "", "10.2.0.0/24", "", ""},
 		{"overlap", "10.1.0.0/16", "", "10.1.2.0/24", "", "subnet 10.1.0.0/16 overlaps"},
+		{"bridges without the host", "fd00::/64", isolated, "fd00::/48", isolated, ""},
+		{"one bridge with the host", "fd00::/64", isolated, "fd00::/64", "", "overlaps"},
+		{"two VLANs", "10.1.0.0/24", macvlan + ".10", "10.1.0.0/24", ipvlan + ".20", ""},
+		{"one VLAN by two names", "10.1.0.0/24", macvlan + ".10", "10.1.0.0/24", "mode=macvlan parent=vlan10", "overlaps"},
+		{"a VLAN with host access", "10.1.0.0/24", macvlan + ".10", "10.1.0.0/24", macvlan + ".20 host_access=true", "overlaps"},
+		{"a routing parent", "10.1.0.0/24", macvlan + ".10", "10.1.0.0/24", ipvlan + ".20 ipvlan_mode=l3", "overlaps"},
+		{"two VLANs of Open vSwitch", "10.1.0.0/24", "bridge=ovs:br0 vlan=10", "10.1.0.0/25", "bridge=ovs:br0 vlan=20", ""},
+		{"one VLAN of Open vSwitch", "10.1.0.0/24", "bridge=ovs:br0 vlan=10", "10.1.0.0/25", "bridge=ovs:br0 vlan=10", "overlaps"},
+		{"two existing bridges", "10.1.0.0/24", "bridge=br0 egress=none", "10.1.0.0/24", "bridge=br1 egress=none", "overlaps"},
 		{"one LAN", "10.1.0.0/24", macvlan, "10.1.0.0/24", macvlan, ""},
 		{"a part of the LAN", "10.1.0.0/24", macvlan, "10.1.0.0/25", macvlan, "overlaps"},
 		{"mode forgotten", "10.1.0.0/24", "", "10.1.0.0/24", macvlan, "use -o mode=macvlan -o parent=eth0"},

@@ -42,8 +42,8 @@ func (Bridge) Validate(n *record.Network) error {
 	o.Prefix = cmp.Or(o.Prefix, "eth")
 	for _, mode := range []*record.GatewayMode{&o.Gateway4, &o.Gateway6} {
 		*mode = cmp.Or(*mode, record.GatewayNAT)
-		if *mode == record.GatewayIsolated && !n.Internal {
-			return errors.New("gateway mode isolated: needs an internal network; add --internal")
+		if *mode == record.GatewayIsolated && o.Egress == record.EgressDriver {
+			return errors.New("gateway mode isolated: leaves containers without a gateway; add --internal, or -o egress=engine")
 		}
 	}
 	for _, f := range record.Families {
@@ -76,8 +76,8 @@ func checkEgress(n *record.Network) error {
 		return nil
 	}
 	for name, given := range map[string]bool{
-		"com.docker.network.bridge.gateway_mode_ipv4":       o.Gateway4 != "" && o.Gateway4 != record.GatewayNAT,
-		"com.docker.network.bridge.gateway_mode_ipv6":       o.Gateway6 != "" && o.Gateway6 != record.GatewayNAT,
+		"com.docker.network.bridge.gateway_mode_ipv4":       o.Gateway4 == record.GatewayRouted || o.Gateway4 == record.GatewayUnprotected,
+		"com.docker.network.bridge.gateway_mode_ipv6":       o.Gateway6 == record.GatewayRouted || o.Gateway6 == record.GatewayUnprotected,
 		"com.docker.network.bridge.host_binding_ipv4":       o.HostBinding.IsValid(),
 		"com.docker.network.bridge.trusted_host_interfaces": len(o.Trusted) > 0,
 		"com.docker.network.host_ipv4":                      o.Host4.IsValid(),
@@ -143,9 +143,9 @@ func (b Bridge) Network(n record.Network) datapath.State {
 	}
 	if n.Options.Egress == record.EgressNone {
 		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetInternal, Link: br})
-		if len(s.Bridges[0].Addrs) == 0 {
-			s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetSwitched, Link: br})
-		}
+	}
+	if n.Options.Egress != record.EgressDriver && len(s.Bridges[0].Addrs) == 0 {
+		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetSwitched, Link: br})
 	}
 	s.Elements = append(s.Elements, dnsElements(n, br)...)
 	s.Shortcuts = fastPathNetwork(n)

@@ -1,0 +1,52 @@
+package conflict
+
+import (
+	"net/netip"
+	"strings"
+
+	"github.com/weftnet/weft/driver/mode"
+	"github.com/weftnet/weft/driver/record"
+)
+
+// Overlap returns a subnet of n that overlaps with one of o.
+func Overlap(n, o record.Network) (netip.Prefix, bool) {
+	for _, s := range n.Subnets {
+		for _, t := range o.Subnets {
+			if s.Pool.Overlaps(t.Pool) {
+				return s.Pool, true
+			}
+		}
+	}
+	return netip.Prefix{}, false
+}
+
+// mayOverlap reports whether two networks can use the same addresses: they are different Ethernet segments, and the
+// host takes part in neither.
+func mayOverlap(n, o record.Network, on, other mode.Traits) bool {
+	switch {
+	case !withoutHost(n, on) || !withoutHost(o, other):
+		return false
+	case on.LAN == "" || other.LAN == "":
+		return true
+	case n.Options.OVS() != "" && o.Options.OVS() != "":
+		return on.LAN != other.LAN
+	}
+	return vlanOf(on.LAN) != vlanOf(other.LAN) // two cards may be plugged into one switch
+}
+
+// withoutHost reports whether the network gives the host neither an address in its subnets nor a route to them.
+func withoutHost(n record.Network, t mode.Traits) bool {
+	if t.Parent {
+		return !t.Routed && !n.Options.HostAccess && !n.Access
+	}
+	return n.Options.OVS() != "" || mode.Switched(n)
+}
+
+// vlanOf returns the VLAN IDs in the name of a link such as eth0.10 or vlan10, or "" if it has none.
+func vlanOf(link string) string {
+	if ids, ok := strings.CutPrefix(link, "vlan"); ok {
+		return strings.TrimLeft(ids, ".0")
+	}
+	_, ids, _ := strings.Cut(link, ".")
+	return strings.TrimLeft(ids, "0")
+}
