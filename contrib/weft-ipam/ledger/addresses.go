@@ -13,7 +13,7 @@ import (
 
 // Take allocates the requested address, or the system's next free address.
 func (l *Ledger) Take(ctx context.Context, q ipamapi.Request) (a ipamapi.Answer, err error) {
-	err = l.withNetwork(ctx, q.Network, noNetwork(q), func(n Network) (err error) {
+	err = l.forHost(ctx, q, noNetwork(q), func(n Network) (err error) {
 		mark := Mark{Host: q.Host, Key: q.Key}
 		var found []Address
 		switch {
@@ -38,8 +38,31 @@ func (l *Ledger) Take(ctx context.Context, q ipamapi.Request) (a ipamapi.Answer,
 		if len(found) > 0 || q.Address == gateway {
 			return server.Refuse("address %s is not free in %s", q.Address, n.Subnet)
 		}
-		a.Address, err = l.system.CreateAddress(ctx, n, mark, q)
+		a.Address, err = l.allocate(ctx, n, mark, q)
 		return err
+	})
+	return a, err
+}
+
+// allocate creates the record of the requested address, or of the next free one.
+func (l *Ledger) allocate(ctx context.Context, n Network, m Mark, q ipamapi.Request) (a netip.Addr, err error) {
+	create := func() (err error) {
+		a, err = l.system.CreateAddress(ctx, n, m, q)
+		return err
+	}
+	if !q.Address.IsValid() {
+		err = l.allocation.do(ctx, n.id(), create)
+		return a, err
+	}
+	err = l.exclusively(ctx, n, func(n Network) error {
+		found, err := l.system.At(ctx, n, q.Address)
+		if err != nil {
+			return err
+		}
+		if len(found) > 0 {
+			return server.Refuse("address %s is not free in %s: it was just taken", q.Address, n.Subnet)
+		}
+		return create()
 	})
 	return a, err
 }
@@ -49,7 +72,7 @@ func (l *Ledger) Bind(ctx context.Context, q ipamapi.Request) (ipamapi.Answer, e
 	if err := Unknown(q.Options, func(string) bool { return false }, "an endpoint has none, so leave it out"); err != nil {
 		return ipamapi.Answer{}, err
 	}
-	return ipamapi.Answer{}, l.withNetwork(ctx, q.Network, noNetwork(q), func(n Network) error {
+	return ipamapi.Answer{}, l.forHost(ctx, q, noNetwork(q), func(n Network) error {
 		held, err := l.held(ctx, n, q)
 		if err != nil {
 			return err
@@ -65,7 +88,7 @@ func (l *Ledger) Bind(ctx context.Context, q ipamapi.Request) (ipamapi.Answer, e
 
 // GiveBack releases an address, if the host holds it.
 func (l *Ledger) GiveBack(ctx context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
-	return ipamapi.Answer{}, l.withNetwork(ctx, q.Network, nil, func(n Network) error {
+	return ipamapi.Answer{}, l.forHost(ctx, q, nil, func(n Network) error {
 		held, err := l.held(ctx, n, q)
 		if err != nil {
 			return err
@@ -76,7 +99,7 @@ func (l *Ledger) GiveBack(ctx context.Context, q ipamapi.Request) (ipamapi.Answe
 
 // List returns the host's addresses.
 func (l *Ledger) List(ctx context.Context, q ipamapi.Request) (a ipamapi.Answer, err error) {
-	err = l.withNetwork(ctx, q.Network, noNetwork(q), func(n Network) error {
+	err = l.forHost(ctx, q, noNetwork(q), func(n Network) error {
 		held, err := l.marked(ctx, n, Mark{Host: q.Host})
 		for _, x := range held {
 			a.Addresses = append(a.Addresses, x.Addr)

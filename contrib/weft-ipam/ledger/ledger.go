@@ -2,8 +2,6 @@ package ledger
 
 import (
 	"context"
-	"fmt"
-	"hash/crc32"
 	"maps"
 	"net/netip"
 	"slices"
@@ -18,37 +16,31 @@ type Ledger struct {
 	system     System
 	containers []netip.Prefix
 
-	plan     lock     // plan is held while a host joins or leaves a network, and is acquired before any per-network lock
-	networks [64]lock // striped locks; a network's lock is held while its addresses are read or changed
+	// The locks are acquired in this order.
+	plan  lock  // plan is held while a network is created or deleted, or its users change
+	hosts locks // a host's calls in one network run one at a time, so that a repeated call sees the result of the first
+	// A network's allocation lock is held while an address is created in it, or while it is deleted. A system might
+	// give the same free address to concurrent requests.
+	allocation locks
 }
 
 // New returns a backend that creates networks only in the given container prefixes, trying them in order.
 func New(s System, containers []netip.Prefix) *Ledger {
-	l := &Ledger{system: s, containers: containers, plan: make(lock, 1)}
-	for i := range l.networks {
-		l.networks[i] = make(lock, 1)
-	}
-	return l
+	return &Ledger{system: s, containers: containers, plan: make(lock, 1)}
 }
 
-// lock is a mutex whose waiters give up when their context ends.
-type lock chan struct{}
-
-func (k lock) do(ctx context.Context, f func() error) error {
-	select {
-	case k <- struct{}{}:
-		defer func() { <-k }()
-		return f()
-	case <-ctx.Done():
-		return fmt.Errorf("wait for earlier calls: %w", ctx.Err())
-	}
+// forHost is like withNetwork for a request's network, and holds the lock of the request's host there.
+func (l *Ledger) forHost(ctx context.Context, q ipamapi.Request, missing error, f func(Network) error) error {
+	return l.hosts.do(ctx, q.Host+"/"+q.Network, func() error { return l.withNetwork(ctx, q.Network, missing, f) })
 }
 
-func (l *Ledger) lockOf(id string) lock {
-	return l.networks[crc32.ChecksumIEEE([]byte(id))%uint32(len(l.networks))]
+// exclusively runs f with a network's allocation lock, unless the network was deleted meanwhile.
+func (l *Ledger) exclusively(ctx context.Context, n Network, f func(Network) error) error {
+	missing := noNetwork(ipamapi.Request{Network: n.id()})
+	return l.allocation.do(ctx, n.id(), func() error { return l.withNetwork(ctx, n.id(), missing, f) })
 }
 
-// withNetwork runs f while holding a network's lock. If the network does not exist, it returns the argument missing as
+// withNetwork runs f with a network's current record. If the network does not exist, it returns the argument missing as
 // its error.
 func (l *Ledger) withNetwork(ctx context.Context, id string, missing error, f func(Network) error) error {
 	text, space, _ := strings.Cut(id, "@")
@@ -56,17 +48,15 @@ func (l *Ledger) withNetwork(ctx context.Context, id string, missing error, f fu
 	if !subnet.IsValid() || subnet != subnet.Masked() {
 		return missing
 	}
-	return l.lockOf(id).do(ctx, func() error {
-		found, err := l.system.Networks(ctx, space, subnet, "")
-		if err != nil {
-			return err
-		}
-		i := slices.IndexFunc(found, func(n Network) bool { return n.id() == id })
-		if i < 0 {
-			return missing
-		}
-		return f(found[i])
-	})
+	found, err := l.system.Networks(ctx, space, subnet, "")
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(found, func(n Network) bool { return n.id() == id })
+	if i < 0 {
+		return missing
+	}
+	return f(found[i])
 }
 
 func noNetwork(q ipamapi.Request) error {

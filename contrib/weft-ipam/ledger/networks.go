@@ -31,6 +31,9 @@ func (l *Ledger) Network(ctx context.Context, q ipamapi.Request) (a ipamapi.Answ
 	if err != nil {
 		return a, err
 	}
+	if a, joined, err := l.joinExisting(ctx, space, q); joined || err != nil {
+		return a, err
+	}
 	err = l.plan.do(ctx, func() (err error) {
 		n, err := l.find(ctx, space, q)
 		if err == nil && n == nil {
@@ -41,15 +44,12 @@ func (l *Ledger) Network(ctx context.Context, q ipamapi.Request) (a ipamapi.Answ
 		}
 		a.Network, a.Subnet = n.id(), n.Subnet
 		joined := slices.Contains(n.Users, User(q))
-		err = l.lockOf(n.id()).do(ctx, func() (err error) {
-			a.Gateway, err = l.gateway(ctx, *n, q)
-			if joined && errors.As(err, new(server.Refusal)) {
-				if undone := l.undo(ctx, *n, q); undone != nil { // return no Refusal, which would tell the host that there is nothing to release
-					return errors.New(err.Error() + "; " + undone.Error())
-				}
+		a.Gateway, err = l.gateway(ctx, *n, q)
+		if joined && errors.As(err, new(server.Refusal)) {
+			if undone := l.undo(ctx, *n, q); undone != nil { // return no Refusal, which would tell the host that there is nothing to release
+				return errors.New(err.Error() + "; " + undone.Error())
 			}
-			return err
-		})
+		}
 		if err != nil || joined || !n.Created {
 			return err
 		}
@@ -57,6 +57,34 @@ func (l *Ledger) Network(ctx context.Context, q ipamapi.Request) (a ipamapi.Answ
 		return l.system.SetUsers(ctx, *n)
 	})
 	return a, err
+}
+
+// joinExisting joins a network that exists and has its gateway's record. It searches without the plan's lock, so that
+// many hosts can join at once. If joined is false, the caller decides with that lock.
+func (l *Ledger) joinExisting(ctx context.Context, space string, q ipamapi.Request) (a ipamapi.Answer, joined bool, err error) {
+	n, err := l.find(ctx, space, q)
+	if n == nil || err != nil {
+		return a, false, err
+	}
+	gateway, free, err := l.findGateway(ctx, *n, q)
+	if free || errors.As(err, new(server.Refusal)) {
+		return a, false, nil
+	}
+	a = ipamapi.Answer{Network: n.id(), Subnet: n.Subnet, Gateway: gateway}
+	if err != nil || !n.Created {
+		return a, err == nil, err
+	}
+	err = l.plan.do(ctx, func() error {
+		return l.withNetwork(ctx, n.id(), nil, func(current Network) error {
+			joined = current.Ref == n.Ref
+			if !joined || slices.Contains(current.Users, User(q)) {
+				return nil
+			}
+			current.Users = append(current.Users, User(q))
+			return l.system.SetUsers(ctx, current)
+		})
+	})
+	return a, joined, err
 }
 
 // undo rolls back a refused request for a created network, unless the host has addresses in that network.
@@ -73,7 +101,12 @@ func (l *Ledger) leave(ctx context.Context, n Network, leaves func(user string) 
 	before := len(n.Users)
 	n.Users = slices.DeleteFunc(n.Users, leaves)
 	if len(n.Users) == 0 {
-		if deleted, err := l.deleteIfEmpty(ctx, n); deleted || err != nil {
+		var deleted bool
+		err := l.allocation.do(ctx, n.id(), func() (err error) {
+			deleted, err = l.deleteIfEmpty(ctx, n)
+			return err
+		})
+		if deleted || err != nil {
 			return err
 		}
 	}
@@ -180,19 +213,35 @@ func wantedGateway(subnet netip.Prefix, q ipamapi.Request) (netip.Addr, error) {
 // gateway returns a network's gateway, and reserves the address unless another record already keeps it from being
 // allocated.
 func (l *Ledger) gateway(ctx context.Context, n Network, q ipamapi.Request) (netip.Addr, error) {
-	if n.Unfit != "" {
-		return netip.Addr{}, server.Refuse("network %s %s", n.Subnet, n.Unfit)
-	}
-	a, err := wantedGateway(n.Subnet, q)
-	if err != nil {
+	a, free, err := l.findGateway(ctx, n, q)
+	if !free {
 		return a, err
+	}
+	err = l.exclusively(ctx, n, func(n Network) (err error) {
+		a, free, err = l.findGateway(ctx, n, q)
+		if free {
+			_, err = l.system.CreateAddress(ctx, n, Mark{Gateway: true}, ipamapi.Request{Address: a, Options: q.Options})
+		}
+		return err
+	})
+	return a, err
+}
+
+// findGateway returns a network's gateway, and whether its address has no record yet.
+func (l *Ledger) findGateway(ctx context.Context, n Network, q ipamapi.Request) (a netip.Addr, free bool, err error) {
+	if n.Unfit != "" {
+		return a, false, server.Refuse("network %s %s", n.Subnet, n.Unfit)
+	}
+	a, err = wantedGateway(n.Subnet, q)
+	if err != nil {
+		return a, false, err
 	}
 	reserved, err := l.marked(ctx, n, Mark{Gateway: true})
 	switch {
 	case err != nil:
-		return a, err
+		return a, false, err
 	case a.IsValid() && n.Created && len(reserved) > 0 && a != reserved[0].Addr:
-		return a, server.Refuse("network %s has gateway %s, not %s; leave out server.gateway", n.Subnet, reserved[0].Addr, a)
+		return a, false, server.Refuse("network %s has gateway %s, not %s; leave out server.gateway", n.Subnet, reserved[0].Addr, a)
 	case a.IsValid():
 	case usable(n.Subnet, n.Router):
 		a = n.Router
@@ -202,21 +251,31 @@ func (l *Ledger) gateway(ctx context.Context, n Network, q ipamapi.Request) (net
 		a = n.Subnet.Addr().Next()
 	}
 	if slices.ContainsFunc(reserved, func(x Address) bool { return x.Addr == a }) {
-		return a, nil
+		return a, false, nil
 	}
 	users, err := l.system.At(ctx, n, a)
 	switch {
 	case err != nil:
 	case len(users) == 0:
-		_, err = l.system.CreateAddress(ctx, n, Mark{Gateway: true}, ipamapi.Request{Address: a, Options: q.Options})
+		return a, true, nil
 	case users[0].Host != "":
 		err = server.Refuse("gateway %s is granted to host %s; give the right one with server.gateway", a, users[0].Host)
 	}
-	return a, err
+	return a, false, err
 }
 
 // ReleaseNetwork releases the host's addresses, and deletes a created network that nobody else uses.
 func (l *Ledger) ReleaseNetwork(ctx context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
+	if q.Network != "" { // other hosts need not wait while the addresses are deleted
+		var created bool
+		err := l.forHost(ctx, q, nil, func(n Network) error {
+			created = n.Created
+			return l.releaseAll(ctx, n, q.Host)
+		})
+		if err != nil || !created {
+			return ipamapi.Answer{}, err
+		}
+	}
 	return ipamapi.Answer{}, l.plan.do(ctx, func() error {
 		ofHost := func(user string) bool { return strings.HasPrefix(user, q.Host+"/") }
 		if q.Network == "" {
@@ -230,17 +289,22 @@ func (l *Ledger) ReleaseNetwork(ctx context.Context, q ipamapi.Request) (ipamapi
 			}
 			q.Network = n.id()
 		}
-		return l.withNetwork(ctx, q.Network, nil, func(n Network) error {
-			held, err := l.marked(ctx, n, Mark{Host: q.Host})
-			if err == nil {
-				err = l.deleteAll(ctx, held)
-			}
-			if err != nil || !n.Created {
+		return l.forHost(ctx, q, nil, func(n Network) error {
+			if err := l.releaseAll(ctx, n, q.Host); err != nil || !n.Created {
 				return err
 			}
 			return l.leave(ctx, n, ofHost)
 		})
 	})
+}
+
+// releaseAll deletes a host's addresses in a network.
+func (l *Ledger) releaseAll(ctx context.Context, n Network, host string) error {
+	held, err := l.marked(ctx, n, Mark{Host: host})
+	if err != nil {
+		return err
+	}
+	return l.deleteAll(ctx, held)
 }
 
 func (l *Ledger) deleteIfEmpty(ctx context.Context, n Network) (bool, error) {

@@ -13,6 +13,7 @@ import (
 	"reflect"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
@@ -74,10 +75,11 @@ type Site struct {
 
 	t         *testing.T
 	emulator  Emulator
-	mu        sync.Mutex // mu guards the emulator and the fields below
-	left      int        // left counts down the requests; the request at which it reaches 0 fails
-	lose      bool       // if lose is set, the failing request is carried out, but its response is cut off
-	forbidden string     // POST requests are denied if their path contains this text
+	delay     atomic.Pointer[func(*http.Request)] // if set, delay runs before each request
+	mu        sync.Mutex                          // mu guards the emulator and the fields below
+	left      int                                 // left counts down the requests; the request at which it reaches 0 fails
+	lose      bool                                // if lose is set, the failing request is carried out, but its response is cut off
+	forbidden string                              // POST requests are denied if their path contains this text
 }
 
 // Start serves an emulator until the test ends.
@@ -99,6 +101,9 @@ func (s *Site) restart() {
 }
 
 func (s *Site) serve(w http.ResponseWriter, r *http.Request) {
+	if delay := s.delay.Load(); delay != nil {
+		(*delay)(r)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.left--
@@ -202,6 +207,7 @@ func Run(t *testing.T, options map[string]string, emulate func(*testing.T) Emula
 	t.Helper()
 	run(t, options, emulate, map[string]func(suite){
 		"Contract": suite.contract, "Foreign": suite.foreign, "Gateway": suite.gateway, "Refused": suite.refused, "Plugin": suite.plugin,
+		"SlowRequest": suite.slowRequest, "SameAddress": suite.sameAddress,
 	})
 }
 
