@@ -89,6 +89,9 @@ func (s *system) CreateAddress(ctx context.Context, n ledger.Network, m ledger.M
 	}
 	var o object
 	err = s.api.Do(ctx, http.MethodPost, f.fixed, url.Values{"_return_fields": {f.addressField}}, fields, &o)
+	if rest.Status(err) == http.StatusBadRequest {
+		s.definitions.Clear()
+	}
 	return cmp.Or(o.IPv4Addr, o.IPv6Addr), err
 }
 

@@ -96,25 +96,36 @@ func (s *system) attributes(ctx context.Context, options map[string]string) (att
 		if slices.Contains(ownAttributes, spaced) || name == "" || options[key] == "" {
 			return nil, server.Refuse("server.%s: want server.ea.NAME=VALUE, with an attribute that weft-ipam does not set itself", key)
 		}
-		d, err := s.definition(ctx, name)
-		if d == nil && err == nil && spaced != name {
-			name = spaced
-			d, err = s.definition(ctx, name)
-		}
+		d, err := s.optionDefinition(ctx, key, name, spaced)
 		switch {
 		case err != nil:
 			return nil, err
 		case d == nil:
-			return nil, server.Refuse("server.%s: Infoblox has no extensible attribute %q; define it there first", key, name)
+			return nil, server.Refuse("server.%s: Infoblox has no extensible attribute %q; define it there first", key, spaced)
 		case d.Type == "INTEGER":
 			number, err := strconv.Atoi(options[key])
 			if err != nil {
 				return nil, server.Refuse("server.%s=%s: want an integer", key, options[key])
 			}
-			all[name] = attribute{number}
+			all[d.Name] = attribute{number}
 		default:
-			all[name] = attribute{options[key]}
+			all[d.Name] = attribute{options[key]}
 		}
 	}
 	return all, nil
+}
+
+// optionDefinition returns the definition of the attribute that an option names in one of two spellings, or nil.
+func (s *system) optionDefinition(ctx context.Context, key, name, spaced string) (*object, error) {
+	if d, ok := s.definitions.Load(key); ok {
+		return d.(*object), nil
+	}
+	d, err := s.definition(ctx, name)
+	if d == nil && err == nil && spaced != name {
+		d, err = s.definition(ctx, spaced)
+	}
+	if d != nil {
+		s.definitions.Store(key, d)
+	}
+	return d, err
 }

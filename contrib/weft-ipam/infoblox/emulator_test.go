@@ -29,6 +29,9 @@ type emulator struct {
 	lastID int
 	pages  map[string][]object
 	denied string // an object type that the user may not write
+
+	logins   int
+	sessions map[string]bool // the valid cookies
 }
 
 type object = map[string]any
@@ -85,7 +88,7 @@ func v6(a netip.Addr) string {
 
 func emulate(t *testing.T) *emulator {
 	t.Helper()
-	e := &emulator{t: t, pages: map[string][]object{}}
+	e := &emulator{t: t, pages: map[string][]object{}, sessions: map[string]bool{}}
 	e.plant("extensibleattributedef", object{"name": "Network Name", "type": "STRING", "flags": "C"})
 	e.plant("extensibleattributedef", object{"name": "Cost Center", "type": "STRING"})
 	e.plant("extensibleattributedef", object{"name": "VLAN", "type": "INTEGER"})
@@ -171,8 +174,24 @@ func (e *emulator) around(view string, a netip.Addr) *row {
 	return e.find(v6(a)+"network", func(r *row) bool { return r.text("network_view") == view && r.net().Contains(a) })
 }
 
+// authenticate counts each request with credentials as a login, even if it also has a cookie.
+func (e *emulator) authenticate(w http.ResponseWriter, r *http.Request) bool {
+	user, word, given := r.BasicAuth()
+	if !given {
+		return e.sessions[r.Header.Get("Cookie")]
+	}
+	if user != "weft" || word != password {
+		return false
+	}
+	e.logins++
+	cookie := fmt.Sprintf(`ibapauth="client=API,group=api%%20users,timeout=600,user=weft,a/b+%d"`, e.logins)
+	e.sessions[cookie] = true
+	w.Header().Set("Set-Cookie", cookie+"; httponly; Path=/; secure")
+	return true
+}
+
 func (e *emulator) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if user, word, _ := r.BasicAuth(); user != "weft" || word != password {
+	if !e.authenticate(w, r) {
 		http.Error(w, "<html><title>401 Authorization Required</title></html>", http.StatusUnauthorized)
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/weftnet/weft/contrib/weft-ipam/ledger"
 	"github.com/weftnet/weft/contrib/weft-ipam/rest"
@@ -29,6 +30,9 @@ type Config struct {
 type system struct {
 	api  *rest.Client
 	view string
+	// definitions caches the *object that defines the attribute of each option server.ea.NAME, because a network's
+	// addresses are created one at a time. It is cleared when the grid refuses an address.
+	definitions sync.Map
 }
 
 // object has the fields that this package reads from any WAPI object type.
@@ -71,11 +75,13 @@ func Open(ctx context.Context, c Config) (server.Backend, error) {
 		base += "/wapi/v2.5"
 	}
 	basic := base64.StdEncoding.EncodeToString([]byte(c.User + ":" + c.Password))
-	api, err := rest.New(rest.Config{Name: "Infoblox", URL: base, CAFile: c.CAFile, Authorization: "Basic " + basic, Secrets: []string{basic, c.Password}})
+	api, err := rest.New(rest.Config{
+		Name: "Infoblox", URL: base, CAFile: c.CAFile, Authorization: "Basic " + basic, Secrets: []string{basic, c.Password}, SessionCookie: "ibapauth",
+	})
 	if err != nil {
 		return nil, err
 	}
-	s := &system{api, cmp.Or(c.View, "default")}
+	s := &system{api: api, view: cmp.Or(c.View, "default")}
 	_, err = s.Space(ctx, nil)
 	if status := rest.Status(err); status == http.StatusUnauthorized || status == http.StatusForbidden {
 		return nil, fmt.Errorf("%w; check INFOBLOX_USERNAME and INFOBLOX_PASSWORD, and that the user's group may use the API", err)
@@ -130,6 +136,9 @@ func (s *system) Space(ctx context.Context, options map[string]string) (string, 
 	}
 	if err := ledger.Unknown(options, known, "Infoblox has server.view, server.gateway and server.ea.NAME"); err != nil {
 		return "", err
+	}
+	for key := range options { // a new network is checked against the current definitions
+		s.definitions.Delete(key)
 	}
 	if _, err := s.attributes(ctx, options); err != nil {
 		return "", err

@@ -15,6 +15,7 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -38,12 +39,14 @@ type Config struct {
 	CAFile        string   // if CAFile is empty, the system's CAs are trusted
 	Authorization string   // the value of the Authorization header
 	Secrets       []string // strings that are masked in errors
+	SessionCookie string   // the name of the cookie that replaces Authorization after a login, if the system has one
 }
 
 // Client is safe for concurrent use.
 type Client struct {
-	config Config
-	http   *http.Client
+	config  Config
+	http    *http.Client
+	session atomic.Pointer[string] // the value of the session cookie, or nil
 }
 
 // New returns a client. It checks the URL and reads the CA certificate.
@@ -66,7 +69,7 @@ func New(c Config) (*Client, error) {
 		}
 	}
 	c.URL = strings.TrimRight(c.URL, "/") + "/"
-	return &Client{c, &http.Client{
+	return &Client{config: c, http: &http.Client{
 		Timeout:       requestTime,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
@@ -114,16 +117,13 @@ func (c *Client) Do(ctx context.Context, method, path string, query url.Values, 
 		return err
 	}
 	r.URL.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20") // Infoblox's WAPI reads a plus sign as an operator
-	r.Header.Set("Authorization", c.config.Authorization)
 	r.Header.Set("Accept", "application/json")
 	if in != nil {
 		r.Header.Set("Content-Type", "application/json")
 	}
-	resp, err := c.http.Do(r)
-	if errors.As(err, new(*tls.CertificateVerificationError)) {
-		return fmt.Errorf("%s: %w; check the host name, and give its authority's certificate with --ca", c.config.Name, errors.Unwrap(err))
-	} else if err != nil {
-		return fmt.Errorf("%s does not answer: %w", c.config.Name, errors.Unwrap(err))
+	resp, err := c.send(r)
+	if err != nil {
+		return c.connectionError(err)
 	}
 	defer func() { _ = resp.Body.Close() }() // a Close error is harmless, because the body was only read
 	body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
@@ -152,6 +152,9 @@ func (c *Client) errorMessage(status int, body []byte) string {
 	}
 	for _, s := range c.config.Secrets {
 		text = strings.ReplaceAll(text, s, "***")
+	}
+	if session := c.session.Load(); session != nil {
+		text = strings.ReplaceAll(text, strings.Trim(*session, `"`), "***")
 	}
 	return Line(text, maxMessage)
 }
