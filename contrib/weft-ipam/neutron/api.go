@@ -54,6 +54,7 @@ type port struct {
 	Device   string    `json:"device_id"`
 	MAC      string    `json:"mac_address"`
 	Host     string    `json:"binding:host_id"`
+	VIFType  string    `json:"binding:vif_type"`
 	Secured  *bool     `json:"port_security_enabled"` // Secured is nil in a cloud where port security cannot be turned off
 	Groups   []string  `json:"security_groups"`
 	FixedIPs []fixedIP `json:"fixed_ips"` // Neutron adds a fixed IP for each subnet with SLAAC
@@ -134,8 +135,15 @@ func create[T record](ctx context.Context, c *Cloud, kind string, f fields) (T, 
 }
 
 func (c *Cloud) update(ctx context.Context, p port, f fields) error {
-	_, err := c.api.Put(ctx, c.api.ServiceURL("ports", url.PathEscape(p.ID)), fields{"port": f}, nil, &gophercloud.RequestOpts{OkCodes: []int{http.StatusOK}})
-	return explain("Neutron", err)
+	_, err := c.updated(ctx, p, f)
+	return err
+}
+
+// updated changes a port, and returns its new state.
+func (c *Cloud) updated(ctx context.Context, p port, f fields) (port, error) {
+	var body struct{ Port port }
+	_, err := c.api.Put(ctx, c.api.ServiceURL("ports", url.PathEscape(p.ID)), fields{"port": f}, &body, &gophercloud.RequestOpts{OkCodes: []int{http.StatusOK}})
+	return body.Port, explain("Neutron", err)
 }
 
 // remove deletes a record that may be gone already. spared lists further HTTP statuses that count as success.

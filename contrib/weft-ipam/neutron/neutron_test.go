@@ -26,7 +26,9 @@ func TestBackendWorksWithRealNeutron(t *testing.T) {
 	add(t, s.Cloud, "subnetpool", fields{"name": "four", "prefixes": []string{"10.40.0.0/16"}, "is_default": true})
 	add(t, s.Cloud, "subnetpool", fields{"name": "six", "prefixes": []string{"fd00:40::/48"}})
 
-	t.Run("Contract", func(t *testing.T) { servertest.Run(t, servertest.Site{Backend: s, Name: "office", Subnet: office}) })
+	t.Run("Contract", func(t *testing.T) {
+		servertest.Run(t, servertest.Site{Backend: withAgent{s.Cloud}, Name: "office", Subnet: office})
+	})
 	t.Run("Bind", s.bind)
 	t.Run("Families", s.families)
 	t.Run("OtherProject", s.otherProject)
@@ -59,16 +61,19 @@ func (s *site) bind(t *testing.T) {
 	q := request{Host: "a", HostName: "h1", Network: n.Network, Address: first.Address, Endpoint: "e", MAC: first.MAC, Name: "shop"}
 	bound := func(name, mac string, groups ...string) {
 		t.Helper()
-		p := all[struct {
-			port
-			Type string `json:"binding:vif_type"`
-		}](t, s, "port", "id", must(t, s.Bind, q).Labels["iface-id"])[0]
+		p := all[port](t, s, "port", "id", must(t, s.Bind, q).Labels["iface-id"])[0]
 		slices.Sort(groups)
 		slices.Sort(p.Groups)
-		if p.FixedIPs[0].Address != q.Address || p.Name != name || p.MAC != mac || p.Host != "h1" || p.Type != "ovs" || !slices.Equal(p.Groups, groups) {
+		if p.FixedIPs[0].Address != q.Address || p.Name != name || p.MAC != mac || p.Host != "h1" || p.VIFType != "ovs" || !slices.Equal(p.Groups, groups) {
 			t.Errorf("after %+v, the port is %+v", q, p)
 		}
 	}
+	q.HostName = "agentless"
+	refused(t, s.Bind, q, "(binding_failed); check that `openstack network agent list --host agentless`")
+	if left := all[port](t, s, "port", "device_owner", portOwner); len(left) != 1 || left[0].Name != "" || left[0].VIFType != "unbound" {
+		t.Errorf("after a failed binding, the ports are %+v, want one unbound spare", left)
+	}
+	q.HostName = "h1"
 	q.Options = map[string]string{groupsOption: "web+" + db + ",web"}
 	bound("shop", first.MAC, web, db)
 	q.Options[groupsOption] = "wep"
@@ -110,7 +115,7 @@ func (s *site) families(t *testing.T) {
 	q.Host, q.NetworkName = "a", ""
 	six := must(t, s.Network, q)
 	a4, a6 := must(t, s.Take, request{Host: "a", Key: "t4", Network: four.Network}), must(t, s.Take, request{Host: "a", Key: "t6", Network: six.Network})
-	must(t, s.Bind, request{Host: "a", Network: six.Network, Address: a6.Address, Endpoint: "e", MAC: a4.MAC})
+	must(t, s.Bind, request{Host: "a", HostName: "h1", Network: six.Network, Address: a6.Address, Endpoint: "e", MAC: a4.MAC})
 	refused(t, s.Bind, request{Host: "a", Network: four.Network, Address: a4.Address, Endpoint: "e", MAC: a4.MAC}, string(errDualStack))
 	must(t, s.ReleaseNetwork, q)
 
@@ -151,7 +156,7 @@ func (s *site) shared(t *testing.T) {
 	refused(t, s.Network, request{Host: "a", Key: "k", NetworkName: "lan", PrefixLength: 24}, "has no IPv4 subnet")
 	refused(t, s.Network, request{Host: "a", Key: "k", NetworkName: "lan", IPv6: true}, "address mode slaac")
 	add(t, provider, "subnet", fields{"network_id": n, "ip_version": 4, "cidr": "10.70.0.0/24"})
-	q := request{Host: "a", Key: "k", Endpoint: "e", MAC: "02:00:00:00:00:2a"}
+	q := request{Host: "a", HostName: "h1", Key: "k", Endpoint: "e", MAC: "02:00:00:00:00:2a"}
 	q.Network = must(t, s.Network, request{Host: "a", Key: "k", NetworkName: "lan"}).Network
 	q.Address = must(t, s.Take, q).Address
 	if !q.Address.Is4() {

@@ -100,7 +100,20 @@ func (c *Cloud) Bind(ctx context.Context, q ipamapi.Request) (a ipamapi.Answer, 
 			return a, err
 		}
 	}
-	return a, c.update(ctx, p, f)
+	return a, c.bindPort(ctx, p, f)
+}
+
+// bindPort makes the update that binds a port to a host. Neutron answers with success even if no mechanism driver can
+// wire the port there. Such a port becomes an unbound spare again, which the host reuses or releases.
+func (c *Cloud) bindPort(ctx context.Context, p port, f fields) error {
+	p, err := c.updated(ctx, p, f)
+	if err != nil || p.VIFType != "binding_failed" {
+		return err
+	}
+	// The refusal must reach the host even if this fails: after any other error, the container would start.
+	_ = c.update(ctx, p, fields{"name": "", "binding:host_id": ""})
+	return server.Refuse("Neutron cannot bind a port to this host (binding_failed); "+
+		"check that `openstack network agent list --host %s` shows a live agent with the network's tunnel type or bridge mapping", p.Host)
 }
 
 // useMAC gives a port the container's MAC address. Another port of the host may have that MAC address: the container's
