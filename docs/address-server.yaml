@@ -60,7 +60,9 @@ paths:
                   subnet: {type: string}
                   gateway:
                     type: string
-                    description: No host is ever granted this address.
+                    description: >-
+                      No host is ever granted this address. For IPv6, it may
+                      also be the subnet's own address, or link-local.
                   mtu: {type: integer}
                   routes:
                     type: array

@@ -140,6 +140,8 @@ type IPAM struct {
 	// Served reports whether an address server grants the addresses of a subnet. It does not block. If Served is nil,
 	// no subnet has an address server.
 	Served func(subnet netip.Prefix) bool
+	// ServerGateway returns the gateway that the address server of a subnet names, or the zero Addr.
+	ServerGateway func(subnet netip.Prefix) netip.Addr
 	// Bind tells the address server, if there is one, which endpoint has an address of a subnet, and returns the
 	// server's labels. chosenMAC means that the user gave the MAC address.
 	Bind func(ctx context.Context, q ipamapi.Request, chosenMAC bool) (map[string]string, error)

@@ -32,6 +32,10 @@ func (d *Driver) applyDHCPSettings(ctx context.Context, n record.Network, e *rec
 		if note := lease.ApplyMTU(n, e, l.MTU, t.Parent || n.Options.OVS() != "" && d.served(n)); note != "" {
 			left = append(left, note)
 		}
+		if router := s.LinkLocalRouter(); router.IsValid() && n.Options.Egress != record.EgressNone {
+			// The engine finds a gateway's interface by a route lookup, and each interface has a route to fe80::/64.
+			e.Routes = append(e.Routes, record.Route{Destination: netip.PrefixFrom(router, router.BitLen())})
+		}
 		if len(l.Routes) > 0 && n.Options.Egress != record.EgressNone && !t.Routed {
 			others, err := d.otherSubnets(ctx, n)
 			if err != nil {

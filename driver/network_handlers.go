@@ -70,6 +70,7 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	if err := d.checkIPAMOptions(n, req); err != nil {
 		return err
 	}
+	d.applyServerGateways(&n)
 	_, modern := req.Options[plugin.OptionEnableIPv4] // Engines that send this option, 28 and later, send GwAllocCheck too.
 	if err := d.settleGateways(ctx, &n, modern); err != nil {
 		return err

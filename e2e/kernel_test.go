@@ -132,6 +132,7 @@ type published struct {
 type pool struct {
 	ID, Space, Pool, Gateway string
 	Used, UsedByAll          int
+	Server                   *struct{} // nil without an address server
 	DHCP                     *struct {
 		Leases []struct{ Address string }
 	}

@@ -373,8 +373,8 @@ func (e *engine) leaks(tb testing.TB) (n int, err error) {
 			if x.Space == "weft-global" || ok && addrs == nil {
 				continue
 			}
-			// For most DHCP networks, the engine has 0.0.0.0/0 instead of their subnet.
-			if has["0.0.0.0/0"] != nil && !ok && x.DHCP != nil {
+			// For most DHCP networks, the engine has 0.0.0.0/0 instead of their subnet, and for some of an address server.
+			if has["0.0.0.0/0"] != nil && !ok && (x.DHCP != nil || x.Server != nil) {
 				continue
 			}
 			if !ok {
@@ -387,6 +387,9 @@ func (e *engine) leaks(tb testing.TB) (n int, err error) {
 			addrs = slices.DeleteFunc(slices.Clone(addrs), func(a string) bool { return a == x.Gateway })
 			if x.Gateway != "" && x.UsedByAll == 0 {
 				addrs = append(addrs, x.Gateway)
+			}
+			if x.Server != nil { // Its IPv6 gateway may be the subnet's own address or link-local, which the pool does not count.
+				addrs = slices.DeleteFunc(addrs, func(a string) bool { return strings.HasPrefix(x.Pool, a+"/") || strings.HasPrefix(a, "fe80:") })
 			}
 			// With DHCP, the gateway is the router's address, which is not leased and not counted as used.
 			if x.DHCP != nil && x.Used == len(addrs)-1 && len(x.DHCP.Leases) == x.Used {

@@ -4,12 +4,9 @@ package e2e
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,71 +14,6 @@ import (
 
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
-
-const cloud4 = "198.51.100.50"
-
-// openStack is a machine with Debian's Keystone, Neutron and OVN, and with weft-ipam.
-type openStack struct {
-	*machine
-	tree  string // the Debian tree from hack/neutron.sh
-	token string // the token of Keystone's administrator
-}
-
-// neutronRecord has the fields of Neutron's records that the test reads.
-type neutronRecord struct {
-	ID, Name, Status string
-	MAC              string `json:"mac_address"`
-	Host             string `json:"binding:host_id"`
-	FixedIPs         []struct {
-		Address string `json:"ip_address"`
-	} `json:"fixed_ips"`
-}
-
-func newOpenStack(t *testing.T, l *lan) *openStack {
-	t.Helper()
-	tree, err := output(exec.Command("../hack/neutron.sh", "site"))
-	script, err2 := filepath.Abs("../contrib/weft-ipam/neutron/testdata/cloud.sh")
-	if err := errors.Join(err, err2); err != nil {
-		t.Fatal(err)
-	}
-	o := &openStack{machine: l.station(t, "cloud", cloud4+"/24"), tree: strings.TrimSpace(tree)}
-	o.daemon(t, "neutron", nil, script, o.tree, o.dir, cloud4)
-	return o
-}
-
-// daemon starts a program that ends with the machine, and shows its log if the test fails.
-func (o *openStack) daemon(t *testing.T, name string, env []string, args ...string) {
-	t.Helper()
-	log, err := os.Create(filepath.Join(o.dir, name+".log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = log.Close() }() // The program has its own copy of the descriptor.
-	c := o.inside(args...)
-	c.Env, c.Stdout, c.Stderr = append([]string{"PATH=" + os.Getenv("PATH")}, env...), log, log
-	if err := c.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			text, _ := os.ReadFile(log.Name())
-			t.Logf("end of the log of %s:\n%s", name, text[max(0, len(text)-5000):])
-		}
-		if err := o.off(); err != nil {
-			t.Error(err)
-		}
-		_ = c.Wait() // Wait's error only says that the process was killed.
-	})
-}
-
-func (o *openStack) curl(args ...string) (string, error) {
-	out, err := output(o.inNet(append([]string{"curl", "-sS", "--fail-with-body", "--noproxy", "*", "-m", "60",
-		"-H", "Content-Type: application/json", "-H", "X-Auth-Token: " + o.token}, args...)...))
-	if err != nil {
-		err = fmt.Errorf("%w: %s", err, out)
-	}
-	return out, err
-}
 
 // logIn waits until Keystone and Neutron serve, and gets the administrator's token.
 func (o *openStack) logIn(t *testing.T) {
@@ -95,52 +27,6 @@ func (o *openStack) logIn(t *testing.T) {
 			"scope": {"project": {"name": "admin", "domain": {"id": "default"}}}}}`)
 		return err
 	})
-}
-
-// send creates or changes a Neutron resource, and returns its ID.
-func (o *openStack) send(t *testing.T, method, path, format string, a ...any) (id string) {
-	t.Helper()
-	out, err := o.curl("-X", method, "-d", fmt.Sprintf(format, a...), "http://127.0.0.1:9696/v2.0/"+path)
-	var body map[string]neutronRecord
-	if err := cmp.Or(err, json.Unmarshal([]byte(out), &body)); err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range body {
-		id = r.ID
-	}
-	return id
-}
-
-func (o *openStack) list(t *testing.T, kind, filter string) []neutronRecord {
-	t.Helper()
-	out, err := o.curl("http://127.0.0.1:9696/v2.0/" + kind + "?" + filter)
-	var body map[string][]neutronRecord
-	if err := cmp.Or(err, json.Unmarshal([]byte(out), &body)); err != nil {
-		t.Fatal(err)
-	}
-	return body[kind]
-}
-
-// serveAddresses starts weft-ipam, gives the host its token and certificate, and returns its URL.
-func (o *openStack) serveAddresses(t *testing.T, e *engine) string {
-	t.Helper()
-	program, servers := filepath.Join(o.dir, "weft-ipam"), filepath.Join(e.state(t), "servers")
-	cert, key, token := filepath.Join(servers, cloud4+".crt"), filepath.Join(o.dir, "key"), filepath.Join(servers, cloud4+".token")
-	if err := errors.Join(os.MkdirAll(servers, 0o700), os.WriteFile(token, []byte("the-token-of-this-site\n"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := output(exec.Command("go", "build", "-o", program, "../contrib/weft-ipam")); err != nil {
-		t.Fatal(err)
-	}
-	o.net(t, "openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=cloud",
-		"-addext", "subjectAltName=IP:"+cloud4, "-keyout", key, "-out", cert)
-	o.daemon(t, "weft-ipam", []string{"OS_AUTH_URL=http://127.0.0.1:5000/v3", "OS_USERNAME=admin", "OS_PASSWORD=admin", "OS_PROJECT_NAME=admin",
-		"OS_USER_DOMAIN_NAME=Default", "OS_PROJECT_DOMAIN_NAME=Default"}, program, "neutron", "--cert", cert, "--key", key, "--token-file", token)
-	waittest.For(t, "weft-ipam", func() error {
-		_, err := output(e.inNet("curl", "-sS", "--noproxy", "*", "--cacert", cert, "https://"+cloud4+":8443/"))
-		return err
-	})
-	return "https://" + cloud4 + ":8443/weft"
 }
 
 // addHost makes a host a chassis of OVN.
@@ -166,11 +52,13 @@ func TestSite(t *testing.T) {
 	begun := time.Now()
 	step := func(what string) { note("TestSite: after %5.1f s, %s", time.Since(begun).Seconds(), what) }
 	l := newLAN(t)
-	o := newOpenStack(t, l)
+	o := newOpenStack(t, l, "site", cloud4)
 	e := l.host(t, "host", []string{host4 + "/24"}, nil, func(*engine) {})
 	e.installPlugin(t, "engine.source="+e.socket()) // The plugin needs the socket to learn container names.
 	o.logIn(t)
-	url, v := o.serveAddresses(t, e), o.addHost(t, e)
+	url := o.serveAddresses(t, e, []string{"OS_AUTH_URL=http://127.0.0.1:5000/v3", "OS_USERNAME=admin", "OS_PASSWORD=admin", "OS_PROJECT_NAME=admin",
+		"OS_USER_DOMAIN_NAME=Default", "OS_PROJECT_DOMAIN_NAME=Default"})
+	v := o.addHost(t, e)
 	network := o.send(t, "POST", "networks", `{"network": {"name": "office"}}`)
 	o.send(t, "POST", "subnets", `{"subnet": {"network_id": %q, "ip_version": 4, "cidr": "10.77.0.0/24", `+
 		`"allocation_pools": [{"start": "10.77.0.10", "end": "10.77.0.99"}]}}`, network)

@@ -84,12 +84,16 @@ func (r addressRequest) search() book.Search {
 // requestAddress assigns an address and probes it. If somebody else uses an address that was chosen automatically, it
 // tries the next one. It returns the address and its pool.
 func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Prefix, *pool, error) {
-	if first, last := r.id.Usable(); r.want.IsValid() && (!r.id.Prefix.Contains(r.want) || r.want.Less(first) || last.Less(r.want)) {
+	p := i.pool(r.id.Pool)
+	if p.anycastGateway(r) {
+		return p.Prefix, p, nil
+	}
+	if r.want.IsValid() && !assignable(r.id.Pool, r.want) {
+		first, last := r.id.Usable()
 		return netip.Prefix{}, nil, fmt.Errorf("address %s: not usable in pool %s; choose one from %s to %s", r.want, r.id.Prefix, first, last)
 	}
 	ctx, cancel := i.withClusterTimeout(ctx, r.id.Pool)
 	defer cancel()
-	p := i.pool(r.id.Pool)
 	kept := p.isBound(r.want)
 	var err error
 	for range maxConflicts {

@@ -131,7 +131,7 @@ func (i *IPAM) requestServerPool(ctx context.Context, r options.Request) (id spa
 		s.Abandon(ctx)
 	}
 	s.Changed()
-	return id, r.With(s.Settings().Gateway), err
+	return id, r.With(engineGateway(r.Prefix, s.Settings().Gateway)), err
 }
 
 // Contents returns the pool's allocator, and how many spare addresses to prefetch: by default 8, but no more than an

@@ -46,7 +46,10 @@ func (i *IPAM) Status(ctx context.Context) Status {
 		if p.stock != nil {
 			st.Server = p.stock.Status()
 			if a := p.stock.Settings().Gateway; a.IsValid() && st.Gateway == "" { // the engine may never have requested the server's gateway
-				st.Gateway, st.Used = a.String(), st.Used+1
+				st.Gateway = a.String()
+				if assignable(p.Pool, a) {
+					st.Used++
+				}
 			}
 		}
 		st.Stranded = i.stranded(p)

@@ -67,9 +67,9 @@ func ApplyRoutes(n record.Network, e *record.Endpoint, a netip.Addr, l Settings,
 			why = "covers addresses that no router leads to"
 		case to.Overlaps(own.Pool):
 			why = "covers the network's own subnet"
-		case r.NextHop.IsValid() && (!own.Pool.Contains(r.NextHop) || r.NextHop == a):
+		case r.NextHop.IsValid() && r.NextHop != own.LinkLocalRouter() && (!own.Pool.Contains(r.NextHop) || r.NextHop == a):
 			why = "has a router outside " + own.Pool.String()
-		case len(e.Routes) == maxRoutes:
+		case len(e.Routes) >= maxRoutes:
 			l.More++
 			continue
 		default:

@@ -172,6 +172,8 @@ func (b Parent) Attach(n record.Network, e record.Endpoint) Attachment {
 		case !out:
 		case layer3(n.Options):
 			at.Routes = append(at.Routes, record.Route{Destination: f.All()})
+		case s.LinkLocalRouter().IsValid():
+			at.Gateways = append(at.Gateways, s.LinkLocalRouter())
 		case ok && s.Gateway.IsValid():
 			at.Gateways = append(at.Gateways, s.Gateway.Addr())
 		}

@@ -79,6 +79,14 @@ func (s Subnet) Router() netip.Addr {
 	return s.Gateway.Addr()
 }
 
+// LinkLocalRouter returns the containers' gateway if that is a link-local IPv6 address, or else the zero Addr.
+func (s Subnet) LinkLocalRouter() netip.Addr {
+	if a := s.Router(); a.Is6() && a.IsLinkLocalUnicast() {
+		return a
+	}
+	return netip.Addr{}
+}
+
 // Endpoint is the record of one endpoint: a container's connection to a network.
 type Endpoint struct {
 	Version int

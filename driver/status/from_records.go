@@ -30,7 +30,7 @@ func OfNetwork(n record.Network, t mode.Traits, link string) Network {
 	for _, sub := range n.Subnets {
 		ss := Subnet{Pool: sub.Pool}
 		if sub.Gateway.IsValid() {
-			ss.Gateway = sub.Gateway.Addr().String()
+			ss.Gateway = cmp.Or(sub.LinkLocalRouter(), sub.Gateway.Addr()).String()
 		}
 		s.Subnets = append(s.Subnets, ss)
 	}

@@ -16,6 +16,14 @@ func usable(subnet netip.Prefix, a netip.Addr) bool {
 	return subnet.Contains(a) && !a.Less(first) && !last.Less(a)
 }
 
+// usableGateway reports whether an address can be a subnet's gateway. An IPv6 router may also have a link-local address
+// or the subnet's own, which is the Subnet-Router anycast address of RFC 4291.
+func usableGateway(subnet netip.Prefix, a netip.Addr) bool {
+	return usable(subnet, a) || subnet.Addr().Is6() && (a == subnet.Addr() || linkLocal6.Contains(a))
+}
+
+var linkLocal6 = netip.MustParsePrefix("fe80::/64")
+
 // checkNetwork validates the response to the server's "network" call. The driver filters the MTU and routes, as it does
 // for DHCP.
 func checkNetwork(q ipamapi.Request, a ipamapi.Answer) error {
@@ -24,7 +32,7 @@ func checkNetwork(q ipamapi.Request, a ipamapi.Answer) error {
 		return fmt.Errorf("it lacks the subnet, or an ID of 1 to 255 bytes")
 	case q.Subnet.IsValid() && a.Subnet != q.Subnet || a.Subnet.Addr().Is6() != q.IPv6:
 		return fmt.Errorf("subnet %s was not asked for", a.Subnet)
-	case a.Gateway.IsValid() && !usable(a.Subnet, a.Gateway):
+	case a.Gateway.IsValid() && !usableGateway(a.Subnet, a.Gateway):
 		return fmt.Errorf("gateway %s is not usable in %s", a.Gateway.WithZone(""), a.Subnet)
 	case a.MTU < 0 || len(a.Routes) > 256 || slices.ContainsFunc(a.Routes, func(r ipamapi.Route) bool {
 		return !r.Destination.IsValid() || r.Destination != r.Destination.Masked() || r.NextHop.Zone() != ""

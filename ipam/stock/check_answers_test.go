@@ -51,3 +51,16 @@ func FuzzServerResponse(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyIPv6GatewayMayBeLinkLocalOrSubnetAddress(t *testing.T) {
+	for text, want := range map[string]bool{
+		"fd00::/64 fd00::": true, "fd00::/64 fe80::1": true,
+		"fd00::/64 fd01::": false, "fd00::/64 fe80::1%eth0": false, "fd00::/64 169.254.0.1": false, "fd00::/64 ::ffff:169.254.0.1": false,
+		"10.0.0.0/24 10.0.0.0": false, "10.0.0.0/24 fe80::1": false, "10.0.0.0/24 169.254.0.1": false,
+	} {
+		subnet, gateway, _ := strings.Cut(text, " ")
+		if got := usableGateway(netip.MustParsePrefix(subnet), netip.MustParseAddr(gateway)); got != want {
+			t.Errorf("gateway %s of %s: usable is %t", gateway, subnet, got)
+		}
+	}
+}

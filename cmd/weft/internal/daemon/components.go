@@ -158,6 +158,9 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 				p.ipam.Assigned(lan, subnet, a, endpoint, mac)
 			},
 			Served: func(subnet netip.Prefix) bool { return p.ipam.StockOf(subnet, netip.Addr{}) != nil },
+			ServerGateway: func(subnet netip.Prefix) netip.Addr {
+				return p.ipam.ServerGateway(subnet)
+			},
 			Bind: func(ctx context.Context, q ipamapi.Request, chosenMAC bool) (map[string]string, error) {
 				return p.ipam.Bind(ctx, q, chosenMAC)
 			},

@@ -1,0 +1,98 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/internal/testutil/waittest"
+)
+
+// TestNeutronIPv6GatewaysAndFailedBinding uses the real Neutron without OVN. The LAN's client is the subnets' router.
+func TestNeutronIPv6GatewaysAndFailedBinding(t *testing.T) {
+	t.Parallel()
+	everydayOn(t, 28)
+	const neutron, beyond = "http://127.0.0.1:9696", "2001:db8:99::1"
+	l := newLAN(t)
+	o := newOpenStack(t, l, "", "")
+	e := l.host(t, "h1", []string{host4 + "/24"}, nil, func(*engine) {})
+	e.installPlugin(t)
+	e.startOVS(t, "br-int").admitPlugin(t)
+	waitLong(t, "Neutron", func() error {
+		_, err := o.curl(neutron)
+		return err
+	})
+	url := o.serveAddresses(t, e, []string{"OS_PROJECT_ID=lab"}, "--url", neutron)
+	create := func(t *testing.T, name, subnet string, flags ...string) {
+		t.Helper()
+		id := o.send(t, "POST", "networks", `{"network": {"project_id": "lab", "name": %q}}`, name)
+		o.send(t, "POST", "subnets", `{"subnet": {"project_id": "lab", "network_id": %q, %s}}`, id, subnet)
+		e.oursNetwork(t, name, append(flags, "--ipam-opt", "server="+url, "--ipam-opt", "server.network="+name, "--ipam-opt", "server.spare=0")...)
+	}
+
+	t.Run("IPv6", func(t *testing.T) {
+		if suite.version.major < 28 {
+			t.Skip("--ipv4=false needs Docker 28")
+		}
+		for _, a := range []string{"2001:db8:71::/64", "2001:db8:72::ffff/64", "fe80::1/64", beyond + "/128"} {
+			l.client.net(t, "ip", "addr", "add", a, "dev", "lan0", "nodad")
+		}
+		hasRoute := func(route string) {
+			t.Helper()
+			if routes := e.must(t, "exec", "web", "ip", "-6", "route"); !strings.Contains(routes, route) {
+				t.Fatalf("no route %q in\n%s", route, routes)
+			}
+		}
+		ping := func() error {
+			_, err := e.docker("exec", "web", "ping", "-c", "1", "-W", "2", beyond)
+			return err
+		}
+		macvlan := []string{"--ipv6", "--ipv4=false", "-o", "mode=macvlan", "-o", "parent=lan0"}
+
+		// The engine does not learn a subnet in which the host has an address.
+		e.net(t, "ip", "addr", "add", "2001:db8:71::ffff/64", "dev", "lan0", "nodad")
+		create(t, "anycast", `"ip_version": 6, "cidr": "2001:db8:71::/64"`, macvlan...)
+		e.run(t, "web", "--network", "anycast")
+		hasRoute("default via 2001:db8:71:: dev eth0")
+		waittest.For(t, "ping through the subnet's own address", ping)
+
+		create(t, "link-local", `"ip_version": 6, "cidr": "2001:db8:72::/64", "gateway_ip": "fe80::1",
+			"host_routes": [{"destination": "2001:db8:98::/64", "nexthop": "fe80::1"}]`, macvlan...)
+		e.must(t, "network", "connect", "--gw-priority", "1", "link-local", "web")
+		hasRoute("default via fe80::1 dev eth1")
+		hasRoute("2001:db8:98::/64 via fe80::1 dev eth1")
+		waittest.For(t, "ping through the link-local address", ping)
+
+		// A further network has the same gateway. weft network restore requests it as --gateway does here.
+		create(t, "switch", `"ip_version": 6, "cidr": "2001:db8:73::/64", "gateway_ip": "fe80::1"`,
+			"--ipv6", "--ipv4=false", "-o", "bridge=ovs:br-int", "--subnet", "2001:db8:73::/64", "--gateway", "2001:db8:73::")
+		e.must(t, "network", "connect", "switch", "web")
+		e.must(t, "network", "disconnect", "anycast", "web")
+		e.must(t, "network", "disconnect", "link-local", "web")
+		hasRoute("default via fe80::1 dev eth2")
+	})
+
+	t.Run("FailedBinding", func(t *testing.T) {
+		create(t, "office", `"ip_version": 4, "cidr": "10.77.0.0/24"`, "-o", "bridge=ovs:br-int")
+		if _, err := o.curl("-X", "DELETE", neutron+"/v2.0/agents/"+o.list(t, "agents", "")[0].ID); err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{"first", "second"} {
+			if err := e.tryRun(name, "--network", "office"); err == nil || !strings.Contains(err.Error(), "binding_failed") {
+				t.Errorf("the %s container on a host without an agent: %v", name, err)
+			}
+		}
+	})
+
+	e.checkIdle(t)
+	e.removeAll(t)
+	waittest.For(t, "no port is left", func() error {
+		if ports := o.list(t, "ports", ""); len(ports) > 0 {
+			return fmt.Errorf("%+v", ports)
+		}
+		return nil
+	})
+	e.checkClean(t)
+}
