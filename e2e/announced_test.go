@@ -43,11 +43,12 @@ func TestSubnetsAreAnnouncedToRouterByBGP(t *testing.T) {
 	everydayOn(t, 20)
 	l := rack(t, 1)
 	config := "bfd\n profile hosts\n  receive-interval 1000\n  transmit-interval 1000\n exit\nexit\n" +
-		"router bgp 65000\n no bgp ebgp-requires-policy\n bgp graceful-restart\n bgp bestpath as-path multipath-relax\n"
+		"router bgp 65000\n no bgp ebgp-requires-policy\n bgp graceful-restart\n bgp bestpath as-path multipath-relax\n" +
+		" no bgp network import-check\n"
 	via := [2]string{"192.168.1.11", "192.168.1.12"}
-	for _, a := range via {
+	for _, a := range via { // With allowas-in, the router shows the routes that a host sends back.
 		config += strings.ReplaceAll(" neighbor A remote-as external\n neighbor A timers connect 1\n neighbor A bfd\n neighbor A bfd profile hosts\n"+
-			" address-family ipv6 unicast\n  neighbor A activate\n exit-address-family\n", "A", a)
+			" neighbor A allowas-in\n address-family ipv6 unicast\n  neighbor A activate\n  neighbor A allowas-in\n exit-address-family\n", "A", a)
 	}
 	router := l.client.frr(t, config)
 	s := &routedSite{top: l.client, via: via, peers: [2]*speaker{router, router}}
@@ -122,16 +123,19 @@ func (s *routedSite) check(t *testing.T, edit *strings.Replacer) {
 	s.visitor = newMachine(t, "visitor", "")
 	cable(t, s.top, s.visitor, "out0", "203.0.113.", "2001:db8:9::")
 	s.top.net(t, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.fib_multipath_hash_policy=1")
-	config, err := os.ReadFile(routedExample + "/frr.conf")
-	if err != nil {
-		t.Fatal(err)
+	config := routerFile(t, "frr.conf")
+	for i, subnet := range []string{"10.45.0.0/24", "10.46.2.0/24", "10.47.2.0/24"} {
+		config = fmt.Sprintf("ip prefix-list own4 seq %[1]d permit %[2]s\nip prefix-list others4 seq %[1]d deny %[2]s le 32\n", 11+i, subnet) + config
 	}
-	s.frr = s.hosts[1].frr(t, edit.Replace(string(config)))
+	s.frr = s.hosts[1].frr(t, edit.Replace(config))
 	s.hosts[0].composeBIRD(t)
 	s.hosts[1].oursNetwork(t, "example_site", strings.Fields(bothRouted+" --ipv6 --subnet 10.44.2.0/24 --subnet fd44:2::/64")...)
 	for i, e := range s.hosts {
 		e.run(t, "echo", "--network", "example_site", "--hostname", e.name, "-p", "53/udp",
 			"--ip", subnetOf(i, "10.44.%d.9"), "--ip6", subnetOf(i, "fd44:%d::9"))
+	}
+	if s.peers[0].isFRR {
+		t.Run("filters", s.filters)
 	}
 	_ = t.Run("announce", s.announce) && t.Run("anycast", s.anycast) && t.Run("killed", s.killed) &&
 		t.Run("withdraw", s.withdraw) && t.Run("cut off", s.cutOff)
@@ -143,6 +147,10 @@ func subnetOf(host int, format string) string { return fmt.Sprintf(format, host+
 func (e *engine) composeBIRD(t *testing.T) {
 	t.Helper()
 	if _, err := output(exec.Command("cp", "-r", routedExample, e.dir)); err != nil {
+		t.Fatal(err)
+	}
+	config := routerFile(t, "bird.conf", "10.44.1.0/24+", "10.44.1.0/24+, 10.45.0.0/24+, 10.47.1.0/24+")
+	if err := os.WriteFile(filepath.Join(e.dir, "routed/bird.conf"), []byte(config), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	e.birdImage(t, filepath.Join(e.dir, "routed"))

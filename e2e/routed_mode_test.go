@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -14,28 +13,12 @@ import (
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
-// These are the lines of docs/routed.md that make BIRD and FRR import weft's routing table.
-const (
-	birdImportsTable = `ipv4 table weft4;
-protocol kernel { kernel table 77; learn;
-  ipv4 { table weft4; preference 200; }; }
-protocol pipe { table weft4; peer table master4; import none; export all; }
-`
-	frrImportsTable = `route-map weft permit 10
- match metric 77
- set origin igp
-router bgp 65002
- address-family ipv4 unicast
-  redistribute kernel route-map weft
- address-family ipv6 unicast
-  redistribute kernel route-map weft
-`
-)
-
 // routedPair is a router with FRR and two hosts with one routed network. Host a has BIRD, and b has FRR.
 type routedPair struct {
 	router *machine
 	a, b   *engine
+	bird   *speaker
+	frr    *speaker
 }
 
 // routedAddrsA and routedAddrsB are the IPv4 and IPv6 addresses of hosts a and b on the router's link.
@@ -55,10 +38,6 @@ func port80(addr string) string {
 
 func newRoutedPair(t *testing.T) *routedPair {
 	t.Helper()
-	page, err := os.ReadFile("../docs/routed.md")
-	if err != nil || !strings.Contains(string(page), birdImportsTable) || !strings.Contains(string(page), frrImportsTable) {
-		t.Errorf("docs/routed.md lacks the lines that this test runs (%v)", err)
-	}
 	l := newLANOf(t, "lan0", "10.99.0.253/24", "fd99::253/64")
 	s := &routedPair{router: l.client}
 	s.router.net(t, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1",
@@ -70,6 +49,7 @@ func newRoutedPair(t *testing.T) *routedPair {
 	s.router.frr(t, `router bgp 65000
  bgp router-id 10.99.0.253
  no bgp ebgp-requires-policy
+ bgp graceful-restart
  bgp bestpath as-path multipath-relax
  neighbor hosts peer-group
  neighbor hosts remote-as external
@@ -79,21 +59,9 @@ func newRoutedPair(t *testing.T) *routedPair {
  address-family ipv6 unicast
   neighbor hosts activate
 `)
-	s.a.bird(t, "router id 10.99.0.1;\nprotocol device {}\n"+birdImportsTable+strings.ReplaceAll(birdImportsTable, "4", "6")+`
-protocol kernel { ipv4 { export where source = RTS_BGP; }; }
-protocol kernel { ipv6 { export where source = RTS_BGP; }; }
-protocol bgp { local as 65001; neighbor 10.99.0.253 as 65000; connect delay time 1; connect retry time 1;
-  ipv4 { import all; export where source = RTS_INHERIT; };
-  ipv6 { import all; export where source = RTS_INHERIT; }; }
-`)
-	s.b.frr(t, frrImportsTable+`router bgp 65002
- bgp router-id 10.99.0.2
- no bgp ebgp-requires-policy
- neighbor 10.99.0.253 remote-as external
- neighbor 10.99.0.253 timers connect 1
- address-family ipv6 unicast
-  neighbor 10.99.0.253 activate
-`)
+	birdConf, frrConf := modeRoutedFiles(t)
+	s.bird = s.a.bird(t, birdConf)
+	s.frr = s.b.frr(t, frrConf)
 	for _, e := range []*engine{s.a, s.b} {
 		e.net(t, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=1")
 		e.oursNetwork(t, "site", "-o", "mode=routed", "--subnet", "10.44.0.0/24", "--ipv6", "--subnet", "fd44::/64")
@@ -219,6 +187,7 @@ func TestRoutedModeAnnouncesEachContainer(t *testing.T) {
 	s.start(t, b, "far", 200)
 	s.knows(t, s.router, 11, routedAddrsA)
 	s.knows(t, s.router, 200, routedAddrsB)
+	s.checkBIRDPassesNothingOn(t)
 	inOne, inFar := a.commandsIn(t, "one"), b.commandsIn(t, "far")
 	one := func(args ...string) *exec.Cmd { return inOne(append([]string{"/probe"}, args...)...) }
 	far := func(args ...string) *exec.Cmd { return inFar(append([]string{"/probe"}, args...)...) }
@@ -276,6 +245,9 @@ func TestRoutedModeAnnouncesEachContainer(t *testing.T) {
 	s.checkHealth(t)
 	s.checkGroups(t)
 	s.checkCommands(t)
+	s.checkAnycastRecipe(t)
+	s.checkGracefulRestart(t)
+	s.checkAnycastWarning(t)
 	a.announces(t, "10.45.0.9", true)
 }
 

@@ -1,5 +1,6 @@
 # BIRD announces this host's subnets to the site's router. Give each host its
-# own number: HOST_NUMBER=2 docker compose up -d, and its own AS in bird.conf.
+# own number: HOST_NUMBER=2 docker compose up -d. Put its AS and its subnets
+# into bird.conf.
 services:
   bird:
     build: .
