@@ -86,7 +86,11 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 			return err
 		}
 	}
-	return d.createNetwork(ctx, n)
+	if err := d.createNetwork(ctx, n); err != nil {
+		return err
+	}
+	d.warnOfAccidentalAnycast(n)
+	return nil
 }
 
 // chooseParent chooses this host's parent link if the option parent= is auto or lists several hosts. An existing

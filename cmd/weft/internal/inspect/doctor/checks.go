@@ -14,7 +14,7 @@ var checks = []func(Facts) []health.Finding{
 	checkUnread, checkPlugins, checkVersions, checkResources,
 	checkForwardChains, checkFirewalls, checkUFW, checkHostFirewall, checkPoliciesByCommand, checkPolicyRules,
 	checkLoopbackPorts, checkForwarding, checkDefaultRoute, checkFilteredSubnets, checkKernelFeatures,
-	checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkServices,
+	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkServices,
 	checkSubnetOverlaps, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 	checkIPAMMisreads, checkLostIPAMOptions, checkEndpointMisreads,
 }

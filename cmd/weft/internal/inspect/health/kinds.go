@@ -85,6 +85,9 @@ const (
 	IPAMOptionsDropped Code = "ipam-options-dropped"
 )
 
+// AccidentalAnycast is the finding of `weft doctor` about a network of mode routed without a range, space or server.
+const AccidentalAnycast Code = "accidental-anycast"
+
 var kinds = map[Code]Kind{
 	PluginFailed: {
 		Severity: Error, Title: "the plugin has failed",
@@ -316,6 +319,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "a port with a loopback address is open to other machines",
 		Follows: "whoever has a route to the container reaches the port, because an earlier release opened it",
 		Do:      "docker restart CONTAINER",
+	},
+	AccidentalAnycast: {
+		Severity: Warning, Title: "other hosts of a routed network may assign the same addresses",
+		Follows: "routers then spread the connections to one address over unrelated containers",
+		Do:      "create the network again with another --ip-range on each host, or with --ipam-opt space=NAME or server=URL",
 	},
 	ForwardingOff: {
 		Severity: Error, Title: "IP forwarding is off", Cuts: true, From: []Code{PluginDown},
