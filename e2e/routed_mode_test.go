@@ -255,6 +255,7 @@ func TestRoutedModeAnnouncesEachContainer(t *testing.T) {
 func (s *routedPair) checkCommands(t *testing.T) {
 	t.Helper()
 	s.a.mustDrain(t, "--wait", "0s", "local")
+	s.router.routes(t, s.a.addresses(t, "local", "ruled")[0]+"/32")
 	for command, want := range map[string]string{
 		"explain one web-a:80":       "one reaches web-a:80",
 		"explain one 10.44.0.200:80": "one reaches 10.44.0.200:80",
