@@ -219,7 +219,9 @@ components:
     token:
       type: http
       scheme: bearer
-      description: Not sent to a Unix socket.
+      description: |
+        Not sent to a Unix socket. A server may tie a token to one `host`, and
+        answer 403 to calls for another.
   schemas:
     host:
       type: string

@@ -29,13 +29,14 @@ const (
 )
 
 // listener holds the address on which hosts reach the server, and the files for TLS and authentication.
-type listener struct{ address, cert, key, tokenFile string }
+type listener struct{ address, cert, key, tokenFile, hostTokens string }
 
 func (l *listener) flags(f *pflag.FlagSet) {
 	f.StringVar(&l.address, "listen", ":8443", "[address]:port for HTTPS, or unix:PATH")
 	f.StringVar(&l.cert, "cert", "", "file with the server's certificate")
 	f.StringVar(&l.key, "key", "", "file with its key")
-	f.StringVar(&l.tokenFile, "token-file", "", "file with the token that hosts present")
+	f.StringVar(&l.tokenFile, "token-file", "", "file with the token that hosts share")
+	f.StringVar(&l.hostTokens, "host-tokens", "", "file with a line for each host: NAME TOKEN ID")
 }
 
 func (l *listener) check() error {
@@ -45,22 +46,28 @@ func (l *listener) check() error {
 		return fmt.Errorf("--listen %s: write it as :8443, 192.0.2.5:8443 or unix:PATH", l.address)
 	case unix && l.cert+l.key+l.tokenFile != "":
 		return fmt.Errorf("--listen %s: a socket has neither TLS nor a token; leave out --cert, --key and --token-file", l.address)
-	case !unix && (l.cert == "" || l.key == "" || l.tokenFile == ""):
-		return fmt.Errorf("--listen %s: hosts use HTTPS and a token; give --cert, --key and --token-file", l.address)
+	case unix && l.hostTokens != "":
+		return fmt.Errorf("--listen %s: hosts send no token to a socket; leave out --host-tokens", l.address)
+	case !unix && (l.cert == "" || l.key == "" || l.tokenFile+l.hostTokens == ""):
+		return fmt.Errorf("--listen %s: hosts use HTTPS and a token; give --cert, --key and --token-file or --host-tokens", l.address)
 	}
 	return nil
 }
 
 // serve serves requests until ctx ends, and lets running calls finish.
 func (l *listener) serve(ctx context.Context, b server.Backend, out io.Writer) error {
-	ln, token, err := l.open(ctx)
+	log := logrus.New()
+	log.SetOutput(out)
+	authenticate, err := l.authenticator(log)
 	if err != nil {
 		return err
 	}
-	log := logrus.New()
-	log.SetOutput(out)
+	ln, err := l.open(ctx)
+	if err != nil {
+		return err
+	}
 	s := &http.Server{
-		Handler:     server.Handler(b, token, log),
+		Handler:     server.AuthenticatedHandler(b, authenticate, log),
 		ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
 	}
 	failed := make(chan error, 1)
@@ -76,29 +83,21 @@ func (l *listener) serve(ctx context.Context, b server.Backend, out io.Writer) e
 	return s.Shutdown(ctx)
 }
 
-func (l *listener) open(ctx context.Context) (ln net.Listener, token string, err error) {
+func (l *listener) open(ctx context.Context) (ln net.Listener, err error) {
 	if path, ok := strings.CutPrefix(l.address, "unix:"); ok {
 		if ln, err = listenUnix(ctx, path); err != nil {
-			return nil, "", fmt.Errorf("--listen %s: %w", l.address, err)
+			return nil, fmt.Errorf("--listen %s: %w", l.address, err)
 		}
-		return netutil.LimitListener(ln, maxConnections), "", nil
-	}
-	text, err := input.ReadFile(l.tokenFile)
-	if err != nil {
-		return nil, "", fmt.Errorf("--token-file: %w", err)
-	}
-	token = strings.TrimSpace(string(text))
-	if len(token) < minToken || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return nil, "", fmt.Errorf("--token-file %s: want one word of at least %d characters; make one with openssl rand -hex 32", l.tokenFile, minToken)
+		return netutil.LimitListener(ln, maxConnections), nil
 	}
 	cert, err := l.keyPair()
 	if err != nil {
-		return nil, "", fmt.Errorf("--cert and --key: %w", err)
+		return nil, fmt.Errorf("--cert and --key: %w", err)
 	}
 	if ln, err = new(net.ListenConfig).Listen(ctx, "tcp", l.address); err != nil {
-		return nil, "", fmt.Errorf("--listen %s: %w", l.address, err)
+		return nil, fmt.Errorf("--listen %s: %w", l.address, err)
 	}
-	return tls.NewListener(netutil.LimitListener(ln, maxConnections), &tls.Config{Certificates: []tls.Certificate{cert}}), token, nil
+	return tls.NewListener(netutil.LimitListener(ln, maxConnections), &tls.Config{Certificates: []tls.Certificate{cert}}), nil
 }
 
 // keyPair reads the TLS certificate and its private key.

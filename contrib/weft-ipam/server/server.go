@@ -4,8 +4,6 @@ package server
 
 import (
 	"context"
-	"crypto/sha256"
-	"crypto/subtle"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -49,15 +47,20 @@ func Refuse(format string, a ...any) error { return Refusal(fmt.Sprintf(format, 
 
 // Handler serves the calls below any path. token is what hosts must present; "" admits all.
 func Handler(b Backend, token string, log logrus.FieldLogger) http.Handler {
+	return AuthenticatedHandler(b, SharedToken(token), log)
+}
+
+// AuthenticatedHandler is like [Handler], but a token acts only for the hosts that authenticate returns for it.
+func AuthenticatedHandler(b Backend, authenticate Authenticator, log logrus.FieldLogger) http.Handler {
 	calls := map[string]func(context.Context, ipamapi.Request) (ipamapi.Answer, error){
 		ipamapi.Network: b.Network, ipamapi.Take: b.Take, ipamapi.Bind: b.Bind,
 		ipamapi.GiveBack: b.GiveBack, ipamapi.List: b.List, ipamapi.ReleaseNetwork: b.ReleaseNetwork,
 	}
-	want := sha256.Sum256([]byte("Bearer " + token))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if got := sha256.Sum256([]byte(r.Header.Get("Authorization"))); token != "" && subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
+		caller, err := authenticate(bearerToken(r))
+		if err != nil {
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			reply(w, http.StatusUnauthorized, ipamapi.Answer{Error: "the token is missing or wrong"})
+			reply(w, http.StatusUnauthorized, ipamapi.Answer{Error: err.Error()})
 			return
 		}
 		name := path.Base(r.URL.Path)
@@ -66,12 +69,17 @@ func Handler(b Backend, token string, log logrus.FieldLogger) http.Handler {
 			return
 		}
 		var q ipamapi.Request
-		err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&q)
+		err = json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&q)
 		if err == nil {
 			err = check(name, q)
 		}
 		if err != nil {
 			reply(w, http.StatusBadRequest, ipamapi.Answer{Error: err.Error()})
+			return
+		}
+		if err := caller.authorize(&q); err != nil {
+			log.WithError(err).WithField("from", r.RemoteAddr).Warnf("%s forbidden", name)
+			reply(w, http.StatusForbidden, ipamapi.Answer{Error: err.Error()})
 			return
 		}
 		q.IPv6 = q.IPv6 || q.Subnet.Addr().Is6()

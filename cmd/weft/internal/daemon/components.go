@@ -36,6 +36,7 @@ import (
 
 // components holds the databases and subsystems that the daemon opens during recovery.
 type components struct {
+	hostID    string
 	lock      *kernel.Lock
 	weft, run *store.Bolt
 	kernel    *kernel.Kernel
@@ -129,6 +130,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 	if err != nil {
 		return p, fmt.Errorf("read this host's ID: %w", err)
 	}
+	p.hostID = id
 	name, err := os.Hostname()
 	if err != nil {
 		return p, fmt.Errorf("read the host's name: %w", err)

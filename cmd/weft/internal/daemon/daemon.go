@@ -181,6 +181,7 @@ func (d *daemon) host(ctx context.Context) (hoststatus.Host, error) {
 		doc.Phase, doc.Error = hoststatus.Failed, err.Error()
 	case p != nil:
 		doc.Phase = hoststatus.Serving
+		doc.HostID = p.hostID
 		doc.WrongSettings = d.settings.warnings()
 		doc.SetFailed(d.loops.Failed(), metricsLoop)
 		if doc.Status, err = p.driver.Status(ctx); err != nil {

@@ -29,6 +29,8 @@ type Host struct {
 	Instance string `json:"instance"` // the value of the INSTANCE setting
 	Phase    string `json:"phase"`
 	Error    string `json:"error,omitempty"` // why the plugin failed
+	// HostID identifies this instance to other hosts and to address servers.
+	HostID string `json:"hostID,omitempty"`
 	// Failing lists the background tasks that ended and are being restarted, with the reasons.
 	Failing []string `json:"failing"`
 	// Unserved says why metrics and the web page are not served, although METRICS is set.
