@@ -69,6 +69,9 @@ func TestHostTokenActsForItsHostAlone(t *testing.T) {
 	expect(tokenB, idB, ipamapi.GiveBack, "200 OK")
 	expect(tokenB, idB, ipamapi.ReleaseNetwork, "200 OK")
 	expect(tokenA, idA, ipamapi.List, `"addresses":["10.20.0.9"]`)
+	if plan, err := os.ReadFile("plan.json"); !strings.Contains(string(plan), `"host-a k"`) {
+		t.Errorf("the plan lacks the name that belongs to the token: %s %v", plan, err)
+	}
 }
 
 func TestHostTokensChangeWithoutRestart(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 // savedPlan is a Plan in its file format, where subnets and addresses may be written as ranges.
 type savedPlan struct {
 	Ranges   []string        `json:"ranges,omitempty"`
+	Exclude  []string        `json:"exclude,omitempty"`
 	Networks []*savedNetwork `json:"networks,omitempty"`
 }
 
@@ -35,7 +36,7 @@ type reservedRange struct {
 
 // MarshalJSON returns the plan in its file format, with the reserved ranges among the addresses.
 func (plan Plan) MarshalJSON() ([]byte, error) {
-	var saved savedPlan
+	saved := savedPlan{Exclude: plan.Exclude}
 	for _, subnet := range plan.Ranges {
 		saved.Ranges = append(saved.Ranges, subnet.String())
 	}
@@ -47,7 +48,9 @@ func (plan Plan) MarshalJSON() ([]byte, error) {
 		for _, r := range n.reserved {
 			addresses[r.key] = r.owner
 		}
-		saved.Networks = append(saved.Networks, &savedNetwork{*n, addresses})
+		entry := &savedNetwork{*n, addresses}
+		entry.Hosts = n.namedHosts()
+		saved.Networks = append(saved.Networks, entry)
 	}
 	return json.Marshal(saved)
 }
@@ -75,6 +78,7 @@ func (saved *savedNetwork) network() (*Network, error) {
 	if n.Hosts == nil {
 		n.Hosts = map[string]string{}
 	}
+	n.splitHostNames()
 	for _, key := range slices.Sorted(maps.Keys(saved.Addresses)) {
 		owner := cmp.Or(saved.Addresses[key], &Address{})
 		if !input.IsRange(key) {
@@ -116,6 +120,11 @@ func (n *Network) reservedRangeOf(address netip.Addr) (netipx.IPRange, bool) {
 	for _, r := range n.reserved {
 		if r.Contains(address) {
 			return r.IPRange, true
+		}
+	}
+	for _, r := range n.excluded {
+		if r.Contains(address) {
+			return r, true
 		}
 	}
 	return netipx.IPRange{}, false

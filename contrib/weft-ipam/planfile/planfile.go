@@ -23,6 +23,10 @@ import (
 type Plan struct {
 	Ranges   []netip.Prefix `json:"ranges,omitempty"` // new subnets are allocated from these ranges
 	Networks []*Network     `json:"networks,omitempty"`
+	// Exclude has the addresses, subnets and ranges that no host is granted, and that no new subnet overlaps.
+	Exclude []string `json:"exclude,omitempty"`
+
+	excluded []netipx.IPRange // the ranges of Exclude
 }
 
 // Network is a subnet of the plan. The subnet also serves as the network's ID.
@@ -32,12 +36,15 @@ type Network struct {
 	Gateway netip.Addr      `json:"gateway,omitzero"`
 	MTU     int             `json:"mtu,omitempty"`
 	Routes  []ipamapi.Route `json:"routes,omitempty"`
+	Exclude []string        `json:"exclude,omitempty"` // addresses, subnets and ranges that no host is granted
 	// Created is set if a host's request created the network. Such a network is deleted when its last host leaves.
 	Created   bool                    `json:"created,omitempty"`
 	Hosts     map[string]string       `json:"hosts,omitempty"` // the key of each host's request
 	Addresses map[netip.Addr]*Address `json:"addresses,omitempty"`
 
-	reserved []reservedRange // the entries of "addresses" that are ranges
+	reserved  []reservedRange   // the entries of "addresses" that are ranges
+	excluded  []netipx.IPRange  // the ranges of Exclude and of the plan's Exclude
+	hostNames map[string]string // by host ID
 }
 
 // Address describes an address in use. If Host is empty, the address belongs to another device.
@@ -90,6 +97,7 @@ func (p *File) Network(_ context.Context, q ipamapi.Request) (ipamapi.Answer, er
 			return server.Refuse("network %s has subnet %s, not %s", n.Name, n.Subnet, q.Subnet)
 		}
 		n.Hosts[q.Host] = q.Key
+		n.noteHostName(q)
 		*a = ipamapi.Answer{Network: n.Subnet.String(), Subnet: n.Subnet, Gateway: n.Gateway, MTU: n.MTU, Routes: n.Routes}
 		return nil
 	})
@@ -104,6 +112,9 @@ func (plan *Plan) create(q ipamapi.Request) (*Network, error) {
 	}
 	for _, n := range plan.Networks {
 		b.RemovePrefix(n.Subnet)
+	}
+	for _, r := range plan.excluded {
+		b.RemoveRange(r)
 	}
 	free, err := b.IPSet()
 	if err != nil {
@@ -138,6 +149,9 @@ func (p *File) Take(_ context.Context, q ipamapi.Request) (ipamapi.Answer, error
 				a.Address = addr
 				return nil
 			}
+		}
+		if r, reserved := n.reservedRangeOf(q.Address); reserved {
+			return server.Refuse("address %s is not free in %s: the plan excludes %s; choose another", q.Address, n.Subnet, r)
 		}
 		a.Address = q.Address
 		if !a.Address.IsValid() {
@@ -219,6 +233,7 @@ func (p *File) inNetwork(q ipamapi.Request, f func(*Network, *ipamapi.Answer) er
 		if n == nil {
 			return server.Refuse("the plan has no network %s", q.Network)
 		}
+		n.noteHostName(q)
 		return f(n, a)
 	})
 }

@@ -44,7 +44,10 @@ func parse(text []byte) (*Plan, error) {
 	if err := d.Decode(&saved); err != nil {
 		return nil, plainError(err, text)
 	}
-	plan := &Plan{}
+	plan := &Plan{Exclude: saved.Exclude}
+	if plan.excluded, err = parseExcluded(saved.Exclude); err != nil {
+		return nil, err
+	}
 	for _, entry := range saved.Ranges {
 		subnets, err := parseSubnets(entry)
 		if err != nil {
@@ -58,7 +61,7 @@ func parse(text []byte) (*Plan, error) {
 		}
 		n, err := entry.network()
 		if err == nil {
-			err = n.check(plan)
+			err = cmp.Or(n.check(plan), n.applyExcluded(plan))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("subnet %s: %w", entry.Subnet, err)
