@@ -246,6 +246,9 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		return p, err
 	}
 	p.driver.AssignAll()
+	if copies > 0 {
+		p.logMissingStateFiles(ctx, s.state, log)
+	}
 	deleteBackup(s.instance, log)
 	return p, nil
 }

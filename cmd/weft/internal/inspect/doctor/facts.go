@@ -10,6 +10,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/internal/engine"
@@ -61,6 +62,8 @@ type Plugin struct {
 	Paths map[netip.Addr]int
 	// GossipPorts holds the result of connecting to the gossip port of each unreachable host.
 	GossipPorts map[netip.AddrPort]error
+	// MissingFiles has the tokens, certificates and sockets that the state directory lacks.
+	MissingFiles []health.Finding
 	// Servers lists the DHCP servers that replied, by interface.
 	Servers map[string][]netip.Addr
 }
@@ -92,6 +95,7 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 		f.NoteUnread(err)
 		p.Files, err = hostinfo.Process(p.Socket)
 		f.NoteUnread(err)
+		p.MissingFiles = f.missingStateFiles(*p, root)
 		p.GossipPorts = hostinfo.ProbeTCP(ctx, p.unreachableGossipAddrs())
 		p.Servers, err = findDHCPServers(ctx, p.Host)
 		f.NoteUnread(err)

@@ -56,6 +56,7 @@ const (
 	EngineUnavailable Code = "engine-unavailable"
 	EngineOld         Code = "engine-old"
 	MountMissing      Code = "mount-missing"
+	StateFileMissing  Code = "state-file-missing"
 	NetworkUnknown    Code = "network-unknown"
 	NetworkForgotten  Code = "network-forgotten"
 	ServiceUnserved   Code = "service-unserved"
@@ -205,10 +206,16 @@ var kinds = map[Code]Kind{
 		Follows: "the address is not assigned to others until the pool is full",
 		Do:      "weft address release --stranded",
 	},
+	StateFileMissing: {
+		Severity: Warning, Title: "a file is missing from weft's state directory, which docker plugin rm deletes",
+		Follows: "weft cannot reach this service, and new containers on its networks may not start",
+		Do:      "put the token, certificate or socket there again",
+	},
 	ServerTrouble: {
 		Severity: Warning, Title: "an address server fails or refuses",
 		Follows: "new containers get spare addresses or none, their ports may lack labels, and removed networks keep their addresses",
 		Do:      "check that the server runs, and read its log",
+		From:    []Code{StateFileMissing},
 	},
 	AddressOrphan: {
 		Severity: Warning, Title: "an address server and this host disagree about an address",
@@ -370,6 +377,7 @@ var kinds = map[Code]Kind{
 		Severity: Error, Title: "Docker has a network that weft does not know",
 		Follows: "its containers do not start again",
 		Do:      "weft network restore",
+		From:    []Code{StateFileMissing},
 	},
 	NetworkForgotten: {
 		Severity: Warning, Title: "weft has a network that Docker does not know",

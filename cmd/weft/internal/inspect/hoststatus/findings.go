@@ -160,7 +160,11 @@ func serverFindings(p report.Pool) (list []health.Finding) {
 		return nil
 	}
 	if p.Server.Trouble != "" {
-		list = append(list, health.ServerTrouble.Of("pool "+p.Pool, "%s", p.Server.Trouble).About(p.Pool))
+		f := health.ServerTrouble.Of("pool "+p.Pool, "%s", p.Server.Trouble).About(p.Pool)
+		if strings.Contains(f.Detail, " to servers/") { // the token or the certificate is at fault, not the server
+			f.Do = "write that file; if it is missing, weft doctor shows the command"
+		}
+		list = append(list, f)
 	}
 	for _, a := range p.Server.Unknown {
 		list = append(list, health.AddressOrphan.Of("pool "+p.Pool, "the server lists %s for this host, which has no record of it", a).About(p.Pool))
