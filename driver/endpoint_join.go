@@ -54,6 +54,9 @@ func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, sand
 	if err := d.checkEgressLoop(n, e, sandbox); err != nil {
 		return err
 	}
+	if err := d.checkNotOnTwin(n, sandbox); err != nil {
+		return err
+	}
 	if e.rec.Left || e.linkLost {
 		if err := d.restoreLinks(ctx, n, e, sandbox); err != nil {
 			return err

@@ -45,6 +45,9 @@ func (d *Driver) hostEndpoint(ctx context.Context, n *network, addrs []netip.Pre
 	if err := conflict.Exposed(n.rec, n.traits); err != nil {
 		return e, err
 	}
+	if err := d.checkHostMayJoin(n.rec); err != nil {
+		return e, err
+	}
 	for _, a := range addrs {
 		p, err := d.hostAddress(n, a)
 		if err != nil {

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -25,6 +26,9 @@ func (d *Driver) ensureHostInterface(ctx context.Context, n *network) error {
 	defer n.mu.Unlock()
 	if n.rec.Access {
 		return nil
+	}
+	if err := d.checkHostMayJoin(n.rec); err != nil {
+		return fmt.Errorf("publish ports: %w", err)
 	}
 	rec := n.rec
 	rec.Access = true

@@ -42,6 +42,9 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	if err := d.checkHostSubnets(ctx, rec); err != nil {
 		return err
 	}
+	d.mu.Lock()
+	rec.Twin = len(d.twinsOf(rec)) > 0
+	d.mu.Unlock()
 	rec.Created, rec.Pending = d.now().UTC(), true
 	n := d.newNetwork(rec)
 	d.noteKeepTime(n, rec.Subnets)
@@ -102,7 +105,7 @@ func (d *Driver) saveNetwork(ctx context.Context, n *network, rec record.Network
 		return err
 	}
 	s, t := d.stateOf(rec), n.table.Load()
-	if !record.Equal(rec.Options.Policy, n.rec.Options.Policy) {
+	if !record.Equal(rec.Options.Policy, n.rec.Options.Policy) || mode.Switched(rec) != mode.Switched(n.rec) {
 		t = mode.Policy(rec, s).With(d.containers(n), d.remoteParties(rec))
 	}
 	d.mu.Lock()
@@ -116,7 +119,7 @@ func (d *Driver) saveNetwork(ctx context.Context, n *network, rec record.Network
 func (d *Driver) readopt(ctx context.Context, n *network, rec record.Network) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	rec.Created, rec.Host = n.rec.Created, n.rec.Host
+	rec.Created, rec.Host, rec.Twin = n.rec.Created, n.rec.Host, n.rec.Twin
 	if n.rec.PolicySet != 0 {
 		rec.Options.Policy, rec.PolicySet = n.rec.Options.Policy, n.rec.PolicySet
 	}
@@ -222,9 +225,9 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 // updateNetwork changes a network to rec: first the record, then the kernel. If the kernel fails, it restores both. The
 // caller holds d.change and the network's write lock.
 func (d *Driver) updateNetwork(ctx context.Context, n *network, rec record.Network) error {
-	old, before := n.rec, d.networkState(n)
+	old, before := n.rec, d.withEndpointElements(n)
 	err := d.saveNetwork(ctx, n, rec)
-	after := d.networkState(n)
+	after := d.withEndpointElements(n)
 	if err == nil {
 		_, err = d.kernel.Ensure(ctx, d.withRemote(n, after))
 	}
@@ -242,6 +245,20 @@ func (d *Driver) updateNetwork(ctx context.Context, n *network, rec record.Netwo
 	}
 	d.advertise(n)
 	return nil
+}
+
+// withEndpointElements returns a network's State with the firewall elements of its endpoints, which depend on whether
+// the host has an address on the network. The network is locked for writing.
+func (d *Driver) withEndpointElements(n *network) datapath.State {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s := d.networkState(n)
+	for _, e := range n.endpoints {
+		if e.holds() {
+			s.Elements = append(s.Elements, d.endpointState(n, e).Elements...)
+		}
+	}
+	return s
 }
 
 // needsHook reports whether any network, or a container without a record, needs weft's hook in the FORWARD chain.

@@ -90,6 +90,9 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 		return err
 	}
 	d.warnOfAccidentalAnycast(n)
+	if d.hasTwin(n.ID) {
+		d.updateAllSiblings(ctx)
+	}
 	return nil
 }
 
@@ -144,6 +147,9 @@ func (d *Driver) settleGateways(ctx context.Context, n *record.Network, modern b
 func (d *Driver) handleDeleteNetwork(ctx context.Context, req wire.DeleteNetworkRequest) (plugin.Empty, error) {
 	if err := request.CheckID("network", req.NetworkID); err != nil {
 		return plugin.Empty{}, err
+	}
+	if d.hasTwin(req.NetworkID) {
+		defer d.updateAllSiblings(ctx)
 	}
 	return plugin.Empty{}, d.deleteNetwork(ctx, req.NetworkID)
 }

@@ -125,7 +125,9 @@ func (d *Driver) Policies() []matrix.Network {
 	list := []matrix.Network{}
 	for _, n := range d.networks {
 		if !n.deleting {
-			list = append(list, matrix.Of(n.rec, n.holding()))
+			shown := matrix.Of(n.rec, n.holding())
+			shown.Twins = d.twinsOf(n.rec)
+			list = append(list, shown)
 		}
 	}
 	slices.SortFunc(list, func(a, b matrix.Network) int { return strings.Compare(a.ID, b.ID) })

@@ -39,11 +39,12 @@ func Between(backends map[string]mode.Backend, n, o record.Network) error {
 			// Several networks on a LAN may share its subnet: the IPAM, or the LAN's
 			// DHCP server, assigns no address twice.
 			sameLAN := s.Pool == t.Pool && on.LAN != "" && on.LAN == other.LAN
-			derived := s.Pool == n.Options.IPv6Subnet // no IPAM has checked this subnet, so an overlap is a mistake
+			// No IPAM knows an ipv6_subnet, so an overlap with it is a mistake.
+			derived := s.Pool == n.Options.IPv6Subnet || t.Pool == o.Options.IPv6Subnet
 			if s.Pool.Overlaps(t.Pool) && !sameLAN && (derived || !mayOverlap(n, o, on, other)) {
 				option, toShare := "--subnet", ""
 				switch {
-				case derived:
+				case s.Pool == n.Options.IPv6Subnet:
 					option = "-o " + record.OptionIPv6Subnet + "="
 				case s.Pool != t.Pool || !other.Parent || other.LAN == "":
 				case on.Parent:

@@ -1,30 +1,29 @@
 package conflict
 
 import (
-	"net/netip"
 	"strings"
 
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 )
 
-// Overlap returns a subnet of n that overlaps with one of o.
-func Overlap(n, o record.Network) (netip.Prefix, bool) {
+// Twins reports whether two networks, with the given traits, use the same addresses on different Ethernet segments.
+func Twins(n, o record.Network, on, other mode.Traits) bool {
 	for _, s := range n.Subnets {
 		for _, t := range o.Subnets {
 			if s.Pool.Overlaps(t.Pool) {
-				return s.Pool, true
+				return mayOverlap(n, o, on, other)
 			}
 		}
 	}
-	return netip.Prefix{}, false
+	return false
 }
 
 // mayOverlap reports whether two networks can use the same addresses: they are different Ethernet segments, and the
 // host takes part in neither.
 func mayOverlap(n, o record.Network, on, other mode.Traits) bool {
 	switch {
-	case !withoutHost(n, on) || !withoutHost(o, other):
+	case !WithoutHost(n, on) || !WithoutHost(o, other):
 		return false
 	case on.LAN == "" || other.LAN == "":
 		return true
@@ -34,10 +33,11 @@ func mayOverlap(n, o record.Network, on, other mode.Traits) bool {
 	return vlanOf(on.LAN) != vlanOf(other.LAN) // two cards may be plugged into one switch
 }
 
-// withoutHost reports whether the network gives the host neither an address in its subnets nor a route to them.
-func withoutHost(n record.Network, t mode.Traits) bool {
+// WithoutHost reports whether the network gives the host neither an address in its subnets nor a route to them.
+func WithoutHost(n record.Network, t mode.Traits) bool {
 	if t.Parent {
-		return !t.Routed && !n.Options.HostAccess && !n.Access
+		// A parent that is no VLAN usually leads to the LAN of the host.
+		return vlanOf(t.LAN) != "" && !n.Options.HostAccess && !n.Access
 	}
 	return n.Options.OVS() != "" || mode.Switched(n)
 }

@@ -197,7 +197,7 @@ func (b Bridge) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 	s.Elements = append(s.Elements, antispoofElements(n, e)...)
 	s.Shortcuts = fastPathEndpoint(n, e)
 	s.Add(Published(e.Ports, n.Options.Trusted))
-	s.Add(rates(e, s.Veths[0]))
+	s.Add(rates(n, e, s.Veths[0]))
 	if n.Options.Via.Set() {
 		s.Add(viaEndpoint(n, e, b.link(n)))
 	}

@@ -32,7 +32,7 @@ func CheckOVS(o record.Options) error {
 // ovsEndpoint returns the objects of an endpoint in a bridge of Open vSwitch.
 func ovsEndpoint(n record.Network, e record.Endpoint, v datapath.Veth) datapath.State {
 	v.Master = datapath.OVS
-	s, ids := rates(e, v), map[string]string{"container": e.Container}
+	s, ids := rates(n, e, v), map[string]string{"container": e.Container}
 	maps.Copy(ids, e.Labels)
 	ids["network"], ids["endpoint"], ids["attached-mac"] = n.ID, e.ID, e.MAC.String()
 	maps.DeleteFunc(ids, func(_, value string) bool { return value == "" })

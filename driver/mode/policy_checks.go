@@ -37,6 +37,7 @@ func Policy(n record.Network, s datapath.State) *policy.Table {
 		return nil
 	}
 	at := policy.Place{Bridge: s.Bridges[0].Name, LAN: s.Bridges[0].Existing, NoIPv6: !n.Has(record.IPv6)}
+	at.Switched, at.Twin = Switched(n), n.Twin
 	if len(s.VXLANs) > 0 {
 		at.Tunnel = s.VXLANs[0].Name
 	}

@@ -9,7 +9,7 @@ import (
 const frameHeader = 14 + 2*4
 
 // rates returns the objects that limit and mark the traffic of an endpoint with a veth pair.
-func rates(e record.Endpoint, v datapath.Veth) (s datapath.State) {
+func rates(n record.Network, e record.Endpoint, v datapath.Veth) (s datapath.State) {
 	r := e.Rates
 	if r.In > 0 {
 		s.Shapers = append(s.Shapers, shaper(v, r.In, r.Burst))
@@ -22,7 +22,7 @@ func rates(e record.Endpoint, v datapath.Veth) (s datapath.State) {
 	if m := (datapath.Marker{Link: v.Name, Set: r.Marked, DSCP: r.DSCP, Priority: r.Priority, Shaped: r.Out > 0}); m != (datapath.Marker{Link: v.Name}) {
 		s.Markers = append(s.Markers, m)
 	}
-	if r.Priority > 0 {
+	if r.Priority > 0 && !Switched(n) && n.Options.OVS() == "" { // the element restores the priority of routed packets
 		for _, a := range e.Addrs {
 			s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPriority, Net: hostPrefix(a.Addr()), ToPort: uint16(r.Priority)})
 		}

@@ -38,6 +38,10 @@ type Place struct {
 	LAN    bool   // LAN is set if devices other than containers are on the bridge
 	Tunnel string // the VXLAN device to the network's containers on other hosts; "" if there is none
 	NoIPv6 bool   // NoIPv6 is set if the network has no IPv6 subnet
+	// Switched is set if the host neither routes for the network nor has an address on it. Containers are then known
+	// by their ports alone, because others may have their addresses.
+	Switched bool
+	Twin     bool // Twin is set if flows are recorded with the client's bridge port
 }
 
 // Container is a container on this host.
@@ -122,6 +126,9 @@ func (t *Table) Network() []datapath.Element {
 	}
 	out := []datapath.Element{{Set: datapath.SetPoliced, Link: t.place.Bridge}}
 	out = append(out, t.zoneElements(t.place.Bridge, datapath.SetOutside, datapath.SetOutsideDefault)...)
+	if t.place.Twin && t.place.Tunnel != "" {
+		out = append(out, datapath.Element{Set: datapath.SetFrameTwins, Link: t.place.Tunnel})
+	}
 	return append(out, t.remoteElements()...)
 }
 
@@ -153,6 +160,12 @@ func (t *Table) Container(c Container) []datapath.Element {
 		}
 	}
 	put(datapath.Element{Link: port}, datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut)
+	if t.place.Twin {
+		out = append(out, datapath.Element{Set: datapath.SetFrameTwins, Link: port})
+	}
+	if t.place.Switched {
+		return out
+	}
 	for _, a := range c.Addrs {
 		host := netip.PrefixFrom(a.Addr(), a.Addr().BitLen())
 		out = append(out, datapath.Element{Set: datapath.SetMember, Net: host, Class: class})

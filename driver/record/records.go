@@ -41,6 +41,9 @@ type Network struct {
 	Host Endpoint `json:",omitzero"`
 	// PolicySet is the timestamp of the last change of Options.Policy after the network was created, or 0.
 	PolicySet uint64 `json:",omitempty"`
+	// Twin is set if a network on another Ethernet segment had an overlapping subnet when this one was created. Its
+	// policy then records flows by bridge port.
+	Twin bool `json:",omitempty"`
 	// Pending is set until the network is complete and about to be acknowledged. If a network is still pending when the
 	// plugin starts, the engine never learned of it.
 	Pending bool `json:",omitempty"`

@@ -34,6 +34,9 @@ const (
 
 	// SetFrameZoneDefault has the class of the LAN addresses that SetFrameZone lacks for a container's port.
 	SetFrameZoneDefault Set = "frame_zone_default"
+	// SetFrameTwins (Link) has the bridge ports, including the tunnel, of networks whose addresses are in use on another
+	// bridge too.
+	SetFrameTwins Set = "frame_twins"
 )
 
 // Policed reports whether the set belongs to policies.
@@ -51,7 +54,7 @@ func (e Element) Policed() bool { return e.Set.Policed() }
 
 func (s Set) framePoliced() bool {
 	switch s {
-	case SetFramePort, SetFrameRemote, SetFrameZone, SetFrameZoneDefault, SetFrameInto, SetFrameOutOf, SetFrameShutIn, SetFrameShutOut:
+	case SetFramePort, SetFrameRemote, SetFrameZone, SetFrameZoneDefault, SetFrameInto, SetFrameOutOf, SetFrameShutIn, SetFrameShutOut, SetFrameTwins:
 		return true
 	default:
 		return false

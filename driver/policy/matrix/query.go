@@ -55,14 +55,16 @@ func ParsePorts(words []string) (proto datapath.Proto, port uint16, err error) {
 	return proto, uint16(n), nil
 }
 
+// side has the ends of a query as one network sees them.
+type side struct {
+	network  Network
+	from, to policy.Party
+}
+
 // Ask evaluates a query against the policies of networks. If both ends are on one network, that network decides.
 // Otherwise the packet crosses two networks, and both must allow it.
 func Ask(list []Network, q Question) (Answer, error) {
 	a := Answer{From: q.From, To: q.To}
-	type side struct {
-		network  Network
-		from, to policy.Party
-	}
 	var together, apart []side
 	for _, n := range list {
 		from, isFrom := n.resolve(list, q.From)
@@ -80,6 +82,13 @@ func Ask(list []Network, q Question) (Answer, error) {
 	}
 	if len(together) == 0 {
 		return a, missing(list, q)
+	}
+	switch across, err := acrossTwins(together, q); {
+	case err != nil:
+		return a, err
+	case across:
+		a.Network, a.By = together[0].network.Title(), "the isolation of networks whose subnets overlap"
+		return a, nil
 	}
 	for _, s := range together {
 		if s.network.WayOut != "" && s.from.Member != s.to.Member {

@@ -34,6 +34,8 @@ type Network struct {
 	// has no policy.
 	WayOut  string   `json:"wayOut,omitempty"`
 	Members []Member `json:"members"`
+	// Twins has the IDs of the networks that use the same addresses on other Ethernet segments.
+	Twins []string `json:"twins,omitempty"`
 }
 
 // Member is a container of a network, or the host itself.

@@ -31,26 +31,14 @@ const (
 	highPort = 32768
 )
 
-// udpFlowSet names the set that records the addresses and ports of UDP requests.
-func udpFlowSet(v6 bool) datapath.Set { return datapath.Set(suffix("asked_udp", v6)) }
-
-// tcpFlowSet names the set that records the addresses and ports of TCP connections, in the client's direction.
-func tcpFlowSet(v6 bool) datapath.Set { return datapath.Set(suffix("begun_tcp", v6)) }
-
-// recentUDPFlowSet names the set of the UDP flows that need no renewal yet. It must be flushed together with
-// udpFlowSet.
-func recentUDPFlowSet(v6 bool) datapath.Set { return datapath.Set(suffix("asked_lately", v6)) }
-
 const setFlowRates datapath.Set = "askers"
-
-// RecordsFlows reports whether the set records flows. If its elements are lost, replies are dropped.
-func (d Set) RecordsFlows() bool { return d.Set == udpFlowSet(d.v6) || d.Set == tcpFlowSet(d.v6) }
 
 // policyFrameSets returns the sets of the table bridge weft.
 func policyFrameSets() []Set {
 	leadsTo := []field{fieldClass}
 	defs := []Set{
 		{Set: datapath.SetFramePort, Key: []field{fieldLink}, data: leadsTo},
+		{Set: datapath.SetFrameTwins, Key: []field{fieldLink}},
 		{Set: datapath.SetFrameShutIn, Key: []field{fieldLink}},
 		{Set: datapath.SetFrameShutOut, Key: []field{fieldClass, fieldLink}},
 		{Set: setFlowRates, Key: []field{fieldLink}, Counts: true, size: maxFlowPorts},
@@ -58,15 +46,12 @@ func policyFrameSets() []Set {
 	defs = append(defs, verdictMapSets(datapath.SetFrameInto, false, fieldLink)...)
 	defs = append(defs, verdictMapSets(datapath.SetFrameOutOf, false, fieldLink)...)
 	for _, v6 := range families {
-		conversation := []field{fieldHost, fieldTo, fieldPort, fieldToPort}
 		defs = append(defs,
 			Set{Set: datapath.SetFrameRemote, v6: v6, Key: []field{fieldLink, fieldHost}, data: leadsTo},
 			Set{Set: datapath.SetFrameZone, v6: v6, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
 			Set{Set: datapath.SetFrameZone, v6: v6, Spare: true, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
-			Set{Set: datapath.SetFrameZoneDefault, v6: v6, Key: []field{fieldLink}, data: leadsTo},
-			Set{Set: udpFlowSet(v6), v6: v6, Key: conversation, Counts: true, size: maxFlows},
-			Set{Set: tcpFlowSet(v6), v6: v6, Key: conversation, Counts: true, size: maxFlows},
-			Set{Set: recentUDPFlowSet(v6), v6: v6, Key: conversation, Counts: true, size: maxFlows})
+			Set{Set: datapath.SetFrameZoneDefault, v6: v6, Key: []field{fieldLink}, data: leadsTo})
+		defs = slices.Concat(defs, plainFlows.sets(v6), twinFlows.sets(v6))
 	}
 	return defs
 }
@@ -118,6 +103,16 @@ func policyFrameChains(t *nftables.Table) []*nftables.Chain {
 		"frame_new",
 		// Chain answer_allowed passes an allowed reply, and renews the entry of its flow.
 		"answer_allowed",
+		// Chain answer_into_twin is answer_into for networks with overlapping subnets.
+		"answer_into_twin",
+		// Chain answer_out_of_twin is answer_out_of for networks with overlapping subnets.
+		"answer_out_of_twin",
+		// Chain frame_allowed_twin is frame_allowed for networks with overlapping subnets.
+		"frame_allowed_twin",
+		// Chain frame_new_twin is frame_new for networks with overlapping subnets.
+		"frame_new_twin",
+		// Chain answer_allowed_twin is answer_allowed for networks with overlapping subnets.
+		"answer_allowed_twin",
 		// Chain frame_passes accepts a frame, and marks it so that the table inet weft does not apply the policy again.
 		"frame_passes",
 	} {
@@ -200,12 +195,15 @@ func policyFrames() []Rule {
 			in(direction.chain, jump(direction.request)),
 			// The policy has denied the frame as a request. A denied TCP connection ends at once, although its segments
 			// could also be replies in a connection that was opened in the other direction.
-			in(direction.chain, tcp, ip4, isIn(string(tcpFlowSet(false)), reverseKey(false)...), goTo(direction.maybe)),
-			in(direction.chain, tcp, ip6, isIn(string(tcpFlowSet(true)), reverseKey(true)...), goTo(direction.maybe)),
+			in(direction.chain, tcp, fromTwin, ip4, isIn(twinFlows.tcp(false), twinFlows.reverseKey(false)...), goTo(direction.maybe)),
+			in(direction.chain, tcp, fromTwin, ip6, isIn(twinFlows.tcp(true), twinFlows.reverseKey(true)...), goTo(direction.maybe)),
+			in(direction.chain, tcp, connectsDown(sport, dport), fromTwin, drop()),
+			in(direction.chain, tcp, ip4, isIn(plainFlows.tcp(false), plainFlows.reverseKey(false)...), goTo(direction.maybe)),
+			in(direction.chain, tcp, ip6, isIn(plainFlows.tcp(true), plainFlows.reverseKey(true)...), goTo(direction.maybe)),
 			in(direction.chain, tcp, connectsDown(sport, dport), drop()),
 			in(direction.chain, goTo(direction.maybe)))
-		rs = append(rs, replyChecks(direction.maybe, direction.reply)...)
-		rs = append(rs, in(direction.maybe, drop()))
+		rs = append(rs, replyChecks(plainFlows, direction.maybe, direction.reply)...)
+		rs = append(rs, replyChecks(twinFlows, direction.maybe, direction.reply)...)
 	}
 	same := func(s string) string { return s }
 	for _, j := range []struct {
@@ -226,7 +224,7 @@ func policyFrames() []Rule {
 		// If no policy rule matches the frame, the container's default applies.
 		rs = append(rs, in(j.chain, j.shut, j.otherwise), in(j.chain, goTo(j.allowed)))
 	}
-	return append(append(append(rs, alwaysPass()...), recordFlows()...),
+	return append(slices.Concat(toTwinFlows(), rs, alwaysPass(), recordFlows(plainFlows), recordFlows(twinFlows)),
 		in("frame_passes", setPriority(framePassed)),
 		in("frame_passes", verdict(expr.VerdictAccept)))
 }
@@ -274,32 +272,29 @@ func isLinkLocal(offset uint32) []expr.Any {
 		&expr.Cmp{Op: expr.CmpOpEq, Register: firstRegister, Data: []byte{0xfe, 0x80}}})
 }
 
-// replyChecks returns the rules that send frames to a chain if they may be replies.
-func replyChecks(chain, to string) []Rule {
+// replyChecks returns the rules that send frames to a chain if they may be replies, and drop the others.
+func replyChecks(t flowTable, from, to string) []Rule {
+	chain := t.chain(from)
 	checkRequest := jump(to)
 	tcp, udp := isByte(l4proto, unix.IPPROTO_TCP), isByte(l4proto, unix.IPPROTO_UDP)
 	icmp, icmp6 := isByte(l4proto, unix.IPPROTO_ICMP), isByte(l4proto, unix.IPPROTO_ICMPV6)
 	return []Rule{
 		// A SYN is no reply, and neither is a segment from the client of a recorded connection.
 		in(chain, tcp, isSYN, drop()),
-		in(chain, tcp, ip4, isIn(string(tcpFlowSet(false)), flowKey(false)...), drop()),
-		in(chain, tcp, ip6, isIn(string(tcpFlowSet(true)), flowKey(true)...), drop()),
+		in(chain, tcp, ip4, isIn(t.tcp(false), t.key(false)...), drop()),
+		in(chain, tcp, ip6, isIn(t.tcp(true), t.key(true)...), drop()),
 		// A UDP reply needs a recorded request.
-		in(chain, udp, ip4, isIn(string(udpFlowSet(false)), reverseKey(false)...), checkRequest),
-		in(chain, udp, ip6, isIn(string(udpFlowSet(true)), reverseKey(true)...), checkRequest),
+		in(chain, udp, ip4, isIn(t.udp(false), t.reverseKey(false)...), checkRequest),
+		in(chain, udp, ip6, isIn(t.udp(true), t.reverseKey(true)...), checkRequest),
 		in(chain, udp, drop()),
 		// In ICMP, only an echo reply is a reply.
 		in(chain, icmp, isNot(icmpType, []byte{0}), drop()),
 		in(chain, icmp6, isNot(icmpType, []byte{129}), drop()),
 		// Check whether the policy would have allowed the request.
 		in(chain, checkRequest),
+		in(chain, drop()),
 	}
 }
-
-// flowKey returns a frame's key in the sets of flows, and reverseKey the key of the request to which it would be a
-// reply.
-func flowKey(v6 bool) []source    { return []source{saddr(v6), daddr(v6), sport, dport} }
-func reverseKey(v6 bool) []source { return []source{daddr(v6), saddr(v6), dport, sport} }
 
 // connectsDown matches if a connection from one port to the other is from a high port to a lower one.
 func connectsDown(from, to source) []expr.Any {
@@ -307,23 +302,23 @@ func connectsDown(from, to source) []expr.Any {
 }
 
 // recordFlows returns the rules that record flows and renew them. Only new flows count towards the limit of their port.
-func recordFlows() []Rule {
+func recordFlows(t flowTable) []Rule {
 	tooMany := append(concat(iif), &expr.Dynset{SrcRegKey: firstRegister, SetName: string(setFlowRates),
 		Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: udpFlowTimeout,
 		Exprs: []expr.Any{&expr.Limit{Type: expr.LimitTypePkts, Rate: newFlowRate, Unit: expr.LimitTimeSecond, Burst: newFlowBurst, Over: true}}})
 	tcp, udp, pass := isByte(l4proto, unix.IPPROTO_TCP), isByte(l4proto, unix.IPPROTO_UDP), goTo("frame_passes")
-	into := func(set datapath.Set, key []source, d time.Duration) []expr.Any {
-		return append(concat(key...), &expr.Dynset{SrcRegKey: firstRegister, SetName: string(set), Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: d})
+	into := func(set string, key []source, d time.Duration) []expr.Any {
+		return append(concat(key...), &expr.Dynset{SrcRegKey: firstRegister, SetName: set, Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: d})
 	}
 	noteUDP := func(v6 bool, key []source) []expr.Any {
-		return append(into(udpFlowSet(v6), key, udpFlowTimeout), into(recentUDPFlowSet(v6), key, udpRenewAfter)...)
+		return append(into(t.udp(v6), key, udpFlowTimeout), into(t.recentUDP(v6), key, udpRenewAfter)...)
 	}
 	var rs []Rule
 	for _, x := range []struct {
 		chain    string
 		key      func(v6 bool) []source
 		from, to source // the client's port and the server's port
-	}{{"frame_allowed", flowKey, sport, dport}, {"answer_allowed", reverseKey, dport, sport}} {
+	}{{t.chain("frame_allowed"), t.key, sport, dport}, {t.chain("answer_allowed"), t.reverseKey, dport, sport}} {
 		// A TCP connection from a high port to a lower one is not recorded, because its ports show who the client is.
 		rs = append(rs, in(x.chain, tcp, connectsDown(x.from, x.to), pass))
 		for i, ip := range [][]expr.Any{ip4, ip6} {
@@ -331,25 +326,25 @@ func recordFlows() []Rule {
 			key := x.key(v6)
 			rs = append(rs,
 				// Renew a recorded flow. A UDP flow is renewed at most once a minute.
-				in(x.chain, tcp, ip, isIn(string(tcpFlowSet(v6)), key...), into(tcpFlowSet(v6), key, tcpFlowTimeout), pass),
-				in(x.chain, udp, ip, isIn(string(recentUDPFlowSet(v6)), key...), pass),
-				in(x.chain, udp, ip, isIn(string(udpFlowSet(v6)), key...), noteUDP(v6, key), pass))
+				in(x.chain, tcp, ip, isIn(t.tcp(v6), key...), into(t.tcp(v6), key, tcpFlowTimeout), pass),
+				in(x.chain, udp, ip, isIn(t.recentUDP(v6), key...), pass),
+				in(x.chain, udp, ip, isIn(t.udp(v6), key...), noteUDP(v6, key), pass))
 		}
 	}
 	return append(rs,
-		in("answer_allowed", pass),
+		in(t.chain("answer_allowed"), pass),
 		// Record a new flow.
-		in("frame_allowed", udp, goTo("frame_new")),
-		in("frame_allowed", tcp, isSYN, goTo("frame_new")),
-		in("frame_allowed", pass),
+		in(t.chain("frame_allowed"), udp, goTo(t.chain("frame_new"))),
+		in(t.chain("frame_allowed"), tcp, isSYN, goTo(t.chain("frame_new"))),
+		in(t.chain("frame_allowed"), pass),
 		// If the bridge port exceeds its rate of new flows, the frame passes without being recorded.
-		in("frame_new", tooMany, pass),
+		in(t.chain("frame_new"), tooMany, pass),
 		// Record the flow.
-		in("frame_new", udp, ip4, noteUDP(false, flowKey(false)), pass),
-		in("frame_new", udp, ip6, noteUDP(true, flowKey(true)), pass),
-		in("frame_new", tcp, ip4, into(tcpFlowSet(false), flowKey(false), tcpFlowTimeout), pass),
-		in("frame_new", tcp, ip6, into(tcpFlowSet(true), flowKey(true), tcpFlowTimeout), pass),
-		in("frame_new", pass))
+		in(t.chain("frame_new"), udp, ip4, noteUDP(false, t.key(false)), pass),
+		in(t.chain("frame_new"), udp, ip6, noteUDP(true, t.key(true)), pass),
+		in(t.chain("frame_new"), tcp, ip4, into(t.tcp(false), t.key(false), tcpFlowTimeout), pass),
+		in(t.chain("frame_new"), tcp, ip6, into(t.tcp(true), t.key(true), tcpFlowTimeout), pass),
+		in(t.chain("frame_new"), pass))
 }
 
 func compare(s source, op expr.CmpOp, value []byte) []expr.Any {

@@ -35,6 +35,7 @@ const (
 	featureHostVPN
 	featurePriority
 	featureGuard
+	featureTwins
 
 	featureCount = iota
 	// AllFeatures selects every rule.
@@ -75,6 +76,7 @@ var featureTable = [featureCount]struct {
 	{featureHostVPN, "host_vpn", []datapath.Set{SetExempt}},
 	{featurePriority, "priority", []datapath.Set{datapath.SetPriority}},
 	{featureGuard, "guard", []datapath.Set{SetGuard, SetLifted}},
+	{featureTwins, "twins", []datapath.Set{datapath.SetFrameTwins}},
 }
 
 // featureOfSet is featureTable by set.

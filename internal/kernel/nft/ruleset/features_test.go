@@ -32,8 +32,13 @@ func TestRulesOfEachFeatureMatchGoldenFiles(t *testing.T) {
 		if row.feature == featureBridge {
 			continue
 		}
-		added := slices.DeleteFunc(lines(featureBridge|row.feature), func(rule string) bool { return slices.Contains(plain, rule) })
-		compare(row.feature, "the rules that "+row.name+" adds to those of bridge.txt", added)
+		base := featureBridge
+		if row.feature == featureTwins { // only policies have rules for twins
+			base = featurePolicy
+		}
+		had := lines(featureBridge | base)
+		added := slices.DeleteFunc(lines(featureBridge|base|row.feature), func(rule string) bool { return slices.Contains(had, rule) })
+		compare(row.feature, "the rules that "+row.name+" adds to those of "+base.String()+".txt", added)
 	}
 }
 

@@ -188,7 +188,7 @@ func (d Set) perFamily() bool {
 		datapath.SetConfined, datapath.SetTunnels, datapath.SetEncrypted, SetUplinks, SetEncrypting, SetGuard, SetLifted,
 		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted:
 		return false
-	case datapath.SetPoliced, datapath.SetHostFirewall,
+	case datapath.SetPoliced, datapath.SetHostFirewall, datapath.SetFrameTwins,
 		datapath.SetFramePort, datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut:
 		return false
 	default:

@@ -1,0 +1,64 @@
+package driver
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/weftnet/weft/driver/conflict"
+	"github.com/weftnet/weft/driver/record"
+)
+
+// Twins are networks of one host whose subnets overlap, and which are different Ethernet segments. Neither the host nor
+// a container may be on both sides: an address would no longer say which container is meant.
+
+// twinsOf returns the IDs of the network's twins, in ascending order. d.mu is held.
+func (d *Driver) twinsOf(rec record.Network) (ids []string) {
+	traits := d.traits(rec)
+	if !conflict.WithoutHost(rec, traits) {
+		return nil
+	}
+	for id, o := range d.networks {
+		if id != rec.ID && !o.deleting && conflict.Twins(rec, o.rec, traits, o.traits) {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// hasTwin reports whether the network has a twin.
+func (d *Driver) hasTwin(id string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n := d.networks[id]
+	return n != nil && len(d.twinsOf(n.rec)) > 0
+}
+
+// checkHostMayJoin returns an error if the network has a twin, and so cannot give the host an address or a route.
+func (d *Driver) checkHostMayJoin(rec record.Network) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	twins := d.twinsOf(rec)
+	if len(twins) == 0 {
+		return nil
+	}
+	return fmt.Errorf("network %s overlaps with network %s, so the host cannot tell their containers apart; "+
+		"use a network with a subnet of its own", record.Short(rec.ID), record.Short(twins[0]))
+}
+
+// checkNotOnTwin rejects a container that is on a twin of the network already.
+func (d *Driver) checkNotOnTwin(n *network, sandbox string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, e := range d.siblings[sandbox] {
+		o := d.networks[e.rec.Network]
+		if o == nil || o == n || !e.holds() {
+			continue
+		}
+		if conflict.Twins(n.rec, o.rec, n.traits, o.traits) {
+			return fmt.Errorf("network %s overlaps with network %s, which the container is on; "+
+				"leave that first: docker network disconnect %[2]s CONTAINER", record.Short(n.id), record.Short(o.id))
+		}
+	}
+	return nil
+}
