@@ -192,6 +192,35 @@ paths:
               schema:
                 properties:
                   addresses: {type: array, items: {type: string}}
+                  handover:
+                    type: boolean
+                    description: The server has the call wanted.
+        default: {$ref: "#/components/responses/error"}
+  /wanted:
+    post:
+      summary: List the host's addresses that other hosts have tried to take
+      description: |
+        Optional. If list says `handover`, the host calls this about every 5
+        seconds. It gives back the addresses that are spare, and then calls
+        again. Those that it still has by then, it keeps. The server must not
+        decide that itself: a container may use an address before its bind.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              required: [host, network]
+              properties:
+                host: {$ref: "#/components/schemas/host"}
+                hostName: {$ref: "#/components/schemas/hostName"}
+                network: {$ref: "#/components/schemas/network"}
+      responses:
+        "200":
+          description: Those that no earlier call has returned.
+          content:
+            application/json:
+              schema:
+                properties:
+                  addresses: {type: array, items: {type: string}}
         default: {$ref: "#/components/responses/error"}
   /release-network:
     post:
@@ -252,3 +281,8 @@ components:
           schema:
             properties:
               error: {type: string}
+              pending:
+                type: boolean
+                description: |
+                  With 409 for take: another host has the address, and is being
+                  asked for it. weft repeats the call for up to 7 seconds.

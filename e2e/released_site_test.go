@@ -28,9 +28,9 @@ func (h releasedHost) addSiteNetworks(t *testing.T) {
 		return
 	}
 	h.startOVS(t, "br0").admitPlugin(t)
-	h.create(t, network{name: "switched", options: []string{"bridge=ovs:br0", "vlan=10", "trunks=20+30"},
+	h.create(t, network{name: "switched", args: "--subnet 10.224.0.0/24", options: []string{"bridge=ovs:br0", "vlan=10", "trunks=20+30"},
 		ipam: []string{"server=unix:ipam.sock", "server.network=lab", "server.spare=2"},
-		run:  []container{{name: "switched1", options: []string{"vlan=11", "server.security_groups=web"}}, {name: "switched2"}}})
+		run:  []container{{name: "switched1", options: []string{"vlan=11", "server.security_groups=web"}}, {name: "switched2", args: "--ip 10.224.0.77"}}})
 }
 
 // servePorts starts an address server in the state directory.

@@ -231,7 +231,7 @@ func TestHostsShareNetworkFromAddressServer(t *testing.T) {
 		return e
 	}
 	s.a, s.b = host("a", host4), host("b", second4)
-	for _, step := range []func(*testing.T){s.wrongToken, s.share, s.serverUnreachable, s.orphans, s.remove, s.overSocket} {
+	for _, step := range []func(*testing.T){s.wrongToken, s.share, s.serverUnreachable, s.orphans, s.handover, s.remove, s.overSocket} {
 		step(t)
 		if t.Failed() {
 			return
@@ -278,7 +278,7 @@ func (s *serverSite) share(t *testing.T) {
 	s.knows(t, s.a, "alpha", "lab")
 	s.knows(t, s.a, "fixed", "lab")
 	s.knows(t, s.b, "beta", "lab")
-	s.a.refuses(t, []string{ipamName, beta[0] + " is not free"}, "run", "--rm", "--network", "lab", "--ip", beta[0], image, "/bin/ip", "link")
+	s.a.refuses(t, []string{ipamName, beta[0] + " is not free: host "}, "run", "--rm", "--network", "lab", "--ip", beta[0], image, "/bin/ip", "link")
 	// A second network in the same subnet is refused, which must not cost the first its addresses.
 	s.a.refuses(t, []string{lab4 + " is in use"}, slices.Concat(s.create[:len(s.create)-1], []string{"again"})...)
 	s.grants(t, 2*(3+2*2))
@@ -375,6 +375,38 @@ func (s *serverSite) orphans(t *testing.T) {
 		}
 		delete(addresses, netip.MustParseAddr(lost))
 	})
+}
+
+// handover gives a container on host a a spare address of host b. Host a holds it after the container's removal.
+func (s *serverSite) handover(t *testing.T) {
+	t.Helper()
+	beta := s.b.address(t, "beta", "lab")
+	spare := ""
+	waittest.Until(t, "host b has a spare address", func() bool {
+		all := s.granted(t)
+		for a, x := range all {
+			if x.Host == all[beta].Host && a != beta && netip.MustParseAddr(a).Is4() {
+				spare = a
+			}
+		}
+		return spare != ""
+	})
+	weft := func(e *engine, args ...string) (string, error) {
+		return output(e.inside(append([]string{"env", "DOCKER_HOST=unix://" + e.socket(), suite.weft}, args...)...))
+	}
+	_, _ = weft(s.b, "address", "forget", spare) // Only with Docker 29 may the address be kept for a name.
+	s.a.must(t, "create", "--name", "static", "--network", "lab", "--ip", spare, image, "/bin/ip", "link")
+	waittest.For(t, "host b yields its spare", func() error { // Host b may not have polled the restarted server yet.
+		_, err := s.a.docker("start", "-a", "static")
+		return err
+	})
+	s.a.must(t, "rm", "-f", "static")
+	if said, err := weft(s.a, "status", "pools"); !strings.Contains(said, spare+" is held for --ip") {
+		t.Errorf("weft status: %v\n%s", err, said)
+	}
+	if _, err := weft(s.a, "address", "forget", spare); err != nil {
+		t.Error(err)
+	}
 }
 
 func (s *serverSite) remove(t *testing.T) {

@@ -125,7 +125,7 @@ func (p *pool) concerned(o Order) bool {
 	if o.Do == "release" {
 		return p.Taken(o.Address)
 	}
-	return p.At(o.Address).Name != "" || p.ReservedFor(o.Address) != ""
+	return p.At(o.Address).Name != "" || p.ReservedFor(o.Address) != "" || p.isStatic(o.Address)
 }
 
 // knows reports whether an address is kept or reserved for a name.
@@ -212,7 +212,8 @@ func freedText(freed []netip.Addr) string {
 	return fmt.Sprintf("free again: %s", strings.Trim(fmt.Sprint(freed), "[]"))
 }
 
-// commandForget drops a name's binding or reservation. A container that has the address keeps it.
+// commandForget drops a name's binding or reservation, and the hold on a static address. A container that has the
+// address keeps it.
 func (i *IPAM) commandForget(ctx context.Context, p *pool, o Order) (string, error) {
 	p.mu.Lock()
 	name := o.Name
@@ -222,7 +223,14 @@ func (i *IPAM) commandForget(ctx context.Context, p *pool, o Order) (string, err
 	_, added := p.Added[name]
 	_, option := p.Options.Reserved[name]
 	b := p.Named(name)
+	a := cmp.Or(p.Added[name].Addr, b.Address, o.Address)
+	static := p.isStatic(a)
 	p.mu.Unlock()
+	if static && !option {
+		if err := p.stock.SetStatic(ctx, a, false); err != nil {
+			return "", err
+		}
+	}
 	switch {
 	case option:
 		return "", fmt.Errorf("%s: reserved in pool %s by the network's option reserve.%s; create the network again without it", name, p.Prefix, name)
@@ -239,6 +247,8 @@ func (i *IPAM) commandForget(ctx context.Context, p *pool, o Order) (string, err
 			p.Unbind(b.Address)
 		}
 		p.mu.Unlock()
+	case static:
+		name = book.Number(a)
 	default:
 		return "", fmt.Errorf("no name keeps address %s of pool %s", o.Address, p.Prefix)
 	}
@@ -274,7 +284,7 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 		}
 	}
 	if p.stock != nil && !p.stock.Owns(r.Addr) { // the server may grant an address that this host does not own to another host
-		if err := p.stock.Get(ctx, r.Addr); err != nil {
+		if err := p.stock.GetStatic(ctx, r.Addr); err != nil {
 			return "", err
 		}
 	}

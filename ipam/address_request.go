@@ -48,6 +48,8 @@ type addressRequest struct {
 		After(netip.Addr) netip.Addr
 		Assigns(netip.Addr, book.Kind) bool
 	}
+	// static reports whether an address is held for --ip, and so is never chosen. It is nil without an address server.
+	static func(netip.Addr) bool
 	// relist is called when no address is free, before a name loses its binding. It reads the claims of other hosts
 	// again, or obtains blocks from them. It is nil if there are no other hosts.
 	relist func(context.Context, *pool) error
@@ -74,6 +76,9 @@ func (r addressRequest) search() book.Search {
 	s := book.Search{First: first, Last: last, Skip: r.isRemote, Lowest: r.kind == book.Gateway, Again: r.kind == book.Auto && r.name == ""}
 	if len(r.keptForOthers) > 0 {
 		s.Skip = func(a netip.Addr) bool { return r.keptForOthers[a] || r.isRemote(a) }
+	}
+	if skip := s.Skip; r.static != nil {
+		s.Skip = func(a netip.Addr) bool { return skip(a) || r.static(a) }
 	}
 	if r.blocks != nil {
 		s.Jump = r.blocks.After
@@ -103,7 +108,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 			return a, p, err
 		}
 		if err = i.checkConflict(ctx, r.id, a.Addr()); err == nil {
-			return a, p, nil
+			return a, p, i.holdStatic(ctx, p, r)
 		}
 		// Somebody else uses the address: release it and try the next one. A name keeps its binding for the next time,
 		// unless this request created the binding.
@@ -321,7 +326,7 @@ func (p *pool) refuse(r addressRequest) error {
 	if n, _ := p.HeldBack(); n > 0 {
 		free = fmt.Sprintf("%d are in quarantine or kept for a name", n)
 	}
-	if a, ok := p.Next(addressRequest{id: r.id, blocks: r.blocks, auxiliary: r.auxiliary}.search(), time.Time{}); ok {
+	if a, ok := p.Next(addressRequest{id: r.id, blocks: r.blocks, static: r.static, auxiliary: r.auxiliary}.search(), time.Time{}); ok {
 		free = "next free is " + a.String()
 	}
 	why := "is in use"

@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
-	"slices"
 
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/store"
@@ -22,6 +20,9 @@ import (
 // addressServer is the authority for pools with server=URL. This host prefetches addresses from the server (the stock),
 // and assigns and records them as in a local pool.
 type addressServer struct{ local }
+
+// maxServerAttempts limits how often one request may lose the address that the server granted to a concurrent request.
+const maxServerAttempts = 256
 
 func errServerRecordLost(subnet netip.Prefix) error {
 	return fmt.Errorf("pool %s: the record of its address server is lost; run `weft network restore`", subnet)
@@ -52,18 +53,26 @@ func (s addressServer) allocate(ctx context.Context, p *pool, r addressRequest) 
 	defer cancel()
 	var refused error
 	r.blocks = p.stock
+	r.static = p.isStatic
 	r.relist = func(context.Context, *pool) error {
-		avoid := slices.AppendSeq(slices.Clone(r.conflicts), maps.Keys(r.keptForOthers))
-		refused = p.stock.Get(callCtx, netip.Addr{}, avoid...)
-		return nil
+		refused = p.stock.Get(callCtx, netip.Addr{}, r.skippedGrants(p.stock)...)
+		if refused != nil {
+			return nil //nolint:nilerr // only now may the request get an address that is kept for a name
+		}
+		return divided.ErrNoneLeft // start over, because a concurrent request may get the new address first
 	}
-	for range 8 { // concurrent requests may use up the addresses that the server grants
+	for range maxServerAttempts {
 		var other *divided.NotOwnedError
 		if a, reserved, err = s.pick(ctx, p, r); errors.As(err, &other) {
 			if !reserved && !r.want.IsValid() {
 				return a, false, errLostRace // the address was kept for the name until just now
 			}
-			if err := p.stock.Get(callCtx, other.Addr); err != nil {
+			if r.kind == book.Named { // a name's former address is not worth waiting for
+				err = p.stock.Get(callCtx, other.Addr)
+			} else {
+				err = p.stock.GetStatic(callCtx, other.Addr)
+			}
+			if err != nil {
 				return a, false, fmt.Errorf("address %s of pool %s: %w", other.Addr, p.Prefix, err)
 			}
 		} else if !errors.Is(err, divided.ErrNoneLeft) {
@@ -74,6 +83,16 @@ func (s addressServer) allocate(ctx context.Context, p *pool, r addressRequest) 
 		}
 	}
 	return a, false, fmt.Errorf("no address in pool %s: %w", p.Prefix, cmp.Or(refused, errLostRace))
+}
+
+// skippedGrants returns the prefetched addresses that are not to be chosen for the request, even if they are free.
+func (r addressRequest) skippedGrants(s *stock.Stock) (skipped []netip.Addr) {
+	for _, a := range s.Granted() {
+		if r.keptForOthers[a] || s.Owns(a) && r.isRemote(a) {
+			skipped = append(skipped, a)
+		}
+	}
+	return skipped
 }
 
 // release frees an address or pool locally and notifies the server in the background, because the engine never repeats

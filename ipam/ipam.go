@@ -196,7 +196,7 @@ func New(c Config) (*IPAM, error) {
 	i.dhcp = leases.New(c.DHCP, c.Store, c.Log, i.clock, i.leaseTables)
 	i.dhcp.Rebooted = c.Rebooted
 	i.stocks = &stock.Host{
-		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: stock.CallTime, TendTime: stock.TendTime,
+		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: stock.CallTime, TendTime: stock.TendTime, HandoverTime: stock.HandoverTime,
 		Disk: c.Store, Label: c.Label, Now: i.clock, Log: c.Log, Wake: make(chan struct{}, 1),
 	}
 	i.auxWaitTime = auxWaitTime

@@ -96,6 +96,7 @@ func (h *testHost) start() {
 	h.divided.Hello = cmp.Or(h.hello, h.divided.Hello)
 	h.sharedTime = cmp.Or(h.limit, h.sharedTime)
 	h.stocks.CallTime = waittest.Timeout // tests of a hanging server shorten this timeout
+	h.stocks.HandoverTime = 0            // the loops of other hosts do not run
 	h.auxWaitTime = h.hello              // most tests have no networks, so every requested address might be an auxiliary one
 	if err := h.Load(h.tb.Context()); err != nil {
 		h.tb.Fatal(err)

@@ -12,6 +12,7 @@ const (
 	Bind           = "bind"
 	GiveBack       = "give-back"
 	List           = "list"
+	Wanted         = "wanted"
 	ReleaseNetwork = "release-network"
 )
 
@@ -42,6 +43,8 @@ type Request struct {
 // Answer is the body of every response.
 type Answer struct {
 	Error string `json:"error,omitempty"`
+	// Pending means that the server is asking the host that has the refused address.
+	Pending bool `json:"pending,omitempty"`
 
 	Network string       `json:"network,omitempty"`
 	Subnet  netip.Prefix `json:"subnet,omitzero"`
@@ -54,6 +57,7 @@ type Answer struct {
 	Labels  map[string]string `json:"labels,omitempty"` // Labels are set on the container's switch port.
 
 	Addresses []netip.Addr `json:"addresses,omitempty"`
+	Handover  bool         `json:"handover,omitempty"` // Handover means that the server has the call "wanted".
 }
 
 // Route is a route for the containers of a network.

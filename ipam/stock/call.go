@@ -131,6 +131,8 @@ func (h *Host) call(ctx context.Context, v *server, name string, q ipamapi.Reque
 	}
 	err = json.Unmarshal(body, &a)
 	switch code := resp.StatusCode; {
+	case code == http.StatusConflict && a.Pending:
+		return a, pendingError{v.errorf("refuses: %s", sanitize(a.Error))}
 	case code == http.StatusBadRequest || code == http.StatusConflict:
 		return a, v.errorf("refuses: %s", sanitize(cmp.Or(a.Error, "it gives no reason")))
 	case code != http.StatusOK:

@@ -46,6 +46,8 @@ type Host struct {
 	Log      logrus.FieldLogger
 	Wake     chan struct{} // the channel that wakes Run; it must have capacity 1
 
+	HandoverTime time.Duration
+
 	mu     sync.Mutex
 	stocks []*Stock
 }

@@ -21,6 +21,8 @@ type Status struct {
 	Unknown []netip.Addr `json:"unknown,omitempty"`
 	// Unlisted has the addresses of this host that the server does not list.
 	Unlisted []netip.Addr `json:"unlisted,omitempty"`
+	// Static has the addresses that are held for --ip, and that no container has now.
+	Static []netip.Addr `json:"static,omitempty"`
 }
 
 // Status returns the state of the prefetch pool, without waiting for the server. The address pool must not be locked.
@@ -36,7 +38,11 @@ func (s *Stock) Status() *Status {
 		problems = append(problems, r.syncErr.Error())
 	}
 	for _, a := range slices.SortedFunc(maps.Keys(r.Grants), netip.Addr.Compare) {
-		if g := r.Grants[a]; g.Lost {
+		g := r.Grants[a]
+		if g.Static && !s.Taken(a) {
+			st.Static = append(st.Static, a)
+		}
+		if g.Lost {
 			st.Unlisted = append(st.Unlisted, a)
 		} else if g.Refused != "" && g.Use.Endpoint != "" {
 			problems = append(problems, fmt.Sprintf("address %s: %s", a, g.Refused))
@@ -77,6 +83,7 @@ func (s *Stock) compare(ctx context.Context) error {
 	s.note(func(st *state) {
 		st.unknown = unknown
 		st.watched = false
+		st.handover = response.Handover
 	})
 	for a, g := range old.Grants {
 		lost := !listed[a] && !g.Back
@@ -100,14 +107,14 @@ func (s *Stock) compare(ctx context.Context) error {
 	return nil
 }
 
-// missing returns the addresses to allocate at the server: those that a container has or a name has reserved, but the
+// missing returns the addresses to allocate at the server: those that must stay on this host, but that the
 // Stock lacks. It includes lost addresses that are listed again, because only an allocation returns their MAC address.
 func (s *Stock) missing(listed map[netip.Addr]bool) (list []netip.Addr) {
 	r := s.snapshot()
 	s.inPool(func(b *book.Book, _ int) {
 		list = b.Reserved()
 		for a, g := range r.Grants {
-			if b.Taken(a) || g.Lost && listed[a] {
+			if s.needed(b, a) || g.Lost && listed[a] {
 				list = append(list, a)
 			}
 		}

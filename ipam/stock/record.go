@@ -37,6 +37,7 @@ type grant struct {
 	Refused string            `json:",omitempty"` // why the last bind failed
 	Lost    bool              `json:",omitempty"` // the server does not list the address
 	Back    bool              `json:",omitempty"` // the address is to be released at the server
+	Static  bool              `json:",omitempty"` // a container has requested the address with --ip
 
 	freed  time.Time // when a container last released the address; zero if none has since the Stock was loaded
 	failed time.Time // when the last call about the address got no response
@@ -51,7 +52,7 @@ func (r *record) accept(want netip.Addr, a ipamapi.Answer, inUse bool) error {
 		return err
 	}
 	mac, err := r.checkMAC(a.Address, a.MAC)
-	use := r.Grants[a.Address].Use // if the server had lost the address, it must be told of the user again
-	r.Grants[a.Address] = grant{MAC: mac, Use: use, Due: use.Endpoint != "", Back: err != nil && !inUse}
+	old := r.Grants[a.Address] // if the server had lost the address, it must be told of the user again
+	r.Grants[a.Address] = grant{MAC: mac, Use: old.Use, Due: old.Use.Endpoint != "", Static: old.Static, Back: err != nil && !inUse}
 	return err
 }

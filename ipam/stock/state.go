@@ -36,6 +36,9 @@ type state struct {
 	unknown  []netip.Addr // addresses that the list had and the record lacked
 	full     error        // why the server has granted no spare address since then
 	syncErr  error        // the error of the last sync round
+
+	handover bool      // the server passes on other hosts' requests for addresses
+	polled   time.Time // when this host last asked for them
 }
 
 // assignable reports whether this host may give an address to a container.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -46,6 +47,9 @@ func (s *Stock) Owns(a netip.Addr) bool { return s.snapshot().assignable(a) }
 
 // Assigns reports whether this host may assign an address: one that it owns, or the gateway, which all hosts have.
 func (s *Stock) Assigns(a netip.Addr, kind book.Kind) bool { return kind == book.Gateway || s.Owns(a) }
+
+// Granted returns the addresses on record.
+func (s *Stock) Granted() []netip.Addr { return slices.Collect(maps.Keys(s.snapshot().Grants)) }
 
 // After returns the lowest granted address above a, or the zero address.
 func (s *Stock) After(a netip.Addr) (next netip.Addr) {

@@ -90,6 +90,10 @@ func (s *Stock) syncRound(ctx context.Context) {
 	if err != nil {
 		_ = s.repeat(ctx, s.pushChange) // a failing list or allocation must not delay binds; only the first error is reported
 	}
+	if s.snapshot().hasPool() && !isUnreachable(err) {
+		yieldErr := s.with(ctx, s.callLock, func() error { return s.yieldSpares(ctx) })
+		err = cmp.Or(err, yieldErr)
+	}
 	if s.snapshot().phase != serving {
 		err = s.with(ctx, s.joining, func() error { return s.release(ctx) })
 	}
@@ -179,7 +183,7 @@ func (s *Stock) pushChange(ctx context.Context) error {
 
 // needed reports whether an address must stay on this host. The pool's lock is held.
 func (s *Stock) needed(b *book.Book, a netip.Addr) bool {
-	return b.Taken(a) || b.ReservedFor(a) != ""
+	return b.Taken(a) || b.ReservedFor(a) != "" || s.IsStatic(b, a)
 }
 
 // unused returns the addresses that need not stay on this host: the free ones in ascending order, and

@@ -30,6 +30,8 @@ func (l *Ledger) Take(ctx context.Context, q ipamapi.Request) (a ipamapi.Answer,
 		case slices.ContainsFunc(found, func(x Address) bool { return x.Host == q.Host }):
 			a.Address = found[0].Addr
 			return nil
+		case len(found) == 1 && found[0].Host != "":
+			return server.HeldError{Address: q.Address, Host: found[0].Host}
 		}
 		gateway, err := l.gateway(ctx, n, q) // this call reserves the gateway again if somebody deleted its record
 		if err != nil {

@@ -27,7 +27,7 @@ func TestBackendWorksWithRealNeutron(t *testing.T) {
 	add(t, s.Cloud, "subnetpool", fields{"name": "six", "prefixes": []string{"fd00:40::/48"}})
 
 	t.Run("Contract", func(t *testing.T) {
-		servertest.Run(t, servertest.Site{Backend: withAgent{s.Cloud}, Name: "office", Subnet: office})
+		servertest.Run(t, servertest.Site{Backend: withAgent{s.Cloud}, NamesHolder: true, Name: "office", Subnet: office})
 	})
 	t.Run("Bind", s.bind)
 	t.Run("Families", s.families)

@@ -49,6 +49,7 @@ func (c *Cloud) Take(ctx context.Context, q ipamapi.Request) (a ipamapi.Answer, 
 	p, err := c.find(ctx, q, at)
 	if err == nil && p.ID == "" {
 		p, err = c.createPort(ctx, q, at)
+		err = c.nameHolder(ctx, q, at, err)
 	}
 	return ipamapi.Answer{Address: p.address(at.subnet), MAC: p.MAC}, err
 }

@@ -30,7 +30,7 @@ func TestPlanFileKeepsAddressServerContract(t *testing.T) {
 	for family, subnet := range map[string]string{"IPv4": "10.20.0.0/24", "IPv6": "fd20::/64"} {
 		t.Run(family, func(t *testing.T) {
 			t.Parallel()
-			servertest.Run(t, servertest.Site{Backend: planned(t, lab), Name: "lab", Subnet: netip.MustParsePrefix(subnet)})
+			servertest.Run(t, servertest.Site{Backend: planned(t, lab), NamesHolder: true, Name: "lab", Subnet: netip.MustParsePrefix(subnet)})
 		})
 	}
 }

@@ -153,6 +153,9 @@ func (p *File) Take(_ context.Context, q ipamapi.Request) (ipamapi.Answer, error
 		if r, reserved := n.reservedRangeOf(q.Address); reserved {
 			return server.Refuse("address %s is not free in %s: the plan excludes %s; choose another", q.Address, n.Subnet, r)
 		}
+		if x := n.Addresses[q.Address]; x != nil && x.Host != "" {
+			return server.HeldError{Address: q.Address, Host: x.Host, HostName: n.hostNames[x.Host]}
+		}
 		a.Address = q.Address
 		if !a.Address.IsValid() {
 			a.Address = n.lowestFree()

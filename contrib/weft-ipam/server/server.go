@@ -52,9 +52,10 @@ func Handler(b Backend, token string, log logrus.FieldLogger) http.Handler {
 
 // AuthenticatedHandler is like [Handler], but a token acts only for the hosts that authenticate returns for it.
 func AuthenticatedHandler(b Backend, authenticate Authenticator, log logrus.FieldLogger) http.Handler {
+	spares := &handovers{backend: b}
 	calls := map[string]func(context.Context, ipamapi.Request) (ipamapi.Answer, error){
-		ipamapi.Network: b.Network, ipamapi.Take: b.Take, ipamapi.Bind: b.Bind,
-		ipamapi.GiveBack: b.GiveBack, ipamapi.List: b.List, ipamapi.ReleaseNetwork: b.ReleaseNetwork,
+		ipamapi.Network: b.Network, ipamapi.Take: spares.take, ipamapi.Bind: b.Bind, ipamapi.Wanted: spares.poll,
+		ipamapi.GiveBack: b.GiveBack, ipamapi.List: spares.list, ipamapi.ReleaseNetwork: b.ReleaseNetwork,
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller, err := authenticate(bearerToken(r))
@@ -90,7 +91,7 @@ func AuthenticatedHandler(b Backend, authenticate Authenticator, log logrus.Fiel
 		switch {
 		case errors.As(err, new(Refusal)):
 			entry.WithError(err).Infof("%s refused", name)
-			reply(w, http.StatusConflict, ipamapi.Answer{Error: err.Error()})
+			reply(w, http.StatusConflict, ipamapi.Answer{Error: err.Error(), Pending: errors.As(err, new(pendingError))})
 		case err != nil:
 			entry.WithError(err).Warnf("%s failed", name)
 			reply(w, http.StatusBadGateway, ipamapi.Answer{Error: err.Error()})

@@ -251,7 +251,7 @@ func (x suite) contract() {
 	for _, options := range []map[string]string{nil, x.options} {
 		s := Start(t, x.emulate(t))
 		before := s.Dump()
-		servertest.Run(t, servertest.Site{Backend: s.Backend, Name: "lab", Subnet: x.Lab, FindOptions: options, Options: options})
+		servertest.Run(t, servertest.Site{Backend: s.Backend, NamesHolder: true, Name: "lab", Subnet: x.Lab, FindOptions: options, Options: options})
 		s.Has(before)
 	}
 }

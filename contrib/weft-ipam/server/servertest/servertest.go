@@ -25,6 +25,8 @@ type Site struct {
 	FindOptions map[string]string
 	// Options are the options with which hosts can create two networks of Subnet's IP family, /28 or /64.
 	Options map[string]string
+	// NamesHolder is set if the backend refuses another host's address with a [server.HeldError].
+	NamesHolder bool
 }
 
 // Run runs the contract tests one after the other. Each test releases what it allocated.
@@ -157,7 +159,10 @@ func (s Site) otherHost(t *testing.T) {
 	b.join(s.existing())
 	key := randomID()
 	addr := a.must(s.Backend.Take, a.in(ipamapi.Request{Key: key, Options: s.FindOptions})).Address
-	b.refused("take", s.Backend.Take, b.in(ipamapi.Request{Key: randomID(), Address: addr, Options: s.FindOptions}))
+	refusal := b.refused("take", s.Backend.Take, b.in(ipamapi.Request{Key: randomID(), Address: addr, Options: s.FindOptions}))
+	if s.NamesHolder && !strings.Contains(refusal, a.id+" has it") {
+		t.Errorf("the refusal does not name host %s: %s", a.id, refusal)
+	}
 	b.refused("bind", s.Backend.Bind, b.in(ipamapi.Request{Address: addr, Endpoint: strings.Repeat("e", 64)}))
 	b.must(s.Backend.GiveBack, b.in(ipamapi.Request{Address: addr}))
 	own := b.must(s.Backend.Take, b.in(ipamapi.Request{Key: key, Options: s.FindOptions})).Address

@@ -31,6 +31,9 @@ func (d Host) pools() [][]string {
 	for _, p := range d.Pools {
 		if p.Server != nil {
 			lines = append(lines, []string{fmt.Sprintf("pool %s: address server %s, spare addresses: %d", p.Pool, p.Server.URL, p.Server.Spare)})
+			for _, a := range p.Server.Static {
+				lines = append(lines, []string{fmt.Sprintf("pool %s: %s is held for --ip; `weft address forget %[2]s` frees it", p.Pool, a)})
+			}
 		}
 		for _, f := range serverFindings(p) {
 			lines = append(lines, []string{warning(f.Subject, f.Detail, f.Do)})
