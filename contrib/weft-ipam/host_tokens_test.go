@@ -60,11 +60,14 @@ func TestHostTokenActsForItsHostAlone(t *testing.T) {
 	expect := serveTwoHosts(t, withHostTokens)
 	expect(siteToken, idA, ipamapi.Network, "200 OK")
 	expect(siteToken, idA, ipamapi.Take, "200 OK")
-	for _, call := range []string{ipamapi.Network, ipamapi.Take, ipamapi.Bind, ipamapi.List, ipamapi.GiveBack, ipamapi.ReleaseNetwork} {
+	for _, call := range []string{ipamapi.Network, ipamapi.Take, ipamapi.Bind, ipamapi.List, ipamapi.Wanted, ipamapi.GiveBack, ipamapi.ReleaseNetwork} {
 		expect(tokenB, idA, call, `403 Forbidden {"error":"the token of host-b does not act for host ID `+idA)
 	}
 	expect(tokenB, idB, ipamapi.Network, "200 OK")
 	expect(tokenB, idB, ipamapi.Take, "409 Conflict")
+	expect(tokenB, idB, ipamapi.Wanted, "200 OK {}") // only the holder sees and decides the request
+	expect(tokenA, idA, ipamapi.Wanted, "10.20.0.9")
+	expect(tokenB, idB, ipamapi.Take, "host host-a has it")
 	expect(tokenB, idB, ipamapi.Bind, "409 Conflict")
 	expect(tokenB, idB, ipamapi.GiveBack, "200 OK")
 	expect(tokenB, idB, ipamapi.ReleaseNetwork, "200 OK")

@@ -67,14 +67,31 @@ type handover struct {
 func (h *handovers) holder(host, network string) *holder {
 	id := holderID{host, network}
 	if h.holders[id] == nil {
-		if h.holders == nil || len(h.holders) >= maxHolders { // hosts that run come back with their next poll
+		if h.holders == nil {
 			h.holders = map[holderID]*holder{}
+		}
+		if len(h.holders) >= maxHolders {
+			h.evictLargestHost()
 		}
 		h.holders[id] = &holder{wanted: map[netip.Addr]*handover{}}
 	}
 	found := h.holders[id]
 	maps.DeleteFunc(found.wanted, func(_ netip.Addr, w *handover) bool { return time.Since(w.asked) > pollTimeout })
 	return found
+}
+
+// evictLargestHost forgets the host with the most networks until its next poll, so that a host that polls for made-up
+// networks displaces only itself; h.mu is held.
+func (h *handovers) evictLargestHost() {
+	networks := map[string]int{}
+	var largest string
+	for id := range h.holders {
+		networks[id.host]++
+		if networks[id.host] > networks[largest] {
+			largest = id.host
+		}
+	}
+	maps.DeleteFunc(h.holders, func(id holderID, _ *holder) bool { return id.host == largest })
 }
 
 // list is the backend's List, and invites the host to poll. It notes the name of a host that never will.
