@@ -6,6 +6,7 @@ func policySample() []datapath.Element {
 	els := []datapath.Element{
 		{Set: datapath.SetPoliced, Link: "wfa"},
 		{Set: datapath.SetFramePort, Link: "p1", Class: 0x1234},
+		{Set: datapath.SetFrameTwins, Link: "p1"},
 		{Set: datapath.SetFrameShutIn, Link: "p1"},
 		{Set: datapath.SetFrameShutOut, Class: 0x12ff, Link: "p1"},
 	}
