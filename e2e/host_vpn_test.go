@@ -149,10 +149,25 @@ func TestContainersWorkBesideHostVPN(t *testing.T) {
 		wgQuick(t, e.machine, "wgq", config)
 		checkRoutes(t)
 
+		e.oursNetwork(t, "site", "-o", "mode=routed", "--subnet", "10.44.0.0/24")
+		e.run(t, "routed", "--network", "site", "--ip", "10.44.0.9", "-p", "80")
+		client.net(t, "ip", "route", "add", "10.44.0.0/24", "via", host4, "src", distant4)
+		e.sees(t, client, "10.44.0.9:80", distant4)
+		if route := e.net(t, "ip", "route", "get", distant4, "from", "10.44.0.1"); !strings.Contains(route, "dev wgq") {
+			t.Errorf("connections from the routed subnet bypass the VPN: %s", route)
+		}
+
 		// A new network makes the engine move its jump to DOCKER-USER above the kill switch.
 		e.net(t, "iptables", "-I", "FORWARD", "-o", "lan0", "-j", "DROP")
 		e.oursNetwork(t, "later")
-		e.run(t, "proxied", "--network", "later", "-p", "8083:80")
+		e.run(t, "proxied", "--network", "later", "-p", "8083:80", "-p", "8083:53/udp")
+		if got := w.dialFrom("client", "udp", "host6:8083", "-wait", patience()); !strings.HasPrefix(got, "proxied sees") {
+			t.Errorf("UDP through the proxy: %s", got)
+		}
+		inVPN := server.net(t, suite.probe, "dial", "-wait", patience(), "udp", "["+hostInVPN6+"]:8083")
+		if !strings.Contains(inVPN, "proxied") {
+			t.Errorf("UDP through the VPN and the proxy: %s", inVPN)
+		}
 		e.hasMTU(t, "proxied", 1280)
 		e.sees(t, client, "["+host6+"]:8083", "proxied")
 		e.oursNetwork(t, "last") // weft checks the position of its rule in FORWARD
@@ -163,7 +178,7 @@ func TestContainersWorkBesideHostVPN(t *testing.T) {
 	answers(t, "web", "tcp", "distant:7000", "client sees host")
 	waittest.For(t, "weft's rules end with the VPN", func() error {
 		rules := e.net(t, "sh", "-ec", "ip rule; ip -6 rule; nft list chains")
-		if strings.Contains(rules, "fwmark") || strings.Contains(rules, "reply_route") {
+		if strings.Contains(rules, "fwmark 0x77") || strings.Contains(rules, "reply_route") {
 			return fmt.Errorf("left: %s", rules)
 		}
 		return nil

@@ -251,7 +251,7 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 		return datapath.State{}, err
 	}
 	k.movesSeen.Store(moves)
-	k.noteBridges(s.Bridges, bridgeChanges)
+	k.noteNetworks(s, bridgeChanges)
 	s.Sockets = k.sockets.Owned()
 	if s.Forward4, err = k.sysctl.On(sysctl.Forward4); err != nil {
 		return datapath.State{}, err

@@ -14,10 +14,11 @@ import (
 // exemptions keeps packets to containers, and replies to their clients, out of other programs' policy routing. The
 // routing rules and firewall elements for that follow those programs, so they are in no State.
 type exemptions struct {
-	changes atomic.Uint64 // how often Ensure and Remove have changed bridges; written while mu is held
+	changes atomic.Uint64 // how often Ensure and Remove have changed bridges or tables; written while mu is held
 
 	mu      sync.Mutex                // mu guards the fields below, and orders the updates of the kernel
 	bridges map[string][]netip.Prefix // the addresses of the instance's bridges, by name
+	tables  []datapath.Rule           // the rules for the tables of routed networks
 	last    rtnl.PolicyRouting        // the result of the last update, which saves a dump per container
 	needed  bool                      // whether the last update found policy routing
 	failed  bool                      // whether the last update failed, and was logged
@@ -27,10 +28,12 @@ type exemptions struct {
 // routing, it makes no system call.
 func (k *Kernel) exempt(ctx context.Context, s datapath.State, exist bool) {
 	own := only(s.Bridges, func(b datapath.Bridge) bool { return !b.Existing })
-	hasPrefix := func(e datapath.Element) bool {
-		return e.Set == datapath.SetAttached || e.Set == datapath.SetDivertedNet
+	tables := only(s.Rules, ofRoutedNetwork)
+	needsRule := func(e datapath.Element) bool {
+		return e.Set == datapath.SetAttached || e.Set == datapath.SetDivertedNet || e.Set == datapath.SetRoutedNets ||
+			e.Set == datapath.SetProxied && e.Proto == datapath.UDP
 	}
-	if len(own) == 0 && !slices.ContainsFunc(s.Elements, hasPrefix) {
+	if len(own) == 0 && len(tables) == 0 && !slices.ContainsFunc(s.Elements, needsRule) {
 		return
 	}
 	x := &k.exemptions
@@ -44,20 +47,31 @@ func (k *Kernel) exempt(ctx context.Context, s datapath.State, exist bool) {
 			delete(x.bridges, b.Name)
 		}
 	}
+	for _, r := range tables {
+		x.changes.Add(1)
+		x.tables = slices.DeleteFunc(x.tables, func(known datapath.Rule) bool { return known.Table == r.Table })
+		if exist {
+			x.tables = append(x.tables, r)
+		}
+	}
 	if x.needed {
 		k.updateExemptionsLocked(ctx, x.last)
 	}
 }
 
-// noteBridges remembers the bridges that Owned has found. changes is the value of exemptions.changes from
-// before the bridges were read: if it has grown, the list is outdated.
-func (k *Kernel) noteBridges(bridges []datapath.Bridge, changes uint64) {
+// ofRoutedNetwork reports whether a rule leads to the table with the local containers of a routed network.
+func ofRoutedNetwork(r datapath.Rule) bool { return r.Link == "" && !r.Idle }
+
+// noteNetworks remembers the bridges and tables that Owned has found. changes is the value of exemptions.changes from
+// before they were read: if it has grown, s is outdated.
+func (k *Kernel) noteNetworks(s datapath.State, changes uint64) {
 	x := &k.exemptions
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.changes.Load() == changes {
+		x.tables = only(s.Rules, ofRoutedNetwork)
 		clear(x.bridges)
-		for _, b := range bridges {
+		for _, b := range s.Bridges {
 			x.bridges[b.Name] = b.Addrs
 		}
 	}
@@ -93,8 +107,9 @@ func (k *Kernel) writeExemptionsLocked(ctx context.Context, last rtnl.PolicyRout
 		rules := exemptionRules(ofFamily, k.firewall.Prefixes(datapath.SetDivertedNet))
 		if v6 && len(all) > 0 {
 			rules = append(rules, proxyReplies)
+			rules = append(rules, udpProxyReplies(k.firewall.ProxiedUDPPorts())...)
 		}
-		return rules
+		return append(rules, routedTables(k.exemptions.tables, v6)...)
 	})
 	k.exemptions.last = found
 	if err != nil {
@@ -125,8 +140,39 @@ func (k *Kernel) passStrictFilter() error {
 }
 
 // proxyReplies exempts the replies of the proxy, which serves the IPv6 clients of containers without IPv6. A rule for
-// UDP would also match the outer packets of tunnels, which inherit the mark of the inner ones.
+// all UDP would also match the outer packets of tunnels, which inherit the mark of the inner ones.
 var proxyReplies = rtnl.Exemption{Net: netip.PrefixFrom(netip.IPv6Unspecified(), 0), Replies: true, TCPOnly: true}
+
+// maxRulePort is the highest port that the kernel accepts in a routing rule.
+const maxRulePort = 65534
+
+// udpProxyReplies exempts the proxy's replies from ranges of UDP ports.
+func udpProxyReplies(ranges [][2]uint16) (rules []rtnl.Exemption) {
+	if len(ranges) > 0 {
+		rules = append(rules, rtnl.Exemption{Net: proxyReplies.Net, Probe: true})
+	}
+	for _, ports := range ranges {
+		ports[1] = min(ports[1], maxRulePort)
+		rule := rtnl.Exemption{Net: proxyReplies.Net, Replies: true, UDPPorts: ports}
+		if ports[0] <= maxRulePort && !slices.Contains(rules, rule) {
+			rules = append(rules, rule)
+		}
+	}
+	return rules
+}
+
+// routedTables leads marked packets to the tables of routed networks. They skip the networks' own rules, and the main
+// table has no route to a drained container.
+func routedTables(tables []datapath.Rule, v6 bool) (rules []rtnl.Exemption) {
+	unspecified := netip.IPv4Unspecified()
+	if v6 {
+		unspecified = netip.IPv6Unspecified()
+	}
+	for _, r := range tables {
+		rules = append(rules, rtnl.Exemption{Net: netip.PrefixFrom(unspecified, 0), Replies: true, Table: r.Table})
+	}
+	return rules
+}
 
 // exemptionRules returns the routing rules for containers' prefixes. diverted has the subnets with an egress gateway.
 // All their replies have the mark, even those to clients in the VPN, so they must not take the default route.
@@ -142,10 +188,10 @@ func exemptionRules(prefixes, diverted []netip.Prefix) (rules []rtnl.Exemption) 
 // containerPrefixesLocked returns the subnets of the instance's bridges, and the single addresses of containers that
 // share their subnet with a LAN. None overlaps another.
 func (k *Kernel) containerPrefixesLocked() (disjoint []netip.Prefix) {
-	all := k.firewall.Prefixes(datapath.SetAttached)
+	all := slices.Concat(k.firewall.Prefixes(datapath.SetAttached), k.firewall.Prefixes(datapath.SetRoutedNets))
 	for _, addrs := range k.exemptions.bridges {
 		for _, a := range addrs {
-			// The bridge of a routed network has a single address, and a routing rule of its own.
+			// The bridge of a routed network has a single address; SetRoutedNets has its subnet.
 			if !a.IsSingleIP() && !a.Addr().IsLinkLocalUnicast() {
 				all = append(all, a.Masked())
 			}

@@ -79,6 +79,39 @@ func TestExemptionsOfTwoInstancesFollowPolicyRouting(t *testing.T) {
 	expect("after Uninstall", "")
 }
 
+func TestExemptionsCoverDrainedContainersAndProxiedUDPPorts(t *testing.T) {
+	k, host := newKernel(t)
+	host.Exec("sh", "-ec", `ip link add lan0 up type veth peer name vpn0; ip link set vpn0 up
+		ip route add 10.1.0.0/24 dev lan0; ip -6 route add default dev lan0
+		for f in -4 -6; do ip $f route add default dev vpn0 table 52; ip $f rule add pref 5270 table 52; done`)
+	followVPN(t, k)
+	s := bridgeAt("wfb1", "10.1.0.1/32")
+	s.Rules = []datapath.Rule{{Table: 7000}}
+	s.TableRoutes = []datapath.TableRoute{{Table: 7000, To: prefix("10.1.0.2/32"), Link: "wfb1"}}
+	s.Elements = []datapath.Element{
+		{Set: datapath.SetRoutedNets, Net: prefix("10.1.0.0/24"), Link: "wfb1"},
+		{Set: datapath.SetProxied, Net: prefix("::/0"), Proto: datapath.UDP, Port: 65530, More: 5},
+	}
+	ensure(t, k, s)
+	for range 2 {
+		for packet, link := range map[string]string{
+			"10.1.0.2 mark 0x10000000": "wfb1",
+			"10.1.0.3":                 "lan0",
+			"2001:db8::9 mark 0x10000000 ipproto udp sport 65531": "lan0",
+			"2001:db8::9 mark 0x10000000 ipproto udp sport 4789":  "vpn0",
+		} {
+			if route := host.Exec("sh", "-ec", "ip route get "+packet); !strings.Contains(route, "dev "+link) {
+				t.Errorf("%s: %s, want %s", packet, route, link)
+			}
+		}
+		followVPN(t, k)
+	}
+	remove(t, k, s)
+	if left := exemptionPriorities(host); left != "" {
+		t.Errorf("left without the network: %s", left)
+	}
+}
+
 func TestSourceMarksAreSetOnlyForStrictFilterWithoutTPROXY(t *testing.T) {
 	k, host := newKernel(t)
 	ensure(t, k, bridgeAt("wfb1", "10.1.0.1/24"))

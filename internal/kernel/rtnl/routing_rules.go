@@ -168,7 +168,7 @@ func parseRule(msg []byte) (ruleEntry, error) {
 		return nil
 	})
 	if err == nil && e.isExemption() {
-		e.exemption, err = parseExemption(msg)
+		e.exemption, err = parseExemption(msg, e)
 	}
 	return e, err
 }
@@ -257,7 +257,7 @@ func (l *Links) placeRules(ctx context.Context, lists []ruleList, want []datapat
 // tableIsFree returns an error if a rule leads to the table.
 func tableIsFree(lists []ruleList, table uint32) error {
 	for _, x := range lists {
-		if slices.ContainsFunc(x.all, func(e ruleEntry) bool { return uint32(e.table) == table }) {
+		if slices.ContainsFunc(x.all, func(e ruleEntry) bool { return uint32(e.table) == table && !e.isExemption() }) {
 			return fmt.Errorf("routing table %d is in use (`ip rule` shows it); create the network again, which chooses another", table)
 		}
 	}

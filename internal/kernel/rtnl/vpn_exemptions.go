@@ -2,6 +2,7 @@ package rtnl
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -15,12 +16,18 @@ import (
 )
 
 // Exemption is a routing rule that consults the main table ahead of another program's policy routing, such as a VPN's.
-// Its fwmark is the instance's link group, which has AcceptMark set. The mask selects that bit or none.
+// Its fwmark is the instance's link group, which has AcceptMark set. The mask selects that bit or none, except with Probe.
 type Exemption struct {
 	// Net is the destination of the packets. With Replies it is their source, and they must have AcceptMark.
 	Net     netip.Prefix
 	Replies bool
 	TCPOnly bool
+	// Probe limits the rule to lookups with ProbeMark.
+	Probe bool
+	// UDPPorts, unless zero, limits the rule to UDP from this range of source ports.
+	UDPPorts [2]uint16
+	// Table, unless zero, is consulted instead of the main table, and before the other exemptions.
+	Table uint32
 	// NoDefault ignores the main table's default route.
 	NoDefault bool
 	// defaultCopy consults the copy of the default route instead of the main table.
@@ -37,7 +44,7 @@ const (
 
 // isExemption reports whether the rule is an Exemption of any instance.
 func (r ruleEntry) isExemption() bool {
-	return uint32(r.mark)>>24 == datapath.Group>>24 && r.mask&^datapath.AcceptMark == 0 && (r.table == unix.RT_TABLE_MAIN || r.table == r.mark)
+	return uint32(r.mark)>>24 == datapath.Group>>24 && (r.mask&^datapath.AcceptMark == 0 || uint32(r.mask) == datapath.ProbeMask)
 }
 
 // overridesMain reports whether the rule is another program's, and consults a table of its own before the main table.
@@ -168,6 +175,9 @@ func (l *Links) replaceExemptions(x *ruleList, want []Exemption, priority int) e
 		if e.defaultCopy {
 			rule.priority++ // the copy must not take packets to containers
 		}
+		if e.Table != 0 {
+			rule.priority = max(0, priority-1)
+		}
 		after = append(after, ruleEntry{exemption: e, priority: rule.priority, mark: int(l.dumps.group), table: unix.RT_TABLE_MAIN})
 		if unwanted[rule] {
 			delete(unwanted, rule)
@@ -186,11 +196,15 @@ func (l *Links) replaceExemptions(x *ruleList, want []Exemption, priority int) e
 	return nil
 }
 
-// parseExemption parses the RTM_NEWRULE message of an exemption, without its netlink header.
-func parseExemption(msg []byte) (Exemption, error) {
+// parseExemption parses the RTM_NEWRULE message of an exemption, without its netlink header. r has its table and mark.
+func parseExemption(msg []byte, r ruleEntry) (Exemption, error) {
 	e := Exemption{Net: netip.PrefixFrom(netip.IPv4Unspecified(), 0)}
 	if msg[0] == unix.AF_INET6 {
 		e.Net = netip.PrefixFrom(netip.IPv6Unspecified(), 0)
+	}
+	e.defaultCopy = r.table == r.mark
+	if !e.defaultCopy && r.table != unix.RT_TABLE_MAIN {
+		e.Table = uint32(r.table)
 	}
 	err := rtsock.EachAttr(msg[unix.SizeofRtMsg:], func(kind uint16, b []byte) error {
 		addr, _ := netip.AddrFromSlice(b)
@@ -203,9 +217,11 @@ func parseExemption(msg []byte) (Exemption, error) {
 			e.TCPOnly = slices.Equal(b, []byte{unix.IPPROTO_TCP})
 		case unix.FRA_SUPPRESS_PREFIXLEN:
 			e.NoDefault = slices.Equal(b, nl.Uint32Attr(defaultRouteBits))
-		case unix.FRA_TABLE:
-			e.defaultCopy = !slices.Equal(b, nl.Uint32Attr(unix.RT_TABLE_MAIN))
+		case unix.FRA_SPORT_RANGE:
+			_, err := binary.Decode(b, binary.NativeEndian, e.UDPPorts[:])
+			return err
 		case unix.FRA_FWMASK:
+			e.Probe = slices.Equal(b, nl.Uint32Attr(datapath.ProbeMask))
 			e.Replies = slices.Equal(b, nl.Uint32Attr(datapath.AcceptMark))
 		}
 		return nil
@@ -230,6 +246,9 @@ func (c *conn) changeExemption(kind int, e Exemption, priority int) error {
 	} else {
 		header.Dst_len = uint8(e.Net.Bits())
 	}
+	if e.Probe {
+		mask = datapath.ProbeMask
+	}
 	req := nl.NewNetlinkRequest(kind, flags)
 	req.AddData(&nl.RtMsg{RtMsg: header})
 	req.AddData(nl.NewRtAttr(selector, e.Net.Addr().AsSlice()))
@@ -239,6 +258,13 @@ func (c *conn) changeExemption(kind int, e Exemption, priority int) error {
 	req.AddData(nl.NewRtAttr(unix.FRA_PROTOCOL, []byte{unix.RTPROT_KERNEL}))
 	if e.defaultCopy {
 		req.AddData(nl.NewRtAttr(unix.FRA_TABLE, nl.Uint32Attr(c.group)))
+	}
+	if e.Table != 0 {
+		req.AddData(nl.NewRtAttr(unix.FRA_TABLE, nl.Uint32Attr(e.Table)))
+	}
+	if first, last := e.UDPPorts[0], e.UDPPorts[1]; first != 0 {
+		req.AddData(nl.NewRtAttr(unix.FRA_IP_PROTO, []byte{unix.IPPROTO_UDP}))
+		req.AddData(nl.NewRtAttr(unix.FRA_SPORT_RANGE, slices.Concat(nl.Uint16Attr(first), nl.Uint16Attr(last))))
 	}
 	if e.TCPOnly {
 		req.AddData(nl.NewRtAttr(unix.FRA_IP_PROTO, []byte{unix.IPPROTO_TCP}))

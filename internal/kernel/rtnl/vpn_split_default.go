@@ -45,7 +45,7 @@ func changesSplitDefault(msg []byte) bool {
 // withDefaultCopy makes the exemptions that may take the default route take its copy instead.
 func withDefaultCopy(list []Exemption) (out []Exemption) {
 	for _, e := range list {
-		e.defaultCopy = !e.NoDefault
+		e.defaultCopy = !e.NoDefault && e.Table == 0
 		out = append(out, e)
 	}
 	return out
