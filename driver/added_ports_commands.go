@@ -112,7 +112,7 @@ func (d *Driver) subnetToSet(name string, list []attached) (subnet netip.Prefix)
 			continue
 		}
 		for _, s := range a.n.rec.Subnets {
-			automatic, _, ours := d.ipam.Chosen(s.Pool, netip.Addr{})
+			automatic, _, ours := d.poolsOf(a.n.rec).Chosen(s.Pool, netip.Addr{})
 			if a.n.traits.LAN != "" || ours && !automatic {
 				return netip.Prefix{}
 			}

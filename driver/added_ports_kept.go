@@ -40,7 +40,7 @@ func policyText(p policy.Policy) string {
 // keptFrom returns a kept-ports record for a network that is being removed, still without a container name and ports.
 // The network is locked.
 func keptFrom(n *network, now time.Time) keptPorts {
-	k := keptPorts{Version: store.RecordVersion, Parent: n.traits.LAN, Exposure: n.rec.Options.Exposure(), Removed: now.UTC()}
+	k := keptPorts{Version: store.RecordVersion, Parent: n.scope(), Exposure: n.rec.Options.Exposure(), Removed: now.UTC()}
 	for _, s := range n.rec.Subnets {
 		k.Subnets = append(k.Subnets, s.Pool)
 	}
@@ -58,7 +58,7 @@ func keptKey(n record.Network, name string) string {
 
 // samePlace reports whether a network has the parent and a subnet of the removed network. d.mu is held.
 func (k keptPorts) samePlace(n *network) bool {
-	return n.traits.LAN == k.Parent &&
+	return n.scope() == k.Parent &&
 		slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return slices.Contains(k.Subnets, s.Pool) })
 }
 
@@ -129,11 +129,11 @@ func (d *Driver) remembersPorts(n *network) bool {
 
 // noteKeepTime queries the IPAM for how long the network's ports are to outlive the network. The query cannot wait
 // until the network is deleted, because the engine releases the pools first.
-func (d *Driver) noteKeepTime(n *network, subnets []record.Subnet) {
-	if d.ipam.KeepTime == nil || len(subnets) == 0 {
+func (d *Driver) noteKeepTime(n *network, rec record.Network) {
+	if d.ipam.KeepTime == nil || len(rec.Subnets) == 0 {
 		return
 	}
-	if keep, ok := d.ipam.KeepTime(n.traits.LAN, subnets[0].Pool); ok {
+	if keep, ok := d.ipam.KeepTime(d.scope(rec), rec.Subnets[0].Pool); ok {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		n.keepTime = keep

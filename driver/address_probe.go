@@ -27,12 +27,12 @@ func (n *network) probeLink() string {
 // CheckFree returns an error if another device on the LAN, or another host of the cluster, uses an address of the
 // network with exactly this subnet. The error names that device or host. A probe takes up to half a second, with no
 // lock held. CheckFree returns nil if there is no such network, or if no other device can have its addresses.
-func (d *Driver) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) error {
-	d.mu.Lock()
+func (t Tenant) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) error {
+	t.driver.mu.Lock()
 	var n *network
 	var span *record.Network
 	gateway := false
-	for _, x := range d.networks {
+	for _, x := range t.networks() {
 		s, ok := x.rec.Subnet(a)
 		if !ok || s.Pool != pool || x.deleting {
 			continue
@@ -45,10 +45,10 @@ func (d *Driver) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr)
 			span = new(x.rec)
 		}
 	}
-	d.mu.Unlock()
+	t.driver.mu.Unlock()
 	if span != nil {
-		if host, ok := d.cluster.Holder(*span, a); ok {
-			d.log.WithField("network", span.ID).Warnf("address %s: not assigned, because it is in use on host %s; give each host its own --ip-range", a, host)
+		if host, ok := t.driver.cluster.Holder(*span, a); ok {
+			t.driver.log.WithField("network", span.ID).Warnf("address %s: not assigned, because it is in use on host %s; give each host its own --ip-range", a, host)
 			return inUseOnHostError(host, a)
 		}
 	}
@@ -58,7 +58,7 @@ func (d *Driver) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr)
 	if n == nil {
 		return nil
 	}
-	return d.probeAddress(ctx, n, a)
+	return t.driver.probeAddress(ctx, n, a)
 }
 
 // probeAddress probes n's LAN for one address, unless a recent probe found it free or an endpoint of weft

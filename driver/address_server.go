@@ -14,7 +14,7 @@ import (
 
 // served reports whether an address server grants addresses of a network.
 func (d *Driver) served(n record.Network) bool {
-	return d.ipam.Served != nil && slices.ContainsFunc(n.Subnets, func(s record.Subnet) bool { return d.ipam.Served(s.Pool) })
+	return n.Tenant == "" && d.ipam.Served != nil && slices.ContainsFunc(n.Subnets, func(s record.Subnet) bool { return d.ipam.Served(s.Pool) })
 }
 
 // bindAddresses reports a new endpoint to the address server, and gives the endpoint the labels of its first address.
@@ -56,7 +56,7 @@ func (d *Driver) bindAddresses(ctx context.Context, r *endpointRequest, chosenMA
 // SetLabels replaces the labels of an endpoint with those that the address server has for its first address: they may
 // come late, change, or be withdrawn. It does nothing for another address, or if the endpoint does not exist yet.
 func (d *Driver) SetLabels(ctx context.Context, subnet netip.Prefix, a netip.Addr, id string, labels map[string]string) error {
-	n, _ := d.holderIn(subnet, a)
+	n, _ := d.Tenant("").holderIn(subnet, a)
 	if n == nil {
 		return nil
 	}

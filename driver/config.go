@@ -125,8 +125,12 @@ type Config struct {
 }
 
 // IPAM connects the driver to the address management. Networks on different LANs may have the same subnet, so the
-// argument lan names the network's LAN: see [mode.Traits].
+// argument lan names the network's LAN: see [mode.Traits]. For a tenant's network, it names the tenant instead.
 type IPAM struct {
+	// TenantOfNewNetwork returns the tenant for which the engine has just requested a subnet, or "". PoolsOf returns
+	// the pools of a tenant. Both are nil if the IPAM has no tenants.
+	TenantOfNewNetwork func(ctx context.Context, addressSpace string, subnet netip.Prefix) (string, error)
+	PoolsOf            func(tenant string) TenantPools
 	// MACOf returns the MAC address that belongs to an address of a subnet, if any.
 	MACOf func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool)
 	// SetDHCPClient tells the IPAM the MAC address that the user chose for an IP address, zero if none, and the options

@@ -34,7 +34,7 @@ func (e *endpoint) name() string {
 func (d *Driver) requestedBy(n record.Network, e record.Endpoint) string {
 	for _, a := range e.Addrs {
 		s, _ := n.Subnet(a.Addr())
-		if name := d.ipam.RequestedBy(d.traits(n).LAN, s.Pool, a.Addr()); name != "" {
+		if name := d.ipam.RequestedBy(d.scope(n), s.Pool, a.Addr()); name != "" {
 			return name
 		}
 	}

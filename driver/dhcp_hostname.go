@@ -13,7 +13,7 @@ func (d *Driver) nameLeases(ctx context.Context, n *network, e *endpoint) (err e
 	}
 	for _, a := range e.rec.Addrs {
 		s, _ := n.rec.Subnet(a.Addr())
-		err = join(err, d.ipam.SetContainerName(ctx, n.traits.LAN, s.Pool, a.Addr(), e.name()))
+		err = join(err, d.ipam.SetContainerName(ctx, n.scope(), s.Pool, a.Addr(), e.name()))
 	}
 	return err
 }

@@ -16,7 +16,7 @@ func (d *Driver) applyDHCPSettings(ctx context.Context, n record.Network, e *rec
 	t := d.traits(n)
 	for _, a := range e.Addrs {
 		s, _ := n.Subnet(a.Addr())
-		l, ok := d.ipam.DHCPSettings(t.LAN, s.Pool, a.Addr())
+		l, ok := d.ipam.DHCPSettings(d.scope(n), s.Pool, a.Addr())
 		if !ok {
 			continue
 		}

@@ -113,7 +113,7 @@ func (d *Driver) prepareAddresses(ctx context.Context, r endpointRequest) error 
 	}
 	for _, a := range r.rec.Addrs {
 		s, _ := r.netRec.Subnet(a.Addr())
-		if err := d.ipam.SetDHCPClient(ctx, lan, s.Pool, a.Addr(), mac, r.options.DHCPOptions); err != nil {
+		if err := d.ipam.SetDHCPClient(ctx, d.scope(r.netRec), s.Pool, a.Addr(), mac, r.options.DHCPOptions); err != nil {
 			return err
 		}
 	}
@@ -300,7 +300,7 @@ func (d *Driver) ensureOn(ctx context.Context, n *network, s datapath.State) err
 func (d *Driver) reportAddresses(n record.Network, e record.Endpoint) {
 	for _, a := range e.Addrs {
 		if s, ok := n.Subnet(a.Addr()); ok {
-			d.ipam.Assigned(d.traits(n).LAN, s.Pool, a.Addr(), e.ID, e.MAC)
+			d.ipam.Assigned(d.scope(n), s.Pool, a.Addr(), e.ID, e.MAC)
 		}
 	}
 }

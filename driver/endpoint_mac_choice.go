@@ -12,7 +12,7 @@ import (
 func (d *Driver) chooseMAC(n *network, rec record.Endpoint) (_ datapath.MAC, fromIPAM bool) {
 	for _, a := range rec.Addrs {
 		s, _ := n.rec.Subnet(a.Addr())
-		if mac, ok := d.ipam.MACOf(n.traits.LAN, s.Pool, a.Addr()); ok {
+		if mac, ok := d.ipam.MACOf(n.scope(), s.Pool, a.Addr()); ok {
 			return mac, true
 		}
 	}

@@ -10,10 +10,10 @@ import (
 
 // Subnets returns the IDs of the networks with exactly this subnet, in ascending order. Networks on
 // one LAN may share it.
-func (d *Driver) Subnets(p netip.Prefix) (ids []string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for id, n := range d.networks {
+func (t Tenant) Subnets(p netip.Prefix) (ids []string) {
+	t.driver.mu.Lock()
+	defer t.driver.mu.Unlock()
+	for id, n := range t.networks() {
 		if !n.deleting && slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
 			ids = append(ids, id)
 		}
@@ -25,11 +25,11 @@ func (d *Driver) Subnets(p netip.Prefix) (ids []string) {
 // Used returns a function that says what an address is used for (an endpoint, the gateway or an
 // auxiliary address) in the networks with exactly this subnet. Endpoints that have lost their link
 // use none. ok is false if the subnet has no network, or if containers without a record may exist.
-func (d *Driver) Used(p netip.Prefix) (by func(netip.Addr) string, ok bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (t Tenant) Used(p netip.Prefix) (by func(netip.Addr) string, ok bool) {
+	t.driver.mu.Lock()
+	defer t.driver.mu.Unlock()
 	used := map[netip.Addr]string{}
-	for _, n := range d.networks {
+	for _, n := range t.networks() {
 		for _, s := range n.rec.Subnets {
 			if n.deleting || s.Pool != p {
 				continue
@@ -49,13 +49,13 @@ func (d *Driver) Used(p netip.Prefix) (by func(netip.Addr) string, ok bool) {
 			}
 		}
 	}
-	return func(a netip.Addr) string { return used[a] }, ok && len(d.unowned.Veths) == 0 && !d.recordsLost
+	return func(a netip.Addr) string { return used[a] }, ok && len(t.driver.unowned.Veths) == 0 && !t.driver.recordsLost
 }
 
 // Auxiliary returns the --aux-address values of the networks with exactly this subnet.
-func (d *Driver) Auxiliary(p netip.Prefix) map[netip.Addr]bool {
+func (t Tenant) Auxiliary(p netip.Prefix) map[netip.Addr]bool {
 	auxiliary := map[netip.Addr]bool{}
-	for _, s := range d.subnetRecords(p) {
+	for _, s := range t.subnetRecords(p) {
 		for _, a := range s.Aux {
 			auxiliary[a.Addr()] = true
 		}
@@ -64,9 +64,9 @@ func (d *Driver) Auxiliary(p netip.Prefix) map[netip.Addr]bool {
 }
 
 // Gateways returns the gateways of the networks with exactly this subnet.
-func (d *Driver) Gateways(p netip.Prefix) map[netip.Addr]bool {
+func (t Tenant) Gateways(p netip.Prefix) map[netip.Addr]bool {
 	gateways := map[netip.Addr]bool{}
-	for _, s := range d.subnetRecords(p) {
+	for _, s := range t.subnetRecords(p) {
 		if s.Gateway.IsValid() {
 			gateways[s.Gateway.Addr()] = true
 		}
@@ -75,10 +75,10 @@ func (d *Driver) Gateways(p netip.Prefix) map[netip.Addr]bool {
 }
 
 // subnetRecords returns the record of a subnet from each network that has the subnet.
-func (d *Driver) subnetRecords(p netip.Prefix) (list []record.Subnet) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, n := range d.networks {
+func (t Tenant) subnetRecords(p netip.Prefix) (list []record.Subnet) {
+	t.driver.mu.Lock()
+	defer t.driver.mu.Unlock()
+	for _, n := range t.networks() {
 		for _, s := range n.rec.Subnets {
 			if !n.deleting && s.Pool == p {
 				list = append(list, s)
@@ -91,18 +91,18 @@ func (d *Driver) subnetRecords(p netip.Prefix) (list []record.Subnet) {
 // Holds reports whether a container still uses an address in the network with exactly this subnet. An endpoint's record
 // does not prove that: the engine's calls to delete the endpoint may never have arrived. In that case its link is gone,
 // or has been back on the host since before the plugin started.
-func (d *Driver) Holds(ctx context.Context, p netip.Prefix, a netip.Addr) bool {
-	n, e := d.holderIn(p, a)
+func (t Tenant) Holds(ctx context.Context, p netip.Prefix, a netip.Addr) bool {
+	n, e := t.holderIn(p, a)
 	if e == nil {
 		return false
 	}
-	d.mu.Lock()
+	t.driver.mu.Lock()
 	rec, joined, loaded := e.rec, e.joined, e.loaded
-	d.mu.Unlock()
+	t.driver.mu.Unlock()
 	if !joined && !loaded { // The endpoint is being created, so its link may not exist yet.
 		return true
 	}
-	have, err := d.kernel.Owned(ctx)
+	have, err := t.driver.kernel.Owned(ctx)
 	if err != nil {
 		return true // Keeping an unused address assigned does less harm than giving one address to two containers.
 	}
@@ -111,10 +111,10 @@ func (d *Driver) Holds(ctx context.Context, p netip.Prefix, a netip.Addr) bool {
 }
 
 // holderIn returns the endpoint that has an address in a network with exactly this subnet, or nil.
-func (d *Driver) holderIn(p netip.Prefix, a netip.Addr) (*network, *endpoint) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, n := range d.networks {
+func (t Tenant) holderIn(p netip.Prefix, a netip.Addr) (*network, *endpoint) {
+	t.driver.mu.Lock()
+	defer t.driver.mu.Unlock()
+	for _, n := range t.networks() {
 		if s, ok := n.rec.Subnet(a); ok && s.Pool == p && !n.deleting {
 			if e := n.holders[a.String()]; e != nil && e.holds() {
 				return n, e
@@ -127,11 +127,11 @@ func (d *Driver) holderIn(p netip.Prefix, a netip.Addr) (*network, *endpoint) {
 // Lost returns the addresses of endpoints that have lost their link since the engine joined them to a container, in the
 // networks with exactly this subnet. The engine will release them. Endpoints joined before this process started are
 // left out: the engine may have forgotten them.
-func (d *Driver) Lost(p netip.Prefix) map[netip.Addr]bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (t Tenant) Lost(p netip.Prefix) map[netip.Addr]bool {
+	t.driver.mu.Lock()
+	defer t.driver.mu.Unlock()
 	lost := map[netip.Addr]bool{}
-	for _, n := range d.networks {
+	for _, n := range t.networks() {
 		if !slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
 			continue
 		}
@@ -148,10 +148,10 @@ func (d *Driver) Lost(p netip.Prefix) map[netip.Addr]bool {
 
 // LinksWith returns the LAN links of the networks with exactly this subnet, "" for a network that
 // is not on a LAN.
-func (d *Driver) LinksWith(p netip.Prefix) (links []string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, n := range d.networks {
+func (t Tenant) LinksWith(p netip.Prefix) (links []string) {
+	t.driver.mu.Lock()
+	defer t.driver.mu.Unlock()
+	for _, n := range t.networks() {
 		if !n.deleting && slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
 			links = append(links, n.traits.LAN)
 		}
@@ -162,22 +162,22 @@ func (d *Driver) LinksWith(p netip.Prefix) (links []string) {
 // Elsewhere returns a function that finds the other host of the cluster with an endpoint at an
 // address of the network with exactly this subnet, or with a service there. It returns nil if no other
 // host can have one.
-func (d *Driver) Elsewhere(p netip.Prefix) func(netip.Addr) (host string, ok bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, n := range d.networks {
+func (t Tenant) Elsewhere(p netip.Prefix) func(netip.Addr) (host string, ok bool) {
+	t.driver.mu.Lock()
+	defer t.driver.mu.Unlock()
+	for _, n := range t.networks() {
 		if n.deleting || !n.sharesAddresses() || !slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
 			continue
 		}
 		rec, serves := n.rec, n.serves.Load()
 		return func(a netip.Addr) (string, bool) {
-			if serves && d.isService(rec, a) {
+			if serves && t.driver.isService(rec, a) {
 				return "(a service address)", true
 			}
 			if a == rec.Host.Addr(record.FamilyOf(a)) {
 				return "(this one)", true
 			}
-			return d.cluster.Holder(rec, a)
+			return t.driver.cluster.Holder(rec, a)
 		}
 	}
 	return nil
@@ -198,7 +198,7 @@ func (d *Driver) AssignAll() {
 	}
 	d.mu.Unlock()
 	for _, s := range all {
-		d.noteKeepTime(s.network, s.rec.Subnets)
+		d.noteKeepTime(s.network, s.rec)
 		for _, e := range s.endpoints {
 			d.reportAddresses(s.rec, e)
 		}

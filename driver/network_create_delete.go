@@ -47,7 +47,7 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	d.mu.Unlock()
 	rec.Created, rec.Pending = d.now().UTC(), true
 	n := d.newNetwork(rec)
-	d.noteKeepTime(n, rec.Subnets)
+	d.noteKeepTime(n, rec)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	d.mu.Lock()

@@ -55,6 +55,9 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	if n.Subnets, err = request.Subnets(slices.Concat(req.IPv4Data, req.IPv6Data)); err != nil {
 		return err
 	}
+	if err := d.adaptToTenant(ctx, &n, req); err != nil {
+		return err
+	}
 	if err := d.adaptToRootless(&n); err != nil {
 		return err
 	}
@@ -119,7 +122,7 @@ func (d *Driver) chooseParent(ctx context.Context, n *record.Network) error {
 
 // lanOf returns the LAN that a network shares, if any.
 func (d *Driver) lanOf(ctx context.Context, n record.Network) (gateway.LAN, error) {
-	l := gateway.LAN{Traits: d.traits(n), Chosen: d.ipam.Chosen, Log: d.log.WithField("network", n.ID)}
+	l := gateway.LAN{Traits: d.traits(n), Chosen: d.poolsOf(n).Chosen, Log: d.log.WithField("network", n.ID)}
 	if l.Traits.LAN == "" {
 		return l, nil
 	}

@@ -126,14 +126,9 @@ func exampleTable() map[string]example {
 				{name: "the host to api", run: dial("host", "tcp", "api:80"), want: "timeout"},
 			},
 		},
-		"agent-sandbox.yaml":  sandboxExample(),
-		"address-server.yaml": serverExample(),
-		"isolated-tenants.yaml": {probes: []probe{
-			{name: "from outside", run: dial("client", "tcp", "host:8081", "-wait", patience()), want: "one sees client"},
-			{name: "from outside, host only", run: dial("client", "tcp", "host:8082"), want: "refused"},
-			{name: "from the host", run: dial("host", "tcp", "lo:8082"), want: "two sees gateway"},
-			{name: "one to the other", run: dial("one", "tcp", "two:80"), want: "timeout"},
-		}},
+		"agent-sandbox.yaml":    sandboxExample(),
+		"address-server.yaml":   serverExample(),
+		"isolated-tenants.yaml": tenantsExample(),
 	}
 }
 

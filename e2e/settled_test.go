@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/testutil/waittest"
+	addressspace "github.com/weftnet/weft/ipam/space"
 )
 
 // These conditions must hold for every host after every test: repair has nothing to do, and has
@@ -295,6 +296,7 @@ type engineNetwork struct {
 			Subnet, Gateway string
 			Aux             map[string]string `json:"AuxiliaryAddresses"`
 		}
+		Options map[string]string
 	}
 	Containers map[string]struct{ IPv4Address, IPv6Address string }
 }
@@ -322,6 +324,7 @@ func (e *engine) held() (map[string][]string, error) {
 		if err := e.get("/networks/"+n.ID, &n); err != nil {
 			return nil, err
 		}
+		tenant := n.IPAM.Options["tenant"] // a tenant's subnets are listed after its name
 		var addrs []string
 		for _, c := range n.IPAM.Config {
 			for _, a := range c.Aux {
@@ -330,7 +333,7 @@ func (e *engine) held() (map[string][]string, error) {
 			if c.Gateway != "" {
 				addrs = append(addrs, c.Gateway)
 			}
-			has[c.Subnet] = append(has[c.Subnet], "") // Record the subnet even if it has no addresses.
+			has[tenant+c.Subnet] = append(has[tenant+c.Subnet], "") // Record the subnet even if it has no addresses.
 		}
 		for _, c := range n.Containers {
 			addrs = append(addrs, c.IPv4Address, c.IPv6Address)
@@ -343,7 +346,7 @@ func (e *engine) held() (map[string][]string, error) {
 			}
 			for _, c := range n.IPAM.Config {
 				if netip.MustParsePrefix(c.Subnet).Contains(ip) {
-					has[c.Subnet] = append(has[c.Subnet], ip.String())
+					has[tenant+c.Subnet] = append(has[tenant+c.Subnet], ip.String())
 				}
 			}
 		}
@@ -369,7 +372,7 @@ func (e *engine) leaks(tb testing.TB) (n int, err error) {
 			return n, err
 		}
 		for _, x := range s.Pools {
-			addrs, ok := has[x.Pool]
+			addrs, ok := has[addressspace.TenantOf(x.Space)+x.Pool]
 			if x.Space == "weft-global" || ok && addrs == nil {
 				continue
 			}

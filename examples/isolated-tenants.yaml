@@ -1,21 +1,31 @@
-# Containers on one network that cannot reach each other. They reach the
+# Two tenants in one subnet, who cannot reach each other. They reach the
 # outside, which reaches them at their published ports.
 services:
   one:
     image: nginx:alpine
     ports:
       - "8081:80"
-    networks: [tenants]
+    networks: [red]
   two:
     image: nginx:alpine
     ports:
-      - "127.0.0.1:8082:80" # from this host only
-    networks: [tenants]
+      - "8082:80"
+    networks: [blue]
 
 networks:
-  tenants:
+  red:
     driver: weft:latest
-    driver_opts:
-      com.docker.network.bridge.enable_icc: "false"
     ipam:
       driver: weft:latest
+      config:
+        - subnet: 10.0.0.0/24
+      options: # Compose 2.0 to 5.5.0 drops these; see docs/options.md
+        tenant: red
+  blue:
+    driver: weft:latest
+    ipam:
+      driver: weft:latest
+      config:
+        - subnet: 10.0.0.0/24
+      options: # Compose 2.0 to 5.5.0 drops these; see docs/options.md
+        tenant: blue

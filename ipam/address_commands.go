@@ -84,7 +84,7 @@ func (i *IPAM) commandPool(o Order) (*pool, error) {
 		}
 		found = append(found, p)
 	}
-	if known := slices.DeleteFunc(slices.Clone(found), func(p *pool) bool { return !p.concerned(o) }); len(known) == 1 {
+	if known := slices.DeleteFunc(slices.Clone(found), func(p *pool) bool { return !p.concerned(o) }); len(known) == 1 && oneTenant(found) {
 		return known[0], nil
 	}
 	what := "address " + o.Address.String()
@@ -147,7 +147,7 @@ func (i *IPAM) commandRelease(ctx context.Context, p *pool, o Order) (string, er
 	kept := p.At(o.Address).Name != ""
 	p.mu.Unlock()
 	holder := ""
-	used, all := i.users(p.Prefix)
+	used, all := i.users(p.Pool)
 	if used != nil {
 		holder = used(o.Address)
 	}
@@ -269,10 +269,10 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 		return "", fmt.Errorf("pool %s: the leader of a swarm assigns its addresses and gets no names; they cannot be reserved", p.Prefix)
 	}
 	holder := ""
-	if used, known := i.used(p.Prefix); known {
+	if used, known := i.networksOf(p.Tenant()).Used(p.Prefix); known {
 		holder = used(r.Addr)
 	}
-	if host, ok := (addressRequest{remote: i.remote(p.Prefix)}).remoteHolder(r.Addr); ok {
+	if host, ok := (addressRequest{remote: i.networksOf(p.Tenant()).Elsewhere(p.Prefix)}).remoteHolder(r.Addr); ok {
 		return "", fmt.Errorf("address %s of pool %s is held by host %s; choose another, or remove that container first", r.Addr, p.Prefix, host)
 	}
 	if p.blocks != nil && !p.blocks.Owns(r.Addr) {
@@ -288,7 +288,7 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 			return "", err
 		}
 	}
-	ofNetwork := i.auxiliary(p.Prefix)[r.Addr] || i.gateways(p.Prefix)[r.Addr]
+	ofNetwork := i.networksOf(p.Tenant()).Auxiliary(p.Prefix)[r.Addr] || i.networksOf(p.Tenant()).Gateways(p.Prefix)[r.Addr]
 	err = i.putReserved(ctx, p, func(m map[string]options.Reservation) error {
 		owner, option := p.ReservedFor(r.Addr), p.Options.Reserved[o.Name].Addr
 		for name, have := range m { // m may be newer than the pool's reservations in memory

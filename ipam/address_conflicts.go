@@ -12,12 +12,12 @@ import (
 // checkConflict returns an error if a LAN device or another host already uses an address. The error names that user.
 func (i *IPAM) checkConflict(ctx context.Context, id space.ID, a netip.Addr) error {
 	if i.checkFree != nil {
-		if err := i.checkFree(ctx, id.Prefix, a); err != nil {
+		if err := i.networksOf(id.Tenant()).CheckFree(ctx, id.Prefix, a); err != nil {
 			return err
 		}
 	}
 	link := id.DHCP()
-	if _, ours := i.holder(id.Prefix); ours || link == "" || i.probe == nil {
+	if _, ours := i.holder(id.Pool); ours || link == "" || i.probe == nil {
 		return nil
 	}
 	device, taken, err := i.probe(ctx, link, a)

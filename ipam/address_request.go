@@ -142,7 +142,7 @@ func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Pr
 		return netip.Prefix{}, nil, false, fmt.Errorf("address in pool %s of space %s: %w", r.id.Prefix, r.id.SpaceName(), err)
 	}
 	if r.kind != book.Gateway && !r.id.Global() {
-		r.remote = i.remote(r.id.Prefix)
+		r.remote = i.networksOf(r.id.Tenant()).Elsewhere(r.id.Prefix)
 	}
 	for range 3 {
 		if !p.open() || p.lacks(r.id) {
@@ -287,7 +287,7 @@ func (i *IPAM) assignExplicit(ctx context.Context, p *pool, r addressRequest) (a
 			}
 			if !checkedSwarm {
 				p.mu.Unlock()
-				id, held := i.holder(p.Prefix) // p.mu is not held, because this calls the driver
+				id, held := i.holder(p.Pool) // p.mu is not held, because this calls the driver
 				shared, checkedSwarm = held && swarm.IsNetwork(id), true
 				continue
 			}

@@ -137,7 +137,7 @@ func (i *IPAM) requestServerPool(ctx context.Context, r options.Request) (id spa
 		return id, router, err
 	}
 	r.Pool = s.Key()
-	for _, p := range i.poolsWithSubnet(r.Prefix) {
+	for _, p := range i.Tenant("").poolsWithSubnet(r.Prefix) {
 		// Pools and server networks map one to one: a second pool would treat the first pool's addresses as orphans.
 		if samePool := p.Pool == r.Pool; p.open() && samePool != s.Same(p.stock) {
 			err = i.inUse(r.Prefix, p)

@@ -9,6 +9,7 @@ import (
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/swarm"
 	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/space"
 )
 
 // awaitEvery is the interval between checks for allocated addresses that still have no endpoint. When the engine
@@ -59,14 +60,14 @@ func (i *IPAM) releaseOverdue(ctx context.Context) {
 // weft endpoint once had cannot belong to another driver. An endpoint that has lost its link still counts, because the
 // engine will release its address later, when another container might have it.
 func (i *IPAM) noEndpoint(p *pool) func(netip.Addr) bool {
-	_, known := i.used(p.Prefix)
-	if id, _ := i.holder(p.Prefix); !known || i.led && swarm.IsNetwork(id) {
+	_, known := i.networksOf(p.Tenant()).Used(p.Prefix)
+	if id, _ := i.holder(p.Pool); !known || i.led && swarm.IsNetwork(id) {
 		return func(netip.Addr) bool { return false }
 	}
-	used, all := i.users(p.Prefix)
+	used, all := i.users(p.Pool)
 	var kept map[netip.Addr]bool
 	if i.lost != nil {
-		kept = i.lost(p.Prefix)
+		kept = i.networksOf(p.Tenant()).Lost(p.Prefix)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,19 +75,19 @@ func (i *IPAM) noEndpoint(p *pool) func(netip.Addr) bool {
 	return func(a netip.Addr) bool { return used(a) == "" && !kept[a] && (all || ours[a]) }
 }
 
-// users returns a function that names the user of an address in the networks with a subnet. all means that the function
+// users returns a function that names the user of an address in the networks of a pool. all means that the function
 // knows every user. It is false if a network of another driver has the subnet too, such as a Docker macvlan network on
 // the same LAN.
-func (i *IPAM) users(prefix netip.Prefix) (by func(netip.Addr) string, all bool) {
-	by, known := i.used(prefix)
-	return by, known && i.unmatched(prefix) >= 0
+func (i *IPAM) users(k space.Pool) (by func(netip.Addr) string, all bool) {
+	by, known := i.networksOf(k.Tenant()).Used(k.Prefix)
+	return by, known && i.unmatched(k) >= 0
 }
 
-// unmatched returns the number of weft's networks with a subnet, less the number of ranges in pools with that subnet. A
+// unmatched returns the number of weft's networks with k's subnet and tenant, less the number of ranges in such pools. A
 // negative result means that a pool's network does not exist yet, or belongs to another driver.
-func (i *IPAM) unmatched(prefix netip.Prefix) int {
-	networks := len(i.holders(prefix))
-	for _, p := range i.poolsWithSubnet(prefix) {
+func (i *IPAM) unmatched(k space.Pool) int {
+	networks := len(i.networksOf(k.Tenant()).Holders(k.Prefix))
+	for _, p := range i.Tenant(k.Tenant()).poolsWithSubnet(k.Prefix) {
 		p.mu.Lock()
 		networks -= len(p.Ranges())
 		p.mu.Unlock()
@@ -155,7 +156,7 @@ const leaveTime = 500 * time.Millisecond
 
 // stranded returns the addresses that this host assigned some time ago and that no endpoint has.
 func (i *IPAM) stranded(p *pool) (out []netip.Addr) {
-	used, known := i.users(p.Prefix)
+	used, known := i.users(p.Pool)
 	if !known || p.Global() {
 		return nil
 	}

@@ -20,7 +20,7 @@ func (i *IPAM) autoLink(ctx context.Context, r options.Request) (string, error) 
 	}
 	four := i.latest
 	release()
-	if (r.V6 || r.Prefix.Addr().Is6()) && four.Prefix.Addr().Is4() && i.noteOn(four.Prefix).autoLink != "" && i.unmatched(four.Prefix) < 0 {
+	if (r.V6 || r.Prefix.Addr().Is6()) && four.Prefix.Addr().Is4() && i.noteOn(four.Prefix).autoLink != "" && i.unmatched(four) < 0 {
 		return four.DHCP(), nil
 	}
 	if i.interfaces == nil {

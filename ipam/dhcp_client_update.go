@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/tenant"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 )
@@ -92,7 +93,7 @@ func (i *IPAM) endLeaseUpdate(p *pool, a netip.Addr, b *busy) {
 // MTU and routes come in the same form.
 func (i *IPAM) Lease(lan string, prefix netip.Prefix, a netip.Addr) (dhcp.Lease, bool) {
 	p, l := i.leased(lan, prefix, a)
-	if s := i.StockOf(prefix, a); p == nil && s != nil {
+	if s := i.StockOf(prefix, a); p == nil && s != nil && tenant.OfScope(lan) == "" {
 		l.MTU = s.Settings().MTU
 		for _, r := range s.Settings().Routes {
 			l.Routes = append(l.Routes, dhcp.Route{To: r.Destination, Via: r.NextHop})

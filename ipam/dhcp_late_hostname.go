@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/weftnet/weft/internal/tenant"
 	"github.com/weftnet/weft/ipam/leases"
 )
 
@@ -12,7 +13,7 @@ import (
 // Nothing else about the client changes. lan is the link of the network's LAN. An address server learns the name in the
 // same way.
 func (i *IPAM) SetContainerName(ctx context.Context, lan string, prefix netip.Prefix, a netip.Addr, name string) error {
-	if s := i.StockOf(prefix, a); s != nil {
+	if s := i.StockOf(prefix, a); s != nil && tenant.OfScope(lan) == "" {
 		return s.Name(ctx, a, name)
 	}
 	p, _ := i.leased(lan, prefix, a)

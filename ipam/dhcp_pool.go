@@ -57,7 +57,7 @@ func (i *IPAM) requestDHCPPool(ctx context.Context, r options.Request) (space.ID
 // of a DHCP client's identity and MAC address. The engine requests a network's IPv4 pool, then its IPv6 pool, and then
 // creates the network. The caller holds the changes lock of atServer.
 func (i *IPAM) spaceOn(link string, six bool) string {
-	if k := i.latest; six && k.DHCP() == link && k.Prefix.Addr().Is4() && i.pool(k) != nil && i.unmatched(k.Prefix) < 0 {
+	if k := i.latest; six && k.DHCP() == link && k.Prefix.Addr().Is4() && i.pool(k) != nil && i.unmatched(k) < 0 {
 		return k.Space
 	}
 	for n := 1; ; n++ {

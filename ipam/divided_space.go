@@ -66,7 +66,7 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 		case errors.As(err, &other) && !reserved && !r.want.IsValid():
 			return a, false, errLostRace // the address was kept for the name until just now
 		case errors.As(err, &other):
-			_, exists := d.holder(p.Prefix) // containers request addresses only once the network exists
+			_, exists := d.holder(p.Pool) // containers request addresses only once the network exists
 			auxiliary := !exists && r.kind == book.Explicit && r.container == ""
 			refused = d.get(ctx, p, r, other.Addr, auxiliary)
 			if auxiliary && errors.Is(refused, divided.ErrAuxiliary) {

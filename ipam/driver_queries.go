@@ -6,14 +6,15 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/tenant"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
 
 // Expect prepares for a network with this subnet to be created again after its records were lost. If an address request
 // or a failed attempt has already restored the pool, the network may take it over.
-func (i *IPAM) Expect(prefix netip.Prefix) {
-	for _, p := range i.poolsWithSubnet(prefix) {
+func (t Tenant) Expect(prefix netip.Prefix) {
+	for _, p := range t.poolsWithSubnet(prefix) {
 		p.mu.Lock()
 		if p.found {
 			p.found = false
@@ -24,8 +25,8 @@ func (i *IPAM) Expect(prefix netip.Prefix) {
 }
 
 // HasAddress reports whether an address of a subnet is assigned.
-func (i *IPAM) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
-	return slices.ContainsFunc(i.poolsWithSubnet(subnet), func(p *pool) bool {
+func (t Tenant) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
+	return slices.ContainsFunc(t.poolsWithSubnet(subnet), func(p *pool) bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return p.Taken(a)
@@ -33,15 +34,15 @@ func (i *IPAM) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
 }
 
 // poolsWithSubnet returns the pools with a subnet, except those of a swarm's leader.
-func (i *IPAM) poolsWithSubnet(prefix netip.Prefix) []*pool {
-	return i.poolsWhere(func(k space.Pool) bool { return k.Prefix == prefix && !k.Global() })
+func (t Tenant) poolsWithSubnet(prefix netip.Prefix) []*pool {
+	return t.ipam.poolsWhere(func(k space.Pool) bool { return k.Prefix == prefix && !k.Global() && k.Tenant() == t.name })
 }
 
 // poolsOnLAN returns the pools that a network with a subnet may have. Different LANs may have the same subnet, so if a
 // pool is leased on the network's own LAN, pools leased on other links are left out. On one LAN, networks with and
-// without DHCP may share the subnet.
+// without DHCP may share the subnet. For a tenant's network, lan names the tenant: see [tenant.Scope].
 func (i *IPAM) poolsOnLAN(lan string, prefix netip.Prefix) []*pool {
-	list := i.poolsWithSubnet(prefix)
+	list := i.Tenant(tenant.OfScope(lan)).poolsWithSubnet(prefix)
 	if lan == "" || !slices.ContainsFunc(list, func(p *pool) bool { return p.DHCP() == lan }) {
 		return list
 	}
@@ -101,8 +102,8 @@ func (i *IPAM) RequestedBy(lan string, prefix netip.Prefix, a netip.Addr) string
 // Chosen reports whether the subnet of a pool of this host, and the gateway, were chosen by weft or
 // the engine rather than the user. ours is false if no pool of weft has the subnet; then nothing is
 // known.
-func (i *IPAM) Chosen(prefix netip.Prefix, gateway netip.Addr) (subnet, address, ours bool) {
-	for _, p := range i.poolsWithSubnet(prefix) {
+func (t Tenant) Chosen(prefix netip.Prefix, gateway netip.Addr) (subnet, address, ours bool) {
+	for _, p := range t.poolsWithSubnet(prefix) {
 		p.mu.Lock()
 		subnet, address, ours = subnet || p.Automatic, address || gateway.IsValid() && p.Guess == gateway, true
 		p.mu.Unlock()
@@ -114,8 +115,8 @@ func (i *IPAM) Chosen(prefix netip.Prefix, gateway netip.Addr) (subnet, address,
 // the largest prefix in the network's range, or the whole subnet. It is zero if another IPAM, a DHCP server or a shared
 // space has the subnet, or if several networks share it. space is "NAME/ORIGIN" for the space that this host shares with
 // others, "/" if there is none, and "" if several pools have the subnet.
-func (i *IPAM) Source(prefix netip.Prefix) (alone netip.Prefix, space string) {
-	list := i.poolsWithSubnet(prefix)
+func (t Tenant) Source(prefix netip.Prefix) (alone netip.Prefix, space string) {
+	list := t.poolsWithSubnet(prefix)
 	switch len(list) {
 	case 0:
 		return alone, "/"

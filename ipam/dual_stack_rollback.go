@@ -27,7 +27,7 @@ const (
 // For networks of other drivers, endpoints are unknown, and releaseOverdue does nothing. There, releaseSibling frees
 // the address only if exactly one IPv4 address, which the engine requests first, was just leased on that link.
 func (i *IPAM) releaseSibling(ctx context.Context, r addressRequest, requestedAt time.Time) {
-	id, held := i.holder(r.id.Prefix)
+	id, held := i.holder(r.id.Pool)
 	if i.led && swarm.IsNetwork(id) || r.kind == book.Gateway || r.id.Global() || !held && (r.id.DHCP() == "" || r.id.Prefix.Addr().Is4()) {
 		return
 	}
@@ -64,7 +64,7 @@ func (i *IPAM) siblings(k space.Pool, id string) (out []*pool) {
 		if p.Prefix.Addr().Is4() == k.Prefix.Addr().Is4() || id == "" && p.DHCP() != k.DHCP() {
 			continue
 		}
-		if other, _ := i.holder(p.Prefix); other == id {
+		if other, _ := i.holder(p.Pool); other == id {
 			out = append(out, p)
 		}
 	}

@@ -24,7 +24,7 @@ func (c sharedSpace) mayBeAuxiliary(p *pool, r addressRequest) bool {
 	if r.kind != book.Explicit || r.container != "" {
 		return false
 	}
-	if _, exists := c.holder(p.Prefix); !exists {
+	if _, exists := c.holder(p.Pool); !exists {
 		return true
 	}
 	p.mu.Lock()
@@ -82,7 +82,7 @@ func (i *IPAM) markAwaited(ctx context.Context, p *pool) {
 	}
 	ctx, cancel := i.withClusterTimeout(ctx, p.Pool)
 	defer cancel()
-	auxiliary := i.auxiliary(p.Prefix) // p.mu is not held, because this calls the driver
+	auxiliary := i.networksOf(p.Tenant()).Auxiliary(p.Prefix) // p.mu is not held, because this calls the driver
 	for a, rev := range revs {
 		if !auxiliary[a] {
 			continue

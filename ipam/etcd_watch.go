@@ -216,7 +216,7 @@ func (i *IPAM) restoreRecord(ctx context.Context, c cleanup) error {
 	owner := p.At(c.addr).Name
 	p.mu.Unlock()
 	g := claims.Grant{As: book.Explicit, Name: owner}
-	if i.auxiliary(p.Prefix)[c.addr] {
+	if i.networksOf(p.Tenant()).Auxiliary(p.Prefix)[c.addr] {
 		g.As = book.Auxiliary
 	}
 	rev, err := i.shared.Take(ctx, p.Pool, c.addr, g)

@@ -68,6 +68,9 @@ type Config struct {
 	// this subnet. The function is called for many addresses with a pool locked, so it must not wait. Elsewhere is nil
 	// if there are no other hosts.
 	Elsewhere func(netip.Prefix) func(netip.Addr) (host string, ok bool)
+	// Tenants returns the functions above for the networks of a tenant; those in Config know only networks without one.
+	// Tenants is nil if the network driver has no tenants.
+	Tenants func(name string) Networks
 	// DHCP is the client for the DHCP servers of LANs. If it is nil, DHCP is not available.
 	DHCP leases.Servers
 	// State is the directory with the sockets and tokens of address servers. Label passes on labels that an address
@@ -149,6 +152,9 @@ type IPAM struct {
 
 	interfaces func(context.Context) (map[string][]netip.Prefix, string, error)
 
+	tenants func(name string) Networks
+	turn    sync.Mutex // the lock of tryTurn; it is taken before all others
+
 	epoch epoch
 
 	cleanups [places]cleanupQueue
@@ -164,7 +170,7 @@ func New(c Config) (*IPAM, error) {
 		checkFree: c.CheckFree, probe: c.Probe, used: c.Used, holds: c.Holds, lost: c.Lost, remote: c.Elsewhere, log: c.Log, now: time.Now,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
 		divides: c.Peers != nil, interfaces: c.Interfaces, notes: map[netip.Prefix]requestNote{}, parents: c.Parents, kept: keptnames.New(c.Store),
-		auxiliary: c.Auxiliary, gateways: c.Gateways,
+		auxiliary: c.Auxiliary, gateways: c.Gateways, tenants: c.Tenants,
 	}
 	none := func(netip.Prefix) map[netip.Addr]bool { return nil }
 	if i.auxiliary == nil {
@@ -185,7 +191,7 @@ func New(c Config) (*IPAM, error) {
 	i.divided = divided.New(divided.Config{
 		ID: c.HostID, Name: c.HostName, Peers: c.Peers, Store: c.Store, Boot: c.Boot, Log: c.Log,
 		Has:       func(k space.Pool) bool { return i.pool(k).open() },
-		Auxiliary: func(k space.Pool, a netip.Addr) bool { return i.auxiliary(k.Prefix)[a] },
+		Auxiliary: func(k space.Pool, a netip.Addr) bool { return i.networksOf(k.Tenant()).Auxiliary(k.Prefix)[a] },
 		Overlap: func(k space.Pool) (subnet netip.Prefix, ok bool) {
 			if list := i.overlaps(k); len(list) > 0 {
 				return list[0].Prefix, true
@@ -219,9 +225,9 @@ func (i *IPAM) lockChanges(ctx context.Context, at place) (func(), error) {
 	}
 }
 
-// holder returns the network that has exactly this subnet; of several, the one with the lowest ID.
-func (i *IPAM) holder(p netip.Prefix) (networkID string, ok bool) {
-	if ids := i.holders(p); len(ids) > 0 {
+// holder returns the network that has a pool's subnet and tenant; of several, the one with the lowest ID.
+func (i *IPAM) holder(k space.Pool) (networkID string, ok bool) {
+	if ids := i.networksOf(k.Tenant()).Holders(k.Prefix); len(ids) > 0 {
 		return ids[0], true
 	}
 	return "", false

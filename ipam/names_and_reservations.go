@@ -24,7 +24,7 @@ func (i *IPAM) keepsExplicit(p *pool, r addressRequest) bool {
 	if r.kind != book.Explicit || p.Global() || p.DHCP() != "" {
 		return false
 	}
-	id, held := i.holder(p.Prefix)
+	id, held := i.holder(p.Pool)
 	return !held || !swarm.IsNetwork(id)
 }
 

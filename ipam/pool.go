@@ -28,6 +28,7 @@ type pool struct {
 	// parents has the LAN interfaces of the pool's networks, as of the last request for an address; see
 	// [Config.Parents].
 	parents []string
+	grant   poolGrant
 	// busy holds the addresses that are being written. All of them are taken.
 	busy map[netip.Addr]*busy
 	// repeated has the auxiliary addresses that the engine has requested since it requested a shared pool again; it is
@@ -53,6 +54,7 @@ func (i *IPAM) newPool(t networks.Terms) *pool {
 	p := &pool{
 		Book: book.New(order(t.Pool), i.started), Terms: t, busy: map[netip.Addr]*busy{}, parents: i.parentsOf(t.Pool),
 	}
+	p.grant.at = i.started
 	p.Rule(p.Rules())
 	if p.Shared() {
 		p.claims = i.shared.Book(owner{p, i}, p.Book, &p.Terms, i.clock)

@@ -58,6 +58,7 @@ func (i *IPAM) requestPool(ctx context.Context, r options.Request) (space.ID, er
 // addPool writes the record of a new pool. The caller holds the changes lock.
 func (i *IPAM) addPool(ctx context.Context, id space.ID, o options.Pool) error {
 	p := i.newPool(networks.New(id, o))
+	p.grant = poolGrant{} // takeTurn sets it
 	err := i.authority(id.Pool).savePool(ctx, &p.Terms, store.Batch{})
 	switch {
 	case errors.Is(err, store.ErrUncertain):
@@ -100,8 +101,8 @@ func short(id string) string { return id[:min(len(id), 12)] }
 // So a request counts as repeated if it names exactly the range of a network that has been idle since the start. Any
 // other request comes from another network.
 func (i *IPAM) requestExistingPool(ctx context.Context, p *pool, r options.Request) error {
-	held := i.holders(p.Prefix)
-	auxiliary := i.auxiliary(p.Prefix)
+	held := i.networksOf(p.Tenant()).Holders(p.Prefix)
+	auxiliary := i.networksOf(p.Tenant()).Auxiliary(p.Prefix)
 	count, swarms := len(held), slices.ContainsFunc(held, swarm.IsNetwork)
 	p.mu.Lock()
 	repeated := p.Global() || swarms && p.Idle(r.Sub)
@@ -115,7 +116,11 @@ func (i *IPAM) requestExistingPool(ctx context.Context, p *pool, r options.Reque
 		host, _ := i.host(ctx) // the host's networks are only needed to suggest another range in the error
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return draft.Refuse(r.Sub, conflict, by, gone, host)
+		err := draft.Refuse(r.Sub, conflict, by, gone, host)
+		if r.Sub.IsValid() && r.Sub != conflict { // the user means to share the subnet by ranges
+			return err
+		}
+		return suggestTenant(p.Pool, err)
 	}
 	next, joins, err := draft.Ask(r.Sub, r.Options, count, repeated)
 	same := p.Same(next) && !p.unsure
@@ -164,7 +169,7 @@ func (i *IPAM) inUse(want netip.Prefix, p *pool) error {
 
 // describeHolder names the network of a pool, if known, and says what to do if that network is gone.
 func (i *IPAM) describeHolder(p *pool) (by, gone string) {
-	if id, ok := i.holder(p.Prefix); ok && p.Local() {
+	if id, ok := i.holder(p.Pool); ok && p.Local() {
 		by = " by network " + short(id)
 		gone = fmt.Sprintf(" (if `docker network ls` does not show it: `weft network forget %s`)", short(id))
 	}

@@ -24,7 +24,7 @@ func (i *IPAM) parentsOf(k space.Pool) []string {
 	if i.parents == nil || k.DHCP() != "" { // the space of a DHCP pool names the interface
 		return nil
 	}
-	list := i.parents(k.Prefix)
+	list := i.networksOf(k.Tenant()).Parents(k.Prefix)
 	slices.Sort(list)
 	return slices.Compact(list)
 }
@@ -172,6 +172,11 @@ func (i *IPAM) keptNamesToForget(o Order) []keptnames.Entry {
 
 // forgetKeptNames deletes container names that were kept from removed networks, and returns a message that says so.
 func (i *IPAM) forgetKeptNames(ctx context.Context, list []keptnames.Entry) (string, error) {
+	for _, e := range list {
+		if first := list[0].Pool; e.Pool.Tenant() != first.Tenant() {
+			return "", fmt.Errorf("%s: kept for several tenants; add `--space %s` or `--space %s`", e.Name, first.SpaceName(), e.Pool.SpaceName())
+		}
+	}
 	if err := i.kept.Delete(ctx, list...); err != nil {
 		return "", err
 	}

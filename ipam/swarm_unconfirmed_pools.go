@@ -49,7 +49,7 @@ func (i *IPAM) confirm(k space.Pool) {
 // its own networks from the global space; no allocator knows those.
 func (i *IPAM) global() []*pool {
 	return slices.DeleteFunc(i.poolsWhere(func(k space.Pool) bool { return k.Global() }), func(p *pool) bool {
-		id, held := i.holder(p.Prefix)
+		id, held := i.holder(p.Pool)
 		return held && !swarm.IsNetwork(id)
 	})
 }
@@ -70,7 +70,7 @@ func (i *IPAM) displace(ctx context.Context, k space.Pool) error {
 		unconfirmed := p.unconfirmed
 		p.mu.Unlock()
 		if !unconfirmed {
-			return i.inUse(k.Prefix, p)
+			return suggestTenant(k, i.inUse(k.Prefix, p))
 		}
 		gone = append(gone, p)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/ipam/history"
+	"github.com/weftnet/weft/ipam/space"
 )
 
 // history prints who held an address, or which addresses a container held.
@@ -66,7 +67,11 @@ func historyRows(list []history.Tenure, zone *time.Location) [][]string {
 			to = t.To.In(zone).Format(timeLayout)
 		}
 		endpoint, from := terminal.OrDash(terminal.Short(t.Endpoint)), t.From.In(zone).Format(timeLayout)
-		rows = append(rows, []string{t.Address.String(), who, endpoint, terminal.OrDash(t.MAC), from, to, t.Pool.String()})
+		pool := t.Pool.String()
+		if tenant := space.TenantOf(t.Space); tenant != "" {
+			pool += " of tenant " + tenant
+		}
+		rows = append(rows, []string{t.Address.String(), who, endpoint, terminal.OrDash(t.MAC), from, to, pool})
 	}
 	return rows
 }

@@ -137,6 +137,8 @@ func forgetHint(id string) string {
 // Exposed returns an error if this host cannot have an address of its own on the network.
 func Exposed(n record.Network, t mode.Traits) error {
 	switch {
+	case n.Tenant != "":
+		return fmt.Errorf("network %s is of tenant %s, in whose subnets the host has no address; publish ports with -p", record.Short(n.ID), n.Tenant)
 	case !t.Spans:
 		return fmt.Errorf("network %s is not an overlay network: the host reaches its containers already, or with -o host_access=true on a LAN",
 			record.Short(n.ID))

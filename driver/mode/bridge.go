@@ -18,6 +18,9 @@ type Bridge struct{}
 // Traits implements Backend.
 func (Bridge) Traits(n record.Network) Traits {
 	t := Traits{LAN: n.Options.Bridge, Gateway: hasEgress(n), MeetsHost: true}
+	if n.Tenant != "" && t.LAN != "" {
+		t.Closed = errTenantClosed
+	}
 	if br := n.Options.OVS(); br != "" {
 		t.LAN, t.Closed = br, errors.New("the host does not forward to containers in Open vSwitch; use the container's own address")
 		if n.Options.VLAN != 0 { // the bridge's own interface is not in the VLAN, but the host may have a VLAN interface

@@ -29,6 +29,9 @@ func (b Parent) Traits(n record.Network) Traits {
 	if blocks, use := b.blocks(o); blocks != "" {
 		t.Closed = fmt.Errorf("%s blocks the host; use %s", blocks, use)
 	}
+	if n.Tenant != "" {
+		t.Closed = errTenantClosed
+	}
 	return t
 }
 

@@ -20,6 +20,8 @@ type Network struct {
 	MTU      int // the MTU inside containers, in bytes; unused if there are Parents
 	Subnets  []Subnet
 	Options  Options
+	// Tenant is the NAME of --ipam-opt tenant=NAME. The subnets of different tenants may overlap.
+	Tenant string `json:",omitempty"`
 	// Parents are the network's parent links, the lowest first, for the modes macvlan and
 	// ipvlan.
 	Parents []datapath.Parent `json:",omitempty"`

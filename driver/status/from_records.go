@@ -49,6 +49,9 @@ func notable(n record.Network) map[string]string {
 	if o.RouteTable != 0 {
 		m["route_table"], m["route_when"] = fmt.Sprint(o.RouteTable), string(o.RouteWhen)
 	}
+	if n.Tenant != "" {
+		m["tenant"] = n.Tenant
+	}
 	if !o.ICC {
 		m["enable_icc"] = "false"
 	}

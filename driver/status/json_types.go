@@ -170,3 +170,6 @@ type Drift struct {
 	RepairedAt time.Time `json:"repairedAt,omitzero"` // the time of the most recent repair
 	Repairs    uint64    `json:"repairs"`             // the number of repairs since the plugin started
 }
+
+// Tenant returns the NAME of --ipam-opt tenant=NAME, or "".
+func (n Network) Tenant() string { return n.Options["tenant"] }

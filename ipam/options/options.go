@@ -24,6 +24,7 @@ const First = "space.first"
 // Pool holds the parsed --ipam-opt options of a pool.
 type Pool struct {
 	Space      string
+	Tenant     string
 	First      bool   // whether to create the address space even if no other host responds
 	DHCP       string // the link whose DHCP server assigns the addresses
 	Server     Server
@@ -34,8 +35,8 @@ type Pool struct {
 	Reserved     map[string]Reservation // the reservations by container name
 	PerContainer map[string]DHCPOptions // the DHCP options by container name; "" applies to all containers
 	fallback     []netipx.IPRange       // address ranges to use while no DHCP server replies
-	// Raw has the options as they are recorded; see respell. It omits space, which is part of the pool ID, and
-	// space.first, which applies to one request only.
+	// Raw has the options as they are recorded; see respell. It omits space and tenant, which are part of the pool ID,
+	// and space.first, which applies to one request only.
 	Raw map[string]string
 }
 
@@ -53,6 +54,8 @@ func Parse(all map[string]string, prefix netip.Prefix) (Pool, error) {
 		switch {
 		case k == "space":
 			o.Space, err = v, space.CheckName(v)
+		case k == Tenant:
+			o.Tenant, err = v, space.CheckTenant(v)
 		case k == First:
 			o.First = v == "true"
 			if !o.First && v != "false" {
@@ -84,7 +87,7 @@ func Parse(all map[string]string, prefix netip.Prefix) (Pool, error) {
 			}
 			return o, fmt.Errorf("ipam option %s=%s: %w", k, strings.ReplaceAll(v, "\n", " "), withCause(v, err))
 		}
-		if k != "space" && k != First {
+		if k != "space" && k != Tenant && k != First {
 			if o.Raw == nil {
 				o.Raw = map[string]string{}
 			}
@@ -108,7 +111,7 @@ func Parse(all map[string]string, prefix netip.Prefix) (Pool, error) {
 func withCause(value string, err error) error { return cmp.Or(input.Typography(value), err) }
 
 // keys lists the option keys, except those that contain a name of the user's choice.
-var keys = append([]string{"space", First, Ranges, "dhcp", "server", "quarantine", "keep", Fallback}, dhcpKeys...)
+var keys = append([]string{"space", First, Tenant, Ranges, "dhcp", "server", "quarantine", "keep", Fallback}, dhcpKeys...)
 
 func unknownOption(key string) error {
 	words := slices.Clone(keys)

@@ -50,6 +50,9 @@ func ParseRequest(req ipam.RequestPoolRequest, host string) (Request, error) {
 		}
 		r.Space = space.Shared(name)
 	}
+	if err := r.moveToTenant(); err != nil {
+		return r, err
+	}
 	if req.Pool == "" {
 		if req.SubPool != "" {
 			return r, fmt.Errorf("ip-range %s: no subnet given; add --subnet", Clip(req.SubPool))

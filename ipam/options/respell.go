@@ -28,7 +28,7 @@ func respell(key, value string) string {
 		return respellReservation(value)
 	case slices.Contains(dhcpKeys, word):
 		return respellClientOption(word, value, !forOne)
-	case slices.Contains([]string{"space", "server", "server.prefix", "server.spare"}, key):
+	case slices.Contains([]string{"space", Tenant, "server", "server.prefix", "server.spare"}, key):
 		return strings.TrimSpace(value)
 	case word == "server": // the value is free text for the address server
 		return strings.Trim(value, "\t\r\n")

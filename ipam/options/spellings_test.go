@@ -26,6 +26,7 @@ func TestEveryIPAMOptionAcceptsAlternativeSpellings(t *testing.T) {
 	}
 	samples := map[string]sample{
 		"space": {"blue", inputtest.Plain, ""}, First: {"true", inputtest.Bool, "space"},
+		Tenant: {"red", inputtest.Plain, ""},
 		Ranges: {"h1:10.0.0.200-220,h2:10.0.0.64/27", inputtest.List, ""}, "dhcp": {"h2:eth1,h1:eth0", inputtest.List, ""},
 		"server": {"unix:ipam", inputtest.Plain, ""}, "server.spare": {"4", inputtest.Plain, "server"},
 		"quarantine": {"5m", inputtest.Duration, ""}, "keep": {"720h", inputtest.Duration, ""}, "dhcp_timeout": {"5s", inputtest.Duration, "dhcp"},

@@ -155,3 +155,6 @@ func names(p pool) []Name {
 	slices.SortFunc(out, func(a, b Name) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.Address.Compare(b.Address)) })
 	return out
 }
+
+// Tenant returns the tenant of the pool, or "".
+func (p Pool) Tenant() string { return space.TenantOf(p.Space) }

@@ -54,7 +54,7 @@ func Parse(s string) (ID, error) {
 
 // Validate returns an error if there can be no such pool.
 func (id ID) Validate() error {
-	if id.Shared() || id.Divided() || id.Served() {
+	if id.Shared() || id.Divided() || id.Served() || strings.HasPrefix(id.Space, tenantLocal) {
 		_, name, _ := strings.Cut(id.Space, "=")
 		if err := CheckName(name); err != nil {
 			return err

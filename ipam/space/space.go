@@ -53,7 +53,7 @@ func (k Pool) String() string { return k.Space + "," + k.Prefix.String() }
 func (k Pool) Global() bool { return k.Space == Global }
 
 // Local reports whether this host alone assigns the addresses.
-func (k Pool) Local() bool { return k.Space == Local }
+func (k Pool) Local() bool { return k.Space == Local || strings.HasPrefix(k.Space, tenantLocal) }
 
 // Shared reports whether the hosts of a cluster share the pool through their common store.
 func (k Pool) Shared() bool { return strings.HasPrefix(k.Space, shared) }

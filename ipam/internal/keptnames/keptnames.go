@@ -25,6 +25,8 @@ import (
 const (
 	// prefix starts the key of an entry's record. The pool, a slash and the name follow.
 	prefix = "ipam/kept/"
+	// tenantPrefix replaces prefix for the pools of tenants, whose IDs earlier releases would refuse to load.
+	tenantPrefix = "ipam/tenant-kept/"
 	// DefaultTime is how long an entry lasts if the network did not have the option keep.
 	DefaultTime = 30 * 24 * time.Hour
 	// maxEntries limits all entries. maxAdded limits those of one removed network, so that the names which the engine
@@ -52,7 +54,13 @@ type Entry struct {
 	Expires  time.Time
 }
 
-func (e Entry) key() string { return prefix + e.Pool.String() + "/" + e.Name }
+func (e Entry) key() string {
+	start := prefix
+	if e.Pool.Tenant() != "" {
+		start = tenantPrefix
+	}
+	return start + e.Pool.String() + "/" + e.Name
+}
 
 // onParent reports whether the entry is for a network on one of these parents. An unknown parent matches any.
 func (e Entry) onParent(parents []string) bool {
@@ -85,7 +93,7 @@ func New(s Store) *Table { return &Table{store: s, pools: map[space.Pool]map[str
 
 // Check returns an error if the record of an entry cannot be decoded.
 func Check(r store.Record) error {
-	if !strings.HasPrefix(r.Key, prefix) {
+	if !strings.HasPrefix(r.Key, prefix) && !strings.HasPrefix(r.Key, tenantPrefix) {
 		return nil
 	}
 	_, err := decode(r)
@@ -97,6 +105,7 @@ func decode(r store.Record) (e Entry, err error) {
 		return e, err
 	}
 	key := strings.TrimPrefix(r.Key, prefix)
+	key = strings.TrimPrefix(key, tenantPrefix)
 	slash := strings.LastIndexByte(key, '/')
 	id, err := space.Parse(key[:max(slash, 0)])
 	if err != nil || !id.Prefix.Contains(e.Address) {
@@ -112,6 +121,11 @@ func (t *Table) Load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	ofTenants, err := t.store.List(ctx, tenantPrefix)
+	if err != nil {
+		return err
+	}
+	list = append(list, ofTenants...)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, r := range list {

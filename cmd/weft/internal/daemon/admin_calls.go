@@ -89,13 +89,14 @@ func (p *components) network(ctx context.Context, what string) (any, error) {
 	if what == Unclaimed {
 		return p.driver.ForgetUnclaimed(ctx)
 	}
+	tenant := p.driver.TenantOf(what)
 	var subnets []netip.Prefix
 	done, subnets, err := p.driver.Forget(ctx, what)
 	if err != nil {
 		return nil, err
 	}
 	for _, s := range subnets {
-		stays, err := p.ipam.ForgetPool(ctx, s, p.driver.LinksWith(s))
+		stays, err := p.ipam.Tenant(tenant).ForgetPool(ctx, s, p.driver.Tenant(tenant).LinksWith(s))
 		switch {
 		case err != nil: // The network is already gone, so the user cannot repeat the command.
 			done += fmt.Sprintf("; its subnet %s could not be freed yet and is tried again: %v", s, err)

@@ -149,6 +149,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		Host: p.kernel, HostName: name, Cluster: p.cluster, Log: log,
 		HookDue: p.kernel.HookDue(), HostFirewall: s.hostFirewall == "true",
 		IPAM: driver.IPAM{
+			TenantOfNewNetwork: p.tenantOfNewNetwork, PoolsOf: p.poolsOf,
 			MACOf: func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool) {
 				mac, ok := p.ipam.MACOf(lan, subnet, a) // p.ipam is set below, before the driver's first call.
 				return mac, ok
@@ -213,7 +214,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		Holders: p.driver.Subnets, CheckFree: p.driver.CheckFree,
 		Used: p.driver.Used, Holds: p.driver.Holds, Lost: p.driver.Lost, Elsewhere: p.driver.Elsewhere,
 		DHCP: &dhcp.Client{Locate: p.driver.LinkToLAN}, Pools: pools, Log: log, History: history,
-		Auxiliary: p.driver.Auxiliary, Gateways: p.driver.Gateways, Rebooted: rebooted,
+		Auxiliary: p.driver.Auxiliary, Gateways: p.driver.Gateways, Rebooted: rebooted, Tenants: p.networksOf,
 		Addressed: func(ctx context.Context, link string) ([]netip.Prefix, error) {
 			f, _, err := p.kernel.Link(ctx, link)
 			return f.Addrs, err

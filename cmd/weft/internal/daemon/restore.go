@@ -33,12 +33,12 @@ func DescribeRestore(n restore.Network, res restore.Result, err error) (lines []
 // newRestorer returns the Restorer, which recreates networks that the plugin has lost.
 func (d *daemon) newRestorer() *restore.Restorer {
 	name, _ := os.Hostname() // Recovery fails if the host name cannot be read, so the error is reported there.
-	return &restore.Restorer{Call: d.mux.Call, HostName: name, Driver: func() (restore.Driver, error) {
+	return &restore.Restorer{Call: d.mux.Call, HostName: name, Driver: func(tenant string) (restore.Driver, error) {
 		p, err := d.recoveredComponents()
 		if err != nil {
 			return nil, err
 		}
-		return restoreDriver{p.driver, p.ipam}, nil
+		return restoreDriver{p.driver, p.ipam, p.ipam.Tenant(tenant)}, nil
 	}}
 }
 
@@ -46,10 +46,19 @@ func (d *daemon) newRestorer() *restore.Restorer {
 type restoreDriver struct {
 	*driver.Driver
 	*ipam.IPAM
+	pools ipam.Tenant
 }
 
 // HasPool implements restore.Driver.
 func (r restoreDriver) HasPool(subnet netip.Prefix) bool {
-	_, _, ours := r.Chosen(subnet, netip.Addr{})
+	_, _, ours := r.pools.Chosen(subnet, netip.Addr{})
 	return ours
 }
+
+// HasAddress implements restore.Driver.
+func (r restoreDriver) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
+	return r.pools.HasAddress(subnet, a)
+}
+
+// Expect implements restore.Driver.
+func (r restoreDriver) Expect(subnet netip.Prefix) { r.pools.Expect(subnet) }

@@ -50,7 +50,7 @@ func Collect(ctx context.Context, src Sources, q Question) (Facts, error) {
 	if err != nil || !run {
 		return c.Facts, err
 	}
-	if err := c.chooseAddresses(ctx, q.IPv6); err != nil || !c.From.Addr.IsValid() || !c.To.Addr.IsValid() {
+	if err := c.chooseAddresses(ctx, q.IPv6); err != nil || !c.From.Addr.IsValid() || !c.To.Addr.IsValid() || c.receiverShadowed() {
 		return c.Facts, err
 	}
 	if err := c.openGateway(ctx, src.Engine); err != nil {
@@ -99,10 +99,19 @@ func (c *collector) openSides(ctx context.Context, e *engine.Engine, q Question)
 		return false, err
 	}
 	var from, to *engine.Container
-	if c.From, from, err = resolveSide(e, q.From); err != nil {
+	senders := e
+	if _, err := netip.ParseAddr(q.From); err == nil {
+		receiver, _, _ := resolveSide(e, q.To) // a wrong receiver is reported below
+		senders = c.seenFrom(receiver, e)
+	}
+	if c.From, from, err = resolveSide(senders, q.From); err != nil {
 		return false, QuestionError{err}
 	}
-	if c.To, to, err = resolveReceiver(ctx, e, q, c.hasGateway()); err != nil {
+	receivers := e
+	if _, err := netip.ParseAddr(q.To); err == nil || q.resolved.IsValid() {
+		receivers = c.seenFrom(c.From, e)
+	}
+	if c.To, to, err = resolveReceiver(ctx, receivers, q, c.hasGateway()); err != nil {
 		return false, QuestionError{err}
 	}
 	for _, s := range []Side{c.From, c.To} {

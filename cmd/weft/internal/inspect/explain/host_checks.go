@@ -161,11 +161,11 @@ func (f *Facts) remote() (at netip.Addr, peer cluster.Peer, ok bool) {
 		return at, peer, false
 	}
 	for _, n := range f.Host.Neighbors {
-		if n.Addr != f.To.Addr {
+		if n.Addr != f.To.Addr || f.ofOtherTenant(n.Link) {
 			continue
 		}
 		for _, t := range f.Host.Neighbors {
-			if !t.Tunnel.IsValid() || t.MAC != n.MAC {
+			if !t.Tunnel.IsValid() || t.MAC != n.MAC || f.ofOtherTenant(t.Link) {
 				continue
 			}
 			for _, p := range f.Peers {

@@ -85,7 +85,7 @@ func (c *collector) prepare(ctx context.Context, e *engine.Engine, q Question) e
 			return err
 		}
 	}
-	if !run || !c.From.Addr.IsValid() || !c.To.Addr.IsValid() {
+	if !run || !c.From.Addr.IsValid() || !c.To.Addr.IsValid() || c.receiverShadowed() {
 		a := Explain(c.Facts)
 		return fmt.Errorf("%s; %s", a.Why, a.Do)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/space"
 )
 
 // Filters lists the filter keys that [Host.Only] accepts.
@@ -50,20 +51,21 @@ func (d Host) Only(filters []string) (Host, error) {
 		return !keep
 	})
 	alone := want["container"] == nil && want["state"] == nil // without endpoint filters, networks that have no endpoints match too
-	subnets := map[string]bool{}
+	type subnet struct{ tenant, prefix string }
+	subnets := map[subnet]bool{}
 	d.Networks = slices.DeleteFunc(slices.Clone(d.Networks), func(n status.Network) bool {
 		if !networks[n.ID] || !alone && !used[n.ID] {
 			return true
 		}
 		for _, s := range n.Subnets {
-			subnets[s.Pool.String()] = true
+			subnets[subnet{n.Tenant(), s.Pool.String()}] = true
 		}
 		return false
 	})
-	d.Pools = slices.DeleteFunc(slices.Clone(d.Pools), func(p report.Pool) bool { return !subnets[p.Pool] })
+	d.Pools = slices.DeleteFunc(slices.Clone(d.Pools), func(p report.Pool) bool { return !subnets[subnet{p.Tenant(), p.Pool}] })
 	d.KeptPorts = slices.DeleteFunc(slices.Clone(d.KeptPorts), func(k status.KeptPorts) bool {
 		return !networks[k.Network] || !is("container", k.Container, "")
 	})
-	d.KeptNames = slices.DeleteFunc(slices.Clone(d.KeptNames), func(n report.KeptName) bool { return !subnets[n.Pool] })
+	d.KeptNames = slices.DeleteFunc(slices.Clone(d.KeptNames), func(n report.KeptName) bool { return !subnets[subnet{space.TenantOf(n.Space), n.Pool}] })
 	return d, nil
 }

@@ -177,6 +177,9 @@ func serverFindings(p report.Pool) (list []health.Finding) {
 
 func poolFindings(p report.Pool) (list []health.Finding) {
 	subject := "pool " + p.Pool
+	if p.Tenant() != "" {
+		subject += " of tenant " + p.Tenant()
+	}
 	if p.Warning != "" {
 		code := health.PoolFull
 		if p.Fallback > 0 {

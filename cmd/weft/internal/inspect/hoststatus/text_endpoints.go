@@ -82,6 +82,15 @@ func (d Host) Holders() map[netip.Addr]string {
 			}
 		}
 	}
+	networks := map[netip.Addr]string{}
+	for _, e := range d.Endpoints {
+		for _, a := range e.Addrs {
+			if other, ok := networks[a.Addr()]; ok && other != e.Network {
+				twice[a.Addr()] = true // the name may be that of another tenant's container
+			}
+			networks[a.Addr()] = e.Network
+		}
+	}
 	maps.DeleteFunc(names, func(a netip.Addr, _ string) bool { return twice[a] })
 	return names
 }

@@ -95,7 +95,7 @@ func (d Host) names() [][]string {
 			lines = append(lines, []string{warning("pool "+p.Pool, p.Warning, p.Remedy)})
 		}
 		space := ""
-		if p.Shared() {
+		if p.Shared() || p.Tenant() != "" {
 			space = "--space " + p.Space + " "
 		}
 		for _, a := range p.Stranded {

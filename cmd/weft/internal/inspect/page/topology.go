@@ -110,7 +110,7 @@ func draw(name string, h hoststatus.Host, reports []cluster.Report) Picture {
 	p.Networks, p.Endpoints, p.Findings = []*Network{}, []*Endpoint{}, []Finding{}
 	for _, pool := range h.Pools {
 		for _, n := range pool.Names {
-			if n.Held && n.Host != "" {
+			if n.Held && n.Host != "" && pool.Tenant() == "" {
 				p.remoteNames[n.Address] = n.Name
 			}
 		}
@@ -164,7 +164,7 @@ func (p *pictureBuilder) network(n status.Network, h hoststatus.Host) {
 		v.fact("gateway", s.Gateway)
 		v.Gateway = cmp.Or(v.Gateway, text(s.Gateway))
 		for _, pool := range h.Pools {
-			if pool.Pool == s.Pool.String() {
+			if pool.Pool == s.Pool.String() && pool.Tenant() == n.Tenant() {
 				v.fact("addresses in use", fmt.Sprintf("%d of %s", max(pool.Used, pool.UsedByAll), pool.Size))
 			}
 		}

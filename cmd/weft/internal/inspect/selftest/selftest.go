@@ -94,7 +94,7 @@ func (ts *Trials) Answer(ctx context.Context, body []byte) (any, error) {
 	}
 	t := &Trial{Network: req.Network, Endpoint: newID()}
 	ts.expireLater(ctx, t.Endpoint)
-	return t, ts.begin(ctx, t, h.Networks[i], h.Pools)
+	return t, ts.begin(ctx, t, h.Networks[i], poolsFor(h, h.Networks[i].ID))
 }
 
 // begin makes the calls that the engine makes to start a container. If the endpoint cannot be created, begin releases
@@ -182,7 +182,7 @@ func (ts *Trials) end(ctx context.Context, endpoint string) error {
 	}
 	var errs []error
 	for _, a := range e.Addrs {
-		errs = append(errs, ts.release(ctx, a, h.Pools))
+		errs = append(errs, ts.release(ctx, a, poolsFor(h, e.Network)))
 	}
 	return errors.Join(errs...)
 }
@@ -253,4 +253,15 @@ func contacts(n status.Network, self string, h hoststatus.Host, reports []cluste
 		}
 	}
 	return list
+}
+
+// poolsFor returns the pools of a network's tenant.
+func poolsFor(h hoststatus.Host, networkID string) []report.Pool {
+	tenant := ""
+	for _, n := range h.Networks {
+		if n.ID == networkID {
+			tenant = n.Tenant()
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(h.Pools), func(p report.Pool) bool { return p.Tenant() != tenant })
 }

@@ -22,7 +22,7 @@ func TestRestoredParentStaysOnTheLANOfItsDHCPServer(t *testing.T) {
 		}
 		n.Plugin = n.Driver
 		f := &fake{}
-		r := &Restorer{Call: f.call, HostName: "h11", Driver: func() (Driver, error) { return f, nil }}
+		r := &Restorer{Call: f.call, HostName: "h11", Driver: func(string) (Driver, error) { return f, nil }}
 		res, err := r.Network(t.Context(), n)
 		calls := strings.Join(f.lines, "\n")
 		if err != nil || !strings.Contains(calls, `"parent":"`+want.parent+`"`) || len(res.Changed) != want.reported {

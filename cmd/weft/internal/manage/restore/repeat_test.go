@@ -21,7 +21,7 @@ func networkWithContainer(t *testing.T, driver, ipam string) (n Network) {
 }
 
 func (f *fake) restorer() *Restorer {
-	return &Restorer{Call: f.call, Driver: func() (Driver, error) { return f, nil }}
+	return &Restorer{Call: f.call, Driver: func(string) (Driver, error) { return f, nil }}
 }
 
 // count returns how many recorded calls begin with prefix.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/tenant"
 )
 
 // Network is a network as the engine has it, with its running containers.
@@ -61,8 +62,9 @@ func (r *Result) Add(o Result) {
 type Restorer struct {
 	// Call makes a call as the engine would.
 	Call func(ctx context.Context, path string, req, resp any) error
-	// Driver returns access to the records of networks and endpoints, or an error until the plugin serves.
-	Driver func() (Driver, error)
+	// Driver returns access to the records of networks and endpoints, and to the pools of a tenant, or an error until the
+	// plugin serves.
+	Driver func(tenant string) (Driver, error)
 
 	// HostName selects this host's value in options that list per-host values.
 	HostName string
@@ -119,7 +121,7 @@ func (r *Restorer) Answer(ctx context.Context, body []byte) (any, error) {
 func (r *Restorer) Network(ctx context.Context, n Network) (res Result, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	d, err := r.Driver()
+	d, err := r.Driver(n.tenant())
 	if err != nil {
 		return res, err
 	}
@@ -194,6 +196,7 @@ func (r *Restorer) restoreRecords(ctx context.Context, d Driver, n Network) (res
 
 // create makes the calls of an engine that creates the network, and returns the IDs of its pools.
 func (r *Restorer) create(ctx context.Context, d Driver, n Network) (pools []string, err error) {
+	ctx = tenant.NewContext(ctx, n.tenant())
 	if len(n.Containers) > 0 {
 		ctx = plugin.WithRunningContainers(ctx)
 	}

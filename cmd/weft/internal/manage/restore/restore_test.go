@@ -296,7 +296,7 @@ func TestRestoreReplaysTheEngineCalls(t *testing.T) {
 				t.Fatal(err)
 			}
 			n.Plugin = "weft:latest"
-			r := &Restorer{Call: f.call, Driver: func() (Driver, error) { return f, nil }}
+			r := &Restorer{Call: f.call, Driver: func(string) (Driver, error) { return f, nil }}
 			sent, err := json.Marshal(n) // encode the network as `weft network restore` sends it
 			if err != nil {
 				t.Fatal(err)
@@ -376,7 +376,7 @@ func TestRestoreEndsWithLastBatchOrFailure(t *testing.T) {
 		{more: true, refuse: "CreateNetwork"},
 	} {
 		f := &fake{refuse: c.refuse}
-		r := Restorer{Call: f.call, Driver: func() (Driver, error) { return f, nil }}
+		r := Restorer{Call: f.call, Driver: func(string) (Driver, error) { return f, nil }}
 		_, err := r.Network(t.Context(), Network{Network: engine.Network{ID: "n", Driver: "weft"}, Plugin: "weft", More: c.more})
 		if (err != nil) != (c.refuse != "") || f.restoring != c.restoring {
 			t.Errorf("%+v: restoring is %t, error %v", c, f.restoring, err)

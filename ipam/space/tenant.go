@@ -1,0 +1,40 @@
+package space
+
+import (
+	"errors"
+	"strings"
+)
+
+const (
+	// tenantLocal starts the name of a tenant's space on one host.
+	tenantLocal = "tenant="
+	// tenantShared joins the names of a shared space and a tenant. The result passes CheckName, because hosts with
+	// earlier releases read it in etcd and in advertisements.
+	tenantShared = "..tenant-"
+)
+
+// LocalOf returns a tenant's space on this host.
+func LocalOf(tenant string) string { return tenantLocal + tenant }
+
+// NameOf returns the name of the space that hosts share with the options space=name and tenant=tenant.
+func NameOf(name, tenant string) string { return name + tenantShared + tenant }
+
+// TenantOf returns the tenant of a space, or "". It also accepts the result of [Pool.SpaceName].
+func TenantOf(space string) string {
+	if tenant, ok := strings.CutPrefix(space, tenantLocal); ok {
+		return tenant
+	}
+	_, tenant, _ := strings.Cut(space, tenantShared)
+	return tenant
+}
+
+// Tenant returns the NAME of the option tenant=NAME, or "".
+func (k Pool) Tenant() string { return TenantOf(k.Space) }
+
+// CheckTenant returns an error if name cannot be a tenant's.
+func CheckTenant(name string) error {
+	if CheckName(name) != nil {
+		return errors.New("not the name of a tenant; use 1 to 63 letters, digits, dots, dashes and underscores")
+	}
+	return nil
+}

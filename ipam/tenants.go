@@ -1,0 +1,57 @@
+package ipam
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/ipam/space"
+)
+
+// Networks has the driver's answers about the networks of one tenant. [Config] describes the fields.
+type Networks struct {
+	Holders, Parents          func(netip.Prefix) []string
+	CheckFree                 func(context.Context, netip.Prefix, netip.Addr) error
+	Used                      func(netip.Prefix) (func(netip.Addr) string, bool)
+	Auxiliary, Gateways, Lost func(netip.Prefix) map[netip.Addr]bool
+	Holds                     func(context.Context, netip.Prefix, netip.Addr) bool
+	Elsewhere                 func(netip.Prefix) func(netip.Addr) (string, bool)
+}
+
+// networksOf returns the driver's answers about the networks of a tenant, or with "", about those without one.
+func (i *IPAM) networksOf(tenant string) Networks {
+	if tenant != "" && i.tenants != nil {
+		return i.tenants(tenant)
+	}
+	return Networks{
+		Holders: i.holders, Parents: i.parents, CheckFree: i.checkFree, Used: i.used,
+		Auxiliary: i.auxiliary, Gateways: i.gateways, Lost: i.lost, Holds: i.holds, Elsewhere: i.remote,
+	}
+}
+
+// Tenant finds pools by their subnet, among those of one tenant.
+type Tenant struct {
+	ipam *IPAM
+	name string
+}
+
+// Tenant returns the pools of a tenant, or with "", those without one.
+func (i *IPAM) Tenant(name string) Tenant { return Tenant{i, name} }
+
+// suggestTenant adds the option tenant to the error about a subnet that is in use, if the option would help.
+func suggestTenant(k space.Pool, inUse error) error {
+	switch {
+	case k.Tenant() != "":
+		return fmt.Errorf("%w; both networks are of tenant %s, and only different tenants may overlap", inUse, k.Tenant())
+	case k.Local():
+		return fmt.Errorf("%w; for isolated networks in one subnet, give each its own --ipam-opt tenant=NAME "+
+			"(Compose 2.0 to 5.5.0 drops ipam: options; use a later one, or docker network create)", inUse)
+	}
+	return inUse
+}
+
+// oneTenant reports whether all pools have the same tenant.
+func oneTenant(pools []*pool) bool {
+	return !slices.ContainsFunc(pools, func(p *pool) bool { return p.Tenant() != pools[0].Tenant() })
+}

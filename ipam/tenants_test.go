@@ -1,0 +1,72 @@
+package ipam
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/weftnet/weft/ipam/space"
+)
+
+func TestTenantsDivideOneSubnetSeparately(t *testing.T) {
+	l, all := newSites(t, 2)
+	play(t, l, all, "blocks=site..tenant-red,10.44.0.0/24", `
+		alpha: pool local 10.44.0.0/24 space=site tenant=red -> P
+		beta: pool local 10.44.0.0/24 space=site tenant=red -> P
+		beta: pool local 10.44.0.0/24 space=site tenant=blue -> blocks=site..tenant-blue,10.44.0.0/24
+		alpha: addr P 10.44.0.1 -> 10.44.0.1/24
+		beta: addr P 10.44.0.1 -> error: …host alpha uses it
+		beta: addr blocks=site..tenant-blue,10.44.0.0/24 10.44.0.1 -> 10.44.0.1/24
+		beta: pool global 10.44.0.0/24 tenant=red -> error: ipam option tenant=red: a swarm…
+		beta: pool local 10.44.0.0/24 tenant=red dhcp=eth0 -> error: ipam option tenant=red: with dhcp…
+		beta: pool local 10.44.0.0/24 tenant=red server=unix:s -> error: ipam option tenant=red: with server…
+		beta: pool local 10.44.0.0/24 tenant=a/b -> error: ipam option tenant=a/b: not the name…`)
+}
+
+func TestTenantOfNewNetworkSurvivesRestartAndIsNeverGuessed(t *testing.T) {
+	h := newTestHost(t)
+	subnet := netip.MustParsePrefix("10.0.0.0/24")
+	h.do("pool local 10.0.0.0/24 tenant=red")
+	h.do("pool local 10.0.0.0/24 tenant=blue")
+	h.restart()
+	networks := map[string][]string{}
+	h.tenants = func(name string) Networks {
+		return Networks{Holders: func(netip.Prefix) []string { return networks[name] }}
+	}
+	if name, err := h.TenantOfNewNetwork(t.Context(), space.Local, subnet); err == nil {
+		t.Errorf("two pools wait, and the tenant is %q", name)
+	}
+	networks["red"] = []string{localID}
+	if name, err := h.TenantOfNewNetwork(t.Context(), space.Local, subnet); name != "blue" {
+		t.Errorf("tenant %q, %v", name, err)
+	}
+	if h.tryTurn(space.Pool{Space: space.LocalOf("red"), Prefix: subnet}, false) {
+		t.Error("red has its turn while blue waits for its network")
+	}
+}
+
+func TestTenantsShareOneSubnetSeparatelyInEtcd(t *testing.T) {
+	_, all := newHosts(t, 2)
+	expect(t, all, `
+		alpha: pool local fd44::/64 space=site tenant=red -> space=site..tenant-red,fd44::/64
+		beta: pool local fd44::/64 space=site tenant=red -> space=site..tenant-red,fd44::/64
+		beta: pool local fd44::/64 space=site tenant=blue -> space=site..tenant-blue,fd44::/64
+		alpha: addr space=site..tenant-red,fd44::/64 fd44::5 -> fd44::5/64
+		beta: addr space=site..tenant-red,fd44::/64 fd44::5 -> error: …alpha…
+		beta: addr space=site..tenant-blue,fd44::/64 fd44::5 -> fd44::5/64`)
+}
+
+func TestKeptNamesReturnOnlyToTheirTenant(t *testing.T) {
+	h := newTestHost(t)
+	h.do("pool local 10.0.0.0/24 tenant=red")
+	h.do("addr tenant=red,10.0.0.0/24 for web")
+	h.do("addr tenant=red,10.0.0.0/24 for db")
+	h.do("free tenant=red,10.0.0.0/24 10.0.0.2")
+	h.do("unpool tenant=red,10.0.0.0/24")
+	h.restart()
+	for _, c := range []struct{ tenant, want string }{{"blue", "10.0.0.1/24"}, {"red", "10.0.0.2/24"}} {
+		pool := h.do("pool local 10.0.0.0/24 tenant=" + c.tenant)
+		if got := h.do("addr " + pool + " for db"); got != c.want {
+			t.Errorf("db of %s: %s, want %s", c.tenant, got, c.want)
+		}
+	}
+}
