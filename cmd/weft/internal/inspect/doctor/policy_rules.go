@@ -21,6 +21,7 @@ func checkPolicyRules(f Facts) (list []health.Finding) {
 				continue // the network's policy is absent or unknown
 			}
 			list = append(list, unmatchedDenies(n, current)...)
+			list = append(list, hostLocalRules(n, current)...)
 			list = append(list, f.swallowedRules(n, current)...)
 		}
 	}

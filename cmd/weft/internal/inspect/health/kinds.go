@@ -47,6 +47,7 @@ const (
 	FirewallOpen      Code = "firewall-open"
 	PolicyTemporary   Code = "policy-temporary"
 	DenyUnmatched     Code = "deny-unmatched"
+	RoutedPolicy      Code = "routed-policy"
 	WayOutBypassed    Code = "way-out-bypassed"
 	ForwardingOff     Code = "forwarding-off"
 	RouteMissing      Code = "route-missing"
@@ -170,6 +171,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "a deny rule names a group that no container has",
 		Follows: "the rule denies nothing for that group",
 		Do:      "for everybody write any, for public addresses internet, for a machine its address; or give containers the endpoint option group=",
+	},
+	RoutedPolicy: {
+		Severity: Note, Title: "in mode routed, groups hold on one host only",
+		Follows: "the policy treats containers of other hosts as outside addresses",
+		Do:      "name addresses or subnets in the rules, or use mode=overlay",
 	},
 	WayOutMissing: {
 		Severity: Warning, Title: "a network's egress gateway is missing", Cuts: true,
