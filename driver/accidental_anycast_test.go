@@ -25,7 +25,7 @@ func TestRoutedNetworkWithoutRangeLogsAnycastWarning(t *testing.T) {
 	} {
 		r := newRigWith(t, func(config *Config) {
 			config.Backends[record.ModeRouted] = mode.Routed{}
-			config.IPAM.Source = func(netip.Prefix) (netip.Prefix, string) { return c.alone, "/" }
+			config.Source = func(netip.Prefix) (netip.Prefix, string) { return c.alone, "/" }
 		})
 		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"`+c.mode+`"}`))
 		warned := slices.ContainsFunc(r.log.AllEntries(), func(e *logrus.Entry) bool { return strings.Contains(e.Message, "anycast") })

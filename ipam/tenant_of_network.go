@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/tenant"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -39,7 +40,7 @@ func (i *IPAM) takeTurn(ctx context.Context, k space.Pool) {
 		if i.tryTurn(k, force) {
 			return
 		}
-		time.Sleep(turnPoll)
+		supervise.Sleep(ctx, turnPoll)
 	}
 }
 

@@ -18,7 +18,8 @@ func (c *Client) Carrier(link string) (changes uint32, up bool) {
 	}
 	defer func() { _ = conn.Close() }()
 	ae := netlink.NewAttributeEncoder()
-	ae.String(unix.IFLA_IFNAME, c.locate(context.Background(), link, netip.Addr{}))
+	ctx := context.Background() //nolint:forbidigo // a released interface of ipam/leases fixes the signature
+	ae.String(unix.IFLA_IFNAME, c.locate(ctx, link, netip.Addr{}))
 	attrs, err := ae.Encode()
 	if err != nil {
 		return 0, false

@@ -157,4 +157,4 @@ func names(p pool) []Name {
 }
 
 // Tenant returns the tenant of the pool, or "".
-func (p Pool) Tenant() string { return space.TenantOf(p.Space) }
+func (s Pool) Tenant() string { return space.TenantOf(s.Space) }
