@@ -37,6 +37,7 @@ func Run(t *testing.T, s Site) {
 	t.Run("AtOnce", s.concurrent)
 	t.Run("Take", s.allocate)
 	t.Run("OtherHost", s.otherHost)
+	t.Run("HostToken", s.hostToken)
 	t.Run("UnknownOption", s.unknownOption)
 }
 
