@@ -67,10 +67,11 @@ func (s *system) Marked(ctx context.Context, n ledger.Network, m ledger.Mark) ([
 	return s.fixed(ctx, n, query)
 }
 
-func (s *system) CreateAddress(ctx context.Context, n ledger.Network, m ledger.Mark, q ipamapi.Request) (netip.Addr, error) {
+// newAddress returns the fields of a new fixed address.
+func (s *system) newAddress(ctx context.Context, n ledger.Network, m ledger.Mark, q ipamapi.Request) (map[string]any, error) {
 	ea, err := s.attributes(ctx, q.Options)
 	if err != nil {
-		return netip.Addr{}, err
+		return nil, err
 	}
 	for name, value := range marks(m) {
 		ea[name] = attribute{value}
@@ -87,12 +88,47 @@ func (s *system) CreateAddress(ctx context.Context, n ledger.Network, m ledger.M
 		sum := sha256.Sum256(fmt.Append(nil, n.Subnet, m, q.Address))
 		fields["duid"] = "00:04:" + net.HardwareAddr(sum[:16]).String()
 	}
+	return fields, nil
+}
+
+func (s *system) CreateAddress(ctx context.Context, n ledger.Network, m ledger.Mark, q ipamapi.Request) (netip.Addr, error) {
+	fields, err := s.newAddress(ctx, n, m, q)
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	f := familyOf(n.Subnet)
 	var o object
 	err = s.api.Do(ctx, http.MethodPost, f.fixed, url.Values{"_return_fields": {f.addressField}}, fields, &o)
 	if rest.Status(err) == http.StatusBadRequest {
 		s.definitions.Clear()
 	}
 	return cmp.Or(o.IPv4Addr, o.IPv6Addr), err
+}
+
+// CreateAddresses uses WAPI's object type "request", whose operations the grid runs in order.
+func (s *system) CreateAddresses(ctx context.Context, n ledger.Network, requests []ipamapi.Request) ([]netip.Addr, error) {
+	f := familyOf(n.Subnet)
+	args := map[string]string{"_return_fields": f.addressField}
+	var operations []map[string]any
+	for _, q := range requests {
+		fields, err := s.newAddress(ctx, n, ledger.Mark{Host: q.Host, Key: q.Key}, q)
+		if err != nil {
+			return nil, err
+		}
+		operations = append(operations, map[string]any{"method": http.MethodPost, "object": f.fixed, "data": fields, "args": args})
+	}
+	var created []object
+	if err := s.api.Do(ctx, http.MethodPost, "request", nil, operations, &created); err != nil {
+		return nil, err
+	}
+	if len(created) != len(requests) {
+		return nil, fmt.Errorf("the answer of Infoblox has %d addresses instead of %d", len(created), len(requests))
+	}
+	var addresses []netip.Addr
+	for _, o := range created {
+		addresses = append(addresses, cmp.Or(o.IPv4Addr, o.IPv6Addr))
+	}
+	return addresses, nil
 }
 
 func (s *system) Describe(ctx context.Context, a ledger.Address, q ipamapi.Request) error {

@@ -206,6 +206,9 @@ func (e *emulator) response(r *http.Request) response {
 		return proto("Unknown WAPI version")
 	}
 	kind, query := m[1], r.URL.Query()
+	if kind == "request" && r.Method == http.MethodPost {
+		return e.batch(r)
+	}
 	s, known := schemas[kind]
 	if !known {
 		return proto("Unknown object type (" + kind + ")")

@@ -31,7 +31,7 @@ type system struct {
 	api  *rest.Client
 	view string
 	// definitions caches the *object that defines the attribute of each option server.ea.NAME, because a network's
-	// addresses are created one at a time. It is cleared when the grid refuses an address.
+	// addresses are created under its lock. It is cleared when the grid refuses an address.
 	definitions sync.Map
 }
 

@@ -40,31 +40,8 @@ func (l *Ledger) Take(ctx context.Context, q ipamapi.Request) (a ipamapi.Answer,
 		if len(found) > 0 || q.Address == gateway {
 			return server.Refuse("address %s is not free in %s", q.Address, n.Subnet)
 		}
-		a.Address, err = l.allocate(ctx, n, mark, q)
+		a.Address, err = l.allocate(ctx, n, q)
 		return err
-	})
-	return a, err
-}
-
-// allocate creates the record of the requested address, or of the next free one.
-func (l *Ledger) allocate(ctx context.Context, n Network, m Mark, q ipamapi.Request) (a netip.Addr, err error) {
-	create := func() (err error) {
-		a, err = l.system.CreateAddress(ctx, n, m, q)
-		return err
-	}
-	if !q.Address.IsValid() {
-		err = l.allocation.do(ctx, n.id(), create)
-		return a, err
-	}
-	err = l.exclusively(ctx, n, func(n Network) error {
-		found, err := l.system.At(ctx, n, q.Address)
-		if err != nil {
-			return err
-		}
-		if len(found) > 0 {
-			return server.Refuse("address %s is not free in %s: it was just taken", q.Address, n.Subnet)
-		}
-		return create()
 	})
 	return a, err
 }

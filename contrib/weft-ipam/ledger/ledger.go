@@ -22,6 +22,9 @@ type Ledger struct {
 	// A network's allocation lock is held while an address is created in it, or while it is deleted. A system might
 	// give the same free address to concurrent requests.
 	allocation locks
+
+	joins     queues[join]     // these calls wait for the plan's lock
+	creations queues[creation] // these calls wait for an allocation lock
 }
 
 // New returns a backend that creates networks only in the given container prefixes, trying them in order.

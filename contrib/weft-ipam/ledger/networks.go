@@ -74,16 +74,7 @@ func (l *Ledger) joinExisting(ctx context.Context, space string, q ipamapi.Reque
 	if err != nil || !n.Created {
 		return a, err == nil, err
 	}
-	err = l.plan.do(ctx, func() error {
-		return l.withNetwork(ctx, n.id(), nil, func(current Network) error {
-			joined = current.Ref == n.Ref
-			if !joined || slices.Contains(current.Users, User(q)) {
-				return nil
-			}
-			current.Users = append(current.Users, User(q))
-			return l.system.SetUsers(ctx, current)
-		})
-	})
+	joined, err = l.addUser(ctx, *n, User(q))
 	return a, joined, err
 }
 

@@ -46,6 +46,13 @@ type System interface {
 	Delete(ctx context.Context, ref string) error
 }
 
+// BatchCreator is a [System] that can create several addresses in one request.
+type BatchCreator interface {
+	// CreateAddresses creates the next free address for each request, marked with its host and key, and returns them in
+	// that order. After an error, some of them may exist.
+	CreateAddresses(ctx context.Context, n Network, requests []ipamapi.Request) ([]netip.Addr, error)
+}
+
 // Network is the record of a network or of a network container (a parent prefix).
 type Network struct {
 	Ref     string
