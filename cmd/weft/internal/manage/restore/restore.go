@@ -128,6 +128,7 @@ func (r *Restorer) Network(ctx context.Context, n Network) (res Result, err erro
 	if r.granted == nil {
 		r.unfinished, r.granted = map[string]bool{}, map[poolAddress]string{}
 	}
+	n = n.withIPv6Placeholder()
 	if n.Driver != n.Plugin {
 		return r.restorePools(ctx, d, n)
 	}
