@@ -107,7 +107,10 @@ func (l *Log) Since(n uint64, most int) (list []Line, newest uint64) {
 	return slices.Clone(l.lines[max(at, len(l.lines)-min(most, keptLines)):]), l.n
 }
 
-// plain formats an entry as one line without double quotes: level: message: error (field=value, …). It omits the field
+// singleQuotes replaces double quotes, except escaped ones: a command that the user copies needs those.
+var singleQuotes = strings.NewReplacer(`\\`, `\\`, `\"`, `\"`, `"`, `'`)
+
+// plain formats an entry as one line with single quotes: level: message: error (field=value, …). It omits the field
 // whose name is in the parameter without.
 func plain(e *logrus.Entry, without string) string {
 	var s strings.Builder
@@ -125,12 +128,9 @@ func plain(e *logrus.Entry, without string) string {
 		fmt.Fprintf(&s, " (%s)", strings.Join(fields, ", "))
 	}
 	return strings.Map(func(r rune) rune {
-		switch {
-		case r == '"':
-			return '\''
-		case r < ' ' || r == 0x7f:
+		if r < ' ' || r == 0x7f {
 			return ' '
 		}
 		return r
-	}, s.String())
+	}, singleQuotes.Replace(s.String()))
 }
