@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/contrib/weft-ipam/planfile"
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
@@ -25,9 +26,9 @@ func (s *testServer) waits(h serverHost, n int, options map[string]string) bool 
 	return s.count(ipamapi.Bind) > before
 }
 
-// A restarted container makes no call to the server, whichever address it gets, and never gets the labels of another
-// container.
-func TestServerIsNotCalledWhenContainerRestarts(t *testing.T) {
+// After a reboot, a container makes no call to the server, whichever address it gets, and never gets the labels of
+// another container.
+func TestServerIsNotCalledAfterReboot(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	h := s.lab("a", "")
@@ -47,10 +48,8 @@ func TestServerIsNotCalledWhenContainerRestarts(t *testing.T) {
 		for i := range containers {
 			h.want(fmt.Sprintf("free POOL 10.88.0.%d -> ok", 2+(i+shift)%6))
 		}
-		if shift%2 == 0 {
-			h.restart()
-		}
-		h.after(time.Hour)
+		h.restart()
+		h.after(30 * time.Second)
 		for i, options := range containers {
 			a, before := fmt.Sprint("10.88.0.", 2+(i+shift+1)%6), s.count(ipamapi.Bind)
 			h.want("addr POOL " + a + " -> " + a + "/24")
@@ -72,8 +71,8 @@ func TestServerIsNotCalledWhenContainerRestarts(t *testing.T) {
 	}
 }
 
-// Containers with an address in each of two pools swap addresses while the servers hang. They make no call to a server,
-// even after a restart of the plugin, and get their own labels in both pools when the servers are back.
+// Containers with an address in each of two pools swap addresses while the servers hang. Once a call has timed out,
+// they make no other, and get their own labels in both pools when the servers are back.
 func TestServerIsNotCalledOnRestartWithTwoPools(t *testing.T) {
 	t.Parallel()
 	for name, second := range map[string]string{
@@ -116,10 +115,11 @@ func TestServerIsNotCalledOnRestartWithTwoPools(t *testing.T) {
 				if plugin == "restarts after the stop" {
 					h.restart()
 				}
-				h.after(0) // sync once, because no container waits for a server before one call to it has completed
 				s.set("hangs", nil)
 				other.set("hangs", nil)
-				h.clock = h.clock.Add(time.Hour) // advance the clock, because no container waits for the server shortly after a stop
+				h.stocks.CallTime = 0 // every call times out before it reaches the server
+				h.after(time.Hour)
+				h.stocks.CallTime = time.Second
 				clear(want)
 				before := calls()
 				if labels := start("e3", "db", mac) + start("e4", "web", ""); labels != "" || calls() > before {
@@ -141,43 +141,24 @@ func TestServerIsNotCalledOnRestartWithTwoPools(t *testing.T) {
 	}
 }
 
-// An additional container with known options waits for its labels, unless a container with the same options has just
-// stopped.
-func TestServerBindWaitsUnlessSimilarContainerJustStopped(t *testing.T) {
+// The stop of a container with the same options hides neither the labels nor a refusal from the next start.
+func TestServerBindWaitsUnlessRecordHasAnswer(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
 	h := s.lab("a", "")
-	start := func(n int, waits bool) {
-		t.Helper()
-		h.want(fmt.Sprintf("addr POOL 10.88.0.%d -> …/24", n))
-		if s.waits(h, n, nil) != waits {
-			t.Errorf("at .%d: want waiting %v", n, waits)
-		}
+	h.want("addr POOL -> 10.88.0.2/24", "addr POOL -> 10.88.0.3/24", "addr POOL -> 10.88.0.4/24")
+	h.bind("10.88.0.2", "e1", nil)
+	h.want("free POOL 10.88.0.2 -> ok")
+	if got := h.bind("10.88.0.3", "e3", nil); got != "10.88.0.3-" {
+		t.Errorf("the label at another address is %q", got)
 	}
-	start(2, true)
-	start(3, true)
-	h.want("free POOL 10.88.0.2 -> ok")
-	start(4, false) // a new container starts between the stop and the restart of another
-	start(5, false)
-	h.after(time.Minute)
-	h.want("addr POOL 10.88.0.2 -> 10.88.0.2/24", "free POOL 10.88.0.2 -> ok") // a start that fails before the bind does not count as a stop
-	start(6, true)
-}
-
-// A container that was recorded when the plugin started does not wait for the server, although its address has been
-// released since.
-func TestServerBindDoesNotWaitForKnownContainer(t *testing.T) {
-	t.Parallel()
-	s := newTestServer(t)
-	h := s.lab("a", "server.spare=0")
+	s.edit(func(m map[netip.Addr]*planfile.Address) { delete(m, netip.MustParseAddr("10.88.0.4")) })
+	if got := h.bind("10.88.0.4", "e4", nil); !strings.Contains(got, "refuses") {
+		t.Errorf("got %q, want a refusal", got)
+	}
 	h.want("addr POOL -> 10.88.0.2/24")
-	h.bind("10.88.0.2", "e2", nil)
-	h.want("free POOL 10.88.0.2 -> ok")
-	h.restart()
-	h.after(time.Hour)
-	h.want("addr POOL 10.88.0.9 -> 10.88.0.9/24")
-	if len(s.addressesOf("a")) != 1 || s.waits(h, 9, nil) {
-		t.Error("it waits, or the server has", s.addressesOf("a"))
+	if s.waits(h, 2, nil) {
+		t.Error("a start waits for labels that are on record")
 	}
 }
 
@@ -195,7 +176,7 @@ func TestServerBindDoesNotWaitAfterInterruptedSwap(t *testing.T) {
 	if s.waits(h, 3, web) {
 		t.Error("web waits")
 	}
-	h.after(0)
+	h.after(time.Minute)
 	if !s.waits(h, 2, map[string]string{"groups": "new"}) {
 		t.Error("new options are not checked")
 	}
@@ -213,8 +194,8 @@ func TestServerRefusalOfOneMACDelaysNoOtherContainer(t *testing.T) {
 	h.bind("10.88.0.3", "e3", map[string]string{"mac": "02:00:00:00:00:2a"})
 	s.set("", func(_ string, a *ipamapi.Answer) { a.Labels = map[string]string{"odd": "1"} })
 	h.after(0)
-	h.want("free POOL 10.88.0.2 -> ok")
-	if !strings.Contains(h.state().Trouble, "10.88.0.3") || s.waits(h, 4, nil) {
+	h.want("free POOL 10.88.0.2 -> ok", "addr POOL -> 10.88.0.2/24")
+	if !strings.Contains(h.state().Trouble, "10.88.0.3") || s.waits(h, 2, nil) {
 		t.Errorf("no refusal, or a start waits: %+v", h.state())
 	}
 }
@@ -262,6 +243,7 @@ func TestServerFailingAddressReleaseDelaysNoLabels(t *testing.T) {
 	s.set("fails "+ipamapi.GiveBack, nil)
 	h.after(time.Hour)
 	h.want("free POOL 10.88.0.3 -> ok")
+	h.restart() // the next bind is left to the sync
 	h.bind("10.88.0.4", "restarted", nil)
 	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, l map[string]string) error {
 		if endpoint == "restarted" {
@@ -328,10 +310,15 @@ func TestServerLateRefusalAffectsOnlyRefusedContainer(t *testing.T) {
 	h.bind("10.88.0.2", "e2", web)
 	s.set("away", nil)
 	h.bind("10.88.0.3", "e3", web)
-	s.set("", func(_ string, a *ipamapi.Answer) { a.Labels = map[string]string{"odd": "1"} })
 	h.want("free POOL 10.88.0.2 -> ok")
+	s.set("", func(_ string, a *ipamapi.Answer) {
+		if a.Labels != nil {
+			a.Labels["odd"] = "1"
+		}
+	})
 	h.after(time.Minute)
-	if !strings.Contains(h.state().Trouble, "10.88.0.3") || s.waits(h, 4, web) {
+	h.want("addr POOL 10.88.0.2 -> 10.88.0.2/24")
+	if !strings.Contains(h.state().Trouble, "10.88.0.3") || s.waits(h, 2, web) {
 		t.Errorf("no refusal, or the other's restart waits: %+v", h.state())
 	}
 	h.want("free POOL 10.88.0.3 -> ok")
@@ -347,6 +334,7 @@ func TestServerSyncFetchesLabelsBeforeSpares(t *testing.T) {
 	h.want("addr POOL -> 10.88.0.2/24", "addr POOL -> 10.88.0.3/24")
 	h.bind("10.88.0.2", "e2", nil)
 	h.want("free POOL 10.88.0.2 -> ok")
+	h.restart() // the next bind is left to the sync
 	h.bind("10.88.0.3", "e3", nil)
 	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, _ map[string]string) error {
 		if endpoint == "e3" && takes == 0 {

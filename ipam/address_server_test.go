@@ -271,7 +271,7 @@ func TestServerBindReturnsFreshOrCachedLabels(t *testing.T) {
 	h.after(0)
 	want(h.bind("10.88.0.2", "e4", web), "") // the cache is not used, because the server may have applied the last bind
 	s.set("", nil)
-	h.after(0)
+	h.after(time.Minute)
 	want(user()+late, "e4 e4 10.88.0.2-web")
 
 	odd := map[string]string{"odd": "1"}

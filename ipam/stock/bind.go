@@ -5,9 +5,14 @@ import (
 	"context"
 	"maps"
 	"net/netip"
+	"time"
 
 	"github.com/weftnet/weft/internal/ipamapi"
 )
+
+// startupTime is how long no container waits for a bind after the plugin has started. At boot, a server may refuse
+// binds until the host's switch is up, and the engine does not repeat a failed start.
+const startupTime = time.Minute
 
 // Use describes the endpoint that uses an address.
 type Use struct {
@@ -15,7 +20,6 @@ type Use struct {
 	Name     string            `json:",omitempty"`
 	MAC      string            `json:",omitempty"`
 	Options  map[string]string `json:",omitempty"`
-	chosen   bool              // the user gave the MAC address
 }
 
 // like reports whether two uses have the same MAC address and options, so that the same labels apply. Labels may stand
@@ -25,27 +29,22 @@ func (u Use) like(o Use) bool { return u.MAC == o.MAC && maps.Equal(u.Options, o
 // Labeler applies labels to the endpoint that has an address, unless the endpoint already has them.
 type Labeler func(ctx context.Context, subnet netip.Prefix, a netip.Addr, endpoint string, labels map[string]string) error
 
-// Bind records the new user of an address, and returns its labels. It does not wait for the server if the previous user
-// had the same MAC address and options, if the server has accepted these options without giving labels, or if the
-// container may be restarting. In these cases, and if the server is unreachable, Bind may return no labels and reports
-// no refusal: the outcome is applied later, through Host.Label.
-func (s *Stock) Bind(ctx context.Context, a netip.Addr, u Use, chosenMAC bool) (map[string]string, error) {
+// Bind records the new user of an address, and returns its labels. It waits for the server unless the record already has
+// the answer, or the plugin has just started. Without an answer, it returns no labels and no refusal: the outcome is
+// applied later, through Host.Label. The last argument is ignored.
+func (s *Stock) Bind(ctx context.Context, a netip.Addr, u Use, _ bool) (map[string]string, error) {
 	defer s.Changed()
-	u.chosen = chosenMAC
-	now := s.host.Now()
 	wait := false
 	err := s.save(ctx, func(st *state) {
 		st.editGrant(a, func(g *grant) {
 			if !g.Bound || !g.Use.like(u) {
 				g.Bound, g.Labels = st.acceptedWithoutLabels(u.Options), nil
 			}
-			wait = !st.restarts(u, now) && !g.Bound
+			wait = !g.Bound
 			g.Use, g.Due, g.Refused = u, true, ""
 		})
 	})
-	// At the plugin's start, any container may be restarting: a swap of addresses may have overwritten its record.
-	starting := s.host.lastCall(s.server).ended.IsZero()
-	if err == nil && wait && !starting {
+	if err == nil && wait && !s.startingUp() {
 		err = s.request(ctx, func(ctx context.Context) error { return s.bind(ctx, a) })
 		if isUnreachable(err) {
 			err = nil
@@ -53,6 +52,9 @@ func (s *Stock) Bind(ctx context.Context, a netip.Addr, u Use, chosenMAC bool) (
 	}
 	return s.snapshot().Grants[a].Labels, err
 }
+
+// startingUp reports whether the engine may still be starting the containers that the network had before a reboot.
+func (s *Stock) startingUp() bool { return s.fromDisk && s.host.Now().Sub(s.loaded) < startupTime }
 
 // acceptedWithoutLabels reports whether the server has bound an endpoint with these options, and sent no labels.
 func (r record) acceptedWithoutLabels(options map[string]string) bool {

@@ -45,28 +45,15 @@ func isUnreachable(err error) bool { return errors.As(err, new(unreachableError)
 
 // server is the state of one address server, identified by its URL.
 type server struct {
-	url     string
-	joining token       // a lock that is held while a network is requested or released
-	last    callOutcome // guarded by Host.mu
+	url      string
+	joining  token                     // a lock that is held while a network is requested or released
+	timedOut atomic.Pointer[time.Time] // when the last call timed out; nil if it did not
 }
 
-// callOutcome says how a call ended. It is zero until the first call to a server has ended.
-type callOutcome struct {
-	ended    time.Time
-	timedOut bool
-}
-
-func (h *Host) lastCall(v *server) callOutcome {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return v.last
-}
-
-func (h *Host) endCall(v *server, timedOut bool) {
-	outcome := callOutcome{h.Now(), timedOut}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	v.last = outcome
+// silent reports whether the last call to the server timed out less than silentTime ago.
+func (v *server) silent(now time.Time) bool {
+	at := v.timedOut.Load()
+	return at != nil && now.Sub(*at) < silentTime
 }
 
 func (v *server) errorf(format string, a ...any) error {
@@ -90,8 +77,8 @@ func (v *server) with(ctx context.Context, t token, f func() error) error {
 func (h *Host) call(ctx context.Context, v *server, name string, q ipamapi.Request) (a ipamapi.Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, h.CallTime)
 	defer cancel()
-	timedOut := false
-	defer func() { h.endCall(v, timedOut) }()
+	var timedOut *time.Time
+	defer func() { v.timedOut.Store(timedOut) }()
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	q.Host, q.HostName = h.ID, h.Name
@@ -120,7 +107,8 @@ func (h *Host) call(ctx context.Context, v *server, name string, q ipamapi.Reque
 		var dial *net.OpError
 		switch name := options.ServerName(v.url); {
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
-			timedOut = true
+			now := h.Now()
+			timedOut = &now
 			err = errors.New("the call timed out")
 		case errors.As(err, &dial) && dial.Net == "unix": // the original error has the socket's path inside the plugin, which users do not know
 			err = fmt.Errorf("%s in weft's state directory: %w", name, dial.Err)

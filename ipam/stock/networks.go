@@ -4,8 +4,8 @@
 // Some are spare, so neither a restart nor most requests wait for the server. Package ipam assigns them, as in a pool
 // of its own.
 //
-// All that changes in a Stock is one value with one owner; see stateOwner. Two locks put the calls to a server in order:
-// server.joining, and then Stock.callLock. No other lock is held during a call, or while another is taken.
+// All that changes in a Stock is one value with one owner; see stateOwner. Two locks guard no data, but put the calls
+// to a server in order: server.joining, and then Stock.callLock. No other lock is held during a call.
 //
 // Entry points: [Host.Load], [Host.Join], [Host.Serve], [Host.Run].
 package stock
@@ -48,7 +48,7 @@ type Host struct {
 
 	HandoverTime time.Duration
 
-	mu     sync.Mutex
+	mu     sync.Mutex // guards the list only
 	stocks []*Stock
 }
 
@@ -81,7 +81,8 @@ func (h *Host) Load(ctx context.Context) error {
 func (h *Host) add(r record, p phase) *Stock {
 	s := &Stock{host: h, server: &server{url: r.URL, joining: make(token, 1)}, callLock: make(token, 1), loaded: h.Now()}
 	s.disk = h.Disk
-	s.current.Store(&state{record: r, phase: p, stopped: r.countEndpoints()})
+	s.fromDisk = p == unclaimed
+	s.current.Store(&state{record: r, phase: p})
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if i := slices.IndexFunc(h.stocks, func(o *Stock) bool { return o.url == r.URL }); i >= 0 {

@@ -28,7 +28,6 @@ type state struct {
 	record
 	phase    phase
 	pool     Pool
-	stopped  map[kind]stopped
 	retiring netip.Addr // the address that is being recorded for release
 
 	compared time.Time    // when the server's list was last compared; zero after a call with an unknown outcome
@@ -73,7 +72,6 @@ func (o *stateOwner) transact(edit func(*state) error) error {
 	next := *old
 	next.Grants = make(map[netip.Addr]grant, len(old.Grants))
 	maps.Copy(next.Grants, old.Grants)
-	next.stopped = maps.Clone(old.stopped)
 	if err := edit(&next); err != nil {
 		return err
 	}

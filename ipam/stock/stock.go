@@ -26,8 +26,9 @@ type Pool interface {
 type Stock struct {
 	*server
 	stateOwner
-	host   *Host
-	loaded time.Time
+	host     *Host
+	loaded   time.Time
+	fromDisk bool // the network existed when the plugin started
 	// callLock is held from the choice of a call to the server until its outcome is recorded, so that the server and the
 	// record see changes in the same order.
 	callLock token
@@ -83,7 +84,7 @@ func (s *Stock) Get(ctx context.Context, want netip.Addr, avoid ...netip.Addr) e
 // request runs f, which calls the server for a waiting container. It fails at once if a call has timed out recently.
 func (s *Stock) request(ctx context.Context, f func(context.Context) error) error {
 	defer s.Changed()
-	if last := s.host.lastCall(s.server); last.timedOut && s.host.Now().Sub(last.ended) < silentTime {
+	if s.silent(s.host.Now()) {
 		return unreachableError{s.errorf("does not answer: the last call timed out"), true}
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.host.CallTime)

@@ -205,6 +205,12 @@ func (s *Stock) unused() (free, kept []netip.Addr, spare int) {
 	return free, kept, spare
 }
 
+// Freeing notes that a container is about to release an address, which then stays on this host for releaseDelay.
+func (s *Stock) Freeing(a netip.Addr) {
+	now := s.host.Now()
+	s.noteGrant(a, func(g *grant) { g.freed = now })
+}
+
 // trim marks surplus unused addresses for release; callLock is held.
 func (s *Stock) trim(ctx context.Context) error {
 	free, kept, spare := s.unused()
