@@ -144,7 +144,7 @@ func (i *IPAM) commandRelease(ctx context.Context, p *pool, o Order) (string, er
 	p.mu.Lock()
 	taken, gateway := p.Taken(o.Address), p.Gateway(netip.Prefix{}) == o.Address || p.Router(o.Address)
 	other, foreign := p.claims.Other(o.Address)
-	kept := p.At(o.Address).Name != ""
+	kept := p.At(o.Address).Name != "" || p.isStatic(o.Address)
 	p.mu.Unlock()
 	holder := ""
 	used, all := i.users(p.Pool)

@@ -139,3 +139,31 @@ func TestServerConcurrentRequestsLeaveKeptAddressAlone(t *testing.T) {
 	}
 	h.want("addr POOL for web -> 10.88.0.2/24")
 }
+
+// heldFormerAddress returns a host on which 10.88.0.2 is held for --ip, and was web's in a removed network.
+func heldFormerAddress(t *testing.T) serverHost {
+	t.Helper()
+	h := newTestServer(t).lab("a", "server.spare=0")
+	h.want("addr POOL for web -> 10.88.0.2/24", "free POOL 10.88.0.2 -> ok", "unpool POOL -> ok")
+	h.after(0)
+	h.want("pool local 4 server=unix:site.sock server.network=lab server.spare=0 keep=1m -> POOL",
+		"addr POOL 10.88.0.2 for db -> 10.88.0.2/24", "free POOL 10.88.0.2 -> ok")
+	h.after(time.Hour)
+	h.want("addr POOL -> 10.88.0.3/24") // this request expires the name db
+	return h
+}
+
+func TestServerStaticAddressDoesNotReturnToFormerName(t *testing.T) {
+	t.Parallel()
+	heldFormerAddress(t).want("addr POOL for web -> 10.88.0.4/24", "addr POOL 10.88.0.2 for db -> 10.88.0.2/24")
+}
+
+func TestServerStaticAddressIsFreedByAdvisedCommand(t *testing.T) {
+	t.Parallel()
+	h := heldFormerAddress(t)
+	h.want("release server=site.sock 10.88.0.2 -> error: …`weft address forget 10.88.0.2` frees it",
+		"forget server=site.sock 10.88.0.2 -> nothing is kept for …")
+	if held := h.state().Static; len(held) > 0 {
+		t.Error("still held:", held)
+	}
+}

@@ -122,7 +122,7 @@ func (i *IPAM) applyKeptNames(p *pool, r *addressRequest) (own keptnames.Entry, 
 	}
 	current, _, _ := p.AddressFor(r.name)
 	_, remote := r.remoteHolder(own.Address)
-	if !current.IsValid() && !remote && p.Available(own.Address) {
+	if !current.IsValid() && !remote && p.Available(own.Address) && !p.isStatic(own.Address) {
 		r.former = own.Address
 	}
 	return own, true

@@ -31,7 +31,7 @@ func (s *Stock) Status() *Status {
 		s.note(func(st *state) { st.watched = true })
 	}
 	free, _, _ := s.unused()
-	r, st := s.snapshot(), &Status{URL: s.url, Spare: len(free)}
+	r, st := s.snapshot(), &Status{URL: s.url, Spare: len(free), Static: s.idleStatic()}
 	st.Unknown = slices.DeleteFunc(slices.Clone(r.unknown), r.owns)
 	var problems []string
 	if r.syncErr != nil {
@@ -39,9 +39,6 @@ func (s *Stock) Status() *Status {
 	}
 	for _, a := range slices.SortedFunc(maps.Keys(r.Grants), netip.Addr.Compare) {
 		g := r.Grants[a]
-		if g.Static && !s.Taken(a) {
-			st.Static = append(st.Static, a)
-		}
 		if g.Lost {
 			st.Unlisted = append(st.Unlisted, a)
 		} else if g.Refused != "" && g.Use.Endpoint != "" {

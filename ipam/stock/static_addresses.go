@@ -3,6 +3,7 @@ package stock
 import (
 	"context"
 	"net/netip"
+	"slices"
 
 	"github.com/weftnet/weft/ipam/book"
 )
@@ -20,4 +21,13 @@ func (s *Stock) SetStatic(ctx context.Context, a netip.Addr, static bool) error 
 // says so. The pool's lock is held.
 func (s *Stock) IsStatic(b *book.Book, a netip.Addr) bool {
 	return s.snapshot().Grants[a].Static || book.IsNumber(b.At(a).Name)
+}
+
+// idleStatic returns the addresses that are held for --ip and that no container has, in ascending order.
+func (s *Stock) idleStatic() (list []netip.Addr) {
+	s.inPool(func(b *book.Book, _ int) {
+		list = slices.DeleteFunc(s.Granted(), func(a netip.Addr) bool { return !s.IsStatic(b, a) || b.Taken(a) })
+	})
+	slices.SortFunc(list, netip.Addr.Compare)
+	return list
 }
