@@ -65,7 +65,7 @@ func TestServerPoolAllocatesPrefetchesAndReleases(t *testing.T) {
 func (s *testServer) wantEmpty(h serverHost) {
 	s.t.Helper()
 	h.after(0)
-	list, err := h.bolt.List(s.t.Context(), "ipam/server/")
+	list, err := h.bolt.List(s.t.Context(), "ipam/server")
 	if p := s.plan(); err != nil || len(list) > 0 || s.addressesOf(h.name) != nil || len(p.Networks) != 1 || p.Networks[0].Hosts["id-"+h.name] != "" {
 		s.t.Errorf("left: %d records, %d networks, addresses %v, hosts %v; %v", len(list), len(p.Networks), s.addressesOf(h.name), p.Networks[0].Hosts, err)
 	}

@@ -43,7 +43,7 @@ func TestReinstalledPluginRestoresBackupFromKernel(t *testing.T) {
 		"host/wireguard", "host/ipsec", bootKey, "history/",
 		instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self",
 		record.NetworkPrefix, "antispoof/", "onlink/", record.RememberedPrefix, record.KeptPortsPrefix,
-		"ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/lease/", "ipam/server/", "ipam/release/", "ipam/back",
+		"ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/lease/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back",
 	}
 	now := map[string]string{}
 	for _, r := range recordsOf(t, filepath.Join(second, "weft.db")) {

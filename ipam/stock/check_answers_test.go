@@ -15,6 +15,7 @@ import (
 
 func TestAddressServerRecordStaysCompatible(t *testing.T) {
 	compattest.Stored(t, "ipam/server", record{})
+	compattest.Stored(t, "ipam/server-static", staticRecord{})
 }
 
 // A server response that passes validation is safe to use, and the error for one that does not is safe to print.

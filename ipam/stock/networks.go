@@ -54,10 +54,14 @@ type Host struct {
 
 // Check returns an error if the record of a Stock cannot be decoded.
 func Check(r store.Record) error {
-	if !strings.HasPrefix(r.Key, keys) {
+	switch {
+	case strings.HasPrefix(r.Key, keys):
+		return store.Decode(r.Key, r.Value, new(record))
+	case strings.HasPrefix(r.Key, staticKeys):
+		return store.Decode(r.Key, r.Value, new(staticRecord))
+	default:
 		return nil
 	}
-	return store.Decode(r.Key, r.Value, new(record))
 }
 
 // Load reads the prefetch pools from disk. Those that serve no address pool when Run starts are released.
@@ -72,10 +76,13 @@ func (h *Host) Load(ctx context.Context) error {
 		h.add(rec, unclaimed)
 		return err
 	})
+	if err != nil {
+		return err
+	}
 	// A crash can leave a second, empty Stock for a network. Sort the one with the addresses first, so that Serve finds
 	// it.
 	slices.SortStableFunc(h.stocks, func(a, b *Stock) int { return len(b.snapshot().Grants) - len(a.snapshot().Grants) })
-	return err
+	return h.loadStatic(ctx)
 }
 
 func (h *Host) add(r record, p phase) *Stock {

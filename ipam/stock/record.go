@@ -37,8 +37,8 @@ type grant struct {
 	Refused string            `json:",omitempty"` // why the last bind failed
 	Lost    bool              `json:",omitempty"` // the server does not list the address
 	Back    bool              `json:",omitempty"` // the address is to be released at the server
-	Static  bool              `json:",omitempty"` // a container has requested the address with --ip
 
+	static bool      // a container has requested the address with --ip; stored in staticRecord
 	freed  time.Time // when a container last released the address; zero if none has since the Stock was loaded
 	failed time.Time // when the last call about the address got no response
 }
@@ -53,6 +53,6 @@ func (r *record) accept(want netip.Addr, a ipamapi.Answer, inUse bool) error {
 	}
 	mac, err := r.checkMAC(a.Address, a.MAC)
 	old := r.Grants[a.Address] // if the server had lost the address, it must be told of the user again
-	r.Grants[a.Address] = grant{MAC: mac, Use: old.Use, Due: old.Use.Endpoint != "", Static: old.Static, Back: err != nil && !inUse}
+	r.Grants[a.Address] = grant{MAC: mac, Use: old.Use, Due: old.Use.Endpoint != "", static: old.static, Back: err != nil && !inUse}
 	return err
 }

@@ -2,7 +2,6 @@ package stock
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"net/netip"
 	"sync"
@@ -95,11 +94,11 @@ func (o *stateOwner) save(ctx context.Context, edit func(*state)) error {
 		if st.phase == deleted { // a late change must not bring the record back
 			return nil
 		}
-		value, err := json.Marshal(st.record)
+		batch, err := st.batch()
 		if err != nil {
 			return err
 		}
-		_, err = o.disk.Write(context.WithoutCancel(ctx), store.Batch{Set: []store.Record{{Key: keys + st.Request.Key, Value: value}}})
+		_, err = o.disk.Write(context.WithoutCancel(ctx), batch)
 		return err
 	})
 }
@@ -117,6 +116,7 @@ func (o *stateOwner) saveGrant(ctx context.Context, a netip.Addr, edit func(*gra
 func (o *stateOwner) deleteRecord(ctx context.Context) error {
 	return o.transact(func(st *state) error {
 		st.phase = deleted
-		return o.disk.Delete(ctx, keys+st.Request.Key)
+		_, err := o.disk.Write(ctx, store.Batch{Delete: []string{keys + st.Request.Key, staticKeys + st.Request.Key}})
+		return err
 	})
 }
