@@ -232,6 +232,7 @@ func (r *Restorer) create(ctx context.Context, d Driver, n Network) (pools []str
 	req := network.CreateNetworkRequest{NetworkID: n.ID, Options: options}
 	for _, s := range n.IPAM.Config {
 		v6 := strings.Contains(s.Subnet, ":")
+		s.Gateway, _, _ = strings.Cut(s.Gateway, "/") // Docker 20.10 adds the mask to an IPv6 gateway that the IPAM chose
 		used := n.gateway(s)
 		s.Subnet, s.Gateway = n.subnet(s.Subnet), cmp.Or(s.Gateway, used)
 		skips := s.Gateway == "" && (v6 && skip.SkipIPv6 || !v6 && skip.SkipIPv4)
