@@ -73,6 +73,13 @@ var singleHostNetworks = []network{
 		run: []container{{name: "fast1"}, {name: "fast2"}}},
 	{name: "firewalled", args: "--subnet 10.232.0.0/24", options: []string{"host_firewall=true"}, needs: "host_firewall",
 		run: []container{{name: "firewalled1", args: "-p 8132:80"}}},
+	{name: "red", args: "--subnet 10.233.0.0/24 --ipv6 --subnet fd23:3::/64", ipam: []string{"tenant=red"}, needs: "tenant",
+		run: []container{{name: "red1", args: "-p 8133:80"}}},
+	{name: "blue", args: "--subnet 10.233.0.0/24 --ipv6 --subnet fd23:3::/64", options: []string{"egress=engine", "policy=closed", "allow=web -> db"},
+		ipam: []string{"tenant=blue", "reserve.blue-db=10.233.0.20"}, needs: "tenant", run: []container{
+			{name: "blue-web", options: []string{"group=web"}},
+			{name: "blue-db", args: "--ip 10.233.0.20", options: []string{"group=db"}},
+		}},
 	{name: "ipam-engine", args: "--subnet 10.214.0.0/24 --ipam-driver default", run: []container{{name: "ipam-engine1"}}},
 	{name: "ipam-weft", args: "--subnet 10.215.0.0/24 -d bridge", run: []container{{name: "ipam-weft1"}}},
 	{name: "over", args: "--subnet 10.217.0.0/24", options: []string{"mode=overlay", "vni=4217"}, run: []container{{name: "over1", args: "-p 8091:80"}}},

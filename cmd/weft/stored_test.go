@@ -264,6 +264,9 @@ func openStored(t *testing.T, sets []string) {
 				if strings.HasSuffix(h.name, "/reinstalled") {
 					h.checkReinstalled(t)
 				}
+				if slices.ContainsFunc(h.was.Pools, func(p report.Pool) bool { return p.Tenant() != "" }) {
+					h.checkTenants(t)
+				}
 			}
 		})
 	}
@@ -340,6 +343,23 @@ func (h *storedHost) checkReinstalled(t *testing.T) {
 		request := fmt.Sprintf(`{"PoolID":%q,"Options":{"com.docker.network.endpoint.name":%q}}`, now.Pools[at].ID, c.name)
 		if got := h.Must(t, "IpamDriver.RequestAddress", request)["Address"]; got != c.want {
 			t.Errorf("%s: %s gets %v, want %s", h.name, c.name, got, c.want)
+		}
+	}
+}
+
+// checkTenants checks that two tenants of one subnet still assign their addresses separately. The release that added
+// tenants also marks the LAN networks in whose subnet the host has been.
+func (h *storedHost) checkTenants(t *testing.T) {
+	t.Helper()
+	if !slices.ContainsFunc(h.records, func(r store.Record) bool { return strings.HasPrefix(r.Key, "onlink/") }) {
+		t.Errorf("%s: no record onlink/", h.name)
+	}
+	h.start(t)
+	h.AwaitServing(t)
+	for _, tenant := range []string{"red", "blue"} {
+		request := fmt.Sprintf(`{"PoolID":"tenant=%s,10.233.0.0/24","Address":"10.233.0.99"}`, tenant)
+		if got := h.Must(t, "IpamDriver.RequestAddress", request)["Address"]; got != "10.233.0.99/24" {
+			t.Errorf("%s: tenant %s gets %v", h.name, tenant, got)
 		}
 	}
 }
