@@ -39,6 +39,9 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	if err := d.checkConflicts(ctx, rec); err != nil {
 		return err
 	}
+	if err := d.checkTwinPools(rec); err != nil {
+		return err
+	}
 	if err := d.checkHostSubnets(ctx, rec); err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/weftnet/weft/driver/conflict"
@@ -32,6 +33,31 @@ func (d *Driver) hasTwin(id string) bool {
 	defer d.mu.Unlock()
 	n := d.networks[id]
 	return n != nil && len(d.twinsOf(n.rec)) > 0
+}
+
+// checkTwinPools rejects a new network if a twin has the same tenant and subnet, and weft's IPAM has a pool for either.
+// Driver and IPAM query each other by tenant and subnet, so they would take one network's containers for the other's.
+// d.change is held.
+func (d *Driver) checkTwinPools(rec record.Network) error {
+	d.mu.Lock()
+	twins := d.twinsOf(rec)
+	d.mu.Unlock()
+	chosen := d.poolsOf(rec).Chosen
+	if len(twins) == 0 || chosen == nil {
+		return nil
+	}
+	for _, s := range rec.Subnets {
+		if _, _, ours := chosen(s.Pool, netip.Addr{}); !ours {
+			continue
+		}
+		for _, id := range d.Tenant(rec.Tenant).Subnets(s.Pool) {
+			if slices.Contains(twins, id) {
+				return fmt.Errorf("subnet %s overlaps with one of network %s, and weft's IPAM cannot tell the two apart; "+
+					"give each network that uses it an --ipam-opt tenant=NAME of its own, or choose another --subnet", s.Pool, record.Short(id))
+			}
+		}
+	}
+	return nil
 }
 
 // checkHostMayJoin returns an error if the network has a twin, and so cannot give the host an address or a route.

@@ -18,7 +18,7 @@ func TestOverlaysWithOneSubnetStayApart(t *testing.T) {
 		name, vni string
 		web, db   int // the hosts of the containers
 		ipam      []string
-	}{{"red", "4901", 0, 1, nil}, {"blue", "4902", 1, 0, []string{"--ipam-driver", "default"}}}
+	}{{"red", "4901", 0, 1, []string{"--ipam-opt", "tenant=red"}}, {"blue", "4902", 1, 0, []string{"--ipam-driver", "default"}}}
 	addrs := [][]string{{"10.49.0.2", "fd00:49::2"}, {"10.49.0.3", "fd00:49::3"}}
 	for _, n := range twins {
 		for group, host := range map[string]int{"web": n.web, "db": n.db} {

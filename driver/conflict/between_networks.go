@@ -34,6 +34,9 @@ func Within(n record.Network, t mode.Traits) error {
 func Between(backends map[string]mode.Backend, n, o record.Network) error {
 	mine, its := backends[n.Mode], backends[o.Mode]
 	on, other := mine.Traits(n), its.Traits(o)
+	if err := betweenTenants(n, o, on, other); err != nil {
+		return err
+	}
 	for _, s := range n.Subnets {
 		for _, t := range o.Subnets {
 			// Several networks on a LAN may share its subnet: the IPAM, or the LAN's

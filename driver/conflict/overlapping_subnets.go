@@ -1,6 +1,8 @@
 package conflict
 
 import (
+	"fmt"
+	"net/netip"
 	"strings"
 
 	"github.com/weftnet/weft/driver/mode"
@@ -9,14 +11,40 @@ import (
 
 // Twins reports whether two networks, with the given traits, use the same addresses on different Ethernet segments.
 func Twins(n, o record.Network, on, other mode.Traits) bool {
+	return overlap(n, o).IsValid() && mayOverlap(n, o, on, other)
+}
+
+// overlap returns a subnet of n that overlaps with one of o, or the zero Prefix.
+func overlap(n, o record.Network) netip.Prefix {
 	for _, s := range n.Subnets {
 		for _, t := range o.Subnets {
 			if s.Pool.Overlaps(t.Pool) {
-				return mayOverlap(n, o, on, other)
+				return s.Pool
 			}
 		}
 	}
-	return false
+	return netip.Prefix{}
+}
+
+// betweenTenants returns an error if networks of different tenants overlap, and cannot be kept apart. Unlike the
+// networks of one tenant, they cannot share a LAN's subnet: each would assign all of its addresses.
+func betweenTenants(n, o record.Network, on, other mode.Traits) error {
+	if n.Tenant == o.Tenant {
+		return nil
+	}
+	subnet := overlap(n, o)
+	if !subnet.IsValid() || mayOverlap(n, o, on, other) {
+		return nil
+	}
+	remedy := "tenants on a LAN need a VLAN each, such as -o parent=eth0.10, or -o vlan=10 in Open vSwitch"
+	switch {
+	case n.Tenant == "" && !WithoutHost(n, on):
+		remedy = "give this network an --ipam-opt tenant=NAME too"
+	case o.Tenant == "" && !WithoutHost(o, other):
+		remedy = "the host is in that subnet, so create that network with an --ipam-opt tenant=NAME too"
+	}
+	return fmt.Errorf("subnet %s overlaps with one of network %s; %s; else choose another --subnet, %s",
+		subnet, record.Short(o.ID), remedy, forgetHint(o.ID))
 }
 
 // mayOverlap reports whether two networks can use the same addresses: they are different Ethernet segments, and the
