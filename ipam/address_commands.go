@@ -54,6 +54,9 @@ func (i *IPAM) Execute(ctx context.Context, o Order) (string, error) {
 	if o.Do == "release" && o.Stranded {
 		return i.commandReleaseStranded(ctx, o)
 	}
+	if err := i.checkSpaceNamed(o); err != nil {
+		return "", err
+	}
 	if o.Do == "forget" {
 		if list := i.keptNamesToForget(o); len(list) > 0 {
 			return i.forgetKeptNames(ctx, list)
@@ -76,25 +79,22 @@ func (i *IPAM) Execute(ctx context.Context, o Order) (string, error) {
 func (i *IPAM) commandPool(o Order) (*pool, error) {
 	var found []*pool
 	for _, p := range i.poolsWhere(o.matchesPool) {
-		if p.Global() || o.Space == "" && p.Shared() || o.Address.IsValid() && !p.Prefix.Contains(o.Address) {
-			continue
-		}
-		if !o.Address.IsValid() && !p.knows(o.Name) {
+		if p.Global() || o.Space == "" && p.Shared() || !p.mayConcern(o) {
 			continue
 		}
 		found = append(found, p)
 	}
-	if known := slices.DeleteFunc(slices.Clone(found), func(p *pool) bool { return !p.concerned(o) }); len(known) == 1 && oneTenant(found) {
+	if known := slices.DeleteFunc(slices.Clone(found), func(p *pool) bool { return !p.concerned(o) }); len(known) == 1 {
 		return known[0], nil
 	}
-	what := "address " + o.Address.String()
-	if !o.Address.IsValid() {
-		what = "name " + o.Name
-	}
+	what := o.subject()
 	switch len(found) {
 	case 1:
 		return found[0], nil
 	case 0:
+		if meant := i.poolsWhere(func(k space.Pool) bool { return o.Space != "" && k.Tenant() == o.Space }); len(meant) > 0 {
+			return nil, fmt.Errorf("%s: in no pool of space %s; for that tenant, write `--space %s`", what, o.Space, meant[0].SpaceName())
+		}
 		return nil, fmt.Errorf("%s: in no pool of this host; see `weft status pools`, and add --space for a shared one", what)
 	}
 	var flags []string
@@ -107,6 +107,22 @@ func (i *IPAM) commandPool(o Order) (*pool, error) {
 	}
 	slices.Sort(flags)
 	return nil, fmt.Errorf("%s: in %d pools; add `%s` (`weft status pools` lists what is in which space)", what, len(flags), strings.Join(flags, "` or `"))
+}
+
+// subject names the order's address, or else its name.
+func (o Order) subject() string {
+	if o.Address.IsValid() {
+		return "address " + o.Address.String()
+	}
+	return "name " + o.Name
+}
+
+// mayConcern reports whether the pool contains the order's address, or without one, knows its name.
+func (p *pool) mayConcern(o Order) bool {
+	if o.Address.IsValid() {
+		return p.Prefix.Contains(o.Address)
+	}
+	return p.knows(o.Name)
 }
 
 // matchesPool reports whether a pool matches the order's Pool and Space.

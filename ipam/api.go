@@ -190,6 +190,9 @@ func (i *IPAM) RequestAddress(ctx context.Context, req ipam.RequestAddressReques
 		i.releaseSibling(ctx, r, requestedAt)
 		return ipam.RequestAddressResponse{}, err
 	}
+	if r.kind == book.Auto { // the engine also requests gateways and auxiliary addresses before it creates the network
+		p.endWait()
+	}
 	i.await(p, r, a.Addr())
 	return ipam.RequestAddressResponse{Address: a.String(), Data: map[string]string{}}, nil
 }

@@ -165,6 +165,11 @@ func (i *IPAM) keptNamesToForget(o Order) []keptnames.Entry {
 	if slices.ContainsFunc(i.poolsWhere(o.matchesPool), func(p *pool) bool { return p.concerned(o) }) {
 		return nil
 	}
+	return i.keptNamesOf(o)
+}
+
+// keptNamesOf returns the names of removed networks that match an order.
+func (i *IPAM) keptNamesOf(o Order) []keptnames.Entry {
 	return slices.DeleteFunc(i.kept.List(i.now()), func(e keptnames.Entry) bool {
 		return !o.matchesPool(e.Pool) || e.Name != o.Name && e.Address != o.Address
 	})
@@ -172,11 +177,6 @@ func (i *IPAM) keptNamesToForget(o Order) []keptnames.Entry {
 
 // forgetKeptNames deletes container names that were kept from removed networks, and returns a message that says so.
 func (i *IPAM) forgetKeptNames(ctx context.Context, list []keptnames.Entry) (string, error) {
-	for _, e := range list {
-		if first := list[0].Pool; e.Pool.Tenant() != first.Tenant() {
-			return "", fmt.Errorf("%s: kept for several tenants; add `--space %s` or `--space %s`", e.Name, first.SpaceName(), e.Pool.SpaceName())
-		}
-	}
 	if err := i.kept.Delete(ctx, list...); err != nil {
 		return "", err
 	}

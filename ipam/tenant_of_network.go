@@ -15,7 +15,8 @@ import (
 // CreateNetwork names a network's subnets, but neither their pools nor the IPAM options. So a new network belongs to
 // the tenant whose pool with that subnet is waiting for a network, and tenants take turns so that there is only one.
 const (
-	// networkWait is how long a pool waits for its network. The wait ends this way if the network has another driver.
+	// networkWait is how long a pool waits for its network. The wait ends this way if the network has another driver
+	// and no container.
 	networkWait = 2 * time.Minute
 	// turnWait limits how long RequestPool waits for another tenant's network, and turnPoll is how often it looks.
 	turnWait = 5 * time.Second
@@ -64,6 +65,16 @@ func (i *IPAM) tryTurn(k space.Pool, force bool) bool {
 	return true
 }
 
+// endWait notes that a container has got an address from the pool, so its network exists, whatever the driver. If
+// several networks share the pool, another may still be on its way.
+func (p *pool) endWait() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.grant.at.IsZero() && len(p.Ranges()) == 1 {
+		p.grant = poolGrant{}
+	}
+}
+
 // awaitsNetwork reports whether the engine may be about to create a network with a pool. Counting networks is not
 // enough: the engine releases a pool before it deletes the network, so the driver may still have the previous one.
 func (i *IPAM) awaitsNetwork(p *pool) bool {
@@ -108,7 +119,7 @@ func (i *IPAM) TenantOfNewNetwork(ctx context.Context, addressSpace string, subn
 	}
 	if len(waiting) > 1 {
 		return "", fmt.Errorf("subnet %s: several tenants have just requested it, and Docker does not say whose network this is; "+
-			"create it again, in %.0f minutes if this repeats", subnet, networkWait.Minutes())
+			"create it again; if a network with another driver has the subnet, wait %.0f minutes first", subnet, networkWait.Minutes())
 	}
 	for name := range waiting {
 		return name, nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -51,7 +52,30 @@ func suggestTenant(k space.Pool, inUse error) error {
 	return inUse
 }
 
-// oneTenant reports whether all pools have the same tenant.
-func oneTenant(pools []*pool) bool {
-	return !slices.ContainsFunc(pools, func(p *pool) bool { return p.Tenant() != pools[0].Tenant() })
+// checkSpaceNamed rejects an order without a space that may refer to a tenant. Tenants have the same addresses and
+// names, so even a single match may be the wrong one.
+func (i *IPAM) checkSpaceNamed(o Order) error {
+	if o.Space != "" {
+		return nil
+	}
+	var candidates []space.Pool
+	for _, p := range i.poolsWhere(o.matchesPool) {
+		if !p.Global() && p.mayConcern(o) {
+			candidates = append(candidates, p.Pool)
+		}
+	}
+	if o.Do == "forget" {
+		for _, e := range i.keptNamesOf(o) {
+			candidates = append(candidates, e.Pool)
+		}
+	}
+	if !slices.ContainsFunc(candidates, func(k space.Pool) bool { return k.Tenant() != "" }) {
+		return nil
+	}
+	var flags []string
+	for _, k := range candidates {
+		flags = append(flags, "--space "+k.SpaceName())
+	}
+	slices.Sort(flags)
+	return fmt.Errorf("%s: each tenant has its own; add `%s`", o.subject(), strings.Join(slices.Compact(flags), "` or `"))
 }

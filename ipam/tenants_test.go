@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/ipam/space"
@@ -67,6 +68,43 @@ func TestKeptNamesReturnOnlyToTheirTenant(t *testing.T) {
 		pool := h.do("pool local 10.0.0.0/24 tenant=" + c.tenant)
 		if got := h.do("addr " + pool + " for db"); got != c.want {
 			t.Errorf("db of %s: %s, want %s", c.tenant, got, c.want)
+		}
+	}
+}
+
+func TestFirstContainerEndsTheWaitForAnotherDriversNetwork(t *testing.T) {
+	h := newTestHost(t)
+	subnet := netip.MustParsePrefix("10.0.0.0/24")
+	h.do("pool local 10.0.0.0/24 tenant=red")
+	h.do("pool local 10.0.0.0/24 tenant=blue")
+	h.restart()
+	h.do("gw tenant=red,10.0.0.0/24")
+	if name, err := h.TenantOfNewNetwork(t.Context(), space.Local, subnet); err == nil {
+		t.Errorf("red has only a gateway, and the tenant is %q", name)
+	}
+	h.do("addr tenant=red,10.0.0.0/24")
+	if name, err := h.TenantOfNewNetwork(t.Context(), space.Local, subnet); name != "blue" {
+		t.Errorf("tenant %q, %v", name, err)
+	}
+}
+
+func TestAddressCommandsNeverGuessTheTenant(t *testing.T) {
+	h := newTestHost(t)
+	for _, tenant := range []string{"red", "blue"} {
+		h.do("addr " + h.do("pool local 10.0.0.0/24 tenant="+tenant) + " for db")
+	}
+	h.do("unpool tenant=red,10.0.0.0/24")
+	for _, o := range []Order{{Do: "forget", Name: "db"}, {Do: "forget", Address: netip.MustParseAddr("10.0.0.1")}} {
+		if done, err := h.Execute(t.Context(), o); err == nil || !strings.Contains(err.Error(), "`--space tenant=blue` or `--space tenant=red`") {
+			t.Errorf("%+v: %s, %v", o, done, err)
+		}
+	}
+	if _, err := h.Execute(t.Context(), Order{Do: "forget", Name: "db", Space: "blue"}); err == nil || !strings.Contains(err.Error(), "--space tenant=blue") {
+		t.Errorf("a tenant as the space: %v", err)
+	}
+	for _, name := range []string{"tenant=red", "tenant=blue"} {
+		if _, err := h.Execute(t.Context(), Order{Do: "forget", Name: "db", Space: name}); err != nil {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

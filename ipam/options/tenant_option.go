@@ -27,7 +27,7 @@ func (r *Request) moveToTenant() error {
 	case r.Global():
 		return refuse("a swarm's networks have one address space; leave it out, or create the network on each host, with space=NAME")
 	case o.DHCP != "":
-		return refuse("with dhcp, each network has an address space of its own already; leave tenant out")
+		return refuse("with dhcp, the DHCP server assigns the addresses; leave one of the two out")
 	case o.Server.URL != "":
 		return refuse("with server, the address server decides about address spaces; leave one of the two out")
 	case o.Space == "":
