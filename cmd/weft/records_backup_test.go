@@ -26,6 +26,9 @@ func TestReinstalledPluginRestoresBackupFromKernel(t *testing.T) {
 	pool := p.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.99.0.0/24"}`)
 	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{},"IPv4Data":[{"Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}]}`)
 	p.Must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
+	removed := p.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.98.0.0/24","Options":{"tenant":"red"}}`)["PoolID"]
+	p.Must(t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Options":{"com.docker.network.endpoint.name":"db"}}`, removed))
+	p.Must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, removed))
 	p.Stop(t)
 	if !left() {
 		t.Fatal("no records are in the kernel")
@@ -43,7 +46,8 @@ func TestReinstalledPluginRestoresBackupFromKernel(t *testing.T) {
 		"host/wireguard", "host/ipsec", bootKey, "history/",
 		instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self",
 		record.NetworkPrefix, "antispoof/", "onlink/", record.RememberedPrefix, record.KeptPortsPrefix,
-		"ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/lease/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back",
+		"ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
+		"ipam/lease/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back",
 	}
 	now := map[string]string{}
 	for _, r := range recordsOf(t, filepath.Join(second, "weft.db")) {

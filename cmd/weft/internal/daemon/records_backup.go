@@ -35,7 +35,8 @@ import (
 var (
 	backupPrefixes = []string{instanceKey, machineKey, hostIDKey, "ipam/duid", "ipam/ula", "swarm/self",
 		record.NetworkPrefix, "antispoof/", "onlink/", record.RememberedPrefix, record.KeptPortsPrefix,
-		poolPrefix, "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/lease/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back"}
+		poolPrefix, "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
+		"ipam/lease/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back"}
 	backupBootPrefixes = []string{record.EndpointPrefix, "parts/", "services/"}
 )
 
