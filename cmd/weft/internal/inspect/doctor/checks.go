@@ -14,7 +14,7 @@ var checks = []func(Facts) []health.Finding{
 	checkUnread, checkPlugins, checkVersions, checkResources, checkStateFiles,
 	checkForwardChains, checkFirewalls, checkUFW, checkHostFirewall, checkPoliciesByCommand, checkPolicyRules,
 	checkLoopbackPorts, checkForwarding, checkDefaultRoute, checkFilteredSubnets, checkKernelFeatures,
-	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkServices,
+	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkTenantEgress, checkServices,
 	checkSubnetOverlaps, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 	checkIPAMMisreads, checkLostIPAMOptions, checkEndpointMisreads,
 }

@@ -51,14 +51,19 @@ func (w *pathCheck) checkOverlap() {
 		"publish the port with -p, or connect both to a network with another subnet"})
 }
 
-// ofOtherTenant reports whether a link of the host is the bridge, or a port, of a tenant's network without the sender.
+// ofOtherTenant reports whether a link of the host is the bridge, or a port, of a network on which the receiver's address
+// means another container. That is a network without the sender, if it has a tenant or the sender's own has the address.
 func (f *Facts) ofOtherTenant(index int) bool {
 	link, _ := f.Host.Link(index)
 	if bridge, ok := f.Host.Link(link.Master); ok {
 		link = bridge
 	}
+	onLink := slices.ContainsFunc(f.From.Endpoints, func(e engine.Endpoint) bool {
+		n, _ := f.network(e.Network)
+		return slices.ContainsFunc(n.Subnets, func(s status.Subnet) bool { return s.Pool.Contains(f.To.Addr) })
+	})
 	return slices.ContainsFunc(f.Networks, func(n status.Network) bool {
 		hasSender := slices.ContainsFunc(f.From.Endpoints, func(e engine.Endpoint) bool { return e.Network == n.ID })
-		return n.Tenant() != "" && n.Link == link.Name && !hasSender
+		return (n.Tenant() != "" || onLink) && n.Link == link.Name && !hasSender
 	})
 }

@@ -49,6 +49,7 @@ const (
 	DenyUnmatched     Code = "deny-unmatched"
 	RoutedPolicy      Code = "routed-policy"
 	WayOutBypassed    Code = "way-out-bypassed"
+	EngineEgress      Code = "engine-egress"
 	ForwardingOff     Code = "forwarding-off"
 	RouteMissing      Code = "route-missing"
 	KernelUnfit       Code = "kernel-unfit"
@@ -206,6 +207,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "containers have addresses of dhcp_fallback",
 		Follows: "the DHCP server does not know them: no settings and no names come from it",
 		Do:      "create the containers again when the server is back",
+	},
+	EngineEgress: {
+		Severity: Note, Title: "a tenant's traffic with the outside bypasses policies and rates",
+		Follows: "they apply between its containers, but not to published ports or on the way out through docker_gwbridge",
+		Do:      "create the network with --internal, and give containers that need the outside a second network without a tenant",
 	},
 	AddressStranded: {
 		Severity: Note, Title: "an address is assigned, but no endpoint has it",

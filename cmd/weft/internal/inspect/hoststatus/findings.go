@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -72,7 +71,7 @@ func (d Host) Findings() []health.Finding {
 			add(health.EndpointLost.Of("endpoint "+terminal.Short(e.ID), "%s", e.Link).About(e.ID))
 		}
 	}
-	var holders map[netip.Addr]string // holders is computed lazily: metrics are scraped every few seconds, and seldom need container names
+	var holders *Holders // holders is computed lazily: metrics are scraped every few seconds, and seldom need container names
 	for _, e := range d.Endpoints {
 		if len(e.Refused) > 0 {
 			if holders == nil {
@@ -114,7 +113,7 @@ func unclaimed(list []string) health.Finding {
 
 // forgedSource returns the finding that weft drops an endpoint's frames. Without an IPAM, weft knows no address of
 // the container, even if a DHCP client inside it obtains one.
-func (d Host) forgedSource(subject string, e status.Endpoint, holders map[netip.Addr]string) health.Finding {
+func (d Host) forgedSource(subject string, e status.Endpoint, holders *Holders) health.Finding {
 	f := health.SenderRefused.Of(subject, "%s", describeDrops(e)).About(e.ID)
 	name := container(e, holders)
 	if name != "" && slices.ContainsFunc(d.Endpoints, func(o status.Endpoint) bool { return o.WayOut && container(o, holders) == name }) {
@@ -175,20 +174,26 @@ func serverFindings(p report.Pool) (list []health.Finding) {
 	return list
 }
 
-func poolFindings(p report.Pool) (list []health.Finding) {
-	subject := "pool " + p.Pool
-	if p.Tenant() != "" {
-		subject += " of tenant " + p.Tenant()
+// PoolName names a subnet together with its tenant, if it has one. It is the ID of findings about the pool.
+func PoolName(subnet, tenant string) string {
+	if tenant == "" {
+		return subnet
 	}
+	return subnet + " of tenant " + tenant
+}
+
+func poolFindings(p report.Pool) (list []health.Finding) {
+	name := PoolName(p.Pool, p.Tenant())
+	subject := "pool " + name
 	if p.Warning != "" {
 		code := health.PoolFull
 		if p.Fallback > 0 {
 			code = health.DHCPFallback
 		}
-		list = append(list, withRemedy(code.Of(subject, "%s", p.Warning), p.Remedy).About(p.Pool))
+		list = append(list, withRemedy(code.Of(subject, "%s", p.Warning), p.Remedy).About(name))
 	}
 	for _, a := range p.Stranded {
-		list = append(list, health.AddressStranded.Of(subject, "%s", a).About(p.Pool))
+		list = append(list, health.AddressStranded.Of(subject, "%s", a).About(name))
 	}
 	list = append(list, serverFindings(p)...)
 	if p.DHCP == nil {

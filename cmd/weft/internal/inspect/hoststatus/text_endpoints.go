@@ -3,14 +3,12 @@ package hoststatus
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/terminal"
-	"github.com/weftnet/weft/ipam/report"
 )
 
 func (d Host) endpoints(wide bool) [][]string {
@@ -52,47 +50,17 @@ func (d Host) endpoints(wide bool) [][]string {
 
 // container returns the name of an endpoint's container, or "". It prefers the name from the engine, and otherwise
 // looks up the endpoint's addresses in holders.
-func container(e status.Endpoint, holders map[netip.Addr]string) string {
+func container(e status.Endpoint, holders *Holders) string {
 	if e.Container != "" {
 		return e.Container
 	}
 	var names []string
 	for _, a := range e.Addrs {
-		if n := holders[a.Addr()]; n != "" && !slices.Contains(names, n) {
+		if n := holders.Name(e, a.Addr()); n != "" && !slices.Contains(names, n) {
 			names = append(names, n)
 		}
 	}
 	return strings.Join(names, ",")
-}
-
-// Holders returns the names of containers by their addresses. No engine sends a name to a network
-// driver; some send the container's name to an IPAM driver.
-func (d Host) Holders() map[netip.Addr]string {
-	names, twice := map[netip.Addr]string{}, map[netip.Addr]bool{}
-	add := func(a netip.Addr, name string) {
-		if have := names[a]; have != "" && have != name {
-			twice[a] = true // two pools with the same subnet have this address
-		}
-		names[a] = name
-	}
-	for _, p := range d.Pools {
-		for _, n := range p.Names {
-			if n.Held && n.Host == "" && n.Name != report.NoName {
-				add(n.Address, n.Name)
-			}
-		}
-	}
-	networks := map[netip.Addr]string{}
-	for _, e := range d.Endpoints {
-		for _, a := range e.Addrs {
-			if other, ok := networks[a.Addr()]; ok && other != e.Network {
-				twice[a.Addr()] = true // the name may be that of another tenant's container
-			}
-			networks[a.Addr()] = e.Network
-		}
-	}
-	maps.DeleteFunc(names, func(a netip.Addr, _ string) bool { return twice[a] })
-	return names
 }
 
 // Port formats a published port as `docker ps` does.

@@ -92,7 +92,7 @@ func (d Host) names() [][]string {
 			rows = append(rows, []string{n.Name, n.Address.String(), terminal.OrDash(n.MAC), p.Pool, p.Space, state})
 		}
 		if p.Warning != "" {
-			lines = append(lines, []string{warning("pool "+p.Pool, p.Warning, p.Remedy)})
+			lines = append(lines, []string{warning("pool "+PoolName(p.Pool, p.Tenant()), p.Warning, p.Remedy)})
 		}
 		space := ""
 		if p.Shared() || p.Tenant() != "" {

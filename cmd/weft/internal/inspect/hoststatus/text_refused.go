@@ -3,7 +3,6 @@ package hoststatus
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 
 	"github.com/weftnet/weft/cmd/weft/internal/proxy/egress"
 	"github.com/weftnet/weft/internal/terminal"
@@ -30,7 +29,7 @@ func (d Host) refused() [][]string {
 }
 
 // holder returns the name of the refused container, or its address.
-func (d Host) holder(r egress.Refusal, names map[netip.Addr]string) string {
+func (d Host) holder(r egress.Refusal, names *Holders) string {
 	for _, e := range d.Endpoints {
 		for _, a := range e.Addrs {
 			if e.Network == r.Network && a.Addr() == r.Container {

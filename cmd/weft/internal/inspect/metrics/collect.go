@@ -2,7 +2,6 @@ package metrics
 
 import (
 	"maps"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -107,7 +106,7 @@ var linkCounters = []struct {
 	{"transmit_drops", "Packets of containers that were dropped", func(t *datapath.Traffic) uint64 { return t.In.Drops }},
 }
 
-func endpoints(enc *encoder, l *hoststatus.Snapshot, holders map[netip.Addr]string) {
+func endpoints(enc *encoder, l *hoststatus.Snapshot, holders *hoststatus.Holders) {
 	states := map[string]int{"up": 0, "left": 0, "lost": 0}
 	for _, e := range l.Endpoints {
 		states[e.State]++
@@ -123,7 +122,7 @@ func endpoints(enc *encoder, l *hoststatus.Snapshot, holders map[netip.Addr]stri
 	}
 }
 
-func refused(enc *encoder, l *hoststatus.Snapshot, holders map[netip.Addr]string) {
+func refused(enc *encoder, l *hoststatus.Snapshot, holders *hoststatus.Holders) {
 	enc.metric("weft_endpoint_refused_frames_total", counter, "Frames that containers sent with a forged source address, by reason.")
 	for _, e := range l.Endpoints {
 		if len(e.Refused) == 0 {
@@ -137,9 +136,9 @@ func refused(enc *encoder, l *hoststatus.Snapshot, holders map[netip.Addr]string
 }
 
 // nameOf returns the name of an endpoint's container, or "" if no engine has sent it.
-func nameOf(e status.Endpoint, holders map[netip.Addr]string) string {
+func nameOf(e status.Endpoint, holders *hoststatus.Holders) string {
 	for _, a := range e.Addrs {
-		if n := holders[a.Addr()]; n != "" {
+		if n := holders.Name(e, a.Addr()); n != "" {
 			return n
 		}
 	}

@@ -98,20 +98,23 @@ type pictureBuilder struct {
 	Picture
 	// index finds items by the IDs that findings use: network, endpoint and host IDs, addresses and subnets.
 	index       map[string][]*Item
-	names       map[netip.Addr]string // the names of local containers
-	remoteNames map[netip.Addr]string // the names of containers on other hosts
+	names       *hoststatus.Holders              // the names of local containers
+	remoteNames map[hoststatus.TenantAddr]string // the names of containers on other hosts
+	tenants     map[uint32]string                // the tenants of this host's overlays, by VNI
 	peers       map[string]*remote
 }
 
 // draw builds the topology from this host's status and the other hosts' advertisements.
 func draw(name string, h hoststatus.Host, reports []cluster.Report) Picture {
-	p := pictureBuilder{index: map[string][]*Item{}, names: h.Holders(), remoteNames: map[netip.Addr]string{}, peers: map[string]*remote{}}
+	p := pictureBuilder{index: map[string][]*Item{}, names: h.Holders(), peers: map[string]*remote{}}
+	p.remoteNames = map[hoststatus.TenantAddr]string{}
+	p.tenants = map[uint32]string{}
 	p.Version, p.Phase = h.Version, h.Phase
 	p.Networks, p.Endpoints, p.Findings = []*Network{}, []*Endpoint{}, []Finding{}
 	for _, pool := range h.Pools {
 		for _, n := range pool.Names {
-			if n.Held && n.Host != "" && pool.Tenant() == "" {
-				p.remoteNames[n.Address] = n.Name
+			if n.Held && n.Host != "" {
+				p.remoteNames[hoststatus.TenantAddr{Tenant: pool.Tenant(), Addr: n.Address}] = n.Name
 			}
 		}
 	}
@@ -160,7 +163,7 @@ func (p *pictureBuilder) network(n status.Network, h hoststatus.Host) {
 	for _, s := range n.Subnets {
 		pools = append(pools, s.Pool.String())
 		v.fact("subnet", s.Pool.String())
-		p.mention(&v.Item, s.Pool.String())
+		p.mention(&v.Item, hoststatus.PoolName(s.Pool.String(), n.Tenant()))
 		v.fact("gateway", s.Gateway)
 		v.Gateway = cmp.Or(v.Gateway, text(s.Gateway))
 		for _, pool := range h.Pools {
@@ -169,9 +172,10 @@ func (p *pictureBuilder) network(n status.Network, h hoststatus.Host) {
 			}
 		}
 	}
-	v.Name = text(strings.Join(pools, ", "))
+	v.Name = text(hoststatus.PoolName(strings.Join(pools, ", "), n.Tenant()))
 	switch {
 	case n.VNI != 0:
+		p.tenants[n.VNI] = n.Tenant()
 		v.Wire = wire(n.VNI)
 		v.fact("VNI", fmt.Sprint(n.VNI))
 		v.fact("underlay", fmt.Sprintf("%s, UDP port %d", n.Underlay, n.Port))
@@ -200,7 +204,7 @@ func (p *pictureBuilder) endpoint(e status.Endpoint) {
 	}
 	for _, a := range e.Addrs {
 		v.Addresses = append(v.Addresses, a.Addr())
-		v.Name = cmp.Or(v.Name, text(p.names[a.Addr()]))
+		v.Name = cmp.Or(v.Name, text(p.names.Name(e, a.Addr())))
 		v.fact("address", a.String())
 		p.mention(&v.Item, a.Addr().String())
 	}
@@ -284,7 +288,7 @@ func (p *pictureBuilder) report(a cluster.Advertisement) {
 			Host: n.Host, Network: n.ID, MAC: e.MAC.String(), Addresses: append([]netip.Addr{}, e.Addrs...),
 		}
 		for _, addr := range e.Addrs {
-			v.Name = cmp.Or(v.Name, text(p.remoteNames[addr]))
+			v.Name = cmp.Or(v.Name, text(p.remoteNames[hoststatus.TenantAddr{Tenant: p.tenants[a.VNI], Addr: addr}]))
 			v.fact("address", addr.String())
 			p.mention(&v.Item, addr.String())
 		}

@@ -1,0 +1,36 @@
+package page
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/ipam/report"
+)
+
+func TestTenantsKeepTheirNamesAndFindings(t *testing.T) {
+	h := hoststatus.Empty()
+	h.Phase = hoststatus.Serving
+	addr := netip.MustParsePrefix("10.0.0.2/24")
+	for _, tenant := range []string{"red", "blue"} {
+		h.Networks = append(h.Networks, status.Network{
+			ID: tenant, Options: map[string]string{"tenant": tenant}, Subnets: []status.Subnet{{Pool: addr.Masked()}},
+		})
+		h.Endpoints = append(h.Endpoints, status.Endpoint{ID: tenant + "-db", Network: tenant, Addrs: []netip.Prefix{addr}})
+		h.Pools = append(h.Pools, report.Pool{
+			Pool: "10.0.0.0/24", Space: "tenant=" + tenant, Names: []report.Name{{Name: tenant + "-db", Address: addr.Addr(), Held: true}},
+		})
+	}
+	h.Pools[1].Warning = "full"
+	p := draw("alpha", h, nil)
+	for i, e := range h.Endpoints {
+		if got := p.Endpoints[i].Name; got != e.ID {
+			t.Errorf("%s is named %q", e.ID, got)
+		}
+	}
+	if len(p.Findings) != 1 || !slices.Equal(p.Findings[0].Items, []string{"network blue"}) {
+		t.Errorf("blue's pool is full, and the findings are %+v", p.Findings)
+	}
+}
