@@ -78,6 +78,8 @@ func TestTenantsKeepTheirOwnAddressesInOneSubnet(t *testing.T) {
 	check()
 	e.explainSays(t, "red2", "10.0.0.2:80", "red1")
 	e.explainSays(t, "red2", "blue1:80", "an address of its own network")
+	says("reserved for db", "address", "reserve", "--space", "tenant=blue", "db", "10.0.0.3") // red2 has the address too
+	says("nothing is kept for db", "address", "forget", "--space", "tenant=blue", "db")
 
 	e.must(t, "plugin", "rm", "-f", pluginName)
 	e.net(t, "nft", "delete", "table", "inet", "weft.records")
@@ -108,8 +110,32 @@ func TestTenantsSpanHostsInOneSubnet(t *testing.T) {
 	}
 	for tenant := range vnis {
 		all[0].dials(t, tenant+"-host1", addresses[1], tenant+"-host2")
+		all[0].explainSays(t, tenant+"-host1", addresses[1]+":80", "host2")
 	}
 	for _, e := range all {
 		e.removeAll(t)
 	}
+}
+
+func TestTenantsInOpenVSwitchNeedAVLANEach(t *testing.T) {
+	t.Parallel()
+	everydayOn(t, 20)
+	e := newEngine(t, nil)
+	e.installPlugin(t)
+	e.startOVS(t, "br0").admitPlugin(t)
+	create := func(tenant, vlan string) []string {
+		return []string{"network", "create", "-d", ours, "--ipam-driver", ours, "--ipam-opt", "tenant=" + tenant,
+			"--subnet", "10.0.0.0/24", "--gateway", "10.0.0.1", "-o", "bridge=ovs:br0", "-o", "vlan=" + vlan, tenant}
+	}
+	vlans := map[string]string{"red": "10", "blue": "20"}
+	for tenant, vlan := range vlans {
+		e.must(t, create(tenant, vlan)...)
+		e.run(t, tenant+"1", "--network", tenant)
+		e.run(t, tenant+"2", "--network", tenant)
+	}
+	e.refuses(t, []string{"a VLAN each"}, create("green", "10")...)
+	for tenant := range vlans {
+		e.dials(t, tenant+"2", "10.0.0.2", tenant+"1")
+	}
+	e.removeAll(t)
 }
