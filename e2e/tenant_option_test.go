@@ -99,18 +99,20 @@ func TestTenantsSpanHostsInOneSubnet(t *testing.T) {
 	all := newMembers(t, 2)
 	etcdOn(t, all[0].lan.client)
 	vnis := map[string]string{"red": "5001", "blue": "5002"}
-	addresses := []string{"10.0.0.11", "10.0.0.12"}
+	// Each tenant's remote address is the other's local one.
+	addresses := map[string][]string{"red": {"10.0.0.11", "10.0.0.12"}, "blue": {"10.0.0.12", "10.0.0.11"}}
 	for i, e := range all {
 		e.installPlugin(t, "STORE=etcd://"+client4+":2379", "UNDERLAY=lan0")
 		for tenant, vni := range vnis {
 			e.oursNetwork(t, tenant, "-o", "mode=overlay", "-o", "vni="+vni, "--subnet", "10.0.0.0/24",
 				"--ipam-opt", "space=site", "--ipam-opt", "tenant="+tenant)
-			e.run(t, tenant+"-"+e.name, "--network", tenant, "--ip", addresses[i])
+			e.run(t, tenant+"-"+e.name, "--network", tenant, "--ip", addresses[tenant][i])
 		}
 	}
 	for tenant := range vnis {
-		all[0].dials(t, tenant+"-host1", addresses[1], tenant+"-host2")
-		all[0].explainSays(t, tenant+"-host1", addresses[1]+":80", "host2")
+		remote := addresses[tenant][1]
+		all[0].dials(t, tenant+"-host1", remote, tenant+"-host2")
+		all[0].explainSays(t, tenant+"-host1", remote+":80", "reaches "+remote)
 	}
 	for _, e := range all {
 		e.removeAll(t)

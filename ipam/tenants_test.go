@@ -99,7 +99,7 @@ func TestAddressCommandsNeverGuessTheTenant(t *testing.T) {
 			t.Errorf("%+v: %s, %v", o, done, err)
 		}
 	}
-	if _, err := h.Execute(t.Context(), Order{Do: "forget", Name: "db", Space: "blue"}); err == nil || !strings.Contains(err.Error(), "--space tenant=blue") {
+	if _, err := h.commandPool(Order{Do: "forget", Name: "db", Space: "blue"}); err == nil || !strings.Contains(err.Error(), "--space tenant=blue") {
 		t.Errorf("a tenant as the space: %v", err)
 	}
 	for _, name := range []string{"tenant=red", "tenant=blue"} {
