@@ -134,6 +134,9 @@ paths:
                 endpoint: {type: string, description: Docker's endpoint ID.}
                 mac: {type: string, description: The one that it really has.}
                 name: {type: string, description: The container's, if known.}
+                ovsBridge:
+                  type: string
+                  description: The endpoint's Open vSwitch bridge, if known.
                 options:
                   $ref: "#/components/schemas/options"
                   description: Those of the endpoint.

@@ -35,7 +35,7 @@ func (d *Driver) bindAddresses(ctx context.Context, r *endpointRequest, chosenMA
 	if err != nil {
 		return err
 	}
-	q := ipamapi.Request{Endpoint: r.rec.ID, Name: r.name, Options: r.options.Server}
+	q := ipamapi.Request{Endpoint: r.rec.ID, Name: r.name, Options: r.options.Server, OVSBridge: r.netRec.Options.OVS()}
 	if r.rec.MAC != (datapath.MAC{}) {
 		q.MAC = r.rec.MAC.String()
 	}

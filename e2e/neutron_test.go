@@ -84,6 +84,15 @@ func TestNeutronIPv6GatewaysAndFailedBinding(t *testing.T) {
 				t.Errorf("the %s container on a host without an agent: %v", name, err)
 			}
 		}
+
+		// A macvlan network needs no agent.
+		l.client.net(t, "ip", "addr", "add", "10.78.0.1/24", "dev", "lan0")
+		create(t, "provider", `"ip_version": 4, "cidr": "10.78.0.0/24"`, "-o", "mode=macvlan", "-o", "parent=lan0")
+		e.run(t, "third", "--network", "provider")
+		waittest.For(t, "ping the provider's router", func() error {
+			_, err := e.docker("exec", "third", "ping", "-c", "1", "-W", "2", "10.78.0.1")
+			return err
+		})
 	})
 
 	e.checkIdle(t)

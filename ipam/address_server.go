@@ -172,7 +172,8 @@ func (i *IPAM) Bind(ctx context.Context, q ipamapi.Request, chosenMAC bool) (lab
 	ctx, cancel := withResponseMargin(ctx)
 	defer cancel()
 	if s := i.StockOf(q.Subnet, q.Address); s != nil {
-		labels, err = s.Bind(ctx, q.Address, stock.Use{Endpoint: q.Endpoint, Name: q.Name, MAC: q.MAC, Options: q.Options}, chosenMAC)
+		use := stock.Use{Endpoint: q.Endpoint, Name: q.Name, MAC: q.MAC, Options: q.Options, OVSBridge: q.OVSBridge}
+		labels, err = s.Bind(ctx, q.Address, use, chosenMAC)
 	}
 	return labels, err
 }

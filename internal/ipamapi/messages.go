@@ -38,6 +38,8 @@ type Request struct {
 	Endpoint string `json:"endpoint,omitempty"`
 	MAC      string `json:"mac,omitempty"`
 	Name     string `json:"name,omitempty"`
+	// OVSBridge is the Open vSwitch bridge that has the endpoint's port, if any.
+	OVSBridge string `json:"ovsBridge,omitempty"`
 }
 
 // Answer is the body of every response.

@@ -20,6 +20,8 @@ type Use struct {
 	Name     string            `json:",omitempty"`
 	MAC      string            `json:",omitempty"`
 	Options  map[string]string `json:",omitempty"`
+
+	OVSBridge string `json:"-"`
 }
 
 // like reports whether two uses have the same MAC address and options, so that the same labels apply. Labels may stand
@@ -80,6 +82,7 @@ func (s *Stock) bind(ctx context.Context, a netip.Addr) error {
 	u, q := s.snapshot().Grants[a].Use, ipamapi.Request{Address: a}
 	if u.Endpoint != "" {
 		q.Endpoint, q.Name, q.MAC, q.Options = u.Endpoint, u.Name, u.MAC, u.Options
+		q.OVSBridge = u.OVSBridge
 	}
 	response, err := s.callServer(ctx, ipamapi.Bind, q)
 	if isUnreachable(err) {

@@ -27,7 +27,7 @@ func TestBackendWorksWithRealNeutron(t *testing.T) {
 	add(t, s.Cloud, "subnetpool", fields{"name": "six", "prefixes": []string{"fd00:40::/48"}})
 
 	t.Run("Contract", func(t *testing.T) {
-		servertest.Run(t, servertest.Site{Backend: withAgent{s.Cloud}, NamesHolder: true, Name: "office", Subnet: office})
+		servertest.Run(t, servertest.Site{Backend: s, NamesHolder: true, Name: "office", Subnet: office})
 	})
 	t.Run("Bind", s.bind)
 	t.Run("Families", s.families)
@@ -69,6 +69,10 @@ func (s *site) bind(t *testing.T) {
 		}
 	}
 	q.HostName = "agentless"
+	for _, q.OVSBridge = range []string{"", "br0"} {
+		must(t, s.Bind, q)
+	}
+	q.OVSBridge = "br-int"
 	refused(t, s.Bind, q, "(binding_failed); check that `openstack network agent list --host agentless`")
 	if left := all[port](t, s, "port", "device_owner", portOwner); len(left) != 1 || left[0].Name != "" || left[0].VIFType != "unbound" {
 		t.Errorf("after a failed binding, the ports are %+v, want one unbound spare", left)

@@ -14,7 +14,11 @@ import (
 	"github.com/weftnet/weft/internal/ipamapi"
 )
 
-const groupsOption = "security_groups"
+const (
+	groupsOption = "security_groups"
+	// integrationBridge is the bridge in which a port has no network until Neutron's agent wires it.
+	integrationBridge = "br-int"
+)
 
 // granted returns the host's ports in a subnet that match a filter.
 func (c *Cloud) granted(ctx context.Context, host string, at subnetRef, filter url.Values) ([]port, error) {
@@ -100,6 +104,9 @@ func (c *Cloud) Bind(ctx context.Context, q ipamapi.Request) (a ipamapi.Answer, 
 		if err := c.useMAC(ctx, q, p, mac.String()); err != nil {
 			return a, err
 		}
+	}
+	if q.OVSBridge != integrationBridge { // the host wires the endpoint itself, so a failed binding does no harm
+		return a, c.update(ctx, p, f)
 	}
 	return a, c.bindPort(ctx, p, f)
 }

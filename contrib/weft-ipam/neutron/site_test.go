@@ -151,11 +151,3 @@ func refused(t *testing.T, f call, q ipamapi.Request, words string) {
 		t.Errorf("%+v: got %+v and error %v, want a refusal with %q", q, a, err, words)
 	}
 }
-
-// withAgent binds the ports of all hosts to h1, the only host that has an agent.
-type withAgent struct{ *Cloud }
-
-func (c withAgent) Bind(ctx context.Context, q ipamapi.Request) (ipamapi.Answer, error) {
-	q.HostName = "h1"
-	return c.Cloud.Bind(ctx, q)
-}

@@ -116,7 +116,7 @@ func check(call string, q ipamapi.Request) error {
 		return errors.New("network is missing")
 	case !q.Address.IsValid() && (call == ipamapi.Bind || call == ipamapi.GiveBack):
 		return errors.New("address is missing")
-	case max(len(q.Network), len(q.NetworkName), len(q.HostName), len(q.Endpoint), len(q.Name), len(q.MAC)) > maxText:
+	case max(len(q.Network), len(q.NetworkName), len(q.HostName), len(q.Endpoint), len(q.Name), len(q.MAC), len(q.OVSBridge)) > maxText:
 		return fmt.Errorf("a name or an ID is longer than %d bytes", maxText)
 	case q.Address.Zone() != "" || q.Address.Is4In6():
 		return errors.New("address: want a plain IPv4 or IPv6 address")
