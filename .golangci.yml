@@ -172,8 +172,7 @@ linters:
             - "!**/cmd/weft/internal/daemon/**"
             - "!**/cmd/weft/internal/inspect/doctor/**"
             - "!**/cmd/weft/internal/inspect/explain/**"
-            - "!**/cmd/weft/internal/manage/restore/**"
-            - "!**/cmd/weft/internal/manage/upgrade/**"
+            - "!**/cmd/weft/internal/manage/**"
             - "!**/internal/engine/**"
             - "!**/internal/testutil/servetest/**"
           deny:

@@ -1,0 +1,95 @@
+package steps
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// programTimeout limits one run of a program. Compose may take minutes to recreate a project.
+const programTimeout = 15 * time.Minute
+
+// Program is a program of the host, such as Docker's client.
+type Program struct {
+	Name string
+	Env  []string // Env is added to the environment of this process.
+}
+
+// Step returns a step that runs the program. Ctrl-C does not end it, because its result would then be unknown and
+// could not be undone.
+func (p Program) Step(args ...string) Step {
+	do := func(ctx context.Context) error {
+		_, err := p.Output(context.WithoutCancel(ctx), args...)
+		return err
+	}
+	return Step{Line: Line(p.Name, args...), Do: do}
+}
+
+// Output runs the program and returns its standard output. An error has the last line of its standard error.
+func (p Program) Output(ctx context.Context, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, programTimeout)
+	defer cancel()
+	var stderr bytes.Buffer
+	c := exec.CommandContext(ctx, p.Name, args...)
+	c.Env = append(c.Environ(), p.Env...)
+	c.Stderr = &stderr
+	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // The terminal's signals go to its foreground group.
+	c.WaitDelay = time.Second
+	out, err := c.Output()
+	if err == nil {
+		return out, nil
+	}
+	if errors.Is(err, exec.ErrNotFound) {
+		return nil, fmt.Errorf("%s: not found; install it, or add its directory to PATH", p.Name)
+	}
+	if message := lastMessage(stderr.String()); message != "" {
+		return out, fmt.Errorf("%s: %s", p.Name, message)
+	}
+	return out, fmt.Errorf("%s: %w", p.Name, err)
+}
+
+// lastMessage returns the last line that is neither empty nor a pointer to the help.
+func lastMessage(stderr string) string {
+	for _, line := range slices.Backward(strings.Split(stderr, "\n")) {
+		line = strings.TrimSpace(line)
+		if line != "" && !strings.Contains(line, " --help'") {
+			return strings.TrimPrefix(line, "Error response from daemon: ")
+		}
+	}
+	return ""
+}
+
+// secretSettings are the plugin's settings whose values are never shown.
+var secretSettings = []string{"SECRET", "JOIN", "STORE_KEY", "STORE_PASSWORD"}
+
+// Masked returns KEY=VALUE with the value hidden if it is a secret. It returns other arguments unchanged.
+func Masked(arg string) string {
+	key, value, _ := strings.Cut(arg, "=")
+	if value != "" && slices.Contains(secretSettings, key) {
+		return key + "=***"
+	}
+	return arg
+}
+
+// plainWord matches the arguments that need no quotes in a shell.
+var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+// Line returns a command as one would type it into a shell, with secrets masked.
+func Line(name string, args ...string) string {
+	words := []string{name}
+	for _, arg := range args {
+		word := Masked(arg)
+		if word == arg && !plainWord.MatchString(arg) {
+			word = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+		}
+		words = append(words, word)
+	}
+	return strings.Join(words, " ")
+}

@@ -1,0 +1,84 @@
+// Package steps runs the changes that a command is composed of. It shows each as a command line, and undoes them if
+// one fails.
+package steps
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// undoTimeout limits each step of a rollback.
+const undoTimeout = 5 * time.Minute
+
+// Step is one change.
+type Step struct {
+	Line string // Line is the equivalent command, with secrets masked. A step without one is not shown.
+	Do   func(context.Context) error
+	Undo []Step // Undo reverses the step if a later one fails.
+}
+
+// UndoneBy returns the step with the steps that reverse it.
+func (s Step) UndoneBy(undo ...Step) Step {
+	s.Undo = undo
+	return s
+}
+
+// Check returns a step that changes nothing and is not shown. If it fails, the steps before it are undone.
+func Check(check func(context.Context) error) Step { return Step{Do: check} }
+
+// Runner runs steps.
+type Runner struct {
+	Out    io.Writer
+	DryRun bool // DryRun only shows the steps.
+}
+
+// Run runs the steps in order. If one fails or ctx is cancelled, it undoes the completed ones in reverse order.
+func (r Runner) Run(ctx context.Context, list ...Step) error {
+	for i, s := range list {
+		if ctx.Err() != nil {
+			return r.rollBack(ctx, list[:i], fmt.Errorf("interrupted: %w", context.Cause(ctx)))
+		}
+		if err := r.run(ctx, s); err != nil {
+			return r.rollBack(ctx, list[:i], err)
+		}
+	}
+	return nil
+}
+
+func (r Runner) run(ctx context.Context, s Step) error {
+	if s.Line != "" {
+		r.print("+ " + s.Line)
+	}
+	if r.DryRun {
+		return nil
+	}
+	return s.Do(ctx)
+}
+
+// print ignores errors, because a lost terminal must not stop a change halfway.
+func (r Runner) print(line string) { _, _ = fmt.Fprintln(r.Out, terminal.Printable(line)) }
+
+// rollBack undoes the completed steps. It returns cause, together with the errors of the rollback.
+func (r Runner) rollBack(ctx context.Context, completed []Step, cause error) error {
+	var undo []Step
+	for _, s := range slices.Backward(completed) {
+		undo = append(undo, s.Undo...)
+	}
+	if len(undo) > 0 {
+		r.print("Undoing the steps above:")
+	}
+	for _, s := range undo {
+		undoCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+		err := r.run(undoCtx, s)
+		cancel()
+		if err != nil {
+			cause = fmt.Errorf("%w; undoing failed too: %w", cause, err)
+		}
+	}
+	return cause
+}

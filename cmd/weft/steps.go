@@ -1,0 +1,29 @@
+package main
+
+import (
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+)
+
+// dryRunFlag adds --dry-run to a command. Call the result for the runner of the command's steps.
+func (p program) dryRunFlag(c *cobra.Command) func() steps.Runner {
+	dryRun := c.Flags().Bool("dry-run", false, "show the commands, and change nothing")
+	return func() steps.Runner {
+		p.allowUndo()
+		signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // A lost terminal or pipe must not stop a change halfway.
+		return steps.Runner{Out: p.out, DryRun: *dryRun}
+	}
+}
+
+// dockerClient returns Docker's client, directed at the engine that this command uses.
+func (p program) dockerClient() (steps.Program, error) {
+	socket, err := p.dockerSocket()
+	if err != nil {
+		return steps.Program{}, err
+	}
+	return steps.Program{Name: "docker", Env: []string{"DOCKER_HOST=unix://" + socket, "DOCKER_CONTEXT="}}, nil
+}
