@@ -3,6 +3,7 @@ package driver
 // advertise advertises this host's endpoints of a network.
 func (d *Driver) advertise(n *network) {
 	if !n.traits.Spans {
+		d.advertiseRouted(n)
 		return
 	}
 	d.mu.Lock()
@@ -20,6 +21,7 @@ func (d *Driver) advertise(n *network) {
 // advertiseEndpoint advertises a change of one endpoint.
 func (d *Driver) advertiseEndpoint(n *network, e *endpoint) {
 	if !n.traits.Spans {
+		d.advertiseRouted(n)
 		return
 	}
 	d.mu.Lock()
@@ -46,6 +48,10 @@ func (d *Driver) advertiseAll() {
 	d.mu.Unlock()
 	for _, n := range list {
 		d.advertise(n)
+	}
+	for _, n := range d.routedNetworks() {
+		d.advertiseRouted(n)
+		n.table.Store(n.table.Load().With(d.containers(n), d.remoteParties(n.rec)))
 	}
 	for _, n := range list { // Advertise all networks first: one network's remote entries may depend on the other networks.
 		remote := d.cluster.Remote(n.rec)

@@ -27,6 +27,9 @@ func (d *Driver) networkByVNI(vni uint32) (id string) {
 // Follow makes the kernel match the current advertisements of other hosts for a network. It must
 // not run concurrently with itself. The next call, or the next reconciliation, retries what failed.
 func (d *Driver) Follow(ctx context.Context, vni uint32) error {
+	if err := d.followRouted(ctx, vni); err != nil {
+		return err
+	}
 	id := d.networkByVNI(vni)
 	err := d.applyPolicy(ctx, id, nil, true)
 	n, unlock := d.find(id)

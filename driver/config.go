@@ -97,6 +97,8 @@ type Config struct {
 	// HostName selects this host's value in per-host options, such as parent=host1:eth0,host2:ens3.
 	HostName string
 	Cluster  cluster // Cluster is nil if no mode spans hosts.
+	// RoutedGroups is nil if the groups of routed networks hold on this host only.
+	RoutedGroups routedGroups
 	// Swarm is nil if networks are local to this host (scope local).
 	Swarm allocator
 	IPAM
@@ -193,6 +195,6 @@ func New(c Config) (*Driver, error) {
 		announcements: make(chan announcement, maxAnnouncements), deletions: make(chan deletion, maxDeletions),
 		discovery: c.Discovery, dns: c.DNS, names: c.Names, namesDue: make(chan struct{}, 1), kept: map[string]keptPorts{},
 		lentPortsDue: make(chan struct{}, 1),
-		hookDue:      c.HookDue, hostFirewall: c.HostFirewall,
+		hookDue:      c.HookDue, hostFirewall: c.HostFirewall, routed: c.RoutedGroups,
 	}, nil
 }

@@ -31,6 +31,7 @@ type Driver struct {
 	hostName      string
 	lan           lan
 	cluster       cluster
+	routed        routedGroups
 	swarm         allocator
 	egress        egress
 	discovery     discovery
@@ -87,6 +88,8 @@ type network struct {
 	mu        sync.RWMutex
 	repairing sync.Mutex // The mutex repairing is acquired after mu; see ensureOn.
 	traits    mode.Traits
+	// routedVNI is the number under which a routed network is advertised, or 0. It never changes.
+	routedVNI uint32
 	rec       record.Network
 	state     datapath.State // state has the kernel objects of rec, and changes with rec.
 	// table has the network's policy, as the kernel has it; see policy_apply.go.
@@ -137,6 +140,9 @@ func (d *Driver) newNetwork(rec record.Network) *network {
 		probed: map[netip.Addr]time.Time{},
 	}
 	n.keepTime = keptPortsTime
+	if d.routed != nil {
+		n.routedVNI = rec.RoutedVNI()
+	}
 	n.table.Store(mode.Policy(rec, s))
 	return n
 }

@@ -33,6 +33,9 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	if err := d.checkNetworkWrites(rec.Options); err != nil {
 		return err
 	}
+	if err := d.checkRoutedDeny(rec); err != nil {
+		return err
+	}
 	if err := conflict.Within(rec, d.traits(rec)); err != nil {
 		return err
 	}
@@ -217,6 +220,9 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 	}
 	if n.traits.Spans {
 		d.cluster.Withdraw(n.rec)
+	}
+	if n.routedVNI != 0 {
+		d.routed.WithdrawRouted(n.rec)
 	}
 	d.closeServers(n.rec)
 	d.mu.Lock()

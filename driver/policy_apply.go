@@ -18,10 +18,15 @@ import (
 
 // remoteParties returns the containers on other hosts, or nil if the network has no policy.
 func (d *Driver) remoteParties(n record.Network) map[netip.Addr]policy.Party {
-	if n.VNI == 0 || n.Options.Policy.Zero() {
+	switch {
+	case n.Options.Policy.Zero():
 		return nil
+	case n.VNI != 0:
+		return d.cluster.Others(n)
+	case d.sharesGroups(n):
+		return d.routed.RoutedParties(n)
 	}
-	return d.cluster.Others(n)
+	return nil
 }
 
 // containers returns this host's containers of a network. A container that has left keeps its groups, because it may

@@ -53,6 +53,9 @@ func (d *Driver) setPolicy(ctx context.Context, n *network, p policy.Policy, set
 	if err := d.backends[rec.Mode].Validate(&rec); err != nil {
 		return err
 	}
+	if err := d.checkRoutedDeny(rec); err != nil {
+		return err
+	}
 	for _, o := range d.networks { // Holding d.change keeps d.networks from changing.
 		if o != n && !o.deleting {
 			if err := conflict.Between(d.backends, rec, o.rec); err != nil {
@@ -126,6 +129,7 @@ func (d *Driver) Policies() []matrix.Network {
 	for _, n := range d.networks {
 		if !n.deleting {
 			shown := matrix.Of(n.rec, n.holding())
+			shown.LocalGroups = shown.LocalGroups && !d.sharesGroups(n.rec)
 			shown.Twins = d.twinsOf(n.rec)
 			list = append(list, shown)
 		}

@@ -78,6 +78,7 @@ func (d *Driver) statusFromMemory() status.Status {
 		ns.LostPolicy = d.lostPolicy(n)
 		ns.Ports = status.Elsewhere(n.remote.Elements)
 		ns.EmptyGroups = n.table.Load().Empty(n.containersLocked())
+		ns.SharedGroups = d.sharesGroups(n.rec)
 		ns.Remembered = status.Remembered(n.remembered)
 		if warning, remedy := d.socketWarning(n); warning != "" {
 			ns.Warning, ns.Remedy = warning, remedy

@@ -83,18 +83,24 @@ func (c *Cluster) Publish(n record.Network, list []record.Endpoint) {
 	}
 	x := &network{rec: n, endpoints: endpoints, macs: map[netip.Addr]datapath.MAC{}, tasks: c.tasks[n.VNI]}
 	delete(c.tasks, n.VNI)
+	delete(c.routed, n.VNI) // an overlay cannot work without its VNI, whereas a routed network can
 	c.networks[n.VNI] = x
 	c.pollSoon(x)
 	c.advertise(x)
 	supervise.Wake(c.underlayWanted)
-	r, ok := c.saved[n.VNI]
+	c.restoreSaved(n.VNI)
+}
+
+// restoreSaved merges the advertisements of a network that the previous process saved, once; mu is held.
+func (c *Cluster) restoreSaved(vni uint32) {
+	r, ok := c.saved[vni]
 	if !ok {
 		return
 	}
-	delete(c.saved, n.VNI)
+	delete(c.saved, vni)
 	var reports []cluster.Report
 	if err := json.Unmarshal(r.Value, &reports); err != nil {
-		c.c.Log.WithField("vni", n.VNI).WithError(err).Warn("read saved advertisements: the other hosts send theirs again")
+		c.c.Log.WithField("vni", vni).WithError(err).Warn("read saved advertisements: the other hosts send theirs again")
 		return
 	}
 	for _, k := range reports {
@@ -145,12 +151,18 @@ func (c *Cluster) advertise(x *network) {
 	if x.rec.Options.Encrypted == record.EncryptWireGuard {
 		p.Ways = c.ways.Last().Advertised
 	}
+	p.Ways.Also = append(p.Ways.Also, c.otherUnderlays()...)
+	c.table.Set(p)
+}
+
+// otherUnderlays returns this host's addresses on the underlays that are up but not in use; mu is held.
+func (c *Cluster) otherUnderlays() (list []netip.AddrPort) {
 	for _, u := range c.upUnderlays {
 		if u.Addr != c.activeUnderlay.Addr {
-			p.Ways.Also = append(p.Ways.Also, netip.AddrPortFrom(u.Addr, c.c.CipherPort))
+			list = append(list, netip.AddrPortFrom(u.Addr, c.c.CipherPort))
 		}
 	}
-	c.table.Set(p)
+	return list
 }
 
 // Withdraw advertises that this host has left a network.

@@ -170,7 +170,7 @@ func (c *Cluster) afterFullUpdate(ctx context.Context, vni uint32) {
 // stale ones before it hears from any host.
 func (c *Cluster) save(ctx context.Context, vni uint32, n *network) error {
 	key := fmt.Sprintf("%s%d", advertisementsKey, vni)
-	if n == nil {
+	if n == nil && !c.isRouted(vni) {
 		return errors.Join(c.c.Boot.Delete(ctx, key), c.c.Boot.Delete(ctx, fmt.Sprintf("%s%d", servicesKey, vni)))
 	}
 	var others []cluster.Report

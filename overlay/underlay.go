@@ -210,6 +210,9 @@ func (c *Cluster) checkUnderlay(ctx context.Context, f follower) bool {
 		for _, n := range c.networks { // encrypted tunnels keep their addresses, but their endpoints change
 			c.advertise(n)
 		}
+		for _, n := range c.routed {
+			c.advertiseRouted(n.advertisement)
+		}
 		c.table.SetUnderlays(c.subnets())
 	}
 	c.mu.Unlock()

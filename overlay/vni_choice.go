@@ -21,7 +21,7 @@ const (
 func (c *Cluster) chooseVNI(ctx context.Context) (uint32, error) {
 	for range 8 {
 		vni := firstVNI + rand.Uint32N(lastVNI-firstVNI+1)
-		if !c.hasVNI(vni) && !c.vnis.Taken(vni) && len(c.queryHosts(ctx, vni)) == 0 {
+		if !c.hasVNI(vni) && !c.isRouted(vni) && !c.vnis.Taken(vni) && len(c.queryHosts(ctx, vni)) == 0 {
 			return vni, nil
 		}
 	}

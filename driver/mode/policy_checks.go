@@ -41,6 +41,9 @@ func Policy(n record.Network, s datapath.State) *policy.Table {
 	if len(s.VXLANs) > 0 {
 		at.Tunnel = s.VXLANs[0].Name
 	}
+	if subnets := n.RoutedSubnets(); subnets != nil {
+		return policy.NewRoutedTable(n.Options.Policy, at, subnets)
+	}
 	return policy.NewTable(n.Options.Policy, at)
 }
 

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
@@ -45,14 +44,6 @@ func (r Routed) Validate(n *record.Network) error {
 	for _, s := range n.Subnets {
 		if s.Pool.Addr().BitLen()-s.Pool.Bits() < 2 || !s.Gateway.IsValid() {
 			return fmt.Errorf("subnet %s: mode routed needs a gateway and at least four addresses; choose a larger --subnet", s.Pool)
-		}
-	}
-	// A host knows only the groups of its own containers, so a deny rule between groups would not block containers on
-	// other hosts.
-	member := func(p policy.Peer) bool { return p.Kind == policy.KindGroup || p.Kind == policy.KindMembers }
-	for _, rule := range o.Policy.Deny {
-		if slices.ContainsFunc(rule.From, member) && slices.ContainsFunc(rule.To, member) {
-			return fmt.Errorf("rule deny %s: in mode routed, it would not hold between hosts; use policy=closed, and allow what is needed", rule)
 		}
 	}
 	o.Gateway4, o.Gateway6, o.Masquerade = record.GatewayRouted, record.GatewayRouted, false

@@ -31,8 +31,6 @@ func TestRoutedModeRejectsConflictingOptions(t *testing.T) {
 		{"10.1.0.0/24", "egress", "engine", "conflicts with egress=engine"},
 		{"10.1.0.0/24", "routes", "10.9.0.0/16 via 10.1.0.9", "conflicts with routes"},
 		{"10.1.0.0/24", "dns", "true", "belongs to mode bridge"},
-		{"10.1.0.0/24", "deny", "web -> db", "would not hold between hosts"},
-		{"10.1.0.0/24", "deny", "* -> db tcp 22", "would not hold between hosts"},
 		{"10.1.0.0/31", "route_table", "77", "four addresses"},
 	} {
 		if _, err := routedNetwork(c.subnet, map[string]any{c.name: c.value}); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -25,10 +25,11 @@ type rules struct {
 	policy       Policy
 	place        Place
 	named        []string // the groups that the policy names; a container's other groups do not matter
-	combinations []string // the combinations of named groups that are in use, joined by commas
+	combinations []string // the combinations of named groups that are in use, joined by commas; see also remoteKey
 	parties      []party
 	classes      map[string]datapath.Class // the class of each combination of named groups
 	zones        []zone
+	routedZones  []zonePart            // the zones in the subnets of a routed network; nil in other modes
 	rows         map[string]func() row // the row of each combination of named groups, computed when the first container needs it
 }
 
@@ -65,11 +66,16 @@ type row struct {
 }
 
 // NewTable returns the Table of a network without containers, or nil if the policy restricts nothing.
-func NewTable(p Policy, at Place) *Table {
+func NewTable(p Policy, at Place) *Table { return NewRoutedTable(p, at, nil) }
+
+// NewRoutedTable is NewTable for a network whose containers on other hosts are reached by routes to the subnets.
+func NewRoutedTable(p Policy, at Place, subnets []netip.Prefix) *Table {
 	if p.Zero() || at.Bridge == "" {
 		return nil
 	}
+	p = p.ForRouted(subnets)
 	r := &rules{policy: p, place: at, named: p.Groups(), zones: zones(p)}
+	r.routedZones = zonesWithin(r.zones, subnets)
 	return &Table{rules: r.withCombinations(nil)}
 }
 
@@ -96,7 +102,7 @@ func (t *rules) withCombinations(combinations []string) *rules {
 		new.parties = append(new.parties, party{Party{Addr: z.nets[0].Addr()}, new.zones[i].class})
 	}
 	for _, k := range keys {
-		c := Party{Member: true, Groups: split(k)}
+		c := partyOfKey(k)
 		new.classes[k] = number(k)
 		new.parties = append(new.parties, party{c, new.classes[k]})
 		new.rows[k] = sync.OnceValue(func() row { return new.row(c) })
@@ -209,11 +215,15 @@ func (t *rules) row(c Party) (r row) {
 			e.Class = o.class
 			r.into = append(r.into, e)
 		}
-		for _, e := range outOf.between(c, o.Party) {
+		leaving := outOf
+		if o.Member && o.Addr.IsValid() { // a container on another host of a routed network
+			leaving = outOf.atClient()
+		}
+		for _, e := range leaving.between(c, o.Party) {
 			e.Class = o.class
 			r.outOf = append(r.outOf, e)
 		}
-		if into.deniesByDefault(o.Party) {
+		if leaving.deniesByDefault(o.Party) {
 			r.shutOut = append(r.shutOut, o.class)
 		}
 	}

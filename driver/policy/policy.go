@@ -42,6 +42,8 @@ type Peer struct {
 	Group string       // the group's name, if Kind is KindGroup
 	Net   netip.Prefix // the subnet, if Kind is KindNet
 	Range string       // the address range, as the user typed it, that Net is a part of; usually ""
+
+	unadvertised bool // Net matches no container of another host; see [Policy.ForRouted]
 }
 
 // Kind is the kind of a Peer.
@@ -70,7 +72,8 @@ const (
 	ICMPv6 datapath.Proto = 58
 )
 
-// Party is one end of a connection. Exactly one of its fields is set.
+// Party is one end of a connection. Exactly one of Member, Host and Addr is set, except that a container on another
+// host of a routed network has an Addr too.
 type Party struct {
 	// Member is set for a container of the network. Groups are the container's groups, if it has any.
 	Member bool
@@ -134,7 +137,7 @@ func (p Policy) Decide(from, to Party, proto datapath.Proto, port uint16) Decisi
 	}
 	for _, r := range p.Deny {
 		if r.covers(from, to, proto, port) {
-			return Decision{false, "deny " + r.String()}
+			return Decision{false, "deny " + r.String() + r.origin()}
 		}
 	}
 	for _, r := range p.Allow {
@@ -193,10 +196,13 @@ func (p Peer) covers(x Party) bool {
 	case KindHost:
 		return x.Host
 	case KindInternet:
-		return x.Addr.IsValid() && !Private(x.Addr)
+		return !x.Member && x.Addr.IsValid() && !Private(x.Addr)
 	case KindLAN:
-		return x.Host || x.Addr.IsValid() && Private(x.Addr)
+		return x.Host || !x.Member && x.Addr.IsValid() && Private(x.Addr)
 	case KindNet:
+		if p.unadvertised && x.Member {
+			return false
+		}
 		return x.Addr.IsValid() && (p.Net.Contains(x.Addr.Unmap()) || p.Net.Contains(Behind(x.Addr)))
 	}
 	return false

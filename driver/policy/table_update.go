@@ -20,11 +20,20 @@ func (t *Table) Knows(groups []string) bool { return t == nil || t.rows[t.key(gr
 // CheckCapacity returns an error if groups is a new combination and the network already has the maximum number of
 // combinations.
 func (t *Table) CheckCapacity(groups []string) error {
-	if t.Knows(groups) || len(t.combinations) < maxCombinations {
+	if t.Knows(groups) {
+		return nil
+	}
+	inUse := map[string]bool{}
+	for _, key := range t.combinations {
+		if named, _, _ := strings.Cut(key, zoneSeparator); strings.Contains(named, ",") {
+			inUse[named] = true
+		}
+	}
+	if len(inUse) < maxCombinations || inUse[t.key(groups)] {
 		return nil
 	}
 	return fmt.Errorf("endpoint option group: containers of the network have %d combinations of groups already; give this one the same as another",
-		len(t.combinations))
+		len(inUse))
 }
 
 // With returns the Table for the given local containers, and for the remote containers in others, which are keyed by
@@ -34,16 +43,16 @@ func (t *Table) With(here []Container, others map[netip.Addr]Party) *Table {
 		return nil
 	}
 	var combinations []string
-	add := func(groups []string) {
-		if k := t.key(groups); strings.Contains(k, ",") {
+	add := func(k string) {
+		if strings.ContainsAny(k, ","+zoneSeparator) {
 			combinations = append(combinations, k)
 		}
 	}
 	for _, c := range here {
-		add(c.Groups)
+		add(t.key(c.Groups))
 	}
-	for _, p := range others {
-		add(p.Groups)
+	for a, p := range others {
+		add(t.remoteKey(a, p.Groups))
 	}
 	slices.Sort(combinations)
 	next := Table{t.rules, others}
@@ -84,10 +93,13 @@ func (t *Table) Elements(here []Container) []datapath.Element {
 	return list
 }
 
+// spansHosts reports whether the network can have containers on other hosts.
+func (t *rules) spansHosts() bool { return t.place.Tunnel != "" || len(t.routedZones) > 0 }
+
 // remoteElements returns the elements that identify containers on other hosts. The receiving host applies the policy,
-// and drops packets from containers that it does not know.
+// and on an overlay drops packets from containers that it does not know.
 func (t *Table) remoteElements() []datapath.Element {
-	if t.place.Tunnel == "" {
+	if !t.spansHosts() {
 		return nil
 	}
 	list := make([]datapath.Element, 0, len(t.others))
@@ -100,14 +112,17 @@ func (t *Table) remoteElements() []datapath.Element {
 func (t *Table) remote(a netip.Addr, p Party) datapath.Element {
 	class := datapath.ClassHost
 	if p.Member {
-		class = t.classes[t.key(p.Groups)]
+		class = t.classes[t.remoteKey(a, p.Groups)]
+	}
+	if t.place.Tunnel == "" {
+		return datapath.Element{Set: datapath.SetRoutedMember, Link: t.place.Bridge, Net: netip.PrefixFrom(a, a.BitLen()), Class: class}
 	}
 	return datapath.Element{Set: datapath.SetFrameRemote, Link: t.place.Tunnel, Net: netip.PrefixFrom(a, a.BitLen()), Class: class}
 }
 
 // remoteNotIn returns the elements of containers on other hosts that o lacks. Both Tables must have the same rules.
 func (t *Table) remoteNotIn(o *Table) (list []datapath.Element) {
-	if t == o || t.place.Tunnel == "" {
+	if t == o || !t.spansHosts() {
 		return nil
 	}
 	for a, p := range t.others {

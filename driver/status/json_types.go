@@ -78,6 +78,8 @@ type Network struct {
 	WayOutMissing bool `json:"wayOutMissing,omitempty"`
 	// EmptyGroups lists the groups that the policy names and no container has. They may be misspelled.
 	EmptyGroups []string `json:"emptyGroups,omitempty"`
+	// SharedGroups is set in mode routed if the groups hold across the hosts of a cluster.
+	SharedGroups bool `json:"sharedGroups,omitempty"`
 	// Misreads has a line for each option that does not have the effect that it appears to have. Only a stored network
 	// or a swarm network can have such options.
 	Misreads []string `json:"misreads,omitempty"`

@@ -114,9 +114,10 @@ func toContainer(r datapath.TableRoute) bool {
 	return r.To.IsSingleIP() && r.Link != "" && !r.Via.IsValid()
 }
 
-// portSets are the sets whose elements belong to a bridge port, whatever the address.
+// portSets are the sets whose elements belong to a link, whatever the address.
 var portSets = []datapath.Set{
 	datapath.SetPorts, datapath.SetSenders, datapath.SetSources, datapath.SetSourceNets, datapath.SetBindings, datapath.SetFrameRemote,
+	datapath.SetRoutedMember,
 }
 
 func filter[T any](list []T, keep func(T) bool) []T {

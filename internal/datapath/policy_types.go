@@ -22,6 +22,8 @@ const (
 	// SetOutsideDefault has Link, Net (0.0.0.0/0 or ::/0, for the family) and Class: the class of the external
 	// addresses that SetOutside lacks for the bridge.
 	SetOutsideDefault Set = "zone_default"
+	// SetRoutedMember has Link (the bridge of a routed network), Net (a container's address on another host) and Class.
+	SetRoutedMember Set = "routed_member"
 
 	// Sets of the table bridge weft, for frames between the ports of a bridge.
 	SetFramePort    Set = "frame_port"        // Link is a container's bridge port, and Class its policy class
@@ -42,7 +44,7 @@ const (
 // Policed reports whether the set belongs to policies.
 func (s Set) Policed() bool {
 	switch s {
-	case SetPoliced, SetMember, SetOutside, SetOutsideDefault, SetInto, SetOutOf, SetShutIn, SetShutOut:
+	case SetPoliced, SetMember, SetRoutedMember, SetOutside, SetOutsideDefault, SetInto, SetOutOf, SetShutIn, SetShutOut:
 		return true
 	default:
 		return s.framePoliced()

@@ -13,6 +13,7 @@ import (
 func Of(n record.Network, here []record.Endpoint) Network {
 	v := Network{ID: n.ID, VNI: n.VNI, Policy: n.Options.Policy.String(), EgressAllow: n.Options.EgressAllow.String(), Members: []Member{}}
 	v.LocalGroups = n.Mode == record.ModeRouted
+	v.RoutedSubnets = n.RoutedSubnets()
 	if n.Options.Via.Set() {
 		v.WayOut = n.Options.Via.String()
 	}

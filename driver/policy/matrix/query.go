@@ -98,7 +98,7 @@ func Ask(list []Network, q Question) (Answer, error) {
 		if err != nil {
 			return a, fmt.Errorf("the policy of network %s: %w", s.network.Title(), err)
 		}
-		d := p.Decide(s.from, s.to, q.Proto, q.Port)
+		d := s.decide(p, q)
 		if s.network.EgressAllow != "" && s.from.Member && !s.to.Member {
 			if d, err = s.network.egressAllowVerdict(s.to, q); err != nil {
 				return a, err

@@ -30,6 +30,8 @@ type Network struct {
 	// LocalGroups is set if groups apply only to local containers. Rules then treat containers on other hosts as
 	// outside addresses.
 	LocalGroups bool `json:"localGroups,omitempty"`
+	// RoutedSubnets has the subnets of a network in mode routed.
+	RoutedSubnets []netip.Prefix `json:"routedSubnets,omitempty"`
 	// WayOut is the value of the option egress if traffic leaves through an egress gateway container. Such a network
 	// has no policy.
 	WayOut  string   `json:"wayOut,omitempty"`

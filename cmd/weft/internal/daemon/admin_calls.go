@@ -143,6 +143,8 @@ func (p *components) policies(ctx context.Context, req PolicyRequest) (any, erro
 	for i, n := range list {
 		if n.VNI != 0 {
 			list[i].Members = append(n.Members, p.cluster.Members(n.VNI)...)
+		} else {
+			list[i].Members = append(n.Members, p.cluster.RoutedMembers(n.ID)...)
 		}
 	}
 	return list, nil

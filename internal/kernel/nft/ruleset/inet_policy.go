@@ -38,6 +38,7 @@ func policySets() []Set {
 	for _, v6 := range families {
 		defs = append(defs,
 			Set{Set: datapath.SetMember, v6: v6, Key: []field{fieldHost}, data: leadsTo},
+			Set{Set: datapath.SetRoutedMember, v6: v6, Key: []field{fieldLink, fieldHost}, data: leadsTo},
 			Set{Set: datapath.SetOutside, v6: v6, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
 			Set{Set: datapath.SetOutside, v6: v6, Spare: true, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
 			Set{Set: datapath.SetOutsideDefault, v6: v6, Key: []field{fieldLink}, data: leadsTo},
@@ -214,6 +215,7 @@ func policiesOf(v6 bool) []Rule {
 	name := func(s string) string { return suffix(s, v6) }
 	member, outside := name(string(datapath.SetMember)), name(string(datapath.SetOutside))
 	outsideSpare, outsideDefault := name(string(datapath.SetOutside)+spareSuffix), name(string(datapath.SetOutsideDefault))
+	remote := name(string(datapath.SetRoutedMember))
 	shutIn, shutOut := name(string(datapath.SetShutIn)), name(string(datapath.SetShutOut))
 	host := setPriority(binary.NativeEndian.Uint32(datapath.ClassHost.Bytes()))
 	within := isIn("pass", iif, oif) // matches packets that are routed back into the network from which they came
@@ -227,6 +229,10 @@ func policiesOf(v6 bool) []Rule {
 		// A container of the same network has its own class; any other address has the class of the policy subnet
 		// (zone) that contains it.
 		in(name("asked_by"), within, ip, priorityFrom(member, from), goTo(name("asked"))),
+		// A container on another host of a routed network has its class only on the link to which its route leads.
+		in(name("asked_by"), ip, priorityFrom(remote, oif, from), failsReversePath(), drop()),
+		in(name("asked_by"), ip, priorityFrom(remote, oif, from), goTo(name("asked"))),
+		// The client is outside the network.
 		in(name("asked_by"), ip, priorityFrom(outside, from, oif), goTo(name("asked"))),
 		// The spare set has the policy's subnets while their own set is refilled.
 		in(name("asked_by"), ip, priorityFrom(outsideSpare, from, oif), goTo(name("asked"))),
@@ -235,6 +241,7 @@ func policiesOf(v6 bool) []Rule {
 		// A container of the same network has its own class; any other address has the class of the policy subnet
 		// (zone) that contains it.
 		in(name("answers_to"), within, ip, priorityFrom(member, to), goTo(name("answers"))),
+		in(name("answers_to"), ip, priorityFrom(remote, iif, to), goTo(name("answers"))),
 		in(name("answers_to"), ip, priorityFrom(outside, to, iif), goTo(name("answers"))),
 		// The spare set has the policy's subnets while their own set is refilled.
 		in(name("answers_to"), ip, priorityFrom(outsideSpare, to, iif), goTo(name("answers"))),
@@ -243,6 +250,9 @@ func policiesOf(v6 bool) []Rule {
 
 		// Within a network, only the server's rules apply.
 		in("out_of_network", within, ip, priorityFrom(member, from), priorityFrom(member, to), goTo("allowed")),
+		// The server is a container on another host of a routed network.
+		in("out_of_network", request, ip, priorityFrom(remote, iif, to), goTo(name("asks"))),
+		in("out_of_network", reply, ip, priorityFrom(remote, oif, from), goTo(name("answered"))),
 		// The client is the source of a request, and the destination of a reply.
 		in("out_of_network", request, ip, priorityFrom(member, from), priorityFrom(outside, to, iif), goTo(name("asks"))),
 		in("out_of_network", reply, ip, priorityFrom(member, to), priorityFrom(outside, from, oif), goTo(name("answered"))),

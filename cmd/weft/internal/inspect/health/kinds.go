@@ -174,9 +174,9 @@ var kinds = map[Code]Kind{
 		Do:      "for everybody write any, for public addresses internet, for a machine its address; or give containers the endpoint option group=",
 	},
 	RoutedPolicy: {
-		Severity: Note, Title: "in mode routed, groups hold on one host only",
+		Severity: Note, Title: "in mode routed without a cluster, groups hold on one host only",
 		Follows: "the policy treats containers of other hosts as outside addresses",
-		Do:      "name addresses or subnets in the rules, or use mode=overlay",
+		Do:      "set PEERS and SECRET on all hosts, or name addresses or subnets in the rules",
 	},
 	WayOutMissing: {
 		Severity: Warning, Title: "a network's egress gateway is missing", Cuts: true,

@@ -1,0 +1,77 @@
+package driver
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+
+	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/record"
+)
+
+// routedGroups exchanges the policy groups of routed networks with the other hosts. No method waits for another host.
+type routedGroups interface {
+	// Clustered reports whether this host is configured for a cluster.
+	Clustered() bool
+	// SharesGroups reports whether this host advertises the network to a cluster.
+	SharesGroups(n record.Network) bool
+	// PublishRouted advertises this host's endpoints of a network.
+	PublishRouted(n record.Network, endpoints []record.Endpoint)
+	// WithdrawRouted advertises that this host has left the network.
+	WithdrawRouted(n record.Network)
+	// RoutedParties returns the containers of other hosts, by address.
+	RoutedParties(n record.Network) map[netip.Addr]policy.Party
+}
+
+// sharesGroups reports whether the groups of a routed network hold across hosts.
+func (d *Driver) sharesGroups(n record.Network) bool {
+	return d.routed != nil && d.routed.SharesGroups(n)
+}
+
+// checkRoutedDeny rejects a deny rule between groups on a routed network outside a cluster.
+func (d *Driver) checkRoutedDeny(n record.Network) error {
+	if n.RoutedVNI() == 0 || d.routed != nil && d.routed.Clustered() {
+		return nil
+	}
+	for _, rule := range n.Options.Policy.Deny {
+		if rule.BetweenMembers() {
+			return fmt.Errorf("rule deny %s: in mode routed, it would not hold between hosts without a cluster; "+
+				"set PEERS and SECRET, or use policy=closed, and allow what is needed", rule)
+		}
+	}
+	return nil
+}
+
+// advertiseRouted advertises this host's endpoints of a network, if that is routed.
+func (d *Driver) advertiseRouted(n *network) {
+	if n.routedVNI == 0 {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !n.deleting {
+		d.routed.PublishRouted(n.rec, n.holding())
+	}
+}
+
+// routedNetworks returns the routed networks that this host advertises.
+func (d *Driver) routedNetworks() (list []*network) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range d.networks {
+		if n.routedVNI != 0 && !n.deleting {
+			list = append(list, n)
+		}
+	}
+	return list
+}
+
+// followRouted gives the kernel the current groups of other hosts, if a routed network has the VNI.
+func (d *Driver) followRouted(ctx context.Context, vni uint32) (err error) {
+	for _, n := range d.routedNetworks() {
+		if n.routedVNI == vni {
+			err = join(err, d.applyPolicy(ctx, n.id, nil, true))
+		}
+	}
+	return err
+}

@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+)
+
+// RoutedMember is an address of a routed network on another host.
+type RoutedMember struct {
+	Host   string // the host's name; for an anycast address, that of one host
+	Groups []string
+}
+
+// RoutedMembers returns the addresses that other hosts advertise in the subnets of a routed network. An anycast address
+// has the groups that all its containers share. Unreachable hosts count only for addresses that no reachable host has.
+func (t *Table) RoutedMembers(vni uint32) map[netip.Addr]RoutedMember {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	own := t.own[vni].Advertisement
+	members, reachable := map[netip.Addr]RoutedMember{}, map[netip.Addr]RoutedMember{}
+	for _, id := range slices.Sorted(maps.Keys(t.hosts)) {
+		h := t.hosts[id]
+		p, ok := h.advertisements[vni]
+		switch {
+		case !ok || p.Gone:
+		case p.Port != 0: // an overlay network has the same number
+		case p.VTEP == own.VTEP: // this host under a previous ID
+		case h.unreachable.IsZero():
+			addRoutedMembers(reachable, p, own.Subnets)
+		default:
+			addRoutedMembers(members, p, own.Subnets)
+		}
+	}
+	maps.Copy(members, reachable)
+	return members
+}
+
+// addRoutedMembers adds the addresses of an advertisement that are in the subnets.
+func addRoutedMembers(members map[netip.Addr]RoutedMember, p Advertisement, subnets []netip.Prefix) {
+	for _, e := range p.Endpoints {
+		for _, a := range e.Addrs {
+			if !slices.ContainsFunc(subnets, func(s netip.Prefix) bool { return s.Contains(a) }) {
+				continue
+			}
+			groups := slices.Clone(e.Groups)
+			if other, anycast := members[a]; anycast {
+				groups = slices.DeleteFunc(groups, func(g string) bool { return !slices.Contains(other.Groups, g) })
+			}
+			members[a] = RoutedMember{Host: p.Name, Groups: groups}
+		}
+	}
+}
