@@ -81,6 +81,6 @@ func (d *Driver) liftGuard(ctx context.Context) {
 	ctx, cancel := cleanup(ctx)
 	defer cancel()
 	if err := d.kernel.LiftGuard(ctx, d.forwards); err != nil {
-		d.log.WithError(err).Warn("could not lift the guard: the host forwards only for containers")
+		d.log.WithError(err).Warn("could not remove the forwarding restriction: the host forwards only for containers")
 	}
 }

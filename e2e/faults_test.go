@@ -563,7 +563,7 @@ func (e *engine) uninstall(t *testing.T) {
 	if out, err := output(e.inside(suite.weft, "uninstall")); err != nil {
 		t.Fatalf("uninstall: %s %v", out, err)
 	}
-	if out, err := output(e.inside(suite.weft, "uninstall")); err != nil || out != "there is nothing of instance local on this host\n" {
+	if out, err := output(e.inside(suite.weft, "uninstall")); err != nil || out != "nothing to remove for instance local\n" {
 		t.Errorf("uninstalled again: %q %v", out, err)
 	}
 	left := e.net(t, "nft", "list", "tables") + e.net(t, "iptables", "-S", "FORWARD") + e.net(t, "ip", "-o", "link")

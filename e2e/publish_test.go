@@ -70,7 +70,7 @@ func TestPublishAddsPortsToRunningContainers(t *testing.T) {
 	w.readContainers()
 	w.settle()
 
-	w.says("publish web 8080:80 8053:53/udp 127.0.0.1:9080-9081:80-81", "ends when the container stops")
+	w.says("publish web 8080:80 8053:53/udp 127.0.0.1:9080-9081:80-81", "close when the container stops")
 	free := regexp.MustCompile(`published (\d+):81/tcp`).FindStringSubmatch(w.says("publish web 81", ":81/tcp"))[1]
 	open := func(when string) {
 		t.Helper()
@@ -138,7 +138,7 @@ func TestPublishedPortStaysClosedIfPolicyIsLost(t *testing.T) {
 	e.setPolicy(t, "shop", policy)
 	down()
 	up()
-	w.says("status", "! network shop: the policy of `weft policy set` went with a removed network")
+	w.says("status", "! network shop: the policy from `weft policy set` was lost")
 
 	e.setPolicy(t, "shop", policy)
 	w.says("publish web 8080:80", "`subnet: 10.201.0.0/24`")
@@ -163,7 +163,7 @@ func TestPublishedPortsReturnWithContainerName(t *testing.T) {
 	w := newWorld(t, e, ours)
 	w.network("shop", "--subnet", "10.201.0.0/24")
 	w.run("web", "--network", "shop")
-	w.says("publish web 8080:80 8081:80", "comes back")
+	w.says("publish web 8080:80 8081:80", "ports reopen")
 	w.says("publish web 8082:80 8082:81", "asks for the same host port")
 	e.must(t, "rm", "-f", "web")
 	w.says("status", "network shop: remembers 8080:80/tcp, 8081:80/tcp for web")

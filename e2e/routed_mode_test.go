@@ -262,7 +262,7 @@ func (s *routedPair) checkCommands(t *testing.T) {
 		"explain local server:82":    "the policy of network ruled",
 		"explain local 10.99.0.253":  "weft drain --undo local",
 		"ping one web-a":             "bridge",
-		"policy show ruled":          "groups hold on this host only",
+		"policy show ruled":          "groups apply on this host only",
 		"status endpoints":           "route=drained",
 	} {
 		args := slices.Concat([]string{"env", "DOCKER_HOST=unix://" + s.a.socket(), suite.weft},

@@ -266,9 +266,9 @@ func (i *IPAM) commandForget(ctx context.Context, p *pool, o Order) (string, err
 	case static:
 		name = book.Number(a)
 	default:
-		return "", fmt.Errorf("no name keeps address %s of pool %s", o.Address, p.Prefix)
+		return "", fmt.Errorf("address %s of pool %s is not kept for any container", o.Address, p.Prefix)
 	}
-	return fmt.Sprintf("nothing is kept for %s in pool %s any more", name, p.Prefix), nil
+	return fmt.Sprintf("%s is no longer remembered in pool %s", name, p.Prefix), nil
 }
 
 // commandReserve reserves an address for a name.

@@ -36,7 +36,7 @@ func (p program) address() *cobra.Command {
 		}
 		return c
 	}
-	reserve := order(&cobra.Command{Use: "reserve NAME ADDRESS [MAC]", Short: "Keep an address for a name", Args: argCount(2, 3)},
+	reserve := order(&cobra.Command{Use: "reserve NAME ADDRESS [MAC]", Short: "Reserve an address for a container name", Args: argCount(2, 3)},
 		func(words []string) (o ipam.Order, err error) {
 			o.Name = words[0]
 			if len(words) == 3 {
@@ -52,8 +52,8 @@ func (p program) address() *cobra.Command {
 			}
 			return o, nil
 		})
-	release := &cobra.Command{Use: "release ADDRESS|--stranded", Short: "Free an address that no container has", Args: argCount(0, 1)}
-	stranded := release.Flags().Bool("stranded", false, "release all addresses that no container has")
+	release := &cobra.Command{Use: "release ADDRESS|--stranded", Short: "Free an address that no container uses", Args: argCount(0, 1)}
+	stranded := release.Flags().Bool("stranded", false, "release all addresses that no container uses")
 	force := release.Flags().Bool("force", false, "release an address of a host that is dead, or of another driver's network")
 	order(release, func(words []string) (o ipam.Order, err error) {
 		if *stranded == (len(words) == 1) {
@@ -66,17 +66,17 @@ func (p program) address() *cobra.Command {
 		return o, err
 	})
 	takeover := &cobra.Command{Use: "takeover HOST…", Short: "Take over the addresses of hosts that will never return", Args: argCount(1, 255)}
-	sure := takeover.Flags().Bool("force", false, "do it: the hosts will never return")
+	sure := takeover.Flags().Bool("force", false, "confirm that the hosts will never return")
 	order(takeover, func(words []string) (ipam.Order, error) { return ipam.Order{Hosts: words, Force: *sure}, nil })
 	history := &cobra.Command{
 		Use: "history [ADDRESS|NAME|MAC|ENDPOINT]", Short: "Show who had an address, or which addresses a container had", Args: argCount(0, 1),
 	}
-	at := history.Flags().String("at", "", "only who had an address in that minute, second or day: 14:05, 2006-01-02, 2006-01-02 14:05, or RFC 3339")
+	at := history.Flags().String("at", "", "show only this minute, second or day: 14:05, 2006-01-02, 2006-01-02 14:05, or RFC 3339")
 	asJSON := history.Flags().Bool("json", false, "print JSON")
 	history.RunE = func(c *cobra.Command, words []string) error {
 		return p.history(c.Context(), find, words, *at, *asJSON)
 	}
-	c := commandGroup("address", "Reserve or free an address, or ask who had it", reserve, forget, release, takeover, history)
+	c := commandGroup("address", "Reserve or free an address, or show its history", reserve, forget, release, takeover, history)
 	find = p.socketFlags(c.PersistentFlags())
 	return c
 }

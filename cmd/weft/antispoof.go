@@ -14,7 +14,7 @@ import (
 // antispoof implements `weft network antispoof`.
 func (p program) antispoof(find func() (string, error)) *cobra.Command {
 	return &cobra.Command{
-		Use: "antispoof NETWORK on|off", Short: "Let a network's containers send only from their own addresses, or from any", Args: argCount(2, 2),
+		Use: "antispoof NETWORK on|off", Short: "Turn the check of containers' source addresses on or off", Args: argCount(2, 2),
 		RunE: func(c *cobra.Command, words []string) error {
 			on, ok := input.Bool(words[1])
 			if !ok {

@@ -26,8 +26,8 @@ domain of the option names below .test, .internal or .home.arpa. The network nee
 domain, list those that are sent.`,
 		Example: "  weft dns backend shop.test\n  weft dns --remove shop.test",
 	}
-	remove := c.Flags().Bool("remove", false, "stop sending these domains")
-	instance := c.Flags().String("instance", datapath.DefaultInstance, "to which plugin: its setting INSTANCE")
+	remove := c.Flags().Bool("remove", false, "stop resolving these domains through weft")
+	instance := c.Flags().String("instance", datapath.DefaultInstance, "which plugin, if there are several: its setting INSTANCE")
 	c.RunE = func(c *cobra.Command, words []string) error {
 		in, err := datapath.InstanceOf(*instance)
 		if err != nil {
@@ -42,7 +42,7 @@ domain, list those that are sent.`,
 			return err
 		}
 		if len(domains) == 0 {
-			_, err = fmt.Fprintln(p.out, "this host sends no domain to weft")
+			_, err = fmt.Fprintln(p.out, "this host resolves no domain through weft")
 			return err
 		}
 		var checked, note string

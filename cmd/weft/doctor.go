@@ -23,8 +23,8 @@ import (
 func (p program) doctor() *cobra.Command {
 	c := &cobra.Command{
 		Use: "doctor", Short: "Check this host, and say what is wrong and what to do", Args: argCount(0, 0),
-		Long: `Check this host, its firewalls, Docker and the plugin, and say for each finding what follows and what to
-do. It changes nothing. The exit code is 1 if something does not work.`,
+		Long: `Check this host, its firewalls, Docker and the plugin, and show each problem with its effect and its
+fix. It changes nothing. The exit code is 1 if something does not work.`,
 	}
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	clean := c.Flags().Bool("clean", false, "after an uninstall: look only for what weft has left on this host")

@@ -495,7 +495,7 @@ func (x *testHost) checkRemoteHost() {
 	}
 	x.checkHostileRemote()
 	out, code := x.explain("client", "10.1.0.50:81", "--remote", "false")
-	if code != 1 || !strings.HasPrefix(out, "weft: false: no answer of weft there: exit status 1") {
+	if code != 1 || !strings.HasPrefix(out, "weft: false: weft did not answer there: exit status 1") {
 		x.t.Errorf("a command that fails: exit code %d, %s", code, out)
 	}
 }

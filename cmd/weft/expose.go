@@ -17,11 +17,11 @@ func (p program) expose() *cobra.Command {
 	c := &cobra.Command{
 		Use: "expose NETWORK ADDRESS...", Short: "Give this host an address on an overlay network",
 		Long: `Give this host an address on an overlay network, one of each family at most. Containers of all hosts reach
-it there, and it reaches them. It keeps the address until the network is removed, or until you take it back
+it there, and it reaches them. It keeps the address until the network is removed, or until you run this command
 with --remove.`,
 		Example: "  weft expose blue 10.44.9.1/16\n  weft expose blue --remove", Args: argCount(1, 3),
 	}
-	remove := c.Flags().Bool("remove", false, "take the host's addresses back")
+	remove := c.Flags().Bool("remove", false, "remove the host's addresses from the network")
 	find := p.socketFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		if *remove == (len(words) > 1) {

@@ -148,15 +148,15 @@ func (p program) commands() *cobra.Command {
 		Use:   "weft COMMAND",
 		Short: "networks and addresses for containers",
 		Long: `weft is a Docker plugin that gives containers addresses on the LAN, connects containers on several
-hosts, and replaces Docker's bridge networks. This command looks into the plugin on this host. It
+hosts, and replaces Docker's bridge networks. This command manages the plugin on this host. It
 needs root. It exits with 1 if it failed or found a problem, and with 2 if its arguments are wrong.`,
 		SilenceErrors: true, SilenceUsage: true, Version: versionLine(),
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
 	root.AddGroup(
-		&cobra.Group{ID: groupLook, Title: "Look inside:"},
-		&cobra.Group{ID: groupChange, Title: "Change something:"},
+		&cobra.Group{ID: groupLook, Title: "Inspect:"},
+		&cobra.Group{ID: groupChange, Title: "Manage:"},
 		&cobra.Group{ID: groupRun, Title: "Run:"},
 	)
 	for id, list := range map[string][]*cobra.Command{

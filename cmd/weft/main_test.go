@@ -33,8 +33,8 @@ func TestCommandsValidateArgumentsAndPrintUsage(t *testing.T) {
 		code      int
 		out, errs string // out and errs are substrings of the expected output.
 	}{
-		{"", 2, "", "Look inside:"},
-		{"help", 0, "Look inside:", ""},
+		{"", 2, "", "Inspect:"},
+		{"help", 0, "Inspect:", ""},
 		{"stauts", 2, "", `unknown command "stauts" for "weft"; did you mean status`},
 		{"version", 0, "weft dev (commit unknown, go1", ""},
 		{"--version", 0, "weft dev (commit unknown, go1", ""},

@@ -16,7 +16,7 @@ import (
 func (p program) network() *cobra.Command {
 	var find func() (string, error)
 	c := commandGroup("network", "Change a network, forget one that Docker no longer has, or restore those that the plugin has lost", &cobra.Command{
-		Use: "forget ID|" + daemon.Unclaimed, Short: "Forget a network, or all kernel objects that have no record", Args: argCount(1, 1),
+		Use: "forget ID|" + daemon.Unclaimed, Short: "Forget a network that Docker no longer has, or remove leftover interfaces and rules", Args: argCount(1, 1),
 		RunE: func(c *cobra.Command, words []string) error {
 			return p.postAndPrint(c.Context(), find, admin.PathNetwork, words[0])
 		},

@@ -101,13 +101,13 @@ func TestUninstallRemovesOnlyAStoppedInstance(t *testing.T) {
 	}
 	p.Kill()
 	code, out, errs := weftIn(t, ns, "uninstall")
-	if code != 0 || !strings.Contains(out, "removed: link add wfb") || !strings.Contains(out, "nothing of instance local is left") ||
-		!strings.Contains(out, "removed: nft table inet weft\n") || !strings.Contains(out, "removed: iptables-nft FORWARD ") {
+	if code != 0 || !strings.Contains(out, "removed: bridge wfb") || !strings.Contains(out, "removed all interfaces and rules of instance local") ||
+		!strings.Contains(out, "removed: nftables table inet weft\n") || !strings.Contains(out, "removed: firewall rule iptables-nft FORWARD ") {
 		t.Errorf("exit %d, %s%s", code, out, errs)
 	}
 	for _, name := range []string{"local", "nosuch"} {
 		code, out, errs := weftIn(t, ns, "uninstall", "--instance", name)
-		if want := "nothing of instance " + name + " on this host, but there is of instance lab;"; code != 1 || out != "" || !strings.Contains(errs, want) {
+		if want := "nothing to remove for instance " + name + ", but this host has instance lab;"; code != 1 || out != "" || !strings.Contains(errs, want) {
 			t.Errorf("%s: exit %d, %s%s", name, code, out, errs)
 		}
 	}
@@ -115,7 +115,7 @@ func TestUninstallRemovesOnlyAStoppedInstance(t *testing.T) {
 		t.Errorf("the other instance was touched, or this one was not removed:\n%s", got)
 	}
 	other.Kill()
-	for _, want := range []string{"removed: nft table inet weft_lab\n", "there is nothing of instance lab on this host\n"} {
+	for _, want := range []string{"removed: nftables table inet weft_lab\n", "nothing to remove for instance lab\n"} {
 		code, out, errs := weftIn(t, ns, "uninstall", "--instance", "lab")
 		if code != 0 || !strings.Contains(out, want) || strings.HasPrefix(want, "there") && out != want {
 			t.Errorf("exit %d, %s%s; want %q", code, out, errs, want)

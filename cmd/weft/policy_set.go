@@ -38,9 +38,6 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 	if n, err = onlyNetwork(list, n.ID, matrix.Network.Is); err != nil {
 		return err
 	}
-	if file == "-" {
-		file = "standard input"
-	}
 	empty, _ := n.Empty() // The plugin has already parsed the policy, so Empty cannot fail.
 	now, _ := policy.Parse(n.Policy)
 	notes := emptyGroupsNote(empty) + openedNote(was, n.Policy) + egressPolicyNote(was, text, n.Policy) + engineEgressNote(n)
@@ -48,8 +45,8 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 		h, _ := p.fetchStatus(ctx, socket) // The policy is already set, so if the status request fails, only the note is omitted.
 		notes += closedPortsNote(h.KeptPorts, n.ID)
 	}
-	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s has the policy of %s\n%s\n%s\n%s",
-		n.Title(), file, notes, compose.PolicyReason, compose.PolicyOptions(now))
+	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s: policy updated\n%s\n%s\n%s",
+		n.Title(), notes, compose.PolicyReason, compose.PolicyOptions(now))
 	return err
 }
 
@@ -61,7 +58,7 @@ func openedNote(was, now string) string {
 	if !before.Closed || after.Closed {
 		return ""
 	}
-	return "# policy is now open, and was closed: all that no rule denies is allowed; to keep it closed, write policy=closed\n"
+	return "# policy is now open, and was closed: traffic is allowed unless a rule denies it; to keep it closed, write policy=closed\n"
 }
 
 // closedPortsNote returns a note for each container whose ports from `weft publish` are not yet reopened on a network.
@@ -94,7 +91,9 @@ func egressPolicyNote(was, text, now string) string {
 // readPolicy returns the policy in a file without its comments, or an error if it is invalid.
 func (p program) readPolicy(file string) (string, error) {
 	from := p.in
-	if file != "-" {
+	if file == "-" {
+		file = "standard input"
+	} else {
 		f, err := os.Open(file)
 		if err != nil {
 			return "", usageError{err}

@@ -32,9 +32,9 @@ func TestPolicyCommandsParsePortsAndNoteEmptyGroups(t *testing.T) {
 		"test web dbs:5432":                  "allowed by allow web -> dbs tcp 5432 (network 73686f700000)\n# no container has group dbs\n",
 		"show " + servetest.HexID("shop"):    "# from the options of the network\n# no container has group dbs\npolicy=closed\n",
 		"show " + servetest.HexID("typo"):    "# no container has group lann (did you mean lan?)\n",
-		"show " + servetest.HexID("sandbox"): "# what leaves the network: egress_allow=github.com\npolicy=open\n",
+		"show " + servetest.HexID("sandbox"): "# outbound traffic: egress_allow=github.com\npolicy=open\n",
 		"test agent 1.1.1.1": "refused by egress_allow (network 73616e64626f)\n" +
-			"# this was about a ping; for others, add a protocol and a port, as tcp 80\n",
+			"# tested a ping; for other traffic, add a protocol and a port, such as tcp 80\n",
 	} {
 		if out, _ := x.command(append([]string{"policy"}, strings.Fields(query)...)...); !strings.Contains(out, want) {
 			t.Errorf("weft policy %s: %s\nwant %s", query, out, want)
@@ -52,7 +52,7 @@ func TestPolicySetReportsOpenedPolicyAndEgress(t *testing.T) {
 		{"policy=closed", "# egress_policy is still none; to open the network, write egress_policy=any\n"},
 		{"egress_policy=any\npolicy=closed", "# egress_policy is now any, and was none\n"},
 		{"policy=closed", ""},
-		{"deny * -> host", "# policy is now open, and was closed: all that no rule denies is allowed; to keep it closed, write policy=closed\n"},
+		{"deny * -> host", "# policy is now open, and was closed: traffic is allowed unless a rule denies it; to keep it closed, write policy=closed\n"},
 		{"policy=open", ""},
 	} {
 		if err := os.WriteFile(file, []byte(c.text), 0o600); err != nil {
@@ -95,7 +95,7 @@ func TestPolicySetNotesClosedPortsOnRecreatedNetwork(t *testing.T) {
 	if answer.NeedsSubnet.String() != "10.6.0.0/24" {
 		t.Errorf("the answer to weft publish: %+v", answer)
 	}
-	says("has the policy of", "policy", "set", servetest.HexID("shop"), file)
+	says("policy updated", "policy", "set", servetest.HexID("shop"), file)
 	x.Must(t, "NetworkDriver.DeleteNetwork", `{"NetworkID":"`+servetest.HexID("shop")+`"}`)
 	x.Network("again", 6, "")
 	says("8080:80/tcp of web stays closed", "status", "networks")

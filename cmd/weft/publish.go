@@ -58,10 +58,10 @@ back whenever a container with this name starts on the network. Otherwise they e
 		if err := addRoutes(ctx, e, container, a.Routes); err != nil {
 			return fmt.Errorf("container %s: the ports are published, but it cannot reply: %w; restart it, and repeat this command", container.Name, err)
 		}
-		until := "This ends when the container stops: Docker does not tell the plugin its name. That needs the plugin's\n" +
+		until := "The ports close when the container stops: Docker does not tell the plugin its name. That needs the plugin's\n" +
 			"setting engine.source, or Docker 29 and weft's IPAM."
 		if a.Remembered {
-			until = fmt.Sprintf("This comes back whenever a container named %s starts on the network, until `weft unpublish`.", container.Name)
+			until = fmt.Sprintf("The ports reopen whenever a container named %s starts on the network, until `weft unpublish`.", container.Name)
 		}
 		if a.NeedsSubnet.IsValid() {
 			until += fmt.Sprintf("\nAfter `docker compose down`, that needs the same subnet: make sure that the Compose file has\n"+

@@ -34,7 +34,7 @@ func (p program) status() *cobra.Command {
 		},
 	}
 	var v statusView
-	c.Flags().BoolVar(&v.json, "json", false, "print the whole document as JSON")
+	c.Flags().BoolVar(&v.json, "json", false, "print the full status as JSON")
 	c.Flags().StringVarP(&v.output, "output", "o", "", "wide (all columns), json or yaml")
 	c.Flags().StringArrayVarP(&v.filters, "filter", "f", nil, "only what matches KEY=VALUE: "+strings.Join(hoststatus.Filters, ", "))
 	watch := c.Flags().BoolP("watch", "w", false, "print again every two seconds")

@@ -18,10 +18,10 @@ import (
 // test implements `weft test`.
 func (p program) test() *cobra.Command {
 	c := &cobra.Command{
-		Use: "test [NETWORK]...", Short: "Try networks with a throw-away endpoint",
-		Long: `Try networks with a throw-away endpoint on each: an address, an interface in a network of its own, and
+		Use: "test [NETWORK]...", Short: "Test networks with a temporary endpoint",
+		Long: `Test networks with a temporary endpoint on each: an address, an interface in its own namespace, and
 pings to the gateway, to a container of this host, and to one of every other host, small and as large as the
-network allows. Without NETWORK, all are tried. Nothing remains.
+network allows. Without NETWORK, all are tested. The endpoints are removed afterwards.
 
 To try each pair of hosts, run it on all of them at once with --wait: the endpoints then find each other.
 

@@ -17,7 +17,7 @@ import (
 // uninstall implements `weft uninstall`.
 func (p program) uninstall() *cobra.Command {
 	c := &cobra.Command{Use: "uninstall", Short: "Remove all that a deleted plugin has left in this host's network", Args: argCount(0, 0)}
-	name := c.Flags().String("instance", datapath.DefaultInstance, "of which plugin: its setting INSTANCE, or global with SCOPE=global")
+	name := c.Flags().String("instance", datapath.DefaultInstance, "which plugin: its setting INSTANCE, or global with SCOPE=global")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := datapath.CheckInstance(*name); err != nil {
 			return usageErrorf("--instance: %v", err)
@@ -59,7 +59,7 @@ func (p program) uninstallInstance(ctx context.Context, name string) error {
 		return err
 	}
 	if len(removed) > 0 {
-		_, err = fmt.Fprintf(p.out, "nothing of instance %s is left in this host's network. "+
+		_, err = fmt.Fprintf(p.out, "removed all interfaces and rules of instance %s. "+
 			"IP forwarding stays as it is: see sysctl net.ipv4.ip_forward net.ipv6.conf.all.forwarding\n", name)
 		return err
 	}
@@ -68,9 +68,9 @@ func (p program) uninstallInstance(ctx context.Context, name string) error {
 		return err
 	}
 	if len(others) > 0 {
-		return fmt.Errorf("there is nothing of instance %s on this host, but there is of instance %s; choose one with --instance",
+		return fmt.Errorf("nothing to remove for instance %s, but this host has instance %s; choose one with --instance",
 			name, strings.Join(others, ", "))
 	}
-	_, err = fmt.Fprintf(p.out, "there is nothing of instance %s on this host\n", name)
+	_, err = fmt.Fprintf(p.out, "nothing to remove for instance %s\n", name)
 	return err
 }

@@ -32,7 +32,7 @@ and enable it. Records and settings stay, and running containers keep their traf
 or you press Ctrl-C, the earlier one runs again, and the exit code is 1. If the command is killed, repeat it. The
 command weft itself is not replaced.`,
 	}
-	name := c.Flags().String("plugin", "weft", "its name in docker plugin ls")
+	name := c.Flags().String("plugin", "weft", "the plugin's name in docker plugin ls")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		p.allowUndo()
 		socket, err := p.dockerSocket()

@@ -41,8 +41,8 @@ func TestContainerGetsRoutesAndMTUFromDHCP(t *testing.T) {
 			l.contains("the container's link", l.host.Exec("ip", "link", "show", "dev", link), "mtu 1400")
 			_, out, errs := l.Weft(t, "status")
 			for _, want := range []string{
-				"the DHCP server on lan0 names resolvers, which Docker accepts from no plugin; to use them: --dns 10.77.0.9 --dns-search lan.example",
-				"! endpoint " + id[:12] + ": not taken from the DHCP or address server: " +
+				"the DHCP server on lan0 offers DNS servers, but a plugin cannot pass them to Docker; to use them: --dns 10.77.0.9 --dns-search lan.example",
+				"! endpoint " + id[:12] + ": ignored settings from the DHCP or address server: " +
 					"route 10.99.0.0/16 covers 10.99.0.0/24, which is that of wg0 on the host",
 			} {
 				l.contains("status", out+errs, want)

@@ -121,7 +121,7 @@ func (h *policyHost) set(policy string) {
 	if err := os.WriteFile(h.file, []byte(policy), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
-	if code, out, errs := h.Weft(h.t, "policy", "set", h.id, h.file); code != 0 || !strings.Contains(out, "has the policy of") {
+	if code, out, errs := h.Weft(h.t, "policy", "set", h.id, h.file); code != 0 || !strings.Contains(out, "policy updated") {
 		h.t.Fatalf("exit %d, %s%s", code, out, errs)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/kernel/nft"
 )
 
-// Uninstall removes all kernel objects of the instance and returns them, one per line. Only
+// Uninstall removes all kernel objects of the instance and describes them for people. Only
 // forwarding and src_valid_mark stay: other programs may rely on them. It refuses while running
 // containers use the objects.
 func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
@@ -40,22 +40,25 @@ func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 			"do ovs-vsctl del-port $p; ovs-vsctl --bare --columns=_uuid find qos external_ids:weft-port=%[1]s/$p | "+
 			"xargs -r ovs-vsctl destroy qos; done", k.instance.Name)
 	}
-	var removed []string
-	if text := strings.TrimSpace(have.String()); text != "" {
-		removed = strings.Split(text, "\n")
-	}
+	removed := summarize(have)
 	lines, err := k.Encrypt(ctx, datapath.WireGuardConfig{})
-	removed = append(removed, lines...)
 	if err != nil {
 		return removed, err
+	}
+	if len(lines) > 0 {
+		removed = append(removed, "WireGuard interface "+k.wgDevice.Name)
 	}
 	lines, err = k.EnsureIPsec(ctx, datapath.IPsec{})
-	removed = append(removed, lines...)
 	if err != nil {
 		return removed, err
 	}
+	if len(lines) > 0 {
+		removed = append(removed, "IPsec interface "+k.instance.IPsec())
+	}
 	lines, err = k.hook.Remove(ctx) // Remove also deletes weft's FORWARD rules that are at the wrong position
-	removed = append(removed, lines...)
+	for _, rule := range lines {
+		removed = append(removed, "firewall rule "+rule)
+	}
 	if err != nil {
 		return removed, err
 	}
@@ -64,7 +67,7 @@ func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 	}
 	for _, t := range tables {
 		if strings.HasSuffix(t, " "+k.instance.Table) {
-			removed = append(removed, "nft table "+t)
+			removed = append(removed, "nftables table "+t)
 		}
 	}
 	records := nft.CopyOf(k.instance.Table)
@@ -76,9 +79,43 @@ func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 	}
 	there, err := k.shortcuts.Drop(ctx)
 	if there && err == nil {
-		removed = append(removed, "nft table netdev "+k.instance.Table)
+		removed = append(removed, "nftables table netdev "+k.instance.Table)
 	}
 	return removed, err
+}
+
+// summarize names the interfaces, routes and switch ports of s. The other objects are part of an interface or a table.
+func summarize(s datapath.State) []string {
+	var lines []string
+	for _, b := range s.Bridges {
+		if !b.Existing {
+			lines = append(lines, "bridge "+b.Name)
+		}
+	}
+	for _, v := range s.VXLANs {
+		lines = append(lines, "VXLAN interface "+v.Name)
+	}
+	for _, p := range s.Parents {
+		if !p.Existing {
+			lines = append(lines, "interface "+p.Name)
+		}
+	}
+	for _, c := range s.Children {
+		lines = append(lines, "interface "+c.Name)
+	}
+	for _, v := range s.Veths {
+		lines = append(lines, "interface "+v.Name)
+	}
+	for _, p := range s.OVSPorts {
+		lines = append(lines, "Open vSwitch port "+p.Name)
+	}
+	if len(s.Routes)+len(s.TableRoutes) > 0 {
+		lines = append(lines, "weft's routes")
+	}
+	if len(s.Rules) > 0 {
+		lines = append(lines, "weft's routing rules")
+	}
+	return lines
 }
 
 // unused returns an error if running containers use the instance's objects. Without the plugin's records, it must

@@ -184,7 +184,7 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 			h.Exec("sh", "-ec", "sysctl -qw net.ipv4.ip_forward=0; ip link add br0 type bridge")
 			h.plugin.Networks[0].Link = "br0"
 		}},
-		{health.PathNarrow, "host host2: full packets do not reach another host: tunnels send packets of 1500 bytes, and at most 14",
+		{health.PathNarrow, "host host2: full-size packets do not reach another host: tunnels send packets of 1500 bytes, and at most 14",
 			func(h *host) { h.addPeer("1400") }},
 		{health.ForwardClosed, "; wait 30 seconds", func(h *host) { h.Exec("iptables-nft", "-F", "FORWARD") }},
 		{health.ForwardClosed, "iptables-nft: ", func(h *host) { h.Exec("iptables-nft", "-I", "FORWARD", "-j", "REJECT") }},

@@ -88,7 +88,7 @@ func (w *pathCheck) checkGateway() {
 	if name == "" {
 		n, _ := w.network(from.Network)
 		w.block("host", cause{NoWayOut, from.NetworkName,
-			fmt.Sprintf("network %s has egress=%s, and no such container runs on it, so nothing leaves", from.NetworkName, option),
+			fmt.Sprintf("network %s has egress=%s, and no such container runs on it, so outbound traffic is blocked", from.NetworkName, option),
 			n.WayOutRemedy()})
 		return
 	}

@@ -121,7 +121,7 @@ func (w *pathCheck) checkRunning() {
 		switch {
 		case s.Kind != Container:
 		case !s.Addr.IsValid() && len(s.Endpoints) > 0:
-			w.block(s.Name, cause{AddressMissing, s.Name, fmt.Sprintf("%s has no address of the family of %s", s.Name, w.To.Addr),
+			w.block(s.Name, cause{AddressMissing, s.Name, fmt.Sprintf("%s has no address of the same IP version as %s", s.Name, w.To.Addr),
 				"create network " + networkNames(s) + " with --ipv6, or use an IPv4 address"})
 			return
 		case !s.Addr.IsValid():

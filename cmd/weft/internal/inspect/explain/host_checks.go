@@ -194,7 +194,7 @@ func (w *pathCheck) checkForwarding(back bool) {
 	}
 	sender, what := w.From, "the packet to "+w.To.Addr.String()
 	if back {
-		sender, what = w.To, "the answer of "+w.To.Name
+		sender, what = w.To, "the reply from "+w.To.Name
 	}
 	switch {
 	case w.passed(AtHost, back, "forwarding") && !w.passed(AtHost, back, "forwarded"),

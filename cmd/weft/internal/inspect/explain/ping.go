@@ -29,7 +29,7 @@ type Layer struct {
 // Ping probes each layer between both sides, the lowest first. The last layer is the end-to-end path that q names.
 func Ping(ctx context.Context, src Sources, q Question, count uint) ([]Layer, error) {
 	if q.UDP {
-		return nil, QuestionError{fmt.Errorf("%s:%d/udp: datagrams have no answer to wait for; ask weft explain", q.To, q.Port)}
+		return nil, QuestionError{fmt.Errorf("%s:%d/udp: UDP has no reply to wait for; use weft explain", q.To, q.Port)}
 	}
 	c := newCollector(src, q)
 	defer c.close()

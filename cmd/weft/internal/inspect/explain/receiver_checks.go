@@ -113,7 +113,7 @@ func (w *pathCheck) checkAnswered() {
 	if w.Outcome == nettrace.Answered || w.delivered() || proxied {
 		return
 	}
-	last := "it was seen nowhere"
+	last := "the trace did not see the packet"
 	switch {
 	case w.Outcome == nettrace.Refused && w.To.Kind == Address:
 		w.block(w.To.Name, cause{NotListening, w.target(),

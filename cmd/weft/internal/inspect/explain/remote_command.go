@@ -96,7 +96,7 @@ func By(command []string) Remote {
 		cmd.Stdout, cmd.Stderr = out, stderr
 		err = cmd.Run()
 		if jerr := json.Unmarshal(out.Bytes(), &a); jerr != nil { // weft also prints a verdict when it exits with code 1
-			return a, fmt.Errorf("%s: no answer of weft there: %w: %s", strings.Join(command, " "), errors.Join(err, jerr), strings.TrimSpace(stderr.String()))
+			return a, fmt.Errorf("%s: weft did not answer there: %w: %s", strings.Join(command, " "), errors.Join(err, jerr), strings.TrimSpace(stderr.String()))
 		}
 		return a.OneLine(), nil
 	}

@@ -94,18 +94,18 @@ const AccidentalAnycast Code = "accidental-anycast"
 var kinds = map[Code]Kind{
 	PluginFailed: {
 		Severity: Error, Title: "the plugin has failed",
-		Follows: "every call of the engine returns that error: no container with a weft network starts; running ones keep their traffic",
+		Follows: "every request from Docker fails with that error: no container with a weft network starts; running ones keep their traffic",
 		Do:      "fix the cause in the error; the plugin tries again by itself",
 	},
 	TaskEnded: {
-		Severity: Error, Title: "a background task has ended and is started again",
-		Follows: "what the task does is late: repairs, leases or messages of the cluster",
+		Severity: Error, Title: "a background task has failed and is restarting",
+		Follows: "repairs, DHCP renewals or cluster updates may be delayed",
 		Do:      "look for the reason with `weft logs`",
 	},
 	MetricsUnserved: {
-		Severity: Warning, Title: "metrics and page are not served",
+		Severity: Warning, Title: "metrics and the web page are unavailable",
 		Follows: "Prometheus and browsers get no answer; networks are not affected",
-		Do:      "stop what else uses the port, or set METRICS to another one; weft tries again by itself",
+		Do:      "stop the program that uses the port, or set METRICS to another one; weft tries again by itself",
 	},
 	SettingWrong: {
 		Severity: Warning, Title: "a setting is wrong",
@@ -114,11 +114,11 @@ var kinds = map[Code]Kind{
 	},
 	RepairIncomplete: {
 		Severity: Error, Title: "not everything could be repaired", Cuts: true,
-		Follows: "the kernel differs from the records, and containers may lack traffic",
+		Follows: "some interfaces, routes or firewall rules are wrong, and containers may be unreachable",
 		Do:      "fix the cause in the error; weft tries again every 30 seconds",
 	},
 	NetworkCut: {
-		Severity: Error, Title: "the containers of a network reach nobody, or not the host", Cuts: true,
+		Severity: Error, Title: "a network's containers are cut off from the LAN or from this host", Cuts: true,
 		Follows: "the network's containers have no traffic on that parent",
 		Do:      "look at the parent: ip link",
 	},
@@ -138,7 +138,7 @@ var kinds = map[Code]Kind{
 		Do:      "if the address is mistyped or has changed, publish at one that `ip -br addr` shows",
 	},
 	EndpointLost: {
-		Severity: Warning, Title: "the link of an endpoint has vanished", Cuts: true,
+		Severity: Warning, Title: "a container's network interface has vanished", Cuts: true,
 		Follows: "its container has no traffic on that network, if it runs",
 		Do:      "if the container runs: docker restart CONTAINER",
 	},
@@ -149,12 +149,12 @@ var kinds = map[Code]Kind{
 	},
 	SenderRefused: {
 		Severity: Note, Title: "a container uses a forged source address",
-		Follows: "weft drops these frames, and nobody else gets them",
+		Follows: "weft drops these frames",
 		Do: "if the container may do that, connect it with endpoint option allowed_addresses= or antispoof=false, " +
 			"but never a network's egress gateway: docs/firewall.md",
 	},
 	MisreadOption: {
-		Severity: Warning, Title: "an option does not mean what it says",
+		Severity: Warning, Title: "an option does not have the intended effect",
 		Follows: "the network keeps the effect that it always had; a new network with this option is refused, or reads it as meant",
 		Do:      "correct the option and create the network again; `weft policy set` corrects rules without that",
 	},
@@ -174,7 +174,7 @@ var kinds = map[Code]Kind{
 		Do:      "for everybody write any, for public addresses internet, for a machine its address; or give containers the endpoint option group=",
 	},
 	RoutedPolicy: {
-		Severity: Note, Title: "in mode routed without a cluster, groups hold on one host only",
+		Severity: Note, Title: "in mode routed without a cluster, groups apply on one host only",
 		Follows: "the policy treats containers of other hosts as outside addresses",
 		Do:      "set PEERS and SECRET on all hosts, or name addresses or subnets in the rules",
 	},
@@ -184,13 +184,13 @@ var kinds = map[Code]Kind{
 		Do:      "start that container",
 	},
 	PolicyLost: {
-		Severity: Warning, Title: "the policy of `weft policy set` went with a removed network that had this subnet",
-		Follows: "what it closed is open; only ports of `weft publish` stay closed",
+		Severity: Warning, Title: "the policy from `weft policy set` was lost when an earlier network with this subnet was removed",
+		Follows: "traffic that it blocked is allowed; only ports of `weft publish` stay closed",
 		Do:      "run `weft policy set` again",
 	},
 	PolicyTemporary: {
 		Severity: Note, Title: "a policy is not in its network's options",
-		Follows: "when the network is removed and created again, what the policy closed is open",
+		Follows: "when the network is removed and created again, the policy is lost, and traffic that it blocked is allowed",
 		Do:      "write the policy into the network's options",
 	},
 	WayOutBypassed: {
@@ -201,7 +201,7 @@ var kinds = map[Code]Kind{
 	PoolFull: {
 		Severity: Warning, Title: "a pool is nearly full",
 		Follows: "new containers may get no address",
-		Do:      "create another network, or free what no container has: weft address release --stranded",
+		Do:      "create another network, or free unused addresses: weft address release --stranded",
 	},
 	DHCPFallback: {
 		Severity: Warning, Title: "containers have addresses of dhcp_fallback",
@@ -235,12 +235,12 @@ var kinds = map[Code]Kind{
 		Do:      "stop the container that has it, if any; then weft address release --stranded",
 	},
 	LeaseTrouble: {
-		Severity: Warning, Title: "a DHCP server did not extend a lease",
+		Severity: Warning, Title: "a DHCP server did not renew a lease",
 		Follows: "the container loses its address when the lease ends",
 		Do:      "check that the DHCP server is running and still knows the container",
 	},
 	Unclaimed: {
-		Severity: Note, Title: "objects in the kernel are in no record",
+		Severity: Note, Title: "some of weft's interfaces or rules belong to no known network",
 		Follows: "weft leaves them as they are, because running containers may use them",
 		Do:      "weft network restore, if Docker still has their networks; otherwise stop these containers, then weft network forget unclaimed",
 	},
@@ -250,7 +250,7 @@ var kinds = map[Code]Kind{
 		Do:      "start the host and weft there, or open the port for messages between hosts, 7947 by default, TCP and UDP, on both hosts",
 	},
 	HostRefused: {
-		Severity: Warning, Title: "a host takes no part in the cluster, or only partly", Cuts: true, From: []Code{PortClosed},
+		Severity: Warning, Title: "a host has not fully joined the cluster", Cuts: true, From: []Code{PortClosed},
 		Follows: "containers of that host and of this one may not reach each other",
 		Do:      "look at `weft logs` on both hosts",
 	},
@@ -261,7 +261,7 @@ var kinds = map[Code]Kind{
 	},
 	EtcdUnavailable: {
 		Severity: Error, Title: "this host cannot tell which other hosts are reachable",
-		Follows: "traffic goes on as it was; changes on other hosts are not seen",
+		Follows: "existing traffic continues; changes on other hosts are not seen",
 		Do:      "check that etcd is running and reachable",
 	},
 	ClusterConflict: {
@@ -316,17 +316,17 @@ var kinds = map[Code]Kind{
 	},
 	FirewallBypassed: {
 		Severity: Warning, Title: "Docker leaves the firewall alone, but weft's published ports bypass it",
-		Follows: "whoever reaches this host reaches them, while the firewall decides about Docker's own ports",
+		Follows: "anyone who can reach this host can reach these ports, while the firewall decides about Docker's own ports",
 		Do:      "create the network again with -o host_firewall=true; the setting HOST_FIREWALL=true does that for all new networks",
 	},
 	FirewallOpen: {
 		Severity: Warning, Title: "a network leaves its ports to the host's firewall, which forwards by default",
-		Follows: "whoever reaches this host reaches them, unless a rule for forwarded packets denies that",
+		Follows: "anyone who can reach this host can reach these ports, unless a rule for forwarded packets denies that",
 		Do:      "let the firewall drop forwarded packets by default: docs/firewall.md",
 	},
 	UFWBypassed: {
 		Severity: Warning, Title: "published ports bypass ufw's rules",
-		Follows: "whoever reaches this host reaches them, unless a policy closes them to all but the LAN",
+		Follows: "anyone who can reach this host can reach these ports, unless a policy closes them to all but the LAN",
 		Do:      "set such a policy: docs/firewall.md, ufw",
 	},
 	LoopbackPortClosed: {
@@ -403,7 +403,7 @@ var kinds = map[Code]Kind{
 	},
 	SubnetOverlaps: {
 		Severity: Warning, Title: "the subnet overlaps a route of the host", Cuts: true,
-		Follows: "where both overlap, either containers or what the route leads to cannot be reached",
+		Follows: "in the overlap, either the containers or the route's destinations are unreachable",
 		Do:      "create the network again with another --subnet",
 	},
 	SubnetFiltered: {
@@ -438,7 +438,7 @@ var kinds = map[Code]Kind{
 	},
 	PortClosed: {
 		Severity: Warning, Title: "a host is unreachable: it does not answer at the port for messages between hosts",
-		Follows: "the hosts do not learn of each other's containers; entries to existing ones are kept for the grace time",
+		Follows: "the hosts do not learn of each other's containers; known containers stay reachable for a limited time, if the tunnel works",
 		Do:      "start the plugin there, or open its port, TCP and UDP, on both hosts; if it will not return: `weft cluster forget HOST`",
 	},
 	ParentUnplugged: {
@@ -447,7 +447,7 @@ var kinds = map[Code]Kind{
 		Do:      "look at the cable, the switch, or the virtual machine's adapter",
 	},
 	PathNarrow: {
-		Severity: Error, Title: "full packets do not reach another host", Cuts: true,
+		Severity: Error, Title: "full-size packets do not reach another host", Cuts: true,
 		Follows: "connections between containers on the two hosts may hang for a minute, until weft has measured the path",
 		Do:      "wait two minutes and check again; then raise the MTU on the path, or create the network again on all hosts with a lower -o mtu=",
 	},

@@ -22,7 +22,7 @@ func TestEgressGatewayIsAdvisedToKeepAntispoofing(t *testing.T) {
 }
 
 func TestStatusWarnsOfMissingEgressGateway(t *testing.T) {
-	const want = "no container of group vpn runs, so nothing leaves"
+	const want = "no container of group vpn runs, so outbound traffic is blocked"
 	web := status.Endpoint{State: "up"}
 	for _, c := range []struct {
 		list    []status.Endpoint

@@ -100,7 +100,7 @@ func antispoofUndecided(n status.Network) health.Finding {
 // egressGatewayMissing returns the finding for a network whose egress gateway container is not running.
 func egressGatewayMissing(n status.Network) health.Finding {
 	who := strings.NewReplacer("group:", "container of group ", "container:", "container ").Replace(n.Options["egress"])
-	return health.WayOutMissing.Of("network "+Title(n), "no %s runs, so nothing leaves", who).About(n.ID).Doing("%s", n.WayOutRemedy())
+	return health.WayOutMissing.Of("network "+Title(n), "no %s runs, so outbound traffic is blocked", who).About(n.ID).Doing("%s", n.WayOutRemedy())
 }
 
 // KeepAntispoofing is the remedy for dropped frames of a container that is an egress gateway.

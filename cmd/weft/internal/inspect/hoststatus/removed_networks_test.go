@@ -27,7 +27,7 @@ func TestStatusShowsNamesAndPortsOfRemovedNetworks(t *testing.T) {
 	for _, want := range []string{
 		"db 10.2.0.3 - 10.2.0.0/24 weft-local network removed, kept until 2026-03-01\n",
 		"removed network 10.2.0.0/24: remembers 5432:5432/tcp for db until 2026-03-01\n",
-		"! network shop: the policy of `weft policy set` went with a removed network", "8080:80/tcp of web stays closed",
+		"! network shop: the policy from `weft policy set` was lost", "8080:80/tcp of web stays closed",
 		"`weft publish web 8080:80/tcp`",
 	} {
 		if !strings.Contains(text, want) {
@@ -46,7 +46,7 @@ func TestStatusWarnsOfLostPolicyWithoutPorts(t *testing.T) {
 	h.Phase = Serving
 	h.Networks = []status.Network{{ID: "n", Name: "shop", LostPolicy: "policy=closed\n"}}
 	rows := h.networks(false)
-	if last := rows[len(rows)-1][0]; !strings.HasPrefix(last, "! network shop: the policy of `weft policy set` went with a removed network") {
+	if last := rows[len(rows)-1][0]; !strings.HasPrefix(last, "! network shop: the policy from `weft policy set` was lost") {
 		t.Errorf("the status ends with %q", last)
 	}
 	const do = `printf '%s\n' 'policy=closed' | weft policy set shop -`

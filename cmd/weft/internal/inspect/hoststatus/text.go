@@ -151,21 +151,24 @@ func withNotes(rows, lines [][]string) [][]string {
 func (d Host) drift(form Form) string {
 	var b strings.Builder
 	for _, l := range d.Failing {
-		fmt.Fprintf(&b, "has ended, and is started again: %s\n", l)
+		fmt.Fprintf(&b, "restarting a failed background task: %s\n", l)
 	}
 	for _, l := range d.WrongSettings {
 		fmt.Fprintf(&b, "wrong setting: %s\n", l)
 	}
 	if d.Unserved != "" {
-		fmt.Fprintf(&b, "there are no metrics and no page: %s\n", d.Unserved)
+		fmt.Fprintf(&b, "metrics and the web page are unavailable: %s\n", d.Unserved)
 	}
-	if d.Drift.Checked.IsZero() {
-		b.WriteString("the kernel was not compared with the records yet\n")
-	} else {
-		fmt.Fprintf(&b, "the kernel was compared with the records %s ago\n", d.ago(d.Drift.Checked))
+	switch {
+	case d.Drift.Checked.IsZero():
+		b.WriteString("interfaces and firewall rules have not been checked yet\n")
+	case d.Now.Sub(d.Drift.Checked) < time.Second:
+		b.WriteString("interfaces and firewall rules were checked just now\n")
+	default:
+		fmt.Fprintf(&b, "interfaces and firewall rules were checked %s ago\n", d.ago(d.Drift.Checked))
 	}
 	if len(d.Guard) > 0 {
-		fmt.Fprintf(&b, "weft switched %s forwarding on: the host forwards for containers alone (FORWARD_GUARD=off: for everybody)\n",
+		fmt.Fprintf(&b, "weft turned on %s forwarding, for containers only (FORWARD_GUARD=off forwards all traffic)\n",
 			strings.Join(d.Guard, " and "))
 	}
 	if len(d.Unclaimed) > 0 {

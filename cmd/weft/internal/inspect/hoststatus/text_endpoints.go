@@ -34,7 +34,7 @@ func (d Host) endpoints(wide bool) [][]string {
 	}, func(c column[status.Endpoint]) bool { return c.head == "OPTIONS" && plain }))
 	for _, e := range d.Endpoints {
 		if len(e.LeftOut) > 0 {
-			line := fmt.Sprintf("! endpoint %s: not taken from the DHCP or address server: %s", terminal.Short(e.ID), strings.Join(e.LeftOut, "; "))
+			line := fmt.Sprintf("! endpoint %s: ignored settings from the DHCP or address server: %s", terminal.Short(e.ID), strings.Join(e.LeftOut, "; "))
 			table = append(table, []string{line})
 		}
 		if len(e.Refused) > 0 {

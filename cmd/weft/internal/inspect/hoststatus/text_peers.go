@@ -29,7 +29,7 @@ func (d Host) peers() [][]string {
 			state = "unreachable for " + d.ago(p.Unreachable)
 		}
 		if p.Unheard {
-			state = "unreachable, others told of it " + d.ago(p.Unreachable) + " ago"
+			state = "unreachable, reported by peers " + d.ago(p.Unreachable) + " ago"
 		}
 		if p.VTEP.IsValid() {
 			address = p.VTEP.String()

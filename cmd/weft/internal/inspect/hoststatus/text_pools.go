@@ -130,12 +130,12 @@ func (d Host) leases() [][]string {
 			rows = append(rows, []string{l.Address.String(), terminal.OrDash(l.Name), terminal.OrDash(l.MAC), p.Space, ends, terminal.OrDash(l.Trouble)})
 		}
 		if flags := dnsFlags(p.DHCP.Leases); flags != "" {
-			lines = append(lines, []string{fmt.Sprintf("the DHCP server on %s names resolvers, which Docker accepts from no plugin; to use them: %s",
+			lines = append(lines, []string{fmt.Sprintf("the DHCP server on %s offers DNS servers, but a plugin cannot pass them to Docker; to use them: %s",
 				p.DHCP.Link, flags)})
 		}
 		if c := p.DHCP.Counts; c.Silent+c.Refused+c.Expired > 0 {
 			lines = append(lines, []string{fmt.Sprintf("! the DHCP server on %s, since the plugin started: "+
-				"%d extensions, %d not answered, %d refused; %d leases ended in use",
+				"%d renewals, %d unanswered, %d refused; %d leases expired while in use",
 				p.DHCP.Link, c.Extended, c.Silent, c.Refused, c.Expired)})
 		}
 	}

@@ -83,7 +83,7 @@ fd00::/64     weft-local  -              -          1     -          18446744073
 this host assigns addresses of pool 10.45.0.0/16 from 10.45.0.2-10.45.3.255, 10.45.9.9: 1020 free
 `
 
-const wantDrift = `the kernel was compared with the records 3m ago
+const wantDrift = `interfaces and firewall rules were checked 3m ago
 not everything could be repaired: bridge wfx: busy
 repaired 3m ago:
   made bridge wfababababab
@@ -258,7 +258,7 @@ nine          -          unreachable for 3m                                     
 home          -          reachable, behind NAT at 203.0.113.11                                            -                                  -
 public        -          reachable from behind NAT at 203.0.113.12                                        -                                  -
 friend        -          reachable through others: behind NAT at 203.0.113.11, this host at 203.0.113.12  -                                  -
-th?[2J?ree?x  -          unreachable, others told of it 3m ago                                            -                                  -
+th?[2J?ree?x  -          unreachable, reported by peers 3m ago                                            -                                  -
 ! two, for 3m: it is unreachable; start the host and weft there, or open the port for messages between hosts, 7947 by default, TCP and UDP, on both hosts
 ! th?[2J?ree?x, for 3m: it is unreachable; start the host and weft there, or open the port for messages between hosts, 7947 by default, TCP and UDP, on both hosts
 ! host9, for 26h: it has another password
@@ -359,7 +359,7 @@ LEASE        NAME  MAC                SPACE        ENDS     ERROR
 192.168.1.9  nas   02:00:00:00:00:01  dhcp=eth0:2  in 59m   it says no?[2J
 192.168.1.8  -     02:00:00:00:00:02  dhcp=eth0:2  60s ago  -
 192.168.1.7  -     02:00:00:00:00:03  dhcp=eth0:2  never    -
-! the DHCP server on eth0, since the plugin started: 3 extensions, 2 not answered, 0 refused; 0 leases ended in use
+! the DHCP server on eth0, since the plugin started: 3 renewals, 2 unanswered, 0 refused; 0 leases expired while in use
 `
 	if !strings.HasSuffix(out.String(), want) {
 		t.Errorf("got\n%swant at the end\n%s", &out, want)
