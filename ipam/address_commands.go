@@ -268,7 +268,7 @@ func (i *IPAM) commandForget(ctx context.Context, p *pool, o Order) (string, err
 	default:
 		return "", fmt.Errorf("address %s of pool %s is not kept for any container", o.Address, p.Prefix)
 	}
-	return fmt.Sprintf("%s is no longer remembered in pool %s", name, p.Prefix), nil
+	return fmt.Sprintf("nothing is kept for %s in pool %s any more", name, p.Prefix), nil
 }
 
 // commandReserve reserves an address for a name.

@@ -182,7 +182,7 @@ func (i *IPAM) forgetKeptNames(ctx context.Context, list []keptnames.Entry) (str
 	}
 	var lines []string
 	for _, e := range list {
-		lines = append(lines, fmt.Sprintf("%s is no longer remembered in pool %s", e.Name, e.Pool.Prefix))
+		lines = append(lines, fmt.Sprintf("nothing is kept for %s in pool %s any more", e.Name, e.Pool.Prefix))
 	}
 	return strings.Join(lines, "\n"), nil
 }
