@@ -21,7 +21,8 @@ func (n *network) advertisement(queriesTasks bool) cluster.Advertisement {
 	p := cluster.Advertisement{VNI: rec.VNI, VTEP: rec.Underlay, Port: rec.Port, MTU: rec.MTU, Policy: policyOf(rec)}
 	order := func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) }
 	for _, s := range slices.SortedFunc(slices.Values(rec.Subnets), func(a, b record.Subnet) int { return order(a.Pool, b.Pool) }) {
-		p.Subnets, p.Spaces = append(p.Subnets, s.Pool), append(p.Spaces, cluster.Space(s.Space))
+		p.Subnets = append(p.Subnets, s.Pool)
+		p.Spaces = append(p.Spaces, cluster.Space(s.Space).OfTenant(rec.Tenant))
 		if s.Range.IsValid() {
 			p.Ranges = append(p.Ranges, s.Range)
 		}

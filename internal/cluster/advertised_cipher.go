@@ -60,8 +60,8 @@ func (p Advertisement) underlay() netip.Addr {
 	return p.VTEP
 }
 
-// joins reports whether two hosts can exchange a network's traffic: port, encryption and subnets are equal. Other
-// settings may differ.
+// joins reports whether two hosts can exchange a network's traffic: port, encryption, subnets and tenant are equal.
+// Other settings may differ.
 func (p Advertisement) joins(o Advertisement) bool {
-	return p.Port == o.Port && p.encryption() == o.encryption() && slices.Equal(p.Subnets, o.Subnets)
+	return p.Port == o.Port && p.encryption() == o.encryption() && slices.Equal(p.Subnets, o.Subnets) && p.checkTenant(o) == nil
 }

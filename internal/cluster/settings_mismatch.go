@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -8,14 +9,49 @@ import (
 )
 
 // Space names the address space from which a host assigns the addresses of a subnet. "NAME/ORIGIN" is a space shared
-// with other hosts; ORIGIN distinguishes spaces with the same name and may be empty. "/" means no shared space, and ""
-// unknown.
+// with other hosts; ORIGIN distinguishes spaces with the same name and may be empty. "/" means no shared space,
+// "/TENANT" a tenant's space on one host, and "" unknown.
 type Space string
+
+// tenantSeparator is between the two parts of NAME if a shared space is a tenant's. Package ipam/space joins them.
+const tenantSeparator = "..tenant-"
+
+// OfTenant returns the space to advertise for a tenant's network. The name of a shared space has the tenant already.
+func (name Space) OfTenant(tenant string) Space {
+	if tenant != "" && (name == "" || name == "/") {
+		return Space("/" + tenant)
+	}
+	return name
+}
+
+// tenant returns the network's tenant, or "". known is false if the advertisement has no spaces.
+func (p Advertisement) tenant() (tenant string, known bool) {
+	if len(p.Spaces) == 0 || p.Spaces[0] == "" {
+		return "", false
+	}
+	name, origin, _ := strings.Cut(string(p.Spaces[0]), "/")
+	if name == "" {
+		return origin, true
+	}
+	_, tenant, _ = strings.Cut(name, tenantSeparator)
+	return tenant, true
+}
+
+// checkTenant returns an error if two hosts have a network for different tenants.
+func (p Advertisement) checkTenant(o Advertisement) error {
+	here, knownHere := p.tenant()
+	there, knownThere := o.tenant()
+	if !knownHere || !knownThere || here == there {
+		return nil
+	}
+	return fmt.Errorf("tenant %s, and here %s", cmp.Or(there, "(none)"), cmp.Or(here, "(none)"))
+}
 
 // Option returns the IPAM option that selects the named space. The name of an address server's space, "server=...",
 // already is that option.
 func (name Space) Option() string {
-	return strings.Replace("space="+string(name), "space=server=", "server=", 1)
+	shared, _, _ := strings.Cut(string(name), tenantSeparator)
+	return strings.Replace("space="+shared, "space=server=", "server=", 1)
 }
 
 // checkSpaces rejects address spaces that do not belong to the subnets, or cannot be printed.
@@ -51,7 +87,8 @@ func (p Advertisement) Apart(o Advertisement) string {
 		here, _, _ := strings.Cut(string(mine), "/")
 		there, _, _ := strings.Cut(string(theirs), "/")
 		if here == there {
-			return fmt.Sprintf("with another space %s than this host, as each has created its own", here)
+			shared, _, _ := strings.Cut(here, tenantSeparator)
+			return fmt.Sprintf("with another space %s than this host, as each has created its own", shared)
 		}
 		return fmt.Sprintf("%s, and this host %s", option(there), option(here))
 	}
@@ -60,6 +97,9 @@ func (p Advertisement) Apart(o Advertisement) string {
 
 // Fits returns an error if the settings of a network differ between two hosts.
 func (p Advertisement) Fits(o Advertisement) error {
+	if err := p.checkTenant(o); err != nil {
+		return err
+	}
 	switch {
 	case p.encryption() != o.encryption():
 		return fmt.Errorf("encryption, %s, and here %s", o.encryption(), p.encryption())

@@ -13,6 +13,7 @@ func TestDifferentAddressSpacesAreReportedAsConflict(t *testing.T) {
 	}{
 		{"blue/x", "blue/x", ""},
 		{"/", "/", ""},
+		{"/red", "s..tenant-red/x", "with --ipam-opt space=s, and this host without"},
 		{"blue/x", "", ""},
 		{"", "blue/x", ""},
 		{"/", "blue/x", "host host-1 has VNI 1 with --ipam-opt space=blue, and this host without --ipam-opt space: both"},
@@ -50,6 +51,28 @@ func TestCheckRejectsInvalidAddressSpaces(t *testing.T) {
 		p.Spaces = list
 		if err := p.Check(1); err == nil {
 			t.Errorf("%q is taken for the space of 10.0.0.0/16", list)
+		}
+	}
+}
+
+func TestHostsOfDifferentTenantsGetNoTunnel(t *testing.T) {
+	for others, want := range map[Space]string{
+		"/red":             "",
+		"/blue":            "tenant blue, and here red",
+		"s..tenant-blue/x": "tenant blue, and here red",
+		"/":                "tenant (none), and here red",
+	} {
+		table := tableAt("a", newClock())
+		mine, p := advertise(0, 1), advertise(1, 1)
+		mine.Spaces, p.Spaces, p.Version = []Space{"/red"}, []Space{others}, 1
+		table.Set(mine)
+		table.Heard("b", "host-1")
+		if _, err := table.Merge(Report{Advertisement: p}); err != nil {
+			t.Fatal(err)
+		}
+		v := table.View(1)
+		if (len(v.VTEPs) > 0) != (want == "") || !strings.Contains(fmt.Sprint(v.Conflicts), want) {
+			t.Errorf("%s: tunnels to %v, conflicts %v; want %q", others, v.VTEPs, v.Conflicts, want)
 		}
 	}
 }
