@@ -70,6 +70,11 @@ func (c *collector) receiverAddr(v6 bool) netip.Addr {
 			}
 		}
 	}
+	for _, e := range c.To.Endpoints {
+		if n, _ := c.network(e.Network); n.Tenant() == "" { // no route leads into a tenant's network
+			return endpointAddr(e, v6)
+		}
+	}
 	if len(c.To.Endpoints) > 0 {
 		return endpointAddr(c.To.Endpoints[0], v6)
 	}

@@ -53,6 +53,11 @@ func Collect(ctx context.Context, src Sources, q Question) (Facts, error) {
 	if err := c.chooseAddresses(ctx, q.IPv6); err != nil || !c.From.Addr.IsValid() || !c.To.Addr.IsValid() || c.receiverShadowed() {
 		return c.Facts, err
 	}
+	if _, closed := c.tenantClosedToHost(); closed { // a probe would go to whoever has that address outside
+		receiver, err := src.Engine.Running(ctx, c.To.Name)
+		c.enginePorts = receiver.Ports
+		return c.Facts, err
+	}
 	if err := c.openGateway(ctx, src.Engine); err != nil {
 		return c.Facts, err
 	}

@@ -30,7 +30,8 @@ func (w *pathCheck) block(where string, c cause) {
 func Explain(f Facts) Answer {
 	w := &pathCheck{Facts: &f}
 	for _, check := range []func(){
-		w.checkRunning, w.checkOverlap, w.checkArrival, w.checkCommonNetwork, w.checkLANToBridge, w.checkSender, w.checkHostLinks,
+		w.checkRunning, w.checkOverlap, w.checkHostToTenant, w.checkArrival, w.checkCommonNetwork,
+		w.checkLANToBridge, w.checkSender, w.checkHostLinks,
 		w.checkEgress, w.checkGateway, w.checkGatewayFlows, w.checkIsolation, w.checkHostRoutes,
 		w.checkRemoteHost, w.checkNextHop, w.checkReceiver,
 		func() { w.checkFirewall(false) }, func() { w.checkForwarding(false) }, w.checkListener,

@@ -27,6 +27,9 @@ type Facts struct {
 	Peers     []cluster.Peer
 	Plugin    string // the error if no plugin responds
 
+	// enginePorts has the ports that the engine publishes for the receiver, if that is in a tenant's network.
+	enginePorts []engine.Port
+
 	// GatewayFlows has the egress gateway's conntrack entries from the sender to the receiver.
 	GatewayFlows []nettrace.Flow
 

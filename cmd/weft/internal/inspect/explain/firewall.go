@@ -73,7 +73,8 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 		}
 	}
 	by, _ := w.egressAllowlist()
-	chain := strings.TrimRight(s.Chain, "46") // some chains exist once per IP family
+	chain := strings.TrimRight(s.Chain, "46")  // some chains exist once per IP family
+	chain = strings.TrimSuffix(chain, "_twin") // or once more for networks that overlap
 	switch {
 	case by != "" && slices.Contains([]string{"confined_nat", "confined_input", "stateless", "resolve"}, chain):
 		return egressRefused(by)
