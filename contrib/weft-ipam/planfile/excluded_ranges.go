@@ -2,6 +2,7 @@ package planfile
 
 import (
 	"fmt"
+	"strings"
 
 	"go4.org/netipx"
 
@@ -12,6 +13,9 @@ import (
 func parseExcluded(entries []string) ([]netipx.IPRange, error) {
 	var ranges []netipx.IPRange
 	for _, entry := range entries {
+		if strings.Contains(entry, ",") {
+			return nil, fmt.Errorf(`exclude: %.80q has a comma; write separate entries, as ["10.1.0.5", "10.1.0.7"]`, entry)
+		}
 		subnets, err := input.Subnets(entry)
 		if err != nil {
 			return nil, fmt.Errorf("exclude: %w", err)

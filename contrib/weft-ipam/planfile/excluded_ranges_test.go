@@ -34,11 +34,12 @@ func TestExcludedRangesAreNeverGranted(t *testing.T) {
 
 func TestWrongExcludedRangeIsRefused(t *testing.T) {
 	for list, want := range map[string]string{
-		`["10.2.0.1-9"]`:  "reaches outside",
-		`["10.1.0.9-1"]`:  "ends before it begins",
-		`["10.1.0.9/28"]`: "bits outside its mask",
-		`[""]`:            "not a subnet",
-		`"10.1.0.1"`:      "want a list",
+		`["10.2.0.1-9"]`:        "reaches outside",
+		`["10.1.0.9-1"]`:        "ends before it begins",
+		`["10.1.0.9/28"]`:       "bits outside its mask",
+		`["10.1.0.5,10.1.0.7"]`: "separate entries",
+		`[""]`:                  "not a subnet",
+		`"10.1.0.1"`:            "want a list",
 	} {
 		_, err := parse([]byte(`{"networks": [{"subnet": "10.1.0.0/24", "exclude": ` + list + `}]}`))
 		if err == nil || !strings.Contains(err.Error(), want) {
