@@ -12,6 +12,7 @@ import (
 // Of returns a network with its local containers, and with this host if it has an address on the network.
 func Of(n record.Network, here []record.Endpoint) Network {
 	v := Network{ID: n.ID, VNI: n.VNI, Policy: n.Options.Policy.String(), EgressAllow: n.Options.EgressAllow.String(), Members: []Member{}}
+	v.Tenant = n.Tenant
 	v.LocalGroups = n.Mode == record.ModeRouted
 	v.RoutedSubnets = n.RoutedSubnets()
 	if n.Options.Via.Set() {

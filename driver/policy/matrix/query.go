@@ -104,6 +104,9 @@ func Ask(list []Network, q Question) (Answer, error) {
 				return a, err
 			}
 		}
+		if s.network.bypassed(s.from, s.to) {
+			d = engineEgressVerdict(s, together, q)
+		}
 		a.Network, a.Allowed, a.By = s.network.Title(), d.Allowed, d.By
 		if !a.Allowed {
 			return a, nil

@@ -18,6 +18,8 @@ type Network struct {
 	ID   string `json:"id"`
 	Name string `json:"name,omitempty"` // the network's name in the engine
 	VNI  uint32 `json:"vni,omitempty"`
+	// Tenant is the NAME of --ipam-opt tenant=NAME.
+	Tenant string `json:"tenant,omitempty"`
 	// EngineEgress is set if containers reach the host and the outside through docker_gwbridge, past the policy.
 	EngineEgress bool `json:"engineEgress,omitempty"`
 	// Policy is the policy's text, as [policy.Parse] reads it.
@@ -50,8 +52,8 @@ type Member struct {
 	IsHost   bool         `json:"isHost,omitempty"`
 }
 
-// Cell is the traffic that one party may send to another: "all", "none", a list of ports, or "egress_allow" if that
-// option decides.
+// Cell is the traffic that one party may send to another: "all", "none", a list of ports, or "egress_allow" or
+// "egress=engine" if that option decides.
 type Cell struct {
 	From string `json:"from"`
 	To   string `json:"to"`
@@ -84,6 +86,8 @@ func (n Network) Matrix() ([]Cell, error) {
 			switch {
 			case n.EgressAllow != "" && from.Member && !to.Member:
 				cells = append(cells, Cell{from.name, to.name, "egress_allow"})
+			case n.bypassed(from.Party, to.Party):
+				cells = append(cells, Cell{from.name, to.name, "egress=engine"})
 			case from.Member || to.Member:
 				cells = append(cells, Cell{from.name, to.name, allowedTraffic(p, from.Party, to.Party)})
 			}
