@@ -147,6 +147,8 @@ func checkPublisher(name string, list []attached) error {
 	case driver:
 		return fmt.Errorf("container %s: its default route, and with it its ports, is not on a network of this plugin; "+
 			"disconnect the other network, or create the container again with -p", name)
+	case engine && slices.ContainsFunc(list, func(a attached) bool { return a.n.rec.Tenant != "" }):
+		return fmt.Errorf("container %s: Docker publishes the ports of a tenant's network; create the container again with -p", name)
 	case engine:
 		return fmt.Errorf("container %s: Docker publishes the ports of its network (egress=engine); "+
 			"create the container again with -p, or use a network with -o egress=driver", name)

@@ -44,8 +44,11 @@ func (d *Driver) abandoned(o *network) bool {
 }
 
 // checkHostSubnets rejects a bridge whose subnet overlaps with one of the host's: the host would look for the devices
-// of that LAN on the bridge.
+// of that LAN on the bridge. A tenant may overlap with all but docker_gwbridge.
 func (d *Driver) checkHostSubnets(ctx context.Context, n record.Network) error {
+	if n.Tenant != "" {
+		return d.checkGatewayBridge(ctx, n)
+	}
 	own := d.backends[n.Mode].Network(n).Bridges
 	if len(own) == 0 || len(own[0].Addrs) == 0 || d.traits(n).Spans && n.Host.ID == "" && !n.Options.DNS {
 		return nil

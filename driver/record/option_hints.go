@@ -34,7 +34,7 @@ const noRatesHint = "needs mode bridge or overlay: with macvlan and ipvlan, only
 
 // addressOptions are the IPAM options.
 var addressOptions = []string{
-	"dhcp", "space", "range", "quarantine", "keep", "reserve", "client_id",
+	"dhcp", "space", "tenant", "range", "quarantine", "keep", "reserve", "client_id",
 	"vendor_class", "hostname", "register_dns", "dhcp_timeout", "dhcp_fallback",
 }
 

@@ -24,6 +24,7 @@ func TestMisplacedOptionErrorSaysWhereItBelongs(t *testing.T) {
 			"(Compose: under ipam, driver: weft:latest and options)"},
 		{"mode=macvlan,parent=eth0,dhcp=eth0", "option dhcp is an --ipam-opt"},
 		{"hostname=foo", "use --ipam-driver weft:latest --ipam-opt hostname.CONTAINER=foo ("},
+		{"tenant=x", "--ipam-opt tenant=x ("},
 		{"hostname=none", "--ipam-opt hostname=none ("},
 		{"reserve.db=10.1.0.5", "option reserve.db is an --ipam-opt"},
 		{"mode=mcvlan", `option mode: "mcvlan" is not a mode; did you mean "macvlan"? valid are bridge, ipvlan, macvlan, overlay`},
