@@ -72,9 +72,10 @@ func (p program) address() *cobra.Command {
 		Use: "history [ADDRESS|NAME|MAC|ENDPOINT]", Short: "Show who had an address, or which addresses a container had", Args: argCount(0, 1),
 	}
 	at := history.Flags().String("at", "", "show only this minute, second or day: 14:05, 2006-01-02, 2006-01-02 14:05, or RFC 3339")
+	history.Flags().StringVar(&space, "space", "", "show only this space, as weft status pools lists it, or tenant=NAME")
 	asJSON := history.Flags().Bool("json", false, "print JSON")
 	history.RunE = func(c *cobra.Command, words []string) error {
-		return p.history(c.Context(), find, words, *at, *asJSON)
+		return p.history(c.Context(), find, words, *at, space, *asJSON)
 	}
 	c := commandGroup("address", "Reserve or free an address, or show its history", reserve, forget, release, takeover, history)
 	find = p.socketFlags(c.PersistentFlags())

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/weftnet/weft/internal/admin"
@@ -15,7 +16,7 @@ import (
 )
 
 // history prints who held an address, or which addresses a container held.
-func (p program) history(ctx context.Context, find func() (string, error), words []string, at string, asJSON bool) error {
+func (p program) history(ctx context.Context, find func() (string, error), words []string, at, inSpace string, asJSON bool) error {
 	var q history.Query
 	if len(words) == 1 {
 		var err error
@@ -36,6 +37,11 @@ func (p program) history(ctx context.Context, find func() (string, error), words
 	if err := p.post(ctx, find, admin.PathHistory, q, &raw); err != nil {
 		return err
 	}
+	if inSpace != "" {
+		if raw, err = tenuresInSpace(raw, inSpace); err != nil {
+			return fmt.Errorf("history: %w", err)
+		}
+	}
 	if asJSON {
 		return p.printDocument(raw, false)
 	}
@@ -45,6 +51,9 @@ func (p program) history(ctx context.Context, find func() (string, error), words
 	}
 	if len(list) == 0 {
 		answer := "nobody known"
+		if inSpace != "" {
+			answer += " in space " + inSpace + " (for a tenant, write --space tenant=NAME)"
+		}
 		if q.Who != "" {
 			answer += "; before Docker 29, containers' names are not known: ask for the address"
 		}
@@ -52,6 +61,16 @@ func (p program) history(ctx context.Context, find func() (string, error), words
 		return err
 	}
 	return terminal.Table(terminal.Writer{Writer: p.out}, historyRows(list, now.Location()))
+}
+
+// tenuresInSpace filters the plugin's response by space. The command does this, so that it works with every plugin.
+func tenuresInSpace(raw json.RawMessage, name string) (json.RawMessage, error) {
+	var list []history.Tenure
+	if err := json.Unmarshal(raw, &list); err != nil {
+		return nil, err
+	}
+	list = slices.DeleteFunc(list, func(t history.Tenure) bool { return !space.Pool{Space: t.Space}.InSpace(name) })
+	return json.Marshal(list)
 }
 
 // historyRows returns a table row for each period in which a container held an address. Times are in the given zone, to

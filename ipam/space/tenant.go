@@ -31,6 +31,11 @@ func TenantOf(space string) string {
 // Tenant returns the NAME of the option tenant=NAME, or "".
 func (k Pool) Tenant() string { return TenantOf(k.Space) }
 
+// InSpace reports whether the value of --space selects the pool. tenant=NAME also selects the tenant's shared spaces.
+func (k Pool) InSpace(name string) bool {
+	return k.SpaceName() == name || k.Tenant() != "" && name == LocalOf(k.Tenant())
+}
+
 // CheckTenant returns an error if name cannot be a tenant's.
 func CheckTenant(name string) error {
 	if CheckName(name) != nil {
