@@ -93,7 +93,10 @@ func (i *IPAM) commandPool(o Order) (*pool, error) {
 		return found[0], nil
 	case 0:
 		if meant := i.poolsWhere(func(k space.Pool) bool { return o.Space != "" && k.Tenant() == o.Space }); len(meant) > 0 {
-			return nil, fmt.Errorf("%s: in no pool of space %s; for that tenant, write `--space %s`", what, o.Space, meant[0].SpaceName())
+			return nil, fmt.Errorf("%s: in no pool of space %s; for that tenant, write `--space %s`", what, o.Space, space.LocalOf(o.Space))
+		}
+		if o.Space != "" {
+			return nil, fmt.Errorf("%s: in no pool of this host in space %s; see `weft status pools`, and for a tenant, write --space tenant=NAME", what, o.Space)
 		}
 		return nil, fmt.Errorf("%s: in no pool of this host; see `weft status pools`, and add --space for a shared one", what)
 	}
@@ -127,7 +130,7 @@ func (p *pool) mayConcern(o Order) bool {
 
 // matchesPool reports whether a pool matches the order's Pool and Space.
 func (o Order) matchesPool(k space.Pool) bool {
-	return (!o.Pool.IsValid() || k.Prefix == o.Pool.Masked()) && (o.Space == "" || k.SpaceName() == o.Space)
+	return (!o.Pool.IsValid() || k.Prefix == o.Pool.Masked()) && (o.Space == "" || k.InSpace(o.Space))
 }
 
 // concerned reports whether the pool already has the address or name of an order. It selects one of several pools with

@@ -108,3 +108,16 @@ func TestAddressCommandsNeverGuessTheTenant(t *testing.T) {
 		}
 	}
 }
+
+func TestTenantNameSelectsItsSharedPool(t *testing.T) {
+	_, all := newHosts(t, 1)
+	all[0].do("pool local 10.44.0.0/24 space=s tenant=red")
+	all[0].do("pool local 10.44.0.0/24 space=s tenant=blue")
+	o := Order{Do: "reserve", Space: "tenant=red", Name: "db", Address: netip.MustParseAddr("10.44.0.30")}
+	if _, err := all[0].Execute(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, all, `
+		alpha: addr space=s..tenant-red,10.44.0.0/24 for db -> 10.44.0.30/24
+		alpha: addr space=s..tenant-blue,10.44.0.0/24 for db -> 10.44.0.1/24`)
+}

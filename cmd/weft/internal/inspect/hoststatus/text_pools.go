@@ -47,8 +47,9 @@ func (d Host) pools() [][]string {
 		if p.Blocks == nil {
 			continue
 		}
+		name := PoolName(p.Pool, p.Tenant())
 		if len(p.Blocks) == 0 {
-			lines = append(lines, []string{fmt.Sprintf("this host has no addresses of pool %s yet: the next container asks other hosts for some", p.Pool)})
+			lines = append(lines, []string{fmt.Sprintf("this host has no addresses of pool %s yet: the next container asks other hosts for some", name)})
 			continue
 		}
 		some := slices.Clone(p.Blocks[:min(len(p.Blocks), mostBlocks)])
@@ -61,7 +62,7 @@ func (d Host) pools() [][]string {
 		if n := len(p.Blocks) - mostBlocks; n > 0 {
 			from += fmt.Sprintf(" and %d more", n)
 		}
-		lines = append(lines, []string{fmt.Sprintf("this host assigns addresses of pool %s from %s: %s free", p.Pool, from, p.Free)})
+		lines = append(lines, []string{fmt.Sprintf("this host assigns addresses of pool %s from %s: %s free", name, from, p.Free)})
 	}
 	return append(table, lines...)
 }
