@@ -4,5 +4,5 @@
 // The commands on the host use it. The plugin uses it only if the engine's socket is mounted, and only in the
 // background: calling the engine from within one of the engine's own calls can deadlock both.
 //
-// Entry points: [Chosen], [Query], [Engine.Process], [Services], [Names], [Roots].
+// Entry points: [Chosen], [Query], [Engine.Process], [Services], [Names], [Inventory], [InventoryCache], [Roots].
 package engine

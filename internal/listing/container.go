@@ -1,7 +1,7 @@
 // Package listing describes Docker's list of the containers on a network, and when to poll that list again. It is for
 // packages that use the list but must not query Docker themselves. It does no I/O and has no locks.
 //
-// Entry points: [Container], [Schedule].
+// Entry points: [Container], [Inventory], [Schedule].
 package listing
 
 // Container is a container on a network, with the names by which other containers find it.

@@ -1,0 +1,56 @@
+package engine
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/weftnet/weft/internal/listing"
+)
+
+// Inventory lists the networks and running containers of the engine behind a socket. all adds the stopped containers.
+func Inventory(ctx context.Context, socket string, all bool) (listing.Inventory, error) {
+	e := open(socket, maxItemSize)
+	defer e.client.CloseIdleConnections()
+	networks, err := getList[struct{ ID, Name string }](ctx, e, "/networks")
+	if err != nil {
+		return listing.Inventory{}, err
+	}
+	containers, err := getList[containerSummary](ctx, e, "/containers/json?all="+strconv.FormatBool(all))
+	if err != nil {
+		return listing.Inventory{}, err
+	}
+	v := listing.Inventory{Networks: map[string]string{}}
+	for _, n := range networks {
+		v.Networks[n.ID] = shellSafeName(n.Name, n.ID)
+	}
+	for _, c := range containers {
+		v.Containers = append(v.Containers, c.summary())
+	}
+	return v, nil
+}
+
+// containerSummary is an item of the engine's list of containers.
+type containerSummary struct {
+	ID, Image, State, Status string
+	Names                    []string
+	Ports                    []listing.Port
+	HostConfig               struct{ NetworkMode string }
+	NetworkSettings          struct{ Networks map[string]Endpoint }
+}
+
+func (c containerSummary) summary() listing.Summary {
+	s := listing.Summary{
+		ID: c.ID, Name: strings.Join(ownName(c.Names), ""), Image: c.Image, State: c.State, Status: c.Status,
+		NetworkMode: c.HostConfig.NetworkMode, Ports: c.Ports,
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.NetworkSettings.Networks)) {
+		ep := c.NetworkSettings.Networks[name]
+		addrs := slices.DeleteFunc([]netip.Addr{ep.IPv4, ep.IPv6}, func(a netip.Addr) bool { return !a.IsValid() })
+		s.Networks = append(s.Networks, listing.Attachment{Network: name, Endpoint: ep.ID, Addrs: addrs})
+	}
+	return s
+}
