@@ -23,6 +23,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/metrics"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/ps"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/selftest"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/publish"
@@ -99,7 +100,7 @@ func TestCompatibleCommandsKeepReleasedExitCodes(t *testing.T) {
 // older.
 func TestCompatibleJSONKeepsReleasedFields(t *testing.T) {
 	for kind, v := range map[string]any{
-		"status --json": hoststatus.Host{}, "address history --json": []history.Tenure{},
+		"status --json": hoststatus.Host{}, "ps --json": []ps.Container{}, "address history --json": []history.Tenure{},
 		"policy show --json": policyDocument{}, "policy test --json": matrix.Answer{},
 		"explain --json": explain.Answer{}, "ping --json": []explain.Layer{}, "doctor --json": doctor.Document{},
 		"request /v1/secret":  daemon.SecretRequest{},

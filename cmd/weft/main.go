@@ -160,7 +160,7 @@ needs root. It exits with 1 if it failed or found a problem, and with 2 if its a
 		&cobra.Group{ID: groupRun, Title: "Run:"},
 	)
 	for id, list := range map[string][]*cobra.Command{
-		groupLook: {p.status(), p.explain(), p.ping(), p.test(), p.doctor(), p.logs(), p.support()},
+		groupLook: {p.ps(), p.status(), p.explain(), p.ping(), p.test(), p.doctor(), p.logs(), p.support()},
 		groupChange: {
 			p.address(), p.network(), p.policy(), p.publish(), p.unpublish(), p.drain(),
 			p.expose(), p.dns(), p.cluster(), p.secret(), p.upgrade(), p.uninstall(),

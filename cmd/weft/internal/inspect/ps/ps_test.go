@@ -1,0 +1,63 @@
+package ps
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/listing"
+)
+
+var httpPort = netip.MustParseAddrPort("10.0.0.2:80")
+
+func dockerPort(ip string, public, private uint16) listing.Port {
+	addr, _ := netip.ParseAddr(ip) // An exposed port has no address.
+	return listing.Port{IP: addr, PublicPort: public, PrivatePort: private, Type: "tcp"}
+}
+
+func TestPortsOfWeftAndDockerAreMerged(t *testing.T) {
+	for want, c := range map[string]struct {
+		weft   []status.Port
+		docker []listing.Port
+	}{
+		"0.0.0.0:8080-8081->80-81/tcp, 82-83/tcp": {
+			[]status.Port{{Proto: "tcp", Host: "0.0.0.0:8080", Container: httpPort, More: 1}},
+			[]listing.Port{dockerPort("", 0, 83), dockerPort("", 0, 81), dockerPort("", 0, 82), dockerPort("0.0.0.0", 8080, 80)},
+		},
+		"0.0.0.0:90-91->80-81/tcp, [::]:90->80/tcp, 0.0.0.0:99->82/tcp": {nil, []listing.Port{
+			dockerPort("::", 90, 80), dockerPort("0.0.0.0", 99, 82), dockerPort("0.0.0.0", 91, 81), dockerPort("0.0.0.0", 90, 80),
+		}},
+		"80/tcp, 10.0.0.2:80/udp": {[]status.Port{{Proto: "udp", Container: httpPort}}, []listing.Port{dockerPort("", 0, 80)}},
+		"192.0.2.1:80->80/tcp (waiting for the address)": {
+			[]status.Port{{Proto: "tcp", Host: "192.0.2.1:80", Container: httpPort, Waiting: true}}, nil,
+		},
+	} {
+		if got := cell(Ports(c.weft, c.docker)); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestTableHasOneLineForEachContainer(t *testing.T) {
+	list := Merge([]listing.Summary{
+		{ID: "c1", Name: "web", Image: "nginx@sha256:00", Status: "Up", Networks: []listing.Attachment{
+			{Network: "app", Endpoint: "e1"},
+			{Network: "bridge", Endpoint: "e2", Addrs: []netip.Addr{netip.MustParseAddr("172.17.0.2")}},
+		}},
+		{Name: "side", Image: "sha256:0123456789abcdef", Status: "Up", NetworkMode: "container:c1"},
+		{Name: "old", Image: "redis", Status: "Exited", Networks: []listing.Attachment{{Network: "a\n\x1bb"}}},
+	}, []status.Endpoint{{
+		ID: "e1", Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")},
+		Ports: []status.Port{{Proto: "tcp", Host: "0.0.0.0:8080", Container: httpPort}},
+	}})
+	const want = `NAME  IMAGE         STATUS  NETWORKS       ADDRESSES             PORTS
+web   nginx         Up      app, bridge    10.0.0.2, 172.17.0.2  0.0.0.0:8080->80/tcp
+side  0123456789ab  Up      container:web  -                     -
+old   redis         Exited  a ?b           -                     -
+`
+	var got strings.Builder
+	if err := Print(&got, list); err != nil || got.String() != want {
+		t.Errorf("%v; got\n%swant\n%s", err, &got, want)
+	}
+}

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/ps"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// ps implements `weft ps`.
+func (p program) ps() *cobra.Command {
+	c := &cobra.Command{
+		Use: "ps", Short: "List containers with their addresses and ports", Args: argCount(0, 0),
+		Long: `List the containers of docker ps with their networks, addresses and ports. That includes the ports
+that weft publishes, which Docker does not show. If the plugin does not answer, the list has only
+what Docker knows, and the exit code is 1.`,
+	}
+	all := c.Flags().BoolP("all", "a", false, "also list stopped containers")
+	asJSON := c.Flags().Bool("json", false, "print JSON")
+	find := p.socketsFlags(c.Flags())
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		endpoints, incomplete := p.fetchEndpoints(c.Context(), find)
+		if errors.As(incomplete, new(usageError)) {
+			return incomplete
+		}
+		socket, err := p.dockerSocket()
+		if err != nil {
+			return err
+		}
+		inventory, err := engine.Inventory(c.Context(), socket, *all)
+		if err != nil {
+			return err
+		}
+		list := ps.Merge(inventory.Containers, endpoints)
+		if *asJSON {
+			err = p.printDocument(list, false)
+		} else {
+			err = ps.Print(p.out, list)
+		}
+		if err == nil && incomplete != nil {
+			return fmt.Errorf("the list may lack ports that weft publishes: %w", incomplete)
+		}
+		return err
+	}
+	return c
+}
+
+// fetchEndpoints returns the endpoints of all plugins that serve, and the errors of the others.
+func (p program) fetchEndpoints(ctx context.Context, find func() ([]string, error)) (list []status.Endpoint, err error) {
+	sockets, err := find()
+	if err != nil {
+		return nil, err
+	}
+	var failures []error
+	for _, s := range sockets {
+		h, err := p.fetchStatus(ctx, s)
+		if err == nil && h.Phase != hoststatus.Serving {
+			err = errors.New("the plugin does not serve; `weft status` says why")
+		}
+		failures = append(failures, err)
+		list = append(list, h.Endpoints...)
+	}
+	return list, errors.Join(failures...)
+}
