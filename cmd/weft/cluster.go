@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/internal/admin"
@@ -18,8 +20,11 @@ func (p program) cluster() *cobra.Command {
 	forget.RunE = func(c *cobra.Command, words []string) error {
 		return p.postAndPrint(c.Context(), find, admin.PathForget, words[0])
 	}
-	c := commandGroup("cluster", "Let another host join, forget one, or give this one a new ID", forget,
-		one("token", "Print the setting with which another host joins this one", admin.PathToken),
+	token := one("token", "Print the token with which another host joins this one", admin.PathToken)
+	token.PostRun = func(*cobra.Command, []string) {
+		_, _ = fmt.Fprintln(p.err, "Keep this token secret. On the other host, type: sudo weft cluster join TOKEN")
+	}
+	c := commandGroup("cluster", "Join hosts, forget one, or give this one a new ID", token, p.clusterJoin(), forget,
 		one("new-id", "Take a new ID at the plugin's next start, if this host is a copy of another", admin.PathNewID))
 	find = p.socketFlags(c.PersistentFlags())
 	return c

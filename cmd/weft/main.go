@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/terminal"
@@ -128,7 +129,7 @@ func run(ctx context.Context, args []string, p program) int {
 	}
 	line := strings.NewReplacer("\n\nDid you mean this?\n\t", "; did you mean ", "\n\t", " or ").Replace(strings.TrimSpace(err.Error()))
 	_, _ = fmt.Fprintf(p.err, "weft: %s\n", terminal.Printable(line))
-	if started && !errors.As(err, new(usageError)) && !errors.As(err, new(explain.QuestionError)) {
+	if started && !errors.As(err, new(usageError)) && !errors.As(err, new(explain.QuestionError)) && !errors.As(err, new(settings.InputError)) {
 		return 1
 	}
 	_, _ = fmt.Fprintf(p.err, "`%s -h` lists its arguments.\n", cmd.CommandPath())
@@ -163,7 +164,7 @@ needs root. It exits with 1 if it failed or found a problem, and with 2 if its a
 		groupLook: {p.ps(), p.status(), p.explain(), p.ping(), p.test(), p.doctor(), p.logs(), p.support()},
 		groupChange: {
 			p.address(), p.network(), p.policy(), p.publish(), p.unpublish(), p.drain(),
-			p.expose(), p.dns(), p.cluster(), p.secret(), p.upgrade(), p.uninstall(),
+			p.expose(), p.dns(), p.cluster(), p.secret(), p.set(), p.upgrade(), p.uninstall(),
 		},
 		groupRun: {p.serve(), p.version()},
 	} {

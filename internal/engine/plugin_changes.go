@@ -34,6 +34,8 @@ type Managed struct {
 	Enabled bool
 	Config  json.RawMessage // Config is the plugin's config.json, with the mount sources that docker plugin set has changed.
 	Dir     string          `json:"-"` // Dir is DATA-ROOT/plugins/ID, which contains rootfs and propagated-mount.
+	// Settings has the plugin's environment, as KEY=VALUE.
+	Settings struct{ Env []string }
 
 	client *http.Client
 }
@@ -69,6 +71,15 @@ func (m *Managed) Disable(ctx context.Context) error {
 
 // Enable starts the plugin. Its calls get the time limit that docker plugin enable gives them.
 func (m *Managed) Enable(ctx context.Context) error { return m.change(ctx, "enable?timeout=30", nil) }
+
+// Set changes settings of the disabled plugin. Each is KEY=VALUE.
+func (m *Managed) Set(ctx context.Context, settings []string) error {
+	body, err := json.Marshal(settings)
+	if err != nil {
+		return err
+	}
+	return m.change(ctx, "set", body)
+}
 
 // Privileges has the engine fetch the configuration of a plugin in a registry, and returns the privileges that the
 // plugin requires.
@@ -126,7 +137,7 @@ func (m *Managed) call(ctx context.Context, method, path string, body []byte) ([
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoResponse, err)
 	}
-	if resp.StatusCode != http.StatusOK {
+	if resp.StatusCode >= http.StatusMultipleChoices && resp.StatusCode != http.StatusNotModified {
 		failure := struct{ Message string }{resp.Status}
 		_ = json.Unmarshal(b, &failure) // If the body is not JSON, the HTTP status is the message.
 		return nil, errors.New(failure.Message)

@@ -15,6 +15,9 @@ const (
 		"if it is the same, run `weft secret add` and `weft secret use` with the new password on the host that missed its change"
 )
 
+// IsWrongPassword reports whether a warning is about a host with another password.
+func IsWrongPassword(t cluster.Trouble) bool { return t.Reason == otherPassword }
+
 // logWriter receives memberlist's log, line by line. The log is for debugging, but it is also the only place where
 // memberlist reports a wrong password.
 type logWriter struct{ g *Gossip }

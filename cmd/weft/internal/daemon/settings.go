@@ -48,6 +48,14 @@ func (s Settings) Validate() error {
 	return s.check()
 }
 
+// Problems returns a line for each wrong setting: those that stop the plugin, and those that it tolerates.
+func (s Settings) Problems() (fatal, tolerated []string) {
+	s.normalize()
+	s.complete()
+	s.eachWarning(func(problem, _ string) { tolerated = append(tolerated, problem) })
+	return s.fatalProblems(), tolerated
+}
+
 // complete sets the defaults that depend on other settings. A managed plugin gets its paths explicitly, because each
 // has its own file system. The socket is always set, so that calls get a response even if the settings are wrong.
 func (s *Settings) complete() {
@@ -83,6 +91,15 @@ func instancePath(path, instance string) string {
 // including the warnings: settings can be changed only while the plugin is disabled, and each attempt makes its
 // networks unavailable to Docker for a while.
 func (s Settings) check() error {
+	bad := s.fatalProblems()
+	if len(bad) == 0 {
+		return nil
+	}
+	return fmt.Errorf("settings: %s (%s)", strings.Join(append(bad, s.warnings()...), "; "), s.settingsRemedy())
+}
+
+// fatalProblems returns a line for each wrong setting that stops the plugin.
+func (s Settings) fatalProblems() []string {
 	var bad []string
 	note := func(name, value string, err error) {
 		if err != nil {
@@ -118,10 +135,7 @@ func (s Settings) check() error {
 	if s.store.Endpoints != "" && len(peers) > 0 {
 		note("PEERS", s.peers, errors.New("PEERS and STORE are both set; remove one of them"))
 	}
-	if len(bad) == 0 {
-		return nil
-	}
-	return fmt.Errorf("settings: %s (%s)", strings.Join(append(bad, s.warnings()...), "; "), s.settingsRemedy())
+	return bad
 }
 
 // poolRanges returns the ranges for automatic subnets. With an error it returns nil, which stands for the defaults.

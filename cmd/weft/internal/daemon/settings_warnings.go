@@ -22,9 +22,15 @@ import (
 // identity nor its cluster. All other settings belong in check.
 func (s Settings) warnings() []string {
 	var lines []string
+	s.eachWarning(func(problem, instead string) { lines = append(lines, fmt.Sprintf("%s (%s)", problem, instead)) })
+	return append(lines, s.ignoredLines...)
+}
+
+// eachWarning reports each wrong setting that does not stop the plugin, and its fallback.
+func (s Settings) eachWarning(report func(problem, instead string)) {
 	note := func(name, value string, err error, instead string) {
 		if err != nil {
-			lines = append(lines, fmt.Sprintf("%s (%s)", describeSetting(name, value, err), instead))
+			report(describeSetting(name, value, err), instead)
 		}
 	}
 	_, poolsErr := s.poolRanges()
@@ -40,7 +46,6 @@ func (s Settings) warnings() []string {
 	note("STORE", "", s.checkOrphanStoreSettings(), "etcd is not used")
 	note("PEERS", s.peers, checkMistypedAddresses(s.peers), "taken for a host's name")
 	note("UNDERLAY", s.underlay, checkMistypedAddresses(s.underlay), "taken for an interface's name")
-	return append(lines, s.ignoredLines...)
 }
 
 var trailingComment = regexp.MustCompile(`[\s,]#`)

@@ -41,6 +41,13 @@ func (f Facts) mounts(root string) (list []Mount) {
 // defaultSocket returns the path of the engine's default socket.
 func (f Facts) defaultSocket() string { return cmp.Or(f.usualSocket, engine.Socket) }
 
+// WhyMissingAtBoot says why a path may be missing when the engine at socket starts, or "" if it will be there. root is
+// the root of the host's file system.
+func WhyMissingAtBoot(root, socket, path string) string {
+	f := Facts{EngineSocket: socket, usualSocket: filepath.Join(root, engine.Socket)}
+	return f.whyMissing(root, path)
+}
+
 // whyMissing says why a path may be missing after a boot.
 func (f Facts) whyMissing(root, path string) string {
 	real := resolve(path)

@@ -86,7 +86,7 @@ func Line(name string, args ...string) string {
 	words := []string{name}
 	for _, arg := range args {
 		word := Masked(arg)
-		if word == arg && !plainWord.MatchString(arg) {
+		if word == arg && !plainWord.MatchString(strings.TrimSuffix(arg, "=***")) {
 			word = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 		}
 		words = append(words, word)

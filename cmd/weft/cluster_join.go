@@ -1,0 +1,125 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/join"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
+	"github.com/weftnet/weft/internal/terminal"
+	"github.com/weftnet/weft/overlay"
+)
+
+const (
+	// joinTimeout is how long `weft cluster join` waits for another host.
+	joinTimeout = 20 * time.Second
+	// maxTokenInput limits the text that is read for a token.
+	maxTokenInput = 16 << 10
+)
+
+// clusterJoin implements `weft cluster join`.
+func (p program) clusterJoin() *cobra.Command {
+	c := &cobra.Command{
+		Use: "join [TOKEN|-] [KEY=VALUE...]", Short: "Join the host that printed a token", Args: cobra.ArbitraryArgs,
+		Long: `Join a cluster with the line that weft cluster token prints on one of its hosts, with or without
+JOIN=. Without a token, or with -, read it from standard input, which keeps it out of the shell's
+history. Further arguments are settings, as for weft set.
+
+The command sets JOIN and waits until another host answers. If none does, it says why, and the
+earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay networks also need
+4793/udp, or 7957/udp if they are encrypted.`,
+		Example: "  ssh root@host1 weft cluster token | sudo weft cluster join",
+	}
+	c.SetFlagErrorFunc(flagErrorWithoutValue)
+	name := c.Flags().String("plugin", "weft", "its name in docker plugin ls")
+	runner := p.dryRunFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		for _, flag := range []string{"socket", "state", "instance"} {
+			if c.Flags().Changed(flag) {
+				return usageErrorf("cluster join --%s: Docker has the settings; choose the plugin with --plugin NAME", flag)
+			}
+		}
+		if len(args) == 0 {
+			args = []string{"-"}
+		}
+		token, err := p.joinToken(c.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		given, err := settings.Parse(append([]string{"JOIN=" + token.String()}, args[1:]...))
+		if err != nil {
+			return err
+		}
+		host, plugin, err := p.pluginToSet(c.Context(), *name, runner())
+		if err != nil {
+			return err
+		}
+		var hosts []string
+		await := func(ctx context.Context, socket string) (err error) {
+			_, _ = fmt.Fprintf(p.out, "Waiting for %s\n", terminal.Printable(token.Peers[0]))
+			hosts, err = join.Await(ctx, socket, token, joinTimeout)
+			return err
+		}
+		restarted, err := host.Apply(c.Context(), plugin, settings.Change{Values: given, Verify: await})
+		if err != nil || host.Runner.DryRun {
+			return err
+		}
+		result := "Joined"
+		if !restarted {
+			result = "Already joined"
+		}
+		_, err = fmt.Fprintf(p.out, "%s %s. Next: weft network create NAME --overlay\n", result, terminal.Printable(strings.Join(hosts, ", ")))
+		return err
+	}
+	return c
+}
+
+// joinToken returns the token of another host from an argument, or for "-" from standard input.
+func (p program) joinToken(ctx context.Context, arg string) (token overlay.JoinConfig, err error) {
+	text := []byte(arg)
+	if arg == "-" {
+		read := make(chan []byte, 1)
+		go func() { read <- p.readToken() }()
+		select {
+		case text = <-read:
+		case <-ctx.Done():
+			return token, errors.New("interrupted")
+		}
+	}
+	token, err = join.ParseToken(text)
+	if err != nil {
+		return token, usageError{err}
+	}
+	own, err := net.InterfaceAddrs()
+	if err != nil {
+		return token, fmt.Errorf("read this host's addresses: %w", err)
+	}
+	if err := join.CheckOrigin(token, own); err != nil {
+		return token, usageError{err}
+	}
+	return token, nil
+}
+
+// readToken reads one line from a terminal, or all of any other input. After an error, the token is missing.
+func (p program) readToken() []byte {
+	in := io.LimitReader(p.in, maxTokenInput)
+	if file, ok := p.in.(*os.File); ok {
+		if info, err := file.Stat(); err == nil && info.Mode()&fs.ModeCharDevice != 0 {
+			_, _ = fmt.Fprintln(p.err, "Paste the line that weft cluster token prints on the other host:")
+			line, _ := bufio.NewReader(in).ReadBytes('\n')
+			return line
+		}
+	}
+	text, _ := io.ReadAll(in)
+	return text
+}

@@ -1,0 +1,111 @@
+package join
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/cluster/gossip"
+	"github.com/weftnet/weft/internal/supervise"
+	"github.com/weftnet/weft/overlay"
+)
+
+const (
+	pollInterval = 200 * time.Millisecond
+	dialTimeout  = 3 * time.Second
+)
+
+// Await waits until the plugin behind the admin socket hears other hosts, and returns their names. After the timeout,
+// the error says why the token's host does not answer.
+func Await(ctx context.Context, socket string, token overlay.JoinConfig, timeout time.Duration) ([]string, error) {
+	deadline := time.Now().Add(timeout)
+	for {
+		var status struct{ Cluster overlay.Status }
+		err := admin.Get(ctx, socket, admin.PathStatus, &status)
+		if names := heardHosts(status.Cluster); len(names) > 0 {
+			return names, nil
+		}
+		if !supervise.Sleep(ctx, pollInterval) {
+			return nil, errors.New("interrupted")
+		}
+		if time.Now().Before(deadline) && !refusedByAll(token, status.Cluster.Troubles) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		peer := token.Peers[0]
+		return nil, fmt.Errorf("not joined: %s", cause(peer, status.Cluster.Troubles, dial(ctx, peer)))
+	}
+}
+
+func heardHosts(status overlay.Status) (names []string) {
+	for _, peer := range status.Peers {
+		if peer.Unreachable.IsZero() && !peer.Unheard {
+			names = append(names, peer.Name)
+		}
+	}
+	return names
+}
+
+// refusedByAll reports whether each of the token's hosts has another password, so that waiting is pointless.
+func refusedByAll(token overlay.JoinConfig, troubles []cluster.Trouble) bool {
+	for _, peer := range token.Peers {
+		if !refusedBy(peer, troubles) {
+			return false
+		}
+	}
+	return true
+}
+
+func refusedBy(peer string, troubles []cluster.Trouble) bool {
+	return slices.ContainsFunc(troubles, func(t cluster.Trouble) bool { return t.Peer == peer && gossip.IsWrongPassword(t) })
+}
+
+// cause says why a peer does not answer, from the plugin's warnings and the result of a TCP connection.
+func cause(peer string, troubles []cluster.Trouble, dialErr error) string {
+	host, port := splitPeer(peer)
+	open := fmt.Sprintf("open port %s, TCP and UDP, on both hosts: ufw allow %[1]s, or firewall-cmd --add-port=%[1]s/tcp --add-port=%[1]s/udp", port)
+	other := slices.IndexFunc(troubles, func(t cluster.Trouble) bool { return t.Peer != peer })
+	switch {
+	case refusedBy(peer, troubles):
+		return fmt.Sprintf("%s refuses the token, which is wrong or outdated; copy it again from weft cluster token there", host)
+	case errors.As(dialErr, new(*net.DNSError)):
+		return fmt.Sprintf("the name %s cannot be looked up; write the host's address after the token's @", host)
+	case errors.Is(dialErr, syscall.ECONNREFUSED):
+		return fmt.Sprintf("%s refuses connections; check weft status there, and %s", peer, open)
+	case errors.Is(dialErr, syscall.ENETUNREACH):
+		return fmt.Sprintf("this host has no route to %s; choose an interface there with weft set UNDERLAY=NAME, and take a new token", host)
+	case dialErr != nil:
+		return fmt.Sprintf("%s does not answer; check that the host runs, and %s", peer, open)
+	case other >= 0:
+		t := troubles[other]
+		return strings.TrimSuffix(fmt.Sprintf("%s: %s; %s", t.Peer, t.Reason, t.Remedy), "; ")
+	}
+	return fmt.Sprintf("%s accepts TCP, but no message arrives from it; %s", peer, open)
+}
+
+func dial(ctx context.Context, peer string) error {
+	dialer := net.Dialer{Timeout: dialTimeout}
+	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(splitPeer(peer)))
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+func splitPeer(peer string) (host, port string) {
+	host, port, err := net.SplitHostPort(peer)
+	if err != nil {
+		return peer, strconv.Itoa(gossip.Port)
+	}
+	return host, port
+}

@@ -1,0 +1,151 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// probeTimeout is how long an enabled plugin has to show that it serves before a change.
+const probeTimeout = 10 * time.Second
+
+// Host is the host whose plugin is changed.
+type Host struct {
+	Socket string // Socket is the engine's socket.
+	Root   string // Root is "/", or a test's directory.
+	Runner steps.Runner
+	Warn   func(line string)
+	// Await waits until the plugin behind an admin socket serves, or has failed.
+	Await func(ctx context.Context, adminSocket string) error
+}
+
+// Change is a change of settings.
+type Change struct {
+	Values  Values
+	Restart bool // Restart restarts the plugin even if no value differs.
+	// Verify is called once the plugin serves. An error undoes the change. It may be nil.
+	Verify func(ctx context.Context, adminSocket string) error
+}
+
+// Apply checks and makes a change, and leaves the plugin serving, even if it was disabled or had failed. After an error,
+// the plugin is as it was. restarted is false if there was nothing to do.
+func (h Host) Apply(ctx context.Context, plugin *engine.Managed, change Change) (restarted bool, err error) {
+	changes, err := h.Check(plugin, change.Values)
+	if err != nil {
+		return false, err
+	}
+	current, _, err := Read(plugin)
+	if err != nil {
+		return false, err
+	}
+	if !h.Runner.DryRun {
+		unlock, err := lock(plugin)
+		if err != nil {
+			return false, err
+		}
+		defer unlock()
+	}
+	verify := steps.Check(func(ctx context.Context) error {
+		if change.Verify == nil {
+			return nil
+		}
+		return change.Verify(ctx, adminSocket(plugin))
+	})
+	served := h.serves(ctx, plugin)
+	if served && len(changes) == 0 && !change.Restart {
+		return false, h.Runner.Run(ctx, verify)
+	}
+
+	finish := h.WatchRestart(ctx, plugin)
+	list := h.restartSteps(plugin, current, changes, served)
+	err = h.Runner.Run(ctx, append(list, verify)...)
+	if err == nil || served {
+		finish(ctx)
+	}
+	if err != nil && !plugin.Enabled {
+		return true, fmt.Errorf("%w; the plugin is still disabled", err)
+	}
+	return true, err
+}
+
+// restartSteps returns the steps that restart the plugin with the changes. served says whether it serves now.
+func (h Host) restartSteps(plugin *engine.Managed, current, changes Values, served bool) (list []steps.Step) {
+	disable := engineStep(plugin.Disable, "plugin", "disable", "-f", shortName(plugin))
+	enable := engineStep(plugin.Enable, "plugin", "enable", shortName(plugin))
+	await := steps.Check(func(ctx context.Context) error {
+		err := h.Await(ctx, adminSocket(plugin))
+		switch {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil:
+			return errors.New("interrupted")
+		}
+		return fmt.Errorf("the plugin does not start: %w", err)
+	})
+	switch {
+	case served:
+		list = append(list, disable.UndoneBy(enable, await))
+	case plugin.Enabled:
+		list = append(list, disable.UndoneBy(enable))
+	}
+	if len(changes) > 0 {
+		earlier := Values{}
+		for name := range changes {
+			earlier[name] = current[name]
+		}
+		list = append(list, setStep(plugin, changes).UndoneBy(setStep(plugin, earlier)))
+	}
+	return append(list, enable.UndoneBy(disable), await)
+}
+
+// serves reports whether the plugin serves now. A dry run trusts the engine, because it may lack root.
+func (h Host) serves(ctx context.Context, plugin *engine.Managed) bool {
+	if !plugin.Enabled || h.Runner.DryRun {
+		return plugin.Enabled
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	return h.Await(ctx, adminSocket(plugin)) == nil
+}
+
+func setStep(plugin *engine.Managed, values Values) steps.Step {
+	set := func(ctx context.Context) error { return plugin.Set(ctx, values.Args()) }
+	return engineStep(set, append([]string{"plugin", "set", shortName(plugin)}, values.Shown()...)...)
+}
+
+// engineStep returns a call of the engine as a step that shows the arguments of Docker's client. An interrupt does not
+// cancel the call, because the engine would complete it anyway.
+func engineStep(call func(context.Context) error, args ...string) steps.Step {
+	do := func(ctx context.Context) error { return call(context.WithoutCancel(ctx)) }
+	return steps.Step{Line: steps.Line("docker", args...), Do: do}
+}
+
+// lock keeps out other changes of the plugin. An upgrade takes the same lock.
+func lock(plugin *engine.Managed) (unlock func(), err error) {
+	dir, err := os.Open(plugin.Dir)
+	if err != nil {
+		return nil, fmt.Errorf("plugin %s: %w; run this with sudo, on Docker's host", shortName(plugin), errors.Unwrap(err))
+	}
+	unlock = func() { _ = dir.Close() }
+	err = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		unlock()
+		return nil, fmt.Errorf("plugin %s: another weft command is changing it; wait until that ends", shortName(plugin))
+	}
+	return unlock, nil
+}
+
+func shortName(plugin *engine.Managed) string { return strings.TrimSuffix(plugin.Name, ":latest") }
+
+func adminSocket(plugin *engine.Managed) string {
+	return filepath.Join(plugin.Dir, "propagated-mount", daemon.AdminSocket)
+}

@@ -1,0 +1,108 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// forgetsEndpointsSince is the first major version of Docker that forgets a plugin's endpoints when the plugin restarts.
+const forgetsEndpointsSince = 29
+
+// container is a container that needs the plugin to start.
+type container struct {
+	id, name string
+	state    engine.StartState
+	// forgotten is true if the engine forgets the container's endpoints when the plugin restarts.
+	forgotten bool
+}
+
+// WatchRestart notes the state of the plugin's containers before it restarts. Call finish once it serves again: that
+// starts the containers whose start has failed in between, and names those that need the user's attention.
+func (h Host) WatchRestart(ctx context.Context, plugin *engine.Managed) (finish func(context.Context)) {
+	warnUnlisted := func(err error) {
+		h.Warn(fmt.Sprintf("%v; look in docker ps -a for containers that could not start meanwhile", err))
+	}
+	before, err := h.containers(ctx, plugin)
+	if err != nil {
+		return func(context.Context) { warnUnlisted(err) }
+	}
+	return func(ctx context.Context) {
+		ctx = context.WithoutCancel(ctx)
+		after, err := h.containers(ctx, plugin)
+		if err != nil {
+			warnUnlisted(err)
+			return
+		}
+		h.recoverContainers(ctx, plugin, before, after)
+	}
+}
+
+func (h Host) recoverContainers(ctx context.Context, plugin *engine.Managed, before, after []container) {
+	var forgotten, failedEarlier []string
+	for _, c := range after {
+		unchanged := slices.ContainsFunc(before, func(b container) bool { return b.id == c.id && b.state == c.state })
+		failed := !c.state.Running && c.state.Error != ""
+		switch {
+		case failed && !unchanged:
+			start := func(ctx context.Context) error { return plugin.StartContainer(ctx, c.id) }
+			if err := h.Runner.Run(ctx, engineStep(start, "start", c.name)); err != nil {
+				h.Warn(fmt.Sprintf("container %s does not start: %v; try again in a minute: docker start %[1]s", c.name, err))
+			}
+		case failed && strings.Contains(c.state.Error, plugin.ID): // The ID is in the path of the plugin's socket.
+			failedEarlier = append(failedEarlier, c.name)
+		case c.state.Running && unchanged && c.forgotten:
+			forgotten = append(forgotten, c.name)
+		}
+	}
+	if len(failedEarlier) > 0 {
+		h.Warn("some containers could not start earlier, while the plugin was disabled; if they should run: docker start " + strings.Join(failedEarlier, " "))
+	}
+	if len(forgotten) > 0 {
+		h.Warn("running containers keep working, but after a restart of the plugin, this Docker may fail to connect or disconnect their networks. " +
+			"Before docker network connect or disconnect, restart the container: " + strings.Join(forgotten, ", "))
+	}
+}
+
+// containers returns the containers on the networks whose driver or IPAM driver is the plugin, sorted by name.
+func (h Host) containers(ctx context.Context, plugin *engine.Managed) (list []container, err error) {
+	e, err := engine.Query(ctx, h.Socket)
+	if err != nil {
+		return nil, err
+	}
+	isPlugin := func(driver string) bool { return driver == plugin.Name || driver == shortName(plugin) }
+	for _, c := range e.Containers {
+		var usesDriver, usesIPAM bool
+		for _, n := range e.Networks {
+			if isAttached(c, n) {
+				usesDriver = usesDriver || isPlugin(n.Driver)
+				usesIPAM = usesIPAM || isPlugin(n.IPAM.Driver)
+			}
+		}
+		if !usesDriver && !usesIPAM {
+			continue
+		}
+		state, err := plugin.StartState(ctx, c.ID)
+		if errors.Is(err, engine.ErrNoResponse) {
+			return nil, err
+		}
+		if err != nil || state.Task {
+			continue // The container was removed meanwhile, or a swarm replaces it by itself.
+		}
+		forgotten := usesDriver && e.MajorVersion() >= forgetsEndpointsSince
+		list = append(list, container{id: c.ID, name: c.Name, state: state, forgotten: forgotten})
+	}
+	slices.SortFunc(list, func(a, b container) int { return strings.Compare(a.name, b.name) })
+	return list, nil
+}
+
+// isAttached also compares names, because a container that has never started has only what the user typed.
+func isAttached(c engine.Container, n engine.Network) bool {
+	return slices.ContainsFunc(c.Endpoints, func(ep engine.Endpoint) bool {
+		return ep.Network == n.ID || ep.NetworkName == n.Name || ep.NetworkName == n.ID
+	})
+}

@@ -1,0 +1,111 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// set implements `weft set`.
+func (p program) set() *cobra.Command {
+	c := &cobra.Command{
+		Use: "set [KEY=VALUE...]", Short: "Change the plugin's settings, or list them", Args: cobra.ArbitraryArgs,
+		Long: `Check the values, and restart the plugin with them. KEY= resets a setting. Without arguments, list
+the settings, with secrets hidden.
+
+Running containers keep running, and those whose start fails meanwhile are started afterwards. If
+the plugin does not start, or you press Ctrl-C, the earlier settings return. A disabled plugin is
+enabled. If the command is killed, repeat it.`,
+		Example: `  weft set METRICS=:9793 LOG_LEVEL=debug
+  weft set engine.source=/var/run/docker.sock
+  weft set LOG_LEVEL=`,
+	}
+	c.SetFlagErrorFunc(flagErrorWithoutValue)
+	name := c.Flags().String("plugin", "weft", "its name in docker plugin ls")
+	restart := c.Flags().Bool("restart", false, "restart the plugin even if no setting changes")
+	runner := p.dryRunFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		given, err := settings.Parse(args)
+		if err != nil {
+			return err
+		}
+		host, plugin, err := p.pluginToSet(c.Context(), *name, runner())
+		if err != nil {
+			return err
+		}
+		if len(given) == 0 && !*restart {
+			return p.listSettings(plugin)
+		}
+		change := settings.Change{Values: given, Restart: *restart}
+		if given["METRICS"] != "" {
+			change.Verify = p.verifyMetrics
+		}
+		restarted, err := host.Apply(c.Context(), plugin, change)
+		switch {
+		case err != nil:
+			return err
+		case !restarted:
+			_, err = fmt.Fprintln(p.out, "The plugin already runs with these settings.")
+		case !host.Runner.DryRun:
+			_, err = fmt.Fprintln(p.out, "The plugin runs with these settings. Next: weft status")
+		}
+		return err
+	}
+	return c
+}
+
+// flagErrorWithoutValue cuts the value off an error about an argument such as -SECRET=….
+func flagErrorWithoutValue(_ *cobra.Command, err error) error {
+	text, _, _ := strings.Cut(err.Error(), "=")
+	return usageErrorf("%s", text)
+}
+
+// settingsHost returns this host, whose engine is at socket, for changes of settings.
+func (p program) settingsHost(socket string, runner steps.Runner) settings.Host {
+	warn := func(line string) { _, _ = fmt.Fprintln(p.err, "weft: "+terminal.Printable(line)) }
+	return settings.Host{Socket: socket, Root: p.root, Runner: runner, Warn: warn, Await: new(startStatus).await}
+}
+
+// pluginToSet looks up the managed plugin whose settings a command reads or changes.
+func (p program) pluginToSet(ctx context.Context, name string, runner steps.Runner) (settings.Host, *engine.Managed, error) {
+	socket, err := p.dockerSocket()
+	if err != nil {
+		return settings.Host{}, nil, err
+	}
+	plugin, err := engine.Manage(ctx, socket, name)
+	if errors.Is(err, engine.ErrNoPlugin) {
+		err = fmt.Errorf("plugin %s: not installed; type weft install, or choose one of docker plugin ls with --plugin "+
+			"(for the service: edit /etc/default/weft, then systemctl restart weft)", steps.Masked(name))
+	}
+	return p.settingsHost(socket, runner), plugin, err
+}
+
+func (p program) listSettings(plugin *engine.Managed) error {
+	current, _, err := settings.Read(plugin)
+	if err != nil {
+		return err
+	}
+	for _, line := range current.Shown() {
+		if _, err := fmt.Fprintln(p.out, terminal.Printable(line)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// verifyMetrics returns an error if the plugin cannot listen at METRICS. It serves networks regardless.
+func (p program) verifyMetrics(ctx context.Context, socket string) error {
+	status, err := p.fetchStatus(ctx, socket)
+	if err == nil && status.Unserved != "" {
+		return errors.New(status.Unserved)
+	}
+	return err
+}
