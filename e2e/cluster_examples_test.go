@@ -88,14 +88,16 @@ func (all members) peersExample(t *testing.T, file string) {
 		}
 	}
 	all.tasksTalk(t, "label=com.docker.compose.service=web", "shop_blue")
+	// The example's number is part of its subnet and of its published port.
+	number := map[string]int{"peers.yaml": 1, "space.yaml": 2, "encrypted.yaml": 3}[filepath.Base(file)]
 	ranges := !strings.HasSuffix(file, "space.yaml")
 	for i, e := range all {
 		web := e.must(t, "ps", "-q", "--filter", "label=com.docker.compose.service=web")
 		a := e.addresses(t, web, "shop_blue")[0]
-		if ranges && !strings.HasPrefix(a, fmt.Sprintf("10.44.%d.", i+1)) {
+		if ranges && !strings.HasPrefix(a, fmt.Sprintf("10.%d.%d.", 50+number, i+1)) {
 			t.Errorf("the container on %s has %s, an address of another host's range", e.name, a)
 		}
-		e.sees(t, e.lan.client, e.vtep()+":8080", e.must(t, "inspect", "-f", "{{.Config.Hostname}}", web))
+		e.sees(t, e.lan.client, fmt.Sprintf("%s:%d", e.vtep(), 8100+number), e.must(t, "inspect", "-f", "{{.Config.Hostname}}", web))
 		if err := e.compose(file, "shop", "down"); err != nil {
 			t.Error(err)
 		}

@@ -34,14 +34,14 @@ type example struct {
 func exampleTable() map[string]example {
 	return map[string]example{
 		"compose.yaml": {probes: []probe{
-			{name: "from outside", run: dial("client", "tcp", "host:8080", "-wait", patience()), want: "web sees client"},
+			{name: "from outside", run: dial("client", "tcp", "host:8090", "-wait", patience()), want: "web sees client"},
 			{name: "to the cache by name", run: dial("web", "tcp", "name/cache:6379"), want: "cache sees web@back"},
 			{name: "web to outside", run: dial("web", "tcp", "client:7000"), want: "client sees host"},
 			{name: "cache to outside", run: dial("cache", "tcp", "client:7000"), want: "unreachable"},
 		}},
 		"addresses.yaml": {probes: []probe{
-			{name: "from outside", run: dial("client", "tcp", "host:8080", "-wait", patience()), want: "web sees client"},
-			{name: "from outside, IPv6", run: dial("client", "tcp", "host6:8080"), want: "web sees client"},
+			{name: "from outside", run: dial("client", "tcp", "host:8091", "-wait", patience()), want: "web sees client"},
+			{name: "from outside, IPv6", run: dial("client", "tcp", "host6:8091"), want: "web sees client"},
 			{name: "addresses", run: fact("web", func(_ *world, ifs []iface) string { return strings.Join(ifs[0].Addrs, " ") }),
 				want: "10.42.0.10/24 fd42::10/64"},
 			{name: "interface", run: fact("web", interfaceFacts), want: "eth0 mtu 1400 up"},
@@ -53,16 +53,16 @@ func exampleTable() map[string]example {
 				{name: "from the LAN", run: dial("client", "tcp", "web:80", "-wait", patience()), want: "web sees client"},
 				{name: "to the LAN", run: dial("web", "tcp", "client:7000"), want: "client sees web"},
 				{name: "from the host", run: dial("host", "tcp", "web:80"), want: "web sees host"},
-				{name: "published, from the LAN", run: answered("client", "host:8080"), want: "web"},
+				{name: "published, from the LAN", run: answered("client", "host:8092"), want: "web"},
 			},
 		},
 		"reservations.yaml": {probes: []probe{
 			{name: "to what has a reservation", run: dial("web", "tcp", "name/db:6379", "-wait", patience()), want: "db sees web"},
 			{name: "its address", run: fact("db", func(_ *world, ifs []iface) string { return ifs[0].Addrs[0] + " " + ifs[0].MAC }),
-				want: "10.45.0.20/24 02:00:0a:2d:00:14"},
+				want: "10.41.0.20/24 02:00:0a:29:00:14"},
 		}},
 		"rates.yaml": {probes: []probe{
-			{name: "from outside", run: dial("client", "tcp", "host:8080", "-wait", patience()), want: "web sees client"},
+			{name: "from outside", run: dial("client", "tcp", "host:8093", "-wait", patience()), want: "web sees client"},
 			{name: "the backup to outside", run: dial("backup", "tcp", "client:7000"), want: "client sees host"},
 			{name: "its limit", run: limits, want: "tbf 2500000"},
 		}},
@@ -81,11 +81,11 @@ func exampleTable() map[string]example {
 			probes: []probe{
 				{name: "from the LAN", run: dial("client", "tcp", "dns:80", "-wait", patience()), want: "dns sees router"},
 				{name: "to the LAN", run: dial("web", "tcp", "router:7000"), want: "client sees web"},
-				{name: "address", run: fact("dns", func(_ *world, ifs []iface) string { return ifs[0].Addrs[0] }), want: "192.168.1.200/24"},
+				{name: "address", run: fact("dns", func(_ *world, ifs []iface) string { return ifs[0].Addrs[0] }), want: "192.168.1.230/24"},
 				{name: "from the host", run: dial("host", "tcp", "web:80"), want: "web sees lan.host"},
 				{name: "by name", run: dial("web", "tcp", "name/dns:80"), want: "dns sees web"},
 				{name: "from a bridge", run: answered("cache", "web:80"), want: "web"},
-				{name: "published, from the LAN", run: answered("client", "lan.host:8080"), want: "web"},
+				{name: "published, from the LAN", run: answered("client", "lan.host:8094"), want: "web"},
 			},
 		},
 		"home-lab.yaml": {
@@ -95,7 +95,7 @@ func exampleTable() map[string]example {
 				{name: "DNS, from the host", run: dial("host", "udp", "pihole:53"), want: "pihole sees lan.host"},
 				{name: "addresses", run: func(w *world) string {
 					return strings.Join([]string{w.address["pihole"], w.address["homeassistant"], w.address["plex"]}, " ")
-				}, want: "192.168.1.201 192.168.1.202 192.168.1.203"},
+				}, want: "192.168.1.241 192.168.1.242 192.168.1.243"},
 				{name: "Home Assistant to the LAN", run: dial("homeassistant", "tcp", "router:7000"), want: "client sees homeassistant"},
 				{name: "Plex, from the LAN", run: dial("client", "tcp", "plex:32400"), want: "plex sees router"},
 			},
@@ -113,14 +113,14 @@ func exampleTable() map[string]example {
 				w.learn("internet", "9.9.9.9")
 			},
 			probes: []probe{
-				{name: "published, from the LAN", run: dial("client", "tcp", "host:8080", "-wait", patience()), want: "web sees client"},
+				{name: "published, from the LAN", run: dial("client", "tcp", "host:8095", "-wait", patience()), want: "web sees client"},
 				{name: "web to api", run: dial("web", "tcp", "name/api:80"), want: "api sees web"},
 				{name: "api to db", run: dial("api", "tcp", "name/db:6379"), want: "db sees api"},
 				{name: "api to the internet", run: dial("api", "tcp", "internet:443"), want: "client sees host"},
 				{name: "api to the DNS server", run: dial("api", "udp", "client:53"), want: "client sees host"},
 				{name: "web to db", run: dial("web", "tcp", "db:6379"), want: "timeout"},
 				{name: "api to web", run: dial("api", "tcp", "web:80"), want: "timeout"},
-				{name: "api to the published port", run: dial("api", "tcp", "host:8080"), want: "timeout"},
+				{name: "api to the published port", run: dial("api", "tcp", "host:8095"), want: "timeout"},
 				{name: "web to the internet", run: dial("web", "tcp", "internet:443"), want: "timeout"},
 				{name: "api to the LAN", run: dial("api", "tcp", "client:7000"), want: "timeout"},
 				{name: "the host to api", run: dial("host", "tcp", "api:80"), want: "timeout"},

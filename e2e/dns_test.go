@@ -74,7 +74,7 @@ func TestDNSNamesResolveOnlyWhereAllowed(t *testing.T) {
 }
 
 func checkNames(w *world) {
-	const gateway = "10.46.0.1"
+	const gateway = "10.40.0.1"
 	e, web := w.e, w.address["web"]
 	cache := func(args ...string) *exec.Cmd { return w.at("cache", args...) }
 	for name, want := range map[string]string{"a.b.shop.test": web, "web.backend.internal": web, "www.site.test": "192.0.2.7", "nobody.backend": "NXDOMAIN"} {

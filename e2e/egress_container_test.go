@@ -143,7 +143,7 @@ func TestVPNExampleLeaksNothingOutsideTunnel(t *testing.T) {
 	if got := w.dialFrom("web", "tcp", "name/www.site.test:7000", "-wait", patience()); got != "client sees 10.64.0.2" {
 		t.Errorf("by name: %s", got)
 	}
-	e.sees(t, e.lan.client, host4+":8080", client4)
+	e.sees(t, e.lan.client, host4+":8096", client4)
 	explains(vpnSite, "reaches "+vpnSite+", through container "+vpn)
 	explains("www.site.test:7000", "reaches www.site.test:7000, through container "+vpn+".\n<nil>")
 	inVPN("iptables", "-I", "FORWARD", "-j", "DROP")
@@ -157,7 +157,7 @@ func TestVPNExampleLeaksNothingOutsideTunnel(t *testing.T) {
 	if !strings.Contains(out, "no container of group vpn runs") {
 		t.Errorf("weft status does not miss the egress gateway: %s %v", out, err)
 	}
-	e.sees(t, e.lan.client, host4+":8080", client4)
+	e.sees(t, e.lan.client, host4+":8096", client4)
 
 	// This container may get the previous address of the VPN container.
 	old := e.must(t, "run", "-d", "--network", "example_private", "nginx:alpine")

@@ -43,19 +43,19 @@ func TestExamplesKeepAddressesWhenRecreated(t *testing.T) {
 		compose("up", "-d")
 	}
 	compose("up", "-d")
-	web, db := e.placeOf(t, "web", "dhcp_lan"), e.placeOf(t, "db", "reservations_lab")
+	web, db := e.placeOf(t, "dhcp-web", "dhcp_lan"), e.placeOf(t, "lab-db", "reservations_lab")
 	if mac := s.leases(t)[web.IPAddress]; mac != web.MacAddress {
 		t.Errorf("web has %+v, the server knows %q", web, mac)
 	}
-	if db.IPAddress != "10.45.0.20" || db.MacAddress != "02:00:0a:2d:00:14" {
+	if db.IPAddress != "10.41.0.20" || db.MacAddress != "02:00:0a:29:00:14" {
 		t.Errorf("db has %+v", db)
 	}
 	again := func(what string) {
 		t.Helper()
-		if now := e.placeOf(t, "web", "dhcp_lan"); now != web {
+		if now := e.placeOf(t, "dhcp-web", "dhcp_lan"); now != web {
 			t.Errorf("%s: web has %+v, before %+v", what, now, web)
 		}
-		if now := e.placeOf(t, "db", "reservations_lab"); now != db {
+		if now := e.placeOf(t, "lab-db", "reservations_lab"); now != db {
 			t.Errorf("%s: db has %+v, before %+v", what, now, db)
 		}
 		s.has(t, web.IPAddress)

@@ -27,8 +27,8 @@ func tenantsExample() example {
 		return w.dialFrom("one", "tcp", "two.gwbridge:80")
 	}
 	return example{probes: []probe{
-		{name: "one, from outside", run: dial("client", "tcp", "host:8081", "-wait", patience()), want: "one sees client"},
-		{name: "two, from outside", run: dial("client", "tcp", "host:8082", "-wait", patience()), want: "two sees client"},
+		{name: "one, from outside", run: dial("client", "tcp", "host:8097", "-wait", patience()), want: "one sees client"},
+		{name: "two, from outside", run: dial("client", "tcp", "host:8098", "-wait", patience()), want: "two sees client"},
 		{name: "to outside", run: dial("two", "tcp", "client:7000"), want: "client sees host"},
 		{name: "address of one", run: fact("one", address), want: "10.0.0.2/24"},
 		{name: "address of two", run: fact("two", address), want: "10.0.0.2/24"},

@@ -1,16 +1,20 @@
 # IPv4 and IPv6, fixed addresses, a range for the others, and an address that a
 # machine outside Docker already uses.
+#
+#   docker compose -p addresses -f examples/addresses.yaml up -d
 services:
   web:
     image: nginx:alpine
+    restart: unless-stopped
     ports:
-      - "8080:80"
+      - "8091:80"
     networks:
       lab:
         ipv4_address: 10.42.0.10
         ipv6_address: fd42::10
   cache:
     image: redis:alpine
+    restart: unless-stopped
     networks: [lab]
 
 networks:

@@ -1,11 +1,14 @@
 # A sandbox for an AI agent or a CI job. It reaches the names below by HTTPS and
 # HTTP, and nothing else: not the LAN, the host, or a cloud's metadata. To see
 # what it was refused: weft status refused
+#
+#   docker compose -p sandbox -f examples/agent-sandbox.yaml up -d
 services:
   agent:
     image: python:3-slim
-    tty: true # docker compose exec agent bash
-    dns: 1.1.1.1 # any public address: weft answers. Needed since Docker 26
+    restart: unless-stopped
+    tty: true # docker compose -p sandbox exec agent bash
+    dns: 1.1.1.1 # any public address: weft answers
     ports:
       - "127.0.0.1:8084:80"
     networks: [sandbox]

@@ -1,12 +1,14 @@
 # Containers with addresses from the LAN's router, which needs no special
-# settings. `docker inspect` shows the addresses. Before Docker 29, two
-# containers that start at once may swap theirs.
+# settings. `weft ps` shows the addresses.
+#
+#   docker compose -p dhcp -f examples/dhcp.yaml up -d
 services:
   web:
     image: nginx:alpine
-    container_name: web # the router lists it, with engine.source or Docker 29
+    restart: unless-stopped
+    container_name: dhcp-web # the router lists this name
     ports:
-      - "8080:80"
+      - "8092:80"
     networks: [lan]
 
 networks:
@@ -18,5 +20,5 @@ networks:
       host_access: "true"
     ipam:
       driver: weft:latest
-      options: # Compose 2.0 to 5.5.0 drops these; see docs/options.md
+      options: # Compose 2.0 to 5.5.0 drops these: docs/older-engines.md
         dhcp: ${PARENT:-eth0} # the interface that leads to the router

@@ -1,8 +1,11 @@
 # Home Assistant on a bridge finds the LAN's devices, and wakes them. The LAN
 # finds what containers announce at the host's address and the published port.
+#
+#   docker compose -p discovery -f examples/discovery.yaml up -d
 services:
   homeassistant:
     image: ghcr.io/home-assistant/home-assistant:stable
+    restart: unless-stopped
     ports:
       - "8124:8123" # the LAN is told 8124
     networks: [home]

@@ -2,9 +2,12 @@
 # 10.43.0.1 and the LAN's network interface as a port. weft never changes it.
 # The subnet is the LAN's. Choose an ip_range that the LAN's DHCP server does
 # not use.
+#
+#   docker compose -p bridge -f examples/existing-bridge.yaml up -d
 services:
   web:
     image: nginx:alpine
+    restart: unless-stopped
     networks: [lan]
 
 networks:

@@ -2,9 +2,12 @@
 # each were a machine. No ports are published, so none collide, and the
 # discovery of devices (multicast) works. With host_access, the host reaches
 # them too.
+#
+#   docker compose -p home-lab -f examples/home-lab.yaml up -d
 services:
   pihole:
     image: pihole/pihole:latest
+    restart: unless-stopped
     environment:
       TZ: Europe/Berlin
       FTLCONF_webserver_api_password: change me
@@ -12,22 +15,22 @@ services:
       - pihole:/etc/pihole
     networks:
       lan:
-        ipv4_address: 192.168.1.201 # set this as DNS server in the router
-    restart: unless-stopped
+        ipv4_address: 192.168.1.241 # set this as DNS server in the router
 
   homeassistant:
     image: ghcr.io/home-assistant/home-assistant:stable
+    restart: unless-stopped
     environment:
       TZ: Europe/Berlin
     volumes:
       - homeassistant:/config
     networks:
       lan:
-        ipv4_address: 192.168.1.202 # http://192.168.1.202:8123
-    restart: unless-stopped
+        ipv4_address: 192.168.1.242 # http://192.168.1.242:8123
 
   plex:
     image: plexinc/pms-docker:latest
+    restart: unless-stopped
     environment:
       TZ: Europe/Berlin
     volumes:
@@ -35,8 +38,7 @@ services:
       - media:/data
     networks:
       lan:
-        ipv4_address: 192.168.1.203 # http://192.168.1.203:32400/web
-    restart: unless-stopped
+        ipv4_address: 192.168.1.243 # http://192.168.1.243:32400/web
 
 networks:
   lan:
@@ -50,7 +52,7 @@ networks:
       config:
         - subnet: 192.168.1.0/24
           gateway: 192.168.1.1 # the router
-          ip_range: 192.168.1.192/26 # outside the router's DHCP range
+          ip_range: 192.168.1.240/29 # outside the router's DHCP range
 
 volumes:
   pihole:

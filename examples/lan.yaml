@@ -1,18 +1,23 @@
 # Containers on the LAN, each with its own address. With the built-in driver,
 # the "driver:" lines, mode, parent and host_access differ.
+#
+#   docker compose -p lan -f examples/lan.yaml up -d
 services:
   dns:
     image: nginx:alpine
+    restart: unless-stopped
     networks:
       lan:
-        ipv4_address: 192.168.1.200
+        ipv4_address: 192.168.1.230
   web:
     image: nginx:alpine
+    restart: unless-stopped
     ports:
-      - "8080:80" # at the host's address, too
+      - "8094:80" # at the host's address, too
     networks: [lan]
   cache:
     image: redis:alpine
+    restart: unless-stopped
     networks: [inside]
 
 networks:
@@ -27,7 +32,7 @@ networks:
       config:
         - subnet: 192.168.1.0/24
           gateway: 192.168.1.1 # the LAN's router
-          ip_range: 192.168.1.192/26 # outside the LAN's DHCP range
+          ip_range: 192.168.1.224/28 # outside the LAN's DHCP range
   inside:
     driver: weft:latest
     ipam:

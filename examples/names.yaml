@@ -2,14 +2,18 @@
 # `sudo weft dns backend shop.test`, the host finds these names too, and
 # "web.backend" and "cache.backend". The plugin needs
 # engine.source=/var/run/docker.sock.
+#
+#   docker compose -p names -f examples/names.yaml up -d
 services:
   web:
     image: nginx:alpine
+    restart: unless-stopped
     networks: [backend]
   cache:
     image: redis:alpine
+    restart: unless-stopped
     networks: [backend]
-    dns: [10.46.0.1] # the gateway below
+    dns: [10.40.0.1] # the gateway below
 
 networks:
   backend:
@@ -21,5 +25,5 @@ networks:
     ipam:
       driver: weft:latest
       config:
-        - subnet: 10.46.0.0/24
-          gateway: 10.46.0.1
+        - subnet: 10.40.0.0/24
+          gateway: 10.40.0.1

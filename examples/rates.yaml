@@ -1,12 +1,16 @@
 # Backups send at most 20 Mbit/s, with a DSCP that lets other packets go first.
+#
+#   docker compose -p rates -f examples/rates.yaml up -d
 services:
   web:
     image: nginx:alpine
+    restart: unless-stopped
     ports:
-      - "8080:80"
+      - "8093:80"
     networks: [front]
   backup:
     image: redis:alpine
+    restart: unless-stopped
     networks: [slow]
 
 networks:

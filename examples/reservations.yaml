@@ -1,14 +1,17 @@
 # reserve.NAME reserves an address and a MAC address for a container's name.
-# Before Docker 29, ask for that address with ipv4_address.
+#
+#   docker compose -p reservations -f examples/reservations.yaml up -d
 services:
   db:
     image: redis:alpine
-    container_name: db
+    restart: unless-stopped
+    container_name: lab-db
     networks:
       lab:
-        ipv4_address: 10.45.0.20 # not needed from Docker 29 on
+        ipv4_address: 10.41.0.20 # only older engines need this line
   web:
     image: nginx:alpine
+    restart: unless-stopped
     networks: [lab]
 
 networks:
@@ -16,7 +19,7 @@ networks:
     driver: weft:latest
     ipam:
       driver: weft:latest
-      options: # Compose 2.0 to 5.5.0 drops these; see docs/options.md
-        reserve.db: 10.45.0.20,02:00:0a:2d:00:14
+      options: # Compose 2.0 to 5.5.0 drops these: docs/older-engines.md
+        reserve.lab-db: 10.41.0.20,02:00:0a:29:00:14
       config:
-        - subnet: 10.45.0.0/24
+        - subnet: 10.41.0.0/24

@@ -1,8 +1,11 @@
 # No address translation: the LAN's router has a route to 10.44.0.0/24 through
 # this host. The LAN reaches the container at its own address, on port 80 only.
+#
+#   docker compose -p static-route -f examples/routed.yaml up -d
 services:
   web:
     image: nginx:alpine
+    restart: unless-stopped
     ports:
       - "80"
     networks:

@@ -1,15 +1,19 @@
 # All that web sends leaves through the container vpn and its WireGuard tunnel.
 # Without that container, nothing leaves. Put your provider's wg0.conf beside
 # this file. Needs Compose 2.27.1 or later.
+#
+#   docker compose -p vpn -f examples/vpn.yaml up -d
 services:
   web:
     image: nginx:alpine
+    restart: unless-stopped
     dns: 1.1.1.1 # a public address, asked through the tunnel
     ports:
-      - "8080:80"
+      - "8096:80"
     networks: [private]
   vpn:
     image: lscr.io/linuxserver/wireguard:latest # any with wg, iproute2, iptables
+    restart: unless-stopped
     init: true
     cap_add: [NET_ADMIN]
     devices: [/dev/net/tun] # for wireguard-go

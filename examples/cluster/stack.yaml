@@ -1,4 +1,4 @@
-# Run `docker stack deploy -c stack.yaml shop` on a manager. Every node needs
+# Run `docker stack deploy -c stack.yaml demo` on a manager. Every node needs
 # the plugin under the name weft-swarm, with SCOPE=global and engine.source, so
 # that the name web leads to all tasks.
 version: "3.8"
@@ -16,4 +16,4 @@ networks:
     ipam:
       driver: weft-swarm:latest
       config:
-        - subnet: 10.46.0.0/16
+        - subnet: 10.55.0.0/16

@@ -5,15 +5,16 @@ services:
   bird:
     build: .
     image: weft-bird
+    restart: unless-stopped
     command: bird -f -R -c /etc/bird/bird.conf -s /run/bird.ctl
     network_mode: host
     cap_drop: [ALL]
     cap_add: [NET_ADMIN, NET_BIND_SERVICE]
     volumes:
       - ./bird.conf:/etc/bird/bird.conf:ro
-    restart: unless-stopped
   web:
     image: nginx:alpine
+    restart: unless-stopped
     ports:
       - "80"
     networks: [site]
