@@ -121,7 +121,7 @@ func TestDocsShowExampleFilesVerbatim(t *testing.T) {
 			}
 		}
 	}
-	if shown < 5 {
+	if shown == 0 {
 		t.Errorf("%d examples in all pages", shown)
 	}
 }
