@@ -25,7 +25,7 @@ const lastRelease = "3d8bfdb"
 const laterRelease = "278611b"
 
 // TestUpgradeAndDowngradeLoseNoTraffic installs the last release from a registry, and upgrades and downgrades it under
-// running containers, from the registry and from bundles, with the commands of docs/install.md. A bundle that fails
+// running containers, from the registry and from bundles, with the commands of docs/upgrade.md. A bundle that fails
 // leaves the version as it is.
 func TestUpgradeAndDowngradeLoseNoTraffic(t *testing.T) {
 	t.Parallel()
@@ -58,9 +58,9 @@ func TestUpgradeAndDowngradeLoseNoTraffic(t *testing.T) {
 		do          func()
 	}
 	pull := func(tag string) func() {
-		return func() { e.typed(t, "../docs/install.md", "docker plugin upgrade", hub, tag) }
+		return func() { e.typed(t, "../docs/upgrade.md", "docker plugin upgrade", hub, tag) }
 	}
-	unpack := func() { e.shell(t, "../docs/install.md", "weft upgrade", file) }
+	unpack := func() { e.shell(t, "../docs/upgrade.md", "weft upgrade", file) }
 	changes := []change{
 		{"1.1.0 in a registry", "1.1.0", pull("1.1.0")},
 		{"1.0.0 in a registry", first, pull("1.0.0")},
