@@ -82,6 +82,7 @@ linters:
             - "!**/cmd/weft/*.go"
             - "!**/cmd/weft/internal/inspect/doctor/**"
             - "!**/cmd/weft/internal/inspect/hostinfo/**"
+            - "!**/cmd/weft/internal/manage/create/**"
           deny:
             - {pkg: github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo, desc: only commands inspect the host; the plugin has internal/kernel}
         doctor:

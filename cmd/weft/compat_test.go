@@ -108,7 +108,8 @@ func TestCompatibleJSONKeepsReleasedFields(t *testing.T) {
 		"request /v1/expose":  daemon.ExposeRequest{}, "request /v1/policy": daemon.PolicyRequest{},
 		"request /v1/publish": publish.Request{}, "answer /v1/publish": publish.Answer{},
 		"request /v1/history": history.Query{}, "request /v1/trial": selftest.Request{}, "request /v1/logs": daemon.LogQuery{},
-		"answer /v1/policy": []matrix.Network{}, "answer /v1/trial": selftest.Trial{},
+		"answer /v1/cluster/survey": cluster.Survey{},
+		"answer /v1/policy":         []matrix.Network{}, "answer /v1/trial": selftest.Trial{},
 		"answer /v1/trial with Endpoint": []selftest.Contact{}, "answer /v1/logs": daemon.LogResponse{}, "answer /v1/settings": map[string]string{},
 	} {
 		compattest.Used(t, kind, compattest.Fields(t, v))

@@ -15,12 +15,13 @@ import (
 // network implements `weft network`.
 func (p program) network() *cobra.Command {
 	var find func() (string, error)
-	c := commandGroup("network", "Change a network, forget one that Docker no longer has, or restore those that the plugin has lost", &cobra.Command{
+	socket := func() (string, error) { return find() }
+	c := commandGroup("network", "Create, change, forget or restore networks", &cobra.Command{
 		Use: "forget ID|" + daemon.Unclaimed, Short: "Forget a network that Docker no longer has, or remove leftover interfaces and rules", Args: argCount(1, 1),
 		RunE: func(c *cobra.Command, words []string) error {
 			return p.postAndPrint(c.Context(), find, admin.PathNetwork, words[0])
 		},
-	}, p.restore(func() (string, error) { return find() }), p.antispoof(func() (string, error) { return find() }))
+	}, p.restore(socket), p.antispoof(socket), p.networkCreate(socket))
 	find = p.socketFlags(c.PersistentFlags())
 	return c
 }

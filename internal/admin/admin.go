@@ -31,6 +31,8 @@ const (
 	PathHistory = "/v1/history"
 	PathTrial   = "/v1/trial"
 	PathRestore = "/v1/network/restore"
+	// PathSurvey returns what the other hosts advertise for a VNI.
+	PathSurvey = "/v1/cluster/survey"
 	// PathDrain withdraws the routes to containers, or announces them again.
 	PathDrain = "/v1/drain"
 	// PathAntispoof turns a network's source address check on or off.

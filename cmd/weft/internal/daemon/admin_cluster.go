@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/weftnet/weft/internal/cluster"
 )
 
 // token returns the JOIN setting for another host. It contains the cluster's key.
@@ -61,4 +63,12 @@ func (d *daemon) newID(ctx context.Context, _ []byte) (any, error) {
 // secret handles a step of `weft secret`.
 func (p *components) secret(ctx context.Context, req SecretRequest) (any, error) {
 	return struct{}{}, p.cluster.Secret(ctx, req.Step, req.Password)
+}
+
+// survey tells `weft network create` what the other hosts say about a VNI.
+func (p *components) survey(ctx context.Context, vni uint32) (any, error) {
+	if vni == 0 || vni > cluster.MaxVNI {
+		return nil, fmt.Errorf("VNI %d: out of range; use 1 to %d", vni, cluster.MaxVNI)
+	}
+	return p.cluster.Survey(ctx, vni), nil
 }

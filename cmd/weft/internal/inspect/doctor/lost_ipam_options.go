@@ -1,11 +1,11 @@
 package doctor
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -27,21 +27,13 @@ func checkLostIPAMOptions(f Facts) (list []health.Finding) {
 				finding := health.IPAMOptionsIgnored.Of("network "+n.Name, "%s", keys)
 				list = append(list, finding.Doing("create the network again with --ipam-driver %s (Compose: under ipam, driver)", driver))
 			}
-			compose := n.Labels.ComposeVersion
-			if n.IPAM.Driver == driver && dropsIPAMOptions(compose) && assignsWholeLAN(p, n) {
-				list = append(list, health.IPAMOptionsDropped.Of("network "+n.Name, "Compose %s", compose))
+			version := n.Labels.ComposeVersion
+			if n.IPAM.Driver == driver && compose.DropsIPAMOptions(version) && assignsWholeLAN(p, n) {
+				list = append(list, health.IPAMOptionsDropped.Of("network "+n.Name, "Compose %s", version))
 			}
 		}
 	}
 	return list
-}
-
-// dropsIPAMOptions reports whether a version of Compose leaves "ipam: options" out when it creates a network. Those from
-// 2.0.0 to 5.5.0 do: https://github.com/docker/compose/issues/13785
-func dropsIPAMOptions(version string) bool {
-	var major, minor, patch int
-	_, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d.%d", &major, &minor, &patch)
-	return err == nil && major >= 2 && slices.Compare([]int{major, minor, patch}, []int{5, 5, 0}) <= 0
 }
 
 // assignsWholeLAN reports whether a LAN network allocates from its whole subnet, and so may collide with the LAN's DHCP

@@ -50,6 +50,8 @@ type Link struct {
 	Up         bool
 	Carrier    bool
 	Wireless   bool
+	Ethernet   bool   // whether the link carries Ethernet frames, as Wi-Fi does too
+	PortOf     string // the bridge or bond of which the link is a port
 	Addrs      []netip.Prefix
 	// FilteredBy is the routing table that leads away from the link's neighbors while rp_filter is strict, or 0.
 	FilteredBy int
@@ -99,6 +101,12 @@ func network(ctx context.Context, sys string) (list []Link, routes, defaults []R
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("list addresses: %w", err)
 	}
+	masters := map[int]string{}
+	for _, l := range links {
+		if l.Type() == "bridge" || l.Type() == "bond" {
+			masters[l.Attrs().Index] = l.Attrs().Name
+		}
+	}
 	names := map[int]string{}
 	for _, l := range links {
 		a := l.Attrs()
@@ -106,6 +114,7 @@ func network(ctx context.Context, sys string) (list []Link, routes, defaults []R
 		x := Link{
 			Name: a.Name, Kind: l.Type(), Ours: a.Group>>24 == datapath.Group>>24,
 			Up: a.Flags&net.FlagUp != 0, Carrier: a.RawFlags&unix.IFF_LOWER_UP != 0,
+			Ethernet: a.EncapType == "ether", PortOf: masters[a.MasterIndex],
 		}
 		for _, entry := range []string{"wireless", "phy80211"} {
 			_, err := os.Stat(filepath.Join(sys, "class/net", a.Name, entry))

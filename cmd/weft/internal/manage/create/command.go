@@ -1,0 +1,214 @@
+package create
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/supervise"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// A host that has just joined waits up to surveyTimeout for the others.
+const (
+	surveyTimeout = 10 * time.Second
+	surveyPause   = 250 * time.Millisecond
+)
+
+// Command has what `weft network create` needs of the host.
+type Command struct {
+	Runner   steps.Runner
+	Docker   func(args ...string) steps.Step
+	Driver   string // Driver is the plugin's name for docker network create -d.
+	HasNames bool   // HasNames means that the plugin has Docker's socket.
+	Host     hostinfo.Topology
+	Networks []engine.Network
+	Survey   func(ctx context.Context, vni uint32) (cluster.Survey, error)
+	// ProbeDHCP is the function of that name, or nil without the privileges for it.
+	ProbeDHCP func(ctx context.Context, link string) error
+}
+
+// Run creates the network, unless it exists as requested.
+func (c Command) Run(ctx context.Context, r Request) error {
+	for _, existing := range c.Networks {
+		if existing.Name == r.given.name {
+			return c.confirm(ctx, r, existing)
+		}
+	}
+	switch {
+	case r.lan:
+		return c.createLAN(ctx, r)
+	case r.overlay:
+		return c.createOverlay(ctx, r)
+	}
+	if err := c.Runner.Run(ctx, c.createStep(r.given)); err != nil || c.Runner.DryRun {
+		return err
+	}
+	return c.report(r.given, fmt.Sprintf("Created %s, a bridge network on this host.", r.given.name))
+}
+
+func (c Command) createStep(n network) steps.Step {
+	return c.Docker(n.dockerArgs(c.Driver)...).UndoneBy(c.Docker("network", "rm", n.name))
+}
+
+func (c Command) createLAN(ctx context.Context, r Request) error {
+	n, l, err := planLAN(r, c.Host)
+	if err != nil {
+		return err
+	}
+	// The plugin requires an answer from a DHCP server only if it gets no subnet, but `docker run --ip` needs one.
+	list := []steps.Step{c.createStep(n)}
+	switch {
+	case !r.leases() || l.newVLAN || len(n.subnets) == 0:
+	case c.ProbeDHCP != nil:
+		probe := steps.Check(func(ctx context.Context) error { return c.ProbeDHCP(ctx, l.Name) })
+		list = []steps.Step{probe, c.createStep(n)}
+	case r.leavesSubnetOpen():
+		list = []steps.Step{c.createStep(n.withoutSubnet())}
+	}
+	if err := c.Runner.Run(ctx, list...); err != nil {
+		return l.adviseRange(n, err)
+	}
+	if c.Runner.DryRun {
+		return nil
+	}
+	return c.report(n, l.summary(n)...)
+}
+
+func (r Request) leavesSubnetOpen() bool {
+	return len(r.given.subnets) == 0 && !r.given.gateway.IsValid()
+}
+
+func (n network) withoutSubnet() network {
+	n.subnets = nil
+	n.gateway = netip.Addr{}
+	return n
+}
+
+func (c Command) createOverlay(ctx context.Context, r Request) error {
+	s, err := c.awaitSurvey(ctx, r.given)
+	if err != nil {
+		return err
+	}
+	n, err := planOverlay(r, s, c.usedSubnets(), c.HasNames)
+	if err != nil {
+		return err
+	}
+	// Each host advertises before it asks again. So of two that create the network at once, at least one sees the other.
+	agree := steps.Check(func(ctx context.Context) (err error) {
+		if s, err = c.awaitSurvey(ctx, n); err != nil {
+			return err
+		}
+		if reason := disagreement(s); reason != "" {
+			return fmt.Errorf("network %s: %s; repeat this command", n.name, reason)
+		}
+		return nil
+	})
+	if err := c.Runner.Run(ctx, c.createStep(n), agree); err != nil || c.Runner.DryRun {
+		return err
+	}
+	encryption := "not encrypted"
+	if s.Own != nil && s.Own.Encryption != unencrypted {
+		encryption = "encrypted"
+	}
+	lines := []string{fmt.Sprintf("Created %s with subnet %s. Traffic between hosts is %s.", n.name, n.subnets[0], encryption)}
+	return c.report(n, append(lines, r.overlaySummary(n, s)...)...)
+}
+
+// awaitSurvey asks until a host has the network, all hosts have answered, or the time is over.
+func (c Command) awaitSurvey(ctx context.Context, n network) (cluster.Survey, error) {
+	vni, err := n.vni()
+	if err != nil {
+		return cluster.Survey{}, err
+	}
+	for start := time.Now(); ; {
+		s, err := c.Survey(ctx, vni)
+		if err != nil || !s.Clustered || len(s.Hosts) > 0 || s.Incomplete == "" || time.Since(start) >= surveyTimeout {
+			return s, err
+		}
+		if !supervise.Sleep(ctx, surveyPause) {
+			return s, fmt.Errorf("interrupted: %w", context.Cause(ctx))
+		}
+	}
+}
+
+func (c Command) usedSubnets() (list []usedSubnet) {
+	for _, n := range c.Networks {
+		for _, subnet := range networkOf(n).subnets {
+			list = append(list, usedSubnet{subnet, "network " + n.Name})
+		}
+	}
+	for _, link := range c.Host.Links {
+		for _, a := range link.Addrs {
+			list = append(list, usedSubnet{a.Masked(), "interface " + link.Name})
+		}
+	}
+	for _, route := range c.Host.Routes {
+		list = append(list, usedSubnet{route.To, strings.TrimSuffix("a route through "+route.Link, " through ")})
+	}
+	return list
+}
+
+// confirm returns an error unless an existing network is the requested one.
+func (c Command) confirm(ctx context.Context, r Request, existing engine.Network) error {
+	n := networkOf(existing)
+	if strings.TrimSuffix(existing.Driver, ":latest") != strings.TrimSuffix(c.Driver, ":latest") {
+		return existsError(n, "with the driver "+existing.Driver)
+	}
+	if difference := r.difference(n); difference != "" {
+		return existsError(n, difference)
+	}
+	lines := []string{fmt.Sprintf("Network %s exists already; nothing was changed.", n.name)}
+	if r.overlay {
+		s, err := c.confirmOverlay(ctx, r, n)
+		if err != nil {
+			return err
+		}
+		lines = append(lines, r.overlaySummary(n, s)...)
+	}
+	return c.report(n, lines...)
+}
+
+func (c Command) confirmOverlay(ctx context.Context, r Request, n network) (s cluster.Survey, err error) {
+	if n.ipam["space"] == "" {
+		return s, existsError(n, "without one pool of addresses for all hosts")
+	}
+	if s, err = c.awaitSurvey(ctx, n); err != nil {
+		return s, err
+	}
+	if s.Own == nil {
+		return s, fmt.Errorf("network %s: Docker has it, but the plugin does not; see weft doctor", n.name)
+	}
+	if asked, ok := r.given.options["encrypted"]; ok && encryptionOf(asked) != s.Own.Encryption {
+		return s, existsError(n, "with encryption "+s.Own.Encryption)
+	}
+	if reason := disagreement(s); reason != "" {
+		return s, fmt.Errorf("network %s: %s; on one of the two, type docker network rm %[1]s and repeat this command", n.name, reason)
+	}
+	return s, nil
+}
+
+func existsError(n network, difference string) error {
+	return fmt.Errorf("network %s: exists already, %s; choose another name, or first type docker network rm %[1]s", n.name, difference)
+}
+
+// report prints lines, and then how to start a container.
+func (c Command) report(n network, lines ...string) error {
+	run := "  docker run -d --network " + n.name
+	if n.servesNames() {
+		lines = append(lines, fmt.Sprintf("With --dns %s, containers find each other by name on all hosts.", n.gateway))
+		run += " --dns " + n.gateway.String()
+	}
+	for _, line := range append(lines, "Start a container, and see its address:", run+" nginx", "  weft ps") {
+		if _, err := fmt.Fprintln(c.Runner.Out, terminal.Printable(line)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

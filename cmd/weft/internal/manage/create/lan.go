@@ -1,0 +1,225 @@
+package create
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go4.org/netipx"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/internal/input"
+)
+
+// lan is the host's connection to a LAN.
+type lan struct {
+	hostinfo.Link
+	newVLAN bool         // newVLAN means that the plugin has to create the link.
+	subnet  netip.Prefix // subnet is zero if the host has no address there.
+	router  netip.Addr
+}
+
+// leases reports whether the request leaves the addresses to the LAN's DHCP server.
+func (r Request) leases() bool {
+	return r.lan && !r.given.addresses.IsValid() && !r.given.hasAddressSource()
+}
+
+// planLAN completes a request for a LAN network.
+func planLAN(r Request, host hostinfo.Topology) (network, lan, error) {
+	n := r.given.clone()
+	l, err := findLAN(host, n)
+	if err != nil {
+		return n, l, err
+	}
+	n.options["parent"] = l.Name
+	if l.Wireless { // An access point accepts only one MAC address from each station.
+		setDefault(n.options, "mode", "ipvlan")
+	}
+	setDefault(n.options, "mode", "macvlan")
+	if l.subnet.IsValid() {
+		setDefault(n.options, "host_access", "true")
+	}
+	if r.leases() {
+		n.ipam["dhcp"] = l.Name
+	}
+	if len(n.subnets) == 0 && l.subnet.IsValid() {
+		n.subnets = []netip.Prefix{l.subnet}
+	}
+	if len(n.subnets) == 0 {
+		if l.newVLAN || n.addresses.IsValid() || n.gateway.IsValid() {
+			return n, l, argumentErrorf("%s: this host has no address there, so the LAN's subnet and router are unknown; add --subnet and --gateway", l.Name)
+		}
+		return n, l, nil
+	}
+	if n.subnets[0].Contains(l.router) {
+		n.gateway = cmp.Or(n.gateway, l.router)
+	}
+	return n, l, cmp.Or(n.checkGateway(), l.checkRange(n))
+}
+
+// vlanName matches the name of a VLAN interface, as in eth0.10 and eth0.10.20.
+var vlanName = regexp.MustCompile(`^(.+?)(\.\d+){1,2}$`)
+
+// findLAN returns the LAN of the given parent, else the one with the given addresses, else that of the default route.
+func findLAN(host hostinfo.Topology, n network) (lan, error) {
+	wanted := n.addresses.From()
+	if len(n.subnets) > 0 {
+		wanted = n.subnets[0].Addr()
+	}
+	var lans []lan
+	var names []string
+	for _, link := range host.Links {
+		if l := lanOf(host, link, wanted); leadsToLAN(link) && l.subnet.IsValid() {
+			lans = append(lans, l)
+			names = append(names, l.Name)
+		}
+	}
+	advice := "name the LAN's interface with --parent"
+	if len(names) > 0 {
+		advice += ": " + strings.Join(names, ", ")
+	}
+	if parent := n.options["parent"]; parent != "" {
+		return namedLAN(host, parent, wanted, advice)
+	}
+	var routed []lan
+	for _, g := range host.Gateways {
+		if i := slices.Index(names, g.Link); i >= 0 {
+			routed = append(routed, lans[i])
+		}
+	}
+	for _, l := range slices.Concat(routed, lans) {
+		if l.subnet.Contains(wanted) {
+			return l, nil
+		}
+	}
+	if len(n.subnets) > 0 {
+		return lan{}, argumentErrorf("--subnet %s: this host has no address in it; %s", n.subnets[0], advice)
+	}
+	if len(routed) == 0 {
+		return lan{}, errors.New("--lan: no default route of this host leads to an Ethernet or Wi-Fi subnet; " + advice)
+	}
+	return routed[0], nil
+}
+
+func namedLAN(host hostinfo.Topology, parent string, wanted netip.Addr, advice string) (lan, error) {
+	find := func(name string) int {
+		return slices.IndexFunc(host.Links, func(l hostinfo.Link) bool { return l.Name == name })
+	}
+	i := find(parent)
+	if i < 0 {
+		if m := vlanName.FindStringSubmatch(parent); m != nil && find(m[1]) >= 0 {
+			return lan{Link: hostinfo.Link{Name: parent}, newVLAN: true}, nil
+		}
+		return lan{}, argumentErrorf("--parent %s: no such interface; %s", parent, advice)
+	}
+	switch link := host.Links[i]; {
+	case !link.Ethernet:
+		return lan{}, argumentErrorf("--parent %s: neither Ethernet nor Wi-Fi; %s", parent, advice)
+	case link.PortOf != "":
+		return lan{}, argumentErrorf("--parent %s: a port of %s; write --parent %[2]s", parent, link.PortOf)
+	case !link.Up:
+		return lan{}, fmt.Errorf("--parent %s: the interface is down; type ip link set %[1]s up", parent)
+	default:
+		return lanOf(host, link, wanted), nil
+	}
+}
+
+// dockerBridge matches the names of Docker's own bridges.
+var dockerBridge = regexp.MustCompile(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
+
+// leadsToLAN reports whether a link may be chosen automatically. The TAP devices of VPNs look like Ethernet.
+func leadsToLAN(l hostinfo.Link) bool {
+	return l.Ethernet && l.Carrier && l.Kind != "tuntap" && l.PortOf == "" && !l.Ours && !dockerBridge.MatchString(l.Name)
+}
+
+// lanOf returns the LAN of a link. Of several subnets, it prefers the one with the wanted address, then the router's.
+func lanOf(host hostinfo.Topology, link hostinfo.Link, wanted netip.Addr) lan {
+	l := lan{Link: link}
+	for _, g := range host.Gateways {
+		if g.Link == link.Name {
+			l.router = cmp.Or(l.router, g.Router)
+		}
+	}
+	for _, a := range link.Addrs {
+		if !a.Addr().Is4() || !a.Addr().IsGlobalUnicast() || a.Bits() > 30 {
+			continue
+		}
+		if a.Contains(wanted) {
+			l.subnet = a.Masked()
+			break
+		}
+		if !l.subnet.IsValid() || a.Contains(l.router) {
+			l.subnet = a.Masked()
+		}
+	}
+	return l
+}
+
+// checkRange rejects a range that leaves the subnet, or has the address of the router or the host.
+func (l lan) checkRange(n network) error {
+	r, subnet := n.addresses, n.subnets[0]
+	if !r.IsValid() {
+		return nil
+	}
+	advice := "choose addresses that no device and no DHCP server uses, as in --range " + l.exampleRange(n)
+	if !subnet.Contains(r.From()) || !subnet.Contains(r.To()) {
+		return argumentErrorf("--range %s: not within %s, the LAN of %s; %s", r, subnet, l.Name, advice)
+	}
+	if r.Contains(n.gateway) {
+		return argumentErrorf("--range %s: includes the router, %s; %s", r, n.gateway, advice)
+	}
+	for _, a := range l.Addrs {
+		if r.Contains(a.Addr()) {
+			return argumentErrorf("--range %s: includes this host, %s; %s", r, a.Addr(), advice)
+		}
+	}
+	return nil
+}
+
+// exampleRange returns an eighth of the subnet, near its end, that has neither the router nor the host.
+func (l lan) exampleRange(n network) string {
+	const placeholder = "FIRST-LAST"
+	if len(n.subnets) == 0 {
+		return placeholder
+	}
+	subnet := n.subnets[0]
+	broadcast := netipx.PrefixLastIP(subnet)
+	for last := broadcast; subnet.Contains(last); {
+		part := netip.PrefixFrom(last, min(subnet.Bits()+3, 32)).Masked()
+		hasHost := slices.ContainsFunc(l.Addrs, func(a netip.Prefix) bool { return part.Contains(a.Addr()) })
+		if last != broadcast && part.Addr() != subnet.Addr() && !hasHost && !part.Contains(n.gateway) {
+			return netipx.RangeOfPrefix(part).String()
+		}
+		last = part.Addr().Prev()
+	}
+	return placeholder
+}
+
+// summary describes a new network on the LAN.
+func (l lan) summary(n network) []string {
+	lines := []string{fmt.Sprintf("Created %s on the LAN of %s.", n.name, l.Name)}
+	leased := n.ipam["dhcp"] != ""
+	if leased {
+		lines = append(lines, "Containers get their addresses from the LAN's DHCP server.")
+	}
+	if n.addresses.IsValid() {
+		lines = append(lines, fmt.Sprintf("Containers get %s. Keep these out of your router's DHCP range.", n.addresses))
+	}
+	if leased && l.newVLAN {
+		lines = append(lines, "The VLAN is new, so no server was asked yet. If it has none, create the network with --range.")
+	}
+	if leased && input.Keyword(n.options["mode"]) == "ipvlan" {
+		lines = append(lines, "They share this host's MAC address. If the router does not accept that, use --range.")
+	}
+	if !leased && !n.gateway.IsValid() {
+		lines = append(lines, "This host knows no router there, so containers reach only the LAN. --gateway names one.")
+	}
+	if !l.subnet.IsValid() {
+		lines = append(lines, "This host has no address there, so it reaches the containers only through a router.")
+	}
+	return lines
+}

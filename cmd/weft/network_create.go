@@ -1,0 +1,166 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
+	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+const networkCreateHelp = `Create a network, and show the Docker command that does it. Without --lan and --overlay, it is a
+bridge network on this host.
+
+With --lan, containers get their own addresses on the LAN, from its DHCP server or from --range.
+Interface, subnet and router are those of this host, never of a VPN. On Wi-Fi, the mode is ipvlan.
+The host reaches the containers.
+
+With --overlay, the network spans the hosts of a cluster: see weft cluster. Type the same name on
+each host. The first chooses subnet and encryption, and the others follow. To join a network that
+was made with docker network create, add its -o vni=NUMBER.
+
+Names work across hosts if each plugin has Docker's socket before the network is created:
+weft set engine.source=/var/run/docker.sock. That gives the plugin full control of Docker.`
+
+// networkCreate implements `weft network create`.
+func (p program) networkCreate(find func() (string, error)) *cobra.Command {
+	c := &cobra.Command{
+		Use: "create NAME", Short: "Create a network on the LAN, across hosts, or on this host", Long: networkCreateHelp, Args: argCount(1, 1),
+		Example: `  weft network create lan --lan
+  weft network create lan --lan --range 192.168.1.200-192.168.1.220
+  weft network create blue --overlay --encrypted`,
+	}
+	var f create.Flags
+	fs := c.Flags()
+	fs.BoolVar(&f.LAN, "lan", false, "give containers addresses on this host's LAN")
+	fs.StringVar(&f.Range, "range", "", "with --lan: use the addresses `FIRST-LAST` instead of DHCP")
+	fs.StringVar(&f.Parent, "parent", "", "with --lan: the `interface`, or a VLAN such as eth0.10")
+	fs.BoolVar(&f.Overlay, "overlay", false, "connect containers on the hosts of the cluster")
+	fs.BoolVar(&f.Encrypted, "encrypted", false, "with --overlay: encrypt traffic between hosts with WireGuard")
+	fs.StringVar(&f.Subnet, "subnet", "", "the IPv4 `subnet` (default: found automatically)")
+	fs.StringVar(&f.Gateway, "gateway", "", "the gateway's `address` (default: found automatically)")
+	fs.StringArrayVarP(&f.Options, "opt", "o", nil, "an option of the network, `KEY=VALUE`")
+	fs.StringArrayVar(&f.IPAMOptions, "ipam-opt", nil, "an option of its addresses, `KEY=VALUE`")
+	fs.StringVar(&f.Plugin, "plugin", create.DefaultPlugin, "its name in docker plugin ls")
+	forCompose := fs.Bool("compose", false, "print the block for a Compose file, and create nothing")
+	runner := p.dryRunFlag(c)
+	c.RunE = func(c *cobra.Command, words []string) error {
+		for _, name := range []string{"range", "parent", "subnet", "gateway", "plugin"} {
+			if flag := fs.Lookup(name); flag.Changed && strings.TrimSpace(flag.Value.String()) == "" {
+				return usageErrorf("--%s: the value is empty; write one, or leave the flag out", name)
+			}
+		}
+		request, err := f.Parse(words[0])
+		if err != nil {
+			return usageError{err}
+		}
+		socketChosen := fs.Changed("socket") || fs.Changed("state") || fs.Changed("instance")
+		driver, err := p.findDriver(c.Context(), f.Plugin, find, socketChosen)
+		if err != nil {
+			return err
+		}
+		command := create.Command{Runner: runner(), Driver: driver.name, HasNames: driver.hasNames, Survey: driver.survey}
+		err = p.runCreate(c.Context(), command, request, *forCompose)
+		if errors.As(err, new(create.ArgumentError)) {
+			return usageError{err}
+		}
+		return err
+	}
+	return c
+}
+
+// runCreate gives a command the facts of the host and the engine, and runs it.
+func (p program) runCreate(ctx context.Context, c create.Command, r create.Request, forCompose bool) error {
+	docker, err := p.dockerClient()
+	if err != nil {
+		return err
+	}
+	if c.Host, err = hostinfo.ReadTopology(ctx, p.hostPath("/sys")); err != nil {
+		return err
+	}
+	if forCompose {
+		version, _ := docker.Output(ctx, "compose", "version", "--short") // Compose may be missing, or be docker-compose 1.
+		return c.PrintCompose(r, compose.DropsIPAMOptions(strings.TrimSpace(string(version))))
+	}
+	socket, err := p.dockerSocket()
+	if err != nil {
+		return err
+	}
+	e, err := engine.Query(ctx, socket)
+	if err != nil {
+		return err
+	}
+	c.Networks = e.Networks
+	c.Docker = docker.Step
+	if p.superuser {
+		c.ProbeDHCP = create.ProbeDHCP
+	}
+	return c.Run(ctx, r)
+}
+
+// networkDriver is a managed plugin, or weft as a service.
+type networkDriver struct {
+	name     string // name is the argument of docker network create -d.
+	socket   string // socket is the admin socket.
+	hasNames bool   // hasNames means that it has Docker's socket.
+}
+
+// findDriver looks up the plugin of a name. socketChosen means that flags have told find which plugin to return.
+func (p program) findDriver(ctx context.Context, name string, find func() (string, error), socketChosen bool) (d networkDriver, err error) {
+	dockerSocket, err := p.dockerSocket()
+	if err != nil {
+		return d, err
+	}
+	plugin, err := engine.Manage(ctx, dockerSocket, name)
+	if errors.Is(err, engine.ErrNoPlugin) {
+		if socket, err := find(); err == nil && filepath.Base(filepath.Dir(socket)) != "propagated-mount" {
+			return networkDriver{name: name, socket: socket}, nil
+		}
+		return d, fmt.Errorf("plugin %s: not installed; type weft install, or choose one of docker plugin ls with --plugin", name)
+	}
+	if err != nil {
+		return d, err
+	}
+	if !plugin.Enabled {
+		return d, fmt.Errorf("plugin %s: disabled; type docker plugin enable %[1]s", name)
+	}
+	d = networkDriver{name: plugin.Name, socket: filepath.Join(plugin.Dir, "propagated-mount", daemon.AdminSocket)}
+	if socketChosen {
+		if d.socket, err = find(); err != nil {
+			return d, err
+		}
+		if !strings.Contains(d.socket, plugin.ID) {
+			return d, usageErrorf("%s: not the socket of the plugin %s; choose the plugin with --plugin", d.socket, name)
+		}
+	}
+	var stored engine.Plugin
+	if err := json.Unmarshal(plugin.Config, &stored.Config); err != nil {
+		return d, fmt.Errorf("plugin %s: read its configuration: %w", name, err)
+	}
+	for _, mount := range stored.Config.Mounts {
+		if mount.Name == "engine" {
+			d.hasNames = mount.Source != "" && mount.Source != os.DevNull
+		}
+	}
+	return d, nil
+}
+
+func (d networkDriver) survey(ctx context.Context, vni uint32) (s cluster.Survey, err error) {
+	err = admin.Post(ctx, d.socket, admin.PathSurvey, vni, &s)
+	if errors.Is(err, os.ErrPermission) {
+		return s, errors.New("--overlay: only root can ask the plugin about other hosts; repeat the command with sudo")
+	}
+	return s, err
+}

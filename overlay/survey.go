@@ -1,0 +1,56 @@
+package overlay
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/weftnet/weft/internal/cluster"
+)
+
+// Survey asks the other hosts for their settings of a network, which this host need not have.
+func (c *Cluster) Survey(ctx context.Context, vni uint32) cluster.Survey {
+	_, join := c.requester()
+	s := cluster.Survey{Clustered: c.c.Ready(join)}
+	for _, p := range c.table.Own() {
+		if p.VNI == vni && !p.Gone {
+			s.Own = new(cluster.SettingsOf(p))
+		}
+	}
+	transport := c.running(ctx)
+	if transport == nil {
+		s.Incomplete = "this host does not talk to other hosts yet; see weft status peers"
+		return s
+	}
+	// A host that connects during the query is not asked, so look for missing hosts first.
+	s.Incomplete = missingHost(transport)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	advertisements, err := transport.Ask(ctx, vni)
+	if err != nil {
+		s.Incomplete = "not all hosts answer; see weft status peers, and try again"
+	}
+	for _, p := range advertisements {
+		if !p.Gone {
+			s.Hosts = append(s.Hosts, cluster.SettingsOf(p))
+		}
+	}
+	return s
+}
+
+// missingHost describes a host that should be a member but is not, with a remedy. It returns "" if there is none.
+func missingHost(transport Transport) string {
+	members, ok := transport.(requester)
+	if !ok {
+		return ""
+	}
+	_, missing, err := members.Hosts()
+	if err != nil {
+		return err.Error()
+	}
+	if len(missing) == 0 {
+		return ""
+	}
+	remedy := cmp.Or(members.Stranger(missing[0]), "start it, or see weft status peers")
+	return fmt.Sprintf("host %s does not answer: %s", missing[0], remedy)
+}
