@@ -12,13 +12,17 @@ import (
 )
 
 // onTerminal reports whether the output is a terminal.
-func (p program) onTerminal() bool {
-	f, ok := p.out.(*os.File)
+func (p program) onTerminal() bool { return isTerminal(p.out) }
+
+// isTerminal reports whether a standard stream is a terminal.
+func isTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
 	if !ok {
 		return false
 	}
 	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
+	null, _ := os.Stat(os.DevNull) // It is a character device too.
+	return err == nil && info.Mode()&os.ModeCharDevice != 0 && !os.SameFile(info, null)
 }
 
 // clear clears the terminal, if there is one.

@@ -34,6 +34,12 @@ func (p Program) Step(args ...string) Step {
 
 // Output runs the program and returns its standard output. An error has the last line of its standard error.
 func (p Program) Output(ctx context.Context, args ...string) ([]byte, error) {
+	out, _, err := p.Outputs(ctx, args...)
+	return out, err
+}
+
+// Outputs is like Output, and also returns the standard error.
+func (p Program) Outputs(ctx context.Context, args ...string) ([]byte, string, error) {
 	ctx, cancel := context.WithTimeout(ctx, programTimeout)
 	defer cancel()
 	var stderr bytes.Buffer
@@ -44,15 +50,15 @@ func (p Program) Output(ctx context.Context, args ...string) ([]byte, error) {
 	c.WaitDelay = time.Second
 	out, err := c.Output()
 	if err == nil {
-		return out, nil
+		return out, stderr.String(), nil
 	}
 	if errors.Is(err, exec.ErrNotFound) {
-		return nil, fmt.Errorf("%s: not found; install it, or add its directory to PATH", p.Name)
+		return nil, "", fmt.Errorf("%s: not found; install it, or add its directory to PATH", p.Name)
 	}
 	if message := lastMessage(stderr.String()); message != "" {
-		return out, fmt.Errorf("%s: %s", p.Name, message)
+		return out, stderr.String(), fmt.Errorf("%s: %s", p.Name, message)
 	}
-	return out, fmt.Errorf("%s: %w", p.Name, err)
+	return out, stderr.String(), fmt.Errorf("%s: %w", p.Name, err)
 }
 
 // lastMessage returns the last line that is neither empty nor a pointer to the help.

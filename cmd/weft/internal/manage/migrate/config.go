@@ -1,0 +1,122 @@
+package migrate
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+)
+
+// config is the output of docker compose config. Texts in it have $$ for $.
+type config struct {
+	Name     string // Compose 1 omits it.
+	Services map[string]service
+	Networks map[string]network
+	Volumes  map[string]struct{ Name string }
+}
+
+type service struct {
+	Image, User string
+	Pid, Ipc    string
+	Command     any // Compose 1 leaves a string unsplit.
+	Environment map[string]*string
+	Labels      map[string]string
+	NetworkMode string `json:"network_mode"`
+	Networks    map[string]any
+	Ports       []any
+	Volumes     []volume
+	VolumesFrom []string `json:"volumes_from"`
+	CapAdd      []string `json:"cap_add"`
+	Privileged  bool
+	PullPolicy  string `json:"pull_policy"`
+	Scale       any
+	Deploy      struct{ Replicas any }
+}
+
+type volume struct{ Source, Target string }
+
+// UnmarshalJSON also reads the short syntax, which Compose 1 prints.
+func (v *volume) UnmarshalJSON(data []byte) error {
+	var short string
+	if json.Unmarshal(data, &short) != nil {
+		type long volume
+		return json.Unmarshal(data, (*long)(v))
+	}
+	v.Target = short
+	if parts := strings.Split(short, ":"); len(parts) > 1 {
+		v.Source, v.Target = parts[0], parts[1]
+	}
+	return nil
+}
+
+// network has all that Compose 1 allows in a network, because an override for it must repeat that.
+type network struct {
+	Name       string            `json:"name,omitempty"`
+	Driver     string            `json:"driver,omitempty"`
+	Options    map[string]string `json:"driver_opts,omitempty"`
+	External   any               `json:"external,omitempty"`
+	Internal   bool              `json:"internal,omitempty"`
+	Attachable bool              `json:"attachable,omitempty"`
+	IPv6       bool              `json:"enable_ipv6,omitempty"`
+	Labels     any               `json:"labels,omitempty"`
+	IPAM       struct {
+		Driver  string `json:"driver,omitempty"`
+		Config  []any  `json:"config,omitempty"`
+		Options any    `json:"options,omitempty"`
+	} `json:"ipam,omitzero"`
+}
+
+func (n network) driver() string { return cmp.Or(n.Driver, "bridge") }
+func (n network) external() bool { return n.External != nil && n.External != false }
+func (n network) movable() bool {
+	return !n.external() && (n.driver() == "bridge" || n.driver() == "macvlan")
+}
+
+// parseConfig reads a project. The result has the networks that services use, including the implicit default one.
+func parseConfig(text []byte) (c config, err error) {
+	if err := yaml.Unmarshal(text, &c); err != nil {
+		return c, fmt.Errorf("read the output of docker compose config: %w", err)
+	}
+	used := map[string]network{}
+	for _, s := range c.Services {
+		for _, key := range s.networks() {
+			used[key] = c.Networks[key]
+		}
+	}
+	c.Networks = used
+	return c, nil
+}
+
+// networks returns the keys of the service's networks.
+func (s service) networks() []string {
+	if s.NetworkMode == "" && len(s.Networks) == 0 {
+		return []string{"default"}
+	}
+	return sortedKeys(s.Networks)
+}
+
+// providers returns the services whose namespaces the service shares.
+func (s service) providers() (names []string) {
+	for _, mode := range []string{s.NetworkMode, s.Pid, s.Ipc} {
+		if name, shared := strings.CutPrefix(mode, "service:"); shared {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// networkName returns the engine's name of a network.
+func (c config) networkName(key string) string { return cmp.Or(c.Networks[key].Name, c.Name+"_"+key) }
+
+// onlyMacvlan reports whether all networks of a service have Docker's macvlan driver, which publishes no ports.
+func (c config) onlyMacvlan(s service) bool {
+	other := func(key string) bool { return c.Networks[key].driver() != "macvlan" && !c.Networks[key].Internal }
+	macvlan := func(key string) bool { return c.Networks[key].driver() == "macvlan" }
+	return slices.ContainsFunc(s.networks(), macvlan) && !slices.ContainsFunc(s.networks(), other)
+}
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

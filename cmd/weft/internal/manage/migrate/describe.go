@@ -1,0 +1,100 @@
+package migrate
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+func (p *Plan) notef(format string, args ...any) {
+	p.notes = append(p.notes, fmt.Sprintf(format, args...))
+}
+
+// noteDifferences tells of the differences from Docker's drivers that concern the project, and that no probe finds.
+func (p *Plan) noteDifferences(override map[string]network) {
+	movingBridge := func(key string) bool {
+		return override[key].Driver != "" && p.config.Networks[key].driver() == "bridge"
+	}
+	for _, name := range sortedKeys(p.config.Services) {
+		s := p.config.Services[name]
+		mayRoute := s.Privileged || slices.Contains(s.CapAdd, "NET_ADMIN") || slices.Contains(s.CapAdd, "CAP_NET_ADMIN")
+		if mayRoute && slices.ContainsFunc(s.networks(), movingBridge) {
+			p.notef(`If %s routes for others without NAT, its network needs antispoof: "false" in driver_opts.`, name)
+		}
+		if len(s.Ports) > 0 && p.config.onlyMacvlan(s) {
+			p.notef("Docker's macvlan ignores the ports: of %s. weft publishes them on the host.", name)
+		}
+	}
+	if p.compose.v1 {
+		p.notef("For Compose 1, the definitions in %s replace those of your networks.", p.files.override)
+	}
+}
+
+// Describe returns the lines that the user reads before agreeing.
+func (p *Plan) Describe() (lines []string) {
+	if len(p.moving) > 0 {
+		lines = append(lines, fmt.Sprintf("Networks of %s that move to %s: %s", p.config.Name, p.destination(), strings.Join(p.moving, ", ")))
+	}
+	if p.newText != "" {
+		lines = append(lines, "New file "+p.files.override+":")
+		for _, line := range strings.Split(strings.TrimSpace(p.newText), "\n")[1:] {
+			lines = append(lines, "    "+line)
+		}
+	}
+	if p.addsList() {
+		lines = append(lines, fmt.Sprintf("Your Compose files stay as they are. A new line in %s makes Compose read %s too, when it runs in that directory.", p.files.dotEnv, p.files.override))
+	}
+	lines = append(lines, p.notes...)
+	if !p.Recreates() {
+		return lines
+	}
+	var names []string
+	for _, c := range p.containers {
+		names = append(names, c.name())
+	}
+	return append(lines,
+		"Containers to recreate: "+strings.Join(names, ", "),
+		"Volumes stay, anonymous ones too. Files outside volumes are lost, and so are the logs.",
+		"Subnets, addresses and host ports that the project does not set may change.",
+	)
+}
+
+func (p *Plan) destination() string {
+	if p.options.Undo {
+		return "Docker's drivers"
+	}
+	return "weft"
+}
+
+// conclusion returns the last lines after a change.
+func (p *Plan) conclusion() []string {
+	lines := []string{fmt.Sprintf("The project %s now uses %s.", p.config.Name, p.destination())}
+	if p.options.Undo {
+		if p.files.reminder != "" || p.files.list != "" && !p.hasList {
+			lines = append(lines, "From now on, leave "+p.files.override+" out of -f and COMPOSE_FILE.")
+		}
+		return append(lines, "Next: docker ps")
+	}
+	lines[0] += " To go back, repeat this command with --undo."
+	if p.files.reminder != "" {
+		lines = append(lines, "From now on, "+p.files.reminder)
+	}
+	switch {
+	case len(p.running()) > 0:
+		return append(lines, "Next: sudo weft ps")
+	case p.compose.v1:
+		return append(lines, "Next: docker-compose up -d")
+	}
+	return append(lines, "Next: docker compose up -d")
+}
+
+// nothingToDo says why the plan is empty.
+func (p *Plan) nothingToDo() string {
+	switch {
+	case p.options.Undo:
+		return "Nothing to undo: the project " + p.config.Name + " is not migrated."
+	case p.files.text != "":
+		return "Nothing to do: the project " + p.config.Name + " uses weft already."
+	}
+	return "Nothing to do: the project " + p.config.Name + " defines no network with Docker's bridge or macvlan driver."
+}

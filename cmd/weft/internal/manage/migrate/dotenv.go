@@ -1,0 +1,93 @@
+package migrate
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// listComment precedes the line that weft adds to .env.
+const listComment = "# weft migrate added the next line, and weft migrate --undo removes it."
+
+var (
+	addedList  = regexp.MustCompile(`(?:^|\r?\n)` + regexp.QuoteMeta(listComment) + `\r?\nCOMPOSE_FILE=.*\n?`)
+	assignment = regexp.MustCompile(`(?m)^\x{FEFF}?[ \t]*(?:export[ \t]+)?(\w+)[ \t]*[=:][ \t]*(?:"([^"]*)"|'([^']*)'|(.*))`)
+)
+
+// variable returns one of Compose's own settings, from the environment or else from the env files. It ignores the
+// line that weft added.
+func (o Options) variable(dir, name string) string {
+	files := o.EnvFiles
+	if len(files) == 0 {
+		files = []string{filepath.Join(dir, ".env")}
+	}
+	values := map[string]string{}
+	lookUp := func(key string) string { return cmp.Or(o.Env(key), values[key]) }
+	for _, file := range files {
+		text, _ := readFile(file) // Compose reports a file that it needs and cannot read.
+		for _, match := range assignment.FindAllStringSubmatch(withoutList(text), -1) {
+			key, doubleQuoted, singleQuoted := match[1], match[2], match[3]
+			unquoted, _, _ := strings.Cut(match[4], " #")
+			values[key] = singleQuoted + os.Expand(doubleQuoted+strings.TrimSpace(unquoted), lookUp)
+		}
+	}
+	return lookUp(name)
+}
+
+// listLines returns what weft appends to .env. The last COMPOSE_FILE counts, so that of the user can stay.
+func listLines(list string) string {
+	return "\n" + listComment + "\nCOMPOSE_FILE='" + strings.ReplaceAll(list, "'", `\'`) + "'\n"
+}
+
+// withoutList returns the text of a .env without the lines that weft added.
+func withoutList(text string) string {
+	at := addedList.FindStringIndex(text)
+	if at == nil {
+		return text
+	}
+	before, after := text[:at[0]], text[at[1]:]
+	if before != "" && after != "" && !strings.HasSuffix(before, "\n") {
+		before += "\n"
+	}
+	return before + after
+}
+
+func addList(path, list string) error {
+	text, err := readFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return createFile(path, listLines(list))
+	}
+	if err != nil {
+		return err
+	}
+	return rewrite(path, text+listLines(list))
+}
+
+func removeList(path string) error {
+	text, err := readFile(path)
+	if err != nil {
+		return err
+	}
+	if rest := withoutList(text); rest != "" {
+		return rewrite(path, rest)
+	}
+	return os.Remove(path)
+}
+
+// rewrite changes a file in place, so that it keeps its owner, mode and links. Unlike os.WriteFile, it does not empty
+// the file first: a full disk must not cost the passwords in a .env.
+func rewrite(path, text string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	if err == nil {
+		err = f.Truncate(int64(len(text)))
+	}
+	return cmp.Or(err, f.Close())
+}

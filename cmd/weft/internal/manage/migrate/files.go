@@ -1,0 +1,187 @@
+package migrate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+)
+
+// These are the files that Compose looks for, in its order.
+var (
+	defaultFiles     = []string{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"}
+	defaultOverrides = []string{"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"}
+)
+
+// layout says which files a project has, and how Compose gets to read the override.
+type layout struct {
+	base     []string // the user's files
+	override string   // weft's file, which may not exist
+	text     string   // the content of the override, or "" if it does not exist
+	dotEnv   string   // the .env that may list the files
+	list     string   // the value of COMPOSE_FILE that dotEnv needs, if any
+	reminder string   // what the user must do so that Compose reads the override, if anything
+}
+
+func (l layout) dir() string            { return filepath.Dir(l.base[0]) }
+func (l layout) withOverride() []string { return append(slices.Clone(l.base), l.override) }
+
+// findFiles finds the files of the project, and chooses the name of the override.
+func findFiles(o Options) (layout, error) {
+	separator := cmp.Or(o.variable(".", "COMPOSE_PATH_SEPARATOR"), ":")
+	files := o.Files
+	if list := o.variable(".", "COMPOSE_FILE"); len(files) == 0 && list != "" {
+		files = strings.Split(list, separator)
+	}
+	listed := len(files) > 0
+	if !listed {
+		files = searchUpwards()
+	}
+	var l layout
+	for _, file := range files {
+		text, err := readFile(file)
+		if err != nil {
+			return l, fmt.Errorf("%w; name the project's files with -f", err)
+		}
+		if !isOverride(text) {
+			l.base = append(l.base, file)
+		}
+	}
+	if len(l.base) == 0 {
+		return l, errors.New("no Compose file in this directory or above; go to the project's directory, or name its file with -f")
+	}
+
+	automatic := (!listed || len(o.Files) > 0) && l.takesDefaultOverride()
+	if automatic {
+		l.override = cmp.Or(firstExisting(l.dir(), defaultOverrides), withInfix(l.base[0], ".override"))
+	} else {
+		l.override = withInfix(l.base[0], ".weft")
+	}
+	for _, file := range files {
+		if !slices.Contains(l.base, file) {
+			l.override = file
+		}
+	}
+	l.dotEnv = filepath.Join(l.dir(), ".env")
+	switch {
+	case len(o.Files) > 0 || !automatic && len(o.EnvFiles) > 0:
+		l.reminder = "give Compose these files: " + steps.Line("-f", repeatFlag("-f", l.withOverride())[1:]...)
+	case o.Env("COMPOSE_FILE") != "":
+		l.reminder = steps.Line("set", "COMPOSE_FILE="+strings.Join(l.withOverride(), separator))
+	case listed:
+		l.dotEnv = ".env"
+		l.list = strings.Join(l.withOverride(), separator)
+	case !automatic:
+		l.list = strings.Join(baseNames(l.withOverride()), separator)
+	}
+
+	var err error
+	l.text, err = readFile(l.override)
+	if errors.Is(err, fs.ErrNotExist) {
+		return l, nil
+	}
+	if err == nil && !isOverride(l.text) {
+		err = fmt.Errorf("%s: weft needs this name, but did not write the file; rename it", l.override)
+	}
+	return l, err
+}
+
+// takesDefaultOverride reports whether weft's override can have a name that Compose finds by itself.
+func (l layout) takesDefaultOverride() bool {
+	if len(l.base) > 1 || filepath.Clean(l.base[0]) != firstExisting(l.dir(), defaultFiles) || exists(withInfix(l.base[0], ".weft")) {
+		return false
+	}
+	present := firstExisting(l.dir(), defaultOverrides)
+	if present == "" {
+		return true
+	}
+	text, err := readFile(present)
+	return err == nil && isOverride(text)
+}
+
+// searchUpwards returns the files that Compose reads if nobody names any.
+func searchUpwards() []string {
+	dir := "."
+	for firstExisting(dir, defaultFiles) == "" {
+		parent := filepath.Join(dir, "..")
+		if !exists(parent) || sameFile(dir, parent) {
+			return nil
+		}
+		dir = parent
+	}
+	files := []string{firstExisting(dir, defaultFiles)}
+	if override := firstExisting(dir, defaultOverrides); override != "" {
+		files = append(files, override)
+	}
+	return files
+}
+
+func firstExisting(dir string, names []string) string {
+	for _, name := range names {
+		if path := filepath.Join(dir, name); exists(path) {
+			return path
+		}
+	}
+	return ""
+}
+
+// withInfix inserts a text before the extension of a file's name.
+func withInfix(path, infix string) string {
+	extension := filepath.Ext(path)
+	return strings.TrimSuffix(path, extension) + infix + extension
+}
+
+func baseNames(paths []string) (names []string) {
+	for _, path := range paths {
+		names = append(names, filepath.Base(path))
+	}
+	return names
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+func sameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
+// readFile reads a regular file. A pipe would block, and Compose could not read it again.
+func readFile(path string) (string, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return "", fmt.Errorf("%s: not a regular file", path)
+	}
+	data, err := os.ReadFile(path)
+	return string(data), err
+}
+
+// createFile writes a file that must not exist. It gets the owner of its directory, who can then edit it without sudo.
+func createFile(path, text string) error {
+	dir, err := os.Stat(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return err
+	}
+	if owner, ok := dir.Sys().(*syscall.Stat_t); ok {
+		_ = f.Chown(int(owner.Uid), int(owner.Gid)) // Only root may, and only root needs to.
+	}
+	_, err = f.WriteString(text)
+	err = cmp.Or(err, f.Close())
+	if err != nil {
+		_ = os.Remove(path) // The first error is the one to report.
+	}
+	return err
+}

@@ -1,0 +1,104 @@
+package migrate
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+type texts = map[string]string
+
+func noEnv(string) string { return "" }
+
+// enterProject makes a directory with the files the working directory.
+func enterProject(t *testing.T, files texts) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	for name, text := range files {
+		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := createFile(name, text); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestOverrideGetsANameThatComposeReads(t *testing.T) {
+	ours := withHeader("networks: {}\n")
+	for name, c := range map[string]struct {
+		files, env               texts
+		flags                    []string
+		dir                      string
+		override, list, reminder string
+	}{
+		"compose.yaml":        {files: texts{"compose.yaml": "", "docker-compose.yml": ""}, override: "compose.override.yaml"},
+		"compose.yml":         {files: texts{"compose.yml": ""}, override: "compose.override.yml"},
+		"docker-compose.yml":  {files: texts{"docker-compose.yml": ""}, override: "docker-compose.override.yml"},
+		"docker-compose.yaml": {files: texts{"docker-compose.yaml": ""}, override: "docker-compose.override.yaml"},
+		"subdirectory":        {files: texts{"compose.yml": "", "src/a": ""}, dir: "src", override: "../compose.override.yml"},
+		"migrated":            {files: texts{"compose.yml": "", "compose.override.yml": ours}, override: "compose.override.yml"},
+		"the user's override": {
+			files:    texts{"compose.yml": "", "docker-compose.override.yaml": ""},
+			override: "compose.weft.yml", list: "compose.yml:docker-compose.override.yaml:compose.weft.yml",
+		},
+		"list in .env": {
+			files:    texts{"a.yml": "", "b.yml": "", ".env": "\ufeffB=b # second\r\nexport COMPOSE_FILE=\"a.yml:${B}.yml\"\r\n"},
+			override: "a.weft.yml", list: "a.yml:b.yml:a.weft.yml",
+		},
+		"list in the environment": {
+			files: texts{"a.yml": ""}, env: texts{"COMPOSE_FILE": "a.yml"},
+			override: "a.weft.yml", reminder: "set COMPOSE_FILE=a.yml:a.weft.yml",
+		},
+		"flags with weft's file": {
+			files: texts{"a.yml": "", "a.weft.yml": ours}, flags: []string{"a.yml", "a.weft.yml"},
+			override: "a.weft.yml", reminder: "give Compose these files: -f a.yml -f a.weft.yml",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			enterProject(t, c.files)
+			t.Chdir("./" + c.dir)
+			l, err := findFiles(Options{Files: c.flags, Env: func(key string) string { return c.env[key] }})
+			if err != nil || l.override != c.override || l.list != c.list || l.reminder != c.reminder {
+				t.Errorf("got %+v, %v; want %+v", l, err, c)
+			}
+		})
+	}
+}
+
+func TestFilesOfTheUserAreNeitherReplacedNorRemoved(t *testing.T) {
+	for want, files := range map[string]texts{
+		"did not write the file": {"compose.yml": "", "compose.weft.yml": "mine"},
+		"was edited, so":         {"compose.yml": "", "compose.override.yml": withHeader("a\n") + "b\n"},
+		"COMPOSE_FILE was edited": {
+			"compose.yml": "", "compose.weft.yml": withHeader("a\n"), ".env": listLines("compose.yml:compose.weft.yml:more.yml"),
+		},
+	} {
+		enterProject(t, files)
+		if _, err := NewPlan(t.Context(), Options{Undo: true, Env: noEnv}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		if createFile("compose.yml", "new") == nil {
+			t.Error("createFile replaced a file")
+		}
+	}
+}
+
+func TestDotEnvIsRestoredByteForByte(t *testing.T) {
+	for _, text := range []string{"A=1", "A=1\n", "A=1\r\n\r\n", "COMPOSE_FILE=a.yml\n"} {
+		enterProject(t, texts{".env": text})
+		if err := addList(".env", "a.yml:a.weft.yml"); err != nil {
+			t.Fatal(err)
+		}
+		if err := removeList(".env"); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := readFile(".env"); got != text {
+			t.Errorf("got %q, %v; want %q", got, err, text)
+		}
+	}
+	if got := withoutList("A=1" + listLines("a.yml") + "B=2\n"); got != "A=1\nB=2\n" {
+		t.Errorf("with a later line: got %q", got)
+	}
+}

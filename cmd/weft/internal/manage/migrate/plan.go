@@ -1,0 +1,203 @@
+// Package migrate moves the networks of a Compose project from Docker's drivers to weft, and back. It writes an
+// override file, and has Compose recreate the containers. It never removes a container or a volume itself.
+//
+// Entry points: NewPlan, Plan.Describe, Plan.Run.
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+)
+
+// Options selects a project, starting from the working directory, and says what to do with it.
+type Options struct {
+	Files, EnvFiles []string // Files and EnvFiles are Compose's -f and --env-file.
+	Project         string   // Project is Compose's -p.
+	Undo            bool
+	Driver          string        // Driver is the engine's name for the plugin, such as weft:latest.
+	Egress          string        // Egress is engine or driver. If it is empty, the services decide.
+	Wait            time.Duration // Wait is how long names and ports may take to work again.
+	Superuser       bool          // Superuser allows lookups from inside containers.
+	Docker          steps.Program
+	Env             func(string) string
+}
+
+// Plan is a change of a project that has passed all checks which need no downtime.
+type Plan struct {
+	options    Options
+	files      layout
+	compose    compose
+	config     config
+	containers []container // those of the project
+	others     []container
+	moving     []string // the engine's names of the networks that change their driver
+	newText    string   // the override to write, if any
+	hasList    bool     // whether .env has weft's line
+	notes      []string
+}
+
+// NewPlan reads a project and its containers. It changes nothing.
+func NewPlan(ctx context.Context, o Options) (*Plan, error) {
+	files, err := findFiles(o)
+	if err != nil {
+		return nil, err
+	}
+	p := &Plan{options: o, files: files}
+	if err := p.checkEdits(); err != nil {
+		return nil, err
+	}
+	if err := p.readProject(ctx); err != nil {
+		return nil, err
+	}
+	if err := p.checkOrigin(); err != nil {
+		return nil, err
+	}
+	present, err := listNetworks(ctx, o.Docker)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.chooseNetworks(present); err != nil {
+		return nil, err
+	}
+	if len(p.moving) == 0 {
+		return p, nil
+	}
+	if err := p.checkOthers(); err != nil {
+		return nil, err
+	}
+	return p, p.checkContainers(ctx)
+}
+
+// checkEdits refuses to remove or to ignore what the user has changed in weft's lines.
+func (p *Plan) checkEdits() error {
+	f := p.files
+	if p.options.Undo && f.text != "" && edited(f.text) {
+		return fmt.Errorf("%s was edited, so weft does not remove it; move it away, and run weft migrate --undo again", f.override)
+	}
+	text, _ := readFile(f.dotEnv) // Compose reports a .env that it cannot read.
+	line := addedList.FindString(text)
+	p.hasList = strings.Contains(line, filepath.Base(f.override))
+	if line != "" && f.list != "" && !slices.Equal(strings.Fields(line), strings.Fields(listLines(f.list))) {
+		return fmt.Errorf("%s: COMPOSE_FILE was edited, or the project's files have changed; delete weft's comment above that line, and try again", f.dotEnv)
+	}
+	return nil
+}
+
+// notInProjectName matches what Compose 1 removes from the name of a project.
+var notInProjectName = regexp.MustCompile(`[^-_a-z0-9]`)
+
+// readProject has Compose resolve the project with all its profiles, and finds its containers.
+func (p *Plan) readProject(ctx context.Context) error {
+	o := p.options
+	all, err := listContainers(ctx, o.Docker)
+	if err != nil {
+		return err
+	}
+	ofV1 := func(c container) bool { return p.startedHere(c) && strings.HasPrefix(c.label("version"), "1.") }
+	p.compose, err = findCompose(ctx, o.Docker, slices.ContainsFunc(all, ofV1))
+	if err != nil {
+		return err
+	}
+	p.compose = p.compose.with(repeatFlag("--env-file", o.EnvFiles)...)
+	if o.Project != "" {
+		p.compose = p.compose.with("-p", o.Project)
+	}
+	files := p.files.base
+	if p.files.text != "" && !o.Undo {
+		files = p.files.withOverride()
+	}
+	profiles, err := p.compose.withFiles(files).profiles(ctx)
+	if err != nil {
+		return err
+	}
+	p.compose = p.compose.with(repeatFlag("--profile", profiles)...)
+	p.config, err = p.compose.withFiles(files).config(ctx)
+	if err != nil {
+		return err
+	}
+	if p.config.Name == "" {
+		dir, err := filepath.Abs(p.files.dir())
+		if err != nil {
+			return err
+		}
+		name := cmp.Or(o.Project, o.variable(dir, "COMPOSE_PROJECT_NAME"), filepath.Base(dir))
+		p.config.Name = notInProjectName.ReplaceAllString(strings.ToLower(name), "")
+	}
+	for _, c := range all {
+		if p.config.owns(c) {
+			p.containers = append(p.containers, c)
+		} else {
+			p.others = append(p.others, c)
+		}
+	}
+	return nil
+}
+
+// chooseNetworks decides on the override, and finds the networks that lack the driver which the files then give them.
+// So a second run completes one that was killed.
+func (p *Plan) chooseNetworks(present map[string]engineNetwork) (err error) {
+	for key, n := range p.config.Networks {
+		if actual, found := present[p.config.networkName(key)]; found && actual.Labels[labelPrefix+"project"] != p.config.Name {
+			n.External = true
+			p.config.Networks[key] = n
+		}
+	}
+	var override map[string]network
+	if !p.options.Undo && p.files.text == "" {
+		override, err = p.planOverride()
+		if err != nil {
+			return err
+		}
+	}
+	for _, key := range sortedKeys(p.config.Networks) {
+		n, name := p.config.Networks[key], p.config.networkName(key)
+		want := cmp.Or(override[key].Driver, n.driver())
+		actual, found := present[name]
+		used := slices.ContainsFunc(p.containers, func(c container) bool { return c.attachedTo(name) })
+		switch {
+		case p.options.Undo && !n.movable():
+		case n.external():
+			p.notef("The network %s stays as it is: it is external to this project.", name)
+		case !p.options.Undo && want != p.options.Driver && n.movable():
+			p.notef("The network %s is not in %s. To move it, run weft migrate --undo, then weft migrate.", name, p.files.override)
+		case !p.options.Undo && want != p.options.Driver:
+			p.notef("The network %s keeps its driver, %s.", name, want)
+		case actual.Driver != want && (found || used):
+			p.moving = append(p.moving, name)
+		}
+	}
+	return nil
+}
+
+func (p *Plan) planOverride() (map[string]network, error) {
+	reader := ""
+	if p.options.Egress == "" {
+		reader = portReader(p.config)
+	}
+	engineEgress := reader != "" || p.options.Egress == "engine"
+	override, err := overrideFor(p.config, p.options.Driver, engineEgress, p.compose.v1)
+	if err != nil || len(override) == 0 {
+		return nil, err
+	}
+	if reader != "" {
+		p.notef("%s, so bridge networks get egress=engine: Docker publishes their ports.", reader)
+	}
+	p.noteDifferences(override)
+	p.newText, err = overrideText(override)
+	return override, err
+}
+
+// Recreates reports whether the plan recreates containers.
+func (p *Plan) Recreates() bool { return len(p.moving) > 0 && len(p.containers) > 0 }
+
+func (p *Plan) addsList() bool {
+	return !p.options.Undo && p.files.list != "" && !p.hasList && (p.newText != "" || p.files.text != "")
+}

@@ -1,0 +1,137 @@
+package migrate
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"sigs.k8s.io/yaml"
+)
+
+func mustConfig(t *testing.T, text string) config {
+	t.Helper()
+	c, err := parseConfig([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func mustContainer(t *testing.T, text string) (c container) {
+	t.Helper()
+	if err := yaml.Unmarshal([]byte(text), &c); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func TestOverrideHasTheProjectsOwnBridgeAndMacvlanNetworks(t *testing.T) {
+	p := Plan{options: Options{Driver: "weft"}, config: mustConfig(t, `
+name: shop
+services:
+  proxy: {image: "docker.io/library/traefik:v3"}
+  web: {networks: {back: null, lan: null, outer: null, shared: null, wide: null}}
+networks:
+  back: {internal: true, ipam: {driver: other}}
+  lan: {driver: macvlan, driver_opts: {parent: eth0, mtu: 1400}}
+  outer: {external: true}
+  shared: {name: shared}
+  wide: {driver: overlay}
+  unused: {}
+`)}
+	err := p.chooseNetworks(map[string]engineNetwork{
+		"shop_default": {Driver: "bridge", Labels: texts{labelPrefix + "project": "shop"}},
+		"shared":       {Driver: "bridge", Labels: texts{labelPrefix + "project": "blog"}},
+	})
+	if err != nil || fmt.Sprint(p.moving) != "[shop_default]" {
+		t.Fatalf("got %v, %v; want only shop_default to be replaced", p.moving, err)
+	}
+	want := withHeader(`networks:
+  back:
+    driver: weft
+  default:
+    driver: weft
+    driver_opts:
+      egress: engine
+    ipam:
+      driver: weft
+  lan:
+    driver: weft
+    driver_opts:
+      mode: macvlan
+    ipam:
+      driver: weft
+`)
+	if diff := cmp.Diff(want, p.newText); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestUnknownOptionIsRefusedInAdvance(t *testing.T) {
+	c := mustConfig(t, "{services: {web: {}}, networks: {default: {driver_opts: {color: red}}}}")
+	if _, err := overrideFor(c, "weft", false, false); err == nil || !strings.Contains(err.Error(), "color") {
+		t.Errorf("got %v, want an error about the option", err)
+	}
+}
+
+func TestPortReadersAreRecognized(t *testing.T) {
+	for text, want := range map[string]bool{
+		"image: nginxproxy/nginx-proxy":       true,
+		"labels: {traefik.enable: 'true'}":    true,
+		"environment: {VIRTUAL_HOST: a.test}": true,
+		"labels: {traefik.enable: 'false'}":   false,
+		"image: traefik/whoami":               false,
+		"image: jc21/nginx-proxy-manager":     false,
+	} {
+		if got := portReader(mustConfig(t, "services: {a: {"+text+"}}")); (got != "") != want {
+			t.Errorf("%s: got %q", text, got)
+		}
+	}
+}
+
+func TestContainerThatWouldChangeIsFound(t *testing.T) {
+	k := mustContainer(t, `
+Image: old
+Config: {Env: [KEY=a$b, PORT=80], Cmd: [run], Labels: {com.docker.compose.service: db}}
+Mounts: [{Type: volume, Name: shop_data, Destination: /data}]
+`)
+	for text, want := range (texts{
+		"volumes: ['data:/data/:rw'], environment: {KEY: a$$b, PORT: 80}": "",
+		"volumes: [{source: data, target: /data}], command: [run]":        "",
+		"volumes: ['other:/data:rw']":                                     "the volume at /data",
+		"volumes: []":                                                     "the volume at /data",
+		"environment: {KEY: null}":                                        "the variable KEY",
+		"environment: {KEY: default}":                                     "the variable KEY",
+		"command: [init]":                                                 "its command",
+	}) {
+		c := mustConfig(t, "{name: shop, services: {db: {"+text+"}}}")
+		if got := c.difference(k, image{ID: "old"}); got != want {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+		if got := c.difference(k, image{ID: "pulled"}); got != "its image" {
+			t.Errorf("%s with a newer image: got %q", text, got)
+		}
+	}
+}
+
+func TestUnsetVariablesAreAnError(t *testing.T) {
+	const warnings = `level=warning msg="The \"B\" variable is not set. Defaulting to a blank string."
+The A variable is not set. Defaulting to a blank string.`
+	if err := configError(warnings, nil); err == nil || !strings.Contains(err.Error(), "--preserve-env=A,B") {
+		t.Errorf("got %v, want both names", err)
+	}
+}
+
+func TestForeignContainersAreNotCutOff(t *testing.T) {
+	for text, refused := range map[string]bool{
+		"NetworkSettings: {Networks: {shop_default: {}}}": true,
+		"HostConfig: {NetworkMode: 'container:abc'}":      true,
+		"NetworkSettings: {Networks: {bridge: {}}}":       false,
+	} {
+		p := Plan{moving: []string{"shop_default"}, containers: []container{{ID: "abc"}}, others: []container{mustContainer(t, text)}}
+		if err := p.checkOthers(); (err != nil) != refused {
+			t.Errorf("%s: got %v", text, err)
+		}
+	}
+}

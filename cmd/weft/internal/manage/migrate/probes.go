@@ -1,0 +1,225 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
+)
+
+const (
+	probeTimeout   = 2 * time.Second
+	probeInterval  = time.Second
+	parallelProbes = 32
+	// closeTimeout is how long a connection must stay open. A proxy accepts it even if the container does not listen.
+	closeTimeout = 500 * time.Millisecond
+)
+
+// probe tests one thing that should work after the change as it did before. With neither a name nor a port, it tests
+// that the container has not failed.
+type probe struct {
+	replica string
+	name    string         // a name that the container resolves
+	port    netip.AddrPort // a published TCP port of the container
+}
+
+// run returns what does not work in the probe's container.
+func (b probe) run(ctx context.Context, c container) error {
+	switch {
+	case b.port.IsValid():
+		if !answers(ctx, b.port) {
+			return fmt.Errorf("%s no longer answers at %s", c.name(), b.port)
+		}
+	case c.State.Status == "exited" && c.State.ExitCode == 0: // It has finished its job.
+	case c.State.Status != "running":
+		return fmt.Errorf("%s no longer runs (exit code %d)", c.name(), c.State.ExitCode)
+	case b.name != "" && !resolves(ctx, c, b.name):
+		return fmt.Errorf("%s no longer resolves the name %s", c.name(), b.name)
+	}
+	return nil
+}
+
+func answers(ctx context.Context, port netip.AddrPort) bool {
+	dialer := net.Dialer{Timeout: probeTimeout}
+	conn, err := dialer.DialContext(ctx, "tcp", port.String())
+	if err != nil {
+		return false
+	}
+	defer func() { _ = conn.Close() }()
+	if err := conn.SetReadDeadline(time.Now().Add(closeTimeout)); err != nil {
+		return false
+	}
+	_, err = conn.Read(make([]byte, 1))
+	return err == nil || errors.Is(err, os.ErrDeadlineExceeded)
+}
+
+func resolves(ctx context.Context, c container, name string) bool {
+	resolver, err := stubresolver.Read(c.HostsPath, c.ResolvConfPath)
+	if err != nil {
+		return false
+	}
+	ns, err := nettrace.Of(c.State.Pid)
+	if err != nil {
+		return false
+	}
+	defer ns.Close()
+	result := resolver.Lookup(ctx, stubresolver.Query{Name: name, Timeout: probeTimeout, Dial: ns.DialUDP})
+	return len(result.Addrs) > 0
+}
+
+// nameProbes has each container on a network look up the names of the next one.
+func nameProbes(running []container, network string) (list []probe) {
+	members := slices.DeleteFunc(slices.Clone(running), func(c container) bool { return !c.attachedTo(network) })
+	for i, c := range members {
+		next := members[(i+1)%len(members)]
+		for _, alias := range next.NetworkSettings.Networks[network].Aliases {
+			isShortID := len(alias) == 12 && strings.HasPrefix(next.ID, alias)
+			if alias == next.service() || !isShortID && alias != next.name() {
+				list = append(list, probe{replica: c.replica(), name: alias})
+			}
+		}
+	}
+	return list
+}
+
+// portProbes returns a probe for each TCP port that has a fixed number on the host.
+func portProbes(c container) (list []probe) {
+	for _, port := range sortedKeys(c.HostConfig.PortBindings) {
+		for _, binding := range c.HostConfig.PortBindings[port] {
+			host := binding.HostIP
+			switch host {
+			case "", "0.0.0.0":
+				host = "127.0.0.1"
+			case "::":
+				host = "::1"
+			}
+			addr, err := netip.ParseAddrPort(net.JoinHostPort(host, binding.HostPort))
+			if err == nil && addr.Port() != 0 && strings.HasSuffix(port, "/tcp") {
+				list = append(list, probe{replica: c.replica(), port: addr})
+			}
+		}
+	}
+	return list
+}
+
+// passingProbes returns the probes that pass before the change.
+func (p *Plan) passingProbes(ctx context.Context) (passing []probe) {
+	running := slices.DeleteFunc(slices.Clone(p.containers), func(c container) bool { return c.State.Status != "running" })
+	var all []probe
+	for _, c := range running {
+		all = append(all, probe{replica: c.replica()})
+		if !p.config.onlyMacvlan(p.config.Services[c.service()]) {
+			all = append(all, portProbes(c)...)
+		}
+	}
+	if p.options.Superuser {
+		for _, network := range p.moving {
+			all = append(all, nameProbes(running, network)...)
+		}
+	}
+	for i, err := range runProbes(ctx, all, p.byReplica(running)) {
+		if err == nil {
+			passing = append(passing, all[i])
+		}
+	}
+	return passing
+}
+
+func runProbes(ctx context.Context, probes []probe, containers map[string]container) []error {
+	results := make([]error, len(probes))
+	var group errgroup.Group
+	group.SetLimit(parallelProbes)
+	for i, b := range probes {
+		group.Go(func() error {
+			results[i] = b.run(ctx, containers[b.replica])
+			return nil
+		})
+	}
+	_ = group.Wait() // The errors are in results.
+	return results
+}
+
+// await repeats the probes until all pass.
+func (p *Plan) await(ctx context.Context, probes []probe) error {
+	deadline := time.Now().Add(p.options.Wait)
+	for {
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("the check was interrupted: %w", context.Cause(ctx))
+		case <-time.After(probeInterval):
+		}
+		all, err := listContainers(context.WithoutCancel(ctx), p.options.Docker)
+		if err != nil {
+			return err
+		}
+		err = cmp.Or(runProbes(ctx, probes, p.byReplica(all))...)
+		if err == nil {
+			return nil
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("%w; if it needs more than %v to start, raise --wait", err, p.options.Wait)
+		}
+	}
+}
+
+// checkVolumes makes sure that no container starts with an empty volume in place of its data.
+func (p *Plan) checkVolumes(ctx context.Context) error {
+	all, err := listContainers(context.WithoutCancel(ctx), p.options.Docker)
+	if err != nil {
+		return err
+	}
+	now := p.byReplica(all)
+	for _, c := range p.containers {
+		for _, m := range c.Mounts {
+			same := func(n mount) bool { return n.Name == m.Name }
+			if m.Type == "volume" && !slices.ContainsFunc(now[c.replica()].Mounts, same) {
+				return fmt.Errorf("container %s: Compose did not keep its volume at %s; the data is still in the volume %s", c.name(), m.Destination, m.Name)
+			}
+		}
+	}
+	return nil
+}
+
+func (p *Plan) byReplica(all []container) map[string]container {
+	containers := map[string]container{}
+	for _, c := range all {
+		if p.config.owns(c) {
+			containers[c.replica()] = c
+		}
+	}
+	return containers
+}
+
+// probeSummary says what was checked.
+func (p *Plan) probeSummary(probes []probe) (lines []string) {
+	names, ports := map[string]bool{}, map[string]bool{}
+	for _, b := range probes {
+		if b.name != "" {
+			names[b.name] = true
+		}
+		if b.port.IsValid() {
+			ports[fmt.Sprint(b.port.Port())] = true
+		}
+	}
+	if len(names) > 0 {
+		lines = append(lines, "Names that resolve as before: "+strings.Join(sortedKeys(names), ", "))
+	}
+	if !p.options.Superuser {
+		lines = append(lines, "Names were not checked, because that needs root.")
+	}
+	if len(ports) > 0 {
+		lines = append(lines, "TCP ports that answer as before: "+strings.Join(sortedKeys(ports), ", "))
+	}
+	return lines
+}

@@ -1,0 +1,204 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+)
+
+// Run carries the plan out, and returns the lines that report the result. If a step fails, it goes back.
+func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, err error) {
+	var probes []probe
+	if p.Recreates() && !runner.DryRun {
+		probes = p.passingProbes(ctx)
+	}
+	verify := func(ctx context.Context) error { return p.await(ctx, probes) }
+	var list []steps.Step
+	if p.options.Undo {
+		list = p.undoSteps()
+	} else {
+		list = p.migrateSteps(verify)
+	}
+	if len(list) == 0 {
+		return []string{p.nothingToDo()}, nil
+	}
+	if err := runner.Run(ctx, list...); err != nil {
+		return nil, err
+	}
+	if runner.DryRun {
+		return []string{"Dry run: nothing was changed."}, nil
+	}
+	if !p.Recreates() {
+		return p.conclusion(), nil
+	}
+	if p.options.Undo { // A failed probe must not keep anybody on weft.
+		if err := verify(ctx); err != nil {
+			return nil, fmt.Errorf("the project uses Docker's drivers again, but %w", err)
+		}
+	}
+	return append(p.probeSummary(probes), p.conclusion()...), nil
+}
+
+func (p *Plan) migrateSteps(verify func(context.Context) error) (list []steps.Step) {
+	from := p.compose.withFiles(p.files.base)
+	to := from
+	if p.newText != "" || p.files.text != "" {
+		to = p.compose.withFiles(p.files.withOverride())
+	}
+	if p.newText != "" {
+		valid := steps.Check(to.with("config", "-q").step().Do)
+		list = append(list, p.writeOverride().UndoneBy(p.removeOverride()), valid)
+	}
+	if p.addsList() {
+		list = append(list, p.addList().UndoneBy(p.removeList()))
+	}
+	list = append(list, p.move(from, to)...)
+	if p.Recreates() {
+		list = append(list, steps.Step{Line: fmt.Sprintf("# check names and ports, for up to %v", p.options.Wait), Do: verify})
+	}
+	return list
+}
+
+func (p *Plan) undoSteps() (list []steps.Step) {
+	if p.hasList {
+		remove := p.removeList()
+		if p.files.list != "" {
+			remove = remove.UndoneBy(p.addList())
+		}
+		list = append(list, remove)
+	}
+	to := p.compose.withFiles(p.files.base)
+	if p.files.text == "" {
+		return append(list, p.move(to, to)...)
+	}
+	list = append(list, p.move(p.compose.withFiles(p.files.withOverride()), to)...)
+	return append(list, p.removeOverride())
+}
+
+func (p *Plan) writeOverride() steps.Step {
+	do := func(context.Context) error { return createFile(p.files.override, p.newText) }
+	return steps.Step{Line: "# write " + p.files.override, Do: do}
+}
+
+func (p *Plan) removeOverride() steps.Step {
+	do := func(context.Context) error { return os.Remove(p.files.override) }
+	return steps.Step{Line: steps.Line("rm", p.files.override), Do: do}
+}
+
+func (p *Plan) addList() steps.Step {
+	do := func(context.Context) error { return addList(p.files.dotEnv, p.files.list) }
+	return steps.Step{Line: "# add COMPOSE_FILE=" + p.files.list + " to " + p.files.dotEnv, Do: do}
+}
+
+func (p *Plan) removeList() steps.Step {
+	do := func(context.Context) error { return removeList(p.files.dotEnv) }
+	return steps.Step{Line: "# remove weft's COMPOSE_FILE from " + p.files.dotEnv, Do: do}
+}
+
+// move returns the steps that replace the networks. The stopped containers remain until Compose replaces them, because
+// it takes the anonymous volumes from them.
+func (p *Plan) move(from, to compose) []steps.Step {
+	if len(p.moving) == 0 {
+		return nil
+	}
+	if len(p.containers) == 0 {
+		return []steps.Step{p.removeNetworks()}
+	}
+	list := []steps.Step{
+		onFailure(p.start(from)...),
+		p.stop(from),
+		onFailure(p.removeNetworks(), p.recreate(from)),
+		p.removeNetworks(),
+		p.recreate(to),
+		steps.Check(p.checkVolumes),
+		onFailure(p.stop(to)),
+	}
+	return append(list, p.start(to)...)
+}
+
+// onFailure registers the undoing of the next steps in advance, because they can fail halfway.
+func onFailure(undo ...steps.Step) steps.Step {
+	return steps.Check(func(context.Context) error { return nil }).UndoneBy(undo...)
+}
+
+func (p *Plan) stop(c compose) steps.Step { return c.with("stop").step() }
+
+// removeNetworks removes those of the moving networks that exist when it runs.
+func (p *Plan) removeNetworks() steps.Step {
+	remove := func(names []string) steps.Step {
+		return p.options.Docker.Step(append([]string{"network", "rm"}, names...)...)
+	}
+	do := func(ctx context.Context) error {
+		present, err := listNetworks(context.WithoutCancel(ctx), p.options.Docker)
+		names := slices.DeleteFunc(slices.Clone(p.moving), func(name string) bool { return present[name].Name == "" })
+		if err != nil || len(names) == 0 {
+			return err
+		}
+		return remove(names).Do(ctx)
+	}
+	return steps.Step{Line: remove(p.moving).Line, Do: do}
+}
+
+func (p *Plan) recreate(c compose) steps.Step {
+	containers := slices.DeleteFunc(slices.Clone(p.containers), p.recreatedAtStart)
+	return p.up(c.with("up", "--no-start", "--force-recreate"), containers)
+}
+
+// recreatedAtStart reports whether a container can only be created while another one runs. Compose 1 otherwise ignores
+// network_mode: service:NAME, and puts the container on the default bridge, outside its VPN.
+func (p *Plan) recreatedAtStart(c container) bool {
+	return p.compose.v1 && len(p.config.Services[c.service()].providers()) > 0
+}
+
+// running returns the containers that ran before the change.
+func (p *Plan) running() []container {
+	return slices.DeleteFunc(slices.Clone(p.containers), func(c container) bool { return !c.State.Running })
+}
+
+// start starts the services that ran. Compose starts all replicas, so those that did not run are stopped again.
+func (p *Plan) start(c compose) []steps.Step {
+	running := p.running()
+	if len(running) == 0 {
+		return nil
+	}
+	recreate := "--no-recreate"
+	if slices.ContainsFunc(running, p.recreatedAtStart) {
+		recreate = "--force-recreate"
+	}
+	list := []steps.Step{p.up(c.with("up", "-d", recreate), running)}
+	started := replicas(running)
+	for _, k := range p.containers {
+		if !k.State.Running && started[k.service()] > 0 {
+			list = append(list, p.options.Docker.Step("stop", k.name()))
+		}
+	}
+	return list
+}
+
+// up limits a compose up to the services of some containers, with the images and the replicas that they have now.
+func (p *Plan) up(c compose, containers []container) steps.Step {
+	services, count := sortedKeys(replicas(containers)), replicas(p.containers)
+	c = c.with("--no-deps", "--no-build")
+	if !c.v1 && slices.ContainsFunc(services, func(name string) bool { return p.config.Services[name].PullPolicy != "" }) {
+		c = c.with("--pull", "never")
+	}
+	for _, name := range services {
+		s := p.config.Services[name]
+		if count[name] > 1 || s.Scale != nil || s.Deploy.Replicas != nil {
+			c = c.with("--scale", fmt.Sprintf("%s=%d", name, count[name]))
+		}
+	}
+	return c.with(services...).step()
+}
+
+// replicas counts containers by service.
+func replicas(containers []container) map[string]int {
+	count := map[string]int{}
+	for _, c := range containers {
+		count[c.service()]++
+	}
+	return count
+}

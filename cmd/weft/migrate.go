@@ -1,0 +1,132 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+func (p program) migrate() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "migrate",
+		Short: "Move a Compose project from Docker's drivers to weft, or back",
+		Long: `Moves the bridge and macvlan networks of the Compose project in this directory to weft. It writes
+compose.override.yaml, recreates the containers after asking, and checks the names and TCP ports that
+worked before. If one fails, it goes back. External networks stay as they are.
+
+Volumes stay, anonymous ones too. Files outside volumes are lost. Stopped services stay stopped.
+
+Your Compose files never change. If you have an override already, weft writes compose.weft.yaml, and
+adds a line with COMPOSE_FILE to .env.`,
+		Example: `  sudo weft migrate
+  sudo weft migrate -f prod.yaml -p shop --yes
+  sudo weft migrate --undo`,
+		Args: argCount(0, 0),
+	}
+	o := migrate.Options{Env: p.env, Superuser: p.superuser}
+	flags := c.Flags()
+	flags.StringArrayVarP(&o.Files, "file", "f", nil, "a Compose `file` of the project, as for docker compose")
+	flags.StringVarP(&o.Project, "project-name", "p", "", "the project's `name`, as for docker compose")
+	flags.StringArrayVar(&o.EnvFiles, "env-file", nil, "a `file` with variables, as for docker compose")
+	flags.BoolVar(&o.Undo, "undo", false, "go back to Docker's drivers, and remove the override")
+	egress := flags.String("egress", "", "`who` publishes ports: engine (default with Traefik or nginx-proxy) or driver")
+	yes := flags.BoolP("yes", "y", false, "recreate the containers without asking")
+	plugin := flags.String("plugin", "weft", "the plugin's `name`")
+	wait := durationFlag(flags, "wait", 2*time.Minute, "how long names and ports may take to work again")
+	newRunner := p.dryRunFlag(c)
+	c.RunE = func(c *cobra.Command, _ []string) (err error) {
+		o.Wait, o.Egress = *wait, input.Keyword(*egress)
+		if !slices.Contains([]string{"", "engine", "driver"}, o.Egress) {
+			return usageErrorf("--egress %s: unknown; choose engine or driver", *egress)
+		}
+		if o.Wait <= 0 {
+			return usageErrorf("--wait %v: too short; write a time such as 5m", o.Wait)
+		}
+		if o.Docker, err = p.dockerClient(); err != nil {
+			return err
+		}
+		if !o.Undo {
+			if o.Driver, err = p.migrationDriver(c.Context(), *plugin); err != nil {
+				return err
+			}
+		}
+		plan, err := migrate.NewPlan(c.Context(), o)
+		if err != nil {
+			return err
+		}
+		p.printMigration(plan.Describe())
+		runner := newRunner()
+		if plan.Recreates() && !*yes && !runner.DryRun {
+			if err := p.confirmRecreation(c.Context()); err != nil {
+				return err
+			}
+		}
+		report, err := plan.Run(c.Context(), runner)
+		p.printMigration(report)
+		return err
+	}
+	return c
+}
+
+// migrationDriver returns the driver name of an enabled plugin, or of weft as a service.
+func (p program) migrationDriver(ctx context.Context, name string) (string, error) {
+	socket, err := p.dockerSocket()
+	if err != nil {
+		return "", err
+	}
+	plugin, err := engine.Manage(ctx, socket, name)
+	if errors.Is(err, engine.ErrNoPlugin) {
+		if _, err := os.Stat(p.hostPath(filepath.Join(filepath.Dir(daemon.DefaultSocket), name+".sock"))); err == nil {
+			return name, nil
+		}
+		return "", fmt.Errorf("plugin %s: not installed; type weft install, or choose one of docker plugin ls with --plugin", name)
+	}
+	if err != nil {
+		return "", err
+	}
+	if !plugin.Enabled {
+		return "", fmt.Errorf("plugin %s: disabled; type docker plugin enable %[1]s", name)
+	}
+	return plugin.Name, nil
+}
+
+// printMigration ignores errors, because a lost terminal does not undo a migration.
+func (p program) printMigration(lines []string) {
+	for _, line := range lines {
+		_, _ = fmt.Fprintln(p.out, terminal.Printable(line))
+	}
+}
+
+// confirmRecreation returns nil if the user agrees at a terminal.
+func (p program) confirmRecreation(ctx context.Context) error {
+	if !isTerminal(p.in) {
+		return errors.New("no terminal to ask at, so nothing was changed; add --yes to recreate the containers")
+	}
+	_, _ = fmt.Fprint(p.err, "Recreate the containers? [y/N] ")
+	answer := make(chan string, 1)
+	go func() {
+		line, _ := bufio.NewReader(p.in).ReadString('\n')
+		answer <- input.Keyword(line)
+	}()
+	select {
+	case word := <-answer:
+		if word == "y" || word == "yes" {
+			return nil
+		}
+	case <-ctx.Done():
+	}
+	return errors.New("nothing was changed; answer y, or add --yes, to recreate the containers")
+}
