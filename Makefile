@@ -79,7 +79,7 @@ ALL        := WEFT_TEST_ALL=1
 # Compilers, tests, engines and their clients collect garbage less often. A plugin in an engine has its own environment.
 test test-all: export GOGC := 400
 
-.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test run test test-all nightly everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-site engine released soak vm fuzz lint bench deps deps-all clean
+.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-all nightly everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-site engine released soak vm fuzz lint bench deps deps-all clean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 14
@@ -109,6 +109,9 @@ release-test: ## a release for amd64, and all that is in it
 
 root: # first among the prerequisites of what needs root, so that nothing is built in vain
 	@[ "$$(id -u)" = 0 ] || { echo "make $(MAKECMDGOALS) needs root; write: sudo make $(MAKECMDGOALS)" >&2; exit 1; }
+
+install: root plugin ## install or upgrade the plugin and the command on this machine: ARGS='--docker-socket KEY=VALUE' (root)
+	@$(BUNDLE)/weft install $(value ARGS)
 
 run: root plugin ## start an engine if there is none, enable the plugin, show two containers on a network (root)
 	hack/run.sh

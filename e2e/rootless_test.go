@@ -132,7 +132,7 @@ func TestRootlessDockerPublishesPortsOfBridgeNetwork(t *testing.T) {
 	l := newLAN(t)
 	h := newRootlessHost(t, l)
 	h.must(t, `docker import --change 'CMD ["/probe","serve","tcp:80"]' image.tar `+image)
-	h.must(t, "docker plugin create weft plugin && docker plugin enable weft")
+	h.must(t, "plugin/weft install && test -x .local/bin/weft")
 	h.must(t, "docker network create -d weft:latest --ipam-driver weft:latest net1")
 
 	for _, c := range []struct{ name, network, port string }{{"web", "net1", "8080"}, {"builtin", "bridge", "8081"}} {
@@ -172,8 +172,8 @@ func TestRootlessDockerPublishesPortsOfBridgeNetwork(t *testing.T) {
 
 	t.Run("macvlan in a user namespace with a card on the LAN", func(t *testing.T) { h.checkMacvlanAsGuest(t, l) })
 
-	h.must(t, "docker rm -f web builtin && docker network rm net1 chosen && docker plugin rm -f weft")
-	h.must(t, "weft uninstall && weft doctor --clean")
+	h.must(t, "docker rm -f web builtin && docker network rm net1 chosen")
+	h.must(t, "weft uninstall --all && test ! -e .local/bin/weft && weft doctor --clean")
 
 	// With RootlessKit's --detach-netns, the engine's network namespace is that of the real host, as it is here.
 	h.must(t, "rootlesskit weft serve --state detached --socket detached.sock >detached.log 2>&1 &")

@@ -1,4 +1,4 @@
-# The packages of a release: the command, and a service that is not enabled.
+# The packages of a release: the command, the bundle, and a service that is not enabled.
 # hack/release.sh sets the variables.
 name: weft
 arch: ${ARCH}
@@ -8,8 +8,8 @@ description: |
   networks and addresses for containers
   weft is a Docker plugin that gives containers addresses on the LAN, connects
   containers on several hosts, and replaces Docker's bridge networks. This
-  package has the command that looks into the plugin, and a service for hosts
-  that run weft without Docker's plugin management.
+  package has the command weft, the plugin for "weft install", and a service for
+  hosts that run weft without Docker's plugin management.
 homepage: https://github.com/weftnet/weft
 license: Apache-2.0
 section: net
@@ -24,6 +24,8 @@ rpm:
   buildhost: localhost
 contents:
   - {src: "${FILES}/weft", dst: /usr/bin/weft, expand: true}
+  - {dst: /usr/lib/weft, type: dir}
+  - {src: "${FILES}/weft-plugin", dst: /usr/lib/weft/plugin, type: tree, expand: true}
   - {src: "${FILES}/man/*.gz", dst: /usr/share/man/man8/, expand: true}
   - {src: "${FILES}/weft.bash", dst: /usr/share/bash-completion/completions/weft, expand: true}
   - {src: "${FILES}/weft.zsh", dst: /usr/share/zsh/vendor-completions/_weft, expand: true, packager: deb}

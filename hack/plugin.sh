@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the plugin's bundle, config.json and rootfs/, in OUT for ARCH:
+# Builds the plugin's bundle, config.json, rootfs/ and weft, in OUT for ARCH:
 # hack/plugin.sh OUT ARCH BINARY. Needs Debian's apt-get and dpkg, no engine,
 # no registry, no root.
 set -euo pipefail
@@ -35,6 +35,7 @@ rm -rf "$out"
 mkdir -p "$out"/rootfs/{usr/sbin,usr/lib/"$triplet"/xtables,"${loader%/*}",run/docker/plugins,var/lib/weft,tmp}
 root=$out/rootfs
 cp "$binary" "$root/weft"
+ln -s rootfs/weft "$out/weft"
 from=$cache/root
 
 # find_one prints the file of that name, wherever this release keeps it.

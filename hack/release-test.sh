@@ -36,7 +36,8 @@ done
 echo >>SHA256SUMS
 ! minisign -QVm SHA256SUMS -p "$dir/key.pub" 2>/dev/null || bad "changed checksums have a valid signature"
 
-files=('/usr/bin/weft$' '/usr/share/man/man8/weft\.8\.gz$' '/usr/share/man/man8/weft-status\.8\.gz$' '/usr/lib/systemd/system/weft\.service$'
+files=('/usr/lib/weft/plugin/config\.json$' '/usr/lib/weft/plugin/rootfs/weft$'
+	'/usr/bin/weft$' '/usr/share/man/man8/weft\.8\.gz$' '/usr/share/man/man8/weft-status\.8\.gz$' '/usr/lib/systemd/system/weft\.service$'
 	'/usr/share/bash-completion/completions/weft$' '/usr/share/zsh/(vendor-completions|site-functions)/_weft$' '/usr/share/fish/vendor_completions.d/weft\.fish$' '/etc/default/weft$' '/usr/share/doc/weft/docs/firewall\.md$')
 has "the .deb" "$(dpkg-deb -c weft_1.2.0_amd64.deb)" "${files[@]}" '^-rwxr-xr-x root/root .*/usr/bin/weft$' '^-rw------- root/root .*/etc/default/weft$'
 has "the .deb's description" "$(dpkg-deb -f weft_1.2.0_amd64.deb)" '^Package: weft$' '^Version: 1\.2\.0$' '^Architecture: amd64$'
@@ -48,7 +49,7 @@ has "the bundle" "$(tar -tvzf weft-plugin-1.2.0-amd64.tar.gz)" ' weft-plugin/LIC
 	' weft-plugin/rootfs/usr/sbin/iptables-nft -> xtables-nft-multi$'
 tar -xzf weft-plugin-1.2.0-amd64.tar.gz -C "$dir"
 cmp "$dir/weft-plugin/config.json" "$top/plugin.json"
-cmp "$dir/weft-plugin/rootfs/weft" weft_1.2.0_linux_amd64
+cmp "$dir/weft-plugin/weft" weft_1.2.0_linux_amd64
 
 # weft-ipam is a file of its own, and no Docker host gets any of it.
 ipam=weft-ipam_1.2.0_linux_amd64
@@ -76,14 +77,15 @@ GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=url.file://$dir/git.insteadOf GIT_CONFIG_VAL
 has "the version after go install" "$("$dir/out/go/weft" version)" "^weft 0\.0\.0-[0-9]{14}-$commit \(commit $commit,"
 
 dpkg-deb -x weft_1.2.0_amd64.deb "$dir/root"
+diff -r --no-dereference "$dir/weft-plugin" "$dir/root/usr/lib/weft/plugin" || bad "the .deb has another bundle"
 has "weft version" "$("$dir/root/usr/bin/weft" version)" '^weft 1\.2\.0 '
 has "the man page" "$(zcat "$dir/root/usr/share/man/man8/weft-status.8.gz")" '\.TH "WEFT-STATUS" "8"'
 has "the completion" "$("$dir/root/usr/bin/weft" __complete stat 2>/dev/null)" '^status'
 sed -i "s,=/usr/bin/,=$dir/root/usr/bin/," "$dir/root/usr/lib/systemd/system/weft.service"
 systemd-analyze verify --man=no "$dir/root/usr/lib/systemd/system/weft.service" 2>"$dir/unit" || bad "weft.service: $(<"$dir/unit")"
 
-# The package's service under systemd, then the program of go install, each with
-# a first network of a real engine.
+# The package's service under systemd, its plugin, then the program of go install,
+# each with a first network of a real engine.
 "$top/hack/systemd.sh" .. bash -e <<'EOF' >"$dir/service" 2>&1 || bad "the service: $(<"$dir/service")"
 trap '[ $? = 0 ] || { echo "failed: $BASH_COMMAND"; journalctl -u weft -u engine -u installed --no-pager; }' EXIT
 package=/run/dir/1.2.0/weft_1.2.0_amd64.deb
@@ -97,11 +99,11 @@ soon() {
 	for _ in $(seq 300); do "$@" >/dev/null 2>&1 && return || sleep 0.2; done
 	"$@"
 }
-# first_network WEFT has two containers talk through the engine's FORWARD chain.
+# first_network WEFT [DRIVER] has two containers talk through the engine's FORWARD chain.
 first_network() {
 	soon docker version
 	tar -cC / bin/busybox | docker import - busybox
-	docker network create -d weft --ipam-driver weft net1
+	docker network create -d "${2:-weft}" --ipam-driver "${2:-weft}" net1
 	docker run -d --name web --network net1 -p 8081:80 busybox /bin/busybox httpd -f -h /etc
 	soon curl -fm 2 --noproxy '*' http://127.0.0.1:8081/hostname
 	docker run --rm --network net1 busybox /bin/busybox wget -qO- http://web/hostname
@@ -125,7 +127,13 @@ for _ in $(seq 50); do weft status | grep serving && break || sleep 0.1; done
 systemctl mask --now weft
 dpkg -i $package
 systemctl unmask weft
+weft install
+[ ! -e /usr/local/bin/weft ]
+first_network weft weft:latest
+weft uninstall --all --bin-dir /usr/bin | grep 'belongs to a package'
+[ -z "$(docker plugin ls -q)" ]
 dpkg -r weft
+[ ! -e /usr/lib/weft ]
 [ -e /var/lib/weft/weft.db ]
 dpkg -P weft
 [ ! -e /var/lib/weft ]

@@ -40,6 +40,8 @@ for arch in $arches; do
 	make --no-print-directory plugin ARCH="$arch" VERSION="$version" BINARY="$program" BUNDLE="$work/$arch"
 	hack/bundle.sh "$work/$arch" "$out/weft-plugin-$version-$arch.tar.gz"
 	cp "$program" "$work/weft"
+	rm -rf "$work/weft-plugin"
+	tar -xpzf "$out/weft-plugin-$version-$arch.tar.gz" -C "$work"
 	for kind in deb rpm; do
 		ARCH=$arch VERSION=$version FILES=$work go run $nfpm package -f hack/nfpm.yaml -p $kind -t "$out/"
 	done

@@ -96,15 +96,15 @@ id=$(docker plugin inspect -f '{{.Id}}' $plugin)
 root=$(docker info --format '{{.DockerRootDir}}')
 show build/weft status --socket "$root/plugins/$id/propagated-mount/admin.sock"
 
+say "to install the command weft"
+echo "${SUDO_USER:+sudo }make install"
 say "to clean up, also before the README's examples, which use $network and port 8080 too"
 sudo=${SUDO_USER:+sudo }
 echo "${sudo}docker rm -f weft-web"
 echo "${sudo}docker network rm $network"
 echo "${sudo}docker rmi $image"
 say "to remove weft too, if no other network uses it"
-echo "${sudo}docker plugin disable $plugin"
-echo "${sudo}docker plugin rm $plugin"
-echo "${sudo}build/weft uninstall"
+echo "${sudo}build/weft uninstall --all"
 if [ -n "${engine:-}" ]; then
 	say "to stop the engine that this has started"
 	echo "${sudo}kill $engine"

@@ -93,7 +93,7 @@ func TestUninstallRemovesOnlyAStoppedInstance(t *testing.T) {
 	other.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"n2","Options":{},"IPv4Data":[{"Pool":"10.8.0.0/24","Gateway":"10.8.0.1/24"}]}`)
 	running := left()
 	code, _, errs := weftIn(t, ns, "uninstall")
-	if code != 1 || !strings.Contains(errs, "docker plugin disable and docker plugin rm") || strings.Contains(errs, "INSTANCE") {
+	if code != 1 || !strings.Contains(errs, "weft uninstall --all") || strings.Contains(errs, "INSTANCE") {
 		t.Errorf("beside its plugin: exit %d, %s", code, errs)
 	}
 	if left() != running {

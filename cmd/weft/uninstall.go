@@ -16,16 +16,44 @@ import (
 
 // uninstall implements `weft uninstall`.
 func (p program) uninstall() *cobra.Command {
-	c := &cobra.Command{Use: "uninstall", Short: "Remove all that a deleted plugin has left in this host's network", Args: argCount(0, 0)}
+	c := &cobra.Command{
+		Use: "uninstall", Short: "Remove weft with --all, or only what a deleted plugin has left", Args: argCount(0, 0),
+		Long: `With --all, remove the plugin with its records and settings, its interfaces and firewall rules, and
+the command weft. That is refused while networks use the plugin. The command and the entries in
+firewalld stay while another plugin of weft is installed. Files of a package always stay.
+
+Without --all, remove only what a deleted plugin has left in this host's network.`,
+	}
+	all := c.Flags().Bool("all", false, "remove all that weft install has added")
+	findTarget := p.installTargetFlags(c)
+	runner := p.dryRunFlag(c)
 	name := c.Flags().String("instance", datapath.DefaultInstance, "which plugin: its setting INSTANCE, or global with SCOPE=global")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := datapath.CheckInstance(*name); err != nil {
 			return usageErrorf("--instance: %v", err)
 		}
-		return p.uninstallInstance(c.Context(), *name)
+		if !*all {
+			for _, flag := range []string{"plugin", "bin-dir", "dry-run"} {
+				if c.Flags().Changed(flag) {
+					return usageErrorf("--%s: only for a complete removal; add --all", flag)
+				}
+			}
+			return p.uninstallInstance(c.Context(), *name)
+		}
+		t, err := findTarget()
+		if err != nil {
+			return err
+		}
+		if t.plugin != nil && c.Flags().Changed("instance") {
+			return usageErrorf("--instance %s: with --all, choose the plugin by its name, with --plugin", *name)
+		}
+		return p.uninstallAll(c.Context(), t, *name, runner())
 	}
 	return c
 }
+
+// otherInstancesError means that the kernel has objects of other instances only.
+type otherInstancesError struct{ error }
 
 // uninstallInstance removes everything that an instance has in the kernel. It needs no plugin, and fails if one
 // is running.
@@ -34,7 +62,7 @@ func (p program) uninstallInstance(ctx context.Context, name string) error {
 	log.SetOutput(p.err)
 	lock, err := kernel.Acquire(ctx, log, name, "weft uninstall")
 	if errors.Is(err, kernel.ErrAlreadyRunning) {
-		return fmt.Errorf("%w; remove its networks first, then the plugin, with docker plugin disable and docker plugin rm, "+
+		return fmt.Errorf("%w; remove its networks first, then the plugin, with weft uninstall --all, "+
 			"or stop the service: systemctl disable --now weft", err)
 	} else if err != nil {
 		return err
@@ -68,8 +96,8 @@ func (p program) uninstallInstance(ctx context.Context, name string) error {
 		return err
 	}
 	if len(others) > 0 {
-		return fmt.Errorf("nothing to remove for instance %s, but this host has instance %s; choose one with --instance",
-			name, strings.Join(others, ", "))
+		return otherInstancesError{fmt.Errorf("nothing to remove for instance %s, but this host has instance %s; choose one with --instance",
+			name, strings.Join(others, ", "))}
 	}
 	_, err = fmt.Fprintf(p.out, "nothing to remove for instance %s\n", name)
 	return err

@@ -85,7 +85,7 @@ func checkFirewalls(f Facts) (list []health.Finding) {
 		}
 		x := health.FirewallCloses.Of("table "+c.Table, "chain %s", c.Name)
 		if strings.HasSuffix(c.Table, " firewalld") {
-			x = x.Doing("put weft's interfaces into a zone: docs/firewall.md, firewalld")
+			x = x.Doing("weft install puts weft's interfaces into a zone: docs/firewall.md, firewalld")
 		} else {
 			x = x.Doing("nft insert rule %s %s meta mark and 0x10000000 != 0 accept", c.Table, c.Name)
 		}

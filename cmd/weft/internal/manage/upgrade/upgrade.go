@@ -148,3 +148,9 @@ func earlierVersion(ctx context.Context, plugin *engine.Managed, works func(cont
 	}
 	return im, false, nil
 }
+
+// Unfinished reports whether the plugin's last upgrade was killed before any version served.
+func Unfinished(plugin *engine.Managed) bool {
+	_, err := os.Stat(filepath.Join(plugin.Dir, savedFile))
+	return err == nil
+}

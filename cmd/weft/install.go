@@ -1,0 +1,147 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// install implements `weft install`.
+func (p program) install() *cobra.Command {
+	c := &cobra.Command{
+		Use: "install [KEY=VALUE...]", Short: "Install or upgrade the plugin and this command", Args: cobra.ArbitraryArgs,
+		Long: `Install the plugin that came with this command, in a bundle or a package, and enable it with the
+given settings. An installed plugin is upgraded, and keeps its records and its other settings. The
+command is copied to /usr/local/bin, unless a package has it.
+
+If firewalld runs, weft's bridges and encrypted tunnels join its zone trusted, so that containers
+reach the outside and the host. That opens nothing to the LAN.
+
+If a step fails, or you press Ctrl-C, the earlier ones are undone. The findings of weft doctor at
+the end do not change the exit code. weft uninstall --all removes everything again.`,
+		Example: `  sudo weft-plugin/weft install
+  sudo weft-plugin/weft install --docker-socket METRICS=:9324
+  sudo weft-plugin/weft install --plugin weft-swarm SCOPE=global`,
+	}
+	c.SetFlagErrorFunc(flagErrorWithoutValue)
+	withSocket := c.Flags().Bool("docker-socket", false, "let the plugin see containers' names; whoever controls the plugin then controls the host")
+	findTarget := p.installTargetFlags(c)
+	runner := p.dryRunFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		given, err := settings.Parse(args)
+		if err != nil {
+			return err
+		}
+		if _, hasSource := given[settings.EngineSource]; hasSource && c.Flags().Changed("docker-socket") {
+			return usageErrorf("--docker-socket and engine.source=: both choose the socket; write one of them")
+		}
+		t, err := findTarget()
+		if err != nil {
+			return err
+		}
+		if *withSocket {
+			given[settings.EngineSource] = t.socket
+		} else if c.Flags().Changed("docker-socket") {
+			given[settings.EngineSource] = ""
+		}
+		return p.runInstall(c.Context(), t, given, runner())
+	}
+	return c
+}
+
+func (p program) runInstall(ctx context.Context, t installTarget, given settings.Values, runner steps.Runner) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	in := install.Installation{Host: p.settingsHost(t.socket, runner), Docker: t.docker, Name: t.name, Bundle: install.FindBundle(self)}
+	in.Settings.Values = given
+	if given["METRICS"] != "" {
+		in.Settings.Verify = p.verifyMetrics
+	}
+	zoneSteps, err := t.firewalld.Install(ctx)
+	if err != nil {
+		return err
+	}
+	commandSteps, commandNote := t.command.Install(ctx, self)
+	changed, err := in.Run(ctx, slices.Concat(commandSteps, zoneSteps))
+	if err != nil {
+		return err
+	}
+	if !changed {
+		p.printNote("weft is already installed; nothing is changed.")
+	}
+	if in.Bundle == "" {
+		p.printNote("To upgrade, unpack the new bundle and type weft-plugin/weft install.")
+	}
+	p.printNote(commandNote)
+	if runner.DryRun {
+		return nil
+	}
+	if len(zoneSteps) > 0 {
+		p.printNote("firewalld now lets containers connect to the outside. Routed networks need a policy too: see docs/firewall.md.")
+	}
+	return p.printInstalled(ctx, t)
+}
+
+// printInstalled prints the plugin's version, the findings of `weft doctor`, and what to type next.
+func (p program) printInstalled(ctx context.Context, t installTarget) error {
+	plugin, err := engine.Manage(ctx, t.socket, t.name)
+	if err != nil {
+		return err
+	}
+	status, err := p.fetchStatus(ctx, install.AdminSocket(plugin))
+	if err != nil {
+		return err
+	}
+	facts, err := p.collectFacts(ctx, func() ([]string, error) { return p.findSockets("") })
+	if err != nil {
+		return err
+	}
+	p.printNote(fmt.Sprintf("Plugin %s runs version %s.\n\n+ weft doctor", plugin.Name, status.Version))
+	if err := facts.Document().Print(p.out); err != nil {
+		return err
+	}
+	current, defaults, err := settings.Read(plugin)
+	if err != nil {
+		return err
+	}
+	weft, pluginFlag := p.typedCommand(t), ""
+	if t.name != "weft" {
+		pluginFlag = " --plugin " + t.name
+	}
+	if current[settings.EngineSource] == defaults[settings.EngineSource] {
+		p.printNote("\nOptional: with Docker's socket, weft knows containers by name, but whoever controls\n" +
+			"the plugin then controls the host: " + weft + " install --docker-socket" + pluginFlag)
+	}
+	switch {
+	case len(status.Networks) > 0:
+		p.printNote("\nNext: " + weft + " status")
+	case t.rootless || current["SCOPE"] == "global":
+		p.printNote(fmt.Sprintf("\nNext: docker network create -d %s --ipam-driver %[1]s net1", plugin.Name))
+	default:
+		p.printNote("\nNext: " + weft + " network create lan --lan" + pluginFlag)
+	}
+	return nil
+}
+
+// typedCommand returns how the user starts the installed command. On RHEL, sudo's PATH lacks /usr/local/bin.
+func (p program) typedCommand(t installTarget) string {
+	command := t.command.Current()
+	if found, err := exec.LookPath("weft"); err == nil && found == command {
+		command = "weft"
+	}
+	if p.env("SUDO_USER") != "" && !t.rootless {
+		return "sudo " + command
+	}
+	return command
+}

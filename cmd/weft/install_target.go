@@ -1,0 +1,92 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// installTarget is what `weft install` and `weft uninstall --all` change.
+type installTarget struct {
+	name      string           // name is the plugin's name as typed.
+	plugin    *install.Plugin  // plugin is nil if it is not installed.
+	others    []install.Plugin // others are weft's other plugins.
+	socket    string
+	rootless  bool
+	docker    install.Docker
+	command   install.Command
+	firewalld install.Firewalld
+}
+
+func (t installTarget) otherNames() string {
+	var names []string
+	for _, other := range t.others {
+		names = append(names, other.Name)
+	}
+	return strings.Join(names, ", ")
+}
+
+var pluginNameSyntax = regexp.MustCompile(`^[a-z0-9][a-z0-9_.:/-]*(:[\w.-]+)?$`)
+
+// installTargetFlags adds --plugin and --bin-dir. It returns a function that finds the target once they are parsed.
+func (p program) installTargetFlags(c *cobra.Command) func() (installTarget, error) {
+	name := c.Flags().String("plugin", "weft", "the plugin's name in docker plugin ls")
+	binDir := c.Flags().String("bin-dir", "", "directory of the command weft (default /usr/local/bin; with rootless Docker ~/.local/bin)")
+	return func() (installTarget, error) {
+		if !pluginNameSyntax.MatchString(*name) {
+			return installTarget{}, usageErrorf("--plugin %s: not a name for a plugin; write it in lower case, as weft-swarm", steps.Masked(*name))
+		}
+		if strings.HasPrefix(*binDir, "~") {
+			return installTarget{}, usageErrorf("--bin-dir %s: the shell has not expanded ~; write the full path", *binDir)
+		}
+		if !p.superuser {
+			return installTarget{}, fmt.Errorf("%s: this needs root; repeat it with sudo", c.Name())
+		}
+		t, err := p.findInstallTarget(c.Context(), *name, *binDir)
+		if err == nil && t.plugin == nil && len(t.others) > 0 && !c.Flags().Changed("plugin") {
+			err = usageErrorf("weft is installed as %s; choose a plugin's name with --plugin", t.otherNames())
+		}
+		return t, err
+	}
+}
+
+func (p program) findInstallTarget(ctx context.Context, name, binDir string) (t installTarget, err error) {
+	t.name = name
+	if t.socket, err = p.dockerSocket(); err != nil {
+		return t, err
+	}
+	if t.docker.Client, err = p.dockerClient(); err != nil {
+		return t, err
+	}
+	if t.plugin, t.others, err = t.docker.Find(ctx, name); err != nil {
+		return t, err
+	}
+	if t.rootless, err = t.docker.Rootless(ctx); err != nil {
+		return t, err
+	}
+	t.firewalld = install.Firewalld{Client: steps.Program{Name: "firewall-cmd"}, Ignore: t.rootless}
+	if binDir == "" {
+		t.command.Packaged = p.hostPath("/usr/bin/weft")
+		binDir = p.hostPath("/usr/local/bin")
+		if t.rootless {
+			binDir = filepath.Join(p.env("HOME"), ".local/bin")
+		}
+	}
+	t.command.Path, err = filepath.Abs(filepath.Join(binDir, "weft"))
+	return t, err
+}
+
+// printNote prints a line unless it is empty. It ignores errors, because a lost terminal must not stop a change.
+func (p program) printNote(line string) {
+	if line != "" {
+		_, _ = fmt.Fprintln(p.out, terminal.Printable(line))
+	}
+}

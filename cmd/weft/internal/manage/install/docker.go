@@ -1,0 +1,127 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// Docker reads and changes an engine's plugins with Docker's client.
+type Docker struct{ Client steps.Program }
+
+// Plugin is a plugin as docker plugin inspect prints it.
+type Plugin struct {
+	Name     string // Name includes the tag.
+	Enabled  bool
+	Settings struct{ Env []string }
+	Config   struct{ Interface struct{ Socket string } }
+}
+
+// Rootless reports whether the engine is rootless Docker.
+func (d Docker) Rootless(ctx context.Context) (bool, error) {
+	out, err := d.Client.Output(ctx, "info", "--format", "{{.SecurityOptions}}")
+	return strings.Contains(string(out), "name=rootless"), err
+}
+
+// Find returns the plugin of a name, or nil, and weft's other plugins.
+func (d Docker) Find(ctx context.Context, name string) (found *Plugin, others []Plugin, err error) {
+	out, err := d.Client.Output(ctx, "plugin", "ls", "--quiet", "--no-trunc")
+	ids := strings.Fields(string(out))
+	if err != nil || len(ids) == 0 {
+		return nil, nil, err
+	}
+	out, err = d.Client.Output(ctx, append([]string{"plugin", "inspect"}, ids...)...)
+	if err != nil {
+		return nil, nil, err
+	}
+	var all []Plugin
+	if err := json.Unmarshal(out, &all); err != nil {
+		return nil, nil, fmt.Errorf("docker plugin inspect: %w", err)
+	}
+	for _, p := range all {
+		isWeft := p.Config.Interface.Socket == "weft.sock"
+		switch {
+		case p.hasName(name) && !isWeft:
+			return nil, nil, fmt.Errorf("plugin %s: not weft; choose another name with --plugin", p.Name)
+		case p.hasName(name):
+			found = &p
+		case isWeft:
+			others = append(others, p)
+		}
+	}
+	return found, others, nil
+}
+
+// create returns the step that creates a plugin from a bundle.
+func (d Docker) create(name, bundle string) steps.Step {
+	create := d.Client.Step("plugin", "create", name, bundle)
+	do := func(ctx context.Context) error {
+		err := create.Do(ctx)
+		if err != nil && strings.Contains(err.Error(), "content sha256:") {
+			return d.createFromCopy(ctx, name, bundle)
+		}
+		return err
+	}
+	return steps.Step{Line: create.Line, Do: do}.UndoneBy(d.Client.Step("plugin", "rm", "-f", name))
+}
+
+// createFromCopy creates a second plugin from a bundle. The engine refuses the same files twice, unless their times
+// differ.
+func (d Docker) createFromCopy(ctx context.Context, name, bundle string) error {
+	dir, err := os.MkdirTemp("", "weft-plugin")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	if err := os.CopyFS(dir, os.DirFS(bundle)); err != nil {
+		return fmt.Errorf("copy the bundle: %w", err)
+	}
+	return d.Client.Step("plugin", "create", name, dir).Do(ctx)
+}
+
+// Remove returns the steps that remove a plugin with its records. It refuses if one of the networks uses the plugin.
+// The steps use force, because the engine's own count of a plugin's users is wrong after a restart of either.
+func (d Docker) Remove(p Plugin, networks []engine.Network) ([]steps.Step, error) {
+	var used []string
+	for _, n := range networks {
+		if p.hasName(n.Driver) || p.hasName(n.IPAM.Driver) {
+			used = append(used, n.Name)
+		}
+	}
+	if len(used) > 0 {
+		slices.Sort(used)
+		return nil, fmt.Errorf("plugin %s: networks use it; remove their containers, then type docker network rm %s", p.Name, strings.Join(used, " "))
+	}
+	var list []steps.Step
+	if p.Enabled {
+		disable := d.Client.Step("plugin", "disable", "-f", p.Name)
+		list = append(list, disable.UndoneBy(d.Client.Step("plugin", "enable", p.Name)))
+	}
+	return append(list, d.Client.Step("plugin", "rm", "-f", p.Name)), nil
+}
+
+func (p Plugin) hasName(name string) bool {
+	if !strings.Contains(path.Base(name), ":") {
+		name += ":latest"
+	}
+	return p.Name == name
+}
+
+// Instance returns the name of the instance that the plugin's settings select.
+func (p Plugin) Instance() string {
+	values := map[string]string{}
+	for _, setting := range p.Settings.Env {
+		key, value, _ := strings.Cut(setting, "=")
+		values[key] = strings.TrimSpace(value)
+	}
+	return cmp.Or(values["INSTANCE"], strings.ToLower(values["SCOPE"]), datapath.DefaultInstance)
+}

@@ -1,0 +1,114 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/upgrade"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// Installation is a plugin that a host should run.
+type Installation struct {
+	Host     settings.Host
+	Docker   Docker
+	Name     string
+	Bundle   string // Bundle is a directory. If it is "", the installed version stays.
+	Settings settings.Change
+}
+
+// Run checks the settings, runs the first steps, and then creates, upgrades or enables the plugin. It reports whether
+// there was anything to do.
+func (in Installation) Run(ctx context.Context, first []steps.Step) (changed bool, err error) {
+	plugin, err := engine.Manage(ctx, in.Host.Socket, in.Name)
+	switch {
+	case errors.Is(err, engine.ErrNoPlugin):
+		return true, in.create(ctx, first)
+	case err != nil:
+		return false, err
+	case in.Bundle != "" && (!sameVersion(in.Bundle, plugin.Dir) || upgrade.Unfinished(plugin)):
+		return true, in.upgrade(ctx, plugin, first)
+	}
+	if _, err := in.Host.Check(plugin, in.Settings.Values); err != nil {
+		return false, err
+	}
+	restarted, err := in.applyAfter(ctx, plugin, first)
+	return restarted || len(first) > 0, err
+}
+
+func (in Installation) create(ctx context.Context, first []steps.Step) error {
+	if in.Bundle == "" {
+		return errors.New("install: this copy of weft has no bundle; unpack weft-plugin-*.tar.gz and type weft-plugin/weft install")
+	}
+	planned, err := in.plan(engine.Managed{Name: in.Name})
+	if err != nil {
+		return err
+	}
+	_, err = in.applyAfter(ctx, planned, append(first, in.Docker.create(in.Name, in.Bundle)))
+	return err
+}
+
+// upgrade changes the settings last, because the installed version may lack some of them.
+func (in Installation) upgrade(ctx context.Context, plugin *engine.Managed, first []steps.Step) error {
+	if _, err := in.Host.Check(plugin, nil); err != nil {
+		return fmt.Errorf("first correct the installed plugin with %s: %w", steps.Line(filepath.Join(in.Bundle, "weft"), "set"), err)
+	}
+	planned, err := in.plan(*plugin)
+	if err != nil {
+		return err
+	}
+	planned.Enabled = true
+	works := func(ctx context.Context) error { return in.Host.Await(ctx, AdminSocket(plugin)) }
+	replace := steps.Step{Line: steps.Line("weft", "upgrade", "--plugin", in.Name, in.Bundle), Do: func(ctx context.Context) error {
+		finish := in.Host.WatchRestart(ctx, plugin)
+		defer finish(ctx)
+		return upgrade.Run(ctx, plugin, in.Bundle, works, in.Host.Warn)
+	}}
+	if err := in.Host.Runner.Run(ctx, append(first, replace)...); err != nil {
+		return err
+	}
+	if _, err := in.applyAfter(ctx, planned, nil); err != nil {
+		return fmt.Errorf("weft is upgraded, but keeps its earlier settings: %w", err)
+	}
+	return nil
+}
+
+// plan returns a plugin as it will be with the bundle's version, and checks the settings against that.
+func (in Installation) plan(plugin engine.Managed) (*engine.Managed, error) {
+	config, err := os.ReadFile(filepath.Join(in.Bundle, "config.json"))
+	if err != nil {
+		return nil, err
+	}
+	plugin.Config = config
+	_, err = in.Host.Check(&plugin, in.Settings.Values)
+	return &plugin, err
+}
+
+// applyAfter runs the steps and applies the settings. If that fails, it undoes the steps. A dry run uses the planned
+// plugin, which need not exist.
+func (in Installation) applyAfter(ctx context.Context, planned *engine.Managed, list []steps.Step) (restarted bool, err error) {
+	apply := steps.Step{Do: func(ctx context.Context) error {
+		plugin, err := engine.Manage(ctx, in.Host.Socket, in.Name)
+		if err != nil {
+			return err
+		}
+		restarted, err = in.Host.Apply(ctx, plugin, in.Settings)
+		return err
+	}}
+	err = in.Host.Runner.Run(ctx, append(list, apply)...)
+	if err == nil && in.Host.Runner.DryRun {
+		return in.Host.Apply(ctx, planned, in.Settings)
+	}
+	return restarted, err
+}
+
+// AdminSocket returns the socket at which a plugin answers weft's commands.
+func AdminSocket(plugin *engine.Managed) string {
+	return filepath.Join(plugin.Dir, "propagated-mount", daemon.AdminSocket)
+}
