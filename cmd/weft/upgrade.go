@@ -13,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/upgrade"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
@@ -50,8 +51,13 @@ command weft itself is not replaced.`,
 		works := func(ctx context.Context) error {
 			return s.await(ctx, filepath.Join(plugin.Dir, "propagated-mount", daemon.AdminSocket))
 		}
-		say := func(line string) { _, _ = fmt.Fprintln(p.err, "weft: "+line) }
-		if err := upgrade.Run(c.Context(), plugin, args[0], works, say); err != nil {
+		host := p.settingsHost(socket, steps.Runner{Out: p.err})
+		finish := host.WatchRestart(c.Context(), plugin)
+		err = upgrade.Run(c.Context(), plugin, args[0], works, host.Warn)
+		if s.Phase == hoststatus.Serving { // The plugin has restarted, in one version or the other.
+			finish(c.Context())
+		}
+		if err != nil {
 			return err
 		}
 		_, err = fmt.Fprintln(p.out, terminal.Printable(fmt.Sprintf("plugin %s runs version %s (commit %s)", plugin.Name, s.Version, s.Commit)))
