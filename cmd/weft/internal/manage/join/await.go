@@ -73,7 +73,7 @@ func refusedBy(peer string, troubles []cluster.Trouble) bool {
 // cause says why a peer does not answer, from the plugin's warnings and the result of a TCP connection.
 func cause(peer string, troubles []cluster.Trouble, dialErr error) string {
 	host, port := splitPeer(peer)
-	open := fmt.Sprintf("open port %s, TCP and UDP, on both hosts: ufw allow %[1]s, or firewall-cmd --add-port=%[1]s/tcp --add-port=%[1]s/udp", port)
+	open := fmt.Sprintf("on both hosts open port %s, TCP and UDP, and those of overlay networks: ufw allow %[1]s; ufw allow 4793,7957/udp", port)
 	other := slices.IndexFunc(troubles, func(t cluster.Trouble) bool { return t.Peer != peer })
 	switch {
 	case refusedBy(peer, troubles):

@@ -27,7 +27,7 @@ func (h Host) Check(plugin *engine.Managed, given Values) (Values, error) {
 	changes := Values{}
 	for _, name := range given.Names() {
 		if _, known := defaults[name]; !known {
-			return nil, unknownSetting(name, defaults.Names())
+			return nil, unknownSetting(name, given[name], defaults.Names())
 		}
 		if err := checkMisplacedSecret(name, given[name]); err != nil {
 			return nil, err
@@ -54,8 +54,8 @@ func (h Host) Check(plugin *engine.Managed, given Values) (Values, error) {
 	return changes, nil
 }
 
-// unknownSetting shows the name only if it resembles a setting. Any other may be a password that ends with =.
-func unknownSetting(name string, known []string) error {
+// unknownSetting never shows the value. It hides the name too if the argument may be a password in base64.
+func unknownSetting(name, value string, known []string) error {
 	var lower []string
 	for _, k := range known {
 		lower = append(lower, strings.ToLower(k))
@@ -63,7 +63,10 @@ func unknownSetting(name string, known []string) error {
 	if near := spelling.Nearest(name, lower); near != "" {
 		return inputErrorf("%s: no such setting; did you mean %s?", name, canonicalName(near))
 	}
-	return inputErrorf("%.3s…: the plugin has no such setting; choose from %s", name, strings.Join(known, ", "))
+	if strings.Trim(value, "=") == "" {
+		name = "***="
+	}
+	return inputErrorf("%s: the plugin has no such setting; choose from %s", name, strings.Join(known, ", "))
 }
 
 // checkMisplacedSecret refuses values that may contain a secret, before another error quotes them.

@@ -63,8 +63,7 @@ func (h Host) recoverContainers(ctx context.Context, plugin *engine.Managed, bef
 		h.Warn("some containers could not start earlier, while the plugin was disabled; if they should run: docker start " + strings.Join(failedEarlier, " "))
 	}
 	if len(forgotten) > 0 {
-		h.Warn("running containers keep working, but after a restart of the plugin, this Docker may fail to connect or disconnect their networks. " +
-			"Before docker network connect or disconnect, restart the container: " + strings.Join(forgotten, ", "))
+		h.Warn("these containers keep running, but this Docker needs them restarted before a docker network connect or disconnect: " + strings.Join(forgotten, ", "))
 	}
 }
 

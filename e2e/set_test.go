@@ -1,0 +1,59 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// TestSetAndJoinApplyOrGoBack configures two hosts with `weft set` and `weft cluster join`.
+func TestSetAndJoinApplyOrGoBack(t *testing.T) {
+	t.Parallel()
+	everydayOn(t, 28)
+	all := newMembers(t, 2)
+	one, two := all[0], all[1]
+	weft := func(e *engine, args ...string) (string, error) {
+		return e.asUser(append([]string{suite.weft}, args...)...)
+	}
+	says := func(e *engine, want string, args ...string) string {
+		t.Helper()
+		out, err := weft(e, args...)
+		if err != nil || !strings.Contains(out, want) {
+			t.Fatalf("weft %q: %v, want %q:\n%s", args, err, want, out)
+		}
+		return out
+	}
+	refuses := func(e *engine, want string, args ...string) {
+		t.Helper()
+		before := e.settings(t)
+		if _, err := weft(e, args...); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("weft %q: %v, want %q", args, err, want)
+		}
+		if after := e.settings(t); after != before {
+			t.Errorf("weft %q changed %s to %s", args, before, after)
+		}
+		says(e, "already runs", "set", "UNDERLAY=lan0")
+	}
+
+	one.installPlugin(t, "SCOPE=wrong")
+	says(one, "SECRET=***", "set", "SCOPE=", "UNDERLAY=lan0", "SECRET="+secret)
+	two.createPlugin(t)
+	says(two, "+ docker plugin enable", "set", "UNDERLAY=lan0")
+	says(two, "GRACE=1m", "set", "--dry-run", "GRACE=1m")
+	says(two, "\nGRACE=\n", "set")
+
+	one.oursNetwork(t, "net1")
+	refuses(one, "exit status 2", "set", "LOG_LEVEL=loud")
+	refuses(one, "the plugin does not start", "set", "INSTANCE=other")
+	one.must(t, "network", "rm", "net1")
+
+	token := says(one, "JOIN=", "cluster", "token")
+	_, peers, _ := strings.Cut(token, "@")
+	refuses(one, "from this host", "cluster", "join", token)
+	refuses(two, "refuses the token", "cluster", "join", strings.Repeat("0", 64)+"@"+peers)
+	says(two, "Joined host1", "cluster", "join", token)
+	says(two, "Already joined host1", "cluster", "join", token)
+	says(two, "\nJOIN=***\n", "set")
+}
