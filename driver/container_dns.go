@@ -19,7 +19,7 @@ type nameServer interface {
 }
 
 // socketRemedy is the remedy in errors and warnings if the plugin lacks the engine's socket to query container names.
-const socketRemedy = "disable the plugin, run docker plugin set weft:latest engine.source=/var/run/docker.sock, and enable it"
+const socketRemedy = "run weft set engine.source=/var/run/docker.sock"
 
 // admitDNS rejects dns=true if this host cannot serve DNS for the network.
 func (d *Driver) admitDNS(n record.Network) error {

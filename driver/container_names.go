@@ -153,7 +153,7 @@ func (d *Driver) socketWarning(n *network) (warning, remedy string) {
 		return effect + ": the plugin lacks Docker's socket", socketRemedy
 	case querying && n.listFailed:
 		// With live-restore, the plugin outlives the engine, and keeps a mount of the socket that the engine replaced.
-		return effect + ": Docker does not answer the plugin", "if Docker has restarted, disable the plugin with -f, and enable it"
+		return effect + ": Docker does not answer the plugin", "if Docker has restarted, run weft set --restart"
 	}
 	return "", ""
 }

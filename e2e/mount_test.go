@@ -36,7 +36,7 @@ func TestDoctorWarnsOfMissingEngineSource(t *testing.T) {
 	doctor("may be missing when Docker starts (engine.source=" + file)
 	e.stop(t)
 	sh("rm " + file)
-	doctor("touch " + file + "; start Docker; then docker plugin disable -f weft; docker plugin set weft engine.source=")
+	doctor("touch " + file + "; start Docker; then weft set engine.source=")
 	sh("touch " + file)
 	e.start(t)
 	e.must(t, "plugin", "disable", "-f", pluginName)

@@ -59,7 +59,10 @@ func misplaced(key, value string) string {
 		return fmt.Sprintf("option %s is an --ipam-opt; use --ipam-driver weft:latest --ipam-opt %s%s=%s "+
 			"(Compose: under ipam, driver: weft:latest and options)", Clip(key), Clip(key), one, Clip(value))
 	case slices.Contains(pluginSettings, name):
-		return fmt.Sprintf("option %s is a setting of the plugin; disable the plugin, then run: docker plugin set weft:latest %s=%s",
+		if name == "secret" || name == "store_password" || strings.Contains(value, "@") {
+			value = "VALUE" // Docker logs the error.
+		}
+		return fmt.Sprintf("option %s is a setting of the plugin; run: weft set %s=%s",
 			Clip(key), strings.ToUpper(name), Clip(value))
 	}
 	return ""

@@ -176,7 +176,7 @@ func (g *Gossip) forgettable(host string) (ids []string, err error) {
 	}
 	for text, s := range g.seeds {
 		if host == text || host == s.host || slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(s.addrs, g.former[id].Addr) }) {
-			const how = "docker plugin disable -f weft; docker plugin set weft PEERS=…; docker plugin enable weft (for the service: /etc/default/weft)"
+			const how = "weft set PEERS=… (for the service: /etc/default/weft)"
 			return nil, fmt.Errorf("forget %s: the setting PEERS or JOIN of this host has %s; remove it there first: %s", host, text, how)
 		}
 	}

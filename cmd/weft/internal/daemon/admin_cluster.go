@@ -57,7 +57,7 @@ func (d *daemon) newID(ctx context.Context, _ []byte) (any, error) {
 	if err := writeMachine(ctx, p.weft, m); err != nil {
 		return nil, err
 	}
-	return "this host has a new ID when its plugin starts next: docker plugin disable -f NAME, docker plugin enable NAME", nil
+	return "this host has a new ID when its plugin starts next: weft set --restart", nil
 }
 
 // secret handles a step of `weft secret`.

@@ -19,7 +19,7 @@ const settingsFile = "/etc/default/weft"
 // settingsRemedy says how to change the settings of this process.
 func (s Settings) settingsRemedy() string {
 	if s.managed {
-		return "docker plugin disable -f, docker plugin set, docker plugin enable"
+		return "correct that with weft set KEY=VALUE"
 	}
 	return "for the service: edit " + settingsFile + ", then systemctl restart weft"
 }

@@ -53,7 +53,7 @@ func TestSettingWarningsNameTheCause(t *testing.T) {
 }
 
 func TestSettingsErrorSaysWhereToCorrectThem(t *testing.T) {
-	for managed, want := range map[bool]string{true: "docker plugin set", false: "edit /etc/default/weft"} {
+	for managed, want := range map[bool]string{true: "weft set", false: "edit /etc/default/weft"} {
 		s := settingsFrom(t, map[string]string{"SCOPE": "swarm"})
 		s.managed = managed
 		if err := s.check(); err == nil || !strings.Contains(err.Error(), want) {

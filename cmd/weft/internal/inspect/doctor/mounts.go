@@ -123,7 +123,10 @@ func checkMounts(f Facts) (list []health.Finding) {
 		if resolve(m.Path) == resolve(socket) { // the engine listens on a different socket
 			socket = f.EngineSocket
 		}
-		do := "docker plugin disable -f " + name + "; docker plugin set " + name + " engine.source=" + socket + "; docker plugin enable " + name
+		do := "weft set engine.source=" + socket
+		if name != "weft" {
+			do += " --plugin " + name
+		}
 		if f.Engine == nil {
 			do = "mkdir -p " + filepath.Dir(m.Path) + "; touch " + m.Path + "; start Docker; then " + do
 		}

@@ -110,7 +110,7 @@ var kinds = map[Code]Kind{
 	SettingWrong: {
 		Severity: Warning, Title: "a setting is wrong",
 		Follows: "the plugin works, but not as the setting was meant",
-		Do:      "correct it with docker plugin set, or for the service in /etc/default/weft: docs/install.md, Settings",
+		Do:      "correct it with weft set KEY=VALUE, or for the service in /etc/default/weft: docs/install.md, Settings",
 	},
 	RepairIncomplete: {
 		Severity: Error, Title: "not everything could be repaired", Cuts: true,
@@ -383,7 +383,7 @@ var kinds = map[Code]Kind{
 	MountMissing: {
 		Severity: Warning, Title: "a path that the plugin mounts may be missing when Docker starts",
 		Follows: "Docker then crashes at every start, and no container runs",
-		Do:      "docker plugin disable -f weft; docker plugin set weft engine.source=/var/run/docker.sock; docker plugin enable weft",
+		Do:      "weft set engine.source=/var/run/docker.sock",
 	},
 	NetworkUnknown: {
 		Severity: Error, Title: "Docker has a network that weft does not know",
