@@ -14,7 +14,7 @@ import (
 	"github.com/weftnet/weft/internal/testutil/releasetest"
 )
 
-// TestBundleInstallsAndUpgradesOnSwarmLeader installs the bundle with the README's four lines, and again for a swarm.
+// TestBundleInstallsAndUpgradesOnSwarmLeader installs the bundle with Docker's own commands, and again for a swarm.
 // Then `weft upgrade` moves the swarm leader, whose records have no copy in the kernel, to an earlier release and back
 // while a service's tasks run.
 func TestBundleInstallsAndUpgradesOnSwarmLeader(t *testing.T) {
@@ -26,7 +26,7 @@ func TestBundleInstallsAndUpgradesOnSwarmLeader(t *testing.T) {
 	one.initSwarm(t)
 	two.joinSwarm(t, one, "worker")
 	one.must(t, "plugin", "rm", pluginName) // The engine's prepared data root already has the plugin installed.
-	one.shell(t, "../README.md", "docker plugin create", one.pack(t, suite.bundle, "1.0.0"))
+	one.shell(t, "../docs/install.md", "docker plugin create", one.pack(t, suite.bundle, "1.0.0"))
 	one.waitPlugin(t)
 	one.oursNetwork(t, "net1")
 	one.must(t, "network", "rm", "net1")
@@ -100,13 +100,39 @@ func (e *engine) pack(tb testing.TB, bundle, version string) string {
 	return file
 }
 
-// shell runs, unchanged, the first code block of a documentation page that contains a given text. The working directory
-// contains file.
+// shell runs the first code block of a documentation page that contains a given text. The working directory contains
+// file.
 func (e *engine) shell(tb testing.TB, page, with, file string) {
 	tb.Helper()
-	script := fmt.Sprintf("docker() { %s \"$@\"; }\nmkdir -p %s; cd %[2]s; ln -f %s .%s", strings.Join(e.client, " "), e.home(), file,
-		strings.ReplaceAll(codeBlock(tb, page, with), "/usr/local/bin", e.home()))
-	if _, err := e.asUser("bash", "-ec", script); err != nil {
+	e.script(tb, "ln -f "+file+" ."+codeBlock(tb, page, with))
+}
+
+// script runs shell commands in the user's directory, and returns their output. That directory takes the place of
+// /usr/local/bin, which belongs to the real machine.
+func (e *engine) script(tb testing.TB, commands string) string {
+	tb.Helper()
+	writeLauncher(tb, filepath.Join(e.home(), "docker"), e.client)
+	binDir := " --bin-dir " + e.home()
+	redirect := strings.NewReplacer("/usr/local/bin", e.home(),
+		"weft install", "weft install"+binDir, "weft uninstall --all", "weft uninstall --all"+binDir)
+	out, err := e.asUser("bash", "-ec", fmt.Sprintf("cd %s; PATH=$PWD:$PATH\n%s", e.home(), redirect.Replace(commands)))
+	if err != nil {
+		tb.Fatalf("%v\n%s", err, out)
+	}
+	return out
+}
+
+// writeLauncher writes a script that passes its arguments to a command. Another process writes it, because a child of
+// a parallel test could inherit the open file, which then cannot be executed.
+func writeLauncher(tb testing.TB, file string, command []string) {
+	tb.Helper()
+	program, err := exec.LookPath(command[0])
+	if err != nil {
+		tb.Fatal(err)
+	}
+	c := exec.Command("install", "-D", "/dev/stdin", file)
+	c.Stdin = strings.NewReader(fmt.Sprintf("#!/bin/sh\nexec %s %s \"$@\"\n", program, strings.Join(command[1:], " ")))
+	if _, err := output(c); err != nil {
 		tb.Fatal(err)
 	}
 }

@@ -60,7 +60,7 @@ func TestUpgradeAndDowngradeLoseNoTraffic(t *testing.T) {
 	pull := func(tag string) func() {
 		return func() { e.typed(t, "../docs/upgrade.md", "docker plugin upgrade", hub, tag) }
 	}
-	unpack := func() { e.shell(t, "../docs/upgrade.md", "weft upgrade", file) }
+	unpack := func() { e.shell(t, "../docs/upgrade.md", "weft install", file) }
 	changes := []change{
 		{"1.1.0 in a registry", "1.1.0", pull("1.1.0")},
 		{"1.0.0 in a registry", first, pull("1.0.0")},

@@ -1,0 +1,221 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/internal/testutil/waittest"
+)
+
+const (
+	welcomePage = "Welcome to nginx!"
+	shopProject = `services:
+  web: {image: nginx, ports: ["8081:80"], stop_signal: SIGKILL}
+  db: {image: nginx, stop_signal: SIGKILL}
+`
+)
+
+func TestReadmeCommandsWork(t *testing.T) {
+	t.Parallel()
+	everydayOn(t, 28)
+	r := newPageReader(t, "../README.md")
+	r.types("weft install", r.one, r.two)
+	r.types("--lan", r.one)
+	r.wantPageOnLAN(r.one.placeOf(t, "web", "lan").IPAddress)
+	r.leavesToCI("make run")
+	r.joinsHosts()
+	r.two.must(t, "run", "-d", "--name", "app", "--network", "blue", "nginx")
+	r.wantPageOnOverlay(r.one, r.two.placeOf(t, "app", "blue").IPAddress)
+	r.startsProject()
+	r.types("weft migrate", r.one)
+	r.wantProjectOn(ours)
+	r.wantNoBlockLeft()
+}
+
+func TestGettingStartedCommandsWork(t *testing.T) {
+	t.Parallel()
+	everydayOn(t, 28)
+	r := newPageReader(t, "../docs/getting-started.md")
+	r.types("weft install", r.one, r.two)
+	listed := r.types("--lan", r.one)
+	address := r.one.placeOf(t, "web", "lan").IPAddress
+	r.wantText(listed, address)
+	r.wantPageOnLAN(address)
+	r.wantText(r.types("weft explain", r.one), "host reaches web:80")
+
+	r.types("weft set METRICS", r.one)
+	r.wantText(r.one.net(t, "curl", "-fsS", "--noproxy", "*", "http://localhost:9793"), "<title>")
+
+	r.joinsHosts()
+	listed = r.types("--name app", r.one)
+	r.address = r.one.placeOf(t, "app", "blue").IPAddress
+	r.wantText(listed, r.address)
+	r.wantPageOnOverlay(r.two, r.address)
+	r.wantText(r.types("wget", r.two), welcomePage)
+
+	r.startsProject()
+	r.types("weft migrate", r.one)
+	r.wantProjectOn(ours)
+	r.types("--undo", r.one)
+	r.wantProjectOn("bridge")
+
+	r.types("docker rm", r.one)
+	r.types("weft uninstall", r.two, r.one)
+	for _, e := range []*engine{r.one, r.two} {
+		if left := e.must(t, "plugin", "ls", "-q"); left != "" {
+			t.Errorf("%s still has the plugin %s", e.name, left)
+		}
+	}
+	r.wantNoBlockLeft()
+}
+
+// pageReader follows a page from top to bottom, on two hosts without weft and a LAN with a DHCP server.
+type pageReader struct {
+	t        *testing.T
+	one, two *engine
+	blocks   []string // the command blocks that have not been run
+	token    string   // the value of the page's TOKEN
+	address  string   // the value of the page's ADDRESS
+}
+
+func newPageReader(t *testing.T, page string) *pageReader {
+	t.Helper()
+	needPlugin(t)
+	all := newMembers(t, 2)
+	r := &pageReader{t: t, one: all[0], two: all[1], blocks: commandBlocks(t, page)}
+	r.one.lan.dhcpHost(t)
+	bundle := r.one.pack(t, suite.bundle, "1.0.0")
+	for _, e := range all {
+		e.must(t, "plugin", "rm", pluginName) // The engine's prepared data root has it.
+		e.script(t, "ln "+bundle+" .")
+		// No registry is reachable, so busybox's web server stands in for nginx.
+		e.script(t, `mkdir -p image/bin; cd image; cp /bin/busybox bin/wget; ln bin/wget bin/httpd
+			echo '`+welcomePage+`' >index.html
+			tar -c . | docker import - busybox
+			tar -c . | docker import --change 'CMD ["httpd","-f"]' - nginx`)
+	}
+	return r
+}
+
+// commandBlocks returns a page's code blocks, except those marked as text, which show output.
+func commandBlocks(t *testing.T, page string) (blocks []string) {
+	t.Helper()
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, part := range strings.Split(string(text), "```") {
+		language, block, _ := strings.Cut(part, "\n")
+		if i%2 == 1 && language != "text" {
+			blocks = append(blocks, block)
+		}
+	}
+	return blocks
+}
+
+// next takes the page's next block, which must contain a text.
+func (r *pageReader) next(with string) string {
+	r.t.Helper()
+	if len(r.blocks) == 0 || !strings.Contains(r.blocks[0], with) {
+		r.t.Fatalf("want a block with %q next; the page continues with %q", with, r.blocks)
+	}
+	block := r.blocks[0]
+	r.blocks = r.blocks[1:]
+	return block
+}
+
+func (r *pageReader) wantNoBlockLeft() {
+	r.t.Helper()
+	for _, block := range r.blocks {
+		r.t.Errorf("no test runs this block:\n%s", block)
+	}
+}
+
+// types runs the next block on each host, and returns the last one's output. --yes stands for the answer at a terminal.
+func (r *pageReader) types(with string, hosts ...*engine) (out string) {
+	r.t.Helper()
+	values := strings.NewReplacer("TOKEN", r.token, "ADDRESS", r.address, "weft migrate", "weft migrate --yes")
+	block := values.Replace(r.next(with))
+	for _, e := range hosts {
+		out = e.script(r.t, block)
+		r.t.Logf("%s:\n%s%s", e.name, block, out)
+	}
+	return out
+}
+
+// leavesToCI checks that .ci/run, which is root, types the commands of the next block in their order.
+func (r *pageReader) leavesToCI(with string) {
+	r.t.Helper()
+	script, err := os.ReadFile("../.ci/run")
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	rest := strings.Split(string(script), "\n")
+	for line := range strings.Lines(r.next(with)) {
+		command, _, _ := strings.Cut(strings.TrimPrefix(line, "sudo "), "#")
+		i := slices.Index(rest, strings.TrimSpace(command))
+		if i < 0 {
+			r.t.Fatalf(".ci/run does not type %q at this point", command)
+		}
+		rest = rest[i+1:]
+	}
+}
+
+func (r *pageReader) joinsHosts() {
+	r.t.Helper()
+	r.token, _, _ = strings.Cut(r.types("weft cluster token", r.one), "\n")
+	r.types("weft cluster join", r.two)
+}
+
+// startsProject gives the first host `docker compose`, and a project that runs on Docker's own bridge.
+func (r *pageReader) startsProject() {
+	r.t.Helper()
+	dir, client, err := tree("28")
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	loader := client[:len(client)-1]
+	compose := filepath.Join(dir, "usr/libexec/docker/cli-plugins/docker-compose")
+	writeLauncher(r.t, filepath.Join(r.one.dir, "cli-plugins/docker-compose"), append(loader, compose))
+	r.one.script(r.t, fmt.Sprintf("echo '%s' >compose.yaml; echo COMPOSE_PROJECT_NAME=shop >.env; docker compose up -d", shopProject))
+	r.wantProjectOn("bridge")
+}
+
+func (r *pageReader) wantProjectOn(driver string) {
+	r.t.Helper()
+	r.wantText(r.one.must(r.t, "network", "inspect", "-f", "{{.Driver}}", "shop_default"), driver)
+	r.wantPageOnLAN(underlayAddr(1) + ":8081")
+	waittest.For(r.t, "web reaches db by name", func() error {
+		_, err := r.one.docker("exec", "shop-web-1", "wget", "-qO-", "http://db")
+		return err
+	})
+}
+
+func (r *pageReader) wantPageOnLAN(address string) {
+	r.t.Helper()
+	waittest.For(r.t, "the LAN reaches "+address, func() error {
+		_, err := output(r.one.lan.client.inNet("curl", "-fsS", "--noproxy", "*", "--max-time", "5", "http://"+address))
+		return err
+	})
+}
+
+func (r *pageReader) wantPageOnOverlay(e *engine, address string) {
+	r.t.Helper()
+	waittest.For(r.t, e.name+" reaches "+address, func() error {
+		_, err := e.docker("run", "--rm", "--network", "blue", "busybox", "wget", "-qO-", "http://"+address)
+		return err
+	})
+}
+
+func (r *pageReader) wantText(out, want string) {
+	r.t.Helper()
+	if !strings.Contains(out, want) {
+		r.t.Errorf("want %q in:\n%s", want, out)
+	}
+}
