@@ -135,7 +135,6 @@ var engineSays = map[string]bool{
 	"server gave HTTP response to HTTPS client":       true,
 	"invalid CIDR address":                            true,
 	"conflicts with existing route":                   true,
-	"network … has active endpoints":                  true,
 	"user specified IP address is supported only when connecting to networks with user configured subnets": true,
 	"content sha256:… already exists":                                               true,
 	"dial unix /run/docker/plugins/…/weft.sock: connect: no such file or directory": true,
