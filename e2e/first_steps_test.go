@@ -93,6 +93,7 @@ func newPageReader(t *testing.T, page string) *pageReader {
 	bundle := r.one.pack(t, suite.bundle, "1.0.0")
 	for _, e := range all {
 		e.must(t, "plugin", "rm", pluginName) // The engine's prepared data root has it.
+		e.net(t, "ip", "route", "replace", "default", "via", client4)
 		e.script(t, "ln "+bundle+" .")
 		// No registry is reachable, so busybox's web server stands in for nginx.
 		e.script(t, `mkdir -p image/bin; cd image; cp /bin/busybox bin/wget; ln bin/wget bin/httpd
@@ -144,7 +145,6 @@ func (r *pageReader) types(with string, hosts ...*engine) (out string) {
 	block := values.Replace(r.next(with))
 	for _, e := range hosts {
 		out = e.script(r.t, block)
-		r.t.Logf("%s:\n%s%s", e.name, block, out)
 	}
 	return out
 }
