@@ -48,7 +48,7 @@ func TestHostsAgreeOnLowerMTUUnlessConfigured(t *testing.T) {
 		}
 		conflictSince := func(what string) func() bool {
 			return func() bool {
-				return slices.ContainsFunc(b.c.Status().Disputes, func(c cluster.Conflict) bool { return c.ID == "you" && c.Reason == what })
+				return slices.ContainsFunc(b.c.Status().Disputes, func(c cluster.Conflict) bool { return c.ID == "you" && c.Reason == what && c.VNI != 0 })
 			}
 		}
 		b.waitFor("the other one is a conflict", conflictSince("host there has VNI 4243 with another mtu 1400, and here 1440"))

@@ -581,13 +581,13 @@ func TestViewReportsAddressAndSettingsConflicts(t *testing.T) {
 		Served:    map[netip.Addr]bool{},
 		Conflicts: []Conflict{
 			{
-				"10.0.0.1",
-				"10.0.0.1 is claimed by host host-0 and by host host-1, and leads to the later claim, that of host-1",
-				"connect the container on host host-0 again, with another address",
+				ID:     "10.0.0.1",
+				Reason: "10.0.0.1 is claimed by host host-0 and by host host-1, and leads to the later claim, that of host-1",
+				Remedy: "connect the container on host host-0 again, with another address",
 			},
-			{id(2), "host host-2 has VNI 1 with another mtu 9000, and here 1450", sameOptions},
-			{id(3), "host host-3 has VNI 1 with another subnet 10.9.0.0/16, and here 10.0.0.0/16", sameOptions},
-			{id(4), "host host-4 has VNI 1 with another port 8472, and here 4789", sameOptions},
+			{ID: id(2), Reason: "host host-2 has VNI 1 with another mtu 9000, and here 1450", Remedy: sameOptions},
+			{ID: id(3), Reason: "host host-3 has VNI 1 with another subnet 10.9.0.0/16, and here 10.0.0.0/16", Remedy: sameOptions},
+			{ID: id(4), Reason: "host host-4 has VNI 1 with another port 8472, and here 4789", Remedy: sameOptions},
 		},
 	}
 	if diff := cmp.Diff(want, table.View(1), ips); diff != "" {

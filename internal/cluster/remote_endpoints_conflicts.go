@@ -112,15 +112,17 @@ func (t *Table) view(vni uint32) View {
 		// The kernel would reject forwarding entries to a tunnel address of the other IP family.
 		if p.encryption() == own.encryption() && p.VTEP.IsValid() && own.VTEP.IsValid() && p.VTEP.Is4() != own.VTEP.Is4() {
 			v.Conflicts = append(v.Conflicts, Conflict{
-				id, fmt.Sprintf("host %s has the tunnel address %s, and this host %s: a tunnel needs two of one family", h.name, p.VTEP, own.VTEP),
-				"set UNDERLAY to addresses of one family on all hosts",
+				ID:     id,
+				Reason: fmt.Sprintf("host %s has the tunnel address %s, and this host %s: a tunnel needs two of one family", h.name, p.VTEP, own.VTEP),
+				Remedy: "set UNDERLAY to addresses of one family on all hosts",
 			})
 			continue
 		}
 		if err := own.Fits(p); err != nil {
 			v.Conflicts = append(v.Conflicts, Conflict{
-				id, fmt.Sprintf("host %s has VNI %d with another %s", h.name, vni, err),
-				"create the network again on one of the hosts, with the options that it has on the other",
+				ID:     id,
+				Reason: fmt.Sprintf("host %s has VNI %d with another %s", h.name, vni, err),
+				Remedy: "create the network again on one of the hosts, with the options that it has on the other",
 			})
 			if !own.joins(p) {
 				continue
@@ -128,16 +130,17 @@ func (t *Table) view(vni uint32) View {
 		}
 		if mine, theirs, ok := own.overlap(p); ok && h.unreachable.IsZero() {
 			v.Conflicts = append(v.Conflicts, Conflict{
-				id,
-				fmt.Sprintf("host %s chooses addresses of VNI %d from %s, as this host does from %s: what one has given out is skipped by the other",
+				ID: id,
+				Reason: fmt.Sprintf("host %s chooses addresses of VNI %d from %s, as this host does from %s: what one has given out is skipped by the other",
 					h.name, vni, theirs, mine),
-				"create the network with an --ip-range of its own on each host",
+				Remedy: "create the network with an --ip-range of its own on each host",
 			})
 		}
 		if differs := own.Apart(p); differs != "" && h.unreachable.IsZero() {
 			v.Conflicts = append(v.Conflicts, Conflict{
-				id, fmt.Sprintf("host %s has VNI %d %s: both may assign one address", h.name, vni, differs),
-				"remove the network on one of the two hosts, and create it with the --ipam-driver and --ipam-opt of the other",
+				ID:     id,
+				Reason: fmt.Sprintf("host %s has VNI %d %s: both may assign one address", h.name, vni, differs),
+				Remedy: "remove the network on one of the two hosts, and create it with the --ipam-driver and --ipam-opt of the other",
 			})
 		}
 		if c := policyConflict(own, p, h.name); c.Reason != "" && h.unreachable.IsZero() {
@@ -190,8 +193,9 @@ func compete[K interface {
 	best[key] = win
 	if win.advertisement.Host != lose.advertisement.Host && win.advertisement.VTEP != lose.advertisement.VTEP && !win.unreachable && !lose.unreachable {
 		v.Conflicts = append(v.Conflicts, Conflict{
-			key.String(), fmt.Sprintf("%s is claimed by host %s and by host %s, and leads to the later claim, that of %s", key, old.name, c.name, win.name),
-			fmt.Sprintf("connect the container on host %s again, with another address", lose.name),
+			ID:     key.String(),
+			Reason: fmt.Sprintf("%s is claimed by host %s and by host %s, and leads to the later claim, that of %s", key, old.name, c.name, win.name),
+			Remedy: fmt.Sprintf("connect the container on host %s again, with another address", lose.name),
 		})
 	}
 }

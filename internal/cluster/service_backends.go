@@ -20,10 +20,10 @@ func (v *View) serve(byAddr map[netip.Addr]candidate) {
 		}
 		if holder, taken := byAddr[s]; taken {
 			v.Conflicts = append(v.Conflicts, Conflict{
-				s.String(),
-				fmt.Sprintf("%s is a service address of host %s and the address of a container of host %s, and leads to that container",
+				ID: s.String(),
+				Reason: fmt.Sprintf("%s is a service address of host %s and the address of a container of host %s, and leads to that container",
 					s, c.name, holder.name),
-				"create the network with an --ip-range that does not have the service address",
+				Remedy: "create the network with an --ip-range that does not have the service address",
 			})
 			return
 		}
@@ -45,16 +45,18 @@ func (v *View) serve(byAddr map[netip.Addr]candidate) {
 	for i, s := range slices.SortedFunc(maps.Keys(by), netip.Addr.Compare) {
 		if i == maxServices {
 			v.Conflicts = append(v.Conflicts, Conflict{
-				s.String(), fmt.Sprintf("the network has %d service addresses, and the first %d are served", len(by), i),
-				"spread the services over several networks",
+				ID:     s.String(),
+				Reason: fmt.Sprintf("the network has %d service addresses, and the first %d are served", len(by), i),
+				Remedy: "spread the services over several networks",
 			})
 			break
 		}
 		b := by[s]
 		if len(b.service) > 0 && len(b.shared)+len(b.own) > 0 || len(b.shared) > 0 && len(b.own) > 0 {
 			v.Conflicts = append(v.Conflicts, Conflict{
-				s.String(), fmt.Sprintf("%s is the address of several services, and leads to one", s),
-				"choose another vip or ip for the others",
+				ID:     s.String(),
+				Reason: fmt.Sprintf("%s is the address of several services, and leads to one", s),
+				Remedy: "choose another vip or ip for the others",
 			})
 		}
 		for _, a := range serving(v, s, b.service, b.shared, b.own) {
@@ -84,8 +86,9 @@ func serving(v *View, s netip.Addr, service, shared, own []candidate) []candidat
 	for _, c := range list[1:] {
 		if c.name != last.name && !c.unreachable && !last.unreachable {
 			v.Conflicts = append(v.Conflicts, Conflict{
-				s.String(), fmt.Sprintf("%s is the ip of containers on host %s and on host %s, and leads to the later one", s, last.name, c.name),
-				"wait until an update has stopped the former one, or choose another ip for one of them",
+				ID:     s.String(),
+				Reason: fmt.Sprintf("%s is the ip of containers on host %s and on host %s, and leads to the later one", s, last.name, c.name),
+				Remedy: "wait until an update has stopped the former one, or choose another ip for one of them",
 			})
 		}
 		if c.beats(last) {

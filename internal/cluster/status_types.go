@@ -74,6 +74,8 @@ type Conflict struct {
 	ID     string `json:"id,omitempty"`
 	Reason string `json:"reason"`
 	Remedy string `json:"remedy,omitempty"`
+	// VNI identifies the network, because tenants may have the same addresses. Only the status sets it.
+	VNI uint32 `json:"vni,omitempty"`
 }
 
 // String returns the conflict in one line.

@@ -43,6 +43,8 @@ type Finding struct {
 	Detail string `json:"detail,omitempty"` // what exactly was found
 	// Compose has the lines that give the network its policy in a Compose file.
 	Compose string `json:"compose,omitempty"`
+	// VNI limits an address in ID to one overlay network, unless it is 0.
+	VNI uint32 `json:"-"`
 }
 
 // Of returns a finding of this kind.

@@ -234,7 +234,9 @@ func clusterFindings(c overlay.Status) (list []health.Finding) {
 		list = append(list, withRemedy(code.Of(t.Peer, "%s", t.Reason), t.Remedy).About(t.ID))
 	}
 	for _, d := range c.Disputes {
-		list = append(list, withRemedy(health.ClusterConflict.Of("", "%s", d.Reason), d.Remedy).About(d.ID))
+		f := withRemedy(health.ClusterConflict.Of("", "%s", d.Reason), d.Remedy).About(d.ID)
+		f.VNI = d.VNI
+		list = append(list, f)
 	}
 	return list
 }
