@@ -10,6 +10,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/web"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/engine"
 )
 
 // metricsLoop is the name of the loop that serves the metrics and the status page.
@@ -31,6 +32,9 @@ func (d *daemon) serveWeb(ctx context.Context) {
 	c := page.Config{Watch: d.metrics.Watch, Reports: d.reports, Name: name}
 	if err != nil {
 		c.Name, err = "this host", nil
+	}
+	if hasEngineSocket() {
+		c.Docker = engine.NewInventoryCache(engineSocket).Get
 	}
 	if !addr.Addr().IsLoopback() {
 		c.Token, err = page.Token(d.settings.state)

@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/ipam/report"
 )
 
@@ -19,6 +20,7 @@ import (
 type site struct {
 	hoststatus.Host
 	reports []cluster.Report
+	docker  listing.Inventory
 	began   time.Time
 	rates   map[string]counters // the traffic per second, by endpoint ID
 }

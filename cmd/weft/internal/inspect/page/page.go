@@ -2,6 +2,7 @@ package page
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"crypto/subtle"
 	"embed"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/listing"
 )
 
 // Config holds the page's data sources and access token.
@@ -24,6 +26,8 @@ type Config struct {
 	// Reports returns what other hosts advertise.
 	Reports func() []cluster.Report
 	Name    string // this host's name
+	// Docker returns the engine's networks and containers. It is nil without the engine's socket.
+	Docker func(context.Context) listing.Inventory
 	// Token is the bearer token that a browser must send. If it is empty, only the web server restricts access.
 	Token string
 }
@@ -137,7 +141,7 @@ func (p *page) data(w http.ResponseWriter, r *http.Request) {
 	l, err := p.Watch.Snapshot(r.Context())
 	var e encoded
 	if err == nil {
-		e, err = p.encode(l)
+		e, err = p.encode(r.Context(), l)
 	}
 	if err != nil {
 		http.Error(w, fmt.Sprintf("status: %s; see `weft logs`", text(err.Error())), http.StatusServiceUnavailable)
@@ -169,13 +173,19 @@ type tunnel struct {
 }
 
 // encode returns the reply for a snapshot, and caches it.
-func (p *page) encode(l *hoststatus.Snapshot) (encoded, error) {
+func (p *page) encode(ctx context.Context, l *hoststatus.Snapshot) (encoded, error) {
+	var docker listing.Inventory
+	if p.Docker != nil {
+		docker = p.Docker(ctx)
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.last.snapshot == l {
 		return p.last, nil
 	}
-	picture, err := json.Marshal(draw(p.Name, l.Host, p.Reports()))
+	topology := draw(p.Name, l.Host, p.Reports(), docker)
+	topology.NoSocket = p.Docker == nil
+	picture, err := json.Marshal(topology)
 	if err != nil {
 		return encoded{}, fmt.Errorf("picture: %w", err)
 	}

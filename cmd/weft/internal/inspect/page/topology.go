@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -41,6 +42,8 @@ type Picture struct {
 	Findings  []Finding   `json:"findings"`
 	// LeftOut counts the networks and endpoints of other hosts that were omitted to limit the size.
 	LeftOut int `json:"leftOut,omitempty"`
+	// NoSocket is set if names are missing because the plugin does not have the engine's socket.
+	NoSocket bool `json:"noSocket,omitempty"`
 }
 
 // Item holds the fields that hosts, networks and endpoints have in common.
@@ -50,6 +53,8 @@ type Item struct {
 	State State       `json:"state"`
 	Why   []string    `json:"why,omitempty"` // the reasons for the item's State
 	Facts [][2]string `json:"facts"`         // the item's details, as pairs of label and value
+
+	vni uint32 // the VNI of an endpoint on an overlay network
 }
 
 // Network is a network on one host.
@@ -61,6 +66,10 @@ type Network struct {
 	// network.
 	Wire    string `json:"wire,omitempty"`
 	Gateway string `json:"gateway,omitempty"`
+	// Subnets lists the subnets, and their tenant if they have one.
+	Subnets string `json:"subnets"`
+	// Egress says in a few words how traffic leaves the network. It is empty for other hosts.
+	Egress string `json:"egress,omitempty"`
 }
 
 // Endpoint is a container's endpoint on a network.
@@ -70,6 +79,7 @@ type Endpoint struct {
 	Network   string       `json:"network"`
 	Addresses []netip.Addr `json:"addresses"`
 	MAC       string       `json:"mac"`
+	Ports     []string     `json:"ports,omitempty"` // the published ports, without addresses
 }
 
 // Finding is a problem, with the IDs of the items that it is about.
@@ -100,15 +110,20 @@ type pictureBuilder struct {
 	index       map[string][]*Item
 	names       *hoststatus.Holders              // the names of local containers
 	remoteNames map[hoststatus.TenantAddr]string // the names of containers on other hosts
-	tenants     map[uint32]string                // the tenants of this host's overlays, by VNI
+	overlays    map[uint32]status.Network        // this host's overlay networks, by VNI
+	vnis        map[string]uint32                // their VNIs, by network ID
+	containers  map[string]listing.Summary       // what Docker says of local containers, by endpoint ID
 	peers       map[string]*remote
 }
 
-// draw builds the topology from this host's status and the other hosts' advertisements.
-func draw(name string, h hoststatus.Host, reports []cluster.Report) Picture {
+// draw builds the topology from this host's status, the other hosts' advertisements and Docker's inventory.
+func draw(name string, h hoststatus.Host, reports []cluster.Report, docker listing.Inventory) Picture {
+	h = withNames(h, docker)
 	p := pictureBuilder{index: map[string][]*Item{}, names: h.Holders(), peers: map[string]*remote{}}
 	p.remoteNames = map[hoststatus.TenantAddr]string{}
-	p.tenants = map[uint32]string{}
+	p.overlays = map[uint32]status.Network{}
+	p.vnis = map[string]uint32{}
+	p.containers = containersByEndpoint(docker)
 	p.Version, p.Phase = h.Version, h.Phase
 	p.Networks, p.Endpoints, p.Findings = []*Network{}, []*Endpoint{}, []Finding{}
 	for _, pool := range h.Pools {
@@ -172,10 +187,13 @@ func (p *pictureBuilder) network(n status.Network, h hoststatus.Host) {
 			}
 		}
 	}
-	v.Name = text(hoststatus.PoolName(strings.Join(pools, ", "), n.Tenant()))
+	v.Name = text(hoststatus.Title(n))
+	v.Subnets = text(hoststatus.PoolName(strings.Join(pools, ", "), n.Tenant()))
+	v.Egress = text(egressLabel(n, h.Endpoints))
 	switch {
 	case n.VNI != 0:
-		p.tenants[n.VNI] = n.Tenant()
+		p.overlays[n.VNI] = n
+		p.vnis[n.ID] = n.VNI
 		v.Wire = wire(n.VNI)
 		v.fact("VNI", fmt.Sprint(n.VNI))
 		v.fact("underlay", fmt.Sprintf("%s, UDP port %d", n.Underlay, n.Port))
@@ -184,7 +202,7 @@ func (p *pictureBuilder) network(n status.Network, h hoststatus.Host) {
 	}
 	v.fact("interface", n.Link)
 	v.fact("MTU", number(n.MTU))
-	v.fact("egress", string(n.Egress))
+	v.fact("traffic", v.Egress)
 	if n.Internal {
 		v.fact("internal", "yes")
 	}
@@ -199,6 +217,8 @@ func (p *pictureBuilder) network(n status.Network, h hoststatus.Host) {
 
 func (p *pictureBuilder) endpoint(e status.Endpoint) {
 	v := &Endpoint{Item: Item{ID: e.ID, State: OK}, Host: here, Network: "network " + e.Network, MAC: e.MAC.String(), Addresses: []netip.Addr{}}
+	v.Name = text(e.Container)
+	v.vni = p.vnis[e.Network]
 	if e.State == "left" {
 		v.State, v.Why = Stopped, []string{"the container stopped"}
 	}
@@ -209,9 +229,7 @@ func (p *pictureBuilder) endpoint(e status.Endpoint) {
 		p.mention(&v.Item, a.Addr().String())
 	}
 	v.fact("MAC address", v.MAC)
-	for _, port := range e.Ports {
-		v.fact("published", hoststatus.Port(port))
-	}
+	v.addPorts(e.Ports, p.containers[e.ID].Ports)
 	v.fact("interface", e.Link)
 	for _, o := range e.Options() {
 		name, value, _ := strings.Cut(o, "=")
@@ -271,10 +289,13 @@ func (p *pictureBuilder) report(a cluster.Advertisement) {
 	for _, s := range a.Subnets {
 		subnets = append(subnets, s.String())
 	}
+	local := p.overlays[a.VNI] // Hosts do not advertise the names of networks.
 	n := &Network{
-		Item: Item{ID: fmt.Sprintf("network %s %d", a.Host, a.VNI), Name: strings.Join(subnets, ", "), State: OK},
+		Item: Item{ID: fmt.Sprintf("network %s %d", a.Host, a.VNI), Name: cmp.Or(text(local.Name), wire(a.VNI)), State: OK},
 		Host: "host " + a.Host, Mode: "overlay", Wire: wire(a.VNI),
+		Subnets: text(hoststatus.PoolName(strings.Join(subnets, ", "), local.Tenant())),
 	}
+	n.fact("subnet", n.Subnets)
 	n.fact("VNI", fmt.Sprint(a.VNI))
 	n.fact("underlay", fmt.Sprintf("%s, UDP port %d", a.VTEP, a.Port))
 	n.fact("MTU", number(a.MTU))
@@ -284,11 +305,14 @@ func (p *pictureBuilder) report(a cluster.Advertisement) {
 	p.Networks = append(p.Networks, n)
 	for _, e := range a.Endpoints[:drawn-1] {
 		v := &Endpoint{
-			Item: Item{ID: fmt.Sprintf("%s %s", n.ID, e.MAC), State: OK},
+			Item: Item{ID: fmt.Sprintf("%s %s", n.ID, e.MAC), State: OK, vni: a.VNI},
 			Host: n.Host, Network: n.ID, MAC: e.MAC.String(), Addresses: append([]netip.Addr{}, e.Addrs...),
 		}
+		if len(e.Names) > 0 {
+			v.Name = text(e.Names[0])
+		}
 		for _, addr := range e.Addrs {
-			v.Name = cmp.Or(v.Name, text(p.remoteNames[hoststatus.TenantAddr{Tenant: p.tenants[a.VNI], Addr: addr}]))
+			v.Name = cmp.Or(v.Name, text(p.remoteNames[hoststatus.TenantAddr{Tenant: local.Tenant(), Addr: addr}]))
 			v.fact("address", addr.String())
 			p.mention(&v.Item, addr.String())
 		}
@@ -308,8 +332,7 @@ var states = map[health.Code]State{
 func (p *pictureBuilder) finding(f health.Finding) {
 	f.Subject, f.ID, f.Detail, f.Do = text(f.Subject), text(f.ID), text(f.Detail), text(f.Do)
 	f.Compose = "" // the page does not show Compose lines
-	items := p.index[f.ID]
-	items = items[:min(len(items), maxMarkedItems)]
+	items := p.subjects(f)
 	if len(items) == 0 {
 		items = p.Hosts[:1]
 	}
@@ -322,6 +345,20 @@ func (p *pictureBuilder) finding(f health.Finding) {
 		}
 	}
 	p.Findings = append(p.Findings, out)
+}
+
+// subjects returns the items that a finding is about.
+func (p *pictureBuilder) subjects(f health.Finding) (items []*Item) {
+	_, aboutHost := p.peers[f.ID]
+	for _, i := range p.index[f.ID] {
+		if len(items) == maxMarkedItems {
+			break
+		}
+		if aboutHost || f.VNI == 0 || f.VNI == i.vni {
+			items = append(items, i)
+		}
+	}
+	return items
 }
 
 // markUnreachable marks the networks and endpoints of unreachable hosts as unreachable.

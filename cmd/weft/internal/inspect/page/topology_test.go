@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/ipam/report"
 )
 
@@ -20,13 +21,13 @@ import (
 func TestFindingsMarkTheAffectedTopologyItems(t *testing.T) {
 	s := shop()
 	s.Networks[2].Warning = "parent eth0 is down"
-	p := draw("alpha", s.Host, s.reports)
+	p := draw("alpha", s.Host, s.reports, s.docker)
 	got := map[string]State{}
 	for _, h := range p.Hosts {
 		got[h.Name] = h.State
 	}
 	for _, n := range p.Networks {
-		got[n.Host+" "+n.Name] = n.State
+		got[n.Host+" "+n.Subnets] = n.State
 	}
 	for _, e := range p.Endpoints {
 		got[e.Host+" "+e.Addresses[0].String()] = e.State
@@ -54,7 +55,7 @@ func TestTopologyListsPortsOfWeftPublish(t *testing.T) {
 	s.Endpoints[0] = status.OfEndpoint(record.Endpoint{ID: e.ID, Network: e.Network, Addrs: e.Addrs, Ports: []record.PublishedPort{
 		{Proto: datapath.TCP, Host: netip.MustParseAddrPort("0.0.0.0:8080"), Container: netip.MustParseAddrPort("172.20.0.2:80"), Added: true},
 	}}, e.Link, false)
-	if got := fmt.Sprint(draw("alpha", s.Host, nil).Endpoints[0].Facts); !strings.Contains(got, "published 0.0.0.0:8080->80/tcp") {
+	if got := fmt.Sprint(draw("alpha", s.Host, nil, s.docker).Endpoints[0].Facts); !strings.Contains(got, "published 0.0.0.0:8080->80/tcp") {
 		t.Errorf("the container's facts are %s", got)
 	}
 }
@@ -63,7 +64,7 @@ func TestTopologyShowsDrainedEndpoint(t *testing.T) {
 	s := newSite()
 	s.network("routed", "172.20.0.0/24", 0, "web")
 	s.Endpoints[0].Announcement = record.Drained
-	if got := fmt.Sprint(draw("alpha", s.Host, nil).Endpoints[0].Facts); !strings.Contains(got, "route drained") {
+	if got := fmt.Sprint(draw("alpha", s.Host, nil, s.docker).Endpoints[0].Facts); !strings.Contains(got, "route drained") {
 		t.Errorf("the container's facts are %s", got)
 	}
 }
@@ -79,7 +80,7 @@ func TestHostsWithSameNameKeepSeparateStates(t *testing.T) {
 		s.Cluster.Peers[i].Name = "debian"
 	}
 	got := ""
-	for _, h := range draw("debian", s.Host, s.reports).Hosts {
+	for _, h := range draw("debian", s.Host, s.reports, s.docker).Hosts {
 		got += h.ID + " " + string(h.State) + "\n"
 	}
 	if want := "here ok\nhost id-one ok\nhost id-two unreachable\n"; got != want {
@@ -104,7 +105,7 @@ func TestTopologyLimitsRemoteEndpoints(t *testing.T) {
 	for range 100 {
 		s.Cluster.Disputes = append(s.Cluster.Disputes, cluster.Conflict{ID: "10.44.0.9", Reason: "10.44.0.9 is claimed by all"})
 	}
-	p := draw("alpha", s.Host, s.reports)
+	p := draw("alpha", s.Host, s.reports, s.docker)
 	all := len(p.Networks) + len(p.Endpoints)
 	if len(p.Networks) != hosts || all > maxRemoteItems+hosts || all+p.LeftOut != hosts*(1+endpoints) {
 		t.Errorf("%d networks, %d endpoints, %d left out", len(p.Networks), len(p.Endpoints), p.LeftOut)
@@ -121,7 +122,7 @@ func TestTopologyLimitsRemoteEndpoints(t *testing.T) {
 func TestTopologyShowsPluginFailure(t *testing.T) {
 	h := hoststatus.Empty()
 	h.Phase, h.Error = hoststatus.Failed, "open store weft.db: damaged"
-	p := draw("alpha", h, nil)
+	p := draw("alpha", h, nil, listing.Inventory{})
 	if len(p.Findings) != 1 || p.Hosts[0].State != Drifted || !strings.Contains(p.Hosts[0].Why[0], h.Error) {
 		t.Errorf("%+v, %+v", p.Findings, p.Hosts[0])
 	}
@@ -139,14 +140,16 @@ func hostile() *site {
 	s.Networks[0].Warning, s.Drift.Error = evil, evil
 	s.Networks[0].Options = map[string]string{evil: evil}
 	s.Networks[2].Link = evil
+	s.docker.Networks = map[string]string{s.Networks[1].ID: evil}
+	s.reports[0].Advertisement.Endpoints[2].Names = []string{evil}
 	s.Endpoints[0].LeftOut = []string{evil}
-	s.Endpoints[1].Ports = []status.Port{{Proto: evil}}
+	s.Endpoints[1].Ports = []status.Port{{Proto: evil, Host: "0.0.0.0:80"}}
 	return s
 }
 
 func TestTopologyHasNoTerminalControlCharacters(t *testing.T) {
 	s := hostile()
-	b, err := json.Marshal(draw(evil, s.Host, s.reports))
+	b, err := json.Marshal(draw(evil, s.Host, s.reports, s.docker))
 	if err != nil {
 		t.Fatal(err)
 	}

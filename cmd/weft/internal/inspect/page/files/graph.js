@@ -1,7 +1,7 @@
 // The picture, on a canvas.
 import cytoscape from '/cytoscape.mjs';
 import {layout, shape, size} from '/layout.js';
-import {bits, clip} from '/text.js';
+import {bits, clip, clipMiddle} from '/text.js';
 
 const marks = {ok: '', stopped: '', unreachable: '', drifted: '! ', conflict: '× '};
 
@@ -156,13 +156,24 @@ export function sum(list) {
   return all;
 }
 
+const lines = (...list) => list.filter(Boolean).join('\n');
+
+// ports lists all ports if they fit into a node, and otherwise the first and the number of the others.
+function ports(list) {
+  const all = list.join(', ');
+  return all.length <= 19 || list.length === 1 ? clip(all, 19) : `${clip(list[0], 15)} +${list.length - 1}`;
+}
+
 function label(n) {
   switch (n.kind) {
     case 'more': return marks[n.state] + `${n.members.length} endpoints`;
-    case 'network': return marks[n.state] + clip(n.name || n.item.wire || n.item.mode, 26) + '\n' + n.item.mode;
+    case 'network': {
+      const {mode, subnets, egress} = n.item;
+      return marks[n.state] + lines(`${clipMiddle(n.name, 20)} · ${mode}`, clip(subnets, 30), clip(egress ?? '', 30));
+    }
     case 'endpoint': {
       const address = n.item.addresses[0] ?? n.item.mac;
-      return marks[n.state] + (n.name ? clip(n.name, 19) + '\n' : '') + clip(address, 21);
+      return marks[n.state] + lines(clipMiddle(n.name, 19), clip(address, 21), ports(n.item.ports ?? []));
     }
   }
   const address = n.item?.facts.find(f => f[0] === 'address')?.[1];

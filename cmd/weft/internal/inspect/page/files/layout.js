@@ -1,8 +1,8 @@
 // Layout: the networks that hosts share are lines, with rows of hosts below and above them. Places depend on
 // the picture and the window alone, so that nothing moves while people look.
 
-export const size = {width: 132, height: 34, header: 190};
-const row = 42, trunk = 14, gap = 70; // of the tree below a network
+export const size = {width: 132, height: 46, header: 216};
+const row = 54, head = 70, trunk = 14, gap = 70; // of the tree below a network
 const column = trunk + gap + size.width + 12;
 const few = 12; // endpoints of a network that are always drawn one by one
 const tall = 20; // endpoints in one column
@@ -84,7 +84,7 @@ function place(drawing, host, networks, of, at) {
     drawing.nodes.push(top);
     for (let c = 0; c < columns; c++) {
       const stem = x + trunk + column * c;
-      const nodes = parts.slice(c * lines, (c + 1) * lines).map((p, i) => ({...p, parent: host.id, x: stem + gap + size.width / 2, y: y + down * (58 + row * i)}));
+      const nodes = parts.slice(c * lines, (c + 1) * lines).map((p, i) => ({...p, parent: host.id, x: stem + gap + size.width / 2, y: y + down * (head + row * i)}));
       for (const p of nodes) {
         drawing.nodes.push(p);
         drawing.edges.push({kind: 'branch', source: n.id, target: p.id, of: p.id, state: p.state, from: beside(top, stem, p.y)});
@@ -97,7 +97,7 @@ function place(drawing, host, networks, of, at) {
         });
       }
     }
-    deep = Math.max(deep, 58 + row * lines);
+    deep = Math.max(deep, head + row * lines);
     wide = Math.max(wide, x + column * columns - left);
     x += column * columns + 16;
     count++;

@@ -7,7 +7,8 @@ export function summary(moment, select) {
   const drops = picture.endpoints.filter(e => rates.get(e.id)?.dropped > 0);
   const all = picture.findings.length + drops.length;
   if (!all) {
-    return [node('h2', {text: 'No problems found'}), node('p', {class: 'kind', text: 'Select a host, a network or an endpoint for details.'})];
+    const help = node('p', {class: 'kind', text: 'Select a host, a network or a container for details.'});
+    return [node('h2', {text: 'No problems found'}), help, ...namesHint(picture)];
   }
   const entry = (severity, id, title, ...lines) => node('button', {type: 'button', class: 'finding ' + severity, onclick: () => select(id, true)},
     node('strong', {text: title}), lines.filter(Boolean).map(text => node('span', {text})));
@@ -15,7 +16,14 @@ export function summary(moment, select) {
     node('h2', {text: count(all, 'problem')}),
     ...drops.slice(0, 20).map(e => entry('error', e.id, `${name(e)}: drops packets`, `${rates.get(e.id).dropped.toFixed(1)} a second`)),
     ...picture.findings.map(f => entry(f.severity, f.items[0], `${about(picture, f)}: ${f.title}`, f.detail, f.do && '→ ' + f.do)),
+    ...namesHint(picture),
   ];
+}
+
+function namesHint(picture) {
+  if (!picture.noSocket) return [];
+  const text = "To show all names, weft needs Docker's socket, which gives it full control of Docker: ";
+  return [node('p', {class: 'kind', text}, node('code', {text: 'weft set engine.source=/var/run/docker.sock'}))];
 }
 
 const name = i => i.name || i.addresses?.[0] || i.mac;

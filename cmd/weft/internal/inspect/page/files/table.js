@@ -4,9 +4,11 @@ import {bits, node} from '/text.js';
 const kinds = ['host', 'network', 'endpoint'];
 const columns = [
   ['Name', r => r.name], ['Type', r => r.kind], ['State', r => r.item.state], ['Address', r => r.address], ['Network', r => r.network],
-  ['Host', r => r.host], ['Received', r => r.rate?.received], ['Sent', r => r.rate?.sent], ['Drops/s', r => r.rate?.dropped],
+  ['Host', r => r.host], ['Ports', r => r.item.ports?.join(', ')],
+  ['Received', r => r.rate?.received], ['Sent', r => r.rate?.sent], ['Drops/s', r => r.rate?.dropped],
 ];
-const figures = 6; // the columns from here on are numbers
+const figures = 7; // the columns from here on are numbers
+const drops = columns.length - 1;
 
 export class Table {
   constructor(table, select) {
@@ -32,7 +34,7 @@ export class Table {
     const row = (kind, item, rest) => ({kind, item, name: item.name || item.addresses?.[0] || item.mac, rate: moment.rates.get(item.id), ...rest});
     let list = [
       ...hosts.map(h => row('host', h, {address: h.facts.find(f => f[0] === 'address')?.[1] ?? ''})),
-      ...networks.map(n => row('network', n, {address: n.gateway ?? '', network: n.wire ?? n.mode, host: host.get(n.host)})),
+      ...networks.map(n => row('network', n, {address: n.subnets, network: n.wire ?? n.mode, host: host.get(n.host)})),
       ...endpoints.map(e => row('endpoint', e, {address: e.addresses.join(', '), network: network.get(e.network), host: host.get(e.host)})),
     ];
     if (found) list = list.filter(r => found.has(r.item.id));
@@ -58,12 +60,12 @@ export class Table {
         this.rows.set(r.item.id, tr);
       }
       columns.forEach(([, value], i) => {
-        const v = value(r), text = v === undefined ? '' : i < figures ? v : i === 8 ? (v ? v.toFixed(1) : '0') : bits(v);
+        const v = value(r), text = v === undefined ? '' : i < figures ? v : i === drops ? (v ? v.toFixed(1) : '0') : bits(v);
         const place = tr.cells[i].firstElementChild ?? tr.cells[i];
         if (place.textContent !== text) place.textContent = text;
       });
       tr.cells[2].firstChild.className = 'badge ' + r.item.state;
-      tr.cells[8].classList.toggle('lost', r.rate?.dropped > 0);
+      tr.cells[drops].classList.toggle('lost', r.rate?.dropped > 0);
       tr.setAttribute('aria-selected', r.item.id === selected);
       if (tr === next) next = next.nextElementSibling;
       else this.body.insertBefore(tr, next);

@@ -13,6 +13,9 @@ export function node(name, {text, ...attributes} = {}, ...children) {
 
 export const clip = (s, most) => s.length > most ? s.slice(0, most - 1) + '…' : s;
 
+// clipMiddle keeps the end of a name, which is where the names of one Compose project differ.
+export const clipMiddle = (s, most) => s.length > most ? s.slice(0, most - 9) + '…' + s.slice(-8) : s;
+
 export const count = (n, name) => `${n} ${name}${n === 1 ? '' : 's'}`;
 
 // bits formats a rate of bytes per second.
