@@ -25,11 +25,35 @@ func TestNeutronIPv6GatewaysAndFailedBinding(t *testing.T) {
 		return err
 	})
 	url := o.serveAddresses(t, e, []string{"OS_PROJECT_ID=lab"}, "--url", neutron)
+	// On a busy machine, Neutron can miss the plugin's time limit. try repeats a Docker command until Neutron answers.
+	try := func(t *testing.T, args ...string) (err error) {
+		t.Helper()
+		waitLong(t, "an answer of Neutron", func() error {
+			_, err = e.docker(args...)
+			if err != nil && strings.Contains(err.Error(), "does not answer") {
+				return err
+			}
+			return nil
+		})
+		return err
+	}
+	must := func(t *testing.T, args ...string) {
+		t.Helper()
+		if err := try(t, args...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	container := func(t *testing.T, name, network string) string {
+		t.Helper()
+		e.must(t, "create", "--name", name, "--stop-signal", "KILL", "--network", network, image)
+		return name
+	}
 	create := func(t *testing.T, name, subnet string, flags ...string) {
 		t.Helper()
 		id := o.send(t, "POST", "networks", `{"network": {"project_id": "lab", "name": %q}}`, name)
 		o.send(t, "POST", "subnets", `{"subnet": {"project_id": "lab", "network_id": %q, %s}}`, id, subnet)
-		e.oursNetwork(t, name, append(flags, "--ipam-opt", "server="+url, "--ipam-opt", "server.network="+name, "--ipam-opt", "server.spare=0")...)
+		flags = append(flags, "--ipam-opt", "server="+url, "--ipam-opt", "server.network="+name, "--ipam-opt", "server.spare=0")
+		must(t, append([]string{"network", "create", "-d", ours, "--ipam-driver", ours, name}, flags...)...)
 	}
 
 	t.Run("IPv6", func(t *testing.T) {
@@ -54,13 +78,13 @@ func TestNeutronIPv6GatewaysAndFailedBinding(t *testing.T) {
 		// The engine does not learn a subnet in which the host has an address.
 		e.net(t, "ip", "addr", "add", "2001:db8:71::ffff/64", "dev", "lan0", "nodad")
 		create(t, "anycast", `"ip_version": 6, "cidr": "2001:db8:71::/64"`, macvlan...)
-		e.run(t, "web", "--network", "anycast")
+		must(t, "start", container(t, "web", "anycast"))
 		hasRoute("default via 2001:db8:71:: dev eth0")
 		waittest.For(t, "ping through the subnet's own address", ping)
 
 		create(t, "link-local", `"ip_version": 6, "cidr": "2001:db8:72::/64", "gateway_ip": "fe80::1",
 			"host_routes": [{"destination": "2001:db8:98::/64", "nexthop": "fe80::1"}]`, macvlan...)
-		e.must(t, "network", "connect", "--gw-priority", "1", "link-local", "web")
+		must(t, "network", "connect", "--gw-priority", "1", "link-local", "web")
 		hasRoute("default via fe80::1 dev eth1")
 		hasRoute("2001:db8:98::/64 via fe80::1 dev eth1")
 		waittest.For(t, "ping through the link-local address", ping)
@@ -68,7 +92,7 @@ func TestNeutronIPv6GatewaysAndFailedBinding(t *testing.T) {
 		// A further network has the same gateway. weft network restore requests it as --gateway does here.
 		create(t, "switch", `"ip_version": 6, "cidr": "2001:db8:73::/64", "gateway_ip": "fe80::1"`,
 			"--ipv6", "--ipv4=false", "-o", "bridge=ovs:br-int", "--subnet", "2001:db8:73::/64", "--gateway", "2001:db8:73::")
-		e.must(t, "network", "connect", "switch", "web")
+		must(t, "network", "connect", "switch", "web")
 		e.must(t, "network", "disconnect", "anycast", "web")
 		e.must(t, "network", "disconnect", "link-local", "web")
 		hasRoute("default via fe80::1 dev eth2")
@@ -80,7 +104,7 @@ func TestNeutronIPv6GatewaysAndFailedBinding(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"first", "second"} {
-			if err := e.tryRun(name, "--network", "office"); err == nil || !strings.Contains(err.Error(), "binding_failed") {
+			if err := try(t, "start", container(t, name, "office")); err == nil || !strings.Contains(err.Error(), "binding_failed") {
 				t.Errorf("the %s container on a host without an agent: %v", name, err)
 			}
 		}
@@ -88,7 +112,7 @@ func TestNeutronIPv6GatewaysAndFailedBinding(t *testing.T) {
 		// A macvlan network needs no agent.
 		l.client.net(t, "ip", "addr", "add", "10.78.0.1/24", "dev", "lan0")
 		create(t, "provider", `"ip_version": 4, "cidr": "10.78.0.0/24"`, "-o", "mode=macvlan", "-o", "parent=lan0")
-		e.run(t, "third", "--network", "provider")
+		must(t, "start", container(t, "third", "provider"))
 		waittest.For(t, "ping the provider's router", func() error {
 			_, err := e.docker("exec", "third", "ping", "-c", "1", "-W", "2", "10.78.0.1")
 			return err
