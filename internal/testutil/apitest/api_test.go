@@ -107,8 +107,10 @@ func TestExportedAPIKeepsNamesOfEarlierReleases(t *testing.T) {
 	tiertest.OnlyAll(t, "type-checks earlier releases")
 	current := loadAPI(t, "../../..")
 
-	for _, message := range breakingChanges(loadAPI(t, releasetest.Source(t, "0ed34a03")), current) {
-		t.Errorf("since 0ed34a03: %s; keep the name in deprecated.go", message)
+	for _, release := range []string{"0ed34a03", "345d24dc"} {
+		for _, message := range breakingChanges(loadAPI(t, releasetest.Source(t, release)), current) {
+			t.Errorf("since %s: %s; keep the name in deprecated.go", release, message)
+		}
 	}
 
 	lost, err := os.ReadFile("testdata/lost-since-3d8bfdb.txt")
