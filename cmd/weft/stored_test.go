@@ -203,6 +203,7 @@ func (h *storedHost) start(t *testing.T) {
 func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{
+		{"cad2f22/engine-20.10"},
 		{"5435eab/engine-20.10"},
 		{"f3ca8ff/engine-20.10"},
 		{"302bc0c/engine-20.10"}, {"302bc0c/names"}, {"302bc0c/reinstalled"}, {"302bc0c/etcd-a", "302bc0c/etcd-b"},
