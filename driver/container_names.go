@@ -7,6 +7,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/displayname"
 	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/internal/supervise"
 )
@@ -28,6 +29,22 @@ func (e *endpoint) name() string {
 		return ""
 	}
 	return e.container.Names[0]
+}
+
+// WithContainerNames returns a message of the driver with the names of the containers that the driver knows.
+func (d *Driver) WithContainerNames(message string) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var names displayname.Table
+	for _, n := range d.networks {
+		for _, e := range n.endpoints {
+			names.AddEndpoint(e.rec.ID, e.name())
+			for _, a := range e.rec.Addrs {
+				names.AddAddress(a.Addr(), e.name())
+			}
+		}
+	}
+	return names.Replace(message)
 }
 
 // requestedBy returns the name that the engine sent with its request for an endpoint's addresses, or "".

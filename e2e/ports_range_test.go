@@ -20,7 +20,8 @@ func manyPorts(t *testing.T, e *engine) {
 	took := time.Since(start)
 	note("a container with 10,001 UDP ports: %v, with one: %v", took.Round(10*time.Millisecond), few.Round(10*time.Millisecond))
 	err := e.tryRun("second", "--network", "many", "-p", "12345:12345/udp")
-	if err == nil || !strings.Contains(err.Error(), "12345/udp on 0.0.0.0 is already published for 10.209.0.20:12345") {
+	if err == nil || !strings.Contains(err.Error(), "12345/udp on 0.0.0.0 is already published for ") ||
+		!strings.Contains(err.Error(), " 10.209.0.20:12345;") {
 		t.Errorf("a port out of the range was given again: %v", err)
 	}
 	e.must(t, "rm", "-f", "second")

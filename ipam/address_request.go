@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
@@ -341,6 +342,21 @@ func (p *pool) refuse(r addressRequest) error {
 
 // takenError is the error for a requested address that is already taken.
 type takenError struct{ error }
+
+// withHolder adds the endpoint that has the requested address to a takenError.
+func (i *IPAM) withHolder(err error, r addressRequest) error {
+	if !errors.As(err, new(takenError)) {
+		return err
+	}
+	if len(i.Tenant(r.id.Tenant()).poolsWithSubnet(r.id.Prefix)) > 1 {
+		return err // an endpoint with this address may be in the other pool
+	}
+	used, known := i.networksOf(r.id.Tenant()).Used(r.id.Prefix)
+	if !known || !strings.HasPrefix(used(r.want), "endpoint ") {
+		return err
+	}
+	return fmt.Errorf("%w; %s has it", err, used(r.want))
+}
 
 // writeAddress writes the record of an address that is marked as taken and busy (b), and ends its busy
 // state. doubtful means that an earlier write may have left a record.

@@ -188,7 +188,7 @@ func (i *IPAM) RequestAddress(ctx context.Context, req ipam.RequestAddressReques
 	}
 	if err != nil {
 		i.releaseSibling(ctx, r, requestedAt)
-		return ipam.RequestAddressResponse{}, err
+		return ipam.RequestAddressResponse{}, i.withHolder(err, r)
 	}
 	if r.kind == book.Auto { // the engine also requests gateways and auxiliary addresses before it creates the network
 		p.endWait()

@@ -23,7 +23,7 @@ func (p program) postAndPrint(ctx context.Context, find func() (string, error), 
 	if err := p.post(ctx, find, path, request, &done); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(p.out, done)
+	_, err := fmt.Fprintln(p.out, p.withNames(ctx, done))
 	return err
 }
 

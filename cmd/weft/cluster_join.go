@@ -41,7 +41,7 @@ earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay
 		Example: "  ssh root@host1 weft cluster token | sudo weft cluster join",
 	}
 	c.SetFlagErrorFunc(flagErrorWithoutValue)
-	name := c.Flags().String("plugin", "weft", "its name in docker plugin ls")
+	name := c.Flags().String("plugin", "weft", "the plugin's name in docker plugin ls")
 	runner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		for _, flag := range []string{"socket", "state", "instance"} {

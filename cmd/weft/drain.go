@@ -66,7 +66,7 @@ containers keep running, and still get what arrives. A container's drain ends wi
 				return errors.New("the routes are withdrawn, but routers may not have followed yet; repeat the command")
 			}
 		}
-		_, err = fmt.Fprint(terminal.Writer{Writer: p.out}, text.String())
+		_, err = fmt.Fprint(terminal.Writer{Writer: p.out}, p.withNames(ctx, text.String()))
 		return err
 	}
 	return c

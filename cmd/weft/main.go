@@ -128,7 +128,7 @@ func run(ctx context.Context, args []string, p program) int {
 		return 1
 	}
 	line := strings.NewReplacer("\n\nDid you mean this?\n\t", "; did you mean ", "\n\t", " or ").Replace(strings.TrimSpace(err.Error()))
-	_, _ = fmt.Fprintf(p.err, "weft: %s\n", terminal.Printable(line))
+	_, _ = fmt.Fprintf(p.err, "weft: %s\n", terminal.Printable(p.withNames(ctx, line)))
 	if started && !errors.As(err, new(usageError)) && !errors.As(err, new(explain.QuestionError)) && !errors.As(err, new(settings.InputError)) {
 		return 1
 	}

@@ -53,7 +53,7 @@ func (p program) networkCreate(find func() (string, error)) *cobra.Command {
 	fs.StringVar(&f.Gateway, "gateway", "", "the gateway's `address` (default: found automatically)")
 	fs.StringArrayVarP(&f.Options, "opt", "o", nil, "an option of the network, `KEY=VALUE`")
 	fs.StringArrayVar(&f.IPAMOptions, "ipam-opt", nil, "an option of its addresses, `KEY=VALUE`")
-	fs.StringVar(&f.Plugin, "plugin", create.DefaultPlugin, "its name in docker plugin ls")
+	fs.StringVar(&f.Plugin, "plugin", create.DefaultPlugin, "the plugin's name in docker plugin ls")
 	forCompose := fs.Bool("compose", false, "print the block for a Compose file, and create nothing")
 	runner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, words []string) error {

@@ -29,7 +29,7 @@ enabled. If the command is killed, repeat it.`,
   weft set LOG_LEVEL=`,
 	}
 	c.SetFlagErrorFunc(flagErrorWithoutValue)
-	name := c.Flags().String("plugin", "weft", "its name in docker plugin ls")
+	name := c.Flags().String("plugin", "weft", "the plugin's name in docker plugin ls")
 	restart := c.Flags().Bool("restart", false, "restart the plugin even if no setting changes")
 	runner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {

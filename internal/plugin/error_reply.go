@@ -1,7 +1,9 @@
 package plugin
 
 import (
+	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -14,6 +16,32 @@ type refusal struct {
 }
 
 func (r *refusal) Error() string { return r.text }
+
+// shownToUser lists the calls about networks and containers whose errors the engine shows to the user.
+var shownToUser = []string{PathCreateNetwork, PathCreateEndpoint, PathJoin, PathProgramExternal, PathRequestPool, PathRequestAddress}
+
+// rewordedError is an error with the text from Config.Reword.
+type rewordedError struct {
+	text  string
+	cause error
+}
+
+func (e *rewordedError) Error() string { return e.text }
+func (e *rewordedError) Unwrap() error { return e.cause }
+
+// rewording returns a handler that passes the errors of h through Config.Reword.
+func (m *Mux) rewording(path string, h handler) handler {
+	if m.reword == nil || !slices.Contains(shownToUser, path) {
+		return h
+	}
+	return func(ctx context.Context, body []byte) ([]byte, error) {
+		response, err := h(ctx, body)
+		if err != nil {
+			return nil, &rewordedError{text: m.reword(ctx, err.Error()), cause: err}
+		}
+		return response, nil
+	}
+}
 
 // encodeError encodes an error as both Err and Error: the engine reads Err from a network driver and Error from an IPAM
 // driver.

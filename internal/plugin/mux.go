@@ -26,6 +26,9 @@ type Config struct {
 	Panicked func(call string)
 	// Observe is called after each call, with its name as the engine sent it. It may be nil.
 	Observe func(call string, took time.Duration, err error)
+	// Reword returns the text that the engine gets for a handler's error, in the calls whose errors it shows to the
+	// user. It runs within the call's timeout, and may be nil.
+	Reword func(ctx context.Context, text string) string
 }
 
 // Mux dispatches the engine's calls. It can be served while its handlers are still being prepared: all calls but those
@@ -35,6 +38,7 @@ type Mux struct {
 	timeout  time.Duration
 	panicked func(string)
 	observe  func(string, time.Duration, error)
+	reword   func(context.Context, string) string
 
 	mu        sync.RWMutex // mu guards handlers, constants, notices and readyErr.
 	handlers  map[string]handler
@@ -63,7 +67,7 @@ func New(c Config) *Mux {
 		c.Observe = func(string, time.Duration, error) {}
 	}
 	m := &Mux{
-		log: c.Log, timeout: c.Timeout, panicked: c.Panicked, observe: c.Observe,
+		log: c.Log, timeout: c.Timeout, panicked: c.Panicked, observe: c.Observe, reword: c.Reword,
 		handlers: map[string]handler{}, constants: map[string][]byte{}, notices: map[string]func(){},
 		ready: make(chan struct{}), large: make(chan struct{}, 1),
 	}
@@ -232,7 +236,7 @@ func (m *Mux) dispatch(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	if h == nil {
 		return nil, body, &refusal{http.StatusNotFound, fmt.Sprintf("no such call: %s", callName(r.URL.Path))}
 	}
-	response, err = m.run(ctx, callName(r.URL.Path), h, body)
+	response, err = m.run(ctx, callName(r.URL.Path), m.rewording(r.URL.Path, h), body)
 	return response, body, err
 }
 

@@ -46,6 +46,8 @@ type daemon struct {
 	crashing  sync.Once
 	yieldLock func() // yieldLock stops the daemon, so that another plugin can acquire the instance lock.
 
+	errorNames errorNames
+
 	attempted    chan struct{} // attempted is closed when the first attempt to recover has ended.
 	firstAttempt sync.Once
 
@@ -57,7 +59,8 @@ type daemon struct {
 func newDaemon(p Process, s Settings, log *logrus.Logger, lines *logs.Log) *daemon {
 	d := &daemon{process: p, settings: s, log: log, lines: lines, started: time.Now(), attempted: make(chan struct{})}
 	d.metrics = d.newMetrics()
-	d.mux = plugin.New(plugin.Config{Log: log, Panicked: d.crash, Observe: d.observeCall})
+	d.errorNames.query = queryEngine
+	d.mux = plugin.New(plugin.Config{Log: log, Panicked: d.crash, Observe: d.observeCall, Reword: d.nameError})
 	d.loops = &supervise.Group{Log: log, Panicked: d.crash}
 	d.trials = &selftest.Trials{Call: d.mux.Call, Host: d.host, Reports: d.reports, Log: log}
 	d.restorer = d.newRestorer()

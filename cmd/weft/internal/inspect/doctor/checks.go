@@ -29,6 +29,12 @@ func (f Facts) Findings() []health.Finding {
 	for i := range list {
 		list[i].Subject = names.Replace(list[i].Subject)
 	}
+	if f.Engine != nil {
+		known := f.Engine.DisplayNames()
+		for i := range list {
+			list[i].Detail = known.Replace(list[i].Detail)
+		}
+	}
 	health.Sort(list)
 	return list
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/internal/displayname"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -36,8 +37,20 @@ type Form struct {
 
 // Print writes the host as text.
 func (d Host) Print(w io.Writer, form Form) error {
-	_, err := io.WriteString(terminal.Writer{Writer: w}, d.text(form))
+	_, err := io.WriteString(terminal.Writer{Writer: w}, d.displayNames().Replace(d.text(form)))
 	return err
+}
+
+// displayNames returns the known names, for the plugin's messages in the status.
+func (d Host) displayNames() *displayname.Table {
+	var names displayname.Table
+	for _, n := range d.Networks {
+		names.AddNetwork(n.ID, n.Name)
+	}
+	for _, e := range d.Endpoints {
+		names.AddEndpoint(e.ID, e.Container)
+	}
+	return &names
 }
 
 func (d Host) text(form Form) string {

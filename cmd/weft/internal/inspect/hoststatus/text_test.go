@@ -395,3 +395,19 @@ func TestUnclaimedObjectsTakeOneLineUnlessWide(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusNamesContainersAndNetworksInRepairs(t *testing.T) {
+	h := example()
+	h.Drift.Checked = h.Now
+	h.Drift.Repaired = []string{"endpoint cdababababab of network abababababab: set up"}
+	h.SetNames(map[string]string{h.Networks[0].ID: "blue"}, map[string]string{h.Endpoints[0].ID: "web"})
+	var out strings.Builder
+	if err := h.Print(&out, Form{}); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"checked just now\n", "  container web of network blue: set up\n"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("no %q in\n%s", want, &out)
+		}
+	}
+}

@@ -1,0 +1,22 @@
+package main
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/weftnet/weft/internal/displayname"
+)
+
+// withNames puts the names of networks and containers into a message, if Docker reports them in time.
+func (p program) withNames(ctx context.Context, text string) string {
+	if !displayname.Needed(text) {
+		return text
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.nameTimeout, engineNameTimeout))
+	defer cancel()
+	e, err := p.queryEngine(ctx)
+	if err != nil {
+		return text
+	}
+	return e.DisplayNames().Replace(text)
+}
