@@ -14,6 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/join"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/internal/terminal"
@@ -68,6 +70,9 @@ earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay
 		await := func(ctx context.Context, socket string) (err error) {
 			_, _ = fmt.Fprintf(p.out, "Waiting for %s\n", terminal.Printable(token.Peers[0]))
 			hosts, err = join.Await(ctx, socket, token, joinTimeout)
+			if err == nil {
+				p.warnOfSeparateNetworks(ctx, socket)
+			}
 			return err
 		}
 		restarted, err := host.Apply(c.Context(), plugin, settings.Change{Values: given, Verify: await})
@@ -82,6 +87,21 @@ earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay
 		return err
 	}
 	return c
+}
+
+// warnOfSeparateNetworks names the overlay networks that both sides created before they met. It ignores failed queries,
+// because `weft status` reports these networks too.
+func (p program) warnOfSeparateNetworks(ctx context.Context, socket string) {
+	_, h, _ := p.fetchNamedStatus(ctx, func() (string, error) { return socket, nil })
+	for _, n := range h.Networks {
+		if n.VNI == 0 {
+			continue
+		}
+		survey, _ := networkDriver{socket: socket}.survey(ctx, n.VNI)
+		if err := create.CheckAgreement(hoststatus.Title(n), survey); err != nil {
+			_, _ = fmt.Fprintln(p.err, "weft: "+terminal.Printable(err.Error()))
+		}
+	}
 }
 
 // joinToken returns the token of another host from an argument, or for "-" from standard input.

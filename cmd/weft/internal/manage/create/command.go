@@ -188,10 +188,15 @@ func (c Command) confirmOverlay(ctx context.Context, r Request, n network) (s cl
 	if asked, ok := r.given.options["encrypted"]; ok && encryptionOf(asked) != s.Own.Encryption {
 		return s, existsError(n, "with encryption "+s.Own.Encryption)
 	}
+	return s, CheckAgreement(n.name, s)
+}
+
+// CheckAgreement returns an error if another host has created an existing overlay network separately.
+func CheckAgreement(name string, s cluster.Survey) error {
 	if reason := disagreement(s); reason != "" {
-		return s, fmt.Errorf("network %s: %s; on one of the two, type docker network rm %[1]s and repeat this command", n.name, reason)
+		return fmt.Errorf("network %s: %s; on one of the two, type docker network rm %[1]s and create it again", name, reason)
 	}
-	return s, nil
+	return nil
 }
 
 func existsError(n network, difference string) error {

@@ -3,5 +3,5 @@
 //
 // It stores nothing: the result is an ordinary network.
 //
-// Entry points: Flags.Parse, Command.Run, Command.PrintCompose.
+// Entry points: [Flags.Parse], [Command.Run], [Command.PrintCompose], [CheckAgreement].
 package create

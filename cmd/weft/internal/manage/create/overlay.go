@@ -216,7 +216,7 @@ func disagreement(s cluster.Survey) string {
 // overlaySummary says which hosts have a network, and what to type on the others.
 func (r Request) overlaySummary(n network, s cluster.Survey) (lines []string) {
 	if !n.servesNames() && n.options["dns"] == "" {
-		lines = append(lines, "Containers on different hosts reach each other by address. For names, see this command's --help.")
+		lines = append(lines, "Containers on different hosts reach each other by address. For names, see weft network create -h.")
 	}
 	if len(s.Hosts) > 0 {
 		var names []string

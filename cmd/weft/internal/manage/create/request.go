@@ -48,6 +48,9 @@ func (f Flags) Parse(name string) (r Request, err error) {
 	if !networkName.MatchString(name) || space.CheckName(name) != nil {
 		return r, fmt.Errorf("%q: not a network name; use up to 63 letters, digits, dots, dashes and underscores, and begin with a letter or digit", name)
 	}
+	if slices.Contains([]string{"bridge", "host", "none"}, name) {
+		return r, fmt.Errorf("%s: Docker reserves this name; choose another", name)
+	}
 	if err := f.checkCombination(); err != nil {
 		return r, err
 	}
@@ -138,12 +141,12 @@ func (f Flags) addAddresses(n *network) (err error) {
 	}
 	if f.Gateway != "" {
 		if n.gateway, err = input.Address(strings.TrimSpace(f.Gateway)); err != nil {
-			return fmt.Errorf("--gateway %w", err)
+			return fmt.Errorf("--gateway: %w", err)
 		}
 	}
 	if f.Range != "" {
 		if n.addresses, err = parseRange(f.Range); err != nil {
-			return fmt.Errorf("--range %w", err)
+			return fmt.Errorf("--range: %w", err)
 		}
 	}
 	return nil
