@@ -80,7 +80,7 @@ func (p program) runInstall(ctx context.Context, t installTarget, given settings
 	if !changed {
 		p.printNote("weft is already installed; nothing is changed.")
 	}
-	if in.Bundle == "" {
+	if in.Bundle == "" && len(given) == 0 {
 		p.printNote("To upgrade, unpack the new bundle and type weft-plugin/weft install.")
 	}
 	p.printNote(commandNote)

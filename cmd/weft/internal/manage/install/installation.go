@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
@@ -64,6 +65,7 @@ func (in Installation) upgrade(ctx context.Context, plugin *engine.Managed, firs
 		return err
 	}
 	planned.Enabled = true
+	in.Host.Warn = withoutRepeats(in.Host.Warn) // The plugin may restart twice.
 	works := func(ctx context.Context) error { return in.Host.Await(ctx, AdminSocket(plugin)) }
 	replace := steps.Step{Line: steps.Line("weft", "upgrade", "--plugin", in.Name, in.Bundle), Do: func(ctx context.Context) error {
 		finish := in.Host.WatchRestart(ctx, plugin)
@@ -77,6 +79,15 @@ func (in Installation) upgrade(ctx context.Context, plugin *engine.Managed, firs
 		return fmt.Errorf("weft is upgraded, but keeps its earlier settings: %w", err)
 	}
 	return nil
+}
+
+func withoutRepeats(warn func(string)) func(string) {
+	var seen sync.Map // An interrupt warns from another goroutine.
+	return func(line string) {
+		if _, repeated := seen.LoadOrStore(line, true); !repeated {
+			warn(line)
+		}
+	}
 }
 
 // plan returns a plugin as it will be with the bundle's version, and checks the settings against that.
