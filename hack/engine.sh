@@ -38,10 +38,10 @@ if [ ! -d "$tree" ]; then
 	[ "$1" != 29 ] || install_docker_29 "$new" >&2 9>&-
 	mv "$new" "$tree"
 fi
-# Debian 12's Compose rejects options of endpoints, and trixie's ignores them.
+# weft migrate runs the Compose of its host. Only that of sid passes on options of endpoints.
 compose=usr/libexec/docker/cli-plugins/docker-compose
-if [ "$suite" = sid ] && [ ! -e "$tree/$compose" ]; then
-	echo "hack/engine.sh: fetching Compose of Debian sid" >&2
+if [ ! -e "$tree/$compose" ]; then
+	echo "hack/engine.sh: fetching Compose of Debian $suite" >&2
 	# The tree may be older than what its list of packages is good for.
 	chroot "$tree" sh -eu >&2 9>&- <<-END
 		cd /tmp

@@ -1,0 +1,119 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const migratedProject = `services:
+  web: {image: %[1]q, stop_signal: KILL, ports: ["8080:80"]}
+  db: {image: %[1]q, stop_signal: KILL, volumes: [/data]}
+  side: {image: %[1]q, stop_signal: KILL, network_mode: "service:web", command: [/probe, serve, "tcp:81"]}
+  idle: {image: %[1]q, stop_signal: KILL, volumes: [/data], profiles: [tools]}
+`
+
+// sameMAC is an override that Docker's bridge accepts. weft refuses to start the second container with that address.
+const sameMAC = `services:
+  db: {mac_address: "02:00:00:00:00:07"}
+`
+
+// composeProject is a directory in which a user types commands, with the Compose that comes with the engine.
+type composeProject struct {
+	e   *engine
+	dir string
+}
+
+func (p composeProject) try(args ...string) (string, error) {
+	c := p.e.inside(append([]string{"env", "-C", p.dir}, args...)...)
+	c.Env = append(c.Env, "DOCKER_HOST=unix://"+p.e.socket(), "DOCKER_CONFIG="+p.e.dir)
+	out, err := c.CombinedOutput()
+	return string(out), err
+}
+
+func (p composeProject) compose(t *testing.T, args ...string) {
+	t.Helper()
+	program := []string{"docker", "compose"}
+	if _, err := p.try("docker", "compose", "version"); err != nil {
+		program = []string{"docker-compose"}
+	}
+	if out, err := p.try(append(program, args...)...); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+}
+
+// migrate runs weft migrate. Its output, followed by its exit status, must have all the texts.
+func (p composeProject) migrate(t *testing.T, flags string, want ...string) {
+	t.Helper()
+	out, err := p.try(append([]string{suite.weft, "migrate"}, strings.Fields(flags)...)...)
+	for _, text := range want {
+		if !strings.Contains(fmt.Sprint(out, err), text) {
+			t.Fatalf("weft migrate %s: no %q in: %s%v", flags, text, out, err)
+		}
+	}
+}
+
+func (p composeProject) write(t *testing.T, name, text string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(p.dir, name), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// containers describes what must survive: names, states, volumes and networks.
+func (p composeProject) containers(t *testing.T) string {
+	t.Helper()
+	const format = `{{.Name}} {{.State.Running}} {{range .Mounts}}{{.Name}}{{end}} {{range $name, $_ := .NetworkSettings.Networks}}{{$name}}{{end}}.`
+	ids := strings.Fields(p.e.must(t, "ps", "-aq"))
+	lines := strings.Split(p.e.must(t, append([]string{"inspect", "-f", format}, ids...)...), "\n")
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+func TestMigrateKeepsVolumesThroughMoveUndoAndRollback(t *testing.T) {
+	t.Parallel()
+	e := newEngine(t, nil)
+	e.installPlugin(t)
+	p := composeProject{e: e, dir: filepath.Join(e.dir, "shop")}
+	if err := os.Mkdir(p.dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	p.write(t, "compose.yaml", fmt.Sprintf(migratedProject, image))
+	p.compose(t, "up", "-d", "--scale", "db=2")
+	p.compose(t, "up", "--no-start", "idle")
+	before := p.containers(t)
+	check := func(driver, files string) {
+		t.Helper()
+		if got := p.containers(t); got != before {
+			t.Fatalf("containers:\n%s\nwant:\n%s", got, before)
+		}
+		if got := e.must(t, "network", "inspect", "-f", "{{.Driver}}", "shop_default"); got != driver {
+			t.Fatalf("driver %s, want %s", got, driver)
+		}
+		if got, err := p.try("ls", "-Am"); got != files+"\n" {
+			t.Fatalf("files %q, %v; want %s", got, err, files)
+		}
+	}
+
+	p.migrate(t, "", "Files outside volumes are lost", "add --yes", "exit status 1")
+	p.migrate(t, "--dry-run", "+ docker network rm shop_default", "<nil>")
+	check("bridge", "compose.yaml")
+
+	p.migrate(t, "--yes", "resolve as before: db, web\n", "answer as before: 8080\n", "<nil>")
+	p.compose(t, "up", "-d", "web")
+	p.migrate(t, "", "uses weft already", "<nil>")
+	check(ours, "compose.override.yaml, compose.yaml")
+
+	p.migrate(t, "--undo --yes", "resolve as before: db, web\n", "<nil>")
+	check("bridge", "compose.yaml")
+
+	p.write(t, "compose.override.yaml", sameMAC)
+	p.migrate(t, "--yes", "write compose.weft.yaml", "Undoing the steps above", "exit status 1")
+	check("bridge", "compose.override.yaml, compose.yaml")
+	p.compose(t, "--profile", "tools", "down", "-v")
+}
