@@ -14,7 +14,6 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
-	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -83,24 +82,13 @@ adds a line with COMPOSE_FILE to .env.`,
 
 // migrationDriver returns the driver name of an enabled plugin, or of weft as a service.
 func (p program) migrationDriver(ctx context.Context, name string) (string, error) {
-	socket, err := p.dockerSocket()
-	if err != nil {
-		return "", err
+	findService := func() (string, error) {
+		socket := p.hostPath(filepath.Join(filepath.Dir(daemon.DefaultSocket), name+".sock"))
+		_, err := os.Stat(socket)
+		return socket, err
 	}
-	plugin, err := engine.Manage(ctx, socket, name)
-	if errors.Is(err, engine.ErrNoPlugin) {
-		if _, err := os.Stat(p.hostPath(filepath.Join(filepath.Dir(daemon.DefaultSocket), name+".sock"))); err == nil {
-			return name, nil
-		}
-		return "", fmt.Errorf("plugin %s: not installed; type weft install, or choose one of docker plugin ls with --plugin", name)
-	}
-	if err != nil {
-		return "", err
-	}
-	if !plugin.Enabled {
-		return "", fmt.Errorf("plugin %s: disabled; type docker plugin enable %[1]s", name)
-	}
-	return plugin.Name, nil
+	driver, err := p.findDriver(ctx, name, findService, false)
+	return driver.name, err
 }
 
 // printMigration ignores errors, because a lost terminal does not undo a migration.

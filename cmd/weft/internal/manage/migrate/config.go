@@ -27,7 +27,7 @@ type service struct {
 	Labels      map[string]string
 	NetworkMode string `json:"network_mode"`
 	Networks    map[string]any
-	Ports       []any
+	Ports       []port
 	Volumes     []volume
 	VolumesFrom []string `json:"volumes_from"`
 	CapAdd      []string `json:"cap_add"`
@@ -35,6 +35,26 @@ type service struct {
 	PullPolicy  string `json:"pull_policy"`
 	Scale       any
 	Deploy      struct{ Replicas any }
+}
+
+// port is the host's side of a published port.
+type port struct {
+	HostIP    string `json:"host_ip"`
+	Published any    // a number, or a text with a number or a range
+}
+
+// UnmarshalJSON also reads ADDRESS:PUBLISHED:TARGET, which Compose 1 prints.
+func (p *port) UnmarshalJSON(data []byte) error {
+	var short string
+	if json.Unmarshal(data, &short) != nil {
+		type long port
+		return json.Unmarshal(data, (*long)(p))
+	}
+	parts := strings.Split(short, ":")
+	if at := len(parts) - 2; at >= 0 {
+		p.HostIP, p.Published = strings.Join(parts[:at], ":"), parts[at]
+	}
+	return nil
 }
 
 type volume struct{ Source, Target string }

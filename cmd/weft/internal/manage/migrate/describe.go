@@ -82,6 +82,8 @@ func (p *Plan) conclusion() []string {
 	switch {
 	case len(p.running()) > 0:
 		return append(lines, "Next: sudo weft ps")
+	case p.files.reminder != "" || p.options.Project != "" || len(p.options.EnvFiles) > 0:
+		return append(lines, "Next: start the project with your arguments and up -d")
 	case p.compose.v1:
 		return append(lines, "Next: docker-compose up -d")
 	}

@@ -115,6 +115,23 @@ Mounts: [{Type: volume, Name: shop_data, Destination: /data}]
 	}
 }
 
+func TestPortThatWouldChangeIsFound(t *testing.T) {
+	k := mustContainer(t, `
+Config: {Labels: {com.docker.compose.service: web}}
+HostConfig: {PortBindings: {80/tcp: [{HostIp: "::1", HostPort: "8080"}]}}
+`)
+	for text, want := range (texts{
+		"'::1:8080:80/tcp'":                   "",
+		"{host_ip: '::1', published: '8080'}": "",
+		"{host_ip: '::1', published: '80'}":   "the port 8080",
+		"{published: 8080}":                   "the port 8080",
+	}) {
+		if got := mustConfig(t, "services: {web: {ports: ["+text+"]}}").difference(k, image{}); got != want {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
+
 func TestUnsetVariablesAreAnError(t *testing.T) {
 	const warnings = `level=warning msg="The \"B\" variable is not set. Defaulting to a blank string."
 The A variable is not set. Defaulting to a blank string.`

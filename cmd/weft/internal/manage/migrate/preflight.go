@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"path"
 	"path/filepath"
 	"slices"
@@ -121,12 +122,32 @@ func (c config) difference(k container, img image) string {
 			return "the label " + key
 		}
 	}
+	for _, target := range sortedKeys(k.HostConfig.PortBindings) {
+		for _, binding := range k.HostConfig.PortBindings[target] {
+			same := func(p port) bool {
+				return fmt.Sprint(p.Published) == binding.HostPort && boundAddr(p.HostIP) == boundAddr(binding.HostIP)
+			}
+			fixed := binding.HostPort != "" && binding.HostPort != "0"
+			if fixed && !slices.ContainsFunc(s.Ports, same) {
+				return "the port " + binding.HostPort
+			}
+		}
+	}
 	for _, m := range k.Mounts {
 		if !c.keepsMount(s, img, m) {
 			return "the volume at " + m.Destination
 		}
 	}
 	return ""
+}
+
+// boundAddr parses the host address of a published port. None means all.
+func boundAddr(text string) netip.Addr {
+	addr, err := netip.ParseAddr(strings.Trim(text, "[]"))
+	if err != nil {
+		return netip.IPv4Unspecified()
+	}
+	return addr
 }
 
 // keepsMount reports whether a new container of the service gets the data of a mount.
