@@ -98,7 +98,7 @@ show build/weft status --socket "$root/plugins/$id/propagated-mount/admin.sock"
 
 say "to install the command weft"
 echo "${SUDO_USER:+sudo }make install"
-say "to clean up, also before the README's examples, which use $network and port 8080 too"
+say "to clean up, also before the manual's examples, which use port 8080 too"
 sudo=${SUDO_USER:+sudo }
 echo "${sudo}docker rm -f weft-web"
 echo "${sudo}docker network rm $network"
