@@ -11,7 +11,7 @@ import (
 
 func TestTenantStaysOutOfGatewayBridge(t *testing.T) {
 	r := newMemoryRig(t, func(config *Config) {
-		config.IPAM.TenantOfNewNetwork = func(context.Context, string, netip.Prefix) (string, error) { return "red", nil }
+		config.TenantOfNewNetwork = func(context.Context, string, netip.Prefix) (string, error) { return "red", nil }
 	})
 	r.host.addressed = map[string][]netip.Prefix{"br-1": prefixes("172.18.0.1/16")}
 	r.refused("CreateNetwork", createNetwork(net1, "172.19.0.0/24", ""), "Docker would use it for docker_gwbridge")

@@ -34,8 +34,8 @@ func TestSecondNetworkWithOneSubnet(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			tenant := c.first.tenant
 			r := newMemoryRig(t, func(config *Config) {
-				config.IPAM.TenantOfNewNetwork = func(context.Context, string, netip.Prefix) (string, error) { return tenant, nil }
-				config.IPAM.Chosen = func(netip.Prefix, netip.Addr) (subnet, address, ours bool) { return false, false, !c.otherIPAM }
+				config.TenantOfNewNetwork = func(context.Context, string, netip.Prefix) (string, error) { return tenant, nil }
+				config.Chosen = func(netip.Prefix, netip.Addr) (subnet, address, ours bool) { return false, false, !c.otherIPAM }
 			})
 			r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", c.first.options))
 			tenant = c.second.tenant
