@@ -78,6 +78,8 @@ func TestSpareReturnsUpperHalfOfLargestGap(t *testing.T) {
 		{"10.0.0.0/30", "10.0.0.2 10.0.0.1", 4, ""},
 		{"fd00::/64", "fd00::1", 1 << 16, "fd00::ffff:ffff:ffff:0-fd00::ffff:ffff:ffff:ffff"},
 		{"fd00::/64", "fd00::1", math.MaxUint64, "fd00::8000:0:0:1-fd00::ffff:ffff:ffff:ffff"},
+		{"10.44.0.0/16", "", 1024, "10.44.252.1-10.44.255.254"},
+		{"10.44.0.0/16", "", 255, "10.44.255.0-10.44.255.254"},
 		{"fd00::/16", "fd00::1", 2, "fd00:ffff:ffff:ffff:ffff:ffff:ffff:fffe-fd00:ffff:ffff:ffff:ffff:ffff:ffff:ffff"},
 	} {
 		p := netip.MustParsePrefix(tt.subnet)

@@ -52,7 +52,19 @@ func (m Map) Spare(host string, within netipx.IPRange, used []netip.Addr, most u
 		return gap, false
 	}
 	n := min(most, size(gap)/2+size(gap)%2)
-	return netipx.IPRangeFrom(before(gap.To(), n-1), gap.To()), true
+	first := before(gap.To(), n-1)
+	for n >= largeTransfer && looksReserved(first) {
+		first = first.Next()
+	}
+	return netipx.IPRangeFrom(first, gap.To()), true
+}
+
+// largeTransfer is the size from which a transfer can spare two addresses, so that it starts at x.x.x.1.
+const largeTransfer = 256
+
+// looksReserved reports whether people would take an address for that of a network, or for a broadcast address.
+func looksReserved(a netip.Addr) bool {
+	return a.Is4() && (a.As4()[3] == 0 || a.As4()[3] == 255)
 }
 
 // Between returns the range from a to a neighboring block of the host to, so that transferring it adds no block to the
