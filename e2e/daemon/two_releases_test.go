@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -21,6 +22,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/store/etcdtest"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
@@ -107,6 +109,18 @@ func (h *upgradedHost) fakeEngine() {
 	srv := &httptest.Server{Listener: l, Config: &http.Server{Handler: handler}}
 	srv.Start()
 	h.t.Cleanup(srv.Close)
+}
+
+var routedNet = servetest.HexID("routed")
+
+// addRoutedNetwork makes the host advertise a network without a tunnel, which earlier releases must ignore.
+func (h *upgradedHost) addRoutedNetwork() {
+	h.t.Helper()
+	h.Must(h.t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+routedNet+`","Options":{"com.docker.network.generic":{"mode":"routed"}},`+
+		`"IPv4Data":[{"Pool":"10.46.0.0/24","Gateway":"10.46.0.1/24"}]}`)
+	if !slices.ContainsFunc(statusOf(h.t, h.Plugin).Networks, func(n status.Network) bool { return n.SharedGroups }) {
+		h.t.Error("the routed network is not advertised")
+	}
 }
 
 // namedContainer is a container on the overlay network that has DNS names.
@@ -287,6 +301,7 @@ func (x *twoReleases) upgrade(first int, password bool, now, before string) {
 	x.agree("before")
 	lost := startEchoTraffic(x.t, x.blue[0].NS, x.blue[1].NS, x.blue[1].addr)
 	x.hosts[first].serve(now)
+	x.hosts[first].addRoutedNetwork()
 	x.agree("one upgraded")
 	if statusOf(x.t, x.hosts[0].Plugin).Commit == statusOf(x.t, x.hosts[1].Plugin).Commit {
 		x.t.Error("both hosts have the same release")
@@ -297,6 +312,7 @@ func (x *twoReleases) upgrade(first int, password bool, now, before string) {
 	}
 	x.hosts[1-first].serve(now)
 	x.agree("both upgraded")
+	x.hosts[first].Must(x.t, "NetworkDriver.DeleteNetwork", `{"NetworkID":"`+routedNet+`"}`)
 	x.hosts[first].serve(before)
 	x.agree("one gone back")
 	if sent, missed := lost(); missed > 0 || sent == 0 {
