@@ -53,7 +53,7 @@ func TestSetAndJoinApplyOrGoBack(t *testing.T) {
 	_, peers, _ := strings.Cut(token, "@")
 	refuses(one, "from this host", "cluster", "join", token)
 	refuses(two, "refuses the token", "cluster", "join", strings.Repeat("0", 64)+"@"+peers)
-	says(two, "Joined host1", "cluster", "join", token)
+	says(two, "Joined host1. Next", "cluster", "join", token)
 	says(two, "Already joined host1", "cluster", "join", token)
 	says(two, "\nJOIN=***\n", "set")
 }

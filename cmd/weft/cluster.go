@@ -1,31 +1,45 @@
 package main
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/join"
 	"github.com/weftnet/weft/internal/admin"
 )
 
 // cluster implements `weft cluster`.
 func (p program) cluster() *cobra.Command {
 	var find func() (string, error)
-	one := func(name, short, path string) *cobra.Command {
-		return &cobra.Command{Use: name, Short: short, Args: argCount(0, 0), RunE: func(c *cobra.Command, _ []string) error {
-			return p.postAndPrint(c.Context(), find, path, struct{}{})
-		}}
-	}
 	forget := &cobra.Command{Use: "forget HOST", Short: "Forget a host that will not return", Args: argCount(1, 1)}
 	forget.RunE = func(c *cobra.Command, words []string) error {
 		return p.postAndPrint(c.Context(), find, admin.PathForget, words[0])
 	}
-	token := one("token", "Print the token with which another host joins this one", admin.PathToken)
-	token.PostRun = func(*cobra.Command, []string) {
-		_, _ = fmt.Fprintln(p.err, "Keep this token secret. On the other host, type: sudo weft cluster join TOKEN")
+	token := &cobra.Command{Use: "token", Short: "Print the token with which another host joins this one", Args: argCount(0, 0)}
+	token.RunE = func(c *cobra.Command, _ []string) error { return p.printJoinToken(c.Context(), find) }
+	newID := &cobra.Command{Use: "new-id", Short: "Take a new ID at the plugin's next start, if this host is a copy of another", Args: argCount(0, 0)}
+	newID.RunE = func(c *cobra.Command, _ []string) error {
+		return p.postAndPrint(c.Context(), find, admin.PathNewID, struct{}{})
 	}
-	c := commandGroup("cluster", "Join hosts, forget one, or give this one a new ID", token, p.clusterJoin(), forget,
-		one("new-id", "Take a new ID at the plugin's next start, if this host is a copy of another", admin.PathNewID))
+	c := commandGroup("cluster", "Join hosts, forget one, or give this one a new ID", token, p.clusterJoin(), forget, newID)
 	find = p.socketFlags(c.PersistentFlags())
 	return c
+}
+
+// printJoinToken prints the token to standard output, and advice to standard error.
+func (p program) printJoinToken(ctx context.Context, find func() (string, error)) error {
+	var line string
+	if err := p.post(ctx, find, admin.PathToken, struct{}{}, &line); err != nil {
+		return err
+	}
+	if _, err := fmt.Fprintln(p.out, line); err != nil {
+		return err
+	}
+	if token, err := join.ParseToken([]byte(line)); err == nil {
+		p.printFirewallHint(ctx, token)
+	}
+	_, _ = fmt.Fprintln(p.err, "Keep this token secret. On the other host, type: sudo weft cluster join TOKEN")
+	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/join"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/overlay"
 )
@@ -66,10 +67,11 @@ earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay
 		if err != nil {
 			return err
 		}
-		var hosts []string
+		var joined join.Result
 		await := func(ctx context.Context, socket string) (err error) {
+			p.printFirewallHint(ctx, token)
 			_, _ = fmt.Fprintf(p.out, "Waiting for %s\n", terminal.Printable(token.Peers[0]))
-			hosts, err = join.Await(ctx, socket, token, joinTimeout)
+			joined, err = join.Await(ctx, socket, token, joinTimeout)
 			if err == nil {
 				p.warnOfSeparateNetworks(ctx, socket)
 			}
@@ -83,7 +85,11 @@ earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay
 		if !restarted {
 			result = "Already joined"
 		}
-		_, err = fmt.Fprintf(p.out, "%s %s. Next: weft network create NAME --overlay\n", result, terminal.Printable(strings.Join(hosts, ", ")))
+		result += " " + terminal.Printable(strings.Join(joined.Hosts, ", "))
+		if joined.OnlyTCP {
+			result += fmt.Sprintf(", but only over TCP. Overlay networks need UDP: on both hosts open %s", join.PortsOf(token.Peers[0]))
+		}
+		_, err = fmt.Fprintf(p.out, "%s. Next: weft network create NAME --overlay\n", result)
 		return err
 	}
 	return c
@@ -142,4 +148,12 @@ func (p program) readToken() []byte {
 	}
 	text, _ := io.ReadAll(in)
 	return text
+}
+
+// printFirewallHint says how to open the cluster's ports, if this host has an active firewall.
+func (p program) printFirewallHint(ctx context.Context, token overlay.JoinConfig) {
+	command := join.PortsOf(token.Peers[0]).OpenCommand(ctx, p.root, steps.Program{Name: "firewall-cmd"})
+	if command != "" {
+		_, _ = fmt.Fprintf(p.err, "This host has a firewall. Unless the cluster's ports are open, type:\n  %s\n", command)
+	}
 }

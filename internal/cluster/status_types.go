@@ -20,6 +20,8 @@ type Peer struct {
 	// Indirect is set if the host has stopped replying to packets, although other hosts or TCP streams show that it
 	// runs. It is the time of the last direct reply.
 	Indirect time.Time `json:"indirect,omitzero"`
+	// NoUDPReply is set while no reply to gossip arrives over UDP. It is not set across NAT, where gossip uses TCP.
+	NoUDPReply bool `json:"noUDPReply,omitempty"`
 	// NAT is absent unless a router between the two hosts translates addresses.
 	NAT    *NAT    `json:"nat,omitempty"`
 	Tunnel *Tunnel `json:"tunnel,omitempty"` // heartbeat counts; absent while the host is unreachable or shares no network with this host
@@ -41,9 +43,10 @@ type NAT struct {
 
 // Reach describes how control messages reach a running host.
 type Reach struct {
-	RoundTrip time.Duration // the smoothed round-trip time; 0 if unknown
-	Indirect  time.Time     // time of the last direct reply, if the host no longer replies; see Peer.Indirect
-	NAT       *NAT
+	RoundTrip  time.Duration // the smoothed round-trip time; 0 if unknown
+	Indirect   time.Time     // time of the last direct reply, if the host no longer replies; see Peer.Indirect
+	NAT        *NAT
+	NoUDPReply bool // see Peer.NoUDPReply
 }
 
 // Detour describes the relay of encrypted packets through a third host.

@@ -136,6 +136,7 @@ func (g *Gossip) Reach() map[string]cluster.Reach {
 		default:
 			r.NAT = &cluster.NAT{There: l.seen}
 		}
+		r.NoUDPReply = time.Since(p.near) > limit && r.NAT == nil
 		list[id] = r
 	}
 	return list

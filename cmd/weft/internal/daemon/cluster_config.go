@@ -30,9 +30,9 @@ const defaultGrace = 10 * time.Minute
 // networks can run beside one for local networks with PEERS.
 const swarmPort = gossip.Port + 1
 
-// encryptionPort returns the UDP port for encrypted networks. It is derived from the gossip port, so that each instance
+// EncryptionPort returns the UDP port for encrypted networks. It is derived from the gossip port, so that each instance
 // has its own port.
-func encryptionPort(gossip uint16) uint16 {
+func EncryptionPort(gossip uint16) uint16 {
 	if gossip > math.MaxUint16-10 {
 		return gossip - 10
 	}
@@ -65,7 +65,7 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 	}
 	c := overlay.Config{
 		Host: id, Name: name, Boot: p.run, Kept: p.weft, Network: p.kernel, Sealer: p.kernel, IPsec: p.kernel, Moved: p.kernel.Moved(), Underlay: s.underlay,
-		Join: join, Swarm: s.scope == scopeGlobal, Grace: grace, Log: log, CipherPort: encryptionPort(port), Encrypt: encrypt.Or(""),
+		Join: join, Swarm: s.scope == scopeGlobal, Grace: grace, Log: log, CipherPort: EncryptionPort(port), Encrypt: encrypt.Or(""),
 	}
 	switch {
 	case !hasEngineSocket():

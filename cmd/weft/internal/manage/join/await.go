@@ -23,37 +23,46 @@ const (
 	dialTimeout  = 3 * time.Second
 )
 
-// Await waits until the plugin behind the admin socket hears other hosts, and returns their names. After the timeout,
+// Result is the state of a host that has joined.
+type Result struct {
+	Hosts   []string // Hosts has the names of the hosts that answer.
+	OnlyTCP bool     // OnlyTCP is set if none of them has replied over UDP, as when a firewall drops it.
+}
+
+// Await waits until the plugin behind the admin socket hears other hosts, over UDP too. If it hears none in time,
 // the error says why the token's host does not answer.
-func Await(ctx context.Context, socket string, token overlay.JoinConfig, timeout time.Duration) ([]string, error) {
+func Await(ctx context.Context, socket string, token overlay.JoinConfig, timeout time.Duration) (Result, error) {
 	deadline := time.Now().Add(timeout)
 	for {
 		var status struct{ Cluster overlay.Status }
 		err := admin.Get(ctx, socket, admin.PathStatus, &status)
-		if names := heardHosts(status.Cluster); len(names) > 0 {
-			return names, nil
+		expired := !time.Now().Before(deadline)
+		if result := resultOf(status.Cluster); len(result.Hosts) > 0 && (!result.OnlyTCP || expired) {
+			return result, nil
 		}
 		if !supervise.Sleep(ctx, pollInterval) {
-			return nil, errors.New("interrupted")
+			return Result{}, errors.New("interrupted")
 		}
-		if time.Now().Before(deadline) && !refusedByAll(token, status.Cluster.Troubles) {
+		if !expired && !refusedByAll(token, status.Cluster.Troubles) {
 			continue
 		}
 		if err != nil {
-			return nil, err
+			return Result{}, err
 		}
 		peer := token.Peers[0]
-		return nil, fmt.Errorf("not joined: %s", cause(peer, status.Cluster.Troubles, dial(ctx, peer)))
+		return Result{}, fmt.Errorf("not joined: %s", cause(peer, status.Cluster.Troubles, dial(ctx, peer)))
 	}
 }
 
-func heardHosts(status overlay.Status) (names []string) {
+func resultOf(status overlay.Status) Result {
+	result := Result{OnlyTCP: true}
 	for _, peer := range status.Peers {
 		if peer.Unreachable.IsZero() && !peer.Unheard {
-			names = append(names, peer.Name)
+			result.Hosts = append(result.Hosts, peer.Name)
+			result.OnlyTCP = result.OnlyTCP && peer.NoUDPReply
 		}
 	}
-	return names
+	return result
 }
 
 // refusedByAll reports whether each of the token's hosts has another password, so that waiting is pointless.
@@ -72,8 +81,8 @@ func refusedBy(peer string, troubles []cluster.Trouble) bool {
 
 // cause says why a peer does not answer, from the plugin's warnings and the result of a TCP connection.
 func cause(peer string, troubles []cluster.Trouble, dialErr error) string {
-	host, port := splitPeer(peer)
-	open := fmt.Sprintf("on both hosts open port %s, TCP and UDP, and those of overlay networks: ufw allow %[1]s; ufw allow 4793,7957/udp", port)
+	host, _ := splitPeer(peer)
+	open := "on both hosts open " + PortsOf(peer).String()
 	other := slices.IndexFunc(troubles, func(t cluster.Trouble) bool { return t.Peer != peer })
 	switch {
 	case refusedBy(peer, troubles):

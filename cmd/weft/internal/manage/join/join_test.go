@@ -6,8 +6,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/fstest"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/overlay"
 )
 
 var token = strings.Repeat("ab", cluster.KeyLen) + "@192.0.2.1:7947,[2001:db8::1]:7947"
@@ -32,14 +35,42 @@ func TestParseTokenRefusesPartsWithoutShowingThem(t *testing.T) {
 
 func TestCauseSaysWhatToDo(t *testing.T) {
 	for want, dialErr := range map[string]error{
-		"ufw allow 7000":    os.ErrDeadlineExceeded,
-		"weft status there": syscall.ECONNREFUSED,
-		"UNDERLAY":          syscall.ENETUNREACH,
-		"looked up":         &net.DNSError{},
-		"accepts TCP":       nil,
+		"7000, 4793 and 7010": os.ErrDeadlineExceeded,
+		"weft status there":   syscall.ECONNREFUSED,
+		"UNDERLAY":            syscall.ENETUNREACH,
+		"looked up":           &net.DNSError{},
+		"accepts TCP":         nil,
 	} {
 		if got := cause("192.0.2.1:7000", nil, dialErr); !strings.Contains(got, want) {
 			t.Errorf("%v: %s; want %q", dialErr, got, want)
+		}
+	}
+}
+
+func TestResultNeedsOneUDPReply(t *testing.T) {
+	status := overlay.Status{Peers: []cluster.Peer{{Name: "a", NoUDPReply: true}, {Name: "b", Unheard: true}}}
+	if got := resultOf(status); len(got.Hosts) != 1 || !got.OnlyTCP {
+		t.Errorf("without a reply: %+v", got)
+	}
+	status.Peers[1].Unheard = false
+	if got := resultOf(status); len(got.Hosts) != 2 || got.OnlyTCP {
+		t.Errorf("with a reply: %+v", got)
+	}
+}
+
+func TestOpenCommandFitsActiveFirewall(t *testing.T) {
+	const add = "sudo firewall-cmd --add-port={7948/tcp,7948/udp,4793/udp,7958/udp}"
+	for _, tt := range []struct{ ufw, firewallCmd, want string }{
+		{"# comment\nENABLED=yes\n", "false", "sudo ufw allow 7948 && sudo ufw allow 4793,7958/udp"},
+		{"ENABLED=no\n", "true", add + " && " + add + " --permanent"},
+		{"#ENABLED=yes\n", "false", ""},
+	} {
+		root := t.TempDir()
+		if err := os.CopyFS(root, fstest.MapFS{"etc/ufw/ufw.conf": {Data: []byte(tt.ufw)}}); err != nil {
+			t.Fatal(err)
+		}
+		if got := PortsOf("192.0.2.1:7948").OpenCommand(t.Context(), root, steps.Program{Name: tt.firewallCmd}); got != tt.want {
+			t.Errorf("%q: got %q, want %q", tt.ufw, got, tt.want)
 		}
 	}
 }
