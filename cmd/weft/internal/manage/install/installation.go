@@ -110,6 +110,10 @@ func (in Installation) applyAfter(ctx context.Context, planned *engine.Managed, 
 			return err
 		}
 		restarted, err = in.Host.Apply(ctx, plugin, in.Settings)
+		var disabled settings.DisabledError
+		if isNew := planned.Dir == ""; isNew && errors.As(err, &disabled) {
+			return disabled.Cause // The rollback removes the plugin.
+		}
 		return err
 	}}
 	err = in.Host.Runner.Run(ctx, append(list, apply)...)

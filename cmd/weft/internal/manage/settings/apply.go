@@ -72,10 +72,16 @@ func (h Host) Apply(ctx context.Context, plugin *engine.Managed, change Change) 
 		finish(ctx)
 	}
 	if err != nil && !plugin.Enabled {
-		return true, fmt.Errorf("%w; the plugin is still disabled", err)
+		return true, DisabledError{Cause: err}
 	}
 	return true, err
 }
+
+// DisabledError is the failure of a change to a plugin that was disabled before.
+type DisabledError struct{ Cause error }
+
+func (e DisabledError) Error() string { return e.Cause.Error() + "; the plugin is still disabled" }
+func (e DisabledError) Unwrap() error { return e.Cause }
 
 // restartSteps returns the steps that restart the plugin with the changes. served says whether it serves now.
 func (h Host) restartSteps(plugin *engine.Managed, current, changes Values, served bool) (list []steps.Step) {
