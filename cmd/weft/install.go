@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
@@ -24,7 +25,7 @@ given settings. An installed plugin is upgraded, and keeps its records and its o
 command is copied to /usr/local/bin, unless a package has it.
 
 If firewalld runs, weft's bridges and encrypted tunnels join its zone trusted, so that containers
-reach the outside and the host. That opens nothing to the LAN.
+reach the outside and the host. That opens nothing to the LAN. Bridges that you have named stay out.
 
 If a step fails, or you press Ctrl-C, the earlier ones are undone. The findings of weft doctor at
 the end do not change the exit code. weft uninstall --all removes everything again.`,
@@ -111,6 +112,9 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 	if err := facts.Document().Print(p.out); err != nil {
 		return err
 	}
+	for _, note := range t.firewalld.Advice(ctx, ownBridges(facts.Host.Links)) {
+		p.printNote("\n" + note)
+	}
 	current, defaults, err := settings.Read(plugin)
 	if err != nil {
 		return err
@@ -132,6 +136,16 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 		p.printNote("\nNext: " + weft + " network create lan --lan" + pluginFlag)
 	}
 	return nil
+}
+
+// ownBridges returns the names of the bridges that weft has created. Other bridges may lead to the LAN.
+func ownBridges(links []hostinfo.Link) (names []string) {
+	for _, l := range links {
+		if l.Ours && l.Kind == "bridge" {
+			names = append(names, l.Name)
+		}
+	}
+	return names
 }
 
 // typedCommand returns how the user starts the installed command. On RHEL, sudo's PATH lacks /usr/local/bin.

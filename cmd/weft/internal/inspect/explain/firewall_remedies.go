@@ -16,8 +16,8 @@ func (w *pathCheck) allowCommand(owner string, s nettrace.Seen) string {
 	switch {
 	case s.Back:
 		return ""
-	case owner == "firewalld" && strings.HasPrefix(link.Name, "wf"):
-		return "firewall-cmd --permanent --zone=trusted --add-interface=wf+ && firewall-cmd --reload"
+	case owner == "firewalld" && belongsInZone(link):
+		return "weft install, which sets up firewalld's zone: docs/firewall.md, firewalld"
 	case owner != "ufw" || w.Port == 0 || strings.Contains(chain, "-user-") || !s.UFW: // a new rule would come too late
 		return ""
 	case strings.HasSuffix(chain, "input"):
@@ -26,6 +26,11 @@ func (w *pathCheck) allowCommand(owner string, s nettrace.Seen) string {
 		return w.ufwRouteCommand()
 	}
 	return ""
+}
+
+// belongsInZone reports whether `weft install` has firewalld trust a link.
+func belongsInZone(link nettrace.Link) bool {
+	return strings.HasPrefix(link.Name, datapath.BridgePrefix) || strings.HasPrefix(link.Name, datapath.EncryptedLinkPrefix)
 }
 
 // ufwInputCommand returns the rule of ufw that admits the packet from a link to this host.

@@ -13,7 +13,7 @@ func TestHostFirewallDropGetsItsCommand(t *testing.T) {
 		"ufw route allow from 10.1.0.2 to any port 80":  {Chain: "FORWARD", UFW: true},
 		"ufw status verbose":                            {Chain: "ufw-user-input", Rule: 1, UFW: true},
 		"iptables -vnL INPUT":                           {Family: "ip", Table: "filter", Chain: "INPUT", Rule: 7, UFW: true},
-		"--add-interface=wf+":                           {Table: "firewalld", Chain: "filter_INPUT", Rule: 5},
+		"weft install":                                  {Table: "firewalld", Chain: "filter_INPUT", Rule: 5},
 		"if the rules are ufw's: ufw allow in on wfb1":  {Family: "inet", Hook: "receiving"},
 	} {
 		f := facts()
@@ -23,5 +23,16 @@ func TestHostFirewallDropGetsItsCommand(t *testing.T) {
 		if a := Explain(f); !strings.Contains(a.Do, want) {
 			t.Errorf("%s; %s: want %q", a.Why, a.Do, want)
 		}
+	}
+}
+
+func TestHostAccessLinkIsNotSentToTrustedZone(t *testing.T) {
+	f := facts()
+	f.Host.Links[0].Name = "wfs1"
+	drop := nettrace.Seen{Table: "firewalld", Chain: "filter_INPUT", Rule: 5}
+	drop.In, drop.Dropped = 5, true
+	f.Port, f.Outcome, f.Seen = 80, nettrace.Silent, map[Where][]nettrace.Seen{AtHost: {drop}}
+	if a := Explain(f); a.Do == "" || strings.Contains(a.Do, "trusted") || strings.Contains(a.Do, "weft install") {
+		t.Errorf("%s; %s: want a remedy that does not trust the LAN", a.Why, a.Do)
 	}
 }

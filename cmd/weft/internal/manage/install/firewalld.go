@@ -58,6 +58,41 @@ func (f Firewalld) Uninstall(ctx context.Context) (list []steps.Step, err error)
 	return list, err
 }
 
+// Advice returns a note for each of weft's bridges that has no zone, because the user has named it. Install leaves these
+// alone: a name is the way to keep a network outside the zone.
+func (f Firewalld) Advice(ctx context.Context, bridges []string) []string {
+	if f.Ignore || len(bridges) == 0 {
+		return nil
+	}
+	out, err := f.Client.Output(ctx, "--list-all-zones")
+	if err != nil {
+		return nil // firewalld does not run.
+	}
+	return adviseZones(zonesByInterface(string(out)), bridges)
+}
+
+func adviseZones(zones map[string]string, bridges []string) (notes []string) {
+	for _, bridge := range bridges {
+		if hasZone(zones, bridge) {
+			continue
+		}
+		add := steps.Line("firewall-cmd", "--permanent", "--zone="+zone, "--add-interface="+bridge)
+		notes = append(notes, fmt.Sprintf("Bridge %s is in no zone of firewalld. To let its containers reach the outside and the host:\n"+
+			"  %s && firewall-cmd --reload", bridge, add))
+	}
+	return notes
+}
+
+func hasZone(zones map[string]string, link string) bool {
+	for pattern := range zones {
+		prefix, isWildcard := strings.CutSuffix(pattern, "+")
+		if pattern == link || isWildcard && strings.HasPrefix(link, prefix) {
+			return true
+		}
+	}
+	return false
+}
+
 func (f Firewalld) change(b binding, verb string) steps.Step {
 	args := []string{"--zone=" + zone, "--" + verb + "-interface=" + b.name}
 	return f.Client.Step(slices.Concat(b.flags, args)...)

@@ -116,3 +116,11 @@ func TestRemoveNamesNetworksOfBothDrivers(t *testing.T) {
 		t.Errorf("got %v, want a refusal with two networks", err)
 	}
 }
+
+func TestOnlyBridgesWithoutZoneGetAdvice(t *testing.T) {
+	zones := zonesByInterface("trusted\n  interfaces: wfb+\n\nwork\n  interfaces: shop\n")
+	notes := adviseZones(zones, []string{"wfb1", "shop", "shop2"})
+	if len(notes) != 1 || !strings.Contains(notes[0], "--add-interface=shop2 ") {
+		t.Errorf("notes %q, want one about shop2", notes)
+	}
+}
