@@ -47,7 +47,7 @@ domain, list those that are sent.`,
 		}
 		var checked, note string
 		if len(words) > 0 {
-			sockets, _ := p.findSockets("") // If no plugin is found, the list is empty and the warning is printed.
+			sockets, _ := p.findSockets(c.Context(), "") // If no plugin is found, the list is empty and the warning is printed.
 			note = p.noDNSServerNote(c.Context(), sockets, in.Name)
 		}
 		if len(words) > 0 && !*remove {

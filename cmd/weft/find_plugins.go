@@ -28,7 +28,7 @@ func (p program) socketsFlags(fs *pflag.FlagSet) func() ([]string, error) {
 	return func() (list []string, err error) {
 		list = []string{*socket}
 		if *socket == "" {
-			list, err = p.findSockets(*state)
+			list, err = p.findSockets(context.Background(), *state)
 		}
 		if err != nil || *instance == "" {
 			return list, err
@@ -85,7 +85,7 @@ func (p program) socketFlags(fs *pflag.FlagSet) func() (string, error) {
 // findSockets returns the plugins' admin sockets. With a state directory, it returns the socket in that directory,
 // whether a plugin listens or not. Otherwise it searches the default state directories (an unmanaged plugin, or the
 // inside of a managed one) and the engines' data directories (managed plugins).
-func (p program) findSockets(state string) ([]string, error) {
+func (p program) findSockets(ctx context.Context, state string) ([]string, error) {
 	if state != "" {
 		return []string{filepath.Join(state, daemon.AdminSocket)}, nil
 	}
@@ -95,7 +95,7 @@ func (p program) findSockets(state string) ([]string, error) {
 		return nil, fmt.Errorf("look for %s: %w", own, err)
 	}
 	pattern := ""
-	for _, root := range p.dataRoots(context.Background()) {
+	for _, root := range p.dataRoots(ctx) {
 		pattern = filepath.Join(root, "plugins", "*", "propagated-mount", daemon.AdminSocket)
 		list, err := filepath.Glob(pattern)
 		if err != nil {

@@ -27,8 +27,9 @@ command is copied to /usr/local/bin, unless a package has it.
 If firewalld runs, weft's bridges and encrypted tunnels join its zone trusted, so that containers
 reach the outside and the host. That opens nothing to the LAN. Bridges that you have named stay out.
 
-If a step fails, or you press Ctrl-C, the earlier ones are undone. The findings of weft doctor at
-the end do not change the exit code. weft uninstall --all removes everything again.`,
+If a step fails, or you press Ctrl-C, the earlier ones are undone. An upgrade that works stays, even
+if new settings then fail. The findings of weft doctor at the end do not change the exit code.
+weft uninstall --all removes everything again.`,
 		Example: `  sudo weft-plugin/weft install
   sudo weft-plugin/weft install --docker-socket METRICS=:9324
   sudo weft-plugin/weft install --plugin weft-swarm SCOPE=global`,
@@ -104,7 +105,7 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 	if err != nil {
 		return err
 	}
-	facts, err := p.collectFacts(ctx, func() ([]string, error) { return p.findSockets("") })
+	facts, err := p.collectFacts(ctx, func() ([]string, error) { return p.findSockets(ctx, "") })
 	if err != nil {
 		return err
 	}
