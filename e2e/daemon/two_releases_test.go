@@ -286,6 +286,12 @@ func TestHostsOfTwoReleasesInteroperate(t *testing.T) {
 			x.upgrade(first, true, now, before)
 		})
 	}
+	t.Run("the last release without routed groups", func(t *testing.T) {
+		t.Parallel()
+		before := releasetest.Build(t, "345d24dc")
+		x := newTwoReleases(t, before, func(*netnstest.NS) []string { return []string{"PEERS=192.0.2.1,192.0.2.2", "SECRET=old"} })
+		x.upgrade(0, false, now, before)
+	})
 	t.Run("etcd", func(t *testing.T) {
 		t.Parallel()
 		etcd := etcdtest.Start(t, etcdtest.Config{})

@@ -22,7 +22,7 @@ var (
 	ProgramEnv []string
 )
 
-// PreviousRelease is the commit of the last release before this one.
+// PreviousRelease is the oldest release whose hosts work in one cluster with those of this one.
 const PreviousRelease = "3d8bfdb"
 
 // Env returns a clean environment with these settings. Of the caller's variables, it has only those that find programs,
