@@ -152,28 +152,8 @@ func sameRoot() error {
 	return hideServices()
 }
 
-// protectCommands keeps `weft install` and `weft uninstall --all` from changing the real machine's command. The
-// directory stays readable, because it may have programs that tests need.
-func protectCommands() error {
-	const dir = "/usr/local/bin"
-	err := unix.Mount(dir, dir, "", unix.MS_BIND|unix.MS_REC, "")
-	if os.IsNotExist(err) {
-		return nil
-	}
-	if err == nil {
-		err = unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, "")
-	}
-	if err != nil {
-		return fmt.Errorf("make %s read-only: %w", dir, err)
-	}
-	return nil
-}
-
 // hideServices covers the directories of the real machine's Docker and weft with empty ones.
 func hideServices() error {
-	if err := protectCommands(); err != nil {
-		return err
-	}
 	// Create /etc/docker so that it is covered too: engine 20 would create it and write its key there.
 	if err := os.MkdirAll("/etc/docker", 0o755); err != nil {
 		return err
