@@ -52,6 +52,7 @@ type image struct {
 // engineNetwork is the output of docker network inspect.
 type engineNetwork struct {
 	Name, Driver string
+	Internal     bool
 	Labels       map[string]string
 }
 

@@ -21,9 +21,6 @@ func (p *Plan) noteDifferences(override map[string]network) {
 		if mayRoute && slices.ContainsFunc(s.networks(), movingBridge) {
 			p.notef(`If %s routes for others without NAT, its network needs antispoof: "false" in driver_opts.`, name)
 		}
-		if len(s.Ports) > 0 && p.config.onlyMacvlan(s) {
-			p.notef("Docker's macvlan ignores the ports: of %s. weft publishes them on the host.", name)
-		}
 	}
 	if p.compose.v1 {
 		p.notef("For Compose 1, the definitions in %s replace those of your networks.", p.files.override)
@@ -73,6 +70,7 @@ func (p *Plan) conclusion() []string {
 		if p.files.reminder != "" || p.files.list != "" && !p.hasList {
 			lines = append(lines, "From now on, leave "+p.files.override+" out of -f and COMPOSE_FILE.")
 		}
+		lines = append(lines, p.stoppedNote()...)
 		return append(lines, "Next: docker ps")
 	}
 	lines[0] += " To go back, repeat this command with --undo."
@@ -88,6 +86,14 @@ func (p *Plan) conclusion() []string {
 		return append(lines, "Next: docker-compose up -d")
 	}
 	return append(lines, "Next: docker compose up -d")
+}
+
+// stoppedNote advises to start a project of which nothing runs, as after a migration that was killed.
+func (p *Plan) stoppedNote() []string {
+	if len(p.containers) == 0 || len(p.running()) > 0 {
+		return nil
+	}
+	return []string{"Its containers are stopped. If they should run, start the project with up -d."}
 }
 
 // nothingToDo says why the plan is empty.

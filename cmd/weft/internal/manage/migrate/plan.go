@@ -156,6 +156,8 @@ func (p *Plan) chooseNetworks(present map[string]engineNetwork) (err error) {
 		if err != nil {
 			return err
 		}
+	} else if p.options.Egress != "" && !p.options.Undo {
+		p.notef("--egress does not change the existing %s. To apply it, run weft migrate --undo first.", p.files.override)
 	}
 	for _, key := range sortedKeys(p.config.Networks) {
 		n, name := p.config.Networks[key], p.config.networkName(key)
@@ -170,6 +172,8 @@ func (p *Plan) chooseNetworks(present map[string]engineNetwork) (err error) {
 			p.notef("The network %s is not in %s. To move it, run weft migrate --undo, then weft migrate.", name, p.files.override)
 		case !p.options.Undo && want != p.options.Driver:
 			p.notef("The network %s keeps its driver, %s.", name, want)
+		case actual.Driver != want && actual.Internal && !n.Internal:
+			return fmt.Errorf("network %s is internal, but not in the project's files; write internal: true there, or apply that change first", name)
 		case actual.Driver != want && (found || used):
 			p.moving = append(p.moving, name)
 		}
@@ -185,6 +189,9 @@ func (p *Plan) planOverride() (map[string]network, error) {
 	engineEgress := reader != "" || p.options.Egress == "engine"
 	override, err := overrideFor(p.config, p.options.Driver, engineEgress, p.compose.v1)
 	if err != nil || len(override) == 0 {
+		return nil, err
+	}
+	if err := p.config.checkIgnoredPorts(override); err != nil {
 		return nil, err
 	}
 	if reader != "" {

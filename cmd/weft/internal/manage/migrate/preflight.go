@@ -41,6 +41,18 @@ func (p *Plan) startedHere(c container) bool {
 	return sameFile(c.label("project.working_dir"), p.files.dir())
 }
 
+// checkIgnoredPorts refuses to open ports that Docker's macvlan driver leaves closed.
+func (c config) checkIgnoredPorts(override map[string]network) error {
+	moves := func(key string) bool { return override[key].Options["mode"] == "macvlan" }
+	for _, name := range sortedKeys(c.Services) {
+		s := c.Services[name]
+		if len(s.Ports) > 0 && c.onlyMacvlan(s) && slices.ContainsFunc(s.networks(), moves) {
+			return fmt.Errorf("service %s: Docker's macvlan ignores its ports, but weft would open them on the host; remove them, and run docker compose up -d first", name)
+		}
+	}
+	return nil
+}
+
 // checkOthers refuses to cut off containers that Compose does not recreate. A stopped one would not start again.
 func (p *Plan) checkOthers() error {
 	for _, other := range p.others {
@@ -122,7 +134,9 @@ func (c config) difference(k container, img image) string {
 			return "the label " + key
 		}
 	}
+	published := 0
 	for _, target := range sortedKeys(k.HostConfig.PortBindings) {
+		published += len(k.HostConfig.PortBindings[target])
 		for _, binding := range k.HostConfig.PortBindings[target] {
 			same := func(p port) bool {
 				return fmt.Sprint(p.Published) == binding.HostPort && boundAddr(p.HostIP) == boundAddr(binding.HostIP)
@@ -132,6 +146,9 @@ func (c config) difference(k container, img image) string {
 				return "the port " + binding.HostPort
 			}
 		}
+	}
+	if len(s.Ports) > published && s.NetworkMode != "host" {
+		return "its ports"
 	}
 	for _, m := range k.Mounts {
 		if !c.keepsMount(s, img, m) {

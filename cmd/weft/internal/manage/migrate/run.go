@@ -23,7 +23,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 		list = p.migrateSteps(verify)
 	}
 	if len(list) == 0 {
-		return []string{p.nothingToDo()}, nil
+		return append([]string{p.nothingToDo()}, p.stoppedNote()...), nil
 	}
 	if err := runner.Run(ctx, list...); err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (p *Plan) move(from, to compose) []steps.Step {
 		return []steps.Step{p.removeNetworks()}
 	}
 	list := []steps.Step{
-		onFailure(p.start(from)...),
+		onFailure(guarded(p.checkVolumes, p.start(from))...),
 		p.stop(from),
 		onFailure(p.removeNetworks(), p.recreate(from)),
 		p.removeNetworks(),
@@ -117,6 +117,19 @@ func (p *Plan) move(from, to compose) []steps.Step {
 		onFailure(p.stop(to)),
 	}
 	return append(list, p.start(to)...)
+}
+
+// guarded makes each step depend on a check, because a rollback goes on after a step has failed.
+func guarded(check func(context.Context) error, list []steps.Step) []steps.Step {
+	for i, s := range list {
+		list[i].Do = func(ctx context.Context) error {
+			if err := check(ctx); err != nil {
+				return err
+			}
+			return s.Do(ctx)
+		}
+	}
+	return list
 }
 
 // onFailure registers the undoing of the next steps in advance, because they can fail halfway.
