@@ -103,6 +103,7 @@ func (p program) runCreate(ctx context.Context, c create.Command, r create.Reque
 		return err
 	}
 	c.Networks = e.Networks
+	c.SwapsAddresses = e.MajorVersion() < 29
 	c.Docker = docker.Step
 	if p.superuser {
 		c.ProbeDHCP = create.ProbeDHCP

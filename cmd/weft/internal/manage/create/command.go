@@ -30,6 +30,8 @@ type Command struct {
 	Host     hostinfo.Topology
 	Networks []engine.Network
 	Survey   func(ctx context.Context, vni uint32) (cluster.Survey, error)
+	// SwapsAddresses means that the engine does not say which container an address is for.
+	SwapsAddresses bool
 	// ProbeDHCP is the function of that name, or nil without the privileges for it.
 	ProbeDHCP func(ctx context.Context, link string) error
 }
@@ -78,7 +80,11 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 	if c.Runner.DryRun {
 		return nil
 	}
-	return c.report(n, l.summary(n)...)
+	lines := l.summary(n)
+	if c.SwapsAddresses {
+		lines = append(lines, "Before Docker 29, containers that restart together may swap addresses. Use --ip for those that must keep theirs.")
+	}
+	return c.report(n, lines...)
 }
 
 func (r Request) leavesSubnetOpen() bool {
@@ -207,7 +213,7 @@ func existsError(n network, difference string) error {
 func (c Command) report(n network, lines ...string) error {
 	run := "  docker run -d --network " + n.name
 	if n.servesNames() {
-		lines = append(lines, fmt.Sprintf("With --dns %s, containers find each other by name on all hosts.", n.gateway))
+		lines = append(lines, fmt.Sprintf("With --dns %s, containers find each other by name, on the hosts where this command says so.", n.gateway))
 		run += " --dns " + n.gateway.String()
 	}
 	for _, line := range append(lines, "Start a container, and see its address:", run+" nginx", "  weft ps") {

@@ -213,3 +213,9 @@ func TestComposeBlockIsSafeWithoutIPAMOptions(t *testing.T) {
 		}
 	}
 }
+
+func TestLANWarnsIfEngineSwapsAddresses(t *testing.T) {
+	c := testCommand()
+	c.SwapsAddresses = true
+	expect(t, c, Flags{LAN: true}, "may swap addresses")
+}
