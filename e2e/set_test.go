@@ -46,6 +46,7 @@ func TestSetAndJoinApplyOrGoBack(t *testing.T) {
 
 	one.oursNetwork(t, "net1")
 	refuses(one, "exit status 2", "set", "LOG_LEVEL=loud")
+	refuses(one, "no such interface", "set", "UNDERLAY=lna0")
 	refuses(one, "the plugin does not start", "set", "INSTANCE=other")
 	one.must(t, "network", "rm", "net1")
 

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
@@ -44,6 +47,9 @@ enabled. If the command is killed, repeat it.`,
 		if len(given) == 0 && !*restart {
 			return p.listSettings(plugin)
 		}
+		if err := p.checkUnderlayExists(c.Context(), given["UNDERLAY"]); err != nil {
+			return err
+		}
 		change := settings.Change{Values: given, Restart: *restart}
 		if given["METRICS"] != "" {
 			change.Verify = p.verifyMetrics
@@ -60,6 +66,28 @@ enabled. If the command is killed, repeat it.`,
 		return err
 	}
 	return c
+}
+
+// checkUnderlayExists refuses an UNDERLAY of which this host has nothing. The plugin would wait for it, outside its cluster.
+func (p program) checkUnderlayExists(ctx context.Context, value string) error {
+	wanted := strings.Fields(strings.NewReplacer(",", " ", `"`, "", "'", "").Replace(value))
+	if len(wanted) == 0 {
+		return nil
+	}
+	host, err := hostinfo.ReadTopology(ctx, p.hostPath("/sys"))
+	if err != nil {
+		return err
+	}
+	for _, word := range wanted {
+		addr, _ := netip.ParseAddr(word) // A name yields the zero value, which no link has.
+		isWanted := func(a netip.Prefix) bool { return a.Addr() == addr || a.String() == word }
+		for _, link := range host.Links {
+			if link.Name == word || slices.ContainsFunc(link.Addrs, isWanted) {
+				return nil
+			}
+		}
+	}
+	return usageErrorf("UNDERLAY: this host has no such interface or address; choose one that ip -br addr shows, or start the VPN first")
 }
 
 // flagErrorWithoutValue cuts the value off an error about an argument such as -SECRET=….
