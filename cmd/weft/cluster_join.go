@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
-	"os"
 	"strings"
 	"time"
 
@@ -139,12 +137,10 @@ func (p program) joinToken(ctx context.Context, arg string) (token overlay.JoinC
 // readToken reads one line from a terminal, or all of any other input. After an error, the token is missing.
 func (p program) readToken() []byte {
 	in := io.LimitReader(p.in, maxTokenInput)
-	if file, ok := p.in.(*os.File); ok {
-		if info, err := file.Stat(); err == nil && info.Mode()&fs.ModeCharDevice != 0 {
-			_, _ = fmt.Fprintln(p.err, "Paste the line that weft cluster token prints on the other host:")
-			line, _ := bufio.NewReader(in).ReadBytes('\n')
-			return line
-		}
+	if isTerminal(p.in) {
+		_, _ = fmt.Fprintln(p.err, "Paste the line that weft cluster token prints on the other host:")
+		line, _ := bufio.NewReader(in).ReadBytes('\n')
+		return line
 	}
 	text, _ := io.ReadAll(in)
 	return text

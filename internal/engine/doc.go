@@ -2,7 +2,8 @@
 // except for [Managed], by which a command upgrades a plugin.
 //
 // The commands on the host use it. The plugin uses it only if the engine's socket is mounted, and only in the
-// background: calling the engine from within one of the engine's own calls can deadlock both.
+// background: calling the engine from within one of the engine's own calls can deadlock both. The one exception is
+// the bounded query for the names in an error.
 //
 // Entry points: [Chosen], [Query], [Engine.Process], [Services], [Names], [Inventory], [InventoryCache], [Roots].
 package engine
