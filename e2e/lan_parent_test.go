@@ -182,6 +182,7 @@ func replaceParent(t *testing.T, e *engine) {
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	var started, failed atomic.Int64
+	var removalsBegun, removalsEnded atomic.Int64
 	for n := range 2 {
 		wg.Go(func() {
 			name := fmt.Sprintf("w%d", n)
@@ -191,6 +192,7 @@ func replaceParent(t *testing.T, e *engine) {
 					return
 				default:
 				}
+				removalsBefore := removalsEnded.Load()
 				// Without the parent, a start must fail.
 				if err := e.tryRun(name, "--network", "lan", "-p", "80"); err != nil {
 					failed.Add(1)
@@ -199,7 +201,9 @@ func replaceParent(t *testing.T, e *engine) {
 					text := lastLine(err)
 					parentGone := strings.Contains(text, "parent lan0") || strings.Contains(text, " by wfs") ||
 						strings.Contains(text, "to get link by name") || strings.Contains(text, "no such device")
-					if !parentGone {
+					// If the container has its interface already, the engine fails at a later step, such as a route.
+					removedMeanwhile := removalsBegun.Load() > removalsBefore
+					if !parentGone && !removedMeanwhile {
 						t.Errorf("a start failed for another reason than its parent: %s", text)
 					}
 				} else {
@@ -233,7 +237,9 @@ func replaceParent(t *testing.T, e *engine) {
 	}
 	for range 3 {
 		more("a start with the card in", &started)
+		removalsBegun.Add(1)
 		e.net(t, "ip", "link", "del", "lan0")
+		removalsEnded.Add(1)
 		more("a start that failed with the card out", &failed)
 		e.connect(t)
 	}
