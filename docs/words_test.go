@@ -100,54 +100,33 @@ func TestDockerfileMatchesMakefileAndGoVersion(t *testing.T) {
 	}
 }
 
-// asserted maps the beginning of a line of parity.md about one version of the built-in drivers to the e2e probe that
+// asserted maps the words of a claim about one version of the built-in drivers to the e2e probe that
 // checks it: the first word of the file, the group, the probe, and the versions for which it lists a difference.
 var asserted = map[string][4]string{
-	"Bridge: MAC address without `--mac-address`":                        {"table", "reach", "MAC address", "28"},
-	"Bridge: container address reached directly from the LAN":            {"table", "", "from outside, the container's own address and port", "20"},
-	"Bridge: a port that mode `routed` opens, used from another network": {"table", "mode routed", "published port, from another network", "28"},
-	"Bridge: mode `nat-unprotected`, from another network":               {"table", "mode nat-unprotected", "from another network", "28"},
-	"Bridge: `enable_ip_masquerade=false` in mode `nat`, answers":        {"table", "masquerade off", "to outside, nothing published", "28"},
-	"Bridge: default route in an `--internal` network":                   {"table", "internal", "routes", "20"},
-	"Bridge: published UDP port, used from the same network":             {"table", "", "from the same network, udp", "20"},
-	"Bridge: `com.docker.network.endpoint.ifname`":                       {"table", "names and MTU", "name of one endpoint's interface", "20"},
-	"Macvlan and ipvlan: MAC address without `--mac-address` (macvlan)":  {"lan_table", "macvlan", "MAC address", "28"},
-	"Macvlan and ipvlan: default route in a network without a parent":    {"lan_kinds", " without a parent", "routes", "20"},
-	"Macvlan and ipvlan: stations that remember another one":             {"lan_table", "macvlan, address that another station had", "from the LAN", "20"},
-	"Macvlan and ipvlan: several networks on one parent":                 {"lan_table", "macvlan, two networks on one parent", "second network", "20"},
+	"MAC address without `--mac-address` | random":               {"table", "reach", "MAC address", "28"},
+	"published ports at the container's own address":             {"table", "", "from outside, the container's own address and port", "20"},
+	"a port that mode `routed` opens, used from another network": {"table", "mode routed", "published port, from another network", "28"},
+	"mode `nat-unprotected`, from another network":               {"table", "mode nat-unprotected", "from another network", "28"},
+	"`enable_ip_masquerade=false` in mode `nat`, answers":        {"table", "masquerade off", "to outside, nothing published", "28"},
+	"gives internal networks a default route":                    {"table", "internal", "routes", "20"},
+	"a published UDP port of its own network":                    {"table", "", "from the same network, udp", "20"},
+	"does not know `ifname`":                                     {"table", "names and MTU", "name of one endpoint's interface", "20"},
+	"MAC address without `--mac-address` (macvlan)":              {"lan_table", "macvlan", "MAC address", "28"},
+	"a default route even without a parent":                      {"lan_kinds", " without a parent", "routes", "20"},
+	"does not announce a container's address":                    {"lan_table", "macvlan, address that another station had", "from the LAN", "20"},
+	"a second network on one parent":                             {"lan_table", "macvlan, two networks on one parent", "second network", "20"},
 }
 
-// Each claim of parity.md about one version of Docker's built-in drivers must have an e2e probe, which `make nightly`
-// runs against those drivers.
+// The claims about one version of Docker's built-in drivers must have e2e probes, which `make nightly` runs against
+// those drivers. parity.md describes the newest version that is probed, and older-engines.md the oldest.
 func TestDockerParityClaimsHaveE2EProbes(t *testing.T) {
-	text := read(t, "parity.md")
-	lines, section := map[string]string{}, ""
-	for l := range strings.Lines(text) {
-		if name, ok := strings.CutPrefix(l, "## "); ok {
-			section = strings.TrimSpace(name)
-		}
-		if cell, rest, ok := strings.Cut(strings.TrimPrefix(l, "| "), " | "); ok && strings.HasPrefix(l, "| ") {
-			lines[section+": "+cell] = rest
-		}
+	if mark := regexp.MustCompile(`\(\d\d(\.\d+)?\)`).FindString(read(t, "parity.md")); mark != "" {
+		t.Errorf("parity.md marks a row with the version %s; move it to older-engines.md", mark)
 	}
-	used := map[string]bool{}
-	for line, rest := range lines {
-		if !strings.Contains(rest, "(20.10)") && !strings.Contains(rest, "(28)") {
-			continue
-		}
-		found := false
-		for begin := range asserted {
-			if strings.HasPrefix(line, begin) {
-				found, used[begin] = true, true
-			}
-		}
-		if !found {
-			t.Errorf("parity.md says of a version what no probe asserts: %s | %s", line, rest)
-		}
-	}
-	for begin, p := range asserted {
-		if !used[begin] {
-			t.Errorf("parity.md says nothing of a version in %q", begin)
+	pageOf := map[string]string{"20": "older-engines.md", "28": "parity.md"}
+	for claim, p := range asserted {
+		if page := pageOf[p[3]]; !strings.Contains(read(t, page), claim) {
+			t.Errorf("%s does not say %q", page, claim)
 		}
 		source := read(t, "../e2e/"+p[0]+"_test.go")
 		if p[1] != "" {
