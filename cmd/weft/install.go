@@ -101,7 +101,7 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 	if err != nil {
 		return err
 	}
-	status, err := p.fetchStatus(ctx, install.AdminSocket(plugin))
+	status, err := p.fetchStatus(ctx, settings.AdminSocket(plugin))
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -11,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/engine"
@@ -137,7 +136,7 @@ func (p program) findDriver(ctx context.Context, name string, find func() (strin
 	if !plugin.Enabled {
 		return d, fmt.Errorf("plugin %s: disabled; type docker plugin enable %[1]s", name)
 	}
-	d = networkDriver{name: plugin.Name, socket: filepath.Join(plugin.Dir, "propagated-mount", daemon.AdminSocket)}
+	d = networkDriver{name: plugin.Name, socket: settings.AdminSocket(plugin)}
 	if socketChosen {
 		if d.socket, err = find(); err != nil {
 			return d, err
@@ -146,15 +145,12 @@ func (p program) findDriver(ctx context.Context, name string, find func() (strin
 			return d, usageErrorf("%s: not the socket of the plugin %s; choose the plugin with --plugin", d.socket, name)
 		}
 	}
-	var stored engine.Plugin
-	if err := json.Unmarshal(plugin.Config, &stored.Config); err != nil {
-		return d, fmt.Errorf("plugin %s: read its configuration: %w", name, err)
+	current, defaults, err := settings.Read(plugin)
+	if err != nil {
+		return d, err
 	}
-	for _, mount := range stored.Config.Mounts {
-		if mount.Name == "engine" {
-			d.hasNames = mount.Source != "" && mount.Source != os.DevNull
-		}
-	}
+	source := current[settings.EngineSource]
+	d.hasNames = source != "" && source != defaults[settings.EngineSource]
 	return d, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
@@ -67,7 +68,7 @@ func (p program) instanceOf(ctx context.Context, t installTarget) string {
 	if err != nil {
 		return t.plugin.Instance()
 	}
-	status, err := p.fetchStatus(ctx, install.AdminSocket(plugin))
+	status, err := p.fetchStatus(ctx, settings.AdminSocket(plugin))
 	if err != nil {
 		return t.plugin.Instance()
 	}

@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os/signal"
-	"path/filepath"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/upgrade"
 	"github.com/weftnet/weft/internal/admin"
@@ -49,7 +48,7 @@ command weft itself is not replaced.`,
 		signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // a lost terminal or pipe must not leave the plugin disabled
 		var s startStatus
 		works := func(ctx context.Context) error {
-			return s.await(ctx, filepath.Join(plugin.Dir, "propagated-mount", daemon.AdminSocket))
+			return s.await(ctx, settings.AdminSocket(plugin))
 		}
 		host := p.settingsHost(socket, steps.Runner{Out: p.err})
 		finish := host.WatchRestart(c.Context(), plugin)

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/upgrade"
@@ -66,7 +65,7 @@ func (in Installation) upgrade(ctx context.Context, plugin *engine.Managed, firs
 	}
 	planned.Enabled = true
 	in.Host.Warn = withoutRepeats(in.Host.Warn) // The plugin may restart twice.
-	works := func(ctx context.Context) error { return in.Host.Await(ctx, AdminSocket(plugin)) }
+	works := func(ctx context.Context) error { return in.Host.Await(ctx, settings.AdminSocket(plugin)) }
 	replace := steps.Step{Line: steps.Line("weft", "upgrade", "--plugin", in.Name, in.Bundle), Do: func(ctx context.Context) error {
 		finish := in.Host.WatchRestart(ctx, plugin)
 		defer finish(ctx)
@@ -121,9 +120,4 @@ func (in Installation) applyAfter(ctx context.Context, planned *engine.Managed, 
 		return in.Host.Apply(ctx, planned, in.Settings)
 	}
 	return restarted, err
-}
-
-// AdminSocket returns the socket at which a plugin answers weft's commands.
-func AdminSocket(plugin *engine.Managed) string {
-	return filepath.Join(plugin.Dir, "propagated-mount", daemon.AdminSocket)
 }

@@ -58,7 +58,7 @@ func (h Host) Apply(ctx context.Context, plugin *engine.Managed, change Change) 
 		if change.Verify == nil {
 			return nil
 		}
-		return change.Verify(ctx, adminSocket(plugin))
+		return change.Verify(ctx, AdminSocket(plugin))
 	})
 	served := h.serves(ctx, plugin)
 	if served && len(changes) == 0 && !change.Restart {
@@ -88,7 +88,7 @@ func (h Host) restartSteps(plugin *engine.Managed, current, changes Values, serv
 	disable := engineStep(plugin.Disable, "plugin", "disable", "-f", shortName(plugin))
 	enable := engineStep(plugin.Enable, "plugin", "enable", shortName(plugin))
 	await := steps.Check(func(ctx context.Context) error {
-		err := h.Await(ctx, adminSocket(plugin))
+		err := h.Await(ctx, AdminSocket(plugin))
 		switch {
 		case err == nil:
 			return nil
@@ -120,7 +120,7 @@ func (h Host) serves(ctx context.Context, plugin *engine.Managed) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	return h.Await(ctx, adminSocket(plugin)) == nil
+	return h.Await(ctx, AdminSocket(plugin)) == nil
 }
 
 func setStep(plugin *engine.Managed, values Values) steps.Step {
@@ -152,6 +152,7 @@ func lock(plugin *engine.Managed) (unlock func(), err error) {
 
 func shortName(plugin *engine.Managed) string { return strings.TrimSuffix(plugin.Name, ":latest") }
 
-func adminSocket(plugin *engine.Managed) string {
+// AdminSocket returns the socket at which a plugin answers weft's commands.
+func AdminSocket(plugin *engine.Managed) string {
 	return filepath.Join(plugin.Dir, "propagated-mount", daemon.AdminSocket)
 }
