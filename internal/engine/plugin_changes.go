@@ -60,6 +60,11 @@ func Manage(ctx context.Context, socket, name string) (*Managed, error) {
 	return m, nil
 }
 
+// Reload reads the plugin's state and settings again.
+func (m *Managed) Reload(ctx context.Context) error {
+	return m.decode(ctx, "/plugins/"+m.ID+"/json", m)
+}
+
 // Disable stops the plugin, also if networks use it. It does nothing if the plugin is disabled.
 func (m *Managed) Disable(ctx context.Context) error {
 	var now struct{ Enabled bool }

@@ -39,6 +39,16 @@ type Change struct {
 // Apply checks and makes a change, and leaves the plugin serving, even if it was disabled or had failed. After an error,
 // the plugin is as it was. restarted is false if there was nothing to do.
 func (h Host) Apply(ctx context.Context, plugin *engine.Managed, change Change) (restarted bool, err error) {
+	if !h.Runner.DryRun {
+		unlock, err := lock(plugin)
+		if err != nil {
+			return false, err
+		}
+		defer unlock()
+		if err := plugin.Reload(ctx); err != nil { // Another command may have changed it before the lock was free.
+			return false, err
+		}
+	}
 	changes, err := h.Check(plugin, change.Values)
 	if err != nil {
 		return false, err
@@ -46,13 +56,6 @@ func (h Host) Apply(ctx context.Context, plugin *engine.Managed, change Change) 
 	current, _, err := Read(plugin)
 	if err != nil {
 		return false, err
-	}
-	if !h.Runner.DryRun {
-		unlock, err := lock(plugin)
-		if err != nil {
-			return false, err
-		}
-		defer unlock()
 	}
 	verify := steps.Check(func(ctx context.Context) error {
 		if change.Verify == nil {

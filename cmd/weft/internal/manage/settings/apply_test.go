@@ -74,6 +74,7 @@ func (e *fakeEngine) apply(t *testing.T, secret string, failing ...int) (changes
 	must(t, err)
 	installed := pluginWith(t, "SECRET=old")
 	plugin.Config, plugin.Settings, plugin.Dir = installed.Config, installed.Settings, installed.Dir
+	plugin.Enabled = !plugin.Enabled // Apply must not trust what was read before its lock.
 	_, err = h.Apply(t.Context(), plugin, Change{Values: Values{"SECRET": secret}})
 	e.mu.Lock()
 	defer e.mu.Unlock()
