@@ -54,7 +54,10 @@ func TestSetAndJoinApplyOrGoBack(t *testing.T) {
 	_, peers, _ := strings.Cut(token, "@")
 	refuses(one, "from this host", "cluster", "join", token)
 	refuses(two, "refuses the token", "cluster", "join", strings.Repeat("0", 64)+"@"+peers)
+	refuses(two, "no such interface", "cluster", "join", token, "UNDERLAY=lna0")
 	says(two, "Joined host1. Next", "cluster", "join", token)
 	says(two, "Already joined host1", "cluster", "join", token)
+	cutInPort := token[:strings.Index(token, ":7947")+len(":79")]
+	refuses(two, ":79", "cluster", "join", cutInPort)
 	says(two, "\nJOIN=***\n", "set")
 }

@@ -65,11 +65,21 @@ earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay
 		if err != nil {
 			return err
 		}
+		if err := p.checkUnderlayExists(c.Context(), given["UNDERLAY"]); err != nil {
+			return err
+		}
+		current, _, err := settings.Read(plugin)
+		if err != nil {
+			return err
+		}
 		var joined join.Result
 		await := func(ctx context.Context, socket string) (err error) {
 			p.printFirewallHint(ctx, token)
 			_, _ = fmt.Fprintf(p.out, "Waiting for %s\n", terminal.Printable(token.Peers[0]))
 			joined, err = join.Await(ctx, socket, token, joinTimeout)
+			if err == nil && current["JOIN"] != given["JOIN"] {
+				err = join.CheckHosts(ctx, token)
+			}
 			if err == nil {
 				p.warnOfSeparateNetworks(ctx, socket)
 			}

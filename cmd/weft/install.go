@@ -70,6 +70,9 @@ func (p program) runInstall(ctx context.Context, t installTarget, given settings
 	if given["METRICS"] != "" {
 		in.Settings.Verify = p.verifyMetrics
 	}
+	if err := p.checkUnderlayExists(ctx, given["UNDERLAY"]); err != nil { // A script may install the VPN after weft.
+		in.Host.Warn(err.Error())
+	}
 	zoneSteps, err := t.firewalld.Install(ctx)
 	if err != nil {
 		return err

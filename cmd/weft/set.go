@@ -87,7 +87,7 @@ func (p program) checkUnderlayExists(ctx context.Context, value string) error {
 			}
 		}
 	}
-	return usageErrorf("UNDERLAY: this host has no such interface or address; choose one that ip -br addr shows, or start the VPN first")
+	return usageErrorf("UNDERLAY: this host has no such interface or address; choose one that ip -br addr shows, or start its VPN")
 }
 
 // flagErrorWithoutValue cuts the value off an error about an argument such as -SECRET=….

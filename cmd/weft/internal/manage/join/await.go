@@ -54,6 +54,17 @@ func Await(ctx context.Context, socket string, token overlay.JoinConfig, timeout
 	}
 }
 
+// CheckHosts returns an error if none of the token's hosts accepts a connection. A host that is in the cluster already
+// hears the others even if its new token is cut short.
+func CheckHosts(ctx context.Context, token overlay.JoinConfig) error {
+	for _, peer := range token.Peers {
+		if dial(ctx, peer) == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("this host hears its cluster, but cannot connect to the token's host, %s; copy the whole line of weft cluster token again", token.Peers[0])
+}
+
 func resultOf(status overlay.Status) Result {
 	result := Result{OnlyTCP: true}
 	for _, peer := range status.Peers {
