@@ -59,9 +59,9 @@ func (f Firewalld) Uninstall(ctx context.Context) (list []steps.Step, err error)
 }
 
 // Advice returns a note for each of weft's bridges that has no zone, because the user has named it. Install leaves these
-// alone: a name is the way to keep a network outside the zone.
+// alone: a name is the way to keep a network outside the zone. It also warns if the zone has allInterfaces.
 func (f Firewalld) Advice(ctx context.Context, bridges []string) []string {
-	if f.Ignore || len(bridges) == 0 {
+	if f.Ignore {
 		return nil
 	}
 	out, err := f.Client.Output(ctx, "--list-all-zones")
@@ -72,6 +72,11 @@ func (f Firewalld) Advice(ctx context.Context, bridges []string) []string {
 }
 
 func adviseZones(zones map[string]string, bridges []string) (notes []string) {
+	if zones[allInterfaces] == zone {
+		remove := steps.Line("firewall-cmd", "--zone="+zone, "--remove-interface="+allInterfaces)
+		notes = append(notes, fmt.Sprintf("Warning: firewalld trusts %s, so a LAN network opens all ports of this host to the LAN. Type:\n"+
+			"  %s && %[2]s --permanent && weft install", allInterfaces, remove))
+	}
 	for _, bridge := range bridges {
 		if hasZone(zones, bridge) {
 			continue

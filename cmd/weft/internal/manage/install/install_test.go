@@ -124,3 +124,11 @@ func TestOnlyBridgesWithoutZoneGetAdvice(t *testing.T) {
 		t.Errorf("notes %q, want one about shop2", notes)
 	}
 }
+
+func TestTrustInAllInterfacesGetsWarning(t *testing.T) {
+	f := Firewalld{Client: steps.Program{Name: script(t, "firewall-cmd", "echo 'trusted\n  interfaces: wf+'")}}
+	notes := f.Advice(t.Context(), nil)
+	if len(notes) != 1 || !strings.Contains(notes[0], "--remove-interface=wf+ --permanent") {
+		t.Errorf("notes %q, want one about wf+", notes)
+	}
+}
