@@ -160,6 +160,6 @@ func (p program) readToken() []byte {
 func (p program) printFirewallHint(ctx context.Context, token overlay.JoinConfig) {
 	command := join.PortsOf(token.Peers[0]).OpenCommand(ctx, p.root, steps.Program{Name: "firewall-cmd"})
 	if command != "" {
-		_, _ = fmt.Fprintf(p.err, "This host has a firewall. Unless the cluster's ports are open, type:\n  %s\n", command)
+		_, _ = fmt.Fprintf(p.err, "This host has a firewall. Unless the cluster's ports are open, type:\n  %s\n", strings.ReplaceAll(command, "sudo ", p.sudo()))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -31,7 +32,7 @@ If a step fails, or you press Ctrl-C, the earlier ones are undone. An upgrade th
 if new settings then fail. The findings of weft doctor at the end do not change the exit code.
 weft uninstall --all removes everything again.`,
 		Example: `  sudo weft-plugin/weft install
-  sudo weft-plugin/weft install --docker-socket METRICS=:9324
+  sudo weft-plugin/weft install --docker-socket METRICS=:9793
   sudo weft-plugin/weft install --plugin weft-swarm SCOPE=global`,
 	}
 	c.SetFlagErrorFunc(flagErrorWithoutValue)
@@ -39,6 +40,9 @@ weft uninstall --all removes everything again.`,
 	findTarget := p.installTargetFlags(c)
 	runner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) > 0 && isBundleArchive(args[0]) {
+			return usageErrorf("install %s: a bundle installs itself; type %s, then weft-plugin/weft install", args[0], steps.Line("tar", "-xzf", args[0]))
+		}
 		given, err := settings.Parse(args)
 		if err != nil {
 			return err
@@ -58,6 +62,10 @@ weft uninstall --all removes everything again.`,
 		return p.runInstall(c.Context(), t, given, runner())
 	}
 	return c
+}
+
+func isBundleArchive(arg string) bool {
+	return strings.HasSuffix(arg, ".tar.gz") && !strings.Contains(arg, "=")
 }
 
 func (p program) runInstall(ctx context.Context, t installTarget, given settings.Values, runner steps.Runner) error {

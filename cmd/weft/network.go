@@ -8,9 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 )
+
+// dockerNetworkCommands are the subcommands of docker network that weft network lacks.
+var dockerNetworkCommands = []string{"connect", "disconnect", "inspect", "list", "ls", "prune", "remove", "rm"}
 
 // network implements `weft network`.
 func (p program) network() *cobra.Command {
@@ -22,6 +26,12 @@ func (p program) network() *cobra.Command {
 			return p.postAndPrint(c.Context(), find, admin.PathNetwork, words[0])
 		},
 	}, p.restore(socket), p.antispoof(socket), p.networkCreate(socket))
+	c.Args = func(_ *cobra.Command, words []string) error {
+		if len(words) > 0 && slices.Contains(dockerNetworkCommands, words[0]) {
+			return usageErrorf("network %s: Docker does that; type %s", words[0], steps.Line("docker network", words...))
+		}
+		return nil
+	}
 	find = p.socketFlags(c.PersistentFlags())
 	return c
 }

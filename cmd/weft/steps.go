@@ -27,3 +27,11 @@ func (p program) dockerClient() (steps.Program, error) {
 	}
 	return steps.Program{Name: "docker", Env: []string{"DOCKER_HOST=unix://" + socket, "DOCKER_CONTEXT="}}, nil
 }
+
+// sudo returns what this user types before a command that needs root. A host where root logs in may lack sudo.
+func (p program) sudo() string {
+	if p.superuser && p.env("SUDO_USER") == "" {
+		return ""
+	}
+	return "sudo "
+}

@@ -62,8 +62,8 @@ func (p program) uninstallInstance(ctx context.Context, name string) error {
 	log.SetOutput(p.err)
 	lock, err := kernel.Acquire(ctx, log, name, "weft uninstall")
 	if errors.Is(err, kernel.ErrAlreadyRunning) {
-		return fmt.Errorf("%w; remove its networks first, then the plugin, with weft uninstall --all, "+
-			"or stop the service: systemctl disable --now weft", err)
+		return fmt.Errorf("to remove weft, type weft uninstall --all (for the service, first systemctl disable --now weft); "+
+			"without --all, this only cleans up after a deleted plugin, but %w", err)
 	} else if err != nil {
 		return err
 	}

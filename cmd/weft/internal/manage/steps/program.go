@@ -61,12 +61,15 @@ func (p Program) Outputs(ctx context.Context, args ...string) ([]byte, string, e
 	return out, stderr.String(), fmt.Errorf("%s: %w", p.Name, err)
 }
 
+// enginePrefix matches what Docker puts before the error of a plugin.
+var enginePrefix = regexp.MustCompile(`^Error response from daemon: |(remote: )?(Network|Ipam)Driver\.\w+: `)
+
 // lastMessage returns the last line that is neither empty nor a pointer to the help.
 func lastMessage(stderr string) string {
 	for _, line := range slices.Backward(strings.Split(stderr, "\n")) {
 		line = strings.TrimSpace(line)
 		if line != "" && !strings.Contains(line, " --help'") {
-			return strings.TrimPrefix(line, "Error response from daemon: ")
+			return enginePrefix.ReplaceAllString(line, "")
 		}
 	}
 	return ""

@@ -4,6 +4,7 @@ package steps
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -63,14 +64,20 @@ func (r Runner) run(ctx context.Context, s Step) error {
 // print ignores errors, because a lost terminal must not stop a change halfway.
 func (r Runner) print(line string) { _, _ = fmt.Fprintln(r.Out, terminal.Printable(line)) }
 
+// undoneError is an error whose rollback was announced. If a step runs steps of its own, the two rollbacks read as one.
+type undoneError struct{ error }
+
+func (e undoneError) Unwrap() error { return e.error }
+
 // rollBack undoes the completed steps. It returns cause, together with the errors of the rollback.
 func (r Runner) rollBack(ctx context.Context, completed []Step, cause error) error {
 	var undo []Step
 	for _, s := range slices.Backward(completed) {
 		undo = append(undo, s.Undo...)
 	}
-	if len(undo) > 0 {
+	if len(undo) > 0 && !errors.As(cause, new(undoneError)) {
 		r.print("Undoing the steps above:")
+		cause = undoneError{cause}
 	}
 	for _, s := range undo {
 		undoCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)

@@ -67,9 +67,22 @@ func TestLineQuotesArgumentsAndMasksSecrets(t *testing.T) {
 }
 
 func TestProgramErrorIsItsLastMessage(t *testing.T) {
-	const script = `printf "warning\nError response from daemon: no such plugin\n\nSee 'docker --help'.\n" >&2; exit 1`
+	const script = `printf "warning\nError response from daemon: IpamDriver.RequestPool: no such plugin\n\nSee 'docker --help'.\n" >&2; exit 1`
 	_, err := Program{Name: "sh"}.Output(t.Context(), "-c", script)
 	if err == nil || err.Error() != "sh: no such plugin" {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestNestedRollbackIsAnnouncedOnce(t *testing.T) {
+	var j journal
+	var out strings.Builder
+	r := Runner{Out: &out}
+	inner := Check(func(ctx context.Context) error {
+		return r.Run(ctx, j.step("set", nil).UndoneBy(j.step("unset", nil)), j.step("enable", errors.New("refused")))
+	})
+	err := r.Run(t.Context(), j.step("create", nil).UndoneBy(j.step("remove", nil)), inner)
+	if err == nil || !strings.HasSuffix(out.String(), "Undoing the steps above:\n+ unset\n+ remove\n") {
+		t.Errorf("printed %q, error %v", &out, err)
 	}
 }
