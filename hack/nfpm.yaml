@@ -35,3 +35,6 @@ contents:
   - {src: contrib/systemd/weft.default, dst: /etc/default/weft, type: config|noreplace, file_info: {mode: 0o600}}
   - {src: LICENSE, dst: /usr/share/doc/weft/copyright}
   - {src: "docs/*.md", dst: /usr/share/doc/weft/docs/} # what the command points to
+  - {src: "docs/*.{png,svg,yaml}", dst: /usr/share/doc/weft/docs/} # what the manual links to
+  - {src: docs/design, dst: /usr/share/doc/weft/docs/design, type: tree}
+  - {src: examples, dst: /usr/share/doc/weft/examples, type: tree}
