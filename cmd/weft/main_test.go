@@ -59,6 +59,8 @@ func TestCommandsValidateArgumentsAndPrintUsage(t *testing.T) {
 		{"expose blue 10.44.9", 2, "", "10.44.9: not an address"},
 		{"address release --stranded 10.0.0.1", 2, "", "an address, or --stranded"},
 		{"address release here", 2, "", `"here"`},
+		{"network rm lan", 2, "", "type docker network rm lan"},
+		{"install weft.tar.gz", 2, "", "type tar -xzf weft.tar.gz, then"},
 		{"secret change", 2, "", "add, use, remove"},
 		{"policy", 2, "", "choose from show, test, set"},
 		{"policy test web", 2, "", "write weft policy test FROM TO [PROTOCOL [PORT]]"},
