@@ -31,7 +31,7 @@ each host. The first chooses subnet and encryption, and the others follow. To jo
 was made with docker network create, add its -o vni=NUMBER.
 
 Names work across hosts if each plugin has Docker's socket before the network is created:
-weft set engine.source=/var/run/docker.sock. That gives the plugin full control of Docker.`
+weft install --docker-socket. That gives the plugin full control of Docker.`
 
 // networkCreate implements `weft network create`.
 func (p program) networkCreate(find func() (string, error)) *cobra.Command {
@@ -89,10 +89,6 @@ func (p program) runCreate(ctx context.Context, c create.Command, r create.Reque
 	if c.Host, err = hostinfo.ReadTopology(ctx, p.hostPath("/sys")); err != nil {
 		return err
 	}
-	if forCompose {
-		version, _ := docker.Output(ctx, "compose", "version", "--short") // Compose may be missing, or be docker-compose 1.
-		return c.PrintCompose(r, compose.DropsIPAMOptions(strings.TrimSpace(string(version))))
-	}
 	socket, err := p.dockerSocket()
 	if err != nil {
 		return err
@@ -102,6 +98,11 @@ func (p program) runCreate(ctx context.Context, c create.Command, r create.Reque
 		return err
 	}
 	c.Networks = e.Networks
+	if forCompose {
+		version, _ := docker.Output(ctx, "compose", "version", "--short") // Compose may be missing, or be docker-compose 1.
+		return c.PrintCompose(r, compose.DropsIPAMOptions(strings.TrimSpace(string(version))))
+	}
+	c.HasUFW = hostinfo.UFWEnabled(p.root)
 	c.SwapsAddresses = e.MajorVersion() < 29
 	c.Docker = docker.Step
 	if p.superuser {

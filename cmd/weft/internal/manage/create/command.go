@@ -1,6 +1,7 @@
 package create
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -10,6 +11,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/terminal"
@@ -27,6 +29,7 @@ type Command struct {
 	Docker   func(args ...string) steps.Step
 	Driver   string // Driver is the plugin's name for docker network create -d.
 	HasNames bool   // HasNames means that the plugin has Docker's socket.
+	HasUFW   bool
 	Host     hostinfo.Topology
 	Networks []engine.Network
 	Survey   func(ctx context.Context, vni uint32) (cluster.Survey, error)
@@ -38,6 +41,10 @@ type Command struct {
 
 // Run creates the network, unless it exists as requested.
 func (c Command) Run(ctx context.Context, r Request) error {
+	r, err := r.completeRange(c.Host)
+	if err != nil {
+		return err
+	}
 	for _, existing := range c.Networks {
 		if existing.Name == r.given.name {
 			return c.confirm(ctx, r, existing)
@@ -49,10 +56,21 @@ func (c Command) Run(ctx context.Context, r Request) error {
 	case r.overlay:
 		return c.createOverlay(ctx, r)
 	}
-	if err := c.Runner.Run(ctx, c.createStep(r.given)); err != nil || c.Runner.DryRun {
+	if err := c.run(ctx, r.given, c.createStep(r.given)); err != nil || c.Runner.DryRun {
 		return err
 	}
 	return c.report(r.given, fmt.Sprintf("Created %s, a bridge network on this host.", r.given.name))
+}
+
+// run runs the steps that create a network. A real run leaves the checks to the plugin, which may be newer.
+func (c Command) run(ctx context.Context, n network, list ...steps.Step) error {
+	if err := c.Runner.Run(ctx, list...); err != nil || !c.Runner.DryRun {
+		return err
+	}
+	if err := cmp.Or(n.checkOptions(), c.checkBridgeSubnet(n)); err != nil {
+		return fmt.Errorf("this would fail: %w", err)
+	}
+	return nil
 }
 
 func (c Command) createStep(n network) steps.Step {
@@ -60,7 +78,7 @@ func (c Command) createStep(n network) steps.Step {
 }
 
 func (c Command) createLAN(ctx context.Context, r Request) error {
-	n, l, err := planLAN(r, c.Host)
+	n, l, err := c.planLAN(r)
 	if err != nil {
 		return err
 	}
@@ -74,7 +92,7 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 	case r.leavesSubnetOpen():
 		list = []steps.Step{c.createStep(n.withoutSubnet())}
 	}
-	if err := c.Runner.Run(ctx, list...); err != nil {
+	if err := c.run(ctx, n, list...); err != nil {
 		return l.adviseRange(n, err)
 	}
 	if c.Runner.DryRun {
@@ -116,7 +134,7 @@ func (c Command) createOverlay(ctx context.Context, r Request) error {
 		}
 		return nil
 	})
-	if err := c.Runner.Run(ctx, c.createStep(n), agree); err != nil || c.Runner.DryRun {
+	if err := c.run(ctx, n, c.createStep(n), agree); err != nil || c.Runner.DryRun {
 		return err
 	}
 	encryption := "not encrypted"
@@ -213,7 +231,10 @@ func existsError(n network, difference string) error {
 func (c Command) report(n network, lines ...string) error {
 	run := "  docker run -d --network " + n.name
 	if n.servesNames() {
-		lines = append(lines, fmt.Sprintf("With --dns %s, containers find each other by name, on the hosts where this command says so.", n.gateway))
+		lines = append(lines, fmt.Sprintf("With --dns %s, containers find each other by name, on all hosts where weft has Docker's socket.", n.gateway))
+		if c.HasUFW {
+			lines = append(lines, "ufw must let them ask: ufw allow in on "+datapath.BridgePrefix+"+ to any port 53")
+		}
 		run += " --dns " + n.gateway.String()
 	}
 	for _, line := range append(lines, "Start a container, and see its address:", run+" nginx", "  weft ps") {

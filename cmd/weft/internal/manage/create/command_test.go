@@ -150,6 +150,9 @@ func TestFirstHostDerivesSettingsFromName(t *testing.T) {
 	c.Host.Routes = []hostinfo.Route{{To: netip.MustParsePrefix("10.168.0.0/16")}}
 	expect(t, c, Flags{Overlay: true}, "-o dns=true", "--dns 10.169.0.1 nginx")
 	c.Host.Routes[0].To = netip.MustParsePrefix("10.0.0.0/8")
+	c.HasUFW = true
+	expect(t, c, Flags{Overlay: true}, "--subnet 172.16.128.0/20", "ufw allow in on wfb+ to any port 53")
+	c.Host.Routes = append(c.Host.Routes, hostinfo.Route{To: netip.MustParsePrefix("172.16.0.0/12")})
 	expect(t, c, Flags{Overlay: true}, "^error", "as in --subnet")
 }
 
@@ -218,4 +221,59 @@ func TestLANWarnsIfEngineSwapsAddresses(t *testing.T) {
 	c := testCommand()
 	c.SwapsAddresses = true
 	expect(t, c, Flags{LAN: true}, "may swap addresses")
+}
+
+func TestShortRangeIsCompletedFromTheLAN(t *testing.T) {
+	expect(t, testCommand(), Flags{LAN: true, Range: "200 - 220"}, ".254 --ipam-opt range=192.168.1.200-192.168.1.220 blue")
+	expect(t, testCommand(), Flags{LAN: true, Range: "20-30", Parent: "wlan0"}, "range=192.168.2.20-192.168.2.30")
+	expect(t, testCommand(), Flags{LAN: true, Range: "200-300"}, "^error: --range")
+	expect(t, testCommand(), Flags{LAN: true, Range: "20-30", Parent: "bond0.30", Subnet: "10.30.0.0/16"}, "^error", "ambiguous")
+}
+
+func TestIPVLANIsChosenWhereMacvlanCannotWork(t *testing.T) {
+	c := testCommand()
+	c.Networks = []engine.Network{{Name: "old", Driver: "ipvlan"}}
+	c.Networks[0].Options = map[string]string{"parent": "br0"}
+	expect(t, c, Flags{LAN: true}, "mode=ipvlan -o parent=br0")
+	for kind, want := range map[string]string{"bond": "mode=ipvlan", "bridge": "mode=macvlan"} {
+		c.Host.Links = []hostinfo.Link{{Name: "up0", Kind: kind, Up: true, Ethernet: true}, {Name: "wlan0", Wireless: true, PortOf: "up0"}}
+		expect(t, c, Flags{LAN: true, Parent: "up0"}, want)
+	}
+}
+
+func TestDryRunFindsWhatThePluginWouldRefuse(t *testing.T) {
+	c := clustered(cluster.Survey{})
+	c.Runner.DryRun = true
+	for want, f := range map[string]Flags{
+		`did you mean "mtu"`:   {Options: []string{"mtuu=1400"}},
+		`did you mean "keep"`:  {LAN: true, IPAMOptions: []string{"kep=1h"}},
+		"of interface docker0": {Subnet: "172.17.0.0/24"},
+	} {
+		expect(t, c, f, "error: this would fail", want)
+	}
+	for _, f := range []Flags{
+		{}, {LAN: true}, {LAN: true, Range: "200-220"}, {Overlay: true, Encrypted: true},
+		{Subnet: "172.17.0.0/24", IPAMOptions: []string{"tenant=red"}},
+		{Subnet: "192.168.1.0/24", Options: []string{"bridge=br0"}},
+	} {
+		expect(t, c, f, "error: <nil>")
+	}
+}
+
+func FuzzFlagsYieldAValidComposeBlock(f *testing.F) {
+	f.Add("200-220", "", "a -> b")
+	f.Add("192.168.1.192/27", "192.168.1.0/24", "# $x\n")
+	f.Fuzz(func(t *testing.T, addresses, subnet, option string) {
+		var out strings.Builder
+		c := testCommand()
+		c.Runner.Out = &out
+		r, err := Flags{LAN: true, Plugin: DefaultPlugin, Range: addresses, Subnet: subnet, Options: []string{"allow=" + option}}.Parse("lan")
+		if err != nil || c.PrintCompose(r, false) != nil {
+			return
+		}
+		var file map[string]map[string]any
+		if err := yaml.Unmarshal([]byte(out.String()), &file); err != nil || len(file) != 1 || len(file["networks"]) != 1 {
+			t.Errorf("%v in\n%s", err, &out)
+		}
+	})
 }

@@ -17,6 +17,10 @@ import (
 // `ipam: options`. The file may also be used with such a Compose elsewhere. So if the loss would go unnoticed, the block
 // refers to an external network.
 func (c Command) PrintCompose(r Request, dropsOptions bool) error {
+	r, err := r.completeRange(c.Host)
+	if err != nil {
+		return err
+	}
 	block, err := c.composeBlock(r, dropsOptions)
 	if err != nil {
 		return err
@@ -33,7 +37,7 @@ func (c Command) composeBlock(r Request, dropsOptions bool) (block string, err e
 	n := r.given
 	var l lan
 	if r.lan {
-		if n, l, err = planLAN(r, c.Host); err != nil {
+		if n, l, err = c.planLAN(r); err != nil {
 			return "", err
 		}
 	}

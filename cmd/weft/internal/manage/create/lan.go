@@ -12,6 +12,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 )
 
@@ -28,15 +29,55 @@ func (r Request) leases() bool {
 	return r.lan && !r.given.addresses.IsValid() && !r.given.hasAddressSource()
 }
 
+// completeRange returns the request with a short range turned into addresses of the LAN.
+func (r Request) completeRange(host hostinfo.Topology) (Request, error) {
+	if r.shortRange == "" {
+		return r, nil
+	}
+	l, err := findLAN(host, r.given)
+	if err != nil {
+		return r, err
+	}
+	subnet := l.subnet
+	if len(r.given.subnets) > 0 {
+		subnet = r.given.subnets[0]
+	}
+	if subnet.Bits() < 24 {
+		return r, argumentErrorf("--range %s: ambiguous on the LAN of %s; write the whole first address, as in 192.168.1.200-220", r.shortRange, l.Name)
+	}
+	a := subnet.Addr().As4()
+	r.given.addresses, err = parseRange(fmt.Sprintf("%d.%d.%d.%s", a[0], a[1], a[2], r.shortRange))
+	if err != nil {
+		return r, argumentErrorf("--range: %w", err)
+	}
+	return r, nil
+}
+
+// needsIPVLAN reports whether macvlan cannot work on a link. An access point accepts only one MAC address from each
+// station, and the kernel does not mix the two modes on one parent.
+func (c Command) needsIPVLAN(link string) bool {
+	wireless := func(l hostinfo.Link) bool {
+		return l.Wireless && (l.Name == link || l.PortOf == link && c.isBond(link))
+	}
+	ipvlan := func(n engine.Network) bool {
+		return n.Options["parent"] == link && (n.Driver == "ipvlan" || input.Keyword(n.Options["mode"]) == "ipvlan")
+	}
+	return slices.ContainsFunc(c.Host.Links, wireless) || slices.ContainsFunc(c.Networks, ipvlan)
+}
+
+func (c Command) isBond(link string) bool {
+	return slices.ContainsFunc(c.Host.Links, func(l hostinfo.Link) bool { return l.Name == link && l.Kind == "bond" })
+}
+
 // planLAN completes a request for a LAN network.
-func planLAN(r Request, host hostinfo.Topology) (network, lan, error) {
+func (c Command) planLAN(r Request) (network, lan, error) {
 	n := r.given.clone()
-	l, err := findLAN(host, n)
+	l, err := findLAN(c.Host, n)
 	if err != nil {
 		return n, l, err
 	}
 	n.options["parent"] = l.Name
-	if l.Wireless { // An access point accepts only one MAC address from each station.
+	if c.needsIPVLAN(l.Name) {
 		setDefault(n.options, "mode", "ipvlan")
 	}
 	setDefault(n.options, "mode", "macvlan")

@@ -21,13 +21,16 @@ import (
 const (
 	// firstVNI keeps derived VNIs above those that people choose.
 	firstVNI = 1 << 20
-	// subnetCount is the number of /20 subnets in 10.160.0.0/11, from which the first host chooses. That range is far
-	// from the defaults of Docker, Kubernetes and home routers.
-	subnetCount = 512
+	// subnetBits is the prefix length of the subnets that the first host chooses.
+	subnetBits  = 20
 	unencrypted = "none"
 	// dockerVNI is the built-in overlay driver's name for the option vni.
 	dockerVNI = "com.docker.network.driver.overlay.vxlanid_list"
 )
+
+// subnetRanges are the ranges from which the first host chooses. The first is far from the defaults of Docker,
+// Kubernetes and home routers. The second, which Docker skips, is for hosts whose VPN takes all of 10.0.0.0/8.
+var subnetRanges = []netip.Prefix{netip.MustParsePrefix("10.160.0.0/11"), netip.MustParsePrefix("172.16.0.0/16")}
 
 // nameHash must never change: hosts of different releases find each other's networks by it.
 func nameHash(name string) uint32 {
@@ -83,11 +86,17 @@ func clash(used []usedSubnet, subnet netip.Prefix) string {
 // freeSubnet returns a subnet that this host does not use. The search begins at a place that follows from the name, so
 // hosts that create a network at once choose alike, and different networks rarely do.
 func freeSubnet(name string, used []usedSubnet) (netip.Prefix, bool) {
-	for i := range uint32(subnetCount) {
-		k := (nameHash(name) + i) % subnetCount
-		subnet := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(160 + k/16), byte(k % 16 * 16), 0}), 20)
-		if clash(used, subnet) == "" {
-			return subnet, true
+	for _, r := range subnetRanges {
+		first := binary.BigEndian.Uint32(r.Addr().AsSlice())
+		count := uint32(1) << (subnetBits - r.Bits())
+		for i := range count {
+			index := (nameHash(name) + i) % count
+			var addr [4]byte
+			binary.BigEndian.PutUint32(addr[:], first+index<<(32-subnetBits))
+			subnet := netip.PrefixFrom(netip.AddrFrom4(addr), subnetBits)
+			if clash(used, subnet) == "" {
+				return subnet, true
+			}
 		}
 	}
 	return netip.Prefix{}, false
@@ -133,7 +142,8 @@ func (n *network) begin(s cluster.Survey, used []usedSubnet) error {
 	}
 	subnet, ok := freeSubnet(n.name, used)
 	if !ok {
-		return fmt.Errorf("network %s: this host uses or routes all of 10.160.0.0/11; add a subnet that is free on all hosts, as in --subnet 172.29.0.0/20", n.name)
+		return fmt.Errorf("network %s: this host uses or routes all of %s and %s; add a subnet that is free on all hosts, as in --subnet 192.168.224.0/20",
+			n.name, subnetRanges[0], subnetRanges[1])
 	}
 	n.subnets = []netip.Prefix{subnet}
 	return nil
@@ -216,7 +226,8 @@ func disagreement(s cluster.Survey) string {
 // overlaySummary says which hosts have a network, and what to type on the others.
 func (r Request) overlaySummary(n network, s cluster.Survey) (lines []string) {
 	if !n.servesNames() && n.options["dns"] == "" {
-		lines = append(lines, "Containers on different hosts reach each other by address. For names, see weft network create -h.")
+		lines = append(lines, "Containers on different hosts reach each other by address.",
+			"For names, each host needs weft install --docker-socket before it creates the network.")
 	}
 	if len(s.Hosts) > 0 {
 		var names []string
@@ -234,7 +245,11 @@ func (r Request) overlaySummary(n network, s cluster.Survey) (lines []string) {
 	if r.given.vniOption() == "" && n.vniOption() != fmt.Sprint(derivedVNI(n.name)) {
 		r.given.options["vni"] = n.vniOption()
 	}
-	return append(lines, "No other host was found with it. On the others, after `weft cluster join`:", "  "+r.line())
+	before := "`weft cluster join`"
+	if n.servesNames() {
+		before += " and, for names, `weft install --docker-socket`"
+	}
+	return append(lines, "No other host was found with it. On the others, after "+before+":", "  "+r.line())
 }
 
 func (n network) servesNames() bool {

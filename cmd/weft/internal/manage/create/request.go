@@ -38,6 +38,8 @@ type Request struct {
 	lan, overlay bool
 	plugin       string
 	given        network // given has only what the user chose.
+	// shortRange is a --range with only the last numbers of its ends, as in 200-220. completeRange reads it.
+	shortRange string
 }
 
 // networkName matches the names that need no quotes in a shell, and cannot be taken for a flag.
@@ -64,10 +66,16 @@ func (f Flags) Parse(name string) (r Request, err error) {
 	if err := f.addOptions(n); err != nil {
 		return r, err
 	}
+	r = Request{lan: f.LAN, overlay: f.Overlay, plugin: f.Plugin}
+	if text := strings.TrimSpace(rangeDashes.Replace(f.Range)); shortRange.MatchString(text) {
+		r.shortRange = text
+		f.Range = ""
+	}
 	if err := f.addAddresses(&n); err != nil {
 		return r, err
 	}
-	return Request{lan: f.LAN, overlay: f.Overlay, plugin: f.Plugin, given: n}, nil
+	r.given = n
+	return r, nil
 }
 
 func (f Flags) checkCombination() error {
@@ -155,7 +163,7 @@ func (f Flags) addAddresses(n *network) (err error) {
 func parseSubnet(text string) (netip.Prefix, error) {
 	subnet, err := netip.ParsePrefix(strings.TrimSpace(text))
 	if err != nil || !subnet.Addr().Is4() {
-		return subnet, fmt.Errorf("%q: not an IPv4 subnet; write it as 192.168.1.192/26", text)
+		return subnet, fmt.Errorf("%q: not an IPv4 subnet; write it as 192.168.1.0/24", text)
 	}
 	if subnet != subnet.Masked() {
 		return subnet, fmt.Errorf("%s: that subnet begins at %s; write %s if you mean it", subnet, subnet.Masked().Addr(), subnet.Masked())
@@ -165,6 +173,8 @@ func parseSubnet(text string) (netip.Prefix, error) {
 
 // rangeDashes replaces what the pages of routers put between the ends of a range.
 var rangeDashes = strings.NewReplacer("–", "-", "~", "-", " to ", "-")
+
+var shortRange = regexp.MustCompile(`^\d+ *- *\d+$`)
 
 // parseRange reads a range, a subnet or one address.
 func parseRange(text string) (netipx.IPRange, error) {

@@ -3,21 +3,17 @@ package join
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
 	"strconv"
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/overlay"
 )
 
 // firewalldTimeout limits the query whether firewalld runs.
 const firewalldTimeout = 10 * time.Second
-
-var ufwEnabled = regexp.MustCompile(`(?mi)^ENABLED=["']?yes`)
 
 // Ports are the ports that the hosts of a cluster open to each other.
 type Ports struct{ gossip, vxlan, encrypted uint16 }
@@ -37,8 +33,7 @@ func (p Ports) String() string {
 // OpenCommand returns the command that opens the ports in the firewall of the host at root. It returns "" if neither
 // ufw nor firewalld is active.
 func (p Ports) OpenCommand(ctx context.Context, root string, firewallCmd steps.Program) string {
-	config, err := os.ReadFile(filepath.Join(root, "etc/ufw/ufw.conf"))
-	if err == nil && ufwEnabled.Match(config) {
+	if hostinfo.UFWEnabled(root) {
 		return fmt.Sprintf("sudo ufw allow %d && sudo ufw allow %d,%d/udp", p.gossip, p.vxlan, p.encrypted)
 	}
 	ctx, cancel := context.WithTimeout(ctx, firewalldTimeout)
