@@ -25,13 +25,40 @@ const sameMAC = `services:
 
 // composeProject is a directory in which a user types commands, with the Compose that comes with the engine.
 type composeProject struct {
-	e   *engine
-	dir string
+	e    *engine
+	dir  string
+	path string // a directory that is searched for programs first, or ""
+}
+
+func newComposeProject(t *testing.T) composeProject {
+	t.Helper()
+	e := newEngine(t, nil)
+	e.installPlugin(t)
+	p := composeProject{e: e, dir: filepath.Join(e.dir, "shop")}
+	if err := os.Mkdir(p.dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// interfering returns the project with a docker command that runs a shell command before it removes a network.
+func (p composeProject) interfering(t *testing.T, command string) composeProject {
+	t.Helper()
+	p.path = filepath.Join(p.e.dir, "interfering")
+	script := "#!/bin/sh\nPATH=${PATH#*:}\nif [ \"$1 $2\" = 'network rm' ]; then " + command + "; fi\nexec docker \"$@\"\n"
+	// A child process writes the script, because a parallel test could inherit the open file and make it busy.
+	if out, err := p.try("sh", "-c", `mkdir -p "$0" && printf %s "$1" >"$0/docker" && chmod +x "$0/docker"`, p.path, script); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return p
 }
 
 func (p composeProject) try(args ...string) (string, error) {
 	c := p.e.inside(append([]string{"env", "-C", p.dir}, args...)...)
 	c.Env = append(c.Env, "DOCKER_HOST=unix://"+p.e.socket(), "DOCKER_CONFIG="+p.e.dir)
+	if p.path != "" {
+		c.Env = append(c.Env, "PATH="+p.path+":"+os.Getenv("PATH"))
+	}
 	out, err := c.CombinedOutput()
 	return string(out), err
 }
@@ -75,14 +102,10 @@ func (p composeProject) containers(t *testing.T) string {
 	return strings.Join(lines, "\n")
 }
 
-func TestMigrateKeepsVolumesThroughMoveUndoAndRollback(t *testing.T) {
+func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.installPlugin(t)
-	p := composeProject{e: e, dir: filepath.Join(e.dir, "shop")}
-	if err := os.Mkdir(p.dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	p := newComposeProject(t)
+	e := p.e
 	p.write(t, "compose.yaml", fmt.Sprintf(migratedProject, image))
 	p.compose(t, "up", "-d", "--scale", "db=2")
 	p.compose(t, "up", "--no-start", "idle")
@@ -104,7 +127,16 @@ func TestMigrateKeepsVolumesThroughMoveUndoAndRollback(t *testing.T) {
 	p.migrate(t, "--dry-run", "+ docker network rm shop_default", "<nil>")
 	check("bridge", "compose.yaml")
 
-	p.migrate(t, "--yes", "resolve as before: db, web\n", "answer as before: 8080\n", "<nil>")
+	ids := e.must(t, "ps", "-aq", "--filter", "name=db")
+	p.interfering(t, "exit 1").migrate(t, "--yes", "Undoing the steps above", "exit status 1")
+	check("bridge", "compose.yaml")
+	// Compose 1 recreates all running containers if one shares a network namespace.
+	if now := e.must(t, "ps", "-aq", "--filter", "name=db"); now != ids && suite.version.major > 20 {
+		t.Error("the rollback recreated containers whose network was intact")
+	}
+
+	p.interfering(t, `docker "$@"; kill -KILL $PPID; exit`).migrate(t, "--yes", "+ docker network rm")
+	p.migrate(t, "--yes", "did not finish", "resolve as before: db, web\n", "answer as before: 8080\n", "<nil>")
 	p.compose(t, "up", "-d", "web")
 	p.migrate(t, "", "uses weft already", "<nil>")
 	check(ours, "compose.override.yaml, compose.yaml")
@@ -116,4 +148,53 @@ func TestMigrateKeepsVolumesThroughMoveUndoAndRollback(t *testing.T) {
 	p.migrate(t, "--yes", "write compose.weft.yaml", "Undoing the steps above", "exit status 1")
 	check("bridge", "compose.override.yaml, compose.yaml")
 	p.compose(t, "--profile", "tools", "down", "-v")
+}
+
+// guardedProject has a macvlan network without a gateway, on a link where the host has no router.
+const guardedProject = `services:
+  sensor: {image: %q, stop_signal: KILL, networks: [iot]%s}
+  db: {image: slash, stop_signal: KILL%s}
+networks:
+  iot:
+    driver: macvlan
+    driver_opts: {parent: iot0}
+    ipam: {config: [{subnet: 192.168.20.0/24}]}
+`
+
+func TestMigrateRefusesLossesAndKeepsGateway(t *testing.T) {
+	t.Parallel()
+	everydayOn(t, 28)
+	p := newComposeProject(t)
+	e := p.e
+	e.net(t, "ip", "link", "add", "iot0", "up", "type", "veth", "peer", "name", "iot1")
+	e.net(t, "ip", "link", "set", "iot1", "up")
+	e.must(t, "create", "--name", "base", image)
+	e.must(t, "commit", "--change", "VOLUME /data/", "base", "slash")
+	e.must(t, "rm", "base")
+	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, image, "", ""))
+	p.write(t, "prod.env", "A=1\n")
+	p.compose(t, "--env-file", "prod.env", "up", "-d")
+	gateway := func() string {
+		id := e.must(t, "ps", "-q", "--filter", "name=sensor")
+		return e.must(t, "inspect", "-f", "{{.NetworkSettings.Networks.shop_iot.Gateway}}", id)
+	}
+	before, gatewayBefore := p.containers(t), gateway()
+
+	const flags = "--yes --env-file prod.env"
+	p.migrate(t, "--yes", "was started with --env-file", "exit status 1")
+	if suite.version.major > 20 { // Compose 1 keeps such a volume.
+		p.migrate(t, flags, `add the line "- /data"`, "exit status 1")
+	}
+	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, image, `, ports: ["8080:80"]`, ""))
+	p.migrate(t, flags, "weft would open them", "exit status 1")
+
+	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, image, "", ", volumes: [/data]"))
+	p.migrate(t, flags+" --egress engine", "take effect too", "egress: engine", "<nil>")
+	if after := p.containers(t); after != before {
+		t.Errorf("containers:\n%s\nwant:\n%s", after, before)
+	}
+	if got := gateway(); got != gatewayBefore {
+		t.Errorf("gateway %q, want %q", got, gatewayBefore)
+	}
+	p.compose(t, "down", "-v")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/terminal"
@@ -23,8 +24,9 @@ func (p program) migrate() *cobra.Command {
 		Use:   "migrate",
 		Short: "Move a Compose project from Docker's drivers to weft, or back",
 		Long: `Moves the bridge and macvlan networks of the Compose project in this directory to weft. It writes
-compose.override.yaml, recreates the containers after asking, and checks the names and TCP ports that
-worked before. If one fails, it goes back. External networks stay as they are.
+compose.override.yaml, recreates the containers after asking, and checks the names, TCP ports and
+health checks that worked before. If one fails, it goes back. If the command is killed, repeat it.
+External networks stay as they are.
 
 Volumes stay, anonymous ones too. Files outside volumes are lost. Stopped services stay stopped.
 
@@ -51,6 +53,11 @@ adds a line with COMPOSE_FILE to .env.`,
 		if !slices.Contains([]string{"", "engine", "driver"}, o.Egress) {
 			return usageErrorf("--egress %s: unknown; choose engine or driver", *egress)
 		}
+		if o.Undo && o.Egress != "" {
+			p.printNote("--egress has no effect with --undo.")
+		}
+		o.Sudo = p.sudo()
+		o.HasUFW = hostinfo.UFWEnabled(p.root)
 		if o.Wait <= 0 {
 			return usageErrorf("--wait %v: too short; write a time such as 5m", o.Wait)
 		}

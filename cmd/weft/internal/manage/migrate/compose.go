@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,6 +23,9 @@ type compose struct {
 // because later versions would rename them.
 func findCompose(ctx context.Context, docker steps.Program, preferV1 bool) (compose, error) {
 	docker.Env = append(slices.Clone(docker.Env), "COMPOSE_REMOVE_ORPHANS=false", "COMPOSE_ANSI=never")
+	if dir, err := os.Getwd(); err == nil { // Projects use ${PWD} in paths, and sudo drops it.
+		docker.Env = append(docker.Env, "PWD="+dir)
+	}
 	candidates := []compose{
 		{program: docker, args: []string{"compose"}},
 		{program: steps.Program{Name: "docker-compose", Env: docker.Env}},

@@ -32,7 +32,8 @@ type service struct {
 	VolumesFrom []string `json:"volumes_from"`
 	CapAdd      []string `json:"cap_add"`
 	Privileged  bool
-	PullPolicy  string `json:"pull_policy"`
+	PullPolicy  string                                `json:"pull_policy"`
+	DependsOn   map[string]struct{ Condition string } `json:"depends_on"`
 	Scale       any
 	Deploy      struct{ Replicas any }
 }
@@ -84,9 +85,9 @@ type network struct {
 	IPv6       bool              `json:"enable_ipv6,omitempty"`
 	Labels     any               `json:"labels,omitempty"`
 	IPAM       struct {
-		Driver  string `json:"driver,omitempty"`
-		Config  []any  `json:"config,omitempty"`
-		Options any    `json:"options,omitempty"`
+		Driver  string           `json:"driver,omitempty"`
+		Config  []map[string]any `json:"config,omitempty"`
+		Options any              `json:"options,omitempty"`
 	} `json:"ipam,omitzero"`
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
@@ -16,11 +17,13 @@ const labelPrefix = "com.docker.compose."
 // container is the output of docker container inspect.
 type container struct {
 	ID, Name, Image           string
+	Created                   time.Time
 	HostsPath, ResolvConfPath string
 	State                     struct {
 		Status        string
 		Running       bool // also while it is paused or restarting
 		Pid, ExitCode int
+		Health        struct{ Status string }
 	}
 	Config struct {
 		Image, User string
@@ -33,7 +36,10 @@ type container struct {
 	}
 	Mounts          []mount
 	NetworkSettings struct {
-		Networks map[string]struct{ Aliases []string }
+		Networks map[string]struct {
+			Aliases              []string
+			Gateway, IPv6Gateway string
+		}
 	}
 }
 
@@ -51,9 +57,9 @@ type image struct {
 
 // engineNetwork is the output of docker network inspect.
 type engineNetwork struct {
-	Name, Driver string
-	Internal     bool
-	Labels       map[string]string
+	ID, Name, Driver string
+	Internal         bool
+	Labels           map[string]string
 }
 
 func (c container) name() string            { return strings.TrimPrefix(c.Name, "/") }
@@ -66,6 +72,11 @@ func (c container) replica() string { return c.service() + "-" + c.label("contai
 func (c container) attachedTo(network string) bool {
 	_, attached := c.NetworkSettings.Networks[network]
 	return attached
+}
+
+func (c container) hasGateway(network, gateway string) bool {
+	endpoint := c.NetworkSettings.Networks[network]
+	return endpoint.Gateway == gateway || endpoint.IPv6Gateway == gateway
 }
 
 // owns reports whether Compose recreates a container with the project. It leaves orphans and those of compose run.

@@ -2,30 +2,8 @@ package migrate
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
-
-func (p *Plan) notef(format string, args ...any) {
-	p.notes = append(p.notes, fmt.Sprintf(format, args...))
-}
-
-// noteDifferences tells of the differences from Docker's drivers that concern the project, and that no probe finds.
-func (p *Plan) noteDifferences(override map[string]network) {
-	movingBridge := func(key string) bool {
-		return override[key].Driver != "" && p.config.Networks[key].driver() == "bridge"
-	}
-	for _, name := range sortedKeys(p.config.Services) {
-		s := p.config.Services[name]
-		mayRoute := s.Privileged || slices.Contains(s.CapAdd, "NET_ADMIN") || slices.Contains(s.CapAdd, "CAP_NET_ADMIN")
-		if mayRoute && slices.ContainsFunc(s.networks(), movingBridge) {
-			p.notef(`If %s routes for others without NAT, its network needs antispoof: "false" in driver_opts.`, name)
-		}
-	}
-	if p.compose.v1 {
-		p.notef("For Compose 1, the definitions in %s replace those of your networks.", p.files.override)
-	}
-}
 
 // Describe returns the lines that the user reads before agreeing.
 func (p *Plan) Describe() (lines []string) {
@@ -79,7 +57,7 @@ func (p *Plan) conclusion() []string {
 	}
 	switch {
 	case len(p.running()) > 0:
-		return append(lines, "Next: sudo weft ps")
+		return append(lines, "Next: "+p.options.Sudo+"weft ps")
 	case p.files.reminder != "" || p.options.Project != "" || len(p.options.EnvFiles) > 0:
 		return append(lines, "Next: start the project with your arguments and up -d")
 	case p.compose.v1:
@@ -88,7 +66,7 @@ func (p *Plan) conclusion() []string {
 	return append(lines, "Next: docker compose up -d")
 }
 
-// stoppedNote advises to start a project of which nothing runs, as after a migration that was killed.
+// stoppedNote advises to start a project of which nothing runs.
 func (p *Plan) stoppedNote() []string {
 	if len(p.containers) == 0 || len(p.running()) > 0 {
 		return nil

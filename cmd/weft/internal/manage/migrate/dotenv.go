@@ -64,7 +64,10 @@ func addList(path, list string) error {
 	if err != nil {
 		return err
 	}
-	return rewrite(path, text+listLines(list))
+	if text == "" {
+		return overwrite(path, strings.TrimPrefix(listLines(list), "\n")) // Only a file that weft created begins with a blank line.
+	}
+	return overwrite(path, text+listLines(list))
 }
 
 func removeList(path string) error {
@@ -72,22 +75,24 @@ func removeList(path string) error {
 	if err != nil {
 		return err
 	}
-	if rest := withoutList(text); rest != "" {
-		return rewrite(path, rest)
+	rest := withoutList(text)
+	if created := rest == "" && !strings.HasPrefix(text, listComment); created {
+		return os.Remove(path)
 	}
-	return os.Remove(path)
+	// Blank lines fill the file up to its old size, so it is valid even if the command is killed before the truncation.
+	if err := overwrite(path, rest+strings.Repeat("\n", len(text)-len(rest))); err != nil {
+		return err
+	}
+	return os.Truncate(path, int64(len(rest)))
 }
 
-// rewrite changes a file in place, so that it keeps its owner, mode and links. Unlike os.WriteFile, it does not empty
-// the file first: a full disk must not cost the passwords in a .env.
-func rewrite(path, text string) error {
+// overwrite changes a file in place, so that it keeps its owner, mode and links. Unlike os.WriteFile, it does not
+// truncate the file: a full disk must not cost the passwords in a .env.
+func overwrite(path, text string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
 	_, err = f.WriteString(text)
-	if err == nil {
-		err = f.Truncate(int64(len(text)))
-	}
 	return cmp.Or(err, f.Close())
 }

@@ -179,7 +179,7 @@ func createFile(path, text string) error {
 		_ = f.Chown(int(owner.Uid), int(owner.Gid)) // Only root may, and only root needs to.
 	}
 	_, err = f.WriteString(text)
-	err = cmp.Or(err, f.Close())
+	err = cmp.Or(err, f.Sync(), f.Close())
 	if err != nil {
 		_ = os.Remove(path) // The first error is the one to report.
 	}

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -86,7 +87,7 @@ func TestFilesOfTheUserAreNeitherReplacedNorRemoved(t *testing.T) {
 }
 
 func TestDotEnvIsRestoredByteForByte(t *testing.T) {
-	for _, text := range []string{"A=1", "A=1\n", "A=1\r\n\r\n", "COMPOSE_FILE=a.yml\n"} {
+	for _, text := range []string{"", "A=1", "A=1\n", "A=1\r\n\r\n", "COMPOSE_FILE=a.yml\n"} {
 		enterProject(t, texts{".env": text})
 		if err := addList(".env", "a.yml:a.weft.yml"); err != nil {
 			t.Fatal(err)
@@ -94,11 +95,31 @@ func TestDotEnvIsRestoredByteForByte(t *testing.T) {
 		if err := removeList(".env"); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := readFile(".env"); got != text {
+		if got, err := readFile(".env"); err != nil || got != text {
 			t.Errorf("got %q, %v; want %q", got, err, text)
 		}
 	}
 	if got := withoutList("A=1" + listLines("a.yml") + "B=2\n"); got != "A=1\nB=2\n" {
 		t.Errorf("with a later line: got %q", got)
 	}
+}
+
+func TestDotEnvThatWeftCreatedIsRemoved(t *testing.T) {
+	enterProject(t, nil)
+	if err := errors.Join(addList(".env", "a.yml"), removeList(".env")); err != nil || exists(".env") {
+		t.Errorf("exists: %t, error: %v", exists(".env"), err)
+	}
+}
+
+func FuzzDotEnvLosesOnlyTheAddedLines(f *testing.F) {
+	f.Add("\ufeffexport A='1'\r\nCOMPOSE_FILE=a.yml", "a.yml:it's.yml")
+	f.Fuzz(func(t *testing.T, text, list string) {
+		if strings.Contains(text, listComment) || strings.Contains(list, "\n") {
+			return
+		}
+		// A last carriage return reads as half of the added line break.
+		if got := withoutList(text + listLines(list)); got != strings.TrimSuffix(text, "\r") {
+			t.Errorf("got %q, want %q", got, text)
+		}
+	})
 }

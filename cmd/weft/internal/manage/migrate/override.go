@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
+	"net/netip"
 	"path"
 	"regexp"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/plugin"
 )
@@ -73,8 +75,38 @@ func checkOptions(options map[string]string, internal bool) error {
 		generic[key] = value
 	}
 	raw := record.RespellOptions(map[string]any{plugin.OptionGeneric: generic, plugin.OptionInternal: internal})
-	_, err := record.ParseNetworkOptions(raw, []string{"bridge", "macvlan"}, "bridge")
-	return err
+	n, err := record.ParseNetworkOptions(raw, []string{"bridge", "macvlan"}, "bridge")
+	if err != nil || n.Mode != "bridge" {
+		return err
+	}
+	n.MTU = 1500 // The plugin chooses the real one.
+	return mode.Bridge{}.Validate(&n)
+}
+
+// keepGateways writes down the gateways that Docker has assumed for macvlan networks: the first address of a subnet.
+// weft would take the host's router instead, and the host often has none in a VLAN.
+func (p *Plan) keepGateways(override map[string]network) {
+	for _, key := range sortedKeys(override) {
+		old, name := p.config.Networks[key], p.config.networkName(key)
+		if old.driver() != "macvlan" || old.Internal {
+			continue
+		}
+		for _, pool := range old.IPAM.Config {
+			subnet, err := netip.ParsePrefix(fmt.Sprint(pool["subnet"]))
+			if err != nil || pool["gateway"] != nil {
+				continue
+			}
+			first := subnet.Masked().Addr().Next().String()
+			if !slices.ContainsFunc(p.containers, func(c container) bool { return c.hasGateway(name, first) }) {
+				p.notef("The subnet %s of %s names no gateway, so weft takes this host's router there, if it has one.", subnet, name)
+				continue
+			}
+			pool["gateway"] = first
+			n := override[key]
+			n.IPAM.Config = old.IPAM.Config
+			override[key] = n
+		}
+	}
 }
 
 func overrideText(networks map[string]network) (string, error) {

@@ -1,5 +1,5 @@
 // Package migrate moves the networks of a Compose project from Docker's drivers to weft, and back. It writes an
-// override file, and has Compose recreate the containers. It never removes a container or a volume itself.
+// override file, and has Compose recreate the containers. It never removes a volume.
 //
 // Entry points: NewPlan, Plan.Describe, Plan.Run.
 package migrate
@@ -26,6 +26,8 @@ type Options struct {
 	Egress          string        // Egress is engine or driver. If it is empty, the services decide.
 	Wait            time.Duration // Wait is how long names and ports may take to work again.
 	Superuser       bool          // Superuser allows lookups from inside containers.
+	Sudo            string        // Sudo precedes the commands that the user is advised to type.
+	HasUFW          bool
 	Docker          steps.Program
 	Env             func(string) string
 }
@@ -38,9 +40,12 @@ type Plan struct {
 	config     config
 	containers []container // those of the project
 	others     []container
-	moving     []string // the engine's names of the networks that change their driver
-	newText    string   // the override to write, if any
-	hasList    bool     // whether .env has weft's line
+	networks   map[string]engineNetwork // the engine's networks before the change, by name
+	resumed    *journal                 // the journal of an earlier run that was killed, or nil
+	unfinished []string                 // the names of the duplicate containers that it left
+	moving     []string                 // the engine's names of the networks that change their driver
+	newText    string                   // the override to write, if any
+	hasList    bool                     // whether .env has weft's line
 	notes      []string
 }
 
@@ -60,11 +65,14 @@ func NewPlan(ctx context.Context, o Options) (*Plan, error) {
 	if err := p.checkOrigin(); err != nil {
 		return nil, err
 	}
-	present, err := listNetworks(ctx, o.Docker)
+	if err := p.readJournal(); err != nil {
+		return nil, err
+	}
+	p.networks, err = listNetworks(ctx, o.Docker)
 	if err != nil {
 		return nil, err
 	}
-	if err := p.chooseNetworks(present); err != nil {
+	if err := p.chooseNetworks(p.networks); err != nil {
 		return nil, err
 	}
 	if len(p.moving) == 0 {
@@ -73,7 +81,12 @@ func NewPlan(ctx context.Context, o Options) (*Plan, error) {
 	if err := p.checkOthers(); err != nil {
 		return nil, err
 	}
-	return p, p.checkContainers(ctx)
+	if err := p.checkContainers(ctx); err != nil {
+		return nil, err
+	}
+	p.noteUnappliedEdits(ctx)
+	p.noteInitJobs()
+	return p, nil
 }
 
 // checkEdits refuses to remove or to ignore what the user has changed in weft's lines.
@@ -85,6 +98,9 @@ func (p *Plan) checkEdits() error {
 	text, _ := readFile(f.dotEnv) // Compose reports a .env that it cannot read.
 	line := addedList.FindString(text)
 	p.hasList = strings.Contains(line, filepath.Base(f.override))
+	if p.options.Undo && len(p.options.Files) == 0 { // The override may be gone, and its name with it.
+		p.hasList = line != ""
+	}
 	if line != "" && f.list != "" && !slices.Equal(strings.Fields(line), strings.Fields(listLines(f.list))) {
 		return fmt.Errorf("%s: COMPOSE_FILE was edited, or the project's files have changed; delete weft's comment above that line, and try again", f.dotEnv)
 	}
@@ -142,7 +158,7 @@ func (p *Plan) readProject(ctx context.Context) error {
 }
 
 // chooseNetworks decides on the override, and finds the networks that lack the driver which the files then give them.
-// So a second run completes one that was killed.
+// After a kill, it replaces the others too, because some containers may still refer to their predecessors.
 func (p *Plan) chooseNetworks(present map[string]engineNetwork) (err error) {
 	for key, n := range p.config.Networks {
 		if actual, found := present[p.config.networkName(key)]; found && actual.Labels[labelPrefix+"project"] != p.config.Name {
@@ -174,7 +190,7 @@ func (p *Plan) chooseNetworks(present map[string]engineNetwork) (err error) {
 			p.notef("The network %s keeps its driver, %s.", name, want)
 		case actual.Driver != want && actual.Internal && !n.Internal:
 			return fmt.Errorf("network %s is internal, but not in the project's files; write internal: true there, or apply that change first", name)
-		case actual.Driver != want && (found || used):
+		case (actual.Driver != want || p.resumed != nil) && (found || used):
 			p.moving = append(p.moving, name)
 		}
 	}
@@ -188,6 +204,9 @@ func (p *Plan) planOverride() (map[string]network, error) {
 	}
 	engineEgress := reader != "" || p.options.Egress == "engine"
 	override, err := overrideFor(p.config, p.options.Driver, engineEgress, p.compose.v1)
+	if err != nil && reader != "" && strings.Contains(err.Error(), "egress=engine") {
+		return nil, fmt.Errorf("%w (%s, so weft chose egress=engine; --egress driver overrides that)", err, reader)
+	}
 	if err != nil || len(override) == 0 {
 		return nil, err
 	}
@@ -197,6 +216,7 @@ func (p *Plan) planOverride() (map[string]network, error) {
 	if reader != "" {
 		p.notef("%s, so bridge networks get egress=engine: Docker publishes their ports.", reader)
 	}
+	p.keepGateways(override)
 	p.noteDifferences(override)
 	p.newText, err = overrideText(override)
 	return override, err

@@ -152,3 +152,44 @@ func TestForeignContainersAreNotCutOff(t *testing.T) {
 		}
 	}
 }
+
+func TestOptionThatContradictsEngineEgressIsRefusedInAdvance(t *testing.T) {
+	p := Plan{config: mustConfig(t, `
+services: {web: {image: traefik}}
+networks: {default: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}}
+`)}
+	if _, err := p.planOverride(); err == nil || !strings.Contains(err.Error(), "--egress driver") {
+		t.Errorf("got %v, want advice", err)
+	}
+}
+
+func TestNotesNameWhatNoProbeFinds(t *testing.T) {
+	p := Plan{options: Options{Driver: "weft", Egress: "engine", HasUFW: true}, config: mustConfig(t, `
+name: shop
+services:
+  web: {networks: {default: null, lan: null}, depends_on: {seed: {condition: service_completed_successfully}}}
+networks:
+  default: {enable_ipv6: true}
+  lan: {driver: macvlan, ipam: {config: [{subnet: 192.168.20.0/24}]}}
+`)}
+	p.containers = []container{mustContainer(t, "{State: {Running: true}, Config: {Labels: {com.docker.compose.service: web}}}")}
+	if _, err := p.planOverride(); err != nil {
+		t.Fatal(err)
+	}
+	p.noteInitJobs()
+	notes := strings.Join(p.notes, "\n")
+	for _, want := range []string{"shop_default loses IPv6", "default route of web", "shop_lan names no gateway", "rule of ufw", "again: seed."} {
+		if !strings.Contains(notes, want) {
+			t.Errorf("%q is missing in\n%s", want, notes)
+		}
+	}
+}
+
+func TestHealthyContainerMustBeHealthyAgain(t *testing.T) {
+	for status, want := range (texts{"healthy": "<nil>", "starting": errHealthPending.Error(), "unhealthy": "db no longer passes its health check"}) {
+		c := mustContainer(t, "{Name: db, State: {Status: running, Health: {Status: "+status+"}}}")
+		if got := fmt.Sprint(probe{Healthy: true}.run(t.Context(), c)); got != want {
+			t.Errorf("%s: got %s, want %s", status, got, want)
+		}
+	}
+}

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -55,15 +53,21 @@ func (c config) checkIgnoredPorts(override map[string]network) error {
 
 // checkOthers refuses to cut off containers that Compose does not recreate. A stopped one would not start again.
 func (p *Plan) checkOthers() error {
-	for _, other := range p.others {
-		if other.label("oneoff") == "True" && !other.State.Running {
-			continue
-		}
-		for _, network := range p.moving {
+	finishedRun := func(c container) bool { return c.label("oneoff") == "True" && !c.State.Running }
+	others := slices.DeleteFunc(slices.Clone(p.others), finishedRun)
+	for _, network := range p.moving {
+		var names []string
+		for _, other := range others {
 			if other.attachedTo(network) {
-				return fmt.Errorf("container %s is on the network %s, but is no service of this project; run docker network disconnect %[2]s %[1]s, and connect it again afterwards", other.name(), network)
+				names = append(names, other.name())
 			}
 		}
+		if len(names) > 0 {
+			return fmt.Errorf("network %s has containers from outside this project: %s; run docker network disconnect %[1]s NAME for each, "+
+				"and afterwards connect it again, or use up -d --force-recreate in its project", network, strings.Join(names, ", "))
+		}
+	}
+	for _, other := range others {
 		for _, c := range p.containers {
 			if mode := other.HostConfig.NetworkMode; mode == "container:"+c.ID || mode == "container:"+c.name() {
 				return fmt.Errorf("container %s uses the network of %s, but is no service of this project; remove it, and create it again afterwards", other.name(), c.name())
@@ -77,6 +81,9 @@ func (p *Plan) checkOthers() error {
 // could restore them.
 func (p *Plan) checkContainers(ctx context.Context) error {
 	for _, c := range p.containers {
+		if file := p.forgottenEnvFile(c); file != "" {
+			return fmt.Errorf("container %s was started with --env-file %s; add that to this command, or --env-file .env if it no longer applies", c.name(), file)
+		}
 		if c.State.Status == "paused" {
 			return fmt.Errorf("container %s is paused; run docker unpause %[1]s", c.name())
 		}
@@ -90,12 +97,16 @@ func (p *Plan) checkContainers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		what := "its image"
+		what := differentImage
 		if len(images) > 0 {
 			what = p.config.difference(c, images[0])
 		}
 		if what != "" {
-			return fmt.Errorf("container %s differs from the project in %s; if you changed that, run docker compose up -d first; if it comes from a variable, use sudo -E or --env-file", c.name(), what)
+			return fmt.Errorf("container %s differs from the project in %s; %s", c.name(), what, differenceAdvice(c, what, name))
+		}
+		if target := p.config.droppedVolume(c, images[0]); target != "" && !p.compose.v1 {
+			return fmt.Errorf("container %s: Compose would replace its volume at %s with an empty one, because the image spells that path differently; "+
+				"add the line \"- %[2]s\" to the volumes of the service %s, and try again", c.name(), target, c.service())
 		}
 		if network := p.config.undeclaredNetwork(c); network != "" {
 			return fmt.Errorf("container %s would lose the network %s, which its service lacks; add it to the service, or run docker network disconnect %[2]s %[1]s", c.name(), network)
@@ -107,116 +118,28 @@ func (p *Plan) checkContainers(ctx context.Context) error {
 	return nil
 }
 
-// difference names a setting in which a container differs from its service, or returns "". It never returns a value,
-// which may be a password.
-func (c config) difference(k container, img image) string {
-	s := c.Services[k.service()]
-	if img.ID != k.Image {
-		return "its image"
+// forgottenEnvFile returns a file of variables that a container was started with, if the command names none.
+func (p *Plan) forgottenEnvFile(c container) string {
+	if len(p.options.EnvFiles) > 0 || p.options.Env("COMPOSE_ENV_FILES") != "" {
+		return ""
 	}
-	if s.User != "" && s.User != k.Config.User {
-		return "its user"
-	}
-	sameWord := func(word any, actual string) bool { return sameText(fmt.Sprint(word), actual) }
-	if words, _ := s.Command.([]any); len(words) > 0 && !slices.EqualFunc(words, k.Config.Cmd, sameWord) {
-		return "its command"
-	}
-	for _, key := range sortedKeys(s.Environment) {
-		want, actual := s.Environment[key], envValue(k.Config.Env, key)
-		changed := want != nil && !sameText(*want, actual)
-		dropped := want == nil && actual != "" && actual != envValue(img.Config.Env, key)
-		if (changed || dropped) && key != "COMPOSE_FILE" { // With env_file: .env, weft's own line gets here.
-			return "the variable " + key
-		}
-	}
-	for _, key := range sortedKeys(s.Labels) {
-		if !sameText(s.Labels[key], k.Config.Labels[key]) {
-			return "the label " + key
-		}
-	}
-	published := 0
-	for _, target := range sortedKeys(k.HostConfig.PortBindings) {
-		published += len(k.HostConfig.PortBindings[target])
-		for _, binding := range k.HostConfig.PortBindings[target] {
-			same := func(p port) bool {
-				return fmt.Sprint(p.Published) == binding.HostPort && boundAddr(p.HostIP) == boundAddr(binding.HostIP)
-			}
-			fixed := binding.HostPort != "" && binding.HostPort != "0"
-			if fixed && !slices.ContainsFunc(s.Ports, same) {
-				return "the port " + binding.HostPort
-			}
-		}
-	}
-	if len(s.Ports) > published && s.NetworkMode != "host" {
-		return "its ports"
-	}
-	for _, m := range k.Mounts {
-		if !c.keepsMount(s, img, m) {
-			return "the volume at " + m.Destination
+	for file := range strings.SplitSeq(c.label("project.environment_file"), ",") {
+		if exists(file) && !sameFile(file, p.files.dotEnv) && !sameFile(file, ".env") {
+			return file
 		}
 	}
 	return ""
 }
 
-// boundAddr parses the host address of a published port. None means all.
-func boundAddr(text string) netip.Addr {
-	addr, err := netip.ParseAddr(strings.Trim(text, "[]"))
-	if err != nil {
-		return netip.IPv4Unspecified()
+// differenceAdvice says how to make a container and its service agree. what is the result of config.difference.
+func differenceAdvice(c container, what, imageName string) string {
+	apply := "docker compose up -d " + c.service()
+	if !c.State.Running {
+		apply = "docker compose up --no-start " + c.service()
 	}
-	return addr
-}
-
-// keepsMount reports whether a new container of the service gets the data of a mount.
-func (c config) keepsMount(s service, img image, m mount) bool {
-	for _, v := range s.Volumes {
-		switch {
-		case !sameText(path.Clean(v.Target), path.Clean(m.Destination)):
-			continue
-		case v.Source == "":
-			return m.Type != "bind"
-		case m.Type == "volume":
-			return m.Name == cmp.Or(c.Volumes[v.Source].Name, c.Name+"_"+v.Source)
-		case m.Type == "bind":
-			return sameText(path.Clean(v.Source), path.Clean(m.Source)) || sameFile(v.Source, m.Source)
-		}
+	if what == differentImage && imageName == c.Config.Image {
+		id := strings.TrimPrefix(c.Image, "sha256:")
+		return fmt.Sprintf("first run %s for the newer image, or docker tag %.12s %s to keep the present one", apply, id, imageName)
 	}
-	for target := range img.Config.Volumes {
-		if path.Clean(target) == m.Destination {
-			return true
-		}
-	}
-	return m.Type != "volume" || len(s.VolumesFrom) > 0 // Secrets and configs are bind mounts.
-}
-
-// undeclaredNetwork returns a network that somebody connected the container to by hand, or "".
-func (c config) undeclaredNetwork(k container) string {
-	s := c.Services[k.service()]
-	declared := []string{s.NetworkMode}
-	for _, key := range s.networks() {
-		declared = append(declared, c.networkName(key))
-	}
-	if s.NetworkMode == "default" {
-		declared = append(declared, "bridge")
-	}
-	for _, name := range sortedKeys(k.NetworkSettings.Networks) {
-		if !slices.Contains(declared, name) {
-			return name
-		}
-	}
-	return ""
-}
-
-// sameText compares a text of the configuration with the engine's. Not every Compose prints $ as $$.
-func sameText(configured, actual string) bool {
-	return configured == actual || strings.ReplaceAll(configured, "$$", "$") == actual
-}
-
-func envValue(env []string, key string) string {
-	for _, entry := range env {
-		if value, found := strings.CutPrefix(entry, key+"="); found {
-			return value
-		}
-	}
-	return ""
+	return "if you changed that, run " + apply + " first; if it comes from a variable or ~, use sudo -E or --env-file"
 }

@@ -29,23 +29,31 @@ const (
 // probe tests one thing that should work after the change as it did before. With neither a name nor a port, it tests
 // that the container has not failed.
 type probe struct {
-	replica string
-	name    string         // a name that the container resolves
-	port    netip.AddrPort // a published TCP port of the container
+	Replica string         `json:"replica"`
+	Name    string         `json:"name,omitempty"`    // a name that the container resolves
+	Port    netip.AddrPort `json:"port,omitzero"`     // a published TCP port of the container
+	Healthy bool           `json:"healthy,omitempty"` // whether its health check must pass
 }
+
+// errHealthPending means that a health check has no result yet.
+var errHealthPending = errors.New("health check pending")
 
 // run returns what does not work in the probe's container.
 func (b probe) run(ctx context.Context, c container) error {
 	switch {
-	case b.port.IsValid():
-		if !answers(ctx, b.port) {
-			return fmt.Errorf("%s no longer answers at %s", c.name(), b.port)
+	case b.Port.IsValid():
+		if !answers(ctx, b.Port) {
+			return fmt.Errorf("%s no longer answers at %s", c.name(), b.Port)
 		}
 	case c.State.Status == "exited" && c.State.ExitCode == 0: // It has finished its job.
 	case c.State.Status != "running":
 		return fmt.Errorf("%s no longer runs (exit code %d)", c.name(), c.State.ExitCode)
-	case b.name != "" && !resolves(ctx, c, b.name):
-		return fmt.Errorf("%s no longer resolves the name %s", c.name(), b.name)
+	case b.Healthy && c.State.Health.Status == "starting":
+		return errHealthPending
+	case b.Healthy && c.State.Health.Status == "unhealthy":
+		return fmt.Errorf("%s no longer passes its health check", c.name())
+	case b.Name != "" && !resolves(ctx, c, b.Name):
+		return fmt.Errorf("%s no longer resolves the name %s", c.name(), b.Name)
 	}
 	return nil
 }
@@ -86,7 +94,7 @@ func nameProbes(running []container, network string) (list []probe) {
 		for _, alias := range next.NetworkSettings.Networks[network].Aliases {
 			isShortID := len(alias) == 12 && strings.HasPrefix(next.ID, alias)
 			if alias == next.service() || !isShortID && alias != next.name() {
-				list = append(list, probe{replica: c.replica(), name: alias})
+				list = append(list, probe{Replica: c.replica(), Name: alias})
 			}
 		}
 	}
@@ -106,7 +114,7 @@ func portProbes(c container) (list []probe) {
 			}
 			addr, err := netip.ParseAddrPort(net.JoinHostPort(host, binding.HostPort))
 			if err == nil && addr.Port() != 0 && strings.HasSuffix(port, "/tcp") {
-				list = append(list, probe{replica: c.replica(), port: addr})
+				list = append(list, probe{Replica: c.replica(), Port: addr})
 			}
 		}
 	}
@@ -118,7 +126,7 @@ func (p *Plan) passingProbes(ctx context.Context) (passing []probe) {
 	running := slices.DeleteFunc(slices.Clone(p.containers), func(c container) bool { return c.State.Status != "running" })
 	var all []probe
 	for _, c := range running {
-		all = append(all, probe{replica: c.replica()})
+		all = append(all, probe{Replica: c.replica(), Healthy: c.State.Health.Status == "healthy"})
 		if !p.config.onlyMacvlan(p.config.Services[c.service()]) {
 			all = append(all, portProbes(c)...)
 		}
@@ -142,7 +150,7 @@ func runProbes(ctx context.Context, probes []probe, containers map[string]contai
 	group.SetLimit(parallelProbes)
 	for i, b := range probes {
 		group.Go(func() error {
-			results[i] = b.run(ctx, containers[b.replica])
+			results[i] = b.run(ctx, containers[b.Replica])
 			return nil
 		})
 	}
@@ -163,11 +171,16 @@ func (p *Plan) await(ctx context.Context, probes []probe) error {
 		if err != nil {
 			return err
 		}
-		err = cmp.Or(runProbes(ctx, probes, p.byReplica(all))...)
+		results := runProbes(ctx, probes, p.byReplica(all))
+		expired := time.Now().After(deadline)
+		if expired { // The interval of a health check may be longer than the wait.
+			results = slices.DeleteFunc(results, func(err error) bool { return errors.Is(err, errHealthPending) })
+		}
+		err = cmp.Or(results...)
 		if err == nil {
 			return nil
 		}
-		if time.Now().After(deadline) {
+		if expired {
 			return fmt.Errorf("%w; if it needs more than %v to start, raise --wait", err, p.options.Wait)
 		}
 	}
@@ -205,11 +218,11 @@ func (p *Plan) byReplica(all []container) map[string]container {
 func (p *Plan) probeSummary(probes []probe) (lines []string) {
 	names, ports := map[string]bool{}, map[string]bool{}
 	for _, b := range probes {
-		if b.name != "" {
-			names[b.name] = true
+		if b.Name != "" {
+			names[b.Name] = true
 		}
-		if b.port.IsValid() {
-			ports[fmt.Sprint(b.port.Port())] = true
+		if b.Port.IsValid() {
+			ports[fmt.Sprint(b.Port.Port())] = true
 		}
 	}
 	if len(names) > 0 {

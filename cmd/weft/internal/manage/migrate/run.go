@@ -11,8 +11,15 @@ import (
 
 // Run carries the plan out, and returns the lines that report the result. If a step fails, it goes back.
 func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, err error) {
+	unlock, err := p.lock()
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
 	var probes []probe
-	if p.Recreates() && !runner.DryRun {
+	if p.resumed != nil {
+		probes = p.resumedProbes()
+	} else if p.Recreates() && !runner.DryRun {
 		probes = p.passingProbes(ctx)
 	}
 	verify := func(ctx context.Context) error { return p.await(ctx, probes) }
@@ -22,10 +29,14 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 	} else {
 		list = p.migrateSteps(verify)
 	}
+	list = p.withJournal(probes, list)
 	if len(list) == 0 {
 		return append([]string{p.nothingToDo()}, p.stoppedNote()...), nil
 	}
 	if err := runner.Run(ctx, list...); err != nil {
+		if p.files.text != "" && !p.options.Undo {
+			err = fmt.Errorf("%w; %s stays until you add --undo", err, p.files.override)
+		}
 		return nil, err
 	}
 	if runner.DryRun {
@@ -110,13 +121,24 @@ func (p *Plan) move(from, to compose) []steps.Step {
 	list := []steps.Step{
 		onFailure(guarded(p.checkVolumes, p.start(from))...),
 		p.stop(from),
-		onFailure(p.removeNetworks(), p.recreate(from)),
+		onFailure(p.unlessIntact(p.removeNetworks()), p.unlessIntact(p.recreate(from))),
 		p.removeNetworks(),
 		p.recreate(to),
 		steps.Check(p.checkVolumes),
 		onFailure(p.stop(to)),
 	}
 	return append(list, p.start(to)...)
+}
+
+// unlessIntact skips a step of the rollback if Docker has refused to remove the networks. The containers then keep
+// their files and logs.
+func (p *Plan) unlessIntact(s steps.Step) steps.Step {
+	s.Skip = func(ctx context.Context) bool {
+		now, err := listNetworks(ctx, p.options.Docker)
+		replaced := func(name string) bool { return now[name].ID == "" || now[name].ID != p.networks[name].ID }
+		return err == nil && p.resumed == nil && !slices.ContainsFunc(p.moving, replaced)
+	}
+	return s
 }
 
 // guarded makes each step depend on a check, because a rollback goes on after a step has failed.
@@ -157,7 +179,7 @@ func (p *Plan) removeNetworks() steps.Step {
 
 func (p *Plan) recreate(c compose) steps.Step {
 	containers := slices.DeleteFunc(slices.Clone(p.containers), p.recreatedAtStart)
-	return p.up(c.with("up", "--no-start", "--force-recreate"), containers)
+	return p.limitedTo(c.with("up", "--no-start", "--force-recreate"), containers).step()
 }
 
 // recreatedAtStart reports whether a container can only be created while another one runs. Compose 1 otherwise ignores
@@ -181,7 +203,7 @@ func (p *Plan) start(c compose) []steps.Step {
 	if slices.ContainsFunc(running, p.recreatedAtStart) {
 		recreate = "--force-recreate"
 	}
-	list := []steps.Step{p.up(c.with("up", "-d", recreate), running)}
+	list := []steps.Step{p.limitedTo(c.with("up", "-d", recreate), running).step()}
 	started := replicas(running)
 	for _, k := range p.containers {
 		if !k.State.Running && started[k.service()] > 0 {
@@ -191,8 +213,8 @@ func (p *Plan) start(c compose) []steps.Step {
 	return list
 }
 
-// up limits a compose up to the services of some containers, with the images and the replicas that they have now.
-func (p *Plan) up(c compose, containers []container) steps.Step {
+// limitedTo limits a compose up to the services of some containers, with the images and replicas that they have now.
+func (p *Plan) limitedTo(c compose, containers []container) compose {
 	services, count := sortedKeys(replicas(containers)), replicas(p.containers)
 	c = c.with("--no-deps", "--no-build")
 	if !c.v1 && slices.ContainsFunc(services, func(name string) bool { return p.config.Services[name].PullPolicy != "" }) {
@@ -204,7 +226,7 @@ func (p *Plan) up(c compose, containers []container) steps.Step {
 			c = c.with("--scale", fmt.Sprintf("%s=%d", name, count[name]))
 		}
 	}
-	return c.with(services...).step()
+	return c.with(services...)
 }
 
 // replicas counts containers by service.

@@ -21,6 +21,8 @@ type Step struct {
 	Line string // Line is the equivalent command, with secrets masked. A step without one is not shown.
 	Do   func(context.Context) error
 	Undo []Step // Undo reverses the step if a later one fails.
+	// Skip reports whether the step has become unnecessary. It may be nil. A dry run does not call it.
+	Skip func(context.Context) bool
 }
 
 // UndoneBy returns the step with the steps that reverse it.
@@ -52,6 +54,9 @@ func (r Runner) Run(ctx context.Context, list ...Step) error {
 }
 
 func (r Runner) run(ctx context.Context, s Step) error {
+	if !r.DryRun && s.Skip != nil && s.Skip(ctx) {
+		return nil
+	}
 	if s.Line != "" {
 		r.print("+ " + s.Line)
 	}

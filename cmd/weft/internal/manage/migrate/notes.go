@@ -1,0 +1,101 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+func (p *Plan) notef(format string, args ...any) {
+	p.notes = append(p.notes, fmt.Sprintf(format, args...))
+}
+
+// noteDifferences tells of the differences from Docker's drivers that concern the project, and that no probe finds.
+func (p *Plan) noteDifferences(override map[string]network) {
+	movingBridge := func(key string) bool {
+		return override[key].Driver != "" && p.config.Networks[key].driver() == "bridge"
+	}
+	for _, name := range sortedKeys(p.config.Services) {
+		s := p.config.Services[name]
+		mayRoute := s.Privileged || slices.Contains(s.CapAdd, "NET_ADMIN") || slices.Contains(s.CapAdd, "CAP_NET_ADMIN")
+		if mayRoute && slices.ContainsFunc(s.networks(), movingBridge) {
+			p.notef(`If %s routes for others without NAT, its network needs antispoof: "false" in driver_opts.`, name)
+		}
+	}
+	p.noteEngineEgress(override)
+	if p.options.HasUFW && slices.ContainsFunc(sortedKeys(override), movingBridge) {
+		p.notef("If a rule of ufw names the project's subnet or bridge, adapt it afterwards: weft status networks shows the new ones.")
+	}
+	if p.compose.v1 {
+		p.notef("For Compose 1, the definitions in %s replace those of your networks.", p.files.override)
+	}
+}
+
+// noteEngineEgress tells where traffic takes another path because of egress=engine.
+func (p *Plan) noteEngineEgress(override map[string]network) {
+	viaEngine := func(key string) bool { return override[key].Options["egress"] == "engine" }
+	onLAN := func(key string) bool {
+		name := p.config.networkName(key)
+		driver := cmp.Or(p.networks[name].Driver, p.config.Networks[key].Driver)
+		return driver == "macvlan" || driver == "ipvlan"
+	}
+	for _, key := range sortedKeys(override) {
+		if viaEngine(key) && p.config.Networks[key].IPv6 {
+			p.notef("With egress=engine, %s loses IPv6 to the outside. To keep it, add --egress driver.", p.config.networkName(key))
+		}
+	}
+	for _, name := range sortedKeys(p.config.Services) {
+		keys := p.config.Services[name].networks()
+		if slices.ContainsFunc(keys, viaEngine) && slices.ContainsFunc(keys, onLAN) {
+			p.notef("With egress=engine, the default route of %s leads through its LAN network. To avoid that, add --egress driver.", name)
+		}
+	}
+}
+
+// wouldRecreate matches the line in which a dry run of Compose names an outdated container.
+var wouldRecreate = regexp.MustCompile(`Container (\S+) +Recreate\b`)
+
+// noteUnappliedEdits names the containers that Compose would recreate anyway. That is no reason to refuse, because
+// another version of Compose has the same effect as an edit.
+func (p *Plan) noteUnappliedEdits(ctx context.Context) {
+	if !p.Recreates() || p.resumed != nil {
+		return
+	}
+	files := p.files.base
+	if p.options.Undo && p.files.text != "" {
+		files = p.files.withOverride()
+	}
+	dryRun := p.compose.withFiles(files).with("--dry-run", "--progress", "plain", "up", "--no-start")
+	out, progress, err := p.limitedTo(dryRun, p.containers).outputs(ctx)
+	if err != nil { // An old Compose has no dry run.
+		p.notef("If you have edited the project since its last up -d, those edits take effect too.")
+		return
+	}
+	var names []string
+	for _, match := range wouldRecreate.FindAllStringSubmatch(string(out)+progress, -1) {
+		names = append(names, match[1])
+	}
+	slices.Sort(names)
+	if len(names) > 0 {
+		p.notef("Compose finds changes that are not applied yet to %s. They take effect too, and --undo keeps them.", strings.Join(names, ", "))
+	}
+}
+
+// noteInitJobs names the finished jobs that running services depend on.
+func (p *Plan) noteInitJobs() {
+	running := replicas(p.running())
+	jobs := map[string]bool{}
+	for name := range running {
+		for job, dependency := range p.config.Services[name].DependsOn {
+			if dependency.Condition == "service_completed_successfully" && running[job] == 0 {
+				jobs[job] = true
+			}
+		}
+	}
+	if len(jobs) > 0 {
+		p.notef("Finished jobs do not run again: %s. If their results are outside volumes, type up -d afterwards.", strings.Join(sortedKeys(jobs), ", "))
+	}
+}
