@@ -195,8 +195,8 @@ func (d Host) drift(form Form) string {
 		fmt.Fprintf(&b, "not everything could be repaired: %s\n", d.Drift.Error)
 	}
 	if len(d.Drift.Repaired) > 0 {
-		fmt.Fprintf(&b, "repaired %s ago:\n", d.ago(d.Drift.RepairedAt))
-		firstLines(&b, d.Drift.Repaired, form.Most)
+		fmt.Fprintf(&b, "repaired %s ago (`weft logs` has the details):\n", d.ago(d.Drift.RepairedAt))
+		firstLines(&b, d.RepairSummary(), form.Most)
 	}
 	return b.String()
 }

@@ -85,7 +85,7 @@ this host assigns addresses of pool 10.45.0.0/16 from 10.45.0.2-10.45.3.255, 10.
 
 const wantDrift = `interfaces and firewall rules were checked 3m ago
 not everything could be repaired: bridge wfx: busy
-repaired 3m ago:
+repaired 3m ago (` + "`weft logs`" + ` has the details):
   made bridge wfababababab
 `
 
@@ -171,7 +171,10 @@ func TestLongTablesAreTruncatedButKeepNotes(t *testing.T) {
 	h := example()
 	h.Endpoints = slices.Repeat(h.Endpoints[:1], 60)
 	h.Endpoints[59].LeftOut = []string{"a route"}
-	h.Drift.Repaired = slices.Repeat([]string{"a rule"}, 60)
+	h.Drift.Repaired = nil
+	for i := range 60 {
+		h.Drift.Repaired = append(h.Drift.Repaired, fmt.Sprintf("bridge wfb%d: made", i))
+	}
 	lines := func(most int, sections ...string) []string {
 		var out strings.Builder
 		if err := h.Print(&out, Form{Most: most, Sections: sections}); err != nil {

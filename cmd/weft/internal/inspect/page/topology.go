@@ -162,10 +162,10 @@ func (p *pictureBuilder) host(name string, h hoststatus.Host) {
 	i.fact("weft", strings.TrimSpace(h.Version+" "+h.Instance))
 	i.fact("phase", h.Phase)
 	i.fact("forwards only for containers", strings.Join(h.Guard, ", "))
-	i.fact("records compared", formatTime(h.Drift.Checked))
+	i.fact("last checked", formatTime(h.Drift.Checked))
 	if len(h.Drift.Repaired) > 0 {
 		i.fact("repaired", formatTime(h.Drift.RepairedAt))
-		for _, l := range h.Drift.Repaired {
+		for _, l := range h.RepairSummary() {
 			i.fact("", l)
 		}
 	}
