@@ -140,7 +140,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 // that the caller found, or nil. grant looks the pool up again only if p cannot serve the request.
 func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Prefix, _ *pool, reserved bool, err error) {
 	if err := i.ensureLoaded(ctx, r.id.Pool); err != nil {
-		return netip.Prefix{}, nil, false, fmt.Errorf("address in pool %s of space %s: %w", r.id.Prefix, r.id.SpaceName(), err)
+		return netip.Prefix{}, nil, false, fmt.Errorf("address in pool %s of space %s: %w", r.id.Prefix, r.id.SpaceTitle(), err)
 	}
 	if r.kind != book.Gateway && !r.id.Global() {
 		r.remote = i.networksOf(r.id.Tenant()).Elsewhere(r.id.Prefix)

@@ -22,7 +22,7 @@ func (d dividedSpace) savePool(ctx context.Context, t *networks.Terms, extra sto
 		return d.local.savePool(ctx, t, extra)
 	}
 	if err := d.divided.Ledger(t.Pool).Join(ctx, t); err != nil {
-		return fmt.Errorf("subnet %s in space %s: %w", t.Prefix, t.SpaceName(), err)
+		return fmt.Errorf("subnet %s in space %s: %w", t.Prefix, t.SpaceTitle(), err)
 	}
 	return d.local.savePool(ctx, t, extra)
 }
@@ -32,7 +32,7 @@ func (d dividedSpace) savePool(ctx context.Context, t *networks.Terms, extra sto
 func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
 	defer func() {
 		if err != nil && !errors.Is(err, errPoolGone) && !errors.Is(err, errLostRace) {
-			err = fmt.Errorf("space %s: %w", p.SpaceName(), err)
+			err = fmt.Errorf("space %s: %w", p.SpaceTitle(), err)
 		}
 	}()
 	if err := p.blocks.Compare(ctx); err != nil {

@@ -63,7 +63,7 @@ func (i *IPAM) loadSpace(all claims.View, name string) {
 		k := space.Pool{Space: space.Shared(name), Prefix: prefix}
 		t, err := networks.Read(k, disk.Pool{SubPool: m.SubPool, Ranges: []netipx.IPRange{m.Range}, Options: tp.Options, Reserved: tp.Reserved})
 		if err != nil {
-			all.Unreadable[name] = fmt.Errorf("pool %s of space %s: %w", prefix, name, err)
+			all.Unreadable[name] = fmt.Errorf("pool %s of space %s: %w", prefix, space.Title(name), err)
 			return
 		}
 		p := i.newPool(t)

@@ -65,7 +65,7 @@ func (c sharedSpace) put(ctx context.Context, p *pool, a netip.Addr, r addressRe
 	if err == nil {
 		c.history.Later(extra)
 	} else if !errors.Is(err, store.ErrExists) {
-		err = fmt.Errorf("address in pool %s of space %s: %w", p.Prefix, p.SpaceName(), err)
+		err = fmt.Errorf("address in pool %s of space %s: %w", p.Prefix, p.SpaceTitle(), err)
 	}
 	return rev, err
 }

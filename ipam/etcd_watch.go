@@ -177,7 +177,7 @@ func (i *IPAM) refreshNameClaim(ctx context.Context, p *pool, r addressRequest) 
 	}
 	h, err := i.shared.Get(ctx, p.Pool, a)
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
-		return fmt.Errorf("address in pool %s of space %s: %w", p.Prefix, p.SpaceName(), err)
+		return fmt.Errorf("address in pool %s of space %s: %w", p.Prefix, p.SpaceTitle(), err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

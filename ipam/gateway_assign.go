@@ -110,11 +110,11 @@ func (p *pool) markUserGateway(gateway netip.Addr) {
 func (i *IPAM) agreedGateway(ctx context.Context, p *pool, want netip.Addr) (netip.Addr, error) {
 	tp, err := i.shared.Agreed(ctx, p.Pool)
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("gateway of pool %s in space %s: %w", p.Prefix, p.SpaceName(), err)
+		return netip.Addr{}, fmt.Errorf("gateway of pool %s in space %s: %w", p.Prefix, p.SpaceTitle(), err)
 	}
 	if want.IsValid() && tp.Gateway.IsValid() && want != tp.Gateway {
 		return netip.Addr{}, fmt.Errorf("gateway %s of pool %s in space %s: host %s has set %s; set the same on every host, or none",
-			want, p.Prefix, p.SpaceName(), tp.By, tp.Gateway)
+			want, p.Prefix, p.SpaceTitle(), tp.By, tp.Gateway)
 	}
 	if tp.Gateway.IsValid() {
 		p.mu.Lock()

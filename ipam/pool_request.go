@@ -19,7 +19,7 @@ func (i *IPAM) requestPool(ctx context.Context, r options.Request) (space.ID, er
 	ctx, cancel := i.withClusterTimeout(ctx, r.Pool)
 	defer cancel()
 	if err := i.ensureLoaded(ctx, r.Pool); err != nil {
-		return space.ID{}, fmt.Errorf("subnet %s in space %s: %w", r.Prefix, r.SpaceName(), err)
+		return space.ID{}, fmt.Errorf("subnet %s in space %s: %w", r.Prefix, r.SpaceTitle(), err)
 	}
 	release, err := i.lockChanges(ctx, placeOf(r.Pool))
 	if err != nil {

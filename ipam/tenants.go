@@ -74,7 +74,7 @@ func (i *IPAM) checkSpaceNamed(o Order) error {
 	}
 	var flags []string
 	for _, k := range candidates {
-		flags = append(flags, "--space "+k.SpaceName())
+		flags = append(flags, "--space "+space.Selector(k.SpaceName()))
 	}
 	slices.Sort(flags)
 	return fmt.Errorf("%s: each tenant has its own; add `%s`", o.subject(), strings.Join(slices.Compact(flags), "` or `"))

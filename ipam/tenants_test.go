@@ -51,6 +51,8 @@ func TestTenantsShareOneSubnetSeparatelyInEtcd(t *testing.T) {
 		alpha: pool local fd44::/64 space=site tenant=red -> space=site..tenant-red,fd44::/64
 		beta: pool local fd44::/64 space=site tenant=red -> space=site..tenant-red,fd44::/64
 		beta: pool local fd44::/64 space=site tenant=blue -> space=site..tenant-blue,fd44::/64
+		beta: pool local fd45::/64 space=site tenant=red -> space=site..tenant-red,fd45::/64
+		alpha: pool local fd45::/80 space=site tenant=red -> error: …in space site (tenant red)…
 		alpha: addr space=site..tenant-red,fd44::/64 fd44::5 -> fd44::5/64
 		beta: addr space=site..tenant-red,fd44::/64 fd44::5 -> error: …alpha…
 		beta: addr space=site..tenant-blue,fd44::/64 fd44::5 -> fd44::5/64`)

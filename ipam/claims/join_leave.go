@@ -33,7 +33,7 @@ func (s *Host) Join(ctx context.Context, k space.Pool, want Terms, accept func(*
 		for prefix, o := range t.Pools {
 			if prefix != k.Prefix && prefix.Overlaps(k.Prefix) {
 				return false, fmt.Errorf("subnet %s overlaps %s, which host %s has in space %s; set the same subnet on every host, or choose another space",
-					k.Prefix, prefix, o.names(), k.SpaceName())
+					k.Prefix, prefix, o.names(), k.SpaceTitle())
 			}
 		}
 		tp := t.at(k.Prefix)

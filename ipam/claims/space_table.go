@@ -66,7 +66,7 @@ func (t *TablePool) agree(k space.Pool, want Terms, member bool) (changed bool, 
 	default:
 		return false, fmt.Errorf("subnet %s in space %s: host %s has it with %s, but here it has %s; "+
 			"set the same --ipam-opt on every host, or only on the first",
-			k.Prefix, k.SpaceName(), t.names(), options.Text(t.Options), options.Text(want.Options))
+			k.Prefix, k.SpaceTitle(), t.names(), options.Text(t.Options), options.Text(want.Options))
 	}
 	return changed, nil
 }

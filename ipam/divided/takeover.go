@@ -161,5 +161,5 @@ func (l *Ledger) stake(m blocks.Map, c survey, o Takeover, confirmed bool) (gone
 		return nil, "", fmt.Errorf("host %s does not answer either, and may have some of these addresses; "+
 			"start it, or, if it will never return, name it too", rest[0])
 	}
-	return gone, fmt.Sprintf("%d addresses of pool %s, space %s", count, l.key.Prefix, l.key.SpaceName()), nil
+	return gone, fmt.Sprintf("%d addresses of pool %s, space %s", count, l.key.Prefix, l.key.SpaceTitle()), nil
 }

@@ -113,7 +113,7 @@ func (t *Terms) Refuse(sub, conflict netip.Prefix, by, gone string, host []netip
 	switch {
 	case (t.Shared() || t.Divided()) && sub.IsValid():
 		return fmt.Errorf("subnet %s is in use, and a host can have only one network with it in space %s, whatever the ranges; %s",
-			t.Prefix, t.SpaceName(), remove)
+			t.Prefix, t.SpaceTitle(), remove)
 	case t.Shared() || t.Divided() || t.DHCP() != "" || t.Served():
 		return fmt.Errorf("subnet %s is in use%s; %s%s", t.Prefix, by, remove, gone)
 	case !conflict.IsValid() && !sub.IsValid():

@@ -28,6 +28,26 @@ func TenantOf(space string) string {
 	return tenant
 }
 
+// Title returns the name of a space for messages. A tenant's shared space reads "NAME (tenant TENANT)".
+func Title(name string) string {
+	base, tenant, ok := strings.Cut(name, tenantShared)
+	if !ok {
+		return name
+	}
+	return base + " (tenant " + tenant + ")"
+}
+
+// SpaceTitle returns the [Title] of the pool's space.
+func (k Pool) SpaceTitle() string { return Title(k.SpaceName()) }
+
+// Selector returns the value of --space to suggest for the named space. For a tenant's, that is tenant=NAME.
+func Selector(name string) string {
+	if tenant := TenantOf(name); tenant != "" {
+		return LocalOf(tenant)
+	}
+	return name
+}
+
 // Tenant returns the NAME of the option tenant=NAME, or "".
 func (k Pool) Tenant() string { return TenantOf(k.Space) }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/ipam/space"
 )
 
 // token returns the JOIN setting for another host. It contains the cluster's key.
@@ -46,7 +47,7 @@ func (d *daemon) newID(ctx context.Context, _ []byte) (any, error) {
 	for _, pool := range p.ipam.Status(ctx).Pools {
 		if pool.Shared() || pool.Blocks != nil || pool.Server != nil {
 			return nil, fmt.Errorf("new-id: this host has addresses of pool %s, space %s, under its present ID; "+
-				"remove the network on this host first", pool.Pool, pool.Space)
+				"remove the network on this host first", pool.Pool, space.Title(pool.Space))
 		}
 	}
 	m, err := readMachine(ctx, p.weft)

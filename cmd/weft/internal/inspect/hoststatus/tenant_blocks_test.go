@@ -2,6 +2,7 @@ package hoststatus
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -13,5 +14,21 @@ func TestBlocksAreListedWithTheirTenant(t *testing.T) {
 	d.Pools = []report.Pool{{Pool: "10.44.0.0/24", Space: "s..tenant-red", Blocks: []string{"10.44.0.0-10.44.0.127"}}}
 	if got := fmt.Sprint(d.pools()); !strings.Contains(got, "pool 10.44.0.0/24 of tenant red from") {
 		t.Error(got)
+	}
+}
+
+func TestStatusNamesTenantOfSharedSpace(t *testing.T) {
+	const stored = "s..tenant-red"
+	d := example()
+	d.Pools = []report.Pool{{Pool: "10.44.0.0/24", Space: stored, Stranded: []netip.Addr{netip.MustParseAddr("10.44.0.5")}}}
+	d.KeptNames = []report.KeptName{{Name: "db", Space: stored}}
+	got := d.text(Form{})
+	if strings.Contains(got, stored) {
+		t.Errorf("the status shows the stored name:\n%s", got)
+	}
+	for _, want := range []string{"s (tenant red)", "--space tenant=red 10.44.0.5"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the status lacks %q:\n%s", want, got)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/space"
 )
 
 func (d Host) pools() [][]string {
@@ -17,7 +18,7 @@ func (d Host) pools() [][]string {
 	counted := slices.ContainsFunc(d.Pools, func(p report.Pool) bool { return p.UsedByAll > 0 }) // only pools in etcd have a cluster-wide count
 	table := rows(d.Pools, false, []column[report.Pool]{
 		{"POOL", false, func(p report.Pool) []string { return []string{p.Pool} }},
-		{"SPACE", false, func(p report.Pool) []string { return []string{p.Space} }},
+		{"SPACE", false, func(p report.Pool) []string { return []string{space.Title(p.Space)} }},
 		{"RANGE", false, func(p report.Pool) []string { return []string{p.SubPool} }},
 		{"GATEWAY", false, func(p report.Pool) []string { return []string{p.Gateway} }},
 		{"USED", false, func(p report.Pool) []string { return []string{fmt.Sprint(p.Used)} }},
@@ -90,22 +91,22 @@ func (d Host) names() [][]string {
 			if n.Host != "" {
 				state += " on " + n.Host
 			}
-			rows = append(rows, []string{n.Name, n.Address.String(), terminal.OrDash(n.MAC), p.Pool, p.Space, state})
+			rows = append(rows, []string{n.Name, n.Address.String(), terminal.OrDash(n.MAC), p.Pool, space.Title(p.Space), state})
 		}
 		if p.Warning != "" {
 			lines = append(lines, []string{warning("pool "+PoolName(p.Pool, p.Tenant()), p.Warning, p.Remedy)})
 		}
-		space := ""
+		flag := ""
 		if p.Shared() || p.Tenant() != "" {
-			space = "--space " + p.Space + " "
+			flag = "--space " + space.Selector(p.Space) + " "
 		}
 		for _, a := range p.Stranded {
 			lines = append(lines, []string{fmt.Sprintf("! address %s of pool %s is assigned, but no endpoint has it: "+
-				"`weft address release %s%s` frees it, `weft address release --stranded` frees all", a, p.Pool, space, a)})
+				"`weft address release %s%s` frees it, `weft address release --stranded` frees all", a, p.Pool, flag, a)})
 		}
 	}
 	for _, n := range d.KeptNames {
-		rows = append(rows, []string{n.Name, n.Address.String(), "-", n.Pool, n.Space, "network removed, kept until " + n.Expires.UTC().Format(time.DateOnly)})
+		rows = append(rows, []string{n.Name, n.Address.String(), "-", n.Pool, space.Title(n.Space), "network removed, kept until " + n.Expires.UTC().Format(time.DateOnly)})
 	}
 	return withNotes(rows, lines)
 }
