@@ -400,7 +400,7 @@ func TestPluginStartsUnprivilegedAndExplainsMistakes(t *testing.T) {
 	}
 	for args, words := range map[string][]string{
 		"-o com.docker.network.bridge.enable_ic=false": {`option "com.docker.network.bridge.enable_ic" is not known in mode bridge`,
-			`did you mean "com.docker.network.bridge.enable_icc"?`, "valid are "},
+			`did you mean "com.docker.network.bridge.enable_icc"?`, "docs/options.md lists all options"},
 		"-o mode=brigde":  {`option mode: "brigde" is not a mode`, `did you mean "bridge"? valid are bridge, ipvlan, macvlan, overlay`},
 		"-o mtu=many":     {`option mtu: "many" is not an MTU; valid are 576 to 65535, with IPv6 1280 to 65535`},
 		"--ipam-opt x=y":  {`ipam option "x" is not known`, "valid are "},

@@ -154,7 +154,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		"pool local 10.9.0.0/24 dhcp=a client_id.web=01:0x":            "write it as 0x01024211 or 01:02:42:11",
 		"pool local 10.9.0.0/24 dhcp=a client_id.web=0x1":              "write it as 0x01024211",
 		"pool local 10.9.0.0/24 dhcp=a client_id.a/b=mac":              "write it as docker ps shows it",
-		"pool local 10.9.0.0/24 dhcp=a client.id=mac":                  "valid are space",
+		"pool local 10.9.0.0/24 dhcp=a client.id=mac":                  `did you mean "client_id"? docs/options.md lists all options`,
 		"pool local 10.9.0.0/24 dhcp=a vendor_class=\x01":              "printable characters",
 		"pool local 10.9.0.0/24 dhcp=a hostname=cam":                   "write hostname.CONTAINER=cam",
 		"pool local 10.9.0.0/24 dhcp=a hostname.web=cam.lan":           "and no domain",

@@ -137,10 +137,13 @@ func unknownEndpointOption(mode, key string) error {
 		}
 	}
 	slices.Sort(own)
+	if near := plugin.Nearest(key, slices.Concat(dhcpOptionNames, own)); near != "" {
+		return fmt.Errorf("endpoint option %q is not known; did you mean %q? docs/options.md lists all options", Clip(key), near)
+	}
 	has := "mode " + mode + " has " + strings.Join(own, ", ")
-	return fmt.Errorf("endpoint option %q is not known; %s%s. Valid are %s for the interface's name, and for a DHCP server %s; "+
+	return fmt.Errorf("endpoint option %q is not known; %s. Valid are %s for the interface's name, and for a DHCP server %s; "+
 		"options of a network belong to docker network create -o",
-		Clip(key), suggestion(plugin.Nearest(key, slices.Concat(dhcpOptionNames, own))), has, plugin.OptionIfName, strings.Join(dhcpOptionNames, ", "))
+		Clip(key), has, plugin.OptionIfName, strings.Join(dhcpOptionNames, ", "))
 }
 
 func setAffinity(o *EndpointOptions, v string) error {

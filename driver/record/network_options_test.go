@@ -99,7 +99,7 @@ func TestInvalidNetworkOptionsAreRejectedWithAdvice(t *testing.T) {
 	}{
 		{"com.docker.network.bridge.enable_iccc", "true", []string{
 			`"com.docker.network.bridge.enable_iccc"`, "mode bridge",
-			`did you mean "com.docker.network.bridge.enable_icc"`, "valid are allow, antispoof, bridge, burst, com.docker",
+			`did you mean "com.docker.network.bridge.enable_icc"`, "docs/options.md lists all options",
 		}},
 		{"enable_icc", "true", []string{`did you mean "com.docker.network.bridge.enable_icc"`}},
 		{"gateway_mode_ipv4", "nat", []string{`did you mean "com.docker.network.bridge.gateway_mode_ipv4"`}},

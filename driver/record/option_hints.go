@@ -92,7 +92,10 @@ func unknownOption(mode, key, value string, typed bool) error {
 			return fmt.Errorf("option %s belongs to mode %s, not to mode %s; remove it, or use -o mode=%s", key, other, mode, o.modes[0])
 		}
 	}
-	return fmt.Errorf("option %q is not known in mode %s; %svalid are %s", Clip(key), mode, suggestion(near), strings.Join(valid, ", "))
+	if near != "" {
+		return fmt.Errorf("option %q is not known in mode %s; did you mean %q? docs/options.md lists all options", Clip(key), mode, near)
+	}
+	return fmt.Errorf("option %q is not known in mode %s; valid are %s", Clip(key), mode, strings.Join(valid, ", "))
 }
 
 // suggestion returns a "did you mean" hint that proposes the given name, or "" if the name is empty.

@@ -45,7 +45,7 @@ func TestMisplacedOptionErrorSaysWhereItBelongs(t *testing.T) {
 		{"frobnicate=1", `option "frobnicate" is not known in mode bridge; valid are allow, antispoof, bridge, burst, com.docker`},
 		{"mode=overlay,dsn=true", `option "dsn" is not known in mode overlay; did you mean "dns"?`},
 		{"mode=overlay,fastpath=true", "option fastpath belongs to mode bridge, not to mode overlay"},
-		{"mtuu=1", `option "mtuu" is not known in mode bridge; did you mean "mtu"? valid are`},
+		{"mtuu=1", `option "mtuu" is not known in mode bridge; did you mean "mtu"? docs/options.md lists all options`},
 		{"weft.join=x", `option "weft.join" is not known in mode bridge`},
 		{"mode=macvlan,parent=eth0,mtu=575", "576 to 65535, with IPv6 1280"},
 		{"com.docker.network.bridge.enable_icc=maybe", "write true or false"},

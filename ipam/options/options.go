@@ -128,7 +128,7 @@ func unknownOption(key string) error {
 		return fmt.Errorf("ipam option %q is not known: valid are %s; options of the network itself are given with -o (Compose: driver_opts)",
 			Clip(key), strings.Join(valid, ", "))
 	}
-	return fmt.Errorf("ipam option %q is not known: did you mean %q? valid are %s", Clip(key), near, strings.Join(valid, ", "))
+	return fmt.Errorf("ipam option %q is not known: did you mean %q? docs/options.md lists all options", Clip(key), near)
 }
 
 // parseTime parses a duration such as 90s, 5m, 24h, 30d or 0.
