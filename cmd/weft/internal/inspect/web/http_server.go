@@ -30,9 +30,12 @@ func Address(s string) (netip.AddrPort, error) {
 	if err != nil {
 		return netip.AddrPort{}, errors.New("not an address and a port; write :9793, or ADDRESS:9793")
 	}
+	if port == "" {
+		return netip.AddrPort{}, errors.New("no port; write 1 to 65535 after the colon")
+	}
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || n == 0 {
-		return netip.AddrPort{}, errors.New("no port; write 1 to 65535 after the colon")
+		return netip.AddrPort{}, errors.New("invalid port; write 1 to 65535 after the colon")
 	}
 	if host == "" || host == "localhost" {
 		host = "127.0.0.1"

@@ -215,3 +215,11 @@ func TestIdleConnectionsDoNotLockOutOtherClients(t *testing.T) {
 		time.Sleep(time.Second) // net/http lingers on a connection whose body it has not read
 	})
 }
+
+func TestAddressTellsMissingPortFromInvalidPort(t *testing.T) {
+	for s, want := range map[string]string{":": "no port;", ":99999": "invalid port;", ":0": "invalid port;", ":http": "invalid port;"} {
+		if _, err := Address(s); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("Address(%q) = %v, want %q", s, err, want)
+		}
+	}
+}
