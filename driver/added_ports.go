@@ -155,7 +155,7 @@ func (d *Driver) warnNameless(n *network, e *endpoint) {
 	d.mu.Unlock()
 	if remembers && d.names == nil && e.requester == "" && e.name() == "" {
 		d.log.WithField("endpoint", e.rec.ID).Warn("the container's name is unknown, so it gets no remembered ports of `weft publish`; " +
-			"set the plugin's engine.source")
+			"run weft install --docker-socket")
 	}
 }
 

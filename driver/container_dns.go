@@ -19,7 +19,7 @@ type nameServer interface {
 }
 
 // socketRemedy is the remedy in errors and warnings if the plugin lacks the engine's socket to query container names.
-const socketRemedy = "run weft set engine.source=/var/run/docker.sock"
+const socketRemedy = "run weft install --docker-socket"
 
 // admitDNS rejects dns=true if this host cannot serve DNS for the network.
 func (d *Driver) admitDNS(n record.Network) error {

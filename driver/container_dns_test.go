@@ -12,8 +12,8 @@ import (
 
 func TestDNSOptionNeedsEngineSocket(t *testing.T) {
 	r := newRig(t)
-	r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"dns":"true"}`), "option dns", "engine.source")
-	r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"names":"a.test=web"}`), "option names", "engine.source")
+	r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"dns":"true"}`), "option dns", "weft install --docker-socket")
+	r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"names":"a.test=web"}`), "option names", "weft install --docker-socket")
 	r = newRigWith(t, func(c *Config) {
 		c.Names = func(context.Context, string) ([]listing.Container, error) { return nil, nil }
 	})
@@ -23,7 +23,7 @@ func TestDNSOptionNeedsEngineSocket(t *testing.T) {
 	}
 	r.change = func(*Config) {}
 	r.restart()
-	if n := r.d.statusFromMemory().Networks[0]; n.Warning == "" || !strings.Contains(n.Remedy, "engine.source") {
+	if n := r.d.statusFromMemory().Networks[0]; n.Warning == "" || !strings.Contains(n.Remedy, "weft install --docker-socket") {
 		t.Errorf("without the socket: warning %q, remedy %q", n.Warning, n.Remedy)
 	}
 }

@@ -36,7 +36,7 @@ func (d *Driver) checkRoutedDeny(n record.Network) error {
 	for _, rule := range n.Options.Policy.Deny {
 		if rule.BetweenMembers() {
 			return fmt.Errorf("rule deny %s: in mode routed, it would not hold between hosts without a cluster; "+
-				"set PEERS and SECRET, or use policy=closed, and allow what is needed", rule)
+				"connect the hosts with `weft cluster token` and `weft cluster join`, or use policy=closed, and allow what is needed", rule)
 		}
 	}
 	return nil

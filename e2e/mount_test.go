@@ -52,7 +52,7 @@ func TestDoctorWarnsOfMissingEngineSource(t *testing.T) {
 	disabled, _ := output(e.inside("env", "DOCKER_HOST=unix://"+e.socket(), suite.weft, "doctor"))
 	e.must(t, "plugin", "rm", pluginName)
 	removed, _ := output(e.inside("env", "DOCKER_HOST=unix://"+e.socket(), suite.weft, "doctor"))
-	if !strings.Contains(disabled, "do: docker plugin enable weft\n") || !strings.Contains(removed, "do: install the plugin again") {
+	if !strings.Contains(disabled, "do: docker plugin enable weft\n") || !strings.Contains(removed, "do: run weft install again") {
 		t.Errorf("weft doctor, with a disabled plugin:\n%s\nwithout one:\n%s", disabled, removed)
 	}
 }

@@ -279,7 +279,7 @@ func (s *routedPair) checkHealth(t *testing.T) {
 	t.Helper()
 	args := []string{"-o", "mode=routed", "-o", "route_when=healthy", "--subnet", "10.46.0.0/24"}
 	_, err := s.b.docker(slices.Concat([]string{"network", "create", "-d", ours}, args, []string{"checked"})...)
-	if err == nil || !strings.Contains(err.Error(), "engine.source") {
+	if err == nil || !strings.Contains(err.Error(), "weft install --docker-socket") {
 		t.Errorf("route_when=healthy without Docker's socket: %v", err)
 	}
 	s.a.oursNetwork(t, "checked", args...)

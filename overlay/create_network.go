@@ -93,7 +93,7 @@ func (c *Cluster) queryHosts(ctx context.Context, vni uint32) []cluster.Advertis
 	transport := c.running(ctx)
 	if transport == nil {
 		c.c.Log.WithField("vni", vni).Warn("no other host can be queried about the network: " +
-			"it is on this host alone until another host is reachable; see PEERS and STORE")
+			"it is on this host alone until another host is reachable; see weft cluster join --help")
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)

@@ -119,7 +119,7 @@ func TestServiceAddressesFromOptionsMapToTasks(t *testing.T) {
 		}
 	}
 	leads("map[10.44.1.99:map[10.44.1.2:true 10.44.1.3:true]]")
-	if err := b.c.AdmitEndpoint(n, endpoint(4, ranged)); err == nil || !strings.Contains(err.Error(), "engine.source") {
+	if err := b.c.AdmitEndpoint(n, endpoint(4, ranged)); err == nil || !strings.Contains(err.Error(), "weft install --docker-socket") {
 		t.Errorf("a range without the engine: %v", err)
 	}
 	if err := b.c.AdmitEndpoint(n, endpoint(99, record.Service{})); err == nil || !strings.Contains(err.Error(), "10.44.1.99 is the address of a service") {

@@ -19,13 +19,13 @@ func (p program) expose() *cobra.Command {
 		Long: `Give this host an address on an overlay network, one of each family at most. Containers of all hosts reach
 it there, and it reaches them. It keeps the address until the network is removed, or until you run this command
 with --remove.`,
-		Example: "  weft expose blue 10.44.9.1/16\n  weft expose blue --remove", Args: argCount(1, 3),
+		Example: "  weft expose blue 10.168.137.1\n  weft expose blue --remove", Args: argCount(1, 3),
 	}
 	remove := c.Flags().Bool("remove", false, "remove the host's addresses from the network")
 	find := p.socketFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		if *remove == (len(words) > 1) {
-			return usageErrorf("expose takes an address, or --remove; write weft expose %s 10.44.9.1/16", words[0])
+			return usageErrorf("expose takes an address, or --remove; write weft expose %s 10.168.137.1", words[0])
 		}
 		req := daemon.ExposeRequest{}
 		for _, w := range words[1:] {
@@ -60,7 +60,7 @@ func parseAddress(text string) (netip.Prefix, error) {
 	}
 	p, err := netip.ParsePrefix(text)
 	if err != nil {
-		return p, usageErrorf("%s: not an address; write it as 10.44.9.1/16", text)
+		return p, usageErrorf("%s: not an address; write it as 10.168.137.1", text)
 	}
 	return p, nil
 }

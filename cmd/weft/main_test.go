@@ -54,7 +54,7 @@ func TestCommandsValidateArgumentsAndPrintUsage(t *testing.T) {
 		{"address takeover", 2, "", "write weft address takeover HOST"},
 		{"cluster forget", 2, "", "write weft cluster forget HOST"},
 		{"expose", 2, "", "write weft expose NETWORK ADDRESS..."},
-		{"expose blue", 2, "", "an address, or --remove; write weft expose blue 10.44.9.1/16"},
+		{"expose blue", 2, "", "an address, or --remove; write weft expose blue 10.168.137.1"},
 		{"expose blue 10.44.9.1 --remove", 2, "", "an address, or --remove"},
 		{"expose blue 10.44.9", 2, "", "10.44.9: not an address"},
 		{"address release --stranded 10.0.0.1", 2, "", "an address, or --stranded"},

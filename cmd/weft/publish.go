@@ -26,7 +26,7 @@ func (p program) publish() *cobra.Command {
 		Long: `Publish ports of a running container. Write each PORT as after docker run -p. Without a host port, weft
 chooses a free one, and keeps it.
 
-If the plugin learns the names of containers (from Docker 29 on, or with its setting engine.source), the ports come
+If the plugin learns the names of containers (from Docker 29 on, or after weft install --docker-socket), the ports come
 back whenever a container with this name starts on the network. Otherwise they end when the container stops.`,
 		Example: "  weft publish web 8080:80\n  weft publish web 53:53/udp 127.0.0.1:9000-9009:9000-9009",
 	}
@@ -58,8 +58,8 @@ back whenever a container with this name starts on the network. Otherwise they e
 		if err := addRoutes(ctx, e, container, a.Routes); err != nil {
 			return fmt.Errorf("container %s: the ports are published, but it cannot reply: %w; restart it, and repeat this command", container.Name, err)
 		}
-		until := "The ports close when the container stops: Docker does not tell the plugin its name. That needs the plugin's\n" +
-			"setting engine.source, or Docker 29 and weft's IPAM."
+		until := "The ports close when the container stops: Docker does not tell the plugin its name. To keep them,\n" +
+			"run `weft install --docker-socket`, or use Docker 29 and weft's IPAM."
 		if a.Remembered {
 			until = fmt.Sprintf("The ports reopen whenever a container named %s starts on the network, until `weft unpublish`.", container.Name)
 		}

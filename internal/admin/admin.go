@@ -175,7 +175,8 @@ func roundTrip(ctx context.Context, socket, method, path string, send io.Reader,
 			f.Error = resp.Status
 		}
 		if method == http.MethodPost && resp.StatusCode == http.StatusNotFound {
-			return fmt.Errorf("query %s for %s: the plugin is older than this command; upgrade it, see weft upgrade --help", socket, path)
+			return fmt.Errorf("query %s for %s: the plugin is older than this command; "+
+				"run weft-plugin/weft install from the new bundle: docs/upgrade.md", socket, path)
 		}
 		if method == http.MethodPost {
 			return errors.New(f.Error) // the error is about the request, so its text does not name the socket

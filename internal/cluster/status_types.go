@@ -109,6 +109,6 @@ func DuplicateTrouble(id string, since time.Time, places []string) Trouble {
 	return Trouble{
 		Peer: "hosts " + strings.Join(places, " and "), ID: id, Since: since.UTC(), Duplicate: true,
 		Reason: fmt.Sprintf("they have one ID, %s, as one was copied from the other", id),
-		Remedy: "on one of them: remove its networks with space=, then weft cluster new-id, then disable and enable the plugin",
+		Remedy: "on one of them: remove its networks with space=, then weft cluster new-id, then weft set --restart",
 	}
 }

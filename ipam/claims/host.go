@@ -18,7 +18,7 @@ type Store interface {
 
 // ErrNoCluster rejects requests for shared spaces on a host without a cluster, also for pools that
 // were created when there was one.
-var ErrNoCluster = errors.New("shared address spaces need etcd; set STORE=etcd://host:2379 on every host")
+var ErrNoCluster = errors.New("shared address spaces need etcd; run weft set STORE=etcd://host:2379 on every host")
 
 // none is the store of a host without a cluster: every call fails.
 type none struct{}

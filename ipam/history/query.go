@@ -21,7 +21,7 @@ type Query struct {
 	Until time.Time `json:",omitzero"`
 }
 
-var errNoHistory = errors.New("history of addresses: turned off; set HISTORY=720h")
+var errNoHistory = errors.New("history of addresses: turned off; run weft set HISTORY=720h")
 
 // Find returns the tenures that match a query, the earliest first.
 func (h *History) Find(ctx context.Context, q Query) ([]Tenure, error) {

@@ -43,8 +43,8 @@ func TestStoppedEngineRemedyIsToStartDocker(t *testing.T) {
 // The remedy must not be to enable a plugin that the engine no longer has.
 func TestRemovedPluginRemedyIsToReinstall(t *testing.T) {
 	for want, drivers := range map[string]map[string]string{
-		"install the plugin again": {"p1": "vieux/sshfs:latest"}, "docker plugin enable weft": {"p2": "weft:latest"},
-		"install the plugin again, with":                                     {},
+		"run weft install again": {"p1": "vieux/sshfs:latest"}, "docker plugin enable weft": {"p2": "weft:latest"},
+		"run weft install again, with":                                       {},
 		"docker plugin enable lab/weft:1.0; docker plugin enable weft-swarm": {"p2": "weft-swarm:latest", "p3": "lab/weft:1.0"},
 	} {
 		f := Facts{Engine: &engine.Engine{}, Drivers: drivers, Plugins: []Plugin{{Error: "connection refused"}}}
@@ -147,7 +147,7 @@ func TestLeftoversAreListedWithRemovalCommands(t *testing.T) {
 	got := left()
 	want := []string{
 		"Docker has it, with driver registry:5000/weft:1.0 > docker network rm blue",
-		"it runs > remove its networks, then docker plugin disable weft; docker plugin rm weft",
+		"it runs > remove its networks, then weft uninstall --all",
 		"bridge wfb1; iptables-nft FORWARD -j ACCEPT; nft table inet weft; nft table inet weft_lab > weft uninstall; weft uninstall --instance lab",
 		"/var/lib/weft > rm -r /var/lib/weft",
 	}

@@ -36,7 +36,7 @@ func (f Facts) Left(files []string) Document {
 	for _, p := range f.Plugins {
 		if p.Error == "" {
 			finding := health.LeftBehind.Of("plugin", "it runs")
-			d.Findings = append(d.Findings, finding.Doing("remove its networks, then docker plugin disable weft; docker plugin rm weft"))
+			d.Findings = append(d.Findings, finding.Doing("remove its networks, then weft uninstall --all"))
 		}
 	}
 	if list := f.Host.Leftovers(); len(list) > 0 {

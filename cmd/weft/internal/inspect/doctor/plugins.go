@@ -30,7 +30,7 @@ func checkPlugins(f Facts) (list []health.Finding) {
 		} else if names := f.installed(p); names != nil {
 			x = x.Doing("docker plugin enable %s", strings.Join(names, "; docker plugin enable "))
 		} else if f.Drivers != nil {
-			x = x.Doing("install the plugin again, with the same name and settings: docs/install.md; or start the package's service")
+			x = x.Doing("run weft install again, with the same name and settings: docs/install.md; or start the package's service")
 		}
 		list = append(list, x)
 	}

@@ -106,7 +106,7 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 			w.connectCommand()}
 	case s.Chain == "guard":
 		return cause{Filtered, "weft", "weft switched forwarding on, and forwards only for containers",
-			"set FORWARD_GUARD=off if this host is to forward for all"}
+			"weft set FORWARD_GUARD=off if this host is to forward for all"}
 	}
 	return cause{Filtered, "weft", fmt.Sprintf("weft drops it in its chain %s", s.Chain), fmt.Sprintf("nft list chain %s %s %s", s.Family, s.Table, s.Chain)}
 }

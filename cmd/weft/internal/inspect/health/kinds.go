@@ -105,7 +105,7 @@ var kinds = map[Code]Kind{
 	MetricsUnserved: {
 		Severity: Warning, Title: "metrics and the web page are unavailable",
 		Follows: "Prometheus and browsers get no answer; networks are not affected",
-		Do:      "stop the program that uses the port, or set METRICS to another one; weft tries again by itself",
+		Do:      "stop the program that uses the port, or choose another with weft set METRICS=[ADDRESS]:PORT; weft tries again by itself",
 	},
 	SettingWrong: {
 		Severity: Warning, Title: "a setting is wrong",
@@ -130,7 +130,7 @@ var kinds = map[Code]Kind{
 	NamesUnserved: {
 		Severity: Warning, Title: "weft's DNS finds no containers",
 		Follows: "the host and other hosts do not find the network's containers by name",
-		Do:      "set the plugin's engine.source: docs/install.md, Settings",
+		Do:      "weft install --docker-socket: docs/install.md, Docker's socket",
 	},
 	PortWaiting: {
 		Severity: Warning, Title: "a published port waits for an address that this host does not have",
@@ -176,7 +176,7 @@ var kinds = map[Code]Kind{
 	RoutedPolicy: {
 		Severity: Note, Title: "in mode routed without a cluster, groups apply on one host only",
 		Follows: "the policy treats containers of other hosts as outside addresses",
-		Do:      "set PEERS and SECRET on all hosts, or name addresses or subnets in the rules",
+		Do:      "connect the hosts with `weft cluster token` and `weft cluster join`, or name addresses or subnets in the rules",
 	},
 	WayOutMissing: {
 		Severity: Warning, Title: "a network's egress gateway is missing", Cuts: true,
@@ -257,7 +257,7 @@ var kinds = map[Code]Kind{
 	HostIDDuplicate: {
 		Severity: Error, Title: "two hosts have one ID", Cuts: true,
 		Follows: "the two hosts undo each other's changes",
-		Do:      "see `weft status peers`; on the copy: remove its networks with space=, then weft cluster new-id, then disable and enable the plugin",
+		Do:      "see `weft status peers`; on the copy: remove its networks with space=, then weft cluster new-id, then weft set --restart",
 	},
 	EtcdUnavailable: {
 		Severity: Error, Title: "this host cannot tell which other hosts are reachable",
@@ -282,7 +282,7 @@ var kinds = map[Code]Kind{
 	HostAlone: {
 		Severity: Warning, Title: "this host has overlay networks, and knows no other host",
 		Follows: "their containers reach only those on this host",
-		Do:      "set PEERS and SECRET, or JOIN, or STORE: docs/clusters.md",
+		Do:      "connect the hosts with `weft cluster token` and `weft cluster join`: docs/clusters.md",
 	},
 	PluginDown: {
 		Severity: Error, Title: "no plugin answers", From: []Code{EngineUnavailable},
@@ -292,7 +292,7 @@ var kinds = map[Code]Kind{
 	VersionDiffers: {
 		Severity: Note, Title: "this command and the plugin have different versions",
 		Follows: "the command may not understand all that the plugin says",
-		Do:      "use the command of the plugin's release",
+		Do:      "run weft-plugin/weft install from the newer bundle: docs/upgrade.md",
 	},
 	ForwardClosed: {
 		Severity: Error, Title: "FORWARD drops packets that weft allows", Cuts: true, From: []Code{PluginDown},
@@ -317,7 +317,7 @@ var kinds = map[Code]Kind{
 	FirewallBypassed: {
 		Severity: Warning, Title: "Docker leaves the firewall alone, but weft's published ports bypass it",
 		Follows: "anyone who can reach this host can reach these ports, while the firewall decides about Docker's own ports",
-		Do:      "create the network again with -o host_firewall=true; the setting HOST_FIREWALL=true does that for all new networks",
+		Do:      "create the network again with -o host_firewall=true; weft set HOST_FIREWALL=true does that for all new networks",
 	},
 	FirewallOpen: {
 		Severity: Warning, Title: "a network leaves its ports to the host's firewall, which forwards by default",
@@ -399,7 +399,7 @@ var kinds = map[Code]Kind{
 	ServiceUnserved: {
 		Severity: Error, Title: "nobody serves a service's address", Cuts: true, From: []Code{PluginDown},
 		Follows: "connections to the service's name time out",
-		Do:      "let the plugin ask Docker for service addresses: docs/swarm.md; or docker service update --endpoint-mode dnsrr SERVICE",
+		Do:      "weft install --docker-socket --plugin NAME: docs/swarm.md; or docker service update --endpoint-mode dnsrr SERVICE",
 	},
 	SubnetOverlaps: {
 		Severity: Warning, Title: "the subnet overlaps a route of the host", Cuts: true,

@@ -181,7 +181,7 @@ func (d Host) drift(form Form) string {
 		fmt.Fprintf(&b, "interfaces and firewall rules were checked %s ago\n", d.ago(d.Drift.Checked))
 	}
 	if len(d.Guard) > 0 {
-		fmt.Fprintf(&b, "weft turned on %s forwarding, for containers only (FORWARD_GUARD=off forwards all traffic)\n",
+		fmt.Fprintf(&b, "weft turned on %s forwarding, for containers only (`weft set FORWARD_GUARD=off` forwards all traffic)\n",
 			strings.Join(d.Guard, " and "))
 	}
 	if len(d.Unclaimed) > 0 {

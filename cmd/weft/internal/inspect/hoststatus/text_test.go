@@ -145,7 +145,7 @@ func TestStatusWarnsWhenHostHasNoPeers(t *testing.T) {
 	if err := h.Print(&out, Form{}); err != nil {
 		t.Fatal(err)
 	}
-	if want := "! for 3m: this host has overlay networks, and knows no other host; set PEERS"; !strings.Contains(out.String(), want) {
+	if want := "! for 3m: this host has overlay networks, and knows no other host; connect the hosts"; !strings.Contains(out.String(), want) {
 		t.Errorf("no %q in\n%s", want, out.String())
 	}
 }

@@ -87,7 +87,7 @@ func use(b *browser) {
 	b.fills()
 	b.has("#summary", "3 hosts", "17 endpoints", "Mbit/s")
 	b.has("#panel", "4 problems", "metrics: drops packets", "host gamma")
-	b.has("#panel", "weft set engine.source=")
+	b.has("#panel", "weft install --docker-socket")
 	b.tap("a1b2c3d40002 · macvlan\n192.168.1.0/24\nout through 192.168.1.1")
 	b.has("#panel", "macvlan network")
 	b.tap("web\n10.44.0.2\n8080→80")

@@ -23,7 +23,7 @@ export function summary(moment, select) {
 function namesHint(picture) {
   if (!picture.noSocket) return [];
   const text = "To show all names, weft needs Docker's socket, which gives it full control of Docker: ";
-  return [node('p', {class: 'kind', text}, node('code', {text: 'weft set engine.source=/var/run/docker.sock'}))];
+  return [node('p', {class: 'kind', text}, node('code', {text: 'weft install --docker-socket'}))];
 }
 
 const name = i => i.name || i.addresses?.[0] || i.mac;
