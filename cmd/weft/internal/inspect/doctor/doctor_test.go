@@ -218,3 +218,31 @@ func TestUnreachableHostIsPrintedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestPrintGroupsFindingsWithSameAdvice(t *testing.T) {
+	kind := health.Kind{Severity: health.Note, Title: "missing", Follows: "refused", Do: "install it"}
+	d := Document{Checked: "all", Findings: []health.Finding{
+		{Kind: kind, Subject: "vlan"},
+		{Kind: kind, Subject: "xfrm"},
+		health.Finding{Kind: kind, Subject: "dummy"}.Doing("load it"),
+	}}
+	const want = `NOTE: vlan: missing
+NOTE: xfrm: missing
+  so: refused
+  do: install it
+
+NOTE: dummy: missing
+  so: refused
+  do: load it
+
+3 notes
+checked: all
+`
+	var out strings.Builder
+	if err := d.Print(&out); err != nil {
+		t.Fatal(err)
+	}
+	if out.String() != want {
+		t.Errorf("got:\n%s\nwant:\n%s", &out, want)
+	}
+}

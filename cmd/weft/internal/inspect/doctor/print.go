@@ -28,14 +28,17 @@ func (d Document) isConsequence(f health.Finding) bool {
 	return f.ID != "" && slices.ContainsFunc(d.Findings, func(o health.Finding) bool { return o.ID == f.ID && slices.Contains(f.From, o.Code) })
 }
 
-// Print writes a block for each finding, and a line that counts them.
+// sameAdvice reports whether two findings can share a block. Lines for a Compose file belong to a single finding.
+func sameAdvice(a, b health.Finding) bool {
+	return a.Follows == b.Follows && a.Do == b.Do && a.Compose == "" && b.Compose == ""
+}
+
+// Print writes the findings, and a line that counts them. Consecutive findings with the same advice share a block.
 func (d Document) Print(w io.Writer) error {
 	var b strings.Builder
 	count := map[health.Severity]int{}
-	for _, f := range d.Findings {
-		if d.isConsequence(f) {
-			continue
-		}
+	shown := slices.DeleteFunc(slices.Clone(d.Findings), d.isConsequence)
+	for i, f := range shown {
 		count[f.Severity]++
 		fmt.Fprintf(&b, "%s: ", strings.ToUpper(string(f.Severity)))
 		if f.Subject != "" {
@@ -45,7 +48,11 @@ func (d Document) Print(w io.Writer) error {
 		if f.Detail != "" {
 			fmt.Fprintf(&b, " (%s)", f.Detail)
 		}
-		fmt.Fprintf(&b, "\n  so: %s\n  do: %s\n", f.Follows, f.Do)
+		b.WriteString("\n")
+		if i+1 < len(shown) && sameAdvice(f, shown[i+1]) {
+			continue
+		}
+		fmt.Fprintf(&b, "  so: %s\n  do: %s\n", f.Follows, f.Do)
 		if f.Compose != "" {
 			fmt.Fprintf(&b, "  %s\n%s", strings.ReplaceAll(compose.PolicyReason, "\n", "\n  "), f.Compose)
 		}
