@@ -166,7 +166,7 @@ func TestPublishedPortsReturnWithContainerName(t *testing.T) {
 	w.says("publish web 8080:80 8081:80", "ports reopen")
 	w.says("publish web 8082:80 8082:81", "asks for the same host port")
 	e.must(t, "rm", "-f", "web")
-	w.says("status", "network shop: remembers 8080:80/tcp, 8081:80/tcp for web")
+	w.says("status", "network shop: publishes 8080:80/tcp, 8081:80/tcp whenever container web runs")
 
 	w.run("other", "--network", "shop", "-p", "8081:80")
 	e.run(t, "web", "--network", "shop")

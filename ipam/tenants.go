@@ -77,5 +77,5 @@ func (i *IPAM) checkSpaceNamed(o Order) error {
 		flags = append(flags, "--space "+space.Selector(k.SpaceName()))
 	}
 	slices.Sort(flags)
-	return fmt.Errorf("%s: each tenant has its own; add `%s`", o.subject(), strings.Join(slices.Compact(flags), "` or `"))
+	return fmt.Errorf("%s: may belong to a tenant, so the space must be named; add `%s`", o.subject(), strings.Join(slices.Compact(flags), "` or `"))
 }

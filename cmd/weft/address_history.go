@@ -50,12 +50,12 @@ func (p program) history(ctx context.Context, find func() (string, error), words
 		return fmt.Errorf("history: %w", err)
 	}
 	if len(list) == 0 {
-		answer := "nobody known"
+		answer := "no entry in the history"
 		if inSpace != "" {
 			answer += " in space " + inSpace + " (for a tenant, write --space tenant=NAME)"
 		}
 		if q.Who != "" {
-			answer += "; before Docker 29, containers' names are not known: ask for the address"
+			answer += "; before Docker 29, containers' names are not known: search by address"
 		}
 		_, err := fmt.Fprintln(p.out, answer)
 		return err

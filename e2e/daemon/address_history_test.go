@@ -56,8 +56,8 @@ func TestAddressHistorySurvivesPluginKill(t *testing.T) {
 		list[0].Address != netip.MustParseAddr("10.77.0.5") || list[0].To.IsZero() || list[0].To.Before(list[0].From) {
 		t.Errorf("had it: %s", text)
 	}
-	l.contains("nobody", query("10.77.0.6"), "nobody known")
-	l.contains("a name", query("web-2"), "nobody known; before Docker 29, containers' names are not known: ask for the address")
+	l.contains("nobody", query("10.77.0.6"), "no entry in the history")
+	l.contains("a name", query("web-2"), "no entry in the history; before Docker 29, containers' names are not known: search by address")
 	l.contains("two words", query("a", "b"), "write weft address history [ADDRESS|NAME")
 	l.contains("no time", query("--at", "noon"), "write 14:05")
 
