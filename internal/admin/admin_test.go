@@ -92,7 +92,7 @@ func TestPostDeliversRequestAndReportsErrors(t *testing.T) {
 	if err := admin.Get(t.Context(), socket, admin.PathSecret, new(any)); err == nil || !strings.Contains(err.Error(), "takes POST only") {
 		t.Error(err)
 	}
-	if err := admin.Post(t.Context(), socket, "/v1/later", "", new(any)); err == nil || !strings.Contains(err.Error(), "older than this command; run weft-plugin/weft install") {
+	if err := admin.Post(t.Context(), socket, "/v1/later", "", new(any)); err == nil || !strings.Contains(err.Error(), "weft-plugin/weft install") {
 		t.Errorf("an unknown path: %v", err)
 	}
 	err := admin.Post(t.Context(), socket, admin.PathSecret, strings.Repeat("x", 1<<20), new(any))

@@ -62,7 +62,8 @@ func (d Host) networks(wide bool) [][]string {
 			table = append(table, []string{fmt.Sprintf("network %s: %s", Title(n), policy.Unused(n.EmptyGroups))})
 		}
 		for _, name := range slices.Sorted(maps.Keys(n.Remembered)) {
-			table = append(table, []string{fmt.Sprintf("network %s: publishes %s whenever container %s runs", Title(n), strings.Join(n.Remembered[name], ", "), name)})
+			ports := strings.Join(n.Remembered[name], ", ")
+			table = append(table, []string{fmt.Sprintf("network %s: publishes %s whenever container %s runs", Title(n), ports, name)})
 		}
 		if n.Unchecked {
 			f := antispoofUndecided(n)

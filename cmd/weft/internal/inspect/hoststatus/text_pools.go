@@ -106,7 +106,8 @@ func (d Host) names() [][]string {
 		}
 	}
 	for _, n := range d.KeptNames {
-		rows = append(rows, []string{n.Name, n.Address.String(), "-", n.Pool, space.Title(n.Space), "network removed, kept until " + n.Expires.UTC().Format(time.DateOnly)})
+		state := "network removed, kept until " + n.Expires.UTC().Format(time.DateOnly)
+		rows = append(rows, []string{n.Name, n.Address.String(), "-", n.Pool, space.Title(n.Space), state})
 	}
 	return withNotes(rows, lines)
 }
