@@ -74,6 +74,12 @@ func (p composeProject) compose(t *testing.T, args ...string) {
 	}
 }
 
+// startedByCompose1 reports whether the project's containers are those of Compose 1.
+func (p composeProject) startedByCompose1(t *testing.T) bool {
+	t.Helper()
+	return strings.HasPrefix(p.e.must(t, "ps", "--format", `{{.Label "com.docker.compose.version"}}`), "1.")
+}
+
 // migrate runs weft migrate. Its output, followed by its exit status, must have all the texts.
 func (p composeProject) migrate(t *testing.T, flags string, want ...string) {
 	t.Helper()
@@ -123,7 +129,7 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 		}
 	}
 
-	p.migrate(t, "", "Files outside volumes are lost", "add --yes", "exit status 1")
+	p.migrate(t, "", "Files outside volumes are lost", "docker ps will not", "add --yes", "exit status 1")
 	p.migrate(t, "--dry-run", "+ docker network rm shop_default", "<nil>")
 	check("bridge", "compose.yaml")
 
@@ -131,11 +137,12 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 	p.interfering(t, "exit 1").migrate(t, "--yes", "Undoing the steps above", "exit status 1")
 	check("bridge", "compose.yaml")
 	// Compose 1 recreates all running containers if one shares a network namespace.
-	if now := e.must(t, "ps", "-aq", "--filter", "name=db"); now != ids && suite.version.major > 20 {
+	if now := e.must(t, "ps", "-aq", "--filter", "name=db"); now != ids && !p.startedByCompose1(t) {
 		t.Error("the rollback recreated containers whose network was intact")
 	}
 
-	p.interfering(t, `docker "$@"; kill -KILL $PPID; exit`).migrate(t, "--yes", "+ docker network rm")
+	// The script closes the inherited lock first, because it may outlive weft.
+	p.interfering(t, `docker "$@"; exec 3<&-; kill -KILL $PPID; exit`).migrate(t, "--yes", "+ docker network rm")
 	p.migrate(t, "--yes", "did not finish", "resolve as before: db, web\n", "answer as before: 8080\n", "<nil>")
 	p.compose(t, "up", "-d", "web")
 	p.migrate(t, "", "uses weft already", "<nil>")
@@ -152,7 +159,7 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 
 // guardedProject has a macvlan network without a gateway, on a link where the host has no router.
 const guardedProject = `services:
-  sensor: {image: %q, stop_signal: KILL, networks: [iot]%s}
+  sensor: {image: %q, stop_signal: KILL, hostname: "${HOST_NAME:-test}", networks: [iot]%s}
   db: {image: slash, stop_signal: KILL%s}
 networks:
   iot:
@@ -172,7 +179,7 @@ func TestMigrateRefusesLossesAndKeepsGateway(t *testing.T) {
 	e.must(t, "commit", "--change", "VOLUME /data/", "base", "slash")
 	e.must(t, "rm", "base")
 	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, image, "", ""))
-	p.write(t, "prod.env", "A=1\n")
+	p.write(t, "prod.env", "HOST_NAME=prod\n")
 	p.compose(t, "--env-file", "prod.env", "up", "-d")
 	gateway := func() string {
 		id := e.must(t, "ps", "-q", "--filter", "name=sensor")
@@ -181,14 +188,14 @@ func TestMigrateRefusesLossesAndKeepsGateway(t *testing.T) {
 	before, gatewayBefore := p.containers(t), gateway()
 
 	const flags = "--yes --env-file prod.env"
-	p.migrate(t, "--yes", "was started with --env-file", "exit status 1")
-	if suite.version.major > 20 { // Compose 1 keeps such a volume.
+	if !p.startedByCompose1(t) { // Compose 1 keeps such a volume.
 		p.migrate(t, flags, `add the line "- /data"`, "exit status 1")
 	}
 	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, image, `, ports: ["8080:80"]`, ""))
 	p.migrate(t, flags, "weft would open them", "exit status 1")
 
 	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, image, "", ", volumes: [/data]"))
+	p.migrate(t, "--yes", "was started with --env-file", "exit status 1")
 	p.migrate(t, flags+" --egress engine", "take effect too", "egress: engine", "<nil>")
 	if after := p.containers(t); after != before {
 		t.Errorf("containers:\n%s\nwant:\n%s", after, before)

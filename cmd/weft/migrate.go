@@ -73,6 +73,7 @@ adds a line with COMPOSE_FILE to .env.`,
 		if err != nil {
 			return err
 		}
+		defer plan.Close()
 		p.printMigration(plan.Describe())
 		runner := newRunner()
 		if plan.Recreates() && !*yes && !runner.DryRun {

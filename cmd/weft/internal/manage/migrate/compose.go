@@ -28,7 +28,7 @@ func findCompose(ctx context.Context, docker steps.Program, preferV1 bool) (comp
 	}
 	candidates := []compose{
 		{program: docker, args: []string{"compose"}},
-		{program: steps.Program{Name: "docker-compose", Env: docker.Env}},
+		{program: steps.Program{Name: "docker-compose", Env: docker.Env, Inherited: docker.Inherited}},
 	}
 	if preferV1 {
 		slices.Reverse(candidates)

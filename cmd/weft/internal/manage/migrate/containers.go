@@ -37,8 +37,8 @@ type container struct {
 	Mounts          []mount
 	NetworkSettings struct {
 		Networks map[string]struct {
-			Aliases              []string
-			Gateway, IPv6Gateway string
+			Aliases []string
+			Gateway string
 		}
 	}
 }
@@ -72,11 +72,6 @@ func (c container) replica() string { return c.service() + "-" + c.label("contai
 func (c container) attachedTo(network string) bool {
 	_, attached := c.NetworkSettings.Networks[network]
 	return attached
-}
-
-func (c container) hasGateway(network, gateway string) bool {
-	endpoint := c.NetworkSettings.Networks[network]
-	return endpoint.Gateway == gateway || endpoint.IPv6Gateway == gateway
 }
 
 // owns reports whether Compose recreates a container with the project. It leaves orphans and those of compose run.

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
@@ -17,8 +16,9 @@ import (
 // journal is the state of a project before it was stopped. It is a file beside the project while the containers are
 // replaced, so that the next run can finish one that was killed.
 type journal struct {
-	Running []string `json:"running"` // the replicas that ran
-	Probes  []probe  `json:"probes"`  // the probes that passed
+	Running []string           `json:"running"` // the replicas that ran
+	Probes  []probe            `json:"probes"`  // the probes that passed
+	Mounts  map[string][]mount `json:"mounts"`  // the mounts of each replica
 }
 
 func (p *Plan) journalPath() string {
@@ -40,12 +40,15 @@ func (p *Plan) readJournal() error {
 	}
 	p.separateUnfinished()
 	for i, c := range p.containers {
+		if err := c.checkVolumes(p.resumed.Mounts[c.replica()]); err != nil {
+			return fmt.Errorf("%w; to go on without it, remove %s", err, p.journalPath())
+		}
 		if slices.Contains(p.resumed.Running, c.replica()) {
 			p.containers[i].State.Running = true
 		}
 	}
 	if len(p.containers) > 0 {
-		p.notef("An earlier weft migrate did not finish. The services that ran before it start again.")
+		p.notef("An earlier weft migrate did not finish. The services that ran before it start again. If that is outdated, remove %s.", p.journalPath())
 	}
 	return nil
 }
@@ -65,56 +68,68 @@ func (p *Plan) separateUnfinished() {
 	p.containers = rest
 }
 
-// resumedProbes returns those probes of the journal that this run can make.
+// resumedProbes returns those probes of the journal that this run can make, and that still fit the project.
 func (p *Plan) resumedProbes() []probe {
 	containers := p.byReplica(p.containers)
+	names := sortedKeys(replicas(p.containers))
+	for _, c := range p.containers {
+		for _, endpoint := range c.NetworkSettings.Networks {
+			names = append(names, endpoint.Aliases...)
+		}
+	}
 	return slices.DeleteFunc(slices.Clone(p.resumed.Probes), func(b probe) bool {
-		_, found := containers[b.Replica]
-		return !found || b.Name != "" && !p.options.Superuser
+		c, found := containers[b.Replica]
+		switch {
+		case !found:
+			return true
+		case b.Port.IsValid():
+			return !slices.Contains(portProbes(c), b)
+		case b.Name != "":
+			return !p.options.Superuser || !slices.Contains(names, b.Name)
+		}
+		return false
 	})
 }
 
-// withJournal returns the steps with those that write the journal before them, and remove it after them.
+// withJournal returns the steps with those that write the journal before them, and remove it after them. A rollback
+// keeps it if the project does not run again.
 func (p *Plan) withJournal(probes []probe, list []steps.Step) []steps.Step {
-	remove := steps.Step{Do: func(context.Context) error { return os.Remove(p.journalPath()) }}
-	if p.resumed != nil {
-		if len(p.unfinished) > 0 {
-			list = slices.Insert(list, 0, p.options.Docker.Step(append([]string{"rm"}, p.unfinished...)...))
-		}
-		return append(list, remove)
-	}
-	if !p.Recreates() {
+	if p.resumed == nil && !p.Recreates() {
 		return list
 	}
-	j := journal{Probes: probes}
+	remove := steps.Step{Do: func(context.Context) error { return os.Remove(p.journalPath()) }}
+	removeIfRestored := steps.Step{Do: remove.Do, Skip: p.isDown}
+	write := steps.Step{Do: func(context.Context) error { return p.writeJournal(probes) }}
+	first := []steps.Step{write.UndoneBy(removeIfRestored)}
+	if len(p.unfinished) > 0 {
+		first = append(first, p.options.Docker.Step(append([]string{"rm"}, p.unfinished...)...))
+	}
+	return slices.Concat(first, list, []steps.Step{remove})
+}
+
+// writeJournal writes the journal, unless a killed run has left one.
+func (p *Plan) writeJournal(probes []probe) error {
+	if p.resumed != nil {
+		return nil
+	}
+	j := journal{Probes: probes, Mounts: map[string][]mount{}}
+	for _, c := range p.containers {
+		j.Mounts[c.replica()] = c.Mounts
+	}
 	for _, c := range p.running() {
 		j.Running = append(j.Running, c.replica())
 	}
-	write := steps.Step{Do: func(context.Context) error {
-		data, err := json.Marshal(j)
-		if err != nil {
-			return err
-		}
-		return createFile(p.journalPath(), string(data)+"\n")
-	}}
-	return slices.Concat([]steps.Step{write.UndoneBy(remove)}, list, []steps.Step{remove})
+	data, err := json.Marshal(j)
+	if err != nil {
+		return err
+	}
+	return createFile(p.journalPath(), string(data)+"\n")
 }
 
-// lock keeps out a second run, which would take the journal for that of a killed one.
-func (p *Plan) lock() (unlock func(), err error) {
-	dir, err := os.Open(p.files.dir())
-	if err != nil {
-		return nil, err
-	}
-	unlock = func() { _ = dir.Close() }
-	err = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		unlock()
-		return nil, errors.New("another weft migrate runs in this directory; wait until it ends")
-	}
-	if exists(p.journalPath()) != (p.resumed != nil) {
-		unlock()
-		return nil, errors.New("another weft migrate has changed the project meanwhile; repeat this command")
-	}
-	return unlock, nil // Some network file systems have no locks.
+// isDown reports whether a container that ran before the change is not known to run now.
+func (p *Plan) isDown(ctx context.Context) bool {
+	all, err := listContainers(ctx, p.options.Docker)
+	now := p.byReplica(all)
+	stopped := func(c container) bool { return !now[c.replica()].State.Running }
+	return err != nil || slices.ContainsFunc(p.running(), stopped)
 }

@@ -2,12 +2,15 @@ package migrate
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
 func TestJournalRestoresWhatAKilledRunKnew(t *testing.T) {
 	enterProject(t, texts{".weft-migrate-shop.json": `{"running":["db-1"],"probes":[
-		{"replica":"db-1","healthy":true},{"replica":"db-1","name":"web"},{"replica":"db-1","port":"[::1]:80"},{"replica":"gone-1"}]}`})
+		{"replica":"db-1","healthy":true},{"replica":"db-1","name":"web"},{"replica":"db-1","port":"[::1]:80"},
+		{"replica":"db-1","port":"[::1]:81"},{"replica":"gone-1"}],
+		"mounts":{"db-1":[{"Type":"volume","Name":"abc","Destination":"/data"}]}}`})
 	p := Plan{files: layout{base: []string{"compose.yaml"}}, config: mustConfig(t, "{name: shop, services: {db: {}, idle: {}}}")}
 	add := func(service, text string) {
 		c := mustContainer(t, text)
@@ -15,7 +18,8 @@ func TestJournalRestoresWhatAKilledRunKnew(t *testing.T) {
 		p.containers = append(p.containers, c)
 	}
 	add("db", "{Name: 0123_db, Created: '2020-01-02T00:00:00Z', State: {Status: created}}")
-	add("db", "{Name: db, Created: '2020-01-01T00:00:00Z', State: {Status: exited}}")
+	add("db", `{Name: db, Created: '2020-01-01T00:00:00Z', State: {Status: exited}, Mounts: [{Name: abc}],
+		HostConfig: {PortBindings: {80/tcp: [{HostIp: '::1', HostPort: '80'}]}}}`)
 	add("idle", "{Name: idle, Created: '2020-01-02T00:00:00Z', State: {Status: created}}")
 	if err := p.readJournal(); err != nil {
 		t.Fatal(err)
@@ -26,21 +30,25 @@ func TestJournalRestoresWhatAKilledRunKnew(t *testing.T) {
 	if probes := p.resumedProbes(); len(probes) != 2 || !probes[0].Healthy || probes[1].Port.Port() != 80 {
 		t.Errorf("probes without root: %+v", probes)
 	}
+	p.containers[0].Mounts = nil
+	if err := p.readJournal(); err == nil || !strings.Contains(err.Error(), "still in the volume abc") {
+		t.Errorf("without the volume: %v", err)
+	}
 }
 
 func TestSecondRunIsKeptOut(t *testing.T) {
 	enterProject(t, nil)
-	p := Plan{files: layout{base: []string{"compose.yaml"}}}
-	unlock, err := p.lock()
-	if err != nil {
+	first := Plan{files: layout{base: []string{"compose.yaml"}}}
+	second := first
+	if err := first.lock(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.lock(); err == nil {
+	if err := second.lock(); err == nil {
 		t.Error("two runs have the lock")
 	}
-	unlock()
-	p.resumed = new(journal)
-	if _, err := p.lock(); err == nil {
-		t.Error("a run resumes one that has finished")
+	first.Close()
+	if err := second.lock(); err != nil {
+		t.Fatal(err)
 	}
+	second.Close()
 }

@@ -2,9 +2,7 @@ package migrate
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -24,6 +22,16 @@ func (p *Plan) noteDifferences(override map[string]network) {
 		if mayRoute && slices.ContainsFunc(s.networks(), movingBridge) {
 			p.notef(`If %s routes for others without NAT, its network needs antispoof: "false" in driver_opts.`, name)
 		}
+	}
+	hasPorts := func(name string) bool {
+		s := p.config.Services[name]
+		byWeft := func(key string) bool {
+			return movingBridge(key) && override[key].Options["egress"] == "" && !p.config.Networks[key].Internal
+		}
+		return len(s.Ports) > 0 && slices.ContainsFunc(s.networks(), byWeft)
+	}
+	if slices.ContainsFunc(sortedKeys(p.config.Services), hasPorts) {
+		p.notef("weft ps will show the published ports, but docker ps will not. If a program reads them there, add --egress engine.")
 	}
 	p.noteEngineEgress(override)
 	if p.options.HasUFW && slices.ContainsFunc(sortedKeys(override), movingBridge) {
@@ -52,35 +60,6 @@ func (p *Plan) noteEngineEgress(override map[string]network) {
 		if slices.ContainsFunc(keys, viaEngine) && slices.ContainsFunc(keys, onLAN) {
 			p.notef("With egress=engine, the default route of %s leads through its LAN network. To avoid that, add --egress driver.", name)
 		}
-	}
-}
-
-// wouldRecreate matches the line in which a dry run of Compose names an outdated container.
-var wouldRecreate = regexp.MustCompile(`Container (\S+) +Recreate\b`)
-
-// noteUnappliedEdits names the containers that Compose would recreate anyway. That is no reason to refuse, because
-// another version of Compose has the same effect as an edit.
-func (p *Plan) noteUnappliedEdits(ctx context.Context) {
-	if !p.Recreates() || p.resumed != nil {
-		return
-	}
-	files := p.files.base
-	if p.options.Undo && p.files.text != "" {
-		files = p.files.withOverride()
-	}
-	dryRun := p.compose.withFiles(files).with("--dry-run", "--progress", "plain", "up", "--no-start")
-	out, progress, err := p.limitedTo(dryRun, p.containers).outputs(ctx)
-	if err != nil { // An old Compose has no dry run.
-		p.notef("If you have edited the project since its last up -d, those edits take effect too.")
-		return
-	}
-	var names []string
-	for _, match := range wouldRecreate.FindAllStringSubmatch(string(out)+progress, -1) {
-		names = append(names, match[1])
-	}
-	slices.Sort(names)
-	if len(names) > 0 {
-		p.notef("Compose finds changes that are not applied yet to %s. They take effect too, and --undo keeps them.", strings.Join(names, ", "))
 	}
 }
 

@@ -83,9 +83,9 @@ func checkOptions(options map[string]string, internal bool) error {
 	return mode.Bridge{}.Validate(&n)
 }
 
-// keepGateways writes down the gateways that Docker has assumed for macvlan networks: the first address of a subnet.
+// keepGateways writes down the IPv4 gateways that Docker has assumed for macvlan networks: a subnet's first address.
 // weft would take the host's router instead, and the host often has none in a VLAN.
-func (p *Plan) keepGateways(override map[string]network) {
+func (p *Plan) keepGateways(override map[string]network) error {
 	for _, key := range sortedKeys(override) {
 		old, name := p.config.Networks[key], p.config.networkName(key)
 		if old.driver() != "macvlan" || old.Internal {
@@ -97,9 +97,13 @@ func (p *Plan) keepGateways(override map[string]network) {
 				continue
 			}
 			first := subnet.Masked().Addr().Next().String()
-			if !slices.ContainsFunc(p.containers, func(c container) bool { return c.hasGateway(name, first) }) {
+			usesFirst := func(c container) bool { return c.NetworkSettings.Networks[name].Gateway == first }
+			if !slices.ContainsFunc(p.containers, usesFirst) {
 				p.notef("The subnet %s of %s names no gateway, so weft takes this host's router there, if it has one.", subnet, name)
 				continue
+			}
+			if len(old.IPAM.Config) > 1 && !p.compose.v1 { // Compose mixes the subnets up when it merges two such lists.
+				return fmt.Errorf("network %s would lose the gateway that Docker has assumed; add \"gateway: %s\" below its subnet %s, and try again", key, first, subnet)
 			}
 			pool["gateway"] = first
 			n := override[key]
@@ -107,6 +111,7 @@ func (p *Plan) keepGateways(override map[string]network) {
 			override[key] = n
 		}
 	}
+	return nil
 }
 
 func overrideText(networks map[string]network) (string, error) {

@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -36,6 +37,7 @@ type Options struct {
 type Plan struct {
 	options    Options
 	files      layout
+	locked     *os.File // the project's directory
 	compose    compose
 	config     config
 	containers []container // those of the project
@@ -49,44 +51,54 @@ type Plan struct {
 	notes      []string
 }
 
-// NewPlan reads a project and its containers. It changes nothing.
+// NewPlan reads a project and its containers. It changes nothing, but locks the project until [Plan.Close].
 func NewPlan(ctx context.Context, o Options) (*Plan, error) {
 	files, err := findFiles(o)
 	if err != nil {
 		return nil, err
 	}
 	p := &Plan{options: o, files: files}
-	if err := p.checkEdits(); err != nil {
+	if err := p.lock(); err != nil {
 		return nil, err
+	}
+	if err := p.prepare(ctx); err != nil {
+		p.Close()
+		return nil, err
+	}
+	return p, nil
+}
+
+func (p *Plan) prepare(ctx context.Context) (err error) {
+	if err := p.checkEdits(); err != nil {
+		return err
 	}
 	if err := p.readProject(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	if err := p.checkOrigin(); err != nil {
-		return nil, err
+		return err
 	}
 	if err := p.readJournal(); err != nil {
-		return nil, err
+		return err
 	}
-	p.networks, err = listNetworks(ctx, o.Docker)
+	p.networks, err = listNetworks(ctx, p.options.Docker)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := p.chooseNetworks(p.networks); err != nil {
-		return nil, err
+		return err
 	}
 	if len(p.moving) == 0 {
-		return p, nil
+		return nil
 	}
 	if err := p.checkOthers(); err != nil {
-		return nil, err
+		return err
 	}
 	if err := p.checkContainers(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	p.noteUnappliedEdits(ctx)
 	p.noteInitJobs()
-	return p, nil
+	return p.checkUnappliedEdits(ctx)
 }
 
 // checkEdits refuses to remove or to ignore what the user has changed in weft's lines.
@@ -216,7 +228,9 @@ func (p *Plan) planOverride() (map[string]network, error) {
 	if reader != "" {
 		p.notef("%s, so bridge networks get egress=engine: Docker publishes their ports.", reader)
 	}
-	p.keepGateways(override)
+	if err := p.keepGateways(override); err != nil {
+		return nil, err
+	}
 	p.noteDifferences(override)
 	p.newText, err = overrideText(override)
 	return override, err

@@ -193,3 +193,15 @@ func TestHealthyContainerMustBeHealthyAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestAssumedGatewayOfOneOfTwoSubnetsMustBeWrittenDown(t *testing.T) {
+	p := Plan{config: mustConfig(t, `
+name: shop
+services: {web: {networks: {lan: null}}}
+networks: {lan: {driver: macvlan, ipam: {config: [{subnet: 192.168.20.0/24}, {subnet: "fd00::/64"}]}}}
+`)}
+	p.containers = []container{mustContainer(t, "NetworkSettings: {Networks: {shop_lan: {Gateway: 192.168.20.1}}}")}
+	if _, err := p.planOverride(); err == nil || !strings.Contains(err.Error(), `add "gateway: 192.168.20.1"`) {
+		t.Errorf("got %v, want advice", err)
+	}
+}

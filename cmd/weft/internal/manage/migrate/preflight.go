@@ -81,9 +81,6 @@ func (p *Plan) checkOthers() error {
 // could restore them.
 func (p *Plan) checkContainers(ctx context.Context) error {
 	for _, c := range p.containers {
-		if file := p.forgottenEnvFile(c); file != "" {
-			return fmt.Errorf("container %s was started with --env-file %s; add that to this command, or --env-file .env if it no longer applies", c.name(), file)
-		}
 		if c.State.Status == "paused" {
 			return fmt.Errorf("container %s is paused; run docker unpause %[1]s", c.name())
 		}
@@ -116,19 +113,6 @@ func (p *Plan) checkContainers(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// forgottenEnvFile returns a file of variables that a container was started with, if the command names none.
-func (p *Plan) forgottenEnvFile(c container) string {
-	if len(p.options.EnvFiles) > 0 || p.options.Env("COMPOSE_ENV_FILES") != "" {
-		return ""
-	}
-	for file := range strings.SplitSeq(c.label("project.environment_file"), ",") {
-		if exists(file) && !sameFile(file, p.files.dotEnv) && !sameFile(file, ".env") {
-			return file
-		}
-	}
-	return ""
 }
 
 // differenceAdvice says how to make a container and its service agree. what is the result of config.difference.

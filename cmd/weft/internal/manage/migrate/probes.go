@@ -194,11 +194,20 @@ func (p *Plan) checkVolumes(ctx context.Context) error {
 	}
 	now := p.byReplica(all)
 	for _, c := range p.containers {
-		for _, m := range c.Mounts {
-			same := func(n mount) bool { return n.Name == m.Name }
-			if m.Type == "volume" && !slices.ContainsFunc(now[c.replica()].Mounts, same) {
-				return fmt.Errorf("container %s: Compose did not keep its volume at %s; the data is still in the volume %s", c.name(), m.Destination, m.Name)
-			}
+		successor := container{Name: c.Name, Mounts: now[c.replica()].Mounts}
+		if err := successor.checkVolumes(c.Mounts); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkVolumes returns an error if the container lacks a volume that its predecessor had.
+func (c container) checkVolumes(before []mount) error {
+	for _, m := range before {
+		same := func(n mount) bool { return n.Name == m.Name }
+		if m.Type == "volume" && !slices.ContainsFunc(c.Mounts, same) {
+			return fmt.Errorf("container %s: Compose did not keep its volume at %s; the data is still in the volume %s", c.name(), m.Destination, m.Name)
 		}
 	}
 	return nil

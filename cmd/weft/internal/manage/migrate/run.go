@@ -11,11 +11,6 @@ import (
 
 // Run carries the plan out, and returns the lines that report the result. If a step fails, it goes back.
 func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, err error) {
-	unlock, err := p.lock()
-	if err != nil {
-		return nil, err
-	}
-	defer unlock()
 	var probes []probe
 	if p.resumed != nil {
 		probes = p.resumedProbes()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -18,8 +19,9 @@ const programTimeout = 15 * time.Minute
 
 // Program is a program of the host, such as Docker's client.
 type Program struct {
-	Name string
-	Env  []string // Env is added to the environment of this process.
+	Name      string
+	Env       []string   // Env is added to the environment of this process.
+	Inherited []*os.File // Inherited are open files that the program holds while it runs, such as locks.
 }
 
 // Step returns a step that runs the program. Ctrl-C does not end it, because its result would then be unknown and
@@ -45,6 +47,7 @@ func (p Program) Outputs(ctx context.Context, args ...string) ([]byte, string, e
 	var stderr bytes.Buffer
 	c := exec.CommandContext(ctx, p.Name, args...)
 	c.Env = append(c.Environ(), p.Env...)
+	c.ExtraFiles = p.Inherited
 	c.Stderr = &stderr
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // The terminal's signals go to its foreground group.
 	c.WaitDelay = time.Second

@@ -1,0 +1,67 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// checkUnappliedEdits names the containers that Compose would recreate anyway. It refuses only if a forgotten
+// --env-file may be the cause, because another version of Compose has the same effect as an edit.
+func (p *Plan) checkUnappliedEdits(ctx context.Context) error {
+	if !p.Recreates() {
+		return nil
+	}
+	names, known := p.outdatedContainers(ctx)
+	if known && len(names) == 0 {
+		return nil
+	}
+	for _, c := range p.containers {
+		if file := p.forgottenEnvFile(c); file != "" {
+			return fmt.Errorf("container %s was started with --env-file %s; add that to this command, or --env-file .env if it no longer applies", c.name(), file)
+		}
+	}
+	if known {
+		p.notef("Compose finds changes that are not applied yet to %s. They take effect too, and --undo keeps them.", strings.Join(names, ", "))
+	} else {
+		p.notef("If you have edited the project since its last up -d, those edits take effect too.")
+	}
+	return nil
+}
+
+// wouldRecreate matches the line in which a dry run of Compose names an outdated container.
+var wouldRecreate = regexp.MustCompile(`Container (\S+) +Recreate\b`)
+
+// outdatedContainers returns the containers that up -d would recreate. That is not known with an old Compose, which
+// has no dry run, or halfway through a migration.
+func (p *Plan) outdatedContainers(ctx context.Context) (names []string, known bool) {
+	if p.resumed != nil {
+		return nil, false
+	}
+	files := p.files.base
+	if p.options.Undo && p.files.text != "" {
+		files = p.files.withOverride()
+	}
+	dryRun := p.compose.withFiles(files).with("--dry-run", "--progress", "plain", "up", "--no-start")
+	out, progress, err := p.limitedTo(dryRun, p.containers).outputs(ctx)
+	for _, match := range wouldRecreate.FindAllStringSubmatch(string(out)+progress, -1) {
+		names = append(names, match[1])
+	}
+	slices.Sort(names)
+	return slices.Compact(names), err == nil
+}
+
+// forgottenEnvFile returns a file of variables that a container was started with, if the command names none.
+func (p *Plan) forgottenEnvFile(c container) string {
+	if len(p.options.EnvFiles) > 0 || p.options.Env("COMPOSE_ENV_FILES") != "" {
+		return ""
+	}
+	for file := range strings.SplitSeq(c.label("project.environment_file"), ",") {
+		if exists(file) && !sameFile(file, p.files.dotEnv) && !sameFile(file, ".env") {
+			return file
+		}
+	}
+	return ""
+}
