@@ -40,11 +40,11 @@ func TestNetworkCreateNeedsOnlyAName(t *testing.T) {
 
 	first.weftSays(t, "network create blue --overlay", "in no cluster")
 	token := strings.Fields(first.weftSays(t, "cluster token", "JOIN="))[0]
-	first.weftSays(t, "network create blue --overlay --subnet 10.44.0.0/24 -o port=4800", "No other host")
+	first.weftSays(t, "network create blue --overlay --subnet 10.44.0.0/24 -o port=4800", "only host so far")
 	first.run(t, "alpha", "--network", "blue")
 	second.weftSays(t, "cluster token", "JOIN=")
 	for _, e := range all {
-		e.weftSays(t, "network create red --overlay", "No other host")
+		e.weftSays(t, "network create red --overlay", "only host so far")
 	}
 	const separate = "network red: host host1 has created it separately"
 	second.weftSays(t, "cluster join "+token, separate)

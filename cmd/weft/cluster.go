@@ -40,6 +40,6 @@ func (p program) printJoinToken(ctx context.Context, find func() (string, error)
 	if token, err := join.ParseToken([]byte(line)); err == nil {
 		p.printFirewallHint(ctx, token)
 	}
-	_, _ = fmt.Fprintln(p.err, "Keep this token secret. On the other host, type: "+p.sudo()+"weft cluster join TOKEN")
+	_, _ = fmt.Fprintln(p.err, "The whole line JOIN=... is the token. Keep it secret. On the other host, type: "+p.sudo()+"weft cluster join TOKEN")
 	return nil
 }

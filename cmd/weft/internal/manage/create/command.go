@@ -100,7 +100,7 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 	}
 	lines := l.summary(n)
 	if c.SwapsAddresses {
-		lines = append(lines, "Before Docker 29, containers that restart together may swap addresses. Use --ip for those that must keep theirs.")
+		lines = append(lines, "Before Docker 29, containers may swap addresses when they restart. Use --ip for those that must keep theirs.")
 	}
 	return c.report(n, lines...)
 }

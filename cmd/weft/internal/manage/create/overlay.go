@@ -226,8 +226,8 @@ func disagreement(s cluster.Survey) string {
 // overlaySummary says which hosts have a network, and what to type on the others.
 func (r Request) overlaySummary(n network, s cluster.Survey) (lines []string) {
 	if !n.servesNames() && n.options["dns"] == "" {
-		lines = append(lines, "Containers on different hosts reach each other by address.",
-			"For names, each host needs weft install --docker-socket before it creates the network.")
+		lines = append(lines, "Containers on different hosts reach each other by address. For names too, type on each host",
+			"`weft install --docker-socket` and `docker network rm "+n.name+"`, and create it again.")
 	}
 	if len(s.Hosts) > 0 {
 		var names []string
@@ -249,7 +249,7 @@ func (r Request) overlaySummary(n network, s cluster.Survey) (lines []string) {
 	if n.servesNames() {
 		before += " and, for names, `weft install --docker-socket`"
 	}
-	return append(lines, "No other host was found with it. On the others, after "+before+":", "  "+r.line())
+	return append(lines, "This is its only host so far. On the others, after "+before+":", "  "+r.line())
 }
 
 func (n network) servesNames() bool {

@@ -62,7 +62,7 @@ func CheckHosts(ctx context.Context, token overlay.JoinConfig) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("this host hears its cluster, but cannot connect to the token's host, %s; copy the whole line of weft cluster token again", token.Peers[0])
+	return fmt.Errorf("this host hears its cluster, but cannot connect to the token's host, %s; copy the whole line of weft cluster token again, on a host that runs", token.Peers[0])
 }
 
 func resultOf(status overlay.Status) Result {

@@ -63,8 +63,8 @@ func (h Host) recoverContainers(ctx context.Context, plugin *engine.Managed, bef
 		h.Warn("some containers could not start earlier, while the plugin was disabled; if they should run: docker start " + strings.Join(failedEarlier, " "))
 	}
 	if len(forgotten) > 0 {
-		h.Warn("containers keep their traffic when the plugin restarts, but since Docker 29, " +
-			"you must then restart these before you use them in docker network connect or disconnect: " + strings.Join(forgotten, ", "))
+		h.Warn("note: containers keep running when the plugin restarts. Since Docker 29, " +
+			"these may then need a restart before a docker network connect or disconnect: " + strings.Join(forgotten, ", "))
 	}
 }
 
