@@ -115,8 +115,8 @@ ln -sfn /proc/self/fd/0 dev/stdin
 ln -sfn /proc/self/fd/1 dev/stdout
 ln -sfn /proc/self/fd/2 dev/stderr
 mount -t tmpfs -o size=75%,mode=755 run run
-mkdir -p run/tmp var/lib/docker lib/modules
-chmod 1777 run/tmp
+mkdir -p scratch var/lib/docker lib/modules
+mount -t tmpfs -o size=75% scratch scratch
 mount -t tmpfs -o size=75% docker var/lib/docker
 # No other modules fit the kernel.
 mount -t tmpfs modules lib/modules
@@ -129,9 +129,10 @@ EOF
 # The second stage is process 1 for as long as the command runs. The command
 # writes into a pipe and not to the port, which only one process may open. What
 # it leaves running would keep the pipe open, and so is killed. TMPDIR is a file
-# system of its own, because an engine's layers cannot be in an overlay.
+# system of its own, because an engine's layers cannot be in an overlay. It is
+# outside /run, which the hosts of a test replace.
 cat >"$tmp/initramfs/guest" <<EOF
-export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 TMPDIR=/run/tmp
+export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 TMPDIR=/scratch
 for _ in \$(seq 100); do
 	ports=(/dev/vport?p[12])
 	[ \${#ports[@]} = 1 ] || break
