@@ -15,6 +15,9 @@ import (
 func TestIPsecEncryptsOrIsRefusedWithoutESP(t *testing.T) {
 	all := newMembers(t, 2)
 	all.join(t)
+	for _, e := range all {
+		e.waitPlugin(t) // In an emulated machine, its start may outlast the time limit of a call.
+	}
 	args := all[0].overlayArgs("blue", 50, "-o", "encrypted=ipsec")
 	if _, err := all[0].docker(args...); err != nil {
 		if !strings.Contains(err.Error(), "this kernel cannot encrypt") {

@@ -70,6 +70,7 @@ func TestSecondHostFollowsIntoEncryption(t *testing.T) {
 	first, second := all[0], all[1]
 	first.installPlugin(t, "UNDERLAY=lan0")
 	second.installPlugin(t, "UNDERLAY=lan0")
+	first.waitPlugin(t)
 	token := strings.Fields(first.weftSays(t, "cluster token", "JOIN="))[0]
 	first.weftSays(t, "network create blue --overlay --encrypted", "Traffic between hosts is encrypted")
 	second.weftSays(t, "cluster join "+token, "Joined host1")
