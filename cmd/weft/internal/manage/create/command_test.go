@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -164,6 +165,15 @@ func TestSecondHostWaitsAndFollows(t *testing.T) {
 		expect(t, clustered(away), Flags{Overlay: true}, "^error", away.Incomplete)
 		expect(t, clustered(away), Flags{Overlay: true, IPAMOptions: []string{"space.first=true"}}, "Created blue")
 	})
+}
+
+func TestSecondHostLeavesPortOfEncryptedNetworkToPlugin(t *testing.T) {
+	s := advertised("10.44.0.0/16", "blue/A")
+	s.Hosts[0].Encryption = "wireguard"
+	s.Hosts[0].Port = datapath.EncryptedPort
+	c := clustered(s)
+	c.Runner.DryRun = true
+	expect(t, c, Flags{Overlay: true}, "-o encrypted=wireguard -o mode=overlay -o vni=", "error: <nil>")
 }
 
 func TestUnusableAdvertisementsAreRefused(t *testing.T) {

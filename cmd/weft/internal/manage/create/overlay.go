@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
@@ -176,7 +177,7 @@ func (n *network) follow(other cluster.Settings, used []usedSubnet) error {
 	}
 	n.subnets = other.Subnets
 	setDefault(n.ipam, "space", name)
-	if other.Port != overlay.Port {
+	if other.Port != overlay.Port && other.Port != datapath.EncryptedPort { // The plugin chooses these two by itself.
 		setDefault(n.options, "port", fmt.Sprint(other.Port))
 	}
 	if other.Encryption != unencrypted { // Another host never overrides this host's setting ENCRYPT with clear text.
