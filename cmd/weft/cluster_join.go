@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/join"
@@ -86,6 +87,9 @@ earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay
 			return err
 		}
 		restarted, err := host.Apply(c.Context(), plugin, settings.Change{Values: given, Verify: await})
+		if err == nil && host.Runner.DryRun && !restarted {
+			p.printNote("The plugin already has this token.")
+		}
 		if err != nil || host.Runner.DryRun {
 			return err
 		}
@@ -158,7 +162,7 @@ func (p program) readToken() []byte {
 
 // printFirewallHint says how to open the cluster's ports, if this host has an active firewall.
 func (p program) printFirewallHint(ctx context.Context, token overlay.JoinConfig) {
-	command := join.PortsOf(token.Peers[0]).OpenCommand(ctx, p.root, steps.Program{Name: "firewall-cmd"})
+	command := join.PortsOf(token.Peers[0]).OpenCommand(ctx, hostinfo.UFWEnabled(p.root), steps.Program{Name: "firewall-cmd"})
 	if command != "" {
 		_, _ = fmt.Fprintf(p.err, "This host has a firewall. Unless the cluster's ports are open, type:\n  %s\n", strings.ReplaceAll(command, "sudo ", p.sudo()))
 	}

@@ -67,7 +67,7 @@ func (c Command) run(ctx context.Context, n network, list ...steps.Step) error {
 	if err := c.Runner.Run(ctx, list...); err != nil || !c.Runner.DryRun {
 		return err
 	}
-	if err := cmp.Or(n.checkOptions(), c.checkBridgeSubnet(n)); err != nil {
+	if err := cmp.Or(n.checkOptions(), n.checkGateway(), c.checkBridgeSubnet(n)); err != nil {
 		return fmt.Errorf("this would fail: %w", err)
 	}
 	return nil

@@ -257,6 +257,7 @@ func TestDryRunFindsWhatThePluginWouldRefuse(t *testing.T) {
 	for want, f := range map[string]Flags{
 		`did you mean "mtu"`:   {Options: []string{"mtuu=1400"}},
 		`did you mean "keep"`:  {LAN: true, IPAMOptions: []string{"kep=1h"}},
+		"outside the subnet":   {Subnet: "10.99.0.0/24", Gateway: "10.98.0.1"},
 		"of interface docker0": {Subnet: "172.17.0.0/24"},
 	} {
 		expect(t, c, f, "error: this would fail", want)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/overlay"
 )
@@ -30,10 +29,10 @@ func (p Ports) String() string {
 	return fmt.Sprintf("TCP %d and UDP %[1]d, %d and %d", p.gossip, p.vxlan, p.encrypted)
 }
 
-// OpenCommand returns the command that opens the ports in the firewall of the host at root. It returns "" if neither
+// OpenCommand returns the command that opens the ports in this host's firewall. It returns "" if neither
 // ufw nor firewalld is active.
-func (p Ports) OpenCommand(ctx context.Context, root string, firewallCmd steps.Program) string {
-	if hostinfo.UFWEnabled(root) {
+func (p Ports) OpenCommand(ctx context.Context, hasUFW bool, firewallCmd steps.Program) string {
+	if hasUFW {
 		return fmt.Sprintf("sudo ufw allow %d && sudo ufw allow %d,%d/udp", p.gossip, p.vxlan, p.encrypted)
 	}
 	ctx, cancel := context.WithTimeout(ctx, firewalldTimeout)

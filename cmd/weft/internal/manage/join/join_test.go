@@ -6,7 +6,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/fstest"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/cluster"
@@ -60,17 +59,16 @@ func TestResultNeedsOneUDPReply(t *testing.T) {
 
 func TestOpenCommandFitsActiveFirewall(t *testing.T) {
 	const add = "sudo firewall-cmd --add-port={7948/tcp,7948/udp,4793/udp,7958/udp}"
-	for _, tt := range []struct{ ufw, firewallCmd, want string }{
-		{"# comment\nENABLED=yes\n", "false", "sudo ufw allow 7948 && sudo ufw allow 4793,7958/udp"},
-		{"ENABLED=no\n", "true", add + " && " + add + " --permanent"},
-		{"#ENABLED=yes\n", "false", ""},
+	for _, tt := range []struct {
+		ufw               bool
+		firewallCmd, want string
+	}{
+		{true, "false", "sudo ufw allow 7948 && sudo ufw allow 4793,7958/udp"},
+		{false, "true", add + " && " + add + " --permanent"},
+		{false, "false", ""},
 	} {
-		root := t.TempDir()
-		if err := os.CopyFS(root, fstest.MapFS{"etc/ufw/ufw.conf": {Data: []byte(tt.ufw)}}); err != nil {
-			t.Fatal(err)
-		}
-		if got := PortsOf("192.0.2.1:7948").OpenCommand(t.Context(), root, steps.Program{Name: tt.firewallCmd}); got != tt.want {
-			t.Errorf("%q: got %q, want %q", tt.ufw, got, tt.want)
+		if got := PortsOf("192.0.2.1:7948").OpenCommand(t.Context(), tt.ufw, steps.Program{Name: tt.firewallCmd}); got != tt.want {
+			t.Errorf("got %q, want %q", got, tt.want)
 		}
 	}
 }
