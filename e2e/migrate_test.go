@@ -23,6 +23,9 @@ const sameMAC = `services:
   db: {mac_address: "02:00:00:00:00:07"}
 `
 
+// killWeft ends weft once it has removed the networks. It closes the inherited lock first, because it may outlive weft.
+const killWeft = `docker "$@"; exec 3<&-; kill -KILL $PPID; exit`
+
 // composeProject is a directory in which a user types commands, with the Compose that comes with the engine.
 type composeProject struct {
 	e    *engine
@@ -141,8 +144,7 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 		t.Error("the rollback recreated containers whose network was intact")
 	}
 
-	// The script closes the inherited lock first, because it may outlive weft.
-	p.interfering(t, `docker "$@"; exec 3<&-; kill -KILL $PPID; exit`).migrate(t, "--yes", "+ docker network rm")
+	p.interfering(t, killWeft).migrate(t, "--yes", "+ docker network rm")
 	p.migrate(t, "--yes", "did not finish", "resolve as before: db, web\n", "answer as before: 8080\n", "<nil>")
 	p.compose(t, "up", "-d", "web")
 	p.migrate(t, "", "uses weft already", "<nil>")
@@ -153,6 +155,9 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 
 	p.write(t, "compose.override.yaml", sameMAC)
 	p.migrate(t, "--yes", "write compose.weft.yaml", "Undoing the steps above", "exit status 1")
+	check("bridge", "compose.override.yaml, compose.yaml")
+	p.interfering(t, killWeft).migrate(t, "--yes", "+ docker network rm")
+	p.migrate(t, "--yes", "did not finish", "Undoing the steps above", "exit status 1")
 	check("bridge", "compose.override.yaml, compose.yaml")
 	p.compose(t, "--profile", "tools", "down", "-v")
 }

@@ -23,7 +23,10 @@ type container struct {
 		Status        string
 		Running       bool // also while it is paused or restarting
 		Pid, ExitCode int
-		Health        struct{ Status string }
+		Health        struct {
+			Status        string
+			FailingStreak int
+		}
 	}
 	Config struct {
 		Image, User string

@@ -56,16 +56,24 @@ func withoutList(text string) string {
 	return before + after
 }
 
+// linksElsewhere reports whether a file is a symbolic link that is absolute, leaves its directory or dangles.
+func linksElsewhere(path string) bool {
+	dir, err := os.OpenRoot(filepath.Dir(path))
+	if err != nil {
+		return false
+	}
+	defer func() { _ = dir.Close() }()
+	_, err = dir.Stat(filepath.Base(path))
+	return err != nil && exists(path)
+}
+
 func addList(path, list string) error {
 	text, err := readFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return createFile(path, listLines(list))
+		return createFile(path, strings.TrimPrefix(listLines(list), "\n"))
 	}
 	if err != nil {
 		return err
-	}
-	if text == "" {
-		return overwrite(path, strings.TrimPrefix(listLines(list), "\n")) // Only a file that weft created begins with a blank line.
 	}
 	return overwrite(path, text+listLines(list))
 }
@@ -76,7 +84,7 @@ func removeList(path string) error {
 		return err
 	}
 	rest := withoutList(text)
-	if created := rest == "" && !strings.HasPrefix(text, listComment); created {
+	if rest == "" && strings.HasPrefix(text, listComment) { // Only a file that weft created begins with its comment.
 		return os.Remove(path)
 	}
 	// Blank lines fill the file up to its old size, so it is valid even if the command is killed before the truncation.

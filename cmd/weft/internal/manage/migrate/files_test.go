@@ -123,3 +123,15 @@ func FuzzDotEnvLosesOnlyTheAddedLines(f *testing.F) {
 		}
 	})
 }
+
+func TestDotEnvThatOthersMayShareIsRecognized(t *testing.T) {
+	for target, want := range map[string]bool{"prod.env": false, "../shared.env": true, "missing": true} {
+		enterProject(t, texts{"shared.env": "", "shop/prod.env": ""})
+		if err := os.Symlink(target, "shop/.env"); err != nil {
+			t.Fatal(err)
+		}
+		if got := linksElsewhere("shop/.env"); got != want {
+			t.Errorf("link to %s: got %t", target, got)
+		}
+	}
+}

@@ -16,16 +16,17 @@ import (
 // journal is the state of a project before it was stopped. It is a file beside the project while the containers are
 // replaced, so that the next run can finish one that was killed.
 type journal struct {
-	Running []string           `json:"running"` // the replicas that ran
-	Probes  []probe            `json:"probes"`  // the probes that passed
-	Mounts  map[string][]mount `json:"mounts"`  // the mounts of each replica
+	Running     []string           `json:"running"`     // the replicas that ran
+	Probes      []probe            `json:"probes"`      // the probes that passed
+	Mounts      map[string][]mount `json:"mounts"`      // the mounts of each replica
+	NewOverride bool               `json:"newOverride"` // whether the project had no override of weft
 }
 
 func (p *Plan) journalPath() string {
 	return filepath.Join(p.files.dir(), ".weft-migrate-"+p.config.Name+".json")
 }
 
-// readJournal makes the plan treat the containers that a killed run has stopped as running.
+// readJournal makes the plan treat the containers as they were before a killed run.
 func (p *Plan) readJournal() error {
 	text, err := readFile(p.journalPath())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -43,8 +44,8 @@ func (p *Plan) readJournal() error {
 		if err := c.checkVolumes(p.resumed.Mounts[c.replica()]); err != nil {
 			return fmt.Errorf("%w; to go on without it, remove %s", err, p.journalPath())
 		}
-		if slices.Contains(p.resumed.Running, c.replica()) {
-			p.containers[i].State.Running = true
+		if _, recorded := p.resumed.Mounts[c.replica()]; recorded {
+			p.containers[i].State.Running = slices.Contains(p.resumed.Running, c.replica())
 		}
 	}
 	if len(p.containers) > 0 {
@@ -112,7 +113,7 @@ func (p *Plan) writeJournal(probes []probe) error {
 	if p.resumed != nil {
 		return nil
 	}
-	j := journal{Probes: probes, Mounts: map[string][]mount{}}
+	j := journal{Probes: probes, Mounts: map[string][]mount{}, NewOverride: p.newText != ""}
 	for _, c := range p.containers {
 		j.Mounts[c.replica()] = c.Mounts
 	}

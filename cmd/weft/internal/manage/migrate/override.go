@@ -83,8 +83,8 @@ func checkOptions(options map[string]string, internal bool) error {
 	return mode.Bridge{}.Validate(&n)
 }
 
-// keepGateways writes down the IPv4 gateways that Docker has assumed for macvlan networks: a subnet's first address.
-// weft would take the host's router instead, and the host often has none in a VLAN.
+// keepGateways writes down the IPv4 gateways that Docker has assumed for macvlan networks. weft would take
+// the host's router instead, and the host often has none in a VLAN.
 func (p *Plan) keepGateways(override map[string]network) error {
 	for _, key := range sortedKeys(override) {
 		old, name := p.config.Networks[key], p.config.networkName(key)
@@ -96,22 +96,32 @@ func (p *Plan) keepGateways(override map[string]network) error {
 			if err != nil || pool["gateway"] != nil {
 				continue
 			}
-			first := subnet.Masked().Addr().Next().String()
-			usesFirst := func(c container) bool { return c.NetworkSettings.Networks[name].Gateway == first }
-			if !slices.ContainsFunc(p.containers, usesFirst) {
+			gateway := p.gatewayIn(name, subnet)
+			if gateway == "" {
 				p.notef("The subnet %s of %s names no gateway, so weft takes this host's router there, if it has one.", subnet, name)
 				continue
 			}
 			if len(old.IPAM.Config) > 1 && !p.compose.v1 { // Compose mixes the subnets up when it merges two such lists.
-				return fmt.Errorf("network %s would lose the gateway that Docker has assumed; add \"gateway: %s\" below its subnet %s, and try again", key, first, subnet)
+				return fmt.Errorf("network %s would lose the gateway that Docker has assumed; add \"gateway: %s\" below its subnet %s, and try again", key, gateway, subnet)
 			}
-			pool["gateway"] = first
+			pool["gateway"] = gateway
 			n := override[key]
 			n.IPAM.Config = old.IPAM.Config
 			override[key] = n
 		}
 	}
 	return nil
+}
+
+// gatewayIn returns the IPv4 gateway that the project's containers have in a subnet of a network, or "".
+func (p *Plan) gatewayIn(network string, subnet netip.Prefix) string {
+	for _, c := range p.containers {
+		gateway, err := netip.ParseAddr(c.NetworkSettings.Networks[network].Gateway)
+		if err == nil && subnet.Contains(gateway) {
+			return gateway.String()
+		}
+	}
+	return ""
 }
 
 func overrideText(networks map[string]network) (string, error) {

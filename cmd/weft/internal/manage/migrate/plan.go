@@ -35,20 +35,21 @@ type Options struct {
 
 // Plan is a change of a project that has passed all checks which need no downtime.
 type Plan struct {
-	options    Options
-	files      layout
-	locked     *os.File // the project's directory
-	compose    compose
-	config     config
-	containers []container // those of the project
-	others     []container
-	networks   map[string]engineNetwork // the engine's networks before the change, by name
-	resumed    *journal                 // the journal of an earlier run that was killed, or nil
-	unfinished []string                 // the names of the duplicate containers that it left
-	moving     []string                 // the engine's names of the networks that change their driver
-	newText    string                   // the override to write, if any
-	hasList    bool                     // whether .env has weft's line
-	notes      []string
+	options       Options
+	files         layout
+	locked        *os.File // the project's directory
+	compose       compose
+	config        config
+	containers    []container // those of the project
+	others        []container
+	networks      map[string]engineNetwork // the engine's networks before the change, by name
+	resumed       *journal                 // the journal of an earlier run that was killed, or nil
+	unfinished    []string                 // the names of the duplicate containers that it left
+	moving        []string                 // the engine's names of the networks that change their driver
+	newText       string                   // the override to write, if any
+	hasList       bool                     // whether .env has weft's line
+	healthPending bool                     // whether the check ended before a health check had a result
+	notes         []string
 }
 
 // NewPlan reads a project and its containers. It changes nothing, but locks the project until [Plan.Close].
@@ -88,6 +89,10 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 	if err := p.chooseNetworks(p.networks); err != nil {
 		return err
 	}
+	if p.addsList() && linksElsewhere(p.files.dotEnv) {
+		return fmt.Errorf("%s is a link, so weft's COMPOSE_FILE in it would break the projects that share it; "+
+			"replace it with a copy, or name the project's files with -f", p.files.dotEnv)
+	}
 	if len(p.moving) == 0 {
 		return nil
 	}
@@ -110,7 +115,7 @@ func (p *Plan) checkEdits() error {
 	text, _ := readFile(f.dotEnv) // Compose reports a .env that it cannot read.
 	line := addedList.FindString(text)
 	p.hasList = strings.Contains(line, filepath.Base(f.override))
-	if p.options.Undo && len(p.options.Files) == 0 { // The override may be gone, and its name with it.
+	if p.options.Undo && len(p.options.Files) == 0 && !linksElsewhere(f.dotEnv) { // The override may be gone, and its name with it.
 		p.hasList = line != ""
 	}
 	if line != "" && f.list != "" && !slices.Equal(strings.Fields(line), strings.Fields(listLines(f.list))) {

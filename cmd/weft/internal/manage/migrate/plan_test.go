@@ -186,7 +186,12 @@ networks:
 }
 
 func TestHealthyContainerMustBeHealthyAgain(t *testing.T) {
-	for status, want := range (texts{"healthy": "<nil>", "starting": errHealthPending.Error(), "unhealthy": "db no longer passes its health check"}) {
+	for status, want := range (texts{
+		"healthy":                     "<nil>",
+		"starting":                    errHealthPending.Error(),
+		"starting, FailingStreak: 1":  "db no longer passes its health check",
+		"unhealthy, FailingStreak: 3": "db no longer passes its health check",
+	}) {
 		c := mustContainer(t, "{Name: db, State: {Status: running, Health: {Status: "+status+"}}}")
 		if got := fmt.Sprint(probe{Healthy: true}.run(t.Context(), c)); got != want {
 			t.Errorf("%s: got %s, want %s", status, got, want)

@@ -48,9 +48,9 @@ func (b probe) run(ctx context.Context, c container) error {
 	case c.State.Status == "exited" && c.State.ExitCode == 0: // It has finished its job.
 	case c.State.Status != "running":
 		return fmt.Errorf("%s no longer runs (exit code %d)", c.name(), c.State.ExitCode)
-	case b.Healthy && c.State.Health.Status == "starting":
+	case b.Healthy && c.State.Health.Status == "starting" && c.State.Health.FailingStreak == 0:
 		return errHealthPending
-	case b.Healthy && c.State.Health.Status == "unhealthy":
+	case b.Healthy && c.State.Health.FailingStreak > 0:
 		return fmt.Errorf("%s no longer passes its health check", c.name())
 	case b.Name != "" && !resolves(ctx, c, b.Name):
 		return fmt.Errorf("%s no longer resolves the name %s", c.name(), b.Name)
@@ -174,7 +174,9 @@ func (p *Plan) await(ctx context.Context, probes []probe) error {
 		results := runProbes(ctx, probes, p.byReplica(all))
 		expired := time.Now().After(deadline)
 		if expired { // The interval of a health check may be longer than the wait.
-			results = slices.DeleteFunc(results, func(err error) bool { return errors.Is(err, errHealthPending) })
+			pending := func(err error) bool { return errors.Is(err, errHealthPending) }
+			p.healthPending = slices.ContainsFunc(results, pending)
+			results = slices.DeleteFunc(results, pending)
 		}
 		err = cmp.Or(results...)
 		if err == nil {
@@ -242,6 +244,9 @@ func (p *Plan) probeSummary(probes []probe) (lines []string) {
 	}
 	if len(ports) > 0 {
 		lines = append(lines, "TCP ports that answer as before: "+strings.Join(sortedKeys(ports), ", "))
+	}
+	if p.healthPending {
+		lines = append(lines, "A health check has no result yet; watch it in docker ps.")
 	}
 	return lines
 }

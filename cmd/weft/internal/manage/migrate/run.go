@@ -29,10 +29,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 		return append([]string{p.nothingToDo()}, p.stoppedNote()...), nil
 	}
 	if err := runner.Run(ctx, list...); err != nil {
-		if p.files.text != "" && !p.options.Undo {
-			err = fmt.Errorf("%w; %s stays until you add --undo", err, p.files.override)
-		}
-		return nil, err
+		return nil, p.withRemedy(err)
 	}
 	if runner.DryRun {
 		return []string{"Dry run: nothing was changed."}, nil
@@ -48,6 +45,17 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 	return append(p.probeSummary(probes), p.conclusion()...), nil
 }
 
+// withRemedy adds to an error what its rollback has left to the user.
+func (p *Plan) withRemedy(err error) error {
+	switch {
+	case exists(p.journalPath()):
+		return fmt.Errorf("%w; some services are down: correct the cause, and repeat this command", err)
+	case exists(p.files.override) && !p.options.Undo:
+		return fmt.Errorf("%w; %s stays until you add --undo", err, p.files.override)
+	}
+	return err
+}
+
 func (p *Plan) migrateSteps(verify func(context.Context) error) (list []steps.Step) {
 	from := p.compose.withFiles(p.files.base)
 	to := from
@@ -57,6 +65,12 @@ func (p *Plan) migrateSteps(verify func(context.Context) error) (list []steps.St
 	if p.newText != "" {
 		valid := steps.Check(to.with("config", "-q").step().Do)
 		list = append(list, p.writeOverride().UndoneBy(p.removeOverride()), valid)
+	}
+	if p.resumed != nil && p.resumed.NewOverride && p.files.text != "" && !edited(p.files.text) {
+		list = append(list, onFailure(p.removeOverride()))
+		if p.hasList {
+			list = append(list, onFailure(p.removeList()))
+		}
 	}
 	if p.addsList() {
 		list = append(list, p.addList().UndoneBy(p.removeList()))
@@ -202,10 +216,23 @@ func (p *Plan) start(c compose) []steps.Step {
 	started := replicas(running)
 	for _, k := range p.containers {
 		if !k.State.Running && started[k.service()] > 0 {
-			list = append(list, p.options.Docker.Step("stop", k.name()))
+			list = append(list, p.stopSuccessor(k))
 		}
 	}
 	return list
+}
+
+// stopSuccessor stops the container that has replaced c. Its name differs if Compose was killed before it renamed c.
+func (p *Plan) stopSuccessor(c container) steps.Step {
+	stop := func(c container) steps.Step { return p.options.Docker.Step("stop", c.name()) }
+	do := func(ctx context.Context) error {
+		all, err := listContainers(context.WithoutCancel(ctx), p.options.Docker)
+		if err != nil {
+			return err
+		}
+		return stop(p.byReplica(all)[c.replica()]).Do(ctx)
+	}
+	return steps.Step{Line: stop(c).Line, Do: do}
 }
 
 // limitedTo limits a compose up to the services of some containers, with the images and replicas that they have now.
