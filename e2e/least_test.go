@@ -134,6 +134,7 @@ func (all members) encrypted(t *testing.T, how, sealed, key string) {
 	talk()
 	all[0].killPlugin(t)
 	talk()
+	all[0].waitPlugin(t)
 	for _, e := range all {
 		out := e.net(t, "nft", "list", "chain", "inet", "seen", "out")
 		if !strings.Contains(out, "dport 4793 counter packets 0 ") || strings.Contains(out, sealed+" counter packets 0 ") {
