@@ -136,8 +136,9 @@ var engineSays = map[string]bool{
 	"invalid CIDR address":                            true,
 	"conflicts with existing route":                   true,
 	"user specified IP address is supported only when connecting to networks with user configured subnets": true,
-	"content sha256:… already exists":                                               true,
-	"dial unix /run/docker/plugins/…/weft.sock: connect: no such file or directory": true,
+	"all predefined address pools have been fully subnetted":                                               true,
+	"content sha256:… already exists":                                                                      true,
+	"dial unix /run/docker/plugins/…/weft.sock: connect: no such file or directory":                        true,
 }
 
 func TestTroubleshootingQuotesErrorsFromTheSource(t *testing.T) {
