@@ -231,7 +231,7 @@ func existsError(n network, difference string) error {
 func (c Command) report(n network, lines ...string) error {
 	run := "  docker run -d --network " + n.name
 	if n.servesNames() {
-		lines = append(lines, fmt.Sprintf("With --dns %s, containers find each other by name, on all hosts where weft has Docker's socket.", n.gateway))
+		lines = append(lines, fmt.Sprintf("With --dns %s, containers find each other by name, on the hosts that created the network with Docker's socket.", n.gateway))
 		if c.HasUFW {
 			lines = append(lines, "ufw must let them ask: ufw allow in on "+datapath.BridgePrefix+"+ to any port 53")
 		}

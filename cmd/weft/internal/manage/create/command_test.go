@@ -1,6 +1,7 @@
 package create
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -55,7 +56,7 @@ func expect(t *testing.T, c Command, f Flags, wanted ...string) {
 	t.Helper()
 	var out strings.Builder
 	c.Runner.Out = &out
-	f.Plugin = DefaultPlugin
+	f.Plugin = cmp.Or(f.Plugin, DefaultPlugin)
 	r, err := f.Parse("blue")
 	if err == nil {
 		err = c.Run(t.Context(), r)
@@ -155,6 +156,10 @@ func TestFirstHostDerivesSettingsFromName(t *testing.T) {
 	expect(t, c, Flags{Overlay: true}, "--subnet 172.16.128.0/20", "ufw allow in on wfb+ to any port 53")
 	c.Host.Routes = append(c.Host.Routes, hostinfo.Route{To: netip.MustParsePrefix("172.16.0.0/12")})
 	expect(t, c, Flags{Overlay: true}, "^error", "as in --subnet")
+}
+
+func TestHintAboutDockersSocketNamesPluginAndRisk(t *testing.T) {
+	expect(t, clustered(cluster.Survey{}), Flags{Overlay: true, Plugin: "two"}, "--docker-socket --plugin two`", "controls the host")
 }
 
 func TestSecondHostWaitsAndFollows(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/input"
@@ -226,9 +227,14 @@ func disagreement(s cluster.Survey) string {
 
 // overlaySummary says which hosts have a network, and what to type on the others.
 func (r Request) overlaySummary(n network, s cluster.Survey) (lines []string) {
+	giveSocket := "weft install --docker-socket"
+	if r.plugin != DefaultPlugin {
+		giveSocket = steps.Line(giveSocket, "--plugin", r.plugin)
+	}
 	if !n.servesNames() && n.options["dns"] == "" {
 		lines = append(lines, "Containers on different hosts reach each other by address. For names too, type on each host",
-			"`weft install --docker-socket` and `docker network rm "+n.name+"`, and create it again.")
+			"`"+giveSocket+"` and `docker network rm "+n.name+"`, and create it again.",
+			"Whoever controls the plugin then controls the host.")
 	}
 	if len(s.Hosts) > 0 {
 		var names []string
@@ -248,7 +254,7 @@ func (r Request) overlaySummary(n network, s cluster.Survey) (lines []string) {
 	}
 	before := "`weft cluster join`"
 	if n.servesNames() {
-		before += " and, for names, `weft install --docker-socket`"
+		before += " and, for names, `" + giveSocket + "`"
 	}
 	return append(lines, "This is its only host so far. On the others, after "+before+":", "  "+r.line())
 }
