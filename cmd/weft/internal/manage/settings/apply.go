@@ -40,6 +40,9 @@ type Change struct {
 // the plugin is as it was. restarted is false if there was nothing to do.
 func (h Host) Apply(ctx context.Context, plugin *engine.Managed, change Change) (restarted bool, err error) {
 	if !h.Runner.DryRun {
+		if _, err := h.Check(plugin, change.Values); err != nil { // A wrong value comes first, because the lock needs root.
+			return false, err
+		}
 		unlock, err := lock(plugin)
 		if err != nil {
 			return false, err

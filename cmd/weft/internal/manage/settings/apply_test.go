@@ -121,3 +121,12 @@ func TestApplyStartsOnlyContainersThatFailedMeanwhile(t *testing.T) {
 		}
 	}
 }
+
+func TestWrongValueIsAnInputErrorEvenWithoutTheLock(t *testing.T) {
+	plugin := pluginWith(t)
+	plugin.Dir = path.Join(plugin.Dir, "missing")
+	_, err := Host{}.Apply(t.Context(), plugin, Change{Values: Values{"LOG_LEVEL": "loud"}})
+	if !errors.As(err, new(InputError)) {
+		t.Errorf("got %v, want an error about the value", err)
+	}
+}
