@@ -201,7 +201,11 @@ func TestMigrateRefusesLossesAndKeepsGateway(t *testing.T) {
 
 	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, image, "", ", volumes: [/data]"))
 	p.migrate(t, "--yes", "was started with --env-file", "exit status 1")
-	p.migrate(t, flags+" --egress engine", "take effect too", "egress: engine", "<nil>")
+	edits := "not applied yet to shop-db-1."
+	if _, err := p.try("docker", "compose", "--dry-run", "--progress", "plain", "ps"); err != nil {
+		edits = "If you have edited" // An old Compose has no dry run.
+	}
+	p.migrate(t, flags+" --egress engine", edits, "egress: engine", "<nil>")
 	if after := p.containers(t); after != before {
 		t.Errorf("containers:\n%s\nwant:\n%s", after, before)
 	}
