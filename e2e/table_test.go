@@ -7,7 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"syscall"
+
+	"github.com/weftnet/weft/internal/testutil/netnstest"
 )
 
 // Each group uses the same subnets for both drivers, one after the other, so that results can be compared as text.
@@ -29,7 +30,7 @@ const (
 
 // parityTable returns all probes for mode bridge.
 func parityTable() []group {
-	return slices.Concat(reachTable(), optionTable(), egressTable(), addressTable(), ipv6Table(), modeTable())
+	return slices.Concat(reachTable(), sctpTable(), optionTable(), egressTable(), addressTable(), ipv6Table(), modeTable())
 }
 
 // servers returns the command of a container that listens on additional ports.
@@ -158,7 +159,6 @@ func publishGroup() group {
 			{name: "stopped: port free", run: stopThen("alpha", hostPort("tcp", ":8080")), want: "free"},
 			{name: "stopped: udp port free", run: hostPort("udp", ":8053"), want: "free"},
 			{name: "stopped: from outside", run: dial("client", "tcp", "host:8080"), want: "refused"},
-			{name: "sctp", run: publishSCTP, want: "no SCTP in this kernel"},
 		},
 	}
 }
@@ -306,15 +306,28 @@ func dialRandom(container string, port uint16) func(*world) string {
 	}
 }
 
-// publishSCTP is a placeholder for a probe of published SCTP ports, which needs a kernel with SCTP.
-func publishSCTP(w *world) string {
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 132)
-	if err != nil {
-		note("SKIPPED sctp over %s: the kernel has no SCTP", w.driver)
-		return "no SCTP in this kernel"
-	}
-	_ = syscall.Close(fd)
-	return "this kernel has SCTP: write the probe"
+// sctpTable has the probes of published SCTP ports.
+func sctpTable() []group {
+	return []group{{
+		name: "sctp",
+		setup: func(w *world) {
+			netnstest.NeedsSCTP(w)
+			w.network("net1", "--subnet", net1, "--ipv6", "--subnet", net1v6)
+			w.run("alpha", append([]string{"--network", "net1", "-p", "9080:80/sctp", "-p", "9081:80/tcp"}, servers("sctp:80", "sctp:81", "tcp:80")...)...)
+		},
+		probes: []probe{
+			{name: "from outside", run: dial("client", "sctp", "host:9080"), want: "alpha sees client"},
+			{name: "from outside, IPv6", run: dial("client", "sctp", "host6:9080"), want: "alpha sees client"},
+			{name: "from outside, the same port by TCP", run: dial("client", "tcp", "host:9080"), want: "refused"},
+			{name: "from outside, a port published for TCP", run: dial("client", "sctp", "host:9081"), want: "refused"},
+			{name: "from outside, a port that is not published", run: dial("client", "sctp", "alpha:81"), want: "timeout"},
+		},
+		steps: []probe{
+			{name: "held against programs", run: hostPort("sctp", ":9080"), want: "in use"},
+			{name: "stopped: port free", run: stopThen("alpha", hostPort("sctp", ":9080")), want: "free"},
+			{name: "stopped: from outside", run: dial("client", "sctp", "host:9080"), want: "refused"},
+		},
+	}}
 }
 
 // optionTable has the probes for the options of bridge networks.

@@ -71,7 +71,7 @@ func serve(specs []string) error {
 			go func() { done <- serveUDP(c) }()
 			continue
 		}
-		l, err := retryListen(func() (net.Listener, error) { return net.Listen(proto, addr) })
+		l, err := retryListen(func() (net.Listener, error) { return listenStream(proto, addr) })
 		if err != nil {
 			return err
 		}
@@ -184,7 +184,7 @@ func dial(args []string, out io.Writer) error {
 		return err
 	}
 	if fs.NArg() != 2 {
-		return errors.New("usage: probe dial [-timeout D] [-wait D] tcp|udp[4|6]|broadcast address:port")
+		return errors.New("usage: probe dial [-timeout D] [-wait D] tcp|udp[4|6]|sctp|broadcast address:port")
 	}
 	end := time.Now().Add(*wait)
 	for {
@@ -208,8 +208,7 @@ func exchange(proto, addr string, timeout time.Duration) (answer, error) {
 	if proto == "broadcast" {
 		return exchangeBroadcast(addr, end)
 	}
-	d := net.Dialer{Deadline: end}
-	c, err := d.Dial(proto, addr)
+	c, err := dialUntil(proto, addr, end)
 	if err != nil {
 		return a, err
 	}
@@ -546,14 +545,14 @@ func call(addr string) error {
 // free reports whether a program could listen on proto and address now.
 func free(args []string, out io.Writer) error {
 	if len(args) != 2 {
-		return errors.New("usage: probe free tcp|udp address:port")
+		return errors.New("usage: probe free tcp|udp|sctp address:port")
 	}
 	var c io.Closer
 	var err error
 	if strings.HasPrefix(args[0], "udp") {
 		c, err = net.ListenPacket(args[0], args[1])
 	} else {
-		c, err = net.Listen(args[0], args[1])
+		c, err = listenStream(args[0], args[1])
 	}
 	if err != nil {
 		return json.NewEncoder(out).Encode(answer{Err: errorWord(err)})

@@ -25,6 +25,17 @@ func Needs(tb testing.TB, kind string) {
 	}
 }
 
+// NeedsSCTP ends a test like [Lacks] if the kernel has no SCTP sockets.
+func NeedsSCTP(tb testing.TB) {
+	tb.Helper()
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, unix.IPPROTO_SCTP)
+	if err != nil {
+		Lacks(tb, "SCTP", err)
+		return
+	}
+	_ = unix.Close(fd) // Nothing was written.
+}
+
 // probeLinkKind creates a link of a kind and deletes it again.
 func probeLinkKind(h *netlink.Handle, kind string) error {
 	attrs := netlink.NewLinkAttrs()
