@@ -8,7 +8,7 @@ export PATH := $(if $(SUDO_USER),/usr/local/go/bin:)$(PATH):/usr/local/go/bin:/u
 GO         ?= go
 LINT       := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 ACTIONLINT := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
-ENGINE     ?= 20
+ENGINE     ?= 29
 FUZZTIME   ?= 3s
 # The same for the plugin and for tests, in every clone, so that each package is compiled once.
 export GOFLAGS := -trimpath -tags=nosystemd -buildvcs=false

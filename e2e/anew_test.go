@@ -31,7 +31,6 @@ func (e *engine) restoreNetworks(tb testing.TB) (string, error) {
 // installs it again.
 func TestReinstalledPluginRestoresNetworks(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	a := reinstallHost{engine: newEngine(t, nil), on: map[string]string{
 		"first": "net1", "web": "net1", "fixed": "net1", "inner": "auto", "station": "lan", "other": "otheripam", "sender": "net1",
 	}}
@@ -60,7 +59,6 @@ func TestReinstalledPluginRestoresNetworks(t *testing.T) {
 // the state was replaced by a copy that lacks a running container.
 func TestRestoreAfterFirstReleaseOrStaleBackup(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	a := reinstallHost{engine: newEngine(t, nil)}
 	t.Run("of the first release", a.fromFirstRelease)
 	t.Run("an older copy", a.olderCopy)
@@ -333,7 +331,6 @@ func (a reinstallHost) afterReboot(t *testing.T) {
 // during traffic between their containers.
 func TestReinstallLosesNoTrafficBetweenHosts(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	all := newMembers(t, 2)
 	all.join(t)
 	all.network(t, "blue")

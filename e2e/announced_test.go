@@ -40,7 +40,6 @@ type routedSite struct {
 // TestSubnetsAreAnnouncedToRouterByBGP has both hosts on the LAN of one router, which runs FRR.
 func TestSubnetsAreAnnouncedToRouterByBGP(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	l := rack(t, 1)
 	config := "bfd\n profile hosts\n  receive-interval 1000\n  transmit-interval 1000\n exit\nexit\n" +
 		"router bgp 65000\n no bgp ebgp-requires-policy\n bgp graceful-restart\n bgp bestpath as-path multipath-relax\n" +

@@ -12,7 +12,6 @@ import (
 // TestClusterExamplesWorkOnTwoHosts runs every file of examples/cluster on two hosts.
 func TestClusterExamplesWorkOnTwoHosts(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	all := newMembers(t, 2)
 	for _, e := range all {
 		for name, cmd := range substituteImages {

@@ -85,7 +85,6 @@ func (c combined) started(t *testing.T) {
 // second network, a killed plugin, a killed engine whose containers keep running, and a reboot.
 func TestMixedNetworksSurviveKillsAndReboot(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	c := combined{engine: newEngine(t, map[string]any{"live-restore": true})}
 	c.installPlugin(t)
 	c.second = c.neighbor(t).engine

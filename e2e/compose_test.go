@@ -170,7 +170,6 @@ func homeLAN(w *world) {
 // TestComposeExamplesWork runs every file of examples/ with Compose.
 func TestComposeExamplesWork(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.lan.client.serve(t, "tcp:7000")
@@ -264,7 +263,7 @@ func (e *engine) compose(file, project string, args ...string) error {
 	}
 	program := []string{"docker-compose"}
 	if strings.Contains(string(text), "Compose 2.27.1") {
-		dir, client, err := tree("28")
+		dir, client, err := tree("29")
 		if err != nil {
 			return err
 		}

@@ -8,7 +8,6 @@ import "testing"
 // with dns=true.
 func TestDNSNetworkLeavesPort53ToOtherServers(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	const gateway, app = "10.201.0.1", "10.201.0.9"
 	e := newEngine(t, nil)
 	e.installPlugin(t, "engine.source="+e.socket())

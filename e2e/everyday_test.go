@@ -3,8 +3,6 @@
 package e2e
 
 import (
-	"fmt"
-	"os"
 	"testing"
 )
 
@@ -19,21 +17,6 @@ func everyday(t *testing.T, table []group) []group {
 		table[i].builtinSince = never
 	}
 	return table
-}
-
-// everydayOn limits a test to one of the two engines of `make test-all`, 20 or 28. It suits tests of the kernel, the
-// LAN or the messages between hosts, where the engine matters little. `make nightly` and `make soak` run the test
-// with every engine, and `make test` with the installed one.
-func everydayOn(t *testing.T, engine int) {
-	t.Helper()
-	// The value of ENGINE decides, not the release: ENGINE=20 means this machine's engine, which may be newer.
-	chosen := os.Getenv("ENGINE")
-	if chosen == "" || soak() || (chosen == "28") == (engine == 28) {
-		return
-	}
-	if !nightly(fmt.Sprintf("%s, which runs every day with ENGINE=%d", t.Name(), engine)) {
-		t.Skipf("left to make nightly, or ENGINE=%d", engine)
-	}
 }
 
 // onlyNightly skips a test except in `make nightly` and `make soak`.

@@ -16,7 +16,6 @@ import (
 // entries come from FRR. A third VTEP runs no weft.
 func TestContainersConnectOverEVPNBridge(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	const gateway = "10.46.0.1"
 	all := newMembers(t, 2)
 	all.join(t)

@@ -34,7 +34,6 @@ func (e *engine) explainSays(t *testing.T, from, to string, want ...string) (do 
 // TestExplainResolvesNamesAsTheContainerDoes breaks the lookup of names, and applies the remedies that explain prints.
 func TestExplainResolvesNamesAsTheContainerDoes(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	h := newUFWHost(t)
 	h.must(t, "plugin", "disable", pluginName)
 	h.must(t, "plugin", "set", pluginName, "engine.source="+h.socket())
@@ -116,7 +115,6 @@ func (h ufwHost) checkUFWBlocksDNS(t *testing.T) {
 // usual NAT rule, and then with the lines of the manual.
 func TestFlowsResumeAfterWgQuickGatewayRestarts(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.vpnProvider(t)

@@ -15,7 +15,6 @@ import (
 // and that BIG TCP survives the engine's move of the interface.
 func TestInternalNetworkUsesFastPathAndBigTCP(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.oursNetwork(t, "fast", "--internal", "-o", "fastpath=yes")
@@ -49,7 +48,6 @@ func TestInternalNetworkUsesFastPathAndBigTCP(t *testing.T) {
 // by the fast path.
 func TestFastPathsOfTwoInstancesSurviveReinstall(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	second := e.instance(t, "second", "INSTANCE=second")

@@ -165,7 +165,6 @@ func (e *engine) removeNetworks(tb testing.TB, names []string) error {
 // in all.
 func TestPluginKilledUnderLoadLeaksNothing(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.oursNetwork(t, "net1", "--subnet", net1)
@@ -332,7 +331,6 @@ func checkThree(t *testing.T, e *engine) {
 // containers must come back each time.
 func TestContainersReturnAfterEngineRestartOrReboot(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	threeContainers(t, e)
@@ -477,7 +475,6 @@ func (s *streamer) finish(tb testing.TB, what string) {
 
 func TestTrafficContinuesWhilePluginIsDisabled(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	threeContainers(t, e)
@@ -575,7 +572,6 @@ func (e *engine) uninstall(t *testing.T) {
 // TestFullDiskRefusesNetworksButKeepsTraffic fills the plugin's disk and frees it again.
 func TestFullDiskRefusesNetworksButKeepsTraffic(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.createPlugin(t)
 	state := e.state(t)
@@ -625,7 +621,6 @@ func lastLine(err error) string {
 // change it. With the old file, everything works again.
 func TestDamagedDatabaseIsRejectedAndLeftUnchanged(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	threeContainers(t, e)

@@ -23,7 +23,6 @@ const (
 
 func TestReadmeCommandsWork(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	r := newPageReader(t, "../README.md")
 	r.types("weft install", r.one, r.two)
 	r.types("--lan", r.one)
@@ -40,7 +39,6 @@ func TestReadmeCommandsWork(t *testing.T) {
 
 func TestGettingStartedCommandsWork(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	r := newPageReader(t, "../docs/getting-started.md")
 	r.types("weft install", r.one, r.two)
 	listed := r.types("--lan", r.one)
@@ -176,7 +174,7 @@ func (r *pageReader) joinsHosts() {
 // startsProject gives the first host `docker compose`, and a project that runs on Docker's own bridge.
 func (r *pageReader) startsProject() {
 	r.t.Helper()
-	dir, client, err := tree("28")
+	dir, client, err := tree("29")
 	if err != nil {
 		r.t.Fatal(err)
 	}

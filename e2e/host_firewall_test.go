@@ -15,7 +15,6 @@ import (
 // TestUFWDecidesAboutPortsWithHostFirewall has an engine that leaves the firewall alone, and ufw with its defaults.
 func TestUFWDecidesAboutPortsWithHostFirewall(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	h := newUFWHostWith(t, map[string]any{"iptables": false, "ip6tables": false}, "HOST_FIREWALL=true")
 	h.oursNetwork(t, "shop", "--subnet", net1, "--ipv6", "--subnet", net1v6)
 	h.oursNetwork(t, "plain", "--subnet", net2, "-o", "host_firewall=false")
@@ -109,7 +108,6 @@ func TestUFWDecidesAboutPortsWithHostFirewall(t *testing.T) {
 // earlier one that leaves the firewall alone. So ufw creates the chain FORWARD, with the policy DROP.
 func TestFirstUFWEnableLeavesPortsOpen(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	config := map[string]any{"iptables": false, "ip6tables": false}
 	if suite.version.major >= 29 {
 		config = map[string]any{"firewall-backend": "nftables", "ip-forward": false}

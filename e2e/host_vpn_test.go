@@ -69,7 +69,6 @@ func (e *engine) vpnServer(t *testing.T) (*machine, string) {
 
 // TestContainersWorkBesideHostVPN starts VPNs on a host whose containers run already.
 func TestContainersWorkBesideHostVPN(t *testing.T) {
-	everydayOn(t, 20)
 	t.Parallel()
 	const station = "198.51.100.160"
 	e := newEngine(t, nil)

@@ -83,7 +83,6 @@ func (h installHost) firewallCmd(t *testing.T, args ...string) string {
 
 func TestInstallUndoesUpgradesAndUninstalls(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	h := newInstallHost(t, nil)
 	h.prints(t, "install --dry-run SECRET=hunter2-hunter2-hunter2", "+ docker plugin enable weft")
 	h.prints(t, "install LOG_LEVEL=loud", "exit status 2")
@@ -127,7 +126,6 @@ func TestInstallUndoesUpgradesAndUninstalls(t *testing.T) {
 // The engine leaves the firewall alone, so only firewalld can close the network.
 func TestInstallOpensFirewalldOnlyOutwards(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	h := newInstallHost(t, map[string]any{"iptables": false, "ip6tables": false})
 	h.startFirewalld(t)
 	h.firewallCmd(t, "--zone=trusted", "--add-interface=mine0")

@@ -26,7 +26,6 @@ func (e *engine) instance(tb testing.TB, plugin string, settings ...string) *eng
 // them.
 func TestLocalAndSwarmInstancesDoNotInterfere(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	swarm := e.instance(t, "weft-swarm", "SCOPE=global")
@@ -83,7 +82,6 @@ func TestLocalAndSwarmInstancesDoNotInterfere(t *testing.T) {
 // instance may mistake the other's addresses or ports for orphans.
 func TestTwoInstancesShareAddressServerAndOVS(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	both := []*engine{e, e.instance(t, "weft-two", "INSTANCE=two")}
@@ -136,7 +134,6 @@ func TestTwoInstancesShareAddressServerAndOVS(t *testing.T) {
 // stay in force while the other one changes or the other plugin is killed.
 func TestPoliciesOfTwoInstancesAreIndependent(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	second := e.instance(t, "second", "INSTANCE=second")

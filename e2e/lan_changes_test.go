@@ -14,7 +14,6 @@ import (
 // network under them. A container of the built-in macvlan driver never reaches the host.
 func TestHostAccessFollowsChangesOfHostNetwork(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	w := newLANWorld(t)
 	e := w.e
 	await := func(from, to, want string) {

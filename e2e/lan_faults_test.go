@@ -15,7 +15,6 @@ import (
 // each start and stop on the LAN.
 func TestPluginKilledUnderLoadOnLANLeaksNothing(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	w := newLANWorld(t)
 	e := w.e
 	e.oursNetwork(t, "lan", lan4Args("-o", "mode=macvlan", "-o", "host_access=true")...)
@@ -45,7 +44,6 @@ func TestPluginKilledUnderLoadOnLANLeaksNothing(t *testing.T) {
 
 func TestManyContainersOnOneParentGetUniqueAddresses(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	w := newLANWorld(t)
 	e := w.e
 	containers := many(t, 200, 40, "200 containers")

@@ -75,7 +75,6 @@ var refusals = []refusal{
 // networks share, and a parent that is replaced.
 func TestLANParentIsValidatedAndMayBeReplaced(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	w := newLANWorld(t)
 	t.Run("refused", func(t *testing.T) { refuse(t, w.e) })
 	t.Run("gateway", func(t *testing.T) { lanGateway(t, w.e) })
@@ -275,7 +274,6 @@ func replaceParent(t *testing.T, e *engine) {
 // TestAddressesUsedOnLANAreNotAssigned has a device on the LAN with an address in the containers' range.
 func TestAddressesUsedOnLANAreNotAssigned(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	w := newLANWorld(t)
 	const taken, next = "198.51.100.160", "198.51.100.161"
 	w.e.lan.station(t, "squatter", taken+"/24", "2001:db8:1::a00/64")

@@ -17,7 +17,6 @@ var lanRanges = []string{"198.51.100.128/26", "198.51.100.192/26"}
 // them a network on the LAN, each with its own range of the subnet, and one whose addresses they share through etcd.
 func TestSwarmTasksGetLANAddressesOnBothNodes(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	manager := newEngine(t, nil)
 	worker := manager.lan.host(t, "other", []string{"198.51.100.3/24", "2001:db8:1::3/64"}, nil, func(*engine) {})
 	hosts := members{manager, worker}

@@ -70,7 +70,6 @@ func (w *world) learnHop() {
 
 func TestMacvlanBehavesLikeBuiltinDriver(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	table := slices.Concat(lanReachTable(), lanModeTable(), lanOptionTable(), lanAddressTable(), routerTable("macvlan"))
 	parity(t, newEngine(t, nil), everyday(t, table))
 }

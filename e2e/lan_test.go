@@ -90,7 +90,6 @@ func accessProbes(as string) []probe {
 // TestHostAccessSurvivesPluginKillAndReboot checks host_access=true through typical events on a host.
 func TestHostAccessSurvivesPluginKillAndReboot(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	w := newLANWorld(t)
 	e := w.e
 	station := e.lan.station(t, "station", "198.51.100.50/24", "2001:db8:1::50/64")

@@ -18,7 +18,6 @@ import (
 // unexpired leases of both IP families, and the server confirms them when it is back.
 func TestUnexpiredLeasesAreReusedAfterPowerCut(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	s := e.lan.dhcpHost(t)

@@ -16,7 +16,6 @@ import (
 // containers in every possible way, and checks their addresses.
 func TestExamplesKeepAddressesWhenRecreated(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	for name, cmd := range substituteImages {
@@ -158,7 +157,6 @@ func TestReservationsWorkWithoutContainerNames(t *testing.T) {
 
 func TestPluginKilledDuringDHCPKeepsLeasesConsistent(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newLANWorld(t).e
 	s := e.lan.dhcpHost(t)
 	e.leaseNetwork(t, "lan", "lan0", append(onMacvlan, "-o", "probe=false")...)

@@ -175,7 +175,6 @@ networks:
 
 func TestMigrateRefusesLossesAndKeepsGateway(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	p := newComposeProject(t)
 	e := p.e
 	e.net(t, "ip", "link", "add", "iot0", "up", "type", "veth", "peer", "name", "iot1")

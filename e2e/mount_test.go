@@ -11,7 +11,6 @@ import (
 // `weft doctor` must warn of it beforehand, and explain afterwards how to start Docker again.
 func TestDoctorWarnsOfMissingEngineSource(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	const file = "/run/proxy.sock" // Each host has its own /run, in memory.
 	sh := func(script string) {

@@ -23,7 +23,6 @@ func (e *engine) weftSays(t *testing.T, line, want string) string {
 // before they meet.
 func TestNetworkCreateNeedsOnlyAName(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	all := newMembers(t, 2)
 	first, second := all[0], all[1]
 	first.net(t, "ip", "route", "replace", "default", "via", client4)
@@ -64,7 +63,6 @@ func TestNetworkCreateNeedsOnlyAName(t *testing.T) {
 
 func TestSecondHostFollowsIntoEncryption(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	needKind(t, "wireguard")
 	all := newMembers(t, 2)
 	first, second := all[0], all[1]

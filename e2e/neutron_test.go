@@ -13,7 +13,6 @@ import (
 // TestNeutronIPv6GatewaysAndFailedBinding uses the real Neutron without OVN. The LAN's client is the subnets' router.
 func TestNeutronIPv6GatewaysAndFailedBinding(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	const neutron, beyond = "http://127.0.0.1:9696", "2001:db8:99::1"
 	l := newLAN(t)
 	o := newOpenStack(t, l, "", "")

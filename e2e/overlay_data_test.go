@@ -209,7 +209,6 @@ func (e *engine) counted(tb testing.TB) bool {
 // TestOverlayCarriesTrafficBetweenThreeHosts checks the traffic between three hosts on an IPv4 underlay.
 func TestOverlayCarriesTrafficBetweenThreeHosts(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	all := newMembers(t, 3)
 	all.join(t)
 	all.network(t, "blue")

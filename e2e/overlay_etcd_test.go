@@ -78,7 +78,6 @@ func etcdEmpty(tb testing.TB, m *machine) {
 // has the same network, without its own range.
 func TestOverlaySharesAddressesThroughEtcd(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	all := newMembers(t, 3)
 	client := all[0].lan.client
 	etcd := etcdOn(t, client)

@@ -85,12 +85,10 @@ func TestOverlayRecoversFromHostAndNetworkFaults(t *testing.T) {
 	t.Parallel()
 	t.Run("gossip", func(t *testing.T) {
 		t.Parallel()
-		everydayOn(t, 20)
 		overlayFaults(t, newLAN(t), nil)
 	})
 	t.Run("etcd", func(t *testing.T) {
 		t.Parallel()
-		everydayOn(t, 28)
 		l := newLAN(t)
 		overlayFaults(t, l, etcdOn(t, l.client))
 	})
@@ -382,7 +380,6 @@ func (all members) partition(t *testing.T, d time.Duration, others string) {
 // also covers a host that never comes back.
 func TestOverlaySecretEncryptsGossipAndExcludesHosts(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	all := newMembers(t, 3)
 	one, two, three := all[0], all[1], all[2]
 	all.join(t, "SECRET=", "GRACE=20s")

@@ -18,7 +18,6 @@ import (
 // also after a crash of the plugin. The hosts have different engines.
 func TestOverlayResolvesNamesOfRemoteContainers(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	all := newMembers(t, 1)
 	all = append(all, all[0].lan.hostOf(t, otherVersion(t), "host2", []string{underlayAddr(2) + "/24", "2001:db8:1::12/64"}, nil, func(*engine) {}))
 	for i, e := range all {

@@ -14,7 +14,6 @@ import (
 // host's token.
 func TestOverlayHostBehindNATJoinsByToken(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	public := newMembers(t, 1)[0]
 	home := newLAN(t)
 	public.lan.plug(t, home.wire, underlayAddr(9)+"/24") // the home LAN's switch is also its router

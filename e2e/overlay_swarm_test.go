@@ -82,7 +82,6 @@ func (e *engine) removeSoon(tb testing.TB, network string) {
 // and leads again.
 func TestOverlaySwarmSurvivesLeaderChange(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	all := newMembers(t, 3)
 	first := all[0]
 	first.initSwarm(t)
@@ -238,8 +237,7 @@ func newServing(t *testing.T, engines ...string) (all members) {
 // have IPv6 too. The first run on a machine bootstraps a Debian tree for the new engine.
 func TestOverlaySwarmServesServicesOnMixedEngines(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
-	all := newServing(t, "20", "20", "28", "28")
+	all := newServing(t, "20", "20", "29", "29")
 	manager := all[0]
 	manager.globalService(t, "web", "green", "--endpoint-mode", "vip")
 	tasks := all.tasks(t, "web", "green")

@@ -107,7 +107,6 @@ func (e *engine) dials(tb testing.TB, container, addr, name string) {
 // engine version.
 func TestOverlayConnectsHostsListedInPeers(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	all := newMembers(t, 2)
 	all = append(all, all[0].lan.hostOf(t, otherVersion(t), "host3", []string{underlayAddr(3) + "/24", "2001:db8:1::13/64"}, nil, func(*engine) {}))
 	all.join(t)
@@ -144,7 +143,6 @@ func TestOverlayConnectsHostsListedInPeers(t *testing.T) {
 // with engine 28.
 func TestOverlaySwarmConnectsTasksAcrossNodes(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	all := newMembers(t, 3)
 	manager := all[0]
 	manager.initSwarm(t)

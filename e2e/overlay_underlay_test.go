@@ -19,7 +19,6 @@ import (
 // TestOverlayWorksOnIPv6Underlay has three hosts with IPv6 tunnels, on a LAN with both families.
 func TestOverlayWorksOnIPv6Underlay(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	all := newMembers(t, 3)
 	for i, e := range all {
 		_, own := e.hostAddrs()
@@ -106,7 +105,6 @@ func TestOverlayAdoptsPathMTUOfTincVPN(t *testing.T) {
 // weft's with the same VNI.
 func TestOverlayCoexistsWithBuiltinOverlay(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	all := newMembers(t, 2)
 	manager, worker := all[0], all[1]
 	manager.initSwarm(t)

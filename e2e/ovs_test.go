@@ -112,7 +112,6 @@ func (v *vswitch) awaitSocket(tb testing.TB) {
 
 func TestContainersAttachToOpenVSwitch(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	v := e.startOVS(t, "br0")

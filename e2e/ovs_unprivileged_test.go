@@ -18,7 +18,6 @@ import (
 // TestRelayReachesOVSDBOfAnotherUser runs ovsdb-server as nobody, and the relay that docs/lan.md has for this case.
 func TestRelayReachesOVSDBOfAnotherUser(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	netnstest.Program(t, "ovs-vswitchd")
 	netnstest.Program(t, "socat")
 	e := newEngine(t, nil)

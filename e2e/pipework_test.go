@@ -216,7 +216,6 @@ func hasTest(t *testing.T, dir, name string) bool {
 // runs all the time.
 func TestDocumentedPipeworkEquivalentsWork(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	page := readPipework(t)
 	e := newEngine(t, nil)
 	e.installPlugin(t)

@@ -26,7 +26,6 @@ var neverOpen = []string{
 // sends forbidden traffic.
 func TestPolicyChangesLeakNoPacketsAcrossHosts(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	all := newMembers(t, 2)
 	all.join(t)
 	all.network(t, "blue", "-o", "policy=closed", "-o", "allow=web -> api udp 53")
@@ -36,7 +35,6 @@ func TestPolicyChangesLeakNoPacketsAcrossHosts(t *testing.T) {
 // TestPolicyChangesLeakNoPacketsOnBridge changes policies on a bridge network.
 func TestPolicyChangesLeakNoPacketsOnBridge(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.oursNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6, "-o", "policy=closed", "-o", "allow=web -> api udp 53")

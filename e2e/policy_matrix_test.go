@@ -81,7 +81,6 @@ type member struct {
 // to host, IPv4 and IPv6, TCP, UDP and echo requests.
 func TestPolicyMatrixIsEnforcedAcrossHosts(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	all := newMembers(t, 2)
 	all.join(t)
 	all.network(t, "blue", "-o", "policy=closed", "-o", "allow="+firstAllow, "-o", "deny="+firstDeny, "-o", "group=guest")
@@ -117,7 +116,6 @@ func TestPolicyMatrixIsEnforcedAcrossHosts(t *testing.T) {
 // TestPolicyMatrixIsEnforcedOnBridge tries every cell of the policy matrix on a bridge network.
 func TestPolicyMatrixIsEnforcedOnBridge(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.oursNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6,

@@ -13,7 +13,6 @@ import (
 // TestPublishedPortsServeHomeLAN publishes the ports of a home server, with the built-in bridge beside weft.
 func TestPublishedPortsServeHomeLAN(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t, "engine.source="+e.socket())
 	e.oursNetwork(t, "home", "--subnet", "10.201.0.0/24")

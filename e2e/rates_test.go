@@ -20,7 +20,6 @@ import (
 // plugin is down, and after a container is reconnected with another rate.
 func TestRateLimitsAreEnforced(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.oursNetwork(t, "slow", "-o", "rate_out=40mbit", "-o", "rate_in=60mbit", "-o", "dscp=cs1")

@@ -13,7 +13,6 @@ import (
 // commands of weft doctor must bring back what docker plugin rm deletes.
 func TestDoctorRestoresHostTokenAndSocketAfterReinstall(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	v := e.startOVS(t, "br0")

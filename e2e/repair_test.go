@@ -20,7 +20,6 @@ import (
 // changes do not wait for the periodic reconciliation.
 func TestDeletedBridgesAndRulesAreRepaired(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.oursNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6)
@@ -181,7 +180,6 @@ func (e *engine) checkSaidOnce(tb testing.TB, since time.Time) {
 // during and after that.
 func TestExistingBridgeIsUsedButNotChanged(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	// A typical LAN bridge: it has the network card as a port, the host's address, and the MAC
@@ -264,7 +262,6 @@ func (e *engine) snapshot(tb testing.TB, name string) string {
 // TestBridgeWorksWhenEngineDisablesIptables has an engine that does not change the firewall.
 func TestBridgeWorksWhenEngineDisablesIptables(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, map[string]any{"iptables": false, "ip6tables": false, "ip-forward": false, "bridge": "none"})
 	e.installPlugin(t)
 	e.lan.client.serve(t, "tcp:7000")
@@ -309,7 +306,6 @@ func TestBridgeWorksWhenEngineDisablesIptables(t *testing.T) {
 // TestBridgeWorksWithLegacyIptables has an engine that uses the older variant of iptables.
 func TestBridgeWorksWithLegacyIptables(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngineWith(t, nil, func(e *engine) { e.path = legacyPrograms(t) })
 	rules := e.net(t, "iptables-legacy", "-S", "FORWARD")
 	if !strings.Contains(rules, "DOCKER-USER") {
@@ -380,7 +376,6 @@ func checkDriverAndIPAMApart(t *testing.T, e *engine) {
 // the most common mistakes. It also runs other short checks that need only one engine.
 func TestPluginStartsUnprivilegedAndExplainsMistakes(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.createPlugin(t)
 	start := time.Now()

@@ -15,7 +15,6 @@ import (
 // The nodes are reached by their names, through a stand-in for ssh that knows their sockets.
 func TestRolloutScriptUpgradesAllSwarmNodes(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	needPlugin(t)
 	l := newLAN(t)
 	hub := l.client.registry(t, client4+":5000")

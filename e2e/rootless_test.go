@@ -128,7 +128,6 @@ func (h rootlessHost) checkMacvlanAsGuest(t *testing.T, l *lan) {
 
 func TestRootlessDockerPublishesPortsOfBridgeNetwork(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	l := newLAN(t)
 	h := newRootlessHost(t, l)
 	h.must(t, `docker import --change 'CMD ["/probe","serve","tcp:80"]' image.tar `+image)

@@ -15,7 +15,6 @@ import (
 // TestRoutedGroupsHoldAcrossHosts runs a routed network on two hosts of a cluster, with static routes between them.
 func TestRoutedGroupsHoldAcrossHosts(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	const db, web, guest, unadvertised = 11, 21, 22, 99 // the ends of the addresses
 	l := newLANOf(t, "lan0", "10.99.0.253/24", "fd99::253/64")
 	s := &routedPair{router: l.client}

@@ -175,7 +175,6 @@ func (e *engine) announces(t *testing.T, addr string, want bool) {
 // FRR.
 func TestRoutedModeAnnouncesEachContainer(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	s := newRoutedPair(t)
 	a, b := s.a, s.b
 	router := func(args ...string) *exec.Cmd { return s.router.inNet(append([]string{suite.probe}, args...)...) }

@@ -9,7 +9,6 @@ import "testing"
 // --gateway. Static routes take the place of a routing daemon.
 func TestRoutedModeNeedsNoRangesInSharedSpace(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	all := newMembers(t, 2)
 	all.join(t)
 	for _, e := range all {

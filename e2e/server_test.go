@@ -217,7 +217,6 @@ type serverSite struct {
 // on the last.
 func TestHostsShareNetworkFromAddressServer(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	l := newLAN(t)
 	s := &serverSite{addressServer: l.addressServer(t)}
 	s.write(t, "hosts", "127.0.0.1 localhost\n"+ipam4+" "+ipamName+"\n")

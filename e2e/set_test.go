@@ -11,7 +11,6 @@ import (
 // TestSetAndJoinApplyOrGoBack configures two hosts with `weft set` and `weft cluster join`.
 func TestSetAndJoinApplyOrGoBack(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	all := newMembers(t, 2)
 	one, two := all[0], all[1]
 	weft := func(e *engine, args ...string) (string, error) {

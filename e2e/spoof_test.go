@@ -21,7 +21,6 @@ import (
 // containers, as the error message for a default route suggests.
 func TestInternalNetworkRoutesOutThroughContainer(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.lan.client.serve(t, "tcp:7000")
@@ -50,7 +49,6 @@ func TestInternalNetworkRoutesOutThroughContainer(t *testing.T) {
 // other addresses.
 func TestAntispoofingDropsOnlyForgedSources(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	e := newEngine(t, nil)
 	e.installPlugin(t, "UNDERLAY="+host4)
 	t.Run("as another", func(t *testing.T) { sendAsAnother(t, e) })

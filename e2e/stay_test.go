@@ -15,7 +15,6 @@ import (
 // must keep its IP and MAC address with weft. Engines before 29 do not say for which container they request an address.
 func TestAddressesSurviveRestartsAndReboot(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.oursNetwork(t, "ours", "--subnet", net1)

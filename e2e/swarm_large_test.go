@@ -19,7 +19,7 @@ import (
 func TestOverlaySwarmScalesToFiftyServices(t *testing.T) {
 	const services, replicas = 50, 10
 	onlySoak(t, "50 services of 10 tasks on 5 nodes")
-	all := newServing(t, "20", "20", "28", "28", "28")
+	all := newServing(t, "20", "20", "29", "29", "29")
 	manager := all[0]
 	for _, e := range all {
 		e.run(t, "client", "--network", "green")

@@ -19,7 +19,7 @@ import (
 func TestOverlaySwarmServiceFollowsItsTasks(t *testing.T) {
 	t.Parallel()
 	onlyNightly(t, "services that come and go")
-	all := newServing(t, "20", "28", "28")
+	all := newServing(t, "20", "29", "29")
 	manager := all[0]
 	manager.run(t, "client", "--network", "green")
 	end := time.Now()

@@ -38,7 +38,6 @@ func tenantsExample() example {
 
 func TestTenantsKeepTheirOwnAddressesInOneSubnet(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	create := func(tenant string, more ...string) []string {
@@ -95,7 +94,6 @@ func TestTenantsKeepTheirOwnAddressesInOneSubnet(t *testing.T) {
 
 func TestTenantsSpanHostsInOneSubnet(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	all := newMembers(t, 2)
 	etcdOn(t, all[0].lan.client)
 	vnis := map[string]string{"red": "5001", "blue": "5002"}
@@ -121,7 +119,6 @@ func TestTenantsSpanHostsInOneSubnet(t *testing.T) {
 
 func TestTenantsInOpenVSwitchNeedAVLANEach(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 20)
 	e := newEngine(t, nil)
 	e.installPlugin(t)
 	e.startOVS(t, "br0").admitPlugin(t)

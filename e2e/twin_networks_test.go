@@ -11,7 +11,6 @@ import (
 // different groups at each. The second has the engine's IPAM.
 func TestOverlaysWithOneSubnetStayApart(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	all := newMembers(t, 2)
 	all.join(t)
 	twins := []struct {

@@ -111,7 +111,6 @@ func (h ufwHost) closed(t *testing.T) {
 // weft doctor suggests does.
 func TestDoctorRemedyClosesPortsThatBypassUFW(t *testing.T) {
 	t.Parallel()
-	everydayOn(t, 28)
 	h := newUFWHost(t)
 	h.oursNetwork(t, "shop", "--subnet", net1, "--ipv6", "--subnet", net1v6, "-o", "deny=* -> db tcp 80")
 	h.run(t, "web", "--network", "shop", "-p", "8080:80", "-p", "5353:53/udp")

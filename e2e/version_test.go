@@ -18,7 +18,7 @@ import (
 // known has the releases for which the tests have expectations, the oldest first. Differences between engines are
 // listed with the expectation, by the major number from which they hold. So a later release takes the expectations of
 // the newest known one.
-var known = []string{"20.10", "26.1", "28.5"}
+var known = []string{"20.10", "26.1", "28.5", "29.6"}
 
 // version is an engine that the tests can run.
 type version struct {
@@ -37,8 +37,8 @@ func otherVersion(t *testing.T) version {
 		note("left to make test-all: %s: a host with another engine", t.Name())
 		return suite.version
 	}
-	which := "28"
-	if os.Getenv("ENGINE") == "28" {
+	which := "29"
+	if os.Getenv("ENGINE") == "29" {
 		which = "20"
 	}
 	v, err := chooseVersion(which)
@@ -152,9 +152,12 @@ func unknownRelease(release string) string {
 		expected = "26.1"
 	}
 	if majorOf(release) >= 27 {
+		expected = "28.5"
+	}
+	if majorOf(release) >= 29 {
 		expected = known[len(known)-1]
 	}
-	return fmt.Sprintf("Docker %s is not in known (e2e/version_test.go): the tests expect of it what Docker %s does", release, expected)
+	return fmt.Sprintf("Docker %s is not in known (e2e/internal/harness/version.go): the tests expect of it what Docker %s does", release, expected)
 }
 
 // TestUnknownReleaseGetsARemark checks that an engine release that the tables do not know is tested too, because
@@ -163,7 +166,7 @@ func TestUnknownReleaseGetsARemark(t *testing.T) {
 	t.Parallel()
 	for release, expected := range map[string]string{
 		"20.10.24": "", "26.1.5": "", "28.5.2": "",
-		"24.0.7": "20.10", "26.0.1": "26.1", "27.5.1": "28.5", "28.6.0": "28.5", "29.1.2": "28.5",
+		"24.0.7": "20.10", "26.0.1": "26.1", "27.5.1": "28.5", "28.6.0": "28.5", "29.1.2": "29.6", "30.0.1": "29.6",
 	} {
 		remark := unknownRelease(release)
 		if expected == "" && remark != "" || expected != "" && !strings.HasSuffix(remark, "what Docker "+expected+" does") {
@@ -171,7 +174,7 @@ func TestUnknownReleaseGetsARemark(t *testing.T) {
 		}
 	}
 	differs := probe{want: "weft's", differs: map[int]string{20: "old", 28: "newest known"}}
-	if got, _ := differs.builtinWant(majorOf("30.0.1")); got != "newest known" {
+	if got, _ := differs.builtinWant(30); got != "newest known" {
 		t.Errorf("of Docker 30, the tables expect %q", got)
 	}
 }
