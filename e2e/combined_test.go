@@ -103,7 +103,7 @@ func TestMixedNetworksSurviveKillsAndReboot(t *testing.T) {
 	c.must(t, "network", "connect", "net2", "both")
 	c.run(t, "beside1", "--network", "net1")
 	c.run(t, "beside2", "--network", "net2")
-	c.must(t, "run", "-d", "--name", "joined", "--stop-signal", "KILL", "--network", "container:both", image, "/probe", "serve", "tcp:81")
+	c.must(t, "run", "-d", "--name", "joined", "--network", "container:both", image, "/probe", "serve", "tcp:81")
 	c.check(t, "at first")
 
 	for _, n := range []string{"net2", "net1"} {
@@ -135,7 +135,7 @@ func TestMixedNetworksSurviveKillsAndReboot(t *testing.T) {
 	// The container "joined" shares the network namespace of "both", and loses it when "both" stops.
 	c.must(t, "restart", "web", "alone", "station", "both", "joined", "beside1", "beside2", "twin")
 	c.check(t, "restarted")
-	c.reboot(t, func() { c.onHost(t) })
+	c.cutPower(t, func() { c.onHost(t) })
 	c.second.daemon = c.daemon
 	c.waitPlugin(t)
 	c.second.waitPlugin(t)

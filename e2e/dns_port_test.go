@@ -38,7 +38,7 @@ func TestDNSNetworkLeavesPort53ToOtherServers(t *testing.T) {
 	e.waitPlugin(t)
 	bothAnswer("the plugin has restarted")
 	if nightly(t.Name() + ": a reboot") {
-		e.reboot(t)
+		e.cutPower(t)
 		e.must(t, "start", "app", "pihole")
 		bothAnswer("the host has rebooted")
 	}

@@ -111,7 +111,7 @@ func TestVPNExampleLeaksNothingOutsideTunnel(t *testing.T) {
 		t.Fatal(err)
 	}
 	e.must(t, "run", "-d", "--name", "pinger", "--restart", "always", "--network", "example_private", "nginx:alpine",
-		"sh", "-c", "while sleep 0.01; do ping -q -i 0.01 "+vpnSite+"; done")
+		"sh", "-c", "trap exit TERM; while sleep 0.01; do ping -q -i 0.01 "+vpnSite+"; done & wait")
 	flows := func(when string) {
 		t.Helper()
 		before := e.providerCount(t, "tunnel")
@@ -182,7 +182,7 @@ func TestVPNExampleLeaksNothingOutsideTunnel(t *testing.T) {
 	flows("killed")
 	e.checkIdle(t)
 
-	e.reboot(t, route)
+	e.cutPower(t, route)
 	e.waitPlugin(t)
 	waittest.For(t, "the pinger runs", func() error {
 		_, err := e.docker("exec", "pinger", "sleep", "0.3")

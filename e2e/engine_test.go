@@ -112,9 +112,7 @@ func (e *engine) start(tb testing.TB) {
 		e.daemon = e.inside("dockerd", "--config-file", file, "--data-root", e.data(), "--host", "unix://"+e.socket(),
 			"--pidfile", filepath.Join(e.dir, "pid"), "--cgroup-parent", e.cgroup())
 		e.daemon.Stdout, e.daemon.Stderr = logFile, logFile
-		if e.path != "" {
-			e.daemon.Env = append(hostEnv(), "PATH="+e.path+":"+os.Getenv("PATH"))
-		}
+		e.daemon.Env = append(hostEnv(), "PATH="+e.searchPath())
 		e.daemon.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		return e.daemon.Start()
 	}
@@ -136,6 +134,35 @@ func (e *engine) start(tb testing.TB) {
 		}
 		return errors.Join(err, launch())
 	})
+}
+
+// searchPath returns the PATH of dockerd. The wrapper of runc comes first.
+func (e *engine) searchPath() string {
+	dirs := []string{wrapperDir()}
+	if e.path != "" {
+		dirs = append(dirs, e.path)
+	}
+	return strings.Join(append(dirs, os.Getenv("PATH")), ":")
+}
+
+// runcWrapper is a script that runs runc, and gives each plugin the boot ID of its machine. %s is the probe.
+const runcWrapper = `#!/bin/sh
+PATH=${PATH#*:}
+case "$*" in
+*/plugins.moby*" create "*) runc "$@" || exit ;;
+*) exec runc "$@" ;;
+esac
+while [ "$1" != --pid-file ]; do shift; done
+exec '%s' boot-id "$(cat "$2")"
+`
+
+func wrapperDir() string { return filepath.Join(suite.dir, "wrapper") }
+
+func writeRuncWrapper() error {
+	if err := os.Mkdir(wrapperDir(), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(wrapperDir(), "runc"), fmt.Appendf(nil, runcWrapper, suite.probe), 0o755)
 }
 
 // ended reports whether a child process has ended and is a zombie.
@@ -190,15 +217,24 @@ func (e *engine) signalDaemon(tb testing.TB, sig string) {
 	_ = os.Remove(filepath.Join(e.dir, "pid"))
 }
 
-// reboot kills every process of the host at once and boots it again with the same files. The boot functions stand in
+// reboot shuts the host down cleanly and boots it again: dockerd gets SIGTERM, and stops its containers and plugins.
+func (e *engine) reboot(tb testing.TB) {
+	tb.Helper()
+	e.allowBoot(tb)
+	e.stop(tb)
+	e.boot(tb)
+}
+
+// cutPower kills every process of the host at once and boots it again with the same files. The boot functions stand in
 // for the host's own network configuration.
-func (e *engine) reboot(tb testing.TB, boot ...func()) {
+func (e *engine) cutPower(tb testing.TB, boot ...func()) {
 	tb.Helper()
 	e.allowBoot(tb)
 	e.boot(tb, boot...)
 }
 
-// boot reboots a host whose plugin has nothing to restore, so it allows no repairs in the log.
+// boot is cutPower for a host whose plugin has nothing to restore, so it allows no repairs in the log. Every boot has
+// another boot ID.
 func (e *engine) boot(tb testing.TB, boot ...func()) {
 	tb.Helper()
 	if err := e.off(); err != nil {
@@ -240,7 +276,7 @@ func (e *engine) must(tb testing.TB, args ...string) string {
 	return out
 }
 
-// run starts a container of the probe image. No process in it needs time to stop.
+// run starts a container of the probe image. The engine stops it with SIGTERM, at which the probe exits.
 func (e *engine) run(tb testing.TB, name string, args ...string) {
 	tb.Helper()
 	if err := e.tryRun(name, args...); err != nil {
@@ -249,7 +285,7 @@ func (e *engine) run(tb testing.TB, name string, args ...string) {
 }
 
 func (e *engine) tryRun(name string, args ...string) error {
-	all := slices.Concat([]string{"run", "-d", "--name", name, "--hostname", name, "--stop-signal", "KILL"}, args)
+	all := slices.Concat([]string{"run", "-d", "--name", name, "--hostname", name}, args)
 	if !slices.Contains(all, image) {
 		all = append(all, image)
 	}

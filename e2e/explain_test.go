@@ -47,8 +47,8 @@ func (h ufwHost) checkComposeAliases(t *testing.T) {
 	t.Helper()
 	const project = `# Needs Compose 2.27.1 or later.
 services:
-  web: {image: %[1]q, stop_signal: KILL}
-  db: {image: %[1]q, stop_signal: KILL}
+  web: {image: %[1]q}
+  db: {image: %[1]q}
 networks:
   default: {driver: %[2]q}
 `

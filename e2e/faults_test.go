@@ -345,10 +345,30 @@ func TestContainersReturnAfterEngineRestartOrReboot(t *testing.T) {
 		e.waitPlugin(t)
 		checkThree(t, e)
 	}
-	reboot := func(t *testing.T) {
+	// The plugin names its database of endpoints after the boot ID.
+	runDatabase := func(t *testing.T) string {
 		t.Helper()
-		e.config["live-restore"] = false
-		e.reboot(t)
+		e.waitPlugin(t)
+		files, err := filepath.Glob(filepath.Join(e.state(t), "run-*.db"))
+		if err != nil || len(files) != 1 {
+			t.Fatalf("the database of this boot: %v, %v", files, err)
+		}
+		return files[0]
+	}
+	withNewBootID := func(boot func(testing.TB)) func(*testing.T) {
+		return func(t *testing.T) {
+			t.Helper()
+			before := runDatabase(t)
+			e.config["live-restore"] = false
+			boot(t)
+			if runDatabase(t) == before {
+				t.Errorf("the plugin has not noticed the boot: it still uses %s", before)
+			}
+		}
+	}
+	cutPower := func(tb testing.TB) {
+		tb.Helper()
+		e.cutPower(tb)
 	}
 	for _, x := range []struct {
 		name string
@@ -381,8 +401,8 @@ func TestContainersReturnAfterEngineRestartOrReboot(t *testing.T) {
 			e.must(t, "restart", "always")
 		}},
 		// After a reboot, links, processes and nftables tables are gone, and only files remain.
-		{"host rebooted", reboot},
-		{"host rebooted again", reboot},
+		{"power cut", withNewBootID(cutPower)},
+		{"clean reboot", withNewBootID(e.reboot)},
 	} {
 		if !t.Run(x.name, func(t *testing.T) {
 			x.run(t)

@@ -16,8 +16,8 @@ import (
 const (
 	welcomePage = "Welcome to nginx!"
 	shopProject = `services:
-  web: {image: nginx, ports: ["8081:80"], stop_signal: SIGKILL}
-  db: {image: nginx, stop_signal: SIGKILL}
+  web: {image: nginx, ports: ["8081:80"]}
+  db: {image: nginx}
 `
 )
 

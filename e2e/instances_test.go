@@ -57,7 +57,7 @@ func TestLocalAndSwarmInstancesDoNotInterfere(t *testing.T) {
 	}
 	flow.checkNoLoss(t)
 	s.finish(t, "either instance killed")
-	e.reboot(t)
+	e.cutPower(t)
 	swarm.daemon = e.daemon
 	e.waitPlugin(t)
 	swarm.waitPlugin(t)

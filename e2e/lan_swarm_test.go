@@ -41,7 +41,7 @@ func TestSwarmTasksGetLANAddressesOnBothNodes(t *testing.T) {
 	manager.must(t, "service", "create", "--detach", "--no-resolve-image", "--name", "web",
 		"--network", "lan", "--network", "shared", "--endpoint-mode", "dnsrr",
 		// A replicated service could keep both tasks on one host if the other host came back late.
-		"--mode", "global", "--hostname", "{{.Node.Hostname}}", "--stop-signal", "KILL", image)
+		"--mode", "global", "--hostname", "{{.Node.Hostname}}", image)
 
 	tasks := hosts.tasks(t, "web", "lan")
 	checkTasks(t, hosts, tasks)

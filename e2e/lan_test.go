@@ -135,7 +135,7 @@ func TestHostAccessSurvivesPluginKillAndReboot(t *testing.T) {
 	}
 	e.must(t, "start", "beta")
 
-	e.reboot(t)
+	e.cutPower(t)
 	e.waitPlugin(t)
 	e.serve(t, "tcp:7000", "udp:7000")
 	w.ready()

@@ -5,12 +5,9 @@ package e2e
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -30,8 +27,7 @@ func TestUnexpiredLeasesAreReusedAfterPowerCut(t *testing.T) {
 	want := e.must(t, "inspect", "-f", addresses, "alpha")
 
 	s.stop()
-	state := e.state(t)
-	e.boot(t, func() { changeBootID(t, state) })
+	e.boot(t)
 	e.waitPlugin(t)
 	waittest.For(t, "Docker has started the container", func() error {
 		got := e.must(t, "inspect", "-f", "{{.State.Running}} "+addresses+"{{.State.Error}}", "alpha")
@@ -51,26 +47,4 @@ func TestUnexpiredLeasesAreReusedAfterPowerCut(t *testing.T) {
 	})
 	e.removeAll(t)
 	e.checkClean(t)
-}
-
-// changeBootID makes the state of a stopped plugin look as if it came from an earlier boot. The machines of the tests
-// share the boot ID of the real kernel, so their reboots do not change it.
-func changeBootID(t *testing.T, state string) {
-	t.Helper()
-	db, err := store.Open(filepath.Join(state, "weft.db"), store.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = errors.Join(db.Set(t.Context(), "host/boot", []byte("an earlier boot")), db.Close())
-	if err != nil {
-		t.Fatal(err)
-	}
-	ofThisBoot, err := filepath.Glob(filepath.Join(state, "run*"))
-	if err != nil || len(ofThisBoot) != 1 {
-		t.Fatalf("the store of this boot: %v, %v", ofThisBoot, err)
-	}
-	err = os.Remove(ofThisBoot[0])
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -78,7 +78,7 @@ func TestExamplesKeepAddressesWhenRecreated(t *testing.T) {
 	e.waitPlugin(t)
 	compose("up", "-d")
 	again("engine killed")
-	e.reboot(t)
+	e.cutPower(t)
 	e.waitPlugin(t)
 	compose("up", "-d")
 	again("host rebooted")

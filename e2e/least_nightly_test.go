@@ -29,7 +29,7 @@ func leaseOnVLANRebooted(t *testing.T, all members) {
 			"-o", "mode=macvlan", "-o", "parent=lan0.10", "--subnet", vlanNet, "--gateway", vlanClient, nets[x.box])
 		places[x.box] = e.leased(t, s, x.box, nets[x.box], "--restart", "always")
 	}
-	e.reboot(t)
+	e.cutPower(t)
 	two.daemon = e.daemon
 	e.waitPlugin(t)
 	two.waitPlugin(t)

@@ -84,6 +84,9 @@ func runSuite(m *testing.M) (code int, err error) {
 	if err := placeProbe(os.Getenv("E2E_PROBE")); err != nil {
 		return 1, err
 	}
+	if err := writeRuncWrapper(); err != nil {
+		return 1, err
+	}
 	if err := copyWeft(); err != nil {
 		return 1, err
 	}

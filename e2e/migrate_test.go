@@ -12,10 +12,10 @@ import (
 )
 
 const migratedProject = `services:
-  web: {image: %[1]q, stop_signal: KILL, ports: ["8080:80"]}
-  db: {image: %[1]q, stop_signal: KILL, volumes: [/data]}
-  side: {image: %[1]q, stop_signal: KILL, network_mode: "service:web", command: [/probe, serve, "tcp:81"]}
-  idle: {image: %[1]q, stop_signal: KILL, volumes: [/data], profiles: [tools]}
+  web: {image: %[1]q, ports: ["8080:80"]}
+  db: {image: %[1]q, volumes: [/data]}
+  side: {image: %[1]q, network_mode: "service:web", command: [/probe, serve, "tcp:81"]}
+  idle: {image: %[1]q, volumes: [/data], profiles: [tools]}
 `
 
 // sameMAC is an override that Docker's bridge accepts. weft refuses to start the second container with that address.
@@ -164,8 +164,8 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 
 // guardedProject has a macvlan network without a gateway, on a link where the host has no router.
 const guardedProject = `services:
-  sensor: {image: %q, stop_signal: KILL, hostname: "${HOST_NAME:-test}", networks: [iot]%s}
-  db: {image: slash, stop_signal: KILL%s}
+  sensor: {image: %q, hostname: "${HOST_NAME:-test}", networks: [iot]%s}
+  db: {image: slash%s}
 networks:
   iot:
     driver: macvlan

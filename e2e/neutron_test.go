@@ -44,7 +44,7 @@ func TestNeutronIPv6GatewaysAndFailedBinding(t *testing.T) {
 	}
 	container := func(t *testing.T, name, network string) string {
 		t.Helper()
-		e.must(t, "create", "--name", name, "--stop-signal", "KILL", "--network", network, image)
+		e.must(t, "create", "--name", name, "--network", network, image)
 		return name
 	}
 	create := func(t *testing.T, name, subnet string, flags ...string) {

@@ -196,7 +196,7 @@ func overlayFaults(t *testing.T, l *lan, etcd *exec.Cmd) {
 	})
 	ok = ok && t.Run("host rebooted", func(t *testing.T) {
 		f := start(t)
-		three.reboot(t)
+		three.cutPower(t)
 		three.waitPlugin(t)
 		all.awaitEntries(t, "blue")
 		f.checkNoLoss(t)

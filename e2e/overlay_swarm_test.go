@@ -273,7 +273,7 @@ func TestOverlaySwarmServesServicesOnMixedEngines(t *testing.T) {
 	manager.dials(t, tasks[0].container, six(attached), "attached")
 	manager.dials(t, tasks[0].container, "10.45.9.9", "attached")
 	manager.must(t, "service", "create", "--name", "fixed", "--no-resolve-image", "--network", "name=green,driver-opt=ip=10.45.9.1-10.45.9.4",
-		"--replicas", "4", "--hostname", "{{.Node.Hostname}}", "--stop-signal", "KILL", image)
+		"--replicas", "4", "--hostname", "{{.Node.Hostname}}", image)
 	var at []string
 	for i := 1; i <= 4; i++ {
 		a := fmt.Sprintf("10.45.9.%d", i)

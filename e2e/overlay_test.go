@@ -198,7 +198,7 @@ func (e *engine) globalService(tb testing.TB, name, network string, args ...stri
 		args = []string{"--endpoint-mode", "dnsrr"}
 	}
 	args = append([]string{"service", "create", "--detach", "--no-resolve-image", "--name", name, "--network", network,
-		"--mode", "global", "--hostname", "{{.Node.Hostname}}", "--stop-signal", "KILL"}, args...)
+		"--mode", "global", "--hostname", "{{.Node.Hostname}}"}, args...)
 	e.must(tb, append(args, image)...)
 }
 

@@ -97,7 +97,7 @@ func (all members) neverOpen(t *testing.T, network, addr4, addr6 string) {
 	one.must(t, "restart", "-t", "0", "vault")
 	vault.untouched(t, "while it restarted")
 	if len(all) == 1 || nightly(t.Name()+": a host boots") {
-		one.reboot(t)
+		one.cutPower(t)
 		one.waitPlugin(t)
 		waittest.For(t, "the containers start again", func() error {
 			out := one.must(t, "ps", "--format", "{{.Names}}")

@@ -173,7 +173,7 @@ func TestPublishedPortsReturnWithContainerName(t *testing.T) {
 	w.reaches("created again", "host:8080", "web sees client")
 	w.reaches("taken meanwhile", "host:8081", "other sees client")
 	if nightly(t.Name() + ": a reboot") {
-		e.reboot(t)
+		e.cutPower(t)
 		e.must(t, "start", "web")
 		w.reaches("rebooted", "host:8080", "web sees client")
 	}

@@ -150,7 +150,7 @@ func (e *engine) createGlobal(tb testing.TB, n network) {
 func (e *engine) service(tb testing.TB, c container, network string, tasks int) {
 	tb.Helper()
 	withKnownOptions(tb, "service "+c.name, "", c.options, func(options []string) error {
-		args := []string{"service", "create", "--detach", "--no-resolve-image", "--name", c.name, "--hostname", "{{.Node.Hostname}}", "--stop-signal", "KILL",
+		args := []string{"service", "create", "--detach", "--no-resolve-image", "--name", c.name, "--hostname", "{{.Node.Hostname}}",
 			"--network", on(network, options)}
 		e.must(tb, append(append(args, strings.Fields(c.args)...), image)...)
 		return outcome(func() (bool, error) {

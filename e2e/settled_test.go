@@ -65,7 +65,7 @@ func (e *engine) allowForgotten(most int, why string) {
 func (e *engine) allowBoot(tb testing.TB) {
 	tb.Helper()
 	e.checkRepaired(tb)
-	most, endpoints, plugins := 0, 0, e.plugins(tb)
+	most, plugins := 0, e.plugins(tb)
 	for _, p := range plugins {
 		s, err := p.status()
 		if err != nil {
@@ -74,18 +74,9 @@ func (e *engine) allowBoot(tb testing.TB) {
 		// Allow one log line for the nftables table, up to 25 for each network's settings and rules, and one for each
 		// endpoint, whose container is gone.
 		most += 1 + 25*len(s.Networks) + len(s.Endpoints)
-		endpoints += len(s.Endpoints)
 	}
 	e.allow("restored: ", 1, most, "the host is booted: no link and no table is there")
-	e.allow(" is gone", 0, endpoints, "sub-interfaces are looked for by the pass after the first, which may come before the engine deletes the endpoints")
-	e.allow("not wanted, removed: ", 0, 25*endpoints, "that pass also removes what leads to them")
 	e.allow(" -I FORWARD ", 0, hookMoves*len(plugins), "the plugin starts first, and the engine puts its own rules before the plugin's")
-	if endpoints > 0 {
-		const why = "this boot has the ID of the last one, so endpoints are left, and the second pass may come before the engine forwards"
-		e.allow("repaired: sysctl net.ipv4.ip_forward=1", 0, 1, why)
-		e.allow("repaired: sysctl net.ipv6.conf.all.forwarding=1", 0, 1, why)
-		e.allow(": accept_ra=2, to keep its router", 0, len(e.links(tb)), why)
-	}
 }
 
 // allowDeaths allows the repairs that follow when an engine is killed and its containers die with it. Their links are

@@ -118,7 +118,7 @@ func TestAddressesSurviveRestartsAndReboot(t *testing.T) {
 	e.start(t)
 	e.waitPlugin(t)
 	alone("engine killed", "b")
-	e.reboot(t)
+	e.cutPower(t)
 	e.waitPlugin(t)
 	alone("host rebooted", "b")
 	e.stop(t)

@@ -28,7 +28,7 @@ func TestOverlaySwarmScalesToFiftyServices(t *testing.T) {
 	for i := range services {
 		name := fmt.Sprintf("web%d", i)
 		manager.must(t, "service", "create", "--detach", "--no-resolve-image", "--name", name, "--network", "green", "--replicas", strconv.Itoa(replicas),
-			"--hostname", name, "--stop-signal", "KILL", image)
+			"--hostname", name, image)
 		if i%5 == 4 {
 			waitLong(t, name+" and those before it run", func() error { return manager.allRun(t, i+1) })
 		}

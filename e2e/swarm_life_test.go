@@ -28,7 +28,7 @@ func TestOverlaySwarmServiceFollowsItsTasks(t *testing.T) {
 	}
 	for round := 1; round == 1 || time.Now().Before(end); round++ {
 		manager.must(t, "service", "create", "--detach", "--no-resolve-image", "--name", "web", "--network", "green", "--replicas", "6",
-			"--hostname", "{{.Task.Name}}", "--stop-signal", "KILL",
+			"--hostname", "{{.Task.Name}}",
 			"--update-order", "start-first", "--update-parallelism", "3", "--update-monitor", "1s", image)
 		all.webLeadsTo(t, 6)
 		for _, n := range []int{2, 9} {

@@ -47,6 +47,9 @@ func runInit(args []string, out io.Writer) error {
 	if err := replaceResolvConf(*resolvConf); err != nil {
 		return err
 	}
+	if err := newBootID(); err != nil {
+		return err
+	}
 	if err := resetSysctls(); err != nil {
 		return err
 	}

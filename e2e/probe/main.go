@@ -23,12 +23,14 @@ func main() {
 
 func run(args []string, out io.Writer) error {
 	if len(args) == 0 {
-		return errors.New("usage: probe init|apart|serve|dial|stream|silence|flow|send|rounds|calls|carry|ping|beat|hear|shout|ask|knock|forge|" +
+		return errors.New("usage: probe init|boot-id|apart|serve|dial|stream|silence|flow|send|rounds|calls|carry|ping|beat|hear|shout|ask|knock|forge|" +
 			"sniff|advertise|facts|free|site|get|mdns|upnp|emit|overhear")
 	}
 	switch cmd, args := args[0], args[1:]; cmd {
 	case "init":
 		return runInit(args, out)
+	case "boot-id":
+		return shareBootID(args)
 	case "apart":
 		return runApart(args)
 	case "serve":

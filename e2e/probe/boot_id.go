@@ -1,0 +1,67 @@
+//go:build e2e
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+)
+
+// The kernel has one boot ID for all namespaces. So each machine gets a file with another ID, which is mounted over the
+// kernel's in the machine and in its plugins.
+const (
+	kernelBootID  = "/proc/sys/kernel/random/boot_id"
+	machineBootID = "/run/boot_id"
+)
+
+// newBootID gives the machine a random boot ID.
+func newBootID() error {
+	id, err := os.ReadFile("/proc/sys/kernel/random/uuid")
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(machineBootID, id, 0o444); err != nil {
+		return err
+	}
+	// A user namespace, as of rootless Docker, may mount procfs only if it can see one in which no file is covered.
+	if err := os.Mkdir("/run/proc", 0o755); err != nil {
+		return err
+	}
+	if err := unix.Mount("proc", "/run/proc", "proc", 0, ""); err != nil {
+		return fmt.Errorf("mount a second procfs: %w", err)
+	}
+	return unix.Mount(machineBootID, kernelBootID, "", unix.MS_BIND, "")
+}
+
+// shareBootID gives the machine's boot ID to a container that runc has created and not yet started. runc itself refuses
+// mounts below /proc.
+func shareBootID(args []string) error {
+	if len(args) != 1 {
+		return errors.New("usage: probe boot-id PID")
+	}
+	pid, err := strconv.Atoi(args[0])
+	if err != nil {
+		return err
+	}
+	mount, err := unix.OpenTree(unix.AT_FDCWD, machineBootID, unix.OPEN_TREE_CLONE)
+	if err != nil {
+		return fmt.Errorf("open_tree %s: %w", machineBootID, err)
+	}
+	namespace, err := unix.Open(fmt.Sprintf("/proc/%d/ns/mnt", pid), unix.O_RDONLY, 0)
+	if err != nil {
+		return fmt.Errorf("open the container's mount namespace: %w", err)
+	}
+	runtime.LockOSThread() // only this thread enters the namespace
+	if err := unix.Unshare(unix.CLONE_FS); err != nil {
+		return fmt.Errorf("unshare the root directory: %w", err)
+	}
+	if err := unix.Setns(namespace, unix.CLONE_NEWNS); err != nil {
+		return fmt.Errorf("enter the container's mount namespace: %w", err)
+	}
+	return unix.MoveMount(mount, "", unix.AT_FDCWD, kernelBootID, unix.MOVE_MOUNT_F_EMPTY_PATH)
+}
