@@ -12,12 +12,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 // post sends one request over a unix socket. A docker process per call would cost more than the
 // measured call.
 func post(socket, path, body string) error {
-	r, err := unixClient(socket).Post("http://plugin"+path, "application/json", strings.NewReader(body))
+	r, err := harness.UnixClient(socket).Post("http://plugin"+path, "application/json", strings.NewReader(body))
 	if err != nil {
 		return err
 	}
@@ -32,11 +34,11 @@ func post(socket, path, body string) error {
 // BenchmarkConnect connects a running container to a network and disconnects it, with the built-in
 // bridge and with weft in turn, on one engine.
 func BenchmarkConnect(b *testing.B) {
-	e := newEngine(b, nil)
-	e.installPlugin(b)
-	e.must(b, "network", "create", "-d", builtin, "theirs")
-	e.oursNetwork(b, "ours")
-	e.compareConnect(b, "bridge")
+	e := harness.NewEngine(b, nil)
+	e.InstallPlugin(b)
+	e.Must(b, "network", "create", "-d", harness.Builtin, "theirs")
+	e.WeftNetwork(b, "ours")
+	compareConnect(b, e, "bridge")
 }
 
 // betweenCalls is the pause after each call. The kernel and weft finish deletions after the response. Without the
@@ -45,23 +47,23 @@ const betweenCalls = 60 * time.Millisecond
 
 // compareConnect connects a running container to the networks "theirs" and "ours" in turn, and disconnects it. kind
 // names the networks' mode in the report.
-func (e *engine) compareConnect(b *testing.B, kind string) {
+func compareConnect(b *testing.B, e *harness.Engine, kind string) {
 	b.Helper()
-	e.checkSameFamilies(b, "theirs", "ours")
-	e.run(b, "beta")
+	checkSameFamilies(b, e, "theirs", "ours")
+	e.Run(b, "beta")
 	const pairs = 21
 	connect, disconnect := map[string][]time.Duration{}, map[string][]time.Duration{}
 	for b.Loop() {
 		for range pairs {
 			for _, n := range []string{"theirs", "ours"} {
 				start := time.Now()
-				if err := post(e.socket(), "/networks/"+n+"/connect", `{"Container":"beta"}`); err != nil {
+				if err := post(e.Socket(), "/networks/"+n+"/connect", `{"Container":"beta"}`); err != nil {
 					b.Fatal(err)
 				}
 				connect[n] = append(connect[n], time.Since(start))
 				time.Sleep(betweenCalls)
 				start = time.Now()
-				if err := post(e.socket(), "/networks/"+n+"/disconnect", `{"Container":"beta"}`); err != nil {
+				if err := post(e.Socket(), "/networks/"+n+"/disconnect", `{"Container":"beta"}`); err != nil {
 					b.Fatal(err)
 				}
 				disconnect[n] = append(disconnect[n], time.Since(start))
@@ -72,27 +74,27 @@ func (e *engine) compareConnect(b *testing.B, kind string) {
 	pair := map[string]time.Duration{}
 	for _, n := range []string{"theirs", "ours"} {
 		pair[n] = median(connect[n]) + median(disconnect[n])
-		note("%s: connect/disconnect, %s: %v / %v (median of %d)", b.Name(), n,
+		harness.Note("%s: connect/disconnect, %s: %v / %v (median of %d)", b.Name(), n,
 			median(connect[n]).Round(10*time.Microsecond), median(disconnect[n]).Round(10*time.Microsecond), len(connect[n]))
 		b.ReportMetric(float64(pair[n].Microseconds())/1000, n+"-ms")
 	}
 	b.ReportMetric(pair["ours"].Seconds()/pair["theirs"].Seconds(), "ours/builtin")
 	connects := median(connect["ours"]).Seconds() / median(connect["theirs"]).Seconds()
 	b.ReportMetric(connects, "connect-ours/builtin")
-	atMost(b, kind+": connect", 0.9, connects)
-	atMost(b, kind+": disconnect", 0.9, median(disconnect["ours"]).Seconds()/median(disconnect["theirs"]).Seconds())
-	atMost(b, kind+": connect and disconnect", 0.9, pair["ours"].Seconds()/pair["theirs"].Seconds())
-	e.noteCalls(b)
-	e.removeAll(b)
-	e.checkClean(b)
+	harness.AtMost(b, kind+": connect", 0.9, connects)
+	harness.AtMost(b, kind+": disconnect", 0.9, median(disconnect["ours"]).Seconds()/median(disconnect["theirs"]).Seconds())
+	harness.AtMost(b, kind+": connect and disconnect", 0.9, pair["ours"].Seconds()/pair["theirs"].Seconds())
+	noteCalls(b, e)
+	e.RemoveAll(b)
+	e.CheckClean(b)
 }
 
 // checkSameFamilies fails if only one of two networks has IPv6. With any driver, engine 20.10 starts processes to turn
 // IPv6 on and off in a container, and they take longer than all the rest of a connect or disconnect.
-func (e *engine) checkSameFamilies(b *testing.B, first, second string) {
+func checkSameFamilies(b *testing.B, e *harness.Engine, first, second string) {
 	b.Helper()
 	var one, other struct{ EnableIPv6 bool }
-	if err := errors.Join(e.get("/networks/"+first, &one), e.get("/networks/"+second, &other)); err != nil {
+	if err := errors.Join(e.Get("/networks/"+first, &one), e.Get("/networks/"+second, &other)); err != nil {
 		b.Fatal(err)
 	}
 	if one != other {
@@ -103,17 +105,17 @@ func (e *engine) checkSameFamilies(b *testing.B, first, second string) {
 // BenchmarkCompose starts and stops a project of 100 containers on three networks, of each driver in
 // turn.
 func BenchmarkCompose(b *testing.B) {
-	e := newEngine(b, nil)
-	e.installPlugin(b)
-	drivers := []string{builtin, ours}
+	e := harness.NewEngine(b, nil)
+	e.InstallPlugin(b)
+	drivers := []string{harness.Builtin, harness.Driver}
 	files := map[string]string{}
 	for i, d := range drivers {
 		ipam := "default"
-		if d == ours {
-			ipam = ours
+		if d == harness.Driver {
+			ipam = harness.Driver
 		}
-		f := filepath.Join(e.dir, fmt.Sprintf("compose%d.yaml", i))
-		text := fmt.Sprintf("services:\n  c:\n    image: %s\n    stop_signal: SIGKILL\n    networks: [n1, n2, n3]\nnetworks:\n", image)
+		f := filepath.Join(e.Dir, fmt.Sprintf("compose%d.yaml", i))
+		text := fmt.Sprintf("services:\n  c:\n    image: %s\n    stop_signal: SIGKILL\n    networks: [n1, n2, n3]\nnetworks:\n", harness.Image)
 		for n := range 3 {
 			text += fmt.Sprintf("  n%d:\n    driver: %s\n    ipam: {driver: %s}\n", n+1, d, ipam)
 		}
@@ -122,7 +124,7 @@ func BenchmarkCompose(b *testing.B) {
 		}
 		files[d] = f
 	}
-	e.allow("repair is not complete: ", 0, 4, "while hundreds of namespaces end, the kernel answers nobody for seconds")
+	e.Allow("repair is not complete: ", 0, 4, "while hundreds of namespaces end, the kernel answers nobody for seconds")
 	miscounted := 0
 	took := map[string][]time.Duration{}
 	for b.Loop() {
@@ -130,31 +132,31 @@ func BenchmarkCompose(b *testing.B) {
 			// A network cannot be removed if the engine miscounted its endpoints, so each name is used once.
 			project := fmt.Sprintf("round%d%d", len(took[d]), i)
 			start := time.Now()
-			if err := e.compose(files[d], project, "up", "-d", "--scale", "c=100"); err != nil {
+			if err := e.Compose(files[d], project, "up", "-d", "--scale", "c=100"); err != nil {
 				b.Fatal(err)
 			}
 			up := time.Since(start)
-			switch err := e.compose(files[d], project, "down"); {
+			switch err := e.Compose(files[d], project, "down"); {
 			case err != nil && strings.Contains(err.Error(), "has active endpoints"):
 				// Engine 20.10 miscounts endpoints that are removed at the
 				// same moment, with its own driver too. A restart counts
 				// them again.
 				miscounted++
-				note("100 containers on 3 networks by Compose, %s: the engine lost count of the network's endpoints", d)
+				harness.Note("100 containers on 3 networks by Compose, %s: the engine lost count of the network's endpoints", d)
 			case err != nil:
 				b.Fatal(err)
 			}
 			took[d] = append(took[d], time.Since(start))
-			note("100 containers on 3 networks by Compose, %s: up %v, up and down %v", d,
+			harness.Note("100 containers on 3 networks by Compose, %s: up %v, up and down %v", d,
 				up.Round(10*time.Millisecond), time.Since(start).Round(10*time.Millisecond))
 		}
 	}
-	b.ReportMetric(median(took[builtin]).Seconds(), "builtin-s")
-	b.ReportMetric(median(took[ours]).Seconds(), "ours-s")
-	ratio := median(took[ours]).Seconds() / median(took[builtin]).Seconds()
+	b.ReportMetric(median(took[harness.Builtin]).Seconds(), "builtin-s")
+	b.ReportMetric(median(took[harness.Driver]).Seconds(), "ours-s")
+	ratio := median(took[harness.Driver]).Seconds() / median(took[harness.Builtin]).Seconds()
 	b.ReportMetric(ratio, "ours/builtin")
-	atMost(b, "Compose, 100 containers on 3 networks, up and down", 0.8, ratio)
+	harness.AtMost(b, "Compose, 100 containers on 3 networks, up and down", 0.8, ratio)
 	if miscounted == 0 {
-		e.checkClean(b)
+		e.CheckClean(b)
 	}
 }

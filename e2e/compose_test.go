@@ -5,12 +5,12 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/parity"
 )
 
 // substituteImages has substitutes, built from the probe, for the images that the examples name. The tests cannot reach
@@ -27,103 +27,105 @@ var substituteImages = map[string]string{
 
 // example has the checks for one file of examples/.
 type example struct {
-	before func(w *world) // the function that prepares the host for the example
-	probes []probe
+	before func(w *parity.World) // the function that prepares the host for the example
+	probes []parity.Probe
 }
 
 func exampleTable() map[string]example {
 	return map[string]example{
-		"compose.yaml": {probes: []probe{
-			{name: "from outside", run: dial("client", "tcp", "host:8090", "-wait", patience()), want: "web sees client"},
-			{name: "to the cache by name", run: dial("web", "tcp", "name/cache:6379"), want: "cache sees web@back"},
-			{name: "web to outside", run: dial("web", "tcp", "client:7000"), want: "client sees host"},
-			{name: "cache to outside", run: dial("cache", "tcp", "client:7000"), want: "unreachable"},
+		"compose.yaml": {probes: []parity.Probe{
+			{Name: "from outside", Run: parity.Dial("client", "tcp", "host:8090", "-wait", harness.Patience()), Want: "web sees client"},
+			{Name: "to the cache by name", Run: parity.Dial("web", "tcp", "name/cache:6379"), Want: "cache sees web@back"},
+			{Name: "web to outside", Run: parity.Dial("web", "tcp", "client:7000"), Want: "client sees host"},
+			{Name: "cache to outside", Run: parity.Dial("cache", "tcp", "client:7000"), Want: "unreachable"},
 		}},
-		"addresses.yaml": {probes: []probe{
-			{name: "from outside", run: dial("client", "tcp", "host:8091", "-wait", patience()), want: "web sees client"},
-			{name: "from outside, IPv6", run: dial("client", "tcp", "host6:8091"), want: "web sees client"},
-			{name: "addresses", run: fact("web", func(_ *world, ifs []iface) string { return strings.Join(ifs[0].Addrs, " ") }),
-				want: "10.42.0.10/24 fd42::10/64"},
-			{name: "interface", run: fact("web", interfaceFacts), want: "eth0 mtu 1400 up"},
-			{name: "bridge", run: func(w *world) string { return strings.Fields(w.e.net(w, "ip", "-br", "link", "show", "lab0"))[0] }, want: "lab0"},
+		"addresses.yaml": {probes: []parity.Probe{
+			{Name: "from outside", Run: parity.Dial("client", "tcp", "host:8091", "-wait", harness.Patience()), Want: "web sees client"},
+			{Name: "from outside, IPv6", Run: parity.Dial("client", "tcp", "host6:8091"), Want: "web sees client"},
+			{Name: "addresses", Run: parity.Fact("web", func(_ *parity.World, ifs []harness.Iface) string { return strings.Join(ifs[0].Addrs, " ") }),
+				Want: "10.42.0.10/24 fd42::10/64"},
+			{Name: "interface", Run: parity.Fact("web", interfaceFacts), Want: "eth0 mtu 1400 up"},
+			{Name: "bridge", Run: func(w *parity.World) string {
+				return strings.Fields(w.Engine.Net(w, "ip", "-br", "link", "show", "lab0"))[0]
+			}, Want: "lab0"},
 		}},
 		"dhcp.yaml": {
-			before: func(w *world) { w.e.lan.dhcpHost(w) },
-			probes: []probe{
-				{name: "from the LAN", run: dial("client", "tcp", "web:80", "-wait", patience()), want: "web sees client"},
-				{name: "to the LAN", run: dial("web", "tcp", "client:7000"), want: "client sees web"},
-				{name: "from the host", run: dial("host", "tcp", "web:80"), want: "web sees host"},
-				{name: "published, from the LAN", run: answered("client", "host:8092"), want: "web"},
+			before: func(w *parity.World) { w.Engine.LAN.DHCPHost(w) },
+			probes: []parity.Probe{
+				{Name: "from the LAN", Run: parity.Dial("client", "tcp", "web:80", "-wait", harness.Patience()), Want: "web sees client"},
+				{Name: "to the LAN", Run: parity.Dial("web", "tcp", "client:7000"), Want: "client sees web"},
+				{Name: "from the host", Run: parity.Dial("host", "tcp", "web:80"), Want: "web sees host"},
+				{Name: "published, from the LAN", Run: answered("client", "host:8092"), Want: "web"},
 			},
 		},
-		"reservations.yaml": {probes: []probe{
-			{name: "to what has a reservation", run: dial("web", "tcp", "name/db:6379", "-wait", patience()), want: "db sees web"},
-			{name: "its address", run: fact("db", func(_ *world, ifs []iface) string { return ifs[0].Addrs[0] + " " + ifs[0].MAC }),
-				want: "10.41.0.20/24 02:00:0a:29:00:14"},
+		"reservations.yaml": {probes: []parity.Probe{
+			{Name: "to what has a reservation", Run: parity.Dial("web", "tcp", "name/db:6379", "-wait", harness.Patience()), Want: "db sees web"},
+			{Name: "its address", Run: parity.Fact("db", func(_ *parity.World, ifs []harness.Iface) string { return ifs[0].Addrs[0] + " " + ifs[0].MAC }),
+				Want: "10.41.0.20/24 02:00:0a:29:00:14"},
 		}},
-		"rates.yaml": {probes: []probe{
-			{name: "from outside", run: dial("client", "tcp", "host:8093", "-wait", patience()), want: "web sees client"},
-			{name: "the backup to outside", run: dial("backup", "tcp", "client:7000"), want: "client sees host"},
-			{name: "its limit", run: limits, want: "tbf 2500000"},
+		"rates.yaml": {probes: []parity.Probe{
+			{Name: "from outside", Run: parity.Dial("client", "tcp", "host:8093", "-wait", harness.Patience()), Want: "web sees client"},
+			{Name: "the backup to outside", Run: parity.Dial("backup", "tcp", "client:7000"), Want: "client sees host"},
+			{Name: "its limit", Run: limits, Want: "tbf 2500000"},
 		}},
 		"existing-bridge.yaml": {
-			before: func(w *world) {
-				w.e.net(w, "ip", "link", "add", "br0", "type", "bridge")
-				w.e.net(w, "ip", "addr", "add", "10.43.0.1/24", "dev", "br0")
-				w.e.net(w, "ip", "link", "set", "br0", "up")
+			before: func(w *parity.World) {
+				w.Engine.Net(w, "ip", "link", "add", "br0", "type", "bridge")
+				w.Engine.Net(w, "ip", "addr", "add", "10.43.0.1/24", "dev", "br0")
+				w.Engine.Net(w, "ip", "link", "set", "br0", "up")
 			},
-			probes: []probe{
-				{name: "from the host", run: dial("host", "tcp", "web:80", "-wait", patience()), want: "web sees 10.43.0.1"},
+			probes: []parity.Probe{
+				{Name: "from the host", Run: parity.Dial("host", "tcp", "web:80", "-wait", harness.Patience()), Want: "web sees 10.43.0.1"},
 			},
 		},
 		"lan.yaml": {
 			before: homeLAN,
-			probes: []probe{
-				{name: "from the LAN", run: dial("client", "tcp", "dns:80", "-wait", patience()), want: "dns sees router"},
-				{name: "to the LAN", run: dial("web", "tcp", "router:7000"), want: "client sees web"},
-				{name: "address", run: fact("dns", func(_ *world, ifs []iface) string { return ifs[0].Addrs[0] }), want: "192.168.1.230/24"},
-				{name: "from the host", run: dial("host", "tcp", "web:80"), want: "web sees lan.host"},
-				{name: "by name", run: dial("web", "tcp", "name/dns:80"), want: "dns sees web"},
-				{name: "from a bridge", run: answered("cache", "web:80"), want: "web"},
-				{name: "published, from the LAN", run: answered("client", "lan.host:8094"), want: "web"},
+			probes: []parity.Probe{
+				{Name: "from the LAN", Run: parity.Dial("client", "tcp", "dns:80", "-wait", harness.Patience()), Want: "dns sees router"},
+				{Name: "to the LAN", Run: parity.Dial("web", "tcp", "router:7000"), Want: "client sees web"},
+				{Name: "address", Run: parity.Fact("dns", func(_ *parity.World, ifs []harness.Iface) string { return ifs[0].Addrs[0] }), Want: "192.168.1.230/24"},
+				{Name: "from the host", Run: parity.Dial("host", "tcp", "web:80"), Want: "web sees lan.host"},
+				{Name: "by name", Run: parity.Dial("web", "tcp", "name/dns:80"), Want: "dns sees web"},
+				{Name: "from a bridge", Run: answered("cache", "web:80"), Want: "web"},
+				{Name: "published, from the LAN", Run: answered("client", "lan.host:8094"), Want: "web"},
 			},
 		},
 		"home-lab.yaml": {
 			before: homeLAN,
-			probes: []probe{
-				{name: "DNS, from the LAN", run: dial("client", "udp", "pihole:53", "-wait", patience()), want: "pihole sees router"},
-				{name: "DNS, from the host", run: dial("host", "udp", "pihole:53"), want: "pihole sees lan.host"},
-				{name: "addresses", run: func(w *world) string {
-					return strings.Join([]string{w.address["pihole"], w.address["homeassistant"], w.address["plex"]}, " ")
-				}, want: "192.168.1.241 192.168.1.242 192.168.1.243"},
-				{name: "Home Assistant to the LAN", run: dial("homeassistant", "tcp", "router:7000"), want: "client sees homeassistant"},
-				{name: "Plex, from the LAN", run: dial("client", "tcp", "plex:32400"), want: "plex sees router"},
+			probes: []parity.Probe{
+				{Name: "DNS, from the LAN", Run: parity.Dial("client", "udp", "pihole:53", "-wait", harness.Patience()), Want: "pihole sees router"},
+				{Name: "DNS, from the host", Run: parity.Dial("host", "udp", "pihole:53"), Want: "pihole sees lan.host"},
+				{Name: "addresses", Run: func(w *parity.World) string {
+					return strings.Join([]string{w.Address["pihole"], w.Address["homeassistant"], w.Address["plex"]}, " ")
+				}, Want: "192.168.1.241 192.168.1.242 192.168.1.243"},
+				{Name: "Home Assistant to the LAN", Run: parity.Dial("homeassistant", "tcp", "router:7000"), Want: "client sees homeassistant"},
+				{Name: "Plex, from the LAN", Run: parity.Dial("client", "tcp", "plex:32400"), Want: "plex sees router"},
 			},
 		},
-		"routed.yaml": {probes: []probe{
-			{name: "from outside at its own address", run: dial("client", "tcp", "web:80", "-wait", patience()), want: "web sees client"},
-			{name: "to outside", run: dial("web", "tcp", "client:7000"), want: "client sees web"},
+		"routed.yaml": {probes: []parity.Probe{
+			{Name: "from outside at its own address", Run: parity.Dial("client", "tcp", "web:80", "-wait", harness.Patience()), Want: "web sees client"},
+			{Name: "to outside", Run: parity.Dial("web", "tcp", "client:7000"), Want: "client sees web"},
 		}},
 		"policy.yaml": {
-			before: func(w *world) {
+			before: func(w *parity.World) {
 				// The client's machine gets a public address and simulates the internet.
-				w.e.lan.client.net(w, "ip", "addr", "replace", "9.9.9.9/32", "dev", "lan0")
-				w.e.net(w, "ip", "route", "replace", "9.9.9.9", "via", client4)
-				w.e.lan.client.serve(w, "tcp:443", "udp:53")
-				w.learn("internet", "9.9.9.9")
+				w.Engine.LAN.Client.Net(w, "ip", "addr", "replace", "9.9.9.9/32", "dev", "lan0")
+				w.Engine.Net(w, "ip", "route", "replace", "9.9.9.9", "via", harness.Client4)
+				w.Engine.LAN.Client.Serve(w, "tcp:443", "udp:53")
+				w.Learn("internet", "9.9.9.9")
 			},
-			probes: []probe{
-				{name: "published, from the LAN", run: dial("client", "tcp", "host:8095", "-wait", patience()), want: "web sees client"},
-				{name: "web to api", run: dial("web", "tcp", "name/api:80"), want: "api sees web"},
-				{name: "api to db", run: dial("api", "tcp", "name/db:6379"), want: "db sees api"},
-				{name: "api to the internet", run: dial("api", "tcp", "internet:443"), want: "client sees host"},
-				{name: "api to the DNS server", run: dial("api", "udp", "client:53"), want: "client sees host"},
-				{name: "web to db", run: dial("web", "tcp", "db:6379"), want: "timeout"},
-				{name: "api to web", run: dial("api", "tcp", "web:80"), want: "timeout"},
-				{name: "api to the published port", run: dial("api", "tcp", "host:8095"), want: "timeout"},
-				{name: "web to the internet", run: dial("web", "tcp", "internet:443"), want: "timeout"},
-				{name: "api to the LAN", run: dial("api", "tcp", "client:7000"), want: "timeout"},
-				{name: "the host to api", run: dial("host", "tcp", "api:80"), want: "timeout"},
+			probes: []parity.Probe{
+				{Name: "published, from the LAN", Run: parity.Dial("client", "tcp", "host:8095", "-wait", harness.Patience()), Want: "web sees client"},
+				{Name: "web to api", Run: parity.Dial("web", "tcp", "name/api:80"), Want: "api sees web"},
+				{Name: "api to db", Run: parity.Dial("api", "tcp", "name/db:6379"), Want: "db sees api"},
+				{Name: "api to the internet", Run: parity.Dial("api", "tcp", "internet:443"), Want: "client sees host"},
+				{Name: "api to the DNS server", Run: parity.Dial("api", "udp", "client:53"), Want: "client sees host"},
+				{Name: "web to db", Run: parity.Dial("web", "tcp", "db:6379"), Want: "timeout"},
+				{Name: "api to web", Run: parity.Dial("api", "tcp", "web:80"), Want: "timeout"},
+				{Name: "api to the published port", Run: parity.Dial("api", "tcp", "host:8095"), Want: "timeout"},
+				{Name: "web to the internet", Run: parity.Dial("web", "tcp", "internet:443"), Want: "timeout"},
+				{Name: "api to the LAN", Run: parity.Dial("api", "tcp", "client:7000"), Want: "timeout"},
+				{Name: "the host to api", Run: parity.Dial("host", "tcp", "api:80"), Want: "timeout"},
 			},
 		},
 		"agent-sandbox.yaml":    sandboxExample(),
@@ -133,12 +135,12 @@ func exampleTable() map[string]example {
 }
 
 // limits returns the rate of each token bucket, in bytes per second.
-func limits(w *world) string {
+func limits(w *parity.World) string {
 	var list []struct {
 		Kind    string
 		Options struct{ Rate int }
 	}
-	if err := json.Unmarshal([]byte(w.e.net(w, "tc", "-j", "qdisc", "show")), &list); err != nil {
+	if err := json.Unmarshal([]byte(w.Engine.Net(w, "tc", "-j", "qdisc", "show")), &list); err != nil {
 		return err.Error()
 	}
 	var out []string
@@ -152,29 +154,29 @@ func limits(w *world) string {
 
 // answered returns a check that dials a server and yields only the server's name. It omits the client address that the
 // server saw, because that depends on the host sub-interface.
-func answered(from, to string) func(*world) string {
-	return func(w *world) string {
-		who, _, _ := strings.Cut(w.dialFrom(from, "tcp", to), " sees ")
+func answered(from, to string) func(*parity.World) string {
+	return func(w *parity.World) string {
+		who, _, _ := strings.Cut(w.DialFrom(from, "tcp", to), " sees ")
 		return who
 	}
 }
 
 // homeLAN gives the host an address as on a home LAN, with the client as its router.
-func homeLAN(w *world) {
-	w.e.net(w, "ip", "addr", "replace", "192.168.1.10/24", "dev", "lan0")
-	w.e.lan.client.net(w, "ip", "addr", "replace", "192.168.1.1/24", "dev", "lan0")
-	w.learn("lan.host", "192.168.1.10")
-	w.learn("router", "192.168.1.1")
+func homeLAN(w *parity.World) {
+	w.Engine.Net(w, "ip", "addr", "replace", "192.168.1.10/24", "dev", "lan0")
+	w.Engine.LAN.Client.Net(w, "ip", "addr", "replace", "192.168.1.1/24", "dev", "lan0")
+	w.Learn("lan.host", "192.168.1.10")
+	w.Learn("router", "192.168.1.1")
 }
 
 // TestComposeExamplesWork runs every file of examples/ with Compose.
 func TestComposeExamplesWork(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.installPlugin(t)
-	e.lan.client.serve(t, "tcp:7000")
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	e.LAN.Client.Serve(t, "tcp:7000")
 	for name, cmd := range substituteImages {
-		e.must(t, "import", "--change", cmd, suite.image, name)
+		e.Must(t, "import", "--change", cmd, harness.Suite.Image, name)
 	}
 	files, err := filepath.Glob("../examples/*")
 	if err != nil || len(files) == 0 {
@@ -202,43 +204,43 @@ func TestComposeExamplesWork(t *testing.T) {
 			t.Errorf("%s is not tested", f)
 			continue
 		}
-		t.Run(filepath.Base(f), func(t *testing.T) { e.runExample(t, f, x) })
+		t.Run(filepath.Base(f), func(t *testing.T) { runExample(t, e, f, x) })
 	}
 }
 
-func (e *engine) runExample(t *testing.T, file string, x example) {
+func runExample(t *testing.T, e *harness.Engine, file string, x example) {
 	t.Helper()
-	w := newWorld(t, e, ours)
+	w := parity.NewWorld(t, e, harness.Driver)
 	if x.before != nil {
 		x.before(w)
 	}
-	if err := e.compose(file, "example", "up", "-d"); err != nil {
+	if err := e.Compose(file, "example", "up", "-d"); err != nil {
 		t.Fatal(err)
 	}
 	defer func() {
-		if err := e.compose(file, "example", "down"); err != nil {
+		if err := e.Compose(file, "example", "down"); err != nil {
 			t.Error(err)
 		}
-		e.checkClean(t)
+		e.CheckClean(t)
 	}()
-	w.readComposeContainers()
+	readComposeContainers(w)
 	for _, p := range x.probes {
-		if got := w.retryProbe(p); got != p.want {
-			t.Errorf("%s: %q, want %q", p.name, got, p.want)
+		if got := w.RetryProbe(p); got != p.Want {
+			t.Errorf("%s: %q, want %q", p.Name, got, p.Want)
 		}
 	}
 }
 
 // readComposeContainers finds the containers by their service names.
-func (w *world) readComposeContainers() {
+func readComposeContainers(w *parity.World) {
 	w.Helper()
-	for id := range strings.FieldsSeq(w.e.must(w, "ps", "-q")) {
-		service := w.e.must(w, "inspect", "-f", `{{index .Config.Labels "com.docker.compose.service"}}`, id)
-		w.pids[service] = w.e.containerPID(w, id)
+	for id := range strings.FieldsSeq(w.Engine.Must(w, "ps", "-q")) {
+		service := w.Engine.Must(w, "inspect", "-f", `{{index .Config.Labels "com.docker.compose.service"}}`, id)
+		w.PIDs[service] = w.Engine.ContainerPID(w, id)
 		// The probe responds with its host name, which the engine chooses because Compose sets none.
-		host := w.e.must(w, "inspect", "-f", "{{.Config.Hostname}}", id)
-		w.names[host] = service
-		nets := w.e.must(w, "inspect", "-f", `{{range $n, $x := .NetworkSettings.Networks}}{{$n}} {{$x.IPAddress}} {{$x.Gateway}}{{"\n"}}{{end}}`, id)
+		host := w.Engine.Must(w, "inspect", "-f", "{{.Config.Hostname}}", id)
+		w.Names[host] = service
+		nets := w.Engine.Must(w, "inspect", "-f", `{{range $n, $x := .NetworkSettings.Networks}}{{$n}} {{$x.IPAddress}} {{$x.Gateway}}{{"\n"}}{{end}}`, id)
 		lines := strings.Split(nets, "\n")
 		for _, l := range lines {
 			f := strings.Fields(l)
@@ -247,31 +249,10 @@ func (w *world) readComposeContainers() {
 				_, net, _ := strings.Cut(f[0], "_")
 				symbol += "@" + net
 			}
-			w.learn(symbol, f[1])
-			if len(f) > 2 && w.symbol[f[2]] == "" && f[2] != "10.43.0.1" {
-				w.learn("gateway", f[2])
+			w.Learn(symbol, f[1])
+			if len(f) > 2 && w.Symbol[f[2]] == "" && f[2] != "10.43.0.1" {
+				w.Learn("gateway", f[2])
 			}
 		}
 	}
-}
-
-// compose runs Compose against this engine. It uses Debian 12's Compose, or a newer one for files that require it.
-func (e *engine) compose(file, project string, args ...string) error {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
-	program := []string{"docker-compose"}
-	if strings.Contains(string(text), "Compose 2.27.1") {
-		dir, client, err := tree("29")
-		if err != nil {
-			return err
-		}
-		program = append(client[:len(client)-1], filepath.Join(dir, "usr/libexec/docker/cli-plugins/docker-compose"))
-	}
-	c := exec.Command(program[0], slices.Concat(program[1:], []string{"-f", file, "-p", project}, args)...)
-	c.Env = append(hostEnv(), "DOCKER_HOST=unix://"+e.socket(), "DOCKER_CONFIG="+e.dir, "COMPOSE_HTTP_TIMEOUT=120",
-		"PARENT=lan0", "IPAM_SERVER=https://"+ipam4+":8443", "WG_CONF="+filepath.Join(e.dir, "wg0.conf"))
-	_, err = output(c)
-	return err
 }

@@ -6,12 +6,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/parity"
 )
 
 // defaults returns the default routes of a container, with names for gateways.
-func defaults(w *world, ifs []iface) string {
+func defaults(w *parity.World, ifs []harness.Iface) string {
 	var all []string
-	for r := range strings.SplitSeq(routes(w, ifs), ", ") {
+	for r := range strings.SplitSeq(parity.Routes(w, ifs), ", ") {
 		if f := strings.Fields(r); len(f) > 2 && f[0] == "default" {
 			all = append(all, strings.Join(f[:3], " "))
 		}
@@ -22,14 +25,14 @@ func defaults(w *world, ifs []iface) string {
 
 // checkDefaultRoutes checks which of a container's networks gets its default route. The engine chooses;
 // docs/options.md describes how.
-func checkDefaultRoutes(t *testing.T, e *engine) {
+func checkDefaultRoutes(t *testing.T, e *harness.Engine) {
 	t.Helper()
-	w := newWorld(t, e, ours)
-	defer w.close()
-	w.network("alpha")
-	w.network("beta", "--ipv6", "--subnet", "10.61.0.0/24", "--subnet", "fd61::/64")
-	w.network("gamma", "--subnet", "10.62.0.0/24")
-	w.network("aaa", "--internal")
+	w := parity.NewWorld(t, e, harness.Driver)
+	defer w.Close()
+	w.Network("alpha")
+	w.Network("beta", "--ipv6", "--subnet", "10.61.0.0/24", "--subnet", "fd61::/64")
+	w.Network("gamma", "--subnet", "10.62.0.0/24")
+	w.Network("aaa", "--internal")
 	first := []string{"--gw-priority", "1", "gamma"}
 	boxes := []struct {
 		name, first string
@@ -45,23 +48,23 @@ func checkDefaultRoutes(t *testing.T, e *engine) {
 	}
 	var runs []func()
 	for _, b := range boxes {
-		if suite.version.major < b.since {
+		if harness.Suite.Version.Major < b.since {
 			continue
 		}
 		runs = append(runs, func() {
-			w.run(b.name, "--network", b.first)
+			w.Run(b.name, "--network", b.first)
 			for _, c := range b.then {
-				e.must(t, slices.Concat([]string{"network", "connect"}, c, []string{b.name})...)
+				e.Must(t, slices.Concat([]string{"network", "connect"}, c, []string{b.name})...)
 			}
 		})
 	}
-	w.all(runs...)
-	w.readContainers()
+	w.All(runs...)
+	w.ReadContainers()
 	for _, b := range boxes {
-		if suite.version.major < b.since {
+		if harness.Suite.Version.Major < b.since {
 			continue
 		}
-		if got := fact(b.name, defaults)(w); got != b.want {
+		if got := parity.Fact(b.name, defaults)(w); got != b.want {
 			t.Errorf("%s leaves by %q, want %q", b.name, got, b.want)
 		}
 	}
@@ -71,18 +74,18 @@ func checkDefaultRoutes(t *testing.T, e *engine) {
 // cover all addresses.
 func TestAutomaticSubnetsWorkDespiteVPNRoutes(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.installPlugin(t)
-	e.net(t, "ip", "route", "add", "0.0.0.0/1", "via", client4)
-	e.net(t, "ip", "route", "add", "128.0.0.0/1", "dev", "lan0")
-	e.oursNetwork(t, "first")
-	e.oursNetwork(t, "second")
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	e.Net(t, "ip", "route", "add", "0.0.0.0/1", "via", harness.Client4)
+	e.Net(t, "ip", "route", "add", "128.0.0.0/1", "dev", "lan0")
+	e.WeftNetwork(t, "first")
+	e.WeftNetwork(t, "second")
 	for _, n := range []string{"first", "second"} {
-		e.run(t, "on-"+n, "--network", n)
-		e.sees(t, e.machine, e.must(t, "inspect", "-f", "{{.NetworkSettings.Networks."+n+".IPAddress}}", "on-"+n)+":80", "on-"+n)
+		e.Run(t, "on-"+n, "--network", n)
+		e.Sees(t, e.Machine, e.Must(t, "inspect", "-f", "{{.NetworkSettings.Networks."+n+".IPAddress}}", "on-"+n)+":80", "on-"+n)
 	}
-	e.must(t, "rm", "-f", "on-first", "on-second")
+	e.Must(t, "rm", "-f", "on-first", "on-second")
 	// Remove the networks before the final check, because the engine does not know their subnets.
-	e.must(t, "network", "rm", "first", "second")
-	e.checkClean(t)
+	e.Must(t, "network", "rm", "first", "second")
+	e.CheckClean(t)
 }

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/parity"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -26,14 +28,14 @@ type vantage struct {
 	netns, link string
 }
 
-func (m *machine) vantage(tb testing.TB) vantage {
+func newVantage(tb testing.TB, m *harness.Machine) vantage {
 	tb.Helper()
-	return vantage{tb, "/proc/" + m.pid() + "/ns/net", "lan0"}
+	return vantage{tb, "/proc/" + m.PID() + "/ns/net", "lan0"}
 }
 
-func (e *engine) vantageOf(tb testing.TB, container string) vantage {
+func vantageOf(tb testing.TB, e *harness.Engine, container string) vantage {
 	tb.Helper()
-	return vantage{tb, "/proc/" + e.pid() + "/root/proc/" + e.containerPID(tb, container) + "/ns/net", "eth0"}
+	return vantage{tb, "/proc/" + e.PID() + "/root/proc/" + e.ContainerPID(tb, container) + "/ns/net", "eth0"}
 }
 
 func (p vantage) command(args ...string) *exec.Cmd {
@@ -42,7 +44,7 @@ func (p vantage) command(args ...string) *exec.Cmd {
 
 func (p vantage) run(args ...string) string {
 	p.tb.Helper()
-	out, err := output(p.command(args...))
+	out, err := harness.Output(p.command(args...))
 	if err != nil {
 		p.tb.Fatal(err)
 	}
@@ -61,7 +63,7 @@ func (p vantage) start(args ...string) func() string {
 	if err := c.Start(); err != nil {
 		p.tb.Fatal(err)
 	}
-	p.tb.Cleanup(func() { end(c); _ = f.Close() })
+	p.tb.Cleanup(func() { harness.KillProcess(c); _ = f.Close() })
 	return func() string {
 		b, _ := os.ReadFile(f.Name()) // Callers retry until the expected text appears.
 		return string(b)
@@ -93,7 +95,7 @@ func lacks(tb testing.TB, all string, texts ...string) {
 // capture captures mDNS, SSDP and Wake-on-LAN datagrams, and returns a function that reads the capture.
 func (p vantage) capture() func() string {
 	p.tb.Helper()
-	read := p.start(suite.probe, "overhear", p.link, "224.0.0.251:5353", "239.255.255.250:1900", "0.0.0.0:7", "0.0.0.0:9")
+	read := p.start(harness.Suite.Probe, "overhear", p.link, "224.0.0.251:5353", "239.255.255.250:1900", "0.0.0.0:7", "0.0.0.0:9")
 	await(p.tb, read, "ready")
 	return read
 }
@@ -101,7 +103,7 @@ func (p vantage) capture() func() string {
 // queryMDNS repeats an mDNS query until a response contains a text, and returns that response.
 func (p vantage) queryMDNS(name, kind, text string, flags ...string) string {
 	p.tb.Helper()
-	out := p.run(slices.Concat([]string{suite.probe, "mdns", "-wait", patience()}, flags, []string{p.link, name, kind, text})...)
+	out := p.run(slices.Concat([]string{harness.Suite.Probe, "mdns", "-wait", harness.Patience()}, flags, []string{p.link, name, kind, text})...)
 	if !strings.Contains(out, "TTL 255\n") {
 		p.tb.Fatalf("%s %s %v, waiting for %q: %s", name, kind, flags, text, out)
 	}
@@ -112,7 +114,7 @@ func (p vantage) queryMDNS(name, kind, text string, flags ...string) string {
 // resolve a host's name.
 func (p vantage) avahi(host string, services ...string) (resolve func(name string) string) {
 	p.tb.Helper()
-	dir, err := os.MkdirTemp(suite.dir, "avahi-") // The path must be short enough for unix sockets.
+	dir, err := os.MkdirTemp(harness.Suite.Dir, "avahi-") // The path must be short enough for unix sockets.
 	if err != nil {
 		p.tb.Fatal(err)
 	}
@@ -153,7 +155,7 @@ func (p vantage) avahi(host string, services ...string) (resolve func(name strin
 
 // home is a running deployment of examples/discovery.yaml, on a LAN with one device.
 type home struct {
-	e                 *engine
+	e                 *harness.Engine
 	lan, host, inside vantage
 	addr              string // the container's address
 
@@ -161,25 +163,25 @@ type home struct {
 }
 
 // instance returns the name that the container's service has on the LAN.
-func (h home) instance() string { return "Home (" + h.e.name + ":8124)._home-assistant._tcp.local." }
+func (h home) instance() string { return "Home (" + h.e.Name + ":8124)._home-assistant._tcp.local." }
 
 // TestDiscoveryRelaysMDNSSSDPAndWakeOnLAN runs examples/discovery.yaml, with avahi-daemon on the LAN, on the host and
 // in the container.
 func TestDiscoveryRelaysMDNSSSDPAndWakeOnLAN(t *testing.T) {
 	t.Parallel()
 	const file, name = "../examples/discovery.yaml", "ghcr.io/home-assistant/home-assistant:stable"
-	e := newEngine(t, nil)
-	e.net(t, "ip", "route", "replace", "default", "via", client4)
-	e.installPlugin(t)
-	e.must(t, "import", "--change", substituteImages[name], suite.image, name)
-	if err := e.compose(file, "example", "up", "-d"); err != nil {
+	e := harness.NewEngine(t, nil)
+	e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
+	e.InstallPlugin(t)
+	e.Must(t, "import", "--change", substituteImages[name], harness.Suite.Image, name)
+	if err := e.Compose(file, "example", "up", "-d"); err != nil {
 		t.Fatal(err)
 	}
-	container := e.must(t, "ps", "-q")
-	addr := e.must(t, "inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", container)
-	await(t, func() string { return strings.Join(e.pluginLog(t), "\n") }, "relaying mdns,ssdp,wol")
+	container := e.Must(t, "ps", "-q")
+	addr := e.Must(t, "inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", container)
+	await(t, func() string { return strings.Join(e.PluginLog(t), "\n") }, "relaying mdns,ssdp,wol")
 	t.Run("running", func(t *testing.T) {
-		h := home{e: e, lan: e.lan.client.vantage(t), host: e.vantage(t), inside: e.vantageOf(t, container), addr: addr}
+		h := home{e: e, lan: newVantage(t, e.LAN.Client), host: newVantage(t, e.Machine), inside: vantageOf(t, e, container), addr: addr}
 		h.heardOnLAN, h.heardInside = h.lan.capture(), h.inside.capture()
 		h.setPolicy(t, "policy=closed\nallow *,host,198.51.100.0/24 -> *")
 		h.wol(t)
@@ -188,8 +190,8 @@ func TestDiscoveryRelaysMDNSSSDPAndWakeOnLAN(t *testing.T) {
 		h.twice(t)
 		searched()
 
-		e.killPlugin(t)
-		e.waitPlugin(t)
+		e.KillPlugin(t)
+		e.WaitPlugin(t)
 		h.browseAll(t)
 		h.lan.queryMDNS(h.instance(), "SRV", "8124", "-legacy")
 		h.fullPackets(t)
@@ -200,25 +202,25 @@ func TestDiscoveryRelaysMDNSSSDPAndWakeOnLAN(t *testing.T) {
 		binary := strconv.Quote(string(netip.MustParseAddr(addr).AsSlice()))
 		lacks(t, h.heardOnLAN(), addr, strings.Trim(binary, `"`), "Secret", "_mqtt", `\tassistant`, "admin=", "taken.xml", "closed.xml", "short!", "longer")
 		lacks(t, h.heardInside(), "Login")
-		if nightly(t.Name() + ": the time of an answer; another default route") {
+		if harness.Nightly(t.Name() + ": the time of an answer; another default route") {
 			h.measure(t)
 			h.move(t)
 		}
 	})
-	_, err := e.docker("network", "create", "-d", ours, "-o", "discovery=wol", "-o", "discovery_lan=lan9", "typo")
+	_, err := e.Docker("network", "create", "-d", harness.Driver, "-o", "discovery=wol", "-o", "discovery_lan=lan9", "typo")
 	if err == nil || !strings.Contains(err.Error(), "lan9 is not this host's interface") {
 		t.Errorf("a network with a missing discovery_lan: %v", err)
 	}
-	if err := e.compose(file, "example", "down", "-t", "0"); err != nil {
+	if err := e.Compose(file, "example", "down", "-t", "0"); err != nil {
 		t.Error(err)
 	}
 	waittest.For(t, "the relay's sockets close", func() error {
-		if left := e.net(t, "ss", "-Hwan4"); left != "" {
+		if left := e.Net(t, "ss", "-Hwan4"); left != "" {
 			return fmt.Errorf("left: %s", left)
 		}
 		return nil
 	})
-	e.checkClean(t)
+	e.CheckClean(t)
 }
 
 func (h home) mdns(t *testing.T) {
@@ -237,10 +239,10 @@ func (h home) mdns(t *testing.T) {
 	h.inside.queryMDNS("_ipp._tcp.local.", "PTR", "0 0 631 printer.local.")
 	h.inside.queryMDNS("_matterc._udp.local.", "PTR", "Bulb")
 	h.inside.queryMDNS("_zigate._tcp.local.", "PTR", "Stick", "-qu")
-	h.inside.queryMDNS("printer.local.", "A", client4, "-legacy")
+	h.inside.queryMDNS("printer.local.", "A", harness.Client4, "-legacy")
 	h.inside.queryMDNS("_http._tcp.local.", "PTR", "Files")
-	h.inside.queryMDNS("nas.local.", "A", host4, "-legacy")
-	await(t, func() string { return insideResolves("printer.local") }, client4)
+	h.inside.queryMDNS("nas.local.", "A", harness.Host4, "-legacy")
+	await(t, func() string { return insideResolves("printer.local") }, harness.Client4)
 
 	const target = "weft-198-51-100-1.local"
 	const nsec = target + ". " + target + ". A\n"
@@ -248,15 +250,15 @@ func (h home) mdns(t *testing.T) {
 		browse := func() string {
 			return h.lan.queryMDNS("_home-assistant._tcp.local.", "PTR", h.instance()+" 0 0 8124 "+target, flags...)
 		}
-		await(t, browse, h.instance(), target+". "+host4, `"url=http://`+host4+`:8124/"`, `"v=1"`, nsec)
+		await(t, browse, h.instance(), target+". "+harness.Host4, `"url=http://`+harness.Host4+`:8124/"`, `"v=1"`, nsec)
 		h.lan.queryMDNS(target+".", "AAAA", nsec, flags...)
 	}
 	h.lan.queryMDNS(h.instance(), "SRV", "8124", "-legacy")
-	h.lan.queryMDNS(target+".", "A", host4, "-legacy")
+	h.lan.queryMDNS(target+".", "A", harness.Host4, "-legacy")
 	h.lan.queryMDNS("_services._dns-sd._udp.local.", "PTR", "_home-assistant._tcp", "-legacy")
-	await(t, func() string { return lanResolves(target) }, host4)
+	await(t, func() string { return lanResolves(target) }, harness.Host4)
 	for range 10 { // Every unicast query must reach the host's own responder.
-		h.lan.queryMDNS("nas.local.", "A", host4, "-legacy", "-server", host4)
+		h.lan.queryMDNS("nas.local.", "A", harness.Host4, "-legacy", "-server", harness.Host4)
 	}
 	// Query from the host, because the LAN's avahi does not receive queries from its own namespace.
 	h.host.queryMDNS("_ssh._tcp.local.", "PTR", "Login")
@@ -295,11 +297,11 @@ func (h home) fullPackets(t *testing.T) {
 
 func (h home) setPolicy(t *testing.T, rules string) {
 	t.Helper()
-	file := filepath.Join(h.e.dir, "policy")
+	file := filepath.Join(h.e.Dir, "policy")
 	if err := os.WriteFile(file, []byte(rules), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.e.weft(t, "policy", "set", h.e.networkID(t, "example_home"), file); err != nil {
+	if _, err := h.e.Weft(t, "policy", "set", h.e.NetworkID(t, "example_home"), file); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -310,8 +312,8 @@ func (h home) forbidden(t *testing.T) {
 	t.Helper()
 	// The following policy rules are the ones that weft's error messages recommend.
 	h.setPolicy(t, "policy=closed\nallow lan -> * udp\nallow * -> lan udp\ndeny * -> 198.51.100.99/32 udp 7")
-	h.inside.queryMDNS("printer.local.", "A", client4, "-legacy")
-	h.inside.run(suite.probe, "emit", "255.255.255.255:7"+magic("denied"), "255.255.255.255:9"+magic("passed"))
+	h.inside.queryMDNS("printer.local.", "A", harness.Client4, "-legacy")
+	h.inside.run(harness.Suite.Probe, "emit", "255.255.255.255:7"+magic("denied"), "255.255.255.255:9"+magic("passed"))
 	lacks(t, await(t, h.heardOnLAN, "passed"), "denied")
 	h.setPolicy(t, "egress_policy=any")
 }
@@ -322,10 +324,10 @@ func (h home) flood(t *testing.T) {
 	t.Helper()
 	began := time.Now()
 	for range 10 { // Send in bursts that fit into a socket's buffer.
-		h.inside.run(append([]string{suite.probe, "emit"}, slices.Repeat([]string{"255.255.255.255:9" + magic("plenty")}, 100)...)...)
+		h.inside.run(append([]string{harness.Suite.Probe, "emit"}, slices.Repeat([]string{"255.255.255.255:9" + magic("plenty")}, 100)...)...)
 	}
 	heard := await(t, func() string {
-		h.inside.run(suite.probe, "emit", "255.255.255.255:9"+magic("latest"))
+		h.inside.run(harness.Suite.Probe, "emit", "255.255.255.255:9"+magic("latest"))
 		return h.heardOnLAN()
 	}, "latest")
 	if n, most := strings.Count(heard, `\xffplenty`), 100*(int(time.Since(began).Seconds())+2); n == 0 || n > most {
@@ -338,7 +340,7 @@ func (h home) move(t *testing.T) {
 	t.Helper()
 	h.host.run("sh", "-ec", `ip link add lan1 up type veth peer name lan2; ip link set lan2 up
 		ip addr add 203.0.113.1/24 dev lan1; ip route prepend default via 203.0.113.2`)
-	await(t, func() string { return strings.Join(h.e.pluginLog(t), "\n") }, "(interface=lan1")
+	await(t, func() string { return strings.Join(h.e.PluginLog(t), "\n") }, "(interface=lan1")
 	h.host.run("ip", "link", "del", "lan1")
 	h.lan.queryMDNS(h.instance(), "SRV", "8124", "-legacy")
 }
@@ -346,7 +348,7 @@ func (h home) move(t *testing.T) {
 // measure logs how long the LAN's device takes to respond to the container, and to the host without the relay.
 func (h home) measure(t *testing.T) {
 	t.Helper()
-	for _, q := range [][]string{{"printer.local.", "A", client4}, {"_ipp._tcp.local.", "PTR", "Office"}} {
+	for _, q := range [][]string{{"printer.local.", "A", harness.Client4}, {"_ipp._tcp.local.", "PTR", "Office"}} {
 		took := map[vantage][]float64{}
 		for range 11 {
 			for _, p := range []vantage{h.inside, h.host} {
@@ -366,10 +368,12 @@ func (h home) measure(t *testing.T) {
 // ssdp returns a function that waits for the results.
 func (h home) ssdp(t *testing.T) (wait func()) {
 	t.Helper()
-	device := func(p vantage, args ...string) { p.start(append([]string{suite.probe, "upnp", p.link}, args...)...) }
-	own, published := "http://"+h.addr, "http://"+host4+":8124/home.xml"
-	device(h.lan, "quiet-tv", "http://"+client4+":1/quiet.xml", "quiet")
-	device(h.lan, "tv", "http://"+client4+":1/tv.xml")
+	device := func(p vantage, args ...string) {
+		p.start(append([]string{harness.Suite.Probe, "upnp", p.link}, args...)...)
+	}
+	own, published := "http://"+h.addr, "http://"+harness.Host4+":8124/home.xml"
+	device(h.lan, "quiet-tv", "http://"+harness.Client4+":1/quiet.xml", "quiet")
+	device(h.lan, "tv", "http://"+harness.Client4+":1/tv.xml")
 	await(t, h.heardInside, "tv.xml")
 	device(h.inside, "tv", own+":8123/taken.xml")
 	device(h.inside, "quiet-tv", own+":8123/taken.xml")
@@ -390,7 +394,7 @@ func (h home) ssdp(t *testing.T) (wait func()) {
 	}
 	inside, onLAN := search(h.inside), search(h.lan)
 	return func() {
-		await(t, inside, "desc: http://"+client4+":1/quiet.xml")
+		await(t, inside, "desc: http://"+harness.Client4+":1/quiet.xml")
 		lacks(t, await(t, onLAN, "desc: "+published), h.addr, "taken.xml", "closed.xml")
 	}
 }
@@ -402,28 +406,28 @@ func magic(mac string) string {
 
 func (h home) wol(t *testing.T) {
 	t.Helper()
-	h.inside.run(suite.probe, "emit", "255.255.255.255:9"+magic("short!")[:201], "255.255.255.255:9"+magic("longer")+"00",
+	h.inside.run(harness.Suite.Probe, "emit", "255.255.255.255:9"+magic("short!")[:201], "255.255.255.255:9"+magic("longer")+"00",
 		"255.255.255.255:9"+magic("first!"), "198.51.100.255:7"+magic("second"))
-	await(t, h.heardOnLAN, host4+` > 255.255.255.255:9 "\xff\xff\xff\xff\xff\xfffirst!`, host4+` > 198.51.100.255:7 "\xff\xff\xff\xff\xff\xffsecond`)
+	await(t, h.heardOnLAN, harness.Host4+` > 255.255.255.255:9 "\xff\xff\xff\xff\xff\xfffirst!`, harness.Host4+` > 198.51.100.255:7 "\xff\xff\xff\xff\xff\xffsecond`)
 }
 
 // twice adds a second relay to the LAN: that of another network, or in make nightly that of another host.
 func (h home) twice(t *testing.T) {
 	t.Helper()
 	e := h.e
-	if nightly(t.Name() + ": on two hosts") {
-		e = e.lan.host(t, "other", []string{"198.51.100.3/24"}, nil, func(*engine) {})
-		e.installPlugin(t)
+	if harness.Nightly(t.Name() + ": on two hosts") {
+		e = e.LAN.Host(t, "other", []string{"198.51.100.3/24"}, nil, func(*harness.Engine) {})
+		e.InstallPlugin(t)
 	}
-	w := newWorld(t, e, ours)
-	defer w.close()
-	w.network("second", "-o", "discovery=mdns,ssdp", "-o", "discovery_lan=lan0")
-	w.run("second", "--network", "second", "-p", "1900:1900/udp") // The relays must not occupy the SSDP port.
-	await(t, func() string { return strings.Join(e.pluginLog(t), "\n") }, "relaying mdns,ssdp (")
-	heardOnLAN, heardFirst, heardSecond := h.heardOnLAN, h.heardInside, e.vantageOf(t, "second").capture()
+	w := parity.NewWorld(t, e, harness.Driver)
+	defer w.Close()
+	w.Network("second", "-o", "discovery=mdns,ssdp", "-o", "discovery_lan=lan0")
+	w.Run("second", "--network", "second", "-p", "1900:1900/udp") // The relays must not occupy the SSDP port.
+	await(t, func() string { return strings.Join(e.PluginLog(t), "\n") }, "relaying mdns,ssdp (")
+	heardOnLAN, heardFirst, heardSecond := h.heardOnLAN, h.heardInside, vantageOf(t, e, "second").capture()
 	say := func(p vantage, word string) {
-		p.run(suite.probe, "mdns", "-wait", "1ms", p.link, word+"q._sub._http._tcp.local.", "PTR", "never")
-		p.run(suite.probe, "emit", "239.255.255.250:1900="+hex.EncodeToString([]byte("M-SEARCH * HTTP/1.1\r\nST: uuid:"+word+"s\r\n\r\n")))
+		p.run(harness.Suite.Probe, "mdns", "-wait", "1ms", p.link, word+"q._sub._http._tcp.local.", "PTR", "never")
+		p.run(harness.Suite.Probe, "emit", "239.255.255.250:1900="+hex.EncodeToString([]byte("M-SEARCH * HTTP/1.1\r\nST: uuid:"+word+"s\r\n\r\n")))
 	}
 	h.lan.run("ip", "route", "replace", "239.255.255.250", "dev", "lan0")
 	say(h.inside, "inner")

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/parity"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -22,7 +24,7 @@ var answerAddress = regexp.MustCompile(`(?m)^Name:.*\nAddress: (\S+)`)
 // nslookup returns the IPv4 address of a name, the DNS error, or "no answer". The argument at builds a command that
 // runs on the client.
 func nslookup(at func(...string) *exec.Cmd, name, server string) string {
-	out, _ := output(at("busybox", "nslookup", "-type=a", "-timeout=2", "-retry=1", name, server)) // The command fails if there is no address.
+	out, _ := harness.Output(at("busybox", "nslookup", "-type=a", "-timeout=2", "-retry=1", name, server)) // The command fails if there is no address.
 	if m := answerAddress.FindStringSubmatch(out); m != nil {
 		return m[1]
 	}
@@ -46,85 +48,85 @@ func resolves(tb testing.TB, at func(...string) *exec.Cmd, name, server, want st
 }
 
 // commandsIn returns a function that makes commands in a running container.
-func (e *engine) commandsIn(tb testing.TB, container string) func(...string) *exec.Cmd {
+func commandsIn(tb testing.TB, e *harness.Engine, container string) func(...string) *exec.Cmd {
 	tb.Helper()
-	pid := e.containerPID(tb, container)
-	return func(args ...string) *exec.Cmd { return e.enter(pid, args...) }
+	pid := e.ContainerPID(tb, container)
+	return func(args ...string) *exec.Cmd { return e.Enter(pid, args...) }
 }
 
 // TestDNSNamesResolveOnlyWhereAllowed runs examples/names.yaml, and checks which clients can resolve which names.
 func TestDNSNamesResolveOnlyWhereAllowed(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.installPlugin(t, "engine.source="+e.socket())
-	wildcard := e.serve(t, "udp:153")
-	if _, err := e.docker("network", "create", "-d", ours, "-o", "dns=true", "refused"); err == nil || !strings.Contains(err.Error(), "port 153") {
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t, "engine.source="+e.Socket())
+	wildcard := e.Serve(t, "udp:153")
+	if _, err := e.Docker("network", "create", "-d", harness.Driver, "-o", "dns=true", "refused"); err == nil || !strings.Contains(err.Error(), "port 153") {
 		t.Errorf("another program has port 153 on all addresses: %v", err)
 	}
-	end(wildcard)
+	harness.KillProcess(wildcard)
 	// The host's resolver forwards two domains to weft, and weft uses that resolver as its upstream server.
-	e.siteDNS(t, "--server=/backend/shop.test/"+strings.Replace(hostNames, ":", "#", 1))
+	siteDNS(t, e, "--server=/backend/shop.test/"+strings.Replace(hostNames, ":", "#", 1))
 	for _, name := range []string{"nginx:alpine", "redis:alpine"} {
-		e.must(t, "import", "--change", substituteImages[name], suite.image, name)
+		e.Must(t, "import", "--change", substituteImages[name], harness.Suite.Image, name)
 	}
-	e.runExample(t, "../examples/names.yaml", example{probes: []probe{
-		{name: "a wildcard", run: dial("cache", "tcp", "name/www.shop.test:80", "-wait", patience()), want: "web sees cache"},
-		{name: "the others", run: func(w *world) string { checkNames(w); return "" }},
+	runExample(t, e, "../examples/names.yaml", example{probes: []parity.Probe{
+		{Name: "a wildcard", Run: parity.Dial("cache", "tcp", "name/www.shop.test:80", "-wait", harness.Patience()), Want: "web sees cache"},
+		{Name: "the others", Run: func(w *parity.World) string { checkNames(w); return "" }},
 	}})
 }
 
-func checkNames(w *world) {
+func checkNames(w *parity.World) {
 	const gateway = "10.40.0.1"
-	e, web := w.e, w.address["web"]
-	cache := func(args ...string) *exec.Cmd { return w.at("cache", args...) }
+	e, web := w.Engine, w.Address["web"]
+	cache := func(args ...string) *exec.Cmd { return w.At("cache", args...) }
 	for name, want := range map[string]string{"a.b.shop.test": web, "web.backend.internal": web, "www.site.test": "192.0.2.7", "nobody.backend": "NXDOMAIN"} {
 		resolves(w, cache, name, "127.0.0.11", want)
 	}
 	for name, want := range map[string]string{
-		"web.backend": web, "CACHE.backend.internal": w.address["cache"], "www.shop.test": web, "web": "NXDOMAIN", "www.site.test": "NXDOMAIN",
+		"web.backend": web, "CACHE.backend.internal": w.Address["cache"], "www.shop.test": web, "web": "NXDOMAIN", "www.site.test": "NXDOMAIN",
 	} {
-		resolves(w, e.inNet, name, hostNames, want)
+		resolves(w, e.InNet, name, hostNames, want)
 	}
 
-	e.oursNetwork(w, "other", "--subnet", "10.47.0.0/24", "--gateway", "10.47.0.1", "-o", "names=*.example.com=guest")
+	e.WeftNetwork(w, "other", "--subnet", "10.47.0.0/24", "--gateway", "10.47.0.1", "-o", "names=*.example.com=guest")
 	// Set another host name, because a host name is a DNS alias that outlasts docker rename.
-	e.run(w, "guest", "--network", "other", "--dns", "10.47.0.1", "--hostname", "box")
-	guest := e.commandsIn(w, "guest")
-	resolves(w, guest, "www.example.com", "127.0.0.11", e.addresses(w, "guest", "other")[0])
-	resolves(w, e.inNet, "www.example.com", hostNames, "NXDOMAIN")
+	e.Run(w, "guest", "--network", "other", "--dns", "10.47.0.1", "--hostname", "box")
+	guest := commandsIn(w, e, "guest")
+	resolves(w, guest, "www.example.com", "127.0.0.11", e.Addresses(w, "guest", "other")[0])
+	resolves(w, e.InNet, "www.example.com", hostNames, "NXDOMAIN")
 	resolves(w, guest, "web.backend", "127.0.0.11", "NXDOMAIN")
-	for who, at := range map[string]func(...string) *exec.Cmd{"another network": guest, "the LAN": e.lan.client.inNet} {
+	for who, at := range map[string]func(...string) *exec.Cmd{"another network": guest, "the LAN": e.LAN.Client.InNet} {
 		if got := nslookup(at, "web.backend", gateway); got != "no answer" {
 			w.Errorf("%s gets %s", who, got)
 		}
 	}
-	e.must(w, "rename", "guest", "former")
-	e.run(w, "guest", "--network", "other")
-	resolves(w, e.inNet, "former.other", hostNames, e.addresses(w, "former", "other")[0])
-	e.must(w, "rm", "-f", "guest")
-	resolves(w, e.inNet, "guest.other", hostNames, "NXDOMAIN")
-	e.must(w, "rm", "-f", "former")
-	e.must(w, "network", "rm", "other")
+	e.Must(w, "rename", "guest", "former")
+	e.Run(w, "guest", "--network", "other")
+	resolves(w, e.InNet, "former.other", hostNames, e.Addresses(w, "former", "other")[0])
+	e.Must(w, "rm", "-f", "guest")
+	resolves(w, e.InNet, "guest.other", hostNames, "NXDOMAIN")
+	e.Must(w, "rm", "-f", "former")
+	e.Must(w, "network", "rm", "other")
 
-	e.oursNetwork(w, "closed", "--internal", "--subnet", "10.48.0.0/24", "--gateway", "10.48.0.1", "-o", "names=*.closed.test=inner")
-	e.run(w, "inner", "--network", "closed", "--dns", "10.48.0.1")
-	inner := e.commandsIn(w, "inner")
-	resolves(w, inner, "www.closed.test", "127.0.0.11", e.addresses(w, "inner", "closed")[0])
+	e.WeftNetwork(w, "closed", "--internal", "--subnet", "10.48.0.0/24", "--gateway", "10.48.0.1", "-o", "names=*.closed.test=inner")
+	e.Run(w, "inner", "--network", "closed", "--dns", "10.48.0.1")
+	inner := commandsIn(w, e, "inner")
+	resolves(w, inner, "www.closed.test", "127.0.0.11", e.Addresses(w, "inner", "closed")[0])
 	resolves(w, inner, "www.site.test", "10.48.0.1", "REFUSED")
-	e.must(w, "rm", "-f", "inner")
-	e.must(w, "network", "rm", "closed")
+	e.Must(w, "rm", "-f", "inner")
+	e.Must(w, "network", "rm", "closed")
 
-	e.killPlugin(w)
-	e.waitPlugin(w)
+	e.KillPlugin(w)
+	e.WaitPlugin(w)
 	resolves(w, cache, "www.shop.test", "127.0.0.11", web)
-	resolves(w, e.inNet, "web.backend", hostNames, web)
+	resolves(w, e.InNet, "web.backend", hostNames, web)
 }
 
 // TestDNSCommandConfiguresHostResolver runs `weft dns` against Debian's systemd-resolved, dnsmasq and NetworkManager,
 // each under a systemd in the network of a host with an engine.
 func TestDNSCommandConfiguresHostResolver(t *testing.T) {
 	t.Parallel()
-	onlyNightly(t, "weft dns with the host's resolvers, through reboots")
+	harness.OnlyNightly(t, "weft dns with the host's resolvers, through reboots")
 	for _, service := range []string{"systemd-resolved", "dnsmasq", "NetworkManager"} {
 		t.Run(service, func(t *testing.T) { t.Parallel(); namesOnHost(t, service) })
 	}
@@ -165,18 +167,18 @@ lacks() { ! RES_OPTIONS="timeout:1 attempts:1" getent hosts "$1" || fail "$1 is 
 
 func namesOnHost(t *testing.T, service string) {
 	t.Helper()
-	e := newEngine(t, nil)
-	e.installPlugin(t, "engine.source="+e.socket())
-	site := e.siteDNS(t)
-	shared, disk := filepath.Join(e.dir, "shared"), filepath.Join(e.dir, "disk")
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t, "engine.source="+e.Socket())
+	site := siteDNS(t, e)
+	shared, disk := filepath.Join(e.Dir, "shared"), filepath.Join(e.Dir, "disk")
 	const prepare = `mkdir "$0" "$1"; cp "$2" "$0/weft"; cp /var/cache/weft/debs/$3 "$0"`
-	if _, err := output(exec.Command("sh", "-ec", prepare, shared, disk, suite.weft, resolverPackages[service])); err != nil {
+	if _, err := harness.Output(exec.Command("sh", "-ec", prepare, shared, disk, harness.Suite.Weft, resolverPackages[service])); err != nil {
 		t.Fatalf("needs the package that hack/deps.sh all downloads: %v", err)
 	}
 	boot := func(what, script string) {
 		t.Helper()
 		c := exec.Command("../hack/systemd.sh", shared, "bash", "-ec", hostScript+script)
-		c.Env = append(os.Environ(), "DISK="+disk, "NETWORK_OF="+e.pid(), "site="+site, "service="+service)
+		c.Env = append(os.Environ(), "DISK="+disk, "NETWORK_OF="+e.PID(), "site="+site, "service="+service)
 		out, err := c.CombinedOutput()
 		t.Logf("%s:\n%s", what, out)
 		if err != nil {
@@ -184,12 +186,12 @@ func namesOnHost(t *testing.T, service string) {
 		}
 	}
 	up := func(addr string) {
-		e.oursNetwork(t, "backend", "--subnet", addr+"/24", "-o", "names=*.shop.test=web")
-		e.run(t, "web", "--network", "backend", "--ip", strings.TrimSuffix(addr, "0")+"9")
+		e.WeftNetwork(t, "backend", "--subnet", addr+"/24", "-o", "names=*.shop.test=web")
+		e.Run(t, "web", "--network", "backend", "--ip", strings.TrimSuffix(addr, "0")+"9")
 	}
 	down := func() {
-		e.must(t, "rm", "-f", "web")
-		e.must(t, "network", "rm", "backend")
+		e.Must(t, "rm", "-f", "web")
+		e.Must(t, "network", "rm", "backend")
 	}
 	// In the test's systemd, only basic.target starts automatically.
 	const start = `[ $service = systemd-resolved ] || systemctl start $service
@@ -227,15 +229,15 @@ func namesOnHost(t *testing.T, service string) {
 		systemctl restart $service
 		finds web.backend 10.46.0.9`)
 	down()
-	e.boot(t)
-	if err := os.Remove(filepath.Join(e.dir, "dnsmasq-dns")); err != nil { // The earlier dnsmasq still executes this file.
+	e.Boot(t)
+	if err := os.Remove(filepath.Join(e.Dir, "dnsmasq-dns")); err != nil { // The earlier dnsmasq still executes this file.
 		t.Fatal(err)
 	}
-	e.siteDNS(t)
+	siteDNS(t, e)
 	up("10.48.0.0")
 	boot("after a reboot, with a new bridge", start+"finds web.backend 10.48.0.9")
 	down()
-	e.must(t, "plugin", "disable", e.plugin)
+	e.Must(t, "plugin", "disable", e.Plugin)
 	boot("without the plugin", start+`[ $service != systemd-resolved ] || systemctl start weft-dns-local # waits for it
 		lacks web.backend
 		$weft doctor --clean | grep -q weft-dns-local || fail doctor does not see the file
@@ -243,6 +245,6 @@ func namesOnHost(t *testing.T, service string) {
 		! $weft doctor --clean | grep weft-dns || fail doctor sees the file
 		! { find /etc -name 'weft-dns*'; ip -br link; } | grep 'weft-dns\|wfn' || fail left behind
 		finds www.site.test 192.0.2.7`)
-	e.must(t, "plugin", "enable", e.plugin)
-	e.checkClean(t)
+	e.Must(t, "plugin", "enable", e.Plugin)
+	e.CheckClean(t)
 }

@@ -5,15 +5,18 @@ package e2e
 import (
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/parity"
 )
 
 // sandboxExample has the checks for examples/agent-sandbox.yaml. The client's machine is the internet: a web
 // server at two addresses.
 func sandboxExample() example {
 	const site, other = "93.184.215.14", "93.184.215.15"
-	fetch := func(container, url string) func(w *world) string {
-		return func(w *world) string {
-			out, err := output(w.at(container, suite.probe, "get", url))
+	fetch := func(container, url string) func(w *parity.World) string {
+		return func(w *parity.World) string {
+			out, err := harness.Output(w.At(container, harness.Suite.Probe, "get", url))
 			if err != nil {
 				return err.Error()
 			}
@@ -21,43 +24,43 @@ func sandboxExample() example {
 		}
 	}
 	return example{
-		before: func(w *world) {
-			c := w.e.lan.client
-			w.e.net(w, "ip", "route", "add", "93.184.215.0/24", "via", client4)
+		before: func(w *parity.World) {
+			c := w.Engine.LAN.Client
+			w.Engine.Net(w, "ip", "route", "add", "93.184.215.0/24", "via", harness.Client4)
 			for _, a := range []string{site, other} {
-				c.net(w, "ip", "addr", "add", a, "dev", "lo")
+				c.Net(w, "ip", "addr", "add", a, "dev", "lo")
 			}
-			servers := c.inNet(suite.probe, "site", site, other)
+			servers := c.InNet(harness.Suite.Probe, "site", site, other)
 			if err := servers.Start(); err != nil {
 				w.Fatal(err)
 			}
-			w.Cleanup(func() { end(servers) })
-			w.e.siteDNS(w, "--address=/api.github.com/"+site, "--address=/pythonhosted.org/"+site, "--address=/other.example/"+other)
+			w.Cleanup(func() { harness.KillProcess(servers) })
+			siteDNS(w, w.Engine, "--address=/api.github.com/"+site, "--address=/pythonhosted.org/"+site, "--address=/other.example/"+other)
 		},
-		probes: []probe{
-			{name: "an allowed name", run: fetch("agent", "https://api.github.com/"), want: "api.github.com at " + site},
-			{name: "a name below, by HTTP", run: fetch("agent", "http://files.pythonhosted.org/"), want: "files.pythonhosted.org at " + site},
-			{name: "another name", run: fetch("agent", "https://other.example/"), want: "no such name"},
-			{name: "an address", run: fetch("agent", "http://"+other+"/"), want: "403"},
-			{name: "the LAN", run: dial("agent", "tcp", "client:7000"), want: "reset"},
-			{name: "the host", run: dial("agent", "tcp", "host:22"), want: "reset"},
-			{name: "published", run: answered("host", "lo:8084"), want: "agent"},
-			{name: "without dns:", run: func(w *world) string {
-				w.e.run(w, "plain", "--network", "example_sandbox")
-				defer w.e.must(w, "rm", "-f", "plain")
-				w.pids["plain"] = w.e.containerPID(w, "plain")
+		probes: []parity.Probe{
+			{Name: "an allowed name", Run: fetch("agent", "https://api.github.com/"), Want: "api.github.com at " + site},
+			{Name: "a name below, by HTTP", Run: fetch("agent", "http://files.pythonhosted.org/"), Want: "files.pythonhosted.org at " + site},
+			{Name: "another name", Run: fetch("agent", "https://other.example/"), Want: "no such name"},
+			{Name: "an address", Run: fetch("agent", "http://"+other+"/"), Want: "403"},
+			{Name: "the LAN", Run: parity.Dial("agent", "tcp", "client:7000"), Want: "reset"},
+			{Name: "the host", Run: parity.Dial("agent", "tcp", "host:22"), Want: "reset"},
+			{Name: "published", Run: answered("host", "lo:8084"), Want: "agent"},
+			{Name: "without dns:", Run: func(w *parity.World) string {
+				w.Engine.Run(w, "plain", "--network", "example_sandbox")
+				defer w.Engine.Must(w, "rm", "-f", "plain")
+				w.PIDs["plain"] = w.Engine.ContainerPID(w, "plain")
 				got := fetch("plain", "http://api.github.com/")(w)
 				// Without --dns, name resolution depends on the engine and on whether the host's DNS server has a
 				// public address.
-				if got == "no DNS" || suite.version.major < 26 && got == "api.github.com at "+site {
+				if got == "no DNS" || harness.Suite.Version.Major < 26 && got == "api.github.com at "+site {
 					return "as the engine does"
 				}
 				return got
-			}, want: "as the engine does"},
-			{name: "told", run: func(w *world) string {
-				await(w, func() string { return strings.Join(w.e.pluginLog(w), "") }, "refused")
+			}, Want: "as the engine does"},
+			{Name: "told", Run: func(w *parity.World) string {
+				await(w, func() string { return strings.Join(w.Engine.PluginLog(w), "") }, "refused")
 				return "yes"
-			}, want: "yes"},
+			}, Want: "yes"},
 		},
 	}
 }
@@ -66,66 +69,66 @@ func sandboxExample() example {
 // networks and publish ports. The client on the LAN has a private address, to which the containers have no route.
 func TestEgressAllowWorksWithOtherNetworksAndPorts(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	client, private := e.lan.client, "192.168.77.5"
-	client.net(t, "ip", "addr", "add", private+"/32", "dev", "lan0")
-	client.net(t, "ip", "route", "add", host4+"/32", "dev", "lan0", "src", private)
-	client.serve(t, "tcp:7000")
-	e.net(t, "ip", "route", "add", private, "via", client4)
-	e.installPlugin(t)
-	e.oursNetwork(t, "sandbox", "--subnet", "10.61.0.0/24", "-o", "egress_allow=a.example")
-	e.oursNetwork(t, "back", "--internal")
-	e.oursNetwork(t, "front")
+	e := harness.NewEngine(t, nil)
+	client, private := e.LAN.Client, "192.168.77.5"
+	client.Net(t, "ip", "addr", "add", private+"/32", "dev", "lan0")
+	client.Net(t, "ip", "route", "add", harness.Host4+"/32", "dev", "lan0", "src", private)
+	client.Serve(t, "tcp:7000")
+	e.Net(t, "ip", "route", "add", private, "via", harness.Client4)
+	e.InstallPlugin(t)
+	e.WeftNetwork(t, "sandbox", "--subnet", "10.61.0.0/24", "-o", "egress_allow=a.example")
+	e.WeftNetwork(t, "back", "--internal")
+	e.WeftNetwork(t, "front")
 	reaches := func(from, to, wait string) bool {
 		t.Helper()
-		c, err := e.in(from, "/probe", "dial", "-wait", wait, "tcp", to+":7000")
+		c, err := e.In(from, "/probe", "dial", "-wait", wait, "tcp", to+":7000")
 		if err != nil {
 			t.Fatal(err)
 		}
-		out, err := output(c)
+		out, err := harness.Output(c)
 		return err == nil && !strings.Contains(out, `"err"`)
 	}
 	closed := func(when string) {
 		t.Helper()
-		for _, to := range []string{client4, private} {
+		for _, to := range []string{harness.Client4, private} {
 			if reaches("agent", to, "0s") {
 				t.Errorf("%s, the agent reaches %s", when, to)
 			}
 		}
 	}
 
-	e.run(t, "agent", "--network", "sandbox", "-p", "8082:80")
-	e.sees(t, client, host4+":8082", "agent")
-	e.sees(t, client, host4+":8082", "10.61.0.1")
+	e.Run(t, "agent", "--network", "sandbox", "-p", "8082:80")
+	e.Sees(t, client, harness.Host4+":8082", "agent")
+	e.Sees(t, client, harness.Host4+":8082", "10.61.0.1")
 	closed("alone")
-	e.must(t, "network", "connect", "back", "agent")
-	e.run(t, "db", "--network", "back")
-	e.dials(t, "agent", e.address(t, "db", "back"), "db")
-	e.sees(t, client, host4+":8082", "agent")
+	e.Must(t, "network", "connect", "back", "agent")
+	e.Run(t, "db", "--network", "back")
+	e.Dials(t, "agent", e.Address(t, "db", "back"), "db")
+	e.Sees(t, client, harness.Host4+":8082", "agent")
 	closed("with an internal network")
-	e.must(t, "restart", "agent") // After a restart, the engine chooses the order of the networks.
-	e.dials(t, "agent", e.address(t, "db", "back"), "db")
-	e.sees(t, client, host4+":8082", "agent")
+	e.Must(t, "restart", "agent") // After a restart, the engine chooses the order of the networks.
+	e.Dials(t, "agent", e.Address(t, "db", "back"), "db")
+	e.Sees(t, client, harness.Host4+":8082", "agent")
 	closed("restarted")
-	e.must(t, "network", "connect", "front", "agent")
-	e.sees(t, client, host4+":8082", "agent")
-	e.must(t, "restart", "agent")
-	e.sees(t, client, host4+":8082", "agent")
+	e.Must(t, "network", "connect", "front", "agent")
+	e.Sees(t, client, harness.Host4+":8082", "agent")
+	e.Must(t, "restart", "agent")
+	e.Sees(t, client, harness.Host4+":8082", "agent")
 
-	e.run(t, "web", "--network", "front", "-p", "8083:80")
-	if !reaches("web", client4, patience()) || !reaches("web", private, patience()) {
+	e.Run(t, "web", "--network", "front", "-p", "8083:80")
+	if !reaches("web", harness.Client4, harness.Patience()) || !reaches("web", private, harness.Patience()) {
 		t.Error("the LAN is closed to all")
 	}
-	e.must(t, "network", "connect", "sandbox", "web")
-	e.sees(t, client, host4+":8083", "web")
+	e.Must(t, "network", "connect", "sandbox", "web")
+	e.Sees(t, client, harness.Host4+":8083", "web")
 
 	// Docker publishes the same port on its own bridge, whichever network comes first.
 	for port, networks := range map[string][]string{"8084": {"bridge", "sandbox"}, "8085": {"sandbox", "bridge"}} {
 		name := networks[0] + "-first"
-		e.run(t, name, "--network", networks[0], "-p", port+":80")
-		e.must(t, "network", "connect", networks[1], name)
-		e.sees(t, client, host4+":"+port, name)
-		e.must(t, "network", "disconnect", "bridge", name)
-		e.sees(t, client, host4+":"+port, name)
+		e.Run(t, name, "--network", networks[0], "-p", port+":80")
+		e.Must(t, "network", "connect", networks[1], name)
+		e.Sees(t, client, harness.Host4+":"+port, name)
+		e.Must(t, "network", "disconnect", "bridge", name)
+		e.Sees(t, client, harness.Host4+":"+port, name)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/parity"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -22,7 +24,7 @@ const (
 )
 
 // importWireGuardImage builds the substitute for the example's image from this machine's programs.
-func (e *engine) importWireGuardImage(t *testing.T) {
+func importWireGuardImage(t *testing.T, e *harness.Engine) {
 	t.Helper()
 	const script = `
 		mkdir "$1/root"; cd "$1/root"; tar xf "$2"; rm bin/sh bin/ip
@@ -35,15 +37,15 @@ func (e *engine) importWireGuardImage(t *testing.T) {
 		cp -L --parents $(ldd "$@" | grep -o '/[^ ]* (' | tr -d '(' | sort -u) .
 		tar cf ../image.tar .`
 	dir := t.TempDir()
-	if _, err := output(exec.Command("sh", "-ec", script, "sh", dir, suite.image)); err != nil {
+	if _, err := harness.Output(exec.Command("sh", "-ec", script, "sh", dir, harness.Suite.Image)); err != nil {
 		t.Fatal(err)
 	}
-	e.must(t, "import", filepath.Join(dir, "image.tar"), "lscr.io/linuxserver/wireguard:latest")
+	e.Must(t, "import", filepath.Join(dir, "image.tar"), "lscr.io/linuxserver/wireguard:latest")
 }
 
 // vpnProvider makes the client's machine the other end of the tunnel, and writes the wg0.conf that it hands out. It
 // counts the packets to vpnSite that come through the tunnel, and those that do not.
-func (e *engine) vpnProvider(t *testing.T) {
+func vpnProvider(t *testing.T, e *harness.Engine) {
 	t.Helper()
 	const script = `
 		cd "$1"; umask 077; wg genkey >provider.key; wg genkey >customer.key
@@ -57,28 +59,28 @@ func (e *engine) vpnProvider(t *testing.T) {
 		nft "add table ip count; add counter ip count tunnel; add counter ip count past; add chain ip count in { type filter hook prerouting priority 0; }
 			add rule ip count in iifname $4 ip daddr $3 counter name tunnel; add rule ip count in iifname lan0 ip daddr $3 counter name past"`
 	// The name must be unique, because wireguard-go's control socket is shared by all namespaces.
-	c, name := e.lan.client, "wgx"+e.lan.client.pid()
+	c, name := e.LAN.Client, "wgx"+e.LAN.Client.PID()
 	t.Cleanup(func() { _ = os.Remove("/var/run/wireguard/" + name + ".sock") })
 	start := func(args ...string) {
-		cmd := c.inNet(args...)
+		cmd := c.InNet(args...)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { end(cmd) })
+		t.Cleanup(func() { harness.KillProcess(cmd) })
 	}
 	start("wireguard-go", "-f", name)
-	c.net(t, "sh", "-ec", script, "sh", e.dir, client4, vpnSite, name)
-	program := filepath.Join(e.dir, "dnsmasq-vpn") // run a copy of dnsmasq, because AppArmor confines the original path
-	c.net(t, "sh", "-c", `cp "$(command -v dnsmasq)" "$0"`, program)
+	c.Net(t, "sh", "-ec", script, "sh", e.Dir, harness.Client4, vpnSite, name)
+	program := filepath.Join(e.Dir, "dnsmasq-vpn") // run a copy of dnsmasq, because AppArmor confines the original path
+	c.Net(t, "sh", "-c", `cp "$(command -v dnsmasq)" "$0"`, program)
 	start(program, "--keep-in-foreground", "--conf-file=/dev/null", "--user=root", "--group=root", "--pid-file=", "--no-resolv", "--no-hosts",
 		"--address=/site.test/"+vpnSite, "--local=/test/", "--interface="+name)
-	c.serve(t, "tcp:7000")
+	c.Serve(t, "tcp:7000")
 }
 
 // providerCount returns the value of one of the provider's counters.
-func (e *engine) providerCount(t *testing.T, name string) int {
+func providerCount(t *testing.T, e *harness.Engine, name string) int {
 	t.Helper()
-	m := regexp.MustCompile(`packets (\d+)`).FindStringSubmatch(e.lan.client.net(t, "nft", "list", "counter", "ip", "count", name))
+	m := regexp.MustCompile(`packets (\d+)`).FindStringSubmatch(e.LAN.Client.Net(t, "nft", "list", "counter", "ip", "count", name))
 	n, err := strconv.Atoi(m[1])
 	if err != nil {
 		t.Fatal(err)
@@ -87,10 +89,10 @@ func (e *engine) providerCount(t *testing.T, name string) int {
 }
 
 // explain runs weft explain on the host.
-func (e *engine) explain(t *testing.T, from, to string) (string, error) {
+func explain(t *testing.T, e *harness.Engine, from, to string) (string, error) {
 	t.Helper()
-	c := e.inside(suite.weft, "explain", "--socket", filepath.Join(e.state(t), "admin.sock"), from, to)
-	c.Env = append(hostEnv(), "DOCKER_HOST=unix://"+e.socket())
+	c := e.Inside(harness.Suite.Weft, "explain", "--socket", filepath.Join(e.State(t), "admin.sock"), from, to)
+	c.Env = append(harness.HostEnv(), "DOCKER_HOST=unix://"+e.Socket())
 	out, err := c.CombinedOutput()
 	return string(out), err
 }
@@ -100,119 +102,119 @@ func (e *engine) explain(t *testing.T, from, to string) (string, error) {
 func TestVPNExampleLeaksNothingOutsideTunnel(t *testing.T) {
 	t.Parallel()
 	const vpn, web = "example-vpn-1", "example-web-1"
-	e := newEngine(t, nil)
-	route := func() { e.net(t, "ip", "route", "replace", vpnSite, "via", client4) }
+	e := harness.NewEngine(t, nil)
+	route := func() { e.Net(t, "ip", "route", "replace", vpnSite, "via", harness.Client4) }
 	route()
-	e.installPlugin(t)
-	e.vpnProvider(t)
-	e.importWireGuardImage(t)
-	e.must(t, "import", "--change", substituteImages["nginx:alpine"], suite.image, "nginx:alpine")
-	if err := e.compose(vpnFile, "example", "up", "-d"); err != nil {
+	e.InstallPlugin(t)
+	vpnProvider(t, e)
+	importWireGuardImage(t, e)
+	e.Must(t, "import", "--change", substituteImages["nginx:alpine"], harness.Suite.Image, "nginx:alpine")
+	if err := e.Compose(vpnFile, "example", "up", "-d"); err != nil {
 		t.Fatal(err)
 	}
-	e.must(t, "run", "-d", "--name", "pinger", "--restart", "always", "--network", "example_private", "nginx:alpine",
+	e.Must(t, "run", "-d", "--name", "pinger", "--restart", "always", "--network", "example_private", "nginx:alpine",
 		"sh", "-c", "trap exit TERM; while sleep 0.01; do ping -q -i 0.01 "+vpnSite+"; done & wait")
 	flows := func(when string) {
 		t.Helper()
-		before := e.providerCount(t, "tunnel")
+		before := providerCount(t, e, "tunnel")
 		waittest.For(t, "traffic in the tunnel "+when, func() error {
-			if e.providerCount(t, "tunnel") == before {
-				out, err := e.explain(t, "pinger", vpnSite)
+			if providerCount(t, e, "tunnel") == before {
+				out, err := explain(t, e, "pinger", vpnSite)
 				return fmt.Errorf("none: %s %w", out, err)
 			}
 			return nil
 		})
-		if n := e.providerCount(t, "past"); n > 0 {
+		if n := providerCount(t, e, "past"); n > 0 {
 			t.Fatalf("%s: %d packets went past the tunnel", when, n)
 		}
 	}
 	explains := func(to string, want ...string) {
 		t.Helper()
-		out, err := e.explain(t, web, to)
+		out, err := explain(t, e, web, to)
 		for _, w := range want {
 			if text := fmt.Sprint(out, err); !strings.Contains(text, w) {
 				t.Errorf("weft explain does not say %q: %s", w, text)
 			}
 		}
 	}
-	inVPN := func(args ...string) { t.Helper(); e.must(t, append([]string{"exec", vpn}, args...)...) }
+	inVPN := func(args ...string) { t.Helper(); e.Must(t, append([]string{"exec", vpn}, args...)...) }
 
 	flows("at first")
-	w := newWorld(t, e, ours)
-	w.pids["web"] = e.containerPID(t, web)
-	if got := w.dialFrom("web", "tcp", "name/www.site.test:7000", "-wait", patience()); got != "client sees 10.64.0.2" {
+	w := parity.NewWorld(t, e, harness.Driver)
+	w.PIDs["web"] = e.ContainerPID(t, web)
+	if got := w.DialFrom("web", "tcp", "name/www.site.test:7000", "-wait", harness.Patience()); got != "client sees 10.64.0.2" {
 		t.Errorf("by name: %s", got)
 	}
-	e.sees(t, e.lan.client, host4+":8096", client4)
+	e.Sees(t, e.LAN.Client, harness.Host4+":8096", harness.Client4)
 	explains(vpnSite, "reaches "+vpnSite+", through container "+vpn)
 	explains("www.site.test:7000", "reaches www.site.test:7000, through container "+vpn+".\n<nil>")
 	inVPN("iptables", "-I", "FORWARD", "-j", "DROP")
 	explains(vpnSite, vpn+", the egress gateway of network example_private, does not forward", "chain FORWARD")
-	e.must(t, "stop", vpn)
+	e.Must(t, "stop", vpn)
 	explains(vpnSite, "no such container runs on it")
 	explains("www.site.test:80", "the name does not resolve", "no such container runs on it")
 	explains("host:22", "by design")
 	explains("192.168.77.50", "private addresses")
-	out, err := output(e.inside(suite.weft, "status", "--socket", filepath.Join(e.state(t), "admin.sock")))
+	out, err := harness.Output(e.Inside(harness.Suite.Weft, "status", "--socket", filepath.Join(e.State(t), "admin.sock")))
 	if !strings.Contains(out, "no container of group vpn runs") {
 		t.Errorf("weft status does not miss the egress gateway: %s %v", out, err)
 	}
-	e.sees(t, e.lan.client, host4+":8096", client4)
+	e.Sees(t, e.LAN.Client, harness.Host4+":8096", harness.Client4)
 
 	// This container may get the previous address of the VPN container.
-	old := e.must(t, "run", "-d", "--network", "example_private", "nginx:alpine")
-	if err := e.compose(vpnFile, "example", "up", "-d", "--force-recreate", "vpn"); err != nil {
+	old := e.Must(t, "run", "-d", "--network", "example_private", "nginx:alpine")
+	if err := e.Compose(vpnFile, "example", "up", "-d", "--force-recreate", "vpn"); err != nil {
 		t.Fatal(err)
 	}
 	flows("recreated")
-	e.must(t, "network", "disconnect", "example_private", vpn)
-	e.must(t, "network", "connect", "--driver-opt", "group=vpn", "example_private", vpn)
+	e.Must(t, "network", "disconnect", "example_private", vpn)
+	e.Must(t, "network", "connect", "--driver-opt", "group=vpn", "example_private", vpn)
 	flows("connected by hand")
-	e.must(t, "rm", "-f", old)
-	err = e.tryRun("second", "--network", "name=example_private,driver-opt=group=vpn")
+	e.Must(t, "rm", "-f", old)
+	err = e.TryRun("second", "--network", "name=example_private,driver-opt=group=vpn")
 	if err == nil || !strings.Contains(err.Error(), "already has an egress gateway") {
 		t.Errorf("a second egress gateway: %v", err)
 	}
-	_, _ = e.docker("rm", "-f", "second")
+	_, _ = e.Docker("rm", "-f", "second")
 
-	e.allow("", 0, 200, "the firewall is flushed and the plugin killed")
-	e.net(t, "nft", "flush", "ruleset")
-	e.killPlugin(t)
-	e.waitPlugin(t)
+	e.Allow("", 0, 200, "the firewall is flushed and the plugin killed")
+	e.Net(t, "nft", "flush", "ruleset")
+	e.KillPlugin(t)
+	e.WaitPlugin(t)
 	flows("killed")
-	e.checkIdle(t)
+	e.CheckIdle(t)
 
-	e.cutPower(t, route)
-	e.waitPlugin(t)
+	e.CutPower(t, route)
+	e.WaitPlugin(t)
 	waittest.For(t, "the pinger runs", func() error {
-		_, err := e.docker("exec", "pinger", "sleep", "0.3")
+		_, err := e.Docker("exec", "pinger", "sleep", "0.3")
 		return err
 	})
-	e.must(t, "start", vpn)
+	e.Must(t, "start", vpn)
 	flows("rebooted")
 
 	// As a control, remove weft's rules: the provider must then count packets outside the tunnel.
-	pid := e.pluginPID(t)
-	e.allow("", 0, 200, "the rules are deleted")
-	_, _ = output(e.signal("STOP", pid))
-	e.net(t, "sh", "-ec", "nft flush ruleset; ip rule del priority 999; ip rule del priority 999")
+	pid := e.PluginPID(t)
+	e.Allow("", 0, 200, "the rules are deleted")
+	_, _ = harness.Output(e.Signal("STOP", pid))
+	e.Net(t, "sh", "-ec", "nft flush ruleset; ip rule del priority 999; ip rule del priority 999")
 	waittest.For(t, "packets past the tunnel", func() error {
-		if e.providerCount(t, "past") == 0 {
+		if providerCount(t, e, "past") == 0 {
 			return fmt.Errorf("none to %s", vpnSite)
 		}
 		return nil
 	})
-	_, _ = output(e.signal("CONT", pid))
+	_, _ = harness.Output(e.Signal("CONT", pid))
 	waittest.For(t, "the rules are back", func() error {
-		_, err := output(e.inNet("sh", "-c", "ip rule | grep -q unreachable"))
+		_, err := harness.Output(e.InNet("sh", "-c", "ip rule | grep -q unreachable"))
 		return err
 	})
 
-	_, err = e.docker("network", "create", "-d", ours, "--ipam-driver", ours, "-o", "egress=container:vpn", "named")
+	_, err = e.Docker("network", "create", "-d", harness.Driver, "--ipam-driver", harness.Driver, "-o", "egress=container:vpn", "named")
 	if err == nil { // Engine 28 creates the network just as engine 29 does, so weft can refuse only when a container starts.
-		err = e.tryRun("named", "--network", "named")
+		err = e.TryRun("named", "--network", "named")
 	}
-	if suite.version.major < 29 && (err == nil || !strings.Contains(err.Error(), "egress=group:vpn")) {
+	if harness.Suite.Version.Major < 29 && (err == nil || !strings.Contains(err.Error(), "egress=group:vpn")) {
 		t.Errorf("an egress gateway by name: %v", err)
 	}
 }

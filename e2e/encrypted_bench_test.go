@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -17,43 +18,43 @@ import (
 // machine that has WireGuard and IPsec.
 func BenchmarkEncrypted(b *testing.B) {
 	if err := exec.Command("unshare", "-n", "ip", "link", "add", "one", "type", "wireguard").Run(); err != nil {
-		note("left to make vm VM_BENCH=%s: this kernel has no WireGuard", b.Name())
+		harness.Note("left to make vm VM_BENCH=%s: this kernel has no WireGuard", b.Name())
 		return
 	}
-	l := newLAN(b)
+	l := harness.NewLAN(b)
 	hosts := newStandalones(b, l, 2, func(i int) (flags, env []string) {
-		return []string{"--peers", underlayAddr(2 - i)}, []string{"SECRET=" + secret}
+		return []string{"--peers", harness.UnderlayAddr(2 - i)}, []string{"SECRET=" + harness.Secret}
 	})
 	stream, rounds := map[string]func() *exec.Cmd{}, map[string]func() *exec.Cmd{}
 	for i, name := range []string{"built-in", "built-in ipsec", "weft", "weft wireguard", "weft ipsec"} {
 		kind, how, _ := strings.Cut(name, " ") // the second word of the name is the value of weft's option encrypted
-		var boxes []*machine
+		var boxes []*harness.Machine
 		for j, x := range hosts {
 			if kind == "weft" {
 				boxes = append(boxes, x.box(b, 11+i, j+1, how))
 			} else {
-				boxes = append(boxes, x.builtinBox(b, 11+i, j+1, how != ""))
+				boxes = append(boxes, builtinBox(b, x.Machine, 11+i, j+1, how != ""))
 			}
 		}
 		at := boxAddr(11+i, 2)
-		boxes[1].serve(b, "tcp:80", "udp:53")
+		boxes[1].Serve(b, "tcp:80", "udp:53")
 		waittest.For(b, name, func() error {
-			out, err := output(boxes[0].inNet(suite.probe, "dial", "-timeout", "1s", "tcp", at+":80"))
+			out, err := harness.Output(boxes[0].InNet(harness.Suite.Probe, "dial", "-timeout", "1s", "tcp", at+":80"))
 			if err == nil && strings.Contains(out, `"err"`) {
 				err = errors.New(out)
 			}
 			return err
 		})
-		stream[name] = func() *exec.Cmd { return boxes[0].inNet(suite.probe, "send", at+":80", "1s") }
-		rounds[name] = func() *exec.Cmd { return boxes[0].inNet(suite.probe, "rounds", at+":53", "400ms") }
+		stream[name] = func() *exec.Cmd { return boxes[0].InNet(harness.Suite.Probe, "send", at+":80", "1s") }
+		rounds[name] = func() *exec.Cmd { return boxes[0].InNet(harness.Suite.Probe, "rounds", at+":53", "400ms") }
 	}
 	for b.Loop() {
 		for what, commands := range map[string]map[string]func() *exec.Cmd{"TCP": stream, "UDP round trips": rounds} {
 			r := takeTurns(b, 15, commands)
 			for n := range commands {
-				note("%s between hosts, %s: %.4g per second, %.2f of the plain built-in overlay", what, n, r.median(n), r.ratio(n, "built-in"))
+				harness.Note("%s between hosts, %s: %.4g per second, %.2f of the plain built-in overlay", what, n, r.median(n), r.ratio(n, "built-in"))
 				if strings.HasPrefix(n, "weft ") {
-					atLeast(b, "encrypted overlay, "+n+": "+what+" between hosts", 1, r.ratio(n, "built-in ipsec"))
+					harness.AtLeast(b, "encrypted overlay, "+n+": "+what+" between hosts", 1, r.ratio(n, "built-in ipsec"))
 				}
 			}
 		}
@@ -64,7 +65,7 @@ func BenchmarkEncrypted(b *testing.B) {
 func boxAddr(n, host int) string { return fmt.Sprintf("10.%d.%d.2", 100+n, host) }
 
 // box creates a weft overlay network and returns a simulated container on it.
-func (x *standalone) box(b *testing.B, n, host int, encrypted string) *machine {
+func (x *standalone) box(b *testing.B, n, host int, encrypted string) *harness.Machine {
 	b.Helper()
 	network, addr := strings.Repeat(fmt.Sprintf("%02x", n), 32), boxAddr(n, host)
 	endpoint := strings.Repeat(fmt.Sprintf("%02x", 16*n+host), 32)
@@ -90,27 +91,27 @@ func (x *standalone) box(b *testing.B, n, host int, encrypted string) *machine {
 	if err != nil {
 		b.Fatal(err)
 	}
-	return x.plugged(b, addr, joined.InterfaceName.SrcName)
+	return plugged(b, x.Machine, addr, joined.InterfaceName.SrcName)
 }
 
 // plugged creates a container and moves one of the host's links into it.
-func (m *machine) plugged(b *testing.B, addr, link string) *machine {
+func plugged(b *testing.B, m *harness.Machine, addr, link string) *harness.Machine {
 	b.Helper()
-	box := newMachine(b, "box", "")
-	m.net(b, "ip", "link", "set", link, "netns", box.pid())
-	box.net(b, "sh", "-ec", fmt.Sprintf("ip addr add %s/16 dev %s; ip link set %[2]s up", addr, link))
+	box := harness.NewMachine(b, "box", "")
+	m.Net(b, "ip", "link", "set", link, "netns", box.PID())
+	box.Net(b, "sh", "-ec", fmt.Sprintf("ip addr add %s/16 dev %s; ip link set %[2]s up", addr, link))
 	return box
 }
 
 // builtinBox returns a container on a replica of the built-in overlay: a VXLAN device of the host in a hidden
 // namespace and, if encrypted, the IPsec states, policies and firewall rules of that driver (Moby's encryption.go).
-func (m *machine) builtinBox(b *testing.B, n, host int, encrypted bool) *machine {
+func builtinBox(b *testing.B, m *harness.Machine, n, host int, encrypted bool) *harness.Machine {
 	b.Helper()
-	hidden, mtu := newMachine(b, "hidden", ""), 1450
-	here, there, vni := underlayAddr(host), underlayAddr(3-host), fmt.Sprint(n)
+	hidden, mtu := harness.NewMachine(b, "hidden", ""), 1450
+	here, there, vni := harness.UnderlayAddr(host), harness.UnderlayAddr(3-host), fmt.Sprint(n)
 	if encrypted {
 		mtu -= 26
-		m.net(b, "sh", "-ec", `
+		m.Net(b, "sh", "-ec", `
 			key=0x000102030405060708090a0b0c0d0e0f10111213
 			for way in "$1 $2" "$2 $1"; do set -- "$1" "$2" "$3" $way
 				ip xfrm state add src $4 dst $5 proto esp spi 0x100 reqid 13681891 mode transport aead 'rfc4106(gcm(aes))' $key 64
@@ -122,14 +123,14 @@ func (m *machine) builtinBox(b *testing.B, n, host int, encrypted bool) *machine
 			iptables -A INPUT -p udp --dport 4789 -m u32 --u32 "$vni" -m policy --dir in --pol ipsec -j ACCEPT
 			iptables -A INPUT -p udp --dport 4789 -m u32 --u32 "$vni" -j DROP`, "sh", here, there, vni)
 	}
-	m.net(b, "sh", "-ec", fmt.Sprintf(`
+	m.Net(b, "sh", "-ec", fmt.Sprintf(`
 		ip link add vx%[1]s mtu %[2]d type vxlan id %[1]s dstport 4789 proxy l2miss l3miss
 		ip link add in%[1]s mtu %[2]d address 02:42:0a:00:%02[1]s:%02[3]d type veth peer name out%[1]s mtu %[2]d
-		ip link set vx%[1]s netns %[4]s; ip link set out%[1]s netns %[4]s`, vni, mtu, host, hidden.pid()))
+		ip link set vx%[1]s netns %[4]s; ip link set out%[1]s netns %[4]s`, vni, mtu, host, hidden.PID()))
 	mac, other := fmt.Sprintf("02:42:0a:00:%s:%02d", vni, 3-host), boxAddr(n, 3-host)
-	hidden.net(b, "sh", "-ec", fmt.Sprintf(`
+	hidden.Net(b, "sh", "-ec", fmt.Sprintf(`
 		ip link add br0 mtu %[2]d type bridge; ip link set br0 up
 		for l in vx%[1]s out%[1]s; do ip link set $l master br0; ip link set $l up; done
 		ip neigh add %[3]s lladdr %[4]s dev vx%[1]s; bridge fdb add %[4]s dev vx%[1]s dst %[5]s`, vni, mtu, other, mac, there))
-	return m.plugged(b, boxAddr(n, host), "in"+vni)
+	return plugged(b, m, boxAddr(n, host), "in"+vni)
 }

@@ -25,6 +25,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 // plainServe is a `weft serve` in its own network namespace, without an engine. The benchmark calls
@@ -330,5 +332,5 @@ func BenchmarkIdleMemory(b *testing.B) {
 	rss := s.procStatus(b, "VmRSS") / 1024
 	b.ReportMetric(rss, "RSS-MB")
 	b.ReportMetric(0, "ns/op")
-	atMost(b, "memory of a new process with one network, MB", 25, rss)
+	harness.AtMost(b, "memory of a new process with one network, MB", 25, rss)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -14,10 +15,10 @@ import (
 func TestErrorsNameNetworksAndContainers(t *testing.T) {
 	t.Parallel()
 	const subnet, address = "10.201.0.0/24", "10.201.0.9"
-	e := newEngine(t, nil)
-	e.installPlugin(t, "engine.source="+e.socket())
-	e.oursNetwork(t, "shop", "--subnet", subnet)
-	e.run(t, "web", "--network", "shop", "--ip", address, "-p", "8080:80")
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t, "engine.source="+e.Socket())
+	e.WeftNetwork(t, "shop", "--subnet", subnet)
+	e.Run(t, "web", "--network", "shop", "--ip", address, "-p", "8080:80")
 
 	// A busy engine may miss the plugin's time limit for names, so each command is repeated.
 	failsWith := func(want string, command func() error) {
@@ -30,18 +31,18 @@ func TestErrorsNameNetworksAndContainers(t *testing.T) {
 		})
 	}
 	second := func(args ...string) error {
-		defer e.must(t, "rm", "-f", "second")
-		return e.tryRun("second", append([]string{"--network", "shop"}, args...)...)
+		defer e.Must(t, "rm", "-f", "second")
+		return e.TryRun("second", append([]string{"--network", "shop"}, args...)...)
 	}
 	failsWith("container web has it", func() error { return second("--ip", address) })
 	failsWith("published for container web at "+address+":80", func() error { return second("-p", "8080:80") })
 	failsWith("network shop", func() error {
-		_, err := e.docker("network", "create", "-d", ours, "--ipam-driver", ours, "--subnet", subnet, "again")
+		_, err := e.Docker("network", "create", "-d", harness.Driver, "--ipam-driver", harness.Driver, "--subnet", subnet, "again")
 		return err
 	})
 	failsWith("container web has it", func() error {
-		_, err := output(e.inside("env", "DOCKER_HOST=unix://"+e.socket(), suite.weft,
-			"address", "release", address, "--socket", e.state(t)+"/admin.sock"))
+		_, err := harness.Output(e.Inside("env", "DOCKER_HOST=unix://"+e.Socket(), harness.Suite.Weft,
+			"address", "release", address, "--socket", e.State(t)+"/admin.sock"))
 		return err
 	})
 }

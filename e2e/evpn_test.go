@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -17,13 +18,13 @@ import (
 func TestContainersConnectOverEVPNBridge(t *testing.T) {
 	t.Parallel()
 	const gateway = "10.46.0.1"
-	all := newMembers(t, 2)
-	all.join(t)
-	vtep := all[0].lan.client
-	vteps := map[string]*machine{client4: vtep, underlayAddr(1): all[0].machine, underlayAddr(2): all[1].machine}
+	all := harness.NewMembers(t, 2)
+	all.Join(t)
+	vtep := all[0].LAN.Client
+	vteps := map[string]*harness.Machine{harness.Client4: vtep, harness.UnderlayAddr(1): all[0].Machine, harness.UnderlayAddr(2): all[1].Machine}
 	for local, m := range vteps {
-		m.net(t, "ip", "link", "add", "br100", "up", "type", "bridge")
-		m.net(t, "ip", "link", "add", "vx100", "mtu", "1450", "master", "br100", "up",
+		m.Net(t, "ip", "link", "add", "br100", "up", "type", "bridge")
+		m.Net(t, "ip", "link", "add", "vx100", "mtu", "1450", "master", "br100", "up",
 			"type", "vxlan", "id", "100", "local", local, "dstport", "4789", "nolearning")
 		config := "router bgp 65000\n bgp router-id " + local + "\n no bgp default ipv4-unicast\n"
 		for peer := range vteps {
@@ -32,64 +33,64 @@ func TestContainersConnectOverEVPNBridge(t *testing.T) {
 					" address-family l2vpn evpn\n  neighbor %[1]s activate\n  advertise-all-vni\n exit-address-family\n", peer)
 			}
 		}
-		m.frr(t, config)
+		m.FRR(t, config)
 	}
-	vtep.net(t, "ip", "addr", "add", gateway+"/24", "dev", "br100")
+	vtep.Net(t, "ip", "addr", "add", gateway+"/24", "dev", "br100")
 	for local, m := range vteps {
 		for peer := range vteps {
 			if peer != local {
-				m.floodsTo(t, peer)
+				floodsTo(t, m, peer)
 			}
 		}
 	}
 	for _, e := range all {
-		e.oursNetwork(t, "fabric", "-o", "bridge=br100", "--subnet", "10.46.0.0/24", "--gateway", gateway, "--ipam-opt", "space=fabric")
+		e.WeftNetwork(t, "fabric", "-o", "bridge=br100", "--subnet", "10.46.0.0/24", "--gateway", gateway, "--ipam-opt", "space=fabric")
 	}
 	for _, e := range all {
-		e.run(t, "web", "--network", "fabric", "--hostname", e.name)
-		e.hasMTU(t, "web", 1450)
+		e.Run(t, "web", "--network", "fabric", "--hostname", e.Name)
+		hasMTU(t, e, "web", 1450)
 	}
 	for i, e := range all {
-		addr := e.addresses(t, "web", "fabric")[0]
-		all[1-i].dials(t, "web", addr, e.name)
-		e.sees(t, vtep, addr+":80", gateway)
+		addr := e.Addresses(t, "web", "fabric")[0]
+		all[1-i].Dials(t, "web", addr, e.Name)
+		e.Sees(t, vtep, addr+":80", gateway)
 	}
 
 	// A network keeps the MTU that it was stored with, and the option mtu overrides the bridge's MTU.
 	e := all[0]
-	e.net(t, "ip", "link", "set", "vx100", "mtu", "1400")
-	e.killPlugin(t)
-	e.waitPlugin(t)
-	e.run(t, "later", "--network", "fabric")
-	e.hasMTU(t, "later", 1450)
-	e.oursNetwork(t, "narrow", "-o", "bridge=br100", "-o", "mtu=1300", "--subnet", "10.47.0.0/24")
-	e.run(t, "narrow", "--network", "narrow")
-	e.hasMTU(t, "narrow", 1300)
+	e.Net(t, "ip", "link", "set", "vx100", "mtu", "1400")
+	e.KillPlugin(t)
+	e.WaitPlugin(t)
+	e.Run(t, "later", "--network", "fabric")
+	hasMTU(t, e, "later", 1450)
+	e.WeftNetwork(t, "narrow", "-o", "bridge=br100", "-o", "mtu=1300", "--subnet", "10.47.0.0/24")
+	e.Run(t, "narrow", "--network", "narrow")
+	hasMTU(t, e, "narrow", 1300)
 }
 
 // floodsTo waits until the machine's VXLAN device knows another VTEP.
-func (m *machine) floodsTo(t *testing.T, vtep string) {
+func floodsTo(t *testing.T, m *harness.Machine, vtep string) {
 	t.Helper()
-	waittest.For(t, m.name+" knows "+vtep, func() error {
-		if out := m.net(t, "bridge", "fdb", "show", "dev", "vx100"); !strings.Contains(out, "00:00:00:00:00:00 dst "+vtep+" ") {
+	waittest.For(t, m.Name+" knows "+vtep, func() error {
+		if out := m.Net(t, "bridge", "fdb", "show", "dev", "vx100"); !strings.Contains(out, "00:00:00:00:00:00 dst "+vtep+" ") {
 			return errors.New(out)
 		}
 		return nil
 	})
 }
 
-func (e *engine) hasMTU(t *testing.T, container string, want int) {
+func hasMTU(t *testing.T, e *harness.Engine, container string, want int) {
 	t.Helper()
-	c, err := e.in(container, "/probe", "facts")
+	c, err := e.In(container, "/probe", "facts")
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := output(c)
+	out, err := harness.Output(c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ifs, err := parseFacts(out)
-	if err != nil || !slices.ContainsFunc(ifs, func(i iface) bool { return i.Name == "eth0" && i.MTU == want }) {
-		t.Errorf("%s on %s: %s, %v; want eth0 with MTU %d", container, e.name, out, err, want)
+	ifs, err := harness.ParseFacts(out)
+	if err != nil || !slices.ContainsFunc(ifs, func(i harness.Iface) bool { return i.Name == "eth0" && i.MTU == want }) {
+		t.Errorf("%s on %s: %s, %v; want eth0 with MTU %d", container, e.Name, out, err, want)
 	}
 }

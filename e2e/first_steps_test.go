@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -26,14 +27,14 @@ func TestReadmeCommandsWork(t *testing.T) {
 	r := newPageReader(t, "../README.md")
 	r.types("weft install", r.one, r.two)
 	r.types("--lan", r.one)
-	r.wantPageOnLAN(r.one.placeOf(t, "web", "lan").IPAddress)
+	r.wantPageOnLAN(r.one.PlaceOf(t, "web", "lan").IPAddress)
 	r.leavesToCI("make run")
 	r.joinsHosts()
-	r.two.must(t, "run", "-d", "--name", "app", "--network", "blue", "nginx")
-	r.wantPageOnOverlay(r.one, r.two.placeOf(t, "app", "blue").IPAddress)
+	r.two.Must(t, "run", "-d", "--name", "app", "--network", "blue", "nginx")
+	r.wantPageOnOverlay(r.one, r.two.PlaceOf(t, "app", "blue").IPAddress)
 	r.startsProject()
 	r.types("weft migrate", r.one)
-	r.wantProjectOn(ours)
+	r.wantProjectOn(harness.Driver)
 	r.wantNoBlockLeft()
 }
 
@@ -42,32 +43,32 @@ func TestGettingStartedCommandsWork(t *testing.T) {
 	r := newPageReader(t, "../docs/getting-started.md")
 	r.types("weft install", r.one, r.two)
 	listed := r.types("--lan", r.one)
-	address := r.one.placeOf(t, "web", "lan").IPAddress
+	address := r.one.PlaceOf(t, "web", "lan").IPAddress
 	r.wantText(listed, address)
 	r.wantPageOnLAN(address)
 	r.wantText(r.types("weft explain", r.one), "host reaches web:80")
 
 	r.types("weft set METRICS", r.one)
-	r.wantText(r.one.net(t, "curl", "-fsS", "--noproxy", "*", "http://localhost:9793"), "<title>")
+	r.wantText(r.one.Net(t, "curl", "-fsS", "--noproxy", "*", "http://localhost:9793"), "<title>")
 
 	r.joinsHosts()
 	listed = r.types("--name app", r.one)
-	r.address = r.one.placeOf(t, "app", "blue").IPAddress
+	r.address = r.one.PlaceOf(t, "app", "blue").IPAddress
 	r.wantText(listed, r.address)
 	r.wantPageOnOverlay(r.two, r.address)
 	r.wantText(r.types("wget", r.two), welcomePage)
 
 	r.startsProject()
 	r.types("weft migrate", r.one)
-	r.wantProjectOn(ours)
+	r.wantProjectOn(harness.Driver)
 	r.types("--undo", r.one)
 	r.wantProjectOn("bridge")
 
 	r.types("docker rm", r.one)
 	r.types("weft uninstall", r.two, r.one)
-	for _, e := range []*engine{r.one, r.two} {
-		if left := e.must(t, "plugin", "ls", "-q"); left != "" {
-			t.Errorf("%s still has the plugin %s", e.name, left)
+	for _, e := range []*harness.Engine{r.one, r.two} {
+		if left := e.Must(t, "plugin", "ls", "-q"); left != "" {
+			t.Errorf("%s still has the plugin %s", e.Name, left)
 		}
 	}
 	r.wantNoBlockLeft()
@@ -76,7 +77,7 @@ func TestGettingStartedCommandsWork(t *testing.T) {
 // pageReader follows a page from top to bottom, on two hosts without weft and a LAN with a DHCP server.
 type pageReader struct {
 	t        *testing.T
-	one, two *engine
+	one, two *harness.Engine
 	blocks   []string // the command blocks that have not been run
 	token    string   // the value of the page's TOKEN
 	address  string   // the value of the page's ADDRESS
@@ -84,17 +85,17 @@ type pageReader struct {
 
 func newPageReader(t *testing.T, page string) *pageReader {
 	t.Helper()
-	needPlugin(t)
-	all := newMembers(t, 2)
+	harness.NeedPlugin(t)
+	all := harness.NewMembers(t, 2)
 	r := &pageReader{t: t, one: all[0], two: all[1], blocks: commandBlocks(t, page)}
-	r.one.lan.dhcpHost(t)
-	bundle := r.one.pack(t, suite.bundle, "1.0.0")
+	r.one.LAN.DHCPHost(t)
+	bundle := packBundle(t, r.one, harness.Suite.Bundle, "1.0.0")
 	for _, e := range all {
-		e.must(t, "plugin", "rm", pluginName) // The engine's prepared data root has it.
-		e.net(t, "ip", "route", "replace", "default", "via", client4)
-		e.script(t, "ln "+bundle+" .")
+		e.Must(t, "plugin", "rm", harness.PluginName) // The engine's prepared data root has it.
+		e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
+		runScript(t, e, "ln "+bundle+" .")
 		// No registry is reachable, so busybox's web server stands in for nginx.
-		e.script(t, `mkdir -p image/bin; cd image; cp /bin/busybox bin/wget; ln bin/wget bin/httpd
+		runScript(t, e, `mkdir -p image/bin; cd image; cp /bin/busybox bin/wget; ln bin/wget bin/httpd
 			echo '`+welcomePage+`' >index.html
 			tar -c . | docker import - busybox
 			tar -c . | docker import --change 'CMD ["httpd","-f"]' - nginx`)
@@ -137,12 +138,12 @@ func (r *pageReader) wantNoBlockLeft() {
 }
 
 // types runs the next block on each host, and returns the last one's output. --yes stands for the answer at a terminal.
-func (r *pageReader) types(with string, hosts ...*engine) (out string) {
+func (r *pageReader) types(with string, hosts ...*harness.Engine) (out string) {
 	r.t.Helper()
 	values := strings.NewReplacer("TOKEN", r.token, "ADDRESS", r.address, "weft migrate", "weft migrate --yes")
 	block := values.Replace(r.next(with))
 	for _, e := range hosts {
-		out = e.script(r.t, block)
+		out = runScript(r.t, e, block)
 	}
 	return out
 }
@@ -174,23 +175,23 @@ func (r *pageReader) joinsHosts() {
 // startsProject gives the first host `docker compose`, and a project that runs on Docker's own bridge.
 func (r *pageReader) startsProject() {
 	r.t.Helper()
-	dir, client, err := tree("29")
+	dir, client, err := harness.Tree("29")
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	loader := client[:len(client)-1]
 	compose := filepath.Join(dir, "usr/libexec/docker/cli-plugins/docker-compose")
-	writeLauncher(r.t, filepath.Join(r.one.dir, "cli-plugins/docker-compose"), append(loader, compose))
-	r.one.script(r.t, fmt.Sprintf("echo '%s' >compose.yaml; echo COMPOSE_PROJECT_NAME=shop >.env; docker compose up -d", shopProject))
+	writeLauncher(r.t, filepath.Join(r.one.Dir, "cli-plugins/docker-compose"), append(loader, compose))
+	runScript(r.t, r.one, fmt.Sprintf("echo '%s' >compose.yaml; echo COMPOSE_PROJECT_NAME=shop >.env; docker compose up -d", shopProject))
 	r.wantProjectOn("bridge")
 }
 
 func (r *pageReader) wantProjectOn(driver string) {
 	r.t.Helper()
-	r.wantText(r.one.must(r.t, "network", "inspect", "-f", "{{.Driver}}", "shop_default"), driver)
-	r.wantPageOnLAN(underlayAddr(1) + ":8081")
+	r.wantText(r.one.Must(r.t, "network", "inspect", "-f", "{{.Driver}}", "shop_default"), driver)
+	r.wantPageOnLAN(harness.UnderlayAddr(1) + ":8081")
 	waittest.For(r.t, "web reaches db by name", func() error {
-		_, err := r.one.docker("exec", "shop-web-1", "wget", "-qO-", "http://db")
+		_, err := r.one.Docker("exec", "shop-web-1", "wget", "-qO-", "http://db")
 		return err
 	})
 }
@@ -198,15 +199,15 @@ func (r *pageReader) wantProjectOn(driver string) {
 func (r *pageReader) wantPageOnLAN(address string) {
 	r.t.Helper()
 	waittest.For(r.t, "the LAN reaches "+address, func() error {
-		_, err := output(r.one.lan.client.inNet("curl", "-fsS", "--noproxy", "*", "--max-time", "5", "http://"+address))
+		_, err := harness.Output(r.one.LAN.Client.InNet("curl", "-fsS", "--noproxy", "*", "--max-time", "5", "http://"+address))
 		return err
 	})
 }
 
-func (r *pageReader) wantPageOnOverlay(e *engine, address string) {
+func (r *pageReader) wantPageOnOverlay(e *harness.Engine, address string) {
 	r.t.Helper()
-	waittest.For(r.t, e.name+" reaches "+address, func() error {
-		_, err := e.docker("run", "--rm", "--network", "blue", "busybox", "wget", "-qO-", "http://"+address)
+	waittest.For(r.t, e.Name+" reaches "+address, func() error {
+		_, err := e.Docker("run", "--rm", "--network", "blue", "busybox", "wget", "-qO-", "http://"+address)
 		return err
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -16,13 +17,13 @@ import (
 func TestUFWDecidesAboutPortsWithHostFirewall(t *testing.T) {
 	t.Parallel()
 	h := newUFWHostWith(t, map[string]any{"iptables": false, "ip6tables": false}, "HOST_FIREWALL=true")
-	h.oursNetwork(t, "shop", "--subnet", net1, "--ipv6", "--subnet", net1v6)
-	h.oursNetwork(t, "plain", "--subnet", net2, "-o", "host_firewall=false")
-	h.run(t, "web", "--network", "shop", "-p", "8080:80")
-	h.run(t, "bypass", "--network", "plain", "-p", "8081:80")
-	h.run(t, "builtin", "-p", "8082:80")
+	h.WeftNetwork(t, "shop", "--subnet", net1, "--ipv6", "--subnet", net1v6)
+	h.WeftNetwork(t, "plain", "--subnet", net2, "-o", "host_firewall=false")
+	h.Run(t, "web", "--network", "shop", "-p", "8080:80")
+	h.Run(t, "bypass", "--network", "plain", "-p", "8081:80")
+	h.Run(t, "builtin", "-p", "8082:80")
 	dial := func(port string) string {
-		out, _ := output(h.far.inNet(suite.probe, "dial", "-timeout", "1s", "tcp", host4+":"+port)) // The output has the error.
+		out, _ := harness.Output(h.far.InNet(harness.Suite.Probe, "dial", "-timeout", "1s", "tcp", harness.Host4+":"+port)) // The output has the error.
 		return out
 	}
 	wantFinding := func(t *testing.T, want string) {
@@ -50,19 +51,19 @@ func TestUFWDecidesAboutPortsWithHostFirewall(t *testing.T) {
 
 	t.Run("without a firewall, all ports are open", func(t *testing.T) {
 		h.open(t, h.far)
-		h.sees(t, h.far, host4+":8082", "builtin")
+		h.Sees(t, h.far, harness.Host4+":8082", "builtin")
 		wantFinding(t, "firewall-open network shop")
 		if out := h.sh(t, "weft status"); strings.Count(out, "host_firewall") != 1 {
 			t.Errorf("weft status does not show the option once:\n%s", out)
 		}
 	})
 
-	h.allow(" -I FORWARD ", 0, hookMoves, "a repair may run just when ufw starts")
+	h.Allow(" -I FORWARD ", 0, harness.HookMoves, "a repair may run just when ufw starts")
 	h.ufw(t, "ufw --force enable")
-	waittest.Until(t, "ip6tables has weft's rule", func() bool { return strings.Contains(h.net(t, "ip6tables", "-S", "FORWARD"), "weft") })
+	waittest.Until(t, "ip6tables has weft's rule", func() bool { return strings.Contains(h.Net(t, "ip6tables", "-S", "FORWARD"), "weft") })
 
 	t.Run("ufw closes the port like that of the built-in driver", func(t *testing.T) {
-		h.sees(t, h.far, host4+":8081", "bypass")
+		h.Sees(t, h.far, harness.Host4+":8081", "bypass")
 		h.closed(t)
 		if out := dial("8082"); !strings.Contains(out, `"err"`) {
 			t.Errorf("the built-in driver's port: %s", out)
@@ -71,10 +72,10 @@ func TestUFWDecidesAboutPortsWithHostFirewall(t *testing.T) {
 	})
 
 	t.Run("the host and outgoing connections need no rule", func(t *testing.T) {
-		h.open(t, h.machine)
-		h.lan.client.serve(t, "tcp:80", "udp:53")
-		h.dials(t, "web", client4, "client")
-		h.dials(t, "web", client6, "client")
+		h.open(t, h.Machine)
+		h.LAN.Client.Serve(t, "tcp:80", "udp:53")
+		h.Dials(t, "web", harness.Client4, "client")
+		h.Dials(t, "web", harness.Client6, "client")
 	})
 
 	t.Run("the rule that explain prints opens the port", func(t *testing.T) {
@@ -94,7 +95,7 @@ func TestUFWDecidesAboutPortsWithHostFirewall(t *testing.T) {
 					}
 				}
 			})
-			if out := h.sh(t, "weft explain 203.0.113.2 "+host4+":8080 || true"); !strings.Contains(out, rule) || !strings.Contains(out, "host_firewall=true") {
+			if out := h.sh(t, "weft explain 203.0.113.2 "+harness.Host4+":8080 || true"); !strings.Contains(out, rule) || !strings.Contains(out, "host_firewall=true") {
 				return fmt.Errorf("it says %s", out)
 			}
 			return nil
@@ -109,24 +110,24 @@ func TestUFWDecidesAboutPortsWithHostFirewall(t *testing.T) {
 func TestFirstUFWEnableLeavesPortsOpen(t *testing.T) {
 	t.Parallel()
 	config := map[string]any{"iptables": false, "ip6tables": false}
-	if suite.version.major >= 29 {
+	if harness.Suite.Version.Major >= 29 {
 		config = map[string]any{"firewall-backend": "nftables", "ip-forward": false}
 	}
 	h := newUFWHostWith(t, config)
-	h.oursNetwork(t, "plain", "--subnet", net1, "--ipv6", "--subnet", net1v6)
-	h.oursNetwork(t, "guarded", "--subnet", net2, "-o", "host_firewall=true")
-	h.run(t, "web", "--network", "plain", "-p", "8080:80")
-	h.run(t, "admin", "--network", "guarded", "-p", "8081:80")
+	h.WeftNetwork(t, "plain", "--subnet", net1, "--ipv6", "--subnet", net1v6)
+	h.WeftNetwork(t, "guarded", "--subnet", net2, "-o", "host_firewall=true")
+	h.Run(t, "web", "--network", "plain", "-p", "8080:80")
+	h.Run(t, "admin", "--network", "guarded", "-p", "8081:80")
 	h.open(t, h.far)
-	h.sees(t, h.far, host4+":8081", "admin")
+	h.Sees(t, h.far, harness.Host4+":8081", "admin")
 
-	h.allow(" -I FORWARD ", 0, hookMoves, "a repair may run just when ufw starts")
+	h.Allow(" -I FORWARD ", 0, harness.HookMoves, "a repair may run just when ufw starts")
 	h.ufw(t, "ufw --force enable")
 	h.open(t, h.far)
-	out, _ := output(h.far.inNet(suite.probe, "dial", "-timeout", "1s", "tcp", host4+":8081")) // The output has the error.
+	out, _ := harness.Output(h.far.InNet(harness.Suite.Probe, "dial", "-timeout", "1s", "tcp", harness.Host4+":8081")) // The output has the error.
 	if !strings.Contains(out, `"err"`) {
 		t.Errorf("the port of the network with host_firewall=true is open: %s", out)
 	}
 	h.ufw(t, "ufw route allow proto tcp to any port 80")
-	h.sees(t, h.far, host4+":8081", "admin")
+	h.Sees(t, h.far, harness.Host4+":8081", "admin")
 }

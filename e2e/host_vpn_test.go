@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/parity"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -31,27 +33,27 @@ const (
 
 // wgQuick brings a tunnel up on a machine until the test ends. It returns the name of the link, which is unique because
 // all namespaces share the directory of wireguard-go's control sockets.
-func wgQuick(t *testing.T, m *machine, prefix, config string) string {
+func wgQuick(t *testing.T, m *harness.Machine, prefix, config string) string {
 	t.Helper()
 	link := fmt.Sprint(prefix, os.Getpid())
 	file := filepath.Join(t.TempDir(), link+".conf")
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	m.net(t, "sh", "-c", `wg-quick up "$0" >"$0.log" 2>&1 || { cat "$0.log" >&2; exit 1; }`, file)
-	t.Cleanup(func() { m.net(t, "wg-quick", "down", file) })
+	m.Net(t, "sh", "-c", `wg-quick up "$0" >"$0.log" 2>&1 || { cat "$0.log" >&2; exit 1; }`, file)
+	t.Cleanup(func() { m.Net(t, "wg-quick", "down", file) })
 	return link
 }
 
 // vpnServer starts the other end of the host's tunnel on a new machine. It returns that machine, and the host's
 // configuration, which ends in its section Interface.
-func (e *engine) vpnServer(t *testing.T) (*machine, string) {
+func vpnServer(t *testing.T, e *harness.Engine) (*harness.Machine, string) {
 	t.Helper()
 	const endpoint = "198.51.100.99"
-	server := newMachine(t, "server", "")
-	e.lan.plug(t, server, endpoint+"/24")
+	server := harness.NewMachine(t, "server", "")
+	e.LAN.Plug(t, server, endpoint+"/24")
 	keyPair := func() (private, public string) {
-		keys := strings.Fields(server.net(t, "sh", "-ec", "k=$(wg genkey); echo $k; echo $k | wg pubkey"))
+		keys := strings.Fields(server.Net(t, "sh", "-ec", "k=$(wg genkey); echo $k; echo $k | wg pubkey"))
 		return keys[0], keys[1]
 	}
 	serverKey, serverPublic := keyPair()
@@ -59,9 +61,9 @@ func (e *engine) vpnServer(t *testing.T) (*machine, string) {
 	wgQuick(t, server, "wgs", fmt.Sprintf("[Peer]\nPublicKey=%s\nAllowedIPs=%s,%s\n[Interface]\nPrivateKey=%s\nListenPort=51820\nAddress=%s,%s\n",
 		hostPublic, hostInVPN4, hostInVPN6, serverKey, peerInVPN4, peerInVPN6))
 	// Both ways out lead to the distant addresses, so the name in an answer shows which one was taken.
-	for _, m := range []*machine{server, e.lan.client} {
-		m.net(t, "sh", "-ec", "ip addr add $0 dev lo; ip addr add $1 dev lo nodad", distant4, distant6)
-		m.serve(t, "tcp:7000")
+	for _, m := range []*harness.Machine{server, e.LAN.Client} {
+		m.Net(t, "sh", "-ec", "ip addr add $0 dev lo; ip addr add $1 dev lo nodad", distant4, distant6)
+		m.Serve(t, "tcp:7000")
 	}
 	return server, fmt.Sprintf("[Peer]\nPublicKey=%s\nAllowedIPs=0.0.0.0/0,::/0\nEndpoint=%s:51820\n[Interface]\nPrivateKey=%s\nMTU=1280\nAddress=%s,%s\n",
 		serverPublic, endpoint, hostKey, hostInVPN4, hostInVPN6)
@@ -71,42 +73,42 @@ func (e *engine) vpnServer(t *testing.T) (*machine, string) {
 func TestContainersWorkBesideHostVPN(t *testing.T) {
 	t.Parallel()
 	const station = "198.51.100.160"
-	e := newEngine(t, nil)
-	client := e.lan.client
-	e.net(t, "sh", "-ec", "ip route replace default via $0; ip -6 route replace default via $1", client4, client6)
-	e.installPlugin(t)
-	server, config := e.vpnServer(t)
-	e.oursNetwork(t, "dual", "--ipv6", "--subnet", "10.71.0.0/24", "--subnet", "fd00:71::/64")
-	e.run(t, "web", "--network", "dual", "-p", "8080:80", "-p", "8080:53/udp")
-	e.run(t, "builtin", "-p", "8081:80")
-	w := newWorld(t, e, ours)
-	w.pids["web"] = e.containerPID(t, "web")
+	e := harness.NewEngine(t, nil)
+	client := e.LAN.Client
+	e.Net(t, "sh", "-ec", "ip route replace default via $0; ip -6 route replace default via $1", harness.Client4, harness.Client6)
+	e.InstallPlugin(t)
+	server, config := vpnServer(t, e)
+	e.WeftNetwork(t, "dual", "--ipv6", "--subnet", "10.71.0.0/24", "--subnet", "fd00:71::/64")
+	e.Run(t, "web", "--network", "dual", "-p", "8080:80", "-p", "8080:53/udp")
+	e.Run(t, "builtin", "-p", "8081:80")
+	w := parity.NewWorld(t, e, harness.Driver)
+	w.PIDs["web"] = e.ContainerPID(t, "web")
 	answers := func(t *testing.T, from, proto, to, want string) {
 		t.Helper()
-		if got := w.dialFrom(from, proto, to, "-wait", patience()); got != want {
+		if got := w.DialFrom(from, proto, to, "-wait", harness.Patience()); got != want {
 			t.Errorf("%s to %s/%s: %s, want %s", from, to, proto, got, want)
 		}
 	}
 	timesOut := func(t *testing.T, from, to string) {
 		t.Helper()
-		if got := w.dialFrom(from, "tcp", to); got != "timeout" {
+		if got := w.DialFrom(from, "tcp", to); got != "timeout" {
 			t.Errorf("%s to %s: %s, want a timeout", from, to, got)
 		}
 	}
-	w.address["distant"], w.address["distant6"] = distant4, distant6
+	w.Address["distant"], w.Address["distant6"] = distant4, distant6
 	clientUses := func(t *testing.T, v4, v6 string) {
 		t.Helper()
-		client.net(t, "sh", "-ec", "ip route replace $0 dev lan0 src $1; ip route replace $2 dev lan0 src $3", host4, v4, host6, v6)
+		client.Net(t, "sh", "-ec", "ip route replace $0 dev lan0 src $1; ip route replace $2 dev lan0 src $3", harness.Host4, v4, harness.Host6, v6)
 	}
 	checkRoutes := func(t *testing.T) {
 		t.Helper()
 		answers(t, "web", "tcp", "distant:7000", "server sees "+hostInVPN4)
 		answers(t, "web", "tcp", "distant6:7000", "server sees "+hostInVPN6)
-		e.sees(t, server, hostInVPN4+":8080", peerInVPN4)
-		e.sees(t, server, "["+hostInVPN6+"]:8080", peerInVPN6)
-		e.sees(t, e.machine, "127.0.0.1:8080", "web")
-		e.sees(t, e.machine, "[::1]:8080", "web")
-		clientUses(t, client4, client6)
+		e.Sees(t, server, hostInVPN4+":8080", peerInVPN4)
+		e.Sees(t, server, "["+hostInVPN6+"]:8080", peerInVPN6)
+		e.Sees(t, e.Machine, "127.0.0.1:8080", "web")
+		e.Sees(t, e.Machine, "[::1]:8080", "web")
+		clientUses(t, harness.Client4, harness.Client6)
 		answers(t, "client", "tcp", "host:8080", "web sees client")
 		answers(t, "client", "tcp", "host6:8080", "web sees client")
 		clientUses(t, distant4, distant6)
@@ -116,67 +118,67 @@ func TestContainersWorkBesideHostVPN(t *testing.T) {
 		}
 		timesOut(t, "client", "host:8081") // the built-in driver
 	}
-	e.sees(t, client, host4+":8081", "builtin")
+	e.Sees(t, client, harness.Host4+":8081", "builtin")
 
 	t.Run("exit node", func(t *testing.T) {
-		e.net(t, "sysctl", "-w", "net.ipv4.conf.all.rp_filter=2")
-		link := wgQuick(t, e.machine, "wgt", config+"Table=off\nFwMark=0x80000\n")
-		e.net(t, "sh", "-ec", exitNodeRules, "add", link)
-		defer e.net(t, "sh", "-ec", exitNodeRules, "del", link)
+		e.Net(t, "sysctl", "-w", "net.ipv4.conf.all.rp_filter=2")
+		link := wgQuick(t, e.Machine, "wgt", config+"Table=off\nFwMark=0x80000\n")
+		e.Net(t, "sh", "-ec", exitNodeRules, "add", link)
+		defer e.Net(t, "sh", "-ec", exitNodeRules, "del", link)
 		checkRoutes(t)
 
-		e.oursNetwork(t, "lan", lanArgs(station+"/28", "-o", "mode=macvlan", "-o", "host_access=true")...)
-		e.run(t, "station", "--network", "lan", "--ip", station, "-p", "8082:80")
-		e.sees(t, e.machine, station+":80", "station")
-		e.sees(t, client, host4+":8082", "station")
+		e.WeftNetwork(t, "lan", lanArgs(station+"/28", "-o", "mode=macvlan", "-o", "host_access=true")...)
+		e.Run(t, "station", "--network", "lan", "--ip", station, "-p", "8082:80")
+		e.Sees(t, e.Machine, station+":80", "station")
+		e.Sees(t, client, harness.Host4+":8082", "station")
 
 		for from, want := range map[string]string{"web": "reaches", "builtin": "prefers table 52"} {
-			if out, _ := e.explain(t, from, distant4+":7000"); !strings.Contains(out, want) {
+			if out, _ := explain(t, e, from, distant4+":7000"); !strings.Contains(out, want) {
 				t.Errorf("weft explain does not say %q: %s", want, out)
 			}
 		}
 	})
 	t.Run("split default route", func(t *testing.T) {
-		link := wgQuick(t, e.machine, "wgz", config+"Table=off\n")
-		e.net(t, "sh", "-ec", "for half in ::/1 8000::/1 0.0.0.0/1 128.0.0.0/1; do ip route add $half dev $0; done", link)
+		link := wgQuick(t, e.Machine, "wgz", config+"Table=off\n")
+		e.Net(t, "sh", "-ec", "for half in ::/1 8000::/1 0.0.0.0/1 128.0.0.0/1; do ip route add $half dev $0; done", link)
 		checkRoutes(t)
 	})
 	t.Run("wg-quick", func(t *testing.T) {
 		// With a strict filter, the host ignores ARP requests from the distant address.
-		client.net(t, "sysctl", "-w", "net.ipv4.conf.all.arp_announce=2")
-		e.net(t, "sysctl", "-w", "net.ipv4.conf.all.rp_filter=1")
-		wgQuick(t, e.machine, "wgq", config)
+		client.Net(t, "sysctl", "-w", "net.ipv4.conf.all.arp_announce=2")
+		e.Net(t, "sysctl", "-w", "net.ipv4.conf.all.rp_filter=1")
+		wgQuick(t, e.Machine, "wgq", config)
 		checkRoutes(t)
 
-		e.oursNetwork(t, "site", "-o", "mode=routed", "--subnet", "10.44.0.0/24")
-		e.run(t, "routed", "--network", "site", "--ip", "10.44.0.9", "-p", "80")
-		client.net(t, "ip", "route", "add", "10.44.0.0/24", "via", host4, "src", distant4)
-		e.sees(t, client, "10.44.0.9:80", distant4)
-		if route := e.net(t, "ip", "route", "get", distant4, "from", "10.44.0.1"); !strings.Contains(route, "dev wgq") {
+		e.WeftNetwork(t, "site", "-o", "mode=routed", "--subnet", "10.44.0.0/24")
+		e.Run(t, "routed", "--network", "site", "--ip", "10.44.0.9", "-p", "80")
+		client.Net(t, "ip", "route", "add", "10.44.0.0/24", "via", harness.Host4, "src", distant4)
+		e.Sees(t, client, "10.44.0.9:80", distant4)
+		if route := e.Net(t, "ip", "route", "get", distant4, "from", "10.44.0.1"); !strings.Contains(route, "dev wgq") {
 			t.Errorf("connections from the routed subnet bypass the VPN: %s", route)
 		}
 
 		// A new network makes the engine move its jump to DOCKER-USER above the kill switch.
-		e.net(t, "iptables", "-I", "FORWARD", "-o", "lan0", "-j", "DROP")
-		e.oursNetwork(t, "later")
-		e.run(t, "proxied", "--network", "later", "-p", "8083:80", "-p", "8083:53/udp")
-		if got := w.dialFrom("client", "udp", "host6:8083", "-wait", patience()); !strings.HasPrefix(got, "proxied sees") {
+		e.Net(t, "iptables", "-I", "FORWARD", "-o", "lan0", "-j", "DROP")
+		e.WeftNetwork(t, "later")
+		e.Run(t, "proxied", "--network", "later", "-p", "8083:80", "-p", "8083:53/udp")
+		if got := w.DialFrom("client", "udp", "host6:8083", "-wait", harness.Patience()); !strings.HasPrefix(got, "proxied sees") {
 			t.Errorf("UDP through the proxy: %s", got)
 		}
-		inVPN := server.net(t, suite.probe, "dial", "-wait", patience(), "udp", "["+hostInVPN6+"]:8083")
+		inVPN := server.Net(t, harness.Suite.Probe, "dial", "-wait", harness.Patience(), "udp", "["+hostInVPN6+"]:8083")
 		if !strings.Contains(inVPN, "proxied") {
 			t.Errorf("UDP through the VPN and the proxy: %s", inVPN)
 		}
-		e.hasMTU(t, "proxied", 1280)
-		e.sees(t, client, "["+host6+"]:8083", "proxied")
-		e.oursNetwork(t, "last") // weft checks the position of its rule in FORWARD
+		hasMTU(t, e, "proxied", 1280)
+		e.Sees(t, client, "["+harness.Host6+"]:8083", "proxied")
+		e.WeftNetwork(t, "last") // weft checks the position of its rule in FORWARD
 		timesOut(t, "client", "host:8080")
 	})
 	timesOut(t, "web", "distant:7000") // the kill switch holds without the tunnel
-	e.net(t, "iptables", "-D", "FORWARD", "-o", "lan0", "-j", "DROP")
+	e.Net(t, "iptables", "-D", "FORWARD", "-o", "lan0", "-j", "DROP")
 	answers(t, "web", "tcp", "distant:7000", "client sees host")
 	waittest.For(t, "weft's rules end with the VPN", func() error {
-		rules := e.net(t, "sh", "-ec", "ip rule; ip -6 rule; nft list chains")
+		rules := e.Net(t, "sh", "-ec", "ip rule; ip -6 rule; nft list chains")
 		if strings.Contains(rules, "fwmark 0x77") || strings.Contains(rules, "reply_route") {
 			return fmt.Errorf("left: %s", rules)
 		}

@@ -10,29 +10,30 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // installHost is a host without weft. It has a D-Bus address of its own.
-type installHost struct{ *engine }
+type installHost struct{ *harness.Engine }
 
 func newInstallHost(t *testing.T, config map[string]any) installHost {
 	t.Helper()
-	needPlugin(t)
-	h := installHost{newEngine(t, config)}
-	h.must(t, "plugin", "rm", pluginName) // The engine's prepared data root has it.
+	harness.NeedPlugin(t)
+	h := installHost{harness.NewEngine(t, config)}
+	h.Must(t, "plugin", "rm", harness.PluginName) // The engine's prepared data root has it.
 	return h
 }
 
-func (h installHost) bus() string    { return filepath.Join(h.dir, "bus") }
+func (h installHost) bus() string    { return filepath.Join(h.Dir, "bus") }
 func (h installHost) busEnv() string { return "DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + h.bus() }
 
 // prints runs the bundle's command. Its output or its error must have the text, and no password.
 func (h installHost) prints(t *testing.T, line, want string) {
 	t.Helper()
-	command := []string{"env", h.busEnv(), filepath.Join(suite.bundle, "weft")}
-	out, err := h.asUser(slices.Concat(command, strings.Fields(line), []string{"--bin-dir", h.home()})...)
+	command := []string{"env", h.busEnv(), filepath.Join(harness.Suite.Bundle, "weft")}
+	out, err := h.AsUser(slices.Concat(command, strings.Fields(line), []string{"--bin-dir", h.Home()})...)
 	if strings.Contains(out, "hunter2") {
 		t.Errorf("weft %s shows the password:\n%s", line, out)
 	}
@@ -43,8 +44,8 @@ func (h installHost) prints(t *testing.T, line, want string) {
 
 func (h installHost) wantNoWeft(t *testing.T) {
 	t.Helper()
-	files, _ := os.ReadDir(h.home()) // The directory may not exist.
-	if plugins := h.must(t, "plugin", "ls", "-q"); plugins != "" || len(files) > 0 {
+	files, _ := os.ReadDir(h.Home()) // The directory may not exist.
+	if plugins := h.Must(t, "plugin", "ls", "-q"); plugins != "" || len(files) > 0 {
 		t.Fatalf("the host has the plugins %q and the files %v", plugins, files)
 	}
 }
@@ -57,28 +58,28 @@ func (h installHost) startFirewalld(t *testing.T) {
 		t.Fatal(err)
 	}
 	start := func(args ...string) {
-		c := h.inNet(args...)
+		c := h.InNet(args...)
 		if err := c.Start(); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { end(c) })
+		t.Cleanup(func() { harness.KillProcess(c) })
 	}
 	start("dbus-daemon", "--config-file="+h.bus()+".conf", "--nofork", "--nopidfile")
 	waittest.For(t, "the bus starts", func() error {
 		_, err := os.Stat(h.bus())
 		return err
 	})
-	dir := filepath.Join(h.dir, "firewalld")
+	dir := filepath.Join(h.Dir, "firewalld")
 	start("env", h.busEnv(), "firewalld", "--nofork", "--nopid", "--system-config", dir, "--log-file", dir+".log")
 	waittest.For(t, "firewalld starts", func() error {
-		_, err := output(h.inNet("env", h.busEnv(), "firewall-cmd", "--state"))
+		_, err := harness.Output(h.InNet("env", h.busEnv(), "firewall-cmd", "--state"))
 		return err
 	})
 }
 
 func (h installHost) firewallCmd(t *testing.T, args ...string) string {
 	t.Helper()
-	return strings.TrimSpace(h.net(t, append([]string{"env", h.busEnv(), "firewall-cmd"}, args...)...))
+	return strings.TrimSpace(h.Net(t, append([]string{"env", h.busEnv(), "firewall-cmd"}, args...)...))
 }
 
 func TestInstallUndoesUpgradesAndUninstalls(t *testing.T) {
@@ -88,29 +89,29 @@ func TestInstallUndoesUpgradesAndUninstalls(t *testing.T) {
 	h.prints(t, "install LOG_LEVEL=loud", "exit status 2")
 	h.prints(t, "install engine.source=/missing.sock", "exit status 2")
 	h.wantNoWeft(t)
-	h.serve(t, "tcp:9324")
+	h.Serve(t, "tcp:9324")
 	h.prints(t, "install METRICS=:9324", "exit status 1")
 	h.wantNoWeft(t)
 
-	h.must(t, "plugin", "create", pluginName, releasetest.Bundle(t, laterRelease))
-	h.must(t, "plugin", "set", pluginName, "HISTORY=48h")
-	h.must(t, "plugin", "enable", pluginName)
-	h.oursNetwork(t, "net1")
-	h.run(t, "web", "--network", "net1")
+	h.Must(t, "plugin", "create", harness.PluginName, releasetest.Bundle(t, laterRelease))
+	h.Must(t, "plugin", "set", harness.PluginName, "HISTORY=48h")
+	h.Must(t, "plugin", "enable", harness.PluginName)
+	h.WeftNetwork(t, "net1")
+	h.Run(t, "web", "--network", "net1")
 	h.prints(t, "install --docker-socket HOST_FIREWALL=true", "+ weft upgrade")
-	for _, want := range []string{"HISTORY=48h", "HOST_FIREWALL=true", h.socket()} {
-		if got := h.settings(t); !strings.Contains(got, want) {
+	for _, want := range []string{"HISTORY=48h", "HOST_FIREWALL=true", h.Socket()} {
+		if got := h.Settings(t); !strings.Contains(got, want) {
 			t.Errorf("the settings lack %s: %s", want, got)
 		}
 	}
-	if out, err := h.installed("status", "endpoints"); !strings.Contains(out, "web") {
+	if out, err := runInstalled(h.Engine, "status", "endpoints"); !strings.Contains(out, "web") {
 		t.Errorf("the endpoint is lost: %v\n%s", err, out)
 	}
 	h.prints(t, "install --docker-socket", "nothing is changed")
 
 	h.prints(t, "uninstall --all", "exit status 1: weft: plugin weft:latest: networks use it")
-	h.must(t, "rm", "-f", "web")
-	h.must(t, "network", "rm", "net1")
+	h.Must(t, "rm", "-f", "web")
+	h.Must(t, "network", "rm", "net1")
 	h.prints(t, "uninstall --all --dry-run", "+ docker plugin rm")
 	h.prints(t, "uninstall --all", "+ docker plugin rm")
 	h.wantNoWeft(t)
@@ -129,17 +130,17 @@ func TestInstallOpensFirewalldOnlyOutwards(t *testing.T) {
 	h := newInstallHost(t, map[string]any{"iptables": false, "ip6tables": false})
 	h.startFirewalld(t)
 	h.firewallCmd(t, "--zone=trusted", "--add-interface=mine0")
-	h.installPlugin(t)
-	h.oursNetwork(t, "shop", "--subnet", "10.77.0.0/24", "-o", "host_firewall=true", "-o", "com.docker.network.bridge.gateway_mode_ipv4=routed")
-	h.run(t, "web", "--network", "shop", "--ip", "10.77.0.2", "-p", "80")
-	client := h.lan.station(t, "laptop", "198.51.100.77/24")
-	client.net(t, "ip", "route", "add", "10.77.0.0/24", "via", host4)
-	client.serve(t, "tcp:80")
+	h.InstallPlugin(t)
+	h.WeftNetwork(t, "shop", "--subnet", "10.77.0.0/24", "-o", "host_firewall=true", "-o", "com.docker.network.bridge.gateway_mode_ipv4=routed")
+	h.Run(t, "web", "--network", "shop", "--ip", "10.77.0.2", "-p", "80")
+	client := h.LAN.Station(t, "laptop", "198.51.100.77/24")
+	client.Net(t, "ip", "route", "add", "10.77.0.0/24", "via", harness.Host4)
+	client.Serve(t, "tcp:80")
 	wantOpen := func(outwards, inwards bool) {
 		t.Helper()
 		waittest.For(t, fmt.Sprintf("open outwards: %v, inwards: %v", outwards, inwards), func() error {
-			out, _ := h.docker("exec", "web", "/probe", "dial", "tcp", "198.51.100.77:80") // The output has the error.
-			in, _ := output(client.inNet(suite.probe, "dial", "tcp", "10.77.0.2:80"))
+			out, _ := h.Docker("exec", "web", "/probe", "dial", "tcp", "198.51.100.77:80") // The output has the error.
+			in, _ := harness.Output(client.InNet(harness.Suite.Probe, "dial", "tcp", "10.77.0.2:80"))
 			if strings.Contains(out, "laptop") != outwards || strings.Contains(in, "web") != inwards {
 				return fmt.Errorf("outwards: %s, inwards: %s", out, in)
 			}
@@ -153,8 +154,8 @@ func TestInstallOpensFirewalldOnlyOutwards(t *testing.T) {
 	h.firewallCmd(t, "--zone=trusted", "--add-source=198.51.100.77")
 	wantOpen(true, true)
 
-	h.must(t, "rm", "-f", "web")
-	h.must(t, "network", "rm", "shop")
+	h.Must(t, "rm", "-f", "web")
+	h.Must(t, "network", "rm", "shop")
 	h.prints(t, "uninstall --all", "+ firewall-cmd --permanent --zone=trusted --remove-interface=wfb+")
 	if got := h.firewallCmd(t, "--zone=trusted", "--list-interfaces"); got != "mine0" {
 		t.Errorf("the zone has the interfaces %q, want only the user's", got)

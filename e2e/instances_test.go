@@ -9,124 +9,116 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
-
-// instance installs another plugin on the host, and returns a copy of the engine whose methods address that plugin.
-func (e *engine) instance(tb testing.TB, plugin string, settings ...string) *engine {
-	tb.Helper()
-	other := *e
-	other.plugin = plugin
-	other.installPlugin(tb, settings...)
-	return &other
-}
 
 // TestLocalAndSwarmInstancesDoNotInterfere follows the documentation for a swarm's nodes: one plugin for local networks
 // and one for those of the swarm, with only SCOPE set. Neither changes the other's objects, whatever happens to one of
 // them.
 func TestLocalAndSwarmInstancesDoNotInterfere(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.installPlugin(t)
-	swarm := e.instance(t, "weft-swarm", "SCOPE=global")
-	e.initSwarm(t)
-	e.oursNetwork(t, "net1")
-	e.must(t, "network", "create", "-d", "weft-swarm:latest", "--ipam-driver", "weft-swarm:latest", "--attachable", "green")
-	e.run(t, "web", "--network", "net1", "-p", "8080:80", "-p", "8053:53/udp")
-	e.run(t, "near", "--network", "net1")
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	swarm := e.Instance(t, "weft-swarm", "SCOPE=global")
+	e.InitSwarm(t)
+	e.WeftNetwork(t, "net1")
+	e.Must(t, "network", "create", "-d", "weft-swarm:latest", "--ipam-driver", "weft-swarm:latest", "--attachable", "green")
+	e.Run(t, "web", "--network", "net1", "-p", "8080:80", "-p", "8053:53/udp")
+	e.Run(t, "near", "--network", "net1")
 	for _, name := range []string{"one", "two"} {
-		e.run(t, name, "--network", "green")
+		e.Run(t, name, "--network", "green")
 	}
 	check := func() {
 		t.Helper()
-		e.sees(t, e.lan.client, host4+":8080", client4)
-		e.dials(t, "near", e.address(t, "web", "net1"), "web")
-		e.dials(t, "one", e.address(t, "two", "green"), "two")
+		e.Sees(t, e.LAN.Client, harness.Host4+":8080", harness.Client4)
+		e.Dials(t, "near", e.Address(t, "web", "net1"), "web")
+		e.Dials(t, "one", e.Address(t, "two", "green"), "two")
 	}
 	check()
-	before := e.linkNames(t)
-	s := startStream(t, e.lan.client, host4+":8080")
-	flow := startFlow(t, e.lan.client, host4+":8053")
-	for _, p := range []*engine{e, swarm} {
-		p.killPlugin(t)
-		p.waitPlugin(t)
+	before := linkNames(t, e)
+	s := harness.StartStream(t, e.LAN.Client, harness.Host4+":8080")
+	flow := harness.StartFlow(t, e.LAN.Client, harness.Host4+":8053")
+	for _, p := range []*harness.Engine{e, swarm} {
+		p.KillPlugin(t)
+		p.WaitPlugin(t)
 		check()
-		if after := e.linkNames(t); after != before {
+		if after := linkNames(t, e); after != before {
 			t.Errorf("links before:\n%s\nafter a kill:\n%s", before, after)
 		}
 	}
-	flow.checkNoLoss(t)
-	s.finish(t, "either instance killed")
-	e.cutPower(t)
-	swarm.daemon = e.daemon
-	e.waitPlugin(t)
-	swarm.waitPlugin(t)
-	e.must(t, "start", "web", "near")
-	e.allow("forgotten, it was never joined", 0, 4, "a start that fails while the swarm is not ready leaves its endpoint, which weft removes after a minute")
+	flow.CheckNoLoss(t)
+	s.Finish(t, "either instance killed")
+	e.CutPower(t)
+	swarm.Daemon = e.Daemon
+	e.WaitPlugin(t)
+	swarm.WaitPlugin(t)
+	e.Must(t, "start", "web", "near")
+	e.Allow("forgotten, it was never joined", 0, 4, "a start that fails while the swarm is not ready leaves its endpoint, which weft removes after a minute")
 	waittest.For(t, "the swarm's containers start", func() error {
-		_, err := e.docker("start", "one", "two")
+		_, err := e.Docker("start", "one", "two")
 		return err
 	})
 	check()
-	e.must(t, "rm", "-f", "one", "two")
-	e.must(t, "network", "rm", "green")
-	e.sees(t, e.lan.client, host4+":8080", client4)
-	e.removeAll(t)
-	for _, p := range []*engine{e, swarm} {
-		p.checkClean(t)
+	e.Must(t, "rm", "-f", "one", "two")
+	e.Must(t, "network", "rm", "green")
+	e.Sees(t, e.LAN.Client, harness.Host4+":8080", harness.Client4)
+	e.RemoveAll(t)
+	for _, p := range []*harness.Engine{e, swarm} {
+		p.CheckClean(t)
 	}
-	e.must(t, "swarm", "leave", "--force")
+	e.Must(t, "swarm", "leave", "--force")
 }
 
 // TestTwoInstancesShareAddressServerAndOVS gives two instances one address server and one Open vSwitch. Neither
 // instance may mistake the other's addresses or ports for orphans.
 func TestTwoInstancesShareAddressServerAndOVS(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.installPlugin(t)
-	both := []*engine{e, e.instance(t, "weft-two", "INSTANCE=two")}
-	s, v := e.lan.addressServer(t), e.startOVS(t, "br0")
-	v.ctl(t, "set-manager", "punix:"+filepath.Join(both[0].state(t), "ovsdb.sock"), "punix:"+filepath.Join(both[1].state(t), "ovsdb.sock"))
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	both := []*harness.Engine{e, e.Instance(t, "weft-two", "INSTANCE=two")}
+	s, v := e.LAN.AddressServer(t), e.StartOVS(t, "br0")
+	v.Ctl(t, "set-manager", "punix:"+filepath.Join(both[0].State(t), "ovsdb.sock"), "punix:"+filepath.Join(both[1].State(t), "ovsdb.sock"))
 	for _, p := range both {
-		s.admit(t, p, ipam4)
-		(&vswitch{e: p}).awaitSocket(t)
-		e.must(t, "network", "create", "-d", p.plugin+":latest", "--ipam-driver", p.plugin+":latest", "-o", "bridge=ovs:br0",
-			"--ipam-opt", "server=https://"+ipam4+":8443", "--ipam-opt", "server.spare=1", p.plugin)
-		e.run(t, p.plugin+"-a", "--network", p.plugin)
-		e.run(t, p.plugin+"-b", "--network", p.plugin)
+		s.Admit(t, p, harness.IPAM4)
+		(&harness.VSwitch{E: p}).AwaitSocket(t)
+		e.Must(t, "network", "create", "-d", p.Plugin+":latest", "--ipam-driver", p.Plugin+":latest", "-o", "bridge=ovs:br0",
+			"--ipam-opt", "server=https://"+harness.IPAM4+":8443", "--ipam-opt", "server.spare=1", p.Plugin)
+		e.Run(t, p.Plugin+"-a", "--network", p.Plugin)
+		e.Run(t, p.Plugin+"-b", "--network", p.Plugin)
 	}
-	check := func(plugins []*engine) {
+	check := func(plugins []*harness.Engine) {
 		t.Helper()
 		for _, p := range plugins {
-			e.dials(t, p.plugin+"-a", e.address(t, p.plugin+"-b", p.plugin), p.plugin+"-b")
-			s.knows(t, e, p.plugin+"-b", p.plugin)
+			e.Dials(t, p.Plugin+"-a", e.Address(t, p.Plugin+"-b", p.Plugin), p.Plugin+"-b")
+			s.Knows(t, e, p.Plugin+"-b", p.Plugin)
 		}
-		s.grants(t, 3*len(plugins))
+		s.Grants(t, 3*len(plugins))
 		waittest.For(t, "two ports for each instance", func() error {
-			if ports := strings.Fields(v.ctl(t, "list-ports", "br0")); len(ports) != 2*len(plugins) {
+			if ports := strings.Fields(v.Ctl(t, "list-ports", "br0")); len(ports) != 2*len(plugins) {
 				return fmt.Errorf("%q", ports)
 			}
 			return nil
 		})
 	}
 	check(both)
-	ports := v.ctl(t, "--columns=_uuid,name", "--format=table", "list", "port")
+	ports := v.Ctl(t, "--columns=_uuid,name", "--format=table", "list", "port")
 	for _, p := range both {
-		p.killPlugin(t)
-		p.waitPlugin(t)
+		p.KillPlugin(t)
+		p.WaitPlugin(t)
 		check(both)
 	}
-	if now := v.ctl(t, "--columns=_uuid,name", "--format=table", "list", "port"); now != ports {
+	if now := v.Ctl(t, "--columns=_uuid,name", "--format=table", "list", "port"); now != ports {
 		t.Errorf("ports before:\n%s\nafter the kills:\n%s", ports, now)
 	}
 	for i, p := range both {
-		e.must(t, "rm", "-f", p.plugin+"-a", p.plugin+"-b")
-		e.must(t, "network", "rm", p.plugin)
+		e.Must(t, "rm", "-f", p.Plugin+"-a", p.Plugin+"-b")
+		e.Must(t, "network", "rm", p.Plugin)
 		check(both[i+1:])
 	}
-	s.unused(t)
+	s.Unused(t)
 	for _, p := range both {
-		p.checkClean(t)
+		p.CheckClean(t)
 	}
 }
 
@@ -134,17 +126,17 @@ func TestTwoInstancesShareAddressServerAndOVS(t *testing.T) {
 // stay in force while the other one changes or the other plugin is killed.
 func TestPoliciesOfTwoInstancesAreIndependent(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.installPlugin(t)
-	second := e.instance(t, "second", "INSTANCE=second")
-	e.oursNetwork(t, "mine", "-o", "policy=closed", "-o", "allow=web -> api tcp 80")
-	e.must(t, "network", "create", "-d", "second:latest", "--ipam-driver", "second:latest", "-o", "policy=closed", "-o", "allow=api -> web tcp 80", "theirs")
-	boxes := map[string]box{}
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	second := e.Instance(t, "second", "INSTANCE=second")
+	e.WeftNetwork(t, "mine", "-o", "policy=closed", "-o", "allow=web -> api tcp 80")
+	e.Must(t, "network", "create", "-d", "second:latest", "--ipam-driver", "second:latest", "-o", "policy=closed", "-o", "allow=api -> web tcp 80", "theirs")
+	boxes := map[string]harness.Container{}
 	for _, network := range []string{"mine", "theirs"} {
 		for _, group := range []string{"web", "api"} {
 			name := network + "-" + group
-			e.run(t, name, "--network", "name="+network+",driver-opt=group="+group)
-			boxes[name] = box{e, name, e.addresses(t, name, network)}
+			e.Run(t, name, "--network", "name="+network+",driver-opt=group="+group)
+			boxes[name] = harness.Container{Engine: e, Name: name, Addrs: e.Addresses(t, name, network)}
 		}
 	}
 	check := func(when string, passes ...string) {
@@ -154,56 +146,56 @@ func TestPoliciesOfTwoInstancesAreIndependent(t *testing.T) {
 				if from == to {
 					continue
 				}
-				target := "tcp/" + o.addrs[0] + ":80"
+				target := "tcp/" + o.Addrs[0] + ":80"
 				way := from + ">" + to
 				if slices.Contains(passes, way) {
-					b.gets(t, target)
-				} else if out, err := b.probe("ask", target); err != nil || out == target+" answer" {
+					gets(t, b, target)
+				} else if out, err := b.Probe("ask", target); err != nil || out == target+" answer" {
 					t.Errorf("%s, %s: %s %v", when, way, out, err)
 				}
 			}
 		}
 	}
 	check("at first", "mine-web>mine-api", "theirs-api>theirs-web")
-	e.setPolicy(t, "mine", "policy=open\n")
+	e.SetPolicy(t, "mine", "policy=open\n")
 	check("after a change of one", "mine-web>mine-api", "mine-api>mine-web", "theirs-api>theirs-web")
-	for _, p := range []*engine{e, second} {
-		p.killPlugin(t)
-		p.waitPlugin(t)
+	for _, p := range []*harness.Engine{e, second} {
+		p.KillPlugin(t)
+		p.WaitPlugin(t)
 	}
 	check("after kills", "mine-web>mine-api", "mine-api>mine-web", "theirs-api>theirs-web")
-	e.must(t, "rm", "-f", "theirs-web", "theirs-api")
-	e.must(t, "network", "rm", "theirs")
+	e.Must(t, "rm", "-f", "theirs-web", "theirs-api")
+	e.Must(t, "network", "rm", "theirs")
 	delete(boxes, "theirs-web")
 	delete(boxes, "theirs-api")
 	check("alone", "mine-web>mine-api", "mine-api>mine-web")
-	e.removeAll(t)
-	for _, p := range []*engine{e, second} {
-		p.checkClean(t)
+	e.RemoveAll(t)
+	for _, p := range []*harness.Engine{e, second} {
+		p.CheckClean(t)
 	}
 }
 
 // neighbor is a second instance on a host, with its own network and container. Changes to the
 // first instance must not affect it.
 type neighbor struct {
-	*engine
+	*harness.Engine
 	table string // the instance's nftables rules at the start
 }
 
-func (e *engine) neighbor(tb testing.TB) neighbor {
+func newNeighbor(tb testing.TB, e *harness.Engine) neighbor {
 	tb.Helper()
-	second := e.instance(tb, "second", "INSTANCE=second")
-	e.must(tb, "network", "create", "-d", "second:latest", "--ipam-driver", "second:latest", "--ipv6",
+	second := e.Instance(tb, "second", "INSTANCE=second")
+	e.Must(tb, "network", "create", "-d", "second:latest", "--ipam-driver", "second:latest", "--ipv6",
 		"--subnet", "10.219.0.0/24", "--subnet", "fd00:219::/64", "theirs")
-	e.run(tb, "twin", "--network", "theirs", "-p", "8090:80")
-	n := neighbor{engine: second}
+	e.Run(tb, "twin", "--network", "theirs", "-p", "8090:80")
+	n := neighbor{Engine: second}
 	n.table = n.rules(tb)
 	return n
 }
 
 func (n neighbor) rules(tb testing.TB) string {
 	tb.Helper()
-	return n.net(tb, "nft", "list", "table", "inet", "weft_second")
+	return n.Net(tb, "nft", "list", "table", "inet", "weft_second")
 }
 
 // untouched fails unless the neighbor's rules are unchanged and its port responds at these addresses of the host.
@@ -213,24 +205,24 @@ func (n neighbor) untouched(tb testing.TB, host ...string) {
 		tb.Errorf("the rules of the second instance changed:\nbefore %s\nafter  %s", n.table, now)
 	}
 	for _, a := range host {
-		n.sees(tb, n.lan.client, a+":8090", "twin")
+		n.Sees(tb, n.LAN.Client, a+":8090", "twin")
 	}
 }
 
 // leaves removes the second instance, with its container and network, from the host.
 func (n neighbor) leaves(tb testing.TB) {
 	tb.Helper()
-	n.must(tb, "rm", "-f", "twin")
-	n.must(tb, "network", "rm", "theirs")
-	n.checkAddresses(tb)
-	n.must(tb, "plugin", "rm", "-f", "second")
+	n.Must(tb, "rm", "-f", "twin")
+	n.Must(tb, "network", "rm", "theirs")
+	n.CheckAddresses(tb)
+	n.Must(tb, "plugin", "rm", "-f", "second")
 }
 
 // linkNames returns the names of the host's links, with the bridges of which they are ports.
-func (e *engine) linkNames(tb testing.TB) string {
+func linkNames(tb testing.TB, e *harness.Engine) string {
 	tb.Helper()
 	var names []string
-	for _, l := range e.links(tb) {
+	for _, l := range e.Links(tb) {
 		names = append(names, l.Name+" "+l.Master)
 	}
 	slices.Sort(names)

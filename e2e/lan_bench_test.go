@@ -7,47 +7,50 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/parity"
 )
 
 // lanArgs returns the arguments for a network on the tests' LAN, with a free range.
 func lanArgs(ipRange string, more ...string) []string {
-	return append([]string{"-o", "parent=lan0", "--subnet", "198.51.100.0/24", "--ip-range", ipRange, "--gateway", client4}, more...)
+	return append([]string{"-o", "parent=lan0", "--subnet", "198.51.100.0/24", "--ip-range", ipRange, "--gateway", harness.Client4}, more...)
 }
 
 // BenchmarkConnectMacvlan times connecting and disconnecting a container, with the built-in macvlan and weft's on one
 // parent.
 func BenchmarkConnectMacvlan(b *testing.B) {
-	e := newEngine(b, nil)
-	e.installPlugin(b)
-	e.must(b, slices.Concat([]string{"network", "create", "-d", "macvlan"}, lanArgs("198.51.100.128/27"), []string{"theirs"})...)
-	e.oursNetwork(b, "ours", lanArgs("198.51.100.160/27", "-o", "mode=macvlan", "-o", "probe=false")...)
-	e.compareConnect(b, "macvlan")
+	e := harness.NewEngine(b, nil)
+	e.InstallPlugin(b)
+	e.Must(b, slices.Concat([]string{"network", "create", "-d", "macvlan"}, lanArgs("198.51.100.128/27"), []string{"theirs"})...)
+	e.WeftNetwork(b, "ours", lanArgs("198.51.100.160/27", "-o", "mode=macvlan", "-o", "probe=false")...)
+	compareConnect(b, e, "macvlan")
 }
 
 // BenchmarkLANThroughput sends from a container to the LAN, on the built-in macvlan and on weft's
 // in turn. It also sends from the host to a container, on a bridge and on a macvlan with host
 // access.
 func BenchmarkLANThroughput(b *testing.B) {
-	e := newEngine(b, nil)
-	e.installPlugin(b)
-	e.lan.client.serve(b, "tcp:7000")
-	w := newWorld(b, e, ours)
-	w.create("theirs", append([]string{"network", "create", "-d", "macvlan"}, lanArgs("198.51.100.128/27")...))
-	w.network("ours", lanArgs("198.51.100.160/27", "-o", "mode=macvlan", "-o", "host_access=true")...)
-	w.network("bridged", "--subnet", net1)
+	e := harness.NewEngine(b, nil)
+	e.InstallPlugin(b)
+	e.LAN.Client.Serve(b, "tcp:7000")
+	w := parity.NewWorld(b, e, harness.Driver)
+	w.Create("theirs", append([]string{"network", "create", "-d", "macvlan"}, lanArgs("198.51.100.128/27")...))
+	w.Network("ours", lanArgs("198.51.100.160/27", "-o", "mode=macvlan", "-o", "host_access=true")...)
+	w.Network("bridged", "--subnet", net1)
 	for _, n := range []string{"theirs", "ours", "bridged"} {
-		w.run("on-"+n, "--network", n)
+		w.Run("on-"+n, "--network", n)
 	}
-	w.readContainers()
-	w.settle()
+	w.ReadContainers()
+	w.Settle()
 	rate := map[string][]float64{}
 	measure := func(name, from, to string) {
 		b.Helper()
-		addr, err := w.target(to)
+		addr, err := w.Target(to)
 		if err != nil {
 			b.Fatal(err)
 		}
-		out, err := output(w.at(from, suite.probe, "send", addr, turnLength))
+		out, err := harness.Output(w.At(from, harness.Suite.Probe, "send", addr, turnLength))
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -74,6 +77,6 @@ func BenchmarkLANThroughput(b *testing.B) {
 	for name := range rate {
 		b.ReportMetric(mid(name), name+"-Gbit/s")
 	}
-	w.close()
-	e.checkClean(b)
+	w.Close()
+	e.CheckClean(b)
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/parity"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -21,10 +23,10 @@ const (
 )
 
 // advertise sends a router advertisement on the LAN, and gives the router an address in the prefix.
-func (w *world) advertise(prefix string) error {
-	c := w.e.lan.client
+func advertise(w *parity.World, prefix string) error {
+	c := w.Engine.LAN.Client
 	// The probe cannot bind to the link-local address until duplicate address detection has ended.
-	out, err := output(c.inNet("ip", "-6", "-o", "addr", "show", "dev", "lan0", "scope", "link", "-tentative"))
+	out, err := harness.Output(c.InNet("ip", "-6", "-o", "addr", "show", "dev", "lan0", "scope", "link", "-tentative"))
 	if err != nil {
 		return err
 	}
@@ -32,15 +34,15 @@ func (w *world) advertise(prefix string) error {
 	if len(f) < 4 {
 		return errors.New("the router's link-local address is missing or tentative")
 	}
-	w.learn("router", netip.MustParsePrefix(f[3]).Addr().String())
+	w.Learn("router", netip.MustParsePrefix(f[3]).Addr().String())
 	for _, command := range [][]string{
 		{"ip", "addr", "replace", netip.MustParsePrefix(prefix).Addr().Next().String() + "/64", "dev", "lan0", "nodad"},
 		// A neighbor advertisement says whether its sender is a router. Hosts delete their routes through a neighbor
 		// that stops being one.
 		{"sh", "-c", "echo 1 >/proc/sys/net/ipv6/conf/lan0/forwarding"},
-		{suite.probe, "advertise", "lan0", prefix, advertisedMTU},
+		{harness.Suite.Probe, "advertise", "lan0", prefix, advertisedMTU},
 	} {
-		if _, err := output(c.inNet(command...)); err != nil {
+		if _, err := harness.Output(c.InNet(command...)); err != nil {
 			return err
 		}
 	}
@@ -49,19 +51,19 @@ func (w *world) advertise(prefix string) error {
 
 // advertised sends router advertisements and reports whether the named receiver gets them, whatever their effect. The
 // host always receives them.
-func advertised(who, prefix string) func(*world) string {
-	return func(w *world) string {
-		before, err := w.advertisements(who)
+func advertised(who, prefix string) func(*parity.World) string {
+	return func(w *parity.World) string {
+		before, err := advertisements(w, who)
 		if err != nil {
 			return err.Error()
 		}
-		if err := w.advertiseUntilReceived(prefix, "host", who); err != nil {
+		if err := advertiseUntilReceived(w, prefix, "host", who); err != nil {
 			return err.Error()
 		}
-		after, err := w.advertisements(who)
+		after, err := advertisements(w, who)
 		if err == nil && after == before {
-			time.Sleep(time.Second * suite.slow) // No advertisement may arrive during this time.
-			after, err = w.advertisements(who)
+			time.Sleep(time.Second * harness.Suite.Slow) // No advertisement may arrive during this time.
+			after, err = advertisements(w, who)
 		}
 		if err != nil {
 			return err.Error()
@@ -70,7 +72,7 @@ func advertised(who, prefix string) func(*world) string {
 			return "timeout"
 		}
 		// The kernel counts an advertisement before it processes it, so wait for a second one to be counted.
-		if err := w.advertiseUntilReceived(prefix, who); err != nil {
+		if err := advertiseUntilReceived(w, prefix, who); err != nil {
 			return err.Error()
 		}
 		return "arrives"
@@ -78,16 +80,16 @@ func advertised(who, prefix string) func(*world) string {
 }
 
 // advertiseUntilReceived sends router advertisements until one of the receivers has counted one.
-func (w *world) advertiseUntilReceived(prefix string, receivers ...string) error {
-	before, err := w.advertisements(receivers...)
+func advertiseUntilReceived(w *parity.World, prefix string, receivers ...string) error {
+	before, err := advertisements(w, receivers...)
 	if err != nil {
 		return err
 	}
 	return waittest.Poll(func() error {
-		if err := w.advertise(prefix); err != nil {
+		if err := advertise(w, prefix); err != nil {
 			return err
 		}
-		after, err := w.advertisements(receivers...)
+		after, err := advertisements(w, receivers...)
 		if err == nil && after == before {
 			err = fmt.Errorf("no advertisement arrives at %s", strings.Join(receivers, " or "))
 		}
@@ -96,15 +98,15 @@ func (w *world) advertiseUntilReceived(prefix string, receivers ...string) error
 }
 
 // advertisements returns how many router advertisements the kernel received for the receivers in all.
-func (w *world) advertisements(receivers ...string) (int, error) {
+func advertisements(w *parity.World, receivers ...string) (int, error) {
 	total := 0
 	for _, who := range receivers {
 		read := []string{"cat", "/proc/net/snmp6"}
 		if who != "host" {
 			// Enter only the container's network namespace, because the container's /proc shows only its own processes.
-			read = append([]string{"nsenter", "-t", w.pids[who], "-n"}, read...)
+			read = append([]string{"nsenter", "-t", w.PIDs[who], "-n"}, read...)
 		}
-		out, err := output(w.e.inside(read...))
+		out, err := harness.Output(w.Engine.Inside(read...))
 		if err != nil {
 			return 0, err
 		}
@@ -119,9 +121,9 @@ func (w *world) advertisements(receivers ...string) (int, error) {
 }
 
 // setting6 returns an IPv6 sysctl of an interface of the host or a container.
-func setting6(who, link, name string) func(*world) string {
-	return func(w *world) string {
-		out, err := output(w.at(who, "busybox", "cat", "/proc/sys/net/ipv6/conf/"+link+"/"+name))
+func setting6(who, link, name string) func(*parity.World) string {
+	return func(w *parity.World) string {
+		out, err := harness.Output(w.At(who, "busybox", "cat", "/proc/sys/net/ipv6/conf/"+link+"/"+name))
 		if err != nil {
 			return err.Error()
 		}
@@ -130,7 +132,7 @@ func setting6(who, link, name string) func(*world) string {
 }
 
 // slaacAddrs counts the addresses that a container configured by SLAAC.
-func slaacAddrs(_ *world, ifs []iface) string {
+func slaacAddrs(_ *parity.World, ifs []harness.Iface) string {
 	n := 0
 	for _, a := range ifs[0].Addrs {
 		if netip.MustParsePrefix(advertisedNet).Contains(netip.MustParsePrefix(a).Addr()) {
@@ -141,23 +143,19 @@ func slaacAddrs(_ *world, ifs []iface) string {
 }
 
 // hostRouter returns the host's IPv6 default route.
-func hostRouter(w *world) string {
-	f := strings.Fields(w.e.net(w, "ip", "-6", "route", "show", "default"))
+func hostRouter(w *parity.World) string {
+	f := strings.Fields(w.Engine.Net(w, "ip", "-6", "route", "show", "default"))
 	if len(f) < 7 {
 		return "none"
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if s, ok := w.symbol[f[2]]; ok {
-		f[2] = s
-	}
+	f[2] = w.NameOf(f[2])
 	return strings.Join(f[1:7], " ")
 }
 
 // hostSLAACAddrs counts the host's addresses with a prefix.
-func (w *world) hostSLAACAddrs(prefix string) string {
+func hostSLAACAddrs(w *parity.World, prefix string) string {
 	n := 0
-	for _, l := range w.e.links(w) {
+	for _, l := range w.Engine.Links(w) {
 		for _, a := range l.Addrs {
 			if netip.MustParsePrefix(prefix).Contains(netip.MustParseAddr(a.Local)) {
 				n++
@@ -171,7 +169,7 @@ func (w *world) hostSLAACAddrs(prefix string) string {
 // inside it. Since 27, the engine turns IPv6 off on each interface without an IPv6 address, and has
 // an option to turn it on for one.
 func onlyForContainer() []string {
-	if suite.version.major < 27 {
+	if harness.Suite.Version.Major < 27 {
 		return []string{"--network", "lan", "--sysctl", "net.ipv6.conf.all.disable_ipv6=0"}
 	}
 	return []string{"--network", "name=lan,driver-opt=com.docker.network.endpoint.sysctls=net.ipv6.conf.IFNAME.disable_ipv6=0"}
@@ -180,7 +178,7 @@ func onlyForContainer() []string {
 // advertisedRoutes returns the arguments for a container on the network lan that accepts advertised
 // routes of up to 64 bits, as in docs/lan.md.
 func advertisedRoutes() []string {
-	if suite.version.major < 27 {
+	if harness.Suite.Version.Major < 27 {
 		return []string{"--network", "lan", "--sysctl", "net.ipv6.conf.eth0.accept_ra_rt_info_max_plen=64"}
 	}
 	return []string{"--network", "name=lan,driver-opt=com.docker.network.endpoint.sysctls=net.ipv6.conf.IFNAME.accept_ra_rt_info_max_plen=64"}
@@ -189,14 +187,14 @@ func advertisedRoutes() []string {
 // routerTable checks which settings a container takes from the advertisements of the LAN's router. The engine decides
 // whether the container has IPv6 at all, and the kernel the rest; the drivers have no influence. These groups must come
 // last, because the host accepts the advertisements too, and keeps the settings.
-func routerTable(kind string) []group {
+func routerTable(kind string) []parity.Group {
 	const (
 		own4, own6 = "198.51.100.0/24 dev eth0, ", "2001:db8:1::/64 dev eth0, "
 		made6      = "2001:db8:2::/64 dev eth0, "
 		learned    = "default via router dev eth0"
 		given      = "default via client dev eth0"
 	)
-	var list []group
+	var list []parity.Group
 	for _, x := range []struct {
 		name                       string
 		args                       []string
@@ -232,31 +230,31 @@ func routerTable(kind string) []group {
 		if kind == "ipvlan" && !x.ipvlan {
 			continue
 		}
-		steps := []probe{
-			{name: "advertisement", run: advertised("alpha", advertisedNet), want: x.arrives},
-			{name: "addresses made of its prefix", run: fact("alpha", slaacAddrs), want: x.made},
-			{name: "routes", run: fact("alpha", routes), want: x.routes},
-			{name: "MTU of IPv6", run: setting6("alpha", "eth0", "mtu"), want: x.mtu},
-			{name: "interface", run: fact("alpha", interfaceFacts), want: "eth0 mtu 1500 up"},
-			{name: "accept_ra", run: setting6("alpha", "eth0", "accept_ra"), want: "1"},
-			{name: "disable_ipv6", run: setting6("alpha", "eth0", "disable_ipv6"), want: x.off},
+		steps := []parity.Probe{
+			{Name: "advertisement", Run: advertised("alpha", advertisedNet), Want: x.arrives},
+			{Name: "addresses made of its prefix", Run: parity.Fact("alpha", slaacAddrs), Want: x.made},
+			{Name: "routes", Run: parity.Fact("alpha", parity.Routes), Want: x.routes},
+			{Name: "MTU of IPv6", Run: setting6("alpha", "eth0", "mtu"), Want: x.mtu},
+			{Name: "interface", Run: parity.Fact("alpha", interfaceFacts), Want: "eth0 mtu 1500 up"},
+			{Name: "accept_ra", Run: setting6("alpha", "eth0", "accept_ra"), Want: "1"},
+			{Name: "disable_ipv6", Run: setting6("alpha", "eth0", "disable_ipv6"), Want: x.off},
 		}
 		if x.name == ", no IPv6 gateway" {
-			steps[2].differs = map[int]string{0: own4 + own6 + made6 + "default via 2001:db8:1::a00 dev eth0, " + given + ", " + learned}
-			steps[2].why = "the built-in driver takes an address that nobody has for the gateway"
+			steps[2].Differs = map[int]string{0: own4 + own6 + made6 + "default via 2001:db8:1::a00 dev eth0, " + given + ", " + learned}
+			steps[2].Why = "the built-in driver takes an address that nobody has for the gateway"
 		}
 		if x.beyond != "" {
-			steps = append(steps, probe{name: "beyond the router, ping", run: ping("alpha", "beyond6"), want: x.beyond})
+			steps = append(steps, parity.Probe{Name: "beyond the router, ping", Run: parity.Ping("alpha", "beyond6"), Want: x.beyond})
 		}
-		list = append(list, group{
-			name: kind + ", router advertisement" + x.name, twin: kind, steps: steps,
-			setup: func(w *world) {
-				w.beyond()
-				w.onLAN("lan", kind, x.args...)
+		list = append(list, parity.Group{
+			Name: kind + ", router advertisement" + x.name, BuiltinDriver: kind, Steps: steps,
+			Setup: func(w *parity.World) {
+				beyond(w)
+				onLAN(w, "lan", kind, x.args...)
 				if x.run == nil {
 					x.run = []string{"--network", "lan"}
 				}
-				w.run("alpha", x.run...)
+				w.Run("alpha", x.run...)
 			},
 		})
 	}
@@ -269,30 +267,30 @@ func routerTable(kind string) []group {
 func TestHostAcceptsRouterAdvertisementsWhenForwarding(t *testing.T) {
 	t.Parallel()
 	w := newLANWorld(t)
-	e := w.e
-	w.beyond()
+	e := w.Engine
+	beyond(w)
 	// Set the sysctls explicitly, because the defaults of new namespaces depend on the machine.
-	if out, err := output(e.inside("sh", "-c", "cd /proc/sys/net/ipv6/conf && echo 0 >all/forwarding && echo 1 >lan0/accept_ra")); err != nil {
+	if out, err := harness.Output(e.Inside("sh", "-c", "cd /proc/sys/net/ipv6/conf && echo 0 >all/forwarding && echo 1 >lan0/accept_ra")); err != nil {
 		t.Fatalf("%v %s", err, out)
 	}
-	learned := func(prefix string) []probe {
-		return []probe{
-			{name: "default route", run: hostRouter, want: "via router dev lan0 proto ra"},
-			{name: "addresses of " + prefix, run: func(w *world) string { return w.hostSLAACAddrs(prefix) }, want: "1"},
-			{name: "beyond the router", run: ping("host", "beyond6"), want: "answer"},
+	learned := func(prefix string) []parity.Probe {
+		return []parity.Probe{
+			{Name: "default route", Run: hostRouter, Want: "via router dev lan0 proto ra"},
+			{Name: "addresses of " + prefix, Run: func(w *parity.World) string { return hostSLAACAddrs(w, prefix) }, Want: "1"},
+			{Name: "beyond the router", Run: parity.Ping("host", "beyond6"), Want: "answer"},
 		}
 	}
-	w.check("", probe{name: "advertisement", run: advertised("host", advertisedNet), want: "arrives"})
-	w.check("before: ", learned(advertisedNet)...)
-	w.onLAN("lan", "macvlan", lan6Args("-o", "host_access=true")...)
-	w.run("alpha", "--network", "lan")
-	w.ready()
-	w.check("", probe{name: "the host forwards", run: setting6("host", "all", "forwarding"), want: "1"},
-		probe{name: "accept_ra", run: setting6("host", "lan0", "accept_ra"), want: "2"})
-	w.check("with a network: ", learned(advertisedNet)...)
-	w.check("", probe{name: "second advertisement", run: advertised("host", advertisedNet2), want: "arrives"})
-	w.check("advertised since: ", learned(advertisedNet2)...)
-	w.check("", probe{name: "host to container", run: dial("host", "tcp", "alpha6:80"), want: "alpha sees host"})
-	w.close()
-	e.checkClean(t)
+	w.Check("", parity.Probe{Name: "advertisement", Run: advertised("host", advertisedNet), Want: "arrives"})
+	w.Check("before: ", learned(advertisedNet)...)
+	onLAN(w, "lan", "macvlan", lan6Args("-o", "host_access=true")...)
+	w.Run("alpha", "--network", "lan")
+	ready(w)
+	w.Check("", parity.Probe{Name: "the host forwards", Run: setting6("host", "all", "forwarding"), Want: "1"},
+		parity.Probe{Name: "accept_ra", Run: setting6("host", "lan0", "accept_ra"), Want: "2"})
+	w.Check("with a network: ", learned(advertisedNet)...)
+	w.Check("", parity.Probe{Name: "second advertisement", Run: advertised("host", advertisedNet2), Want: "arrives"})
+	w.Check("advertised since: ", learned(advertisedNet2)...)
+	w.Check("", parity.Probe{Name: "host to container", Run: parity.Dial("host", "tcp", "alpha6:80"), Want: "alpha sees host"})
+	w.Close()
+	e.CheckClean(t)
 }

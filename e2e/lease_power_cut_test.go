@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -15,36 +16,36 @@ import (
 // unexpired leases of both IP families, and the server confirms them when it is back.
 func TestUnexpiredLeasesAreReusedAfterPowerCut(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.installPlugin(t)
-	s := e.lan.dhcpHost(t)
-	s.stop()
-	s.args = append(s.args, "--dhcp-range=2001:db8:1::600,2001:db8:1::6ff,64,12h")
-	s.start(t)
-	e.leaseNetwork(t, "lan", "lan0", append(onMacvlan, "--ipv6", "--subnet", "2001:db8:1::/64", "--ipam-opt", "dhcp_timeout=3s")...)
-	before := e.leased(t, s, "alpha", "lan", "--restart", "always")
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	s := e.LAN.DHCPHost(t)
+	s.Stop()
+	s.Args = append(s.Args, "--dhcp-range=2001:db8:1::600,2001:db8:1::6ff,64,12h")
+	s.Start(t)
+	e.LeaseNetwork(t, "lan", "lan0", append(onMacvlan, "--ipv6", "--subnet", "2001:db8:1::/64", "--ipam-opt", "dhcp_timeout=3s")...)
+	before := runLeased(t, e, s, "alpha", "lan", "--restart", "always")
 	const addresses = "{{with .NetworkSettings.Networks.lan}}{{.IPAddress}} {{.GlobalIPv6Address}} {{.MacAddress}}{{end}}"
-	want := e.must(t, "inspect", "-f", addresses, "alpha")
+	want := e.Must(t, "inspect", "-f", addresses, "alpha")
 
-	s.stop()
-	e.boot(t)
-	e.waitPlugin(t)
+	s.Stop()
+	e.Boot(t)
+	e.WaitPlugin(t)
 	waittest.For(t, "Docker has started the container", func() error {
-		got := e.must(t, "inspect", "-f", "{{.State.Running}} "+addresses+"{{.State.Error}}", "alpha")
+		got := e.Must(t, "inspect", "-f", "{{.State.Running}} "+addresses+"{{.State.Error}}", "alpha")
 		if got != "true "+want {
 			return fmt.Errorf("%q, before the power cut %q", got, want)
 		}
 		return nil
 	})
-	e.sees(t, e.lan.client, before.IPAddress+":80", "alpha")
+	e.Sees(t, e.LAN.Client, before.IPAddress+":80", "alpha")
 
-	s.start(t)
+	s.Start(t)
 	waittest.For(t, "the server has confirmed both leases", func() error {
-		if strings.Count(strings.Join(e.pluginLog(t), "\n"), "is extended again") < 2 {
+		if strings.Count(strings.Join(e.PluginLog(t), "\n"), "is extended again") < 2 {
 			return errors.New("not in the log")
 		}
 		return nil
 	})
-	e.removeAll(t)
-	e.checkClean(t)
+	e.RemoveAll(t)
+	e.CheckClean(t)
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 const migratedProject = `services:
@@ -28,16 +30,16 @@ const killWeft = `docker "$@"; exec 3<&-; kill -KILL $PPID; exit`
 
 // composeProject is a directory in which a user types commands, with the Compose that comes with the engine.
 type composeProject struct {
-	e    *engine
+	e    *harness.Engine
 	dir  string
 	path string // a directory that is searched for programs first, or ""
 }
 
 func newComposeProject(t *testing.T) composeProject {
 	t.Helper()
-	e := newEngine(t, nil)
-	e.installPlugin(t)
-	p := composeProject{e: e, dir: filepath.Join(e.dir, "shop")}
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	p := composeProject{e: e, dir: filepath.Join(e.Dir, "shop")}
 	if err := os.Mkdir(p.dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +49,7 @@ func newComposeProject(t *testing.T) composeProject {
 // interfering returns the project with a docker command that runs a shell command before it removes a network.
 func (p composeProject) interfering(t *testing.T, command string) composeProject {
 	t.Helper()
-	p.path = filepath.Join(p.e.dir, "interfering")
+	p.path = filepath.Join(p.e.Dir, "interfering")
 	script := "#!/bin/sh\nPATH=${PATH#*:}\nif [ \"$1 $2\" = 'network rm' ]; then " + command + "; fi\nexec docker \"$@\"\n"
 	// A child process writes the script, because a parallel test could inherit the open file and make it busy.
 	if out, err := p.try("sh", "-c", `mkdir -p "$0" && printf %s "$1" >"$0/docker" && chmod +x "$0/docker"`, p.path, script); err != nil {
@@ -57,8 +59,8 @@ func (p composeProject) interfering(t *testing.T, command string) composeProject
 }
 
 func (p composeProject) try(args ...string) (string, error) {
-	c := p.e.inside(append([]string{"env", "-C", p.dir}, args...)...)
-	c.Env = append(c.Env, "DOCKER_HOST=unix://"+p.e.socket(), "DOCKER_CONFIG="+p.e.dir)
+	c := p.e.Inside(append([]string{"env", "-C", p.dir}, args...)...)
+	c.Env = append(c.Env, "DOCKER_HOST=unix://"+p.e.Socket(), "DOCKER_CONFIG="+p.e.Dir)
 	if p.path != "" {
 		c.Env = append(c.Env, "PATH="+p.path+":"+os.Getenv("PATH"))
 	}
@@ -80,13 +82,13 @@ func (p composeProject) compose(t *testing.T, args ...string) {
 // startedByCompose1 reports whether the project's containers are those of Compose 1.
 func (p composeProject) startedByCompose1(t *testing.T) bool {
 	t.Helper()
-	return strings.HasPrefix(p.e.must(t, "ps", "--format", `{{.Label "com.docker.compose.version"}}`), "1.")
+	return strings.HasPrefix(p.e.Must(t, "ps", "--format", `{{.Label "com.docker.compose.version"}}`), "1.")
 }
 
 // migrate runs weft migrate. Its output, followed by its exit status, must have all the texts.
 func (p composeProject) migrate(t *testing.T, flags string, want ...string) {
 	t.Helper()
-	out, err := p.try(append([]string{suite.weft, "migrate"}, strings.Fields(flags)...)...)
+	out, err := p.try(append([]string{harness.Suite.Weft, "migrate"}, strings.Fields(flags)...)...)
 	for _, text := range want {
 		if !strings.Contains(fmt.Sprint(out, err), text) {
 			t.Fatalf("weft migrate %s: no %q in: %s%v", flags, text, out, err)
@@ -105,8 +107,8 @@ func (p composeProject) write(t *testing.T, name, text string) {
 func (p composeProject) containers(t *testing.T) string {
 	t.Helper()
 	const format = `{{.Name}} {{.State.Running}} {{range .Mounts}}{{.Name}}{{end}} {{range $name, $_ := .NetworkSettings.Networks}}{{$name}}{{end}}.`
-	ids := strings.Fields(p.e.must(t, "ps", "-aq"))
-	lines := strings.Split(p.e.must(t, append([]string{"inspect", "-f", format}, ids...)...), "\n")
+	ids := strings.Fields(p.e.Must(t, "ps", "-aq"))
+	lines := strings.Split(p.e.Must(t, append([]string{"inspect", "-f", format}, ids...)...), "\n")
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")
 }
@@ -115,7 +117,7 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 	t.Parallel()
 	p := newComposeProject(t)
 	e := p.e
-	p.write(t, "compose.yaml", fmt.Sprintf(migratedProject, image))
+	p.write(t, "compose.yaml", fmt.Sprintf(migratedProject, harness.Image))
 	p.compose(t, "up", "-d", "--scale", "db=2")
 	p.compose(t, "up", "--no-start", "idle")
 	before := p.containers(t)
@@ -124,7 +126,7 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 		if got := p.containers(t); got != before {
 			t.Fatalf("containers:\n%s\nwant:\n%s", got, before)
 		}
-		if got := e.must(t, "network", "inspect", "-f", "{{.Driver}}", "shop_default"); got != driver {
+		if got := e.Must(t, "network", "inspect", "-f", "{{.Driver}}", "shop_default"); got != driver {
 			t.Fatalf("driver %s, want %s", got, driver)
 		}
 		if got, err := p.try("ls", "-Am"); got != files+"\n" {
@@ -136,11 +138,11 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 	p.migrate(t, "--dry-run", "+ docker network rm shop_default", "<nil>")
 	check("bridge", "compose.yaml")
 
-	ids := e.must(t, "ps", "-aq", "--filter", "name=db")
+	ids := e.Must(t, "ps", "-aq", "--filter", "name=db")
 	p.interfering(t, "exit 1").migrate(t, "--yes", "Undoing the steps above", "exit status 1")
 	check("bridge", "compose.yaml")
 	// Compose 1 recreates all running containers if one shares a network namespace.
-	if now := e.must(t, "ps", "-aq", "--filter", "name=db"); now != ids && !p.startedByCompose1(t) {
+	if now := e.Must(t, "ps", "-aq", "--filter", "name=db"); now != ids && !p.startedByCompose1(t) {
 		t.Error("the rollback recreated containers whose network was intact")
 	}
 
@@ -148,7 +150,7 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 	p.migrate(t, "--yes", "did not finish", "resolve as before: db, web\n", "answer as before: 8080\n", "<nil>")
 	p.compose(t, "up", "-d", "web")
 	p.migrate(t, "", "uses weft already", "<nil>")
-	check(ours, "compose.override.yaml, compose.yaml")
+	check(harness.Driver, "compose.override.yaml, compose.yaml")
 
 	p.migrate(t, "--undo --yes", "resolve as before: db, web\n", "<nil>")
 	check("bridge", "compose.yaml")
@@ -177,17 +179,17 @@ func TestMigrateRefusesLossesAndKeepsGateway(t *testing.T) {
 	t.Parallel()
 	p := newComposeProject(t)
 	e := p.e
-	e.net(t, "ip", "link", "add", "iot0", "up", "type", "veth", "peer", "name", "iot1")
-	e.net(t, "ip", "link", "set", "iot1", "up")
-	e.must(t, "create", "--name", "base", image)
-	e.must(t, "commit", "--change", "VOLUME /data/", "base", "slash")
-	e.must(t, "rm", "base")
-	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, image, "", ""))
+	e.Net(t, "ip", "link", "add", "iot0", "up", "type", "veth", "peer", "name", "iot1")
+	e.Net(t, "ip", "link", "set", "iot1", "up")
+	e.Must(t, "create", "--name", "base", harness.Image)
+	e.Must(t, "commit", "--change", "VOLUME /data/", "base", "slash")
+	e.Must(t, "rm", "base")
+	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, harness.Image, "", ""))
 	p.write(t, "prod.env", "HOST_NAME=prod\n")
 	p.compose(t, "--env-file", "prod.env", "up", "-d")
 	gateway := func() string {
-		id := e.must(t, "ps", "-q", "--filter", "name=sensor")
-		return e.must(t, "inspect", "-f", "{{.NetworkSettings.Networks.shop_iot.Gateway}}", id)
+		id := e.Must(t, "ps", "-q", "--filter", "name=sensor")
+		return e.Must(t, "inspect", "-f", "{{.NetworkSettings.Networks.shop_iot.Gateway}}", id)
 	}
 	before, gatewayBefore := p.containers(t), gateway()
 
@@ -195,10 +197,10 @@ func TestMigrateRefusesLossesAndKeepsGateway(t *testing.T) {
 	if !p.startedByCompose1(t) { // Compose 1 keeps such a volume.
 		p.migrate(t, flags, `add the line "- /data"`, "exit status 1")
 	}
-	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, image, `, ports: ["8080:80"]`, ""))
+	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, harness.Image, `, ports: ["8080:80"]`, ""))
 	p.migrate(t, flags, "weft would open them", "exit status 1")
 
-	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, image, "", ", volumes: [/data]"))
+	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, harness.Image, "", ", volumes: [/data]"))
 	p.migrate(t, "--yes", "was started with --env-file", "exit status 1")
 	edits := "not applied yet to shop-db-1."
 	if _, err := p.try("docker", "compose", "--dry-run", "--progress", "plain", "ps"); err != nil {

@@ -22,33 +22,34 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // newOverlays returns two hosts with the built-in overlay, "theirs", and weft's, "ours". Both have only IPv4.
-func newOverlays(b *testing.B) members {
+func newOverlays(b *testing.B) harness.Members {
 	b.Helper()
-	all := newMembers(b, 2)
-	all[0].must(b, "swarm", "init", "--advertise-addr", underlayAddr(1))
-	token := all[0].must(b, "swarm", "join-token", "-q", "worker")
-	all[1].must(b, "swarm", "join", "--advertise-addr", underlayAddr(2), "--token", token, underlayAddr(1)+":2377")
-	all.join(b)
+	all := harness.NewMembers(b, 2)
+	all[0].Must(b, "swarm", "init", "--advertise-addr", harness.UnderlayAddr(1))
+	token := all[0].Must(b, "swarm", "join-token", "-q", "worker")
+	all[1].Must(b, "swarm", "join", "--advertise-addr", harness.UnderlayAddr(2), "--token", token, harness.UnderlayAddr(1)+":2377")
+	all.Join(b)
 	for _, e := range all {
-		e.allow(" -I FORWARD ", 0, hookMoves, "the engine makes the networks of the swarm")
+		e.Allow(" -I FORWARD ", 0, harness.HookMoves, "the engine makes the networks of the swarm")
 	}
-	all[0].must(b, "network", "create", "-d", "overlay", "--attachable", "--subnet", "10.46.0.0/24", "theirs")
+	all[0].Must(b, "network", "create", "-d", "overlay", "--attachable", "--subnet", "10.46.0.0/24", "theirs")
 	for i, e := range all {
-		e.oursNetwork(b, "ours", "-o", "mode=overlay", "-o", "vni="+blueVNI, "--subnet", blue4, "--ip-range", fmt.Sprintf("10.44.%d.0/24", i+1))
+		e.WeftNetwork(b, "ours", "-o", "mode=overlay", "-o", "vni="+harness.BlueVNI, "--subnet", harness.Blue4, "--ip-range", fmt.Sprintf("10.44.%d.0/24", i+1))
 	}
 	return all
 }
 
-func (all members) dissolve(b *testing.B) {
+func dissolve(b *testing.B, all harness.Members) {
 	b.Helper()
 	for _, e := range slices.Backward(all) {
-		e.removeAll(b)
-		e.must(b, "swarm", "leave", "--force")
-		e.checkClean(b)
+		e.RemoveAll(b)
+		e.Must(b, "swarm", "leave", "--force")
+		e.CheckClean(b)
 	}
 }
 
@@ -56,25 +57,25 @@ func (all members) dissolve(b *testing.B) {
 // the host's only container on either network, so the built-in driver sets its network up anew for each connect.
 func BenchmarkConnectOverlay(b *testing.B) {
 	all := newOverlays(b)
-	all[0].compareConnect(b, "overlay")
-	all.dissolve(b)
+	compareConnect(b, all[0], "overlay")
+	dissolve(b, all)
 }
 
 // BenchmarkOverlayThroughput sends from a container on one host to one on the other, through the
 // built-in overlay and weft's in turn, and between the hosts.
 func BenchmarkOverlayThroughput(b *testing.B) {
 	all := newOverlays(b)
-	all[1].serve(b, "tcp:7000")
+	all[1].Serve(b, "tcp:7000")
 	commands := map[string]func() *exec.Cmd{"underlay": func() *exec.Cmd {
-		return all[0].inNet(suite.probe, "send", underlayAddr(2)+":7000", turnLength)
+		return all[0].InNet(harness.Suite.Probe, "send", harness.UnderlayAddr(2)+":7000", turnLength)
 	}}
 	for _, n := range []string{"theirs", "ours"} {
-		all[0].run(b, "from-"+n, "--network", n)
-		all[1].run(b, "to-"+n, "--network", n)
-		at := all[1].addresses(b, "to-"+n, n)[0]
-		all[0].dials(b, "from-"+n, at, "to-"+n)
-		pid := all[0].containerPID(b, "from-"+n)
-		commands[n] = func() *exec.Cmd { return all[0].enter(pid, "/probe", "send", at+":80", turnLength) }
+		all[0].Run(b, "from-"+n, "--network", n)
+		all[1].Run(b, "to-"+n, "--network", n)
+		at := all[1].Addresses(b, "to-"+n, n)[0]
+		all[0].Dials(b, "from-"+n, at, "to-"+n)
+		pid := all[0].ContainerPID(b, "from-"+n)
+		commands[n] = func() *exec.Cmd { return all[0].Enter(pid, "/probe", "send", at+":80", turnLength) }
 	}
 	for b.Loop() {
 		r := takeTurns(b, 45, commands)
@@ -83,27 +84,27 @@ func BenchmarkOverlayThroughput(b *testing.B) {
 		for name := range r {
 			b.ReportMetric(r.median(name)*8/1e9, name+"-Gbit/s")
 		}
-		atLeast(b, "overlay: TCP between hosts", 1.1, r.ratio("ours", "theirs"))
+		harness.AtLeast(b, "overlay: TCP between hosts", 1.1, r.ratio("ours", "theirs"))
 	}
-	all.dissolve(b)
+	dissolve(b, all)
 }
 
 // standalone is `weft serve` on a machine without an engine.
 type standalone struct {
-	*machine
+	*harness.Machine
 	client *http.Client
 }
 
 // newStandalones starts `weft serve` on each of n machines on a LAN. settings returns the flags and
 // variables of each.
-func newStandalones(b *testing.B, l *lan, n int, settings func(i int) (flags, env []string)) []*standalone {
+func newStandalones(b *testing.B, l *harness.LAN, n int, settings func(i int) (flags, env []string)) []*standalone {
 	b.Helper()
 	all := make([]*standalone, n)
 	for i := range n {
-		m := l.station(b, fmt.Sprintf("host%d", i+1), underlayAddr(i+1)+"/24", fmt.Sprintf("2001:db8:1::%d/64", 10+i+1))
+		m := l.Station(b, fmt.Sprintf("host%d", i+1), harness.UnderlayAddr(i+1)+"/24", fmt.Sprintf("2001:db8:1::%d/64", 10+i+1))
 		flags, env := settings(i)
-		socket := filepath.Join(m.dir, "weft.sock")
-		c := m.inNet(append([]string{suite.weft, "serve", "--state", filepath.Join(m.dir, "state"), "--socket", socket,
+		socket := filepath.Join(m.Dir, "weft.sock")
+		c := m.InNet(append([]string{harness.Suite.Weft, "serve", "--state", filepath.Join(m.Dir, "state"), "--socket", socket,
 			"--log-level", "error", "--underlay", "lan0"}, flags...)...)
 		c.Env = append(c.Environ(), env...)
 		var stderr bytes.Buffer
@@ -112,9 +113,9 @@ func newStandalones(b *testing.B, l *lan, n int, settings func(i int) (flags, en
 			b.Fatal(err)
 		}
 		b.Cleanup(func() {
-			end(c)
+			harness.KillProcess(c)
 			if b.Failed() {
-				b.Logf("%s: %s", m.name, &stderr)
+				b.Logf("%s: %s", m.Name, &stderr)
 			}
 		})
 		all[i] = &standalone{m, &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -152,9 +153,9 @@ func (x *standalone) call(method string, body any, answers ...any) error {
 }
 
 // forwardingUpdates returns the changes of forwarding entries that a machine's kernel reports.
-func (m *machine) forwardingUpdates(b *testing.B) <-chan netlink.NeighUpdate {
+func forwardingUpdates(b *testing.B, m *harness.Machine) <-chan netlink.NeighUpdate {
 	b.Helper()
-	pid, err := strconv.Atoi(m.pid())
+	pid, err := strconv.Atoi(m.PID())
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -174,21 +175,21 @@ func (m *machine) forwardingUpdates(b *testing.B) <-chan netlink.NeighUpdate {
 // others have the forwarding entry, for 1,000 endpoints one after another.
 func BenchmarkOverlayPropagation(b *testing.B) {
 	b.Run("gossip", func(b *testing.B) {
-		benchPropagation(b, "gossip", newStandalones(b, newLAN(b), 5, func(i int) ([]string, []string) {
-			return []string{"--peers", underlayAddr((i+1)%5 + 1)}, []string{"SECRET=" + secret}
+		benchPropagation(b, "gossip", newStandalones(b, harness.NewLAN(b), 5, func(i int) ([]string, []string) {
+			return []string{"--peers", harness.UnderlayAddr((i+1)%5 + 1)}, []string{"SECRET=" + harness.Secret}
 		}))
 	})
 	b.Run("etcd", func(b *testing.B) {
-		l := newLAN(b)
-		c := l.client.inNet("etcd", "--data-dir", filepath.Join(l.client.dir, "etcd"), "--log-level", "error",
-			"--listen-client-urls", "http://"+client4+":2379", "--advertise-client-urls", "http://"+client4+":2379",
+		l := harness.NewLAN(b)
+		c := l.Client.InNet("etcd", "--data-dir", filepath.Join(l.Client.Dir, "etcd"), "--log-level", "error",
+			"--listen-client-urls", "http://"+harness.Client4+":2379", "--advertise-client-urls", "http://"+harness.Client4+":2379",
 			"--listen-peer-urls", "http://127.0.0.1:2380")
 		if err := c.Start(); err != nil {
 			b.Fatal(err)
 		}
-		b.Cleanup(func() { end(c) })
+		b.Cleanup(func() { harness.KillProcess(c) })
 		benchPropagation(b, "etcd", newStandalones(b, l, 5, func(int) ([]string, []string) {
-			return []string{"--store", "etcd://" + client4 + ":2379"}, nil
+			return []string{"--store", "etcd://" + harness.Client4 + ":2379"}, nil
 		}))
 	})
 }
@@ -198,21 +199,21 @@ func benchPropagation(b *testing.B, by string, all []*standalone) {
 	network := strings.Repeat("b1", 32)
 	for _, x := range all {
 		if err := x.call("NetworkDriver.CreateNetwork", map[string]any{
-			"NetworkID": network, "Options": map[string]any{"com.docker.network.generic": map[string]string{"mode": "overlay", "vni": blueVNI}},
-			"IPv4Data": []map[string]string{{"Pool": blue4}},
+			"NetworkID": network, "Options": map[string]any{"com.docker.network.generic": map[string]string{"mode": "overlay", "vni": harness.BlueVNI}},
+			"IPv4Data": []map[string]string{{"Pool": harness.Blue4}},
 		}); err != nil {
 			b.Fatal(err)
 		}
 	}
 	var channels []<-chan netlink.NeighUpdate
 	for _, x := range all[1:] {
-		channels = append(channels, x.forwardingUpdates(b))
+		channels = append(channels, forwardingUpdates(b, x.Machine))
 	}
 	waittest.For(b, "the hosts know each other", func() error {
 		for _, x := range all {
-			out, err := output(x.inNet("bridge", "fdb", "show"))
+			out, err := harness.Output(x.InNet("bridge", "fdb", "show"))
 			if n := strings.Count(out, "00:00:00:00:00:00 dev wfx"); err != nil || n != len(all)-1 {
-				return errors.Join(err, fmt.Errorf("%s floods to %d hosts", x.name, n))
+				return errors.Join(err, fmt.Errorf("%s floods to %d hosts", x.Name, n))
 			}
 		}
 		return nil
@@ -239,7 +240,7 @@ func benchPropagation(b *testing.B, by string, all []*standalone) {
 					case u := <-ch:
 						found = u.HardwareAddr.String() == mac && u.Flags&netlink.NTF_SELF != 0
 					case <-limit:
-						b.Fatalf("%s has no entry for %s", all[j+1].name, mac)
+						b.Fatalf("%s has no entry for %s", all[j+1].Name, mac)
 					}
 				}
 				took = append(took, time.Since(start))
@@ -247,7 +248,7 @@ func benchPropagation(b *testing.B, by string, all []*standalone) {
 			total = append(total, time.Since(begin))
 		}
 	}
-	atMost(b, "overlay, "+by+": an endpoint, known on 5 hosts, with 1,000 there, beside the first ones", 1.3, total.growth())
+	harness.AtMost(b, "overlay, "+by+": an endpoint, known on 5 hosts, with 1,000 there, beside the first ones", 1.3, total.growth())
 	slices.Sort(took)
 	b.ReportMetric(float64(took[len(took)/2].Microseconds())/1000, "p50-ms")
 	b.ReportMetric(float64(took[len(took)*99/100].Microseconds())/1000, "p99-ms")

@@ -3,125 +3,16 @@
 package e2e
 
 import (
-	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
-	"os/exec"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
-
-// box is a container on one of the hosts.
-type box struct {
-	e     *engine
-	name  string
-	addrs []string // the container's addresses on the tested network
-}
-
-// boxes starts one container on each host, and one more on the first.
-func (all members) boxes(tb testing.TB, network string) []box {
-	tb.Helper()
-	list := []box{{e: all[0], name: network + "0"}}
-	for i, e := range all {
-		list = append(list, box{e: e, name: fmt.Sprintf("%s%d", network, i+1)})
-	}
-	for i, b := range list {
-		b.e.run(tb, b.name, "--network", network)
-		list[i].addrs = b.e.addresses(tb, b.name, network)
-	}
-	return list
-}
-
-// probe runs the probe in the container.
-func (b box) probe(args ...string) (string, error) {
-	c, err := b.e.in(b.name, append([]string{"/probe"}, args...)...)
-	if err != nil {
-		return "", err
-	}
-	out, err := output(c)
-	return strings.TrimSpace(out), err
-}
-
-// reachAll checks that every container reaches every other one, by echo, TCP and UDP.
-func reachAll(tb testing.TB, list []box) {
-	tb.Helper()
-	for _, from := range list {
-		for _, to := range list {
-			if from.name == to.name {
-				continue
-			}
-			for _, a := range to.addrs {
-				from.e.dials(tb, from.name, a, to.name)
-				if out, err := from.probe("ping", "-wait", patience(), a); err != nil || strings.Contains(out, `"err"`) {
-					tb.Errorf("%s pings %s at %s: %s %v", from.name, to.name, a, out, err)
-				}
-			}
-		}
-	}
-}
-
-// transcript collects a process's output.
-type transcript struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (t *transcript) Write(b []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.buf.Write(b)
-}
-
-func (t *transcript) String() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.buf.String()
-}
-
-// probeProcess is a command that runs until its stdin closes.
-type probeProcess struct {
-	cmd *exec.Cmd
-	in  io.Closer
-	out transcript
-	err transcript
-}
-
-// start starts the probe in the container. It runs until the test ends or stop is called.
-func (b box) start(tb testing.TB, args ...string) *probeProcess {
-	tb.Helper()
-	c, err := b.e.in(b.name, append([]string{"/probe"}, args...)...)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	t := &probeProcess{cmd: c}
-	c.Stdout, c.Stderr, c.WaitDelay = &t.out, &t.err, waittest.Timeout
-	if t.in, err = c.StdinPipe(); err != nil {
-		tb.Fatal(err)
-	}
-	if err := c.Start(); err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() {
-		// The probe is a child of nsenter, and may outlive it.
-		_ = t.in.Close()
-		end(c)
-	})
-	return t
-}
-
-// stop ends the command and returns its lines.
-func (t *probeProcess) stop(tb testing.TB) []string {
-	tb.Helper()
-	_ = t.in.Close()
-	if err := t.cmd.Wait(); err != nil {
-		tb.Errorf("%s: %v %s", strings.Join(t.cmd.Args, " "), err, t.err.String())
-	}
-	return strings.Split(strings.TrimSpace(t.out.String()), "\n")
-}
 
 // These are the multicast groups of the tests, one with organization-local and one with site-local scope, and their
 // port.
@@ -132,16 +23,16 @@ const (
 
 // checkMulticast makes every container send multicast and broadcast. All others must receive one copy
 // each.
-func checkMulticast(t *testing.T, list []box) {
+func checkMulticast(t *testing.T, list []harness.Container) {
 	t.Helper()
-	ears := make([]*probeProcess, len(list))
+	ears := make([]*harness.ProbeProcess, len(list))
 	for i, b := range list {
-		ears[i] = b.start(t, "hear", b.addrs[0], shoutPort, group4, group6)
+		ears[i] = b.Start(t, "hear", b.Addrs[0], shoutPort, group4, group6)
 	}
 	for i, b := range list {
-		waittest.For(t, b.name+" listens", func() error {
-			if !strings.HasPrefix(ears[i].out.String(), "ready\n") {
-				return fmt.Errorf("said %q %q", ears[i].out.String(), ears[i].err.String())
+		waittest.For(t, b.Name+" listens", func() error {
+			if !strings.HasPrefix(ears[i].Out.String(), "ready\n") {
+				return fmt.Errorf("said %q %q", ears[i].Out.String(), ears[i].Err.String())
 			}
 			return nil
 		})
@@ -149,7 +40,7 @@ func checkMulticast(t *testing.T, list []box) {
 	to := []string{group4, "[" + group6 + "]", "10.44.255.255", "255.255.255.255"}
 	for _, b := range list {
 		for _, addr := range to {
-			if _, err := b.probe("shout", b.addrs[0], addr+":"+shoutPort, b.name+" to "+addr); err != nil {
+			if _, err := b.Probe("shout", b.Addrs[0], addr+":"+shoutPort, b.Name+" to "+addr); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -158,48 +49,48 @@ func checkMulticast(t *testing.T, list []box) {
 		var want []string
 		for _, from := range list {
 			for _, addr := range to {
-				if from.name != b.name {
-					want = append(want, from.name+" to "+addr)
+				if from.Name != b.Name {
+					want = append(want, from.Name+" to "+addr)
 				}
 			}
 		}
-		await(t, ears[i].out.String, want...)
+		await(t, ears[i].Out.String, want...)
 	}
 	time.Sleep(300 * time.Millisecond) // Give unwanted duplicates time to arrive.
 	for i, b := range list {
 		heard := map[string]int{}
-		for _, l := range ears[i].stop(t) {
+		for _, l := range ears[i].Stop(t) {
 			heard[l]++
 		}
 		for _, from := range list {
 			for _, addr := range to {
-				what, most, least := from.name+" to "+addr, 1, 1
-				if from.name == b.name { // The kernel loops back only broadcasts to their sender.
+				what, most, least := from.Name+" to "+addr, 1, 1
+				if from.Name == b.Name { // The kernel loops back only broadcasts to their sender.
 					least = 0
 					if !strings.HasSuffix(addr, ".255") {
 						most = 0
 					}
 				}
 				if n := heard[what]; n < least || n > most {
-					t.Errorf("%s on %s heard %q %d times, want %d to %d", b.name, b.e.name, what, n, least, most)
+					t.Errorf("%s on %s heard %q %d times, want %d to %d", b.Name, b.Engine.Name, what, n, least, most)
 				}
 			}
 		}
 	}
 }
 
-// count adds an nftables counter for the matching packets that arrive at a host.
-func (e *engine) count(tb testing.TB, match ...string) {
+// countPackets adds an nftables counter for the matching packets that arrive at a host.
+func countPackets(tb testing.TB, e *harness.Engine, match ...string) {
 	tb.Helper()
-	e.net(tb, "nft", "add", "table", "inet", "counts")
-	e.net(tb, "nft", "add", "chain", "inet", "counts", "in", "{ type filter hook prerouting priority -400; }")
-	e.net(tb, append([]string{"nft", "add", "rule", "inet", "counts", "in"}, append(match, "counter")...)...)
+	e.Net(tb, "nft", "add", "table", "inet", "counts")
+	e.Net(tb, "nft", "add", "chain", "inet", "counts", "in", "{ type filter hook prerouting priority -400; }")
+	e.Net(tb, append([]string{"nft", "add", "rule", "inet", "counts", "in"}, append(match, "counter")...)...)
 }
 
-// counted reports whether the nftables counter that count added has seen a packet.
-func (e *engine) counted(tb testing.TB) bool {
+// hasCountedPackets reports whether the nftables counter that count added has seen a packet.
+func hasCountedPackets(tb testing.TB, e *harness.Engine) bool {
 	tb.Helper()
-	out := e.net(tb, "nft", "list", "table", "inet", "counts")
+	out := e.Net(tb, "nft", "list", "table", "inet", "counts")
 	if !strings.Contains(out, "counter packets ") {
 		tb.Fatalf("no counter in %s", out)
 	}
@@ -209,33 +100,30 @@ func (e *engine) counted(tb testing.TB) bool {
 // TestOverlayCarriesTrafficBetweenThreeHosts checks the traffic between three hosts on an IPv4 underlay.
 func TestOverlayCarriesTrafficBetweenThreeHosts(t *testing.T) {
 	t.Parallel()
-	all := newMembers(t, 3)
-	all.join(t)
-	all.network(t, "blue")
-	list := all.boxes(t, "blue")
+	all := harness.NewMembers(t, 3)
+	all.Join(t)
+	all.Network(t, "blue")
+	list := all.Containers(t, "blue")
 	t.Run("reach", func(t *testing.T) {
-		reachAll(t, list)
-		all.awaitEntries(t, "blue")
+		harness.ReachAll(t, list)
+		all.AwaitEntries(t, "blue")
 	})
 	t.Run("many", func(t *testing.T) { checkMulticast(t, list) })
-	t.Run("elsewhere", func(t *testing.T) { all.elsewhere(t) })
-	t.Run("refusals", func(t *testing.T) { all.refusals(t, list) })
-	t.Run("exposed", func(t *testing.T) { all.exposed(t, list) })
-	t.Run("egress", func(t *testing.T) { all.egress(t) })
-	t.Run("moves", func(t *testing.T) { all.moves(t) })
-	t.Run("mtu", func(t *testing.T) { all[:2].mtus(t) })
-	t.Run("repair", func(t *testing.T) { all.repair(t, list) })
-	all.awaitEntries(t, "blue")
-	all.answered(t)
-	all.end(t)
+	t.Run("elsewhere", func(t *testing.T) { checkElsewhere(t, all) })
+	t.Run("refusals", func(t *testing.T) { checkOverlayRefusals(t, all, list) })
+	t.Run("exposed", func(t *testing.T) { checkExposedOverlay(t, all, list) })
+	t.Run("repair", func(t *testing.T) { checkOverlayRepair(t, all, list) })
+	all.AwaitEntries(t, "blue")
+	awaitTunnelReplies(t, all)
+	all.End(t)
 }
 
-// answered waits until every host's status shows that its tunnel traffic arrives.
-func (all members) answered(t *testing.T) {
+// awaitTunnelReplies waits until every host's status shows that its tunnel traffic arrives.
+func awaitTunnelReplies(t *testing.T, all harness.Members) {
 	t.Helper()
 	for _, e := range all {
-		waittest.For(t, "all answer "+e.name+" through the tunnels", func() error {
-			out, err := e.peers(t)
+		waittest.For(t, "all answer "+e.Name+" through the tunnels", func() error {
+			out, err := e.Peers(t)
 			if err != nil {
 				return err
 			}
@@ -247,68 +135,207 @@ func (all members) answered(t *testing.T) {
 	}
 }
 
-// end removes all containers and networks from the hosts, and checks that nothing is left.
-func (all members) end(t *testing.T) {
-	t.Helper()
-	for _, e := range all {
-		e.checkAgrees(t)
-	}
-	for _, e := range all {
-		e.removeAll(t)
-	}
-	for _, e := range all {
-		e.checkClean(t)
-	}
-}
-
-// elsewhere has a network that the third host does not have. That host must get none of its frames.
-func (all members) elsewhere(t *testing.T) {
+// checkElsewhere has a network that the third host does not have. That host must get none of its frames.
+func checkElsewhere(t *testing.T, all harness.Members) {
 	t.Helper()
 	const port = "4799"
 	two := all[:2]
 	for _, e := range two {
-		e.must(t, e.overlayArgs("red", 45, "-o", "vni=4243", "-o", "port="+port)...)
+		e.Must(t, e.OverlayArgs("red", 45, "-o", "vni=4243", "-o", "port="+port)...)
 	}
 	for _, e := range all {
-		e.count(t, "udp", "dport", port)
+		countPackets(t, e, "udp", "dport", port)
 	}
-	list := two.boxes(t, "red")
+	list := two.Containers(t, "red")
 	for _, b := range list {
 		for _, addr := range []string{group4, "10.45.255.255", "10.45.200.1"} { // 10.45.200.1 belongs to no container.
-			if _, err := b.probe("shout", b.addrs[0], addr+":"+shoutPort, "hello"); err != nil {
+			if _, err := b.Probe("shout", b.Addrs[0], addr+":"+shoutPort, "hello"); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	reachAll(t, list)
-	two.awaitEntries(t, "red")
+	harness.ReachAll(t, list)
+	two.AwaitEntries(t, "red")
 	for i, e := range all {
-		if got, want := e.counted(t), i < 2; got != want {
-			t.Errorf("%s got packets of a network of host1 and host2: %v, want %v", e.name, got, want)
+		if got, want := hasCountedPackets(t, e), i < 2; got != want {
+			t.Errorf("%s got packets of a network of host1 and host2: %v, want %v", e.Name, got, want)
 		}
 	}
-	two.drop(t, "red", list)
+	two.Drop(t, "red", list)
 }
 
-// drop removes containers and then their network on all hosts.
-func (all members) drop(tb testing.TB, network string, list []box) {
-	tb.Helper()
-	for _, b := range list {
-		b.e.must(tb, "rm", "-f", b.name)
+// checkExposedOverlay gives the first host an address on the network. The host and the containers of all hosts must reach each
+// other, also after a crash of the plugin, until the address is removed.
+func checkExposedOverlay(t *testing.T, all harness.Members, list []harness.Container) {
+	t.Helper()
+	const addr, addr6 = "10.44.255.9", "fd44::ffff:9"
+	host1, host2 := all[0], all[1]
+	// Pass the network's ID: given a name, the weft command would look it up in the wrong engine.
+	id := host1.Must(t, "network", "inspect", "-f", "{{.Id}}", "blue")
+	if out, err := host1.Weft(t, "expose", id, addr+"/16", addr6); err != nil {
+		t.Fatal(out, err)
+	}
+	both := func(when string) {
+		t.Helper()
+		waittest.For(t, "the host and the containers reach each other "+when, func() error {
+			for _, b := range list {
+				for _, a := range []string{addr, addr6} {
+					out, err := b.Probe("ping", a)
+					if err == nil && strings.Contains(out, `"err"`) {
+						err = errors.New(out)
+					}
+					if err != nil {
+						return fmt.Errorf("%s pings the host at %s: %w", b.Name, a, err)
+					}
+				}
+				for _, a := range b.Addrs {
+					if _, err := harness.Output(host1.Inside("busybox", "ping", "-c1", "-W2", a)); err != nil {
+						return fmt.Errorf("the host pings %s: %w", b.Name, err)
+					}
+				}
+			}
+			return nil
+		})
+	}
+	both("at once")
+	host2.Refuses(t, []string{addr, "host1"}, "run", "-d", "--name", "no", "--network", "blue", "--ip", addr, harness.Image)
+	host2.Must(t, "rm", "-f", "no")
+	host1.Refuses(t, []string{addr, "weft expose"}, "run", "-d", "--name", "no", "--network", "blue", "--ip", addr, harness.Image)
+	host1.Must(t, "rm", "-f", "no")
+	host1.KillPlugin(t)
+	host1.WaitPlugin(t)
+	both("after a crash of the plugin")
+	if out, err := host1.Weft(t, "expose", id, "--remove"); err != nil {
+		t.Fatal(out, err)
+	}
+	if out, err := list[2].Probe("ping", addr); err == nil && !strings.Contains(out, `"err"`) {
+		t.Errorf("the host still answers at %s: %s", addr, out)
+	}
+	all.AwaitEntries(t, "blue")
+}
+
+// checkOverlayRefusals checks the errors for networks and containers that conflict with those of the same or another host.
+func checkOverlayRefusals(t *testing.T, all harness.Members, list []harness.Container) {
+	t.Helper()
+	host1, host2 := all[0], all[1]
+	host1.Must(t, host1.OverlayArgs("mine", 50, "-o", "vni=5000")...)
+	id := host1.Must(t, "network", "inspect", "-f", "{{slice .Id 0 12}}", "mine")
+	for _, c := range []struct {
+		e     *harness.Engine
+		args  []string
+		words []string
+	}{
+		{host2, host2.OverlayArgs("no", 51, "-o", "vni=5000"), []string{"VNI 5000", "host1", "10.50.0.0/16", "10.51.0.0/16", "give another vni"}},
+		{host2, host2.OverlayArgs("no", 50, "-o", "vni=5000", "-o", "port=4795"), []string{"VNI 5000", "host1", "port 4793", "4795", "make it alike"}},
+		{host2, host2.OverlayArgs("no", 50, "-o", "vni=5000", "-o", "mtu=1400"), []string{"VNI 5000", "host1", "mtu 1450", "1400", "make it alike"}},
+		{host2, host2.OverlayArgs("no", 50, "-o", "vni=5000", "--ipam-opt", "space=own"),
+			[]string{"VNI 5000", "host1", "without --ipam-opt space", "with --ipam-opt space=own", "set the same --ipam-driver and --ipam-opt"}},
+		{host2, host2.OverlayArgs("no", 51, "-o", "mtu=1451"), []string{"mtu 1451", "lan0", "1500", "at most 1450"}},
+		{host1, host1.OverlayArgs("no", 51, "-o", "vni=5000"), []string{"VNI 5000", id, "another"}},
+		// A different UDP port would separate the networks' traffic, but not their advertisements, so the VNI still
+		// conflicts.
+		{host1, host1.OverlayArgs("no", 51, "-o", "vni=5000", "-o", "port=4795"), []string{"VNI 5000", id, "another"}},
+	} {
+		c.e.Refuses(t, c.words, c.args...)
+	}
+	for _, a := range list[0].Addrs {
+		flag := "--ip"
+		if strings.Contains(a, ":") {
+			flag = "--ip6"
+		}
+		host2.Refuses(t, []string{a, "host1", "another address"}, "run", "-d", "--name", "no", "--network", "blue", flag, a, harness.Image)
+		host2.Must(t, "rm", "-f", "no")
 	}
 	for _, e := range all {
-		if err := e.removeNetworks(tb, []string{network}); err != nil {
-			tb.Fatal(err)
+		if out := e.Must(t, "network", "ls", "-q", "--filter", "name=^no$"); out != "" {
+			t.Errorf("%s has a network that was refused: %s", e.Name, out)
 		}
+	}
+	host1.Must(t, "network", "rm", "mine")
+	all.AwaitEntries(t, "blue")
+}
+
+// checkOverlayRepair damages the entries that lead to other hosts on all three hosts, and waits for the periodic reconciliation to
+// restore them.
+func checkOverlayRepair(t *testing.T, all harness.Members, list []harness.Container) {
+	t.Helper()
+	ends := make([]harness.TunnelEnd, len(all))
+	for i, e := range all {
+		ends[i] = e.Overlay(t, "blue")
+	}
+	far, _, err := all[0].AttachedTo("blue") // The first host has two containers.
+	if err != nil {
+		t.Fatal(err)
+	}
+	near, _, err := all[2].AttachedTo("blue")
+	if err != nil {
+		t.Fatal(err)
+	}
+	to := ends[0].Local.String()
+	damaged := time.Now()
+	const why = "the tunnel is damaged on purpose, and a pass may come in between"
+	for i, most := range []int{8, 12, 8} {
+		all[i].Allow("repaired: ", most/3, most, why) // changes on remote hosts also repair some entries
+	}
+
+	all[0].Net(t, "ip", "link", "del", ends[0].Device)
+
+	e, x := all[1], ends[1]
+	e.Net(t, "bridge", "fdb", "del", far[0].Mac, "dev", x.Device, "dst", to, "self")
+	e.Net(t, "bridge", "fdb", "del", far[1].Mac, "dev", x.Device, "master")
+	e.Net(t, "bridge", "fdb", "del", "00:00:00:00:00:00", "dev", x.Device, "dst", to, "self")
+	e.Net(t, "bridge", "fdb", "replace", near[0].Mac, "dev", x.Device, "dst", to, "self", "static")
+	e.Net(t, "bridge", "fdb", "add", "02:00:00:00:77:77", "dev", x.Device, "dst", to, "self", "static")
+	e.Net(t, "ip", "neigh", "del", far[0].Addrs[0], "dev", x.Bridge)
+	e.Net(t, "ip", "neigh", "replace", far[1].Addrs[1], "lladdr", "02:00:00:00:77:77", "dev", x.Bridge, "nud", "permanent")
+	e.Net(t, "ip", "neigh", "add", "10.44.77.77", "lladdr", "02:00:00:00:77:77", "dev", x.Bridge, "nud", "permanent")
+	e.Net(t, "bridge", "link", "set", "dev", x.Device, "learning", "on", "neigh_suppress", "off")
+
+	e, x = all[2], ends[2]
+	e.Net(t, "ip", "link", "set", x.Device, "nomaster")
+	e.Net(t, "nft", "delete", "table", "netdev", "weft")
+
+	for i, e := range all {
+		waittest.For(t, e.Name+": the tunnel is as it was", func() error { return checkTunnel(e, ends[i]) })
+	}
+	all.AwaitEntries(t, "blue")
+	harness.Note("overlay: damage on three hosts mended after %v", time.Since(damaged).Round(time.Second))
+	harness.ReachAll(t, list)
+	for i, words := range [][]string{
+		{"vxlan " + ends[0].Device + ": made in", "forwarding entries"},
+		{"vxlan " + ends[1].Device + ": ", "forwarding entries", "neighbors", "learning off", "02:00:00:00:77:77", "10.44.77.77"},
+		{ends[2].Device, "fast path entries past the bridge"},
+	} {
+		checkLog(t, all[i], damaged, words...)
 	}
 }
 
-// overlayArgs returns the arguments for an overlay network with 10.N.0.0/16 and fdN::/64. The host
-// assigns addresses from the part with its number.
-func (e *engine) overlayArgs(name string, n int, args ...string) []string {
-	part := strings.TrimPrefix(e.name, "host")
-	all := []string{"network", "create", "-d", ours, "--ipam-driver", ours, "-o", "mode=overlay", "--ipv6",
-		"--subnet", fmt.Sprintf("10.%d.0.0/16", n), "--ip-range", fmt.Sprintf("10.%d.%s.0/24", n, part),
-		"--subnet", fmt.Sprintf("fd%d::/64", n), "--ip-range", fmt.Sprintf("fd%d::%s:0/112", n, part)}
-	return append(append(all, args...), name)
+// checkTunnel returns an error if the tunnel's device has other settings than weft's.
+func checkTunnel(e *harness.Engine, end harness.TunnelEnd) error {
+	var links []struct {
+		Master string
+		Flags  []string
+		Info   struct {
+			Data  struct{ Learning bool } `json:"info_data"`
+			Slave struct {
+				Learning bool `json:"learning"`
+				Suppress bool `json:"neigh_suppress"`
+			} `json:"info_slave_data"`
+		} `json:"linkinfo"`
+	}
+	out, err := harness.Output(e.InNet("ip", "-d", "-j", "link", "show", "dev", end.Device))
+	if err == nil {
+		err = json.Unmarshal([]byte(out), &links)
+	}
+	if err != nil {
+		return err
+	}
+	l := links[0]
+	if l.Master != end.Bridge {
+		return fmt.Errorf("%s is in %q, not in %s", end.Device, l.Master, end.Bridge)
+	}
+	if l.Info.Data.Learning || l.Info.Slave.Learning || !l.Info.Slave.Suppress {
+		return errors.New("it learns, or does not suppress: " + out)
+	}
+	return nil
 }

@@ -4,90 +4,79 @@ package e2e
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
-// moves moves a container, with its addresses, from one host to the next, while a peer on the third
+// checkAddressMoves moves a container, with its addresses, from one host to the next, while a peer on the third
 // pings it.
-func (all members) moves(t *testing.T) {
+func checkAddressMoves(t *testing.T, all harness.Members) {
 	t.Helper()
 	const a4, a6 = "10.44.9.9", "fd44::9:9"
-	peer := box{e: all[2], name: "peer"}
-	peer.e.run(t, peer.name, "--network", "blue")
+	peer := harness.Container{Engine: all[2], Name: "peer"}
+	peer.Engine.Run(t, peer.Name, "--network", "blue")
 	// Make sure that only a gratuitous ARP or neighbor advertisement can correct the peer's neighbor entries.
-	pid := peer.e.containerPID(t, peer.name)
-	if _, err := output(peer.e.inside("nsenter", "-t", pid, "-n", "sh", "-ec", neighborDelay, "3600")); err != nil {
+	pid := peer.Engine.ContainerPID(t, peer.Name)
+	if _, err := harness.Output(peer.Engine.Inside("nsenter", "-t", pid, "-n", "sh", "-ec", harness.NeighborDelay, "3600")); err != nil {
 		t.Fatal(err)
 	}
-	mover := func(e *engine, args ...string) box {
-		e.run(t, "mover", append([]string{"--network", "blue", "--ip", a4, "--ip6", a6}, args...)...)
-		return box{e: e, name: "mover"}
+	mover := func(e *harness.Engine, args ...string) harness.Container {
+		e.Run(t, "mover", append([]string{"--network", "blue", "--ip", a4, "--ip6", a6}, args...)...)
+		return harness.Container{Engine: e, Name: "mover"}
 	}
 	at := mover(all[0])
-	all.awaitEntries(t, "blue")
+	all.AwaitEntries(t, "blue")
 	for i, args := range [][]string{nil, {"--mac-address", "02:00:00:00:99:01"}, nil} {
-		beats := map[string]*probeProcess{a4: peer.start(t, "beat", a4), a6: peer.start(t, "beat", a6)}
+		beats := map[string]*harness.ProbeProcess{a4: peer.Start(t, "beat", a4), a6: peer.Start(t, "beat", a6)}
 		for a, b := range beats {
 			waittest.For(t, "answers of "+a, func() error {
-				if b.out.String() == "" {
-					return fmt.Errorf("none yet: %s", b.err.String())
+				if b.Out.String() == "" {
+					return fmt.Errorf("none yet: %s", b.Err.String())
 				}
 				return nil
 			})
 		}
 		to := all[(i+1)%2]
-		at.e.must(t, "rm", "-f", at.name)
+		at.Engine.Must(t, "rm", "-f", at.Name)
 		at = mover(to, args...)
 		started := time.Now()
 		for a, b := range beats {
-			waittest.For(t, fmt.Sprintf("move %d to %s: an answer of %s", i+1, to.name, a), func() error {
-				if last := b.last(t); last.Before(started) {
+			waittest.For(t, fmt.Sprintf("move %d to %s: an answer of %s", i+1, to.Name, a), func() error {
+				if last := b.Last(t); last.Before(started) {
 					return fmt.Errorf("the last came %v before", started.Sub(last))
 				}
 				return nil
 			})
-			b.stop(t)
+			b.Stop(t)
 		}
-		mac := to.must(t, "inspect", "-f", "{{.NetworkSettings.Networks.blue.MacAddress}}", at.name)
+		mac := to.Must(t, "inspect", "-f", "{{.NetworkSettings.Networks.blue.MacAddress}}", at.Name)
 		if len(args) > 0 && mac != args[1] {
 			t.Errorf("the mover has MAC %s, want %s", mac, args[1])
 		}
-		neigh, err := peer.ip("neigh")
+		neigh, err := peer.IP("neigh")
 		if err != nil {
 			t.Fatal(err)
 		}
 		for a := range beats {
 			if !strings.Contains(neigh, a+" dev eth0 lladdr "+mac) {
-				t.Errorf("move %d to %s: the peer does not have %s at %s:\n%s", i+1, to.name, a, mac, neigh)
+				t.Errorf("move %d to %s: the peer does not have %s at %s:\n%s", i+1, to.Name, a, mac, neigh)
 			}
 		}
-		all.awaitEntries(t, "blue")
+		all.AwaitEntries(t, "blue")
 	}
-	at.e.must(t, "rm", "-f", at.name)
-	peer.e.must(t, "rm", "-f", peer.name)
+	at.Engine.Must(t, "rm", "-f", at.Name)
+	peer.Engine.Must(t, "rm", "-f", peer.Name)
 }
 
-// last returns the time of the last echo reply that "probe beat" has printed.
-func (t *probeProcess) last(tb testing.TB) time.Time {
-	tb.Helper()
-	lines := strings.Fields(t.out.String())
-	ms, err := strconv.ParseInt(lines[len(lines)-1], 10, 64)
-	if err != nil {
-		tb.Fatalf("beat printed %q", lines)
-	}
-	return time.UnixMilli(ms)
-}
-
-// ip runs busybox's ip in the container.
-func (b box) ip(args ...string) (string, error) {
-	c, err := b.e.in(b.name, append([]string{"/bin/busybox", "ip"}, args...)...)
-	if err != nil {
-		return "", err
-	}
-	return output(c)
+func TestOverlayAddressMovesBetweenHosts(t *testing.T) {
+	t.Parallel()
+	all := harness.NewMembers(t, 3)
+	all.Join(t)
+	all.Network(t, "blue")
+	checkAddressMoves(t, all)
+	all.End(t)
 }

@@ -7,82 +7,92 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 // underlayMTU sets the MTU of a host's card and of the switch's port.
-func (e *engine) underlayMTU(tb testing.TB, mtu int) {
+func underlayMTU(tb testing.TB, e *harness.Engine, mtu int) {
 	tb.Helper()
-	e.lan.wire.net(tb, "ip", "link", "set", "p-"+e.name, "mtu", fmt.Sprint(mtu))
-	e.net(tb, "ip", "link", "set", "lan0", "mtu", fmt.Sprint(mtu))
+	e.LAN.Wire.Net(tb, "ip", "link", "set", "p-"+e.Name, "mtu", fmt.Sprint(mtu))
+	e.Net(tb, "ip", "link", "set", "lan0", "mtu", fmt.Sprint(mtu))
 }
 
 // checkEqualMTUs gives two hosts the same underlay MTU and checks that the containers get mtu.
-func (all members) checkEqualMTUs(t *testing.T, underlay, mtu int) {
+func checkEqualMTUs(t *testing.T, all harness.Members, underlay, mtu int) {
 	t.Helper()
 	for _, e := range all {
-		e.underlayMTU(t, underlay)
-		defer e.underlayMTU(t, 1500)
-		e.must(t, e.overlayArgs("sized", 60, "-o", "vni=6000")...)
+		underlayMTU(t, e, underlay)
+		defer underlayMTU(t, e, 1500)
+		e.Must(t, e.OverlayArgs("sized", 60, "-o", "vni=6000")...)
 	}
-	all.carries(t, "sized", mtu)
+	checkCarries(t, all, "sized", mtu)
 }
 
-// mtus tries underlay MTUs other than 1500, both equal and different on the two hosts.
-func (all members) mtus(t *testing.T) {
+// checkOverlayMTUs tries underlay MTUs other than 1500, both equal and different on the two hosts.
+func checkOverlayMTUs(t *testing.T, all harness.Members) {
 	t.Helper()
 	const overhead = 50
-	all.checkEqualMTUs(t, 9000, 9000-overhead)
+	checkEqualMTUs(t, all, 9000, 9000-overhead)
 	host1, host2 := all[0], all[1]
-	create := func(e *engine) []string { return e.overlayArgs("sized", 60, "-o", "vni=6000") }
-	defer host1.underlayMTU(t, 1500)
-	defer host2.underlayMTU(t, 1500)
-	host1.underlayMTU(t, 9000)
-	host2.underlayMTU(t, 1400)
+	create := func(e *harness.Engine) []string { return e.OverlayArgs("sized", 60, "-o", "vni=6000") }
+	defer underlayMTU(t, host1, 1500)
+	defer underlayMTU(t, host2, 1500)
+	underlayMTU(t, host1, 9000)
+	underlayMTU(t, host2, 1400)
 	// If the host with the lower MTU creates the network second, it must refuse the first host's larger MTU.
-	host1.must(t, create(host1)...)
-	host2.refuses(t, []string{"host1", fmt.Sprint("mtu ", 9000-overhead), fmt.Sprint(1400 - overhead), "make it alike"}, create(host2)...)
-	host1.must(t, "network", "rm", "sized")
+	host1.Must(t, create(host1)...)
+	host2.Refuses(t, []string{"host1", fmt.Sprint("mtu ", 9000-overhead), fmt.Sprint(1400 - overhead), "make it alike"}, create(host2)...)
+	host1.Must(t, "network", "rm", "sized")
 	// If the host with the lower MTU creates the network first, the second host adopts that MTU.
-	host2.must(t, create(host2)...)
-	host1.must(t, create(host1)...)
-	all.carries(t, "sized", 1400-overhead)
+	host2.Must(t, create(host2)...)
+	host1.Must(t, create(host1)...)
+	checkCarries(t, all, "sized", 1400-overhead)
 }
 
-// carries starts a container on each host, on a network with this MTU. It checks that packets of
+// checkCarries starts a container on each host, on a network with this MTU. It checks that packets of
 // that size pass, and no larger ones, and then removes everything.
-func (all members) carries(t *testing.T, network string, mtu int) {
+func checkCarries(t *testing.T, all harness.Members, network string, mtu int) {
 	t.Helper()
-	list := all.boxes(t, network)
+	list := all.Containers(t, network)
 	for _, b := range list {
-		ifs := b.facts(t)
-		i := slices.IndexFunc(ifs, func(l iface) bool {
-			return slices.ContainsFunc(l.Addrs, func(a string) bool { return strings.HasPrefix(a, b.addrs[0]+"/") })
+		ifs := b.Facts(t)
+		i := slices.IndexFunc(ifs, func(l harness.Iface) bool {
+			return slices.ContainsFunc(l.Addrs, func(a string) bool { return strings.HasPrefix(a, b.Addrs[0]+"/") })
 		})
 		if i < 0 || ifs[i].MTU != mtu {
-			t.Errorf("%s on %s: %+v, want MTU %d", b.name, b.e.name, ifs, mtu)
+			t.Errorf("%s on %s: %+v, want MTU %d", b.Name, b.Engine.Name, ifs, mtu)
 		}
 	}
-	all.awaitEntries(t, network)
+	all.AwaitEntries(t, network)
 	for _, e := range all {
-		if got := e.overlay(t, network).mtu; got != mtu {
-			t.Errorf("%s: the tunnel's MTU is %d, want %d", e.name, got, mtu)
+		if got := e.Overlay(t, network).Mtu; got != mtu {
+			t.Errorf("%s: the tunnel's MTU is %d, want %d", e.Name, got, mtu)
 		}
 	}
-	reachAll(t, list)
-	for _, pair := range [][2]box{{list[0], list[2]}, {list[2], list[1]}} { // Check both directions between the hosts.
-		for _, a := range pair[1].addrs {
+	harness.ReachAll(t, list)
+	for _, pair := range [][2]harness.Container{{list[0], list[2]}, {list[2], list[1]}} { // Check both directions between the hosts.
+		for _, a := range pair[1].Addrs {
 			for size, want := range map[int]string{mtu: fmt.Sprintf(`{"src":%q}`, a), mtu + 1: `{"err":"too long"}`} {
-				if out, err := pair[0].probe("ping", "-wait", patience(), "-size", fmt.Sprint(size), a); err != nil || out != want {
-					t.Errorf("%s to %s with %d bytes: %s %v, want %s", pair[0].name, a, size, out, err, want)
+				if out, err := pair[0].Probe("ping", "-wait", harness.Patience(), "-size", fmt.Sprint(size), a); err != nil || out != want {
+					t.Errorf("%s to %s with %d bytes: %s %v, want %s", pair[0].Name, a, size, out, err, want)
 				}
 			}
 			if strings.Contains(a, ":") {
 				a = "[" + a + "]"
 			}
-			if _, err := pair[0].probe("carry", a+":80", "20000000"); err != nil {
-				t.Errorf("%s to %s: %v", pair[0].name, a, err)
+			if _, err := pair[0].Probe("carry", a+":80", "20000000"); err != nil {
+				t.Errorf("%s to %s: %v", pair[0].Name, a, err)
 			}
 		}
 	}
-	all.drop(t, network, list)
+	all.Drop(t, network, list)
+}
+
+func TestOverlayMTUFollowsUnderlay(t *testing.T) {
+	t.Parallel()
+	all := harness.NewMembers(t, 2)
+	all.Join(t)
+	checkOverlayMTUs(t, all)
+	all.End(t)
 }

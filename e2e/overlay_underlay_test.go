@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
@@ -19,138 +20,138 @@ import (
 // TestOverlayWorksOnIPv6Underlay has three hosts with IPv6 tunnels, on a LAN with both families.
 func TestOverlayWorksOnIPv6Underlay(t *testing.T) {
 	t.Parallel()
-	all := newMembers(t, 3)
+	all := harness.NewMembers(t, 3)
 	for i, e := range all {
-		_, own := e.hostAddrs()
-		_, peer := all[(i+1)%len(all)].hostAddrs()
+		_, own := hostAddrs(e)
+		_, peer := hostAddrs(all[(i+1)%len(all)])
 		if i == 0 {
 			peer = "[" + peer + "]:7947"
 			own = "eth9," + own // an interface that the host lacks must do no harm
 		}
-		e.count(t, "meta", "nfproto", "ipv4", "udp", "dport", "4793")
-		e.installPlugin(t, "PEERS="+peer, "SECRET="+secret, "UNDERLAY="+own)
+		countPackets(t, e, "meta", "nfproto", "ipv4", "udp", "dport", "4793")
+		e.InstallPlugin(t, "PEERS="+peer, "SECRET="+harness.Secret, "UNDERLAY="+own)
 	}
-	all.network(t, "blue")
-	list := all.boxes(t, "blue")
-	reachAll(t, list)
+	all.Network(t, "blue")
+	list := all.Containers(t, "blue")
+	harness.ReachAll(t, list)
 	checkMulticast(t, list)
-	all.awaitEntries(t, "blue")
+	all.AwaitEntries(t, "blue")
 	for _, e := range all {
-		_, own := e.hostAddrs()
-		if got := e.overlay(t, "blue").local.String(); got != own {
-			t.Errorf("%s: the tunnel is at %s, want %s", e.name, got, own)
+		_, own := hostAddrs(e)
+		if got := e.Overlay(t, "blue").Local.String(); got != own {
+			t.Errorf("%s: the tunnel is at %s, want %s", e.Name, got, own)
 		}
-		if e.counted(t) {
-			t.Errorf("%s got a tunnel's packets by IPv4", e.name)
+		if hasCountedPackets(t, e) {
+			t.Errorf("%s got a tunnel's packets by IPv4", e.Name)
 		}
 	}
-	t.Run("mtu", func(t *testing.T) { all[:2].checkEqualMTUs(t, 1400, 1400-70) })
-	all.end(t)
+	t.Run("mtu", func(t *testing.T) { checkEqualMTUs(t, all[:2], 1400, 1400-70) })
+	all.End(t)
 }
 
 // TestOverlayAdoptsPathMTUOfTincVPN has two hosts on a VPN whose interface MTU is larger than the path MTU. Only
 // UNDERLAY points to the VPN; no MTU is configured.
 func TestOverlayAdoptsPathMTUOfTincVPN(t *testing.T) {
 	t.Parallel()
-	onlyNightly(t, "an underlay by tinc, which overlay tests without an engine")
-	all := newMembers(t, 2)
+	harness.OnlyNightly(t, "an underlay by tinc, which overlay tests without an engine")
+	all := harness.NewMembers(t, 2)
 	var outside, inside [2]netip.Addr
 	for n := range all {
-		outside[n], inside[n] = netip.MustParseAddr(underlayAddr(n+1)), netip.MustParseAddr(fmt.Sprint("192.0.2.", n+1))
+		outside[n], inside[n] = netip.MustParseAddr(harness.UnderlayAddr(n+1)), netip.MustParseAddr(fmt.Sprint("192.0.2.", n+1))
 	}
 	for n, command := range netnstest.Tinc(t, outside, inside) {
-		c := all[n].inNet(command...)
+		c := all[n].InNet(command...)
 		if err := c.Start(); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { end(c) })
+		t.Cleanup(func() { harness.KillProcess(c) })
 	}
 	for n, e := range all {
 		waittest.For(t, "the VPN", func() error {
-			_, err := output(e.inNet("busybox", "ping", "-c", "1", "-W", "1", inside[1-n].String()))
+			_, err := harness.Output(e.InNet("busybox", "ping", "-c", "1", "-W", "1", inside[1-n].String()))
 			return err
 		})
-		e.installPlugin(t, "PEERS="+inside[1-n].String(), "SECRET="+secret, "UNDERLAY=tinc0")
+		e.InstallPlugin(t, "PEERS="+inside[1-n].String(), "SECRET="+harness.Secret, "UNDERLAY=tinc0")
 	}
-	all.network(t, "blue")
-	list := all.boxes(t, "blue")
-	reachAll(t, list)
+	all.Network(t, "blue")
+	list := all.Containers(t, "blue")
+	harness.ReachAll(t, list)
 	carry := func() {
 		t.Helper()
-		if _, err := list[0].probe("carry", list[2].addrs[0]+":80", "20000000"); err != nil {
+		if _, err := list[0].Probe("carry", list[2].Addrs[0]+":80", "20000000"); err != nil {
 			t.Error(err)
 		}
 	}
 	carry()
-	waitLong(t, "the status says what the VPN carries", func() error {
-		out, err := output(all[0].inside(suite.weft, "status", "peers", "--socket", filepath.Join(all[0].state(t), "admin.sock")))
+	harness.WaitLong(t, "the status says what the VPN carries", func() error {
+		out, err := harness.Output(all[0].Inside(harness.Suite.Weft, "status", "peers", "--socket", filepath.Join(all[0].State(t), "admin.sock")))
 		if !strings.Contains(out, ", MTU 14") {
 			return fmt.Errorf("%w in %s", cmp.Or(err, errors.New("no MTU")), out)
 		}
 		return nil
 	})
 	carry()
-	waitLong(t, "the network follows", func() error {
-		s, err := all[1].status()
+	harness.WaitLong(t, "the network follows", func() error {
+		s, err := all[1].Status()
 		if err == nil && (len(s.Networks) != 1 || s.Networks[0].MTU >= 1450) {
 			err = fmt.Errorf("networks %+v", s.Networks)
 		}
 		return err
 	})
 	carry()
-	all.end(t)
+	all.End(t)
 }
 
 // TestOverlayCoexistsWithBuiltinOverlay has a swarm of two hosts with a network of the built-in overlay, and one of
 // weft's with the same VNI.
 func TestOverlayCoexistsWithBuiltinOverlay(t *testing.T) {
 	t.Parallel()
-	all := newMembers(t, 2)
+	all := harness.NewMembers(t, 2)
 	manager, worker := all[0], all[1]
-	manager.initSwarm(t)
-	worker.joinSwarm(t, manager, "worker")
-	all.join(t)
-	manager.must(t, "network", "create", "-d", "overlay", "--attachable", "--subnet", "10.48.0.0/16", "theirs")
-	vni := manager.must(t, "network", "inspect", "-f", `{{index .Options "com.docker.network.driver.overlay.vxlanid_list"}}`, "theirs")
-	var foreign, own []box
+	manager.InitSwarm(t)
+	worker.JoinSwarm(t, manager, "worker")
+	all.Join(t)
+	manager.Must(t, "network", "create", "-d", "overlay", "--attachable", "--subnet", "10.48.0.0/16", "theirs")
+	vni := manager.Must(t, "network", "inspect", "-f", `{{index .Options "com.docker.network.driver.overlay.vxlanid_list"}}`, "theirs")
+	var foreign, own []harness.Container
 	for _, e := range all {
-		e.must(t, e.overlayArgs("ours", 49, "-o", "vni="+vni)...)
+		e.Must(t, e.OverlayArgs("ours", 49, "-o", "vni="+vni)...)
 	}
 	for _, e := range all {
-		e.run(t, "their-"+e.name, "--network", "theirs")
-		e.run(t, "our-"+e.name, "--network", "ours")
-		foreign = append(foreign, box{e, "their-" + e.name, e.addresses(t, "their-"+e.name, "theirs")})
-		own = append(own, box{e, "our-" + e.name, e.addresses(t, "our-"+e.name, "ours")})
+		e.Run(t, "their-"+e.Name, "--network", "theirs")
+		e.Run(t, "our-"+e.Name, "--network", "ours")
+		foreign = append(foreign, harness.Container{Engine: e, Name: "their-" + e.Name, Addrs: e.Addresses(t, "their-"+e.Name, "theirs")})
+		own = append(own, harness.Container{Engine: e, Name: "our-" + e.Name, Addrs: e.Addresses(t, "our-"+e.Name, "ours")})
 	}
 	check := func() {
-		reachAll(t, foreign)
-		reachAll(t, own)
-		all.awaitEntries(t, "ours")
+		harness.ReachAll(t, foreign)
+		harness.ReachAll(t, own)
+		all.AwaitEntries(t, "ours")
 	}
 	check()
 	for _, e := range all {
-		if err := e.hasVNI(vni); err != nil {
+		if err := hasVNI(e, vni); err != nil {
 			t.Error(err)
 		}
 	}
 	// The built-in driver's devices come and go with its containers, weft's stay.
-	manager.must(t, "rm", "-f", foreign[0].name)
-	reachAll(t, own)
-	manager.run(t, foreign[0].name, "--network", "theirs")
-	foreign[0].addrs = manager.addresses(t, foreign[0].name, "theirs")
+	manager.Must(t, "rm", "-f", foreign[0].Name)
+	harness.ReachAll(t, own)
+	manager.Run(t, foreign[0].Name, "--network", "theirs")
+	foreign[0].Addrs = manager.Addresses(t, foreign[0].Name, "theirs")
 	check()
 	for _, b := range foreign {
-		b.e.must(t, "rm", "-f", b.name)
+		b.Engine.Must(t, "rm", "-f", b.Name)
 	}
-	all.end(t)
-	manager.removeSoon(t, "theirs")
-	worker.must(t, "swarm", "leave")
-	manager.must(t, "swarm", "leave", "--force")
+	all.End(t)
+	removeSoon(t, manager, "theirs")
+	worker.Must(t, "swarm", "leave")
+	manager.Must(t, "swarm", "leave", "--force")
 }
 
 // hasVNI fails unless weft's device has the VNI.
-func (e *engine) hasVNI(vni string) error {
-	out, err := output(e.inNet("ip", "-d", "-j", "link", "show", "type", "vxlan"))
+func hasVNI(e *harness.Engine, vni string) error {
+	out, err := harness.Output(e.InNet("ip", "-d", "-j", "link", "show", "type", "vxlan"))
 	if err != nil {
 		return err
 	}
@@ -168,5 +169,5 @@ func (e *engine) hasVNI(vni string) error {
 			return nil
 		}
 	}
-	return errors.New(e.name + ": no device of ours with VNI " + vni + " in " + out)
+	return errors.New(e.Name + ": no device of ours with VNI " + vni + " in " + out)
 }

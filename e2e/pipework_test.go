@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -20,37 +21,37 @@ import (
 var pipeworkRuns = map[string]func(p *pipeworkCase){
 	"new `br1`": func(p *pipeworkCase) {
 		p.connect()
-		p.says(p.e.net(p, "ip", "link", "show", "master", "br1"), "wfv")
-		p.reaches(p.e.machine)
+		p.says(p.e.Net(p, "ip", "link", "show", "master", "br1"), "wfv")
+		p.reaches(p.e.Machine)
 	},
 	"existing `br1`": func(p *pipeworkCase) {
-		p.e.net(p, "ip", "link", "add", "br1", "up", "type", "bridge")
-		p.e.net(p, "ip", "addr", "add", "10.1.0.1/24", "dev", "br1")
+		p.e.Net(p, "ip", "link", "add", "br1", "up", "type", "bridge")
+		p.e.Net(p, "ip", "addr", "add", "10.1.0.1/24", "dev", "br1")
 		p.connect()
-		p.reaches(p.e.machine)
+		p.reaches(p.e.Machine)
 		p.remove()
-		p.e.net(p, "ip", "link", "del", "br1")
+		p.e.Net(p, "ip", "link", "del", "br1")
 	},
 	"host's address on `br1`": func(p *pipeworkCase) {
 		p.connect()
-		p.says(p.e.net(p, "ip", "route", "get", "10.1.0.5"), "src 10.1.0.254 ")
-		p.reaches(p.e.machine)
+		p.says(p.e.Net(p, "ip", "route", "get", "10.1.0.5"), "src 10.1.0.254 ")
+		p.reaches(p.e.Machine)
 	},
 	"`/20`":       func(p *pipeworkCase) { p.connect(); p.has("10.1.0.5/20", "addr") },
 	"`@10.1.0.9`": func(p *pipeworkCase) { p.connect(); p.has("default via 10.1.0.9 ", "route") },
 	"`-i lan0`":   func(p *pipeworkCase) { p.connect(); p.has("10.1.0.5/24", "addr", "show", "lan0") },
 	"`eth0`": func(p *pipeworkCase) {
 		p.onLAN().connect()
-		p.reaches(p.e.lan.client)
+		p.reaches(p.e.LAN.Client)
 	},
 	"`eth0`, `@10.1.0.9`": func(p *pipeworkCase) { p.onLAN().connect(); p.has("default via 198.51.100.9 ", "route") },
 	"`mac:…`": func(p *pipeworkCase) {
 		p.onLAN().connect()
-		p.reaches(p.e.lan.client)
+		p.reaches(p.e.LAN.Client)
 	},
 	"macvlan for the host": func(p *pipeworkCase) {
 		p.onLAN().connect()
-		p.reaches(p.e.machine)
+		p.reaches(p.e.Machine)
 	},
 	"`--wait`": func(p *pipeworkCase) {
 		p.create()
@@ -58,29 +59,29 @@ var pipeworkRuns = map[string]func(p *pipeworkCase){
 	},
 	"`0/0`": func(p *pipeworkCase) {
 		p.withoutAddress().connect()
-		p.e.run(p, "peer", "--network", "net")
+		p.e.Run(p, "peer", "--network", "net")
 		for i, c := range []string{"web", "peer"} {
-			links, err := parseFacts(p.in(c, "/probe", "facts"))
+			links, err := harness.ParseFacts(p.in(c, "/probe", "facts"))
 			if err != nil || len(links) != 2-i || len(links[1-i].Addrs) > 0 {
 				p.Fatalf("%s: want a last interface without an address: %+v %v", c, links, err)
 			}
 			p.in(c, "ip", "addr", "add", fmt.Sprintf("10.1.0.%d/24", 5+i), "dev", links[1-i].Name)
 		}
-		p.e.dials(p, "peer", "10.1.0.5", "web")
-		p.e.must(p, "rm", "-f", "peer")
+		p.e.Dials(p, "peer", "10.1.0.5", "web")
+		p.e.Must(p, "rm", "-f", "peer")
 	},
 	"`dhcp`, `dhclient`, `udhcpc`, `dhcpcd`": func(p *pipeworkCase) {
-		server := p.e.lan.dhcpHost(p)
+		server := p.e.LAN.DHCPHost(p)
 		p.onLAN().withoutAddress().connect()
-		addr := p.e.placeOf(p, "web", "net").IPAddress
-		server.has(p, addr)
-		p.e.sees(p, p.e.lan.client, addr+":80", "web")
+		addr := p.e.PlaceOf(p, "web", "net").IPAddress
+		server.Has(p, addr)
+		p.e.Sees(p, p.e.LAN.Client, addr+":80", "web")
 	},
 	"DHCP host name, options": func(p *pipeworkCase) {
-		server := p.e.lan.dhcpHost(p)
+		server := p.e.LAN.DHCPHost(p)
 		p.onLAN().with("`dhcp`, `dhclient`, `udhcpc`, `dhcpcd`").withoutAddress().connect()
 		waittest.For(p, "the server learns the name", func() error {
-			if !strings.Contains(server.log(p), "client provides name: web") {
+			if !strings.Contains(server.Log(p), "client provides name: web") {
 				return errors.New("not in its log")
 			}
 			return nil
@@ -111,7 +112,7 @@ var pipeworkRuns = map[string]func(p *pipeworkCase){
 			p.Errorf("the container's end remains:\n%s", out)
 		}
 		waittest.For(p, "the host's end is deleted", func() error { // The plugin deletes the link in the background.
-			if out := p.e.net(p, "ip", "link"); strings.Contains(out, "wfv") {
+			if out := p.e.Net(p, "ip", "link"); strings.Contains(out, "wfv") {
 				return errors.New(out)
 			}
 			return nil
@@ -217,9 +218,9 @@ func hasTest(t *testing.T, dir, name string) bool {
 func TestDocumentedPipeworkEquivalentsWork(t *testing.T) {
 	t.Parallel()
 	page := readPipework(t)
-	e := newEngine(t, nil)
-	e.installPlugin(t)
-	e.run(t, "web")
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	e.Run(t, "web")
 	for _, row := range page.rows {
 		run := pipeworkRuns[row]
 		if run == nil {
@@ -235,14 +236,14 @@ func TestDocumentedPipeworkEquivalentsWork(t *testing.T) {
 			return // The failed row's network would conflict with the next row.
 		}
 	}
-	e.removeAll(t)
-	e.checkClean(t)
+	e.RemoveAll(t)
+	e.CheckClean(t)
 }
 
 // pipeworkCase is the state of the test of one row of the manual's pipework table.
 type pipeworkCase struct {
 	*testing.T
-	e                  *engine
+	e                  *harness.Engine
 	page               pipeworkPage
 	row                string
 	typed              []string          // the words in backticks in the row's second cell
@@ -262,10 +263,10 @@ func (p *pipeworkCase) with(row string) *pipeworkCase {
 		if option[0] == "--driver-opt" || option[0] == "--gw-priority" {
 			to = &p.connects
 		}
-		if option[0] == "--gw-priority" && suite.version.major < 28 {
+		if option[0] == "--gw-priority" && harness.Suite.Version.Major < 28 {
 			// The default route belongs to the first network by name, so disconnect the other network.
-			p.e.must(p, "network", "disconnect", "bridge", "web")
-			p.Cleanup(func() { p.e.must(p, "network", "connect", "bridge", "web") })
+			p.e.Must(p, "network", "disconnect", "bridge", "web")
+			p.Cleanup(func() { p.e.Must(p, "network", "connect", "bridge", "web") })
 			continue
 		}
 		if option[0] == "--subnet" || option[0] == "--ipam-driver" {
@@ -290,7 +291,7 @@ func (p *pipeworkCase) withoutAddress() *pipeworkCase {
 
 // onLAN puts the network on the host's card, as the manual's table row for eth0 describes.
 func (p *pipeworkCase) onLAN() *pipeworkCase {
-	p.local = strings.NewReplacer("10.1.0.", "198.51.100.", "eth0", p.e.lan.card)
+	p.local = strings.NewReplacer("10.1.0.", "198.51.100.", "eth0", p.e.LAN.Card)
 	return p.with("`eth0`")
 }
 
@@ -300,7 +301,7 @@ func (p *pipeworkCase) docker(args []string) string {
 	for i, a := range args {
 		args[i] = p.local.Replace(a)
 	}
-	return p.e.must(p, args...)
+	return p.e.Must(p, args...)
 }
 
 func (p *pipeworkCase) create() {
@@ -319,10 +320,10 @@ func (p *pipeworkCase) connect() {
 func (p *pipeworkCase) remove() {
 	p.Helper()
 	if p.connected {
-		p.e.must(p, "network", "disconnect", "net", "web")
+		p.e.Must(p, "network", "disconnect", "net", "web")
 	}
 	if p.created {
-		p.e.must(p, "network", "rm", "net")
+		p.e.Must(p, "network", "rm", "net")
 	}
 	p.created, p.connected = false, false
 }
@@ -332,7 +333,7 @@ func (p *pipeworkCase) command(more ...string) string {
 	p.Helper()
 	args := slices.Concat(p.typed[1:], more)
 	if i := slices.Index(args, "IMAGE"); i >= 0 {
-		args[i] = image
+		args[i] = harness.Image
 	}
 	return p.docker(args)
 }
@@ -340,11 +341,11 @@ func (p *pipeworkCase) command(more ...string) string {
 // in runs a command in a container.
 func (p *pipeworkCase) in(container string, args ...string) string {
 	p.Helper()
-	c, err := p.e.in(container, args...)
+	c, err := p.e.In(container, args...)
 	if err != nil {
 		p.Fatal(err)
 	}
-	out, err := output(c)
+	out, err := harness.Output(c)
 	if err != nil {
 		p.Fatal(err)
 	}
@@ -365,7 +366,7 @@ func (p *pipeworkCase) says(out, text string) {
 }
 
 // reaches fails the test unless a machine reaches the container "web" at the address that the manual's example uses.
-func (p *pipeworkCase) reaches(from *machine) {
+func (p *pipeworkCase) reaches(from *harness.Machine) {
 	p.Helper()
-	p.e.sees(p, from, p.local.Replace("10.1.0.5:80"), "web")
+	p.e.Sees(p, from, p.local.Replace("10.1.0.5:80"), "web")
 }

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 // manyRules returns n policy rules, of which the first allows the ports of the probe. All rules concern running
@@ -33,48 +35,48 @@ func guarded() map[string][]string {
 // BenchmarkPolicy compares round trips between containers of one host: without anti-spoofing and policy, with
 // both, and with a thousand rules.
 func BenchmarkPolicy(b *testing.B) {
-	e := newEngine(b, nil)
-	e.installPlugin(b)
+	e := harness.NewEngine(b, nil)
+	e.InstallPlugin(b)
 	for n, options := range guarded() {
-		e.oursNetwork(b, n, options...)
+		e.WeftNetwork(b, n, options...)
 	}
-	e.comparePolicies(b, "bridge")
-	e.removeAll(b)
-	e.checkClean(b)
+	comparePolicies(b, e, "bridge")
+	e.RemoveAll(b)
+	e.CheckClean(b)
 }
 
 // BenchmarkPolicyOverlay measures the cost of policies on overlay networks, where frames bypass the bridge unless there
 // is a policy.
 func BenchmarkPolicyOverlay(b *testing.B) {
-	all := newMembers(b, 2)
-	all.join(b)
+	all := harness.NewMembers(b, 2)
+	all.Join(b)
 	i := 0
 	for n, options := range guarded() {
 		i++
 		args := []string{"-o", "mode=overlay", "-o", fmt.Sprintf("vni=%d", i), "--subnet", fmt.Sprintf("10.44.%d.0/24", i)}
-		all[0].oursNetwork(b, n, append(args, options...)...)
+		all[0].WeftNetwork(b, n, append(args, options...)...)
 	}
-	all[0].comparePolicies(b, "overlay")
+	comparePolicies(b, all[0], "overlay")
 	for _, e := range all {
-		e.removeAll(b)
-		e.checkClean(b)
+		e.RemoveAll(b)
+		e.CheckClean(b)
 	}
 }
 
 // comparePolicies pins client and server to separate processors. Their placement changes a round trip by up to 20 %,
 // and the scheduler tends to leave each pair where it first put it.
-func (e *engine) comparePolicies(b *testing.B, kind string) {
+func comparePolicies(b *testing.B, e *harness.Engine, kind string) {
 	b.Helper()
 	last := strconv.Itoa(runtime.NumCPU() - 1)
 	commands := map[string]map[string]func() *exec.Cmd{"TCP": {}, "UDP": {}}
 	for n := range guarded() {
-		e.run(b, "from-"+n, "--network", "name="+n+",driver-opt=group=web")
-		e.run(b, "to-"+n, "--network", "name="+n+",driver-opt=group=api", "--cpuset-cpus", last)
-		at := e.addresses(b, "to-"+n, n)[0]
-		e.dials(b, "from-"+n, at, "to-"+n)
-		pid := e.containerPID(b, "from-"+n)
-		commands["TCP"][n] = func() *exec.Cmd { return onFirstCPU(e.enter(pid, "/probe", "rounds", "-tcp", at+":80", turnLength)) }
-		commands["UDP"][n] = func() *exec.Cmd { return onFirstCPU(e.enter(pid, "/probe", "rounds", at+":53", turnLength)) }
+		e.Run(b, "from-"+n, "--network", "name="+n+",driver-opt=group=web")
+		e.Run(b, "to-"+n, "--network", "name="+n+",driver-opt=group=api", "--cpuset-cpus", last)
+		at := e.Addresses(b, "to-"+n, n)[0]
+		e.Dials(b, "from-"+n, at, "to-"+n)
+		pid := e.ContainerPID(b, "from-"+n)
+		commands["TCP"][n] = func() *exec.Cmd { return onFirstCPU(e.Enter(pid, "/probe", "rounds", "-tcp", at+":80", turnLength)) }
+		commands["UDP"][n] = func() *exec.Cmd { return onFirstCPU(e.Enter(pid, "/probe", "rounds", at+":53", turnLength)) }
 	}
 	for b.Loop() {
 		for _, proto := range []string{"TCP", "UDP"} {
@@ -82,8 +84,8 @@ func (e *engine) comparePolicies(b *testing.B, kind string) {
 			for n := range r {
 				b.ReportMetric(1e6/r.median(n), proto+"-"+n+"-us")
 			}
-			atLeast(b, kind+": "+proto+" round trips with policy and anti-spoofing, beside none", 0.95, r.ratio("one", "off"))
-			atLeast(b, kind+": "+proto+" round trips with 1,000 rules, beside 1", 0.98, r.ratio("thousand", "one"))
+			harness.AtLeast(b, kind+": "+proto+" round trips with policy and anti-spoofing, beside none", 0.95, r.ratio("one", "off"))
+			harness.AtLeast(b, kind+": "+proto+" round trips with 1,000 rules, beside 1", 0.98, r.ratio("thousand", "one"))
 		}
 	}
 }

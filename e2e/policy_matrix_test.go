@@ -7,14 +7,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -73,7 +72,7 @@ var rows = []string{"web", "api", "db", "cache", "ops", "guest", "mixed"}
 
 // member is a container of a row of the matrix.
 type member struct {
-	box
+	harness.Container
 	row string
 }
 
@@ -81,65 +80,65 @@ type member struct {
 // to host, IPv4 and IPv6, TCP, UDP and echo requests.
 func TestPolicyMatrixIsEnforcedAcrossHosts(t *testing.T) {
 	t.Parallel()
-	all := newMembers(t, 2)
-	all.join(t)
-	all.network(t, "blue", "-o", "policy=closed", "-o", "allow="+firstAllow, "-o", "deny="+firstDeny, "-o", "group=guest")
-	list := all.populate(t, "blue")
+	all := harness.NewMembers(t, 2)
+	all.Join(t)
+	all.Network(t, "blue", "-o", "policy=closed", "-o", "allow="+firstAllow, "-o", "deny="+firstDeny, "-o", "group=guest")
+	list := populate(t, all, "blue")
 	want := readMatrix(firstMatrix)
 	checkCells(t, "the policy of network create", list, want)
-	all[0].checkOracle(t, list, want)
+	checkOracle(t, all[0], list, want)
 
 	// Set further policies while the containers run. The other hosts learn them from the first.
-	for range many(t, 5, 1, "more random policies") {
+	for range harness.Many(t, 5, 1, "more random policies") {
 		seed := rand.Uint64()
 		text, want := randomPolicy(seed)
 		const applied = "has the policy that was set on host"
-		before := all[1].said(t, applied)
-		all[0].setPolicy(t, "blue", text)
+		before := countLogLines(t, all[1], applied)
+		all[0].SetPolicy(t, "blue", text)
 		waittest.For(t, "host2 applies the policy", func() error {
-			if all[1].said(t, applied) == before {
+			if countLogLines(t, all[1], applied) == before {
 				return errors.New("its log does not say so")
 			}
 			return nil
 		})
 		checkCells(t, fmt.Sprintf("random policy %d, set on host1", seed), list, want)
-		all[1].checkOracle(t, list, want)
+		checkOracle(t, all[1], list, want)
 	}
 	for _, e := range all {
-		e.removeAll(t)
+		e.RemoveAll(t)
 	}
 	for _, e := range all {
-		e.checkClean(t)
+		e.CheckClean(t)
 	}
 }
 
 // TestPolicyMatrixIsEnforcedOnBridge tries every cell of the policy matrix on a bridge network.
 func TestPolicyMatrixIsEnforcedOnBridge(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.installPlugin(t)
-	e.oursNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6,
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	e.WeftNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6,
 		"-o", "policy=closed", "-o", "allow="+firstAllow, "-o", "deny="+firstDeny, "-o", "group=guest")
-	list := members{e}.populate(t, "net1")
+	list := populate(t, harness.Members{e}, "net1")
 	want := readMatrix(firstMatrix)
 	checkCells(t, "the policy of network create", list, want)
-	e.checkOracle(t, list, want)
-	e.removeAll(t)
-	e.checkClean(t)
+	checkOracle(t, e, list, want)
+	e.RemoveAll(t)
+	e.CheckClean(t)
 }
 
 // populate starts a container of each row on every host. The first host gets a second container of some rows, to test
 // traffic within a group.
-func (all members) populate(tb testing.TB, network string) []member {
+func populate(tb testing.TB, all harness.Members, network string) []member {
 	tb.Helper()
 	var list []member
 	for i, e := range all {
 		for _, row := range rows {
-			list = append(list, member{box{e: e, name: fmt.Sprintf("%s-%d", row, i+1)}, row})
+			list = append(list, member{harness.Container{Engine: e, Name: fmt.Sprintf("%s-%d", row, i+1)}, row})
 		}
 	}
 	for _, row := range []string{"api", "cache"} {
-		list = append(list, member{box{e: all[0], name: row + "-0"}, row})
+		list = append(list, member{harness.Container{Engine: all[0], Name: row + "-0"}, row})
 	}
 	var wait sync.WaitGroup
 	failed := make([]error, len(list))
@@ -149,7 +148,7 @@ func (all members) populate(tb testing.TB, network string) []member {
 			if g := groupsOf(m.row); g != "" {
 				to += `,"driver-opt=group=` + g + `"`
 			}
-			failed[i] = m.e.tryRun(m.name, "--network", to, image, "/probe", "serve", "tcp:80", "tcp:8080", "udp:53", "udp:5353")
+			failed[i] = m.Engine.TryRun(m.Name, "--network", to, harness.Image, "/probe", "serve", "tcp:80", "tcp:8080", "udp:53", "udp:5353")
 		})
 	}
 	wait.Wait()
@@ -157,7 +156,7 @@ func (all members) populate(tb testing.TB, network string) []member {
 		tb.Fatal(err)
 	}
 	for i, m := range list {
-		list[i].addrs = m.e.addresses(tb, m.name, network)
+		list[i].Addrs = m.Engine.Addresses(tb, m.Name, network)
 	}
 	return list
 }
@@ -173,10 +172,10 @@ type cell struct {
 func cells(list []member, want matrix) (all []cell) {
 	for _, from := range list {
 		for _, to := range list {
-			if from.name == to.name {
+			if from.Name == to.Name {
 				continue
 			}
-			for _, a := range to.addrs {
+			for _, a := range to.Addrs {
 				for _, x := range traffic {
 					target := x.proto + "/" + a
 					if x.port != "" {
@@ -196,7 +195,7 @@ func cells(list []member, want matrix) (all []cell) {
 func checkCells(tb testing.TB, what string, list []member, want matrix) {
 	tb.Helper()
 	all := cells(list, want)
-	try, timeout := 0, time.Second*suite.slow
+	try, timeout := 0, time.Second*harness.Suite.Slow
 	waittest.For(tb, what, func() error {
 		try++
 		leaks, lacks := probeCells(list, all, timeout)
@@ -209,7 +208,7 @@ func checkCells(tb testing.TB, what string, list []member, want matrix) {
 		}
 		return nil
 	})
-	note("%s: %d cells, %s, attempt %d", tb.Name(), len(all), what, try)
+	harness.Note("%s: %d cells, %s, attempt %d", tb.Name(), len(all), what, try)
 }
 
 // probeCells sends the traffic of all cells at once. It returns the forbidden cells that got a reply, and the allowed
@@ -218,20 +217,20 @@ func probeCells(list []member, all []cell, timeout time.Duration) (leaks, lacks 
 	var mu sync.Mutex
 	var wait sync.WaitGroup
 	for _, from := range list {
-		mine := slices.DeleteFunc(slices.Clone(all), func(c cell) bool { return c.from.name != from.name })
+		mine := slices.DeleteFunc(slices.Clone(all), func(c cell) bool { return c.from.Name != from.Name })
 		args := []string{"ask", "-timeout", timeout.String()}
 		for _, c := range mine {
 			args = append(args, c.target)
 		}
 		wait.Go(func() {
-			out, err := from.probe(args...)
+			out, err := from.Probe(args...)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				lacks = append(lacks, err.Error())
 			}
 			for _, c := range mine {
-				text := fmt.Sprintf("%s to %s, %s", c.from.name, c.to.name, c.target)
+				text := fmt.Sprintf("%s to %s, %s", c.from.Name, c.to.Name, c.target)
 				switch answered := strings.Contains(out+"\n", c.target+" answer\n"); {
 				case answered && !c.passes:
 					leaks = append(leaks, text)
@@ -281,55 +280,27 @@ func randomPolicy(seed uint64) (policy string, want matrix) {
 	return policy, want
 }
 
-// setPolicy replaces a network's policy on a host.
-func (e *engine) setPolicy(tb testing.TB, network, policy string) {
-	tb.Helper()
-	if err := e.policySetter(tb, network)(policy); err != nil {
-		tb.Fatal(err)
-	}
-}
-
-// policySetter returns a function that replaces a network's policy. The function does not call the engine or fail the
-// test.
-func (e *engine) policySetter(tb testing.TB, network string) func(policy string) error {
-	tb.Helper()
-	file, socket, id := filepath.Join(e.dir, "policy"), filepath.Join(e.state(tb), "admin.sock"), e.networkID(tb, network)
-	return func(policy string) error {
-		if err := os.WriteFile(file, []byte(policy), 0o600); err != nil {
-			return err
-		}
-		_, err := output(e.inside(suite.weft, "policy", "--socket", socket, "set", id, file))
-		return err
-	}
-}
-
-// networkID returns a network's ID. Given a name, the weft command would look it up in the wrong engine.
-func (e *engine) networkID(tb testing.TB, name string) string {
-	tb.Helper()
-	return e.must(tb, "network", "inspect", "-f", "{{.Id}}", name)
-}
-
 // checkOracle compares the matrix with the verdicts of "weft policy test" on this host, for one container of each
 // row. Except in `make nightly`, it tests only one kind of traffic per pair.
-func (e *engine) checkOracle(tb testing.TB, list []member, want matrix) {
+func checkOracle(tb testing.TB, e *harness.Engine, list []member, want matrix) {
 	tb.Helper()
-	all := nightly("weft policy test for all kinds of traffic")
+	all := harness.Nightly("weft policy test for all kinds of traffic")
 	for i, from := range list[:len(rows)] {
 		for j, to := range list[len(list)-len(rows)-2:][:len(rows)] { // The receivers are on the last host.
 			for k, x := range traffic {
-				if from.name == to.name || !all && (i+j)%len(traffic) != k {
+				if from.Name == to.Name || !all && (i+j)%len(traffic) != k {
 					continue
 				}
 				answer := "refused by"
 				if strings.Contains(want[from.row+">"+to.row], x.letter) {
 					answer = "allowed by"
 				}
-				args := []string{"policy", "test", from.addrs[0], to.addrs[0], x.proto}
+				args := []string{"policy", "test", from.Addrs[0], to.Addrs[0], x.proto}
 				if x.port != "" {
 					args = append(args, x.port)
 				}
-				if out, err := e.weft(tb, args...); !strings.HasPrefix(out, answer) {
-					tb.Errorf("%s for %s and %s: %q %v, and the containers do otherwise", strings.Join(args, " "), from.name, to.name, out, err)
+				if out, err := e.Weft(tb, args...); !strings.HasPrefix(out, answer) {
+					tb.Errorf("%s for %s and %s: %q %v, and the containers do otherwise", strings.Join(args, " "), from.Name, to.Name, out, err)
 				}
 			}
 		}

@@ -8,21 +8,23 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/parity"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 func TestPsAndPageShowNamesAndPorts(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.installPlugin(t, "engine.source="+e.socket(), "METRICS=:9793")
-	w := newWorld(t, e, ours)
-	e.must(t, "network", "create", "-d", ours, "--subnet", "10.201.0.0/24", "shop")
-	e.must(t, "network", "create", "-d", ours, "--subnet", "10.202.0.0/24", "-o", "egress=engine", "edge")
-	e.run(t, "web", "--network", "shop", "-p", "8080:80")
-	e.run(t, "proxy", "--network", "edge", "-p", "8081:80")
-	e.must(t, "create", "--name", "idle", image)
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t, "engine.source="+e.Socket(), "METRICS=:9793")
+	w := parity.NewWorld(t, e, harness.Driver)
+	e.Must(t, "network", "create", "-d", harness.Driver, "--subnet", "10.201.0.0/24", "shop")
+	e.Must(t, "network", "create", "-d", harness.Driver, "--subnet", "10.202.0.0/24", "-o", "egress=engine", "edge")
+	e.Run(t, "web", "--network", "shop", "-p", "8080:80")
+	e.Run(t, "proxy", "--network", "edge", "-p", "8081:80")
+	e.Must(t, "create", "--name", "idle", harness.Image)
 
-	out := w.says("ps", "error: <nil>")
+	out := says(w, "ps", "error: <nil>")
 	for _, line := range []string{`\nweb .* shop +10.201.0.\d+ +0.0.0.0:8080->80/tcp`, `\nproxy .* edge +10.202.0.\d+ +0.0.0.0:8081->80/tcp`} {
 		if !regexp.MustCompile(line).MatchString(out) {
 			t.Errorf("no line matches %s:\n%s", line, out)
@@ -31,10 +33,10 @@ func TestPsAndPageShowNamesAndPorts(t *testing.T) {
 	if strings.Contains(out, "idle") {
 		t.Errorf("a stopped container is listed without -a:\n%s", out)
 	}
-	w.says("ps -a --json", `"name": "idle"`)
+	says(w, "ps -a --json", `"name": "idle"`)
 
 	waittest.For(t, "the page has names and ports", func() error {
-		data, err := output(e.inNet("busybox", "wget", "-Y", "off", "-qO-", "http://127.0.0.1:9793/data"))
+		data, err := harness.Output(e.InNet("busybox", "wget", "-Y", "off", "-qO-", "http://127.0.0.1:9793/data"))
 		if err != nil {
 			return err
 		}

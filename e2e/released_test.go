@@ -3,19 +3,14 @@
 package e2e
 
 import (
-	"bytes"
-	"compress/gzip"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/released"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
 )
 
@@ -29,15 +24,15 @@ func TestReleased(t *testing.T) {
 	if commit == "" {
 		t.Skip("make released runs it")
 	}
-	suite.bundle = releasetest.Bundle(t, commit) // The bundle must be set before the first engine starts.
-	if err := copyWeft(); err != nil {
+	harness.Suite.Bundle = releasetest.Bundle(t, commit) // The bundle must be set before the first engine starts.
+	if err := harness.CopyWeft(); err != nil {
 		t.Fatal(err)
 	}
-	later, err := output(exec.Command("git", "rev-list", "--count", commit+"..HEAD"))
+	later, err := harness.Output(exec.Command("git", "rev-list", "--count", commit+"..HEAD"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	suite.past = strings.TrimSpace(later) != "0"
+	harness.Suite.Past = strings.TrimSpace(later) != "0"
 	dir, err := filepath.Abs(filepath.Join("../build/released", commit))
 	if err != nil {
 		t.Fatal(err)
@@ -46,204 +41,13 @@ func TestReleased(t *testing.T) {
 		name  string
 		write func(t *testing.T, dir string)
 	}{
-		{"engine", releasedEngine},
-		{"names", releasedNames},
-		{"reinstalled", releasedReinstalled},
-		{"peers", releasedPeers},
-		{"etcd", releasedEtcd},
-		{"swarm", releasedSwarm},
+		{"engine", released.WriteEngine},
+		{"names", released.WriteNames},
+		{"reinstalled", released.WriteReinstalled},
+		{"peers", released.WritePeers},
+		{"etcd", released.WriteEtcd},
+		{"swarm", released.WriteSwarm},
 	} {
 		t.Run(x.name, func(t *testing.T) { x.write(t, dir) })
 	}
-}
-
-// newSite creates the LAN of the hosts of a cluster.
-func newSite(tb testing.TB) *lan {
-	tb.Helper()
-	return newLANOf(tb, "eth0", "10.99.0.254/24", "fd99::254/64")
-}
-
-// releasedHost is a host whose state is recorded for the tests of later releases. If it has no engine, its client field
-// is nil.
-type releasedHost struct {
-	*engine
-	set      string
-	state    string   // the plugin's directory
-	settings []string // the plugin's settings
-}
-
-// releasedHost adds host n, with the plugin. Settings that the release does not know are left out.
-func (l *lan) releasedHost(tb testing.TB, set string, n int, settings ...string) releasedHost {
-	tb.Helper()
-	addrs := []string{fmt.Sprintf("10.99.0.%d/24", n), fmt.Sprintf("fd99::%d/64", n)}
-	e := l.host(tb, fmt.Sprintf("h%d", n), addrs, nil, func(*engine) {})
-	settings = knownSettings(tb, settings...)
-	e.installPlugin(tb, append(knownSettings(tb, "engine.source="+e.socket()), settings...)...)
-	e.waitPlugin(tb)
-	return releasedHost{e, set, e.state(tb), settings}
-}
-
-// writeSets cuts the power of the hosts at the same time, and writes each host's state to a set of files.
-func writeSets(tb testing.TB, dir string, hosts ...releasedHost) {
-	tb.Helper()
-	for _, h := range hosts {
-		to := filepath.Join(dir, h.set)
-		if err := errors.Join(os.RemoveAll(to), os.MkdirAll(filepath.Join(to, "state"), 0o755)); err != nil {
-			tb.Fatal(err)
-		}
-		files := map[string][]byte{
-			"settings.txt": []byte(strings.Join(append(slices.Clone(h.settings), ""), "\n")),
-			"nft.txt.gz":   gzipped(tb, h.net(tb, "nft", "list", "ruleset")),
-			"link.txt.gz":  gzipped(tb, h.net(tb, "ip", "-d", "link")),
-			"addr.txt":     []byte(h.net(tb, "ip", "-br", "addr")),
-		}
-		if h.client != nil {
-			files["containers.json"], files["networks.json"] = h.containers(tb), h.networks(tb)
-		}
-		files["status.json"] = h.report(tb)
-		for name, content := range files {
-			if err := os.WriteFile(filepath.Join(to, name), content, 0o644); err != nil {
-				tb.Fatal(err)
-			}
-		}
-	}
-	errs := make([]error, len(hosts))
-	var all sync.WaitGroup
-	for i, h := range hosts {
-		all.Go(func() { errs[i] = h.off() })
-	}
-	all.Wait()
-	for i, h := range hosts {
-		h.gone = "its state is a set now"
-		_ = h.daemon.Wait() // dockerd was killed with the machine.
-		files, err := filepath.Glob(filepath.Join(h.state, "*.db"))
-		if err = errors.Join(errs[i], err); err != nil || len(files) != 2 {
-			tb.Fatalf("%s left %v in %s: %v", h.name, files, h.state, err)
-		}
-		for _, f := range files {
-			b, err := os.ReadFile(f)
-			if err == nil {
-				err = os.WriteFile(filepath.Join(dir, h.set, "state", filepath.Base(f)), b, 0o644)
-			}
-			if err != nil {
-				tb.Fatal(err)
-			}
-		}
-		note("written: %s", filepath.Join(dir, h.set))
-	}
-}
-
-// gzipped compresses a text with gzip, without a timestamp.
-func gzipped(tb testing.TB, text string) []byte {
-	tb.Helper()
-	var b bytes.Buffer
-	z := gzip.NewWriter(&b)
-	if _, err := z.Write([]byte(text)); err != nil {
-		tb.Fatal(err)
-	}
-	if err := z.Close(); err != nil {
-		tb.Fatal(err)
-	}
-	return b.Bytes()
-}
-
-// report returns "weft status --json" with the engine's names.
-func (h releasedHost) report(tb testing.TB) []byte {
-	tb.Helper()
-	c := h.inside(suite.weft, "status", "--socket", filepath.Join(h.state, "admin.sock"), "--json")
-	c.Env = append(hostEnv(), "DOCKER_HOST=unix://"+h.socket())
-	out, err := output(c)
-	if !json.Valid([]byte(out)) { // Ignore the exit code, which also reports problems.
-		tb.Fatalf("%s: status %q: %v", h.name, out, err)
-	}
-	return []byte(out)
-}
-
-// containers returns the fields of the engine's containers that tests compare.
-func (e *engine) containers(tb testing.TB) []byte {
-	tb.Helper()
-	type attachment struct {
-		Network  string            `json:"network"`
-		Endpoint string            `json:"endpoint"`
-		IP       string            `json:"ip"`
-		Prefix   int               `json:"prefix"`
-		IP6      string            `json:"ip6"`
-		MAC      string            `json:"mac"`
-		Gateway  string            `json:"gateway"`
-		Options  map[string]string `json:"options"`
-	}
-	type container struct {
-		Name      string                `json:"name"`
-		Running   bool                  `json:"running"`
-		Ports     any                   `json:"ports"`
-		Published any                   `json:"published"`
-		Networks  map[string]attachment `json:"networks"`
-	}
-	list := []container{}
-	for id := range strings.FieldsSeq(e.must(tb, "ps", "-aq", "--no-trunc")) {
-		var x struct {
-			Name            string
-			State           struct{ Running bool }
-			HostConfig      struct{ PortBindings any }
-			NetworkSettings struct {
-				Ports    any
-				Networks map[string]struct {
-					NetworkID, EndpointID, IPAddress, GlobalIPv6Address, MacAddress, Gateway string
-					IPPrefixLen                                                              int
-					DriverOpts                                                               map[string]string
-				}
-			}
-		}
-		if err := e.get("/containers/"+id+"/json", &x); err != nil {
-			tb.Fatal(err)
-		}
-		c := container{strings.TrimPrefix(x.Name, "/"), x.State.Running, x.HostConfig.PortBindings, x.NetworkSettings.Ports, map[string]attachment{}}
-		for name, n := range x.NetworkSettings.Networks {
-			c.Networks[name] = attachment{n.NetworkID, n.EndpointID, n.IPAddress, n.IPPrefixLen, n.GlobalIPv6Address, n.MacAddress, n.Gateway, n.DriverOpts}
-		}
-		list = append(list, c)
-	}
-	slices.SortFunc(list, func(a, b container) int { return strings.Compare(a.Name, b.Name) })
-	return document(tb, list)
-}
-
-// networks returns the engine's networks, except the predefined ones.
-func (e *engine) networks(tb testing.TB) []byte {
-	tb.Helper()
-	type network struct {
-		Name     string            `json:"name"`
-		ID       string            `json:"id"`
-		Driver   string            `json:"driver"`
-		Scope    string            `json:"scope"`
-		Internal bool              `json:"internal"`
-		IPv6     bool              `json:"ipv6"`
-		IPAM     any               `json:"ipam"`
-		Options  map[string]string `json:"options"`
-	}
-	var all []struct {
-		Name, ID, Driver, Scope string
-		Internal, EnableIPv6    bool
-		IPAM                    any
-		Options                 map[string]string
-	}
-	if err := e.get("/networks", &all); err != nil {
-		tb.Fatal(err)
-	}
-	list := []network{}
-	for _, n := range all {
-		if !slices.Contains([]string{"bridge", "host", "none"}, n.Name) {
-			list = append(list, network{n.Name, n.ID, n.Driver, n.Scope, n.Internal, n.EnableIPv6, n.IPAM, n.Options})
-		}
-	}
-	slices.SortFunc(list, func(a, b network) int { return strings.Compare(a.Name, b.Name) })
-	return document(tb, list)
-}
-
-func document(tb testing.TB, of any) []byte {
-	tb.Helper()
-	b, err := json.MarshalIndent(of, "", "  ")
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return append(b, '\n')
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/parity"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -20,15 +22,15 @@ import (
 // changes do not wait for the periodic reconciliation.
 func TestDeletedBridgesAndRulesAreRepaired(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.installPlugin(t)
-	e.oursNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6)
-	e.oursNetwork(t, "net2", "--subnet", net2)
-	e.run(t, "alpha", "--network", "net1", "-p", "8080:80")
-	e.run(t, "beta", "--network", "net1")
-	e.run(t, "other", "--network", "net2", "-p", "8090:80")
-	e.sees(t, e.lan.client, host4+":8080", client4)
-	s, err := e.status()
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	e.WeftNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6)
+	e.WeftNetwork(t, "net2", "--subnet", net2)
+	e.Run(t, "alpha", "--network", "net1", "-p", "8080:80")
+	e.Run(t, "beta", "--network", "net1")
+	e.Run(t, "other", "--network", "net2", "-p", "8090:80")
+	e.Sees(t, e.LAN.Client, harness.Host4+":8080", harness.Client4)
+	s, err := e.Status()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,63 +46,63 @@ func TestDeletedBridgesAndRulesAreRepaired(t *testing.T) {
 		}
 	}
 	// A flushed firewall is restored at once, because nftables sends notifications.
-	e.allow("repaired: nft add ", 25, 3*25, "the table is flushed, twice")
-	e.net(t, "nft", "flush", "table", "inet", "weft")
+	e.Allow("repaired: nft add ", 25, 3*25, "the table is flushed, twice")
+	e.Net(t, "nft", "flush", "table", "inet", "weft")
 	flushed := time.Now()
 	waittest.For(t, "the rules are back", func() error {
-		if !strings.Contains(e.net(t, "nft", "list", "table", "inet", "weft"), "goto to_bridge") {
+		if !strings.Contains(e.Net(t, "nft", "list", "table", "inet", "weft"), "goto to_bridge") {
 			return errors.New("they are not")
 		}
 		return nil
 	})
-	note("flushed table: rules back after %v", time.Since(flushed).Round(10*time.Millisecond))
+	harness.Note("flushed table: rules back after %v", time.Since(flushed).Round(10*time.Millisecond))
 	// A deleted bridge, and a port that was removed from its bridge, are restored at once too.
-	e.allow("repaired: bridge "+bridge, 12, 16, "it is deleted, twice")
-	e.allow("repaired: veth ", 6, 10, "one is pulled from its bridge, two are with it, twice")
-	e.net(t, "ip", "link", "del", bridge)
-	e.net(t, "ip", "link", "set", port, "nomaster")
+	e.Allow("repaired: bridge "+bridge, 12, 16, "it is deleted, twice")
+	e.Allow("repaired: veth ", 6, 10, "one is pulled from its bridge, two are with it, twice")
+	e.Net(t, "ip", "link", "del", bridge)
+	e.Net(t, "ip", "link", "set", port, "nomaster")
 	deleted := time.Now()
-	e.works(t, host4+":8080")
-	e.works(t, host4+":8090")
-	note("deleted bridge, pulled port: all well after %v", time.Since(deleted).Round(10*time.Millisecond))
+	checkWorks(t, e, harness.Host4+":8080")
+	checkWorks(t, e, harness.Host4+":8090")
+	harness.Note("deleted bridge, pulled port: all well after %v", time.Since(deleted).Round(10*time.Millisecond))
 	damaged := time.Now().Truncate(time.Second).Add(time.Second) // The log's timestamps have whole seconds.
 	time.Sleep(time.Until(damaged))                              // a reconciliation may run between the following changes
-	e.allow(" -I FORWARD ", 1, 1, "the hook is deleted")
-	e.allow("forwarding", 1, 5, "the settings are as sysctl --system leaves them")
-	e.allow("ip_forward", 1, 1, "the settings are as sysctl --system leaves them")
-	e.net(t, "nft", "flush", "table", "inet", "weft")
-	e.net(t, "ip", "link", "del", bridge)
-	e.net(t, "ip", "link", "set", port, "nomaster")
-	e.net(t, "iptables", "-D", "FORWARD", e.hookNumber(t))
+	e.Allow(" -I FORWARD ", 1, 1, "the hook is deleted")
+	e.Allow("forwarding", 1, 5, "the settings are as sysctl --system leaves them")
+	e.Allow("ip_forward", 1, 1, "the settings are as sysctl --system leaves them")
+	e.Net(t, "nft", "flush", "table", "inet", "weft")
+	e.Net(t, "ip", "link", "del", bridge)
+	e.Net(t, "ip", "link", "set", port, "nomaster")
+	e.Net(t, "iptables", "-D", "FORWARD", hookNumber(t, e))
 	// Turn off forwarding, as sysctl --system does on hosts that are configured that way.
-	e.net(t, "sh", "-c", "cd /proc/sys/net && echo 0 >ipv4/ip_forward && echo 0 >ipv6/conf/all/forwarding && echo 1 >ipv4/conf/all/rp_filter && "+
+	e.Net(t, "sh", "-c", "cd /proc/sys/net && echo 0 >ipv4/ip_forward && echo 0 >ipv6/conf/all/forwarding && echo 1 >ipv4/conf/all/rp_filter && "+
 		"for f in ipv4/conf/*/route_localnet; do echo 0 >$f; done")
-	e.works(t, host4+":8080")
-	e.works(t, host4+":8090")
-	e.works(t, "["+host6+"]:8080")
-	note("flushed table, deleted bridge, pulled port, deleted hook: all well after %v", time.Since(damaged).Round(time.Second))
-	for who, to := range map[string]string{"alpha": client4 + ":7000", "other": client4 + ":7000", "beta": "alpha:80"} {
-		e.lan.client.serveOnce(t)
-		c, err := e.in(who, "/probe", "dial", "-wait", patience(), "tcp", to)
+	checkWorks(t, e, harness.Host4+":8080")
+	checkWorks(t, e, harness.Host4+":8090")
+	checkWorks(t, e, "["+harness.Host6+"]:8080")
+	harness.Note("flushed table, deleted bridge, pulled port, deleted hook: all well after %v", time.Since(damaged).Round(time.Second))
+	for who, to := range map[string]string{"alpha": harness.Client4 + ":7000", "other": harness.Client4 + ":7000", "beta": "alpha:80"} {
+		serveOnce(t, e.LAN.Client)
+		c, err := e.In(who, "/probe", "dial", "-wait", harness.Patience(), "tcp", to)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if out, err := output(c); err != nil || strings.Contains(out, `"err"`) {
+		if out, err := harness.Output(c); err != nil || strings.Contains(out, `"err"`) {
 			t.Errorf("%s to %s: %s %v", who, to, out, err)
 		}
 	}
-	e.checkAgrees(t)
-	e.checkLog(t, damaged, bridge, port, "table", "FORWARD")
-	e.checkSaidOnce(t, damaged)
-	e.removeAll(t)
-	e.checkClean(t)
+	e.CheckAgrees(t)
+	checkLog(t, e, damaged, bridge, port, "table", "FORWARD")
+	checkSaidOnce(t, e, damaged)
+	e.RemoveAll(t)
+	e.CheckClean(t)
 }
 
 // hookNumber returns the position of weft's rule in FORWARD.
-func (e *engine) hookNumber(tb testing.TB) string {
+func hookNumber(tb testing.TB, e *harness.Engine) string {
 	tb.Helper()
 	n := 0
-	for l := range strings.SplitSeq(e.net(tb, "iptables", "-S", "FORWARD"), "\n") {
+	for l := range strings.SplitSeq(e.Net(tb, "iptables", "-S", "FORWARD"), "\n") {
 		if !strings.HasPrefix(l, "-A") {
 			continue
 		}
@@ -113,28 +115,28 @@ func (e *engine) hookNumber(tb testing.TB) string {
 	return ""
 }
 
-// works waits until a published port answers the client.
-func (e *engine) works(tb testing.TB, to string) {
+// checkWorks waits until a published port answers the client.
+func checkWorks(tb testing.TB, e *harness.Engine, to string) {
 	tb.Helper()
-	out, err := output(e.lan.client.inNet(suite.probe, "dial", "-timeout", "500ms", "-wait", patience(), "tcp", to))
+	out, err := harness.Output(e.LAN.Client.InNet(harness.Suite.Probe, "dial", "-timeout", "500ms", "-wait", harness.Patience(), "tcp", to))
 	if err != nil || strings.Contains(out, `"err"`) {
 		tb.Fatalf("%s: %s %v", to, out, err)
 	}
 }
 
 // serveOnce starts the client's server, unless it is running.
-func (m *machine) serveOnce(tb testing.TB) {
+func serveOnce(tb testing.TB, m *harness.Machine) {
 	tb.Helper()
-	if out, err := output(m.inNet(suite.probe, "free", "tcp", ":7000")); err == nil && out == "" {
-		m.serve(tb, "tcp:7000", "udp:7000")
+	if out, err := harness.Output(m.InNet(harness.Suite.Probe, "free", "tcp", ":7000")); err == nil && out == "" {
+		m.Serve(tb, "tcp:7000", "udp:7000")
 	}
 }
 
 // repairLines returns the plugin's log lines about repairs since a time.
-func (e *engine) repairLines(tb testing.TB, since time.Time) []string {
+func repairLines(tb testing.TB, e *harness.Engine, since time.Time) []string {
 	tb.Helper()
 	var lines []string
-	for _, l := range e.pluginLog(tb) {
+	for _, l := range e.PluginLog(tb) {
 		if !strings.Contains(l, "repaired: ") {
 			continue
 		}
@@ -152,9 +154,9 @@ func (e *engine) repairLines(tb testing.TB, since time.Time) []string {
 }
 
 // checkLog fails unless the log has a repair for each of things.
-func (e *engine) checkLog(tb testing.TB, since time.Time, things ...string) {
+func checkLog(tb testing.TB, e *harness.Engine, since time.Time, things ...string) {
 	tb.Helper()
-	lines := strings.Join(e.repairLines(tb, since), "\n")
+	lines := strings.Join(repairLines(tb, e, since), "\n")
 	for _, x := range things {
 		if !strings.Contains(lines, x) {
 			tb.Errorf("no line says that %s was repaired:\n%s", x, lines)
@@ -164,10 +166,10 @@ func (e *engine) checkLog(tb testing.TB, since time.Time, things ...string) {
 
 // checkSaidOnce fails if the log has the same repair twice. Do not use it for log lines that only give a count: if a
 // reconciliation runs between two faults, two reconciliations rightly log "1 neighbors".
-func (e *engine) checkSaidOnce(tb testing.TB, since time.Time) {
+func checkSaidOnce(tb testing.TB, e *harness.Engine, since time.Time) {
 	tb.Helper()
 	seen := map[string]int{}
-	for _, l := range e.repairLines(tb, since) {
+	for _, l := range repairLines(tb, e, since) {
 		_, what, _ := strings.Cut(l, "repaired: ")
 		seen[what]++
 		if seen[what] == 2 {
@@ -180,65 +182,65 @@ func (e *engine) checkSaidOnce(tb testing.TB, since time.Time) {
 // during and after that.
 func TestExistingBridgeIsUsedButNotChanged(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.installPlugin(t)
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
 	// A typical LAN bridge: it has the network card as a port, the host's address, and the MAC
 	// address of its lowest port.
-	nic := newMachine(t, "printer", "")
-	e.net(t, "ip", "link", "add", "br0", "type", "bridge")
-	e.net(t, "ip", "link", "add", "nic0", "address", "f8:ff:ff:00:00:01", "type", "veth", "peer", "name", "lan0", "netns", nic.pid())
-	e.net(t, "ip", "link", "set", "nic0", "master", "br0", "up")
-	e.net(t, "ip", "link", "set", "br0", "up")
-	e.net(t, "ip", "addr", "add", "10.210.0.1/24", "dev", "br0")
-	nic.net(t, "ip", "addr", "add", "10.210.0.9/24", "dev", "lan0")
-	nic.net(t, "ip", "link", "set", "lan0", "up")
-	nic.serve(t, "tcp:7000")
+	nic := harness.NewMachine(t, "printer", "")
+	e.Net(t, "ip", "link", "add", "br0", "type", "bridge")
+	e.Net(t, "ip", "link", "add", "nic0", "address", "f8:ff:ff:00:00:01", "type", "veth", "peer", "name", "lan0", "netns", nic.PID())
+	e.Net(t, "ip", "link", "set", "nic0", "master", "br0", "up")
+	e.Net(t, "ip", "link", "set", "br0", "up")
+	e.Net(t, "ip", "addr", "add", "10.210.0.1/24", "dev", "br0")
+	nic.Net(t, "ip", "addr", "add", "10.210.0.9/24", "dev", "lan0")
+	nic.Net(t, "ip", "link", "set", "lan0", "up")
+	nic.Serve(t, "tcp:7000")
 	var before string
 	waittest.For(t, "the bridge's link-local address is usable", func() error {
-		before = e.snapshot(t, "br0")
+		before = linkSnapshot(t, e, "br0")
 		if !strings.Contains(before, `"operstate":"UP"`) || !strings.Contains(before, "fe80:") || strings.Contains(before, "tentative") {
 			return errors.New(before)
 		}
 		return nil
 	})
 
-	e.oursNetwork(t, "lan", "--subnet", "10.210.0.0/24", "--gateway", "10.210.0.1", "--ip-range", "10.210.0.128/25", "-o", "bridge=br0")
-	e.run(t, "alpha", "--network", "lan", "-p", "8080:80")
-	e.run(t, "beta", "--network", "lan")
+	e.WeftNetwork(t, "lan", "--subnet", "10.210.0.0/24", "--gateway", "10.210.0.1", "--ip-range", "10.210.0.128/25", "-o", "bridge=br0")
+	e.Run(t, "alpha", "--network", "lan", "-p", "8080:80")
+	e.Run(t, "beta", "--network", "lan")
 	for who, to := range map[string]string{"alpha": "10.210.0.9:7000", "beta": "alpha:80"} {
-		c, err := e.in(who, "/probe", "dial", "-wait", patience(), "tcp", to)
+		c, err := e.In(who, "/probe", "dial", "-wait", harness.Patience(), "tcp", to)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if out, err := output(c); err != nil || strings.Contains(out, `"err"`) {
+		if out, err := harness.Output(c); err != nil || strings.Contains(out, `"err"`) {
 			t.Errorf("%s to %s: %s %v", who, to, out, err)
 		}
 	}
-	addr := e.address(t, "alpha", "lan")
-	e.sees(t, nic, addr+":80", "alpha")
-	e.sees(t, e.lan.client, host4+":8080", "alpha")
-	if during := e.snapshot(t, "br0"); during != before {
+	addr := e.Address(t, "alpha", "lan")
+	e.Sees(t, nic, addr+":80", "alpha")
+	e.Sees(t, e.LAN.Client, harness.Host4+":8080", "alpha")
+	if during := linkSnapshot(t, e, "br0"); during != before {
 		t.Errorf("the bridge changed:\nbefore %s\nduring %s", before, during)
 	}
-	e.removeAll(t)
-	if after := e.snapshot(t, "br0"); after != before {
+	e.RemoveAll(t)
+	if after := linkSnapshot(t, e, "br0"); after != before {
 		t.Errorf("the bridge changed:\nbefore %s\nafter  %s", before, after)
 	}
-	e.checkClean(t)
-	if out, err := e.docker("network", "create", "-d", ours, "-o", "bridge=br7", "refused"); err == nil {
+	e.CheckClean(t)
+	if out, err := e.Docker("network", "create", "-d", harness.Driver, "-o", "bridge=br7", "refused"); err == nil {
 		t.Error("a bridge that does not exist was accepted")
 	} else if !strings.Contains(err.Error(), "bridge br7 does not exist; name one that ip link shows") {
 		t.Errorf("the error does not say what to type: %v %s", err, out)
 	}
 }
 
-// snapshot returns the kernel's description of a link, without timers and counters.
-func (e *engine) snapshot(tb testing.TB, name string) string {
+// linkSnapshot returns the kernel's description of a link, without timers and counters.
+func linkSnapshot(tb testing.TB, e *harness.Engine, name string) string {
 	tb.Helper()
 	var all string
 	for _, kind := range []string{"link", "addr"} {
 		var l []map[string]any
-		if err := json.Unmarshal([]byte(e.net(tb, "ip", "-d", "-j", kind, "show", "dev", name)), &l); err != nil {
+		if err := json.Unmarshal([]byte(e.Net(tb, "ip", "-d", "-j", kind, "show", "dev", name)), &l); err != nil {
 			tb.Fatal(err)
 		}
 		if info, ok := l[0]["linkinfo"].(map[string]any); ok {
@@ -262,90 +264,90 @@ func (e *engine) snapshot(tb testing.TB, name string) string {
 // TestBridgeWorksWhenEngineDisablesIptables has an engine that does not change the firewall.
 func TestBridgeWorksWhenEngineDisablesIptables(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, map[string]any{"iptables": false, "ip6tables": false, "ip-forward": false, "bridge": "none"})
-	e.installPlugin(t)
-	e.lan.client.serve(t, "tcp:7000")
+	e := harness.NewEngine(t, map[string]any{"iptables": false, "ip6tables": false, "ip-forward": false, "bridge": "none"})
+	e.InstallPlugin(t)
+	e.LAN.Client.Serve(t, "tcp:7000")
 	// Add a second LAN to the host. If weft turns on forwarding for containers, the host must not become a router
 	// between the two LANs.
-	far := newMachine(t, "far", "")
-	e.net(t, "ip", "link", "add", "lan1", "type", "veth", "peer", "name", "lan0", "netns", far.pid())
-	e.net(t, "ip", "link", "set", "lan1", "up")
-	e.net(t, "ip", "addr", "add", "203.0.113.1/24", "dev", "lan1")
-	far.net(t, "ip", "addr", "add", "203.0.113.9/24", "dev", "lan0")
-	far.net(t, "ip", "link", "set", "lan0", "up")
-	far.net(t, "ip", "route", "add", "default", "via", "203.0.113.1")
-	far.serve(t, "tcp:7000")
-	e.lan.client.net(t, "ip", "route", "add", "203.0.113.0/24", "via", host4)
+	far := harness.NewMachine(t, "far", "")
+	e.Net(t, "ip", "link", "add", "lan1", "type", "veth", "peer", "name", "lan0", "netns", far.PID())
+	e.Net(t, "ip", "link", "set", "lan1", "up")
+	e.Net(t, "ip", "addr", "add", "203.0.113.1/24", "dev", "lan1")
+	far.Net(t, "ip", "addr", "add", "203.0.113.9/24", "dev", "lan0")
+	far.Net(t, "ip", "link", "set", "lan0", "up")
+	far.Net(t, "ip", "route", "add", "default", "via", "203.0.113.1")
+	far.Serve(t, "tcp:7000")
+	e.LAN.Client.Net(t, "ip", "route", "add", "203.0.113.0/24", "via", harness.Host4)
 
-	e.oursNetwork(t, "net1", "--subnet", net1)
-	e.oursNetwork(t, "net2", "--subnet", net2)
-	e.run(t, "alpha", "--network", "net1", "-p", "8080:80")
-	e.run(t, "other", "--network", "net2")
-	w := newWorld(t, e, ours)
-	w.boxes = []string{"alpha", "other"}
-	w.readContainers()
-	w.learn("far", "203.0.113.9")
-	w.learn("gw.net1", "10.201.0.1")
-	for _, p := range []probe{
-		{name: "to outside", run: dial("alpha", "tcp", "client:7000"), want: "client sees host"},
-		{name: "published", run: dial("client", "tcp", "host:8080"), want: "alpha sees client"},
-		{name: "published, from the host", run: dial("host", "tcp", "lo:8080"), want: "alpha sees gw.net1"},
-		{name: "published, from another network", run: dial("other", "tcp", "host:8080"), want: "alpha sees other"},
-		{name: "to another network", run: dial("alpha", "tcp", "other:80"), want: "timeout"},
-		{name: "from outside", run: dial("client", "tcp", "alpha:80"), want: "timeout"},
-		{name: "from one LAN to the other", run: dial("client", "tcp", "far:7000"), want: "timeout"},
+	e.WeftNetwork(t, "net1", "--subnet", net1)
+	e.WeftNetwork(t, "net2", "--subnet", net2)
+	e.Run(t, "alpha", "--network", "net1", "-p", "8080:80")
+	e.Run(t, "other", "--network", "net2")
+	w := parity.NewWorld(t, e, harness.Driver)
+	w.Containers = []string{"alpha", "other"}
+	w.ReadContainers()
+	w.Learn("far", "203.0.113.9")
+	w.Learn("gw.net1", "10.201.0.1")
+	for _, p := range []parity.Probe{
+		{Name: "to outside", Run: parity.Dial("alpha", "tcp", "client:7000"), Want: "client sees host"},
+		{Name: "published", Run: parity.Dial("client", "tcp", "host:8080"), Want: "alpha sees client"},
+		{Name: "published, from the host", Run: parity.Dial("host", "tcp", "lo:8080"), Want: "alpha sees gw.net1"},
+		{Name: "published, from another network", Run: parity.Dial("other", "tcp", "host:8080"), Want: "alpha sees other"},
+		{Name: "to another network", Run: parity.Dial("alpha", "tcp", "other:80"), Want: "timeout"},
+		{Name: "from outside", Run: parity.Dial("client", "tcp", "alpha:80"), Want: "timeout"},
+		{Name: "from one LAN to the other", Run: parity.Dial("client", "tcp", "far:7000"), Want: "timeout"},
 	} {
-		if got := w.retryProbe(p); got != p.want {
-			t.Errorf("%s: %q, want %q", p.name, got, p.want)
+		if got := w.RetryProbe(p); got != p.Want {
+			t.Errorf("%s: %q, want %q", p.Name, got, p.Want)
 		}
 	}
-	e.removeAll(t)
-	e.checkClean(t)
+	e.RemoveAll(t)
+	e.CheckClean(t)
 }
 
 // TestBridgeWorksWithLegacyIptables has an engine that uses the older variant of iptables.
 func TestBridgeWorksWithLegacyIptables(t *testing.T) {
 	t.Parallel()
-	e := newEngineWith(t, nil, func(e *engine) { e.path = legacyPrograms(t) })
-	rules := e.net(t, "iptables-legacy", "-S", "FORWARD")
+	e := harness.NewEngineWith(t, nil, func(e *harness.Engine) { e.Path = legacyPrograms(t) })
+	rules := e.Net(t, "iptables-legacy", "-S", "FORWARD")
 	if !strings.Contains(rules, "DOCKER-USER") {
 		t.Fatalf("the engine did not use iptables-legacy:\n%s", rules)
 	}
-	e.installPlugin(t)
-	e.lan.client.serve(t, "tcp:7000")
-	e.oursNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6)
-	e.run(t, "alpha", "--network", "net1", "-p", "8080:80")
-	for to, from := range map[string][2]string{host4: {client4, host4}, "[" + host6 + "]": {client6, host6}} {
-		e.sees(t, e.lan.client, to+":8080", from[0])
+	e.InstallPlugin(t)
+	e.LAN.Client.Serve(t, "tcp:7000")
+	e.WeftNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6)
+	e.Run(t, "alpha", "--network", "net1", "-p", "8080:80")
+	for to, from := range map[string][2]string{harness.Host4: {harness.Client4, harness.Host4}, "[" + harness.Host6 + "]": {harness.Client6, harness.Host6}} {
+		e.Sees(t, e.LAN.Client, to+":8080", from[0])
 		at := from[0]
-		if at == client6 {
+		if at == harness.Client6 {
 			at = "[" + at + "]"
 		}
-		c, err := e.in("alpha", "/probe", "dial", "-wait", patience(), "tcp", at+":7000")
+		c, err := e.In("alpha", "/probe", "dial", "-wait", harness.Patience(), "tcp", at+":7000")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if out, err := output(c); err != nil || !strings.Contains(out, fmt.Sprintf("%q", from[1])) {
+		if out, err := harness.Output(c); err != nil || !strings.Contains(out, fmt.Sprintf("%q", from[1])) {
 			t.Errorf("to outside, %s: %s %v", at, out, err)
 		}
 	}
-	second := e.neighbor(t)
+	second := newNeighbor(t, e)
 	for _, program := range []string{"iptables-legacy", "ip6tables-legacy"} {
-		if n := strings.Count(e.net(t, program, "-S"), "0x10000000 -m comment --comment weft"); n != 2 {
+		if n := strings.Count(e.Net(t, program, "-S"), "0x10000000 -m comment --comment weft"); n != 2 {
 			t.Errorf("%d hooks in %s, want one of each instance", n, program)
 		}
 	}
-	e.must(t, "rm", "-f", "alpha")
-	e.must(t, "network", "rm", "net1")
-	second.untouched(t, host4, "["+host6+"]")
+	e.Must(t, "rm", "-f", "alpha")
+	e.Must(t, "network", "rm", "net1")
+	second.untouched(t, harness.Host4, "["+harness.Host6+"]")
 	second.leaves(t)
-	e.checkClean(t)
+	e.CheckClean(t)
 }
 
 // legacyPrograms creates a directory in which iptables is the legacy variant.
 func legacyPrograms(tb testing.TB) string {
 	tb.Helper()
-	dir, err := os.MkdirTemp(suite.dir, "legacy") //nolint:usetesting // machines with another root see suite.dir only
+	dir, err := os.MkdirTemp(harness.Suite.Dir, "legacy") //nolint:usetesting // machines with another root see suite.dir only
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -359,31 +361,31 @@ func legacyPrograms(tb testing.TB) string {
 
 // checkDriverAndIPAMApart uses weft's network driver with the engine's IPAM, and weft's IPAM with the
 // engine's bridge.
-func checkDriverAndIPAMApart(t *testing.T, e *engine) {
+func checkDriverAndIPAMApart(t *testing.T, e *harness.Engine) {
 	t.Helper()
-	e.must(t, "network", "create", "-d", ours, "driveronly")
-	e.must(t, "network", "create", "-d", builtin, "--ipam-driver", ours, "ipamonly")
-	e.run(t, "alpha", "--network", "driveronly", "-p", "8080:80")
-	e.run(t, "beta", "--network", "ipamonly", "-p", "8090:80")
-	e.sees(t, e.lan.client, host4+":8080", "alpha")
-	e.sees(t, e.lan.client, host4+":8090", "beta")
-	e.removeAll(t)
-	e.must(t, "network", "rm", "ipamonly")
-	e.checkClean(t)
+	e.Must(t, "network", "create", "-d", harness.Driver, "driveronly")
+	e.Must(t, "network", "create", "-d", harness.Builtin, "--ipam-driver", harness.Driver, "ipamonly")
+	e.Run(t, "alpha", "--network", "driveronly", "-p", "8080:80")
+	e.Run(t, "beta", "--network", "ipamonly", "-p", "8090:80")
+	e.Sees(t, e.LAN.Client, harness.Host4+":8080", "alpha")
+	e.Sees(t, e.LAN.Client, harness.Host4+":8090", "beta")
+	e.RemoveAll(t)
+	e.Must(t, "network", "rm", "ipamonly")
+	e.CheckClean(t)
 }
 
 // TestPluginStartsUnprivilegedAndExplainsMistakes measures how long the plugin takes to start and checks the errors for
 // the most common mistakes. It also runs other short checks that need only one engine.
 func TestPluginStartsUnprivilegedAndExplainsMistakes(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	e.createPlugin(t)
+	e := harness.NewEngine(t, nil)
+	e.CreatePlugin(t)
 	start := time.Now()
-	e.must(t, "plugin", "enable", pluginName)
+	e.Must(t, "plugin", "enable", harness.PluginName)
 	// The engine dials the plugin after half a second, and if that fails, three seconds later.
-	note("plugin enable: %v", time.Since(start).Round(10*time.Millisecond))
-	e.waitPlugin(t)
-	status, err := output(e.inside("cat", "/proc/"+e.pluginPID(t)+"/status"))
+	harness.Note("plugin enable: %v", time.Since(start).Round(10*time.Millisecond))
+	e.WaitPlugin(t)
+	status, err := harness.Output(e.Inside("cat", "/proc/"+e.PluginPID(t)+"/status"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -401,22 +403,58 @@ func TestPluginStartsUnprivilegedAndExplainsMistakes(t *testing.T) {
 		"--ipam-opt x=y":  {`ipam option "x" is not known`, "valid are "},
 		"-o bridge=nobr0": {"bridge nobr0 does not exist", "name one that ip link shows"},
 	} {
-		all := append([]string{"network", "create", "-d", ours, "--ipam-driver", ours}, strings.Fields(args)...)
-		_, err := e.docker(append(all, "refused")...)
+		all := append([]string{"network", "create", "-d", harness.Driver, "--ipam-driver", harness.Driver}, strings.Fields(args)...)
+		_, err := e.Docker(append(all, "refused")...)
 		if err == nil {
 			t.Errorf("%s was accepted", args)
-			e.must(t, "network", "rm", "refused")
+			e.Must(t, "network", "rm", "refused")
 			continue
 		}
 		for _, w := range words {
-			if !strings.Contains(lastLine(err), w) {
-				t.Errorf("%s: the error does not say %q: %s", args, w, lastLine(err))
+			if !strings.Contains(harness.LastLine(err), w) {
+				t.Errorf("%s: the error does not say %q: %s", args, w, harness.LastLine(err))
 			}
 		}
 	}
 	manyPorts(t, e)
 	checkDefaultRoutes(t, e)
-	e.checkClean(t)
+	e.CheckClean(t)
 	checkDriverAndIPAMApart(t, e)
 	strandedEndpoint(t, e)
+}
+
+// manyPorts publishes as many ports as Asterisk and FreePBX: ten thousand UDP ports.
+func manyPorts(t *testing.T, e *harness.Engine) {
+	t.Helper()
+	e.WeftNetwork(t, "many", "--subnet", "10.209.0.0/24")
+	plain := time.Now()
+	e.Run(t, "few", "--network", "many", "-p", "9999:9999/udp")
+	few := time.Since(plain)
+	start := time.Now()
+	e.Run(t, "pbx", "--network", "many", "--ip", "10.209.0.20", "-p", "10000-20000:10000-20000/udp")
+	took := time.Since(start)
+	harness.Note("a container with 10,001 UDP ports: %v, with one: %v", took.Round(10*time.Millisecond), few.Round(10*time.Millisecond))
+	err := e.TryRun("second", "--network", "many", "-p", "12345:12345/udp")
+	if err == nil || !strings.Contains(err.Error(), "12345/udp on 0.0.0.0 is already published for ") ||
+		!strings.Contains(err.Error(), " 10.209.0.20:12345;") {
+		t.Errorf("a port out of the range was given again: %v", err)
+	}
+	e.Must(t, "rm", "-f", "second")
+	s, err := e.Status()
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := false
+	for _, ep := range s.Endpoints {
+		for _, p := range ep.Ports {
+			found = found || p.Host == "0.0.0.0:10000" && p.Container == "10.209.0.20:10000" && p.More == 10000
+		}
+	}
+	if !found {
+		t.Errorf("status does not show the range: %+v", s.Endpoints)
+	}
+	stop := time.Now()
+	e.Must(t, "rm", "-f", "few", "pbx")
+	harness.Note("both removed in %v", time.Since(stop).Round(10*time.Millisecond))
+	e.Must(t, "network", "rm", "many")
 }

@@ -9,28 +9,30 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 // TestRolloutScriptUpgradesAllSwarmNodes installs and upgrades weft on both nodes of a swarm with contrib/rollout.sh.
 // The nodes are reached by their names, through a stand-in for ssh that knows their sockets.
 func TestRolloutScriptUpgradesAllSwarmNodes(t *testing.T) {
 	t.Parallel()
-	needPlugin(t)
-	l := newLAN(t)
-	hub := l.client.registry(t, client4+":5000")
-	var all members
+	harness.NeedPlugin(t)
+	l := harness.NewLAN(t)
+	hub := startRegistry(t, l.Client, harness.Client4+":5000")
+	var all harness.Members
 	for i := range 2 {
 		config := map[string]any{"insecure-registries": []string{hub}}
-		e := l.host(t, fmt.Sprintf("host%d", i+1), []string{underlayAddr(i+1) + "/24"}, config, func(*engine) {})
-		e.must(t, "plugin", "rm", pluginName) // The prepared data root comes with the plugin.
+		e := l.Host(t, fmt.Sprintf("host%d", i+1), []string{harness.UnderlayAddr(i+1) + "/24"}, config, func(*harness.Engine) {})
+		e.Must(t, "plugin", "rm", harness.PluginName) // The prepared data root comes with the plugin.
 		all = append(all, e)
 	}
 	one, two := all[0], all[1]
-	one.initSwarm(t)
-	two.joinSwarm(t, one, "worker")
-	one.publish(t, hub+"/weft:1.0.0", suite.bundle)
-	one.publish(t, hub+"/weft:1.1.0", one.build(t, "1.1.0"))
-	ssh := all.ssh(t)
+	one.InitSwarm(t)
+	two.JoinSwarm(t, one, "worker")
+	pushPlugin(t, one, hub+"/weft:1.0.0", harness.Suite.Bundle)
+	pushPlugin(t, one, hub+"/weft:1.1.0", buildBundle(t, one, "1.1.0"))
+	ssh := ssh(t, all)
 	again := "it has " + hub + "/weft:1.0.0 again; stopped here"
 
 	for i, x := range []struct {
@@ -47,8 +49,8 @@ func TestRolloutScriptUpgradesAllSwarmNodes(t *testing.T) {
 		{args: "weft:1.1.0 HISTORY=2h", want: "changed from " + hub + "/weft:1.0.0 to " + hub + "/weft:1.1.0"},
 	} {
 		c := exec.Command("../contrib/rollout.sh", strings.Fields(hub+"/"+x.args)...)
-		c.Env = append(hostEnv(), "PATH="+ssh+":"+os.Getenv("PATH"), "DOCKER_CONFIG="+one.dir, "DOCKER_CONTEXT=", "DOCKER_HOST=unix://"+one.socket())
-		out, err := output(c)
+		c.Env = append(harness.HostEnv(), "PATH="+ssh+":"+os.Getenv("PATH"), "DOCKER_CONFIG="+one.Dir, "DOCKER_CONTEXT=", "DOCKER_HOST=unix://"+one.Socket())
+		out, err := harness.Output(c)
 		if x.fail != "" {
 			if err == nil || !strings.Contains(err.Error(), x.fail) || out != "" {
 				t.Errorf("%s: %q %v, want %q", x.args, out, err, x.fail)
@@ -56,38 +58,38 @@ func TestRolloutScriptUpgradesAllSwarmNodes(t *testing.T) {
 			continue
 		}
 		for _, e := range all {
-			if err != nil || !strings.Contains(out, e.name+": "+x.want+"\n") {
-				t.Fatalf("%s: %q %v, want %q of %s", x.args, out, err, x.want, e.name)
+			if err != nil || !strings.Contains(out, e.Name+": "+x.want+"\n") {
+				t.Fatalf("%s: %q %v, want %q of %s", x.args, out, err, x.want, e.Name)
 			}
 		}
 		if i == 0 { // From here on, the plugin is in use.
-			two.oursNetwork(t, "net1", "--subnet", net1)
-			one.must(t, "plugin", "disable", pluginName)
-			one.must(t, "plugin", "set", pluginName, "engine.source="+one.socket())
-			one.must(t, "plugin", "enable", pluginName)
+			two.WeftNetwork(t, "net1", "--subnet", net1)
+			one.Must(t, "plugin", "disable", harness.PluginName)
+			one.Must(t, "plugin", "set", harness.PluginName, "engine.source="+one.Socket())
+			one.Must(t, "plugin", "enable", harness.PluginName)
 		}
 	}
-	if s := one.settings(t); !strings.Contains(s, one.socket()) {
+	if s := one.Settings(t); !strings.Contains(s, one.Socket()) {
 		t.Errorf("engine.source is lost: %s", s)
 	}
 	for _, e := range all {
-		s, err := e.status()
-		env := e.must(t, "plugin", "inspect", "-f", "{{.Settings.Env}}", pluginName)
+		s, err := e.Status()
+		env := e.Must(t, "plugin", "inspect", "-f", "{{.Settings.Env}}", harness.PluginName)
 		if err != nil || s.Version != "1.1.0" || !strings.Contains(env, "HISTORY=2h") {
-			t.Errorf("%s has weft %s with %s: %v", e.name, s.Version, env, err)
+			t.Errorf("%s has weft %s with %s: %v", e.Name, s.Version, env, err)
 		}
 	}
-	two.run(t, "alpha", "--network", "net1")
-	two.removeAll(t)
+	two.Run(t, "alpha", "--network", "net1")
+	two.RemoveAll(t)
 }
 
 // ssh returns a directory with a program ssh that connects docker to the engines, by host name.
-func (all members) ssh(tb testing.TB) string {
+func ssh(tb testing.TB, all harness.Members) string {
 	tb.Helper()
-	dir := filepath.Join(all[0].dir, "bin")
+	dir := filepath.Join(all[0].Dir, "bin")
 	text := "#!/bin/sh\nfor a; do case $a in\n"
 	for _, e := range all {
-		text += fmt.Sprintf("%s) exec docker -H unix://%s system dial-stdio ;;\n", e.name, e.socket())
+		text += fmt.Sprintf("%s) exec docker -H unix://%s system dial-stdio ;;\n", e.Name, e.Socket())
 	}
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		tb.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -32,17 +33,17 @@ mknod -m 666 /dev/net/tun c 10 200
 `
 
 // rootlessHost is a machine on which the user nobody runs Debian's dockerd-rootless.sh.
-type rootlessHost struct{ *machine }
+type rootlessHost struct{ *harness.Machine }
 
-func newRootlessHost(t *testing.T, l *lan) rootlessHost {
+func newRootlessHost(t *testing.T, l *harness.LAN) rootlessHost {
 	t.Helper()
-	needPlugin(t)
-	h := rootlessHost{newMachine(t, "host", "")}
-	l.plug(t, h.machine, host4+"/24")
-	if _, err := output(h.inside("sh", "-ec", rootlessSetup, "sh", rootlessHome, suite.bundle, suite.image)); err != nil {
+	harness.NeedPlugin(t)
+	h := rootlessHost{harness.NewMachine(t, "host", "")}
+	l.Plug(t, h.Machine, harness.Host4+"/24")
+	if _, err := harness.Output(h.Inside("sh", "-ec", rootlessSetup, "sh", rootlessHome, harness.Suite.Bundle, harness.Suite.Image)); err != nil {
 		t.Fatal(err)
 	}
-	log, err := os.Create(filepath.Join(h.dir, "dockerd.log"))
+	log, err := os.Create(filepath.Join(h.Dir, "dockerd.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +54,7 @@ func newRootlessHost(t *testing.T, l *lan) rootlessHost {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := h.off(); err != nil {
+		if err := h.PowerOff(); err != nil {
 			t.Error(err)
 		}
 		_ = daemon.Wait() // It was killed with the machine.
@@ -72,14 +73,16 @@ func newRootlessHost(t *testing.T, l *lan) rootlessHost {
 }
 
 func (h rootlessHost) asUser(args ...string) *exec.Cmd {
-	return h.inside(slices.Concat([]string{
+	return h.Inside(slices.Concat([]string{
 		"setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "env", "-i", "--chdir=" + rootlessHome,
 		"HOME=" + rootlessHome, "XDG_RUNTIME_DIR=" + rootlessHome, "PATH=/usr/sbin:/usr/bin:/sbin:/bin:" + rootlessHome + "/plugin/rootfs",
 	}, args)...)
 }
 
 // try runs a command line as the user.
-func (h rootlessHost) try(line string) (string, error) { return output(h.asUser("sh", "-c", line)) }
+func (h rootlessHost) try(line string) (string, error) {
+	return harness.Output(h.asUser("sh", "-c", line))
+}
 
 func (h rootlessHost) must(t *testing.T, line string) string {
 	t.Helper()
@@ -92,56 +95,56 @@ func (h rootlessHost) must(t *testing.T, line string) string {
 
 // checkMacvlanAsGuest replaces RootlessKit's uplink with the machine's card. The engine then runs as in an unprivileged
 // LXC guest: in a user namespace, and on the LAN.
-func (h rootlessHost) checkMacvlanAsGuest(t *testing.T, l *lan) {
+func (h rootlessHost) checkMacvlanAsGuest(t *testing.T, l *harness.LAN) {
 	t.Helper()
 	const (
 		enter    = "nsenter -n -t $(cat " + rootlessHome + "/docker.pid) "
 		moveCard = "ip link set lan0 netns $(cat " + rootlessHome + "/docker.pid); " + enter +
-			"sh -ec 'ip link set tap0 down; ip link set tap0 name unused0; ip addr add " + host4 + "/24 dev lan0; ip link set lan0 up'"
+			"sh -ec 'ip link set tap0 down; ip link set tap0 name unused0; ip addr add " + harness.Host4 + "/24 dev lan0; ip link set lan0 up'"
 		onLAN   = " -o parent=lan0 --subnet 198.51.100.0/24 --gateway 198.51.100.254 lan"
 		address = "198.51.100.190"
 		run     = "docker run -d --name cam --hostname cam --network lan --mac-address 02:00:00:00:01:90 --ip " + address + " -p 8082:80 "
 		remove  = "docker rm -f cam && docker network rm lan"
 	)
-	if _, err := output(h.inside("sh", "-ec", moveCard)); err != nil {
+	if _, err := harness.Output(h.Inside("sh", "-ec", moveCard)); err != nil {
 		t.Fatal(err)
 	}
 	reach := func(what, to string) {
 		t.Helper()
-		out, err := output(l.client.inNet(suite.probe, "dial", "-timeout", "1500ms", "-wait", patience(), "tcp", to))
+		out, err := harness.Output(l.Client.InNet(harness.Suite.Probe, "dial", "-timeout", "1500ms", "-wait", harness.Patience(), "tcp", to))
 		if err != nil || !strings.Contains(out, "cam") {
 			t.Errorf("%s from the LAN: %s %v", what, out, err)
 		}
 	}
 	h.must(t, "docker network create -d macvlan"+onLAN)
-	h.must(t, run+image)
+	h.must(t, run+harness.Image)
 	reach("the built-in driver's container", address+":80")
 	h.must(t, remove)
 
 	h.must(t, "docker network create -d weft:latest --ipam-driver weft:latest -o mode=macvlan -o host_access=true"+onLAN)
-	h.must(t, run+image)
+	h.must(t, run+harness.Image)
 	reach("the container", address+":80")
-	reach("its published port", host4+":8082")
-	h.must(t, "docker exec cam /probe dial -timeout 1500ms -wait "+patience()+" tcp "+host4+":8081")
+	reach("its published port", harness.Host4+":8082")
+	h.must(t, "docker exec cam /probe dial -timeout 1500ms -wait "+harness.Patience()+" tcp "+harness.Host4+":8081")
 	h.must(t, remove)
 }
 
 func TestRootlessDockerPublishesPortsOfBridgeNetwork(t *testing.T) {
 	t.Parallel()
-	l := newLAN(t)
+	l := harness.NewLAN(t)
 	h := newRootlessHost(t, l)
-	h.must(t, `docker import --change 'CMD ["/probe","serve","tcp:80"]' image.tar `+image)
+	h.must(t, `docker import --change 'CMD ["/probe","serve","tcp:80"]' image.tar `+harness.Image)
 	h.must(t, "plugin/weft install && test -x .local/bin/weft")
 	h.must(t, "docker network create -d weft:latest --ipam-driver weft:latest net1")
 
 	for _, c := range []struct{ name, network, port string }{{"web", "net1", "8080"}, {"builtin", "bridge", "8081"}} {
-		h.must(t, "docker run -d --name "+c.name+" --hostname "+c.name+" --network "+c.network+" -p "+c.port+":80 "+image)
-		out, err := output(l.client.inNet(suite.probe, "dial", "-timeout", "1500ms", "-wait", patience(), "tcp", host4+":"+c.port))
+		h.must(t, "docker run -d --name "+c.name+" --hostname "+c.name+" --network "+c.network+" -p "+c.port+":80 "+harness.Image)
+		out, err := harness.Output(l.Client.InNet(harness.Suite.Probe, "dial", "-timeout", "1500ms", "-wait", harness.Patience(), "tcp", harness.Host4+":"+c.port))
 		if err != nil || !strings.Contains(out, c.name) {
 			t.Errorf("port %s from the LAN: %s %v", c.port, out, err)
 		}
 	}
-	h.must(t, "docker run --rm --network net1 "+image+" /probe dial -wait "+patience()+" tcp web:80")
+	h.must(t, "docker run --rm --network net1 "+harness.Image+" /probe dial -wait "+harness.Patience()+" tcp web:80")
 
 	for command, want := range map[string]string{"weft status networks": "net1", "weft doctor": "1 endpoint", "weft explain host web:80": "reaches"} {
 		waittest.For(t, command, func() error { // On a busy machine, the command's own timeouts may expire.

@@ -17,37 +17,38 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // BenchmarkRouteWithdrawal measures how long the routes of a container in mode routed stay in the host's table 77 after
 // its process has ended. The kernel reports both moments. The engine's FinishedAt would leave out a part of the time.
 func BenchmarkRouteWithdrawal(b *testing.B) {
-	e := newEngine(b, nil)
-	e.installPlugin(b)
-	e.oursNetwork(b, "site", "-o", "mode=routed", "--subnet", "10.44.0.0/24", "--ipv6", "--subnet", "fd44::/64")
+	e := harness.NewEngine(b, nil)
+	e.InstallPlugin(b)
+	e.WeftNetwork(b, "site", "-o", "mode=routed", "--subnet", "10.44.0.0/24", "--ipv6", "--subnet", "fd44::/64")
 	// This container keeps running, so that the bridge keeps its carrier.
-	e.run(b, "other", "--network", "site")
-	deleted := e.routeDeletions(b, 77)
+	e.Run(b, "other", "--network", "site")
+	deleted := routeDeletions(b, e.Machine, 77)
 	for _, how := range []string{"kill", "exit"} {
 		var times []time.Duration
 		for i := range 20 {
 			name := fmt.Sprint(how, i)
-			e.run(b, name, "--network", "site", image, "sh", "-c", "until [ -e /tmp/end ]; do sleep 0.1; done")
-			pid := e.outerPID(b, name)
+			e.Run(b, name, "--network", "site", harness.Image, "sh", "-c", "until [ -e /tmp/end ]; do sleep 0.1; done")
+			pid := outerPID(b, e, name)
 			ended := processEnd(b, pid)
 			if how == "kill" {
-				e.must(b, "kill", name)
+				e.Must(b, "kill", name)
 			} else if err := os.WriteFile(fmt.Sprintf("/proc/%d/root/tmp/end", pid), nil, 0o644); err != nil {
 				b.Fatal(err)
 			}
 			end := moment(b, ended, "the end of "+name)
 			moment(b, deleted, "the deletion of a route to "+name)
 			times = append(times, moment(b, deleted, "the deletion of the other family's route to "+name).Sub(end))
-			e.must(b, "wait", name)
+			e.Must(b, "wait", name)
 		}
 		b.ReportMetric(median(times).Seconds()*1000, how+"-median-ms")
-		atMost(b, "mode=routed: from a container's "+how+" until its routes are gone, slowest of 20, s", 0.2, slices.Max(times).Seconds())
+		harness.AtMost(b, "mode=routed: from a container's "+how+" until its routes are gone, slowest of 20, s", 0.2, slices.Max(times).Seconds())
 	}
 	b.ReportMetric(0, "ns/op")
 }
@@ -65,9 +66,9 @@ func moment(b *testing.B, c <-chan time.Time, what string) time.Time {
 }
 
 // routeDeletions reports when a route leaves a table of the machine.
-func (m *machine) routeDeletions(b *testing.B, table int) <-chan time.Time {
+func routeDeletions(b *testing.B, m *harness.Machine, table int) <-chan time.Time {
 	b.Helper()
-	ns, err := netns.GetFromPid(m.init.Process.Pid)
+	ns, err := netns.GetFromPid(m.Init.Process.Pid)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -87,11 +88,11 @@ func (m *machine) routeDeletions(b *testing.B, table int) <-chan time.Time {
 }
 
 // outerPID returns the ID that a container's first process has outside the host's namespaces.
-func (e *engine) outerPID(b *testing.B, name string) int {
+func outerPID(b *testing.B, e *harness.Engine, name string) int {
 	b.Helper()
-	id, inner, _ := strings.Cut(e.must(b, "inspect", "-f", "{{.Id}} {{.State.Pid}}", name), " ")
+	id, inner, _ := strings.Cut(e.Must(b, "inspect", "-f", "{{.Id}} {{.State.Pid}}", name), " ")
 	for _, tree := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/pids"} { // These are the layouts of cgroup v2 and v1.
-		procs, _ := os.ReadFile(filepath.Join(tree, e.cgroup(), id, "cgroup.procs"))
+		procs, _ := os.ReadFile(filepath.Join(tree, e.Cgroup(), id, "cgroup.procs"))
 		for p := range strings.FieldsSeq(string(procs)) {
 			status, _ := os.ReadFile("/proc/" + p + "/status") // A child process may have ended meanwhile.
 			if pid, err := strconv.Atoi(p); err == nil && strings.Contains(string(status), "\t"+p+"\t"+inner+"\t1\n") {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -16,46 +17,46 @@ import (
 func TestRoutedGroupsHoldAcrossHosts(t *testing.T) {
 	t.Parallel()
 	const db, web, guest, unadvertised = 11, 21, 22, 99 // the ends of the addresses
-	l := newLANOf(t, "lan0", "10.99.0.253/24", "fd99::253/64")
-	s := &routedPair{router: l.client}
-	a := l.host(t, "a", []string{"10.99.0.1/24", "fd99::1/64"}, nil, func(*engine) {})
-	b := l.host(t, "b", []string{"10.99.0.2/24", "fd99::2/64"}, nil, func(*engine) {})
+	l := harness.NewLANOf(t, "lan0", "10.99.0.253/24", "fd99::253/64")
+	s := &routedPair{router: l.Client}
+	a := l.Host(t, "a", []string{"10.99.0.1/24", "fd99::1/64"}, nil, func(*harness.Engine) {})
+	b := l.Host(t, "b", []string{"10.99.0.2/24", "fd99::2/64"}, nil, func(*harness.Engine) {})
 	subnets := []string{"10.44.0.0/24", "fd44::/64"}
-	join := func(e *engine, other []string) {
-		e.installPlugin(t, "PEERS="+other[0], "SECRET="+secret, "UNDERLAY=lan0")
-		e.oursNetwork(t, "site", "-o", "mode=routed", "--subnet", subnets[0], "--ipv6", "--subnet", subnets[1],
+	join := func(e *harness.Engine, other []string) {
+		e.InstallPlugin(t, "PEERS="+other[0], "SECRET="+harness.Secret, "UNDERLAY=lan0")
+		e.WeftNetwork(t, "site", "-o", "mode=routed", "--subnet", subnets[0], "--ipv6", "--subnet", subnets[1],
 			"-o", "policy=closed", "-o", "allow=web -> db tcp 80; lan -> db tcp 80", "-o", "egress_policy=internet")
 		for f, subnet := range subnets {
-			e.net(t, "ip", "route", "add", subnet, "via", other[f])
+			e.Net(t, "ip", "route", "add", subnet, "via", other[f])
 		}
 	}
 	join(a, routedAddrsB)
 	join(b, routedAddrsA)
 	// The LAN's machine stands for a host outside the cluster: it sends from an address of the network.
 	for f, addr := range routedAddrs(unadvertised) {
-		l.client.net(t, "ip", "address", "add", addr, "dev", "lo", "nodad")
-		l.client.net(t, "ip", "route", "add", subnets[f], "via", routedAddrsA[f], "src", addr)
-		a.net(t, "ip", "route", "add", addr, "via", []string{"10.99.0.253", "fd99::253"}[f])
+		l.Client.Net(t, "ip", "address", "add", addr, "dev", "lo", "nodad")
+		l.Client.Net(t, "ip", "route", "add", subnets[f], "via", routedAddrsA[f], "src", addr)
+		a.Net(t, "ip", "route", "add", addr, "via", []string{"10.99.0.253", "fd99::253"}[f])
 	}
 
 	type client = func(args ...string) *exec.Cmd
-	start := func(e *engine, name, group string, n int) client {
+	start := func(e *harness.Engine, name, group string, n int) client {
 		addrs := routedAddrs(n)
-		e.run(t, name, "--network", "name=site,driver-opt=group="+group, "--ip", addrs[0], "--ip6", addrs[1], image, "/probe", "serve", "tcp:80")
-		in := e.commandsIn(t, name)
+		e.Run(t, name, "--network", "name=site,driver-opt=group="+group, "--ip", addrs[0], "--ip6", addrs[1], harness.Image, "/probe", "serve", "tcp:80")
+		in := commandsIn(t, e, name)
 		return func(args ...string) *exec.Cmd { return in(append([]string{"/probe"}, args...)...) }
 	}
 	blocked := func(what string, from client) {
 		t.Helper()
 		for _, addr := range routedAddrs(db) {
-			if out, _ := output(from("dial", "-timeout", "500ms", "tcp", port80(addr))); strings.Contains(out, `"db"`) {
+			if out, _ := harness.Output(from("dial", "-timeout", "500ms", "tcp", port80(addr))); strings.Contains(out, `"db"`) {
 				t.Errorf("%s reaches %s", what, addr)
 			}
 		}
 	}
 	weft := func(args ...string) *exec.Cmd {
-		return a.inside(slices.Concat([]string{"env", "DOCKER_HOST=unix://" + a.socket(), suite.weft}, args,
-			[]string{"--socket", a.state(t) + "/admin.sock"})...)
+		return a.Inside(slices.Concat([]string{"env", "DOCKER_HOST=unix://" + a.Socket(), harness.Suite.Weft}, args,
+			[]string{"--socket", a.State(t) + "/admin.sock"})...)
 	}
 	decides := func(from int, rule string) {
 		t.Helper()
@@ -71,7 +72,7 @@ func TestRoutedGroupsHoldAcrossHosts(t *testing.T) {
 		t.Helper()
 		set := weft("policy", "set", "site", "-")
 		set.Stdin = strings.NewReader(text)
-		if out, err := output(set); err != nil || strings.Contains(out, "this host only") {
+		if out, err := harness.Output(set); err != nil || strings.Contains(out, "this host only") {
 			t.Fatalf("weft policy set: %v\n%s", err, out)
 		}
 	}
@@ -79,15 +80,17 @@ func TestRoutedGroupsHoldAcrossHosts(t *testing.T) {
 	start(a, "db", "db", db)
 	fromGuest := start(b, "guest", "guest", guest)
 	fromWeb := start(b, "web", "web", web)
-	fromOutside := func(args ...string) *exec.Cmd { return l.client.inNet(append([]string{suite.probe}, args...)...) }
+	fromOutside := func(args ...string) *exec.Cmd {
+		return l.Client.InNet(append([]string{harness.Suite.Probe}, args...)...)
+	}
 	decides(web, "allow web -> db")
 	decides(guest, "policy=closed")
 	s.answers(t, fromWeb, db, "db", routedAddrs(web)...)
 	s.answers(t, fromOutside, db, "db", routedAddrs(unadvertised)...)
 	blocked("a container of another group", fromGuest)
 
-	a.killPlugin(t)
-	a.waitPlugin(t)
+	a.KillPlugin(t)
+	a.WaitPlugin(t)
 	blocked("after a restart, a container of another group", fromGuest)
 	s.answers(t, fromWeb, db, "db")
 
@@ -100,6 +103,6 @@ func TestRoutedGroupsHoldAcrossHosts(t *testing.T) {
 	blocked("a denied group", fromWeb)
 	blocked("an unadvertised address, despite a deny between groups,", fromOutside)
 
-	b.must(t, "rm", "-f", "web")
+	b.Must(t, "rm", "-f", "web")
 	s.answers(t, start(b, "successor", "guest", web), db, "db")
 }

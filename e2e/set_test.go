@@ -6,17 +6,19 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 // TestSetAndJoinApplyOrGoBack configures two hosts with `weft set` and `weft cluster join`.
 func TestSetAndJoinApplyOrGoBack(t *testing.T) {
 	t.Parallel()
-	all := newMembers(t, 2)
+	all := harness.NewMembers(t, 2)
 	one, two := all[0], all[1]
-	weft := func(e *engine, args ...string) (string, error) {
-		return e.asUser(append([]string{suite.weft}, args...)...)
+	weft := func(e *harness.Engine, args ...string) (string, error) {
+		return e.AsUser(append([]string{harness.Suite.Weft}, args...)...)
 	}
-	says := func(e *engine, want string, args ...string) string {
+	says := func(e *harness.Engine, want string, args ...string) string {
 		t.Helper()
 		out, err := weft(e, args...)
 		if err != nil || !strings.Contains(out, want) {
@@ -24,30 +26,30 @@ func TestSetAndJoinApplyOrGoBack(t *testing.T) {
 		}
 		return out
 	}
-	refuses := func(e *engine, want string, args ...string) {
+	refuses := func(e *harness.Engine, want string, args ...string) {
 		t.Helper()
-		before := e.settings(t)
+		before := e.Settings(t)
 		if _, err := weft(e, args...); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("weft %q: %v, want %q", args, err, want)
 		}
-		if after := e.settings(t); after != before {
+		if after := e.Settings(t); after != before {
 			t.Errorf("weft %q changed %s to %s", args, before, after)
 		}
 		says(e, "already runs", "set", "UNDERLAY=lan0")
 	}
 
-	one.installPlugin(t, "SCOPE=wrong")
-	says(one, "SECRET=***", "set", "SCOPE=", "UNDERLAY=lan0", "SECRET="+secret)
-	two.createPlugin(t)
+	one.InstallPlugin(t, "SCOPE=wrong")
+	says(one, "SECRET=***", "set", "SCOPE=", "UNDERLAY=lan0", "SECRET="+harness.Secret)
+	two.CreatePlugin(t)
 	says(two, "+ docker plugin enable", "set", "UNDERLAY=lan0")
 	says(two, "GRACE=1m", "set", "--dry-run", "GRACE=1m")
 	says(two, "\nGRACE=\n", "set")
 
-	one.oursNetwork(t, "net1")
+	one.WeftNetwork(t, "net1")
 	refuses(one, "exit status 2", "set", "LOG_LEVEL=loud")
 	refuses(one, "no such interface", "set", "UNDERLAY=lna0")
 	refuses(one, "the plugin does not start", "set", "INSTANCE=other")
-	one.must(t, "network", "rm", "net1")
+	one.Must(t, "network", "rm", "net1")
 
 	token := says(one, "JOIN=", "cluster", "token")
 	_, peers, _ := strings.Cut(token, "@")

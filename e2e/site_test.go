@@ -12,17 +12,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // logIn waits until Keystone and Neutron serve, and gets the administrator's token.
-func (o *openStack) logIn(t *testing.T) {
+func logIn(t *testing.T, o *harness.OpenStack) {
 	t.Helper()
-	waitLong(t, "Neutron", func() (err error) {
-		if _, err = o.curl("http://127.0.0.1:9696/"); err != nil {
+	harness.WaitLong(t, "Neutron", func() (err error) {
+		if _, err = o.Curl("http://127.0.0.1:9696/"); err != nil {
 			return err
 		}
-		o.token, err = o.curl("-o", os.DevNull, "-w", "%header{x-subject-token}", "http://127.0.0.1:5000/v3/auth/tokens", "-d", `{"auth": {
+		o.Token, err = o.Curl("-o", os.DevNull, "-w", "%header{x-subject-token}", "http://127.0.0.1:5000/v3/auth/tokens", "-d", `{"auth": {
 			"identity": {"methods": ["password"], "password": {"user": {"name": "admin", "domain": {"id": "default"}, "password": "admin"}}},
 			"scope": {"project": {"name": "admin", "domain": {"id": "default"}}}}}`)
 		return err
@@ -30,16 +31,16 @@ func (o *openStack) logIn(t *testing.T) {
 }
 
 // addHost makes a host a chassis of OVN.
-func (o *openStack) addHost(t *testing.T, e *engine) *vswitch {
+func addHost(t *testing.T, o *harness.OpenStack, e *harness.Engine) *harness.VSwitch {
 	t.Helper()
-	v := e.startOVS(t, "br-int")
-	v.ctl(t, "set", "bridge", "br-int", "fail_mode=secure", "--", "set", "open", ".", "external_ids:system-id="+e.name,
-		"external_ids:ovn-remote=tcp:"+cloud4+":6642", "external_ids:ovn-encap-type=geneve", "external_ids:ovn-encap-ip="+host4,
+	v := e.StartOVS(t, "br-int")
+	v.Ctl(t, "set", "bridge", "br-int", "fail_mode=secure", "--", "set", "open", ".", "external_ids:system-id="+e.Name,
+		"external_ids:ovn-remote=tcp:"+harness.Cloud4+":6642", "external_ids:ovn-encap-type=geneve", "external_ids:ovn-encap-ip="+harness.Host4,
 		"external_ids:ovn-bridge-datapath-type=netdev")
-	v.daemon(t, "env", "OVN_RUNDIR="+v.dir, "OVN_LOGDIR="+v.dir, "PATH="+o.tree+"/usr/bin:/usr/bin", "ovn-controller")
-	v.admitPlugin(t)
+	v.Daemon(t, "env", "OVN_RUNDIR="+v.Dir, "OVN_LOGDIR="+v.Dir, "PATH="+o.Tree+"/usr/bin:/usr/bin", "ovn-controller")
+	v.AdmitPlugin(t)
 	waittest.For(t, "Neutron knows the host", func() error {
-		if len(o.list(t, "agents", "host="+e.name)) == 0 {
+		if len(o.List(t, "agents", "host="+e.Name)) == 0 {
 			return errors.New("no agent")
 		}
 		return nil
@@ -50,38 +51,38 @@ func (o *openStack) addHost(t *testing.T, e *engine) *vswitch {
 // TestSite runs containers of a real engine on ports of Neutron, which OVN wires.
 func TestSite(t *testing.T) {
 	begun := time.Now()
-	step := func(what string) { note("TestSite: after %5.1f s, %s", time.Since(begun).Seconds(), what) }
-	l := newLAN(t)
-	o := newOpenStack(t, l, "site", cloud4)
-	e := l.host(t, "host", []string{host4 + "/24"}, nil, func(*engine) {})
-	e.installPlugin(t, "engine.source="+e.socket()) // The plugin needs the socket to learn container names.
-	o.logIn(t)
-	url := o.serveAddresses(t, e, []string{"OS_AUTH_URL=http://127.0.0.1:5000/v3", "OS_USERNAME=admin", "OS_PASSWORD=admin", "OS_PROJECT_NAME=admin",
+	step := func(what string) { harness.Note("TestSite: after %5.1f s, %s", time.Since(begun).Seconds(), what) }
+	l := harness.NewLAN(t)
+	o := harness.NewOpenStack(t, l, "site", harness.Cloud4)
+	e := l.Host(t, "host", []string{harness.Host4 + "/24"}, nil, func(*harness.Engine) {})
+	e.InstallPlugin(t, "engine.source="+e.Socket()) // The plugin needs the socket to learn container names.
+	logIn(t, o)
+	url := o.ServeAddresses(t, e, []string{"OS_AUTH_URL=http://127.0.0.1:5000/v3", "OS_USERNAME=admin", "OS_PASSWORD=admin", "OS_PROJECT_NAME=admin",
 		"OS_USER_DOMAIN_NAME=Default", "OS_PROJECT_DOMAIN_NAME=Default"})
-	v := o.addHost(t, e)
-	network := o.send(t, "POST", "networks", `{"network": {"name": "office"}}`)
-	o.send(t, "POST", "subnets", `{"subnet": {"network_id": %q, "ip_version": 4, "cidr": "10.77.0.0/24", `+
+	v := addHost(t, o, e)
+	network := o.Send(t, "POST", "networks", `{"network": {"name": "office"}}`)
+	o.Send(t, "POST", "subnets", `{"subnet": {"network_id": %q, "ip_version": 4, "cidr": "10.77.0.0/24", `+
 		`"allocation_pools": [{"start": "10.77.0.10", "end": "10.77.0.99"}]}}`, network)
 	for name, rule := range map[string]string{"ping": `"protocol": "icmp"`, "web": `"protocol": "tcp", "port_range_min": 80, "port_range_max": 80`} {
-		group := o.send(t, "POST", "security-groups", `{"security_group": {"name": %q}}`, name)
-		o.send(t, "POST", "security-group-rules", `{"security_group_rule": {"security_group_id": %q, "direction": "ingress", %s}}`, group, rule)
+		group := o.Send(t, "POST", "security-groups", `{"security_group": {"name": %q}}`, name)
+		o.Send(t, "POST", "security-group-rules", `{"security_group_rule": {"security_group_id": %q, "direction": "ingress", %s}}`, group, rule)
 	}
 	step("the cloud and the host are ready")
 
 	options := []string{"-o", "bridge=ovs:br-int", "--ipam-opt", "server=" + url, "--ipam-opt", "server.spare=2"}
-	e.oursNetwork(t, "office", append(options, "--ipam-opt", "server.network=office")...)
+	e.WeftNetwork(t, "office", append(options, "--ipam-opt", "server.network=office")...)
 	step("the Docker network exists")
 
 	// run starts a container, and returns its port once that is active.
-	run := func(name, groups string, flags ...string) (p neutronRecord, address string) {
+	run := func(name, groups string, flags ...string) (p harness.NeutronRecord, address string) {
 		t.Helper()
 		if groups != "" {
 			groups = ",driver-opt=server.security_groups=" + groups
 		}
-		e.run(t, name, append(flags, "--network", "name=office"+groups, "--cap-add", "NET_ADMIN")...)
+		e.Run(t, name, append(flags, "--network", "name=office"+groups, "--cap-add", "NET_ADMIN")...)
 		step(name + " runs")
 		waittest.For(t, "the port of "+name+" is active", func() error {
-			found := o.list(t, "ports", "name="+name)
+			found := o.List(t, "ports", "name="+name)
 			if len(found) != 1 || found[0].Status != "ACTIVE" {
 				return fmt.Errorf("%+v", found)
 			}
@@ -90,21 +91,21 @@ func TestSite(t *testing.T) {
 		})
 		step("its port has its name and is active")
 		address = p.FixedIPs[0].Address
-		has := e.must(t, "exec", name, "ip", "addr")
-		if !strings.Contains(has, " "+address+"/24") || !strings.Contains(has, p.MAC) || !strings.Contains(has, "mtu 1442") || p.Host != e.name {
+		has := e.Must(t, "exec", name, "ip", "addr")
+		if !strings.Contains(has, " "+address+"/24") || !strings.Contains(has, p.MAC) || !strings.Contains(has, "mtu 1442") || p.Host != e.Name {
 			t.Errorf("the port is %+v, and %s has\n%s", p, name, has)
 		}
 		return p, address
 	}
 	pings := func(from, to string, flags ...string) func() error {
 		return func() error {
-			_, err := e.docker(append([]string{"exec", from, "ping", "-c", "1", "-W", "2", to}, flags...)...)
+			_, err := e.Docker(append([]string{"exec", from, "ping", "-c", "1", "-W", "2", to}, flags...)...)
 			return err
 		}
 	}
 	fetches := func(from, to string) func() error {
 		return func() error {
-			out, err := e.docker("exec", from, "/probe", "dial", "-timeout", "2s", "tcp", to+":80")
+			out, err := e.Docker("exec", from, "/probe", "dial", "-timeout", "2s", "tcp", to+":80")
 			if err == nil && !strings.Contains(out, `"web"`) {
 				err = errors.New(out)
 			}
@@ -116,19 +117,19 @@ func TestSite(t *testing.T) {
 	waittest.For(t, "ping", pings("one", web))
 
 	const forged = "10.77.0.200"
-	e.must(t, "exec", "one", "ip", "addr", "add", forged+"/32", "dev", "eth0")
+	e.Must(t, "exec", "one", "ip", "addr", "add", forged+"/32", "dev", "eth0")
 	if pings("one", web, "-I", forged)() == nil {
 		t.Error("a forged address passes port security")
 	}
-	o.send(t, "PUT", "ports/"+one.ID, `{"port": {"allowed_address_pairs": [{"ip_address": %q}]}}`, forged)
+	o.Send(t, "PUT", "ports/"+one.ID, `{"port": {"allowed_address_pairs": [{"ip_address": %q}]}}`, forged)
 	waittest.For(t, "the same address once Neutron allows it", pings("one", web, "-I", forged))
 
 	if fetches("one", web)() == nil {
 		t.Error("port 80 is open without its security group")
 	}
-	e.must(t, "rm", "-f", "web")
+	e.Must(t, "rm", "-f", "web")
 	waittest.For(t, "the port of a removed container loses its name", func() error {
-		if found := o.list(t, "ports", "name=web"); len(found) > 0 {
+		if found := o.List(t, "ports", "name=web"); len(found) > 0 {
 			return fmt.Errorf("%+v", found)
 		}
 		return nil
@@ -136,45 +137,45 @@ func TestSite(t *testing.T) {
 	step("ping and port security are checked")
 	_, web = run("web", "ping+web")
 	waittest.For(t, "port 80 with its security group", fetches("one", web))
-	e.must(t, "restart", "web")
-	waittest.For(t, "port 80 after a restart", fetches("one", e.addresses(t, "web", "office")[0]))
-	o.net(t, "nft", "add table ip deaf; add chain ip deaf in { type filter hook input priority 0; }; add rule ip deaf in tcp dport 8443 drop")
+	e.Must(t, "restart", "web")
+	waittest.For(t, "port 80 after a restart", fetches("one", e.Addresses(t, "web", "office")[0]))
+	o.Net(t, "nft", "add table ip deaf; add chain ip deaf in { type filter hook input priority 0; }; add rule ip deaf in tcp dport 8443 drop")
 	order := []string{"one", "web"} // The order is sorted so that the containers swap addresses.
-	slices.SortFunc(order, func(a, b string) int { return cmp.Compare(e.address(t, b, "office"), e.address(t, a, "office")) })
-	before := e.address(t, "web", "office")
-	e.must(t, "stop", "-t", "0", "one", "web")
+	slices.SortFunc(order, func(a, b string) int { return cmp.Compare(e.Address(t, b, "office"), e.Address(t, a, "office")) })
+	before := e.Address(t, "web", "office")
+	e.Must(t, "stop", "-t", "0", "one", "web")
 	for _, name := range order {
-		e.must(t, "start", name)
+		e.Must(t, "start", name)
 	}
-	if e.address(t, "web", "office") == before && suite.version.major < 29 {
+	if e.Address(t, "web", "office") == before && harness.Suite.Version.Major < 29 {
 		t.Errorf("web has %s again, so its labels were on record", before)
 	}
-	o.net(t, "nft", "delete table ip deaf")
-	waittest.For(t, "port 80 after a restart without weft-ipam", fetches("one", e.addresses(t, "web", "office")[0]))
+	o.Net(t, "nft", "delete table ip deaf")
+	waittest.For(t, "port 80 after a restart without weft-ipam", fetches("one", e.Addresses(t, "web", "office")[0]))
 	step("restarts are checked")
 	_, fixed := run("fixed", "", "--mac-address", "02:00:00:00:00:2a")
 	waittest.For(t, "ping to the user's MAC address", pings("one", fixed))
-	err := e.tryRun("typo", "--network", "name=office,driver-opt=server.security_groups=wep")
+	err := e.TryRun("typo", "--network", "name=office,driver-opt=server.security_groups=wep")
 	if err == nil || !strings.Contains(err.Error(), `no security group "wep"`) {
 		t.Errorf("a container with an unknown security group: %v", err)
 	}
-	e.oursNetwork(t, "new", append(options, "--subnet", "10.78.0.0/24")...)
-	if found := o.list(t, "subnets", "cidr=10.78.0.0/24"); len(found) != 1 {
+	e.WeftNetwork(t, "new", append(options, "--subnet", "10.78.0.0/24")...)
+	if found := o.List(t, "subnets", "cidr=10.78.0.0/24"); len(found) != 1 {
 		t.Errorf("a new network has the subnets %+v", found)
 	}
-	e.refuses(t, []string{"without --ipv6"}, slices.Concat([]string{"network", "create", "-d", ours, "--ipam-driver", ours}, options,
+	e.Refuses(t, []string{"without --ipv6"}, slices.Concat([]string{"network", "create", "-d", harness.Driver, "--ipam-driver", harness.Driver}, options,
 		[]string{"--ipam-opt", "server.network=both", "--subnet", "10.79.0.0/24", "--ipv6", "--subnet", "fd00:79::/64", "both"})...)
-	e.checkIdle(t)
+	e.CheckIdle(t)
 	step("the other cases are checked")
 
-	e.removeAll(t)
+	e.RemoveAll(t)
 	waittest.For(t, "only what the site had is left", func() error {
-		ports, networks := o.list(t, "ports", "device_owner=compute:weft&device_owner=weft:claim"), o.list(t, "networks", "")
-		if plugged := v.ctl(t, "list-ports", "br-int"); len(ports) > 0 || plugged != "" || len(networks) != 1 || networks[0].ID != network {
+		ports, networks := o.List(t, "ports", "device_owner=compute:weft&device_owner=weft:claim"), o.List(t, "networks", "")
+		if plugged := v.Ctl(t, "list-ports", "br-int"); len(ports) > 0 || plugged != "" || len(networks) != 1 || networks[0].ID != network {
 			return fmt.Errorf("ports %+v, in the switch %q, networks %+v", ports, plugged, networks)
 		}
 		return nil
 	})
 	step("nothing is left")
-	e.checkClean(t)
+	e.CheckClean(t)
 }

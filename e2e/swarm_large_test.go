@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -18,38 +19,38 @@ import (
 // every node. The summary says how long the nodes take to learn that a task has started or ended.
 func TestOverlaySwarmScalesToFiftyServices(t *testing.T) {
 	const services, replicas = 50, 10
-	onlySoak(t, "50 services of 10 tasks on 5 nodes")
+	harness.OnlySoak(t, "50 services of 10 tasks on 5 nodes")
 	all := newServing(t, "20", "20", "29", "29", "29")
 	manager := all[0]
 	for _, e := range all {
-		e.run(t, "client", "--network", "green")
+		e.Run(t, "client", "--network", "green")
 	}
 	start := time.Now()
 	for i := range services {
 		name := fmt.Sprintf("web%d", i)
-		manager.must(t, "service", "create", "--detach", "--no-resolve-image", "--name", name, "--network", "green", "--replicas", strconv.Itoa(replicas),
-			"--hostname", name, image)
+		manager.Must(t, "service", "create", "--detach", "--no-resolve-image", "--name", name, "--network", "green", "--replicas", strconv.Itoa(replicas),
+			"--hostname", name, harness.Image)
 		if i%5 == 4 {
-			waitLong(t, name+" and those before it run", func() error { return manager.allRun(t, i+1) })
+			harness.WaitLong(t, name+" and those before it run", func() error { return allRun(t, manager, i+1) })
 		}
 	}
-	note("%d services of %d tasks on %d nodes ran after %v", services, replicas, len(all), time.Since(start).Round(time.Second))
+	harness.Note("%d services of %d tasks on %d nodes ran after %v", services, replicas, len(all), time.Since(start).Round(time.Second))
 	for _, e := range all {
 		for i := range services {
 			name := fmt.Sprintf("web%d", i)
-			waittest.For(t, name+" answers on "+e.name, func() error {
-				if got, err := e.answers("client", name); err != nil || got != name {
+			waittest.For(t, name+" answers on "+e.Name, func() error {
+				if got, err := e.Answers("client", name); err != nil || got != name {
 					return fmt.Errorf("%s answers, %w", got, err)
 				}
 				return nil
 			})
 		}
 	}
-	all.awaitEntries(t, "green")
+	all.AwaitEntries(t, "green")
 
 	var news []chan time.Time
 	for _, e := range all {
-		news = append(news, e.serviceUpdates(t))
+		news = append(news, serviceUpdates(t, e))
 	}
 	for _, x := range []struct {
 		what  string
@@ -58,17 +59,17 @@ func TestOverlaySwarmScalesToFiftyServices(t *testing.T) {
 		var took []time.Duration
 		for i := range 20 {
 			before := time.Now()
-			manager.must(t, "service", "scale", "--detach", fmt.Sprintf("web%d=%d", i, x.tasks))
+			manager.Must(t, "service", "scale", "--detach", fmt.Sprintf("web%d=%d", i, x.tasks))
 			var heard []time.Time
 			for j, e := range all {
 				select {
 				case at := <-news[j]:
 					heard = append(heard, at)
 				case <-time.After(waittest.Timeout):
-					t.Fatalf("%s learned nothing of a task's %s", e.name, x.what)
+					t.Fatalf("%s learned nothing of a task's %s", e.Name, x.what)
 				}
 			}
-			at := all.event(t, x.what, before)
+			at := event(t, all, x.what, before)
 			for _, h := range heard {
 				took = append(took, h.Sub(at))
 			}
@@ -84,18 +85,18 @@ func TestOverlaySwarmScalesToFiftyServices(t *testing.T) {
 			}
 		}
 		slices.Sort(took)
-		note("after a task's %s, %d nodes know it: p50 %v, p99 %v, longest %v", x.what, len(all), took[len(took)/2].Round(time.Millisecond),
+		harness.Note("after a task's %s, %d nodes know it: p50 %v, p99 %v, longest %v", x.what, len(all), took[len(took)/2].Round(time.Millisecond),
 			took[len(took)*99/100].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
 	}
 
 	// Remove the services in batches, because all hosts share one kernel, which deletes links one after the other.
 	for i := range services {
-		manager.must(t, "service", "rm", fmt.Sprintf("web%d", i))
+		manager.Must(t, "service", "rm", fmt.Sprintf("web%d", i))
 		if i%5 == 4 {
 			waittest.For(t, "the tasks end", func() error {
 				n, left := 0, (services-1-i)*replicas+len(all)
 				for _, e := range all {
-					n += len(strings.Fields(e.must(t, "ps", "-q")))
+					n += len(strings.Fields(e.Must(t, "ps", "-q")))
 				}
 				if n > left {
 					return fmt.Errorf("%d containers run, want %d", n, left)
@@ -105,16 +106,16 @@ func TestOverlaySwarmScalesToFiftyServices(t *testing.T) {
 		}
 	}
 	for _, e := range all {
-		e.must(t, "rm", "-f", "client")
+		e.Must(t, "rm", "-f", "client")
 	}
-	all.disband(t)
+	all.Disband(t)
 }
 
 // allRun returns an error unless the swarm has this many services and all their tasks run.
-func (e *engine) allRun(t *testing.T, services int) error {
+func allRun(t *testing.T, e *harness.Engine, services int) error {
 	t.Helper()
 	n := 0
-	for l := range strings.Lines(e.must(t, "service", "ls", "--format", "{{.Name}} {{.Replicas}}")) {
+	for l := range strings.Lines(e.Must(t, "service", "ls", "--format", "{{.Name}} {{.Replicas}}")) {
 		name, replicas, _ := strings.Cut(strings.TrimSpace(l), " ")
 		if have, want, _ := strings.Cut(replicas, "/"); have != want {
 			return fmt.Errorf("%s has %s", name, replicas)
@@ -128,9 +129,9 @@ func (e *engine) allRun(t *testing.T, services int) error {
 }
 
 // serviceUpdates returns a channel with the times at which a host gets entries for service addresses.
-func (e *engine) serviceUpdates(t *testing.T) chan time.Time {
+func serviceUpdates(t *testing.T, e *harness.Engine) chan time.Time {
 	t.Helper()
-	c := e.inNet("nft", "monitor", "new", "elements")
+	c := e.InNet("nft", "monitor", "new", "elements")
 	out, err := c.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -152,16 +153,16 @@ func (e *engine) serviceUpdates(t *testing.T) chan time.Time {
 }
 
 // event returns the time at which a container started or ended. There must be exactly one such event after since.
-func (all members) event(t *testing.T, what string, since time.Time) (at time.Time) {
+func event(t *testing.T, all harness.Members, what string, since time.Time) (at time.Time) {
 	t.Helper()
 	for _, e := range all {
 		unix := func(x time.Time) string { return fmt.Sprintf("%d.%09d", x.Unix(), x.Nanosecond()) }
-		out := e.must(t, "events", "--since", unix(since), "--until", unix(time.Now()),
+		out := e.Must(t, "events", "--since", unix(since), "--until", unix(time.Now()),
 			"--filter", "type=container", "--filter", "event="+what, "--format", "{{.TimeNano}}")
 		for w := range strings.FieldsSeq(out) {
 			n, err := strconv.ParseInt(w, 10, 64)
 			if err != nil || !at.IsZero() {
-				t.Fatalf("%s: %s %q, want one on all hosts", e.name, what, out)
+				t.Fatalf("%s: %s %q, want one on all hosts", e.Name, what, out)
 			}
 			at = time.Unix(0, n)
 		}

@@ -5,14 +5,16 @@ package e2e
 import (
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 // TestOverlaysWithOneSubnetStayApart checks two dual-stack overlays whose containers have the same addresses, and
 // different groups at each. The second has the engine's IPAM.
 func TestOverlaysWithOneSubnetStayApart(t *testing.T) {
 	t.Parallel()
-	all := newMembers(t, 2)
-	all.join(t)
+	all := harness.NewMembers(t, 2)
+	all.Join(t)
 	twins := []struct {
 		name, vni string
 		web, db   int // the hosts of the containers
@@ -24,22 +26,22 @@ func TestOverlaysWithOneSubnetStayApart(t *testing.T) {
 			name := n.name + "-" + group
 			args := []string{"-o", "mode=overlay", "-o", "vni=" + n.vni,
 				"--subnet", "10.49.0.0/24", "--ipv6", "--subnet", "fd00:49::/64", "-o", "policy=closed", "-o", "allow=web -> db"}
-			all[host].oursNetwork(t, n.name, append(args, n.ipam...)...)
-			all[host].run(t, name, "--hostname", name,
+			all[host].WeftNetwork(t, n.name, append(args, n.ipam...)...)
+			all[host].Run(t, name, "--hostname", name,
 				"--network", "name="+n.name+",driver-opt=group="+group+",ip="+addrs[host][0]+",ip6="+addrs[host][1])
 		}
 	}
 	for _, n := range twins {
 		for _, addr := range addrs[n.db] {
-			all[n.web].dials(t, n.name+"-web", addr, n.name+"-db")
+			all[n.web].Dials(t, n.name+"-web", addr, n.name+"-db")
 		}
-		out := all[n.db].must(t, "exec", n.name+"-db", "/probe", "dial", "-timeout", "300ms", "tcp", addrs[n.web][0]+":80")
+		out := all[n.db].Must(t, "exec", n.name+"-db", "/probe", "dial", "-timeout", "300ms", "tcp", addrs[n.web][0]+":80")
 		if !strings.Contains(out, "timeout") {
 			t.Errorf("%s-db reaches web, as only the twin's container with its address may: %s", n.name, out)
 		}
 	}
-	all[0].refuses(t, []string{"overlaps", "docker network disconnect"}, "network", "connect", "blue", "red-web")
-	out, err := all[0].weft(t, "policy", "test", addrs[0][0], addrs[1][0])
+	all[0].Refuses(t, []string{"overlaps", "docker network disconnect"}, "network", "connect", "blue", "red-web")
+	out, err := all[0].Weft(t, "policy", "test", addrs[0][0], addrs[1][0])
 	if err == nil || !strings.Contains(err.Error(), "is on both networks") {
 		t.Errorf("policy test with addresses that both networks have: %s, %v", out, err)
 	}

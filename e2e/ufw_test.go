@@ -10,12 +10,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 // ufwHost is a host with Debian's ufw, and a machine beyond the router of its LAN.
 type ufwHost struct {
-	*engine
-	far *machine
+	*harness.Engine
+	far *harness.Machine
 }
 
 func newUFWHost(t *testing.T) ufwHost {
@@ -29,32 +31,32 @@ func newUFWHostWith(t *testing.T, config map[string]any, settings ...string) ufw
 	if _, err := exec.LookPath("ufw"); err != nil {
 		t.Fatalf("needs ufw: %v", err)
 	}
-	h := ufwHost{newEngine(t, config), newMachine(t, "far", "")}
-	h.installPlugin(t, settings...)
-	router := h.lan.client
-	router.net(t, "ip", "link", "add", "wan0", "type", "veth", "peer", "name", "wan0", "netns", h.far.pid())
-	router.net(t, "sh", "-ec", `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
+	h := ufwHost{harness.NewEngine(t, config), harness.NewMachine(t, "far", "")}
+	h.InstallPlugin(t, settings...)
+	router := h.LAN.Client
+	router.Net(t, "ip", "link", "add", "wan0", "type", "veth", "peer", "name", "wan0", "netns", h.far.PID())
+	router.Net(t, "sh", "-ec", `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
 		ip addr add 203.0.113.1/24 dev wan0; ip addr add 2001:db8:2::1/64 dev wan0 nodad; ip link set wan0 up`)
-	h.far.net(t, "sh", "-ec", `ip addr add 203.0.113.2/24 dev wan0; ip addr add 2001:db8:2::2/64 dev wan0 nodad; ip link set wan0 up
+	h.far.Net(t, "sh", "-ec", `ip addr add 203.0.113.2/24 dev wan0; ip addr add 2001:db8:2::2/64 dev wan0 nodad; ip link set wan0 up
 		ip route add default via 203.0.113.1; ip route add default via 2001:db8:2::1`)
-	h.net(t, "sh", "-ec", "ip route replace default via "+client4+"; ip route replace default via "+client6)
-	if err := os.Symlink(suite.weft, filepath.Join(h.dir, "weft")); err != nil {
+	h.Net(t, "sh", "-ec", "ip route replace default via "+harness.Client4+"; ip route replace default via "+harness.Client6)
+	if err := os.Symlink(harness.Suite.Weft, filepath.Join(h.Dir, "weft")); err != nil {
 		t.Fatal(err)
 	}
-	h.net(t, "sh", "-ec", `cp -a /etc/ufw "$0"; cp /usr/share/ufw/iptables/*.rules /usr/share/ufw/ufw.conf "$0"`, filepath.Join(h.dir, "ufw"))
+	h.Net(t, "sh", "-ec", `cp -a /etc/ufw "$0"; cp /usr/share/ufw/iptables/*.rules /usr/share/ufw/ufw.conf "$0"`, filepath.Join(h.Dir, "ufw"))
 	return h
 }
 
 // ufw runs a script with this machine's ufw in the host's network. ufw writes files, so it gets directories of its own.
 func (h ufwHost) ufw(t *testing.T, script string) {
 	t.Helper()
-	h.net(t, "unshare", "--mount", "sh", "-ec", `mount --bind "$0" /etc/ufw; mount -t tmpfs none /run; `+script, filepath.Join(h.dir, "ufw"))
+	h.Net(t, "unshare", "--mount", "sh", "-ec", `mount --bind "$0" /etc/ufw; mount -t tmpfs none /run; `+script, filepath.Join(h.Dir, "ufw"))
 }
 
 // sh runs a script on the host, as its administrator would.
 func (h ufwHost) sh(t *testing.T, script string) string {
 	t.Helper()
-	out, err := output(h.inside("env", "DOCKER_HOST=unix://"+h.socket(), "PATH="+h.dir+":"+os.Getenv("PATH"), "sh", "-ec", script))
+	out, err := harness.Output(h.Inside("env", "DOCKER_HOST=unix://"+h.Socket(), "PATH="+h.Dir+":"+os.Getenv("PATH"), "sh", "-ec", script))
 	if err != nil {
 		t.Fatal(err, out)
 	}
@@ -87,19 +89,19 @@ func (h ufwHost) silent(t *testing.T, when string) {
 }
 
 // open checks that a machine reaches web at port 8080, in both families.
-func (h ufwHost) open(t *testing.T, from *machine) {
+func (h ufwHost) open(t *testing.T, from *harness.Machine) {
 	t.Helper()
-	h.sees(t, from, host4+":8080", "web")
-	h.sees(t, from, "["+host6+"]:8080", "web")
+	h.Sees(t, from, harness.Host4+":8080", "web")
+	h.Sees(t, from, "["+harness.Host6+"]:8080", "web")
 }
 
 // closed checks that the machine beyond the LAN does not reach port 8080.
 func (h ufwHost) closed(t *testing.T) {
 	t.Helper()
 	var both sync.WaitGroup
-	for _, to := range []string{host4 + ":8080", "[" + host6 + "]:8080"} {
+	for _, to := range []string{harness.Host4 + ":8080", "[" + harness.Host6 + "]:8080"} {
 		both.Go(func() {
-			if out, err := output(h.far.inNet(suite.probe, "dial", "-timeout", "1s", "tcp", to)); err != nil || !strings.Contains(out, `"err"`) {
+			if out, err := harness.Output(h.far.InNet(harness.Suite.Probe, "dial", "-timeout", "1s", "tcp", to)); err != nil || !strings.Contains(out, `"err"`) {
 				t.Errorf("%s from beyond the LAN: %s %v", to, out, err)
 			}
 		})
@@ -112,10 +114,10 @@ func (h ufwHost) closed(t *testing.T) {
 func TestDoctorRemedyClosesPortsThatBypassUFW(t *testing.T) {
 	t.Parallel()
 	h := newUFWHost(t)
-	h.oursNetwork(t, "shop", "--subnet", net1, "--ipv6", "--subnet", net1v6, "-o", "deny=* -> db tcp 80")
-	h.run(t, "web", "--network", "shop", "-p", "8080:80", "-p", "5353:53/udp")
-	h.run(t, "api", "--network", "shop")
-	h.run(t, "db", "--network", "name=shop,driver-opt=group=db")
+	h.WeftNetwork(t, "shop", "--subnet", net1, "--ipv6", "--subnet", net1v6, "-o", "deny=* -> db tcp 80")
+	h.Run(t, "web", "--network", "shop", "-p", "8080:80", "-p", "5353:53/udp")
+	h.Run(t, "api", "--network", "shop")
+	h.Run(t, "db", "--network", "name=shop,driver-opt=group=db")
 
 	h.ufw(t, "ufw deny 8080")
 	h.silent(t, "ufw is inactive")
@@ -139,13 +141,13 @@ func TestDoctorRemedyClosesPortsThatBypassUFW(t *testing.T) {
 	h.sh(t, do)
 	h.silent(t, "after the command")
 	h.closed(t)
-	h.open(t, h.lan.client)
-	h.open(t, h.machine)
-	for _, a := range h.addresses(t, "web", "shop") {
-		h.dials(t, "api", a, "web")
+	h.open(t, h.LAN.Client)
+	h.open(t, h.Machine)
+	for _, a := range h.Addresses(t, "web", "shop") {
+		h.Dials(t, "api", a, "web")
 	}
-	dial := h.far.inNet(suite.probe, "dial", "-wait", patience(), "udp", host4+":5353")
-	if out, err := output(dial); err != nil || !strings.Contains(out, `"web"`) {
+	dial := h.far.InNet(harness.Suite.Probe, "dial", "-wait", harness.Patience(), "udp", harness.Host4+":5353")
+	if out, err := harness.Output(dial); err != nil || !strings.Contains(out, `"web"`) {
 		t.Errorf("the port without a rule of ufw: %s %v", out, err)
 	}
 	if out := h.sh(t, "weft policy test api db tcp 80 || true"); !strings.Contains(out, "deny * -> db tcp 80") {
@@ -156,7 +158,7 @@ func TestDoctorRemedyClosesPortsThatBypassUFW(t *testing.T) {
 	h.open(t, h.far)
 	h.sh(t, h.remedy(t))
 	h.closed(t)
-	h.open(t, h.lan.client)
+	h.open(t, h.LAN.Client)
 
 	h.sh(t, "echo policy=open | weft policy set shop -")
 	h.ufw(t, "ufw disable")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
@@ -29,132 +30,132 @@ const laterRelease = "278611b"
 // leaves the version as it is.
 func TestUpgradeAndDowngradeLoseNoTraffic(t *testing.T) {
 	t.Parallel()
-	e := newEngine(t, nil)
-	hub := e.registry(t, "127.0.0.1:5000")
-	needPlugin(t)
-	e.must(t, "plugin", "rm", pluginName) // The prepared data root comes with the plugin.
-	last, current := releasetest.Bundle(t, lastRelease), e.build(t, "1.1.0")
-	e.publish(t, hub+"/weft:1.0.0", last)
-	e.publish(t, hub+"/weft:1.1.0", current)
-	file := e.pack(t, current, "1.1.0")
+	e := harness.NewEngine(t, nil)
+	hub := startRegistry(t, e.Machine, "127.0.0.1:5000")
+	harness.NeedPlugin(t)
+	e.Must(t, "plugin", "rm", harness.PluginName) // The prepared data root comes with the plugin.
+	last, current := releasetest.Bundle(t, lastRelease), buildBundle(t, e, "1.1.0")
+	pushPlugin(t, e, hub+"/weft:1.0.0", last)
+	pushPlugin(t, e, hub+"/weft:1.1.0", current)
+	file := packBundle(t, e, current, "1.1.0")
 	begin := time.Now()
-	e.typed(t, "../docs/install.md", "docker plugin install", hub, "1.0.0")
-	e.waitPlugin(t)
-	note("installed from a registry in %v", time.Since(begin).Round(100*time.Millisecond))
+	typeCommands(t, e, "../docs/install.md", "docker plugin install", hub, "1.0.0")
+	e.WaitPlugin(t)
+	harness.Note("installed from a registry in %v", time.Since(begin).Round(100*time.Millisecond))
 
-	dhcp := e.lan.dhcpHost(t)
-	e.oursNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6)
-	e.run(t, "web", "--network", "net1", "--restart", "always", "-p", "8080:80", "-p", "8053:53/udp")
-	e.run(t, "fixed", "--network", "net1", "--ip", "10.201.0.77")
-	e.leaseNetwork(t, "lan", "lan0", onMacvlan...)
-	e.run(t, "leased", "--network", "lan", "-p", "8081:80")
-	lease := e.placeOf(t, "leased", "lan").IPAddress
-	e.sees(t, e.lan.client, lease+":80", "leased") // Wait until the container's server listens.
+	dhcp := e.LAN.DHCPHost(t)
+	e.WeftNetwork(t, "net1", "--subnet", net1, "--ipv6", "--subnet", net1v6)
+	e.Run(t, "web", "--network", "net1", "--restart", "always", "-p", "8080:80", "-p", "8053:53/udp")
+	e.Run(t, "fixed", "--network", "net1", "--ip", "10.201.0.77")
+	e.LeaseNetwork(t, "lan", "lan0", onMacvlan...)
+	e.Run(t, "leased", "--network", "lan", "-p", "8081:80")
+	lease := e.PlaceOf(t, "leased", "lan").IPAddress
+	e.Sees(t, e.LAN.Client, lease+":80", "leased") // Wait until the container's server listens.
 
-	was := e.records(t)
-	first, settings := was.Version, e.settings(t)
+	was := pluginRecords(t, e)
+	first, settings := was.Version, e.Settings(t)
 	type change struct {
 		to, version string
 		do          func()
 	}
 	pull := func(tag string) func() {
-		return func() { e.typed(t, "../docs/upgrade.md", "docker plugin upgrade", hub, tag) }
+		return func() { typeCommands(t, e, "../docs/upgrade.md", "docker plugin upgrade", hub, tag) }
 	}
-	unpack := func() { e.shell(t, "../docs/upgrade.md", "weft install", file) }
+	unpack := func() { runCodeBlock(t, e, "../docs/upgrade.md", "weft install", file) }
 	changes := []change{
 		{"1.1.0 in a registry", "1.1.0", pull("1.1.0")},
 		{"1.0.0 in a registry", first, pull("1.0.0")},
 		{"1.1.0 in a bundle", "1.1.0", unpack},
-		{"a bundle that does not serve", "1.1.0", func() { e.failsToUpgrade(t, `"serve",`, `"serve", "--gossip-port=none",`, "none") }},
+		{"a bundle that does not serve", "1.1.0", func() { failsToUpgrade(t, e, `"serve",`, `"serve", "--gossip-port=none",`, "none") }},
 	}
-	if nightly(t.Name() + ": back by a bundle, and a bundle that does not start") {
+	if harness.Nightly(t.Name() + ": back by a bundle, and a bundle that does not start") {
 		changes = append(changes, change{"1.0.0 in a bundle", first, func() {
-			if _, err := e.installed("upgrade", last); err != nil {
+			if _, err := runInstalled(e, "upgrade", last); err != nil {
 				t.Fatal(err)
 			}
-		}}, change{"a bundle that does not start", first, func() { e.failsToUpgrade(t, `"/weft"`, `"/missing"`, "/missing") }},
+		}}, change{"a bundle that does not start", first, func() { failsToUpgrade(t, e, `"/weft"`, `"/missing"`, "/missing") }},
 			change{"1.1.0 in a bundle again", "1.1.0", unpack})
 	}
 	for _, c := range changes {
 		next := c.to
-		flows := map[string]*streamer{}
-		for what, to := range map[string]string{"a published port": host4 + ":8053", "a LAN address": lease + ":53"} {
-			flows[what] = startFlow(t, e.lan.client, to)
+		flows := map[string]*harness.Streamer{}
+		for what, to := range map[string]string{"a published port": harness.Host4 + ":8053", "a LAN address": lease + ":53"} {
+			flows[what] = harness.StartFlow(t, e.LAN.Client, to)
 		}
-		held := startStream(t, e.lan.client, host4+":8080")
+		held := harness.StartStream(t, e.LAN.Client, harness.Host4+":8080")
 		begin := time.Now()
 		c.do()
-		e.waitPlugin(t)
+		e.WaitPlugin(t)
 		took := time.Since(begin)
-		if now := e.settings(t); now != settings {
+		if now := e.Settings(t); now != settings {
 			t.Errorf("change to %s: settings %s, were %s", next, now, settings)
 		}
 		was.Version = c.version
-		if diff := cmp.Diff(was, e.records(t)); diff != "" {
+		if diff := cmp.Diff(was, pluginRecords(t, e)); diff != "" {
 			t.Errorf("records before (-) and after (+) the change to %s:\n%s", next, diff)
 		}
 		for what, f := range flows {
-			lost, outage := f.lost(t)
+			lost, outage := f.Lost(t)
 			if lost > 0 {
 				t.Errorf("change to %s: %d datagrams to %s were lost, up to %v in a row", next, lost, what, outage)
 			}
-			sent, _, _ := strings.Cut(f.result(), " ")
-			note("change to %s in %v: %d of %s datagrams to %s lost", next, took.Round(100*time.Millisecond), lost, sent, what)
+			sent, _, _ := strings.Cut(f.Result(), " ")
+			harness.Note("change to %s in %v: %d of %s datagrams to %s lost", next, took.Round(100*time.Millisecond), lost, sent, what)
 		}
-		held.finish(t, "change to "+next)
-		dhcp.has(t, lease)
-		e.oldAndNew(t)
-		was = e.records(t)
+		held.Finish(t, "change to "+next)
+		dhcp.Has(t, lease)
+		oldAndNew(t, e)
+		was = pluginRecords(t, e)
 	}
-	e.removeAll(t)
-	e.checkClean(t)
+	e.RemoveAll(t)
+	e.CheckClean(t)
 }
 
 // oldAndNew restarts a container and starts another one.
-func (e *engine) oldAndNew(t *testing.T) {
+func oldAndNew(t *testing.T, e *harness.Engine) {
 	t.Helper()
-	e.must(t, "restart", "fixed")
-	e.sees(t, e.machine, "10.201.0.77:80", "fixed")
-	e.run(t, "new", "--network", "net1", "-p", "8082:80")
-	e.sees(t, e.lan.client, host4+":8082", client4)
-	e.must(t, "rm", "-f", "new")
+	e.Must(t, "restart", "fixed")
+	e.Sees(t, e.Machine, "10.201.0.77:80", "fixed")
+	e.Run(t, "new", "--network", "net1", "-p", "8082:80")
+	e.Sees(t, e.LAN.Client, harness.Host4+":8082", harness.Client4)
+	e.Must(t, "rm", "-f", "new")
 }
 
-// records returns what the plugin has on record. It fails if the plugin has lost the settings of its installation.
-func (e *engine) records(t *testing.T) status {
+// pluginRecords returns what the plugin has on record. It fails if the plugin has lost the settings of its installation.
+func pluginRecords(t *testing.T, e *harness.Engine) harness.Status {
 	t.Helper()
-	s, err := e.printedStatus(t)
+	s, err := e.PrintedStatus(t)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if env := e.must(t, "plugin", "inspect", "-f", "{{.Settings.Env}}", pluginName); !strings.Contains(env, "LOG_LEVEL=info") {
+	if env := e.Must(t, "plugin", "inspect", "-f", "{{.Settings.Env}}", harness.PluginName); !strings.Contains(env, "LOG_LEVEL=info") {
 		t.Errorf("the settings are %s, without that of the installation", env)
 	}
 	if len(s.Networks) != 2 || len(s.Endpoints) != 3 {
 		t.Errorf("%d networks and %d endpoints on record, want 2 and 3", len(s.Networks), len(s.Endpoints))
 	}
-	s.Drift = status{}.Drift
+	s.Drift = harness.Status{}.Drift
 	return s
 }
 
-// registry starts Debian's registry at an address of the machine, which it returns.
-func (m *machine) registry(tb testing.TB, addr string) string {
+// startRegistry starts Debian's registry at an address of the machine, which it returns.
+func startRegistry(tb testing.TB, m *harness.Machine, addr string) string {
 	tb.Helper()
-	conf := filepath.Join(m.dir, "registry.yml")
+	conf := filepath.Join(m.Dir, "registry.yml")
 	text := fmt.Sprintf("version: 0.1\nlog: {level: error}\nstorage: {filesystem: {rootdirectory: %s}}\nhttp: {addr: %q}\n",
-		filepath.Join(m.dir, "registry"), addr)
+		filepath.Join(m.Dir, "registry"), addr)
 	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 		tb.Fatal(err)
 	}
-	c := m.inNet("docker-registry", "serve", conf)
+	c := m.InNet("docker-registry", "serve", conf)
 	var said strings.Builder
 	c.Stdout, c.Stderr = &said, &said
 	if err := c.Start(); err != nil {
 		tb.Fatalf("needs docker-registry: %v", err)
 	}
-	tb.Cleanup(func() { end(c) })
+	tb.Cleanup(func() { harness.KillProcess(c) })
 	waittest.For(tb, "registry", func() error {
-		out, err := output(m.inNet(suite.probe, "free", "tcp", addr))
+		out, err := harness.Output(m.InNet(harness.Suite.Probe, "free", "tcp", addr))
 		if err == nil && !strings.Contains(out, "in use") {
 			err = net.ErrClosed
 		}
@@ -163,50 +164,34 @@ func (m *machine) registry(tb testing.TB, addr string) string {
 	return addr
 }
 
-// publish pushes a bundle to a registry and removes the plugin from the engine.
-func (e *engine) publish(tb testing.TB, name, bundle string) {
+// pushPlugin pushes a bundle to a registry and removes the plugin from the engine.
+func pushPlugin(tb testing.TB, e *harness.Engine, name, bundle string) {
 	tb.Helper()
-	e.must(tb, "plugin", "create", name, bundle)
-	e.must(tb, "plugin", "push", name)
-	e.must(tb, "plugin", "rm", name)
+	e.Must(tb, "plugin", "create", name, bundle)
+	e.Must(tb, "plugin", "push", name)
+	e.Must(tb, "plugin", "rm", name)
 }
 
-// build returns a bundle like build/plugin, with another version number.
-func (e *engine) build(tb testing.TB, version string) string {
+// buildBundle returns a bundle like build/plugin, with another version number.
+func buildBundle(tb testing.TB, e *harness.Engine, version string) string {
 	tb.Helper()
-	bundle := filepath.Join(e.dir, "bundle")
-	if _, err := output(exec.Command("cp", "-a", suite.bundle, bundle)); err != nil {
+	bundle := filepath.Join(e.Dir, "bundle")
+	if _, err := harness.Output(exec.Command("cp", "-a", harness.Suite.Bundle, bundle)); err != nil {
 		tb.Fatal(err)
 	}
 	c := exec.Command("go", "build", "-trimpath", "-tags", "nosystemd", "-ldflags", "-s -w -X main.version="+version,
 		"-o", filepath.Join(bundle, "rootfs/weft"), "../cmd/weft")
 	c.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if _, err := output(c); err != nil {
+	if _, err := harness.Output(c); err != nil {
 		tb.Fatal(err)
 	}
 	return bundle
 }
 
-// codeBlock returns the first code block of a documentation page that contains a given text.
-func codeBlock(tb testing.TB, page, with string) string {
+// typeCommands runs the docker commands of a documentation page's code block, with the given registry and version substituted.
+func typeCommands(tb testing.TB, e *harness.Engine, page, with, hub, version string) {
 	tb.Helper()
-	b, err := os.ReadFile(page)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	for i, block := range strings.Split(string(b), "\n```") {
-		if i%2 == 1 && strings.Contains(block, with) {
-			return block
-		}
-	}
-	tb.Fatalf("%s has no block with %q", page, with)
-	return ""
-}
-
-// typed runs the docker commands of a documentation page's code block, with the given registry and version substituted.
-func (e *engine) typed(tb testing.TB, page, with, hub, version string) {
-	tb.Helper()
-	for l := range strings.Lines(strings.ReplaceAll(codeBlock(tb, page, with), "\\\n", " ")) {
+	for l := range strings.Lines(strings.ReplaceAll(harness.CodeBlock(tb, page, with), "\\\n", " ")) {
 		f := strings.Fields(l)
 		for i, w := range f {
 			if strings.HasPrefix(w, "REGISTRY/weft:") {
@@ -214,7 +199,7 @@ func (e *engine) typed(tb testing.TB, page, with, hub, version string) {
 			}
 		}
 		if len(f) > 0 && f[0] == "docker" {
-			e.must(tb, f[1:]...)
+			e.Must(tb, f[1:]...)
 		}
 	}
 }

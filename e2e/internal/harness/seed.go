@@ -1,0 +1,105 @@
+//go:build e2e
+
+package harness
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// seeds has prepared data roots, keyed by the engine's file system. Each contains the image and the plugin, not yet
+// enabled. Importing the image and creating the plugin take longer than starting an engine.
+var seeds struct {
+	mu   sync.Mutex
+	dirs map[string]string
+}
+
+// seed copies the prepared data root of the engine's version to the engine's own data root.
+func (e *Engine) seed(tb testing.TB, v version) {
+	tb.Helper()
+	dir, err := v.seed(tb)
+	if err == nil {
+		_, err = Output(exec.Command("cp", "-a", dir, e.Data()))
+	}
+	if err == nil {
+		err = e.renamePlugin()
+	}
+	if err != nil {
+		tb.Fatalf("data of an engine %s: %v", v.Name, err)
+	}
+}
+
+// renamePlugin gives the seed's plugin an ID that is unique among the engines. The ID names its
+// control group, and all engines of this machine create these groups in one place. With the same
+// ID, an engine's action on its plugin would affect the others'.
+func (e *Engine) renamePlugin() error {
+	files, err := filepath.Glob(filepath.Join(e.Data(), "plugins/*/config.json"))
+	if err != nil || len(files) == 0 { // Without a bundle, there is no plugin to rename.
+		return err
+	}
+	b, err := os.ReadFile(files[0])
+	if err != nil {
+		return err
+	}
+	dir := filepath.Dir(files[0])
+	id := fmt.Sprintf("%x", sha256.Sum256([]byte(e.Dir)))
+	b = bytes.ReplaceAll(b, []byte(filepath.Base(dir)), []byte(id))
+	if err := os.WriteFile(files[0], b, 0o600); err != nil {
+		return err
+	}
+	return os.Rename(dir, filepath.Join(filepath.Dir(dir), id))
+}
+
+// seed returns the initial data root for engines of this version. The first caller creates it.
+func (v version) seed(tb testing.TB) (string, error) {
+	tb.Helper()
+	seeds.mu.Lock()
+	defer seeds.mu.Unlock()
+	if dir, ok := seeds.dirs[v.root]; ok {
+		return dir, nil
+	}
+	e := &Engine{Machine: NewMachine(tb, "seed", v.root), Client: v.client, Config: v.config, Plugin: PluginName}
+	defer func() { _ = e.PowerOff() }() // Stop the machine now instead of at the end of the test, also after an error.
+	e.Start(tb)
+	if _, err := e.Docker("import", "--change", `CMD ["/probe","serve","tcp:80","udp:53"]`, Suite.Image, Image); err != nil {
+		return "", err
+	}
+	if _, err := os.Stat(filepath.Join(Suite.Bundle, "config.json")); err == nil { // NeedPlugin reports a missing bundle.
+		if _, err := e.Docker("plugin", "create", e.Plugin, Suite.Bundle); err != nil {
+			return "", err
+		}
+	}
+	e.Stop(tb)
+	// Remove what must differ between engines: the identity and the objects on the host.
+	for _, own := range []string{"engine-id", "network", "volumes", "swarm", "containers"} {
+		if err := os.RemoveAll(filepath.Join(e.Data(), own)); err != nil {
+			return "", err
+		}
+	}
+	dir := filepath.Join(Suite.Dir, fmt.Sprintf("seed-%d", len(seeds.dirs)))
+	if seeds.dirs == nil {
+		seeds.dirs = map[string]string{}
+	}
+	seeds.dirs[v.root] = dir
+	return dir, os.Rename(e.Data(), dir)
+}
+
+// memory returns a directory in memory for this run's files, because engines and plugins wait for a
+// disk many times a second. It returns "", which means the usual place, if there is too little
+// memory or the user has set a directory.
+func memory() string {
+	const dir, need = "/dev/shm", 3 << 30
+	var fs unix.Statfs_t
+	if os.Getenv("TMPDIR") != "" || unix.Statfs(dir, &fs) != nil || fs.Type != unix.TMPFS_MAGIC || fs.Bavail*uint64(fs.Bsize) < need {
+		return ""
+	}
+	return dir
+}
