@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Runs lanes side by side, each a list of make targets in a row: hack/lanes.sh
-# 'unit lint' 'e2e-20 e2e-28'. What a target prints comes when it has ended. All
+# 'unit lint' 'e2e-20 e2e-29'. What a target prints comes when it has ended. All
 # run to their end, then a table says how long each took and what failed, and what
 # failed says it again. The caller has made the plugin: a lane that made it again
 # would delete it while another reads it.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 logs=$(mktemp -d)
+export WEFT_SKIP_LIST=$logs/.skipped # netnstest.Lacks writes it
 lanes=()
 finish() {
 	[ ${#lanes[@]} -eq 0 ] || kill "${lanes[@]}" 2>/dev/null
@@ -54,6 +55,10 @@ for l in "${lanes[@]}"; do
 	wait "$l" || failed=1
 done
 lanes=()
+if [ -s "$WEFT_SKIP_LIST" ]; then
+	printf '\n=== this kernel cannot run these tests; make vm WEFT_NIGHTLY=1 runs them all\n'
+	sort -u "$WEFT_SKIP_LIST"
+fi
 printf '\n=== all lanes, %d s\n' $((SECONDS - begun))
 expand -t 24 "$logs/.table"
 # said TARGET prints a target's errors again, where nobody has to look for them: what the tests that failed said
@@ -63,7 +68,7 @@ said() {
 	awk '
 		/^=== [A-Z]+ +Test/ { test = $3; more = 0; next }
 		/^ *--- FAIL: / { printf "%s", lines[$3]; delete lines[$3]; print; more = 0; next }
-		/^ +[a-z0-9_]+_test\.go:[0-9]+: / { more = 3 }
+		/^ +[a-z0-9_]+\.go:[0-9]+: / { more = 3 }
 		more > 0 { more--; if (test) lines[test] = lines[test] $0 "\n"; else print; next } # without -v, they follow the name
 		/^panic: |^(FAIL|WRONG|make)|DATA RACE|: \(.*\)$/ || /^[^ ]+\.go:[0-9]+:[0-9]+: / { print }
 	' "$logs/$1" | cut -c 1-400 | tail -n 60

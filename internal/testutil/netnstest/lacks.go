@@ -2,6 +2,7 @@ package netnstest
 
 import (
 	_ "embed"
+	"errors"
 	"os"
 	"runtime/debug"
 	"strings"
@@ -16,10 +17,36 @@ var vm string
 // Lacks ends a test that needs a missing kernel feature. what names the feature, and err shows that it is missing.
 // Lacks skips only tests that `make vm` runs. A test that is not listed in vm.txt fails, because it would run nowhere.
 // With REQUIRE_KERNEL=1 in the environment, listed tests fail too.
+//
+// If WEFT_SKIP_LIST names a file, the skipped test is appended to it. `make test` prints that list at its end.
 func Lacks(tb testing.TB, what string, err error) {
 	tb.Helper()
 	info, _ := debug.ReadBuildInfo() // Without build info, no package is found and the test fails.
-	lacks(tb, binaryPackage(info), what, err)
+	pkg := binaryPackage(info)
+	defer func() {
+		if tb.Skipped() {
+			listSkip(tb, pkg+" "+tb.Name()+": needs "+what)
+		}
+	}()
+	lacks(tb, pkg, what, err)
+}
+
+// listSkip appends a line to the file that WEFT_SKIP_LIST names, if any. Several test binaries may do so at once.
+func listSkip(tb testing.TB, line string) {
+	tb.Helper()
+	path := os.Getenv("WEFT_SKIP_LIST")
+	if path == "" {
+		return
+	}
+	list, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	if err != nil {
+		tb.Errorf("WEFT_SKIP_LIST: %v", err)
+		return
+	}
+	_, err = list.WriteString(line + "\n")
+	if err := errors.Join(err, list.Close()); err != nil {
+		tb.Errorf("WEFT_SKIP_LIST: %v", err)
+	}
 }
 
 func lacks(tb testing.TB, pkg, what string, err error) {
