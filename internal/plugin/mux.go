@@ -40,10 +40,11 @@ type Mux struct {
 	observe  func(string, time.Duration, error)
 	reword   func(context.Context, string) string
 
-	mu        sync.RWMutex // mu guards handlers, constants, notices and readyErr.
+	mu        sync.RWMutex // mu guards handlers, constants, notices, declines and readyErr.
 	handlers  map[string]handler
 	constants map[string][]byte
 	notices   map[string]func()
+	declines  map[string]decline
 	readyErr  error
 
 	once  sync.Once
@@ -57,6 +58,12 @@ type Mux struct {
 // handler decodes a body, handles the call, and encodes the response.
 type handler func(context.Context, []byte) ([]byte, error)
 
+// decline is an error response that replaces a constant one under a condition.
+type decline struct {
+	response []byte
+	when     func() bool
+}
+
 // New returns a Mux that handles only PathActivate.
 func New(c Config) *Mux {
 	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
@@ -69,7 +76,7 @@ func New(c Config) *Mux {
 	m := &Mux{
 		log: c.Log, timeout: c.Timeout, panicked: c.Panicked, observe: c.Observe, reword: c.Reword,
 		handlers: map[string]handler{}, constants: map[string][]byte{}, notices: map[string]func(){},
-		ready: make(chan struct{}), large: make(chan struct{}, 1),
+		declines: map[string]decline{}, ready: make(chan struct{}), large: make(chan struct{}, 1),
 	}
 	m.Constant(PathActivate, Activation{Implements: []string{"NetworkDriver", "IpamDriver"}})
 	return m
@@ -141,6 +148,14 @@ func (m *Mux) Notice(path string, f func()) {
 	m.notices[path] = f
 }
 
+// Decline replaces the constant response for path with an error each time that when returns true. The error is
+// intended, so the call is neither logged nor observed as a failure. when must return at once.
+func (m *Mux) Decline(path, reason string, when func() bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.declines[path] = decline{response: encodeError(errors.New(reason)), when: when}
+}
+
 // claim panics if path is registered already, as http.ServeMux does.
 func (m *Mux) claim(path string) {
 	if m.handlers[path] != nil || m.constants[path] != nil {
@@ -204,7 +219,11 @@ func (m *Mux) dispatch(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	}
 	m.mu.RLock()
 	constant, notice := m.constants[r.URL.Path], m.notices[r.URL.Path]
+	declined, mayDecline := m.declines[r.URL.Path]
 	m.mu.RUnlock()
+	if mayDecline && declined.when() {
+		return declined.response, nil, nil
+	}
 	if constant != nil {
 		if notice != nil {
 			notice()

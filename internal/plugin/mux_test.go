@@ -237,6 +237,17 @@ func recorded[Req, Resp any](t *testing.T, s *server, path, body string, want Re
 	}
 }
 
+func TestDeclineReplacesConstantResponseWithError(t *testing.T) {
+	s := serve(t)
+	var calls atomic.Int32
+	s.Decline(plugin.PathActivate, "not now", func() bool { return calls.Add(1) == 1 })
+	for _, want := range []string{`"Err":"not now"`, `"Implements"`} {
+		if _, got := s.post(t, plugin.PathActivate, ""); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s in it", got, want)
+		}
+	}
+}
+
 func TestConstantResponsesDoNotWaitForReady(t *testing.T) {
 	s := serve(t)
 	s.Constant(plugin.PathNetworkCapabilities, plugin.NetworkCapabilities{
