@@ -10,6 +10,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/weftnet/weft/cmd/weft/internal/daemon/registration"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/metrics"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/selftest"
@@ -46,7 +47,8 @@ type daemon struct {
 	crashing  sync.Once
 	yieldLock func() // yieldLock stops the daemon, so that another plugin can acquire the instance lock.
 
-	errorNames errorNames
+	errorNames   errorNames
+	registration *registration.Keeper
 
 	attempted    chan struct{} // attempted is closed when the first attempt to recover has ended.
 	firstAttempt sync.Once
@@ -60,6 +62,7 @@ func newDaemon(p Process, s Settings, log *logrus.Logger, lines *logs.Log) *daem
 	d := &daemon{process: p, settings: s, log: log, lines: lines, started: time.Now(), attempted: make(chan struct{})}
 	d.metrics = d.newMetrics()
 	d.errorNames.query = queryEngine
+	d.registration = new(registration.Keeper)
 	d.mux = plugin.New(plugin.Config{Log: log, Panicked: d.crash, Observe: d.observeCall, Reword: d.nameError})
 	d.loops = &supervise.Group{Log: log, Panicked: d.crash}
 	d.trials = &selftest.Trials{Call: d.mux.Call, Host: d.host, Reports: d.reports, Log: log}
@@ -179,6 +182,7 @@ func (d *daemon) host(ctx context.Context) (hoststatus.Host, error) {
 	d.mu.Unlock()
 	doc := hoststatus.Empty()
 	doc.Version, doc.Commit, doc.Instance = d.process.Version, d.process.Commit, d.settings.instance
+	doc.RegistrationKept = d.registration.Kept()
 	switch {
 	case err != nil:
 		doc.Phase, doc.Error = hoststatus.Failed, err.Error()

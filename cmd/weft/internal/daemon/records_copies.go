@@ -34,6 +34,9 @@ func (d *daemon) observeCall(call string, took time.Duration, failure error) {
 	if d.metrics != nil {
 		d.metrics.Call(call, took, failure)
 	}
+	if "/"+call == plugin.PathCreateEndpoint { // The proof should exist before Join gives Docker something to forget.
+		d.registration.Confirm()
+	}
 	if failure != nil || !slices.Contains(usingCalls, "/"+call) {
 		return
 	}

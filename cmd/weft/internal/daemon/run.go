@@ -90,6 +90,9 @@ func runDaemon(ctx context.Context, p Process, s Settings, log *logrus.Logger, l
 	log.WithFields(logrus.Fields{"version": p.Version, "instance": s.instance, "socket": s.socket, "state": s.state}).Info("listening")
 
 	d := newDaemon(p, s, log, lines)
+	if pause == 0 { // Docker registers a process only at its start, not after it has yielded the lock.
+		d.keepRegistration()
+	}
 	defer d.close() //nolint:contextcheck // ctx is already canceled when close runs.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
