@@ -31,7 +31,7 @@ type Host struct {
 // Change is a change of settings.
 type Change struct {
 	Values  Values
-	Restart bool // Restart restarts the plugin even if no value differs.
+	Restart bool // Restart restarts the plugin even if no value differs, and registers a driver that the engine lacks.
 	// Verify is called once the plugin serves. An error undoes the change. It may be nil.
 	Verify func(ctx context.Context, adminSocket string) error
 }
@@ -71,6 +71,11 @@ func (h Host) Apply(ctx context.Context, plugin *engine.Managed, change Change) 
 		return false, h.Runner.Run(ctx, verify)
 	}
 
+	if change.Restart && !h.Runner.DryRun {
+		if err := discardDoubtfulProof(ctx, plugin); err != nil {
+			return false, err
+		}
+	}
 	finish := h.WatchRestart(ctx, plugin)
 	list := h.restartSteps(plugin, current, changes, served)
 	err = h.Runner.Run(ctx, append(list, verify)...)

@@ -10,14 +10,14 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 )
 
-// forgetsEndpointsSince is the first major version of Docker that forgets a plugin's endpoints when the plugin restarts.
+// forgetsEndpointsSince is the first major version of Docker that forgets a plugin's endpoints when it registers again.
 const forgetsEndpointsSince = 29
 
 // container is a container that needs the plugin to start.
 type container struct {
 	id, name string
 	state    engine.StartState
-	// forgotten is true if the engine forgets the container's endpoints when the plugin restarts.
+	// forgotten is true if the engine forgets the container's endpoints when the plugin registers again.
 	forgotten bool
 }
 
@@ -62,8 +62,8 @@ func (h Host) recoverContainers(ctx context.Context, plugin *engine.Managed, bef
 	if len(failedEarlier) > 0 {
 		h.Warn("some containers could not start earlier, while the plugin was disabled; if they should run: docker start " + strings.Join(failedEarlier, " "))
 	}
-	if len(forgotten) > 0 {
-		h.Warn("note: containers keep running when the plugin restarts. Since Docker 29, " +
+	if len(forgotten) > 0 && !h.registrationKept(ctx, plugin) {
+		h.Warn("note: containers keep running, but the plugin has to register with Docker again. Since Docker 29, " +
 			"these may then need a restart before a docker network connect or disconnect: " + strings.Join(forgotten, ", "))
 	}
 }

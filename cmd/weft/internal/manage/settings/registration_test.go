@@ -1,0 +1,40 @@
+package settings
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/weftnet/weft/internal/engine"
+)
+
+func TestRestartKeepsProofOnlyIfEngineHasTheDriver(t *testing.T) {
+	for refusal, wantKept := range map[string]bool{
+		"Ingress network can only be global scope network":        true,
+		"could not resolve driver weft:latest in registry":        false,
+		"cannot downgrade network scope for weft:latest networks": false,
+		"authorization denied":                                    false,
+	} {
+		handle := func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				w.WriteHeader(http.StatusForbidden)
+			}
+			_, _ = fmt.Fprintf(w, `{"message":%q}`, refusal)
+		}
+		server := &httptest.Server{Listener: listen(t), Config: &http.Server{Handler: http.HandlerFunc(handle)}}
+		server.Start()
+		t.Cleanup(server.Close)
+		plugin, err := engine.Manage(t.Context(), server.Listener.Addr().String(), "weft")
+		must(t, err)
+		plugin.Dir = t.TempDir()
+		must(t, os.Mkdir(filepath.Dir(proofPath(plugin)), 0o700))
+		must(t, os.WriteFile(proofPath(plugin), nil, 0o600))
+		must(t, discardDoubtfulProof(t.Context(), plugin))
+		if kept := !lacksProof(plugin); kept != wantKept {
+			t.Errorf("%s: kept is %t", refusal, kept)
+		}
+	}
+}
