@@ -57,5 +57,6 @@ func (d *Driver) endpointInfo(ctx context.Context, req wire.InfoRequest) (plugin
 		return resp, err
 	}
 	d.followDockerNetworks(ctx, req.NetworkID, req.EndpointID)
+	d.settleOrphanedPorts(ctx, req.NetworkID, req.EndpointID)
 	return resp, nil
 }

@@ -170,6 +170,11 @@ type endpoint struct {
 	// handover has the state for handing published ports over to one of Docker's own networks; see
 	// ports_docker_network.go.
 	handover portHandover
+	// forgotten is set if the engine may have forgotten the endpoint. orphans has the ports that wait to move here, and
+	// closedPorts those that could not. See orphaned_ports.go.
+	forgotten   bool
+	orphans     orphanedPorts
+	closedPorts []string
 	// siblingLANs has the LANs to which the container has another link.
 	siblingLANs []netip.Prefix
 	// siblingAddrs has the addresses that the container has on other networks.

@@ -152,6 +152,8 @@ func (d *Driver) markJoined(n *network, e *endpoint, sandbox string) {
 func (d *Driver) handleLeave(ctx context.Context, req wire.LeaveRequest) (plugin.Empty, error) {
 	sandbox := d.sandboxOf(req.NetworkID, req.EndpointID)
 	err := d.withEndpointIfAny(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
+		d.markSiblingsForgotten(n, e)
+		d.orphanPorts(n, e)
 		return d.leave(ctx, n, e)
 	})
 	d.returnIPv6Ports(ctx, req.EndpointID, sandbox)

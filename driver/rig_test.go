@@ -22,6 +22,7 @@ import (
 	"github.com/sirupsen/logrus"
 	logtest "github.com/sirupsen/logrus/hooks/test"
 
+	"github.com/weftnet/weft/driver/internal/portmove"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -350,6 +351,9 @@ func (r *rig) synced() {
 		}
 		for _, e := range n.endpoints {
 			want[record.EndpointKey(n.rec.ID, e.rec.ID)] = text(e.rec)
+			if len(e.closedPorts) > 0 {
+				want[closedPortsKey(e)] = text(portmove.Closed{Version: store.RecordVersion, Ports: e.closedPorts})
+			}
 		}
 	}
 	for key, k := range r.d.kept {

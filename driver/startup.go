@@ -124,6 +124,9 @@ func (d *Driver) load(ctx context.Context) error {
 		d.addLoadedEndpoint(networks[rec.Network], rec)
 		networks[rec.Network].inUse.Store(true)
 	}
+	if err := d.loadClosedPorts(ctx, networks); err != nil {
+		return err
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.networks, d.kept = networks, kept

@@ -94,6 +94,7 @@ func (d *Driver) statusFromMemory() status.Status {
 				rec.Ports = filter(rec.Ports, func(p record.PublishedPort) bool { return !p.Fallback() })
 			}
 			es := status.OfEndpoint(rec, n.link(rec.ID), e.linkLost)
+			es.ClosedPorts = d.closedPortsLocked(e)
 			if e.holds() { // An endpoint that has left or lost its link has no routes, and waits for none.
 				es.Announcement = rec.Announcement(n.rec.Options)
 			}

@@ -105,6 +105,11 @@ func (p Policy) Leaving() Egress {
 	return EgressAny
 }
 
+// LimitsIngress reports whether the policy may block traffic to the network's containers.
+func (p Policy) LimitsIngress() bool {
+	return p.Closed || slices.ContainsFunc(p.Deny, Rule.leadsIn)
+}
+
 // LimitsEgress reports whether the policy blocks any traffic that leaves the network.
 func (p Policy) LimitsEgress() bool {
 	return p.Leaving() != EgressAny || slices.ContainsFunc(p.Deny, Rule.leadsOut)

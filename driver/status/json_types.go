@@ -112,6 +112,8 @@ type Endpoint struct {
 	Gateway bool      `json:"gateway"` // Gateway is set if the endpoint has the container's default route
 	Ports   []Port    `json:"ports"`
 	Created time.Time `json:"created"`
+	// ClosedPorts has the published ports that a disconnect from another network has closed, as written after -p.
+	ClosedPorts []string `json:"closedPorts,omitempty"`
 	// MTU and Routes come from the DHCP or address server, as far as weft applies them. LeftOut has the
 	// settings that it does not apply, with the reasons.
 	MTU     int      `json:"mtu,omitempty"`

@@ -1,0 +1,91 @@
+// Package portmove decides whether a container's published ports may move to another of its networks without a request
+// from the engine. Its functions are pure.
+package portmove
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/driver/publish"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/plugin"
+)
+
+// Check returns an error if moving host ports to the endpoint e of network to could admit a client that network from
+// kept out. Equal restrictions on both are not enough: the containers of from become outside clients, to which other
+// rules apply, and the host's firewall may match the container's address.
+func Check(from, to record.Network, e record.Endpoint) error {
+	newlyTrusted := func(link string) bool { return !slices.Contains(from.Options.Trusted, link) }
+	// Ports of -p keep their host address, but those of `weft publish` get the network's.
+	bindingApplies := to.Options.HostBinding.IsValid() || len(e.Added) > 0
+	switch {
+	case from.Options.Policy.LimitsIngress():
+		return errors.New("the former network's policy limited the clients")
+	case from.Switched() && !from.Options.ICC:
+		return errors.New("the former network has enable_icc=false")
+	case from.Options.HostFirewall:
+		return errors.New("the former network has host_firewall=true")
+	case from.Tenant != to.Tenant:
+		return errors.New("the remaining network belongs to another tenant")
+	case to.Options.Publish == record.PublishAll:
+		return errors.New("the remaining network has publish=all")
+	case slices.ContainsFunc(to.Options.Trusted, newlyTrusted):
+		return errors.New("the remaining network has further trusted_host_interfaces")
+	case bindingApplies && from.Options.HostBinding != to.Options.HostBinding:
+		return errors.New("the remaining network has another host_binding_ipv4")
+	}
+	return nil
+}
+
+// Map returns the port map that requests exactly these host addresses and port numbers.
+func Map(ports ...record.PublishedPort) (m publish.Map) {
+	for _, p := range ports {
+		m.Bindings = append(m.Bindings, plugin.PortBinding{
+			Proto: uint8(p.Proto), Port: p.Container.Port(), More: p.More,
+			HostIP: p.Host.Addr(), HostPort: p.Host.Port(), HostPortEnd: p.Host.Port(),
+		})
+	}
+	return m
+}
+
+// Translatable returns the host ports that can lead to an endpoint. For the others, it lacks the IP family or NAT, so
+// they would not be open after a restart of the container either.
+func Translatable(ports []record.PublishedPort, n record.Network, e record.Endpoint) []record.PublishedPort {
+	return slices.DeleteFunc(slices.Clone(ports), func(p record.PublishedPort) bool {
+		wishes, err := Map(p).Wishes(n, e)
+		return err != nil || len(wishes) == 0 || len(publish.Direct(wishes)) > 0
+	})
+}
+
+// Unserved returns the ports for which open has no port with the same protocol, host address and container port. Host
+// port numbers are not compared, because they may have been chosen anew.
+func Unserved(ports, open []record.PublishedPort) []record.PublishedPort {
+	type key struct {
+		proto datapath.Proto
+		host  netip.Addr
+		port  uint16
+	}
+	keyOf := func(p record.PublishedPort) key { return key{p.Proto, p.Host.Addr(), p.Container.Port()} }
+	served := map[key]bool{}
+	for _, p := range open {
+		served[keyOf(p)] = true
+	}
+	return slices.DeleteFunc(slices.Clone(ports), func(p record.PublishedPort) bool { return served[keyOf(p)] })
+}
+
+// Closed is the record of the ports that could not move to an endpoint. It only feeds the status.
+type Closed struct {
+	Version int
+	Ports   []string // the result of Texts
+}
+
+// Texts returns the ports as they are written after -p.
+func Texts(ports []record.PublishedPort) (texts []string) {
+	for _, p := range ports {
+		m := record.Mapping{Proto: p.Proto, HostIP: p.Host.Addr(), HostPort: p.Host.Port(), Port: p.Container.Port(), More: p.More}
+		texts = append(texts, m.String())
+	}
+	return texts
+}
