@@ -11,7 +11,7 @@ import (
 
 // checks lists all checks. Each covers one subject.
 var checks = []func(Facts) []health.Finding{
-	checkUnread, checkPlugins, checkVersions, checkResources, checkStateFiles,
+	checkUnread, checkPlugins, checkDriverRegistration, checkVersions, checkResources, checkStateFiles,
 	checkForwardChains, checkFirewalls, checkUFW, checkHostFirewall, checkPoliciesByCommand, checkPolicyRules,
 	checkLoopbackPorts, checkForwarding, checkDefaultRoute, checkFilteredSubnets, checkKernelFeatures,
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkTenantEgress, checkServices,

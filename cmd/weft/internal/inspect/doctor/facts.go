@@ -31,6 +31,8 @@ type Facts struct {
 	EngineSocket string
 	Roots        []string // data directories of the engines on this host
 	Mounts       []Mount
+	// Unregistered lists the running plugins whose network driver the engine lacks.
+	Unregistered []string
 	// Services holds the swarm's services, by network ID.
 	Services map[string][]engine.Service
 	// PortMaps holds the -p options of the containers on routed networks, by container ID.

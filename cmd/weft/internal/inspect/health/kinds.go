@@ -12,6 +12,7 @@ const (
 	NamesUnserved    Code = "names-unserved"
 	EndpointLost     Code = "endpoint-lost"
 	PortWaiting      Code = "port-waiting"
+	PortLost         Code = "port-lost"
 	SenderRefused    Code = "sender-refused"
 	SenderUnchecked  Code = "sender-unchecked"
 	MisreadOption    Code = "misread-option"
@@ -91,6 +92,9 @@ const (
 // AccidentalAnycast is the finding of `weft doctor` about a network of mode routed without a range, space or server.
 const AccidentalAnycast Code = "accidental-anycast"
 
+// DriverUnregistered is the finding of `weft doctor` about a plugin that relies on a registration that Docker lacks.
+const DriverUnregistered Code = "driver-unregistered"
+
 var kinds = map[Code]Kind{
 	PluginFailed: {
 		Severity: Error, Title: "the plugin has failed",
@@ -131,6 +135,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "weft's DNS finds no containers",
 		Follows: "the host and other hosts do not find the network's containers by name",
 		Do:      "weft install --docker-socket: docs/install.md, Docker's socket",
+	},
+	PortLost: {
+		Severity: Warning, Title: "a disconnect has closed published ports",
+		Follows: "nobody reaches them until a restart publishes them under the rules of the container's remaining networks",
+		Do:      "docker restart CONTAINER",
 	},
 	PortWaiting: {
 		Severity: Warning, Title: "a published port waits for an address that this host does not have",
@@ -288,6 +297,11 @@ var kinds = map[Code]Kind{
 		Severity: Error, Title: "no plugin answers", From: []Code{EngineUnavailable},
 		Follows: "containers with a weft network do not start, and nothing is repaired; running ones keep their traffic",
 		Do:      "docker plugin enable weft",
+	},
+	DriverUnregistered: {
+		Severity: Error, Title: "the plugin runs, but Docker lacks its network driver",
+		Follows: "containers with a weft network do not start, and no such network can be created",
+		Do:      "weft set --restart",
 	},
 	VersionDiffers: {
 		Severity: Note, Title: "this command and the plugin have different versions",
