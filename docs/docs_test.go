@@ -137,6 +137,8 @@ var engineSays = map[string]bool{
 	"conflicts with existing route":                   true,
 	"user specified IP address is supported only when connecting to networks with user configured subnets": true,
 	"all predefined address pools have been fully subnetted":                                               true,
+	"could not resolve driver … in registry":                                                               true,
+	"remote network driver: endpoint … not found":                                                          true,
 	"content sha256:… already exists":                                                                      true,
 	"dial unix /run/docker/plugins/…/weft.sock: connect: no such file or directory":                        true,
 }
