@@ -101,20 +101,20 @@ func TestDockerfileMatchesMakefileAndGoVersion(t *testing.T) {
 }
 
 // asserted maps the words of a claim about one version of the built-in drivers to the e2e probe that
-// checks it: the first word of the file, the group, the probe, and the versions for which it lists a difference.
+// checks it: the start of the file's name, the group, the probe, and the versions for which it lists a difference.
 var asserted = map[string][4]string{
-	"MAC address without `--mac-address` | random":               {"table", "reach", "MAC address", "28"},
-	"published ports at the container's own address":             {"table", "", "from outside, the container's own address and port", "20"},
-	"a port that mode `routed` opens, used from another network": {"table", "mode routed", "published port, from another network", "28"},
-	"mode `nat-unprotected`, from another network":               {"table", "mode nat-unprotected", "from another network", "28"},
-	"`enable_ip_masquerade=false` in mode `nat`, answers":        {"table", "masquerade off", "to outside, nothing published", "28"},
-	"gives internal networks a default route":                    {"table", "internal", "routes", "20"},
-	"a published UDP port of its own network":                    {"table", "", "from the same network, udp", "20"},
-	"does not know `ifname`":                                     {"table", "names and MTU", "name of one endpoint's interface", "20"},
-	"MAC address without `--mac-address` (macvlan)":              {"lan_table", "macvlan", "MAC address", "28"},
-	"a default route even without a parent":                      {"lan_kinds", " without a parent", "routes", "20"},
-	"does not announce a container's address":                    {"lan_table", "macvlan, address that another station had", "from the LAN", "20"},
-	"a second network on one parent":                             {"lan_table", "macvlan, two networks on one parent", "second network", "20"},
+	"MAC address without `--mac-address` | random":               {"bridge", "reach", "MAC address", "28"},
+	"published ports at the container's own address":             {"bridge", "", "from outside, the container's own address and port", "20"},
+	"a port that mode `routed` opens, used from another network": {"bridge", "mode routed", "published port, from another network", "28"},
+	"mode `nat-unprotected`, from another network":               {"bridge", "mode nat-unprotected", "from another network", "28"},
+	"`enable_ip_masquerade=false` in mode `nat`, answers":        {"bridge", "masquerade off", "to outside, nothing published", "28"},
+	"gives internal networks a default route":                    {"bridge", "internal", "routes", "20"},
+	"a published UDP port of its own network":                    {"bridge", "", "from the same network, udp", "20"},
+	"does not know `ifname`":                                     {"bridge", "names and MTU", "name of one endpoint's interface", "20"},
+	"MAC address without `--mac-address` (macvlan)":              {"macvlan", "macvlan", "MAC address", "28"},
+	"a default route even without a parent":                      {"ipvlan_vlan", " without a parent", "routes", "20"},
+	"does not announce a container's address":                    {"macvlan", "macvlan, address that another station had", "from the LAN", "20"},
+	"a second network on one parent":                             {"macvlan", "macvlan, two networks on one parent", "second network", "20"},
 }
 
 // The claims about one version of Docker's built-in drivers must have e2e probes, which `make nightly` runs against
@@ -128,21 +128,21 @@ func TestDockerParityClaimsHaveE2EProbes(t *testing.T) {
 		if page := pageOf[p[3]]; !strings.Contains(read(t, page), claim) {
 			t.Errorf("%s does not say %q", page, claim)
 		}
-		source := read(t, "../e2e/"+p[0]+"_test.go")
+		source := read(t, "../e2e/"+p[0]+"_parity_test.go")
 		if p[1] != "" {
 			_, rest, ok := strings.Cut(source, `"`+p[1]+`",`)
 			if !ok {
-				t.Errorf("%s_test.go has no group %q", p[0], p[1])
+				t.Errorf("%s_parity_test.go has no group %q", p[0], p[1])
 				continue
 			}
 			source = rest
 		}
 		// A probe's list of differences comes before the next probe's name.
-		_, rest, ok := strings.Cut(source, `{name: "`+p[2]+`",`)
-		probe, _, _ := strings.Cut(rest, `{name: "`)
-		m := regexp.MustCompile(`differs: map\[int\]string\{([^}]*)\}, why: [a-zA-Z"]`).FindStringSubmatch(probe)
+		_, rest, ok := strings.Cut(source, `{Name: "`+p[2]+`",`)
+		probe, _, _ := strings.Cut(rest, `{Name: "`)
+		m := regexp.MustCompile(`Differs: map\[int\]string\{([^}]*)\}, Why: [a-zA-Z"]`).FindStringSubmatch(probe)
 		if !ok || m == nil || !slices.Contains(regexp.MustCompile(`\b(20|28): `).FindAllString(m[1], -1), p[3]+": ") {
-			t.Errorf("%s_test.go, %q: no difference of %s is listed", p[0], p[2], p[3])
+			t.Errorf("%s_parity_test.go, %q: no difference of %s is listed", p[0], p[2], p[3])
 		}
 	}
 }
@@ -193,7 +193,7 @@ func TestDocumentedMakeTargetsMatchTheMakefile(t *testing.T) {
 			}
 		}
 	}
-	for _, engine := range []string{"20", "26", "28"} {
+	for _, engine := range []string{"20", "26", "28", "29"} {
 		if !strings.Contains(recipe("nightly"), "e2e-"+engine) || !strings.Contains(table, engine) {
 			t.Errorf("engine %s is not in make nightly or not in CONTRIBUTING.md", engine)
 		}
