@@ -22,12 +22,21 @@ var seeds struct {
 	dirs map[string]string
 }
 
+// copySeed is a script that copies the directory $1 to $2. Programs and blobs, which no engine changes, become hard
+// links: that saves 70 MB for each host.
+const copySeed = `
+cp -al "$1" "$2"
+cd "$1"
+find . -path './plugins/*/rootfs' -prune -o -type f \( -size -1024k -o -name '*.db' \) \
+	-exec cp -a --parents --remove-destination -t "$2" {} +
+`
+
 // seed copies the prepared data root of the engine's version to the engine's own data root.
 func (e *Engine) seed(tb testing.TB, v version) {
 	tb.Helper()
 	dir, err := v.seed(tb)
 	if err == nil {
-		_, err = Output(exec.Command("cp", "-a", dir, e.Data()))
+		_, err = Output(exec.Command("sh", "-ec", copySeed, "sh", dir, e.Data()))
 	}
 	if err == nil {
 		err = e.renamePlugin()
@@ -63,10 +72,10 @@ func (v version) seed(tb testing.TB) (string, error) {
 	tb.Helper()
 	seeds.mu.Lock()
 	defer seeds.mu.Unlock()
-	if dir, ok := seeds.dirs[v.root]; ok {
+	if dir, ok := seeds.dirs[v.Root]; ok {
 		return dir, nil
 	}
-	e := &Engine{Machine: NewMachine(tb, "seed", v.root), Client: v.client, Config: v.config, Plugin: PluginName}
+	e := &Engine{Machine: NewMachine(tb, "seed", v.Root), Client: v.client, Config: v.config, Plugin: PluginName}
 	defer func() { _ = e.PowerOff() }() // Stop the machine now instead of at the end of the test, also after an error.
 	e.Start(tb)
 	if _, err := e.Docker("import", "--change", `CMD ["/probe","serve","tcp:80","udp:53"]`, Suite.Image, Image); err != nil {
@@ -88,7 +97,7 @@ func (v version) seed(tb testing.TB) (string, error) {
 	if seeds.dirs == nil {
 		seeds.dirs = map[string]string{}
 	}
-	seeds.dirs[v.root] = dir
+	seeds.dirs[v.Root] = dir
 	return dir, os.Rename(e.Data(), dir)
 }
 
