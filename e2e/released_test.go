@@ -42,6 +42,7 @@ func TestReleased(t *testing.T) {
 		write func(t *testing.T, dir string)
 	}{
 		{"engine", released.WriteEngine},
+		{"closed ports", released.WriteClosedPorts},
 		{"names", released.WriteNames},
 		{"reinstalled", released.WriteReinstalled},
 		{"peers", released.WritePeers},

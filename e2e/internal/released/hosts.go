@@ -248,6 +248,30 @@ func WriteEngine(t *testing.T, dir string) {
 	writeSets(t, dir, h)
 }
 
+// WriteClosedPorts records the state of a host on which a disconnect has moved one container's port and closed that of
+// another, because Docker 29 had forgotten both.
+func WriteClosedPorts(t *testing.T, dir string) {
+	t.Helper()
+	h := newReleasedHost(t, newSite(t), "closed-ports", 1)
+	create(t, h.Engine, network{name: "admin", args: "--subnet 10.201.0.0/24 -o com.docker.network.bridge.enable_icc=false",
+		run: []container{{name: "db", args: "-p 8081:80"}}})
+	create(t, h.Engine, network{name: "front", args: "--subnet 10.202.0.0/24", run: []container{{name: "web", args: "-p 8080:80"}}})
+	create(t, h.Engine, network{name: "rest", args: "--subnet 10.203.0.0/24"})
+	h.Must(t, "network", "connect", "rest", "db")
+	h.Must(t, "network", "connect", "rest", "web")
+
+	h.Must(t, "plugin", "disable", "-f", h.Plugin)
+	// Without this file, the plugin registers again.
+	if err := os.RemoveAll(filepath.Join(h.state, "engine-registration")); err != nil {
+		t.Fatal(err)
+	}
+	h.Must(t, "plugin", "enable", h.Plugin)
+	h.WaitPlugin(t)
+	h.Must(t, "network", "disconnect", "admin", "db")
+	h.Must(t, "network", "disconnect", "front", "web")
+	writeSets(t, dir, h)
+}
+
 // WritePeers records the state of hosts that know each other through PEERS, and of one that joins them by a token.
 func WritePeers(t *testing.T, dir string) {
 	t.Helper()

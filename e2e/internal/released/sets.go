@@ -24,7 +24,7 @@ func newSite(tb testing.TB) *harness.LAN {
 	return harness.NewLANOf(tb, "eth0", "10.99.0.254/24", "fd99::254/64")
 }
 
-// newReleasedHost is a host whose state is recorded for the tests of later releases. If it has no engine, its client field
+// releasedHost is a host whose state is recorded for the tests of later releases. If it has no engine, its client field
 // is nil.
 type releasedHost struct {
 	*harness.Engine
