@@ -38,9 +38,11 @@ type rootlessHost struct{ *harness.Machine }
 func newRootlessHost(t *testing.T, l *harness.LAN) rootlessHost {
 	t.Helper()
 	harness.NeedPlugin(t)
-	h := rootlessHost{harness.NewMachine(t, "host", "")}
+	h := rootlessHost{harness.NewMachine(t, "host", harness.Suite.Version.Root)}
 	l.Plug(t, h.Machine, harness.Host4+"/24")
-	if _, err := harness.Output(h.Inside("sh", "-ec", rootlessSetup, "sh", rootlessHome, harness.Suite.Bundle, harness.Suite.Image)); err != nil {
+	bundle := filepath.Join(h.Dir, "plugin") // A machine with another root file system sees only the files of this run.
+	h.Net(t, "cp", "-a", harness.Suite.Bundle, bundle)
+	if _, err := harness.Output(h.Inside("sh", "-ec", rootlessSetup, "sh", rootlessHome, bundle, harness.Suite.Image)); err != nil {
 		t.Fatal(err)
 	}
 	log, err := os.Create(filepath.Join(h.Dir, "dockerd.log"))
@@ -76,6 +78,7 @@ func (h rootlessHost) asUser(args ...string) *exec.Cmd {
 	return h.Inside(slices.Concat([]string{
 		"setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "env", "-i", "--chdir=" + rootlessHome,
 		"HOME=" + rootlessHome, "XDG_RUNTIME_DIR=" + rootlessHome, "PATH=/usr/sbin:/usr/bin:/sbin:/bin:" + rootlessHome + "/plugin/rootfs",
+		"DOCKERD_ROOTLESS_ROOTLESSKIT_DETACH_NETNS=false", // docs/install.md asks for this.
 	}, args)...)
 }
 

@@ -19,7 +19,8 @@ mkdir -p "$cache"
 install_docker_29() {
 	local module=github.com/moby/moby/v2 version=v2.0.0-beta.18 release=29.6.0
 	rm -f "$1"/usr/{bin,sbin}/{dockerd,docker-proxy}
-	GOBIN=$1/usr/sbin GOFLAGS=-trimpath CGO_ENABLED=0 go install -ldflags "-s -w -X $module/dockerversion.Version=$release" \
+	GOBIN=$1/usr/sbin GOFLAGS=-trimpath CGO_ENABLED=0 GOGC=400 go install \
+		-ldflags "-s -w -X $module/dockerversion.Version=$release" \
 		"$module/cmd/dockerd@$version" "$module/cmd/docker-proxy@$version"
 }
 
@@ -38,19 +39,14 @@ if [ ! -d "$tree" ]; then
 	[ "$1" != 29 ] || install_docker_29 "$new" >&2 9>&-
 	mv "$new" "$tree"
 fi
-# weft migrate runs the Compose of its host. Only that of sid passes on options of endpoints.
-compose=usr/libexec/docker/cli-plugins/docker-compose
-if [ ! -e "$tree/$compose" ]; then
-	echo "hack/engine.sh: fetching Compose of Debian $suite" >&2
+# Compose and what rootless Docker needs. A tree that is kept gets what it lacks.
+tools=(docker-compose procps rootlesskit slirp4netns uidmap)
+if [ "$(cat "$tree/.tools" 2>/dev/null)" != "${tools[*]}" ]; then
+	echo "hack/engine.sh: installing ${tools[*]} of Debian $suite" >&2
+	chmod 755 "$tree"
 	# The tree may be older than what its list of packages is good for.
-	chroot "$tree" sh -eu >&2 9>&- <<-END
-		cd /tmp
-		apt-get -q -o Acquire::Check-Valid-Until=false -o Acquire::Languages=none update
-		apt-get -q download docker-compose
-		dpkg -x docker-compose_*.deb compose
-		mkdir -p /${compose%/*}
-		mv compose/$compose /$compose
-		rm -r docker-compose_*.deb compose
-	END
+	chroot "$tree" apt-get -qq -o Acquire::Check-Valid-Until=false -o Acquire::Languages=none update >&2 9>&-
+	DEBIAN_FRONTEND=noninteractive chroot "$tree" apt-get -qq install --no-install-recommends "${tools[@]}" >&2 9>&-
+	echo "${tools[*]}" >"$tree/.tools"
 fi
 echo "$tree"

@@ -62,7 +62,7 @@ func (l *LAN) Host(tb testing.TB, name string, addrs []string, config map[string
 // HostOf adds a host with a given engine version to the LAN.
 func (l *LAN) HostOf(tb testing.TB, v version, name string, addrs []string, config map[string]any, change func(*Engine)) *Engine {
 	tb.Helper()
-	e := &Engine{LAN: l, Machine: NewMachine(tb, name, v.root), Addrs: addrs, Client: v.client, Config: map[string]any{}, Plugin: PluginName, seen: new(seen)}
+	e := &Engine{LAN: l, Machine: NewMachine(tb, name, v.Root), Addrs: addrs, Client: v.client, Config: map[string]any{}, Plugin: PluginName, seen: new(seen)}
 	maps.Copy(e.Config, v.config)
 	maps.Copy(e.Config, config)
 	change(e)

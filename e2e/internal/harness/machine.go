@@ -201,9 +201,9 @@ func (m *Machine) Net(tb testing.TB, args ...string) string {
 // InNet returns a command that runs in m's network namespace, with the file system of the test process. Such a command
 // sees the real machine's Docker and weft, so weft commands that call a plugin must use inside or engine.AsUser.
 func (m *Machine) InNet(args ...string) *exec.Cmd {
-	if args[0] == "nft" && Suite.Version.Major >= 29 && Suite.Version.root != "" {
+	if args[0] == "nft" && Suite.Version.Major >= 29 && Suite.Version.Root != "" {
 		// An older nft crashes on the sets that the engine's nftables backend creates with the tree's.
-		args = append([]string{"chroot", Suite.Version.root}, args...)
+		args = append([]string{"chroot", Suite.Version.Root}, args...)
 	}
 	c := exec.Command("nsenter", append([]string{"-t", m.PID(), "-n", "-u", "--"}, args...)...)
 	c.Env = append(HostEnv(), "XTABLES_LOCKFILE="+filepath.Join(m.Dir, "xtables.lock"))

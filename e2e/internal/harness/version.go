@@ -19,7 +19,7 @@ import (
 type version struct {
 	Name   string // the version as the engine reports it, and where the engine comes from
 	Major  int
-	root   string         // the engine's root file system; "" for this machine's
+	Root   string         // the engine's root file system; "" for this machine's
 	client []string       // the docker command of the same version
 	config map[string]any // the contents of daemon.json
 }
@@ -63,13 +63,13 @@ func ChooseVersion(engine string) (version, error) {
 		v.client = []string{client}
 	case "26", "28", "29":
 		from = "a Debian tree"
-		if v.root, v.client, err = Tree(engine); err != nil {
+		if v.Root, v.client, err = Tree(engine); err != nil {
 			return version{}, err
 		}
 	default:
 		return version{}, fmt.Errorf("ENGINE=%s: want 20, 26, 28 or 29", engine)
 	}
-	release, err := releaseOf(v.root)
+	release, err := releaseOf(v.Root)
 	if err != nil {
 		return version{}, err
 	}
