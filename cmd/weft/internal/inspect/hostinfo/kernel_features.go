@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/google/nftables"
 	"github.com/sirupsen/logrus"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -48,10 +47,19 @@ var kinds = []struct {
 	}},
 }
 
-// missingFeatures returns the features that the kernel lacks. It tries each feature in a new network namespace, because
-// a kernel loads modules only on demand. The goroutine never unlocks its thread, so the thread and the namespace end
-// with the goroutine.
-func missingFeatures(log logrus.FieldLogger) (list []Feature, err error) {
+// missingFeatures returns the features that the kernel lacks.
+func missingFeatures(log logrus.FieldLogger) ([]Feature, error) {
+	list, err := inNewNamespace(missingFeaturesHere)
+	if errors.Is(err, unix.EPERM) {
+		log.WithError(err).Debug("cannot look for features of the kernel")
+		return nil, nil
+	}
+	return list, err
+}
+
+// inNewNamespace runs a probe in a new network namespace. A probe must try each feature, because a kernel loads modules
+// only on demand. The goroutine never unlocks its thread, so the thread and the namespace end with the goroutine.
+func inNewNamespace(probe func() ([]Feature, error)) (list []Feature, err error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -60,13 +68,9 @@ func missingFeatures(log logrus.FieldLogger) (list []Feature, err error) {
 			err = fmt.Errorf("make a network namespace: %w", err)
 			return
 		}
-		list, err = missingFeaturesHere()
+		list, err = probe()
 	}()
 	<-done
-	if errors.Is(err, unix.EPERM) {
-		log.WithError(err).Debug("cannot look for features of the kernel")
-		return nil, nil
-	}
 	return list, err
 }
 
@@ -107,20 +111,16 @@ func missingFeaturesHere() (list []Feature, err error) {
 			}
 		}
 	}
-	c, err := nftables.New()
+	parts, err := missingNftablesHere()
 	if err != nil {
-		return append(list, Feature{Name: "nf_tables"}), nil
+		parts = []Feature{inetNAT}
 	}
-	t := c.AddTable(&nftables.Table{Name: "one", Family: nftables.TableFamilyINet})
-	c.AddChain(&nftables.Chain{
-		Name: "nat", Table: t, Type: nftables.ChainTypeNAT,
-		Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityNATSource,
-	})
-	if c.Flush() != nil {
-		list = append(list, Feature{Name: "nf_tables with NAT in the family inet"})
+	list = append(list, parts...)
+	if slices.Contains(parts, Nftables) {
+		return list, nil
 	}
-	ruleset.Support{Writes: true}.Probe(c)
-	if errors.Is(c.Flush(), unix.EPERM) {
+	err = transact(ruleset.Support{Writes: true}.Probe)
+	if errors.Is(err, unix.EPERM) {
 		list = append(list, PacketWrites)
 	}
 	return list, nil
