@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -23,7 +24,9 @@ func (p program) install() *cobra.Command {
 		Use: "install [KEY=VALUE...]", Short: "Install or upgrade the plugin and this command", Args: cobra.ArbitraryArgs,
 		Long: `Install the plugin that came with this command, in a bundle or a package, and enable it with the
 given settings. An installed plugin is upgraded, and keeps its records and its other settings. The
-command is copied to /usr/local/bin, unless a package has it.
+command is copied to /usr/local/bin, unless a package has it or that directory is read-only.
+
+Before it changes anything, it checks that the kernel has nftables with what weft's rules need.
 
 If firewalld runs, weft's bridges and encrypted tunnels join its zone trusted, so that containers
 reach the outside and the host. That opens nothing to the LAN. Bridges that you have named stay out.
@@ -78,6 +81,9 @@ func (p program) runInstall(ctx context.Context, t installTarget, given settings
 	if given["METRICS"] != "" {
 		in.Settings.Verify = p.verifyMetrics
 	}
+	if err := checkHost(ctx, t.docker, in.Host.Warn); err != nil {
+		return err
+	}
 	if err := p.checkUnderlayExists(ctx, given["UNDERLAY"]); err != nil { // A script may install the VPN after weft.
 		in.Host.Warn(err.Error())
 	}
@@ -86,6 +92,12 @@ func (p program) runInstall(ctx context.Context, t installTarget, given settings
 		return err
 	}
 	commandSteps, commandNote := t.command.Install(ctx, self)
+	if len(commandSteps) > 0 && !t.binDirSet && t.command.ReadOnly() {
+		commandSteps = nil
+		commandNote = fmt.Sprintf("%s is read-only, so the command stays at %s. Keep that file, or choose a directory with --bin-dir.",
+			filepath.Dir(t.command.Path), self)
+		t.command.Path = self
+	}
 	changed, err := in.Run(ctx, slices.Concat(commandSteps, zoneSteps))
 	if err != nil {
 		return err

@@ -23,6 +23,7 @@ type installTarget struct {
 	rootless  bool
 	docker    install.Docker
 	command   install.Command
+	binDirSet bool // binDirSet is true if --bin-dir chose the command's directory.
 	firewalld install.Firewalld
 }
 
@@ -73,7 +74,8 @@ func (p program) findInstallTarget(ctx context.Context, name, binDir string) (t 
 		return t, err
 	}
 	t.firewalld = install.Firewalld{Client: steps.Program{Name: "firewall-cmd"}, Ignore: t.rootless}
-	if binDir == "" {
+	t.binDirSet = binDir != ""
+	if !t.binDirSet {
 		t.command.Packaged = p.hostPath("/usr/bin/weft")
 		binDir = p.hostPath("/usr/local/bin")
 		if t.rootless {

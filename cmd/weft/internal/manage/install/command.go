@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
@@ -56,6 +57,9 @@ func (c Command) Uninstall(ctx context.Context) (list []steps.Step, note string)
 	if !exists(c.Path) {
 		return nil, note
 	}
+	if c.ReadOnly() {
+		return nil, c.Path + " stays: its file system is read-only."
+	}
 	restore, err := c.backUp(ctx)
 	if err != nil {
 		return nil, fmt.Sprintf("%s stays: %v.", c.Path, err)
@@ -69,6 +73,16 @@ func (c Command) Current() string {
 		return c.Packaged
 	}
 	return c.Path
+}
+
+// ReadOnly reports whether the command's directory is on a read-only file system, or would be created on one.
+func (c Command) ReadOnly() bool {
+	const writable = 2 // W_OK of access(2)
+	dir := filepath.Dir(c.Path)
+	for !exists(dir) && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+	}
+	return errors.Is(syscall.Access(dir, writable), syscall.EROFS)
 }
 
 func (c Command) remove() steps.Step {

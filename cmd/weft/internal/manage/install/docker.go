@@ -32,6 +32,13 @@ func (d Docker) Rootless(ctx context.Context) (bool, error) {
 	return strings.Contains(string(out), "name=rootless"), err
 }
 
+// Snap reports whether the engine is Docker's snap. Its data root can be moved, but it calls every host Ubuntu Core.
+func (d Docker) Snap(ctx context.Context) (bool, error) {
+	out, err := d.Client.Output(ctx, "info", "--format", "{{.OperatingSystem}}\t{{.DockerRootDir}}")
+	system, dataRoot, _ := strings.Cut(string(out), "\t")
+	return strings.HasPrefix(system, "Ubuntu Core") || strings.HasPrefix(dataRoot, "/var/snap/"), err
+}
+
 // Find returns the plugin of a name, or nil, and weft's other plugins.
 func (d Docker) Find(ctx context.Context, name string) (found *Plugin, others []Plugin, err error) {
 	out, err := d.Client.Output(ctx, "plugin", "ls", "--quiet", "--no-trunc")

@@ -132,3 +132,18 @@ func TestTrustInAllInterfacesGetsWarning(t *testing.T) {
 		t.Errorf("notes %q, want one about wf+", notes)
 	}
 }
+
+func TestSnapIsRecognizedBySystemOrDataRoot(t *testing.T) {
+	for info, want := range map[string]bool{
+		"Ubuntu Core 22\t/srv/docker":                          true,
+		"Ubuntu 24.04\t/var/snap/docker/common/var-lib-docker": true,
+		"Ubuntu 24.04\t/var/snapshots/docker":                  false,
+	} {
+		d := Docker{Client: steps.Program{Name: script(t, "docker", "echo '"+info+"'")}}
+		got, err := d.Snap(t.Context())
+		must(t, err)
+		if got != want {
+			t.Errorf("%q: snap is %v, want %v", info, got, want)
+		}
+	}
+}
