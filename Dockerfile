@@ -1,5 +1,4 @@
-# The same rootfs as `make plugin`, for machines that are not Debian but have
-# a registry to pull the base images from:
+# The same rootfs as `make plugin`, for machines without Go:
 #   docker build -o build/plugin/rootfs . && cp plugin.json build/plugin/config.json
 FROM golang:1.26-bookworm AS binary
 WORKDIR /src

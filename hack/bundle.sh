@@ -4,8 +4,25 @@
 set -euo pipefail
 [ $# = 2 ] || { echo "usage: hack/bundle.sh DIR FILE" >&2; exit 2; }
 top=$(cd "$(dirname "$0")/.." && pwd)
-link=$(mktemp -d) # a directory from the Dockerfile has no link to the command
-trap 'rm -rf "$link"' EXIT
-ln -s rootfs/weft "$link/weft"
-tar -c --sort=name --owner=0 --group=0 --numeric-owner --mode=u+rw,go=rX --mtime="@${SOURCE_DATE_EPOCH:-$(date +%s)}" \
-	--transform 's,^,weft-plugin/,S' -C "$(realpath "$1")" config.json rootfs -C "$link" weft -C "$top" LICENSE | gzip -n >"$2"
+. "$top/hack/debian.sh"
+
+# normalize TIME copies an archive from stdin to stdout, with a fixed order, owner
+# and time. It needs GNU tar; Alpine has that of BusyBox.
+normalize() (
+	dir=$(mktemp -d)
+	trap 'rm -rf "$dir"' EXIT
+	tar -x --no-same-owner -m -C "$dir"
+	tar -c --sort=name --owner=0 --group=0 --numeric-owner --mode=u+rw,go=rX --mtime="@$1" \
+		--transform 's,^,weft-plugin/,S' -C "$dir" config.json rootfs weft LICENSE
+)
+
+filter=(normalize "${SOURCE_DATE_EPOCH:-$(date +%s)}")
+if [[ $(tar --version 2>&1) != *"GNU tar"* ]]; then
+	need_docker "GNU tar"
+	filter=(in_debian "${filter[@]}")
+fi
+files=$(mktemp -d)
+trap 'rm -rf "$files"' EXIT
+cp -RP "$1/config.json" "$1/rootfs" "$top/LICENSE" "$files"
+ln -s rootfs/weft "$files/weft" # a directory from the Dockerfile has no link to the command
+tar -c -C "$files" . | "${filter[@]}" | gzip -n >"$2"
