@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Shows the plugin at work on this machine; may be repeated. Installs an engine
-# where there is none, starts it if it does not answer, enables the plugin as
-# weft:latest and lets two containers reach each other on the network net1.
+# Shows the plugin at work on this machine; may be repeated. On Debian, installs
+# an engine where there is none. Starts it if it does not answer, installs the plugin
+# as weft:latest and lets two containers reach each other on the network net1.
 #   DOCKER_HOST    where the engine listens, a unix:// address
 #   DOCKERD_FLAGS  further flags for an engine that has to be started
 #   PORT           the host's port that is published, 8080
 set -euo pipefail
 cd "$(dirname "$0")/.."
+. hack/debian.sh
 plugin=weft:latest image=weft-busybox network=net1 label=weft.example port=${PORT:-8080}
 sock=${DOCKER_HOST:-unix:///var/run/docker.sock}
 export DOCKER_HOST=$sock
@@ -24,7 +25,14 @@ answers() { docker version >/dev/null 2>&1; }
 
 missing=()
 command -v docker >/dev/null && { answers || command -v dockerd >/dev/null; } || missing+=(docker.io)
-[ -x /bin/busybox ] && dpkg-query -W busybox-static >/dev/null 2>&1 || missing+=(busybox-static)
+if is_debian; then
+	[ -x /bin/busybox ] && dpkg-query -W busybox-static >/dev/null 2>&1 || missing+=(busybox-static)
+elif [ ${#missing[@]} -gt 0 ]; then
+	echo "make run needs Docker; install it with your package manager, and start it" >&2
+	exit 1
+else
+	image=busybox # Docker pulls it. A busybox of the machine may lack httpd, as Alpine's does.
+fi
 if [ ${#missing[@]} -gt 0 ]; then
 	say "installing ${missing[*]}"
 	apt-get update -q
@@ -54,26 +62,16 @@ echo "engine $(docker version --format '{{.Server.Version}}')"
 # What an earlier run made goes first; networks of others keep the plugin that they use.
 docker ps -aq --filter "label=$label" | xargs -r docker rm -f >/dev/null
 docker network ls -q --filter "label=$label" | xargs -r docker network rm >/dev/null
-settings=()
-if docker plugin inspect "$plugin" >/dev/null 2>&1; then
-	used=$(docker network ls --filter "driver=$plugin" --format '{{.Name}}' | xargs)
-	if [ -n "$used" ]; then
-		say "keeping the $plugin that is there: networks use it ($used)"
-		docker plugin enable "$plugin" >/dev/null 2>&1 || true
-	else
-		say "replacing the $plugin that is there, keeping its settings"
-		mapfile -t settings < <(docker plugin inspect -f '{{range .Settings.Env}}{{println .}}{{end}}' "$plugin" | grep -v '=$' | grep .)
-		docker plugin rm -f "$plugin" >/dev/null
-	fi
-fi
-if ! docker plugin inspect "$plugin" >/dev/null 2>&1; then
-	say "creating and enabling $plugin"
-	show docker plugin create "$plugin" build/plugin
-	[ ${#settings[@]} -eq 0 ] || show docker plugin set "$plugin" "${settings[@]}"
-	show docker plugin enable "$plugin"
+used=$(docker network ls --filter "driver=$plugin" --format '{{.Name}}' | xargs)
+if [ -n "$used" ] && docker plugin inspect $plugin >/dev/null 2>&1; then
+	say "keeping the $plugin that is there: networks use it ($used); make install upgrades it"
+	docker plugin enable $plugin >/dev/null 2>&1 || true
+else
+	say "installing $plugin; the command stays in build/"
+	show build/plugin/weft install --plugin weft --bin-dir build
 fi
 
-if ! docker image inspect $image >/dev/null 2>&1; then
+if is_debian && ! docker image inspect $image >/dev/null 2>&1; then
 	say "making the image $image from this machine's busybox"
 	tar -C / -c --transform 's,^bin/busybox$,bin/sh,' bin/busybox | docker import - $image >/dev/null
 fi
