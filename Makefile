@@ -123,6 +123,7 @@ test-all: root deps-all plugin ## the rest of what has to pass before a change l
 	AFTER_EVERYDAY=1 hack/lanes.sh 'release-test lint e2e-20 daemon e2e-28' 'vm race unraced unprivileged fuzz'
 
 nightly: root deps-all plugin ## all of both with the cases left out there, on three engines; soak, bench, a minute of each fuzz target
+	hack/deps.sh nightly
 	failed=0
 	WEFT_NIGHTLY=1 hack/lanes.sh 'e2e-20 e2e-26 e2e-28' 'vm race daemon unprivileged lint release-test plugin-arm64' || failed=1
 	FUZZTIME=60s hack/lanes.sh 'e2e-site fuzz soak bench' || failed=1

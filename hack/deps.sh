@@ -1,11 +1,28 @@
 #!/usr/bin/env bash
-# Installs the missing Debian packages that make test needs, or with "all" those
-# that all tests need.
+# Installs the missing Debian packages that make test needs, with "all" those of
+# make test-all, and with "nightly" those of make nightly. On another Linux, it
+# names the programs that make test lacks.
 set -euo pipefail
+. "$(dirname "$0")/debian.sh"
+tier=${1:-test}
+[[ $tier =~ ^(test|all|nightly)$ ]] || { echo "usage: hack/deps.sh [all|nightly]" >&2; exit 2; }
+
+if ! is_debian; then
+	[ "$tier" = test ] || { echo "these tests need Debian 12; on this system, type make test" >&2; exit 1; }
+	missing=()
+	for p in busybox conntrack curl dnsmasq docker docker-registry dockerd etcd git ip iptables-legacy iptables-nft \
+		modprobe nft nsenter pgrep sysctl tc tcpdump unshare; do
+		command -v $p >/dev/null || missing+=("$p")
+	done
+	[ ${#missing[@]} -gt 0 ] || exit 0
+	echo "make test lacks these programs: ${missing[*]}; install them with your package manager" >&2
+	exit 1
+fi
+
 need=(busybox-static ca-certificates conntrack curl dnsmasq-base docker-registry etcd-server iproute2
 	iptables kmod nftables procps tcpdump)
 command -v dockerd >/dev/null || need+=(docker.io) # any engine will do
-if [ "${1:-}" = all ]; then
+if [ "$tier" != test ]; then
 	need+=(avahi-daemon bird2 chromium cpio debootstrap docker-compose docker.io firewalld fonts-dejavu-core gcc
 		frr ipvsadm isc-dhcp-server kea-dhcp4-server kea-dhcp6-server libc6-dev minisign prometheus
 		miniupnpc openvswitch-switch qemu-system-x86 rootlesskit rpm runit-helper slirp4netns systemd tinc ufw
@@ -18,7 +35,7 @@ done
 # download fetches packages that only test hosts install: here, they would take
 # over this machine's DNS.
 download() {
-	[ "$1" = all ] || return 0
+	[ "$tier" = nightly ] || return 0
 	local p
 	mkdir -p /var/cache/weft/debs
 	for p in dnsmasq=dnsmasq-base systemd-resolved=systemd; do # each with the version of the other
@@ -34,9 +51,8 @@ download() {
 		(cd $dir && apt-get download -q libndp0 libnm0 network-manager) ||
 			echo "hack/deps.sh: no network-manager, which make nightly needs" >&2
 	fi
-	"$(dirname "$0")/neutron.sh" >/dev/null
 }
-[ ${#missing[@]} -eq 0 ] && { download "${1:-}"; exit 0; }
+[ ${#missing[@]} -eq 0 ] && { download; exit 0; }
 echo "installing: ${missing[*]}"
 # The tests start all services themselves: keep the packages from starting them.
 policy=/usr/sbin/policy-rc.d
@@ -52,7 +68,7 @@ if [[ " ${missing[*]} " == *" docker.io "* ]] && apt-cache show docker-cli >/dev
 	missing+=(docker-cli)
 fi
 apt-get install -q -y --no-install-recommends "${missing[@]}"
-download "${1:-}"
+download
 # The packages of these have them start at the next boot.
 declare -A service=([docker-registry]=docker-registry [etcd-server]=etcd [firewalld]=firewalld
 	[ipvsadm]=ipvsadm [isc-dhcp-server]=isc-dhcp-server [kea-dhcp4-server]=kea-dhcp4-server
