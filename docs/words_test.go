@@ -44,8 +44,9 @@ func TestDocsYAMLBlocksComeFromTestedExamples(t *testing.T) {
 	}
 }
 
-// TestDockerfileMatchesMakefileAndGoVersion reads the Dockerfile, because no test can pull its base images. It must copy files that exist, build
-// as the Makefile does, and create the same root as hack/plugin.sh. The pages must name the same Go version.
+// TestDockerfileMatchesMakefileAndGoVersion reads the Dockerfile, which only `make nightly` builds. It must copy files
+// that exist, build as the Makefile does, and create the same root as hack/plugin.sh. The pages must name the same Go
+// version.
 func TestDockerfileMatchesMakefileAndGoVersion(t *testing.T) {
 	dockerfile, makefile, script := read(t, "../Dockerfile"), read(t, "../Makefile"), read(t, "../hack/plugin.sh")
 	one := strings.ReplaceAll(dockerfile, "\\\n", " ")
