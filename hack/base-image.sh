@@ -2,12 +2,12 @@
 # Prints the name of a tar file that stands in for the official image
 # debian:bookworm-slim, and makes it first where it is missing. Test hosts reach
 # no registry and no mirror. So this is a minimal Debian 12 whose only source of
-# packages is a folder in it, with bird2 and what that depends on.
+# packages is a folder in it, with what the Dockerfiles and hack/plugin.sh fetch.
 #
 #   WEFT_CACHE  where the file is kept, /var/cache/weft
 set -euo pipefail
 cache=${WEFT_CACHE:-/var/cache/weft}
-image=$cache/bookworm.tar
+image=$cache/bookworm-$(sha256sum <"$0" | cut -c-12).tar # another script makes another image
 mkdir -p "$cache"
 # Two runs that want the file make it once.
 exec 9>"$cache/bookworm.lock"
@@ -22,7 +22,7 @@ if [ ! -e "$image" ]; then
 	chroot "$new/root" bash -euo pipefail >&2 9>&- <<-'END'
 		apt-get -qq clean
 		apt-get -qq -o Acquire::Languages=none update
-		apt-get -qq install --download-only --no-install-recommends bird2
+		apt-get -qq install --download-only --no-install-recommends --reinstall bird2 ca-certificates iptables libc6
 		mkdir /srv/debs
 		cd /srv/debs
 		for deb in /var/cache/apt/archives/*.deb; do
