@@ -173,7 +173,7 @@ func namesOnHost(t *testing.T, service string) {
 	shared, disk := filepath.Join(e.Dir, "shared"), filepath.Join(e.Dir, "disk")
 	const prepare = `mkdir "$0" "$1"; cp "$2" "$0/weft"; cp /var/cache/weft/debs/$3 "$0"`
 	if _, err := harness.Output(exec.Command("sh", "-ec", prepare, shared, disk, harness.Suite.Weft, resolverPackages[service])); err != nil {
-		t.Fatalf("needs the package that hack/deps.sh all downloads: %v", err)
+		t.Fatalf("needs the package that hack/deps.sh nightly downloads: %v", err)
 	}
 	boot := func(what, script string) {
 		t.Helper()
