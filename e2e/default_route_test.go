@@ -34,6 +34,11 @@ func checkDefaultRoutes(t *testing.T, e *harness.Engine) {
 	w.Network("gamma", "--subnet", "10.62.0.0/24")
 	w.Network("aaa", "--internal")
 	first := []string{"--gw-priority", "1", "gamma"}
+	byPriority := "default via gw.beta, default via gw.gamma"
+	if harness.Suite.Version.Major < 29 {
+		// Until engine 29.4.1, a network with both IP families gets both default routes, whatever priority is configured.
+		byPriority = "default via gw.beta, default via gw.beta"
+	}
 	boxes := []struct {
 		name, first string
 		then        [][]string
@@ -43,8 +48,7 @@ func checkDefaultRoutes(t *testing.T, e *harness.Engine) {
 		{"by-name", "gamma", [][]string{{"alpha"}, {"aaa"}}, 20, "default via gw.alpha"},
 		{"both-families", "alpha", [][]string{{"beta"}}, 20, "default via gw.beta, default via gw.beta"},
 		{"by-wish", "alpha", [][]string{first}, 28, "default via gw.gamma"},
-		// Until engine 29.4.1, a network with both IP families gets the default route, whatever priority is configured.
-		{"both-families-and-wish", "beta", [][]string{first}, 28, "default via gw.beta, default via gw.beta"},
+		{"both-families-and-wish", "beta", [][]string{first}, 28, byPriority},
 	}
 	var runs []func()
 	for _, b := range boxes {

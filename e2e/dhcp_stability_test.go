@@ -148,9 +148,13 @@ func TestReservationsWorkWithoutContainerNames(t *testing.T) {
 		t.Errorf("of 10.202.0.5, and then .4, which were released, %s is given out first", a)
 	}
 
+	want := 1
+	if harness.Suite.Version.Major >= 29 {
+		want = 0
+	}
 	const why = "this engine does not say which container an address is for"
-	if n := strings.Count(strings.Join(e.PluginLog(t), "\n"), why); n != 1 {
-		t.Errorf("the log says %d times why names are not known, want once", n)
+	if n := strings.Count(strings.Join(e.PluginLog(t), "\n"), why); n != want {
+		t.Errorf("the log says %d times why names are not known, want %d", n, want)
 	}
 	e.RemoveAll(t)
 	e.CheckClean(t)

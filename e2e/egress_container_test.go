@@ -56,8 +56,8 @@ func vpnProvider(t *testing.T, e *harness.Engine) {
 		ip addr add 10.64.0.1/24 dev $4; ip link set $4 up
 		printf '[Interface]\nPrivateKey = %s\nAddress = 10.64.0.2/32\nDNS = 10.64.0.1\n[Peer]\nPublicKey = %s\nAllowedIPs = 0.0.0.0/0\nEndpoint = %s:51820\n' \
 			$(cat customer.key) $(wg pubkey <provider.key) $2 >wg0.conf
-		nft "add table ip count; add counter ip count tunnel; add counter ip count past; add chain ip count in { type filter hook prerouting priority 0; }
-			add rule ip count in iifname $4 ip daddr $3 counter name tunnel; add rule ip count in iifname lan0 ip daddr $3 counter name past"`
+		nft "add table ip count; add counter ip count tunneled; add counter ip count past; add chain ip count in { type filter hook prerouting priority 0; }
+			add rule ip count in iifname $4 ip daddr $3 counter name tunneled; add rule ip count in iifname lan0 ip daddr $3 counter name past"`
 	// The name must be unique, because wireguard-go's control socket is shared by all namespaces.
 	c, name := e.LAN.Client, "wgx"+e.LAN.Client.PID()
 	t.Cleanup(func() { _ = os.Remove("/var/run/wireguard/" + name + ".sock") })
@@ -116,9 +116,9 @@ func TestVPNExampleLeaksNothingOutsideTunnel(t *testing.T) {
 		"sh", "-c", "trap exit TERM; while sleep 0.01; do ping -q -i 0.01 "+vpnSite+"; done & wait")
 	flows := func(when string) {
 		t.Helper()
-		before := providerCount(t, e, "tunnel")
+		before := providerCount(t, e, "tunneled")
 		waittest.For(t, "traffic in the tunnel "+when, func() error {
-			if providerCount(t, e, "tunnel") == before {
+			if providerCount(t, e, "tunneled") == before {
 				out, err := explain(t, e, "pinger", vpnSite)
 				return fmt.Errorf("none: %s %w", out, err)
 			}

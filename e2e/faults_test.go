@@ -146,8 +146,7 @@ func pluginCall(err error) string {
 // cutOff reports whether a start failed because the plugin died during its request: the engine
 // repeats the request without its body.
 func cutOff(err error) bool {
-	const forgotten = "remote network driver: endpoint " // Docker 29 forgets the endpoints of a plugin that restarts
-	for _, s := range []string{"body is empty", "connection reset", "connection refused", "weft.sock: connect: no such file", "EOF", "broken pipe", forgotten} {
+	for _, s := range []string{"body is empty", "connection reset", "connection refused", "weft.sock: connect: no such file", "EOF", "broken pipe"} {
 		if strings.Contains(err.Error(), s) {
 			return true
 		}

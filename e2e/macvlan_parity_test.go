@@ -428,14 +428,16 @@ func lanAddressTable() []parity.Group {
 		{
 			Name: "macvlan, addresses", BuiltinDriver: "macvlan",
 			Setup: func(w *parity.World) {
-				onLAN(w, "net1", "macvlan", lan4Args("--aux-address", "printer=198.51.100.161")...)
+				// In the usual range, weft keeps addresses for the names of earlier groups.
+				onLAN(w, "net1", "macvlan", "--subnet", lan4, "--gateway", harness.Client4, "--ip-range", "198.51.100.64/27",
+					"--aux-address", "printer=198.51.100.65")
 				w.Run("auto", "--network", "net1")
 				w.Run("next", "--network", "net1")
 				w.Run("fixed", "--network", "net1", "--ip", "198.51.100.50", "--mac-address", "02:11:22:33:44:55")
 			},
 			Probes: []parity.Probe{
-				{Name: "first of the range", Run: parity.Fact("auto", addrs), Want: "198.51.100.160/24"},
-				{Name: "after the aux address", Run: parity.Fact("next", addrs), Want: "198.51.100.162/24"},
+				{Name: "first of the range", Run: parity.Fact("auto", addrs), Want: "198.51.100.64/24"},
+				{Name: "after the aux address", Run: parity.Fact("next", addrs), Want: "198.51.100.66/24"},
 				{Name: "--ip outside the range", Run: parity.Fact("fixed", addrs), Want: "198.51.100.50/24"},
 				{Name: "--mac-address", Run: parity.Fact("fixed", mac), Want: "02:11:22:33:44:55"},
 				{Name: "from the LAN", Run: parity.Dial("client", "tcp", "fixed:80"), Want: "fixed sees client"},
@@ -446,8 +448,8 @@ func lanAddressTable() []parity.Group {
 					Want: refusedWell},
 				{Name: "--ip of the gateway", Run: refusedIP(harness.Client4,
 					"address 198.51.100.100 of pool 198.51.100.0/24 is in use by the gateway: next free is 198.51.100."), Want: refusedWell},
-				{Name: "--ip of an aux address", Run: refusedIP("198.51.100.161",
-					"address 198.51.100.161 of pool 198.51.100.0/24 is in use: next free is 198.51.100."), Want: refusedWell},
+				{Name: "--ip of an aux address", Run: refusedIP("198.51.100.65",
+					"address 198.51.100.65 of pool 198.51.100.0/24 is in use: next free is 198.51.100."), Want: refusedWell},
 				{Name: "--ip outside the subnet", Run: refusedIP("10.99.0.1", "10.99.0.1"), Want: refusedWell},
 			},
 		},

@@ -3,7 +3,9 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -26,11 +28,12 @@ func TestNeutronIPv6GatewaysAndFailedBinding(t *testing.T) {
 	})
 	url := o.ServeAddresses(t, e, []string{"OS_PROJECT_ID=lab"}, "--url", neutron)
 	// On a busy machine, Neutron can miss the plugin's time limit. try repeats a Docker command until Neutron answers.
+	late := regexp.MustCompile("does not answer|has not answered an earlier call")
 	try := func(t *testing.T, args ...string) (err error) {
 		t.Helper()
 		harness.WaitLong(t, "an answer of Neutron", func() error {
 			_, err = e.Docker(args...)
-			if err != nil && strings.Contains(err.Error(), "does not answer") {
+			if err != nil && late.MatchString(err.Error()) {
 				return err
 			}
 			return nil
@@ -104,9 +107,18 @@ func TestNeutronIPv6GatewaysAndFailedBinding(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"first", "second"} {
-			if err := try(t, "start", container(t, name, "office")); err == nil || !strings.Contains(err.Error(), "binding_failed") {
-				t.Errorf("the %s container on a host without an agent: %v", name, err)
-			}
+			// If Neutron's answer is late, the container starts as it does during an outage.
+			waittest.For(t, "the refusal of the "+name+" container on a host without an agent", func() error {
+				err := try(t, "start", container(t, name, "office"))
+				if err == nil {
+					e.Must(t, "rm", "-f", name)
+					return errors.New("it has started")
+				}
+				if !strings.Contains(err.Error(), "binding_failed") {
+					t.Error(err)
+				}
+				return nil
+			})
 		}
 
 		// A macvlan network needs no agent.

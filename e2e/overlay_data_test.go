@@ -82,15 +82,15 @@ func checkMulticast(t *testing.T, list []harness.Container) {
 // countPackets adds an nftables counter for the matching packets that arrive at a host.
 func countPackets(tb testing.TB, e *harness.Engine, match ...string) {
 	tb.Helper()
-	e.Net(tb, "nft", "add", "table", "inet", "counts")
-	e.Net(tb, "nft", "add", "chain", "inet", "counts", "in", "{ type filter hook prerouting priority -400; }")
-	e.Net(tb, append([]string{"nft", "add", "rule", "inet", "counts", "in"}, append(match, "counter")...)...)
+	e.Net(tb, "nft", "add", "table", "inet", "test_packets")
+	e.Net(tb, "nft", "add", "chain", "inet", "test_packets", "in", "{ type filter hook prerouting priority -400; }")
+	e.Net(tb, append([]string{"nft", "add", "rule", "inet", "test_packets", "in"}, append(match, "counter")...)...)
 }
 
 // hasCountedPackets reports whether the nftables counter that count added has seen a packet.
 func hasCountedPackets(tb testing.TB, e *harness.Engine) bool {
 	tb.Helper()
-	out := e.Net(tb, "nft", "list", "table", "inet", "counts")
+	out := e.Net(tb, "nft", "list", "table", "inet", "test_packets")
 	if !strings.Contains(out, "counter packets ") {
 		tb.Fatalf("no counter in %s", out)
 	}

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -49,7 +50,8 @@ func TestOverlaySharesAddressesThroughEtcd(t *testing.T) {
 		}
 		pools.WriteString(out + "\n")
 	}
-	if n := strings.Count(pools.String(), "blue"); n != 3 {
+	poolRow := regexp.MustCompile(`(?m)^10\.44\.0\.0/16 +blue `)
+	if len(poolRow.FindAllString(pools.String(), -1)) != len(all) {
 		t.Errorf("weft status pools:\n%s", pools.String())
 	}
 

@@ -51,8 +51,7 @@ func reaches(w *parity.World, when, to, want string) {
 	}
 }
 
-// TestPublishAddsPortsToRunningContainers adds ports to running containers, on a host whose plugin does not learn their
-// names.
+// TestPublishAddsPortsToRunningContainers runs `weft publish` with a plugin that lacks Docker's socket.
 func TestPublishAddsPortsToRunningContainers(t *testing.T) {
 	t.Parallel()
 	w := newLANWorld(t)
@@ -72,7 +71,11 @@ func TestPublishAddsPortsToRunningContainers(t *testing.T) {
 	w.ReadContainers()
 	w.Settle()
 
-	says(w, "publish web 8080:80 8053:53/udp 127.0.0.1:9080-9081:80-81", "close when the container stops")
+	promise, afterRestart := "reopen whenever a container named web starts", "web sees client"
+	if harness.Suite.Version.Major < 29 { // These engines do not tell the plugin a container's name.
+		promise, afterRestart = "close when the container stops", "refused"
+	}
+	says(w, "publish web 8080:80 8053:53/udp 127.0.0.1:9080-9081:80-81", promise)
 	free := regexp.MustCompile(`published (\d+):81/tcp`).FindStringSubmatch(says(w, "publish web 81", ":81/tcp"))[1]
 	open := func(when string) {
 		t.Helper()
@@ -116,7 +119,7 @@ func TestPublishAddsPortsToRunningContainers(t *testing.T) {
 	reaches(w, "unpublished", "host:7080", "web sees client")
 	w.Engine.Must(t, "restart", "web")
 	reaches(w, "restarted", "host:7080", "web sees client")
-	reaches(w, "restarted", "host:"+free, "refused")
+	reaches(w, "restarted", "host:"+free, afterRestart)
 	w.Close()
 }
 

@@ -325,7 +325,10 @@ func (a reinstallHost) afterReboot(t *testing.T) {
 		return nil
 	})
 	a.Must(t, append([]string{"start"}, slices.Sorted(maps.Keys(a.on))...)...)
-	a.serve(t, had)
+	// The lost state had the addresses of the stopped containers. Docker remembers only those of --ip.
+	want := a.places(t)
+	want["fixed"] = had["fixed"]
+	a.serve(t, want)
 }
 
 // TestReinstallLosesNoTrafficBetweenHosts removes and reinstalls the plugin on one of two hosts of an overlay network,

@@ -44,7 +44,8 @@ func NewOpenStack(t *testing.T, l *LAN, variant, ovn string) *OpenStack {
 		t.Fatal(err)
 	}
 	o := &OpenStack{Machine: l.Station(t, "cloud", Cloud4+"/24"), Tree: strings.TrimSpace(tree)}
-	o.daemon(t, "neutron", nil, script, o.Tree, o.Dir, ovn)
+	// A real Neutron has its own processors. Beside the other tests, it would miss the plugin's time limits.
+	o.daemon(t, "neutron", nil, "nice", "-n", "-15", script, o.Tree, o.Dir, ovn)
 	return o
 }
 
