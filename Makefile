@@ -6,8 +6,6 @@ SHELL      := /bin/bash
 # sudo drops Go's directory from PATH, and su leaves out the administrator's programs.
 export PATH := $(if $(SUDO_USER),/usr/local/go/bin:)$(PATH):/usr/local/go/bin:/usr/sbin:/sbin
 GO         ?= go
-LINT       := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
-ACTIONLINT := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 ENGINE     ?= 29
 FUZZTIME   ?= 3s
 # The same for the plugin and for tests, in every clone, so that each package is compiled once.
@@ -22,9 +20,6 @@ IPAM       := build/weft-ipam$(if $(NATIVE),,-$(ARCH))
 BUNDLE     := build/plugin$(if $(NATIVE),,-$(ARCH))
 VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 COMMIT     ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
-
-# The tests with an engine that make test runs, as a pattern.
-EVERYDAY   := $(shell awk '/^Test/ {gsub("/", "$$/^", $$1); printf "%s^%s$$", sep, $$1; sep = "|"}' e2e/everyday.txt)
 
 # A pattern that matches any of a list of names.
 any_of = ($(subst $() ,|,$(strip $(1))))
@@ -46,30 +41,6 @@ UNRACED    := $(call any_of, \
 # The same for whole packages: docs only reads files, and the tests of driver and overlay call the others from many
 # goroutines.
 UNRACED_IN := /(docs|internal/kernel(/nft|/netdev|/rtnl)?)$$
-# Sweeps that take much longer with the race detector. make race runs their short form, make unraced the whole,
-# and only make nightly the whole with the detector.
-SWEEPS     := $(call any_of, \
-	TestAddressesAreNeitherLostNorLeakedInCrashes \
-	TestAllocatorMatchesModelUnderRandomOperations \
-	TestCallsRecoverFromEveryFailedQuery \
-	TestCorruptFileIsRejectedOrReadConsistently \
-	TestDeletedSAIsRecreatedWithNewKeys \
-	TestDividedCallsNeverDuplicateOrLoseAddresses \
-	TestDividedExplicitRequestTransfersOneAddress \
-	TestIPAMMatchesModelUnderRandomCalls \
-	TestLeasesAreNeitherLostNorLeakedInCrashes \
-	TestLocalPoolsSurviveEveryDiskFault \
-	TestNftElementsGiveSameVerdictsAsDecide \
-	TestNoAddressIsAssignedTwiceUnderRandomFailures \
-	TestReconcileRecoversFromEveryFailedQuery \
-	TestServerPoolSurvivesEveryDiskFault \
-	TestServerURLRespellingFreesNoAddresses \
-	TestSharedPoolSurvivesEveryEtcdFault \
-	TestSharedSpaceMatchesModelUnderCrashes \
-	TestStartAndRepairRecoverFromKillAtEveryStep \
-	TestStartRecoversFromEveryFailedQuery)
-# The packages that have a test of a pattern.
-packages_of = $(shell grep -rlE --include '*_test.go' '^func ($(1))\b' cmd contrib driver internal ipam overlay | xargs dirname | sort -u | sed 's,^,./,')
 
 # Makes a test fail that would skip for want of root or of a program.
 NO_SKIPS   := REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1
@@ -77,9 +48,9 @@ NO_SKIPS   := REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1
 ALL        := WEFT_TEST_ALL=1
 
 # Compilers, tests, engines and their clients collect garbage less often. A plugin in an engine has its own environment.
-test test-all: export GOGC := 400
+build test test-all: export GOGC := 400
 
-.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-all nightly everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-site engine released soak vm fuzz lint bench deps deps-all clean
+.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-all nightly everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-29 e2e-site older-engines engine released soak vm vm-test fuzz lint bench deps deps-all clean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 14
@@ -119,23 +90,31 @@ run: root plugin ## start an engine if there is none, enable the plugin, show tw
 test: root deps plugin ## each everyday promise once with the Docker of this machine, and the short tests without it (root, Debian)
 	hack/lanes.sh 'everyday' 'unit'
 
-test-all: root deps-all plugin ## the rest of what has to pass before a change lands: long tests, two engines, the kernel of Debian, races, fuzz, linter, release
-	AFTER_EVERYDAY=1 hack/lanes.sh 'release-test lint e2e-20 daemon e2e-28' 'vm race unraced unprivileged fuzz'
+test-all: root deps-all plugin ## the rest of what has to pass before a change lands: Docker 29, long tests, the kernel of Debian, races, linter, release
+	hack/lanes.sh 'e2e-29 older-engines' 'vm unraced daemon race release-test lint'
 
-nightly: root deps-all plugin ## all of both with the cases left out there, on three engines; soak, bench, a minute of each fuzz target
+nightly: root deps-all plugin ## all of both with the cases left out there, on four engines; soak, bench, a minute of each fuzz target
 	hack/deps.sh nightly
 	failed=0
-	WEFT_NIGHTLY=1 hack/lanes.sh 'e2e-20 e2e-26 e2e-28' 'vm race daemon unprivileged lint release-test plugin-arm64' || failed=1
-	FUZZTIME=60s hack/lanes.sh 'e2e-site fuzz soak bench' || failed=1
+	WEFT_NIGHTLY=1 hack/lanes.sh 'e2e-29 e2e-20 e2e-26 e2e-28' 'vm race daemon unprivileged lint release-test plugin-arm64' || failed=1
+	FUZZTIME=60s hack/lanes.sh 'vm-test e2e-site fuzz soak bench' || failed=1
 	exit $$failed
 
-everyday: ## the tests of e2e/everyday.txt, with this machine's engine
+# e2e_list runs the tests of the list e2e/TARGET.txt.
+define e2e_list
 	mkdir -p build
-	ENGINE= $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 10 -timeout 20m -run '$(EVERYDAY)' -v ./e2e/ \
-		| tee build/everyday.log
-	for name in $$(awk '/^Test/ {print $$1}' e2e/everyday.txt); do
-		grep -qE -e "--- (PASS|SKIP): $${name}[ /]" build/everyday.log || { echo "WRONG: $$name is in e2e/everyday.txt and did not run" >&2; exit 1; }
-	done
+	$(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 10 -timeout 20m \
+		-run "$$(hack/test-list.sh pattern e2e/$@.txt)" -v ./e2e/ | tee build/$@.log
+	hack/test-list.sh check e2e/$@.txt build/$@.log
+endef
+
+everyday: ## the tests of e2e/everyday.txt, with this machine's engine
+	export ENGINE=
+	$(e2e_list)
+
+older-engines: ## the tests of e2e/older-engines.txt, with Debian 12's engine
+	export ENGINE=20 $(ALL)
+	$(e2e_list)
 
 unit: ## go test ./... as root, where a skip for want of root or of a program is a failure
 	$(NO_SKIPS) $(GO) test -vet=off -shuffle=on -p 4 -timeout 20m ./...
@@ -143,33 +122,24 @@ unit: ## go test ./... as root, where a skip for want of root or of a program is
 unprivileged: ## go test ./... as the user nobody
 	hack/unprivileged.sh -vet=off -shuffle=on -p 4
 
-race: ## the tests without an engine, with the race detector: in full, but for those of make unraced
+race: ## the tests without an engine, with the race detector: the short ones, or all with WEFT_NIGHTLY=1
 	export $(NO_SKIPS) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 ifdef WEFT_NIGHTLY
 	$(ALL) $(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m ./...
 else
-	failed=0
-	$(ALL) $(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m -skip '^($(UNRACED)|$(SWEEPS))$$' \
-		$$($(GO) list ./... | grep -vE '$(UNRACED_IN)') || failed=1
-	$(GO) test -race -vet=off -shuffle=on -p 2 -timeout 30m -run '^$(SWEEPS)$$' $(call packages_of,$(SWEEPS)) || failed=1
-	exit $$failed
+	$(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m -skip '^$(UNRACED)$$' $$($(GO) list ./... | grep -vE '$(UNRACED_IN)')
 endif
 
-unraced: ## the tests that make race shortens or leaves out, in full
-	export $(ALL) $(NO_SKIPS)
-	failed=0
-	$(GO) test -vet=off -shuffle=on -p 2 -timeout 30m -run '^($(UNRACED)|$(SWEEPS))$$' $(call packages_of,$(UNRACED)|$(SWEEPS)) || failed=1
-	$(GO) test -vet=off -shuffle=on -p 2 -timeout 30m $$($(GO) list ./... | grep -E '$(UNRACED_IN)') || failed=1
-	exit $$failed
+unraced: ## the tests without an engine in full, with the long tests and the whole sweeps
+	$(ALL) $(NO_SKIPS) $(GO) test -vet=off -shuffle=on -p 3 -timeout 30m ./...
 
 daemon: ## DHCP, egress, policies and etcd through the whole program, with the race detector and without an engine
 	$(ALL) $(NO_SKIPS) CGO_ENABLED=1 $(GO) test -race -vet=off -tags=e2e,nosystemd -shuffle=on -timeout 30m ./e2e/daemon
 
-e2e: ## tests with a real engine: ENGINE=20 (Debian 12's), 26 (trixie's), 28 (sid's) or 29
-	ENGINE=$(ENGINE) $(ALL) $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 4 -timeout $(if $(WEFT_NIGHTLY),3h,40m) \
-		-skip '$(if $(AFTER_EVERYDAY),$(if $(filter 20,$(ENGINE)),$(EVERYDAY)))' -v ./e2e/
+e2e: ## tests with a real engine: ENGINE=29, 28 (sid's), 26 (trixie's) or 20 (Debian 12's)
+	ENGINE=$(ENGINE) $(ALL) $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 5 -timeout $(if $(WEFT_NIGHTLY),3h,70m) -v ./e2e/
 
-e2e-20 e2e-26 e2e-28: e2e-%:
+e2e-20 e2e-26 e2e-28 e2e-29: e2e-%:
 	$(MAKE) e2e ENGINE=$*
 
 e2e-site: deps-all plugin ## containers on ports of Debian's Neutron, with Keystone, OVN and weft-ipam
@@ -194,17 +164,20 @@ vm: plugin ## what other kernels may lack and what Debian's has to do, under tha
 	for p in $$(hack/vm-tests.sh packages); do
 		$(GO) test -c -vet=off -ldflags '-s -w' -tags=e2e,nosystemd -o build/vm/$${p##*/}.test ./$$p
 		[ $$p != e2e ] || $(GO) build -tags=e2e,nosystemd -o build/vm/probe ./e2e/probe
+		[ $$p != e2e ] || hack/engine.sh 29 # The machine has no network, and mixed clusters need this engine too.
 	done
 	VM_TIMEOUT=$${VM_TIMEOUT:-$(if $(WEFT_NIGHTLY),2h,45m)} $(if $(VM_BENCH),VM_CPU=$${VM_CPU:-max}) \
 		$(if $(VM_BENCH)$(VM_RUN)$(WEFT_NIGHTLY),,VM_CPUS=$${VM_CPUS:-1}) \
 		hack/vm.sh . env VM_RUN="$$VM_RUN" VM_BENCH="$$VM_BENCH" WEFT_NIGHTLY="$$WEFT_NIGHTLY" ENGINE=$(ENGINE) $${GOGC:+GOGC=$$GOGC} hack/vm-tests.sh
 
+vm-test: plugin ## the tests of make test under the kernel of Debian: PACKAGES='driver e2e' runs only some
+	hack/vm-make-test.sh $(PACKAGES)
+
 fuzz: ## every fuzz target for FUZZTIME
 	hack/fuzz.sh $(FUZZTIME)
 
 lint: ## the linter, with the rules of the house, and that of GitHub's workflows
-	$(GO) run $(LINT) run
-	$(GO) run $(ACTIONLINT) -shellcheck= -pyflakes= .github/workflows/*.yml
+	hack/lint.sh
 
 CYTOSCAPE := 3.35.1
 cytoscape: ## fetch the page's graph library from npm and compare it with the committed one (needs npm)

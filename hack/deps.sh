@@ -32,9 +32,10 @@ missing=()
 for p in "${need[@]}"; do
 	dpkg-query -W -f '${Status}' "$p" 2>/dev/null | grep -q 'ok installed' || missing+=("$p")
 done
-# download fetches packages that only test hosts install: here, they would take
-# over this machine's DNS.
+# download fetches packages that only test hosts install: here, they would start
+# Neutron, or take over this machine's DNS.
 download() {
+	[ "$tier" = test ] || "$(dirname "$0")/neutron.sh" >/dev/null
 	[ "$tier" = nightly ] || return 0
 	local p
 	mkdir -p /var/cache/weft/debs

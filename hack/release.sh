@@ -22,7 +22,7 @@ sbom=github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 minisign=aead.dev/minisign/cmd/minisign@v0.3.0
 
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
-export SOURCE_DATE_EPOCH CGO_ENABLED=0 GOFLAGS="-tags=nosystemd -buildvcs=false"
+export SOURCE_DATE_EPOCH CGO_ENABLED=0 GOFLAGS="-trimpath -tags=nosystemd -buildvcs=false"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 rm -rf "$out"
