@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
@@ -25,29 +24,20 @@ func (e *Engine) InstallPlugin(tb testing.TB, settings ...string) {
 }
 
 // CreatePlugin creates a plugin from build/plugin, unless the engine's prepared data root already has it.
+//
+// The engine needs seconds to compress a plugin's files, for a copy that only docker plugin push reads. So it gets an
+// almost empty root file system, which is filled afterwards. The tests of installations create plugins as users do.
 func (e *Engine) CreatePlugin(tb testing.TB) {
 	tb.Helper()
 	NeedPlugin(tb)
-	if err := e.Get("/plugins/"+e.Plugin+"/json", new(struct{})); err != nil {
-		e.Must(tb, "plugin", "create", e.Plugin, e.bundle(tb))
+	if err := e.Get("/plugins/"+e.Plugin+"/json", new(struct{})); err == nil {
+		return
 	}
-}
-
-// bundle returns the directory from which the plugin is created. The engine rejects a plugin whose files equal
-// another's, so a second plugin gets a modified copy, as documented.
-func (e *Engine) bundle(tb testing.TB) string {
-	tb.Helper()
-	if e.Plugin == PluginName {
-		return Suite.Bundle
-	}
-	dir := filepath.Join(e.Dir, e.Plugin)
-	if _, err := Output(exec.Command("cp", "-a", Suite.Bundle, dir)); err != nil {
-		tb.Fatal(err)
-	}
-	if err := os.Chtimes(filepath.Join(dir, "rootfs/weft"), time.Time{}, time.Now()); err != nil {
-		tb.Fatal(err)
-	}
-	return dir
+	empty := filepath.Join(e.Dir, "empty-"+e.Plugin)
+	// The engine rejects a plugin whose files equal another's, so one file has the plugin's name.
+	e.Net(tb, "sh", "-ec", `mkdir -p "$1/rootfs"; touch "$1/rootfs/.$2"; cp "$3/config.json" "$1"`, "sh", empty, e.Plugin, Suite.Bundle)
+	e.Must(tb, "plugin", "create", e.Plugin, empty)
+	e.Net(tb, "cp", "-a", filepath.Join(Suite.Bundle, "rootfs"), filepath.Dir(e.State(tb)))
 }
 
 // NeedPlugin fails a test that needs the plugin if there is no bundle.
