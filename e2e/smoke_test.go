@@ -112,6 +112,7 @@ func smokeOverlay(t *testing.T, all harness.Members) {
 // after the plugin was killed.
 func encryptedOverlay(t *testing.T, all harness.Members) {
 	t.Helper()
+	harness.NeedKind(t, "wireguard")
 	checkEncrypted(t, all, "true", "udp dport 7957", "handshake")
 }
 
