@@ -20,14 +20,13 @@ import (
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
-// TestPluginKilledUnderLoadLeaksNothing kills the plugin's process repeatedly while containers start and stop, 200 times
-// in all.
+// TestPluginKilledUnderLoadLeaksNothing kills the plugin's process repeatedly while containers start and stop.
 func TestPluginKilledUnderLoadLeaksNothing(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
 	e.WeftNetwork(t, "net1", "--subnet", net1)
-	running, _ := killUnderLoad(t, e, 200, "--network", "net1", "-p", "80")
+	running, _ := killUnderLoad(t, e, harness.Many(t, 200, 40, "200 starts and stops"), "--network", "net1", "-p", "80")
 	for _, name := range running {
 		addr := e.Address(t, name, "net1")
 		e.Sees(t, e.Machine, addr+":80", name)

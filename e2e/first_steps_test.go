@@ -22,20 +22,35 @@ const (
 `
 )
 
-func TestReadmeCommandsWork(t *testing.T) {
+// TestReadmeCommandsAreTested checks that each command of the README runs, in the README's order: in
+// TestGettingStartedCommandsWork, or in .ci/run.
+func TestReadmeCommandsAreTested(t *testing.T) {
 	t.Parallel()
-	r := newPageReader(t, "../README.md")
-	r.types("weft install", r.one, r.two)
-	r.types("--lan", r.one)
-	r.wantPageOnLAN(r.one.PlaceOf(t, "web", "lan").IPAddress)
-	r.leavesToCI("make run")
-	r.joinsHosts()
-	r.two.Must(t, "run", "-d", "--name", "app", "--network", "blue", "nginx")
-	r.wantPageOnOverlay(r.one, r.two.PlaceOf(t, "app", "blue").IPAddress)
-	r.startsProject()
-	r.types("weft migrate", r.one)
-	r.wantProjectOn(harness.Driver)
-	r.wantNoBlockLeft()
+	script, err := os.ReadFile("../.ci/run")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const ci, guide = ".ci/run", "Getting started"
+	remaining := map[string][]string{
+		ci:    strings.Split(string(script), "\n"),
+		guide: strings.Split(strings.Join(commandBlocks(t, "../docs/getting-started.md"), ""), "\n"),
+	}
+	blocks := commandBlocks(t, "../README.md")
+	if len(blocks) == 0 {
+		t.Fatal("the README has no commands")
+	}
+	for line := range strings.Lines(strings.Join(blocks, "")) {
+		command, _, _ := strings.Cut(strings.TrimPrefix(line, "sudo "), "#")
+		where := guide
+		if strings.HasPrefix(command, "make ") {
+			where = ci
+		}
+		i := slices.Index(remaining[where], strings.TrimSpace(command))
+		if i < 0 {
+			t.Fatalf("%s does not type %q at this point", where, command)
+		}
+		remaining[where] = remaining[where][i+1:]
+	}
 }
 
 func TestGettingStartedCommandsWork(t *testing.T) {
@@ -146,24 +161,6 @@ func (r *pageReader) types(with string, hosts ...*harness.Engine) (out string) {
 		out = runScript(r.t, e, block)
 	}
 	return out
-}
-
-// leavesToCI checks that .ci/run, which is root, types the commands of the next block in their order.
-func (r *pageReader) leavesToCI(with string) {
-	r.t.Helper()
-	script, err := os.ReadFile("../.ci/run")
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	rest := strings.Split(string(script), "\n")
-	for line := range strings.Lines(r.next(with)) {
-		command, _, _ := strings.Cut(strings.TrimPrefix(line, "sudo "), "#")
-		i := slices.Index(rest, strings.TrimSpace(command))
-		if i < 0 {
-			r.t.Fatalf(".ci/run does not type %q at this point", command)
-		}
-		rest = rest[i+1:]
-	}
 }
 
 func (r *pageReader) joinsHosts() {

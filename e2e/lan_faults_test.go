@@ -21,7 +21,7 @@ func TestPluginKilledUnderLoadOnLANLeaksNothing(t *testing.T) {
 	e := w.Engine
 	e.WeftNetwork(t, "lan", lan4Args("-o", "mode=macvlan", "-o", "host_access=true")...)
 	e.Allow("restored: macvlan wfs", 0, 2*9, "a kill may cut off the first endpoint, which creates the host sub-interface")
-	running, _ := killUnderLoad(t, e, 100, "--network", "lan", "-p", "80")
+	running, _ := killUnderLoad(t, e, harness.Many(t, 100, 20, "100 starts and stops"), "--network", "lan", "-p", "80")
 	seen := map[string]string{}
 	for _, name := range running {
 		addr := e.Address(t, name, "lan")
@@ -48,7 +48,7 @@ func TestManyContainersOnOneParentGetUniqueAddresses(t *testing.T) {
 	t.Parallel()
 	w := newLANWorld(t)
 	e := w.Engine
-	containers := harness.Many(t, 200, 40, "200 containers")
+	containers := harness.Many(t, 200, 16, "200 containers")
 	e.LAN.Client.Net(t, "ip", "addr", "add", "10.220.0.254/24", "dev", "lan0")
 	e.WeftNetwork(t, "lan", "-o", "mode=macvlan", "-o", "parent=lan0", "-o", "probe=false", "--subnet", "10.220.0.0/24", "--gateway", "10.220.0.254")
 	start := time.Now()

@@ -138,12 +138,14 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 	p.migrate(t, "--dry-run", "+ docker network rm shop_default", "<nil>")
 	check("bridge", "compose.yaml")
 
-	ids := e.Must(t, "ps", "-aq", "--filter", "name=db")
-	p.interfering(t, "exit 1").migrate(t, "--yes", "Undoing the steps above", "exit status 1")
-	check("bridge", "compose.yaml")
-	// Compose 1 recreates all running containers if one shares a network namespace.
-	if now := e.Must(t, "ps", "-aq", "--filter", "name=db"); now != ids && !p.startedByCompose1(t) {
-		t.Error("the rollback recreated containers whose network was intact")
+	if harness.Nightly(t.Name() + ": a rollback before any network is gone") {
+		ids := e.Must(t, "ps", "-aq", "--filter", "name=db")
+		p.interfering(t, "exit 1").migrate(t, "--yes", "Undoing the steps above", "exit status 1")
+		check("bridge", "compose.yaml")
+		// Compose 1 recreates all running containers if one shares a network namespace.
+		if now := e.Must(t, "ps", "-aq", "--filter", "name=db"); now != ids && !p.startedByCompose1(t) {
+			t.Error("the rollback recreated containers whose network was intact")
+		}
 	}
 
 	p.interfering(t, killWeft).migrate(t, "--yes", "+ docker network rm")
@@ -158,9 +160,11 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 	p.write(t, "compose.override.yaml", sameMAC)
 	p.migrate(t, "--yes", "write compose.weft.yaml", "Undoing the steps above", "exit status 1")
 	check("bridge", "compose.override.yaml, compose.yaml")
-	p.interfering(t, killWeft).migrate(t, "--yes", "+ docker network rm")
-	p.migrate(t, "--yes", "did not finish", "Undoing the steps above", "exit status 1")
-	check("bridge", "compose.override.yaml, compose.yaml")
+	if harness.Nightly(t.Name() + ": the rollback of a run that was killed") {
+		p.interfering(t, killWeft).migrate(t, "--yes", "+ docker network rm")
+		p.migrate(t, "--yes", "did not finish", "Undoing the steps above", "exit status 1")
+		check("bridge", "compose.override.yaml, compose.yaml")
+	}
 	p.compose(t, "--profile", "tools", "down", "-v")
 }
 

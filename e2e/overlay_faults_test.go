@@ -65,6 +65,7 @@ func TestOverlayRecoversFromHostAndNetworkFaults(t *testing.T) {
 	})
 	t.Run("etcd", func(t *testing.T) {
 		t.Parallel()
+		harness.OnlyNightly(t, "the same faults with etcd; TestOverlaySharesAddressesThroughEtcd has its outage")
 		l := harness.NewLAN(t)
 		overlayFaults(t, l, harness.EtcdOn(t, l.Client))
 	})

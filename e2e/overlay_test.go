@@ -44,34 +44,3 @@ func TestOverlayConnectsHostsListedInPeers(t *testing.T) {
 		e.CheckClean(t)
 	}
 }
-
-// TestOverlaySwarmConnectsTasksAcrossNodes has a swarm of three nodes whose plugins have no setting but their scope: a
-// service on all nodes, names across nodes, and an attached container. TestOverlaySwarmSurvivesLeaderChange has the same
-// with engine 28.
-func TestOverlaySwarmConnectsTasksAcrossNodes(t *testing.T) {
-	t.Parallel()
-	all := harness.NewMembers(t, 3)
-	manager := all[0]
-	manager.InitSwarm(t)
-	for _, e := range all[1:] {
-		e.JoinSwarm(t, manager, "worker")
-	}
-	for _, e := range all {
-		e.InstallPlugin(t, "SCOPE=global")
-	}
-	manager.Must(t, "network", "create", "-d", harness.Driver, "--ipam-driver", harness.Driver, "--attachable", "--subnet", "10.45.0.0/16", "green")
-	manager.GlobalService(t, "web", "green")
-	tasks := all.Tasks(t, "web", "green")
-	all.Talk(t, tasks)
-	all[1].Run(t, "attached", "--network", "green")
-	for i := range all {
-		all[1].Dials(t, "attached", tasks[i].Addr, all[i].Name)
-	}
-	all.AwaitEntries(t, "green")
-	for _, name := range []string{"web", "tasks.web", "attached"} {
-		all[2].Finds(t, tasks[2].Container, name)
-	}
-	all[1].Must(t, "rm", "-f", "attached")
-	manager.Must(t, "service", "rm", "web")
-	all.Disband(t)
-}
