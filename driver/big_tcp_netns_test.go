@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -27,10 +26,8 @@ func newBridgeHost(t *testing.T, host *netnstest.NS, netfilter string, options m
 	runIP(t, "link", "set", "lo", "up")
 	for _, program := range []string{"iptables", "ip6tables"} {
 		host.Exec(program, "-P", "FORWARD", "DROP")
-		if err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-"+program, []byte(netfilter), 0); err != nil {
-			t.Fatal(err)
-		}
 	}
+	netnstest.FilterBridges(t, netfilter == "1")
 	h := newHost(t)
 	_, err := h.d.handleCreateNetwork(t.Context(), wire.CreateNetworkRequest{
 		NetworkID: net1, Options: map[string]any{"com.docker.network.generic": options},

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -60,11 +59,7 @@ func newLANHost(t *testing.T, onLAN map[string]any) lanHost {
 		card = br
 		runIP(t, "link", "add", br, "type", "bridge")
 		runIP(t, "link", "set", "lan0", "master", br, "up")
-		for _, f := range []string{"iptables", "ip6tables"} { // With br_netfilter, the bridged reply would pass the host's firewall.
-			if err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-"+f, []byte("0"), 0); err != nil {
-				t.Fatal(err)
-			}
-		}
+		netnstest.FilterBridges(t, false) // With br_netfilter, the bridged reply would pass the host's firewall.
 	}
 	runIP(t, "addr", "add", "10.9.0.10/24", "dev", card)
 	runIP(t, "addr", "add", "fd00:9::10/64", "dev", card, "nodad")

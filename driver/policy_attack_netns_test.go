@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -91,11 +90,7 @@ func TestCraftedFramesCannotBypassPolicy(t *testing.T) {
 			t.Run(name+", antispoof="+antispoof, func(t *testing.T) {
 				t.Parallel()
 				netnstest.Enter(t)
-				for _, f := range []string{"iptables", "ip6tables"} { // With br_netfilter, a packet's first fragment has to come first.
-					if err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-"+f, []byte("0"), 0); err != nil {
-						t.Fatal(err)
-					}
-				}
+				netnstest.FilterBridges(t, false) // With br_netfilter, a packet's first fragment has to come first.
 				h := newHost(t)
 				_, err := h.d.handleCreateNetwork(t.Context(), wire.CreateNetworkRequest{NetworkID: net1,
 					Options:  map[string]any{"com.docker.network.generic": policy},

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"syscall"
 	"testing"
 
@@ -106,11 +105,7 @@ func TestAntispoofDropsFramesWithForgedSource(t *testing.T) {
 		t.Run(fmt.Sprintf("off: %s, fast path: %t", c.off, c.fastPath), func(t *testing.T) {
 			t.Parallel()
 			netnstest.Enter(t)
-			for _, f := range []string{"iptables", "ip6tables"} { // With br_netfilter, a packet's first fragment has to come first.
-				if err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-"+f, []byte("0"), 0); err != nil {
-					t.Fatal(err)
-				}
-			}
+			netnstest.FilterBridges(t, false) // With br_netfilter, a packet's first fragment has to come first.
 			h := newHost(t)
 			network, endpoint := map[string]any{"fastpath": c.fastPath}, map[string]any{}
 			switch c.off {

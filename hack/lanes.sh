@@ -56,7 +56,7 @@ for l in "${lanes[@]}"; do
 done
 lanes=()
 if [ -s "$WEFT_SKIP_LIST" ]; then
-	printf '\n=== this kernel cannot run these tests; make vm WEFT_NIGHTLY=1 runs them all\n'
+	printf '\n=== this kernel cannot run these tests; make vm WEFT_NIGHTLY=1 and make vm-test do\n'
 	sort -u "$WEFT_SKIP_LIST"
 fi
 printf '\n=== all lanes, %d s\n' $((SECONDS - begun))

@@ -6,7 +6,7 @@ set -euo pipefail
 names=$(awk '/^Test/ {print $1}' "$2")
 case $1 in
 pattern)
-	sed -e 's,/,$/^,g' -e 's/.*/^&$/' <<<"$names" | paste -sd'|'
+	sed -e 's/[][().*+?{}|^$\\]/\\&/g' -e 's,/,$/^,g' -e 's/.*/^&$/' <<<"$names" | paste -sd'|'
 	;;
 check)
 	for name in $names; do

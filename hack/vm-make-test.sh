@@ -7,22 +7,32 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 binaries=$PWD/build/vm-test
 
-# run_package PACKAGE runs its tests where go test would run them.
+# run_package PACKAGE [FLAG...] runs its tests where go test would run them.
 run_package() {
-	local flags=(-test.timeout 90m)
-	[ "$1" != e2e ] || flags+=(-test.v -test.run "$(hack/test-list.sh pattern e2e/everyday.txt)")
-	(cd "$1" && "$binaries/$1.test" "${flags[@]}")
+	local flags=(-test.timeout 90m -test.parallel 3)
+	[ "$1" != e2e ] || flags+=(-test.v -test.parallel 1 -test.run "$(hack/test-list.sh pattern e2e/everyday.txt)")
+	(cd "$1" && "$binaries/$1.test" "${flags[@]}" "${@:2}")
 }
 
 if [ "${1:-}" = in-guest ]; then
 	shift
 	hack/vm-modules.sh
 	export REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1 REQUIRE_KERNEL=1 E2E_PROBE=$binaries/probe E2E_SLOW=10 GOGC=400
+	WEFT_SKIP_LIST=$(mktemp)
+	export WEFT_SKIP_LIST
 	failed=()
 	for package; do
 		begun=$SECONDS
 		run_package "$package" || failed+=("$package")
 		echo "--- $package took $((SECONDS - begun)) s"
+	done
+	# So far br_netfilter was missing, as on a host with Docker 29. Now come the tests that need it.
+	modprobe br_netfilter
+	for package; do
+		skipped=$(hack/test-list.sh pattern <(awk -v package="$package" '$1 == package {print $2}' "$WEFT_SKIP_LIST"))
+		[ "$skipped" != '^$' ] || continue
+		run_package "$package" -test.run "$skipped" || failed+=("$package")
+		echo "--- $package with br_netfilter: $skipped"
 	done
 	echo "=== Linux $(uname -r): ${#failed[@]} of $# packages failed"
 	for package in "${failed[@]}"; do echo "WRONG: $package failed"; done

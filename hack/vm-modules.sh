@@ -11,3 +11,5 @@ modprobe -a nf_tables nft_chain_nat nft_compat nft_ct nft_fib_inet nft_fwd_netde
 esp=(src 192.0.2.1 dst 192.0.2.2 proto esp spi 1)
 ip xfrm state add "${esp[@]}" mode tunnel aead 'rfc4106(gcm(aes))' "0x$(printf %072d 0)" 128
 ip xfrm state delete "${esp[@]}"
+# No udev creates /dev/net/tun in advance.
+modprobe tun

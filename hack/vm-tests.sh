@@ -36,14 +36,11 @@ listed() {
 	awk -v package="$1" -v nightly="${WEFT_NIGHTLY:-}" '$1 == package && ($3 == "" || nightly == 1) {print $2}' internal/testutil/netnstest/vm.txt
 }
 
-# pattern makes of a list of tests what go test takes.
-pattern() { sed -e 's/[][().*+?{}|^$\\]/\\&/g' -e 's,/,$/^,g' -e 's/.*/^&$/' | paste -sd'|'; }
-
 # run PACKAGE runs the package's tests where go test would run them.
 run() {
 	local name=${1##*/} ran tests want start=$SECONDS
 	tests=$(listed "$1")
-	want=${VM_RUN:-$(pattern <<<"$tests")}
+	want=${VM_RUN:-$(hack/test-list.sh pattern - <<<"$tests")}
 	echo "=== $1, -run '$want', $(uname -r)"
 	(cd "$1" && "$top/build/vm/$name.test" -test.v -test.timeout $limit -test.run "$want" -test.bench "${VM_BENCH:-}" -test.benchtime 1x) 2>&1 | tee "$logs/$name" || wrong+=("$1 failed")
 	ran=$(grep -E '^ *--- (PASS|FAIL|SKIP)' "$logs/$name" | tee -a "$logs/ran" || true)

@@ -47,7 +47,7 @@ func newPublishingHosts(t *testing.T, bridgeNF string) (all []*netnsHost, client
 		x := &netnsHost{fakeHost: newFakeHost(t), ns: netnstest.New(t), rec: testNetwork(42)}
 		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add p%d type veth peer name q%[1]d; ip link set p%[1]d master lan up", n))
 		x.ns.Take(fmt.Sprint("q", n), "eth0", netip.PrefixFrom(vtep(n), 24))
-		x.ns.Exec("sysctl", "-qw", "net.bridge.bridge-nf-call-iptables="+bridgeNF)
+		x.ns.Do(func() { netnstest.FilterBridges(t, bridgeNF == "1") })
 		x.rec.Options.Egress, x.rec.Options.Publish, x.rec.Options.Masquerade = record.EgressDriver, record.PublishAll, true
 		x.rec.Options.Gateway4 = record.GatewayNAT
 		x.rec.Subnets[0].Gateway = netip.MustParsePrefix("10.44.0.1/16")

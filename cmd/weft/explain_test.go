@@ -63,8 +63,8 @@ var healthyCases = []faultCase{
 	{"a ping that a policy refuses", "", "", "api store", "policy shop"},
 	{"a policy that lets only answers out", "", "", "api 192.0.2.9", "policy shop"},
 	{"a policy that keeps the host out", "", "", "host store:80", "policy shop"},
-	{"a policy that closes the host, as with Docker's own bridges", "host: sysctl -q net.bridge.bridge-nf-call-iptables=1",
-		"host: sysctl -q net.bridge.bridge-nf-call-iptables=0", "api host:2222", "policy shop"},
+	{"a policy that closes the host, as with Docker's own bridges", "host: sysctl -q --ignore net.bridge.bridge-nf-call-iptables=1",
+		"host: sysctl -q --ignore net.bridge.bridge-nf-call-iptables=0", "api host:2222", "policy shop"},
 	{"allowed by a policy", "", "", "api store:81", "not-listening store:81"},
 }
 
@@ -327,8 +327,8 @@ func (x *testHost) checkOutputForms() {
 // which Docker 27 and older turn on.
 func (x *testHost) checkLANClients() {
 	x.t.Helper()
-	for _, filtered := range tiertest.Size([]string{"1", "0"}, []string{"1"}) {
-		x.Sh("host", "sysctl -qw net.bridge.bridge-nf-call-iptables="+filtered)
+	for _, filtered := range tiertest.Size([]bool{true, false}, []bool{netnstest.HasBridgeNetfilter()}) {
+		netnstest.FilterBridges(x.t, filtered)
 		for _, c := range sample([]struct {
 			proto    string
 			port     int
@@ -361,14 +361,14 @@ func (x *testHost) checkLANClients() {
 			close(asked)
 			calls.Wait()
 			if _, got, _ := strings.Cut(strings.TrimSpace(out), "\n"); got != c.want {
-				x.t.Errorf("192.0.2.9 contacts port %d/%s, frames filtered %s: %s\nwant %s", c.port, c.proto, filtered, out, c.want)
+				x.t.Errorf("192.0.2.9 contacts port %d/%s, frames filtered %t: %s\nwant %s", c.port, c.proto, filtered, out, c.want)
 			}
 		}
 		const drop = "nft add table ip own; nft add chain ip own i '{ type filter hook input priority 0; policy drop; }'"
 		x.Sh("outside", drop)
 		x.timeouts = silentTimeouts
 		if out, _ := x.explain("client", "192.0.2.9", "--minimal"); strings.TrimSpace(out) != "no-answer-elsewhere 192.0.2.9" {
-			x.t.Errorf("no answer from the LAN, frames filtered %s: %s", filtered, out)
+			x.t.Errorf("no answer from the LAN, frames filtered %t: %s", filtered, out)
 		}
 		x.Sh("outside", "nft delete table ip own")
 	}

@@ -76,7 +76,7 @@ func newWorld(t *testing.T, bridgeNF bool) *world {
 	w.sysctl("ipv4/ip_forward", "1")
 	w.sysctl("ipv6/conf/all/forwarding", "1")
 	w.sysctl("ipv6/conf/default/accept_dad", "0")
-	w.filterBridges(bridgeNF)
+	netnstest.FilterBridges(w.t, bridgeNF)
 	for i, out := range []string{"out", "far"} {
 		w.neighbor(out, fmt.Sprintf("eth%d", i), 200+i)
 	}
@@ -104,25 +104,6 @@ func newWorld(t *testing.T, bridgeNF bool) *world {
 	w.hook = nft.NewHook(quiet(), "weft")
 	w.settle()
 	return w
-}
-
-// filterBridges sets whether bridged packets pass the IP firewall. Engines from version 27 on may not have loaded the
-// module for that, and a test must not load it: it changes how the machine's own bridges work.
-func (w *world) filterBridges(on bool) {
-	w.t.Helper()
-	_, err := os.Stat("/proc/sys/net/bridge")
-	switch {
-	case err != nil && !on:
-		return
-	case err != nil:
-		tiertest.OnlyAll(w.t, "needs br_netfilter, which this machine has not loaded")
-	}
-	value := "0"
-	if on {
-		value = "1"
-	}
-	w.sysctl("bridge/bridge-nf-call-iptables", value)
-	w.sysctl("bridge/bridge-nf-call-ip6tables", value)
 }
 
 // settle waits until new links and addresses work, so that no packet is lost for another reason than the firewall.

@@ -22,22 +22,20 @@ var vm string
 func Lacks(tb testing.TB, what string, err error) {
 	tb.Helper()
 	info, _ := debug.ReadBuildInfo() // Without build info, no package is found and the test fails.
-	pkg := binaryPackage(info)
-	defer func() {
-		if tb.Skipped() {
-			listSkip(tb, pkg+" "+tb.Name()+": needs "+what)
-		}
-	}()
-	lacks(tb, pkg, what, err)
+	defer listIfSkipped(tb, what)
+	lacks(tb, binaryPackage(info), what, err)
 }
 
-// listSkip appends a line to the file that WEFT_SKIP_LIST names, if any. Several test binaries may do so at once.
-func listSkip(tb testing.TB, line string) {
+// listIfSkipped appends a skipped test and what it needs to the file that WEFT_SKIP_LIST names, if any. Several test
+// binaries may do so at once.
+func listIfSkipped(tb testing.TB, what string) {
 	tb.Helper()
 	path := os.Getenv("WEFT_SKIP_LIST")
-	if path == "" {
+	if path == "" || !tb.Skipped() {
 		return
 	}
+	info, _ := debug.ReadBuildInfo()
+	line := binaryPackage(info) + " " + tb.Name() + " needs " + what
 	list, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
 		tb.Errorf("WEFT_SKIP_LIST: %v", err)

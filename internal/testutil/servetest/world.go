@@ -42,7 +42,8 @@ func NewWorld(t *testing.T) *World {
 	w.Outside = netnstest.New(t)
 	w.Host.Exec("sh", "-ec", `ip link add lan0 type veth peer name lan1; ip addr add 192.0.2.1/24 dev lan0; ip link set lan0 up
 		ip link add alt0 address 02:00:00:00:00:01 type veth peer name alt1; ip addr add 198.51.100.1/24 dev alt0; ip link set alt0 up
-		sysctl -qw net.ipv4.conf.alt0.rp_filter=1 net.bridge.bridge-nf-call-iptables=0`)
+		sysctl -qw net.ipv4.conf.alt0.rp_filter=1`)
+	netnstest.FilterBridges(t, false)
 	w.NS["outside"] = w.Outside
 	w.Outside.Take("lan1", "eth0", netip.MustParsePrefix("192.0.2.9/24"))
 	w.Outside.Take("alt1", "eth1", netip.MustParsePrefix("198.51.100.9/24"))
