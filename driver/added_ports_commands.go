@@ -144,6 +144,8 @@ func checkPublisher(name string, list []attached) error {
 	case len(list) == 1 && list[0].e.rec.WayOut:
 		return fmt.Errorf("container %s: an egress gateway has its ports on its second network, and has none of this plugin; "+
 			"connect it to one, or create it again with -p", name)
+	case slices.ContainsFunc(list, func(a attached) bool { return len(a.e.closedPorts) > 0 }):
+		return fmt.Errorf("container %s: a disconnect has closed its published ports; first type: docker restart %[1]s", name)
 	case driver:
 		return fmt.Errorf("container %s: its default route, and with it its ports, is not on a network of this plugin; "+
 			"disconnect the other network, or create the container again with -p", name)

@@ -50,7 +50,10 @@ func (d *Driver) orphanPorts(n *network, e *endpoint) {
 	if !slices.ContainsFunc(d.siblings[e.sandbox], func(o *endpoint) bool { return o.forgotten }) {
 		return
 	}
-	ports := filter(e.rec.Ports, func(p record.PublishedPort) bool { return p.Host.IsValid() })
+	ports := filter(e.rec.Ports, portmove.OnHost)
+	if len(ports) == 0 {
+		ports = e.rec.Ports // Ports at the container's own address never move, but are reported.
+	}
 	if len(ports) == 0 {
 		return
 	}
@@ -61,7 +64,7 @@ func (d *Driver) orphanPorts(n *network, e *endpoint) {
 		}
 		obstacle := errDefaultRouteUnknown
 		if len(successors) == 1 {
-			obstacle = portmove.Check(n.rec, d.networks[o.rec.Network].rec, o.rec)
+			obstacle = portmove.Check(ports, n.rec, d.networks[o.rec.Network].rec, o.rec)
 		}
 		o.orphans = orphanedPorts{ports: ports, obstacle: obstacle}
 	}
@@ -126,6 +129,9 @@ func (d *Driver) settleOrphanedPorts(ctx context.Context, networkID, endpointID 
 		switch {
 		case err == nil:
 			log.Info("published ports moved to the container's remaining network")
+			if failed := portmove.Unserved(orphans.ports, e.rec.Ports); len(failed) > 0 {
+				return d.setClosedPorts(ctx, e, portmove.Texts(failed))
+			}
 		case errors.Is(err, datapath.ErrPortInUse):
 			log.Info("the container's host ports were bound during the disconnect: weft leaves them to Docker")
 		default:

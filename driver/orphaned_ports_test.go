@@ -1,10 +1,13 @@
 package driver
 
 import (
+	"net/netip"
 	"slices"
 	"testing"
 
+	"github.com/weftnet/weft/driver/internal/portmove"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
 )
 
 // newForgottenRig returns a rig whose container is on net1 and net2, and publishes port 8080 on net1.
@@ -77,6 +80,7 @@ func TestOrphanedPortsMoveOnlyIfNoClientGainsAccess(t *testing.T) {
 		"from no icc":        {from: `{"com.docker.network.bridge.enable_icc":"false"}`, closed: closed8080},
 		"from host firewall": {from: `{"host_firewall":"true"}`, closed: closed8080},
 		"more trust":         {to: trusted, closed: closed8080},
+		"from no NAT":        {from: `{"com.docker.network.bridge.gateway_mode_ipv4":"routed"}`, closed: []string{"80/tcp"}},
 		"to no egress":       {to: `{"egress":"none"}`},
 		"to no NAT":          {to: `{"com.docker.network.bridge.gateway_mode_ipv4":"routed"}`},
 	} {
@@ -101,6 +105,37 @@ func TestOrphanedPortsIncludeAddedPorts(t *testing.T) {
 	r.must(addPorts, "127.0.0.1:5300:53/udp")
 	r.disconnectWithoutRevoke()
 	r.wantListening(moved8080[0], moved8080[1], "udp 127.0.0.1:5300 to 10.2.0.2:53")
+}
+
+// The engine's option NoProxy6To4, like a routed IPv6 subnet, leaves a port of `weft publish` closed over IPv6.
+func TestAddedPortDoesNotMoveToFurtherIPFamily(t *testing.T) {
+	e := record.Endpoint{Added: []record.Mapping{{Proto: datapath.TCP, HostPort: 8081, Port: 80}}}
+	var n record.Network
+	n.Options.ICC = true
+	var ports []record.PublishedPort
+	for _, host := range []string{"0.0.0.0:8081", "[::]:8081"} {
+		if portmove.Check(ports, n, n, e) == nil {
+			t.Errorf("the port may move although %s was closed", host)
+		}
+		ports = append(ports, record.PublishedPort{
+			Proto: datapath.TCP, Host: netip.MustParseAddrPort(host), Container: netip.MustParseAddrPort("10.1.0.2:80"), Added: true,
+		})
+	}
+	if err := portmove.Check(ports, n, n, e); err != nil {
+		t.Error(err)
+	}
+}
+
+// A network without a default route publishes ports by itself, from the port map of its Join.
+func TestOrphanedPortsStayClosedOnNetworkWithoutDefaultRoute(t *testing.T) {
+	r := newPortsRig(t, `{"policy":"closed"}`)
+	r.must("ProgramExternalConnectivity", program(net1, ep1, binding(6, 80, "", 8080, 8080)))
+	r.connectNewNetwork(net2, ep2, "10.2.0.", `{"egress":"group:vpn"}`)
+	r.d.networks[net2].endpoints[ep2].handover.portMap = portmove.Map(r.d.networks[net1].endpoints[ep1].rec.Ports...)
+	r.disconnectWithoutRevoke()
+	r.must("EndpointOperInfo", ids(net2, ep2))
+	r.wantListening()
+	r.wantClosedPorts(closed8080...)
 }
 
 func TestOrphanedPortsStayClosedUntilDefaultRouteIsKnown(t *testing.T) {

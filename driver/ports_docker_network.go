@@ -72,6 +72,7 @@ func (d *Driver) followDockerNetworks(ctx context.Context, networkID, endpointID
 func (d *Driver) handOverPorts(ctx context.Context, n *network, e *endpoint) error {
 	d.mu.Lock()
 	was, holds := e.handover, e.holds()
+	staysClosed := e.orphans.obstacle != nil || len(e.closedPorts) > 0
 	e.handover.afterJoin = false
 	d.mu.Unlock()
 	if !holds {
@@ -80,7 +81,7 @@ func (d *Driver) handOverPorts(ctx context.Context, n *network, e *endpoint) err
 	var err error
 	if len(givenSockets(e.rec)) > 0 {
 		err = d.reclaimPorts(ctx, n, e)
-	} else if len(was.portMap.Bindings) > 0 {
+	} else if len(was.portMap.Bindings) > 0 && !staysClosed {
 		err = d.publishAtJoin(ctx, n, e, e.rec.Sandbox, was.portMap)
 	}
 	if errors.Is(err, datapath.ErrPortInUse) {

@@ -3,6 +3,7 @@
 package portmove
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"slices"
@@ -16,11 +17,14 @@ import (
 // Check returns an error if moving host ports to the endpoint e of network to could admit a client that network from
 // kept out. Equal restrictions on both are not enough: the containers of from become outside clients, to which other
 // rules apply, and the host's firewall may match the container's address.
-func Check(from, to record.Network, e record.Endpoint) error {
+func Check(ports []record.PublishedPort, from, to record.Network, e record.Endpoint) error {
+	widens := func(m record.Mapping) bool { return !wasOpen(m, to, ports) }
 	newlyTrusted := func(link string) bool { return !slices.Contains(from.Options.Trusted, link) }
 	// Ports of -p keep their host address, but those of `weft publish` get the network's.
 	bindingApplies := to.Options.HostBinding.IsValid() || len(e.Added) > 0
 	switch {
+	case !slices.ContainsFunc(ports, OnHost):
+		return errors.New("the former network opened them only at the container's own address")
 	case from.Options.Policy.LimitsIngress():
 		return errors.New("the former network's policy limited the clients")
 	case from.Switched() && !from.Options.ICC:
@@ -35,8 +39,26 @@ func Check(from, to record.Network, e record.Endpoint) error {
 		return errors.New("the remaining network has further trusted_host_interfaces")
 	case bindingApplies && from.Options.HostBinding != to.Options.HostBinding:
 		return errors.New("the remaining network has another host_binding_ipv4")
+	case slices.ContainsFunc(e.Added, widens):
+		return errors.New("a port of weft publish could open on a further host address")
 	}
 	return nil
+}
+
+// OnHost reports whether a port is published at an address of the host, and not only at the container's.
+func OnHost(p record.PublishedPort) bool { return p.Host.IsValid() }
+
+// wasOpen reports whether ports has a mapping of `weft publish` on every host address that it may get on network to.
+func wasOpen(m record.Mapping, to record.Network, ports []record.PublishedPort) bool {
+	openOn := func(host netip.Addr) bool {
+		return slices.ContainsFunc(ports, func(p record.PublishedPort) bool {
+			return p.Proto == m.Proto && p.Host.Addr() == host && p.Container.Port() == m.Port
+		})
+	}
+	if host := cmp.Or(m.HostIP, to.Options.HostBinding); host.IsValid() {
+		return openOn(host)
+	}
+	return openOn(netip.IPv4Unspecified()) && openOn(netip.IPv6Unspecified())
 }
 
 // Map returns the port map that requests exactly these host addresses and port numbers.
@@ -87,5 +109,5 @@ func Texts(ports []record.PublishedPort) (texts []string) {
 		m := record.Mapping{Proto: p.Proto, HostIP: p.Host.Addr(), HostPort: p.Host.Port(), Port: p.Container.Port(), More: p.More}
 		texts = append(texts, m.String())
 	}
-	return texts
+	return slices.Compact(texts) // Without a host address, both IP families read the same.
 }
