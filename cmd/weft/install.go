@@ -96,6 +96,9 @@ func (p program) runInstall(ctx context.Context, t installTarget, given settings
 		commandSteps = nil
 		commandNote = fmt.Sprintf("%s is read-only, so the command stays at %s. Keep that file, or choose a directory with --bin-dir.",
 			filepath.Dir(t.command.Path), self)
+		if _, err := os.Stat(t.command.Path); err == nil {
+			commandNote += fmt.Sprintf(" %s is another version.", t.command.Path)
+		}
 		t.command.Path = self
 	}
 	changed, err := in.Run(ctx, slices.Concat(commandSteps, zoneSteps))
