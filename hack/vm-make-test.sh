@@ -9,8 +9,8 @@ binaries=$PWD/build/vm-test
 
 # run_package PACKAGE [FLAG...] runs its tests where go test would run them.
 run_package() {
-	local flags=(-test.timeout 90m -test.parallel 3)
-	[ "$1" != e2e ] || flags+=(-test.v -test.parallel 1 -test.run "$(hack/test-list.sh pattern e2e/everyday.txt)")
+	local flags=(-test.v -test.timeout 90m -test.parallel 3)
+	[ "$1" != e2e ] || flags+=(-test.parallel 1 -test.run "$(hack/test-list.sh pattern e2e/everyday.txt)")
 	(cd "$1" && "$binaries/$1.test" "${flags[@]}" "${@:2}")
 }
 

@@ -6,7 +6,7 @@ set -euo pipefail
 # over. Emulated, that takes the first transaction near the ten seconds that the
 # plugin has to answer a call.
 modprobe -a nf_tables nft_chain_nat nft_compat nft_ct nft_fib_inet nft_fwd_netdev nft_hash nft_masq nft_nat xt_MASQUERADE xt_comment xt_mark \
-	esp4 esp6 xfrm_interface vxlan
+	nft_limit nft_numgen nft_reject_inet nft_socket esp4 esp6 xfrm_interface vxlan
 # The first state of IPsec loads eight modules more.
 esp=(src 192.0.2.1 dst 192.0.2.2 proto esp spi 1)
 ip xfrm state add "${esp[@]}" mode tunnel aead 'rfc4106(gcm(aes))' "0x$(printf %072d 0)" 128

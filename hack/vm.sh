@@ -18,7 +18,8 @@
 # An old model is faster to emulate, and without random addresses (norandmaps)
 # qemu translates a program once instead of at each start. Huge pages, the
 # ciphers' self-tests and watchdogs only cost time there, and a busy host makes
-# the kernel distrust its fastest clock (tsc=reliable).
+# the kernel distrust its fastest clock (tsc=reliable). qemu is slow at string
+# instructions, which clearcpuid makes the kernel avoid.
 set -euo pipefail
 [ $# -ge 2 ] || { echo "usage: hack/vm.sh DIR COMMAND [ARG...]" >&2; exit 2; }
 dir=$(cd "$1" && pwd)
@@ -133,6 +134,8 @@ EOF
 # outside /run, which the hosts of a test replace.
 cat >"$tmp/initramfs/guest" <<EOF
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 TMPDIR=/scratch
+# Go programs sleep for microseconds at a time. Each wake-up empties qemu's caches.
+echo 2000000 >/proc/self/timerslack_ns
 for _ in \$(seq 100); do
 	ports=(/dev/vport?p[12])
 	[ \${#ports[@]} = 1 ] || break
@@ -161,7 +164,7 @@ exec 3> >(exec cat)
 reader=$!
 console=${VM_CONSOLE:-$tmp/console}
 options="console=ttyS0 quiet panic=-1 mitigations=off norandmaps init_on_alloc=0"
-options+=" transparent_hugepage=never cryptomgr.notests nowatchdog tsc=reliable"
+options+=" transparent_hugepage=never cryptomgr.notests nowatchdog tsc=reliable clearcpuid=rep_good"
 qemu=(qemu-system-x86_64 -nodefaults -accel "tcg,thread=multi" -cpu "${VM_CPU:-Nehalem}" -m 4096 -smp "${VM_CPUS:-2}" -nic none -display none -no-reboot
 	-kernel "$kernel/boot/vmlinuz-$version" -initrd "$tmp/initrd" -append "$options"
 	-virtfs "local,path=/,mount_tag=root,security_model=passthrough,readonly=on,multidevs=remap"

@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/testutil/netnstest"
+	"github.com/weftnet/weft/internal/testutil/tiertest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // Hosts on two LANs use the preferred LAN. When a cable is pulled, they switch to the other LAN, although control
 // messages do not arrive then. They switch back without loss.
 func TestUnderlayFailsOverWhenCableIsPulled(t *testing.T) {
+	tiertest.OnlyAll(t, "waits for the timers of WireGuard")
 	netnstest.Needs(t, "wireguard")
 	lan, all := newEncryptedHosts(t, 2, 1500)
 	lan.Exec("sh", "-ec", "ip link add lan2 type bridge; ip link set lan2 up")
@@ -89,6 +91,7 @@ func TestUnderlayFailsOverWhenCableIsPulled(t *testing.T) {
 // In any topology, hosts without a direct path reach each other through a common neighbor, and no frame is in the
 // clear. Without such a neighbor they have no path, because relays are not chained.
 func TestCommonNeighborRelaysInAnyTopology(t *testing.T) {
+	tiertest.OnlyAll(t, "waits for the timers of WireGuard")
 	netnstest.Needs(t, "wireguard")
 	const hosts = 5
 	for name, near := range map[string]func(a, b int) bool{ // each function reports whether hosts a < b have a direct path

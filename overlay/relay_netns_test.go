@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
+	"github.com/weftnet/weft/internal/testutil/tiertest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 	"github.com/weftnet/weft/overlay/ways"
 )
@@ -236,6 +237,7 @@ func (s *stream) since() (sent, lost int, longest time.Duration) {
 // If a firewall drops encrypted packets between two hosts, a third host relays them, never in the clear. Another relay
 // takes over when the first relay dies. When the firewall opens, the hosts return to the direct path without loss.
 func TestThirdHostRelaysBlockedWireGuardTraffic(t *testing.T) {
+	tiertest.OnlyAll(t, "waits for the timers of WireGuard")
 	netnstest.Needs(t, "wireguard")
 	lan, all := newEncryptedHosts(t, 4, 1500, func(x *encryptedHost) {
 		if x.n < 2 {
@@ -301,6 +303,7 @@ func TestThirdHostRelaysBlockedWireGuardTraffic(t *testing.T) {
 
 // Two hosts behind NAT find a direct path to each other with the help of a third host.
 func TestHostsBehindNATFindDirectPath(t *testing.T) {
+	tiertest.OnlyAll(t, "waits for the timers of WireGuard")
 	netnstest.Needs(t, "wireguard")
 	_, all := newEncryptedHosts(t, 3, 1500, func(x *encryptedHost) { // simulate a router in front of the host
 		if x.n == 2 {

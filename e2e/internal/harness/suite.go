@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sort"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -57,15 +56,7 @@ func runSuite(m *testing.M) (code int, err error) {
 	if Suite.Bundle, err = filepath.Abs("../build/plugin"); err != nil {
 		return 1, err
 	}
-	Suite.Slow = 1
-	if s := os.Getenv("E2E_SLOW"); s != "" {
-		n, err := strconv.ParseUint(s, 10, 8)
-		if err != nil || n == 0 {
-			return 1, fmt.Errorf("E2E_SLOW=%s: want a whole number", s)
-		}
-		Suite.Slow = time.Duration(n)
-	}
-	waittest.Timeout *= Suite.Slow
+	Suite.Slow = waittest.Slowdown()
 	if Suite.Version, err = ChooseVersion(os.Getenv("ENGINE")); err != nil {
 		return 1, err
 	}

@@ -3,14 +3,29 @@ package waittest
 import (
 	"errors"
 	"fmt"
+	"os"
+	"strconv"
 	"testing"
 	"time"
 )
 
 // Timeout ends every wait for something that must happen. It only keeps a broken test from hanging: a passing test
-// stays far below it on any machine, so no test chooses its own. Only TestMain may raise it: for emulated processors,
-// or for a program that needs minutes to start.
-var Timeout = 2 * time.Minute
+// stays far below it on any machine, so no test chooses its own. Only TestMain may raise it, for a program that needs
+// minutes to start.
+var Timeout = 2 * time.Minute * Slowdown()
+
+// Slowdown returns the factor for time limits on emulated processors: the value of E2E_SLOW, or 1.
+func Slowdown() time.Duration {
+	value := os.Getenv("E2E_SLOW")
+	if value == "" {
+		return 1
+	}
+	factor, err := strconv.ParseUint(value, 10, 8)
+	if err != nil || factor == 0 {
+		panic(fmt.Sprintf("E2E_SLOW=%s: want a whole number from 1 to 255", value))
+	}
+	return time.Duration(factor)
+}
 
 // The pause between two checks grows from minPause to maxPause. After a slow check, it may be as long as maxRest.
 const (
