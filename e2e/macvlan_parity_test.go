@@ -430,7 +430,7 @@ func lanAddressTable() []parity.Group {
 			Setup: func(w *parity.World) {
 				// In the usual range, weft keeps addresses for the names of earlier groups.
 				onLAN(w, "net1", "macvlan", "--subnet", lan4, "--gateway", harness.Client4, "--ip-range", "198.51.100.64/27",
-					"--aux-address", "printer=198.51.100.65")
+					"--aux-address", "printer=198.51.100.65", "-o", "parent=lan0")
 				w.Run("auto", "--network", "net1")
 				w.Run("next", "--network", "net1")
 				w.Run("fixed", "--network", "net1", "--ip", "198.51.100.50", "--mac-address", "02:11:22:33:44:55")

@@ -72,8 +72,10 @@ func TestPublishAddsPortsToRunningContainers(t *testing.T) {
 	w.Settle()
 
 	promise, afterRestart := "reopen whenever a container named web starts", "web sees client"
+	conflict := "the host port is remembered for web"
 	if harness.Suite.Version.Major < 29 { // These engines do not tell the plugin a container's name.
 		promise, afterRestart = "close when the container stops", "refused"
+		conflict = "8080/tcp on 0.0.0.0 is already published"
 	}
 	says(w, "publish web 8080:80 8053:53/udp 127.0.0.1:9080-9081:80-81", promise)
 	free := regexp.MustCompile(`published (\d+):81/tcp`).FindStringSubmatch(says(w, "publish web 81", ":81/tcp"))[1]
@@ -101,7 +103,7 @@ func TestPublishAddsPortsToRunningContainers(t *testing.T) {
 	w.Engine.Must(t, "network", "disconnect", "mid", "web")
 	open("the first network is gone")
 
-	says(w, "publish agent 8081:80 8080:80", "8080/tcp on 0.0.0.0 is already published")
+	says(w, "publish agent 8081:80 8080:80", conflict)
 	reaches(w, "refused together", "host:8081", "refused")
 	says(w, "publish agent 7000:80", "in use")
 	says(w, "publish agent 8081:80", "agent: published 8081:80/tcp")
