@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [e2e, site]
+  build-tags: [e2e, site, nosystemd]
 
 linters:
   default: none

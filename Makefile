@@ -21,26 +21,11 @@ BUNDLE     := build/plugin$(if $(NATIVE),,-$(ARCH))
 VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 COMMIT     ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
 
-# A pattern that matches any of a list of names.
-any_of = ($(subst $() ,|,$(strip $(1))))
-# Long tests that make test-all runs without the race detector, and only make nightly with it. Most make the calls of
-# other tests one after the other, or in a program that is built without it.
-UNRACED    := $(call any_of, \
-	TestCallsRecoverFromFailureAtEveryStep \
-	TestCallsRecoverFromKillAtEveryStep \
-	TestCreateNetworkCostBarelyGrowsWithNetworkCount \
-	TestEmulatedFaultsOfInfobloxAreRecovered \
-	TestEmulatedFaultsOfNetBoxAreRecovered \
-	TestExplainDerivesVerdictFromFacts \
-	TestExplainNamesTheCauseOfEachNetworkFault \
-	TestExportedAPIKeepsNamesOfEarlierReleases \
-	TestGoldenFilesMatchRealKernel \
-	TestReleaseBuildLimitsMemoryAndCapabilities \
-	TestSelectedRulesTreatPacketsLikeAllRules \
-	TestUpgradeLoadsStateOfEarlierReleases)
-# The same for whole packages: docs only reads files, and the tests of driver and overlay call the others from many
-# goroutines.
-UNRACED_IN := /(docs|internal/kernel(/nft|/netdev|/rtnl)?)$$
+# make race runs the tests that have one of these words in their name. make daemon has the whole program under the race
+# detector, and make nightly every test.
+CONCURRENT := Concurrent|Parallel|Race|Racing|Simultaneous
+# The packages whose tests contain a pattern.
+packages_with = $(shell grep -rlE --include '*_test.go' '$(1)' cmd contrib driver internal ipam overlay | xargs dirname | sort -u | sed 's,^,./,')
 
 # Makes a test fail that would skip for want of root or of a program.
 NO_SKIPS   := REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1
@@ -91,7 +76,7 @@ test: root deps plugin ## each everyday promise once with the Docker of this mac
 	hack/lanes.sh 'everyday' 'unit'
 
 test-all: root deps-all plugin ## the rest of what has to pass before a change lands: Docker 29, long tests, the kernel of Debian, races, linter, release
-	hack/lanes.sh 'e2e-29 older-engines' 'vm unraced daemon race release-test lint'
+	hack/lanes.sh 'e2e-29' 'vm unraced daemon race' 'lint release-test older-engines'
 
 nightly: root deps-all plugin ## all of both with the cases left out there, on four engines; soak, bench, a minute of each fuzz target
 	hack/deps.sh nightly
@@ -122,12 +107,12 @@ unit: ## go test ./... as root, where a skip for want of root or of a program is
 unprivileged: ## go test ./... as the user nobody
 	hack/unprivileged.sh -vet=off -shuffle=on -p 4
 
-race: ## the tests without an engine, with the race detector: the short ones, or all with WEFT_NIGHTLY=1
+race: ## the tests without an engine, with the race detector: those of concurrent calls, or all with WEFT_NIGHTLY=1
 	export $(NO_SKIPS) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 ifdef WEFT_NIGHTLY
 	$(ALL) $(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m ./...
 else
-	$(GO) test -race -vet=off -shuffle=on -p 2 -timeout 40m -skip '^$(UNRACED)$$' $$($(GO) list ./... | grep -vE '$(UNRACED_IN)')
+	$(GO) test -race -vet=off -shuffle=on -p 2 -timeout 20m -run '$(CONCURRENT)' $(call packages_with,^func Test\w*($(CONCURRENT)))
 endif
 
 unraced: ## the tests without an engine in full, with the long tests and the whole sweeps

@@ -18,8 +18,13 @@ mkdir -p "$cache"
 # install_docker_29 TREE replaces the tree's daemon. The module's version and the release are tags of one commit.
 install_docker_29() {
 	local module=github.com/moby/moby/v2 version=v2.0.0-beta.18 release=29.6.0
+	# No test calls the clients of clouds and of signature services, so they are not optimized.
+	local unused flags=('-gcflags=github.com/...=-dwarf=false')
+	for unused in cloud.google.com google.golang.org/api go.mongodb.org github.com/{aws,Azure,go-openapi,sigstore}; do
+		flags+=("-gcflags=$unused/...=-N -l -dwarf=false")
+	done
 	rm -f "$1"/usr/{bin,sbin}/{dockerd,docker-proxy}
-	GOBIN=$1/usr/sbin GOFLAGS=-trimpath CGO_ENABLED=0 GOGC=400 go install \
+	GOBIN=$1/usr/sbin GOFLAGS=-trimpath CGO_ENABLED=0 GOGC=400 go install "${flags[@]}" \
 		-ldflags "-s -w -X $module/dockerversion.Version=$release" \
 		"$module/cmd/dockerd@$version" "$module/cmd/docker-proxy@$version"
 }

@@ -25,6 +25,7 @@ func (e *Engine) Docker(args ...string) (string, error) {
 	all := slices.Concat(e.Client[1:], []string{"-H", "unix://" + e.Socket()}, args)
 	c := exec.CommandContext(ctx, e.Client[0], all...)
 	c.Env = append(HostEnv(), "DOCKER_CONFIG="+e.Dir, "DOCKER_CONTEXT=default")
+	c.Env = append(c.Env, "GOGC=off", "GOMAXPROCS=1") // These save processor time in a short-lived program.
 	out, err := Output(c)
 	return strings.TrimSpace(out), err
 }

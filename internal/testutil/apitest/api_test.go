@@ -1,6 +1,9 @@
 package apitest
 
 import (
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"go/types"
 	"os"
 	"regexp"
@@ -25,6 +28,21 @@ type moduleAPI struct {
 	aliases map[string]string
 }
 
+// parseDeclarations parses a file, and replaces the body of each function with an endless loop. Bodies are no part of
+// an API, and checking them takes most of the time.
+func parseDeclarations(files *token.FileSet, name string, source []byte) (*ast.File, error) {
+	file, err := parser.ParseFile(files, name, source, parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+	for _, declaration := range file.Decls {
+		if function, ok := declaration.(*ast.FuncDecl); ok && function.Body != nil {
+			function.Body.List = []ast.Stmt{&ast.ForStmt{Body: &ast.BlockStmt{}}}
+		}
+	}
+	return file, nil
+}
+
 // loadAPI type-checks the module in dir from its source, which is faster than compiling it.
 func loadAPI(t *testing.T, dir string) moduleAPI {
 	t.Helper()
@@ -34,6 +52,7 @@ func loadAPI(t *testing.T, dir string) moduleAPI {
 		Mode:       packages.NeedName | packages.NeedTypes | packages.NeedImports | packages.NeedDeps,
 		BuildFlags: []string{"-tags=nosystemd", "-buildvcs=false"},
 		Env:        append(os.Environ(), "CGO_ENABLED=0"),
+		ParseFile:  parseDeclarations,
 	}
 	loaded, err := packages.Load(config, "./...")
 	if err != nil {
@@ -41,8 +60,10 @@ func loadAPI(t *testing.T, dir string) moduleAPI {
 	}
 	api := moduleAPI{public: &apidiff.Module{Path: modulePath}, aliases: map[string]string{}}
 	for _, pkg := range loaded {
-		if len(pkg.Errors) > 0 {
-			t.Fatalf("%s: %v", pkg.PkgPath, pkg.Errors)
+		for _, err := range pkg.Errors {
+			if !strings.Contains(err.Msg, "and not used") { // Only function bodies used that import.
+				t.Fatalf("%s: %v", pkg.PkgPath, err)
+			}
 		}
 		switch {
 		case slices.Contains(strings.Split(pkg.PkgPath, "/"), "internal"):
