@@ -156,7 +156,7 @@ linters:
             - {pkg: net/http, desc: only these packages speak HTTP}
         address-servers:
           list-mode: lax
-          files: ["$all", "!$test", "!**/contrib/**"]
+          files: ["$all", "!$test", "!**/contrib/**", "!**/e2e/internal/**"]
           deny:
             - {pkg: github.com/weftnet/weft/contrib, desc: the plugin knows address servers by their contract alone}
             - {pkg: github.com/gophercloud, desc: only weft-ipam speaks to a site's systems}
@@ -283,6 +283,9 @@ linters:
         text: LockOSThread
       - path: (_test\.go|^e2e/)
         linters: [dupl, contextcheck]
+      - path: (_test\.go|^e2e/)
+        linters: [modernize]
+        text: (stringsbuilder|fmtappendf) # allocations do not matter in tests
       - path: _test\.go
         linters: [thelper]
         source: ^\s*(simulate\(t|run\(".*"), func\( # the body of a test, as for t.Run

@@ -323,18 +323,18 @@ func sctpTable() []parity.Group {
 		Setup: func(w *parity.World) {
 			netnstest.NeedsSCTP(w)
 			w.Network("net1", "--subnet", net1, "--ipv6", "--subnet", net1v6)
-			w.Run("alpha", append([]string{"--network", "net1", "-p", "9080:80/sctp", "-p", "9081:80/tcp"}, servers("sctp:80", "sctp:81", "tcp:80")...)...)
+			w.Run("server", append([]string{"--network", "net1", "-p", "9080:80/sctp", "-p", "9081:80/tcp"}, servers("sctp:80", "sctp:81", "tcp:80")...)...)
 		},
 		Probes: []parity.Probe{
-			{Name: "from outside", Run: parity.Dial("client", "sctp", "host:9080"), Want: "alpha sees client"},
-			{Name: "from outside, IPv6", Run: parity.Dial("client", "sctp", "host6:9080"), Want: "alpha sees client"},
+			{Name: "from outside", Run: parity.Dial("client", "sctp", "host:9080"), Want: "server sees client"},
+			{Name: "from outside, IPv6", Run: parity.Dial("client", "sctp", "host6:9080"), Want: "server sees client"},
 			{Name: "from outside, the same port by TCP", Run: parity.Dial("client", "tcp", "host:9080"), Want: "refused"},
 			{Name: "from outside, a port published for TCP", Run: parity.Dial("client", "sctp", "host:9081"), Want: "refused"},
-			{Name: "from outside, a port that is not published", Run: parity.Dial("client", "sctp", "alpha:81"), Want: "timeout"},
+			{Name: "from outside, a port that is not published", Run: parity.Dial("client", "sctp", "server:81"), Want: "timeout"},
 		},
 		Steps: []parity.Probe{
 			{Name: "held against programs", Run: hostPort("sctp", ":9080"), Want: "in use"},
-			{Name: "stopped: port free", Run: stopThen("alpha", hostPort("sctp", ":9080")), Want: "free"},
+			{Name: "stopped: port free", Run: stopThen("server", hostPort("sctp", ":9080")), Want: "free"},
 			{Name: "stopped: from outside", Run: parity.Dial("client", "sctp", "host:9080"), Want: "refused"},
 		},
 	}}

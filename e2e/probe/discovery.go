@@ -76,7 +76,8 @@ func mdns(args []string, out io.Writer) error {
 		if _, err := c.WriteToUDP(query, to); err != nil {
 			return err
 		}
-		for _ = c.SetReadDeadline(asked.Add(time.Second)); ; {
+		_ = c.SetReadDeadline(asked.Add(time.Second))
+		for {
 			n, control, _, err := p.ReadFrom(buf)
 			if err != nil {
 				break
