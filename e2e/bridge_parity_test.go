@@ -762,7 +762,7 @@ func modeTable() []parity.Group {
 				{Name: "published port at the host's address", Run: parity.Dial("client", "tcp", "host:8080"), Want: "alpha sees client"},
 				{Name: "to outside", Run: parity.Dial("alpha", "tcp", "client:7000"), Want: "client sees host"},
 				{Name: "from another network", Run: parity.Dial("other", "tcp", "alpha:81"), Want: "alpha sees other",
-					Differs: map[int]string{28: "timeout"}, Why: "open to the LAN is open to the other networks of the host too"},
+					Differs: map[int]string{28: "timeout", 29: "alpha sees gw.net1"}, Why: "open to the LAN is open to the other networks too, without masquerading"},
 			},
 		},
 		{

@@ -12,6 +12,7 @@
 //
 //   - ENGINE=20 (docker.io of Debian 12), 26 or 28 (from Debian trixie and sid), or 29 (compiled, see
 //     hack/engine.sh). Without it, this machine's engine, whatever its release.
+//     The make targets set ENGINE=29.
 //   - TMPDIR is the directory for the run's files. By default, they are in memory if there is
 //     plenty of it.
 //   - E2E_PROBE=FILE is the probe's binary. By default, the tests build it.

@@ -240,8 +240,8 @@ func routerTable(kind string) []parity.Group {
 			{Name: "disable_ipv6", Run: setting6("alpha", "eth0", "disable_ipv6"), Want: x.off},
 		}
 		if x.name == ", no IPv6 gateway" {
-			steps[2].Differs = map[int]string{0: own4 + own6 + made6 + "default via 2001:db8:1::a00 dev eth0, " + given + ", " + learned}
-			steps[2].Why = "the built-in driver takes an address that nobody has for the gateway"
+			steps[2].Differs = map[int]string{0: own4 + own6 + made6 + "default via 2001:db8:1::a00 dev eth0, " + given + ", " + learned, 29: ""}
+			steps[2].Why = "before engine 29, the built-in driver takes an address that nobody has for the gateway"
 		}
 		if x.beyond != "" {
 			steps = append(steps, parity.Probe{Name: "beyond the router, ping", Run: parity.Ping("alpha", "beyond6"), Want: x.beyond})

@@ -48,6 +48,9 @@ func (all Members) Join(tb testing.TB, settings ...string) {
 		peer := UnderlayAddr((i+1)%len(all) + 1)
 		e.InstallPlugin(tb, append([]string{"PEERS=" + peer, "SECRET=" + Secret, "UNDERLAY=lan0"}, settings...)...)
 	}
+	for _, e := range all {
+		e.WaitPlugin(tb) // On a slow machine, deriving the key takes longer than a call may wait.
+	}
 }
 
 // Network creates an overlay network on all hosts, each with its own part of the subnet.

@@ -158,13 +158,14 @@ func (e *Engine) daemonPID(tb testing.TB) string {
 	return strings.TrimSpace(string(b))
 }
 
-// Kill sends SIGKILL to dockerd. stop ends it like a service manager.
+// Kill sends SIGKILL to dockerd.
 func (e *Engine) Kill(tb testing.TB) {
 	tb.Helper()
 	e.allowDeaths(tb)
 	e.signalDaemon(tb, "KILL")
 }
 
+// Stop ends dockerd like a service manager.
 func (e *Engine) Stop(tb testing.TB) {
 	tb.Helper()
 	e.signalDaemon(tb, "TERM")

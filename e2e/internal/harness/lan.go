@@ -20,7 +20,7 @@ const (
 	Client4, Client6 = "198.51.100.100", "2001:db8:1::100"
 )
 
-// NameServer is in every machine's /etc/resolv.conf. A DNS server listens there only after a call of engine.siteDNS.
+// NameServer is in every machine's /etc/resolv.conf. A DNS server listens there only if a test starts one.
 const NameServer = "10.255.0.53"
 
 // LAN is a switch with a client and other machines.

@@ -199,7 +199,7 @@ func (m *Machine) Net(tb testing.TB, args ...string) string {
 }
 
 // InNet returns a command that runs in m's network namespace, with the file system of the test process. Such a command
-// sees the real machine's Docker and weft, so weft commands that call a plugin must use inside or engine.AsUser.
+// sees the real machine's Docker and weft, so weft commands that call a plugin must use Inside or Engine.AsUser.
 func (m *Machine) InNet(args ...string) *exec.Cmd {
 	if args[0] == "nft" && Suite.Version.Major >= 29 && Suite.Version.Root != "" {
 		// An older nft crashes on the sets that the engine's nftables backend creates with the tree's.

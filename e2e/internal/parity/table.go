@@ -86,14 +86,15 @@ type Probe struct {
 	Want string
 	// Differs lists an intended difference: the built-in driver's results by engine version (20: up to 26, 28: from 27
 	// on, 0: every version) and the reason. An entry that no longer applies fails, so the list stays correct. The key
-	// 26 applies only to engine 26; an empty result there means no difference.
+	// 26 applies only to engine 26, and 29 from that engine on; an empty result there means no difference.
 	Differs map[int]string
 	Why     string
 }
 
 // BuiltinWant returns the result expected of the built-in driver, and whether it is a listed difference.
 func (p Probe) BuiltinWant(major int) (string, bool) {
-	if a, ok := p.Differs[26]; ok && major == 26 {
+	exact := min(major, newestEngine)
+	if a, ok := p.Differs[exact]; ok {
 		return cmp.Or(a, p.Want), a != ""
 	}
 	era := 20
@@ -107,6 +108,9 @@ func (p Probe) BuiltinWant(major int) (string, bool) {
 	}
 	return p.Want, false
 }
+
+// newestEngine is the major version whose results are also expected of later engines.
+const newestEngine = 29
 
 // Never is an engine version that does not exist: no built-in driver has the option.
 const Never = 1 << 10
