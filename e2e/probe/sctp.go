@@ -69,9 +69,31 @@ func dialUntil(proto, address string, deadline time.Time) (net.Conn, error) {
 	if err := unix.SetNonblock(fd, true); err != nil {
 		return nil, err
 	}
-	// The kernel queues data until the association is established. The first read or write reports a failure.
 	if err := unix.Connect(fd, remote); err != nil && !errors.Is(err, unix.EINPROGRESS) {
 		return nil, os.NewSyscallError("connect", err)
 	}
+	if err := awaitConnected(fd, deadline); err != nil {
+		return nil, err
+	}
 	return net.FileConn(socket)
+}
+
+// awaitConnected waits for the result of a non-blocking connect.
+func awaitConnected(fd int, deadline time.Time) error {
+	for ready := 0; ready <= 0; {
+		remaining := time.Until(deadline).Milliseconds()
+		if remaining <= 0 {
+			return os.ErrDeadlineExceeded
+		}
+		var err error
+		ready, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, int(remaining))
+		if err != nil && !errors.Is(err, unix.EINTR) {
+			return os.NewSyscallError("poll", err)
+		}
+	}
+	code, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ERROR)
+	if err == nil && code != 0 {
+		err = unix.Errno(code)
+	}
+	return os.NewSyscallError("connect", err)
 }
