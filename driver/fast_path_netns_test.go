@@ -17,7 +17,8 @@ import (
 // none of it.
 func bypassesBridge(t *testing.T, host *netnstest.NS, from, to testPeer) bool {
 	t.Helper()
-	host.Exec("nft", "add table bridge count; add chain bridge count forward { type filter hook forward priority 0; }; "+
+	// The chain must come before br_netfilter: on Linux 6.1, one with its priority, 0, sees no IP packets.
+	host.Exec("nft", "add table bridge count; add chain bridge count forward { type filter hook forward priority -200; }; "+
 		"flush chain bridge count forward; add rule bridge count forward meta l4proto tcp meta length > 1000 counter")
 	sendBulk(t, from.ns, to.ns, to.v4)
 	sendBulk(t, from.ns, to.ns, to.v6)

@@ -87,6 +87,6 @@ func TestFastPathsOfTwoInstancesSurviveReinstall(t *testing.T) {
 // blockBridgedIPv4 adds the table "bridge block", which keeps all bridges from forwarding IPv4 between their ports.
 func blockBridgedIPv4(t *testing.T, e *harness.Engine) {
 	t.Helper()
-	e.Net(t, "nft", "add table bridge block; add chain bridge block forward { type filter hook forward priority 0; }; "+
+	e.Net(t, "nft", "add table bridge block; add chain bridge block forward { type filter hook forward priority -200; }; "+
 		"add rule bridge block forward ether type ip drop")
 }

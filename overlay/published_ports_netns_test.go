@@ -485,7 +485,10 @@ func TestPublishAllServesPortsOnEveryHost(t *testing.T) {
 
 			// A chain that is attached to the wrong links counts as missing.
 			hook := "netdev weft " + all[0].state.VXLANs[0].Name + ".depart"
-			all[0].ns.Exec("nft", "add chain "+hook+" { type filter hook egress devices = { lo } priority 0; }")
+			attach := "add chain " + hook + " { type filter hook egress devices = { lo } priority 0; }"
+			if _, err := all[0].ns.Output("nft", attach); err != nil { // Linux 6.1 cannot add a link to an existing chain.
+				all[0].ns.Exec("nft", "flush chain "+hook+"; delete chain "+hook+"; "+attach)
+			}
 			all[0].ns.Do(func() {
 				have, err := all[0].k.Owned(t.Context())
 				if lack := all[0].state.Minus(have); err != nil || len(lack.ReturnPaths) != 1 {
