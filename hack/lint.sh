@@ -20,5 +20,9 @@ if [ -e "$prefix/done" ]; then
 	actionlint=("$prefix/bin/actionlint")
 fi
 
+# The cache holds findings with their absolute paths. Those of another clone
+# would match no exclusion of .golangci.yml, so each clone has its own cache.
+export GOLANGCI_LINT_CACHE=$PWD/build/lint-cache
+
 "${golangci[@]}" run
 "${actionlint[@]}" -shellcheck= -pyflakes= .github/workflows/*.yml
