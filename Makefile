@@ -8,6 +8,7 @@ export PATH := $(if $(SUDO_USER),/usr/local/go/bin:)$(PATH):/usr/local/go/bin:/u
 GO         ?= go
 ENGINE     ?= 29
 FUZZTIME   ?= 3s
+FOR        ?= 1h
 # The same for the plugin and for tests, in every clone, so that each package is compiled once.
 export GOFLAGS := -trimpath -tags=nosystemd -buildvcs=false
 export CGO_ENABLED := 0
@@ -35,7 +36,7 @@ ALL        := WEFT_TEST_ALL=1
 # Compilers, tests, engines and their clients collect garbage less often. A plugin in an engine has its own environment.
 build test test-all: export GOGC := 400
 
-.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-all nightly everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-29 e2e-site older-engines engine released soak vm vm-test fuzz lint bench deps deps-all clean
+.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-all nightly everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-29 e2e-site guarantees older-engines engine released soak vm vm-test fuzz lint bench deps deps-all clean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 14
@@ -82,7 +83,7 @@ nightly: root deps-all plugin ## all of both with the cases left out there, on f
 	hack/deps.sh nightly
 	failed=0
 	WEFT_NIGHTLY=1 hack/lanes.sh 'e2e-29 e2e-20 e2e-26 e2e-28' 'vm race daemon unprivileged lint release-test plugin-arm64' || failed=1
-	FUZZTIME=60s hack/lanes.sh 'vm-test e2e-site fuzz soak bench' || failed=1
+	FUZZTIME=60s hack/lanes.sh 'vm-test e2e-site guarantees fuzz soak bench' || failed=1
 	exit $$failed
 
 # e2e_list runs the tests of the list e2e/TARGET.txt.
@@ -129,6 +130,10 @@ e2e-20 e2e-26 e2e-28 e2e-29: e2e-%:
 
 e2e-site: deps-all plugin ## containers on ports of Debian's Neutron, with Keystone, OVN and weft-ipam
 	ENGINE=$(ENGINE) $(ALL) $(GO) test -tags=e2e,site,nosystemd -count=1 -timeout 30m -v -run '^TestSite$$' ./e2e/
+
+guarantees: deps-all plugin ## histories of new seeds against docs/guarantees.md, with and without Docker 29: FOR=1h
+	ENGINE=29 $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 2 -timeout 0 -v \
+		-run '^TestGuaranteesHoldInGeneratedHistories$$' ./e2e/ -guarantees.for=$(FOR)
 
 engine: ## the engine of ENGINE=26, 28 or 29, made once and kept in /var/cache/weft
 	hack/engine.sh $(ENGINE)

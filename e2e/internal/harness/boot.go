@@ -30,22 +30,34 @@ func (e *Engine) CutPower(tb testing.TB, boot ...func()) {
 // another boot ID.
 func (e *Engine) Boot(tb testing.TB, boot ...func()) {
 	tb.Helper()
-	if err := e.PowerOff(); err != nil {
-		tb.Fatal(err)
-	}
+	e.LAN.PowerCycle(tb, e.Machine)
 	_ = e.Daemon.Wait() // dockerd was killed with the machine.
 	_ = os.Remove(filepath.Join(e.Dir, "pid"))
-	// The switch port disappears with the host's namespace, which may happen before or while ip looks it up.
-	if out, err := Output(e.LAN.Wire.InNet("ip", "link", "del", "p-"+e.Name)); err != nil &&
-		!strings.Contains(err.Error(), "Cannot find") && !strings.Contains(err.Error(), "No such device") {
-		tb.Fatalf("unplug: %v %s", err, out)
-	}
-	e.powerOn(tb)
 	e.Connect(tb)
 	for _, f := range boot {
 		f()
 	}
 	e.Start(tb)
+}
+
+// PowerCycle cuts a machine's power and switches it on again. It has no network card until it is plugged in.
+func (l *LAN) PowerCycle(tb testing.TB, m *Machine) {
+	tb.Helper()
+	if err := m.PowerOff(); err != nil {
+		tb.Fatal(err)
+	}
+	l.Wire.DeletePort(tb, "p-"+m.Name)
+	m.powerOn(tb)
+}
+
+// DeletePort deletes one end of a veth pair, if it exists. It also disappears with the other end's namespace, which may
+// happen before or while ip looks it up.
+func (m *Machine) DeletePort(tb testing.TB, name string) {
+	tb.Helper()
+	_, err := Output(m.InNet("ip", "link", "del", name))
+	if err != nil && !strings.Contains(err.Error(), "Cannot find") && !strings.Contains(err.Error(), "No such device") {
+		tb.Fatalf("unplug: %v", err)
+	}
 }
 
 // Lose cuts the power of a host that does not return.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -99,6 +100,9 @@ func (e *Engine) LeaseNetwork(tb testing.TB, name, link string, args ...string) 
 	e.WeftNetwork(tb, name, append([]string{"--ipam-opt", "dhcp=" + link}, args...)...)
 }
 
+// optionLines matches the lines of dnsmasq's log that repeat for every message.
+var optionLines = regexp.MustCompile(`(?m)^.* (sent size:|requested options:|next server:|tags:|available DHCP|broadcast response).*\n`)
+
 // DHCP starts a server that assigns a range of a /24. It ends with the test, before any lease is renewed or expires.
 func (l *LAN) DHCP(tb testing.TB, link, router, first, last string) *Dnsmasq {
 	tb.Helper()
@@ -121,8 +125,8 @@ func (l *LAN) DHCP(tb testing.TB, link, router, first, last string) *Dnsmasq {
 		"--dhcp-option=3," + router, "--dhcp-authoritative"}
 	tb.Cleanup(func() {
 		s.Stop()
-		log := s.Log(tb)
 		if tb.Failed() {
+			log := optionLines.ReplaceAllString(s.Log(tb), "")
 			tb.Logf("end of dnsmasq's log:\n%s", log[max(0, len(log)-4000):])
 		}
 	})

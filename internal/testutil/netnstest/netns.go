@@ -49,7 +49,7 @@ func New(tb testing.TB) *NS {
 		skipUnprivileged(tb, err)
 	}
 	ns := &NS{tb: tb, fd: fd}
-	tb.Cleanup(ns.close)
+	tb.Cleanup(ns.Close)
 	werr := resetSysctls()
 	if err := netns.Set(old); err != nil {
 		tb.Fatalf("leave the new network namespace: %v", err) // the thread is still locked, so it ends with the goroutine
@@ -107,7 +107,18 @@ func skipUnprivileged(tb testing.TB, err error) {
 	tb.Skipf("needs root, to make a network namespace: %v", err)
 }
 
-func (ns *NS) close() {
+// Open opens an existing namespace, such as /proc/PID/ns/net. It stays alive until the caller closes it.
+func Open(tb testing.TB, path string) *NS {
+	tb.Helper()
+	fd, err := netns.GetFromPath(path)
+	if err != nil {
+		tb.Fatalf("open the network namespace %s: %v", path, err)
+	}
+	return &NS{tb: tb, fd: fd}
+}
+
+// Close gives the namespace up before its test ends. The kernel deletes it with its last process and socket.
+func (ns *NS) Close() {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	_ = ns.fd.Close()

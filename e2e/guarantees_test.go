@@ -1,0 +1,195 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/weftnet/weft/e2e/internal/guarantees"
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/waittest"
+)
+
+var (
+	searchTime   = flag.Duration("guarantees.for", 0, "play histories of new seeds for this long, instead of the fixed seeds")
+	shrinkTime   = flag.Duration("guarantees.shrink", 5*time.Minute, "how long a failed history may be shrunk")
+	patience     = flag.Duration("guarantees.patience", waittest.Timeout, "how long a promised path may stay closed")
+	historyFiles = flag.String("guarantees.replay", "testdata/histories/*.txt", "the files that TestGuaranteesHoldInSavedHistories plays")
+)
+
+// shrinkPatience is short, because most candidates wait in vain. It cannot fail a test: that has failed already.
+const shrinkPatience = 5 * time.Second
+
+// searchPlan says how histories are played in one way.
+type searchPlan struct {
+	way        guarantees.Way
+	fixedSeeds int // the seeds from 1 to this one run before a change lands
+	length     int // the events of one history
+	sideBySide int // most of a history's time is waiting
+}
+
+var searchPlans = []searchPlan{
+	{way: guarantees.Quick, fixedSeeds: 24, length: 100, sideBySide: 12},
+	{way: guarantees.Docker, fixedSeeds: 2, length: 60, sideBySide: 2},
+}
+
+// TestGuaranteesHoldInGeneratedHistories looks for a history that breaks a promise of docs/guarantees.md.
+func TestGuaranteesHoldInGeneratedHistories(t *testing.T) {
+	t.Parallel()
+	needContainerNames(t)
+	for _, plan := range searchPlans {
+		t.Run(string(plan.way), func(t *testing.T) {
+			t.Parallel()
+			s := &search{searchPlan: plan, deadline: time.Now().Add(*searchTime), counts: map[string]int{}}
+			var players sync.WaitGroup
+			for range plan.sideBySide {
+				players.Go(func() { s.play(t) })
+			}
+			players.Wait()
+			s.report(t)
+		})
+	}
+}
+
+// TestGuaranteesHoldInSavedHistories plays the short histories that have shown faults.
+func TestGuaranteesHoldInSavedHistories(t *testing.T) {
+	t.Parallel()
+	needContainerNames(t)
+	files, err := filepath.Glob(*historyFiles)
+	if err != nil || len(files) == 0 {
+		t.Fatalf("%s: no histories: %v", *historyFiles, err)
+	}
+	for _, plan := range searchPlans {
+		t.Run(string(plan.way), func(t *testing.T) {
+			t.Parallel()
+			if plan.way == guarantees.Docker {
+				harness.OnlyNightly(t, "an engine for each history")
+			}
+			for _, file := range files {
+				t.Run(filepath.Base(file), func(t *testing.T) {
+					t.Parallel()
+					replay(t, plan.way, file)
+				})
+			}
+		})
+	}
+}
+
+func needContainerNames(t *testing.T) {
+	t.Helper()
+	harness.NeedPlugin(t)
+	if harness.Suite.Version.Major < 29 {
+		harness.Note("left to Docker 29, which tells the plugin the names of containers: %s", t.Name())
+		t.Skip("needs Docker 29")
+	}
+}
+
+func replay(t *testing.T, way guarantees.Way, file string) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	history, err := guarantees.Parse(string(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	result := guarantees.Run(t, way, history, *patience)
+	if result.Violation != nil {
+		t.Fatalf("%v\n%s", result.Violation, result.Played)
+	}
+	if len(result.Played) != len(history) {
+		t.Errorf("only these events were possible:\n%s", result.Played)
+	}
+}
+
+// search hands out seeds, and counts what was played.
+type search struct {
+	searchPlan
+	deadline time.Time
+
+	mu                         sync.Mutex
+	seeds                      int // how many were handed out
+	histories, events, excused int
+	counts                     map[string]int // events by label
+}
+
+func (s *search) nextSeed() (seed int, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case time.Now().Before(s.deadline):
+		seed = int(rand.Int32())
+	case *searchTime == 0 && s.seeds < s.fixedSeeds:
+		seed = s.seeds + 1
+	default:
+		return 0, false
+	}
+	s.seeds++
+	return seed, true
+}
+
+func (s *search) play(t *testing.T) {
+	t.Helper()
+	for seed, ok := s.nextSeed(); ok; seed, ok = s.nextSeed() {
+		var result guarantees.Result
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			result = guarantees.Run(t, s.way, guarantees.Generate(seed, s.length), *patience)
+			s.count(result)
+			if result.Violation != nil {
+				t.Errorf("after %d events, %v", len(result.Played), result.Violation)
+			}
+		})
+		if result.Violation != nil {
+			result = s.shrink(t, result)
+			t.Errorf("seed %d, shrunk; to replay it, save it in e2e/testdata/histories:\n# %v\n%s", seed, result.Violation, result.Played)
+		}
+	}
+}
+
+// shrink returns the result of the shortest history that it finds to break the same guarantee.
+func (s *search) shrink(t *testing.T, shortest guarantees.Result) guarantees.Result {
+	t.Helper()
+	deadline := time.Now().Add(*shrinkTime)
+	guarantees.Shrink(shortest.Played, func(candidate guarantees.History) guarantees.History {
+		if time.Now().After(deadline) {
+			return nil
+		}
+		var result guarantees.Result
+		t.Run("shrink", func(t *testing.T) { result = guarantees.Run(t, s.way, candidate, shrinkPatience) })
+		if result.Violation == nil || result.Violation.Guarantee != shortest.Violation.Guarantee {
+			return nil
+		}
+		shortest = result
+		return result.Played
+	})
+	return shortest
+}
+
+func (s *search) count(result guarantees.Result) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.histories++
+	s.events += len(result.Played)
+	s.excused += result.Excused
+	for _, e := range result.Played {
+		s.counts[e.Label()]++
+	}
+}
+
+func (s *search) report(t *testing.T) {
+	t.Helper()
+	var counts []string
+	for _, label := range guarantees.Labels() {
+		counts = append(counts, fmt.Sprintf("%s %d", label, s.counts[label]))
+	}
+	harness.Note("%s: %d histories, %d events, %d excused refusals: %s", t.Name(), s.histories, s.events, s.excused, strings.Join(counts, ", "))
+}

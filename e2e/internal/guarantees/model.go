@@ -1,0 +1,214 @@
+//go:build e2e
+
+package guarantees
+
+import (
+	"slices"
+)
+
+// model is what exists after the events so far.
+type model struct {
+	networks   map[string]*network
+	containers map[string]*container
+	published  map[string]bool // the names for which weft publish was typed, and not weft unpublish
+
+	card                             string // the name of the host's network card
+	routerOff, cableOut, vlanMissing bool
+	firewall                         bool // the host has a firewall that drops forwarded packets
+}
+
+// network is a network that exists. Its spec follows weft policy set.
+type network struct {
+	networkSpec
+	card string // the card's name when the network was created
+}
+
+type container struct {
+	networks  []string // sorted
+	givenPort bool     // it has -p
+	running   bool
+	refused   bool // its last start failed; Docker may try again when it starts itself
+	forgotten bool // it has run since before the plugin was installed, so Docker cannot connect or disconnect it
+}
+
+// These are the names that the host's card has in turn.
+const (
+	firstCard  = "eth0"
+	secondCard = "enp1s0"
+)
+
+func newModel() *model {
+	return &model{
+		networks: map[string]*network{}, containers: map[string]*container{}, published: map[string]bool{}, card: firstCard,
+	}
+}
+
+func (c *container) isOn(network string) bool { return slices.Contains(c.networks, network) }
+
+func (c *container) isOnSegment(s segment) bool {
+	return slices.ContainsFunc(c.networks, func(name string) bool { return catalog[name].segment == s })
+}
+
+// gatewayNetwork returns the network with the container's default route and its published ports, or "".
+func (c *container) gatewayNetwork() string {
+	for _, name := range c.networks {
+		if !catalog[name].internal {
+			return name
+		}
+	}
+	return ""
+}
+
+// membersOf returns the containers of a network, running or not.
+func (m *model) membersOf(network string) []string {
+	return m.containersThat(func(c *container) bool { return c.isOn(network) })
+}
+
+func (m *model) runningContainers() []string {
+	return m.containersThat(func(c *container) bool { return c.running })
+}
+
+func (m *model) containersThat(match func(*container) bool) []string {
+	var names []string
+	for _, name := range containerNames {
+		if c := m.containers[name]; c != nil && match(c) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func (m *model) routerAnswers() bool { return !m.routerOff && !m.cableOut }
+
+// possible reports whether an event makes sense now.
+func (m *model) possible(e Event) bool {
+	n, c := m.networks[e.Network], m.containers[e.Container]
+	running := c != nil && c.running
+	switch e.Kind {
+	case up:
+		return n == nil && m.canCreate(catalog[e.Network])
+	case down, oneOff:
+		return n != nil
+	case policySet:
+		return n != nil && n.segment == ownBridge && n.closed != (e.Option == policyClosed)
+	case run:
+		return n != nil && c == nil && (e.Option != withPort || n.segment != guestVLAN)
+	case stop:
+		return running
+	case start:
+		return c != nil && !running
+	case remove:
+		return c != nil
+	case recreate:
+		return c != nil && e.Container != unnamed
+	case connect:
+		return n != nil && running && c.canConnect(e.Network)
+	case disconnect:
+		return running && !c.forgotten && c.isOn(e.Network) && len(c.networks) > 1
+	case publish:
+		return running && c.gatewayNetwork() != "" && !c.isOnSegment(homeLAN) && !c.isOnSegment(guestVLAN)
+	case unpublish:
+		return m.published[e.Container]
+	case routerOff, routerReset:
+		return !m.routerOff
+	case routerOn:
+		return m.routerOff
+	case cableOut:
+		return !m.cableOut
+	case cableIn:
+		return m.cableOut
+	case vlanMissing: // Linux deletes the interfaces of running containers with their parent.
+		users := m.containersThat(func(c *container) bool { return c.running && c.isOnSegment(guestVLAN) })
+		return !m.vlanMissing && len(users) == 0
+	case vlanBack:
+		return m.vlanMissing
+	default:
+		return true
+	}
+}
+
+func (m *model) canCreate(s networkSpec) bool {
+	for _, other := range m.networks {
+		if s.excludes(other.networkSpec) {
+			return false
+		}
+	}
+	return s.segment != guestVLAN || !m.vlanMissing
+}
+
+func (c *container) canConnect(network string) bool {
+	s := catalog[network]
+	if c.forgotten || c.isOn(network) || c.givenPort && s.segment == guestVLAN {
+		return false
+	}
+	return !slices.ContainsFunc(c.networks, func(name string) bool { return s.overlaps(catalog[name]) })
+}
+
+// apply records a possible event as if it succeeded.
+func (m *model) apply(e Event) {
+	c := m.containers[e.Container]
+	switch e.Kind {
+	case up:
+		m.networks[e.Network] = &network{networkSpec: catalog[e.Network], card: m.card}
+		m.firewall = m.firewall || catalog[e.Network].hostFirewall
+	case down:
+		for _, name := range m.membersOf(e.Network) {
+			delete(m.containers, name)
+		}
+		delete(m.networks, e.Network)
+	case policySet:
+		m.networks[e.Network].closed = e.Option == policyClosed
+	case run:
+		m.containers[e.Container] = &container{networks: []string{e.Network}, givenPort: e.Option == withPort, running: true}
+	case stop:
+		c.running = false
+	case start, recreate:
+		c.running = true
+		c.forgotten = false
+	case remove:
+		delete(m.containers, e.Container)
+	case connect:
+		c.networks = append(c.networks, e.Network)
+		slices.Sort(c.networks)
+	case disconnect:
+		c.networks = slices.DeleteFunc(c.networks, func(name string) bool { return name == e.Network })
+	case publish, unpublish:
+		m.published[e.Container] = e.Kind == publish
+	case pluginReinstalled:
+		for _, c := range m.containers {
+			c.forgotten = true
+		}
+	case dockerRestarted, dockerKilled, reboot, powerCut:
+		m.applyRestart(e.Option)
+	case routerOff, routerOn:
+		m.routerOff = e.Kind == routerOff
+	case cableOut, cableIn:
+		m.cableOut = e.Kind == cableOut
+	case vlanMissing, vlanBack:
+		m.vlanMissing = e.Kind == vlanMissing
+	case cardRenamed:
+		m.card = otherCardName(m.card)
+	case oneOff, pluginKilled, pluginSet, routerReset:
+	}
+}
+
+func (m *model) applyRestart(option string) {
+	for _, c := range m.containers {
+		c.forgotten = false
+	}
+	switch option {
+	case routerLate:
+		m.routerOff = false
+	case withoutVLAN:
+		m.vlanMissing = true
+	case newCardName:
+		m.card = otherCardName(m.card)
+	}
+}
+
+func otherCardName(card string) string {
+	if card == firstCard {
+		return secondCard
+	}
+	return firstCard
+}

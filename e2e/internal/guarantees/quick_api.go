@@ -1,0 +1,63 @@
+//go:build e2e
+
+package guarantees
+
+import (
+	"encoding/json"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+)
+
+// weft runs a command, and meanwhile serves the part of Docker's API with which commands look up names.
+func (q *quickEngine) weft(input string, args ...string) error {
+	socket := filepath.Join(q.host().Dir, "engine.sock")
+	listener, err := net.Listen("unix", socket)
+	if err != nil {
+		q.t.Fatal(err)
+	}
+	mux := http.NewServeMux()
+	responses := object{"/version": object{"Version": "29.6.0"}, "/networks": q.listNetworks(), "/containers/json": q.listContainers()}
+	for path, response := range responses {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(response) })
+	}
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: mux}}
+	server.Start()
+	defer server.Close()
+	_, err = runWeft(q.host(), socket, input, append(args, "--socket", q.plugin.adminSocket())...)
+	return err
+}
+
+func (q *quickEngine) listNetworks() []object {
+	list := []object{}
+	for _, n := range q.networks {
+		ipam := object{"Driver": harness.Driver, "Options": n.ipamOptions, "Config": []object{{"Subnet": n.pool}}}
+		if n.dockerIPAM {
+			ipam["Driver"] = "default"
+		}
+		list = append(list, object{"Id": n.id, "Name": n.name, "Driver": harness.Driver, "Internal": n.internal, "Options": n.options, "IPAM": ipam})
+	}
+	return list
+}
+
+func (q *quickEngine) listContainers() []object {
+	list := []object{}
+	for _, c := range q.containers {
+		networks := object{}
+		for _, name := range c.networks {
+			networks[name] = object{"NetworkID": q.networks[name].id}
+		}
+		for name, e := range c.endpoints {
+			networks[name] = object{"NetworkID": e.network.id, "EndpointID": e.id, "IPAddress": e.address.Addr()}
+		}
+		state := "running"
+		if c.sandbox == nil {
+			state = "exited"
+		}
+		list = append(list, object{"Id": c.id, "Names": []string{"/" + c.name}, "State": state, "NetworkSettings": object{"Networks": networks}})
+	}
+	return list
+}

@@ -1,0 +1,102 @@
+//go:build e2e
+
+package guarantees
+
+import (
+	"os"
+	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+)
+
+const (
+	hostName      = "host"
+	hostPrefix    = harness.Host4 + "/24"
+	vlanName      = "vlan10"
+	cameraAddress = "198.51.100.101"
+)
+
+// site is what surrounds the engine: the host's own network configuration, the LAN with its router, and a VLAN with a
+// camera.
+type site struct {
+	t      *testing.T
+	lan    *harness.LAN
+	dhcp   *harness.Dnsmasq
+	camera *harness.Machine
+}
+
+// quickARP is a script that makes a device check its neighbors often. Otherwise, a history would wait for a minute
+// whenever an announcement is lost because the cable is out.
+const quickARP = `
+cd /proc/sys/net/ipv4/neigh/eth0
+echo 100 >retrans_time_ms; echo 1000 >base_reachable_time_ms; echo 1 >delay_first_probe_time
+`
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	s := &site{t: t, lan: harness.NewLANOf(t, firstCard, harness.Client4+"/24"), camera: harness.NewMachine(t, "camera", "")}
+	// With this route, the router also tries the addresses of bridge networks.
+	s.sh(s.lan.Client, "ip route add default via "+harness.Host4+quickARP)
+	s.dhcp = s.lan.DHCP(t, firstCard, harness.Client4, "198.51.100.160", "198.51.100.171")
+	return s
+}
+
+func (s *site) sh(m *harness.Machine, script string) {
+	m.Net(s.t, "sh", "-ec", script)
+}
+
+// configure does what a host's own configuration does at boot, after the card has its address.
+func (s *site) configure(host *harness.Machine, m *model) {
+	host.Net(s.t, "ip", "route", "add", "default", "via", harness.Client4)
+	if m.cableOut {
+		s.setCable("down")
+	}
+	s.removeVLAN()
+	if !m.vlanMissing {
+		s.addVLAN(host)
+	}
+	if m.firewall {
+		s.loadFirewall(host)
+	}
+}
+
+// addVLAN gives the host an interface that has its card's MAC address and leads to another segment, as a VLAN interface
+// does. It is a veth, which every kernel has.
+func (s *site) addVLAN(host *harness.Machine) {
+	s.sh(s.camera, "ip link add eth0 address "+harness.CardMAC(cameraAddress)+" up type veth "+
+		"peer name "+vlanName+" address "+harness.CardMAC(harness.Host4)+" netns "+host.PID()+"\n"+
+		"ip addr add "+cameraAddress+"/24 dev eth0"+quickARP)
+	host.Net(s.t, "ip", "link", "set", vlanName, "up")
+}
+
+func (s *site) removeVLAN() { s.camera.DeletePort(s.t, "eth0") }
+
+// setCable sets the host's switch port "up" or "down".
+func (s *site) setCable(state string) {
+	s.lan.Wire.Net(s.t, "ip", "link", "set", "p-"+hostName, state)
+}
+
+func (s *site) renameCard(host *harness.Machine, name string) {
+	old := otherCardName(name)
+	s.sh(host, "ip link set "+old+" down; ip link set "+old+" name "+name+"; ip link set "+name+" up\n"+
+		"ip route add default via "+harness.Client4)
+}
+
+// loadFirewall loads the firewall of docs/firewall.md, without a rule for any port.
+func (s *site) loadFirewall(host *harness.Machine) {
+	host.Net(s.t, "nft", `table inet filter {
+		chain forward {
+			type filter hook forward priority 0; policy drop;
+			ct state established,related accept
+			meta mark and 0x10000000 != 0 accept
+		}
+	}`)
+}
+
+func (s *site) resetRouter() {
+	s.dhcp.Stop()
+	if err := os.Remove(s.dhcp.File("leases")); err != nil {
+		s.t.Fatal(err)
+	}
+	s.dhcp.Start(s.t)
+}
