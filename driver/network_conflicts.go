@@ -44,7 +44,7 @@ func (d *Driver) abandoned(o *network) bool {
 }
 
 // checkHostSubnets rejects a bridge whose subnet overlaps with one of the host's: the host would look for the devices
-// of that LAN on the bridge. A tenant may overlap with all but docker_gwbridge.
+// of that LAN on the bridge. The host has no route into a tenant; but see checkTenantSubnets.
 func (d *Driver) checkHostSubnets(ctx context.Context, n record.Network) error {
 	if n.Tenant != "" {
 		return d.checkGatewayBridge(ctx, n)

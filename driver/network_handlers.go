@@ -73,6 +73,11 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	if err := d.checkIPAMOptions(n, req); err != nil {
 		return err
 	}
+	if d.isNewNetwork(req) {
+		if err := d.checkTenantSubnets(ctx, n); err != nil {
+			return err
+		}
+	}
 	d.applyServerGateways(&n)
 	_, modern := req.Options[plugin.OptionEnableIPv4] // Engines that send this option, 28 and later, send GwAllocCheck too.
 	if err := d.settleGateways(ctx, &n, modern); err != nil {

@@ -53,6 +53,11 @@ func (d *Driver) setPolicy(ctx context.Context, n *network, p policy.Policy, set
 	if err := d.backends[rec.Mode].Validate(&rec); err != nil {
 		return err
 	}
+	if rec.Options.Bridge != "" && old.Options.Policy.Zero() && !p.Zero() {
+		if err := d.checkTenantSubnets(ctx, rec); err != nil {
+			return err
+		}
+	}
 	if err := d.checkRoutedDeny(rec); err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ func (d *Driver) checkGatewayBridge(ctx context.Context, n record.Network) error
 	}
 	for _, s := range n.Subnets {
 		if slices.ContainsFunc(links[gatewayBridge], s.Pool.Overlaps) {
-			return fmt.Errorf("subnet %s overlaps with %s, a tenant's way out; choose another --subnet, or use --internal", s.Pool, gatewayBridge)
+			return fmt.Errorf("subnet %s overlaps with %s, a tenant's way out; choose another --subnet", s.Pool, gatewayBridge)
 		}
 		if len(links[gatewayBridge]) == 0 && s.Pool.Overlaps(nextEnginePool(links)) {
 			return fmt.Errorf("subnet %s: Docker would use it for %s, a tenant's way out; choose another --subnet, or first run: "+

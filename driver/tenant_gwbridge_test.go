@@ -18,7 +18,6 @@ func TestTenantStaysOutOfGatewayBridge(t *testing.T) {
 	r.host.addressed = map[string][]netip.Prefix{gatewayBridge: prefixes("172.18.0.1/16")}
 	r.refused("CreateNetwork", createNetwork(net1, "172.18.5.0/24", ""), "overlaps with docker_gwbridge")
 	r.must("CreateNetwork", createNetwork(net1, "172.19.0.0/24", ""))
-	r.must("CreateNetwork", createNetwork(net2, "172.18.5.0/24", `{"egress":"none"}`))
 }
 
 func TestPublishGivesTenantsAdviceThatWorks(t *testing.T) {

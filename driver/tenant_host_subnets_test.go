@@ -1,0 +1,43 @@
+package driver
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/driver/policy"
+)
+
+func newTenantRig(t *testing.T) *rig {
+	t.Helper()
+	return newMemoryRig(t, func(config *Config) {
+		newFakeCluster().configure(config)
+		config.TenantOfNewNetwork = func(context.Context, string, netip.Prefix) (string, error) { return "red", nil }
+	})
+}
+
+func TestTenantOnBridgeStaysOutOfDockerSubnets(t *testing.T) {
+	r := newTenantRig(t)
+	for _, bridge := range []string{"docker0", gatewayBridge, "br-0123456789ab"} {
+		r.host.addressed = map[string][]netip.Prefix{bridge: prefixes("10.1.0.1/16")}
+		r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"egress":"none"}`), "overlaps with "+bridge)
+	}
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"macvlan","parent":"eth0.10"}`))
+}
+
+func TestTenantPolicyOnExistingBridgeStaysOutOfHostSubnets(t *testing.T) {
+	r := newTenantRig(t)
+	r.host.bridge("br0")
+	r.host.addressed = map[string][]netip.Prefix{"eth0": prefixes("10.1.0.10/24")}
+	r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"bridge":"br0","policy":"closed"}`), "overlaps with eth0")
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"bridge":"br0"}`))
+	closed := policy.Policy{Closed: true}
+	if err := r.d.SetPolicy(t.Context(), net1, closed); err == nil || !strings.Contains(err.Error(), "overlaps with eth0") {
+		t.Errorf("SetPolicy: %v, want a refusal", err)
+	}
+	r.host.addressed = map[string][]netip.Prefix{"br0": prefixes("10.1.0.10/24")}
+	if err := r.d.SetPolicy(t.Context(), net1, closed); err != nil {
+		t.Errorf("with the host on the bridge itself: %v", err)
+	}
+}
