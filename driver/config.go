@@ -94,6 +94,8 @@ type Config struct {
 		host
 		lan
 	}
+	// Links lists the host's links. If it is nil, networks know their parents by name alone.
+	Links func(context.Context) ([]datapath.LinkFacts, error)
 	// HostName selects this host's value in per-host options, such as parent=host1:eth0,host2:ens3.
 	HostName string
 	Cluster  cluster // Cluster is nil if no mode spans hosts.
@@ -189,6 +191,7 @@ func New(c Config) (*Driver, error) {
 	}
 	return &Driver{
 		nets: c.Networks, eps: c.Endpoints, kernel: c.Kernel, backends: c.Backends, host: c.Host,
+		links: c.Links, reconcileDue: make(chan struct{}, 1),
 		hasAddress: c.HasAddress, hostName: c.HostName, lan: c.Host, cluster: c.Cluster, swarm: c.Swarm, egress: c.Egress,
 		ipam: c.IPAM, log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: time.Now, started: time.Now(),
 		networks: map[string]*network{}, siblings: map[string][]*endpoint{}, lingers: map[datapath.MAC]time.Time{},

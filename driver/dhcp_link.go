@@ -3,13 +3,11 @@ package driver
 import (
 	"context"
 	"net/netip"
-
-	"github.com/weftnet/weft/driver/internal/parentchange"
 )
 
 // LinkToLAN returns the link that now leads to the LAN that the IPAM knows by the name lan. Another card may have taken
 // that name, so in is an address of the LAN, if one is known. It asks the kernel, because the engine requests an address
-// before the endpoint that makes a network follow its parent.
+// before the endpoint that makes a network follow its parent. It returns "" while that parent is missing.
 func (d *Driver) LinkToLAN(ctx context.Context, lan string, in netip.Addr) string {
 	known := in.IsValid() && !in.IsUnspecified()
 	if !known {
@@ -24,11 +22,14 @@ func (d *Driver) LinkToLAN(ctx context.Context, lan string, in netip.Addr) strin
 		if _, inSubnet := rec.Subnet(in); name != lan || known && !inSubnet {
 			continue
 		}
-		link, err := parentchange.Locate(ctx, d.host, rec, n.inUse.Load())
-		if err != nil || link.Name == "" {
-			return rec.Parent() // The caller reports what is wrong with it.
+		_, at, err := d.locateParent(ctx, n, d.hostLinks(ctx))
+		if err != nil {
+			return ""
 		}
-		return link.Name
+		if at.Link.Name == "" && at.Cause == "" { // The trunk has appeared, and repair creates the VLAN interface.
+			d.reconcileSoon()
+		}
+		return at.Link.Name
 	}
 	return lan
 }

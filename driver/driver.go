@@ -13,6 +13,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/weftnet/weft/driver/internal/parentchange"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
@@ -28,6 +29,8 @@ type Driver struct {
 	kernel        kernel
 	backends      map[string]mode.Backend
 	host          host
+	links         func(context.Context) ([]datapath.LinkFacts, error)
+	reconcileDue  chan struct{} // reconcileDue wakes Run.
 	hostName      string
 	lan           lan
 	cluster       cluster
@@ -111,6 +114,12 @@ type network struct {
 	keepTime time.Duration
 	// inUse is set while a network on a parent has endpoints; see host_subinterface_idle.go. Writers hold repairing.
 	inUse atomic.Bool
+	// parentID identifies the host's link below the network; see parent_identity.go. Writers hold repairing and Driver.mu.
+	parentID parentchange.Identity
+	// wrongParent is set while the record's parent may name a link on another segment. Repair creates nothing on it.
+	wrongParent atomic.Bool
+	// linkUnseen is set from the plugin's start until the parent or existing bridge is found; see late_link.go.
+	linkUnseen atomic.Bool
 	// parentAddrs has the parent's addresses as of the last reconciliation; see noteParentAddresses. hostWasOnLink is set
 	// once the parent has had an IPv4 address in the network's subnets.
 	parentAddrs   atomic.Pointer[[]netip.Addr]
@@ -217,6 +226,9 @@ func (d *Driver) networkState(n *network) datapath.State {
 	s := n.state
 	if n.releasesParent() && !n.inUse.Load() {
 		s.Children = nil
+	}
+	if n.wrongParent.Load() {
+		s.Parents, s.Children = nil, nil
 	}
 	s.Elements = append(s.Elements, n.table.Load().Network()...)
 	return s

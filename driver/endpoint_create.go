@@ -23,8 +23,9 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 	if err != nil {
 		return none, err
 	}
+	d.awaitLink(ctx, r.n)
 	if r.n.traits.Parent {
-		if r.netRec, _, err = d.followParent(ctx, r.n); err != nil {
+		if r.netRec, err = d.requireParent(ctx, r.n); err != nil {
 			return none, err
 		}
 	}

@@ -166,7 +166,8 @@ func TestNetworkFollowsRenamedOrBridgedParent(t *testing.T) {
 	// Another card in the same subnet may be on another LAN.
 	h.sh(`ip link set lan0 down; ip link set lan0 name enp1s0 up
 		ip link add other0 type veth peer name other1; ip addr add 10.9.0.11/24 dev other0`)
-	refused("lan0", "parent lan0 does not exist")
+	h.restart()
+	h.wantParent("enp1s0", "")
 	h.sh("ip addr add 10.9.0.10/24 dev enp1s0")
 	box, remove := h.run(t, net1, ep1, "20")
 	works("enp1s0", box)

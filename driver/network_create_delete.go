@@ -78,6 +78,9 @@ func (d *Driver) setUpNetwork(ctx context.Context, n *network) error {
 	if err := d.tryParent(ctx, n); err != nil {
 		return err
 	}
+	if err := d.identifyParent(ctx, n, d.hostLinks(ctx)); err != nil {
+		return err
+	}
 	if err := d.markOnLink(ctx, n); err != nil {
 		return err
 	}
@@ -209,6 +212,9 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 		if err := d.nets.Delete(ctx, antispoofPrefix+n.rec.ID); err != nil {
 			return err
 		}
+	}
+	if err := d.deleteParentIdentity(ctx, n); err != nil {
+		return err
 	}
 	if err := d.unmarkOnLink(ctx, n); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -10,7 +11,6 @@ import (
 	"github.com/weftnet/weft/driver/internal/parentchange"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
-	"github.com/weftnet/weft/internal/datapath"
 )
 
 // lanLink returns the link that leads to the network's LAN, or "". Traits.LAN keeps the name that the user gave, because
@@ -36,73 +36,75 @@ func (d *Driver) networksOnParents() (list []*network) {
 
 // followParents lets all networks follow their parents, and the parents' addresses. No lock is held.
 func (d *Driver) followParents(ctx context.Context) (err error) {
+	h := d.hostLinks(ctx)
 	for _, n := range d.networksOnParents() {
-		rec, link, failure := d.followParent(ctx, n)
-		if failure == nil {
-			n.noteParentAddresses(rec, link)
+		rec, at, failure := d.followParent(ctx, n, h)
+		if failure == nil && d.lockNetwork(n, n.mu.RLocker()) {
+			failure = d.identifyParent(ctx, n, h)
+			n.mu.RUnlock()
+			n.noteParentAddresses(rec, at.Link)
 		}
 		err = join(err, failure)
 	}
 	return err
 }
 
+// locateParent returns a network's record, and where its parent is now. It changes nothing.
+func (d *Driver) locateParent(ctx context.Context, n *network, h parentchange.Host) (record.Network, parentchange.Location, error) {
+	d.mu.Lock()
+	rec, id := n.rec, n.parentID
+	d.mu.Unlock()
+	at, err := parentchange.Locate(ctx, h, rec, id, n.inUse.Load())
+	return rec, at, err
+}
+
+// requireParent lets a network follow its parent, and returns an error if that takes no containers. No lock is held.
+func (d *Driver) requireParent(ctx context.Context, n *network) (record.Network, error) {
+	rec, at, err := d.followParent(ctx, n, d.hostLinks(ctx))
+	return rec, cmp.Or(err, at.Err())
+}
+
 // explainByParent returns an error that says what has changed if the network's parent is unusable, and else failure.
-// The network is locked.
 func (d *Driver) explainByParent(ctx context.Context, n *network, failure error) error {
 	if !n.traits.Parent {
 		return failure
 	}
-	link, _, err := d.host.Link(ctx, n.rec.Parent())
-	if err != nil {
-		return join(failure, err)
-	}
-	cause, remedy, err := d.unusableParent(ctx, n.rec, link)
-	if cause != "" {
-		return fmt.Errorf("%s; %s", cause, remedy)
-	}
-	return join(failure, err)
-}
-
-// unusableParent says why a network's parent takes no containers, and what to do. Both are "" if it takes them.
-func (d *Driver) unusableParent(ctx context.Context, rec record.Network, link datapath.LinkFacts) (cause, remedy string, err error) {
-	if !parentchange.OnOwnVLAN(rec) {
-		cause, remedy = parentchange.Unusable(rec, link)
-		return cause, remedy, nil
-	}
-	trunk, err := parentchange.Trunk(ctx, d.host, rec)
-	if err == nil && trunk == "" {
-		cause, remedy = parentchange.MissingTrunk(rec)
-	}
-	return cause, remedy, err
+	_, at, err := d.locateParent(ctx, n, d.hostLinks(ctx))
+	return cmp.Or(at.Err(), join(failure, err))
 }
 
 // followParent moves a network to the link that has replaced its parent, if any. It returns the record and the parent
 // after that. No lock is held.
-func (d *Driver) followParent(ctx context.Context, n *network) (record.Network, datapath.LinkFacts, error) {
-	d.mu.Lock()
-	rec := n.rec
-	d.mu.Unlock()
-	link, err := parentchange.Locate(ctx, d.host, rec, n.inUse.Load())
-	if parentchange.InIPv4Subnet(rec, link) {
+func (d *Driver) followParent(ctx context.Context, n *network, h parentchange.Host) (record.Network, parentchange.Location, error) {
+	rec, at, err := d.locateParent(ctx, n, h)
+	if err != nil {
+		return rec, at, err
+	}
+	if parentchange.InIPv4Subnet(rec, at.Link) {
 		n.hostWasOnLink.Store(true)
 	}
-	lowest := link.Name
-	if err == nil && parentchange.OnOwnVLAN(rec) {
-		lowest, err = parentchange.Trunk(ctx, d.host, rec)
+	if at.Cause == "" {
+		n.linkUnseen.Store(false)
 	}
-	if err != nil || lowest == "" || lowest == rec.Parents[0].Name {
-		return rec, link, err
+	if at.Lowest == "" || at.Lowest == rec.Parents[0].Name {
+		n.wrongParent.Store(at.NameTaken)
+		return rec, at, nil
 	}
 	d.change.Lock()
 	defer d.change.Unlock()
 	if !d.lockNetwork(n, &n.mu) {
-		return rec, link, nil
+		return rec, at, nil
 	}
 	defer n.mu.Unlock()
-	if slices.Equal(n.rec.Parents, rec.Parents) { // Otherwise another call has moved the network meanwhile.
-		err = d.moveToParent(ctx, n, lowest)
+	if !slices.Equal(n.rec.Parents, rec.Parents) { // Another call has moved the network meanwhile.
+		return n.rec, at, nil
 	}
-	return n.rec, link, err
+	err = d.moveToParent(ctx, n, at.Lowest)
+	n.wrongParent.Store(err != nil && !n.inUse.Load()) // The links of running containers are on the right parent.
+	if err == nil {
+		err = d.identifyParent(ctx, n, h)
+	}
+	return n.rec, at, err
 }
 
 // moveToParent records another parent, or trunk of its VLAN. The caller holds d.change and the network's write lock.
@@ -134,20 +136,17 @@ func (d *Driver) moveToParent(ctx context.Context, n *network, name string) erro
 // describeParent adds the state of a network's parent to its status.
 func (d *Driver) describeParent(ctx context.Context, n *network, s *status.Network) error {
 	d.mu.Lock()
-	rec, endpoints := n.rec, n.holding()
+	endpoints := n.holding()
 	d.mu.Unlock()
-	link, err := parentchange.Locate(ctx, d.host, rec, n.inUse.Load())
+	rec, at, err := d.locateParent(ctx, n, d.hostLinks(ctx))
 	if err != nil {
 		return err
 	}
+	link, cause, remedy := at.Link, at.Cause, at.Remedy
 	if link.Name != "" {
 		s.Link = link.Name
 	}
 	s.Check(n.traits, link, link.Name != "")
-	cause, remedy, err := d.unusableParent(ctx, rec, link)
-	if err != nil {
-		return err
-	}
 	joinedOnLink := slices.ContainsFunc(endpoints, func(e record.Endpoint) bool { return slices.ContainsFunc(e.Host, netip.Addr.Is4) })
 	if cause == "" && s.Warning == "" && !n.traits.Routed && (joinedOnLink || n.hostWasOnLink.Load()) {
 		cause, remedy = parentchange.Renumbered(rec, link)

@@ -3,7 +3,6 @@ package driver
 import (
 	"net"
 	"net/netip"
-	"strings"
 	"testing"
 
 	wire "github.com/docker/go-plugins-helpers/network"
@@ -58,9 +57,6 @@ func TestRoutedAndVLANNetworksFollowCard(t *testing.T) {
 			// As after a reboot, weft's VLAN interface is gone. The host's own one has the card's MAC address.
 			h.sh(`ip link del eth7.10 || true; ip link set eth7 down; ip link set eth7 name enp1s0 up
 				ip link add link enp1s0 name guests up type vlan id 30; ip addr add 10.6.0.10/24 dev guests`)
-			if err := h.create(net1, ep1, "20"); err == nil || !strings.Contains(err.Error(), "ip link set NEW name eth7") {
-				t.Errorf("CreateEndpoint: %v, want the command that restores the name", err)
-			}
 			h.change("ip addr add 10.7.0.10/24 dev enp1s0")
 			works(c.renamed)
 

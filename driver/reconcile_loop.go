@@ -38,6 +38,7 @@ func (d *Driver) Run(ctx context.Context) error {
 			d.reclaimDuePorts(ctx)
 			continue
 		case <-tick.C:
+		case <-d.reconcileDue:
 		case <-d.damaged:
 			if time.Since(before) > 10*maxWait {
 				wait = minWait
@@ -62,6 +63,14 @@ func (d *Driver) Run(ctx context.Context) error {
 			d.log.WithError(err).Warn("repair is not complete")
 		}
 		last = text
+	}
+}
+
+// reconcileSoon wakes Run. It does not block.
+func (d *Driver) reconcileSoon() {
+	select {
+	case d.reconcileDue <- struct{}{}:
+	default:
 	}
 }
 

@@ -79,12 +79,16 @@ func (d *Driver) load(ctx context.Context) error {
 		// The CreateNetwork of a pending network never succeeded, so the engine does not have the network.
 		n := d.newNetwork(rec)
 		n.deleting = rec.Pending
+		n.linkUnseen.Store(n.traits.Parent || rec.Options.Bridge != "" && rec.Options.OVS() == "")
 		networks[rec.ID] = n
 		if !n.deleting {
 			d.openServers(rec)
 		}
 	}
 	if err := d.loadAntispoof(ctx, networks); err != nil {
+		return err
+	}
+	if err := d.loadParentIdentities(ctx, networks); err != nil {
 		return err
 	}
 	if err := d.loadOnLink(ctx, networks); err != nil {

@@ -18,8 +18,6 @@ func TestDHCPFollowsRenamedOrBridgedParent(t *testing.T) {
 	before := l.request(id, "", "")
 
 	l.host.Exec("sh", "-ec", "ip link set lan0 down; ip link set lan0 name enp1s0 up")
-	l.contains("without an address", l.request(id, "", ""), "if it was renamed, give it an address")
-	l.host.Exec("ip", "address", "add", "10.77.0.5/24", "dev", "enp1s0")
 	l.contains("renamed", l.request(id, "", "web"), "10.77.0.")
 	l.release(id, before)
 	granted(t, server, 1)

@@ -30,6 +30,7 @@ type LinkFacts struct {
 	Other      bool // whether another instance of weft created the link
 	MTU        int  // the MTU in bytes
 	MAC        MAC
+	VLAN       int    // the ID of a VLAN interface
 	Master     string // the bridge or bond that the link is a port of
 	Addrs      []netip.Prefix
 	Tentative  int // how many of Addrs have not passed duplicate address detection

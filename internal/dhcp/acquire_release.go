@@ -33,6 +33,7 @@ const (
 // Client requests leases. The zero value is ready to use and safe for concurrent use. A host needs only one Client.
 type Client struct {
 	// Locate, if set, returns the link that has replaced a link, or else the same name. in is an address of its LAN, if known.
+	// It returns "" if the link is missing, whichever link has its name.
 	Locate func(ctx context.Context, link string, in netip.Addr) string
 
 	waits []time.Duration // retransmission timeouts, which tests shorten; nil means the default
@@ -70,7 +71,7 @@ func (c *Client) Offer(ctx context.Context, link string, s Identity, six bool) (
 // addresses (IA_NA).
 //
 // It returns within 8 s, or within 24 s as long as a server replies to other clients on that link, or within the
-// client's Patience, if set. Before that, a link that is down or has no carrier gets 8 s to come up. If a server offers
+// client's Patience, if set. Before that, a link that is missing, down or without carrier gets 8 s. If a server offers
 // another address than want, it has refused (ErrRefused). Other unsuitable replies are ignored; if no suitable reply
 // follows, the error is ErrSilent.
 func (c *Client) Acquire(ctx context.Context, link string, s Identity, want netip.Addr, within netip.Prefix) (Lease, error) {

@@ -38,7 +38,7 @@ func TestAcquireExplainsWhyLinkIsUnusable(t *testing.T) {
 			t.Errorf("%s: %v; want %q", link, err, want)
 		}
 	}
-	check(noRetryClient(), "none0", lan4, "DHCP on none0: there is no such link; check the name, or set --subnet if")
+	check(shortTimeoutClient(), "none0", lan4, "DHCP on none0: there is no such link; check the name, or set --subnet if")
 	check(noRetryClient(), "a-name-that-is-too-long", lan4, "is not the name of a link")
 	check(noRetryClient(), "lo", lan4, "the link is not Ethernet")
 
@@ -62,6 +62,12 @@ func TestAcquireWaitsForLateCarrier(t *testing.T) {
 	host.Exec("ip", "link", "set", "lan0", "down")
 	if _, err := noRetryClient().Offer(bounded(t), "lan0", identity(1), false); !errors.Is(err, ErrLinkNotReady) {
 		t.Errorf("an offer on a link that is down: %v", err)
+	}
+	for _, missing := range []string{"none0", ""} {
+		c := &Client{Locate: func(context.Context, string, netip.Addr) string { return missing }}
+		if _, err := c.Offer(bounded(t), "lan0", identity(1), false); !errors.Is(err, ErrLinkNotReady) {
+			t.Errorf("an offer on the missing link %q: %v", missing, err)
+		}
 	}
 	done := make(chan Lease, 1)
 	go host.Do(func() {

@@ -49,8 +49,7 @@ func usable(fd int, link string) (int, error) {
 	}
 	switch {
 	case errors.Is(err, unix.ENODEV):
-		return 0, errors.New("there is no such link; check the name, or set --subnet if the network is to create the link (a VLAN); " +
-			"if it was renamed, give it an address in the subnet")
+		return 0, notYet("there is no such link; check the name, or set --subnet if the network is to create the link (a VLAN)")
 	case err != nil:
 		return 0, fmt.Errorf("look up link: %w", err)
 	case flags&unix.IFF_LOOPBACK != 0 || hardware != unix.ARPHRD_ETHER:

@@ -94,7 +94,8 @@ func (k *Kernel) Link(ctx context.Context, name string) (f datapath.LinkFacts, o
 	if err != nil {
 		return f, false, err
 	}
-	f = datapath.LinkFacts{Name: x.Name, Kind: x.Kind, Ours: x.Ours(), Other: x.Another(), Up: x.Up, MTU: x.MTU, MAC: x.MAC, Addrs: addrs[x.Index]}
+	f = factsOf(x)
+	f.Addrs = addrs[x.Index]
 	f.Tentative = tentative
 	if f.Strict, err = k.sysctl.Strict(name); err != nil {
 		return f, false, err
@@ -112,6 +113,29 @@ func (k *Kernel) Link(ctx context.Context, name string) (f datapath.LinkFacts, o
 		}
 	}
 	return f, true, nil
+}
+
+// Links returns all links of the host, without their addresses and rp_filter.
+func (k *Kernel) Links(ctx context.Context) ([]datapath.LinkFacts, error) {
+	all, err := k.links.List(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list links: %w", err)
+	}
+	names := make(map[int]string, len(all))
+	for _, x := range all {
+		names[x.Index] = x.Name
+	}
+	list := make([]datapath.LinkFacts, len(all))
+	for i, x := range all {
+		list[i] = factsOf(x)
+		list[i].Master = names[x.Master]
+	}
+	return list, nil
+}
+
+// factsOf returns the properties of a link that need no further query.
+func factsOf(x rtnl.Link) datapath.LinkFacts {
+	return datapath.LinkFacts{Name: x.Name, Kind: x.Kind, Ours: x.Ours(), Other: x.Another(), Up: x.Up, MTU: x.MTU, MAC: x.MAC, VLAN: x.VLAN()}
 }
 
 // AllSubInterfaces returns the macvlan and ipvlan interfaces in all network namespaces to which a sub-interface of weft

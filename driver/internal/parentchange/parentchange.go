@@ -13,74 +13,127 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// host looks up the host's links.
-type host interface {
-	Link(ctx context.Context, name string) (datapath.LinkFacts, bool, error)
-	Addressed(ctx context.Context, in ...netip.Prefix) (map[string][]netip.Prefix, error)
+// Host looks up the host's links. Links may omit their addresses.
+type Host struct {
+	Link  func(ctx context.Context, name string) (datapath.LinkFacts, bool, error)
+	Links func() ([]datapath.LinkFacts, error)
 }
 
-// Locate returns the network's parent, or the link that has replaced it. The result has no Name if there is neither. A
-// network that is in use stays on its parent as long as that is usable.
-func Locate(ctx context.Context, h host, n record.Network, inUse bool) (datapath.LinkFacts, error) {
-	current, exists, err := h.Link(ctx, n.Parent())
-	if exists {
-		current.Name = n.Parent() // the user may have given an alternative name
-	}
-	if err != nil || !onHostLink(n) {
-		return current, err
-	}
-	usable := exists && current.Master == ""
-	if usable && (inUse || n.Parent() == n.Options.Parent || onLAN(n, current.Addrs)) {
-		return current, nil
-	}
-	list, err := successors(ctx, h, n, current.Master)
-	if err != nil || len(list) != 1 {
-		return current, err
-	}
-	return list[0], nil
+// Location says where a network's parent is now.
+type Location struct {
+	// Link is the parent. It has no Name if it is missing, or if weft has yet to create it.
+	Link datapath.LinkFacts
+	// Lowest is the name for the first of the record's Parents, or "" if that link is missing.
+	Lowest string
+	// NameTaken is set if the parent is missing, and the record's name leads to another link.
+	NameTaken bool
+	// Cause says why the network takes no containers, and Remedy what to do. Both are "" if it takes them.
+	Cause, Remedy string
 }
 
-// successors returns the links that have an address in the network's subnets, and are the parent's master, or have the
-// name or the MAC address of the first parent. Neither proves the LAN alone: two LANs may have one subnet, and a card's
-// VLANs share its MAC address. A routed network has other subnets than its LAN, so any address counts there.
-func successors(ctx context.Context, h host, n record.Network, master string) (list []datapath.LinkFacts, err error) {
-	var pools []netip.Prefix
-	for _, s := range n.Subnets {
-		pools = append(pools, s.Pool)
+// Err returns Cause and Remedy as an error, or nil.
+func (at Location) Err() error {
+	if at.Cause == "" {
+		return nil
 	}
-	if routed(n) {
-		pools = nil
+	return fmt.Errorf("%s; %s", at.Cause, at.Remedy)
+}
+
+// OnOwnVLAN reports whether the network's parent is a VLAN interface that weft created.
+func OnOwnVLAN(n record.Network) bool { return len(n.Parents) > 1 }
+
+// Locate finds a network's parent by its stored identity, which may be zero. inUse means that the network has endpoints.
+func Locate(ctx context.Context, h Host, n record.Network, stored Identity, inUse bool) (Location, error) {
+	if !n.Parents[0].Existing {
+		dummy, _, err := h.Link(ctx, n.Parent())
+		return Location{Link: dummy, Lowest: n.Parent()}, err
 	}
-	addressed, err := h.Addressed(ctx, pools...)
+	id, err := identityOf(ctx, h, n, stored)
 	if err != nil {
-		return nil, err
+		return Location{}, err
 	}
-	for name, addrs := range addressed {
-		link, exists, err := h.Link(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		sameMAC := createdOn(n, link.MAC)
-		if routed(n) {
-			sameMAC = sameCard(n, n.Options.Parent, link)
-		}
-		related := name == master || name == n.Options.Parent || sameMAC
-		if exists && related && onLAN(n, addrs) && parent.Usable(link, false) == nil {
-			list = append(list, link)
+	link, name, err := id.find(ctx, h)
+	if err != nil {
+		return Location{}, err
+	}
+	link.Name = name
+	if OnOwnVLAN(n) {
+		return onTrunk(ctx, h, n, link)
+	}
+	if link, err = masterOf(ctx, h, n, link); err != nil {
+		return Location{}, err
+	}
+	if id.Name != n.Parent() && link.Name != n.Parent() {
+		if link, err = leaveMaster(ctx, h, n, link, inUse); err != nil {
+			return Location{}, err
 		}
 	}
-	return list, nil
+	if link.Name == "" {
+		return missing(ctx, h, n.Parent())
+	}
+	at := Location{Link: link, Lowest: link.Name}
+	if link.Master != "" {
+		at.Cause = fmt.Sprintf("parent %s has become a port of %s", link.Name, link.Master)
+		at.Remedy = fmt.Sprintf("give %s an address in the LAN's subnet, or create the network again with -o parent=%[1]s", link.Master)
+	}
+	return at, nil
 }
 
-// createdOn reports whether the parent had this MAC address when the network was created. The record has its hash.
-func createdOn(n record.Network, mac datapath.MAC) bool {
-	trial := n
-	trial.Identify(mac)
-	return trial.OwnMAC == n.OwnMAC
+// onTrunk locates a VLAN interface that weft creates. A trunk that has joined a bridge remains the trunk: Linux gives its
+// tagged frames to its VLAN interfaces first.
+func onTrunk(ctx context.Context, h Host, n record.Network, trunk datapath.LinkFacts) (Location, error) {
+	if trunk.Name == "" {
+		return missing(ctx, h, n.Parents[0].Name)
+	}
+	vlan, exists, err := h.Link(ctx, n.Parent())
+	at := Location{Link: vlan, Lowest: trunk.Name}
+	if !exists && !trunk.Up { // Linux sets up no VLAN interface on such a link.
+		at.Cause = fmt.Sprintf("parent %s is down", trunk.Name)
+		at.Remedy = fmt.Sprintf("ip link set %s up", trunk.Name)
+	}
+	return at, err
 }
 
-// onHostLink reports whether the network's parent is a link that weft did not create.
-func onHostLink(n record.Network) bool { return len(n.Parents) == 1 && n.Parents[0].Existing }
+// masterOf returns the highest bridge or bond above a link if the network can use that, and else the link.
+func masterOf(ctx context.Context, h Host, n record.Network, link datapath.LinkFacts) (top datapath.LinkFacts, err error) {
+	top = link
+	for top.Master != "" {
+		if top, _, err = h.Link(ctx, top.Master); err != nil {
+			return link, err
+		}
+	}
+	if top.Name == n.Parent() || onLAN(n, top.Addrs) && parent.Usable(top, false) == nil {
+		return top, nil
+	}
+	return link, nil
+}
+
+// leaveMaster chooses between a link and the bridge or bond into which the network has followed it, and of which it is no
+// port now. The network returns only after the host's address: at boot, a sub-interface would keep the link from joining.
+func leaveMaster(ctx context.Context, h Host, n record.Network, link datapath.LinkFacts, inUse bool) (datapath.LinkFacts, error) {
+	master, exists, err := h.Link(ctx, n.Parent())
+	if err != nil || exists && isCard(master) { // A card has no ports.
+		return link, err
+	}
+	active := exists && master.Master == "" && (inUse || onLAN(n, master.Addrs))
+	if active || !onLAN(n, link.Addrs) {
+		return master, nil
+	}
+	return link, nil
+}
+
+// missing returns the Location of a parent that was not found.
+func missing(ctx context.Context, h Host, name string) (Location, error) {
+	_, taken, err := h.Link(ctx, name)
+	at := Location{NameTaken: taken, Cause: fmt.Sprintf("parent %s does not exist", name)}
+	at.Remedy = fmt.Sprintf("plug in or create %s; if it was renamed, run: ip link set NEW name %[1]s, "+
+		"or create the network again with another -o parent=", name)
+	if taken {
+		at.Cause += ", and another card of this host has its name"
+		at.Remedy = "plug in the missing card, or create the network again to use the other"
+	}
+	return at, err
+}
 
 // routed reports whether the network is in one of ipvlan's layer 3 modes.
 func routed(n record.Network) bool { return n.Options.SubMode == "l3" || n.Options.SubMode == "l3s" }
@@ -98,24 +151,6 @@ func inSubnet(n record.Network, addrs []netip.Prefix) bool {
 		_, ok := n.Subnet(p.Addr())
 		return ok
 	})
-}
-
-// Unusable says why the link that Locate returned takes no containers, and what to do. Both are "" if it takes them.
-func Unusable(n record.Network, link datapath.LinkFacts) (cause, remedy string) {
-	switch {
-	case !onHostLink(n):
-	case link.Name == "":
-		cause = fmt.Sprintf("parent %s does not exist", n.Parent())
-		remedy = fmt.Sprintf("plug in or create %s; if it was renamed, give it an address in the network's subnet, "+
-			"or create the network again with another -o parent=", n.Parent())
-		if routed(n) {
-			remedy = restoreName(n.Parent())
-		}
-	case link.Master != "":
-		cause = fmt.Sprintf("parent %s has become a port of %s", link.Name, link.Master)
-		remedy = fmt.Sprintf("give %s an address in the LAN's subnet, or create the network again with -o parent=%[1]s", link.Master)
-	}
-	return cause, remedy
 }
 
 // routableIPv4 returns a link's IPv4 addresses, except those that DHCP clients take while they have no lease.

@@ -64,6 +64,9 @@ type Link struct {
 // Ours reports whether this instance created the link.
 func (l Link) Ours() bool { return l.mine }
 
+// VLAN returns the ID of a VLAN interface, and 0 for other links.
+func (l Link) VLAN() int { return l.vlan }
+
 // Another reports whether another instance created the link.
 func (l Link) Another() bool { return !l.mine && l.Group>>24 == datapath.Group>>24 }
 

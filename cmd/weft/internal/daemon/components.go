@@ -146,7 +146,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		Egress:   p.egress,
 		DNS:      p.dns,
 		Networks: p.weft, Endpoints: p.run, RecordsLost: lost, Kernel: p.kernel, Damaged: p.kernel.Damaged(), HasAddress: p.kernel.Bindable,
-		Host: p.kernel, HostName: name, Cluster: p.cluster, RoutedGroups: p.cluster, Log: log,
+		Host: p.kernel, Links: p.kernel.Links, HostName: name, Cluster: p.cluster, RoutedGroups: p.cluster, Log: log,
 		HookDue: p.kernel.HookDue(), HostFirewall: s.hostFirewall == "true",
 		IPAM: driver.IPAM{
 			TenantOfNewNetwork: p.tenantOfNewNetwork, PoolsOf: p.poolsOf,

@@ -1,0 +1,82 @@
+package driver
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	wire "github.com/docker/go-plugins-helpers/network"
+	"github.com/sirupsen/logrus"
+	logtest "github.com/sirupsen/logrus/hooks/test"
+
+	"github.com/weftnet/weft/internal/plugin"
+)
+
+func TestNetworkStaysOffOtherSegmentWhileParentIsMissing(t *testing.T) {
+	for name, c := range map[string]struct{ mac, loss string }{
+		"same MAC address": {"02:00:00:00:00:10", "ip link del lan0"},
+		"same name":        {"02:00:00:00:00:11", "ip link del lan0; ip link set other0 name lan0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newChangingHost(t, "macvlan")
+			h.change("ip link add other0 address " + c.mac + " type veth peer name other1; ip addr add 10.9.0.11/24 dev other0")
+			h.sh(c.loss)
+			h.restart()
+			if err := h.create(net1, ep1, "20"); err == nil || !strings.HasPrefix(err.Error(), "parent lan0 does not exist") {
+				t.Fatalf("CreateEndpoint: %v, want a refusal", err)
+			}
+			if s, err := h.d.Status(t.Context()); err != nil || !strings.HasPrefix(s.Networks[0].Warning, "parent lan0 does not exist") {
+				t.Errorf("status: %+v, %v; want a warning", s.Networks, err)
+			}
+			if link := h.d.LinkToLAN(t.Context(), "lan0", netip.MustParseAddr("10.9.0.0")); link != "" {
+				t.Errorf("DHCP uses %s", link)
+			}
+
+			h.sh("ip link add enp1s0 address 02:00:00:00:00:10 up type veth peer name lan1")
+			h.router.Take("lan1", "eth0", netip.MustParsePrefix("10.9.0.1/24"))
+			box, _ := h.run(t, net1, ep1, "20")
+			wantReached(t, "with the router on the link", true, connection{box, "10.8.0.1:22"})
+			h.wantParent("enp1s0", "")
+		})
+	}
+}
+
+// onWait is a log hook that runs when a call begins to wait.
+type onWait func()
+
+func (onWait) Levels() []logrus.Level { return logrus.AllLevels }
+
+func (f onWait) Fire(e *logrus.Entry) error {
+	if strings.HasPrefix(e.Message, "waiting for") {
+		f()
+	}
+	return nil
+}
+
+func TestCreateEndpointWaitsForLateLinkAtBoot(t *testing.T) {
+	for mode, option := range map[string]string{"macvlan": "parent", "bridge": "bridge"} {
+		t.Run(mode, func(t *testing.T) {
+			const plugIn = "ip link add late0 up type bridge"
+			h := newChangingHost(t, "macvlan")
+			h.sh(plugIn)
+			options := map[string]any{"mode": mode, option: "late0", "probe": "false"}
+			_, err := h.d.handleCreateNetwork(t.Context(), wire.CreateNetworkRequest{
+				NetworkID: net2, Options: map[string]any{plugin.OptionGeneric: options}, IPv4Data: []*wire.IPAMData{{Pool: "10.5.0.0/24"}},
+			})
+			h.ok("CreateNetwork", err)
+			h.sh("ip link del late0")
+			h.restart()
+			log, _ := logtest.NewNullLogger()
+			log.AddHook(onWait(func() { h.sh(plugIn) }))
+			h.d.log = log
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			defer cancel()
+			_, err = h.d.handleCreateEndpoint(ctx, plugin.CreateEndpointRequest{
+				NetworkID: net2, EndpointID: ep1, Interface: &wire.EndpointInterface{Address: "10.5.0.20/24"},
+			})
+			h.ok("CreateEndpoint", err)
+		})
+	}
+}
