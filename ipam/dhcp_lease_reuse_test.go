@@ -296,3 +296,17 @@ func TestExpiredRetainedLeasesAreDeleted(t *testing.T) {
 		t.Errorf("%d records of leases, want the unexpired one", n)
 	}
 }
+
+// Before Docker 29, requests have no names. The container without --ip starts first, after each of two power cuts.
+func TestRetainedLeaseOfExplicitAddressGoesToNoOtherContainer(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.startContainer("", firstLeased, firstLeased)
+	l.startContainer("", "", secondLeased)
+	for range 2 {
+		l.reboot(time.Minute, dhcp.ErrSilent)
+		l.stopContainers(firstLeased, secondLeased)
+		l.startContainer("", "", secondLeased)
+		l.startContainer("", "", noServer)
+		l.startContainer("", firstLeased, firstLeased)
+	}
+}

@@ -236,7 +236,7 @@ func (i *IPAM) holdOffer(ctx context.Context, q *leaseRequest, r addressRequest,
 				return err
 			}
 		}
-		q.held = &leases.Lease{Record: q.record, Asking: true}
+		q.held = &leases.Lease{Record: q.record, Asking: true, Explicit: r.want.IsValid()}
 		q.held.Took(offer)
 		q.busy = p.beginWrite(a)
 		p.Take(a)

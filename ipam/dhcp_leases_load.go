@@ -11,8 +11,8 @@ import (
 )
 
 // loadLeases reads the leases. The cleanup loop releases those without an address record, unless a name keeps them.
-// Until then, their addresses are taken.
-func (i *IPAM) loadLeases(ctx context.Context, pools map[space.Pool]*pool) error {
+// Until then, their addresses are taken. explicit has the addresses that were requested with --ip.
+func (i *IPAM) loadLeases(ctx context.Context, pools map[space.Pool]*pool, explicit map[holding]bool) error {
 	all, err := i.dhcp.Load(ctx)
 	if err != nil {
 		return err
@@ -41,6 +41,7 @@ func (i *IPAM) loadLeases(ctx context.Context, pools map[space.Pool]*pool) error
 		}
 		for _, l := range list {
 			a := l.Lease.Address.Addr()
+			l.Explicit = explicit[holding{p, a}]
 			if pools[id.Pool] != nil && !p.Taken(a) {
 				if p.keeps(l) {
 					if p.leases.Retain(l) {

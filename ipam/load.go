@@ -66,10 +66,11 @@ func (i *IPAM) Load(ctx context.Context) error {
 		pools[k] = i.newPool(t)
 		i.recall(pools[k])
 	}
-	if err := i.loadAddresses(ctx, pools); err != nil {
+	explicit := map[holding]bool{}
+	if err := i.loadAddresses(ctx, pools, explicit); err != nil {
 		return err
 	}
-	if err := i.loadLeases(ctx, pools); err != nil {
+	if err := i.loadLeases(ctx, pools, explicit); err != nil {
 		return err
 	}
 	i.mu.Lock()
@@ -84,12 +85,15 @@ func (i *IPAM) Load(ctx context.Context) error {
 	return nil
 }
 
-// loadAddresses loads the stored addresses into their pools, and then the bindings of names to addresses.
-func (i *IPAM) loadAddresses(ctx context.Context, pools map[space.Pool]*pool) error {
-	type holding struct {
-		pool *pool
-		addr netip.Addr
-	}
+// holding is an address of a pool.
+type holding struct {
+	pool *pool
+	addr netip.Addr
+}
+
+// loadAddresses loads the stored addresses into their pools, and then the bindings of names to addresses. It adds the
+// leased addresses that were requested with --ip to explicit.
+func (i *IPAM) loadAddresses(ctx context.Context, pools map[space.Pool]*pool, explicit map[holding]bool) error {
 	holders := map[holding]string{} // the container name that each address record holds
 	newest := map[*pool]uint64{}
 	err := disk.Addresses(ctx, i.store, pools, func(p *pool, r disk.SavedAddress) error {
@@ -98,6 +102,9 @@ func (i *IPAM) loadAddresses(ctx context.Context, pools map[space.Pool]*pool) er
 		}
 		if r.Name != "" {
 			holders[holding{p, r.At}] = r.Name
+		}
+		if r.Kind == book.Explicit && p.leases != nil {
+			explicit[holding{p, r.At}] = true
 		}
 		i.loadAddress(p, r)
 		// Revisions grow, so the record with the highest revision holds the address that was chosen last.

@@ -39,6 +39,8 @@ type Lease struct {
 	// is set: the lease is from before this process.
 	EndpointOptions options.DHCPOptions
 	Loaded          bool
+	// Explicit means that the container requested the address with --ip. The record of the address stores that.
+	Explicit bool
 
 	Next     time.Time // when to extend the lease
 	Trouble  string    // why the last extension failed, or ""

@@ -33,7 +33,7 @@ func (b *Book) Release(ctx context.Context, l *Lease, needed func() bool) {
 	b.Lock()
 	delete(b.leases, a)
 	if retain {
-		b.retained[a] = retainedLease{l.Record, !kept}
+		b.retained[a] = retainedLease{Record: l.Record, releaseDue: !kept, explicit: l.Explicit}
 	}
 	if !l.Asking {
 		b.Unuse(l.Key) // free the client's key, although an old lease of that client may be left on disk

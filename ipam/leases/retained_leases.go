@@ -26,6 +26,7 @@ type retainedLease struct {
 	Record
 	// releaseDue means that the lease is not kept for a container name. The lease is released once a server replies.
 	releaseDue bool
+	explicit   bool // see [Lease.Explicit]
 }
 
 // usable reports whether a lease is still this host's: the server granted it, has not taken it back, and it has not expired.
@@ -54,8 +55,8 @@ func (b *Book) Retain(l *Lease) bool {
 
 // Reuse turns a retained lease into one that is in use, and returns it, or nil if there is none. want is the address
 // that it must have, or zero. A client without a name may get the lease of another such client, and then has that
-// client's key. available reports whether the client with a key may have an address. silence is why no server was
-// reached.
+// client's key; but a lease that was requested with --ip goes only to a request for its address. available reports
+// whether the client with a key may have an address. silence is why no server was reached.
 func (b *Book) Reuse(key string, want netip.Addr, available func(key string, a netip.Addr) bool, silence error) *Lease {
 	now := b.host.now()
 	var best Record
@@ -63,6 +64,7 @@ func (b *Book) Reuse(key string, want netip.Addr, available func(key string, a n
 		numbered := NameOf(key) == "" && NameOf(r.Key) == ""
 		switch {
 		case r.Key != key && !numbered, want.IsValid() && a != want:
+		case numbered && r.explicit && !want.IsValid():
 		case b.InUse(r.Key), !now.Before(r.expires()), !bytes.Equal(r.Station.DUID, b.host.duid), !available(r.Key, a):
 		case best.Key == "", r.Key == key, best.Key != key && a.Less(best.Lease.Address.Addr()):
 			best = r.Record
@@ -72,6 +74,7 @@ func (b *Book) Reuse(key string, want netip.Addr, available func(key string, a n
 		return nil
 	}
 	l := &Lease{Record: best, Next: now.Add(confirmPause), Trouble: "not confirmed yet: " + silence.Error(), acknowledged: true, unconfirmed: true}
+	l.Explicit = want.IsValid()
 	b.Add(l)
 	return l
 }
