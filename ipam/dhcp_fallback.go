@@ -33,7 +33,7 @@ func (i *IPAM) leaseOrFallback(ctx context.Context, p *pool, r addressRequest) (
 	}
 	if silent == nil {
 		a, err := i.leaseOrReuse(ctx, p, r)
-		if !errors.Is(err, dhcp.ErrSilent) {
+		if !serverUnreachable(err) {
 			return a, err
 		}
 		silent = err

@@ -58,7 +58,7 @@ func TestFallbackRangeIsUsedWhileDHCPServerIsDown(t *testing.T) {
 	m.asked = 0
 	get("asked for elsewhere", "", "10.77.0.101", "error: "+dhcp.ErrSilent.Error())
 	get("reserved", "r", "", "10.77.0.103/24")
-	if p := l.Status(t.Context()).Pools[0]; p.Fallback != 4 || !strings.Contains(p.Warning, "4 addresses are of dhcp_fallback") {
+	if p := l.Status(t.Context()).Pools[0]; p.Fallback != 3 || !strings.Contains(p.Warning, "3 addresses are of dhcp_fallback") {
 		t.Errorf("status: %d, %q", p.Fallback, p.Warning)
 	}
 	for _, e := range l.log.AllEntries() {
@@ -145,4 +145,10 @@ func TestFallbackRangeMustBeInsideSubnet(t *testing.T) {
 			l.do("unpool " + id)
 		}
 	}
+}
+
+func TestFallbackRangeIsUsedWhileLinkHasNoCarrier(t *testing.T) {
+	l := newDHCPHost(t, map[string]string{"dhcp_fallback": "10.77.0.240/29"})
+	l.reboot(0, dhcp.ErrLinkNotReady)
+	l.startContainer("web", "", "10.77.0.240")
 }

@@ -10,14 +10,20 @@ import (
 	"github.com/weftnet/weft/ipam/leases"
 )
 
-// errNoRetainedLease means that a client has no unexpired lease to start with.
+// errNoRetainedLease means that a client has neither an unexpired lease nor a reserved address to start with.
 var errNoRetainedLease = errors.New("no retained lease")
 
-// leaseOrReuse leases an address. If no server can be reached, it assigns the client's unexpired lease. A link without
-// carrier counts too: the switch may still be booting.
+// serverUnreachable reports whether an error means that no DHCP server can be reached. A link without carrier counts
+// too: the switch may still be booting.
+func serverUnreachable(err error) bool {
+	return errors.Is(err, dhcp.ErrSilent) || errors.Is(err, dhcp.ErrLinkNotReady)
+}
+
+// leaseOrReuse leases an address. If no server can be reached, it assigns the client's unexpired lease or its reserved
+// address.
 func (i *IPAM) leaseOrReuse(ctx context.Context, p *pool, r addressRequest) (netip.Addr, error) {
 	a, silence := i.lease(ctx, p, r)
-	if !errors.Is(silence, dhcp.ErrSilent) && !errors.Is(silence, dhcp.ErrLinkNotReady) {
+	if !serverUnreachable(silence) {
 		return a, silence
 	}
 	a, err := i.reuseLease(ctx, p, r, silence)
@@ -58,11 +64,16 @@ func (i *IPAM) reuseLease(ctx context.Context, p *pool, r addressRequest, silenc
 	i.bind(ctx, p, a, r)
 	i.dhcp.Wake()
 	log := i.log.WithField("pool", p.Prefix.String()).WithError(silence)
+	if !ends.After(i.now()) {
+		log.Warnf("a container gets its reserved address %s without a lease; weft requests one when a DHCP server answers", a)
+		return a, nil
+	}
 	log.Warnf("a container gets %s from an earlier lease, which ends %s; weft confirms it when the DHCP server answers", a, ends.Format(time.RFC3339))
 	return a, nil
 }
 
-// holdRetained finds the retained lease for a request and marks its address. It returns nil if there is none.
+// holdRetained finds the retained lease for a request and marks its address. It returns nil if there is none. A
+// reserved address needs no lease, because its container may be the DHCP server of the LAN.
 func (i *IPAM) holdRetained(p *pool, r *addressRequest, silence error) *leaseRequest {
 	elsewhere := i.leasedByOtherPools(p)
 	p.mu.Lock()
@@ -81,6 +92,9 @@ func (i *IPAM) holdRetained(p *pool, r *addressRequest, silence error) *leaseReq
 		return !p.Taken(a) && !elsewhere[a] && (owner == "" || key == leases.NameKey(owner))
 	}
 	l := p.leases.Reuse(key, want, available, silence)
+	if l == nil && reserved && want == reservation.Addr && available(key, want) {
+		l = p.leases.Assume(key, want, silence)
+	}
 	if l == nil {
 		return nil
 	}

@@ -310,3 +310,41 @@ func TestRetainedLeaseOfExplicitAddressGoesToNoOtherContainer(t *testing.T) {
 		l.startContainer("", firstLeased, firstLeased)
 	}
 }
+
+// macAt returns the MAC address of the container that has an address.
+func (l *dhcpHost) macAt(address string) options.MAC {
+	l.tb.Helper()
+	mac, ok := l.MACOf("", netip.MustParsePrefix(leasedSubnet), netip.MustParseAddr(address))
+	if !ok {
+		l.tb.Fatalf("%s has no MAC address", address)
+	}
+	return mac
+}
+
+func TestReservedAddressStartsWithoutServerOrLease(t *testing.T) {
+	const reserved = "10.77.0.103"
+	for name, ip := range map[string]string{"pihole": "", "": reserved} { // before Docker 29, --ip stands for the name
+		l := newDHCPHost(t, map[string]string{"reserve.pihole": reserved})
+		l.startContainer(name, ip, reserved)
+		mac := l.macAt(reserved)
+		o := l.reboot(2*time.Hour, dhcp.ErrSilent)
+		l.stopContainers(reserved)
+		l.startContainer("other", reserved, "error")
+
+		l.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("a printer has it") }
+		l.startContainer(name, ip, "error: a printer has it")
+		l.checkFree = nil
+		clear(l.server.leases)
+		l.startContainer(name, ip, reserved)
+		if got := l.macAt(reserved); got != mac {
+			t.Errorf("the MAC address was %x, and is %x", mac, got)
+		}
+
+		o.err = nil
+		l.after(10 * time.Second)
+		l.run()
+		if s := l.only().leases.Status(); s.Leases[0].Trouble != "" || len(l.server.leases) != 1 {
+			t.Errorf("with a server, which has %v: %+v", l.server.leases, s)
+		}
+	}
+}

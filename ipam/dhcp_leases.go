@@ -73,7 +73,8 @@ func (s dhcpServer) allocate(ctx context.Context, p *pool, r addressRequest) (ne
 		return s.pick(ctx, p, r)
 	}
 	a, err := s.leaseOrFallback(ctx, p, r)
-	return a, r.want.IsValid(), err
+	reserved := r.name != "" && p.reserves(a) == r.name
+	return a, reserved, err
 }
 
 // release deletes the record first and then notifies the DHCP server: if the pool's record stayed on disk, nobody would

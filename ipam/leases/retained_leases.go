@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/store"
 )
 
 // A lease is retained if its container is gone and the server has not been told. Its record stays on disk, and it is
@@ -178,4 +179,19 @@ func (b *Book) sendDueReleases(ctx context.Context, s dhcp.Identity, want netip.
 	defer b.records.Unlock()
 	b.endAll(ctx, b.deleteRetained(ctx, isReleaseDue))
 	return nil
+}
+
+// Assume adds a lease for a reserved address although no server has granted it. The lease has expired from the start,
+// so the renewal loop requests the address until a server replies. silence is why no server was reached.
+func (b *Book) Assume(key string, a netip.Addr, silence error) *Lease {
+	const valid = leaseFraction * extendPause // the shortest time with which requests are extendPause apart
+	now := b.host.now()
+	expired := dhcp.Lease{Address: netip.PrefixFrom(a, b.subnet.Bits()), Granted: now.UTC().Add(-valid), Valid: valid}
+	l := &Lease{
+		Record: Record{Version: store.RecordVersion, Key: key, Lease: expired},
+		Next:   now.Add(confirmPause), Trouble: "reserved, but not leased yet: " + silence.Error(),
+		acknowledged: true, unconfirmed: true, ended: true,
+	}
+	b.Add(l)
+	return l
 }
