@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/claims"
 	"github.com/weftnet/weft/ipam/divided"
+	"github.com/weftnet/weft/ipam/internal/throwaway"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -216,12 +217,15 @@ func (i *IPAM) assignNext(ctx context.Context, p *pool, r addressRequest) (netip
 			}
 			continue
 		}
+		var lost []book.Binding
+		if !ok {
+			a, lost, ok = p.OldestThrowaway(r.search())
+		}
 		if !ok && r.keptForOthers != nil {
 			p.mu.Unlock()
 			r.keptForOthers = nil
 			continue
 		}
-		var lost []book.Binding
 		if !ok {
 			a, lost, ok = p.Oldest(r.search())
 		}
@@ -241,7 +245,11 @@ func (i *IPAM) assignNext(ctx context.Context, p *pool, r addressRequest) (netip
 		}
 		p.Take(a)
 		b := p.beginWrite(a)
+		keep := p.Options.Keep
 		p.mu.Unlock()
+		if throwaway.Name(r.container) { // it only borrows the address of another name
+			i.keepNames(ctx, p, lost, keep)
+		}
 		i.forgetNames(ctx, p, lost)
 
 		err := i.writeAddress(ctx, p, a, r, b, false)

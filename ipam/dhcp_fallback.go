@@ -8,6 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/options"
 )
 
@@ -45,6 +46,8 @@ func (i *IPAM) leaseOrFallback(ctx context.Context, p *pool, r addressRequest) (
 	r.id = p.WithRange(sub)
 	if r.avoid.IsValid() {
 		r.name = "" // the container's name keeps its binding for the next start
+	} else if sub.Contains(r.former) {
+		r.want, r.kind = r.former, book.Named
 	}
 	a, _, err := i.pick(ctx, p, r)
 	if err != nil {

@@ -152,3 +152,14 @@ func TestFallbackRangeIsUsedWhileLinkHasNoCarrier(t *testing.T) {
 	l.reboot(0, dhcp.ErrLinkNotReady)
 	l.startContainer("web", "", "10.77.0.240")
 }
+
+func TestFallbackAddressReturnsInRecreatedNetwork(t *testing.T) {
+	l := newDHCPHost(t, map[string]string{"dhcp_fallback": "10.77.0.240/29"})
+	l.reboot(0, dhcp.ErrSilent)
+	l.startContainer("", "", "10.77.0.240")
+	l.startContainer("web", "", "10.77.0.241")
+	l.do("unpool " + leasedPool)
+	_, err := l.createPool(leasedSubnet, map[string]string{"dhcp": "lan0", "dhcp_fallback": "10.77.0.240/29"})
+	must(t, err)
+	l.startContainer("web", "", "10.77.0.241")
+}

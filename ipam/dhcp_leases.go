@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/throwaway"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/networks"
 	"github.com/weftnet/weft/ipam/space"
@@ -292,7 +293,7 @@ func (i *IPAM) writeLeasedAddress(ctx context.Context, q *leaseRequest, r addres
 }
 
 // endLease ends the lease of an address that was just freed and is still busy. It releases the lease, unless the
-// address is kept for a container name.
+// address is kept for a name that the user chose.
 func (i *IPAM) endLease(ctx context.Context, p *pool, a netip.Addr) {
 	p.mu.Lock()
 	l := p.leases.At(a)
@@ -300,7 +301,11 @@ func (i *IPAM) endLease(ctx context.Context, p *pool, a netip.Addr) {
 	if l == nil {
 		return
 	}
-	p.leases.Release(ctx, l, func() bool { return p.keeps(l) })
+	release := p.leases.Release
+	if throwaway.Name(leases.NameOf(l.Key)) && p.reserves(a) == "" {
+		release = p.leases.ReleaseThrowaway
+	}
+	release(ctx, l, func() bool { return p.keeps(l) })
 }
 
 // keeps reports whether a lease's address is reserved for, or bound on disk to, the container name that the lease

@@ -9,6 +9,7 @@ import (
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/claims"
 	"github.com/weftnet/weft/ipam/divided"
+	"github.com/weftnet/weft/ipam/internal/throwaway"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/networks"
 	"github.com/weftnet/weft/ipam/space"
@@ -54,6 +55,7 @@ func (i *IPAM) newPool(t networks.Terms) *pool {
 	p := &pool{
 		Book: book.New(order(t.Pool), i.started), Terms: t, busy: map[netip.Addr]*busy{}, parents: i.parentsOf(t.Pool),
 	}
+	p.Throwaway = throwaway.Name
 	p.grant.at = i.started
 	p.Rule(p.Rules())
 	if p.Shared() {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/internal/keptnames"
+	"github.com/weftnet/weft/ipam/internal/throwaway"
 	"github.com/weftnet/weft/ipam/report"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -43,14 +44,14 @@ func (i *IPAM) KeepTime(lan string, subnet netip.Prefix) (time.Duration, bool) {
 	return 0, false
 }
 
-// keepNames saves the addresses of names whose network is being removed. keep is the value of the network's option
-// keep. A failure does not prevent the removal.
+// keepNames saves the addresses of names whose network is being removed, or whose address a throwaway container
+// borrows. keep is the value of the network's option keep. A failure is only logged.
 func (i *IPAM) keepNames(ctx context.Context, p *pool, bindings []book.Binding, keep time.Duration) {
 	now := i.now().UTC()
 	var list []keptnames.Entry
 	p.mu.Lock()
 	for _, b := range bindings {
-		if book.IsNumber(b.Name) || p.heldRemotely(b.Address) {
+		if book.IsNumber(b.Name) || throwaway.Name(b.Name) || p.heldRemotely(b.Address) {
 			continue
 		}
 		e := keptnames.Entry{Pool: p.Pool, Name: b.Name, Address: b.Address, Parents: p.parents, Released: b.Released.UTC()}
@@ -111,6 +112,7 @@ func (i *IPAM) applyKeptNames(p *pool, r *addressRequest) (own keptnames.Entry, 
 	first, last := r.id.Auto()
 	for _, e := range entries {
 		switch {
+		case throwaway.Name(e.Name): // earlier releases keep these too
 		case e.Name != r.name:
 			r.keptForOthers[e.Address] = true
 		case !e.Address.Less(first) && !last.Less(e.Address): // an address outside the range may belong to another network that shares the subnet
@@ -122,7 +124,8 @@ func (i *IPAM) applyKeptNames(p *pool, r *addressRequest) (own keptnames.Entry, 
 	}
 	current, _, _ := p.AddressFor(r.name)
 	_, remote := r.remoteHolder(own.Address)
-	if !current.IsValid() && !remote && p.Available(own.Address) && !p.isStatic(own.Address) {
+	free := p.Available(own.Address) || p.KeptForThrowaway(own.Address)
+	if !current.IsValid() && !remote && free && !p.isStatic(own.Address) {
 		r.former = own.Address
 	}
 	return own, true

@@ -102,6 +102,33 @@ func TestNameKeepsAddressWhenNetworkIsRecreated(t *testing.T) {
 			addr P for a -> 10.1.0.2/30
 			addr P for b -> 10.1.0.1/30
 			addr P for web -> error: no free address…`,
+		"throwaway containers replace each other, and are not kept": `
+			pool local 10.1.0.0/30 -> …
+			addr P for web -> 10.1.0.1/30
+			free P 10.1.0.1 -> ok
+			addr P for zen_bell -> 10.1.0.2/30
+			free P 10.1.0.2 -> ok
+			addr P for zen_bohr -> 10.1.0.2/30
+			unpool P -> ok
+			kept -> web
+			pool local 10.1.0.0/30 -> …
+			addr P for zen_bose -> 10.1.0.2/30
+			free P 10.1.0.2 -> ok
+			addr P for zen_curie -> 10.1.0.2/30
+			addr P for web -> 10.1.0.1/30`,
+		"a throwaway container only borrows the last address": `
+			pool local 10.1.0.0/30 -> …
+			addr P for web -> 10.1.0.1/30
+			addr P for db -> 10.1.0.2/30
+			free P 10.1.0.1 -> ok
+			free P 10.1.0.2 -> ok
+			addr P for zen_bell -> 10.1.0.1/30
+			addr P for zen_bohr -> 10.1.0.2/30
+			free P 10.1.0.1 -> ok
+			free P 10.1.0.2 -> ok
+			restart
+			addr P for db -> 10.1.0.2/30
+			addr P for web -> 10.1.0.1/30`,
 		"one of two networks that share a subnet": `
 			pool local 10.1.0.0/24 sub 10.1.0.0/25 -> …
 			pool local 10.1.0.0/24 sub 10.1.0.128/25 -> …

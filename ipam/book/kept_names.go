@@ -222,12 +222,28 @@ func (b *Book) Oldest(s Search) (a netip.Addr, lost []Binding, ok bool) {
 	return a, b.Unbind(a), true
 }
 
-// trim ends the oldest bindings if there are too many.
+// KeptForThrowaway reports whether an address is not taken, and kept for a throwaway name.
+func (b *Book) KeptForThrowaway(a netip.Addr) bool {
+	return b.Throwaway != nil && !b.taken.has(a) && b.Throwaway(b.At(a).Name)
+}
+
+// OldestThrowaway is like [Book.Oldest], but frees only an address that is kept for a throwaway name.
+func (b *Book) OldestThrowaway(s Search) (a netip.Addr, lost []Binding, ok bool) {
+	skip := s.Skip
+	s.Skip = func(a netip.Addr) bool { return !b.KeptForThrowaway(a) || skip(a) }
+	return b.Oldest(s)
+}
+
+// trim ends the oldest bindings if there are too many, first those of throwaway names.
 func (b *Book) trim() (lost []Binding) {
 	for len(b.byName) > maxNames {
 		r, ok := b.front(&b.kept)
 		if !ok {
 			break
+		}
+		at := slices.IndexFunc(b.kept, func(r release) bool { return b.since[r.addr].Equal(r.at) && b.KeptForThrowaway(r.addr) })
+		if at >= 0 {
+			r = b.kept[at]
 		}
 		lost = append(lost, b.Unbind(r.addr)...)
 	}

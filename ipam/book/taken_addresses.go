@@ -46,6 +46,9 @@ func (r Rules) quarantine() time.Duration {
 
 // Book is the allocator of one pool: it holds the state of the pool's addresses. [New] creates it.
 type Book struct {
+	// Throwaway reports whether a name ends with its container. Such names lose their addresses first. It may be nil.
+	Throwaway func(name string) bool
+
 	order   Order
 	rules   Rules
 	started time.Time

@@ -17,23 +17,34 @@ const (
 // power cut, the engine releases every address just before it starts the containers again. Otherwise, it is released
 // at the server, or declined after a conflict, and deleted.
 func (b *Book) Release(ctx context.Context, l *Lease, needed func() bool) {
+	b.release(ctx, l, needed, false)
+}
+
+// ReleaseThrowaway is like [Book.Release], but releases the lease at the server even if it is retained. The container is
+// probably gone. If it is not, as at a reboot, it can still start while no server replies.
+func (b *Book) ReleaseThrowaway(ctx context.Context, l *Lease, needed func() bool) {
+	b.release(ctx, l, needed, true)
+}
+
+func (b *Book) release(ctx context.Context, l *Lease, needed func() bool, throwaway bool) {
 	b.StopExtending(l)
 	b.Lock()
 	kept := needed()
 	retain := (kept || l.unconfirmed) && l.usable(b.host.now())
-	send := !l.Void && (l.Conflict || !kept)
+	send := !l.Void && (l.Conflict || throwaway || !kept && !retain)
+	due := !kept || throwaway && l.unconfirmed // without a confirmation, the server may not be there to hear the release
 	b.Unlock()
 	a := l.Lease.Address.Addr()
+	if send {
+		b.end(ctx, l)
+	}
 	if !retain {
-		if send {
-			b.end(ctx, l)
-		}
 		b.deleteRecord(ctx, a)
 	}
 	b.Lock()
 	delete(b.leases, a)
 	if retain {
-		b.retained[a] = retainedLease{Record: l.Record, releaseDue: !kept, explicit: l.Explicit}
+		b.retained[a] = retainedLease{Record: l.Record, releaseDue: due, explicit: l.Explicit}
 	}
 	if !l.Asking {
 		b.Unuse(l.Key) // free the client's key, although an old lease of that client may be left on disk

@@ -13,7 +13,7 @@ import (
 
 // A lease is retained if its container is gone and the server has not been told. Its record stays on disk, and it is
 // not extended. While no server replies, as after a power cut, a container may start with it (RFC 2131, 3.2 and 3.7;
-// RFC 8415, 18.2.3).
+// RFC 8415, 18.2.3). [Book.ReleaseThrowaway] retains a lease although it tells the server.
 
 const (
 	// maxRetained limits the retained leases of a pool.

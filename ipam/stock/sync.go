@@ -187,19 +187,26 @@ func (s *Stock) needed(b *book.Book, a netip.Addr) bool {
 }
 
 // unused returns the addresses that need not stay on this host: the free ones in ascending order, and
-// those that are kept for a name, the last released first. spare is how many of each the Stock should have.
+// those that are kept for a name, the last released first and those of throwaway names last. spare is how many of each
+// the Stock should have.
 func (s *Stock) unused() (free, kept []netip.Addr, spare int) {
 	s.inPool(func(b *book.Book, n int) {
+		var throwaway []netip.Addr
 		for _, a := range slices.SortedFunc(maps.Keys(s.snapshot().Grants), netip.Addr.Compare) {
 			switch {
 			case !s.Owns(a) || s.needed(b, a):
 			case b.Available(a):
 				free = append(free, a)
+			case b.KeptForThrowaway(a):
+				throwaway = append(throwaway, a)
 			default:
 				kept = append(kept, a)
 			}
 		}
-		slices.SortStableFunc(kept, func(x, y netip.Addr) int { return b.At(y).Released.Compare(b.At(x).Released) })
+		newestFirst := func(x, y netip.Addr) int { return b.At(y).Released.Compare(b.At(x).Released) }
+		slices.SortStableFunc(kept, newestFirst)
+		slices.SortStableFunc(throwaway, newestFirst)
+		kept = append(kept, throwaway...)
 		spare = n
 	})
 	return free, kept, spare

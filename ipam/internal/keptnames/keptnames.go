@@ -29,8 +29,8 @@ const (
 	tenantPrefix = "ipam/tenant-kept/"
 	// DefaultTime is how long an entry lasts if the network did not have the option keep.
 	DefaultTime = 30 * 24 * time.Hour
-	// maxEntries limits all entries. maxAdded limits those of one removed network, so that the names which the engine
-	// made up for one network do not displace those of all others.
+	// maxEntries limits all entries. maxAdded limits those of one removed network, so that its names do not displace
+	// those of all others.
 	maxEntries = 4096
 	maxAdded   = 1024
 )

@@ -443,7 +443,7 @@ var kinds = map[Code]Kind{
 	DHCPUnavailable: {
 		Severity: Error, Title: "no DHCP server answers",
 		Follows: "containers of networks with dhcp= get no address, and running ones lose theirs when their lease ends",
-		Do:      "check that the LAN's DHCP server is running, and that no firewall or switch blocks it; weft cannot hear one on this host",
+		Do:      "check that the LAN's DHCP server is running and has addresses left, and that no firewall or switch blocks it; weft cannot hear one on this host",
 	},
 	DHCPSeveral: {
 		Severity: Warning, Title: "several DHCP servers answer on one LAN",
