@@ -2,18 +2,68 @@ package ipam
 
 import (
 	"cmp"
+	"context"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/ipam/internal/dhcpclients"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
+	"github.com/weftnet/weft/ipam/space"
 )
+
+// chooseClient returns the DHCP client for a key, and moves its retained lease into the pool. want is the address that
+// the container requests, or zero. A client without a name belongs to its pool's space.
+func (i *IPAM) chooseClient(ctx context.Context, p *pool, key string, want netip.Addr) dhcpclients.Client {
+	name := leases.NameOf(key)
+	if name == "" {
+		return dhcpclients.Client{Origin: p.Space}
+	}
+	p.mu.Lock()
+	reservation, _ := p.Reservation(name)
+	p.mu.Unlock()
+	c := i.clients.Choose(ctx, dhcpclients.Request{
+		Pool: p.Pool, Name: name, Want: cmp.Or(want, reservation.Addr),
+		SameLAN: func(link string) bool { return i.sameLAN(ctx, link, p.DHCP(), p.Prefix) },
+		InUse: func(in string) bool {
+			others := i.poolsWhere(func(k space.Pool) bool { return k.Space == in && k != p.Pool })
+			return slices.ContainsFunc(others, func(o *pool) bool { return o.usesClient(key) })
+		},
+	})
+	if from := i.pool(space.Pool{Space: c.Space, Prefix: p.Prefix}); from != nil && from != p && !c.Detached {
+		if l, ok := from.retainedLeases()[key]; ok {
+			c.Retained = append(c.Retained, l)
+		}
+		from.leases.ForgetClient(ctx, key)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, l := range c.Retained {
+		p.leases.Inherit(l)
+	}
+	return c
+}
+
+// usesClient reports whether the client with a key has a lease in the pool, or is requesting one.
+func (p *pool) usesClient(key string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.leases.InUse(key)
+}
+
+// retainedLeases returns the retained leases of names, by client key.
+func (p *pool) retainedLeases() map[string]leases.Record {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.leases.Retained()
+}
 
 // clientIdentity returns the DHCP client identity for a lease of a pool, including the options that are sent to the
 // server.
-func (i *IPAM) clientIdentity(p *pool, key string, mac options.MAC) dhcp.Identity {
-	s := i.dhcp.Client(p.Space, key, mac)
+func (i *IPAM) clientIdentity(p *pool, c dhcpclients.Client, key string, mac options.MAC) dhcp.Identity {
+	s := i.dhcp.Client(c.Origin, key, mac)
 	name := leases.NameOf(key)
 	p.mu.Lock()
 	t := p.Options.DHCPOptionsFor(name)

@@ -39,6 +39,10 @@ func (i *IPAM) leaseOrReuse(ctx context.Context, p *pool, r addressRequest) (net
 // reuseLease assigns the address of a retained lease without contacting the server; the renewal loop confirms the lease
 // later. silence is the error that showed the server to be unreachable.
 func (i *IPAM) reuseLease(ctx context.Context, p *pool, r addressRequest, silence error) (netip.Addr, error) {
+	p.mu.Lock()
+	key, _, _ := p.clientKey(&r, i.now())
+	p.mu.Unlock()
+	i.chooseClient(ctx, p, key, r.want) // the client may bring a lease from another network
 	q := i.holdRetained(p, &r, silence)
 	if q == nil {
 		return netip.Addr{}, errNoRetainedLease
@@ -47,7 +51,9 @@ func (i *IPAM) reuseLease(ctx context.Context, p *pool, r addressRequest, silenc
 	p.mu.Lock()
 	reservation, _ := p.Reservation(leases.NameOf(q.record.Key))
 	p.mu.Unlock()
-	client := i.clientIdentity(p, q.record.Key, reservation.MAC)
+	a := q.record.Lease.Address.Addr()
+	chosen := i.chooseClient(ctx, p, q.record.Key, a) // the key is in use now, so no other network can take this client
+	client := i.clientIdentity(p, chosen, q.record.Key, reservation.MAC)
 	p.mu.Lock()
 	q.held.Station = client
 	ends := q.held.Expires()
@@ -60,8 +66,8 @@ func (i *IPAM) reuseLease(ctx context.Context, p *pool, r addressRequest, silenc
 		i.releaseOffer(ctx, q)
 		return netip.Addr{}, err
 	}
-	a := q.record.Lease.Address.Addr()
 	i.bind(ctx, p, a, r)
+	i.clients.Leased(ctx, p.Pool, leases.NameOf(q.record.Key), a)
 	i.dhcp.Wake()
 	log := i.log.WithField("pool", p.Prefix.String()).WithError(silence)
 	if !ends.After(i.now()) {

@@ -81,6 +81,9 @@ func (s dhcpServer) allocate(ctx context.Context, p *pool, r addressRequest) (ne
 // release deletes the record first and then notifies the DHCP server: if the pool's record stayed on disk, nobody would
 // release it again.
 func (s dhcpServer) release(ctx context.Context, p *pool, a netip.Addr, extra store.Batch) error {
+	if !a.IsValid() {
+		s.clients.Detach(ctx, p.Pool, p.retainedLeases())
+	}
 	if err := s.local.release(ctx, p, a, extra); err != nil {
 		return err
 	}
@@ -109,10 +112,15 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 	key, hint, mac := p.clientKey(&r, i.now())
 	p.leases.Use(key)
 	_, reserved := p.Reservation(r.name)
+	keeps := p.Options.Keep != 0
 	p.mu.Unlock()
 	i.forgetNames(ctx, p, lost)
 
-	q := &leaseRequest{pool: p, record: leases.Record{Version: store.RecordVersion, Key: key, Station: i.clientIdentity(p, key, mac)}}
+	client := i.chooseClient(ctx, p, key, r.want)
+	if keeps && !reserved { // the name's binding may be a fallback address, or lost to a throwaway container
+		hint = cmp.Or(client.AddressIn(p.Prefix), hint)
+	}
+	q := &leaseRequest{pool: p, record: leases.Record{Version: store.RecordVersion, Key: key, Station: i.clientIdentity(p, client, key, mac)}}
 	a, err := i.acquireLease(ctx, q, r, cmp.Or(r.want, hint))
 	if err == nil || errors.Is(err, dhcp.ErrRefused) || errors.Is(err, dhcp.ErrNoOffer) {
 		p.leases.ForgetClient(ctx, key)
@@ -150,6 +158,7 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 	}
 	p.leases.ForgetAddress(ctx, a)
 	i.bind(ctx, p, a, r)
+	i.clients.Leased(ctx, p.Pool, leases.NameOf(key), a)
 	i.dhcp.Wake()
 	return a, nil
 }

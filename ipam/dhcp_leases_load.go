@@ -57,6 +57,11 @@ func (i *IPAM) loadLeases(ctx context.Context, pools map[space.Pool]*pool, expli
 			p.leases.Add(l)
 		}
 	}
+	for _, p := range pools {
+		if p.leases != nil {
+			i.adoptClients(p)
+		}
+	}
 	for _, c := range back {
 		i.queueCleanup(c)
 	}
@@ -72,5 +77,26 @@ func (i *IPAM) releaseOrphanLeases(ctx context.Context, k space.Pool) {
 	}
 	if err := left.Drop(ctx); err != nil {
 		i.log.WithField("pool", k.Prefix.String()).WithError(err).Debug("deleting the records of leases failed; the next start repeats it")
+	}
+}
+
+// adoptClients notes the DHCP clients that an earlier release has used in a newly loaded pool. A lease in use overrides
+// the record of its name, because that release may have run since the record was written.
+func (i *IPAM) adoptClients(p *pool) {
+	for _, b := range p.Bindings() {
+		if !i.clients.Stored(b.Name) {
+			i.clients.Adopt(p.Pool, b.Name, b.Address)
+		}
+	}
+	for name, r := range p.Reservations() {
+		if !i.clients.Stored(name) {
+			i.clients.Adopt(p.Pool, name, r.Addr)
+		}
+	}
+	for _, l := range p.leases.All() {
+		name := leases.NameOf(l.Key)
+		if name != "" && l.Station.IAID == i.dhcp.Client(p.Space, l.Key, options.MAC{}).IAID {
+			i.clients.Adopt(p.Pool, name, l.Lease.Address.Addr())
+		}
 	}
 }

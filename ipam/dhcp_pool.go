@@ -53,8 +53,8 @@ func (i *IPAM) requestDHCPPool(ctx context.Context, r options.Request) (space.ID
 	return r.ID, router, nil
 }
 
-// spaceOn returns the address space for a new pool on a link. Each network has its own space, because the space is part
-// of a DHCP client's identity and MAC address. The engine requests a network's IPv4 pool, then its IPv6 pool, and then
+// spaceOn returns the address space for a new pool on a link. Each network has its own space, because a container needs
+// another DHCP client on each network. The engine requests a network's IPv4 pool, then its IPv6 pool, and then
 // creates the network. The caller holds the changes lock of atServer.
 func (i *IPAM) spaceOn(link string, six bool) string {
 	if k := i.latest; six && k.DHCP() == link && k.Prefix.Addr().Is4() && i.pool(k) != nil && i.unmatched(k) < 0 {

@@ -53,7 +53,8 @@
 // that pool, with its configuration, allocator, claim cache and lease table. cleanupQueue.mu guards the cleanup list.
 // [claims.Host] has a lock of its own, and calls nothing with it held. The channels of package divided come after the
 // changes locks and before any mutex. No mutex is held during a write, or during a call to the driver or the kernel.
-// epoch.mu, which guards confirmations, is taken alone or before IPAM.mu.
+// epoch.mu, which guards confirmations, is taken alone or before IPAM.mu. The table of package dhcpclients is an
+// exception: its mutex comes before IPAM.mu, and is held while it writes.
 //
 // Entry points: [New], [IPAM.Load], [IPAM.Loops], [IPAM.Register], [IPAM.Elected], [IPAM.Execute],
 // [IPAM.MACOf], [IPAM.Status].

@@ -39,12 +39,12 @@ func (h *testHost) wantHistory(what string, q history.Query, want ...string) {
 	}
 }
 
-// left returns the records on disk except the history and the names of removed networks, which outlive their pools.
+// left returns the records on disk except those that outlive their pools: history, kept names and DHCP clients.
 func (h *testHost) left() ([]store.Record, error) {
 	h.tb.Helper()
 	list, err := h.bolt.List(h.tb.Context(), "")
 	return slices.DeleteFunc(list, func(r store.Record) bool {
-		return strings.HasPrefix(r.Key, "history/") || strings.HasPrefix(r.Key, "ipam/kept/")
+		return strings.HasPrefix(r.Key, "history/") || strings.HasPrefix(r.Key, "ipam/kept/") || strings.HasPrefix(r.Key, "ipam/dhcp-clients/")
 	}), err
 }
 

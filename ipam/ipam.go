@@ -15,6 +15,7 @@ import (
 	"github.com/weftnet/weft/ipam/disk"
 	"github.com/weftnet/weft/ipam/divided"
 	"github.com/weftnet/weft/ipam/history"
+	"github.com/weftnet/weft/ipam/internal/dhcpclients"
 	"github.com/weftnet/weft/ipam/internal/keptnames"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
@@ -136,7 +137,8 @@ type IPAM struct {
 	left    map[string]map[netip.Addr]string
 
 	history *history.History
-	kept    *keptnames.Table // the addresses that names had in removed networks
+	kept    *keptnames.Table   // the addresses that names had in removed networks
+	clients *dhcpclients.Table // the DHCP clients of names
 
 	engineSendsNames atomic.Bool // the engine has sent a container's name
 	warnNoNames      sync.Once   // the guard that logs the warning about missing container names only once
@@ -200,6 +202,7 @@ func New(c Config) (*IPAM, error) {
 		},
 	})
 	i.dhcp = leases.New(c.DHCP, c.Store, c.Log, i.clock, i.leaseTables)
+	i.clients = dhcpclients.New(c.Store, c.Log, i.clock)
 	i.dhcp.Rebooted = c.Rebooted
 	i.stocks = &stock.Host{
 		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: stock.CallTime, TendTime: stock.TendTime, HandoverTime: stock.HandoverTime,

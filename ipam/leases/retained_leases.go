@@ -54,6 +54,26 @@ func (b *Book) Retain(l *Lease) bool {
 	return true
 }
 
+// Retained returns the retained leases that are kept for a name, by client key.
+func (b *Book) Retained() map[string]Record {
+	all := map[string]Record{}
+	for _, r := range b.retained {
+		if !r.releaseDue {
+			all[r.Key] = r.Record
+		}
+	}
+	return all
+}
+
+// Inherit retains a lease that its client had in another network, unless the address has a lease here.
+func (b *Book) Inherit(r Record) {
+	a := r.Lease.Address.Addr()
+	_, retained := b.retained[a]
+	if b.subnet.Contains(a) && !retained && b.leases[a] == nil {
+		b.retained[a] = retainedLease{Record: r}
+	}
+}
+
 // Reuse turns a retained lease into one that is in use, and returns it, or nil if there is none. want is the address
 // that it must have, or zero. A client without a name may get the lease of another such client, and then has that
 // client's key; but a lease that was requested with --ip goes only to a request for its address. available reports

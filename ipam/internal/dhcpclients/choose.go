@@ -1,0 +1,90 @@
+package dhcpclients
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/ipam/internal/throwaway"
+	"github.com/weftnet/weft/ipam/space"
+)
+
+// Request says for whom a client is needed. Its functions are called with the table locked.
+type Request struct {
+	Pool space.Pool
+	Name string
+	Want netip.Addr // the address that the container must get, or zero
+	// InUse reports whether the name has or requests a lease in a space, apart from this request.
+	InUse func(space string) bool
+	// SameLAN reports whether a link of earlier networks led to the pool's LAN.
+	SameLAN func(link string) bool
+}
+
+// Choose attaches a client of a name to a pool's space, and returns it as it was before. Its retained lease in the
+// pool's IP family passes to the caller.
+func (t *Table) Choose(ctx context.Context, q Request) Client {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var gone []string
+	if t.names[q.Name] == nil && len(t.names) >= maxNames {
+		gone = append(gone, t.oldestLocked())
+	}
+	r := t.recordLocked(q.Name)
+	before := r.choose(q)
+	before.Addresses = slices.Clone(before.Addresses)
+	before.Retained = slices.Clone(before.Retained)
+	c := r.attach(before.Origin, q.Pool.Space)
+	dropRetained(c, q.Pool)
+	t.saveLocked(ctx, []string{q.Name}, gone)
+	return before
+}
+
+// choose returns the best client for a request that no other network is using, or else a new one.
+func (r *record) choose(q Request) Client {
+	here := q.Pool.Space
+	own := r.attachedTo(here)
+	if own != nil && q.InUse(here) { // the endpoint's other IP family has chosen
+		return *own
+	}
+	idle := slices.DeleteFunc(slices.Clone(r.Clients), func(c *Client) bool {
+		if !c.Detached && q.InUse(c.Space) {
+			return true
+		}
+		if link := linkOf(c); link != q.Pool.DHCP() {
+			return !c.AddressIn(q.Pool.Prefix).IsValid() || !q.SameLAN(link)
+		}
+		return false
+	})
+	preferences := []func(*Client) bool{
+		func(c *Client) bool { return slices.Contains(c.Addresses, q.Want) }, // the server refuses the address to all others
+		func(c *Client) bool { return c == own },
+		func(c *Client) bool { return c.Space == here }, // the networks may have returned in the same order
+		func(c *Client) bool { return c.Detached },
+		func(*Client) bool { return true },
+	}
+	for _, preferred := range preferences {
+		if at := slices.IndexFunc(idle, preferred); at >= 0 {
+			return *idle[at]
+		}
+	}
+	origin := here
+	for n := 1; r.withOrigin(origin) != nil; n++ {
+		origin = space.Leased(q.Pool.DHCP(), n)
+	}
+	return Client{Origin: origin, Space: here}
+}
+
+// oldestLocked returns the name whose record has not changed for the longest time. Throwaway names come first.
+func (t *Table) oldestLocked() string {
+	oldest := map[bool]string{} // by whether the name is a throwaway one
+	for name, r := range t.names {
+		kind := throwaway.Name(name)
+		if oldest[kind] == "" || r.Changed.Before(t.names[oldest[kind]].Changed) {
+			oldest[kind] = name
+		}
+	}
+	if oldest[true] != "" {
+		return oldest[true]
+	}
+	return oldest[false]
+}

@@ -1,0 +1,45 @@
+package dhcpclients
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/testutil/compattest"
+	"github.com/weftnet/weft/ipam/space"
+)
+
+func TestClientRecordStaysCompatible(t *testing.T) {
+	compattest.Stored(t, "ipam/dhcp-clients", record{})
+}
+
+// deletions is a store that only notes the deleted keys.
+type deletions struct {
+	Store
+	keys []string
+}
+
+func (d *deletions) Write(_ context.Context, b store.Batch) (uint64, error) {
+	d.keys = append(d.keys, b.Delete...)
+	return 0, nil
+}
+
+func TestFullTableDropsOldestThrowawayName(t *testing.T) {
+	var deleted deletions
+	now := time.Unix(0, 0)
+	table := New(&deleted, logrus.New(), func() time.Time { return now })
+	q := Request{Pool: space.Pool{Space: "dhcp=lan0"}, Name: "web"}
+	for n := range maxNames + 1 {
+		table.Choose(t.Context(), q)
+		q.Name = fmt.Sprint("zen_bell", n)
+		now = now.Add(time.Second)
+	}
+	if !slices.Equal(deleted.keys, []string{prefix + "zen_bell0"}) {
+		t.Errorf("deleted %v", deleted.keys)
+	}
+}
