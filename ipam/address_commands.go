@@ -152,7 +152,7 @@ func (p *pool) knows(name string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, reserved := p.Reservation(name)
-	return reserved || p.Named(name).Name != ""
+	return reserved || len(p.BindingsOf(name)) > 0
 }
 
 // commandRelease frees an allocated address that the engine never released.
@@ -237,12 +237,15 @@ func (i *IPAM) commandForget(ctx context.Context, p *pool, o Order) (string, err
 	p.mu.Lock()
 	name := o.Name
 	if name == "" {
-		name = cmp.Or(p.At(o.Address).Name, p.ReservedFor(o.Address))
+		name = cmp.Or(book.Unqualified(p.At(o.Address).Name), p.ReservedFor(o.Address))
 	}
 	_, added := p.Added[name]
 	_, option := p.Options.Reserved[name]
-	b := p.Named(name)
-	a := cmp.Or(p.Added[name].Addr, b.Address, o.Address)
+	bindings := p.BindingsOf(name)
+	if o.Name == "" && len(bindings) > 1 {
+		bindings = slices.DeleteFunc(bindings, func(b book.Binding) bool { return b.Address != o.Address })
+	}
+	a := cmp.Or(p.Added[name].Addr, p.Named(name).Address, o.Address)
 	static := p.isStatic(a)
 	p.mu.Unlock()
 	if static && !option {
@@ -257,15 +260,17 @@ func (i *IPAM) commandForget(ctx context.Context, p *pool, o Order) (string, err
 		if err := i.putReserved(ctx, p, func(m map[string]options.Reservation) error { delete(m, name); return nil }); err != nil {
 			return "", err
 		}
-	case b.Name != "":
-		if err := i.dropName(ctx, p, b); err != nil {
-			return "", err
+	case len(bindings) > 0:
+		for _, b := range bindings {
+			if err := i.dropName(ctx, p, b); err != nil {
+				return "", err
+			}
+			p.mu.Lock()
+			if p.Named(b.Name).Address == b.Address {
+				p.Unbind(b.Address)
+			}
+			p.mu.Unlock()
 		}
-		p.mu.Lock()
-		if p.Named(name).Address == b.Address {
-			p.Unbind(b.Address)
-		}
-		p.mu.Unlock()
 	case static:
 		name = book.Number(a)
 	default:
@@ -316,6 +321,7 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 			}
 		}
 		b := p.At(r.Addr)
+		b.Name = book.Unqualified(b.Name)
 		other, foreign := p.claims.Other(r.Addr)
 		switch {
 		case foreign && b.Name != o.Name:

@@ -140,7 +140,7 @@ func (i *IPAM) loadAddress(p *pool, rec disk.SavedAddress) {
 		p.Assign(a, rec.Created)
 		p.Await(a, i.started, "") // the process may have died before the address got its endpoint
 	}
-	name := rec.Name
+	name := book.Unqualified(rec.Name)
 	if book.IsNumber(name) {
 		name = ""
 	}

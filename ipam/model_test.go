@@ -286,6 +286,12 @@ func (m *model) requestAddress(r addressRequest) (netip.Addr, bool) {
 	}
 	if r.kind != book.Gateway {
 		m.expire(p)
+		if _, reserved := p.opts.Reserved[r.name]; r.name != "" && !reserved && r.id.Sub.IsValid() {
+			qualified := book.Qualified(r.name, r.id.Sub.Addr())
+			if p.names[qualified].IsValid() || p.others(r.id.Sub, p.names[r.name]) {
+				r.name = qualified
+			}
+		}
 		a := p.names[r.name]
 		if r.name != "" {
 			if res, ok := p.opts.Reserved[r.name]; ok {

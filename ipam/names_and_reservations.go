@@ -65,6 +65,20 @@ func (i *IPAM) noteNames(p *pool, r addressRequest) {
 	}
 }
 
+// bindingName returns the name under which a request's address is kept; p.mu is held. It is qualified if the container's
+// name keeps an address in the range of another network that shares the pool.
+func (p *pool) bindingName(r addressRequest) string {
+	_, reserved := p.Reservation(r.name)
+	if r.name == "" || reserved || !r.id.Sub.IsValid() {
+		return r.name
+	}
+	qualified := book.Qualified(r.name, r.id.Sub.Addr())
+	if p.Named(qualified).Name != "" || p.Apart(r.id.Sub, p.Named(r.name).Address) {
+		return qualified
+	}
+	return r.name
+}
+
 // applyName applies the binding or reservation of the container's name to a request. It may set the address, and clears
 // the name if the address is not to be kept for it.
 func (i *IPAM) applyName(ctx context.Context, p *pool, r *addressRequest) (reserved bool, err error) {
@@ -73,6 +87,7 @@ func (i *IPAM) applyName(ctx context.Context, p *pool, r *addressRequest) (reser
 	lost := p.Expire(i.now())
 	defer func() { i.forgetNames(ctx, p, lost) }()
 	defer p.mu.Unlock()
+	r.name = p.bindingName(*r)
 	r.previous = p.Named(r.name)
 	if r.want.IsValid() {
 		if owner := p.ReservedFor(r.want); owner != "" && r.name != "" && r.name != owner {
@@ -99,7 +114,7 @@ func (i *IPAM) applyName(ctx context.Context, p *pool, r *addressRequest) (reser
 		log.Warnf("address %s is kept for %s, but another container of that name has it: this one gets another address", a, r.name)
 		r.name = ""
 	case !reserved && p.Apart(r.id.Sub, a):
-		r.name = "" // a container of another network that shares the pool has the same name
+		r.name = "" // the name got an address in another network's range with --ip
 	case a.IsValid() && !reserved && r.isRemote(a):
 		log := i.log.WithField("pool", p.Prefix.String())
 		log.Warnf("address %s is kept for %s, but a container on another host has it: this one gets another address", a, r.name)

@@ -51,10 +51,11 @@ func (i *IPAM) keepNames(ctx context.Context, p *pool, bindings []book.Binding, 
 	var list []keptnames.Entry
 	p.mu.Lock()
 	for _, b := range bindings {
-		if book.IsNumber(b.Name) || throwaway.Name(b.Name) || p.heldRemotely(b.Address) {
+		name := book.Unqualified(b.Name)
+		if book.IsNumber(name) || throwaway.Name(name) || p.heldRemotely(b.Address) {
 			continue
 		}
-		e := keptnames.Entry{Pool: p.Pool, Name: b.Name, Address: b.Address, Parents: p.parents, Released: b.Released.UTC()}
+		e := keptnames.Entry{Pool: p.Pool, Name: name, Address: b.Address, Parents: p.parents, Released: b.Released.UTC()}
 		if b.Released.IsZero() {
 			e.Released = now
 		}
@@ -85,28 +86,39 @@ func (i *IPAM) allocateWithKeptNames(ctx context.Context, p *pool, r addressRequ
 	if r.kind == book.Gateway || p.Global() {
 		return i.authority(p.Pool).allocate(ctx, p, r)
 	}
-	own, hasOwn := i.applyKeptNames(p, &r)
+	own := i.applyKeptNames(ctx, p, &r)
 	a, reserved, err = i.allocateFormer(ctx, p, r)
-	if err != nil || !hasOwn {
+	if err != nil || len(own) == 0 {
 		return a, reserved, err
 	}
 	// From now on, the pool keeps the name's address.
-	if err := i.kept.Delete(ctx, own); err != nil {
+	if err := i.kept.Delete(ctx, own...); err != nil {
 		i.log.WithField("pool", p.Prefix.String()).WithError(err).Debug("deleting the record of a removed network's name failed")
 	}
 	return a, reserved, nil
 }
 
-// applyKeptNames sets the fields former and keptForOthers of a request, and returns the entry of its name. It also notes
+// withFormerNames returns the parents of a pool's networks, and the names that they had in removed networks.
+func (i *IPAM) withFormerNames(ctx context.Context, k space.Pool, parents []string) []string {
+	all := slices.Clone(parents)
+	for _, former := range i.kept.Parents(k) {
+		if slices.ContainsFunc(parents, func(link string) bool { return i.sameLAN(ctx, former, link, k.Prefix) }) {
+			all = append(all, former)
+		}
+	}
+	return all
+}
+
+// applyKeptNames sets the fields former and keptForOthers of a request, and returns the entries of its name. It also notes
 // the pool's parents, because the driver may have forgotten the network when the pool is released.
-func (i *IPAM) applyKeptNames(p *pool, r *addressRequest) (own keptnames.Entry, hasOwn bool) {
+func (i *IPAM) applyKeptNames(ctx context.Context, p *pool, r *addressRequest) (own []keptnames.Entry) {
 	parents := i.parentsOf(p.Pool)
-	entries := i.kept.In(p.Pool, parents, i.now())
+	entries := i.kept.In(p.Pool, i.withFormerNames(ctx, p.Pool, parents), i.now())
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.parents = parents
 	if len(entries) == 0 || p.Options.Keep == 0 {
-		return own, false
+		return nil
 	}
 	r.keptForOthers = map[netip.Addr]bool{}
 	first, last := r.id.Auto()
@@ -116,19 +128,20 @@ func (i *IPAM) applyKeptNames(p *pool, r *addressRequest) (own keptnames.Entry, 
 		case e.Name != r.name:
 			r.keptForOthers[e.Address] = true
 		case !e.Address.Less(first) && !last.Less(e.Address): // an address outside the range may belong to another network that shares the subnet
-			own, hasOwn = e, true
+			own = append(own, e)
 		}
 	}
-	if !hasOwn || r.want.IsValid() {
-		return own, hasOwn
+	if len(own) == 0 || r.want.IsValid() {
+		return own
 	}
-	current, _, _ := p.AddressFor(r.name)
-	_, remote := r.remoteHolder(own.Address)
-	free := p.Available(own.Address) || p.KeptForThrowaway(own.Address)
-	if !current.IsValid() && !remote && free && !p.isStatic(own.Address) {
-		r.former = own.Address
+	a := slices.MaxFunc(own, func(x, y keptnames.Entry) int { return x.Released.Compare(y.Released) }).Address
+	current, _, _ := p.AddressFor(p.bindingName(*r))
+	_, remote := r.remoteHolder(a)
+	free := p.Available(a) || p.KeptForThrowaway(a)
+	if !current.IsValid() && !remote && free && !p.isStatic(a) {
+		r.former = a
 	}
-	return own, true
+	return own
 }
 
 // allocateFormer assigns the request's former address if it is available, and otherwise any other. Another host or an

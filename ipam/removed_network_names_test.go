@@ -10,7 +10,8 @@ import (
 )
 
 // The scripts remove networks and create them again, as `docker compose down` and `up` do. P is the ID of the last
-// pool. "parent LINK" and "parent unknown" set what the driver knows of the subnet's network.
+// pool. "parent LINK" and "parent unknown" set what the driver knows of the subnet's network. "host LINK" moves the
+// host's own address.
 func TestNameKeepsAddressWhenNetworkIsRecreated(t *testing.T) {
 	const down = `
 		parent eth0
@@ -60,6 +61,33 @@ func TestNameKeepsAddressWhenNetworkIsRecreated(t *testing.T) {
 			unpool P -> ok
 			parent eth1` + up + `
 			addr P for other -> 10.1.0.2/24`,
+		"on a renamed parent": down + `
+			parent enp1s0
+			host enp1s0` + up + `
+			addr P for web -> 10.1.0.3/24`,
+		"on both of two networks that share a subnet, in any order": `
+			pool local 10.1.0.0/24 sub 10.1.0.0/25 -> …
+			addr P 10.1.0.9 for web -> 10.1.0.9/24
+			pool local 10.1.0.0/24 sub 10.1.0.128/25 -> …
+			addr P for web -> 10.1.0.128/24
+			free P 10.1.0.128 -> ok
+			restart
+			addr P for db -> 10.1.0.129/24
+			addr P for web -> 10.1.0.128/24
+			free P 10.1.0.128 -> ok
+			free P 10.1.0.129 -> ok
+			unpool P -> ok
+			unpool weft-local,10.1.0.0/24,10.1.0.0/25 -> ok
+			restart
+			kept -> db web web
+			pool local 10.1.0.0/24 sub 10.1.0.128/25 -> …
+			addr P for new -> 10.1.0.130/24
+			addr P for web -> 10.1.0.128/24
+			pool local 10.1.0.0/24 sub 10.1.0.0/25 -> …
+			addr P for web -> 10.1.0.9/24
+			free P 10.1.0.9 -> ok
+			forget weft-local web -> nothing is kept for web…
+			addr P for web -> 10.1.0.1/24`,
 		"for 30 days": down + `
 			wait 719h
 			kept -> db web
@@ -171,6 +199,8 @@ func TestNameKeepsAddressWhenNetworkIsRecreated(t *testing.T) {
 					if words[1] == "unknown" {
 						parents = nil
 					}
+				case "host":
+					h.addressed = hostOn(words[1], "10.1.0.250/24")
 				case "wait":
 					d, err := time.ParseDuration(words[1])
 					must(t, err)

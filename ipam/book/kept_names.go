@@ -30,6 +30,26 @@ func Number(a netip.Addr) string { return numbered + a.String() }
 // IsNumber reports whether a name is one that [Number] returns.
 func IsNumber(name string) bool { return strings.HasPrefix(name, numbered) }
 
+// Qualified returns the name under which a container keeps a further address of a subnet. An address tells such names
+// apart.
+func Qualified(name string, a netip.Addr) string { return name + " at " + a.String() }
+
+// Unqualified returns the container's name in a result of [Qualified], and any other name as it is.
+func Unqualified(name string) string {
+	name, _, _ = strings.Cut(name, " at ")
+	return name
+}
+
+// BindingsOf returns the bindings in effect for a container's name, qualified or not.
+func (b *Book) BindingsOf(name string) (list []Binding) {
+	for _, n := range b.byName {
+		if Unqualified(n.Name) == name {
+			list = append(list, *n)
+		}
+	}
+	return list
+}
+
 // ReservedFor returns the name that an address is reserved for, or "".
 func (b *Book) ReservedFor(a netip.Addr) string { return b.owners[a] }
 
@@ -224,7 +244,7 @@ func (b *Book) Oldest(s Search) (a netip.Addr, lost []Binding, ok bool) {
 
 // KeptForThrowaway reports whether an address is not taken, and kept for a throwaway name.
 func (b *Book) KeptForThrowaway(a netip.Addr) bool {
-	return b.Throwaway != nil && !b.taken.has(a) && b.Throwaway(b.At(a).Name)
+	return b.Throwaway != nil && !b.taken.has(a) && b.Throwaway(Unqualified(b.At(a).Name))
 }
 
 // OldestThrowaway is like [Book.Oldest], but frees only an address that is kept for a throwaway name.

@@ -150,7 +150,7 @@ func names(p pool) []Name {
 				continue // an --ip address that is in use is not listed as a name
 			}
 		}
-		out = append(out, Name{Name: name, Address: b.Address, Held: p.Taken(b.Address), Host: host(b.Address), Released: b.Released})
+		out = append(out, Name{Name: book.Unqualified(name), Address: b.Address, Held: p.Taken(b.Address), Host: host(b.Address), Released: b.Released})
 	}
 	slices.SortFunc(out, func(a, b Name) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.Address.Compare(b.Address)) })
 	return out

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -52,6 +53,9 @@ type Entry struct {
 	Parents  []string `json:",omitempty"`
 	Released time.Time
 	Expires  time.Time
+
+	// id ends the record's key. It is the name, which is qualified if it has an entry for another range or parent too.
+	id string
 }
 
 func (e Entry) key() string {
@@ -59,7 +63,7 @@ func (e Entry) key() string {
 	if e.Pool.Tenant() != "" {
 		start = tenantPrefix
 	}
-	return start + e.Pool.String() + "/" + e.Name
+	return start + e.Pool.String() + "/" + e.id
 }
 
 // onParent reports whether the entry is for a network on one of these parents. An unknown parent matches any.
@@ -85,7 +89,7 @@ type Table struct {
 	// writing is the lock that keeps the writes in the order of the changes. Readers do not wait for it.
 	writing sync.Mutex
 	mu      sync.Mutex
-	pools   map[space.Pool]map[string]Entry // entries by pool and container name
+	pools   map[space.Pool]map[string]Entry // entries by pool and id
 }
 
 // New returns an empty table. [Table.Load] reads the records.
@@ -111,7 +115,8 @@ func decode(r store.Record) (e Entry, err error) {
 	if err != nil || !id.Prefix.Contains(e.Address) {
 		return e, fmt.Errorf("record %s: not a name in a pool", r.Key)
 	}
-	e.Pool, e.Name = id.Pool, key[slash+1:]
+	e.Pool, e.id = id.Pool, key[slash+1:]
+	e.Name = book.Unqualified(e.id)
 	return e, nil
 }
 
@@ -143,12 +148,12 @@ func (t *Table) set(e Entry) {
 	if t.pools[e.Pool] == nil {
 		t.pools[e.Pool] = map[string]Entry{}
 	}
-	t.pools[e.Pool][e.Name] = e
+	t.pools[e.Pool][e.id] = e
 }
 
 // remove removes an entry from memory; t.mu is held.
 func (t *Table) remove(e Entry) {
-	delete(t.pools[e.Pool], e.Name)
+	delete(t.pools[e.Pool], e.id)
 	if len(t.pools[e.Pool]) == 0 {
 		delete(t.pools, e.Pool)
 	}
@@ -186,20 +191,22 @@ func (t *Table) Add(ctx context.Context, list []Entry, now time.Time) error {
 	t.writing.Lock()
 	defer t.writing.Unlock()
 	values := map[string][]byte{}
-	for i := range list {
-		e := &list[i]
+	t.mu.Lock()
+	for _, e := range list {
 		e.Version, e.Pool = store.RecordVersion, canonical(e.Pool)
 		value, err := json.Marshal(e)
 		if err != nil {
+			t.mu.Unlock()
 			return err
 		}
+		e.id = e.Name
+		if other := t.pools[e.Pool][e.Name]; now.Before(other.Expires) && other.Address != e.Address {
+			e.id = book.Qualified(e.Name, e.Address)
+		}
 		values[e.key()] = value
-	}
-	var b store.Batch
-	t.mu.Lock()
-	for _, e := range list {
 		t.set(e)
 	}
+	var b store.Batch
 	_, surplus := newest(t.all(), maxEntries, now)
 	for _, e := range surplus {
 		t.remove(e)
@@ -227,6 +234,17 @@ func (t *Table) Delete(ctx context.Context, list ...Entry) error {
 	t.mu.Unlock()
 	_, err := t.store.Write(ctx, b)
 	return err
+}
+
+// Parents returns the parents that the entries for a pool name.
+func (t *Table) Parents(k space.Pool) (list []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.pools[canonical(k)] {
+		list = append(list, e.Parents...)
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
 }
 
 // In returns the entries, except expired ones, for a pool whose networks have these parents.
