@@ -21,7 +21,7 @@ func TestStatusShowsNamesAndPortsOfRemovedNetworks(t *testing.T) {
 		{Container: "web", Ports: []string{"8080:80/tcp"}, Network: "n", LostPolicy: "policy=closed\nallow lan -> * tcp 80\n"},
 	}
 	var text string
-	for _, row := range append(h.networks(false), h.names()...) {
+	for _, row := range append(h.networks(false), h.names(false)...) {
 		text += strings.Join(row, " ") + "\n"
 	}
 	for _, want := range []string{
@@ -53,5 +53,18 @@ func TestStatusWarnsOfLostPolicyWithoutPorts(t *testing.T) {
 	list := h.Findings()
 	if len(list) != 1 || list[0].Code != health.PolicyLost || list[0].Do != do || !strings.Contains(list[0].Compose, "policy: closed") {
 		t.Errorf("findings: %+v", list)
+	}
+}
+
+func TestOverviewHasOneLineForNamesOfRemovedNetworks(t *testing.T) {
+	h := Empty()
+	h.Phase = Serving
+	h.KeptNames = []report.KeptName{{Name: "shop-db"}, {Name: "shop-web"}}
+	const summary = "names remembered from removed networks: 2; `weft status pools` lists them\n"
+	if text := h.text(Form{}); !strings.Contains(text, summary) || strings.Contains(text, "shop-") {
+		t.Errorf("weft status:\n%s", text)
+	}
+	if text := h.text(Form{Sections: []string{"pools"}}); strings.Count(text, "shop-") != 2 {
+		t.Errorf("weft status pools:\n%s", text)
 	}
 }

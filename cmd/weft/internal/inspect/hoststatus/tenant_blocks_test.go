@@ -22,7 +22,7 @@ func TestStatusNamesTenantOfSharedSpace(t *testing.T) {
 	d := example()
 	d.Pools = []report.Pool{{Pool: "10.44.0.0/24", Space: stored, Stranded: []netip.Addr{netip.MustParseAddr("10.44.0.5")}}}
 	d.KeptNames = []report.KeptName{{Name: "db", Space: stored}}
-	got := d.text(Form{})
+	got := d.text(Form{}) + d.text(Form{Sections: []string{"pools"}})
 	if strings.Contains(got, stored) {
 		t.Errorf("the status shows the stored name:\n%s", got)
 	}

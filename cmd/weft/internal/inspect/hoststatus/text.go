@@ -77,7 +77,7 @@ func (d Host) text(form Form) string {
 		rows [][]string
 	}{
 		{"networks", d.networks(form.Wide)}, {"endpoints", d.endpoints(form.Wide)},
-		{"pools", d.pools()}, {"names", d.names()}, {"leases", d.leases()},
+		{"pools", d.pools()}, {"names", d.names(all)}, {"leases", d.leases()},
 		{"peers", d.peers()}, {"refused", d.refused()},
 	} {
 		requested := slices.Contains(form.Sections, section.name) || slices.Contains(poolSections, section.name) && slices.Contains(form.Sections, "pools")

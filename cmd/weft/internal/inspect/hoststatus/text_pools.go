@@ -68,8 +68,9 @@ func (d Host) pools() [][]string {
 	return append(table, lines...)
 }
 
-// names lists the name-to-address bindings, and the pools' warnings.
-func (d Host) names() [][]string {
+// names lists the name-to-address bindings, and the pools' warnings. In the overview, one line stands for the names of
+// removed networks.
+func (d Host) names(overview bool) [][]string {
 	rows := [][]string{{"NAME", "ADDRESS", "MAC", "POOL", "SPACE", "STATE"}}
 	var lines [][]string
 	for _, p := range d.Pools {
@@ -104,6 +105,10 @@ func (d Host) names() [][]string {
 			lines = append(lines, []string{fmt.Sprintf("! address %s of pool %s is assigned, but no endpoint has it: "+
 				"`weft address release %s%s` frees it, `weft address release --stranded` frees all", a, p.Pool, flag, a)})
 		}
+	}
+	if overview && len(d.KeptNames) > 0 {
+		summary := fmt.Sprintf("names remembered from removed networks: %d; `weft status pools` lists them", len(d.KeptNames))
+		return withNotes(rows, append(lines, []string{summary}))
 	}
 	for _, n := range d.KeptNames {
 		state := "network removed, kept until " + n.Expires.UTC().Format(time.DateOnly)
