@@ -3,36 +3,46 @@ package driver
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/store"
 )
 
 // Ports that `weft publish` added belong to the container, as those of -p do. The engine does not know these ports, so
-// every endpoint of the container records the mappings, and the endpoint with the default route opens them. If the
-// container's name is known, each of its networks also remembers the mappings under that name.
+// every endpoint of the container records the mappings, and the endpoint with the default route opens them. Package
+// keptports remembers them, and decides on which networks they may open.
 
 // openAdded records the mappings of `weft publish` in an endpoint, and opens the ports that the endpoint serves. The
-// endpoint is locked.
-func (d *Driver) openAdded(ctx context.Context, n *network, e *endpoint, list []record.Mapping, no6to4 bool) (outcomes []publish.Outcome, err error) {
+// mappings in list open only where package keptports allows it; requested has those that the user is publishing now.
+// Their outcomes come last. The endpoint is locked.
+func (d *Driver) openAdded(ctx context.Context, n *network, e *endpoint, list, requested []record.Mapping, no6to4 bool) (outcomes []publish.Outcome, err error) {
+	allowed := d.allowedAdded(e, list)
 	rec := e.rec
-	rec.Added = list
 	if n.traits.Closed == nil {
+		rec.Added = slices.Concat(allowed, requested)
 		rec.Reach = rec.Reach || rec.Joined && n.rec.Access
 		rec, outcomes = publish.Open(ctx, d.reserve, n.rec, rec, no6to4 || d.siblingServesIPv6(e))
 		rec.Hairpin = rec.Hairpin || mode.Translated(rec.Ports)
+		requested = nil
+		for _, o := range outcomes[len(allowed):] {
+			requested = append(requested, o.Mapping) // The mapping has its host port now.
+		}
 	}
+	rec.Added = publish.Merge(list, requested)
 	if record.Equal(rec, e.rec) {
 		return outcomes, nil
 	}
 	err = d.updateEndpoint(ctx, n, e, rec, d.baseState(n, e))
 	d.advertiseEndpoint(n, e)
 	return outcomes, err
+}
+
+// allowedAdded returns the mappings that may open on an endpoint. The endpoint is locked.
+func (d *Driver) allowedAdded(e *endpoint, list []record.Mapping) []record.Mapping {
+	networks := d.portNetworks()
+	return filter(list, func(m record.Mapping) bool { return d.keptPorts.Check(networks, e.rec, m) == nil })
 }
 
 // siblingServesIPv6 reports whether another endpoint of the container has the host's IPv6 ports.
@@ -47,11 +57,15 @@ func (d *Driver) siblingServesIPv6(e *endpoint) bool {
 // reopenAdded is openAdded for the engine's calls. It only logs failures: an added port must not keep a container from
 // starting or from changing networks.
 func (d *Driver) reopenAdded(ctx context.Context, n *network, e *endpoint, list []record.Mapping, no6to4 bool) {
-	if len(list) == 0 {
+	if len(list) == 0 && len(e.rec.Added) == 0 {
 		return
 	}
-	outcomes, err := d.openAdded(ctx, n, e, list, no6to4)
+	outcomes, err := d.openAdded(ctx, n, e, list, nil, no6to4)
+	var open []record.Mapping
 	for _, o := range outcomes {
+		if len(o.Ports) > 0 {
+			open = append(open, o.Mapping)
+		}
 		if err == nil && !errors.Is(o.Err, publish.ErrGiven) {
 			err = o.Err
 		}
@@ -64,6 +78,9 @@ func (d *Driver) reopenAdded(ctx context.Context, n *network, e *endpoint, list 
 	}
 	if err != nil {
 		d.log.WithField("endpoint", e.rec.ID).WithError(err).Warn("a port of `weft publish` stays closed; repeat that command to open it")
+	}
+	if err := d.keptPorts.NoteOpen(ctx, e.rec, open); err != nil {
+		d.log.WithField("endpoint", e.rec.ID).WithError(err).Warn("could not record where the ports of `weft publish` are open")
 	}
 }
 
@@ -113,39 +130,33 @@ func (n *network) hasAdded() bool {
 }
 
 // inheritAdded gives an endpoint the `weft publish` mappings of its container's other endpoints. Unless name is "", it
-// adds the mappings that the network remembers under that name, and makes the network remember all of them. Pass a name
-// only just after the engine has reported it: later, docker rename may have given the name to another container. The
-// endpoint is locked.
+// adds those that the network remembers under that name. Pass a name only just after the engine has reported it: later,
+// docker rename may have given the name to another container. The endpoint is locked.
 func (d *Driver) inheritAdded(ctx context.Context, n *network, e *endpoint, name string) {
-	if n.rec.Options.Egress != record.EgressDriver {
-		name = ""
-	}
-	if err := d.returnKeptPorts(ctx, n, name); err != nil {
-		d.log.WithField("endpoint", e.rec.ID).WithError(err).Warn("could not take over the ports of `weft publish` from a removed network")
-	}
 	d.mu.Lock()
-	list := publish.Merge(e.rec.Added, d.addedTo(e.sandbox))
-	if len(list) > 0 && len(publish.Without(list, d.rememberedForOthers(name))) < len(list) {
-		name = "" // The container was renamed while it ran.
-	}
-	_, closed := d.keptFor(name) // Ports whose policy was lost stay closed, even if another network of the container remembers them.
-	holds, list := e.holds(), publish.Merge(list, publish.Without(n.remembered[name], closed))
+	holds, siblings := e.holds(), d.siblingRecordsLocked(e)
+	hasPorts := len(e.rec.Added) > 0 || len(d.addedTo(e.sandbox)) > 0 || d.keptPorts.HasName(name)
 	d.mu.Unlock()
-	if !holds || len(list) == 0 {
+	if !holds || !hasPorts {
 		return
 	}
-	if len(list) > len(e.rec.Added) {
-		d.reopenAdded(ctx, n, e, list, false)
-		d.mu.Lock()
-		d.queryNamesSoon(n) // A network with ports from `weft publish` needs the names of its containers.
-		d.mu.Unlock()
-	}
-	if name == "" {
-		return
-	}
-	if err := d.remember(ctx, n, name, e.rec.Added, nil); err != nil {
+	before := d.allowedAdded(e, e.rec.Added)
+	list, err := d.keptPorts.Inherit(ctx, d.portNetworks(), e.rec, siblings, name)
+	if err != nil {
 		d.log.WithField("endpoint", e.rec.ID).WithError(err).Warn("could not remember the ports of `weft publish`")
 	}
+	if sameMappings(list, e.rec.Added) && sameMappings(before, d.allowedAdded(e, list)) {
+		return
+	}
+	d.reopenAdded(ctx, n, e, list, false)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.queryNamesSoon(n) // A network with ports from `weft publish` needs the names of its containers.
+}
+
+// sameMappings compares two lists in any order.
+func sameMappings(a, b []record.Mapping) bool {
+	return len(publish.Without(a, b)) == 0 && len(publish.Without(b, a)) == 0
 }
 
 // warnNameless logs that a container that joins cannot get remembered ports. The endpoint is locked.
@@ -176,68 +187,4 @@ func (d *Driver) shareAdded(ctx context.Context, sandbox string) {
 			return nil
 		})
 	}
-}
-
-// remember adds and removes mappings that a network remembers for a container's name. The network is locked.
-func (d *Driver) remember(ctx context.Context, n *network, name string, add, remove []record.Mapping) error {
-	n.remembering.Lock()
-	defer n.remembering.Unlock()
-	list := publish.Without(publish.Merge(n.remembered[name], add), remove)
-	if slices.Equal(list, n.remembered[name]) {
-		return nil
-	}
-	all := map[string][]record.Mapping{}
-	maps.Copy(all, n.remembered)
-	all[name] = list
-	if len(list) == 0 {
-		delete(all, name)
-	}
-	if err := d.saveRemembered(ctx, n.id, all); err != nil {
-		ctx, cancel := cleanup(ctx)
-		defer cancel()
-		return join(err, d.saveRemembered(ctx, n.id, n.remembered)) // The failed write may have reached the store.
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	n.remembered = all
-	return nil
-}
-
-// saveRemembered writes a network's remembered ports, or deletes the record if there are none.
-func (d *Driver) saveRemembered(ctx context.Context, network string, ports map[string][]record.Mapping) error {
-	if len(ports) == 0 {
-		return d.nets.Delete(ctx, record.RememberedPrefix+network)
-	}
-	return put(ctx, d.nets, record.RememberedPrefix+network, record.Remembered{Version: store.RecordVersion, Ports: ports})
-}
-
-// readRemembered returns the remembered ports by network.
-func readRemembered(ctx context.Context, nets records) (map[string]record.Remembered, error) {
-	list, err := nets.List(ctx, record.RememberedPrefix)
-	if err != nil {
-		return nil, err
-	}
-	all := map[string]record.Remembered{}
-	for _, r := range list {
-		var rec record.Remembered
-		if err := store.Decode(r.Key, r.Value, &rec); err != nil {
-			return nil, err
-		}
-		all[strings.TrimPrefix(r.Key, record.RememberedPrefix)] = rec
-	}
-	return all, nil
-}
-
-// loadRemembered gives the networks their remembered ports. It deletes the records of deleted networks, which a crash
-// or an earlier release left behind.
-func (d *Driver) loadRemembered(ctx context.Context, networks map[string]*network) error {
-	all, err := readRemembered(ctx, d.nets)
-	for id, rec := range all {
-		if n := networks[id]; n != nil {
-			n.remembered = rec.Ports
-		} else {
-			err = join(err, d.saveRemembered(ctx, id, nil))
-		}
-	}
-	return err
 }

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/netip"
 	"slices"
 
+	"github.com/weftnet/weft/driver/internal/keptports"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 )
@@ -23,9 +23,7 @@ type attached struct {
 func (d *Driver) lockContainer(req publish.Request) (networks []*network, list []attached, unlock func()) {
 	d.change.Lock()
 	for _, n := range d.networks { // Holding d.change keeps d.networks from changing.
-		d.mu.Lock()
-		remembers := len(n.remembered[req.Container]) > 0
-		d.mu.Unlock()
+		remembers := len(d.keptPorts.Remembered(n.id)[req.Container]) > 0
 		i := slices.IndexFunc(req.Endpoints, func(p publish.Place) bool { return p.Network == n.id })
 		if i < 0 && !remembers || !d.lockNetwork(n, &n.mu) {
 			continue
@@ -66,34 +64,34 @@ func (d *Driver) AddPorts(ctx context.Context, req publish.Request) (resp publis
 			}
 		}
 	}
-	networks, list, unlock := d.lockContainer(req)
+	_, list, unlock := d.lockContainer(req)
 	defer unlock()
 	if err := checkPublisher(req.Container, list); err != nil {
 		return resp, err
 	}
-	if err := d.checkRemembered(req.Container, requested); err != nil {
+	if err := d.keptPorts.CheckFree(d.portNetworks(), req.Container, requested); err != nil {
 		return resp, err
 	}
-	had, open := addedOf(req.Container, networks, list), openPortsOf(list)
-	if resp.Ports, err = d.openRequested(ctx, list, requested); err == nil {
-		resp.Remembered, err = d.rememberAdded(ctx, req.Container, list, requested)
+	had, open := addedOf(list), openPortsOf(list)
+	lines, results, err := d.openRequested(ctx, list, requested)
+	if err == nil {
+		err = d.keptPorts.Publish(ctx, req.Container, results, req.AutomaticPools)
 	} else {
 		err = cmp.Or(publish.CheckOwn(requested, open), err)
 	}
-	if err == nil {
-		err = d.forgetKeptPorts(ctx, req.Container, networks, list[0].e.rec.Added)
-	}
 	if err != nil {
-		ctx, cancel := cleanup(ctx)
-		defer cancel()
-		fresh := publish.Without(addedOf(req.Container, networks, list), had)
-		return publish.Answer{}, join(err, d.removeAdded(ctx, req.Container, networks, list, fresh))
+		return resp, join(err, d.undoAddPorts(ctx, list, had))
 	}
+	resp.Ports = lines
 	resp.Missing = d.missingAddresses(openPortsOf(list))
-	if resp.Remembered {
-		resp.NeedsSubnet = d.subnetToSet(req.Container, list)
+	resp.Remembered = slices.ContainsFunc(results, func(p keptports.Published) bool { return p.Remember })
+	if first := results[0]; resp.Remembered && len(first.Mappings) > 0 {
+		resp.NeedsSubnet = d.keptPorts.UnfixedSubnet(d.portNetworks(), first.Endpoint.ID, first.Mappings[0])
 	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	for _, a := range list {
+		d.queryNamesSoon(a.n)
 		for _, addr := range a.e.rec.Addrs {
 			if a.e.rec.Reach {
 				resp.Routes = append(resp.Routes, publish.Route{From: addr.Addr(), To: a.n.rec.Hop(record.FamilyOf(addr.Addr()))})
@@ -103,23 +101,18 @@ func (d *Driver) AddPorts(ctx context.Context, req publish.Request) (resp publis
 	return resp, nil
 }
 
-// subnetToSet returns the subnet that the user should set explicitly so that a container's remembered ports survive the
-// recreation of its network. It returns the zero prefix if one of the networks that remember the ports is sure to get
-// the same subnet again. The networks are locked.
-func (d *Driver) subnetToSet(name string, list []attached) (subnet netip.Prefix) {
+// undoAddPorts closes what a failed AddPorts has opened. had has the container's earlier mappings, of which some may have
+// been withheld. The networks are locked.
+func (d *Driver) undoAddPorts(ctx context.Context, list []attached, had []record.Mapping) error {
+	ctx, cancel := cleanup(ctx)
+	defer cancel()
+	err := d.closeOnAll(ctx, list, publish.Without(addedOf(list), had))
 	for _, a := range list {
-		if len(a.n.remembered[name]) == 0 {
-			continue
-		}
-		for _, s := range a.n.rec.Subnets {
-			automatic, _, ours := d.poolsOf(a.n.rec).Chosen(s.Pool, netip.Addr{})
-			if a.n.traits.LAN != "" || ours && !automatic {
-				return netip.Prefix{}
-			}
-			subnet = cmp.Or(subnet, s.Pool)
+		if added := a.e.rec.Added; len(d.allowedAdded(a.e, added)) < len(added) {
+			d.reopenAdded(ctx, a.n, a.e, added, false)
 		}
 	}
-	return subnet
+	return err
 }
 
 // checkPublisher returns an error if -p would not make weft publish the container's ports. The networks are locked.
@@ -158,13 +151,10 @@ func checkPublisher(name string, list []attached) error {
 	return fmt.Errorf("container %s: its network is internal or has egress=none, and publishes no ports; connect it to another network", name)
 }
 
-// addedOf returns the mappings that a container has, open or remembered. The networks are locked.
-func addedOf(name string, networks []*network, list []attached) (all []record.Mapping) {
+// addedOf returns the mappings of a container's endpoints. The networks are locked.
+func addedOf(list []attached) (all []record.Mapping) {
 	for _, a := range list {
 		all = append(all, a.e.rec.Added...)
-	}
-	for _, n := range networks {
-		all = append(all, n.remembered[name]...)
 	}
 	return publish.Merge(all)
 }
@@ -177,55 +167,40 @@ func openPortsOf(list []attached) (open []record.PublishedPort) {
 	return open
 }
 
-// openRequested adds the requested mappings to all endpoints of a container, and returns a line of output for each mapping.
-// The first endpoint chooses the host ports. The networks are locked.
-func (d *Driver) openRequested(ctx context.Context, list []attached, requested []record.Mapping) ([]string, error) {
+// openRequested adds the requested mappings to all endpoints of a container. It returns a line of output for each mapping,
+// and a result for each endpoint. The first endpoint chooses the host ports. The networks are locked.
+func (d *Driver) openRequested(ctx context.Context, list []attached, requested []record.Mapping) ([]string, []keptports.Published, error) {
 	requested = publish.Merge(requested)
 	lines, closed := make([]string, len(requested)), make([]error, len(requested))
+	var results []keptports.Published
 	for _, a := range list {
-		others := publish.Without(a.e.rec.Added, requested)
-		outcomes, err := d.openAdded(ctx, a.n, a.e, slices.Concat(others, requested), false)
+		outcomes, err := d.openAdded(ctx, a.n, a.e, publish.Without(a.e.rec.Added, requested), requested, false)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		for i, o := range outcomes[min(len(others), len(outcomes)):] {
+		learnsName := a.named || d.names != nil
+		result := keptports.Published{Endpoint: a.e.rec, Remember: learnsName && a.n.rec.Options.Egress == record.EgressDriver}
+		for i, o := range outcomes[max(len(outcomes)-len(requested), 0):] {
 			if o.Err != nil {
-				return nil, o.Err
+				return nil, nil, o.Err
 			}
 			requested[i] = o.Mapping
-			if lines[i] == "" {
-				lines[i] = o.String()
+			if len(o.Ports) > 0 {
+				result.Open = append(result.Open, o.Mapping)
 			}
+			lines[i] = cmp.Or(lines[i], o.String())
 			closed[i] = cmp.Or(closed[i], o.Closed)
 		}
+		result.Mappings = publish.Merge(requested)
+		results = append(results, result)
 	}
 	if i := slices.Index(lines, ""); i >= 0 {
 		if closed[i] != nil {
-			return nil, closed[i]
+			return nil, nil, closed[i]
 		}
-		return nil, fmt.Errorf("publish %s: the container's network serves no host ports of this IP family; name another host address, or none", requested[i])
+		return nil, nil, fmt.Errorf("publish %s: the container's network serves no host ports of this IP family; name another host address, or none", requested[i])
 	}
-	return lines, nil
-}
-
-// rememberAdded makes the container's networks remember its mappings, and reports whether one of them will learn the
-// name when the container starts again. The networks are locked.
-func (d *Driver) rememberAdded(ctx context.Context, name string, list []attached, requested []record.Mapping) (remembered bool, err error) {
-	d.mu.Lock()
-	others := publish.Without(d.rememberedForOthers(name), requested)
-	d.mu.Unlock()
-	for _, a := range list {
-		if a.n.rec.Options.Egress == record.EgressDriver && (a.named || d.names != nil) {
-			if err := d.remember(ctx, a.n, name, publish.Without(a.e.rec.Added, others), nil); err != nil {
-				return false, err
-			}
-			remembered = true
-			d.mu.Lock()
-			d.queryNamesSoon(a.n)
-			d.mu.Unlock()
-		}
-	}
-	return remembered, nil
+	return lines, results, nil
 }
 
 // RemovePorts unpublishes ports that AddPorts published. The container need not run or exist. Ports of -p stay.
@@ -237,10 +212,7 @@ func (d *Driver) RemovePorts(ctx context.Context, req publish.Request) (resp pub
 	networks, list, unlock := d.lockContainer(req)
 	defer unlock()
 	var gone []record.Mapping
-	d.mu.Lock()
-	kept, _ := d.keptFor(req.Container)
-	d.mu.Unlock()
-	added, open := publish.Merge(addedOf(req.Container, networks, list), kept), openPortsOf(list)
+	added, open := publish.Merge(addedOf(list), d.keptPorts.Ports(req.Container)), openPortsOf(list)
 	if len(added) == 0 && !slices.ContainsFunc(selectors, func(s publish.Selector) bool { return s.Given(open) }) {
 		return resp, fmt.Errorf("%s has %w; see `weft status`", req.Container, publish.ErrNoneAdded)
 	}
@@ -255,27 +227,32 @@ func (d *Driver) RemovePorts(ctx context.Context, req publish.Request) (resp pub
 		}
 	}
 	resp.Ports = publish.Texts(gone)
-	d.mu.Lock()
-	earlier := publish.Without(gone, publish.Without(gone, d.rememberedForOthers(req.Container)))
-	d.mu.Unlock()
-	if err := d.removeAdded(ctx, req.Container, networks, list, gone); err != nil {
-		return resp, err
-	}
-	if err := d.forgetKeptPorts(ctx, req.Container, networks, gone); err != nil {
-		return resp, err
-	}
+	err = d.keptPorts.Unpublish(ctx, req.Container, req.Endpoints, gone)
+	err = join(err, d.closeOnAll(ctx, list, gone))
 	resp.Renamed = d.openOn(networks, gone)
-	return resp, d.forgetEarlierNames(ctx, networks, earlier)
+	return resp, err
 }
 
-// removeAdded removes mappings from the networks' remembered ports and from the endpoints. It continues after an error.
-// The networks are locked.
-func (d *Driver) removeAdded(ctx context.Context, name string, networks []*network, list []attached, gone []record.Mapping) (err error) {
-	for _, n := range networks {
-		err = join(err, d.remember(ctx, n, name, nil, gone))
-	}
+// closeOnAll removes mappings from a container's endpoints. It continues after an error. The networks are locked.
+func (d *Driver) closeOnAll(ctx context.Context, list []attached, gone []record.Mapping) (err error) {
 	for _, a := range list {
 		err = join(err, d.closeAdded(ctx, a.n, a.e, gone))
 	}
 	return err
+}
+
+// openOn returns the addresses of the containers to which host ports of the mappings lead.
+func (d *Driver) openOn(networks []*network, mappings []record.Mapping) (addrs []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range networks {
+		for _, e := range n.endpoints {
+			closed := publish.Close(n.rec, e.rec, mappings).Ports
+			wouldClose := func(p record.PublishedPort) bool { return p.Added && p.Host.IsValid() && !slices.Contains(closed, p) }
+			if i := slices.IndexFunc(e.rec.Ports, wouldClose); i >= 0 {
+				addrs = append(addrs, e.rec.Ports[i].Container.Addr().String())
+			}
+		}
+	}
+	return addrs
 }

@@ -8,9 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/driver/internal/keptports"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/internal/store"
 )
 
 const lanOnlyPolicy = "policy=closed\nallow 192.168.1.0/24 -> * tcp 80,81\ndeny * -> 10.9.0.0/16\n"
@@ -129,13 +131,22 @@ func TestKeptPortsExpire(t *testing.T) {
 	}
 }
 
-// rememberMaxNames makes a network remember ports for maxKeptPorts container names.
+// rememberMaxNames makes a network remember ports for keptports.MaxKept container names.
 func (r *rig) rememberMaxNames(id string) {
-	n := r.d.lookup(id)
-	n.remembered = map[string][]record.Mapping{}
-	for i := range maxKeptPorts {
-		n.remembered[fmt.Sprint("c", i)] = []record.Mapping{{Proto: 6, HostPort: uint16(10000 + i), Port: 80}}
+	ports := map[string][]record.Mapping{}
+	for i := range keptports.MaxKept {
+		ports[fmt.Sprint("c", i)] = []record.Mapping{{Proto: 6, HostPort: uint16(10000 + i), Port: 80}}
 	}
+	r.storeRemembered(id, ports)
+}
+
+// storeRemembered writes the record of a network's remembered ports, and restarts the driver.
+func (r *rig) storeRemembered(id string, ports map[string][]record.Mapping) {
+	r.t.Helper()
+	if err := put(r.t.Context(), r.nets, record.RememberedPrefix+id, record.Remembered{Version: store.RecordVersion, Ports: ports}); err != nil {
+		r.t.Fatal(err)
+	}
+	r.restart()
 }
 
 func TestKeptPortsAreLimitedInNumber(t *testing.T) {
@@ -145,8 +156,8 @@ func TestKeptPortsAreLimitedInNumber(t *testing.T) {
 	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", ""))
 	r.rememberMaxNames(net2)
 	r.deleteNetwork(net2)
-	if keys := r.records(); len(keys) != maxKeptPorts || strings.Contains(strings.Join(keys, " "), "/web") {
-		t.Errorf("%d records, want the newest %d", len(keys), maxKeptPorts)
+	if keys := r.records(); len(keys) != 2*keptports.MaxKept || strings.Contains(strings.Join(keys, " "), "/web") {
+		t.Errorf("%d records, want the newest %d and their grants", len(keys), keptports.MaxKept)
 	}
 }
 
@@ -168,7 +179,7 @@ func TestCommandsForgetKeptPorts(t *testing.T) {
 }
 
 func TestKeptPortsStayClosedWithoutTheirPolicy(t *testing.T) {
-	for _, options := range []string{"", `{"policy":"closed","allow":"any -> * tcp 80"}`} {
+	for _, options := range []string{"", `{"policy":"closed","allow":"any -> * tcp 80,81"}`} {
 		r := keptPortsRig(t, "", defaultConfig)
 		r.setLANOnlyPolicy()
 		r.deleteNetwork(net1)
@@ -208,23 +219,22 @@ func TestLostPolicyClosesPortsThatAnotherNetworkRemembers(t *testing.T) {
 	r.rememberOnNet2()
 	r.setLANOnlyPolicy()
 	r.deleteNetwork(net1)
-	r.clock.pass(2 * keptPortsTime)
+	r.clock.pass(2 * keptports.DefaultTime)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
 	r.startOn(net1, ep1, "10.1.0.2/24")
 	r.must("CreateEndpoint", createEndpoint(net2, ep2, "10.2.0.2/24", ""))
 	r.must("Join", strings.Replace(joinBody(net2, ep2), "0123456789ab", ep1, 1))
 	r.kernel.moveIn(record.HostEnd(ep2))
 	r.wantOpen()
-	r.wantKept("web[8080:80/tcp 8081:81/tcp] closed")
+	r.wantKept("")
+	r.wantWithheld("policy")
 }
 
 // rememberOnNet2 makes a second network remember the ports of the container web.
 func (r *rig) rememberOnNet2() {
 	r.t.Helper()
 	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", ""))
-	if err := r.d.remember(r.t.Context(), r.d.lookup(net2), "web", r.d.lookup(net1).remembered["web"], nil); err != nil {
-		r.t.Fatal(err)
-	}
+	r.storeRemembered(net2, r.d.keptPorts.Remembered(net1))
 }
 
 // A swarm recreates its network on a node under the same ID. The kept ports of the old and the new network must both
@@ -279,14 +289,14 @@ func TestLostPolicyOutlastsOtherRemovedNetwork(t *testing.T) {
 	r.rememberOnNet2()
 	r.setLANOnlyPolicy()
 	r.deleteNetwork(net1)
-	r.clock.pass(2 * keptPortsTime)
+	r.clock.pass(2 * keptports.DefaultTime)
 	r.deleteNetwork(net2)
 	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", ""))
 	r.startOn(net2, ep2, "10.2.0.2/24")
 	r.wantOpen()
 }
 
-func TestKeptPortsLimitSparesRecordThatKeepsPortsClosed(t *testing.T) {
+func TestPortStaysClosedAfterLimitDropsItsKeptRecord(t *testing.T) {
 	r := keptPortsRig(t, "", defaultConfig)
 	r.rememberOnNet2()
 	r.setLANOnlyPolicy()
@@ -316,22 +326,6 @@ func TestPublishReplacesClosedPort(t *testing.T) {
 	r.wantOpen()
 }
 
-// In TestKeptPortsWaitForLatestPolicy, the user sets another policy, and copies that one into the Compose file.
-func TestKeptPortsWaitForLatestPolicy(t *testing.T) {
-	r := keptPortsRig(t, "", defaultConfig)
-	r.setLANOnlyPolicy()
-	r.deleteNetwork(net1)
-	r.must("CreateNetwork", createNetwork(net2, "10.1.0.0/24", ""))
-	if err := r.d.SetPolicy(t.Context(), net2, aPolicy(t, "policy=closed\nallow any -> * tcp 80\n")); err != nil {
-		t.Fatal(err)
-	}
-	r.deleteNetwork(net2)
-	r.clock.pass(time.Second)
-	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"policy":"closed","allow":"any -> * tcp 80"}`))
-	r.startOn(net1, ep1, "10.1.0.2/24")
-	r.wantOpen("8080>10.1.0.2:80", "8081>10.1.0.2:81")
-}
-
 func TestPublishReportsSubnetThatMayChange(t *testing.T) {
 	subnet := netip.MustParsePrefix("10.1.0.0/24")
 	for _, c := range []struct {
@@ -340,7 +334,7 @@ func TestPublishReportsSubnetThatMayChange(t *testing.T) {
 		want            netip.Prefix
 	}{
 		{name: "chosen by weft", automatic: true, ours: true, want: subnet},
-		{name: "of another IPAM", want: subnet},
+		{name: "outside the pools of Docker's IPAM"},
 		{name: "set by the user", ours: true},
 		{name: "of a LAN", options: `{"mode":"macvlan","parent":"eth0"}`},
 	} {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/weftnet/weft/driver/internal/keptports"
 	"github.com/weftnet/weft/driver/lease"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
@@ -189,15 +190,17 @@ func New(c Config) (*Driver, error) {
 			return nil, fmt.Errorf("network driver: mode %s needs a cluster", mode)
 		}
 	}
-	return &Driver{
+	d := &Driver{
 		nets: c.Networks, eps: c.Endpoints, kernel: c.Kernel, backends: c.Backends, host: c.Host,
 		links: c.Links, reconcileDue: make(chan struct{}, 1),
 		hasAddress: c.HasAddress, hostName: c.HostName, lan: c.Host, cluster: c.Cluster, swarm: c.Swarm, egress: c.Egress,
 		ipam: c.IPAM, log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: time.Now, started: time.Now(),
 		networks: map[string]*network{}, siblings: map[string][]*endpoint{}, lingers: map[datapath.MAC]time.Time{},
 		announcements: make(chan announcement, maxAnnouncements), deletions: make(chan deletion, maxDeletions),
-		discovery: c.Discovery, dns: c.DNS, names: c.Names, namesDue: make(chan struct{}, 1), kept: map[string]keptPorts{},
+		discovery: c.Discovery, dns: c.DNS, names: c.Names, namesDue: make(chan struct{}, 1),
 		lentPortsDue: make(chan struct{}, 1),
 		hookDue:      c.HookDue, hostFirewall: c.HostFirewall, routed: c.RoutedGroups,
-	}, nil
+	}
+	d.keptPorts = keptports.New(c.Networks, func() time.Time { return d.now() }, d.hasEndpoint)
+	return d, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/weftnet/weft/driver/internal/keptports"
 	"github.com/weftnet/weft/driver/internal/parentchange"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/policy"
@@ -65,10 +66,7 @@ type Driver struct {
 
 	change sync.Mutex // change is held to create, delete and repair networks.
 
-	// kept has the ports that removed networks remembered, by the keys of their records; see added_ports_kept.go.
-	// Writers hold keeping and mu.
-	kept    map[string]keptPorts
-	keeping sync.Mutex
+	keptPorts *keptports.Table // keptPorts has the ports of `weft publish`.
 
 	mu       sync.Mutex // mu guards networks and their contents, except their locks, and the fields below.
 	networks map[string]*network
@@ -106,10 +104,8 @@ type network struct {
 	isNew atomic.Bool
 	// antispoof is set if a separate record overrides the option antispoof. Writers hold both mu and Driver.mu.
 	antispoof antispoof
-	// remembered has the ports of `weft publish` by container name; see added_ports.go. Writers hold three locks: mu
-	// (for reading), remembering, and Driver.mu.
-	remembered  map[string][]record.Mapping
-	remembering sync.Mutex
+	// ownIPAM is set if the subnets come from weft's IPAM. Driver.mu guards it.
+	ownIPAM bool
 	// keepTime is how long the remembered ports outlive the network. Driver.mu guards it.
 	keepTime time.Duration
 	// inUse is set while a network on a parent has endpoints; see host_subinterface_idle.go. Writers hold repairing.
@@ -148,7 +144,7 @@ func (d *Driver) newNetwork(rec record.Network) *network {
 		id: rec.ID, traits: d.traits(rec), rec: rec, state: s, endpoints: map[string]*endpoint{}, holders: map[string]*endpoint{},
 		probed: map[netip.Addr]time.Time{},
 	}
-	n.keepTime = keptPortsTime
+	n.keepTime = keptports.DefaultTime
 	if d.routed != nil {
 		n.routedVNI = rec.RoutedVNI()
 	}

@@ -198,7 +198,7 @@ func (d *Driver) AssignAll() {
 	}
 	d.mu.Unlock()
 	for _, s := range all {
-		d.noteKeepTime(s.network, s.rec)
+		d.notePoolSettings(s.network, s.rec)
 		for _, e := range s.endpoints {
 			d.reportAddresses(s.rec, e)
 		}

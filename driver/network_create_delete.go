@@ -53,7 +53,7 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	d.mu.Unlock()
 	rec.Created, rec.Pending = d.now().UTC(), true
 	n := d.newNetwork(rec)
-	d.noteKeepTime(n, rec)
+	d.notePoolSettings(n, rec)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	d.mu.Lock()
@@ -218,11 +218,6 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 	}
 	if err := d.unmarkOnLink(ctx, n); err != nil {
 		return err
-	}
-	if len(n.remembered) > 0 { // After a crash here, the plugin's next start deletes the remembered ports.
-		if err := d.saveRemembered(ctx, n.id, nil); err != nil {
-			return err
-		}
 	}
 	if n.traits.Spans {
 		d.cluster.Withdraw(n.rec)

@@ -46,6 +46,7 @@ func (d *Driver) createNewNetwork(ctx context.Context, typed, respelled wire.Cre
 	if err := d.createFromRequest(ctx, respelled); err != nil {
 		return err
 	}
+	d.noteFixedSubnets(ctx, typed.NetworkID)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if n := d.networks[typed.NetworkID]; n != nil {

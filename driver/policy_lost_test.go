@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weftnet/weft/driver/internal/keptports"
 )
 
 // recreate removes net1, and creates it again with options.
@@ -47,7 +49,7 @@ func TestLostPolicyIsReportedUntilItExpires(t *testing.T) {
 	r.wantKept("")
 	r.recreate("")
 	r.wantLostPolicy(net1)
-	r.clock.pass(lostPolicyTime)
+	r.clock.pass(keptports.LostPolicyTime)
 	r.wantLostPolicy()
 }
 

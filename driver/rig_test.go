@@ -22,6 +22,7 @@ import (
 	"github.com/sirupsen/logrus"
 	logtest "github.com/sirupsen/logrus/hooks/test"
 
+	"github.com/weftnet/weft/driver/internal/keptports"
 	"github.com/weftnet/weft/driver/internal/portmove"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
@@ -329,7 +330,10 @@ func (r *rig) idle() {
 // synced checks that the stores have exactly the records in memory.
 func (r *rig) synced() {
 	r.t.Helper()
-	want := map[string]string{}
+	want, err := r.d.keptPorts.Records()
+	if err != nil {
+		r.t.Fatal(err)
+	}
 	text := func(v any) string {
 		b, err := json.Marshal(v)
 		if err != nil {
@@ -346,18 +350,12 @@ func (r *rig) synced() {
 		if n.markedOnLink.Load() {
 			want[onLinkPrefix+n.id] = onLinkValue
 		}
-		if len(n.remembered) > 0 {
-			want[record.RememberedPrefix+n.id] = text(record.Remembered{Version: store.RecordVersion, Ports: n.remembered})
-		}
 		for _, e := range n.endpoints {
 			want[record.EndpointKey(n.rec.ID, e.rec.ID)] = text(e.rec)
 			if len(e.closedPorts) > 0 {
 				want[closedPortsKey(e)] = text(portmove.Closed{Version: store.RecordVersion, Ports: e.closedPorts})
 			}
 		}
-	}
-	for key, k := range r.d.kept {
-		want[key] = text(k)
 	}
 	r.d.mu.Unlock()
 	got := map[string]string{}
@@ -383,7 +381,9 @@ func (r *rig) empty() {
 	if t != "" {
 		r.t.Errorf("left in the kernel:\n%s", t)
 	}
-	list := slices.DeleteFunc(r.records(), func(key string) bool { return strings.HasPrefix(key, record.KeptPortsPrefix) })
+	list := slices.DeleteFunc(r.records(), func(key string) bool {
+		return strings.HasPrefix(key, record.KeptPortsPrefix) || strings.HasPrefix(key, keptports.GrantsPrefix)
+	})
 	if len(list) > 0 {
 		r.t.Errorf("left in the stores: %s", strings.Join(list, ", "))
 	}

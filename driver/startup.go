@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/weftnet/weft/driver/internal/keptports"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
@@ -18,6 +19,7 @@ func (d *Driver) Recover(ctx context.Context) error {
 	}
 	d.findSiblings()
 	d.findTakers()
+	d.recoverKeptPorts(ctx)
 	if err := d.reservePorts(ctx); err != nil {
 		return err
 	}
@@ -44,10 +46,7 @@ func Readable(ctx context.Context, nets, eps records) error {
 	if err != nil {
 		return err
 	}
-	if _, err := readRemembered(ctx, nets); err != nil {
-		return err
-	}
-	if _, err := readKeptPorts(ctx, nets); err != nil {
+	if err := keptports.Readable(ctx, nets); err != nil {
 		return err
 	}
 	list, err = eps.List(ctx, record.EndpointPrefix)
@@ -94,11 +93,7 @@ func (d *Driver) load(ctx context.Context) error {
 	if err := d.loadOnLink(ctx, networks); err != nil {
 		return err
 	}
-	if err := d.loadRemembered(ctx, networks); err != nil {
-		return err
-	}
-	kept, err := readKeptPorts(ctx, d.nets)
-	if err != nil {
+	if err := d.keptPorts.Load(ctx); err != nil {
 		return err
 	}
 	if list, err = d.eps.List(ctx, record.EndpointPrefix); err != nil {
@@ -133,7 +128,7 @@ func (d *Driver) load(ctx context.Context) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.networks, d.kept = networks, kept
+	d.networks = networks
 	d.refreshPolicyTables()
 	return nil
 }

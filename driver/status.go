@@ -52,7 +52,8 @@ func (d *Driver) statusFromMemory() status.Status {
 	if text := strings.TrimSpace(d.unowned.String()); text != "" {
 		s.Unclaimed = strings.Split(text, "\n")
 	}
-	s.Drift, s.KeptPorts = d.drift, d.keptPortsStatus()
+	portNetworks := d.portNetworksLocked()
+	s.Drift, s.KeptPorts = d.drift, d.keptPorts.Status(portNetworks)
 	if s.Drift.Repaired == nil {
 		s.Drift.Repaired = []string{}
 	}
@@ -75,11 +76,11 @@ func (d *Driver) statusFromMemory() status.Status {
 				ns.Services = append(ns.Services, e.Addr)
 			}
 		}
-		ns.LostPolicy = d.lostPolicy(n)
+		ns.LostPolicy = d.keptPorts.LostPolicy(portNetworks[n.id])
 		ns.Ports = status.Elsewhere(n.remote.Elements)
 		ns.EmptyGroups = n.table.Load().Empty(n.containersLocked())
 		ns.SharedGroups = d.sharesGroups(n.rec)
-		ns.Remembered = status.Remembered(n.remembered)
+		ns.Remembered = status.Remembered(d.keptPorts.Remembered(n.id))
 		if warning, remedy := d.socketWarning(n); warning != "" {
 			ns.Warning, ns.Remedy = warning, remedy
 		}
@@ -95,6 +96,7 @@ func (d *Driver) statusFromMemory() status.Status {
 			}
 			es := status.OfEndpoint(rec, n.link(rec.ID), e.linkLost)
 			es.ClosedPorts = d.closedPortsLocked(e)
+			es.WithheldPorts = d.withheldPortsLocked(portNetworks, e)
 			if e.holds() { // An endpoint that has left or lost its link has no routes, and waits for none.
 				es.Announcement = rec.Announcement(n.rec.Options)
 			}

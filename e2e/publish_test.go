@@ -148,7 +148,7 @@ func TestPublishedPortStaysClosedIfPolicyIsLost(t *testing.T) {
 	says(w, "status", "! network shop: the policy from `weft policy set` was lost")
 
 	e.SetPolicy(t, "shop", policy)
-	says(w, "publish web 8080:80", "`subnet: 10.201.0.0/24`")
+	says(w, "publish web 8080:80", "until `weft unpublish`")
 	down()
 	up()
 	says(w, "status", "8080:80/tcp of web stays closed")
@@ -157,7 +157,14 @@ func TestPublishedPortStaysClosedIfPolicyIsLost(t *testing.T) {
 	e.SetPolicy(t, "shop", policy)
 	e.Must(t, "restart", "web")
 	reaches(w, "with the policy", "host:8080", "web sees client")
+
+	e.Must(t, "network", "create", "-d", harness.Driver, "--subnet", "10.202.0.0/24", "wide")
+	e.Must(t, "network", "connect", "wide", "web")
+	e.Must(t, "network", "disconnect", "shop", "web")
+	says(w, "status", "to open it here: weft publish web 8080:80/tcp")
+	reaches(w, "on a network without a policy", "host:8080", "refused")
 	down()
+	e.Must(t, "network", "rm", "wide")
 	w.Close()
 }
 

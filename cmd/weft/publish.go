@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -51,6 +52,7 @@ back whenever a container with this name starts on the network. Otherwise they e
 		case container.State != "running" && container.State != "paused":
 			return fmt.Errorf("container %s: not running; run docker start %[1]s first", container.Name)
 		}
+		req.AutomaticPools = automaticPools(ctx, e, container)
 		var a publish.Answer
 		if err := p.post(ctx, find, admin.PathPublish, req, &a); err != nil {
 			return err
@@ -64,8 +66,8 @@ back whenever a container with this name starts on the network. Otherwise they e
 			until = fmt.Sprintf("The ports reopen whenever a container named %s starts on the network, until `weft unpublish`.", container.Name)
 		}
 		if a.NeedsSubnet.IsValid() {
-			until += fmt.Sprintf("\nAfter `docker compose down`, that needs the same subnet: make sure that the Compose file has\n"+
-				"`subnet: %s` in the network's ipam.config (docker network create: --subnet).", a.NeedsSubnet)
+			until += fmt.Sprintf("\nAfter `docker compose down`, repeat this command: %s may be an automatic subnet.\n"+
+				"Ports outlast a network that is created with weft's IPAM and `subnet:` (docker network create: --subnet).", a.NeedsSubnet)
 		}
 		for _, addr := range a.Missing {
 			until += fmt.Sprintf("\nThis host does not have %s: ports there wait for it. If it is mistyped, see `ip -br addr`.", addr)
@@ -163,6 +165,27 @@ func portsRequest(e *engine.Engine, c engine.Container, ports []string) publish.
 		}
 	}
 	return req
+}
+
+// automaticPools returns the ranges in which a subnet may be automatic: the engine's default-address-pools, and the
+// subnets of the container's networks that come from an IPAM plugin. If that setting is unknown, any may be.
+func automaticPools(ctx context.Context, e *engine.Engine, c engine.Container) []netip.Prefix {
+	pools, err := e.AddressPools(ctx)
+	if err != nil {
+		return []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
+	}
+	for _, n := range e.Networks {
+		attached := slices.ContainsFunc(c.Endpoints, func(ep engine.Endpoint) bool { return ep.Network == n.ID })
+		if !attached || n.IPAM.Driver == "default" {
+			continue
+		}
+		for _, config := range n.IPAM.Config {
+			if subnet, err := netip.ParsePrefix(config.Subnet); err == nil {
+				pools = append(pools, subnet)
+			}
+		}
+	}
+	return pools
 }
 
 // addRoutes gives a container on a LAN its route to the host sub-interface. The engine adds routes only when a

@@ -45,7 +45,7 @@ func TestReinstalledPluginRestoresBackupFromKernel(t *testing.T) {
 	known := []string{
 		"host/wireguard", "host/ipsec", bootKey, "history/",
 		instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self",
-		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix,
+		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
 		"ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
 		"ipam/lease/", "ipam/dhcp-clients/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back",
 	}

@@ -7,6 +7,8 @@ type Request struct {
 	Container string   // the container's name
 	Endpoints []Place  `json:",omitempty"` // all endpoints that the engine lists for the container; none if it does not run
 	Ports     []string // the port arguments, as the user typed them
+	// AutomaticPools has the ranges in which another IPAM than weft's may have chosen a subnet, besides Docker's built-in pools.
+	AutomaticPools []netip.Prefix `json:",omitempty"`
 }
 
 // Place is an endpoint of a container.
@@ -23,8 +25,7 @@ type Answer struct {
 	Ports []string
 	// Remembered is set if the ports are published again when a container with the same name starts.
 	Remembered bool `json:",omitempty"`
-	// NeedsSubnet is the subnet that a recreated network must have for the remembered ports to return. It is zero if
-	// the user is known to have set the subnet.
+	// NeedsSubnet is the network's subnet, unless the user is known to have set it. The ports then end with the network.
 	NeedsSubnet netip.Prefix `json:",omitzero"`
 	// Missing lists the addresses at which the container has ports, and which the host does not have.
 	Missing []netip.Addr `json:",omitempty"`

@@ -26,8 +26,7 @@ type Status struct {
 }
 
 // KeptPorts are the ports that a removed network remembered for a container's name. They return when a container with
-// the name starts on a matching network: one with one of the subnets, and the same parent, gateway modes and default
-// host address.
+// the name starts on that network, created again with the same fixed subnet and no more open than before.
 type KeptPorts struct {
 	Container string         `json:"container"`
 	Ports     []string       `json:"ports"`
@@ -39,6 +38,12 @@ type KeptPorts struct {
 	// LostPolicy is the policy that `weft policy set` had given the removed network. It is set while the ports stay
 	// closed because the new network lacks that policy.
 	LostPolicy string `json:"lostPolicy,omitempty"`
+}
+
+// WithheldPort is a port of `weft publish` that stays closed, because it might admit further clients.
+type WithheldPort struct {
+	Port   string `json:"port"` // as written after -p
+	Reason string `json:"reason"`
 }
 
 // Network is the status of one network.
@@ -114,6 +119,8 @@ type Endpoint struct {
 	Created time.Time `json:"created"`
 	// ClosedPorts has the published ports that a disconnect from another network has closed, as written after -p.
 	ClosedPorts []string `json:"closedPorts,omitempty"`
+	// WithheldPorts has the ports of `weft publish` that stay closed on this network.
+	WithheldPorts []WithheldPort `json:"withheldPorts,omitempty"`
 	// MTU and Routes come from the DHCP or address server, as far as weft applies them. LeftOut has the
 	// settings that it does not apply, with the reasons.
 	MTU     int      `json:"mtu,omitempty"`

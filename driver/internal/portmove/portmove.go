@@ -1,5 +1,5 @@
-// Package portmove decides whether a container's published ports may move to another of its networks without a request
-// from the engine. Its functions are pure.
+// Package portmove decides whether a published port could admit further clients on another network of its container, or
+// on a network that was created again. Its functions are pure.
 package portmove
 
 import (
@@ -15,34 +15,20 @@ import (
 )
 
 // Check returns an error if moving host ports to the endpoint e of network to could admit a client that network from
-// kept out. Equal restrictions on both are not enough: the containers of from become outside clients, to which other
-// rules apply, and the host's firewall may match the container's address.
+// kept out.
 func Check(ports []record.PublishedPort, from, to record.Network, e record.Endpoint) error {
 	widens := func(m record.Mapping) bool { return !wasOpen(m, to, ports) }
-	newlyTrusted := func(link string) bool { return !slices.Contains(from.Options.Trusted, link) }
 	// Ports of -p keep their host address, but those of `weft publish` get the network's.
 	bindingApplies := to.Options.HostBinding.IsValid() || len(e.Added) > 0
 	switch {
 	case !slices.ContainsFunc(ports, OnHost):
 		return errors.New("the former network opened them only at the container's own address")
-	case from.Options.Policy.LimitsIngress():
-		return errors.New("the former network's policy limited the clients")
-	case from.Switched() && !from.Options.ICC:
-		return errors.New("the former network has enable_icc=false")
-	case from.Options.HostFirewall:
-		return errors.New("the former network has host_firewall=true")
-	case from.Tenant != to.Tenant:
-		return errors.New("the remaining network belongs to another tenant")
-	case to.Options.Publish == record.PublishAll:
-		return errors.New("the remaining network has publish=all")
-	case slices.ContainsFunc(to.Options.Trusted, newlyTrusted):
-		return errors.New("the remaining network has further trusted_host_interfaces")
 	case bindingApplies && from.Options.HostBinding != to.Options.HostBinding:
 		return errors.New("the remaining network has another host_binding_ipv4")
 	case slices.ContainsFunc(e.Added, widens):
 		return errors.New("a port of weft publish could open on a further host address")
 	}
-	return nil
+	return networkLimits(from).CheckMove(networkLimits(to))
 }
 
 // OnHost reports whether a port is published at an address of the host, and not only at the container's.

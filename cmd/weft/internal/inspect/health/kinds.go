@@ -13,6 +13,7 @@ const (
 	EndpointLost     Code = "endpoint-lost"
 	PortWaiting      Code = "port-waiting"
 	PortLost         Code = "port-lost"
+	PortWithheld     Code = "port-withheld"
 	SenderRefused    Code = "sender-refused"
 	SenderUnchecked  Code = "sender-unchecked"
 	MisreadOption    Code = "misread-option"
@@ -140,6 +141,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "a disconnect has closed published ports",
 		Follows: "nobody reaches them until a restart publishes them under the rules of the container's remaining networks",
 		Do:      "docker restart CONTAINER",
+	},
+	PortWithheld: {
+		Severity: Warning, Title: "a port of `weft publish` stays closed",
+		Follows: "nobody reaches it on this network, where it might admit clients that you did not choose",
+		Do:      "to open it here: weft publish CONTAINER PORT; to forget it: weft unpublish CONTAINER PORT",
 	},
 	PortWaiting: {
 		Severity: Warning, Title: "a published port waits for an address that this host does not have",

@@ -2,9 +2,11 @@ package hoststatus
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -20,6 +22,23 @@ func (d Host) closedPorts() (findings []health.Finding) {
 		if name != "" {
 			finding = finding.Doing("docker restart %s", name)
 		}
+		findings = append(findings, finding)
+	}
+	return findings
+}
+
+// withheldPorts returns a finding for each container with ports of `weft publish` that stay closed.
+func (d Host) withheldPorts() (findings []health.Finding) {
+	for _, e := range d.Endpoints {
+		if len(e.WithheldPorts) == 0 {
+			continue
+		}
+		name := container(e, d.Holders())
+		subject := cmp.Or(name, "endpoint "+terminal.Short(e.ID))
+		ports := strings.Join(each(e.WithheldPorts, func(p status.WithheldPort) string { return p.Port }), " ")
+		reasons := slices.Compact(each(e.WithheldPorts, func(p status.WithheldPort) string { return p.Reason }))
+		finding := health.PortWithheld.Of(subject, "%s: %s", ports, strings.Join(reasons, "; ")).About(e.ID)
+		finding = finding.Doing("to open it here: weft publish %s %s; to forget it: weft unpublish %[1]s %[2]s", cmp.Or(name, "CONTAINER"), ports)
 		findings = append(findings, finding)
 	}
 	return findings

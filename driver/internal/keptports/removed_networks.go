@@ -1,0 +1,144 @@
+package keptports
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/weftnet/weft/driver/publish"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/store"
+)
+
+const (
+	// DefaultTime is how long ports outlive a network without the IPAM option keep.
+	DefaultTime = 30 * 24 * time.Hour
+	// MaxKept limits the number of kept-ports records. There is one for each removed network and container name.
+	MaxKept = 1024
+)
+
+// RemoveNetwork keeps the ports that a network remembers for a time, because `docker compose down` removes networks. It
+// may be repeated.
+func (t *Table) RemoveNetwork(ctx context.Context, n Network, keep time.Duration) error {
+	now := t.now().UTC()
+	k := record.KeptPorts{
+		Version: store.RecordVersion, Subnets: n.pools(), Parent: n.Scope, Exposure: n.Options.Exposure(),
+		Policy: policyByCommand(n), Removed: now, Expires: now.Add(keep),
+	}
+	return t.update(ctx, func(s *state) {
+		for _, g := range s.allGrants() {
+			s.markRemoved(g, n, now)
+		}
+		if len(k.Subnets) > 0 {
+			s.keepPolicy(n, k)
+			for name, list := range s.remembered[n.ID] {
+				k.Name, k.Ports = name, list
+				s.kept[keptKey(n, name)] = k
+			}
+		}
+		delete(s.remembered, n.ID)
+		delete(s.fixed, n.ID)
+		s.pruneKept(now)
+	})
+}
+
+// keptKey returns the store key of a network's kept ports for a container name. The key includes the network's creation
+// time, because a swarm creates its networks on a node again under the same ID.
+func keptKey(n Network, name string) string {
+	return fmt.Sprintf("%s%s/%d/%s", record.KeptPortsPrefix, n.ID, n.Created.UnixNano(), name)
+}
+
+// pruneKept deletes the kept-ports records that have expired, and the oldest if there are too many.
+func (s *state) pruneKept(now time.Time) {
+	maps.DeleteFunc(s.kept, func(_ string, k record.KeptPorts) bool { return !now.Before(k.Expires) })
+	keys := slices.Sorted(maps.Keys(s.kept))
+	slices.SortStableFunc(keys, func(a, b string) int { return s.kept[b].Removed.Compare(s.kept[a].Removed) })
+	for _, key := range keys[min(len(keys), MaxKept):] {
+		delete(s.kept, key)
+	}
+}
+
+// samePlace reports whether a network has the parent and a subnet of a removed one. It may still be another network.
+func samePlace(k record.KeptPorts, n Network) bool {
+	return n.Scope == k.Parent && slices.ContainsFunc(n.Subnets, func(s record.Subnet) bool { return slices.Contains(k.Subnets, s.Pool) })
+}
+
+func offeredOn(k record.KeptPorts, n Network) bool {
+	return len(k.Ports) > 0 && n.Options.Egress == record.EgressDriver && samePlace(k, n)
+}
+
+// keptOn returns the keys of the kept-ports records that a network offers to its containers.
+func (s *state) keptOn(n Network, now time.Time) (keys []string) {
+	for key, k := range s.kept {
+		if now.Before(k.Expires) && offeredOn(k, n) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+func keeps(k record.KeptPorts, name string, m record.Mapping) bool {
+	return k.Name == name && slices.Contains(k.Ports, m)
+}
+
+// forgetKept removes a container name's mapping from a kept-ports record, and deletes the record with its last mapping.
+func (s *state) forgetKept(key, name string, m record.Mapping) {
+	k := s.kept[key]
+	if !keeps(k, name, m) {
+		return
+	}
+	k.Ports = without(k.Ports, m)
+	s.kept[key] = k
+	if len(k.Ports) == 0 {
+		delete(s.kept, key)
+	}
+}
+
+// Status lists the ports of removed networks, sorted by container name.
+func (t *Table) Status(networks Networks) (list []status.KeptPorts) {
+	s := t.state.Load()
+	ids := slices.Sorted(maps.Keys(networks))
+	for _, k := range s.kept {
+		if len(k.Ports) == 0 || !t.now().Before(k.Expires) {
+			continue
+		}
+		shown := status.KeptPorts{
+			Container: k.Name, Ports: publish.Texts(k.Ports), Subnets: k.Subnets, Parent: k.Parent, Expires: k.Expires, LostPolicy: k.Policy,
+		}
+		for _, id := range ids {
+			if !offeredOn(k, networks[id]) {
+				continue
+			}
+			if s.returnsOn(networks, k, id) {
+				shown.Network, shown.LostPolicy = id, ""
+				break
+			}
+			if policyMissing(k, networks[id]) {
+				shown.Network = cmp.Or(shown.Network, id)
+			}
+		}
+		list = append(list, shown)
+	}
+	slices.SortFunc(list, func(a, b status.KeptPorts) int {
+		return cmp.Or(cmp.Compare(a.Container, b.Container), a.Expires.Compare(b.Expires))
+	})
+	return list
+}
+
+// returnsOn reports whether all ports of a record open when their container starts on a network with the same groups.
+func (s *state) returnsOn(networks Networks, k record.KeptPorts, network string) bool {
+	for _, g := range s.grants[k.Name] {
+		matches := func(o origin) bool {
+			_, err := s.findOrigin(networks, g, record.Endpoint{Network: network, Groups: o.Groups})
+			return err == nil
+		}
+		if slices.Contains(k.Ports, g.Mapping) && !slices.ContainsFunc(g.Origins, matches) {
+			return false
+		}
+	}
+	return true
+}
