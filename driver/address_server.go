@@ -30,7 +30,7 @@ func (d *Driver) bindAddresses(ctx context.Context, r *endpointRequest, chosenMA
 	if err != nil {
 		return err
 	}
-	err = d.completeEndpoint(r.n, &r.rec)
+	err = d.completeEndpoint(r.n, &r.rec, r.options)
 	unlock()
 	if err != nil {
 		return err

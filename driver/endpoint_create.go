@@ -54,7 +54,7 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 		return none, err
 	}
 	defer unlock()
-	if err := d.completeEndpoint(r.n, &r.rec); err != nil {
+	if err := d.completeEndpoint(r.n, &r.rec, r.options); err != nil {
 		return none, err
 	}
 	if err := d.createEndpoint(ctx, r.n, r.rec, r.name); err != nil {
@@ -140,7 +140,7 @@ func (d *Driver) lockForEndpoint(n *network, rec record.Endpoint) (unlock func()
 
 // completeEndpoint adds the addresses that weft chooses to a record, and checks it against the current state of the
 // network. The network is locked.
-func (d *Driver) completeEndpoint(n *network, rec *record.Endpoint) error {
+func (d *Driver) completeEndpoint(n *network, rec *record.Endpoint, options record.EndpointOptions) error {
 	if err := n.table.Load().CheckCapacity(rec.Groups); err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (d *Driver) completeEndpoint(n *network, rec *record.Endpoint) error {
 		return errors.New("endpoint option allowed_addresses: has no effect, because the network has antispoof=false; remove it")
 	}
 	d.logIfName(*rec)
-	if a := n.rec.Derived(rec.Addr(record.IPv4)); a.IsValid() && !rec.Addr(record.IPv6).IsValid() {
+	if a := n.rec.Derived(rec.Addr(record.IPv4)); a.IsValid() && !rec.Addr(record.IPv6).IsValid() && !options.NoIPv6 {
 		rec.Addrs = append(rec.Addrs, a)
 	}
 	checked := *rec // A derived MAC address is not checked: chooseMAC avoids those of other hosts where it can.

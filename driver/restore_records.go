@@ -166,7 +166,7 @@ func (d *Driver) restoreEndpoint(ctx context.Context, r endpointRequest) error {
 		return err
 	}
 	defer unlock()
-	if err := d.completeEndpoint(r.n, &r.rec); err != nil {
+	if err := d.completeEndpoint(r.n, &r.rec, r.options); err != nil {
 		return err
 	}
 	return d.adoptEndpoint(ctx, r.n, r.rec)

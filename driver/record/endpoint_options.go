@@ -22,7 +22,7 @@ const engineKeys = "com.docker.network."
 // assumed to come from a newer engine.
 var endpointKeys = []string{
 	plugin.OptionIfName, plugin.OptionMACAddress, plugin.OptionEndpointName, plugin.OptionExposedPorts, plugin.OptionPortMap,
-	"com.docker.network.endpoint.sysctls", OptionNoProxy6To4,
+	optionSysctls, OptionNoProxy6To4,
 }
 
 // dhcpOptionNames are the endpoint options for the DHCP server. The IPAM parses their values.
@@ -65,6 +65,7 @@ type EndpointOptions struct {
 	Sender      Sender
 	VLAN        int
 	MAC         datapath.MAC // the MAC address that the user set; zero if the engine or weft chooses it
+	NoIPv6      bool         // whether a sysctl disables IPv6 on the interface
 }
 
 // ParseEndpointOptions parses the options of an endpoint on a network with the given mode.
@@ -118,6 +119,8 @@ func ParseEndpointOptions(mode string, raw map[string]any) (o EndpointOptions, e
 	if err := o.checkSender(); err != nil {
 		return o, err
 	}
+	sysctls, _ := raw[optionSysctls].(string)
+	o.NoIPv6 = disablesIPv6(sysctls)
 	v, ok := raw[plugin.OptionIfName]
 	if !ok || v == "" {
 		return o, nil
