@@ -56,6 +56,7 @@ func (d *Driver) endpointInfo(ctx context.Context, req wire.InfoRequest) (plugin
 	if err := request.CheckIDs(req.NetworkID, req.EndpointID); err != nil {
 		return resp, err
 	}
+	d.advancePhase(req.NetworkID, req.EndpointID)
 	d.followDockerNetworks(ctx, req.NetworkID, req.EndpointID)
 	d.settleOrphanedPorts(ctx, req.NetworkID, req.EndpointID)
 	return resp, nil

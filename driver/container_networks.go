@@ -27,6 +27,7 @@ func (d *Driver) setSandbox(e *endpoint, to string) {
 	}
 	e.sandbox = to
 	if from != "" {
+		d.setPhaseLocked(from, phaseChanging) // A connect that fails ends without EndpointOperInfo.
 		rest := slices.DeleteFunc(slices.Clone(d.siblings[from]), func(o *endpoint) bool { return o == e })
 		d.siblings[from] = rest
 		if len(rest) == 0 {

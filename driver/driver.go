@@ -175,6 +175,8 @@ type endpoint struct {
 	// handover has the state for handing published ports over to one of Docker's own networks; see
 	// ports_docker_network.go.
 	handover portHandover
+	// phase says whether the container may be connecting to a further network; see connect_phase.go.
+	phase connectPhase
 	// forgotten is set if the engine may have forgotten the endpoint. orphans has the ports that wait to move here, and
 	// closedPorts those that could not. See orphaned_ports.go.
 	forgotten   bool

@@ -9,6 +9,7 @@ import (
 	wire "github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/driver/mode"
+	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/request"
 	"github.com/weftnet/weft/internal/datapath"
@@ -57,7 +58,7 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 	if err := d.completeEndpoint(r.n, &r.rec, r.options); err != nil {
 		return none, err
 	}
-	if err := d.createEndpoint(ctx, r.n, r.rec, r.name); err != nil {
+	if err := d.createEndpoint(ctx, r); err != nil {
 		return none, d.explainByParent(ctx, r.n, err)
 	}
 	d.noteDockerNetwork(r.n, req)
@@ -70,6 +71,7 @@ type endpointRequest struct {
 	netRec   record.Network  // netRec is a copy of n.rec, for use until n is locked.
 	rec      record.Endpoint // rec is the record of the new endpoint.
 	options  record.EndpointOptions
+	portMap  publish.Map
 	name     string // name is the container's name, if the engine sent it to the IPAM.
 	repeated bool   // repeated is set if the network already has an endpoint with this ID.
 }
@@ -86,6 +88,9 @@ func (d *Driver) parseEndpoint(req plugin.CreateEndpointRequest) (r endpointRequ
 	d.mu.Unlock()
 	if r.n == nil {
 		return r, unknownNetwork(req.NetworkID)
+	}
+	if r.portMap, err = publish.ParseMap(req.Options); err != nil {
+		return r, err
 	}
 	r.rec, r.options, err = request.Endpoint(r.netRec, r.n.traits, req)
 	if err == nil {
@@ -169,7 +174,8 @@ func (d *Driver) completeEndpoint(n *network, rec *record.Endpoint, options reco
 
 // createEndpoint adds an endpoint to the table, writes its record and creates its kernel objects. If a step fails, it
 // undoes the earlier ones. The call may be repeated. The caller has locked the network with lockForEndpoint.
-func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endpoint, name string) error {
+func (d *Driver) createEndpoint(ctx context.Context, r endpointRequest) error {
+	n, rec, name := r.n, r.rec, r.name
 	rec.Created = d.now().UTC()
 	if n.rec.Options.OVS() != "" {
 		rec.Container = name
@@ -191,7 +197,12 @@ func (d *Driver) createEndpoint(ctx context.Context, n *network, rec record.Endp
 		d.mu.Unlock()
 	}
 	first := !n.table.Load().Knows(rec.Groups) // For a new combination of policy groups, the network is locked for writing.
-	if err = d.saveEndpoint(ctx, e, rec); err == nil && first {
+	// The ports are checked only now, because an endpoint that addEndpoint has evicted may have held them.
+	err = d.precheckPorts(ctx, r)
+	if err == nil {
+		err = d.saveEndpoint(ctx, e, rec)
+	}
+	if err == nil && first {
 		err = d.applyPolicyLocked(ctx, n)
 	}
 	if err == nil {

@@ -142,9 +142,7 @@ func (d *Driver) markJoined(n *network, e *endpoint, sandbox string) {
 	defer d.mu.Unlock()
 	e.joined = true
 	d.setSandbox(e, sandbox)
-	for _, o := range d.siblings[sandbox] {
-		o.handover.afterJoin = true
-	}
+	d.setPhaseLocked(sandbox, phaseJoining)
 	d.queryNamesSoon(n)
 }
 

@@ -595,6 +595,9 @@ func (k *fakeKernel) Reserve(ctx context.Context, r datapath.PortRequest) (uint1
 		if !free {
 			continue
 		}
+		if r.DryRun {
+			return uint16(port), nil
+		}
 		for _, a := range r.Hosts {
 			x := datapath.Socket{Proto: r.Proto, Host: netip.AddrPortFrom(a, uint16(port)), More: r.More}
 			k.sockets[x] = x

@@ -13,7 +13,7 @@ import (
 // cannot use it.
 func (d *Driver) ensureHostInterface(ctx context.Context, n *network) error {
 	d.mu.Lock()
-	need := !n.deleting && n.traits.Parent && !n.rec.Access && n.traits.Closed == nil && n.rec.Options.Egress == record.EgressDriver
+	need := !n.deleting && n.lacksHostInterface()
 	d.mu.Unlock()
 	if !need {
 		return nil
@@ -33,6 +33,12 @@ func (d *Driver) ensureHostInterface(ctx context.Context, n *network) error {
 	rec := n.rec
 	rec.Access = true
 	return d.updateNetwork(ctx, n, rec)
+}
+
+// lacksHostInterface reports whether the network must get a host sub-interface before it can publish ports. The network
+// is locked, or d.mu is held.
+func (n *network) lacksHostInterface() bool {
+	return n.traits.Parent && !n.rec.Access && n.traits.Closed == nil && n.rec.Options.Egress == record.EgressDriver
 }
 
 // hostAddrs returns the host's addresses on the parent that containers of the network get a route to. In ipvlan mode

@@ -33,7 +33,6 @@ const lendTime = 10 * time.Second
 type portHandover struct {
 	portMap     publish.Map // portMap comes from Join, and is empty after a restart of the plugin.
 	dockerFirst bool        // dockerFirst is set if the container joined a network of Docker's before this one.
-	afterJoin   bool        // afterJoin is set if the next EndpointOperInfo follows a Join of one of weft's networks.
 	lentUntil   time.Time   // lentUntil is zero unless the ports' sockets are closed for Docker.
 }
 
@@ -73,7 +72,7 @@ func (d *Driver) handOverPorts(ctx context.Context, n *network, e *endpoint) err
 	d.mu.Lock()
 	was, holds := e.handover, e.holds()
 	staysClosed := e.orphans.obstacle != nil || len(e.closedPorts) > 0
-	e.handover.afterJoin = false
+	afterJoin := e.phase == phaseSettled
 	d.mu.Unlock()
 	if !holds {
 		return nil
@@ -88,7 +87,7 @@ func (d *Driver) handOverPorts(ctx context.Context, n *network, e *endpoint) err
 		return nil // Docker still has the ports.
 	}
 	sockets := givenSockets(e.rec)
-	if err != nil || was.afterJoin || len(sockets) == 0 {
+	if err != nil || afterJoin || len(sockets) == 0 {
 		return err
 	}
 	d.mu.Lock()

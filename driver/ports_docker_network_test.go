@@ -230,11 +230,10 @@ func TestPortsStayReservedAfterJoinOfWeftNetworks(t *testing.T) {
 
 func TestPortOfAnotherProgramIsRefusedAtJoin(t *testing.T) {
 	withoutDefaultRoute(t, func(r *rig) {
-		t := r.t
+		r.must("CreateEndpoint", createWithPort(net1, ep1, "10.1.0.2/24"))
 		r.kernel.taken[port8080] = true
-		if err := r.joinWithPort(ep1, "10.1.0.2/24", false); err == nil || !strings.Contains(err.Error(), "in use by another program") {
-			t.Errorf("Join: %v", err)
-		}
+		r.refused("Join", joinPorts(net1, ep1), "in use by another program")
+		r.leaveNet1(ep1)
 	})
 }
 

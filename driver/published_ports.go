@@ -26,9 +26,19 @@ func (d *Driver) releasePorts(ctx context.Context, ports []record.PublishedPort,
 	return join(cause, d.kernel.Remove(ctx, sockets))
 }
 
+// portWishes returns the mappings that a port map requests for an endpoint, or an error if the network cannot publish
+// them. The network is locked.
+func (n *network) portWishes(e record.Endpoint, portMap publish.Map) ([]publish.Wish, error) {
+	wishes, err := portMap.Wishes(n.rec, e)
+	if err == nil && len(wishes) > 0 && n.traits.Closed != nil {
+		return nil, fmt.Errorf("publish %s: %w, or remove -p", wishes[0], n.traits.Closed)
+	}
+	return wishes, err
+}
+
 // publishPorts publishes a container's ports on the endpoint that now has the container's default route.
 func (d *Driver) publishPorts(ctx context.Context, n *network, e *endpoint, portMap publish.Map) error {
-	wishes, err := portMap.Wishes(n.rec, e.rec)
+	wishes, err := n.portWishes(e.rec, portMap)
 	if err != nil {
 		return err
 	}
@@ -40,9 +50,6 @@ func (d *Driver) publishPorts(ctx context.Context, n *network, e *endpoint, port
 	}
 	if e.linkLost {
 		return errors.New("the endpoint's link is gone; disconnect and reconnect the container")
-	}
-	if len(wishes) > 0 && n.traits.Closed != nil {
-		return fmt.Errorf("publish %s: %w, or remove -p", wishes[0], n.traits.Closed)
 	}
 	given, added := publish.Split(e.rec.Ports)
 	ports, err := publish.Choose(ctx, d.reserve, given, wishes)

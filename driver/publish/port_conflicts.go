@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // overlap reports whether two mappings name a common port of the host.
@@ -46,4 +48,16 @@ func CheckOwn(requested []record.Mapping, open []record.PublishedPort) error {
 // mappingOf returns the mapping that requests exactly the given published port.
 func mappingOf(p record.PublishedPort) record.Mapping {
 	return record.Mapping{Proto: p.Proto, HostIP: p.Host.Addr(), HostPort: p.Host.Port(), Port: p.Container.Port(), More: p.More}
+}
+
+// Requests reports whether one of the map's bindings may have published a port, on any network.
+func (m Map) Requests(p record.PublishedPort) bool {
+	return !p.Added && slices.ContainsFunc(m.Bindings, func(b plugin.PortBinding) bool {
+		offset := int(p.Container.Port()) - int(b.Port)
+		if datapath.Proto(b.Proto) != p.Proto || offset < 0 || offset > int(b.More) {
+			return false
+		}
+		first := int(p.Host.Port()) - offset
+		return !p.Host.IsValid() || b.HostPort == 0 || int(b.HostPort) <= first && first <= int(b.HostPortEnd)
+	})
 }

@@ -48,6 +48,8 @@ type PortRequest struct {
 	First, Last uint16
 	// More is the number of further consecutive ports after First; Last must then equal First.
 	More uint16
+	// DryRun only checks that the request can be granted now. It leaves no port reserved.
+	DryRun bool
 }
 
 func (x Socket) String() string {

@@ -106,6 +106,28 @@ func TestReserveBindsPortUntilRemoved(t *testing.T) {
 	}
 }
 
+func TestReserveDryRunChangesNoReservation(t *testing.T) {
+	k, _ := newKernel(t)
+	both := addrs("0.0.0.0", "::")
+	for _, r := range []datapath.PortRequest{
+		{Proto: datapath.TCP, Hosts: both, First: 8080},
+		{Proto: datapath.TCP, Hosts: both, First: 8080, DryRun: true},
+		{Proto: datapath.TCP, Hosts: both, First: 8081, DryRun: true},
+		{Proto: datapath.TCP, Hosts: both, First: 8082, More: 1, DryRun: true},
+	} {
+		if _, err := k.Reserve(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for port, want := range map[string]bool{"8080": false, "8081": true, "8082": true, "8083": true} {
+		if free(t, "tcp4", "0.0.0.0:"+port) != want || free(t, "tcp6", "[::]:"+port) != want {
+			t.Errorf("port %s: want free: %t", port, want)
+		}
+	}
+	_, err := k.Reserve(t.Context(), datapath.PortRequest{Proto: datapath.TCP, Hosts: addrs("127.0.0.1"), First: 8080, DryRun: true})
+	wantError(t, err, "another container")
+}
+
 func TestReserveFailsIfAnotherProgramUsesPort(t *testing.T) {
 	const inUse = " is in use by another program; stop it, or choose another host port"
 	for _, c := range []struct {

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -23,25 +24,42 @@ func (s *Sockets) Reserve(ctx context.Context, r datapath.PortRequest) (uint16, 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !r.DryRun {
+		port, _, err := s.reserveLocked(ctx, r)
+		return port, err
+	}
+	// A process that is forked meanwhile would keep the ports bound until it executes its program.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	port, bound, err := s.reserveLocked(ctx, r)
+	if err != nil {
+		return 0, err
+	}
+	return port, s.dropLocked(ctx, bound...)
+}
+
+// reserveLocked grants a normalized request. It returns the port's number, and the ports that were not held before.
+func (s *Sockets) reserveLocked(ctx context.Context, r datapath.PortRequest) (uint16, []hostPort, error) {
 	if r.First == 0 {
 		return s.chooseLocked(ctx, r)
 	}
 	if r.More > 0 {
-		return r.First, s.reserveRangeLocked(ctx, r)
+		bound, err := s.reserveRangeLocked(ctx, r)
+		return r.First, bound, err
 	}
 	for port := uint32(r.First); port <= uint32(r.Last); port++ {
 		if err := ctx.Err(); err != nil {
-			return 0, fmt.Errorf("reserve %s port: %w", r.Proto, err)
+			return 0, nil, fmt.Errorf("reserve %s port: %w", r.Proto, err)
 		}
-		_, err := s.reservePortLocked(ctx, r, uint16(port), false)
+		bound, err := s.reservePortLocked(ctx, r, uint16(port), false)
 		if err == nil {
-			return uint16(port), nil
+			return uint16(port), bound, nil
 		}
 		if !errors.Is(err, errTaken) || r.First == r.Last {
-			return 0, err
+			return 0, nil, err
 		}
 	}
-	return 0, fmt.Errorf("no port of %d-%d/%s is free on %s", r.First, r.Last, r.Proto, list(r.Hosts))
+	return 0, nil, fmt.Errorf("no port of %d-%d/%s is free on %s", r.First, r.Last, r.Proto, list(r.Hosts))
 }
 
 // normalize validates a request and normalizes its addresses.
@@ -84,35 +102,35 @@ func list(addrs []netip.Addr) string {
 }
 
 // chooseLocked lets the kernel choose a port for the first address and tries it on the others.
-func (s *Sockets) chooseLocked(ctx context.Context, r datapath.PortRequest) (uint16, error) {
+func (s *Sockets) chooseLocked(ctx context.Context, r datapath.PortRequest) (uint16, []hostPort, error) {
 	for range maxPortTries {
 		if err := ctx.Err(); err != nil {
-			return 0, fmt.Errorf("reserve %s port: %w", r.Proto, err)
+			return 0, nil, fmt.Errorf("reserve %s port: %w", r.Proto, err)
 		}
 		port, err := s.probe(ctx, hostPort{r.Proto, netip.AddrPortFrom(r.Hosts[0], 0)})
 		if err != nil {
-			return 0, err
+			return 0, nil, err
 		}
-		_, err = s.reservePortLocked(ctx, r, port, false)
+		bound, err := s.reservePortLocked(ctx, r, port, false)
 		if err == nil {
-			return port, nil
+			return port, bound, nil
 		}
 		if !errors.Is(err, errTaken) {
-			return 0, err
+			return 0, nil, err
 		}
 	}
-	return 0, fmt.Errorf("no %s port found that is free on all of %s", r.Proto, list(r.Hosts))
+	return 0, nil, fmt.Errorf("no %s port found that is free on all of %s", r.Proto, list(r.Hosts))
 }
 
 // reserveRangeLocked reserves all ports of a range on all addresses, or none.
-func (s *Sockets) reserveRangeLocked(ctx context.Context, r datapath.PortRequest) error {
+func (s *Sockets) reserveRangeLocked(ctx context.Context, r datapath.PortRequest) ([]hostPort, error) {
 	both := slices.Contains(r.Hosts, netip.IPv4Unspecified()) && slices.Contains(r.Hosts, netip.IPv6Unspecified())
 	n := len(r.Hosts)
 	if both {
 		n--
 	}
 	if err := s.files.checkRoom((int(r.More) + 1) * n); err != nil {
-		return err
+		return nil, err
 	}
 	var bound []hostPort
 	for i := range uint32(r.More) + 1 {
@@ -122,11 +140,11 @@ func (s *Sockets) reserveRangeLocked(ctx context.Context, r datapath.PortRequest
 			some, err = s.reservePortLocked(ctx, r, r.First+uint16(i), both)
 		}
 		if err != nil {
-			return errors.Join(err, s.dropLocked(ctx, bound...))
+			return nil, errors.Join(err, s.dropLocked(ctx, bound...))
 		}
 		bound = append(bound, some...)
 	}
-	return nil
+	return bound, nil
 }
 
 // reservePortLocked reserves one port on all addresses of the request, or on none. It returns the ports that were not

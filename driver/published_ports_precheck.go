@@ -1,0 +1,79 @@
+package driver
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/weftnet/weft/driver/publish"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// If Join or ProgramExternalConnectivity fails, Docker 29 removes the network from the container's configuration, and
+// the next start succeeds without it. A failed CreateEndpoint changes nothing, so weft checks the ports there first.
+
+// precheckPorts returns the error with which publishing a new endpoint's ports is going to fail, if weft can tell. It
+// reserves nothing. The network is locked.
+func (d *Driver) precheckPorts(ctx context.Context, r endpointRequest) error {
+	if len(r.portMap.Bindings) == 0 {
+		return nil
+	}
+	if r.n.lacksHostInterface() {
+		if err := d.checkHostMayJoin(r.n.rec); err != nil {
+			return fmt.Errorf("publish ports: %w", err)
+		}
+	}
+	if !d.publishesIfAlone(r) || d.mayPublishElsewhere(r.n, r.portMap) {
+		return nil
+	}
+	wishes, err := r.n.portWishes(r.rec, r.portMap)
+	if err != nil {
+		return err
+	}
+	_, err = publish.Choose(ctx, d.checkPortFree, nil, wishes)
+	return err
+}
+
+// checkPortFree is a [publish.Reserve] that reserves nothing.
+func (d *Driver) checkPortFree(ctx context.Context, r datapath.PortRequest) (uint16, error) {
+	if r.First == 0 { // Any port will do.
+		return 0, nil
+	}
+	r.DryRun = true
+	return d.kernel.Reserve(ctx, r)
+}
+
+// publishesIfAlone reports whether a new endpoint gets the ports of a container that has no other endpoint. The network
+// is locked.
+func (d *Driver) publishesIfAlone(r endpointRequest) bool {
+	if r.n.rec.Options.NoDefaultRoute() {
+		return !r.rec.WayOut
+	}
+	at := d.backends[r.n.rec.Mode].Attach(r.n.rec, r.rec)
+	if len(at.Gateways) > 0 {
+		return true
+	}
+	// Older engines publish no ports behind a default route without a gateway. They send no names either.
+	return r.name != "" && slices.ContainsFunc(at.Routes, func(route record.Route) bool {
+		return route.Destination.Bits() == 0 && !route.NextHop.IsValid()
+	})
+}
+
+// mayPublishElsewhere reports whether the container that is connecting to n may have its ports on another network
+// already. CreateEndpoint does not identify the container, so this is true of any endpoint that cannot be ruled out.
+func (d *Driver) mayPublishElsewhere(n *network, portMap publish.Map) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, other := range d.networks {
+		if other == n {
+			continue
+		}
+		for _, e := range other.endpoints {
+			if slices.ContainsFunc(e.rec.Ports, portMap.Requests) && d.mayBeConnectingLocked(e) {
+				return true
+			}
+		}
+	}
+	return false
+}
