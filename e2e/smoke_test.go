@@ -330,11 +330,8 @@ func killedStarts(t *testing.T, e *harness.Engine, prefix string, args ...string
 				t.Errorf("%s failed for another reason than the kill: %s", name, harness.LastLine(err))
 			}
 			e.Must(t, "start", name)
-			// Known fault K15: Docker 29 drops the attachment if a start fails at Join, and weft doctor does not say so.
-			if harness.Suite.Version.Major >= 29 && len(e.Inspect(t, name).NetworkSettings.Networks) == 0 {
-				harness.Note("known fault K15: %s: %s runs without a network, and is created again", t.Name(), name)
-				e.Must(t, "rm", "-f", name)
-				e.Run(t, name, args...)
+			if len(e.Inspect(t, name).NetworkSettings.Networks) == 0 { // Docker 29 removes the network if Join fails.
+				followDoctor(t, e, "container-detached", name)
 			}
 		}
 		names = append(names, name)

@@ -78,6 +78,8 @@ type Container struct {
 	Service   string     // Service is the Compose service, if any, by which other containers know this container.
 	State     string     // State is Docker's container state, such as running or exited.
 	Endpoints []Endpoint // Endpoints is empty if the container uses the network of the host or of another container.
+	// NetworkMode is the first --network that the container was created with: a name, an ID, or container:ID.
+	NetworkMode string `json:"-"`
 }
 
 // Endpoint connects a container to a network. While the container is stopped, only the user's settings are filled
@@ -153,13 +155,14 @@ func fetchSnapshot(ctx context.Context, socket string, most int64) (*Engine, err
 		Names           []string
 		State           string
 		Labels          map[string]string
+		HostConfig      struct{ NetworkMode string }
 		NetworkSettings struct{ Networks map[string]Endpoint }
 	}](ctx, e, "/containers/json?all=1")
 	if err != nil {
 		return nil, err
 	}
 	for _, c := range list {
-		out := Container{ID: c.ID, State: c.State, Service: c.Labels["com.docker.compose.service"]}
+		out := Container{ID: c.ID, State: c.State, Service: c.Labels["com.docker.compose.service"], NetworkMode: c.HostConfig.NetworkMode}
 		for _, n := range c.Names { // Names with a second slash are the aliases of legacy container links.
 			if n = strings.TrimPrefix(n, "/"); !strings.Contains(n, "/") {
 				out.Name = n

@@ -43,7 +43,8 @@ func TestEngineQueryDecodesNetworksAndContainers(t *testing.T) {
 		"/containers/json": `[{"Id":"c1","Names":["/other/alias","/web"],"Labels":{"com.docker.compose.service":"shop"},` +
 			`"State":"running","NetworkSettings":{"Networks":{"blue":
 			{"NetworkID":"n1","EndpointID":"e1","IPAddress":"10.0.0.2","GlobalIPv6Address":""}}}},
-			{"Id":"c2","Names":["/old"],"State":"exited","NetworkSettings":{"Networks":{"blue":{"NetworkID":"n1","EndpointID":"","IPAddress":""}}}}]`,
+			{"Id":"c2","Names":["/old"],"State":"exited","HostConfig":{"NetworkMode":"blue"},
+			"NetworkSettings":{"Networks":{"blue":{"NetworkID":"n1","EndpointID":"","IPAddress":""}}}}]`,
 		"/info":               `{"FirewallBackend":{"Driver":"iptables+firewalld"}}`,
 		"/plugins":            `[{"Id":"p1","Name":"weft:latest","Enabled":true}]`,
 		"/containers/c1/json": `{"State":{"Pid":42}}`,
@@ -54,8 +55,8 @@ func TestEngineQueryDecodesNetworksAndContainers(t *testing.T) {
 	want := &Engine{
 		Version: "28.5.2", Networks: []Network{{ID: "n1", Name: "blue", Driver: "weft:latest", Scope: "local"}},
 		Containers: []Container{
-			{"c1", "web", "shop", "running", []Endpoint{{ID: "e1", Network: "n1", NetworkName: "blue", IPv4: netip.MustParseAddr("10.0.0.2")}}},
-			{"c2", "old", "", "exited", []Endpoint{{Network: "n1", NetworkName: "blue"}}},
+			{"c1", "web", "shop", "running", []Endpoint{{ID: "e1", Network: "n1", NetworkName: "blue", IPv4: netip.MustParseAddr("10.0.0.2")}}, ""},
+			{"c2", "old", "", "exited", []Endpoint{{Network: "n1", NetworkName: "blue"}}, "blue"},
 		},
 	}
 	if diff := cmp.Diff(want, e, cmpopts.IgnoreUnexported(Engine{}), cmpopts.EquateComparable(netip.Addr{})); diff != "" {

@@ -39,6 +39,8 @@ type Facts struct {
 	PortMaps map[string][]engine.Port
 	// EndpointOptions holds the options of the endpoints that may send from a whole subnet, by endpoint ID.
 	EndpointOptions map[string]map[string]string
+	// LastStarts holds the last start of the stopped containers that depend on weft, by container ID.
+	LastStarts map[string]engine.LastStart
 	// EngineConfig holds the settings of daemon.json about the firewall.
 	EngineConfig EngineConfig
 	// Flushers lists the firewall configuration files that flush the whole ruleset on reload.

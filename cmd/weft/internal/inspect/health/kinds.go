@@ -63,6 +63,8 @@ const (
 	StateFileMissing  Code = "state-file-missing"
 	NetworkUnknown    Code = "network-unknown"
 	NetworkForgotten  Code = "network-forgotten"
+	ContainerDetached Code = "container-detached"
+	StartFailed       Code = "start-failed"
 	ServiceUnserved   Code = "service-unserved"
 	SubnetOverlaps    Code = "subnet-overlaps"
 	SubnetFiltered    Code = "subnet-filtered"
@@ -415,6 +417,16 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "weft has a network that Docker does not know",
 		Follows: "its subnet stays in use",
 		Do:      "weft network forget ID",
+	},
+	ContainerDetached: {
+		Severity: Warning, Title: "a container has lost the network that it was created on",
+		Follows: "it starts and runs without that network; Docker has also forgotten its --ip, --alias and --driver-opt there, so add them, or recreate it",
+		Do:      "docker network connect NETWORK CONTAINER",
+	},
+	StartFailed: {
+		Severity: Warning, Title: "a container with a restart policy could not start",
+		Follows: "it stays down after the cause is gone, because Docker does not try again",
+		Do:      "docker start CONTAINER",
 	},
 	ServiceUnserved: {
 		Severity: Error, Title: "nobody serves a service's address", Cuts: true, From: []Code{PluginDown},

@@ -1,0 +1,139 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// isWeft reports whether a network driver or an IPAM driver is one of the plugins.
+func (f Facts) isWeft(driver string) bool {
+	return driver != "" && slices.ContainsFunc(f.Plugins, func(p Plugin) bool {
+		name, _ := DriverOf(p, f.Drivers)
+		return name == driver
+	})
+}
+
+// weftNetwork finds a network by its name or ID. ok is false unless weft is its driver or its IPAM.
+func (f Facts) weftNetwork(nameOrID string) (n engine.Network, ok bool) {
+	const shortID = 12
+	i := slices.IndexFunc(f.Engine.Networks, func(n engine.Network) bool {
+		return n.Name == nameOrID || len(nameOrID) >= shortID && strings.HasPrefix(n.ID, nameOrID)
+	})
+	if i < 0 {
+		return n, false
+	}
+	n = f.Engine.Networks[i]
+	return n, f.isWeft(n.Driver) || f.isWeft(n.IPAM.Driver)
+}
+
+// usesWeft reports whether a container is on a network of weft's, or was created on one.
+func (f Facts) usesWeft(c engine.Container) bool {
+	_, created := f.weftNetwork(c.NetworkMode)
+	return created || slices.ContainsFunc(c.Endpoints, func(e engine.Endpoint) bool {
+		_, ok := f.weftNetwork(e.NetworkName)
+		return ok
+	})
+}
+
+// ReadLastStarts queries the engine for the last start of the stopped containers that may depend on weft.
+func (f *Facts) ReadLastStarts(ctx context.Context) error {
+	f.LastStarts = map[string]engine.LastStart{}
+	var errs []error
+	for _, c := range f.Engine.Containers {
+		if c.State != "exited" && c.State != "created" {
+			continue
+		}
+		if !f.usesWeft(c) && !strings.HasPrefix(c.NetworkMode, "container:") {
+			continue
+		}
+		start, err := f.Engine.LastStart(ctx, c.ID)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("last start of container %s: %w", c.Name, err))
+			continue
+		}
+		f.LastStarts[c.ID] = start
+	}
+	return errors.Join(errs...)
+}
+
+// causedByWeft reports whether the error of a start names a call to a plugin, a link of weft's, or the plugin itself.
+func (f Facts) causedByWeft(message string) bool {
+	for _, text := range []string{"NetworkDriver.", "IpamDriver.", "failed to add interface wf"} {
+		if strings.Contains(message, text) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(strings.Fields(message), func(word string) bool { return f.isWeft(strings.Trim(word, `"():,`)) })
+}
+
+// failedAtJoin reports whether a container's last start failed so late that the engine has removed a network from it.
+func (f Facts) failedAtJoin(c engine.Container) bool {
+	signs := []string{"NetworkDriver.Join", "NetworkDriver.ProgramExternalConnectivity", "failed to add interface"}
+	message := f.LastStarts[c.ID].Error
+	return f.Engine.MajorVersion() >= 29 && slices.ContainsFunc(signs, func(s string) bool { return strings.Contains(message, s) })
+}
+
+// lostNetwork returns the name of the network of weft's that a container was created on, if it has lost that. A
+// container with other networks may have been moved on purpose, so it counts only after a failed start.
+func (f Facts) lostNetwork(c engine.Container) (name string, lost bool) {
+	n, ok := f.weftNetwork(c.NetworkMode)
+	attached := slices.ContainsFunc(c.Endpoints, func(e engine.Endpoint) bool {
+		return e.NetworkName == n.Name || e.NetworkName == c.NetworkMode
+	})
+	return n.Name, ok && !attached && (len(c.Endpoints) == 0 || f.failedAtJoin(c))
+}
+
+// checkDetachedContainers finds containers that run, or would start, without the network that they were created on.
+func checkDetachedContainers(f Facts) (list []health.Finding) {
+	if f.Engine == nil {
+		return nil
+	}
+	for _, c := range f.Engine.Containers {
+		if network, lost := f.lostNetwork(c); lost {
+			finding := health.ContainerDetached.Of("container "+c.Name, "%s", network).About(c.ID)
+			list = append(list, finding.Doing("docker network connect %s %s", network, c.Name))
+		}
+	}
+	return list
+}
+
+// checkFailedStarts finds containers with a restart policy that are down because of weft.
+func checkFailedStarts(f Facts) (list []health.Finding) {
+	if f.Engine == nil {
+		return nil
+	}
+	for _, c := range f.Engine.Containers {
+		start := f.LastStarts[c.ID]
+		if !start.Restarts || !f.causedByWeft(start.Error) {
+			continue
+		}
+		finding := health.StartFailed.Of("container "+c.Name, "%s", start.Error).About(c.ID)
+		finding.Do = "docker start " + strings.Join(f.withDependents(c), " ")
+		if network, lost := f.lostNetwork(c); lost {
+			finding = finding.Doing("docker network connect %s %s && %s", network, c.Name, finding.Do)
+		} else if f.failedAtJoin(c) {
+			finding.Follows += "; if docker inspect lacks one of its networks, add that with docker network connect first"
+		}
+		list = append(list, finding)
+	}
+	return list
+}
+
+// withDependents returns the name of a container, and then those with a restart policy that share its network namespace
+// and have failed to start too.
+func (f Facts) withDependents(c engine.Container) []string {
+	names := []string{c.Name}
+	for _, o := range f.Engine.Containers {
+		shares := o.NetworkMode == "container:"+c.ID || o.NetworkMode == "container:"+c.Name
+		if start := f.LastStarts[o.ID]; shares && start.Restarts && start.Error != "" {
+			names = append(names, o.Name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,62 @@
+package doctor
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// factsWithNetworks returns the facts of an engine with the plugin weft:latest.
+func factsWithNetworks(version string, networks ...engine.Network) Facts {
+	return Facts{
+		Plugins: []Plugin{{Socket: "/a/plugins/p1/propagated-mount/admin.sock"}},
+		Drivers: map[string]string{"p1": "weft:latest"},
+		Engine:  &engine.Engine{Version: version, Networks: networks},
+	}
+}
+
+func TestFailedStartsAndLostNetworksHaveCommands(t *testing.T) {
+	const (
+		lanID   = "1a2b3c4d5e6f7a8b"
+		noLease = "failed to set up container networking: IpamDriver.RequestAddress: no DHCP server answered"
+		killed  = "failed to set up container networking: NetworkDriver.Join: request body is empty"
+		connect = "docker network connect lan web"
+		start   = "docker start web sidecar"
+	)
+	for name, c := range map[string]struct {
+		createdOn, nowOn, failure string
+		restarts                  bool
+		want                      []string
+	}{
+		"stopped by the user":    {"lan", "lan", "", true, nil},
+		"refused":                {"lan", "lan", noLease, true, []string{start}},
+		"plugin disabled":        {"lan", "lan", "plugin weft:latest found but disabled", true, []string{start}},
+		"no restart policy":      {"lan", "lan", noLease, false, nil},
+		"another cause":          {"lan", "lan", "executable file not found", true, nil},
+		"failed at Join":         {"lan", "", killed, true, []string{connect, connect + " && " + start}},
+		"lost one of two":        {"lan", "bridge", killed, false, []string{connect}},
+		"runs without a network": {"lan", "", "", false, []string{connect}},
+		"network given by ID":    {lanID, "", "", false, []string{connect}},
+		"moved by the user":      {"lan", "bridge", "", true, nil},
+		"network of Docker's":    {"bridge", "", "", true, nil},
+	} {
+		f := factsWithNetworks("29.6.2", engine.Network{ID: lanID, Name: "lan", Driver: "weft:latest"}, engine.Network{Name: "bridge", Driver: "bridge"})
+		web := engine.Container{ID: "c1", Name: "web", NetworkMode: c.createdOn}
+		if c.nowOn != "" {
+			web.Endpoints = []engine.Endpoint{{NetworkName: c.nowOn}}
+		}
+		f.Engine.Containers = []engine.Container{{ID: "c2", Name: "sidecar", NetworkMode: "container:c1"}, web}
+		f.LastStarts = map[string]engine.LastStart{
+			"c1": {Error: c.failure, Restarts: c.restarts},
+			"c2": {Error: "cannot join network namespace of a non running container", Restarts: true},
+		}
+		var got []string
+		for _, finding := range slices.Concat(checkDetachedContainers(f), checkFailedStarts(f)) {
+			got = append(got, finding.Do)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
