@@ -65,6 +65,7 @@ const (
 	NetworkForgotten  Code = "network-forgotten"
 	ContainerDetached Code = "container-detached"
 	StartFailed       Code = "start-failed"
+	ARPUnannounced    Code = "arp-unannounced"
 	ServiceUnserved   Code = "service-unserved"
 	SubnetOverlaps    Code = "subnet-overlaps"
 	SubnetFiltered    Code = "subnet-filtered"
@@ -427,6 +428,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "a container with a restart policy could not start",
 		Follows: "it stays down after the cause is gone, because Docker does not try again",
 		Do:      "docker start CONTAINER",
+	},
+	ARPUnannounced: {
+		Severity: Warning, Title: "Docker's own driver does not announce addresses from weft's IPAM",
+		Follows: "a container restarts with a new MAC address, and its neighbors cannot reach it until their ARP entries expire",
+		Do:      "create the network again with -d weft:latest, or give each container a --mac-address",
 	},
 	ServiceUnserved: {
 		Severity: Error, Title: "nobody serves a service's address", Cuts: true, From: []Code{PluginDown},
