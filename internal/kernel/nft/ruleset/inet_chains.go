@@ -88,7 +88,7 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		"host_decides",
 		// Chain from_bridge filters packets from containers.
 		"from_bridge",
-		// Chain resolve lets containers reach the host only for DNS and ICMP.
+		// Chain resolve lets containers send only ICMP to the host, apart from queries to their DNS server.
 		"resolve",
 		// Chain stateless handles invalid and untracked packets under egress_allow: only neighbor discovery needs them.
 		"stateless",

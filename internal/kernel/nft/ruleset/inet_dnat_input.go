@@ -18,12 +18,10 @@ func prerouting() []Rule {
 		// The host does not communicate on a bridge that only switches, and drops packets
 		// from it.
 		in("input", isIn("switched", iif), drop()),
-		// On some bridges, the host serves only as the resolver.
+		// On some bridges, the host serves only as the resolver, whose queries are accepted already. Port 53 at any other
+		// address may belong to another DNS server of the host, which resolves outside names.
 		in("input", isIn("resolver", iif), goTo("resolve")),
-		// Accept DNS only at the bridge's own address: other DNS servers of the host may resolve outside names for an
-		// internal network.
-		in("resolve", isByte(l4proto, unix.IPPROTO_UDP), isPort(53), toLink(), verdict(expr.VerdictAccept)),
-		in("resolve", isByte(l4proto, unix.IPPROTO_TCP), isPort(53), toLink(), verdict(expr.VerdictAccept)),
+		// Containers may ping the host.
 		in("resolve", isByte(l4proto, unix.IPPROTO_ICMP), verdict(expr.VerdictAccept)),
 		in("resolve", isByte(l4proto, unix.IPPROTO_ICMPV6), verdict(expr.VerdictAccept)), // ICMPv6 includes neighbor discovery
 		in("resolve", drop()),

@@ -47,7 +47,7 @@ func rewriteDNSPort(v6 bool) (rs []Rule) {
 		rs = append(rs,
 			// Translating the address to itself keeps later chains from translating it.
 			in("dns_nat", query, dnatToSameAddress(v6)),
-			// The DNS server of an internal network is no published port, even if port 53 is published.
+			// An internal network reaches its DNS server, even if port 53 is published or the host is closed to it.
 			in("input", query, isIn("internal", iif), verdict(expr.VerdictAccept)),
 			// Rewrite the port between 53 and that of the DNS server.
 			in("dns_query", query, writePort(destinationPort, datapath.DNSListenPort, t.checksum)),
