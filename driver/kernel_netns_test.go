@@ -39,6 +39,8 @@ type machine struct {
 	now       time.Time // now is the fake time of the driver's last start.
 	instance  string    // instance is "" for the default instance.
 	ovsdb     string    // ovsdb is the socket of Open vSwitch, if the machine has one.
+
+	routed routedGroups // routed is nil outside a cluster.
 }
 
 func newHost(tb testing.TB) *machine {
@@ -78,6 +80,7 @@ func (h *machine) start() {
 	}
 	h.kernel = k
 	conf := Config{Networks: h.nets, Endpoints: h.eps, Kernel: k, Backends: allBackends(), Host: k, Links: k.Links, IPAM: otherIPAM(), Log: quiet()}
+	conf.RoutedGroups = h.routed
 	if h.faults != nil {
 		conf.Networks, conf.Endpoints, conf.Kernel = faultyStore{h.nets, h.faults}, faultyStore{h.eps, h.faults}, killableKernel{k, h.faults}
 	}

@@ -19,7 +19,7 @@ type routedGroups interface {
 	PublishRouted(n record.Network, endpoints []record.Endpoint)
 	// WithdrawRouted advertises that this host has left the network.
 	WithdrawRouted(n record.Network)
-	// RoutedParties returns the containers of other hosts, by address.
+	// RoutedParties returns the containers of other hosts, by address. The map is never nil.
 	RoutedParties(n record.Network) map[netip.Addr]policy.Party
 }
 

@@ -75,12 +75,17 @@ func (h routedHost) arrives(ns *netnstest.NS, from string, expected bool) bool {
 		h.t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
+	return datagramArrives(c, h.listener, expected)
+}
+
+// datagramArrives reports whether a datagram from c reaches the listener. It sends more if one is expected to.
+func datagramArrives(c net.Conn, listener net.PacketConn, expected bool) bool {
 	text := rand.Text() // The text is unique, because datagrams of earlier calls may still arrive.
 	try := func() error {
 		_, _ = c.Write([]byte(text))
-		_ = h.listener.SetReadDeadline(time.Now().Add(silence))
+		_ = listener.SetReadDeadline(time.Now().Add(silence))
 		for got := make([]byte, 64); ; {
-			n, _, err := h.listener.ReadFrom(got)
+			n, _, err := listener.ReadFrom(got)
 			if err != nil || string(got[:n]) == text {
 				return err
 			}

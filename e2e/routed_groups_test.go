@@ -54,23 +54,23 @@ func TestRoutedGroupsHoldAcrossHosts(t *testing.T) {
 			}
 		}
 	}
-	weft := func(args ...string) *exec.Cmd {
-		return a.Inside(slices.Concat([]string{"env", "DOCKER_HOST=unix://" + a.Socket(), harness.Suite.Weft}, args,
-			[]string{"--socket", a.State(t) + "/admin.sock"})...)
+	weft := func(e *harness.Engine, args ...string) *exec.Cmd {
+		return e.Inside(slices.Concat([]string{"env", "DOCKER_HOST=unix://" + e.Socket(), harness.Suite.Weft}, args,
+			[]string{"--socket", e.State(t) + "/admin.sock"})...)
 	}
 	decides := func(from int, rule string) {
 		t.Helper()
 		waittest.For(t, "weft policy test names "+rule, func() error {
-			out, _ := weft("policy", "test", routedAddrs(from)[0], "db", "tcp", "80").CombinedOutput() // a denial has an exit code
+			out, _ := weft(a, "policy", "test", routedAddrs(from)[0], "db", "tcp", "80").CombinedOutput() // a denial has an exit code
 			if !strings.Contains(string(out), rule) {
 				return fmt.Errorf("it prints %s", out)
 			}
 			return nil
 		})
 	}
-	setPolicy := func(text string) {
+	setPolicy := func(e *harness.Engine, text string) {
 		t.Helper()
-		set := weft("policy", "set", "site", "-")
+		set := weft(e, "policy", "set", "site", "-")
 		set.Stdin = strings.NewReader(text)
 		if out, err := harness.Output(set); err != nil || strings.Contains(out, "this host only") {
 			t.Fatalf("weft policy set: %v\n%s", err, out)
@@ -89,16 +89,17 @@ func TestRoutedGroupsHoldAcrossHosts(t *testing.T) {
 	s.answers(t, fromOutside, db, "db", routedAddrs(unadvertised)...)
 	blocked("a container of another group", fromGuest)
 
+	setPolicy(b, "policy=closed\nallow * -> db\n") // From here on, only the server's host drops packets.
 	a.KillPlugin(t)
 	a.WaitPlugin(t)
 	blocked("after a restart, a container of another group", fromGuest)
 	s.answers(t, fromWeb, db, "db")
 
-	setPolicy("policy=closed\nallow " + strings.Join(routedAddrs(guest), ",") + " -> db\n")
+	setPolicy(a, "policy=closed\nallow "+strings.Join(routedAddrs(guest), ",")+" -> db\n")
 	s.answers(t, fromGuest, db, "db")
 	blocked("a container whose address no rule names", fromWeb)
 
-	setPolicy("deny web -> db\n")
+	setPolicy(a, "deny web -> db\n")
 	s.answers(t, fromGuest, db, "db")
 	blocked("a denied group", fromWeb)
 	blocked("an unadvertised address, despite a deny between groups,", fromOutside)

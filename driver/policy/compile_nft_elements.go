@@ -31,6 +31,10 @@ type rules struct {
 	zones        []zone
 	routedZones  []zonePart            // the zones in the subnets of a routed network; nil in other modes
 	rows         map[string]func() row // the row of each combination of named groups, computed when the first container needs it
+
+	routedSubnets []netip.Prefix // the subnets of a routed network; nil in other modes
+	routedRows    *sync.Map      // the results of routedRow, by remoteKey
+	clustered     bool           // clustered is set if a routed network shares its groups with other hosts
 }
 
 // Place names the links through which the containers of a network are reached.
@@ -74,7 +78,7 @@ func NewRoutedTable(p Policy, at Place, subnets []netip.Prefix) *Table {
 		return nil
 	}
 	p = p.ForRouted(subnets)
-	r := &rules{policy: p, place: at, named: p.Groups(), zones: zones(p)}
+	r := &rules{policy: p, place: at, named: p.Groups(), zones: zones(p), routedSubnets: subnets}
 	r.routedZones = zonesWithin(r.zones, subnets)
 	return &Table{rules: r.withCombinations(nil)}
 }
@@ -83,9 +87,10 @@ func NewRoutedTable(p Policy, at Place, subnets []netip.Prefix) *Table {
 func (t *rules) withCombinations(combinations []string) *rules {
 	new := *t
 	new.combinations, new.zones, new.classes, new.rows = combinations, slices.Clone(t.zones), map[string]datapath.Class{}, map[string]func() row{}
+	new.routedRows = &sync.Map{}
 	keys := slices.Concat([]string{""}, t.named, combinations)
 	slices.Sort(keys)
-	taken := map[datapath.Class]bool{0: true, datapath.ClassHost: true, 0xffff: true}
+	taken := map[datapath.Class]bool{0: true, datapath.ClassHost: true, datapath.ClassUnadvertised: true}
 	number := func(name string) datapath.Class {
 		h := fnv.New32a()
 		_, _ = h.Write([]byte(name)) // writing to a hash never fails
@@ -147,7 +152,7 @@ func (t *Table) Container(c Container) []datapath.Element {
 	key, port := t.key(c.Groups), c.Port
 	r, class := t.rows[key](), t.classes[key]
 	out := []datapath.Element{{Set: datapath.SetFramePort, Link: port, Class: class}}
-	put := func(at datapath.Element, into, outOf, shutIn, shutOut datapath.Set) {
+	put := func(r row, at datapath.Element, into, outOf, shutIn, shutOut datapath.Set) {
 		add := func(set datapath.Set, list []datapath.Element) {
 			for _, e := range list {
 				e.Set, e.Link, e.Net = set, at.Link, at.Net
@@ -165,7 +170,7 @@ func (t *Table) Container(c Container) []datapath.Element {
 			out = append(out, at)
 		}
 	}
-	put(datapath.Element{Link: port}, datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut)
+	put(r, datapath.Element{Link: port}, datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut)
 	if t.place.Twin {
 		out = append(out, datapath.Element{Set: datapath.SetFrameTwins, Link: port})
 	}
@@ -175,7 +180,7 @@ func (t *Table) Container(c Container) []datapath.Element {
 	for _, a := range c.Addrs {
 		host := netip.PrefixFrom(a.Addr(), a.Addr().BitLen())
 		out = append(out, datapath.Element{Set: datapath.SetMember, Net: host, Class: class})
-		put(datapath.Element{Net: host}, datapath.SetInto, datapath.SetOutOf, datapath.SetShutIn, datapath.SetShutOut)
+		put(t.routedRow(r, a.Addr(), c.Groups), datapath.Element{Net: host}, datapath.SetInto, datapath.SetOutOf, datapath.SetShutIn, datapath.SetShutOut)
 	}
 	if t.place.LAN {
 		out = append(out, t.zoneElements(port, datapath.SetFrameZone, datapath.SetFrameZoneDefault)...)
@@ -215,19 +220,22 @@ func (t *rules) row(c Party) (r row) {
 			e.Class = o.class
 			r.into = append(r.into, e)
 		}
-		leaving := outOf
-		if o.Member && o.Addr.IsValid() { // a container on another host of a routed network
-			leaving = outOf.atClient()
-		}
-		for _, e := range leaving.between(c, o.Party) {
-			e.Class = o.class
-			r.outOf = append(r.outOf, e)
-		}
-		if leaving.deniesByDefault(o.Party) {
-			r.shutOut = append(r.shutOut, o.class)
+		if !o.onOtherHost() { // routedRow adds those
+			r.addServer(outOf, c, o)
 		}
 	}
 	return r
+}
+
+// addServer adds the elements for a container's connections to a server.
+func (r *row) addServer(p Policy, client Party, server party) {
+	for _, e := range p.between(client, server.Party) {
+		e.Class = server.class
+		r.outOf = append(r.outOf, e)
+	}
+	if p.deniesByDefault(server.Party) {
+		r.shutOut = append(r.shutOut, server.class)
+	}
 }
 
 func (r Rule) senders() []Peer   { return r.From }

@@ -9,7 +9,7 @@ import (
 )
 
 // In mode routed, a container of another host is a Party with both groups and an address: rules match it by either, but
-// not as lan or internet. The client's host applies the deny rules, and the server's host the whole policy.
+// not as lan or internet. Both hosts apply the policy, because each is sure only of its own container's groups.
 
 // BetweenMembers reports whether both sides of the rule name a group, or "*".
 func (r Rule) BetweenMembers() bool {
@@ -47,14 +47,84 @@ func (r Rule) origin() string {
 
 // DecideAcrossHosts is Decide for two containers of a routed network on different hosts that have this policy.
 func (p Policy) DecideAcrossHosts(from, to Party, proto datapath.Proto, port uint16) Decision {
-	if d := p.atClient().Decide(from.onOwnHost(), to, proto, port); !d.Allowed {
+	if d := p.atClient(from).Decide(from.onOwnHost(), to, proto, port); !d.Allowed {
 		return d
 	}
 	return p.Decide(from, to.onOwnHost(), proto, port)
 }
 
-// atClient returns the part of the policy that a host applies to connections to containers of other hosts.
-func (p Policy) atClient() Policy { return Policy{Deny: p.Deny} }
+// DecideToUnadvertised is Decide for a container of a routed network in a cluster, and an address in the network's
+// subnets that no host advertises.
+func (p Policy) DecideToUnadvertised(from, to Party, subnets []netip.Prefix, proto datapath.Proto, port uint16) Decision {
+	if d := p.toUnadvertised(from, subnets).Decide(from.onOwnHost(), anyMember, proto, port); !d.Allowed {
+		return d
+	}
+	return p.Decide(from.onOwnHost(), to, proto, port)
+}
+
+var (
+	anyMember  = Party{Member: true}
+	allMembers = []Peer{{Kind: KindMembers}}
+)
+
+// atClient returns the policy that a client's host applies to its connections to containers of other hosts. Allow rules
+// match as on the server's host: the client also by its address, and the server only by its groups.
+func (p Policy) atClient(client Party) Policy {
+	result := Policy{Closed: p.Closed, Deny: concerning(p.Deny, client.onOwnHost(), Rule.senders)}
+	for _, r := range concerning(p.Allow, client, Rule.senders) {
+		servers := slices.DeleteFunc(slices.Clone(r.To), func(x Peer) bool { return !x.hasMembers() })
+		result.Allow = append(result.Allow, Rule{From: allMembers, To: servers, Ports: r.Ports})
+	}
+	return result
+}
+
+// toUnadvertised returns the policy that a client's host applies to its connections to unadvertised addresses in the
+// subnets, for which anyMember stands. The server may be in any group, and its host may take the client for an outside
+// address. So each allow rule counts that could admit the client.
+func (p Policy) toUnadvertised(client Party, subnets []netip.Prefix) Policy {
+	isClient := func(x Peer) bool { return x.covers(client) || x.covers(Party{Addr: client.Addr}) }
+	isServer := func(x Peer) bool { return x.hasMembers() || slices.ContainsFunc(subnets, x.overlaps) }
+	result := Policy{Closed: p.Closed}
+	for _, r := range p.Allow {
+		if slices.ContainsFunc(r.From, isClient) && slices.ContainsFunc(r.To, isServer) {
+			result.Allow = append(result.Allow, Rule{From: allMembers, To: allMembers, Ports: r.Ports})
+		}
+	}
+	return result
+}
+
+// overlaps reports whether the Peer matches outside addresses in a subnet.
+func (p Peer) overlaps(subnet netip.Prefix) bool {
+	return p.Net.Overlaps(subnet) || p.covers(Party{Addr: subnet.Addr()})
+}
+
+// routedRow returns the row for an address of a local container, given the row of its groups. It adds the connections
+// to other hosts, which rules may allow by the client's address.
+func (t *rules) routedRow(r row, a netip.Addr, groups []string) row {
+	if len(t.routedSubnets) == 0 {
+		return r
+	}
+	key := t.remoteKey(a, groups)
+	if cached, ok := t.routedRows.Load(key); ok {
+		return cached.(row)
+	}
+	r.outOf, r.shutOut = slices.Clone(r.outOf), slices.Clone(r.shutOut)
+	client := partyOfKey(key)
+	leaving := t.policy.atClient(client)
+	for _, server := range t.parties {
+		if server.onOtherHost() {
+			r.addServer(leaving, client.onOwnHost(), server)
+		}
+	}
+	if t.clustered {
+		r.addServer(t.policy.toUnadvertised(client, t.routedSubnets), client.onOwnHost(), party{anyMember, datapath.ClassUnadvertised})
+	}
+	t.routedRows.Store(key, r)
+	return r
+}
+
+// onOtherHost reports whether the party is a container on another host of a routed network.
+func (p Party) onOtherHost() bool { return p.Member && p.Addr.IsValid() }
 
 // onOwnHost returns a container as its own host sees it: no rule matches its address there.
 func (p Party) onOwnHost() Party { return Party{Member: true, Groups: p.Groups} }

@@ -37,7 +37,7 @@ func (t *Table) CheckCapacity(groups []string) error {
 }
 
 // With returns the Table for the given local containers, and for the remote containers in others, which are keyed by
-// address.
+// address. For a routed network, others is nil only if the network does not share its groups with a cluster.
 func (t *Table) With(here []Container, others map[netip.Addr]Party) *Table {
 	if t == nil {
 		return nil
@@ -57,8 +57,10 @@ func (t *Table) With(here []Container, others map[netip.Addr]Party) *Table {
 	slices.Sort(combinations)
 	next := Table{t.rules, others}
 	combinations = slices.Compact(combinations)
-	if !slices.Equal(combinations, t.combinations) {
+	clustered := len(t.routedSubnets) > 0 && others != nil
+	if !slices.Equal(combinations, t.combinations) || clustered != t.clustered {
 		next.rules = t.withCombinations(combinations)
+		next.clustered = clustered
 	}
 	return &next
 }

@@ -70,6 +70,10 @@ type Class uint16
 // ClassHost stands for this host, on all networks.
 const ClassHost Class = 1
 
+// ClassUnadvertised stands for the addresses of a routed network that no host advertises, as servers. nft prints it as
+// "root".
+const ClassUnadvertised Class = 0xffff
+
 // Bytes returns the class as the kernel stores it. The bytes are a palindrome: nft reads map values in the opposite
 // byte order, and would otherwise save and restore a different class.
 func (c Class) Bytes() []byte { return []byte{byte(c >> 8), byte(c), byte(c), byte(c >> 8)} }

@@ -12,12 +12,22 @@ func (s side) decide(p policy.Policy, q Question) policy.Decision {
 	n := s.network
 	p = p.ForRouted(n.RoutedSubnets)
 	client, server := n.member(q.From), n.member(q.To)
+	v6 := isIPv6(q.From) || isIPv6(q.To)
+	if s.from.Member && n.unadvertised(s.to) {
+		s.from.Addr = client.addr(v6)
+		return p.DecideToUnadvertised(s.from, s.to, n.RoutedSubnets, q.Proto, q.Port)
+	}
 	if len(n.RoutedSubnets) == 0 || !s.from.Member || !s.to.Member || client.Host == server.Host {
 		return p.Decide(s.from, s.to, q.Proto, q.Port)
 	}
-	v6 := isIPv6(q.From) || isIPv6(q.To)
 	s.from.Addr, s.to.Addr = client.addr(v6), server.addr(v6)
 	return p.DecideAcrossHosts(s.from, s.to, q.Proto, q.Port)
+}
+
+// unadvertised reports whether a party is an address of a routed network that no host of its cluster advertises.
+func (n Network) unadvertised(p policy.Party) bool {
+	contains := func(subnet netip.Prefix) bool { return subnet.Contains(p.Addr) }
+	return !n.LocalGroups && !p.Member && slices.ContainsFunc(n.RoutedSubnets, contains)
 }
 
 // member returns the container that a word names, or the zero Member.

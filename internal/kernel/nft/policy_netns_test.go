@@ -17,6 +17,8 @@ func policySample() []datapath.Element {
 			{Class: 0xff01, Proto: datapath.TCP, Port: 81, Deny: true},
 			{Class: 0x1234, Proto: 1, More: 65535},
 			{Class: 0x1200},
+			{Class: datapath.ClassUnadvertised},
+			{Class: datapath.ClassUnadvertised, Proto: datapath.UDP, Port: 80, More: 10},
 			{Class: 0x0012, Deny: true},
 		} {
 			e.Set, e.Link, e.Net = set, container.Link, container.Net
@@ -33,6 +35,7 @@ func policySample() []datapath.Element {
 			datapath.Element{Set: datapath.SetOutside, Net: net, Link: "wfb", Class: 3},
 			datapath.Element{Set: datapath.SetOutsideDefault, Net: anyHost[i], Link: "wfa", Class: 4},
 			datapath.Element{Set: datapath.SetFrameZoneDefault, Net: anyHost[i], Link: "p1", Class: 4},
+			datapath.Element{Set: datapath.SetRoutedNets, Net: net, Link: "wfa"},
 			datapath.Element{Set: datapath.SetShutIn, Net: a},
 			datapath.Element{Set: datapath.SetShutOut, Class: 0x12ff, Net: a},
 			datapath.Element{Set: datapath.SetFrameRemote, Link: "vx", Net: a, Class: 0x1234},

@@ -135,6 +135,11 @@ func setPriority(n uint32) []expr.Any {
 	}
 }
 
+// setClass sets the packet's priority to a class.
+func setClass(c datapath.Class) []expr.Any {
+	return setPriority(binary.NativeEndian.Uint32(c.Bytes()))
+}
+
 // verdictFrom applies the verdict that the map has for the key. It does not match if there is none. On "continue", the
 // rest of the rule runs.
 func verdictFrom(set string, key ...source) []expr.Any {
@@ -217,7 +222,8 @@ func policiesOf(v6 bool) []Rule {
 	outsideSpare, outsideDefault := name(string(datapath.SetOutside)+spareSuffix), name(string(datapath.SetOutsideDefault))
 	remote := name(string(datapath.SetRoutedMember))
 	shutIn, shutOut := name(string(datapath.SetShutIn)), name(string(datapath.SetShutOut))
-	host := setPriority(binary.NativeEndian.Uint32(datapath.ClassHost.Bytes()))
+	host, unadvertised := setClass(datapath.ClassHost), setClass(datapath.ClassUnadvertised)
+	toOwnSubnet := isIn(name(string(datapath.SetRoutedNets)), to, iif)
 	within := isIn("pass", iif, oif) // matches packets that are routed back into the network from which they came
 	rs := []Rule{
 		// Without tracking, a request cannot be told from a reply.
@@ -253,6 +259,8 @@ func policiesOf(v6 bool) []Rule {
 		// The server is a container on another host of a routed network.
 		in("out_of_network", request, ip, priorityFrom(remote, iif, to), goTo(name("asks"))),
 		in("out_of_network", reply, ip, priorityFrom(remote, oif, from), goTo(name("answered"))),
+		// Any other address of a routed network may be a container too. It is also checked as an outside address.
+		in("out_of_network", request, ip, toOwnSubnet, priorityFrom(member, from), unadvertised, jump(name("asks"))),
 		// The client is the source of a request, and the destination of a reply.
 		in("out_of_network", request, ip, priorityFrom(member, from), priorityFrom(outside, to, iif), goTo(name("asks"))),
 		in("out_of_network", reply, ip, priorityFrom(member, to), priorityFrom(outside, from, oif), goTo(name("answered"))),
