@@ -89,28 +89,49 @@ const (
 	SecretRemove = "remove" // the old password is no longer accepted
 )
 
-// Secret performs one step of a password change while the cluster runs. The result survives restarts, until SECRET
-// changes.
+// SecretResult is the outcome of a step of a password change.
+type SecretResult struct {
+	// Unmatched is set if the password to remove was not among the accepted ones.
+	Unmatched bool `json:",omitempty"`
+	// SpareKeys counts the keys that this host still accepts besides the one that it sends with.
+	SpareKeys int `json:",omitempty"`
+}
+
+var errNoPassword = errors.New("change the password: this host started without one; set SECRET on all hosts")
+
+// Secret is [Cluster.ChangeSecret] without the outcome.
 func (c *Cluster) Secret(ctx context.Context, step, password string) error {
+	_, err := c.ChangeSecret(ctx, step, password)
+	return err
+}
+
+// ChangeSecret performs one step of a password change while the cluster runs. The change survives restarts, until SECRET
+// changes.
+func (c *Cluster) ChangeSecret(ctx context.Context, step, password string) (result SecretResult, err error) {
 	if password == "" {
-		return errors.New("the password is empty")
+		return result, errors.New("the password is empty")
 	}
 	key := c.passwordKey(password)
-	if j, err := ParseJoinConfig(strings.TrimPrefix(password, "JOIN=")); err == nil && len(j.Keys) == 1 {
+	token := strings.TrimPrefix(password, "JOIN=")
+	if j, err := ParseJoinConfig(token); err == nil && len(j.Keys) == 1 {
 		key = j.Keys[0] // the password is a join token
 	}
-	return c.updateJoin(ctx, func(j JoinConfig) (JoinConfig, error) {
+	err = c.updateJoin(ctx, func(j JoinConfig) (JoinConfig, error) {
 		i := slices.IndexFunc(j.Keys, func(k []byte) bool { return slices.Equal(k, key) })
+		if i < 0 && step == SecretRemove { // the text before a token's "@" names its key too
+			i = slices.IndexFunc(j.Keys, func(k []byte) bool { return hex.EncodeToString(k) == token })
+		}
 		keys := slices.Clone(j.Keys)
 		switch {
 		case len(keys) == 0:
-			return j, errors.New("change the password: this host started without one; set SECRET on all hosts")
+			return j, errNoPassword
 		case step == SecretAdd && i < 0 && len(keys) == maxKeys:
-			return j, fmt.Errorf("add password: %d are accepted already; remove one first", maxKeys)
+			return j, fmt.Errorf("add password: %d are accepted already; remove one first, or run `weft secret prune`", maxKeys)
 		case step == SecretAdd && i < 0:
 			keys = append(keys, key)
 		case step == SecretAdd: // the key was already added
-		case step == SecretRemove && i < 0: // the key was already removed
+		case step == SecretRemove && i < 0:
+			result.Unmatched = true
 		case i < 0:
 			return j, errors.New("use password: not added on this host; run `weft secret add` first")
 		case step == SecretUse:
@@ -122,6 +143,25 @@ func (c *Cluster) Secret(ctx context.Context, step, password string) error {
 		default:
 			return j, fmt.Errorf("%q is not %s, %s or %s", step, SecretAdd, SecretUse, SecretRemove)
 		}
-		return JoinConfig{Keys: keys, Peers: j.Peers}, nil
+		j.Keys = keys
+		result.SpareKeys = j.spareKeys()
+		return j, nil
 	})
+	return result, err
 }
+
+// PruneSecrets removes all keys but the one that this host sends with, and returns their number.
+func (c *Cluster) PruneSecrets(ctx context.Context) (removed int, err error) {
+	err = c.updateJoin(ctx, func(j JoinConfig) (JoinConfig, error) {
+		if len(j.Keys) == 0 {
+			return j, errNoPassword
+		}
+		removed = j.spareKeys()
+		j.Keys = j.Keys[:1]
+		return j, nil
+	})
+	return removed, err
+}
+
+// spareKeys returns the number of keys that are accepted, but not sent with.
+func (j JoinConfig) spareKeys() int { return max(len(j.Keys)-1, 0) }

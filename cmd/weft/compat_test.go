@@ -40,6 +40,7 @@ import (
 	"github.com/weftnet/weft/ipam/history"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
+	"github.com/weftnet/weft/overlay"
 )
 
 // Stored records must keep the fields of earlier releases: see [compattest.Stored]. The packages that own the other
@@ -104,6 +105,7 @@ func TestCompatibleJSONKeepsReleasedFields(t *testing.T) {
 		"policy show --json": policyDocument{}, "policy test --json": matrix.Answer{},
 		"explain --json": explain.Answer{}, "ping --json": []explain.Layer{}, "doctor --json": doctor.Document{},
 		"request /v1/secret":  daemon.SecretRequest{},
+		"answer /v1/secret":   overlay.SecretResult{},
 		"request /v1/address": ipam.Order{},
 		"request /v1/expose":  daemon.ExposeRequest{}, "request /v1/policy": daemon.PolicyRequest{},
 		"request /v1/publish": publish.Request{}, "answer /v1/publish": publish.Answer{},

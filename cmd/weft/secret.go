@@ -26,43 +26,72 @@ func (p program) secret() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("read the password: %w", err)
 			}
-			return secretStep(name, data, func(password string) error {
-				return p.post(c.Context(), find, admin.PathSecret, daemon.SecretRequest{Step: name, Password: password}, &struct{}{})
-			})
+			send := func(password string) (result overlay.SecretResult, err error) {
+				err = p.post(c.Context(), find, admin.PathSecret, daemon.SecretRequest{Step: name, Password: password}, &result)
+				return result, err
+			}
+			result, err := secretStep(name, data, send)
+			if err != nil || name != overlay.SecretRemove {
+				return err
+			}
+			return p.reportSecretRemoval(result)
 		}
 		return c
+	}
+	prune := &cobra.Command{Use: "prune", Short: "Instead of remove: refuse all passwords and tokens but the one in use", Args: argCount(0, 0)}
+	prune.RunE = func(c *cobra.Command, _ []string) error {
+		return p.postAndPrint(c.Context(), find, admin.PathSecretPrune, struct{}{})
 	}
 	c := commandGroup("secret", "Change the cluster's password in three steps, each on all hosts",
 		step(overlay.SecretAdd, "First step: accept the new password too"),
 		step(overlay.SecretUse, "Second step: send with the new password"),
-		step(overlay.SecretRemove, "Third step: refuse the old password"))
+		step(overlay.SecretRemove, "Third step: refuse the old password"),
+		prune)
 	find = p.socketFlags(c.PersistentFlags())
 	return c
+}
+
+// reportSecretRemoval says what `weft secret remove` has left undone. A password that matches nothing is an error only
+// while a spare key remains, so that the step can be repeated.
+func (p program) reportSecretRemoval(result overlay.SecretResult) error {
+	const remedy = "to keep only the one in use, run `weft secret prune`"
+	switch {
+	case result.Unmatched && result.SpareKeys > 0:
+		return fmt.Errorf("remove password: nothing matched, and this host still accepts %d passwords; %s", result.SpareKeys+1, remedy)
+	case result.Unmatched:
+		_, _ = fmt.Fprintln(p.err, "nothing matched; this host accepts only the password that it sends with")
+	case result.SpareKeys > 0:
+		_, _ = fmt.Fprintf(p.err, "this host still accepts %d passwords; %s\n", result.SpareKeys+1, remedy)
+	}
+	return nil
 }
 
 // secretStep sends the password for one step of `weft secret`; data is the content of the password file. Earlier
 // releases added the file's raw bytes as the password, byte order mark included. So the steps "use" and "remove" try
 // the raw bytes too.
-func secretStep(step string, data []byte, send func(password string) error) error {
+func secretStep(step string, data []byte, send func(password string) (overlay.SecretResult, error)) (overlay.SecretResult, error) {
 	raw := strings.TrimRight(string(data), "\r\n")
 	password := strings.TrimRight(string(decodePassword(data)), "\r\n")
 	switch {
 	case password == raw || step == overlay.SecretAdd:
 		return send(password)
 	case step == overlay.SecretRemove:
-		if err := send(raw); err != nil {
-			return err
+		first, err := send(raw)
+		if err != nil {
+			return first, err
 		}
-		return send(password)
+		result, err := send(password)
+		result.Unmatched = result.Unmatched && first.Unmatched
+		return result, err
 	}
-	err := send(password)
+	result, err := send(password)
 	if err == nil {
-		return nil
+		return result, nil
 	}
-	if rawErr := send(raw); rawErr != nil {
-		return err
+	if rawResult, rawErr := send(raw); rawErr == nil {
+		return rawResult, nil
 	}
-	return nil
+	return result, err
 }
 
 // decodePassword decodes a password file that has a byte order mark or is in UTF-16. Any other file keeps its bytes,

@@ -16,6 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/input/inputtest"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/overlay"
 )
 
 // passwordsSent runs a step of `weft secret` with file as its input, against a fake plugin that rejects the passwords
@@ -86,6 +87,18 @@ func TestSecretKeepsTheBytesOfExistingPasswords(t *testing.T) {
 		sent, code := passwordsSent(t, c.step, c.file, c.refused...)
 		if code != c.code || !slices.Equal(sent, c.want) {
 			t.Errorf("%s %q: sent %q with exit code %d, want %q with %d", c.step, c.file, sent, code, c.want, c.code)
+		}
+	}
+}
+
+func TestSecretRemoveMatchesEitherReadingOfFile(t *testing.T) {
+	const marked = "\ufeffone"
+	for accepted, unmatched := range map[string]bool{marked: false, "one": false, "two": true} {
+		result, err := secretStep(overlay.SecretRemove, []byte(marked), func(password string) (overlay.SecretResult, error) {
+			return overlay.SecretResult{Unmatched: password != accepted}, nil
+		})
+		if err != nil || result.Unmatched != unmatched {
+			t.Errorf("the host accepts %q: %+v, %v", accepted, result, err)
 		}
 	}
 }

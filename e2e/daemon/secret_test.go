@@ -115,7 +115,7 @@ func awaitNewEndpoints(t *testing.T, after string, hosts ...*clusterHost) {
 
 // TestSecretRotationLosesNoTraffic changes the password of three hosts with the command, while containers
 // communicate and gossip continues. It includes a kill after a step, a step too early, a repeated
-// step, and one host that is down throughout.
+// step, a mistyped password, and one host that is down throughout.
 func TestSecretRotationLosesNoTraffic(t *testing.T) {
 	t.Parallel()
 	lan := netnstest.Enter(t)
@@ -159,9 +159,13 @@ func TestSecretRotationLosesNoTraffic(t *testing.T) {
 	one.step("remove", "old", "")
 	one.step("remove", "old", "")
 	awaitNewEndpoints(t, "removing the old one on one host", one, two)
-	two.step("remove", "old", "")
+	two.step("remove", "odl", "nothing matched")
+	if code, out, errs := two.Weft(t, "secret", "prune"); code != 0 || !strings.Contains(out, "1 removed") {
+		t.Errorf("secret prune: exit code %d, %q", code, out+errs)
+	}
 	two.kill()
 	two.begin()
+	two.step("use", "old", "not added on this host")
 	awaitNewEndpoints(t, "removing the old one, and a kill", one, two)
 
 	three.begin() // Host 3 knows only the old password.

@@ -31,6 +31,8 @@ const (
 	PathHistory = "/v1/history"
 	PathTrial   = "/v1/trial"
 	PathRestore = "/v1/network/restore"
+	// PathSecretPrune removes all keys of the cluster but the one in use.
+	PathSecretPrune = "/v1/secret/prune"
 	// PathSurvey returns what the other hosts advertise for a VNI.
 	PathSurvey = "/v1/cluster/survey"
 	// PathDrain withdraws the routes to containers, or announces them again.

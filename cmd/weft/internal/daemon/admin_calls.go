@@ -35,6 +35,8 @@ func (d *daemon) adminCalls() map[string]admin.Call {
 		admin.PathAntispoof: handler(d, (*components).antispoof),
 		admin.PathDrain:     handler(d, (*components).drain),
 		admin.PathTrial:     d.trials.Answer,
+
+		admin.PathSecretPrune: handler(d, (*components).pruneSecrets),
 	}
 	for path, call := range calls {
 		calls[path] = d.afterStart(call)

@@ -63,7 +63,16 @@ func (d *daemon) newID(ctx context.Context, _ []byte) (any, error) {
 
 // secret handles a step of `weft secret`.
 func (p *components) secret(ctx context.Context, req SecretRequest) (any, error) {
-	return struct{}{}, p.cluster.Secret(ctx, req.Step, req.Password)
+	return p.cluster.ChangeSecret(ctx, req.Step, req.Password)
+}
+
+// pruneSecrets handles `weft secret prune`.
+func (p *components) pruneSecrets(ctx context.Context, _ struct{}) (any, error) {
+	removed, err := p.cluster.PruneSecrets(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return fmt.Sprintf("this host accepts only the password that it sends with (%d removed); repeat that on the other hosts", removed), nil
 }
 
 // survey tells `weft network create` what the other hosts say about a VNI.

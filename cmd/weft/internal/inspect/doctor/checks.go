@@ -17,6 +17,7 @@ var checks = []func(Facts) []health.Finding{
 	checkFailedStarts, checkDetachedContainers, checkGratuitousARP,
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkTenantEgress, checkServices,
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
+	checkSpareKeys,
 	checkIPAMMisreads, checkLostIPAMOptions, checkEndpointMisreads,
 }
 

@@ -62,6 +62,16 @@ func checkClock(f Facts) []health.Finding {
 	return nil
 }
 
+// checkSpareKeys reports a password change that is not finished.
+func checkSpareKeys(f Facts) (list []health.Finding) {
+	for _, p := range f.Plugins {
+		if p.Cluster.SpareKeys > 0 {
+			list = append(list, health.SpareKeys.Of("", "%d besides the one that it sends with", p.Cluster.SpareKeys))
+		}
+	}
+	return list
+}
+
 // tunnelPacketSize returns the size of the largest tunnel packet that this host sends to a peer, or 0 if they share
 // no network. over is the encapsulation overhead within that size.
 func tunnelPacketSize(h hoststatus.Host, to cluster.Peer) (most, over int) {

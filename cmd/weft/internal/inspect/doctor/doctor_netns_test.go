@@ -251,6 +251,7 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 		{health.EngineOld, "19.03.15", func(h *host) { h.engine.Version = "19.03.15" }},
 		{health.VersionDiffers, "command 1.0, plugin 0.9", func(h *host) { h.plugin.Version = "0.9" }},
 		{health.ClockFree, "timedatectl", func(h *host) { h.addPeer("1500"); h.free = true }},
+		{health.SpareKeys, "weft secret prune", func(h *host) { h.plugin.Cluster.SpareKeys = 1 }},
 		{health.HostIndirect, "host host2: ", func(h *host) { h.addPeer("1500"); h.plugin.Cluster.Peers[0].Indirect = time.Now() }},
 		{health.Unchecked, "not a directory", func(h *host) { h.plugin.Socket += "/none" }},
 	} {

@@ -78,6 +78,7 @@ const (
 	PortClosed        Code = "port-closed"
 	ParentUnplugged   Code = "parent-unplugged"
 	ClockFree         Code = "clock-free"
+	SpareKeys         Code = "spare-keys"
 	SpaceLow          Code = "space-low"
 	FilesLow          Code = "files-low"
 	LeftBehind        Code = "left-behind"
@@ -488,6 +489,11 @@ var kinds = map[Code]Kind{
 		Severity: Error, Title: "full-size packets do not reach another host", Cuts: true,
 		Follows: "connections between containers on the two hosts may hang for a minute, until weft has measured the path",
 		Do:      "wait two minutes and check again; then raise the MTU on the path, or create the network again on all hosts with a lower -o mtu=",
+	},
+	SpareKeys: {
+		Severity: Warning, Title: "this host accepts more than one password of the cluster",
+		Follows: "whoever has an old password or token can still join",
+		Do:      "finish `weft secret use` on all hosts, then run `weft secret prune` on each",
 	},
 	ClockFree: {
 		Severity: Note, Title: "this host's clock is not synchronized",
