@@ -164,7 +164,8 @@ func TestPluginKilledDuringDHCPKeepsLeasesConsistent(t *testing.T) {
 	t.Parallel()
 	e := newLANWorld(t).Engine
 	s := e.LAN.DHCPHost(t)
-	e.LeaseNetwork(t, "lan", "lan0", append(onMacvlan, "-o", "probe=false")...)
+	// With keep=0, a removed container leaves no lease for its name, so each lease without a container is due to a kill.
+	e.LeaseNetwork(t, "lan", "lan0", append(onMacvlan, "-o", "probe=false", "--ipam-opt", "keep=0")...)
 	t.Run("before the answer", func(t *testing.T) { leaseCutOff(t, e, s) })
 	t.Run("at any moment", func(t *testing.T) { leaseUnderLoad(t, e, s) })
 	e.RemoveAll(t)
