@@ -66,9 +66,10 @@ func (t Tenant) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) 
 func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) error {
 	d.mu.Lock()
 	link, now, id := n.probeLink(), d.now(), n.rec.ID
+	lan := n.lanLink()
 	probedAt, known := n.probed[a]
 	d.mu.Unlock()
-	if err := d.evictFromLAN(ctx, n.traits.LAN, a); err != nil {
+	if err := d.evictFromLAN(ctx, lan, a); err != nil {
 		return err
 	}
 	if link == "" || known && now.Sub(probedAt) < probeValidity {

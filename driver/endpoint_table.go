@@ -74,7 +74,7 @@ func (n *network) holder(rec record.Endpoint) *endpoint {
 // holderOnSameLAN returns another endpoint on n's LAN that has an address of rec, or nil. d.mu is held.
 func (d *Driver) holderOnSameLAN(n *network, rec record.Endpoint) *endpoint {
 	for _, c := range rec.Exclusive() {
-		if e := d.holderOn(n.traits.LAN, c); e != nil && e.rec.ID != rec.ID {
+		if e := d.holderOn(n.lanLink(), c); e != nil && e.rec.ID != rec.ID {
 			return e
 		}
 	}
@@ -156,7 +156,7 @@ func (d *Driver) holderOn(link, key string) *endpoint {
 		return nil
 	}
 	for _, n := range d.networks {
-		if e := n.holders[key]; e != nil && e.holds() && n.traits.LAN == link {
+		if e := n.holders[key]; e != nil && e.holds() && (n.traits.LAN == link || n.lanLink() == link) {
 			return e
 		}
 	}

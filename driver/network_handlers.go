@@ -94,6 +94,7 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 			return err
 		}
 	}
+	d.followParentsBeside(ctx, n)
 	if err := d.createNetwork(ctx, n); err != nil {
 		return err
 	}

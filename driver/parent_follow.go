@@ -49,6 +49,23 @@ func (d *Driver) followParents(ctx context.Context) (err error) {
 	return err
 }
 
+// followParentsBeside lets the networks that have a subnet of rec on another parent follow theirs: it may be the same
+// link, renamed a moment ago. No lock is held.
+func (d *Driver) followParentsBeside(ctx context.Context, rec record.Network) {
+	for _, n := range d.networksOnParents() {
+		d.mu.Lock()
+		other := n.rec
+		d.mu.Unlock()
+		sharesSubnet := slices.ContainsFunc(rec.Subnets, func(s record.Subnet) bool {
+			_, ok := other.Subnet(s.Pool.Addr())
+			return ok
+		})
+		if sharesSubnet && other.Parent() != rec.Options.Parent {
+			_, _ = d.requireParent(ctx, n) // If it cannot follow, the new network is refused for the overlap.
+		}
+	}
+}
+
 // locateParent returns a network's record, and where its parent is now. It changes nothing.
 func (d *Driver) locateParent(ctx context.Context, n *network, h parentchange.Host) (record.Network, parentchange.Location, error) {
 	d.mu.Lock()
@@ -116,7 +133,7 @@ func (d *Driver) moveToParent(ctx context.Context, n *network, name string) erro
 		rec.Parents[1].Lower = name
 	}
 	for _, o := range d.networks {
-		if o == n || o.deleting {
+		if o == n || o.deleting || o.rec.Parent() == n.rec.Parent() { // A network on the same parent follows too.
 			continue
 		}
 		if err := conflict.Between(d.backends, rec, o.rec); err != nil {

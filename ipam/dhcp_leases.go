@@ -73,6 +73,7 @@ func (s dhcpServer) allocate(ctx context.Context, p *pool, r addressRequest) (ne
 		}
 		return s.pick(ctx, p, r)
 	}
+	s.noteRenamedLinks(ctx, p)
 	a, err := s.leaseOrFallback(ctx, p, r)
 	reserved := r.name != "" && p.reserves(a) == r.name
 	return a, reserved, err

@@ -74,6 +74,9 @@ type Config struct {
 	Tenants func(name string) Networks
 	// DHCP is the client for the DHCP servers of LANs. If it is nil, DHCP is not available.
 	DHCP leases.Servers
+	// LinkToLAN returns the present name of a network's link, or "" while it is missing. in is an address of its LAN. If
+	// LinkToLAN is nil, links keep their names.
+	LinkToLAN func(ctx context.Context, link string, in netip.Addr) string
 	// State is the directory with the sockets and tokens of address servers. Label passes on labels that an address
 	// server sent after the endpoint was created.
 	State string
@@ -106,6 +109,7 @@ type IPAM struct {
 	store     disk.Disk
 	host      func(context.Context) ([]netip.Prefix, error)
 	addressed func(context.Context, string) ([]netip.Prefix, error)
+	linkToLAN func(context.Context, string, netip.Addr) string
 	holders   func(netip.Prefix) []string
 	parents   func(netip.Prefix) []string
 	led       bool
@@ -168,7 +172,7 @@ func New(c Config) (*IPAM, error) {
 		return nil, errors.New("ipam: store, host and log are required, and with a cluster the host's ID")
 	}
 	i := &IPAM{
-		store: disk.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, holders: c.Holders, led: c.Led,
+		store: disk.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, linkToLAN: c.LinkToLAN, holders: c.Holders, led: c.Led,
 		checkFree: c.CheckFree, probe: c.Probe, used: c.Used, holds: c.Holds, lost: c.Lost, remote: c.Elsewhere, log: c.Log, now: time.Now,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
 		divides: c.Peers != nil, interfaces: c.Interfaces, notes: map[netip.Prefix]requestNote{}, parents: c.Parents, kept: keptnames.New(c.Store),

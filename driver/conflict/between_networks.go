@@ -5,6 +5,7 @@
 package conflict
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -41,7 +42,7 @@ func Between(backends map[string]mode.Backend, n, o record.Network) error {
 		for _, t := range o.Subnets {
 			// Several networks on a LAN may share its subnet: the IPAM, or the LAN's
 			// DHCP server, assigns no address twice.
-			sameLAN := s.Pool == t.Pool && on.LAN != "" && on.LAN == other.LAN
+			sameLAN := s.Pool == t.Pool && onOneLAN(n, o, on, other)
 			// No IPAM knows an ipv6_subnet, so an overlap with it is a mistake.
 			derived := s.Pool == n.Options.IPv6Subnet || t.Pool == o.Options.IPv6Subnet
 			if s.Pool.Overlaps(t.Pool) && !sameLAN && (derived || !mayOverlap(n, o, on, other)) {
@@ -51,9 +52,9 @@ func Between(backends map[string]mode.Backend, n, o record.Network) error {
 					option = "-o " + record.OptionIPv6Subnet + "="
 				case s.Pool != t.Pool || !other.Parent || other.LAN == "":
 				case on.Parent:
-					toShare = fmt.Sprintf("to share that LAN, use -o parent=%s; else ", other.LAN)
+					toShare = fmt.Sprintf("to share that LAN, use -o parent=%s; else ", o.Parent())
 				case !on.Spans:
-					toShare = fmt.Sprintf("for containers with addresses on that LAN, use -o mode=%s -o parent=%s; else ", o.Mode, other.LAN)
+					toShare = fmt.Sprintf("for containers with addresses on that LAN, use -o mode=%s -o parent=%s; else ", o.Mode, o.Parent())
 				}
 				return fmt.Errorf("subnet %s overlaps with one of network %s; %schoose another %s, %s",
 					s.Pool, record.Short(o.ID), toShare, option, forgetHint(o.ID))
@@ -87,6 +88,14 @@ func Between(backends map[string]mode.Backend, n, o record.Network) error {
 		}
 	}
 	return nil
+}
+
+// onOneLAN reports whether two networks have one link to a LAN, under the name that the user wrote or its present one.
+func onOneLAN(n, o record.Network, on, other mode.Traits) bool {
+	if on.LAN == "" || other.LAN == "" {
+		return false
+	}
+	return on.LAN == other.LAN || cmp.Or(n.Parent(), on.LAN) == cmp.Or(o.Parent(), other.LAN)
 }
 
 // onOneBridge returns an error if two networks on an existing bridge differ in whether they isolate their containers,

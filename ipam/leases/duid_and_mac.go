@@ -61,6 +61,8 @@ type Host struct {
 	kept     bool   // whether the field duid holds the DUID that is stored on disk
 	last     snapshot
 
+	presentNames sync.Map // see [Host.NotePresentName]
+
 	totalMu sync.Mutex // totalMu guards total
 	total   Counts     // the counts of all pools, including deleted ones
 

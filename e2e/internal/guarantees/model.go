@@ -8,19 +8,13 @@ import (
 
 // model is what exists after the events so far.
 type model struct {
-	networks   map[string]*network
+	networks   map[string]*networkSpec // as weft policy set has left them
 	containers map[string]*container
 	published  map[string]bool // the names for which weft publish was typed, and not weft unpublish
 
 	card                             string // the name of the host's network card
 	routerOff, cableOut, vlanMissing bool
 	firewall                         bool // the host has a firewall that drops forwarded packets
-}
-
-// network is a network that exists. Its spec follows weft policy set.
-type network struct {
-	networkSpec
-	card string // the card's name when the network was created
 }
 
 type container struct {
@@ -39,7 +33,7 @@ const (
 
 func newModel() *model {
 	return &model{
-		networks: map[string]*network{}, containers: map[string]*container{}, published: map[string]bool{}, card: firstCard,
+		networks: map[string]*networkSpec{}, containers: map[string]*container{}, published: map[string]bool{}, card: firstCard,
 	}
 }
 
@@ -129,7 +123,7 @@ func (m *model) possible(e Event) bool {
 
 func (m *model) canCreate(s networkSpec) bool {
 	for _, other := range m.networks {
-		if s.excludes(other.networkSpec) {
+		if s.excludes(*other) {
 			return false
 		}
 	}
@@ -149,7 +143,7 @@ func (m *model) apply(e Event) {
 	c := m.containers[e.Container]
 	switch e.Kind {
 	case up:
-		m.networks[e.Network] = &network{networkSpec: catalog[e.Network], card: m.card}
+		m.networks[e.Network] = new(catalog[e.Network])
 		m.firewall = m.firewall || catalog[e.Network].hostFirewall
 	case down:
 		for _, name := range m.membersOf(e.Network) {

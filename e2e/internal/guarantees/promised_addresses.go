@@ -21,9 +21,8 @@ func (a address) String() string { return a.ip.String() + " (" + a.mac + ")" }
 // promisedAddress is an address that a name must get again.
 type promisedAddress struct {
 	address
-	card         string // the parent that the user wrote
-	leased       bool   // the present network has a lease for it, so that the container starts without the router
-	routerForgot bool   // the router has lost its leases since
+	leased       bool // the present network has a lease for it, so that the container starts without the router
+	routerForgot bool // the router has lost its leases since
 }
 
 // promisedAddresses is the model of "the address stays". Each deletion is an exception of docs/guarantees.md.
@@ -43,8 +42,6 @@ func (p promisedAddresses) before(m *model, e Event) {
 			delete(p, at)
 		case e.Kind == down:
 			promise.leased = false
-		case e.Kind == up && s.segment == homeLAN && promise.card != m.card:
-			delete(p, at)
 		}
 	}
 }
@@ -80,7 +77,7 @@ func (p promisedAddresses) observe(m *model, at attachment, got address) error {
 	if promise != nil && promise.address != got {
 		return violationf(addressStays, "%s had %s on %s, and now has %s", at.container, promise.address, at.network, got)
 	}
-	p[at] = &promisedAddress{address: got, card: n.card, leased: n.dhcp, routerForgot: promise != nil && promise.routerForgot}
+	p[at] = &promisedAddress{address: got, leased: n.dhcp, routerForgot: promise != nil && promise.routerForgot}
 	return nil
 }
 
