@@ -253,21 +253,21 @@ func leaseForeign(t *testing.T, e *harness.Engine) {
 	e.Must(t, "network", "rm", "theirs")
 }
 
-// leaseLater starts the DHCP server only after the network was created.
+// leaseLater starts the DHCP server only after the network was created. The container has no lease from earlier cases.
 func leaseLater(t *testing.T, e *harness.Engine) {
 	t.Helper()
 	s := e.LAN.DHCPHost(t)
 	s.Stop()
 	e.LeaseNetwork(t, "lan", "lan0", append(onMacvlan, "--subnet", lan4, "--gateway", harness.Client4)...)
-	if err := e.TryRun("alpha", "--network", "lan"); !strings.Contains(harness.LastLine(err), "no DHCP server answered on lan0") {
+	if err := e.TryRun("newcomer", "--network", "lan"); !strings.Contains(harness.LastLine(err), "no DHCP server answered on lan0") {
 		t.Errorf("no server: %v", err)
 	}
 	s.Start(t)
-	e.Must(t, "start", "alpha")
-	p := e.PlaceOf(t, "alpha", "lan")
+	e.Must(t, "start", "newcomer")
+	p := e.PlaceOf(t, "newcomer", "lan")
 	s.Has(t, p.IPAddress)
-	e.Sees(t, e.LAN.Client, p.IPAddress+":80", "alpha")
-	e.Must(t, "rm", "-f", "alpha")
+	e.Sees(t, e.LAN.Client, p.IPAddress+":80", "newcomer")
+	e.Must(t, "rm", "-f", "newcomer")
 	s.Has(t)
 }
 
