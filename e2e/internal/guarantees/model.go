@@ -74,6 +74,11 @@ func (m *model) containersThat(match func(*container) bool) []string {
 
 func (m *model) routerAnswers() bool { return !m.routerOff && !m.cableOut }
 
+// losesRecords reports whether an event uninstalls weft for good: without networks, it leaves no copy of its records.
+func (m *model) losesRecords(e Event) bool {
+	return e.Kind == pluginReinstalled && len(m.networks) == 0
+}
+
 // possible reports whether an event makes sense now.
 func (m *model) possible(e Event) bool {
 	n, c := m.networks[e.Network], m.containers[e.Container]

@@ -65,7 +65,7 @@ func (r *runner) playUnrefusable(e Event) {
 	case cableIn:
 		r.site.setCable("up")
 	case vlanMissing:
-		r.site.removeVLAN()
+		r.site.removeVLAN(r.engine.host())
 	case vlanBack:
 		r.site.addVLAN(r.engine.host())
 	case cardRenamed:

@@ -35,6 +35,8 @@ func (p promisedAddresses) before(m *model, e Event) {
 		switch {
 		case at.container == unnamed && unnamedMayLose(m, at.network, e):
 			delete(p, at)
+		case m.losesRecords(e):
+			delete(p, at)
 		case e.Kind == routerReset:
 			promise.routerForgot = s.dhcp
 		case e.Network != at.network:

@@ -148,7 +148,7 @@ func (g *addedPortGrant) follow(m *model, name string, e Event) {
 		g.promisedOn = ""
 	case e.Kind == up && granted && (e.Network != g.promisedOn || catalog[e.Network].closed):
 		g.promisedOn = ""
-	case e.Kind == connect && e.Container == name:
+	case e.Kind == connect && e.Container == name, m.losesRecords(e):
 		g.promisedOn = ""
 	}
 	if c != nil {

@@ -87,8 +87,11 @@ func Run(t *testing.T, way Way, h History, patience time.Duration) (result Resul
 			t.Fatalf("%s: %v", e, err)
 		}
 	}
-	if r.model.vlanMissing { // The harness checks at the end that nothing is left to repair.
+	if r.model.vlanMissing {
 		r.site.addVLAN(r.engine.host())
+	}
+	if docker, ok := r.engine.(*dockerEngine); ok {
+		docker.e.RemoveAll(t) // It checks that no address has leaked, and that nothing is left to repair.
 	}
 	result.Excused = r.excused
 	return result

@@ -51,7 +51,7 @@ func (s *site) configure(host *harness.Machine, m *model) {
 	if m.cableOut {
 		s.setCable("down")
 	}
-	s.removeVLAN()
+	s.camera.DeletePort(s.t, "eth0") // It may be left from before the boot.
 	if !m.vlanMissing {
 		s.addVLAN(host)
 	}
@@ -61,15 +61,18 @@ func (s *site) configure(host *harness.Machine, m *model) {
 }
 
 // addVLAN gives the host an interface that has its card's MAC address and leads to another segment, as a VLAN interface
-// does. It is a veth, which every kernel has.
+// does. Not every kernel has VLAN links, so it is a bridge with one port.
 func (s *site) addVLAN(host *harness.Machine) {
-	s.sh(s.camera, "ip link add eth0 address "+harness.CardMAC(cameraAddress)+" up type veth "+
-		"peer name "+vlanName+" address "+harness.CardMAC(harness.Host4)+" netns "+host.PID()+"\n"+
+	s.sh(s.camera, "ip link add eth0 address "+harness.CardMAC(cameraAddress)+" up type veth peer name camera netns "+host.PID()+"\n"+
 		"ip addr add "+cameraAddress+"/24 dev eth0"+quickARP)
-	host.Net(s.t, "ip", "link", "set", vlanName, "up")
+	s.sh(host, "ip link add "+vlanName+" address "+harness.CardMAC(harness.Host4)+" up type bridge\n"+
+		"ip link set camera master "+vlanName+" up")
 }
 
-func (s *site) removeVLAN() { s.camera.DeletePort(s.t, "eth0") }
+func (s *site) removeVLAN(host *harness.Machine) {
+	host.Net(s.t, "ip", "link", "del", vlanName)
+	s.camera.DeletePort(s.t, "eth0")
+}
 
 // setCable sets the host's switch port "up" or "down".
 func (s *site) setCable(state string) {
