@@ -45,11 +45,11 @@ func TestRoutedClientsHostAppliesPolicy(t *testing.T) {
 		{"web -> db", advertised, false},
 		{"10.1.0.2,fd00:1::2 -> db", advertised, true},
 		{"lan -> db", advertised, false},
-		{"* -> 10.1.0.0/24,fd00:1::/64", advertised, false},
 		{"lan -> db", unadvertised, true},
 		{"web -> db", nil, true}, // Outside a cluster, the server's host knows no groups.
 		{"web -> db", unadvertised, false},
 		{"* -> db udp 80", unadvertised, true},
+		{"* -> 10.1.0.0/24,fd00:1::/64", advertised, false}, // This comes last, because limited egress stays limited.
 	} {
 		h.ok("SetPolicy", h.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed\nallow "+c.allow+"\n")))
 		cluster.others = c.others
