@@ -67,20 +67,21 @@ func (d *Driver) notePoolSettings(n *network, rec record.Network) {
 // noteFixedSubnets records which subnets of a new network the user wrote. The IPAM knows that only until the plugin stops.
 func (d *Driver) noteFixedSubnets(ctx context.Context, id string) {
 	rec, ok := d.networkRecord(id)
-	if !ok || d.traits(rec).LAN != "" {
+	if !ok || len(rec.Subnets) == 0 || d.traits(rec).LAN != "" {
 		return
 	}
 	var fixed []netip.Prefix
 	for _, s := range rec.Subnets {
-		if automatic, _, ours := d.poolsOf(rec).Chosen(s.Pool, netip.Addr{}); ours && !automatic {
+		automatic, _, ours := d.poolsOf(rec).Chosen(s.Pool, netip.Addr{})
+		if !ours {
+			return
+		}
+		if !automatic {
 			fixed = append(fixed, s.Pool)
 		}
 	}
-	if len(fixed) == 0 {
-		return
-	}
 	if err := d.keptPorts.SetFixedSubnets(ctx, id, fixed); err != nil {
-		d.log.WithField("network", id).WithError(err).Warn("could not record that the subnet is fixed; ports of `weft publish` may end with the network")
+		d.log.WithField("network", id).WithError(err).Warn("could not record who chose the subnet; ports of `weft publish` may not return to this network")
 	}
 }
 

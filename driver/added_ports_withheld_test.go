@@ -252,3 +252,20 @@ func TestPortsOfReleaseWithoutGrants(t *testing.T) {
 	r.startOn(net3, ep3, "10.1.0.2/24")
 	r.wantWithheld("earlier release")
 }
+
+func TestPortsOfEarlierReleaseReturnOnWrittenSubnet(t *testing.T) {
+	r := keptPortsRig(t, "", func(c *Config) {
+		c.Chosen = func(netip.Prefix, netip.Addr) (bool, bool, bool) { return false, false, true }
+	})
+	for _, key := range []string{keptports.GrantsPrefix + "web", "fixed-subnets/" + net1} {
+		if err := r.nets.Delete(t.Context(), key); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.restart()
+	r.d.AssignAll()
+	r.deleteNetwork(net1)
+	r.must("CreateNetwork", createNetwork(net2, "10.1.0.0/24", ""))
+	r.startOn(net2, ep2, "10.1.0.3/24")
+	r.wantOpen("8080>10.1.0.3:80", "8081>10.1.0.3:81")
+}

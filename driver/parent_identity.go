@@ -73,3 +73,12 @@ func (d *Driver) loadParentIdentities(ctx context.Context, networks map[string]*
 	}
 	return nil
 }
+
+// readableParents returns an error if a stored identity cannot be decoded.
+func readableParents(ctx context.Context, nets records) error {
+	list, err := nets.List(ctx, parentPrefix)
+	for _, r := range list {
+		err = join(err, store.Decode(r.Key, r.Value, new(parentchange.Identity)))
+	}
+	return err
+}

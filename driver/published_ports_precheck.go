@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -32,7 +33,16 @@ func (d *Driver) precheckPorts(ctx context.Context, r endpointRequest) error {
 		return err
 	}
 	_, err = publish.Choose(ctx, d.checkPortFree, nil, wishes)
+	if errors.Is(err, datapath.ErrPortInUse) && d.besideOtherInstance(ctx) {
+		return nil // That plugin may hold the port for this very container.
+	}
 	return err
+}
+
+// besideOtherInstance reports whether another weft has links on this host.
+func (d *Driver) besideOtherInstance(ctx context.Context) bool {
+	links, _ := d.hostLinks(ctx).Links() // Without the list, the port counts as another program's.
+	return slices.ContainsFunc(links, func(link datapath.LinkFacts) bool { return link.Other })
 }
 
 // checkPortFree is a [publish.Reserve] that reserves nothing.

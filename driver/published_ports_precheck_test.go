@@ -1,10 +1,12 @@
 package driver
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
 )
 
 // createWithPort returns the body of CreateEndpoint for a container with -p 8080:80.
@@ -82,4 +84,13 @@ func TestPrecheckRefusesPortOnlyIfHolderIsAnotherContainer(t *testing.T) {
 			r.idle()
 		})
 	}
+}
+
+func TestPrecheckAcceptsPortThatSecondPluginMayHold(t *testing.T) {
+	r := newRigWith(t, func(c *Config) {
+		c.Links = func(context.Context) ([]datapath.LinkFacts, error) { return []datapath.LinkFacts{{Other: true}}, nil }
+	})
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+	r.kernel.taken[port8080] = true
+	r.must("CreateEndpoint", createWithPort(net1, ep1, "10.1.0.2/24"))
 }

@@ -57,6 +57,15 @@ func (s *state) fixedSubnets(g *grant, n Network) []netip.Prefix {
 	})
 }
 
+// inheritableSubnets returns the subnets by which a later network can replace n. Earlier releases did not record who
+// chose a subnet of weft's IPAM. For their networks, it is enough that the user writes it for the later one.
+func (s *state) inheritableSubnets(g *grant, n Network) []netip.Prefix {
+	if _, recorded := s.fixed[n.ID]; !recorded && n.OwnIPAM && !swarm.IsNetwork(n.ID) {
+		return n.pools()
+	}
+	return s.fixedSubnets(g, n)
+}
+
 // checkSuccessor returns an error unless n is the removed network of an origin, created again.
 func (s *state) checkSuccessor(g *grant, o origin, n Network) error {
 	old := o.Removed
@@ -80,7 +89,7 @@ func (s *state) markRemoved(g *grant, n Network, now time.Time) {
 		return
 	}
 	removed := &removedNetwork{
-		Time: now, Mode: n.Mode, Scope: n.Scope, VNI: n.Options.VNI, Subnets: s.fixedSubnets(g, n),
+		Time: now, Mode: n.Mode, Scope: n.Scope, VNI: n.Options.VNI, Subnets: s.inheritableSubnets(g, n),
 		Limits: portmove.LimitsOf(n.Network, g.Origins[i].Groups, g.Mapping),
 	}
 	g.Origins[i].Removed = removed
