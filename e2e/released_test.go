@@ -43,6 +43,7 @@ func TestReleased(t *testing.T) {
 	}{
 		{"engine", released.WriteEngine},
 		{"closed ports", released.WriteClosedPorts},
+		{"identities", released.WriteIdentities},
 		{"names", released.WriteNames},
 		{"reinstalled", released.WriteReinstalled},
 		{"peers", released.WritePeers},
