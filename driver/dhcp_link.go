@@ -3,6 +3,8 @@ package driver
 import (
 	"context"
 	"net/netip"
+
+	"github.com/weftnet/weft/internal/supervise"
 )
 
 // LinkToLAN returns the link that now leads to the LAN that the IPAM knows by the name lan. Another card may have taken
@@ -27,7 +29,7 @@ func (d *Driver) LinkToLAN(ctx context.Context, lan string, in netip.Addr) strin
 			return ""
 		}
 		if at.Link.Name == "" && at.Cause == "" { // The trunk has appeared, and repair creates the VLAN interface.
-			d.reconcileSoon()
+			supervise.Wake(d.reconcileDue)
 		}
 		return at.Link.Name
 	}

@@ -66,14 +66,6 @@ func (d *Driver) Run(ctx context.Context) error {
 	}
 }
 
-// reconcileSoon wakes Run. It does not block.
-func (d *Driver) reconcileSoon() {
-	select {
-	case d.reconcileDue <- struct{}{}:
-	default:
-	}
-}
-
 // pause returns the time until the next reconciliation.
 func (d *Driver) pause() time.Duration {
 	d.mu.Lock()

@@ -48,6 +48,7 @@ func TestRunLogsEachRepairOnce(t *testing.T) {
 // for channels that were made in the bubble.
 func runInBubble(ctx context.Context, d *Driver) {
 	d.lentPortsDue = make(chan struct{}, 1)
+	d.reconcileDue = make(chan struct{}, 1)
 	go func() { _ = d.Run(ctx) }() // Run only returns nil.
 }
 
