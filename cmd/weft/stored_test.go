@@ -203,6 +203,7 @@ func (h *storedHost) start(t *testing.T) {
 func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{
+		{"ddeeaa6/identities"},
 		{"967e5f8/closed-ports"},
 		{"cad2f22/engine-20.10"},
 		{"5435eab/engine-20.10"},
