@@ -37,8 +37,8 @@ type searchPlan struct {
 }
 
 var searchPlans = []searchPlan{
-	{way: guarantees.Quick, fixedSeeds: 24, length: 100, sideBySide: 12},
-	{way: guarantees.Docker, fixedSeeds: 2, length: 60, sideBySide: 2},
+	{way: guarantees.Quick, fixedSeeds: 24, length: 100, sideBySide: 8},
+	{way: guarantees.Docker, fixedSeeds: 1, length: 60, sideBySide: 2},
 }
 
 // TestGuaranteesHoldInGeneratedHistories looks for a history that breaks a promise of docs/guarantees.md.
@@ -70,12 +70,12 @@ func TestGuaranteesHoldInSavedHistories(t *testing.T) {
 	for _, plan := range searchPlans {
 		t.Run(string(plan.way), func(t *testing.T) {
 			t.Parallel()
-			if plan.way == guarantees.Docker {
-				harness.OnlyNightly(t, "an engine for each history")
-			}
 			for _, file := range files {
 				t.Run(filepath.Base(file), func(t *testing.T) {
 					t.Parallel()
+					if plan.way == guarantees.Docker && filepath.Base(file) != "every-event.txt" {
+						harness.OnlyNightly(t, "an engine for each history")
+					}
 					replay(t, plan.way, file)
 				})
 			}

@@ -76,7 +76,7 @@ func (r *runner) checkPaths() error {
 		arrived, replied := traffic.seen()
 		opened = checkClosed(expected, arrived)
 		if opened != nil {
-			return nil
+			return nil //nolint:nilerr // An open path ends the wait, and is returned below.
 		}
 		return checkOpen(expected, replied)
 	})

@@ -73,7 +73,8 @@ func (d *dockerEngine) createNetwork(c networkConfig) error {
 func (d *dockerEngine) removeNetwork(name string) { d.e.Must(d.t, "network", "rm", name) }
 
 func (d *dockerEngine) run(name string, networks []string, withPort bool) error {
-	args := []string{"--restart", "unless-stopped"}
+	// After a crash, dockerd stops the containers that it finds, and then takes those with unless-stopped for stopped.
+	args := []string{"--restart", "always"}
 	for _, network := range networks {
 		args = append(args, "--network", network)
 	}
@@ -83,9 +84,15 @@ func (d *dockerEngine) run(name string, networks []string, withPort bool) error 
 	return d.e.TryRun(name, args...)
 }
 
-func (d *dockerEngine) start(name string) error { return d.docker("start", name) }
+func (d *dockerEngine) start(name string) error {
+	d.e.Must(d.t, "update", "--restart", "always", name)
+	return d.docker("start", name)
+}
 
-func (d *dockerEngine) stop(name string) { d.e.Must(d.t, "stop", name) }
+func (d *dockerEngine) stop(name string) {
+	d.e.Must(d.t, "update", "--restart", "no", name)
+	d.e.Must(d.t, "stop", name)
+}
 
 func (d *dockerEngine) remove(name string) { d.e.Must(d.t, "rm", "-f", name) }
 

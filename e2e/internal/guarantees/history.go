@@ -17,7 +17,7 @@ const (
 	down      Kind = "down"   // remove a network and its containers
 	policySet Kind = "policy" // weft policy set
 
-	run        Kind = "run"     // docker run -d --restart unless-stopped
+	run        Kind = "run"     // docker run -d, with a restart policy until it is stopped
 	oneOff     Kind = "one-off" // a container without a name runs and is removed
 	stop       Kind = "stop"
 	start      Kind = "start"

@@ -38,6 +38,10 @@ func newSite(t *testing.T) *site {
 	// With this route, the router also tries the addresses of bridge networks.
 	s.sh(s.lan.Client, "ip route add default via "+harness.Host4+quickARP)
 	s.dhcp = s.lan.DHCP(t, firstCard, harness.Client4, "198.51.100.160", "198.51.100.171")
+	// By default, dnsmasq hashes the MAC address, which differs in each run of a history.
+	s.dhcp.Stop()
+	s.dhcp.Args = append(s.dhcp.Args, "--dhcp-sequential-ip")
+	s.dhcp.Start(t)
 	return s
 }
 
