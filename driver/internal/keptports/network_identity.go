@@ -86,6 +86,7 @@ func (s *state) checkSuccessor(g *grant, o origin, n Network) error {
 func (s *state) markRemoved(g *grant, n Network, now time.Time) {
 	i := g.originOn(n.ID)
 	if i < 0 {
+		s.keepLimitsOfCommand(g, n)
 		return
 	}
 	removed := &removedNetwork{
@@ -100,6 +101,23 @@ func (s *state) markRemoved(g *grant, n Network, now time.Time) {
 		}
 		return len(o.Removed.Subnets) == 0 && record.Equal(o.Removed.Limits, removed.Limits)
 	})
+}
+
+// keepLimitsOfCommand narrows the origins that n would have replaced to its policy of `weft policy set`. Otherwise, it
+// would depend on whether the container has run on n whether its port opens on the next network.
+func (s *state) keepLimitsOfCommand(g *grant, n Network) {
+	if policyByCommand(n) == "" {
+		return
+	}
+	for i, o := range g.Origins {
+		limits := portmove.LimitsOf(n.Network, o.Groups, g.Mapping)
+		if s.checkSuccessor(g, o, n) != nil || o.Removed.Limits.CheckChange(limits) != nil {
+			continue
+		}
+		narrowed := *o.Removed // The previous state shares the original.
+		narrowed.Limits = limits
+		g.Origins[i].Removed = &narrowed
+	}
 }
 
 // UnfixedSubnet returns a subnet of a network on which an endpoint's mapping was published, if none of these
