@@ -20,6 +20,7 @@ func (r *runner) play(e Event) error {
 		return r.runOneOff(e.Network)
 	case connect:
 		if err := r.engine.connect(e.Container, e.Network); err != nil {
+			r.undoRefusedConnect(e)
 			return r.judgeRefusal(err, e.Container, e.Network)
 		}
 	case dockerRestarted, dockerKilled, reboot, powerCut:
@@ -72,6 +73,16 @@ func (r *runner) playUnrefusable(e Event) {
 		r.site.renameCard(r.engine.host(), otherCardName(r.model.card))
 	default:
 		r.t.Fatalf("%s: unknown event", e)
+	}
+}
+
+// undoRefusedConnect stops a container. Docker leaves the refused network in its settings, would connect it at the next
+// start, and takes it out only while the container is stopped.
+func (r *runner) undoRefusedConnect(e Event) {
+	r.engine.stop(e.Container)
+	r.record(Event{Kind: stop, Container: e.Container})
+	if _, listed := r.engine.inspect(e.Container).addresses[e.Network]; listed {
+		r.engine.disconnect(e.Container, e.Network)
 	}
 }
 
