@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -39,6 +40,8 @@ type searchPlan struct {
 var searchPlans = []searchPlan{
 	{way: guarantees.Quick, fixedSeeds: 24, length: 100, sideBySide: 8},
 	{way: guarantees.Docker, fixedSeeds: 1, length: 60, sideBySide: 2},
+	{way: guarantees.Cluster, fixedSeeds: 4, length: 60, sideBySide: 6},
+	{way: guarantees.Swarm, fixedSeeds: 0, length: 24, sideBySide: 3},
 }
 
 // TestGuaranteesHoldInGeneratedHistories looks for a history that breaks a promise of docs/guarantees.md.
@@ -71,9 +74,13 @@ func TestGuaranteesHoldInSavedHistories(t *testing.T) {
 		t.Run(string(plan.way), func(t *testing.T) {
 			t.Parallel()
 			for _, file := range files {
+				if !slices.Contains(waysOf(file), plan.way) {
+					continue
+				}
 				t.Run(filepath.Base(file), func(t *testing.T) {
 					t.Parallel()
-					if plan.way == guarantees.Docker && filepath.Base(file) != "every-event.txt" {
+					hasEngines := plan.way == guarantees.Docker || plan.way == guarantees.Swarm
+					if hasEngines && !strings.HasSuffix(file, "every-event.txt") {
 						harness.OnlyNightly(t, "an engine for each history")
 					}
 					replay(t, plan.way, file)
@@ -81,6 +88,16 @@ func TestGuaranteesHoldInSavedHistories(t *testing.T) {
 			}
 		})
 	}
+}
+
+// waysOf returns the ways in which a file is played. The name of one for several hosts begins with its way.
+func waysOf(file string) []guarantees.Way {
+	for _, way := range []guarantees.Way{guarantees.Cluster, guarantees.Swarm} {
+		if strings.HasPrefix(filepath.Base(file), string(way)+"-") {
+			return []guarantees.Way{way}
+		}
+	}
+	return []guarantees.Way{guarantees.Quick, guarantees.Docker}
 }
 
 func needContainerNames(t *testing.T) {
@@ -98,7 +115,7 @@ func replay(t *testing.T, way guarantees.Way, file string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	history, err := guarantees.Parse(string(text))
+	history, err := guarantees.Parse(way, string(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +159,7 @@ func (s *search) play(t *testing.T) {
 	for seed, ok := s.nextSeed(); ok; seed, ok = s.nextSeed() {
 		var result guarantees.Result
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			result = guarantees.Run(t, s.way, guarantees.Generate(seed, s.length), *patience)
+			result = guarantees.Run(t, s.way, guarantees.Generate(s.way, seed, s.length), *patience)
 			s.count(result)
 			if result.Violation != nil {
 				t.Errorf("after %d events, %v", len(result.Played), result.Violation)
@@ -159,12 +176,16 @@ func (s *search) play(t *testing.T) {
 func (s *search) shrink(t *testing.T, shortest guarantees.Result) guarantees.Result {
 	t.Helper()
 	deadline := time.Now().Add(*shrinkTime)
-	guarantees.Shrink(shortest.Played, func(candidate guarantees.History) guarantees.History {
+	wait := shrinkPatience
+	if s.way == guarantees.Cluster || s.way == guarantees.Swarm { // Hosts need longer to notice each other.
+		wait = *patience / 2
+	}
+	guarantees.Shrink(s.way, shortest.Played, func(candidate guarantees.History) guarantees.History {
 		if time.Now().After(deadline) {
 			return nil
 		}
 		var result guarantees.Result
-		t.Run("shrink", func(t *testing.T) { result = guarantees.Run(t, s.way, candidate, shrinkPatience) })
+		t.Run("shrink", func(t *testing.T) { result = guarantees.Run(t, s.way, candidate, wait) })
 		if result.Violation == nil || result.Violation.Guarantee != shortest.Violation.Guarantee {
 			return nil
 		}
@@ -188,7 +209,7 @@ func (s *search) count(result guarantees.Result) {
 func (s *search) report(t *testing.T) {
 	t.Helper()
 	var counts []string
-	for _, label := range guarantees.Labels() {
+	for _, label := range guarantees.Labels(s.way) {
 		counts = append(counts, fmt.Sprintf("%s %d", label, s.counts[label]))
 	}
 	harness.Note("%s: %d histories, %d events, %d excused refusals: %s", t.Name(), s.histories, s.events, s.excused, strings.Join(counts, ", "))

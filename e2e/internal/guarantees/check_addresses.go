@@ -42,19 +42,27 @@ func (r *runner) checkContainers() error {
 }
 
 func (r *runner) checkAddress(at attachment) error {
-	state := r.states[at.container]
-	got := address{ip: state.addresses[at.network]}
-	err := r.eventually(func() (err error) { // The kernel interrupts a dump if a link changes meanwhile.
-		inNamespace(r.t, state.namespace, func() { got.mac, err = macOf(got.ip) })
-		return err
-	})
+	got, err := r.addressOf(at, r.states[at.container])
 	if err != nil {
-		return violationf(containersRun, "%s is not on %s: %v", at.container, at.network, err)
+		return err
 	}
 	if err := r.checkUnique(at, got.ip); err != nil {
 		return err
 	}
 	return r.addresses.observe(r.model, at, got)
+}
+
+// addressOf returns what a running container's interface has.
+func (j *judge) addressOf(at attachment, state containerState) (address, error) {
+	got := address{ip: state.addresses[at.network]}
+	err := j.eventually(func() (err error) { // The kernel interrupts a dump if a link changes meanwhile.
+		inNamespace(j.t, state.namespace, func() { got.mac, err = macOf(got.ip) })
+		return err
+	})
+	if err != nil {
+		return got, violationf(containersRun, "%s is not on %s: %v", at.container, at.network, err)
+	}
+	return got, nil
 }
 
 // macOf returns the MAC address of the interface that has an IP address.

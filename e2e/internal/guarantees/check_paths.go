@@ -52,7 +52,6 @@ func (r *runner) expectedPaths() map[path]verdict {
 	return paths
 }
 
-// checkPaths sends datagrams along all paths, until each one that must be open has carried a reply.
 func (r *runner) checkPaths() error {
 	namespaces := map[string]string{
 		hostParty: namespaceOf(r.engine.host()), routerParty: namespaceOf(r.site.lan.Client), cameraParty: namespaceOf(r.site.camera),
@@ -60,15 +59,20 @@ func (r *runner) checkPaths() error {
 	for name, state := range r.states {
 		namespaces[name] = state.namespace
 	}
-	traffic := newTraffic(r.t)
+	return r.checkTraffic(namespaces, r.expectedPaths(), r.patience)
+}
+
+// checkTraffic sends datagrams along all paths, until each one that must be open has carried a reply. namespaces has the
+// path of each party's network namespace.
+func (j *judge) checkTraffic(namespaces map[string]string, expected map[path]verdict, patience time.Duration) error {
+	traffic := newTraffic(j.t)
 	defer traffic.close()
 	for party, namespace := range namespaces {
-		r.sourcePort++
-		inNamespace(r.t, namespace, func() { traffic.join(party, r.sourcePort) })
+		j.sourcePort = max(j.sourcePort+1, firstSourcePort)
+		inNamespace(j.t, namespace, func() { traffic.join(party, j.sourcePort) })
 	}
-	expected := r.expectedPaths()
 	var opened error
-	unreached := r.eventually(func() error {
+	unreached := within(patience, func() error {
 		for p := range expected {
 			traffic.send(p)
 		}
@@ -98,8 +102,12 @@ func checkClosed(expected map[path]verdict, arrived map[path]bool) error {
 
 func checkOpen(expected map[path]verdict, replied map[path]bool) error {
 	var wrong []string
+	answered := map[path]bool{} // by anybody
+	for p := range replied {
+		answered[path{from: p.from, to: p.to}] = true
+	}
 	for p, want := range expected {
-		if want == mustBeOpen && !replied[p] {
+		if want == mustBeOpen && !replied[p] || want == oneMustBeOpen && !answered[path{from: p.from, to: p.to}] {
 			wrong = append(wrong, fmt.Sprintf("%s gets no reply from %s at %s", p.from, p.receiver, p.to))
 		}
 	}

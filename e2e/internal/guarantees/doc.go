@@ -1,6 +1,6 @@
 //go:build e2e
 
-// Package guarantees looks for histories of a host that break a promise of docs/guarantees.md.
+// Package guarantees looks for histories of a host, a cluster or a swarm that break a promise of docs/guarantees.md.
 //
 // A [History] is a list of events: what a user types, and what happens to the host and its LAN. [Generate] makes one
 // from a seed, [Run] plays it, and [Shrink] removes the events that a violation does not need.
@@ -8,6 +8,6 @@
 // The model knows only the events and the promises. After each event, the runner compares it with what a user can see:
 // the containers' interfaces, datagrams between all parties, and the router's leases. It never reads weft's records.
 //
-// Plugin, kernel and DHCP server are always real. The engine is either [Docker] or [Quick], which makes Docker 29's
-// calls itself.
+// Plugin, kernel and DHCP server are always real. The [Way] says whether the engine is, or whether the test makes
+// Docker 29's calls itself. Files that begin with cluster_ and swarm_ have the models and runners for several hosts.
 package guarantees

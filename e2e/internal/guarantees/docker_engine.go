@@ -131,11 +131,15 @@ func (d *dockerEngine) inspect(name string) containerState {
 	return state
 }
 
-func (d *dockerEngine) killPlugin() {
-	killed := d.e.PluginPID(d.t)
-	d.e.KillPlugin(d.t)
-	waittest.Until(d.t, "the plugin has ended", func() bool { return d.e.PluginPID(d.t) != killed })
-	d.e.WaitPlugin(d.t)
+func (d *dockerEngine) killPlugin() { crashPlugin(d.t, d.e) }
+
+// crashPlugin kills a plugin, and waits until the engine has started it again.
+func crashPlugin(t *testing.T, e *harness.Engine) {
+	t.Helper()
+	killed := e.PluginPID(t)
+	e.KillPlugin(t)
+	waittest.Until(t, "the plugin has ended", func() bool { return e.PluginPID(t) != killed })
+	e.WaitPlugin(t)
 }
 
 func (d *dockerEngine) setPlugin() {

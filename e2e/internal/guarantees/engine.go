@@ -9,15 +9,6 @@ import (
 	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
-// Way is a way to run a history.
-type Way string
-
-// These are the two ways.
-const (
-	Quick  Way = "quick"  // the test makes the engine's calls
-	Docker Way = "docker" // a real engine makes them
-)
-
 // engine is Docker with weft, as a user sees it. Methods return an error where weft may refuse, and fail the test
 // otherwise.
 type engine interface {

@@ -10,11 +10,12 @@ import (
 
 // Generate returns the history of a seed. It assumes that every command succeeds; [Run] skips the events that an
 // excused refusal has made impossible.
-func Generate(seed, length int) History {
+func Generate(way Way, seed, length int) History {
 	return rapid.Custom(func(t *rapid.T) History {
-		g := &generator{model: newModel(), networks: drawNetworks(t)}
+		g := newGenerator(way)
+		g.scenario.networks = g.scenario.drawNetworks(t)
 		for len(g.history) < length {
-			t.Repeat(map[string]func(*rapid.T){"commands": g.commands, "incident": g.incident, "redeploy": g.redeploy})
+			t.Repeat(map[string]func(*rapid.T){"commands": g.commands, "incident": g.incident, "sequence": g.sequence})
 		}
 		return g.history[:length]
 	}).Example(seed)
@@ -22,56 +23,52 @@ func Generate(seed, length int) History {
 
 // generator is the state machine that rapid drives.
 type generator struct {
-	model    *model
-	networks []string // the networks that this history uses
+	scenario scenario // with only the networks that this history uses
+	model    stateMachine
 	history  History
 }
 
-// drawNetworks chooses two networks that compete, and two others. With more, they would seldom meet.
-func drawNetworks(t *rapid.T) []string {
-	rivals := shuffled(t, pick(t, families))[:2]
-	others := shuffled(t, networkNames())[:2]
-	return slices.Concat(rivals, others)
+func newGenerator(way Way) *generator {
+	sc := way.scenario()
+	return &generator{scenario: sc, model: sc.newModel()}
 }
-
-// commandsInARow makes commands more frequent than incidents, which take much longer.
-const commandsInARow = 6
 
 func (g *generator) commands(t *rapid.T) {
-	for range commandsInARow {
-		g.addOneOf(t, commands)
+	for range g.scenario.commandsInARow {
+		g.addOneOf(t, g.scenario.commands)
 	}
 }
 
-func (g *generator) incident(t *rapid.T) { g.addOneOf(t, incidents) }
+func (g *generator) incident(t *rapid.T) { g.addOneOf(t, g.scenario.incidents) }
 
-// redeploy takes some projects down, brings projects up in another order, and runs the containers again.
-func (g *generator) redeploy(t *rapid.T) {
-	var runs []Event
-	for _, name := range g.model.runningContainers() {
-		runs = append(runs, Event{Kind: run, Container: name, Network: pick(t, g.model.containers[name].networks)})
-	}
-	projects := shuffled(t, g.networks)[:pick(t, []int{1, 2, len(g.networks)})]
-	for _, name := range projects {
-		g.add(Event{Kind: down, Network: name})
-	}
-	for _, name := range shuffled(t, projects) {
-		g.add(Event{Kind: up, Network: name})
-	}
-	for _, e := range shuffled(t, runs) {
+func (g *generator) sequence(t *rapid.T) {
+	for _, e := range g.model.drawSequence(t, g.scenario.networks) {
 		g.add(e)
 	}
+}
+
+// drawBlackout switches all hosts off, and boots them in another order.
+func drawBlackout(t *rapid.T, hosts []string) []Event {
+	var events []Event
+	for _, kind := range []Kind{pick(t, []Kind{shutdown, powerCut}), boot} {
+		for _, host := range shuffled(t, hosts) {
+			events = append(events, Event{Kind: kind, Host: host})
+		}
+	}
+	return events
 }
 
 func (g *generator) addOneOf(t *rapid.T, kinds []syntax) {
 	var choices [][]Event
 	for _, s := range kinds {
-		events := slices.DeleteFunc(s.events(g.networks), func(e Event) bool { return !g.model.possible(e) })
+		events := slices.DeleteFunc(g.scenario.events(s), func(e Event) bool { return !g.model.possible(e) })
 		if len(events) > 0 {
 			choices = append(choices, slices.Repeat([][]Event{events}, s.weight)...)
 		}
 	}
-	g.add(pick(t, pick(t, choices)))
+	if len(choices) > 0 {
+		g.add(pick(t, pick(t, choices)))
+	}
 }
 
 func (g *generator) add(e Event) {

@@ -44,6 +44,20 @@ const (
 	vlanMissing Kind = "vlan-missing"
 	vlanBack    Kind = "vlan-back"
 	cardRenamed Kind = "card-renamed"
+
+	// These happen only among several hosts. There, a host stays off after a power cut until it boots.
+	shutdown Kind = "shutdown"
+	boot     Kind = "boot"
+	move     Kind = "move" // a container is removed, and runs on another host
+
+	// These happen only in a swarm.
+	deploy   Kind = "deploy" // create a network and its services
+	undeploy Kind = "undeploy"
+	redeploy Kind = "redeploy" // deploy follows undeploy at once
+	update   Kind = "update"
+	scale    Kind = "scale" // from two replicas to one, or back
+	drain    Kind = "drain"
+	activate Kind = "activate"
 )
 
 // These are the options of events.
@@ -54,85 +68,26 @@ const (
 	routerLate   = "router-late" // the router returns after the containers have started
 	withoutVLAN  = "without-vlan"
 	newCardName  = "new-card-name"
+	stopFirst    = "stop-first"
+	startFirst   = "start-first"
 )
 
 // syntax describes the events of one kind.
 type syntax struct {
-	kind               Kind
-	weight             int // how often the generator chooses it, relative to the others of its list
-	container, network bool
-	options            []string
-}
-
-var bootOptions = []string{"", routerLate, withoutVLAN, newCardName}
-
-// commands are what users type every day.
-var commands = []syntax{
-	{kind: up, weight: 8, network: true},
-	{kind: down, weight: 2, network: true},
-	{kind: policySet, weight: 3, network: true, options: []string{policyClosed, policyOpen}},
-	{kind: run, weight: 14, container: true, network: true, options: []string{"", withPort}},
-	{kind: oneOff, weight: 6, network: true},
-	{kind: stop, weight: 4, container: true},
-	{kind: start, weight: 8, container: true},
-	{kind: remove, weight: 2, container: true},
-	{kind: recreate, weight: 3, container: true},
-	{kind: connect, weight: 5, container: true, network: true},
-	{kind: disconnect, weight: 5, container: true, network: true},
-	{kind: publish, weight: 6, container: true},
-	{kind: unpublish, weight: 1, container: true},
-}
-
-// incidents are what happens to the host and its LAN.
-var incidents = []syntax{
-	{kind: pluginKilled, weight: 2},
-	{kind: pluginSet, weight: 1},
-	{kind: pluginReinstalled, weight: 1},
-	{kind: dockerRestarted, weight: 1},
-	{kind: dockerKilled, weight: 1},
-	{kind: reboot, weight: 2, options: bootOptions},
-	{kind: powerCut, weight: 2, options: bootOptions},
-	{kind: routerOff, weight: 1},
-	{kind: routerOn, weight: 12},
-	{kind: routerReset, weight: 1},
-	{kind: cableOut, weight: 1},
-	{kind: cableIn, weight: 12},
-	{kind: vlanMissing, weight: 1},
-	{kind: vlanBack, weight: 8},
-	{kind: cardRenamed, weight: 1},
-}
-
-// events returns all events of this kind on these networks.
-func (s syntax) events(networks []string) []Event {
-	containers, options := containerNames, s.options
-	if !s.container {
-		containers = []string{""}
-	}
-	if !s.network {
-		networks = []string{""}
-	}
-	if options == nil {
-		options = []string{""}
-	}
-	var all []Event
-	for _, container := range containers {
-		for _, network := range networks {
-			for _, option := range options {
-				all = append(all, Event{Kind: s.kind, Container: container, Network: network, Option: option})
-			}
-		}
-	}
-	return all
+	kind                     Kind
+	weight                   int // how often the generator chooses it, relative to the others of its list
+	container, network, host bool
+	options                  []string
 }
 
 // Event is one line of a history, such as "run web shop -p".
 type Event struct {
-	Kind                       Kind
-	Container, Network, Option string
+	Kind                             Kind
+	Container, Network, Host, Option string
 }
 
 func (e Event) String() string {
-	words := []string{string(e.Kind), e.Container, e.Network, e.Option}
+	words := []string{string(e.Kind), e.Container, e.Network, e.Host, e.Option}
 	return strings.Join(slices.DeleteFunc(words, func(word string) bool { return word == "" }), " ")
 }
 
@@ -141,26 +96,7 @@ func (e Event) Label() string {
 	return Event{Kind: e.Kind, Option: e.Option}.String()
 }
 
-// allEvents returns every event that a history can contain.
-func allEvents() []Event {
-	var all []Event
-	for _, s := range slices.Concat(commands, incidents) {
-		all = append(all, s.events(networkNames())...)
-	}
-	return all
-}
-
-// Labels returns the labels of all events, sorted.
-func Labels() []string {
-	var labels []string
-	for _, e := range allEvents() {
-		labels = append(labels, e.Label())
-	}
-	slices.Sort(labels)
-	return slices.Compact(labels)
-}
-
-// History is what happens to a host, beginning with the installation of weft.
+// History is what happens to the hosts, beginning with the installation of weft.
 type History []Event
 
 func (h History) String() string {
@@ -172,8 +108,8 @@ func (h History) String() string {
 }
 
 // Parse reads a history with one event on each line. # begins a comment.
-func Parse(text string) (History, error) {
-	known := allEvents()
+func Parse(way Way, text string) (History, error) {
+	known := way.scenario().allEvents()
 	var h History
 	for line := range strings.Lines(text) {
 		line, _, _ = strings.Cut(line, "#")
@@ -183,7 +119,7 @@ func Parse(text string) (History, error) {
 		}
 		i := slices.IndexFunc(known, func(e Event) bool { return e.String() == line })
 		if i < 0 {
-			return nil, fmt.Errorf("%q: no such event; see history.go and networks.go in e2e/internal/guarantees", line)
+			return nil, fmt.Errorf("%q: no such event in the %s way; see the scenarios in e2e/internal/guarantees", line, way)
 		}
 		h = append(h, known[i])
 	}

@@ -117,6 +117,7 @@ func (s networkSpec) excludes(other networkSpec) bool {
 type networkConfig struct {
 	name, subnet, gateway string
 	internal, dockerIPAM  bool
+	groups                bool // each container is in a group of its own name
 	options, ipamOptions  map[string]string
 }
 

@@ -62,9 +62,9 @@ func (r *runner) playUnrefusable(e Event) {
 	case routerReset:
 		r.site.resetRouter()
 	case cableOut:
-		r.site.setCable("down")
+		setCable(r.t, r.site.lan, hostName, "down")
 	case cableIn:
-		r.site.setCable("up")
+		setCable(r.t, r.site.lan, hostName, "up")
 	case vlanMissing:
 		r.site.removeVLAN(r.engine.host())
 	case vlanBack:
@@ -150,14 +150,6 @@ func (r *runner) judgeRefusal(refusal error, name string, networks ...string) er
 	}
 	r.excused++
 	return nil
-}
-
-// nextGeneratedName returns a name such as Docker makes.
-func (r *runner) nextGeneratedName() string {
-	adjectives := []string{"bold", "busy", "eager", "happy", "jolly", "keen", "quirky", "sleepy"}
-	surnames := []string{"bohr", "curie", "darwin", "euler", "gauss", "hopper", "newton"}
-	r.oneOffs++
-	return adjectives[r.oneOffs%len(adjectives)] + "_" + surnames[r.oneOffs%len(surnames)]
 }
 
 func (r *runner) runOneOff(network string) error {

@@ -14,6 +14,7 @@ const (
 	mustBeClosed verdict = iota
 	mayBeOpen
 	mustBeOpen
+	oneMustBeOpen // among the paths to the tasks behind a service address
 )
 
 // These parties send and receive beside the containers.

@@ -12,8 +12,13 @@ import (
 	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
-// weft runs a command, and meanwhile serves the part of Docker's API with which commands look up names.
 func (q *quickEngine) weft(input string, args ...string) error {
+	_, err := q.weftOutput(input, args...)
+	return err
+}
+
+// weftOutput runs a command, and meanwhile serves the part of Docker's API with which commands look up names.
+func (q *quickEngine) weftOutput(input string, args ...string) (string, error) {
 	socket := filepath.Join(q.host().Dir, "engine.sock")
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
@@ -27,8 +32,7 @@ func (q *quickEngine) weft(input string, args ...string) error {
 	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: mux}}
 	server.Start()
 	defer server.Close()
-	_, err = runWeft(q.host(), socket, input, append(args, "--socket", q.plugin.adminSocket())...)
-	return err
+	return runWeft(q.host(), socket, input, append(args, "--socket", q.plugin.adminSocket())...)
 }
 
 func (q *quickEngine) listNetworks() []object {

@@ -67,10 +67,14 @@ func (q *quickEngine) attach(c *quickContainer, n *quickNetwork) error {
 	}
 	e := &quickEndpoint{id: q.newID(), network: n, address: address}
 	e.link = fmt.Sprintf("eth%d", q.ids)
-	request := e.request(object{"Interface": object{"Address": address}})
+	options := object{}
 	if !n.internal {
-		request["Options"] = c.portOptions()
+		options = c.portOptions()
 	}
+	if n.groups {
+		options["group"] = c.name
+	}
+	request := e.request(object{"Interface": object{"Address": address}, "Options": options})
 	var created struct{ Interface struct{ MacAddress string } }
 	if err := q.plugin.call("NetworkDriver.CreateEndpoint", request, &created); err != nil {
 		q.releaseAddress(n, address.Addr())

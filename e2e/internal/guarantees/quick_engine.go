@@ -20,6 +20,7 @@ import (
 type quickEngine struct {
 	t          *testing.T
 	lan        *harness.LAN
+	prefix     string // the address of the host's card
 	plugin     *pluginProcess
 	networks   map[string]*quickNetwork
 	containers map[string]*quickContainer
@@ -39,10 +40,10 @@ type quickContainer struct {
 	gateway   *quickEndpoint // the endpoint with the default route, or nil
 }
 
-func newQuickEngine(t *testing.T, lan *harness.LAN) *quickEngine {
+func newQuickEngine(t *testing.T, lan *harness.LAN, name, prefix string) *quickEngine {
 	t.Helper()
 	q := &quickEngine{
-		t: t, lan: lan, plugin: &pluginProcess{t: t, host: lan.Station(t, hostName, hostPrefix)},
+		t: t, lan: lan, prefix: prefix, plugin: &pluginProcess{t: t, host: lan.Station(t, name, prefix)},
 		networks: map[string]*quickNetwork{}, containers: map[string]*quickContainer{},
 	}
 	t.Cleanup(func() {
@@ -59,7 +60,7 @@ func (q *quickEngine) host() *harness.Machine { return q.plugin.host }
 
 func (q *quickEngine) newID() string {
 	q.ids++
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, q.ids)))
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, q.host().Name, q.ids)))
 }
 
 func (q *quickEngine) run(name string, networks []string, withPort bool) error {
@@ -170,9 +171,17 @@ func (q *quickEngine) restart(clean bool) {
 }
 
 func (q *quickEngine) boot(clean bool, configure func()) {
+	q.switchOff(clean)
+	q.switchOn(configure)
+}
+
+func (q *quickEngine) switchOff(clean bool) {
 	q.shutDown(clean)
-	q.lan.PowerCycle(q.t, q.host())
-	q.lan.Plug(q.t, q.host(), hostPrefix)
+	q.lan.PowerCycle(q.t, q.host()) // It is silent until it is plugged in.
+}
+
+func (q *quickEngine) switchOn(configure func()) {
+	q.lan.Plug(q.t, q.host(), q.prefix)
 	configure()
 	q.startUp()
 }

@@ -27,11 +27,12 @@ type object = map[string]any
 
 // pluginProcess is weft serve on a host without Docker.
 type pluginProcess struct {
-	t    *testing.T
-	host *harness.Machine
-	log  harness.Transcript
-	cmd  *exec.Cmd // nil while it does not run
-	pid  int       // the plugin's own process, a child of cmd
+	t        *testing.T
+	host     *harness.Machine
+	settings []string // as NAME=VALUE
+	log      harness.Transcript
+	cmd      *exec.Cmd // nil while it does not run
+	pid      int       // the plugin's own process, a child of cmd
 }
 
 func (p *pluginProcess) stateDir() string    { return filepath.Join(p.host.Dir, "state") }
@@ -43,6 +44,7 @@ func (p *pluginProcess) start() {
 		p.t.Fatal(err)
 	}
 	cmd := p.host.Inside(harness.Suite.Weft, "serve", "--state", p.stateDir(), "--socket", p.socket())
+	cmd.Env = append(cmd.Env, p.settings...)
 	cmd.Stdout, cmd.Stderr = &p.log, &p.log
 	if err := cmd.Start(); err != nil {
 		p.t.Fatal(err)
@@ -134,5 +136,5 @@ func (p *pluginProcess) must(method string, request object) {
 func (p *pluginProcess) printLog() {
 	const lastLines = 60
 	lines := strings.Split(p.log.String(), "\n")
-	p.t.Logf("end of the plugin's log:\n%s", strings.Join(lines[max(0, len(lines)-lastLines):], "\n"))
+	p.t.Logf("end of the plugin's log on %s:\n%s", p.host.Name, strings.Join(lines[max(0, len(lines)-lastLines):], "\n"))
 }

@@ -38,48 +38,52 @@ type Result struct {
 	Violation *Violation // nil if all guarantees held
 }
 
-// runner plays one history.
-type runner struct {
-	t        *testing.T
-	site     *site
-	engine   engine
-	patience time.Duration
+// player makes events happen.
+type player interface {
+	possible(Event) bool
+	// step plays an event and checks the guarantees.
+	step(Event) error
+	// finish prepares the hosts for the harness's last checks.
+	finish()
+}
 
-	model     *model
-	addresses promisedAddresses
-	ports     addedPorts
-
-	states     map[string]containerState // the running containers after the last event
+// judge has what all players need to check the guarantees.
+type judge struct {
+	t          *testing.T
+	patience   time.Duration
 	excused    int
 	oneOffs    int
 	sourcePort uint16 // the last one that was used
 }
 
-// Run plays a history on a new host, which ends with the test. A violation does not fail the test. patience limits each
+func newPlayer(j *judge, way Way) player {
+	switch way {
+	case Cluster:
+		return newClusterRunner(j)
+	case Swarm:
+		return newSwarmRunner(j)
+	default:
+		return newRunner(j, way)
+	}
+}
+
+// Run plays a history on new hosts, which end with the test. A violation does not fail the test. patience limits each
 // wait for something that is promised.
 func Run(t *testing.T, way Way, h History, patience time.Duration) (result Result) {
 	t.Helper()
-	r := &runner{
-		t: t, site: newSite(t), patience: patience, sourcePort: firstSourcePort,
-		model: newModel(), addresses: promisedAddresses{}, ports: addedPorts{},
-	}
-	if way == Docker {
-		r.engine = newDockerEngine(t, r.site.lan)
-	} else {
-		r.engine = newQuickEngine(t, r.site.lan)
-	}
-	r.configureHost()
+	j := &judge{t: t, patience: patience, sourcePort: firstSourcePort}
+	p := newPlayer(j, way)
 	defer func() {
 		if t.Failed() {
 			t.Logf("the history so far:\n%s", result.Played)
 		}
 	}()
 	for _, e := range h {
-		if !r.model.possible(e) {
+		if !p.possible(e) {
 			continue
 		}
 		result.Played = append(result.Played, e)
-		err := r.step(e)
+		err := p.step(e)
 		if errors.As(err, &result.Violation) {
 			break
 		}
@@ -87,39 +91,16 @@ func Run(t *testing.T, way Way, h History, patience time.Duration) (result Resul
 			t.Fatalf("%s: %v", e, err)
 		}
 	}
-	if r.model.vlanMissing {
-		r.site.addVLAN(r.engine.host())
-	}
-	if docker, ok := r.engine.(*dockerEngine); ok {
-		docker.e.RemoveAll(t) // It checks that no address has leaked, and that nothing is left to repair.
-	}
-	result.Excused = r.excused
+	p.finish()
+	result.Excused = j.excused
 	return result
 }
 
-func (r *runner) configureHost() { r.site.configure(r.engine.host(), r.model) }
-
-// step plays an event and checks the guarantees.
-func (r *runner) step(e Event) error {
-	r.addresses.before(r.model, e)
-	if err := r.play(e); err != nil {
-		return err
-	}
-	if err := r.checkContainers(); err != nil {
-		return err
-	}
-	return r.checkPaths()
-}
-
-// record adds an event that has happened to the model.
-func (r *runner) record(e Event) {
-	r.model.apply(e)
-	r.ports.after(r.model, e)
-}
-
 // eventually repeats a check until it passes, or fails after the patience has run out.
-func (r *runner) eventually(check func() error) error {
-	deadline := time.Now().Add(r.patience)
+func (j *judge) eventually(check func() error) error { return within(j.patience, check) }
+
+func within(patience time.Duration, check func() error) error {
+	deadline := time.Now().Add(patience)
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		expired := time.Now().After(deadline)
 		err := check()
@@ -128,4 +109,12 @@ func (r *runner) eventually(check func() error) error {
 		}
 		time.Sleep(pause)
 	}
+}
+
+// nextGeneratedName returns a name such as Docker makes.
+func (j *judge) nextGeneratedName() string {
+	adjectives := []string{"bold", "busy", "eager", "happy", "jolly", "keen", "quirky", "sleepy"}
+	surnames := []string{"bohr", "curie", "darwin", "euler", "gauss", "hopper", "newton"}
+	j.oneOffs++
+	return adjectives[j.oneOffs%len(adjectives)] + "_" + surnames[j.oneOffs%len(surnames)]
 }

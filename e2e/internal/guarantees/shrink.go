@@ -9,9 +9,9 @@ import "slices"
 //
 // rapid's own shrinker changes the random bits, which changes the meaning of all later draws, and so needs very many
 // runs. Here a run takes seconds.
-func Shrink(h History, fails func(History) History) History {
+func Shrink(way Way, h History, fails func(History) History) History {
 	try := func(candidate History) bool {
-		candidate = possiblePart(candidate)
+		candidate = possiblePart(way, candidate)
 		last := h[len(h)-1]
 		if len(candidate) == len(h) || !slices.Contains(candidate, last) {
 			return false
@@ -22,7 +22,7 @@ func Shrink(h History, fails func(History) History) History {
 		}
 		return shorter != nil
 	}
-	for _, name := range slices.Concat(networkNames(), containerNames) {
+	for _, name := range slices.Concat(way.scenario().networks, way.scenario().containers) {
 		try(slices.DeleteFunc(slices.Clone(h), func(e Event) bool { return e.Network == name || e.Container == name }))
 	}
 	for size := len(h) / 2; size > 0; size = size * 2 / 3 {
@@ -36,8 +36,8 @@ func Shrink(h History, fails func(History) History) History {
 }
 
 // possiblePart returns a history without the events that make no sense at their place.
-func possiblePart(h History) History {
-	g := generator{model: newModel()}
+func possiblePart(way Way, h History) History {
+	g := newGenerator(way)
 	for _, e := range h {
 		g.add(e)
 	}

@@ -34,15 +34,27 @@ echo 100 >retrans_time_ms; echo 1000 >base_reachable_time_ms; echo 1 >delay_firs
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	s := &site{t: t, lan: harness.NewLANOf(t, firstCard, harness.Client4+"/24"), camera: harness.NewMachine(t, "camera", "")}
-	// With this route, the router also tries the addresses of bridge networks.
-	s.sh(s.lan.Client, "ip route add default via "+harness.Host4+quickARP)
-	s.dhcp = s.lan.DHCP(t, firstCard, harness.Client4, "198.51.100.160", "198.51.100.171")
+	lan := newLAN(t, harness.Host4)
+	return &site{t: t, lan: lan, dhcp: startDHCP(t, lan), camera: harness.NewMachine(t, "camera", "")}
+}
+
+// newLAN returns a switch with a router. The router sends to the host at nextHop what is not for the LAN, and so tries
+// the addresses of other networks too.
+func newLAN(t *testing.T, nextHop string) *harness.LAN {
+	t.Helper()
+	lan := harness.NewLANOf(t, firstCard, harness.Client4+"/24")
+	lan.Client.Net(t, "sh", "-ec", "ip route add default via "+nextHop+quickARP)
+	return lan
+}
+
+func startDHCP(t *testing.T, lan *harness.LAN) *harness.Dnsmasq {
+	t.Helper()
+	dhcp := lan.DHCP(t, firstCard, harness.Client4, "198.51.100.160", "198.51.100.171")
 	// By default, dnsmasq hashes the MAC address, which differs in each run of a history.
-	s.dhcp.Stop()
-	s.dhcp.Args = append(s.dhcp.Args, "--dhcp-sequential-ip")
-	s.dhcp.Start(t)
-	return s
+	dhcp.Stop()
+	dhcp.Args = append(dhcp.Args, "--dhcp-sequential-ip")
+	dhcp.Start(t)
+	return dhcp
 }
 
 func (s *site) sh(m *harness.Machine, script string) {
@@ -51,9 +63,9 @@ func (s *site) sh(m *harness.Machine, script string) {
 
 // configure does what a host's own configuration does at boot, after the card has its address.
 func (s *site) configure(host *harness.Machine, m *model) {
-	host.Net(s.t, "ip", "route", "add", "default", "via", harness.Client4)
+	addDefaultRoute(s.t, host)
 	if m.cableOut {
-		s.setCable("down")
+		setCable(s.t, s.lan, hostName, "down")
 	}
 	s.camera.DeletePort(s.t, "eth0") // It may be left from before the boot.
 	if !m.vlanMissing {
@@ -78,9 +90,15 @@ func (s *site) removeVLAN(host *harness.Machine) {
 	s.camera.DeletePort(s.t, "eth0")
 }
 
-// setCable sets the host's switch port "up" or "down".
-func (s *site) setCable(state string) {
-	s.lan.Wire.Net(s.t, "ip", "link", "set", "p-"+hostName, state)
+// setCable sets a host's switch port "up" or "down".
+func setCable(t *testing.T, lan *harness.LAN, host, state string) {
+	t.Helper()
+	lan.Wire.Net(t, "ip", "link", "set", "p-"+host, state)
+}
+
+func addDefaultRoute(t *testing.T, host *harness.Machine) {
+	t.Helper()
+	host.Net(t, "ip", "route", "add", "default", "via", harness.Client4)
 }
 
 func (s *site) renameCard(host *harness.Machine, name string) {

@@ -1,0 +1,57 @@
+//go:build e2e
+
+package guarantees
+
+import "net/netip"
+
+// check compares the running containers of all hosts with the guarantees.
+func (r *clusterRunner) check() error {
+	running := r.model.runningContainers()
+	namespaces := map[string]string{routerParty: namespaceOf(r.lan.Client)}
+	paths := map[path]verdict{}
+	for _, name := range running {
+		who := resident{r.model.containers[name].place, name}
+		state := r.hostOf(name).inspect(name)
+		if !state.running {
+			return violationf(containersRun, "%s does not run on %s: %s", name, who.host, state.failure)
+		}
+		if err := r.checkAddress(who, state); err != nil {
+			return err
+		}
+		namespaces[name] = state.namespace
+		to := netip.AddrPortFrom(state.addresses[who.network], privatePort)
+		paths[path{routerParty, to, name}] = r.model.pathFromLAN(name)
+		for _, from := range running {
+			paths[path{from, to, name}] = r.model.path(from, name)
+		}
+	}
+	return r.checkTraffic(namespaces, paths, r.patience)
+}
+
+// checkAddress compares a container's address with the promises, and makes it one.
+func (r *clusterRunner) checkAddress(who resident, state containerState) error {
+	got, err := r.addressOf(attachment{who.name, who.network}, state)
+	if err != nil {
+		return err
+	}
+	if had, known := r.promised[who]; known && had != got {
+		return violationf(addressStays, "%s had %s on %s of %s, and now has %s", who.name, had, who.network, who.host, got)
+	}
+	r.promised[who] = got
+	return r.checkNotTaken(who, got.ip)
+}
+
+// checkNotTaken fails if an address is that of another name, or of the same name on another host.
+func (r *clusterRunner) checkNotTaken(who resident, ip netip.Addr) error {
+	for other, promised := range r.promised {
+		if other == who || promised.ip != ip {
+			continue
+		}
+		guarantee := addressStays
+		if c := r.model.containers[other.name]; c != nil && c.started && c.place == other.place {
+			guarantee = addressIsUnique
+		}
+		return violationf(guarantee, "%s on %s got %s, which is the address of %s on %s", who.name, who.host, ip, other.name, other.host)
+	}
+	return nil
+}

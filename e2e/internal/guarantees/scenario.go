@@ -1,0 +1,83 @@
+//go:build e2e
+
+package guarantees
+
+import (
+	"slices"
+
+	"pgregory.net/rapid"
+)
+
+// Way is a way to run a history.
+type Way string
+
+// These are the ways. The first two play the same histories.
+const (
+	Quick   Way = "quick"   // one host; the test makes the engine's calls
+	Docker  Way = "docker"  // one host with a real engine
+	Cluster Way = "cluster" // three hosts that joined by token; the test makes the engines' calls
+	Swarm   Way = "swarm"   // three managers with real engines
+)
+
+func (w Way) scenario() scenario {
+	return map[Way]scenario{Quick: hostScenario, Docker: hostScenario, Cluster: clusterScenario, Swarm: swarmScenario}[w]
+}
+
+// scenario says which histories there are.
+type scenario struct {
+	containers, networks, hosts []string
+	commands, incidents         []syntax
+	commandsInARow              int // It makes commands more frequent than incidents, which take much longer.
+	newModel                    func() stateMachine
+	drawNetworks                func(*rapid.T) []string // It chooses the networks of one history.
+}
+
+// stateMachine is the part of a model that makes histories.
+type stateMachine interface {
+	// possible reports whether an event makes sense now.
+	possible(Event) bool
+	// apply records a possible event as if it succeeded.
+	apply(Event)
+	// drawSequence returns events that often follow each other in life, but seldom by chance. Some may be impossible.
+	drawSequence(t *rapid.T, networks []string) []Event
+}
+
+// events returns all events of one kind.
+func (sc scenario) events(s syntax) []Event {
+	choices := func(used bool, words []string) []string {
+		if !used {
+			return []string{""}
+		}
+		return words
+	}
+	var all []Event
+	for _, container := range choices(s.container, sc.containers) {
+		for _, network := range choices(s.network, sc.networks) {
+			for _, host := range choices(s.host, sc.hosts) {
+				for _, option := range choices(s.options != nil, s.options) {
+					all = append(all, Event{Kind: s.kind, Container: container, Network: network, Host: host, Option: option})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// allEvents returns every event that a history can contain.
+func (sc scenario) allEvents() []Event {
+	var all []Event
+	for _, s := range slices.Concat(sc.commands, sc.incidents) {
+		all = append(all, sc.events(s)...)
+	}
+	return all
+}
+
+// Labels returns the labels of all events, sorted.
+func Labels(way Way) []string {
+	var labels []string
+	for _, e := range way.scenario().allEvents() {
+		labels = append(labels, e.Label())
+	}
+	slices.Sort(labels)
+	return slices.Compact(labels)
+}
