@@ -35,6 +35,9 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 			err = fmt.Errorf("space %s: %w", p.SpaceTitle(), err)
 		}
 	}()
+	if a, reserved, ok := d.allocatePrevious(ctx, p, r); ok {
+		return a, reserved, nil
+	}
 	if err := p.blocks.Compare(ctx); err != nil {
 		return a, false, err
 	}

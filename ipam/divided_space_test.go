@@ -278,7 +278,7 @@ func TestDividedSpaceCoordinatesHostsWithoutEtcd(t *testing.T) {
 	}
 }
 
-// After a reboot, a host contacts another host before it assigns addresses, and tries again at the next request if that
+// After a reboot, a host contacts another before it assigns new addresses, and tries again at the next request if that
 // fails. A restart of the plugin does not count as a reboot.
 func TestDividedHostNeedsPeerConfirmationAfterReboot(t *testing.T) {
 	t.Parallel()

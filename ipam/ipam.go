@@ -91,6 +91,8 @@ type Config struct {
 	// Peers are the other hosts, for address spaces that they divide without a common store. The field is nil if there
 	// are no such hosts.
 	Peers divided.Peers
+	// OwnershipChanged is called when [IPAM.Ownership] may have other results. It must not block, and may be nil.
+	OwnershipChanged func()
 	// Boot stores state that only needs to last until a reboot. If Boot is nil, that state is lost when the process
 	// ends.
 	Boot records
@@ -195,7 +197,7 @@ func New(c Config) (*IPAM, error) {
 		i.feed = c.Shared
 	}
 	i.divided = divided.New(divided.Config{
-		ID: c.HostID, Name: c.HostName, Peers: c.Peers, Store: c.Store, Boot: c.Boot, Log: c.Log,
+		ID: c.HostID, Name: c.HostName, Peers: c.Peers, Store: c.Store, Boot: c.Boot, Log: c.Log, OwnershipChanged: c.OwnershipChanged,
 		Has:       func(k space.Pool) bool { return i.pool(k).open() },
 		Auxiliary: func(k space.Pool, a netip.Addr) bool { return i.networksOf(k.Tenant()).Auxiliary(k.Prefix)[a] },
 		Overlap: func(k space.Pool) (subnet netip.Prefix, ok bool) {

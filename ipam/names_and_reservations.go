@@ -115,6 +115,9 @@ func (i *IPAM) applyName(ctx context.Context, p *pool, r *addressRequest) (reser
 		r.name = ""
 	case !reserved && p.Apart(r.id.Sub, a):
 		r.name = "" // the name got an address in another network's range with --ip
+	case a.IsValid() && !reserved && p.blocks != nil && !p.blocks.Owns(a):
+		log := i.log.WithField("pool", p.Prefix.String())
+		log.Warnf("address %s was kept for %s, but belongs to another host now: the name gets another address", a, r.name)
 	case a.IsValid() && !reserved && r.isRemote(a):
 		log := i.log.WithField("pool", p.Prefix.String())
 		log.Warnf("address %s is kept for %s, but a container on another host has it: this one gets another address", a, r.name)

@@ -61,6 +61,18 @@ func (b *Book) Returned(since time.Time) (out []Release) {
 	return out
 }
 
+// RecentlyReleased returns the available addresses that this host's containers have released lately or at the last
+// shutdown, in ascending order.
+func (b *Book) RecentlyReleased() (list []netip.Addr) {
+	for _, r := range b.releases {
+		if b.Available(r.Address) {
+			list = append(list, r.Address)
+		}
+	}
+	slices.SortFunc(list, netip.Addr.Compare)
+	return list
+}
+
 func (b *Book) noteRelease(r Release) {
 	if b.order == InTurn {
 		return

@@ -123,6 +123,25 @@ func (l *Ledger) Compare(ctx context.Context) error {
 	return err
 }
 
+// ComparisonDue reports whether [Ledger.Compare] would have to query other hosts.
+func (l *Ledger) ComparisonDue() bool {
+	hosts, _, err := l.in.Peers.Hosts()
+	return err == nil && !l.knowsAll(hosts)
+}
+
+// tryCompareTime limits TryCompare, so that a host that hangs does not hold up this host's containers.
+const tryCompareTime = time.Second
+
+// TryCompare is [Ledger.Compare] without the wait for missing hosts, and reports whether it succeeded.
+func (l *Ledger) TryCompare(ctx context.Context) bool {
+	if hosts, _, err := l.in.Peers.Hosts(); err != nil || len(hosts) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, tryCompareTime)
+	defer cancel()
+	return l.Compare(ctx) == nil
+}
+
 // knowsAll reports whether the ledger was compared with others since the last of the reachable hosts joined. A host
 // that returns may have taken over blocks meanwhile.
 func (l *Ledger) knowsAll(hosts map[string]string) bool {
@@ -143,8 +162,9 @@ func (l *Ledger) compareWithNew(ctx context.Context) error {
 	met := maps.Clone(l.met)
 	l.mu.Unlock()
 	if met == nil {
-		return nil
+		return l.confirmWithReachable(ctx, hosts)
 	}
+	l.withoutPool = nil
 	for id, name := range hosts {
 		if _, ok := met[id]; ok {
 			continue

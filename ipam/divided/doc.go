@@ -13,8 +13,9 @@
 //     starts only after it has written the map.
 //   - Whether an address is owned and whether it is in use is decided under the pool's lock, for requests and transfers
 //     alike.
-//   - Before it assigns or gives anything, a host compares its ledger with those of others: the disk may be
-//     a backup. [Ledger.Compare] does that after each start, and whenever a host comes or returns.
+//   - Before it assigns a new address or gives any away, a host compares its ledger with those of others: the disk may
+//     be a backup. [Ledger.Compare] does that after each start, and whenever a host comes or returns. Containers get
+//     their previous addresses without that, and [Ledger.Ownership] says later whether that was right.
 //
 // # Locks
 //

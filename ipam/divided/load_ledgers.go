@@ -53,7 +53,9 @@ type Config struct {
 	Auxiliary func(space.Pool, netip.Addr) bool
 	// Overlap returns another subnet that this host has in the same space and that overlaps the pool's.
 	Overlap func(space.Pool) (subnet netip.Prefix, ok bool)
-	Log     logrus.FieldLogger
+	// OwnershipChanged is called when [Ledger.Ownership] may have other results. It must not block, and may be nil.
+	OwnershipChanged func()
+	Log              logrus.FieldLogger
 }
 
 // Host is this host's side of all divided address spaces. It is safe for concurrent use.
@@ -73,6 +75,9 @@ type Host struct {
 func New(c Config) *Host {
 	if c.Peers == nil {
 		c.Peers = noPeers{}
+	}
+	if c.OwnershipChanged == nil {
+		c.OwnershipChanged = func() {}
 	}
 	return &Host{Config: c, Hello: helloTime, ledgers: map[space.Pool]*Ledger{}, limiters: map[string]*limiter{}, spread: make(chan struct{}, 1)}
 }

@@ -158,6 +158,9 @@ func (l *Ledger) learn(ctx context.Context, m *blocks.Map, yield bool) error {
 		if errors.Is(err, blocks.ErrOther) && yield && h.over(l.host) {
 			h.Map, err = blocks.Map{}.Merge(*m)
 		}
+		if lostBlocks := gained(h.Map.Of(l.host), had); lostBlocks {
+			l.in.OwnershipChanged()
+		}
 		h.Shared = true
 		l.news = l.news || h.Left && !slices.Equal(had, h.Map.Of(l.host)) // blocks arrived after this host left
 		return err

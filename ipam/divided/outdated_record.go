@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -18,6 +19,36 @@ func (l *Ledger) isConfirmed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.confirmed
+}
+
+// Ownership returns the name of the other host that owns an address, or "". unconfirmed means that the owner is
+// unknown, because the record may be outdated.
+func (l *Ledger) Ownership(a netip.Addr) (otherHost string, unconfirmed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if owner := l.now.Map.Owner(a); l.confirmed && owner != l.host {
+		return l.now.Map.Name(owner), false
+	}
+	return "", !l.confirmed
+}
+
+// confirmWithReachable makes a due comparison without waiting for a request: the containers that started at the boot
+// make no further one. It does not query the same hosts again if none of them knows the pool.
+func (l *Ledger) confirmWithReachable(ctx context.Context, hosts map[string]string) error {
+	if !l.in.Has(l.key) || maps.Equal(hosts, l.withoutPool) {
+		return nil
+	}
+	l.withoutPool = nil
+	c, err := l.consult(ctx)
+	switch {
+	case err != nil:
+		return err
+	case len(c.members) > 0:
+		return l.confirm(ctx, c)
+	case c.unreachable == "" && c.refused == "":
+		l.withoutPool = c.hosts
+	}
+	return nil
 }
 
 // confirm records that no reachable host knows of a newer record. The confirmation lasts until the next reboot, and
@@ -38,6 +69,9 @@ func (l *Ledger) confirm(ctx context.Context, c survey) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.confirmed = true
+	if !confirmed {
+		l.in.OwnershipChanged()
+	}
 	if c.answered > 0 || len(c.hosts) == 0 {
 		l.met = maps.Clone(c.hosts)
 	}

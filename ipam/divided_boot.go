@@ -1,0 +1,82 @@
+package ipam
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/divided"
+)
+
+// The engine tries each start only once, so a host that boots first cannot wait until another host confirms its blocks.
+// Until then, it assigns only addresses that its containers had before.
+
+// previousAddresses limits a request to some addresses of this host's blocks.
+type previousAddresses struct {
+	ledger *divided.Ledger
+	sorted []netip.Addr
+}
+
+func (p previousAddresses) Owns(a netip.Addr) bool {
+	return slices.Contains(p.sorted, a) && p.ledger.Owns(a)
+}
+
+func (p previousAddresses) Assigns(a netip.Addr, _ book.Kind) bool { return p.Owns(a) }
+
+func (p previousAddresses) After(a netip.Addr) netip.Addr {
+	if n := slices.IndexFunc(p.sorted, a.Less); n >= 0 {
+		return p.sorted[n]
+	}
+	return netip.Addr{}
+}
+
+// previous returns the addresses that the container of a request may have had on this host; p.mu is held. Before
+// Docker 29, and once the time of the option keep has passed, no name tells which of the released ones that was.
+func (p *pool) previous(r addressRequest) []netip.Addr {
+	released := p.RecentlyReleased()
+	if a := r.want; a.IsValid() {
+		if a == r.former || p.At(a).Name != "" || p.ReservedFor(a) != "" || slices.Contains(released, a) {
+			return []netip.Addr{a}
+		}
+		return nil
+	}
+	if a, _, second := p.AddressFor(p.bindingName(r)); !second && p.blocks.Owns(a) {
+		return []netip.Addr{a}
+	}
+	return released
+}
+
+// allocatePrevious assigns a container's previous address if the blocks cannot be compared with other hosts now. If ok
+// is false, the request has to wait for that comparison.
+func (d dividedSpace) allocatePrevious(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved, ok bool) {
+	if r.kind == book.Gateway || !p.blocks.ComparisonDue() {
+		return a, false, false
+	}
+	p.mu.Lock()
+	expired := p.Expire(d.now())
+	previous := p.previous(r)
+	p.mu.Unlock()
+	d.forgetNames(ctx, p, expired)
+	if len(previous) == 0 || p.blocks.TryCompare(ctx) {
+		return a, false, false
+	}
+	r.blocks = previousAddresses{p.blocks, previous}
+	a, reserved, err := d.pick(ctx, p, r)
+	return a, reserved, err == nil
+}
+
+// Ownership says whether an assigned address of a divided space is still this host's. newOwner is the name of the host
+// that owns it instead. unconfirmed means that this is unknown, because no other host has confirmed the blocks since
+// the boot. lan is the link of the network's LAN, if it is on one.
+func (i *IPAM) Ownership(lan string, subnet netip.Prefix, a netip.Addr) (newOwner string, unconfirmed bool) {
+	pools := slices.DeleteFunc(i.poolsOnLAN(lan, subnet), func(p *pool) bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return !p.Taken(a)
+	})
+	if len(pools) != 1 || pools[0].blocks == nil { // of several pools, any may be the network's
+		return "", false
+	}
+	return pools[0].blocks.Ownership(a)
+}

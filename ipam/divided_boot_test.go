@@ -1,0 +1,151 @@
+package ipam
+
+import (
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestDividedHostAssignsPreviousAddressesAlone(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ options, request, address string }{
+		"by name":           {"", "addr P for web", "10.44.0.251"},
+		"without a name":    {"", "addr P", "10.44.0.251"},
+		"fixed":             {"", "addr P 10.44.0.9", "10.44.0.9"},
+		"reserved":          {" reserve.web=10.44.0.9", "addr P for web", "10.44.0.9"},
+		"no names are kept": {" keep=0", "addr P for web", "10.44.0.251"},
+		"fixed, not kept":   {" keep=0", "addr P 10.44.0.9", "10.44.0.9"},
+		"the name expired":  {" keep=1m", "addr P for web", "10.44.0.251"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				l, all := newSites(t, 2)
+				run := func(script string) { play(t, l, all, div24, script) }
+				start := "beta: " + c.request + " -> " + c.address + "/24\n"
+				stop := "beta: free P " + c.address + " -> ok\n"
+				run("alpha: pool local 10.44.0.0/24 space=blue" + c.options + " -> P")
+				run("beta: pool local 10.44.0.0/24 space=blue -> P")
+				run(start + stop + "alpha: off\nbeta: off")
+				time.Sleep(time.Hour)
+
+				booted := time.Now()
+				run("beta: reboot\n" + start)
+				run("beta: reboot\n" + stop + start) // after a power cut, the engine releases the address first
+				run(stop + start)
+				if waited := time.Since(booted); waited >= all[1].hello {
+					t.Errorf("the container waited %v", waited)
+				}
+				run(`beta: addr P for new -> error: …start host alpha…
+					beta: addr P 10.44.0.253 -> error: …start host alpha…`)
+			})
+		})
+	}
+}
+
+func TestDividedHostAssignsPreviousAddressBesideSilentHost(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 3) // gamma does not know the pool
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P for web -> 10.44.0.251/24
+			beta: free P 10.44.0.251 -> ok
+			alpha: mute
+			beta: reboot
+			beta: addr P for new -> error: …try again
+			beta: addr P for web -> 10.44.0.251/24
+			alpha: off`)
+		before := l.asked.Load()
+		time.Sleep(30 * time.Second)
+		if n := l.asked.Load() - before; n > 2 {
+			t.Errorf("gamma got %d requests", n)
+		}
+	})
+}
+
+// A host that has booted alone learns who owns its addresses when it meets another one, without a request.
+func TestDividedHostLearnsOwnershipWhenHostsMeet(t *testing.T) {
+	t.Parallel()
+	const use = "beta: addr P 10.44.0.1 -> 10.44.0.1/24"
+	for name, c := range map[string]struct{ meanwhile, newOwner string }{
+		"nothing changed":    {"alpha: off", ""},
+		"forced takeover":    {"alpha: off\nbeta: takeover blue alpha --force -> …\n" + use, "beta"},
+		"disk from a backup": {use, "beta"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				l, all := newSites(t, 2)
+				alpha := all[0]
+				play(t, l, all, div24, `
+					alpha: pool local 10.44.0.0/24 space=blue -> P
+					beta: pool local 10.44.0.0/24 space=blue -> P
+					alpha: addr P for web -> 10.44.0.1/24
+					alpha: free P 10.44.0.1 -> ok`)
+				disk := alpha.save()
+				play(t, l, all, div24, c.meanwhile)
+				l.partition("alpha")
+				changed := alpha.watchOwnership()
+				alpha.boot++
+				alpha.restore(disk)
+				play(t, l, all, div24, "alpha: addr P for web -> 10.44.0.1/24")
+				alpha.wantOwnership("10.44.0.1", "", true)
+
+				l.partition()
+				promptly(t, "the driver is told", changed.Load)
+				synctest.Wait()
+				alpha.wantOwnership("10.44.0.1", c.newOwner, false)
+
+				play(t, l, all, div24, "alpha: free P 10.44.0.1 -> ok")
+				next := netip.MustParsePrefix(alpha.do("addr " + div24 + " for web"))
+				play(t, l, all, div24, `
+					alpha: free P `+next.Addr().String()+` -> ok
+					alpha: addr P for other -> …/24
+					alpha: addr P for web -> `+next.String())
+				checkOwnership(t, all, div24)
+			})
+		})
+	}
+}
+
+func TestDividedRunningHostLearnsOfTakeover(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		changed := all[0].watchOwnership()
+		play(t, l, all, div24, `
+			alpha: again
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			alpha: addr P -> 10.44.0.1/24
+			part: alpha
+			beta: takeover blue alpha --force -> …`)
+		changed.Store(false)
+		l.partition()
+		promptly(t, "the driver is told", changed.Load)
+		all[0].wantOwnership("10.44.0.1", "beta", false)
+	})
+}
+
+// watchOwnership returns a flag that Config.OwnershipChanged sets, from the host's next start on.
+func (s *site) watchOwnership() *atomic.Bool {
+	changed := new(atomic.Bool)
+	configure := s.more
+	s.more = func(c *Config) {
+		configure(c)
+		c.OwnershipChanged = func() { changed.Store(true) }
+	}
+	return changed
+}
+
+func (s *site) wantOwnership(address, newOwner string, unconfirmed bool) {
+	s.tb.Helper()
+	owner, unknown := s.Ownership("", netip.MustParsePrefix("10.44.0.0/24"), netip.MustParseAddr(address))
+	if owner != newOwner || unknown != unconfirmed {
+		s.tb.Errorf("%s: new owner %q, unconfirmed %t; want %q, %t", address, owner, unknown, newOwner, unconfirmed)
+	}
+}
