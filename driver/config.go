@@ -97,6 +97,9 @@ type Config struct {
 	}
 	// Links lists the host's links. If it is nil, networks know their parents by name alone.
 	Links func(context.Context) ([]datapath.LinkFacts, error)
+	// RemoveSubInterface deletes the sub-interface of a parent that has an address in a container. It is required only
+	// with [IPAM.Ownership].
+	RemoveSubInterface func(ctx context.Context, parent string, a netip.Addr) error
 	// HostName selects this host's value in per-host options, such as parent=host1:eth0,host2:ens3.
 	HostName string
 	Cluster  cluster // Cluster is nil if no mode spans hosts.
@@ -160,6 +163,9 @@ type IPAM struct {
 	// RequestedBy returns the name of the container for which the engine has just requested an address, or "" if the
 	// engine did not say.
 	RequestedBy func(lan string, subnet netip.Prefix, a netip.Addr) string
+	// Ownership returns the name of the other host that has come to own an assigned address, or "". unconfirmed means
+	// that the owner is not known yet. If Ownership is nil, all addresses are this host's.
+	Ownership func(lan string, subnet netip.Prefix, a netip.Addr) (newOwner string, unconfirmed bool)
 	// KeepTime returns the IPAM option keep of a subnet, if it is set. If KeepTime is nil, no subnet has the option.
 	KeepTime func(lan string, subnet netip.Prefix) (time.Duration, bool)
 	// CheckNewNetwork returns an error if the IPAM options of a new network do not mean what they seem to, or do not
@@ -193,6 +199,7 @@ func New(c Config) (*Driver, error) {
 	d := &Driver{
 		nets: c.Networks, eps: c.Endpoints, kernel: c.Kernel, backends: c.Backends, host: c.Host,
 		links: c.Links, reconcileDue: make(chan struct{}, 1),
+		removeSubInterface: c.RemoveSubInterface, ownershipDue: make(chan struct{}, 1),
 		hasAddress: c.HasAddress, hostName: c.HostName, lan: c.Host, cluster: c.Cluster, swarm: c.Swarm, egress: c.Egress,
 		ipam: c.IPAM, log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: time.Now, started: time.Now(),
 		networks: map[string]*network{}, siblings: map[string][]*endpoint{}, lingers: map[datapath.MAC]time.Time{},

@@ -50,5 +50,5 @@
 //
 // Entry points: [New], [Driver.Recover], [Driver.Run], [Driver.Announce], [Driver.Sweep], [Driver.WatchNames],
 // [Driver.WatchHealth], [Driver.FollowForwardChains], [Driver.Register], [Driver.Reconcile], [Driver.Status], [Driver.Subnets],
-// [Driver.CheckFree].
+// [Driver.CheckFree], [Driver.FollowOwnership].
 package driver

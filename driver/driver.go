@@ -58,6 +58,9 @@ type Driver struct {
 	// ports_docker_network.go.
 	lentPortsDue chan struct{}
 
+	ownershipDue       chan struct{} // ownershipDue wakes FollowOwnership.
+	removeSubInterface func(ctx context.Context, parent string, a netip.Addr) error
+
 	hooked       atomic.Bool // hooked is set once an endpoint has installed the FORWARD hook; see ensureNewEndpoint.
 	loggedIfName atomic.Bool // loggedIfName is set once logIfName has logged its warning.
 

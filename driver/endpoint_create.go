@@ -181,7 +181,7 @@ func (d *Driver) createEndpoint(ctx context.Context, r endpointRequest) error {
 		rec.Container = name
 	}
 	if n.traits.Spans {
-		rec.Timestamp, rec.MTU = d.cluster.Timestamp(), n.rec.MTU
+		rec.Timestamp, rec.MTU = d.timestampFor(n, rec), n.rec.MTU
 	}
 	e, fresh, err := d.addEndpoint(ctx, n, rec)
 	if err != nil {

@@ -74,6 +74,7 @@ func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, sand
 	d.inheritAdded(ctx, n, e, e.requester)
 	e.requester = ""
 	d.queueAnnouncement(n, e)
+	d.recheckOwnership(n, e)
 	return nil
 }
 

@@ -144,6 +144,11 @@ func (k *Kernel) AllSubInterfaces(ctx context.Context) ([]datapath.Sub, error) {
 	return k.links.AllSubInterfaces(ctx)
 }
 
+// RemoveSubInterface deletes the sub-interface of a parent that has the address a in a container.
+func (k *Kernel) RemoveSubInterface(ctx context.Context, parent string, a netip.Addr) error {
+	return k.links.RemoveSubInterface(ctx, parent, a)
+}
+
 // Present reports whether the host has a link with that name.
 func (k *Kernel) Present(name string) (bool, error) {
 	_, err := k.links.Get(name)

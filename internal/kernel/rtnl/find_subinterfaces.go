@@ -35,7 +35,10 @@ func (l *Links) AllSubInterfaces(ctx context.Context) ([]datapath.Sub, error) {
 			if err != nil {
 				return nil, fmt.Errorf("list links of network namespace %d: %w", id, err)
 			}
-			out, visited[id] = append(out, subs...), true
+			for _, x := range subs {
+				out = append(out, x.Sub)
+			}
+			visited[id] = true
 		}
 		// Listing links makes the kernel assign IDs to the namespaces of their other ends.
 		if next, err = s.known(ctx, s.own); err != nil {
@@ -74,13 +77,19 @@ func (l *Links) nsQuery() (*nsQuery, error) {
 	return &nsQuery{l.dumps, int32(own)}, nil //nolint:gosec // namespace IDs have 32 bits
 }
 
+// foundSub is a sub-interface with its link.
+type foundSub struct {
+	datapath.Sub
+	link Link
+}
+
 // subs returns the sub-interfaces in a namespace.
-func (s *nsQuery) subs(ctx context.Context, id int32) ([]datapath.Sub, error) {
+func (s *nsQuery) subs(ctx context.Context, id int32) ([]foundSub, error) {
 	msgs, err := s.dump(ctx, id, unix.RTM_GETLINK, nl.NewIfInfomsg(unix.AF_UNSPEC), unix.IFLA_TARGET_NETNSID)
 	if err != nil {
 		return nil, err
 	}
-	var subs []datapath.Sub
+	var subs []foundSub
 	at := map[int]int{} // at maps a link's index to its position in subs
 	for _, m := range msgs {
 		l, err := s.parse(m)
@@ -95,7 +104,7 @@ func (s *nsQuery) subs(ctx context.Context, id int32) ([]datapath.Sub, error) {
 			x.Name = l.Name
 		}
 		at[l.Index] = len(subs)
-		subs = append(subs, x)
+		subs = append(subs, foundSub{x, l})
 	}
 	if len(subs) == 0 {
 		return nil, nil

@@ -147,7 +147,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		DNS:      p.dns,
 		Networks: p.weft, Endpoints: p.run, RecordsLost: lost, Kernel: p.kernel, Damaged: p.kernel.Damaged(), HasAddress: p.kernel.Bindable,
 		Host: p.kernel, Links: p.kernel.Links, HostName: name, Cluster: p.cluster, RoutedGroups: p.cluster, Log: log,
-		HookDue: p.kernel.HookDue(), HostFirewall: s.hostFirewall == "true",
+		HookDue: p.kernel.HookDue(), HostFirewall: s.hostFirewall == "true", RemoveSubInterface: p.kernel.RemoveSubInterface,
 		IPAM: driver.IPAM{
 			TenantOfNewNetwork: p.tenantOfNewNetwork, PoolsOf: p.poolsOf,
 			MACOf: func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool) {
@@ -159,6 +159,9 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 			},
 			Assigned: func(lan string, subnet netip.Prefix, a netip.Addr, endpoint string, mac datapath.MAC) {
 				p.ipam.Assigned(lan, subnet, a, endpoint, mac)
+			},
+			Ownership: func(lan string, subnet netip.Prefix, a netip.Addr) (string, bool) {
+				return p.ipam.Ownership(lan, subnet, a)
 			},
 			Served: func(subnet netip.Prefix) bool { return p.ipam.StockOf(subnet, netip.Addr{}) != nil },
 			ServerGateway: func(subnet netip.Prefix) netip.Addr {
@@ -208,7 +211,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		return p, err
 	}
 	a := ipam.Config{
-		State: s.state, Label: p.driver.SetLabels,
+		State: s.state, Label: p.driver.SetLabels, OwnershipChanged: p.driver.OwnershipChanged,
 		Led: s.scope == scopeGlobal, Parents: p.driver.LinksWith,
 		Store: p.weft, HostID: id, HostName: name, Host: p.kernel.InUse,
 		Holders: p.driver.Subnets, CheckFree: p.driver.CheckFree,
@@ -264,6 +267,7 @@ func (p *components) loops() map[string]func(context.Context) error {
 		"deleting what containers leave": p.driver.Sweep,
 		"asking for containers' names":   p.driver.WatchNames,
 		"asking for containers' health":  p.driver.WatchHealth,
+		"following address ownership":    p.driver.FollowOwnership,
 		"relaying discovery":             p.discovery.Run,
 		"egress by name":                 p.egress.Run,
 		"answering DNS questions":        p.dns.Run,
