@@ -107,6 +107,11 @@ type Config struct {
 	RoutedGroups routedGroups
 	// Swarm is nil if networks are local to this host (scope local).
 	Swarm allocator
+	// BootID identifies the host's present boot. If it is empty, the driver drops no networks of a swarm, and needs
+	// neither EngineRunning nor the IPAM's pool IDs.
+	BootID string
+	// EngineRunning reports whether an engine is seen that has completed its start.
+	EngineRunning func() bool
 	IPAM
 	// Egress serves the containers of networks with egress_allow; nil if no mode supports that.
 	Egress egress
@@ -177,6 +182,14 @@ type IPAM struct {
 	// Source returns the range of a pool from which only this host assigns addresses, and the pool's address space. The
 	// range is zero if another IPAM assigns them, or if other hosts share the pool.
 	Source func(pool netip.Prefix) (alone netip.Prefix, space string)
+	// LocalSpace is the address space by which CreateNetwork shows that a node's pool is from this IPAM.
+	LocalSpace string
+	// SolePool returns the pool ID of a subnet, and PoolOfAddress that of a new endpoint's address. Both return "" unless
+	// the ID is certain.
+	SolePool      func(lan string, subnet netip.Prefix) string
+	PoolOfAddress func(lan string, subnet netip.Prefix, a netip.Addr) string
+	// ReleaseForgottenPool releases a pool and its addresses in place of the engine.
+	ReleaseForgottenPool func(ctx context.Context, poolID string, auxiliary []netip.Addr)
 }
 
 // New returns a Driver without networks. Recover loads them.
@@ -207,6 +220,7 @@ func New(c Config) (*Driver, error) {
 		discovery: c.Discovery, dns: c.DNS, names: c.Names, namesDue: make(chan struct{}, 1),
 		lentPortsDue: make(chan struct{}, 1),
 		hookDue:      c.HookDue, hostFirewall: c.HostFirewall, routed: c.RoutedGroups,
+		bootID: c.BootID, engineRunning: c.EngineRunning,
 	}
 	d.keptPorts = keptports.New(c.Networks, func() time.Time { return d.now() }, d.hasEndpoint)
 	return d, nil

@@ -69,6 +69,10 @@ type Driver struct {
 
 	change sync.Mutex // change is held to create, delete and repair networks.
 
+	bootID        string
+	engineRunning func() bool
+	swarmRecords  sync.Mutex // swarmRecords is held to update a swarmRecord. No lock of the driver is acquired after it.
+
 	keptPorts *keptports.Table // keptPorts has the ports of `weft publish`.
 
 	mu       sync.Mutex // mu guards networks and their contents, except their locks, and the fields below.

@@ -12,8 +12,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// createNetwork creates a network, or adopts it if it exists with the same settings: swarm repeats the call after a
-// crash, without having deleted the old endpoints.
+// createNetwork creates a network, or adopts it if it exists with the same settings: a restarted engine repeats the
+// call for a swarm's network, which DropForgottenNetworks may have had to keep.
 func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	d.change.Lock()
 	defer d.change.Unlock()
@@ -214,6 +214,9 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 		}
 	}
 	if err := d.deleteParentIdentity(ctx, n); err != nil {
+		return err
+	}
+	if err := d.deleteSwarmRecord(ctx, n.id); err != nil {
 		return err
 	}
 	if err := d.unmarkOnLink(ctx, n); err != nil {

@@ -46,7 +46,7 @@ func Readable(ctx context.Context, nets, eps records) error {
 	if err != nil {
 		return err
 	}
-	if err := join(keptports.Readable(ctx, nets), readableParents(ctx, nets)); err != nil {
+	if err := join(keptports.Readable(ctx, nets), readableParents(ctx, nets), readableSwarmRecords(ctx, nets)); err != nil {
 		return err
 	}
 	list, err = eps.List(ctx, record.EndpointPrefix)

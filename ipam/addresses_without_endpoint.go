@@ -25,6 +25,7 @@ func (i *IPAM) await(p *pool, r addressRequest, a netip.Addr) {
 	defer p.mu.Unlock()
 	if p.Taken(a) && !p.heldRemotely(a) {
 		p.Await(a, i.now(), r.container)
+		p.lastAddress, p.lastID = a, r.id
 	}
 }
 

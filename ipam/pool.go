@@ -30,6 +30,9 @@ type pool struct {
 	// [Config.Parents].
 	parents []string
 	grant   poolGrant
+	// lastAddress is the address that was assigned last, and lastID the pool ID in its request.
+	lastAddress netip.Addr
+	lastID      space.ID
 	// busy holds the addresses that are being written. All of them are taken.
 	busy map[netip.Addr]*busy
 	// repeated has the auxiliary addresses that the engine has requested since it requested a shared pool again; it is

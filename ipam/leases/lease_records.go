@@ -45,7 +45,7 @@ type Lease struct {
 	Next     time.Time // when to extend the lease
 	Trouble  string    // why the last extension failed, or ""
 	Conflict bool      // a device on the LAN uses the address
-	Void     bool      // the server refused its own offer
+	Void     bool      // there is nothing to release: the server refused its own offer, or another host uses the lease
 	Asking   bool      // the address request that obtained the lease is still running
 	refused  bool      // the server refused the last extension
 	ended    bool      // the lease has expired, and the expiry was counted

@@ -148,7 +148,16 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		Networks: p.weft, Endpoints: p.run, RecordsLost: lost, Kernel: p.kernel, Damaged: p.kernel.Damaged(), HasAddress: p.kernel.Bindable,
 		Host: p.kernel, Links: p.kernel.Links, HostName: name, Cluster: p.cluster, RoutedGroups: p.cluster, Log: log,
 		HookDue: p.kernel.HookDue(), HostFirewall: s.hostFirewall == "true", RemoveSubInterface: p.kernel.RemoveSubInterface,
+		BootID: boot, EngineRunning: engineRunning,
 		IPAM: driver.IPAM{
+			LocalSpace: ipam.Spaces.LocalDefaultAddressSpace,
+			SolePool:   func(lan string, subnet netip.Prefix) string { return p.ipam.SolePool(lan, subnet) },
+			PoolOfAddress: func(lan string, subnet netip.Prefix, a netip.Addr) string {
+				return p.ipam.PoolOfAddress(lan, subnet, a)
+			},
+			ReleaseForgottenPool: func(ctx context.Context, poolID string, auxiliary []netip.Addr) {
+				p.ipam.ReleaseForgottenPool(ctx, poolID, auxiliary)
+			},
 			TenantOfNewNetwork: p.tenantOfNewNetwork, PoolsOf: p.poolsOf,
 			MACOf: func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool) {
 				mac, ok := p.ipam.MACOf(lan, subnet, a) // p.ipam is set below, before the driver's first call.
@@ -250,6 +259,13 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		return p, err
 	}
 	p.driver.AssignAll()
+	if err := p.driver.DropForgottenNetworks(ctx, s.beforeEngine); err != nil {
+		return p, err
+	}
+	if rebooted && s.scope == scopeGlobal { // No allocator outlives a boot, so the next one repeats all that it knows.
+		p.ipam.Elected()
+		p.cluster.Elected()
+	}
 	if copies > 0 {
 		p.logMissingStateFiles(ctx, s.state, log)
 	}

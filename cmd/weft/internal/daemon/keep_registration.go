@@ -11,11 +11,17 @@ import (
 // declineReason appears as an error in Docker's log.
 const declineReason = "not a fault: weft is still registered, and declines to register again so that Docker remembers its containers"
 
+// socketTable lists the unix sockets of the plugin's network namespace.
+const socketTable = "/proc/thread-self/net/unix"
+
+// engineRunning reports whether a dockerd has completed its start in this network namespace.
+func engineRunning() bool { return len(registration.Engines(socketTable)) > 0 }
+
 // keepRegistration makes the daemon decline to register if Docker still has the driver. It must run before the first
 // call.
 func (d *daemon) keepRegistration() {
 	d.registration = registration.Open(registration.Config{
-		State: d.settings.state, Identity: d.settings.registrationIdentity(), SocketTable: "/proc/thread-self/net/unix", Log: d.log,
+		State: d.settings.state, Identity: d.settings.registrationIdentity(), SocketTable: socketTable, Log: d.log,
 	})
 	d.mux.Decline(plugin.PathNetworkCapabilities, declineReason, d.registration.Decline)
 }

@@ -77,6 +77,7 @@ func Run(ctx context.Context, p Process, s Settings) error {
 // runDaemon serves until ctx ends, or until the daemon yields the instance lock to another plugin. It waits for pause
 // before it reads its records.
 func runDaemon(ctx context.Context, p Process, s Settings, log *logrus.Logger, lines *logs.Log, pause time.Duration) error {
+	s.beforeEngine = s.managed && !engineRunning() // A starting dockerd continues as soon as the plugin listens.
 	// The admin socket is opened first, because Docker reports the plugin as enabled as soon as the plugin socket
 	// exists.
 	commands, commandsErr := listenForCommands(s.state)

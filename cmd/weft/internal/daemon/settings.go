@@ -34,6 +34,8 @@ type Settings struct {
 	// legacyRebooted means that the host has rebooted since a legacy state had kernel objects: see
 	// adoptLegacyState.
 	legacyRebooted bool
+	// beforeEngine means that no running dockerd was seen when this managed plugin started.
+	beforeEngine bool
 	// managed means that Docker has started this process as a plugin.
 	managed bool
 	// ignoredLines are warnings about lines that systemd skipped in the service's EnvironmentFile: see

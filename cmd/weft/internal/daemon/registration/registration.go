@@ -5,7 +5,7 @@
 // keeps the old proxy, which reaches the new process at the same socket. So the plugin declines that call if it has
 // proof that this very dockerd process has a proxy.
 //
-// Entry points: [Open] for the plugin, and [ProofFile] for commands.
+// Entry points: [Open] and [Engines] for the plugin, and [ProofFile] for commands.
 package registration
 
 import (
@@ -98,7 +98,7 @@ func (k *Keeper) path() string { return filepath.Join(k.config.State, ProofFile)
 
 // saveProof writes the identity, and a line for each engine. It does not sync, because a proof ends with the boot.
 func (k *Keeper) saveProof() error {
-	lines := append([]string{k.config.Identity}, k.engines()...)
+	lines := append([]string{k.config.Identity}, Engines(k.config.SocketTable)...)
 	temporary := k.path() + ".new"
 	if err := os.WriteFile(temporary, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
 		return err
@@ -120,7 +120,7 @@ func (k *Keeper) proofHolds() bool {
 	if identity != k.config.Identity || engines == "" {
 		return false
 	}
-	running := k.engines()
+	running := Engines(k.config.SocketTable)
 	for engine := range strings.SplitSeq(engines, "\n") {
 		if !slices.Contains(running, engine) {
 			return false
@@ -132,9 +132,10 @@ func (k *Keeper) proofHolds() bool {
 // engineListener matches the inode and path of the listening socket that each dockerd opens under a random name.
 var engineListener = regexp.MustCompile(`(?m) 00010000 0001 01 +(\d+ /.*/libnetwork/[0-9a-f]{12}\.sock)$`)
 
-// engines identifies the dockerd processes of this network namespace, without connecting to them.
-func (k *Keeper) engines() (list []string) {
-	table, err := os.ReadFile(k.config.SocketTable)
+// Engines identifies the dockerd processes in the kernel's list of unix sockets, without connecting to them. A dockerd
+// appears there only after it has started its plugins.
+func Engines(socketTable string) (list []string) {
+	table, err := os.ReadFile(socketTable)
 	if err != nil {
 		return nil
 	}

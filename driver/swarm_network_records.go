@@ -1,0 +1,133 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	wire "github.com/docker/go-plugins-helpers/network"
+
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/swarm"
+)
+
+// swarmNetworkPrefix starts the key of a swarmRecord. The network's ID follows. Earlier releases ignore these records.
+const swarmNetworkPrefix = "swarm-network/"
+
+// swarmRecord has what a node needs to drop a swarm's network after the engine has forgotten it.
+type swarmRecord struct {
+	Version int
+	// Created is that of the network's record. If they differ, an earlier release has created the network again.
+	Created time.Time
+	Boot    string // the ID of the boot in which the engine had the network
+	// EngineVisible means that [Config.EngineRunning] recognized that engine.
+	EngineVisible bool `json:",omitempty"`
+	// Pools has the network's pool IDs, as far as they are known.
+	Pools []string `json:",omitempty"`
+	// Dropped is when the pools were released. The record then stays only for Settings.
+	Dropped  time.Time       `json:",omitzero"`
+	Settings commandSettings `json:",omitzero"`
+}
+
+// hasSwarmRecord reports whether a network gets a swarmRecord.
+func (d *Driver) hasSwarmRecord(id string) bool { return d.bootID != "" && swarm.IsNetwork(id) }
+
+// readSwarmRecord returns the swarmRecord of a network, or the zero record if there is none.
+func (d *Driver) readSwarmRecord(ctx context.Context, id string) (swarmRecord, error) {
+	var s swarmRecord
+	if !d.hasSwarmRecord(id) {
+		return s, nil
+	}
+	stored, err := d.nets.Get(ctx, swarmNetworkPrefix+id)
+	if errors.Is(err, store.ErrNotFound) {
+		return s, nil
+	}
+	if err != nil {
+		return s, err
+	}
+	err = store.Decode(stored.Key, stored.Value, &s)
+	return s, err
+}
+
+// readableSwarmRecords returns an error if this release cannot decode a swarmRecord.
+func readableSwarmRecords(ctx context.Context, nets records) error {
+	list, err := nets.List(ctx, swarmNetworkPrefix)
+	for _, r := range list {
+		err = join(err, store.Decode(r.Key, r.Value, new(swarmRecord)))
+	}
+	return err
+}
+
+// noteSwarmNetwork records that the running engine has a network, and adds pool IDs to its record. A failure is only
+// logged, because each endpoint repeats the call.
+func (d *Driver) noteSwarmNetwork(ctx context.Context, n record.Network, pools []string) {
+	d.swarmRecords.Lock()
+	defer d.swarmRecords.Unlock()
+	old, err := d.readSwarmRecord(ctx, n.ID)
+	s := swarmRecord{Version: store.RecordVersion, Created: n.Created, Boot: d.bootID, EngineVisible: d.engineRunning()}
+	if old.Created.Equal(n.Created) {
+		s.Pools = slices.Clone(old.Pools)
+	}
+	for _, id := range pools {
+		if id != "" && !slices.Contains(s.Pools, id) {
+			s.Pools = append(s.Pools, id)
+		}
+	}
+	if err == nil && !record.Equal(s, old) {
+		err = put(ctx, d.nets, swarmNetworkPrefix+n.ID, s)
+	}
+	if err != nil {
+		d.log.WithField("network", n.ID).WithError(err).Warn("could not record that the swarm uses the network; its next container tries again")
+	}
+}
+
+// noteCreatedSwarmNetwork calls noteSwarmNetwork after CreateNetwork.
+func (d *Driver) noteCreatedSwarmNetwork(ctx context.Context, req wire.CreateNetworkRequest) {
+	n, exists := d.networkRecord(req.NetworkID)
+	if !exists || !d.hasSwarmRecord(n.ID) {
+		return
+	}
+	var pools []string
+	ours := func(data *wire.IPAMData) bool { return data != nil && data.AddressSpace == d.ipam.LocalSpace }
+	if slices.ContainsFunc(req.IPv4Data, ours) { // A swarm's networks always have IPv4.
+		pools = d.solePools(n)
+	}
+	d.noteSwarmNetwork(ctx, n, pools)
+}
+
+// noteSwarmEndpoint calls noteSwarmNetwork for a new endpoint. If several networks have a subnet, only an address shows
+// which pool is whose.
+func (d *Driver) noteSwarmEndpoint(ctx context.Context, n record.Network, e record.Endpoint) {
+	if d.hasSwarmRecord(n.ID) {
+		d.noteSwarmNetwork(ctx, n, d.poolsOfAddresses(n, e.Addrs))
+	}
+}
+
+// solePools returns the pool ID of each subnet of a network, or "" if the subnet has no pool or several.
+func (d *Driver) solePools(n record.Network) (pools []string) {
+	for _, s := range n.Subnets {
+		pools = append(pools, d.ipam.SolePool(d.scope(n), s.Pool))
+	}
+	return pools
+}
+
+// poolsOfAddresses returns the pool ID of each address of an endpoint, or "" if it is unknown.
+func (d *Driver) poolsOfAddresses(n record.Network, addrs []netip.Prefix) (pools []string) {
+	for _, a := range addrs {
+		s, _ := n.Subnet(a.Addr())
+		pools = append(pools, d.ipam.PoolOfAddress(d.scope(n), s.Pool, a.Addr()))
+	}
+	return pools
+}
+
+// deleteSwarmRecord deletes the swarmRecord of a removed network, unless it keeps settings for the network's return.
+func (d *Driver) deleteSwarmRecord(ctx context.Context, id string) error {
+	s, err := d.readSwarmRecord(ctx, id)
+	if err != nil || s.Version == 0 || !s.Settings.IsZero() {
+		return err
+	}
+	return d.nets.Delete(ctx, swarmNetworkPrefix+id)
+}

@@ -1,0 +1,111 @@
+package ipam
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/weftnet/weft/ipam/leases"
+	"github.com/weftnet/weft/ipam/space"
+)
+
+// An engine that restarts forgets the pools of a swarm's networks without releasing them. The driver releases them in its
+// place. The engine never tells a driver a pool ID, so the driver learns it here.
+
+// forgottenSharedTime limits the wait for etcd in ReleaseForgottenPool, which delays the plugin's start.
+const forgottenSharedTime = time.Second
+
+// SolePool returns the pool ID of a subnet that has one pool and one network, and otherwise "". lan is the link of the
+// network's LAN, if it is on one.
+func (i *IPAM) SolePool(lan string, subnet netip.Prefix) string {
+	pools := i.poolsOnLAN(lan, subnet)
+	if len(pools) != 1 || i.unmatched(pools[0].Pool) != 0 {
+		return ""
+	}
+	p := pools[0]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if ids := p.IDs(); len(ids) == 1 {
+		return ids[0].String()
+	}
+	return ""
+}
+
+// PoolOfAddress returns the pool ID with which the engine has requested an address that waits for its endpoint. It
+// returns "" unless that is certain.
+func (i *IPAM) PoolOfAddress(lan string, subnet netip.Prefix, a netip.Addr) string {
+	var ids []space.ID
+	for _, p := range i.poolsOnLAN(lan, subnet) {
+		p.mu.Lock()
+		switch {
+		case p.Since(a).IsZero():
+		case p.lastAddress == a: // the address does not show the range, because --ip may be in any
+			ids = append(ids, p.lastID)
+		default:
+			ids = append(ids, p.IDs()...)
+		}
+		p.mu.Unlock()
+	}
+	if len(ids) != 1 {
+		return ""
+	}
+	return ids[0].String()
+}
+
+// ReleaseForgottenPool releases the addresses and the pool of a network that the driver still has, and the engine has
+// forgotten. auxiliary has the network's --aux-address values. Failed releases are retried in the background.
+func (i *IPAM) ReleaseForgottenPool(ctx context.Context, poolID string, auxiliary []netip.Addr) {
+	id, err := space.Parse(poolID)
+	if err != nil {
+		return
+	}
+	if id.Shared() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, forgottenSharedTime)
+		defer cancel()
+	}
+	if p := i.pool(id.Pool); p != nil {
+		if i.unmatched(id.Pool) > 0 { // the engine may have released the pool after all, and another network has its ID
+			return
+		}
+		p.voidUnkeptLeases()
+		for _, a := range i.forgottenAddresses(p, id, auxiliary) {
+			err = errors.Join(err, i.releaseAddress(ctx, id, a))
+		}
+	}
+	err = errors.Join(err, i.releasePool(ctx, id))
+	if err != nil {
+		i.log.WithField("pool", poolID).WithError(err).Debug("releasing failed; trying again")
+	}
+}
+
+// forgottenAddresses returns the addresses that must be released before a pool ID: leased ones, so that their names
+// retain the leases, and those of one range in a pool that stays for other networks.
+func (i *IPAM) forgottenAddresses(p *pool, id space.ID, auxiliary []netip.Addr) []netip.Addr {
+	anyAuxiliary := i.networksOf(p.Tenant()).Auxiliary(p.Prefix)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	all := p.Used(p.Prefix.Addr().Is4(), false)
+	switch {
+	case p.leases != nil:
+		return all
+	case len(p.Ranges()) == 1:
+		return nil
+	}
+	inRange := slices.DeleteFunc(all, func(a netip.Addr) bool { return !id.Bounds().Contains(a) || anyAuxiliary[a] })
+	return append(inRange, auxiliary...)
+}
+
+// voidUnkeptLeases keeps the leases of names from being released at the server, as they would be with keep=0. A task on
+// another node may have the same client by now.
+func (p *pool) voidUnkeptLeases() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, l := range p.leases.All() {
+		if leases.NameOf(l.Key) != "" && !p.keeps(l) {
+			l.Void = true
+		}
+	}
+}
