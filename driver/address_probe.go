@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/swarm"
 )
 
 // probeValidity is how long an address counts as free after a probe: the IPAM probes before it assigns an address, and
@@ -95,6 +96,19 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 	maps.DeleteFunc(n.probed, func(_ netip.Addr, at time.Time) bool { return now.Sub(at) >= probeValidity })
 	n.probed[a] = now
 	return nil
+}
+
+// expireSwarmProbes ends the validity of the probes for a new endpoint of a swarm's network: a task's address can move to
+// another node within probeValidity.
+func (d *Driver) expireSwarmProbes(n *network, e record.Endpoint) {
+	if !swarm.IsNetwork(n.id) {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, a := range e.Addrs {
+		delete(n.probed, a.Addr())
+	}
 }
 
 // evictFromLAN returns an error if an endpoint on the LAN has the address, in any of the LAN's networks: a container

@@ -45,18 +45,23 @@ func (i *IPAM) owns(ctx context.Context, link string, a netip.Addr) bool {
 const maxConflicts = 128
 
 // noteConflict records that a LAN device or another host uses an address. A leased address is declined when it is
-// freed; any other address goes into quarantine. why names the user.
-func (i *IPAM) noteConflict(id space.ID, a netip.Addr, why error) {
-	p := i.pool(id.Pool)
+// freed; any other address goes into quarantine. why names the user. The lease of a swarm's slot is left alone, because
+// the user may be the slot's previous task on another node.
+func (i *IPAM) noteConflict(r addressRequest, a netip.Addr, why error) {
+	p := i.pool(r.id.Pool)
 	if p == nil {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i.history.Void(p.historyKey(a))
-	if l := p.leases.At(a); l != nil {
-		p.leases.Decline(l, why)
-	} else {
+	switch l := p.leases.At(a); {
+	case l == nil:
 		p.Quarantine(a, i.now())
+	case r.forSlot():
+		l.Void = true
+		i.log.WithField("pool", p.Prefix.String()).WithError(why).Infof("%s cannot have its address; its previous task may still run", r.name)
+	default:
+		p.leases.Decline(l, why)
 	}
 }

@@ -115,7 +115,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 		// Somebody else uses the address: release it and try the next one. A name keeps its binding for the next time,
 		// unless this request created the binding.
 		if ctx.Err() == nil { // after a canceled probe, it is unknown whether the address is in use
-			i.noteConflict(r.id, a.Addr(), err)
+			i.noteConflict(r, a.Addr(), err)
 		}
 		if rerr := i.undoAssign(ctx, r.id, a.Addr()); rerr != nil {
 			return netip.Prefix{}, nil, fmt.Errorf("%w (releasing it failed too: %w)", err, rerr)
@@ -130,8 +130,11 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 		if r.id.Served() { // with few prefetched addresses, quarantine alone would let the same address be chosen again at once
 			r.conflicts = append(r.conflicts, r.avoid)
 		}
-		if r.id.DHCP() == "" { // only a pool without DHCP needs this: with DHCP, the lease has been declined
+		switch { // a client that has declined its lease keeps its name, and is offered another address
+		case r.id.DHCP() == "":
 			r.name = ""
+		case r.forSlot():
+			r.useNextName()
 		}
 	}
 	return netip.Prefix{}, nil, fmt.Errorf("no free address: %d in a row are used by others, the last one: %w", maxConflicts, err)

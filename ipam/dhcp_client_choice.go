@@ -16,16 +16,20 @@ import (
 
 // chooseClient returns the DHCP client for a key, and moves its retained lease into the pool. want is the address that
 // the container requests, or zero. A client without a name belongs to its pool's space.
-func (i *IPAM) chooseClient(ctx context.Context, p *pool, key string, want netip.Addr) dhcpclients.Client {
+func (i *IPAM) chooseClient(ctx context.Context, p *pool, r addressRequest, key string, want netip.Addr) dhcpclients.Client {
 	name := leases.NameOf(key)
 	if name == "" {
 		return dhcpclients.Client{Origin: p.Space}
 	}
 	p.mu.Lock()
 	reservation, _ := p.Reservation(name)
+	slotOrigin := p.slotOrigin(r)
 	p.mu.Unlock()
+	if r.former.IsValid() && !i.clients.Stored(name) { // the name had a client under a release that recorded none
+		slotOrigin = ""
+	}
 	c := i.clients.Choose(ctx, dhcpclients.Request{
-		Pool: p.Pool, Name: name, Want: cmp.Or(want, reservation.Addr),
+		Pool: p.Pool, Name: name, Want: cmp.Or(want, reservation.Addr), SlotOrigin: slotOrigin,
 		SameLAN: func(link string) bool { return i.sameLAN(ctx, link, p.DHCP(), p.Prefix) },
 		InUse: func(in string) bool {
 			others := i.poolsWhere(func(k space.Pool) bool { return k.Space == in && k != p.Pool })
@@ -68,6 +72,7 @@ func (i *IPAM) clientIdentity(p *pool, c dhcpclients.Client, key string, mac opt
 	p.mu.Lock()
 	t := p.Options.DHCPOptionsFor(name)
 	p.mu.Unlock()
+	t = i.slotClientIDs.take(p.Prefix, name).Over(t)
 	t.Apply(&s, name)
 	return s
 }
@@ -79,9 +84,10 @@ func (p *pool) clientKey(r *addressRequest, now time.Time) (key string, hint net
 		res, _ := p.Reservation(owner) // before Docker 29 no name is sent, so an explicit request is assumed to be the owner's
 		return leases.NameKey(owner), res.Addr, res.MAC
 	}
-	if key = leases.NameKey(r.name); p.leases.InUse(key) {
-		r.name = "" // another container with the same name is running
+	for r.name != "" && p.leases.InUse(leases.NameKey(r.name)) { // another container with the same name is running
+		r.useNextName()
 	}
+	key = leases.NameKey(r.name)
 	if res, ok := p.Reservation(r.name); ok {
 		return key, res.Addr, res.MAC
 	}

@@ -51,6 +51,7 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	p.mu.Lock()
 	old, lease, unconfirmed := l.Station, l.Lease, l.Unconfirmed()
 	l.EndpointOptions = t
+	i.slotClientIDs.put(p.Prefix, p.Requester(a), t)
 	t = t.Over(p.Options.DHCPOptionsFor(leases.NameOf(l.Key)))
 	p.mu.Unlock()
 	s := old

@@ -42,7 +42,7 @@ func (i *IPAM) reuseLease(ctx context.Context, p *pool, r addressRequest, silenc
 	p.mu.Lock()
 	key, _, _ := p.clientKey(&r, i.now())
 	p.mu.Unlock()
-	i.chooseClient(ctx, p, key, r.want) // the client may bring a lease from another network
+	i.chooseClient(ctx, p, r, key, r.want) // the client may bring a lease from another network
 	q := i.holdRetained(p, &r, silence)
 	if q == nil {
 		return netip.Addr{}, errNoRetainedLease
@@ -52,7 +52,7 @@ func (i *IPAM) reuseLease(ctx context.Context, p *pool, r addressRequest, silenc
 	reservation, _ := p.Reservation(leases.NameOf(q.record.Key))
 	p.mu.Unlock()
 	a := q.record.Lease.Address.Addr()
-	chosen := i.chooseClient(ctx, p, q.record.Key, a) // the key is in use now, so no other network can take this client
+	chosen := i.chooseClient(ctx, p, r, q.record.Key, a) // the key is in use now, so no other network can take this client
 	client := i.clientIdentity(p, chosen, q.record.Key, reservation.MAC)
 	p.mu.Lock()
 	q.held.Station = client

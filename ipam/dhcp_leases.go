@@ -117,7 +117,7 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 	p.mu.Unlock()
 	i.forgetNames(ctx, p, lost)
 
-	client := i.chooseClient(ctx, p, key, r.want)
+	client := i.chooseClient(ctx, p, r, key, r.want)
 	if keeps && !reserved { // the name's binding may be a fallback address, or lost to a throwaway container
 		hint = cmp.Or(client.AddressIn(p.Prefix), hint)
 	}

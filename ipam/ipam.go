@@ -146,6 +146,8 @@ type IPAM struct {
 	kept    *keptnames.Table   // the addresses that names had in removed networks
 	clients *dhcpclients.Table // the DHCP clients of names
 
+	slotClientIDs slotClientIDs
+
 	engineSendsNames atomic.Bool // the engine has sent a container's name
 	warnNoNames      sync.Once   // the guard that logs the warning about missing container names only once
 

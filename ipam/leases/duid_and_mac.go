@@ -132,12 +132,15 @@ func ForgetIdentity(ctx context.Context, d Disk, leases bool) error {
 }
 
 // Client returns the DHCP client for a lease of a space. On this host, the same key means the same client, with the
-// same MAC address unless one is given.
+// same MAC address unless one is given. With a [SlotOrigin], that holds for all hosts.
 func (h *Host) Client(space, key string, mac [6]byte) dhcp.Identity {
 	sum := sha256.Sum256([]byte(space + "," + key))
 	s := dhcp.Identity{MAC: mac, IAID: binary.BigEndian.Uint32(sum[:]), DUID: h.duid}
+	if IsSlotOrigin(space) {
+		s.DUID = slotDUID(key)
+	}
 	if mac == [6]byte{} {
-		own := sha256.Sum256(append(sum[:], h.duid...))
+		own := sha256.Sum256(append(sum[:], s.DUID...))
 		s.MAC = [6]byte(own[:6])
 		s.MAC[0] = s.MAC[0]&^3 | 2 // make the MAC address locally administered and unicast (IEEE 802)
 	}

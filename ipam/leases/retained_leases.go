@@ -1,7 +1,6 @@
 package leases
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"net/netip"
@@ -86,7 +85,7 @@ func (b *Book) Reuse(key string, want netip.Addr, available func(key string, a n
 		switch {
 		case r.Key != key && !numbered, want.IsValid() && a != want:
 		case numbered && r.explicit && !want.IsValid():
-		case b.InUse(r.Key), !now.Before(r.expires()), !bytes.Equal(r.Station.DUID, b.host.duid), !available(r.Key, a):
+		case b.InUse(r.Key), !now.Before(r.expires()), !b.host.mayReuse(r.Record), !available(r.Key, a):
 		case best.Key == "", r.Key == key, best.Key != key && a.Less(best.Lease.Address.Addr()):
 			best = r.Record
 		}

@@ -129,6 +129,12 @@ func (t DHCPOptions) Over(o DHCPOptions) DHCPOptions {
 	}
 }
 
+// ByHostDUID reports whether the user wrote client_id=duid.
+func (t DHCPOptions) ByHostDUID() bool { return t.clientID == byDUID }
+
+// OnlyClientID returns t without its other options.
+func (t DHCPOptions) OnlyClientID() DHCPOptions { return DHCPOptions{clientID: t.clientID} }
+
 // Apply sets the options on a client. name is the container's name, or "" if unknown.
 func (t DHCPOptions) Apply(s *dhcp.Identity, name string) {
 	s.ByMAC, s.ClientID = t.clientID == byMAC, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/ipam/internal/throwaway"
+	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -14,6 +15,9 @@ type Request struct {
 	Pool space.Pool
 	Name string
 	Want netip.Addr // the address that the container must get, or zero
+	// SlotOrigin is the origin of the client that all nodes use for a swarm's task, or "". A name that has only clients
+	// of this host on the LAN keeps them.
+	SlotOrigin string
 	// InUse reports whether the name has or requests a lease in a space, apart from this request.
 	InUse func(space string) bool
 	// SameLAN reports whether a link of earlier networks led to the pool's LAN.
@@ -46,8 +50,13 @@ func (r *record) choose(q Request) Client {
 	if own != nil && q.InUse(here) { // the endpoint's other IP family has chosen
 		return *own
 	}
+	inUse := func(c *Client) bool { return !c.Detached && q.InUse(c.Space) }
+	slot := r.withOrigin(q.SlotOrigin)
+	if slot != nil && !inUse(slot) {
+		return *slot
+	}
 	idle := slices.DeleteFunc(slices.Clone(r.Clients), func(c *Client) bool {
-		if !c.Detached && q.InUse(c.Space) {
+		if inUse(c) || leases.IsSlotOrigin(c.Origin) {
 			return true
 		}
 		if link := linkOf(c); link != q.Pool.DHCP() {
@@ -66,6 +75,9 @@ func (r *record) choose(q Request) Client {
 		if at := slices.IndexFunc(idle, preferred); at >= 0 {
 			return *idle[at]
 		}
+	}
+	if q.SlotOrigin != "" && slot == nil {
+		return Client{Origin: q.SlotOrigin, Space: here}
 	}
 	origin := here
 	for n := 1; r.withOrigin(origin) != nil; n++ {

@@ -39,7 +39,7 @@ type Store interface {
 
 // Client is one DHCP client of a name.
 type Client struct {
-	Origin string // the space from which the identity is derived; it never changes
+	Origin string // the space or [leases.SlotOrigin] from which the identity is derived; it never changes
 	Space  string // the space of the network that used the client last
 	// Detached means that this network was removed or has another client now, so Space says only on which link it was.
 	Detached bool `json:",omitempty"`

@@ -1,0 +1,76 @@
+package ipam
+
+import (
+	"net/netip"
+	"sync"
+
+	"github.com/weftnet/weft/ipam/leases"
+	"github.com/weftnet/weft/ipam/options"
+)
+
+// The tasks of one slot of a swarm's service are one DHCP client on all nodes, so the server gives them one address.
+
+// secondSuffix is appended to a slot's name for a task that starts while the previous one runs.
+const secondSuffix = "-2"
+
+// forSlot reports whether a request is for a swarm's task, under one of its slot's two names.
+func (r addressRequest) forSlot() bool { return r.name != "" && task.MatchString(r.container) }
+
+// useNextName gives up a request's name, because somebody else has that DHCP client or its address. A task continues
+// with its slot's second name, and any other request without a name.
+func (r *addressRequest) useNextName() {
+	r.former = netip.Addr{}
+	if r.forSlot() && r.name == stableName(r.container) {
+		r.name += secondSuffix
+		return
+	}
+	r.name = ""
+}
+
+// slotOrigin returns the origin of the client that a request shares with other nodes, or "" if it has none; p.mu is
+// held.
+func (p *pool) slotOrigin(r addressRequest) string {
+	if !r.forSlot() || p.Options.DHCPOptionsFor(stableName(r.container)).ByHostDUID() {
+		return ""
+	}
+	return leases.SlotOrigin(p.Prefix)
+}
+
+// maxSlotClientIDs limits the entries of slotClientIDs.
+const maxSlotClientIDs = 4096
+
+// slotClientIDs passes the endpoint option client_id from a task to the next one of its slot. The engine sends the
+// option only after the address is leased, and by then the server may have another address for that identifier.
+type slotClientIDs struct {
+	mu   sync.Mutex
+	next map[slotInSubnet]options.DHCPOptions
+}
+
+type slotInSubnet struct {
+	name   string
+	subnet netip.Prefix
+}
+
+// put notes the options of an endpoint, if its container is a task.
+func (s *slotClientIDs) put(subnet netip.Prefix, container string, o options.DHCPOptions) {
+	if !task.MatchString(container) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.next == nil || len(s.next) >= maxSlotClientIDs {
+		s.next = map[slotInSubnet]options.DHCPOptions{}
+	}
+	s.next[slotInSubnet{stableName(container), subnet}] = o.OnlyClientID()
+}
+
+// take returns the client identifier of a slot's previous task. It does so only once, because the service may have
+// lost the option.
+func (s *slotClientIDs) take(subnet netip.Prefix, name string) options.DHCPOptions {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	key := slotInSubnet{name, subnet}
+	o := s.next[key]
+	delete(s.next, key)
+	return o
+}

@@ -1,0 +1,43 @@
+package ipam
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+)
+
+func TestForgottenPoolReleasesNoLeaseOfSlot(t *testing.T) {
+	for _, o := range []map[string]string{nil, {"keep": "0s"}} {
+		l := newDHCPHost(t, o)
+		l.startContainer(taskName(1), "", firstLeased)
+		l.reboot(time.Minute, nil)
+		l.ReleaseForgottenPool(t.Context(), leasedPool, nil)
+		if pools := len(l.poolsWhere(every)); l.server.released != 0 || pools != 0 {
+			t.Errorf("options %v: %d leases were released, and %d pools are left", o, l.server.released, pools)
+		}
+	}
+}
+
+func TestForgottenRangeLeavesOtherNetworkAlone(t *testing.T) {
+	h := newFrozenHost(t)
+	subnet := netip.MustParsePrefix("10.1.0.0/24")
+	local := h.do("pool local 10.1.0.0/24 sub 10.1.0.64/26")
+	swarm := h.do("pool local 10.1.0.0/24 sub 10.1.0.128/26")
+	h.hold(subnet.String(), "local", swarmID)
+	if id := h.SolePool("", subnet); id != "" {
+		t.Errorf("two networks have the sole pool %s", id)
+	}
+	stays := netip.MustParsePrefix(h.do("addr " + local + " for db")).Addr()
+	slot := netip.MustParsePrefix(h.do("addr " + swarm + " for " + taskName(1))).Addr()
+	auxiliary := netip.MustParsePrefix(h.do("addr " + swarm + " 10.1.0.100")).Addr()
+	if id := h.PoolOfAddress("", subnet, auxiliary); id != swarm {
+		t.Errorf("an address in the other range has pool %q, want %s", id, swarm)
+	}
+	h.ReleaseForgottenPool(t.Context(), swarm, []netip.Addr{auxiliary})
+	h.ReleaseForgottenPool(t.Context(), local, nil) // one range is too few for two networks
+	for a, want := range map[netip.Addr]bool{stays: true, slot: false, auxiliary: false} {
+		if got := h.Tenant("").HasAddress(subnet, a); got != want {
+			t.Errorf("%s is assigned: %t, want %t", a, got, want)
+		}
+	}
+}
