@@ -24,7 +24,7 @@ func main() {
 func run(args []string, out io.Writer) error {
 	if len(args) == 0 {
 		return errors.New("usage: probe init|boot-id|apart|serve|dial|stream|silence|flow|send|rounds|calls|carry|ping|beat|hear|shout|ask|knock|forge|" +
-			"sniff|advertise|facts|free|site|get|mdns|upnp|emit|overhear")
+			"sniff|advertise|facts|free|site|get|mdns|upnp|emit|overhear|graceful")
 	}
 	switch cmd, args := args[0], args[1:]; cmd {
 	case "init":
@@ -35,6 +35,8 @@ func run(args []string, out io.Writer) error {
 		return runApart(args)
 	case "serve":
 		return serve(args)
+	case "graceful":
+		return graceful(args)
 	case "dial":
 		return dial(args, out)
 	case "stream":
