@@ -48,6 +48,7 @@ func (n *network) advertised(e record.Endpoint, queriesTasks bool) cluster.Endpo
 	// The engine lists a task once it has started and is healthy.
 	if t, ok := n.tasks[e.ID]; ok || !queriesTasks {
 		o.Service, o.Shared, o.Own, o.Affinity = t.Service, e.Service.Shared, n.ownAddress(e), e.Service.Affinity
+		o.Draining = n.draining[e.ID]
 	}
 	o.Names, o.Groups = cluster.NamesOf(n.tasks[e.ID].Names), e.Groups
 	if e.ID == n.rec.Host.ID {

@@ -21,10 +21,13 @@ type Task struct {
 	Container string   `json:",omitempty"`
 	Network   string   `json:",omitempty"`
 	Names     []string `json:",omitempty"` // the container's names, its own name first
+	// ID is the task's ID in the swarm. It is not saved.
+	ID string `json:"-"`
 }
 
 func (t Task) same(o Task) bool {
-	return t.Service == o.Service && t.Slot == o.Slot && t.Container == o.Container && t.Network == o.Network && slices.Equal(t.Names, o.Names)
+	return t.ID == o.ID && t.Service == o.Service && t.Slot == o.Slot && t.Container == o.Container && t.Network == o.Network &&
+		slices.Equal(t.Names, o.Names)
 }
 
 // engineQuery returns the function that queries the engine for tasks or container names, or nil if there is none.

@@ -24,6 +24,7 @@ type network struct {
 	conflicts     []cluster.Conflict
 	conflictSince map[cluster.Conflict]time.Time // when each conflict began, including those not reported yet
 	tasks         map[string]Task                // the tasks that the engine lists, by endpoint ID
+	draining      map[string]bool                // the tasks that the swarm is about to stop, by endpoint ID
 	poll          listing.Schedule
 	// fullUpdateTime is the duration of the network's last full update. fullUpdateDue means that incremental updates
 	// have followed, so another full update is due.

@@ -47,6 +47,8 @@ type Endpoint struct {
 	Own     netip.Addr `json:"own,omitzero"`
 	// Affinity keeps all connections of a client with one container of the service.
 	Affinity bool `json:"affinity,omitempty"`
+	// Draining means that the container is about to stop. It keeps its connections, and others get the new ones.
+	Draining bool `json:"draining,omitempty"`
 	// Ports are the ports that the container publishes on all hosts.
 	Ports []Port `json:"ports,omitempty"`
 	// Names are the container's DNS names on the network. The container's own name comes first.
@@ -77,6 +79,6 @@ func (e Endpoint) ipv4() (a netip.Addr) {
 
 func (e Endpoint) same(o Endpoint) bool {
 	return e.MAC == o.MAC && e.Timestamp == o.Timestamp && slices.Equal(e.Addrs, o.Addrs) &&
-		e.Service == o.Service && e.Shared == o.Shared && e.Own == o.Own && e.Affinity == o.Affinity &&
+		e.Service == o.Service && e.Shared == o.Shared && e.Own == o.Own && e.Affinity == o.Affinity && e.Draining == o.Draining &&
 		slices.Equal(e.Ports, o.Ports) && slices.Equal(e.Names, o.Names) && slices.Equal(e.Groups, o.Groups)
 }

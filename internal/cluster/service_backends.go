@@ -66,7 +66,8 @@ func (v *View) serve(byAddr map[netip.Addr]candidate) {
 }
 
 // serving returns the containers that get new connections. Containers on unreachable hosts are the last resort: they
-// may still run, if only their plugin has stopped.
+// may still run, if only their plugin has stopped. Draining containers come before them: they accept connections until
+// they get their signal.
 func serving(v *View, s netip.Addr, service, shared, own []candidate) []candidate {
 	list, alone := service, false
 	if len(list) == 0 {
@@ -75,10 +76,8 @@ func serving(v *View, s netip.Addr, service, shared, own []candidate) []candidat
 	if len(list) == 0 {
 		list, alone = own, true
 	}
-	gone := func(c candidate) bool { return c.unheard || c.unreachable && !c.guessed }
-	if live := slices.DeleteFunc(slices.Clone(list), gone); len(live) > 0 {
-		list = live
-	}
+	list = avoid(list, func(c candidate) bool { return c.unheard || c.unreachable && !c.guessed })
+	list = avoid(list, func(c candidate) bool { return c.endpoint.Draining })
 	if !alone {
 		return list
 	}
@@ -96,4 +95,12 @@ func serving(v *View, s netip.Addr, service, shared, own []candidate) []candidat
 		}
 	}
 	return []candidate{last}
+}
+
+// avoid returns the list without the unwanted containers, or the whole list if no other would be left.
+func avoid(list []candidate, unwanted func(candidate) bool) []candidate {
+	if rest := slices.DeleteFunc(slices.Clone(list), unwanted); len(rest) > 0 {
+		return rest
+	}
+	return list
 }

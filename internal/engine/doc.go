@@ -5,5 +5,6 @@
 // background: calling the engine from within one of the engine's own calls can deadlock both. The one exception is
 // the bounded query for the names in an error.
 //
-// Entry points: [Chosen], [Query], [Engine.Process], [Services], [Names], [Inventory], [InventoryCache], [Roots].
+// Entry points: [Chosen], [Query], [Engine.Process], [Services], [WatchTasks], [Names], [Inventory],
+// [InventoryCache], [Roots].
 package engine

@@ -21,7 +21,8 @@ type Service struct {
 type Task struct {
 	Endpoint string // Endpoint is the ID of the task's endpoint.
 	Addr     netip.Addr
-	Slot     int // Slot is the task's number in the service, from 1, or 0 in a global service.
+	Slot     int    // Slot is the task's number in the service, from 1, or 0 in a global service.
+	ID       string // ID is the task's ID in the swarm.
 }
 
 // Services returns the services on a network, sorted by name. A node knows the services only of networks that it
@@ -45,7 +46,8 @@ func Services(ctx context.Context, socket, network string) (list []Service, err 
 		x.Addr, _ = netip.ParseAddr(s.VIP)
 		for _, t := range s.Tasks {
 			if a, err := netip.ParseAddr(t.EndpointIP); err == nil {
-				x.Tasks = append(x.Tasks, Task{t.EndpointID, a, slotOf(t.Name)})
+				slot, id := parseTaskName(t.Name)
+				x.Tasks = append(x.Tasks, Task{t.EndpointID, a, slot, id})
 			}
 		}
 		slices.SortFunc(x.Tasks, func(a, b Task) int { return a.Addr.Compare(b.Addr) })
@@ -55,16 +57,17 @@ func Services(ctx context.Context, socket, network string) (list []Service, err 
 	return list, nil
 }
 
-// slotOf returns the slot in a task name of the form SERVICE.SLOT.ID. Tasks of a global service have a node's ID
+// parseTaskName parses a task name of the form SERVICE.SLOT.ID. Tasks of a global service have a node's ID
 // instead of the slot.
-func slotOf(task string) int {
+func parseTaskName(task string) (slot int, id string) {
 	parts := strings.Split(task, ".")
 	if len(parts) < 3 {
-		return 0
+		return 0, ""
 	}
-	n, err := strconv.Atoi(parts[len(parts)-2])
-	if err != nil || n < 0 {
-		return 0
+	id = parts[len(parts)-1]
+	slot, err := strconv.Atoi(parts[len(parts)-2])
+	if err != nil || slot < 0 {
+		return 0, id
 	}
-	return n
+	return slot, id
 }

@@ -22,10 +22,10 @@ func TestServicesDecodesVIPsAndTasks(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []Service{
-		{"", netip.Addr{}, []Task{{"", netip.MustParseAddr("10.45.0.8"), 0}}},
-		{"direct", netip.Addr{}, []Task{{"", netip.MustParseAddr("10.45.0.7"), 1}}},
-		{"everywhere", netip.Addr{}, []Task{{"", netip.MustParseAddr("10.45.0.9"), 0}}},
-		{"web", netip.MustParseAddr("10.45.0.2"), []Task{{"b2", netip.MustParseAddr("10.45.0.3"), 1}, {"e7", netip.MustParseAddr("10.45.0.5"), 3}}},
+		{"", netip.Addr{}, []Task{{"", netip.MustParseAddr("10.45.0.8"), 0, ""}}},
+		{"direct", netip.Addr{}, []Task{{"", netip.MustParseAddr("10.45.0.7"), 1, "x"}}},
+		{"everywhere", netip.Addr{}, []Task{{"", netip.MustParseAddr("10.45.0.9"), 0, "x"}}},
+		{"web", netip.MustParseAddr("10.45.0.2"), []Task{{"b2", netip.MustParseAddr("10.45.0.3"), 1, "wl"}, {"e7", netip.MustParseAddr("10.45.0.5"), 3, "b3"}}},
 	}
 	if diff := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

@@ -205,7 +205,11 @@ func appendEndpoint(b []byte, e cluster.Endpoint) []byte {
 		b = appendAddr(b, a)
 	}
 	b = appendBool(appendAddr(appendAddr(appendAddr(b, e.Service), e.Shared), e.Own), e.Affinity)
-	return appendNames(appendNames(appendPorts(b, e.Ports), e.Names), e.Groups)
+	b = appendNames(appendNames(appendPorts(b, e.Ports), e.Names), e.Groups)
+	if e.Draining { // a missing last field reads as false
+		b = appendBool(b, true)
+	}
+	return b
 }
 
 func appendNames(b []byte, list []string) []byte {
@@ -438,6 +442,9 @@ func (r *reader) endpoint() (e cluster.Endpoint) {
 			e.Service, e.Shared, e.Own, e.Affinity = r.addr(), r.addr(), r.addr(), r.bool()
 		}
 		e.Ports, e.Names, e.Groups = r.ports(), r.names(), r.names()
+		if len(r.rest) > 0 {
+			e.Draining = r.bool()
+		}
 	})
 	return e
 }

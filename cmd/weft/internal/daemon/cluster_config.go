@@ -71,6 +71,7 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 	case !hasEngineSocket():
 	case s.scope == scopeGlobal:
 		c.Tasks = lookupTasks
+		c.WatchTasks = watchTasks
 	default:
 		c.Names = newNameLookup()
 	}
@@ -100,7 +101,11 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 			Table: t, Name: name, Bind: underlay, Port: port, Several: strings.Contains(s.underlay, ","),
 			Peers: j.Peers, Keys: j.Keys, Store: p.weft, Log: log,
 		}
-		if s.scope != scopeGlobal {
+		if s.scope == scopeGlobal {
+			g.Answer = func(_ context.Context, _ string, request []byte) []byte {
+				return p.cluster.ServeSwarmRequest(request)
+			}
+		} else {
 			g.Answer = func(ctx context.Context, host string, question []byte) []byte {
 				return p.ipam.Answer(ctx, host, question)
 			}

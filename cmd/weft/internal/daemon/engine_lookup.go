@@ -25,10 +25,15 @@ func lookupTasks(ctx context.Context, network string) (map[string]overlay.Task, 
 	all := map[string]overlay.Task{}
 	for _, s := range services {
 		for _, t := range s.Tasks {
-			all[t.Endpoint] = overlay.Task{Service: s.Addr, Slot: t.Slot}
+			all[t.Endpoint] = overlay.Task{Service: s.Addr, Slot: t.Slot, ID: t.ID}
 		}
 	}
 	return all, err
+}
+
+// watchTasks follows Docker's events for tasks that become healthy or are about to stop.
+func watchTasks(ctx context.Context, healthy func(), stopping func(tasks []string)) error {
+	return engine.WatchTasks(ctx, engineSocket, healthy, stopping)
 }
 
 // newNameLookup returns a function that queries Docker for the names of the containers on a network.
