@@ -113,6 +113,13 @@ func (i *IPAM) Answer(ctx context.Context, from string, request []byte) []byte {
 	return i.divided.Answer(ctx, from, request)
 }
 
+// HandOverBlocks gives this host's blocks of all divided spaces to other hosts, before it leaves the cluster. It fails if
+// a network still uses such a space.
+func (i *IPAM) HandOverBlocks(ctx context.Context) error { return i.divided.HandOverAll(ctx) }
+
+// ForgetBlocks deletes the records of all divided spaces, after this host has left the cluster.
+func (i *IPAM) ForgetBlocks(ctx context.Context) error { return i.divided.ForgetAll(ctx) }
+
 // anyPool is the only subnet that the engine does not compare with the host's routes. If the user gave no subnet and
 // the returned subnet overlaps a route, the engine repeats the request forever. The subnet of the host's own LAN always
 // overlaps a route. The driver learns the subnet from the gateway's mask.

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/weftnet/weft/internal/supervise"
@@ -38,10 +36,7 @@ func (s *Host) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		s.mu.Lock()
-		all := slices.Collect(maps.Values(s.ledgers))
-		s.mu.Unlock()
-		for _, l := range all {
+		for _, l := range s.allLedgers() {
 			err := l.compareWithNew(ctx)
 			if !only {
 				err = cmp.Or(err, l.maintain(ctx, due))
@@ -74,6 +69,9 @@ func (l *Ledger) logOnce(err error) {
 // After this host has left the network, it stops once it has handed over its blocks or knows that no host needs them. A
 // host that needs them later will request them.
 func (l *Ledger) maintain(ctx context.Context, due bool) error {
+	if l.Map().Origin == "" {
+		return nil
+	}
 	hosts, _, err := l.in.Peers.Hosts()
 	if err != nil {
 		return err
@@ -84,7 +82,7 @@ func (l *Ledger) maintain(ctx context.Context, due bool) error {
 	l.news = false
 	l.mu.Unlock()
 	switch {
-	case h.Map.Origin == "", h.Left && !news && (!due || knowsAll || h.over(l.host)):
+	case h.Left && !news && (!due || knowsAll || h.over(l.host)):
 		return nil
 	case h.Left && len(h.Map.Of(l.host)) > 0:
 		err := l.handOver(ctx)

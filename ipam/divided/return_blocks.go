@@ -59,17 +59,21 @@ func (l *Ledger) handOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = l.change(ctx, func(h *ledgerRecord) (err error) {
+	if err := l.giveAll(ctx, to, hosts[to]); err != nil {
+		return err
+	}
+	_, err = l.askHost(ctx, to, request{Map: new(l.Map())})
+	return err
+}
+
+// giveAll records that all blocks of a network that this host has left belong to the host with this ID and name.
+func (l *Ledger) giveAll(ctx context.Context, to, name string) error {
+	return l.change(ctx, func(h *ledgerRecord) (err error) {
 		for _, r := range h.Map.Of(l.host) {
 			if h.Left && err == nil { // this host may have rejoined the network meanwhile
-				h.Map, err = h.Map.Give(l.host, to, hosts[to], r)
+				h.Map, err = h.Map.Give(l.host, to, name, r)
 			}
 		}
 		return err
 	})
-	if err == nil {
-		m := l.state().Map
-		_, err = l.askHost(ctx, to, request{Map: &m})
-	}
-	return err
 }
