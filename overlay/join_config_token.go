@@ -111,37 +111,42 @@ func ParsePeers(s string) (peers []string, err error) {
 const maxTokenPeers = 4
 
 // Token returns the join token for the setting JOIN of another host. If this host has no cluster key yet, Token
-// generates one. port is the gossip port.
+// generates one. The token names this host, and others that are reachable now. port is the gossip port.
 func (c *Cluster) Token(ctx context.Context, port uint16) (string, error) {
 	list, addrs, _, err := c.underlays(ctx)
 	if err != nil {
 		return "", fmt.Errorf("find the underlay: %w", err)
 	}
+	var keys [][]byte
 	err = c.updateJoin(ctx, func(j JoinConfig) (JoinConfig, error) {
 		if len(j.Keys) > 0 {
+			keys = j.Keys[:1]
 			return j, nil
 		}
 		if len(j.Peers) > 0 {
 			return j, errors.New("this host has PEERS without a SECRET; set one SECRET on all hosts first")
 		}
-		j.Keys = [][]byte{newKey(cluster.KeyLen)}
+		keys = [][]byte{newKey(cluster.KeyLen)}
+		j.Keys = keys
 		return j, nil
 	})
 	if err != nil {
 		return "", err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	var live []string
+	if m := c.membership(); m != nil {
+		live = m.LivePeers()
+	}
 	var peers []string
 	for _, a := range append([]netip.Addr{list[0].Addr}, addrs...) { // the joining host may reach only one of this host's addresses
 		if p := netip.AddrPortFrom(a, port).String(); !slices.Contains(peers, p) {
 			peers = append(peers, p)
 		}
 	}
-	for _, p := range c.join.Peers {
+	for _, p := range live {
 		if len(peers) < maxTokenPeers && !slices.Contains(peers, p) {
 			peers = append(peers, p)
 		}
 	}
-	return JoinConfig{Keys: c.join.Keys[:1], Peers: peers}.String(), nil
+	return JoinConfig{Keys: keys, Peers: peers}.String(), nil
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
+const noTransport = "this host does not talk to other hosts yet; see weft status peers"
+
 // Survey asks the other hosts for their settings of a network, which this host need not have.
 func (c *Cluster) Survey(ctx context.Context, vni uint32) cluster.Survey {
 	_, join := c.requester()
@@ -19,7 +21,7 @@ func (c *Cluster) Survey(ctx context.Context, vni uint32) cluster.Survey {
 	}
 	transport := c.running(ctx)
 	if transport == nil {
-		s.Incomplete = "this host does not talk to other hosts yet; see weft status peers"
+		s.Incomplete = noTransport
 		return s
 	}
 	// A host that connects during the query is not asked, so look for missing hosts first.
@@ -51,6 +53,6 @@ func missingHost(transport Transport) string {
 	if len(missing) == 0 {
 		return ""
 	}
-	remedy := cmp.Or(members.Stranger(missing[0]), "start it, or see weft status peers")
+	remedy := cmp.Or(members.Stranger(missing[0]), "start it, or, if it will not return, run weft cluster forget "+missing[0])
 	return fmt.Sprintf("host %s does not answer: %s", missing[0], remedy)
 }

@@ -42,7 +42,14 @@ func (c *Cluster) runTransport(ctx context.Context) error {
 		addr, join, transport := c.underlay, c.join, c.transport
 		c.mu.Unlock()
 		switch {
-		case !addr.IsValid(), !c.c.Ready(join):
+		case !c.c.Ready(join): // this host is in no cluster, or has just left it
+			stop()
+			running, ended = netip.Addr{}, nil
+			c.mu.Lock()
+			c.transport = nil
+			c.mu.Unlock()
+			continue
+		case !addr.IsValid():
 			continue
 		case addr == running:
 			if j, ok := transport.(updater); ok {

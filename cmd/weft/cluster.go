@@ -23,7 +23,9 @@ func (p program) cluster() *cobra.Command {
 	newID.RunE = func(c *cobra.Command, _ []string) error {
 		return p.postAndPrint(c.Context(), find, admin.PathNewID, struct{}{})
 	}
-	c := commandGroup("cluster", "Join hosts, forget one, or give this one a new ID", token, p.clusterJoin(), forget, newID)
+	leave := &cobra.Command{Use: "leave", Short: "Take this host out of its cluster", Long: clusterLeaveHelp, Args: argCount(0, 0)}
+	leave.RunE = func(c *cobra.Command, _ []string) error { return p.leaveCluster(c.Context(), find) }
+	c := commandGroup("cluster", "Join or leave a cluster, forget a host, or take a new ID", token, p.clusterJoin(), leave, forget, newID)
 	find = p.socketFlags(c.PersistentFlags())
 	return c
 }

@@ -12,11 +12,14 @@ import (
 // dryRunFlag adds --dry-run to a command. Call the result for the runner of the command's steps.
 func (p program) dryRunFlag(c *cobra.Command) func() steps.Runner {
 	dryRun := c.Flags().Bool("dry-run", false, "show the commands, and change nothing")
-	return func() steps.Runner {
-		p.allowUndo()
-		signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // A lost terminal or pipe must not stop a change halfway.
-		return steps.Runner{Out: p.out, DryRun: *dryRun}
-	}
+	return func() steps.Runner { return p.stepRunner(*dryRun) }
+}
+
+// stepRunner returns the runner of a command's steps.
+func (p program) stepRunner(dryRun bool) steps.Runner {
+	p.allowUndo()
+	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // A lost terminal or pipe must not stop a change halfway.
+	return steps.Runner{Out: p.out, DryRun: dryRun}
 }
 
 // dockerClient returns Docker's client, directed at the engine that this command uses.

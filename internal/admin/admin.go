@@ -28,6 +28,7 @@ const (
 	PathNewID   = "/v1/cluster/new-id"
 	PathToken   = "/v1/cluster/token"
 	PathForget  = "/v1/cluster/forget"
+	PathLeave   = "/v1/cluster/leave"
 	PathHistory = "/v1/history"
 	PathTrial   = "/v1/trial"
 	PathRestore = "/v1/network/restore"

@@ -10,4 +10,5 @@ import (
 func TestJSONFormatsStayCompatible(t *testing.T) {
 	compattest.Stored(t, "peer", pastPeer{})
 	compattest.Stored(t, "member", meta{})
+	compattest.Stored(t, "seed", retiredSeed{})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// A forgotten host is neither dialed nor reported as missing, although other hosts still report it. If it returns, it
-// is an ordinary member.
+// A forgotten host is not reported as missing, although a seed names it and other hosts still report it. If it returns,
+// it is an ordinary member.
 func TestForgottenHostIsNotMissedAndCanRejoin(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, w *wires) {
@@ -29,7 +29,7 @@ func TestForgottenHostIsNotMissedAndCanRejoin(t *testing.T) {
 		within(t, 10*time.Second, "all know all", func() bool { return a.sees(5, b, 1) && a.sees(5, dead, 2) && b.sees(5, dead, 2) })
 		refused := func(host, reason string) {
 			t.Helper()
-			if err := a.Forget(t.Context(), host); err == nil || !strings.Contains(err.Error(), reason) {
+			if _, err := a.Forget(t.Context(), host); err == nil || !strings.Contains(err.Error(), reason) {
 				t.Errorf("forget %s: %v, want %q", host, err, reason)
 			}
 		}
@@ -52,12 +52,8 @@ func TestForgottenHostIsNotMissedAndCanRejoin(t *testing.T) {
 			defer a.mu.Unlock()
 			return len(a.seeds[dead.addr.String()].addrs) > 0
 		})
-		refused("host-2", "PEERS")
-		a.mu.Lock()
-		clear(a.seeds)
-		a.mu.Unlock()
 
-		if err := a.Forget(t.Context(), "host-2"); err != nil {
+		if _, err := a.Forget(t.Context(), "host-2"); err != nil {
 			t.Fatal(err)
 		}
 		a.hearAll(t, b)
@@ -88,7 +84,7 @@ func TestForgetFindsUnsavedMemberByAddress(t *testing.T) {
 		t.Fatalf("accepted: %t, error %v", fresh, err)
 	}
 	g.table.Unreachable(p.Host)
-	if err := g.Forget(t.Context(), p.VTEP.String()); err != nil || g.table.Knows(p.Host) {
+	if _, err := g.Forget(t.Context(), p.VTEP.String()); err != nil || g.table.Knows(p.Host) {
 		t.Errorf("known: %t, error %v", g.table.Knows(p.Host), err)
 	}
 }

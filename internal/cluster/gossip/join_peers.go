@@ -26,13 +26,22 @@ const (
 
 // seed is a configured peer.
 type seed struct {
+	text  string // the peer as it is configured
 	host  string // the peer's name or address
 	port  uint16
 	addrs []netip.AddrPort
 	at    time.Time // when addrs was resolved
 	// failed is why the last lookup failed.
 	failed string
+
+	retired bool
+	saved   *retiredSeed // the seed's record; nil if it has none
+	// foreign is the address of a retired seed at which a host of another cluster answers. It is not tried again.
+	foreign netip.AddrPort
 }
+
+// isCalled reports whether the seed is configured as host, with or without its port.
+func (s *seed) isCalled(host string) bool { return host == s.text || host == s.host }
 
 // AddPeers adds hosts to join, in the format of Config.Peers.
 func (g *Gossip) AddPeers(addrs ...string) {
@@ -42,7 +51,7 @@ func (g *Gossip) AddPeers(addrs ...string) {
 		if g.seeds[text] != nil || text == "" || len(g.seeds) >= maxPeers {
 			continue
 		}
-		s := &seed{host: text, port: g.bind.Port()}
+		s := &seed{text: text, host: text, port: g.bind.Port()}
 		if host, port, err := net.SplitHostPort(text); err == nil {
 			n, err := strconv.ParseUint(port, 10, 16)
 			if err != nil {
@@ -122,7 +131,10 @@ func (g *Gossip) joinSome(ctx context.Context, list *memberlist.Memberlist) {
 	}
 	wg.Wait()
 	g.missing()
-	if alone && len(try) > 0 && !g.joined() && ctx.Err() == nil && g.shouldLog("alone") {
+	if !alone || len(try) == 0 || g.joined() || ctx.Err() != nil {
+		return
+	}
+	if _, expected, _ := g.Hosts(); len(expected) > 0 && g.shouldLog("alone") {
 		g.log.Warnf("no other host answers at port %d, tcp and udp; retrying", g.bind.Port())
 	}
 }
@@ -186,6 +198,28 @@ func (g *Gossip) memberAddrs() map[netip.AddrPort]bool {
 	return list
 }
 
+// LivePeers returns other members that a new host can join, in the format of Config.Peers. Seeds come first, because a
+// name may outlast an address.
+func (g *Gossip) LivePeers() (peers []string) {
+	live := g.memberAddrs()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for a := range g.own() {
+		delete(live, a)
+	}
+	for _, text := range slices.Sorted(maps.Keys(g.seeds)) {
+		addrs := g.seeds[text].addrs
+		if i := slices.IndexFunc(addrs, func(a netip.AddrPort) bool { return live[a] }); i >= 0 {
+			peers = append(peers, text)
+			delete(live, addrs[i])
+		}
+	}
+	for _, a := range slices.SortedFunc(maps.Keys(live), netip.AddrPort.Compare) {
+		peers = append(peers, a.String())
+	}
+	return peers
+}
+
 func addrOf(n memberlist.Node) netip.AddrPort {
 	a, _ := netip.AddrFromSlice(n.Addr)
 	return netip.AddrPortFrom(a.Unmap(), n.Port)
@@ -194,7 +228,7 @@ func addrOf(n memberlist.Node) netip.AddrPort {
 // resolve looks up the names of peers whose addresses are not all members.
 func (g *Gossip) resolve(ctx context.Context, there map[netip.AddrPort]bool) map[netip.AddrPort]bool {
 	g.mu.Lock()
-	seeds := slices.Collect(maps.Values(g.seeds)) // only this goroutine modifies the seeds
+	seeds := slices.Collect(maps.Values(g.seeds)) // only this goroutine modifies the seeds' addresses
 	g.mu.Unlock()
 	var wg sync.WaitGroup
 	for _, s := range seeds {
@@ -229,7 +263,9 @@ func (g *Gossip) resolve(ctx context.Context, there map[netip.AddrPort]bool) map
 	list := map[netip.AddrPort]bool{}
 	for _, s := range seeds {
 		for _, a := range s.addrs {
-			list[a] = true
+			if a != s.foreign {
+				list[a] = true
+			}
 		}
 	}
 	return list

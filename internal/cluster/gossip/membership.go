@@ -158,6 +158,9 @@ func (g delegate) NotifyJoin(n *memberlist.Node) {
 		}
 		g.news = append(g.news, fmt.Sprintf("host %s, %s, is heard", m.Name, n.Addr))
 	}
+	if g.seedSource == FromToken {
+		g.retireSeeds(func(*seed) bool { return true })
+	}
 	p.nodes = append(p.nodes, *n)
 	p.came[n.Name] = time.Now()
 	p.name, p.passes, p.changes, p.answers, p.acceptsConns, p.nat, p.also, p.dirty = m.Name, m.Passes, m.Changes, m.Answers, m.Lines, m.NAT, m.Also, true
@@ -196,8 +199,13 @@ func (g delegate) NotifyLeave(n *memberlist.Node) {
 		return
 	}
 	p.acks, p.answer, p.want, p.echo, p.useStream, p.via = nil, 0, nil, nil, false, ""
-	g.news = append(g.news, fmt.Sprintf("host %s, %s, is unreachable; its containers may still run", m.Name, n.Addr))
-	g.table.Unreachable(m.Host)
+	if p.isDeparting() {
+		g.news = append(g.news, fmt.Sprintf("host %s, %s, has left the cluster", m.Name, n.Addr))
+		g.drop(m.Host)
+	} else {
+		g.news = append(g.news, fmt.Sprintf("host %s, %s, is unreachable; its containers may still run", m.Name, n.Addr))
+		g.table.Unreachable(m.Host)
+	}
 	supervise.Wake(g.wake)
 	for q := range g.queries {
 		q.leave(m.Host)

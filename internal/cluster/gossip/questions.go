@@ -20,7 +20,7 @@ import (
 )
 
 // wireRequest is the first byte of a request and of its response. Each travels on its own stream, and only to hosts
-// whose metadata has Answers. The value is far from [wireVersion], which grows.
+// whose metadata has Answers, except for departures. The value is far from [wireVersion], which grows.
 const wireRequest = 0x80
 
 // wireTo is the first byte of a request that begins with its receiver's ID. Two sites may use the same private subnet,
@@ -96,7 +96,7 @@ func (g *Gossip) Hosts() (names map[string]string, missing []string, err error) 
 		}
 	}
 	for text, s := range g.seeds {
-		if !slices.ContainsFunc(s.addrs, func(a netip.AddrPort) bool { return there[a] || g.at(a) != "" }) {
+		if !s.retired && !slices.ContainsFunc(s.addrs, func(a netip.AddrPort) bool { return there[a] || g.at(a) != "" }) {
 			absent[text] = true
 		}
 	}
@@ -121,7 +121,7 @@ func (g *Gossip) Stranger(missing string) string {
 		}
 	}
 	for _, peer := range about {
-		if t := g.warnings[peer]; t != nil && t.Reason == otherPassword && time.Since(t.last) < warningAge {
+		if g.hasOtherPassword(peer) {
 			return otherPassword + "; " + samePassword
 		}
 	}
@@ -212,7 +212,7 @@ func (g *Gossip) handleRequest(b []byte) {
 		}
 		return
 	}
-	if g.answer == nil || g.ended || !p.asks.take(time.Now()) {
+	if g.answer == nil && !isDeparture(body) || g.ended || !p.asks.take(time.Now()) {
 		return
 	}
 	select {
@@ -232,7 +232,7 @@ func (g *Gossip) serveRequests(ctx context.Context, list *memberlist.Memberlist)
 			return nil
 		case q := <-g.heard:
 			all.Go(func() {
-				if answer := g.answer(ctx, q.from, q.body); answer != nil && len(answer) <= maxBody {
+				if answer := g.respond(ctx, q); answer != nil && len(answer) <= maxBody {
 					_ = list.SendReliable(&q.to, encodeRequest(g.id, q.number, true, answer)) // on failure, the requester retries
 				}
 				g.mu.Lock()
@@ -243,4 +243,12 @@ func (g *Gossip) serveRequests(ctx context.Context, list *memberlist.Memberlist)
 			})
 		}
 	}
+}
+
+// respond returns the response to a request, or nil if there is none.
+func (g *Gossip) respond(ctx context.Context, q incomingRequest) []byte {
+	if isDeparture(q.body) {
+		return g.handleDeparture(ctx, q.body)
+	}
+	return g.answer(ctx, q.from, q.body)
 }

@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -11,7 +10,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
@@ -49,7 +47,7 @@ func fingerprint(key []byte) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// load reads the former peers.
+// load reads the former peers and the retired seeds.
 func (g *Gossip) load(ctx context.Context) error {
 	if g.store == nil {
 		return nil
@@ -79,14 +77,19 @@ func (g *Gossip) load(ctx context.Context) error {
 	for _, id := range gone {
 		g.forget(ctx, id)
 	}
-	return nil
+	return g.loadSeeds(ctx)
+}
+
+// isThisCluster reports whether a record with this key fingerprint may be of the present cluster.
+func (g *Gossip) isThisCluster(saved string) bool {
+	return saved == "" || slices.ContainsFunc(g.ring.GetKeys(), func(key []byte) bool { return fingerprint(key) == saved })
 }
 
 // changedCluster reports whether this host has moved to another cluster: its settings name none of its former peers,
 // and it no longer has a password that it used with them; mu is held.
 func (g *Gossip) changedCluster() bool {
 	for _, k := range g.former {
-		if k.Key == "" || slices.ContainsFunc(g.ring.GetKeys(), func(key []byte) bool { return fingerprint(key) == k.Key }) {
+		if g.isThisCluster(k.Key) {
 			return false
 		}
 		for _, s := range g.seeds {
@@ -98,14 +101,16 @@ func (g *Gossip) changedCluster() bool {
 	return len(g.seeds) > 0
 }
 
-// remember saves the current members, and deletes the records of hosts that were absent for long. A host that is alone
-// deletes no records, because its clock may be wrong.
+// remember saves the current members and retires their seeds. It deletes the records of hosts that were absent for long,
+// unless this host is alone, because its clock may be wrong.
 func (g *Gossip) remember(ctx context.Context) {
+	g.saving.Lock()
+	defer g.saving.Unlock()
 	now, key := time.Now(), fingerprint(g.ring.GetPrimaryKey())
 	alone, changed, gone := true, map[string]pastPeer{}, []string{}
 	g.mu.Lock()
 	for id, p := range g.peers {
-		if len(p.nodes) == 0 {
+		if len(p.nodes) == 0 || p.isDeparting() {
 			continue
 		}
 		alone = false
@@ -115,6 +120,7 @@ func (g *Gossip) remember(ctx context.Context) {
 			g.former[id] = changed[id]
 		}
 	}
+	g.retireKnownSeeds()
 	oldest := slices.SortedFunc(maps.Keys(g.former), func(a, b string) int { return g.former[a].Seen.Compare(g.former[b].Seen) })
 	for _, id := range oldest {
 		if !alone && !g.isMember(id) && (len(g.former) > maxPeers || now.Sub(g.former[id].Seen) > peerAge) {
@@ -124,66 +130,38 @@ func (g *Gossip) remember(ctx context.Context) {
 	}
 	g.mu.Unlock()
 	for id, k := range changed {
-		if err := g.save(ctx, id, &k); err != nil && ctx.Err() == nil && g.shouldLog("save") {
-			g.log.Warnf("%v", err)
+		if err := g.save(ctx, id, &k); err != nil {
+			g.logSaveError(ctx, err)
 		}
+	}
+	if err := g.saveSeeds(ctx); err != nil {
+		g.logSaveError(ctx, err)
 	}
 	for _, id := range gone {
 		g.forget(ctx, id)
 	}
 }
 
-// Forget removes a host that will not return, given its name, ID or address. This host then neither tries to join it
-// nor reports it as missing.
-func (g *Gossip) Forget(ctx context.Context, host string) error {
-	ids, err := g.forgettable(host)
-	if err != nil {
-		return err
+func (g *Gossip) logSaveError(ctx context.Context, err error) {
+	if ctx.Err() == nil && g.shouldLog("save") {
+		g.log.Warnf("%v", err)
 	}
-	for _, id := range ids {
-		g.forget(ctx, id)
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, id := range ids {
-		delete(g.former, id) // if the host has rejoined meanwhile, remember saves it again
-		if !g.isMember(id) {
-			delete(g.peers, id)
-			g.table.Forget(id)
+}
+
+// DeletePeers deletes all records of other hosts. No transport may run on the store.
+func DeletePeers(ctx context.Context, s peerStore) error {
+	for _, prefix := range []string{seedPrefix, peerPrefix} {
+		records, err := s.List(ctx, prefix)
+		if err != nil {
+			return fmt.Errorf("list peers: %w", err)
+		}
+		for _, r := range records {
+			if err := s.Delete(ctx, r.Key); err != nil {
+				return fmt.Errorf("delete peer: %w", err)
+			}
 		}
 	}
 	return nil
-}
-
-// forgettable returns the IDs that match a name, ID or address. It returns an error if there is none, or if the host
-// is still a member or a configured peer.
-func (g *Gossip) forgettable(host string) (ids []string, err error) {
-	_, missing, _ := g.Hosts()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for id, k := range g.former {
-		if host == id || host == k.Name || host == k.Addr.Addr().String() {
-			ids = append(ids, id)
-		}
-	}
-	for _, h := range g.table.Peers() {
-		if (host == h.ID || host == h.Name || host == h.VTEP.String()) && !slices.Contains(ids, h.ID) {
-			ids = append(ids, h.ID)
-		}
-	}
-	if slices.ContainsFunc(ids, g.isMember) {
-		return nil, fmt.Errorf("forget %s: it is reachable from this host; stop weft there, or have it join another cluster, and try again", host)
-	}
-	for text, s := range g.seeds {
-		if host == text || host == s.host || slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(s.addrs, g.former[id].Addr) }) {
-			const how = "weft set PEERS=… (for the service: /etc/default/weft)"
-			return nil, fmt.Errorf("forget %s: the setting PEERS or JOIN of this host has %s; remove it there first: %s", host, text, how)
-		}
-	}
-	if len(ids) == 0 {
-		return nil, fmt.Errorf("forget %s: no such host; those that are missing: %s", host, cmp.Or(strings.Join(missing, ", "), "none"))
-	}
-	return ids, nil
 }
 
 func (g *Gossip) save(ctx context.Context, id string, k *pastPeer) error {

@@ -53,6 +53,8 @@ type peer struct {
 	answers bool // true if the peer serves requests
 	asks    budget
 
+	departed time.Time // when a member said that the peer is gone for good
+
 	direct time.Time // when the peer last replied to a direct probe
 	near   time.Time // when the peer last replied to a probe at its own address, without a NAT connection
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -62,6 +63,12 @@ func (g *Gossip) missing() {
 		}
 	}
 	for text, s := range g.seeds {
+		if g.isVacant(s) {
+			g.dropSeedWarning(s)
+			g.markForeign(s)
+			continue
+		}
+		s.foreign = netip.AddrPort{}
 		id := ""
 		reason, remedy := "its name cannot be looked up", "correct the name in PEERS, or this host's DNS"
 		if s.failed != "" {
@@ -76,9 +83,9 @@ func (g *Gossip) missing() {
 				break
 			}
 			reason = fmt.Sprintf("it does not answer at %s, tcp and udp", a)
-			remedy = "start weft there, and open the port on both hosts"
+			remedy = "start weft there, and open the port on both hosts; if it will not return: weft cluster forget " + s.host
 			id = cmp.Or(id, g.at(a))
-			if t := g.warnings[a.Addr().String()]; t != nil && t.Reason == otherPassword && time.Since(t.last) < warningAge {
+			if g.hasOtherPassword(a.Addr().String()) {
 				reason, remedy = otherPassword, samePassword
 				break
 			}
@@ -89,6 +96,28 @@ func (g *Gossip) missing() {
 		}
 		g.warnLocked(cluster.Trouble{Peer: text, ID: id, Reason: reason, Remedy: remedy, Seed: true})
 	}
+}
+
+// markForeign notes whether a host of another cluster answers at a vacant seed; mu is held.
+func (g *Gossip) markForeign(s *seed) {
+	for _, a := range s.addrs {
+		if g.hasOtherPassword(a.Addr().String()) {
+			s.foreign = a
+		}
+	}
+}
+
+// dropSeedWarning removes the warning that a seed does not answer; mu is held.
+func (g *Gossip) dropSeedWarning(s *seed) {
+	if t := g.warnings[s.text]; t != nil && t.Seed {
+		delete(g.warnings, s.text)
+	}
+}
+
+// hasOtherPassword reports whether a peer has recently shown another password; mu is held.
+func (g *Gossip) hasOtherPassword(peer string) bool {
+	t := g.warnings[peer]
+	return t != nil && t.Reason == otherPassword && time.Since(t.last) < warningAge
 }
 
 // refuse reports a rejected advertisement.

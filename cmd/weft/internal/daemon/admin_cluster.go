@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/cluster/gossip"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -28,13 +31,64 @@ func (d *daemon) token(ctx context.Context, _ []byte) (any, error) {
 
 // forgetHost handles `weft cluster forget`, which removes another host from the known peers.
 func (d *daemon) forgetHost(p *components, ctx context.Context, host string) (any, error) {
-	if p.shared != nil || d.settings.scope == scopeGlobal {
-		return nil, fmt.Errorf("forget %s: only hosts with PEERS or JOIN remember others; with STORE and in a swarm, there is nothing to forget", host)
+	if p.shared != nil {
+		return nil, fmt.Errorf("forget %s: with STORE, there is nothing to forget; free its addresses with weft address release --force: docs/clusters.md", host)
 	}
-	if err := p.cluster.Forget(ctx, host); err != nil {
+	name, err := p.cluster.ForgetHost(ctx, host)
+	if err != nil {
 		return nil, err
 	}
-	return fmt.Sprintf("this host has forgotten %s; repeat that on the other hosts. If it had addresses in a space: weft address takeover %[1]s", host), nil
+	done := fmt.Sprintf("this host has forgotten %s; repeat that on the other hosts", host)
+	if name != "" && d.settings.scope != scopeGlobal {
+		done += fmt.Sprintf(". Then free its addresses, on one host that shared its networks: weft address takeover %s --force", name)
+	}
+	return done, nil
+}
+
+// leaveCluster handles `weft cluster leave`.
+func (d *daemon) leaveCluster(p *components, ctx context.Context, _ struct{}) (any, error) {
+	switch {
+	case d.settings.scope == scopeGlobal:
+		return nil, errors.New("cluster leave: this plugin follows the swarm; run docker swarm leave, and docker node rm on a manager")
+	case p.shared != nil:
+		return nil, errors.New("cluster leave: this host meets the others in etcd; remove its shared networks, then run weft set STORE=")
+	}
+	name, err := os.Hostname()
+	if err != nil {
+		return nil, fmt.Errorf("read the host's name: %w", err)
+	}
+	unconfirmed, err := p.leave(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("cluster leave: %w", err)
+	}
+	left := LeaveResponse{Name: name, Unconfirmed: unconfirmed}
+	for setting, value := range map[string]string{"JOIN": d.settings.join, "PEERS": d.settings.peers, "SECRET": d.settings.secret} {
+		if value != "" {
+			left.Settings = append(left.Settings, setting)
+		}
+	}
+	slices.Sort(left.Settings)
+	return left, nil
+}
+
+// leave takes this host out of its cluster, and returns the hosts that have not confirmed it. Each step can be repeated.
+func (p *components) leave(ctx context.Context) (unconfirmed []string, err error) {
+	if err := p.cluster.CheckLeave(ctx); err != nil {
+		return nil, err
+	}
+	if p.cluster.Clustered() {
+		if err := p.ipam.HandOverBlocks(ctx); err != nil {
+			return nil, err
+		}
+	}
+	unconfirmed, err = p.cluster.Leave(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.ipam.ForgetBlocks(ctx); err != nil {
+		return nil, err
+	}
+	return unconfirmed, gossip.DeletePeers(ctx, p.weft)
 }
 
 // newID records the request for a new host ID. Other hosts and this process use the current ID, so the ID changes only

@@ -37,6 +37,13 @@ type PolicyRequest struct {
 // SecretRequest is the request of `weft secret`.
 type SecretRequest struct{ Step, Password string }
 
+// LeaveResponse is the reply to `weft cluster leave`.
+type LeaveResponse struct {
+	Name        string   // Name is this host's name.
+	Unconfirmed []string // Unconfirmed has the names of the hosts that may still expect this one.
+	Settings    []string // Settings has the names of the settings with which the next process would join again.
+}
+
 // LogQuery requests the log lines after line number After. If there are more than Most, only the last Most are
 // returned.
 type LogQuery struct {

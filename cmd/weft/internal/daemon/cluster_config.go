@@ -14,6 +14,8 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/cluster/etcd"
 	"github.com/weftnet/weft/internal/cluster/gossip"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/overlay"
 )
 
@@ -88,6 +90,9 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 		}
 		return overlay.New(ctx, c)
 	}
+	if s.scope == scopeGlobal && hasEngineSocket() && len(join.Peers) == 0 { // Configured peers need not be nodes.
+		c.Nodes = func(ctx context.Context) ([]listing.Node, error) { return engine.ListNodes(ctx, engineSocket) }
+	}
 	// Swarm nodes wait for the gossip key, which arrives with the first network.
 	c.Ready = func(j overlay.JoinConfig) bool { return len(j.Keys) > 0 || s.scope != scopeGlobal && len(j.Peers) > 0 }
 	c.Authentic = func(j overlay.JoinConfig) error {
@@ -99,7 +104,7 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 	c.NewTransport = func(t *cluster.Table, underlay netip.Addr, j overlay.JoinConfig) (overlay.Transport, error) {
 		g := gossip.Config{
 			Table: t, Name: name, Bind: underlay, Port: port, Several: strings.Contains(s.underlay, ","),
-			Peers: j.Peers, Keys: j.Keys, Store: p.weft, Log: log,
+			Peers: j.Peers, SeedSource: s.seedSource(), Keys: j.Keys, Store: p.weft, Log: log,
 		}
 		if s.scope == scopeGlobal {
 			g.Answer = func(_ context.Context, _ string, request []byte) []byte {
@@ -113,4 +118,15 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 		return gossip.New(g)
 	}
 	return overlay.New(ctx, c)
+}
+
+// seedSource returns where the addresses of other hosts come from.
+func (s Settings) seedSource() gossip.SeedSource {
+	switch {
+	case s.join != "":
+		return gossip.FromToken
+	case s.peers == "" && s.scope == scopeGlobal:
+		return gossip.FromSwarm
+	}
+	return gossip.FromList
 }

@@ -18,6 +18,9 @@ import (
 // probeTimeout is how long an enabled plugin has to show that it serves before a change.
 const probeTimeout = 10 * time.Second
 
+const clearedJoinWarning = "without JOIN, this host is cut off from its cluster, which still expects it; " +
+	"to return: weft cluster join TOKEN; to go for good, return and run: weft cluster leave"
+
 // Host is the host whose plugin is changed.
 type Host struct {
 	Socket string // Socket is the engine's socket.
@@ -32,6 +35,8 @@ type Host struct {
 type Change struct {
 	Values  Values
 	Restart bool // Restart restarts the plugin even if no value differs, and registers a driver that the engine lacks.
+	// LeftCluster says that the host has left its cluster, so that clearing JOIN needs no warning.
+	LeftCluster bool
 	// Verify is called once the plugin serves. An error undoes the change. It may be nil.
 	Verify func(ctx context.Context, adminSocket string) error
 }
@@ -59,6 +64,9 @@ func (h Host) Apply(ctx context.Context, plugin *engine.Managed, change Change) 
 	current, _, err := Read(plugin)
 	if err != nil {
 		return false, err
+	}
+	if token, changed := changes["JOIN"]; changed && token == "" && !change.LeftCluster {
+		h.Warn(clearedJoinWarning)
 	}
 	verify := steps.Check(func(ctx context.Context) error {
 		if change.Verify == nil {
