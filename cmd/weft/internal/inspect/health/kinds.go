@@ -65,6 +65,7 @@ const (
 	NetworkForgotten  Code = "network-forgotten"
 	ContainerDetached Code = "container-detached"
 	StartFailed       Code = "start-failed"
+	AddressLost       Code = "address-lost"
 	ARPUnannounced    Code = "arp-unannounced"
 	ServiceUnserved   Code = "service-unserved"
 	SubnetOverlaps    Code = "subnet-overlaps"
@@ -424,6 +425,12 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "a container has lost the network that it was created on",
 		Follows: "it starts and runs without that network; Docker has also forgotten its --ip, --alias and --driver-opt there, so add them, or recreate it",
 		Do:      "docker network connect NETWORK CONTAINER",
+	},
+	AddressLost: {
+		Severity: Error, Title: "a container's address belongs to another host",
+		Follows: "this happens after a forced takeover, or with a disk from a backup; " +
+			"weft cuts the container off, except on another driver's network, where two containers may have the address",
+		Do: "docker restart CONTAINER",
 	},
 	StartFailed: {
 		Severity: Warning, Title: "a container with a restart policy could not start",
