@@ -43,7 +43,7 @@ earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay
 		Example: "  ssh root@host1 weft cluster token | sudo weft cluster join",
 	}
 	c.SetFlagErrorFunc(flagErrorWithoutValue)
-	name := c.Flags().String("plugin", "weft", "the plugin's name in docker plugin ls")
+	pluginName := p.localPluginFlag(c)
 	runner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		for _, flag := range []string{"socket", "state", "instance"} {
@@ -62,7 +62,11 @@ earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay
 		if err != nil {
 			return err
 		}
-		host, plugin, err := p.pluginToSet(c.Context(), *name, runner())
+		name, err := pluginName()
+		if err != nil {
+			return err
+		}
+		host, plugin, err := p.pluginToSet(c.Context(), name, runner())
 		if err != nil {
 			return err
 		}

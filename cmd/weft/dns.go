@@ -27,9 +27,15 @@ domain, list those that are sent.`,
 		Example: "  weft dns backend shop.test\n  weft dns --remove shop.test",
 	}
 	remove := c.Flags().Bool("remove", false, "stop resolving these domains through weft")
-	instance := c.Flags().String("instance", datapath.DefaultInstance, "which plugin, if there are several: its setting INSTANCE")
+	instance := c.Flags().String("instance", datapath.DefaultInstance, "which plugin, if there are several: its name in docker plugin ls, or its setting INSTANCE")
 	c.RunE = func(c *cobra.Command, words []string) error {
-		in, err := datapath.InstanceOf(*instance)
+		var name string
+		if c.Flags().Changed("instance") {
+			name = p.instanceNamed(c.Context(), *instance)
+		} else {
+			name = p.defaultDNSInstance(c.Context())
+		}
+		in, err := datapath.InstanceOf(name)
 		if err != nil {
 			return usageErrorf("--instance: %v", err)
 		}
@@ -60,6 +66,31 @@ domain, list those that are sent.`,
 		return err
 	}
 	return c
+}
+
+// instanceNamed returns the instance that the name of an instance or of a plugin stands for. The plugin need not run.
+func (p program) instanceNamed(ctx context.Context, name string) string {
+	instance := name
+	for _, plugin := range p.installedPlugins(ctx) {
+		if plugin.Instance() == name {
+			return name
+		}
+		if plugin.HasName(name) {
+			instance = plugin.Instance()
+		}
+	}
+	return instance
+}
+
+// defaultDNSInstance returns the instance of the only plugin. It returns the default instance if the host sends domains
+// to that, or if the plugin is a swarm's, which serves no names.
+func (p program) defaultDNSInstance(ctx context.Context) string {
+	usual := hostdns.Host{Root: p.root, Instance: datapath.Instance{Name: datapath.DefaultInstance}}
+	only, ok := p.onlyPlugin(ctx)
+	if !ok || only.ForSwarm() || len(usual.Domains()) > 0 {
+		return datapath.DefaultInstance
+	}
+	return only.Instance()
 }
 
 // checkLookups looks up a name below each domain, and returns a line with the result.

@@ -24,7 +24,7 @@ import (
 func (p program) socketsFlags(fs *pflag.FlagSet) func() ([]string, error) {
 	socket := fs.String("socket", "", "socket of the plugin (default: found automatically)")
 	state := fs.String("state", "", "the plugin's state directory (default: found automatically)")
-	instance := fs.String("instance", "", "which plugin, if there are several: its setting INSTANCE, or global with SCOPE=global")
+	instance := fs.String("instance", "", "which plugin, if there are several: its name in docker plugin ls, or its instance in weft status")
 	return func() (list []string, err error) {
 		list = []string{*socket}
 		if *socket == "" {
@@ -36,10 +36,27 @@ func (p program) socketsFlags(fs *pflag.FlagSet) func() ([]string, error) {
 		names := p.instances(list)
 		i := slices.Index(names, *instance)
 		if i < 0 {
+			i = indexOfPlugin(list, *instance)
+		}
+		if i < 0 {
 			return nil, usageErrorf("--instance %s: no such plugin on this host, or more than one; choose from %s", *instance, strings.Join(names, ", "))
 		}
 		return list[i : i+1], nil
 	}
+}
+
+// indexOfPlugin returns the index of the socket of the managed plugin with a name. It returns -1 if there is none, or
+// if several engines have one.
+func indexOfPlugin(sockets []string, name string) int {
+	hasName := func(socket string) bool {
+		plugin, err := engine.ReadPlugin(filepath.Dir(filepath.Dir(socket)))
+		return err == nil && (plugin.Name == name || plugin.Name == name+":latest")
+	}
+	i := slices.IndexFunc(sockets, hasName)
+	if slices.ContainsFunc(sockets[i+1:], hasName) {
+		return -1
+	}
+	return i
 }
 
 // instances returns the instance name of the plugin behind each socket. It returns the socket's path instead if the

@@ -45,7 +45,7 @@ adds a line with COMPOSE_FILE to .env.`,
 	flags.BoolVar(&o.Undo, "undo", false, "go back to Docker's drivers, and remove the override")
 	egress := flags.String("egress", "", "`who` publishes ports: engine (default with Traefik or nginx-proxy) or driver")
 	yes := flags.BoolP("yes", "y", false, "recreate the containers without asking")
-	plugin := flags.String("plugin", "weft", "the plugin's `name`")
+	pluginName := p.localPluginFlag(c)
 	wait := durationFlag(flags, "wait", 2*time.Minute, "how long names and ports may take to work again")
 	newRunner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
@@ -65,7 +65,11 @@ adds a line with COMPOSE_FILE to .env.`,
 			return err
 		}
 		if !o.Undo {
-			if o.Driver, err = p.migrationDriver(c.Context(), *plugin); err != nil {
+			name, err := pluginName()
+			if err != nil {
+				return err
+			}
+			if o.Driver, err = p.migrationDriver(c.Context(), name); err != nil {
 				return err
 			}
 		}

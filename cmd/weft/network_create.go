@@ -52,14 +52,17 @@ func (p program) networkCreate(find func() (string, error)) *cobra.Command {
 	fs.StringVar(&f.Gateway, "gateway", "", "the gateway's `address` (default: found automatically)")
 	fs.StringArrayVarP(&f.Options, "opt", "o", nil, "an option of the network, `KEY=VALUE`")
 	fs.StringArrayVar(&f.IPAMOptions, "ipam-opt", nil, "an option of its addresses, `KEY=VALUE`")
-	fs.StringVar(&f.Plugin, "plugin", create.DefaultPlugin, "the plugin's name in docker plugin ls")
+	pluginName := p.localPluginFlag(c)
 	forCompose := fs.Bool("compose", false, "print the block for a Compose file, and create nothing")
 	runner := p.dryRunFlag(c)
-	c.RunE = func(c *cobra.Command, words []string) error {
+	c.RunE = func(c *cobra.Command, words []string) (err error) {
 		for _, name := range []string{"range", "parent", "subnet", "gateway", "plugin"} {
 			if flag := fs.Lookup(name); flag.Changed && strings.TrimSpace(flag.Value.String()) == "" {
 				return usageErrorf("--%s: the value is empty; write one, or leave the flag out", name)
 			}
+		}
+		if f.Plugin, err = pluginName(); err != nil {
+			return err
 		}
 		request, err := f.Parse(words[0])
 		if err != nil {

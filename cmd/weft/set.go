@@ -32,7 +32,7 @@ enabled. If the command is killed, repeat it.`,
   weft set LOG_LEVEL=`,
 	}
 	c.SetFlagErrorFunc(flagErrorWithoutValue)
-	name := c.Flags().String("plugin", "weft", "the plugin's name in docker plugin ls")
+	pluginName := p.pluginFlag(c)
 	restart := c.Flags().Bool("restart", false, "restart the plugin even if no setting changes")
 	runner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -40,7 +40,7 @@ enabled. If the command is killed, repeat it.`,
 		if err != nil {
 			return err
 		}
-		host, plugin, err := p.pluginToSet(c.Context(), *name, runner())
+		host, plugin, err := p.pluginToSet(c.Context(), pluginName(), runner())
 		if err != nil {
 			return err
 		}

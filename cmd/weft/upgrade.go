@@ -32,16 +32,17 @@ and enable it. Records and settings stay, and running containers keep their traf
 or you press Ctrl-C, the earlier one runs again, and the exit code is 1. If the command is killed, repeat it. The
 command weft itself is not replaced.`,
 	}
-	name := c.Flags().String("plugin", "weft", "the plugin's name in docker plugin ls")
+	pluginName := p.pluginFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		p.allowUndo()
 		socket, err := p.dockerSocket()
 		if err != nil {
 			return err
 		}
-		plugin, err := engine.Manage(c.Context(), socket, *name)
+		name := pluginName()
+		plugin, err := engine.Manage(c.Context(), socket, name)
 		if errors.Is(err, engine.ErrNoPlugin) {
-			return fmt.Errorf("plugin %s: not installed; choose one of docker plugin ls with --plugin, or type docker plugin create %[1]s %s", *name, args[0])
+			return fmt.Errorf("plugin %s: not installed; choose one of docker plugin ls with --plugin, or type docker plugin create %[1]s %s", name, args[0])
 		} else if err != nil {
 			return err
 		}

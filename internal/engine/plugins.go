@@ -47,3 +47,10 @@ func (e *Engine) Drivers(ctx context.Context) (map[string]string, error) {
 	}
 	return names, nil
 }
+
+// ListPlugins returns the managed plugins of the engine behind a socket. T has fields of docker plugin inspect.
+func ListPlugins[T any](ctx context.Context, socket string) ([]T, error) {
+	e := open(socket, maxItemSize)
+	defer e.client.CloseIdleConnections()
+	return getList[T](ctx, e, "/plugins")
+}

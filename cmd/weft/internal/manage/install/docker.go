@@ -1,30 +1,19 @@
 package install
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"os"
-	"path"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
-	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
 )
 
 // Docker reads and changes an engine's plugins with Docker's client.
 type Docker struct{ Client steps.Program }
-
-// Plugin is a plugin as docker plugin inspect prints it.
-type Plugin struct {
-	Name     string // Name includes the tag.
-	Enabled  bool
-	Settings struct{ Env []string }
-	Config   struct{ Interface struct{ Socket string } }
-}
 
 // Rootless reports whether the engine is rootless Docker.
 func (d Docker) Rootless(ctx context.Context) (bool, error) {
@@ -55,13 +44,12 @@ func (d Docker) Find(ctx context.Context, name string) (found *Plugin, others []
 		return nil, nil, fmt.Errorf("docker plugin inspect: %w", err)
 	}
 	for _, p := range all {
-		isWeft := p.Config.Interface.Socket == "weft.sock"
 		switch {
-		case p.hasName(name) && !isWeft:
+		case p.HasName(name) && !p.isWeft():
 			return nil, nil, fmt.Errorf("plugin %s: not weft; choose another name with --plugin", p.Name)
-		case p.hasName(name):
+		case p.HasName(name):
 			found = &p
-		case isWeft:
+		case p.isWeft():
 			others = append(others, p)
 		}
 	}
@@ -100,7 +88,7 @@ func (d Docker) createFromCopy(ctx context.Context, name, bundle string) error {
 func (d Docker) Remove(p Plugin, networks []engine.Network) ([]steps.Step, error) {
 	var used []string
 	for _, n := range networks {
-		if p.hasName(n.Driver) || p.hasName(n.IPAM.Driver) {
+		if p.HasName(n.Driver) || p.HasName(n.IPAM.Driver) {
 			used = append(used, n.Name)
 		}
 	}
@@ -114,21 +102,4 @@ func (d Docker) Remove(p Plugin, networks []engine.Network) ([]steps.Step, error
 		list = append(list, disable.UndoneBy(d.Client.Step("plugin", "enable", p.Name)))
 	}
 	return append(list, d.Client.Step("plugin", "rm", "-f", p.Name)), nil
-}
-
-func (p Plugin) hasName(name string) bool {
-	if !strings.Contains(path.Base(name), ":") {
-		name += ":latest"
-	}
-	return p.Name == name
-}
-
-// Instance returns the name of the instance that the plugin's settings select.
-func (p Plugin) Instance() string {
-	values := map[string]string{}
-	for _, setting := range p.Settings.Env {
-		key, value, _ := strings.Cut(setting, "=")
-		values[key] = strings.TrimSpace(value)
-	}
-	return cmp.Or(values["INSTANCE"], strings.ToLower(values["SCOPE"]), datapath.DefaultInstance)
 }
