@@ -35,7 +35,7 @@ func (n *network) ownAddress(e record.Endpoint) netip.Addr {
 func (c *Cluster) AdmitEndpoint(n record.Network, e record.Endpoint) error {
 	if e.Service.Last.IsValid() && c.c.Tasks == nil {
 		return errors.New("endpoint option ip=FIRST-LAST: only Docker knows which task of a swarm has which number; " +
-			"run weft install --docker-socket --plugin NAME on each node, or choose one address")
+			"run weft install --docker-socket --swarm on each node, or choose one address")
 	}
 	services := c.table.View(n.VNI).Services
 	for _, a := range e.Addrs {

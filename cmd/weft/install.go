@@ -26,6 +26,9 @@ func (p program) install() *cobra.Command {
 given settings. An installed plugin is upgraded, and keeps its records and its other settings. The
 command is copied to /usr/local/bin, unless a package has it or that directory is read-only.
 
+With --swarm, the plugin is weft-swarm, with SCOPE=global. It can run beside the ordinary one. The
+command asks whether it may have Docker's socket. Without a terminal, only --docker-socket grants it.
+
 Before it changes anything, it checks that the kernel has nftables with what weft's rules need.
 
 If firewalld runs, weft's bridges and encrypted tunnels join its zone trusted, so that containers
@@ -36,12 +39,13 @@ if new settings then fail. The findings of weft doctor at the end do not change 
 weft uninstall --all removes everything again.`,
 		Example: `  sudo weft-plugin/weft install
   sudo weft-plugin/weft install --docker-socket METRICS=:9793
-  sudo weft-plugin/weft install --plugin weft-swarm SCOPE=global`,
+  sudo weft-plugin/weft install --swarm`,
 	}
 	c.SetFlagErrorFunc(flagErrorWithoutValue)
 	withSocket := c.Flags().Bool("docker-socket", false, "let the plugin see containers' names; whoever controls the plugin then controls the host")
+	forSwarm := c.Flags().Bool("swarm", false, "install the plugin for a swarm's networks, as weft-swarm")
 	findTarget := p.installTargetFlags(c)
-	runner := p.dryRunFlag(c)
+	newRunner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) > 0 && isBundleArchive(args[0]) {
 			return usageErrorf("install %s: a bundle installs itself; type %s, then weft-plugin/weft install", args[0], steps.Line("tar", "-xzf", args[0]))
@@ -53,6 +57,11 @@ weft uninstall --all removes everything again.`,
 		if _, hasSource := given[settings.EngineSource]; hasSource && c.Flags().Changed("docker-socket") {
 			return usageErrorf("--docker-socket and engine.source=: both choose the socket; write one of them")
 		}
+		if *forSwarm {
+			if err := expandSwarmFlag(c.Flags(), given); err != nil {
+				return err
+			}
+		}
 		t, err := findTarget()
 		if err != nil {
 			return err
@@ -62,7 +71,13 @@ weft uninstall --all removes everything again.`,
 		} else if c.Flags().Changed("docker-socket") {
 			given[settings.EngineSource] = ""
 		}
-		return p.runInstall(c.Context(), t, given, runner())
+		runner := newRunner()
+		if *forSwarm {
+			if err := p.prepareSwarmNode(c.Context(), t, given, runner.DryRun); err != nil {
+				return err
+			}
+		}
+		return p.runInstall(c.Context(), t, given, runner)
 	}
 	return c
 }
@@ -150,14 +165,17 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 	if t.name != "weft" {
 		pluginFlag = " --plugin " + t.name
 	}
-	if current[settings.EngineSource] == defaults[settings.EngineSource] {
+	forSwarm := current["SCOPE"] == "global"
+	if !forSwarm && current[settings.EngineSource] == defaults[settings.EngineSource] { // In a swarm, doctor reports it.
 		p.printNote("\nOptional: with Docker's socket, weft knows containers by name, but whoever controls\n" +
 			"the plugin then controls the host: " + weft + " install --docker-socket" + pluginFlag)
 	}
 	switch {
 	case len(status.Networks) > 0:
 		p.printNote("\nNext: " + weft + " status")
-	case t.rootless || current["SCOPE"] == "global":
+	case forSwarm:
+		p.printSwarmSteps(ctx, plugin.Name, current)
+	case t.rootless:
 		p.printNote(fmt.Sprintf("\nNext: docker network create -d %s --ipam-driver %[1]s net1", plugin.Name))
 	default:
 		p.printNote("\nNext: " + weft + " network create lan --lan" + pluginFlag)

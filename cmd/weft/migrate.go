@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -115,18 +114,8 @@ func (p program) confirmRecreation(ctx context.Context) error {
 	if !isTerminal(p.in) {
 		return errors.New("no terminal to ask at, so nothing was changed; add --yes to recreate the containers")
 	}
-	_, _ = fmt.Fprint(p.err, "Recreate the containers? [y/N] ")
-	answer := make(chan string, 1)
-	go func() {
-		line, _ := bufio.NewReader(p.in).ReadString('\n')
-		answer <- input.Keyword(line)
-	}()
-	select {
-	case word := <-answer:
-		if word == "y" || word == "yes" {
-			return nil
-		}
-	case <-ctx.Done():
+	if p.confirm(ctx, "Recreate the containers?") {
+		return nil
 	}
 	return errors.New("nothing was changed; answer y, or add --yes, to recreate the containers")
 }

@@ -28,9 +28,9 @@ const (
 // defaultGrace is how long forwarding entries to an unreachable host are kept.
 const defaultGrace = 10 * time.Minute
 
-// swarmPort is the default of GOSSIP_PORT with SCOPE=global, so that a plugin for a swarm's
+// SwarmPort is the default of GOSSIP_PORT with SCOPE=global, so that a plugin for a swarm's
 // networks can run beside one for local networks with PEERS.
-const swarmPort = gossip.Port + 1
+const SwarmPort = gossip.Port + 1
 
 // EncryptionPort returns the UDP port for encrypted networks. It is derived from the gossip port, so that each instance
 // has its own port.

@@ -181,7 +181,7 @@ const defaultHistory = 30 * 24 * time.Hour
 func (s Settings) port() (uint16, error) {
 	if s.gossipPort == "" {
 		if s.scope == scopeGlobal {
-			return swarmPort, nil
+			return SwarmPort, nil
 		}
 		return gossip.Port, nil
 	}

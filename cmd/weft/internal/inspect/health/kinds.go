@@ -445,7 +445,7 @@ var kinds = map[Code]Kind{
 	ServiceUnserved: {
 		Severity: Error, Title: "nobody serves a service's address", Cuts: true, From: []Code{PluginDown},
 		Follows: "connections to the service's name time out",
-		Do:      "weft install --docker-socket --plugin NAME: docs/swarm.md; or docker service update --endpoint-mode dnsrr SERVICE",
+		Do:      "weft install --docker-socket --swarm on each node: docs/swarm.md; or docker service update --endpoint-mode dnsrr SERVICE",
 	},
 	SubnetOverlaps: {
 		Severity: Warning, Title: "the subnet overlaps a route of the host", Cuts: true,
