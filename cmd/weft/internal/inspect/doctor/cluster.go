@@ -27,7 +27,7 @@ func checkGossipPorts(f Facts) (list []health.Finding) {
 				case err == nil:
 					x = health.PortClosed.Of("host "+o.Name, "%s accepts TCP, so UDP is blocked", at).Doing("open UDP %d on both hosts", at.Port())
 				case errors.Is(err, syscall.ECONNREFUSED):
-					x = x.Doing("start the plugin there: docker plugin enable weft")
+					x = x.Doing("start the plugin there: docker plugin enable %s", f.pluginName(p))
 				default:
 					x = x.Doing("check that the host is running, and open TCP and UDP %d on both hosts", at.Port())
 				}

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -75,4 +76,13 @@ func DriverOf(p Plugin, managed map[string]string) (name string, alone bool) {
 		return managed[filepath.Base(filepath.Dir(dir))], true
 	}
 	return strings.TrimSuffix(filepath.Base(p.Settings["socket"]), ".sock"), false
+}
+
+// pluginName returns a plugin's name for a suggested command.
+func (f Facts) pluginName(p Plugin) string {
+	name, managed := DriverOf(p, f.Drivers)
+	if !managed {
+		return "weft"
+	}
+	return cmp.Or(strings.TrimSuffix(name, ":latest"), "weft")
 }

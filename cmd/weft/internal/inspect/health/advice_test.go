@@ -20,3 +20,11 @@ func TestAdviceNamesCommands(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceNamesPortsOfSwarm(t *testing.T) {
+	for code, want := range map[Code]string{HostUnreachable: "7948", HostIndirect: "7948", HostRelayed: "7958"} {
+		if got := kinds[code].Do; !strings.Contains(got, want+" in a swarm") {
+			t.Errorf("%s advises %q, want port %s in it", code, got, want)
+		}
+	}
+}

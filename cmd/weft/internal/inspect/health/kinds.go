@@ -267,7 +267,7 @@ var kinds = map[Code]Kind{
 	HostUnreachable: {
 		Severity: Warning, Title: "a host of the cluster is unreachable", Cuts: true, From: []Code{EtcdUnavailable, HostRefused, PortClosed},
 		Follows: "its containers cannot be reached from this host",
-		Do:      "start the host and weft there, or open the port for messages between hosts, 7947 by default, TCP and UDP, on both hosts",
+		Do:      "start the host and weft there, or open the port for messages between hosts, 7947 by default and 7948 in a swarm, TCP and UDP, on both hosts",
 	},
 	HostRefused: {
 		Severity: Warning, Title: "a host has not fully joined the cluster", Cuts: true, From: []Code{PortClosed},
@@ -292,12 +292,12 @@ var kinds = map[Code]Kind{
 	HostIndirect: {
 		Severity: Warning, Title: "a host answers only through others or by TCP",
 		Follows: "changes there arrive late, and the host may be taken for unreachable",
-		Do:      "open the UDP port for messages between hosts, 7947 by default, on both hosts",
+		Do:      "open the UDP port for messages between hosts, 7947 by default and 7948 in a swarm, on both hosts",
 	},
 	HostRelayed: {
 		Severity: Note, Title: "encrypted packets have no direct path to a host",
 		Follows: "a third host relays them, and its network carries them twice; without one, containers on the two hosts do not reach each other",
-		Do:      "open the UDP port for encrypted packets, 7957 by default, between the two hosts",
+		Do:      "open the UDP port for encrypted packets, 7957 by default and 7958 in a swarm, between the two hosts",
 	},
 	HostAlone: {
 		Severity: Warning, Title: "this host has overlay networks, and knows no other host",
