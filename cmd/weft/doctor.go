@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"path/filepath"
 	"strings"
 	"time"
@@ -84,6 +85,11 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 		if x.Policies, err = policyTexts(ctx, x); err != nil {
 			f.Unread = append(f.Unread, err.Error())
 		}
+		if x.ForSwarm() {
+			var log daemon.LogResponse
+			f.NoteUnread(admin.Post(ctx, s, admin.PathLogs, daemon.LogQuery{Most: math.MaxInt}, &log))
+			x.Log = log.Lines
+		}
 		f.Plugins = append(f.Plugins, x)
 	}
 	socket, err := p.dockerSocket()
@@ -100,6 +106,7 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 		f.NoteUnread(err)
 		f.ProbeDrivers(ctx)
 		f.NoteUnread(f.ReadServices(ctx, socket))
+		f.NoteUnread(f.ReadSwarmTasks(ctx))
 		f.NoteUnread(f.ReadPortMaps(ctx))
 		f.NoteUnread(f.ReadEndpointOptions(ctx))
 		f.NoteUnread(f.ReadLastStarts(ctx))

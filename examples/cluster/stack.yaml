@@ -1,6 +1,6 @@
 # Run `docker stack deploy -c stack.yaml demo` on a manager. Every node needs
-# the plugin under the name weft-swarm, with SCOPE=global and engine.source, so
-# that the name web leads to all tasks.
+# `weft install --swarm --docker-socket`, so that the name web leads to all
+# tasks.
 version: "3.8"
 services:
   web:
@@ -14,6 +14,5 @@ networks:
     driver: weft-swarm:latest
     attachable: true
     ipam:
-      driver: weft-swarm:latest
       config:
         - subnet: 10.55.0.0/16

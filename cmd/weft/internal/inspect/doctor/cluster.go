@@ -109,7 +109,7 @@ func (p Plugin) unreachableGossipAddrs() (list []netip.AddrPort) {
 		return nil
 	}
 	port := uint64(7947)
-	if p.Settings["SCOPE"] == "global" {
+	if p.ForSwarm() {
 		port = 7948
 	}
 	if n, err := strconv.ParseUint(p.Settings["GOSSIP_PORT"], 10, 16); err == nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/logs"
 )
 
 // Facts is the input of all checks.
@@ -35,6 +36,8 @@ type Facts struct {
 	Unregistered []string
 	// Services holds the swarm's services, by network ID.
 	Services map[string][]engine.Service
+	// SwarmTasks holds the tasks of the whole swarm, if this node is a manager.
+	SwarmTasks []engine.SwarmTask
 	// PortMaps holds the -p options of the containers on routed networks, by container ID.
 	PortMaps map[string][]engine.Port
 	// EndpointOptions holds the options of the endpoints that may send from a whole subnet, by endpoint ID.
@@ -66,11 +69,16 @@ type Plugin struct {
 	Paths map[netip.Addr]int
 	// GossipPorts holds the result of connecting to the gossip port of each unreachable host.
 	GossipPorts map[netip.AddrPort]error
+	// Log holds the last log lines of a swarm's plugin.
+	Log []logs.Line
 	// MissingFiles has the tokens, certificates and sockets that the state directory lacks.
 	MissingFiles []health.Finding
 	// Servers lists the DHCP servers that replied, by interface.
 	Servers map[string][]netip.Addr
 }
+
+// ForSwarm reports whether the plugin has SCOPE=global.
+func (p Plugin) ForSwarm() bool { return p.Settings["SCOPE"] == "global" }
 
 // NoteUnread adds the lines of an error, if there is one, to Unread.
 func (f *Facts) NoteUnread(err error) {

@@ -101,6 +101,19 @@ const AccidentalAnycast Code = "accidental-anycast"
 // DriverUnregistered is the finding of `weft doctor` about a plugin that relies on a registration that Docker lacks.
 const DriverUnregistered Code = "driver-unregistered"
 
+// `weft doctor` reports these findings about a swarm.
+const (
+	NetworkRefused     Code = "network-refused"
+	NetworkUnallocated Code = "network-unallocated"
+	TasksUnallocated   Code = "tasks-unallocated"
+	TasksRefused       Code = "tasks-refused"
+	TasksUnserved      Code = "tasks-unserved"
+	SocketMissing      Code = "socket-missing"
+)
+
+// retryAllocation makes a swarm's leader repeat its failed allocations, as it does whenever something is released.
+const retryAllocation = "docker network create -d overlay weft-retry && docker network rm weft-retry"
+
 var kinds = map[Code]Kind{
 	PluginFailed: {
 		Severity: Error, Title: "the plugin has failed",
@@ -446,6 +459,36 @@ var kinds = map[Code]Kind{
 		Severity: Error, Title: "nobody serves a service's address", Cuts: true, From: []Code{PluginDown},
 		Follows: "connections to the service's name time out",
 		Do:      "weft install --docker-socket --swarm on each node: docs/swarm.md; or docker service update --endpoint-mode dnsrr SERVICE",
+	},
+	NetworkRefused: {
+		Severity: Error, Title: "weft has refused a network of the swarm",
+		Follows: "Docker lists it without a driver, and its tasks stay New",
+		Do:      "correct that, remove the network, and create it again",
+	},
+	NetworkUnallocated: {
+		Severity: Warning, Title: "the swarm's leader has not set up a network",
+		Follows: "Docker lists it without a driver, and its tasks stay New",
+		Do:      "see weft doctor and Docker's log on the leader; if only its plugin was stopped: " + retryAllocation,
+	},
+	TasksUnallocated: {
+		Severity: Error, Title: "tasks wait for an address from the swarm's leader",
+		Follows: "they stay New; the leader's plugin was stopped or the subnet is full, and Docker seldom tries again",
+		Do:      "once the leader's plugin runs: " + retryAllocation,
+	},
+	TasksRefused: {
+		Severity: Warning, Title: "a service's tasks fail to start because of weft",
+		Follows: "the service has fewer tasks than it should",
+		Do:      "fix the cause in the error; docker service ps --no-trunc SERVICE shows the node",
+	},
+	TasksUnserved: {
+		Severity: Error, Title: "a service's address does not lead to this node's tasks", Cuts: true,
+		Follows: "they get no connections to the service's name",
+		Do:      "weft install --docker-socket --swarm",
+	},
+	SocketMissing: {
+		Severity: Note, Title: "the swarm's plugin lacks Docker's socket",
+		Follows: "services need --endpoint-mode dnsrr, or their tasks on this node get no connections to their name",
+		Do:      "weft install --docker-socket --swarm",
 	},
 	SubnetOverlaps: {
 		Severity: Warning, Title: "the subnet overlaps a route of the host", Cuts: true,
