@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 
 	"github.com/weftnet/weft/internal/store"
@@ -53,6 +54,10 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 			p.mu.Unlock()
 		}
 		return a, false, err
+	}
+	if kept := p.blocks.KeptElsewhere(); len(kept) > 0 {
+		maps.Copy(kept, r.keptForOthers)
+		r.keptForOthers = kept
 	}
 	var refused error
 	r.relist = func(ctx context.Context, p *pool) error {

@@ -201,6 +201,7 @@ func New(c Config) (*IPAM, error) {
 	i.divided = divided.New(divided.Config{
 		ID: c.HostID, Name: c.HostName, Peers: c.Peers, Store: c.Store, Boot: c.Boot, Log: c.Log, OwnershipChanged: c.OwnershipChanged,
 		Has:       func(k space.Pool) bool { return i.pool(k).open() },
+		Kept:      i.keptAddresses,
 		Auxiliary: func(k space.Pool, a netip.Addr) bool { return i.networksOf(k.Tenant()).Auxiliary(k.Prefix)[a] },
 		Overlap: func(k space.Pool) (subnet netip.Prefix, ok bool) {
 			if list := i.overlaps(k); len(list) > 0 {

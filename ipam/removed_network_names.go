@@ -167,6 +167,14 @@ func (i *IPAM) allocateFormer(ctx context.Context, p *pool, r addressRequest) (a
 	return source.allocate(ctx, p, r)
 }
 
+// keptAddresses returns the addresses of a pool that are kept from removed networks.
+func (i *IPAM) keptAddresses(k space.Pool) (list []netip.Addr) {
+	for _, e := range i.kept.In(k, nil, i.now()) {
+		list = append(list, e.Address)
+	}
+	return list
+}
+
 // keptNamesStatus lists the container names whose addresses are kept from removed networks.
 func (i *IPAM) keptNamesStatus() (list []report.KeptName) {
 	for _, e := range i.kept.List(i.now()) {

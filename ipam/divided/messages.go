@@ -34,6 +34,8 @@ type request struct {
 	Most uint64       `json:",omitempty"`
 	Sub  netip.Prefix `json:",omitzero"`
 	Kept bool         `json:",omitempty"`
+	// Avoid has the addresses that the sender keeps for the names of a removed network.
+	Avoid []netip.Addr `json:",omitempty"`
 }
 
 type response struct {
@@ -42,6 +44,8 @@ type response struct {
 	Uses    bool        `json:",omitempty"` // the responder has the network
 	Waits   bool        `json:",omitempty"` // the responder is about to create the space
 	Refused string      `json:",omitempty"` // the reason for a refusal, printed after the responder's name
+	// Avoid has the addresses that the responder keeps for the names of a removed network.
+	Avoid []netip.Addr `json:",omitempty"`
 }
 
 // Answer handles a request of another host and returns the response, or nil for an invalid request.
@@ -73,6 +77,8 @@ func (s *Host) respond(ctx context.Context, from string, k space.Pool, q request
 		return a
 	}
 	a.Uses = s.Has(k)
+	a.Avoid = l.keptHere()
+	l.noteKept(from, q.Avoid)
 	if known, waits := l.knows(from); !known {
 		a.Waits = waits
 		return a
@@ -179,6 +185,7 @@ func (l *Ledger) askHost(ctx context.Context, host string, q request) (a respons
 		}()
 	}
 	q.Pool, q.Name = l.key.String(), l.in.Name
+	q.Avoid = l.keptHere()
 	h := l.state()
 	if q.Map == nil && h.Map.Origin != "" && !h.over(l.host) {
 		q.Map = &h.Map
@@ -194,6 +201,7 @@ func (l *Ledger) askHost(ctx context.Context, host string, q request) (a respons
 		return a, errors.New("the response is too long")
 	}
 	err = json.Unmarshal(body, &a)
+	l.noteKept(host, a.Avoid)
 	a.Refused = members.Sanitize(a.Refused)
 	if err != nil || a.Map == nil || a.Over && a.Map.Origin != h.Map.Origin {
 		return a, err // ignore an abandoned space; consult may revive it

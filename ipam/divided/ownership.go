@@ -100,6 +100,8 @@ type Ledger struct {
 	creating   bool              // this host is about to create the space, unless another host has it
 	yielded    bool              // another host is creating the space, and this host gives way
 	lastLogged string            // the error that was logged last
+
+	keptBy map[string][]netip.Addr // see [Ledger.KeptElsewhere]; by host ID
 }
 
 // Pool is the address pool that a ledger serves. Its lock guards the allocator and the pool configuration.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -71,7 +72,7 @@ func (l *Ledger) obtain(ctx context.Context, q request) error {
 		return fmt.Errorf("wait for an earlier request for addresses to other hosts: %w", err)
 	}
 	defer func() { <-l.asking }()
-	if l.asked.at.After(start) && l.asked.of == q && !got(l.state().Map) {
+	if l.asked.at.After(start) && reflect.DeepEqual(l.asked.of, q) && !got(l.state().Map) {
 		return l.asked.err
 	}
 	err := l.askOwners(ctx, q, got, false)
