@@ -2,7 +2,13 @@
 
 package guarantees
 
-import "net/netip"
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/internal/admin"
+)
 
 // check compares the running containers of all hosts with the guarantees.
 func (r *clusterRunner) check() error {
@@ -38,6 +44,7 @@ func (r *clusterRunner) checkAddress(who resident, state containerState) error {
 		return violationf(addressStays, "%s had %s on %s of %s, and now has %s", who.name, had, who.network, who.host, got)
 	}
 	r.promised[who] = got
+	delete(r.handedOver, who)
 	return r.checkNotTaken(who, got.ip)
 }
 
@@ -52,6 +59,46 @@ func (r *clusterRunner) checkNotTaken(who resident, ip netip.Addr) error {
 			guarantee = addressIsUnique
 		}
 		return violationf(guarantee, "%s on %s got %s, which is the address of %s on %s", who.name, who.host, ip, other.name, other.host)
+	}
+	return nil
+}
+
+func (r *clusterRunner) noteHandOver(p place) {
+	for who := range r.promised {
+		if who.place == p && p.network != rangedOverlay {
+			r.handedOver[who] = true
+		}
+	}
+}
+
+// settleHandOver comes before each start on a network. Addresses that were handed over are promised only while all hosts
+// reach each other, so it waits for that, or ends these promises.
+func (r *clusterRunner) settleHandOver(network string) error {
+	names := slices.DeleteFunc(slices.Collect(maps.Keys(r.handedOver)), func(who resident) bool { return who.network != network })
+	if len(names) > 0 && r.model.complete() {
+		return r.eventually(r.checkHostsMet)
+	}
+	for _, who := range names {
+		delete(r.promised, who)
+		delete(r.handedOver, who)
+	}
+	return nil
+}
+
+// checkHostsMet fails unless weft status shows all other hosts as reachable, on each host.
+func (r *clusterRunner) checkHostsMet() error {
+	type peer struct {
+		Silent  string
+		Unheard bool
+	}
+	for name, q := range r.hosts {
+		var status struct{ Cluster struct{ Peers []peer } }
+		if err := admin.Get(r.t.Context(), q.plugin.adminSocket(), admin.PathStatus, &status); err != nil {
+			return err
+		}
+		if !slices.Equal(status.Cluster.Peers, make([]peer, len(r.hosts)-1)) {
+			return violationf(containersReached, "%s does not reach all hosts: %+v", name, status.Cluster.Peers)
+		}
 	}
 	return nil
 }

@@ -11,10 +11,11 @@ import (
 // clusterRunner plays a history of a cluster.
 type clusterRunner struct {
 	*judge
-	lan      *harness.LAN
-	hosts    map[string]*quickEngine
-	model    *clusterModel
-	promised map[resident]address
+	lan        *harness.LAN
+	hosts      map[string]*quickEngine
+	model      *clusterModel
+	promised   map[resident]address
+	handedOver map[resident]bool // the names that have not run since their host removed a network with a shared pool
 }
 
 // resident is a container's name on a network of one host.
@@ -27,7 +28,7 @@ type resident struct {
 func newClusterRunner(j *judge) *clusterRunner {
 	r := &clusterRunner{
 		judge: j, lan: newLAN(j.t, harness.UnderlayAddr(1)), hosts: map[string]*quickEngine{},
-		model: newClusterModel(), promised: map[resident]address{},
+		model: newClusterModel(), promised: map[resident]address{}, handedOver: map[resident]bool{},
 	}
 	for i, name := range clusterHosts {
 		q := newQuickEngine(j.t, r.lan, name, harness.UnderlayAddr(i+1)+"/24")
@@ -88,6 +89,7 @@ func (r *clusterRunner) play(e Event) error {
 			q.remove(name)
 		}
 		q.removeNetwork(e.Network)
+		r.noteHandOver(place{e.Network, e.Host})
 	case stop:
 		r.hostOf(e.Container).stop(e.Container)
 	case remove:
@@ -143,6 +145,9 @@ func (r *clusterRunner) startContainer(e Event) (err error) {
 	}
 	r.model.apply(e)
 	c, q := r.model.containers[e.Container], r.hostOf(e.Container)
+	if err := r.settleHandOver(c.network); err != nil {
+		return err
+	}
 	command := func() error {
 		if e.Kind == start {
 			return q.start(e.Container)
@@ -159,6 +164,9 @@ func (r *clusterRunner) startContainer(e Event) (err error) {
 }
 
 func (r *clusterRunner) runOneOff(p place) error {
+	if err := r.settleHandOver(p.network); err != nil {
+		return err
+	}
 	name, q := r.nextGeneratedName(), r.hosts[p.host]
 	done, err := r.withOtherHosts(func() error { return q.run(name, []string{p.network}, false) })
 	defer q.remove(name)

@@ -99,13 +99,17 @@ type addedPortGrant struct {
 // addedPorts is the model of weft publish, by container name.
 type addedPorts map[string]*addedPortGrant
 
-// networkIdentity returns what tells a bridge network from others after down and up. Docker gives a plugin no name, so
-// that is the subnet that the user wrote.
+// networkIdentity returns what tells a network from others after down and up. Docker gives a plugin no name, so that is
+// its LAN, or the subnet that the user wrote.
 func networkIdentity(network string) string {
-	if catalog[network].segment != ownBridge {
-		return network
+	switch catalog[network].segment {
+	case homeLAN:
+		return "the LAN"
+	case guestVLAN:
+		return "the VLAN"
+	default:
+		return cmp.Or(catalog[network].subnet, network)
 	}
-	return cmp.Or(catalog[network].subnet, network)
 }
 
 // after follows an event that the model already contains.
@@ -144,7 +148,7 @@ func (g *addedPortGrant) follow(m *model, name string, e Event) {
 	case e.Kind == policySet && granted:
 		g.exposed[id] = m.admitsClients(e.Network)
 		g.promisedOn = ""
-	case e.Kind == down && granted && catalog[e.Network].subnet == "":
+	case e.Kind == down && granted && id == e.Network: // Only its name identified it.
 		delete(g.exposed, id)
 		g.promisedOn = ""
 	case e.Kind == up && granted && (e.Network != g.promisedOn || catalog[e.Network].closed):
