@@ -130,7 +130,7 @@ func (r *swarmRunner) checkAddresses(tasks []task) error {
 			return violationf(addressIsUnique, "%s and %s both have %s", t.slot, other, t.ip)
 		}
 		owners[t.ip] = t.slot
-		if !stacks[t.stack].onLAN() {
+		if !stacks[t.stack].onLAN() || r.model.stacks[t.stack].overlapped {
 			continue
 		}
 		if had, known := r.leases[t.slot]; known && had != t.ip {

@@ -20,7 +20,7 @@ type stackSpec struct {
 
 // stacks has two stacks with one subnet, so that an open network can follow a closed one.
 var stacks = map[string]stackSpec{
-	"shop":   {subnet: "10.50.0.0/26", closed: true},
+	"shop":   {subnet: "10.50.0.0/26", dockerIPAM: true, closed: true},
 	"blog":   {subnet: "10.50.0.0/26"},
 	"wiki":   {subnet: "10.51.0.0/24", dockerIPAM: true, ipRange: "10.51.0.0/26", fixed: "10.51.0.200"},
 	"pihole": {},
@@ -85,6 +85,7 @@ func (s service) pathTo(other service) verdict {
 type deployedStack struct {
 	version    int // each deploy and update has another
 	scaledDown bool
+	overlapped bool // its tasks may have started while their predecessors ran, which then had the LAN addresses
 }
 
 // swarmModel is what exists in a swarm after the events so far.
@@ -144,12 +145,13 @@ func (m *swarmModel) apply(e Event) {
 	switch e.Kind {
 	case deploy, redeploy:
 		m.versions++
-		m.stacks[e.Network] = &deployedStack{version: m.versions}
+		m.stacks[e.Network] = &deployedStack{version: m.versions, overlapped: e.Kind == redeploy}
 	case undeploy:
 		delete(m.stacks, e.Network)
 	case update:
 		m.versions++
 		stack.version = m.versions
+		stack.overlapped = e.Option == startFirst
 	case scale:
 		stack.scaledDown = !stack.scaledDown
 	case drain:
