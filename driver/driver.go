@@ -71,7 +71,7 @@ type Driver struct {
 
 	bootID        string
 	engineRunning func() bool
-	swarmRecords  sync.Mutex // swarmRecords is held to update a swarmRecord. No lock of the driver is acquired after it.
+	swarmRecords  sync.Mutex // swarmRecords is held to update a swarm record. No lock of the driver is acquired after it.
 
 	keptPorts *keptports.Table // keptPorts has the ports of `weft publish`.
 

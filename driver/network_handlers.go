@@ -93,7 +93,7 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	if err != nil {
 		return err
 	}
-	dropped.Settings.restorePolicy(&n)
+	dropped.Settings.RestorePolicy(&n)
 	if d.traits(n).Spans {
 		if err := d.admit(ctx, &n); err != nil {
 			return err
@@ -103,7 +103,7 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	if err := d.createNetwork(ctx, n); err != nil {
 		return err
 	}
-	d.repeatCommands(ctx, n.ID, dropped.Settings)
+	d.restoreAntispoof(ctx, n.ID, dropped.Settings)
 	d.noteCreatedSwarmNetwork(ctx, req)
 	d.warnOfAccidentalAnycast(n)
 	if d.hasTwin(n.ID) {

@@ -8,8 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weftnet/weft/driver/policy"
-	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/internal/swarmrecord"
 )
 
 // An engine keeps a swarm's networks only in memory. After its restart, it never deletes them or releases their pools,
@@ -17,20 +16,6 @@ import (
 
 // commandSettingsTime is how long the settings of a dropped network wait for its return.
 const commandSettingsTime = 30 * 24 * time.Hour
-
-// commandSettings are the settings that weft's commands gave a network. The swarm does not know them.
-type commandSettings struct {
-	Policy      policy.Policy  `json:",omitzero"`
-	PolicySet   uint64         `json:",omitempty"`
-	Antispoof   antispoof      `json:",omitempty"`
-	NoAntispoof bool           `json:",omitempty"`
-	Exposed     []netip.Prefix `json:",omitempty"`
-}
-
-// IsZero reports whether no command has changed the network.
-func (c commandSettings) IsZero() bool {
-	return c.PolicySet == 0 && c.Antispoof == "" && len(c.Exposed) == 0
-}
 
 // DropForgottenNetworks removes the swarm networks of an engine that has ended, and releases their pools. It must run
 // after the IPAM has loaded its pools, and before the first call. beforeEngine means that [Config.EngineRunning] was
@@ -66,7 +51,7 @@ func (d *Driver) DropForgottenNetworks(ctx context.Context, beforeEngine bool) e
 	return d.expireSwarmRecords(ctx)
 }
 
-// adoptSwarmNetwork writes the swarmRecord of a network that an earlier release created. The engine may still have it.
+// adoptSwarmNetwork writes the swarm record of a network that an earlier release created. The engine may still have it.
 func (d *Driver) adoptSwarmNetwork(ctx context.Context, n *network) {
 	var pools []string
 	for _, e := range n.endpoints {
@@ -79,7 +64,7 @@ func (d *Driver) adoptSwarmNetwork(ctx context.Context, n *network) {
 }
 
 // dropSwarmNetwork releases a network's pools and removes it, in the engine's order. The caller holds d.change.
-func (d *Driver) dropSwarmNetwork(ctx context.Context, n *network, s swarmRecord) error {
+func (d *Driver) dropSwarmNetwork(ctx context.Context, n *network, s swarmrecord.Record) error {
 	var auxiliary []netip.Addr
 	for _, subnet := range n.rec.Subnets {
 		for _, a := range subnet.Aux {
@@ -91,12 +76,11 @@ func (d *Driver) dropSwarmNetwork(ctx context.Context, n *network, s swarmRecord
 	}
 	s.Pools = nil // Other networks may get these IDs from now on.
 	s.Dropped = d.now().UTC()
-	s.Settings = commandSettings{
+	s.Settings = swarmrecord.Settings{
 		Policy: n.rec.Options.Policy, PolicySet: n.rec.PolicySet,
-		Antispoof: n.antispoof, NoAntispoof: n.rec.Options.NoAntispoof,
-		Exposed: n.rec.Host.Addrs,
+		Antispoof: string(n.antispoof), NoAntispoof: n.rec.Options.NoAntispoof,
 	}
-	if err := put(ctx, d.nets, swarmNetworkPrefix+n.id, s); err != nil {
+	if err := put(ctx, d.nets, swarmrecord.Prefix+n.id, s); err != nil {
 		return err
 	}
 	log := d.log.WithField("network", n.id)
@@ -109,12 +93,12 @@ func (d *Driver) dropSwarmNetwork(ctx context.Context, n *network, s swarmRecord
 
 // expireSwarmRecords deletes the records without a network, unless it was dropped recently. The caller holds d.change.
 func (d *Driver) expireSwarmRecords(ctx context.Context) error {
-	list, err := d.nets.List(ctx, swarmNetworkPrefix)
+	list, err := d.nets.List(ctx, swarmrecord.Prefix)
 	if err != nil {
 		return err
 	}
 	for _, r := range list {
-		id := strings.TrimPrefix(r.Key, swarmNetworkPrefix)
+		id := strings.TrimPrefix(r.Key, swarmrecord.Prefix)
 		s, err := d.readSwarmRecord(ctx, id)
 		if err != nil {
 			return err
@@ -129,27 +113,12 @@ func (d *Driver) expireSwarmRecords(ctx context.Context) error {
 	return nil
 }
 
-// restorePolicy gives a returning network its policy. It runs before the cluster admits the network, so that a later
-// policy of another host wins.
-func (c commandSettings) restorePolicy(n *record.Network) {
-	if c.PolicySet != 0 {
-		n.Options.Policy = c.Policy
-		n.PolicySet = c.PolicySet
+// restoreAntispoof repeats `weft network antispoof` for a network that has returned.
+func (d *Driver) restoreAntispoof(ctx context.Context, id string, s swarmrecord.Settings) {
+	if s.Antispoof == "" {
+		return
 	}
-}
-
-// repeatCommands gives a network that has returned its other settings. A failure is only logged: an exposed address may
-// have been taken meanwhile.
-func (d *Driver) repeatCommands(ctx context.Context, id string, c commandSettings) {
-	log := d.log.WithField("network", id)
-	if c.Antispoof != "" {
-		if err := d.setAntispoof(ctx, id, !c.NoAntispoof, c.Antispoof); err != nil {
-			log.WithError(err).Warn("could not restore a setting; run `weft network antispoof` again")
-		}
-	}
-	if len(c.Exposed) > 0 {
-		if err := d.Expose(ctx, id, c.Exposed); err != nil {
-			log.WithError(err).Warn("could not restore the host's address; run `weft expose` again")
-		}
+	if err := d.setAntispoof(ctx, id, !s.NoAntispoof, antispoof(s.Antispoof)); err != nil {
+		d.log.WithField("network", id).WithError(err).Warn("could not restore a setting; run `weft network antispoof` again")
 	}
 }

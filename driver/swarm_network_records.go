@@ -5,43 +5,25 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"time"
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
+	"github.com/weftnet/weft/driver/internal/swarmrecord"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/swarm"
 )
 
-// swarmNetworkPrefix starts the key of a swarmRecord. The network's ID follows. Earlier releases ignore these records.
-const swarmNetworkPrefix = "swarm-network/"
-
-// swarmRecord has what a node needs to drop a swarm's network after the engine has forgotten it.
-type swarmRecord struct {
-	Version int
-	// Created is that of the network's record. If they differ, an earlier release has created the network again.
-	Created time.Time
-	Boot    string // the ID of the boot in which the engine had the network
-	// EngineVisible means that [Config.EngineRunning] recognized that engine.
-	EngineVisible bool `json:",omitempty"`
-	// Pools has the network's pool IDs, as far as they are known.
-	Pools []string `json:",omitempty"`
-	// Dropped is when the pools were released. The record then stays only for Settings.
-	Dropped  time.Time       `json:",omitzero"`
-	Settings commandSettings `json:",omitzero"`
-}
-
-// hasSwarmRecord reports whether a network gets a swarmRecord.
+// hasSwarmRecord reports whether a network gets a swarm record.
 func (d *Driver) hasSwarmRecord(id string) bool { return d.bootID != "" && swarm.IsNetwork(id) }
 
-// readSwarmRecord returns the swarmRecord of a network, or the zero record if there is none.
-func (d *Driver) readSwarmRecord(ctx context.Context, id string) (swarmRecord, error) {
-	var s swarmRecord
+// readSwarmRecord returns the swarm record of a network, or the zero record if there is none.
+func (d *Driver) readSwarmRecord(ctx context.Context, id string) (swarmrecord.Record, error) {
+	var s swarmrecord.Record
 	if !d.hasSwarmRecord(id) {
 		return s, nil
 	}
-	stored, err := d.nets.Get(ctx, swarmNetworkPrefix+id)
+	stored, err := d.nets.Get(ctx, swarmrecord.Prefix+id)
 	if errors.Is(err, store.ErrNotFound) {
 		return s, nil
 	}
@@ -52,11 +34,11 @@ func (d *Driver) readSwarmRecord(ctx context.Context, id string) (swarmRecord, e
 	return s, err
 }
 
-// readableSwarmRecords returns an error if this release cannot decode a swarmRecord.
+// readableSwarmRecords returns an error if this release cannot decode a swarm record.
 func readableSwarmRecords(ctx context.Context, nets records) error {
-	list, err := nets.List(ctx, swarmNetworkPrefix)
+	list, err := nets.List(ctx, swarmrecord.Prefix)
 	for _, r := range list {
-		err = join(err, store.Decode(r.Key, r.Value, new(swarmRecord)))
+		err = join(err, store.Decode(r.Key, r.Value, new(swarmrecord.Record)))
 	}
 	return err
 }
@@ -67,7 +49,7 @@ func (d *Driver) noteSwarmNetwork(ctx context.Context, n record.Network, pools [
 	d.swarmRecords.Lock()
 	defer d.swarmRecords.Unlock()
 	old, err := d.readSwarmRecord(ctx, n.ID)
-	s := swarmRecord{Version: store.RecordVersion, Created: n.Created, Boot: d.bootID, EngineVisible: d.engineRunning()}
+	s := swarmrecord.Record{Version: store.RecordVersion, Created: n.Created, Boot: d.bootID, EngineVisible: d.engineRunning()}
 	if old.Created.Equal(n.Created) {
 		s.Pools = slices.Clone(old.Pools)
 	}
@@ -77,7 +59,7 @@ func (d *Driver) noteSwarmNetwork(ctx context.Context, n record.Network, pools [
 		}
 	}
 	if err == nil && !record.Equal(s, old) {
-		err = put(ctx, d.nets, swarmNetworkPrefix+n.ID, s)
+		err = put(ctx, d.nets, swarmrecord.Prefix+n.ID, s)
 	}
 	if err != nil {
 		d.log.WithField("network", n.ID).WithError(err).Warn("could not record that the swarm uses the network; its next container tries again")
@@ -123,11 +105,11 @@ func (d *Driver) poolsOfAddresses(n record.Network, addrs []netip.Prefix) (pools
 	return pools
 }
 
-// deleteSwarmRecord deletes the swarmRecord of a removed network, unless it keeps settings for the network's return.
+// deleteSwarmRecord deletes the swarm record of a removed network, unless it keeps settings for the network's return.
 func (d *Driver) deleteSwarmRecord(ctx context.Context, id string) error {
 	s, err := d.readSwarmRecord(ctx, id)
 	if err != nil || s.Version == 0 || !s.Settings.IsZero() {
 		return err
 	}
-	return d.nets.Delete(ctx, swarmNetworkPrefix+id)
+	return d.nets.Delete(ctx, swarmrecord.Prefix+id)
 }

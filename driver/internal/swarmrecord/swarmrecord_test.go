@@ -1,0 +1,11 @@
+package swarmrecord
+
+import (
+	"testing"
+
+	"github.com/weftnet/weft/internal/testutil/compattest"
+)
+
+func TestRecordStaysCompatible(t *testing.T) {
+	compattest.Stored(t, "swarm-network", Record{})
+}
