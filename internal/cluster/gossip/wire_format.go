@@ -206,10 +206,7 @@ func appendEndpoint(b []byte, e cluster.Endpoint) []byte {
 	}
 	b = appendBool(appendAddr(appendAddr(appendAddr(b, e.Service), e.Shared), e.Own), e.Affinity)
 	b = appendNames(appendNames(appendPorts(b, e.Ports), e.Names), e.Groups)
-	if e.Draining { // a missing last field reads as false
-		b = appendBool(b, true)
-	}
-	return b
+	return appendBool(b, e.Draining)
 }
 
 func appendNames(b []byte, list []string) []byte {

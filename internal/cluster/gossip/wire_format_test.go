@@ -48,7 +48,7 @@ func someMessage() message {
 
 // someChange returns a message with a delta of an advertisement.
 func someChange() message {
-	p := advertise(1, 5, cluster.Endpoint{MAC: mac(3), Addrs: []netip.Addr{addr(3)}, Timestamp: 7})
+	p := advertise(1, 5, cluster.Endpoint{MAC: mac(3), Addrs: []netip.Addr{addr(3)}, Timestamp: 7, Draining: true})
 	p.Version = 9
 	return message{From: "b", Advertisements: []cluster.Report{{Advertisement: p, Base: 8, Digest: 5, SamePolicy: true, Ended: []datapath.MAC{mac(1), mac(4)}}}}
 }
