@@ -8,6 +8,7 @@ import (
 )
 
 func TestStoredRecordsStayCompatible(t *testing.T) {
+	compattest.Stored(t, "drain request", drainRequest{})
 	compattest.Stored(t, "join", joinRecord{})
 	compattest.Stored(t, "parts", []cluster.Report{})
 	compattest.Stored(t, "services", map[string]Task{})
