@@ -24,7 +24,7 @@ func main() {
 func run(args []string, out io.Writer) error {
 	if len(args) == 0 {
 		return errors.New("usage: probe init|boot-id|apart|serve|dial|stream|silence|flow|send|rounds|calls|carry|ping|beat|hear|shout|ask|knock|forge|" +
-			"sniff|advertise|facts|free|site|get|mdns|upnp|emit|overhear|graceful")
+			"sniff|advertise|facts|free|site|get|mdns|upnp|emit|overhear|graceful|requests|same-port")
 	}
 	switch cmd, args := args[0], args[1:]; cmd {
 	case "init":
@@ -37,6 +37,10 @@ func run(args []string, out io.Writer) error {
 		return serve(args)
 	case "graceful":
 		return graceful(args)
+	case "requests":
+		return requests(args, out)
+	case "same-port":
+		return samePort(args)
 	case "dial":
 		return dial(args, out)
 	case "stream":
