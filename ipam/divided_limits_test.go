@@ -361,7 +361,7 @@ func TestDividedAbandonedSpaceYieldsToLiveNamesake(t *testing.T) {
 	})
 }
 
-// If no other host is left that could confirm a host's block map, the user can confirm it with a takeover.
+// If the only host that could confirm a host's block map is missing, the user can confirm it with a takeover.
 func TestDividedLastHostConfirmsOwnBlocksByTakeover(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -376,11 +376,11 @@ func TestDividedLastHostConfirmsOwnBlocksByTakeover(t *testing.T) {
 			t.Fatal(err)
 		}
 		play(t, l, all, div24, `
-			beta: on
 			alpha: reboot
 			alpha: addr P -> error: …start a host that had this network, or, if it will never return, run `+"`weft address takeover alpha`"+`
-			alpha: takeover blue alpha --force -> this host has taken over from host alpha: 254 addresses of pool 10.44.0.0/24, space blue
+			alpha: takeover blue alpha beta --force -> this host has taken over from host alpha and beta: 254 addresses of pool 10.44.0.0/24, space blue
 			alpha: addr P -> 10.44.0.1/24
+			beta: on
 			beta: pool local 10.44.0.0/24 space=blue -> P
 			beta: addr P 10.44.0.1 -> error: …host alpha uses it`)
 	})

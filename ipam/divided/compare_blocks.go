@@ -91,6 +91,13 @@ func (c survey) answers(id string) bool {
 	return ok || c.lost[id]
 }
 
+// isLastHost reports whether this host owns all blocks, and no host is left that could know better: the others that had
+// the network have left the cluster, or are forgotten.
+func (c survey) isLastHost(m blocks.Map, self string) bool {
+	allAnswered := len(c.missing) == 0 && c.unreachable == "" && c.refused == ""
+	return allAnswered && len(c.members) == 0 && len(c.lost) == 0 && sole(m, self)
+}
+
 // unused reports whether it is certain that no other host has the network: all owners of blocks have responded, and no
 // host uses it.
 func (c survey) unused(m blocks.Map, self string) bool {

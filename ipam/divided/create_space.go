@@ -55,7 +55,7 @@ var errYielded = errors.New("another host is creating it; try again")
 func (l *Ledger) conclude(ctx context.Context, c survey, o *options.Pool, justStarted bool) error {
 	h := l.state()
 	switch {
-	case h.Map.Origin != "" && (len(c.members) > 0 || !justStarted && (l.isConfirmed() || !h.Shared)):
+	case h.Map.Origin != "" && (len(c.members) > 0 || !justStarted && (l.isConfirmed() || !h.Shared || c.isLastHost(h.Map, l.host))):
 		return l.confirm(ctx, c)
 	case h.Map.Origin != "":
 		return c.oldRecord(h.Map, l.host)
