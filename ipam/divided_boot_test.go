@@ -1,6 +1,8 @@
 package ipam
 
 import (
+	"context"
+	"errors"
 	"net/netip"
 	"sync/atomic"
 	"testing"
@@ -64,6 +66,25 @@ func TestDividedHostAssignsPreviousAddressBesideSilentHost(t *testing.T) {
 		if n := l.asked.Load() - before; n > 2 {
 			t.Errorf("gamma got %d requests", n)
 		}
+	})
+}
+
+func TestDividedHostProbesPreviousAddress(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P for web -> 10.44.0.251/24
+			beta: free P 10.44.0.251 -> ok
+			alpha: off
+			beta: reboot`)
+		synctest.Wait()
+		all[1].checkFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("a device has it") }
+		play(t, l, all, div24, `
+			beta: addr P 10.44.0.251 -> error: …a device has it
+			beta: addr P for web -> error: …start host alpha…`)
 	})
 }
 
