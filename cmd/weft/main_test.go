@@ -240,6 +240,7 @@ func TestStatusFindsPlugins(t *testing.T) {
 	}
 	for flags, want := range map[string]string{
 		"--instance global": "weft b, instance global: recovering\n", "--instance local": "weft a: recovering\n", "--instance lab": "",
+		"--instance weft-b": "weft b, instance global: recovering\n", "--instance weft-a:latest": "weft a: recovering\n",
 	} {
 		code, out, errs = runProgram(t, p, append([]string{"status"}, strings.Fields(flags)...)...)
 		const unknown = "--instance lab: no such plugin on this host, or more than one; choose from local, global\n"

@@ -1,0 +1,88 @@
+package main
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+)
+
+// programWithPlugins returns a program whose engine lists another vendor's plugin and those of weft, which are given as
+// "NAME SETTING". The engine answers nothing else, so a command's error names the plugin that it has chosen.
+func programWithPlugins(t *testing.T, plugins ...string) program {
+	t.Helper()
+	list := []string{`{"Name":"sshfs:latest"}`}
+	for _, plugin := range plugins {
+		name, setting, _ := strings.Cut(plugin, " ")
+		list = append(list, fmt.Sprintf(`{"Name":"%s:latest","Settings":{"Env":[%q]},"Config":{"Interface":{"Socket":"weft.sock"}}}`, name, setting))
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("/plugins", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprintf(w, "[%s]", strings.Join(list, ","))
+	})
+	root := t.TempDir()
+	listener, err := net.Listen("unix", filepath.Join(root, "s"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: mux}}
+	server.Start()
+	t.Cleanup(server.Close)
+	p := testProgram(t, map[string]string{"DOCKER_HOST": "unix://" + listener.Addr().String()})
+	p.root = root
+	return p
+}
+
+func TestCommandsChooseOnlyPlugin(t *testing.T) {
+	const swarm = "weft-swarm SCOPE=global"
+	for _, c := range []struct {
+		plugins       []string
+		command, want string
+	}{
+		{nil, "set", "weft: not installed"},
+		{[]string{swarm}, "set", "weft-swarm: not installed"},
+		{[]string{swarm}, "upgrade bundle", "weft-swarm: not installed"},
+		{[]string{swarm}, "set --plugin weft", "weft: not installed"},
+		{[]string{swarm, "lab"}, "set", "weft: not installed"},
+		{[]string{"lab"}, "network create net1", "lab: not installed"},
+		{[]string{"lab"}, "migrate", "lab: not installed"},
+		{[]string{swarm}, "network create net1", "weft-swarm: only for the networks of a swarm"},
+		{[]string{swarm}, "migrate", "weft-swarm: only for the networks of a swarm"},
+		{[]string{swarm}, "network create net1 --plugin weft-swarm", "weft-swarm: not installed"},
+	} {
+		code, _, errs := runProgram(t, programWithPlugins(t, c.plugins...), strings.Fields(c.command)...)
+		if code != 1 || !strings.Contains(errs, "plugin "+c.want) {
+			t.Errorf("%+v: exit %d, %s", c, code, errs)
+		}
+	}
+}
+
+func TestServiceCountsAsPlugin(t *testing.T) {
+	p := programWithPlugins(t, "lab")
+	if err := os.MkdirAll(p.hostPath(daemon.DefaultSocket), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if only, ok := p.onlyPlugin(t.Context()); ok {
+		t.Errorf("%s is chosen beside the service", only.Name)
+	}
+}
+
+func TestDNSFindsInstanceOfPlugin(t *testing.T) {
+	p := programWithPlugins(t, "weft", "lab INSTANCE=one", "one INSTANCE=two")
+	for name, want := range map[string]string{"weft": "local", "lab:latest": "one", "one": "one", "later": "later"} {
+		if got := p.instanceNamed(t.Context(), name); got != want {
+			t.Errorf("--instance %s means %s, want %s", name, got, want)
+		}
+	}
+	for plugin, want := range map[string]string{"lab INSTANCE=one": "one", "weft-swarm SCOPE=global": "local"} {
+		if got := programWithPlugins(t, plugin).defaultDNSInstance(t.Context()); got != want {
+			t.Errorf("with only %s, the instance is %s, want %s", plugin, got, want)
+		}
+	}
+}
