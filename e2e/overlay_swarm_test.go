@@ -227,7 +227,7 @@ func newServing(t *testing.T, engines ...string) (all harness.Members) {
 	for _, e := range all {
 		e.InstallPlugin(t, "SCOPE=global", "engine.source="+e.Socket())
 	}
-	// The network has the options from docs/swarm.md.
+	// The network has the options from docs/swarm.md, and weft's IPAM.
 	all[0].Must(t, "network", "create", "-d", harness.Driver, "--ipam-driver", harness.Driver, "--attachable",
 		"--subnet", "10.45.0.0/16", "--ip-range", "10.45.128.0/17", "-o", "ipv6_subnet=fd45::/64", "green")
 	return all
