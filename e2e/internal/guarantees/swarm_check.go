@@ -24,6 +24,7 @@ const (
 // task is a running container of a service.
 type task struct {
 	service
+	id                  string
 	slot, node, version string // A slot is such as shop_db.1.
 	ip                  netip.Addr
 	namespace           *os.File // It stays valid if the task ends.
@@ -54,6 +55,9 @@ func (r *swarmRunner) checkOnce() error {
 	}()
 	if err != nil {
 		return violationf(containersRun, "%v", err)
+	}
+	if err := r.checkNoNodeRefuses(); err != nil {
+		return err
 	}
 	if err := r.checkReplicas(tasks); err != nil {
 		return err
@@ -94,7 +98,7 @@ func (n swarmNode) inspectTask(id string) (t task, err error) {
 	if err := n.Get("/containers/"+id+"/json", &c); err != nil {
 		return t, err
 	}
-	t = task{slot: c.Name[1:strings.LastIndex(c.Name, ".")], node: n.Name, version: c.Config.Labels[versionLabel]}
+	t = task{id: id, slot: c.Name[1:strings.LastIndex(c.Name, ".")], node: n.Name, version: c.Config.Labels[versionLabel]}
 	t.stack, t.role, _ = strings.Cut(c.Config.Labels["com.docker.swarm.service.name"], "_")
 	t.ip = c.NetworkSettings.Networks[t.stack].IPAddress
 	if !t.ip.IsValid() {
@@ -102,6 +106,33 @@ func (n swarmNode) inspectTask(id string) (t task, err error) {
 	}
 	t.namespace, err = os.Open(n.File("proc", strconv.Itoa(c.State.Pid), "ns/net"))
 	return t, err
+}
+
+// checkNoNodeRefuses fails if weft keeps refusing a slot's tasks on one node. The swarm would hide that, because it
+// turns to another node after five failures. Single ones are ordinary, as when a node still has the previous network.
+func (r *swarmRunner) checkNoNodeRefuses() error {
+	const tooMany = 4 // The swarm lists five tasks of a slot, with the one that runs.
+	type slotOnNode struct {
+		ServiceID, NodeID string
+		Slot              int
+	}
+	var tasks []struct {
+		slotOnNode
+		Status struct{ Err string }
+	}
+	if err := r.manager().Get("/tasks", &tasks); err != nil {
+		return violationf(containersRun, "%v", err)
+	}
+	refusals := map[slotOnNode]int{}
+	for _, t := range tasks {
+		if strings.Contains(t.Status.Err, "NetworkDriver.") || strings.Contains(t.Status.Err, "IpamDriver.") {
+			refusals[t.slotOnNode]++
+		}
+		if refusals[t.slotOnNode] == tooMany {
+			return violationf(containersRun, "a node refuses task after task: %s", t.Status.Err)
+		}
+	}
+	return nil
 }
 
 // checkReplicas fails unless exactly the wanted tasks run.
@@ -130,13 +161,28 @@ func (r *swarmRunner) checkAddresses(tasks []task) error {
 			return violationf(addressIsUnique, "%s and %s both have %s", t.slot, other, t.ip)
 		}
 		owners[t.ip] = t.slot
-		if !stacks[t.stack].onLAN() || r.model.stacks[t.stack].overlapped {
+		if !stacks[t.stack].onLAN() {
 			continue
 		}
-		if had, known := r.leases[t.slot]; known && had != t.ip {
-			return violationf(addressStays, "%s had %s, and now has %s on %s", t.slot, had, t.ip, t.node)
+		if err := r.checkLease(t); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+// checkLease fails unless a task has its slot's LAN address. One that may have started beside its predecessor is excused,
+// but its successor is not.
+func (r *swarmRunner) checkLease(t task) error {
+	if r.overlapping {
+		r.overlapped[t.id] = true
+	}
+	had, known := r.leases[t.slot]
+	switch {
+	case !known:
 		r.leases[t.slot] = t.ip
+	case had != t.ip && !r.overlapped[t.id]:
+		return violationf(addressStays, "%s had %s, and now has %s on %s", t.slot, had, t.ip, t.node)
 	}
 	return nil
 }

@@ -85,7 +85,6 @@ func (s service) pathTo(other service) verdict {
 type deployedStack struct {
 	version    int // each deploy and update has another
 	scaledDown bool
-	overlapped bool // its tasks may have started while their predecessors ran, which then had the LAN addresses
 }
 
 // swarmModel is what exists in a swarm after the events so far.
@@ -145,13 +144,12 @@ func (m *swarmModel) apply(e Event) {
 	switch e.Kind {
 	case deploy, redeploy:
 		m.versions++
-		m.stacks[e.Network] = &deployedStack{version: m.versions, overlapped: e.Kind == redeploy}
+		m.stacks[e.Network] = &deployedStack{version: m.versions}
 	case undeploy:
 		delete(m.stacks, e.Network)
 	case update:
 		m.versions++
 		stack.version = m.versions
-		stack.overlapped = e.Option == startFirst
 	case scale:
 		stack.scaledDown = !stack.scaledDown
 	case drain:

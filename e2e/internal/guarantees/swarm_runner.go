@@ -33,12 +33,15 @@ type swarmRunner struct {
 	nodes  map[string]swarmNode
 	model  *swarmModel
 	leases map[string]netip.Addr // the LAN addresses that are promised, by slot
+
+	overlapping bool            // the last event starts tasks on the LAN without waiting for their predecessors
+	overlapped  map[string]bool // the containers that such events have started
 }
 
 func newSwarmRunner(j *judge) *swarmRunner {
 	r := &swarmRunner{
 		judge: j, lan: newLAN(j.t, harness.UnderlayAddr(1)), nodes: map[string]swarmNode{},
-		model: newSwarmModel(), leases: map[string]netip.Addr{},
+		model: newSwarmModel(), leases: map[string]netip.Addr{}, overlapped: map[string]bool{},
 	}
 	startDHCP(j.t, r.lan)
 	for i, name := range swarmNodes {
@@ -77,6 +80,7 @@ func (r *swarmRunner) possible(e Event) bool { return r.model.possible(e) }
 
 func (r *swarmRunner) step(e Event) error {
 	r.model.apply(e)
+	r.overlapping = (e.Kind == redeploy || e.Option == startFirst) && stacks[e.Network].onLAN()
 	r.play(e)
 	if !r.model.hasQuorum() {
 		return nil
@@ -166,7 +170,7 @@ func (r *swarmRunner) deploy(stack string) {
 		// By default, an update pauses for good if a node goes down meanwhile.
 		r.command("service", "create", "--detach", "--no-resolve-image", "--name", s.String(), "--network", network,
 			"--endpoint-mode", mode, "--replicas", fmt.Sprint(r.model.replicas(s)), "--container-label", r.label(s),
-			"--restart-delay", "1s", "--update-failure-action", "continue", harness.Image)
+			"--update-failure-action", "continue", harness.Image)
 	}
 }
 
