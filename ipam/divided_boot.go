@@ -68,7 +68,7 @@ func (d dividedSpace) allocatePrevious(ctx context.Context, p *pool, r addressRe
 
 // Ownership says whether an assigned address of a divided space is still this host's. newOwner is the name of the host
 // that owns it instead. unconfirmed means that this is unknown, because no other host has confirmed the blocks since
-// the boot. lan is the link of the network's LAN, if it is on one.
+// the boot, or the owner has not answered. lan is the link of the network's LAN, if it is on one.
 func (i *IPAM) Ownership(lan string, subnet netip.Prefix, a netip.Addr) (newOwner string, unconfirmed bool) {
 	pools := slices.DeleteFunc(i.poolsOnLAN(lan, subnet), func(p *pool) bool {
 		p.mu.Lock()
@@ -78,5 +78,9 @@ func (i *IPAM) Ownership(lan string, subnet netip.Prefix, a netip.Addr) (newOwne
 	if len(pools) != 1 || pools[0].blocks == nil { // of several pools, any may be the network's
 		return "", false
 	}
-	return pools[0].blocks.Ownership(a)
+	p := pools[0]
+	if i.divided.Auxiliary(p.Pool, a) { // the pool only sets it aside, so the container has it from elsewhere
+		return "", false
+	}
+	return p.blocks.Ownership(a)
 }

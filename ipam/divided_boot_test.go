@@ -152,6 +152,66 @@ func TestDividedRunningHostLearnsOfTakeover(t *testing.T) {
 	})
 }
 
+// Beta loses its record, and gamma's map lacks the transfer from alpha to beta.
+func TestDividedOldMapOfThirdHostNamesNoOwner(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 3)
+		beta := all[1]
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			gamma: pool local 10.44.0.0/24 space=blue -> P
+			gamma: off
+			beta: addr P 10.44.0.9 -> 10.44.0.9/24
+			alpha: off`)
+		synctest.Wait()
+		if err := beta.bolt.Delete(t.Context(), ledgerKeys+div24); err != nil {
+			t.Fatal(err)
+		}
+		for _, script := range []string{"beta: again\ngamma: reboot", "beta: again"} {
+			play(t, l, all, div24, script)
+			time.Sleep(10 * time.Second)
+			beta.wantOwnership("10.44.0.9", "", true)
+			if got := beta.Status(t.Context()).Pools[0].OtherBlocks; len(got) != 1 {
+				t.Errorf("blocks of other hosts: %v, want only gamma's", got)
+			}
+		}
+		all[0].on()
+		time.Sleep(10 * time.Second)
+		beta.wantOwnership("10.44.0.9", "", false)
+	})
+}
+
+func TestDividedAuxiliaryAddressIsNotLost(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		_, all := newSites(t, 2)
+		for _, s := range all {
+			if _, got := s.network("10.44.0.0/24", "10.44.0.9"); got != "10.44.0.9/24" {
+				t.Fatal(got)
+			}
+			s.wantOwnership("10.44.0.9", "", false)
+		}
+	})
+}
+
+func TestDividedPreviousAddressLeavesQuarantineAfterPowerCut(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue quarantine=1m keep=0 -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P -> 10.44.0.251/24
+			alpha: off
+			beta: reboot
+			beta: free P 10.44.0.251 -> ok
+			beta: addr P -> 10.44.0.251/24
+			beta: addr P -> error: …start host alpha…`)
+	})
+}
+
 // watchOwnership returns a flag that Config.OwnershipChanged sets, from the host's next start on.
 func (s *site) watchOwnership() *atomic.Bool {
 	changed := new(atomic.Bool)

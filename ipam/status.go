@@ -37,6 +37,7 @@ func (i *IPAM) Status(ctx context.Context) Status {
 		st := report.Of(&p.Terms, p.Book, p.claims, p.leases)
 		if p.blocks != nil {
 			st.Blocks, st.Free = p.blocks.Report(p.Book)
+			st.OtherBlocks = p.blocks.OtherBlocks()
 		}
 		if what != "" {
 			st.Warning, st.Remedy = what, remedy

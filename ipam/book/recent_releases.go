@@ -62,11 +62,13 @@ func (b *Book) Returned(since time.Time) (out []Release) {
 }
 
 // RecentlyReleased returns the available addresses that this host's containers have released lately or at the last
-// shutdown, in ascending order.
+// shutdown, in ascending order. It includes those that are in quarantine because the engine released them at its start.
 func (b *Book) RecentlyReleased() (list []netip.Addr) {
 	for _, r := range b.releases {
-		if b.Available(r.Address) {
-			list = append(list, r.Address)
+		a := r.Address
+		unclaimed := !b.taken.has(a) && b.owners[a] == "" && b.byAddr[a] == nil
+		if b.Available(a) || r.start && unclaimed {
+			list = append(list, a)
 		}
 	}
 	slices.SortFunc(list, netip.Addr.Compare)

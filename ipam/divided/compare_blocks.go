@@ -25,6 +25,9 @@ type survey struct {
 	refused     string          // a host's name and its reason for refusing the request
 	unreachable string          // the name of a member that did not respond
 	lost        map[string]bool // IDs of hosts that have the network, but no record of the blocks
+	busy        string          // like refused, but of a host that has this very space
+	// missedBy has the hosts that only others may know of, each with the names of the hosts that miss it.
+	missedBy map[string][]string
 }
 
 // consult queries all reachable hosts about a pool.
@@ -34,6 +37,8 @@ func (l *Ledger) consult(ctx context.Context) (c survey, err error) {
 		return c, err
 	}
 	c.hosts, c.missing, c.members, c.lost = hosts, missing, map[string]bool{}, map[string]bool{}
+	c.missedBy = map[string][]string{}
+	present := append(slices.Collect(maps.Values(hosts)), l.in.Name)
 	over := map[string]*blocks.Map{} // maps of hosts that have left the space, by host ID
 	live := map[string]string{}      // origins of the maps of all other hosts, by host ID
 	var mu sync.Mutex
@@ -50,6 +55,9 @@ func (l *Ledger) consult(ctx context.Context) (c survey, err error) {
 				return nil
 			case a.Refused != "":
 				c.refused = "host " + name + " " + a.Refused
+				if a.Map != nil && a.Map.Origin == l.Map().Origin {
+					c.busy = c.refused
+				}
 			case a.Waits:
 				c.waits = name
 			case a.Over && a.Map != nil:
@@ -58,6 +66,11 @@ func (l *Ledger) consult(ctx context.Context) (c survey, err error) {
 				c.members[id], live[id] = a.Uses, a.Map.Origin
 			case a.Uses:
 				c.lost[id] = true
+			}
+			for _, absent := range a.Missing {
+				if !slices.Contains(present, absent) {
+					c.missedBy[absent] = append(c.missedBy[absent], name)
+				}
 			}
 			c.answered++
 			return nil

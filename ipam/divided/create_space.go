@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,7 +57,12 @@ var errYielded = errors.New("another host is creating it; try again")
 func (l *Ledger) conclude(ctx context.Context, c survey, o *options.Pool, justStarted bool) error {
 	h := l.state()
 	switch {
-	case h.Map.Origin != "" && (len(c.members) > 0 || !justStarted && (l.isConfirmed() || !h.Shared || c.isLastHost(h.Map, l.host))):
+	case h.Map.Origin != "" && (len(c.members) > 0 || !justStarted && (l.isConfirmed() || !h.Shared)):
+		return l.confirm(ctx, c)
+	case h.Map.Origin != "" && !justStarted && c.isLastHost(h.Map, l.host):
+		l.mu.Lock()
+		l.lastHost = true
+		l.mu.Unlock()
 		return l.confirm(ctx, c)
 	case h.Map.Origin != "":
 		return c.oldRecord(h.Map, l.host)
@@ -77,6 +84,12 @@ func (l *Ledger) conclude(ctx context.Context, c survey, o *options.Pool, justSt
 		return fmt.Errorf("host %s does not answer, so it is unknown if it has this space; "+
 			"start it, or run weft cluster forget if it is gone for good, or set --ipam-opt %s=true if no other host has it",
 			strings.Join(c.missing, " or "), options.First)
+	case len(c.missedBy) > 0 && !o.First:
+		absent := slices.Min(slices.Collect(maps.Keys(c.missedBy)))
+		slices.Sort(c.missedBy[absent])
+		return fmt.Errorf("host %s does not answer, so it is unknown if it has this space; "+
+			"start it, or run weft cluster forget %s on host %s if it is gone for good, or set --ipam-opt %s=true if no other host has it",
+			absent, absent, strings.Join(c.missedBy[absent], " and "), options.First)
 	case justStarted:
 		return errors.New("the plugin has just started, and no other host has connected yet; try again")
 	}

@@ -58,6 +58,11 @@ func (l *Ledger) handOverForGood(ctx context.Context) error {
 		return err
 	case c.unreachable != "":
 		return fmt.Errorf("host %s does not answer; try again", c.unreachable)
+	case c.busy != "":
+		return errors.New(c.busy)
+	case len(c.members) == 0 && len(c.lost) > 0:
+		id := slices.Min(slices.Collect(maps.Keys(c.lost)))
+		return fmt.Errorf("host %s has lost its record of the space; start a container on its network there, and try again", c.hosts[id])
 	case len(c.members) == 0:
 		return nil
 	}
@@ -108,6 +113,8 @@ func (l *Ledger) reset(ctx context.Context) error {
 	defer l.mu.Unlock()
 	l.now, l.saved = ledgerRecord{}, ledgerRecord{}
 	l.sum, l.confirmed, l.met = "", false, nil
+	l.lastHost = false
+	clear(l.merged)
 	l.settle()
 	return nil
 }

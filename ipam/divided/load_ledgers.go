@@ -91,7 +91,7 @@ func (s *Host) Ledger(k space.Pool) *Ledger {
 	l := s.ledgers[k]
 	if l == nil {
 		l = &Ledger{in: s, key: k, host: s.ID, unreachable: map[string]bool{}, disagree: map[string]string{}, keptBy: map[string][]netip.Addr{},
-			writing: make(chan struct{}, 1), asking: make(chan struct{}, 1), comparing: make(chan struct{}, 1)}
+			writing: make(chan struct{}, 1), asking: make(chan struct{}, 1), comparing: make(chan struct{}, 1), merged: map[string]bool{}}
 		s.ledgers[k] = l
 	}
 	return l

@@ -46,6 +46,8 @@ type response struct {
 	Refused string      `json:",omitempty"` // the reason for a refusal, printed after the responder's name
 	// Avoid has the addresses that the responder keeps for the names of a removed network.
 	Avoid []netip.Addr `json:",omitempty"`
+	// Missing names the hosts that the responder expects but cannot reach, if it does not know the pool.
+	Missing []string `json:",omitempty"`
 }
 
 // Answer handles a request of another host and returns the response, or nil for an invalid request.
@@ -58,7 +60,11 @@ func (s *Host) Answer(ctx context.Context, from string, body []byte) []byte {
 	if err != nil || !id.Divided() || id.Sub.IsValid() || from == s.ID {
 		return nil
 	}
-	b, err := json.Marshal(s.respond(ctx, from, id.Pool, q))
+	a := s.respond(ctx, from, id.Pool, q)
+	if a.Map == nil {
+		_, a.Missing, _ = s.Peers.Hosts() // this host's own requests report the error
+	}
+	b, err := json.Marshal(a)
 	if err != nil {
 		return nil
 	}
@@ -85,6 +91,9 @@ func (s *Host) respond(ctx context.Context, from string, k space.Pool, q request
 	}
 	other := q.Map != nil && q.Map.Origin != l.state().Map.Origin
 	err := l.learn(ctx, q.Map, true)
+	if err == nil && q.Map != nil {
+		l.noteMerged(from)
+	}
 	if errors.Is(err, blocks.ErrOther) {
 		l.refusedBy(from, otherSpace)
 	} else {
@@ -203,10 +212,16 @@ func (l *Ledger) askHost(ctx context.Context, host string, q request) (a respons
 	err = json.Unmarshal(body, &a)
 	l.noteKept(host, a.Avoid)
 	a.Refused = members.Sanitize(a.Refused)
+	for i, name := range a.Missing {
+		a.Missing[i] = members.Sanitize(name)
+	}
 	if err != nil || a.Map == nil || a.Over && a.Map.Origin != h.Map.Origin {
 		return a, err // ignore an abandoned space; consult may revive it
 	}
 	err = l.learn(ctx, a.Map, !a.Over)
+	if err == nil {
+		l.noteMerged(host)
+	}
 	if a.Over && errors.Is(err, blocks.ErrOther) {
 		return a, nil
 	} else if errors.Is(err, blocks.ErrOther) {

@@ -26,10 +26,43 @@ func (l *Ledger) isConfirmed() bool {
 func (l *Ledger) Ownership(a netip.Addr) (otherHost string, unconfirmed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if owner := l.now.Map.Owner(a); l.confirmed && owner != l.host {
+	owner := l.now.Map.Owner(a)
+	switch {
+	case l.isOtherOwner(owner):
 		return l.now.Map.Name(owner), false
+	case owner != l.host || !l.confirmed:
+		return "", true
 	}
-	return "", !l.confirmed
+	return "", l.lastHost && len(l.merged) == 0
+}
+
+// isOtherOwner reports whether the blocks that the map lists for a host are surely not this host's; mu is held. A third
+// host's map does not show that: it may lack a transfer that this host has lost with its own record.
+func (l *Ledger) isOtherOwner(host string) bool { return l.confirmed && l.merged[host] }
+
+// OtherBlocks returns the ranges for which [Ledger.Ownership] names another host.
+func (l *Ledger) OtherBlocks() (list []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, host := range slices.Sorted(maps.Keys(l.now.Map.Names)) {
+		if !l.isOtherOwner(host) {
+			continue
+		}
+		for _, r := range l.now.Map.Of(host) {
+			list = append(list, r.String())
+		}
+	}
+	return list
+}
+
+// noteMerged records that the ledger includes the map of another host.
+func (l *Ledger) noteMerged(host string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.merged[host] {
+		l.merged[host] = true
+		l.in.OwnershipChanged()
+	}
 }
 
 // confirmWithReachable makes a due comparison without waiting for a request: the containers that started at the boot

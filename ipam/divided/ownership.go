@@ -102,6 +102,9 @@ type Ledger struct {
 	lastLogged string            // the error that was logged last
 
 	keptBy map[string][]netip.Addr // see [Ledger.KeptElsewhere]; by host ID
+
+	merged   map[string]bool // IDs of the hosts whose own map this process has merged
+	lastHost bool            // the record counts as confirmed only because no other host was left
 }
 
 // Pool is the address pool that a ledger serves. Its lock guards the allocator and the pool configuration.

@@ -36,6 +36,8 @@ type Pool struct {
 	Blocks  []string `json:"blocks,omitzero"`
 	Free    string   `json:"free,omitempty"`
 	Gateway string   `json:"gateway,omitempty"`
+	// OtherBlocks has the addresses of a divided space that other hosts have confirmed as theirs.
+	OtherBlocks []string `json:"otherBlocks,omitempty"`
 	// Resting counts the addresses in quarantine.
 	Resting int    `json:"resting,omitempty"`
 	Names   []Name `json:"names,omitempty"`

@@ -42,7 +42,7 @@ func (f Facts) lostAddress(e engine.Endpoint) (netip.Addr, bool) {
 	for _, p := range f.Plugins {
 		driver, _ := DriverOf(p, f.Drivers)
 		for _, a := range []netip.Addr{e.IPv4, e.IPv6} {
-			if driver == n.IPAM.Driver && outsideOwnBlocks(p, a) {
+			if driver == n.IPAM.Driver && inOtherBlock(p, a) {
 				return a, true
 			}
 		}
@@ -50,21 +50,17 @@ func (f Facts) lostAddress(e engine.Endpoint) (netip.Addr, bool) {
 	return netip.Addr{}, false
 }
 
-// outsideOwnBlocks reports whether an address is in a divided pool, but in no block of this host.
-func outsideOwnBlocks(p Plugin, a netip.Addr) (outside bool) {
+// inOtherBlock reports whether an address is in a block of another host, and in none of this host.
+func inOtherBlock(p Plugin, a netip.Addr) (other bool) {
 	hasAddress := func(block string) bool {
 		r, err := netipx.ParseIPRange(block)
 		return err == nil && r.Contains(a)
 	}
 	for _, pool := range p.Pools {
-		subnet, err := netip.ParsePrefix(pool.Pool)
-		if err != nil || pool.Blocks == nil || !subnet.Contains(a) {
-			continue
-		}
 		if slices.ContainsFunc(pool.Blocks, hasAddress) {
 			return false
 		}
-		outside = true
+		other = other || slices.ContainsFunc(pool.OtherBlocks, hasAddress)
 	}
-	return outside
+	return other
 }
