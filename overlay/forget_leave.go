@@ -2,6 +2,8 @@ package overlay
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -15,6 +17,9 @@ import (
 
 // stopPoll is how often Leave checks whether the transport has stopped.
 const stopPoll = 20 * time.Millisecond
+
+// leftKey is the store key of the fingerprint of the settings with which this host left its cluster.
+const leftKey = "left"
 
 // membership is a transport that keeps its own list of hosts.
 type membership interface {
@@ -38,8 +43,8 @@ func (c *Cluster) Forget(ctx context.Context, host string) error {
 	return err
 }
 
-// ForgetHost removes a host that will not return from the cluster's membership. It returns the host's name, or "" if
-// only a setting names the host.
+// ForgetHost removes a host that will not return from the cluster's membership. It returns the host's name, its ID if
+// the name is ambiguous, or "" if only a setting names the host.
 func (c *Cluster) ForgetHost(ctx context.Context, host string) (name string, err error) {
 	m := c.membership()
 	if m == nil {
@@ -79,16 +84,20 @@ func (c *Cluster) sharedNetworks() (ids []string) {
 	return ids
 }
 
-// Leave drops the cluster's keys, has the other hosts forget this one, and stops the gossip. It returns the names of the
-// hosts that have not confirmed. The next process joins again if its settings still name the cluster.
+// Leave has the other hosts forget this one, drops the cluster's keys, and stops the gossip. It returns the names of the
+// hosts that have not confirmed. The configured keys and peers are ignored until they change.
 func (c *Cluster) Leave(ctx context.Context) (unconfirmed []string, err error) {
 	c.joining.Lock()
 	defer c.joining.Unlock()
-	if err := c.c.Kept.Delete(ctx, joinKey); err != nil && !errors.Is(err, store.ErrNotFound) {
-		return nil, fmt.Errorf("delete the keys: %w", err)
-	}
+	uncanceled := context.WithoutCancel(ctx) // a transport that has left is of no use, even if the command is killed
 	if m := c.membership(); m != nil {
-		unconfirmed = m.Leave(ctx)
+		unconfirmed = m.Leave(uncanceled)
+	}
+	if err := c.storeRecord(uncanceled, leftKey, settingsFingerprint(c.c.Join)); err != nil {
+		return nil, fmt.Errorf("record the departure: %w", err)
+	}
+	if err := c.c.Kept.Delete(uncanceled, joinKey); err != nil && !errors.Is(err, store.ErrNotFound) {
+		return nil, fmt.Errorf("delete the keys: %w", err)
 	}
 	c.mu.Lock()
 	c.join = JoinConfig{}
@@ -104,4 +113,33 @@ func (c *Cluster) Leave(ctx context.Context) (unconfirmed []string, err error) {
 		c.table.Forget(p.ID)
 	}
 	return unconfirmed, nil
+}
+
+// settingsFingerprint returns the fingerprint of the configured keys and peers.
+func settingsFingerprint(j JoinConfig) string {
+	sum := sha256.Sum256([]byte(j.String()))
+	return hex.EncodeToString(sum[:8])
+}
+
+// HasLeft reports whether this host has left a cluster with its present settings.
+func (c *Cluster) HasLeft(ctx context.Context) (bool, error) {
+	saved, err := c.loadRecord(ctx, leftKey)
+	return saved != "", err
+}
+
+// loadLeft ignores the settings with which this host has left. Without the stored keys, they could make it gossip in
+// the clear, or with a revoked key.
+func (c *Cluster) loadLeft(ctx context.Context) error {
+	saved, err := c.loadRecord(ctx, leftKey)
+	if err != nil || saved == "" {
+		return err
+	}
+	if saved != settingsFingerprint(c.c.Join) {
+		return c.c.Kept.Delete(ctx, leftKey)
+	}
+	if c.c.Ready(c.join) {
+		c.c.Log.Warn("this host has left its cluster, and ignores JOIN, PEERS and SECRET; to use them again, start it once without them")
+	}
+	c.join = JoinConfig{}
+	return nil
 }

@@ -77,6 +77,11 @@ earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay
 		if err != nil {
 			return err
 		}
+		if current["JOIN"] == given["JOIN"] && !host.Runner.DryRun {
+			if err := p.finishLeave(c.Context(), settings.AdminSocket(plugin)); err != nil {
+				return err
+			}
+		}
 		var joined join.Result
 		await := func(ctx context.Context, socket string) (err error) {
 			p.printFirewallHint(ctx, token)

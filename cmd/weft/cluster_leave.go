@@ -38,15 +38,26 @@ func (p program) leaveCluster(ctx context.Context, find func() (string, error)) 
 	switch {
 	case len(left.Settings) == 0:
 	case filepath.Base(state) != "propagated-mount":
-		result += fmt.Sprintf(" Remove %s from /etc/default/weft, or it joins again. Then: systemctl restart weft", names)
+		result += fmt.Sprintf(" Remove %s from /etc/default/weft. Then: systemctl restart weft", names)
 	default:
 		pluginID := filepath.Base(filepath.Dir(state))
 		if err := p.clearClusterSettings(ctx, pluginID, left.Settings); err != nil {
-			return fmt.Errorf("cluster leave: clear %s: %w; repeat this command, or the host joins again", names, err)
+			return fmt.Errorf("cluster leave: clear %s: %w; repeat this command", names, err)
 		}
 	}
 	_, err = fmt.Fprintln(p.out, result)
 	return err
+}
+
+// finishLeave completes a `weft cluster leave` that was killed before it cleared JOIN, which the plugin ignores until
+// then. The plugin must have that setting.
+func (p program) finishLeave(ctx context.Context, socket string) error {
+	const anyVNI = 1
+	survey, err := networkDriver{socket: socket}.survey(ctx, anyVNI)
+	if err == nil && !survey.Clustered {
+		return p.leaveCluster(ctx, func() (string, error) { return socket, nil })
+	}
+	return nil
 }
 
 // clearClusterSettings restarts a managed plugin that has left its cluster, without the named settings.

@@ -34,7 +34,8 @@ func (g *Gossip) knownHosts() map[string]knownHost {
 }
 
 // Forget removes a host that will not return, given its name, ID or address, or a seed. This host then no longer reports
-// it as missing. Forget returns the host's name, or "" for a seed at which no host is known.
+// it as missing. Forget returns the host's name, or its ID if another host has that name too. It returns "" for a seed
+// at which no host is known.
 func (g *Gossip) Forget(ctx context.Context, host string) (name string, err error) {
 	gone, err := g.forgettable(host)
 	if err != nil {
@@ -42,11 +43,24 @@ func (g *Gossip) Forget(ctx context.Context, host string) (name string, err erro
 	}
 	g.mu.Lock()
 	g.retireSeeds(func(s *seed) bool { return s.isCalled(host) })
-	g.mu.Unlock()
-	for _, h := range gone {
+	for id, h := range gone {
 		name = h.name
+		if g.nameRemains(name, gone) {
+			name = id
+		}
 	}
+	g.mu.Unlock()
 	return name, g.remove(ctx, slices.Collect(maps.Keys(gone))...)
+}
+
+// nameRemains reports whether a host that is not among the gone ones has a name; mu is held.
+func (g *Gossip) nameRemains(name string, gone map[string]knownHost) bool {
+	for id, h := range g.knownHosts() {
+		if _, isGone := gone[id]; !isGone && h.name == name {
+			return true
+		}
+	}
+	return name == g.name
 }
 
 // forgettable returns the absent hosts that match, by ID. A member may match too, if it has replaced the absent host.

@@ -94,8 +94,8 @@ func TestForgetKeepsReplacementWithSameName(t *testing.T) {
 		a, dead, replacement := nodes[0], nodes[1], nodes[2]
 		dead.stop()
 		within(t, time.Minute, "it is unreachable", func() bool { return a.unreachable(dead) })
-		if _, err := a.Forget(t.Context(), "same"); err != nil || a.table.Knows(dead.id) || !a.table.Knows(replacement.id) {
-			t.Errorf("peers %+v, error %v", a.table.Peers(), err)
+		if got, err := a.Forget(t.Context(), "same"); err != nil || got != dead.id || a.table.Knows(dead.id) || !a.table.Knows(replacement.id) {
+			t.Errorf("forgot %q, peers %+v, error %v", got, a.table.Peers(), err)
 		}
 	})
 }

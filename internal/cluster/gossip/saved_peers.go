@@ -148,6 +148,15 @@ func (g *Gossip) logSaveError(ctx context.Context, err error) {
 	}
 }
 
+// HasPeers reports whether a store has records of other hosts.
+func HasPeers(ctx context.Context, s peerStore) (bool, error) {
+	records, err := s.List(ctx, peerPrefix)
+	if err != nil {
+		return false, fmt.Errorf("list peers: %w", err)
+	}
+	return len(records) > 0, nil
+}
+
 // DeletePeers deletes all records of other hosts. No transport may run on the store.
 func DeletePeers(ctx context.Context, s peerStore) error {
 	for _, prefix := range []string{seedPrefix, peerPrefix} {

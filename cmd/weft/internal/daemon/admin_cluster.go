@@ -77,9 +77,12 @@ func (p *components) leave(ctx context.Context) (unconfirmed []string, err error
 		return nil, err
 	}
 	if p.cluster.Clustered() {
-		if err := p.ipam.HandOverBlocks(ctx); err != nil {
-			return nil, err
-		}
+		err = p.ipam.HandOverBlocks(ctx)
+	} else {
+		err = p.checkNotExpected(ctx)
+	}
+	if err != nil {
+		return nil, err
 	}
 	unconfirmed, err = p.cluster.Leave(ctx)
 	if err != nil {
@@ -89,6 +92,20 @@ func (p *components) leave(ctx context.Context) (unconfirmed []string, err error
 		return nil, err
 	}
 	return unconfirmed, gossip.DeletePeers(ctx, p.weft)
+}
+
+// checkNotExpected returns an error if this host has lost the settings of its cluster without leaving it.
+func (p *components) checkNotExpected(ctx context.Context) error {
+	left, err := p.cluster.HasLeft(ctx)
+	if err != nil || left {
+		return err
+	}
+	expected, err := gossip.HasPeers(ctx, p.weft)
+	if err != nil || !expected {
+		return err
+	}
+	return errors.New("this host is cut off from its cluster, which still expects it; return with weft cluster join TOKEN and try again, " +
+		"or run weft cluster forget on the other hosts")
 }
 
 // newID records the request for a new host ID. Other hosts and this process use the current ID, so the ID changes only
