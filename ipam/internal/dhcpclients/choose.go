@@ -60,7 +60,9 @@ func (r *record) choose(q Request) Client {
 			return true
 		}
 		if link := linkOf(c); link != q.Pool.DHCP() {
-			return !c.AddressIn(q.Pool.Prefix).IsValid() || !q.SameLAN(link)
+			// A client that never got a lease is reused too. Otherwise it would compete with the new one later.
+			otherSubnet := len(c.Addresses) > 0 && !c.AddressIn(q.Pool.Prefix).IsValid()
+			return otherSubnet || !q.SameLAN(link)
 		}
 		return false
 	})
