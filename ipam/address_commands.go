@@ -57,6 +57,14 @@ func (i *IPAM) Execute(ctx context.Context, o Order) (string, error) {
 	if err := i.checkSpaceNamed(o); err != nil {
 		return "", err
 	}
+	if o.Do == "forget" && slotName.MatchString(o.Name) {
+		return i.commandForgetSlot(ctx, o)
+	}
+	return i.executeInPool(ctx, o)
+}
+
+// executeInPool executes an order for one address or name.
+func (i *IPAM) executeInPool(ctx context.Context, o Order) (string, error) {
 	if o.Do == "forget" {
 		if list := i.keptNamesToForget(o); len(list) > 0 {
 			return i.forgetKeptNames(ctx, list)

@@ -88,7 +88,12 @@ func (i *IPAM) adoptClients(p *pool) {
 			i.clients.Adopt(p.Pool, b.Name, b.Address)
 		}
 	}
+	retained := p.leases.Retained()
 	for name, r := range p.Reservations() {
+		_, leased := retained[leases.NameKey(name)]
+		if slotName.MatchString(name) && !leased { // all nodes have a slot's reservation, wherever its tasks have run
+			continue
+		}
 		if !i.clients.Stored(name) {
 			i.clients.Adopt(p.Pool, name, r.Addr)
 		}

@@ -1,17 +1,27 @@
 package ipam
 
 import (
+	"context"
+	"fmt"
 	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
 	"sync"
 
+	"github.com/weftnet/weft/ipam/internal/dhcpclients"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
+	"github.com/weftnet/weft/ipam/space"
 )
 
 // The tasks of one slot of a swarm's service are one DHCP client on all nodes, so the server gives them one address.
 
 // secondSuffix is appended to a slot's name for a task that starts while the previous one runs.
 const secondSuffix = "-2"
+
+// slotName matches both names of a slot.
+var slotName = regexp.MustCompile(`^.+\.(?:[0-9]+|[0-9a-z]{25})(?:` + secondSuffix + `)?$`)
 
 // forSlot reports whether a request is for a swarm's task, under one of its slot's two names.
 func (r addressRequest) forSlot() bool { return r.name != "" && task.MatchString(r.container) }
@@ -34,6 +44,31 @@ func (p *pool) slotOrigin(r addressRequest) string {
 		return ""
 	}
 	return leases.SlotOrigin(p.Prefix)
+}
+
+// commandForgetSlot is `weft address forget` for a slot. It also deletes the slot's DHCP clients that are bound to this
+// host, even if nothing else can be forgotten.
+func (i *IPAM) commandForgetSlot(ctx context.Context, o Order) (string, error) {
+	keepsAddress := func(p *pool) bool {
+		p.mu.Lock()
+		_, byOption := p.Options.Reserved[o.Name]
+		p.mu.Unlock()
+		return !byOption && p.knows(o.Name)
+	}
+	hasAddress := len(i.keptNamesToForget(o)) > 0 || slices.ContainsFunc(i.poolsWhere(o.matchesPool), keepsAddress)
+	done, err := i.executeInPool(ctx, o)
+	if err != nil && hasAddress {
+		return "", err
+	}
+	selected := func(c dhcpclients.Client) bool {
+		inPool := !o.Pool.IsValid() || c.AddressIn(o.Pool).IsValid()
+		return inPool && o.matchesPool(space.Pool{Space: c.Space, Prefix: o.Pool.Masked()})
+	}
+	if !i.clients.ForgetHostClients(ctx, o.Name, selected) {
+		return done, err
+	}
+	done += fmt.Sprintf("\nthis host's DHCP client for %s is forgotten; its next task may get another IP and MAC address", o.Name)
+	return strings.TrimSpace(done), nil
 }
 
 // maxSlotClientIDs limits the entries of slotClientIDs.

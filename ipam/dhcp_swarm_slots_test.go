@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -92,4 +93,46 @@ func TestSlotReusesLeaseOfForgottenPoolWithoutServer(t *testing.T) {
 		t.Fatalf("the network returns with pool %s", id)
 	}
 	l.startContainer(taskName(2), "", firstLeased)
+}
+
+func TestReservationAloneGivesSlotNoHostClient(t *testing.T) {
+	l := newDHCPHost(t, map[string]string{"reserve.web.1": firstLeased})
+	l.restart()
+	l.startContainer(taskName(1), "", firstLeased)
+	l.wantOrigin(firstLeased, "web.1", slotOrigin)
+}
+
+func TestForgetDeletesHostClientOfSlot(t *testing.T) {
+	for name, c := range map[string]struct {
+		options map[string]string
+		removed bool
+	}{
+		"bound":           {},
+		"reserved":        {options: map[string]string{"reserve.web.1": firstLeased}},
+		"network removed": {removed: true},
+		"nothing kept":    {options: map[string]string{"keep": "0s"}, removed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newDHCPHost(t, c.options)
+			l.startContainer("web.1", "", firstLeased) // earlier releases treat a task like this container
+			l.stopContainers(firstLeased)
+			if c.removed {
+				l.do("unpool " + leasedPool)
+			}
+			if done, err := l.Execute(t.Context(), Order{Do: "forget", Name: "web.1", Space: "dhcp=lan1"}); err == nil {
+				t.Errorf("in another space: %s", done)
+			}
+			_, err := l.Execute(t.Context(), Order{Do: "forget", Name: "web.1"})
+			must(t, err)
+			if c.options["reserve.web.1"] != "" {
+				clear(l.server.leases) // the router would refuse the address to another client
+			}
+			l.restart()
+			if c.removed {
+				l.up("lan0")
+			}
+			address := strings.TrimSuffix(l.addressFor(leasedPool, taskName(1), ""), "/24")
+			l.wantOrigin(address, "web.1", slotOrigin)
+		})
+	}
 }

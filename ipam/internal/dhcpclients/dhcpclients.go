@@ -178,6 +178,21 @@ func (t *Table) Adopt(k space.Pool, name string, a netip.Addr) {
 	noteAddress(c, a)
 }
 
+// ForgetHostClients deletes the selected clients of a name, except those that all nodes share, and reports whether there
+// were any. The record stays, so that no client of an earlier release is assumed for the name.
+func (t *Table) ForgetHostClients(ctx context.Context, name string, selected func(Client) bool) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	matches := func(c *Client) bool { return !leases.IsSlotOrigin(c.Origin) && selected(*c) }
+	r := t.names[name]
+	if r == nil || !slices.ContainsFunc(r.Clients, matches) {
+		return false
+	}
+	r.Clients = slices.DeleteFunc(r.Clients, matches)
+	t.saveLocked(ctx, []string{name}, nil)
+	return true
+}
+
 // Leased notes that a container has leased an address; name is "" if it is unknown. Other clients on the link lose
 // their retained lease of the address. They also stop requesting it, unless the container is a throwaway one.
 func (t *Table) Leased(ctx context.Context, k space.Pool, name string, a netip.Addr) {
