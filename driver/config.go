@@ -188,8 +188,10 @@ type IPAM struct {
 	// the ID is certain.
 	SolePool      func(lan string, subnet netip.Prefix) string
 	PoolOfAddress func(lan string, subnet netip.Prefix, a netip.Addr) string
-	// ReleaseForgottenPool releases a pool and its addresses in place of the engine.
-	ReleaseForgottenPool func(ctx context.Context, poolID string, auxiliary []netip.Addr)
+	// ReleaseForgottenPool releases a pool and its addresses in place of the engine, unless another network may have the
+	// pool. RestoreReservation adds one of the returned reservations to a pool, if that has its address.
+	ReleaseForgottenPool func(ctx context.Context, poolID string, auxiliary []netip.Addr) (reservations []string, released bool)
+	RestoreReservation   func(ctx context.Context, poolID, reservation string)
 }
 
 // New returns a Driver without networks. Recover loads them.

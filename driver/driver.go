@@ -106,6 +106,8 @@ type network struct {
 	// holders has the endpoint that was last assigned each address or link name.
 	holders  map[string]*endpoint
 	deleting bool // deleting is set if the network is to be deleted; repair no longer restores it.
+	// dormant is set while neither the engine nor the IPAM has a swarm's network; see swarm_forgotten_networks.go.
+	dormant atomic.Bool
 	// isNew is set if a user has created the network since this process started. Then no container has run on it
 	// under an earlier release.
 	isNew atomic.Bool

@@ -14,6 +14,9 @@ import (
 
 // checkConflicts rejects a network that conflicts with another one.
 func (d *Driver) checkConflicts(ctx context.Context, rec record.Network) error {
+	if err := d.dropDormantConflicts(ctx, rec); err != nil {
+		return err
+	}
 	for _, o := range slices.Collect(maps.Values(d.networks)) {
 		err := conflict.Between(d.backends, rec, o.rec)
 		if err == nil || o.deleting {

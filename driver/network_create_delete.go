@@ -18,7 +18,11 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	d.change.Lock()
 	defer d.change.Unlock()
 	old := d.networks[rec.ID] // Holding d.change keeps d.networks from changing.
-	if old != nil && old.deleting {
+	renumbered := old != nil && old.returnsRenumbered(rec)
+	if renumbered && old.rec.PolicySet != 0 {
+		rec.Options.Policy, rec.PolicySet = old.rec.Options.Policy, old.rec.PolicySet
+	}
+	if renumbered || old != nil && old.deleting {
 		if err := d.finishNetwork(ctx, old); err != nil {
 			return fmt.Errorf("network %s: complete its deletion: %w", record.Short(rec.ID), err)
 		}
@@ -138,6 +142,8 @@ func (d *Driver) readopt(ctx context.Context, n *network, rec record.Network) er
 	if !record.Equal(rec, n.rec) {
 		return fmt.Errorf("network %s exists already with other settings; remove it, then create it again", record.Short(rec.ID))
 	}
+	n.dormant.Store(false)
+	d.notePoolSettings(n, rec)
 	if err := d.removeEndpoints(ctx, n, slices.Collect(maps.Values(n.endpoints))...); err != nil {
 		return err
 	}

@@ -46,7 +46,9 @@ func (d *Driver) Forget(ctx context.Context, id string) (done string, subnets []
 		return "", nil, fmt.Errorf("network %s has %d running containers; stop them, then run `docker network rm`", record.Short(n.rec.ID), users)
 	}
 	for _, s := range n.rec.Subnets {
-		subnets = append(subnets, s.Pool)
+		if !n.dormant.Load() { // Otherwise, a pool with the subnet belongs to another network.
+			subnets = append(subnets, s.Pool)
+		}
 	}
 	if err := d.removeNetwork(ctx, n); err != nil {
 		return "", nil, err

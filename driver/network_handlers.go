@@ -89,11 +89,6 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	if err := join(d.admitDNS(n), d.admitRouteWhen(n)); err != nil {
 		return err
 	}
-	dropped, err := d.readSwarmRecord(ctx, n.ID)
-	if err != nil {
-		return err
-	}
-	dropped.Settings.RestorePolicy(&n)
 	if d.traits(n).Spans {
 		if err := d.admit(ctx, &n); err != nil {
 			return err
@@ -103,7 +98,6 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	if err := d.createNetwork(ctx, n); err != nil {
 		return err
 	}
-	d.restoreAntispoof(ctx, n.ID, dropped.Settings)
 	d.noteCreatedSwarmNetwork(ctx, req)
 	d.warnOfAccidentalAnycast(n)
 	if d.hasTwin(n.ID) {

@@ -8,14 +8,18 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/driver/conflict"
 	"github.com/weftnet/weft/driver/internal/swarmrecord"
+	"github.com/weftnet/weft/driver/record"
 )
 
 // An engine keeps a swarm's networks only in memory. After its restart, it never deletes them or releases their pools,
-// and it creates those again that the node still needs. So the driver drops them all when the engine starts.
+// and it creates those again that the node still needs. So the driver releases their pools when the engine starts, and
+// drops the networks. A network with state that the swarm cannot restore becomes dormant instead: it stays without pools
+// and endpoints, until the swarm requests it again or a new network conflicts with it.
 
-// commandSettingsTime is how long the settings of a dropped network wait for its return.
-const commandSettingsTime = 30 * 24 * time.Hour
+// maxDormantTime is how long a dormant network waits for the swarm's request.
+const maxDormantTime = 30 * 24 * time.Hour
 
 // DropForgottenNetworks removes the swarm networks of an engine that has ended, and releases their pools. It must run
 // after the IPAM has loaded its pools, and before the first call. beforeEngine means that [Config.EngineRunning] was
@@ -23,7 +27,8 @@ const commandSettingsTime = 30 * 24 * time.Hour
 func (d *Driver) DropForgottenNetworks(ctx context.Context, beforeEngine bool) error {
 	d.change.Lock()
 	defer d.change.Unlock()
-	for _, n := range slices.Collect(maps.Values(d.networks)) {
+	forgotten := map[*network]swarmrecord.Record{}
+	for _, n := range d.networks {
 		if n.deleting || !d.hasSwarmRecord(n.id) {
 			continue
 		}
@@ -31,27 +36,32 @@ func (d *Driver) DropForgottenNetworks(ctx context.Context, beforeEngine bool) e
 		if err != nil {
 			return err
 		}
-		if !s.Created.Equal(n.rec.Created) {
-			d.adoptSwarmNetwork(ctx, n)
-			continue
-		}
+		released := !s.Released.IsZero()
 		rebooted := s.Boot != d.bootID && len(n.endpoints) == 0 // An earlier release may have run since the boot.
 		restarted := s.EngineVisible && beforeEngine
 		switch {
+		case !s.Created.Equal(n.rec.Created), released && len(n.endpoints) > 0:
+			d.adoptSwarmNetwork(ctx, n)
+		case released:
+			d.dropOrKeepDormant(ctx, n, s)
 		case !rebooted && !restarted:
 			d.noteSwarmNetwork(ctx, n.rec, nil)
-		case n.ownIPAM && len(s.Pools) == 0 && s.Dropped.IsZero():
+		case n.ownIPAM && len(s.Pools) == 0:
 			// The network's pool is unknown. Both stay, so that the swarm can request them again.
 		default:
-			if err := d.dropSwarmNetwork(ctx, n, s); err != nil {
-				return err
-			}
+			forgotten[n] = s
 		}
 	}
-	return d.expireSwarmRecords(ctx)
+	for n, s := range forgotten { // The IPAM no longer counts the dormant networks by now.
+		if err := d.releaseSwarmNetwork(ctx, n, s); err != nil {
+			return err
+		}
+	}
+	return d.deleteOrphanedSwarmRecords(ctx)
 }
 
-// adoptSwarmNetwork writes the swarm record of a network that an earlier release created. The engine may still have it.
+// adoptSwarmNetwork writes the swarm record of a network that an earlier release created or used. The engine may still
+// have it.
 func (d *Driver) adoptSwarmNetwork(ctx context.Context, n *network) {
 	var pools []string
 	for _, e := range n.endpoints {
@@ -63,62 +73,108 @@ func (d *Driver) adoptSwarmNetwork(ctx context.Context, n *network) {
 	d.noteSwarmNetwork(ctx, n.rec, pools)
 }
 
-// dropSwarmNetwork releases a network's pools and removes it, in the engine's order. The caller holds d.change.
-func (d *Driver) dropSwarmNetwork(ctx context.Context, n *network, s swarmrecord.Record) error {
+// releaseSwarmNetwork releases a network's pools and endpoints. If the IPAM keeps a pool, the network stays as it is,
+// because only then does the IPAM grant the pool again. The caller holds d.change.
+func (d *Driver) releaseSwarmNetwork(ctx context.Context, n *network, s swarmrecord.Record) error {
+	log := d.log.WithField("network", n.id)
+	d.releaseSwarmPools(ctx, n.rec, &s)
+	if len(s.Pools) > 0 {
+		log.Info("keeping the swarm's network after Docker's restart: its pool may belong to another network with that subnet")
+		return put(ctx, d.nets, swarmrecord.Prefix+n.id, s)
+	}
+	n.mu.Lock()
+	err := d.removeEndpoints(ctx, n, slices.Collect(maps.Values(n.endpoints))...)
+	n.mu.Unlock()
+	if err != nil {
+		log.WithError(err).Warn("could not remove the endpoints of the swarm's network; repair tries again")
+	}
+	s.Released = d.now().UTC()
+	if err := put(ctx, d.nets, swarmrecord.Prefix+n.id, s); err != nil {
+		return err
+	}
+	d.dropOrKeepDormant(ctx, n, s)
+	return nil
+}
+
+// releaseSwarmPools replaces the pools of a swarm record by their reservations, as far as the IPAM releases them.
+func (d *Driver) releaseSwarmPools(ctx context.Context, n record.Network, s *swarmrecord.Record) {
 	var auxiliary []netip.Addr
-	for _, subnet := range n.rec.Subnets {
+	for _, subnet := range n.Subnets {
 		for _, a := range subnet.Aux {
 			auxiliary = append(auxiliary, a.Addr())
 		}
 	}
+	var kept []string
 	for _, id := range s.Pools {
-		d.ipam.ReleaseForgottenPool(ctx, id, auxiliary)
+		reservations, released := d.ipam.ReleaseForgottenPool(ctx, id, auxiliary)
+		s.Reservations = append(s.Reservations, reservations...)
+		if !released {
+			kept = append(kept, id)
+		}
 	}
-	s.Pools = nil // Other networks may get these IDs from now on.
-	s.Dropped = d.now().UTC()
-	s.Settings = swarmrecord.Settings{
-		Policy: n.rec.Options.Policy, PolicySet: n.rec.PolicySet,
-		Antispoof: string(n.antispoof), NoAntispoof: n.rec.Options.NoAntispoof,
-	}
-	if err := put(ctx, d.nets, swarmrecord.Prefix+n.id, s); err != nil {
-		return err
-	}
+	s.Pools = kept // Other networks may get the released IDs from now on.
+}
+
+// dropOrKeepDormant removes a network whose pools are released, unless state would be lost. The caller holds d.change.
+func (d *Driver) dropOrKeepDormant(ctx context.Context, n *network, s swarmrecord.Record) {
 	log := d.log.WithField("network", n.id)
+	hasState := n.rec.PolicySet != 0 || n.antispoof != "" || len(s.Reservations) > 0 || d.parentHasChanged(ctx, n)
+	if hasState && d.now().Sub(s.Released) < maxDormantTime {
+		log.Info("keeping the swarm's network with its settings: Docker has restarted, and requests it again when a task needs it")
+		n.dormant.Store(true)
+		return
+	}
 	log.Info("dropping the swarm's network: Docker has restarted, and creates it again when a task needs it")
 	if err := d.finishNetwork(ctx, n); err != nil {
 		log.WithError(err).Warn("could not drop the swarm's network; repair tries again")
 	}
-	return nil
 }
 
-// expireSwarmRecords deletes the records without a network, unless it was dropped recently. The caller holds d.change.
-func (d *Driver) expireSwarmRecords(ctx context.Context) error {
-	list, err := d.nets.List(ctx, swarmrecord.Prefix)
-	if err != nil {
-		return err
+// parentHasChanged reports whether the option parent= may no longer lead to the link that a network has identified.
+func (d *Driver) parentHasChanged(ctx context.Context, n *network) bool {
+	if !n.traits.Parent || !n.rec.Parents[0].Existing {
+		return false
 	}
-	for _, r := range list {
-		id := strings.TrimPrefix(r.Key, swarmrecord.Prefix)
-		s, err := d.readSwarmRecord(ctx, id)
-		if err != nil {
-			return err
-		}
-		if d.networks[id] != nil || d.now().Sub(s.Dropped) < commandSettingsTime {
+	rec, at, err := d.locateParent(ctx, n, d.hostLinks(ctx))
+	isTrunk := strings.HasPrefix(rec.Options.Parent, at.Lowest+".")
+	return err != nil || rec.Options.Parent != at.Lowest && !isTrunk
+}
+
+// dropDormantConflicts removes the dormant networks that conflict with a new one, or have its subnet without sharing a
+// LAN. The caller holds d.change.
+func (d *Driver) dropDormantConflicts(ctx context.Context, rec record.Network) error {
+	for _, o := range slices.Collect(maps.Values(d.networks)) {
+		if !o.dormant.Load() {
 			continue
 		}
-		if err := d.nets.Delete(ctx, r.Key); err != nil {
+		d.mu.Lock()
+		replaced := o.rec.Tenant == rec.Tenant && slices.Contains(d.twinsOf(rec), o.id)
+		d.mu.Unlock()
+		if !replaced && conflict.Between(d.backends, rec, o.rec) == nil {
+			continue
+		}
+		d.log.WithField("network", o.id).Infof("dropping the swarm's unused network: network %s takes its place", record.Short(rec.ID))
+		if err := d.finishNetwork(ctx, o); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// restoreAntispoof repeats `weft network antispoof` for a network that has returned.
-func (d *Driver) restoreAntispoof(ctx context.Context, id string, s swarmrecord.Settings) {
-	if s.Antispoof == "" {
-		return
+// returnsRenumbered reports whether a dormant network is requested with other subnets, as when the node's IPAM chooses
+// them. The caller holds d.change.
+func (n *network) returnsRenumbered(rec record.Network) bool {
+	same := func(a, b record.Subnet) bool { return a.Pool == b.Pool && a.Gateway == b.Gateway }
+	return n.dormant.Load() && !slices.EqualFunc(n.rec.Subnets, rec.Subnets, same)
+}
+
+// deleteOrphanedSwarmRecords deletes the records without a network. The caller holds d.change.
+func (d *Driver) deleteOrphanedSwarmRecords(ctx context.Context) error {
+	list, err := d.nets.List(ctx, swarmrecord.Prefix)
+	for _, r := range list {
+		if d.networks[strings.TrimPrefix(r.Key, swarmrecord.Prefix)] == nil {
+			err = join(err, d.nets.Delete(ctx, r.Key))
+		}
 	}
-	if err := d.setAntispoof(ctx, id, !s.NoAntispoof, antispoof(s.Antispoof)); err != nil {
-		d.log.WithField("network", id).WithError(err).Warn("could not restore a setting; run `weft network antispoof` again")
-	}
+	return err
 }

@@ -2,12 +2,14 @@ package driver
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"testing"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
 )
 
 // swarmNode is a rig with the network swm1, whose endpoints get addresses from the pool "pool".
@@ -15,6 +17,9 @@ type swarmNode struct {
 	*rig
 	bootID   string // bootID is empty under an earlier release.
 	released []string
+	// keepsPool and reservations are the state of the IPAM.
+	keepsPool    bool
+	reservations []string
 }
 
 func newSwarmNode(t *testing.T, bootID string, engineVisible bool) *swarmNode {
@@ -23,15 +28,44 @@ func newSwarmNode(t *testing.T, bootID string, engineVisible bool) *swarmNode {
 	cluster := newFakeCluster()
 	n.rig = newRigWith(t, func(c *Config) {
 		cluster.configure(c)
-		c.Swarm = cluster
+		c.Links = func(context.Context) ([]datapath.LinkFacts, error) {
+			if n.rig == nil {
+				return nil, nil
+			}
+			n.host.mu.Lock()
+			defer n.host.mu.Unlock()
+			return slices.Collect(maps.Values(n.host.links)), nil
+		}
 		c.BootID = n.bootID
 		c.EngineRunning = func() bool { return engineVisible }
 		c.SolePool = func(string, netip.Prefix) string { return "" }
 		c.PoolOfAddress = func(string, netip.Prefix, netip.Addr) string { return "pool" }
-		c.ReleaseForgottenPool = func(_ context.Context, id string, _ []netip.Addr) { n.released = append(n.released, id) }
+		c.ReleaseForgottenPool = n.releasePool
+		c.RestoreReservation = func(_ context.Context, _, r string) { n.reservations = append(n.reservations, r) }
 	})
+	n.cluster = cluster
 	n.createSwarmNetwork()
 	return n
+}
+
+func (n *swarmNode) releasePool(_ context.Context, id string, _ []netip.Addr) ([]string, bool) {
+	if n.keepsPool {
+		return nil, false
+	}
+	n.released = append(n.released, id)
+	ended := n.reservations
+	n.reservations = nil
+	return ended, true
+}
+
+func (n *swarmNode) startTask() {
+	n.t.Helper()
+	n.must("CreateEndpoint", createEndpoint(swm1, ep1, "10.1.0.2/24", ""))
+}
+
+// holdsSubnet reports whether the IPAM sees the network.
+func (n *swarmNode) holdsSubnet() bool {
+	return slices.Contains(n.d.Subnets(netip.MustParsePrefix("10.1.0.0/24")), swm1)
 }
 
 func (n *swarmNode) createSwarmNetwork() {
@@ -84,29 +118,119 @@ func TestSwarmNetworkIsDroppedOnlyAfterEngineRestart(t *testing.T) {
 	}
 }
 
-func TestDroppedSwarmNetworkReturnsWithSettingsOfCommands(t *testing.T) {
+// newDormantNode returns a rebooted node whose network was closed by a command.
+func newDormantNode(t *testing.T) *swarmNode {
+	t.Helper()
 	n := newSwarmNode(t, "1", true)
+	n.startTask()
 	closed, err := policy.Parse("policy=closed")
 	err = join(err, n.d.SetPolicy(t.Context(), swm1, closed))
 	err = join(err, n.d.SetAntispoof(t.Context(), swm1, true))
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, _ := n.d.networkRecord(swm1)
-	if !n.restartIn("2", true) {
-		t.Fatal("the network was not dropped")
+	for _, boot := range []string{"2", "3"} {
+		if n.restartIn(boot, true) || n.holdsSubnet() || len(n.released) != 1 {
+			t.Fatalf("the network is not dormant in boot %s; released pools: %v", boot, n.released)
+		}
 	}
-	n.restartIn("3", true)
+	return n
+}
+
+func TestDormantNetworkAdvertisesAndFollowsPolicy(t *testing.T) {
+	n := newDormantNode(t)
+	if endpoints, advertised := n.cluster.published[4242]; !advertised || len(endpoints) > 0 {
+		t.Errorf("advertised: %t, with the endpoints %v", advertised, endpoints)
+	}
+	later, set := policy.Policy{}, n.cluster.Timestamp()
+	if accepted, err := n.d.FollowPolicy(t.Context(), 4242, later, set); err != nil || !accepted {
+		t.Fatalf("a later policy is not followed: %v", err)
+	}
 	n.createSwarmNetwork()
 	after, _ := n.d.networkRecord(swm1)
-	if !record.Equal(after.Options, before.Options) || after.PolicySet != before.PolicySet {
-		t.Errorf("the network was %+v, and is %+v", before, after)
+	if !record.Equal(after.Options.Policy, later) || after.PolicySet != set || !n.holdsSubnet() {
+		t.Errorf("the network returns as %+v", after)
 	}
 	if n.d.networks[swm1].antispoof != antispoofTyped {
 		t.Error("the setting of `weft network antispoof` is lost")
 	}
+}
+
+func TestDormantNetworkExpires(t *testing.T) {
+	n := newDormantNode(t)
+	n.clock.pass(maxDormantTime)
 	n.restartIn("4", true)
-	n.clock.pass(commandSettingsTime)
-	n.restartIn("5", true)
 	n.empty()
+}
+
+func TestDormantNetworkKeepsPolicyInAnotherSubnet(t *testing.T) {
+	n := newDormantNode(t)
+	n.must("CreateNetwork", createNetwork(swm1, "10.2.0.0/24", `{"mode":"overlay","vni":"4242"}`))
+	if after, _ := n.d.networkRecord(swm1); !after.Options.Policy.Closed {
+		t.Errorf("the network returns as %+v", after)
+	}
+}
+
+func TestDormantNetworkYieldsOnlyToConflict(t *testing.T) {
+	for _, c := range []struct {
+		subnet, vni string
+		stays       bool
+	}{{"10.1.0.0/24", "7", false}, {"10.1.0.0/23", "7", false}, {"10.2.0.0/24", "4242", false}, {"10.2.0.0/24", "7", true}} {
+		n := newDormantNode(t)
+		n.clock.pass(maxCallTime) // A younger network would count as abandoned.
+		n.restartIn("4", true)
+		n.must("CreateNetwork", createNetwork("x"+swm1[1:], c.subnet, `{"mode":"overlay","vni":"`+c.vni+`"}`))
+		if _, stays := n.d.networkRecord(swm1); stays != c.stays {
+			t.Errorf("%+v: the network stays: %t", c, stays)
+		}
+	}
+}
+
+func TestSwarmNetworkStaysWithUnreleasedPool(t *testing.T) {
+	n := newSwarmNode(t, "1", true)
+	n.startTask()
+	n.keepsPool = true
+	if n.restartIn("2", true) || !n.holdsSubnet() {
+		t.Error("the pool is left without its network")
+	}
+}
+
+func TestSwarmNetworkReturnsWithReservations(t *testing.T) {
+	n := newSwarmNode(t, "1", true)
+	n.startTask()
+	want := []string{"web.1=10.1.0.9"}
+	n.reservations = want
+	n.restartIn("2", true)
+	n.restartIn("3", true)
+	n.createSwarmNetwork()
+	n.startTask()
+	n.must("CreateEndpoint", createEndpoint(swm1, ep2, "10.1.0.3/24", ""))
+	if !slices.Equal(n.reservations, want) {
+		t.Errorf("the reservations are %v, want %v", n.reservations, want)
+	}
+}
+
+func TestSwarmNetworkFollowsCardRenamedInReboot(t *testing.T) {
+	for _, parent := range []string{"eth0", "eth0.10"} {
+		n := newSwarmNode(t, "1", true)
+		n.must("DeleteNetwork", ids(swm1, ""))
+		request := createNetwork(swm1, "10.1.0.0/24", `{"mode":"macvlan","parent":"`+parent+`"}`)
+		n.must("CreateNetwork", request)
+		if !n.restartIn("2", true) {
+			t.Errorf("the network stays although %s is unchanged", parent)
+		}
+		n.must("CreateNetwork", request)
+		card := n.host.links["eth0"]
+		delete(n.host.links, "eth0")
+		card.Name = "enp1s0"
+		n.host.card(card)
+		n.restartIn("3", true)
+		n.must("CreateNetwork", request)
+		n.startTask()
+		if rec, _ := n.d.networkRecord(swm1); rec.Parents[0].Name != card.Name {
+			t.Errorf("parent=%s leads to %+v", parent, rec.Parents)
+		}
+		n.must("DeleteNetwork", ids(swm1, ""))
+		n.empty()
+	}
 }

@@ -46,12 +46,19 @@ func readableSwarmRecords(ctx context.Context, nets records) error {
 // noteSwarmNetwork records that the running engine has a network, and adds pool IDs to its record. A failure is only
 // logged, because each endpoint repeats the call.
 func (d *Driver) noteSwarmNetwork(ctx context.Context, n record.Network, pools []string) {
+	if known := d.lookup(n.ID); known != nil {
+		known.dormant.Store(false) // An earlier release may have served the swarm's request.
+	}
+	restored := d.restoreReservations(ctx, n.ID, pools)
 	d.swarmRecords.Lock()
 	defer d.swarmRecords.Unlock()
 	old, err := d.readSwarmRecord(ctx, n.ID)
 	s := swarmrecord.Record{Version: store.RecordVersion, Created: n.Created, Boot: d.bootID, EngineVisible: d.engineRunning()}
 	if old.Created.Equal(n.Created) {
 		s.Pools = slices.Clone(old.Pools)
+	}
+	if !restored {
+		s.Reservations = old.Reservations
 	}
 	for _, id := range pools {
 		if id != "" && !slices.Contains(s.Pools, id) {
@@ -64,6 +71,21 @@ func (d *Driver) noteSwarmNetwork(ctx context.Context, n record.Network, pools [
 	if err != nil {
 		d.log.WithField("network", n.ID).WithError(err).Warn("could not record that the swarm uses the network; its next container tries again")
 	}
+}
+
+// restoreReservations gives the pools of a returning network its saved reservations. It returns false if a pool is still
+// unknown.
+func (d *Driver) restoreReservations(ctx context.Context, id string, pools []string) bool {
+	s, err := d.readSwarmRecord(ctx, id)
+	if err != nil || len(pools) == 0 || slices.Contains(pools, "") {
+		return false
+	}
+	for _, reservation := range s.Reservations {
+		for _, pool := range pools {
+			d.ipam.RestoreReservation(ctx, pool, reservation)
+		}
+	}
+	return true
 }
 
 // noteCreatedSwarmNetwork calls noteSwarmNetwork after CreateNetwork.
@@ -105,11 +127,10 @@ func (d *Driver) poolsOfAddresses(n record.Network, addrs []netip.Prefix) (pools
 	return pools
 }
 
-// deleteSwarmRecord deletes the swarm record of a removed network, unless it keeps settings for the network's return.
+// deleteSwarmRecord deletes the swarm record of a removed network.
 func (d *Driver) deleteSwarmRecord(ctx context.Context, id string) error {
-	s, err := d.readSwarmRecord(ctx, id)
-	if err != nil || s.Version == 0 || !s.Settings.IsZero() {
-		return err
+	if !d.hasSwarmRecord(id) {
+		return nil
 	}
 	return d.nets.Delete(ctx, swarmrecord.Prefix+id)
 }

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weftnet/weft/ipam/leases"
+	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -56,10 +58,11 @@ func (i *IPAM) PoolOfAddress(lan string, subnet netip.Prefix, a netip.Addr) stri
 
 // ReleaseForgottenPool releases the addresses and the pool of a network that the driver still has, and the engine has
 // forgotten. auxiliary has the network's --aux-address values. Failed releases are retried in the background.
-func (i *IPAM) ReleaseForgottenPool(ctx context.Context, poolID string, auxiliary []netip.Addr) {
+// It returns the reservations that end with the pool. released is false if the pool may belong to another network.
+func (i *IPAM) ReleaseForgottenPool(ctx context.Context, poolID string, auxiliary []netip.Addr) (reservations []string, released bool) {
 	id, err := space.Parse(poolID)
 	if err != nil {
-		return
+		return nil, true
 	}
 	if id.Shared() {
 		var cancel context.CancelFunc
@@ -67,9 +70,11 @@ func (i *IPAM) ReleaseForgottenPool(ctx context.Context, poolID string, auxiliar
 		defer cancel()
 	}
 	if p := i.pool(id.Pool); p != nil {
-		if i.unmatched(id.Pool) > 0 { // the engine may have released the pool after all, and another network has its ID
-			return
+		// The engine may have released the pool after all, and a local network has its ID.
+		if i.unmatched(id.Pool) > 0 && !p.hasSlotLease() {
+			return nil, false
 		}
+		reservations = p.endingReservations()
 		p.voidUnkeptLeases()
 		for _, a := range i.forgottenAddresses(p, id, auxiliary) {
 			err = errors.Join(err, i.releaseAddress(ctx, id, a))
@@ -78,6 +83,53 @@ func (i *IPAM) ReleaseForgottenPool(ctx context.Context, poolID string, auxiliar
 	err = errors.Join(err, i.releasePool(ctx, id))
 	if err != nil {
 		i.log.WithField("pool", poolID).WithError(err).Debug("releasing failed; trying again")
+	}
+	return reservations, true
+}
+
+// hasSlotLease reports whether a task has a lease in the pool, which then belongs to a swarm's network.
+func (p *pool) hasSlotLease() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, l := range p.leases.All() {
+		if l.OfSlot() {
+			return true
+		}
+	}
+	return false
+}
+
+// endingReservations returns the reservations of `weft address reserve` as NAME=ADDRESS[,MAC], unless they are common to
+// several networks or hosts.
+func (p *pool) endingReservations() (list []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.Shared() || len(p.Ranges()) > 1 {
+		return nil
+	}
+	for name, value := range options.Texts(p.Added) {
+		list = append(list, name+"="+value)
+	}
+	slices.Sort(list)
+	return list
+}
+
+// RestoreReservation repeats `weft address reserve` for a reservation from ReleaseForgottenPool, if its address is in
+// the pool. A failure is only logged.
+func (i *IPAM) RestoreReservation(ctx context.Context, poolID, reservation string) {
+	id, err := space.Parse(poolID)
+	p := i.pool(id.Pool)
+	if err != nil || p == nil {
+		return
+	}
+	name, value, _ := strings.Cut(reservation, "=")
+	address, mac, _ := strings.Cut(value, ",")
+	a, err := netip.ParseAddr(address)
+	if err != nil || !p.Prefix.Contains(a) {
+		return
+	}
+	if _, err := i.commandReserve(ctx, p, Order{Name: name, Address: a, MAC: mac}); err != nil {
+		i.log.WithField("pool", poolID).WithError(err).Warnf("could not restore the reservation %s; run `weft address reserve` again", reservation)
 	}
 }
 

@@ -41,3 +41,44 @@ func TestForgottenRangeLeavesOtherNetworkAlone(t *testing.T) {
 		}
 	}
 }
+
+func TestForgottenPoolBesideOtherIPAMIsGrantedAgain(t *testing.T) {
+	const request = "pool local 10.1.0.0/24 sub 10.1.0.128/26"
+	h := newFrozenHost(t)
+	id := h.do(request)
+	h.hold("10.1.0.0/24", "local", swarmID)
+	h.restart()
+	if _, released := h.ReleaseForgottenPool(t.Context(), id, nil); released {
+		t.Error("a pool that either network may have counts as released")
+	}
+	if got := h.do(request); got != id {
+		t.Errorf("the swarm's request: %s, want %s", got, id)
+	}
+}
+
+func TestForgottenPoolWithLeaseOfSlotIsReleasedBesideOtherIPAM(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.startContainer(taskName(1), "", firstLeased)
+	l.hold(leasedSubnet, "local", swarmID)
+	l.reboot(time.Minute, nil)
+	if _, released := l.ReleaseForgottenPool(t.Context(), leasedPool, nil); !released {
+		t.Error("the pool keeps the slot's lease")
+	}
+}
+
+func TestReservationOfForgottenPoolIsRestored(t *testing.T) {
+	const mac = "02:00:00:00:00:09"
+	l := newDHCPHost(t, nil)
+	_, err := l.Execute(t.Context(), Order{Do: "reserve", Name: "web.1", Address: netip.MustParseAddr(secondLeased), MAC: mac})
+	must(t, err)
+	l.restart()
+	reservations, _ := l.ReleaseForgottenPool(t.Context(), leasedPool, nil)
+	id := l.up("lan0")
+	for _, r := range reservations {
+		l.RestoreReservation(t.Context(), id, r)
+	}
+	l.startContainer(taskName(1), "", secondLeased)
+	if got := l.macAt(secondLeased); got != [6]byte{2, 0, 0, 0, 0, 9} {
+		t.Errorf("the MAC address is %x, want %s", got, mac)
+	}
+}

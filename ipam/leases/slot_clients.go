@@ -25,7 +25,10 @@ func slotDUID(key string) []byte {
 	return dhcp.DUID([16]byte(sum[:16]))
 }
 
+// OfSlot reports whether the client of a lease is the one that all nodes use for a slot.
+func (r Record) OfSlot() bool { return bytes.Equal(r.Station.DUID, slotDUID(r.Key)) }
+
 // mayReuse reports whether the client of a lease is one of this host or of a slot.
 func (h *Host) mayReuse(r Record) bool {
-	return bytes.Equal(r.Station.DUID, h.duid) || bytes.Equal(r.Station.DUID, slotDUID(r.Key))
+	return bytes.Equal(r.Station.DUID, h.duid) || r.OfSlot()
 }

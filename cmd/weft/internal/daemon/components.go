@@ -155,8 +155,11 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 			PoolOfAddress: func(lan string, subnet netip.Prefix, a netip.Addr) string {
 				return p.ipam.PoolOfAddress(lan, subnet, a)
 			},
-			ReleaseForgottenPool: func(ctx context.Context, poolID string, auxiliary []netip.Addr) {
-				p.ipam.ReleaseForgottenPool(ctx, poolID, auxiliary)
+			ReleaseForgottenPool: func(ctx context.Context, poolID string, auxiliary []netip.Addr) ([]string, bool) {
+				return p.ipam.ReleaseForgottenPool(ctx, poolID, auxiliary)
+			},
+			RestoreReservation: func(ctx context.Context, poolID, reservation string) {
+				p.ipam.RestoreReservation(ctx, poolID, reservation)
 			},
 			TenantOfNewNetwork: p.tenantOfNewNetwork, PoolsOf: p.poolsOf,
 			MACOf: func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool) {
