@@ -15,6 +15,7 @@ type Plugin struct {
 	Config  struct {
 		Mounts []struct{ Name, Source, Destination string } // Mounts include the changes of docker plugin set.
 	}
+	Settings struct{ Env []string }
 }
 
 // ReadPlugin reads config.json in a plugin's directory, DATA-ROOT/plugins/ID.

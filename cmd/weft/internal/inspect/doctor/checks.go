@@ -19,7 +19,7 @@ var checks = []func(Facts) []health.Finding{
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 	checkSpareKeys,
 	checkIPAMMisreads, checkLostIPAMOptions, checkEndpointMisreads,
-	checkSwarmSocket, checkUnallocatedNetworks, checkUnallocatedTasks, checkRefusedTasks,
+	checkDisabledSwarmPlugin, checkSwarmSocket, checkUnallocatedNetworks, checkUnallocatedTasks, checkRefusedTasks,
 }
 
 // Findings runs all checks and returns their findings, the most severe first.

@@ -9,6 +9,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/swarm"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -54,7 +55,9 @@ func checkNetworks(f Facts) (list []health.Finding) {
 			}
 			id := terminal.Short(n.ID)
 			x := health.NetworkForgotten.Of("network "+id, "docker network ls does not show it").Doing("weft network forget %s", id)
-			if !alone {
+			if swarm.IsNetwork(n.ID) { // A worker lists only the networks of its tasks.
+				x.Do += ", unless a manager lists it: its settings from weft's commands would be lost"
+			} else if !alone {
 				x.Do += ", unless another Docker on this host has it"
 			}
 			list = append(list, x)

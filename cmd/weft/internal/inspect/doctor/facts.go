@@ -34,6 +34,8 @@ type Facts struct {
 	Mounts       []Mount
 	// Unregistered lists the running plugins whose network driver the engine lacks.
 	Unregistered []string
+	// DisabledForSwarm lists the disabled plugins with SCOPE=global.
+	DisabledForSwarm []string
 	// Services holds the swarm's services, by network ID.
 	Services map[string][]engine.Service
 	// SwarmTasks holds the tasks of the whole swarm, if this node is a manager.
@@ -98,6 +100,7 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 	f.Flushers = flushingConfigs(root)
 	f.EngineConfig = readEngineConfig(root)
 	f.Mounts = f.mounts(root)
+	f.DisabledForSwarm = f.disabledSwarmPlugins()
 	for i := range f.Plugins {
 		p := &f.Plugins[i]
 		if p.Error != "" {

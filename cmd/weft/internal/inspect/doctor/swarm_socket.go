@@ -24,6 +24,9 @@ func checkSwarmSocket(f Facts) (list []health.Finding) {
 		if services := f.localServices(p); len(services) > 0 {
 			finding = health.TasksUnserved.Of("plugin "+name, "%s: %s", strings.Join(services, ", "), cause)
 		}
+		if len(f.SwarmTasks) > 0 { // Only a manager lists tasks.
+			finding.Follows += "; connection draining needs the socket on a manager, or updates lose requests on all nodes"
+		}
 		finding.Follows += "; with the socket, whoever controls the plugin controls the host"
 		list = append(list, finding.Doing("weft set engine.source=%s --plugin %s", f.EngineSocket, name))
 	}

@@ -3,6 +3,7 @@ package doctor
 import (
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -114,5 +115,39 @@ func TestAdviceForStoppedPeerNamesSwarmPlugin(t *testing.T) {
 	f.Plugins[0].GossipPorts = map[netip.AddrPort]error{peer: syscall.ECONNREFUSED}
 	if got := checkGossipPorts(f); len(got) != 1 || !strings.HasSuffix(got[0].Do, "docker plugin enable weft-swarm") {
 		t.Errorf("%v, want advice to enable weft-swarm", got)
+	}
+}
+
+func TestMissingSocketOnManagerNamesDraining(t *testing.T) {
+	for _, tasks := range [][]engine.SwarmTask{nil, {{Service: "web"}}} {
+		f := swarmNodeFacts()
+		f.Mounts = []Mount{{Plugin: "weft-swarm:latest", Path: os.DevNull}}
+		f.SwarmTasks = tasks
+		if got := checkSwarmSocket(f); len(got) != 1 || strings.Contains(got[0].Follows, "draining") != (tasks != nil) {
+			t.Errorf("with %d listed tasks: %v", len(tasks), got)
+		}
+	}
+}
+
+func TestDisabledSwarmPluginIsFoundBesideRunningOne(t *testing.T) {
+	for config, want := range map[string]health.Code{
+		`{"Settings":{"Env":["SCOPE=global"]}}`:                health.PluginDown,
+		`{"Settings":{"Env":["SCOPE=local"]}}`:                 "",
+		`{"Enabled":true,"Settings":{"Env":["SCOPE=global"]}}`: "",
+	} {
+		f := swarmNodeFacts()
+		f.Plugins = []Plugin{{}}
+		f.Roots = []string{t.TempDir()}
+		dir := filepath.Join(f.Roots[0], "plugins", "p1")
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, "config.json"), []byte(`{"plugin":`+config+`}`), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		f.DisabledForSwarm = f.disabledSwarmPlugins()
+		wantOnlyCode(t, config, checkDisabledSwarmPlugin(f), want)
+		f.Engine.Networks = nil
+		wantOnlyCode(t, "outside a swarm", checkDisabledSwarmPlugin(f), "")
 	}
 }
