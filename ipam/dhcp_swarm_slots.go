@@ -67,6 +67,11 @@ func (i *IPAM) commandForgetSlot(ctx context.Context, o Order) (string, error) {
 	if !i.clients.ForgetHostClients(ctx, o.Name, selected) {
 		return done, err
 	}
+	for _, p := range i.poolsWhere(o.matchesPool) {
+		if p.leases != nil { // the next start would adopt the client of a retained lease
+			p.leases.ForgetClient(ctx, leases.NameKey(o.Name))
+		}
+	}
 	done += fmt.Sprintf("\nthis host's DHCP client for %s is forgotten; its next task may get another IP and MAC address", o.Name)
 	return strings.TrimSpace(done), nil
 }
