@@ -49,6 +49,8 @@ func TestReleased(t *testing.T) {
 		{"peers", released.WritePeers},
 		{"etcd", released.WriteEtcd},
 		{"swarm", released.WriteSwarm},
+		{"swarm on a LAN", released.WriteSwarmLAN},
+		{"left", released.WriteLeft},
 	} {
 		t.Run(x.name, func(t *testing.T) { x.write(t, dir) })
 	}

@@ -253,11 +253,20 @@ func openStored(t *testing.T, sets []string) {
 					h.connect(t)
 				}
 				h.records = h.shiftRecordTimes(t)
+				if !reboot {
+					h.moveSwarmRecordsToThisBoot(t)
+				}
 				if strings.HasSuffix(set, "/etcd-a") {
 					startStoredEtcd(t, lan, filepath.Dir(set), h.age)
 				}
 				h.start(t)
 				hosts = append(hosts, h)
+			}
+			if reboot && slices.ContainsFunc(hosts[0].records, isSwarmRecord) {
+				for _, h := range hosts {
+					h.checkSwarmNetworksDropped(t)
+				}
+				return
 			}
 			for _, h := range hosts {
 				h.check(t, reboot)

@@ -362,5 +362,47 @@ func WriteSwarm(t *testing.T, dir string) {
 	manager.Run(t, "attached", "--network", "green")
 	all := harness.Members{manager.Engine, worker.Engine}
 	all.Talk(t, all.Tasks(t, "edge", "pub"))
+	leaveTaskStopping(t, all)
 	writeSets(t, dir, hosts...)
+}
+
+// leaveTaskStopping makes the swarm stop a task on the second node that takes an hour to exit.
+func leaveTaskStopping(t *testing.T, all harness.Members) {
+	t.Helper()
+	manager, worker := all[0], all[1]
+	manager.Must(t, "service", "create", "--detach", "--no-resolve-image", "--name", "slow", "--network", "green", "--mode", "global",
+		"--stop-grace-period", "1h", harness.Image, "/probe", "graceful", "1h")
+	task := all.Tasks(t, "slow", "green")[1]
+	manager.Dials(t, "attached", task.Addr, task.Container[:12])
+	manager.Must(t, "service", "update", "--detach", "--no-resolve-image", "--constraint-add", "node.role==manager", "slow")
+	waittest.Until(t, "the task closes its port", func() bool {
+		_, err := worker.Answers(task.Container, "127.0.0.1")
+		return err != nil
+	})
+}
+
+// WriteSwarmLAN records the state of a node whose tasks have addresses by DHCP. It needs Docker 29.
+func WriteSwarmLAN(t *testing.T, dir string) {
+	t.Helper()
+	h := newReleasedHost(t, newSite(t), "swarm-lan", 1)
+	leasedLAN(t, h.Machine)
+	h.InitSwarm(t)
+	h.Must(t, "network", "create", "--config-only", "--ipam-driver", harness.Driver, "--ipam-opt", "dhcp=dh0",
+		"--subnet", "192.168.50.0/24", "--gateway", "192.168.50.254", "-o", "mode=macvlan", "-o", "parent=dh0", "lan-config")
+	h.Must(t, "network", "create", "-d", harness.Driver, "--scope", "swarm", "--config-from", "lan-config", "lan")
+	service(t, h.Engine, container{name: "web", args: "--endpoint-mode dnsrr --replicas 2"}, "lan", 2)
+	writeSets(t, dir, h)
+}
+
+// WriteLeft records the state of a host that has left its cluster.
+func WriteLeft(t *testing.T, dir string) {
+	t.Helper()
+	h := newReleasedHost(t, newSite(t), "left", 1, "UNDERLAY=eth0")
+	create(t, h.Engine, network{name: "local", run: []container{{name: "web"}}})
+	runWeft(t, h.Engine, "", "cluster", "token")
+	if _, err := h.AsUser(harness.Suite.Weft, "cluster", "leave"); err != nil {
+		t.Fatal(err)
+	}
+	h.WaitPlugin(t)
+	writeSets(t, dir, h)
 }
