@@ -187,7 +187,7 @@ func (m *model) apply(e Event) {
 		m.vlanMissing = e.Kind == vlanMissing
 	case cardRenamed:
 		m.card = otherCardName(m.card)
-	case oneOff, pluginKilled, pluginSet, routerReset:
+	default: // The other events leave everything as it was.
 	}
 }
 

@@ -58,7 +58,7 @@ func newSwarmRunner(j *judge) *swarmRunner {
 
 func (r *swarmRunner) newNode(name, addr string) swarmNode {
 	e := r.lan.Host(r.t, name, []string{addr + "/24"}, nil, func(*harness.Engine) {})
-	addDefaultRoute(r.t, e.Machine)
+	r.configure(e.Machine)
 	e.Allow("", 0, math.MaxInt16, "a history has boots and crashes")
 	e.InstallPlugin(r.t)
 	node := swarmNode{Engine: e, global: e.Instance(r.t, swarmPlugin, "SCOPE=global", "engine.source="+e.Socket())}
@@ -66,6 +66,13 @@ func (r *swarmRunner) newNode(name, addr string) swarmNode {
 	e.Must(r.t, "network", "create", "--config-only", "--ipam-driver", harness.Driver, "--ipam-opt", "dhcp="+firstCard,
 		"-o", "mode=macvlan", "-o", "parent=auto", lanConfig)
 	return node
+}
+
+// configure does what a node's own configuration does at boot.
+func (r *swarmRunner) configure(node *harness.Machine) {
+	addDefaultRoute(r.t, node)
+	// Each task tries to pull its image, and would wait for the name server.
+	node.Net(r.t, "ip", "route", "add", "unreachable", harness.NameServer)
 }
 
 func (r *swarmRunner) waitPlugins(node swarmNode) {
@@ -127,7 +134,7 @@ func (r *swarmRunner) play(e Event) {
 		node.Lose(r.t, "it has no power")
 	case boot:
 		node.Gone = ""
-		node.Boot(r.t, func() { addDefaultRoute(r.t, node.Machine) })
+		node.Boot(r.t, func() { r.configure(node.Machine) })
 		r.waitPlugins(node)
 	default:
 		r.t.Fatalf("%s: unknown event", e)
