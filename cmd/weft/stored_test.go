@@ -203,6 +203,8 @@ func (h *storedHost) start(t *testing.T) {
 func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{
+		{"f91ce34/peers-a", "f91ce34/peers-b", "f91ce34/peers-joined"}, {"f91ce34/left"},
+		{"f91ce34/swarm-manager", "f91ce34/swarm-worker"}, {"f91ce34/swarm-lan"},
 		{"ddeeaa6/identities"},
 		{"967e5f8/closed-ports"},
 		{"cad2f22/engine-20.10"},
@@ -406,7 +408,8 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 		cmpopts.IgnoreFields(status.Network{}, "Name", "Unchecked"),
 		cmpopts.IgnoreFields(status.Endpoint{}, "Container", "State", "Refused"),
 		cmpopts.IgnoreFields(report.Pool{}, "DHCP", "Resting", "Stranded"),
-		cmpopts.IgnoreFields(stock.Status{}, "Trouble"), // The address server is unreachable in this test.
+		cmpopts.IgnoreFields(report.Pool{}, "OtherBlocks"), // They depend on which hosts have exchanged maps so far.
+		cmpopts.IgnoreFields(stock.Status{}, "Trouble"),    // The address server is unreachable in this test.
 		cmp.FilterPath(func(p cmp.Path) bool { return slices.Contains(left, p.String()) }, cmp.Ignore()),
 	}
 }

@@ -373,7 +373,7 @@ func leaveTaskStopping(t *testing.T, all harness.Members) {
 	manager.Must(t, "service", "create", "--detach", "--no-resolve-image", "--name", "slow", "--network", "green", "--mode", "global",
 		"--stop-grace-period", "1h", harness.Image, "/probe", "graceful", "1h")
 	task := all.Tasks(t, "slow", "green")[1]
-	manager.Dials(t, "attached", task.Addr, task.Container[:12])
+	manager.Finds(t, "attached", task.Addr)
 	manager.Must(t, "service", "update", "--detach", "--no-resolve-image", "--constraint-add", "node.role==manager", "slow")
 	waittest.Until(t, "the task closes its port", func() bool {
 		_, err := worker.Answers(task.Container, "127.0.0.1")
