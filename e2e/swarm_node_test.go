@@ -165,7 +165,7 @@ func (s manualSwarm) upgradeResetsSocket(t *testing.T) {
 
 func (s manualSwarm) misspeltOptions(t *testing.T) {
 	t.Helper()
-	s.leader.Must(t, "network", "create", "-d", "weft-swarm:latest", "-o", "encrytped=true", "red")
+	s.leader.Must(t, "network", "create", "-d", "weft-swarm:latest", "-o", "encrypter=true", "red")
 	awaitDoctorAdvice(t, s.leader, "network-refused", "did you mean 'encrypted'")
 	s.leader.Must(t, "network", "create", "-d", "weft-swarm:latest", "--ipam-driver", "weft-swarm:latest", "--ipam-opt", "quarantin=1m", "pink")
 	awaitDoctorAdvice(t, s.leader, "network-unallocated", "did you mean 'quarantine'")

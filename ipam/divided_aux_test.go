@@ -20,7 +20,7 @@ func TestDividedSpaceNeverAssignsAuxiliaryAddress(t *testing.T) {
 				var g sync.WaitGroup
 				for _, s := range all {
 					g.Go(func() {
-						if _, got := s.network(subnet, aux); got != aux+"/29" {
+						if got := s.network(subnet, aux); got != aux+"/29" {
 							t.Errorf("%s: %s", s.name, got)
 						}
 					})

@@ -188,7 +188,7 @@ func TestDividedAuxiliaryAddressIsNotLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, all := newSites(t, 2)
 		for _, s := range all {
-			if _, got := s.network("10.44.0.0/24", "10.44.0.9"); got != "10.44.0.9/24" {
+			if got := s.network("10.44.0.0/24", "10.44.0.9"); got != "10.44.0.9/24" {
 				t.Fatal(got)
 			}
 			s.wantOwnership("10.44.0.9", "", false)

@@ -170,17 +170,18 @@ type site struct {
 }
 
 // network creates a network with an auxiliary address, as the engine does.
-func (s *site) network(subnet, aux string) (pool, got string) {
+func (s *site) network(subnet, aux string) (got string) {
 	s.creating.Store(true)
 	s.aux = aux
-	if pool = s.do("pool local " + subnet + " space=blue"); strings.HasPrefix(pool, "error") {
-		return "", pool
+	pool := s.do("pool local " + subnet + " space=blue")
+	if strings.HasPrefix(pool, "error") {
+		return pool
 	}
 	s.do("gw " + pool)
 	got = s.do("addr " + pool + " " + aux)
 	time.Sleep(s.hello / 2) // simulate the driver's search for other hosts with the network; those hosts wait for s.hello
 	s.creating.Store(false)
-	return pool, got
+	return got
 }
 
 // add starts a host. In a test with several hosts, each one expects the others.

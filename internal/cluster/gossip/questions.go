@@ -120,10 +120,8 @@ func (g *Gossip) Stranger(missing string) string {
 			about = append(about, k.Addr.Addr().String())
 		}
 	}
-	for _, peer := range about {
-		if g.hasOtherPassword(peer) {
-			return otherPassword + "; " + samePassword
-		}
+	if slices.ContainsFunc(about, g.hasOtherPassword) {
+		return otherPassword + "; " + samePassword
 	}
 	return ""
 }
