@@ -103,9 +103,9 @@ func peerAddrs(h hoststatus.Host) (list []netip.Addr) {
 	return list
 }
 
-// unreachableGossipAddrs returns the gossip addresses of unreachable hosts, or nil if the cluster uses etcd.
+// unreachableGossipAddrs returns the gossip addresses of unreachable hosts, or nil if this host does not gossip.
 func (p Plugin) unreachableGossipAddrs() (list []netip.AddrPort) {
-	if p.Settings == nil || p.Settings["STORE"] != "" {
+	if p.Settings == nil || p.Settings["STORE"] != "" || !p.Cluster.Alone.IsZero() {
 		return nil
 	}
 	port := uint64(7947)

@@ -219,6 +219,20 @@ func TestUnreachableHostIsPrintedOnce(t *testing.T) {
 	}
 }
 
+func TestHostWithoutTokenIsToldToJoin(t *testing.T) {
+	p := Plugin{Host: hoststatus.Empty(), Settings: map[string]string{}}
+	p.Cluster.Alone = time.Now()
+	p.Cluster.Peers = []cluster.Peer{{ID: "2", Name: "host2", VTEP: netip.MustParseAddr("192.0.2.2"), Unreachable: time.Now()}}
+	if addrs := p.unreachableGossipAddrs(); len(addrs) > 0 {
+		t.Errorf("the ports %v are suspected", addrs)
+	}
+	d := Document{Findings: Facts{Plugins: []Plugin{p}}.Findings()}
+	var b strings.Builder
+	if err := d.Print(&b); err != nil || !strings.Contains(b.String(), "no token or PEERS") || strings.Contains(b.String(), "start the host") {
+		t.Errorf("error %v:\n%s", err, &b)
+	}
+}
+
 func TestPrintGroupsFindingsWithSameAdvice(t *testing.T) {
 	kind := health.Kind{Severity: health.Note, Title: "missing", Follows: "refused", Do: "install it"}
 	d := Document{Checked: "all", Findings: []health.Finding{

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/ipam/report"
 	"github.com/weftnet/weft/overlay"
@@ -218,7 +219,7 @@ func clusterFindings(c overlay.Status) (list []health.Finding) {
 	}
 	for _, p := range c.Peers {
 		if !p.Unreachable.IsZero() {
-			list = append(list, health.HostUnreachable.Of("host "+p.Name, "since %s", p.Unreachable.UTC().Format(time.RFC3339)).About(p.ID))
+			list = append(list, unreachableFinding(c, p))
 		} else if !p.Indirect.IsZero() {
 			list = append(list, health.HostIndirect.Of("host "+p.Name, "since %s", p.Indirect.UTC().Format(time.RFC3339)).About(p.ID))
 		}
@@ -241,4 +242,13 @@ func clusterFindings(c overlay.Status) (list []health.Finding) {
 		list = append(list, f)
 	}
 	return list
+}
+
+// unreachableFinding returns the finding about an unreachable peer.
+func unreachableFinding(c overlay.Status, p cluster.Peer) health.Finding {
+	f := health.HostUnreachable.Of("host "+p.Name, "since %s", p.Unreachable.UTC().Format(time.RFC3339)).About(p.ID)
+	if !c.Alone.IsZero() {
+		return f.Doing("this host has no token or PEERS any more; return with weft cluster join TOKEN")
+	}
+	return f
 }

@@ -58,7 +58,7 @@ func (d Host) peers() [][]string {
 	for _, p := range d.Cluster.Peers {
 		told := slices.ContainsFunc(d.Cluster.Troubles, func(t cluster.Trouble) bool { return t.ID != "" && t.ID == p.ID })
 		if !p.Unreachable.IsZero() && !told {
-			k := health.HostUnreachable.Of("", "")
+			k := unreachableFinding(d.Cluster, p)
 			rows = append(rows, []string{warning(cmp.Or(p.Name, p.ID)+", for "+d.ago(p.Unreachable), "it is unreachable", k.Do)})
 		}
 	}
