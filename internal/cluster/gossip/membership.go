@@ -165,6 +165,7 @@ func (g delegate) NotifyJoin(n *memberlist.Node) {
 	p.came[n.Name] = time.Now()
 	p.name, p.passes, p.changes, p.answers, p.acceptsConns, p.nat, p.also, p.dirty = m.Name, m.Passes, m.Changes, m.Answers, m.Lines, m.NAT, m.Also, true
 	p.dial.tries, p.dial.next = 0, time.Time{}
+	g.dropPasswordWarnings(p.addrs(*n))
 	g.conns.opened(n.Name, nil)
 	g.table.Heard(m.Host, m.Name)
 	supervise.Wake(g.wake)

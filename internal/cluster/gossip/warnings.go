@@ -114,6 +114,15 @@ func (g *Gossip) dropSeedWarning(s *seed) {
 	}
 }
 
+// dropPasswordWarnings removes the warnings about another password at a member's addresses; mu is held.
+func (g *Gossip) dropPasswordWarnings(addrs []netip.AddrPort) {
+	for _, a := range addrs {
+		if host := a.Addr().String(); g.hasOtherPassword(host) {
+			delete(g.warnings, host)
+		}
+	}
+}
+
 // hasOtherPassword reports whether a peer has recently shown another password; mu is held.
 func (g *Gossip) hasOtherPassword(peer string) bool {
 	t := g.warnings[peer]

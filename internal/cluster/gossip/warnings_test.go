@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -64,5 +65,28 @@ func TestMissingPeerHasWarningUntilItJoins(t *testing.T) {
 		if reason(dead) == "" {
 			t.Error("what is not mended is gone")
 		}
+	})
+}
+
+func TestPasswordWarningEndsWhenHostJoins(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, w *wires) {
+		first := w.host(0)
+		first.Keys = [][]byte{testKey(1)}
+		x := w.run(t, first)
+		warns := func() bool { return slices.ContainsFunc(x.Troubles(), IsWrongPassword) }
+		second := w.host(1, first.Bind.String())
+		second.Keys = [][]byte{testKey(2)}
+		mistyped := w.run(t, second)
+		within(t, 10*time.Second, "it warns", warns)
+		mistyped.stop()
+		second.Keys = first.Keys
+		w.run(t, second)
+		within(t, 10*time.Second, "the host joins", x.joined)
+		if warns() {
+			t.Errorf("warnings: %v", x.Troubles())
+		}
+		x.warn(cluster.Trouble{Peer: second.Bind.String(), Reason: otherPassword})
+		within(t, 10*time.Second, "a member's reply ends the warning too", func() bool { return !warns() })
 	})
 }
