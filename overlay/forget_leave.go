@@ -46,6 +46,9 @@ func (c *Cluster) Forget(ctx context.Context, host string) error {
 // ForgetHost removes a host that will not return from the cluster's membership. It returns the host's name, its ID if
 // the name is ambiguous, or "" if only a setting names the host.
 func (c *Cluster) ForgetHost(ctx context.Context, host string) (name string, err error) {
+	if !c.Clustered() && c.c.ForgetSaved != nil {
+		return c.c.ForgetSaved(ctx, c.table, host)
+	}
 	m := c.membership()
 	if m == nil {
 		return "", fmt.Errorf("forget %s: this host does not gossip with other hosts yet", host)

@@ -3,12 +3,16 @@ package gossip
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 )
+
+// ErrReachable is why a member cannot be forgotten.
+var ErrReachable = errors.New("it is reachable from this host")
 
 // knownHost is the name and the addresses of a host that is or was a member.
 type knownHost struct {
@@ -53,6 +57,19 @@ func (g *Gossip) Forget(ctx context.Context, host string) (name string, err erro
 	return name, g.remove(ctx, slices.Collect(maps.Keys(gone))...)
 }
 
+// ForgetSaved is [Gossip.Forget] for a host on which no transport runs. It needs c.Store, and ignores c.Bind.
+func ForgetSaved(ctx context.Context, c Config, host string) (name string, err error) {
+	c.Bind = netip.IPv6Loopback()
+	g, err := New(c)
+	if err != nil {
+		return "", err
+	}
+	if err := g.loadPeers(ctx); err != nil {
+		return "", fmt.Errorf("read former peers: %w", err)
+	}
+	return g.Forget(ctx, host)
+}
+
 // nameRemains reports whether a host that is not among the gone ones has a name; mu is held.
 func (g *Gossip) nameRemains(name string, gone map[string]knownHost) bool {
 	for id, h := range g.knownHosts() {
@@ -89,7 +106,9 @@ func (g *Gossip) forgettable(host string) (map[string]knownHost, error) {
 	switch {
 	case len(gone) > 0:
 	case reachable:
-		return nil, fmt.Errorf("forget %s: it is reachable from this host; run `weft cluster leave` there, or shut it down and try again", host)
+		return nil, fmt.Errorf("forget %s: %w", host, ErrReachable)
+	case len(atSeeds) == 0 && (host == g.name || host == g.id || addr == g.bind.Addr()):
+		return nil, fmt.Errorf("forget %s: that is this host; run the command on the others once this host is off", host)
 	case len(atSeeds) == 0:
 		return nil, fmt.Errorf("forget %s: no such host; those that are missing: %s", host, cmp.Or(strings.Join(missing, ", "), "none"))
 	}

@@ -43,6 +43,7 @@ func TestForgottenHostIsNotMissedAndCanRejoin(t *testing.T) {
 		missing := func() []string { _, list, _ := a.Hosts(); return list }
 		within(t, 10*time.Second, "both are recorded", func() bool { return records() == 2 })
 		refused("host-2", "is reachable from this host")
+		refused("host-0", "that is this host")
 		dead.stop()
 		within(t, 15*time.Second, "it is missing", func() bool { return slices.Equal(missing(), []string{"host-2"}) && b.unreachable(dead) })
 		refused("host-9", "missing: host-2")

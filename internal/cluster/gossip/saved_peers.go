@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -52,6 +53,14 @@ func (g *Gossip) load(ctx context.Context) error {
 	if g.store == nil {
 		return nil
 	}
+	if err := g.loadPeers(ctx); err != nil {
+		return err
+	}
+	return g.loadSeeds(ctx)
+}
+
+// loadPeers reads the former peers, and deletes those of another cluster.
+func (g *Gossip) loadPeers(ctx context.Context) error {
 	records, err := g.store.List(ctx, peerPrefix)
 	if err != nil {
 		return err
@@ -77,7 +86,7 @@ func (g *Gossip) load(ctx context.Context) error {
 	for _, id := range gone {
 		g.forget(ctx, id)
 	}
-	return g.loadSeeds(ctx)
+	return nil
 }
 
 // isThisCluster reports whether a record with this key fingerprint may be of the present cluster.
@@ -148,13 +157,19 @@ func (g *Gossip) logSaveError(ctx context.Context, err error) {
 	}
 }
 
-// HasPeers reports whether a store has records of other hosts.
-func HasPeers(ctx context.Context, s peerStore) (bool, error) {
+// SavedPeers returns the names of the other hosts of which a store has records.
+func SavedPeers(ctx context.Context, s peerStore) (names []string, err error) {
 	records, err := s.List(ctx, peerPrefix)
 	if err != nil {
-		return false, fmt.Errorf("list peers: %w", err)
+		return nil, fmt.Errorf("list peers: %w", err)
 	}
-	return len(records) > 0, nil
+	for _, r := range records {
+		var k pastPeer
+		if json.Unmarshal(r.Value, &k) == nil {
+			names = append(names, cmp.Or(k.Name, r.Key[len(peerPrefix):]))
+		}
+	}
+	return names, nil
 }
 
 // DeletePeers deletes all records of other hosts. No transport may run on the store.

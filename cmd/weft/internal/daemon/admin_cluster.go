@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/cluster/gossip"
@@ -35,14 +36,29 @@ func (d *daemon) forgetHost(p *components, ctx context.Context, host string) (an
 		return nil, fmt.Errorf("forget %s: with STORE, there is nothing to forget; free its addresses with weft address release --force: docs/clusters.md", host)
 	}
 	name, err := p.cluster.ForgetHost(ctx, host)
+	if errors.Is(err, gossip.ErrReachable) {
+		return nil, fmt.Errorf("%w; %s", err, reachableAdvice(d.settings.scope))
+	}
 	if err != nil {
 		return nil, err
+	}
+	if !p.cluster.Clustered() && d.settings.scope != scopeGlobal {
+		return fmt.Sprintf("this host has forgotten %s. Next: weft cluster leave", host), nil
 	}
 	done := fmt.Sprintf("this host has forgotten %s; repeat that on the other hosts", host)
 	if name != "" && d.settings.scope != scopeGlobal {
 		done += fmt.Sprintf(". Then free its addresses, on one host that shared its networks: weft address takeover %s --force", name)
 	}
 	return done, nil
+}
+
+// reachableAdvice says how to remove a host that is still reachable.
+func reachableAdvice(scope string) string {
+	const shutDown = "shut it down and try again: it takes 10 s to notice that a host is off"
+	if scope == scopeGlobal {
+		return "disable its plugin, or " + shutDown
+	}
+	return "run `weft cluster leave` there, or " + shutDown
 }
 
 // leaveCluster handles `weft cluster leave`.
@@ -100,12 +116,12 @@ func (p *components) checkNotExpected(ctx context.Context) error {
 	if err != nil || left {
 		return err
 	}
-	expected, err := gossip.HasPeers(ctx, p.weft)
-	if err != nil || !expected {
+	expected, err := gossip.SavedPeers(ctx, p.weft)
+	if err != nil || len(expected) == 0 {
 		return err
 	}
-	return errors.New("this host is cut off from its cluster, which still expects it; return with weft cluster join TOKEN and try again, " +
-		"or run weft cluster forget on the other hosts")
+	return fmt.Errorf("this host is cut off from its cluster, which still expects it; return with weft cluster join TOKEN and try again, "+
+		"or, if the others are gone, run weft cluster forget HOST here for each: %s", strings.Join(expected, ", "))
 }
 
 // newID records the request for a new host ID. Other hosts and this process use the current ID, so the ID changes only

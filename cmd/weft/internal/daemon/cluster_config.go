@@ -117,6 +117,9 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 		}
 		return gossip.New(g)
 	}
+	c.ForgetSaved = func(ctx context.Context, t *cluster.Table, host string) (string, error) {
+		return gossip.ForgetSaved(ctx, gossip.Config{Table: t, Name: name, Store: p.weft, Log: log}, host)
+	}
 	return overlay.New(ctx, c)
 }
 
