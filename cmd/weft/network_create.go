@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
 )
 
 const networkCreateHelp = `Create a network, and show the Docker command that does it. Without --lan and --overlay, it is a
@@ -73,7 +74,7 @@ func (p program) networkCreate(find func() (string, error)) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		command := create.Command{Runner: runner(), Driver: driver.name, HasNames: driver.hasNames, Survey: driver.survey}
+		command := create.Command{Runner: runner(), Driver: driver.name, HasNames: driver.hasNames, ForSwarm: driver.forSwarm, Survey: driver.survey}
 		err = p.runCreate(c.Context(), command, request, *forCompose)
 		if errors.As(err, new(create.ArgumentError)) {
 			return usageError{err}
@@ -119,6 +120,7 @@ type networkDriver struct {
 	name     string // name is the argument of docker network create -d.
 	socket   string // socket is the admin socket.
 	hasNames bool   // hasNames means that it has Docker's socket.
+	forSwarm bool   // forSwarm means that it is a managed plugin with SCOPE=global.
 }
 
 // findDriver looks up the plugin of a name. socketChosen means that flags have told find which plugin to return.
@@ -153,6 +155,7 @@ func (p program) findDriver(ctx context.Context, name string, find func() (strin
 	if err != nil {
 		return d, err
 	}
+	d.forSwarm = input.Keyword(current["SCOPE"]) == "global"
 	source := current[settings.EngineSource]
 	d.hasNames = source != "" && source != defaults[settings.EngineSource]
 	return d, nil

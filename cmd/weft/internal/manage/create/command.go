@@ -29,6 +29,7 @@ type Command struct {
 	Docker   func(args ...string) steps.Step
 	Driver   string // Driver is the plugin's name for docker network create -d.
 	HasNames bool   // HasNames means that the plugin has Docker's socket.
+	ForSwarm bool   // ForSwarm means that the plugin has SCOPE=global.
 	HasUFW   bool
 	Host     hostinfo.Topology
 	Networks []engine.Network
@@ -57,6 +58,10 @@ func (c Command) Run(ctx context.Context, r Request) error {
 		return c.createOverlay(ctx, r)
 	}
 	if err := c.run(ctx, r.given, c.createStep(r.given)); err != nil || c.Runner.DryRun {
+		return err
+	}
+	if c.ForSwarm { // The network is not attachable, so docker run cannot use it.
+		_, err := fmt.Fprintf(c.Runner.Out, "Created %s, an overlay network for the swarm's services: see docs/swarm.md.\n", r.given.name)
 		return err
 	}
 	return c.report(r.given, fmt.Sprintf("Created %s, a bridge network on this host.", r.given.name))

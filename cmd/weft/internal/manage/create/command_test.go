@@ -293,3 +293,10 @@ func FuzzFlagsYieldAValidComposeBlock(f *testing.F) {
 		}
 	})
 }
+
+func TestDefaultNetworkIsNamedByScope(t *testing.T) {
+	c := testCommand()
+	expect(t, c, Flags{}, "a bridge network on this host")
+	c.ForSwarm = true
+	expect(t, c, Flags{}, "an overlay network for the swarm")
+}
