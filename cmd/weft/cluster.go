@@ -12,21 +12,23 @@ import (
 
 // cluster implements `weft cluster`.
 func (p program) cluster() *cobra.Command {
-	var find func() (string, error)
+	var find, findLocal func() (string, error)
 	forget := &cobra.Command{Use: "forget HOST", Short: "Forget a host that will not return", Args: argCount(1, 1)}
 	forget.RunE = func(c *cobra.Command, words []string) error {
 		return p.postAndPrint(c.Context(), find, admin.PathForget, words[0])
 	}
 	token := &cobra.Command{Use: "token", Short: "Print the token with which another host joins this one", Args: argCount(0, 0)}
-	token.RunE = func(c *cobra.Command, _ []string) error { return p.printJoinToken(c.Context(), find) }
+	token.RunE = func(c *cobra.Command, _ []string) error { return p.printJoinToken(c.Context(), findLocal) }
 	newID := &cobra.Command{Use: "new-id", Short: "Take a new ID at the plugin's next start, if this host is a copy of another", Args: argCount(0, 0)}
 	newID.RunE = func(c *cobra.Command, _ []string) error {
 		return p.postAndPrint(c.Context(), find, admin.PathNewID, struct{}{})
 	}
 	leave := &cobra.Command{Use: "leave", Short: "Take this host out of its cluster", Long: clusterLeaveHelp, Args: argCount(0, 0)}
-	leave.RunE = func(c *cobra.Command, _ []string) error { return p.leaveCluster(c.Context(), find) }
+	leave.RunE = func(c *cobra.Command, _ []string) error { return p.leaveCluster(c.Context(), findLocal) }
 	c := commandGroup("cluster", "Join or leave a cluster, forget a host, or take a new ID", token, p.clusterJoin(), leave, forget, newID)
-	find = p.socketFlags(c.PersistentFlags())
+	findAll := p.socketsFlags(c.PersistentFlags())
+	find = p.oneSocket(findAll)
+	findLocal = p.oneSocket(preferLocal(findAll))
 	return c
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/terminal"
@@ -86,7 +87,11 @@ const instanceNameTimeout = 5 * time.Second
 
 // socketFlags is socketsFlags for commands that address exactly one plugin.
 func (p program) socketFlags(fs *pflag.FlagSet) func() (string, error) {
-	find := p.socketsFlags(fs)
+	return p.oneSocket(p.socketsFlags(fs))
+}
+
+// oneSocket returns a function that fails if find returns several sockets.
+func (p program) oneSocket(find func() ([]string, error)) func() (string, error) {
 	return func() (string, error) {
 		sockets, err := find()
 		if err == nil && len(sockets) > 1 {
@@ -97,6 +102,24 @@ func (p program) socketFlags(fs *pflag.FlagSet) func() (string, error) {
 		}
 		return sockets[0], nil
 	}
+}
+
+// preferLocal returns a function that leaves out the sockets of a swarm's plugins, unless find returns no others.
+func preferLocal(find func() ([]string, error)) func() ([]string, error) {
+	return func() ([]string, error) {
+		sockets, err := find()
+		local := slices.DeleteFunc(slices.Clone(sockets), isSwarmPlugin)
+		if len(local) == 0 {
+			return sockets, err
+		}
+		return local, err
+	}
+}
+
+// isSwarmPlugin reports whether a socket belongs to a managed plugin with SCOPE=global.
+func isSwarmPlugin(socket string) bool {
+	plugin, err := engine.ReadPlugin(filepath.Dir(filepath.Dir(socket)))
+	return err == nil && install.Plugin{Settings: plugin.Settings}.ForSwarm()
 }
 
 // findSockets returns the plugins' admin sockets. With a state directory, it returns the socket in that directory,

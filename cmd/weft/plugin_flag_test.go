@@ -86,3 +86,26 @@ func TestDNSFindsInstanceOfPlugin(t *testing.T) {
 		}
 	}
 }
+
+// Nothing listens at the sockets, so a command's error names the one that it has chosen.
+func TestClusterCommandsPreferOrdinaryPlugin(t *testing.T) {
+	p := programWithPlugins(t)
+	for _, scope := range []string{"global", "local"} {
+		dir := filepath.Join(p.hostPath(defaultDataRoot), "plugins", scope)
+		socket := filepath.Join(dir, "propagated-mount", daemon.AdminSocket)
+		if err := os.MkdirAll(filepath.Dir(socket), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		config := fmt.Sprintf(`{"plugin":{"Settings":{"Env":["SCOPE=%s"]}}}`, scope)
+		for path, text := range map[string]string{socket: "", filepath.Join(dir, "config.json"): config} {
+			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, command := range []string{"token", "leave"} {
+			if _, _, errs := runProgram(t, p, "cluster", command); !strings.Contains(errs, socket) || strings.Contains(errs, "several") {
+				t.Errorf("cluster %s does not choose SCOPE=%s: %s", command, scope, errs)
+			}
+		}
+	}
+}
