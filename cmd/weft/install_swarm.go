@@ -38,9 +38,12 @@ func expandSwarmFlag(flags *pflag.FlagSet, given settings.Values) error {
 	return flags.Set("plugin", swarmPlugin)
 }
 
-// prepareSwarmNode refuses a second plugin for the swarm's instance. At a terminal, it offers Docker's socket to a
-// plugin that lacks it, unless the arguments have decided that.
+// prepareSwarmNode refuses to convert an ordinary plugin, or to add a second one for the swarm's instance. At a
+// terminal, it offers Docker's socket to a plugin that lacks it, unless the arguments have decided that.
 func (p program) prepareSwarmNode(ctx context.Context, t installTarget, given settings.Values, dryRun bool) error {
+	if t.plugin != nil && !t.plugin.ForSwarm() {
+		return usageErrorf("--swarm: the plugin %s is installed without SCOPE=global; choose another name with --plugin", t.name)
+	}
 	for _, other := range t.others {
 		if t.plugin == nil && given["INSTANCE"] == "" && other.ForSwarm() {
 			return usageErrorf("--swarm: this node has the plugin %s for that; add --plugin %[1]s", other.ShortName())

@@ -35,6 +35,14 @@ func (t installTarget) otherNames() string {
 	return strings.Join(names, ", ")
 }
 
+// choiceAdvice says how a command chooses a plugin if none has the default name.
+func (t installTarget) choiceAdvice(command string) string {
+	if command == "install" && len(t.others) == 1 && t.others[0].HasName(swarmPlugin) && t.others[0].ForSwarm() {
+		return "add --swarm to upgrade it, or --plugin weft to install the ordinary plugin beside it"
+	}
+	return "choose a plugin's name with --plugin"
+}
+
 var pluginNameSyntax = regexp.MustCompile(`^[a-z0-9][a-z0-9_.:/-]*(:[\w.-]+)?$`)
 
 // installTargetFlags adds --plugin and --bin-dir. It returns a function that finds the target once they are parsed.
@@ -53,7 +61,7 @@ func (p program) installTargetFlags(c *cobra.Command) func() (installTarget, err
 		}
 		t, err := p.findInstallTarget(c.Context(), *name, *binDir)
 		if err == nil && t.plugin == nil && len(t.others) > 0 && !c.Flags().Changed("plugin") {
-			err = usageErrorf("weft is installed as %s; choose a plugin's name with --plugin", t.otherNames())
+			err = usageErrorf("weft is installed as %s; %s", t.otherNames(), t.choiceAdvice(c.Name()))
 		}
 		return t, err
 	}
