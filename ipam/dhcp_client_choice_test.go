@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
@@ -124,4 +125,16 @@ func TestDHCPClientRequestsItsAddressAfterFallbackOrThrowawayContainer(t *testin
 	l.startContainer("zen_bell", secondLeased, secondLeased)
 	l.stopContainers(secondLeased)
 	l.startContainer("web", "", secondLeased)
+}
+
+func TestDHCPReleaseWaitsForBusyKernel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newDHCPHost(t, nil)
+		l.server.linkLookup = 3 * time.Second
+		l.startContainer("zen_bell", secondLeased, secondLeased)
+		l.stopContainers(secondLeased)
+		if len(l.server.leases) > 0 {
+			t.Errorf("the server still has %v", l.server.leases)
+		}
+	})
 }

@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -25,6 +26,8 @@ import (
 // modelServer is a DHCP server in memory; the tests of internal/dhcp and cmd/weft use real ones. Its leases are always
 // known, so a test can crash the process at any point. It assigns 10.77.0.100 to .107 of 10.77.0.0/24 for an hour.
 type modelServer struct {
+	linkLookup time.Duration // how long the kernel takes to find the link for a release
+
 	step func(do func() error) error // step runs one step of the requesting process, which may crash in it
 	now  func() time.Time
 
@@ -202,7 +205,10 @@ func (s *modelServer) Extend(ctx context.Context, _ string, st dhcp.Identity, l 
 	return l, err
 }
 
-func (s *modelServer) Release(_ context.Context, _ string, st dhcp.Identity, l dhcp.Lease) error {
+func (s *modelServer) Release(ctx context.Context, _ string, st dhcp.Identity, l dhcp.Lease) error {
+	if s.linkLookup > 0 && !supervise.Sleep(ctx, s.linkLookup) {
+		return ctx.Err()
+	}
 	return s.step(func() error {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -9,8 +9,10 @@ import (
 )
 
 const (
-	releaseTime = time.Second
-	returnTime  = 3 * time.Second // the time limit for releasing all leases of a pool
+	releaseTime = time.Second // how long a DHCPv6 release waits for its reply
+	// sendTime limits a DHCPv4 release. It waits for no reply, but a busy kernel can take seconds to look up the link.
+	sendTime   = 5 * time.Second
+	returnTime = 3 * time.Second // the time limit for releasing all leases of a pool
 )
 
 // Release ends the use of a lease. It is retained if needed returns true, or if no server has confirmed it: after a
@@ -77,7 +79,11 @@ func (b *Book) StopExtending(l *Lease) {
 
 // end tells the server that a lease is not needed. If the message is lost, the lease expires.
 func (b *Book) end(ctx context.Context, l *Lease) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTime)
+	limit := releaseTime
+	if l.Lease.Address.Addr().Is4() {
+		limit = sendTime
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
 	send := b.host.Release
 	if l.Conflict {
