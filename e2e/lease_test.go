@@ -211,22 +211,25 @@ func leaseInternal(t *testing.T, e *harness.Engine) {
 // leaseConflict has a LAN device take the address that the server is about to lease again.
 func leaseConflict(t *testing.T, e *harness.Engine) {
 	t.Helper()
+	// After a decline, dnsmasq offers the address after the one that it hashes for the client. A name of another test
+	// might bring just that address along.
+	const name = "displaced"
 	s := e.LAN.DHCPHost(t)
 	e.LeaseNetwork(t, "lan", "lan0", onMacvlan...)
-	p := runLeased(t, e, s, "alpha", "lan")
-	e.Must(t, "rm", "-f", "alpha")
+	p := runLeased(t, e, s, name, "lan")
+	e.Must(t, "rm", "-f", name)
 	e.LAN.Station(t, "squatter", p.IPAddress+"/24")
 	// Restart the plugin, because it caches the result of the last ARP probe for 15 s.
 	e.KillPlugin(t)
 	e.WaitPlugin(t)
-	other := runLeased(t, e, s, "alpha", "lan")
+	other := runLeased(t, e, s, name, "lan")
 	if other.IPAddress == p.IPAddress {
 		t.Errorf("%s is a station's, and was given to a container", p.IPAddress)
 	}
 	if log := s.Log(t); !strings.Contains(log, "DHCPDECLINE(lan0) "+p.IPAddress) {
 		t.Errorf("the server was not told that %s is in use:\n%s", p.IPAddress, log)
 	}
-	e.Must(t, "rm", "-f", "alpha")
+	e.Must(t, "rm", "-f", name)
 	s.Has(t)
 }
 
