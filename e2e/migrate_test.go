@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -39,11 +40,34 @@ func newComposeProject(t *testing.T) composeProject {
 	t.Helper()
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
-	p := composeProject{e: e, dir: filepath.Join(e.Dir, "shop")}
+	return composeProjectOn(t, e, "shop")
+}
+
+// composeProjectOn makes the directory of a project. One engine can have several projects.
+func composeProjectOn(t *testing.T, e *harness.Engine, name string) composeProject {
+	t.Helper()
+	p := composeProject{e: e, dir: filepath.Join(e.Dir, name)}
 	if err := os.Mkdir(p.dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+	if program := os.Getenv("E2E_COMPOSE"); program != "" {
+		p.useCompose(t, program)
+	}
 	return p
+}
+
+// useCompose makes a program the engine's docker compose.
+func (p composeProject) useCompose(t *testing.T, program string) {
+	t.Helper()
+	plugin := filepath.Join(p.e.Dir, "cli-plugins", "docker-compose")
+	if _, err := harness.Output(exec.Command("install", "-D", "--compare", program, plugin)); err != nil {
+		t.Fatal(err)
+	}
+	version, err := p.try("docker", "compose", "version")
+	if err != nil {
+		t.Fatalf("E2E_COMPOSE=%s: %v: %s", program, err, version)
+	}
+	t.Log(strings.TrimSpace(version))
 }
 
 // interfering returns the project with a docker command that runs a shell command before it removes a network.
