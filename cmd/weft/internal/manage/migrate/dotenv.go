@@ -4,19 +4,19 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/compose-spec/compose-go/v2/dotenv"
 )
 
 // listComment precedes the line that weft adds to .env.
 const listComment = "# weft migrate added the next line, and weft migrate --undo removes it."
 
-var (
-	addedList  = regexp.MustCompile(`(?:^|\r?\n)` + regexp.QuoteMeta(listComment) + `\r?\nCOMPOSE_FILE=.*\n?`)
-	assignment = regexp.MustCompile(`(?m)^\x{FEFF}?[ \t]*(?:export[ \t]+)?(\w+)[ \t]*[=:][ \t]*(?:"([^"]*)"|'([^']*)'|(.*))`)
-)
+var addedList = regexp.MustCompile(`(?:^|\r?\n)` + regexp.QuoteMeta(listComment) + `\r?\nCOMPOSE_FILE=.*\n?`)
 
 // variable returns one of Compose's own settings, from the environment or else from the env files. It ignores the
 // line that weft added.
@@ -26,16 +26,16 @@ func (o Options) variable(dir, name string) string {
 		files = []string{filepath.Join(dir, ".env")}
 	}
 	values := map[string]string{}
-	lookUp := func(key string) string { return cmp.Or(o.Env(key), values[key]) }
-	for _, file := range files {
-		text, _ := readFile(file) // Compose reports a file that it needs and cannot read.
-		for _, match := range assignment.FindAllStringSubmatch(withoutList(text), -1) {
-			key, doubleQuoted, singleQuoted := match[1], match[2], match[3]
-			unquoted, _, _ := strings.Cut(match[4], " #")
-			values[key] = singleQuoted + os.Expand(doubleQuoted+strings.TrimSpace(unquoted), lookUp)
-		}
+	lookUp := func(key string) (string, bool) {
+		value := cmp.Or(o.Env(key), values[key])
+		return value, value != ""
 	}
-	return lookUp(name)
+	for _, file := range files {
+		text, _ := readFile(file) // Compose reports a file that it needs and cannot read or parse.
+		parsed, _ := dotenv.ParseWithLookup(strings.NewReader(withoutList(text)), lookUp)
+		maps.Copy(values, parsed)
+	}
+	return cmp.Or(o.Env(name), values[name])
 }
 
 // listLines returns what weft appends to .env. The last COMPOSE_FILE counts, so that of the user can stay.
