@@ -1,0 +1,74 @@
+package composefile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+)
+
+// Replace changes the text of a file, unless somebody else has changed it. The file keeps its owner, mode, links and
+// extended attributes.
+func Replace(path, before, after string) error {
+	target, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(target, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }() // Sync reports the errors of writing.
+	present, err := io.ReadAll(f)
+	if err != nil {
+		return err
+	}
+	if string(present) != before {
+		return fmt.Errorf("%s was edited while weft ran; repeat this command", path)
+	}
+	var stat syscall.Stat_t
+	if err := syscall.Stat(target, &stat); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	attributes, _ := syscall.Listxattr(target, nil) // Not every file system has them.
+	if stat.Nlink > 1 || attributes > 0 {
+		return overwrite(f, len(before), after)
+	}
+	err = replaceAtomically(target, &stat, after)
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EBUSY) { // another user's file, or a mount point
+		return overwrite(f, len(before), after)
+	}
+	return err
+}
+
+func replaceAtomically(path string, stat *syscall.Stat_t, text string) error {
+	f, err := os.CreateTemp(filepath.Dir(path), ".weft-edit-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.Remove(f.Name()) }() // It is gone after the rename.
+	_, err = f.WriteString(text)
+	ownerErr := f.Chown(int(stat.Uid), int(stat.Gid))
+	modeErr := syscall.Fchmod(int(f.Fd()), stat.Mode&^syscall.S_IFMT)
+	if err := cmp.Or(err, ownerErr, modeErr, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
+}
+
+// overwrite keeps the inode. Blank lines pad the shorter text, so that a full disk or a kill leaves a valid file.
+func overwrite(f *os.File, oldSize int, text string) error {
+	size := max(oldSize, len(text))
+	if _, err := f.WriteAt([]byte(strings.Repeat("\n", size-oldSize)), int64(oldSize)); err != nil {
+		return err
+	}
+	if _, err := f.WriteAt([]byte(text+strings.Repeat("\n", size-len(text))), 0); err != nil {
+		return err
+	}
+	return cmp.Or(f.Truncate(int64(len(text))), f.Sync())
+}
