@@ -40,6 +40,7 @@ adds a line with COMPOSE_FILE to .env.`,
 	flags := c.Flags()
 	flags.StringArrayVarP(&o.Files, "file", "f", nil, "a Compose `file` of the project, as for docker compose")
 	flags.StringVarP(&o.Project, "project-name", "p", "", "the project's `name`, as for docker compose")
+	flags.StringVar(&o.ProjectDir, "project-directory", "", "the project's `directory`, as for docker compose")
 	flags.StringArrayVar(&o.EnvFiles, "env-file", nil, "a `file` with variables, as for docker compose")
 	flags.BoolVar(&o.Undo, "undo", false, "go back to Docker's drivers, and remove the override")
 	egress := flags.String("egress", "", "`who` publishes ports: engine (default with Traefik or nginx-proxy) or driver")

@@ -15,6 +15,9 @@ func (o Options) projectFlags() []string {
 	if o.Project != "" {
 		flags = append(flags, "-p", o.Project)
 	}
+	if o.ProjectDir != "" {
+		flags = append(flags, "--project-directory", o.ProjectDir)
+	}
 	return flags
 }
 

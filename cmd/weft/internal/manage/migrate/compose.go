@@ -14,9 +14,10 @@ import (
 
 // compose is the program Compose, with the arguments that select a project.
 type compose struct {
-	program steps.Program
-	args    []string
-	v1      bool // whether it is Compose 1
+	program  steps.Program
+	args     []string
+	v1       bool     // whether it is Compose 1
+	services []string // the services that config reads, or none for all
 }
 
 // findCompose returns docker compose or docker-compose. Containers of Compose 1 stay with it if it is installed,
@@ -57,35 +58,48 @@ func (c compose) outputs(ctx context.Context) (stdout []byte, stderr string, err
 // unsetVariable matches the warning of Compose about a variable without a value.
 var unsetVariable = regexp.MustCompile(`The \\?"?(\w+)\\?"? variable is not set`)
 
+// allProfiles is the value of --profile that enables all.
+const allProfiles = "*"
+
+// configCommand returns Compose's config for all services that count. It names them instead of their profiles, which
+// may have further services that Compose cannot read.
+func (c compose) configCommand(flags ...string) compose {
+	if len(c.services) == 0 {
+		c = c.with("--profile", allProfiles)
+	}
+	return c.with("config").with(flags...).with(c.services...)
+}
+
 // config has Compose resolve the project.
 func (c compose) config(ctx context.Context) (config, error) {
-	text, warnings, err := c.with("config").outputs(ctx)
-	if err := configError(warnings, err); err != nil {
-		return config{}, err
+	return c.configCommand().readConfig(ctx)
+}
+
+// readConfig runs a command that prints a project.
+func (c compose) readConfig(ctx context.Context) (config, error) {
+	text, warnings, err := c.outputs(ctx)
+	if err != nil {
+		return config{}, configError(warnings, err)
 	}
-	return parseConfig(text)
+	project, err := parseConfig(text)
+	project.unset = unsetVariables(warnings)
+	return project, err
 }
 
-func (c compose) profiles(ctx context.Context) ([]string, error) {
-	text, warnings, err := c.with("config", "--profiles").outputs(ctx)
-	return strings.Fields(string(text)), configError(warnings, err)
-}
-
-// configError makes an error of unset variables too, because Compose would go on with an empty password or path.
+// configError adds advice to an error of Compose's config that a missing variable may have caused.
 func configError(warnings string, err error) error {
-	var names []string
+	if err != nil && strings.Contains(warnings, "variable") {
+		return fmt.Errorf("%w; if sudo dropped a variable, use sudo -E", err)
+	}
+	return err
+}
+
+func unsetVariables(warnings string) (names []string) {
 	for _, match := range unsetVariable.FindAllStringSubmatch(warnings, -1) {
 		names = append(names, match[1])
 	}
 	slices.Sort(names)
-	list := strings.Join(slices.Compact(names), ",")
-	switch {
-	case list != "":
-		return fmt.Errorf("the project uses variables that are not set: %s; write them into .env (NAME= if empty), or pass them with sudo --preserve-env=%[1]s", list)
-	case err != nil && strings.Contains(warnings, "variable"):
-		return fmt.Errorf("%w; if sudo dropped a variable, use sudo -E", err)
-	}
-	return err
+	return slices.Compact(names)
 }
 
 func repeatFlag(flag string, values []string) (args []string) {

@@ -17,6 +17,7 @@ type config struct {
 	Services map[string]service
 	Networks map[string]network
 	Volumes  map[string]struct{ Name string }
+	unset    []string // the variables that have no value
 }
 
 type service struct {
@@ -32,11 +33,20 @@ type service struct {
 	VolumesFrom []string `json:"volumes_from"`
 	CapAdd      []string `json:"cap_add"`
 	Privileged  bool
-	PullPolicy  string                                `json:"pull_policy"`
-	DependsOn   map[string]struct{ Condition string } `json:"depends_on"`
+	PullPolicy  string                `json:"pull_policy"`
+	DependsOn   map[string]dependency `json:"depends_on"`
+	Profiles    []string
 	Scale       any
 	Deploy      struct{ Replicas any }
 }
+
+// dependency is an entry of depends_on.
+type dependency struct {
+	Condition string `json:"condition"`
+	Required  *bool  `json:"required,omitempty"` // Compose 1 neither prints nor accepts it.
+}
+
+func (d dependency) optional() bool { return d.Required != nil && !*d.Required }
 
 // port is the host's side of a published port.
 type port struct {
@@ -131,7 +141,12 @@ func (s service) providers() (names []string) {
 }
 
 // networkName returns the engine's name of a network.
-func (c config) networkName(key string) string { return cmp.Or(c.Networks[key].Name, c.Name+"_"+key) }
+func (c config) networkName(key string) string {
+	return cmp.Or(unescaped(c.Networks[key].Name), c.Name+"_"+key)
+}
+
+// unescaped returns a text of the configuration as the engine gets it.
+func unescaped(text string) string { return strings.ReplaceAll(text, "$$", "$") }
 
 // onlyMacvlan reports whether all networks of a service have Docker's macvlan driver, which publishes no ports.
 func (c config) onlyMacvlan(s service) bool {

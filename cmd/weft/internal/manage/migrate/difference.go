@@ -18,7 +18,7 @@ func (c config) difference(k container, img image) string {
 	if img.ID != k.Image {
 		return differentImage
 	}
-	if s.User != "" && s.User != k.Config.User {
+	if s.User != "" && !sameText(s.User, k.Config.User) {
 		return "its user"
 	}
 	sameWord := func(word any, actual string) bool { return sameText(fmt.Sprint(word), actual) }
@@ -26,7 +26,7 @@ func (c config) difference(k container, img image) string {
 		return "its command"
 	}
 	for _, key := range sortedKeys(s.Environment) {
-		want, actual := s.Environment[key], envValue(k.Config.Env, key)
+		want, actual := s.Environment[key], envValue(k.Config.Env, unescaped(key))
 		changed := want != nil && !sameText(*want, actual)
 		dropped := want == nil && actual != "" && actual != envValue(img.Config.Env, key)
 		if (changed || dropped) && key != "COMPOSE_FILE" { // With env_file: .env, weft's own line gets here.
@@ -34,7 +34,7 @@ func (c config) difference(k container, img image) string {
 		}
 	}
 	for _, key := range sortedKeys(s.Labels) {
-		if !sameText(s.Labels[key], k.Config.Labels[key]) {
+		if !sameText(s.Labels[key], k.Config.Labels[unescaped(key)]) {
 			return "the label " + key
 		}
 	}
@@ -112,7 +112,7 @@ func (c config) droppedVolume(k container, img image) string {
 // undeclaredNetwork returns a network that somebody connected the container to by hand, or "".
 func (c config) undeclaredNetwork(k container) string {
 	s := c.Services[k.service()]
-	declared := []string{s.NetworkMode}
+	declared := []string{unescaped(s.NetworkMode)}
 	for _, key := range s.networks() {
 		declared = append(declared, c.networkName(key))
 	}
@@ -129,7 +129,7 @@ func (c config) undeclaredNetwork(k container) string {
 
 // sameText compares a text of the configuration with the engine's. Not every Compose prints $ as $$.
 func sameText(configured, actual string) bool {
-	return configured == actual || strings.ReplaceAll(configured, "$$", "$") == actual
+	return configured == actual || unescaped(configured) == actual
 }
 
 func envValue(env []string, key string) string {

@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"errors"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/sirupsen/logrus"
 )
 
 // listComment precedes the line that weft adds to .env.
@@ -18,29 +20,76 @@ const listComment = "# weft migrate added the next line, and weft migrate --undo
 
 var addedList = regexp.MustCompile(`(?:^|\r?\n)` + regexp.QuoteMeta(listComment) + `\r?\nCOMPOSE_FILE=.*\n?`)
 
+// dotEnvEscapes escapes a text for use between double quotes in .env.
+var dotEnvEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, `$`, `\$`)
+
+// envFiles returns the files that Compose reads in place of .env.
+func (o Options) envFiles() []string {
+	if len(o.EnvFiles) > 0 {
+		return o.EnvFiles
+	}
+	return strings.FieldsFunc(o.Env("COMPOSE_ENV_FILES"), func(r rune) bool { return r == ',' })
+}
+
 // variable returns one of Compose's own settings, from the environment or else from the env files. It ignores the
 // line that weft added.
 func (o Options) variable(dir, name string) string {
-	files := o.EnvFiles
+	files := o.envFiles()
 	if len(files) == 0 {
 		files = []string{filepath.Join(dir, ".env")}
 	}
 	values := map[string]string{}
-	lookUp := func(key string) (string, bool) {
-		value := cmp.Or(o.Env(key), values[key])
-		return value, value != ""
-	}
 	for _, file := range files {
-		text, _ := readFile(file) // Compose reports a file that it needs and cannot read or parse.
-		parsed, _ := dotenv.ParseWithLookup(strings.NewReader(withoutList(text)), lookUp)
-		maps.Copy(values, parsed)
+		text, _ := readFile(file) // Compose reports a file that it needs and cannot read.
+		maps.Copy(values, o.parseDotEnv(withoutList(text), values))
 	}
 	return cmp.Or(o.Env(name), values[name])
 }
 
+// parseDotEnv returns the variables that a text sets. They may refer to the environment and to earlier ones. Compose
+// itself reports syntax errors and unset variables.
+func (o Options) parseDotEnv(text string, earlier map[string]string) map[string]string {
+	lookUp := func(key string) (string, bool) {
+		if key == "PWD" { // Compose gets it even if sudo has dropped it.
+			dir, err := os.Getwd()
+			return dir, err == nil
+		}
+		if value := o.Env(key); value != "" {
+			return value, true
+		}
+		value, found := earlier[key]
+		return value, found
+	}
+	logrus.SetOutput(io.Discard) // The parser warns through the global logger, which weft does not use.
+	values, _ := dotenv.ParseWithLookup(strings.NewReader(text), lookUp)
+	return values
+}
+
+// addedFiles returns the files that weft's line in the .env of a directory yields, if there is such a line.
+func (o Options) addedFiles(dir, separator string) []string {
+	text, _ := readFile(filepath.Join(dir, ".env"))
+	line := addedList.FindString(text)
+	if line == "" {
+		return nil
+	}
+	own := o.parseDotEnv(withoutList(text), nil)
+	return strings.Split(o.parseDotEnv(line, own)["COMPOSE_FILE"], separator)
+}
+
+// listIsShadowed reports whether a line below weft's replaces COMPOSE_FILE instead of extending it.
+func (o Options) listIsShadowed(path string) bool {
+	text, _ := readFile(path)
+	at := addedList.FindStringIndex(text)
+	if at == nil {
+		return false
+	}
+	added := o.parseDotEnv(text[:at[1]], nil)["COMPOSE_FILE"]
+	return !strings.Contains(o.parseDotEnv(text, nil)["COMPOSE_FILE"], added)
+}
+
 // listLines returns what weft appends to .env. The last COMPOSE_FILE counts, so that of the user can stay.
 func listLines(list string) string {
-	return "\n" + listComment + "\nCOMPOSE_FILE='" + strings.ReplaceAll(list, "'", `\'`) + "'\n"
+	return "\n" + listComment + "\nCOMPOSE_FILE=\"" + list + "\"\n"
 }
 
 // withoutList returns the text of a .env without the lines that weft added.

@@ -28,23 +28,30 @@ type layout struct {
 	dotEnv   string   // the .env that may list the files
 	list     string   // the value of COMPOSE_FILE that dotEnv needs, if any
 	reminder string   // what the user must do so that Compose reads the override, if anything
+
+	projectDir string // Compose's --project-directory, if any
+	listEdited bool   // whether weft's line in dotEnv yields other files than base and override
 }
 
 func (l layout) dir() string            { return filepath.Dir(l.base[0]) }
 func (l layout) withOverride() []string { return append(slices.Clone(l.base), l.override) }
 
+// workingDir returns the directory that gives the project its name, its .env and its relative paths.
+func (l layout) workingDir() string { return cmp.Or(l.projectDir, l.dir()) }
+
 // findFiles finds the files of the project, and chooses the name of the override.
 func findFiles(o Options) (layout, error) {
-	separator := cmp.Or(o.variable(".", "COMPOSE_PATH_SEPARATOR"), ":")
+	start := cmp.Or(o.ProjectDir, ".")
+	separator := cmp.Or(o.variable(start, "COMPOSE_PATH_SEPARATOR"), ":")
 	files := o.Files
-	if list := o.variable(".", "COMPOSE_FILE"); len(files) == 0 && list != "" {
+	if list := o.variable(start, "COMPOSE_FILE"); len(files) == 0 && list != "" {
 		files = strings.Split(list, separator)
 	}
 	listed := len(files) > 0
 	if !listed {
-		files = searchUpwards()
+		files = searchUpwards(start)
 	}
-	var l layout
+	l := layout{projectDir: o.ProjectDir}
 	for _, file := range files {
 		text, err := readFile(file)
 		if err != nil {
@@ -69,17 +76,24 @@ func findFiles(o Options) (layout, error) {
 			l.override = file
 		}
 	}
-	l.dotEnv = filepath.Join(l.dir(), ".env")
+	l.dotEnv = filepath.Join(l.workingDir(), ".env")
 	switch {
-	case len(o.Files) > 0 || !automatic && len(o.EnvFiles) > 0:
+	case len(o.Files) > 0 || !automatic && (len(o.envFiles()) > 0 || o.ProjectDir != ""):
 		l.reminder = "give Compose these files: " + steps.Line("-f", repeatFlag("-f", l.withOverride())[1:]...)
 	case o.Env("COMPOSE_FILE") != "":
 		l.reminder = steps.Line("set", "COMPOSE_FILE="+strings.Join(l.withOverride(), separator))
 	case listed:
 		l.dotEnv = ".env"
-		l.list = strings.Join(l.withOverride(), separator)
+		added := o.addedFiles(".", separator)
+		if at := slices.IndexFunc(added, isOverrideFile); at >= 0 { // The user may have changed the first file since.
+			l.override = added[at]
+		}
+		l.setList(added, l.withOverride(), searchUpwards("."), separator)
 	case !automatic:
-		l.list = strings.Join(baseNames(l.withOverride()), separator)
+		l.setList(o.addedFiles(l.dir(), separator), baseNames(l.withOverride()), baseNames(l.base), separator)
+	}
+	if l.list != "" && !o.Undo && o.listIsShadowed(l.dotEnv) {
+		return l, fmt.Errorf("%s: a later COMPOSE_FILE hides the line that weft added; move yours above weft's comment, and try again", l.dotEnv)
 	}
 
 	var err error
@@ -93,22 +107,30 @@ func findFiles(o Options) (layout, error) {
 	return l, err
 }
 
+// setList chooses weft's line for .env. It extends the user's own COMPOSE_FILE, or else the default files, so that
+// later edits count. have are the files that an existing line yields, and want those that it should.
+func (l *layout) setList(have, want, defaults []string, separator string) {
+	override := want[len(want)-1]
+	l.list = "${COMPOSE_FILE:-" + strings.Join(defaults, separator) + "}" + dotEnvEscapes.Replace(separator+override)
+	l.listEdited = len(have) > 0 && !slices.Equal(slices.Compact(have), want)
+}
+
+func isOverrideFile(path string) bool {
+	text, err := readFile(path)
+	return err == nil && isOverride(text)
+}
+
 // takesDefaultOverride reports whether weft's override can have a name that Compose finds by itself.
 func (l layout) takesDefaultOverride() bool {
 	if len(l.base) > 1 || filepath.Clean(l.base[0]) != firstExisting(l.dir(), defaultFiles) || exists(withInfix(l.base[0], ".weft")) {
 		return false
 	}
 	present := firstExisting(l.dir(), defaultOverrides)
-	if present == "" {
-		return true
-	}
-	text, err := readFile(present)
-	return err == nil && isOverride(text)
+	return present == "" || isOverrideFile(present)
 }
 
 // searchUpwards returns the files that Compose reads if nobody names any.
-func searchUpwards() []string {
-	dir := "."
+func searchUpwards(dir string) []string {
 	for firstExisting(dir, defaultFiles) == "" {
 		parent := filepath.Join(dir, "..")
 		if !exists(parent) || sameFile(dir, parent) {
@@ -166,6 +188,7 @@ func readFile(path string) (string, error) {
 }
 
 // createFile writes a file that must not exist. It gets the owner of its directory, who can then edit it without sudo.
+// It ignores root's umask, because whoever runs Compose must read it.
 func createFile(path, text string) error {
 	dir, err := os.Stat(filepath.Dir(path))
 	if err != nil {
@@ -178,6 +201,7 @@ func createFile(path, text string) error {
 	if owner, ok := dir.Sys().(*syscall.Stat_t); ok {
 		_ = f.Chown(int(owner.Uid), int(owner.Gid)) // Only root may, and only root needs to.
 	}
+	_ = f.Chmod(0o644) // Some file systems have no modes.
 	_, err = f.WriteString(text)
 	err = cmp.Or(err, f.Sync(), f.Close())
 	if err != nil {

@@ -20,6 +20,9 @@ type journal struct {
 	Probes      []probe            `json:"probes"`      // the probes that passed
 	Mounts      map[string][]mount `json:"mounts"`      // the mounts of each replica
 	NewOverride bool               `json:"newOverride"` // whether the project had no override of weft
+
+	Unhealthy []string `json:"unhealthy,omitempty"` // the replicas that failed their health checks
+	Unset     []string `json:"unset,omitempty"`     // the variables that had no value
 }
 
 func (p *Plan) journalPath() string {
@@ -119,7 +122,11 @@ func (p *Plan) writeJournal(probes []probe) error {
 	}
 	for _, c := range p.running() {
 		j.Running = append(j.Running, c.replica())
+		if p.wasUnhealthy(c) {
+			j.Unhealthy = append(j.Unhealthy, c.replica())
+		}
 	}
+	j.Unset = p.config.unset
 	data, err := json.Marshal(j)
 	if err != nil {
 		return err

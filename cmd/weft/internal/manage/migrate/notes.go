@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 func (p *Plan) notef(format string, args ...any) {
@@ -60,21 +59,5 @@ func (p *Plan) noteEngineEgress(override map[string]network) {
 		if slices.ContainsFunc(keys, viaEngine) && slices.ContainsFunc(keys, onLAN) {
 			p.notef("With egress=engine, the default route of %s leads through its LAN network. To avoid that, add --egress driver.", name)
 		}
-	}
-}
-
-// noteInitJobs names the finished jobs that running services depend on.
-func (p *Plan) noteInitJobs() {
-	running := replicas(p.running())
-	jobs := map[string]bool{}
-	for name := range running {
-		for job, dependency := range p.config.Services[name].DependsOn {
-			if dependency.Condition == "service_completed_successfully" && running[job] == 0 {
-				jobs[job] = true
-			}
-		}
-	}
-	if len(jobs) > 0 {
-		p.notef("Finished jobs do not run again: %s. If their results are outside volumes, type up -d afterwards.", strings.Join(sortedKeys(jobs), ", "))
 	}
 }

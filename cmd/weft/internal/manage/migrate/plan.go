@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +21,7 @@ import (
 type Options struct {
 	Files, EnvFiles []string // Files and EnvFiles are Compose's -f and --env-file.
 	Project         string   // Project is Compose's -p.
+	ProjectDir      string   // ProjectDir is Compose's --project-directory.
 	Undo            bool
 	Driver          string        // Driver is the engine's name for the plugin, such as weft:latest.
 	Egress          string        // Egress is engine or driver. If it is empty, the services decide.
@@ -89,6 +89,9 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 	if err := p.chooseNetworks(p.networks); err != nil {
 		return err
 	}
+	if err := p.checkUnsetVariables(ctx); err != nil {
+		return err
+	}
 	if p.addsList() && linksElsewhere(p.files.dotEnv) {
 		return fmt.Errorf("%s is a link, so weft's COMPOSE_FILE in it would break the projects that share it; "+
 			"replace it with a copy, or name the project's files with -f", p.files.dotEnv)
@@ -118,16 +121,13 @@ func (p *Plan) checkEdits() error {
 	if p.options.Undo && len(p.options.Files) == 0 && !linksElsewhere(f.dotEnv) { // The override may be gone, and its name with it.
 		p.hasList = line != ""
 	}
-	if line != "" && f.list != "" && !slices.Equal(strings.Fields(line), strings.Fields(listLines(f.list))) {
+	if f.listEdited {
 		return fmt.Errorf("%s: COMPOSE_FILE was edited, or the project's files have changed; delete weft's comment above that line, and try again", f.dotEnv)
 	}
 	return nil
 }
 
-// notInProjectName matches what Compose 1 removes from the name of a project.
-var notInProjectName = regexp.MustCompile(`[^-_a-z0-9]`)
-
-// readProject has Compose resolve the project with all its profiles, and finds its containers.
+// readProject has Compose resolve the project, and finds its containers.
 func (p *Plan) readProject(ctx context.Context) error {
 	o := p.options
 	all, err := listContainers(ctx, o.Docker)
@@ -139,30 +139,13 @@ func (p *Plan) readProject(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.compose = p.compose.with(repeatFlag("--env-file", o.EnvFiles)...)
-	if o.Project != "" {
-		p.compose = p.compose.with("-p", o.Project)
-	}
+	p.compose = p.compose.with(o.projectFlags()...)
 	files := p.files.base
 	if p.files.text != "" && !o.Undo {
 		files = p.files.withOverride()
 	}
-	profiles, err := p.compose.withFiles(files).profiles(ctx)
-	if err != nil {
+	if err := p.resolve(ctx, files, all); err != nil {
 		return err
-	}
-	p.compose = p.compose.with(repeatFlag("--profile", profiles)...)
-	p.config, err = p.compose.withFiles(files).config(ctx)
-	if err != nil {
-		return err
-	}
-	if p.config.Name == "" {
-		dir, err := filepath.Abs(p.files.dir())
-		if err != nil {
-			return err
-		}
-		name := cmp.Or(o.Project, o.variable(dir, "COMPOSE_PROJECT_NAME"), filepath.Base(dir))
-		p.config.Name = notInProjectName.ReplaceAllString(strings.ToLower(name), "")
 	}
 	for _, c := range all {
 		if p.config.owns(c) {

@@ -135,7 +135,8 @@ HostConfig: {PortBindings: {80/tcp: [{HostIp: "::1", HostPort: "8080"}]}}
 func TestUnsetVariablesAreAnError(t *testing.T) {
 	const warnings = `level=warning msg="The \"B\" variable is not set. Defaulting to a blank string."
 The A variable is not set. Defaulting to a blank string.`
-	if err := configError(warnings, nil); err == nil || !strings.Contains(err.Error(), "--preserve-env=A,B") {
+	p := Plan{config: config{unset: unsetVariables(warnings)}}
+	if err := p.checkUnsetVariables(t.Context()); err == nil || !strings.Contains(err.Error(), "--preserve-env=A,B") {
 		t.Errorf("got %v, want both names", err)
 	}
 }
@@ -176,9 +177,8 @@ networks:
 	if _, err := p.planOverride(); err != nil {
 		t.Fatal(err)
 	}
-	p.noteInitJobs()
 	notes := strings.Join(p.notes, "\n")
-	for _, want := range []string{"shop_default loses IPv6", "default route of web", "shop_lan names no gateway", "rule of ufw", "again: seed."} {
+	for _, want := range []string{"shop_default loses IPv6", "default route of web", "shop_lan names no gateway", "rule of ufw"} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("%q is missing in\n%s", want, notes)
 		}

@@ -17,6 +17,15 @@ func (p *Plan) checkOrigin() error {
 			return fmt.Errorf("project %s has no containers, but %s was started here; choose one with -p, such as -p %[2]s", p.config.Name, c.label("project"))
 		}
 	}
+	candidates := p.containers
+	if len(candidates) == 0 && p.options.ProjectDir == "" { // Another directory gives the project another name.
+		candidates = p.others
+	}
+	for _, c := range candidates {
+		if err := p.checkWorkingDir(c); err != nil {
+			return err
+		}
+	}
 	known := baseNames(p.files.withOverride())
 	for _, c := range p.containers {
 		dir := c.label("project.working_dir")
@@ -36,7 +45,27 @@ func (p *Plan) checkOrigin() error {
 }
 
 func (p *Plan) startedHere(c container) bool {
-	return sameFile(c.label("project.working_dir"), p.files.dir())
+	return sameFile(c.label("project.working_dir"), p.files.workingDir())
+}
+
+// checkWorkingDir refuses a container that was started from the project's file, but with another --project-directory.
+func (p *Plan) checkWorkingDir(c container) error {
+	dir := c.label("project.working_dir")
+	first, _, _ := strings.Cut(c.label("project.config_files"), ",")
+	sameProject := p.options.Project == "" || p.options.Project == c.label("project")
+	if !sameProject || !exists(dir) || p.startedHere(c) || !sameFile(first, p.files.base[0]) {
+		return nil
+	}
+	if !filepath.IsAbs(first) && exists(filepath.Join(dir, first)) { // Compose 1 records the path as it was typed.
+		return nil
+	}
+	o := p.options
+	o.Files, o.ProjectDir = p.files.base, dir
+	var flags []string
+	if o.Undo {
+		flags = append(flags, "--undo")
+	}
+	return fmt.Errorf("container %s was started with another project directory; run %s", c.name(), o.migrateCommand(flags...))
 }
 
 // checkIgnoredPorts refuses to open ports that Docker's macvlan driver leaves closed.

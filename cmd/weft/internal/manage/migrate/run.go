@@ -63,7 +63,7 @@ func (p *Plan) migrateSteps(verify func(context.Context) error) (list []steps.St
 		to = p.compose.withFiles(p.files.withOverride())
 	}
 	if p.newText != "" {
-		valid := steps.Check(to.with("config", "-q").step().Do)
+		valid := steps.Check(to.configCommand("-q").step().Do)
 		list = append(list, p.writeOverride().UndoneBy(p.removeOverride()), valid)
 	}
 	if p.resumed != nil && p.resumed.NewOverride && p.files.text != "" && !edited(p.files.text) {
@@ -128,7 +128,7 @@ func (p *Plan) move(from, to compose) []steps.Step {
 		return []steps.Step{p.removeNetworks()}
 	}
 	list := []steps.Step{
-		onFailure(guarded(p.checkVolumes, p.start(from))...),
+		onFailure(guarded(p.checkVolumes, p.restore(from))...),
 		p.stop(from),
 		onFailure(p.unlessIntact(p.removeNetworks()), p.unlessIntact(p.recreate(from))),
 		p.removeNetworks(),
@@ -168,7 +168,7 @@ func onFailure(undo ...steps.Step) steps.Step {
 	return steps.Check(func(context.Context) error { return nil }).UndoneBy(undo...)
 }
 
-func (p *Plan) stop(c compose) steps.Step { return c.with("stop").step() }
+func (p *Plan) stop(c compose) steps.Step { return p.withProfiles(c).with("stop").step() }
 
 // removeNetworks removes those of the moving networks that exist when it runs.
 func (p *Plan) removeNetworks() steps.Step {
@@ -188,7 +188,7 @@ func (p *Plan) removeNetworks() steps.Step {
 
 func (p *Plan) recreate(c compose) steps.Step {
 	containers := slices.DeleteFunc(slices.Clone(p.containers), p.recreatedAtStart)
-	return p.limitedTo(c.with("up", "--no-start", "--force-recreate"), containers).step()
+	return p.limitedTo(p.withProfiles(c).with("up", "--no-start", "--force-recreate"), containers).step()
 }
 
 // recreatedAtStart reports whether a container can only be created while another one runs. Compose 1 otherwise ignores
@@ -200,39 +200,6 @@ func (p *Plan) recreatedAtStart(c container) bool {
 // running returns the containers that ran before the change.
 func (p *Plan) running() []container {
 	return slices.DeleteFunc(slices.Clone(p.containers), func(c container) bool { return !c.State.Running })
-}
-
-// start starts the services that ran. Compose starts all replicas, so those that did not run are stopped again.
-func (p *Plan) start(c compose) []steps.Step {
-	running := p.running()
-	if len(running) == 0 {
-		return nil
-	}
-	recreate := "--no-recreate"
-	if slices.ContainsFunc(running, p.recreatedAtStart) {
-		recreate = "--force-recreate"
-	}
-	list := []steps.Step{p.limitedTo(c.with("up", "-d", recreate), running).step()}
-	started := replicas(running)
-	for _, k := range p.containers {
-		if !k.State.Running && started[k.service()] > 0 {
-			list = append(list, p.stopSuccessor(k))
-		}
-	}
-	return list
-}
-
-// stopSuccessor stops the container that has replaced c. Its name differs if Compose was killed before it renamed c.
-func (p *Plan) stopSuccessor(c container) steps.Step {
-	stop := func(c container) steps.Step { return p.options.Docker.Step("stop", c.name()) }
-	do := func(ctx context.Context) error {
-		all, err := listContainers(context.WithoutCancel(ctx), p.options.Docker)
-		if err != nil {
-			return err
-		}
-		return stop(p.byReplica(all)[c.replica()]).Do(ctx)
-	}
-	return steps.Step{Line: stop(c).Line, Do: do}
 }
 
 // limitedTo limits a compose up to the services of some containers, with the images and replicas that they have now.

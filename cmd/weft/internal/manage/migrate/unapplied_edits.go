@@ -41,10 +41,10 @@ func (p *Plan) outdatedContainers(ctx context.Context) (names []string, known bo
 		return nil, false
 	}
 	files := p.files.base
-	if p.options.Undo && p.files.text != "" {
+	if p.files.text != "" && (p.options.Undo || len(p.moving) == 0) {
 		files = p.files.withOverride()
 	}
-	dryRun := p.compose.withFiles(files).with("--dry-run", "--progress", "plain", "up", "--no-start")
+	dryRun := p.withProfiles(p.compose).withFiles(files).with("--dry-run", "--progress", "plain", "up", "--no-start")
 	out, progress, err := p.limitedTo(dryRun, p.containers).outputs(ctx)
 	for _, match := range wouldRecreate.FindAllStringSubmatch(string(out)+progress, -1) {
 		names = append(names, match[1])
@@ -55,7 +55,7 @@ func (p *Plan) outdatedContainers(ctx context.Context) (names []string, known bo
 
 // forgottenEnvFile returns a file of variables that a container was started with, if the command names none.
 func (p *Plan) forgottenEnvFile(c container) string {
-	if len(p.options.EnvFiles) > 0 || p.options.Env("COMPOSE_ENV_FILES") != "" {
+	if len(p.options.envFiles()) > 0 {
 		return ""
 	}
 	for file := range strings.SplitSeq(c.label("project.environment_file"), ",") {

@@ -1,0 +1,98 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// resolve has Compose read the project with all its profiles, so that the networks of each move. A profile that is not
+// in use may lack its env_file, or exclude another one. In that case, only the services in use count.
+func (p *Plan) resolve(ctx context.Context, files []string, all []container) (err error) {
+	p.config, err = p.compose.withFiles(files).config(ctx)
+	if err != nil && !p.compose.v1 { // Compose 1 always reads all profiles.
+		p.notef("Networks that only unused profiles have stay as they are, because Compose cannot read all profiles (%v).", err)
+		p.compose.services, err = servicesInUse(ctx, p.compose.withFiles(files), all)
+		if err != nil {
+			return err
+		}
+		p.config, err = p.compose.withFiles(files).config(ctx)
+	}
+	if err == nil && p.config.Name == "" {
+		p.config.Name, err = p.nameForV1()
+	}
+	return err
+}
+
+// servicesInUse returns the services that a plain up starts, and those that have a container.
+func servicesInUse(ctx context.Context, c compose, all []container) ([]string, error) {
+	plain, err := c.with("config").readConfig(ctx)
+	if err != nil {
+		return nil, err
+	}
+	services := sortedKeys(plain.Services)
+	further := map[string]bool{}
+	for _, k := range all {
+		if k.label("project") == plain.Name && !plain.owns(k) {
+			further[k.service()] = true
+		}
+	}
+	if len(further) == 0 {
+		return services, nil
+	}
+	defined, _, err := c.with("--profile", allProfiles, "config", "--services").outputs(ctx)
+	for name := range strings.FieldsSeq(string(defined)) {
+		if further[name] && !slices.Contains(services, name) {
+			services = append(services, name)
+		}
+	}
+	return services, err
+}
+
+// notInProjectName matches what Compose 1 removes from the name of a project.
+var notInProjectName = regexp.MustCompile(`[^-_a-z0-9]`)
+
+// nameForV1 returns the project's name, which no command of Compose 1 prints.
+func (p *Plan) nameForV1() (string, error) {
+	dir, err := filepath.Abs(p.files.workingDir())
+	name := cmp.Or(p.options.Project, p.options.variable(dir, "COMPOSE_PROJECT_NAME"), filepath.Base(dir))
+	return notInProjectName.ReplaceAllString(strings.ToLower(name), ""), err
+}
+
+// withProfiles enables the profiles of the services that have containers, and of those that they depend on.
+func (p *Plan) withProfiles(c compose) compose {
+	var profiles []string
+	services := sortedKeys(replicas(p.containers))
+	for i := 0; i < len(services); i++ {
+		s := p.config.Services[services[i]]
+		profiles = append(profiles, s.Profiles...)
+		for name := range s.DependsOn {
+			if !slices.Contains(services, name) {
+				services = append(services, name)
+			}
+		}
+	}
+	slices.Sort(profiles)
+	return c.with(repeatFlag("--profile", slices.Compact(profiles))...)
+}
+
+// checkUnsetVariables refuses to go on with an empty password or path that sudo has dropped. A variable may be unset
+// if Compose finds that the containers were created without it too.
+func (p *Plan) checkUnsetVariables(ctx context.Context) error {
+	unset := p.config.unset
+	if len(unset) == 0 || p.resumed != nil && slices.Equal(unset, p.resumed.Unset) {
+		return nil
+	}
+	if len(p.containers) > 0 {
+		outdated, known := p.outdatedContainers(ctx)
+		if known && len(outdated) == 0 {
+			return nil
+		}
+	}
+	return fmt.Errorf("the project uses variables that are not set: %s; write them into .env (NAME= if empty), "+
+		"or pass them with sudo --preserve-env=%[1]s", strings.Join(unset, ","))
+}

@@ -1,0 +1,177 @@
+package migrate
+
+import (
+	"context"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+)
+
+// These are conditions of depends_on.
+const (
+	whenStarted   = "service_started"
+	whenHealthy   = "service_healthy"
+	whenCompleted = "service_completed_successfully"
+)
+
+// start has Compose start the services that ran, and the jobs that they wait for.
+func (p *Plan) start(c compose) []steps.Step {
+	running := p.running()
+	if len(running) == 0 {
+		return nil
+	}
+	return append([]steps.Step{p.up(c, slices.Concat(running, p.initJobs()))}, p.stopIdleReplicas()...)
+}
+
+// restore is the start of a rollback. A job that fails when it runs again must not keep the project down, so a second
+// attempt leaves the jobs out.
+func (p *Plan) restore(c compose) []steps.Step {
+	list := p.start(c)
+	if len(p.initJobs()) == 0 {
+		return list
+	}
+	var started bool
+	withJobs := list[0].Do
+	list[0].Do = func(ctx context.Context) error {
+		started = withJobs(ctx) == nil
+		return nil
+	}
+	withoutJobs := p.up(c, p.running())
+	withoutJobs.Skip = func(context.Context) bool { return started }
+	return slices.Insert(list, 1, withoutJobs)
+}
+
+// initJobs returns the containers of the finished jobs that running services wait for, directly or through other jobs.
+func (p *Plan) initJobs() (jobs []container) {
+	waiting := sortedKeys(replicas(p.running()))
+	for i := 0; i < len(waiting); i++ {
+		for name, d := range p.config.Services[waiting[i]].DependsOn {
+			containers := p.containersOf(name)
+			failed := slices.ContainsFunc(containers, func(c container) bool { return c.State.ExitCode != 0 })
+			onRequest := d.optional() && len(p.config.Services[name].Profiles) > 0 // A plain up does not run it.
+			if d.Condition == whenCompleted && !failed && !onRequest && !slices.Contains(waiting, name) {
+				waiting = append(waiting, name)
+				jobs = append(jobs, containers...)
+			}
+		}
+	}
+	return jobs
+}
+
+// noteInitJobs names the jobs that run again.
+func (p *Plan) noteInitJobs() {
+	if jobs := sortedKeys(replicas(p.initJobs())); len(jobs) > 0 {
+		p.notef("As with every up -d, the jobs that services wait for run again: %s.", strings.Join(jobs, ", "))
+	}
+}
+
+func (p *Plan) containersOf(service string) []container {
+	return slices.DeleteFunc(slices.Clone(p.containers), func(c container) bool { return c.service() != service })
+}
+
+// up has Compose start the services of some containers, and no others. If their order needs it, Compose gets one more
+// file while it does so.
+func (p *Plan) up(c compose, containers []container) steps.Step {
+	recreate := "--no-recreate"
+	if slices.ContainsFunc(containers, p.recreatedAtStart) {
+		recreate = "--force-recreate"
+	}
+	c = p.withProfiles(c)
+	order := p.orderOverride(replicas(containers))
+	if len(order) == 0 {
+		return p.limitedTo(c.with("up", "-d", recreate), containers).step()
+	}
+	up := p.limitedTo(c.with("-f", p.orderPath(), "up", "-d", recreate), containers).step()
+	do := func(ctx context.Context) error {
+		text, err := yaml.Marshal(map[string]any{"services": order})
+		if err != nil {
+			return err
+		}
+		_ = os.Remove(p.orderPath()) // A killed run may have left it.
+		if err := createFile(p.orderPath(), string(text)); err != nil {
+			return err
+		}
+		defer func() { _ = os.Remove(p.orderPath()) }()
+		return up.Do(ctx)
+	}
+	return steps.Step{Line: up.Line, Do: do}
+}
+
+func (p *Plan) orderPath() string {
+	return strings.TrimSuffix(p.journalPath(), ".json") + ".order.yaml"
+}
+
+// orderOverride returns the services of a Compose file with the dependencies that differ from the project's own.
+func (p *Plan) orderOverride(starting map[string]int) map[string]any {
+	services := map[string]any{}
+	for name := range starting {
+		own := p.config.Services[name].DependsOn
+		changed := p.dependenciesAmong(starting, name)
+		maps.DeleteFunc(changed, func(other string, d dependency) bool { return d.Condition == own[other].Condition })
+		if len(changed) > 0 {
+			services[name] = map[string]any{"depends_on": changed}
+		}
+	}
+	return services
+}
+
+// dependenciesAmong returns the starting services that a service waits for. It inherits the dependencies of those that
+// stay stopped, which Compose would forget. It does not wait for a health check that failed before the change.
+func (p *Plan) dependenciesAmong(starting map[string]int, service string) map[string]dependency {
+	found := map[string]dependency{}
+	through := []string{service}
+	for i := 0; i < len(through); i++ {
+		dependsOn := p.config.Services[through[i]].DependsOn
+		for _, name := range sortedKeys(dependsOn) {
+			d := dependsOn[name]
+			if d.Condition == whenHealthy && slices.ContainsFunc(p.containersOf(name), p.wasUnhealthy) {
+				d.Condition = whenStarted
+			}
+			known, isKnown := found[name]
+			switch {
+			case starting[name] > 0 && (!isKnown || known.Condition == whenStarted):
+				found[name] = d
+			case starting[name] == 0 && !slices.Contains(through, name):
+				through = append(through, name)
+			}
+		}
+	}
+	return found
+}
+
+// wasUnhealthy reports whether a container failed its health check before the change.
+func (p *Plan) wasUnhealthy(c container) bool {
+	if p.resumed != nil {
+		return slices.Contains(p.resumed.Unhealthy, c.replica())
+	}
+	return c.State.Running && c.State.Health.Status == "unhealthy"
+}
+
+// stopIdleReplicas stops the replicas that did not run before, because Compose starts all those of a service.
+func (p *Plan) stopIdleReplicas() (list []steps.Step) {
+	started := replicas(p.running())
+	for _, c := range p.containers {
+		if !c.State.Running && started[c.service()] > 0 {
+			list = append(list, p.stopSuccessor(c))
+		}
+	}
+	return list
+}
+
+// stopSuccessor stops the container that has replaced c. Its name differs if Compose was killed before it renamed c.
+func (p *Plan) stopSuccessor(c container) steps.Step {
+	stop := func(c container) steps.Step { return p.options.Docker.Step("stop", c.name()) }
+	do := func(ctx context.Context) error {
+		all, err := listContainers(context.WithoutCancel(ctx), p.options.Docker)
+		if err != nil {
+			return err
+		}
+		return stop(p.byReplica(all)[c.replica()]).Do(ctx)
+	}
+	return steps.Step{Line: stop(c).Line, Do: do}
+}
