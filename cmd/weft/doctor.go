@@ -110,6 +110,7 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 		f.NoteUnread(f.ReadPortMaps(ctx))
 		f.NoteUnread(f.ReadEndpointOptions(ctx))
 		f.NoteUnread(f.ReadLastStarts(ctx))
+		f.NoteUnread(f.ReadProjects(ctx))
 	}
 	log := logrus.New()
 	log.SetOutput(io.Discard) // Errors are reported as findings instead of being logged.

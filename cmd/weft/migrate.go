@@ -64,6 +64,9 @@ adds a line with COMPOSE_FILE to .env.`,
 		if o.Docker, err = p.dockerClient(); err != nil {
 			return err
 		}
+		if flags.Changed("plugin") {
+			o.Plugin = flags.Lookup("plugin").Value.String()
+		}
 		if !o.Undo {
 			name, err := pluginName()
 			if err != nil {
@@ -87,6 +90,9 @@ adds a line with COMPOSE_FILE to .env.`,
 		}
 		report, err := plan.Run(c.Context(), runner)
 		p.printMigration(report)
+		if err == nil && !o.Undo && !runner.DryRun {
+			p.recordMigration(c.Context(), plan, o.Driver)
+		}
 		return err
 	}
 	return c
@@ -101,6 +107,13 @@ func (p program) migrationDriver(ctx context.Context, name string) (string, erro
 	}
 	driver, err := p.findDriver(ctx, name, findService, false)
 	return driver.name, err
+}
+
+// recordMigration tells weft uninstall of a project. That takes root and a managed plugin, and the move needs neither.
+func (p program) recordMigration(ctx context.Context, plan *migrate.Plan, driver string) {
+	if dir, err := p.pluginStateDir(ctx, driver); err == nil {
+		_ = plan.Record(dir)
+	}
 }
 
 // printMigration ignores errors, because a lost terminal does not undo a migration.

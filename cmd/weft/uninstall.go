@@ -19,8 +19,9 @@ func (p program) uninstall() *cobra.Command {
 	c := &cobra.Command{
 		Use: "uninstall", Short: "Remove weft with --all, or only what a deleted plugin has left", Args: argCount(0, 0),
 		Long: `With --all, remove the plugin with its records and settings, its interfaces and firewall rules, and
-the command weft. That is refused while networks use the plugin. The command and the entries in
-firewalld stay while another plugin of weft is installed. Files of a package always stay.
+the command weft. That is refused while networks, or projects that weft migrate has moved, use the
+plugin. The command and the entries in firewalld stay while another plugin of weft is installed.
+Files of a package always stay.
 
 Without --all, remove only what a deleted plugin has left in this host's network.`,
 	}
@@ -62,8 +63,8 @@ func (p program) uninstallInstance(ctx context.Context, name string) error {
 	log.SetOutput(p.err)
 	lock, err := kernel.Acquire(ctx, log, name, "weft uninstall")
 	if errors.Is(err, kernel.ErrAlreadyRunning) {
-		return fmt.Errorf("to remove weft, type weft uninstall --all (for the service, first systemctl disable --now weft); "+
-			"without --all, this only cleans up after a deleted plugin, but %w", err)
+		return fmt.Errorf("to remove weft, type %sweft uninstall --all (for the service, first %[1]ssystemctl disable --now weft); "+
+			"without --all, this only cleans up after a deleted plugin, but %[2]w", p.sudo(), err)
 	} else if err != nil {
 		return err
 	}

@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/datapath"
@@ -20,7 +24,7 @@ func (p program) uninstallAll(ctx context.Context, t installTarget, instance str
 		p.printNote("Plugin " + t.name + " is not installed.")
 	} else {
 		instance = p.instanceOf(ctx, t)
-		if err := t.removePlugin(ctx, runner); err != nil {
+		if err := p.removePlugin(ctx, t, runner); err != nil {
 			return err
 		}
 	}
@@ -50,9 +54,12 @@ func (p program) uninstallAll(ctx context.Context, t installTarget, instance str
 	return nil
 }
 
-func (t installTarget) removePlugin(ctx context.Context, runner steps.Runner) error {
+func (p program) removePlugin(ctx context.Context, t installTarget, runner steps.Runner) error {
 	e, err := engine.Query(ctx, t.socket)
 	if err != nil {
+		return err
+	}
+	if err := p.checkMovedProjects(ctx, e, t.plugin.Name); err != nil {
 		return err
 	}
 	list, err := t.docker.Remove(*t.plugin, e.Networks)
@@ -60,6 +67,37 @@ func (t installTarget) removePlugin(ctx context.Context, runner steps.Runner) er
 		return err
 	}
 	return runner.Run(ctx, list...)
+}
+
+// checkMovedProjects refuses to remove a plugin, and the command that leads back, while Compose projects need them.
+func (p program) checkMovedProjects(ctx context.Context, e *engine.Engine, plugin string) error {
+	stateDir, err := p.pluginStateDir(ctx, plugin)
+	if err != nil {
+		return err
+	}
+	var names, commands []string
+	for _, project := range migrate.MovedProjects(e, plugin, stateDir) {
+		names = append(names, project.Name)
+		commands = append(commands, project.Command(p.sudo(), "--undo"))
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("plugin %s: Compose projects would not start without it: %s; to move them back, type: %s",
+		plugin, strings.Join(names, ", "), strings.Join(commands, " && "))
+}
+
+// pluginStateDir returns the state directory of a managed plugin.
+func (p program) pluginStateDir(ctx context.Context, name string) (string, error) {
+	socket, err := p.dockerSocket()
+	if err != nil {
+		return "", err
+	}
+	plugin, err := engine.Manage(ctx, socket, name)
+	if err != nil {
+		return "", err
+	}
+	return filepath.Dir(settings.AdminSocket(plugin)), nil
 }
 
 // instanceOf asks the plugin for its instance, and falls back to its settings if it does not serve.

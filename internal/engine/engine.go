@@ -46,6 +46,8 @@ type Network struct {
 	Scope  string // Scope is local, swarm or global.
 	Labels struct {
 		ComposeVersion string `json:"com.docker.compose.version,omitempty"`
+		ComposeProject string `json:"com.docker.compose.project,omitempty"`
+		ComposeNetwork string `json:"com.docker.compose.network,omitempty"` // ComposeNetwork is the key in the project's files.
 	}
 	Settings
 }
@@ -79,7 +81,8 @@ type Container struct {
 	State     string     // State is Docker's container state, such as running or exited.
 	Endpoints []Endpoint // Endpoints is empty if the container uses the network of the host or of another container.
 	// NetworkMode is the first --network that the container was created with: a name, an ID, or container:ID.
-	NetworkMode string `json:"-"`
+	NetworkMode string         `json:"-"`
+	Project     ComposeProject `json:"-"`
 }
 
 // Endpoint connects a container to a network. While the container is stopped, only the user's settings are filled
@@ -96,6 +99,7 @@ type Endpoint struct {
 	Gateway6    string            `json:"IPv6Gateway"`
 	MAC         string            `json:"MacAddress"`
 	DriverOpts  map[string]string // DriverOpts is filled in only by [Engine.Running].
+	Aliases     []string          `json:",omitempty"` // Aliases is too.
 	// IPAMConfig has the addresses that the user chose. It may be nil.
 	IPAMConfig *struct{ IPv4Address, IPv6Address string }
 	GwPriority int // GwPriority exists since Docker 28.0.
@@ -163,6 +167,7 @@ func fetchSnapshot(ctx context.Context, socket string, most int64) (*Engine, err
 	}
 	for _, c := range list {
 		out := Container{ID: c.ID, State: c.State, Service: c.Labels["com.docker.compose.service"], NetworkMode: c.HostConfig.NetworkMode}
+		out.Project = ComposeProjectOf(c.Labels)
 		for _, n := range c.Names { // Names with a second slash are the aliases of legacy container links.
 			if n = strings.TrimPrefix(n, "/"); !strings.Contains(n, "/") {
 				out.Name = n

@@ -46,6 +46,8 @@ type Facts struct {
 	EndpointOptions map[string]map[string]string
 	// LastStarts holds the last start of the stopped containers that depend on weft, by container ID.
 	LastStarts map[string]engine.LastStart
+	// Projects lists the Compose projects that have containers.
+	Projects []Project
 	// EngineConfig holds the settings of daemon.json about the firewall.
 	EngineConfig EngineConfig
 	// Flushers lists the firewall configuration files that flush the whole ruleset on reload.

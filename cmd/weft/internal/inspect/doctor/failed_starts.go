@@ -95,7 +95,7 @@ func checkDetachedContainers(f Facts) (list []health.Finding) {
 		return nil
 	}
 	for _, c := range f.Engine.Containers {
-		if network, lost := f.lostNetwork(c); lost {
+		if network, lost := f.lostNetwork(c); lost && !f.repairedWithProject(c) {
 			finding := health.ContainerDetached.Of("container "+c.Name, "%s", network).About(c.ID)
 			list = append(list, finding.Doing("docker network connect %s %s", network, c.Name))
 		}

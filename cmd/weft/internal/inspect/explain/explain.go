@@ -113,6 +113,10 @@ func (w *pathCheck) checkRunning() {
 			w.block(s.Name, cause{NotRunning, s.Name, s.Name + " is paused", "docker unpause " + s.Name})
 			return
 		}
+		if s.detachedService {
+			w.block(s.Name, detachedServiceCause(s))
+			return
+		}
 		if s.Kind == Container && s.State != "running" {
 			w.block(s.Name, cause{NotRunning, s.Name, fmt.Sprintf("%s does not run (%s)", s.Name, s.State), "docker start " + s.Name})
 			return
@@ -121,6 +125,11 @@ func (w *pathCheck) checkRunning() {
 	for _, s := range []Side{w.From, w.To} {
 		switch {
 		case s.Kind != Container:
+		case s.Name != w.To.Name && !w.To.Addr.IsValid() && w.To.Kind == Container: // The sender's address depends on the receiver's.
+			w.pass(s.Name, "runs")
+		case !s.Addr.IsValid() && len(s.Endpoints) > 0 && !w.To.Addr.IsValid():
+			w.block(w.To.Name, cause{AddressMissing, w.To.Name, w.To.Name + " has no address", "connect it to a network that gives it one"})
+			return
 		case !s.Addr.IsValid() && len(s.Endpoints) > 0:
 			w.block(s.Name, cause{AddressMissing, s.Name, fmt.Sprintf("%s has no address of the same IP version as %s", s.Name, w.To.Addr),
 				"create network " + networkNames(s) + " with --ipv6, or use an IPv4 address"})
@@ -132,6 +141,19 @@ func (w *pathCheck) checkRunning() {
 			w.pass(s.Name, "runs")
 		}
 	}
+}
+
+// detachedServiceCause explains a container of Compose without a network. docker start would leave it so.
+func detachedServiceCause(s Side) cause {
+	c := cause{
+		AddressMissing, s.Name, s.Name + " is on no network, as when docker compose -f skips an override and replaces the network",
+		"docker compose up -d --force-recreate, with all files of the project; see also weft doctor",
+	}
+	if s.State != "running" {
+		c.code = NotRunning
+		c.why += "; it does not run (" + s.State + ")"
+	}
+	return c
 }
 
 // checkCommonNetwork checks that both containers share a network: the engine resolves names only within one.

@@ -72,6 +72,8 @@ type Side struct {
 	Named bool   // whether the user gave a name instead of an address
 	State string // the container's state: running, exited, ...
 	Addr  netip.Addr
+	// detachedService is set for a container of a Compose service that has lost all its networks.
+	detachedService bool
 	// Endpoints connect the container to its networks. There are none if it uses the host's network.
 	Endpoints []engine.Endpoint
 	View      nettrace.View // the side's namespace, with its route to the other side; empty if the side is only an address

@@ -64,6 +64,8 @@ const (
 	NetworkUnknown    Code = "network-unknown"
 	NetworkForgotten  Code = "network-forgotten"
 	ContainerDetached Code = "container-detached"
+	ProjectFellBack   Code = "project-fell-back"
+	ProjectNamesLost  Code = "project-names-lost"
 	StartFailed       Code = "start-failed"
 	AddressLost       Code = "address-lost"
 	ARPUnannounced    Code = "arp-unannounced"
@@ -438,6 +440,17 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "a container has lost the network that it was created on",
 		Follows: "it starts and runs without that network; Docker has also forgotten its --ip, --alias and --driver-opt there, so add them, or recreate it",
 		Do:      "docker network connect NETWORK CONTAINER",
+	},
+	ProjectFellBack: {
+		Severity: Warning, Title: "a Compose project has fallen back to Docker's drivers",
+		Follows: "docker compose -f skips weft's override, and leaves services stopped or without their names; " +
+			"add the override to each such command, or move the project with --in-place",
+		Do: "weft migrate, in the project's directory",
+	},
+	ProjectNamesLost: {
+		Severity: Warning, Title: "containers of a Compose project have lost their service names",
+		Follows: "other containers do not find them; this happens when Compose replaces a network without recreating the containers",
+		Do:      "weft migrate, in the project's directory",
 	},
 	AddressLost: {
 		Severity: Error, Title: "a container's address belongs to another host",

@@ -94,7 +94,7 @@ func (d Docker) Remove(p Plugin, networks []engine.Network) ([]steps.Step, error
 	}
 	if len(used) > 0 {
 		slices.Sort(used)
-		return nil, fmt.Errorf("plugin %s: networks use it; remove their containers, then type docker network rm %s", p.Name, strings.Join(used, " "))
+		return nil, fmt.Errorf("plugin %s: networks use it; remove their containers, then type %s", p.Name, steps.Line("docker network rm", used...))
 	}
 	var list []steps.Step
 	if p.Enabled {

@@ -2,8 +2,10 @@ package migrate
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/engine"
 )
 
 // This file builds every command that a message advises. Each selects the project as the user did, and is quoted for
@@ -23,6 +25,9 @@ func (o Options) projectFlags() []string {
 
 // migrateCommand returns weft migrate for the same project, with further flags.
 func (o Options) migrateCommand(flags ...string) string {
+	if o.Plugin != "" {
+		flags = append([]string{"--plugin", o.Plugin}, flags...)
+	}
 	return o.Sudo + steps.Line("weft migrate", slices.Concat(repeatFlag("-f", o.Files), o.projectFlags(), flags)...)
 }
 
@@ -32,6 +37,14 @@ func (p *Plan) composeCommand(args ...string) string {
 		return p.composeCommandFor(p.files.withOverride(), args...)
 	}
 	return p.composeCommandFor(p.files.base, args...)
+}
+
+// upCommand returns the command that starts the project after the change.
+func (p *Plan) upCommand() string {
+	if p.usesOverride() {
+		return p.composeCommandFor(p.files.withOverride(), "up", "-d")
+	}
+	return p.composeCommandFor(p.files.base, "up", "-d")
 }
 
 // composeCommandFor returns a command of Compose that reads the files. It names them unless Compose finds them itself.
@@ -48,3 +61,59 @@ func (p *Plan) composeCommandFor(files []string, args ...string) string {
 
 // dockerCommand returns a command of Docker's client.
 func dockerCommand(args ...string) string { return steps.Line("docker", args...) }
+
+// Command returns weft migrate for the project, to be typed in any directory. sudo precedes weft.
+func (p Project) Command(sudo string, flags ...string) string {
+	o := p.options
+	o.Sudo = sudo
+	o.Files = relativeTo(p.dir, o.Files)
+	o.EnvFiles = relativeTo(p.dir, o.EnvFiles)
+	return steps.Line("cd", p.dir) + " && " + o.migrateCommand(flags...)
+}
+
+func relativeTo(dir string, paths []string) (relative []string) {
+	for _, path := range paths {
+		relative = append(relative, strings.TrimPrefix(path, dir+"/"))
+	}
+	return relative
+}
+
+// commandFor returns weft migrate in the same direction, for the project as a container's labels describe it.
+func (p *Plan) commandFor(c container) string {
+	project, ok := FindProject(engine.ComposeProjectOf(c.Config.Labels))
+	if !ok {
+		project = Project{dir: c.label("project.working_dir"), options: Options{Project: c.label("project")}}
+	}
+	project.options.Plugin = p.options.Plugin
+	return project.Command(p.options.Sudo, p.options.modeFlags()...)
+}
+
+// modeFlags returns the flags that say what to do with the project.
+func (o Options) modeFlags() (flags []string) {
+	if o.Undo {
+		return []string{"--undo"}
+	}
+	if o.Egress != "" {
+		flags = append(flags, "--egress", o.Egress)
+	}
+	return flags
+}
+
+// redoCommand returns the commands that move the project back, and then to weft again.
+func (o Options) redoCommand() string {
+	return o.migrateCommand("--undo") + " && " + o.migrateCommand(o.modeFlags()...)
+}
+
+// networkCommands returns the commands that connect containers to a network, or disconnect them. A container gets its
+// aliases again.
+func networkCommands(verb, network string, containers []container) string {
+	var commands []string
+	for _, c := range containers {
+		args := []string{"network", verb}
+		if verb == "connect" {
+			args = append(args, repeatFlag("--alias", c.NetworkSettings.Networks[network].Aliases)...)
+		}
+		commands = append(commands, dockerCommand(append(args, network, c.name())...))
+	}
+	return strings.Join(commands, " && ")
+}

@@ -3,6 +3,8 @@ package migrate
 import (
 	"fmt"
 	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
 // Describe returns the lines that the user reads before agreeing.
@@ -20,6 +22,7 @@ func (p *Plan) Describe() (lines []string) {
 		lines = append(lines, fmt.Sprintf("Your Compose files stay as they are. A new line in %s makes Compose read %s too, when it runs in that directory.", p.files.dotEnv, p.files.override))
 	}
 	lines = append(lines, p.notes...)
+	lines = append(lines, p.skippedOverrideWarning()...)
 	if !p.Recreates() {
 		return lines
 	}
@@ -34,6 +37,27 @@ func (p *Plan) Describe() (lines []string) {
 	)
 }
 
+// usesOverride reports whether the project has the override after the change.
+func (p *Plan) usesOverride() bool {
+	return !p.options.Undo && (p.newText != "" || p.files.text != "")
+}
+
+// skippedOverrideWarning warns of the commands that do not read the override.
+func (p *Plan) skippedOverrideWarning() []string {
+	if !p.usesOverride() || p.newText == "" && len(p.moving) == 0 {
+		return nil
+	}
+	inPlace := p.options.migrateCommand(append(p.options.modeFlags(), "--in-place")...)
+	if p.files.text != "" {
+		inPlace = p.options.migrateCommand("--undo") + " && " + inPlace
+	}
+	return []string{
+		"Warning: docker compose -f, as in a cron job or a systemd unit, skips " + p.files.override + ". That can leave services stopped or without their names.",
+		"    Give each such command all files: " + steps.Line("-f", repeatFlag("-f", p.files.withOverride())[1:]...),
+		"    Or write the lines into your own file instead: " + inPlace,
+	}
+}
+
 func (p *Plan) destination() string {
 	if p.options.Undo {
 		return "Docker's drivers"
@@ -44,26 +68,23 @@ func (p *Plan) destination() string {
 // conclusion returns the last lines after a change.
 func (p *Plan) conclusion() []string {
 	lines := []string{fmt.Sprintf("The project %s now uses %s.", p.config.Name, p.destination())}
+	lines = append(lines, p.detachedNote()...)
 	if p.options.Undo {
 		if p.files.reminder != "" || p.files.list != "" && !p.hasList {
 			lines = append(lines, "From now on, leave "+p.files.override+" out of -f and COMPOSE_FILE.")
 		}
 		lines = append(lines, p.stoppedNote()...)
+		lines = append(lines, p.leftRulesNote()...)
 		return append(lines, "Next: docker ps")
 	}
-	lines[0] += " To go back, repeat this command with --undo."
+	lines[0] += " To go back: " + p.options.migrateCommand("--undo")
 	if p.files.reminder != "" {
 		lines = append(lines, "From now on, "+p.files.reminder)
 	}
-	switch {
-	case len(p.running()) > 0:
+	if len(p.running()) > 0 {
 		return append(lines, "Next: "+p.options.Sudo+"weft ps")
-	case p.files.reminder != "" || p.options.Project != "" || len(p.options.EnvFiles) > 0:
-		return append(lines, "Next: start the project with your arguments and up -d")
-	case p.compose.v1:
-		return append(lines, "Next: docker-compose up -d")
 	}
-	return append(lines, "Next: docker compose up -d")
+	return append(lines, "Next: "+p.upCommand())
 }
 
 // stoppedNote advises to start a project of which nothing runs.
@@ -71,7 +92,7 @@ func (p *Plan) stoppedNote() []string {
 	if len(p.containers) == 0 || len(p.running()) > 0 {
 		return nil
 	}
-	return []string{"Its containers are stopped. If they should run, start the project with up -d."}
+	return []string{"Its containers are stopped. If they should run, type: " + p.upCommand()}
 }
 
 // nothingToDo says why the plan is empty.

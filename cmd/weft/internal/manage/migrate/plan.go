@@ -28,6 +28,7 @@ type Options struct {
 	Wait            time.Duration // Wait is how long names and ports may take to work again.
 	Superuser       bool          // Superuser allows lookups from inside containers.
 	Sudo            string        // Sudo precedes the commands that the user is advised to type.
+	Plugin          string        // Plugin is --plugin, if the user has typed it.
 	HasUFW          bool
 	Docker          steps.Program
 	Env             func(string) string
@@ -50,6 +51,9 @@ type Plan struct {
 	hasList       bool                     // whether .env has weft's line
 	healthPending bool                     // whether the check ended before a health check had a result
 	notes         []string
+
+	disabledPlugins []string // the plugins to enable while their networks move back
+	leavesRules     bool     // whether networks move back without their plugin
 }
 
 // NewPlan reads a project and its containers. It changes nothing, but locks the project until [Plan.Close].
@@ -98,6 +102,9 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 	}
 	if len(p.moving) == 0 {
 		return nil
+	}
+	if err := p.findStoppedPlugins(ctx); err != nil {
+		return err
 	}
 	if err := p.checkOthers(); err != nil {
 		return err
@@ -173,7 +180,7 @@ func (p *Plan) chooseNetworks(present map[string]engineNetwork) (err error) {
 			return err
 		}
 	} else if p.options.Egress != "" && !p.options.Undo {
-		p.notef("--egress does not change the existing %s. To apply it, run weft migrate --undo first.", p.files.override)
+		p.notef("--egress does not change the existing %s. To apply it, type: %s", p.files.override, p.options.redoCommand())
 	}
 	for _, key := range sortedKeys(p.config.Networks) {
 		n, name := p.config.Networks[key], p.config.networkName(key)
@@ -185,12 +192,15 @@ func (p *Plan) chooseNetworks(present map[string]engineNetwork) (err error) {
 		case n.external():
 			p.notef("The network %s stays as it is: it is external to this project.", name)
 		case !p.options.Undo && want != p.options.Driver && n.movable():
-			p.notef("The network %s is not in %s. To move it, run weft migrate --undo, then weft migrate.", name, p.files.override)
+			p.notef("The network %s is not in %s. To move it, type: %s", name, p.files.override, p.options.redoCommand())
 		case !p.options.Undo && want != p.options.Driver:
 			p.notef("The network %s keeps its driver, %s.", name, want)
 		case actual.Driver != want && actual.Internal && !n.Internal:
 			return fmt.Errorf("network %s is internal, but not in the project's files; write internal: true there, or apply that change first", name)
 		case (actual.Driver != want || p.resumed != nil) && (found || used):
+			p.moving = append(p.moving, name)
+		case p.lostNames(key):
+			p.notef("Services have lost their names on %s, so it is created again.", name)
 			p.moving = append(p.moving, name)
 		}
 	}
@@ -210,7 +220,7 @@ func (p *Plan) planOverride() (map[string]network, error) {
 	if err != nil || len(override) == 0 {
 		return nil, err
 	}
-	if err := p.config.checkIgnoredPorts(override); err != nil {
+	if err := p.checkIgnoredPorts(override); err != nil {
 		return nil, err
 	}
 	if reader != "" {

@@ -14,7 +14,7 @@ import (
 func (p *Plan) checkOrigin() error {
 	for _, c := range p.others {
 		if len(p.containers) == 0 && p.options.Project == "" && p.startedHere(c) && c.label("project") != p.config.Name {
-			return fmt.Errorf("project %s has no containers, but %s was started here; choose one with -p, such as -p %[2]s", p.config.Name, c.label("project"))
+			return fmt.Errorf("project %s has no containers, but %s was started here; choose one with -p, as in: %s", p.config.Name, c.label("project"), p.commandFor(c))
 		}
 	}
 	candidates := p.containers
@@ -30,14 +30,14 @@ func (p *Plan) checkOrigin() error {
 	for _, c := range p.containers {
 		dir := c.label("project.working_dir")
 		if exists(dir) && !p.startedHere(c) {
-			return fmt.Errorf("container %s was started in %s; run weft migrate there", c.name(), dir)
+			return fmt.Errorf("container %s was started in %s; type: %s", c.name(), dir, p.commandFor(c))
 		}
 		for file := range strings.SplitSeq(c.label("project.config_files"), ",") {
 			if file != "" && !filepath.IsAbs(file) {
 				file = filepath.Join(dir, file)
 			}
 			if exists(file) && !slices.Contains(known, filepath.Base(file)) {
-				return fmt.Errorf("container %s was started with %s; name all files of the project with -f", c.name(), file)
+				return fmt.Errorf("container %s was started with %s; name all files of the project with -f: %s", c.name(), file, p.commandFor(c))
 			}
 		}
 	}
@@ -69,12 +69,14 @@ func (p *Plan) checkWorkingDir(c container) error {
 }
 
 // checkIgnoredPorts refuses to open ports that Docker's macvlan driver leaves closed.
-func (c config) checkIgnoredPorts(override map[string]network) error {
+func (p *Plan) checkIgnoredPorts(override map[string]network) error {
+	c := p.config
 	moves := func(key string) bool { return override[key].Options["mode"] == "macvlan" }
 	for _, name := range sortedKeys(c.Services) {
 		s := c.Services[name]
 		if len(s.Ports) > 0 && c.onlyMacvlan(s) && slices.ContainsFunc(s.networks(), moves) {
-			return fmt.Errorf("service %s: Docker's macvlan ignores its ports, but weft would open them on the host; remove them, and run docker compose up -d first", name)
+			return fmt.Errorf("service %s: Docker's macvlan ignores its ports, but weft would open them on the host; remove them, and first type: %s",
+				name, p.composeCommand("up", "-d", name))
 		}
 	}
 	return nil
@@ -86,14 +88,16 @@ func (p *Plan) checkOthers() error {
 	others := slices.DeleteFunc(slices.Clone(p.others), finishedRun)
 	for _, network := range p.moving {
 		var names []string
+		var foreign []container
 		for _, other := range others {
 			if other.attachedTo(network) {
 				names = append(names, other.name())
+				foreign = append(foreign, other)
 			}
 		}
 		if len(names) > 0 {
-			return fmt.Errorf("network %s has containers from outside this project: %s; run docker network disconnect %[1]s NAME for each, "+
-				"and afterwards connect it again, or use up -d --force-recreate in its project", network, strings.Join(names, ", "))
+			return fmt.Errorf("network %s has containers from outside this project: %s; first type: %s; after the move, type: %s",
+				network, strings.Join(names, ", "), networkCommands("disconnect", network, foreign), networkCommands("connect", network, foreign))
 		}
 	}
 	for _, other := range others {
@@ -111,7 +115,7 @@ func (p *Plan) checkOthers() error {
 func (p *Plan) checkContainers(ctx context.Context) error {
 	for _, c := range p.containers {
 		if c.State.Status == "paused" {
-			return fmt.Errorf("container %s is paused; run docker unpause %[1]s", c.name())
+			return fmt.Errorf("container %s is paused; type: %s", c.name(), dockerCommand("unpause", c.name()))
 		}
 		for _, provider := range p.config.Services[c.service()].providers() {
 			if p.recreatedAtStart(c) && (!c.State.Running || replicas(p.running())[provider] == 0) {
@@ -128,14 +132,15 @@ func (p *Plan) checkContainers(ctx context.Context) error {
 			what = p.config.difference(c, images[0])
 		}
 		if what != "" {
-			return fmt.Errorf("container %s differs from the project in %s; %s", c.name(), what, differenceAdvice(c, what, name))
+			return fmt.Errorf("container %s differs from the project in %s; %s", c.name(), what, p.differenceAdvice(c, what, name))
 		}
 		if target := p.config.droppedVolume(c, images[0]); target != "" && !p.compose.v1 {
 			return fmt.Errorf("container %s: Compose would replace its volume at %s with an empty one, because the image spells that path differently; "+
 				"add the line \"- %[2]s\" to the volumes of the service %s, and try again", c.name(), target, c.service())
 		}
 		if network := p.config.undeclaredNetwork(c); network != "" {
-			return fmt.Errorf("container %s would lose the network %s, which its service lacks; add it to the service, or run docker network disconnect %[2]s %[1]s", c.name(), network)
+			return fmt.Errorf("container %s would lose the network %s, which its service lacks; add it to the service, or type: %s",
+				c.name(), network, dockerCommand("network", "disconnect", network, c.name()))
 		}
 		if p.compose.v1 && images[0].ContainerConfig == nil {
 			return errors.New("docker-compose 1 cannot recreate containers on this version of Docker; replace it with a current Compose")
@@ -145,14 +150,14 @@ func (p *Plan) checkContainers(ctx context.Context) error {
 }
 
 // differenceAdvice says how to make a container and its service agree. what is the result of config.difference.
-func differenceAdvice(c container, what, imageName string) string {
-	apply := "docker compose up -d " + c.service()
+func (p *Plan) differenceAdvice(c container, what, imageName string) string {
+	apply := p.composeCommand("up", "-d", c.service())
 	if !c.State.Running {
-		apply = "docker compose up --no-start " + c.service()
+		apply = p.composeCommand("up", "--no-start", c.service())
 	}
 	if what == differentImage && imageName == c.Config.Image {
-		id := strings.TrimPrefix(c.Image, "sha256:")
-		return fmt.Sprintf("first run %s for the newer image, or docker tag %.12s %s to keep the present one", apply, id, imageName)
+		id := fmt.Sprintf("%.12s", strings.TrimPrefix(c.Image, "sha256:"))
+		return fmt.Sprintf("for the newer image, first type: %s; to keep the present one: %s", apply, dockerCommand("tag", id, imageName))
 	}
-	return "if you changed that, run " + apply + " first; if it comes from a variable or ~, use sudo -E or --env-file"
+	return "if it comes from a variable or ~, use sudo -E or --env-file; if you changed it, first type: " + apply
 }

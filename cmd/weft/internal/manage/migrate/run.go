@@ -20,7 +20,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 	verify := func(ctx context.Context) error { return p.await(ctx, probes) }
 	var list []steps.Step
 	if p.options.Undo {
-		list = p.undoSteps()
+		list = p.withPluginsEnabled(p.undoSteps())
 	} else {
 		list = p.migrateSteps(verify)
 	}
@@ -39,7 +39,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 	}
 	if p.options.Undo { // A failed probe must not keep anybody on weft.
 		if err := verify(ctx); err != nil {
-			return nil, fmt.Errorf("the project uses Docker's drivers again, but %w", err)
+			return p.leftRulesNote(), fmt.Errorf("the project uses Docker's drivers again, but %w", err)
 		}
 	}
 	return append(p.probeSummary(probes), p.conclusion()...), nil
@@ -51,7 +51,7 @@ func (p *Plan) withRemedy(err error) error {
 	case exists(p.journalPath()):
 		return fmt.Errorf("%w; some services are down: correct the cause, and repeat this command", err)
 	case exists(p.files.override) && !p.options.Undo:
-		return fmt.Errorf("%w; %s stays until you add --undo", err, p.files.override)
+		return fmt.Errorf("%w; %s stays; to remove it, type: %s", err, p.files.override, p.options.migrateCommand("--undo"))
 	}
 	return err
 }

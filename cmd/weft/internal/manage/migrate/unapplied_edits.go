@@ -20,7 +20,8 @@ func (p *Plan) checkUnappliedEdits(ctx context.Context) error {
 	}
 	for _, c := range p.containers {
 		if file := p.forgottenEnvFile(c); file != "" {
-			return fmt.Errorf("container %s was started with --env-file %s; add that to this command, or --env-file .env if it no longer applies", c.name(), file)
+			return fmt.Errorf("container %s was started with --env-file %s; add --env-file .env if that no longer applies, or else type: %s",
+				c.name(), file, p.commandFor(c))
 		}
 	}
 	if known {

@@ -1,0 +1,96 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// Project is a Compose project whose files are on this host.
+type Project struct {
+	migrate.Project
+	Nameless []string // the containers that lack the alias of their service
+	Stopped  []string // the stopped containers that have lost all networks
+}
+
+// ReadProjects reads the files of the Compose projects, and queries the engine for the aliases of their containers.
+func (f *Facts) ReadProjects(ctx context.Context) error {
+	var errs []error
+	for _, labels := range f.Engine.ComposeProjects() {
+		files, ok := migrate.FindProject(labels)
+		if !ok {
+			continue
+		}
+		p := Project{Project: files}
+		for _, c := range f.Engine.Containers {
+			if c.Project.Name != p.Name {
+				continue
+			}
+			if c.State != "running" && c.Detached() {
+				p.Stopped = append(p.Stopped, c.Name)
+			}
+			switch {
+			case c.Detached() && p.Override != "":
+				p.Nameless = append(p.Nameless, c.Name)
+			case c.State == "running" && f.usesWeft(c):
+				running, err := f.Engine.Running(ctx, c.ID)
+				if err != nil {
+					errs = append(errs, fmt.Errorf("aliases of container %s: %w", c.Name, err))
+				}
+				if f.lacksServiceAlias(c, running.Endpoints) {
+					p.Nameless = append(p.Nameless, c.Name)
+				}
+			}
+		}
+		f.Projects = append(f.Projects, p)
+	}
+	return errors.Join(errs...)
+}
+
+// lacksServiceAlias reports whether a container lacks its service's name on a weft network of its own project.
+func (f Facts) lacksServiceAlias(c engine.Container, endpoints []engine.Endpoint) bool {
+	return slices.ContainsFunc(endpoints, func(e engine.Endpoint) bool {
+		n, _ := f.weftNetwork(e.NetworkName)
+		return f.isWeft(n.Driver) && n.Labels.ComposeProject == c.Project.Name && !slices.Contains(e.Aliases, c.Service)
+	})
+}
+
+// repairedWithProject reports whether a finding about its project covers a container.
+func (f Facts) repairedWithProject(c engine.Container) bool {
+	return slices.ContainsFunc(f.Projects, func(p Project) bool { return slices.Contains(p.Nameless, c.Name) })
+}
+
+// fallenBack returns the networks of a project that lack the driver of its override.
+func (f Facts) fallenBack(p Project) (names []string) {
+	for _, n := range f.Engine.Networks {
+		if n.Labels.ComposeProject == p.Name && f.isWeft(p.Drivers[n.Labels.ComposeNetwork]) && !f.isWeft(n.Driver) {
+			names = append(names, n.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// checkProjects finds the Compose projects whose networks Compose has replaced by itself.
+func checkProjects(f Facts) (list []health.Finding) {
+	for _, p := range f.Projects {
+		repair := p.Command("")
+		if len(p.Stopped) > 0 {
+			repair += " && docker start " + strings.Join(p.Stopped, " ")
+		}
+		if networks := f.fallenBack(p); len(networks) > 0 {
+			finding := health.ProjectFellBack.Of("project "+p.Name, "%s, created without %s", strings.Join(networks, ", "), p.Override)
+			list = append(list, finding.Doing("%s", repair))
+		} else if len(p.Nameless) > 0 {
+			finding := health.ProjectNamesLost.Of("project "+p.Name, "%s", strings.Join(p.Nameless, ", "))
+			list = append(list, finding.Doing("%s", repair))
+		}
+	}
+	return list
+}

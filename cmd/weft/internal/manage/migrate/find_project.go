@@ -1,0 +1,69 @@
+package migrate
+
+import (
+	"path/filepath"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// Project is a Compose project as other commands see it, from outside its directory.
+type Project struct {
+	Name string
+	// Override is the path of the file that weft migrate has written for it, or "".
+	Override string
+	// Drivers has the driver of each network in Override, by the network's key.
+	Drivers map[string]string
+
+	dir     string
+	options Options
+}
+
+// FindProject reads the files of a project. ok is false if this host lacks them.
+func FindProject(c engine.ComposeProject) (p Project, ok bool) {
+	noVariables := func(string) string { return "" }
+	o := Options{Project: c.Name, Files: existingIn(c.Dir, c.Files), EnvFiles: existingIn(c.Dir, c.EnvFiles), Env: noVariables}
+	if len(o.Files) == 0 {
+		return p, false
+	}
+	files, err := findFiles(o)
+	if err != nil {
+		return p, false
+	}
+	p = Project{Name: c.Name, Drivers: map[string]string{}, dir: c.Dir, options: o}
+	if files.text != "" {
+		p.Override = files.override
+	}
+	var override struct {
+		Networks map[string]struct{ Driver string }
+	}
+	_ = yaml.Unmarshal([]byte(files.text), &override) // Compose reports a file that it cannot parse.
+	for key, n := range override.Networks {
+		p.Drivers[key] = n.Driver
+	}
+	return p, true
+}
+
+// existingIn returns the absolute paths of those files that exist. A label may name an override that is gone.
+func existingIn(dir string, files []string) (paths []string) {
+	for _, file := range files {
+		if !filepath.IsAbs(file) {
+			file = filepath.Join(dir, file)
+		}
+		if exists(file) {
+			paths = append(paths, file)
+		}
+	}
+	return paths
+}
+
+// MovedTo reports whether the project's files have lines of weft migrate that name a driver.
+func (p Project) MovedTo(driver string) bool {
+	for _, d := range p.Drivers {
+		if d == driver {
+			return true
+		}
+	}
+	return false
+}

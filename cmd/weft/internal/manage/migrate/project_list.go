@@ -1,0 +1,60 @@
+package migrate
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// projectsDir is a directory in the plugin's state, with a file for each project that has moved. Docker knows nothing
+// of a project that is down. An entry only says where to look: the project's files tell whether it still uses weft.
+const projectsDir = "compose-projects"
+
+// Record adds the project to the list in the plugin's state directory.
+func (p *Plan) Record(stateDir string) error {
+	dir, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	data, err := json.Marshal(engine.ComposeProject{Name: p.config.Name, Dir: dir, Files: p.files.withOverride(), EnvFiles: p.options.EnvFiles})
+	if err != nil {
+		return err
+	}
+	list := filepath.Join(stateDir, projectsDir)
+	if err := os.Mkdir(list, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return os.WriteFile(filepath.Join(list, p.config.Name+".json"), data, 0o600)
+}
+
+// recordedProjects returns the readable entries of the list.
+func recordedProjects(stateDir string) (list []engine.ComposeProject) {
+	dir := filepath.Join(stateDir, projectsDir)
+	entries, _ := os.ReadDir(dir) // It is missing until a project moves.
+	for _, entry := range entries {
+		var c engine.ComposeProject
+		text, err := readFile(filepath.Join(dir, entry.Name()))
+		if err == nil && json.Unmarshal([]byte(text), &c) == nil {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// MovedProjects returns the projects that would not start without a plugin, because weft migrate has moved them to it.
+func MovedProjects(e *engine.Engine, driver, stateDir string) (list []Project) {
+	for _, c := range slices.Concat(e.ComposeProjects(), recordedProjects(stateDir)) {
+		if slices.ContainsFunc(list, func(p Project) bool { return p.Name == c.Name }) {
+			continue
+		}
+		if p, ok := FindProject(c); ok && p.MovedTo(driver) {
+			list = append(list, p)
+		}
+	}
+	return list
+}
