@@ -29,9 +29,10 @@ External networks stay as they are.
 
 Volumes stay, anonymous ones too. Files outside volumes are lost. Stopped services stay stopped.
 
-Your Compose files never change. If you have an override already, weft writes compose.weft.yaml, and
-adds a line with COMPOSE_FILE to .env.`,
-		Example: `  sudo weft migrate
+With --in-place, weft shows a diff and writes the lines into your own Compose file instead. Prefer
+that: docker compose -f skips an override. Without it, your Compose files do not change. If you have
+an override already, weft writes compose.weft.yaml, and adds a line with COMPOSE_FILE to .env.`,
+		Example: `  sudo weft migrate --in-place
   sudo weft migrate -f prod.yaml -p shop --yes
   sudo weft migrate --undo`,
 		Args: argCount(0, 0),
@@ -42,7 +43,8 @@ adds a line with COMPOSE_FILE to .env.`,
 	flags.StringVarP(&o.Project, "project-name", "p", "", "the project's `name`, as for docker compose")
 	flags.StringVar(&o.ProjectDir, "project-directory", "", "the project's `directory`, as for docker compose")
 	flags.StringArrayVar(&o.EnvFiles, "env-file", nil, "a `file` with variables, as for docker compose")
-	flags.BoolVar(&o.Undo, "undo", false, "go back to Docker's drivers, and remove the override")
+	flags.BoolVar(&o.Undo, "undo", false, "go back to Docker's drivers, and remove weft's lines or override")
+	flags.BoolVar(&o.InPlace, "in-place", false, "edit the project's own Compose file instead of writing an override")
 	egress := flags.String("egress", "", "`who` publishes ports: engine (default with Traefik or nginx-proxy) or driver")
 	yes := flags.BoolP("yes", "y", false, "recreate the containers without asking")
 	pluginName := p.localPluginFlag(c)
@@ -77,14 +79,17 @@ adds a line with COMPOSE_FILE to .env.`,
 			}
 		}
 		plan, err := migrate.NewPlan(c.Context(), o)
+		if layout, ok := errors.AsType[migrate.LayoutError](err); ok {
+			p.printMigration(layout.ByHand)
+		}
 		if err != nil {
 			return err
 		}
 		defer plan.Close()
 		p.printMigration(plan.Describe())
 		runner := newRunner()
-		if plan.Recreates() && !*yes && !runner.DryRun {
-			if err := p.confirmRecreation(c.Context()); err != nil {
+		if (plan.Recreates() || plan.Edits()) && !*yes && !runner.DryRun {
+			if err := p.confirmMigration(c.Context(), plan); err != nil {
 				return err
 			}
 		}
@@ -123,13 +128,17 @@ func (p program) printMigration(lines []string) {
 	}
 }
 
-// confirmRecreation returns nil if the user agrees at a terminal.
-func (p program) confirmRecreation(ctx context.Context) error {
-	if !isTerminal(p.in) {
-		return errors.New("no terminal to ask at, so nothing was changed; add --yes to recreate the containers")
+// confirmMigration returns nil if the user agrees at a terminal.
+func (p program) confirmMigration(ctx context.Context, plan *migrate.Plan) error {
+	question, action := "Recreate the containers?", "recreate the containers"
+	if !plan.Recreates() {
+		question, action = "Make these changes?", "make these changes"
 	}
-	if p.confirm(ctx, "Recreate the containers?") {
+	if !isTerminal(p.in) {
+		return errors.New("no terminal to ask at, so nothing was changed; add --yes to " + action)
+	}
+	if p.confirm(ctx, question) {
 		return nil
 	}
-	return errors.New("nothing was changed; answer y, or add --yes, to recreate the containers")
+	return errors.New("nothing was changed; answer y, or add --yes, to " + action)
 }

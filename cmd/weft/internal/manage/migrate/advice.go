@@ -93,6 +93,9 @@ func (o Options) modeFlags() (flags []string) {
 	if o.Undo {
 		return []string{"--undo"}
 	}
+	if o.InPlace {
+		flags = append(flags, "--in-place")
+	}
 	if o.Egress != "" {
 		flags = append(flags, "--egress", o.Egress)
 	}

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
@@ -12,7 +13,8 @@ func (p *Plan) Describe() (lines []string) {
 	if len(p.moving) > 0 {
 		lines = append(lines, fmt.Sprintf("Networks of %s that move to %s: %s", p.config.Name, p.destination(), strings.Join(p.moving, ", ")))
 	}
-	if p.newText != "" {
+	lines = append(lines, p.describeEdits()...)
+	if p.newText != "" && !p.options.InPlace {
 		lines = append(lines, "New file "+p.files.override+":")
 		for _, line := range strings.Split(strings.TrimSpace(p.newText), "\n")[1:] {
 			lines = append(lines, "    "+line)
@@ -39,7 +41,7 @@ func (p *Plan) Describe() (lines []string) {
 
 // usesOverride reports whether the project has the override after the change.
 func (p *Plan) usesOverride() bool {
-	return !p.options.Undo && (p.newText != "" || p.files.text != "")
+	return !p.options.Undo && !p.options.InPlace && (p.newText != "" || p.files.text != "")
 }
 
 // skippedOverrideWarning warns of the commands that do not read the override.
@@ -48,9 +50,6 @@ func (p *Plan) skippedOverrideWarning() []string {
 		return nil
 	}
 	inPlace := p.options.migrateCommand(append(p.options.modeFlags(), "--in-place")...)
-	if p.files.text != "" {
-		inPlace = p.options.migrateCommand("--undo") + " && " + inPlace
-	}
 	return []string{
 		"Warning: docker compose -f, as in a cron job or a systemd unit, skips " + p.files.override + ". That can leave services stopped or without their names.",
 		"    Give each such command all files: " + steps.Line("-f", repeatFlag("-f", p.files.withOverride())[1:]...),
@@ -70,15 +69,19 @@ func (p *Plan) conclusion() []string {
 	lines := []string{fmt.Sprintf("The project %s now uses %s.", p.config.Name, p.destination())}
 	lines = append(lines, p.detachedNote()...)
 	if p.options.Undo {
-		if p.files.reminder != "" || p.files.list != "" && !p.hasList {
+		if !p.options.InPlace && (p.files.reminder != "" || p.files.list != "" && !p.hasList) {
 			lines = append(lines, "From now on, leave "+p.files.override+" out of -f and COMPOSE_FILE.")
 		}
 		lines = append(lines, p.stoppedNote()...)
 		lines = append(lines, p.leftRulesNote()...)
 		return append(lines, "Next: docker ps")
 	}
-	lines[0] += " To go back: " + p.options.migrateCommand("--undo")
-	if p.files.reminder != "" {
+	back := p.options
+	if back.InPlace && len(back.Files) > 0 { // One of them may have been the override.
+		back.Files = p.files.base
+	}
+	lines[0] += " To go back: " + back.migrateCommand("--undo")
+	if p.files.reminder != "" && !p.options.InPlace {
 		lines = append(lines, "From now on, "+p.files.reminder)
 	}
 	if len(p.running()) > 0 {
@@ -100,7 +103,7 @@ func (p *Plan) nothingToDo() string {
 	switch {
 	case p.options.Undo:
 		return "Nothing to undo: the project " + p.config.Name + " is not migrated."
-	case p.files.text != "":
+	case p.files.text != "" || slices.ContainsFunc(p.userFiles, userFile.marked):
 		return "Nothing to do: the project " + p.config.Name + " uses weft already."
 	}
 	return "Nothing to do: the project " + p.config.Name + " defines no network with Docker's bridge or macvlan driver."

@@ -1,5 +1,5 @@
 // Package migrate moves the networks of a Compose project from Docker's drivers to weft, and back. It writes an
-// override file, and has Compose recreate the containers. It never removes a volume.
+// override file or edits the user's own, and has Compose recreate the containers. It never removes a volume.
 //
 // Entry points: NewPlan, Plan.Describe, Plan.Run.
 package migrate
@@ -22,6 +22,7 @@ type Options struct {
 	Files, EnvFiles []string // Files and EnvFiles are Compose's -f and --env-file.
 	Project         string   // Project is Compose's -p.
 	ProjectDir      string   // ProjectDir is Compose's --project-directory.
+	InPlace         bool     // InPlace edits the user's files instead of writing an override.
 	Undo            bool
 	Driver          string        // Driver is the engine's name for the plugin, such as weft:latest.
 	Egress          string        // Egress is engine or driver. If it is empty, the services decide.
@@ -38,6 +39,7 @@ type Options struct {
 type Plan struct {
 	options       Options
 	files         layout
+	userFiles     []userFile
 	locked        *os.File // the project's directory
 	compose       compose
 	config        config
@@ -47,7 +49,7 @@ type Plan struct {
 	resumed       *journal                 // the journal of an earlier run that was killed, or nil
 	unfinished    []string                 // the names of the duplicate containers that it left
 	moving        []string                 // the engine's names of the networks that change their driver
-	newText       string                   // the override to write, if any
+	newText       string                   // the override to write, or to merge into userFiles, if any
 	hasList       bool                     // whether .env has weft's line
 	healthPending bool                     // whether the check ended before a health check had a result
 	notes         []string
@@ -74,6 +76,9 @@ func NewPlan(ctx context.Context, o Options) (*Plan, error) {
 }
 
 func (p *Plan) prepare(ctx context.Context) (err error) {
+	if err := p.readUserFiles(); err != nil {
+		return err
+	}
 	if err := p.checkEdits(); err != nil {
 		return err
 	}
@@ -81,6 +86,9 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	if err := p.checkOrigin(); err != nil {
+		return err
+	}
+	if err := p.planRevert(ctx); err != nil {
 		return err
 	}
 	if err := p.readJournal(); err != nil {
@@ -94,6 +102,9 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	if err := p.checkUnsetVariables(ctx); err != nil {
+		return err
+	}
+	if err := p.planEdits(ctx); err != nil {
 		return err
 	}
 	if p.addsList() && linksElsewhere(p.files.dotEnv) {
@@ -238,5 +249,5 @@ func (p *Plan) planOverride() (map[string]network, error) {
 func (p *Plan) Recreates() bool { return len(p.moving) > 0 && len(p.containers) > 0 }
 
 func (p *Plan) addsList() bool {
-	return !p.options.Undo && p.files.list != "" && !p.hasList && (p.newText != "" || p.files.text != "")
+	return p.usesOverride() && p.files.list != "" && !p.hasList
 }

@@ -20,7 +20,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 	verify := func(ctx context.Context) error { return p.await(ctx, probes) }
 	var list []steps.Step
 	if p.options.Undo {
-		list = p.withPluginsEnabled(p.undoSteps())
+		list = p.withPluginsEnabled(p.withEdits(p.undoSteps()))
 	} else {
 		list = p.migrateSteps(verify)
 	}
@@ -57,6 +57,9 @@ func (p *Plan) withRemedy(err error) error {
 }
 
 func (p *Plan) migrateSteps(verify func(context.Context) error) (list []steps.Step) {
+	if p.options.InPlace {
+		return p.inPlaceSteps(verify)
+	}
 	from := p.compose.withFiles(p.files.base)
 	to := from
 	if p.newText != "" || p.files.text != "" {
@@ -76,6 +79,10 @@ func (p *Plan) migrateSteps(verify func(context.Context) error) (list []steps.St
 		list = append(list, p.addList().UndoneBy(p.removeList()))
 	}
 	list = append(list, p.move(from, to)...)
+	return append(list, p.verifySteps(verify)...)
+}
+
+func (p *Plan) verifySteps(verify func(context.Context) error) (list []steps.Step) {
 	if p.Recreates() {
 		list = append(list, steps.Step{Line: fmt.Sprintf("# check names and ports, for up to %v", p.options.Wait), Do: verify})
 	}
@@ -84,11 +91,7 @@ func (p *Plan) migrateSteps(verify func(context.Context) error) (list []steps.St
 
 func (p *Plan) undoSteps() (list []steps.Step) {
 	if p.hasList {
-		remove := p.removeList()
-		if p.files.list != "" {
-			remove = remove.UndoneBy(p.addList())
-		}
-		list = append(list, remove)
+		list = append(list, p.removeListUndoably())
 	}
 	to := p.compose.withFiles(p.files.base)
 	if p.files.text == "" {
@@ -116,6 +119,14 @@ func (p *Plan) addList() steps.Step {
 func (p *Plan) removeList() steps.Step {
 	do := func(context.Context) error { return removeList(p.files.dotEnv) }
 	return steps.Step{Line: "# remove weft's COMPOSE_FILE from " + p.files.dotEnv, Do: do}
+}
+
+// removeListUndoably removes weft's line from .env. A rollback adds it again, if its value is known.
+func (p *Plan) removeListUndoably() steps.Step {
+	if p.files.list == "" {
+		return p.removeList()
+	}
+	return p.removeList().UndoneBy(p.addList())
 }
 
 // move returns the steps that replace the networks. The stopped containers remain until Compose replaces them, because

@@ -1,0 +1,254 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
+)
+
+// userFile is one of the user's Compose files.
+type userFile struct {
+	path          string
+	text, planned string // its content before and after the change
+}
+
+func (f userFile) changes() bool { return f.planned != f.text }
+
+// marked reports whether the file has lines of weft.
+func (f userFile) marked() bool { return composefile.Revert(f.text) != f.text }
+
+// LayoutError says that --in-place cannot edit a project safely.
+type LayoutError struct {
+	error
+	ByHand []string // ByHand has the lines to paste, and what to do with them.
+}
+
+// readUserFiles reads the files that --in-place edits. If one has weft's lines, the flag is implied.
+func (p *Plan) readUserFiles() error {
+	for _, path := range p.files.base {
+		if slices.ContainsFunc(p.userFiles, func(f userFile) bool { return sameFile(f.path, path) }) {
+			continue
+		}
+		text, err := readFile(path)
+		if err != nil {
+			return err
+		}
+		p.userFiles = append(p.userFiles, userFile{path: path, text: text, planned: text})
+	}
+	p.options.InPlace = p.options.InPlace && !p.options.Undo || slices.ContainsFunc(p.userFiles, userFile.marked)
+	return nil
+}
+
+// Edits reports whether the plan changes a Compose file of the user.
+func (p *Plan) Edits() bool { return slices.ContainsFunc(p.userFiles, userFile.changes) }
+
+// planRevert plans to take weft's lines out of the user's files, and gives the plan the networks that then remain.
+func (p *Plan) planRevert(ctx context.Context) error {
+	if !p.options.InPlace || !p.options.Undo {
+		return nil
+	}
+	for i, f := range p.userFiles {
+		p.userFiles[i].planned = composefile.Revert(f.text)
+	}
+	text, err := p.plannedConfig(ctx)
+	if err != nil {
+		return fmt.Errorf("the project is not valid without weft's lines: %w; remove them by hand, and repeat this command", err)
+	}
+	reverted, err := parseConfig(text)
+	if err != nil {
+		return err
+	}
+	for _, key := range sortedKeys(reverted.Networks) {
+		n, present := reverted.Networks[key], p.config.Networks[key]
+		keepsOnlyDriver := n.Driver == present.Driver && n.IPAM.Driver != present.IPAM.Driver && !n.movable()
+		keepsOnlyIPAM := n.Driver != present.Driver && n.IPAM.Driver == present.Driver
+		if keepsOnlyDriver || keepsOnlyIPAM {
+			return fmt.Errorf("network %s has a line \"driver: %s\" without weft's comment; remove that line or name the earlier driver, and repeat this command", key, present.Driver)
+		}
+	}
+	p.config.Networks = reverted.Networks
+	p.noteSharedFiles()
+	return nil
+}
+
+// planEdits plans to write the settings of the override, whether new or present, into the user's files.
+func (p *Plan) planEdits(ctx context.Context) error {
+	override := cmp.Or(p.newText, p.files.text)
+	if !p.options.InPlace || p.options.Undo {
+		return nil
+	}
+	if p.options.Egress != "" && p.resumed == nil && slices.ContainsFunc(p.userFiles, userFile.marked) {
+		p.notef("--egress does not change the networks that have moved. To apply it, type: %s", p.options.redoCommand())
+	}
+	if override == "" {
+		return nil
+	}
+	if edited(override) {
+		return fmt.Errorf("%s was edited, so --in-place cannot replace it; type: %s", p.files.override, p.options.redoCommand())
+	}
+	present, _, err := p.compose.withFiles(p.files.base).configCommand().outputs(ctx)
+	if err != nil {
+		return err
+	}
+	var before, wanted any
+	if err := cmp.Or(yaml.Unmarshal(present, &before), yaml.Unmarshal([]byte(override), &wanted)); err != nil {
+		return err
+	}
+	settings := slices.DeleteFunc(composefile.Missing(before, composefile.Flatten(wanted)), p.isUnused)
+	if err := p.distribute(settings); err != nil {
+		return p.layoutError(err, override)
+	}
+	if err := p.checkPlanned(ctx, before, settings); err != nil {
+		return p.layoutError(err, override)
+	}
+	p.noteSharedFiles()
+	if p.files.text != "" {
+		p.notef("These lines replace %s. Leave it out of -f and COMPOSE_FILE from now on.", p.files.override)
+	}
+	return nil
+}
+
+// isUnused reports whether a setting is for a network that the project has dropped since it got its override.
+func (p *Plan) isUnused(s composefile.Setting) bool {
+	_, used := p.config.Networks[fmt.Sprint(s.Path[1])]
+	return s.Path[0] == "networks" && !used
+}
+
+// distribute plans each file's share of the settings.
+func (p *Plan) distribute(settings []composefile.Setting) (err error) {
+	shares := make([][]composefile.Setting, len(p.userFiles))
+	for _, s := range settings {
+		for _, i := range p.filesFor(s.Path) {
+			shares[i] = append(shares[i], s)
+		}
+	}
+	for i, f := range p.userFiles {
+		if len(shares[i]) == 0 {
+			continue
+		}
+		p.userFiles[i].planned, err = composefile.Set(f.text, shares[i])
+		if err != nil {
+			return fmt.Errorf("%s: %w", f.path, err)
+		}
+	}
+	return nil
+}
+
+// filesFor returns the indexes of the files that get a setting: the first that defines its network or service, since
+// the fewest commands leave that one out, and those that would override it. A list is edited where it is.
+func (p *Plan) filesFor(path []any) []int {
+	defining := p.filesWith(path[:2])
+	if len(defining) == 0 {
+		return []int{0}
+	}
+	if p.compose.v1 && path[0] == "networks" { // The last definition replaces the others.
+		return defining[len(defining)-1:]
+	}
+	for depth, step := range path {
+		if _, isIndex := step.(int); isIndex {
+			if listing := p.filesWith(path[:depth]); len(listing) > 0 {
+				return listing[len(listing)-1:]
+			}
+		}
+	}
+	return slices.Compact(append(defining[:1], p.filesWith(path)...))
+}
+
+func (p *Plan) filesWith(path []any) (indexes []int) {
+	for i, f := range p.userFiles {
+		if composefile.Has(f.text, path...) {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
+}
+
+// checkPlanned has Compose confirm that the edits change the project by the settings, and by nothing else.
+func (p *Plan) checkPlanned(ctx context.Context, before any, settings []composefile.Setting) error {
+	text, err := p.plannedConfig(ctx)
+	if err != nil {
+		return err
+	}
+	var after any
+	if err := yaml.Unmarshal(text, &after); err != nil {
+		return err
+	}
+	if path := composefile.Unexpected(before, after, settings); path != "" {
+		return fmt.Errorf("%s would have the wrong value in Compose", path)
+	}
+	return nil
+}
+
+// plannedConfig has Compose resolve temporary copies of the files with their planned content.
+func (p *Plan) plannedConfig(ctx context.Context) ([]byte, error) {
+	dir, err := os.MkdirTemp("", "weft-migrate-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	var copies []string
+	for i, f := range p.userFiles {
+		path := filepath.Join(dir, strconv.Itoa(i)+"-"+filepath.Base(f.path))
+		if err := os.WriteFile(path, []byte(f.planned), 0o600); err != nil {
+			return nil, err
+		}
+		copies = append(copies, path)
+	}
+	c := p.compose.withFiles(copies)
+	if p.options.ProjectDir == "" {
+		c = c.with("--project-directory", p.files.workingDir())
+	}
+	text, _, err := c.configCommand().outputs(ctx)
+	return text, err
+}
+
+func (p *Plan) layoutError(cause error, override string) error {
+	lines := append(slices.Clone(p.notes), "Merge these lines into the files that define the networks. --undo will not remove them:")
+	for _, line := range strings.Split(strings.TrimSpace(override), "\n")[1:] {
+		lines = append(lines, "    "+line)
+	}
+	err := fmt.Errorf("--in-place cannot edit this project safely: %w; paste the lines above, and repeat this command", cause)
+	return LayoutError{err, lines}
+}
+
+// noteSharedFiles names the other projects that the edits affect.
+func (p *Plan) noteSharedFiles() {
+	shared := map[string]string{}
+	for _, c := range p.others {
+		for path := range strings.SplitSeq(c.label("project.config_files"), ",") {
+			if !filepath.IsAbs(path) {
+				path = filepath.Join(c.label("project.working_dir"), path)
+			}
+			if slices.ContainsFunc(p.userFiles, func(f userFile) bool { return f.changes() && sameFile(f.path, path) }) {
+				shared[c.label("project")] = path
+			}
+		}
+	}
+	delete(shared, p.config.Name)
+	for _, project := range sortedKeys(shared) {
+		p.notef("Warning: the project %s reads %s too. Move it in the same way before its next up -d.", project, shared[project])
+	}
+}
+
+// describeEdits returns the diffs of the user's files.
+func (p *Plan) describeEdits() (lines []string) {
+	for _, f := range p.userFiles {
+		if !f.changes() {
+			continue
+		}
+		lines = append(lines, "Changes to "+f.path+":")
+		for _, line := range composefile.Diff(f.text, f.planned) {
+			lines = append(lines, "    "+line)
+		}
+	}
+	return lines
+}
