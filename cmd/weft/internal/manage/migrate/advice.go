@@ -102,6 +102,12 @@ func (o Options) modeFlags() (flags []string) {
 	return flags
 }
 
+// commandWithVariables returns the user's command under a sudo that passes variables on.
+func (o Options) commandWithVariables(names []string) string {
+	o.Sudo = "sudo --preserve-env=" + strings.Join(names, ",") + " "
+	return o.migrateCommand(o.modeFlags()...)
+}
+
 // redoCommand returns the commands that move the project back, and then to weft again.
 func (o Options) redoCommand() string {
 	return o.migrateCommand("--undo") + " && " + o.migrateCommand(o.modeFlags()...)

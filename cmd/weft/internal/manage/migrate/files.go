@@ -70,6 +70,9 @@ func findFiles(o Options) (layout, error) {
 		l.override = cmp.Or(firstExisting(l.dir(), defaultOverrides), withInfix(l.base[0], ".override"))
 	} else {
 		l.override = withInfix(l.base[0], ".weft")
+		for slices.Contains(baseNames(l.base), filepath.Base(l.override)) { // --undo leaves an edited override to the user.
+			l.override = withInfix(l.override, ".weft")
+		}
 	}
 	for _, file := range files {
 		if !slices.Contains(l.base, file) {
@@ -81,7 +84,7 @@ func findFiles(o Options) (layout, error) {
 	case len(o.Files) > 0 || !automatic && (len(o.envFiles()) > 0 || o.ProjectDir != ""):
 		l.reminder = "give Compose these files: " + steps.Line("-f", repeatFlag("-f", l.withOverride())[1:]...)
 	case o.Env("COMPOSE_FILE") != "":
-		l.reminder = steps.Line("set", "COMPOSE_FILE="+strings.Join(l.withOverride(), separator))
+		l.reminder = "run Compose after: " + steps.Line("export", "COMPOSE_FILE="+strings.Join(l.withOverride(), separator))
 	case listed:
 		l.dotEnv = ".env"
 		added := o.addedFiles(".", separator)

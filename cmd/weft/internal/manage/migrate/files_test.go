@@ -50,7 +50,7 @@ func TestOverrideGetsANameThatComposeReads(t *testing.T) {
 		},
 		"list in the environment": {
 			files: texts{"a.yml": ""}, env: texts{"COMPOSE_FILE": "a.yml"},
-			override: "a.weft.yml", reminder: "set COMPOSE_FILE=a.yml:a.weft.yml",
+			override: "a.weft.yml", reminder: "run Compose after: export COMPOSE_FILE=a.yml:a.weft.yml",
 		},
 		"flags with weft's file": {
 			files: texts{"a.yml": "", "a.weft.yml": ours}, flags: []string{"a.yml", "a.weft.yml"},

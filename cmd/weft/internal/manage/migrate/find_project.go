@@ -2,8 +2,7 @@ package migrate
 
 import (
 	"path/filepath"
-
-	"sigs.k8s.io/yaml"
+	"slices"
 
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -16,6 +15,7 @@ type Project struct {
 	// Drivers has the driver of each network in Override, by the network's key.
 	Drivers map[string]string
 
+	movedTo []string // the drivers in the files that have lines of weft migrate
 	dir     string
 	options Options
 }
@@ -27,6 +27,9 @@ func FindProject(c engine.ComposeProject) (p Project, ok bool) {
 	if len(o.Files) == 0 {
 		return p, false
 	}
+	if !sameFile(filepath.Dir(o.Files[0]), c.Dir) {
+		o.ProjectDir = c.Dir
+	}
 	files, err := findFiles(o)
 	if err != nil {
 		return p, false
@@ -35,12 +38,16 @@ func FindProject(c engine.ComposeProject) (p Project, ok bool) {
 	if files.text != "" {
 		p.Override = files.override
 	}
-	var override struct {
-		Networks map[string]struct{ Driver string }
-	}
-	_ = yaml.Unmarshal([]byte(files.text), &override) // Compose reports a file that it cannot parse.
-	for key, n := range override.Networks {
+	for key, n := range driversIn(files.text) {
 		p.Drivers[key] = n.Driver
+	}
+	for _, path := range files.withOverride() {
+		text, _ := readFile(path) // The override may not exist.
+		if isOverride(text) || (userFile{text: text}).marked() {
+			for _, n := range driversIn(text) {
+				p.movedTo = append(p.movedTo, n.Driver)
+			}
+		}
 	}
 	return p, true
 }
@@ -60,10 +67,5 @@ func existingIn(dir string, files []string) (paths []string) {
 
 // MovedTo reports whether the project's files have lines of weft migrate that name a driver.
 func (p Project) MovedTo(driver string) bool {
-	for _, d := range p.Drivers {
-		if d == driver {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(p.movedTo, driver)
 }

@@ -57,7 +57,7 @@ func (p *Plan) planRevert(ctx context.Context) error {
 		return nil
 	}
 	for i, f := range p.userFiles {
-		p.userFiles[i].planned = composefile.Revert(f.text)
+		p.userFiles[i].planned = composefile.Revert(f.planned)
 	}
 	text, err := p.plannedConfig(ctx)
 	if err != nil {

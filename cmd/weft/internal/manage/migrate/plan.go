@@ -54,8 +54,9 @@ type Plan struct {
 	healthPending bool                     // whether the check ended before a health check had a result
 	notes         []string
 
-	disabledPlugins []string // the plugins to enable while their networks move back
-	leavesRules     bool     // whether networks move back without their plugin
+	kept            *userFile // the edited override that --undo leaves to the user, or nil
+	disabledPlugins []string  // the plugins to enable while their networks move back
+	leavesRules     bool      // whether networks move back without their plugin
 }
 
 // NewPlan reads a project and its containers. It changes nothing, but locks the project until [Plan.Close].
@@ -86,6 +87,9 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	if err := p.checkOrigin(); err != nil {
+		return err
+	}
+	if err := p.checkKeptNetworks(); err != nil {
 		return err
 	}
 	if err := p.planRevert(ctx); err != nil {
@@ -130,9 +134,6 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 // checkEdits refuses to remove or to ignore what the user has changed in weft's lines.
 func (p *Plan) checkEdits() error {
 	f := p.files
-	if p.options.Undo && f.text != "" && edited(f.text) {
-		return fmt.Errorf("%s was edited, so weft does not remove it; move it away, and run weft migrate --undo again", f.override)
-	}
 	text, _ := readFile(f.dotEnv) // Compose reports a .env that it cannot read.
 	line := addedList.FindString(text)
 	p.hasList = strings.Contains(line, filepath.Base(f.override))
@@ -142,7 +143,7 @@ func (p *Plan) checkEdits() error {
 	if f.listEdited {
 		return fmt.Errorf("%s: COMPOSE_FILE was edited, or the project's files have changed; delete weft's comment above that line, and try again", f.dotEnv)
 	}
-	return nil
+	return p.keepEditedOverride()
 }
 
 // readProject has Compose resolve the project, and finds its containers.

@@ -94,5 +94,5 @@ func (p *Plan) checkUnsetVariables(ctx context.Context) error {
 		}
 	}
 	return fmt.Errorf("the project uses variables that are not set: %s; write them into .env (NAME= if empty), "+
-		"or pass them with sudo --preserve-env=%[1]s", strings.Join(unset, ","))
+		"or pass them on: %s", strings.Join(unset, ","), p.options.commandWithVariables(unset))
 }

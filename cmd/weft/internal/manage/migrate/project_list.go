@@ -17,11 +17,17 @@ const projectsDir = "compose-projects"
 
 // Record adds the project to the list in the plugin's state directory.
 func (p *Plan) Record(stateDir string) error {
-	dir, err := os.Getwd()
+	cwd, err := os.Getwd()
 	if err != nil {
 		return err
 	}
-	data, err := json.Marshal(engine.ComposeProject{Name: p.config.Name, Dir: dir, Files: p.files.withOverride(), EnvFiles: p.options.EnvFiles})
+	dir, err := filepath.Abs(p.files.workingDir())
+	if err != nil {
+		return err
+	}
+	data, err := json.Marshal(engine.ComposeProject{
+		Name: p.config.Name, Dir: dir, Files: existingIn(cwd, p.files.withOverride()), EnvFiles: existingIn(cwd, p.options.envFiles()),
+	})
 	if err != nil {
 		return err
 	}

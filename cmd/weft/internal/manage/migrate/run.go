@@ -90,7 +90,9 @@ func (p *Plan) verifySteps(verify func(context.Context) error) (list []steps.Ste
 }
 
 func (p *Plan) undoSteps() (list []steps.Step) {
-	if p.hasList {
+	if p.hasList && p.kept != nil {
+		list = append(list, p.handOverList())
+	} else if p.hasList {
 		list = append(list, p.removeListUndoably())
 	}
 	to := p.compose.withFiles(p.files.base)
