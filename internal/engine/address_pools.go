@@ -5,16 +5,25 @@ import (
 	"net/netip"
 )
 
-// AddressPools returns the ranges of the engine's setting default-address-pools.
-func (e *Engine) AddressPools(ctx context.Context) ([]netip.Prefix, error) {
+// Pool is an entry of the engine's setting default-address-pools. Base is split into subnets of prefix length Size.
+type Pool struct {
+	Base netip.Prefix
+	Size int
+}
+
+// Pools returns the engine's setting default-address-pools. It is empty unless the administrator has set it.
+func (e *Engine) Pools(ctx context.Context) ([]Pool, error) {
 	defer e.client.CloseIdleConnections()
-	var info struct{ DefaultAddressPools []struct{ Base netip.Prefix } }
-	if err := e.get(ctx, "/info", &info); err != nil {
-		return nil, err
+	var info struct{ DefaultAddressPools []Pool }
+	err := e.get(ctx, "/info", &info)
+	return info.DefaultAddressPools, err
+}
+
+// AddressPools returns the ranges of [Engine.Pools].
+func (e *Engine) AddressPools(ctx context.Context) (ranges []netip.Prefix, err error) {
+	pools, err := e.Pools(ctx)
+	for _, p := range pools {
+		ranges = append(ranges, p.Base)
 	}
-	var pools []netip.Prefix
-	for _, p := range info.DefaultAddressPools {
-		pools = append(pools, p.Base)
-	}
-	return pools, nil
+	return ranges, err
 }

@@ -6,5 +6,5 @@
 // the bounded query for the names in an error.
 //
 // Entry points: [Chosen], [Query], [Engine.Process], [Services], [WatchTasks], [Names], [Inventory],
-// [InventoryCache], [Roots].
+// [InventoryCache], [Roots], [ReadConfig].
 package engine

@@ -1,0 +1,176 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+// maxConfigSize limits daemon.json.
+const maxConfigSize = 1 << 20
+
+// Config holds the network settings of dockerd that its API does not report. The zero value has Docker's defaults.
+type Config struct {
+	// NetworkOptions holds the default options of new networks, by driver.
+	NetworkOptions     map[string]map[string]string `json:"default-network-opts"`
+	IPTables           Switch                       `json:"iptables"`
+	IP6Tables          Switch                       `json:"ip6tables"`
+	IPForward          Switch                       `json:"ip-forward"`
+	UserlandProxy      Switch                       `json:"userland-proxy"`
+	ForwardNoDrop      bool                         `json:"ip-forward-no-drop"`
+	AllowDirectRouting bool                         `json:"allow-direct-routing"`
+	AcceptMark         string                       `json:"bridge-accept-fwmark"`
+	DNS                []string                     `json:"dns"`
+}
+
+// Switch is a setting that is on by default.
+type Switch struct{ Off bool }
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (s *Switch) UnmarshalJSON(text []byte) error {
+	on := true
+	err := json.Unmarshal(text, &on)
+	s.Off = !on
+	return err
+}
+
+func (s *Switch) set(text string) error {
+	on, err := strconv.ParseBool(text)
+	s.Off = !on
+	return err
+}
+
+// ReadConfig reads the flags and the configuration file of the dockerd behind a socket. An error means that dockerd may
+// run with other settings than the result, which still has all that could be read.
+func ReadConfig(ctx context.Context, socket string) (Config, error) {
+	pid, err := respondingProcess(ctx, socket)
+	if err != nil {
+		return Config{}, err
+	}
+	return process("/proc/" + strconv.Itoa(pid)).config()
+}
+
+func (p process) config() (c Config, err error) {
+	args, err := p.list("cmdline")
+	if err != nil {
+		return c, err
+	}
+	if name := filepath.Base(args[0]); !strings.HasPrefix(name, "dockerd") {
+		return c, fmt.Errorf("the socket is served by %q; set DOCKER_HOST to the socket of dockerd", name)
+	}
+	chosen, err := c.parseFlags(args[1:])
+	if err != nil {
+		return c, fmt.Errorf("flags of dockerd: %w", err)
+	}
+	path := chosen
+	if path == "" {
+		path = p.defaultConfigFile()
+	}
+	modified, err := c.parseFile(p.locate(path))
+	if chosen == "" && errors.Is(err, fs.ErrNotExist) {
+		return c, nil
+	}
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		err = pathErr.Err // Its path leads through /proc.
+	}
+	if err != nil {
+		return c, fmt.Errorf("%s: %w", path, err)
+	}
+	started, err := p.startedBy()
+	if err == nil && modified.After(started) {
+		err = fmt.Errorf("%s: changed since Docker started; restart Docker if you changed network settings", path)
+	}
+	return c, err
+}
+
+// defaultConfigFile returns the file that dockerd reads without --config-file. Rootless Docker has its own.
+func (p process) defaultConfigFile() string {
+	entries, _ := p.list("environ") // Whoever can use a rootless Docker can read this.
+	env := map[string]string{}
+	for _, entry := range entries {
+		name, value, _ := strings.Cut(entry, "=")
+		env[name] = value
+	}
+	if env["ROOTLESSKIT_STATE_DIR"] == "" {
+		return "/etc/docker/daemon.json"
+	}
+	return cmp.Or(env["XDG_CONFIG_HOME"], env["HOME"]+"/.config") + "/docker/daemon.json"
+}
+
+// parseFlags adds the settings in dockerd's arguments, and returns the value of --config-file.
+func (c *Config) parseFlags(args []string) (file string, err error) {
+	flags := pflag.NewFlagSet("dockerd", pflag.ContinueOnError)
+	flags.SetOutput(io.Discard)
+	flags.ParseErrorsAllowlist.UnknownFlags = true
+	flags.StringVar(&file, "config-file", "", "")
+	flags.Func("default-network-opt", "", c.addNetworkOption)
+	flags.BoolFunc("iptables", "", c.IPTables.set)
+	flags.BoolFunc("ip6tables", "", c.IP6Tables.set)
+	flags.BoolFunc("ip-forward", "", c.IPForward.set)
+	flags.BoolFunc("userland-proxy", "", c.UserlandProxy.set)
+	flags.BoolVar(&c.ForwardNoDrop, "ip-forward-no-drop", false, "")
+	flags.BoolVar(&c.AllowDirectRouting, "allow-direct-routing", false, "")
+	flags.StringVar(&c.AcceptMark, "bridge-accept-fwmark", "", "")
+	flags.StringArrayVar(&c.DNS, "dns", nil, "")
+	// pflag would read each letter of an unknown -Hunix:///home/docker.sock as a flag, and stop at the h.
+	isShort := func(arg string) bool { return strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "--") }
+	err = flags.Parse(slices.DeleteFunc(args, isShort))
+	return file, err
+}
+
+func (c *Config) addNetworkOption(text string) error {
+	driver, option, _ := strings.Cut(text, "=")
+	key, value, ok := strings.Cut(option, "=")
+	if !ok {
+		return errors.New("not DRIVER=KEY=VALUE")
+	}
+	if c.NetworkOptions == nil {
+		c.NetworkOptions = map[string]map[string]string{}
+	}
+	if c.NetworkOptions[driver] == nil {
+		c.NetworkOptions[driver] = map[string]string{}
+	}
+	c.NetworkOptions[driver][key] = value
+	return nil
+}
+
+// parseFile adds the settings of a daemon.json. Like dockerd, it accepts an empty file and a byte order mark. dockerd
+// does not start if a flag and the file have the same setting.
+func (c *Config) parseFile(path string) (modified time.Time, err error) {
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return modified, err
+	case info.Mode()&fs.ModeCharDevice != 0 && strings.HasSuffix(path, os.DevNull):
+		return modified, nil
+	case !info.Mode().IsRegular():
+		return modified, errors.New("not a regular file")
+	case info.Size() > maxConfigSize:
+		return modified, fmt.Errorf("larger than %d MB", maxConfigSize>>20)
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return modified, err
+	}
+	defer func() { _ = file.Close() }()
+	text, err := io.ReadAll(transform.NewReader(io.LimitReader(file, maxConfigSize), unicode.BOMOverride(transform.Nop)))
+	if err != nil || len(bytes.TrimSpace(text)) == 0 {
+		return info.ModTime(), err
+	}
+	return info.ModTime(), json.Unmarshal(text, c)
+}
