@@ -172,6 +172,7 @@ linters:
             - "!**/cmd/weft/*.go"
             - "!**/cmd/weft/internal/daemon/**"
             - "!**/cmd/weft/internal/inspect/doctor/**"
+            - "!**/cmd/weft/internal/inspect/enginedefaults/**"
             - "!**/cmd/weft/internal/inspect/explain/**"
             - "!**/cmd/weft/internal/manage/**"
             - "!**/internal/engine/**"

@@ -26,6 +26,9 @@ func (p program) install() *cobra.Command {
 given settings. An installed plugin is upgraded, and keeps its records and its other settings. The
 command is copied to /usr/local/bin, unless a package has it or that directory is read-only.
 
+A first installation takes POOLS from Docker's default-address-pools, unless you give POOLS or
+--swarm.
+
 With --swarm, the plugin is weft-swarm, with SCOPE=global. It can run beside the ordinary one. The
 command asks whether it may have Docker's socket. Without a terminal, only --docker-socket grants it.
 

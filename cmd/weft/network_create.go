@@ -21,7 +21,7 @@ import (
 )
 
 const networkCreateHelp = `Create a network, and show the Docker command that does it. Without --lan and --overlay, it is a
-bridge network on this host.
+bridge network on this host, with Docker's default-network-opts for bridges.
 
 With --lan, containers get their own addresses on the LAN, from its DHCP server or from --range.
 Interface, subnet and router are those of this host, never of a VPN. On Wi-Fi, the mode is ipvlan.
@@ -102,6 +102,8 @@ func (p program) runCreate(ctx context.Context, c create.Command, r create.Reque
 		return err
 	}
 	c.Networks = e.Networks
+	c.EngineConfig, c.EngineConfigErr = engine.ReadConfig(ctx, socket)
+	c.Warn = p.settingsHost(socket, c.Runner).Warn
 	if forCompose {
 		version, _ := docker.Output(ctx, "compose", "version", "--short") // Compose may be missing, or be docker-compose 1.
 		return c.PrintCompose(r, compose.DropsIPAMOptions(strings.TrimSpace(string(version))))

@@ -48,8 +48,10 @@ type Facts struct {
 	LastStarts map[string]engine.LastStart
 	// Projects lists the Compose projects that have containers.
 	Projects []Project
-	// EngineConfig holds the settings of daemon.json about the firewall.
-	EngineConfig EngineConfig
+	// EngineConfig holds the network settings of dockerd. EngineConfigError says why it may have others.
+	EngineConfig      engine.Config
+	EngineConfigError string
+	EnginePools       []engine.Pool
 	// Flushers lists the firewall configuration files that flush the whole ruleset on reload.
 	Flushers []string
 	Unread   []string // what could not be read, and why
@@ -100,7 +102,6 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 	f.HostName, err = os.Hostname()
 	f.NoteUnread(err)
 	f.Flushers = flushingConfigs(root)
-	f.EngineConfig = readEngineConfig(root)
 	f.Mounts = f.mounts(root)
 	f.DisabledForSwarm = f.disabledSwarmPlugins()
 	for i := range f.Plugins {

@@ -2,9 +2,6 @@ package doctor
 
 import (
 	"cmp"
-	"encoding/json"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -14,19 +11,6 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/terminal"
 )
-
-// EngineConfig is the part of daemon.json that says whether the engine writes firewall rules. nil means unset.
-type EngineConfig struct {
-	IPTables  *bool `json:"iptables"`
-	IP6Tables *bool `json:"ip6tables"`
-}
-
-func readEngineConfig(root string) (c EngineConfig) {
-	if text, err := os.ReadFile(filepath.Join(root, "etc/docker/daemon.json")); err == nil {
-		_ = json.Unmarshal(text, &c) // the engine itself reports a malformed file
-	}
-	return c
-}
 
 func hasHostFirewall(n status.Network) bool { return n.Options[record.OptionHostFirewall] == "true" }
 
@@ -52,7 +36,7 @@ func (f Facts) firewallOf(family record.Family) (w firewall) {
 			w.managed = w.managed || c.Engine
 		}
 	}
-	if configured != nil && !*configured {
+	if configured.Off {
 		w.managed = false // the engine's earlier rules stay until the next reboot
 	}
 	for _, c := range f.Host.Chains {

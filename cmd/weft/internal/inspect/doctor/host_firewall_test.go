@@ -43,7 +43,7 @@ func TestPortsOpenDespiteHostFirewallAreReported(t *testing.T) {
 		{"engine with nftables", "", "", func(f *Facts) { f.Backend = "nftables" }},
 		{"engine's rules are left over", bypassed, "", func(f *Facts) {
 			f.Host.Forward[0].Engine = true
-			f.EngineConfig.IPTables = new(false)
+			f.EngineConfig.IPTables.Off = true
 		}},
 		{"engine is down", "", "", func(f *Facts) { f.Engine = nil }},
 		{"closed by a policy", "", "", func(f *Facts) { f.Plugins[0].Policies = map[string]string{netA: "policy=closed"} }},

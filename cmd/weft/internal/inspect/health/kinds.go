@@ -59,6 +59,10 @@ const (
 	KernelRefuses     Code = "kernel-refuses"
 	EngineUnavailable Code = "engine-unavailable"
 	EngineOld         Code = "engine-old"
+	EngineDiffers     Code = "engine-differs"
+	EngineStricter    Code = "engine-stricter"
+	EngineUnread      Code = "engine-unread"
+	PoolsIgnored      Code = "pools-ignored"
 	MountMissing      Code = "mount-missing"
 	StateFileMissing  Code = "state-file-missing"
 	NetworkUnknown    Code = "network-unknown"
@@ -414,6 +418,26 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "Docker does not answer", From: []Code{MountMissing},
 		Follows: "containers neither start nor stop, and names are missing here",
 		Do:      "systemctl status docker",
+	},
+	EngineDiffers: {
+		Severity: Note, Title: "weft does not follow a setting of Docker",
+		Follows: "weft's networks behave differently from Docker's own",
+		Do:      "see docs/parity.md",
+	},
+	EngineStricter: {
+		Severity: Warning, Title: "weft is more open than Docker's settings allow",
+		Follows: "traffic passes that Docker's own network would stop or protect",
+		Do:      "see docs/parity.md",
+	},
+	EngineUnread: {
+		Severity: Note, Title: "Docker's network settings are not known for certain",
+		Follows: "weft's networks may be more open than Docker's own",
+		Do:      "compare dockerd's flags and daemon.json with docs/parity.md",
+	},
+	PoolsIgnored: {
+		Severity: Warning, Title: "automatic subnets do not come from Docker's default-address-pools",
+		Follows: "a network may get a subnet that your site uses, whose machines then cannot reach this host",
+		Do:      "weft set POOLS=CIDR:SIZE",
 	},
 	EngineOld: {
 		Severity: Warning, Title: "this version of Docker is older than those that weft is tested with",

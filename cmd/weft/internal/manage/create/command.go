@@ -38,6 +38,10 @@ type Command struct {
 	SwapsAddresses bool
 	// ProbeDHCP is the function of that name, or nil without the privileges for it.
 	ProbeDHCP func(ctx context.Context, link string) error
+	// EngineConfig holds the network settings of dockerd. EngineConfigErr says why it may have others.
+	EngineConfig    engine.Config
+	EngineConfigErr error
+	Warn            func(line string)
 }
 
 // Run creates the network, unless it exists as requested.
@@ -57,7 +61,8 @@ func (c Command) Run(ctx context.Context, r Request) error {
 	case r.overlay:
 		return c.createOverlay(ctx, r)
 	}
-	if err := c.run(ctx, r.given, c.createStep(r.given)); err != nil || c.Runner.DryRun {
+	n := c.withEngineDefaults(r.given)
+	if err := c.run(ctx, n, c.createStep(n)); err != nil || c.Runner.DryRun {
 		return err
 	}
 	if c.ForSwarm { // The network is not attachable, so docker run cannot use it.

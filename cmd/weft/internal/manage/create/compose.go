@@ -40,6 +40,8 @@ func (c Command) composeBlock(r Request, dropsOptions bool) (block string, err e
 		if n, l, err = c.planLAN(r); err != nil {
 			return "", err
 		}
+	} else {
+		n = c.withEngineDefaults(n)
 	}
 	if _, isSubnet := n.addresses.Prefix(); n.addresses.IsValid() && !isSubnet {
 		largest := slices.MinFunc(n.addresses.Prefixes(), func(a, b netip.Prefix) int { return a.Bits() - b.Bits() })

@@ -46,6 +46,11 @@ func (in Installation) create(ctx context.Context, first []steps.Step) error {
 	if in.Bundle == "" {
 		return errors.New("install: this copy of weft has no bundle; unpack weft-plugin-*.tar.gz and type weft-plugin/weft install")
 	}
+	values, err := in.withEnginePools(ctx)
+	if err != nil {
+		return err
+	}
+	in.Settings.Values = values
 	planned, err := in.plan(engine.Managed{Name: in.Name})
 	if err != nil {
 		return err

@@ -1,0 +1,210 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/enginedefaults"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
+)
+
+// ReadEngineSettings adds the network settings of dockerd.
+func (f *Facts) ReadEngineSettings(ctx context.Context) {
+	var err error
+	f.EnginePools, err = f.Engine.Pools(ctx)
+	f.NoteUnread(err)
+	f.EngineConfig, err = engine.ReadConfig(ctx, f.EngineSocket)
+	if err != nil {
+		f.EngineConfigError = err.Error()
+	}
+}
+
+// checkEngineSettings reports where weft does not follow the network settings of dockerd.
+func checkEngineSettings(f Facts) (list []health.Finding) {
+	if f.Engine == nil {
+		return nil
+	}
+	if f.EngineConfigError != "" {
+		list = append(list, health.EngineUnread.Of("", "%s", f.EngineConfigError))
+	}
+	for _, p := range f.Plugins {
+		if driver, _ := DriverOf(p, f.Drivers); p.Error != "" || driver == "" {
+			continue
+		}
+		list = append(list, f.poolFindings(p)...)
+		networks := f.comparedNetworks(p)
+		for _, n := range networks {
+			list = append(list, f.defaultOptionFindings(n)...)
+		}
+		for _, s := range f.ignoredSettings(p) {
+			var names []string
+			for _, n := range networks {
+				if s.isSet && s.affects(n) {
+					names = append(names, n.docker.Name)
+				}
+			}
+			if len(names) > 0 {
+				list = append(list, s.code.Of(s.name, "%s: %s", clipList(names), s.difference).Doing("%s", s.remedy))
+			}
+		}
+	}
+	return list
+}
+
+func (f Facts) poolFindings(p Plugin) []health.Finding {
+	current := p.Settings["POOLS"]
+	if p.Settings == nil || p.ForSwarm() || !enginedefaults.Exceeds(current, f.EnginePools) {
+		return nil
+	}
+	x := health.PoolsIgnored.Of("", "POOLS is not set")
+	if current != "" {
+		x = health.EngineDiffers.Of("default-address-pools", "POOLS=%s yields subnets outside them", current)
+	}
+	setting, unusable := enginedefaults.Pools(f.EnginePools)
+	if len(unusable) > 0 {
+		setting = "CIDR:SIZE"
+	}
+	return []health.Finding{x.Doing("%s", f.setCommand(p, "POOLS="+setting))}
+}
+
+// setCommand returns how to change a setting of a plugin.
+func (f Facts) setCommand(p Plugin, setting string) string {
+	if _, managed := DriverOf(p, f.Drivers); !managed {
+		return "start weft serve with " + setting
+	}
+	if name := f.pluginName(p); name != "weft" {
+		return "weft set --plugin " + name + " " + setting
+	}
+	return "weft set " + setting
+}
+
+// comparedNetwork is a network as the plugin and Docker report it.
+type comparedNetwork struct {
+	status.Network
+	docker engine.Network
+	// relaysIPv6 is set if a port on an IPv6 address of the host leads to a container's IPv4 address.
+	relaysIPv6 bool
+}
+
+func (f Facts) comparedNetworks(p Plugin) (list []comparedNetwork) {
+	relays := map[string]bool{}
+	for _, e := range p.Endpoints {
+		relays[e.Network] = relays[e.Network] || slices.ContainsFunc(e.Ports, relaysIPv6)
+	}
+	for _, n := range p.Networks {
+		if i := slices.IndexFunc(f.Engine.Networks, func(e engine.Network) bool { return e.ID == n.ID }); i >= 0 {
+			list = append(list, comparedNetwork{n, f.Engine.Networks[i], relays[n.ID]})
+		}
+	}
+	return list
+}
+
+func relaysIPv6(p status.Port) bool {
+	host, err := netip.ParseAddrPort(p.Host)
+	return err == nil && host.Addr().Is6() && !host.Addr().IsLoopback() && p.Container.Addr().Is4()
+}
+
+// forwarded reports whether weft routes a network's traffic through the host.
+func (n comparedNetwork) forwarded() bool {
+	onLAN := n.Mode == record.ModeMacvlan || n.Mode == record.ModeIPvlan || n.docker.Options["bridge"] != ""
+	return n.Egress == record.EgressDriver && !onLAN
+}
+
+func (n comparedNetwork) forwardedBridge() bool { return n.Mode == record.ModeBridge && n.forwarded() }
+
+// defaultOptionFindings reports the default-network-opts of a built-in driver that a network of that mode lacks.
+func (f Facts) defaultOptionFindings(n comparedNetwork) (list []health.Finding) {
+	for _, o := range enginedefaults.Missing(f.EngineConfig, n.Mode, n.docker.Settings) {
+		fromSetting := o.Key == record.OptionEncrypted && n.Options[o.Key] != "" // ENCRYPT leaves no option in Docker.
+		if fromSetting || strings.HasSuffix(o.Key, "gateway_mode_ipv6") && !n.docker.EnableIPv6 {
+			continue
+		}
+		code := health.EngineDiffers
+		if o.Restricts() {
+			code = health.EngineStricter
+		}
+		x := code.Of("network "+n.docker.Name, "it lacks %s of default-network-opts", o).About(n.ID)
+		value := cmp.Or(o.Value, "true") // Docker's option encrypted needs no value.
+		switch {
+		case o.Conflict != nil:
+			x = x.Doing("use Docker's driver, or resolve this conflict: %v", o.Conflict)
+		case n.docker.Labels.ComposeVersion != "":
+			x = x.Doing("add `%s: %q` to the network's driver_opts; then docker compose down, and up", o.Key, value)
+		default:
+			x = x.Doing("create the network again with -o %s=%s", o.Key, value)
+		}
+		list = append(list, x)
+	}
+	return list
+}
+
+// ignoredSetting is a setting of dockerd that has no effect on weft's networks.
+type ignoredSetting struct {
+	name               string
+	isSet              bool
+	code               health.Code
+	affects            func(comparedNetwork) bool
+	difference, remedy string
+}
+
+func (f Facts) ignoredSettings(p Plugin) []ignoredSetting {
+	const (
+		trusted       = "com.docker.network.bridge.trusted_host_interfaces"
+		masquerade    = "com.docker.network.bridge.enable_ip_masquerade"
+		masquerades   = "weft still masquerades, so containers reach the outside"
+		noMasquerades = "if they should not, give the network the option " + masquerade + "=false"
+	)
+	c := f.EngineConfig
+	ownMark := fmt.Sprintf("%#x/%#[1]x", datapath.AcceptMark)
+	lacks := func(option string) func(comparedNetwork) bool {
+		return func(n comparedNetwork) bool { return n.forwardedBridge() && n.docker.Options[option] == "" }
+	}
+	return []ignoredSetting{{
+		name: "userland-proxy=false", isSet: c.UserlandProxy.Off, code: health.EngineStricter,
+		affects:    func(n comparedNetwork) bool { return n.relaysIPv6 },
+		difference: "IPv6 clients reach the published ports of containers that have only IPv4",
+		remedy:     "publish them for IPv4 only, as in 0.0.0.0:8080:80",
+	}, {
+		name: "iptables=false", isSet: c.IPTables.Off, code: health.EngineDiffers,
+		affects:    lacks(masquerade),
+		difference: masquerades, remedy: noMasquerades,
+	}, {
+		name: "ip6tables=false", isSet: c.IP6Tables.Off, code: health.EngineDiffers,
+		affects:    func(n comparedNetwork) bool { return n.docker.EnableIPv6 && lacks(masquerade)(n) },
+		difference: masquerades, remedy: noMasquerades,
+	}, {
+		name: "ip-forward=false", isSet: c.IPForward.Off, code: health.EngineDiffers,
+		affects:    comparedNetwork.forwarded,
+		difference: "weft turns IP forwarding on if it is off",
+		remedy:     "if this host must not forward, use only internal networks: docs/firewall.md",
+	}, {
+		name: "ip-forward-no-drop", isSet: c.ForwardNoDrop && input.Keyword(p.Settings["FORWARD_GUARD"]) != "off", code: health.EngineDiffers,
+		affects:    comparedNetwork.forwarded,
+		difference: "if weft turns IP forwarding on, it forwards only containers' traffic",
+		remedy:     f.setCommand(p, "FORWARD_GUARD=off"),
+	}, {
+		name: "allow-direct-routing", isSet: c.AllowDirectRouting, code: health.EngineDiffers,
+		affects:    lacks(trusted),
+		difference: "in gateway mode nat, other hosts cannot reach published ports at the containers' addresses",
+		remedy:     "give the network the option " + trusted + "=INTERFACE",
+	}, {
+		name: "bridge-accept-fwmark", isSet: c.AcceptMark != "" && c.AcceptMark != ownMark, code: health.EngineDiffers,
+		affects:    comparedNetwork.forwardedBridge,
+		difference: "the mark " + c.AcceptMark + " opens no port",
+		remedy:     "publish the ports, or use the gateway mode nat-unprotected with a policy: docs/policy.md",
+	}, {
+		name: "dns", isSet: len(c.DNS) > 0, code: health.EngineDiffers,
+		affects:    func(n comparedNetwork) bool { return n.Options["dns"] != "" || n.Options["egress_allow"] != "" },
+		difference: "weft's DNS server forwards queries to the host's resolvers",
+		remedy:     "if the answers differ, put " + strings.Join(c.DNS, ", ") + " into the host's /etc/resolv.conf",
+	}}
+}

@@ -1,0 +1,137 @@
+package enginedefaults
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/weftnet/weft/driver/mode"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/ipam/options"
+)
+
+const (
+	prefix      = "com.docker.network."
+	enableIPv4  = prefix + "enable_ipv4"
+	enableIPv6  = prefix + "enable_ipv6"
+	mtu         = prefix + "driver.mtu"
+	icc         = prefix + "bridge.enable_icc"
+	masquerade  = prefix + "bridge.enable_ip_masquerade"
+	hostBinding = prefix + "bridge.host_binding_ipv4"
+	inhibitIPv4 = prefix + "bridge.inhibit_ipv4"
+	gateway4    = prefix + "bridge.gateway_mode_ipv4"
+	gateway6    = prefix + "bridge.gateway_mode_ipv6"
+)
+
+// Option is a default that Docker gives the networks of a built-in driver.
+type Option struct {
+	Key, Value string
+	// Conflict says why a bridge network cannot have the option, or is nil.
+	Conflict error
+}
+
+func (o Option) String() string { return o.Key + "=" + o.Value }
+
+// Restricts reports whether a network is more open without an option that [Missing] has returned.
+func (o Option) Restricts() bool {
+	if o.Key == gateway4 || o.Key == gateway6 {
+		return o.Value != string(record.GatewayUnprotected)
+	}
+	return slices.Contains([]string{icc, masquerade, hostBinding, inhibitIPv4, record.OptionEncrypted}, o.Key)
+}
+
+// Missing returns the defaults of a built-in driver that would change a network of weft's mode of that name. As in
+// Docker, the network's own options win.
+func Missing(c engine.Config, driver string, n engine.Settings) (list []Option) {
+	defaults := c.NetworkOptions[driver]
+	accepted := map[string]any{}
+	for key, value := range n.Options {
+		accepted[key] = value
+	}
+	for _, key := range slices.Sorted(maps.Keys(defaults)) {
+		o := Option{Key: key, Value: defaults[key]}
+		ignoredByDocker := driver == record.ModeBridge && !strings.HasPrefix(key, prefix)
+		if ignoredByDocker || !o.changes(n) {
+			continue
+		}
+		if driver == record.ModeBridge {
+			o.Conflict = o.conflict(n, accepted)
+		}
+		if o.Conflict == nil {
+			accepted[key] = o.Value
+		}
+		list = append(list, o)
+	}
+	return list
+}
+
+func (o Option) changes(n engine.Settings) bool {
+	if _, given := n.Options[o.Key]; given {
+		return false
+	}
+	on, _ := strconv.ParseBool(o.Value) // Only the cases of booleans use it.
+	hasEgress := !n.Internal && egressOf(n) != record.EgressNone
+	switch o.Key {
+	case record.OptionBridgeName: // Only one network can have the name.
+		return false
+	case mtu:
+		return n.Options["mtu"] == ""
+	case enableIPv4:
+		return !on && (n.EnableIPv4 == nil || *n.EnableIPv4)
+	case enableIPv6:
+		return on && !n.EnableIPv6
+	case icc:
+		return !on
+	case inhibitIPv4:
+		return on
+	case masquerade:
+		return !on && hasEgress && n.Options["bridge"] == ""
+	case hostBinding:
+		return o.Value != "0.0.0.0" && hasEgress
+	case gateway4, gateway6:
+		return o.Value == string(record.GatewayIsolated) || o.Value != string(record.GatewayNAT) && hasEgress
+	}
+	return true
+}
+
+func egressOf(n engine.Settings) record.Egress {
+	given := record.Egress(input.Keyword(n.Options["egress"]))
+	if given == "" && n.IPAM.Options[options.Tenant] != "" {
+		return record.EgressEngine
+	}
+	return given
+}
+
+// conflict returns the error that the option adds to a bridge network with other options.
+func (o Option) conflict(n engine.Settings, others map[string]any) error {
+	if o.Key == masquerade && egressOf(n) == record.EgressEngine {
+		return errors.New("with egress=engine, Docker masquerades all the same; use egress=driver")
+	}
+	all := maps.Clone(others)
+	all[o.Key] = o.Value
+	without, with := checkBridge(n, others), checkBridge(n, all)
+	// Some options, such as routes, are valid only with the subnets, which are not known here.
+	if without != nil && with != nil && without.Error() == with.Error() {
+		with = nil
+	}
+	return with
+}
+
+func checkBridge(n engine.Settings, generic map[string]any) error {
+	raw := map[string]any{plugin.OptionGeneric: generic, plugin.OptionInternal: n.Internal}
+	parsed, err := record.ParseNetworkOptions(raw, []string{record.ModeBridge}, record.ModeBridge)
+	if err != nil {
+		return err
+	}
+	if n.IPAM.Options[options.Tenant] != "" {
+		if err := mode.ForTenant(mode.Bridge{}, &parsed); err != nil {
+			return err
+		}
+	}
+	return mode.Bridge{}.Validate(&parsed)
+}
