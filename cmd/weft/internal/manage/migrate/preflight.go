@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
 // checkOrigin refuses containers that were started with another project name, directory or file.
@@ -56,16 +58,15 @@ func (p *Plan) checkWorkingDir(c container) error {
 	if !sameProject || !exists(dir) || p.startedHere(c) || !sameFile(first, p.files.base[0]) {
 		return nil
 	}
-	if !filepath.IsAbs(first) && exists(filepath.Join(dir, first)) { // Compose 1 records the path as it was typed.
+	ownFile := filepath.Dir(first) == "." && exists(filepath.Join(dir, first)) // Compose 1 records relative paths.
+	if ownFile {
 		return nil
 	}
-	o := p.options
-	o.Files, o.ProjectDir = p.files.base, dir
-	var flags []string
-	if o.Undo {
-		flags = append(flags, "--undo")
+	args := []string{dir}
+	if len(p.options.Files) == 0 {
+		args = append(args, repeatFlag("-f", p.files.base)...)
 	}
-	return fmt.Errorf("container %s was started with another project directory; run %s", c.name(), o.migrateCommand(flags...))
+	return fmt.Errorf("container %s was started with another project directory; add %s to this command", c.name(), steps.Line("--project-directory", args...))
 }
 
 // checkIgnoredPorts refuses to open ports that Docker's macvlan driver leaves closed.

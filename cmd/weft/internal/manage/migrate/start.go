@@ -54,13 +54,24 @@ func (p *Plan) initJobs() (jobs []container) {
 			containers := p.containersOf(name)
 			failed := slices.ContainsFunc(containers, func(c container) bool { return c.State.ExitCode != 0 })
 			onRequest := d.optional() && len(p.config.Services[name].Profiles) > 0 // A plain up does not run it.
-			if d.Condition == whenCompleted && !failed && !onRequest && !slices.Contains(waiting, name) {
+			if d.Condition == whenCompleted && !failed && !onRequest && !p.needsStoppedService(name) && !slices.Contains(waiting, name) {
 				waiting = append(waiting, name)
 				jobs = append(jobs, containers...)
 			}
 		}
 	}
 	return jobs
+}
+
+// needsStoppedService reports whether a job needs a service to be healthy that stays stopped.
+func (p *Plan) needsStoppedService(job string) bool {
+	running := replicas(p.running())
+	for name, d := range p.config.Services[job].DependsOn {
+		if d.Condition == whenHealthy && !d.optional() && running[name] == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // noteInitJobs names the jobs that run again.
