@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -143,15 +144,18 @@ func (p program) findSockets(ctx context.Context, state string) ([]string, error
 		}
 		found = append(found, list...)
 	}
-	if found = p.trustedSockets(found); len(found) == 0 {
-		hint := "is the plugin enabled? if the engine's data is elsewhere, use --socket"
-		if !p.superuser {
-			hint = "run this as root"
-		}
-		return nil, fmt.Errorf("no plugin found at %s or %s: %s", own, pattern, hint)
+	found = p.trustedSockets(found)
+	switch {
+	case len(found) > 0:
+		return found, nil
+	case !p.superuser:
+		return nil, fmt.Errorf("%w; repeat the command with sudo", errNeedsRoot)
 	}
-	return found, nil
+	return nil, fmt.Errorf("no plugin found at %s or %s: is the plugin enabled? if the engine's data is elsewhere, use --socket", own, pattern)
 }
+
+// errNeedsRoot means that the user cannot look into the directories with the plugins' sockets.
+var errNeedsRoot = errors.New("only root can query the plugin")
 
 // defaultDataRoot is the engine's default data directory, which has the states of managed plugins.
 const defaultDataRoot = "/var/lib/docker"

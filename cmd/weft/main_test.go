@@ -192,6 +192,7 @@ func TestStatusJSONPrintsWholeEscapedDocument(t *testing.T) {
 
 func TestStatusFindsPlugins(t *testing.T) {
 	p := testProgram(t, nil)
+	p.superuser = true
 	p.root = t.TempDir()
 	root, state := p.hostPath(defaultDataRoot), filepath.Join(t.TempDir(), "state")
 	code, _, errs := runProgram(t, p, "status")

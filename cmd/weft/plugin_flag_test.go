@@ -26,12 +26,18 @@ func programWithPlugins(t *testing.T, plugins ...string) program {
 	mux.HandleFunc("/plugins", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = fmt.Fprintf(w, "[%s]", strings.Join(list, ","))
 	})
+	return programWithEngine(t, mux)
+}
+
+// programWithEngine returns a program whose engine is a handler.
+func programWithEngine(t *testing.T, engine http.Handler) program {
+	t.Helper()
 	root := t.TempDir()
 	listener, err := net.Listen("unix", filepath.Join(root, "s"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: mux}}
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: engine}}
 	server.Start()
 	t.Cleanup(server.Close)
 	p := testProgram(t, map[string]string{"DOCKER_HOST": "unix://" + listener.Addr().String()})
@@ -106,6 +112,22 @@ func TestClusterCommandsPreferOrdinaryPlugin(t *testing.T) {
 			if _, _, errs := runProgram(t, p, "cluster", command); !strings.Contains(errs, socket) || strings.Contains(errs, "several") {
 				t.Errorf("cluster %s does not choose SCOPE=%s: %s", command, scope, errs)
 			}
+		}
+	}
+}
+
+func TestUserIsToldToUseSudo(t *testing.T) {
+	mux := http.NewServeMux()
+	for path, reply := range map[string]string{"/": "{}", "/networks": "[]", "/containers/json": "[]"} {
+		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, reply) })
+	}
+	p := programWithEngine(t, mux)
+	for command, want := range map[string]string{
+		"ps":     "weft: only root sees the ports that weft publishes; type sudo weft ps\n",
+		"status": "weft: only root can query the plugin; repeat the command with sudo\n",
+	} {
+		if code, _, errs := runProgram(t, p, command); code != 1 || errs != want {
+			t.Errorf("%s: exit %d, %q; want %q", command, code, errs, want)
 		}
 	}
 }

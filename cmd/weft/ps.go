@@ -34,6 +34,9 @@ what Docker knows, and the exit code is 1.`,
 			return err
 		}
 		inventory, err := engine.Inventory(c.Context(), socket, *all)
+		if errors.Is(err, engine.ErrNotPermitted) && !p.superuser {
+			return errors.New("only root sees the containers; type sudo weft ps")
+		}
 		if err != nil {
 			return err
 		}
@@ -43,10 +46,13 @@ what Docker knows, and the exit code is 1.`,
 		} else {
 			err = ps.Print(p.out, list)
 		}
-		if err == nil && incomplete != nil {
-			return fmt.Errorf("the list may lack ports that weft publishes: %w", incomplete)
+		switch {
+		case err != nil || incomplete == nil:
+			return err
+		case errors.Is(incomplete, errNeedsRoot):
+			return errors.New("only root sees the ports that weft publishes; type sudo weft ps")
 		}
-		return err
+		return fmt.Errorf("the list may lack ports that weft publishes: %w", incomplete)
 	}
 	return c
 }

@@ -117,6 +117,9 @@ func Path(dockerHost string) (string, error) {
 	return path, nil
 }
 
+// ErrNotPermitted means that the user may not use the engine's socket.
+var ErrNotPermitted = errors.New("query the engine: not permitted; run this as root")
+
 var errNotFound = errors.New("404 Not Found")
 
 // open returns a client of the engine at socket. most limits the size of one list item, in bytes.
@@ -230,7 +233,7 @@ func (e *Engine) read(ctx context.Context, path string, decode func(d *json.Deco
 	resp, err := e.client.Do(req)
 	switch {
 	case errors.Is(err, syscall.EACCES):
-		return errors.New("query the engine: not permitted; run this as root")
+		return ErrNotPermitted
 	case err != nil:
 		return fmt.Errorf("query the engine: %w", errors.Unwrap(err)) // Unwrap drops the URL, whose host is a placeholder.
 	}
