@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -43,7 +44,17 @@ func TestSetAndJoinApplyOrGoBack(t *testing.T) {
 	two.CreatePlugin(t)
 	says(two, "+ docker plugin enable", "set", "UNDERLAY=lan0")
 	says(two, "GRACE=1m", "set", "--dry-run", "GRACE=1m")
-	says(two, "\nGRACE=\n", "set")
+	if list := says(two, "\nGRACE=\n", "set"); !regexp.MustCompile(`^([\w.]+=\S*\n)+$`).MatchString(list) {
+		t.Errorf("a script reads more than KEY=VALUE:\n%s", list)
+	}
+	onTerminal, err := two.AsUser("script", "-qec", harness.Suite.Weft+" set", "/dev/null")
+	if err != nil || !strings.Contains(onTerminal, "default: 10m\r\nGRACE=\r\n") {
+		t.Errorf("a terminal shows no default: %v\n%s", err, onTerminal)
+	}
+	weftSays(t, two, "set METRICS=:9793", "http://127.0.0.1:9793/metrics")
+	if out := says(two, "", "set", "METRICS=:9793"); out != "The plugin already runs with these settings.\n" {
+		t.Errorf("a script reads %q", out)
+	}
 
 	one.WeftNetwork(t, "net1")
 	refuses(one, "exit status 2", "set", "LOG_LEVEL=loud")

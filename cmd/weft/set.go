@@ -5,12 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"net/url"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/page"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/web"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
@@ -22,7 +26,7 @@ func (p program) set() *cobra.Command {
 	c := &cobra.Command{
 		Use: "set [KEY=VALUE...]", Short: "Change the plugin's settings, or list them", Args: cobra.ArbitraryArgs,
 		Long: `Check the values, and restart the plugin with them. KEY= resets a setting. Without arguments, list
-the settings, with secrets hidden.
+the settings, with secrets hidden. A terminal also shows their meanings and defaults.
 
 Running containers keep running, and those whose start fails meanwhile are started afterwards. If
 the plugin does not start, or you press Ctrl-C, the earlier settings return. A disabled plugin is
@@ -55,9 +59,13 @@ enabled. If the command is killed, repeat it.`,
 			change.Verify = p.verifyMetrics
 		}
 		restarted, err := host.Apply(c.Context(), plugin, change)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
+		}
+		if !host.Runner.DryRun {
+			_, _ = fmt.Fprint(p.err, metricsURLs(given["METRICS"], plugin)) // Scripts compare the standard output.
+		}
+		switch {
 		case !restarted:
 			_, err = fmt.Fprintln(p.out, "The plugin already runs with these settings.")
 		case !host.Runner.DryRun:
@@ -116,12 +124,19 @@ func (p program) pluginToSet(ctx context.Context, name string, runner steps.Runn
 	return p.settingsHost(socket, runner), plugin, err
 }
 
+// listSettings prints KEY=VALUE lines. Scripts read them, so only a terminal gets descriptions.
 func (p program) listSettings(plugin *engine.Managed) error {
 	current, _, err := settings.Read(plugin)
 	if err != nil {
 		return err
 	}
-	for _, line := range current.Shown() {
+	lines := current.Shown()
+	if p.onTerminal() {
+		if lines, err = current.Described(plugin); err != nil {
+			return err
+		}
+	}
+	for _, line := range lines {
 		if _, err := fmt.Fprintln(p.out, terminal.Printable(line)); err != nil {
 			return err
 		}
@@ -136,4 +151,27 @@ func (p program) verifyMetrics(ctx context.Context, socket string) error {
 		return errors.New(status.Unserved)
 	}
 	return err
+}
+
+// metricsURLs returns lines that say where a value of METRICS serves the page and the metrics, or "" if it is off.
+func metricsURLs(value string, plugin *engine.Managed) string {
+	addr, err := web.Address(strings.TrimSpace(value))
+	if err != nil {
+		return ""
+	}
+	base := &url.URL{Scheme: "http", Host: addr.String()}
+	var reach string
+	switch {
+	case addr.Addr().IsLoopback():
+		reach = ", for this host only"
+	case addr.Addr().IsUnspecified():
+		base.Host = fmt.Sprintf("localhost:%d", addr.Port())
+		reach = ", also at every address of this host"
+	}
+	text := fmt.Sprintf("Web page and metrics%s:\n  %s\n  %[2]s/metrics\n", reach, base)
+	if !addr.Addr().IsLoopback() {
+		state := filepath.Dir(settings.AdminSocket(plugin))
+		text += "The page asks for the token in " + filepath.Join(state, page.TokenFile) + "\n"
+	}
+	return text
 }

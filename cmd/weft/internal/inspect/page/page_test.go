@@ -182,7 +182,7 @@ func TestTokenFileIsReadInAnyTextEncoding(t *testing.T) {
 	const token = "0123456789abcdef"
 	dir := t.TempDir()
 	for form, data := range inputtest.Files(token + "\n") {
-		if err := os.WriteFile(filepath.Join(dir, tokenFile), data, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, TokenFile), data, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		got, err := Token(dir)
@@ -201,7 +201,7 @@ func TestTokenIsCreatedOnceAndKeptPrivate(t *testing.T) {
 	if again, err := Token(dir); again != first || err != nil {
 		t.Errorf("%q, then %q: %v", first, again, err)
 	}
-	name := filepath.Join(dir, tokenFile)
+	name := filepath.Join(dir, TokenFile)
 	if i, err := os.Stat(name); err != nil || i.Mode().Perm() != 0o600 {
 		t.Errorf("%v %v", i, err)
 	}

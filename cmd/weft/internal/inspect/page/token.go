@@ -12,8 +12,8 @@ import (
 	"github.com/weftnet/weft/internal/input"
 )
 
-// tokenFile is the name of the file in the state directory that holds the page's token.
-const tokenFile = "page-token"
+// TokenFile is the name of the file in the state directory that holds the page's token.
+const TokenFile = "page-token"
 
 // minTokenLength rules out tokens that could be guessed.
 const minTokenLength = 16
@@ -21,7 +21,7 @@ const minTokenLength = 16
 // Token returns the token in the state directory dir. It creates both if they do not exist, readable only by root.
 // To get a new token, delete the file and restart the plugin.
 func Token(dir string) (string, error) {
-	name := filepath.Join(dir, tokenFile)
+	name := filepath.Join(dir, TokenFile)
 	b, err := input.ReadFile(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		b = []byte(rand.Text() + "\n")
