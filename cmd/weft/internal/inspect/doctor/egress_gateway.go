@@ -3,6 +3,7 @@ package doctor
 import (
 	"slices"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/driver/status"
 )
@@ -36,7 +37,9 @@ func checkEgressGateways(f Facts) (list []health.Finding) {
 			for _, out := range c.Endpoints {
 				if behind[in.ID] && !closed[out.Network] {
 					finding := health.WayOutBypassed.Of("container "+c.Name, "it is on network %s besides %s", out.NetworkName, in.NetworkName).About(out.ID)
-					list = append(list, finding.Doing("docker network disconnect %s %s; or create that network with --internal", out.NetworkName, c.Name))
+					finding = finding.Doing("docker network disconnect %s %s; or create that network with --internal", out.NetworkName, c.Name)
+					finding.Do = compose.NetworkAdvice(finding.Do, f.Engine.ComposeVersions()[out.NetworkName])
+					list = append(list, finding)
 				}
 			}
 		}

@@ -25,7 +25,7 @@ func checkLostIPAMOptions(f Facts) (list []health.Finding) {
 			if n.IPAM.Driver == "default" && len(n.IPAM.Options) > 0 {
 				keys := strings.Join(slices.Sorted(maps.Keys(n.IPAM.Options)), ", ")
 				finding := health.IPAMOptionsIgnored.Of("network "+n.Name, "%s", keys)
-				list = append(list, finding.Doing("create the network again with --ipam-driver %s (Compose: under ipam, driver)", driver))
+				list = append(list, finding.Doing("create the network again with --ipam-driver %s", driver))
 			}
 			version := n.Labels.ComposeVersion
 			if n.IPAM.Driver == driver && compose.DropsIPAMOptions(version) && assignsWholeLAN(p, n) {

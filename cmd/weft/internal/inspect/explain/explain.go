@@ -77,10 +77,12 @@ func Explain(f Facts) Answer {
 	case !a.Reachable || f.Fits == 0:
 	case f.Port != 0: // the probe to the port succeeded, so perhaps only pings are lost
 		a.Differs = fmt.Sprintf("pings of more than %d bytes are lost; if connections hang, create the network with -o mtu=%[1]d", f.Fits)
+		a.Differs = f.mtuAdvice(a.Differs)
 	default:
 		a.Reachable, a.Code, a.Culprit = false, LargePacketsLost, fmt.Sprint(f.Fits)
 		a.Why = fmt.Sprintf("packets of more than %d bytes are lost on the path, and the sender gets no ICMP error", f.Fits)
 		a.Do = fmt.Sprintf("create the network with -o mtu=%d, or allow ICMP \"fragmentation needed\" on the path", f.Fits)
+		a.Do = f.mtuAdvice(a.Do)
 		a.Steps = append(a.Steps, Step{Where: f.From.Name, Found: fmt.Sprintf("its interface allows packets of %d bytes; %s", f.Full, a.Why), Stops: true})
 	}
 	f.noteMissingZone(&a)
@@ -132,7 +134,7 @@ func (w *pathCheck) checkRunning() {
 			return
 		case !s.Addr.IsValid() && len(s.Endpoints) > 0:
 			w.block(s.Name, cause{AddressMissing, s.Name, fmt.Sprintf("%s has no address of the same IP version as %s", s.Name, w.To.Addr),
-				"create network " + networkNames(s) + " with --ipv6, or use an IPv4 address"})
+				w.networkAdvice(s.Endpoints[0].NetworkName, "create network "+networkNames(s)+" with --ipv6, or use an IPv4 address")})
 			return
 		case !s.Addr.IsValid():
 			w.block(s.Name, cause{AddressMissing, s.Name, s.Name + " is on no network", "docker network connect NETWORK " + s.Name})
@@ -187,7 +189,7 @@ func (w *pathCheck) checkLANToBridge() {
 	to, _ := w.To.endpoint()
 	do := fmt.Sprintf("docker network connect %s %s; or publish the port with -p, and use an address of this host", to.NetworkName, w.From.Name)
 	if n, known := w.network(from.Network); known && n.Options["host_access"] != "true" {
-		do += ", with -o host_access=true on network " + from.NetworkName
+		do += w.networkAdvice(from.NetworkName, ", with -o host_access=true on network "+from.NetworkName)
 	}
 	w.block(w.From.Name, cause{NetworksApart, to.NetworkName,
 		fmt.Sprintf("%s is on the LAN, which reaches the containers of network %s only at published ports", w.From.Name, to.NetworkName), do})

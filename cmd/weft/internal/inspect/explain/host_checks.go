@@ -120,7 +120,7 @@ func (w *pathCheck) checkIsolation() {
 		e, _ := s.endpoint()
 		w.block("host", cause{NoHostAccess, e.NetworkName,
 			fmt.Sprintf("Linux passes no traffic between %s and the containers' interfaces on it, and network %s has no host access", parent, e.NetworkName),
-			"create the network with -o host_access=true"})
+			w.networkAdvice(e.NetworkName, "create the network with -o host_access=true")})
 	}
 }
 

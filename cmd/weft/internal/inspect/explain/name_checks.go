@@ -98,7 +98,7 @@ func checkRemoteName(ctx context.Context, src Sources, q Question, a Answer) Ans
 	if servers := l.weftServers(); len(servers) > 0 {
 		do = fmt.Sprintf("run %s with --dns %s", l.sender.Name, servers[0])
 	} else if slices.ContainsFunc(l.networks, func(n status.Network) bool { return n.Mode == record.ModeOverlay }) {
-		do += "; or create the network with -o dns=true, and set --dns to its gateway"
+		do += "; or create the network with -o dns=true, and set --dns to its gateway (Compose: `driver_opts: {dns: \"true\"}`, and dns)"
 	}
 	return a.stoppedBy(cause{NameUnknown, l.name, why, do})
 }

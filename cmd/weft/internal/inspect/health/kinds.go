@@ -235,7 +235,7 @@ var kinds = map[Code]Kind{
 	WayOutBypassed: {
 		Severity: Warning, Title: "a container can bypass its egress gateway",
 		Follows: "it may reach the LAN and the internet past the tunnel, and Docker may resolve its names from the host",
-		Do:      "disconnect it from the other network, or create that with --internal",
+		Do:      "disconnect it from the other network, or create that network with --internal",
 	},
 	PoolFull: {
 		Severity: Warning, Title: "a pool is nearly full",
@@ -386,7 +386,7 @@ var kinds = map[Code]Kind{
 	AccidentalAnycast: {
 		Severity: Warning, Title: "other hosts of a routed network may assign the same addresses",
 		Follows: "routers then spread the connections to one address over unrelated containers",
-		Do:      "create the network again with another --ip-range on each host, or with --ipam-opt space=NAME or server=URL",
+		Do:      "create the network again with another --ip-range on each host, or with --ipam-opt space=NAME or --ipam-opt server=URL",
 	},
 	ForwardingOff: {
 		Severity: Error, Title: "IP forwarding is off", Cuts: true, From: []Code{PluginDown},

@@ -1,0 +1,76 @@
+package compose
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// changesNetwork matches a clause of advice whose flags are for the network in question. Other flags are for another
+// network, or are part of a command to type.
+var changesNetwork = regexp.MustCompile(`create (the |that )?network |use -o |, with -o `)
+
+// yamlOfFlags maps the flags of docker network create to the keys of a network in a Compose file. Flow style keeps the
+// advice in one line.
+var yamlOfFlags = []struct {
+	flag *regexp.Regexp
+	yaml string
+}{
+	{regexp.MustCompile(` -d ([^\s,]+)`), `driver: $1`},
+	{regexp.MustCompile(` -o ([\w.]+)='([^']*)'`), `driver_opts: {$1: "$2"}`},
+	{regexp.MustCompile(` -o ([\w.]+)=([^\s,]+)`), `driver_opts: {$1: "$2"}`},
+	{regexp.MustCompile(` -o ([\w.]+)=`), `driver_opts: {$1: VALUE}`},
+	{regexp.MustCompile(` --ipam-driver (\S+) --ipam-opt ([\w.]+)=([^\s,]+)`), `ipam: {driver: "$1", options: {$2: "$3"}}`},
+	{regexp.MustCompile(` --ipam-driver ([^\s,]+)`), `ipam: {driver: "$1"}`},
+	{regexp.MustCompile(` --ipam-opt ([\w.]+)=([^\s,]+)`), `ipam: {options: {$1: "$2"}}`},
+	{regexp.MustCompile(` --subnet and --gateway`), `ipam: {config: [{subnet: SUBNET, gateway: ADDRESS}]}`},
+	{regexp.MustCompile(` --subnet (\S+/\d+)`), `ipam: {config: [{subnet: "$1"}]}`},
+	{regexp.MustCompile(` --subnet`), `ipam: {config: [{subnet: SUBNET}]}`},
+	{regexp.MustCompile(` --ip-range`), `ipam: {config: [{subnet: SUBNET, ip_range: RANGE}]}`},
+	{regexp.MustCompile(` --internal`), `internal: true`},
+	{regexp.MustCompile(` --ipv6`), `enable_ipv6: true`},
+	{regexp.MustCompile(` --mac-address`), `mac_address: ADDRESS`},
+}
+
+// NetworkAdvice returns advice about a network with YAML in place of flags, and says how to apply it. version is that
+// of the Compose that created the network. If it is empty, the advice stays as it is.
+//
+// Advice is written once, with flags, because some comes from the plugin, which does not see a network's labels.
+func NetworkAdvice(advice, version string) string {
+	if version == "" {
+		return advice
+	}
+	clauses := strings.Split(advice, "; ")
+	for i, clause := range clauses {
+		if changesNetwork.MatchString(clause) {
+			clauses[i] = replaceFlags(clause)
+		}
+	}
+	text := strings.Join(clauses, "; ")
+	if text == advice {
+		return advice
+	}
+	if strings.Contains(advice, "--ipam-opt") && DropsIPAMOptions(version) {
+		text += fmt.Sprintf("; Compose %s drops `options`, so those need weft network create and `external: true`", version)
+	}
+	return text + "; edit the network in its Compose file, then run " + recreateCommand(version)
+}
+
+func replaceFlags(clause string) string {
+	for _, f := range yamlOfFlags {
+		clause = f.flag.ReplaceAllString(clause, " `"+f.yaml+"`")
+	}
+	return clause
+}
+
+// recreateCommand returns the command that applies a change of a network. It avoids down, which detaches anonymous
+// volumes, if Compose is known to replace a changed network by itself.
+func recreateCommand(version string) string {
+	switch {
+	case atLeast(version, 2, 40, 0):
+		return "docker compose up -d --force-recreate"
+	case atLeast(version, 2, 0, 0):
+		return "docker compose down && docker compose up -d"
+	}
+	return "docker-compose down && docker-compose up -d"
+}
