@@ -29,6 +29,12 @@ func TestDocsYAMLBlocksComeFromTestedExamples(t *testing.T) {
 			t.Errorf("README.md does not lead to %s", name)
 		}
 	}
+	if strings.Contains(examples, " options:") {
+		t.Error("an example has `ipam: options`, which Compose 2 drops; name a weft network create, and use external: true")
+	}
+	for _, name := range []string{"dhcp.yaml", "reservations.yaml"} {
+		examples += "\n" + plain(read(t, "../e2e/testdata/ipam-options/"+name))
+	}
 	block := regexp.MustCompile("(?ms)^```ya?ml\n(.*?)^```")
 	blocks := 0
 	for page, text := range pages(t) {

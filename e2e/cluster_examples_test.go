@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -27,7 +28,7 @@ func TestClusterExamplesWorkOnTwoHosts(t *testing.T) {
 	all.Join(t)
 	tests := map[string]func(t *testing.T, all harness.Members, file string){
 		"encrypted.yaml": encryptedExample, "names.yaml": namesExample,
-		"peers.yaml": peersExample, "space.yaml": peersExample, "stack.yaml": stackExample,
+		"peers.yaml": peersExample, "ranges.yaml": peersExample, "space.yaml": peersExample, "stack.yaml": stackExample,
 	}
 	for _, f := range files {
 		run, ok := tests[filepath.Base(f)]
@@ -46,19 +47,35 @@ func namesExample(t *testing.T, all harness.Members, file string) {
 		e.Must(t, "plugin", "disable", "-f", e.Plugin)
 		e.Must(t, "plugin", "set", e.Plugin, "engine.source="+e.Socket())
 		e.Must(t, "plugin", "enable", e.Plugin)
-		if err := e.Compose(file, "shop", "up", "-d"); err != nil {
-			t.Fatal(err)
-		}
+		e.WaitPlugin(t)
 	}
+	stop := startOnAll(t, all, file)
 	for i, e := range all {
 		web := e.Must(t, "ps", "-q", "--filter", "label=com.docker.compose.service=web")
 		e.Finds(t, web, "web."+all[1-i].Name)
 	}
-	for _, e := range all {
-		if err := e.Compose(file, "shop", "down"); err != nil {
-			t.Error(err)
+	stop()
+}
+
+// startOnAll starts an example on each host in turn. stop removes it, and checks that nothing is left.
+func startOnAll(t *testing.T, all harness.Members, file string) (stop func()) {
+	t.Helper()
+	var stops []func()
+	for i, e := range all {
+		env := filepath.Join(e.Dir, "example.env")
+		if err := os.WriteFile(env, fmt.Appendf(nil, "HOST_NUMBER=%d\n", i+1), 0o600); err != nil {
+			t.Fatal(err)
 		}
-		e.CheckClean(t)
+		stops = append(stops, startExample(t, e, file, "--env-file", env))
+	}
+	return func() {
+		t.Helper()
+		for _, stop := range stops {
+			stop()
+		}
+		for _, e := range all {
+			e.CheckClean(t)
+		}
 	}
 }
 
@@ -83,29 +100,25 @@ func encryptedExample(t *testing.T, all harness.Members, file string) {
 // peersExample runs the same Compose file on both hosts and checks connectivity, address ranges and published ports.
 func peersExample(t *testing.T, all harness.Members, file string) {
 	t.Helper()
-	for _, e := range all {
-		if err := e.Compose(file, "shop", "up", "-d"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	tasksTalk(t, all, "label=com.docker.compose.service=web", "shop_blue")
-	// The example's number is part of its subnet and of its published port.
-	number := map[string]int{"peers.yaml": 1, "space.yaml": 2, "encrypted.yaml": 3}[filepath.Base(file)]
-	ranges := !strings.HasSuffix(file, "space.yaml")
+	want := map[string]struct {
+		network, port string
+		prefixes      [2]string // how the addresses on each host begin
+	}{
+		"peers.yaml":     {network: "blue", port: "8101"},
+		"space.yaml":     {"pool", "8102", [2]string{"10.52.", "10.52."}},
+		"encrypted.yaml": {network: "secure", port: "8103"},
+		"ranges.yaml":    {"example_blue", "8105", [2]string{"10.51.1.", "10.51.2."}},
+	}[filepath.Base(file)]
+	stop := startOnAll(t, all, file)
+	tasksTalk(t, all, "label=com.docker.compose.service=web", want.network)
 	for i, e := range all {
-		web := e.Must(t, "ps", "-q", "--filter", "label=com.docker.compose.service=web")
-		a := e.Addresses(t, web, "shop_blue")[0]
-		if ranges && !strings.HasPrefix(a, fmt.Sprintf("10.%d.%d.", 50+number, i+1)) {
-			t.Errorf("the container on %s has %s, an address of another host's range", e.Name, a)
+		web := composed(t, e, "web")
+		if a := e.Addresses(t, web, want.network)[0]; !strings.HasPrefix(a, want.prefixes[i]) {
+			t.Errorf("the container on %s has %s, want an address that begins with %s", e.Name, a, want.prefixes[i])
 		}
-		e.Sees(t, e.LAN.Client, fmt.Sprintf("%s:%d", e.VTEP(), 8100+number), e.Must(t, "inspect", "-f", "{{.Config.Hostname}}", web))
-		if err := e.Compose(file, "shop", "down"); err != nil {
-			t.Error(err)
-		}
+		e.Sees(t, e.LAN.Client, fmt.Sprintf("%s:%s", e.VTEP(), want.port), e.Must(t, "inspect", "-f", "{{.Config.Hostname}}", web))
 	}
-	for _, e := range all {
-		e.CheckClean(t)
-	}
+	stop()
 }
 
 // stackExample deploys the file on a swarm whose nodes have a second instance of the plugin beside

@@ -50,7 +50,10 @@ func exampleTable() map[string]example {
 			}, Want: "lab0"},
 		}},
 		"dhcp.yaml": {
-			before: func(w *parity.World) { w.Engine.LAN.DHCPHost(w) },
+			before: func(w *parity.World) {
+				w.Engine.LAN.DHCPHost(w)
+				useRouter(w, w.Engine, harness.Client4)
+			},
 			probes: []parity.Probe{
 				{Name: "from the LAN", Run: parity.Dial("client", "tcp", "web:80", "-wait", harness.Patience()), Want: "web sees client"},
 				{Name: "to the LAN", Run: parity.Dial("web", "tcp", "client:7000"), Want: "client sees web"},
@@ -173,6 +176,7 @@ func homeLAN(w *parity.World) {
 func TestComposeExamplesWork(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)
+	resolveAddressServer(t, e)
 	e.InstallPlugin(t)
 	e.LAN.Client.Serve(t, "tcp:7000")
 	for name, cmd := range substituteImages {
@@ -206,6 +210,10 @@ func TestComposeExamplesWork(t *testing.T) {
 		}
 		t.Run(filepath.Base(f), func(t *testing.T) { runExample(t, e, f, x) })
 	}
+	for _, name := range []string{"dhcp.yaml", "reservations.yaml"} {
+		t.Run("inline "+name, func(t *testing.T) { runExample(t, e, "testdata/ipam-options/"+name, table[name]) })
+	}
+	t.Run("advice", func(t *testing.T) { checkComposeAdvice(t, e) })
 }
 
 func runExample(t *testing.T, e *harness.Engine, file string, x example) {
@@ -214,13 +222,9 @@ func runExample(t *testing.T, e *harness.Engine, file string, x example) {
 	if x.before != nil {
 		x.before(w)
 	}
-	if err := e.Compose(file, "example", "up", "-d"); err != nil {
-		t.Fatal(err)
-	}
+	stop := startExample(t, e, file)
 	defer func() {
-		if err := e.Compose(file, "example", "down"); err != nil {
-			t.Error(err)
-		}
+		stop()
 		e.CheckClean(t)
 	}()
 	readComposeContainers(w)

@@ -24,6 +24,10 @@ func TestExamplesKeepAddressesWhenRecreated(t *testing.T) {
 	}
 	s := e.LAN.DHCPHost(t)
 	projects := []string{"dhcp", "reservations"}
+	e.Net(t, "ip", "route", "add", "default", "via", harness.Client4)
+	for _, p := range projects {
+		createExampleNetworks(t, e, filepath.Join("../examples", p+".yaml"))
+	}
 	compose := func(args ...string) {
 		t.Helper()
 		for _, p := range projects {
@@ -34,7 +38,7 @@ func TestExamplesKeepAddressesWhenRecreated(t *testing.T) {
 	}
 	recreate := func() {
 		t.Helper()
-		if harness.Suite.Version.Major < 26 {
+		if harness.Suite.Version.Major < 26 || harness.Suite.Version.Major >= 29 {
 			compose("up", "-d", "--force-recreate")
 			return
 		}
@@ -43,7 +47,7 @@ func TestExamplesKeepAddressesWhenRecreated(t *testing.T) {
 		compose("up", "-d")
 	}
 	compose("up", "-d")
-	web, db := e.PlaceOf(t, "dhcp-web", "dhcp_lan"), e.PlaceOf(t, "lab-db", "reservations_lab")
+	web, db := e.PlaceOf(t, "dhcp-web", "lan"), e.PlaceOf(t, "lab-db", "lab")
 	if mac := s.Leases(t)[web.IPAddress]; mac != web.MacAddress {
 		t.Errorf("web has %+v, the server knows %q", web, mac)
 	}
@@ -52,10 +56,10 @@ func TestExamplesKeepAddressesWhenRecreated(t *testing.T) {
 	}
 	again := func(what string) {
 		t.Helper()
-		if now := e.PlaceOf(t, "dhcp-web", "dhcp_lan"); now != web {
+		if now := e.PlaceOf(t, "dhcp-web", "lan"); now != web {
 			t.Errorf("%s: web has %+v, before %+v", what, now, web)
 		}
-		if now := e.PlaceOf(t, "lab-db", "reservations_lab"); now != db {
+		if now := e.PlaceOf(t, "lab-db", "lab"); now != db {
 			t.Errorf("%s: db has %+v, before %+v", what, now, db)
 		}
 		s.Has(t, web.IPAddress)
@@ -84,6 +88,7 @@ func TestExamplesKeepAddressesWhenRecreated(t *testing.T) {
 	compose("up", "-d")
 	again("host rebooted")
 	compose("down")
+	e.RemoveAll(t)
 	s.Has(t)
 	e.CheckClean(t)
 }

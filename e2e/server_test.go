@@ -22,13 +22,27 @@ import (
 func serverExample() example {
 	return example{
 		before: func(w *parity.World) {
-			w.Engine.LAN.AddressServer(w).Admit(w, w.Engine, harness.IPAM4)
+			w.Engine.LAN.AddressServer(w).Admit(w, w.Engine, harness.IPAMName)
+			w.Engine.Net(w, "ip", "addr", "add", "192.168.7.250/24", "dev", "lan0")
+			useRouter(w, w.Engine, harness.LabRouter4)
 			w.Learn("router", harness.LabRouter4)
 		},
 		probes: []parity.Probe{
 			{Name: "from the LAN", Run: parity.Dial("client", "tcp", "web:80", "-wait", harness.Patience()), Want: "web sees router"},
 			{Name: "interface", Run: parity.Fact("web", interfaceFacts), Want: "eth0 mtu 1400 up"},
 		},
+	}
+}
+
+// resolveAddressServer puts the address server's name into the host's /etc/hosts, for plugins that start afterwards.
+func resolveAddressServer(t *testing.T, e *harness.Engine) {
+	t.Helper()
+	file := filepath.Join(e.Dir, "hosts")
+	if err := os.WriteFile(file, []byte("127.0.0.1 localhost\n"+harness.IPAM4+" "+harness.IPAMName+"\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := harness.Output(e.Inside("mount", "--bind", file, "/etc/hosts")); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -45,12 +59,9 @@ func TestHostsShareNetworkFromAddressServer(t *testing.T) {
 	t.Parallel()
 	l := harness.NewLAN(t)
 	s := &serverSite{AddressServer: l.AddressServer(t)}
-	s.Write(t, "hosts", "127.0.0.1 localhost\n"+harness.IPAM4+" "+harness.IPAMName+"\n")
 	host := func(name, addr string) *harness.Engine {
 		e := l.Host(t, name, []string{addr + "/24"}, nil, func(*harness.Engine) {})
-		if _, err := harness.Output(e.Inside("mount", "--bind", filepath.Join(s.Dir, "hosts"), "/etc/hosts")); err != nil {
-			t.Fatal(err)
-		}
+		resolveAddressServer(t, e)
 		e.InstallPlugin(t)
 		s.create = strings.Fields(s.Admit(t, e, harness.IPAMName))
 		return e

@@ -1,6 +1,7 @@
 # Containers with addresses from the LAN's router, which needs no special
-# settings. `weft ps` shows the addresses.
+# settings. `weft ps` shows the addresses. As root:
 #
+#   weft network create lan --lan
 #   docker compose -p dhcp -f examples/dhcp.yaml up -d
 services:
   web:
@@ -13,12 +14,4 @@ services:
 
 networks:
   lan:
-    driver: weft:latest
-    driver_opts:
-      mode: macvlan
-      parent: ${PARENT:-eth0}
-      host_access: "true"
-    ipam:
-      driver: weft:latest
-      options: # Compose 2.0 to 5.5.0 drops these: docs/older-engines.md
-        dhcp: ${PARENT:-eth0} # the interface that leads to the router
+    external: true

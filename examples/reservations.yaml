@@ -1,5 +1,8 @@
 # reserve.NAME reserves an address and a MAC address for a container's name.
+# As root:
 #
+#   weft network create lab --subnet 10.41.0.0/24 \
+#       --ipam-opt reserve.lab-db=10.41.0.20,02:00:0a:29:00:14
 #   docker compose -p reservations -f examples/reservations.yaml up -d
 services:
   db:
@@ -16,10 +19,4 @@ services:
 
 networks:
   lab:
-    driver: weft:latest
-    ipam:
-      driver: weft:latest
-      options: # Compose 2.0 to 5.5.0 drops these: docs/older-engines.md
-        reserve.lab-db: 10.41.0.20,02:00:0a:29:00:14
-      config:
-        - subnet: 10.41.0.0/24
+    external: true

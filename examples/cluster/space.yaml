@@ -1,26 +1,18 @@
-# One network over several hosts that find each other by PEERS, and share one
-# pool of addresses. Use the same file on every host.
+# One network over several hosts, with values of your own. Hosts with the same
+# VNI share one network, and with the same space one pool of addresses.
+# Join the hosts (docs/clusters.md), and run this as root on each:
 #
+#   weft network create pool --overlay -o vni=4252 \
+#       --subnet 10.52.0.0/16 --ipam-opt space=pool
 #   docker compose -p space -f examples/cluster/space.yaml up -d
 services:
   web:
     image: nginx:alpine
     restart: unless-stopped
-    networks: [blue]
+    networks: [pool]
     ports:
       - "8102:80" # at this host's address
 
 networks:
-  blue:
-    driver: weft:latest
-    driver_opts:
-      mode: overlay
-      vni: "4252" # hosts with the same VNI share one network
-    ipam:
-      driver: weft:latest
-      config:
-        - subnet: 10.52.0.0/16
-          aux_addresses:
-            old: 10.52.0.5 # no container on any host gets it
-      options: # Compose 2.0 to 5.5.0 drops these: docs/older-engines.md
-        space: pool # hosts with the same space never assign one address twice
+  pool:
+    external: true

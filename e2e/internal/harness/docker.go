@@ -178,14 +178,16 @@ func (e *Engine) RemoveNetworks(tb testing.TB, names []string) error {
 	return err
 }
 
-// Compose runs Compose against this engine. It uses Debian 12's Compose, or a newer one for files that require it.
+// Compose runs Compose against this engine. That is Compose 2.40 from Docker 29 on, and for files that require it.
+// Debian 12's Compose 1 serves the older engines, and stands in for 5.5.1, since both pass `ipam: options` on.
 func (e *Engine) Compose(file, project string, args ...string) error {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
 	program := []string{"docker-compose"}
-	if strings.Contains(string(text), "Compose 2.27.1") {
+	needs := func(version string) bool { return strings.Contains(string(text), "Compose "+version) }
+	if needs("2.27.1") || Suite.Version.Major >= 29 && !needs("5.5.1") {
 		dir, client, err := Tree("29")
 		if err != nil {
 			return err
@@ -194,7 +196,7 @@ func (e *Engine) Compose(file, project string, args ...string) error {
 	}
 	c := exec.Command(program[0], slices.Concat(program[1:], []string{"-f", file, "-p", project}, args)...)
 	c.Env = append(HostEnv(), "DOCKER_HOST=unix://"+e.Socket(), "DOCKER_CONFIG="+e.Dir, "COMPOSE_HTTP_TIMEOUT=120",
-		"PARENT=lan0", "IPAM_SERVER=https://"+IPAM4+":8443", "WG_CONF="+filepath.Join(e.Dir, "wg0.conf"))
+		"DOCKER_BUILDKIT=0", "PARENT=lan0", "WG_CONF="+filepath.Join(e.Dir, "wg0.conf"))
 	_, err = Output(c)
 	return err
 }
