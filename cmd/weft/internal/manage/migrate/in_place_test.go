@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 )
 
@@ -50,6 +51,10 @@ func TestInPlaceEditsTheFilesThatDefineTheNetworks(t *testing.T) {
 		if got, _ := readFile(name); !strings.Contains(got, want) {
 			t.Errorf("%s lacks %q:\n%s", name, want, got)
 		}
+	}
+	project, _ := FindProject(engine.ComposeProject{Name: "shop", Dir: ".", Files: []string{"compose.yaml"}})
+	if !project.MovedTo("weft") || project.MovedTo("other") {
+		t.Error("weft uninstall would misjudge the project")
 	}
 	if err := editInPlace(t, true); err != nil {
 		t.Fatal(err)
