@@ -200,7 +200,9 @@ func (p *Plan) chooseNetworks(present map[string]engineNetwork) (err error) {
 		actual, found := present[name]
 		used := slices.ContainsFunc(p.containers, func(c container) bool { return c.attachedTo(name) })
 		switch {
+		case p.options.Undo && n.external():
 		case p.options.Undo && !n.movable():
+			p.notef("The network %s keeps its driver, %s, which your own lines name.", name, want)
 		case n.external():
 			p.notef("The network %s stays as it is: it is external to this project.", name)
 		case !p.options.Undo && want != p.options.Driver && n.movable():
