@@ -12,8 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -59,7 +60,6 @@ an override already, weft writes compose.weft.yaml, and adds a line with COMPOSE
 			p.printNote("--egress has no effect with --undo.")
 		}
 		o.Sudo = p.sudo()
-		o.HasUFW = hostinfo.UFWEnabled(p.root)
 		if o.Wait <= 0 {
 			return usageErrorf("--wait %v: too short; write a time such as 5m", o.Wait)
 		}
@@ -78,6 +78,12 @@ an override already, weft writes compose.weft.yaml, and adds a line with COMPOSE
 				return err
 			}
 		}
+		socket, err := p.dockerSocket()
+		if err != nil {
+			return err
+		}
+		o.Engine, o.EngineErr = engine.ReadConfig(c.Context(), socket)
+		o.Endpoints = p.allEndpoints
 		plan, err := migrate.NewPlan(c.Context(), o)
 		if layout, ok := errors.AsType[migrate.LayoutError](err); ok {
 			p.printMigration(layout.ByHand)
@@ -88,6 +94,11 @@ an override already, weft writes compose.weft.yaml, and adds a line with COMPOSE
 		defer plan.Close()
 		p.printMigration(plan.Describe())
 		runner := newRunner()
+		if plan.Opens() && !runner.DryRun {
+			if err := p.confirmOpening(c.Context(), *yes); err != nil {
+				return err
+			}
+		}
 		if (plan.Recreates() || plan.Edits()) && !*yes && !runner.DryRun {
 			if err := p.confirmMigration(c.Context(), plan); err != nil {
 				return err
@@ -119,6 +130,19 @@ func (p program) recordMigration(ctx context.Context, plan *migrate.Plan, driver
 	if dir, err := p.pluginStateDir(ctx, driver); err == nil {
 		_ = plan.Record(dir)
 	}
+}
+
+// allEndpoints returns the endpoints of all plugins of the host.
+func (p program) allEndpoints(ctx context.Context) ([]status.Endpoint, error) {
+	return p.fetchEndpoints(ctx, func() ([]string, error) { return p.findSockets(ctx, "") })
+}
+
+// confirmOpening returns nil if the user agrees at a terminal. --yes does not stand for that answer.
+func (p program) confirmOpening(ctx context.Context, yes bool) error {
+	if !yes && isTerminal(p.in) && p.confirm(ctx, "Open what is listed above?") {
+		return nil
+	}
+	return errors.New(`the move would open what is closed now, so nothing was changed; see to the lines with "Opens:", or agree at a terminal, without --yes`)
 }
 
 // printMigration ignores errors, because a lost terminal does not undo a migration.

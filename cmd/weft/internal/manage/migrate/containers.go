@@ -34,15 +34,19 @@ type container struct {
 		Labels      map[string]string
 	}
 	HostConfig struct {
-		NetworkMode  string
-		PortBindings map[string][]struct{ HostIP, HostPort string }
+		ExtraHosts, DNS []string
+		NetworkMode     string
+		PortBindings    map[string][]struct{ HostIP, HostPort string }
 	}
 	Mounts          []mount
 	NetworkSettings struct {
 		Networks map[string]struct {
-			Aliases []string
-			Gateway string
+			Aliases                      []string
+			Gateway, IPv6Gateway         string
+			EndpointID                   string
+			IPAddress, GlobalIPv6Address string
 		}
+		Ports map[string][]struct{ HostIP, HostPort string }
 	}
 }
 
@@ -56,13 +60,6 @@ type image struct {
 		Env     []string
 		Volumes map[string]any
 	}
-}
-
-// engineNetwork is the output of docker network inspect.
-type engineNetwork struct {
-	ID, Name, Driver string
-	Internal         bool
-	Labels           map[string]string
 }
 
 func (c container) name() string            { return strings.TrimPrefix(c.Name, "/") }
@@ -106,17 +103,4 @@ func listContainers(ctx context.Context, docker steps.Program) ([]container, err
 	list, err := inspect[container](ctx, docker, "container", strings.Fields(string(ids))...)
 	slices.SortFunc(list, func(a, b container) int { return strings.Compare(a.Name, b.Name) })
 	return list, err
-}
-
-func listNetworks(ctx context.Context, docker steps.Program) (map[string]engineNetwork, error) {
-	ids, err := docker.Output(ctx, "network", "ls", "-q")
-	if err != nil {
-		return nil, err
-	}
-	list, err := inspect[engineNetwork](ctx, docker, "network", strings.Fields(string(ids))...)
-	byName := map[string]engineNetwork{}
-	for _, n := range list {
-		byName[n.Name] = n
-	}
-	return byName, err
 }

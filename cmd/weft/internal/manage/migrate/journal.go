@@ -23,6 +23,7 @@ type journal struct {
 
 	Unhealthy []string `json:"unhealthy,omitempty"` // the replicas that failed their health checks
 	Unset     []string `json:"unset,omitempty"`     // the variables that had no value
+	Baseline  baseline `json:"baseline,omitzero"`
 }
 
 func (p *Plan) journalPath() string {
@@ -126,6 +127,7 @@ func (p *Plan) writeJournal(probes []probe) error {
 			j.Unhealthy = append(j.Unhealthy, c.replica())
 		}
 	}
+	j.Baseline = p.baseline
 	j.Unset = p.config.unset
 	data, err := json.Marshal(j)
 	if err != nil {

@@ -1,12 +1,11 @@
 package migrate
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
 	"net/netip"
-	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -34,39 +33,71 @@ func edited(text string) bool {
 	return text != withHeader(body)
 }
 
-// overrideFor returns the networks of the override. Compose 1 replaces a network's definition instead of merging it,
-// so it needs them whole.
-func overrideFor(c config, driver string, engineEgress, whole bool) (map[string]network, error) {
-	networks := map[string]network{}
-	for _, key := range sortedKeys(c.Networks) {
-		old := c.Networks[key]
+// baseOverride returns the driver for each network that moves, and the options that it has from elsewhere than the
+// files, such as Docker's default-network-opts.
+func (p *Plan) baseOverride() map[string]network {
+	before := p.networksBefore()
+	override := map[string]network{}
+	for key, old := range p.config.Networks {
 		if !old.movable() {
 			continue
 		}
-		added := map[string]string{}
+		live := before[p.config.networkName(key)]
+		if live.Driver != old.driver() {
+			live = p.predictNetwork(key, network{})
+		}
+		n := network{Driver: p.options.Driver, Options: map[string]string{}}
+		for option, value := range live.Options {
+			if _, written := old.Options[option]; !written && live.hasEffect(option) {
+				n.Options[option] = value
+			}
+		}
 		if old.driver() == "macvlan" {
-			added["mode"] = "macvlan"
-		} else if engineEgress && !old.Internal {
-			added["egress"] = "engine"
+			n.Options["mode"] = "macvlan"
 		}
-		merged := map[string]string{}
-		maps.Copy(merged, old.Options)
-		maps.Copy(merged, added)
-		if err := checkOptions(merged, old.Internal); err != nil {
-			return nil, fmt.Errorf("network %s, driver_opts: %w", key, err)
-		}
-		n := network{Options: added}
-		if whole {
-			n = old
-			n.Options = merged
-		}
-		n.Driver = driver
 		if old.IPAM.Driver == "" || old.IPAM.Driver == "default" {
-			n.IPAM.Driver = driver
+			n.IPAM.Driver = p.options.Driver
 		}
-		networks[key] = n
+		override[key] = n
 	}
-	return networks, nil
+	return override
+}
+
+// hasEffect reports whether an option changes a network of Docker's drivers, which accept any option.
+func (n engineNetwork) hasEffect(option string) bool {
+	value := n.Options[option]
+	switch {
+	case value == optionDefaults[option] && option != optionMTU: // weft has another default MTU.
+		return false
+	case n.Driver == "macvlan":
+		return slices.Contains([]string{"parent", "macvlan_mode", optionIPv4, optionIPv6}, option)
+	}
+	others := []string{optionIPv6, optionMTU, optionIfacePrefix, record.OptionBridgeName, optionPrefix + "advertise_addr_ms", optionPrefix + "advertise_addr_nmsgs"}
+	return strings.HasPrefix(option, optionPrefix) && slices.Contains(slices.Concat(comparedOptions, others), option)
+}
+
+// completeOverride checks each network's options. Compose 1 replaces a network's definition instead of merging it,
+// so it gets them whole.
+func (p *Plan) completeOverride(override map[string]network) error {
+	for _, key := range sortedKeys(override) {
+		whole, added := p.config.Networks[key], override[key]
+		merged := map[string]string{}
+		maps.Copy(merged, whole.Options)
+		maps.Copy(merged, added.Options)
+		if err := checkOptions(merged, whole.Internal); err != nil {
+			return fmt.Errorf("network %s, driver_opts: %w", key, err)
+		}
+		if !p.compose.v1 {
+			continue
+		}
+		whole.Driver, whole.Options = added.Driver, merged
+		whole.IPAM.Driver = cmp.Or(added.IPAM.Driver, whole.IPAM.Driver)
+		if added.IPAM.Config != nil {
+			whole.IPAM.Config = added.IPAM.Config
+		}
+		override[key] = whole
+	}
+	return nil
 }
 
 func checkOptions(options map[string]string, internal bool) error {
@@ -84,11 +115,15 @@ func checkOptions(options map[string]string, internal bool) error {
 }
 
 // keepGateways writes down the IPv4 gateways that Docker has assumed for macvlan networks. weft would take
-// the host's router instead, and the host often has none in a VLAN.
+// the host's router instead, and the host often has none in a VLAN. A network without a gateway stays without one.
 func (p *Plan) keepGateways(override map[string]network) error {
 	for _, key := range sortedKeys(override) {
 		old, name := p.config.Networks[key], p.config.networkName(key)
 		if old.driver() != "macvlan" || old.Internal {
+			continue
+		}
+		if p.runsWithoutGateway(name) {
+			override[key].Options["egress"] = "none"
 			continue
 		}
 		for _, pool := range old.IPAM.Config {
@@ -113,6 +148,14 @@ func (p *Plan) keepGateways(override map[string]network) error {
 	return nil
 }
 
+// runsWithoutGateway reports whether a container runs on a network that gives it no gateway.
+func (p *Plan) runsWithoutGateway(network string) bool {
+	return slices.ContainsFunc(p.containers, func(c container) bool {
+		e := c.NetworkSettings.Networks[network]
+		return e.EndpointID != "" && e.Gateway == "" && e.IPv6Gateway == ""
+	})
+}
+
 // gatewayIn returns the IPv4 gateway that the project's containers have in a subnet of a network, or "".
 func (p *Plan) gatewayIn(network string, subnet netip.Prefix) string {
 	for _, c := range p.containers {
@@ -127,27 +170,4 @@ func (p *Plan) gatewayIn(network string, subnet netip.Prefix) string {
 func overrideText(networks map[string]network) (string, error) {
 	body, err := yaml.Marshal(map[string]any{"networks": networks})
 	return withHeader(string(body)), err
-}
-
-// proxyImage matches the images of reverse proxies that ask Docker for the ports of containers.
-var proxyImage = regexp.MustCompile(`^(traefik|nginx-proxy|docker-gen)($|[:@])`)
-
-// portReader returns why the project needs Docker to know its ports, or "". The proxy may be in another project.
-func portReader(c config) string {
-	for _, name := range sortedKeys(c.Services) {
-		if proxyImage.MatchString(path.Base(c.Services[name].Image)) {
-			return "The service " + name + " reads ports from Docker"
-		}
-	}
-	forTraefik := func(label string) bool { return strings.HasPrefix(label, "traefik.") }
-	for _, name := range sortedKeys(c.Services) {
-		s := c.Services[name]
-		if slices.ContainsFunc(sortedKeys(s.Labels), forTraefik) && s.Labels["traefik.enable"] != "false" {
-			return "Traefik reads the ports of " + name + " from Docker"
-		}
-		if s.Environment["VIRTUAL_HOST"] != nil {
-			return "nginx-proxy reads the ports of " + name + " from Docker"
-		}
-	}
-	return ""
 }

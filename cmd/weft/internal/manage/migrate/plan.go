@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
 )
 
 // Options selects a project, starting from the working directory, and says what to do with it.
@@ -30,9 +32,13 @@ type Options struct {
 	Superuser       bool          // Superuser allows lookups from inside containers.
 	Sudo            string        // Sudo precedes the commands that the user is advised to type.
 	Plugin          string        // Plugin is --plugin, if the user has typed it.
-	HasUFW          bool
 	Docker          steps.Program
 	Env             func(string) string
+
+	Engine    engine.Config // Engine has the settings of dockerd.
+	EngineErr error         // EngineErr says why some of them may be missing.
+	// Endpoints returns weft's endpoints, which have the ports that Docker does not know.
+	Endpoints func(context.Context) ([]status.Endpoint, error)
 }
 
 // Plan is a change of a project that has passed all checks which need no downtime.
@@ -54,9 +60,15 @@ type Plan struct {
 	healthPending bool                     // whether the check ended before a health check had a result
 	notes         []string
 
-	kept            *userFile // the edited override that --undo leaves to the user, or nil
-	disabledPlugins []string  // the plugins to enable while their networks move back
-	leavesRules     bool      // whether networks move back without their plugin
+	kept        *userFile          // the edited override that --undo leaves to the user, or nil
+	added       map[string]network // the settings that the files get, by the network's key
+	firewall    firewall
+	baseline    baseline
+	changes     []change // those that are predicted
+	unannounced []string // the lines about those that showed only afterwards
+
+	disabledPlugins []string // the plugins to enable while their networks move back
+	leavesRules     bool     // whether networks move back without their plugin
 }
 
 // NewPlan reads a project and its containers. It changes nothing, but locks the project until [Plan.Close].
@@ -102,7 +114,11 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	p.firewall = readFirewall(ctx, p.options.Superuser)
 	if err := p.chooseNetworks(p.networks); err != nil {
+		return err
+	}
+	if err := p.predictChanges(ctx); err != nil {
 		return err
 	}
 	if err := p.checkUnsetVariables(ctx); err != nil {
@@ -221,28 +237,26 @@ func (p *Plan) chooseNetworks(present map[string]engineNetwork) (err error) {
 	return nil
 }
 
-func (p *Plan) planOverride() (map[string]network, error) {
-	reader := ""
-	if p.options.Egress == "" {
-		reader = portReader(p.config)
-	}
-	engineEgress := reader != "" || p.options.Egress == "engine"
-	override, err := overrideFor(p.config, p.options.Driver, engineEgress, p.compose.v1)
-	if err != nil && reader != "" && strings.Contains(err.Error(), "egress=engine") {
-		return nil, fmt.Errorf("%w (%s, so weft chose egress=engine; --egress driver overrides that)", err, reader)
-	}
-	if err != nil || len(override) == 0 {
-		return nil, err
+// planOverride returns the settings to write for each network, by its key.
+func (p *Plan) planOverride() (override map[string]network, err error) {
+	override = p.baseOverride()
+	if len(override) == 0 {
+		return nil, nil
 	}
 	if err := p.checkIgnoredPorts(override); err != nil {
 		return nil, err
 	}
-	if reader != "" {
-		p.notef("%s, so bridge networks get egress=engine: Docker publishes their ports.", reader)
-	}
 	if err := p.keepGateways(override); err != nil {
 		return nil, err
 	}
+	p.keepSubnets(override)
+	if err := p.chooseEgress(override); err != nil {
+		return nil, err
+	}
+	if err := p.completeOverride(override); err != nil {
+		return nil, err
+	}
+	p.added = override
 	p.noteDifferences(override)
 	p.newText, err = overrideText(override)
 	return override, err

@@ -240,7 +240,7 @@ func (p *Plan) probeSummary(probes []probe) (lines []string) {
 		lines = append(lines, "Names that resolve as before: "+strings.Join(sortedKeys(names), ", "))
 	}
 	if !p.options.Superuser {
-		lines = append(lines, "Names were not checked, because that needs root.")
+		lines = append(lines, "Names, routes and interfaces were not checked, because that needs root.")
 	}
 	if len(ports) > 0 {
 		lines = append(lines, "TCP ports that answer as before: "+strings.Join(sortedKeys(ports), ", "))
@@ -248,5 +248,5 @@ func (p *Plan) probeSummary(probes []probe) (lines []string) {
 	if p.healthPending {
 		lines = append(lines, "A health check has no result yet; watch it in docker ps.")
 	}
-	return lines
+	return append(lines, p.unannounced...)
 }

@@ -17,7 +17,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 	} else if p.Recreates() && !runner.DryRun {
 		probes = p.passingProbes(ctx)
 	}
-	verify := func(ctx context.Context) error { return p.await(ctx, probes) }
+	verify := func(ctx context.Context) error { return p.verify(ctx, probes) }
 	var list []steps.Step
 	if p.options.Undo {
 		list = p.withPluginsEnabled(p.withEdits(p.undoSteps()))

@@ -1,0 +1,205 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// change is a difference between the project before and after the move.
+type change struct {
+	subject string // what differs; a prediction and a later observation of the same change share it
+	text    string
+	opens   bool // whether traffic may pass that did not before
+}
+
+// id identifies a change. Agreeing to a harmless one does not cover an opening of the same subject.
+func (c change) id() string { return change{text: c.subject, opens: c.opens}.String() }
+
+// String returns the line that the user reads.
+func (c change) String() string {
+	if c.opens {
+		return "Opens: " + c.text
+	}
+	return "Changes: " + c.text
+}
+
+// Opens reports whether the move to weft may open something, so that a person has to agree. The way back is never
+// refused, and neither is the end of a move that has stopped the project already.
+func (p *Plan) Opens() bool {
+	return !p.options.Undo && slices.ContainsFunc(p.changes, func(c change) bool { return c.opens })
+}
+
+// predictChanges records the project's present state, and names what will differ from it.
+func (p *Plan) predictChanges(ctx context.Context) error {
+	if p.resumed != nil {
+		p.baseline = p.resumed.Baseline
+		return nil
+	}
+	before, after := p.networksBefore(), p.networksAfter(p.added)
+	if len(p.config.movedKeys(before, after)) == 0 {
+		return nil
+	}
+	p.baseline = baseline{Networks: before, Replicas: p.observe(ctx, p.containers)}
+	names, err := p.interfaceChanges(ctx, before, after)
+	if err != nil {
+		return err
+	}
+	p.changes = slices.Concat(p.networkChanges(before, after), p.mtuChanges(ctx, before, after), names,
+		p.predictPorts(before, after), p.ruleChanges(before, after), p.engineChanges(before, after))
+	for _, c := range p.changes {
+		p.baseline.Announced = append(p.baseline.Announced, c.id())
+		if !slices.Contains(p.notes, c.String()) { // Replicas have the same changes.
+			p.notef("%s", c)
+		}
+	}
+	p.noteUnknownPorts(before, after)
+	p.noteSubnets(before, after)
+	if p.options.EngineErr != nil {
+		p.notef("Docker may have settings that were not compared: %v", p.options.EngineErr)
+	}
+	if p.firewall.unread != "" {
+		p.notef("The firewall was not read: %s. Rules that name the project's addresses or bridges may stop matching.", p.firewall.unread)
+	}
+	return nil
+}
+
+// movedKeys returns the keys of the networks whose driver differs.
+func (c config) movedKeys(before, after networkSet) []string {
+	return slices.DeleteFunc(sortedKeys(c.Networks), func(key string) bool {
+		old, now := before[c.networkName(key)], after[c.networkName(key)]
+		return old.Driver == "" || now.Driver == "" || old.Driver == now.Driver
+	})
+}
+
+// networkChanges returns the changes that follow from the settings of the networks, predicted or real.
+func (p *Plan) networkChanges(before, after networkSet) (list []change) {
+	for _, key := range p.config.movedKeys(before, after) {
+		name := p.config.networkName(key)
+		list = append(list, settingChanges(name, before[name], after[name])...)
+	}
+	for _, name := range sortedKeys(p.config.Services) {
+		s := p.config.Services[name]
+		old, now := p.config.gatewayNetwork(s, before), p.config.gatewayNetwork(s, after)
+		usual := (old == gatewayBridge || now == gatewayBridge) && !s.managesRoutes()
+		if old == now || old == "" || now == "" || usual {
+			continue
+		}
+		list = append(list, routeChange(name, old, now, !before[old].reachesOutside() && after[now].reachesOutside()))
+	}
+	return list
+}
+
+func routeChange(service, old, now string, opens bool) change {
+	text := fmt.Sprintf("the default route of %s leads through %s instead of %s", service, cmp.Or(now, "no network"), cmp.Or(old, "no network"))
+	return change{"route " + service, text, opens}
+}
+
+// reachesOutside reports whether replies from the outside find their way back to the network's containers.
+func (n engineNetwork) reachesOutside() bool {
+	return n.enabled(optionMasquerade, true) && !n.enabled(optionInhibitIPv4, false)
+}
+
+// optionDefaults has the values that mean the same as no option in Docker's drivers.
+var optionDefaults = map[string]string{
+	optionIPv4: "true", optionIPv6: "false", optionMTU: "1500", optionICC: "true", optionMasquerade: "true",
+	optionInhibitIPv4: "false", optionGateway4: "nat", optionGateway6: "nat", "macvlan_mode": "bridge",
+}
+
+// restrictingOptions are those of weft's options that close something, and that Docker's drivers ignore.
+var restrictingOptions = []string{"policy", "deny", "egress_policy", "egress_allow", "host_firewall"}
+
+// comparedOptions are the options that decide which traffic passes, and how.
+var comparedOptions = []string{
+	optionIPv4, optionICC, optionMasquerade, optionHostBinding, optionInhibitIPv4, optionGateway4, optionGateway6, optionTrusted,
+	optionPrefix + "host_ipv4", optionPrefix + "host_ipv6", "parent", "macvlan_mode", "host_access",
+}
+
+func shortOption(option string) string { return option[strings.LastIndex(option, ".")+1:] }
+
+func settingChanges(name string, old, now engineNetwork) (list []change) {
+	add := func(opens bool, format string, args ...any) {
+		text := name + " " + fmt.Sprintf(format, args...)
+		list = append(list, change{text, text, opens})
+	}
+	for _, option := range comparedOptions {
+		from := cmp.Or(old.Options[option], optionDefaults[option], "none")
+		to := cmp.Or(now.Options[option], optionDefaults[option], "none")
+		if from != to {
+			add(optionOpens(option, old, now), "has %s=%s instead of %s", shortOption(option), to, from)
+		}
+	}
+	for _, option := range restrictingOptions {
+		if now.builtIn() && old.Options[option] != "" {
+			add(true, "loses %s=%s", option, old.Options[option])
+		}
+	}
+	if old.Internal != now.Internal {
+		add(old.Internal, "has internal: %t", now.Internal)
+	}
+	if old.EnableIPv6 != now.EnableIPv6 {
+		add(now.EnableIPv6 && !now.Internal, "has enable_ipv6: %t", now.EnableIPv6)
+	}
+	if lost := old.egressSettings(); now.egress() == "engine" && len(lost) > 0 {
+		add(!old.reachesOutside(), "loses %s with egress=engine; --egress driver avoids that", strings.Join(lost, ", "))
+	}
+	return list
+}
+
+// gatewayModes has the gateway modes from the most closed to the most open.
+var gatewayModes = []string{"isolated", "nat", "routed", "nat-unprotected"}
+
+// optionOpens reports whether the new value of a changed option may let more traffic pass.
+func optionOpens(option string, old, now engineNetwork) bool {
+	from, to := old.Options[option], now.Options[option]
+	switch option {
+	case optionIPv4, optionICC, optionMasquerade:
+		return !old.enabled(option, true) && now.enabled(option, true)
+	case optionInhibitIPv4:
+		return old.enabled(option, false) && !now.enabled(option, false)
+	case optionGateway4, optionGateway6:
+		return slices.Index(gatewayModes, cmp.Or(to, "nat")) > slices.Index(gatewayModes, cmp.Or(from, "nat"))
+	case optionHostBinding:
+		return from != "" && from != "0.0.0.0" && !strings.HasPrefix(to, "127.")
+	case optionTrusted, "parent":
+		return to != ""
+	case "host_access":
+		return now.enabled(option, false)
+	case "macvlan_mode":
+		return from != "" && from != "bridge"
+	}
+	return false
+}
+
+// mtuChanges predicts the MTUs that differ. Without the option, Docker's bridge has 1500, and weft's follows the host.
+func (p *Plan) mtuChanges(ctx context.Context, before, after networkSet) (list []change) {
+	ofHost := "1500"
+	if mtu := p.hostMTU(ctx); mtu != 0 {
+		ofHost = strconv.Itoa(mtu)
+	}
+	mtuOf := func(n engineNetwork) string {
+		switch {
+		case n.Driver == "bridge":
+			return cmp.Or(n.Options[optionMTU], optionDefaults[optionMTU])
+		case n.builtIn():
+			return "the parent's"
+		case n.mode() == "bridge":
+			return cmp.Or(n.Options[optionMTU], n.Options["mtu"], ofHost)
+		}
+		return cmp.Or(n.Options[optionMTU], n.Options["mtu"], "the parent's")
+	}
+	for _, key := range p.config.movedKeys(before, after) {
+		name := p.config.networkName(key)
+		if old, now := mtuOf(before[name]), mtuOf(after[name]); old != now {
+			list = append(list, mtuChange(name, old, now))
+		}
+	}
+	return list
+}
+
+func mtuChange(network string, old, now any) change {
+	return change{subject: "mtu " + network, text: fmt.Sprintf("the MTU of %s is %v instead of %v", network, now, old)}
+}

@@ -1,0 +1,137 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/driver/status"
+)
+
+// listeners has the host's addresses at which each port of a container, such as 80/tcp, is published.
+type listeners map[string][]string
+
+// add records an address of a port. The addresses stay sorted.
+func (l listeners) add(port, addr string) {
+	l[port] = append(l[port], addr)
+	slices.Sort(l[port])
+	l[port] = slices.Compact(l[port])
+}
+
+// publishedPorts returns the ports that weft publishes, by endpoint ID. It returns nil if the plugin does not tell.
+func (p *Plan) publishedPorts(ctx context.Context) map[string][]status.Port {
+	if p.options.Endpoints == nil {
+		return nil
+	}
+	endpoints, err := p.options.Endpoints(ctx)
+	if err != nil && len(endpoints) == 0 {
+		return nil
+	}
+	ports := map[string][]status.Port{}
+	for _, e := range endpoints {
+		ports[e.ID] = e.Ports
+	}
+	return ports
+}
+
+// listeners returns the ports that Docker or weft publishes for the container, or nil if they are not known.
+func (c container) listeners(byWeft map[string][]status.Port) listeners {
+	l := listeners{}
+	for port, bindings := range c.NetworkSettings.Ports {
+		for _, b := range bindings {
+			if b.HostPort != "" {
+				l.add(port, b.HostIP)
+			}
+		}
+	}
+	if len(l) == 0 && byWeft == nil {
+		return nil
+	}
+	for _, endpoint := range c.NetworkSettings.Networks {
+		for _, port := range byWeft[endpoint.EndpointID] {
+			host, err := netip.ParseAddrPort(port.Host)
+			if err != nil || port.Added {
+				continue
+			}
+			for offset := range int(port.More) + 1 {
+				l.add(fmt.Sprintf("%d/%s", int(port.Container.Port())+offset, port.Proto), host.Addr().String())
+			}
+		}
+	}
+	return l
+}
+
+// predictPorts compares the addresses at which ports listen now with those that weft will use.
+func (p *Plan) predictPorts(before, after networkSet) (list []change) {
+	for _, c := range p.containers {
+		name := p.config.gatewayNetwork(p.config.Services[c.service()], after)
+		n := after[name]
+		routed := n.Options[optionGateway4] == "routed" || n.Options[optionGateway6] == "routed" // It needs no listener.
+		if n.builtIn() || n.Driver == before[name].Driver || routed {
+			continue
+		}
+		predicted := listeners{}
+		for port, bindings := range c.HostConfig.PortBindings {
+			for _, b := range bindings {
+				addr := cmp.Or(b.HostIP, n.Options[optionHostBinding], "0.0.0.0")
+				predicted.add(port, addr)
+				if b.HostIP == "" && addr == "0.0.0.0" {
+					predicted.add(port, "::")
+				}
+			}
+		}
+		for _, moved := range portChanges(c.service(), p.baseline.Replicas[c.replica()].Ports, predicted) {
+			moved.text += "; write the address before each port, or remove the port"
+			list = append(list, moved)
+		}
+	}
+	return list
+}
+
+// portChanges compares the listeners of a service. Ports that change in the same way share a line.
+func portChanges(service string, old, now listeners) (list []change) {
+	if old == nil || now == nil {
+		return nil
+	}
+	hasIPv6 := hostHasIPv6()
+	unreachable := func(addr string) bool { return addr == "::" && !hasIPv6 }
+	all := slices.Concat(sortedKeys(old), sortedKeys(now))
+	slices.Sort(all)
+	ports, opens := map[string][]string{}, map[string]bool{}
+	for _, port := range slices.Compact(all) {
+		from := slices.DeleteFunc(slices.Clone(old[port]), unreachable)
+		to := slices.DeleteFunc(slices.Clone(now[port]), unreachable)
+		if slices.Equal(from, to) {
+			continue
+		}
+		how := fmt.Sprintf("at %s instead of %s", addressList(to), addressList(from))
+		ports[how] = append(ports[how], port)
+		opens[how] = slices.ContainsFunc(to, func(addr string) bool { return !listensAt(from, addr) })
+	}
+	for _, how := range sortedKeys(ports) {
+		text := fmt.Sprintf("%s publishes %s %s", service, strings.Join(ports[how], ", "), how)
+		list = append(list, change{text, text, opens[how]})
+	}
+	return list
+}
+
+func addressList(addrs []string) string { return cmp.Or(strings.Join(addrs, " and "), "no address") }
+
+// listensAt reports whether a list has an address, or the wildcard of its IP family.
+func listensAt(addrs []string, addr string) bool {
+	wildcard := "0.0.0.0"
+	if strings.Contains(addr, ":") {
+		wildcard = "::"
+	}
+	return slices.Contains(addrs, addr) || slices.Contains(addrs, wildcard)
+}
+
+// hostHasIPv6 reports whether the host has any IPv6 address.
+func hostHasIPv6() bool {
+	addrs, err := os.ReadFile("/proc/thread-self/net/if_inet6")
+	return err == nil && len(addrs) > 0
+}

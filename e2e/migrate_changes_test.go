@@ -1,0 +1,170 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+)
+
+const databaseProject = `services:
+  db: {image: %q, container_name: db, ports: ["5432:80"]}
+`
+
+const unmasqueradedProject = `services:
+  app: {image: %q, container_name: app, labels: [traefik.enable=true]}
+networks:
+  default:
+    driver_opts: {com.docker.network.bridge.enable_ip_masquerade: "false", com.docker.network.driver.mtu: "1300"}
+`
+
+const vpnProject = `services:
+  wg:
+    image: %[1]q
+    container_name: wg
+    cap_add: [NET_ADMIN]
+    ports: ["51820:53/udp"]
+    labels: [traefik.enable=true]
+    networks:
+      wg: {interface_name: eth0, gw_priority: 1, ipv4_address: 10.42.42.42}
+      proxy: {interface_name: eth1}
+  named:
+    image: %[1]q
+    networks: {wg: {interface_name: lan}}
+networks:
+  proxy: {external: true}
+  wg: {ipam: {config: [{subnet: 10.42.42.0/24}]}}
+`
+
+const ordinaryProject = `services:
+  web: {image: %[1]q, ports: ["8080:80"], labels: [traefik.enable=true], networks: [front, data]}
+  job: {image: %[1]q, ports: ["8081-8082:80-81", "127.0.0.1:53:53/udp", "82", "[::]:83:83", "0.0.0.0:84:84"], networks: [back, data]}
+  six: {image: %[1]q, ports: ["8086:80"], networks: [six]}
+  db: {image: %[1]q, ports: ["5432:80"], networks: [data]}
+networks: {front: {}, back: {}, data: {internal: true}, six: {enable_ipv6: true, ipam: {config: [{subnet: "fd00:6::/64"}]}}}
+`
+
+// runningProject starts a project, and removes it at the end of the test.
+func runningProject(t *testing.T, e *harness.Engine, name, text string) composeProject {
+	t.Helper()
+	p := composeProjectOn(t, e, name)
+	p.write(t, "compose.yaml", fmt.Sprintf(text, harness.Image))
+	t.Cleanup(func() { p.compose(t, "down") })
+	p.compose(t, "up", "-d")
+	return p
+}
+
+// migrateUnchanged runs weft migrate, which must succeed without naming a difference.
+func (p composeProject) migrateUnchanged(t *testing.T, flags ...string) {
+	t.Helper()
+	out, err := p.try(append([]string{harness.Suite.Weft, "migrate", "--yes"}, flags...)...)
+	t.Log(out)
+	if err != nil || strings.Contains(out, "Opens:") || strings.Contains(out, "Changes:") || strings.Contains(out, "not read") {
+		t.Fatalf("got %v, want a move without differences", err)
+	}
+}
+
+// interfacesOf returns the names, MTUs and routes of a container's interfaces.
+func interfacesOf(t *testing.T, e *harness.Engine, name string) string {
+	t.Helper()
+	var lines []string
+	for _, i := range (harness.Container{Engine: e, Name: name}).Facts(t) {
+		lines = append(lines, fmt.Sprintln(i.Name, i.MTU, i.Routes))
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "")
+}
+
+func wantDatabaseClosedToLAN(t *testing.T, e *harness.Engine) {
+	t.Helper()
+	out, err := harness.Output(e.LAN.Client.InNet(harness.Suite.Probe, "dial", "-timeout", "500ms", "tcp", harness.Host4+":5432"))
+	if !strings.Contains(out, "refused") && !strings.Contains(out, "timeout") {
+		t.Errorf("the LAN gets %s, %v; want no connection", out, err)
+	}
+}
+
+func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
+	t.Parallel()
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+
+	t.Run("ordinary project", func(t *testing.T) {
+		p := runningProject(t, e, "ordinary", ordinaryProject)
+		p.migrateUnchanged(t)
+		got := e.Must(t, "network", "inspect", "-f", `{{index .Options "egress"}}.`, "ordinary_front", "ordinary_back")
+		if got != "engine.\n." {
+			t.Errorf("egress %q, want engine for the first network only", got)
+		}
+		if harness.Nightly(t.Name() + ": the way back") {
+			p.migrateUnchanged(t, "--undo")
+		}
+	})
+
+	t.Run("firewall rules", func(t *testing.T) {
+		p := runningProject(t, e, "guarded", databaseProject)
+		iptables := func(rule string) { e.Net(t, append([]string{"iptables"}, strings.Fields(rule)...)...) }
+		defer iptables("-F DOCKER-USER")
+		byAddress := "DOCKER-USER -d " + e.Address(t, "db", "guarded_default") + "/32 -j DROP"
+		iptables("-I " + byAddress)
+		iptables("-I DOCKER-USER -o br-+ -p udp -j DROP")
+		p.migrate(t, "--yes", "Opens: the rule `iptables -A "+byAddress, "-o br-+ -p udp -j DROP` stops", "nothing was changed", "exit status 1")
+
+		subnet := e.Must(t, "network", "inspect", "-f", "{{(index .IPAM.Config 0).Subnet}}", "guarded_default")
+		iptables("-D " + byAddress)
+		iptables("-I DOCKER-USER -d " + subnet + " -j DROP")
+		iptables("-I DOCKER-USER -o wfb+ -p udp -j DROP")
+		p.migrateUnchanged(t)
+		wantDatabaseClosedToLAN(t, e)
+	})
+
+	t.Run("no masquerading behind Traefik", func(t *testing.T) {
+		p := runningProject(t, e, "inner", unmasqueradedProject)
+		p.migrate(t, "--yes", "would lose enable_ip_masquerade=false, mtu=1300", "--egress driver", "exit status 1")
+		p.migrate(t, "--yes --egress engine", "Opens: inner_default loses", "nothing was changed", "exit status 1")
+		p.migrateUnchanged(t, "--egress", "driver")
+		if got := interfacesOf(t, e, "app"); !strings.Contains(got, "eth0 1300") || strings.Contains(got, "eth1") {
+			t.Errorf("got %s, want only eth0, with its MTU", got)
+		}
+	})
+
+	if harness.Suite.Version.Major < 28 { // Earlier engines have no interface_name and gw_priority.
+		return
+	}
+	t.Run("VPN behind Traefik, and interface names", func(t *testing.T) {
+		e.Must(t, "network", "create", "proxy")
+		t.Cleanup(func() { e.Must(t, "network", "rm", "proxy") })
+		p := runningProject(t, e, "vpn", vpnProject)
+		before := interfacesOf(t, e, "wg")
+		out, err := p.try(harness.Suite.Weft, "migrate", "--yes")
+		if after := interfacesOf(t, e, "wg"); err != nil || after != before {
+			t.Fatalf("got %v and\n%swant\n%s%s", err, after, before, out)
+		}
+		plan, _, _ := strings.Cut(out, "Containers to recreate")
+		renamed := !strings.Contains(interfacesOf(t, e, "vpn-named-1"), "lan ")
+		if strings.Contains(plan, "Changes: the interface of named") != renamed || strings.Contains(out, " of wg ") {
+			t.Errorf("renamed: %t, but:\n%s", renamed, out)
+		}
+	})
+
+	e.Stop(t)
+	e.Config["default-network-opts"] = map[string]any{"bridge": map[string]string{"com.docker.network.bridge.host_binding_ipv4": "127.0.0.1"}}
+	e.Start(t)
+	e.WaitPlugin(t)
+	t.Run("Docker's default options", func(t *testing.T) {
+		p := runningProject(t, e, "local", databaseProject)
+		loseOption := p.interfering(t, "sed -i s/127.0.0.1/0.0.0.0/ compose.override.yaml")
+		loseOption.migrate(t, "--yes", "opened what was closed", "db publishes 80/tcp at 0.0.0.0", "Undoing the steps above", "exit status 1")
+		wantDatabaseClosedToLAN(t, e)
+
+		p.migrateUnchanged(t)
+		wantDatabaseClosedToLAN(t, e)
+
+		down := composeProjectOn(t, e, "down")
+		down.write(t, "compose.yaml", fmt.Sprintf(databaseProject, harness.Image))
+		down.migrate(t, "--yes", "host_binding_ipv4: 127.0.0.1", "<nil>")
+	})
+}
