@@ -152,6 +152,17 @@ func TestNewSubnetOutsideWiderRuleOpens(t *testing.T) {
 	}
 }
 
+func TestEngineEgressDoesNotEscapeFirewallRules(t *testing.T) {
+	for _, condition := range []string{"-d 172.18.0.0/16", "-d 172.16.0.0/12"} {
+		p := livePlan(t, "services: {web: {image: traefik}}", nil)
+		bridge := engineNetwork{Driver: "bridge"}
+		bridge.IPAM.Config = []addressPool{{Subnet: "192.168.0.0/20"}}
+		p.networks[gatewayBridge] = bridge
+		p.firewall.rules = parseIptables("iptables", "-A DOCKER-USER "+condition+" -j DROP")
+		wantPlanned(t, p, "would lose the firewall rules")
+	}
+}
+
 func TestInterfaceNamesThatDockerWouldNumberAreFound(t *testing.T) {
 	for networks, want := range (texts{
 		"default: {interface_name: eth0}, proxy: {interface_name: eth1}": "[] <nil>",

@@ -84,8 +84,8 @@ func (p *Plan) engineEgressLosses(key string, plain, after networkSet) []string 
 	name := p.config.networkName(key)
 	losses := plain[name].egressSettings()
 	old := p.networksBefore()[name]
-	if len(p.lostRules(key, old, after[name])) > len(p.lostRules(key, old, plain[name])) {
-		losses = append(losses, "the firewall rules that name its subnet or bridge")
+	if len(p.lostRules(key, old, after)) > len(p.lostRules(key, old, plain)) {
+		losses = append(losses, "the firewall rules for its subnet or bridge")
 	}
 	for _, serviceName := range sortedKeys(p.config.Services) {
 		s := p.config.Services[serviceName]

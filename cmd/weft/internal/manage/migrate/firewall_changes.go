@@ -12,20 +12,20 @@ import (
 func (p *Plan) ruleChanges(before, after networkSet) (list []change) {
 	for _, key := range p.config.movedKeys(before, after) {
 		name := p.config.networkName(key)
-		list = append(list, p.lostRules(key, before[name], after[name])...)
+		list = append(list, p.lostRules(key, before[name], after)...)
 	}
 	return list
 }
 
 // lostRules returns the rules that match a network before the move, but not after it.
-func (p *Plan) lostRules(key string, old, now engineNetwork) (list []change) {
+func (p *Plan) lostRules(key string, old engineNetwork, after networkSet) (list []change) {
 	if old.mode() != "bridge" { // The host does not forward the packets of a macvlan network.
 		return nil
 	}
 	for _, r := range p.firewall.rules {
 		remedy, opens := "", false
 		for i, m := range r.matches {
-			if advice := p.matchRemedy(key, r, i, old, now); advice != "" {
+			if advice := p.matchRemedy(key, r, i, old, after); advice != "" {
 				remedy = advice
 				opens = opens || r.permits == m.negated
 			}
@@ -39,8 +39,9 @@ func (p *Plan) lostRules(key string, old, now engineNetwork) (list []change) {
 }
 
 // matchRemedy returns what keeps the rule's match number i working, or "" if the move does not affect it.
-func (p *Plan) matchRemedy(key string, r rule, i int, old, now engineNetwork) string {
+func (p *Plan) matchRemedy(key string, r rule, i int, old engineNetwork, after networkSet) string {
 	const withoutEngine = "--egress driver keeps the traffic on that network"
+	now := after[p.config.networkName(key)]
 	m, viaEngine := r.matches[i], now.egress() == "engine"
 	if m.hasInterface(old.bridgeName()) {
 		bridge, pattern := now.bridgeName(), now.Options[record.OptionBridgeName]
@@ -60,6 +61,9 @@ func (p *Plan) matchRemedy(key string, r rule, i int, old, now engineNetwork) st
 		case !covers(subnet, m.prefix):
 			if !p.firewall.coversAll(r, i, now.subnets()) {
 				return fmt.Sprintf("write the subnet %s below ipam", subnet)
+			}
+			if viaEngine && !p.firewall.coversAll(r, i, after[gatewayBridge].subnets()) {
+				return withoutEngine
 			}
 		case m.prefix != subnet && !p.addressStays(key, old, m.prefix):
 			return "give the service that address with ipv4_address or ipv6_address, and the network its subnet"

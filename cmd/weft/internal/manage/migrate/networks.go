@@ -149,6 +149,7 @@ func (p *Plan) networksBefore() networkSet {
 // networksAfter predicts the project's networks after the move.
 func (p *Plan) networksAfter(override map[string]network) networkSet {
 	after := p.networksBefore()
+	after[gatewayBridge] = p.networks[gatewayBridge]
 	for key := range p.config.Networks {
 		name := p.config.networkName(key)
 		if override[key].Driver != "" || slices.Contains(p.moving, name) {
