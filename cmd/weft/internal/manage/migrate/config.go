@@ -148,6 +148,18 @@ func (c config) networkName(key string) string {
 // unescaped returns a text of the configuration as the engine gets it.
 func unescaped(text string) string { return strings.ReplaceAll(text, "$$", "$") }
 
+// hasJobs reports whether a service waits for another one to finish.
+func (c config) hasJobs() bool {
+	for _, s := range c.Services {
+		for _, d := range s.DependsOn {
+			if d.Condition == whenCompleted {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // onlyMacvlan reports whether all networks of a service have Docker's macvlan driver, which publishes no ports.
 func (c config) onlyMacvlan(s service) bool {
 	other := func(key string) bool { return c.Networks[key].driver() != "macvlan" && !c.Networks[key].Internal }

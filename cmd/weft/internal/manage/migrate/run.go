@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
@@ -201,7 +202,29 @@ func (p *Plan) removeNetworks() steps.Step {
 
 func (p *Plan) recreate(c compose) steps.Step {
 	containers := slices.DeleteFunc(slices.Clone(p.containers), p.recreatedAtStart)
-	return p.limitedTo(p.withProfiles(c).with("up", "--no-start", "--force-recreate"), containers).step()
+	up := p.withProfiles(c).with("up", "--no-start", "--force-recreate")
+	step := p.limitedTo(up, containers).step()
+	if !c.v1 || !p.config.hasJobs() {
+		return step
+	}
+	// Compose 1 would wait forever for a job that it has created but not started.
+	step.Line += " # one service at a time"
+	step.Do = func(ctx context.Context) error {
+		ordered, _, err := c.configCommand("--services").outputs(context.WithoutCancel(ctx))
+		if err != nil {
+			return err
+		}
+		for name := range strings.FieldsSeq(string(ordered)) {
+			if replicas(containers)[name] == 0 {
+				continue
+			}
+			if err := p.limitedTo(up, p.containersOf(name)).step().Do(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return step
 }
 
 // recreatedAtStart reports whether a container can only be created while another one runs. Compose 1 otherwise ignores
