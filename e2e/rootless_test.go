@@ -137,7 +137,9 @@ func TestRootlessDockerPublishesPortsOfBridgeNetwork(t *testing.T) {
 	l := harness.NewLAN(t)
 	h := newRootlessHost(t, l)
 	h.must(t, `docker import --change 'CMD ["/probe","serve","tcp:80"]' image.tar `+harness.Image)
-	h.must(t, "plugin/weft install && test -x .local/bin/weft")
+	if out := h.must(t, "plugin/weft install && test -x .local/bin/weft"); strings.Contains(out, "not known for certain") {
+		t.Errorf("weft doctor cannot read the settings of rootless Docker:\n%s", out)
+	}
 	h.must(t, "docker network create -d weft:latest --ipam-driver weft:latest net1")
 
 	for _, c := range []struct{ name, network, port string }{{"web", "net1", "8080"}, {"builtin", "bridge", "8081"}} {
