@@ -62,9 +62,8 @@ func runningProject(t *testing.T, e *harness.Engine, name, text string) composeP
 func (p composeProject) migrateUnchanged(t *testing.T, flags ...string) {
 	t.Helper()
 	out, err := p.try(append([]string{harness.Suite.Weft, "migrate", "--yes"}, flags...)...)
-	t.Log(out)
 	if err != nil || strings.Contains(out, "Opens:") || strings.Contains(out, "Changes:") || strings.Contains(out, "not read") {
-		t.Fatalf("got %v, want a move without differences", err)
+		t.Fatalf("got %v, want a move without differences:\n%s", err, out)
 	}
 }
 
@@ -111,13 +110,16 @@ func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
 		byAddress := "DOCKER-USER -d " + e.Address(t, "db", "guarded_default") + "/32 -j DROP"
 		iptables("-I " + byAddress)
 		iptables("-I DOCKER-USER -o br-+ -p udp -j DROP")
-		p.migrate(t, "--yes", "Opens: the rule `iptables -A "+byAddress, "-o br-+ -p udp -j DROP` stops", "nothing was changed", "exit status 1")
+		e.Net(t, "nft", `table inet mine { chain guard { type filter hook forward priority 0; oifname "br-*" drop; }; }`)
+		p.migrate(t, "--yes", "Opens: the rule `iptables -A "+byAddress, "-o br-+ -p udp -j DROP` stops",
+			"Opens: the rule `nft inet mine guard: oifname", "nothing was changed", "exit status 1")
 
 		subnet := e.Must(t, "network", "inspect", "-f", "{{(index .IPAM.Config 0).Subnet}}", "guarded_default")
 		iptables("-D " + byAddress)
 		iptables("-I DOCKER-USER -d " + subnet + " -j DROP")
 		iptables("-I DOCKER-USER -o wfb+ -p udp -j DROP")
-		p.migrateUnchanged(t)
+		e.Net(t, "nft", "delete table inet mine")
+		p.migrateUnchanged(t, "--in-place")
 		wantDatabaseClosedToLAN(t, e)
 	})
 
@@ -156,10 +158,16 @@ func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
 	e.WaitPlugin(t)
 	t.Run("Docker's default options", func(t *testing.T) {
 		p := runningProject(t, e, "local", databaseProject)
-		loseOption := p.interfering(t, "sed -i s/127.0.0.1/0.0.0.0/ compose.override.yaml")
-		loseOption.migrate(t, "--yes", "opened what was closed", "db publishes 80/tcp at 0.0.0.0", "Undoing the steps above", "exit status 1")
+		loseOption := p.interfering(t, "sed -i s/127.0.0.1/0.0.0.0/ compose.override.yaml; "+killWeft)
+		loseOption.migrate(t, "--yes", "+ docker network rm")
+		p.migrate(t, "--yes", "opened what was closed", "db publishes 80/tcp at 0.0.0.0", "Undoing the steps above", "exit status 1")
 		wantDatabaseClosedToLAN(t, e)
 
+		// The override counts as edited, so it has stayed.
+		p.migrate(t, "--yes", "Opens: db publishes 80/tcp at 0.0.0.0", "nothing was changed")
+		if out, err := p.try("rm", "compose.override.yaml"); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
 		p.migrateUnchanged(t)
 		wantDatabaseClosedToLAN(t, e)
 

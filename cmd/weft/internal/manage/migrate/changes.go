@@ -43,7 +43,7 @@ func (p *Plan) predictChanges(ctx context.Context) error {
 	if len(p.config.movedKeys(before, after)) == 0 {
 		return nil
 	}
-	p.baseline = baseline{Networks: before, Replicas: p.observe(ctx, p.containers)}
+	p.baseline = baseline{Networks: before, Replicas: p.observe(ctx, p.containers, before)}
 	names, err := p.interfaceChanges(ctx, before, after)
 	if err != nil {
 		return err

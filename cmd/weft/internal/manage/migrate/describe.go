@@ -35,7 +35,7 @@ func (p *Plan) Describe() (lines []string) {
 	return append(lines,
 		"Containers to recreate: "+strings.Join(names, ", "),
 		"Volumes stay, anonymous ones too. Files outside volumes are lost, and so are the logs.",
-		"Subnets, addresses and host ports that the project does not set may change.",
+		"Addresses and host ports that the project does not set may change.",
 	)
 }
 

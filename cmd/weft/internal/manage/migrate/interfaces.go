@@ -38,7 +38,8 @@ func (p *Plan) interfaceChanges(ctx context.Context, before, after networkSet) (
 
 // numberedInterfaces returns the names that may change if Docker adds the first free number to a prefix. It connects
 // a container's networks in random order, so the error tells of a name that two interfaces may then claim.
-func (c config) numberedInterfaces(before, after networkSet) (list []change, err error) {
+func (c config) numberedInterfaces(before, after networkSet) ([]change, error) {
+	var list []change
 	moved := c.movedKeys(before, after)
 	for _, name := range sortedKeys(c.Services) {
 		s := c.Services[name]

@@ -38,7 +38,7 @@ var outside = [2]netip.Addr{rtnl.Internet4, rtnl.Internet6}
 const otherInterface = "another interface"
 
 // observe returns the state of the running containers that have networks of their own, by replica.
-func (p *Plan) observe(ctx context.Context, containers []container) map[string]observation {
+func (p *Plan) observe(ctx context.Context, containers []container, networks networkSet) map[string]observation {
 	published := p.publishedPorts(ctx)
 	all := map[string]observation{}
 	for replica, c := range p.byReplica(containers) {
@@ -48,6 +48,11 @@ func (p *Plan) observe(ctx context.Context, containers []container) map[string]o
 		o := observation{Ports: c.listeners(published)}
 		if p.options.Superuser {
 			o.Links, o.Routes = c.linksAndRoutes(ctx)
+		}
+		for family, network := range o.Routes {
+			if networks[network].Internal { // Docker 20.10 gives these a default route that leads nowhere.
+				o.Routes[family] = ""
+			}
 		}
 		all[replica] = o
 	}
@@ -98,7 +103,7 @@ func (p *Plan) compareWithBaseline(ctx context.Context) error {
 		return err
 	}
 	list := slices.Concat(p.networkChanges(p.baseline.Networks, networks), p.ruleChanges(p.baseline.Networks, networks))
-	observed, byReplica := p.observe(ctx, containers), p.byReplica(containers)
+	observed, byReplica := p.observe(ctx, containers, networks), p.byReplica(containers)
 	for _, replica := range sortedKeys(observed) {
 		list = append(list, p.config.observedChanges(byReplica[replica].service(), p.baseline.Replicas[replica], observed[replica])...)
 	}

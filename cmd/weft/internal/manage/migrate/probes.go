@@ -240,7 +240,7 @@ func (p *Plan) probeSummary(probes []probe) (lines []string) {
 		lines = append(lines, "Names that resolve as before: "+strings.Join(sortedKeys(names), ", "))
 	}
 	if !p.options.Superuser {
-		lines = append(lines, "Names, routes and interfaces were not checked, because that needs root.")
+		lines = append(lines, "Names, routes, interfaces and the addresses of ports were not checked, because that needs root.")
 	}
 	if len(ports) > 0 {
 		lines = append(lines, "TCP ports that answer as before: "+strings.Join(sortedKeys(ports), ", "))
