@@ -225,9 +225,10 @@ func followInPlace(u advisee) {
 	u.worksOn("bridge")
 
 	u.types("weft migrate" + oddArguments + `&& echo >>"Ann's shop.weft.yaml"`)
-	u.follows(u.isRefused("weft migrate --in-place"+oddArguments), "was edited.*first type:")
-	u.types("weft migrate --in-place" + oddArguments)
+	u.follows(u.isRefused("weft migrate --in-place"+oddArguments+"-f *.weft.yaml"), "was edited.*type:")
 	u.worksOn(harness.Driver)
+	u.follows(u.types("weft migrate --egress engine"+oddArguments), "To apply it, type:")
+	u.types("docker ps | grep 8080")
 }
 
 func undoEditedListedOverride(u advisee) {

@@ -106,7 +106,9 @@ func followLostNames(u advisee) {
 
 	u.types(disconnect)
 	failing := advisee{u.interfering(u.t, "exit 1"), u.t}
-	u.follows(failing.isRefused("weft migrate"), "to remove it, type:")
+	out := failing.isRefused("weft migrate")
+	u.worksOn(harness.Driver)
+	u.follows(out, "to remove it, type:")
 	u.worksOn("bridge")
 }
 

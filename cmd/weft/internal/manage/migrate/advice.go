@@ -109,8 +109,15 @@ func (o Options) commandWithVariables(names []string) string {
 }
 
 // redoCommand returns the commands that move the project back, and then to weft again.
-func (o Options) redoCommand() string {
-	return o.migrateCommand("--undo") + " && " + o.migrateCommand(o.modeFlags()...)
+func (p *Plan) redoCommand() string {
+	again := p.options
+	if len(again.Files) > 0 { // The second command can name only the files that the first one leaves.
+		again.Files = p.files.base
+		if rest, _ := usersPart(p.files.text); rest != "" {
+			again.Files = p.files.withOverride()
+		}
+	}
+	return p.options.migrateCommand("--undo") + " && " + again.migrateCommand(again.modeFlags()...)
 }
 
 // networkCommands returns the commands that connect containers to a network, or disconnect them. A container gets its

@@ -87,13 +87,13 @@ func (p *Plan) planEdits(ctx context.Context) error {
 		return nil
 	}
 	if p.options.Egress != "" && p.resumed == nil && slices.ContainsFunc(p.userFiles, userFile.marked) {
-		p.notef("--egress does not change the networks that have moved. To apply it, type: %s", p.options.redoCommand())
+		p.notef("--egress does not change the networks that have moved. To apply it, type: %s", p.redoCommand())
 	}
 	if override == "" {
 		return nil
 	}
 	if edited(override) {
-		return fmt.Errorf("%s was edited, so --in-place cannot replace it; type: %s", p.files.override, p.options.redoCommand())
+		return fmt.Errorf("%s was edited, so --in-place cannot replace it; type: %s", p.files.override, p.redoCommand())
 	}
 	present, _, err := p.compose.withFiles(p.files.base).configCommand().outputs(ctx)
 	if err != nil {

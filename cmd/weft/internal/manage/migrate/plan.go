@@ -208,7 +208,7 @@ func (p *Plan) chooseNetworks(present map[string]engineNetwork) (err error) {
 			return err
 		}
 	} else if p.options.Egress != "" && !p.options.Undo {
-		p.notef("--egress does not change the existing %s. To apply it, type: %s", p.files.override, p.options.redoCommand())
+		p.notef("--egress does not change the existing %s. To apply it, type: %s", p.files.override, p.redoCommand())
 	}
 	for _, key := range sortedKeys(p.config.Networks) {
 		n, name := p.config.Networks[key], p.config.networkName(key)
@@ -222,7 +222,7 @@ func (p *Plan) chooseNetworks(present map[string]engineNetwork) (err error) {
 		case n.external():
 			p.notef("The network %s stays as it is: it is external to this project.", name)
 		case !p.options.Undo && want != p.options.Driver && n.movable():
-			p.notef("The network %s is not in %s. To move it, type: %s", name, p.files.override, p.options.redoCommand())
+			p.notef("The network %s is not in %s. To move it, type: %s", name, p.files.override, p.redoCommand())
 		case !p.options.Undo && want != p.options.Driver:
 			p.notef("The network %s keeps its driver, %s.", name, want)
 		case actual.Driver != want && actual.Internal && !n.Internal:

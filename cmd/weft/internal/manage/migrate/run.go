@@ -66,6 +66,9 @@ func (p *Plan) migrateSteps(verify func(context.Context) error) (list []steps.St
 	if p.newText != "" || p.files.text != "" {
 		to = p.compose.withFiles(p.files.withOverride())
 	}
+	if p.onlyRepairs() {
+		from = to
+	}
 	if p.newText != "" {
 		valid := steps.Check(to.configCommand("-q").step().Do)
 		list = append(list, p.writeOverride().UndoneBy(p.removeOverride()), valid)
@@ -157,6 +160,9 @@ func (p *Plan) move(from, to compose) []steps.Step {
 // their files and logs.
 func (p *Plan) unlessIntact(s steps.Step) steps.Step {
 	s.Skip = func(ctx context.Context) bool {
+		if slices.ContainsFunc(p.running(), container.detached) { // Compose cannot start such a container.
+			return false
+		}
 		now, err := listNetworks(ctx, p.options.Docker)
 		replaced := func(name string) bool { return now[name].ID == "" || now[name].ID != p.networks[name].ID }
 		return err == nil && p.resumed == nil && !slices.ContainsFunc(p.moving, replaced)

@@ -27,7 +27,8 @@ func (p *Plan) findStoppedPlugins(ctx context.Context) error {
 		case slices.Contains(plugins, driver+"=false"):
 			p.disabledPlugins = append(p.disabledPlugins, driver)
 			p.notef("The plugin %s is disabled. weft enables it during the move, so that it releases the project's ports.", driver)
-		default:
+		case !p.leavesRules:
+			p.notef("The plugin %s is removed. Docker waits for it, so the move takes about a minute longer for each container.", driver)
 			p.leavesRules = true
 		}
 	}
