@@ -160,7 +160,7 @@ func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
 		p := runningProject(t, e, "local", databaseProject)
 		loseOption := p.interfering(t, "sed -i s/127.0.0.1/0.0.0.0/ compose.override.yaml; "+killWeft)
 		loseOption.migrate(t, "--yes", "+ docker network rm")
-		p.migrate(t, "--yes", "opened what was closed", "db publishes 80/tcp at 0.0.0.0", "Undoing the steps above", "exit status 1")
+		p.migrate(t, "--yes", "opened what was closed", "host_binding_ipv4=0.0.0.0", "Undoing the steps above", "exit status 1")
 		wantDatabaseClosedToLAN(t, e)
 
 		// The override counts as edited, so it has stayed.

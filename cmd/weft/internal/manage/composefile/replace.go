@@ -2,6 +2,7 @@ package composefile
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -19,7 +20,13 @@ func Replace(path, before, after string) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(target, os.O_RDWR, 0)
+	dir, err := os.OpenRoot(filepath.Dir(target)) // The file that is replaced must be the one that was read.
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }()
+	name := filepath.Base(target)
+	f, err := dir.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
@@ -32,33 +39,34 @@ func Replace(path, before, after string) error {
 		return fmt.Errorf("%s was edited while weft ran; repeat this command", path)
 	}
 	var stat syscall.Stat_t
-	if err := syscall.Stat(target, &stat); err != nil {
+	if err := syscall.Fstat(int(f.Fd()), &stat); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	attributes, _ := syscall.Listxattr(target, nil) // Not every file system has them.
 	if stat.Nlink > 1 || attributes > 0 {
 		return overwrite(f, len(before), after)
 	}
-	err = replaceAtomically(target, &stat, after)
+	err = replaceAtomically(dir, name, &stat, after)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EBUSY) { // another user's file, or a mount point
 		return overwrite(f, len(before), after)
 	}
 	return err
 }
 
-func replaceAtomically(path string, stat *syscall.Stat_t, text string) error {
-	f, err := os.CreateTemp(filepath.Dir(path), ".weft-edit-")
+func replaceAtomically(dir *os.Root, name string, stat *syscall.Stat_t, text string) error {
+	temporary := ".weft-edit-" + rand.Text()
+	f, err := dir.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(f.Name()) }() // It is gone after the rename.
+	defer func() { _ = dir.Remove(temporary) }() // It is gone after the rename.
 	_, err = f.WriteString(text)
 	ownerErr := f.Chown(int(stat.Uid), int(stat.Gid))
-	modeErr := syscall.Fchmod(int(f.Fd()), stat.Mode&^syscall.S_IFMT)
+	modeErr := syscall.Fchmod(int(f.Fd()), stat.Mode&0o777)
 	if err := cmp.Or(err, ownerErr, modeErr, f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(f.Name(), path)
+	return dir.Rename(temporary, name)
 }
 
 // overwrite keeps the inode. Blank lines pad the shorter text, so that a full disk or a kill leaves a valid file.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/weftnet/weft/driver/policy"
 )
 
 // change is a difference between the project before and after the move.
@@ -37,34 +39,63 @@ func (p *Plan) Opens() bool {
 func (p *Plan) predictChanges(ctx context.Context) error {
 	if p.resumed != nil {
 		p.baseline = p.resumed.Baseline
-		return nil
+		if p.baseline.Networks == nil {
+			p.notef("Warning: the unfinished run did not record what was closed. Check the project's ports and your firewall rules afterwards.")
+		}
+		if p.newText == "" && !p.options.Undo { // The user has agreed to this move.
+			return nil
+		}
 	}
 	before, after := p.networksBefore(), p.networksAfter(p.added)
-	if len(p.config.movedKeys(before, after)) == 0 {
+	if len(p.config.replacedKeys(before, after)) == 0 {
 		return nil
 	}
-	p.baseline = baseline{Networks: before, Replicas: p.observe(ctx, p.containers, before)}
-	names, err := p.interfaceChanges(ctx, before, after)
-	if err != nil {
-		return err
+	p.baseline.Networks = before
+	p.changes = p.ruleChanges(before, after)
+	if len(p.config.movedKeys(before, after)) > 0 { // A repair is meant to bring routes and ports back.
+		if err := p.predictDriverChanges(ctx, before, after); err != nil {
+			return err
+		}
 	}
-	p.changes = slices.Concat(p.networkChanges(before, after), p.mtuChanges(ctx, before, after), names,
-		p.predictPorts(before, after), p.ruleChanges(before, after), p.engineChanges(before, after))
 	for _, c := range p.changes {
 		p.baseline.Announced = append(p.baseline.Announced, c.id())
 		if !slices.Contains(p.notes, c.String()) { // Replicas have the same changes.
 			p.notef("%s", c)
 		}
 	}
-	p.noteUnknownPorts(before, after)
 	p.noteSubnets(before, after)
 	if p.options.EngineErr != nil {
-		p.notef("Docker may have settings that were not compared: %v", p.options.EngineErr)
+		p.notef("Warning: Docker may have settings that were not compared: %v", p.options.EngineErr)
 	}
 	if p.firewall.unread != "" {
-		p.notef("The firewall was not read: %s. Rules that name the project's addresses or bridges may stop matching.", p.firewall.unread)
+		p.notef("Warning: the firewall was not read: %s. A port that a rule closes by the project's addresses or bridges may open unnoticed.", p.firewall.unread)
 	}
 	return nil
+}
+
+// predictDriverChanges adds the changes that come with another driver.
+func (p *Plan) predictDriverChanges(ctx context.Context, before, after networkSet) error {
+	if p.baseline.Replicas == nil {
+		p.baseline.Replicas = p.observe(ctx, p.containers, before)
+	}
+	names, err := p.interfaceChanges(ctx, before, after)
+	if err != nil {
+		return err
+	}
+	p.changes = slices.Concat(p.networkChanges(before, after), p.mtuChanges(ctx, before, after), names,
+		p.predictPorts(before, after), p.changes, p.engineChanges(before, after))
+	p.noteUnknownPorts(before, after)
+	return nil
+}
+
+// replacedKeys returns the keys of the networks that have moved, or were created again with the same driver.
+func (c config) replacedKeys(before, after networkSet) []string {
+	moved := c.movedKeys(before, after)
+	return slices.DeleteFunc(sortedKeys(c.Networks), func(key string) bool {
+		old, now := before[c.networkName(key)], after[c.networkName(key)]
+		recreated := old.ID != "" && now.Driver != "" && old.ID != now.ID
+		return !recreated && !slices.Contains(moved, key)
+	})
 }
 
 // movedKeys returns the keys of the networks whose driver differs.
@@ -137,6 +168,12 @@ func settingChanges(name string, old, now engineNetwork) (list []change) {
 			add(true, "loses %s=%s", option, old.Options[option])
 		}
 	}
+	if now.builtIn() && old.allowLimitsEgress() {
+		add(true, "loses the egress_policy=none that allow=%s implies", old.Options["allow"])
+	}
+	if !old.builtIn() && old.Options["egress"] == "none" && now.egress() != "none" {
+		add(true, "loses egress=none")
+	}
 	if old.Internal != now.Internal {
 		add(old.Internal, "has internal: %t", now.Internal)
 	}
@@ -147,6 +184,12 @@ func settingChanges(name string, old, now engineNetwork) (list []change) {
 		add(!old.reachesOutside(), "loses %s with egress=engine; --egress driver avoids that", strings.Join(lost, ", "))
 	}
 	return list
+}
+
+// allowLimitsEgress reports whether a rule for the outside closes all other ways out.
+func (n engineNetwork) allowLimitsEgress() bool {
+	rules, _ := policy.ParseRules(n.Options["allow"]) // The plugin has accepted them.
+	return n.Options["egress_policy"] == "" && policy.Policy{Allow: rules}.LimitsEgress()
 }
 
 // gatewayModes has the gateway modes from the most closed to the most open.

@@ -206,7 +206,8 @@ func TestJournalWithoutBaselineIsFinishedWithoutComparison(t *testing.T) {
 	if err := json.Unmarshal([]byte(`{"running":["web-1"],"probes":null,"mounts":{},"newOverride":true}`), &p.resumed); err != nil {
 		t.Fatal(err)
 	}
-	wantPlanned(t, p, "<nil>")
+	p.files.text = withHeader("")
+	wantPlanned(t, p, "did not record what was closed", "<nil>")
 	if err := p.compareWithBaseline(t.Context()); err != nil {
 		t.Error(err)
 	}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/sirupsen/logrus"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
 )
 
 // listComment precedes the line that weft adds to .env.
@@ -87,9 +89,38 @@ func (o Options) listIsShadowed(path string) bool {
 	return !strings.Contains(o.parseDotEnv(text, nil)["COMPOSE_FILE"], added)
 }
 
+// dotEnvListing returns the .env, beside an override or above it, in which weft's line names that file, or "".
+func (o Options) dotEnvListing(override, separator string) string {
+	dir, err := filepath.Abs(filepath.Dir(override))
+	if err != nil {
+		return ""
+	}
+	for {
+		for _, file := range existingIn(dir, o.addedFiles(dir, separator)) {
+			if sameFile(file, override) {
+				return filepath.Join(dir, ".env")
+			}
+		}
+		if dir == filepath.Dir(dir) {
+			return ""
+		}
+		dir = filepath.Dir(dir)
+	}
+}
+
+// literalList returns the value of COMPOSE_FILE for a user who has none. Earlier releases undo only this spelling.
+func literalList(files []string, separator string) string {
+	return "'" + strings.ReplaceAll(strings.Join(files, separator), "'", `\'`) + "'"
+}
+
+// extendingList returns a value that extends the user's own COMPOSE_FILE, so that later edits of that count.
+func extendingList(defaults []string, override, separator string) string {
+	return `"${COMPOSE_FILE:-` + strings.Join(defaults, separator) + "}" + dotEnvEscapes.Replace(separator+override) + `"`
+}
+
 // listLines returns what weft appends to .env. The last COMPOSE_FILE counts, so that of the user can stay.
 func listLines(list string) string {
-	return "\n" + listComment + "\nCOMPOSE_FILE=\"" + list + "\"\n"
+	return "\n" + listComment + "\nCOMPOSE_FILE=" + list + "\n"
 }
 
 // withoutList returns the text of a .env without the lines that weft added.
@@ -124,7 +155,7 @@ func addList(path, list string) error {
 	if err != nil {
 		return err
 	}
-	return overwrite(path, text+listLines(list))
+	return composefile.Replace(path, text, text+listLines(list))
 }
 
 func removeList(path string) error {
@@ -136,20 +167,5 @@ func removeList(path string) error {
 	if rest == "" && strings.HasPrefix(text, listComment) { // Only a file that weft created begins with its comment.
 		return os.Remove(path)
 	}
-	// Blank lines fill the file up to its old size, so it is valid even if the command is killed before the truncation.
-	if err := overwrite(path, rest+strings.Repeat("\n", len(text)-len(rest))); err != nil {
-		return err
-	}
-	return os.Truncate(path, int64(len(rest)))
-}
-
-// overwrite changes a file in place, so that it keeps its owner, mode and links. Unlike os.WriteFile, it does not
-// truncate the file: a full disk must not cost the passwords in a .env.
-func overwrite(path, text string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	return cmp.Or(err, f.Close())
+	return composefile.Replace(path, text, rest)
 }

@@ -45,7 +45,7 @@ func usersPart(text string) (string, error) {
 	settings := driverSettings(text)
 	var written any
 	if yaml.Unmarshal([]byte(writtenPart(text)), &written) == nil && written != nil {
-		settings = append(settings, composefile.Flatten(written)...)
+		settings = composefile.Flatten(written)
 	}
 	rest := headerLine.ReplaceAllString(text, "")
 	if codeLine.MatchString(rest) {
@@ -54,7 +54,7 @@ func usersPart(text string) (string, error) {
 			return "", err
 		}
 	}
-	if left := driverSettings(rest); len(left) > 0 {
+	if left := driverSettings(rest); written == nil && len(left) > 0 {
 		return "", fmt.Errorf("the driver of network %s is not on a line of its own", left[0].Path[1])
 	}
 	switch {
@@ -99,7 +99,7 @@ func driverSettings(text string) (settings []composefile.Setting) {
 	networks := driversIn(text)
 	for _, key := range sortedKeys(networks) {
 		n := networks[key]
-		if slices.Contains([]string{"", "bridge", "macvlan", "ipvlan", "overlay"}, n.Driver) {
+		if n.Driver == "" || slices.Contains(builtInDrivers, n.Driver) {
 			continue
 		}
 		paths := [][]any{{"driver"}, {"driver_opts", "mode"}, {"driver_opts", "egress"}}
@@ -130,6 +130,26 @@ func (p *Plan) checkKeptNetworks() error {
 		}
 	}
 	return nil
+}
+
+// plannedWithHeader returns the content of a file while the networks move. An override keeps its header until the end,
+// so that the same command finds it after a kill.
+func (f userFile) plannedWithHeader() string {
+	first := headerLine.FindString(f.text)
+	if first == "" {
+		return f.planned
+	}
+	return strings.TrimSuffix(first, "\n") + "\n" + strings.TrimPrefix(f.planned, "\uFEFF")
+}
+
+// handOverOverride removes the header from an edited override, which makes it a file of the user.
+func (p *Plan) handOverOverride() []steps.Step {
+	f := p.kept
+	if f == nil {
+		return nil
+	}
+	remove := replaceText("# remove weft's comment from ", f.path, f.plannedWithHeader(), f.planned)
+	return []steps.Step{remove.UndoneBy(replaceText("# restore ", f.path, f.planned, f.text))}
 }
 
 // handOverList removes weft's comment from .env, so that the line below it becomes the user's.

@@ -14,6 +14,7 @@ func TestUndoKeepsTheUsersPartOfAnOverride(t *testing.T) {
 		{written + port, port},
 		{port + written, port},
 		{"\uFEFF" + crlf(written+port), "\uFEFF" + crlf(port)},
+		{written + "  own:\n    driver: weft\n", "networks:\n  own:\n    driver: weft\n"},
 		{written + "# note", "# note\nservices: {}\n"},
 		{written + "  proxy:\n    external: true\n", "networks:\n  proxy:\n    external: true\n"},
 		{strings.Replace(written, "10.1.", "10.2.", 1), "networks:\n  default:\n    ipam:\n      config:\n      - subnet: 10.2.0.0/24\n"},

@@ -26,7 +26,7 @@ type layout struct {
 	override string   // weft's file, which may not exist
 	text     string   // the content of the override, or "" if it does not exist
 	dotEnv   string   // the .env that may list the files
-	list     string   // the value of COMPOSE_FILE that dotEnv needs, if any
+	list     string   // the quoted value of COMPOSE_FILE that dotEnv needs, if any
 	reminder string   // what the user must do so that Compose reads the override, if anything
 
 	projectDir string // Compose's --project-directory, if any
@@ -91,9 +91,15 @@ func findFiles(o Options) (layout, error) {
 		if at := slices.IndexFunc(added, isOverrideFile); at >= 0 { // The user may have changed the first file since.
 			l.override = added[at]
 		}
-		l.setList(added, l.withOverride(), searchUpwards("."), separator)
+		l.list = extendingList(searchUpwards("."), l.override, separator)
+		l.listEdited = listDiffers(added, l.withOverride())
 	case !automatic:
-		l.setList(o.addedFiles(l.dir(), separator), baseNames(l.withOverride()), baseNames(l.base), separator)
+		names := baseNames(l.withOverride())
+		l.list = literalList(names, separator)
+		l.listEdited = listDiffers(o.addedFiles(l.dir(), separator), names)
+	}
+	if o.Undo && len(o.Files) > 0 {
+		l.dotEnv = cmp.Or(o.dotEnvListing(l.override, separator), l.dotEnv)
 	}
 	if l.list != "" && !o.Undo && o.listIsShadowed(l.dotEnv) {
 		return l, fmt.Errorf("%s: a later COMPOSE_FILE hides the line that weft added; move yours above weft's comment, and try again", l.dotEnv)
@@ -110,12 +116,9 @@ func findFiles(o Options) (layout, error) {
 	return l, err
 }
 
-// setList chooses weft's line for .env. It extends the user's own COMPOSE_FILE, or else the default files, so that
-// later edits count. have are the files that an existing line yields, and want those that it should.
-func (l *layout) setList(have, want, defaults []string, separator string) {
-	override := want[len(want)-1]
-	l.list = "${COMPOSE_FILE:-" + strings.Join(defaults, separator) + "}" + dotEnvEscapes.Replace(separator+override)
-	l.listEdited = len(have) > 0 && !slices.Equal(slices.Compact(have), want)
+// listDiffers reports whether weft's line in .env exists, and yields other files than it should.
+func listDiffers(have, want []string) bool {
+	return len(have) > 0 && !slices.Equal(slices.Compact(have), want)
 }
 
 func isOverrideFile(path string) bool {
@@ -190,21 +193,23 @@ func readFile(path string) (string, error) {
 	return string(data), err
 }
 
-// createFile writes a file that must not exist. It gets the owner of its directory, who can then edit it without sudo.
-// It ignores root's umask, because whoever runs Compose must read it.
-func createFile(path, text string) error {
+// createFile writes a new file for Compose. It ignores root's umask, because whoever runs Compose must read it.
+func createFile(path, text string) error { return createWithMode(path, text, 0o644) }
+
+// createWithMode writes a file that must not exist. It gets the owner of its directory, who then needs no sudo for it.
+func createWithMode(path, text string, mode fs.FileMode) error {
 	dir, err := os.Stat(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return err
 	}
 	if owner, ok := dir.Sys().(*syscall.Stat_t); ok {
 		_ = f.Chown(int(owner.Uid), int(owner.Gid)) // Only root may, and only root needs to.
 	}
-	_ = f.Chmod(0o644) // Some file systems have no modes.
+	_ = f.Chmod(mode) // Some file systems have no modes.
 	_, err = f.WriteString(text)
 	err = cmp.Or(err, f.Sync(), f.Close())
 	if err != nil {

@@ -42,11 +42,11 @@ func TestOverrideGetsANameThatComposeReads(t *testing.T) {
 		"migrated":            {files: texts{"compose.yml": "", "compose.override.yml": ours}, override: "compose.override.yml"},
 		"the user's override": {
 			files:    texts{"compose.yml": "", "docker-compose.override.yaml": ""},
-			override: "compose.weft.yml", list: "${COMPOSE_FILE:-compose.yml:docker-compose.override.yaml}:compose.weft.yml",
+			override: "compose.weft.yml", list: "'compose.yml:docker-compose.override.yaml:compose.weft.yml'",
 		},
 		"list in .env": {
 			files:    texts{"a.yml": "", "b.yml": "", ".env": "\ufeffB=b # second\r\nexport COMPOSE_FILE=\"a.yml:${B}.yml\"\r\n"},
-			override: "a.weft.yml", list: "${COMPOSE_FILE:-}:a.weft.yml",
+			override: "a.weft.yml", list: `"${COMPOSE_FILE:-}:a.weft.yml"`,
 		},
 		"list in the environment": {
 			files: texts{"a.yml": ""}, env: texts{"COMPOSE_FILE": "a.yml"},

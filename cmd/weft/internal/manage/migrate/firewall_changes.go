@@ -10,7 +10,7 @@ import (
 
 // ruleChanges returns the firewall rules that stop matching the project's packets.
 func (p *Plan) ruleChanges(before, after networkSet) (list []change) {
-	for _, key := range p.config.movedKeys(before, after) {
+	for _, key := range p.config.replacedKeys(before, after) {
 		name := p.config.networkName(key)
 		list = append(list, p.lostRules(key, before[name], after)...)
 	}
@@ -42,7 +42,7 @@ func (p *Plan) lostRules(key string, old engineNetwork, after networkSet) (list 
 func (p *Plan) matchRemedy(key string, r rule, i int, old engineNetwork, after networkSet) string {
 	const withoutEngine = "--egress driver keeps the traffic on that network"
 	now := after[p.config.networkName(key)]
-	m, viaEngine := r.matches[i], now.egress() == "engine"
+	m, viaEngine := r.matches[i], now.egress() == "engine" && old.egress() != "engine"
 	if m.hasInterface(old.bridgeName()) {
 		bridge, pattern := now.bridgeName(), now.Options[record.OptionBridgeName]
 		if pattern == "" {

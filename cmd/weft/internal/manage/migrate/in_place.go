@@ -222,6 +222,11 @@ func (p *Plan) layoutError(cause error, override string) error {
 
 // noteSharedFiles names the other projects that the edits affect.
 func (p *Plan) noteSharedFiles() {
+	for _, f := range p.userFiles {
+		if target, err := filepath.EvalSymlinks(f.path); err == nil && f.changes() && linksElsewhere(f.path) {
+			p.notef("Warning: %s is a link, so weft edits %s. That affects every project that reads it.", f.path, target)
+		}
+	}
 	shared := map[string]string{}
 	for _, c := range p.others {
 		for path := range strings.SplitSeq(c.label("project.config_files"), ",") {

@@ -8,15 +8,15 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
-// inPlaceSteps returns the steps of --in-place. An override of weft goes last, so that a rollback need not restore it.
+// inPlaceSteps returns the steps of --in-place. An override of weft goes last, because the project may run with it.
 func (p *Plan) inPlaceSteps(verify func(context.Context) error) []steps.Step {
-	c := p.compose.withFiles(p.files.base)
-	list := append(p.withEdits(p.move(c, c)), p.verifySteps(verify)...)
+	from, to := p.compose.withFiles(p.filesBefore()), p.compose.withFiles(p.files.base)
+	list := append(p.withEdits(p.move(from, to)), p.verifySteps(verify)...)
 	if p.hasList {
 		list = append(list, p.removeListUndoably())
 	}
 	if p.files.text != "" {
-		list = append(list, p.removeOverride())
+		list = append(list, p.removeOverrideUndoably())
 	}
 	return list
 }
@@ -26,6 +26,7 @@ func (p *Plan) inPlaceSteps(verify func(context.Context) error) []steps.Step {
 func (p *Plan) withEdits(list []steps.Step) []steps.Step {
 	var edit, restore []steps.Step
 	for _, f := range slices.Backward(p.userFiles) { // The first file has the driver, which must not precede its options.
+		f.planned = f.plannedWithHeader()
 		if f.changes() {
 			edit = append(edit, replaceText("# edit ", f.path, f.text, f.planned))
 		}
@@ -42,17 +43,6 @@ func (p *Plan) withEdits(list []steps.Step) []steps.Step {
 		}
 	}
 	return slices.Concat([]steps.Step{onFailure(restore...)}, edit, list)
-}
-
-// rollbackText returns the content of a file that fits the networks before the change. weft's lines can be ahead of
-// the networks: after a kill, or if the file comes from another host.
-func (p *Plan) rollbackText(f userFile) string {
-	notMoved := func(name string) bool { return p.networks[name].Driver != p.options.Driver }
-	ahead := p.newText == "" && slices.ContainsFunc(p.moving, notMoved) || p.resumed != nil && p.resumed.NewOverride
-	if ahead && !p.options.Undo {
-		return composefile.Revert(f.text)
-	}
-	return f.text
 }
 
 func replaceText(action, path, before, after string) steps.Step {

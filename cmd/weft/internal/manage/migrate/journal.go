@@ -22,6 +22,7 @@ type journal struct {
 	NewOverride bool               `json:"newOverride"` // whether the project had no override of weft
 
 	Unhealthy []string `json:"unhealthy,omitempty"` // the replicas that failed their health checks
+	Completed []string `json:"completed,omitempty"` // the replicas that had exited with success
 	Unset     []string `json:"unset,omitempty"`     // the variables that had no value
 	Baseline  baseline `json:"baseline,omitzero"`
 }
@@ -120,6 +121,9 @@ func (p *Plan) writeJournal(probes []probe) error {
 	j := journal{Probes: probes, Mounts: map[string][]mount{}, NewOverride: p.newText != ""}
 	for _, c := range p.containers {
 		j.Mounts[c.replica()] = c.Mounts
+		if p.hadCompleted(c) {
+			j.Completed = append(j.Completed, c.replica())
+		}
 	}
 	for _, c := range p.running() {
 		j.Running = append(j.Running, c.replica())
@@ -133,7 +137,7 @@ func (p *Plan) writeJournal(probes []probe) error {
 	if err != nil {
 		return err
 	}
-	return createFile(p.journalPath(), string(data)+"\n")
+	return createWithMode(p.journalPath(), string(data)+"\n", 0o600)
 }
 
 // isDown reports whether a container that ran before the change is not known to run now.

@@ -12,13 +12,14 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // These are options of Docker's networks.
 const (
 	optionPrefix      = "com.docker.network."
-	optionIPv4        = optionPrefix + "enable_ipv4"
-	optionIPv6        = optionPrefix + "enable_ipv6"
+	optionIPv4        = plugin.OptionEnableIPv4
+	optionIPv6        = plugin.OptionEnableIPv6
 	optionMTU         = optionPrefix + "driver.mtu"
 	optionIfacePrefix = optionPrefix + "container_iface_prefix"
 	optionICC         = optionPrefix + "bridge.enable_icc"
@@ -59,9 +60,9 @@ func listNetworks(ctx context.Context, docker steps.Program) (networkSet, error)
 	return byName, err
 }
 
-func (n engineNetwork) builtIn() bool {
-	return slices.Contains([]string{"bridge", "macvlan", "ipvlan", "overlay"}, n.Driver)
-}
+var builtInDrivers = []string{"bridge", "macvlan", "ipvlan", "overlay"}
+
+func (n engineNetwork) builtIn() bool { return slices.Contains(builtInDrivers, n.Driver) }
 
 // mode returns the name of the built-in driver that the network has, or behaves like.
 func (n engineNetwork) mode() string {

@@ -29,7 +29,7 @@ func (p *Plan) noteDifferences(override map[string]network) {
 	if slices.ContainsFunc(sortedKeys(p.config.Services), hasPorts) {
 		p.notef("weft ps will show the published ports, but docker ps will not. If a program reads them there, add --egress engine.")
 	}
-	if p.compose.v1 {
+	if p.compose.v1 && !p.options.InPlace {
 		p.notef("For Compose 1, the definitions in %s replace those of your networks.", p.files.override)
 	}
 }

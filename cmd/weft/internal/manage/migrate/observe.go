@@ -104,7 +104,9 @@ func (p *Plan) compareWithBaseline(ctx context.Context) error {
 	}
 	list := slices.Concat(p.networkChanges(p.baseline.Networks, networks), p.ruleChanges(p.baseline.Networks, networks))
 	observed, byReplica := p.observe(ctx, containers, networks), p.byReplica(containers)
+	p.portsUnknown = false
 	for _, replica := range sortedKeys(observed) {
+		p.portsUnknown = p.portsUnknown || observed[replica].Ports == nil
 		list = append(list, p.config.observedChanges(byReplica[replica].service(), p.baseline.Replicas[replica], observed[replica])...)
 	}
 	p.unannounced = nil
@@ -156,16 +158,21 @@ func (c config) observedChanges(name string, old, now observation) []change {
 	return list
 }
 
-// verify checks the project after the move. An opening must not last while a slow service starts, so it looks for
-// those first, and again when all containers run.
+// verify checks the started project. An opening must not last while the probes wait, so it looks for those first, and
+// again when all containers run.
 func (p *Plan) verify(ctx context.Context, probes []probe) error {
-	if err := p.compareWithBaseline(ctx); err != nil {
+	compare := func() error {
+		err := p.compareWithBaseline(ctx)
+		p.foundClosed = err == nil
+		return err
+	}
+	if err := compare(); err != nil {
 		return err
 	}
 	if err := p.await(ctx, probes); err != nil {
 		return err
 	}
-	return p.compareWithBaseline(ctx)
+	return compare()
 }
 
 // hostMTU returns the MTU of the host's way to the outside, or 0 if it is not known.

@@ -60,12 +60,14 @@ type Plan struct {
 	healthPending bool                     // whether the check ended before a health check had a result
 	notes         []string
 
-	kept        *userFile          // the edited override that --undo leaves to the user, or nil
-	added       map[string]network // the settings that the files get, by the network's key
-	firewall    firewall
-	baseline    baseline
-	changes     []change // those that are predicted
-	unannounced []string // the lines about those that showed only afterwards
+	kept         *userFile          // the edited override that --undo leaves to the user, or nil
+	added        map[string]network // the settings that the files get, by the network's key
+	firewall     firewall
+	baseline     baseline
+	changes      []change // those that are predicted
+	unannounced  []string // the lines about those that showed only afterwards
+	foundClosed  bool     // whether the started project has passed its latest comparison
+	portsUnknown bool     // whether the plugin did not tell its ports after the move
 
 	disabledPlugins []string // the plugins to enable while their networks move back
 	leavesRules     bool     // whether networks move back without their plugin
@@ -144,6 +146,7 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	p.noteInitJobs()
+	p.noteIrreversible()
 	return p.checkUnappliedEdits(ctx)
 }
 

@@ -241,6 +241,8 @@ func (p *Plan) probeSummary(probes []probe) (lines []string) {
 	}
 	if !p.options.Superuser {
 		lines = append(lines, "Names, routes, interfaces and the addresses of ports were not checked, because that needs root.")
+	} else if p.portsUnknown && !p.options.Undo {
+		lines = append(lines, "Warning: the addresses of ports were not compared, because the plugin did not answer; check them in weft ps.")
 	}
 	if len(ports) > 0 {
 		lines = append(lines, "TCP ports that answer as before: "+strings.Join(sortedKeys(ports), ", "))

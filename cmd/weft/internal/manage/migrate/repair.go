@@ -24,12 +24,6 @@ func (p *Plan) lostNames(key string) bool {
 	})
 }
 
-// onlyRepairs reports whether the networks to replace have the override's driver already. A rollback must keep that.
-func (p *Plan) onlyRepairs() bool {
-	changesDriver := func(name string) bool { return p.networks[name].Driver != p.options.Driver }
-	return p.files.text != "" && p.resumed == nil && !slices.ContainsFunc(p.moving, changesDriver)
-}
-
 // detachedNote says how to start the containers that Compose has left stopped. Nothing tells whether they ran before.
 func (p *Plan) detachedNote() []string {
 	args := []string{"start"}

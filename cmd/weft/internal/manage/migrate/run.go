@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
@@ -21,7 +22,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 	verify := func(ctx context.Context) error { return p.verify(ctx, probes) }
 	var list []steps.Step
 	if p.options.Undo {
-		list = p.withPluginsEnabled(p.withEdits(p.undoSteps()))
+		list = p.withPluginsEnabled(append(p.withEdits(p.undoSteps()), p.handOverOverride()...))
 	} else {
 		list = p.migrateSteps(verify)
 	}
@@ -40,7 +41,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 	}
 	if p.options.Undo { // A failed probe must not keep anybody on weft.
 		if err := verify(ctx); err != nil {
-			return p.leftRulesNote(), fmt.Errorf("the project uses Docker's drivers again, but %w", err)
+			return slices.Concat(p.unannounced, p.leftRulesNote()), fmt.Errorf("the project uses Docker's drivers again, but %w", err)
 		}
 	}
 	return append(p.probeSummary(probes), p.conclusion()...), nil
@@ -61,17 +62,14 @@ func (p *Plan) migrateSteps(verify func(context.Context) error) (list []steps.St
 	if p.options.InPlace {
 		return p.inPlaceSteps(verify)
 	}
-	from := p.compose.withFiles(p.files.base)
+	from := p.compose.withFiles(p.filesBefore())
 	to := from
 	if p.newText != "" || p.files.text != "" {
 		to = p.compose.withFiles(p.files.withOverride())
 	}
-	if p.onlyRepairs() {
-		from = to
-	}
 	if p.newText != "" {
 		valid := steps.Check(to.configCommand("-q").step().Do)
-		list = append(list, p.writeOverride().UndoneBy(p.removeOverride()), valid)
+		list = append(list, p.writeOverride(p.newText).UndoneBy(p.removeOverride()), valid)
 	}
 	if p.resumed != nil && p.resumed.NewOverride && p.files.text != "" && !edited(p.files.text) {
 		list = append(list, onFailure(p.removeOverride()))
@@ -104,17 +102,21 @@ func (p *Plan) undoSteps() (list []steps.Step) {
 		return append(list, p.move(to, to)...)
 	}
 	list = append(list, p.move(p.compose.withFiles(p.files.withOverride()), to)...)
-	return append(list, p.removeOverride())
+	return append(list, p.removeOverrideUndoably())
 }
 
-func (p *Plan) writeOverride() steps.Step {
-	do := func(context.Context) error { return createFile(p.files.override, p.newText) }
+func (p *Plan) writeOverride(text string) steps.Step {
+	do := func(context.Context) error { return createFile(p.files.override, text) }
 	return steps.Step{Line: "# write " + p.files.override, Do: do}
 }
 
 func (p *Plan) removeOverride() steps.Step {
 	do := func(context.Context) error { return os.Remove(p.files.override) }
 	return steps.Step{Line: steps.Line("rm", p.files.override), Do: do}
+}
+
+func (p *Plan) removeOverrideUndoably() steps.Step {
+	return p.removeOverride().UndoneBy(p.writeOverride(p.files.text))
 }
 
 func (p *Plan) addList() steps.Step {
@@ -127,12 +129,17 @@ func (p *Plan) removeList() steps.Step {
 	return steps.Step{Line: "# remove weft's COMPOSE_FILE from " + p.files.dotEnv, Do: do}
 }
 
-// removeListUndoably removes weft's line from .env. A rollback adds it again, if its value is known.
+// removeListUndoably removes weft's line from .env. A rollback puts it back as it was.
 func (p *Plan) removeListUndoably() steps.Step {
-	if p.files.list == "" {
-		return p.removeList()
+	path := p.files.dotEnv
+	text, _ := readFile(path) // The removal reports the error.
+	restore := func(context.Context) error {
+		if !exists(path) {
+			return createFile(path, text)
+		}
+		return composefile.Replace(path, withoutList(text), text)
 	}
-	return p.removeList().UndoneBy(p.addList())
+	return p.removeList().UndoneBy(steps.Step{Line: "# restore " + path, Do: restore})
 }
 
 // move returns the steps that replace the networks. The stopped containers remain until Compose replaces them, because
@@ -145,12 +152,13 @@ func (p *Plan) move(from, to compose) []steps.Step {
 		return []steps.Step{p.removeNetworks()}
 	}
 	list := []steps.Step{
-		onFailure(guarded(p.checkVolumes, p.restore(from))...),
+		onFailure(guarded(p.checkRestored, p.restore(from))...),
 		p.stop(from),
 		onFailure(p.unlessIntact(p.removeNetworks()), p.unlessIntact(p.recreate(from))),
 		p.removeNetworks(),
 		p.recreate(to),
 		steps.Check(p.checkVolumes),
+		steps.Check(p.compareWithBaseline),
 		onFailure(p.stop(to)),
 	}
 	return append(list, p.start(to)...)
@@ -170,17 +178,20 @@ func (p *Plan) unlessIntact(s steps.Step) steps.Step {
 	return s
 }
 
-// guarded makes each step depend on a check, because a rollback goes on after a step has failed.
+// guarded skips the steps if a check before them fails, because a rollback goes on after an error.
 func guarded(check func(context.Context) error, list []steps.Step) []steps.Step {
-	for i, s := range list {
-		list[i].Do = func(ctx context.Context) error {
-			if err := check(ctx); err != nil {
-				return err
-			}
-			return s.Do(ctx)
-		}
+	if len(list) == 0 {
+		return nil
 	}
-	return list
+	var err error
+	guard := steps.Check(func(ctx context.Context) error {
+		err = check(ctx)
+		return err
+	})
+	for i, s := range list {
+		list[i].Skip = func(ctx context.Context) bool { return err != nil || s.Skip != nil && s.Skip(ctx) }
+	}
+	return slices.Insert(list, 0, guard)
 }
 
 // onFailure registers the undoing of the next steps in advance, because they can fail halfway.

@@ -52,7 +52,7 @@ func (p *Plan) initJobs() (jobs []container) {
 	for i := 0; i < len(waiting); i++ {
 		for name, d := range p.config.Services[waiting[i]].DependsOn {
 			containers := p.containersOf(name)
-			failed := slices.ContainsFunc(containers, func(c container) bool { return c.State.ExitCode != 0 })
+			failed := slices.ContainsFunc(containers, func(c container) bool { return !p.hadCompleted(c) })
 			onRequest := d.optional() && len(p.config.Services[name].Profiles) > 0 // A plain up does not run it.
 			if d.Condition == whenCompleted && !failed && !onRequest && !p.needsStoppedService(name) && !slices.Contains(waiting, name) {
 				waiting = append(waiting, name)
@@ -61,6 +61,15 @@ func (p *Plan) initJobs() (jobs []container) {
 		}
 	}
 	return jobs
+}
+
+// hadCompleted reports whether a container had exited with success before the change. One that was recreated but never
+// started has the exit code 0 too.
+func (p *Plan) hadCompleted(c container) bool {
+	if p.resumed != nil && !slices.Contains(p.resumed.Completed, c.replica()) {
+		return false
+	}
+	return c.State.ExitCode == 0 && (p.resumed != nil || c.State.Status == "exited")
 }
 
 // needsStoppedService reports whether a job needs a service to be healthy that stays stopped.

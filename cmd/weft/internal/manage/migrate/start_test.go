@@ -9,7 +9,7 @@ import (
 func TestStartKeepsTheOrderOfCompose(t *testing.T) {
 	const (
 		running  = "Running: true"
-		finished = "ExitCode: 0"
+		finished = "Status: exited"
 		inherits = `{"app":{"depends_on":{"db":{"condition":"service_healthy"}}}}`
 	)
 	for name, c := range map[string]struct {
@@ -19,7 +19,8 @@ func TestStartKeepsTheOrderOfCompose(t *testing.T) {
 	}{
 		"finished job":             {whenCompleted, texts{"db": running, "job": finished}, "app db job", "{}"},
 		"chain of jobs":            {whenCompleted, texts{"db": running, "job": finished, "first": finished}, "app db first job", "{}"},
-		"failed job":               {whenCompleted, texts{"db": running, "job": "ExitCode: 1"}, "app db", inherits},
+		"failed job":               {whenCompleted, texts{"db": running, "job": "Status: exited, ExitCode: 1"}, "app db", inherits},
+		"job that never ran":       {whenCompleted, texts{"db": running, "job": "Status: created"}, "app db", inherits},
 		"removed job":              {whenCompleted, texts{"db": running}, "app db", inherits},
 		"job on request":           {whenCompleted + ", required: false", texts{"db": running, "job": finished}, "app db", inherits},
 		"stopped service":          {whenStarted, texts{"db": running, "job": finished}, "app db", inherits},

@@ -41,11 +41,7 @@ func (p *Plan) outdatedContainers(ctx context.Context) (names []string, known bo
 	if p.resumed != nil {
 		return nil, false
 	}
-	files := p.files.base
-	if p.files.text != "" && (p.options.Undo || len(p.moving) == 0) {
-		files = p.files.withOverride()
-	}
-	dryRun := p.withProfiles(p.compose).withFiles(files).with("--dry-run", "--progress", "plain", "up", "--no-start")
+	dryRun := p.withProfiles(p.compose).withFiles(p.filesBefore()).with("--dry-run", "--progress", "plain", "up", "--no-start")
 	out, progress, err := p.limitedTo(dryRun, p.containers).outputs(ctx)
 	for _, match := range wouldRecreate.FindAllStringSubmatch(string(out)+progress, -1) {
 		names = append(names, match[1])
