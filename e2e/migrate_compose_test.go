@@ -131,7 +131,7 @@ services:
 	p.write(t, ".env", "")
 	p.migrate(t, "--yes", "variables that are not set", "exit status 1")
 	p.write(t, ".env", "HOST_NAME=prod\n")
-	p.migrate(t, "--yes", "resolve as before: app, tool\n", "<nil>")
+	p.migrate(t, "--yes", "--no-build app tool\n", "resolve as before: app, ", "<nil>")
 	p.requireOnWeft(t, "a$b")
 	p.compose(t, "--profile", "tools", "down")
 }
