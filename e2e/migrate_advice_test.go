@@ -128,6 +128,7 @@ func TestMigrateAdviceLeadsOn(t *testing.T) {
 		{"listed", undoEditedListedOverride},
 		{"macvlan", followIgnoredPorts},
 		{"names", followLostNames},
+		{"pasted", followStoppedRollback},
 		{"removed", followRemovedPlugin}, // It must be the last.
 	})
 }
@@ -224,10 +225,10 @@ func followInPlace(u advisee) {
 	u.follows(u.isRefused(`weft uninstall --all --bin-dir "$PWD"`), "to move them back, type:")
 	u.worksOn("bridge")
 
-	u.types("weft migrate" + oddArguments + `&& echo >>"Ann's shop.weft.yaml"`)
+	u.types("weft migrate" + oddArguments + `&& echo "services: {db: {stop_signal: SIGKILL}}" >>"Ann's shop.weft.yaml"`)
 	u.follows(u.isRefused("weft migrate --in-place"+oddArguments+"-f *.weft.yaml"), "was edited.*type:")
 	u.worksOn(harness.Driver)
-	u.follows(u.types("weft migrate --egress engine"+oddArguments), "To apply it, type:")
+	u.follows(u.types("weft migrate --egress engine"+oddArguments+"-f *.weft.yaml"), "To apply it, type:")
 	u.types("docker ps | grep 8080")
 }
 

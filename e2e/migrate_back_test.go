@@ -119,3 +119,17 @@ func followRemovedPlugin(u advisee) {
 	u.follows(out, "stays as it is: see")
 	u.worksOn("bridge")
 }
+
+func followStoppedRollback(u advisee) {
+	u.types("compose up -d")
+	u.write(u.t, "compose.yaml", advisedProject+"networks: {default: {driver: '"+harness.Driver+"'}}\n")
+	const open = `sed -i "s/'}}/', driver_opts: {com.docker.network.bridge.gateway_mode_ipv4: nat-unprotected}}}/" compose.yaml`
+	out := advisee{u.interfering(u.t, open), u.t}.isRefused("weft migrate")
+	u.advice(out, "weft cannot move shop_default back")
+	if running := u.e.Must(u.t, "ps", "-q"); running != "" || strings.Contains(out, " up -d --no") {
+		u.t.Fatalf("the open project was started:\n%s", out)
+	}
+	u.write(u.t, "compose.yaml", advisedProject)
+	u.follows(out, "stays stopped.*and type:")
+	u.worksOn("bridge")
+}

@@ -50,7 +50,8 @@ func (p *Plan) marksAreAhead() bool {
 	}
 	before, marked := p.networksBefore(), p.markedKeys()
 	moved := func(key string) bool { return before[p.config.networkName(key)].Driver == p.options.Driver }
-	return len(marked) > 0 && !slices.ContainsFunc(marked, moved)
+	moves := func(key string) bool { return slices.Contains(p.moving, p.config.networkName(key)) }
+	return slices.ContainsFunc(marked, moves) && !slices.ContainsFunc(marked, moved)
 }
 
 // markedKeys returns the keys of the networks that have their driver from a marked line.
