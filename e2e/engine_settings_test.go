@@ -37,7 +37,7 @@ func TestEngineSettingsAreFollowedOrReported(t *testing.T) {
 	}
 	const (
 		binding = "com.docker.network.bridge.host_binding_ipv4"
-		pools   = "POOLS=10.201.0.0/16:24,fd00:201:0:8000::/49:64"
+		pools   = "POOLS=10.201.128.0/17:24,fd00:201:0:8000::/49:64,10.201.0.0/17:24"
 	)
 	type object = map[string]any
 	h := configuredHost{newInstallHost(t, object{
@@ -67,7 +67,7 @@ func TestEngineSettingsAreFollowedOrReported(t *testing.T) {
 	h.says(t, "network create shop --compose", binding+`: "127.0.0.1"`)
 	h.says(t, "network create shop", "shop takes "+binding)
 	h.Must(t, "network", "create", "builtin")
-	for name, want := range map[string]string{"shop": "10.201.1.0/24 fd00:201:0:8000::/64", "builtin": "10.201.2.0/24 fd00:201::/64"} {
+	for name, want := range map[string]string{"shop": "10.201.128.0/24 fd00:201:0:8000::/64", "builtin": "10.201.1.0/24 fd00:201::/64"} {
 		if got := h.Must(t, "network", "inspect", "-f", "{{range .IPAM.Config}}{{.Subnet}} {{end}}", name); strings.TrimSpace(got) != want {
 			t.Errorf("%s has the subnets %s, want %s", name, got, want)
 		}

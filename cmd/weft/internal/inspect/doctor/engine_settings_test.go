@@ -39,7 +39,7 @@ func TestUnfollowedEngineSettingsAreReported(t *testing.T) {
 	}{
 		{"", nil, ""},
 		{"", func(f *Facts) { f.EngineConfigError = "unreadable" }, "not known"},
-		{"", pools("POOLS", ""), "weft set POOLS=10.201.0.0/16:24"},
+		{"", pools("POOLS", ""), "weft set POOLS=10.201.128.0/17:24,10.201.0.0/17:24"},
 		{"", pools("POOLS", "10.201.8.0/21:26"), ""},
 		{"", pools("POOLS", "10.0.0.0/8:24"), "does not follow"},
 		{"", pools("SCOPE", "global"), ""},

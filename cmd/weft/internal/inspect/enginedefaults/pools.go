@@ -13,22 +13,39 @@ import (
 
 // Pools returns the value of POOLS that follows Docker's default-address-pools, and the pools that weft cannot use.
 //
-// Docker avoids the host's IPv4 routes, and so weft's subnets, but not its IPv6 routes. It allocates from the bottom,
-// so weft takes the upper half of an IPv6 pool.
+// Docker allocates from the bottom, and avoids only those of weft's subnets to which the host has an IPv4 route. So weft
+// begins with the upper halves, and uses the lower half of only an IPv4 pool.
 func Pools(pools []engine.Pool) (setting string, unusable []netip.Prefix) {
-	var ranges []string
+	var first, last []string
 	for _, p := range withoutNested(pools) {
-		r := options.Range{Prefix: p.Base.Masked(), Size: p.Size}
-		if r.Prefix.Addr().Is6() {
-			r.Prefix = netip.PrefixFrom(netipx.PrefixLastIP(r.Prefix), r.Prefix.Bits()+1).Masked()
-		}
-		if _, err := options.ParsePools(r.String()); err != nil {
+		whole := options.Range{Prefix: p.Base.Masked(), Size: p.Size}
+		lower, upper := halves(whole)
+		isIPv4 := p.Base.Addr().Is4()
+		switch {
+		case isValid(upper):
+			first = append(first, upper.String())
+			if isIPv4 && isValid(lower) {
+				last = append(last, lower.String())
+			}
+		case isIPv4 && isValid(whole): // The pool is a single subnet.
+			last = append(last, whole.String())
+		default:
 			unusable = append(unusable, p.Base)
-			continue
 		}
-		ranges = append(ranges, r.String())
 	}
-	return strings.Join(ranges, ","), unusable
+	return strings.Join(slices.Concat(first, last), ","), unusable
+}
+
+func halves(r options.Range) (lower, upper options.Range) {
+	bits := r.Prefix.Bits() + 1
+	lower = options.Range{Prefix: netip.PrefixFrom(r.Prefix.Addr(), bits), Size: r.Size}
+	upper = options.Range{Prefix: netip.PrefixFrom(netipx.PrefixLastIP(r.Prefix), bits).Masked(), Size: r.Size}
+	return lower, upper
+}
+
+func isValid(r options.Range) bool {
+	_, err := options.ParsePools(r.String())
+	return err == nil
 }
 
 // withoutNested sorts pools and drops those that lie in another, as Docker does.
