@@ -21,6 +21,8 @@ import (
 	"golang.org/x/text/transform"
 )
 
+const usualConfigFile = "/etc/docker/daemon.json"
+
 // maxConfigSize limits daemon.json.
 const maxConfigSize = 1 << 20
 
@@ -58,20 +60,39 @@ func (s *Switch) set(text string) error {
 // ReadConfig reads the flags and the configuration file of the dockerd behind a socket. An error means that dockerd may
 // run with other settings than the result, which still has all that could be read.
 func ReadConfig(ctx context.Context, socket string) (Config, error) {
+	return readConfig(ctx, socket, usualConfigFile)
+}
+
+// readConfig reads the file fallback if dockerd cannot be found.
+func readConfig(ctx context.Context, socket, fallback string) (c Config, err error) {
+	p, err := findDockerd(ctx, socket)
+	if err != nil {
+		_, _ = c.parseFile(fallback) // err already says that the result is uncertain.
+		return c, err
+	}
+	return p.config()
+}
+
+func findDockerd(ctx context.Context, socket string) (process, error) {
 	pid, err := respondingProcess(ctx, socket)
 	if err != nil {
-		return Config{}, err
+		return "", err
 	}
-	return process("/proc/" + strconv.Itoa(pid)).config()
+	p := process("/proc/" + strconv.Itoa(pid))
+	args, err := p.list("cmdline")
+	if err != nil {
+		return "", err
+	}
+	if name := filepath.Base(args[0]); !strings.HasPrefix(name, "dockerd") {
+		return "", fmt.Errorf("the socket is served by %q; set DOCKER_HOST to the socket of dockerd", name)
+	}
+	return p, nil
 }
 
 func (p process) config() (c Config, err error) {
 	args, err := p.list("cmdline")
 	if err != nil {
 		return c, err
-	}
-	if name := filepath.Base(args[0]); !strings.HasPrefix(name, "dockerd") {
-		return c, fmt.Errorf("the socket is served by %q; set DOCKER_HOST to the socket of dockerd", name)
 	}
 	chosen, err := c.parseFlags(args[1:])
 	if err != nil {
@@ -107,7 +128,7 @@ func (p process) defaultConfigFile() string {
 		env[name] = value
 	}
 	if env["ROOTLESSKIT_STATE_DIR"] == "" {
-		return "/etc/docker/daemon.json"
+		return usualConfigFile
 	}
 	return cmp.Or(env["XDG_CONFIG_HOME"], env["HOME"]+"/.config") + "/docker/daemon.json"
 }

@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -72,7 +74,6 @@ func TestConfigComesFromFlagsAndFile(t *testing.T) {
 		"deleted":       {"dockerd --config-file /d.json", nil, Config{}, "/d.json: no such file"},
 		"directory":     {"dockerd --config-file /etc", nil, Config{}, "not a regular file"},
 		"huge":          {"dockerd", files{usual: strings.Repeat(" ", maxConfigSize+1)}, Config{}, "larger than 1 MB"},
-		"proxy":         {"socat", files{usual: text}, Config{}, `served by "socat"`},
 	} {
 		got, err := fakeDockerd(t, c.line, c.files).config()
 		if (err != nil) != (c.err != "") || !strings.Contains(fmt.Sprint(err), c.err) {
@@ -118,5 +119,25 @@ func TestRespondingProcessIsFoundWithSocketActivation(t *testing.T) {
 	}
 	if err != nil || pid != server.Process.Pid {
 		t.Errorf("got process %d, %v; want %d", pid, err, server.Process.Pid)
+	}
+}
+
+func TestUsualFileIsReadBehindProxy(t *testing.T) {
+	dir := t.TempDir()
+	socket := filepath.Join(dir, "s")
+	file := filepath.Join(dir, "daemon.json")
+	if err := os.WriteFile(file, []byte(`{"iptables": false}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: time.Minute}}
+	proxy.Start()
+	defer proxy.Close()
+	got, err := readConfig(t.Context(), socket, file)
+	if !got.IPTables.Off || !strings.Contains(fmt.Sprint(err), "served by") {
+		t.Errorf("got %+v, %v; want the file's setting, and an error about the proxy", got, err)
 	}
 }
