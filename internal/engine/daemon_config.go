@@ -38,6 +38,8 @@ type Config struct {
 	AllowDirectRouting bool                         `json:"allow-direct-routing"`
 	AcceptMark         string                       `json:"bridge-accept-fwmark"`
 	DNS                []string                     `json:"dns"`
+	// Rootless is set if dockerd runs under RootlessKit.
+	Rootless bool `json:"-"`
 }
 
 // Switch is a setting that is on by default.
@@ -98,10 +100,9 @@ func (p process) config() (c Config, err error) {
 	if err != nil {
 		return c, fmt.Errorf("flags of dockerd: %w", err)
 	}
-	path := chosen
-	if path == "" {
-		path = p.defaultConfigFile()
-	}
+	env := p.environment()
+	c.Rootless = env["ROOTLESSKIT_STATE_DIR"] != ""
+	path := cmp.Or(chosen, c.defaultFile(env))
 	modified, err := c.parseFile(p.locate(path))
 	if chosen == "" && errors.Is(err, fs.ErrNotExist) {
 		return c, nil
@@ -119,15 +120,19 @@ func (p process) config() (c Config, err error) {
 	return c, err
 }
 
-// defaultConfigFile returns the file that dockerd reads without --config-file. Rootless Docker has its own.
-func (p process) defaultConfigFile() string {
+func (p process) environment() map[string]string {
 	entries, _ := p.list("environ") // Whoever can use a rootless Docker can read this.
 	env := map[string]string{}
 	for _, entry := range entries {
 		name, value, _ := strings.Cut(entry, "=")
 		env[name] = value
 	}
-	if env["ROOTLESSKIT_STATE_DIR"] == "" {
+	return env
+}
+
+// defaultFile returns the file that dockerd reads without --config-file. Rootless Docker has its own.
+func (c *Config) defaultFile(env map[string]string) string {
+	if !c.Rootless {
 		return usualConfigFile
 	}
 	return cmp.Or(env["XDG_CONFIG_HOME"], env["HOME"]+"/.config") + "/docker/daemon.json"

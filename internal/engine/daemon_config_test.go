@@ -44,6 +44,7 @@ func TestConfigComesFromFlagsAndFile(t *testing.T) {
 	type files = map[string]string
 	off := Switch{Off: true}
 	one := Config{IPTables: off}
+	rootless := Config{IPTables: off, Rootless: true}
 	all := Config{
 		NetworkOptions: map[string]map[string]string{"bridge": {"a": "1", "b": "x=y,z"}},
 		IPTables:       off, IP6Tables: off, IPForward: off, UserlandProxy: off,
@@ -65,7 +66,7 @@ func TestConfigComesFromFlagsAndFile(t *testing.T) {
 		"both":          {"dockerd --ip-forward=false --userland-proxy", files{usual: text}, Config{IPTables: off, IPForward: off}, ""},
 		"chosen file":   {"dockerd --config-file /d.json", files{usual: "{", "root/d.json": text}, one, ""},
 		"relative file": {"dockerd --config-file=d.json", files{"cwd/d.json": text}, one, ""},
-		"rootless":      {"dockerd", files{"environ": "HOME=/u\x00ROOTLESSKIT_STATE_DIR=/r\x00", "root/u/.config/docker/daemon.json": text}, one, ""},
+		"rootless":      {"dockerd", files{"environ": "HOME=/u\x00ROOTLESSKIT_STATE_DIR=/r\x00", "root/u/.config/docker/daemon.json": text}, rootless, ""},
 		"empty":         {"dockerd", files{usual: "\n"}, Config{}, ""},
 		"UTF-8 mark":    {"dockerd", files{usual: "\xef\xbb\xbf" + text}, one, ""},
 		"UTF-16":        {"dockerd", files{usual: "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"}, one, ""},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -93,16 +94,22 @@ type comparedNetwork struct {
 	docker engine.Network
 	// relaysIPv6 is set if a port on an IPv6 address of the host leads to a container's IPv4 address.
 	relaysIPv6 bool
+	// hasWildcardPort is set if a port is published on all addresses of the host.
+	hasWildcardPort bool
 }
 
 func (f Facts) comparedNetworks(p Plugin) (list []comparedNetwork) {
-	relays := map[string]bool{}
+	ports := map[string][]status.Port{}
 	for _, e := range p.Endpoints {
-		relays[e.Network] = relays[e.Network] || slices.ContainsFunc(e.Ports, relaysIPv6)
+		ports[e.Network] = append(ports[e.Network], e.Ports...)
 	}
 	for _, n := range p.Networks {
 		if i := slices.IndexFunc(f.Engine.Networks, func(e engine.Network) bool { return e.ID == n.ID }); i >= 0 {
-			list = append(list, comparedNetwork{n, f.Engine.Networks[i], relays[n.ID]})
+			list = append(list, comparedNetwork{
+				Network: n, docker: f.Engine.Networks[i],
+				relaysIPv6:      slices.ContainsFunc(ports[n.ID], relaysIPv6),
+				hasWildcardPort: slices.ContainsFunc(ports[n.ID], isWildcardPort),
+			})
 		}
 	}
 	return list
@@ -113,9 +120,18 @@ func relaysIPv6(p status.Port) bool {
 	return err == nil && host.Addr().Is6() && !host.Addr().IsLoopback() && p.Container.Addr().Is4()
 }
 
+func isWildcardPort(p status.Port) bool {
+	host, err := netip.ParseAddrPort(p.Host)
+	return err == nil && host.Addr().IsUnspecified()
+}
+
+func (n comparedNetwork) hasParent() bool {
+	return n.Mode == record.ModeMacvlan || n.Mode == record.ModeIPvlan
+}
+
 // forwarded reports whether weft routes a network's traffic through the host.
 func (n comparedNetwork) forwarded() bool {
-	onLAN := n.Mode == record.ModeMacvlan || n.Mode == record.ModeIPvlan || n.docker.Options["bridge"] != ""
+	onLAN := n.hasParent() || n.docker.Options["bridge"] != ""
 	return n.Egress == record.EgressDriver && !onLAN
 }
 
@@ -123,7 +139,11 @@ func (n comparedNetwork) forwardedBridge() bool { return n.Mode == record.ModeBr
 
 // defaultOptionFindings reports the default-network-opts of a built-in driver that a network of that mode lacks.
 func (f Facts) defaultOptionFindings(n comparedNetwork) (list []health.Finding) {
-	for _, o := range enginedefaults.Missing(f.EngineConfig, n.Mode, n.docker.Settings) {
+	current := n.docker.Settings
+	if policy := n.Options["policy"]; policy != "" { // weft policy set leaves no option in Docker.
+		current = enginedefaults.WithOption(current, "policy", policy)
+	}
+	for _, o := range enginedefaults.Missing(f.EngineConfig, n.Mode, current) {
 		fromSetting := o.Key == record.OptionEncrypted && n.Options[o.Key] != "" // ENCRYPT leaves no option in Docker.
 		if fromSetting || strings.HasSuffix(o.Key, "gateway_mode_ipv6") && !n.docker.EnableIPv6 {
 			continue
@@ -134,12 +154,9 @@ func (f Facts) defaultOptionFindings(n comparedNetwork) (list []health.Finding) 
 		}
 		x := code.Of("network "+n.docker.Name, "it lacks %s of default-network-opts", o).About(n.ID)
 		value := cmp.Or(o.Value, "true") // Docker's option encrypted needs no value.
-		switch {
-		case o.Conflict != nil:
+		if o.Conflict != nil {
 			x = x.Doing("use Docker's driver, or resolve this conflict: %v", o.Conflict)
-		case n.docker.Labels.ComposeVersion != "":
-			x = x.Doing("add `%s: %q` to the network's driver_opts; then docker compose down, and up", o.Key, value)
-		default:
+		} else {
 			x = x.Doing("create the network again with -o %s=%s", o.Key, value)
 		}
 		list = append(list, x)
@@ -168,7 +185,18 @@ func (f Facts) ignoredSettings(p Plugin) []ignoredSetting {
 	lacks := func(option string) func(comparedNetwork) bool {
 		return func(n comparedNetwork) bool { return n.forwardedBridge() && n.docker.Options[option] == "" }
 	}
+	binding := enginedefaults.HostBinding(c)
 	return []ignoredSetting{{
+		name: "host_binding_ipv4=" + binding, isSet: binding != "", code: health.EngineStricter,
+		affects:    func(n comparedNetwork) bool { return n.hasParent() && n.hasWildcardPort },
+		difference: "ports are published on all addresses of the host",
+		remedy:     "publish them on one address, as in " + net.JoinHostPort(binding, "8080") + ":80",
+	}, {
+		name: "enable_icc=false", isSet: enginedefaults.IsolatesContainers(c), code: health.EngineStricter,
+		affects:    func(n comparedNetwork) bool { return n.Mode == record.ModeRouted && n.Options["policy"] != "closed" },
+		difference: "the containers of a routed network reach each other",
+		remedy:     "give the network the option policy=closed, and rules for what may enter: docs/policy.md",
+	}, {
 		name: "userland-proxy=false", isSet: c.UserlandProxy.Off, code: health.EngineStricter,
 		affects:    func(n comparedNetwork) bool { return n.relaysIPv6 },
 		difference: "IPv6 clients reach the published ports of containers that have only IPv4",

@@ -32,6 +32,20 @@ func TestUnfollowedEngineSettingsAreReported(t *testing.T) {
 			f.Plugins[0].Networks[0].Options = map[string]string{"encrypted": encrypted}
 		}
 	}
+	noICC := defaults("bridge", "com.docker.network.bridge.enable_icc", "false")
+	withPolicy := func(mode, policy string) func(*Facts) {
+		return func(f *Facts) {
+			f.Plugins[0].Networks[0].Mode = mode
+			f.Plugins[0].Networks[0].Options = map[string]string{"policy": policy}
+		}
+	}
+	lanPort := func(host string) func(*Facts) {
+		return func(f *Facts) {
+			f.Plugins[0].Networks[0].Mode = record.ModeMacvlan
+			f.Plugins[0].Endpoints[0].Ports[0].Host = host
+		}
+	}
+	byCompose := func(f *Facts) { f.Engine.Networks[0].Labels.ComposeVersion = "2.40.3" }
 	for i, c := range []struct {
 		config string
 		change func(*Facts)
@@ -44,11 +58,20 @@ func TestUnfollowedEngineSettingsAreReported(t *testing.T) {
 		{"", pools("POOLS", "10.0.0.0/8:24"), "does not follow"},
 		{"", pools("SCOPE", "global"), ""},
 		{loopback, nil, "more open"},
-		{loopback, func(f *Facts) { f.Engine.Networks[0].Labels.ComposeVersion = "2" }, binding + `: "127.0.0.1"`},
+		{loopback, byCompose, binding + `: "127.0.0.1"`},
 		{loopback, func(f *Facts) { f.Engine.Networks[0].Internal = true }, ""},
 		{loopback, option(binding, "0.0.0.0"), ""},
 		{loopback, option("egress", "engine"), "use egress=driver"},
 		{loopback, overlay(""), ""},
+		{loopback, byCompose, "run docker compose up -d --force-recreate"},
+		{loopback, func(f *Facts) { f.EngineConfig.Rootless = true }, "use egress=driver"},
+		{loopback, lanPort("0.0.0.0:8080"), "127.0.0.1:8080:80"},
+		{loopback, lanPort("127.0.0.1:8080"), ""},
+		{"", lanPort("0.0.0.0:8080"), ""},
+		{noICC, withPolicy(record.ModeBridge, "open"), "use policy=closed"},
+		{noICC, withPolicy(record.ModeBridge, "closed"), ""},
+		{noICC, withPolicy(record.ModeRouted, ""), "more open"},
+		{noICC, withPolicy(record.ModeRouted, "closed"), ""},
 		{defaults("bridge", "com.docker.network.bridge.enable_icc", "true"), nil, ""},
 		{defaults("bridge", "com.docker.network.enable_ipv6", "true"), nil, "does not follow"},
 		{defaults("overlay", "encrypted", ""), overlay(""), "more open"},
@@ -78,7 +101,9 @@ func TestUnfollowedEngineSettingsAreReported(t *testing.T) {
 		if c.change != nil {
 			c.change(&f)
 		}
-		if list := checkEngineSettings(f); (len(list) > 0) != (c.want != "") || !strings.Contains(fmt.Sprint(list), c.want) {
+		list := checkEngineSettings(f)
+		f.adviseInYAML(list)
+		if (len(list) > 0) != (c.want != "") || !strings.Contains(fmt.Sprint(list), c.want) {
 			t.Errorf("case %d, {%s}: found %v, want %q", i, c.config, list, c.want)
 		}
 	}

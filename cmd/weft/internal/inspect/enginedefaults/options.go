@@ -49,6 +49,7 @@ func (o Option) Restricts() bool {
 // Docker, the network's own options win.
 func Missing(c engine.Config, driver string, n engine.Settings) (list []Option) {
 	defaults := c.NetworkOptions[driver]
+	n = withDefaultEgress(c, n)
 	accepted := map[string]any{}
 	for key, value := range n.Options {
 		accepted[key] = value
@@ -76,21 +77,23 @@ func (o Option) changes(n engine.Settings) bool {
 	}
 	on, _ := strconv.ParseBool(o.Value) // Only the cases of booleans use it.
 	hasEgress := !n.Internal && egressOf(n) != record.EgressNone
+	ownBridge := n.Options["bridge"] == "" // An existing bridge has the MTU and the IP families of its LAN.
 	switch o.Key {
 	case record.OptionBridgeName: // Only one network can have the name.
 		return false
 	case mtu:
-		return n.Options["mtu"] == ""
+		return ownBridge && n.Options["mtu"] == ""
 	case enableIPv4:
-		return !on && (n.EnableIPv4 == nil || *n.EnableIPv4)
+		return !on && ownBridge && (n.EnableIPv4 == nil || *n.EnableIPv4)
 	case enableIPv6:
-		return on && !n.EnableIPv6
+		return on && ownBridge && !n.EnableIPv6
 	case icc:
-		return !on
+		return !on && input.Keyword(n.Options["policy"]) != "closed"
 	case inhibitIPv4:
 		return on
 	case masquerade:
-		return !on && hasEgress && n.Options["bridge"] == ""
+		viaContainer := strings.Contains(n.Options["egress"], ":")
+		return !on && hasEgress && ownBridge && !viaContainer
 	case hostBinding:
 		return o.Value != "0.0.0.0" && hasEgress
 	case gateway4, gateway6:
@@ -100,11 +103,39 @@ func (o Option) changes(n engine.Settings) bool {
 }
 
 func egressOf(n engine.Settings) record.Egress {
-	given := record.Egress(input.Keyword(n.Options["egress"]))
-	if given == "" && n.IPAM.Options[options.Tenant] != "" {
-		return record.EgressEngine
+	return record.Egress(input.Keyword(n.Options["egress"]))
+}
+
+// withDefaultEgress adds egress=engine where the plugin chooses it: for a tenant, and under rootless Docker.
+func withDefaultEgress(c engine.Config, n engine.Settings) engine.Settings {
+	byEngine := c.Rootless || n.IPAM.Options[options.Tenant] != ""
+	if !byEngine || n.Internal || egressOf(n) != "" {
+		return n
 	}
-	return given
+	return WithOption(n, "egress", string(record.EgressEngine))
+}
+
+// WithOption returns a copy of a network's settings in which an option has the value.
+func WithOption(n engine.Settings, key, value string) engine.Settings {
+	all := map[string]string{}
+	maps.Copy(all, n.Options)
+	all[key] = value
+	n.Options = all
+	return n
+}
+
+// HostBinding returns the address to which Docker's bridges limit published ports by default, or "".
+func HostBinding(c engine.Config) string {
+	if addr := c.NetworkOptions[record.ModeBridge][hostBinding]; addr != "0.0.0.0" {
+		return addr
+	}
+	return ""
+}
+
+// IsolatesContainers reports whether Docker's bridges have enable_icc=false by default.
+func IsolatesContainers(c engine.Config) bool {
+	on, err := strconv.ParseBool(c.NetworkOptions[record.ModeBridge][icc])
+	return err == nil && !on
 }
 
 // conflict returns the error that the option adds to a bridge network with other options.

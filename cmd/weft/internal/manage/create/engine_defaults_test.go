@@ -10,14 +10,17 @@ func TestBridgeTakesDefaultsOfEngine(t *testing.T) {
 	const (
 		binding    = "com.docker.network.bridge.host_binding_ipv4"
 		masquerade = "com.docker.network.bridge.enable_ip_masquerade"
+		icc        = "com.docker.network.bridge.enable_icc"
 		mtu        = "com.docker.network.driver.mtu"
 	)
 	type options = map[string]string
 	loopback := options{binding: "127.0.0.1"}
+	ofLink := options{mtu: "1400", "com.docker.network.enable_ipv4": "false", "com.docker.network.enable_ipv6": "true"}
 	with := func(option string) Flags { return Flags{Options: []string{option}} }
 	for name, x := range map[string]struct {
 		bridge, own   options
 		flags         Flags
+		rootless      bool
 		err           error
 		args, warning string
 	}{
@@ -32,13 +35,20 @@ func TestBridgeTakesDefaultsOfEngine(t *testing.T) {
 		"engine's NAT":     {bridge: options{masquerade: "false"}, flags: with("egress=engine"), args: "-o egress=engine blue", warning: "more open"},
 		"tenant":           {bridge: loopback, flags: Flags{IPAMOptions: []string{"tenant=a"}}, args: "--ipam-opt", warning: "more open"},
 		"unknown option":   {bridge: options{"com.docker.network.new": "1"}, args: "blue", warning: "differs"},
-		"LAN":              {bridge: loopback, flags: Flags{LAN: true}, args: "-o host_access"},
+		"LAN":              {bridge: loopback, flags: Flags{LAN: true}, args: "-o host_access", warning: "all addresses"},
+		"existing bridge":  {bridge: ofLink, flags: with("bridge=br0"), args: "-o bridge=br0 blue"},
+		"closed":           {bridge: options{icc: "false"}, flags: with("policy=closed"), args: "-o policy=closed blue"},
+		"egress gateway":   {bridge: options{masquerade: "false"}, flags: with("egress=group:vpn"), args: "-o egress=group:vpn blue"},
+		"rootless":         {bridge: loopback, rootless: true, args: "blue", warning: "more open"},
+		"rootless NAT":     {bridge: options{masquerade: "false"}, rootless: true, args: "blue", warning: "more open"},
+		"rootless driver":  {bridge: loopback, rootless: true, flags: with("egress=driver"), args: "-o " + binding, warning: "takes"},
 		"unread":           {err: errors.New("permission denied"), args: "blue", warning: "permission denied"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := testCommand()
 			c.EngineConfig.NetworkOptions = map[string]options{"bridge": x.bridge, c.Driver: x.own}
 			c.EngineConfigErr = x.err
+			c.EngineConfig.Rootless = x.rootless
 			warned := ""
 			c.Warn = func(line string) { warned += line }
 			expect(t, c, x.flags, "--ipam-driver weft:latest "+x.args, "error: <nil>")
