@@ -29,7 +29,6 @@ var yamlOfFlags = []struct {
 	{regexp.MustCompile(` --ip-range`), `ipam: {config: [{subnet: SUBNET, ip_range: RANGE}]}`},
 	{regexp.MustCompile(` --internal`), `internal: true`},
 	{regexp.MustCompile(` --ipv6`), `enable_ipv6: true`},
-	{regexp.MustCompile(` --mac-address`), `mac_address: ADDRESS`},
 }
 
 // NetworkAdvice returns advice about a network with YAML in place of flags, and says how to apply it. version is that
@@ -53,24 +52,29 @@ func NetworkAdvice(advice, version string) string {
 	if strings.Contains(advice, "--ipam-opt") && DropsIPAMOptions(version) {
 		text += fmt.Sprintf("; Compose %s drops `options`, so those need weft network create and `external: true`", version)
 	}
-	return text + "; edit the network in its Compose file, then run " + recreateCommand(version)
+	return text + "; edit the network in its Compose file, " + recreateAdvice(version)
 }
 
 func replaceFlags(clause string) string {
 	for _, f := range yamlOfFlags {
 		clause = f.flag.ReplaceAllString(clause, " `"+f.yaml+"`")
 	}
-	return clause
+	return strings.ReplaceAll(clause, " --mac-address", " `mac_address: ADDRESS` in its service")
 }
 
-// recreateCommand returns the command that applies a change of a network. It avoids down, which detaches anonymous
+// recreateAdvice says how to apply a change of a network. It avoids down, which detaches anonymous
 // volumes, if Compose is known to replace a changed network by itself.
-func recreateCommand(version string) string {
-	switch {
-	case atLeast(version, 2, 40, 0):
-		return "docker compose up -d --force-recreate"
-	case atLeast(version, 2, 0, 0):
-		return "docker compose down && docker compose up -d"
+func recreateAdvice(version string) string {
+	if atLeast(version, 2, 40, 0) {
+		return "then run docker compose up -d --force-recreate"
 	}
-	return "docker-compose down && docker-compose up -d"
+	return fmt.Sprintf("save the data of anonymous volumes, which will start empty, then run %s down && %[1]s up -d", Program(version))
+}
+
+// Program returns the command of a version of Compose.
+func Program(version string) string {
+	if strings.HasPrefix(version, "1.") {
+		return "docker-compose"
+	}
+	return "docker compose"
 }

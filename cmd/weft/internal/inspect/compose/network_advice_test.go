@@ -20,6 +20,8 @@ func TestNetworkAdviceHasYAMLForFlags(t *testing.T) {
 		{"--ipv6", "2.40.3", "run docker compose up -d --force-recreate"},
 		{"--ipv6", "2.26.1", "run docker compose down"},
 		{"--ipv6", "1.29.2", "run docker-compose down"},
+		{"--ipv6", "2.26.1", "anonymous volumes"},
+		{"--mac-address", "2.40.3", "`mac_address: ADDRESS` in its service"},
 		{"--ipv6", "", "with --ipv6"},
 	} {
 		if got := NetworkAdvice("create the network with "+c.flags, c.version); !strings.Contains(got, c.want) {

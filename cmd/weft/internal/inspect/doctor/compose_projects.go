@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
 	"github.com/weftnet/weft/internal/engine"
@@ -80,10 +81,7 @@ func (f Facts) fallenBack(p Project) (names []string) {
 // checkProjects finds the Compose projects whose networks Compose has replaced by itself.
 func checkProjects(f Facts) (list []health.Finding) {
 	for _, p := range f.Projects {
-		repair := p.Command("")
-		if len(p.Stopped) > 0 {
-			repair += " && docker start " + strings.Join(p.Stopped, " ")
-		}
+		repair := f.repairCommand(p)
 		if networks := f.fallenBack(p); len(networks) > 0 {
 			finding := health.ProjectFellBack.Of("project "+p.Name, "%s, created without %s", strings.Join(networks, ", "), p.Override)
 			list = append(list, finding.Doing("%s", repair))
@@ -93,4 +91,42 @@ func checkProjects(f Facts) (list []health.Finding) {
 		}
 	}
 	return list
+}
+
+// repairCommand returns the command that gives a project's containers their networks and names again. That is weft
+// migrate only for a project that it has moved: in any other, it would move the networks that the user left to Docker.
+func (f Facts) repairCommand(p Project) string {
+	plugin := f.migratedTo(p)
+	if plugin == "" && p.Override == "" {
+		return p.ComposeCommand(compose.Program(f.composeVersion(p)), "up", "-d", "--force-recreate")
+	}
+	var flags []string
+	if plugin != "" && plugin != "weft" {
+		flags = []string{"--plugin", plugin}
+	}
+	command := p.Command("", flags...)
+	if len(p.Stopped) > 0 {
+		command += " && docker start " + strings.Join(p.Stopped, " ")
+	}
+	return command
+}
+
+// migratedTo returns the name of the plugin to which weft migrate has moved a project, or "".
+func (f Facts) migratedTo(p Project) string {
+	for _, plugin := range f.Plugins {
+		if driver, _ := DriverOf(plugin, f.Drivers); driver != "" && p.MovedTo(driver) {
+			return f.pluginName(plugin)
+		}
+	}
+	return ""
+}
+
+// composeVersion returns the version of Compose that created a project's networks, or "".
+func (f Facts) composeVersion(p Project) string {
+	for _, n := range f.Engine.Networks {
+		if n.Labels.ComposeProject == p.Name {
+			return n.Labels.ComposeVersion
+		}
+	}
+	return ""
 }

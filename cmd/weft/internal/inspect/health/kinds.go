@@ -474,7 +474,7 @@ var kinds = map[Code]Kind{
 	ProjectNamesLost: {
 		Severity: Warning, Title: "containers of a Compose project have lost their service names",
 		Follows: "other containers do not find them; this happens when Compose replaces a network without recreating the containers",
-		Do:      "weft migrate, in the project's directory",
+		Do:      "docker compose up -d --force-recreate, with all files of the project",
 	},
 	AddressLost: {
 		Severity: Error, Title: "a container's address belongs to another host",

@@ -71,6 +71,12 @@ func (p Project) Command(sudo string, flags ...string) string {
 	return steps.Line("cd", p.dir) + " && " + o.migrateCommand(flags...)
 }
 
+// ComposeCommand returns a command of Compose for the files that the project runs with, to be typed in any directory.
+func (p Project) ComposeCommand(program string, args ...string) string {
+	files := repeatFlag("-f", relativeTo(p.dir, p.options.Files))
+	return steps.Line("cd", p.dir) + " && " + steps.Line(program, slices.Concat(files, p.options.projectFlags(), args)...)
+}
+
 func relativeTo(dir string, paths []string) (relative []string) {
 	for _, path := range paths {
 		relative = append(relative, strings.TrimPrefix(path, dir+"/"))
