@@ -124,7 +124,7 @@ func (p program) pluginToSet(ctx context.Context, name string, runner steps.Runn
 	return p.settingsHost(socket, runner), plugin, err
 }
 
-// listSettings prints KEY=VALUE lines. Scripts read them, so only a terminal gets descriptions.
+// listSettings prints KEY=VALUE lines. Scripts read them, so only a terminal gets comments, on standard error.
 func (p program) listSettings(plugin *engine.Managed) error {
 	current, _, err := settings.Read(plugin)
 	if err != nil {
@@ -136,8 +136,16 @@ func (p program) listSettings(plugin *engine.Managed) error {
 			return err
 		}
 	}
+	return p.printSettings(lines)
+}
+
+func (p program) printSettings(lines []string) error {
 	for _, line := range lines {
-		if _, err := fmt.Fprintln(p.out, terminal.Printable(line)); err != nil {
+		stream := p.out
+		if strings.HasPrefix(line, "#") {
+			stream = p.err
+		}
+		if _, err := fmt.Fprintln(stream, terminal.Printable(line)); err != nil {
 			return err
 		}
 	}
