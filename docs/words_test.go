@@ -32,7 +32,7 @@ func TestDocsYAMLBlocksComeFromTestedExamples(t *testing.T) {
 	if strings.Contains(examples, " options:") {
 		t.Error("an example has `ipam: options`, which Compose 2 drops; name a weft network create, and use external: true")
 	}
-	for _, name := range []string{"dhcp.yaml", "reservations.yaml"} {
+	for _, name := range []string{"dhcp.yaml", "reservations.yaml", "space.yaml"} {
 		examples += "\n" + plain(read(t, "../e2e/testdata/ipam-options/"+name))
 	}
 	block := regexp.MustCompile("(?ms)^```ya?ml\n(.*?)^```")

@@ -30,6 +30,7 @@ func TestClusterExamplesWorkOnTwoHosts(t *testing.T) {
 		"encrypted.yaml": encryptedExample, "names.yaml": namesExample,
 		"peers.yaml": peersExample, "ranges.yaml": peersExample, "space.yaml": peersExample, "stack.yaml": stackExample,
 	}
+	t.Run("inline space.yaml", func(t *testing.T) { peersExample(t, all, "testdata/ipam-options/space.yaml") })
 	for _, f := range files {
 		run, ok := tests[filepath.Base(f)]
 		if !ok {
