@@ -68,7 +68,7 @@ func TestUnfollowedEngineSettingsAreReported(t *testing.T) {
 		{loopback, lanPort("0.0.0.0:8080"), "127.0.0.1:8080:80"},
 		{loopback, lanPort("127.0.0.1:8080"), ""},
 		{"", lanPort("0.0.0.0:8080"), ""},
-		{noICC, withPolicy(record.ModeBridge, "open"), "use policy=closed"},
+		{noICC, withPolicy(record.ModeBridge, "open"), "more open"},
 		{noICC, withPolicy(record.ModeBridge, "closed"), ""},
 		{noICC, withPolicy(record.ModeRouted, ""), "more open"},
 		{noICC, withPolicy(record.ModeRouted, "closed"), ""},

@@ -40,6 +40,7 @@ func (c Command) composeBlock(r Request, dropsOptions bool) (block string, err e
 		if n, l, err = c.planLAN(r); err != nil {
 			return "", err
 		}
+		c.warnOfHostBinding(n)
 	} else {
 		n = c.withEngineDefaults(n)
 	}
