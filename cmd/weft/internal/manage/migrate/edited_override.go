@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	headerLine = regexp.MustCompile(regexp.QuoteMeta(header) + `.*\n?`)
+	headerLine = regexp.MustCompile(regexp.QuoteMeta(header) + `[^\r\n]*\r?\n?`)
 	codeLine   = regexp.MustCompile(`(?m)^\x{FEFF}?[ \t]*[\w"'{]`)
 )
 

@@ -23,6 +23,9 @@ func TestUndoKeepsTheUsersPartOfAnOverride(t *testing.T) {
 			t.Errorf("%q: got %q, %v; want %q", c.text, got, err, c.want)
 		}
 	}
+	if _, err := usersPart(strings.ReplaceAll(written+port, "\n", "\r")); err == nil {
+		t.Error("a file whose lines end with CR was taken for its header")
+	}
 	if _, err := usersPart(header + "0\nnetworks: {default: {driver: weft}}\n"); err == nil {
 		t.Error("a driver in braces was left without an error")
 	}
