@@ -192,6 +192,8 @@ type IPAM struct {
 	// pool. RestoreReservation adds one of the returned reservations to a pool, if that has its address.
 	ReleaseForgottenPool func(ctx context.Context, poolID string, auxiliary []netip.Addr) (reservations []string, released bool)
 	RestoreReservation   func(ctx context.Context, poolID, reservation string)
+	// EndingReservations returns the reservations that ReleaseForgottenPool would return. It may be nil.
+	EndingReservations func(poolID string) []string
 }
 
 // New returns a Driver without networks. Recover loads them.

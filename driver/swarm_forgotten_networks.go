@@ -77,6 +77,9 @@ func (d *Driver) adoptSwarmNetwork(ctx context.Context, n *network) {
 // because only then does the IPAM grant the pool again. The caller holds d.change.
 func (d *Driver) releaseSwarmNetwork(ctx context.Context, n *network, s swarmrecord.Record) error {
 	log := d.log.WithField("network", n.id)
+	if err := d.saveSwarmReservations(ctx, n.id, s); err != nil {
+		return err
+	}
 	d.releaseSwarmPools(ctx, n.rec, &s)
 	if len(s.Pools) > 0 {
 		log.Info("keeping the swarm's network after Docker's restart: its pool may belong to another network with that subnet")
@@ -96,6 +99,24 @@ func (d *Driver) releaseSwarmNetwork(ctx context.Context, n *network, s swarmrec
 	return nil
 }
 
+// saveSwarmReservations copies the reservations of a network's pools into its record, so that a crash after the release
+// of the pools loses none.
+func (d *Driver) saveSwarmReservations(ctx context.Context, networkID string, s swarmrecord.Record) error {
+	if d.ipam.EndingReservations == nil {
+		return nil
+	}
+	for _, id := range s.Pools {
+		s.Reservations = mergeReservations(s.Reservations, d.ipam.EndingReservations(id))
+	}
+	return put(ctx, d.nets, swarmrecord.Prefix+networkID, s)
+}
+
+// mergeReservations returns the saved reservations, followed by the added ones, each once.
+func mergeReservations(saved, added []string) []string {
+	merged := slices.DeleteFunc(slices.Clone(saved), func(r string) bool { return slices.Contains(added, r) })
+	return append(merged, added...)
+}
+
 // releaseSwarmPools replaces the pools of a swarm record by their reservations, as far as the IPAM releases them.
 func (d *Driver) releaseSwarmPools(ctx context.Context, n record.Network, s *swarmrecord.Record) {
 	var auxiliary []netip.Addr
@@ -107,7 +128,7 @@ func (d *Driver) releaseSwarmPools(ctx context.Context, n record.Network, s *swa
 	var kept []string
 	for _, id := range s.Pools {
 		reservations, released := d.ipam.ReleaseForgottenPool(ctx, id, auxiliary)
-		s.Reservations = append(s.Reservations, reservations...)
+		s.Reservations = mergeReservations(s.Reservations, reservations)
 		if !released {
 			kept = append(kept, id)
 		}

@@ -41,6 +41,7 @@ func newSwarmNode(t *testing.T, bootID string, engineVisible bool) *swarmNode {
 		c.SolePool = func(string, netip.Prefix) string { return "" }
 		c.PoolOfAddress = func(string, netip.Prefix, netip.Addr) string { return "pool" }
 		c.ReleaseForgottenPool = n.releasePool
+		c.EndingReservations = func(string) []string { return n.reservations }
 		c.RestoreReservation = func(_ context.Context, _, r string) { n.reservations = append(n.reservations, r) }
 	})
 	n.cluster = cluster
@@ -53,9 +54,13 @@ func newSwarmNode(t *testing.T, bootID string, engineVisible bool) *swarmNode {
 	return n
 }
 
-func (n *swarmNode) releasePool(_ context.Context, id string, _ []netip.Addr) ([]string, bool) {
+func (n *swarmNode) releasePool(ctx context.Context, id string, _ []netip.Addr) ([]string, bool) {
 	if n.keepsPool {
 		return nil, false
+	}
+	saved, err := n.d.readSwarmRecord(ctx, swm1)
+	if err != nil || len(n.reservations) > 0 && !slices.Equal(saved.Reservations, n.reservations) {
+		n.t.Errorf("a crash after this release would lose reservations: saved %v, want %v (%v)", saved.Reservations, n.reservations, err)
 	}
 	n.released = append(n.released, id)
 	ended := n.reservations

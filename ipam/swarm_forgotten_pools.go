@@ -70,8 +70,7 @@ func (i *IPAM) ReleaseForgottenPool(ctx context.Context, poolID string, auxiliar
 		defer cancel()
 	}
 	if p := i.pool(id.Pool); p != nil {
-		// The engine may have released the pool after all, and a local network has its ID.
-		if i.unmatched(id.Pool) > 0 && !p.hasSlotLease() {
+		if i.mayBeLocalPool(p, id) {
 			return nil, false
 		}
 		reservations = p.endingReservations()
@@ -85,6 +84,24 @@ func (i *IPAM) ReleaseForgottenPool(ctx context.Context, poolID string, auxiliar
 		i.log.WithField("pool", poolID).WithError(err).Debug("releasing failed; trying again")
 	}
 	return reservations, true
+}
+
+// EndingReservations returns the reservations that ReleaseForgottenPool would return, and changes nothing.
+func (i *IPAM) EndingReservations(poolID string) []string {
+	id, err := space.Parse(poolID)
+	if err != nil {
+		return nil
+	}
+	p := i.pool(id.Pool)
+	if p == nil || i.mayBeLocalPool(p, id) {
+		return nil
+	}
+	return p.endingReservations()
+}
+
+// mayBeLocalPool reports whether the engine may have released a swarm's pool after all, and a local network has its ID.
+func (i *IPAM) mayBeLocalPool(p *pool, id space.ID) bool {
+	return i.unmatched(id.Pool) > 0 && !p.hasSlotLease()
 }
 
 // hasSlotLease reports whether a task has a lease in the pool, which then belongs to a swarm's network.

@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 )
@@ -72,7 +73,11 @@ func TestReservationOfForgottenPoolIsRestored(t *testing.T) {
 	_, err := l.Execute(t.Context(), Order{Do: "reserve", Name: "web.1", Address: netip.MustParseAddr(secondLeased), MAC: mac})
 	must(t, err)
 	l.restart()
+	announced := l.EndingReservations(leasedPool)
 	reservations, _ := l.ReleaseForgottenPool(t.Context(), leasedPool, nil)
+	if !slices.Equal(announced, reservations) {
+		t.Errorf("EndingReservations returned %v, and the release %v", announced, reservations)
+	}
 	id := l.up("lan0")
 	for _, r := range reservations {
 		l.RestoreReservation(t.Context(), id, r)

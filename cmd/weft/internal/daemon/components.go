@@ -161,6 +161,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 			RestoreReservation: func(ctx context.Context, poolID, reservation string) {
 				p.ipam.RestoreReservation(ctx, poolID, reservation)
 			},
+			EndingReservations: func(poolID string) []string { return p.ipam.EndingReservations(poolID) },
 			TenantOfNewNetwork: p.tenantOfNewNetwork, PoolsOf: p.poolsOf,
 			MACOf: func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool) {
 				mac, ok := p.ipam.MACOf(lan, subnet, a) // p.ipam is set below, before the driver's first call.
