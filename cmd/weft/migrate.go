@@ -36,7 +36,7 @@ an override already, weft writes compose.weft.yaml, and adds a line with COMPOSE
 		Example: `  sudo weft migrate --in-place
   sudo weft migrate -f prod.yaml -p shop --yes
   sudo weft migrate --undo`,
-		Args: argCount(0, 0),
+		Args: noMigrateArgs,
 	}
 	o := migrate.Options{Env: p.env, Superuser: p.superuser}
 	flags := c.Flags()
@@ -114,6 +114,14 @@ an override already, weft writes compose.weft.yaml, and adds a line with COMPOSE
 	return c
 }
 
+// noMigrateArgs refuses arguments, which are most likely Compose files.
+func noMigrateArgs(c *cobra.Command, words []string) error {
+	if err := argCount(0, 0)(c, words); err != nil {
+		return fmt.Errorf("%w, with -f before each Compose file", err)
+	}
+	return nil
+}
+
 // migrationDriver returns the driver name of an enabled plugin, or of weft as a service.
 func (p program) migrationDriver(ctx context.Context, name string) (string, error) {
 	findService := func() (string, error) {
@@ -139,10 +147,13 @@ func (p program) allEndpoints(ctx context.Context) ([]status.Endpoint, error) {
 
 // confirmOpening returns nil if the user agrees at a terminal. --yes does not stand for that answer.
 func (p program) confirmOpening(ctx context.Context, yes bool) error {
-	if !yes && isTerminal(p.in) && p.confirm(ctx, "Open what is listed above?") {
+	if yes || !isTerminal(p.in) {
+		return errors.New(`the move would open what is closed now, so nothing was changed; see to the lines with "Opens:", or agree at a terminal, without --yes`)
+	}
+	if p.confirm(ctx, "Open what is listed above?") {
 		return nil
 	}
-	return errors.New(`the move would open what is closed now, so nothing was changed; see to the lines with "Opens:", or agree at a terminal, without --yes`)
+	return errors.New(`nothing was changed; see to the lines with "Opens:", and repeat this command`)
 }
 
 // printMigration ignores errors, because a lost terminal does not undo a migration.

@@ -1,6 +1,9 @@
 package migrate
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -112,6 +115,15 @@ func (o Options) modeFlags() (flags []string) {
 func (o Options) commandWithVariables(names []string) string {
 	o.Sudo = "sudo --preserve-env=" + strings.Join(names, ",") + " "
 	return o.migrateCommand(o.modeFlags()...)
+}
+
+// adviseSudo adds the user's command under sudo to an error that root would not get.
+func (o Options) adviseSudo(err error) error {
+	if o.Superuser || !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	o.Sudo = "sudo "
+	return fmt.Errorf("%w; this project needs root, so type: %s", err, o.migrateCommand(o.modeFlags()...))
 }
 
 // redoCommand returns the commands that move the project back, and then to weft again.

@@ -11,6 +11,8 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 )
 
+const opensPrefix = "Opens: "
+
 // change is a difference between the project before and after the move.
 type change struct {
 	subject string // what differs; a prediction and a later observation of the same change share it
@@ -24,7 +26,7 @@ func (c change) id() string { return change{text: c.subject, opens: c.opens}.Str
 // String returns the line that the user reads.
 func (c change) String() string {
 	if c.opens {
-		return "Opens: " + c.text
+		return opensPrefix + c.text
 	}
 	return "Changes: " + c.text
 }
@@ -159,9 +161,15 @@ func settingChanges(name string, old, now engineNetwork) (list []change) {
 	for _, option := range comparedOptions {
 		from := cmp.Or(old.Options[option], optionDefaults[option], "none")
 		to := cmp.Or(now.Options[option], optionDefaults[option], "none")
-		if from != to {
-			add(optionOpens(option, old, now), "has %s=%s instead of %s", shortOption(option), to, from)
+		if from == to {
+			continue
 		}
+		text := fmt.Sprintf("%s has %s=%s instead of %s", name, shortOption(option), to, from)
+		c := change{text, text, optionOpens(option, old, now)}
+		if now.mayInherit(option) {
+			c.text = possibleLoss(name, option, from)
+		}
+		list = append(list, c)
 	}
 	for _, option := range restrictingOptions {
 		if now.builtIn() && old.Options[option] != "" {
@@ -184,6 +192,10 @@ func settingChanges(name string, old, now engineNetwork) (list []change) {
 		add(!old.reachesOutside(), "loses %s with egress=engine; --egress driver avoids that", strings.Join(lost, ", "))
 	}
 	return list
+}
+
+func possibleLoss(network, option, value string) string {
+	return fmt.Sprintf("%s may lose %s=%s; that depends on Docker's defaults, which are unknown", network, shortOption(option), value)
 }
 
 // allowLimitsEgress reports whether a rule for the outside closes all other ways out.
@@ -237,7 +249,11 @@ func (p *Plan) mtuChanges(ctx context.Context, before, after networkSet) (list [
 	for _, key := range p.config.movedKeys(before, after) {
 		name := p.config.networkName(key)
 		if old, now := mtuOf(before[name]), mtuOf(after[name]); old != now {
-			list = append(list, mtuChange(name, old, now))
+			c := mtuChange(name, old, now)
+			if after[name].mayInherit(optionMTU) {
+				c.text = possibleLoss(name, optionMTU, old)
+			}
+			list = append(list, c)
 		}
 	}
 	return list

@@ -39,7 +39,7 @@ const plainProject = "services: {web: {ports: [{published: 80}]}}\n"
 
 func TestOptionsComeFromTheLiveNetwork(t *testing.T) {
 	live := texts{optionHostBinding: "127.0.0.1", optionIPv6: "false", optionPrefix + "typo": "1"}
-	wantPlanned(t, livePlan(t, plainProject, live), "host_binding_ipv4: 127.0.0.1", "!ipv6", "!typo", "!Opens", "!Changes", "!subnet:", "anew: 172.18.0.0/16")
+	wantPlanned(t, livePlan(t, plainProject, live), "host_binding_ipv4: 127.0.0.1", "!ipv6", "!typo", "!Opens", "!Changes", "!subnet:", "may change: 172.18.0.0/16")
 
 	edited := plainProject + "networks: {default: {driver_opts: {" + optionICC + ": 'true'}}}"
 	wantPlanned(t, livePlan(t, edited, texts{optionICC: "false"}), "Opens: shop_default has enable_icc=true instead of false")
@@ -88,7 +88,7 @@ func TestEngineEgressIsChosenOnlyWhereItHelpsWithoutLoss(t *testing.T) {
 func TestSubnetStaysIfServiceNamesIt(t *testing.T) {
 	p := livePlan(t, plainProject, nil)
 	p.containers = []container{mustContainer(t, "HostConfig: {ExtraHosts: ['db:172.18.0.1']}")}
-	wantPlanned(t, p, "subnet: 172.18.0.0/16", "!anew")
+	wantPlanned(t, p, "subnet: 172.18.0.0/16", "!Present subnets")
 }
 
 func TestMacvlanWithoutGatewayGetsNone(t *testing.T) {

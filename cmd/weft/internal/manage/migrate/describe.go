@@ -8,11 +8,9 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
-// Describe returns the lines that the user reads before agreeing.
-func (p *Plan) Describe() (lines []string) {
-	if len(p.moving) > 0 {
-		lines = append(lines, fmt.Sprintf("Networks of %s that move to %s: %s", p.config.Name, p.destination(), strings.Join(p.moving, ", ")))
-	}
+// Describe returns the lines that the user reads before agreeing. Openings come last, next to the question.
+func (p *Plan) Describe() []string {
+	lines := p.describeNetworks()
 	lines = append(lines, p.describeEdits()...)
 	if p.newText != "" && !p.options.InPlace {
 		lines = append(lines, "New file "+p.files.override+":")
@@ -23,20 +21,50 @@ func (p *Plan) Describe() (lines []string) {
 	if p.addsList() {
 		lines = append(lines, fmt.Sprintf("Your Compose files stay as they are. A new line in %s makes Compose read %s too, when it runs in that directory.", p.files.dotEnv, p.files.override))
 	}
-	lines = append(lines, p.notes...)
-	lines = append(lines, p.skippedOverrideWarning()...)
+	var openings []string
+	for _, note := range p.notes {
+		if strings.HasPrefix(note, opensPrefix) {
+			openings = append(openings, note)
+		} else {
+			lines = append(lines, note)
+		}
+	}
+	return slices.Concat(lines, p.skippedOverrideWarning(), p.laterFilesWarning(), p.missedDefaultsWarning(), p.describeContainers(), openings)
+}
+
+// describeNetworks names the networks that get another driver, and those that are only repaired.
+func (p *Plan) describeNetworks() (lines []string) {
+	before, after := p.networksBefore(), p.networksAfter(p.added)
+	var moved, repaired []string
+	for _, name := range p.moving {
+		if before[name].Driver == after[name].Driver {
+			repaired = append(repaired, name)
+		} else {
+			moved = append(moved, name)
+		}
+	}
+	if len(moved) > 0 {
+		lines = append(lines, fmt.Sprintf("Networks of %s that move to %s: %s", p.config.Name, p.destination(), strings.Join(moved, ", ")))
+	}
+	if len(repaired) > 0 {
+		lines = append(lines, fmt.Sprintf("Networks of %s to recreate: %s", p.config.Name, strings.Join(repaired, ", ")))
+	}
+	return lines
+}
+
+func (p *Plan) describeContainers() []string {
 	if !p.Recreates() {
-		return lines
+		return nil
 	}
 	var names []string
 	for _, c := range p.containers {
 		names = append(names, c.name())
 	}
-	return append(lines,
-		"Containers to recreate: "+strings.Join(names, ", "),
+	return []string{
+		"Containers to recreate: " + strings.Join(names, ", "),
 		"Volumes stay, anonymous ones too. Files outside volumes are lost, and so are the logs.",
 		"Addresses and host ports that the project does not set may change.",
-	)
+	}
 }
 
 // usesOverride reports whether the project has the override after the change.
@@ -50,10 +78,27 @@ func (p *Plan) skippedOverrideWarning() []string {
 		return nil
 	}
 	inPlace := p.options.migrateCommand(append(p.options.modeFlags(), "--in-place")...)
+	return append(skippedFileWarning(p.files.override, p.files.withOverride()), "    Or write the lines into your own file instead: "+inPlace)
+}
+
+// laterFilesWarning warns if --in-place writes to other files than the first, which a command may name alone.
+func (p *Plan) laterFilesWarning() []string {
+	var later []string
+	for i, f := range p.userFiles {
+		if i > 0 && f.changes() {
+			later = append(later, f.path)
+		}
+	}
+	if p.options.Undo || len(later) == 0 {
+		return nil
+	}
+	return skippedFileWarning("weft's lines in "+strings.Join(later, " and "), p.files.base)
+}
+
+func skippedFileWarning(skipped string, files []string) []string {
 	return []string{
-		"Warning: docker compose -f, as in a cron job or a systemd unit, skips " + p.files.override + ". That can leave services stopped or without their names.",
-		"    Give each such command all files: " + steps.Line("-f", repeatFlag("-f", p.files.withOverride())[1:]...),
-		"    Or write the lines into your own file instead: " + inPlace,
+		"Warning: docker compose -f, as in a cron job or a systemd unit, skips " + skipped + ". That can leave services stopped or without their names.",
+		"    Give each such command all files: " + steps.Line("-f", repeatFlag("-f", files)[1:]...),
 	}
 }
 
@@ -74,7 +119,12 @@ func (p *Plan) conclusion() []string {
 		}
 		lines = append(lines, p.stoppedNote()...)
 		lines = append(lines, p.leftRulesNote()...)
-		return append(lines, "Next: docker ps")
+		if len(p.containers) == 0 {
+			lines = append(lines, "Next: "+p.upCommand())
+		} else if len(p.running()) > 0 {
+			lines = append(lines, "Next: docker ps")
+		}
+		return lines
 	}
 	back := p.options
 	if back.InPlace && len(back.Files) > 0 { // One of them may have been the override.
@@ -103,6 +153,8 @@ func (p *Plan) nothingToDo() string {
 	switch {
 	case p.options.Undo:
 		return "Nothing to undo: the project " + p.config.Name + " is not migrated."
+	case len(p.missedDefaultsWarning()) > 0:
+		return "Nothing was changed: the project " + p.config.Name + " uses weft already."
 	case p.files.text != "" || slices.ContainsFunc(p.userFiles, userFile.marked):
 		return "Nothing to do: the project " + p.config.Name + " uses weft already."
 	}

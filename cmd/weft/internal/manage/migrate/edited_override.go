@@ -125,11 +125,24 @@ func (p *Plan) checkKeptNetworks() error {
 		case p.compose.v1:
 			return fmt.Errorf("%s: for Compose 1, your lines would replace the whole definition of network %s; "+
 				"move them into your own file, and repeat this command", p.kept.path, key)
-		case composefile.Has(p.kept.planned, "networks", key, "driver_opts"):
+		case hasWeftOptions(p.kept.planned, key):
 			p.notef("Warning: Docker's drivers ignore weft's own options, such as a policy. Check the driver_opts of %s in %s.", key, p.kept.path)
 		}
 	}
 	return nil
+}
+
+// hasWeftOptions reports whether a file gives a network an option that is not one of Docker's.
+func hasWeftOptions(text, key string) bool {
+	var file struct {
+		Networks map[string]struct {
+			Options map[string]any `json:"driver_opts"`
+		}
+	}
+	_ = yaml.Unmarshal([]byte(text), &file) // Compose reports a file that it cannot parse.
+	return slices.ContainsFunc(sortedKeys(file.Networks[key].Options), func(option string) bool {
+		return !strings.HasPrefix(option, optionPrefix) && option != "parent" && option != "macvlan_mode"
+	})
 }
 
 // plannedWithHeader returns the content of a file while the networks move. An override keeps its header until the end,

@@ -38,7 +38,7 @@ func (p *Plan) readJournal() error {
 		return nil
 	}
 	if err != nil {
-		return err
+		return p.options.adviseSudo(err)
 	}
 	p.resumed = new(journal)
 	if err := json.Unmarshal([]byte(text), p.resumed); err != nil {
@@ -105,7 +105,7 @@ func (p *Plan) withJournal(probes []probe, list []steps.Step) []steps.Step {
 	}
 	remove := steps.Step{Do: func(context.Context) error { return os.Remove(p.journalPath()) }}
 	removeIfRestored := steps.Step{Do: remove.Do, Skip: p.isDown}
-	write := steps.Step{Do: func(context.Context) error { return p.writeJournal(probes) }}
+	write := steps.Step{Do: func(context.Context) error { return p.options.adviseSudo(p.writeJournal(probes)) }}
 	first := []steps.Step{write.UndoneBy(removeIfRestored)}
 	if len(p.unfinished) > 0 {
 		first = append(first, p.options.Docker.Step(append([]string{"rm"}, p.unfinished...)...))

@@ -40,6 +40,8 @@ type engineNetwork struct {
 	Internal, EnableIPv6 bool
 	Labels, Options      map[string]string
 	IPAM                 struct{ Config []addressPool }
+
+	defaultsUnknown bool // whether a predicted bridge may get further options from dockerd
 }
 
 type addressPool struct{ Subnet, Gateway string }
@@ -85,6 +87,11 @@ func (n engineNetwork) egress() string {
 	return "driver"
 }
 
+// mayInherit reports whether an option depends on settings of dockerd that could not be read.
+func (n engineNetwork) mayInherit(option string) bool {
+	return n.defaultsUnknown && strings.HasPrefix(option, optionPrefix) && n.Options[option] == ""
+}
+
 // enabled returns the value of a boolean option.
 func (n engineNetwork) enabled(option string, byDefault bool) bool {
 	value, err := strconv.ParseBool(n.Options[option])
@@ -116,6 +123,7 @@ func (n engineNetwork) bridgeName() string {
 func (p *Plan) predictNetwork(key string, added network) engineNetwork {
 	written := p.config.Networks[key]
 	n := engineNetwork{Name: p.config.networkName(key), Driver: cmp.Or(added.Driver, written.driver()), Internal: written.Internal}
+	n.defaultsUnknown = n.Driver == "bridge" && p.options.EngineErr != nil
 	n.Options = map[string]string{}
 	maps.Copy(n.Options, p.options.Engine.NetworkOptions[n.Driver])
 	maps.Copy(n.Options, written.Options)

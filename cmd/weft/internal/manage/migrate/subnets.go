@@ -77,7 +77,7 @@ func (p *Plan) noteSubnets(before, after networkSet) {
 		}
 	}
 	if len(lost) > 0 {
-		p.notef("Subnets that are chosen anew: %s. If a file such as pg_hba.conf names one, write it below ipam first.", strings.Join(lost, ", "))
+		p.notef("Present subnets that may change: %s. If a file such as pg_hba.conf names one, write it below ipam first.", strings.Join(lost, ", "))
 	}
 }
 
