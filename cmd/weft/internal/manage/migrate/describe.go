@@ -120,11 +120,9 @@ func (p *Plan) conclusion() []string {
 		lines = append(lines, p.stoppedNote()...)
 		lines = append(lines, p.leftRulesNote()...)
 		if len(p.containers) == 0 {
-			lines = append(lines, "Next: "+p.upCommand())
-		} else if len(p.running()) > 0 {
-			lines = append(lines, "Next: docker ps")
+			return append(lines, "Next: "+p.upCommand())
 		}
-		return lines
+		return append(lines, "Next: docker ps")
 	}
 	back := p.options
 	if back.InPlace && len(back.Files) > 0 { // One of them may have been the override.
