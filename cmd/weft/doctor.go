@@ -111,6 +111,7 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 		f.NoteUnread(f.ReadPortMaps(ctx))
 		f.NoteUnread(f.ReadEndpointOptions(ctx))
 		f.NoteUnread(f.ReadLastStarts(ctx))
+		f.NoteUnread(f.ReadUnpinned(ctx))
 		f.NoteUnread(f.ReadProjects(ctx))
 	}
 	log := logrus.New()

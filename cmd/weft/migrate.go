@@ -142,7 +142,8 @@ func (p program) recordMigration(ctx context.Context, plan *migrate.Plan, driver
 
 // allEndpoints returns the endpoints of all plugins of the host.
 func (p program) allEndpoints(ctx context.Context) ([]status.Endpoint, error) {
-	return p.fetchEndpoints(ctx, func() ([]string, error) { return p.findSockets(ctx, "") })
+	_, endpoints, err := p.fetchNetworks(ctx, func() ([]string, error) { return p.findSockets(ctx, "") })
+	return endpoints, err
 }
 
 // confirmOpening returns nil if the user agrees at a terminal. --yes does not stand for that answer.

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/ps"
 	"github.com/weftnet/weft/driver/status"
@@ -19,13 +22,15 @@ func (p program) ps() *cobra.Command {
 		Use: "ps", Short: "List containers with their addresses and ports", Args: argCount(0, 0),
 		Long: `List the containers of docker ps with their networks, addresses and ports. That includes the ports
 that weft publishes, which Docker does not show. If the plugin does not answer, the list has only
-what Docker knows, and the exit code is 1.`,
+what Docker knows, and the exit code is 1.
+
+Before Docker 29, a note on standard error names the containers that can lose their LAN addresses.`,
 	}
 	all := c.Flags().BoolP("all", "a", false, "also list stopped containers")
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	find := p.socketsFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		endpoints, incomplete := p.fetchEndpoints(c.Context(), find)
+		networks, endpoints, incomplete := p.fetchNetworks(c.Context(), find)
 		if errors.As(incomplete, new(usageError)) {
 			return incomplete
 		}
@@ -45,6 +50,7 @@ what Docker knows, and the exit code is 1.`,
 			err = p.printDocument(list, false)
 		} else {
 			err = ps.Print(p.out, list)
+			p.notePins(c.Context(), socket, networks)
 		}
 		switch {
 		case err != nil || incomplete == nil:
@@ -57,11 +63,29 @@ what Docker knows, and the exit code is 1.`,
 	return c
 }
 
-// fetchEndpoints returns the endpoints of all plugins that serve, and the errors of the others.
-func (p program) fetchEndpoints(ctx context.Context, find func() ([]string, error)) (list []status.Endpoint, err error) {
+// notePins names the containers that can lose their LAN addresses. The note is only advice, so errors are left to
+// `weft doctor`.
+func (p program) notePins(ctx context.Context, socket string, networks []status.Network) {
+	if !slices.ContainsFunc(networks, doctor.IsLAN) {
+		return
+	}
+	e, err := engine.Query(ctx, socket)
+	if err != nil {
+		return
+	}
+	names, err := doctor.UnpinnedContainers(ctx, e, networks)
+	if err != nil || len(names) == 0 {
+		return
+	}
+	_, _ = fmt.Fprintf(p.err, "note: before Docker 29, LAN addresses can change at a restart; to keep them, type: weft address pin %s\n",
+		strings.Join(names, " "))
+}
+
+// fetchNetworks returns the networks and endpoints of all plugins that serve, and the errors of the others.
+func (p program) fetchNetworks(ctx context.Context, find func() ([]string, error)) (networks []status.Network, endpoints []status.Endpoint, err error) {
 	sockets, err := find()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	var failures []error
 	for _, s := range sockets {
@@ -70,7 +94,8 @@ func (p program) fetchEndpoints(ctx context.Context, find func() ([]string, erro
 			err = errors.New("the plugin does not serve; `weft status` says why")
 		}
 		failures = append(failures, err)
-		list = append(list, h.Endpoints...)
+		networks = append(networks, h.Networks...)
+		endpoints = append(endpoints, h.Endpoints...)
 	}
-	return list, errors.Join(failures...)
+	return networks, endpoints, errors.Join(failures...)
 }

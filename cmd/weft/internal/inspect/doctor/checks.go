@@ -17,7 +17,7 @@ var checks = []func(Facts) []health.Finding{
 	checkFailedStarts, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkTenantEgress, checkServices,
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
-	checkSpareKeys, checkEngineSettings,
+	checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses,
 	checkIPAMMisreads, checkLostIPAMOptions, checkEndpointMisreads,
 	checkDisabledSwarmPlugin, checkSwarmSocket, checkUnallocatedNetworks, checkUnallocatedTasks, checkRefusedTasks,
 }

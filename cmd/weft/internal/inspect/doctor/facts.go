@@ -46,6 +46,8 @@ type Facts struct {
 	EndpointOptions map[string]map[string]string
 	// LastStarts holds the last start of the stopped containers that depend on weft, by container ID.
 	LastStarts map[string]engine.LastStart
+	// Unpinned lists the names of the containers that can lose their LAN addresses.
+	Unpinned []string
 	// Projects lists the Compose projects that have containers.
 	Projects []Project
 	// EngineConfig holds the network settings of dockerd. EngineConfigError says why it may have others.

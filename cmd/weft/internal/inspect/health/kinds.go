@@ -72,6 +72,7 @@ const (
 	ProjectNamesLost  Code = "project-names-lost"
 	StartFailed       Code = "start-failed"
 	AddressLost       Code = "address-lost"
+	AddressUnpinned   Code = "address-unpinned"
 	ARPUnannounced    Code = "arp-unannounced"
 	ServiceUnserved   Code = "service-unserved"
 	SubnetOverlaps    Code = "subnet-overlaps"
@@ -475,6 +476,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "containers of a Compose project have lost their service names",
 		Follows: "other containers do not find them; this happens when Compose replaces a network without recreating the containers",
 		Do:      "docker compose up -d --force-recreate, with all files of the project",
+	},
+	AddressUnpinned: {
+		Severity: Warning, Title: "containers can lose their LAN addresses",
+		Follows: "they may get other addresses at a restart or reboot, because Docker before 29 does not tell weft which container starts",
+		Do:      "weft address pin CONTAINER",
 	},
 	AddressLost: {
 		Severity: Error, Title: "a container's address belongs to another host",

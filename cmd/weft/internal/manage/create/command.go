@@ -95,13 +95,15 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 	c.warnOfHostBinding(n)
 	// The plugin requires an answer from a DHCP server only if it gets no subnet, but `docker run --ip` needs one.
 	list := []steps.Step{c.createStep(n)}
+	hasSubnet := len(n.subnets) > 0
 	switch {
-	case !r.leases() || l.newVLAN || len(n.subnets) == 0:
+	case !r.leases() || l.newVLAN || !hasSubnet:
 	case c.ProbeDHCP != nil:
 		probe := steps.Check(func(ctx context.Context) error { return c.ProbeDHCP(ctx, l.Name) })
 		list = []steps.Step{probe, c.createStep(n)}
 	case r.leavesSubnetOpen():
 		list = []steps.Step{c.createStep(n.withoutSubnet())}
+		hasSubnet = false
 	}
 	if err := c.run(ctx, n, list...); err != nil {
 		return l.adviseRange(n, err)
@@ -111,9 +113,17 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 	}
 	lines := l.summary(n)
 	if c.SwapsAddresses {
-		lines = append(lines, "Before Docker 29, containers may swap addresses when they restart. Use --ip for those that must keep theirs.")
+		lines = append(lines, "Before Docker 29, containers may swap addresses when they restart.", pinAdvice(n.name, hasSubnet))
 	}
 	return c.report(n, lines...)
+}
+
+// pinAdvice says how containers keep their addresses before Docker 29. Docker accepts --ip only with --subnet.
+func pinAdvice(name string, hasSubnet bool) string {
+	if !hasSubnet {
+		return "weft address pin prevents that, but only if you create the network with --subnet."
+	}
+	return "To prevent that, start them and type: weft address pin --network " + name
 }
 
 func (r Request) leavesSubnetOpen() bool {

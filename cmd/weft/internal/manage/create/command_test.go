@@ -235,7 +235,10 @@ func TestComposeBlockIsSafeWithoutIPAMOptions(t *testing.T) {
 func TestLANWarnsIfEngineSwapsAddresses(t *testing.T) {
 	c := testCommand()
 	c.SwapsAddresses = true
-	expect(t, c, Flags{LAN: true}, "may swap addresses")
+	c.ProbeDHCP = func(context.Context, string) error { return nil }
+	expect(t, c, Flags{LAN: true}, "may swap addresses", "weft address pin --network blue\n")
+	c.ProbeDHCP = nil
+	expect(t, c, Flags{LAN: true}, "may swap addresses", "create the network with --subnet")
 }
 
 func TestShortRangeIsCompletedFromTheLAN(t *testing.T) {

@@ -1,0 +1,82 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// UnpinnedContainers returns the sorted names of the running containers that can get another LAN address at their next
+// start. It leaves out those that `weft address pin` cannot help.
+func UnpinnedContainers(ctx context.Context, e *engine.Engine, networks []status.Network) ([]string, error) {
+	if e.MajorVersion() >= 29 {
+		return nil, nil
+	}
+	unpinned := func(ep engine.Endpoint) bool {
+		onLAN := slices.ContainsFunc(networks, func(n status.Network) bool { return n.ID == ep.Network && IsLAN(n) })
+		return onLAN && hasAutomaticAddress(ep)
+	}
+	var names []string
+	for _, c := range e.Containers {
+		if c.State != "running" || !slices.ContainsFunc(c.Endpoints, unpinned) || hasReplicas(e, c) {
+			continue
+		}
+		disposable, err := e.Disposable(ctx, c.ID)
+		if err != nil {
+			return nil, fmt.Errorf("inspect container %s: %w", c.Name, err)
+		}
+		if !disposable {
+			names = append(names, c.Name)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// IsLAN reports whether a network is on an interface or an existing bridge of the host.
+func IsLAN(n status.Network) bool {
+	if n.Mode == record.ModeMacvlan || n.Mode == record.ModeIPvlan {
+		return n.Link != record.DummyName(n.ID)
+	}
+	return n.Options["bridge"] != ""
+}
+
+// hasAutomaticAddress reports whether an endpoint lacks --ip, or --ip6 if it has no IPv4.
+func hasAutomaticAddress(ep engine.Endpoint) bool {
+	if ep.IPv4.IsValid() {
+		return ep.IPAMConfig == nil || ep.IPAMConfig.IPv4Address == ""
+	}
+	return ep.IPv6.IsValid() && (ep.IPAMConfig == nil || ep.IPAMConfig.IPv6Address == "")
+}
+
+// hasReplicas reports whether a container's Compose service has other containers.
+func hasReplicas(e *engine.Engine, c engine.Container) bool {
+	return c.Project.Name != "" && slices.ContainsFunc(e.Containers, func(other engine.Container) bool {
+		return other.ID != c.ID && other.Project.Name == c.Project.Name && other.Service == c.Service
+	})
+}
+
+// ReadUnpinned queries the engine for the containers that can lose their LAN addresses.
+func (f *Facts) ReadUnpinned(ctx context.Context) (err error) {
+	var networks []status.Network
+	for _, p := range f.Plugins {
+		networks = append(networks, p.Networks...)
+	}
+	f.Unpinned, err = UnpinnedContainers(ctx, f.Engine, networks)
+	return err
+}
+
+// checkUnpinnedAddresses returns one finding for all containers, because one command pins them all.
+func checkUnpinnedAddresses(f Facts) []health.Finding {
+	if len(f.Unpinned) == 0 {
+		return nil
+	}
+	finding := health.AddressUnpinned.Of("", "%s", strings.Join(f.Unpinned, ", "))
+	return []health.Finding{finding.Doing("weft address pin %s", strings.Join(f.Unpinned, " "))}
+}
