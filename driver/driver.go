@@ -80,6 +80,7 @@ type Driver struct {
 	// siblings has the endpoints of each sandbox; see container_networks.go.
 	siblings map[string][]*endpoint
 	drift    status.Drift
+	repairs  repairHistory
 	// lingers has the MAC addresses of deleted macvlans that the kernel may still use; see noteLingeringMAC.
 	lingers map[datapath.MAC]time.Time
 	// addressed has the host's addresses as of addressedAt; see cachedHostAddresses.

@@ -14,22 +14,23 @@ import (
 // Reconcile makes the kernel match the records and returns a line for each repair. It never
 // recreates a link whose other end was in a container: that end is gone too.
 func (d *Driver) Reconcile(ctx context.Context) (changed []string, err error) {
-	return d.reconcile(ctx, false)
+	return d.reconcile(ctx, &pass{d: d})
 }
 
-func (d *Driver) reconcile(ctx context.Context, starting bool) ([]string, error) {
+func (d *Driver) reconcile(ctx context.Context, p *pass) ([]string, error) {
 	d.returnOrphanedPorts(ctx)
 	d.updateAllSiblings(ctx)
 	unfollowed := d.followParents(ctx)
-	p := &pass{d: d, starting: starting, readdressed: d.takeReaddressed()}
-	if !starting {
+	p.readdressed = d.takeReaddressed()
+	if !p.starting {
 		p.nowhere = d.findLostLinks(ctx) // The search in containers must precede reading the host's links.
 	}
 	idle, err := p.idle(ctx)
 	if err == nil {
 		d.kernel.FollowPolicyRouting(ctx)
 	}
-	if err == nil && !idle {
+	p.postponed = err == nil && !idle && p.mayBackOff && d.backsOff(p.found)
+	if err == nil && !idle && !p.postponed {
 		err = p.repair(ctx)
 	}
 	if p.nowhere != nil && err == nil {
@@ -37,8 +38,11 @@ func (d *Driver) reconcile(ctx context.Context, starting bool) ([]string, error)
 	}
 	err = join(err, unfollowed, d.syncAllHostAccess(ctx), d.markAllOnLink(ctx))
 	err = join(err, p.bridges(ctx), d.kernel.LiftGuard(ctx, d.forwards))
+	if p.postponed { // The status keeps the result of the last repair.
+		return nil, err
+	}
 	verb, log := "repaired", d.log.Warn
-	if starting {
+	if p.starting {
 		verb, log = "restored", d.log.Info
 	}
 	for _, line := range p.lines {
@@ -46,13 +50,16 @@ func (d *Driver) reconcile(ctx context.Context, starting bool) ([]string, error)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if !p.starting {
+		d.repairs.add(d.now(), p.lines, p.found.objects)
+	}
 	d.drift.Checked, d.drift.Error = d.now().UTC(), ""
 	if err != nil {
 		d.drift.Error = err.Error()
 	}
 	if len(p.lines) > 0 {
 		d.drift.Repaired, d.drift.RepairedAt = p.lines, d.drift.Checked
-		if !starting {
+		if !p.starting {
 			d.drift.Repairs += uint64(len(p.lines))
 		}
 	}
@@ -67,6 +74,9 @@ type pass struct {
 	lines    []string        // lines has a line for each change.
 	// readdressed has the networks whose parent has other addresses than in the last pass.
 	readdressed map[*network]bool
+	found       findings // found has the differences that call for a repair.
+	// mayBackOff lets the pass leave an endless repair to the periodic one, and postponed is set if it did.
+	mayBackOff, postponed bool
 }
 
 func (p *pass) report(format string, args ...any) {

@@ -12,6 +12,7 @@ type findings struct {
 	objects   datapath.State // objects has the objects that are missing, unwanted, or have another value.
 	parts     map[any]bool   // parts has each *network and *endpoint that is gone or being deleted, or whose record is unsaved.
 	unclaimed bool           // unclaimed is set if objects without a record are new, or their ports are not reserved.
+	mayExpose bool           // mayExpose is set if the objects may let packets pass that should not.
 }
 
 func (f findings) none() bool { return f.objects.Empty() && len(f.parts) == 0 && !f.unclaimed }
@@ -36,6 +37,7 @@ func (p *pass) idle(ctx context.Context) (bool, error) {
 		return first.none(), err
 	}
 	second, err := p.check(ctx)
+	p.found = second
 	return !first.meets(second), err
 }
 
@@ -70,5 +72,6 @@ func (p *pass) check(ctx context.Context) (f findings, err error) {
 	for _, w := range append(diff.missing, diff.lost...) {
 		f.objects.Add(w.state)
 	}
+	f.mayExpose = !rest.Empty() || mayExpose(f.objects, have)
 	return f, nil
 }

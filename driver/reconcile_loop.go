@@ -31,6 +31,7 @@ func (d *Driver) Run(ctx context.Context) error {
 	defer tick.Stop()
 	last, wait, before := "", minWait, time.Time{}
 	for {
+		p := &pass{d: d}
 		select {
 		case <-ctx.Done():
 			return nil
@@ -40,6 +41,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		case <-tick.C:
 		case <-d.reconcileDue:
 		case <-d.damaged:
+			p.mayBackOff = true
 			if time.Since(before) > 10*maxWait {
 				wait = minWait
 			}
@@ -48,9 +50,12 @@ func (d *Driver) Run(ctx context.Context) error {
 			}
 			wait, before = min(2*wait, maxWait), time.Now()
 		}
-		pass, cancel := context.WithTimeout(ctx, passTime)
-		_, err := d.Reconcile(pass)
+		limited, cancel := context.WithTimeout(ctx, passTime)
+		_, err := d.reconcile(limited, p)
 		cancel()
+		if p.postponed {
+			continue
+		}
 		tick.Reset(d.pause())
 		if ctx.Err() != nil {
 			return nil

@@ -27,7 +27,7 @@ func (d *Driver) Recover(ctx context.Context) error {
 	if err := d.kernel.Renew(ctx, objectsOf(d.wanted())); err != nil {
 		return err
 	}
-	_, err := d.reconcile(ctx, true)
+	_, err := d.reconcile(ctx, &pass{d: d, starting: true})
 	if err != nil && ctx.Err() == nil { // An error because the plugin is stopping is not a failure.
 		// One broken network must not block the others. The next reconciliation retries.
 		d.log.WithError(err).Warn("not everything could be restored")

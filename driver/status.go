@@ -54,6 +54,7 @@ func (d *Driver) statusFromMemory() status.Status {
 	}
 	portNetworks := d.portNetworksLocked()
 	s.Drift, s.KeptPorts = d.drift, d.keptPorts.Status(portNetworks)
+	s.Drift.Repeating = d.repairs.endless(d.now())
 	if s.Drift.Repaired == nil {
 		s.Drift.Repaired = []string{}
 	}

@@ -180,6 +180,8 @@ type Drift struct {
 	Repaired   []string  `json:"repaired"`            // the objects that the most recent repair changed
 	RepairedAt time.Time `json:"repairedAt,omitzero"` // the time of the most recent repair
 	Repairs    uint64    `json:"repairs"`             // the number of repairs since the plugin started
+	// Repeating has the repairs that weft has to make again and again.
+	Repeating []string `json:"repeating,omitempty"`
 }
 
 // Tenant returns the NAME of --ipam-opt tenant=NAME, or "".

@@ -7,6 +7,7 @@ const (
 	MetricsUnserved  Code = "metrics-unserved"
 	SettingWrong     Code = "setting-wrong"
 	RepairIncomplete Code = "repair-incomplete"
+	RepairRepeating  Code = "repair-repeating"
 	NetworkCut       Code = "network-cut"
 	ParentRenumbered Code = "parent-renumbered"
 	NamesUnserved    Code = "names-unserved"
@@ -141,6 +142,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "a setting is wrong",
 		Follows: "the plugin works, but not as the setting was meant",
 		Do:      "correct it with weft set KEY=VALUE, or for the service in /etc/default/weft: docs/install.md, Settings",
+	},
+	RepairRepeating: {
+		Severity: Warning, Title: "the same repair is needed again and again",
+		Follows: "containers may be unreachable in between; weft repairs the firewall at once, but some interfaces only every 30 seconds",
+		Do:      "find the program that undoes it, with ip monitor or nft monitor, and make it leave weft's objects alone",
 	},
 	RepairIncomplete: {
 		Severity: Error, Title: "not everything could be repaired", Cuts: true,

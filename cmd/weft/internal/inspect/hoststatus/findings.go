@@ -35,6 +35,9 @@ func (d Host) Findings() []health.Finding {
 	if d.Drift.Error != "" {
 		add(health.RepairIncomplete.Of("", "%s", d.Drift.Error))
 	}
+	if len(d.Drift.Repeating) > 0 {
+		add(health.RepairRepeating.Of("", "%s", d.Drift.Repeating[0]))
+	}
 	if len(d.Unclaimed) > 0 {
 		add(unclaimed(d.Unclaimed))
 	}

@@ -23,6 +23,7 @@ func TestEveryStatusProblemBecomesAFinding(t *testing.T) {
 		health.MetricsUnserved:  func(h *Host) { h.SetFailed(map[string]error{"METRICS": errors.New("port")}, "METRICS") },
 		health.SettingWrong:     func(h *Host) { h.WrongSettings = []string{`GRACE="x": not a duration`} },
 		health.RepairIncomplete: func(h *Host) { h.Drift.Error = "busy" },
+		health.RepairRepeating:  func(h *Host) { h.Drift.Repeating = []string{"bridge wfx: set up"} },
 		health.Unclaimed:        func(h *Host) { h.Unclaimed = []string{"bridge wfx"} },
 		health.ParentRenumbered: func(h *Host) { h.Networks = []status.Network{{ID: "n", Warning: "moved", Renumbered: true}} },
 		health.NamesUnserved: func(h *Host) {
