@@ -43,7 +43,7 @@ func TestParentIsChosenAutomaticallyOrPerHost(t *testing.T) {
 			"10.5.0.0/24; name one, as in parent=eth0"},
 		{parent: "auto", pool: "10.5.0.0/24", mode: `"ipvlan","ipvlan_mode":"l3"`, want: "eth0"},
 		{parent: "auto", pool: "10.5.0.0/24", mode: `"ipvlan","ipvlan_mode":"l3"`, uplink: "-",
-			want: "option parent=auto: this host has no default route; name an interface, as in parent=eth0"},
+			want: "option parent=auto: no default route of this host leads to an Ethernet or Wi-Fi subnet; name an interface, as in parent=eth0"},
 		{parent: "host1:ens3,host2:eth9,*:eth1", pool: "10.3.0.0/24", want: "ens3"},
 		{parent: "host2:eth9,*:ens3", pool: "10.3.0.0/24", want: "ens3"},
 		{parent: "host2:eth9,*:auto", pool: "10.3.0.0/24", want: "ens3"},

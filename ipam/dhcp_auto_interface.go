@@ -5,9 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
-	"strings"
 
+	"github.com/weftnet/weft/internal/lanlink"
 	"github.com/weftnet/weft/ipam/options"
 )
 
@@ -23,28 +22,27 @@ func (i *IPAM) autoLink(ctx context.Context, r options.Request) (string, error) 
 	if (r.V6 || r.Prefix.Addr().Is6()) && four.Prefix.Addr().Is4() && i.noteOn(four.Prefix).autoLink != "" && i.unmatched(four) < 0 {
 		return four.DHCP(), nil
 	}
-	if i.interfaces == nil {
+	if r.Prefix.IsValid() {
+		link, err := i.lanInterface(ctx, r.Prefix)
+		if !errors.Is(err, lanlink.ErrNoAddress) {
+			return link, lanlink.Advise(err, "dhcp")
+		}
+	}
+	link, err := i.lanInterface(ctx)
+	return link, lanlink.Advise(err, "dhcp")
+}
+
+// lanInterface calls LANInterface, or else chooses among Interfaces.
+func (c Config) lanInterface(ctx context.Context, subnets ...netip.Prefix) (string, error) {
+	if c.LANInterface != nil {
+		return c.LANInterface(ctx, subnets...)
+	}
+	if c.Interfaces == nil {
 		return "", errors.New("the host's interfaces are unknown; name one, as in dhcp=eth0")
 	}
-	addresses, uplink, err := i.interfaces(ctx)
+	addresses, uplink, err := c.Interfaces(ctx)
 	if err != nil {
 		return "", fmt.Errorf("read the host's interfaces: %w", err)
 	}
-	inSubnet := func(a netip.Prefix) bool { return !a.IsSingleIP() && r.Prefix.Overlaps(a.Masked()) }
-	var found []string
-	for link, list := range addresses {
-		if slices.ContainsFunc(list, inSubnet) {
-			found = append(found, link)
-		}
-	}
-	slices.Sort(found)
-	switch {
-	case len(found) == 1:
-		return found[0], nil
-	case len(found) > 1 && !slices.Contains(found, uplink):
-		return "", fmt.Errorf("%s have addresses in subnet %s; name one, as in dhcp=%s", strings.Join(found, " and "), r.Prefix, found[0])
-	case uplink == "":
-		return "", errors.New("this host has no default route; name an interface, as in dhcp=eth0")
-	}
-	return uplink, nil
+	return lanlink.FromAddresses(addresses, uplink).Choose(subnets...)
 }

@@ -35,8 +35,10 @@ type Config struct {
 	Host func(context.Context) ([]netip.Prefix, error)
 	// Addressed returns the host's addresses on a link. If it is nil, the host is assumed to have none.
 	Addressed func(ctx context.Context, link string) ([]netip.Prefix, error)
+	// LANInterface returns the interface of the LAN with one of the subnets, or without subnets that of the default route.
+	LANInterface func(ctx context.Context, subnets ...netip.Prefix) (string, error)
 	// Interfaces returns the host's addresses by interface, and the interface of the main table's default route, "" if
-	// there is none. If Interfaces is nil, dhcp=auto is refused.
+	// there is none. It is used if LANInterface is nil. If both are nil, dhcp=auto is refused.
 	Interfaces func(context.Context) (addresses map[string][]netip.Prefix, uplink string, err error)
 	// Holders returns the IDs of weft's networks that have exactly this subnet, in ascending
 	// order.
@@ -160,7 +162,7 @@ type IPAM struct {
 	notes  map[netip.Prefix]requestNote
 	loaded bool
 
-	interfaces func(context.Context) (map[string][]netip.Prefix, string, error)
+	lanInterface func(context.Context, ...netip.Prefix) (string, error)
 
 	tenants func(name string) Networks
 	turn    sync.Mutex // the lock of tryTurn; it is taken before all others
@@ -179,7 +181,7 @@ func New(c Config) (*IPAM, error) {
 		store: disk.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, linkToLAN: c.LinkToLAN, holders: c.Holders, led: c.Led,
 		checkFree: c.CheckFree, probe: c.Probe, used: c.Used, holds: c.Holds, lost: c.Lost, remote: c.Elsewhere, log: c.Log, now: time.Now,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
-		divides: c.Peers != nil, interfaces: c.Interfaces, notes: map[netip.Prefix]requestNote{}, parents: c.Parents, kept: keptnames.New(c.Store),
+		divides: c.Peers != nil, lanInterface: c.lanInterface, notes: map[netip.Prefix]requestNote{}, parents: c.Parents, kept: keptnames.New(c.Store),
 		auxiliary: c.Auxiliary, gateways: c.Gateways, tenants: c.Tenants,
 	}
 	none := func(netip.Prefix) map[netip.Addr]bool { return nil }

@@ -3,13 +3,12 @@ package parent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/lanlink"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -30,43 +29,37 @@ func Choose(ctx context.Context, h host, name string, rec record.Network, routed
 	if err != nil || input.Keyword(link) != auto {
 		return link, err
 	}
-	uplink, _, err := h.DefaultRoute(ctx)
-	if err != nil || rec.ID == "" { // the ID is empty during GwAllocCheck, which does not name the subnets
-		return uplink, err
+	// If no link is in the subnets, the default route is no substitute: while a host boots, its other interfaces may have
+	// no address yet.
+	var subnets []netip.Prefix
+	if !routed && rec.ID != "" {
+		for _, s := range rec.Subnets {
+			subnets = append(subnets, s.Pool)
+		}
 	}
-	if !routed && len(rec.Subnets) > 0 {
-		return onLAN(ctx, h, rec.Subnets, uplink)
+	link, err = lanInterface(ctx, h, subnets)
+	if rec.ID == "" && errors.Is(err, lanlink.ErrNoRoute) { // the ID is empty during GwAllocCheck, which does not name the subnets
+		return "", nil
 	}
-	if uplink == "" {
-		return "", errors.New("this host has no default route; name an interface, as in parent=eth0")
-	}
-	return uplink, nil
+	return link, lanlink.Advise(err, "parent")
 }
 
-// onLAN returns the link with an address in one of the subnets. If several links match, it prefers the link of the
-// default route. If no link matches, it does not fall back to the default route: while a host boots, its other
-// interfaces may have no address yet.
-func onLAN(ctx context.Context, h host, subnets []record.Subnet, uplink string) (string, error) {
-	links, err := h.Addressed(ctx)
+// lanHost is a host that can tell network cards from VPNs.
+type lanHost interface {
+	LANInterface(ctx context.Context, subnets ...netip.Prefix) (string, error)
+}
+
+func lanInterface(ctx context.Context, h host, subnets []netip.Prefix) (string, error) {
+	if h, ok := h.(lanHost); ok {
+		return h.LANInterface(ctx, subnets...)
+	}
+	uplink, _, err := h.DefaultRoute(ctx)
 	if err != nil {
 		return "", err
 	}
-	var found []string
-	for link, addrs := range links {
-		if slices.ContainsFunc(addrs, func(a netip.Prefix) bool {
-			return !a.IsSingleIP() && slices.ContainsFunc(subnets, func(s record.Subnet) bool { return s.Pool.Overlaps(a.Masked()) })
-		}) {
-			found = append(found, link)
-		}
+	addresses, err := h.Addressed(ctx)
+	if err != nil {
+		return "", err
 	}
-	slices.Sort(found)
-	switch {
-	case slices.Contains(found, uplink):
-		return uplink, nil
-	case len(found) == 1:
-		return found[0], nil
-	case len(found) == 0:
-		return "", fmt.Errorf("no interface of this host has an address in subnet %s; name one, as in parent=eth0", subnets[0].Pool)
-	}
-	return "", fmt.Errorf("%s have addresses in subnet %s; name one, as in parent=%s", strings.Join(found, " and "), subnets[0].Pool, found[0])
+	return lanlink.FromAddresses(addresses, uplink).Choose(subnets...)
 }

@@ -69,17 +69,20 @@ func (k *Kernel) mainDefaultRoute(ctx context.Context) (link string, mtu int, er
 // bestDefaultRoute returns the default route with the lowest metric, IPv4 before IPv6, or nil if there is
 // none.
 func bestDefaultRoute(routes []rtnl.RouteEntry) *rtnl.RouteEntry {
-	var best *rtnl.RouteEntry
-	for i := range routes {
-		r := &routes[i]
-		if r.To.Bits() > 0 || r.Type != unix.RTN_UNICAST {
-			continue
-		}
-		if best == nil || r.To.Addr().Is4() && best.To.Addr().Is6() || r.To == best.To && r.Metric < best.Metric {
-			best = r
-		}
+	list := defaultRoutes(routes)
+	if len(list) == 0 {
+		return nil
 	}
-	return best
+	return &list[0]
+}
+
+// defaultRoutes returns the default routes by metric, IPv4 before IPv6.
+func defaultRoutes(routes []rtnl.RouteEntry) []rtnl.RouteEntry {
+	list := only(routes, func(r rtnl.RouteEntry) bool { return r.To.Bits() <= 0 && r.Type == unix.RTN_UNICAST })
+	slices.SortStableFunc(list, func(a, b rtnl.RouteEntry) int {
+		return cmp.Or(a.To.Addr().Compare(b.To.Addr()), cmp.Compare(a.Metric, b.Metric))
+	})
+	return list
 }
 
 // Routers returns the routers of the default routes through a link, in the main table, the lowest

@@ -40,7 +40,12 @@ type Link struct {
 	Index, Master int
 	peer          int  // the index of a veth's other end, or of the lower link, in that link's namespace
 	otherNetns    bool // whether the peer or lower link is in another namespace
+	peerNetns     int  // the ID of that namespace
 	Name, Kind    string
+	alias         string
+	Ethernet      bool
+	Port          bool // whether the link is a port of a bridge or bond
+	Carrier       bool // unlike Running, it changes without delay
 	Group         uint32
 	mine          bool // whether the link has weft's link group
 	MTU           int
@@ -262,6 +267,8 @@ func parseLink(msg []byte) (Link, error) {
 	l.Index = int(int32(binary.NativeEndian.Uint32(msg[4:8])))
 	flags := binary.NativeEndian.Uint32(msg[8:12])
 	l.Up, l.Running = flags&unix.IFF_UP != 0, flags&unix.IFF_RUNNING != 0
+	l.Carrier = flags&unix.IFF_LOWER_UP != 0
+	l.Ethernet = binary.NativeEndian.Uint16(msg[2:4]) == unix.ARPHRD_ETHER
 	err := rtsock.EachAttr(msg[unix.SizeofIfInfomsg:], func(kind uint16, b []byte) error {
 		switch kind {
 		case unix.IFLA_IFNAME:
@@ -282,6 +289,9 @@ func parseLink(msg []byte) (Link, error) {
 			return intAttr(b, &l.peer)
 		case unix.IFLA_LINK_NETNSID:
 			l.otherNetns = true
+			return intAttr(b, &l.peerNetns)
+		case unix.IFLA_IFALIAS:
+			l.alias = string(bytes.TrimRight(b, "\x00"))
 		case unix.IFLA_GROUP:
 			var g int
 			err := intAttr(b, &g)
@@ -315,6 +325,7 @@ func (l *Link) parseInfo(b []byte) error {
 	if err == nil {
 		err = l.parseKind(data)
 	}
+	l.Port = master == "bridge" || master == "bond"
 	if err != nil || master != "bridge" {
 		return err
 	}

@@ -261,8 +261,7 @@ func (l *Links) owned(ctx context.Context, list []Link) (s datapath.State, err e
 		if !x.Ours() {
 			continue
 		}
-		// A VLAN interface is always in the namespace of the link below it, and so is a
-		// sub-interface that no container has yet.
+		// A VLAN interface of weft is always in the namespace of the link below it.
 		var lower Link
 		if !x.otherNetns {
 			lower = at[x.peer]
@@ -289,7 +288,7 @@ func (l *Links) owned(ctx context.Context, list []Link) (s datapath.State, err e
 			narrow := below != "" && x.MTU != lower.vlanMTU()
 			s.Parents = append(s.Parents, datapath.Parent{Name: x.Name, Lower: below, VLAN: x.vlan, Down: !x.Up, Narrow: narrow})
 		case kindMacvlan, kindIPvlan:
-			s.Children = append(s.Children, x.asChild(lower, addrs[x.Index]))
+			s.Children = append(s.Children, x.asChild(x.parentAmong(list), addrs[x.Index]))
 		}
 	}
 	if s.Shapers, err = l.ownedShapers(ctx, list, at); err != nil {

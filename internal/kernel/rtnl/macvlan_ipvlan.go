@@ -33,22 +33,28 @@ func nameOf(table map[string]int, value int) string {
 
 // child creates a sub-interface. An existing one of that name is repaired only if it is the host sub-interface.
 func (l *Links) child(ctx context.Context, c datapath.Child, d *datapath.Done) error {
-	lower, err := l.Index(c.Parent)
+	parent, err := l.change.get(c.Parent)
 	if err != nil {
 		return fmt.Errorf("create %s: parent %s %w", c.Name, c.Parent, err)
 	}
-	want := Link{Name: c.Name, Kind: c.Kind, peer: lower, MTU: c.MTU, MAC: c.MAC, Up: c.Stays,
+	want := Link{Name: c.Name, Kind: c.Kind, peer: parent.Index, MTU: c.MTU, MAC: c.MAC, Up: c.Stays,
 		mode: modes[c.Kind][c.Mode], flags: ipvlanFlags[c.Flag]}
+	if want.MTU == 0 && parent.becomesSibling(c.Kind) { // The kernel would take the card's MTU.
+		want.MTU = parent.MTU
+	}
 	err = l.change.create(want, want.childData()...)
 	if errors.Is(err, unix.EEXIST) {
-		return l.repairChild(ctx, c, want, d)
+		return l.repairChild(ctx, c, want, parent, d)
 	}
 	if err != nil {
 		return refusedChild(c, err)
 	}
 	d.Made.Children = append(d.Made.Children, c)
 	d.Say("%s %s: made on %s", c.Kind, c.Name, c.Parent)
-	return nil
+	if !c.Stays {
+		return nil
+	}
+	return l.change.nameParent(want, parent)
 }
 
 func (l Link) childData() []*nl.RtAttr {
@@ -80,7 +86,7 @@ func refusedChild(c datapath.Child, err error) error {
 }
 
 // repairChild repairs an existing sub-interface.
-func (l *Links) repairChild(ctx context.Context, c datapath.Child, want Link, d *datapath.Done) error {
+func (l *Links) repairChild(ctx context.Context, c datapath.Child, want, parent Link, d *datapath.Done) error {
 	have, err := l.change.get(c.Name)
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
@@ -92,13 +98,12 @@ func (l *Links) repairChild(ctx context.Context, c datapath.Child, want Link, d 
 		return nil
 	}
 	if want.MTU == 0 {
-		lower, err := l.change.get(c.Parent)
-		if err != nil {
-			return fmt.Errorf("%s %s: %s %w", c.Kind, c.Name, c.Parent, err)
-		}
-		want.MTU = lower.MTU
+		want.MTU = parent.MTU
 	}
-	if have.peer == want.peer && have.mode == want.mode && have.flags == want.flags {
+	if have.lower() == parent.lowerFor(c.Kind) && have.mode == want.mode && have.flags == want.flags {
+		if err := l.change.nameParent(have, parent); err != nil {
+			return err
+		}
 		return l.repair(have, want, d)
 	}
 	// Recreate the sub-interface: its parent was replaced, or another program changed a setting that cannot be changed
@@ -111,5 +116,5 @@ func (l *Links) repairChild(ctx context.Context, c datapath.Child, want Link, d 
 	}
 	d.Made.Children = append(d.Made.Children, c)
 	d.Say("%s %s: made again on %s", c.Kind, c.Name, c.Parent)
-	return nil
+	return l.change.nameParent(want, parent)
 }

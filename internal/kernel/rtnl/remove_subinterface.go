@@ -15,7 +15,7 @@ import (
 // RemoveSubInterface deletes the sub-interface of a parent that has the address a in a container, without entering the
 // container. It deletes only a link that this instance created, and returns [datapath.ErrAbsent] if there is none.
 func (l *Links) RemoveSubInterface(ctx context.Context, parent string, a netip.Addr) error {
-	lower, err := l.Index(parent)
+	link, err := l.change.get(parent)
 	if err != nil {
 		return fmt.Errorf("parent %s %w", parent, err)
 	}
@@ -33,7 +33,7 @@ func (l *Links) RemoveSubInterface(ctx context.Context, parent string, a netip.A
 			return fmt.Errorf("list links of network namespace %d: %w", id, err)
 		}
 		for _, x := range subs {
-			if id != s.own && x.link.Ours() && x.link.peer == lower && slices.Contains(x.Addrs, a) {
+			if id != s.own && x.link.Ours() && x.link.peer == link.lowerFor(x.link.Kind).index && slices.Contains(x.Addrs, a) {
 				return s.removeIn(id, x.link)
 			}
 		}

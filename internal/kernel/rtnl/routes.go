@@ -102,10 +102,6 @@ func (l *Links) sources(ctx context.Context, link string) ([]netip.Prefix, error
 	if err != nil {
 		return nil, err
 	}
-	return l.sourcesAt(ctx, index)
-}
-
-func (l *Links) sourcesAt(ctx context.Context, index int) ([]netip.Prefix, error) {
 	all, err := l.AddressesWith(ctx, index, func(a Address) bool {
 		return a.Flags&(unix.IFA_F_DEPRECATED|unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == 0
 	})
@@ -185,7 +181,7 @@ func (l *Links) routesIn(ctx context.Context, list []RouteEntry, all []Link) (_ 
 	if err != nil {
 		return nil, err
 	}
-	sources := make(map[int][]netip.Prefix) // a cache of the source addresses of each parent
+	sources := make(map[int][]netip.Prefix) // a cache of the source addresses for each host sub-interface
 	var out []datapath.Route
 	for _, r := range list {
 		if len(r.Hops) != 1 || !r.To.IsSingleIP() {
@@ -201,13 +197,13 @@ func (l *Links) routesIn(ctx context.Context, list []RouteEntry, all []Link) (_ 
 			continue
 		}
 		// A route that was created while the parent had no address counts as missing once the parent has one.
-		if !r.Src.IsValid() && !own.otherNetns {
-			have, read := sources[own.peer]
+		if !r.Src.IsValid() {
+			have, read := sources[own.Index]
 			if !read {
-				if have, err = l.sourcesAt(ctx, own.peer); err != nil {
+				if have, err = l.sources(ctx, own.parentAmong(all).Name); err != nil {
 					return nil, err
 				}
-				sources[own.peer] = have
+				sources[own.Index] = have
 			}
 			if sourceFor(have, r.To.Addr()).IsValid() {
 				continue

@@ -101,7 +101,7 @@ func (l *Links) damages(ctx context.Context, m netlink.Message) bool {
 func (l *Links) leadsToContainers(ctx context.Context, parent Link) bool {
 	all, err := l.List(ctx)
 	return err == nil && slices.ContainsFunc(all, func(x Link) bool {
-		return x.mine && !x.otherNetns && x.peer == parent.Index && x.ofNetwork() && (x.Kind == kindMacvlan || x.Kind == kindIPvlan)
+		return x.mine && x.ofNetwork() && (x.Kind == kindMacvlan || x.Kind == kindIPvlan) && x.parentAmong(all).Index == parent.Index
 	})
 }
 

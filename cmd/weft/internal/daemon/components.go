@@ -235,14 +235,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 			f, _, err := p.kernel.Link(ctx, link)
 			return f.Addrs, err
 		},
-		Interfaces: func(ctx context.Context) (map[string][]netip.Prefix, string, error) {
-			uplink, _, err := p.kernel.DefaultRoute(ctx)
-			if err != nil {
-				return nil, "", err
-			}
-			addresses, err := p.kernel.Addressed(ctx)
-			return addresses, uplink, err
-		},
+		LANInterface: p.kernel.LANInterface,
 		Probe: func(ctx context.Context, link string, a netip.Addr) (string, bool, error) {
 			mac, taken, err := p.kernel.Probe(ctx, link, a)
 			return mac.String(), taken, err

@@ -20,6 +20,7 @@ import (
 	"github.com/weftnet/weft/internal/kernel/nft"
 	"github.com/weftnet/weft/internal/kernel/rtsock"
 	"github.com/weftnet/weft/internal/kernel/sysctl"
+	"github.com/weftnet/weft/internal/lanlink"
 )
 
 // Host describes this host.
@@ -52,6 +53,7 @@ type Link struct {
 	Wireless   bool
 	Ethernet   bool   // whether the link carries Ethernet frames, as Wi-Fi does too
 	PortOf     string // the bridge or bond of which the link is a port
+	Card       string // the link below a macvlan or ipvlan, unless that is in another namespace
 	Addrs      []netip.Prefix
 	// FilteredBy is the routing table that leads away from the link's neighbors while rp_filter is strict, or 0.
 	FilteredBy int
@@ -101,20 +103,23 @@ func network(ctx context.Context, sys string) (list []Link, routes, defaults []R
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("list addresses: %w", err)
 	}
+	names := map[int]string{}
 	masters := map[int]string{}
 	for _, l := range links {
+		names[l.Attrs().Index] = l.Attrs().Name
 		if l.Type() == "bridge" || l.Type() == "bond" {
 			masters[l.Attrs().Index] = l.Attrs().Name
 		}
 	}
-	names := map[int]string{}
 	for _, l := range links {
 		a := l.Attrs()
-		names[a.Index] = a.Name
 		x := Link{
 			Name: a.Name, Kind: l.Type(), Ours: a.Group>>24 == datapath.Group>>24,
 			Up: a.Flags&net.FlagUp != 0, Carrier: a.RawFlags&unix.IFF_LOWER_UP != 0,
 			Ethernet: a.EncapType == "ether", PortOf: masters[a.MasterIndex],
+		}
+		if lanlink.SubInterfaceKind(x.Kind) != "" && a.NetNsID < 0 {
+			x.Card = names[a.ParentIndex]
 		}
 		for _, entry := range []string{"wireless", "phy80211"} {
 			_, err := os.Stat(filepath.Join(sys, "class/net", a.Name, entry))

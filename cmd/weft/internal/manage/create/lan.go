@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/lanlink"
 )
 
 // lan is the host's connection to a LAN.
@@ -59,10 +60,13 @@ func (c Command) needsIPVLAN(link string) bool {
 	wireless := func(l hostinfo.Link) bool {
 		return l.Wireless && (l.Name == link || l.PortOf == link && c.isBond(link))
 	}
+	shim := func(l hostinfo.Link) bool {
+		return lanlink.SubInterfaceKind(l.Kind) == "ipvlan" && (l.Name == link || l.Card == link)
+	}
 	ipvlan := func(n engine.Network) bool {
 		return n.Options["parent"] == link && (n.Driver == "ipvlan" || input.Keyword(n.Options["mode"]) == "ipvlan")
 	}
-	return slices.ContainsFunc(c.Host.Links, wireless) || slices.ContainsFunc(c.Networks, ipvlan)
+	return slices.ContainsFunc(c.Host.Links, wireless) || slices.ContainsFunc(c.Host.Links, shim) || slices.ContainsFunc(c.Networks, ipvlan)
 }
 
 func (c Command) isBond(link string) bool {
@@ -111,39 +115,59 @@ func findLAN(host hostinfo.Topology, n network) (lan, error) {
 	if len(n.subnets) > 0 {
 		wanted = n.subnets[0].Addr()
 	}
-	var lans []lan
-	var names []string
-	for _, link := range host.Links {
-		if l := lanOf(host, link, wanted); leadsToLAN(link) && l.subnet.IsValid() {
-			lans = append(lans, l)
-			names = append(names, l.Name)
-		}
-	}
+	choices := lanChoices(host)
 	advice := "name the LAN's interface with --parent"
-	if len(names) > 0 {
+	if names := choices.Suggestions(); len(names) > 0 {
 		advice += ": " + strings.Join(names, ", ")
 	}
 	if parent := n.options["parent"]; parent != "" {
 		return namedLAN(host, parent, wanted, advice)
 	}
-	var routed []lan
+	var subnets []netip.Prefix
+	if wanted.IsValid() {
+		subnets = append(subnets, netip.PrefixFrom(wanted, wanted.BitLen()))
+	}
+	name, err := choices.Choose(subnets...)
+	if errors.Is(err, lanlink.ErrNoAddress) {
+		if len(n.subnets) > 0 {
+			return lan{}, argumentErrorf("--subnet %s: this host has no address in it; %s", n.subnets[0], advice)
+		}
+		name, err = choices.Choose() // checkRange then names the LAN that the range has missed.
+	}
+	if err != nil {
+		return lan{}, fmt.Errorf("--lan: %w; %s", err, advice)
+	}
+	l, err := namedLAN(host, name, wanted, advice)
+	if err == nil && !l.subnet.IsValid() {
+		err = fmt.Errorf("--lan: %w; %s", lanlink.ErrNoRoute, advice)
+	}
+	return l.onCard(host), err
+}
+
+// lanChoices describes the host for the choice of the LAN's interface.
+func lanChoices(host hostinfo.Topology) (h lanlink.Host) {
+	for _, l := range host.Links {
+		h.Links = append(h.Links, lanlink.Link{
+			Name: l.Name, Kind: l.Kind, Ethernet: l.Ethernet, Carrier: l.Carrier, Port: l.PortOf != "", Ours: l.Ours, Addrs: l.Addrs,
+		})
+	}
 	for _, g := range host.Gateways {
-		if i := slices.Index(names, g.Link); i >= 0 {
-			routed = append(routed, lans[i])
+		h.Defaults = append(h.Defaults, g.Link)
+	}
+	return h
+}
+
+// onCard replaces a shim with the card below it, if that has an address on the LAN too. At boot, a script may create the
+// shim only after Docker has started its containers.
+func (l lan) onCard(host hostinfo.Topology) lan {
+	for _, card := range host.Links {
+		if card.Name == l.Card && lanOf(host, card, l.subnet.Addr()).subnet == l.subnet {
+			card.Addrs = slices.Concat(card.Addrs, l.Addrs) // A range must avoid the addresses of both.
+			l.Link = card
+			break
 		}
 	}
-	for _, l := range slices.Concat(routed, lans) {
-		if l.subnet.Contains(wanted) {
-			return l, nil
-		}
-	}
-	if len(n.subnets) > 0 {
-		return lan{}, argumentErrorf("--subnet %s: this host has no address in it; %s", n.subnets[0], advice)
-	}
-	if len(routed) == 0 {
-		return lan{}, errors.New("--lan: no default route of this host leads to an Ethernet or Wi-Fi subnet; " + advice)
-	}
-	return routed[0], nil
+	return l
 }
 
 func namedLAN(host hostinfo.Topology, parent string, wanted netip.Addr, advice string) (lan, error) {
@@ -169,14 +193,6 @@ func namedLAN(host hostinfo.Topology, parent string, wanted netip.Addr, advice s
 	}
 }
 
-// dockerBridge matches the names of Docker's own bridges.
-var dockerBridge = regexp.MustCompile(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
-
-// leadsToLAN reports whether a link may be chosen automatically. The TAP devices of VPNs look like Ethernet.
-func leadsToLAN(l hostinfo.Link) bool {
-	return l.Ethernet && l.Carrier && l.Kind != "tuntap" && l.PortOf == "" && !l.Ours && !dockerBridge.MatchString(l.Name)
-}
-
 // lanOf returns the LAN of a link. Of several subnets, it prefers the one with the wanted address, then the router's.
 func lanOf(host hostinfo.Topology, link hostinfo.Link, wanted netip.Addr) lan {
 	l := lan{Link: link}
@@ -186,7 +202,7 @@ func lanOf(host hostinfo.Topology, link hostinfo.Link, wanted netip.Addr) lan {
 		}
 	}
 	for _, a := range link.Addrs {
-		if !a.Addr().Is4() || !a.Addr().IsGlobalUnicast() || a.Bits() > 30 {
+		if !lanlink.IsIPv4Subnet(a) {
 			continue
 		}
 		if a.Contains(wanted) {

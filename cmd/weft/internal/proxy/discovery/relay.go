@@ -12,12 +12,13 @@ import (
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/lanlink"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
-// host provides the host's default route and addresses.
+// host provides the host's LAN interface and addresses.
 type host interface {
-	DefaultRoute(ctx context.Context) (link string, mtu int, err error)
+	LANInterface(ctx context.Context, subnets ...netip.Prefix) (string, error)
 	Addressed(ctx context.Context, in ...netip.Prefix) (map[string][]netip.Prefix, error)
 }
 
@@ -99,11 +100,8 @@ func (n *network) serve(ctx context.Context) {
 func (n *network) readView(ctx context.Context) (v *view, err error) {
 	link := n.rec.Options.Discovery.LAN
 	if link == "" {
-		if link, _, err = n.relay.Host.DefaultRoute(ctx); err != nil {
-			return nil, err
-		}
-		if link == "" {
-			return nil, errors.New("this host has no default route; name the LAN's interface with -o discovery_lan")
+		if link, err = n.relay.Host.LANInterface(ctx); err != nil {
+			return nil, lanlink.Advise(err, "-o discovery_lan")
 		}
 	}
 	addrs, err := n.relay.Host.Addressed(ctx, record.IPv4.All(), record.IPv6.All())
