@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/options"
 )
@@ -26,11 +25,7 @@ func (i *IPAM) leaseOrFallback(ctx context.Context, p *pool, r addressRequest) (
 	}
 	if !sub.IsValid() || r.want.IsValid() && !sub.Contains(r.want) {
 		a, err := i.leaseOrReuse(ctx, p, r)
-		if errors.Is(err, dhcp.ErrSilent) {
-			err = fmt.Errorf("%w; Docker does not try again: run `docker start` when the server is back, or create the network with --ipam-opt %s=RANGE",
-				err, options.Fallback)
-		}
-		return a, err
+		return a, adviseOnSilence(err)
 	}
 	if silent == nil {
 		a, err := i.leaseOrReuse(ctx, p, r)

@@ -138,7 +138,11 @@ func (x *exchange) timeoutError() error {
 	if x.within.Addr().Is6() {
 		over = " over IPv6 (DHCPv6)"
 	}
-	return fmt.Errorf("%w on %s within %.2g s%s: %s", ErrSilent, x.link, time.Since(x.started).Seconds(), over, advice)
+	silence := fmt.Errorf("%w on %s within %.2g s%s: %s", ErrSilent, x.link, time.Since(x.started).Seconds(), over, advice)
+	if subnet, ok := OtherSubnet(x.within, x.heard); ok {
+		return &OtherSubnetError{Link: x.link, Subnet: subnet, silence: silence}
+	}
+	return silence
 }
 
 func (c *Client) prefer(link string, server []byte) {

@@ -12,12 +12,12 @@ const maxServers = 16 // the most servers listed for one link, because any devic
 
 // Servers returns, by link, the DHCPv4 servers that make the client an offer within its Patience. It queries all links
 // at once, and accepts none of the offers.
-func (c *Client) Servers(ctx context.Context, links []string, s Identity) (map[string][]netip.Addr, error) {
+func (c *Client) Servers(ctx context.Context, links []string, s Identity) (map[string][]Server, error) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	var errs []error
-	found := map[string][]netip.Addr{}
-	add := func(link string, list []netip.Addr, err error) {
+	found := map[string][]Server{}
+	add := func(link string, list []Server, err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
@@ -42,16 +42,13 @@ func (c *Client) Servers(ctx context.Context, links []string, s Identity) (map[s
 	return found, errors.Join(errs...)
 }
 
-func (x *exchange) servers() (list []netip.Addr, err error) {
-	_, err = x.roundTrip(discover, Lease{}, func(a serverReply) (bool, error) {
-		if a.verdict == offered && !slices.Contains(list, a.lease.Server) {
-			list = append(list, a.lease.Server)
-		}
-		return len(list) == maxServers, nil // keep listening for more servers
+func (x *exchange) servers() ([]Server, error) {
+	_, err := x.roundTrip(discover, Lease{}, func(serverReply) (bool, error) {
+		return len(x.heard) == maxServers, nil // keep listening for more servers
 	})
 	if errors.Is(err, ErrSilent) {
 		err = nil // the timeout ends the search
 	}
-	slices.SortFunc(list, netip.Addr.Compare)
-	return list, err
+	slices.SortFunc(x.heard, func(a, b Server) int { return a.Address.Compare(b.Address) })
+	return x.heard, err
 }

@@ -32,8 +32,9 @@ type exchange struct {
 	end     time.Time // the deadline, which is extended while the server is busy
 	conn    *socket
 	codec   codec
-	attempt int    // the number of times that the current request was repeated
-	ignored string // a description of the last unsuitable reply, and why it was ignored
+	attempt int      // the number of times that the current request was repeated
+	ignored string   // a description of the last unsuitable reply, and why it was ignored
+	heard   []Server // the servers that have made an offer
 }
 
 // open creates an exchange, in the calling thread's network namespace. patient means that it waits
@@ -112,6 +113,9 @@ func (x *exchange) roundTrip(k kind, about Lease, accept func(serverReply) (bool
 			}
 			if err != nil {
 				return Lease{}, fmt.Errorf("DHCP on %s: %w", x.link, err)
+			}
+			if a.verdict == offered {
+				x.noteServer(a.lease)
 			}
 			done, err := accept(a)
 			if done {

@@ -18,7 +18,7 @@ var checks = []func(Facts) []health.Finding{
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkTenantEgress, checkServices,
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 	checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses,
-	checkIPAMMisreads, checkLostIPAMOptions, checkEndpointMisreads,
+	checkIPAMMisreads, checkLostIPAMOptions, checkDHCPSubnets, checkEndpointMisreads,
 	checkDisabledSwarmPlugin, checkSwarmSocket, checkUnallocatedNetworks, checkUnallocatedTasks, checkRefusedTasks,
 }
 

@@ -3,9 +3,7 @@ package doctor
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -24,7 +22,7 @@ const maxConcurrentLANs = 64
 
 // findDHCPServers looks for DHCP servers where pools depend on them. A server may ping an address for 3 s
 // before it offers it.
-func findDHCPServers(ctx context.Context, h hoststatus.Host) (map[string][]netip.Addr, error) {
+func findDHCPServers(ctx context.Context, h hoststatus.Host) (map[string][]dhcp.Server, error) {
 	var links []string
 	for _, p := range h.Pools {
 		if p.DHCP == nil || strings.Contains(p.Pool, ":") {
@@ -34,7 +32,7 @@ func findDHCPServers(ctx context.Context, h hoststatus.Host) (map[string][]netip
 			links = append(links, link)
 		}
 	}
-	byLink := map[string][]netip.Addr{}
+	byLink := map[string][]dhcp.Server{}
 	var errs []error
 	for some := range slices.Chunk(links, maxConcurrentLANs) {
 		found, err := new(dhcp.Client).Servers(ctx, some, dhcpProbeClient)
@@ -65,7 +63,11 @@ func checkDHCPServers(f Facts) (list []health.Finding) {
 				list = append(list, health.DHCPUnavailable.Of("interface "+link, ""))
 			case 1:
 			default:
-				list = append(list, health.DHCPSeveral.Of("interface "+link, "%s", strings.Trim(fmt.Sprint(servers), "[]")))
+				var addresses []string
+				for _, s := range servers {
+					addresses = append(addresses, s.Address.String())
+				}
+				list = append(list, health.DHCPSeveral.Of("interface "+link, "%s", strings.Join(addresses, " ")))
 			}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/logs"
 )
@@ -82,7 +83,9 @@ type Plugin struct {
 	// MissingFiles has the tokens, certificates and sockets that the state directory lacks.
 	MissingFiles []health.Finding
 	// Servers lists the DHCP servers that replied, by interface.
-	Servers map[string][]netip.Addr
+	Servers map[string][]dhcp.Server
+	// outdated holds the containers of the networks whose subnet these servers do not serve, by network ID.
+	outdated map[string][]attachment
 }
 
 // ForSwarm reports whether the plugin has SCOPE=global.
@@ -118,6 +121,8 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 		p.MissingFiles = f.missingStateFiles(*p, root)
 		p.GossipPorts = hostinfo.ProbeTCP(ctx, p.unreachableGossipAddrs())
 		p.Servers, err = findDHCPServers(ctx, p.Host)
+		f.NoteUnread(err)
+		p.outdated, err = f.readOutdatedAttachments(ctx, *p)
 		f.NoteUnread(err)
 		want := 0
 		for _, o := range p.Cluster.Peers {

@@ -82,6 +82,7 @@ const (
 	ParentWireless    Code = "parent-wireless"
 	ParentFiltered    Code = "parent-filtered"
 	DHCPUnavailable   Code = "dhcp-unavailable"
+	DHCPOtherSubnet   Code = "dhcp-other-subnet"
 	DHCPSeveral       Code = "dhcp-several"
 	PathNarrow        Code = "path-narrow"
 	PortClosed        Code = "port-closed"
@@ -568,6 +569,11 @@ var kinds = map[Code]Kind{
 		Severity: Error, Title: "no DHCP server answers",
 		Follows: "containers of networks with dhcp= get no address, and running ones lose theirs when their lease ends",
 		Do:      "check that the LAN's DHCP server is running and has addresses left, and that no firewall or switch blocks it; weft cannot hear one on this host",
+	},
+	DHCPOtherSubnet: {
+		Severity: Error, Title: "only a DHCP server of another subnet answers",
+		Follows: "containers get no new lease; if that server is not the LAN's new router, keep the network and check the right one",
+		Do:      "create the network again with the new --subnet",
 	},
 	DHCPSeveral: {
 		Severity: Warning, Title: "several DHCP servers answer on one LAN",

@@ -1,0 +1,31 @@
+package doctor
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+func TestCommandsForNewSubnetLoseNoSetting(t *testing.T) {
+	change := subnetChange{link: "eth0", from: netip.MustParsePrefix("10.7.0.0/24"), to: netip.MustParsePrefix("10.8.0.0/24")}
+	for want, edit := range map[string]func(*Plugin, *engine.Network){
+		"--subnet 10.8.0.0/24 --internal -o policy=closed lan": func(_ *Plugin, n *engine.Network) { n.Internal = true },
+
+		"adapt the policy from weft policy set": func(p *Plugin, _ *engine.Network) { p.Networks[0].PolicyByCommand = true },
+		"adapt option deny":                     func(_ *Plugin, n *engine.Network) { n.Options["deny"] = "* -> 10.7.0.0/24" },
+		"adapt the IPv6 subnet":                 func(_ *Plugin, n *engine.Network) { n.EnableIPv6 = true },
+		"and then its containers":               func(_ *Plugin, n *engine.Network) { n.Labels.ComposeProject = "shop" },
+	} {
+		n := engine.Network{ID: "n1", Name: "lan", Scope: "local"}
+		n.Options = map[string]string{"policy": "closed"}
+		p := Plugin{outdated: map[string][]attachment{n.ID: nil}}
+		p.Networks = []status.Network{{ID: n.ID}}
+		edit(&p, &n)
+		if got := (Facts{}).adviseNewSubnet(p, n, change); !strings.HasSuffix(got, want) {
+			t.Errorf("%q does not end with %q", got, want)
+		}
+	}
+}
