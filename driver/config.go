@@ -149,6 +149,8 @@ type IPAM struct {
 	// SetDHCPClient tells the IPAM the MAC address that the user chose for an IP address, zero if none, and the options
 	// that the DHCP server is to receive.
 	SetDHCPClient func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, mac datapath.MAC, dhcpOptions map[string]string) error
+	// LeasePending reports whether an endpoint may have an address only after SetDHCPClient has succeeded. It may be nil.
+	LeasePending func(lan string, subnet netip.Prefix, a netip.Addr) bool
 	// SetContainerName passes on the name of the container that has an address, for the DHCP server. It does not wait
 	// for the server.
 	SetContainerName func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, name string) error

@@ -103,27 +103,17 @@ func (d *Driver) parseEndpoint(req plugin.CreateEndpointRequest) (r endpointRequ
 // probe. Then it passes the user's MAC address and DHCP options to the IPAM, which may send a request to the DHCP
 // server. No lock is held.
 func (d *Driver) prepareAddresses(ctx context.Context, r endpointRequest) error {
-	lan, mac := r.n.traits.LAN, r.rec.MAC
-	if lan != "" {
+	if r.n.traits.LAN != "" {
 		for _, a := range r.rec.Addrs {
 			if err := d.probeAddress(ctx, r.n, a.Addr()); err != nil {
 				return err
 			}
 		}
 	}
-	if r.n.traits.ParentMAC {
-		mac = datapath.MAC{} // The endpoint uses its parent's MAC address, and cannot choose its own.
-	}
-	if mac == (datapath.MAC{}) && r.options.DHCPOptions == nil {
+	if r.chosenMAC() == (datapath.MAC{}) && r.options.DHCPOptions == nil && !d.leasePending(r) {
 		return nil
 	}
-	for _, a := range r.rec.Addrs {
-		s, _ := r.netRec.Subnet(a.Addr())
-		if err := d.ipam.SetDHCPClient(ctx, d.scope(r.netRec), s.Pool, a.Addr(), mac, r.options.DHCPOptions); err != nil {
-			return err
-		}
-	}
-	return nil
+	return d.setDHCPClient(ctx, r)
 }
 
 // lockForEndpoint locks a network for a new endpoint, or returns an error if it was deleted meanwhile. The lock is a

@@ -155,6 +155,11 @@ func (d *Driver) Unchecked(ctx context.Context, endpoints []string) (bool, error
 
 // restoreEndpoint takes the steps of handleCreateEndpoint that apply to an endpoint whose addresses are in use already.
 func (d *Driver) restoreEndpoint(ctx context.Context, r endpointRequest) error {
+	if d.leasePending(r) {
+		if err := d.setDHCPClient(ctx, r); err != nil {
+			return err
+		}
+	}
 	if err := d.bindAddresses(ctx, &r, false); err != nil { // The engine does not say who chose the MAC address.
 		return err
 	}

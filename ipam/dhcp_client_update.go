@@ -21,7 +21,7 @@ import (
 // register_dns, vendor_class). A server that identifies the client by an unchanged client identifier (RFC 4361) keeps
 // the address. If the server has another address for the new settings, the error says how the container can get that
 // address. Addresses that are not leased stay as they are; for them, dhcpOptions has to be empty. lan is the link of
-// the network's LAN.
+// the network's LAN. A pending lease is requested again, and the error says if the server does not grant it.
 func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefix, a netip.Addr, mac options.MAC, dhcpOptions map[string]string) error {
 	ctx, cancel := context.WithTimeout(ctx, updateLeaseTime)
 	defer cancel()
@@ -60,6 +60,9 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	}
 	if len(dhcpOptions) > 0 {
 		t.Apply(&s, leases.NameOf(l.Key))
+	}
+	if l.Pending() {
+		return i.completePending(ctx, p, l, s)
 	}
 	if reflect.DeepEqual(s, old) {
 		return nil

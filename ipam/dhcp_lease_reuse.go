@@ -47,25 +47,10 @@ func (i *IPAM) reuseLease(ctx context.Context, p *pool, r addressRequest, silenc
 	if q == nil {
 		return netip.Addr{}, errNoRetainedLease
 	}
-	// Use the same client identity as for a new lease: the endpoint's own MAC address and options arrive later.
-	p.mu.Lock()
-	reservation, _ := p.Reservation(leases.NameOf(q.record.Key))
-	p.mu.Unlock()
-	a := q.record.Lease.Address.Addr()
-	chosen := i.chooseClient(ctx, p, r, q.record.Key, a) // the key is in use now, so no other network can take this client
-	client := i.clientIdentity(p, chosen, q.record.Key, reservation.MAC)
-	p.mu.Lock()
-	q.held.Station = client
-	ends := q.held.Expires()
-	p.mu.Unlock()
-	err := p.leases.Put(ctx, q.held)
-	if err == nil {
-		err = i.writeLeasedAddress(ctx, q, r)
-	}
-	if err != nil {
-		i.releaseOffer(ctx, q)
+	if err := i.recordWithoutServer(ctx, q, r); err != nil {
 		return netip.Addr{}, err
 	}
+	a, ends := q.record.Lease.Address.Addr(), q.record.Lease.Granted.Add(q.record.Lease.Valid)
 	i.bind(ctx, p, a, r)
 	i.clients.Leased(ctx, p.Pool, leases.NameOf(q.record.Key), a)
 	i.dhcp.Wake()
@@ -76,6 +61,29 @@ func (i *IPAM) reuseLease(ctx context.Context, p *pool, r addressRequest, silenc
 	}
 	log.Warnf("a container gets %s from an earlier lease, which ends %s; weft confirms it when the DHCP server answers", a, ends.Format(time.RFC3339))
 	return a, nil
+}
+
+// recordWithoutServer gives a held lease its client, and writes its records. If that fails, the address is released.
+func (i *IPAM) recordWithoutServer(ctx context.Context, q *leaseRequest, r addressRequest) error {
+	p := q.pool
+	// Use the same client identity as for a new lease: the endpoint's own MAC address and options arrive later.
+	p.mu.Lock()
+	reservation, _ := p.Reservation(leases.NameOf(q.record.Key))
+	p.mu.Unlock()
+	a := q.record.Lease.Address.Addr()
+	chosen := i.chooseClient(ctx, p, r, q.record.Key, a) // the key is in use now, so no other network can take this client
+	client := i.clientIdentity(p, chosen, q.record.Key, reservation.MAC)
+	p.mu.Lock()
+	q.held.Station = client
+	p.mu.Unlock()
+	err := p.leases.Put(ctx, q.held)
+	if err == nil {
+		err = i.writeLeasedAddress(ctx, q, r)
+	}
+	if err != nil {
+		i.releaseOffer(ctx, q)
+	}
+	return err
 }
 
 // holdRetained finds the retained lease for a request and marks its address. It returns nil if there is none. A
@@ -104,11 +112,16 @@ func (i *IPAM) holdRetained(p *pool, r *addressRequest, silence error) *leaseReq
 	if l == nil {
 		return nil
 	}
+	return p.holdLease(*r, l, i.now())
+}
+
+// holdLease marks the address of a lease that was added without an offer; p.mu is held.
+func (p *pool) holdLease(r addressRequest, l *leases.Lease, now time.Time) *leaseRequest {
 	a := l.Lease.Address.Addr()
 	q := &leaseRequest{pool: p, record: l.Record, held: l, busy: p.beginWrite(a)}
 	p.Use(r.id.Sub)
 	p.Take(a)
-	p.Await(a, i.now(), "") // the endpoint cannot exist before this call returns
+	p.Await(a, now, "") // the endpoint cannot exist before this call returns
 	return q
 }
 

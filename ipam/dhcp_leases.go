@@ -75,6 +75,9 @@ func (s dhcpServer) allocate(ctx context.Context, p *pool, r addressRequest) (ne
 	}
 	s.noteRenamedLinks(ctx, p)
 	a, err := s.leaseOrFallback(ctx, p, r)
+	if s.mayPend(p, r, err) {
+		a, err = s.assignPending(ctx, p, r, err)
+	}
 	reserved := r.name != "" && p.reserves(a) == r.name
 	return a, reserved, err
 }

@@ -76,6 +76,8 @@ type Config struct {
 	Tenants func(name string) Networks
 	// DHCP is the client for the DHCP servers of LANs. If it is nil, DHCP is not available.
 	DHCP leases.Servers
+	// PendingLeases means that the driver checks [IPAM.LeasePending] for each new endpoint.
+	PendingLeases bool
 	// LinkToLAN returns the present name of a network's link, or "" while it is missing. in is an address of its LAN. If
 	// LinkToLAN is nil, links keep their names.
 	LinkToLAN func(ctx context.Context, link string, in netip.Addr) string
@@ -170,6 +172,8 @@ type IPAM struct {
 	epoch epoch
 
 	cleanups [places]cleanupQueue
+
+	pendingLeases bool // see [Config.PendingLeases]
 }
 
 // New returns an IPAM without pools; Load reads them.
@@ -182,7 +186,7 @@ func New(c Config) (*IPAM, error) {
 		checkFree: c.CheckFree, probe: c.Probe, used: c.Used, holds: c.Holds, lost: c.Lost, remote: c.Elsewhere, log: c.Log, now: time.Now,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
 		divides: c.Peers != nil, lanInterface: c.lanInterface, notes: map[netip.Prefix]requestNote{}, parents: c.Parents, kept: keptnames.New(c.Store),
-		auxiliary: c.Auxiliary, gateways: c.Gateways, tenants: c.Tenants,
+		auxiliary: c.Auxiliary, gateways: c.Gateways, tenants: c.Tenants, pendingLeases: c.PendingLeases,
 	}
 	none := func(netip.Prefix) map[netip.Addr]bool { return nil }
 	if i.auxiliary == nil {

@@ -94,10 +94,18 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 	a = l.request(pool, "", "")
 	_, refusal := endpoint(a, known)
 	l.contains("a MAC address that the server knows", refusal, "MAC address "+known+": the DHCP server on lan0 has 10.77.0.33 for it")
-	l.contains("what to do", refusal, "`weft address reserve CONTAINER 10.77.0.33 "+known+"`, "+
-		"and before Docker 29 use --ip 10.77.0.33 on a network created with --subnet 10.77.0.0/24")
+	l.contains("what to do", refusal, "use --ip 10.77.0.33 on a network created with --subnet 10.77.0.0/24, "+
+		"or from Docker 29 on, run `weft address reserve CONTAINER 10.77.0.33 "+known+"`")
 	l.release(pool, a)
-	l.contains("asked for by number alone", l.request(pool, "10.77.0.33", ""), "if it reserves 10.77.0.33 for a MAC address, run `weft address reserve")
+	a = l.request(pool, "10.77.0.33", "")
+	_, refusal = endpoint(a, "")
+	l.contains("asked for by number alone", refusal, "if it reserves 10.77.0.33 for a MAC address, run `weft address reserve")
+	l.release(pool, a)
+	a = l.request(pool, "10.77.0.33", "")
+	id, refusal := endpoint(a, known)
+	l.want("asked for with the MAC address", refusal, "")
+	leasedTo(a, known)
+	gone(id, a)
 	l.contains("reserved", order("address reserve nas 10.77.0.33 "+known), "is reserved for nas")
 	for _, name := range []string{"", "nas"} {
 		want := "10.77.0.33"

@@ -41,8 +41,8 @@ func (b *Book) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Leas
 			what, link, has, a, b.subnet, has, has)
 	}
 	return got, fmt.Errorf("%s: the DHCP server on %s has %s for it, and the engine sent the MAC address only after %s was leased; "+
-		"run `weft address reserve CONTAINER %s %s`, and before Docker 29 use --ip %s on a network created with --subnet %s",
-		what, link, has, a, has, net.HardwareAddr(s.MAC[:]), has, b.subnet)
+		"use --ip %s on a network created with --subnet %s, or from Docker 29 on, run `weft address reserve CONTAINER %s %s`",
+		what, link, has, a, has, b.subnet, has, net.HardwareAddr(s.MAC[:]))
 }
 
 // noteReleased notes that the lease of an address was released at the server. It takes the pool's lock.

@@ -56,6 +56,9 @@ type Lease struct {
 	// unconfirmed means that the lease is from before this boot or was reused, and that no server has confirmed it
 	// since.
 	unconfirmed bool
+	// While the lease is pending, cause says why, and displaced is the retained lease that the address had.
+	cause     error
+	displaced *retainedLease
 	// While the lease is being extended, stop cancels the extension, and extending is closed when it ends.
 	stop      context.CancelFunc
 	extending chan struct{}

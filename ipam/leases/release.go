@@ -30,6 +30,10 @@ func (b *Book) ReleaseThrowaway(ctx context.Context, l *Lease, needed func() boo
 
 func (b *Book) release(ctx context.Context, l *Lease, needed func() bool, throwaway bool) {
 	b.StopExtending(l)
+	if l.Pending() {
+		b.dropPending(ctx, l)
+		return
+	}
 	b.Lock()
 	kept := needed()
 	retain := (kept || l.unconfirmed) && l.usable(b.host.now())

@@ -251,5 +251,8 @@ func (b *Book) note(l *Lease, got dhcp.Lease, err error) {
 
 // least returns the minimum time to wait after a request that got no reply.
 func (l *Lease) least() time.Duration {
+	if l.Pending() {
+		return extendPause
+	}
 	return min(extendPause, max(l.Lease.Valid/leaseFraction, time.Second))
 }

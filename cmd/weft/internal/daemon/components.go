@@ -195,6 +195,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 			SetDHCPClient: func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, mac datapath.MAC, told map[string]string) error {
 				return p.ipam.SetDHCPClient(ctx, lan, subnet, a, mac, told)
 			},
+			LeasePending: func(lan string, subnet netip.Prefix, a netip.Addr) bool { return p.ipam.LeasePending(lan, subnet, a) },
 			SetContainerName: func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, name string) error {
 				return p.ipam.SetContainerName(ctx, lan, subnet, a, name)
 			},
@@ -230,7 +231,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		Holders: p.driver.Subnets, CheckFree: p.driver.CheckFree,
 		Used: p.driver.Used, Holds: p.driver.Holds, Lost: p.driver.Lost, Elsewhere: p.driver.Elsewhere,
 		DHCP: &dhcp.Client{Locate: p.driver.LinkToLAN}, LinkToLAN: p.driver.LinkToLAN, Pools: pools, Log: log, History: history,
-		Auxiliary: p.driver.Auxiliary, Gateways: p.driver.Gateways, Rebooted: rebooted, Tenants: p.networksOf,
+		Auxiliary: p.driver.Auxiliary, Gateways: p.driver.Gateways, Rebooted: rebooted, Tenants: p.networksOf, PendingLeases: true,
 		Addressed: func(ctx context.Context, link string) ([]netip.Prefix, error) {
 			f, _, err := p.kernel.Link(ctx, link)
 			return f.Addrs, err
