@@ -19,7 +19,7 @@ import (
 
 // Order is a request from the command `weft address`.
 type Order struct {
-	Do string // the subcommand: release, forget, reserve or takeover
+	Do string // the subcommand: release, forget, reserve or takeover; or pin and unpin
 	// Pool and Space select the pool if the address alone is ambiguous. They are spelled as Status prints them.
 	Pool  netip.Prefix `json:",omitzero"`
 	Space string       `json:",omitempty"`
@@ -33,12 +33,22 @@ type Order struct {
 	Force bool `json:",omitempty"`
 	// Stranded releases all addresses without an endpoint, of the pool if one is given.
 	Stranded bool `json:",omitempty"`
+	// LAN selects the pool for pin and unpin, together with Pool: the link of the network, or the scope of its tenant.
+	LAN string `json:",omitempty"`
+	// Manual means that the user has chosen the address to pin.
+	Manual bool `json:",omitempty"`
 }
 
 // Execute executes an order and returns a message that says what was done.
 func (i *IPAM) Execute(ctx context.Context, o Order) (string, error) {
 	if err := i.ready(); err != nil {
 		return "", err
+	}
+	if o.Do == "pin" {
+		return i.commandPin(ctx, o)
+	}
+	if o.Do == "unpin" {
+		return i.commandUnpin(ctx, o)
 	}
 	if o.Do == "takeover" {
 		if !i.divides {
@@ -66,6 +76,9 @@ func (i *IPAM) Execute(ctx context.Context, o Order) (string, error) {
 // executeInPool executes an order for one address or name.
 func (i *IPAM) executeInPool(ctx context.Context, o Order) (string, error) {
 	if o.Do == "forget" {
+		if list := i.pinsToForget(o); len(list) > 0 {
+			return i.endPins(ctx, list)
+		}
 		if list := i.keptNamesToForget(o); len(list) > 0 {
 			return i.forgetKeptNames(ctx, list)
 		}
@@ -171,7 +184,7 @@ func (i *IPAM) commandRelease(ctx context.Context, p *pool, o Order) (string, er
 	p.mu.Lock()
 	taken, gateway := p.Taken(o.Address), p.Gateway(netip.Prefix{}) == o.Address || p.Router(o.Address)
 	other, foreign := p.claims.Other(o.Address)
-	kept := p.At(o.Address).Name != "" || p.isStatic(o.Address)
+	kept := p.At(o.Address).Name != "" || p.isStatic(o.Address) || p.pinned(o.Address)
 	p.mu.Unlock()
 	holder := ""
 	used, all := i.users(p.Pool)
@@ -336,6 +349,8 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 			return fmt.Errorf("address %s of pool %s %w; choose another, or remove that container first", r.Addr, p.Prefix, &claims.HeldError{Held: other})
 		case p.Gateway(netip.Prefix{}) == r.Addr, p.Router(r.Addr), holder != "" && ofNetwork:
 			return fmt.Errorf("address %s of pool %s is %s of its network; choose another", r.Addr, p.Prefix, cmp.Or(holder, "the gateway"))
+		case p.pinned(r.Addr):
+			return fmt.Errorf("address %s of pool %s is pinned; run `weft address forget %[1]s` first", r.Addr, p.Prefix)
 		case option.IsValid():
 			return fmt.Errorf("%s: has %s by the network's option reserve.%s; create the network again to change it", o.Name, option, o.Name)
 		case owner != "" && owner != o.Name:

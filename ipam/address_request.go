@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/claims"
 	"github.com/weftnet/weft/ipam/divided"
+	"github.com/weftnet/weft/ipam/internal/pins"
 	"github.com/weftnet/weft/ipam/internal/throwaway"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -35,6 +36,7 @@ type addressRequest struct {
 	// former addresses of other names, which are chosen only if no other address is free.
 	former        netip.Addr
 	keptForOthers map[netip.Addr]bool
+	pinned        map[netip.Addr]pins.Pin // the addresses that are never chosen
 	// avoid is an address that a device on the LAN was found to use.
 	avoid     netip.Addr
 	conflicts []netip.Addr // all addresses found in use on the LAN, if the pool has an address server
@@ -72,6 +74,11 @@ func (r addressRequest) isRemote(a netip.Addr) bool {
 	return ok || r.auxiliary[a] || slices.Contains(r.conflicts, a) || r.blocks != nil && !r.blocks.Owns(a)
 }
 
+func (r addressRequest) isPinned(a netip.Addr) bool {
+	_, ok := r.pinned[a]
+	return ok
+}
+
 // search returns the addresses that may be chosen for the request.
 func (r addressRequest) search() book.Search {
 	first, last := r.id.Auto()
@@ -81,6 +88,9 @@ func (r addressRequest) search() book.Search {
 	}
 	if skip := s.Skip; r.static != nil {
 		s.Skip = func(a netip.Addr) bool { return skip(a) || r.static(a) }
+	}
+	if skip := s.Skip; len(r.pinned) > 0 {
+		s.Skip = func(a netip.Addr) bool { return skip(a) || r.isPinned(a) }
 	}
 	if r.blocks != nil {
 		s.Jump = r.blocks.After
@@ -148,6 +158,7 @@ func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Pr
 	}
 	if r.kind != book.Gateway && !r.id.Global() {
 		r.remote = i.networksOf(r.id.Tenant()).Elsewhere(r.id.Prefix)
+		r.pinned = i.pins.In(r.id.Pool)
 	}
 	for range 3 {
 		if !p.open() || p.lacks(r.id) {
@@ -338,7 +349,7 @@ func (p *pool) refuse(r addressRequest) error {
 	if n, _ := p.HeldBack(); n > 0 {
 		free = fmt.Sprintf("%d are in quarantine or kept for a name", n)
 	}
-	if a, ok := p.Next(addressRequest{id: r.id, blocks: r.blocks, static: r.static, auxiliary: r.auxiliary}.search(), time.Time{}); ok {
+	if a, ok := p.Next(addressRequest{id: r.id, blocks: r.blocks, static: r.static, auxiliary: r.auxiliary, pinned: r.pinned}.search(), time.Time{}); ok {
 		free = "next free is " + a.String()
 	}
 	why := "is in use"

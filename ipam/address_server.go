@@ -88,7 +88,7 @@ func (s addressServer) allocate(ctx context.Context, p *pool, r addressRequest) 
 // skippedGrants returns the prefetched addresses that are not to be chosen for the request, even if they are free.
 func (r addressRequest) skippedGrants(s *stock.Stock) (skipped []netip.Addr) {
 	for _, a := range s.Granted() {
-		if r.keptForOthers[a] || s.Owns(a) && r.isRemote(a) {
+		if r.keptForOthers[a] || r.isPinned(a) || s.Owns(a) && r.isRemote(a) {
 			skipped = append(skipped, a)
 		}
 	}

@@ -74,12 +74,15 @@ func (i *IPAM) clientIdentity(p *pool, c dhcpclients.Client, key string, mac opt
 	p.mu.Unlock()
 	t = i.slotClientIDs.take(p.Prefix, name).Over(t)
 	t.Apply(&s, name)
-	return s
+	return asPinned(s, p.pinsByKey()[key])
 }
 
 // clientKey chooses the key of the DHCP client for a request; p.mu is held. hint is the client's reserved or last
 // address.
 func (p *pool) clientKey(r *addressRequest, now time.Time) (key string, hint netip.Addr, mac options.MAC) {
+	if key := p.pinnedKey(r.want); key != "" && !p.leases.InUse(key) {
+		return key, r.want, mac
+	}
 	if owner := p.ReservedFor(r.want); r.name == "" && owner != "" && !p.leases.InUse(leases.NameKey(owner)) {
 		res, _ := p.Reservation(owner) // before Docker 29 no name is sent, so an explicit request is assumed to be the owner's
 		return leases.NameKey(owner), res.Addr, res.MAC
@@ -94,10 +97,12 @@ func (p *pool) clientKey(r *addressRequest, now time.Time) (key string, hint net
 	if r.name != "" {
 		return key, cmp.Or(p.Named(r.name).Address, r.former), mac
 	}
-	if key, ok := p.RecentKey(now, p.leases.InUse); ok {
+	pinned := p.pinnedClients()
+	unavailable := func(key string) bool { return p.leases.InUse(key) || pinned[leases.IAID(p.Space, key)] }
+	if key, ok := p.RecentKey(now, unavailable); ok {
 		return key, hint, mac
 	}
-	return p.leases.Number(), hint, mac
+	return leases.LowestNumber(unavailable), hint, mac
 }
 
 // numberedKey returns the key of the DHCP client that has leased an address, or "" if that key is a container name.

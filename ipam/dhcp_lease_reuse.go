@@ -102,6 +102,9 @@ func (i *IPAM) holdRetained(p *pool, r *addressRequest, silence error) *leaseReq
 		want = reservation.Addr
 	}
 	available := func(key string, a netip.Addr) bool {
+		if a != want && p.pinned(a) {
+			return false
+		}
 		owner := p.ReservedFor(a)
 		return !p.Taken(a) && !elsewhere[a] && (owner == "" || key == leases.NameKey(owner))
 	}

@@ -74,6 +74,9 @@ func (s dhcpServer) allocate(ctx context.Context, p *pool, r addressRequest) (ne
 		return s.pick(ctx, p, r)
 	}
 	s.noteRenamedLinks(ctx, p)
+	if err := s.adoptPins(ctx, p); err != nil {
+		return netip.Addr{}, false, err
+	}
 	a, err := s.leaseOrFallback(ctx, p, r)
 	if s.mayPend(p, r, err) {
 		a, err = s.assignPending(ctx, p, r, err)
@@ -125,6 +128,9 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 		hint = cmp.Or(client.AddressIn(p.Prefix), hint)
 	}
 	q := &leaseRequest{pool: p, record: leases.Record{Version: store.RecordVersion, Key: key, Station: i.clientIdentity(p, client, key, mac)}}
+	if r.name != "" && key == p.pinnedKey(r.want) { // Docker has been upgraded since the address was pinned
+		q.record.Station.Name = i.clientIdentity(p, client, leases.NameKey(r.name), mac).Name
+	}
 	a, err := i.acquireLease(ctx, q, r, cmp.Or(r.want, hint))
 	if err == nil || errors.Is(err, dhcp.ErrRefused) || errors.Is(err, dhcp.ErrNoOffer) {
 		p.leases.ForgetClient(ctx, key)
@@ -244,6 +250,9 @@ func (i *IPAM) holdOffer(ctx context.Context, q *leaseRequest, r addressRequest,
 		case p != o || p.Taken(a):
 			o.mu.Unlock()
 			return p.leases.Taken(ctx, q.record.Station, offer)
+		case r.want != a && p.pinnedKey(a) != "":
+			p.mu.Unlock()
+			return i.rejectPinnedOffer(ctx, p, q.record.Station, offer)
 		}
 		if r.want != a {
 			if err := p.leases.Again(offer); err != nil {
@@ -322,9 +331,12 @@ func (i *IPAM) endLease(ctx context.Context, p *pool, a netip.Addr) {
 }
 
 // keeps reports whether a lease's address is reserved for, or bound on disk to, the container name that the lease
-// belongs to; p.mu is held.
+// belongs to, or is pinned; p.mu is held.
 func (p *pool) keeps(l *leases.Lease) bool {
 	a := l.Lease.Address.Addr()
+	if p.keepsPinned(l) {
+		return true
+	}
 	if name := p.ReservedFor(a); name != "" {
 		return l.Key == leases.NameKey(name)
 	}

@@ -147,7 +147,7 @@ func (t Tenant) Source(prefix netip.Prefix) (alone netip.Prefix, space string) {
 	return alone, "/"
 }
 
-// macOf returns the MAC address of a taken address, from its lease, its reservation or the address server.
+// macOf returns the MAC address of a taken address, from its lease, its reservation, its pin or the address server.
 func (p *pool) macOf(a netip.Addr) (options.MAC, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,6 +161,9 @@ func (p *pool) macOf(a netip.Addr) (options.MAC, bool) {
 		return l.Station.MAC, true
 	}
 	r, _ := p.Reservation(p.ReservedFor(a))
+	if r.MAC == (options.MAC{}) {
+		r.MAC = p.pins.In(p.Pool)[a].MAC
+	}
 	if r.MAC == (options.MAC{}) && p.stock != nil {
 		mac, _ := net.ParseMAC(p.stock.MAC(a)) // the server may have sent no MAC address
 		copy(r.MAC[:], mac)

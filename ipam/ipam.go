@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/ipam/history"
 	"github.com/weftnet/weft/ipam/internal/dhcpclients"
 	"github.com/weftnet/weft/ipam/internal/keptnames"
+	"github.com/weftnet/weft/ipam/internal/pins"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
@@ -149,6 +150,7 @@ type IPAM struct {
 	history *history.History
 	kept    *keptnames.Table   // the addresses that names had in removed networks
 	clients *dhcpclients.Table // the DHCP clients of names
+	pins    *pins.Table        // the addresses of `weft address pin`
 
 	slotClientIDs slotClientIDs
 
@@ -217,6 +219,7 @@ func New(c Config) (*IPAM, error) {
 		},
 	})
 	i.dhcp = leases.New(c.DHCP, c.Store, c.Log, i.clock, i.leaseTables)
+	i.pins = pins.New(c.Store)
 	i.clients = dhcpclients.New(c.Store, c.Log, i.clock)
 	i.dhcp.Rebooted = c.Rebooted
 	i.stocks = &stock.Host{

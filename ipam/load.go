@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/ipam/divided"
 	"github.com/weftnet/weft/ipam/internal/dhcpclients"
 	"github.com/weftnet/weft/ipam/internal/keptnames"
+	"github.com/weftnet/weft/ipam/internal/pins"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/networks"
 	"github.com/weftnet/weft/ipam/space"
@@ -27,7 +28,7 @@ func Readable(ctx context.Context, s disk.Store) error {
 				return err
 			}
 		}
-		return cmp.Or(disk.Check(r), leases.Check(r), divided.Check(r), stock.Check(r), keptnames.Check(r), dhcpclients.Check(r))
+		return cmp.Or(disk.Check(r), leases.Check(r), divided.Check(r), stock.Check(r), keptnames.Check(r), dhcpclients.Check(r), pins.Check(r))
 	})
 }
 
@@ -55,7 +56,7 @@ func (i *IPAM) Load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(i.divided.Load(ctx), i.stocks.Load(ctx), i.kept.Load(ctx), i.clients.Load(ctx)); err != nil {
+	if err := cmp.Or(i.divided.Load(ctx), i.stocks.Load(ctx), i.kept.Load(ctx), i.clients.Load(ctx), i.pins.Load(ctx)); err != nil {
 		return err
 	}
 	pools := map[space.Pool]*pool{}

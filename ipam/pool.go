@@ -9,6 +9,7 @@ import (
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/claims"
 	"github.com/weftnet/weft/ipam/divided"
+	"github.com/weftnet/weft/ipam/internal/pins"
 	"github.com/weftnet/weft/ipam/internal/throwaway"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/networks"
@@ -25,6 +26,7 @@ type pool struct {
 	blocks *divided.Ledger // the address blocks of the hosts; nil outside divided spaces
 	leases *leases.Book    // the lease table; nil without a DHCP server
 	stock  *stock.Stock    // the prefetched addresses; nil without an address server
+	pins   *pins.Table     // the pinned addresses of all pools
 	unsure bool            // writing the pool's record failed, so the disk may differ from memory
 	// parents has the LAN interfaces of the pool's networks, as of the last request for an address; see
 	// [Config.Parents].
@@ -56,7 +58,7 @@ type pool struct {
 // newPool returns a pool without addresses.
 func (i *IPAM) newPool(t networks.Terms) *pool {
 	p := &pool{
-		Book: book.New(order(t.Pool), i.started), Terms: t, busy: map[netip.Addr]*busy{}, parents: i.parentsOf(t.Pool),
+		Book: book.New(order(t.Pool), i.started), Terms: t, busy: map[netip.Addr]*busy{}, parents: i.parentsOf(t.Pool), pins: i.pins,
 	}
 	p.Throwaway = throwaway.Name
 	p.grant.at = i.started

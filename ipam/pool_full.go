@@ -14,6 +14,11 @@ func (p *pool) fullError(r addressRequest) error {
 	if r.blocks != nil {
 		return fmt.Errorf("%w in the blocks of pool %s that this host has (%d in use)", divided.ErrNoneLeft, p.Prefix, p.Len())
 	}
+	pinned := ""
+	if len(r.pinned) > 0 {
+		pinned = "; a pinned address stays taken until `weft address forget ADDRESS`"
+		r.pinned = nil // they are not on other hosts
+	}
 	remote, leased := p.Skipped(r.search()), p.DHCP() != "" // for a DHCP pool, it is the fallback range that is full
 	if id := r.id; id.Sub.IsValid() {
 		where := ""
@@ -24,8 +29,8 @@ func (p *pool) fullError(r addressRequest) error {
 		if leased {
 			larger = "or create the network with a larger " + options.Fallback
 		}
-		return fmt.Errorf("no free address left in %s of pool %s: all %s are in use%s; remove a container, %s",
-			id.RangeText(), p.Prefix, id.AutoSize(), where, larger)
+		return fmt.Errorf("no free address left in %s of pool %s: all %s are in use%s; remove a container, %s%s",
+			id.RangeText(), p.Prefix, id.AutoSize(), where, larger, pinned)
 	}
 	also := ""
 	if remote > 0 {
@@ -38,7 +43,7 @@ func (p *pool) fullError(r addressRequest) error {
 	if leased { // the LAN determines the subnet, so the user cannot enlarge it
 		larger = ""
 	}
-	return fmt.Errorf("no free address left in pool %s: %d of %s are in use%s; remove a container%s", p.Prefix, p.Len(), p.Size(), also, larger)
+	return fmt.Errorf("no free address left in pool %s: %d of %s are in use%s; remove a container%s%s", p.Prefix, p.Len(), p.Size(), also, larger, pinned)
 }
 
 // makeRoom frees an unused address of a full pool, and reports whether the caller should search again. It sets searched

@@ -138,7 +138,7 @@ func (i *IPAM) applyKeptNames(ctx context.Context, p *pool, r *addressRequest) (
 	current, _, _ := p.AddressFor(p.bindingName(*r))
 	_, remote := r.remoteHolder(a)
 	free := p.Available(a) || p.KeptForThrowaway(a)
-	if !current.IsValid() && !remote && free && !p.isStatic(a) {
+	if !current.IsValid() && !remote && free && !p.isStatic(a) && !r.isPinned(a) {
 		r.former = a
 	}
 	return own

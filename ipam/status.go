@@ -18,6 +18,8 @@ type Status struct {
 	Unreleased []string `json:"unreleased,omitempty"`
 	// KeptNames has the addresses that names had in removed networks.
 	KeptNames []report.KeptName `json:"keptNames,omitempty"`
+	// Pins has the addresses of `weft address pin`.
+	Pins []report.Pin `json:"pins,omitempty"`
 }
 
 // Status returns the pools in order of space and address.
@@ -26,7 +28,7 @@ func (i *IPAM) Status(ctx context.Context) Status {
 	slices.SortFunc(pools, func(a, b *pool) int {
 		return cmp.Or(-cmp.Compare(a.Space, b.Space), a.Prefix.Addr().Compare(b.Prefix.Addr()), a.Prefix.Bits()-b.Prefix.Bits())
 	})
-	s := Status{Pools: []report.Pool{}, DHCP: i.dhcp.Total(), Unreleased: i.stocks.Unreleased(), KeptNames: i.keptNamesStatus()}
+	s := Status{Pools: []report.Pool{}, DHCP: i.dhcp.Total(), Unreleased: i.stocks.Unreleased(), KeptNames: i.keptNamesStatus(), Pins: i.pinsStatus()}
 	for _, p := range pools {
 		var what, remedy string
 		if p.blocks != nil {

@@ -45,7 +45,7 @@ func (p program) address() *cobra.Command {
 			o.Address, err = input.Address(words[1])
 			return o, err
 		})
-	forget := order(&cobra.Command{Use: "forget NAME|ADDRESS", Short: "End a reservation", Args: argCount(1, 1)},
+	forget := order(&cobra.Command{Use: "forget NAME|ADDRESS", Short: "End a reservation or a pin", Args: argCount(1, 1)},
 		func(words []string) (o ipam.Order, err error) {
 			if o.Address, err = netip.ParseAddr(words[0]); err != nil {
 				o.Name = words[0]
@@ -77,7 +77,8 @@ func (p program) address() *cobra.Command {
 	history.RunE = func(c *cobra.Command, words []string) error {
 		return p.history(c.Context(), find, words, *at, space, *asJSON)
 	}
-	c := commandGroup("address", "Reserve or free an address, or show its history", reserve, forget, release, takeover, history)
+	pin := p.addressPin(func() (string, error) { return find() })
+	c := commandGroup("address", "Reserve or free an address, or show its history", reserve, pin, forget, release, takeover, history)
 	find = p.socketFlags(c.PersistentFlags())
 	return c
 }

@@ -47,7 +47,7 @@ func TestReinstalledPluginRestoresBackupFromKernel(t *testing.T) {
 		instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self",
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
 		"ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
-		"ipam/lease/", "ipam/dhcp-clients/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back",
+		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back",
 	}
 	now := map[string]string{}
 	for _, r := range recordsOf(t, filepath.Join(second, "weft.db")) {

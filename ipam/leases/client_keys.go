@@ -39,9 +39,12 @@ func (b *Book) Unuse(key string) {
 
 // Number returns the lowest number that is not a client's key. In a recreated pool, the first client without a name
 // gets the key 1 again, so that a server that remembers its clients recognizes it.
-func (b *Book) Number() string {
+func (b *Book) Number() string { return LowestNumber(b.InUse) }
+
+// LowestNumber is like [Book.Number], but skips the keys for which unavailable returns true.
+func LowestNumber(unavailable func(key string) bool) string {
 	for n := 1; ; n++ {
-		if key := fmt.Sprint(n); !b.clients[key] {
+		if key := fmt.Sprint(n); !unavailable(key) {
 			return key
 		}
 	}

@@ -131,11 +131,19 @@ func ForgetIdentity(ctx context.Context, d Disk, leases bool) error {
 	return nil
 }
 
+func clientHash(space, key string) [sha256.Size]byte { return sha256.Sum256([]byte(space + "," + key)) }
+
+// IAID returns the IAID of the client with a key in a space.
+func IAID(space, key string) uint32 {
+	sum := clientHash(space, key)
+	return binary.BigEndian.Uint32(sum[:])
+}
+
 // Client returns the DHCP client for a lease of a space. On this host, the same key means the same client, with the
 // same MAC address unless one is given. With a [SlotOrigin], that holds for all hosts.
 func (h *Host) Client(space, key string, mac [6]byte) dhcp.Identity {
-	sum := sha256.Sum256([]byte(space + "," + key))
-	s := dhcp.Identity{MAC: mac, IAID: binary.BigEndian.Uint32(sum[:]), DUID: h.duid}
+	sum := clientHash(space, key)
+	s := dhcp.Identity{MAC: mac, IAID: IAID(space, key), DUID: h.duid}
 	if IsSlotOrigin(space) {
 		s.DUID = slotDUID(key)
 	}

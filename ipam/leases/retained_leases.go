@@ -64,6 +64,18 @@ func (b *Book) Retained() map[string]Record {
 	return all
 }
 
+// Last returns the lease of an address, whether it is in use or retained.
+func (b *Book) Last(a netip.Addr) (Record, bool) {
+	if b == nil {
+		return Record{}, false
+	}
+	if l := b.leases[a]; l != nil {
+		return l.Record, true
+	}
+	r, ok := b.retained[a]
+	return r.Record, ok
+}
+
 // Inherit retains a lease that its client had in another network, unless the address has a lease here.
 func (b *Book) Inherit(r Record) {
 	a := r.Lease.Address.Addr()

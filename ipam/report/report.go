@@ -82,6 +82,15 @@ type KeptName struct {
 	Expires time.Time  `json:"expires"`
 }
 
+// Pin is an address of `weft address pin`.
+type Pin struct {
+	Name    string     `json:"name"`
+	Address netip.Addr `json:"address"`
+	Pool    string     `json:"pool"`
+	Space   string     `json:"space"`
+	Manual  bool       `json:"manual,omitempty"` // the user had chosen the address before
+}
+
 // NoName stands for the unknown name of a container that requested an address with --ip.
 const NoName = "--ip"
 

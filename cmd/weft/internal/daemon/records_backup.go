@@ -36,7 +36,7 @@ var (
 	backupPrefixes = []string{instanceKey, machineKey, hostIDKey, "ipam/duid", "ipam/ula", "swarm/self",
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
 		poolPrefix, "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
-		"ipam/lease/", "ipam/dhcp-clients/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back"}
+		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back"}
 	backupBootPrefixes = []string{record.EndpointPrefix, "parts/", "services/"}
 )
 

@@ -66,6 +66,7 @@ func (d Host) Only(filters []string) (Host, error) {
 	d.KeptPorts = slices.DeleteFunc(slices.Clone(d.KeptPorts), func(k status.KeptPorts) bool {
 		return !networks[k.Network] || !is("container", k.Container, "")
 	})
+	d.Pins = slices.DeleteFunc(slices.Clone(d.Pins), func(p report.Pin) bool { return !subnets[subnet{space.TenantOf(p.Space), p.Pool}] })
 	d.KeptNames = slices.DeleteFunc(slices.Clone(d.KeptNames), func(n report.KeptName) bool { return !subnets[subnet{space.TenantOf(n.Space), n.Pool}] })
 	return d, nil
 }

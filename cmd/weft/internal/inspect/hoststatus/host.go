@@ -43,6 +43,8 @@ type Host struct {
 	Pools []report.Pool `json:"pools"`
 	// KeptNames lists the name-to-address bindings that are remembered from removed networks.
 	KeptNames []report.KeptName `json:"keptNames,omitempty"`
+	// Pins has the addresses of `weft address pin`.
+	Pins []report.Pin `json:"pins,omitempty"`
 	// Unreleased says which removed networks an address server still has, and why.
 	Unreleased []string `json:"unreleased,omitempty"`
 	// DHCP counts lease events since the plugin started, including those of removed pools.

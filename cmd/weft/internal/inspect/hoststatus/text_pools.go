@@ -106,6 +106,9 @@ func (d Host) names(overview bool) [][]string {
 				"`weft address release %s%s` frees it, `weft address release --stranded` frees all", a, p.Pool, flag, a)})
 		}
 	}
+	for _, p := range d.Pins {
+		rows = append(rows, []string{p.Name, p.Address.String(), "-", p.Pool, space.Title(p.Space), "pinned"})
+	}
 	if overview && len(d.KeptNames) > 0 {
 		summary := fmt.Sprintf("names remembered from removed networks: %d; `weft status pools` lists them", len(d.KeptNames))
 		return withNotes(rows, append(lines, []string{summary}))

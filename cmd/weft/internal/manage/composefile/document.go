@@ -1,7 +1,7 @@
 // Package composefile sets values in a YAML file that a person maintains, and takes them out again. It edits lines at
 // the parser's positions, so all other bytes stay. A comment on each line that it writes says how to revert that line.
 //
-// Entry points: Set, Revert, Diff, Replace.
+// Entry points: Author.Set, Author.Revert, Diff, Replace.
 package composefile
 
 import (
@@ -33,6 +33,7 @@ func (l line) contains(later line) bool {
 
 // document is a text as lines. Each line has an end, even if the last one lacks it in the text.
 type document struct {
+	author       Author // whose marks are written and reverted
 	prefix       string // the byte order mark, if any
 	lines        []line
 	unterminated bool // whether the text lacks a final newline
@@ -115,5 +116,6 @@ func (d *document) values() (values any, err error) {
 	if invalid, ok := errors.AsType[*yaml.TypeError](err); ok { // Its message has several lines.
 		return nil, errors.New(invalid.Errors[0])
 	}
+	normalizeNetworks(values)
 	return values, err
 }

@@ -7,64 +7,45 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// These comments end the lines that Set writes. Users' files store them, so every later release must read them.
-const (
-	markAdded    = " # added by weft migrate"
-	markChanged  = " # changed by weft migrate from: "  // The earlier line follows, without its indentation.
-	markExpanded = " # expanded by weft migrate from: " // Likewise. The lines below have the same meaning.
-	markCopied   = " # copied by weft migrate"          // The line repeats a value of the user.
-)
-
-// cutMark splits a line at its first mark. Later ones belong to the saved line.
-func (l line) cutMark() (code, mark, saved string) {
-	code = l.text
-	if !l.isCode() || l.quoted {
-		return code, "", ""
-	}
-	for _, candidate := range []string{markAdded, markChanged, markExpanded, markCopied} {
-		if before, after, found := strings.Cut(l.text, candidate); found && len(before) < len(code) {
-			code, mark, saved = before, candidate, after
-		}
-	}
-	return code, mark, saved
-}
-
-func (l line) has(mark string) bool {
-	_, found, _ := l.cutMark()
-	return found == mark
-}
-
-func (l *line) restore() {
-	_, _, saved := l.cutMark()
-	l.text = l.text[:l.indent()] + saved
-}
-
-// Revert returns a text without the edits of [Set]. Lines that the user has added since stay, with the keys above them.
-func Revert(text string) string {
+// Revert returns a text without the author's edits. Lines that others have added since stay, with the keys above them.
+func (a Author) Revert(text string) string {
 	d := split(text)
+	d.author = a
 	if root, err := d.parse(); err == nil { // Without a parser's help, the marks alone decide.
 		d.findQuoted(root)
 	}
 	for i := len(d.lines) - 1; i >= 0; i-- {
-		for d.lines[i].has(markChanged) {
-			d.lines[i].restore()
+		for d.has(i, markChanged) {
+			d.lines[i].restore(d.author)
 		}
-		if d.lines[i].has(markAdded) && d.blockEnd(i) == i+1 {
+		if d.has(i, markAdded) && d.blockEnd(i) == i+1 {
 			d.remove(i)
 		}
 	}
+	d.restoreLists()
 	for i := len(d.lines) - 1; i >= 0; i-- {
-		if d.lines[i].has(markExpanded) {
+		if d.has(i, markExpanded) {
 			d.collapse(i)
 		}
-		if d.lines[i].has(markCopied) {
+		if d.has(i, markCopied) {
 			d.collapse(i)
 		}
 	}
 	for i, l := range d.lines {
-		d.lines[i].text, _, _ = l.cutMark()
+		d.lines[i].text, _, _ = l.cutMark(a)
 	}
 	return d.String()
+}
+
+// RevertOnly is like Revert, but keeps the author's values at other paths than those of the settings.
+func (a Author) RevertOnly(text string, settings []Setting) (string, error) {
+	values, err := split(text).values()
+	if err != nil {
+		return "", err
+	}
+	reverted := byPath(settings)
+	others := slices.DeleteFunc(Flatten(values), func(s Setting) bool { return reverted[pathName(s.Path)] != "" })
+	return a.Set(a.Revert(text), others)
 }
 
 // findQuoted finds the lines in which the text of a mark is part of a value.
@@ -72,7 +53,7 @@ func (d *document) findQuoted(n *yaml.Node) {
 	for _, element := range n.Content {
 		d.findQuoted(element)
 	}
-	if strings.Contains(n.Value, " by weft migrate") {
+	if strings.Contains(n.Value, " by "+string(d.author)) {
 		end := d.blockEnd(n.Line - 1)
 		for i := n.Line - 1; i < end; i++ {
 			d.lines[i].quoted = true
@@ -85,16 +66,26 @@ func (d *document) collapse(first int) {
 	shorter := *d
 	shorter.lines = slices.Clone(d.lines)
 	for i := d.blockEnd(first) - 1; i >= first; i-- {
-		if d.lines[i].has(markCopied) {
+		if d.has(i, markCopied) {
 			shorter.remove(i)
 		}
 	}
-	if d.lines[first].has(markExpanded) {
-		shorter.lines[first].restore()
+	if d.has(first, markExpanded) {
+		shorter.lines[first].restore(d.author)
 	}
+	d.replaceIfEquivalent(shorter.lines)
+}
+
+// replaceIfEquivalent replaces the document's lines, unless that changes its meaning.
+func (d *document) replaceIfEquivalent(lines []line) {
+	if slices.Equal(lines, d.lines) {
+		return
+	}
+	other := *d
+	other.lines = lines
 	before, errBefore := d.values()
-	after, errAfter := shorter.values()
+	after, errAfter := other.values()
 	if errBefore == nil && errAfter == nil && Unexpected(before, after, nil) == "" {
-		d.lines = shorter.lines
+		d.lines = lines
 	}
 }

@@ -10,9 +10,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Set returns a text with the settings. It fails unless all other values stay, and [Revert] restores the same bytes.
-func Set(text string, settings []Setting) (string, error) {
+// Set returns a text with the settings. It fails unless all other values stay, and Revert restores the same bytes.
+func (a Author) Set(text string, settings []Setting) (string, error) {
 	d := split(text)
+	d.author = a
 	before, err := d.values()
 	if err != nil {
 		return "", err
@@ -38,7 +39,7 @@ func Set(text string, settings []Setting) (string, error) {
 	if path := Unexpected(before, after, settings); path != "" {
 		return "", fmt.Errorf("%s would change too", path)
 	}
-	if Revert(d.String()) != Revert(text) {
+	if a.Revert(d.String()) != a.Revert(text) {
 		return "", errors.New("the edit could not be undone exactly")
 	}
 	return d.String(), nil
@@ -86,6 +87,9 @@ func (e editor) advance(s Setting) (done bool, err error) {
 	}
 	if !isBlock(at.value) && !isOmitted(at.value) {
 		return false, e.expand(at)
+	}
+	if at.value.Kind == yaml.SequenceNode && isServiceNetworks(s.Path[:len(s.Path)-len(rest)]) {
+		return false, e.convert(at)
 	}
 	key, isKey := rest[0].(string)
 	if isBlock(at.value) && isKey != (at.value.Kind == yaml.MappingNode) {
@@ -142,7 +146,7 @@ func (e editor) expand(at entry) error {
 }
 
 // replaceValue replaces the rest of a line from its value on, and saves the line behind a mark.
-func (e editor) replaceValue(at entry, value, mark string) error {
+func (e editor) replaceValue(at entry, value string, m mark) error {
 	if at.value.Line-1 != at.line || at.line >= len(e.lines) {
 		return errLayout
 	}
@@ -150,15 +154,15 @@ func (e editor) replaceValue(at entry, value, mark string) error {
 	characters := []rune(l.text)
 	key := string(characters[:min(at.value.Column-1, len(characters))])
 	code := strings.TrimRight(key, " \t") + " " + strings.TrimSpace(value)
-	l.text = strings.TrimRight(code, " ") + mark + l.content()
+	l.text = strings.TrimRight(code, " ") + e.author.text(m) + l.content()
 	return nil
 }
 
 // appendTo adds entries after the last one of a block.
-func (e editor) appendTo(parent entry, entries any, mark string) error {
+func (e editor) appendTo(parent entry, entries any, m mark) error {
 	n := parent.value
 	if isOmitted(n) {
-		return e.insert(parent.line+1, parent.indent+e.width, entries, mark)
+		return e.insert(parent.line+1, parent.indent+e.width, entries, m)
 	}
 	indent := n.Column - 1
 	if n.Kind == yaml.MappingNode {
@@ -168,9 +172,9 @@ func (e editor) appendTo(parent entry, entries any, mark string) error {
 	if n.Kind == yaml.MappingNode && last.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 {
 		// The line ends after a block scalar can be part of its value, so it remains the last entry.
 		lastKey := n.Content[len(n.Content)-2]
-		return e.insert(lastKey.Line-1, indent, entries, mark)
+		return e.insert(lastKey.Line-1, indent, entries, m)
 	}
-	return e.insert(e.afterIndented(last.Line, indent), indent, entries, mark)
+	return e.insert(e.afterIndented(last.Line, indent), indent, entries, m)
 }
 
 // afterIndented skips the lines that are indented by more than indent, comments too, and returns the next index.
@@ -188,7 +192,7 @@ func (d *document) afterIndented(start, indent int) int {
 }
 
 // insert writes a collection as marked lines before the line with an index.
-func (e editor) insert(index, indent int, collection any, mark string) error {
+func (e editor) insert(index, indent int, collection any, m mark) error {
 	if index > len(e.lines) {
 		return errLayout
 	}
@@ -201,7 +205,7 @@ func (e editor) insert(index, indent int, collection any, mark string) error {
 	lines := split(b.String()).lines
 	end := e.lines[max(index-1, 0)].end
 	for i, l := range lines {
-		lines[i] = line{text: strings.Repeat(" ", indent) + l.text + mark, end: end}
+		lines[i] = line{text: strings.Repeat(" ", indent) + l.text + e.author.text(m), end: end}
 	}
 	e.lines = slices.Insert(e.lines, index, lines...)
 	return nil

@@ -48,12 +48,12 @@ func TestSetAndRevertKeepAllOtherBytes(t *testing.T) {
 		crlf := strings.ReplaceAll(layout, "\n", "\r\n")
 		wide := strings.ReplaceAll(layout, "  ", "    ")
 		for _, text := range []string{layout, crlf, wide, byteOrderMark + layout, strings.TrimSpace(layout), strings.TrimSpace(crlf)} {
-			edited, err := Set(text, settingsOf(t, twoNetworks))
+			edited, err := Migrate.Set(text, settingsOf(t, twoNetworks))
 			if err != nil {
 				t.Errorf("%s: %v in %q", name, err, text)
 				break
 			}
-			if got := Revert(edited); got != text || edited == text {
+			if got := Migrate.Revert(edited); got != text || edited == text {
 				t.Errorf("%s: %q became %q, and then %q", name, text, edited, got)
 			}
 			if text == crlf && strings.Count(edited, "\n") != strings.Count(edited, "\r\n") {
@@ -65,8 +65,8 @@ func TestSetAndRevertKeepAllOtherBytes(t *testing.T) {
 
 func TestSetFollowsTheIndentation(t *testing.T) {
 	const text = "services:\n    web:\n        image: nginx\n"
-	got, err := Set(text, settingsOf(t, "services: {web: {labels: {a: 'true'}}}"))
-	want := text + "        labels:" + markAdded + "\n            a: \"true\"" + markAdded + "\n"
+	got, err := Migrate.Set(text, settingsOf(t, "services: {web: {labels: {a: 'true'}}}"))
+	want := text + "        labels:" + Migrate.text(markAdded) + "\n            a: \"true\"" + Migrate.text(markAdded) + "\n"
 	if got != want {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
@@ -83,7 +83,7 @@ func TestSetRefusesUnsafeLayouts(t *testing.T) {
 		"\xff\xfea\x00":                           "UTF-8",
 		"# empty\n":                               "no keys",
 	} {
-		if _, err := Set(text, settingsOf(t, twoNetworks)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Migrate.Set(text, settingsOf(t, twoNetworks)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
 	}
@@ -116,11 +116,11 @@ networks:
 `
 
 func TestStoredMarksAreWrittenAndReverted(t *testing.T) {
-	got, err := Set(original, settingsOf(t, stored))
+	got, err := Migrate.Set(original, settingsOf(t, stored))
 	if diff := cmp.Diff(stored, got); diff != "" {
 		t.Error(err, diff)
 	}
-	if diff := cmp.Diff(original, Revert(stored)); diff != "" {
+	if diff := cmp.Diff(original, Migrate.Revert(stored)); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -135,13 +135,13 @@ func TestRevertKeepsLaterEdits(t *testing.T) {
 		"line ends":          {replace(stored, "\n", "\r\n"), replace(original, "\n", "\r\n")},
 		"indentation":        {replace(stored, "  ", "    "), replace(original, "  ", "    ")},
 		"a copy":             {replace(stored, "1400 #", "1300 #"), original + "    driver_opts:\n      mtu: 1300\n"},
-		"a removed mark":     {replace(stored, "engine"+markAdded, "engine"), original + "    driver_opts:\n      mtu: 1400\n      egress: engine\n"},
+		"a removed mark":     {replace(stored, "engine"+Migrate.text(markAdded), "engine"), original + "    driver_opts:\n      mtu: 1400\n      egress: engine\n"},
 		"below an expanded key": {
 			replace(stored, "  front:", "    name: x\n  front:"),
 			replace(original, " {internal: true}", "\n    internal: true\n    name: x"),
 		},
 	} {
-		if diff := cmp.Diff(c.want, Revert(c.edited)); diff != "" {
+		if diff := cmp.Diff(c.want, Migrate.Revert(c.edited)); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
@@ -161,18 +161,18 @@ func FuzzSetAndRevert(f *testing.F) {
 	f.Add(stored)
 	settings := settingsOf(f, twoNetworks)
 	f.Fuzz(func(t *testing.T, text string) {
-		want := Revert(text)
+		want := Migrate.Revert(text)
 		if want != text && !strings.Contains(text, "by weft migrate") {
 			t.Fatalf("a text without marks became %q", want)
 		}
-		edited, err := Set(text, settings)
+		edited, err := Migrate.Set(text, settings)
 		if err != nil {
 			return
 		}
-		if got := Revert(edited); got != want {
+		if got := Migrate.Revert(edited); got != want {
 			t.Fatalf("%q was reverted to %q", edited, got)
 		}
-		if again, err := Set(edited, settings); again != edited {
+		if again, err := Migrate.Set(edited, settings); again != edited {
 			t.Fatalf("a second edit of %q gives %q, %v", edited, again, err)
 		}
 		for _, l := range Diff(text, edited) {

@@ -26,8 +26,11 @@ func (o Options) projectFlags() []string {
 	return flags
 }
 
-// migrateCommand returns weft migrate for the same project, with further flags.
+// migrateCommand returns weft migrate for the same project, with further flags. For a pin, it is the user's command.
 func (o Options) migrateCommand(flags ...string) string {
+	if o.pins() {
+		return o.Sudo + steps.Line("weft", o.pinArgs...)
+	}
 	if o.Plugin != "" {
 		flags = append([]string{"--plugin", o.Plugin}, flags...)
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,12 +24,12 @@ type compose struct {
 // because later versions would rename them.
 func findCompose(ctx context.Context, docker steps.Program, preferV1 bool) (compose, error) {
 	docker.Env = append(slices.Clone(docker.Env), "COMPOSE_REMOVE_ORPHANS=false", "COMPOSE_ANSI=never")
-	if dir, err := os.Getwd(); err == nil { // Projects use ${PWD} in paths, and sudo drops it.
+	if dir, err := filepath.Abs(docker.Dir); err == nil { // Projects use ${PWD} in paths, and sudo drops it.
 		docker.Env = append(docker.Env, "PWD="+dir)
 	}
 	candidates := []compose{
 		{program: docker, args: []string{"compose"}},
-		{program: steps.Program{Name: "docker-compose", Env: docker.Env, Inherited: docker.Inherited}},
+		{program: steps.Program{Name: "docker-compose", Dir: docker.Dir, Env: docker.Env, Inherited: docker.Inherited}},
 	}
 	if preferV1 {
 		slices.Reverse(candidates)

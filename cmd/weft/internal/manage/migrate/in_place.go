@@ -24,7 +24,7 @@ type userFile struct {
 func (f userFile) changes() bool { return f.planned != f.text }
 
 // marked reports whether the file has lines of weft.
-func (f userFile) marked() bool { return composefile.Revert(f.text) != f.text }
+func (f userFile) marked() bool { return composefile.Migrate.Revert(f.text) != f.text }
 
 // LayoutError says that --in-place cannot edit a project safely.
 type LayoutError struct {
@@ -57,7 +57,7 @@ func (p *Plan) planRevert(ctx context.Context) error {
 		return nil
 	}
 	for i, f := range p.userFiles {
-		p.userFiles[i].planned = composefile.Revert(f.planned)
+		p.userFiles[i].planned = composefile.Migrate.Revert(f.planned)
 	}
 	text, err := p.plannedConfig(ctx)
 	if err != nil {
@@ -135,7 +135,7 @@ func (p *Plan) distribute(settings []composefile.Setting) (err error) {
 		if len(shares[i]) == 0 {
 			continue
 		}
-		p.userFiles[i].planned, err = composefile.Set(f.text, shares[i])
+		p.userFiles[i].planned, err = composefile.Migrate.Set(f.text, shares[i])
 		if err != nil {
 			return fmt.Errorf("%s: %w", f.path, err)
 		}
@@ -222,11 +222,23 @@ func (p *Plan) layoutError(cause error, override string) error {
 
 // noteSharedFiles names the other projects that the edits affect.
 func (p *Plan) noteSharedFiles() {
+	p.noteLinkedFiles()
+	shared := p.projectsWithSameFiles()
+	for _, project := range sortedKeys(shared) {
+		p.notef("Warning: the project %s reads %s too. Move it in the same way before its next up -d.", project, shared[project])
+	}
+}
+
+func (p *Plan) noteLinkedFiles() {
 	for _, f := range p.userFiles {
 		if target, err := filepath.EvalSymlinks(f.path); err == nil && f.changes() && linksElsewhere(f.path) {
 			p.notef("Warning: %s is a link, so weft edits %s. That affects every project that reads it.", f.path, target)
 		}
 	}
+}
+
+// projectsWithSameFiles returns an edited file for each other project that reads one.
+func (p *Plan) projectsWithSameFiles() map[string]string {
 	shared := map[string]string{}
 	for _, c := range p.others {
 		for path := range strings.SplitSeq(c.label("project.config_files"), ",") {
@@ -239,9 +251,7 @@ func (p *Plan) noteSharedFiles() {
 		}
 	}
 	delete(shared, p.config.Name)
-	for _, project := range sortedKeys(shared) {
-		p.notef("Warning: the project %s reads %s too. Move it in the same way before its next up -d.", project, shared[project])
-	}
+	return shared
 }
 
 // describeEdits returns the diffs of the user's files.

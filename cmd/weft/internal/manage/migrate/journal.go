@@ -28,6 +28,9 @@ type journal struct {
 }
 
 func (p *Plan) journalPath() string {
+	if p.options.pins() {
+		return filepath.Join(p.files.dir(), ".weft-pin-"+p.config.Name+".json")
+	}
 	return filepath.Join(p.files.dir(), ".weft-migrate-"+p.config.Name+".json")
 }
 
@@ -53,7 +56,7 @@ func (p *Plan) readJournal() error {
 			p.containers[i].State.Running = slices.Contains(p.resumed.Running, c.replica())
 		}
 	}
-	if len(p.containers) > 0 {
+	if len(p.containers) > 0 && !p.options.pins() {
 		p.notef("An earlier weft migrate did not finish. The services that ran before it start again. If that is outdated, remove %s.", p.journalPath())
 	}
 	return nil

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"syscall"
 )
@@ -16,6 +17,9 @@ func (p *Plan) lock() error {
 	err = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) { // Other errors come from network file systems without locks.
 		_ = dir.Close()
+		if p.options.pins() {
+			return fmt.Errorf("%s: weft is changing another project there; wait until it ends, or name the containers of one project", p.files.dir())
+		}
 		return errors.New("another weft migrate, or the Compose that it started, runs in this directory; wait until it ends")
 	}
 	p.locked = dir

@@ -49,6 +49,8 @@ func (p *Plan) missedDefaults(n engineNetwork) (missed []string) {
 
 // movedEarlier reports whether a network has its driver from lines that --undo removes.
 func (p *Plan) movedEarlier(key string) bool {
-	marksDriver := func(f userFile) bool { return driversIn(f.text)[key] != driversIn(composefile.Revert(f.text))[key] }
+	marksDriver := func(f userFile) bool {
+		return driversIn(f.text)[key] != driversIn(composefile.Migrate.Revert(f.text))[key]
+	}
 	return driversIn(p.files.text)[key].Driver != "" || slices.ContainsFunc(p.userFiles, marksDriver)
 }

@@ -1,7 +1,7 @@
 // Package migrate moves the networks of a Compose project from Docker's drivers to weft, and back. It writes an
 // override file or edits the user's own, and has Compose recreate the containers. It never removes a volume.
 //
-// Entry points: NewPlan, Plan.Describe, Plan.Run.
+// Entry points: NewPlan, Plan.Describe, Plan.Run. NewPinPlan edits and recreates services for weft address pin.
 package migrate
 
 import (
@@ -39,7 +39,11 @@ type Options struct {
 	EngineErr error         // EngineErr says why some of them may be missing.
 	// Endpoints returns weft's endpoints, which have the ports that Docker does not know.
 	Endpoints func(context.Context) ([]status.Endpoint, error)
+
+	pinArgs []string // the arguments of weft, if the plan serves a [PinPlan]
 }
+
+func (o Options) pins() bool { return len(o.pinArgs) > 0 }
 
 // Plan is a change of a project that has passed all checks which need no downtime.
 type Plan struct {
@@ -266,7 +270,9 @@ func (p *Plan) planOverride() (override map[string]network, err error) {
 }
 
 // Recreates reports whether the plan recreates containers.
-func (p *Plan) Recreates() bool { return len(p.moving) > 0 && len(p.containers) > 0 }
+func (p *Plan) Recreates() bool {
+	return (len(p.moving) > 0 || p.options.pins()) && len(p.containers) > 0
+}
 
 func (p *Plan) addsList() bool {
 	return p.usesOverride() && p.files.list != "" && !p.hasList

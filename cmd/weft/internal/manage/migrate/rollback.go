@@ -37,7 +37,7 @@ func (p *Plan) overrideWasInUse() bool {
 // rollbackText returns the content of a file that fits the networks before the change.
 func (p *Plan) rollbackText(f userFile) string {
 	if p.marksAreAhead() {
-		return composefile.Revert(f.text)
+		return composefile.Migrate.Revert(f.text)
 	}
 	return f.text
 }
@@ -57,7 +57,7 @@ func (p *Plan) marksAreAhead() bool {
 // markedKeys returns the keys of the networks that have their driver from a marked line.
 func (p *Plan) markedKeys() (keys []string) {
 	for _, f := range p.userFiles {
-		reverted := driversIn(composefile.Revert(f.text))
+		reverted := driversIn(composefile.Migrate.Revert(f.text))
 		for key, n := range driversIn(f.text) {
 			if n != reverted[key] {
 				keys = append(keys, key)

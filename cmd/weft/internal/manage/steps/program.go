@@ -20,6 +20,7 @@ const programTimeout = 15 * time.Minute
 // Program is a program of the host, such as Docker's client.
 type Program struct {
 	Name      string
+	Dir       string     // Dir is the working directory, if it is not that of this process.
 	Env       []string   // Env is added to the environment of this process.
 	Inherited []*os.File // Inherited are open files that the program holds while it runs, such as locks.
 }
@@ -46,6 +47,7 @@ func (p Program) Outputs(ctx context.Context, args ...string) ([]byte, string, e
 	defer cancel()
 	var stderr bytes.Buffer
 	c := exec.CommandContext(ctx, p.Name, args...)
+	c.Dir = p.Dir
 	c.Env = append(c.Environ(), p.Env...)
 	c.ExtraFiles = p.Inherited
 	c.Stderr = &stderr

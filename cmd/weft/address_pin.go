@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/pin"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/ipam"
+)
+
+// addressPin implements `weft address pin`.
+func (p program) addressPin(find func() (string, error)) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "pin CONTAINER…|--network NAME",
+		Short: "Make containers keep their addresses before Docker 29",
+		Long: `Makes Docker remember the addresses that running containers have now, as if you had chosen them
+with --ip. Each container restarts once. A Compose service gets ipv4_address in its file, and is
+recreated. The network needs a --subnet. If the command is killed, repeat it.
+
+From Docker 29 on, containers keep their addresses without this command.`,
+		Example: `  sudo weft address pin pihole
+  sudo weft address pin --network lan --yes
+  sudo weft address pin --undo pihole`,
+	}
+	o := pin.Options{Superuser: p.superuser}
+	c.Flags().StringVar(&o.Network, "network", "", "only the network with this `name`; without containers, all that are on it")
+	c.Flags().BoolVar(&o.Undo, "undo", false, "let weft choose the addresses again")
+	yes := c.Flags().BoolP("yes", "y", false, "restart or recreate the containers without asking")
+	newRunner := p.dryRunFlag(c)
+	c.RunE = func(c *cobra.Command, words []string) error {
+		if len(words) == 0 && o.Network == "" {
+			return usageErrorf("pin takes containers, or --network NAME")
+		}
+		o.Containers, o.Sudo = words, p.sudo()
+		runner := newRunner()
+		for {
+			resumed, err := p.pinOnce(c.Context(), find, o, runner, *yes)
+			if err != nil || !resumed || runner.DryRun {
+				return err
+			}
+		}
+	}
+	return c
+}
+
+// pinOnce makes a plan and runs it. resumed means that it has only finished the work of a killed command.
+func (p program) pinOnce(ctx context.Context, find func() (string, error), o pin.Options, runner steps.Runner, yes bool) (resumed bool, err error) {
+	if err := p.readPinHost(ctx, find, &o); err != nil {
+		return false, err
+	}
+	plan, err := pin.NewPlan(ctx, o)
+	if err != nil {
+		return false, err
+	}
+	defer plan.Close()
+	p.printMigration(plan.Describe())
+	if plan.NeedsConsent() && !yes && !runner.DryRun {
+		if !isTerminal(p.in) {
+			return false, errors.New("no terminal to ask at, so nothing was changed; add --yes to make these changes")
+		}
+		if !p.confirm(ctx, "Make these changes?") {
+			return false, errors.New("nothing was changed; answer y, or add --yes, to make these changes")
+		}
+	}
+	report, err := plan.Run(ctx, runner)
+	p.printMigration(report)
+	return plan.Resumed, err
+}
+
+// readPinHost adds Docker and the plugin to the options.
+func (p program) readPinHost(ctx context.Context, find func() (string, error), o *pin.Options) error {
+	dockerSocket, err := p.dockerSocket()
+	if err != nil {
+		return err
+	}
+	if o.Engine, err = engine.Query(ctx, dockerSocket); err != nil {
+		return err
+	}
+	if o.Docker, err = p.dockerClient(); err != nil {
+		return err
+	}
+	socket, err := find()
+	if err != nil {
+		return err
+	}
+	h, err := p.fetchStatus(ctx, socket)
+	if err != nil {
+		return err
+	}
+	if h.Phase != hoststatus.Serving {
+		return fmt.Errorf("the plugin does not serve; `%sweft status` says why", o.Sudo)
+	}
+	o.Networks, o.Pins, o.StateDir = h.Networks, h.Pins, filepath.Dir(socket)
+	o.Send = func(ctx context.Context, order ipam.Order) error {
+		return admin.Post(ctx, socket, admin.PathAddress, order, new(string))
+	}
+	return nil
+}

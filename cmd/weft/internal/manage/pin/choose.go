@@ -1,0 +1,213 @@
+package pin
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/tenant"
+	"github.com/weftnet/weft/ipam"
+	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/space"
+)
+
+// firstWithEndpointMAC is the first version of Docker that stores --mac-address with an endpoint.
+const firstWithEndpointMAC = 25
+
+// chooseJobs plans the change of each selected container.
+func (p *Plan) chooseJobs(ctx context.Context) error {
+	networks, err := p.chooseNetworks()
+	if err != nil {
+		return err
+	}
+	selected, named := p.containers, len(p.options.Containers) > 0
+	if named {
+		if selected, err = p.inspect(ctx, p.options.Containers...); err != nil {
+			return err
+		}
+	}
+	for _, c := range selected {
+		attached := slices.ContainsFunc(networks, func(n status.Network) bool {
+			_, found := c.NetworkSettings.Networks[n.Name]
+			return found
+		})
+		switch {
+		case !attached && !named:
+		case !attached && p.options.Network != "":
+			err = fmt.Errorf("container %s: not on network %s; leave out --network", c.name(), p.options.Network)
+		case !attached:
+			err = fmt.Errorf("container %s: on no network with weft as driver and --ipam-driver; choose its address with --ip instead", c.name())
+		case p.options.Undo:
+			err = p.addJobs(c, p.addressesToUnpin(c, networks))
+		default:
+			err = p.planPins(ctx, c, networks)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// chooseNetworks returns the selected networks whose addresses weft assigns, with their names.
+func (p *Plan) chooseNetworks() (list []status.Network, err error) {
+	o := p.options
+	isName := slices.ContainsFunc(o.Engine.Networks, func(n engine.Network) bool { return n.Name == o.Network })
+	for _, n := range o.Engine.Networks {
+		at := slices.IndexFunc(o.Networks, func(own status.Network) bool { return own.ID == n.ID })
+		selected := n.Name == o.Network || !isName && strings.HasPrefix(n.ID, o.Network)
+		if at >= 0 && selected && n.IPAM.Driver != "default" && n.Scope == "local" {
+			own := o.Networks[at]
+			own.Name = n.Name
+			list = append(list, own)
+		}
+	}
+	if o.Network != "" && len(list) != 1 {
+		return nil, fmt.Errorf("--network %s: not a local network with weft as driver and --ipam-driver; see docker network ls", o.Network)
+	}
+	slices.SortFunc(list, func(a, b status.Network) int { return strings.Compare(a.Name, b.Name) })
+	return list, nil
+}
+
+// addressesOf returns the addresses that a function finds in a container's endpoints.
+func addressesOf(c container, networks []status.Network, find func(endpoint) []netip.Addr) (list []address) {
+	for _, n := range networks {
+		e := c.NetworkSettings.Networks[n.Name]
+		for _, a := range find(e) {
+			at := slices.IndexFunc(n.Subnets, func(s status.Subnet) bool { return s.Pool.Contains(a) })
+			if at < 0 {
+				continue
+			}
+			order := ipam.Order{
+				Address: a, Pool: n.Subnets[at].Pool, LAN: tenant.Scope(n.Tenant(), n.Link),
+				Name: c.name(), MAC: e.MacAddress, Manual: slices.Contains(e.fixed(), a),
+			}
+			list = append(list, address{Network: n.Name, Service: c.service(), Order: order})
+		}
+	}
+	return list
+}
+
+// pinOf returns the plugin's pin of an address.
+func (p *Plan) pinOf(a address) (report.Pin, bool) {
+	for _, pin := range p.options.Pins {
+		if pin.Address == a.Order.Address && space.TenantOf(pin.Space) == tenant.OfScope(a.Order.LAN) {
+			return pin, true
+		}
+	}
+	return report.Pin{}, false
+}
+
+func (p *Plan) addressesToUnpin(c container, networks []status.Network) (list []address) {
+	for _, a := range addressesOf(c, networks, endpoint.fixed) {
+		pin, pinned := p.pinOf(a)
+		a.Order.Manual = pin.Manual
+		if pinned {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// planPins plans to pin those of a container's addresses that Docker accepts. There must be one.
+func (p *Plan) planPins(ctx context.Context, c container, networks []status.Network) error {
+	present := addressesOf(c, networks, func(e endpoint) []netip.Addr { return []netip.Addr{e.IPAddress, e.GlobalIPv6Address} })
+	if len(present) == 0 && len(p.options.Containers) > 0 {
+		return fmt.Errorf("container %s: has no address while it is stopped; first type: docker start %[1]s", c.name())
+	}
+	if len(present) == 0 {
+		p.notef("The container %s is left out: it has no address while it is stopped.", c.name())
+		return nil
+	}
+	var list, refused []address
+	for _, a := range present {
+		if a.Order.Manual {
+			if pin, _ := p.pinOf(a); pin.Name != c.name() {
+				list = append(list, a)
+			}
+			continue
+		}
+		accepted, err := p.acceptsAddress(ctx, a, c.Image)
+		if err != nil {
+			return err
+		}
+		if accepted {
+			list = append(list, a)
+		} else {
+			refused = append(refused, a)
+			p.notef("Addresses in %s can still change: the network %s was created without that --subnet.", a.Order.Pool, a.Network)
+		}
+	}
+	if len(refused) == len(present) {
+		return fmt.Errorf("network %s: created without a subnet, so Docker refuses fixed addresses; create it again with --subnet %s (Compose: subnet in ipam.config)",
+			refused[0].Network, refused[0].Order.Pool)
+	}
+	return p.addJobs(c, list)
+}
+
+// addJobs plans the change of a container's addresses. Those that the user has chosen concern only the plugin.
+func (p *Plan) addJobs(c container, addresses []address) error {
+	j := &job{Undo: p.options.Undo, Project: c.project()}
+	for _, a := range addresses {
+		if a.Order.Manual {
+			p.jobs = append(p.jobs, &job{Undo: j.Undo, Addresses: []address{a}})
+		} else {
+			j.Addresses = append(j.Addresses, a)
+		}
+	}
+	if len(j.Addresses) == 0 {
+		return nil
+	}
+	if err := checkRestart(c); err != nil {
+		return err
+	}
+	if j.Project.Name != "" {
+		p.addToProject(j)
+		return nil
+	}
+	for _, other := range p.containers {
+		if !other.sharesNetworkOf(c) {
+			continue
+		}
+		if err := checkRestart(other); err != nil {
+			return err
+		}
+		j.Sidecars = append(j.Sidecars, other.name())
+	}
+	if c.Config.MacAddress != "" && p.options.Engine.MajorVersion() >= firstWithEndpointMAC {
+		p.notef("Docker forgets the --mac-address of %s. weft keeps it only as long as the address is pinned.", c.name())
+	}
+	c.Config.Labels = nil // They may have secrets, which the journal does not need.
+	j.Container = &c
+	p.jobs = append(p.jobs, j)
+	return nil
+}
+
+// addToProject merges the job of a service into that of its project. The service with the most files describes it.
+func (p *Plan) addToProject(service *job) {
+	at := slices.IndexFunc(p.jobs, func(j *job) bool { return j.Project.Name == service.Project.Name })
+	if at < 0 {
+		p.jobs = append(p.jobs, service)
+		return
+	}
+	j := p.jobs[at]
+	j.Addresses = append(j.Addresses, service.Addresses...)
+	if len(service.Project.Files) > len(j.Project.Files) {
+		j.Project = service.Project
+	}
+}
+
+// checkRestart refuses a container that would not be the same after a restart.
+func checkRestart(c container) error {
+	switch {
+	case c.HostConfig.AutoRemove:
+		return fmt.Errorf("container %s: started with --rm, so stopping would remove it; run it again with --ip, or name only the other containers", c.name())
+	case c.State.Paused:
+		return fmt.Errorf("container %s is paused; type: docker unpause %[1]s", c.name())
+	}
+	return nil
+}

@@ -1,0 +1,122 @@
+package pin
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// container is the output of docker container inspect.
+type container struct {
+	ID, Name, Image string
+	State           struct{ Running, Paused bool }
+	Config          struct {
+		MacAddress string
+		Labels     map[string]string `json:",omitempty"`
+	}
+	HostConfig struct {
+		AutoRemove  bool
+		NetworkMode string
+	}
+	NetworkSettings struct{ Networks map[string]endpoint }
+}
+
+// endpoint has the settings of a container on one network, and its addresses while it runs.
+type endpoint struct {
+	IPAMConfig struct {
+		IPv4Address, IPv6Address netip.Addr
+		LinkLocalIPs             []string
+	}
+	Aliases, Links []string
+	DriverOpts     map[string]string
+	GwPriority     int
+
+	IPAddress, GlobalIPv6Address netip.Addr
+	MacAddress                   string
+}
+
+func (c container) name() string                   { return strings.TrimPrefix(c.Name, "/") }
+func (c container) service() string                { return c.Config.Labels["com.docker.compose.service"] }
+func (c container) project() engine.ComposeProject { return engine.ComposeProjectOf(c.Config.Labels) }
+
+// sharesNetworkOf reports whether the container runs with --network container:OTHER.
+func (c container) sharesNetworkOf(other container) bool {
+	mode := c.HostConfig.NetworkMode
+	return c.State.Running && (mode == "container:"+other.ID || mode == "container:"+other.name())
+}
+
+// fixed returns the addresses that Docker requests for the endpoint. They may be zero.
+func (e endpoint) fixed() []netip.Addr {
+	return []netip.Addr{e.IPAMConfig.IPv4Address, e.IPAMConfig.IPv6Address}
+}
+
+// connectFlags returns the flags of docker network connect that give an endpoint its settings.
+func (e endpoint) connectFlags() (flags []string) {
+	add := func(flag string, values ...string) {
+		for _, value := range values {
+			flags = append(flags, flag, value)
+		}
+	}
+	if a := e.IPAMConfig.IPv4Address; a.IsValid() {
+		add("--ip", a.String())
+	}
+	if a := e.IPAMConfig.IPv6Address; a.IsValid() {
+		add("--ip6", a.String())
+	}
+	add("--link-local-ip", e.IPAMConfig.LinkLocalIPs...)
+	add("--link", e.Links...)
+	for _, alias := range e.Aliases {
+		add("--alias", csvField(alias))
+	}
+	for _, key := range slices.Sorted(maps.Keys(e.DriverOpts)) {
+		add("--driver-opt", csvField(key+"="+e.DriverOpts[key]))
+	}
+	if e.GwPriority != 0 {
+		add("--gw-priority", strconv.Itoa(e.GwPriority))
+	}
+	return flags
+}
+
+// csvField quotes the value of a flag that Docker's client splits at commas.
+func csvField(value string) string {
+	if !strings.ContainsAny(value, ",\"\n") {
+		return value
+	}
+	return `"` + strings.ReplaceAll(value, `"`, `""`) + `"`
+}
+
+// inspect returns containers by name or ID. If some do not exist, it returns the others and an error.
+func (p *Plan) inspect(ctx context.Context, names ...string) (list []container, err error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	out, err := p.options.Docker.Output(ctx, append([]string{"container", "inspect", "--"}, names...)...)
+	if errJSON := json.Unmarshal(out, &list); errJSON != nil && err == nil {
+		return nil, fmt.Errorf("read the output of docker container inspect: %w", errJSON)
+	}
+	slices.SortFunc(list, func(a, b container) int { return strings.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(list, func(a, b container) bool { return a.ID == b.ID }), err
+}
+
+// listContainers returns all containers of the engine.
+func (p *Plan) listContainers(ctx context.Context) ([]container, error) {
+	if err := p.removeTrialContainers(ctx); err != nil {
+		return nil, err
+	}
+	var ids []string
+	for _, c := range p.options.Engine.Containers {
+		ids = append(ids, c.ID)
+	}
+	list, err := p.inspect(ctx, ids...)
+	if err != nil && !strings.Contains(err.Error(), "No such") {
+		return nil, err
+	}
+	return list, nil
+}

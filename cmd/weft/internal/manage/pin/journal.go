@@ -1,0 +1,112 @@
+package pin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+)
+
+// Docker forgets an endpoint's settings when it is disconnected, and its address when the container stops. So the job
+// in progress is saved in a journal, which the next run finishes first.
+
+func (p *Plan) dir() string         { return filepath.Join(p.options.StateDir, "address-pin") }
+func (p *Plan) journalPath() string { return filepath.Join(p.dir(), "journal.json") }
+
+// lock keeps out a second run, which would take the journal for that of a killed one. Docker's client inherits the
+// lock, because it goes on working if this process is killed.
+func (p *Plan) lock() error {
+	if err := os.MkdirAll(p.dir(), 0o700); err != nil {
+		return err
+	}
+	dir, err := os.Open(p.dir())
+	if err != nil {
+		return err
+	}
+	err = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		_ = dir.Close()
+		return errors.New("another weft address pin, or a command that it started, is running; wait until it ends")
+	}
+	p.locked = dir
+	p.options.Docker.Inherited = []*os.File{dir}
+	return nil
+}
+
+// Close releases the plan's locks.
+func (p *Plan) Close() {
+	for _, j := range p.jobs {
+		if j.compose != nil {
+			j.compose.Close()
+		}
+	}
+	_ = syscall.Flock(int(p.locked.Fd()), syscall.LOCK_UN)
+	_ = p.locked.Close()
+}
+
+// readJournal plans the job of a killed command, unless its containers are gone.
+func (p *Plan) readJournal() error {
+	data, err := os.ReadFile(p.journalPath())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	j := new(job)
+	if err := cmp.Or(err, json.Unmarshal(data, j)); err != nil {
+		return fmt.Errorf("read the journal: %w", err)
+	}
+	if !slices.ContainsFunc(p.containers, j.concerns) {
+		return os.Remove(p.journalPath())
+	}
+	j.Sidecars = slices.DeleteFunc(j.Sidecars, func(name string) bool {
+		return !slices.ContainsFunc(p.containers, func(c container) bool { return c.name() == name })
+	})
+	p.jobs, p.Resumed = []*job{j}, true
+	p.notef("An earlier weft address pin did not finish. Its work comes first.")
+	return nil
+}
+
+func (j *job) concerns(c container) bool {
+	if j.Container != nil {
+		return c.ID == j.Container.ID && c.Name == j.Container.Name
+	}
+	return j.Project.Name != "" && c.project().Name == j.Project.Name
+}
+
+// withJournal returns the steps with those that write the journal before them, and remove it after them. A rollback
+// keeps it if the job is unfinished.
+func (p *Plan) withJournal(j *job, list []steps.Step, unfinished func(context.Context) bool) []steps.Step {
+	write := steps.Step{Do: func(context.Context) error { return p.writeJournal(j) }}
+	remove := steps.Step{Do: func(context.Context) error { return os.Remove(p.journalPath()) }}
+	write.Undo = []steps.Step{{Do: remove.Do, Skip: unfinished}}
+	return slices.Concat([]steps.Step{write}, list, []steps.Step{remove})
+}
+
+func (p *Plan) writeJournal(j *job) error {
+	f, err := os.Create(p.journalPath() + ".new")
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(json.NewEncoder(f).Encode(j), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), p.journalPath()); err != nil {
+		return err
+	}
+	return p.locked.Sync()
+}
+
+// withRemedy adds to an error that a job is unfinished.
+func (p *Plan) withRemedy(cause error) error {
+	if _, err := os.Stat(p.journalPath()); err == nil {
+		return fmt.Errorf("%w; a change is unfinished: correct the cause and repeat this command, or remove %s to give it up", cause, p.journalPath())
+	}
+	return cause
+}

@@ -1,0 +1,131 @@
+package pin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+)
+
+// Run carries the jobs out in turn, and returns the lines that report the result. If a job fails, it undoes that one.
+func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, err error) {
+	for _, j := range p.jobs {
+		if err := runner.Run(ctx, p.steps(j)...); err != nil {
+			return nil, p.withRemedy(err)
+		}
+	}
+	return []string{p.conclusion(runner.DryRun)}, nil
+}
+
+func (p *Plan) conclusion(dryRun bool) string {
+	o := p.options
+	switch {
+	case len(p.jobs) > 0 && dryRun:
+		return "Dry run: nothing was changed."
+	case p.Resumed:
+		return "The earlier command is finished."
+	case p.unnecessary():
+		return fmt.Sprintf("Nothing is needed: on Docker %s, containers keep their addresses by name.", o.Engine.Version)
+	case len(p.jobs) == 0 && o.Undo:
+		return "Nothing to undo: none of these addresses is pinned."
+	case len(p.jobs) == 0:
+		return "Nothing to do: no address is left to pin."
+	case o.Undo:
+		return "The addresses are no longer pinned."
+	}
+	return "The addresses are pinned. To go back: " + o.Sudo + steps.Line("weft", o.args(true)...)
+}
+
+// steps returns the steps of a job. An address is pinned before its container stops, so that the lease stays. It is
+// unpinned before the container starts, which can then get it again.
+func (p *Plan) steps(j *job) []steps.Step {
+	pin, unpin := p.send(j, "pin"), p.send(j, "unpin")
+	hooks := migrate.PinHooks{BeforeStop: []steps.Step{pin}, BeforeRestore: []steps.Step{unpin}}
+	if j.Undo {
+		hooks = migrate.PinHooks{BeforeStart: []steps.Step{unpin}, BeforeRestore: []steps.Step{pin}}
+	}
+	switch {
+	case j.compose != nil:
+		return p.withJournal(j, j.compose.Steps(hooks), j.compose.Unfinished)
+	case j.Container != nil:
+		detached := func(ctx context.Context) bool {
+			return slices.ContainsFunc(j.Addresses, func(a address) bool { return !p.attached(ctx, j, a.Network) })
+		}
+		return p.withJournal(j, p.containerSteps(j, hooks), detached)
+	}
+	return slices.Concat(hooks.BeforeStop, hooks.BeforeStart)
+}
+
+// send returns a step that sends the plugin an order for each address of a job.
+func (p *Plan) send(j *job, operation string) steps.Step {
+	do := func(ctx context.Context) error {
+		for _, a := range j.Addresses {
+			a.Order.Do = operation
+			if err := p.options.Send(context.WithoutCancel(ctx), a.Order); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return steps.Step{Do: do}
+}
+
+// containerSteps connects a container again while it is stopped. A running one would get other interface names.
+func (p *Plan) containerSteps(j *job, hooks migrate.PinHooks) []steps.Step {
+	docker, c := p.options.Docker, j.Container
+	stop := []steps.Step{docker.Step(slices.Concat([]string{"stop"}, j.Sidecars, []string{c.name()})...)}
+	var start []steps.Step
+	if c.State.Running {
+		start = append(start, docker.Step(slices.Concat([]string{"start", c.name()}, j.Sidecars)...))
+	}
+	before, after := j.endpoints()
+	restore := slices.Concat(stop, p.reconnect(j, before), hooks.BeforeRestore, start)
+	return slices.Concat(hooks.Begin(restore, p.Resumed), stop, p.reconnect(j, after), hooks.BeforeStart, start)
+}
+
+// endpoints returns the endpoints that a job changes, by network.
+func (j *job) endpoints() (before, after map[string]endpoint) {
+	before = map[string]endpoint{}
+	for _, a := range j.Addresses {
+		before[a.Network] = j.Container.NetworkSettings.Networks[a.Network]
+	}
+	after = maps.Clone(before)
+	for _, a := range j.Addresses {
+		e, fixed := after[a.Network], a.Order.Address
+		if j.Undo {
+			fixed = netip.Addr{}
+		}
+		if a.Order.Address.Is4() {
+			e.IPAMConfig.IPv4Address = fixed
+		} else {
+			e.IPAMConfig.IPv6Address = fixed
+		}
+		after[a.Network] = e
+	}
+	return before, after
+}
+
+// reconnect replaces endpoints of a stopped container. Docker ignores the settings for a network that it still has.
+func (p *Plan) reconnect(j *job, endpoints map[string]endpoint) (list []steps.Step) {
+	docker, name := p.options.Docker, j.Container.name()
+	for _, network := range slices.Sorted(maps.Keys(endpoints)) {
+		disconnect := docker.Step("network", "disconnect", network, name)
+		disconnect.Skip = func(ctx context.Context) bool { return !p.attached(ctx, j, network) }
+		connect := docker.Step(slices.Concat([]string{"network", "connect"}, endpoints[network].connectFlags(), []string{network, name})...)
+		list = append(list, disconnect, connect)
+	}
+	return list
+}
+
+// attached reports whether the container of a job is known to have a network.
+func (p *Plan) attached(ctx context.Context, j *job, network string) bool {
+	now, _ := p.inspect(context.WithoutCancel(ctx), j.Container.ID) // After an error, the list is empty.
+	return slices.ContainsFunc(now, func(c container) bool {
+		_, found := c.NetworkSettings.Networks[network]
+		return found
+	})
+}

@@ -1,0 +1,123 @@
+package ipam
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/pins"
+	"github.com/weftnet/weft/ipam/leases"
+	"github.com/weftnet/weft/ipam/options"
+	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/space"
+)
+
+// pinned reports whether an address of the pool is pinned.
+func (p *pool) pinned(a netip.Addr) bool {
+	_, ok := p.pins.In(p.Pool)[a]
+	return ok
+}
+
+// commandPin pins the address that a container has, or had until it stopped. It may be repeated.
+func (i *IPAM) commandPin(ctx context.Context, o Order) (string, error) {
+	p, err := i.poolToPin(o)
+	if err != nil {
+		return "", err
+	}
+	pin, exists := i.pins.In(p.Pool)[o.Address]
+	pin.Pool, pin.Address, pin.Name = p.Pool, o.Address, o.Name
+	pin.Manual = o.Manual && (pin.Manual || !exists)
+	p.mu.Lock()
+	lease, leased := p.leases.Last(o.Address)
+	p.mu.Unlock()
+	switch {
+	case p.DHCP() == "":
+		mac, _ := net.ParseMAC(o.MAC) // a container on an ipvlan network has none
+		copy(pin.MAC[:], mac)
+	case !leased && !exists:
+		return "", fmt.Errorf("address %s of %s: not leased, as from %s; restart the container while the DHCP server answers, and try again",
+			o.Address, o.Name, options.Fallback)
+	case leased && leases.NameOf(lease.Key) == "": // a reservation keeps the client of its name
+		pin.Client, pin.ClientKey = lease.Station, lease.Key
+	}
+	if err := i.pins.Put(ctx, pin); err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("address %s of pool %s is pinned for %s", o.Address, p.Prefix, o.Name), nil
+}
+
+// poolToPin returns the pool of the order's address. Several networks of a LAN may have its subnet.
+func (i *IPAM) poolToPin(o Order) (*pool, error) {
+	preferences := []func(*pool) bool{
+		func(p *pool) bool { return p.Taken(o.Address) },
+		func(p *pool) bool { return p.pinned(o.Address) },
+		func(p *pool) bool {
+			_, leased := p.leases.Last(o.Address)
+			return leased
+		},
+		func(p *pool) bool { return p.DHCP() == "" && p.Prefix.Contains(o.Address) },
+	}
+	for _, preferred := range preferences {
+		for _, p := range i.poolsOnLAN(o.LAN, o.Pool) {
+			p.mu.Lock()
+			found := preferred(p)
+			p.mu.Unlock()
+			if found {
+				return p, nil
+			}
+		}
+	}
+	return nil, fmt.Errorf("address %s: no container has it; start %s, and try again", o.Address, o.Name)
+}
+
+// commandUnpin ends the pin of an address in a network. It may be repeated.
+func (i *IPAM) commandUnpin(ctx context.Context, o Order) (string, error) {
+	var list []pins.Pin
+	for _, p := range i.poolsOnLAN(o.LAN, o.Pool) {
+		if pin, ok := i.pins.In(p.Pool)[o.Address]; ok {
+			list = append(list, pin)
+		}
+	}
+	return i.endPins(ctx, list)
+}
+
+// pinsToForget returns the pins that a `weft address forget` command refers to.
+func (i *IPAM) pinsToForget(o Order) []pins.Pin {
+	return slices.DeleteFunc(i.pins.List(), func(p pins.Pin) bool {
+		return !o.matchesPool(p.Pool) || p.Name != o.Name && p.Address != o.Address
+	})
+}
+
+// endPins deletes pins, and the bindings that their containers have left by requesting the addresses.
+func (i *IPAM) endPins(ctx context.Context, list []pins.Pin) (string, error) {
+	var lines []string
+	for _, pin := range list {
+		if err := i.pins.Delete(ctx, pin); err != nil {
+			return "", err
+		}
+		if p := i.pool(pin.Pool); p != nil && p.keptForExplicit(pin.Address) {
+			i.unbind(ctx, space.ID{Pool: pin.Pool}, pin.Address)
+		}
+		lines = append(lines, fmt.Sprintf("address %s of pool %s is no longer pinned for %s", pin.Address, pin.Pool.Prefix, pin.Name))
+	}
+	return strings.Join(lines, "\n"), nil
+}
+
+// keptForExplicit reports whether an address is kept for the next --ip, rather than for a container's name.
+func (p *pool) keptForExplicit(a netip.Addr) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return book.IsNumber(p.At(a).Name)
+}
+
+// pinsStatus lists the pinned addresses.
+func (i *IPAM) pinsStatus() (list []report.Pin) {
+	for _, p := range i.pins.List() {
+		list = append(list, report.Pin{Name: p.Name, Address: p.Address, Pool: p.Pool.Prefix.String(), Space: p.Pool.SpaceName(), Manual: p.Manual})
+	}
+	return list
+}
