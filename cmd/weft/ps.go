@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -66,7 +65,7 @@ Before Docker 29, a note on standard error names the containers that can lose th
 // notePins names the containers that can lose their LAN addresses. The note is only advice, so errors are left to
 // `weft doctor`.
 func (p program) notePins(ctx context.Context, socket string, networks []status.Network) {
-	if !slices.ContainsFunc(networks, doctor.IsLAN) {
+	if len(networks) == 0 {
 		return
 	}
 	e, err := engine.Query(ctx, socket)

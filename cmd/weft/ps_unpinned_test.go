@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 )
 
@@ -14,7 +13,10 @@ import (
 func engineWithLANContainers(version string) http.Handler {
 	const service = `"com.docker.compose.oneoff":"False","com.docker.compose.project":"shop","com.docker.compose.service":`
 	const ipv4, ipv6 = `"IPAddress":"192.0.2.9"`, `"GlobalIPv6Address":"2001:db8::9"`
-	replies := map[string]string{"/version": `{"Version":"` + version + `"}`, "/networks": "[]"}
+	replies := map[string]string{"/version": `{"Version":"` + version + `"}`}
+	replies["/networks"] = `[{"Id":"lan","Scope":"local"}, {"Id":"br0","Scope":"local","Options":{"bridge":"br0"}},
+		{"Id":"own","Scope":"local"}, {"Id":"parentless","Scope":"local"}, {"Id":"swarm","Scope":"swarm"},
+		{"Id":"builtin","Scope":"local","IPAM":{"Driver":"default"}}]`
 	var list []string
 	for _, c := range []struct{ name, network, endpoint, labels, hostConfig string }{
 		{name: "web", network: "lan", endpoint: ipv4},
@@ -25,24 +27,28 @@ func engineWithLANContainers(version string) http.Handler {
 		{name: "shop-app-2", network: "lan", endpoint: ipv4, labels: service + `"app"`},
 		{name: "pinned", network: "lan", endpoint: ipv4 + "," + ipv6 + `,"IPAMConfig":{"IPv4Address":"192.0.2.9"}`},
 		{name: "job", network: "lan", endpoint: ipv4, hostConfig: `"AutoRemove":true`},
-		{name: "task", network: "lan", endpoint: ipv4, labels: `"com.docker.swarm.task.id":"t"`},
+		{name: "task", network: "swarm", endpoint: ipv4},
+		{name: "docker-ipam", network: "builtin", endpoint: ipv4},
 		{name: "bridged", network: "own", endpoint: ipv4},
-		{name: "isolated", network: "1a2b3c4d5e6f", endpoint: ipv4},
+		{name: "isolated", network: "parentless", endpoint: ipv4},
 	} {
 		list = append(list, fmt.Sprintf(`{"Id":%q,"Names":["/%[1]s"],"State":"running","Labels":{%s},
 			"NetworkSettings":{"Networks":{%[3]q:{"NetworkID":%[3]q,%s}}}}`, c.name, c.labels, c.network, c.endpoint))
-		replies["/containers/"+c.name+"/json"] = fmt.Sprintf(`{"Config":{"Labels":{%s}},"HostConfig":{%s}}`, c.labels, c.hostConfig)
+		replies["/containers/"+c.name+"/json"] = fmt.Sprintf(`{"HostConfig":{%s}}`, c.hostConfig)
 	}
 	replies["/containers/json"] = "[" + strings.Join(list, ",") + "]"
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = fmt.Fprint(w, replies[r.URL.Path]) })
 }
 
 func TestPsAdvisesPinsOnStandardErrorBeforeDocker29(t *testing.T) {
+	onCard := map[string]string{"parent": "eth0"}
 	networks := []status.Network{
-		{ID: "lan", Mode: "macvlan", Link: "eth0"},
-		{ID: "br0", Mode: "bridge", Options: map[string]string{"bridge": "br0"}},
+		{ID: "lan", Mode: "macvlan", Options: onCard},
+		{ID: "swarm", Mode: "macvlan", Options: onCard},
+		{ID: "builtin", Mode: "macvlan", Options: onCard},
+		{ID: "br0", Mode: "bridge"},
 		{ID: "own", Mode: "bridge"},
-		{ID: "1a2b3c4d5e6f", Mode: "macvlan", Link: record.DummyName("1a2b3c4d5e6f")},
+		{ID: "parentless", Mode: "macvlan"},
 	}
 	const names = "sensor shop-db-1 vm web\n"
 	for version, want := range map[string]string{"20.10.24+dfsg1": names, "28.5.2": names, "29.0.0": ""} {

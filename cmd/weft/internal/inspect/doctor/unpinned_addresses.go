@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
-	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -18,20 +17,18 @@ func UnpinnedContainers(ctx context.Context, e *engine.Engine, networks []status
 	if e.MajorVersion() >= 29 {
 		return nil, nil
 	}
-	unpinned := func(ep engine.Endpoint) bool {
-		onLAN := slices.ContainsFunc(networks, func(n status.Network) bool { return n.ID == ep.Network && IsLAN(n) })
-		return onLAN && hasAutomaticAddress(ep)
-	}
+	lans := pinnableLANs(e, networks)
+	unpinned := func(ep engine.Endpoint) bool { return lans[ep.Network] && hasAutomaticAddress(ep) }
 	var names []string
 	for _, c := range e.Containers {
 		if c.State != "running" || !slices.ContainsFunc(c.Endpoints, unpinned) || hasReplicas(e, c) {
 			continue
 		}
-		disposable, err := e.Disposable(ctx, c.ID)
+		temporary, err := e.AutoRemoves(ctx, c.ID)
 		if err != nil {
 			return nil, fmt.Errorf("inspect container %s: %w", c.Name, err)
 		}
-		if !disposable {
+		if !temporary {
 			names = append(names, c.Name)
 		}
 	}
@@ -39,12 +36,16 @@ func UnpinnedContainers(ctx context.Context, e *engine.Engine, networks []status
 	return names, nil
 }
 
-// IsLAN reports whether a network is on an interface or an existing bridge of the host.
-func IsLAN(n status.Network) bool {
-	if n.Mode == record.ModeMacvlan || n.Mode == record.ModeIPvlan {
-		return n.Link != record.DummyName(n.ID)
+// pinnableLANs returns the IDs of weft's networks on an interface or an existing bridge, if their addresses can be pinned.
+func pinnableLANs(e *engine.Engine, own []status.Network) map[string]bool {
+	ids := map[string]bool{}
+	for _, n := range e.Networks {
+		onLAN := slices.ContainsFunc(own, func(o status.Network) bool {
+			return o.ID == n.ID && (o.Options["parent"] != "" || n.Options["bridge"] != "")
+		})
+		ids[n.ID] = onLAN && n.Scope == "local" && n.IPAM.Driver != "default"
 	}
-	return n.Options["bridge"] != ""
+	return ids
 }
 
 // hasAutomaticAddress reports whether an endpoint lacks --ip, or --ip6 if it has no IPv4.
