@@ -9,7 +9,7 @@ GO         ?= go
 ENGINE     ?= 29
 FUZZTIME   ?= 3s
 FOR        ?= 1h
-WAYS       ?= quick|docker|cluster|swarm
+WAYS       ?= quick|docker|cluster|swarm|pinned
 # The same for the plugin and for tests, in every clone, so that each package is compiled once.
 export GOFLAGS := -trimpath -tags=nosystemd -buildvcs=false
 export CGO_ENABLED := 0
@@ -132,9 +132,13 @@ e2e-20 e2e-26 e2e-28 e2e-29: e2e-%:
 e2e-site: deps-all plugin ## containers on ports of Debian's Neutron, with Keystone, OVN and weft-ipam
 	ENGINE=$(ENGINE) $(ALL) $(GO) test -tags=e2e,site,nosystemd -count=1 -timeout 30m -v -run '^TestSite$$' ./e2e/
 
-guarantees: deps-all plugin ## histories of new seeds against docs/guarantees.md, with and without Docker 29: FOR=1h WAYS=swarm
-	ENGINE=29 $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 2 -timeout 0 -v \
-		-run '^TestGuaranteesHoldInGeneratedHistories$$/($(WAYS))' ./e2e/ -guarantees.for=$(FOR)
+guarantees: deps-all plugin ## histories of new seeds against docs/guarantees.md, with Docker 29, 20.10 and none: FOR=1h WAYS=swarm
+	failed=0
+	for engine in 29 20; do # Each engine skips the ways of the other.
+		ENGINE=$$engine $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 2 -timeout 0 -v \
+			-run '^TestGuaranteesHoldInGeneratedHistories$$/($(WAYS))' ./e2e/ -guarantees.for=$(FOR) || failed=1
+	done
+	exit $$failed
 
 engine: ## the engine of ENGINE=26, 28 or 29, made once and kept in /var/cache/weft
 	hack/engine.sh $(ENGINE)

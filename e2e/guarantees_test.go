@@ -40,6 +40,7 @@ type searchPlan struct {
 var searchPlans = []searchPlan{
 	{way: guarantees.Quick, fixedSeeds: 24, length: 100, sideBySide: 8},
 	{way: guarantees.Docker, fixedSeeds: 1, length: 60, sideBySide: 2},
+	{way: guarantees.Pinned, fixedSeeds: 0, length: 60, sideBySide: 3},
 	{way: guarantees.Cluster, fixedSeeds: 4, length: 60, sideBySide: 6},
 	{way: guarantees.Swarm, fixedSeeds: 0, length: 24, sideBySide: 3},
 }
@@ -47,10 +48,10 @@ var searchPlans = []searchPlan{
 // TestGuaranteesHoldInGeneratedHistories looks for a history that breaks a promise of docs/guarantees.md.
 func TestGuaranteesHoldInGeneratedHistories(t *testing.T) {
 	t.Parallel()
-	needContainerNames(t)
 	for _, plan := range searchPlans {
 		t.Run(string(plan.way), func(t *testing.T) {
 			t.Parallel()
+			needEngineOf(t, plan.way)
 			s := &search{searchPlan: plan, deadline: time.Now().Add(*searchTime), counts: map[string]int{}}
 			var players sync.WaitGroup
 			for range plan.sideBySide {
@@ -65,7 +66,6 @@ func TestGuaranteesHoldInGeneratedHistories(t *testing.T) {
 // TestGuaranteesHoldInSavedHistories plays the short histories that have shown faults.
 func TestGuaranteesHoldInSavedHistories(t *testing.T) {
 	t.Parallel()
-	needContainerNames(t)
 	files, err := filepath.Glob(*historyFiles)
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%s: no histories: %v", *historyFiles, err)
@@ -73,14 +73,16 @@ func TestGuaranteesHoldInSavedHistories(t *testing.T) {
 	for _, plan := range searchPlans {
 		t.Run(string(plan.way), func(t *testing.T) {
 			t.Parallel()
+			needEngineOf(t, plan.way)
 			for _, file := range files {
 				if !slices.Contains(waysOf(file), plan.way) {
 					continue
 				}
 				t.Run(filepath.Base(file), func(t *testing.T) {
 					t.Parallel()
-					hasEngines := plan.way == guarantees.Docker || plan.way == guarantees.Swarm
-					if hasEngines && !strings.HasSuffix(file, "every-event.txt") {
+					hasEngines := plan.way != guarantees.Quick && plan.way != guarantees.Cluster
+					beforeLanding := strings.HasSuffix(file, "every-event.txt") || strings.HasSuffix(file, "pinned-restarts.txt")
+					if hasEngines && !beforeLanding {
 						harness.OnlyNightly(t, "an engine for each history")
 					}
 					replay(t, plan.way, file)
@@ -90,9 +92,9 @@ func TestGuaranteesHoldInSavedHistories(t *testing.T) {
 	}
 }
 
-// waysOf returns the ways in which a file is played. The name of one for several hosts begins with its way.
+// waysOf returns the ways in which a file is played. The name of one for pins or several hosts begins with its way.
 func waysOf(file string) []guarantees.Way {
-	for _, way := range []guarantees.Way{guarantees.Cluster, guarantees.Swarm} {
+	for _, way := range []guarantees.Way{guarantees.Pinned, guarantees.Cluster, guarantees.Swarm} {
 		if strings.HasPrefix(filepath.Base(file), string(way)+"-") {
 			return []guarantees.Way{way}
 		}
@@ -100,10 +102,16 @@ func waysOf(file string) []guarantees.Way {
 	return []guarantees.Way{guarantees.Quick, guarantees.Docker}
 }
 
-func needContainerNames(t *testing.T) {
+// needEngineOf skips a way that is for another version of Docker.
+func needEngineOf(t *testing.T, way guarantees.Way) {
 	t.Helper()
 	harness.NeedPlugin(t)
-	if harness.Suite.Version.Major < 29 {
+	older := harness.Suite.Version.Major < 29
+	if way == guarantees.Pinned && !older {
+		harness.Note("left to make older-engines, because Docker 29 needs no pins: %s", t.Name())
+		t.Skip("needs an engine before Docker 29")
+	}
+	if way != guarantees.Pinned && older {
 		harness.Note("left to Docker 29, which tells the plugin the names of containers: %s", t.Name())
 		t.Skip("needs Docker 29")
 	}

@@ -49,6 +49,9 @@ func (r *runner) checkAddress(at attachment) error {
 	if err := r.checkUnique(at, got.ip); err != nil {
 		return err
 	}
+	if r.way == Pinned && !r.model.pinned[at] {
+		return r.addresses.checkNotPromisedToOthers(at, got.ip)
+	}
 	return r.addresses.observe(r.model, at, got)
 }
 

@@ -9,5 +9,6 @@
 // the containers' interfaces, datagrams between all parties, and the router's leases. It never reads weft's records.
 //
 // Plugin, kernel and DHCP server are always real. The [Way] says whether the engine is, or whether the test makes
-// Docker 29's calls itself. Files that begin with cluster_ and swarm_ have the models and runners for several hosts.
+// Docker 29's calls itself. Files that begin with cluster_ and swarm_ have the models and runners for several hosts,
+// and those with pinned_ the differences of engines before Docker 29.
 package guarantees

@@ -73,6 +73,10 @@ func (d *dockerEngine) createNetwork(c networkConfig) error {
 func (d *dockerEngine) removeNetwork(name string) { d.e.Must(d.t, "network", "rm", name) }
 
 func (d *dockerEngine) run(name string, networks []string, withPort bool) error {
+	return d.e.TryRun(name, runFlags(name, networks, withPort)...)
+}
+
+func runFlags(name string, networks []string, withPort bool) []string {
 	// After a crash, dockerd stops the containers that it finds, and then takes those with unless-stopped for stopped.
 	args := []string{"--restart", "always"}
 	for _, network := range networks {
@@ -81,7 +85,7 @@ func (d *dockerEngine) run(name string, networks []string, withPort bool) error 
 	if withPort {
 		args = append(args, "-p", portMapping(givenPort(name)))
 	}
-	return d.e.TryRun(name, args...)
+	return args
 }
 
 func (d *dockerEngine) start(name string) error {

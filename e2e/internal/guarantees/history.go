@@ -45,6 +45,10 @@ const (
 	vlanBack    Kind = "vlan-back"
 	cardRenamed Kind = "card-renamed"
 
+	// These happen only before Docker 29.
+	pin   Kind = "pin"   // weft address pin
+	unpin Kind = "unpin" // weft address pin --undo
+
 	// These happen only among several hosts. There, a host stays off after a power cut until it boots.
 	shutdown Kind = "shutdown"
 	boot     Kind = "boot"

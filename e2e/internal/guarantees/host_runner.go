@@ -5,8 +5,10 @@ package guarantees
 // runner plays a history of one host.
 type runner struct {
 	*judge
+	way    Way
 	site   *site
 	engine engine
+	docker *dockerEngine // nil unless the engine is real
 
 	model     *model
 	addresses promisedAddresses
@@ -15,10 +17,15 @@ type runner struct {
 }
 
 func newRunner(j *judge, way Way) *runner {
-	r := &runner{judge: j, site: newSite(j.t), model: newModel(), addresses: promisedAddresses{}, ports: addedPorts{}}
-	if way == Docker {
-		r.engine = newDockerEngine(j.t, r.site.lan)
-	} else {
+	r := &runner{judge: j, way: way, site: newSite(j.t), model: newModel(), addresses: promisedAddresses{}, ports: addedPorts{}}
+	switch way {
+	case Docker:
+		r.docker = newDockerEngine(j.t, r.site.lan)
+		r.engine = r.docker
+	case Pinned:
+		r.docker = newDockerEngine(j.t, r.site.lan)
+		r.engine = &olderEngine{dockerEngine: r.docker, pins: r.addresses}
+	default:
 		r.engine = newQuickEngine(j.t, r.site.lan, hostName, hostPrefix)
 	}
 	r.configureHost()
@@ -51,7 +58,7 @@ func (r *runner) finish() {
 	if r.model.vlanMissing {
 		r.site.addVLAN(r.engine.host())
 	}
-	if docker, ok := r.engine.(*dockerEngine); ok {
-		docker.e.RemoveAll(r.t) // It checks that no address has leaked, and that nothing is left to repair.
+	if r.docker != nil {
+		r.docker.e.RemoveAll(r.t) // It checks that no address has leaked, and that nothing is left to repair.
 	}
 }

@@ -10,7 +10,8 @@ import (
 type model struct {
 	networks   map[string]*networkSpec // as weft policy set has left them
 	containers map[string]*container
-	published  map[string]bool // the names for which weft publish was typed, and not weft unpublish
+	published  map[string]bool     // the names for which weft publish was typed, and not weft unpublish
+	pinned     map[attachment]bool // a pin outlives its container, as a line of a Compose file does
 
 	card                             string // the name of the host's network card
 	routerOff, cableOut, vlanMissing bool
@@ -34,6 +35,7 @@ const (
 func newModel() *model {
 	return &model{
 		networks: map[string]*networkSpec{}, containers: map[string]*container{}, published: map[string]bool{}, card: firstCard,
+		pinned: map[attachment]bool{},
 	}
 }
 
@@ -108,6 +110,10 @@ func (m *model) possible(e Event) bool {
 		return running && c.gatewayNetwork() != "" && !c.isOnSegment(homeLAN) && !c.isOnSegment(guestVLAN)
 	case unpublish:
 		return m.published[e.Container]
+	case pin:
+		return running && m.changesPins(e)
+	case unpin: // The container restarts, and may need a new lease.
+		return running && m.changesPins(e) && m.routerAnswers()
 	case routerOff, routerReset:
 		return !m.routerOff
 	case routerOn:
@@ -173,7 +179,14 @@ func (m *model) apply(e Event) {
 		c.networks = slices.DeleteFunc(c.networks, func(name string) bool { return name == e.Network })
 	case publish, unpublish:
 		m.published[e.Container] = e.Kind == publish
+	case pin, unpin:
+		for _, network := range c.networks {
+			m.pinned[attachment{e.Container, network}] = e.Kind == pin
+		}
 	case pluginReinstalled:
+		if m.losesRecords(e) {
+			clear(m.pinned)
+		}
 		for _, c := range m.containers {
 			c.forgotten = true
 		}

@@ -18,6 +18,10 @@ func (r *runner) play(e Event) error {
 		return r.startContainer(e)
 	case oneOff:
 		return r.runOneOff(e.Network)
+	case pin:
+		return r.pin(e)
+	case unpin:
+		return r.unpin(e)
 	case connect:
 		if err := r.engine.connect(e.Container, e.Network); err != nil {
 			r.undoRefusedConnect(e)
@@ -222,11 +226,10 @@ func (r *runner) checkCameBack() error {
 
 // checkDoctorNames checks that weft doctor has the command that starts a container. That needs a real engine.
 func (r *runner) checkDoctorNames(name string) error {
-	docker, ok := r.engine.(*dockerEngine)
-	if !ok {
+	if r.docker == nil {
 		return nil
 	}
-	report := docker.doctor()
+	report := r.docker.doctor()
 	for line := range strings.Lines(report) {
 		if strings.Contains(line, "docker start") && strings.Contains(line, " "+name) {
 			return nil

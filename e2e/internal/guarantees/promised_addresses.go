@@ -33,12 +33,12 @@ func (p promisedAddresses) before(m *model, e Event) {
 	for at, promise := range p {
 		s := catalog[at.network]
 		switch {
-		case at.container == unnamed && unnamedMayLose(m, at.network, e):
+		case at.container == unnamed && !m.pinned[at] && unnamedMayLose(m, at.network, e):
 			delete(p, at)
 		case m.losesRecords(e):
 			delete(p, at)
 		case e.Kind == routerReset:
-			promise.routerForgot = s.dhcp
+			promise.routerForgot = s.dhcp && !m.pinned[at] // weft turns down the offer of a pinned address.
 		case e.Network != at.network:
 		case e.Kind == down && s.subnet == "" && !s.dhcp: // Nothing identifies the next network as the same.
 			delete(p, at)

@@ -15,12 +15,15 @@ type Way string
 const (
 	Quick   Way = "quick"   // one host; the test makes the engine's calls
 	Docker  Way = "docker"  // one host with a real engine
+	Pinned  Way = "pinned"  // one host with a real engine before Docker 29, and weft address pin
 	Cluster Way = "cluster" // three hosts that joined by token; the test makes the engines' calls
 	Swarm   Way = "swarm"   // three managers with real engines
 )
 
 func (w Way) scenario() scenario {
-	return map[Way]scenario{Quick: hostScenario, Docker: hostScenario, Cluster: clusterScenario, Swarm: swarmScenario}[w]
+	return map[Way]scenario{
+		Quick: hostScenario, Docker: hostScenario, Pinned: pinnedScenario, Cluster: clusterScenario, Swarm: swarmScenario,
+	}[w]
 }
 
 // scenario says which histories there are.
