@@ -90,7 +90,8 @@ func (c *Client) AcquireAfter(ctx context.Context, link string, s Identity, want
 	if err != nil {
 		return Lease{}, err
 	}
-	defer x.close()
+	// Closing a packet socket takes an RCU grace period, for which all containers that are starting would wait.
+	defer func() { go x.close() }()
 	tried := map[netip.Addr]bool{}
 	for round := 1; ; round++ {
 		offer, err := x.best(want)
