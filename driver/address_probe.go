@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/internal/swarm"
 )
 
@@ -30,7 +31,7 @@ func (n *network) probeLink() string {
 // lock held. CheckFree returns nil if there is no such network, or if no other device can have its addresses.
 func (t Tenant) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) error {
 	t.driver.mu.Lock()
-	var n *network
+	var onLAN []*network
 	var span *record.Network
 	gateway := false
 	for _, x := range t.networks() {
@@ -39,13 +40,14 @@ func (t Tenant) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) 
 			continue
 		}
 		gateway = gateway || a == s.Gateway.Addr() && x.traits.LAN != ""
-		if x.probeLink() != "" || n == nil && x.traits.LAN != "" {
-			n = x
+		if x.traits.LAN != "" {
+			onLAN = append(onLAN, x)
 		}
 		if x.sharesAddresses() {
 			span = new(x.rec)
 		}
 	}
+	n := requestingNetwork(onLAN, pool, probehint.FromContext(ctx))
 	t.driver.mu.Unlock()
 	if span != nil {
 		if host, ok := t.driver.cluster.Holder(*span, a); ok {
@@ -68,15 +70,15 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 	d.mu.Lock()
 	link, now, id := n.probeLink(), d.now(), n.rec.ID
 	lan := n.lanLink()
-	probedAt, known := n.probed[a]
+	probed := d.recentlyProbedLocked(link, a)
 	d.mu.Unlock()
 	if err := d.evictFromLAN(ctx, lan, a); err != nil {
 		return err
 	}
-	if link == "" || known && now.Sub(probedAt) < probeValidity {
+	if link == "" || probed {
 		return nil
 	}
-	mac, taken, err := d.lan.Probe(ctx, link, a)
+	result, err := d.probeAndScan(ctx, n, link, a)
 	if ctx.Err() != nil {
 		return fmt.Errorf("probe the LAN for %s: %w", a, ctx.Err())
 	}
@@ -85,17 +87,27 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 		d.log.WithField("network", id).WithError(err).Debug("could not probe the LAN")
 		return nil
 	}
-	if taken {
+	if result.Taken {
 		if name := d.ownAddress(ctx, a); name != "" {
 			return fmt.Errorf("address %s is this host's own, on %s; choose another", a, name)
 		}
-		return fmt.Errorf("address %s: used on the LAN by %s (%s); choose another, or recreate the network with -o probe=false", a, mac, link)
+		return fmt.Errorf("address %s: used on the LAN by %s (%s); choose another, or recreate the network with -o probe=false", a, result.Holder, link)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	maps.DeleteFunc(n.probed, func(_ netip.Addr, at time.Time) bool { return now.Sub(at) >= probeValidity })
-	n.probed[a] = now
+	n.probed[a] = now.Add(-result.Age)
 	return nil
+}
+
+// recentlyProbedLocked reports whether a probe that still counts has found an address free, for any network on a link.
+func (d *Driver) recentlyProbedLocked(link string, a netip.Addr) bool {
+	for _, n := range d.networks {
+		if at, ok := n.probed[a]; ok && n.probeLink() == link && d.now().Sub(at) < probeValidity {
+			return true
+		}
+	}
+	return false
 }
 
 // expireSwarmProbes ends the validity of the probes for a new endpoint of a swarm's network: a task's address can move to
@@ -107,7 +119,9 @@ func (d *Driver) expireSwarmProbes(n *network, e record.Endpoint) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, a := range e.Addrs {
-		delete(n.probed, a.Addr())
+		for _, x := range d.networks {
+			delete(x.probed, a.Addr())
+		}
 	}
 }
 

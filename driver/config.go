@@ -95,6 +95,9 @@ type Config struct {
 		host
 		lan
 	}
+	// ProbeWithScan probes an address, and prepares shorter probes for the next ones. If it is nil, Host probes each
+	// address in full.
+	ProbeWithScan func(ctx context.Context, link string, a netip.Addr, next datapath.ScanTargets) (datapath.ProbeResult, error)
 	// Links lists the host's links. If it is nil, networks know their parents by name alone.
 	Links func(context.Context) ([]datapath.LinkFacts, error)
 	// RemoveSubInterface deletes the sub-interface of a parent that has an address in a container. It is required only
@@ -217,7 +220,7 @@ func New(c Config) (*Driver, error) {
 	}
 	d := &Driver{
 		nets: c.Networks, eps: c.Endpoints, kernel: c.Kernel, backends: c.Backends, host: c.Host,
-		links: c.Links, reconcileDue: make(chan struct{}, 1),
+		links: c.Links, probeWithScan: c.ProbeWithScan, reconcileDue: make(chan struct{}, 1),
 		removeSubInterface: c.RemoveSubInterface, ownershipDue: make(chan struct{}, 1),
 		hasAddress: c.HasAddress, hostName: c.HostName, lan: c.Host, cluster: c.Cluster, swarm: c.Swarm, egress: c.Egress,
 		ipam: c.IPAM, log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: time.Now, started: time.Now(),

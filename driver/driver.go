@@ -34,6 +34,7 @@ type Driver struct {
 	reconcileDue  chan struct{} // reconcileDue wakes Run.
 	hostName      string
 	lan           lan
+	probeWithScan func(context.Context, string, netip.Addr, datapath.ScanTargets) (datapath.ProbeResult, error)
 	cluster       cluster
 	routed        routedGroups
 	swarm         allocator
@@ -136,6 +137,8 @@ type network struct {
 	parentWatch addressWatch
 	// probed has the time of each probe that found an address free.
 	probed map[netip.Addr]time.Time
+	// poolIDs has the pool ID of each subnet, if known; see network_of_pool.go. Driver.mu guards it.
+	poolIDs map[netip.Prefix]string
 	// remote has the kernel objects needed to reach endpoints on other hosts, and followed has the objects last written
 	// to the kernel. behind is set while the two may differ. Driver.mu guards all three.
 	remote, followed datapath.State
@@ -152,7 +155,7 @@ func (d *Driver) newNetwork(rec record.Network) *network {
 	s := d.stateOf(rec)
 	n := &network{
 		id: rec.ID, traits: d.traits(rec), rec: rec, state: s, endpoints: map[string]*endpoint{}, holders: map[string]*endpoint{},
-		probed: map[netip.Addr]time.Time{},
+		probed: map[netip.Addr]time.Time{}, poolIDs: map[netip.Prefix]string{},
 	}
 	n.keepTime = keptports.DefaultTime
 	if d.routed != nil {

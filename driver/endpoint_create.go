@@ -105,6 +105,7 @@ func (d *Driver) parseEndpoint(req plugin.CreateEndpointRequest) (r endpointRequ
 func (d *Driver) prepareAddresses(ctx context.Context, r endpointRequest) error {
 	if r.n.traits.LAN != "" {
 		for _, a := range r.rec.Addrs {
+			d.notePoolOfAddress(r.n, r.netRec, a.Addr())
 			if err := d.probeAddress(ctx, r.n, a.Addr()); err != nil {
 				return err
 			}

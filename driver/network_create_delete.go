@@ -63,6 +63,7 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	d.mu.Lock()
 	d.networks[rec.ID] = n
 	d.mu.Unlock()
+	d.noteSolePools(n, rec)
 	if err := d.setUpNetwork(ctx, n); err != nil {
 		ctx, cancel := cleanup(ctx)
 		defer cancel()

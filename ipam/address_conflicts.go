@@ -6,13 +6,16 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/ipam/space"
 )
 
 // checkConflict returns an error if a LAN device or another host already uses an address. The error names that user.
 func (i *IPAM) checkConflict(ctx context.Context, id space.ID, a netip.Addr) error {
 	if i.checkFree != nil {
-		if err := i.networksOf(id.Tenant()).CheckFree(ctx, id.Prefix, a); err != nil {
+		expected := func() []netip.Addr { return i.expectedAddresses(id, a) }
+		hinted := probehint.NewContext(ctx, probehint.Hint{PoolID: id.String(), DHCPLink: id.DHCP(), Expected: expected})
+		if err := i.networksOf(id.Tenant()).CheckFree(hinted, id.Prefix, a); err != nil {
 			return err
 		}
 	}
@@ -41,7 +44,7 @@ func (i *IPAM) owns(ctx context.Context, link string, a netip.Addr) bool {
 }
 
 // maxConflicts limits the number of addresses that one request finds in use by devices on the LAN or by other hosts. A
-// used address is detected at once, so the limit can be high. A free address takes some 300 ms to confirm.
+// used address is detected at once, so the limit can be high. A free address takes up to 300 ms to confirm.
 const maxConflicts = 128
 
 // noteConflict records that a LAN device or another host uses an address. A leased address is declined when it is

@@ -59,6 +59,7 @@ type Kernel struct {
 	wgDevice  *wireguard.Device
 	ipsec     *xfrm.Interface
 
+	scanner         lan.Scanner
 	neighborProxies lan.NeighborProxies
 	hostRedirects   *netdev.HostRedirects
 
@@ -149,6 +150,7 @@ func (k *Kernel) Close() {
 	k.wgDevice.Close()
 	k.ipsec.Close()
 	k.neighborProxies.Close()
+	k.scanner.Close()
 	k.lan.Close()
 	k.neigh.Close()
 	k.links.Close()

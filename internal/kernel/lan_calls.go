@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"net/netip"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/lan"
+	"github.com/weftnet/weft/internal/kernel/rtnl"
 )
 
 // Probe reports whether a device on a link's LAN uses an address or is probing for it. The link is a bridge, or the
@@ -17,42 +20,68 @@ import (
 // It does not find containers on the same parent on this host: the parent's frames never reach its sub-interfaces.
 // On a link that is down, has no carrier or does not use ARP, it finds no device.
 func (k *Kernel) Probe(ctx context.Context, link string, a netip.Addr) (holder datapath.MAC, taken bool, err error) {
+	r, err := k.ProbeWithScan(ctx, link, a, nil)
+	return r.Holder, r.Taken, err
+}
+
+// ProbeWithScan is like Probe, and meanwhile scans the addresses that next returns, unless next is nil. For some seconds,
+// it then needs only milliseconds for each of them that no device has claimed.
+func (k *Kernel) ProbeWithScan(ctx context.Context, link string, a netip.Addr, next datapath.ScanTargets) (datapath.ProbeResult, error) {
 	a = a.Unmap().WithZone("")
-	holder, taken, err = k.probe(ctx, link, a)
+	r, err := k.probe(ctx, link, a, next)
 	if errors.Is(err, datapath.ErrAbsent) {
 		err = fmt.Errorf("the link %w", err)
 	}
 	if err != nil {
-		return datapath.MAC{}, false, fmt.Errorf("probe %s on %s: %w", a, link, err)
+		return datapath.ProbeResult{}, fmt.Errorf("probe %s on %s: %w", a, link, err)
 	}
-	return holder, taken, nil
+	return r, nil
 }
 
-func (k *Kernel) probe(ctx context.Context, link string, a netip.Addr) (datapath.MAC, bool, error) {
+func (k *Kernel) probe(ctx context.Context, link string, a netip.Addr, next datapath.ScanTargets) (r datapath.ProbeResult, err error) {
 	if !a.IsValid() {
-		return datapath.MAC{}, false, errors.New("not an address")
+		return r, errors.New("not an address")
 	}
 	index, err := k.links.Index(link)
 	if err != nil {
-		return datapath.MAC{}, false, err
+		return r, err
+	}
+	own, err := k.links.EveryAddress(ctx, 0)
+	if err != nil {
+		return r, err
 	}
 	// The host does not receive its own probe.
-	if mac, have, err := k.ownAddress(ctx, a); have || err != nil {
-		return mac, have, err
+	if r.Holder, r.Taken, err = k.ownAddress(ctx, own, a); r.Taken || err != nil {
+		return r, err
 	}
 	if yes, err := k.links.Connected(link); !yes || err != nil {
-		return datapath.MAC{}, false, err
+		return r, err
 	}
-	return lan.Probe(ctx, index, a, k.probeInterval)
+	if next == nil {
+		r.Holder, r.Taken, err = lan.Probe(ctx, index, a, k.probeInterval)
+		return r, err
+	}
+	l, err := k.links.At(index)
+	if err != nil {
+		return r, err
+	}
+	on := lan.Link{Index: index, CarrierChanges: l.CarrierChanges, Source: scanSource(own, index, a)}
+	return k.scanner.Probe(ctx, on, a, k.probeInterval, next)
 }
 
-// ownAddress reports whether the host itself has an address, and returns the MAC address of that link. Unlike
-// AddressesOf, it includes IPv6 link-local addresses.
-func (k *Kernel) ownAddress(ctx context.Context, a netip.Addr) (datapath.MAC, bool, error) {
-	list, err := k.links.EveryAddress(ctx, 0)
-	if err != nil {
-		return datapath.MAC{}, false, err
+// scanSource returns an address of the host on a link to which a device with the address a can reply, or the zero Addr.
+func scanSource(own []rtnl.Address, index int, a netip.Addr) netip.Addr {
+	for _, x := range own {
+		linkLocal := a.Is6() && x.Addr().Is6() && x.Addr().IsLinkLocalUnicast()
+		if x.Link == index && x.Flags&unix.IFA_F_TENTATIVE == 0 && (linkLocal || x.Contains(a)) {
+			return x.Addr()
+		}
 	}
+	return netip.Addr{}
+}
+
+// ownAddress reports whether an address is in the list of the host's own, and returns the MAC address of its link.
+func (k *Kernel) ownAddress(ctx context.Context, list []rtnl.Address, a netip.Addr) (datapath.MAC, bool, error) {
 	for _, x := range list {
 		if x.Addr() != a {
 			continue

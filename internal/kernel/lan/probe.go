@@ -29,7 +29,7 @@ func Probe(ctx context.Context, index int, a netip.Addr, interval time.Duration)
 	if err != nil {
 		return datapath.MAC{}, false, err
 	}
-	defer func() { _ = q.file.Close() }()
+	defer q.close()
 	holder, taken, err = q.probe(ctx, interval)
 	if errors.Is(err, unix.ENETDOWN) {
 		return datapath.MAC{}, false, nil
@@ -59,16 +59,15 @@ func newProber(index int, a netip.Addr) (_ *prober, err error) {
 	q := &prober{addr: a, file: os.NewFile(uintptr(fd), "probe")}
 	defer func() {
 		if err != nil {
-			_ = q.file.Close()
+			q.close()
 		}
 	}()
 	if q.conn, err = q.file.SyscallConn(); err != nil {
 		return nil, fmt.Errorf("open packet socket: %w", err)
 	}
-	proto, dst := unix.ETH_P_ARP, datapath.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+	proto, dst := unix.ETH_P_ARP, groupOf(a)
 	if a.Is6() {
-		b := a.As16()
-		proto, dst = unix.ETH_P_IPV6, datapath.MAC{0x33, 0x33, 0xff, b[13], b[14], b[15]}
+		proto = unix.ETH_P_IPV6
 		if err := filterNeighbors(fd, index, dst); err != nil {
 			return nil, err
 		}
@@ -125,37 +124,52 @@ func filterNeighbors(fd, index int, solicited datapath.MAC) error {
 
 // probe sends up to probeTimes probes, and stops at the first reply.
 func (q *prober) probe(ctx context.Context, interval time.Duration) (datapath.MAC, bool, error) {
+	for range probeTimes {
+		if holder, taken, err := q.probeOnce(ctx, interval); taken || err != nil {
+			return holder, taken, err
+		}
+	}
+	return datapath.MAC{}, false, nil
+}
+
+// probeOnce sends one probe, and waits for a reply.
+func (q *prober) probeOnce(ctx context.Context, wait time.Duration) (datapath.MAC, bool, error) {
+	if err := ctx.Err(); err != nil {
+		return datapath.MAC{}, false, err
+	}
+	if err := q.send(); err != nil {
+		return datapath.MAC{}, false, fmt.Errorf("send: %w", err)
+	}
+	// The deadline counts from now, so that the probe gets its full time on a busy host too.
+	if err := q.file.SetReadDeadline(time.Now().Add(wait)); err != nil {
+		return datapath.MAC{}, false, fmt.Errorf("set deadline: %w", err)
+	}
 	stop := context.AfterFunc(ctx, func() { _ = q.file.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
-	for range probeTimes {
-		// Each deadline counts from now, so that each probe gets its full time on a busy host too.
-		if err := q.file.SetReadDeadline(time.Now().Add(interval)); err != nil {
-			return datapath.MAC{}, false, fmt.Errorf("set deadline: %w", err)
-		}
-		// Check ctx after setting the deadline, which may have replaced the deadline that cancellation had set.
-		if err := ctx.Err(); err != nil {
-			return datapath.MAC{}, false, err
-		}
-		if err := q.send(); err != nil {
-			return datapath.MAC{}, false, fmt.Errorf("send: %w", err)
-		}
-		holder, err := q.listen()
-		if err == nil {
-			return holder, true, nil
-		}
-		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			return datapath.MAC{}, false, fmt.Errorf("receive: %w", err)
-		}
+	holder, err := q.listen()
+	if err == nil {
+		return holder, true, nil
+	}
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		return datapath.MAC{}, false, fmt.Errorf("receive: %w", err)
 	}
 	return datapath.MAC{}, false, ctx.Err()
 }
 
-// send sends one probe. A probe dropped by a full queue, or by the other end of a veth pair, counts as lost.
-func (q *prober) send() error {
-	var err error
-	if e := q.conn.Control(func(fd uintptr) { err = unix.Sendto(int(fd), q.request, 0, q.to) }); e != nil {
+// close closes the socket, which takes an RCU grace period.
+func (q *prober) close() { _ = q.file.Close() }
+
+// control calls f with the socket's descriptor.
+func (q *prober) control(f func(fd int) error) (err error) {
+	if e := q.conn.Control(func(fd uintptr) { err = f(int(fd)) }); e != nil {
 		return e
 	}
+	return err
+}
+
+// send sends one probe. A probe dropped by a full queue, or by the other end of a veth pair, counts as lost.
+func (q *prober) send() error {
+	err := q.control(func(fd int) error { return unix.Sendto(fd, q.request, 0, q.to) })
 	if errors.Is(err, unix.ENOBUFS) {
 		return nil
 	}
@@ -183,7 +197,7 @@ func (q *prober) listen() (datapath.MAC, error) {
 		if !ok || ll.Pkttype > unix.PACKET_MULTICAST {
 			continue
 		}
-		if holder, ok := q.conflict(b[:n], sourceOf(name)); ok {
+		if a, holder := q.claim(b[:n], sourceOf(name)); a == q.addr {
 			return holder, nil
 		}
 	}

@@ -9,15 +9,26 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// conflict reports whether a device's frame shows that the address is taken. It ignores weft's own probes, which some
-// switches and access points send back.
-func (q *prober) conflict(b []byte, from datapath.MAC) (holder datapath.MAC, ok bool) {
+// claim returns the address that a device's frame shows to be taken, or the zero Addr. It ignores weft's own frames,
+// which some switches and access points send back.
+func (q *prober) claim(b []byte, from datapath.MAC) (a netip.Addr, holder datapath.MAC) {
 	if q.addr.Is4() {
-		m, ok := parseARP(b)
-		return m.sender, ok && m.sender != q.own && m.claims(q.addr)
+		if m, ok := parseARP(b); ok && m.sender != q.own {
+			return m.claimed(), m.sender
+		}
+	} else if m, ok := parseNeighbor(b); ok && from != q.own {
+		return m.claimed(), from
 	}
-	m, ok := parseNeighbor(b)
-	return from, ok && from != q.own && m.claims(q.addr)
+	return netip.Addr{}, datapath.MAC{}
+}
+
+// groupOf returns the destination of requests for an address: broadcast, or its solicited-node group.
+func groupOf(a netip.Addr) datapath.MAC {
+	if a.Is4() {
+		return datapath.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+	}
+	b := a.As16()
+	return datapath.MAC{0x33, 0x33, 0xff, b[13], b[14], b[15]}
 }
 
 // Lengths of the frames' fixed parts, without the Ethernet header.
@@ -55,16 +66,15 @@ func parseARP(b []byte) (arp, bool) {
 	}, true
 }
 
-// claims reports whether the sender has the address, or is probing for it to take it (RFC 5227,
-// 2.1.1).
-func (m arp) claims(a netip.Addr) bool {
-	switch m.op {
-	case arpRequest:
-		return m.from == a || m.from.IsUnspecified() && m.to == a
-	case arpReply:
-		return m.from == a
+// claimed returns the address that the sender has, or is probing for to take it (RFC 5227, 2.1.1).
+func (m arp) claimed() netip.Addr {
+	switch {
+	case m.op == arpRequest && m.from.IsUnspecified():
+		return m.to
+	case m.op == arpRequest, m.op == arpReply:
+		return m.from
 	}
-	return false
+	return netip.Addr{}
 }
 
 // arpProbe returns a request for an address without a sender address, so that no device learns
@@ -107,13 +117,12 @@ func parseNeighbor(b []byte) (neighbor, bool) {
 	}, true
 }
 
-// claims reports whether the sender has the address, or is probing for it to take it (RFC 4862,
-// 5.4.3).
-func (m neighbor) claims(a netip.Addr) bool {
-	if m.kind == typeAdvert {
-		return m.target == a
+// claimed returns the address that the sender has, or is probing for to take it (RFC 4862, 5.4.3).
+func (m neighbor) claimed() netip.Addr {
+	if m.kind == typeAdvert || m.from.IsUnspecified() {
+		return m.target
 	}
-	return m.from == a || m.from.IsUnspecified() && m.target == a
+	return m.from
 }
 
 // solicitation returns a probe for duplicate address detection, from :: to the solicited-node group
@@ -129,6 +138,23 @@ func solicitation(a netip.Addr) []byte {
 	copy(b[24:], group[:])
 	b[ipv6Len] = typeSolicit
 	copy(b[48:], target[:])
+	binary.BigEndian.PutUint16(b[42:], checksum(b))
+	return b
+}
+
+// resolution returns an ordinary ARP request or neighbor solicitation for a, which does not claim it.
+func resolution(own datapath.MAC, source, a netip.Addr) []byte {
+	if a.Is4() {
+		b := arpProbe(own, a)
+		copy(b[14:], source.AsSlice())
+		return b
+	}
+	const sourceLinkLayer = 1
+	b := append(solicitation(a), sourceLinkLayer, 1)
+	b = append(b, own[:]...)
+	binary.BigEndian.PutUint16(b[4:], uint16(len(b)-ipv6Len))
+	copy(b[8:], source.AsSlice())
+	clear(b[42:44])
 	binary.BigEndian.PutUint16(b[42:], checksum(b))
 	return b
 }

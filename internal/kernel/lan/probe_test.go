@@ -47,7 +47,7 @@ func TestARPConflictDetectionFollowsRFC5227(t *testing.T) {
 		{"reply to it", arp{op: arpReply, from: other, to: a}, false},
 		{"reverse ARP", arp{op: 3, from: a, to: a}, false},
 	} {
-		if got := c.m.claims(a); got != c.want {
+		if got := c.m.claimed() == a; got != c.want {
 			t.Errorf("%s: %t, want %t", c.name, got, c.want)
 		}
 	}
@@ -68,7 +68,7 @@ func TestNDPConflictDetectionFollowsRFC4862(t *testing.T) {
 		{"somebody looks for it", neighbor{typeSolicit, other, a}, false},
 		{"advertisement for another", neighbor{typeAdvert, other, other}, false},
 	} {
-		if got := c.m.claims(a); got != c.want {
+		if got := c.m.claimed() == a; got != c.want {
 			t.Errorf("%s: %t, want %t", c.name, got, c.want)
 		}
 	}
@@ -119,7 +119,7 @@ func FuzzParseARP(f *testing.F) {
 		if len(b) < arpLen || !m.from.Is4() || !m.to.Is4() {
 			t.Errorf("%x gives %+v", b, m)
 		}
-		if m.claims(netip.MustParseAddr("10.9.0.2")) && m.from.String() != "10.9.0.2" && m.to.String() != "10.9.0.2" {
+		if m.claimed() == netip.MustParseAddr("10.9.0.2") && m.from.String() != "10.9.0.2" && m.to.String() != "10.9.0.2" {
 			t.Errorf("%x claims 10.9.0.2", b)
 		}
 	})
@@ -139,7 +139,7 @@ func FuzzParseNeighbor(f *testing.F) {
 		if len(b) < neighborLen || !m.from.Is6() || !m.target.Is6() || m.kind != typeSolicit && m.kind != typeAdvert {
 			t.Errorf("%x gives %+v", b, m)
 		}
-		if m.claims(netip.MustParseAddr("fd09::2")) && m.from.String() != "fd09::2" && m.target.String() != "fd09::2" {
+		if m.claimed() == netip.MustParseAddr("fd09::2") && m.from.String() != "fd09::2" && m.target.String() != "fd09::2" {
 			t.Errorf("%x claims fd09::2", b)
 		}
 	})
