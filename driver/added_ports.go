@@ -35,6 +35,7 @@ func (d *Driver) openAdded(ctx context.Context, n *network, e *endpoint, list, r
 		return outcomes, nil
 	}
 	err = d.updateEndpoint(ctx, n, e, rec, d.baseState(n, e))
+	d.updateHostAccess(ctx, n)
 	d.advertiseEndpoint(n, e)
 	return outcomes, err
 }

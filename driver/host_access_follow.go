@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -61,7 +62,10 @@ func (d *Driver) syncAllHostAccess(ctx context.Context) error {
 		return nil
 	}
 	err := k.PruneHostAccess(ctx)
-	for _, n := range d.networksOnParents() {
+	d.mu.Lock()
+	networks := filter(slices.Collect(maps.Values(d.networks)), func(n *network) bool { return !n.deleting })
+	d.mu.Unlock()
+	for _, n := range networks {
 		err = join(err, d.syncHostAccess(ctx, n))
 	}
 	return err
@@ -77,7 +81,13 @@ func (d *Driver) updateHostAccess(ctx context.Context, n *network) {
 // syncHostAccess leads the network's present containers to the host's present addresses.
 func (d *Driver) syncHostAccess(ctx context.Context, n *network) error {
 	k, ok := d.kernel.(hostAccessKernel)
-	if !ok || !n.traits.Parent || n.traits.Routed { // In ipvlan's layer 3 modes, the host routes all packets anyway.
+	if !ok {
+		return nil
+	}
+	if !n.traits.Parent {
+		return d.syncGatewayAccess(ctx, k, n)
+	}
+	if n.traits.Routed { // In ipvlan's layer 3 modes, the host routes all packets anyway.
 		return nil
 	}
 	n.repairing.Lock()
@@ -85,12 +95,12 @@ func (d *Driver) syncHostAccess(ctx context.Context, n *network) error {
 	d.mu.Lock()
 	rec, endpoints := n.rec, n.holding()
 	d.mu.Unlock()
-	if !rec.Options.HostAccess {
+	if !rec.Access {
 		return nil
 	}
 	endpoints = filter(endpoints, func(e record.Endpoint) bool { return e.Reach })
 	var addrs []netip.Prefix
-	if len(endpoints) > 0 {
+	if rec.Options.HostAccess && len(endpoints) > 0 {
 		bridge, _, err := d.host.Link(ctx, engineBridge)
 		if err != nil {
 			return err
@@ -111,11 +121,9 @@ func (d *Driver) syncHostAccess(ctx context.Context, n *network) error {
 
 // hostAccessOf returns what leads the endpoints to those of the host's addresses to which one of them has no route.
 func hostAccessOf(n record.Network, endpoints []record.Endpoint, host []netip.Prefix) datapath.HostAccess {
-	x := datapath.HostAccess{Link: record.OwnLink(n.ID), Parent: n.Parent(), Containers: map[netip.Addr]datapath.MAC{}}
-	for _, e := range endpoints {
-		for _, p := range e.Addrs {
-			x.Containers[p.Addr()] = e.MAC
-		}
+	x := datapath.HostAccess{Link: record.OwnLink(n.ID), Parent: n.Parent(), Containers: macsByAddress(endpoints)}
+	if len(endpoints) > 0 {
+		x.Own = filter(append([]netip.Addr{n.Hop4}, n.Options.HostAddrs...), netip.Addr.Is4)
 	}
 	for _, p := range host {
 		a := p.Addr()
@@ -131,4 +139,37 @@ func hostAccessOf(n record.Network, endpoints []record.Endpoint, host []netip.Pr
 		}
 	}
 	return x
+}
+
+// syncGatewayAccess lets the containers of a routed network resolve their gateway, which is a /32 like the addresses of
+// a host sub-interface.
+func (d *Driver) syncGatewayAccess(ctx context.Context, k hostAccessKernel, n *network) error {
+	d.mu.Lock()
+	routed := n.rec.Options.RouteTable != 0
+	d.mu.Unlock()
+	if !routed {
+		return nil
+	}
+	n.repairing.Lock()
+	defer n.repairing.Unlock()
+	d.mu.Lock()
+	bridge, endpoints := n.state.Bridges[0], n.holding()
+	d.mu.Unlock()
+	x := datapath.HostAccess{Link: bridge.Name, Containers: macsByAddress(endpoints)}
+	for _, p := range bridge.Addrs {
+		if p.Addr().Is4() && len(endpoints) > 0 {
+			x.Own = append(x.Own, p.Addr())
+		}
+	}
+	return k.SetHostAccess(ctx, x)
+}
+
+func macsByAddress(endpoints []record.Endpoint) map[netip.Addr]datapath.MAC {
+	macs := map[netip.Addr]datapath.MAC{}
+	for _, e := range endpoints {
+		for _, p := range e.Addrs {
+			macs[p.Addr()] = e.MAC
+		}
+	}
+	return macs
 }

@@ -3,6 +3,7 @@ package kernel
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/weftnet/weft/internal/datapath"
 )
@@ -11,13 +12,20 @@ import (
 // the link or its parent is missing, it removes them. The proxy ends with the Kernel; the redirects stay.
 func (k *Kernel) SetHostAccess(ctx context.Context, x datapath.HostAccess) error {
 	link, err := k.links.Get(x.Link)
-	if err == nil {
+	if err == nil && x.Parent != "" {
 		_, err = k.links.Index(x.Parent)
 	}
 	if errors.Is(err, datapath.ErrAbsent) {
 		x = datapath.HostAccess{Link: x.Link}
 	} else if err != nil {
 		return err
+	}
+	ignored, err := k.sysctl.ARPNeedsSubnet(x.Link)
+	if err != nil {
+		return err
+	}
+	if ignored {
+		x.OnLink = slices.Concat(x.Own, x.OnLink)
 	}
 	if !k.WritesPackets() {
 		x.OffLink = nil

@@ -116,19 +116,31 @@ func (s *Settings) link(kind, name string, want []setting, d *datapath.Done) err
 	return nil
 }
 
-// Strict reports whether reverse path filtering is strict on a link. The kernel uses the higher of the link's value
-// and that of "all".
+// Strict reports whether reverse path filtering is strict on a link.
 func (s *Settings) Strict(link string) (bool, error) {
+	v, err := s.effective(link, "rp_filter")
+	return v == "1", err
+}
+
+// ARPNeedsSubnet reports whether a link replies to an ARP request only if the sender is in the subnet of the requested
+// address. It then never replies for a /32.
+func (s *Settings) ARPNeedsSubnet(link string) (bool, error) {
+	v, err := s.effective(link, "arp_ignore")
+	return v == "2", err
+}
+
+// effective returns an IPv4 setting for which the kernel uses the higher of the link's value and that of "all".
+func (s *Settings) effective(link, key string) (string, error) {
 	high := "0"
 	for _, name := range []string{"all", link} {
-		v, err := s.get("net/ipv4/conf/" + name + "/rp_filter")
+		v, err := s.get("net/ipv4/conf/" + name + "/" + key)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil {
-			return false, err
+			return "", err
 		}
 		high = max(high, v)
 	}
-	return high == "1", nil
+	return high, nil
 }
