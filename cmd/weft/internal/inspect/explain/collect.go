@@ -120,6 +120,10 @@ func (c *collector) openSides(ctx context.Context, e *engine.Engine, q Question)
 	if c.To, to, err = resolveReceiver(ctx, receivers, q, c.hasGateway()); err != nil {
 		return false, QuestionError{err}
 	}
+	if owner := c.slaacOwner(ctx, e, c.To); owner != nil {
+		to = owner
+		c.To = Side{Kind: Container, Name: owner.Name, State: owner.State, Addr: c.To.Addr, Endpoints: owner.Endpoints}
+	}
 	for _, s := range []Side{c.From, c.To} {
 		if s.Kind == Container && s.State != "running" {
 			return false, nil

@@ -31,7 +31,7 @@ func Explain(f Facts) Answer {
 	w := &pathCheck{Facts: &f}
 	for _, check := range []func(){
 		w.checkRunning, w.checkOverlap, w.checkHostToTenant, w.checkArrival, w.checkCommonNetwork,
-		w.checkLANToBridge, w.checkSender, w.checkHostLinks,
+		w.checkLANToBridge, w.checkSLAAC, w.checkSender, w.checkHostLinks,
 		w.checkEgress, w.checkGateway, w.checkGatewayFlows, w.checkIsolation, w.checkHostRoutes,
 		w.checkRemoteHost, w.checkNextHop, w.checkReceiver,
 		func() { w.checkFirewall(false) }, func() { w.checkForwarding(false) }, w.checkListener,
