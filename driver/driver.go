@@ -250,6 +250,9 @@ func (d *Driver) endpointState(n *network, e *endpoint) datapath.State {
 		return datapath.State{}
 	}
 	s := d.backends[n.rec.Mode].Endpoint(n.rec, n.withParentAddresses(e.rec))
+	if n.traits.LooseFilter && n.parentWatch.strict() { // The parent would drop the replies to its address.
+		s.Elements = slices.DeleteFunc(s.Elements, isLANSource)
+	}
 	if e.yields {
 		s = s.Minus(fallbacks(e.rec))
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// The routes to LAN containers have a source address of the parent, and the set near lists the parent's addresses.
-// Updating them after a change of these addresses is not a repair.
+// The routes to LAN containers have a source address of the parent, and the sets near and lan_source have the parent's
+// addresses. Updating them after a change of these addresses is not a repair.
 
-// addressWatch notices changes of a parent's addresses, and when a new IPv6 address becomes usable.
+// addressWatch notices changes of a parent's addresses or rp_filter, and when a new IPv6 address becomes usable.
 type addressWatch struct {
 	last    atomic.Pointer[datapath.LinkFacts]
 	changed atomic.Bool // changed is set until the next reconciliation begins.
@@ -19,10 +19,20 @@ type addressWatch struct {
 
 func (w *addressWatch) observe(parent datapath.LinkFacts) {
 	last := w.last.Swap(&parent)
-	if last != nil && (!slices.Equal(last.Addrs, parent.Addrs) || last.Tentative != parent.Tentative) {
+	if last != nil && (!slices.Equal(last.Addrs, parent.Addrs) || last.Tentative != parent.Tentative || last.Strict != parent.Strict) {
 		w.changed.Store(true)
 	}
 }
+
+// strict reports whether the parent had a strict rp_filter when it was last observed.
+func (w *addressWatch) strict() bool {
+	last := w.last.Load()
+	return last != nil && last.Strict
+}
+
+func isLANSource(e datapath.Element) bool { return e.Set == datapath.SetLANSource }
+
+func hasParentAddress(e datapath.Element) bool { return e.Set == datapath.SetNear || isLANSource(e) }
 
 // takeReaddressed returns the networks whose parent's addresses have changed since the last call.
 func (d *Driver) takeReaddressed() map[*network]bool {
@@ -36,7 +46,6 @@ func (d *Driver) takeReaddressed() map[*network]bool {
 // splitReaddressed moves the differences that new addresses of a parent explain from diff to its result. All locks are
 // held.
 func (p *pass) splitReaddressed(ctx context.Context, diff *difference) (updates difference, err error) {
-	isNear := func(e datapath.Element) bool { return e.Set == datapath.SetNear }
 	for _, n := range p.d.networksOnParents() {
 		parent, _, failure := p.d.host.Link(ctx, n.rec.Parent())
 		if failure == nil {
@@ -51,17 +60,18 @@ func (p *pass) splitReaddressed(ctx context.Context, diff *difference) (updates 
 				continue
 			}
 			rest := &diff.missing[i].state
-			w.state = datapath.State{Routes: rest.Routes, Elements: filter(rest.Elements, isNear)}
+			w.state = datapath.State{Routes: rest.Routes, Elements: filter(rest.Elements, hasParentAddress)}
 			updates.missing = append(updates.missing, w)
 			rest.Routes = nil
-			rest.Elements = slices.DeleteFunc(rest.Elements, isNear)
+			rest.Elements = slices.DeleteFunc(rest.Elements, hasParentAddress)
 		}
 		outdated := func(e datapath.Element) bool {
 			_, inSubnet := n.rec.Subnet(e.To)
-			return isNear(e) && inSubnet
+			return hasParentAddress(e) && inSubnet
 		}
 		updates.stray.Elements = append(updates.stray.Elements, filter(diff.stray.Elements, outdated)...)
 		diff.stray.Elements = slices.DeleteFunc(diff.stray.Elements, outdated)
+		diff.stale.Elements = slices.DeleteFunc(diff.stale.Elements, outdated) // Ensure replaces their values.
 	}
 	return updates, err
 }

@@ -20,6 +20,21 @@ func directReplyElements(n record.Network, e record.Endpoint, a netip.Addr) []da
 	return list
 }
 
+// lanSourceElements returns the element that gives containers on bridges the host's address in the subnet of the
+// endpoint's address a, if the host has one.
+func (b Parent) lanSourceElements(n record.Network, e record.Endpoint, a netip.Prefix) []datapath.Element {
+	// An ipvlan's replies to the parent's addresses arrive on the parent, where firewalld checks IPv6 reverse paths.
+	if layer3(n.Options) || b.Kind == record.ModeIPvlan && a.Addr().Is6() {
+		return nil
+	}
+	for _, h := range slices.Concat(n.Options.HostAddrs, e.Host) {
+		if a.Contains(h) {
+			return []datapath.Element{{Set: datapath.SetLANSource, Link: record.OwnLink(n.ID), Net: hostPrefix(a.Addr()), To: h}}
+		}
+	}
+	return nil
+}
+
 // routesToHost returns a container's routes to the host, for one IP family.
 func routesToHost(n record.Network, e record.Endpoint, f record.Family) []record.Route {
 	hop := n.Hop(f)

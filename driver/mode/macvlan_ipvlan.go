@@ -153,6 +153,7 @@ func (b Parent) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetAttached, Link: own, Net: hostPrefix(a.Addr())})
 		if n.Options.HostAccess {
 			s.Elements = append(s.Elements, directReplyElements(n, e, a.Addr())...)
+			s.Elements = append(s.Elements, b.lanSourceElements(n, e, a)...)
 		}
 		s.Forward4 = s.Forward4 || a.Addr().Is4()
 		s.Forward6 = s.Forward6 || a.Addr().Is6()

@@ -80,6 +80,10 @@ const (
 	SetDivertedNet Set = "diverted_net" // Net is the subnet of a bridge with an egress gateway
 )
 
+// SetLANSource (Link, Net, To) maps a host sub-interface and an endpoint behind it to the host's address in the
+// endpoint's subnet. Containers on the host's bridges reach the endpoint from that address.
+const SetLANSource Set = "lan_source"
+
 // SetHostFirewall (Link) has the bridges for which the host's own firewall decides about connections from outside.
 const SetHostFirewall Set = "host_firewall"
 
@@ -134,7 +138,7 @@ const RemotePortSlots = 8
 // Key returns the fields that identify the element in the kernel: in a map, all but the value.
 func (e Element) Key() Element {
 	switch e.Set {
-	case SetPublished, SetSNAT, SetHairpinAs, SetRemotePorts, SetRelay, SetRelayAs, SetDirect, SetConfinedAt:
+	case SetPublished, SetSNAT, SetHairpinAs, SetRemotePorts, SetRelay, SetRelayAs, SetDirect, SetConfinedAt, SetLANSource:
 		e.To, e.ToPort = netip.Addr{}, 0
 	case SetDirectPort, SetPriority:
 		e.ToPort = 0

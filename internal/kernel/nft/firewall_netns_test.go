@@ -74,6 +74,7 @@ func sample() []datapath.Element {
 			datapath.Element{Set: datapath.SetDNS, Link: "wfa", Net: hostPrefix(host)},
 			datapath.Element{Set: datapath.SetReach, Link: "wfc", Net: net},
 			datapath.Element{Set: datapath.SetReachHost, Link: "wfc", Net: hostPrefix(to)},
+			datapath.Element{Set: datapath.SetLANSource, Link: "wfs0", Net: hostPrefix(to), To: host},
 			datapath.Element{Set: datapath.SetAttached, Link: "br0", Net: hostPrefix(to)},
 			datapath.Element{Set: datapath.SetSources, Link: "wfv0123456789ab", Net: hostPrefix(to)},
 			datapath.Element{Set: datapath.SetBindings, Link: "wfv0123456789ab", MAC: datapath.MAC{2, 0, 0, 0, 0, 1}, Net: hostPrefix(to)},

@@ -27,6 +27,7 @@ func (f *Firewall) Elsewhere() (list []datapath.Element) {
 // move to another container or network, and the addresses of hosts can change, including those of relayed hosts.
 var replaceable = []datapath.Set{
 	datapath.SetRemotePorts, datapath.SetHairpinAs, datapath.SetRelay, datapath.SetRelayAs, datapath.SetDirect, datapath.SetDirectPort,
+	datapath.SetLANSource,
 }
 
 // replacedLocked returns the existing elements that have the key of a new one, but another value.

@@ -35,8 +35,9 @@ func postrouting() []Rule {
 			in("postrouting", ctBits(expr.CtKeySTATUS, ctStatusDNAT),
 				family(v6), isIn(suffix("attached", v6), oif, daddr(v6)), masquerade()))
 	}
+	rs = append(rs, bridgeToLANContainer()...)
 	for _, v6 := range families {
-		// Masquerade packets to a LAN container, which has a route only to the address of the host sub-interface.
+		// Masquerade other packets to a LAN container, which always has a route to the address of the host sub-interface.
 		rs = append(rs, in("postrouting", isIn("own", oif), family(v6), isIn(suffix("attached", v6), oif, daddr(v6)), masquerade()))
 	}
 	for _, v6 := range families {
@@ -56,6 +57,23 @@ func postrouting() []Rule {
 			in("postrouting", family(v6), snat("snat", v6, saddr(v6))),
 			in("postrouting", family(v6), isIn(suffix("masquerade", v6), saddr(v6)), masquerade()),
 		)
+	}
+	return rs
+}
+
+// bridgeToLANContainer returns the rules by which a LAN container sees containers on the host's bridges as the rest of
+// the LAN does: at the host's address. Servers trust their own subnet, so clients of published ports, VPNs and virtual
+// machines must not get that address.
+func bridgeToLANContainer() []Rule {
+	var rs []Rule
+	for _, v6 := range families {
+		asHost := snat("lan_source", v6, oif, daddr(v6))
+		// Translate packets from those of weft's networks that are masqueraded towards the LAN.
+		rs = append(rs, in("postrouting", isIn("bridges", iif), family(v6), isIn(suffix("masquerade", v6), saddr(v6)), asHost))
+		for _, prefix := range []string{"docker", "br-"} {
+			// Translate packets from the engine's bridges.
+			rs = append(rs, in("postrouting", is(iif, []byte(prefix)), isBridge(metaIIFKind), isNotIn("uplinks", iif), family(v6), asHost))
+		}
 	}
 	return rs
 }

@@ -118,6 +118,7 @@ func setDefs() []Set {
 			Set{Set: datapath.SetReach, v6: v6, Key: []field{fieldSubnet, fieldLink}},
 			Set{Set: datapath.SetReachHost, v6: v6, Key: []field{fieldLink, fieldHost}},
 			Set{Set: datapath.SetPriority, v6: v6, Key: []field{fieldHost}, data: []field{fieldPriority}},
+			Set{Set: datapath.SetLANSource, v6: v6, Key: []field{fieldLink, fieldHost}, data: []field{fieldTo}},
 			Set{Set: datapath.SetNear, v6: v6, Key: []field{fieldHost, fieldTo}},
 			Set{Set: datapath.SetPublished, v6: v6, Key: []field{fieldHost, fieldProto, fieldPort}, data: []field{fieldTo, fieldToPort}},
 			Set{Set: datapath.SetPublished, v6: v6, any: true, Key: []field{fieldProto, fieldPort}, data: []field{fieldTo, fieldToPort}},
