@@ -74,7 +74,7 @@ func (s dhcpServer) allocate(ctx context.Context, p *pool, r addressRequest) (ne
 		return s.pick(ctx, p, r)
 	}
 	s.noteRenamedLinks(ctx, p)
-	if err := s.adoptPins(ctx, p); err != nil {
+	if err := s.adoptPins(ctx, p, r.want); err != nil {
 		return netip.Addr{}, false, err
 	}
 	a, err := s.leaseOrFallback(ctx, p, r)

@@ -87,14 +87,16 @@ func (i *IPAM) rejectPinnedOffer(ctx context.Context, p *pool, to dhcp.Identity,
 		dhcp.ErrNoOffer, offer.Server, a, p.pins.In(p.Pool)[a].Name)
 }
 
-// adoptPins moves pins to a pool from removed networks whose link has been renamed to the pool's.
-func (i *IPAM) adoptPins(ctx context.Context, p *pool) error {
+// adoptPins moves pins to a pool from removed networks whose link has been renamed to the pool's. While a network
+// with the other name exists, only the pin of the requested address moves.
+func (i *IPAM) adoptPins(ctx context.Context, p *pool, want netip.Addr) error {
 	for _, pin := range i.pins.List() {
 		link := pin.Pool.DHCP()
 		if pin.Pool.Prefix != p.Prefix || link == p.DHCP() || !i.sameLAN(ctx, link, p.DHCP(), p.Prefix) {
 			continue
 		}
-		if len(i.poolsWhere(func(k space.Pool) bool { return k.Prefix == p.Prefix && k.DHCP() == link })) > 0 {
+		requested := pin.Address == want && i.dhcp.SameLink(link, p.DHCP())
+		if !requested && len(i.poolsWhere(func(k space.Pool) bool { return k.Prefix == p.Prefix && k.DHCP() == link })) > 0 {
 			continue
 		}
 		moved := pin

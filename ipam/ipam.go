@@ -219,7 +219,7 @@ func New(c Config) (*IPAM, error) {
 		},
 	})
 	i.dhcp = leases.New(c.DHCP, c.Store, c.Log, i.clock, i.leaseTables)
-	i.pins = pins.New(c.Store)
+	i.pins = pins.New(c.Store, i.dhcp.SameLink)
 	i.clients = dhcpclients.New(c.Store, c.Log, i.clock)
 	i.dhcp.Rebooted = c.Rebooted
 	i.stocks = &stock.Host{

@@ -123,7 +123,7 @@ func (h *Host) Find(a netip.Addr, match func(*Book) bool) (*Book, Record) {
 
 // Beside reports whether two lease tables belong to the same link. The networks of one LAN have a pool each, which the
 // server does not distinguish.
-func (b *Book) Beside(o *Book) bool { return b.host.sameLink(b.link, o.link) }
+func (b *Book) Beside(o *Book) bool { return b.host.SameLink(b.link, o.link) }
 
 // sameServer reports whether two leases or offers come from one server.
 func sameServer(a, b dhcp.Lease) bool {
@@ -151,7 +151,7 @@ func (h *Host) relearn(ctx context.Context, link string, which func(*Lease) bool
 	defer cancel()
 	var requests sync.WaitGroup
 	for _, b := range h.books() {
-		if h.sameLink(b.link, link) {
+		if h.SameLink(b.link, link) {
 			b.relearn(ctx, which, &requests)
 		}
 	}

@@ -4,8 +4,8 @@ package leases
 // one LAN can have different names for it.
 func (h *Host) NotePresentName(link, present string) { h.presentNames.Store(link, present) }
 
-// sameLink reports whether the link names of two pools mean one link.
-func (h *Host) sameLink(a, b string) bool {
+// SameLink reports whether the link names of two pools mean one link.
+func (h *Host) SameLink(a, b string) bool {
 	presentA, known := h.presentNames.Load(a)
 	presentB, _ := h.presentNames.Load(b)
 	return a == b || known && presentA == presentB

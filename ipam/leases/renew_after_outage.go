@@ -60,7 +60,7 @@ func (b *Book) renewSoon(now time.Time, which func(*Lease) bool) {
 // renewSoon makes the matching leases of all pools of a link due.
 func (h *Host) renewSoon(link string, which func(*Lease) bool) {
 	for _, b := range h.books() {
-		if h.sameLink(b.link, link) {
+		if h.SameLink(b.link, link) {
 			b.renewSoon(h.now(), which)
 		}
 	}

@@ -56,15 +56,19 @@ func canonical(k space.Pool) space.Pool {
 
 // Table holds all pins. It is safe for concurrent use. A change applies only if its write succeeds.
 type Table struct {
-	store   Store
-	writing sync.Mutex // keeps the writes in the order of the changes; readers do not wait for it
+	store    Store
+	sameLink func(a, b string) bool
+	writing  sync.Mutex // keeps the writes in the order of the changes; readers do not wait for it
 
 	mu    sync.Mutex
 	pools map[space.Pool]map[netip.Addr]Pin // the inner maps are replaced, never changed
 }
 
-// New returns an empty table. [Table.Load] reads the records.
-func New(s Store) *Table { return &Table{store: s, pools: map[space.Pool]map[netip.Addr]Pin{}} }
+// New returns an empty table. [Table.Load] reads the records. sameLink reports whether two pools' names for their
+// links mean one link, which has been renamed.
+func New(s Store, sameLink func(a, b string) bool) *Table {
+	return &Table{store: s, sameLink: sameLink, pools: map[space.Pool]map[netip.Addr]Pin{}}
+}
 
 // Check returns an error if a record of this package cannot be decoded.
 func Check(r store.Record) error {
@@ -143,11 +147,20 @@ func (t *Table) Delete(ctx context.Context, p Pin) error {
 	return nil
 }
 
-// In returns the pins of a pool. The caller must not change the map.
+// In returns the pins of a pool, also those under another name of its link. The caller must not change the map.
 func (t *Table) In(k space.Pool) map[netip.Addr]Pin {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.pools[canonical(k)]
+	k = canonical(k)
+	all := t.pools[k]
+	for other, pins := range t.pools {
+		if len(pins) > 0 && other.Prefix == k.Prefix && other.DHCP() != k.DHCP() && t.sameLink(k.DHCP(), other.DHCP()) {
+			merged := maps.Clone(pins)
+			maps.Copy(merged, all)
+			all = merged
+		}
+	}
+	return all
 }
 
 // List returns all pins, in order of name and address.
