@@ -129,6 +129,7 @@ func TestMigrateAdviceLeadsOn(t *testing.T) {
 		{"macvlan", followIgnoredPorts},
 		{"names", followLostNames},
 		{"pasted", followStoppedRollback},
+		{"sudo", followSudo},
 		{"removed", followRemovedPlugin}, // It must be the last.
 	})
 }
@@ -252,4 +253,12 @@ func followIgnoredPorts(u advisee) {
 	u.types(`sed -i 's/, ports: [^}]*//' Ann*`)
 	u.follows(out, "remove them, and first type:")
 	u.types("weft migrate --dry-run" + oddArguments)
+}
+
+func followSudo(u advisee) {
+	// The user can use Docker and read the project, but not write to its directory.
+	const user = `setpriv --reuid=65534 --inh-caps=+dac_read_search --ambient-caps=+dac_read_search "$0" `
+	u.types(`weft migrate && compose up -d && chmod 666 "${DOCKER_HOST#unix://}"`)
+	u.follows(u.isRefused(user+"migrate --undo --yes"), "needs root, so type: sudo")
+	u.worksOn("bridge")
 }
