@@ -17,11 +17,16 @@ func TestLANIsFoundBesideVPNAndShim(t *testing.T) {
 		ip tuntap add tun0 mode tun; ip link set tun0 up; ip addr add 10.8.0.2/24 dev tun0; ip route add default dev tun0 metric 50`)
 	e.InstallPlugin(t)
 	server := e.LAN.DHCPHost(t)
+	const shimMAC = "02:00:00:00:00:77"
+	hasShim := false
 	works := func(t *testing.T) {
 		t.Helper()
 		e.Run(t, "web", "--network=lan", "-p", "8080:80")
 		addr := e.Address(t, "web", "lan")
 		server.Has(t, addr)
+		if hasShim { // The shim and the host sub-interface both answer ARP. Let the shim win.
+			vantageOf(t, e, "web").run("sh", "-ec", `set -- $(ip route show root 169.254.0.0/16); ip neigh replace $1 dev eth0 lladdr `+shimMAC)
+		}
 		e.Sees(t, e.LAN.Client, addr+":80", "web")
 		e.Sees(t, e.Machine, addr+":80", "web")
 		e.Sees(t, e.LAN.Client, harness.Host4+":8080", "web")
@@ -40,8 +45,10 @@ func TestLANIsFoundBesideVPNAndShim(t *testing.T) {
 		e.Must(t, "network", "rm", "home")
 	})
 	t.Run("shim has the card's address", func(t *testing.T) {
-		e.Net(t, "sh", "-ec", `ip link add link lan0 name vhost0 up type macvlan mode bridge; ip addr add `+harness.Host4+`/24 dev vhost0
+		e.Net(t, "sh", "-ec", `ip link add link lan0 name vhost0 address `+shimMAC+` up type macvlan mode bridge
+			ip addr add `+harness.Host4+`/24 dev vhost0
 			ip route prepend `+lan4+` dev vhost0; ip route add default via `+harness.Client4+` dev vhost0`)
+		hasShim = true
 		weftSays(t, e, "network create lan --lan", "Created lan on the LAN of lan0")
 		works(t)
 	})

@@ -58,6 +58,7 @@ func forward() []Rule {
 	for _, v6 := range families {
 		rs = append(rs, in("forward", family(v6), isIn(suffix("attached", v6), iif, saddr(v6)), goTo("from_bridge")))
 	}
+	rs = append(rs, repliesThroughShim()...)
 	// No container sends to the tunnels of other hosts, at any of their addresses: the source address
 	// is translated, so the other host would take the packet for one of this host. Containers of one
 	// host may use the port among themselves, and so may a member in a virtual machine, whose packets
@@ -68,6 +69,17 @@ func forward() []Rule {
 		in("forward", isBridge(metaIIFKind), isNotIn("uplinks", iif), isByte(l4proto, unix.IPPROTO_UDP), isIn("tunnels", dport), drop()),
 	}
 	return append(rs, onlyWith(featureOverlay, toTunnels)...)
+}
+
+// repliesThroughShim returns the rules for hosts with a macvlan of their own on the card. It answers ARP requests for the
+// host sub-interface's address too, so a LAN container may send its replies there.
+func repliesThroughShim() (rs []Rule) {
+	for _, kind := range []string{"macvlan", "macvtap"} {
+		// Accept replies from a LAN container's published port that arrive on the host's own macvlan.
+		rs = append(rs, in("forward", isKind(metaIIFKind, kind), family(false), isReply(),
+			ctBits(expr.CtKeySTATUS, ctStatusDNAT), ctBits(expr.CtKeySTATUS, ctStatusSNAT), goTo("ok")))
+	}
+	return onlyWith(featureLAN, rs)
 }
 
 // toBridge returns the rules for packets to containers on weft's bridges.

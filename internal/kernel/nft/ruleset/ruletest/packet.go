@@ -67,7 +67,7 @@ func parsePacket(text string) packet {
 	for _, link := range []string{"iif", "oif"} {
 		set(link+"name", "ifname", o[link])
 		set(link+"group", "devgroup", o[link+"group"])
-		for prefix, kind := range map[string]string{"br": "bridge", "vrf": "vrf"} {
+		for prefix, kind := range map[string]string{"br": "bridge", "vrf": "vrf", "shim": "macvlan", "vhost": "macvtap"} {
 			if strings.HasPrefix(o[link], prefix) {
 				set("meta "+link+"kind", "ifname", kind)
 			}
