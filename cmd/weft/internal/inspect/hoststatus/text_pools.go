@@ -75,6 +75,10 @@ func (d Host) names(overview bool) [][]string {
 	var lines [][]string
 	for _, p := range d.Pools {
 		for _, n := range p.Names {
+			pinned := func(pin report.Pin) bool { return pin.Address == n.Address && space.TenantOf(pin.Space) == p.Tenant() }
+			if n.Name == report.NoName && slices.ContainsFunc(d.Pins, pinned) {
+				continue
+			}
 			state := "kept"
 			if n.Name == report.NoName {
 				state = "kept for the next --ip " + n.Address.String()
