@@ -83,6 +83,7 @@ func (r *runner) unpin(e Event) error {
 }
 
 // checkPinAdvice checks that weft ps advises a pin for a running container exactly if a LAN address of it has none.
+// In that case, weft doctor must advise the same command.
 func (r *runner) checkPinAdvice(name string) error {
 	want := slices.ContainsFunc(r.model.containers[name].networks, func(network string) bool {
 		return catalog[network].segment != ownBridge && !r.model.pinned[attachment{name, network}]
@@ -92,6 +93,12 @@ func (r *runner) checkPinAdvice(name string) error {
 	_, advised, _ := strings.Cut(string(out), "weft address pin ")
 	if err != nil || slices.Contains(strings.Fields(advised), name) != want {
 		return violationf(commandsWork, "%s needs a pin: %t; weft ps (%v):\n%s", name, want, err, out)
+	}
+	if !want {
+		return nil
+	}
+	if report := r.docker.doctor(); !strings.Contains(report, "do: weft address pin "+advised) {
+		return violationf(commandsWork, "weft doctor advises no pin for %s:\n%s", name, report)
 	}
 	return nil
 }
