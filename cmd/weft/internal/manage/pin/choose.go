@@ -1,6 +1,7 @@
 package pin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -77,13 +78,14 @@ func (p *Plan) chooseNetworks() (list []status.Network, err error) {
 func addressesOf(c container, networks []status.Network, find func(endpoint) []netip.Addr) (list []address) {
 	for _, n := range networks {
 		e := c.NetworkSettings.Networks[n.Name]
+		lan := cmp.Or(n.Options["parent"], n.Link) // The pool keeps the first name of a renamed parent.
 		for _, a := range find(e) {
 			at := slices.IndexFunc(n.Subnets, func(s status.Subnet) bool { return s.Pool.Contains(a) })
 			if at < 0 {
 				continue
 			}
 			order := ipam.Order{
-				Address: a, Pool: n.Subnets[at].Pool, LAN: tenant.Scope(n.Tenant(), n.Link),
+				Address: a, Pool: n.Subnets[at].Pool, LAN: tenant.Scope(n.Tenant(), lan),
 				Name: c.name(), MAC: e.MacAddress, Manual: slices.Contains(e.fixed(), a),
 			}
 			list = append(list, address{Network: n.Name, Service: c.service(), Order: order})
