@@ -147,7 +147,9 @@ func (r *runner) judgeRefusal(refusal error, name string, networks ...string) er
 		if s.segment == guestVLAN {
 			return r.model.vlanMissing
 		}
-		return s.dhcp && !s.fallback && !r.model.routerAnswers() && !r.addresses.hasLease(attachment{name, network})
+		at := attachment{name, network}
+		fallsBack := s.fallback && !r.model.pinned[at]
+		return s.dhcp && !fallsBack && !r.model.routerAnswers() && !r.addresses.hasLease(at)
 	}
 	if !slices.ContainsFunc(networks, excuses) {
 		return violationf(containersRun, "%s is refused: %v", name, refusal)
