@@ -77,7 +77,7 @@ func (i *IPAM) Execute(ctx context.Context, o Order) (string, error) {
 func (i *IPAM) executeInPool(ctx context.Context, o Order) (string, error) {
 	if o.Do == "forget" {
 		if list := i.pinsToForget(o); len(list) > 0 {
-			return i.endPins(ctx, list)
+			return i.forgetPins(ctx, list)
 		}
 		if list := i.keptNamesToForget(o); len(list) > 0 {
 			return i.forgetKeptNames(ctx, list)

@@ -92,6 +92,19 @@ func (i *IPAM) pinsToForget(o Order) []pins.Pin {
 	})
 }
 
+// forgetPins ends pins, unless two are in one pool. Those were made for different containers that had the same name.
+func (i *IPAM) forgetPins(ctx context.Context, list []pins.Pin) (string, error) {
+	seen := map[space.Pool]netip.Addr{}
+	for _, pin := range list {
+		if other, found := seen[pin.Pool]; found {
+			return "", fmt.Errorf("name %s: both %s and %s are pinned for it; run `weft address forget ADDRESS` with the one that no container needs",
+				pin.Name, other, pin.Address)
+		}
+		seen[pin.Pool] = pin.Address
+	}
+	return i.endPins(ctx, list)
+}
+
 // endPins deletes pins, and the bindings that their containers have left by requesting the addresses.
 func (i *IPAM) endPins(ctx context.Context, list []pins.Pin) (string, error) {
 	var lines []string

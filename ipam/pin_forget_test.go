@@ -1,0 +1,25 @@
+package ipam
+
+import (
+	"net/netip"
+	"testing"
+)
+
+func TestForgetRefusesNameWithTwoPinsInPool(t *testing.T) {
+	h := newTestHost(t)
+	_, err := h.createPool(leasedSubnet, nil)
+	must(t, err)
+	stale, live := netip.MustParseAddr("10.77.0.1"), netip.MustParseAddr("10.77.0.2")
+	for _, a := range []netip.Addr{stale, live} {
+		_, err = h.Execute(t.Context(), Order{Do: "pin", Name: "web", Address: a, Pool: netip.MustParsePrefix(leasedSubnet)})
+		must(t, err)
+	}
+	if done, err := h.Execute(t.Context(), Order{Do: "forget", Name: "web"}); err == nil {
+		t.Fatalf("forget web: %s, want a refusal", done)
+	}
+	_, err = h.Execute(t.Context(), Order{Do: "forget", Address: stale})
+	must(t, err)
+	if left := h.pinsStatus(); len(left) != 1 || left[0].Address != live {
+		t.Errorf("pins %v, want only %s", left, live)
+	}
+}
