@@ -166,7 +166,11 @@ func pinContainerWithFaults(t *testing.T, p composeProject) {
 	e.WeftNetwork(t, "automatic")
 	e.WeftNetwork(t, "back", "--subnet", "10.90.0.0/24", "--ipv6", "--subnet", "fd00:90::/64")
 	e.Run(t, "brief", "--rm", "--network", "leased")
-	e.Run(t, "web", "--network", "leased", "--mac-address", "02:00:00:00:00:07")
+	flags := []string{"--network", "leased"}
+	if harness.Suite.Version.Major < 25 { // Later versions would forget it, so the command refuses.
+		flags = append(flags, "--mac-address", "02:00:00:00:00:07")
+	}
+	e.Run(t, "web", flags...)
 	e.Must(t, "network", "connect", "--alias", "www", "--driver-opt", `"group=a,b"`, "back", "web")
 	e.Must(t, "network", "connect", "automatic", "web")
 	e.Run(t, "manual", "--network", "back", "--ip", "10.90.0.50", "--ip6", "fd00:90::50")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/pin"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
@@ -23,7 +24,8 @@ func (p program) addressPin(find func() (string, error)) *cobra.Command {
 		Short: "Make containers keep their addresses before Docker 29",
 		Long: `Makes Docker remember the addresses that running containers have now, as if you had chosen them
 with --ip. Each container restarts once. A Compose service gets ipv4_address in its file, and is
-recreated. The network needs a --subnet. If the command is killed, repeat it.
+recreated. The network needs a --subnet. To check that, even a dry run creates and removes a
+container, which never starts. If the command is killed, repeat it.
 
 From Docker 29 on, containers keep their addresses without this command.`,
 		Example: `  sudo weft address pin pihole
@@ -41,6 +43,7 @@ From Docker 29 on, containers keep their addresses without this command.`,
 		}
 		o.Containers, o.Sudo = words, p.sudo()
 		runner := newRunner()
+		o.DryRun = runner.DryRun
 		for {
 			resumed, err := p.pinOnce(c.Context(), find, o, runner, *yes)
 			if err != nil || !resumed || runner.DryRun {
@@ -99,6 +102,8 @@ func (p program) readPinHost(ctx context.Context, find func() (string, error), o
 		return fmt.Errorf("the plugin does not serve; `%sweft status` says why", o.Sudo)
 	}
 	o.Networks, o.Pins, o.StateDir = h.Networks, h.Pins, filepath.Dir(socket)
+	o.Endpoints = h.Endpoints
+	o.LANs = doctor.PinnableLANs(o.Engine, h.Networks)
 	o.Send = func(ctx context.Context, order ipam.Order) error {
 		return admin.Post(ctx, socket, admin.PathAddress, order, new(string))
 	}

@@ -110,6 +110,7 @@ func (p program) runCreate(ctx context.Context, c create.Command, r create.Reque
 	}
 	c.HasUFW = hostinfo.UFWEnabled(p.root)
 	c.SwapsAddresses = e.MajorVersion() < 29
+	c.Sudo = p.sudo()
 	c.Docker = docker.Step
 	if p.superuser {
 		c.ProbeDHCP = create.ProbeDHCP

@@ -76,8 +76,8 @@ func (p program) notePins(ctx context.Context, socket string, networks []status.
 	if err != nil || len(names) == 0 {
 		return
 	}
-	_, _ = fmt.Fprintf(p.err, "note: before Docker 29, LAN addresses can change at a restart; to keep them, type: weft address pin %s\n",
-		strings.Join(names, " "))
+	_, _ = fmt.Fprintf(p.err, "note: before Docker 29, LAN addresses can change at a restart; to keep them, type: %sweft address pin %s\n",
+		p.sudo(), strings.Join(names, " "))
 }
 
 // fetchNetworks returns the networks and endpoints of all plugins that serve, and the errors of the others.

@@ -17,7 +17,7 @@ func UnpinnedContainers(ctx context.Context, e *engine.Engine, networks []status
 	if e.MajorVersion() >= 29 {
 		return nil, nil
 	}
-	lans := pinnableLANs(e, networks)
+	lans := PinnableLANs(e, networks)
 	unpinned := func(ep engine.Endpoint) bool { return lans[ep.Network] && hasAutomaticAddress(ep) }
 	var names []string
 	for _, c := range e.Containers {
@@ -36,8 +36,8 @@ func UnpinnedContainers(ctx context.Context, e *engine.Engine, networks []status
 	return names, nil
 }
 
-// pinnableLANs returns the IDs of weft's networks on an interface or an existing bridge, if their addresses can be pinned.
-func pinnableLANs(e *engine.Engine, own []status.Network) map[string]bool {
+// PinnableLANs returns the IDs of weft's networks on an interface or an existing bridge, if their addresses can be pinned.
+func PinnableLANs(e *engine.Engine, own []status.Network) map[string]bool {
 	ids := map[string]bool{}
 	for _, n := range e.Networks {
 		onLAN := slices.ContainsFunc(own, func(o status.Network) bool {

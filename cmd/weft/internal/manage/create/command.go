@@ -36,6 +36,8 @@ type Command struct {
 	Survey   func(ctx context.Context, vni uint32) (cluster.Survey, error)
 	// SwapsAddresses means that the engine does not say which container an address is for.
 	SwapsAddresses bool
+	// Sudo precedes the advised commands that need root.
+	Sudo string
 	// ProbeDHCP is the function of that name, or nil without the privileges for it.
 	ProbeDHCP func(ctx context.Context, link string) error
 	// EngineConfig holds the network settings of dockerd. EngineConfigErr says why it may have others.
@@ -113,17 +115,17 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 	}
 	lines := l.summary(n)
 	if c.SwapsAddresses {
-		lines = append(lines, "Before Docker 29, containers may swap addresses when they restart.", pinAdvice(n.name, hasSubnet))
+		lines = append(lines, "Before Docker 29, containers may swap addresses when they restart.", c.pinAdvice(n.name, hasSubnet))
 	}
 	return c.report(n, lines...)
 }
 
 // pinAdvice says how containers keep their addresses before Docker 29. Docker accepts --ip only with --subnet.
-func pinAdvice(name string, hasSubnet bool) string {
+func (c Command) pinAdvice(name string, hasSubnet bool) string {
 	if !hasSubnet {
 		return "weft address pin prevents that, but only if you create the network with --subnet."
 	}
-	return "To prevent that, start them and type: weft address pin --network " + name
+	return "To prevent that, start them and type: " + c.Sudo + "weft address pin --network " + name
 }
 
 func (r Request) leavesSubnetOpen() bool {

@@ -18,7 +18,7 @@ func (p *Plan) lock() error {
 	if errors.Is(err, syscall.EWOULDBLOCK) { // Other errors come from network file systems without locks.
 		_ = dir.Close()
 		if p.options.pins() {
-			return fmt.Errorf("%s: weft is changing another project there; wait until it ends, or name the containers of one project", p.files.dir())
+			return fmt.Errorf("%s: weft is changing another project there; repeat this command when that is done", p.files.dir())
 		}
 		return errors.New("another weft migrate, or the Compose that it started, runs in this directory; wait until it ends")
 	}

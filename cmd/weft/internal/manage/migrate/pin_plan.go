@@ -50,12 +50,16 @@ func (h PinHooks) Begin(rollback []steps.Step, resumed bool) []steps.Step {
 	return slices.Concat([]steps.Step{onFailure(h.BeforeRestore...)}, h.BeforeStop, []steps.Step{onFailure(rollback...)})
 }
 
+// UnavailableError means that the files of a project are not on this host, or cannot be locked.
+type UnavailableError struct{ error }
+
 // NewPinPlan reads a project and its containers. It changes nothing, but locks the project until [PinPlan.Close].
 func NewPinPlan(ctx context.Context, o PinOptions) (*PinPlan, error) {
 	pin := &PinPlan{addresses: o.Addresses, undo: o.Undo}
 	project, found := FindProject(o.Project)
 	if !found {
-		return nil, pin.byHand(fmt.Errorf("project %s: its Compose files are not in %s on this host", o.Project.Name, o.Project.Dir))
+		missing := fmt.Errorf("project %s: its Compose files are not in %s on this host", o.Project.Name, o.Project.Dir)
+		return nil, UnavailableError{pin.byHand(missing)}
 	}
 	options := project.options
 	options.Docker, options.Sudo, options.Superuser, options.pinArgs = o.Docker, o.Sudo, o.Superuser, o.Args
@@ -66,7 +70,7 @@ func NewPinPlan(ctx context.Context, o PinOptions) (*PinPlan, error) {
 	}
 	pin.plan = &Plan{options: options, files: files}
 	if err := pin.plan.lock(); err != nil {
-		return nil, err
+		return nil, UnavailableError{err}
 	}
 	if err := pin.prepare(ctx); err != nil {
 		pin.Close()

@@ -160,5 +160,8 @@ func (p *Plan) differenceAdvice(c container, what, imageName string) string {
 		id := fmt.Sprintf("%.12s", strings.TrimPrefix(c.Image, "sha256:"))
 		return fmt.Sprintf("for the newer image, first type: %s; to keep the present one: %s", apply, dockerCommand("tag", id, imageName))
 	}
+	if p.options.pins() {
+		return "if it comes from a variable or ~, use sudo -E; if you changed it, first type: " + apply
+	}
 	return "if it comes from a variable or ~, use sudo -E or --env-file; if you changed it, first type: " + apply
 }

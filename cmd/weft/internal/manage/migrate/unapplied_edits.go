@@ -20,6 +20,9 @@ func (p *Plan) checkUnappliedEdits(ctx context.Context) error {
 	}
 	for _, c := range p.containers {
 		if file := p.forgottenEnvFile(c); file != "" {
+			if p.options.pins() {
+				return fmt.Errorf("container %s was started with --env-file %s, unlike others of its project; name it in a command of its own", c.name(), file)
+			}
 			return fmt.Errorf("container %s was started with --env-file %s; add --env-file .env if that no longer applies, or else type: %s",
 				c.name(), file, p.commandFor(c))
 		}

@@ -16,9 +16,6 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// firstWithEndpointMAC is the first version of Docker that stores --mac-address with an endpoint.
-const firstWithEndpointMAC = 25
-
 // chooseJobs plans the change of each selected container.
 func (p *Plan) chooseJobs(ctx context.Context) error {
 	networks, err := p.chooseNetworks()
@@ -115,7 +112,8 @@ func (p *Plan) addressesToUnpin(c container, networks []status.Network) (list []
 	return list
 }
 
-// planPins plans to pin those of a container's addresses that Docker accepts. There must be one.
+// planPins plans to pin those of a container's addresses that Docker accepts. There must be one, and the first
+// on each LAN must be among them.
 func (p *Plan) planPins(ctx context.Context, c container, networks []status.Network) error {
 	present := addressesOf(c, networks, func(e endpoint) []netip.Addr { return []netip.Addr{e.IPAddress, e.GlobalIPv6Address} })
 	if len(present) == 0 && len(p.options.Containers) > 0 {
@@ -125,8 +123,10 @@ func (p *Plan) planPins(ctx context.Context, c container, networks []status.Netw
 		p.notef("The container %s is left out: it has no address while it is stopped.", c.name())
 		return nil
 	}
-	var list, refused []address
-	for _, a := range present {
+	var list []address
+	refused := 0
+	for i, a := range present {
+		p.noteOlderPins(a)
 		if a.Order.Manual {
 			if pin, _ := p.pinOf(a); pin.Name != c.name() {
 				list = append(list, a)
@@ -139,16 +139,31 @@ func (p *Plan) planPins(ctx context.Context, c container, networks []status.Netw
 		}
 		if accepted {
 			list = append(list, a)
-		} else {
-			refused = append(refused, a)
-			p.notef("Addresses in %s can still change: the network %s was created without that --subnet.", a.Order.Pool, a.Network)
+			continue
 		}
-	}
-	if len(refused) == len(present) {
-		return fmt.Errorf("network %s: created without a subnet, so Docker refuses fixed addresses; create it again with --subnet %s (Compose: subnet in ipam.config)",
-			refused[0].Network, refused[0].Order.Pool)
+		refused++
+		firstOfNetwork := i == 0 || present[i-1].Network != a.Network
+		if refused == len(present) || firstOfNetwork && p.isLAN(a.Network) {
+			return fmt.Errorf("network %s: created without a subnet, so Docker refuses fixed addresses; create it again with --subnet %s (Compose: subnet in ipam.config)",
+				a.Network, a.Order.Pool)
+		}
+		p.notef("Addresses in %s can still change: the network %s was created without that --subnet.", a.Order.Pool, a.Network)
 	}
 	return p.addJobs(c, list)
+}
+
+func (p *Plan) isLAN(network string) bool {
+	return slices.ContainsFunc(p.options.Engine.Networks, func(n engine.Network) bool { return n.Name == network && p.options.LANs[n.ID] })
+}
+
+// noteOlderPins names the other pins that were made for the same name, as before a docker rm. They never expire.
+func (p *Plan) noteOlderPins(a address) {
+	for _, pin := range p.options.Pins {
+		if pin.Name == a.Order.Name && pin.Address != a.Order.Address && a.Order.Pool.Contains(pin.Address) {
+			p.notef("%s is also pinned for the name %s. A new container gets it only with --ip. If none needs it, type: %sweft address forget %[1]s",
+				pin.Address, pin.Name, p.options.Sudo)
+		}
+	}
 }
 
 // addJobs plans the change of a container's addresses. Those that the user has chosen concern only the plugin.
@@ -180,8 +195,13 @@ func (p *Plan) addJobs(c container, addresses []address) error {
 		}
 		j.Sidecars = append(j.Sidecars, other.name())
 	}
-	if c.Config.MacAddress != "" && p.options.Engine.MajorVersion() >= firstWithEndpointMAC {
-		p.notef("Docker forgets the --mac-address of %s. weft keeps it only as long as the address is pinned.", c.name())
+	if a, found := p.addressLosingMAC(c, j.Addresses); found {
+		if !j.Undo {
+			p.leaveOut(fmt.Errorf("container %s: Docker would forget its --mac-address; run it again with %s %s, and repeat this command",
+				c.name(), a.flag(), a.Order.Address))
+			return nil
+		}
+		p.notef("Docker forgets the --mac-address of %s. To keep it, run the container again without --ip instead.", c.name())
 	}
 	c.Config.Labels = nil // They may have secrets, which the journal does not need.
 	j.Container = &c

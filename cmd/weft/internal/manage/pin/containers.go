@@ -38,6 +38,7 @@ type endpoint struct {
 	DriverOpts     map[string]string
 	GwPriority     int
 
+	NetworkID, EndpointID        string
 	IPAddress, GlobalIPv6Address netip.Addr
 	MacAddress                   string
 }

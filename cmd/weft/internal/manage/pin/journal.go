@@ -62,8 +62,14 @@ func (p *Plan) readJournal() error {
 	if err := cmp.Or(err, json.Unmarshal(data, j)); err != nil {
 		return fmt.Errorf("read the journal: %w", err)
 	}
-	if !slices.ContainsFunc(p.containers, j.concerns) {
+	at := slices.IndexFunc(p.containers, j.concerns)
+	switch {
+	case at < 0 && p.options.DryRun:
+		return nil
+	case at < 0:
 		return os.Remove(p.journalPath())
+	case j.Container != nil:
+		j.rename(p.containers[at].Name)
 	}
 	j.Sidecars = slices.DeleteFunc(j.Sidecars, func(name string) bool {
 		return !slices.ContainsFunc(p.containers, func(c container) bool { return c.name() == name })
@@ -75,18 +81,25 @@ func (p *Plan) readJournal() error {
 
 func (j *job) concerns(c container) bool {
 	if j.Container != nil {
-		return c.ID == j.Container.ID && c.Name == j.Container.Name
+		return c.ID == j.Container.ID
 	}
 	return j.Project.Name != "" && c.project().Name == j.Project.Name
 }
 
-// withJournal returns the steps with those that write the journal before them, and remove it after them. A rollback
-// keeps it if the job is unfinished.
-func (p *Plan) withJournal(j *job, list []steps.Step, unfinished func(context.Context) bool) []steps.Step {
-	write := steps.Step{Do: func(context.Context) error { return p.writeJournal(j) }}
-	remove := steps.Step{Do: func(context.Context) error { return os.Remove(p.journalPath()) }}
-	write.Undo = []steps.Step{{Do: remove.Do, Skip: unfinished}}
-	return slices.Concat([]steps.Step{write}, list, []steps.Step{remove})
+// rename gives the job the present name of its container.
+func (j *job) rename(name string) {
+	j.Container.Name = name
+	for i := range j.Addresses {
+		j.Addresses[i].Order.Name = j.Container.name()
+	}
+}
+
+// journalSteps returns the steps that write and remove the journal. A rollback keeps it if the job is unfinished.
+func (p *Plan) journalSteps(j *job, unfinished func(context.Context) bool) (write, remove []steps.Step) {
+	save := steps.Step{Do: func(context.Context) error { return p.writeJournal(j) }}
+	drop := steps.Step{Do: func(context.Context) error { return os.Remove(p.journalPath()) }}
+	save.Undo = []steps.Step{{Do: drop.Do, Skip: unfinished}}
+	return []steps.Step{save}, []steps.Step{drop}
 }
 
 func (p *Plan) writeJournal(j *job) error {

@@ -6,6 +6,7 @@ package pin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -27,15 +28,18 @@ type Options struct {
 	Containers []string // Containers has names or IDs. Without any, Network selects the containers.
 	Network    string
 	Undo       bool
+	DryRun     bool
 	Superuser  bool
 	Sudo       string // Sudo precedes the commands that the user is advised to type.
 
-	Docker   steps.Program
-	Engine   *engine.Engine
-	Networks []status.Network // Networks and Pins are the plugin's.
-	Pins     []report.Pin
-	StateDir string                                  // StateDir is the plugin's state directory.
-	Send     func(context.Context, ipam.Order) error // Send has the plugin execute an order.
+	Docker    steps.Program
+	Engine    *engine.Engine
+	Networks  []status.Network // Networks, Endpoints and Pins are the plugin's.
+	Endpoints []status.Endpoint
+	Pins      []report.Pin
+	LANs      map[string]bool                         // LANs has the IDs of the networks on a LAN.
+	StateDir  string                                  // StateDir is the plugin's state directory.
+	Send      func(context.Context, ipam.Order) error // Send has the plugin execute an order.
 }
 
 // args returns the arguments of weft that select the same containers.
@@ -68,6 +72,14 @@ type address struct {
 	Order   ipam.Order
 }
 
+// flag returns the flag with which Docker takes the address.
+func (a address) flag() string {
+	if a.Order.Address.Is6() {
+		return "--ip6"
+	}
+	return "--ip"
+}
+
 // Plan is a change that has passed all checks which need no downtime.
 type Plan struct {
 	Resumed bool // Resumed means that the plan only finishes the job of a killed command.
@@ -78,6 +90,7 @@ type Plan struct {
 	hasSubnet  map[subnetKey]bool
 	jobs       []*job
 	notes      []string
+	leftOut    []error // why containers are left out, while the others are changed
 }
 
 // NewPlan checks the selected containers. It keeps other runs out until [Plan.Close].
@@ -105,15 +118,39 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if err := p.planProjects(ctx); err != nil {
+		return err
+	}
+	if len(p.jobs) == 0 && len(p.leftOut) > 0 {
+		return p.leftOut[0]
+	}
+	for _, j := range p.jobs {
+		p.noteClosingPorts(j)
+	}
+	return nil
+}
+
+// planProjects plans the jobs of Compose projects, and leaves out those whose files are unavailable.
+func (p *Plan) planProjects(ctx context.Context) (err error) {
 	for _, j := range p.jobs {
 		if j.Project.Name == "" {
 			continue
 		}
-		if j.compose, err = migrate.NewPinPlan(ctx, p.composeOptions(j)); err != nil {
+		j.compose, err = migrate.NewPinPlan(ctx, p.composeOptions(j))
+		if errors.As(err, new(migrate.UnavailableError)) {
+			p.leaveOut(err)
+		} else if err != nil {
 			return err
 		}
 	}
+	p.jobs = slices.DeleteFunc(p.jobs, func(j *job) bool { return j.Project.Name != "" && j.compose == nil })
 	return nil
+}
+
+// leaveOut makes the command fail only after it has changed the other containers.
+func (p *Plan) leaveOut(reason error) {
+	p.leftOut = append(p.leftOut, reason)
+	p.notef("Left out: %v.", reason)
 }
 
 func (p *Plan) unnecessary() bool {

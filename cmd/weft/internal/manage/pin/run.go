@@ -14,11 +14,27 @@ import (
 // Run carries the jobs out in turn, and returns the lines that report the result. If a job fails, it undoes that one.
 func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, err error) {
 	for _, j := range p.jobs {
-		if err := runner.Run(ctx, p.steps(j)...); err != nil {
+		if err := p.runJob(ctx, runner, j); err != nil {
 			return nil, p.withRemedy(err)
 		}
 	}
+	if len(p.leftOut) > 0 {
+		return nil, fmt.Errorf("not all containers were included: %w", p.leftOut[0])
+	}
 	return []string{p.conclusion(runner.DryRun)}, nil
+}
+
+// runJob finishes a job that has begun, even after Ctrl-C. A rollback would take longer, and might change the address.
+func (p *Plan) runJob(ctx context.Context, runner steps.Runner, j *job) error {
+	if ctx.Err() != nil {
+		return fmt.Errorf("interrupted: %w", context.Cause(ctx))
+	}
+	ctx = context.WithoutCancel(ctx)
+	change, finish := p.steps(j)
+	if err := runner.Run(ctx, change...); err != nil {
+		return err
+	}
+	return runner.Run(ctx, finish...)
 }
 
 func (p *Plan) conclusion(dryRun bool) string {
@@ -41,8 +57,8 @@ func (p *Plan) conclusion(dryRun bool) string {
 }
 
 // steps returns the steps of a job. An address is pinned before its container stops, so that the lease stays. It is
-// unpinned before the container starts, which can then get it again.
-func (p *Plan) steps(j *job) []steps.Step {
+// unpinned before the container starts, which can then get it again. A failure in finish does not undo change.
+func (p *Plan) steps(j *job) (change, finish []steps.Step) {
 	pin, unpin := p.send(j, "pin"), p.send(j, "unpin")
 	hooks := migrate.PinHooks{BeforeStop: []steps.Step{pin}, BeforeRestore: []steps.Step{unpin}}
 	if j.Undo {
@@ -50,14 +66,33 @@ func (p *Plan) steps(j *job) []steps.Step {
 	}
 	switch {
 	case j.compose != nil:
-		return p.withJournal(j, j.compose.Steps(hooks), j.compose.Unfinished)
+		write, remove := p.journalSteps(j, j.compose.Unfinished)
+		return slices.Concat(write, j.compose.Steps(hooks)), remove
 	case j.Container != nil:
-		detached := func(ctx context.Context) bool {
-			return slices.ContainsFunc(j.Addresses, func(a address) bool { return !p.attached(ctx, j, a.Network) })
-		}
-		return p.withJournal(j, p.containerSteps(j, hooks), detached)
+		write, remove := p.journalSteps(j, func(ctx context.Context) bool { return p.unfinished(ctx, j) })
+		return slices.Concat(write, p.containerSteps(j, hooks)), slices.Concat(p.start(j, j.Sidecars...), remove)
 	}
-	return slices.Concat(hooks.BeforeStop, hooks.BeforeStart)
+	return slices.Concat(hooks.BeforeStop, hooks.BeforeStart), nil
+}
+
+// unfinished reports whether a rollback has left the container of a job detached, or it or a sidecar down.
+func (p *Plan) unfinished(ctx context.Context, j *job) bool {
+	if slices.ContainsFunc(j.Addresses, func(a address) bool { return !p.attached(ctx, j, a.Network) }) {
+		return true
+	}
+	if !j.Container.State.Running {
+		return false
+	}
+	now, err := p.inspect(ctx, append([]string{j.Container.ID}, j.Sidecars...)...)
+	return err != nil || slices.ContainsFunc(now, func(c container) bool { return !c.State.Running })
+}
+
+// start starts containers, if that of the job ran before.
+func (p *Plan) start(j *job, names ...string) []steps.Step {
+	if !j.Container.State.Running || len(names) == 0 {
+		return nil
+	}
+	return []steps.Step{p.options.Docker.Step(append([]string{"start"}, names...)...)}
 }
 
 // send returns a step that sends the plugin an order for each address of a job.
@@ -65,7 +100,7 @@ func (p *Plan) send(j *job, operation string) steps.Step {
 	do := func(ctx context.Context) error {
 		for _, a := range j.Addresses {
 			a.Order.Do = operation
-			if err := p.options.Send(context.WithoutCancel(ctx), a.Order); err != nil {
+			if err := p.options.Send(ctx, a.Order); err != nil {
 				return err
 			}
 		}
@@ -78,12 +113,9 @@ func (p *Plan) send(j *job, operation string) steps.Step {
 func (p *Plan) containerSteps(j *job, hooks migrate.PinHooks) []steps.Step {
 	docker, c := p.options.Docker, j.Container
 	stop := []steps.Step{docker.Step(slices.Concat([]string{"stop"}, j.Sidecars, []string{c.name()})...)}
-	var start []steps.Step
-	if c.State.Running {
-		start = append(start, docker.Step(slices.Concat([]string{"start", c.name()}, j.Sidecars)...))
-	}
+	start := p.start(j, c.name())
 	before, after := j.endpoints()
-	restore := slices.Concat(stop, p.reconnect(j, before), hooks.BeforeRestore, start)
+	restore := slices.Concat(stop, p.reconnect(j, before), hooks.BeforeRestore, start, p.start(j, j.Sidecars...))
 	return slices.Concat(hooks.Begin(restore, p.Resumed), stop, p.reconnect(j, after), hooks.BeforeStart, start)
 }
 
@@ -123,7 +155,7 @@ func (p *Plan) reconnect(j *job, endpoints map[string]endpoint) (list []steps.St
 
 // attached reports whether the container of a job is known to have a network.
 func (p *Plan) attached(ctx context.Context, j *job, network string) bool {
-	now, _ := p.inspect(context.WithoutCancel(ctx), j.Container.ID) // After an error, the list is empty.
+	now, _ := p.inspect(ctx, j.Container.ID) // After an error, the list is empty.
 	return slices.ContainsFunc(now, func(c container) bool {
 		_, found := c.NetworkSettings.Networks[network]
 		return found

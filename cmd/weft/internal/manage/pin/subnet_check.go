@@ -29,11 +29,7 @@ func (p *Plan) acceptsAddress(ctx context.Context, a address, image string) (boo
 	if err != nil {
 		return false, fmt.Errorf("check whether network %s has a subnet: %w", a.Network, err)
 	}
-	flag := "--ip"
-	if a.Order.Address.Is6() {
-		flag = "--ip6"
-	}
-	_, refusal, err := docker.Outputs(ctx, "network", "connect", flag, a.Order.Address.String(), a.Network, strings.TrimSpace(string(id)))
+	_, refusal, err := docker.Outputs(ctx, "network", "connect", a.flag(), a.Order.Address.String(), a.Network, strings.TrimSpace(string(id)))
 	p.hasSubnet[key] = err == nil
 	if strings.Contains(refusal, "subnet") {
 		err = nil

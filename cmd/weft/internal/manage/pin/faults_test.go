@@ -1,0 +1,149 @@
+package pin
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/ipam"
+	"github.com/weftnet/weft/ipam/report"
+)
+
+// dockerScript fails if its arguments match $FAIL. It shows the containers in $LIST, stopped after docker stop.
+const dockerScript = `#!/bin/sh
+case "$*" in
+$FAIL) echo "no such subnet" >&2; exit 1;;
+stop*) echo s/true/false/ >state;;
+start*) : >state;;
+container*) : >>state; echo "[$LIST]" | sed -f state;;
+esac
+`
+
+const (
+	webJSON = `{"ID": "1", "Name": "/web", "State": {"Running": true}, "Config": {}, "NetworkSettings": {"Networks": {
+		"lan": {"NetworkID": "lan", "EndpointID": "e", "IPAddress": "10.0.0.2", "MacAddress": "02:00:00:00:00:07"},
+		"back": {"IPAddress": "10.0.1.2"}}}}`
+	sidecarJSON = `{"ID": "2", "Name": "/side", "State": {"Running": true}, "HostConfig": {"NetworkMode": "container:1"}}`
+	stackJSON   = `{"ID": "3", "Name": "/app", "Config": {"Labels": {"com.docker.compose.project": "stack",
+		"com.docker.compose.oneoff": "False",
+		"com.docker.compose.project.working_dir": "/nonexistent", "com.docker.compose.project.config_files": "compose.yaml"}},
+		"NetworkSettings": {"Networks": {"lan": {"IPAddress": "10.0.0.3"}}}}`
+)
+
+func hostWithScript(t *testing.T) Options {
+	t.Helper()
+	dir := t.TempDir()
+	o := Options{
+		StateDir: dir, LANs: map[string]bool{"lan": true},
+		Docker: steps.Program{Name: filepath.Join(dir, "docker"), Dir: dir},
+		Engine: &engine.Engine{Version: "28.5.2", Containers: []engine.Container{{ID: "1"}}},
+		Send:   func(context.Context, ipam.Order) error { return nil },
+	}
+	for name, pool := range map[string]string{"lan": "10.0.0.0/24", "back": "10.0.1.0/24"} {
+		o.Engine.Networks = append(o.Engine.Networks, engine.Network{ID: name, Name: name, Scope: "local"})
+		o.Networks = append(o.Networks, status.Network{ID: name, Subnets: []status.Subnet{{Pool: netip.MustParsePrefix(pool)}}})
+	}
+	if err := os.WriteFile(o.Docker.Name, []byte(dockerScript), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
+
+// transcript plans and runs the command, and returns its output and error.
+func transcript(ctx context.Context, o Options, fail string, containers ...string) string {
+	o.Docker.Env = []string{"FAIL=" + fail, "LIST=" + strings.Join(containers, ",")}
+	p, err := NewPlan(ctx, o)
+	if err != nil {
+		return "refused: " + err.Error()
+	}
+	defer p.Close()
+	var out strings.Builder
+	lines, err := p.Run(ctx, steps.Runner{Out: &out, DryRun: o.DryRun})
+	return fmt.Sprint(p.Describe(), out.String(), lines, err)
+}
+
+func wantTexts(t *testing.T, got string, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(got, text) {
+			t.Errorf("no %q in: %s", text, got)
+		}
+	}
+}
+
+func TestJournalSurvivesFailedStartDryRunAndRename(t *testing.T) {
+	o := hostWithScript(t)
+	wantTexts(t, transcript(t.Context(), o, "start*", webJSON), "a change is unfinished")
+	dry := o
+	dry.DryRun = true
+	wantTexts(t, transcript(t.Context(), dry, ""), "Nothing to do")
+	renamed := strings.Replace(webJSON, "/web", "/old", 1)
+	wantTexts(t, transcript(t.Context(), o, "", renamed), "10.0.0.2 of old", "start old", "The earlier command is finished")
+}
+
+func TestFailedSidecarLeavesPin(t *testing.T) {
+	got := transcript(t.Context(), hostWithScript(t), "start*side", webJSON, sidecarJSON)
+	if strings.Contains(got, "Undoing") || !strings.Contains(got, "a change is unfinished") {
+		t.Errorf("want a journal and no rollback: %s", got)
+	}
+}
+
+func TestInterruptFinishesJob(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	o := hostWithScript(t)
+	o.Send = func(context.Context, ipam.Order) error {
+		cancel()
+		return nil
+	}
+	wantTexts(t, transcript(ctx, o, "", webJSON), "The addresses are pinned")
+}
+
+func TestOnlyLANMustHaveSubnet(t *testing.T) {
+	o := hostWithScript(t)
+	wantTexts(t, transcript(t.Context(), o, "*--ip 10.0.0.2*", webJSON), "refused: network lan: created without a subnet")
+	wantTexts(t, transcript(t.Context(), o, "*--ip 10.0.1.2*", webJSON), "can still change", "The addresses are pinned")
+}
+
+func TestChosenMACIsNotLost(t *testing.T) {
+	o := hostWithScript(t)
+	web := strings.Replace(webJSON, "{}", `{"MacAddress": "02:00:00:00:00:07"}`, 1)
+	wantTexts(t, transcript(t.Context(), o, "", web), "refused: ", "run it again with --ip 10.0.0.2")
+	o.Engine.Version = "20.10.24"
+	wantTexts(t, transcript(t.Context(), o, "", web), "The addresses are pinned")
+}
+
+func TestProjectWithoutFilesIsLeftOut(t *testing.T) {
+	got := transcript(t.Context(), hostWithScript(t), "", webJSON, stackJSON)
+	wantTexts(t, got, "Left out: project stack", "start web", "not all containers were included")
+}
+
+func TestOlderPinIsNamed(t *testing.T) {
+	o := hostWithScript(t)
+	o.Pins = []report.Pin{{Name: "web", Address: netip.MustParseAddr("10.0.0.9")}}
+	wantTexts(t, transcript(t.Context(), o, "", webJSON), "weft address forget 10.0.0.9")
+}
+
+func TestClosingPortsAreNamed(t *testing.T) {
+	o := hostWithScript(t)
+	target := netip.MustParseAddrPort("10.0.0.2:80")
+	o.Endpoints = []status.Endpoint{{ID: "e", Ports: []status.Port{
+		{Proto: "tcp", Host: "0.0.0.0:80", Container: target},
+		{Proto: "tcp", Host: "127.0.0.1:8080", Container: target, Added: true},
+		{Proto: "udp", Host: "[::]:90", Container: target, More: 1, Added: true},
+	}}}
+	wantTexts(t, transcript(t.Context(), o, "", webJSON), "weft publish web 127.0.0.1:8080:80/tcp '[::]:90-91:80-81/udp'")
+	for i := range o.Networks {
+		o.Networks[i].Remembered = map[string][]string{"web": {"127.0.0.1:8080:80/tcp"}}
+	}
+	if got := transcript(t.Context(), o, "", webJSON); strings.Contains(got, "weft publish") {
+		t.Errorf("a note on remembered ports: %s", got)
+	}
+}

@@ -1,0 +1,75 @@
+package pin
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/driver/status"
+)
+
+// firstWithEndpointMAC is the first version of Docker that stores --mac-address with an endpoint.
+const firstWithEndpointMAC = 25
+
+// addressLosingMAC returns the address whose endpoint has the container's --mac-address, if a disconnect would drop
+// that. On further networks, Docker does not show whether the user has chosen the MAC address.
+func (p *Plan) addressLosingMAC(c container, addresses []address) (address, bool) {
+	if c.Config.MacAddress == "" || p.options.Engine.MajorVersion() < firstWithEndpointMAC {
+		return address{}, false
+	}
+	for _, a := range addresses {
+		if a.Network == c.HostConfig.NetworkMode || strings.EqualFold(a.Order.MAC, c.Config.MacAddress) {
+			return a, true
+		}
+	}
+	return address{}, false
+}
+
+// noteClosingPorts says how to reopen the ports of `weft publish` that a job closes.
+func (p *Plan) noteClosingPorts(j *job) {
+	for _, c := range p.containers {
+		stops := j.concerns(c) && slices.ContainsFunc(j.Addresses, func(a address) bool { return a.Order.Name == c.name() })
+		if !stops {
+			continue
+		}
+		if ports := p.closingPorts(c); len(ports) > 0 {
+			command := steps.Line("weft", append([]string{"publish", c.name()}, ports...)...)
+			p.notef("Ports of %s close when it stops. To reopen them afterwards, type: %s%s", c.name(), p.options.Sudo, command)
+		}
+	}
+}
+
+// closingPorts returns a container's ports of `weft publish` that the plugin does not remember.
+func (p *Plan) closingPorts(c container) (ports []string) {
+	for _, e := range c.NetworkSettings.Networks {
+		remembers := func(n status.Network) bool { return n.ID == e.NetworkID && len(n.Remembered[c.name()]) > 0 }
+		at := slices.IndexFunc(p.options.Endpoints, func(own status.Endpoint) bool { return own.ID == e.EndpointID })
+		if at < 0 || slices.ContainsFunc(p.options.Networks, remembers) {
+			continue
+		}
+		for _, port := range p.options.Endpoints[at].Ports {
+			// Without its host address, an argument might open more than is open now.
+			if host, err := netip.ParseAddrPort(port.Host); port.Added && err == nil {
+				ports = append(ports, portArgument(host, port))
+			}
+		}
+	}
+	slices.Sort(ports)
+	return slices.Compact(ports)
+}
+
+// portArgument returns a port as written after -p.
+func portArgument(host netip.AddrPort, p status.Port) string {
+	span := func(first uint16) string {
+		if p.More == 0 {
+			return strconv.Itoa(int(first))
+		}
+		return fmt.Sprintf("%d-%d", first, first+p.More)
+	}
+	target := span(p.Container.Port()) + "/" + p.Proto
+	return net.JoinHostPort(host.Addr().String(), span(host.Port())) + ":" + target
+}
