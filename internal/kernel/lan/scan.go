@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	// scanTimes is the number of requests for each address. The probe at its assignment is one more.
-	scanTimes = probeTimes - 1
 	// maxBatch limits the addresses that one probe adds to a scan, and maxScanned all addresses of a scan.
 	maxBatch, maxScanned = 256, 512
 	// A scan pauses after each burst of frames. Access points send broadcasts slowly, and have short queues for them.
@@ -89,7 +87,7 @@ func (s *scan) add(list []netip.Addr) (batch []netip.Addr) {
 	return batch
 }
 
-// send sends all requests for a batch.
+// send sends as many requests for each address of a batch as a probe does.
 func (s *scan) send(source netip.Addr, batch []netip.Addr, interval time.Duration) {
 	if len(batch) == 0 {
 		return
@@ -97,7 +95,7 @@ func (s *scan) send(source netip.Addr, batch []netip.Addr, interval time.Duratio
 	s.sending.Lock()
 	defer s.sending.Unlock()
 	var nextRound time.Time
-	for range scanTimes {
+	for range probeTimes {
 		supervise.Sleep(s.ctx, time.Until(nextRound))
 		nextRound = time.Now().Add(interval)
 		for burst := range slices.Chunk(batch, scanBurst) {
@@ -150,7 +148,7 @@ func (s *scan) unclaimed(a netip.Addr) (due time.Time, ok bool) {
 	if !s.receiveLocked() || t == nil {
 		return due, false
 	}
-	return t.due, t.sent == scanTimes && !t.claimed
+	return t.due, t.sent == probeTimes && !t.claimed
 }
 
 // receiveLocked reads the waiting frames, and reports whether the scan still counts. It ends a scan that has missed

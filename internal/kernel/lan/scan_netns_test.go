@@ -171,3 +171,14 @@ func TestScanLimitsItsAddresses(t *testing.T) {
 		t.Errorf("batches of %v addresses, want %v", got, want)
 	}
 }
+
+func TestScanSendsAsManyRequestsAsProbe(t *testing.T) {
+	eachFamily(t, func(r *scanRig) {
+		s := r.scan()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if sent := s.targets[r.addr("11")].sent; sent != probeTimes {
+			r.t.Errorf("unclaimed after %d requests, want %d", sent, probeTimes)
+		}
+	})
+}
