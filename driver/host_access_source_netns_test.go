@@ -71,7 +71,7 @@ func TestOnlyBridgeContainersGetHostLANAddress(t *testing.T) {
 			}
 			wantSource(t, "the host has no address", l, direct, hop)
 
-			h.change(addHostAddresses)
+			h.change(addHostAddresses + "; ip addr add fd00:9::11/64 dev lan0 nodad preferred_lft 0")
 			h.publish80(net1)
 			wantSource(t, "docker0", l, direct, "10.9.0.10")
 			wantSource(t, "docker0", l, connection{bridged, "[fd00:9::20]:80"}, source6)
