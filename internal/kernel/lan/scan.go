@@ -62,8 +62,9 @@ func newScan(ctx context.Context, l Link, a netip.Addr, lifetime time.Duration) 
 		return nil, err
 	}
 	s := &scan{started: time.Now(), carrierChanges: l.CarrierChanges, socket: q, targets: map[netip.Addr]*target{}}
-	s.ctx, s.cancel = context.WithTimeout(context.WithoutCancel(ctx), lifetime)
-	context.AfterFunc(s.ctx, q.close)
+	ctx, s.cancel = context.WithTimeout(context.WithoutCancel(ctx), lifetime)
+	s.ctx = ctx
+	context.AfterFunc(ctx, q.close)
 	return s, nil
 }
 

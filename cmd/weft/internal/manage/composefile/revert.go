@@ -14,7 +14,7 @@ func (a Author) Revert(text string) string {
 	if root, err := d.parse(); err == nil { // Without a parser's help, the marks alone decide.
 		d.findQuoted(root)
 	}
-	for i := len(d.lines) - 1; i >= 0; i-- {
+	for i := range slices.Backward(d.lines) {
 		for d.has(i, markChanged) {
 			d.lines[i].restore(d.author)
 		}
@@ -23,7 +23,7 @@ func (a Author) Revert(text string) string {
 		}
 	}
 	d.restoreLists()
-	for i := len(d.lines) - 1; i >= 0; i-- {
+	for i := range slices.Backward(d.lines) {
 		if d.has(i, markExpanded) {
 			d.collapse(i)
 		}

@@ -1,5 +1,7 @@
 package composefile
 
+import "slices"
+
 // Unset returns a text without those of the settings that it has in block style. Keys that become empty go too.
 func Unset(text string, settings []Setting) (string, error) {
 	d := split(text)
@@ -17,7 +19,7 @@ func Unset(text string, settings []Setting) (string, error) {
 			lines[at.line] = true
 		}
 	}
-	for i := len(d.lines) - 1; i >= 0; i-- {
+	for i := range slices.Backward(d.lines) {
 		if lines[i] && d.blockEnd(i) == i+1 {
 			d.remove(i)
 		}
