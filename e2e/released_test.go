@@ -45,6 +45,7 @@ func TestReleased(t *testing.T) {
 		{"closed ports", released.WriteClosedPorts},
 		{"identities", released.WriteIdentities},
 		{"names", released.WriteNames},
+		{"pins", released.WritePins},
 		{"reinstalled", released.WriteReinstalled},
 		{"peers", released.WritePeers},
 		{"etcd", released.WriteEtcd},
