@@ -78,7 +78,7 @@ func (p program) address() *cobra.Command {
 		return p.history(c.Context(), find, words, *at, space, *asJSON)
 	}
 	pin := p.addressPin(func() (string, error) { return find() })
-	c := commandGroup("address", "Reserve or free an address, or show its history", reserve, pin, forget, release, takeover, history)
+	c := commandGroup("address", "Reserve or free an address, or show its history", reserve, forget, release, takeover, history, pin)
 	find = p.socketFlags(c.PersistentFlags())
 	return c
 }
