@@ -224,6 +224,7 @@ func replaceParent(t *testing.T, e *harness.Engine) {
 	e.Allow("repaired: macvlan wfs", 8, 3*9, why)
 	e.Allow(": route to ", 0, 3*3, why)
 	e.Allow(" weft near ", 0, 3*8, "a container may start before the card has its addresses again")
+	e.Allow(" weft lan_source ", 0, 3*8, "a container may start before the card has its addresses again")
 	e.Allow("repair is not complete", 0, 3, "a pass may come while it is out")
 	more := func(what string, n *atomic.Int64) {
 		t.Helper()
