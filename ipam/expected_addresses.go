@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -39,6 +40,7 @@ func (i *IPAM) expectedAddresses(id space.ID, a netip.Addr) []netip.Addr {
 // rememberedAddresses returns the addresses to which containers may return; p.mu is held.
 func (p *pool) rememberedAddresses() []netip.Addr {
 	list := append(p.Reserved(), p.RecentlyReleased()...)
+	list = slices.AppendSeq(list, maps.Keys(p.pins.In(p.Pool)))
 	for _, b := range p.Bindings() {
 		if !throwaway.Name(book.Unqualified(b.Name)) {
 			list = append(list, b.Address)
