@@ -20,6 +20,9 @@ type versionedTransport struct {
 
 // RoundTrip implements [http.RoundTripper].
 func (t *versionedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	if strings.HasPrefix(req.URL.Path, "/v1.") { // the caller needs a certain version
+		return t.Transport.RoundTrip(req)
+	}
 	if t.prefix.Load() == nil {
 		prefix, err := t.negotiate(req)
 		if err != nil {

@@ -64,6 +64,7 @@ func (f Facts) outdatedNetworks(p Plugin, change subnetChange) (list []engine.Ne
 type attachment struct {
 	container engine.Container
 	endpoint  engine.Endpoint
+	chosenMAC string
 }
 
 // readOutdatedAttachments queries the engine for the containers of the networks that have to be created again.
@@ -93,8 +94,12 @@ func (f Facts) readAttachments(ctx context.Context, n engine.Network) (list []at
 		if err != nil {
 			return nil, fmt.Errorf("networks of container %s: %w", c.Name, err)
 		}
+		mac, err := f.Engine.ChosenMAC(ctx, c.ID)
+		if err != nil {
+			return nil, fmt.Errorf("MAC address of container %s: %w", c.Name, err)
+		}
 		if i := slices.IndexFunc(details.Endpoints, onNetwork); i >= 0 {
-			list = append(list, attachment{c, details.Endpoints[i]})
+			list = append(list, attachment{c, details.Endpoints[i], mac})
 		}
 	}
 	return list, nil
@@ -151,7 +156,16 @@ func manualChanges(p Plugin, n engine.Network, attachments []attachment, change 
 	if slices.ContainsFunc(n.IPAM.Config, func(s engine.Subnet) bool { return len(s.AuxiliaryAddresses) > 0 }) {
 		list = append(list, "the auxiliary addresses")
 	}
+	if slices.ContainsFunc(n.IPAM.Config, func(s engine.Subnet) bool { return s.IPRange != "" }) {
+		list = append(list, "--ip-range")
+	}
+	if p.hasAddedPorts(n.ID) {
+		list = append(list, "the ports from weft publish")
+	}
 	for _, a := range attachments {
+		if a.chosenMAC != "" {
+			list = append(list, "the MAC address of "+a.container.Name)
+		}
 		if fixed := a.endpoint.IPAMConfig; fixed != nil && fixed.IPv4Address != "" {
 			list = append(list, "the fixed address of "+a.container.Name)
 		}
@@ -160,6 +174,14 @@ func manualChanges(p Plugin, n engine.Network, attachments []attachment, change 
 		}
 	}
 	return list
+}
+
+// hasAddedPorts reports whether an endpoint of a network has a port from `weft publish`.
+func (p Plugin) hasAddedPorts(network string) bool {
+	added := func(port status.Port) bool { return port.Added }
+	return slices.ContainsFunc(p.Endpoints, func(e status.Endpoint) bool {
+		return e.Network == network && slices.ContainsFunc(e.Ports, added)
+	})
 }
 
 var ipv4Pattern = regexp.MustCompile(`\d+(\.\d+){3}`)

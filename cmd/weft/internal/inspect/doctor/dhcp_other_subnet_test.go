@@ -18,6 +18,14 @@ func TestCommandsForNewSubnetLoseNoSetting(t *testing.T) {
 		"adapt option deny":                     func(_ *Plugin, n *engine.Network) { n.Options["deny"] = "* -> 10.7.0.0/24" },
 		"adapt the IPv6 subnet":                 func(_ *Plugin, n *engine.Network) { n.EnableIPv6 = true },
 		"and then its containers":               func(_ *Plugin, n *engine.Network) { n.Labels.ComposeProject = "shop" },
+
+		"adapt --ip-range": func(_ *Plugin, n *engine.Network) { n.IPAM.Config = []engine.Subnet{{IPRange: "10.7.0.0/25"}} },
+		"adapt the ports from weft publish": func(p *Plugin, n *engine.Network) {
+			p.Endpoints = []status.Endpoint{{Network: n.ID, Ports: []status.Port{{Added: true}}}}
+		},
+		"adapt the MAC address of nas": func(p *Plugin, n *engine.Network) {
+			p.outdated[n.ID] = []attachment{{container: engine.Container{Name: "nas"}, chosenMAC: "02:00:00:00:00:33"}}
+		},
 	} {
 		n := engine.Network{ID: "n1", Name: "lan", Scope: "local"}
 		n.Options = map[string]string{"policy": "closed"}
