@@ -117,6 +117,8 @@ type network struct {
 	antispoof antispoof
 	// ownIPAM is set if the subnets come from weft's IPAM. Driver.mu guards it.
 	ownIPAM bool
+	// poolUser is set if the engine has said so, whereas ownIPAM is inferred from the subnet.
+	poolUser atomic.Bool
 	// keepTime is how long the remembered ports outlive the network. Driver.mu guards it.
 	keepTime time.Duration
 	// inUse is set while a network on a parent has endpoints; see host_subinterface_idle.go. Writers hold repairing.

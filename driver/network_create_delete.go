@@ -220,6 +220,9 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 			return err
 		}
 	}
+	if err := d.forgetPoolUser(ctx, n); err != nil {
+		return err
+	}
 	if err := d.deleteParentIdentity(ctx, n); err != nil {
 		return err
 	}

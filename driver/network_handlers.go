@@ -99,6 +99,7 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 		return err
 	}
 	d.noteCreatedSwarmNetwork(ctx, req)
+	d.notePoolUser(ctx, req)
 	d.warnOfAccidentalAnycast(n)
 	if d.hasTwin(n.ID) {
 		d.updateAllSiblings(ctx)

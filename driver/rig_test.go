@@ -347,6 +347,9 @@ func (r *rig) synced() {
 		if n.antispoof != "" {
 			want[antispoofPrefix+n.rec.ID] = string(n.antispoof)
 		}
+		if n.poolUser.Load() {
+			want[poolUserPrefix+n.id] = "true"
+		}
 		if n.markedOnLink.Load() {
 			want[onLinkPrefix+n.id] = onLinkValue
 		}

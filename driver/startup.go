@@ -87,6 +87,9 @@ func (d *Driver) load(ctx context.Context) error {
 	if err := d.loadAntispoof(ctx, networks); err != nil {
 		return err
 	}
+	if err := d.loadPoolUsers(ctx, networks); err != nil {
+		return err
+	}
 	if err := d.loadParentIdentities(ctx, networks); err != nil {
 		return err
 	}

@@ -95,8 +95,7 @@ func (d *Driver) noteCreatedSwarmNetwork(ctx context.Context, req wire.CreateNet
 		return
 	}
 	var pools []string
-	ours := func(data *wire.IPAMData) bool { return data != nil && data.AddressSpace == d.ipam.LocalSpace }
-	if slices.ContainsFunc(req.IPv4Data, ours) { // A swarm's networks always have IPv4.
+	if slices.ContainsFunc(req.IPv4Data, d.isLocalPool) { // A swarm's networks always have IPv4.
 		pools = d.solePools(n)
 	}
 	d.noteSwarmNetwork(ctx, n, pools)

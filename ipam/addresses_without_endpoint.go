@@ -87,13 +87,17 @@ func (i *IPAM) users(k space.Pool) (by func(netip.Addr) string, all bool) {
 // unmatched returns the number of weft's networks with k's subnet and tenant, less the number of ranges in such pools. A
 // negative result means that a pool's network does not exist yet, or belongs to another driver.
 func (i *IPAM) unmatched(k space.Pool) int {
-	networks := len(i.networksOf(k.Tenant()).Holders(k.Prefix))
+	return len(i.networksOf(k.Tenant()).Holders(k.Prefix)) - i.countRanges(k)
+}
+
+// countRanges returns the number of ranges in the pools with k's subnet and tenant. Each network has one.
+func (i *IPAM) countRanges(k space.Pool) (ranges int) {
 	for _, p := range i.Tenant(k.Tenant()).poolsWithSubnet(k.Prefix) {
 		p.mu.Lock()
-		networks -= len(p.Ranges())
+		ranges += len(p.Ranges())
 		p.mu.Unlock()
 	}
-	return networks
+	return ranges
 }
 
 // releaseUnused frees an address if it has been waiting for an endpoint since exactly the given time.

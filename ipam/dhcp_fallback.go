@@ -27,7 +27,7 @@ func (i *IPAM) leaseOrFallback(ctx context.Context, p *pool, r addressRequest) (
 		a, err := i.leaseOrReuse(ctx, p, r)
 		return a, adviseOnSilence(err)
 	}
-	if silent == nil {
+	if silent == nil || errors.Is(silent, errMaybeIgnored) {
 		a, err := i.leaseOrReuse(ctx, p, r)
 		if !serverUnreachable(err) {
 			return a, err

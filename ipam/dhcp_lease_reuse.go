@@ -3,6 +3,7 @@ package ipam
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"time"
 
@@ -12,6 +13,14 @@ import (
 
 // errNoRetainedLease means that a client has neither an unexpired lease nor a reserved address to start with.
 var errNoRetainedLease = errors.New("no retained lease")
+
+// errMaybeIgnored marks a silence that need not be an outage, because some servers ignore unknown MAC addresses.
+var errMaybeIgnored = errors.New("the server may ignore unknown MAC addresses")
+
+// serverAnswered reports whether the result of a request means that a DHCP server has replied.
+func serverAnswered(err error) bool {
+	return err == nil || errors.Is(err, dhcp.ErrRefused) || errors.Is(err, dhcp.ErrNoOffer)
+}
 
 // serverUnreachable reports whether an error means that no DHCP server can be reached. A link without carrier counts
 // too: the switch may still be booting.
@@ -26,12 +35,20 @@ func (i *IPAM) leaseOrReuse(ctx context.Context, p *pool, r addressRequest) (net
 	if !serverUnreachable(silence) {
 		return a, silence
 	}
+	p.mu.Lock()
+	former, known := p.leases.Last(r.want)
+	p.mu.Unlock()
 	a, err := i.reuseLease(ctx, p, r, silence)
 	if errors.Is(err, errNoRetainedLease) {
 		return a, silence
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	reused := p.leases.At(a)
+	otherMAC := known && reused != nil && reused.Station.MAC != former.Station.MAC
+	if otherMAC && errors.Is(silence, dhcp.ErrSilent) {
+		silence = fmt.Errorf("%w; %w", silence, errMaybeIgnored)
+	}
 	p.leases.Silent(silence) // the next containers with a retained lease do not wait for the server
 	return a, err
 }

@@ -132,14 +132,15 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 		q.record.Station.Name = i.clientIdentity(p, client, leases.NameKey(r.name), mac).Name
 	}
 	a, err := i.acquireLease(ctx, q, r, cmp.Or(r.want, hint))
-	if err == nil || errors.Is(err, dhcp.ErrRefused) || errors.Is(err, dhcp.ErrNoOffer) {
+	answered := serverAnswered(err)
+	if errors.Is(err, dhcp.ErrRefused) && r.want.IsValid() {
+		err = i.explainRefusal(ctx, p, r, err)
+	}
+	if answered && !i.mayPend(p, r, err) { // the retained lease may be for the endpoint's MAC address
 		p.leases.ForgetClient(ctx, key)
 	}
 	if (errors.Is(err, dhcp.ErrRefused) || errors.Is(err, dhcp.ErrNoOffer)) && !r.want.IsValid() && hint.IsValid() && !reserved {
 		a, err = i.acquireLease(ctx, q, r, netip.Addr{})
-	}
-	if errors.Is(err, dhcp.ErrRefused) && r.want.IsValid() {
-		err = i.explainRefusal(ctx, p, r, err)
 	}
 	if errors.Is(err, dhcp.ErrRefused) && r.want.IsValid() && p.reserves(r.want) == "" {
 		err = fmt.Errorf("%w; if it reserves %s for a MAC address, run `weft address reserve CONTAINER %s MAC`", err, r.want, r.want)

@@ -19,14 +19,19 @@ import (
 // mayPend reports whether a request that failed with err may wait for its endpoint. Only weft's driver completes a
 // pending lease, so every pool with the subnet must have a network of that driver.
 func (i *IPAM) mayPend(p *pool, r addressRequest, err error) bool {
-	if !i.pendingLeases || r.kind != book.Explicit || !r.want.Is4() {
+	if i.poolUsers == nil || r.kind != book.Explicit || !r.want.Is4() {
 		return false
 	}
 	if !errors.Is(err, dhcp.ErrRefused) && !errors.Is(err, dhcp.ErrSilent) { // some servers ignore unknown MAC addresses
 		return false
 	}
-	_, ours := i.holder(p.Pool)
-	return ours && i.unmatched(p.Pool) >= 0
+	p.mu.Lock()
+	fallback := p.Options.FallbackRange(p.Prefix)
+	p.mu.Unlock()
+	if fallback.Contains(r.want) { // weft assigns these addresses, so its refusal is final
+		return false
+	}
+	return i.poolUsers(p.Tenant(), p.Prefix) == i.countRanges(p.Pool)
 }
 
 // assignPending assigns the requested address with a pending lease. If the address is not free, it returns cause.
@@ -64,6 +69,9 @@ func (i *IPAM) LeasePending(lan string, prefix netip.Prefix, a netip.Addr) bool 
 func (i *IPAM) completePending(ctx context.Context, p *pool, l *leases.Lease, client dhcp.Identity) error {
 	a := l.Lease.Address.Addr()
 	got, err := p.requestPending(ctx, l, client)
+	if serverAnswered(err) {
+		p.leases.ForgetPendingClient(ctx, l)
+	}
 	if err != nil {
 		i.history.Void(p.historyKey(a))
 		return err

@@ -77,8 +77,9 @@ type Config struct {
 	Tenants func(name string) Networks
 	// DHCP is the client for the DHCP servers of LANs. If it is nil, DHCP is not available.
 	DHCP leases.Servers
-	// PendingLeases means that the driver checks [IPAM.LeasePending] for each new endpoint.
-	PendingLeases bool
+	// PoolUsers counts a tenant's networks that are known to have a subnet from this IPAM, and whose driver checks
+	// [IPAM.LeasePending] for each new endpoint. If it is nil, no lease is pending.
+	PoolUsers func(tenant string, subnet netip.Prefix) int
 	// LinkToLAN returns the present name of a network's link, or "" while it is missing. in is an address of its LAN. If
 	// LinkToLAN is nil, links keep their names.
 	LinkToLAN func(ctx context.Context, link string, in netip.Addr) string
@@ -175,7 +176,7 @@ type IPAM struct {
 
 	cleanups [places]cleanupQueue
 
-	pendingLeases bool // see [Config.PendingLeases]
+	poolUsers func(tenant string, subnet netip.Prefix) int // see [Config.PoolUsers]
 }
 
 // New returns an IPAM without pools; Load reads them.
@@ -188,7 +189,7 @@ func New(c Config) (*IPAM, error) {
 		checkFree: c.CheckFree, probe: c.Probe, used: c.Used, holds: c.Holds, lost: c.Lost, remote: c.Elsewhere, log: c.Log, now: time.Now,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
 		divides: c.Peers != nil, lanInterface: c.lanInterface, notes: map[netip.Prefix]requestNote{}, parents: c.Parents, kept: keptnames.New(c.Store),
-		auxiliary: c.Auxiliary, gateways: c.Gateways, tenants: c.Tenants, pendingLeases: c.PendingLeases,
+		auxiliary: c.Auxiliary, gateways: c.Gateways, tenants: c.Tenants, poolUsers: c.PoolUsers,
 	}
 	none := func(netip.Prefix) map[netip.Addr]bool { return nil }
 	if i.auxiliary == nil {

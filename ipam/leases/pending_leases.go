@@ -52,6 +52,16 @@ func (b *Book) AcquirePending(ctx context.Context, s dhcp.Identity, a netip.Addr
 	return got, err
 }
 
+// ForgetPendingClient is [Book.ForgetClient] for the client of a pending lease, which may have displaced its own.
+func (b *Book) ForgetPendingClient(ctx context.Context, l *Lease) {
+	b.ForgetClient(ctx, l.Key)
+	b.Lock()
+	defer b.Unlock()
+	if l.displaced != nil && l.displaced.Key == l.Key {
+		l.displaced = nil
+	}
+}
+
 // dropPending deletes a pending lease, and puts back the retained lease that it has displaced.
 func (b *Book) dropPending(ctx context.Context, l *Lease) {
 	a := l.Lease.Address.Addr()

@@ -1,0 +1,66 @@
+package ipam
+
+import (
+	"errors"
+	"net/netip"
+	"testing"
+
+	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/ipam/options"
+)
+
+// newPendingHost returns a host whose network has weft's driver, and a server that refuses all requests.
+func newPendingHost(t *testing.T) (*dhcpHost, *outage) {
+	t.Helper()
+	l := newDHCPHost(t, map[string]string{"dhcp_fallback": "10.77.0.241-244"})
+	l.hold(leasedSubnet, "n1")
+	l.poolUsers = func(string, netip.Prefix) int { return 1 }
+	server := &outage{modelServer: l.server, err: dhcp.ErrRefused}
+	l.dhcp.Servers = server
+	return l, server
+}
+
+// runWithMAC starts and stops a container with --ip and --mac-address. The server refuses its first request, and
+// answers the second with answer.
+func (l *dhcpHost) runWithMAC(server *outage, answer error) {
+	l.tb.Helper()
+	server.err = dhcp.ErrRefused
+	l.startContainer("nas", firstLeased, firstLeased)
+	server.err = answer
+	subnet, a := netip.MustParsePrefix(leasedSubnet), netip.MustParseAddr(firstLeased)
+	if err := l.SetDHCPClient(l.tb.Context(), "lan0", subnet, a, options.MAC{2, 0, 0, 0, 0, 0x33}, nil); !errors.Is(err, answer) {
+		l.tb.Fatalf("%v, want %v", err, answer)
+	}
+	l.stopContainers(firstLeased)
+}
+
+func TestNoPendingLeaseForAnotherDriver(t *testing.T) {
+	l, _ := newPendingHost(t)
+	l.poolUsers = func(string, netip.Prefix) int { return 0 }
+	l.startContainer("nas", firstLeased, "error:")
+}
+
+func TestPendingLeaseKeepsRetainedOneUntilServerAnswers(t *testing.T) {
+	for answer, want := range map[error]int{dhcp.ErrSilent: 1, dhcp.ErrRefused: 0} {
+		l, server := newPendingHost(t)
+		l.runWithMAC(server, nil)
+		l.runWithMAC(server, answer)
+		if got := l.leaseRecords(); got != want {
+			t.Errorf("%v: %d leases, want %d", answer, got, want)
+		}
+	}
+}
+
+func TestIgnoredMACCausesNoFallback(t *testing.T) {
+	l, server := newPendingHost(t)
+	l.runWithMAC(server, nil)
+	server.err = dhcp.ErrSilent
+	l.startContainer("nas", firstLeased, firstLeased)
+	server.err = nil
+	l.startContainer("web", "", secondLeased)
+}
+
+func TestNoPendingLeaseInFallbackRange(t *testing.T) {
+	l, _ := newPendingHost(t)
+	l.startContainer("nas", "10.77.0.241", "error:")
+}
