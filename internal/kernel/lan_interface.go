@@ -12,16 +12,34 @@ import (
 	"github.com/weftnet/weft/internal/lanlink"
 )
 
-// LANInterface returns the result of [lanlink.Host.Choose] for this host. It reads only the links that have a default
-// route or an address in the subnets: discovery calls it every few seconds, also on hosts with thousands of links.
+// LANInterface returns the result of [lanlink.Host.Choose] for this host.
 func (k *Kernel) LANInterface(ctx context.Context, subnets ...netip.Prefix) (string, error) {
-	routes, err := k.links.Routes(ctx, unix.RT_TABLE_MAIN)
+	host, err := k.lanChoices(ctx, subnets)
 	if err != nil {
 		return "", err
 	}
-	addrs, err := k.links.AddressesOf(ctx)
+	return host.Choose(subnets...)
+}
+
+// PrimaryInterface returns the result of [lanlink.Host.Primary] for this host.
+func (k *Kernel) PrimaryInterface(ctx context.Context) (string, error) {
+	host, err := k.lanChoices(ctx, nil)
 	if err != nil {
 		return "", err
+	}
+	return host.Primary()
+}
+
+// lanChoices describes the host for the choice of the LAN's interface. It reads only the links that have a default
+// route or an address in the subnets: discovery calls it every few seconds, also on hosts with thousands of links.
+func (k *Kernel) lanChoices(ctx context.Context, subnets []netip.Prefix) (lanlink.Host, error) {
+	routes, err := k.links.Routes(ctx, unix.RT_TABLE_MAIN)
+	if err != nil {
+		return lanlink.Host{}, err
+	}
+	addrs, err := k.links.AddressesOf(ctx)
+	if err != nil {
+		return lanlink.Host{}, err
 	}
 	var indexes []int
 	for _, r := range defaultRoutes(routes) {
@@ -45,7 +63,7 @@ func (k *Kernel) LANInterface(ctx context.Context, subnets ...netip.Prefix) (str
 			continue
 		}
 		if err != nil {
-			return "", err
+			return lanlink.Host{}, err
 		}
 		host.Links = append(host.Links, lanlink.Link{
 			Name: x.Name, Kind: x.Kind, Ethernet: x.Ethernet, Carrier: x.Carrier, Port: x.Port, Ours: x.Ours() || x.Another(), Addrs: addrs[index],
@@ -54,5 +72,5 @@ func (k *Kernel) LANInterface(ctx context.Context, subnets ...netip.Prefix) (str
 			host.Defaults = append(host.Defaults, x.Name)
 		}
 	}
-	return host.Choose(subnets...)
+	return host, nil
 }

@@ -50,15 +50,14 @@ func FromAddresses(addresses map[string][]netip.Prefix, uplink string) Host {
 // Choose returns the interface with an address in one of the subnets. Without subnets, it returns that of the best
 // default route outside a VPN.
 func (h Host) Choose(subnets ...netip.Prefix) (string, error) {
-	links := only(h.Links, Link.eligible)
 	if len(subnets) == 0 {
-		links = only(h.withDefaultRoute(links), Link.outsideVPN)
+		links := h.uplinks()
 		if len(links) == 0 {
 			return "", ErrNoRoute
 		}
 		return prefer(links, Link.connected, Link.hasIPv4Subnet)[0].Name, nil
 	}
-	links = only(links, func(l Link) bool { return l.inSubnets(subnets) })
+	links := only(h.Links, func(l Link) bool { return l.eligible() && l.inSubnets(subnets) })
 	if len(links) == 0 {
 		return "", fmt.Errorf("%w %s", ErrNoAddress, subnets[0])
 	}
@@ -72,6 +71,21 @@ func (h Host) Choose(subnets ...netip.Prefix) (string, error) {
 		return "", ambiguousError{found, subnets[0]}
 	}
 	return found[0], nil
+}
+
+// Primary returns the interface of the best default route outside a VPN, even while it is unusable. It is for callers
+// that ask repeatedly, and must not move to another LAN when a cable is pulled.
+func (h Host) Primary() (string, error) {
+	links := h.uplinks()
+	if len(links) == 0 {
+		return "", ErrNoRoute
+	}
+	return links[0].Name, nil
+}
+
+// uplinks returns the eligible links with a default route outside a VPN, the preferred one first.
+func (h Host) uplinks() []Link {
+	return h.withDefaultRoute(only(h.Links, func(l Link) bool { return l.eligible() && l.outsideVPN() }))
 }
 
 // Suggestions returns the interfaces to offer to a user who has to name one.
@@ -121,9 +135,12 @@ func IsIPv4Subnet(a netip.Prefix) bool {
 // dockerBridge matches the names of Docker's own bridges.
 var dockerBridge = regexp.MustCompile(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
 
+// IsDockerBridge reports whether a name is one that Docker gives to its own bridges.
+func IsDockerBridge(name string) bool { return dockerBridge.MatchString(name) }
+
 // eligible reports whether a link can lead to a LAN. A VLAN interface can, whoever created it.
 func (l Link) eligible() bool {
-	return l.Ethernet && !l.Port && (!l.Ours || l.Kind == "vlan") && !dockerBridge.MatchString(l.Name)
+	return l.Ethernet && !l.Port && (!l.Ours || l.Kind == "vlan") && !IsDockerBridge(l.Name)
 }
 
 // outsideVPN is false for TAP devices, whose kind the kernel calls tun, and the netlink library tuntap.

@@ -42,3 +42,14 @@ func TestChooseSkipsLinksThatLeadToNoLAN(t *testing.T) {
 		}
 	}
 }
+
+func TestPrimaryStaysOnUnpluggedLink(t *testing.T) {
+	h := Host{Defaults: []string{"tap0", "eth0", "wlan0"}, Links: []Link{
+		{Name: "tap0", Kind: "tun", Ethernet: true, Carrier: true},
+		{Name: "eth0", Ethernet: true},
+		{Name: "wlan0", Ethernet: true, Carrier: true, Addrs: []netip.Prefix{netip.MustParsePrefix("10.2.0.3/24")}},
+	}}
+	if got, err := h.Primary(); got != "eth0" || err != nil {
+		t.Errorf("got %q, %v; want eth0", got, err)
+	}
+}

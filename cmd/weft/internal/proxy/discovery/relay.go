@@ -18,7 +18,7 @@ import (
 
 // host provides the host's LAN interface and addresses.
 type host interface {
-	LANInterface(ctx context.Context, subnets ...netip.Prefix) (string, error)
+	PrimaryInterface(ctx context.Context) (string, error)
 	Addressed(ctx context.Context, in ...netip.Prefix) (map[string][]netip.Prefix, error)
 }
 
@@ -100,7 +100,7 @@ func (n *network) serve(ctx context.Context) {
 func (n *network) readView(ctx context.Context) (v *view, err error) {
 	link := n.rec.Options.Discovery.LAN
 	if link == "" {
-		if link, err = n.relay.Host.LANInterface(ctx); err != nil {
+		if link, err = n.relay.Host.PrimaryInterface(ctx); err != nil {
 			return nil, lanlink.Advise(err, "-o discovery_lan")
 		}
 	}
