@@ -18,14 +18,14 @@ const (
 
 // repairHistory finds repairs that repeat without end. Driver.mu guards it.
 type repairHistory struct {
-	series  map[string]repairSeries // The keys of series are the lines of the log.
-	objects datapath.State          // objects has what differed before the latest endless repair.
+	series map[string]repairSeries // The keys of series are the lines of the log.
 }
 
 // repairSeries counts the repetitions of one repair.
 type repairSeries struct {
 	first, last time.Time
 	count       int
+	objects     datapath.State // objects has what differed before the latest repetition, once the repair is endless.
 }
 
 func (s repairSeries) ended(now time.Time) bool { return now.Sub(s.last) >= endlessPause }
@@ -47,10 +47,10 @@ func (h *repairHistory) add(now time.Time, lines []string, objects datapath.Stat
 		}
 		s.last = now
 		s.count++
-		h.series[line] = s
 		if s.endless() {
-			h.objects = objects
+			s.objects = objects
 		}
+		h.series[line] = s
 	}
 }
 
@@ -65,6 +65,17 @@ func (h *repairHistory) endless(now time.Time) (lines []string) {
 	return lines
 }
 
+// covers reports whether endless repairs account for all the objects.
+func (h *repairHistory) covers(now time.Time, objects datapath.State) bool {
+	for _, line := range h.endless(now) {
+		objects = objects.Without(h.series[line].objects)
+		if objects.Empty() {
+			return true
+		}
+	}
+	return false
+}
+
 // backsOff reports whether all the differences can wait for the periodic reconciliation.
 func (d *Driver) backsOff(f findings) bool {
 	if f.mayExpose || f.unclaimed || len(f.parts) > 0 {
@@ -72,7 +83,7 @@ func (d *Driver) backsOff(f findings) bool {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.repairs.endless(d.now())) > 0 && f.objects.Without(d.repairs.objects).Empty()
+	return d.repairs.covers(d.now(), f.objects)
 }
 
 // mayExpose reports whether the objects that differ may let packets pass that should not. That is assumed of all but

@@ -76,3 +76,19 @@ func TestEndlessRepairBacksOffUnlessItKeepsSomethingClosed(t *testing.T) {
 		})
 	}
 }
+
+func TestAlternatingEndlessRepairsBothBackOff(t *testing.T) {
+	bridge := func(name string) datapath.State { return datapath.State{Bridges: []datapath.Bridge{{Name: name}}} }
+	var h repairHistory
+	var now time.Time
+	for range endlessCount {
+		now = now.Add(period)
+		h.add(now, []string{"a"}, bridge("a"))
+		h.add(now, []string{"b"}, bridge("b"))
+	}
+	for name, want := range map[string]bool{"a": true, "b": true, "c": false} {
+		if got := h.covers(now, bridge(name)); got != want {
+			t.Errorf("bridge %s: covered %t, want %t", name, got, want)
+		}
+	}
+}
