@@ -13,7 +13,7 @@ import (
 var checks = []func(Facts) []health.Finding{
 	checkUnread, checkPlugins, checkDriverRegistration, checkVersions, checkResources, checkStateFiles,
 	checkForwardChains, checkFirewalls, checkUFW, checkHostFirewall, checkPoliciesByCommand, checkPolicyRules,
-	checkLoopbackPorts, checkForwarding, checkDefaultRoute, checkFilteredSubnets, checkKernelFeatures,
+	checkLoopbackPorts, checkForwarding, checkDefaultRoute, checkFilteredSubnets, checkARPIgnore, checkKernelFeatures,
 	checkFailedStarts, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkTenantEgress, checkServices,
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,

@@ -227,6 +227,9 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 		}},
 		{health.SubnetFiltered, "leads away from lan0 (table 52)", func(h *host) { h.exitNode("1") }},
 		{"", "", func(h *host) { h.exitNode("2") }},
+		{health.ARPIgnored, "applies to wfbone", func(h *host) {
+			h.Exec("sh", "-ec", "ip addr add 169.254.1.1/32 dev wfbone; sysctl -qw net.ipv4.conf.all.arp_ignore=2")
+		}},
 		{"", "", func(h *host) { // healthy: the VPN allows LAN access
 			h.exitNode("1")
 			h.Exec("ip", "route", "add", "throw", "192.0.2.0/24", "table", "52")

@@ -66,6 +66,20 @@ func checkFilteredSubnets(f Facts) (list []health.Finding) {
 	return list
 }
 
+// checkARPIgnore finds links on which the plugin answers ARP requests in place of the kernel.
+func checkARPIgnore(f Facts) (list []health.Finding) {
+	var links []string
+	for _, l := range f.Host.Links {
+		if l.ARPByPlugin {
+			links = append(links, l.Name)
+		}
+	}
+	if len(links) > 0 {
+		list = append(list, health.ARPIgnored.Of("", "arp_ignore=2 applies to %s", strings.Join(links, ", ")))
+	}
+	return list
+}
+
 // networkOfBridge names the network of a bridge.
 func (f Facts) networkOfBridge(bridge string) string {
 	for _, p := range f.Plugins {

@@ -78,6 +78,7 @@ const (
 	ServiceUnserved   Code = "service-unserved"
 	SubnetOverlaps    Code = "subnet-overlaps"
 	SubnetFiltered    Code = "subnet-filtered"
+	ARPIgnored        Code = "arp-ignored"
 	SubnetElsewhere   Code = "subnet-elsewhere"
 	ParentWireless    Code = "parent-wireless"
 	ParentFiltered    Code = "parent-filtered"
@@ -549,6 +550,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "strict rp_filter drops packets from the host's own subnet", Cuts: true,
 		Follows: "the host answers no ARP requests there, so clients cannot reach published ports",
 		Do:      "sysctl -w net.ipv4.conf.all.rp_filter=2, also in /etc/sysctl.d; or allow LAN access in the VPN",
+	},
+	ARPIgnored: {
+		Severity: Note, Title: "the plugin answers ARP requests that the kernel ignores",
+		Follows: "IPv4 between these containers and the host works only while the plugin runs",
+		Do:      "if the host allows it: sysctl -w net.ipv4.conf.all.arp_ignore=1, also in /etc/sysctl.d",
 	},
 	SubnetElsewhere: {
 		Severity: Note, Title: "this host has no address in the subnet of a LAN network",

@@ -57,6 +57,8 @@ type Link struct {
 	Addrs      []netip.Prefix
 	// FilteredBy is the routing table that leads away from the link's neighbors while rp_filter is strict, or 0.
 	FilteredBy int
+	// ARPByPlugin is set for a link of weft's with a /32 for which arp_ignore keeps the kernel from replying.
+	ARPByPlugin bool
 }
 
 // Route is a route to a subnet, in any table.
@@ -133,6 +135,7 @@ func network(ctx context.Context, sys string) (list []Link, routes, defaults []R
 		if x.Carrier && !x.Ours {
 			x.FilteredBy = filteringTable(h, a, x.Addrs)
 		}
+		x.ARPByPlugin = x.Ours && ignoresARP(x)
 		list = append(list, x)
 	}
 	all, err := rtsock.Dump(ctx, func() ([]netlink.Route, error) {
