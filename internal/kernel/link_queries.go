@@ -85,13 +85,13 @@ func (k *Kernel) Link(ctx context.Context, name string) (f datapath.LinkFacts, o
 		return f, false, err
 	}
 	tentative := 0
-	var deprecated []netip.Prefix
+	var unstable []netip.Prefix
 	addrs, err := k.links.AddressesWith(ctx, x.Index, func(a rtnl.Address) bool {
 		if a.Flags&unix.IFA_F_TENTATIVE != 0 {
 			tentative++
 		}
-		if a.Addr().Is6() && a.Flags&unix.IFA_F_DEPRECATED != 0 {
-			deprecated = append(deprecated, a.Prefix)
+		if a.Addr().Is6() && a.Flags&(unix.IFA_F_DEPRECATED|unix.IFA_F_TEMPORARY|unix.IFA_F_DADFAILED) != 0 {
+			unstable = append(unstable, a.Prefix)
 			return false
 		}
 		return true
@@ -100,7 +100,7 @@ func (k *Kernel) Link(ctx context.Context, name string) (f datapath.LinkFacts, o
 		return f, false, err
 	}
 	f = factsOf(x)
-	f.Addrs = slices.Concat(addrs[x.Index], deprecated) // the first address in a subnet serves as a source
+	f.Addrs = slices.Concat(addrs[x.Index], unstable) // the first address in a subnet serves as a source
 	f.Tentative = tentative
 	if f.Strict, err = k.sysctl.Strict(name); err != nil {
 		return f, false, err
