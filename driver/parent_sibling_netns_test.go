@@ -16,11 +16,17 @@ func TestHostAccessIsStableBesideOtherMacvlans(t *testing.T) {
 		elsewhere bool
 	}{
 		"parent is a macvlan":       {links: stacked + "; ip addr add 10.7.0.10/24 dev card0"},
+		"ipvlan":                    {links: strings.Replace(stacked, "macvlan mode bridge", "ipvlan mode l2", 1)},
 		"card in another namespace": {links: stacked, elsewhere: true},
 		"shim on the parent": {links: `ip link add lan0 mtu 1400 up type veth peer name lan1; ip link add link lan0 name shim up type macvlan mode bridge
 			ip addr add 10.9.0.31/32 dev shim; ip route add 10.9.0.16/28 dev shim`},
 	} {
 		t.Run(name, func(t *testing.T) {
+			kind := "macvlan"
+			if name == "ipvlan" {
+				kind = name
+				netnstest.Needs(t, kind)
+			}
 			h := changingHost{ns: netnstest.Enter(t), router: netnstest.New(t)}
 			h.sh("ip link set lo up; " + c.links)
 			h.router.Take("lan1", "eth0", netip.MustParsePrefix("10.9.0.1/24"))
@@ -34,7 +40,7 @@ func TestHostAccessIsStableBesideOtherMacvlans(t *testing.T) {
 			}
 			t.Cleanup(func() { _ = l.Close() })
 			h.machine = newHost(t)
-			h.network(net1, "macvlan", "true")
+			h.network(net1, kind, "true")
 			box, _ := h.run(t, net1, ep1, "20")
 			if link := box.Exec("ip", "link", "show", "eth0"); !strings.Contains(link, "mtu 1400") {
 				t.Errorf("the container lacks the parent's MTU: %s", link)

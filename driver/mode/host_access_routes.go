@@ -35,6 +35,14 @@ func (b Parent) lanSourceElements(n record.Network, e record.Endpoint, a netip.P
 	return nil
 }
 
+// shimReplyElements returns the element that admits the replies from an endpoint's address on the host's other macvlans.
+func (b Parent) shimReplyElements(a netip.Addr) []datapath.Element {
+	if b.Kind != record.ModeMacvlan || !a.Is4() {
+		return nil
+	}
+	return []datapath.Element{{Set: datapath.SetLANEndpoints, Net: hostPrefix(a)}}
+}
+
 // routesToHost returns a container's routes to the host, for one IP family.
 func routesToHost(n record.Network, e record.Endpoint, f record.Family) []record.Route {
 	hop := n.Hop(f)

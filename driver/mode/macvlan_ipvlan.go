@@ -155,6 +155,7 @@ func (b Parent) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 			s.Elements = append(s.Elements, directReplyElements(n, e, a.Addr())...)
 			s.Elements = append(s.Elements, b.lanSourceElements(n, e, a)...)
 		}
+		s.Elements = append(s.Elements, b.shimReplyElements(a.Addr())...)
 		s.Forward4 = s.Forward4 || a.Addr().Is4()
 		s.Forward6 = s.Forward6 || a.Addr().Is6()
 	}

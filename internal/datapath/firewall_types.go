@@ -84,6 +84,9 @@ const (
 // endpoint's subnet. Containers on the host's bridges reach the endpoint from that address.
 const SetLANSource Set = "lan_source"
 
+// SetLANEndpoints (Net) has the IPv4 addresses of the macvlan endpoints behind host sub-interfaces.
+const SetLANEndpoints Set = "lan_endpoints"
+
 // SetHostFirewall (Link) has the bridges for which the host's own firewall decides about connections from outside.
 const SetHostFirewall Set = "host_firewall"
 

@@ -39,8 +39,14 @@ func (k *Kernel) Ensure(ctx context.Context, s datapath.State) ([]string, error)
 
 func (k *Kernel) ensure(ctx context.Context, s datapath.State, d *datapath.Done) error {
 	ports, rules := splitElements(s.Elements)
+	firstLANSource := slices.ContainsFunc(rules, isLANSource) && !k.hasLANSources()
 	if err := k.ensureElements(ctx, rules, d); err != nil {
 		return err
+	}
+	if firstLANSource {
+		if err := k.refreshEngineBridges(ctx); err != nil {
+			return err
+		}
 	}
 	if len(s.Bridges) > 0 && !k.uplinksKnown() {
 		if err := k.refreshUplinks(ctx); err != nil {
@@ -248,6 +254,9 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	// Set the uplinks only after the firewall has been read: setting them repairs a damaged table, and the caller must
 	// see and log the damage first.
 	if err := k.setUplinks(ctx, all); err != nil {
+		return datapath.State{}, err
+	}
+	if err := k.refreshEngineBridges(ctx); err != nil {
 		return datapath.State{}, err
 	}
 	k.movesSeen.Store(moves)

@@ -24,19 +24,22 @@ func (k *Kernel) Moved() <-chan struct{} { return k.moved }
 // changes to most routes, sysctls and iptables-legacy: the kernel sends no notifications for them, or none that
 // distinguish weft's objects from others.
 func (k *Kernel) Watch(ctx context.Context) error {
-	var both sync.WaitGroup
+	var tasks sync.WaitGroup
+	linksChanged := make(chan struct{}, 1)
+	tasks.Go(func() { k.followEngineBridges(ctx, linksChanged) })
 	links := func(ctx context.Context, damaged func()) error {
 		defer k.listening.Store(false)
 		return k.links.Watch(ctx, damaged, func() {
 			k.moves.Add(1)
 			k.listening.Store(true)
 			supervise.Wake(k.moved)
+			supervise.Wake(linksChanged)
 		})
 	}
 	for what, watch := range map[string]func(context.Context, func()) error{"the firewall": k.watchFirewall, "links": links} {
-		both.Go(func() { k.listen(ctx, what, watch) })
+		tasks.Go(func() { k.listen(ctx, what, watch) })
 	}
-	both.Wait()
+	tasks.Wait()
 	return nil
 }
 

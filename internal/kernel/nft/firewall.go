@@ -248,11 +248,20 @@ var (
 // SetUplinks sets the bridges of other programs that lead to the LAN. They do not count as
 // container networks.
 func (f *Firewall) SetUplinks(ctx context.Context, names []string) error {
+	return f.replaceLinks(ctx, ruleset.SetUplinks, names)
+}
+
+// SetEngineBridges sets the bridges whose containers reach LAN containers from the host's address.
+func (f *Firewall) SetEngineBridges(ctx context.Context, names []string) error {
+	return f.replaceLinks(ctx, ruleset.SetEngineBridges, names)
+}
+
+func (f *Firewall) replaceLinks(ctx context.Context, set datapath.Set, names []string) error {
 	add := make([]datapath.Element, len(names))
 	for i, n := range names {
-		add[i] = datapath.Element{Set: ruleset.SetUplinks, Link: n}
+		add[i] = datapath.Element{Set: set, Link: n}
 	}
-	return f.replace(ctx, ruleset.SetUplinks, add)
+	return f.replace(ctx, set, add)
 }
 
 // SetEncrypting records whether a WireGuard device or XFRM interface exists, or is about to. The rules that confine it
@@ -329,4 +338,16 @@ func (f *Firewall) Exchange(ctx context.Context, add, remove []datapath.Element)
 	defer f.mu.Unlock()
 	_, err := f.applyLocked(ctx, add, slices.DeleteFunc(slices.Clone(remove), func(e datapath.Element) bool { return stays[e] }))
 	return err
+}
+
+// HasElements reports whether a set has an element, added by this process or an earlier one.
+func (f *Firewall) HasElements(set datapath.Set) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for e := range f.have {
+		if e.Set == set {
+			return true
+		}
+	}
+	return false
 }

@@ -54,7 +54,9 @@ var featureTable = [featureCount]struct {
 	}},
 	{featureInternal, "internal", []datapath.Set{datapath.SetInternal, datapath.SetResolver}},
 	{featureSwitched, "switched", []datapath.Set{datapath.SetSwitched}},
-	{featureLAN, "lan", []datapath.Set{datapath.SetAttached, datapath.SetOwn, datapath.SetNear, datapath.SetLANSource, datapath.SetHome}},
+	{featureLAN, "lan", []datapath.Set{
+		datapath.SetAttached, datapath.SetOwn, datapath.SetNear, datapath.SetLANSource, datapath.SetLANEndpoints, datapath.SetHome,
+	}},
 	{featureGatewayModes, "gateway_modes", []datapath.Set{datapath.SetOpen, datapath.SetRouted, datapath.SetExposed, datapath.SetTrusted}},
 	{featureHostFirewall, "host_firewall", []datapath.Set{datapath.SetHostFirewall}},
 	{featureSNAT, "snat", []datapath.Set{datapath.SetSNAT, datapath.SetReply}},

@@ -104,8 +104,6 @@ func expectedDifference(features Features, c ruletest.Case, hook, effect string)
 		return true // so does a bridge of weft's
 	case strings.Contains(c.Packet, "ctmark=") && !features.Has(featureHostVPN) && hook != "to_host":
 		return strings.HasPrefix(effect, "meta mark set") // without policy routing, no routing rule reads this mark
-	case (strings.Contains(c.Packet, "iif=shim") || strings.Contains(c.Packet, "iif=vhost")) && !features.Has(featureLAN):
-		return effect == "meta mark set 0x10000000, accept" // only LAN containers reply through the host's macvlan
 	case hook == "from_host" && !features.Has(featurePolicy):
 		return effect == "ct mark set 0x10000000, accept" // the chain output has set this mark
 	case hook == "leaving" && !features.Has(featureOverlay):

@@ -76,10 +76,10 @@ func forward() []Rule {
 func repliesThroughShim() (rs []Rule) {
 	for _, kind := range []string{"macvlan", "macvtap"} {
 		// Accept replies from a LAN container's published port that arrive on the host's own macvlan.
-		rs = append(rs, in("forward", isKind(metaIIFKind, kind), family(false), isReply(),
+		rs = append(rs, in("forward", isKind(metaIIFKind, kind), family(false), isIn("lan_endpoints4", saddr(false)), isReply(),
 			ctBits(expr.CtKeySTATUS, ctStatusDNAT), ctBits(expr.CtKeySTATUS, ctStatusSNAT), goTo("ok")))
 	}
-	return onlyWith(featureLAN, rs)
+	return rs
 }
 
 // toBridge returns the rules for packets to containers on weft's bridges.

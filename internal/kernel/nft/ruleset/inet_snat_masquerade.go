@@ -70,10 +70,8 @@ func bridgeToLANContainer() []Rule {
 		asHost := snat("lan_source", v6, oif, daddr(v6))
 		// Translate packets from those of weft's networks that are masqueraded towards the LAN.
 		rs = append(rs, in("postrouting", isIn("bridges", iif), family(v6), isIn(suffix("masquerade", v6), saddr(v6)), asHost))
-		for _, prefix := range []string{"docker", "br-"} {
-			// Translate packets from the engine's bridges.
-			rs = append(rs, in("postrouting", is(iif, []byte(prefix)), isBridge(metaIIFKind), isNotIn("uplinks", iif), family(v6), asHost))
-		}
+		// Translate packets from the engine's bridges.
+		rs = append(rs, in("postrouting", isIn("engine_bridges", iif), family(v6), asHost))
 	}
 	return rs
 }

@@ -17,6 +17,8 @@ const (
 	SetGuard   datapath.Set = "guard"   // SetGuard (Net 0.0.0.0/0 or ::/0) has the families in which the host forwards only for containers
 	SetLifted  datapath.Set = "lifted"  // SetLifted (Net as in SetGuard) has the families in which the host forwards for everyone despite SetGuard
 	SetUplinks datapath.Set = "uplinks" // SetUplinks (Link) has the bridges of other programs that lead to the LAN
+	// SetEngineBridges (Link) has Docker's own bridges, if all their ports are veths.
+	SetEngineBridges datapath.Set = "engine_bridges"
 	// SetEncrypting (Link) has the instance's WireGuard device and XFRM interface. No rule consults it. It keeps the
 	// rules of encryption in the kernel, because these links may outlive the last encrypted network.
 	SetEncrypting datapath.Set = "encrypting"
@@ -26,7 +28,7 @@ const (
 
 // Private reports whether only the firewall itself uses a set.
 func Private(set datapath.Set) bool {
-	return set == SetGuard || set == SetLifted || set == SetUplinks || set == SetEncrypting || set == SetExempt
+	return set == SetGuard || set == SetLifted || set == SetUplinks || set == SetEngineBridges || set == SetEncrypting || set == SetExempt
 }
 
 // field is one part of a set's key or data: a field of Element in a certain form.
@@ -87,6 +89,7 @@ func setDefs() []Set {
 		{Set: datapath.SetTunnels, Key: []field{fieldPort}},
 		{Set: datapath.SetEncrypted, Key: []field{fieldPort}},
 		{Set: SetUplinks, Key: []field{fieldLink}},
+		{Set: SetEngineBridges, Key: []field{fieldLink}},
 		{Set: SetEncrypting, Key: []field{fieldLink}},
 		{Set: SetGuard, Key: []field{fieldFamily}},
 		{Set: SetLifted, Key: []field{fieldFamily}},
@@ -129,6 +132,7 @@ func setDefs() []Set {
 	}
 	// The proxied sets exist only for IPv6, because DNAT serves all IPv4 ports.
 	defs = append(defs,
+		Set{Set: datapath.SetLANEndpoints, Key: []field{fieldHost}},
 		Set{Set: datapath.SetHairpinAs, Key: []field{fieldLink}, data: []field{fieldTo}},
 		Set{Set: datapath.SetProxied, v6: true, Key: []field{fieldHost, fieldProto, fieldPort}},
 		Set{Set: datapath.SetProxied, v6: true, any: true, Key: []field{fieldProto, fieldPort}},
@@ -187,7 +191,7 @@ func (d Set) perFamily() bool {
 	switch d.Set {
 	case datapath.SetBridges, datapath.SetPass, datapath.SetInternal, datapath.SetOwn, datapath.SetSwitched, datapath.SetResolver,
 		datapath.SetConfined, datapath.SetTunnels, datapath.SetEncrypted, SetUplinks, SetEncrypting, SetGuard, SetLifted,
-		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted:
+		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted, SetEngineBridges:
 		return false
 	case datapath.SetPoliced, datapath.SetHostFirewall, datapath.SetFrameTwins,
 		datapath.SetFramePort, datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut:
