@@ -25,7 +25,7 @@ func (i *IPAM) leaseOrFallback(ctx context.Context, p *pool, r addressRequest) (
 	}
 	if !sub.IsValid() || r.want.IsValid() && !sub.Contains(r.want) {
 		a, err := i.leaseOrReuse(ctx, p, r)
-		return a, adviseOnSilence(err)
+		return a, adviseOnSilence(err, r.want)
 	}
 	if silent == nil || errors.Is(silent, errMaybeIgnored) {
 		a, err := i.leaseOrReuse(ctx, p, r)

@@ -100,5 +100,5 @@ func (p *pool) requestPending(ctx context.Context, l *leases.Lease, client dhcp.
 	if errors.Is(err, dhcp.ErrRefused) {
 		return got, fmt.Errorf("MAC address %s: %w; reserve the address for it on the server, or change --ip", net.HardwareAddr(client.MAC[:]), err)
 	}
-	return got, adviseOnSilence(err)
+	return got, adviseOnSilence(err, l.Lease.Address.Addr())
 }

@@ -3,20 +3,25 @@ package ipam
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/ipam/options"
 )
 
 // adviseOnSilence adds what to do to the error that no DHCP server answered. Other errors stay as they are.
-func adviseOnSilence(err error) error {
+// A fallback range does not help a container that has requested its address.
+func adviseOnSilence(err error, requested netip.Addr) error {
 	if !errors.Is(err, dhcp.ErrSilent) {
 		return err
 	}
 	other, ok := errors.AsType[*dhcp.OtherSubnetError](err)
 	if !ok {
-		return fmt.Errorf("%w; Docker does not try again: run `docker start` when the server is back, or create the network with --ipam-opt %s=RANGE",
-			err, options.Fallback)
+		err = fmt.Errorf("%w; Docker does not try again: run `docker start` when the server is back", err)
+		if requested.IsValid() {
+			return err
+		}
+		return fmt.Errorf("%w, or create the network with --ipam-opt %s=RANGE", err, options.Fallback)
 	}
 	if other.Subnet.Addr().Is6() {
 		return fmt.Errorf("%w; if the LAN has a new prefix, create the network again with --subnet %s", err, other.Subnet)

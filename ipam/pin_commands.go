@@ -92,7 +92,8 @@ func (i *IPAM) pinsToForget(o Order) []pins.Pin {
 	})
 }
 
-// forgetPins ends pins, unless two are in one pool. Those were made for different containers that had the same name.
+// forgetPins ends pins, unless one is in use, or two are in one pool. Those two were made for different containers
+// that had the same name.
 func (i *IPAM) forgetPins(ctx context.Context, list []pins.Pin) (string, error) {
 	seen := map[space.Pool]netip.Addr{}
 	for _, pin := range list {
@@ -102,7 +103,28 @@ func (i *IPAM) forgetPins(ctx context.Context, list []pins.Pin) (string, error) 
 		}
 		seen[pin.Pool] = pin.Address
 	}
-	return i.endPins(ctx, list)
+	if at := slices.IndexFunc(list, i.pinInUse); at >= 0 {
+		return "", fmt.Errorf("address %s: pinned for %s, and in use; run `weft address pin --undo %[2]s`, or remove the container first",
+			list[at].Address, list[at].Name)
+	}
+	done, err := i.endPins(ctx, list)
+	if err != nil {
+		return "", err
+	}
+	return done + "\na stopped container keeps its --ip, and a Compose file its ipv4_address; " +
+		"create the container again without that, or it cannot start while another has the address", nil
+}
+
+// pinInUse reports whether a pinned address is taken in any of the pools that share the pin.
+func (i *IPAM) pinInUse(pin pins.Pin) bool {
+	return slices.ContainsFunc(i.poolsWhere(every), func(p *pool) bool {
+		if i.pins.In(p.Pool)[pin.Address].Pool != pin.Pool {
+			return false
+		}
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.Taken(pin.Address)
+	})
 }
 
 // endPins deletes pins, and the bindings that their containers have left by requesting the addresses.

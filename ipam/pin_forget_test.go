@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 )
 
@@ -21,5 +22,19 @@ func TestForgetRefusesNameWithTwoPinsInPool(t *testing.T) {
 	must(t, err)
 	if left := h.pinsStatus(); len(left) != 1 || left[0].Address != live {
 		t.Errorf("pins %v, want only %s", left, live)
+	}
+}
+
+func TestForgetRefusesPinInUse(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.wantUnnamed(leasedPool, "", firstLeased)
+	l.orderPin("pin", firstLeased)
+	forget := Order{Do: "forget", Address: netip.MustParseAddr(firstLeased)}
+	if _, err := l.Execute(t.Context(), forget); err == nil || !strings.Contains(err.Error(), "weft address pin --undo web") {
+		t.Fatalf("forget while web runs: %v, want advice to undo", err)
+	}
+	l.stopContainers(firstLeased)
+	if done, err := l.Execute(t.Context(), forget); err != nil || !strings.Contains(done, "keeps its --ip") {
+		t.Errorf("forget after web stopped: %q, %v; want what remains", done, err)
 	}
 }
