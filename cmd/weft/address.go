@@ -79,6 +79,13 @@ func (p program) address() *cobra.Command {
 	}
 	pin := p.addressPin(func() (string, error) { return find() })
 	c := commandGroup("address", "Reserve or free an address, or show its history", reserve, forget, release, takeover, history, pin)
+	refuseUnknown := c.RunE
+	c.RunE = func(c *cobra.Command, words []string) error {
+		if len(words) > 0 && words[0] == "unpin" {
+			return usageErrorf("address unpin: unknown; write weft address pin --undo CONTAINER")
+		}
+		return refuseUnknown(c, words)
+	}
 	find = p.socketFlags(c.PersistentFlags())
 	return c
 }

@@ -48,6 +48,7 @@ func TestCommandsValidateArgumentsAndPrintUsage(t *testing.T) {
 		{"status -h", 0, "--socket", ""},
 		{"serve -h", 0, "--pools", ""},
 		{"address", 2, "", "choose from reserve, forget, release, takeover, history"},
+		{"address unpin web", 2, "", "write weft address pin --undo"},
 		{"address keep web", 2, "", "address keep: unknown; choose from reserve"},
 		{"address reserve web", 2, "", "write weft address reserve NAME ADDRESS [MAC]"},
 		{"address release", 2, "", "an address, or --stranded"},

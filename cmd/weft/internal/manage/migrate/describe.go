@@ -60,11 +60,14 @@ func (p *Plan) describeContainers() []string {
 	for _, c := range p.containers {
 		names = append(names, c.name())
 	}
-	return []string{
+	lines := []string{
 		"Containers to recreate: " + strings.Join(names, ", "),
 		"Volumes stay, anonymous ones too. Files outside volumes are lost, and so are the logs.",
-		"Addresses and host ports that the project does not set may change.",
 	}
+	if p.options.pins() {
+		return lines
+	}
+	return append(lines, "Addresses and host ports that the project does not set may change.")
 }
 
 // usesOverride reports whether the project has the override after the change.

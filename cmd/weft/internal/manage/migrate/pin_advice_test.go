@@ -11,3 +11,10 @@ func TestPinAdviceHasNoFlagOfMigrate(t *testing.T) {
 		t.Errorf("advice with a flag that weft address pin lacks: %s", got)
 	}
 }
+
+func TestPinPlanDoesNotWarnOfChangingAddresses(t *testing.T) {
+	p := &Plan{options: Options{pinArgs: []string{"address", "pin", "web"}}, containers: []container{{}}}
+	if got := strings.Join(p.describeContainers(), "\n"); got == "" || strings.Contains(got, "may change") {
+		t.Errorf("plan %q, want the containers without a warning about addresses", got)
+	}
+}

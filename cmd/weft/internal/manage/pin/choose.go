@@ -24,9 +24,11 @@ func (p *Plan) chooseJobs(ctx context.Context) error {
 	}
 	selected, named := p.containers, len(p.options.Containers) > 0
 	if named {
-		if selected, err = p.inspect(ctx, p.options.Containers...); err != nil {
+		if selected, err = p.inspectNamed(ctx); err != nil {
 			return err
 		}
+	} else if p.options.Undo {
+		p.noteOrphanedPins(networks)
 	}
 	for _, c := range selected {
 		attached := slices.ContainsFunc(networks, func(n status.Network) bool {
@@ -63,6 +65,10 @@ func (p *Plan) chooseNetworks() (list []status.Network, err error) {
 			own.Name = n.Name
 			list = append(list, own)
 		}
+	}
+	if o.Undo && o.Network != "" && !isName && len(list) == 0 {
+		return nil, fmt.Errorf("--network %s: not found; if Compose has removed it, bring the project up first; `%sweft status pools` lists the pins",
+			o.Network, o.Sudo)
 	}
 	if o.Network != "" && len(list) != 1 {
 		return nil, fmt.Errorf("--network %s: not a local network with weft as driver and --ipam-driver; see docker network ls", o.Network)

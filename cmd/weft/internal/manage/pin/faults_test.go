@@ -20,6 +20,7 @@ import (
 const dockerScript = `#!/bin/sh
 case "$*" in
 $FAIL) echo "no such subnet" >&2; exit 1;;
+container*" $MISSING") echo "No such container: $MISSING" >&2; exit 1;;
 stop*) echo s/true/false/ >state;;
 start*) : >state;;
 container*) : >>state; echo "[$LIST]" | sed -f state;;
@@ -99,8 +100,10 @@ func TestInterruptFinishesJob(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	o := hostWithScript(t)
-	o.Send = func(context.Context, ipam.Order) error {
-		cancel()
+	o.Send = func(_ context.Context, order ipam.Order) error {
+		if order.Do == "pin" {
+			cancel()
+		}
 		return nil
 	}
 	wantTexts(t, transcript(ctx, o, "", webJSON), "The addresses are pinned")

@@ -18,6 +18,7 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/space"
 )
 
 // firstWithNames is the first version of Docker that tells the plugin which container an address is for.
@@ -91,6 +92,7 @@ type Plan struct {
 	jobs       []*job
 	notes      []string
 	leftOut    []error // why containers are left out, while the others are changed
+	orphaned   bool    // whether pins remain because their containers are gone
 }
 
 // NewPlan checks the selected containers. It keeps other runs out until [Plan.Close].
@@ -118,6 +120,9 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if err := p.checkPlugin(ctx); err != nil {
+		return err
+	}
 	if err := p.planProjects(ctx); err != nil {
 		return err
 	}
@@ -128,6 +133,18 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 		p.noteClosingPorts(j)
 	}
 	return nil
+}
+
+// checkPlugin refuses a plugin without pins, if there is work for it. It unpins no address, which changes nothing.
+func (p *Plan) checkPlugin(ctx context.Context) error {
+	if len(p.jobs) == 0 {
+		return nil
+	}
+	err := p.options.Send(ctx, ipam.Order{Do: "unpin", Space: space.Local})
+	if err != nil && strings.Contains(err.Error(), "unknown operation") {
+		return fmt.Errorf("the plugin is older than this command, and cannot pin addresses; to upgrade it, type: %sweft install", p.options.Sudo)
+	}
+	return err
 }
 
 // planProjects plans the jobs of Compose projects, and leaves out those whose files are unavailable.
