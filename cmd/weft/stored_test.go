@@ -203,6 +203,7 @@ func (h *storedHost) start(t *testing.T) {
 func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{
+		{"e9ad47f/pins"},
 		{"f91ce34/peers-a", "f91ce34/peers-b", "f91ce34/peers-joined"}, {"f91ce34/left"},
 		{"f91ce34/swarm-manager", "f91ce34/swarm-worker"}, {"f91ce34/swarm-lan"},
 		{"ddeeaa6/identities"},
