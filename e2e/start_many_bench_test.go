@@ -74,7 +74,7 @@ func BenchmarkStartMany(b *testing.B) {
 	e.CheckClean(b)
 }
 
-func (e *startBench) twentyOnLAN(b *testing.B) { //nolint:thelper // the body of a benchmark
+func (e *startBench) twentyOnLAN(b *testing.B) {
 	rows := []struct {
 		kind, network string
 		goal          float64
@@ -103,7 +103,7 @@ func (e *startBench) twentyOnLAN(b *testing.B) { //nolint:thelper // the body of
 	noteCalls(b, e.Engine)
 }
 
-func (e *startBench) twentyOnBridge(b *testing.B) { //nolint:thelper // the body of a benchmark
+func (e *startBench) twentyOnBridge(b *testing.B) {
 	e.Must(b, "network", "create", "-d", harness.Builtin, "theirs")
 	e.WeftNetwork(b, "ours")
 	const port = `"80/tcp":[{"HostPort":""}]`
