@@ -124,6 +124,7 @@ func TestMigrateAdviceLeadsOn(t *testing.T) {
 		{"stopped", followStoppedProject},
 		{"again", followSecondMove},
 		{"variables", followVariables},
+		{"environment", followDroppedEnvironment},
 		{"inplace", followInPlace},
 		{"listed", undoEditedListedOverride},
 		{"macvlan", followIgnoredPorts},
@@ -216,6 +217,37 @@ func followVariables(u advisee) {
 	out := u.types(list + sudo + u.advice(u.isRefused(list+"weft migrate"), "pass them on:"))
 	u.types(u.advice(out, "run Compose after:") + "; export HOST_NAME=prod; compose up -d")
 	u.worksOn(harness.Driver)
+}
+
+// sudoWithoutCompose stands for a sudo under which HOST_NAME is unset and, once the directory root exists, no Compose runs.
+const sudoWithoutCompose = `export HOST_NAME=prod
+sudo() (
+	if [ "$1" = -E ]; then
+		shift
+	else
+		unset HOST_NAME
+		[ ! -d root ] || export DOCKER_CONFIG="$PWD/root" PATH="$PWD/root/cli-plugins:$PATH"
+	fi
+	"$@"
+)
+`
+
+func followDroppedEnvironment(u advisee) {
+	u.types(`sed -i 's/hostname: \("[^"]*"\)/environment: {NAME: \1}/' compose.yaml`)
+	u.types(sudoWithoutCompose + "compose up -d")
+	for _, c := range []struct{ change, advice string }{
+		{"true", "if it comes from a variable or ~, use sudo -E"},
+		{"sed -i 's/:-test/:?missing/' compose.yaml", "if sudo dropped a variable, use sudo -E"},
+		{"mkdir -p root/cli-plugins && ln -s /bin/false root/cli-plugins/docker-compose", "use sudo -E if only your user has it"},
+	} {
+		u.types(c.change)
+		if out := u.isRefused(sudoWithoutCompose + "sudo weft migrate"); !strings.Contains(out, c.advice) {
+			u.t.Fatalf("no %q in:\n%s", c.advice, out)
+		}
+		u.types(sudoWithoutCompose + "sudo -E weft migrate")
+		u.worksOn(harness.Driver)
+		u.types(sudoWithoutCompose + "sudo -E weft migrate --undo")
+	}
 }
 
 func followInPlace(u advisee) {

@@ -125,10 +125,23 @@ process=$(systemctl show -P MainPID weft)
 dpkg -i $package # an upgrade restarts it
 for _ in $(seq 50); do weft status | grep serving && break || sleep 0.1; done
 [ "$(systemctl show -P MainPID weft)" != "$process" ]
-systemctl mask --now weft
+weft uninstall 2>&1 | grep -F 'type weft uninstall --all (for the service, first systemctl disable --now weft)'
+systemctl disable --now weft
+weft uninstall --all
+[ -z "$(nft list tables | grep weft)" ]
+systemctl mask weft
 dpkg -i $package
 systemctl unmask weft
+mkdir /run/shop
+cd /run/shop
+echo 'services: {web: {image: busybox, command: /bin/busybox httpd -f, stop_signal: SIGKILL}}' >docker-compose.yml
+docker-compose up -d
+weft migrate --yes 2>&1 | grep -F 'not installed; type weft install,'
 weft install
+weft migrate --yes
+[ "$(docker network inspect -f '{{.Driver}}' shop_default)" = weft:latest ]
+weft migrate --undo --yes
+docker-compose down
 [ ! -e /usr/local/bin/weft ]
 first_network weft weft:latest
 weft uninstall --all --bin-dir /usr/bin | grep 'belongs to a package'
