@@ -23,6 +23,10 @@ func TestPinHoldsInNetworksWithBothNamesOfRenamedLink(t *testing.T) {
 	if got := l.macAt(firstLeased); got != mac {
 		t.Errorf("MAC address %x, was %x", got, mac)
 	}
+	l.orderPin("pin", firstLeased)
+	if list := l.pinsStatus(); len(list) != 1 {
+		t.Errorf("pins after a repeated command: %v, want one", list)
+	}
 	l.restart()
 	l.do("free " + pool + " " + firstLeased)
 	if l.server.released != 0 {

@@ -29,7 +29,10 @@ func (i *IPAM) commandPin(ctx context.Context, o Order) (string, error) {
 		return "", err
 	}
 	pin, exists := i.pins.In(p.Pool)[o.Address]
-	pin.Pool, pin.Address, pin.Name = p.Pool, o.Address, o.Name
+	if !exists { // An existing record keeps its key, which may have another name of the link.
+		pin.Pool, pin.Address = p.Pool, o.Address
+	}
+	pin.Name = o.Name
 	pin.Manual = o.Manual && (pin.Manual || !exists)
 	p.mu.Lock()
 	lease, leased := p.leases.Last(o.Address)
