@@ -191,7 +191,7 @@ bench: deps-all plugin ## figures beside their goals; profiles and curves in bui
 	failed=0
 	$(GO) test -run '^$$' -bench . -benchtime 1s $$packages || failed=1
 	$(GO) test -run '^$$' -bench . -benchtime 1s -outputdir build/bench -cpuprofile cpu.out -memprofile memory.out -mutexprofile mutex.out -o build/bench/driver.test ./driver || failed=1
-	ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd -count=1 -p 1 -timeout 50m -run '^$$' -bench . -benchtime 1x ./e2e/ ./e2e/daemon || failed=1
+	ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd -count=1 -p 1 -timeout 90m -run '^$$' -bench . -benchtime 1x ./e2e/ ./e2e/daemon || failed=1
 	exit $$failed
 
 deps: root ## Debian packages that make test needs

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// startTurns is the number of turns of which a figure for 20 containers is the median.
-	startTurns = 3
+	// A figure is the median of this many turns. Those on a bridge are cheap, because they wait for no probe to expire.
+	lanTurns, bridgeTurns = 5, 15
 	// scanCounts is how long a scan counts on its link, and probeCounts a probe for its address.
 	scanCounts, probeCounts = 10 * time.Second, 15 * time.Second
 )
@@ -37,7 +37,7 @@ type startGroup struct {
 // A known container has run before, and a new one has only been created.
 func BenchmarkStartMany(b *testing.B) {
 	e := &startBench{Engine: harness.NewEngine(b, nil)}
-	e.InstallPlugin(b)
+	e.InstallPlugin(b, "LOG_LEVEL=info")
 	server := e.LAN.DHCPHome(b)
 	e.Net(b, "ip", "addr", "add", "192.168.178.2/24", "dev", "lan0")
 	e.LeaseNetwork(b, "DHCP", "lan0", onMacvlan...)
@@ -59,17 +59,7 @@ func BenchmarkStartMany(b *testing.B) {
 			noteStartTimes("20 new containers, DHCP server that pings", ours, theirs)
 		}
 	})
-	b.Run("200", func(b *testing.B) {
-		builtin, weft := e.create(b, "builtin", 200, ""), e.create(b, "large", 200, "")
-		e.startUnprobed(b, weft)
-		e.startAndKill(b, builtin)
-		for b.Loop() {
-			ours := e.startUnprobed(b, weft)
-			theirs := e.startAndKill(b, builtin)
-			const what = "200 known containers, range"
-			harness.AtMost(b, what, 1.1, noteStartTimes(what, ours, theirs))
-		}
-	})
+	b.Run("200", e.twoHundredOnLAN)
 	e.RemoveAll(b)
 	e.CheckClean(b)
 }
@@ -85,7 +75,7 @@ func (e *startBench) twentyOnLAN(b *testing.B) {
 	}
 	builtin, weft := map[string]*startGroup{}, map[string]*startGroup{}
 	for b.Loop() {
-		for turn := range startTurns * len(rows) {
+		for turn := range lanTurns * len(rows) {
 			r := &rows[turn%len(rows)]
 			if r.kind == "new" {
 				builtin[r.network] = e.create(b, "builtin", 20, "")
@@ -100,7 +90,22 @@ func (e *startBench) twentyOnLAN(b *testing.B) {
 		b.Logf("%s: %v, built-in %v", what, r.ours, r.theirs)
 		harness.AtMost(b, what, r.goal, noteStartTimes(what, median(r.ours), median(r.theirs)))
 	}
-	noteCalls(b, e.Engine)
+}
+
+func (e *startBench) twoHundredOnLAN(b *testing.B) {
+	builtin, weft := e.create(b, "builtin", 200, ""), e.create(b, "large", 200, "")
+	e.startUnprobed(b, weft)
+	e.startAndKill(b, builtin)
+	var ours, theirs []time.Duration
+	for b.Loop() {
+		for range lanTurns {
+			ours = append(ours, e.startUnprobed(b, weft))
+			theirs = append(theirs, e.startAndKill(b, builtin))
+		}
+	}
+	const what = "200 known containers, range"
+	b.Logf("%s: %v, built-in %v", what, ours, theirs)
+	harness.AtMost(b, what, 1.1, noteStartTimes(what, median(ours), median(theirs)))
 }
 
 func (e *startBench) twentyOnBridge(b *testing.B) {
@@ -110,12 +115,13 @@ func (e *startBench) twentyOnBridge(b *testing.B) {
 	ours, theirs := e.create(b, "ours", 20, port), e.create(b, "theirs", 20, port)
 	start, stop := map[*startGroup][]time.Duration{}, map[*startGroup][]time.Duration{}
 	for b.Loop() {
-		for _, g := range slices.Repeat([]*startGroup{theirs, ours}, startTurns) {
+		for _, g := range slices.Repeat([]*startGroup{theirs, ours}, bridgeTurns) {
 			start[g] = append(start[g], e.all(b, g, "start"))
 			stop[g] = append(stop[g], e.all(b, g, "stop"))
 		}
 	}
 	const what = "20 containers with a port on a bridge: "
+	b.Logf("%sstart: %v, built-in %v", what, start[ours], start[theirs])
 	harness.AtMost(b, what+"start", 0.77, noteStartTimes(what+"start", median(start[ours]), median(start[theirs])))
 	harness.AtMost(b, what+"stop", 0.52, noteStartTimes(what+"stop", median(stop[ours]), median(stop[theirs])))
 }
