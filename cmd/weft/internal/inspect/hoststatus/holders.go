@@ -23,7 +23,7 @@ type Holders struct {
 
 // Holders collects the names that the pools have for addresses.
 func (d Host) Holders() *Holders {
-	h := &Holders{tenants: map[string]string{}, names: map[TenantAddr]string{}}
+	h := &Holders{tenants: map[string]string{}, names: make(map[TenantAddr]string, len(d.Endpoints))}
 	for _, n := range d.Networks {
 		h.tenants[n.ID] = n.Tenant()
 	}
@@ -40,7 +40,7 @@ func (d Host) Holders() *Holders {
 			h.names[key] = n.Name
 		}
 	}
-	networks := map[TenantAddr]string{}
+	networks := make(map[TenantAddr]string, len(d.Endpoints))
 	for _, e := range d.Endpoints {
 		for _, a := range e.Addrs {
 			key := TenantAddr{h.tenants[e.Network], a.Addr()}
