@@ -3,7 +3,7 @@
 FROM golang:1.26-bookworm AS binary
 WORKDIR /src
 COPY . .
-ARG VERSION=dev COMMIT=unknown
+ARG VERSION COMMIT
 RUN CGO_ENABLED=0 go build -trimpath -tags nosystemd -buildvcs=false \
     -ldflags "-s -w -X main.version=$VERSION -X main.commit=$COMMIT" -o /weft ./cmd/weft
 

@@ -20,8 +20,9 @@ NATIVE     := $(if $(filter $(ARCH),$(shell $(GO_ENV) GOHOSTARCH)),yes)
 BINARY     := build/weft$(if $(NATIVE),,-$(ARCH))
 IPAM       := build/weft-ipam$(if $(NATIVE),,-$(ARCH))
 BUNDLE     := build/plugin$(if $(NATIVE),,-$(ARCH))
-VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-COMMIT     ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
+override VERSION := $(or $(VERSION),$(shell hack/version.sh))
+# A source archive has its commit in internal/release, and may lie inside another repository.
+COMMIT     ?= $(if $(wildcard .git),$(shell git describe --always --abbrev=12 --exclude='*' --dirty 2>/dev/null))
 
 # make race runs the tests that have one of these words in their name. make daemon has the whole program under the race
 # detector, and make nightly every test.
@@ -47,10 +48,10 @@ build: ## the static binary, build/weft; ARCH=arm64 makes build/weft-arm64
 		-ldflags "-s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)" -o $(BINARY) ./cmd/weft
 
 weft-ipam: ## the address server for a site, build/weft-ipam; ARCH=arm64 makes build/weft-ipam-arm64
-	CGO_ENABLED=0 GOARCH=$(ARCH) $(GO) build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o $(IPAM) ./contrib/weft-ipam
+	CGO_ENABLED=0 GOARCH=$(ARCH) $(GO) build -trimpath -ldflags "-s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)" -o $(IPAM) ./contrib/weft-ipam
 
 plugin: build ## the bundle for `docker plugin create`: build/plugin, or build/plugin-arm64 with ARCH=arm64
-	hack/plugin.sh $(BUNDLE) $(ARCH) $(BINARY)
+	VERSION='$(VERSION)' hack/plugin.sh $(BUNDLE) $(ARCH) $(BINARY)
 
 bundle: plugin ## the same as one file, as a release has it: build/weft-plugin-VERSION-ARCH.tar.gz
 	rm -f build/weft-plugin-*.tar.gz
@@ -59,7 +60,7 @@ bundle: plugin ## the same as one file, as a release has it: build/weft-plugin-V
 plugin-arm64: # a cross build, of which every file is checked to be for arm64
 	$(MAKE) plugin ARCH=arm64
 
-release: ## bundles, packages, programs and the plugin in a registry: VERSION=1.2.0 REGISTRY=NAME SIGN_KEY=FILE
+release: ## bundles, packages, programs and the plugin in a registry: REGISTRY=NAME SIGN_KEY=FILE
 	VERSION='$(VERSION)' REGISTRY='$(REGISTRY)' SIGN_KEY='$(SIGN_KEY)' hack/release.sh build/release
 
 release-test: ## a release for amd64, and all that is in it
@@ -144,7 +145,7 @@ engine: ## the engine of ENGINE=26, 28 or 29, made once and kept in /var/cache/w
 	hack/engine.sh $(ENGINE)
 
 released: deps ## what a commit leaves on hosts that lose power, in build/released, for the tests of later ones: COMMIT=HEAD
-	commit=$$(git rev-parse --verify --short=7 '$(COMMIT)^{commit}')
+	commit=$$(git rev-parse --verify --short=7 '$(COMMIT:-dirty=)^{commit}')
 	WEFT_RELEASED=$$commit ENGINE=$(ENGINE) $(ALL) $(GO) test -tags=e2e,nosystemd -count=1 -timeout 40m -v -run '^TestReleased$$' ./e2e/
 
 soak: deps-all plugin ## faults of clusters as long as real ones, and 200 hosts

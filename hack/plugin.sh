@@ -78,6 +78,10 @@ cp -L "$(find_one "${loader##*/}")" "$root/$loader"
 mkdir -p "$root/etc/ssl/certs"
 awk 1 "$from"/usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"
 cp plugin.json "$out/config.json"
+# weft install compares the number in the description. A VERSION that is only a name leaves that of the source.
+if [[ ${VERSION:-} =~ ^v?([0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.+-]+)?)$ ]]; then
+	sed -i "s/\"weft [0-9][^ ]*: /\"weft ${BASH_REMATCH[1]}: /" "$out/config.json"
+fi
 
 # Everything is for this architecture: the low byte of e_machine in the ELF header.
 for f in "$root/weft" "$root/$loader" "$root"/usr/sbin/xtables-*-multi "$root/usr/lib/$triplet"/lib* "$root/usr/lib/$triplet"/xtables/lib*.so; do

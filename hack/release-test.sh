@@ -49,12 +49,13 @@ has "the SBOM" "$(<weft_1.2.0_linux_amd64.cdx.json)" '"bomFormat": "CycloneDX"' 
 has "the bundle" "$(tar -tvzf weft-plugin-1.2.0-amd64.tar.gz)" ' weft-plugin/LICENSE$' '^-rwxr-xr-x 0/0 .* weft-plugin/rootfs/weft$' \
 	' weft-plugin/rootfs/usr/sbin/iptables-nft -> xtables-nft-multi$'
 tar -xzf weft-plugin-1.2.0-amd64.tar.gz -C "$dir"
-cmp "$dir/weft-plugin/config.json" "$top/plugin.json"
+in_source=$("$top/hack/version.sh")
+sed "s/weft $in_source:/weft 1.2.0:/" "$top/plugin.json" | cmp - "$dir/weft-plugin/config.json"
 cmp "$dir/weft-plugin/weft" weft_1.2.0_linux_amd64
 
 # weft-ipam is a file of its own, and no Docker host gets any of it.
 ipam=weft-ipam_1.2.0_linux_amd64
-has "weft-ipam --version" "$(./$ipam --version)" '^weft-ipam 1\.2\.0$'
+has "weft-ipam --version" "$(./$ipam --version)" '^weft-ipam 1\.2\.0 \(commit [^ ]+\)$'
 has "weft-ipam's build" "$(go version -m $ipam)" 'CGO_ENABLED=0$'
 has "the checksums" "$(<SHA256SUMS)" " $ipam\$" " $ipam\.cdx\.json\$"
 listed=$(tar -tzf weft-plugin-1.2.0-amd64.tar.gz && dpkg-deb -c weft_1.2.0_amd64.deb && rpm -qlp weft-1.2.0-1.x86_64.rpm)
@@ -75,7 +76,18 @@ proxy=file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)
 GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=url.file://$dir/git.insteadOf GIT_CONFIG_VALUE_0=https://$module GIT_ALLOW_PROTOCOL=file \
 	GONOPROXY=$module GONOSUMDB='*' GOPROXY=$proxy GOMODCACHE=$dir/modules GOBIN=$dir/out/go GOFLAGS='-trimpath -modcacherw' \
 	CGO_ENABLED=0 go install "$module/cmd/weft@$commit" 2>"$dir/log" || bad "go install: $(<"$dir/log")"
-has "the version after go install" "$("$dir/out/go/weft" version)" "^weft 0\.0\.0-[0-9]{14}-$commit \(commit $commit,"
+has "the version after go install" "$("$dir/out/go/weft" version)" "^weft $in_source \(commit $commit,"
+
+# The same repository as a clone without tags, as an archive, and with a wrong tag.
+git clone -q "$dir/git" "$dir/clone"
+git -C "$dir/clone" archive --prefix=archive/ HEAD | tar -x -C "$dir"
+for tree in clone archive; do
+	env -u MAKEFLAGS -u COMMIT make -sC "$dir/$tree" build VERSION=
+	has "the version of the $tree" "$("$dir/$tree/build/weft" version)" "^weft $in_source \(commit $commit,"
+done
+git -C "$dir/clone" update-ref refs/tags/v99.0.0 HEAD
+! VERSION=99.0.0 REGISTRY= "$dir/clone/hack/release.sh" "$dir/tagged" 2>"$dir/log" || bad "a release of a tag that the source contradicts"
+has "the refusal" "$(<"$dir/log")" "^tag v99\.0\.0: the source says $in_source;"
 
 dpkg-deb -x weft_1.2.0_amd64.deb "$dir/root"
 diff -r --no-dereference "$dir/weft-plugin" "$dir/root/usr/lib/weft/plugin" || bad "the .deb has another bundle"

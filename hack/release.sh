@@ -3,7 +3,7 @@
 # others alone. For each architecture the plugin's bundle, the static program, a
 # .deb, an .rpm, the static weft-ipam and a list of the modules in each program
 # (SBOM), the plugin in a registry, and signed checksums.
-#   VERSION   such as 1.2.0, or the tag v1.2.0
+#   VERSION   such as 1.2.0, or the tag v1.2.0; if empty, that of the source
 #   ARCHES    "amd64 arm64"
 #   REGISTRY  where the plugin goes, with the engine that DOCKER_HOST names; if
 #             empty, it goes nowhere
@@ -12,8 +12,14 @@
 set -euo pipefail
 [ $# = 1 ] || { echo "usage: hack/release.sh DIR" >&2; exit 2; }
 cd "$(dirname "$0")/.."
+in_source=$(hack/version.sh)
+VERSION=${VERSION:-$in_source}
 version=${VERSION#v} arches=${ARCHES:-amd64 arm64}
 [[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+(-[0-9a-z.]+)?$ ]] || { echo "VERSION=$VERSION: not a release; write it as 1.2.0" >&2; exit 2; }
+# Whoever builds from a tag gets the number of the source.
+for tag in $([ ! -e .git ] || git tag --points-at HEAD 'v[0-9]*'); do
+	[ "$tag" = "v$in_source" ] || { echo "tag $tag: the source says $in_source; write ${tag#v} in internal/release/release.go and plugin.json, and tag that commit" >&2; exit 2; }
+done
 out=$1/$version
 [ -z "${SIGN_KEY:-}" ] || [ -r "$SIGN_KEY" ] || { echo "SIGN_KEY=$SIGN_KEY: no such file" >&2; exit 2; }
 [ -z "$(ls -A "$out" 2>/dev/null)" ] || [ -e "$out/SHA256SUMS" ] || { echo "$out: has files, and is no earlier release; name an empty directory" >&2; exit 2; }
@@ -21,7 +27,11 @@ nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 sbom=github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 minisign=aead.dev/minisign/cmd/minisign@v0.3.0
 
-SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
+if [ -e .git ]; then
+	SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
+else
+	SOURCE_DATE_EPOCH=$(stat -c %Y go.mod) # The files of a source archive have the commit's time.
+fi
 export SOURCE_DATE_EPOCH CGO_ENABLED=0 GOFLAGS="-trimpath -tags=nosystemd -buildvcs=false"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

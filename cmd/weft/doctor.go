@@ -67,7 +67,7 @@ func (p program) leftoverFiles() (list []string) {
 // collectFacts collects what the plugins, the engine and the host report. A failure to reach one of them is
 // recorded as a fact. Only a bad flag is an error.
 func (p program) collectFacts(ctx context.Context, find func() ([]string, error)) (doctor.Facts, error) {
-	f := doctor.Facts{Version: version, Now: time.Now(), Roots: p.dataRoots(ctx)}
+	f := doctor.Facts{Version: version, Commit: commit, Now: time.Now(), Roots: p.dataRoots(ctx)}
 	sockets, err := find()
 	if errors.As(err, new(usageError)) {
 		return f, err

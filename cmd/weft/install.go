@@ -26,6 +26,8 @@ func (p program) install() *cobra.Command {
 given settings. An installed plugin is upgraded, and keeps its records and its other settings. The
 command is copied to /usr/local/bin, unless a package has it or that directory is read-only.
 
+It refuses to replace a plugin that has a higher version number. To go back, use weft upgrade.
+
 A first installation takes POOLS from Docker's default-address-pools, unless you give POOLS or
 --swarm.
 
@@ -153,7 +155,7 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 	if err != nil {
 		return err
 	}
-	p.printNote(fmt.Sprintf("Plugin %s runs version %s.\n\n+ weft doctor", plugin.Name, status.Version))
+	p.printNote(fmt.Sprintf("Plugin %s runs version %s (commit %s).\n\n+ weft doctor", plugin.Name, status.Version, status.Commit))
 	if err := facts.Document().Print(p.out); err != nil {
 		return err
 	}

@@ -22,14 +22,16 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel"
+	"github.com/weftnet/weft/internal/release"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// The linker sets version and commit with -X.
-var (
-	version = "dev"
-	commit  = "unknown"
-)
+// The linker may set version and commit with -X.
+var version, commit string
+
+func init() {
+	version, commit = release.Identify(version, commit)
+}
 
 // errReported makes a command exit with code 1 after it has printed the problem itself.
 var errReported = errors.New("something is wrong")

@@ -23,6 +23,7 @@ import (
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/release"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/ipam/report"
 )
@@ -36,10 +37,10 @@ func TestCommandsValidateArgumentsAndPrintUsage(t *testing.T) {
 		{"", 2, "", "Inspect:"},
 		{"help", 0, "Inspect:", ""},
 		{"stauts", 2, "", `unknown command "stauts" for "weft"; did you mean status`},
-		{"version", 0, "weft dev (commit unknown, go1", ""},
-		{"--version", 0, "weft dev (commit unknown, go1", ""},
-		{"version --json", 0, `{"Version":"dev","Commit":"unknown","Go":"go1`, ""},
-		{"version -json", 0, `{"Version":"dev"`, ""},
+		{"version", 0, "weft " + release.Version + " (commit " + commit + ", go1", ""},
+		{"--version", 0, "weft " + release.Version + " (commit " + commit + ", go1", ""},
+		{"version --json", 0, `{"Version":"` + release.Version + `","Commit":"` + commit + `","Go":"go1`, ""},
+		{"version -json", 0, `{"Version":"` + release.Version + `"`, ""},
 		{"version now", 2, "", "version now: wrong number of arguments; write weft version"},
 		{"version --yaml", 2, "", "yaml"},
 		{"status neighbors", 2, "", "choose from networks, endpoints, pools, peers"},

@@ -32,7 +32,7 @@ func TestSupportArchiveHasDiagnosticsButNoSecrets(t *testing.T) {
 		for file, want := range map[string]string{
 			"doctor.txt": "checked: kernel", "doctor.json": `"findings"`, "plugin1-status.json": `"phase"`,
 			"plugin1-settings.json": `"METRICS": "127.0.0.1:910`,
-			"plugin1-log.txt":       "listening", "links.txt": "lan0", "addresses.txt": "inet address-", "routes.txt": "dev lan0", "version.txt": "weft dev",
+			"plugin1-log.txt":       "listening", "links.txt": "lan0", "addresses.txt": "inet address-", "routes.txt": "dev lan0", "version.txt": "weft " + version,
 		} {
 			if !strings.Contains(files[file], want) {
 				t.Errorf("%s: %s has no %q:\n%s", name, file, want, files[file])

@@ -8,13 +8,12 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime/debug"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
+	"github.com/weftnet/weft/internal/release"
 )
 
 // backend is a subcommand. open runs after the flags are parsed, and reads credentials from the environment.
@@ -23,15 +22,11 @@ type backend struct {
 	open    func(ctx context.Context, args []string, env func(string) string) (server.Backend, error)
 }
 
-// version is set by the linker.
-var version string
+// The linker may set version and commit with -X.
+var version, commit string
 
-// release returns the version. After go install, the version comes from the module's build information.
-func release() string {
-	if info, ok := debug.ReadBuildInfo(); ok && version == "" {
-		return strings.TrimPrefix(info.Main.Version, "v")
-	}
-	return version
+func init() {
+	version, commit = release.Identify(version, commit)
 }
 
 func main() {
@@ -44,7 +39,8 @@ func main() {
 // run returns the exit code: 1 if the server failed, 2 for wrong arguments.
 func run(ctx context.Context, args []string, env func(string) string, log io.Writer) int {
 	root := &cobra.Command{Use: "weft-ipam", Short: "Give Docker hosts with weft addresses from the site's own system", SilenceErrors: true, SilenceUsage: true}
-	root.Version, root.DisableSuggestions, root.CompletionOptions.DisableDefaultCmd = release(), true, true
+	root.Version = fmt.Sprintf("%s (commit %s)", version, commit)
+	root.DisableSuggestions, root.CompletionOptions.DisableDefaultCmd = true, true
 	root.SetVersionTemplate("weft-ipam {{.Version}}\n")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return fmt.Errorf("%w; see %s --help", err, c.CommandPath()) })
 	var l listener

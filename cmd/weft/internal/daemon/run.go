@@ -88,7 +88,7 @@ func runDaemon(ctx context.Context, p Process, s Settings, log *logrus.Logger, l
 		}
 		return err
 	}
-	log.WithFields(logrus.Fields{"version": p.Version, "instance": s.instance, "socket": s.socket, "state": s.state}).Info("listening")
+	log.WithFields(logrus.Fields{"version": p.Version, "commit": p.Commit, "instance": s.instance, "socket": s.socket, "state": s.state}).Info("listening")
 
 	d := newDaemon(p, s, log, lines)
 	if pause == 0 { // Docker registers a process only at its start, not after it has yielded the lock.

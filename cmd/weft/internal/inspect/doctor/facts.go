@@ -21,6 +21,7 @@ import (
 // Facts is the input of all checks.
 type Facts struct {
 	Version  string // the version of this command
+	Commit   string // the commit of this command
 	Now      time.Time
 	Host     hostinfo.Host
 	HostName string

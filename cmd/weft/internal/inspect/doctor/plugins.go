@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/internal/release"
 )
 
 // checkPlugins returns the findings that each plugin reports, or a finding for a plugin that does not respond.
@@ -61,8 +62,15 @@ func (f Facts) installed(p Plugin) (names []string) {
 
 func checkVersions(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
-		if p.Error == "" && p.Version != f.Version {
+		if p.Error != "" {
+			continue
+		}
+		commitsKnown := f.Commit != release.UnknownCommit && p.Commit != release.UnknownCommit
+		switch {
+		case p.Version != f.Version:
 			list = append(list, health.VersionDiffers.Of("", "command %s, plugin %s", f.Version, p.Version))
+		case commitsKnown && p.Commit != f.Commit:
+			list = append(list, health.VersionDiffers.Of("", "two builds of %s: command %s, plugin %s", f.Version, f.Commit, p.Commit))
 		}
 	}
 	return list

@@ -20,8 +20,8 @@ func FindBundle(program string) string {
 	return bundle
 }
 
-// sameVersion reports whether two bundles or installed plugins have the same program.
-func sameVersion(dir, other string) bool {
+// sameProgram reports whether two bundles or installed plugins have the same program.
+func sameProgram(dir, other string) bool {
 	return sameContent(filepath.Join(dir, "rootfs/weft"), filepath.Join(other, "rootfs/weft"))
 }
 

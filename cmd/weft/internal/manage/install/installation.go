@@ -32,7 +32,7 @@ func (in Installation) Run(ctx context.Context, first []steps.Step) (changed boo
 		return true, in.create(ctx, first)
 	case err != nil:
 		return false, err
-	case in.Bundle != "" && (!sameVersion(in.Bundle, plugin.Dir) || upgrade.Unfinished(plugin)):
+	case in.Bundle != "" && (!sameProgram(in.Bundle, plugin.Dir) || upgrade.Unfinished(plugin)):
 		return true, in.upgrade(ctx, plugin, first)
 	}
 	if _, err := in.Host.Check(plugin, in.Settings.Values); err != nil {
@@ -61,6 +61,13 @@ func (in Installation) create(ctx context.Context, first []steps.Step) error {
 
 // upgrade changes the settings last, because the installed version may lack some of them.
 func (in Installation) upgrade(ctx context.Context, plugin *engine.Managed, first []steps.Step) error {
+	config, err := in.bundleConfig()
+	if err != nil {
+		return err
+	}
+	if err := in.refuseDowngrade(plugin.Config, config); err != nil {
+		return err
+	}
 	if _, err := in.Host.Check(plugin, nil); err != nil {
 		return fmt.Errorf("first correct the installed plugin with %s: %w", steps.Line(filepath.Join(in.Bundle, "weft"), "set"), err)
 	}
@@ -71,7 +78,7 @@ func (in Installation) upgrade(ctx context.Context, plugin *engine.Managed, firs
 	planned.Enabled = true
 	in.Host.Warn = withoutRepeats(in.Host.Warn) // The plugin may restart twice.
 	works := func(ctx context.Context) error { return in.Host.Await(ctx, settings.AdminSocket(plugin)) }
-	replace := steps.Step{Line: steps.Line("weft", "upgrade", "--plugin", in.Name, in.Bundle), Do: func(ctx context.Context) error {
+	replace := steps.Step{Line: in.upgradeLine(), Do: func(ctx context.Context) error {
 		finish := in.Host.WatchRestart(ctx, plugin)
 		defer finish(ctx)
 		return upgrade.Run(ctx, plugin, in.Bundle, works, in.Host.Warn)
@@ -85,6 +92,15 @@ func (in Installation) upgrade(ctx context.Context, plugin *engine.Managed, firs
 	return nil
 }
 
+// upgradeLine returns the command that replaces the plugin with the bundle, whatever their versions are.
+func (in Installation) upgradeLine() string {
+	return steps.Line("weft", "upgrade", "--plugin", in.Name, in.Bundle)
+}
+
+func (in Installation) bundleConfig() ([]byte, error) {
+	return os.ReadFile(filepath.Join(in.Bundle, "config.json"))
+}
+
 func withoutRepeats(warn func(string)) func(string) {
 	var seen sync.Map // An interrupt warns from another goroutine.
 	return func(line string) {
@@ -96,7 +112,7 @@ func withoutRepeats(warn func(string)) func(string) {
 
 // plan returns a plugin as it will be with the bundle's version, and checks the settings against that.
 func (in Installation) plan(plugin engine.Managed) (*engine.Managed, error) {
-	config, err := os.ReadFile(filepath.Join(in.Bundle, "config.json"))
+	config, err := in.bundleConfig()
 	if err != nil {
 		return nil, err
 	}
