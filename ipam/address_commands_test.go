@@ -20,7 +20,7 @@ func TestAddressCommandSelectsPoolOrNamesFlagToAdd(t *testing.T) {
 	if _, err := l.createPool(leasedSubnet, nil); err != nil {
 		t.Fatal(err)
 	}
-	l.used = func(netip.Prefix) (func(netip.Addr) string, bool) { return func(netip.Addr) string { return "" }, true }
+	l.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) { return func(netip.Addr) string { return "" }, true }
 	l.hold(leasedSubnet, localID, localID, localID)
 	leased := netip.MustParsePrefix(l.addressFor(second, "web", "")).Addr()
 	free := netip.MustParseAddr("10.77.0.102")

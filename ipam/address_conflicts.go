@@ -12,7 +12,7 @@ import (
 
 // checkConflict returns an error if a LAN device or another host already uses an address. The error names that user.
 func (i *IPAM) checkConflict(ctx context.Context, id space.ID, a netip.Addr) error {
-	if i.checkFree != nil {
+	if i.networks.CheckFree != nil {
 		expected := func() []netip.Addr { return i.expectedAddresses(id, a) }
 		hinted := probehint.NewContext(ctx, probehint.Hint{PoolID: id.String(), DHCPLink: id.DHCP(), Expected: expected})
 		if err := i.networksOf(id.Tenant()).CheckFree(hinted, id.Prefix, a); err != nil {

@@ -14,7 +14,7 @@ func TestAddressesUsedOnLANAreSkippedOrRefused(t *testing.T) {
 	h := newTestHost(t)
 	usedOnLAN := map[string]bool{"10.1.0.2": true, "10.1.0.3": true, "10.1.0.9": true}
 	asked := map[string]int{}
-	h.checkFree = func(_ context.Context, pool netip.Prefix, a netip.Addr) error {
+	h.networks.CheckFree = func(_ context.Context, pool netip.Prefix, a netip.Addr) error {
 		asked[pool.String()+" "+a.String()]++
 		if usedOnLAN[a.String()] {
 			return errors.New("02:11:22:33:44:55 has it")
@@ -51,7 +51,7 @@ func TestAddressesUsedOnLANAreSkippedOrRefused(t *testing.T) {
 	if got := h.do("pool global 10.1.0.0/24"); !strings.HasPrefix(got, "weft-global") {
 		t.Fatal(got)
 	}
-	h.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("asked for a global one") }
+	h.networks.CheckFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("asked for a global one") }
 	if got := h.do("addr weft-global,10.1.0.0/24"); strings.HasPrefix(got, "error") {
 		t.Error(got)
 	}
@@ -64,7 +64,7 @@ func TestRefusedAddressIsNotKeptForName(t *testing.T) {
 	h.do("pool local 10.1.0.0/24")
 	h.do("addr " + id + " 10.1.0.10")
 	h.do("free " + id + " 10.1.0.10")
-	h.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("it is this host's own") }
+	h.networks.CheckFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("it is this host's own") }
 	for _, a := range []string{" 10.1.0.9", " 10.1.0.10", " 10.1.0.11 for web"} {
 		if got := h.do("addr " + id + a); !strings.HasPrefix(got, "error: it is this host's own") {
 			t.Errorf("%s: %s", a, got)
@@ -84,7 +84,7 @@ func TestRefusedAddressIsNotKeptForName(t *testing.T) {
 
 func TestAllocationGivesUpIfLANUsesEveryAddress(t *testing.T) {
 	h := newTestHost(t)
-	h.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("taken") }
+	h.networks.CheckFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("taken") }
 	h.do("pool local 10.1.0.0/24")
 	if got := h.do("addr weft-local,10.1.0.0/24"); !strings.Contains(got, "error: no free address: 128 in a row") || !strings.Contains(got, "taken") {
 		t.Error(got)
@@ -100,7 +100,7 @@ func TestConflictProbeDoesNotBlockOtherRequests(t *testing.T) {
 	h.do("pool local 10.1.0.0/24")
 	var wait sync.WaitGroup
 	wait.Add(8)
-	h.checkFree = func(context.Context, netip.Prefix, netip.Addr) error {
+	h.networks.CheckFree = func(context.Context, netip.Prefix, netip.Addr) error {
 		wait.Done()
 		wait.Wait() // wait until all eight probes have started
 		return nil

@@ -81,7 +81,7 @@ func TestServerSparesUsedOnLANAreReplaced(t *testing.T) {
 		s := newTestServer(t)
 		h, probes := s.lab("a", "server.spare=2 "+c[0]), 0
 		h.after(0)
-		h.checkFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
+		h.networks.CheckFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
 			probes++
 			if a.As4()[3] < 4 {
 				return errors.New("a printer has it")

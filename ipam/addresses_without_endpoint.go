@@ -67,7 +67,7 @@ func (i *IPAM) noEndpoint(p *pool) func(netip.Addr) bool {
 	}
 	used, all := i.users(p.Pool)
 	var kept map[netip.Addr]bool
-	if i.lost != nil {
+	if i.networks.Lost != nil {
 		kept = i.networksOf(p.Tenant()).Lost(p.Prefix)
 	}
 	p.mu.Lock()

@@ -27,7 +27,7 @@ func (h *testHost) withEndpoints(subnets ...string) map[string]bool {
 		h.hold(s, localID)
 	}
 	has := map[string]bool{}
-	h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+	h.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 		return func(a netip.Addr) string {
 			if has[a.String()] {
 				return "endpoint e"
@@ -48,7 +48,7 @@ func TestRefusedIPv6AddressReleasesIPv4Lease(t *testing.T) {
 	has[first] = true
 	l.clock = l.clock.Add(time.Minute)
 	l.releaseOverdue(t.Context())
-	l.checkFree = func(_ context.Context, p netip.Prefix, _ netip.Addr) error {
+	l.networks.CheckFree = func(_ context.Context, p netip.Prefix, _ netip.Addr) error {
 		if p.Addr().Is6() {
 			return errors.New("somebody has it")
 		}
@@ -88,7 +88,7 @@ func TestRefusedIPv6AddressReleasesIPv4OfSwarmTask(t *testing.T) {
 	h.withEndpoints()
 	h.hold("10.1.0.0/29", swarmID)
 	h.hold("fd05::/64", swarmID)
-	h.checkFree = func(_ context.Context, p netip.Prefix, _ netip.Addr) error {
+	h.networks.CheckFree = func(_ context.Context, p netip.Prefix, _ netip.Addr) error {
 		if p.Addr().Is6() {
 			return errors.New("somebody has it")
 		}
@@ -173,8 +173,8 @@ func TestAddressWithoutEndpointIsFreedWithinAMinute(t *testing.T) {
 		}
 		has := h.withEndpoints("10.1.0.0/24")
 		has[kept], has["10.1.0.5"] = true, true
-		one := h.used
-		h.used = func(p netip.Prefix) (func(netip.Addr) string, bool) {
+		one := h.networks.Used
+		h.networks.Used = func(p netip.Prefix) (func(netip.Addr) string, bool) {
 			by, _ := one(p)
 			return by, p.String() == "10.1.0.0/24"
 		}
@@ -210,7 +210,7 @@ func TestAddressWithoutEndpointIsFreedWithinAMinute(t *testing.T) {
 		h.restart()
 		h.hold("10.1.0.0/24", swarmID)
 		h.hold("10.2.0.0/24", swarmID)
-		h.used = one
+		h.networks.Used = one
 		h.clock = h.clock.Add(time.Hour)
 		h.releaseOverdue(t.Context())
 		if n := used(); n != 4 {
@@ -226,7 +226,7 @@ func TestContainerKeepsAddressAfterLosingItsInterface(t *testing.T) {
 	h.do("gw " + id)
 	a := netip.MustParseAddr(strings.TrimSuffix(h.do("addr "+id), "/24"))
 	h.withEndpoints("10.1.0.0/24")
-	h.lost = func(netip.Prefix) map[netip.Addr]bool { return map[netip.Addr]bool{a: true} }
+	h.networks.Lost = func(netip.Prefix) map[netip.Addr]bool { return map[netip.Addr]bool{a: true} }
 	for range 3 {
 		h.clock = h.clock.Add(time.Minute)
 		h.releaseOverdue(t.Context())

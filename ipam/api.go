@@ -245,7 +245,7 @@ func (i *IPAM) ReleaseAddress(ctx context.Context, req ipam.ReleaseAddressReques
 	}
 	// The engine deletes an endpoint before it releases its address. So if an endpoint has the address, this call is
 	// for an earlier endpoint, whose address weft has since given to another container.
-	if i.holds != nil && !id.Global() && i.networksOf(id.Tenant()).Holds(ctx, id.Prefix, a) {
+	if i.networks.Holds != nil && !id.Global() && i.networksOf(id.Tenant()).Holds(ctx, id.Prefix, a) {
 		i.log.WithField("pool", id.Prefix.String()).Infof("address %s: not released, because another container has it by now", a)
 		return plugin.Empty{}, nil
 	}

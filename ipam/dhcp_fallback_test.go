@@ -107,7 +107,7 @@ func TestFallbackSkipsAddressesUsedOnLAN(t *testing.T) {
 	l := newDHCPHost(t, map[string]string{"dhcp_fallback": "10.77.0.240/29"})
 	l.dhcp.Servers = &silentServer{modelServer: l.server, off: true}
 	probed := 0
-	l.checkFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
+	l.networks.CheckFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
 		probed++
 		if a.As4()[3] < 242 {
 			return errors.New("somebody has " + a.String())

@@ -195,7 +195,7 @@ func TestReusedLeaseIsProbed(t *testing.T) {
 	l.reboot(time.Minute, dhcp.ErrSilent)
 	l.stopContainers(firstLeased)
 	probes := 0
-	l.checkFree = func(context.Context, netip.Prefix, netip.Addr) error {
+	l.networks.CheckFree = func(context.Context, netip.Prefix, netip.Addr) error {
 		probes++
 		return errors.New("a printer has it")
 	}
@@ -331,9 +331,9 @@ func TestReservedAddressStartsWithoutServerOrLease(t *testing.T) {
 		l.stopContainers(reserved)
 		l.startContainer("other", reserved, "error")
 
-		l.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("a printer has it") }
+		l.networks.CheckFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("a printer has it") }
 		l.startContainer(name, ip, "error: a printer has it")
-		l.checkFree = nil
+		l.networks.CheckFree = nil
 		clear(l.server.leases)
 		l.startContainer(name, ip, reserved)
 		if got := l.macAt(reserved); got != mac {

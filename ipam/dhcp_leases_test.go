@@ -480,7 +480,7 @@ func TestOfferOfAddressBeingReleasedIsAccepted(t *testing.T) {
 func TestCanceledRequestReleasesItsLease(t *testing.T) {
 	l := newDHCPHost(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())
-	l.checkFree = func(ctx context.Context, _ netip.Prefix, _ netip.Addr) error {
+	l.networks.CheckFree = func(ctx context.Context, _ netip.Prefix, _ netip.Addr) error {
 		cancel()
 		return ctx.Err()
 	}

@@ -188,7 +188,7 @@ func TestOfferedAddressUsedOnLANIsDeclinedOnce(t *testing.T) {
 	l := newDHCPHost(t, nil)
 	l.server.alwaysOffered = netip.MustParseAddr("10.77.0.102")
 	asked := 0
-	l.checkFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
+	l.networks.CheckFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
 		asked++
 		if a == l.server.alwaysOffered {
 			return errors.New("02:11:22:33:44:55 has it; take another, or make the network with -o probe=false")
@@ -427,11 +427,11 @@ func TestDHCPRefusalNamesContainerThatHasAddress(t *testing.T) {
 		t.Error(got)
 	}
 	l.server.leases[netip.MustParseAddr("10.77.0.106")] = serverLease{foreignClient, l.clock.Add(time.Hour)}
-	l.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("it is this host's own") }
+	l.networks.CheckFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("it is this host's own") }
 	if got := l.addressFor(leasedPool, "b", "10.77.0.106"); !strings.Contains(got, "it is this host's own") {
 		t.Error(got)
 	}
-	l.checkFree = nil
+	l.networks.CheckFree = nil
 	if got := l.addressFor(leasedPool, "b", "10.77.0.106"); !strings.Contains(got, dhcp.ErrRefused.Error()) {
 		t.Error(got)
 	}

@@ -46,14 +46,14 @@ func TestOverlappingTaskGetsSecondAddressOfSlot(t *testing.T) {
 
 	other := newDHCPHost(t, nil)
 	other.dhcp.Servers = l.server
-	other.checkFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
+	other.networks.CheckFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
 		if a.String() == firstLeased {
 			return errors.New("in use")
 		}
 		return nil
 	}
 	other.startContainer(taskName(3), "", secondLeased)
-	other.checkFree = nil
+	other.networks.CheckFree = nil
 	other.startContainer(taskName(4), "", firstLeased)
 	if l.server.released != 0 {
 		t.Errorf("%d leases were released", l.server.released)

@@ -81,7 +81,7 @@ func TestDividedHostProbesPreviousAddress(t *testing.T) {
 			alpha: off
 			beta: reboot`)
 		synctest.Wait()
-		all[1].checkFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("a device has it") }
+		all[1].networks.CheckFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("a device has it") }
 		play(t, l, all, div24, `
 			beta: addr P 10.44.0.251 -> error: …a device has it
 			beta: addr P for web -> error: …start host alpha…`)

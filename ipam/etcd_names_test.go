@@ -251,7 +251,7 @@ func TestSharedStrandedAddressesAreListedAndReleased(t *testing.T) {
 	all[1].knowsNames("db 10.44.0.2 alpha")
 	expect(t, all, `alpha: addr BLUE -> 10.44.0.4/16`)
 	alpha.hold("10.44.0.0/16", localID)
-	alpha.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+	alpha.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 		return func(a netip.Addr) string { return map[string]string{"10.44.0.1": "endpoint e1"}[a.String()] }, true
 	}
 	if s := alpha.Status(t.Context()).Pools[0].Stranded; s != nil {

@@ -13,7 +13,7 @@ import (
 func TestProbeHintListsRememberedThenFreeThenRunningAddresses(t *testing.T) {
 	h := newTestHost(t)
 	var hint probehint.Hint
-	h.checkFree = func(ctx context.Context, _ netip.Prefix, _ netip.Addr) error {
+	h.networks.CheckFree = func(ctx context.Context, _ netip.Prefix, _ netip.Addr) error {
 		hint = probehint.FromContext(ctx)
 		return nil
 	}

@@ -253,7 +253,7 @@ func failOnce(t *testing.T, mode string, at int) (string, bool) {
 	// An address whose grant did not reach the engine is freed once no endpoint is found for
 	// it.
 	if strings.HasPrefix(mode, "crash") {
-		h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+		h.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 			return func(a netip.Addr) string {
 				for l := range live {
 					if _, addr, _ := strings.Cut(l, " "); netip.MustParsePrefix(addr).Addr() == a {
@@ -263,7 +263,7 @@ func failOnce(t *testing.T, mode string, at int) (string, bool) {
 				return ""
 			}, true
 		}
-		h.holders = func(netip.Prefix) []string { return []string{localID} }
+		h.networks.Holders = func(netip.Prefix) []string { return []string{localID} }
 		h.now = func() time.Time { return time.Now().Add(time.Hour) }
 		if _, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true}); err != nil && !strings.Contains(err.Error(), "no address") {
 			fatal("release what is stranded: %v", err)

@@ -71,7 +71,7 @@ func TestForgetPoolDropsPoolIfOtherNetworkIsElsewhere(t *testing.T) {
 func TestForgetPoolKeepsPoolWithLeaseInUse(t *testing.T) {
 	l := newDHCPHost(t, nil)
 	has := netip.MustParsePrefix(l.addressFor(leasedPool, "", "")).Addr()
-	l.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+	l.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 		return func(a netip.Addr) string { return map[netip.Addr]string{has: "endpoint e1"}[a] }, true
 	}
 	if stays, err := l.ForgetPool(t.Context(), netip.MustParsePrefix(leasedSubnet), []string{"lan0.5"}); err != nil || !stays || len(l.server.leases) != 1 {
@@ -85,7 +85,7 @@ func TestForgottenSubnetIsReusableAfterLastNetwork(t *testing.T) {
 	id := h.do("pool local 10.1.0.0/24")
 	h.do("addr " + id)
 	h.hold("10.1.0.0/24", localID)
-	h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+	h.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 		return func(netip.Addr) string { return "" }, still
 	}
 	if stays, err := h.ForgetPool(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), []string{""}); err != nil || !stays {

@@ -21,7 +21,7 @@ import (
 func TestLeaseOfRunningRequestIsNotReclaimed(t *testing.T) {
 	l := newDHCPHost(t, nil)
 	l.withEndpoints(leasedSubnet)
-	l.checkFree = func(context.Context, netip.Prefix, netip.Addr) error { // the renewals below run during the conflict probe
+	l.networks.CheckFree = func(context.Context, netip.Prefix, netip.Addr) error { // the renewals below run during the conflict probe
 		l.dhcp.CheckResume()
 		l.server.carrier += 2 // the carrier was lost and is back
 		l.dhcp.CheckResume()
@@ -114,7 +114,7 @@ func TestRollbackOfAddressHasItsOwnDeadline(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	for n, checkFree := range []error{errors.New("somebody has it"), nil} {
-		h.checkFree = func(context.Context, netip.Prefix, netip.Addr) error {
+		h.networks.CheckFree = func(context.Context, netip.Prefix, netip.Addr) error {
 			if checkFree == nil {
 				cancel()
 			}

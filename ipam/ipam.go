@@ -118,17 +118,8 @@ type IPAM struct {
 	host      func(context.Context) ([]netip.Prefix, error)
 	addressed func(context.Context, string) ([]netip.Prefix, error)
 	linkToLAN func(context.Context, string, netip.Addr) string
-	holders   func(netip.Prefix) []string
-	parents   func(netip.Prefix) []string
 	led       bool
-	checkFree func(context.Context, netip.Prefix, netip.Addr) error
 	probe     func(context.Context, string, netip.Addr) (string, bool, error)
-	used      func(netip.Prefix) (func(netip.Addr) string, bool)
-	auxiliary func(netip.Prefix) map[netip.Addr]bool
-	gateways  func(netip.Prefix) map[netip.Addr]bool
-	holds     func(context.Context, netip.Prefix, netip.Addr) bool
-	lost      func(netip.Prefix) map[netip.Addr]bool
-	remote    func(netip.Prefix) func(netip.Addr) (string, bool)
 	log       logrus.FieldLogger
 	shared    *claims.Host
 	known     atomic.Bool // whether this host's pools in shared spaces have been read
@@ -169,8 +160,9 @@ type IPAM struct {
 
 	lanInterface func(context.Context, ...netip.Prefix) (string, error)
 
-	tenants func(name string) Networks
-	turn    sync.Mutex // the lock of tryTurn; it is taken before all others
+	networks Networks // the callbacks for networks without a tenant; see networksOf
+	tenants  func(name string) Networks
+	turn     sync.Mutex // the lock of tryTurn; it is taken before all others
 
 	epoch epoch
 
@@ -185,24 +177,14 @@ func New(c Config) (*IPAM, error) {
 		return nil, errors.New("ipam: store, host and log are required, and with a cluster the host's ID")
 	}
 	i := &IPAM{
-		store: disk.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, linkToLAN: c.LinkToLAN, holders: c.Holders, led: c.Led,
-		checkFree: c.CheckFree, probe: c.Probe, used: c.Used, holds: c.Holds, lost: c.Lost, remote: c.Elsewhere, log: c.Log, now: time.Now,
+		store: disk.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, linkToLAN: c.LinkToLAN, led: c.Led,
+		probe: c.Probe, log: c.Log, now: time.Now,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
-		divides: c.Peers != nil, lanInterface: c.lanInterface, notes: map[netip.Prefix]requestNote{}, parents: c.Parents, kept: keptnames.New(c.Store),
-		auxiliary: c.Auxiliary, gateways: c.Gateways, tenants: c.Tenants, poolUsers: c.PoolUsers,
-	}
-	none := func(netip.Prefix) map[netip.Addr]bool { return nil }
-	if i.auxiliary == nil {
-		i.auxiliary = none
-	}
-	if i.gateways == nil {
-		i.gateways = none
+		divides: c.Peers != nil, lanInterface: c.lanInterface, notes: map[netip.Prefix]requestNote{}, kept: keptnames.New(c.Store),
+		networks: c.networks(), tenants: c.Tenants, poolUsers: c.PoolUsers,
 	}
 	if i.addressed == nil {
 		i.addressed = func(context.Context, string) ([]netip.Prefix, error) { return nil, nil }
-	}
-	if i.remote == nil {
-		i.remote = func(netip.Prefix) func(netip.Addr) (string, bool) { return nil }
 	}
 	if c.Shared != nil {
 		i.feed = c.Shared

@@ -192,7 +192,7 @@ func TestLANConflictSkipsBoundButFailsReservedAddress(t *testing.T) {
 	h.addressFor(id, "web", "")
 	h.do("free " + id + " 10.1.0.1")
 	usedOnLAN := true
-	h.checkFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
+	h.networks.CheckFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
 		if usedOnLAN && (a.String() == "10.1.0.1" || a.String() == "10.1.0.20") {
 			return fmt.Errorf("02:11:22:33:44:55 has it")
 		}
@@ -273,7 +273,7 @@ func TestStrandedAddressesAreFreedByCommandOrFullPool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newFrozenHost(t)
 		id := h.do("pool local 10.1.0.0/29") // the usable addresses are .1 to .6
-		h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+		h.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 			return func(a netip.Addr) string { return map[string]string{"10.1.0.5": "endpoint e1"}[a.String()] }, true
 		}
 		h.do("gw " + id)
@@ -294,7 +294,7 @@ func TestStrandedAddressesAreFreedByCommandOrFullPool(t *testing.T) {
 		}
 		all("no address is stranded: all that were assigned more than ten minutes ago are in use")
 		h.restart()
-		h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+		h.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 			return func(a netip.Addr) string { return map[string]string{"10.1.0.5": "endpoint e1"}[a.String()] }, true
 		}
 		h.clock = h.clock.Add(9 * time.Minute)
@@ -322,7 +322,7 @@ func TestAddressUsedOnOtherHostIsSkipped(t *testing.T) {
 	h := newFrozenHost(t)
 	id := h.do("pool local 10.1.0.0/24")
 	far := map[string]string{}
-	h.remote = func(netip.Prefix) func(netip.Addr) (string, bool) {
+	h.networks.Elsewhere = func(netip.Prefix) func(netip.Addr) (string, bool) {
 		return func(a netip.Addr) (string, bool) { host, ok := far[a.String()]; return host, ok }
 	}
 	for n := 1; n <= 100; n++ {
@@ -363,7 +363,7 @@ func TestAddressUsedOnOtherHostIsSkipped(t *testing.T) {
 
 func TestFullPoolErrorCountsAddressesOfOtherHosts(t *testing.T) {
 	h := newFrozenHost(t)
-	h.remote = func(netip.Prefix) func(netip.Addr) (string, bool) {
+	h.networks.Elsewhere = func(netip.Prefix) func(netip.Addr) (string, bool) {
 		return func(a netip.Addr) (string, bool) { return "beta", a.As4()[3] != 3 && a.As4()[3] != 9 }
 	}
 	for pool, want := range map[string]string{
@@ -384,12 +384,12 @@ func TestFullPoolErrorCountsAddressesOfOtherHosts(t *testing.T) {
 func TestReserveNamesCurrentHolderOfAddress(t *testing.T) {
 	h := newFrozenHost(t)
 	id := h.do("pool local 10.1.0.0/24")
-	h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+	h.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 		return func(a netip.Addr) string {
 			return map[string]string{"10.1.0.1": "the gateway", "10.1.0.2": "endpoint e1", "10.1.0.3": "auxiliary address nas"}[a.String()]
 		}, true
 	}
-	h.auxiliary = func(netip.Prefix) map[netip.Addr]bool {
+	h.networks.Auxiliary = func(netip.Prefix) map[netip.Addr]bool {
 		return map[netip.Addr]bool{netip.MustParseAddr("10.1.0.3"): true}
 	}
 	h.do("gw " + id)
@@ -422,7 +422,7 @@ func TestStrandedAddressesAreListedAndReleasable(t *testing.T) {
 	h.do("addr " + id)
 	free := h.do("pool local 10.2.0.0/24")
 	h.do("addr " + free)
-	h.used = func(p netip.Prefix) (func(netip.Addr) string, bool) {
+	h.networks.Used = func(p netip.Prefix) (func(netip.Addr) string, bool) {
 		return func(a netip.Addr) string { return map[string]string{"10.1.0.2": "endpoint e1"}[a.String()] }, p.Addr().String() == "10.1.0.0"
 	}
 	if s := h.Status(t.Context()).Pools; s[0].Stranded != nil || s[1].Stranded != nil {
@@ -487,7 +487,7 @@ func TestAddressesAreNeitherLostNorLeakedInCrashes(t *testing.T) {
 			return answer, died
 		}
 		look := func(r *rapid.T) {
-			h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+			h.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 				return func(a netip.Addr) string { return live[a.String()] }, true
 			}
 			h.drainCleanups(t.Context())

@@ -9,13 +9,13 @@ import (
 func TestReserveRejectsGatewayAndAuxiliaryAddresses(t *testing.T) {
 	h := newFrozenHost(t)
 	h.do("pool local 10.1.0.0/24")
-	h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+	h.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 		return func(netip.Addr) string { return "any words" }, true
 	}
-	h.gateways = func(netip.Prefix) map[netip.Addr]bool {
+	h.networks.Gateways = func(netip.Prefix) map[netip.Addr]bool {
 		return map[netip.Addr]bool{netip.MustParseAddr("10.1.0.1"): true}
 	}
-	h.auxiliary = func(netip.Prefix) map[netip.Addr]bool {
+	h.networks.Auxiliary = func(netip.Prefix) map[netip.Addr]bool {
 		return map[netip.Addr]bool{netip.MustParseAddr("10.1.0.2"): true}
 	}
 	for address, allowed := range map[string]bool{"10.1.0.1": false, "10.1.0.2": false, "10.1.0.3": true} {

@@ -25,7 +25,7 @@ func newStranded(t *testing.T) (h *testHost, id string) {
 	for range 6 {
 		h.do("addr " + id)
 	}
-	h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+	h.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 		return func(netip.Addr) string { return "" }, true
 	}
 	h.now = func() time.Time { return time.Now().Add(time.Hour) }
@@ -138,7 +138,7 @@ func TestFullPoolWaitsForEnginesPendingRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, id := newStranded(t)
 		var gone atomic.Bool // whether the endpoint of 10.1.0.3 is gone
-		h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+		h.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 			return func(a netip.Addr) string {
 				if gone.Load() && a.As4()[3] == 3 {
 					return ""
@@ -204,12 +204,12 @@ func TestSwarmNetworkRegainsAuxAddressAfterCrash(t *testing.T) {
 	}
 	h.restart()
 	h.hold("10.1.0.0/24", localID, swarmID)
-	h.used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+	h.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 		return func(a netip.Addr) string {
 			return map[string]string{"10.1.0.1": "endpoint e", "10.1.0.9": "endpoint f", "10.1.0.10": "any words"}[a.String()]
 		}, true
 	}
-	h.auxiliary = func(netip.Prefix) map[netip.Addr]bool {
+	h.networks.Auxiliary = func(netip.Prefix) map[netip.Addr]bool {
 		return map[netip.Addr]bool{netip.MustParseAddr("10.1.0.10"): true}
 	}
 	if got := h.do("pool local 10.1.0.0/24 sub 10.1.0.128/25"); got != id {

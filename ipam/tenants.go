@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// Networks has the driver's answers about the networks of one tenant. [Config] describes the fields.
+// Networks has the driver's callbacks for the networks of one tenant. [Config] describes the fields.
 type Networks struct {
 	Holders, Parents          func(netip.Prefix) []string
 	CheckFree                 func(context.Context, netip.Prefix, netip.Addr) error
@@ -20,15 +20,31 @@ type Networks struct {
 	Elsewhere                 func(netip.Prefix) func(netip.Addr) (string, bool)
 }
 
-// networksOf returns the driver's answers about the networks of a tenant, or with "", about those without one.
+// networks returns the callbacks for networks without a tenant. Auxiliary, Gateways and Elsewhere are never nil.
+func (c Config) networks() Networks {
+	n := Networks{
+		Holders: c.Holders, Parents: c.Parents, CheckFree: c.CheckFree, Used: c.Used,
+		Auxiliary: c.Auxiliary, Gateways: c.Gateways, Lost: c.Lost, Holds: c.Holds, Elsewhere: c.Elsewhere,
+	}
+	none := func(netip.Prefix) map[netip.Addr]bool { return nil }
+	if n.Auxiliary == nil {
+		n.Auxiliary = none
+	}
+	if n.Gateways == nil {
+		n.Gateways = none
+	}
+	if n.Elsewhere == nil {
+		n.Elsewhere = func(netip.Prefix) func(netip.Addr) (string, bool) { return nil }
+	}
+	return n
+}
+
+// networksOf returns the callbacks for the networks of a tenant, or with "", for those without one.
 func (i *IPAM) networksOf(tenant string) Networks {
 	if tenant != "" && i.tenants != nil {
 		return i.tenants(tenant)
 	}
-	return Networks{
-		Holders: i.holders, Parents: i.parents, CheckFree: i.checkFree, Used: i.used,
-		Auxiliary: i.auxiliary, Gateways: i.gateways, Lost: i.lost, Holds: i.holds, Elsewhere: i.remote,
-	}
+	return i.networks
 }
 
 // Tenant finds pools by their subnet, among those of one tenant.
