@@ -57,14 +57,14 @@ func (d *Driver) sandboxLANs(sandbox string, all []netip.Prefix) []netip.Prefix 
 	return mode.Widest(all)
 }
 
-// sandboxAddrs returns the addresses that the sandbox has besides those of e. It leaves out those on a network with a
-// twin, with which the container would pass for one of the twin's on a network that both are on. d.mu is held.
+// sandboxAddrs returns the addresses that the sandbox has besides those of e. It leaves out those on overlapping networks:
+// with such an address, the container could pass for the other container that has it. d.mu is held.
 func (d *Driver) sandboxAddrs(sandbox string, e *endpoint) (list []netip.Addr) {
 	for _, o := range d.siblings[sandbox] {
 		if o == e || o.deleting {
 			continue
 		}
-		if n := d.networks[o.rec.Network]; n != nil && len(d.twinsOf(n.rec)) > 0 {
+		if n := d.networks[o.rec.Network]; n != nil && len(d.overlappingNetworks(n.rec)) > 0 {
 			continue
 		}
 		for _, a := range o.rec.Addrs {

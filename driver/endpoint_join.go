@@ -54,7 +54,7 @@ func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, sand
 	if err := d.checkEgressLoop(n, e, sandbox); err != nil {
 		return err
 	}
-	if err := d.checkNotOnTwin(n, sandbox); err != nil {
+	if err := d.checkNotOnOverlappingNetwork(n, sandbox); err != nil {
 		return err
 	}
 	if e.rec.Left || e.linkLost {

@@ -46,14 +46,14 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	if err := d.checkConflicts(ctx, rec); err != nil {
 		return err
 	}
-	if err := d.checkTwinPools(rec); err != nil {
+	if err := d.checkOverlappingPools(rec); err != nil {
 		return err
 	}
 	if err := d.checkHostSubnets(ctx, rec); err != nil {
 		return err
 	}
 	d.mu.Lock()
-	rec.Twin = len(d.twinsOf(rec)) > 0
+	rec.Twin = len(d.overlappingNetworks(rec)) > 0
 	d.mu.Unlock()
 	rec.Created, rec.Pending = d.now().UTC(), true
 	n := d.newNetwork(rec)

@@ -101,7 +101,7 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	d.noteCreatedSwarmNetwork(ctx, req)
 	d.notePoolUser(ctx, req)
 	d.warnOfAccidentalAnycast(n)
-	if d.hasTwin(n.ID) {
+	if d.hasOverlappingNetwork(n.ID) {
 		d.updateAllSiblings(ctx)
 	}
 	return nil
@@ -159,7 +159,7 @@ func (d *Driver) handleDeleteNetwork(ctx context.Context, req wire.DeleteNetwork
 	if err := request.CheckID("network", req.NetworkID); err != nil {
 		return plugin.Empty{}, err
 	}
-	if d.hasTwin(req.NetworkID) {
+	if d.hasOverlappingNetwork(req.NetworkID) {
 		defer d.updateAllSiblings(ctx)
 	}
 	return plugin.Empty{}, d.deleteNetwork(ctx, req.NetworkID)

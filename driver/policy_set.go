@@ -135,7 +135,7 @@ func (d *Driver) Policies() []matrix.Network {
 		if !n.deleting {
 			shown := matrix.Of(n.rec, n.holding())
 			shown.LocalGroups = shown.LocalGroups && !d.sharesGroups(n.rec)
-			shown.Twins = d.twinsOf(n.rec)
+			shown.Twins = d.overlappingNetworks(n.rec)
 			list = append(list, shown)
 		}
 	}

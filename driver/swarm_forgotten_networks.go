@@ -169,7 +169,7 @@ func (d *Driver) dropDormantConflicts(ctx context.Context, rec record.Network) e
 			continue
 		}
 		d.mu.Lock()
-		replaced := o.rec.Tenant == rec.Tenant && slices.Contains(d.twinsOf(rec), o.id)
+		replaced := o.rec.Tenant == rec.Tenant && slices.Contains(d.overlappingNetworks(rec), o.id)
 		d.mu.Unlock()
 		if !replaced && conflict.Between(d.backends, rec, o.rec) == nil {
 			continue

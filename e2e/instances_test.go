@@ -187,7 +187,7 @@ func newNeighbor(tb testing.TB, e *harness.Engine) neighbor {
 	second := e.Instance(tb, "second", "INSTANCE=second")
 	e.Must(tb, "network", "create", "-d", "second:latest", "--ipam-driver", "second:latest", "--ipv6",
 		"--subnet", "10.219.0.0/24", "--subnet", "fd00:219::/64", "theirs")
-	e.Run(tb, "twin", "--network", "theirs", "-p", "8090:80")
+	e.Run(tb, "their-web", "--network", "theirs", "-p", "8090:80")
 	n := neighbor{Engine: second}
 	n.table = n.rules(tb)
 	return n
@@ -205,14 +205,14 @@ func (n neighbor) untouched(tb testing.TB, host ...string) {
 		tb.Errorf("the rules of the second instance changed:\nbefore %s\nafter  %s", n.table, now)
 	}
 	for _, a := range host {
-		n.Sees(tb, n.LAN.Client, a+":8090", "twin")
+		n.Sees(tb, n.LAN.Client, a+":8090", "their-web")
 	}
 }
 
 // leaves removes the second instance, with its container and network, from the host.
 func (n neighbor) leaves(tb testing.TB) {
 	tb.Helper()
-	n.Must(tb, "rm", "-f", "twin")
+	n.Must(tb, "rm", "-f", "their-web")
 	n.Must(tb, "network", "rm", "theirs")
 	n.CheckAddresses(tb)
 	n.Must(tb, "plugin", "rm", "-f", "second")

@@ -37,7 +37,7 @@ func (c combined) check(t *testing.T, when string) {
 	t.Helper()
 	for to, name := range map[string]string{
 		harness.Host4 + ":8081": "web", harness.Host4 + ":8082": "station", "[" + harness.Host6 + "]:8082": "station",
-		harness.Host4 + ":8083": "both", harness.Host4 + ":8084": "both", harness.Host4 + ":8090": "twin",
+		harness.Host4 + ":8083": "both", harness.Host4 + ":8084": "both", harness.Host4 + ":8090": "their-web",
 	} {
 		c.Sees(t, c.LAN.Client, to, name)
 	}
@@ -74,7 +74,7 @@ func client4or6(a string) string {
 // namespace.
 func (c combined) started(t *testing.T) {
 	t.Helper()
-	for _, n := range []string{"web", "station", "alone", "both", "beside1", "beside2", "twin", "joined"} {
+	for _, n := range []string{"web", "station", "alone", "both", "beside1", "beside2", "their-web", "joined"} {
 		waittest.For(t, n+" runs", func() error {
 			_, err := c.Docker("start", n)
 			return err
@@ -134,7 +134,7 @@ func TestMixedNetworksSurviveKillsAndReboot(t *testing.T) {
 	s.Finish(t, "published on a bridge of the host: plugins and engine killed")
 	lan.Finish(t, "macvlan: plugins and engine killed")
 	// The container "joined" shares the network namespace of "both", and loses it when "both" stops.
-	c.Must(t, "restart", "web", "alone", "station", "both", "joined", "beside1", "beside2", "twin")
+	c.Must(t, "restart", "web", "alone", "station", "both", "joined", "beside1", "beside2", "their-web")
 	c.check(t, "restarted")
 	c.CutPower(t, func() { c.onHost(t) })
 	c.second.Daemon = c.Daemon
@@ -147,8 +147,8 @@ func TestMixedNetworksSurviveKillsAndReboot(t *testing.T) {
 	if err := c.RemoveNetworks(t, []string{"existing", "pass", "lan", "net1", "net2"}); err != nil {
 		t.Fatal(err)
 	}
-	c.Sees(t, c.LAN.Client, harness.Host4+":8090", "twin")
-	c.Must(t, "rm", "-f", "twin")
+	c.Sees(t, c.LAN.Client, harness.Host4+":8090", "their-web")
+	c.Must(t, "rm", "-f", "their-web")
 	c.Must(t, "network", "rm", "theirs")
 	for _, p := range []*harness.Engine{c.Engine, c.second} {
 		p.CheckClean(t)

@@ -244,20 +244,20 @@ func TestServeAllowsOneProcessPerInstance(t *testing.T) {
 	if a, b := statusOf(t, local).Instance, statusOf(t, global).Instance; a != "local" || b != "global" {
 		t.Errorf("instances %q and %q", a, b)
 	}
-	twin := servetest.StartHere(t)
-	status, m := twin.Call(t, "NetworkDriver.Leave", leaveNothing)
+	second := servetest.StartHere(t)
+	status, m := second.Call(t, "NetworkDriver.Leave", leaveNothing)
 	if text := fmt.Sprint(m["Err"]); status != 500 || !strings.Contains(text, "instance local runs already") ||
 		!strings.Contains(text, local.StateDir) || !strings.Contains(text, "INSTANCE=") {
 		t.Errorf("a second process of an instance: %d %v", status, m)
 	}
-	if d := statusOf(t, twin); d.Phase != "failed" || !strings.Contains(d.Error, "INSTANCE=") {
+	if d := statusOf(t, second); d.Phase != "failed" || !strings.Contains(d.Error, "INSTANCE=") {
 		t.Errorf("its status: %s %s", d.Phase, d.Error)
 	}
 	named := servetest.StartHere(t, "--instance", "lab")
 	named.Must(t, "NetworkDriver.Leave", leaveNothing)
 	local.Kill()
-	twin.AwaitServing(t) // The second process acquires the instance lock.
-	for _, p := range []*servetest.Plugin{global, twin, named} {
+	second.AwaitServing(t) // The second process acquires the instance lock.
+	for _, p := range []*servetest.Plugin{global, second, named} {
 		p.Stop(t)
 	}
 }

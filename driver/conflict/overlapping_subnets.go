@@ -9,7 +9,8 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// Twins reports whether two networks, with the given traits, use the same addresses on different Ethernet segments.
+// Twins reports whether two networks, with the given traits, are overlapping networks: they use the same addresses on
+// different Ethernet segments.
 func Twins(n, o record.Network, on, other mode.Traits) bool {
 	return overlap(n, o).IsValid() && mayOverlap(n, o, on, other)
 }

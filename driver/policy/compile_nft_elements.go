@@ -46,7 +46,7 @@ type Place struct {
 	// Switched is set if the host neither routes for the network nor has an address on it. Containers are then known
 	// by their ports alone, because others may have their addresses.
 	Switched bool
-	Twin     bool // Twin is set if flows are recorded with the client's bridge port
+	Twin     bool // Twin is set for an overlapping network, whose flows are recorded with the client's bridge port
 }
 
 // Container is a container on this host.

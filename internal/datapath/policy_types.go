@@ -36,8 +36,8 @@ const (
 
 	// SetFrameZoneDefault has the class of the LAN addresses that SetFrameZone lacks for a container's port.
 	SetFrameZoneDefault Set = "frame_zone_default"
-	// SetFrameTwins (Link) has the bridge ports, including the tunnel, of networks whose addresses are in use on another
-	// bridge too.
+	// SetFrameTwins (Link) has the bridge ports, including the tunnel, of overlapping networks: their addresses are in
+	// use on another bridge too.
 	SetFrameTwins Set = "frame_twins"
 )
 

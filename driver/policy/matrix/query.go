@@ -83,7 +83,7 @@ func Ask(list []Network, q Question) (Answer, error) {
 	if len(together) == 0 {
 		return a, missing(list, q)
 	}
-	switch across, err := acrossTwins(together, q); {
+	switch across, err := acrossOverlappingNetworks(together, q); {
 	case err != nil:
 		return a, err
 	case across:

@@ -38,7 +38,7 @@ type Network struct {
 	// has no policy.
 	WayOut  string   `json:"wayOut,omitempty"`
 	Members []Member `json:"members"`
-	// Twins has the IDs of the networks that use the same addresses on other Ethernet segments.
+	// Twins has the IDs of the overlapping networks, which use the same addresses on other Ethernet segments.
 	Twins []string `json:"twins,omitempty"`
 }
 

@@ -38,7 +38,7 @@ func (s *Sockets) dualLocked(ctx context.Context, p hostPort) *held {
 		return nil // binding a socket for each family will report the error
 	}
 	v6, v4 := &held{sock: sock}, &held{}
-	v6.twin, v4.twin = v4, v6
+	v6.otherFamily, v4.otherFamily = v4, v6
 	s.files.hold(1)
 	if p.addr.Addr().Is4() {
 		s.held[p], s.held[o] = v4, v6
@@ -53,8 +53,8 @@ func (s *Sockets) dualLocked(ctx context.Context, p hostPort) *held {
 // one, it is released too. The caller has removed h from the table and from the count.
 func (s *Sockets) releaseFamilyLocked(ctx context.Context, p hostPort, h *held) error {
 	o, _ := p.other()
-	rest := h.twin
-	rest.twin = nil
+	rest := h.otherFamily
+	rest.otherFamily = nil
 	if !rest.to.IsValid() {
 		delete(s.held, o)
 		return errors.Join(h.close(), rest.close())

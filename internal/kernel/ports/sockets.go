@@ -40,11 +40,11 @@ func (p hostPort) String() string {
 
 // held is a port that weft holds.
 type held struct {
-	sock    io.Closer      // the bound socket, or nil if the kernel does not support the protocol's sockets
-	to      netip.AddrPort // the container's address and port, or zero if the port is only reserved
-	service *service       // the port's running proxy, or nil if it has none
-	twin    *held          // the same port in the other IP family, if one socket holds both; see dualLocked
-	dual    bool           // whether the socket is still dual-stack although the other family is released
+	sock        io.Closer      // the bound socket, or nil if the kernel does not support the protocol's sockets
+	to          netip.AddrPort // the container's address and port, or zero if the port is only reserved
+	service     *service       // the port's running proxy, or nil if it has none
+	otherFamily *held          // the same port in the other IP family, if one socket holds both; see dualLocked
+	dual        bool           // whether the socket is still dual-stack although the other family is released
 }
 
 func (h *held) close() error {
@@ -129,7 +129,7 @@ func (s *Sockets) Close() {
 	clear(s.lent)
 	s.mu.Unlock()
 	for _, h := range all {
-		if h.twin == nil || h.sock != nil {
+		if h.otherFamily == nil || h.sock != nil {
 			s.files.hold(-1)
 		}
 		_ = h.close()
@@ -245,8 +245,8 @@ func (s *Sockets) serveLocked(ctx context.Context, p hostPort, to netip.AddrPort
 	}
 	h.to = to
 	to4 := to
-	if h.twin != nil && h.twin.to.IsValid() {
-		to4 = h.twin.to
+	if h.otherFamily != nil && h.otherFamily.to.IsValid() {
+		to4 = h.otherFamily.to
 	}
 	if h.service, err = s.proxy.start(ctx, h.sock, to, to4); err != nil {
 		return errors.Join(fmt.Errorf("%s: %w", p, err), s.dropLocked(ctx, p))
@@ -279,7 +279,7 @@ func (s *Sockets) release(ctx context.Context, x datapath.Socket, lend bool) (er
 		if h := s.held[p]; h != nil && (!h.to.IsValid() || was && h.to == to) {
 			delete(s.held, p)
 			s.files.hold(-1)
-			if h.twin != nil {
+			if h.otherFamily != nil {
 				err = errors.Join(err, s.releaseFamilyLocked(ctx, p, h))
 				continue
 			}
@@ -304,7 +304,7 @@ func (s *Sockets) dropLocked(ctx context.Context, ports ...hostPort) (err error)
 		}
 		delete(s.held, p)
 		s.files.hold(-1)
-		if h.twin != nil {
+		if h.otherFamily != nil {
 			err = errors.Join(err, s.releaseFamilyLocked(ctx, p, h))
 			continue
 		}

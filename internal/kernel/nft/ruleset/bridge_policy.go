@@ -51,7 +51,7 @@ func policyFrameSets() []Set {
 			Set{Set: datapath.SetFrameZone, v6: v6, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
 			Set{Set: datapath.SetFrameZone, v6: v6, Spare: true, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
 			Set{Set: datapath.SetFrameZoneDefault, v6: v6, Key: []field{fieldLink}, data: leadsTo})
-		defs = slices.Concat(defs, plainFlows.sets(v6), twinFlows.sets(v6))
+		defs = slices.Concat(defs, plainFlows.sets(v6), overlapFlows.sets(v6))
 	}
 	return defs
 }
@@ -195,15 +195,15 @@ func policyFrames() []Rule {
 			in(direction.chain, jump(direction.request)),
 			// The policy has denied the frame as a request. A denied TCP connection ends at once, although its segments
 			// could also be replies in a connection that was opened in the other direction.
-			in(direction.chain, tcp, fromTwin, ip4, isIn(twinFlows.tcp(false), twinFlows.reverseKey(false)...), goTo(direction.maybe)),
-			in(direction.chain, tcp, fromTwin, ip6, isIn(twinFlows.tcp(true), twinFlows.reverseKey(true)...), goTo(direction.maybe)),
-			in(direction.chain, tcp, connectsDown(sport, dport), fromTwin, drop()),
+			in(direction.chain, tcp, fromOverlapping, ip4, isIn(overlapFlows.tcp(false), overlapFlows.reverseKey(false)...), goTo(direction.maybe)),
+			in(direction.chain, tcp, fromOverlapping, ip6, isIn(overlapFlows.tcp(true), overlapFlows.reverseKey(true)...), goTo(direction.maybe)),
+			in(direction.chain, tcp, connectsDown(sport, dport), fromOverlapping, drop()),
 			in(direction.chain, tcp, ip4, isIn(plainFlows.tcp(false), plainFlows.reverseKey(false)...), goTo(direction.maybe)),
 			in(direction.chain, tcp, ip6, isIn(plainFlows.tcp(true), plainFlows.reverseKey(true)...), goTo(direction.maybe)),
 			in(direction.chain, tcp, connectsDown(sport, dport), drop()),
 			in(direction.chain, goTo(direction.maybe)))
 		rs = append(rs, replyChecks(plainFlows, direction.maybe, direction.reply)...)
-		rs = append(rs, replyChecks(twinFlows, direction.maybe, direction.reply)...)
+		rs = append(rs, replyChecks(overlapFlows, direction.maybe, direction.reply)...)
 	}
 	same := func(s string) string { return s }
 	for _, j := range []struct {
@@ -224,7 +224,7 @@ func policyFrames() []Rule {
 		// If no policy rule matches the frame, the container's default applies.
 		rs = append(rs, in(j.chain, j.shut, j.otherwise), in(j.chain, goTo(j.allowed)))
 	}
-	return append(slices.Concat(toTwinFlows(), rs, alwaysPass(), recordFlows(plainFlows), recordFlows(twinFlows)),
+	return append(slices.Concat(toOverlapFlows(), rs, alwaysPass(), recordFlows(plainFlows), recordFlows(overlapFlows)),
 		in("frame_passes", setPriority(framePassed)),
 		in("frame_passes", verdict(expr.VerdictAccept)))
 }

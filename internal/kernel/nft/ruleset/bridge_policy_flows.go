@@ -9,12 +9,12 @@ type flowTable string
 const (
 	// plainFlows knows a flow by its addresses and ports.
 	plainFlows flowTable = ""
-	// twinFlows adds the client's bridge port, for networks whose addresses are in use on another bridge too.
-	twinFlows flowTable = "_twin"
+	// overlapFlows adds the client's bridge port, for networks whose addresses are in use on another bridge too.
+	overlapFlows flowTable = "_twin"
 )
 
-// fromTwin matches the frames whose flows are in twinFlows.
-var fromTwin = isIn(string(datapath.SetFrameTwins), iif)
+// fromOverlapping matches the frames whose flows are in overlapFlows.
+var fromOverlapping = isIn(string(datapath.SetFrameTwins), iif)
 
 // chain returns the name of the table's version of a chain.
 func (t flowTable) chain(name string) string { return name + string(t) }
@@ -32,7 +32,7 @@ func (t flowTable) recentUDP(v6 bool) string { return suffix("asked_lately"+stri
 // sets returns the table's sets of one family.
 func (t flowTable) sets(v6 bool) (defs []Set) {
 	key := []field{fieldHost, fieldTo, fieldPort, fieldToPort}
-	if t == twinFlows {
+	if t == overlapFlows {
 		key = append(key, fieldLink)
 	}
 	for _, name := range []string{t.udp(v6), t.tcp(v6), t.recentUDP(v6)} {
@@ -52,7 +52,7 @@ func (t flowTable) reverseKey(v6 bool) []source {
 }
 
 func (t flowTable) withClientLink(link source, key ...source) []source {
-	if t == twinFlows {
+	if t == overlapFlows {
 		return append(key, link)
 	}
 	return key
@@ -61,16 +61,16 @@ func (t flowTable) withClientLink(link source, key ...source) []source {
 // RecordsFlows reports whether the set records flows. If its elements are lost, replies are dropped.
 func (d Set) RecordsFlows() bool {
 	switch string(d.Set) {
-	case plainFlows.udp(d.v6), plainFlows.tcp(d.v6), twinFlows.udp(d.v6), twinFlows.tcp(d.v6):
+	case plainFlows.udp(d.v6), plainFlows.tcp(d.v6), overlapFlows.udp(d.v6), overlapFlows.tcp(d.v6):
 		return true
 	}
 	return false
 }
 
-// toTwinFlows returns the rules that lead the frames of networks with overlapping subnets to their own flow records.
-func toTwinFlows() (rs []Rule) {
+// toOverlapFlows returns the rules that lead the frames of networks with overlapping subnets to their own flow records.
+func toOverlapFlows() (rs []Rule) {
 	for _, chain := range []string{"answer_into", "answer_out_of", "frame_allowed", "answer_allowed"} {
-		rs = append(rs, in(chain, fromTwin, goTo(twinFlows.chain(chain))))
+		rs = append(rs, in(chain, fromOverlapping, goTo(overlapFlows.chain(chain))))
 	}
 	return rs
 }

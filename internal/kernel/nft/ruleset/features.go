@@ -35,7 +35,7 @@ const (
 	featureHostVPN
 	featurePriority
 	featureGuard
-	featureTwins
+	featureOverlap
 
 	featureCount = iota
 	// AllFeatures selects every rule.
@@ -78,7 +78,8 @@ var featureTable = [featureCount]struct {
 	{featureHostVPN, "host_vpn", []datapath.Set{SetExempt}},
 	{featurePriority, "priority", []datapath.Set{datapath.SetPriority}},
 	{featureGuard, "guard", []datapath.Set{SetGuard, SetLifted}},
-	{featureTwins, "twins", []datapath.Set{datapath.SetFrameTwins}},
+	// For overlapping networks. The name is hashed with the rules, so another one would rebuild the tables of every host.
+	{featureOverlap, "twins", []datapath.Set{datapath.SetFrameTwins}},
 }
 
 // featureOfSet is featureTable by set.

@@ -33,7 +33,7 @@ func TestRulesOfEachFeatureMatchGoldenFiles(t *testing.T) {
 			continue
 		}
 		base := featureBridge
-		if row.feature == featureTwins { // only policies have rules for twins
+		if row.feature == featureOverlap { // only policies have rules for overlapping networks
 			base = featurePolicy
 		}
 		had := lines(featureBridge | base)

@@ -16,7 +16,7 @@ func (r *rig) hasElement(set datapath.Set) bool {
 	return slices.ContainsFunc(r.kernel.owned().Elements, func(e datapath.Element) bool { return e.Set == set })
 }
 
-func TestContainerJoinsOnlyOneOfTwoTwins(t *testing.T) {
+func TestContainerJoinsOnlyOneOfTwoOverlappingNetworks(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", switchedBridge))
 	r.must("CreateNetwork", createNetwork(net2, "10.1.0.0/24", switchedBridge))
@@ -28,7 +28,7 @@ func TestContainerJoinsOnlyOneOfTwoTwins(t *testing.T) {
 	r.must("Join", joinBody(net2, ep2))
 }
 
-func TestAddressOnTwinIsNoSourceOnOtherNetworks(t *testing.T) {
+func TestAddressOnOverlappingNetworkIsNoSourceOnOthers(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", switchedBridge))
 	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", ""))
@@ -37,18 +37,18 @@ func TestAddressOnTwinIsNoSourceOnOtherNetworks(t *testing.T) {
 	r.must("Join", joinBody(net1, ep1))
 	r.must("Join", joinBody(net2, ep2))
 	source := datapath.Element{Set: datapath.SetSources, Link: record.HostEnd(ep2), Net: prefixes("10.1.0.2/32")[0]}
-	twin := strings.Repeat("7", 64)
-	r.must("CreateNetwork", createNetwork(twin, "10.1.0.0/24", switchedBridge))
+	overlapping := strings.Repeat("7", 64)
+	r.must("CreateNetwork", createNetwork(overlapping, "10.1.0.0/24", switchedBridge))
 	if slices.Contains(r.kernel.owned().Elements, source) {
-		t.Error("the container may send from an address that the twin has too")
+		t.Error("the container may send from an address that the overlapping network has too")
 	}
-	r.must("DeleteNetwork", `{"NetworkID":"`+twin+`"}`)
+	r.must("DeleteNetwork", `{"NetworkID":"`+overlapping+`"}`)
 	if !slices.Contains(r.kernel.owned().Elements, source) {
-		t.Error("the twin is gone, and the container may not send from its address")
+		t.Error("the overlapping network is gone, and the container may not send from its address")
 	}
 }
 
-func TestOverlayIsExposedOnlyWithoutTwin(t *testing.T) {
+func TestOverlayIsExposedOnlyWithoutOverlappingNetwork(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.host.addressed = nil
 	const other = `{"mode":"overlay","vni":"1","egress":"engine"}`
@@ -57,7 +57,7 @@ func TestOverlayIsExposedOnlyWithoutTwin(t *testing.T) {
 	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
 	host := prefixes("10.1.0.9/24")
 	if err := r.d.Expose(t.Context(), net1, host); err == nil || !strings.Contains(err.Error(), "overlaps") {
-		t.Fatalf("expose beside a twin: %v", err)
+		t.Fatalf("expose beside an overlapping network: %v", err)
 	}
 	r.must("DeleteNetwork", `{"NetworkID":"`+net2+`"}`)
 	if err := r.d.Expose(t.Context(), net1, host); err != nil {
@@ -76,7 +76,7 @@ func TestOverlayIsExposedOnlyWithoutTwin(t *testing.T) {
 	}
 }
 
-func TestTwinVLANsPublishNoPorts(t *testing.T) {
+func TestOverlappingVLANsPublishNoPorts(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"macvlan","parent":"eth0.10"}`))
 	r.must("CreateNetwork", createNetwork(net2, "10.1.0.0/24", `{"mode":"macvlan","parent":"eth0.20"}`))

@@ -9,11 +9,11 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// Twins are networks of one host whose subnets overlap, and which are different Ethernet segments. Neither the host nor
-// a container may be on both sides: an address would no longer say which container is meant.
+// Overlapping networks are networks of one host whose subnets overlap, and which are different Ethernet segments.
+// Neither the host nor a container may be on both sides: an address would no longer say which container is meant.
 
-// twinsOf returns the IDs of the network's twins, in ascending order. d.mu is held.
-func (d *Driver) twinsOf(rec record.Network) (ids []string) {
+// overlappingNetworks returns the IDs of the networks that overlap with rec, in ascending order. d.mu is held.
+func (d *Driver) overlappingNetworks(rec record.Network) (ids []string) {
 	traits := d.traits(rec)
 	if !conflict.WithoutHost(rec, traits) {
 		return nil
@@ -27,23 +27,23 @@ func (d *Driver) twinsOf(rec record.Network) (ids []string) {
 	return ids
 }
 
-// hasTwin reports whether the network has a twin.
-func (d *Driver) hasTwin(id string) bool {
+// hasOverlappingNetwork reports whether another network overlaps with this one.
+func (d *Driver) hasOverlappingNetwork(id string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := d.networks[id]
-	return n != nil && len(d.twinsOf(n.rec)) > 0
+	return n != nil && len(d.overlappingNetworks(n.rec)) > 0
 }
 
-// checkTwinPools rejects a new network if a twin has the same tenant and subnet, and weft's IPAM has a pool for either.
-// Driver and IPAM query each other by tenant and subnet, so they would take one network's containers for the other's.
-// d.change is held.
-func (d *Driver) checkTwinPools(rec record.Network) error {
+// checkOverlappingPools rejects a new network if an overlapping one has the same tenant and subnet, and weft's IPAM has
+// a pool for either. Driver and IPAM query each other by tenant and subnet, so they would take one network's containers
+// for the other's. d.change is held.
+func (d *Driver) checkOverlappingPools(rec record.Network) error {
 	d.mu.Lock()
-	twins := d.twinsOf(rec)
+	overlapping := d.overlappingNetworks(rec)
 	d.mu.Unlock()
 	chosen := d.poolsOf(rec).Chosen
-	if len(twins) == 0 || chosen == nil {
+	if len(overlapping) == 0 || chosen == nil {
 		return nil
 	}
 	for _, s := range rec.Subnets {
@@ -51,7 +51,7 @@ func (d *Driver) checkTwinPools(rec record.Network) error {
 			continue
 		}
 		for _, id := range d.Tenant(rec.Tenant).Subnets(s.Pool) {
-			if slices.Contains(twins, id) {
+			if slices.Contains(overlapping, id) {
 				return fmt.Errorf("subnet %s overlaps with one of network %s, and weft's IPAM cannot tell the two apart; "+
 					"give each network that uses it an --ipam-opt tenant=NAME of its own, or choose another --subnet", s.Pool, record.Short(id))
 			}
@@ -60,20 +60,20 @@ func (d *Driver) checkTwinPools(rec record.Network) error {
 	return nil
 }
 
-// checkHostMayJoin returns an error if the network has a twin, and so cannot give the host an address or a route.
+// checkHostMayJoin returns an error for an overlapping network, which cannot give the host an address or a route.
 func (d *Driver) checkHostMayJoin(rec record.Network) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	twins := d.twinsOf(rec)
-	if len(twins) == 0 {
+	overlapping := d.overlappingNetworks(rec)
+	if len(overlapping) == 0 {
 		return nil
 	}
 	return fmt.Errorf("network %s overlaps with network %s, so the host cannot tell their containers apart; "+
-		"use a network with a subnet of its own", record.Short(rec.ID), record.Short(twins[0]))
+		"use a network with a subnet of its own", record.Short(rec.ID), record.Short(overlapping[0]))
 }
 
-// checkNotOnTwin rejects a container that is on a twin of the network already.
-func (d *Driver) checkNotOnTwin(n *network, sandbox string) error {
+// checkNotOnOverlappingNetwork rejects a container that is already on a network that overlaps with n.
+func (d *Driver) checkNotOnOverlappingNetwork(n *network, sandbox string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, e := range d.siblings[sandbox] {

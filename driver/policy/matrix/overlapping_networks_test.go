@@ -8,9 +8,9 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 )
 
-func TestAskKeepsTwinsApart(t *testing.T) {
-	network := func(id, twin string, p policy.Policy) Network {
-		return Network{ID: id, Twins: []string{twin}, Policy: p.String(), Members: []Member{
+func TestAskKeepsOverlappingNetworksApart(t *testing.T) {
+	network := func(id, other string, p policy.Policy) Network {
+		return Network{ID: id, Twins: []string{other}, Policy: p.String(), Members: []Member{
 			{Names: []string{id + "-web"}, Addrs: []netip.Addr{netip.MustParseAddr("10.0.0.2")}},
 			{Names: []string{id + "-db"}, Addrs: []netip.Addr{netip.MustParseAddr("10.0.0.3")}},
 		}}
@@ -20,10 +20,10 @@ func TestAskKeepsTwinsApart(t *testing.T) {
 		return Ask(list, Question{From: from, To: to, Proto: policy.ICMP})
 	}
 	if a, err := ask("blue-web", "10.0.0.3"); err != nil || !a.Allowed || a.Network != "blue" {
-		t.Errorf("within a twin: %+v, %v", a, err)
+		t.Errorf("within one network: %+v, %v", a, err)
 	}
 	if a, err := ask("red-web", "blue-db"); err != nil || a.Allowed || !strings.Contains(a.By, "overlap") {
-		t.Errorf("between twins: %+v, %v", a, err)
+		t.Errorf("between the networks: %+v, %v", a, err)
 	}
 	for _, from := range []string{"10.0.0.2", "lan"} {
 		if _, err := ask(from, "10.0.0.3"); err == nil || !strings.Contains(err.Error(), "both networks red and blue") {

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// acrossTwins reports whether the ends of a query are on two networks whose subnets overlap. It returns an error if an
-// end could be on either.
-func acrossTwins(sides []side, q Question) (across bool, err error) {
+// acrossOverlappingNetworks reports whether the ends of a query are on two networks whose subnets overlap.
+// It returns an error if an end could be on either.
+func acrossOverlappingNetworks(sides []side, q Question) (across bool, err error) {
 	for i, a := range sides {
 		for _, b := range sides[:i] {
 			if !slices.Contains(a.network.Twins, b.network.ID) {

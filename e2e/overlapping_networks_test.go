@@ -15,13 +15,13 @@ func TestOverlaysWithOneSubnetStayApart(t *testing.T) {
 	t.Parallel()
 	all := harness.NewMembers(t, 2)
 	all.Join(t)
-	twins := []struct {
+	overlays := []struct {
 		name, vni string
 		web, db   int // the hosts of the containers
 		ipam      []string
 	}{{"red", "4901", 0, 1, []string{"--ipam-opt", "tenant=red"}}, {"blue", "4902", 1, 0, []string{"--ipam-driver", "default"}}}
 	addrs := [][]string{{"10.49.0.2", "fd00:49::2"}, {"10.49.0.3", "fd00:49::3"}}
-	for _, n := range twins {
+	for _, n := range overlays {
 		for group, host := range map[string]int{"web": n.web, "db": n.db} {
 			name := n.name + "-" + group
 			args := []string{"-o", "mode=overlay", "-o", "vni=" + n.vni,
@@ -31,13 +31,13 @@ func TestOverlaysWithOneSubnetStayApart(t *testing.T) {
 				"--network", "name="+n.name+",driver-opt=group="+group+",ip="+addrs[host][0]+",ip6="+addrs[host][1])
 		}
 	}
-	for _, n := range twins {
+	for _, n := range overlays {
 		for _, addr := range addrs[n.db] {
 			all[n.web].Dials(t, n.name+"-web", addr, n.name+"-db")
 		}
 		out := all[n.db].Must(t, "exec", n.name+"-db", "/probe", "dial", "-timeout", "300ms", "tcp", addrs[n.web][0]+":80")
 		if !strings.Contains(out, "timeout") {
-			t.Errorf("%s-db reaches web, as only the twin's container with its address may: %s", n.name, out)
+			t.Errorf("%s-db reaches web, as only the other overlay's container with its address may: %s", n.name, out)
 		}
 	}
 	all[0].Refuses(t, []string{"overlaps", "docker network disconnect"}, "network", "connect", "blue", "red-web")

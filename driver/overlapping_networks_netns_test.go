@@ -15,8 +15,8 @@ import (
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
-// addTwin creates the nth bridge network in 10.1.0.0/24 and fd00:1::/64, with the containers web and db.
-func (h *machine) addTwin(t *testing.T, n int, allow string) policed {
+// addOverlapping creates the nth bridge network in 10.1.0.0/24 and fd00:1::/64, with the containers web and db.
+func (h *machine) addOverlapping(t *testing.T, n int, allow string) policed {
 	t.Helper()
 	id := strings.Repeat(fmt.Sprint(n), 64)
 	_, err := h.d.handleCreateNetwork(t.Context(), wire.CreateNetworkRequest{
@@ -71,35 +71,35 @@ func passDatagram(from, to net.Conn) error {
 	return err
 }
 
-func TestTwinsShareNeitherPoliciesNorFlows(t *testing.T) {
+func TestOverlappingNetworksShareNeitherPoliciesNorFlows(t *testing.T) {
 	t.Parallel()
 	host := netnstest.Enter(t)
 	h := newHost(t)
-	twins := []policed{
-		h.addTwin(t, 1, "web -> db udp 5000 tcp 80"),
-		h.addTwin(t, 2, "web -> db udp 5000 tcp 81"),
-		h.addTwin(t, 3, "web -> db udp 5000; db -> web"),
-		h.addTwin(t, 4, "web -> db udp 5000"),
+	networks := []policed{
+		h.addOverlapping(t, 1, "web -> db udp 5000 tcp 80"),
+		h.addOverlapping(t, 2, "web -> db udp 5000 tcp 81"),
+		h.addOverlapping(t, 3, "web -> db udp 5000; db -> web"),
+		h.addOverlapping(t, 4, "web -> db udp 5000"),
 	}
-	h.idle("creating twins")
+	h.idle("creating overlapping networks")
 	h.restart()
 	both := []string{"web", "db"}
-	twins[0].matrix(t, both, both, "web db tcp 80")
-	twins[1].matrix(t, both, both, "web db tcp 81")
-	twins[2].matrix(t, both, both, "db web")
+	networks[0].matrix(t, both, both, "web db tcp 80")
+	networks[1].matrix(t, both, both, "web db tcp 81")
+	networks[2].matrix(t, both, both, "db web")
 
 	for _, prefix := range []string{"10.1.0.", "fd00:1::"} {
 		for _, i := range []int{1, 0, 3} {
-			web, db := twins[i].udpFlow(t, prefix)
+			web, db := networks[i].udpFlow(t, prefix)
 			if passDatagram(db, web) == nil {
-				t.Errorf("twin %d, %s: a reply passed, although only a twin has sent the request", i, prefix)
+				t.Errorf("network %d, %s: a reply passed, although the request was sent on another network", i, prefix)
 			}
 			h.ok("request", waittest.Poll(func() error { return passDatagram(web, db) }))
 			h.ok("reply", waittest.Poll(func() error { return passDatagram(db, web) }))
 		}
 	}
 	if entries := host.Exec("conntrack", "-L"); strings.Contains(entries, "10.1.0.") || strings.Contains(entries, "fd00:1::") {
-		t.Errorf("the host tracks connections of twins:\n%s", entries)
+		t.Errorf("the host tracks connections of overlapping networks:\n%s", entries)
 	}
 
 	// A device on the host's LAN has the address of web, and is subject to none of the policies.
@@ -111,5 +111,5 @@ func TestTwinsShareNeitherPoliciesNorFlows(t *testing.T) {
 	if !(testPeer{ns: host, v4: "10.1.0.3"}).reaches(t, "tcp", "10.1.0.2:80", true) {
 		t.Error("the host does not reach a device that has a container's address")
 	}
-	twins[1].matrix(t, both, both, "web db tcp 81")
+	networks[1].matrix(t, both, both, "web db tcp 81")
 }
