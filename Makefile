@@ -88,21 +88,22 @@ nightly: root deps-all plugin ## all of both with the cases left out there, on f
 	FUZZTIME=60s hack/lanes.sh 'vm-test e2e-site guarantees fuzz soak bench' || failed=1
 	exit $$failed
 
-# e2e_list runs the tests of the list e2e/TARGET.txt.
-define e2e_list
+# e2e_tier runs the tests that are marked //tier:TARGET.
+define e2e_tier
 	mkdir -p build
+	hack/tier.sh $@ >build/$@.txt
 	$(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 10 -timeout 20m \
-		-run "$$(hack/test-list.sh pattern e2e/$@.txt)" -v ./e2e/ | tee build/$@.log
-	hack/test-list.sh check e2e/$@.txt build/$@.log
+		-run "$$(hack/test-list.sh pattern build/$@.txt)" -v ./e2e/ | tee build/$@.log
+	hack/test-list.sh check build/$@.txt build/$@.log
 endef
 
-everyday: ## the tests of e2e/everyday.txt, with this machine's engine
+everyday: ## the tests marked //tier:everyday, with this machine's engine
 	export ENGINE=
-	$(e2e_list)
+	$(e2e_tier)
 
-older-engines: ## the tests of e2e/older-engines.txt, with Debian 12's engine
+older-engines: ## the tests marked //tier:older-engines, with Debian 12's engine
 	export ENGINE=20 $(ALL)
-	$(e2e_list)
+	$(e2e_tier)
 
 unit: ## go test ./... as root, where a skip for want of root or of a program is a failure
 	$(NO_SKIPS) $(GO) test -vet=off -shuffle=on -p 4 -timeout 20m ./...

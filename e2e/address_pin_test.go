@@ -88,6 +88,8 @@ func newPinHost(t *testing.T) (composeProject, *harness.Dnsmasq, bool) {
 }
 
 // TestPinnedContainersKeepAddresses has plain containers and Compose services, each by DHCP and from a range.
+//
+//tier:older-engines addresses stay only with weft address pin
 func TestPinnedContainersKeepAddresses(t *testing.T) {
 	t.Parallel()
 	p, router, needed := newPinHost(t)
@@ -144,6 +146,7 @@ func TestPinnedContainersKeepAddresses(t *testing.T) {
 // killPin ends weft. It closes the inherited lock first, because it may outlive weft.
 const killPin = `exec 3<&-; kill -KILL $PPID; exit`
 
+//tier:older-engines weft address pin reconnects containers
 func TestPinRefusesRollsBackAndResumes(t *testing.T) {
 	t.Parallel()
 	p, _, needed := newPinHost(t)

@@ -15,6 +15,8 @@ import (
 // TestAddressesSurviveRestartsAndReboot restarts containers without a configured address in every way, on weft networks
 // and on one of the built-in driver at the same time. If a container keeps its address with the built-in driver, it
 // must keep its IP and MAC address with weft. Engines before 29 do not say for which container they request an address.
+//
+//tier:everyday addresses stay through restarts and a reboot
 func TestAddressesSurviveRestartsAndReboot(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)

@@ -16,6 +16,11 @@ import (
 
 // TestBridgeBehavesLikeBuiltinDriver runs the same probes against the built-in bridge driver and weft, on the same
 // engine, and prints both results.
+//
+//tier:everyday/reach containers on a bridge network reach each other, the host and the LAN
+//tier:everyday/publish published ports
+//tier:everyday/sctp published SCTP ports
+//tier:everyday/dual_stack IPv6
 func TestBridgeBehavesLikeBuiltinDriver(t *testing.T) {
 	t.Parallel()
 	parity.Run(t, harness.NewEngine(t, nil), parity.Everyday(t, parityTable()))

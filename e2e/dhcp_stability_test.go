@@ -95,6 +95,8 @@ func TestExamplesKeepAddressesWhenRecreated(t *testing.T) {
 
 // TestReservationsWorkWithoutContainerNames checks reservations with an engine that does not say for which container it
 // requests an address. They must still work for containers that request the reserved address.
+//
+//tier:older-engines a reserved address needs --ip
 func TestReservationsWorkWithoutContainerNames(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)

@@ -67,6 +67,8 @@ func sandboxExample() example {
 
 // TestEgressAllowWorksWithOtherNetworksAndPorts has containers on a network with egress_allow that also join other
 // networks and publish ports. The client on the LAN has a private address, to which the containers have no route.
+//
+//tier:older-engines containers query DNS servers themselves
 func TestEgressAllowWorksWithOtherNetworksAndPorts(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)

@@ -99,6 +99,8 @@ func explain(t *testing.T, e *harness.Engine, from, to string) (string, error) {
 
 // TestVPNExampleLeaksNothingOutsideTunnel runs examples/vpn.yaml with a real tunnel, and then causes faults under a
 // container that never stops sending. The package driver has a test with many more faults.
+//
+//tier:older-engines egress=container:NAME is refused
 func TestVPNExampleLeaksNothingOutsideTunnel(t *testing.T) {
 	t.Parallel()
 	const vpn, web = "example-vpn-1", "example-web-1"

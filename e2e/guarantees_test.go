@@ -64,6 +64,8 @@ func TestGuaranteesHoldInGeneratedHistories(t *testing.T) {
 }
 
 // TestGuaranteesHoldInSavedHistories plays the short histories that have shown faults.
+//
+//tier:older-engines/pinned only pinned addresses stay
 func TestGuaranteesHoldInSavedHistories(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob(*historyFiles)

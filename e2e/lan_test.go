@@ -91,6 +91,8 @@ func accessProbes(as string) []parity.Probe {
 }
 
 // TestHostAccessSurvivesPluginKillAndReboot checks host_access=true through typical events on a host.
+//
+//tier:everyday containers on the LAN, which the host reaches; the plugin is killed
 func TestHostAccessSurvivesPluginKillAndReboot(t *testing.T) {
 	t.Parallel()
 	w := newLANWorld(t)

@@ -53,6 +53,8 @@ func names(tb testing.TB, s *harness.Dnsmasq, e *harness.Engine, container, want
 
 // TestContainerNamesReachDHCPServer has the plugin learn names from the engine's socket, and pass them on to the DHCP
 // server.
+//
+//tier:older-engines names come from Docker's socket
 func TestContainerNamesReachDHCPServer(t *testing.T) {
 	t.Parallel()
 	if harness.Suite.Version.Major >= 29 {

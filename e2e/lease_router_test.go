@@ -14,6 +14,8 @@ import (
 )
 
 // TestRouterDecidesAddresses has a router that reserves an address for a MAC address, and one that is replaced.
+//
+//tier:older-engines/reservation DHCP clients are numbered
 func TestRouterDecidesAddresses(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)

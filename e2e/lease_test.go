@@ -15,6 +15,8 @@ var onMacvlan = []string{"-o", "mode=macvlan", "-o", "parent=lan0"}
 
 // TestContainersLeaseAddressesFromDHCPServer gets addresses from the LAN's DHCP server, for each kind of network that
 // supports it.
+//
+//tier:everyday/the_host_is_on_the_LAN addresses from the LAN's DHCP server
 func TestContainersLeaseAddressesFromDHCPServer(t *testing.T) {
 	t.Parallel()
 	e := newLANWorld(t).Engine

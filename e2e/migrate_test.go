@@ -203,6 +203,7 @@ networks:
     ipam: {config: [{subnet: 192.168.20.0/24}]}
 `
 
+//tier:older-engines weft migrate with Compose 1
 func TestMigrateRefusesLossesAndKeepsGateway(t *testing.T) {
 	t.Parallel()
 	p := newComposeProject(t)

@@ -12,6 +12,8 @@ import (
 
 // TestOverlayConnectsHostsListedInPeers has three hosts that know each other through PEERS. One of them runs another
 // engine version.
+//
+//tier:everyday one network over two hosts
 func TestOverlayConnectsHostsListedInPeers(t *testing.T) {
 	t.Parallel()
 	all := harness.NewMembers(t, 2)

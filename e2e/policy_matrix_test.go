@@ -113,6 +113,8 @@ func TestPolicyMatrixIsEnforcedAcrossHosts(t *testing.T) {
 }
 
 // TestPolicyMatrixIsEnforcedOnBridge tries every cell of the policy matrix on a bridge network.
+//
+//tier:everyday who may talk to whom
 func TestPolicyMatrixIsEnforcedOnBridge(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)

@@ -52,6 +52,8 @@ func reaches(w *parity.World, when, to, want string) {
 }
 
 // TestPublishAddsPortsToRunningContainers runs `weft publish` with a plugin that lacks Docker's socket.
+//
+//tier:older-engines added ports close when their container stops
 func TestPublishAddsPortsToRunningContainers(t *testing.T) {
 	t.Parallel()
 	w := newLANWorld(t)
@@ -170,6 +172,8 @@ func TestPublishedPortStaysClosedIfPolicyIsLost(t *testing.T) {
 
 // TestPublishedPortsReturnWithContainerName gives the plugin the engine's socket, so that ports come back with their
 // container.
+//
+//tier:older-engines added ports return only if weft has Docker's socket
 func TestPublishedPortsReturnWithContainerName(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)

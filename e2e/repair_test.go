@@ -20,6 +20,8 @@ import (
 // TestDeletedBridgesAndRulesAreRepaired makes typical changes by other programs and waits for their repair.
 // TestRunRepairsReportedDamageAtOnce in driver and TestWatchReportsDeletedFirewallRules in internal/kernel show which
 // changes do not wait for the periodic reconciliation.
+//
+//tier:everyday deleted bridges and firewall rules come back
 func TestDeletedBridgesAndRulesAreRepaired(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)

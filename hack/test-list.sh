@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Reads a list of tests, such as e2e/everyday.txt, whose lines begin with TEST or TEST/SUBTEST.
+# Reads a list of tests, such as that of hack/tier.sh, whose lines begin with TEST or TEST/SUBTEST.
 #   hack/test-list.sh pattern LIST    prints the pattern for go test -run
 #   hack/test-list.sh check LIST LOG  fails if the output of go test -v lacks a test of the list
 set -euo pipefail

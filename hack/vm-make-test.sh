@@ -2,7 +2,7 @@
 # Runs the tests of make test under Debian's kernel, which has every feature that
 # weft uses: hack/vm-make-test.sh [PACKAGE...]. A test must not pass only because
 # the developer's kernel lacks something. The packages are compiled here, and run
-# one by one in the machine of hack/vm.sh. e2e stands for e2e/everyday.txt.
+# one by one in the machine of hack/vm.sh. e2e stands for make everyday.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 binaries=$PWD/build/vm-test
@@ -10,7 +10,7 @@ binaries=$PWD/build/vm-test
 # run_package PACKAGE [FLAG...] runs its tests where go test would run them.
 run_package() {
 	local flags=(-test.v -test.timeout 90m -test.parallel 3)
-	[ "$1" != e2e ] || flags+=(-test.parallel 1 -test.run "$(hack/test-list.sh pattern e2e/everyday.txt)")
+	[ "$1" != e2e ] || flags+=(-test.parallel 1 -test.run "$(hack/test-list.sh pattern "$binaries/everyday.txt")")
 	(cd "$1" && "$binaries/$1.test" "${flags[@]}" "${@:2}")
 }
 
@@ -48,6 +48,7 @@ if [ $# = 0 ]; then
 fi
 rm -rf "$binaries"
 go build -tags=e2e,nosystemd -o "$binaries/probe" ./e2e/probe
+hack/tier.sh everyday >"$binaries/everyday.txt"
 for package in "${packages[@]}"; do
 	go test -c -vet=off -ldflags '-s -w' -tags=e2e,nosystemd -o "$binaries/$package.test" "./$package"
 done

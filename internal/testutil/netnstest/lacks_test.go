@@ -126,7 +126,7 @@ func TestOnlyApprovedFilesSkipTests(t *testing.T) {
 		"internal/testutil/tiertest/tiertest.go":       "make test-all runs it, with WEFT_TEST_ALL=1",
 		"internal/store/full_test.go":                  "the same",
 		"internal/testutil/releasetest/releasetest.go": "a copy of the project may lack its history, which REQUIRE_HISTORY=1 asks for",
-		"e2e/lease_names_test.go":                      "it is about engines before 29, and e2e/older-engines.txt lists it",
+		"e2e/lease_names_test.go":                      "it is about engines before 29, and make older-engines runs it",
 		"e2e/guarantees_test.go":                       "each way needs Docker 29 or 20.10, and make test-all runs both",
 		"e2e/swarm_returning_node_test.go":             "it needs Docker 29, with which make test-all runs it",
 		"e2e/neutron_test.go":                          "it needs Docker 28 or later, and make test-all runs it with 29",

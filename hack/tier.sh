@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# Lists the tests of e2e/ that belong to a tier: hack/tier.sh everyday | older-engines
+# A test declares that in the last lines of its comment:
+#   //tier:TIER REASON          the whole test
+#   //tier:TIER/SUBTEST REASON  one subtest, as go test prints it
+# The output has a line "TEST REASON" or "TEST/SUBTEST REASON" for each, which hack/test-list.sh reads.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+awk -v tier="${1:?usage: hack/tier.sh everyday | older-engines}" '
+function fail(message) {
+	print message >"/dev/stderr"
+	failed = 1
+}
+/^[ \t]*\/\/ *tier:/ {
+	place = FILENAME ":" FNR
+	if ($0 !~ /^\/\/tier:(everyday|older-engines)(\/[^ ]+)? ./)
+		fail(place ": write //tier:everyday REASON or //tier:older-engines REASON")
+	directives[++count] = $0
+	next
+}
+count {
+	if ($0 !~ /^func Test/)
+		fail(place ": move //tier: directly above a test function")
+	test = substr($2, 1, index($2, "(") - 1)
+	for (i = 1; i <= count; i++) {
+		if (directives[i] ~ ("^//tier:" tier "[ /]")) {
+			print test substr(directives[i], length("//tier:" tier) + 1)
+			found = 1
+		}
+	}
+	count = 0
+}
+END {
+	if (!found)
+		fail("no test has //tier:" tier)
+	exit failed
+}' e2e/*_test.go
