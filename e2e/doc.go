@@ -1,12 +1,12 @@
 // Package e2e runs weft as users run it: in a real engine, as a managed plugin, with containers, and
 // a client on another machine.
 //
-// This folder has the tests and the benchmarks. They stand on three packages below internal/: harness (machines,
-// engines, and what must hold after every test), parity (tables that compare weft with the built-in drivers) and
-// released (the state of releases that later ones have to open).
+// This folder has the tests and the benchmarks. They stand on four packages below internal/: harness (machines,
+// engines, and what must hold after every test), parity (tables that compare weft with the built-in drivers),
+// guarantees (generated histories) and released (the state of releases that later ones have to open).
 //
-// The tests know the plugin by its bundle (build/plugin), its driver name, and the document of "weft status --json",
-// which they also read from the admin socket.
+// The plugin under test comes from its bundle (build/plugin). The tests import weft's packages for types, names and
+// clients, and for the servers around the plugin.
 //
 // All files except this one have the build tag e2e: they need root and an engine. Settings:
 //
