@@ -23,7 +23,7 @@ const (
 )
 
 // TestReadmeCommandsAreTested checks that each command of the README runs, in the README's order: in
-// TestGettingStartedCommandsWork, or in .ci/run.
+// TestGettingStartedCommandsWork, or in .ci/run. TestReadmeLeadsFromRegistryToSwarmService runs the rest.
 func TestReadmeCommandsAreTested(t *testing.T) {
 	t.Parallel()
 	script, err := os.ReadFile("../.ci/run")
@@ -35,7 +35,7 @@ func TestReadmeCommandsAreTested(t *testing.T) {
 		ci:    strings.Split(string(script), "\n"),
 		guide: strings.Split(strings.Join(commandBlocks(t, "../docs/getting-started.md"), ""), "\n"),
 	}
-	blocks := commandBlocks(t, "../README.md")
+	blocks := slices.DeleteFunc(commandBlocks(t, "../README.md"), needsRegistry)
 	if len(blocks) == 0 {
 		t.Fatal("the README has no commands")
 	}
@@ -100,22 +100,31 @@ type pageReader struct {
 
 func newPageReader(t *testing.T, page string) *pageReader {
 	t.Helper()
-	harness.NeedPlugin(t)
-	all := harness.NewMembers(t, 2)
+	all := newReaderHosts(t, 2)
 	r := &pageReader{t: t, one: all[0], two: all[1], blocks: commandBlocks(t, page)}
-	r.one.LAN.DHCPHost(t)
 	bundle := packBundle(t, r.one, harness.Suite.Bundle, "1.0.0")
+	for _, e := range all {
+		runScript(t, e, "ln "+bundle+" .")
+	}
+	return r
+}
+
+// newReaderHosts returns hosts without weft, on a LAN with a DHCP server. They have the images that the pages use.
+func newReaderHosts(t *testing.T, n int) harness.Members {
+	t.Helper()
+	harness.NeedPlugin(t)
+	all := harness.NewMembers(t, n)
+	all[0].LAN.DHCPHost(t)
 	for _, e := range all {
 		e.Must(t, "plugin", "rm", harness.PluginName) // The engine's prepared data root has it.
 		e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
-		runScript(t, e, "ln "+bundle+" .")
 		// No registry is reachable, so busybox's web server stands in for nginx.
 		runScript(t, e, `mkdir -p image/bin; cd image; cp /bin/busybox bin/wget; ln bin/wget bin/httpd
 			echo '`+welcomePage+`' >index.html
 			tar -c . | docker import - busybox
 			tar -c . | docker import --change 'CMD ["httpd","-f"]' - nginx`)
 	}
-	return r
+	return all
 }
 
 // commandBlocks returns a page's code blocks, except those marked as text, which show output.

@@ -1,0 +1,49 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+)
+
+// needsRegistry reports whether a block of the README installs a plugin from a registry, or uses the swarm's plugin.
+func needsRegistry(block string) bool {
+	return strings.Contains(block, "REGISTRY") || strings.Contains(block, "weft-swarm")
+}
+
+func TestReadmeLeadsFromRegistryToSwarmService(t *testing.T) {
+	t.Parallel()
+	e := newReaderHosts(t, 1)[0]
+	registry := startRegistry(t, e.Machine, "127.0.0.1:5000")
+	pushPlugin(t, e, registry+"/weft:1.0.0", harness.Suite.Bundle)
+	// A swarm pulls a task's image, unless that is given by its ID.
+	image := e.Must(t, "image", "inspect", "-f", "{{.ID}}", "nginx")
+	local := strings.NewReplacer("REGISTRY", registry, "/var/run/docker.sock", e.Socket(),
+		"nginx", "--no-resolve-image --stop-signal KILL "+image)
+	r := &pageReader{t: t, one: e}
+	for _, block := range commandBlocks(t, "../README.md") {
+		if needsRegistry(block) {
+			r.blocks = append(r.blocks, local.Replace(block))
+		}
+	}
+
+	r.types("--alias weft ", e)
+	r.wantText(runScript(t, e, installHost{e}.busEnv()+" weft install"), "already installed")
+	runScript(t, e, harness.CodeBlock(t, "../README.md", "--lan"))
+	r.wantPageOnLAN(e.PlaceOf(t, "web", "lan").IPAddress)
+
+	r.types("--alias weft-swarm", e)
+	e.InitSwarm(t)
+	r.wantText(r.types("docker service create", e), welcomePage)
+	r.wantNoBlockLeft()
+
+	e.Must(t, "service", "rm", "hello")
+	e.Must(t, "rm", "-f", "web")
+	harness.Members{e}.Empty(t)
+	removeSoon(t, e, "green")
+	removeSoon(t, e, "lan")
+	e.Must(t, "swarm", "leave", "--force")
+}
