@@ -74,23 +74,28 @@ func (w *firewalledHost) networks(t *testing.T) {
 		w.ok("Program", err)
 	}
 	for _, ns := range []*netnstest.NS{w.bridged, w.routed, w.client} {
-		ns.Do(func() {
-			l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "[::]:80")
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { _ = l.Close() })
-			go func() {
-				for {
-					c, err := l.Accept()
-					if err != nil {
-						return
-					}
-					_ = c.Close()
-				}
-			}()
-		})
+		acceptAtPort80(t, ns)
 	}
+}
+
+func acceptAtPort80(t *testing.T, ns *netnstest.NS) {
+	t.Helper()
+	ns.Do(func() {
+		l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "[::]:80")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = l.Close() })
+		go func() {
+			for {
+				c, err := l.Accept()
+				if err != nil {
+					return
+				}
+				_ = c.Close()
+			}
+		}()
+	})
 }
 
 // wantReached tries connections in parallel and checks which ones succeed.

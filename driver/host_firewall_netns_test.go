@@ -33,10 +33,9 @@ func TestFirewalldDecidesWithHostFirewall(t *testing.T) {
 	w := newFirewalledHost(t)
 	w.hostFirewall = true
 	f := newFirewalld(t, w.host)
-	firewallCmd := func(args ...string) { w.host.Exec("env", append([]string{f.env, "firewall-cmd"}, args...)...) }
 	w.networks(t)
-	w.documented("## firewalld", "env", f.env)
-	firewallCmd("--policy=weft", "--add-rich-rule=rule port port=80 protocol=tcp reject")
+	f.setUpAsDocumented(w)
+	f.run(w.host, "--policy=weft", "--add-rich-rule=rule port port=80 protocol=tcp reject")
 	w.wantReached("the policy rejects, routed", false, w.in...)
 	w.wantReached("the policy rejects, translated", true, w.published...)
 
@@ -44,7 +43,7 @@ func TestFirewalldDecidesWithHostFirewall(t *testing.T) {
 	w.d.ensureHook(t.Context())
 	w.wantReached("a direct rule accepts", true, slices.Concat(w.published, w.in)...)
 	for _, family := range []string{"ipv4", "ipv6"} {
-		firewallCmd("--direct", "--remove-rule", family, "filter", "FORWARD", "0", "-o", "wfb+", "-p", "tcp", "--dport", "80", "-j", "ACCEPT")
+		f.run(w.host, "--direct", "--remove-rule", family, "filter", "FORWARD", "0", "-o", "wfb+", "-p", "tcp", "--dport", "80", "-j", "ACCEPT")
 	}
 	w.wantReached("egress", true, w.out...)
 	w.wantReached("no direct rule accepts", false, w.published...)
