@@ -184,8 +184,6 @@ const (
 	// OptionBridgeName is the built-in driver's option for the name of a new or existing
 	// bridge.
 	OptionBridgeName = "com.docker.network.bridge.name"
-
-	optionTrusted = "com.docker.network.bridge.trusted_host_interfaces"
 )
 
 // option is one name that users may write after -o.
@@ -219,17 +217,17 @@ var (
 
 // options has all option names, in the built-in drivers' spelling if they have the option.
 var options = map[string]option{
-	OptionMode:                       {set: func(*settings, string) error { return nil }},
-	"mtu":                            {set: setMTU},
-	"com.docker.network.driver.mtu":  {set: setMTU},
-	"egress":                         {set: setEgress},
-	"routes":                         {set: setParsed(func(s *settings) *[]Route { return &s.Routes }, parseRoutes)},
-	"com.docker.network.internal":    {set: setBool(func(s *settings) *bool { return &s.internal })},
-	"com.docker.network.enable_ipv4": {}, // the enabled IP families follow from the subnets
-	"com.docker.network.enable_ipv6": {},
-	"com.docker.network.advertise_addr_nmsgs": {},
-	"com.docker.network.advertise_addr_ms":    {},
-	"com.docker.network.container_iface_prefix": {set: func(s *settings, v string) error {
+	OptionMode:                     {set: func(*settings, string) error { return nil }},
+	"mtu":                          {set: setMTU},
+	plugin.OptionMTU:               {set: setMTU},
+	"egress":                       {set: setEgress},
+	"routes":                       {set: setParsed(func(s *settings) *[]Route { return &s.Routes }, parseRoutes)},
+	plugin.OptionInternal:          {set: setBool(func(s *settings) *bool { return &s.internal })},
+	plugin.OptionEnableIPv4:        {}, // the enabled IP families follow from the subnets
+	plugin.OptionEnableIPv6:        {},
+	plugin.OptionAdvertiseCount:    {},
+	plugin.OptionAdvertiseInterval: {},
+	plugin.OptionIfacePrefix: {set: func(s *settings, v string) error {
 		s.Prefix = v
 		return checkLinkName(v, 13) // the engine appends up to two digits to the interface prefix
 	}},
@@ -241,13 +239,13 @@ var options = map[string]option{
 		s.BridgeName = v
 		return checkLinkName(v, 15)
 	}},
-	"com.docker.network.bridge.enable_icc":           {bridgeOnly, setBool(func(s *settings) *bool { return &s.ICC })},
-	"com.docker.network.bridge.enable_ip_masquerade": {bridgeOnly, setMasquerade},
-	"com.docker.network.bridge.host_binding_ipv4":    {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.HostBinding }, IPv4)},
-	"com.docker.network.bridge.inhibit_ipv4":         {bridgeOnly, setBool(func(s *settings) *bool { return &s.InhibitIPv4 })},
-	"com.docker.network.bridge.gateway_mode_ipv4":    {bridgeOnly, setGateway(func(s *settings) *GatewayMode { return &s.Gateway4 })},
-	"com.docker.network.bridge.gateway_mode_ipv6":    {bridgeOnly, setGateway(func(s *settings) *GatewayMode { return &s.Gateway6 })},
-	optionTrusted: {bridgeOnly, setTrusted},
+	plugin.OptionICC:         {bridgeOnly, setBool(func(s *settings) *bool { return &s.ICC })},
+	plugin.OptionMasquerade:  {bridgeOnly, setMasquerade},
+	plugin.OptionHostBinding: {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.HostBinding }, IPv4)},
+	plugin.OptionInhibitIPv4: {bridgeOnly, setBool(func(s *settings) *bool { return &s.InhibitIPv4 })},
+	plugin.OptionGateway4:    {bridgeOnly, setGateway(func(s *settings) *GatewayMode { return &s.Gateway4 })},
+	plugin.OptionGateway6:    {bridgeOnly, setGateway(func(s *settings) *GatewayMode { return &s.Gateway6 })},
+	plugin.OptionTrusted:     {bridgeOnly, setTrusted},
 	"com.docker.network.bridge.default_bridge": {bridgeOnly, func(_ *settings, v string) error {
 		is, err := parseBool(v)
 		if is {
@@ -292,16 +290,16 @@ var options = map[string]option{
 		s.NoAntispoof = !on
 		return err
 	}},
-	"route_table":                  {routedOnly, setRouteTable},
-	"route_when":                   {routedOnly, setChoice(func(s *settings) *RouteWhen { return &s.RouteWhen }, RouteRunning, RouteHealthy)},
-	"discovery":                    {bridgeOnly, setDiscovery},
-	"discovery_lan":                {bridgeOnly, setDiscoveryLAN},
-	"discovery_types":              {bridgeOnly, setDiscoveryTypes},
-	"fastpath":                     {bridgeOnly, setBool(func(s *settings) *bool { return &s.FastPath })},
-	OptionHostFirewall:             {nil, setBool(func(s *settings) *bool { return &s.HostFirewall })},
-	"reply":                        {bridgeOnly, setChoice(func(s *settings) *Reply { return &s.Reply }, ReplySame)},
-	"com.docker.network.host_ipv4": {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.Host4 }, IPv4)},
-	"com.docker.network.host_ipv6": {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.Host6 }, IPv6)},
+	"route_table":         {routedOnly, setRouteTable},
+	"route_when":          {routedOnly, setChoice(func(s *settings) *RouteWhen { return &s.RouteWhen }, RouteRunning, RouteHealthy)},
+	"discovery":           {bridgeOnly, setDiscovery},
+	"discovery_lan":       {bridgeOnly, setDiscoveryLAN},
+	"discovery_types":     {bridgeOnly, setDiscoveryTypes},
+	"fastpath":            {bridgeOnly, setBool(func(s *settings) *bool { return &s.FastPath })},
+	OptionHostFirewall:    {nil, setBool(func(s *settings) *bool { return &s.HostFirewall })},
+	"reply":               {bridgeOnly, setChoice(func(s *settings) *Reply { return &s.Reply }, ReplySame)},
+	plugin.OptionHostIPv4: {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.Host4 }, IPv4)},
+	plugin.OptionHostIPv6: {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.Host6 }, IPv6)},
 }
 
 // ParseNetworkOptions parses the Options of CreateNetwork and GwAllocCheck into a Network without
@@ -333,7 +331,7 @@ func ParseNetworkOptions(raw map[string]any, modes []string, mode string) (Netwo
 			return n, err
 		}
 	}
-	if a, b := generic["mtu"], generic["com.docker.network.driver.mtu"]; a != "" && b != "" && a != b {
+	if a, b := generic["mtu"], generic[plugin.OptionMTU]; a != "" && b != "" && a != b {
 		return n, fmt.Errorf("options mtu=%s and com.docker.network.driver.mtu=%s: they conflict; remove one", a, b)
 	}
 	// Masquerading is off by default on an existing bridge or a parent, where the network is usually part of a LAN that

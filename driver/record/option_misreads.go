@@ -40,8 +40,8 @@ func RespellOptions(raw map[string]any) map[string]any {
 	if list, err := allowlist.Parse(typed["egress_allow"]); err == nil && len(list.Misreads()) > 0 {
 		generic["egress_allow"] = list.ExpandRanges().String()
 	}
-	if strings.Contains(typed[optionTrusted], ",") {
-		generic[optionTrusted] = strings.Join(splitInterfaces(typed[optionTrusted]), ":")
+	if strings.Contains(typed[plugin.OptionTrusted], ",") {
+		generic[plugin.OptionTrusted] = strings.Join(splitInterfaces(typed[plugin.OptionTrusted]), ":")
 	}
 	respelled := maps.Clone(raw)
 	respelled[plugin.OptionGeneric] = generic
@@ -99,7 +99,7 @@ func (o Options) Misreads() []error {
 	for _, name := range o.Trusted {
 		if strings.Contains(name, ",") {
 			misreads = append(misreads, fmt.Errorf("option %s: %q is taken for one interface; write %s",
-				optionTrusted, name, strings.Join(splitInterfaces(name), ":")))
+				plugin.OptionTrusted, name, strings.Join(splitInterfaces(name), ":")))
 		}
 	}
 	return misreads

@@ -16,6 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // ReadEngineSettings adds the network settings of dockerd.
@@ -175,10 +176,8 @@ type ignoredSetting struct {
 
 func (f Facts) ignoredSettings(p Plugin) []ignoredSetting {
 	const (
-		trusted       = "com.docker.network.bridge.trusted_host_interfaces"
-		masquerade    = "com.docker.network.bridge.enable_ip_masquerade"
 		masquerades   = "weft still masquerades, so containers reach the outside"
-		noMasquerades = "if they should not, give the network the option " + masquerade + "=false"
+		noMasquerades = "if they should not, give the network the option " + plugin.OptionMasquerade + "=false"
 	)
 	c := f.EngineConfig
 	ownMark := fmt.Sprintf("%#x/%#[1]x", datapath.AcceptMark)
@@ -203,11 +202,11 @@ func (f Facts) ignoredSettings(p Plugin) []ignoredSetting {
 		remedy:     "publish them for IPv4 only, as in 0.0.0.0:8080:80",
 	}, {
 		name: "iptables=false", isSet: c.IPTables.Off, code: health.EngineDiffers,
-		affects:    lacks(masquerade),
+		affects:    lacks(plugin.OptionMasquerade),
 		difference: masquerades, remedy: noMasquerades,
 	}, {
 		name: "ip6tables=false", isSet: c.IP6Tables.Off, code: health.EngineDiffers,
-		affects:    func(n comparedNetwork) bool { return n.docker.EnableIPv6 && lacks(masquerade)(n) },
+		affects:    func(n comparedNetwork) bool { return n.docker.EnableIPv6 && lacks(plugin.OptionMasquerade)(n) },
 		difference: masquerades, remedy: noMasquerades,
 	}, {
 		name: "ip-forward=false", isSet: c.IPForward.Off, code: health.EngineDiffers,
@@ -221,9 +220,9 @@ func (f Facts) ignoredSettings(p Plugin) []ignoredSetting {
 		remedy:     f.setCommand(p, "FORWARD_GUARD=off"),
 	}, {
 		name: "allow-direct-routing", isSet: c.AllowDirectRouting, code: health.EngineDiffers,
-		affects:    lacks(trusted),
+		affects:    lacks(plugin.OptionTrusted),
 		difference: "in gateway mode nat, other hosts cannot reach published ports at the containers' addresses",
-		remedy:     "give the network the option " + trusted + "=INTERFACE",
+		remedy:     "give the network the option " + plugin.OptionTrusted + "=INTERFACE",
 	}, {
 		name: "bridge-accept-fwmark", isSet: c.AcceptMark != "" && c.AcceptMark != ownMark, code: health.EngineDiffers,
 		affects:    comparedNetwork.forwardedBridge,

@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // routedEndpoint is a running container's endpoint on a network that has gateway mode routed for an IP family.
@@ -95,7 +96,7 @@ func checkLoopbackPorts(f Facts) (list []health.Finding) {
 func (f Facts) defaultHostIP(network string) (addr netip.Addr) {
 	for _, n := range f.Engine.Networks {
 		if n.ID == network {
-			addr, _ = netip.ParseAddr(strings.TrimSpace(n.Options["com.docker.network.bridge.host_binding_ipv4"])) // addr stays zero if the option is not set
+			addr, _ = netip.ParseAddr(strings.TrimSpace(n.Options[plugin.OptionHostBinding])) // addr stays zero if the option is not set
 		}
 	}
 	return addr

@@ -15,19 +15,6 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
-const (
-	prefix      = "com.docker.network."
-	enableIPv4  = prefix + "enable_ipv4"
-	enableIPv6  = prefix + "enable_ipv6"
-	mtu         = prefix + "driver.mtu"
-	icc         = prefix + "bridge.enable_icc"
-	masquerade  = prefix + "bridge.enable_ip_masquerade"
-	hostBinding = prefix + "bridge.host_binding_ipv4"
-	inhibitIPv4 = prefix + "bridge.inhibit_ipv4"
-	gateway4    = prefix + "bridge.gateway_mode_ipv4"
-	gateway6    = prefix + "bridge.gateway_mode_ipv6"
-)
-
 // Option is a default that Docker gives the networks of a built-in driver.
 type Option struct {
 	Key, Value string
@@ -39,10 +26,11 @@ func (o Option) String() string { return o.Key + "=" + o.Value }
 
 // Restricts reports whether a network is more open without an option that [Missing] has returned.
 func (o Option) Restricts() bool {
-	if o.Key == gateway4 || o.Key == gateway6 {
+	if o.Key == plugin.OptionGateway4 || o.Key == plugin.OptionGateway6 {
 		return o.Value != string(record.GatewayUnprotected)
 	}
-	return slices.Contains([]string{icc, masquerade, hostBinding, inhibitIPv4, record.OptionEncrypted}, o.Key)
+	restricting := []string{plugin.OptionICC, plugin.OptionMasquerade, plugin.OptionHostBinding, plugin.OptionInhibitIPv4, record.OptionEncrypted}
+	return slices.Contains(restricting, o.Key)
 }
 
 // Missing returns the defaults of a built-in driver that would change a network of weft's mode of that name. As in
@@ -56,7 +44,7 @@ func Missing(c engine.Config, driver string, n engine.Settings) (list []Option) 
 	}
 	for _, key := range slices.Sorted(maps.Keys(defaults)) {
 		o := Option{Key: key, Value: defaults[key]}
-		ignoredByDocker := driver == record.ModeBridge && !strings.HasPrefix(key, prefix)
+		ignoredByDocker := driver == record.ModeBridge && !strings.HasPrefix(key, plugin.OptionPrefix)
 		if ignoredByDocker || !o.changes(n) {
 			continue
 		}
@@ -81,22 +69,22 @@ func (o Option) changes(n engine.Settings) bool {
 	switch o.Key {
 	case record.OptionBridgeName: // Only one network can have the name.
 		return false
-	case mtu:
+	case plugin.OptionMTU:
 		return ownBridge && n.Options["mtu"] == ""
-	case enableIPv4:
+	case plugin.OptionEnableIPv4:
 		return !on && ownBridge && (n.EnableIPv4 == nil || *n.EnableIPv4)
-	case enableIPv6:
+	case plugin.OptionEnableIPv6:
 		return on && ownBridge && !n.EnableIPv6
-	case icc:
+	case plugin.OptionICC:
 		return !on && input.Keyword(n.Options["policy"]) != "closed"
-	case inhibitIPv4:
+	case plugin.OptionInhibitIPv4:
 		return on
-	case masquerade:
+	case plugin.OptionMasquerade:
 		viaContainer := strings.Contains(n.Options["egress"], ":")
 		return !on && hasEgress && ownBridge && !viaContainer
-	case hostBinding:
+	case plugin.OptionHostBinding:
 		return o.Value != "0.0.0.0" && hasEgress
-	case gateway4, gateway6:
+	case plugin.OptionGateway4, plugin.OptionGateway6:
 		return o.Value == string(record.GatewayIsolated) || o.Value != string(record.GatewayNAT) && hasEgress
 	}
 	return true
@@ -126,7 +114,7 @@ func WithOption(n engine.Settings, key, value string) engine.Settings {
 
 // HostBinding returns the address to which Docker's bridges limit published ports by default, or "".
 func HostBinding(c engine.Config) string {
-	if addr := c.NetworkOptions[record.ModeBridge][hostBinding]; addr != "0.0.0.0" {
+	if addr := c.NetworkOptions[record.ModeBridge][plugin.OptionHostBinding]; addr != "0.0.0.0" {
 		return addr
 	}
 	return ""
@@ -134,13 +122,13 @@ func HostBinding(c engine.Config) string {
 
 // IsolatesContainers reports whether Docker's bridges have enable_icc=false by default.
 func IsolatesContainers(c engine.Config) bool {
-	on, err := strconv.ParseBool(c.NetworkOptions[record.ModeBridge][icc])
+	on, err := strconv.ParseBool(c.NetworkOptions[record.ModeBridge][plugin.OptionICC])
 	return err == nil && !on
 }
 
 // conflict returns the error that the option adds to a bridge network with other options.
 func (o Option) conflict(n engine.Settings, others map[string]any) error {
-	if o.Key == masquerade && egressOf(n) == record.EgressEngine {
+	if o.Key == plugin.OptionMasquerade && egressOf(n) == record.EgressEngine {
 		return errors.New("with egress=engine, Docker masquerades all the same; use egress=driver")
 	}
 	all := maps.Clone(others)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 const opensPrefix = "Opens: "
@@ -133,13 +134,14 @@ func routeChange(service, old, now string, opens bool) change {
 
 // reachesOutside reports whether replies from the outside find their way back to the network's containers.
 func (n engineNetwork) reachesOutside() bool {
-	return n.enabled(optionMasquerade, true) && !n.enabled(optionInhibitIPv4, false)
+	return n.enabled(plugin.OptionMasquerade, true) && !n.enabled(plugin.OptionInhibitIPv4, false)
 }
 
 // optionDefaults has the values that mean the same as no option in Docker's drivers.
 var optionDefaults = map[string]string{
-	optionIPv4: "true", optionIPv6: "false", optionMTU: "1500", optionICC: "true", optionMasquerade: "true",
-	optionInhibitIPv4: "false", optionGateway4: "nat", optionGateway6: "nat", "macvlan_mode": "bridge",
+	plugin.OptionEnableIPv4: "true", plugin.OptionEnableIPv6: "false", plugin.OptionMTU: "1500",
+	plugin.OptionICC: "true", plugin.OptionMasquerade: "true",
+	plugin.OptionInhibitIPv4: "false", plugin.OptionGateway4: "nat", plugin.OptionGateway6: "nat", "macvlan_mode": "bridge",
 }
 
 // restrictingOptions are those of weft's options that close something, and that Docker's drivers ignore.
@@ -147,8 +149,9 @@ var restrictingOptions = []string{"policy", "deny", "egress_policy", "egress_all
 
 // comparedOptions are the options that decide which traffic passes, and how.
 var comparedOptions = []string{
-	optionIPv4, optionICC, optionMasquerade, optionHostBinding, optionInhibitIPv4, optionGateway4, optionGateway6, optionTrusted,
-	optionPrefix + "host_ipv4", optionPrefix + "host_ipv6", "parent", "macvlan_mode", "host_access",
+	plugin.OptionEnableIPv4, plugin.OptionICC, plugin.OptionMasquerade, plugin.OptionHostBinding, plugin.OptionInhibitIPv4,
+	plugin.OptionGateway4, plugin.OptionGateway6, plugin.OptionTrusted,
+	plugin.OptionHostIPv4, plugin.OptionHostIPv6, "parent", "macvlan_mode", "host_access",
 }
 
 func shortOption(option string) string { return option[strings.LastIndex(option, ".")+1:] }
@@ -211,15 +214,15 @@ var gatewayModes = []string{"isolated", "nat", "routed", "nat-unprotected"}
 func optionOpens(option string, old, now engineNetwork) bool {
 	from, to := old.Options[option], now.Options[option]
 	switch option {
-	case optionIPv4, optionICC, optionMasquerade:
+	case plugin.OptionEnableIPv4, plugin.OptionICC, plugin.OptionMasquerade:
 		return !old.enabled(option, true) && now.enabled(option, true)
-	case optionInhibitIPv4:
+	case plugin.OptionInhibitIPv4:
 		return old.enabled(option, false) && !now.enabled(option, false)
-	case optionGateway4, optionGateway6:
+	case plugin.OptionGateway4, plugin.OptionGateway6:
 		return slices.Index(gatewayModes, cmp.Or(to, "nat")) > slices.Index(gatewayModes, cmp.Or(from, "nat"))
-	case optionHostBinding:
+	case plugin.OptionHostBinding:
 		return from != "" && from != "0.0.0.0" && !strings.HasPrefix(to, "127.")
-	case optionTrusted, "parent":
+	case plugin.OptionTrusted, "parent":
 		return to != ""
 	case "host_access":
 		return now.enabled(option, false)
@@ -238,20 +241,20 @@ func (p *Plan) mtuChanges(ctx context.Context, before, after networkSet) (list [
 	mtuOf := func(n engineNetwork) string {
 		switch {
 		case n.Driver == "bridge":
-			return cmp.Or(n.Options[optionMTU], optionDefaults[optionMTU])
+			return cmp.Or(n.Options[plugin.OptionMTU], optionDefaults[plugin.OptionMTU])
 		case n.builtIn():
 			return "the parent's"
 		case n.mode() == "bridge":
-			return cmp.Or(n.Options[optionMTU], n.Options["mtu"], ofHost)
+			return cmp.Or(n.Options[plugin.OptionMTU], n.Options["mtu"], ofHost)
 		}
-		return cmp.Or(n.Options[optionMTU], n.Options["mtu"], "the parent's")
+		return cmp.Or(n.Options[plugin.OptionMTU], n.Options["mtu"], "the parent's")
 	}
 	for _, key := range p.config.movedKeys(before, after) {
 		name := p.config.networkName(key)
 		if old, now := mtuOf(before[name]), mtuOf(after[name]); old != now {
 			c := mtuChange(name, old, now)
-			if after[name].mayInherit(optionMTU) {
-				c.text = possibleLoss(name, optionMTU, old)
+			if after[name].mayInherit(plugin.OptionMTU) {
+				c.text = possibleLoss(name, plugin.OptionMTU, old)
 			}
 			list = append(list, c)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // livePlan returns the plan of a project whose default network exists, beside the external network proxy.
@@ -38,17 +39,17 @@ func wantPlanned(t *testing.T, p *Plan, want ...string) {
 const plainProject = "services: {web: {ports: [{published: 80}]}}\n"
 
 func TestOptionsComeFromTheLiveNetwork(t *testing.T) {
-	live := texts{optionHostBinding: "127.0.0.1", optionIPv6: "false", optionPrefix + "typo": "1"}
+	live := texts{plugin.OptionHostBinding: "127.0.0.1", plugin.OptionEnableIPv6: "false", plugin.OptionPrefix + "typo": "1"}
 	wantPlanned(t, livePlan(t, plainProject, live), "host_binding_ipv4: 127.0.0.1", "!ipv6", "!typo", "!Opens", "!Changes", "!subnet:", "may change: 172.18.0.0/16")
 
-	edited := plainProject + "networks: {default: {driver_opts: {" + optionICC + ": 'true'}}}"
-	wantPlanned(t, livePlan(t, edited, texts{optionICC: "false"}), "Opens: shop_default has enable_icc=true instead of false")
+	edited := plainProject + "networks: {default: {driver_opts: {" + plugin.OptionICC + ": 'true'}}}"
+	wantPlanned(t, livePlan(t, edited, texts{plugin.OptionICC: "false"}), "Opens: shop_default has enable_icc=true instead of false")
 }
 
 func TestEngineSettingsCountWhileProjectIsDown(t *testing.T) {
 	p := livePlan(t, plainProject, nil)
 	p.networks = nil
-	p.options.Engine.NetworkOptions = map[string]map[string]string{"bridge": {optionICC: "false"}, "weft": {optionGateway4: "nat-unprotected"}}
+	p.options.Engine.NetworkOptions = map[string]map[string]string{"bridge": {plugin.OptionICC: "false"}, "weft": {plugin.OptionGateway4: "nat-unprotected"}}
 	p.options.Engine.IPTables.Off = true
 	wantPlanned(t, p, `enable_icc: "false"`, "Opens: shop_default has gateway_mode_ipv4=nat-unprotected", "Opens: shop_default does not follow Docker's iptables=false")
 }
@@ -80,7 +81,7 @@ func TestEngineEgressIsChosenOnlyWhereItHelpsWithoutLoss(t *testing.T) {
 	} {
 		wantPlanned(t, livePlan(t, "services: {"+services+"}"+networks, nil), want...)
 	}
-	p := livePlan(t, plainProject, texts{optionMasquerade: "false", optionMTU: "1300"})
+	p := livePlan(t, plainProject, texts{plugin.OptionMasquerade: "false", plugin.OptionMTU: "1300"})
 	p.options.Egress = "engine"
 	wantPlanned(t, p, "Opens: shop_default loses enable_ip_masquerade=false, mtu=1300")
 }

@@ -4,6 +4,8 @@ import (
 	"io/fs"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 const weftNetwork = "networks: {default: {driver: weft}}\n"
@@ -36,7 +38,7 @@ func TestInPlaceWarnsOfLinesInALaterFile(t *testing.T) {
 }
 
 func TestUndoWarnsOnlyOfWeftsOptions(t *testing.T) {
-	for option, want := range map[string]int{optionMTU + ": 1400": 0, "policy: closed": 1} {
+	for option, want := range map[string]int{plugin.OptionMTU + ": 1400": 0, "policy: closed": 1} {
 		p := Plan{kept: &userFile{text: weftNetwork, planned: "networks: {default: {driver_opts: {" + option + "}}}"}}
 		if err := p.checkKeptNetworks(); err != nil || len(p.notes) != want {
 			t.Errorf("%s: got %q, %v", option, p.notes, err)
@@ -46,7 +48,7 @@ func TestUndoWarnsOnlyOfWeftsOptions(t *testing.T) {
 
 func TestMovedProjectIsWarnedOfMissedDefaults(t *testing.T) {
 	p := planOnWeft(t, plainProject+weftNetwork, nil)
-	p.options.Engine.NetworkOptions = map[string]map[string]string{"bridge": {optionHostBinding: "127.0.0.1"}}
+	p.options.Engine.NetworkOptions = map[string]map[string]string{"bridge": {plugin.OptionHostBinding: "127.0.0.1"}}
 	if got := p.Describe(); len(got) > 0 {
 		t.Errorf("got %q for the user's own lines", got)
 	}
@@ -59,7 +61,7 @@ func TestMovedProjectIsWarnedOfMissedDefaults(t *testing.T) {
 	p.userFiles = []userFile{{text: marked, planned: marked}}
 	wantLastLine(t, p.Describe(), "weft migrate --undo && weft migrate --in-place")
 
-	p.config.Networks["default"] = network{Driver: "weft", Options: texts{optionHostBinding: "0.0.0.0"}}
+	p.config.Networks["default"] = network{Driver: "weft", Options: texts{plugin.OptionHostBinding: "0.0.0.0"}}
 	if got := p.Describe(); len(got) > 0 {
 		t.Errorf("got %q for a chosen address", got)
 	}
@@ -79,7 +81,7 @@ func TestOpeningsComeLast(t *testing.T) {
 }
 
 func TestUndoDoesNotStateUnknownDefaults(t *testing.T) {
-	p := planOnWeft(t, plainProject, texts{optionHostBinding: "127.0.0.1", optionMTU: "1400"})
+	p := planOnWeft(t, plainProject, texts{plugin.OptionHostBinding: "127.0.0.1", plugin.OptionMTU: "1400"})
 	p.options.Undo = true
 	p.options.EngineErr = fs.ErrPermission
 	wantPlanned(t, p, "may lose host_binding_ipv4=127.0.0.1", "may lose mtu=1400", "!instead of")

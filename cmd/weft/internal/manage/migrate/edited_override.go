@@ -11,6 +11,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 var (
@@ -141,7 +142,7 @@ func hasWeftOptions(text, key string) bool {
 	}
 	_ = yaml.Unmarshal([]byte(text), &file) // Compose reports a file that it cannot parse.
 	return slices.ContainsFunc(sortedKeys(file.Networks[key].Options), func(option string) bool {
-		return !strings.HasPrefix(option, optionPrefix) && option != "parent" && option != "macvlan_mode"
+		return !strings.HasPrefix(option, plugin.OptionPrefix) && option != "parent" && option != "macvlan_mode"
 	})
 }
 

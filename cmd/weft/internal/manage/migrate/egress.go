@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 var (
@@ -106,13 +108,13 @@ func (n engineNetwork) egressSettings() (list []string) {
 	if n.EnableIPv6 {
 		list = append(list, "IPv6 to the outside")
 	}
-	if !n.enabled(optionMasquerade, true) {
+	if !n.enabled(plugin.OptionMasquerade, true) {
 		list = append(list, "enable_ip_masquerade=false")
 	}
-	if n.enabled(optionInhibitIPv4, false) {
+	if n.enabled(plugin.OptionInhibitIPv4, false) {
 		list = append(list, "inhibit_ipv4=true")
 	}
-	for _, option := range []string{optionMTU, optionHostBinding, optionGateway4, optionTrusted, optionPrefix + "host_ipv4"} {
+	for _, option := range []string{plugin.OptionMTU, plugin.OptionHostBinding, plugin.OptionGateway4, plugin.OptionTrusted, plugin.OptionHostIPv4} {
 		if value := n.Options[option]; value != "" && value != optionDefaults[option] {
 			list = append(list, shortOption(option)+"="+value)
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // engineChanges predicts what changes because weft's bridges do not follow a setting of dockerd.
@@ -28,7 +29,7 @@ func (p *Plan) engineChanges(before, after networkSet) (list []change) {
 		if e.IPForward.Off {
 			add(!hostForwards(), "ip-forward=false", "weft turns forwarding on")
 		}
-		if e.UserlandProxy.Off && !n.EnableIPv6 && n.Options[optionHostBinding] == "" && hostHasIPv6() && p.hasUnobservedPorts(name, after) {
+		if e.UserlandProxy.Off && !n.EnableIPv6 && n.Options[plugin.OptionHostBinding] == "" && hostHasIPv6() && p.hasUnobservedPorts(name, after) {
 			add(true, "userland-proxy=false", "its ports answer on IPv6 too; write 0.0.0.0 before each port")
 		}
 		if e.AllowDirectRouting || e.AcceptMark != "" {

@@ -44,7 +44,7 @@ func (c config) numberedInterfaces(before, after networkSet) ([]change, error) {
 	for _, name := range sortedKeys(c.Services) {
 		s := c.Services[name]
 		prefixOf := func(key string) string {
-			byDefault := cmp.Or(after[c.networkName(key)].Options[optionIfacePrefix], "eth")
+			byDefault := cmp.Or(after[c.networkName(key)].Options[plugin.OptionIfacePrefix], "eth")
 			return mode.Attachment{Prefix: byDefault}.Named(s.interfaceName(key)).Prefix
 		}
 		exact := func(key string) bool { return s.interfaceName(key) != "" && after[c.networkName(key)].builtIn() }

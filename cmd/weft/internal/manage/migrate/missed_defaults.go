@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // missedDefaultsWarning names the networks that an earlier move has left more open than a new bridge of Docker.
@@ -36,7 +37,7 @@ func (p *Plan) missedDefaultsWarning() (lines []string) {
 func (p *Plan) missedDefaults(n engineNetwork) (missed []string) {
 	bridge := engineNetwork{Options: p.options.Engine.NetworkOptions["bridge"]}
 	for _, option := range sortedKeys(bridge.Options) {
-		concernsOutside := option == optionHostBinding || option == optionMasquerade
+		concernsOutside := option == plugin.OptionHostBinding || option == plugin.OptionMasquerade
 		if concernsOutside && n.egress() != "driver" {
 			continue
 		}

@@ -15,22 +15,6 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// These are options of Docker's networks.
-const (
-	optionPrefix      = "com.docker.network."
-	optionIPv4        = plugin.OptionEnableIPv4
-	optionIPv6        = plugin.OptionEnableIPv6
-	optionMTU         = optionPrefix + "driver.mtu"
-	optionIfacePrefix = optionPrefix + "container_iface_prefix"
-	optionICC         = optionPrefix + "bridge.enable_icc"
-	optionMasquerade  = optionPrefix + "bridge.enable_ip_masquerade"
-	optionHostBinding = optionPrefix + "bridge.host_binding_ipv4"
-	optionInhibitIPv4 = optionPrefix + "bridge.inhibit_ipv4"
-	optionGateway4    = optionPrefix + "bridge.gateway_mode_ipv4"
-	optionGateway6    = optionPrefix + "bridge.gateway_mode_ipv6"
-	optionTrusted     = optionPrefix + "bridge.trusted_host_interfaces"
-)
-
 // gatewayBridge is the network that Docker adds to a container whose own networks give it no gateway.
 const gatewayBridge = "docker_gwbridge"
 
@@ -89,7 +73,7 @@ func (n engineNetwork) egress() string {
 
 // mayInherit reports whether an option depends on settings of dockerd that could not be read.
 func (n engineNetwork) mayInherit(option string) bool {
-	return n.defaultsUnknown && strings.HasPrefix(option, optionPrefix) && n.Options[option] == ""
+	return n.defaultsUnknown && strings.HasPrefix(option, plugin.OptionPrefix) && n.Options[option] == ""
 }
 
 // enabled returns the value of a boolean option.
@@ -128,7 +112,7 @@ func (p *Plan) predictNetwork(key string, added network) engineNetwork {
 	maps.Copy(n.Options, p.options.Engine.NetworkOptions[n.Driver])
 	maps.Copy(n.Options, written.Options)
 	maps.Copy(n.Options, added.Options)
-	n.EnableIPv6 = written.IPv6 || n.enabled(optionIPv6, false)
+	n.EnableIPv6 = written.IPv6 || n.enabled(plugin.OptionEnableIPv6, false)
 	for _, pool := range slices.Concat(written.IPAM.Config, added.IPAM.Config) {
 		subnet, _ := pool["subnet"].(string)
 		n.IPAM.Config = append(n.IPAM.Config, addressPool{Subnet: subnet})

@@ -67,13 +67,16 @@ func (p *Plan) baseOverride() map[string]network {
 func (n engineNetwork) hasEffect(option string) bool {
 	value := n.Options[option]
 	switch {
-	case value == optionDefaults[option] && option != optionMTU: // weft has another default MTU.
+	case value == optionDefaults[option] && option != plugin.OptionMTU: // weft has another default MTU.
 		return false
 	case n.Driver == "macvlan":
-		return slices.Contains([]string{"parent", "macvlan_mode", optionIPv4, optionIPv6}, option)
+		return slices.Contains([]string{"parent", "macvlan_mode", plugin.OptionEnableIPv4, plugin.OptionEnableIPv6}, option)
 	}
-	others := []string{optionIPv6, optionMTU, optionIfacePrefix, record.OptionBridgeName, optionPrefix + "advertise_addr_ms", optionPrefix + "advertise_addr_nmsgs"}
-	return strings.HasPrefix(option, optionPrefix) && slices.Contains(slices.Concat(comparedOptions, others), option)
+	others := []string{
+		plugin.OptionEnableIPv6, plugin.OptionMTU, plugin.OptionIfacePrefix, record.OptionBridgeName,
+		plugin.OptionAdvertiseInterval, plugin.OptionAdvertiseCount,
+	}
+	return strings.HasPrefix(option, plugin.OptionPrefix) && slices.Contains(slices.Concat(comparedOptions, others), option)
 }
 
 // completeOverride checks each network's options. Compose 1 replaces a network's definition instead of merging it,

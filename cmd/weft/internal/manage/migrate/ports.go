@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // listeners has the host's addresses at which each port of a container, such as 80/tcp, is published.
@@ -70,14 +71,14 @@ func (p *Plan) predictPorts(before, after networkSet) (list []change) {
 	for _, c := range p.containers {
 		name := p.config.gatewayNetwork(p.config.Services[c.service()], after)
 		n := after[name]
-		routed := n.Options[optionGateway4] == "routed" || n.Options[optionGateway6] == "routed" // It needs no listener.
+		routed := n.Options[plugin.OptionGateway4] == "routed" || n.Options[plugin.OptionGateway6] == "routed" // It needs no listener.
 		if n.builtIn() || n.Driver == before[name].Driver || routed {
 			continue
 		}
 		predicted := listeners{}
 		for port, bindings := range c.HostConfig.PortBindings {
 			for _, b := range bindings {
-				addr := cmp.Or(b.HostIP, n.Options[optionHostBinding], "0.0.0.0")
+				addr := cmp.Or(b.HostIP, n.Options[plugin.OptionHostBinding], "0.0.0.0")
 				predicted.add(port, addr)
 				if b.HostIP == "" && addr == "0.0.0.0" {
 					predicted.add(port, "::")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 const onWeft = "networks:\n  default:\n    driver: weft\n"
@@ -93,7 +94,7 @@ func TestRepairNamesRulesForTheOldBridge(t *testing.T) {
 }
 
 func TestNewPlanIsComparedDespiteJournal(t *testing.T) {
-	p := livePlan(t, plainProject, texts{optionMasquerade: "false"})
+	p := livePlan(t, plainProject, texts{plugin.OptionMasquerade: "false"})
 	p.resumed = &journal{Baseline: baseline{Networks: p.networks}}
 	p.options.Egress = "engine"
 	wantPlanned(t, p, "Opens: shop_default loses")
