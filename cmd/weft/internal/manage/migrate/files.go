@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
@@ -194,26 +194,4 @@ func readFile(path string) (string, error) {
 }
 
 // createFile writes a new file for Compose. It ignores root's umask, because whoever runs Compose must read it.
-func createFile(path, text string) error { return createWithMode(path, text, 0o644) }
-
-// createWithMode writes a file that must not exist. It gets the owner of its directory, who then needs no sudo for it.
-func createWithMode(path, text string, mode fs.FileMode) error {
-	dir, err := os.Stat(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
-	if err != nil {
-		return err
-	}
-	if owner, ok := dir.Sys().(*syscall.Stat_t); ok {
-		_ = f.Chown(int(owner.Uid), int(owner.Gid)) // Only root may, and only root needs to.
-	}
-	_ = f.Chmod(mode) // Some file systems have no modes.
-	_, err = f.WriteString(text)
-	err = cmp.Or(err, f.Sync(), f.Close())
-	if err != nil {
-		_ = os.Remove(path) // The first error is the one to report.
-	}
-	return err
-}
+func createFile(path, text string) error { return safefile.Create(path, []byte(text), 0o644) }

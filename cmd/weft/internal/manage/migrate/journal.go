@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
@@ -136,11 +137,7 @@ func (p *Plan) writeJournal(probes []probe) error {
 	}
 	j.Baseline = p.baseline
 	j.Unset = p.config.unset
-	data, err := json.Marshal(j)
-	if err != nil {
-		return err
-	}
-	return createWithMode(p.journalPath(), string(data)+"\n", 0o600)
+	return safefile.WriteJSON(p.journalPath(), j)
 }
 
 // isDown reports whether a container that ran before the change is not known to run now.

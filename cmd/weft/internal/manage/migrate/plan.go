@@ -8,12 +8,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -50,7 +50,7 @@ type Plan struct {
 	options       Options
 	files         layout
 	userFiles     []userFile
-	locked        *os.File // the project's directory
+	locks         []safefile.Lock
 	compose       compose
 	config        config
 	containers    []container // those of the project

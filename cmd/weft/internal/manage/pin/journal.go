@@ -10,8 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
@@ -27,17 +27,15 @@ func (p *Plan) lock() error {
 	if err := os.MkdirAll(p.dir(), 0o700); err != nil {
 		return err
 	}
-	dir, err := os.Open(p.dir())
+	lock, err := safefile.LockDir(p.dir())
+	if errors.Is(err, safefile.ErrLocked) {
+		return errors.New("another weft address pin, or a command that it started, is running; wait until it ends")
+	}
 	if err != nil {
 		return err
 	}
-	err = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		_ = dir.Close()
-		return errors.New("another weft address pin, or a command that it started, is running; wait until it ends")
-	}
-	p.locked = dir
-	p.options.Docker.Inherited = []*os.File{dir}
+	p.locked = lock
+	p.options.Docker.Inherited = lock.Files()
 	return nil
 }
 
@@ -48,8 +46,7 @@ func (p *Plan) Close() {
 			j.compose.Close()
 		}
 	}
-	_ = syscall.Flock(int(p.locked.Fd()), syscall.LOCK_UN)
-	_ = p.locked.Close()
+	p.locked.Unlock()
 }
 
 // readJournal plans the job of a killed command, unless its containers are gone.
@@ -96,24 +93,10 @@ func (j *job) rename(name string) {
 
 // journalSteps returns the steps that write and remove the journal. A rollback keeps it if the job is unfinished.
 func (p *Plan) journalSteps(j *job, unfinished func(context.Context) bool) (write, remove []steps.Step) {
-	save := steps.Step{Do: func(context.Context) error { return p.writeJournal(j) }}
+	save := steps.Step{Do: func(context.Context) error { return safefile.WriteJSON(p.journalPath(), j) }}
 	drop := steps.Step{Do: func(context.Context) error { return os.Remove(p.journalPath()) }}
 	save.Undo = []steps.Step{{Do: drop.Do, Skip: unfinished}}
 	return []steps.Step{save}, []steps.Step{drop}
-}
-
-func (p *Plan) writeJournal(j *job) error {
-	f, err := os.Create(p.journalPath() + ".new")
-	if err != nil {
-		return err
-	}
-	if err := cmp.Or(json.NewEncoder(f).Encode(j), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), p.journalPath()); err != nil {
-		return err
-	}
-	return p.locked.Sync()
 }
 
 // withRemedy adds to an error that a job is unfinished.

@@ -8,11 +8,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -86,7 +86,7 @@ type Plan struct {
 	Resumed bool // Resumed means that the plan only finishes the job of a killed command.
 
 	options    Options
-	locked     *os.File
+	locked     safefile.Lock
 	containers []container
 	hasSubnet  map[subnetKey]bool
 	jobs       []*job

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 )
 
 // savedFile stores the earlier version, from just before the plugin stops until some version serves again. It is in the
@@ -21,26 +23,9 @@ type savedVersion struct {
 }
 
 // saveVersion writes an image to the plugin's directory. After a power cut, the file is whole or absent.
-func saveVersion(dir *os.File, im image) error {
-	text, err := json.Marshal(savedVersion{Config: im.config, Layer: im.layer, Machine: []byte(im.machine)})
-	if err != nil {
-		return err
-	}
-	path := filepath.Join(dir.Name(), savedFile)
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(f.Name()) }() // the temporary file still exists only after an error
-	_, err = f.Write(text)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return dir.Sync()
+func saveVersion(dir string, im image) error {
+	saved := savedVersion{Config: im.config, Layer: im.layer, Machine: []byte(im.machine)}
+	return safefile.WriteJSON(filepath.Join(dir, savedFile), saved)
 }
 
 // loadVersion returns the image that an unfinished upgrade has left in the plugin's directory.

@@ -73,7 +73,7 @@ func Run(ctx context.Context, plugin *engine.Managed, dir string, works func(con
 		}
 	}
 
-	if err := saveVersion(lock, earlier); err != nil {
+	if err := saveVersion(plugin.Dir, earlier); err != nil {
 		return fmt.Errorf("nothing is changed: save the installed version: %w", err)
 	}
 

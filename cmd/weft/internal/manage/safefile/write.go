@@ -1,0 +1,63 @@
+package safefile
+
+import (
+	"cmp"
+	"encoding/json"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// Create writes a file that must not exist. It gets the owner of its directory, who then needs no sudo for it.
+func Create(path string, data []byte, mode fs.FileMode) error {
+	dir, err := os.Stat(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	if owner, ok := dir.Sys().(*syscall.Stat_t); ok {
+		_ = f.Chown(int(owner.Uid), int(owner.Gid)) // Only root may, and only root needs to.
+	}
+	_ = f.Chmod(mode) // Some file systems have no modes.
+	_, err = f.Write(data)
+	err = cmp.Or(err, f.Sync(), f.Close())
+	if err != nil {
+		_ = os.Remove(path) // The first error is the one to report.
+	}
+	return err
+}
+
+// WriteJSON writes a private file, such as a journal. After a kill or a power cut, the file is whole or as it was. The
+// caller must hold the lock of the directory.
+func WriteJSON(path string, value any) error {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	temporary := path + ".new"
+	_ = os.Remove(temporary) // A killed command may have left it. If it stays, Create fails.
+	if err := Create(temporary, append(data, '\n'), 0o600); err != nil {
+		return err
+	}
+	if err := os.Rename(temporary, path); err != nil {
+		_ = os.Remove(temporary)
+		return err
+	}
+	return syncDir(filepath.Dir(path))
+}
+
+func syncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }()
+	if err := dir.Sync(); !unsupported(err) {
+		return err
+	}
+	return nil
+}
