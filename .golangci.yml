@@ -143,6 +143,7 @@ linters:
             - "!**/internal/plugin/**"
             - "!**/internal/admin/**"
             - "!**/internal/engine/**"
+            - "!**/internal/testutil/enginetest/**"
             - "!**/internal/testutil/servetest/**"
             - "!**/cmd/weft/internal/inspect/metrics/**"
             - "!**/cmd/weft/internal/inspect/page/**"

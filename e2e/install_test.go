@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
@@ -47,6 +48,25 @@ func (h installHost) wantNoWeft(t *testing.T) {
 	files, _ := os.ReadDir(h.Home()) // The directory may not exist.
 	if plugins := h.Must(t, "plugin", "ls", "-q"); plugins != "" || len(files) > 0 {
 		t.Fatalf("the host has the plugins %q and the files %v", plugins, files)
+	}
+}
+
+// wantUninstallRespectsLock holds the lock that weft set and weft upgrade take in all releases.
+func (h installHost) wantUninstallRespectsLock(t *testing.T) {
+	t.Helper()
+	dir, err := os.Open(h.File(h.Data(), "plugins", h.PluginID(t)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = dir.Close() }()
+	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = syscall.Flock(int(dir.Fd()), syscall.LOCK_UN) }() // A child process may have a copy of dir.
+	h.prints(t, "uninstall --all", "exit status 1: weft: plugin weft: another weft command is changing it")
+	h.prints(t, "uninstall --all --dry-run", "+ docker plugin disable -f weft:latest\n+ docker plugin rm -f weft:latest")
+	if out, err := runInstalled(h.Engine, "status"); err != nil {
+		t.Errorf("after the refusal: %v\n%s", err, out)
 	}
 }
 
@@ -112,7 +132,7 @@ func TestInstallUndoesUpgradesAndUninstalls(t *testing.T) {
 	h.prints(t, "uninstall --all", "exit status 1: weft: plugin weft:latest: networks use it")
 	h.Must(t, "rm", "-f", "web")
 	h.Must(t, "network", "rm", "net1")
-	h.prints(t, "uninstall --all --dry-run", "+ docker plugin rm")
+	h.wantUninstallRespectsLock(t)
 	h.prints(t, "uninstall --all", "+ docker plugin rm")
 	h.wantNoWeft(t)
 	h.prints(t, "uninstall --all", "is not installed")

@@ -13,7 +13,6 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/pin"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/admin"
-	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/ipam"
 )
 
@@ -80,16 +79,14 @@ func (p program) pinOnce(ctx context.Context, find func() (string, error), o pin
 
 // readPinHost adds Docker and the plugin to the options.
 func (p program) readPinHost(ctx context.Context, find func() (string, error), o *pin.Options) error {
-	dockerSocket, err := p.dockerSocket()
+	client, err := p.dockerClient()
 	if err != nil {
 		return err
 	}
-	if o.Engine, err = engine.Query(ctx, dockerSocket); err != nil {
+	if o.Engine, err = client.Query(ctx); err != nil {
 		return err
 	}
-	if o.Docker, err = p.dockerClient(); err != nil {
-		return err
-	}
+	o.Docker = client
 	socket, err := find()
 	if err != nil {
 		return err

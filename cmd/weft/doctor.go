@@ -17,7 +17,6 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/internal/admin"
-	"github.com/weftnet/weft/internal/engine"
 )
 
 // doctor implements `weft doctor`.
@@ -92,10 +91,10 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 		}
 		f.Plugins = append(f.Plugins, x)
 	}
-	socket, err := p.dockerSocket()
+	client, err := p.dockerClient()
 	if err == nil {
-		f.EngineSocket = socket
-		f.Engine, err = engine.Query(ctx, socket)
+		f.Client = client.Client
+		f.Engine, err = client.Query(ctx)
 	}
 	if err != nil {
 		f.Silent = err.Error()
@@ -106,7 +105,7 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 		f.NoteUnread(err)
 		f.ReadEngineSettings(ctx)
 		f.ProbeDrivers(ctx)
-		f.NoteUnread(f.ReadServices(ctx, socket))
+		f.NoteUnread(f.ReadServices(ctx))
 		f.NoteUnread(f.ReadSwarmTasks(ctx))
 		f.NoteUnread(f.ReadPortMaps(ctx))
 		f.NoteUnread(f.ReadEndpointOptions(ctx))

@@ -162,8 +162,8 @@ const defaultDataRoot = "/var/lib/docker"
 
 // dataRoots returns the data directories of the engines on this host.
 func (p program) dataRoots(ctx context.Context) []string {
-	socket, _ := p.dockerSocket() // After an error, the socket is "", and engine.Roots finds the directories without it.
-	list := engine.Roots(ctx, socket, p.hostPath("/etc/docker/daemon.json"), p.hostPath("/proc"))
+	client, _ := p.dockerClient() // After an error, the client has no socket, and Roots finds the directories without it.
+	list := client.Roots(ctx, p.hostPath("/etc/docker/daemon.json"), p.hostPath("/proc"))
 	list = append(list, p.hostPath(defaultDataRoot))
 	for i, root := range list { // /var/lib/docker may be a symlink to the engine's directory
 		if real, err := filepath.EvalSymlinks(root); err == nil {

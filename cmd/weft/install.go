@@ -15,7 +15,6 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
-	"github.com/weftnet/weft/internal/engine"
 )
 
 // install implements `weft install`.
@@ -72,7 +71,7 @@ weft uninstall --all removes everything again.`,
 			return err
 		}
 		if *withSocket {
-			given[settings.EngineSource] = t.socket
+			given[settings.EngineSource] = t.docker.Socket
 		} else if c.Flags().Changed("docker-socket") {
 			given[settings.EngineSource] = ""
 		}
@@ -96,12 +95,12 @@ func (p program) runInstall(ctx context.Context, t installTarget, given settings
 	if err != nil {
 		return err
 	}
-	in := install.Installation{Host: p.settingsHost(t.socket, runner), Docker: t.docker, Name: t.name, Bundle: install.FindBundle(self)}
+	in := install.Installation{Host: p.settingsHost(t.docker, runner), Name: t.name, Bundle: install.FindBundle(self)}
 	in.Settings.Values = given
 	if given["METRICS"] != "" {
 		in.Settings.Verify = p.verifyMetrics
 	}
-	if err := checkHost(ctx, t.docker, in.Host.Warn); err != nil {
+	if err := checkHost(t.engine, in.Host.Warn); err != nil {
 		return err
 	}
 	if err := p.checkUnderlayExists(ctx, given["UNDERLAY"]); err != nil { // A script may install the VPN after weft.
@@ -143,7 +142,7 @@ func (p program) runInstall(ctx context.Context, t installTarget, given settings
 
 // printInstalled prints the plugin's version, the findings of `weft doctor`, and what to type next.
 func (p program) printInstalled(ctx context.Context, t installTarget) error {
-	plugin, err := engine.Manage(ctx, t.socket, t.name)
+	plugin, err := t.docker.Manage(ctx, t.name)
 	if err != nil {
 		return err
 	}
@@ -180,7 +179,7 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 		p.printNote("\nNext: " + weft + " status")
 	case forSwarm:
 		p.printSwarmSteps(ctx, plugin.Name, current)
-	case t.rootless:
+	case t.engine.Rootless():
 		p.printNote(fmt.Sprintf("\nNext: docker network create -d %s --ipam-driver %[1]s net1", plugin.Name))
 	default:
 		p.printNote("\nNext: " + weft + " network create lan --lan" + pluginFlag)
@@ -204,7 +203,7 @@ func (p program) typedCommand(t installTarget) string {
 	if found, err := exec.LookPath("weft"); err == nil && found == command {
 		command = "weft"
 	}
-	if p.env("SUDO_USER") != "" && !t.rootless {
+	if p.env("SUDO_USER") != "" && !t.engine.Rootless() {
 		return "sudo " + command
 	}
 	return command

@@ -1,26 +1,24 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
+	"github.com/weftnet/weft/internal/engine"
 )
 
 // checkHost refuses a host on which the plugin fails every call, and warns of one on which it may not work.
-func checkHost(ctx context.Context, docker install.Docker, warn func(string)) error {
+func checkHost(info engine.Info, warn func(string)) error {
 	missing, _ := hostinfo.MissingNftables() // The plugin may have rights that this command lacks.
 	if err := checkNftables(missing, warn); err != nil {
 		return err
 	}
-	snap, err := docker.Snap(ctx)
-	if snap {
+	if info.Snap() {
 		warn("this Docker is a snap, whose confinement probably stops weft; if so, install Docker from a .deb or .rpm package")
 	}
-	return err
+	return nil
 }
 
 // checkNftables only warns of a missing expression: the plugin starts without it, and its IPAM driver works.

@@ -14,7 +14,6 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/join"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
-	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/overlay"
 )
@@ -57,7 +56,7 @@ func (p program) prepareSwarmNode(ctx context.Context, t installTarget, given se
 		return err
 	}
 	if p.confirm(ctx, socketQuestion) {
-		given[settings.EngineSource] = t.socket
+		given[settings.EngineSource] = t.docker.Socket
 	}
 	if ctx.Err() != nil {
 		return errors.New("interrupted; nothing is changed")
@@ -70,7 +69,7 @@ func (t installTarget) hasDockerSocket(ctx context.Context) (bool, error) {
 	if t.plugin == nil {
 		return false, nil
 	}
-	plugin, err := engine.Manage(ctx, t.socket, t.name)
+	plugin, err := t.docker.Manage(ctx, t.name)
 	if err != nil {
 		return false, err
 	}

@@ -9,8 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -19,9 +21,8 @@ type installTarget struct {
 	name      string           // name is the plugin's name as typed.
 	plugin    *install.Plugin  // plugin is nil if it is not installed.
 	others    []install.Plugin // others are weft's other plugins.
-	socket    string
-	rootless  bool
-	docker    install.Docker
+	docker    docker.Client
+	engine    engine.Info
 	command   install.Command
 	binDirSet bool // binDirSet is true if --bin-dir chose the command's directory.
 	firewalld install.Firewalld
@@ -69,24 +70,21 @@ func (p program) installTargetFlags(c *cobra.Command) func() (installTarget, err
 
 func (p program) findInstallTarget(ctx context.Context, name, binDir string) (t installTarget, err error) {
 	t.name = name
-	if t.socket, err = p.dockerSocket(); err != nil {
+	if t.docker, err = p.dockerClient(); err != nil {
 		return t, err
 	}
-	if t.docker.Client, err = p.dockerClient(); err != nil {
+	if t.engine, err = t.docker.Info(ctx); err != nil {
 		return t, err
 	}
-	if t.plugin, t.others, err = t.docker.Find(ctx, name); err != nil {
+	if t.plugin, t.others, err = install.Find(ctx, t.docker, name); err != nil {
 		return t, err
 	}
-	if t.rootless, err = t.docker.Rootless(ctx); err != nil {
-		return t, err
-	}
-	t.firewalld = install.Firewalld{Client: steps.Program{Name: "firewall-cmd"}, Ignore: t.rootless}
+	t.firewalld = install.Firewalld{Client: steps.Program{Name: "firewall-cmd"}, Ignore: t.engine.Rootless()}
 	t.binDirSet = binDir != ""
 	if !t.binDirSet {
 		t.command.Packaged = p.hostPath("/usr/bin/weft")
 		binDir = p.hostPath("/usr/local/bin")
-		if t.rootless {
+		if t.engine.Rootless() {
 			binDir = filepath.Join(p.env("HOME"), ".local/bin")
 		}
 	}

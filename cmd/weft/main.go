@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel"
@@ -96,13 +97,13 @@ func (p program) allowUndo() {
 // directory. Commands resolve every such path with hostPath, so that tests cannot reach the machine's engine or plugin.
 func (p program) hostPath(path string) string { return filepath.Join(p.root, path) }
 
-// dockerSocket returns the path of the engine's socket.
-func (p program) dockerSocket() (string, error) {
+// dockerClient returns the client of the engine that the user has chosen. Commands reach Docker in no other way.
+func (p program) dockerClient() (docker.Client, error) {
 	socket, err := engine.Chosen(p.env)
-	if socket != "" || err != nil {
-		return socket, err
+	if err != nil {
+		return docker.Client{}, err
 	}
-	return p.hostPath(engine.Socket), nil
+	return docker.NewClient(cmp.Or(socket, p.hostPath(engine.Socket))), nil
 }
 
 // run runs a command and returns its exit code: 1 if it failed or found a problem, 2 for wrong arguments.

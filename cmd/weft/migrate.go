@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
 	"github.com/weftnet/weft/driver/status"
-	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -78,11 +78,7 @@ an override already, weft writes compose.weft.yaml, and adds a line with COMPOSE
 				return err
 			}
 		}
-		socket, err := p.dockerSocket()
-		if err != nil {
-			return err
-		}
-		o.Engine, o.EngineErr = engine.ReadConfig(c.Context(), socket)
+		o.Engine, o.EngineErr = o.Docker.ReadConfig(c.Context())
 		o.Endpoints = p.allEndpoints
 		plan, err := migrate.NewPlan(c.Context(), o)
 		if layout, ok := errors.AsType[migrate.LayoutError](err); ok {
@@ -107,7 +103,7 @@ an override already, weft writes compose.weft.yaml, and adds a line with COMPOSE
 		report, err := plan.Run(c.Context(), runner)
 		p.printMigration(report)
 		if err == nil && !o.Undo && !runner.DryRun {
-			p.recordMigration(c.Context(), plan, o.Driver)
+			recordMigration(c.Context(), o.Docker, plan, o.Driver)
 		}
 		return err
 	}
@@ -134,9 +130,9 @@ func (p program) migrationDriver(ctx context.Context, name string) (string, erro
 }
 
 // recordMigration tells weft uninstall of a project. That takes root and a managed plugin, and the move needs neither.
-func (p program) recordMigration(ctx context.Context, plan *migrate.Plan, driver string) {
-	if dir, err := p.pluginStateDir(ctx, driver); err == nil {
-		_ = plan.Record(dir)
+func recordMigration(ctx context.Context, client docker.Client, plan *migrate.Plan, driver string) {
+	if plugin, err := client.Manage(ctx, driver); err == nil {
+		_ = plan.Record(pluginStateDir(plugin))
 	}
 }
 

@@ -86,32 +86,28 @@ func (p program) networkCreate(find func() (string, error)) *cobra.Command {
 
 // runCreate gives a command the facts of the host and the engine, and runs it.
 func (p program) runCreate(ctx context.Context, c create.Command, r create.Request, forCompose bool) error {
-	docker, err := p.dockerClient()
+	client, err := p.dockerClient()
 	if err != nil {
 		return err
 	}
 	if c.Host, err = hostinfo.ReadTopology(ctx, p.hostPath("/sys")); err != nil {
 		return err
 	}
-	socket, err := p.dockerSocket()
-	if err != nil {
-		return err
-	}
-	e, err := engine.Query(ctx, socket)
+	e, err := client.Query(ctx)
 	if err != nil {
 		return err
 	}
 	c.Networks = e.Networks
-	c.EngineConfig, c.EngineConfigErr = engine.ReadConfig(ctx, socket)
-	c.Warn = p.settingsHost(socket, c.Runner).Warn
+	c.EngineConfig, c.EngineConfigErr = client.ReadConfig(ctx)
+	c.Warn = p.settingsHost(client, c.Runner).Warn
 	if forCompose {
-		version, _ := docker.Output(ctx, "compose", "version", "--short") // Compose may be missing, or be docker-compose 1.
+		version, _ := client.CLI.Output(ctx, "compose", "version", "--short") // Compose may be missing, or be docker-compose 1.
 		return c.PrintCompose(r, compose.DropsIPAMOptions(strings.TrimSpace(string(version))))
 	}
 	c.HasUFW = hostinfo.UFWEnabled(p.root)
 	c.SwapsAddresses = e.MajorVersion() < 29
 	c.Sudo = p.sudo()
-	c.Docker = docker.Step
+	c.Docker = client.Step
 	if p.superuser {
 		c.ProbeDHCP = create.ProbeDHCP
 	}
@@ -128,11 +124,11 @@ type networkDriver struct {
 
 // findDriver looks up the plugin of a name. socketChosen means that flags have told find which plugin to return.
 func (p program) findDriver(ctx context.Context, name string, find func() (string, error), socketChosen bool) (d networkDriver, err error) {
-	dockerSocket, err := p.dockerSocket()
+	client, err := p.dockerClient()
 	if err != nil {
 		return d, err
 	}
-	plugin, err := engine.Manage(ctx, dockerSocket, name)
+	plugin, err := client.Manage(ctx, name)
 	if errors.Is(err, engine.ErrNoPlugin) {
 		if socket, err := find(); err == nil && filepath.Base(filepath.Dir(socket)) != "propagated-mount" {
 			return networkDriver{name: name, socket: socket}, nil

@@ -65,10 +65,10 @@ func (p program) onlyPlugin(ctx context.Context) (only install.Plugin, ok bool) 
 // installedPlugins returns weft's managed plugins, or none if the engine does not respond. A command that needs the
 // engine reports that with its next query.
 func (p program) installedPlugins(ctx context.Context) []install.Plugin {
-	socket, err := p.dockerSocket()
+	client, err := p.dockerClient()
 	if err != nil {
 		return nil
 	}
-	plugins, _ := install.Plugins(ctx, socket)
+	plugins, _ := install.Plugins(ctx, client)
 	return plugins
 }

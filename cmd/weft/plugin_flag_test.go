@@ -2,15 +2,14 @@ package main
 
 import (
 	"fmt"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/internal/testutil/enginetest"
 )
 
 // programWithPlugins returns a program whose engine lists another vendor's plugin and those of weft, which are given as
@@ -32,16 +31,8 @@ func programWithPlugins(t *testing.T, plugins ...string) program {
 // programWithEngine returns a program whose engine is a handler.
 func programWithEngine(t *testing.T, engine http.Handler) program {
 	t.Helper()
-	root := t.TempDir()
-	listener, err := net.Listen("unix", filepath.Join(root, "s"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: engine}}
-	server.Start()
-	t.Cleanup(server.Close)
-	p := testProgram(t, map[string]string{"DOCKER_HOST": "unix://" + listener.Addr().String()})
-	p.root = root
+	p := testProgram(t, map[string]string{"DOCKER_HOST": "unix://" + enginetest.Serve(t, engine)})
+	p.root = t.TempDir()
 	return p
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/ps"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -33,11 +34,11 @@ Before Docker 29, a note on standard error names the containers that can lose th
 		if errors.As(incomplete, new(usageError)) {
 			return incomplete
 		}
-		socket, err := p.dockerSocket()
+		client, err := p.dockerClient()
 		if err != nil {
 			return err
 		}
-		inventory, err := engine.Inventory(c.Context(), socket, *all)
+		inventory, err := client.Inventory(c.Context(), *all)
 		if errors.Is(err, engine.ErrNotPermitted) && !p.superuser {
 			return errors.New("only root sees the containers; type sudo weft ps")
 		}
@@ -49,7 +50,7 @@ Before Docker 29, a note on standard error names the containers that can lose th
 			err = p.printDocument(list, false)
 		} else {
 			err = ps.Print(p.out, list)
-			p.notePins(c.Context(), socket, networks)
+			p.notePins(c.Context(), client, networks)
 		}
 		switch {
 		case err != nil || incomplete == nil:
@@ -64,11 +65,11 @@ Before Docker 29, a note on standard error names the containers that can lose th
 
 // notePins names the containers that can lose their LAN addresses. The note is only advice, so errors are left to
 // `weft doctor`.
-func (p program) notePins(ctx context.Context, socket string, networks []status.Network) {
+func (p program) notePins(ctx context.Context, client docker.Client, networks []status.Network) {
 	if len(networks) == 0 {
 		return
 	}
-	e, err := engine.Query(ctx, socket)
+	e, err := client.Query(ctx)
 	if err != nil {
 		return
 	}

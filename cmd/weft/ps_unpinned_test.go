@@ -55,11 +55,11 @@ func TestPsAdvisesPinsOnStandardErrorBeforeDocker29(t *testing.T) {
 		p := programWithEngine(t, engineWithLANContainers(version))
 		var out, errs strings.Builder
 		p.out, p.err = &out, &errs
-		socket, err := p.dockerSocket()
+		client, err := p.dockerClient()
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.notePins(t.Context(), socket, networks)
+		p.notePins(t.Context(), client, networks)
 		if _, got, _ := strings.Cut(errs.String(), "weft address pin "); got != want || out.Len() > 0 {
 			t.Errorf("Docker %s: output %q and note %q, want only a note with %q", version, &out, &errs, want)
 		}

@@ -128,11 +128,11 @@ The container may be stopped or removed. Ports of docker run -p are part of the 
 
 // queryEngine queries this host's Docker Engine for its networks and containers.
 func (p program) queryEngine(ctx context.Context) (*engine.Engine, error) {
-	path, err := p.dockerSocket()
+	client, err := p.dockerClient()
 	if err != nil {
 		return nil, err
 	}
-	return engine.Query(ctx, path)
+	return client.Query(ctx)
 }
 
 // findContainer finds a container by its name, its Compose service, or at least 12 characters of its ID. If there is

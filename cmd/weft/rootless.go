@@ -11,8 +11,6 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
-
-	"github.com/weftnet/weft/internal/engine"
 )
 
 // enterRootlessDocker replaces this process with the same command in the namespaces of the user's rootless Docker, if
@@ -25,8 +23,8 @@ func (p program) enterRootlessDocker(ctx context.Context, c *cobra.Command, args
 	if p.superuser || c.GroupID != groupLook && c.GroupID != groupChange {
 		return nil
 	}
-	socket, _ := p.dockerSocket() // A command that needs the engine reports the error.
-	pid := engine.RootlessProcess(ctx, socket)
+	client, _ := p.dockerClient() // A command that needs the engine reports the error.
+	pid := client.RootlessProcess(ctx)
 	if pid == 0 {
 		return nil
 	}

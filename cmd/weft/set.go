@@ -15,6 +15,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/page"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/web"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
@@ -104,24 +105,24 @@ func flagErrorWithoutValue(_ *cobra.Command, err error) error {
 	return usageErrorf("%s", text)
 }
 
-// settingsHost returns this host, whose engine is at socket, for changes of settings.
-func (p program) settingsHost(socket string, runner steps.Runner) settings.Host {
+// settingsHost returns this host, for changes of settings.
+func (p program) settingsHost(client docker.Client, runner steps.Runner) settings.Host {
 	warn := func(line string) { _, _ = fmt.Fprintln(p.err, "weft: "+terminal.Printable(line)) }
-	return settings.Host{Socket: socket, Root: p.root, Runner: runner, Warn: warn, Await: new(startStatus).await}
+	return settings.Host{Docker: client, Root: p.root, Runner: runner, Warn: warn, Await: new(startStatus).await}
 }
 
 // pluginToSet looks up the managed plugin whose settings a command reads or changes.
 func (p program) pluginToSet(ctx context.Context, name string, runner steps.Runner) (settings.Host, *engine.Managed, error) {
-	socket, err := p.dockerSocket()
+	client, err := p.dockerClient()
 	if err != nil {
 		return settings.Host{}, nil, err
 	}
-	plugin, err := engine.Manage(ctx, socket, name)
+	plugin, err := client.Manage(ctx, name)
 	if errors.Is(err, engine.ErrNoPlugin) {
 		err = fmt.Errorf("plugin %s: not installed; type weft install, or choose one of docker plugin ls with --plugin "+
 			"(for the service: edit /etc/default/weft, then systemctl restart weft)", steps.Masked(name))
 	}
-	return p.settingsHost(socket, runner), plugin, err
+	return p.settingsHost(client, runner), plugin, err
 }
 
 // listSettings prints KEY=VALUE lines. Scripts read them, so only a terminal gets comments, on standard error.
@@ -178,7 +179,7 @@ func metricsURLs(value string, plugin *engine.Managed) string {
 	}
 	text := fmt.Sprintf("Web page and metrics%s:\n  %s\n  %[2]s/metrics\n", reach, base)
 	if !addr.Addr().IsLoopback() {
-		state := filepath.Dir(settings.AdminSocket(plugin))
+		state := pluginStateDir(plugin)
 		text += "The page asks for the token in " + filepath.Join(state, page.TokenFile) + "\n"
 	}
 	return text

@@ -22,15 +22,6 @@ func (p program) stepRunner(dryRun bool) steps.Runner {
 	return steps.Runner{Out: p.out, DryRun: dryRun}
 }
 
-// dockerClient returns Docker's client, directed at the engine that this command uses.
-func (p program) dockerClient() (steps.Program, error) {
-	socket, err := p.dockerSocket()
-	if err != nil {
-		return steps.Program{}, err
-	}
-	return steps.Program{Name: "docker", Env: []string{"DOCKER_HOST=unix://" + socket, "DOCKER_CONTEXT="}}, nil
-}
-
 // sudo returns what this user types before a command that needs root. A host where root logs in may lack sudo.
 func (p program) sudo() string {
 	if p.superuser && p.env("SUDO_USER") == "" {

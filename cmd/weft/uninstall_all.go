@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
@@ -23,8 +24,19 @@ func (p program) uninstallAll(ctx context.Context, t installTarget, instance str
 	if t.plugin == nil {
 		p.printNote("Plugin " + t.name + " is not installed.")
 	} else {
-		instance = p.instanceOf(ctx, t)
-		if err := p.removePlugin(ctx, t, runner); err != nil {
+		plugin, err := t.docker.Manage(ctx, t.name)
+		if err != nil {
+			return err
+		}
+		if !runner.DryRun {
+			lock, err := docker.LockPluginIfPossible(ctx, plugin)
+			if err != nil {
+				return err
+			}
+			defer lock.Unlock()
+		}
+		instance = p.instanceOf(ctx, plugin)
+		if err := p.removePlugin(ctx, t.docker, plugin, runner); err != nil {
 			return err
 		}
 	}
@@ -54,15 +66,15 @@ func (p program) uninstallAll(ctx context.Context, t installTarget, instance str
 	return nil
 }
 
-func (p program) removePlugin(ctx context.Context, t installTarget, runner steps.Runner) error {
-	e, err := engine.Query(ctx, t.socket)
+func (p program) removePlugin(ctx context.Context, client docker.Client, plugin *engine.Managed, runner steps.Runner) error {
+	e, err := client.Query(ctx)
 	if err != nil {
 		return err
 	}
-	if err := p.checkMovedProjects(ctx, e, t.plugin.Name); err != nil {
+	if err := p.checkMovedProjects(e, plugin); err != nil {
 		return err
 	}
-	list, err := t.docker.Remove(*t.plugin, e.Networks)
+	list, err := install.Remove(plugin, e.Networks)
 	if err != nil {
 		return err
 	}
@@ -70,13 +82,9 @@ func (p program) removePlugin(ctx context.Context, t installTarget, runner steps
 }
 
 // checkMovedProjects refuses to remove a plugin, and the command that leads back, while Compose projects need them.
-func (p program) checkMovedProjects(ctx context.Context, e *engine.Engine, plugin string) error {
-	stateDir, err := p.pluginStateDir(ctx, plugin)
-	if err != nil {
-		return err
-	}
+func (p program) checkMovedProjects(e *engine.Engine, plugin *engine.Managed) error {
 	var names, commands []string
-	for _, project := range migrate.MovedProjects(e, plugin, stateDir) {
+	for _, project := range migrate.MovedProjects(e, plugin.Name, pluginStateDir(plugin)) {
 		names = append(names, project.Name)
 		commands = append(commands, project.Command(p.sudo(), "--undo"))
 	}
@@ -84,33 +92,20 @@ func (p program) checkMovedProjects(ctx context.Context, e *engine.Engine, plugi
 		return nil
 	}
 	return fmt.Errorf("plugin %s: Compose projects would not start without it: %s; to move them back, type: %s",
-		plugin, strings.Join(names, ", "), strings.Join(commands, " && "))
+		plugin.Name, strings.Join(names, ", "), strings.Join(commands, " && "))
 }
 
 // pluginStateDir returns the state directory of a managed plugin.
-func (p program) pluginStateDir(ctx context.Context, name string) (string, error) {
-	socket, err := p.dockerSocket()
-	if err != nil {
-		return "", err
-	}
-	plugin, err := engine.Manage(ctx, socket, name)
-	if err != nil {
-		return "", err
-	}
-	return filepath.Dir(settings.AdminSocket(plugin)), nil
-}
+func pluginStateDir(plugin *engine.Managed) string { return filepath.Dir(settings.AdminSocket(plugin)) }
 
 // instanceOf asks the plugin for its instance, and falls back to its settings if it does not serve.
-func (p program) instanceOf(ctx context.Context, t installTarget) string {
-	plugin, err := engine.Manage(ctx, t.socket, t.name)
-	if err != nil {
-		return t.plugin.Instance()
-	}
+func (p program) instanceOf(ctx context.Context, plugin *engine.Managed) string {
+	configured := install.Plugin{Settings: plugin.Settings}.Instance()
 	status, err := p.fetchStatus(ctx, settings.AdminSocket(plugin))
 	if err != nil {
-		return t.plugin.Instance()
+		return configured
 	}
-	return cmp.Or(status.Instance, t.plugin.Instance())
+	return cmp.Or(status.Instance, configured)
 }
 
 // uninstallStep returns the step that removes an instance from the kernel.

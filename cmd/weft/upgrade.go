@@ -35,12 +35,12 @@ command weft itself is not replaced.`,
 	pluginName := p.pluginFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		p.allowUndo()
-		socket, err := p.dockerSocket()
+		client, err := p.dockerClient()
 		if err != nil {
 			return err
 		}
 		name := pluginName()
-		plugin, err := engine.Manage(c.Context(), socket, name)
+		plugin, err := client.Manage(c.Context(), name)
 		if errors.Is(err, engine.ErrNoPlugin) {
 			return fmt.Errorf("plugin %s: not installed; choose one of docker plugin ls with --plugin, or type docker plugin create %[1]s %s", name, args[0])
 		} else if err != nil {
@@ -51,7 +51,7 @@ command weft itself is not replaced.`,
 		works := func(ctx context.Context) error {
 			return s.await(ctx, settings.AdminSocket(plugin))
 		}
-		host := p.settingsHost(socket, steps.Runner{Out: p.err})
+		host := p.settingsHost(client, steps.Runner{Out: p.err})
 		finish := host.WatchRestart(c.Context(), plugin)
 		err = upgrade.Run(c.Context(), plugin, args[0], works, host.Warn)
 		if s.Phase == hoststatus.Serving { // The plugin has restarted, in one version or the other.

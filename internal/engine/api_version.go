@@ -15,6 +15,7 @@ const newestAPI = 52
 // format, which weft may not know. The version is the engine's or weft's newest, whichever is older.
 type versionedTransport struct {
 	*http.Transport
+	newest int                    // the minor number of the newest version to use
 	prefix atomic.Pointer[string] // such as "/v1.41"; nil until it is negotiated
 }
 
@@ -44,12 +45,12 @@ func (t *versionedTransport) negotiate(first *http.Request) (prefix string, err 
 	if err != nil || minor == 0 {
 		return "", err
 	}
-	if minor <= newestAPI {
+	if minor <= t.newest {
 		return versionPrefix(minor), nil
 	}
-	accepted, _, err := t.ping(first, versionPrefix(newestAPI))
+	accepted, _, err := t.ping(first, versionPrefix(t.newest))
 	if accepted {
-		minor = newestAPI
+		minor = t.newest
 	}
 	return versionPrefix(minor), err
 }

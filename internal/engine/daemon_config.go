@@ -59,10 +59,10 @@ func (s *Switch) set(text string) error {
 	return err
 }
 
-// ReadConfig reads the flags and the configuration file of the dockerd behind a socket. An error means that dockerd may
+// ReadConfig reads the flags and the configuration file of dockerd. An error means that dockerd may
 // run with other settings than the result, which still has all that could be read.
-func ReadConfig(ctx context.Context, socket string) (Config, error) {
-	return readConfig(ctx, socket, usualConfigFile)
+func (c Client) ReadConfig(ctx context.Context) (Config, error) {
+	return readConfig(ctx, c.Socket, usualConfigFile)
 }
 
 // readConfig reads the file fallback if dockerd cannot be found.

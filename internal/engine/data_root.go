@@ -19,8 +19,8 @@ var infoTimeout = time.Second
 //
 // A process counts only if root started it and it shares this mount namespace: any user can start a program named
 // dockerd, and a container's paths are not the host's.
-func Roots(ctx context.Context, socket, config, proc string) (list []string) {
-	e := open(socket, maxItemSize)
+func (c Client) Roots(ctx context.Context, config, proc string) (list []string) {
+	e := open(c.Socket, maxItemSize)
 	defer e.client.CloseIdleConnections()
 	ctx, cancel := context.WithTimeout(ctx, infoTimeout)
 	defer cancel()
@@ -28,11 +28,11 @@ func Roots(ctx context.Context, socket, config, proc string) (list []string) {
 	if err := e.get(ctx, "/info", &info); err == nil && filepath.IsAbs(info.DockerRootDir) {
 		list = append(list, filepath.Clean(info.DockerRootDir))
 	}
-	var c struct {
+	var file struct {
 		DataRoot string `json:"data-root"`
 	}
-	if b, err := os.ReadFile(config); err == nil && json.Unmarshal(b, &c) == nil && filepath.IsAbs(c.DataRoot) {
-		list = append(list, filepath.Clean(c.DataRoot))
+	if b, err := os.ReadFile(config); err == nil && json.Unmarshal(b, &file) == nil && filepath.IsAbs(file.DataRoot) {
+		list = append(list, filepath.Clean(file.DataRoot))
 	}
 	lines, _ := filepath.Glob(filepath.Join(proc, "[0-9]*", "cmdline")) // Glob fails only for a malformed pattern.
 	here, _ := os.Readlink(filepath.Join(proc, "self", "ns", "mnt"))    // If Readlink fails, its empty result matches no process's mount namespace.

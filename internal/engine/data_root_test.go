@@ -41,7 +41,7 @@ func TestRootsFindsDockerDataDirectories(t *testing.T) {
 		}
 	}
 	socket := serve(t, map[string]string{"/info": `{"DockerRootDir":"/var/lib/docker/100000.100000"}`})
-	got := Roots(t.Context(), socket, filepath.Join(dir, "daemon.json"), filepath.Join(dir, "proc"))
+	got := NewClient(socket).Roots(t.Context(), filepath.Join(dir, "daemon.json"), filepath.Join(dir, "proc"))
 	slices.Sort(got)
 	if want := []string{"/mnt/a", "/mnt/b", "/srv/docker", "/var/lib/docker/100000.100000"}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)

@@ -134,12 +134,12 @@ func newTransport(socket string) *versionedTransport {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{Timeout: headerTimeout}).DialContext(ctx, "unix", socket)
 	}
-	return &versionedTransport{Transport: &http.Transport{DialContext: dial}}
+	return &versionedTransport{Transport: &http.Transport{DialContext: dial}, newest: newestAPI}
 }
 
-// Query reads the networks and containers of the engine behind a socket.
-func Query(ctx context.Context, socket string) (*Engine, error) {
-	return fetchSnapshot(ctx, socket, maxItemSize)
+// Query reads the networks and containers of the engine.
+func (c Client) Query(ctx context.Context) (*Engine, error) {
+	return fetchSnapshot(ctx, c.Socket, maxItemSize)
 }
 
 func fetchSnapshot(ctx context.Context, socket string, most int64) (*Engine, error) {
@@ -242,7 +242,7 @@ func (e *Engine) read(ctx context.Context, path string, decode func(d *json.Deco
 		return fmt.Errorf("query the engine for %s: %w", path, errNotFound)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("query the engine for %s: %s", path, resp.Status)
+		return fmt.Errorf("query the engine for %s: %w", path, responseError(resp))
 	}
 	body := &io.LimitedReader{R: resp.Body, N: e.itemLimit}
 	err = decode(json.NewDecoder(body), body)

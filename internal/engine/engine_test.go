@@ -37,7 +37,7 @@ func serve(t *testing.T, answers map[string]string) string {
 }
 
 func TestEngineQueryDecodesNetworksAndContainers(t *testing.T) {
-	e, err := Query(t.Context(), serve(t, map[string]string{
+	e, err := NewClient(serve(t, map[string]string{
 		"/version":  `{"Version":"28.5.2"}`,
 		"/networks": `[{"Id":"n1","Name":"blue","Driver":"weft:latest","Scope":"local","Labels":{}}]`,
 		"/containers/json": `[{"Id":"c1","Names":["/other/alias","/web"],"Labels":{"com.docker.compose.service":"shop"},` +
@@ -48,7 +48,7 @@ func TestEngineQueryDecodesNetworksAndContainers(t *testing.T) {
 		"/info":               `{"FirewallBackend":{"Driver":"iptables+firewalld"}}`,
 		"/plugins":            `[{"Id":"p1","Name":"weft:latest","Enabled":true}]`,
 		"/containers/c1/json": `{"State":{"Pid":42}}`,
-	}))
+	})).Query(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestEngineQueryDecodesNetworksAndContainers(t *testing.T) {
 	if _, err := e.Process(t.Context(), "c9"); err == nil || !strings.Contains(err.Error(), "404") {
 		t.Errorf("an unknown container: %v", err)
 	}
-	if _, err := Query(t.Context(), filepath.Join(t.TempDir(), "none")); err == nil || strings.Contains(err.Error(), "http:") {
+	if _, err := NewClient(filepath.Join(t.TempDir(), "none")).Query(t.Context()); err == nil || strings.Contains(err.Error(), "http:") {
 		t.Errorf("no engine: %v", err)
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/weftnet/weft/internal/listing"
 )
 
-// Inventory lists the networks and running containers of the engine behind a socket. all adds the stopped containers.
-func Inventory(ctx context.Context, socket string, all bool) (listing.Inventory, error) {
-	e := open(socket, maxItemSize)
+// Inventory lists the networks and running containers of the engine. all adds the stopped containers.
+func (c Client) Inventory(ctx context.Context, all bool) (listing.Inventory, error) {
+	e := open(c.Socket, maxItemSize)
 	defer e.client.CloseIdleConnections()
 	networks, err := getList[struct{ ID, Name string }](ctx, e, "/networks")
 	if err != nil {

@@ -26,7 +26,7 @@ type InventoryCache struct {
 
 // NewInventoryCache returns a cache of the networks and running containers of the engine behind a socket.
 func NewInventoryCache(socket string) *InventoryCache {
-	return &InventoryCache{query: func(ctx context.Context) (listing.Inventory, error) { return Inventory(ctx, socket, false) }}
+	return &InventoryCache{query: func(ctx context.Context) (listing.Inventory, error) { return NewClient(socket).Inventory(ctx, false) }}
 }
 
 // Get returns the current inventory. If the engine fails or is slow, it returns the previous one, which may be empty.

@@ -13,12 +13,12 @@ import (
 )
 
 func TestInventoryDecodesNamesAddressesAndPorts(t *testing.T) {
-	v, err := Inventory(t.Context(), serve(t, map[string]string{
+	v, err := NewClient(serve(t, map[string]string{
 		"/networks": `[{"Id":"n1","Name":"blue"},{"Id":"n2","Name":"a;b"}]`,
 		"/containers/json": `[{"Id":"c1","Names":["/other/alias","/web"],"Image":"nginx","State":"running","Status":"Up 1 second",
 			"Ports":[{"IP":"::","PrivatePort":80,"PublicPort":8080,"Type":"tcp"}],"HostConfig":{"NetworkMode":"blue"},
 			"NetworkSettings":{"Networks":{"blue":{"EndpointID":"e1","IPAddress":"10.0.0.2","GlobalIPv6Address":""}}}}]`,
-	}), false)
+	})).Inventory(t.Context(), false)
 	const want = "{map[n1:blue n2:n2] [{c1 web nginx running Up 1 second blue [{blue e1 [10.0.0.2]}] [{:: 8080 80 tcp}]}]} map[e1:web]"
 	if got := fmt.Sprint(v, v.ContainerNames()); got != want || err != nil {
 		t.Errorf("got %s, %v\nwant %s", got, err, want)

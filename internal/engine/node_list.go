@@ -8,8 +8,8 @@ import (
 )
 
 // ListNodes returns all nodes of the swarm, also those that are down. It returns none unless the engine is a manager.
-func ListNodes(ctx context.Context, socket string) (list []listing.Node, err error) {
-	e := open(socket, maxItemSize)
+func (c Client) ListNodes(ctx context.Context) (list []listing.Node, err error) {
+	e := open(c.Socket, maxItemSize)
 	defer e.client.CloseIdleConnections()
 	var info struct {
 		Swarm struct{ ControlAvailable bool }

@@ -10,15 +10,11 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
-	"time"
+	"strings"
 )
 
-const (
-	// changeTimeout limits one change of a plugin. The engine may wait 20 s for a process, or unpack on a slow disk.
-	changeTimeout = 3 * time.Minute
-	// maxChangeSize limits the response to one change.
-	maxChangeSize = 16 << 20
-)
+// maxChangeSize limits the response to one change.
+const maxChangeSize = 16 << 20
 
 // ErrNoPlugin means that the engine has no plugin of that name.
 var ErrNoPlugin = errors.New("no such plugin")
@@ -27,7 +23,7 @@ var ErrNoPlugin = errors.New("no such plugin")
 // effect.
 var ErrNoResponse = errors.New("no complete response from the engine")
 
-// Managed is a managed plugin, as the engine reported it to [Manage]. Only weft's commands may change a managed plugin.
+// Managed is a managed plugin, as the engine reported it to [Client.Manage]. Only weft's commands may change it.
 type Managed struct {
 	ID      string `json:"Id"`
 	Name    string // Name includes the tag.
@@ -40,25 +36,28 @@ type Managed struct {
 	client *http.Client
 }
 
-// Manage looks up a plugin in the engine behind a socket.
-func Manage(ctx context.Context, socket, name string) (*Managed, error) {
-	e := open(socket, maxItemSize)
+// Manage looks up a plugin in the engine.
+func (c Client) Manage(ctx context.Context, name string) (*Managed, error) {
+	e := open(c.Socket, maxItemSize)
 	defer e.client.CloseIdleConnections()
-	transport := newTransport(socket)
+	transport := newTransport(c.Socket)
 	transport.DisableKeepAlives = true
-	m := &Managed{client: &http.Client{Timeout: changeTimeout, Transport: transport}}
+	m := &Managed{client: &http.Client{Timeout: slowTimeout, Transport: transport}}
 	if err := e.get(ctx, "/plugins/"+url.PathEscape(name)+"/json", m); errors.Is(err, errNotFound) {
 		return nil, ErrNoPlugin
 	} else if err != nil {
 		return nil, err
 	}
-	var info struct{ DockerRootDir string }
+	var info Info
 	if err := m.decode(ctx, "/info", &info); err != nil {
 		return nil, err
 	}
 	m.Dir = filepath.Join(info.DockerRootDir, "plugins", m.ID)
 	return m, nil
 }
+
+// ShortName returns the plugin's name without the tag latest.
+func (m *Managed) ShortName() string { return strings.TrimSuffix(m.Name, ":latest") }
 
 // Reload reads the plugin's state and settings again.
 func (m *Managed) Reload(ctx context.Context) error {
@@ -76,6 +75,13 @@ func (m *Managed) Disable(ctx context.Context) error {
 
 // Enable starts the plugin. Its calls get the time limit that docker plugin enable gives them.
 func (m *Managed) Enable(ctx context.Context) error { return m.change(ctx, "enable?timeout=30", nil) }
+
+// Remove removes the plugin with its records and settings. It uses force, because the engine's own count of a plugin's
+// users is wrong after a restart of either.
+func (m *Managed) Remove(ctx context.Context) error {
+	_, err := m.call(ctx, http.MethodDelete, "/plugins/"+m.ID+"?force=1", nil)
+	return err
+}
 
 // Set changes settings of the disabled plugin. Each is KEY=VALUE.
 func (m *Managed) Set(ctx context.Context, settings []string) error {
@@ -138,14 +144,12 @@ func (m *Managed) call(ctx context.Context, method, path string, body []byte) ([
 		return nil, fmt.Errorf("%w: %w", ErrNoResponse, errors.Unwrap(err)) // Unwrap drops the URL, whose host is a placeholder.
 	}
 	defer func() { _ = resp.Body.Close() }()
+	if resp.StatusCode >= http.StatusMultipleChoices && resp.StatusCode != http.StatusNotModified {
+		return nil, responseError(resp)
+	}
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxChangeSize))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoResponse, err)
-	}
-	if resp.StatusCode >= http.StatusMultipleChoices && resp.StatusCode != http.StatusNotModified {
-		failure := struct{ Message string }{resp.Status}
-		_ = json.Unmarshal(b, &failure) // If the body is not JSON, the HTTP status is the message.
-		return nil, errors.New(failure.Message)
 	}
 	return b, nil
 }

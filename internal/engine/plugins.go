@@ -49,9 +49,9 @@ func (e *Engine) Drivers(ctx context.Context) (map[string]string, error) {
 	return names, nil
 }
 
-// ListPlugins returns the managed plugins of the engine behind a socket. T has fields of docker plugin inspect.
-func ListPlugins[T any](ctx context.Context, socket string) ([]T, error) {
-	e := open(socket, maxItemSize)
+// ListPlugins decodes the managed plugins into a slice whose elements have fields of docker plugin inspect.
+func (c Client) ListPlugins(ctx context.Context, into any) error {
+	e := open(c.Socket, maxItemSize)
 	defer e.client.CloseIdleConnections()
-	return getList[T](ctx, e, "/plugins")
+	return e.get(ctx, "/plugins", into)
 }

@@ -8,10 +8,10 @@ import (
 	"syscall"
 )
 
-// RootlessProcess returns the process ID of the engine behind a socket, if the calling user runs that engine in another
+// RootlessProcess returns the process ID of the engine, if the calling user runs that engine in another
 // user namespace. Otherwise, and after any error, it returns 0.
-func RootlessProcess(ctx context.Context, socket string) int {
-	peer, err := listenerOf(ctx, socket)
+func (c Client) RootlessProcess(ctx context.Context) int {
+	peer, err := listenerOf(ctx, c.Socket)
 	if err != nil || int(peer.Uid) != os.Geteuid() {
 		return 0
 	}

@@ -27,8 +27,8 @@ type Task struct {
 
 // Services returns the services on a network, sorted by name. A node knows the services only of networks that it
 // has.
-func Services(ctx context.Context, socket, network string) (list []Service, err error) {
-	e := open(socket, maxItemSize)
+func (c Client) Services(ctx context.Context, network string) (list []Service, err error) {
+	e := open(c.Socket, maxItemSize)
 	defer e.client.CloseIdleConnections()
 	var n struct {
 		Services map[string]struct {

@@ -17,7 +17,7 @@ func TestServicesDecodesVIPsAndTasks(t *testing.T) {
 		"direct":{"VIP":"<nil>","Ports":[],"Tasks":[{"Name":"direct.1.x","EndpointIP":"10.45.0.7"}]},
 		"everywhere":{"VIP":"<nil>","Ports":[],"Tasks":[{"Name":"everywhere.n3rbq4trs8vhx1y0kgm2dpc5w.x","EndpointIP":"10.45.0.9"}]},
 		"":{"VIP":"<nil>","Ports":[],"Tasks":[{"Name":"attached","EndpointIP":"10.45.0.8"}]}}}`})
-	got, err := Services(t.Context(), socket, "green")
+	got, err := NewClient(socket).Services(t.Context(), "green")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestServicesDecodesVIPsAndTasks(t *testing.T) {
 	if diff := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if got, err := Services(t.Context(), socket, "unknown"); len(got) > 0 || err != nil {
+	if got, err := NewClient(socket).Services(t.Context(), "unknown"); len(got) > 0 || err != nil {
 		t.Errorf("a network that this node does not have: %v, %v", got, err)
 	}
 }

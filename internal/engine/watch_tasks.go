@@ -28,11 +28,11 @@ const (
 // a container of this node has become healthy. It calls stopping with the IDs of running tasks that the swarm is about
 // to stop: the unhealthy ones of this node and, on a manager, those that an update, a scale-down or a drain ends on any
 // node. Calls may be concurrent, and may repeat a task.
-func WatchTasks(ctx context.Context, socket string, healthy func(), stopping func(tasks []string)) error {
-	stream := open(socket, maxItemSize)
+func (c Client) WatchTasks(ctx context.Context, healthy func(), stopping func(tasks []string)) error {
+	stream := open(c.Socket, maxItemSize)
 	stream.client.Timeout = 0 // the response never ends
 	defer stream.client.CloseIdleConnections()
-	poller := newTaskPoller(open(socket, maxItemSize))
+	poller := newTaskPoller(open(c.Socket, maxItemSize))
 	defer poller.engine.client.CloseIdleConnections()
 	var polling sync.WaitGroup
 	defer polling.Wait()

@@ -19,7 +19,7 @@ func TestWatchTasksReportsHealthEvents(t *testing.T) {
 		{"Type":"container","Action":"update","Actor":{"Attributes":{"com.docker.swarm.task.id":"well"}}}`})
 	var healthy int
 	var stopping []string
-	err := WatchTasks(t.Context(), socket, func() { healthy++ }, func(tasks []string) { stopping = append(stopping, tasks...) })
+	err := NewClient(socket).WatchTasks(t.Context(), func() { healthy++ }, func(tasks []string) { stopping = append(stopping, tasks...) })
 	if err == nil {
 		t.Error("the end of the events is no error")
 	}

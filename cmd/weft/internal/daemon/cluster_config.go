@@ -91,7 +91,9 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 		return overlay.New(ctx, c)
 	}
 	if s.scope == scopeGlobal && hasEngineSocket() && len(join.Peers) == 0 { // Configured peers need not be nodes.
-		c.Nodes = func(ctx context.Context) ([]listing.Node, error) { return engine.ListNodes(ctx, engineSocket) }
+		c.Nodes = func(ctx context.Context) ([]listing.Node, error) {
+			return engine.NewClient(engineSocket).ListNodes(ctx)
+		}
 	}
 	// Swarm nodes wait for the gossip key, which arrives with the first network.
 	c.Ready = func(j overlay.JoinConfig) bool { return len(j.Keys) > 0 || s.scope != scopeGlobal && len(j.Peers) > 0 }

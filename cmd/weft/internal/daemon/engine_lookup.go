@@ -21,7 +21,7 @@ func hasEngineSocket() bool {
 // lookupTasks queries Docker for the service tasks on a network. No call from Docker to the plugin waits for this
 // query.
 func lookupTasks(ctx context.Context, network string) (map[string]overlay.Task, error) {
-	services, err := engine.Services(ctx, engineSocket, network)
+	services, err := engine.NewClient(engineSocket).Services(ctx, network)
 	all := map[string]overlay.Task{}
 	for _, s := range services {
 		for _, t := range s.Tasks {
@@ -33,7 +33,7 @@ func lookupTasks(ctx context.Context, network string) (map[string]overlay.Task, 
 
 // watchTasks follows Docker's events for tasks that become healthy or are about to stop.
 func watchTasks(ctx context.Context, healthy func(), stopping func(tasks []string)) error {
-	return engine.WatchTasks(ctx, engineSocket, healthy, stopping)
+	return engine.NewClient(engineSocket).WatchTasks(ctx, healthy, stopping)
 }
 
 // newNameLookup returns a function that queries Docker for the names of the containers on a network.

@@ -33,7 +33,9 @@ func (d *daemon) nameError(ctx context.Context, text string) string {
 
 // queryEngine lists the engine's networks and containers. The engine serves these lists while it waits for the plugin,
 // whereas a query for one container would wait for that container's lock.
-func queryEngine(ctx context.Context) (*engine.Engine, error) { return engine.Query(ctx, engineSocket) }
+func queryEngine(ctx context.Context) (*engine.Engine, error) {
+	return engine.NewClient(engineSocket).Query(ctx)
+}
 
 // errorNames queries the engine for the names in errors.
 type errorNames struct {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/restore"
-	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -20,8 +19,8 @@ func (d *daemon) autoRestore(ctx context.Context) {
 		return
 	}
 	d.loops.Go(ctx, "restoring networks", func(ctx context.Context) error {
-		e, err := engine.Query(ctx, engineSocket)
-		for ; err != nil && ctx.Err() == nil; e, err = engine.Query(ctx, engineSocket) {
+		e, err := queryEngine(ctx)
+		for ; err != nil && ctx.Err() == nil; e, err = queryEngine(ctx) {
 			supervise.Sleep(ctx, time.Second)
 		}
 		if err != nil {

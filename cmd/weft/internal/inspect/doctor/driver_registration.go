@@ -16,7 +16,7 @@ func (f *Facts) ProbeDrivers(ctx context.Context) {
 		if !p.RegistrationKept || name == "" {
 			continue
 		}
-		managed, err := engine.Manage(ctx, f.EngineSocket, name)
+		managed, err := f.Client.Manage(ctx, name)
 		if err == nil {
 			err = managed.ProbeDriver(ctx)
 		}

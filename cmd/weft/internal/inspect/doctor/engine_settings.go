@@ -24,7 +24,7 @@ func (f *Facts) ReadEngineSettings(ctx context.Context) {
 	var err error
 	f.EnginePools, err = f.Engine.Pools(ctx)
 	f.NoteUnread(err)
-	f.EngineConfig, err = engine.ReadConfig(ctx, f.EngineSocket)
+	f.EngineConfig, err = f.Client.ReadConfig(ctx)
 	if err != nil {
 		f.EngineConfigError = err.Error()
 	}

@@ -30,10 +30,10 @@ type Facts struct {
 	Backend  string            // the engine's firewall backend; empty if unknown
 	Drivers  map[string]string // names of the engine's managed plugins, by their IDs
 	Silent   string            // the error if the engine does not respond
-	// EngineSocket is the path of the engine's socket, even if the engine is down. It is "" for a remote engine.
-	EngineSocket string
-	Roots        []string // data directories of the engines on this host
-	Mounts       []Mount
+	// Client has the engine's socket, even if the engine is down. It is zero for a remote engine.
+	Client engine.Client
+	Roots  []string // data directories of the engines on this host
+	Mounts []Mount
 	// Unregistered lists the running plugins whose network driver the engine lacks.
 	Unregistered []string
 	// DisabledForSwarm lists the disabled plugins with SCOPE=global.

@@ -92,7 +92,7 @@ func TestRemovedContainerHidesNoOtherContainer(t *testing.T) {
 		p.Endpoints = append(p.Endpoints, status.Endpoint{ID: id, Network: "site", State: "up", AllowedAddrs: allowed})
 	}
 	f := Facts{Plugins: []Plugin{p}}
-	if f.Engine, err = engine.Query(t.Context(), socket); err != nil {
+	if f.Engine, err = engine.NewClient(socket).Query(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := f.ReadPortMaps(t.Context()); err == nil || len(f.PortMaps["web"]) != 1 {

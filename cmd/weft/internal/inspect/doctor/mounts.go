@@ -44,14 +44,14 @@ func (f Facts) defaultSocket() string { return cmp.Or(f.usualSocket, engine.Sock
 // WhyMissingAtBoot says why a path may be missing when the engine at socket starts, or "" if it will be there. root is
 // the root of the host's file system.
 func WhyMissingAtBoot(root, socket, path string) string {
-	f := Facts{EngineSocket: socket, usualSocket: filepath.Join(root, engine.Socket)}
+	f := Facts{Client: engine.NewClient(socket), usualSocket: filepath.Join(root, engine.Socket)}
 	return f.whyMissing(root, path)
 }
 
 // whyMissing says why a path may be missing after a boot.
 func (f Facts) whyMissing(root, path string) string {
 	real := resolve(path)
-	if path == os.DevNull || f.EngineSocket != "" && real == resolve(f.EngineSocket) {
+	if path == os.DevNull || f.Client.Socket != "" && real == resolve(f.Client.Socket) {
 		return ""
 	}
 	_, err := os.Stat(path)
@@ -121,7 +121,7 @@ func checkMounts(f Facts) (list []health.Finding) {
 		name := strings.TrimSuffix(m.Plugin, ":latest")
 		socket := f.defaultSocket()
 		if resolve(m.Path) == resolve(socket) { // the engine listens on a different socket
-			socket = f.EngineSocket
+			socket = f.Client.Socket
 		}
 		do := "weft set engine.source=" + socket
 		if name != "weft" {

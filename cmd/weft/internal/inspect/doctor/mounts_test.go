@@ -46,7 +46,7 @@ func TestMountsThatMayVanishAtBootAreReported(t *testing.T) {
 	} {
 		write("docker/plugins/p1/config.json", fmt.Sprintf(`{"plugin":{"Enabled":true,"Name":"weft:latest","Config":{"Mounts":[
 			{"Name":"sysctl","Source":"/none","Destination":"/sysctl/net"},{"Name":"engine","Source":%q,"Destination":"/engine.sock"}]}}}`, path))
-		f := Facts{Roots: []string{filepath.Join(root, "docker")}, Engine: &engine.Engine{}, EngineSocket: "/elsewhere.sock"}
+		f := Facts{Roots: []string{filepath.Join(root, "docker")}, Engine: &engine.Engine{}, Client: engine.NewClient("/elsewhere.sock")}
 		f.usualSocket = filepath.Join(root, "usual.sock")
 		f.Mounts = f.mounts(root)
 		list := checkMounts(f)
@@ -54,7 +54,7 @@ func TestMountsThatMayVanishAtBootAreReported(t *testing.T) {
 			t.Errorf("%s: %+v, want %q; found %v", path, f.Mounts, want, list)
 		}
 		// The engine creates its own socket before it starts plugins.
-		f.EngineSocket = path
+		f.Client.Socket = path
 		if m := f.mounts(root); m[0].Missing != "" {
 			t.Errorf("%s, where the engine answers: %q", path, m[0].Missing)
 		}
@@ -78,11 +78,11 @@ func TestMountOfEngineSocketIsSafe(t *testing.T) {
 	}
 	usual := filepath.Join(root, "usual.sock")
 	for _, own := range []string{"", "/elsewhere.sock"} {
-		if why := (Facts{EngineSocket: own, usualSocket: usual}).whyMissing(root, usual); why != "" {
+		if why := (Facts{Client: engine.NewClient(own), usualSocket: usual}).whyMissing(root, usual); why != "" {
 			t.Errorf("the usual socket, and no answer at %q: %s", own, why)
 		}
 	}
-	f := Facts{Engine: &engine.Engine{}, EngineSocket: "/elsewhere.sock", Mounts: []Mount{{"weft:latest", usual, "it does not exist"}}, usualSocket: usual}
+	f := Facts{Engine: &engine.Engine{}, Client: engine.NewClient("/elsewhere.sock"), Mounts: []Mount{{"weft:latest", usual, "it does not exist"}}, usualSocket: usual}
 	if list := checkMounts(f); len(list) != 1 || !strings.HasSuffix(list[0].Do, "weft set engine.source=/elsewhere.sock") {
 		t.Errorf("an engine with another socket: %+v", list)
 	}

@@ -10,14 +10,14 @@ import (
 )
 
 // ReadServices queries the engine for the swarm services on the plugins' networks.
-func (f *Facts) ReadServices(ctx context.Context, socket string) (err error) {
+func (f *Facts) ReadServices(ctx context.Context) (err error) {
 	f.Services = map[string][]engine.Service{}
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
 			if n.VNI == 0 {
 				continue // the network is not a swarm network
 			}
-			list, serr := engine.Services(ctx, socket, n.ID)
+			list, serr := f.Client.Services(ctx, n.ID)
 			f.Services[n.ID], err = list, errors.Join(err, serr)
 		}
 	}

@@ -28,7 +28,7 @@ func checkSwarmSocket(f Facts) (list []health.Finding) {
 			finding.Follows += "; connection draining needs the socket on a manager, or updates lose requests on all nodes"
 		}
 		finding.Follows += "; with the socket, whoever controls the plugin controls the host"
-		list = append(list, finding.Doing("weft set engine.source=%s --plugin %s", f.EngineSocket, name))
+		list = append(list, finding.Doing("weft set engine.source=%s --plugin %s", f.Client.Socket, name))
 	}
 	return list
 }

@@ -2,46 +2,21 @@ package install
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
 
-// Docker reads and changes an engine's plugins with Docker's client.
-type Docker struct{ Client steps.Program }
-
-// Rootless reports whether the engine is rootless Docker.
-func (d Docker) Rootless(ctx context.Context) (bool, error) {
-	out, err := d.Client.Output(ctx, "info", "--format", "{{.SecurityOptions}}")
-	return strings.Contains(string(out), "name=rootless"), err
-}
-
-// Snap reports whether the engine is Docker's snap. Its data root can be moved, but it calls every host Ubuntu Core.
-func (d Docker) Snap(ctx context.Context) (bool, error) {
-	out, err := d.Client.Output(ctx, "info", "--format", "{{.OperatingSystem}}\t{{.DockerRootDir}}")
-	system, dataRoot, _ := strings.Cut(string(out), "\t")
-	return strings.HasPrefix(system, "Ubuntu Core") || strings.HasPrefix(dataRoot, "/var/snap/"), err
-}
-
 // Find returns the plugin of a name, or nil, and weft's other plugins.
-func (d Docker) Find(ctx context.Context, name string) (found *Plugin, others []Plugin, err error) {
-	out, err := d.Client.Output(ctx, "plugin", "ls", "--quiet", "--no-trunc")
-	ids := strings.Fields(string(out))
-	if err != nil || len(ids) == 0 {
-		return nil, nil, err
-	}
-	out, err = d.Client.Output(ctx, append([]string{"plugin", "inspect"}, ids...)...)
-	if err != nil {
-		return nil, nil, err
-	}
+func Find(ctx context.Context, client docker.Client, name string) (found *Plugin, others []Plugin, err error) {
 	var all []Plugin
-	if err := json.Unmarshal(out, &all); err != nil {
-		return nil, nil, fmt.Errorf("docker plugin inspect: %w", err)
+	if err := client.ListPlugins(ctx, &all); err != nil {
+		return nil, nil, err
 	}
 	for _, p := range all {
 		switch {
@@ -56,22 +31,37 @@ func (d Docker) Find(ctx context.Context, name string) (found *Plugin, others []
 	return found, others, nil
 }
 
-// create returns the step that creates a plugin from a bundle.
-func (d Docker) create(name, bundle string) steps.Step {
-	create := d.Client.Step("plugin", "create", name, bundle)
+// createStep returns the step that creates a plugin from a bundle.
+func createStep(client docker.Client, name, bundle string) steps.Step {
+	create := client.Step("plugin", "create", name, bundle)
 	do := func(ctx context.Context) error {
 		err := create.Do(ctx)
 		if err != nil && strings.Contains(err.Error(), "content sha256:") {
-			return d.createFromCopy(ctx, name, bundle)
+			return createFromCopy(ctx, client, name, bundle)
 		}
 		return err
 	}
-	return steps.Step{Line: create.Line, Do: do}.UndoneBy(d.Client.Step("plugin", "rm", "-f", name))
+	undo := func(ctx context.Context) error { return removeCreated(ctx, client, name) }
+	return steps.Step{Line: create.Line, Do: do}.UndoneBy(docker.APIStep(undo, "plugin", "rm", "-f", name))
+}
+
+// removeCreated removes a new plugin, unless another command has begun to change it.
+func removeCreated(ctx context.Context, client docker.Client, name string) error {
+	plugin, err := client.Manage(ctx, name)
+	if err != nil {
+		return err
+	}
+	lock, err := docker.LockPluginIfPossible(ctx, plugin)
+	if err != nil {
+		return err
+	}
+	defer lock.Unlock()
+	return plugin.Remove(ctx)
 }
 
 // createFromCopy creates a second plugin from a bundle. The engine refuses the same files twice, unless their times
 // differ.
-func (d Docker) createFromCopy(ctx context.Context, name, bundle string) error {
+func createFromCopy(ctx context.Context, client docker.Client, name, bundle string) error {
 	dir, err := os.MkdirTemp("", "weft-plugin")
 	if err != nil {
 		return err
@@ -80,15 +70,15 @@ func (d Docker) createFromCopy(ctx context.Context, name, bundle string) error {
 	if err := os.CopyFS(dir, os.DirFS(bundle)); err != nil {
 		return fmt.Errorf("copy the bundle: %w", err)
 	}
-	return d.Client.Step("plugin", "create", name, dir).Do(ctx)
+	return client.Step("plugin", "create", name, dir).Do(ctx)
 }
 
 // Remove returns the steps that remove a plugin with its records. It refuses if one of the networks uses the plugin.
-// The steps use force, because the engine's own count of a plugin's users is wrong after a restart of either.
-func (d Docker) Remove(p Plugin, networks []engine.Network) ([]steps.Step, error) {
+// The caller must hold the plugin's lock.
+func Remove(p *engine.Managed, networks []engine.Network) ([]steps.Step, error) {
 	var used []string
 	for _, n := range networks {
-		if p.HasName(n.Driver) || p.HasName(n.IPAM.Driver) {
+		if withTag(n.Driver) == p.Name || withTag(n.IPAM.Driver) == p.Name {
 			used = append(used, n.Name)
 		}
 	}
@@ -98,8 +88,8 @@ func (d Docker) Remove(p Plugin, networks []engine.Network) ([]steps.Step, error
 	}
 	var list []steps.Step
 	if p.Enabled {
-		disable := d.Client.Step("plugin", "disable", "-f", p.Name)
-		list = append(list, disable.UndoneBy(d.Client.Step("plugin", "enable", p.Name)))
+		disable := docker.DisableStep(p, p.Name)
+		list = append(list, disable.UndoneBy(docker.EnableStep(p, p.Name)))
 	}
-	return append(list, d.Client.Step("plugin", "rm", "-f", p.Name)), nil
+	return append(list, docker.APIStep(p.Remove, "plugin", "rm", "-f", p.Name)), nil
 }

@@ -111,7 +111,7 @@ func TestZonesThatTheUserChoseStay(t *testing.T) {
 func TestRemoveNamesNetworksOfBothDrivers(t *testing.T) {
 	networks := []engine.Network{{Name: "lan", Driver: "weft:latest"}, {Name: "addresses", Driver: "bridge"}, {Name: "other", Driver: "weft:2"}}
 	networks[1].IPAM.Driver = "weft"
-	_, err := Docker{}.Remove(Plugin{Name: "weft:latest"}, networks)
+	_, err := Remove(&engine.Managed{Name: "weft:latest"}, networks)
 	if err == nil || !strings.HasSuffix(err.Error(), "docker network rm addresses lan") {
 		t.Errorf("got %v, want a refusal with two networks", err)
 	}
@@ -130,20 +130,5 @@ func TestTrustInAllInterfacesGetsWarning(t *testing.T) {
 	notes := f.Advice(t.Context(), nil)
 	if len(notes) != 1 || !strings.Contains(notes[0], "--remove-interface=wf+ --permanent") {
 		t.Errorf("notes %q, want one about wf+", notes)
-	}
-}
-
-func TestSnapIsRecognizedBySystemOrDataRoot(t *testing.T) {
-	for info, want := range map[string]bool{
-		"Ubuntu Core 22\t/srv/docker":                          true,
-		"Ubuntu 24.04\t/var/snap/docker/common/var-lib-docker": true,
-		"Ubuntu 24.04\t/var/snapshots/docker":                  false,
-	} {
-		d := Docker{Client: steps.Program{Name: script(t, "docker", "echo '"+info+"'")}}
-		got, err := d.Snap(t.Context())
-		must(t, err)
-		if got != want {
-			t.Errorf("%q: snap is %v, want %v", info, got, want)
-		}
 	}
 }

@@ -17,7 +17,6 @@ import (
 // Installation is a plugin that a host should run.
 type Installation struct {
 	Host     settings.Host
-	Docker   Docker
 	Name     string
 	Bundle   string // Bundle is a directory. If it is "", the installed version stays.
 	Settings settings.Change
@@ -26,7 +25,7 @@ type Installation struct {
 // Run checks the settings, runs the first steps, and then creates, upgrades or enables the plugin. It reports whether
 // there was anything to do.
 func (in Installation) Run(ctx context.Context, first []steps.Step) (changed bool, err error) {
-	plugin, err := engine.Manage(ctx, in.Host.Socket, in.Name)
+	plugin, err := in.Host.Docker.Manage(ctx, in.Name)
 	switch {
 	case errors.Is(err, engine.ErrNoPlugin):
 		return true, in.create(ctx, first)
@@ -55,7 +54,7 @@ func (in Installation) create(ctx context.Context, first []steps.Step) error {
 	if err != nil {
 		return err
 	}
-	_, err = in.applyAfter(ctx, planned, append(first, in.Docker.create(in.Name, in.Bundle)))
+	_, err = in.applyAfter(ctx, planned, append(first, createStep(in.Host.Docker, in.Name, in.Bundle)))
 	return err
 }
 
@@ -125,7 +124,7 @@ func (in Installation) plan(plugin engine.Managed) (*engine.Managed, error) {
 // plugin, which need not exist.
 func (in Installation) applyAfter(ctx context.Context, planned *engine.Managed, list []steps.Step) (restarted bool, err error) {
 	apply := steps.Step{Do: func(ctx context.Context) error {
-		plugin, err := engine.Manage(ctx, in.Host.Socket, in.Name)
+		plugin, err := in.Host.Docker.Manage(ctx, in.Name)
 		if err != nil {
 			return err
 		}

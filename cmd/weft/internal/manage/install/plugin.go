@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/engine"
 )
 
 // Plugin is a plugin as docker plugin inspect prints it.
@@ -19,10 +19,10 @@ type Plugin struct {
 	Config   struct{ Interface struct{ Socket string } }
 }
 
-// Plugins returns weft's plugins in the engine behind a socket, enabled or not.
-func Plugins(ctx context.Context, socket string) ([]Plugin, error) {
-	all, err := engine.ListPlugins[Plugin](ctx, socket)
-	if err != nil {
+// Plugins returns weft's plugins, enabled or not.
+func Plugins(ctx context.Context, client docker.Client) ([]Plugin, error) {
+	var all []Plugin
+	if err := client.ListPlugins(ctx, &all); err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(all, func(p Plugin) bool { return !p.isWeft() }), nil
@@ -31,11 +31,14 @@ func Plugins(ctx context.Context, socket string) ([]Plugin, error) {
 func (p Plugin) isWeft() bool { return p.Config.Interface.Socket == "weft.sock" }
 
 // HasName reports whether the plugin has a name, in which the tag latest may be left out.
-func (p Plugin) HasName(name string) bool {
+func (p Plugin) HasName(name string) bool { return p.Name == withTag(name) }
+
+// withTag adds the tag latest to a plugin's name that has none.
+func withTag(name string) string {
 	if !strings.Contains(path.Base(name), ":") {
 		name += ":latest"
 	}
-	return p.Name == name
+	return name
 }
 
 // ShortName returns the plugin's name without the tag latest.

@@ -20,7 +20,7 @@ func (in Installation) withEnginePools(ctx context.Context) (settings.Values, er
 	if _, chosen := given["POOLS"]; chosen || input.Keyword(given["SCOPE"]) == "global" {
 		return given, nil
 	}
-	e, err := engine.Query(ctx, in.Host.Socket)
+	e, err := in.Host.Docker.Query(ctx)
 	if err != nil {
 		return nil, err
 	}

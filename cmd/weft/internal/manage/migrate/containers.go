@@ -2,13 +2,12 @@ package migrate
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
+	"github.com/weftnet/weft/internal/engine"
 )
 
 // labelPrefix begins the labels that Compose sets.
@@ -80,27 +79,8 @@ func (c config) owns(k container) bool {
 	return defined && k.label("project") == c.Name && k.label("oneoff") != "True"
 }
 
-// inspect returns objects of the engine. It leaves out those that do not exist.
-func inspect[T any](ctx context.Context, docker steps.Program, kind string, names ...string) (list []T, err error) {
-	if len(names) == 0 {
-		return nil, nil
-	}
-	out, err := docker.Output(ctx, append([]string{kind, "inspect"}, names...)...)
-	if err != nil && !strings.Contains(err.Error(), "No such") {
-		return nil, err
-	}
-	if err := json.Unmarshal(out, &list); err != nil {
-		return nil, fmt.Errorf("read the output of docker %s inspect: %w", kind, err)
-	}
-	return list, nil
-}
-
-func listContainers(ctx context.Context, docker steps.Program) ([]container, error) {
-	ids, err := docker.Output(ctx, "ps", "-aq")
-	if err != nil {
-		return nil, err
-	}
-	list, err := inspect[container](ctx, docker, "container", strings.Fields(string(ids))...)
+func listContainers(ctx context.Context, client docker.Client) (list []container, err error) {
+	err = client.InspectAll(ctx, engine.Containers, &list)
 	slices.SortFunc(list, func(a, b container) int { return strings.Compare(a.Name, b.Name) })
 	return list, err
 }

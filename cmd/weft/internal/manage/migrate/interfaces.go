@@ -24,12 +24,12 @@ func (p *Plan) interfaceChanges(ctx context.Context, before, after networkSet) (
 	if len(list) == 0 && conflict == nil {
 		return nil, nil
 	}
-	version, err := p.options.Docker.Output(ctx, "version", "--format", "{{.Server.Version}}")
+	info, err := p.options.Docker.Info(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var major, minor int
-	_, _ = fmt.Sscanf(string(version), "%d.%d", &major, &minor) // An unknown version counts as an old one.
+	_, _ = fmt.Sscanf(info.ServerVersion, "%d.%d", &major, &minor) // An unknown version counts as an old one.
 	if slices.Compare([]int{major, minor}, []int{29, 8}) >= 0 {
 		return nil, nil
 	}

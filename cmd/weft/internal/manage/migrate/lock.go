@@ -20,7 +20,7 @@ func (p *Plan) lock() error {
 		return err
 	}
 	p.locks = append(p.locks, lock)
-	p.options.Docker.Inherited = lock.Files()
+	p.options.Docker.CLI.Inherited = lock.Files()
 	return nil
 }
 

@@ -10,8 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -33,12 +34,9 @@ type addressPool struct{ Subnet, Gateway string }
 // networkSet has networks by the engine's names.
 type networkSet = map[string]engineNetwork
 
-func listNetworks(ctx context.Context, docker steps.Program) (networkSet, error) {
-	ids, err := docker.Output(ctx, "network", "ls", "-q")
-	if err != nil {
-		return nil, err
-	}
-	list, err := inspect[engineNetwork](ctx, docker, "network", strings.Fields(string(ids))...)
+func listNetworks(ctx context.Context, client docker.Client) (networkSet, error) {
+	var list []engineNetwork
+	err := client.InspectAll(ctx, engine.Networks, &list)
 	byName := networkSet{}
 	for _, n := range list {
 		byName[n.Name] = n

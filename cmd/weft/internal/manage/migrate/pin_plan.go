@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -24,7 +25,7 @@ type PinOptions struct {
 	Args      []string // Args are the arguments of weft that the user has typed.
 	Sudo      string
 	Superuser bool
-	Docker    steps.Program
+	Docker    docker.Client
 }
 
 // PinPlan changes the fixed addresses of services. It checks and recreates them as a [Plan] does the whole project.
@@ -63,7 +64,7 @@ func NewPinPlan(ctx context.Context, o PinOptions) (*PinPlan, error) {
 	}
 	options := project.options
 	options.Docker, options.Sudo, options.Superuser, options.pinArgs = o.Docker, o.Sudo, o.Superuser, o.Args
-	options.Docker.Dir = project.dir
+	options.Docker.CLI.Dir = project.dir
 	files, err := findFiles(options)
 	if err != nil {
 		return nil, err

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -32,7 +32,7 @@ type Options struct {
 	Superuser       bool          // Superuser allows lookups from inside containers.
 	Sudo            string        // Sudo precedes the commands that the user is advised to type.
 	Plugin          string        // Plugin is --plugin, if the user has typed it.
-	Docker          steps.Program
+	Docker          docker.Client
 	Env             func(string) string
 
 	Engine    engine.Config // Engine has the settings of dockerd.
@@ -50,7 +50,7 @@ type Plan struct {
 	options       Options
 	files         layout
 	userFiles     []userFile
-	locks         []safefile.Lock
+	locks         []safefile.Lock // of the project's directory, and of the plugins that were found disabled
 	compose       compose
 	config        config
 	containers    []container // those of the project
@@ -73,8 +73,8 @@ type Plan struct {
 	foundClosed  bool     // whether the started project has passed its latest comparison
 	portsUnknown bool     // whether the plugin did not tell its ports after the move
 
-	disabledPlugins []string // the plugins to enable while their networks move back
-	leavesRules     bool     // whether networks move back without their plugin
+	disabledPlugins []*engine.Managed // the plugins to enable while their networks move back
+	leavesRules     bool              // whether networks move back without their plugin
 }
 
 // NewPlan reads a project and its containers. It changes nothing, but locks the project until [Plan.Close].
@@ -177,7 +177,7 @@ func (p *Plan) readProject(ctx context.Context) error {
 		return err
 	}
 	ofV1 := func(c container) bool { return p.startedHere(c) && strings.HasPrefix(c.label("version"), "1.") }
-	p.compose, err = findCompose(ctx, o.Docker, slices.ContainsFunc(all, ofV1))
+	p.compose, err = findCompose(ctx, o.Docker.CLI, slices.ContainsFunc(all, ofV1))
 	if err != nil {
 		return err
 	}

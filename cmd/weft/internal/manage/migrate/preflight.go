@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/engine"
 )
 
 // checkOrigin refuses containers that were started with another project name, directory or file.
@@ -124,8 +125,8 @@ func (p *Plan) checkContainers(ctx context.Context) error {
 			}
 		}
 		name := cmp.Or(p.config.Services[c.service()].Image, c.Config.Image)
-		images, err := inspect[image](ctx, p.options.Docker, "image", name)
-		if err != nil {
+		var images []image
+		if _, err := p.options.Docker.Inspect(ctx, engine.Images, []string{name}, &images); err != nil {
 			return err
 		}
 		what := differentImage

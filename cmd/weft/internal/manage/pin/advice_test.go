@@ -14,7 +14,7 @@ import (
 func TestOlderPluginIsRefusedBeforePlan(t *testing.T) {
 	o := hostWithScript(t)
 	o.Send = func(context.Context, ipam.Order) error { return errors.New(`unknown operation "unpin"`) }
-	wantTexts(t, transcript(t.Context(), o, "", webJSON), "refused: the plugin is older", "weft install")
+	wantTexts(t, transcript(t.Context(), t, o, "", webJSON), "refused: the plugin is older", "weft install")
 }
 
 func TestUndoNamesPinWithoutContainer(t *testing.T) {
@@ -23,7 +23,7 @@ func TestUndoNamesPinWithoutContainer(t *testing.T) {
 	o.Pins = []report.Pin{{Name: "gone", Address: netip.MustParseAddr("10.0.0.9")}}
 	for network, want := range map[string]string{"lan": "weft address forget 10.0.0.9", "back": "Nothing to undo", "removed": "project up first"} {
 		o.Network = network
-		wantTexts(t, transcript(t.Context(), o, "", webJSON), want)
+		wantTexts(t, transcript(t.Context(), t, o, "", webJSON), want)
 	}
 }
 
@@ -39,8 +39,7 @@ func TestArgumentThatIsNoContainerGetsAdvice(t *testing.T) {
 		"gone":     "weft address forget 10.0.0.9",
 		"wbe":      "docker ps",
 	} {
-		t.Setenv("MISSING", word)
 		o.Containers = []string{word}
-		wantTexts(t, transcript(t.Context(), o, "", web), "refused: ", want)
+		wantTexts(t, transcript(t.Context(), t, o, "", web), "refused: ", want)
 	}
 }

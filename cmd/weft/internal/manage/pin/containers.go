@@ -2,8 +2,6 @@ package pin
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -93,17 +91,11 @@ func csvField(value string) string {
 	return `"` + strings.ReplaceAll(value, `"`, `""`) + `"`
 }
 
-// inspect returns containers by name or ID. If some do not exist, it returns the others and an error.
-func (p *Plan) inspect(ctx context.Context, names ...string) (list []container, err error) {
-	if len(names) == 0 {
-		return nil, nil
-	}
-	out, err := p.options.Docker.Output(ctx, append([]string{"container", "inspect", "--"}, names...)...)
-	if errJSON := json.Unmarshal(out, &list); errJSON != nil && err == nil {
-		return nil, fmt.Errorf("read the output of docker container inspect: %w", errJSON)
-	}
+// inspect returns containers by name or ID, and the arguments that name none.
+func (p *Plan) inspect(ctx context.Context, names ...string) (list []container, missing []string, err error) {
+	missing, err = p.options.Docker.Inspect(ctx, engine.Containers, names, &list)
 	slices.SortFunc(list, func(a, b container) int { return strings.Compare(a.Name, b.Name) })
-	return slices.CompactFunc(list, func(a, b container) bool { return a.ID == b.ID }), err
+	return slices.CompactFunc(list, func(a, b container) bool { return a.ID == b.ID }), missing, err
 }
 
 // listContainers returns all containers of the engine.
@@ -115,9 +107,6 @@ func (p *Plan) listContainers(ctx context.Context) ([]container, error) {
 	for _, c := range p.options.Engine.Containers {
 		ids = append(ids, c.ID)
 	}
-	list, err := p.inspect(ctx, ids...)
-	if err != nil && !strings.Contains(err.Error(), "No such") {
-		return nil, err
-	}
-	return list, nil
+	list, _, err := p.inspect(ctx, ids...)
+	return list, err
 }

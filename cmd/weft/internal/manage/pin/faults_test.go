@@ -2,28 +2,30 @@ package pin
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/testutil/enginetest"
 	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/report"
 )
 
-// dockerScript fails if its arguments match $FAIL. It shows the containers in $LIST, stopped after docker stop.
+// dockerScript fails if its arguments match $FAIL. The file stopped exists between docker stop and docker start.
 const dockerScript = `#!/bin/sh
 case "$*" in
 $FAIL) echo "no such subnet" >&2; exit 1;;
-container*" $MISSING") echo "No such container: $MISSING" >&2; exit 1;;
-stop*) echo s/true/false/ >state;;
-start*) : >state;;
-container*) : >>state; echo "[$LIST]" | sed -f state;;
+stop*) : >stopped;;
+start*) rm -f stopped;;
 esac
 `
 
@@ -43,23 +45,50 @@ func hostWithScript(t *testing.T) Options {
 	dir := t.TempDir()
 	o := Options{
 		StateDir: dir, LANs: map[string]bool{"lan": true},
-		Docker: steps.Program{Name: filepath.Join(dir, "docker"), Dir: dir},
-		Engine: &engine.Engine{Version: "28.5.2", Containers: []engine.Container{{ID: "1"}}},
+		Docker: docker.Client{CLI: steps.Program{Name: filepath.Join(dir, "docker"), Dir: dir}},
+		Engine: &engine.Engine{Version: "28.5.2", Containers: []engine.Container{{ID: "1"}, {ID: "2"}, {ID: "3"}}},
 		Send:   func(context.Context, ipam.Order) error { return nil },
 	}
 	for name, pool := range map[string]string{"lan": "10.0.0.0/24", "back": "10.0.1.0/24"} {
 		o.Engine.Networks = append(o.Engine.Networks, engine.Network{ID: name, Name: name, Scope: "local"})
 		o.Networks = append(o.Networks, status.Network{ID: name, Subnets: []status.Subnet{{Pool: netip.MustParsePrefix(pool)}}})
 	}
-	if err := os.WriteFile(o.Docker.Name, []byte(dockerScript), 0o700); err != nil {
+	if err := os.WriteFile(o.Docker.CLI.Name, []byte(dockerScript), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	return o
 }
 
+// engineWith returns an engine that has the containers, in the state that dockerScript has left in a directory.
+func engineWith(t *testing.T, dir string, containers []string) engine.Client {
+	t.Helper()
+	mux := http.NewServeMux()
+	mux.HandleFunc("/containers/json", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprint(w, "[]") // Only trial containers are listed.
+	})
+	for _, text := range containers {
+		var c container
+		if err := json.Unmarshal([]byte(text), &c); err != nil {
+			t.Fatal(err)
+		}
+		inspect := func(w http.ResponseWriter, _ *http.Request) {
+			now := c
+			if _, err := os.Stat(filepath.Join(dir, "stopped")); err == nil {
+				now.State.Running = false
+			}
+			_ = json.NewEncoder(w).Encode(now)
+		}
+		mux.HandleFunc("/containers/"+c.ID+"/json", inspect)
+		mux.HandleFunc("/containers/"+c.name()+"/json", inspect)
+	}
+	return engine.NewClient(enginetest.Serve(t, mux))
+}
+
 // transcript plans and runs the command, and returns its output and error.
-func transcript(ctx context.Context, o Options, fail string, containers ...string) string {
-	o.Docker.Env = []string{"FAIL=" + fail, "LIST=" + strings.Join(containers, ",")}
+func transcript(ctx context.Context, t *testing.T, o Options, fail string, containers ...string) string {
+	t.Helper()
+	o.Docker.Client = engineWith(t, o.Docker.CLI.Dir, containers)
+	o.Docker.CLI.Env = []string{"FAIL=" + fail}
 	p, err := NewPlan(ctx, o)
 	if err != nil {
 		return "refused: " + err.Error()
@@ -81,16 +110,16 @@ func wantTexts(t *testing.T, got string, texts ...string) {
 
 func TestJournalSurvivesFailedStartDryRunAndRename(t *testing.T) {
 	o := hostWithScript(t)
-	wantTexts(t, transcript(t.Context(), o, "start*", webJSON), "a change is unfinished")
+	wantTexts(t, transcript(t.Context(), t, o, "start*", webJSON), "a change is unfinished")
 	dry := o
 	dry.DryRun = true
-	wantTexts(t, transcript(t.Context(), dry, ""), "Nothing to do")
+	wantTexts(t, transcript(t.Context(), t, dry, ""), "Nothing to do")
 	renamed := strings.Replace(webJSON, "/web", "/old", 1)
-	wantTexts(t, transcript(t.Context(), o, "", renamed), "10.0.0.2 of old", "start old", "The earlier command is finished")
+	wantTexts(t, transcript(t.Context(), t, o, "", renamed), "10.0.0.2 of old", "start old", "The earlier command is finished")
 }
 
 func TestFailedSidecarLeavesPin(t *testing.T) {
-	got := transcript(t.Context(), hostWithScript(t), "start*side", webJSON, sidecarJSON)
+	got := transcript(t.Context(), t, hostWithScript(t), "start*side", webJSON, sidecarJSON)
 	if strings.Contains(got, "Undoing") || !strings.Contains(got, "a change is unfinished") {
 		t.Errorf("want a journal and no rollback: %s", got)
 	}
@@ -106,32 +135,32 @@ func TestInterruptFinishesJob(t *testing.T) {
 		}
 		return nil
 	}
-	wantTexts(t, transcript(ctx, o, "", webJSON), "The addresses are pinned")
+	wantTexts(t, transcript(ctx, t, o, "", webJSON), "The addresses are pinned")
 }
 
 func TestOnlyLANMustHaveSubnet(t *testing.T) {
 	o := hostWithScript(t)
-	wantTexts(t, transcript(t.Context(), o, "*--ip 10.0.0.2*", webJSON), "refused: network lan: created without a subnet")
-	wantTexts(t, transcript(t.Context(), o, "*--ip 10.0.1.2*", webJSON), "can still change", "The addresses are pinned")
+	wantTexts(t, transcript(t.Context(), t, o, "*--ip 10.0.0.2*", webJSON), "refused: network lan: created without a subnet")
+	wantTexts(t, transcript(t.Context(), t, o, "*--ip 10.0.1.2*", webJSON), "can still change", "The addresses are pinned")
 }
 
 func TestChosenMACIsNotLost(t *testing.T) {
 	o := hostWithScript(t)
 	web := strings.Replace(webJSON, "{}", `{"MacAddress": "02:00:00:00:00:07"}`, 1)
-	wantTexts(t, transcript(t.Context(), o, "", web), "refused: ", "run it again with --ip 10.0.0.2")
+	wantTexts(t, transcript(t.Context(), t, o, "", web), "refused: ", "run it again with --ip 10.0.0.2")
 	o.Engine.Version = "20.10.24"
-	wantTexts(t, transcript(t.Context(), o, "", web), "The addresses are pinned")
+	wantTexts(t, transcript(t.Context(), t, o, "", web), "The addresses are pinned")
 }
 
 func TestProjectWithoutFilesIsLeftOut(t *testing.T) {
-	got := transcript(t.Context(), hostWithScript(t), "", webJSON, stackJSON)
+	got := transcript(t.Context(), t, hostWithScript(t), "", webJSON, stackJSON)
 	wantTexts(t, got, "Left out: project stack", "start web", "not all containers were included")
 }
 
 func TestOlderPinIsNamed(t *testing.T) {
 	o := hostWithScript(t)
 	o.Pins = []report.Pin{{Name: "web", Address: netip.MustParseAddr("10.0.0.9")}}
-	wantTexts(t, transcript(t.Context(), o, "", webJSON), "weft address forget 10.0.0.9")
+	wantTexts(t, transcript(t.Context(), t, o, "", webJSON), "weft address forget 10.0.0.9")
 }
 
 func TestClosingPortsAreNamed(t *testing.T) {
@@ -142,11 +171,11 @@ func TestClosingPortsAreNamed(t *testing.T) {
 		{Proto: "tcp", Host: "127.0.0.1:8080", Container: target, Added: true},
 		{Proto: "udp", Host: "[::]:90", Container: target, More: 1, Added: true},
 	}}}
-	wantTexts(t, transcript(t.Context(), o, "", webJSON), "weft publish web 127.0.0.1:8080:80/tcp '[::]:90-91:80-81/udp'")
+	wantTexts(t, transcript(t.Context(), t, o, "", webJSON), "weft publish web 127.0.0.1:8080:80/tcp '[::]:90-91:80-81/udp'")
 	for i := range o.Networks {
 		o.Networks[i].Remembered = map[string][]string{"web": {"127.0.0.1:8080:80/tcp"}}
 	}
-	if got := transcript(t.Context(), o, "", webJSON); strings.Contains(got, "weft publish") {
+	if got := transcript(t.Context(), t, o, "", webJSON); strings.Contains(got, "weft publish") {
 		t.Errorf("a note on remembered ports: %s", got)
 	}
 }

@@ -35,7 +35,7 @@ func (p *Plan) lock() error {
 		return err
 	}
 	p.locked = lock
-	p.options.Docker.Inherited = lock.Files()
+	p.options.Docker.CLI.Inherited = lock.Files()
 	return nil
 }
 

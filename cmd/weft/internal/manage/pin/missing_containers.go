@@ -16,17 +16,11 @@ import (
 
 // inspectNamed returns the containers that the user has named.
 func (p *Plan) inspectNamed(ctx context.Context) ([]container, error) {
-	list, err := p.inspect(ctx, p.options.Containers...)
-	if err == nil || !strings.Contains(err.Error(), "No such") {
-		return list, err
+	list, missing, err := p.inspect(ctx, p.options.Containers...)
+	if len(missing) > 0 {
+		return nil, p.notContainer(missing[0])
 	}
-	for _, word := range p.options.Containers {
-		matches := func(c container) bool { return c.name() == word || c.Name == word || strings.HasPrefix(c.ID, word) }
-		if !slices.ContainsFunc(list, matches) {
-			return nil, p.notContainer(word)
-		}
-	}
-	return nil, err
+	return list, err
 }
 
 // notContainer returns the error for an argument that names no container.

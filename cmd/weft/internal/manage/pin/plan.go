@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/ipam"
@@ -33,7 +33,7 @@ type Options struct {
 	Superuser  bool
 	Sudo       string // Sudo precedes the commands that the user is advised to type.
 
-	Docker    steps.Program
+	Docker    docker.Client
 	Engine    *engine.Engine
 	Networks  []status.Network // Networks, Endpoints and Pins are the plugin's.
 	Endpoints []status.Endpoint

@@ -85,8 +85,8 @@ func (p *Plan) unfinished(ctx context.Context, j *job) bool {
 	if !j.Container.State.Running {
 		return false
 	}
-	now, err := p.inspect(ctx, append([]string{j.Container.ID}, j.Sidecars...)...)
-	return err != nil || slices.ContainsFunc(now, func(c container) bool { return !c.State.Running })
+	now, missing, err := p.inspect(ctx, append([]string{j.Container.ID}, j.Sidecars...)...)
+	return err != nil || len(missing) > 0 || slices.ContainsFunc(now, func(c container) bool { return !c.State.Running })
 }
 
 // start starts containers, if that of the job ran before.
@@ -113,8 +113,8 @@ func (p *Plan) send(j *job, operation string) steps.Step {
 
 // containerSteps connects a container again while it is stopped. A running one would get other interface names.
 func (p *Plan) containerSteps(j *job, hooks migrate.PinHooks) []steps.Step {
-	docker, c := p.options.Docker, j.Container
-	stop := []steps.Step{docker.Step(slices.Concat([]string{"stop"}, j.Sidecars, []string{c.name()})...)}
+	client, c := p.options.Docker, j.Container
+	stop := []steps.Step{client.Step(slices.Concat([]string{"stop"}, j.Sidecars, []string{c.name()})...)}
 	start := p.start(j, c.name())
 	before, after := j.endpoints()
 	restore := slices.Concat(stop, p.reconnect(j, before), hooks.BeforeRestore, start, p.start(j, j.Sidecars...))
@@ -145,11 +145,11 @@ func (j *job) endpoints() (before, after map[string]endpoint) {
 
 // reconnect replaces endpoints of a stopped container. Docker ignores the settings for a network that it still has.
 func (p *Plan) reconnect(j *job, endpoints map[string]endpoint) (list []steps.Step) {
-	docker, name := p.options.Docker, j.Container.name()
+	client, name := p.options.Docker, j.Container.name()
 	for _, network := range slices.Sorted(maps.Keys(endpoints)) {
-		disconnect := docker.Step("network", "disconnect", network, name)
+		disconnect := client.Step("network", "disconnect", network, name)
 		disconnect.Skip = func(ctx context.Context) bool { return !p.attached(ctx, j, network) }
-		connect := docker.Step(slices.Concat([]string{"network", "connect"}, endpoints[network].connectFlags(), []string{network, name})...)
+		connect := client.Step(slices.Concat([]string{"network", "connect"}, endpoints[network].connectFlags(), []string{network, name})...)
 		list = append(list, disconnect, connect)
 	}
 	return list
@@ -157,7 +157,7 @@ func (p *Plan) reconnect(j *job, endpoints map[string]endpoint) (list []steps.St
 
 // attached reports whether the container of a job is known to have a network.
 func (p *Plan) attached(ctx context.Context, j *job, network string) bool {
-	now, _ := p.inspect(ctx, j.Container.ID) // After an error, the list is empty.
+	now, _, _ := p.inspect(ctx, j.Container.ID) // After an error, the list is empty.
 	return slices.ContainsFunc(now, func(c container) bool {
 		_, found := c.NetworkSettings.Networks[network]
 		return found

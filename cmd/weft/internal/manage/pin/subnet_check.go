@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+
+	"github.com/weftnet/weft/internal/engine"
 )
 
 // trialLabel marks the containers with which a network is checked. They never start.
@@ -24,12 +26,12 @@ func (p *Plan) acceptsAddress(ctx context.Context, a address, image string) (boo
 		return accepted, nil
 	}
 	ctx = context.WithoutCancel(ctx) // Ctrl-C must not leave the container behind.
-	docker := p.options.Docker
-	id, err := docker.Output(ctx, "create", "--label", trialLabel, "--network", a.Network, "--entrypoint", "true", image)
+	cli := p.options.Docker.CLI
+	id, err := cli.Output(ctx, "create", "--label", trialLabel, "--network", a.Network, "--entrypoint", "true", image)
 	if err != nil {
 		return false, fmt.Errorf("check whether network %s has a subnet: %w", a.Network, err)
 	}
-	_, refusal, err := docker.Outputs(ctx, "network", "connect", a.flag(), a.Order.Address.String(), a.Network, strings.TrimSpace(string(id)))
+	_, refusal, err := cli.Outputs(ctx, "network", "connect", a.flag(), a.Order.Address.String(), a.Network, strings.TrimSpace(string(id)))
 	p.hasSubnet[key] = err == nil
 	if strings.Contains(refusal, "subnet") {
 		err = nil
@@ -39,11 +41,10 @@ func (p *Plan) acceptsAddress(ctx context.Context, a address, image string) (boo
 
 // removeTrialContainers also removes those of a killed command.
 func (p *Plan) removeTrialContainers(ctx context.Context) error {
-	out, err := p.options.Docker.Output(ctx, "ps", "-aq", "--filter", "label="+trialLabel, "--filter", "status=created")
-	ids := strings.Fields(string(out))
+	ids, err := p.options.Docker.IDs(ctx, engine.Containers, map[string][]string{"label": {trialLabel}, "status": {"created"}})
 	if err != nil || len(ids) == 0 {
 		return err
 	}
-	_, err = p.options.Docker.Output(ctx, append([]string{"rm", "--volumes"}, ids...)...)
+	_, err = p.options.Docker.CLI.Output(ctx, append([]string{"rm", "--volumes"}, ids...)...)
 	return err
 }

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
-	"strings"
-	"syscall"
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -23,7 +21,7 @@ const clearedJoinWarning = "without JOIN, this host is cut off from its cluster,
 
 // Host is the host whose plugin is changed.
 type Host struct {
-	Socket string // Socket is the engine's socket.
+	Docker docker.Client
 	Root   string // Root is "/", or a test's directory.
 	Runner steps.Runner
 	Warn   func(line string)
@@ -48,14 +46,11 @@ func (h Host) Apply(ctx context.Context, plugin *engine.Managed, change Change) 
 		if _, err := h.Check(plugin, change.Values); err != nil { // A wrong value comes first, because the lock needs root.
 			return false, err
 		}
-		unlock, err := lock(plugin)
+		lock, err := docker.LockPlugin(ctx, plugin)
 		if err != nil {
 			return false, err
 		}
-		defer unlock()
-		if err := plugin.Reload(ctx); err != nil { // Another command may have changed it before the lock was free.
-			return false, err
-		}
+		defer lock.Unlock()
 	}
 	changes, err := h.Check(plugin, change.Values)
 	if err != nil {
@@ -104,8 +99,8 @@ func (e DisabledError) Unwrap() error { return e.Cause }
 
 // restartSteps returns the steps that restart the plugin with the changes. served says whether it serves now.
 func (h Host) restartSteps(plugin *engine.Managed, current, changes Values, served bool) (list []steps.Step) {
-	disable := engineStep(plugin.Disable, "plugin", "disable", "-f", shortName(plugin))
-	enable := engineStep(plugin.Enable, "plugin", "enable", shortName(plugin))
+	disable := docker.DisableStep(plugin, plugin.ShortName())
+	enable := docker.EnableStep(plugin, plugin.ShortName())
 	await := steps.Check(func(ctx context.Context) error {
 		err := h.Await(ctx, AdminSocket(plugin))
 		switch {
@@ -144,32 +139,8 @@ func (h Host) serves(ctx context.Context, plugin *engine.Managed) bool {
 
 func setStep(plugin *engine.Managed, values Values) steps.Step {
 	set := func(ctx context.Context) error { return plugin.Set(ctx, values.Args()) }
-	return engineStep(set, append([]string{"plugin", "set", shortName(plugin)}, values.Shown()...)...)
+	return docker.APIStep(set, append([]string{"plugin", "set", plugin.ShortName()}, values.Shown()...)...)
 }
-
-// engineStep returns a call of the engine as a step that shows the arguments of Docker's client. An interrupt does not
-// cancel the call, because the engine would complete it anyway.
-func engineStep(call func(context.Context) error, args ...string) steps.Step {
-	do := func(ctx context.Context) error { return call(context.WithoutCancel(ctx)) }
-	return steps.Step{Line: steps.Line("docker", args...), Do: do}
-}
-
-// lock keeps out other changes of the plugin. An upgrade takes the same lock.
-func lock(plugin *engine.Managed) (unlock func(), err error) {
-	dir, err := os.Open(plugin.Dir)
-	if err != nil {
-		return nil, fmt.Errorf("plugin %s: %w; run this with sudo, on Docker's host", shortName(plugin), errors.Unwrap(err))
-	}
-	unlock = func() { _ = dir.Close() }
-	err = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		unlock()
-		return nil, fmt.Errorf("plugin %s: another weft command is changing it; wait until that ends", shortName(plugin))
-	}
-	return unlock, nil
-}
-
-func shortName(plugin *engine.Managed) string { return strings.TrimSuffix(plugin.Name, ":latest") }
 
 // AdminSocket returns the socket at which a plugin answers weft's commands.
 func AdminSocket(plugin *engine.Managed) string {

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -60,7 +61,7 @@ func (e *fakeEngine) apply(t *testing.T, secret string, failing ...int) (changes
 	server := &httptest.Server{Listener: listen(t), Config: &http.Server{Handler: e}}
 	server.Start()
 	defer server.Close()
-	h := Host{Socket: server.Listener.Addr().String(), Runner: steps.Runner{Out: io.Discard}}
+	h := Host{Docker: docker.NewClient(server.Listener.Addr().String()), Runner: steps.Runner{Out: io.Discard}}
 	h.Warn = func(line string) { warnings += line + "\n" }
 	waits := 0
 	h.Await = func(context.Context, string) error {
@@ -70,7 +71,7 @@ func (e *fakeEngine) apply(t *testing.T, secret string, failing ...int) (changes
 		}
 		return nil
 	}
-	plugin, err := engine.Manage(t.Context(), h.Socket, "weft")
+	plugin, err := h.Docker.Manage(t.Context(), "weft")
 	must(t, err)
 	installed := pluginWith(t, "SECRET=old")
 	plugin.Config, plugin.Settings, plugin.Dir = installed.Config, installed.Settings, installed.Dir

@@ -92,7 +92,7 @@ func (h Host) checkEngineSource(path string, isNew bool) error {
 		return nil
 	}
 	refuse := func(why string) error {
-		return inputErrorf("engine.source=%s: %s; write engine.source=%s, or engine.source= for none", withoutCredentials("", path), why, h.Socket)
+		return inputErrorf("engine.source=%s: %s; write engine.source=%s, or engine.source= for none", withoutCredentials("", path), why, h.Docker.Socket)
 	}
 	info, err := os.Stat(path)
 	switch {
@@ -105,7 +105,7 @@ func (h Host) checkEngineSource(path string, isNew bool) error {
 	case info.Mode().Type() != fs.ModeSocket:
 		return refuse("not a socket")
 	}
-	if why := doctor.WhyMissingAtBoot(h.Root, h.Socket, path); why != "" {
+	if why := doctor.WhyMissingAtBoot(h.Root, h.Docker.Socket, path); why != "" {
 		return refuse(why + ", and Docker does not start without this path")
 	}
 	return nil

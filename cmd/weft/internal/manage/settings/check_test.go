@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -90,9 +91,9 @@ func TestCheckRefusesWithoutShowingSecrets(t *testing.T) {
 }
 
 func TestOnlyDockersOwnSocketMayBeInMemory(t *testing.T) {
-	h := Host{Root: t.TempDir(), Socket: listen(t).Addr().String()}
+	h := Host{Root: t.TempDir(), Docker: docker.NewClient(listen(t).Addr().String())}
 	must(t, os.CopyFS(h.Root, fstest.MapFS{"proc/self/mountinfo": {Data: []byte("1 1 0:1 / / rw - tmpfs none rw\n")}}))
-	_, err := h.Check(pluginWith(t), Values{EngineSource: h.Socket})
+	_, err := h.Check(pluginWith(t), Values{EngineSource: h.Docker.Socket})
 	must(t, err)
 	_, err = h.Check(pluginWith(t), Values{EngineSource: listen(t).Addr().String()})
 	if err == nil || !strings.Contains(err.Error(), "empty after a boot") {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -50,7 +51,7 @@ func (h Host) recoverContainers(ctx context.Context, plugin *engine.Managed, bef
 		switch {
 		case failed && !unchanged:
 			start := func(ctx context.Context) error { return plugin.StartContainer(ctx, c.id) }
-			if err := h.Runner.Run(ctx, engineStep(start, "start", c.name)); err != nil {
+			if err := h.Runner.Run(ctx, docker.APIStep(start, "start", c.name)); err != nil {
 				h.Warn(fmt.Sprintf("container %s does not start: %v; try again in a minute: docker start %[1]s", c.name, err))
 			}
 		case failed && strings.Contains(c.state.Error, plugin.ID): // The ID is in the path of the plugin's socket.
@@ -70,11 +71,11 @@ func (h Host) recoverContainers(ctx context.Context, plugin *engine.Managed, bef
 
 // containers returns the containers on the networks whose driver or IPAM driver is the plugin, sorted by name.
 func (h Host) containers(ctx context.Context, plugin *engine.Managed) (list []container, err error) {
-	e, err := engine.Query(ctx, h.Socket)
+	e, err := h.Docker.Query(ctx)
 	if err != nil {
 		return nil, err
 	}
-	isPlugin := func(driver string) bool { return driver == plugin.Name || driver == shortName(plugin) }
+	isPlugin := func(driver string) bool { return driver == plugin.Name || driver == plugin.ShortName() }
 	for _, c := range e.Containers {
 		var usesDriver, usesIPAM bool
 		for _, n := range e.Networks {

@@ -27,7 +27,7 @@ func TestRestartKeepsProofOnlyIfEngineHasTheDriver(t *testing.T) {
 		server := &httptest.Server{Listener: listen(t), Config: &http.Server{Handler: http.HandlerFunc(handle)}}
 		server.Start()
 		t.Cleanup(server.Close)
-		plugin, err := engine.Manage(t.Context(), server.Listener.Addr().String(), "weft")
+		plugin, err := engine.NewClient(server.Listener.Addr().String()).Manage(t.Context(), "weft")
 		must(t, err)
 		plugin.Dir = t.TempDir()
 		must(t, os.Mkdir(filepath.Dir(proofPath(plugin)), 0o700))

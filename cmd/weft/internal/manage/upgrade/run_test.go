@@ -45,7 +45,7 @@ func installed(t *testing.T, before func(action string, r *http.Request)) (plugi
 	}
 	s.Start()
 	t.Cleanup(s.Close)
-	plugin, err = engine.Manage(t.Context(), socket, "weft")
+	plugin, err = engine.NewClient(socket).Manage(t.Context(), "weft")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestLostUpgradeResponseRollsBack(t *testing.T) {
 	})
 	say := func(line string) { t.Errorf("the command said %q", line) }
 	err := Run(t.Context(), plugin, bundle, func(ctx context.Context) error {
-		if err := Run(ctx, plugin, bundle, func(context.Context) error { return nil }, say); !strings.Contains(fmt.Sprint(err), "another weft upgrade") {
+		if err := Run(ctx, plugin, bundle, func(context.Context) error { return nil }, say); !strings.Contains(fmt.Sprint(err), "another weft command") {
 			t.Errorf("a second upgrade: %v", err)
 		}
 		return nil

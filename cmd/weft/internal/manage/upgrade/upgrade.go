@@ -2,8 +2,7 @@
 //
 // The engine keeps a plugin's state and settings only in an upgrade, and upgrades only from a registry. So this package
 // runs a temporary read-only registry on the loopback interface. It also serves the installed version for a rollback,
-// and saves that version on disk in case the command is killed. It never reads or writes the plugin's records. A lock
-// on the plugin's directory keeps out a second upgrade.
+// and saves that version on disk in case the command is killed. It never reads or writes the plugin's records.
 //
 // Entry point: [Run].
 package upgrade
@@ -15,9 +14,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -35,14 +34,11 @@ var errInterrupted = errors.New("interrupted")
 // Run upgrades the plugin to the bundle in dir and enables it. works waits until the plugin serves. If works or another
 // step fails, or if ctx ends, Run rolls back to the earlier version. say prints lines for the user.
 func Run(ctx context.Context, plugin *engine.Managed, dir string, works func(context.Context) error, say func(string)) error {
-	lock, err := os.Open(plugin.Dir)
+	lock, err := docker.LockPlugin(ctx, plugin)
 	if err != nil {
-		return fmt.Errorf("lock the plugin: %w; run this as root, on Docker's host", err)
+		return err
 	}
-	defer func() { _ = lock.Close() }()
-	if errors.Is(syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
-		return fmt.Errorf("plugin %s: another weft upgrade is running; wait until it ends", plugin.Name)
-	}
+	defer lock.Unlock()
 	earlier, unfinished, err := earlierVersion(ctx, plugin, works)
 	if err != nil {
 		return err
