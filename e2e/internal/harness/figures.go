@@ -17,8 +17,7 @@ type figure struct {
 	holds bool
 }
 
-// AtMost and AtLeast add a figure to the table at the end of the run. A missed goal does not fail the benchmark;
-// docs/performance.md explains it.
+// AtMost and AtLeast add a figure to the table at the end of the run. A missed goal does not fail the benchmark.
 func AtMost(b *testing.B, what string, goal, got float64) {
 	b.Helper()
 	addFigure(figure{what, fmt.Sprintf("≤ %g", goal), got, got <= goal})
