@@ -26,7 +26,8 @@ jobs:
       run:
         shell: bash
     env:
-      DOCKER_HOST: unix:///run/release.sock
+      # The scripts export it as DOCKER_HOST. Set here, that would also redirect the runner's own docker exec.
+      RELEASE_ENGINE: unix:///run/release.sock
     steps:
       - uses: actions/checkout@v5
         with:
@@ -36,6 +37,7 @@ jobs:
         run: |
           apt-get update -q
           apt-get install -q -y --no-install-recommends docker.io
+          export DOCKER_HOST=$RELEASE_ENGINE
           setsid dockerd --host "$DOCKER_HOST" --storage-driver vfs --bridge none --iptables=false >"$RUNNER_TEMP/dockerd.log" 2>&1 &
           timeout 60 sh -c 'until docker version; do sleep 1; done' || { cat "$RUNNER_TEMP/dockerd.log"; exit 1; }
       - name: Build, sign and push
@@ -47,6 +49,7 @@ jobs:
           key=$(mktemp)
           trap 'rm -f "$key"' EXIT
           printf '%s\n' "$MINISIGN_KEY" >"$key"
+          export DOCKER_HOST=$RELEASE_ENGINE
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           unset TOKEN MINISIGN_KEY
           make release VERSION="${GITHUB_REF_NAME#v}" REGISTRY="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" SIGN_KEY="$key"
