@@ -38,7 +38,7 @@ ALL        := WEFT_TEST_ALL=1
 # Compilers, tests, engines and their clients collect garbage less often. A plugin in an engine has its own environment.
 build test test-all: export GOGC := 400
 
-.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-all nightly everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-29 e2e-site guarantees older-engines engine released soak vm vm-test fuzz lint bench deps deps-all clean
+.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-all nightly nightly-lanes everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-29 e2e-site guarantees older-engines engine released soak vm vm-test fuzz lint bench deps deps-all clean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 14
@@ -46,9 +46,11 @@ help: ## list the targets
 build: ## the static binary, build/weft; ARCH=arm64 makes build/weft-arm64
 	CGO_ENABLED=0 GOARCH=$(ARCH) $(GO) build -trimpath \
 		-ldflags "-s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)" -o $(BINARY) ./cmd/weft
+	GOARCH=$(ARCH) hack/go-notices.sh ./cmd/weft >$(BINARY).notices.txt
 
 weft-ipam: ## the address server for a site, build/weft-ipam; ARCH=arm64 makes build/weft-ipam-arm64
 	CGO_ENABLED=0 GOARCH=$(ARCH) $(GO) build -trimpath -ldflags "-s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)" -o $(IPAM) ./contrib/weft-ipam
+	GOARCH=$(ARCH) hack/go-notices.sh ./contrib/weft-ipam >$(IPAM).notices.txt
 
 plugin: build ## the bundle for `docker plugin create`: build/plugin, or build/plugin-arm64 with ARCH=arm64
 	VERSION='$(VERSION)' hack/plugin.sh $(BUNDLE) $(ARCH) $(BINARY)
@@ -81,11 +83,26 @@ test: root deps plugin ## each everyday promise once with the Docker of this mac
 test-all: root deps-all plugin ## the rest of what has to pass before a change lands: Docker 29, long tests, the kernel of Debian, races, linter, release
 	hack/lanes.sh 'e2e-29' 'vm unraced daemon race' 'lint release-test older-engines'
 
-nightly: root deps-all plugin ## all of both with the cases left out there, on four engines; soak, bench, a minute of each fuzz target
+# The first two lists run side by side. The third follows, with the machine to itself. On GitHub each lane is a job, and
+# must end within six hours.
+NIGHTLY_ENGINES := e2e-29 e2e-20 e2e-26 e2e-28
+NIGHTLY_BESIDE  := vm race daemon unprivileged lint release-test plugin-arm64
+NIGHTLY_ALONE   := vm-test e2e-site guarantees fuzz soak bench
+ALL_LANES       := $(NIGHTLY_ENGINES) $(NIGHTLY_BESIDE) $(NIGHTLY_ALONE)
+LANES           := $(ALL_LANES)
+
+nightly-lanes: ## list the lanes of make nightly; make nightly LANES='vm fuzz' runs only some
+	@if [ -z '$(strip $(LANES))' ] || [ -n '$(filter-out $(ALL_LANES),$(LANES))' ]; then
+		echo "LANES=$(LANES): not a list of lanes; choose from $(ALL_LANES)" >&2
+		exit 2
+	fi
+	echo $(LANES)
+
+nightly: root nightly-lanes deps-all plugin ## all of both with the cases left out there, on four engines; soak, bench, a minute of each fuzz target
 	hack/deps.sh nightly
 	failed=0
-	WEFT_NIGHTLY=1 hack/lanes.sh 'e2e-29 e2e-20 e2e-26 e2e-28' 'vm race daemon unprivileged lint release-test plugin-arm64' || failed=1
-	FUZZTIME=60s hack/lanes.sh 'vm-test e2e-site guarantees fuzz soak bench' || failed=1
+	WEFT_NIGHTLY=1 hack/lanes.sh '$(filter $(LANES),$(NIGHTLY_ENGINES))' '$(filter $(LANES),$(NIGHTLY_BESIDE))' || failed=1
+	FUZZTIME=60s hack/lanes.sh '$(filter $(LANES),$(NIGHTLY_ALONE))' || failed=1
 	exit $$failed
 
 # e2e_tier runs the tests that are marked //tier:TARGET.

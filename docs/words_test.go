@@ -83,7 +83,7 @@ func TestDockerfileMatchesMakefileAndGoVersion(t *testing.T) {
 			t.Errorf("%s asks for another Go than that of go.mod, %s", page, version[1])
 		}
 	}
-	for _, workflow := range []string{"test.yml", "release.yml"} {
+	for _, workflow := range []string{"test.yml", "release.yml", "nightly.yml"} {
 		if !strings.Contains(read(t, "../.github/workflows/"+workflow), "image: golang:"+version[1]+"-bookworm\n") {
 			t.Errorf("%s builds with another Go than that of go.mod, %s", workflow, version[1])
 		}
@@ -164,6 +164,9 @@ func TestDocumentedMakeTargetsMatchTheMakefile(t *testing.T) {
 			t.Fatalf("the Makefile has no target %s", target)
 		}
 		text, _, _ := strings.Cut(rest, "\n\n")
+		for _, m := range regexp.MustCompile(`(?m)^(NIGHTLY_\w+) +:= (.*)`).FindAllStringSubmatch(makefile, -1) {
+			text = strings.ReplaceAll(text, "$(filter $(LANES),$("+m[1]+"))", m[2])
+		}
 		return text
 	}
 	for page, text := range pages(t) {

@@ -64,6 +64,7 @@ func TestMakeWorksWithoutAptAndWithReadOnlyUsr(t *testing.T) {
 	h.printsInTree(t, tree, "! make test", "lacks these programs: conntrack curl")
 	h.printsInTree(t, tree, "! DOCKER_HOST=unix:///tmp/missing.sock make bundle", "the build needs Docker")
 	h.printsInTree(t, tree, "make bundle; tar -xzf build/weft-plugin-*.tar.gz; weft-plugin/weft install --dry-run", "+ docker plugin create")
+	h.printsInTree(t, tree, "grep ^Source: weft-plugin/NOTICES.txt", "Source: glibc ")
 
 	h.printsInTree(t, tree, "! weft-plugin/weft install --bin-dir /usr/bin", "read-only file system")
 	h.printsInTree(t, tree, "make install ARGS='--docker-socket SECRET=hunter2-hunter2-hunter2'",
@@ -88,6 +89,9 @@ func TestDockerfileBuildsWorkingPlugin(t *testing.T) {
 	out, err := h.AsUser("env", "DOCKER_BUILDKIT=1", "/usr/bin/docker", "build", "-o", filepath.Join(bundle, "rootfs"), "..")
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
+	}
+	for _, line := range []string{"^--- std/LICENSE$", "^=== go.etcd.io/bbolt v", "^Source: glibc "} {
+		commandOutput(t, "grep", line, filepath.Join(bundle, "rootfs/NOTICES.txt"))
 	}
 	commandOutput(t, "cp", "../plugin.json", filepath.Join(bundle, "config.json"))
 	out, err = h.AsUser(filepath.Join(bundle, "rootfs/weft"), "install", "--bin-dir", h.Home())

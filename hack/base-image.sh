@@ -22,7 +22,7 @@ if [ ! -e "$image" ]; then
 	chroot "$new/root" bash -euo pipefail >&2 9>&- <<-'END'
 		apt-get -qq clean
 		apt-get -qq -o Acquire::Languages=none update
-		apt-get -qq install --download-only --no-install-recommends --reinstall bird2 ca-certificates iptables libc6
+		apt-get -qq install --download-only --no-install-recommends --reinstall base-files bird2 ca-certificates iptables libc6
 		mkdir /srv/debs
 		cd /srv/debs
 		for deb in /var/cache/apt/archives/*.deb; do

@@ -6,6 +6,7 @@
 # would delete it while another reads it.
 set -uo pipefail
 cd "$(dirname "$0")/.."
+[[ $* = *[^\ ]* ]] || exit 0 # all lanes are empty
 logs=$(mktemp -d)
 export WEFT_SKIP_LIST=$logs/.skipped # netnstest.Lacks writes it
 lanes=()

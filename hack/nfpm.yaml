@@ -33,7 +33,7 @@ contents:
   - {src: "${FILES}/weft.fish", dst: /usr/share/fish/vendor_completions.d/weft.fish, expand: true}
   - {src: contrib/systemd/weft.service, dst: /usr/lib/systemd/system/weft.service}
   - {src: contrib/systemd/weft.default, dst: /etc/default/weft, type: config|noreplace, file_info: {mode: 0o600}}
-  - {src: LICENSE, dst: /usr/share/doc/weft/copyright}
+  - {src: "${FILES}/weft-plugin/rootfs/NOTICES.txt", dst: /usr/share/doc/weft/copyright, expand: true}
   - {src: "docs/*.md", dst: /usr/share/doc/weft/docs/} # what the command points to
   - {src: "docs/*.{png,svg,yaml}", dst: /usr/share/doc/weft/docs/} # what the manual links to
   - {src: docs/design, dst: /usr/share/doc/weft/docs/design, type: tree}

@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
 # Builds the plugin's bundle, config.json, rootfs/ and weft, in OUT for ARCH:
 # hack/plugin.sh OUT ARCH BINARY. It needs no root. On Debian it needs no engine
-# either; elsewhere, apt runs in a container.
+# either; elsewhere, apt runs in a container. make build writes BINARY.notices.txt.
 set -euo pipefail
 out=$1 arch=$2 binary=$3
 cd "$(dirname "$0")/.."
-. hack/debian.sh
 
 case $arch in
 amd64) machine=62 triplet=x86_64-linux-gnu loader=lib64/ld-linux-x86-64.so.2 ;;
@@ -13,44 +12,8 @@ arm64) machine=183 triplet=aarch64-linux-gnu loader=lib/ld-linux-aarch64.so.1 ;;
 *) echo "no iptables known for architecture $arch; build with the Dockerfile" >&2; exit 1 ;;
 esac
 
-# unpack ARCH PACKAGE... downloads packages, and prints an archive that has them
-# in debs/ and their files in root/.
-unpack() (
-	arch=$1
-	shift
-	dir=$(mktemp -d)
-	trap 'rm -rf "$dir"' EXIT
-	cd "$dir"
-	mkdir -p state/lists/partial cache/archives/partial root
-	touch state/status
-	apt=(apt-get -q -o "Dir::State=$dir/state" -o "Dir::State::status=$dir/state/status" -o "Dir::Cache=$dir/cache"
-		-o "APT::Architecture=$arch" -o "APT::Architectures=$arch" -o APT::Sandbox::User= -o APT::Get::List-Cleanup=false)
-	"${apt[@]}" update >log 2>&1 || { cat log >&2; exit 1; }
-	"${apt[@]}" download "$@" >>log 2>&1 || { cat log >&2; exit 1; }
-	for deb in *.deb; do dpkg-deb -x "$deb" root; done
-	mkdir debs
-	mv ./*.deb debs
-	tar -c debs root
-)
-
-# The iptables variants and what they link with. Downloaded rather than taken
-# from the machine, so that every architecture is built in the same way.
-packages=(iptables libxtables12 libmnl0 libnftnl11 libip4tc2 libip6tc2 libnetfilter-conntrack3 libnfnetlink0 libc6 ca-certificates)
 cache=$PWD/build/cache/$arch
-if [ "$(cat "$cache/done" 2>/dev/null)" != "${packages[*]}" ]; then
-	download=(unpack "$arch" "${packages[@]}")
-	if ! is_debian; then
-		need_docker "Debian's apt"
-		download=(in_debian "${download[@]}")
-	fi
-	echo "downloading iptables for $arch"
-	rm -rf "$cache"
-	mkdir -p "$cache"
-	"${download[@]}" </dev/null >"$cache/files.tar"
-	tar -xf "$cache/files.tar" -C "$cache"
-	rm "$cache/files.tar"
-	echo "${packages[*]}" >"$cache/done"
-fi
+hack/debian-packages.sh "$arch" "$cache"
 
 rm -rf "$out"
 mkdir -p "$out"/rootfs/{usr/sbin,usr/lib/"$triplet"/xtables,"${loader%/*}",run/docker/plugins,var/lib/weft,tmp}
@@ -77,6 +40,8 @@ cp -L "$(find_one "${loader##*/}")" "$root/$loader"
 # The public CAs, for address servers. Those of the machine may include private ones.
 mkdir -p "$root/etc/ssl/certs"
 awk 1 "$from"/usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"
+cp "$binary.notices.txt" "$root/NOTICES.txt"
+hack/debian-notices.sh "$root" "$cache" >>"$root/NOTICES.txt"
 cp plugin.json "$out/config.json"
 # weft install compares the number in the description. A VERSION that is only a name leaves that of the source.
 if [[ ${VERSION:-} =~ ^v?([0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.+-]+)?)$ ]]; then

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes a release for amd64 with a key of its own, and checks what people get:
-# bundle, packages, checksums, signature, SBOM, and the program of go install.
+# bundle, packages, checksums, signature, SBOM, notices, and the program of go install.
 # The tests with an engine install and upgrade a bundle.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -97,6 +97,50 @@ has "the completion" "$("$dir/root/usr/bin/weft" __complete stat 2>/dev/null)" '
 sed -i "s,=/usr/bin/,=$dir/root/usr/bin/," "$dir/root/usr/lib/systemd/system/weft.service"
 systemd-analyze verify --man=no "$dir/root/usr/lib/systemd/system/weft.service" 2>"$dir/unit" || bad "weft.service: $(<"$dir/unit")"
 
+# The notices beside a program name each module that the linker has recorded, with a license.
+for program in weft_*_linux_amd64 "$ipam"; do
+	notices=$program.notices.txt
+	has "the checksums" "$(<SHA256SUMS)" " $notices\$"
+	headings=$(grep -E '^(===|---) ' "$notices")
+	has "$notices" "$headings" "^--- $module/LICENSE\$" "^=== Go's standard library $(go version "$program" | cut -d ' ' -f 2)" '^--- std/LICENSE$'
+	modules=$(go version -m "$program" | awk '$1 == "dep" {print $2, $3}')
+	while read -r name number; do
+		grep -qxF "=== $name $number" <<<"$headings" || bad "$notices has no $name $number"
+		grep -qiE "^--- $name/(licen|copying)" <<<"$headings" || bad "$notices has no license of $name"
+	done <<<"$modules"
+done
+notices=$dir/weft-plugin/rootfs/NOTICES.txt
+cmp -n "$(stat -c %s weft_*.notices.txt)" weft_*.notices.txt "$notices"
+cmp "$notices" "$dir/weft-plugin/NOTICES.txt"
+cmp "$notices" "$dir/root/usr/share/doc/weft/copyright"
+sum=$(sha256sum <"$notices" | cut -c-64)
+has "the .rpm" "$(rpm -qp --dump ./*.rpm)" "^/usr/share/doc/weft/copyright .* $sum " "^/usr/lib/weft/plugin/rootfs/NOTICES\.txt .* $sum "
+for line in '^--- github.com/coreos/go-iptables/NOTICE$' '^--- github.com/compose-spec/compose-go/v2/dotenv/LICENSE$' \
+	'^=== Cytoscape\.js [0-9.]+$' 'The Cytoscape Consortium' 'Gaetan Renaudeau' '^Source: '{glibc,iptables,ca-certificates}' [0-9]' \
+	'^ *GNU GENERAL PUBLIC LICENSE$' '^ *GNU LESSER GENERAL PUBLIC LICENSE$'; do
+	grep -qE -- "$line" "$notices" || bad "the notices have no $line"
+done
+diff <(sed -n 's/^File: //p' "$notices" | sort) <(find "$dir/weft-plugin/rootfs" -type f ! -name weft ! -name NOTICES.txt -printf '/%P\n' | sort) ||
+	bad "the notices list other files than the plugin has"
+
+# refuses MESSAGE COMMAND... fails unless the command fails with that message.
+refuses() {
+	! "${@:2}" >/dev/null 2>"$dir/log" || bad "$2 succeeds, and should say $1"
+	has "the refusal" "$(<"$dir/log")" "$1"
+}
+cp -R "$top/build/cache/amd64" "$dir/packages"
+debian_notices=("$top/hack/debian-notices.sh" "$dir/weft-plugin/rootfs" "$dir/packages")
+for file in common-licenses/LGPL-2.1 root/usr/share/doc/libmnl0/copyright; do
+	rm "$dir/packages/$file"
+	refuses "$file: missing" "${debian_notices[@]}"
+done
+echo stray >"$dir/weft-plugin/rootfs/usr/sbin/stray"
+refuses '^/usr/sbin/stray: from no known package' "${debian_notices[@]}"
+mkdir "$dir/unlicensed"
+echo 'module example.invalid/unlicensed' >"$dir/unlicensed/go.mod"
+echo 'package main' >"$dir/unlicensed/license.go"
+refuses '^example.invalid/unlicensed: no license' env -C "$dir/unlicensed" "$top/hack/go-notices.sh" .
+
 # The package's service under systemd, its plugin, then the program of go install,
 # each with a first network of a real engine.
 "$top/hack/systemd.sh" .. bash -e <<'EOF' >"$dir/service" 2>&1 || bad "the service: $(<"$dir/service")"
@@ -150,6 +194,7 @@ echo 'services: {web: {image: busybox, command: /bin/busybox httpd -f, stop_sign
 docker-compose up -d
 weft migrate --yes 2>&1 | grep -F 'not installed; type weft install,'
 weft install
+cmp /run/engine/plugins/*/rootfs/NOTICES.txt /usr/lib/weft/plugin/NOTICES.txt
 weft migrate --yes
 [ "$(docker network inspect -f '{{.Driver}}' shop_default)" = weft:latest ]
 weft migrate --undo --yes

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes a release: hack/release.sh DIR puts 1.2.0 into DIR/1.2.0, and leaves
 # others alone. For each architecture the plugin's bundle, the static program, a
-# .deb, an .rpm, the static weft-ipam and a list of the modules in each program
+# .deb, an .rpm, the static weft-ipam, each program's notices and list of modules
 # (SBOM), the plugin in a registry, and signed checksums.
 #   VERSION   such as 1.2.0, or the tag v1.2.0; if empty, that of the source
 #   ARCHES    "amd64 arm64"
@@ -52,8 +52,13 @@ for arch in $arches; do
 	cp "$program" "$work/weft"
 	rm -rf "$work/weft-plugin"
 	tar -xpzf "$out/weft-plugin-$version-$arch.tar.gz" -C "$work"
-	for kind in deb rpm; do
-		ARCH=$arch VERSION=$version FILES=$work go run $nfpm package -f hack/nfpm.yaml -p $kind -t "$out/"
+	case $arch in
+	amd64) rpm_arch=x86_64 ;;
+	arm64) rpm_arch=aarch64 ;;
+	esac
+	# nfpm would write 1.2.0~rc.1 in the names. GitHub renames such files, and their checksums would go unchecked.
+	for package in "weft_${version}_$arch.deb" "weft-$version-1.$rpm_arch.rpm"; do
+		ARCH=$arch VERSION=$version FILES=$work go run $nfpm package -f hack/nfpm.yaml -t "$out/$package"
 	done
 	go run $sbom bin -json -noserial -notimestamp -std -version "$version" -output "$program.cdx.json" "$program"
 	program=$out/weft-ipam_${version}_linux_$arch

@@ -36,6 +36,7 @@ apt)
 	done >Packages
 	;;
 golang)
+	add bash env
 	mkdir "$root/usr/local/go"
 	cp -RL "$(go env GOROOT)"/{VERSION,bin,lib,pkg,src} "$root/usr/local/go"
 	ln -s ../go/bin/go "$root/usr/local/bin/go"
