@@ -34,10 +34,10 @@ func LockPlugin(ctx context.Context, plugin *engine.Managed) (safefile.Lock, err
 }
 
 // LockPluginIfPossible is LockPlugin for the commands that lead away from weft, and need none of the plugin's files.
-// They go on without the lock if the user is not root, or if the directory is gone or cannot be locked by anybody.
+// They go on without the lock if the user is not root, or if the directory is gone.
 func LockPluginIfPossible(ctx context.Context, plugin *engine.Managed) (safefile.Lock, error) {
 	lock, err := LockPlugin(ctx, plugin)
-	if errors.Is(err, errNoAccess) || errors.Is(err, safefile.ErrNoLocks) {
+	if errors.Is(err, errNoAccess) {
 		return safefile.Lock{}, nil
 	}
 	return lock, err

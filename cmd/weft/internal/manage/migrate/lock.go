@@ -16,7 +16,7 @@ func (p *Plan) lock() error {
 		return fmt.Errorf("%s: weft is changing another project there; repeat this command when that is done", p.files.dir())
 	case errors.Is(err, safefile.ErrLocked):
 		return errors.New("another weft migrate, or the Compose that it started, runs in this directory; wait until it ends")
-	case err != nil && !errors.Is(err, safefile.ErrNoLocks): // A project may be on a network file system.
+	case err != nil:
 		return err
 	}
 	p.locks = append(p.locks, lock)

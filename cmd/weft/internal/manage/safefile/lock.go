@@ -10,18 +10,15 @@ import (
 	"syscall"
 )
 
-var (
-	// ErrLocked means that somebody else holds the lock.
-	ErrLocked = errors.New("locked by another process")
-	// ErrNoLocks means that the file system cannot lock a directory, as with some network file systems.
-	ErrNoLocks = errors.New("the file system has no locks")
-)
+// ErrLocked means that somebody else holds the lock.
+var ErrLocked = errors.New("locked by another process")
 
 // Lock is an exclusive flock on a directory. The commands of all releases exclude each other by it, so it must not
 // move to a file. The zero value holds nothing.
 type Lock struct{ dir *os.File }
 
-// LockDir locks a directory. It does not wait.
+// LockDir locks a directory. It does not wait. Some network file systems cannot lock a directory: commands must work
+// there too, so they get the zero Lock.
 func LockDir(path string) (Lock, error) {
 	dir, err := os.Open(path)
 	if err != nil {
@@ -29,20 +26,21 @@ func LockDir(path string) (Lock, error) {
 	}
 	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		_ = dir.Close()
-		return Lock{}, fmt.Errorf("lock %s: %w", path, flockError(err))
+		return Lock{}, flockError(path, err)
 	}
 	return Lock{dir}, nil
 }
 
-// flockError translates an error of flock. EBADF comes from file systems that lock only files open for writing.
-func flockError(err error) error {
+// flockError translates an error of flock. It returns nil if the file system has no locks. EBADF comes from those that
+// lock only files open for writing.
+func flockError(path string, err error) error {
 	switch {
 	case errors.Is(err, syscall.EWOULDBLOCK):
-		return ErrLocked
+		err = ErrLocked
 	case unsupported(err), errors.Is(err, syscall.ENOLCK), errors.Is(err, syscall.EBADF):
-		return ErrNoLocks
+		return nil
 	}
-	return err
+	return fmt.Errorf("lock %s: %w", path, err)
 }
 
 // unsupported reports whether a system call has failed because the file system lacks it.

@@ -37,8 +37,8 @@ func TestLockAndThatOfEarlierReleasesExcludeEachOther(t *testing.T) {
 }
 
 func TestFailedLockIsToldFromFileSystemWithoutLocks(t *testing.T) {
-	for errno, want := range map[syscall.Errno]error{syscall.ENOLCK: ErrNoLocks, syscall.ENOSYS: ErrNoLocks, syscall.EIO: syscall.EIO} {
-		if got := flockError(errno); !errors.Is(got, want) {
+	for errno, want := range map[syscall.Errno]error{syscall.ENOLCK: nil, syscall.ENOSYS: nil, syscall.EIO: syscall.EIO} {
+		if got := flockError("dir", errno); !errors.Is(got, want) {
 			t.Errorf("%v: got %v, want %v", errno, got, want)
 		}
 	}
