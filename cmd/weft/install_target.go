@@ -28,6 +28,13 @@ type installTarget struct {
 	firewalld install.Firewalld
 }
 
+func (t installTarget) allPlugins() []install.Plugin {
+	if t.plugin == nil {
+		return t.others
+	}
+	return append([]install.Plugin{*t.plugin}, t.others...)
+}
+
 func (t installTarget) otherNames() string {
 	var names []string
 	for _, other := range t.others {
@@ -80,6 +87,7 @@ func (p program) findInstallTarget(ctx context.Context, name, binDir string) (t 
 		return t, err
 	}
 	t.firewalld = install.Firewalld{Client: steps.Program{Name: "firewall-cmd"}, Ignore: t.engine.Rootless()}
+	t.command.NewerPlugin = install.NewerPlugin(t.allPlugins(), version)
 	t.binDirSet = binDir != ""
 	if !t.binDirSet {
 		t.command.Packaged = p.hostPath("/usr/bin/weft")

@@ -19,6 +19,8 @@ const module = "github.com/weftnet/weft"
 type Command struct {
 	Path     string
 	Packaged string // Packaged is where a package has the command. A new file at Path would hide it. It may be "".
+	// NewerPlugin names a plugin that is newer than the program to install. All plugins share the command, so it stays.
+	NewerPlugin string
 }
 
 // Install returns the steps that copy program to the command's path. If it must not be copied, note says why.
@@ -41,6 +43,8 @@ func (c Command) Install(ctx context.Context, program string) (list []steps.Step
 		return nil, current + " stays at its version: upgrade its package too."
 	case !exists(c.Path):
 		return []steps.Step{write.UndoneBy(c.remove())}, ""
+	case c.NewerPlugin != "":
+		return nil, fmt.Sprintf("%s stays: plugin %s is newer than this command.", c.Path, c.NewerPlugin)
 	}
 	restore, err := c.backUp(ctx)
 	if err != nil {

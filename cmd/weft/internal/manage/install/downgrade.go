@@ -5,8 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"strings"
 
 	"golang.org/x/mod/semver"
+
+	"github.com/weftnet/weft/internal/release"
 )
 
 // numberedDescription matches a plugin's description from 1.0.0 on. The commands of other releases read it.
@@ -17,16 +20,36 @@ var numberedDescription = regexp.MustCompile(`^weft (\d+\.\d+\.\d+[\w.+-]*):`)
 func versionNumber(config []byte) string {
 	var parsed struct{ Description string }
 	_ = json.Unmarshal(config, &parsed) // The check of the settings reports a damaged file.
-	if m := numberedDescription.FindStringSubmatch(parsed.Description); m != nil {
+	return describedNumber(parsed.Description)
+}
+
+func describedNumber(description string) string {
+	if m := numberedDescription.FindStringSubmatch(description); m != nil {
 		return m[1]
 	}
 	return ""
 }
 
-// refuseDowngrade compares the numbers in two config.json files. A build without a number is older than all others.
+// isNewer compares two numbers. A build without a number is older than all others.
+func isNewer(number, other string) bool { return semver.Compare("v"+number, "v"+other) > 0 }
+
+// NewerPlugin returns the name of a plugin with a higher number than a program's version, or "". A version that is only
+// a name counts as the number of the source, as it does in that program's bundle.
+func NewerPlugin(plugins []Plugin, version string) string {
+	number := describedNumber("weft " + strings.TrimPrefix(version, "v") + ":")
+	number = cmp.Or(number, release.Version)
+	for _, p := range plugins {
+		if isNewer(describedNumber(p.Config.Description), number) {
+			return p.ShortName()
+		}
+	}
+	return ""
+}
+
+// refuseDowngrade compares the numbers in two config.json files.
 func (in Installation) refuseDowngrade(installedConfig, bundleConfig []byte) error {
 	installed, bundled := versionNumber(installedConfig), versionNumber(bundleConfig)
-	if semver.Compare("v"+installed, "v"+bundled) <= 0 {
+	if !isNewer(installed, bundled) {
 		return nil
 	}
 	return fmt.Errorf("plugin %s: version %s is newer than this bundle (%s); use the command of %[2]s, or to go back, read docs/upgrade.md and type: %[4]s",

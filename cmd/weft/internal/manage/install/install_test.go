@@ -20,8 +20,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// release writes a program of weft's module, and returns its path.
-func release(t *testing.T, version string) string {
+// weftProgram writes a program of weft's module, and returns its path.
+func weftProgram(t *testing.T, version string) string {
 	t.Helper()
 	content, err := os.ReadFile("/proc/self/exe")
 	must(t, err)
@@ -53,7 +53,7 @@ func TestBundleIsFoundBesideItsProgramOrPackage(t *testing.T) {
 
 func TestCommandIsInstalledRestoredAndRemoved(t *testing.T) {
 	ctx, runner := t.Context(), steps.Runner{Out: io.Discard}
-	first, second := release(t, "1"), release(t, "2")
+	first, second := weftProgram(t, "1"), weftProgram(t, "2")
 	c := Command{Path: filepath.Join(t.TempDir(), "bin/weft")}
 	list, _ := c.Install(ctx, first)
 	must(t, runner.Run(ctx, list...))
@@ -76,7 +76,7 @@ func TestCommandIsInstalledRestoredAndRemoved(t *testing.T) {
 }
 
 func TestFilesOfOthersStay(t *testing.T) {
-	packaged, program := release(t, "1"), release(t, "2")
+	packaged, program := weftProgram(t, "1"), weftProgram(t, "2")
 	link := filepath.Join(t.TempDir(), "weft")
 	must(t, os.Symlink(packaged, link))
 	t.Setenv("PATH", filepath.Dir(script(t, "dpkg-query", "exit 0")))

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/upgrade"
@@ -60,35 +61,49 @@ func (in Installation) create(ctx context.Context, first []steps.Step) error {
 
 // upgrade changes the settings last, because the installed version may lack some of them.
 func (in Installation) upgrade(ctx context.Context, plugin *engine.Managed, first []steps.Step) error {
-	config, err := in.bundleConfig()
-	if err != nil {
-		return err
-	}
-	if err := in.refuseDowngrade(plugin.Config, config); err != nil {
-		return err
-	}
-	if _, err := in.Host.Check(plugin, nil); err != nil {
-		return fmt.Errorf("first correct the installed plugin with %s: %w", steps.Line(filepath.Join(in.Bundle, "weft"), "set"), err)
-	}
-	planned, err := in.plan(*plugin)
-	if err != nil {
-		return err
-	}
-	planned.Enabled = true
 	in.Host.Warn = withoutRepeats(in.Host.Warn) // The plugin may restart twice.
-	works := func(ctx context.Context) error { return in.Host.Await(ctx, settings.AdminSocket(plugin)) }
-	replace := steps.Step{Line: in.upgradeLine(), Do: func(ctx context.Context) error {
-		finish := in.Host.WatchRestart(ctx, plugin)
-		defer finish(ctx)
-		return upgrade.Run(ctx, plugin, in.Bundle, works, in.Host.Warn)
-	}}
-	if err := in.Host.Runner.Run(ctx, append(first, replace)...); err != nil {
+	planned, err := in.replacePlugin(ctx, plugin, first)
+	if err != nil {
 		return err
 	}
 	if _, err := in.applyAfter(ctx, planned, nil); err != nil {
 		return fmt.Errorf("weft is upgraded, but keeps its earlier settings: %w", err)
 	}
 	return nil
+}
+
+// replacePlugin runs the first steps and the upgrade, and returns the planned plugin. It locks the plugin before it
+// compares the versions, so that no other command installs a newer one in between.
+func (in Installation) replacePlugin(ctx context.Context, plugin *engine.Managed, first []steps.Step) (*engine.Managed, error) {
+	if !in.Host.Runner.DryRun {
+		lock, err := docker.LockPlugin(ctx, plugin)
+		if err != nil {
+			return nil, err
+		}
+		defer lock.Unlock()
+	}
+	config, err := in.bundleConfig()
+	if err != nil {
+		return nil, err
+	}
+	if err := in.refuseDowngrade(plugin.Config, config); err != nil {
+		return nil, err
+	}
+	if _, err := in.Host.Check(plugin, nil); err != nil {
+		return nil, fmt.Errorf("first correct the installed plugin with %s: %w", steps.Line(filepath.Join(in.Bundle, "weft"), "set"), err)
+	}
+	planned, err := in.plan(*plugin)
+	if err != nil {
+		return nil, err
+	}
+	planned.Enabled = true
+	works := func(ctx context.Context) error { return in.Host.Await(ctx, settings.AdminSocket(plugin)) }
+	replace := steps.Step{Line: in.upgradeLine(), Do: func(ctx context.Context) error {
+		finish := in.Host.WatchRestart(ctx, plugin)
+		defer finish(ctx)
+		return upgrade.RunLocked(ctx, plugin, in.Bundle, works, in.Host.Warn)
+	}}
+	return planned, in.Host.Runner.Run(ctx, append(first, replace)...)
 }
 
 // upgradeLine returns the command that replaces the plugin with the bundle, whatever their versions are.

@@ -16,7 +16,10 @@ type Plugin struct {
 	Name     string // Name includes the tag.
 	Enabled  bool
 	Settings struct{ Env []string }
-	Config   struct{ Interface struct{ Socket string } }
+	Config   struct {
+		Description string
+		Interface   struct{ Socket string }
+	}
 }
 
 // Plugins returns weft's plugins, enabled or not.

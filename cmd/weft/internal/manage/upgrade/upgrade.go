@@ -4,7 +4,7 @@
 // runs a temporary read-only registry on the loopback interface. It also serves the installed version for a rollback,
 // and saves that version on disk in case the command is killed. It never reads or writes the plugin's records.
 //
-// Entry point: [Run].
+// Entry points: [Run], [RunLocked].
 package upgrade
 
 import (
@@ -39,6 +39,11 @@ func Run(ctx context.Context, plugin *engine.Managed, dir string, works func(con
 		return err
 	}
 	defer lock.Unlock()
+	return RunLocked(ctx, plugin, dir, works, say)
+}
+
+// RunLocked is [Run] for a caller that holds the plugin's lock.
+func RunLocked(ctx context.Context, plugin *engine.Managed, dir string, works func(context.Context) error, say func(string)) error {
 	earlier, unfinished, err := earlierVersion(ctx, plugin, works)
 	if err != nil {
 		return err
