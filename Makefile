@@ -194,6 +194,8 @@ lint: ## the linter, with the rules of the house, and that of GitHub's workflows
 	hack/lint.sh
 
 CYTOSCAPE := 3.35.1
+# Its file contains parts of these libraries without their licenses. The versions are the lowest that it accepts.
+CYTOSCAPE_PARTS := gl-matrix@3.4.3 heap@0.2.7 lodash@4.17.21
 cytoscape: ## fetch the page's graph library from npm and compare it with the committed one (needs npm)
 	mkdir -p build/cytoscape/files
 	cd build/cytoscape
@@ -201,6 +203,10 @@ cytoscape: ## fetch the page's graph library from npm and compare it with the co
 	tar -xzf cytoscape-$(CYTOSCAPE).tgz
 	cp package/dist/cytoscape.esm.min.mjs files/cytoscape.mjs
 	cp package/LICENSE files/cytoscape.LICENSE.txt
+	for part in $(CYTOSCAPE_PARTS); do
+		printf '\n--- %s, in Cytoscape.js\n\n' "$${part%@*}"
+		tar -xzOf "$$(npm pack --silent $$part)" --wildcards 'package/LICENSE*'
+	done >>files/cytoscape.LICENSE.txt
 	sha256sum -c ../../cmd/weft/internal/inspect/page/cytoscape.sha256
 
 bench: deps-all plugin ## figures beside their goals; profiles and curves in build/bench

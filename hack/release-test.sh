@@ -116,7 +116,7 @@ cmp "$notices" "$dir/root/usr/share/doc/weft/copyright"
 sum=$(sha256sum <"$notices" | cut -c-64)
 has "the .rpm" "$(rpm -qp --dump ./*.rpm)" "^/usr/share/doc/weft/copyright .* $sum " "^/usr/lib/weft/plugin/rootfs/NOTICES\.txt .* $sum "
 for line in '^--- github.com/coreos/go-iptables/NOTICE$' '^--- github.com/compose-spec/compose-go/v2/dotenv/LICENSE$' \
-	'^=== Cytoscape\.js [0-9.]+$' 'The Cytoscape Consortium' 'Gaetan Renaudeau' '^Source: '{glibc,iptables,ca-certificates}' [0-9]' \
+	'^=== Cytoscape\.js [0-9.]+$' 'The Cytoscape Consortium' 'Gaetan Renaudeau' '^--- lodash, ' '^Source: '{glibc,iptables,ca-certificates}' [0-9]' \
 	'^ *GNU GENERAL PUBLIC LICENSE$' '^ *GNU LESSER GENERAL PUBLIC LICENSE$'; do
 	grep -qE -- "$line" "$notices" || bad "the notices have no $line"
 done
