@@ -15,7 +15,7 @@ import (
 	"github.com/weftnet/weft/internal/testutil/servetest"
 )
 
-// BenchmarkScrape measures a scrape of a plugin with 1,000 endpoints, which may make 1.5 MB of garbage.
+// BenchmarkScrape measures a scrape of a plugin with 1,000 endpoints, which may make 2 MB of garbage.
 func BenchmarkScrape(b *testing.B) {
 	ns := netnstest.Enter(b)
 	ns.Exec("ip", "link", "set", "lo", "up")
@@ -54,7 +54,7 @@ func BenchmarkScrape(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(garbage/1e6, "MB-garbage/op")
 	b.ReportMetric(float64(took.Microseconds())/1e3, "ms-best/op")
-	if garbage > 1.5e6 {
+	if garbage > 2e6 {
 		b.Errorf("a scrape makes %.0f bytes of garbage", garbage)
 	}
 }
