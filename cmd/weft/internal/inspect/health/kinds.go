@@ -345,7 +345,7 @@ var kinds = map[Code]Kind{
 	VersionDiffers: {
 		Severity: Note, Title: "this command and the plugin have different versions",
 		Follows: "the command may not understand all that the plugin says",
-		Do:      "run weft-plugin/weft install from the newer bundle: docs/upgrade.md",
+		Do:      "run weft-plugin/weft install from the newer bundle, with --swarm or --plugin for a second plugin: docs/upgrade.md",
 	},
 	ForwardClosed: {
 		Severity: Error, Title: "FORWARD drops packets that weft allows", Cuts: true, From: []Code{PluginDown},
