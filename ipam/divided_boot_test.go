@@ -117,8 +117,12 @@ func TestDividedHostLearnsOwnershipWhenHostsMeet(t *testing.T) {
 				alpha.wantOwnership("10.44.0.1", "", true)
 
 				l.partition()
-				promptly(t, "the driver is told", changed.Load)
-				synctest.Wait()
+				// Beta's map and the confirmation of alpha's record are two events, and either may come first.
+				promptly(t, "the driver is told of the owner", func() bool {
+					synctest.Wait()
+					_, unconfirmed := alpha.Ownership("", netip.MustParsePrefix("10.44.0.0/24"), netip.MustParseAddr("10.44.0.1"))
+					return changed.Swap(false) && !unconfirmed
+				})
 				alpha.wantOwnership("10.44.0.1", c.newOwner, false)
 
 				play(t, l, all, div24, "alpha: free P 10.44.0.1 -> ok")
