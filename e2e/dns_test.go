@@ -202,13 +202,15 @@ func namesOnHost(t *testing.T, service string) {
 	boot("set up", `$weft dns backend 2>&1 | grep -q 'neither its systemd-resolved' || fail accepted without a resolver
 		printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d # not before it is configured
 		dpkg -i --no-triggers --force-depends /run/dir/*.deb # NetworkManager runs without udev, modems and Bluetooth
+		systemctl try-reload-or-restart dbus # as its trigger would, so that it knows the package's user
 		`+installResolver[service]+`
 		systemctl enable $service; systemctl restart $service
 		resolver_is_local
 		finds www.site.test 192.0.2.7
 		lacks web.backend
 		before=$(cksum /etc/resolv.conf)
-		$weft dns backend shop.test old.test; for _ in $(seq 6); do $weft dns backend.internal; done; $weft dns --remove old.test
+		$weft dns backend shop.test old.test || fail not configured
+		for _ in $(seq 6); do $weft dns backend.internal; done; $weft dns --remove old.test
 		$weft dns | grep -q 'below backend, backend.internal, shop.test to'
 		for name in web.backend web.backend.internal www.shop.test; do finds $name 10.46.0.9; done
 		lacks nobody.backend
