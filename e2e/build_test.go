@@ -35,7 +35,10 @@ func (h installHost) importTree(t *testing.T, kind, name string) {
 	t.Helper()
 	file := filepath.Join(h.Dir, kind+".tar")
 	commandOutput(t, "tar", "-cf", file, "-C", newTree(t, kind), ".")
-	h.Must(t, "import", file, name)
+	// Docker 29 compresses the tree, which can take longer than the time limit of Must.
+	if out, err := h.AsUser("docker", "import", file, name); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
 }
 
 // printsInTree runs shell commands in a tree of the kind host. They must succeed, and print the text and no password.
