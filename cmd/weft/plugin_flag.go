@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -11,6 +12,9 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
 )
+
+// pluginListTimeout limits the wait for the installed plugins in commands that may work without the engine.
+const pluginListTimeout = 5 * time.Second
 
 // pluginFlag adds --plugin. It returns a function that returns the plugin's name once the flags are parsed. Without
 // the flag, that is the only installed plugin, or else weft.
@@ -69,6 +73,8 @@ func (p program) installedPlugins(ctx context.Context) []install.Plugin {
 	if err != nil {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, pluginListTimeout)
+	defer cancel()
 	plugins, _ := install.Plugins(ctx, client)
 	return plugins
 }

@@ -38,7 +38,7 @@ type Managed struct {
 
 // Manage looks up a plugin in the engine.
 func (c Client) Manage(ctx context.Context, name string) (*Managed, error) {
-	e := open(c.Socket, maxItemSize)
+	e := c.openSlow(newestAPI)
 	defer e.client.CloseIdleConnections()
 	transport := newTransport(c.Socket)
 	transport.DisableKeepAlives = true

@@ -51,7 +51,7 @@ func (e *Engine) Drivers(ctx context.Context) (map[string]string, error) {
 
 // ListPlugins decodes the managed plugins into a slice whose elements have fields of docker plugin inspect.
 func (c Client) ListPlugins(ctx context.Context, into any) error {
-	e := open(c.Socket, maxItemSize)
+	e := c.openSlow(newestAPI)
 	defer e.client.CloseIdleConnections()
 	return e.get(ctx, "/plugins", into)
 }
