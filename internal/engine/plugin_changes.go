@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"regexp"
 	"strings"
 )
 
@@ -36,8 +37,15 @@ type Managed struct {
 	client *http.Client
 }
 
+// shortHexName matches names such as "b" or "db". If no plugin has such a name, the engine takes it for the beginning of
+// an ID, and returns an unrelated plugin. The IDs in docker plugin ls are longer.
+var shortHexName = regexp.MustCompile(`^[0-9a-f]{1,11}$`)
+
 // Manage looks up a plugin in the engine.
 func (c Client) Manage(ctx context.Context, name string) (*Managed, error) {
+	if shortHexName.MatchString(name) {
+		name += ":latest"
+	}
 	e := c.openSlow(newestAPI)
 	defer e.client.CloseIdleConnections()
 	transport := newTransport(c.Socket)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"testing"
 	"time"
 )
@@ -21,5 +22,25 @@ func TestPluginQueriesWaitForBusyEngine(t *testing.T) {
 	}
 	if plugin, err := client.Manage(t.Context(), "weft"); err != nil || plugin.Name != "weft:latest" {
 		t.Errorf("look up: got %+v, %v", plugin, err)
+	}
+}
+
+func TestManageDoesNotTakeShortNameForPluginID(t *testing.T) {
+	const other = `{"Id":"db0123456789abcdef","Name":"sshfs:latest"}`
+	client := NewClient(serve(t, map[string]string{
+		"/plugins/db/json":           other, // The engine accepts any beginning of an ID.
+		"/plugins/db0123456789/json": other,
+		"/plugins/b:latest/json":     `{"Name":"b:latest"}`,
+		"/info":                      `{}`,
+	}))
+
+	if plugin, err := client.Manage(t.Context(), "db"); !errors.Is(err, ErrNoPlugin) {
+		t.Errorf("a name that begins another plugin's ID: got %+v, %v", plugin, err)
+	}
+	if plugin, err := client.Manage(t.Context(), "b"); err != nil || plugin.Name != "b:latest" {
+		t.Errorf("a plugin's name: got %+v, %v", plugin, err)
+	}
+	if plugin, err := client.Manage(t.Context(), "db0123456789"); err != nil || plugin.Name != "sshfs:latest" {
+		t.Errorf("the ID of docker plugin ls: got %+v, %v", plugin, err)
 	}
 }
