@@ -2,30 +2,27 @@ package gossip
 
 import (
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"testing"
 	"time"
 )
 
-// This test starts many hosts at once in one process, on the fake clock. With WEFT_SOAK set, it measures the supported
-// size on the real clock instead: 200 hosts, and 50 networks of 20 endpoints.
+// This test starts many hosts in one process. With WEFT_SOAK set, it has the supported size: 200 hosts, and 50 networks
+// of 20 endpoints. It needs the fake clock: hosts that wait for a shared processor take each other for unreachable,
+// and then exchange everything again.
 func TestGossipConvergesAtScale(t *testing.T) {
-	if !soak() {
-		simulate(t, func(t *testing.T, w *wires) { testScale(t, w, 8, 10) })
-		return
+	hosts, networks := 8, 10
+	if soak() {
+		hosts, networks = 200, 50
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the hosts share one garbage collector
-	w := newWires()
-	w.memory = true
-	testScale(t, w, 200, 50)
+	simulate(t, func(t *testing.T, w *wires) { testScale(t, w, hosts, networks) })
 }
 
 func testScale(t *testing.T, w *wires, hosts, networks int) {
 	t.Helper()
 	const (
 		endpoints = 20
-		idle      = 30 * time.Second
+		settling  = 30 * time.Second       // the news of the starts still spreads during this time
 		pace      = 100 * time.Millisecond // the time between the starts of two hosts
 		limit     = 10 * time.Second
 	)
@@ -79,8 +76,8 @@ func testScale(t *testing.T, w *wires, hosts, networks int) {
 
 	time.Sleep(time.Second)
 	w.sent()
-	time.Sleep(idle)
-	t.Logf("idle: %.0f bytes per host and second", w.sent()/float64(hosts)/idle.Seconds())
+	time.Sleep(settling)
+	t.Logf("in the %s after the last start: %.0f bytes per host and second", settling, w.sent()/float64(hosts)/settling.Seconds())
 
 	var took []time.Duration
 	changes := time.Now()
@@ -94,8 +91,9 @@ func testScale(t *testing.T, w *wires, hosts, networks int) {
 		time.Sleep(50*time.Millisecond - min(took[i], 50*time.Millisecond)) // make 20 changes per second
 	}
 	passed := time.Since(changes)
-	slices.Sort(took)
-	logTimes(t, "one change on all hosts that have the network", took)
+	if longest := slices.Max(took); longest >= firstPause {
+		t.Errorf("a change needed a retransmission: it took %s", longest)
+	}
 	t.Logf("%.0f changes a second in all: %.0f bytes per host and second", 100/passed.Seconds(), w.sent()/float64(hosts)/passed.Seconds())
 	t.Logf("%.0f kB of memory per host, %d goroutines", float64(heap()-before)/float64(hosts)/1e3, runtime.NumGoroutine()/hosts)
 
@@ -105,11 +103,11 @@ func testScale(t *testing.T, w *wires, hosts, networks int) {
 		return !slices.ContainsFunc(nodes[:hosts-1], func(x *node) bool { return !x.unreachable(last) })
 	})
 	t.Logf("a stopped host is unreachable everywhere after %s", unreachable)
-	wrong := 0
 	for _, x := range nodes[:hosts-1] {
-		wrong += len(x.logged("is unreachable")) - 1
+		if lines := x.logged("is unreachable"); len(lines) > 1 {
+			t.Errorf("%s took a running host for unreachable: %q", x.name, lines)
+		}
 	}
-	t.Logf("%d times a host was taken for unreachable that only had no processor", wrong)
 }
 
 // sent returns how many bytes all hosts have sent since the last call.
