@@ -62,6 +62,7 @@ type Host struct {
 func Empty() Host {
 	h := Host{Phase: Recovering, Failing: []string{}, Pools: []report.Pool{}, Refused: []egress.Refusal{}, RefusedTotal: map[string]uint64{}}
 	h.Networks, h.Endpoints, h.Drift.Repaired, h.Unclaimed = []status.Network{}, []status.Endpoint{}, []string{}, []string{}
+	h.Guard = []string{}
 	h.Cluster = overlay.Status{Peers: []cluster.Peer{}, Conflicts: []string{}, Disputes: []cluster.Conflict{}, Troubles: []cluster.Trouble{}}
 	return h
 }

@@ -77,5 +77,8 @@ func (g *Gate) Refused() ([]Refusal, map[string]uint64) {
 		n.refused.mu.Unlock()
 	}
 	slices.SortFunc(all, func(a, b Refusal) int { return cmp.Or(b.Last.Compare(a.Last), strings.Compare(a.To, b.To)) })
+	for i := range all {
+		all[i].Last = all[i].Last.UTC()
+	}
 	return all, total
 }
