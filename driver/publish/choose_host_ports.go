@@ -45,8 +45,8 @@ func checkCounts(ports, entries int) error {
 	case ports > maxPorts:
 		return fmt.Errorf("publish %d ports: a container can publish at most %d; publish fewer", ports, maxPorts)
 	case entries > maxEntries:
-		return fmt.Errorf("publish %d ports: more than %d are possible only as a range with host ports; write it as -p 10000-20000:10000-20000/udp",
-			ports, maxEntries)
+		return fmt.Errorf("publish %d ports: with their host addresses they count as %d, and more than %d are possible only as a range with host ports; "+
+			"write it as -p 10000-20000:10000-20000/udp", ports, entries, maxEntries)
 	}
 	return nil
 }
