@@ -212,6 +212,8 @@ func lanPublishGroup() parity.Group {
 			{Name: "from the host by 127.0.0.1", Run: parity.Dial("host", "tcp", "lo:8080"), Want: "alpha sees hop", Differs: refusedByBuiltin, Why: noPorts},
 			{Name: "from the host by [::1]", Run: parity.Dial("host", "tcp", "lo6:8080"), Want: "alpha sees hop", Differs: refusedByBuiltin, Why: noPorts},
 			{Name: "port not published", Run: parity.Dial("client", "tcp", "host:8081"), Want: "refused"},
+			{Name: "to the host", Run: dialHost("hop", "host"), Want: "timeout"},
+			{Name: "to the host, IPv6", Run: dialHost("hop6", "host6"), Want: "timeout"},
 			{Name: "to the LAN", Run: parity.Dial("alpha", "tcp", "client:7000"), Want: "client sees alpha"},
 			{Name: "routes", Run: parity.Fact("alpha", parity.Routes),
 				Want: "198.51.100.0/24 dev eth0, 2001:db8:1::/64 dev eth0, default via client dev eth0, default via client dev eth0, hop/128 dev eth0",
@@ -222,6 +224,17 @@ func lanPublishGroup() parity.Group {
 			{Name: "port free when it is over", Run: afterRemoval(hostPort("tcp", ":8080")), Want: "free"},
 			{Name: "from the LAN when it is over", Run: parity.Dial("client", "tcp", "host:8080"), Want: "refused"},
 		},
+	}
+}
+
+// dialHost connects from alpha to a server of the host: at the host sub-interface, to which weft gives alpha a route, or
+// with the built-in driver at the host's card.
+func dialHost(subInterface, card string) func(*parity.World) string {
+	return func(w *parity.World) string {
+		if w.Driver == harness.Driver {
+			return w.DialFrom("alpha", "tcp", subInterface+":7000")
+		}
+		return w.DialFrom("alpha", "tcp", card+":7000")
 	}
 }
 

@@ -117,6 +117,9 @@ func (b Parent) Network(n record.Network) datapath.State {
 	}
 	s.Children = []datapath.Child{own}
 	s.Elements = []datapath.Element{{Set: datapath.SetOwn, Link: own.Name}}
+	if !n.Options.HostAccess {
+		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPortsOnly, Link: own.Name})
+	}
 	if n.Internal { // the host must not forward an internal network's traffic either
 		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetInternal, Link: own.Name})
 	}

@@ -87,6 +87,10 @@ const SetLANSource Set = "lan_source"
 // SetLANEndpoints (Net) has the IPv4 addresses of the macvlan endpoints behind host sub-interfaces.
 const SetLANEndpoints Set = "lan_endpoints"
 
+// SetPortsOnly (Link) has the host sub-interfaces that serve only published ports, because their network has no host
+// access. No connection begins there.
+const SetPortsOnly Set = "ports_only"
+
 // SetHostFirewall (Link) has the bridges for which the host's own firewall decides about connections from outside.
 const SetHostFirewall Set = "host_firewall"
 

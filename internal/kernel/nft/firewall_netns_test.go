@@ -42,6 +42,7 @@ func sample() []datapath.Element {
 		{Set: datapath.SetProxied, Net: netip.MustParsePrefix("fd00::1/128"), Proto: datapath.UDP, Port: 80},
 		{Set: datapath.SetProxied, Net: anyHost[1], Proto: datapath.UDP, Port: 90, More: 9},
 		{Set: datapath.SetLANEndpoints, Net: netip.MustParsePrefix("192.0.2.60/32")},
+		{Set: datapath.SetPortsOnly, Link: "wfs0123456789ab"},
 		{Set: datapath.SetHairpinAs, Link: "wfa", Net: netip.MustParsePrefix("0.0.0.0/0"), To: netip.MustParseAddr("192.0.2.1")},
 		{Set: datapath.SetMasquerade, Net: netip.MustParsePrefix("10.0.0.0/24")},
 		{Set: datapath.SetMasquerade, Net: netip.MustParsePrefix("10.0.1.0/24")}, // this subnet is adjacent to 10.0.0.0/24

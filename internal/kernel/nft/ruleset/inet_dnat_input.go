@@ -18,6 +18,9 @@ func prerouting() []Rule {
 		// The host does not communicate on a bridge that only switches, and drops packets
 		// from it.
 		in("input", isIn("switched", iif), drop()),
+		// Without host access, a LAN container's route to the host is only for the replies of published ports. Neighbor
+		// discovery is not tracked, and passes.
+		in("input", isIn("ports_only", iif), ctBits(expr.CtKeySTATE, expr.CtStateBitNEW), drop()),
 		// On some bridges, the host serves only as the resolver, whose queries are accepted already. Port 53 at any other
 		// address may belong to another DNS server of the host, which resolves outside names.
 		in("input", isIn("resolver", iif), goTo("resolve")),

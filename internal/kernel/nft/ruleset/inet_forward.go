@@ -5,7 +5,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unrouted returns the rules for bridges from and to which the host routes nothing.
+// unrouted returns the rules for links for which the host is no router.
 func unrouted() []Rule {
 	return []Rule{
 		// Internal networks, and bridges that only switch, are not routed.
@@ -13,6 +13,8 @@ func unrouted() []Rule {
 		in("forward", isIn("internal", oif), isNotIn("pass", iif, oif), drop()),
 		in("forward", isIn("switched", iif), isNotIn("pass", iif, oif), drop()),
 		in("forward", isIn("switched", oif), isNotIn("pass", iif, oif), drop()),
+		// Without host access, the host is no router for LAN containers.
+		in("forward", isIn("ports_only", iif), ctBits(expr.CtKeySTATE, expr.CtStateBitNEW), drop()),
 	}
 }
 
