@@ -86,9 +86,12 @@ func (c compose) readConfig(ctx context.Context) (config, error) {
 	return project, err
 }
 
+// missingVariable matches what Compose 2 and Compose 1 print about a variable without a value.
+var missingVariable = regexp.MustCompile(`variable|Missing mandatory value`)
+
 // configError adds advice to an error of Compose's config that a missing variable may have caused.
 func configError(warnings string, err error) error {
-	if err != nil && strings.Contains(warnings, "variable") {
+	if err != nil && missingVariable.MatchString(warnings) {
 		return fmt.Errorf("%w; if sudo dropped a variable, use sudo -E", err)
 	}
 	return err
