@@ -102,8 +102,9 @@ var pipeworkRuns = map[string]func(p *pipeworkCase){
 		for _, dir := range append(libraries, "/usr") {
 			p.typed = slices.Insert(p.typed, 2, "-v", dir+":"+dir+":ro")
 		}
-		p.command("/usr/sbin/tc", "qdisc", "add", "dev", "eth1", "root", "tbf", "rate", "1mbit", "burst", "32k", "latency", "50ms")
-		p.says(p.in("web", "busybox", "tc", "qdisc", "show", "dev", "eth1"), "qdisc tbf ")
+		link := p.interfaceWith("10.1.0.5/24")
+		p.command("/usr/sbin/tc", "qdisc", "add", "dev", link, "root", "tbf", "rate", "1mbit", "burst", "32k", "latency", "50ms")
+		p.says(p.in("web", "busybox", "tc", "qdisc", "show", "dev", link), "qdisc tbf ")
 	},
 	"cleanup": func(p *pipeworkCase) {
 		p.connect()
@@ -369,4 +370,15 @@ func (p *pipeworkCase) says(out, text string) {
 func (p *pipeworkCase) reaches(from *harness.Machine) {
 	p.Helper()
 	p.e.Sees(p, from, p.local.Replace("10.1.0.5:80"), "web")
+}
+
+// interfaceWith returns the name of web's interface that has an address. Docker 20.10 gives each connect a new name.
+func (p *pipeworkCase) interfaceWith(addr string) string {
+	p.Helper()
+	links, err := harness.ParseFacts(p.in("web", "/probe", "facts"))
+	i := slices.IndexFunc(links, func(l harness.Iface) bool { return slices.Contains(l.Addrs, addr) })
+	if err != nil || i < 0 {
+		p.Fatalf("no interface has %s: %+v %v", addr, links, err)
+	}
+	return links[i].Name
 }
