@@ -40,7 +40,9 @@ func TestOverlaysWithOneSubnetStayApart(t *testing.T) {
 			t.Errorf("%s-db reaches web, as only the other overlay's container with its address may: %s", n.name, out)
 		}
 	}
-	all[0].Refuses(t, []string{"overlaps", "docker network disconnect"}, "network", "connect", "blue", "red-web")
+	// Docker's IPAM knows only this host. It may choose blue-web's address, which weft would refuse first.
+	all[0].Refuses(t, []string{"overlaps", "docker network disconnect"},
+		"network", "connect", "--ip", "10.49.0.9", "--ip6", "fd00:49::9", "blue", "red-web")
 	out, err := all[0].Weft(t, "policy", "test", addrs[0][0], addrs[1][0])
 	if err == nil || !strings.Contains(err.Error(), "is on both networks") {
 		t.Errorf("policy test with addresses that both networks have: %s, %v", out, err)
