@@ -5,6 +5,7 @@ package e2e
 import (
 	"bufio"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +17,8 @@ import (
 )
 
 // TestOverlaySwarmScalesToFiftyServices has 50 services of 10 tasks on five nodes. Each name leads to its tasks on
-// every node. The summary says how long the nodes take to learn that a task has started or ended.
+// every node. The summary says when the nodes learn that a task starts or ends. They drain a task before its end, so
+// that time is negative.
 func TestOverlaySwarmScalesToFiftyServices(t *testing.T) {
 	const services, replicas = 50, 10
 	harness.OnlySoak(t, "50 services of 10 tasks on 5 nodes")
@@ -47,6 +49,9 @@ func TestOverlaySwarmScalesToFiftyServices(t *testing.T) {
 		}
 	}
 	all.AwaitEntries(t, "green")
+	for _, e := range all { // A busy engine is polled slowly, so tasks may follow long after their service answers.
+		awaitBalancedTasks(t, e, services*replicas)
+	}
 
 	var news []chan time.Time
 	for _, e := range all {
@@ -69,7 +74,11 @@ func TestOverlaySwarmScalesToFiftyServices(t *testing.T) {
 					t.Fatalf("%s learned nothing of a task's %s", e.Name, x.what)
 				}
 			}
-			at := event(t, all, x.what, before)
+			var at time.Time
+			waittest.Until(t, "a container's "+x.what, func() bool {
+				at = event(t, all, x.what, before)
+				return !at.IsZero()
+			})
 			for _, h := range heard {
 				took = append(took, h.Sub(at))
 			}
@@ -128,6 +137,29 @@ func allRun(t *testing.T, e *harness.Engine, services int) error {
 	return nil
 }
 
+// slotTask matches the task's address in an element of a slots map, as nft lists it.
+var slotTask = regexp.MustCompile(` : ([0-9.]+)`)
+
+// awaitBalancedTasks waits until the service addresses on a host lead to this many tasks.
+func awaitBalancedTasks(t *testing.T, e *harness.Engine, want int) {
+	t.Helper()
+	slots := "slots_" + e.Overlay(t, "green").Device
+	waittest.For(t, e.Name+" balances over all tasks", func() error {
+		elements, err := harness.Output(e.InNet("nft", "list", "map", "netdev", "weft_global", slots))
+		if err != nil {
+			return err
+		}
+		tasks := map[string]bool{}
+		for _, match := range slotTask.FindAllStringSubmatch(elements, -1) {
+			tasks[match[1]] = true
+		}
+		if len(tasks) != want {
+			return fmt.Errorf("%d tasks, want %d", len(tasks), want)
+		}
+		return nil
+	})
+}
+
 // serviceUpdates returns a channel with the times at which a host gets entries for service addresses.
 func serviceUpdates(t *testing.T, e *harness.Engine) chan time.Time {
 	t.Helper()
@@ -152,7 +184,8 @@ func serviceUpdates(t *testing.T, e *harness.Engine) chan time.Time {
 	return ch
 }
 
-// event returns the time at which a container started or ended. There must be exactly one such event after since.
+// event returns the time at which a container started or ended, or the zero time. There must be at most one such event
+// after since.
 func event(t *testing.T, all harness.Members, what string, since time.Time) (at time.Time) {
 	t.Helper()
 	for _, e := range all {
@@ -166,9 +199,6 @@ func event(t *testing.T, all harness.Members, what string, since time.Time) (at 
 			}
 			at = time.Unix(0, n)
 		}
-	}
-	if at.IsZero() {
-		t.Fatalf("no container's %s", what)
 	}
 	return at
 }
