@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -43,6 +44,21 @@ var parentCases = []parentCase{
 	{name: "ipvlan", options: "mode=ipvlan parent=eth0 host_access=true", v4: true, v6: true},
 	{name: "ipvlan-l3", options: "mode=ipvlan parent=eth0 ipvlan_mode=l3 host_access=true", v4: true, v6: true},
 	{name: "ipvlan-l3s", options: "mode=ipvlan parent=eth0.10.20 ipvlan_mode=l3s ipvlan_flag=private", v4: true},
+}
+
+func TestHostSubInterfaceServesOnlyPortsWithoutHostAccess(t *testing.T) {
+	for options, want := range map[string]bool{
+		"mode=macvlan parent=eth0":                  true,
+		"mode=ipvlan parent=eth0":                   true,
+		"mode=macvlan parent=eth0 host_access=true": false,
+	} {
+		backend, n, _ := parentCase{options: options, v4: true}.wanted(t)
+		n.Access = true // The first published port does this.
+		element := datapath.Element{Set: datapath.SetPortsOnly, Link: record.OwnLink(n.ID)}
+		if got := slices.Contains(backend.Network(n).Elements, element); got != want {
+			t.Errorf("%s: only for ports: got %t, want %t", options, got, want)
+		}
+	}
 }
 
 // network returns the record that createNetwork would store.
