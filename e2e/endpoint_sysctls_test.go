@@ -11,6 +11,12 @@ import (
 func TestEndpointWithIPv6DisabledIsIPv4Only(t *testing.T) {
 	t.Parallel()
 	withoutIPv6 := []string{"--network", "name=dual,driver-opt=com.docker.network.endpoint.sysctls=net.ipv6.conf.IFNAME.disable_ipv6=1"}
+	switch major := harness.Suite.Version.Major; {
+	case major < 27:
+		t.Skip("needs Docker 27: earlier ones have no sysctls for an endpoint")
+	case major == 28: // It fails to advertise the removed address, with its own bridge too.
+		withoutIPv6 = []string{"--network", "dual", "--sysctl", "net.ipv6.conf.all.disable_ipv6=1"}
+	}
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
 	// Docker's IPAM gives the released IPv6 address to the next container.
