@@ -50,7 +50,9 @@ run() {
 	fi
 	[ -z "${VM_RUN:-}" ] || return 0
 	for t in $tests; do
-		grep -qF -e "--- PASS: $t (" -e "--- FAIL: $t (" <<<"$ran" || wrong+=("$1: $t is in the list and did not run")
+		# A subtest named a/b has no line for a.
+		grep -qF -e "--- PASS: $t (" -e "--- FAIL: $t (" -e "--- PASS: $t/" -e "--- FAIL: $t/" <<<"$ran" ||
+			wrong+=("$1: $t is in the list and did not run")
 	done
 }
 
