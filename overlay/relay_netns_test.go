@@ -240,9 +240,10 @@ func TestThirdHostRelaysBlockedWireGuardTraffic(t *testing.T) {
 	tiertest.OnlyAll(t, "waits for the timers of WireGuard")
 	netnstest.Needs(t, "wireguard")
 	lan, all := newEncryptedHosts(t, 4, 1500, func(x *encryptedHost) {
+		// The firewall is in the switch, so that both directions open at once. A path that works in one direction loses packets.
 		if x.n < 2 {
-			x.ns.Exec("sh", "-ec", "nft 'add table ip block; add chain ip block in { type filter hook prerouting priority -400; }; "+
-				"add rule ip block in ip saddr "+vtep(1-x.n).String()+" udp dport 7957 drop'")
+			x.lan.Exec("nft", "add table bridge block; add chain bridge block forward { type filter hook forward priority -200; }; "+
+				"add rule bridge block forward ip saddr "+vtep(1-x.n).String()+" ip daddr "+vtep(x.n).String()+" udp dport 7957 drop")
 		}
 	})
 	a, b := all[0], all[1]
@@ -284,9 +285,7 @@ func TestThirdHostRelaysBlockedWireGuardTraffic(t *testing.T) {
 	sent, lost, pause := s.since()
 	t.Logf("the relay dies: %d of %d datagrams are lost, the longest pause is %v", lost, sent, pause)
 
-	for _, x := range []*encryptedHost{a, b} {
-		x.ns.Exec("nft", "delete", "table", "ip", "block")
-	}
+	lan.Exec("nft", "delete", "table", "bridge", "block")
 	start = time.Now()
 	waittest.Until(t, "the direct way", func() bool { return a.pathTo(b) == "direct" && b.pathTo(a) == "direct" })
 	took := time.Since(start)

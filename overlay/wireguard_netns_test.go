@@ -31,7 +31,8 @@ import (
 // encryptedHost is a host of an encrypted network, with a container.
 type encryptedHost struct {
 	*netnsHost
-	n int
+	n   int
+	lan *netnstest.NS // has the switch that connects the hosts
 }
 
 // Encrypt calls the real kernel, in the host's namespace.
@@ -66,7 +67,7 @@ func newEncryptedHosts(t *testing.T, count, mtu int, before ...func(x *encrypted
 	lan = netnstest.Enter(t)
 	lan.Exec("sh", "-ec", fmt.Sprintf("ip link add lan mtu %d type bridge; ip link set lan up", mtu))
 	for n := range count {
-		x := &encryptedHost{&netnsHost{fakeHost: newFakeHost(t), ns: netnstest.New(t), rec: testNetwork(42)}, n}
+		x := &encryptedHost{&netnsHost{fakeHost: newFakeHost(t), ns: netnstest.New(t), rec: testNetwork(42)}, n, lan}
 		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add p%d mtu %d type veth peer name q%[1]d mtu %[2]d; ip link set p%[1]d master lan up", n, mtu))
 		x.ns.Take(fmt.Sprint("q", n), "eth0", netip.PrefixFrom(vtep(n), 24))
 		// Add a route that would leak tunnel traffic to the LAN if the WireGuard routes were missing.
