@@ -170,7 +170,9 @@ soak: deps-all plugin ## faults of clusters as long as real ones, and 200 hosts
 	WEFT_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run 'Gossip|Scale' ./internal/cluster/gossip
 	WEFT_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run 'Divided(Calls|Large)|UnderRandomFailures' ./ipam ./ipam/blocks
 	WEFT_SOAK=1 CGO_ENABLED=1 $(GO) test -race -tags=e2e,nosystemd -count=1 -timeout 30m -v -run 'Frozen|AcrossKills' ./e2e/daemon
-	WEFT_SOAK=1 ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd -count=1 -timeout 150m -v -run 'Overlay|Cluster' ./e2e/
+	hack/tier.sh soak >build/soak.txt
+	WEFT_SOAK=1 ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd -count=1 -timeout 150m -v \
+		-run "$$(hack/test-list.sh pattern build/soak.txt)" ./e2e/
 
 vm: plugin ## what other kernels may lack and what Debian's has to do, under that kernel in a virtual machine: VM_RUN=PATTERN, or benchmarks: VM_BENCH=PATTERN
 	export VM_RUN='$(VM_RUN)' VM_BENCH='$(VM_BENCH)' WEFT_NIGHTLY='$(WEFT_NIGHTLY)'

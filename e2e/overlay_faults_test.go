@@ -57,6 +57,8 @@ func countLogLines(tb testing.TB, e *harness.Engine, what string) int {
 
 // TestOverlayRecoversFromHostAndNetworkFaults stops, kills, moves and renames the parts that connect the hosts, while a
 // container on the first host talks to one on the second: first with gossip, then with etcd.
+//
+//tier:soak faults that last for minutes
 func TestOverlayRecoversFromHostAndNetworkFaults(t *testing.T) {
 	t.Parallel()
 	t.Run("gossip", func(t *testing.T) {

@@ -19,6 +19,8 @@ import (
 // TestOverlaySwarmScalesToFiftyServices has 50 services of 10 tasks on five nodes. Each name leads to its tasks on
 // every node. The summary says when the nodes learn that a task starts or ends. They drain a task before its end, so
 // that time is negative.
+//
+//tier:soak 500 tasks
 func TestOverlaySwarmScalesToFiftyServices(t *testing.T) {
 	const services, replicas = 50, 10
 	harness.OnlySoak(t, "50 services of 10 tasks on 5 nodes")

@@ -17,6 +17,8 @@ import (
 
 // TestOverlaySwarmServiceFollowsItsTasks creates, scales, updates, moves and removes services again and again, for an
 // hour with WEFT_SOAK. After each step, the service's name leads to its tasks and to nothing else.
+//
+//tier:soak an hour of changes
 func TestOverlaySwarmServiceFollowsItsTasks(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "services that come and go")

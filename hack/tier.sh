@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lists the tests of e2e/ that belong to a tier: hack/tier.sh everyday | older-engines
+# Lists the tests of e2e/ that belong to a tier: hack/tier.sh everyday | older-engines | soak
 # A test declares that in the last lines of its comment:
 #   //tier:TIER REASON          the whole test
 #   //tier:TIER/SUBTEST REASON  one subtest, as go test prints it
@@ -7,15 +7,15 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-awk -v tier="${1:?usage: hack/tier.sh everyday | older-engines}" '
+awk -v tier="${1:?usage: hack/tier.sh everyday | older-engines | soak}" '
 function fail(message) {
 	print message >"/dev/stderr"
 	failed = 1
 }
 /^[ \t]*\/\/ *tier:/ {
 	place = FILENAME ":" FNR
-	if ($0 !~ /^\/\/tier:(everyday|older-engines)(\/[^ ]+)? ./)
-		fail(place ": write //tier:everyday REASON or //tier:older-engines REASON")
+	if ($0 !~ /^\/\/tier:(everyday|older-engines|soak)(\/[^ ]+)? ./)
+		fail(place ": write //tier:everyday REASON, //tier:older-engines REASON or //tier:soak REASON")
 	directives[++count] = $0
 	next
 }
