@@ -23,8 +23,9 @@ func (t Tenant) Subnets(p netip.Prefix) (ids []string) {
 }
 
 // Used returns a function that says what an address is used for (an endpoint, the gateway or an
-// auxiliary address) in the networks with exactly this subnet. Endpoints that have lost their link
-// use none. ok is false if the subnet has no network, or if containers without a record may exist.
+// auxiliary address) in the networks with exactly this subnet. Endpoints use none if they have lost their
+// link, or left their container before this process started. ok is false if the subnet has no network, or if
+// containers without a record may exist.
 func (t Tenant) Used(p netip.Prefix) (by func(netip.Addr) string, ok bool) {
 	t.driver.mu.Lock()
 	defer t.driver.mu.Unlock()
@@ -40,7 +41,7 @@ func (t Tenant) Used(p netip.Prefix) (by func(netip.Addr) string, ok bool) {
 				used[a.Addr()] = "auxiliary address " + name
 			}
 			for _, e := range n.endpoints {
-				if e.linkLost {
+				if e.linkLost || e.rec.Left && e.loaded {
 					continue
 				}
 				for _, a := range e.rec.Addrs {

@@ -385,3 +385,28 @@ func TestHoldsIgnoresContainersThatHaveStopped(t *testing.T) {
 		})
 	}
 }
+
+// An engine that is forced to shut down between Leave and DeleteEndpoint may never delete the endpoint. Its container
+// needs the address when the engine starts again.
+func TestEndpointThatLeftBeforeRestartUsesNoAddress(t *testing.T) {
+	r := newRig(t)
+	r.must("CreateNetwork", createDual(""))
+	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", "fd00:1::2/64"))
+	r.must("Join", ids(net1, ep1))
+	r.must("Leave", ids(net1, ep1))
+	user := func() string {
+		used, _ := r.d.Used(netip.MustParsePrefix("10.1.0.0/24"))
+		return used(netip.MustParseAddr("10.1.0.2"))
+	}
+	if user() == "" {
+		t.Error("the address is unused, although the engine is about to release it")
+	}
+	r.restart()
+	if got := user(); got != "" {
+		t.Errorf("after a restart, %s uses the address", got)
+	}
+	r.must("CreateEndpoint", createEndpoint(net1, ep2, "10.1.0.2/24", "fd00:1::2/64"))
+	if got := user(); got == "" {
+		t.Error("the address of the next endpoint is unused")
+	}
+}

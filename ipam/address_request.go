@@ -171,6 +171,7 @@ func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Pr
 		if r.container == "" && r.want.IsValid() {
 			r.container = p.reserves(r.want) // use the reservation's name, so that the history agrees with the status
 		}
+		i.releaseIfEnded(ctx, p, r)
 		a, reserved, err := i.allocateWithKeptNames(ctx, p, r)
 		if err == nil {
 			return p.With(a), p, reserved, nil
@@ -281,7 +282,7 @@ func (i *IPAM) assignNext(ctx context.Context, p *pool, r addressRequest) (netip
 
 // assignExplicit assigns the requested address, and reports whether it was assigned before.
 func (i *IPAM) assignExplicit(ctx context.Context, p *pool, r addressRequest) (again bool, err error) {
-	shared, checkedSwarm, checkedEndpoint := p.Global(), !i.led, false
+	shared, checkedSwarm := p.Global(), !i.led
 	for {
 		p.mu.Lock()
 		p.Use(r.id.Sub)
@@ -312,14 +313,6 @@ func (i *IPAM) assignExplicit(ctx context.Context, p *pool, r addressRequest) (a
 				p.mu.Unlock()
 				id, held := i.holder(p.Pool) // p.mu is not held, because this calls the driver
 				shared, checkedSwarm = held && swarm.IsNetwork(id), true
-				continue
-			}
-			if !checkedEndpoint && p.Since(r.want).Equal(i.started) && p.Former(r.want, i.now()) {
-				p.mu.Unlock()
-				checkedEndpoint = true
-				if i.noEndpoint(p)(r.want) { // p.mu is not held, because this calls the driver
-					i.releaseUnused(ctx, p, r.want, i.started, "its container ended while the plugin was stopped")
-				}
 				continue
 			}
 			defer p.mu.Unlock()

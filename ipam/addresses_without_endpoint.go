@@ -56,6 +56,23 @@ func (i *IPAM) releaseOverdue(ctx context.Context) {
 	}
 }
 
+// releaseIfEnded frees the address that a request asks for, or that its name keeps, if an earlier process assigned it
+// and no endpoint has it. An engine that is forced to shut down deletes endpoints without releasing their addresses,
+// and starts the containers again long before releaseOverdue would free them.
+func (i *IPAM) releaseIfEnded(ctx context.Context, p *pool, r addressRequest) {
+	p.mu.Lock()
+	a := r.want
+	if !a.IsValid() && r.name != "" {
+		a, _, _ = p.AddressFor(p.bindingName(r))
+	}
+	awaited := a.IsValid() && p.Old(a) && p.Since(a).Equal(i.started)
+	tooLate := awaited && (i.rebooted || p.Former(a, i.now())) // for the endpoint to be created
+	p.mu.Unlock()
+	if tooLate && i.noEndpoint(p)(a) { // p.mu is not held, because this calls the driver
+		i.releaseUnused(ctx, p, a, i.started, "its container ended while the plugin was stopped")
+	}
+}
+
 // noEndpoint returns a function that reports whether an address of a pool has no endpoint. The function returns false
 // if that is unknown: for networks of other drivers, and if a swarm's leader assigns the addresses. An address that a
 // weft endpoint once had cannot belong to another driver. An endpoint that has lost its link still counts, because the

@@ -411,3 +411,44 @@ func TestAddressesOfAnotherDriverAreNotReclaimed(t *testing.T) {
 		t.Error(got, err)
 	}
 }
+
+// An engine that is forced to shut down deletes endpoints without releasing their addresses. It starts each container
+// only once, so the address must be free at the first request.
+func TestContainerGetsAddressThatEngineNeverReleased(t *testing.T) {
+	for _, c := range []struct {
+		when     string
+		rebooted bool
+		after    time.Duration
+		running  bool
+		want     bool // whether the request gets the earlier address
+	}{
+		{when: "after a quick reboot", rebooted: true, want: true},
+		{when: "after a restart of the engine", after: time.Minute, want: true},
+		{when: "while its endpoint may still be created"},
+		{when: "while an endpoint has it", rebooted: true, after: time.Minute, running: true},
+	} {
+		for _, pool := range []string{"weft-local,10.1.0.0/24", leasedPool} {
+			for _, by := range []string{"name", "--ip"} {
+				t.Run(c.when+"/"+pool+"/"+by, func(t *testing.T) {
+					l := newDHCPHost(t, nil)
+					l.clock = time.Now() // the store dates its records itself
+					l.withEndpoints("10.1.0.0/24", leasedSubnet)
+					l.do("pool local 10.1.0.0/24")
+					before := l.addressFor(pool, "web", "")
+					address, _, _ := strings.Cut(before, "/")
+					l.more = func(config *Config) { config.Rebooted = c.rebooted }
+					l.clock = l.clock.Add(c.after)
+					l.restart()
+					l.withEndpoints("10.1.0.0/24", leasedSubnet)[address] = c.running
+					explicit := ""
+					if by == "--ip" {
+						explicit = address
+					}
+					if got := l.addressFor(pool, "web", explicit); (got == before) != c.want {
+						t.Errorf("got %s, and had %s before", got, before)
+					}
+				})
+			}
+		}
+	}
+}

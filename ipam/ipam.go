@@ -139,6 +139,8 @@ type IPAM struct {
 	started time.Time
 	left    map[string]map[netip.Addr]string
 
+	rebooted bool // see [Config.Rebooted]
+
 	history *history.History
 	kept    *keptnames.Table   // the addresses that names had in removed networks
 	clients *dhcpclients.Table // the DHCP clients of names
@@ -204,6 +206,7 @@ func New(c Config) (*IPAM, error) {
 	i.dhcp = leases.New(c.DHCP, c.Store, c.Log, i.clock, i.leaseTables)
 	i.pins = pins.New(c.Store, i.dhcp.SameLink)
 	i.clients = dhcpclients.New(c.Store, c.Log, i.clock)
+	i.rebooted = c.Rebooted
 	i.dhcp.Rebooted = c.Rebooted
 	i.stocks = &stock.Host{
 		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: stock.CallTime, TendTime: stock.TendTime, HandoverTime: stock.HandoverTime,
