@@ -65,7 +65,7 @@ func (i *IPAM) releaseIfEnded(ctx context.Context, p *pool, r addressRequest) {
 	if !a.IsValid() && r.name != "" {
 		a, _, _ = p.AddressFor(p.bindingName(r))
 	}
-	awaited := a.IsValid() && p.Old(a) && p.Since(a).Equal(i.started)
+	awaited := a.IsValid() && p.Old(a) && p.Since(a).Equal(i.started) && !p.InDoubt(a)
 	tooLate := awaited && (i.rebooted || p.Former(a, i.now())) // for the endpoint to be created
 	p.mu.Unlock()
 	if tooLate && i.noEndpoint(p)(a) { // p.mu is not held, because this calls the driver

@@ -452,3 +452,31 @@ func TestContainerGetsAddressThatEngineNeverReleased(t *testing.T) {
 		}
 	}
 }
+
+// A shared space is read from etcd some time after the plugin's start.
+func TestContainerGetsSharedAddressThatEngineNeverReleased(t *testing.T) {
+	t.Parallel()
+	_, all := newHosts(t, 1)
+	expect(t, all, `
+		alpha: pool local 10.44.0.0/16 space=blue -> BLUE
+		alpha: gw BLUE -> 10.44.0.1/16
+		alpha: addr BLUE for web -> 10.44.0.2/16
+		alpha: addr BLUE 10.44.0.9 -> 10.44.0.9/16`)
+	h := all[0]
+	h.hold("10.44.0.0/16", localID)
+	more := h.more
+	h.more = func(c *Config) {
+		if more != nil {
+			more(c)
+		}
+		c.Rebooted = true
+		c.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+			return func(netip.Addr) string { return "" }, true
+		}
+	}
+	expect(t, all, `
+		alpha: restart
+		alpha: addr BLUE for web -> 10.44.0.2/16
+		alpha: addr BLUE 10.44.0.9 -> 10.44.0.9/16
+		alpha: addr BLUE for web -> 10.44.0.3/16`)
+}

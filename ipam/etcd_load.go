@@ -68,7 +68,7 @@ func (i *IPAM) loadSpace(all claims.View, name string) {
 		}
 		p := i.newPool(t)
 		i.recall(p)
-		p.adoptClaims(all.Held[k], i.now())
+		p.adoptClaims(all.Held[k], i.started)
 		pools[k] = p
 	}
 	i.mu.Lock()
@@ -134,10 +134,10 @@ func (i *IPAM) ensureLoadedOrDefer(ctx context.Context, k space.Pool, a netip.Ad
 
 // adoptClaims adopts the claims in a pool that was just found or joined; p.mu is held, or p is not shared with other
 // goroutines yet.
-func (p *pool) adoptClaims(addrs map[netip.Addr]claims.Held, now time.Time) {
+func (p *pool) adoptClaims(addrs map[netip.Addr]claims.Held, since time.Time) {
 	for a, h := range p.claims.Adopt(addrs) {
 		p.Assign(a, h.Created)
-		p.Await(a, now, "") // the process may have died before the address got its endpoint
+		p.Await(a, since, "") // the process may have died before the address got its endpoint
 	}
 }
 

@@ -143,6 +143,9 @@ func (b *Book) DoubtSome(match func(netip.Addr) bool) {
 	}
 }
 
+// InDoubt reports whether an address may be granted once more; see [Book.Doubt].
+func (b *Book) InDoubt(a netip.Addr) bool { return b.doubtful.has(a) }
+
 // Confirm ends the doubt about an address, and reports whether it was in doubt; see [Book.Doubt].
 func (b *Book) Confirm(a netip.Addr) bool { return b.doubtful.remove(a) }
 
