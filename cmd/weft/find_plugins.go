@@ -135,23 +135,48 @@ func (p program) findSockets(ctx context.Context, state string) ([]string, error
 	if err != nil {
 		return nil, fmt.Errorf("look for %s: %w", own, err)
 	}
-	pattern := ""
-	for _, root := range p.dataRoots(ctx) {
-		pattern = filepath.Join(root, "plugins", "*", "propagated-mount", daemon.AdminSocket)
-		list, err := filepath.Glob(pattern)
-		if err != nil {
-			return nil, fmt.Errorf("look for %s: %w", pattern, err)
+	roots := p.dataRoots(ctx)
+	managed, err := managedSockets(roots)
+	if err == nil && len(found) == 0 && len(managed) == 0 && p.superuser {
+		// The engine may be busy, and the only one that knows its directory.
+		client, _ := p.dockerClient() // After an error, the client has no socket, and Root fails.
+		if root, ok := client.Root(ctx, busyEngineTimeout); ok {
+			roots = []string{root}
+			managed, err = managedSockets(roots)
 		}
-		found = append(found, list...)
 	}
-	found = p.trustedSockets(found)
+	if err != nil {
+		return nil, err
+	}
+	found = p.trustedSockets(append(found, managed...))
 	switch {
 	case len(found) > 0:
 		return found, nil
 	case !p.superuser:
 		return nil, fmt.Errorf("%w; repeat the command with sudo", errNeedsRoot)
 	}
+	pattern := managedSocketPattern(roots[len(roots)-1])
 	return nil, fmt.Errorf("no plugin found at %s or %s: is the plugin enabled? if the engine's data is elsewhere, use --socket", own, pattern)
+}
+
+// busyEngineTimeout is how long a command waits for the engine before it reports that there is no plugin.
+const busyEngineTimeout = 5 * time.Second
+
+// managedSockets returns the admin sockets of the managed plugins in engines' data directories.
+func managedSockets(roots []string) (found []string, err error) {
+	for _, root := range roots {
+		pattern := managedSocketPattern(root)
+		list, err := filepath.Glob(pattern)
+		if err != nil {
+			return nil, fmt.Errorf("look for %s: %w", pattern, err)
+		}
+		found = append(found, list...)
+	}
+	return found, nil
+}
+
+func managedSocketPattern(root string) string {
+	return filepath.Join(root, "plugins", "*", "propagated-mount", daemon.AdminSocket)
 }
 
 // errNeedsRoot means that the user cannot look into the directories with the plugins' sockets.

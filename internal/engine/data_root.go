@@ -14,19 +14,27 @@ import (
 // infoTimeout is how long Roots waits for the engine. Tests raise it.
 var infoTimeout = time.Second
 
+// Root queries the engine for its data directory. It returns false if the engine does not name one in time.
+func (c Client) Root(ctx context.Context, timeout time.Duration) (root string, ok bool) {
+	e := open(c.Socket, maxItemSize)
+	defer e.client.CloseIdleConnections()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var info struct{ DockerRootDir string }
+	if err := e.get(ctx, "/info", &info); err != nil || !filepath.IsAbs(info.DockerRootDir) {
+		return "", false
+	}
+	return filepath.Clean(info.DockerRootDir), true
+}
+
 // Roots returns the data directories of this host's engines, from three sources: the engine behind socket, its
 // configuration file, and the command lines of running engines, which may not respond or may use other sockets.
 //
 // A process counts only if root started it and it shares this mount namespace: any user can start a program named
 // dockerd, and a container's paths are not the host's.
 func (c Client) Roots(ctx context.Context, config, proc string) (list []string) {
-	e := open(c.Socket, maxItemSize)
-	defer e.client.CloseIdleConnections()
-	ctx, cancel := context.WithTimeout(ctx, infoTimeout)
-	defer cancel()
-	var info struct{ DockerRootDir string }
-	if err := e.get(ctx, "/info", &info); err == nil && filepath.IsAbs(info.DockerRootDir) {
-		list = append(list, filepath.Clean(info.DockerRootDir))
+	if root, ok := c.Root(ctx, infoTimeout); ok {
+		list = append(list, root)
 	}
 	var file struct {
 		DataRoot string `json:"data-root"`
