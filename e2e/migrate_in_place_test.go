@@ -80,7 +80,7 @@ func TestMigrateInPlaceWorksWithDashFAndRestoresTheFile(t *testing.T) {
 		check("bridge")
 
 		valid := original
-		original = strings.Replace(valid, "&server\n", "&server\n  mac_address: \"02:00:00:00:00:07\"\n", 1)
+		original = strings.Replace(valid, "&server\n", "&server\n  "+sameMAC()+"\n", 1)
 		p.write(t, "compose.yaml", original)
 		p.migrate(t, "--in-place --yes", "# restore compose.yaml", "exit status 1")
 		check("bridge")

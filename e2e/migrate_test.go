@@ -21,10 +21,15 @@ const migratedProject = `services:
   idle: {image: %[1]q, volumes: [/data], profiles: [tools]}
 `
 
-// sameMAC is an override that Docker's bridge accepts. weft refuses to start the second container with that address.
-const sameMAC = `services:
-  db: {mac_address: "02:00:00:00:00:07"}
-`
+// sameMAC returns a service's setting that Docker's bridge accepts for several containers. weft refuses to start the
+// second container with that address.
+func sameMAC() string {
+	const setting = `mac_address: "02:00:00:00:00:07"`
+	if harness.Suite.Version.Major == 26 { // Its Compose, 2.26, drops the service's own setting, with any driver.
+		return "networks: {default: {" + setting + "}}"
+	}
+	return setting
+}
 
 // killWeft ends weft once it has removed the networks. It closes the inherited lock first, because it may outlive weft.
 const killWeft = `docker "$@"; exec 3<&-; kill -KILL $PPID; exit`
@@ -181,7 +186,7 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 	p.migrate(t, "--undo --yes", "resolve as before: db, web\n", "<nil>")
 	check("bridge", "compose.yaml")
 
-	p.write(t, "compose.override.yaml", sameMAC)
+	p.write(t, "compose.override.yaml", "services:\n  db: {"+sameMAC()+"}\n")
 	p.migrate(t, "--yes", "write compose.weft.yaml", "Undoing the steps above", "exit status 1")
 	check("bridge", "compose.override.yaml, compose.yaml")
 	if harness.Nightly(t.Name() + ": the rollback of a run that was killed") {
