@@ -131,6 +131,7 @@ func TestOnlyApprovedFilesSkipTests(t *testing.T) {
 		"e2e/swarm_returning_node_test.go":             "it needs Docker 29, with which make test-all runs it",
 		"e2e/neutron_test.go":                          "it needs Docker 28 or later, and make test-all runs it with 29",
 		"e2e/released_test.go":                         "make released runs it",
+		"e2e/endpoint_sysctls_test.go":                 "Docker before 27 has no sysctls for an endpoint",
 		"e2e/internal/harness/tier.go":                 "make nightly or make soak runs it",
 	}
 	skip := regexp.MustCompile(`\b(t|tb|b)\.Skip(f|Now)?\(`)
