@@ -423,7 +423,7 @@ func TestContainerGetsAddressThatEngineNeverReleased(t *testing.T) {
 		want     bool // whether the request gets the earlier address
 	}{
 		{when: "after a quick reboot", rebooted: true, want: true},
-		{when: "after a restart of the engine", after: time.Minute, want: true},
+		{when: "after a restart of the engine", after: time.Hour, want: true},
 		{when: "while its endpoint may still be created"},
 		{when: "while an endpoint has it", rebooted: true, after: time.Minute, running: true},
 	} {
@@ -464,11 +464,7 @@ func TestContainerGetsSharedAddressThatEngineNeverReleased(t *testing.T) {
 		alpha: addr BLUE 10.44.0.9 -> 10.44.0.9/16`)
 	h := all[0]
 	h.hold("10.44.0.0/16", localID)
-	more := h.more
 	h.more = func(c *Config) {
-		if more != nil {
-			more(c)
-		}
 		c.Rebooted = true
 		c.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 			return func(netip.Addr) string { return "" }, true
