@@ -1,6 +1,10 @@
 package ipam
 
 import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,5 +26,99 @@ func TestDividedHostsAvoidAddressesOfRemovedNetworks(t *testing.T) {
 			beta: addr P for new -> 10.44.0.2/24
 			alpha: pool local 10.44.0.0/24 space=blue -> P
 			alpha: addr P for web -> 10.44.0.1/24`)
+	})
+}
+
+// While the pool may have free addresses on a host that does not answer, a new container is refused. It gets no address
+// that a stopped container expects back.
+func TestDividedNameKeepsAddressWhileOwnerIsAway(t *testing.T) {
+	t.Parallel()
+	const fullBlock = `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P for web -> 10.44.0.251/24
+			beta: addr P for db -> 10.44.0.252/24
+			beta: addr P for cache -> 10.44.0.253/24
+			beta: addr P for shop.1.aaaaaaaaaaaaaaaaaaaaaaaaa -> 10.44.0.254/24
+			beta: free P 10.44.0.251 -> ok`
+	for name, script := range map[string]string{
+		"the owner is off": fullBlock + `
+			alpha: off
+			beta: addr P for new -> error: space blue: no free address left in the blocks of pool 10.44.0.0/24 that this host has (3 in use, and others kept for names until ` + "`weft address forget NAME`" + `); host alpha does not answer; start host alpha…
+			beta: addr P for eager_turing -> error: …host alpha does not answer…
+			beta: addr P -> error: …host alpha does not answer…
+			beta: addr P for web -> 10.44.0.251/24
+			alpha: on
+			beta: addr P for new -> 10.44.0.247/24`,
+		"the owner is silent": fullBlock + `
+			alpha: mute
+			beta: addr P for new -> error: …host alpha does not answer; try again
+			beta: addr P for web -> 10.44.0.251/24`,
+		"the name is forgotten": fullBlock + `
+			alpha: off
+			beta: forget blue web -> …
+			beta: addr P for new -> 10.44.0.251/24`,
+		"a task takes only the address of another slot": fullBlock + `
+			beta: free P 10.44.0.254 -> ok
+			alpha: off
+			beta: addr P for new -> error: …host alpha does not answer…
+			beta: addr P for shop.2.bbbbbbbbbbbbbbbbbbbbbbbbb -> 10.44.0.254/24
+			beta: addr P for shop.3.ccccccccccccccccccccccccc -> error: …host alpha does not answer…`,
+		"a third host keeps the address": fullBlock + `
+			gamma: pool local 10.44.0.0/24 space=blue -> P
+			gamma: addr P for one -> 10.44.0.247/24
+			gamma: addr P for two -> 10.44.0.248/24
+			gamma: addr P for three -> 10.44.0.249/24
+			gamma: addr P for four -> 10.44.0.250/24
+			alpha: off
+			gamma: addr P for new -> error: …host alpha does not answer, host beta has none to spare; start host alpha…
+			beta: addr P for web -> 10.44.0.251/24`,
+		"the owner has nothing in the range": `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 sub 10.44.0.8/31 space=blue -> blocks=blue,10.44.0.0/24,10.44.0.8/31
+			beta: addr blocks=blue,10.44.0.0/24,10.44.0.8/31 for web -> 10.44.0.9/24
+			beta: addr blocks=blue,10.44.0.0/24,10.44.0.8/31 for db -> 10.44.0.8/24
+			beta: free blocks=blue,10.44.0.0/24,10.44.0.8/31 10.44.0.9 -> ok
+			alpha: off
+			beta: addr blocks=blue,10.44.0.0/24,10.44.0.8/31 for new -> 10.44.0.9/24`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				l, all := newSites(t, 3)
+				play(t, l, all, div24, script)
+			})
+		})
+	}
+}
+
+// Containers that start together use up the block that one of them has obtained. The others then request a further one.
+func TestDividedNameKeepsAddressBesideConcurrentRequests(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P for web -> 10.44.0.251/24
+			beta: free P 10.44.0.251 -> ok`)
+		l.set(func() {
+			all[0].port.answer = func(ctx context.Context, from string, request []byte) []byte {
+				time.Sleep(time.Millisecond) // all requests wait for the same transfer
+				return all[0].Answer(ctx, from, request)
+			}
+		})
+		var wg sync.WaitGroup
+		for n := range 40 {
+			wg.Go(func() {
+				got := all[1].do(fmt.Sprintf("addr %s for new%d", div24, n))
+				if got == "10.44.0.251/24" || strings.HasPrefix(got, "error") {
+					t.Errorf("new%d got %s", n, got)
+				}
+			})
+		}
+		wg.Wait()
+		play(t, l, all, div24, `
+			beta: addr P for web -> 10.44.0.251/24`)
 	})
 }

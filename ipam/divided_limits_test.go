@@ -144,7 +144,7 @@ func TestDividedSpaceLimitsBlockFragmentation(t *testing.T) {
 	})
 }
 
-// While all other hosts hang, a host whose blocks are full still has time to assign an address that it held back.
+// While all other hosts hang, a host whose blocks are full still has time to assign the address of a throwaway name.
 func TestDividedHostUsesKeptAddressWhenAllPeersHang(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -155,7 +155,7 @@ func TestDividedHostUsesKeptAddressWhenAllPeersHang(t *testing.T) {
 			alpha: pool local 10.44.0.0/24 space=blue -> P
 			beta: pool local 10.44.0.0/24 space=blue -> P
 			gamma: pool local 10.44.0.0/24 space=blue -> P
-			beta: addr P 10.44.0.251 -> 10.44.0.251/24
+			beta: addr P for eager_turing -> 10.44.0.251/24
 			beta: addr P -> 10.44.0.252/24
 			beta: addr P -> 10.44.0.253/24
 			beta: addr P -> 10.44.0.254/24

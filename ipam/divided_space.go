@@ -29,7 +29,7 @@ func (d dividedSpace) savePool(ctx context.Context, t *networks.Terms, extra sto
 }
 
 // allocate assigns an address of this host's blocks. If none is free, or the requested address is in another host's
-// block, it first requests blocks from the other hosts.
+// block, it first requests blocks from the other hosts. A name loses its address only if they all have none to spare.
 func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
 	defer func() {
 		if err != nil && !errors.Is(err, errPoolGone) && !errors.Is(err, errLostRace) {
@@ -60,13 +60,16 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 		r.keptForOthers = kept
 	}
 	var refused error
+	freeElsewhere := false
+	r.freeElsewhere = func() bool { return freeElsewhere }
 	r.relist = func(ctx context.Context, p *pool) error {
 		ctx, cancel := withResponseMargin(ctx) // leave time to record a kept address even if other hosts hang
 		defer cancel()
 		refused = p.moreBlocks(ctx, r.id, false)
-		return nil // there may still be addresses that are kept for a name
+		freeElsewhere = refused == nil || ctx.Err() != nil || divided.OwnerAway(refused)
+		return nil // there may still be addresses that are held back
 	}
-	for range 4 { // concurrent requests may use up the blocks that this request obtains
+	for range 8 { // concurrent requests may use up the blocks that this request obtains
 		var other *divided.NotOwnedError
 		had := p.blocks.Own()
 		a, reserved, err = d.pick(ctx, p, r)
@@ -81,7 +84,9 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 				r.blocks, refused = nil, nil // an auxiliary address stays with its owner, and no host assigns it
 			}
 		case errors.Is(err, divided.ErrNoneLeft):
-			refused = p.moreBlocks(ctx, r.id, true)
+			if !freeElsewhere {
+				refused = p.moreBlocks(ctx, r.id, true)
+			}
 			if ctx.Err() == nil && p.blocks.Gained(had) { // a host that leaves hands its blocks over without a request
 				refused = nil
 			}
@@ -103,8 +108,11 @@ func (p *pool) moreBlocks(ctx context.Context, id space.ID, kept bool) error {
 		if err == nil || ctx.Err() != nil || errors.Is(err, divided.ErrUnreachable) {
 			break
 		}
-		if prefix != id.Sub {
-			err = p.blocks.More(ctx, prefix, kept)
+		if prefix == id.Sub {
+			continue
+		}
+		if next := p.blocks.More(ctx, prefix, kept); next == nil || !divided.OwnerAway(err) {
+			err = next
 		}
 	}
 	return err

@@ -4,7 +4,11 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 
+	"go4.org/netipx"
+
+	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/divided"
 	"github.com/weftnet/weft/ipam/options"
 )
@@ -12,7 +16,11 @@ import (
 // fullError returns an error that says how many addresses are in use, and where; p.mu is held.
 func (p *pool) fullError(r addressRequest) error {
 	if r.blocks != nil {
-		return fmt.Errorf("%w in the blocks of pool %s that this host has (%d in use)", divided.ErrNoneLeft, p.Prefix, p.Len())
+		kept := ""
+		if p.keepsOwned(r) {
+			kept = ", and others kept for names until `weft address forget NAME`"
+		}
+		return fmt.Errorf("%w in the blocks of pool %s that this host has (%d in use%s)", divided.ErrNoneLeft, p.Prefix, p.Len(), kept)
 	}
 	pinned := ""
 	if len(r.pinned) > 0 {
@@ -44,6 +52,15 @@ func (p *pool) fullError(r addressRequest) error {
 		larger = ""
 	}
 	return fmt.Errorf("no free address left in pool %s: %d of %s are in use%s; remove a container%s%s", p.Prefix, p.Len(), p.Size(), also, larger, pinned)
+}
+
+// keepsOwned reports whether this host keeps an address for a name, which the request could get otherwise; p.mu is held.
+func (p *pool) keepsOwned(r addressRequest) bool {
+	s := r.search()
+	within := netipx.IPRangeFrom(s.First, s.Last)
+	return slices.ContainsFunc(p.Bindings(), func(b book.Binding) bool {
+		return within.Contains(b.Address) && !p.Taken(b.Address) && !s.Skip(b.Address)
+	})
 }
 
 // makeRoom frees an unused address of a full pool, and reports whether the caller should search again. It sets searched

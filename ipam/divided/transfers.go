@@ -88,6 +88,14 @@ func (l *Ledger) obtain(ctx context.Context, q request) error {
 // ErrUnreachable means that a member of the cluster did not respond. It may have transferred addresses all the same.
 var ErrUnreachable = errors.New("try again")
 
+// awayError is the failure of a request in which an owner of the requested range could not say what it has to spare.
+type awayError struct{ error }
+
+// OwnerAway reports whether an error of [Ledger.More] leaves open that another host has free addresses.
+func OwnerAway(err error) bool {
+	return errors.Is(err, ErrUnreachable) || errors.As(err, new(awayError))
+}
+
 // askOwners sends the request to one host after the other, until this host has received addresses. again means that the
 // previous attempt got no response.
 func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) bool, again bool) error {
@@ -97,6 +105,7 @@ func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) 
 	}
 	var refused, absent []string
 	asked, announced, unreachable := map[string]bool{}, false, false
+	away := false // see awayError
 	// full has the blocks of each host at the time that it had none to spare.
 	full := map[string][]netipx.IPRange{}
 	// The limit allows three rounds for each host: the first request, one to a new owner that the host names, and
@@ -135,6 +144,7 @@ func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) 
 		asked[id] = true
 		if hosts[id] == "" {
 			refused, absent = append(refused, m.Name(id)+" does not answer"), append(absent, m.Name(id))
+			away = away || slices.ContainsFunc(m.Of(id), l.requestedRange(q).Overlaps)
 			unreachable = unreachable || again && q.Want.IsValid() // the owner may have transferred the address before it became unreachable
 			continue
 		}
@@ -149,8 +159,11 @@ func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) 
 		if a.Refused == refusedAuxiliary {
 			return fmt.Errorf("host %s %w; choose another address", m.Name(id), ErrAuxiliary)
 		}
-		if a.Refused == refusedFull {
+		switch a.Refused {
+		case refusedFull:
 			full[id] = m.Of(id)
+		case refusedUnconfirmed, refusedTakeover:
+			away = away || slices.ContainsFunc(m.Of(id), l.requestedRange(q).Overlaps)
 		}
 		if a.Refused == "" {
 			delete(asked, id) // the host reported an earlier transfer or a new owner, so it may be queried again
@@ -172,7 +185,19 @@ func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) 
 		remedy = fmt.Sprintf("start host %s, or, if it will never return, run `weft address takeover %s`",
 			strings.Join(absent, " or "), strings.Join(absent, " "))
 	}
-	return fmt.Errorf("host %s; %s", strings.Join(refused, ", host "), remedy)
+	err = fmt.Errorf("host %s; %s", strings.Join(refused, ", host "), remedy)
+	if away {
+		return awayError{err}
+	}
+	return err
+}
+
+// requestedRange returns the range in which a request for more addresses wants them.
+func (l *Ledger) requestedRange(q request) netipx.IPRange {
+	if q.Sub.IsValid() {
+		return netipx.RangeOfPrefix(q.Sub)
+	}
+	return netipx.RangeOfPrefix(l.key.Prefix)
 }
 
 // gained reports whether the ranges in now contain an address that those in had do not.
@@ -243,11 +268,7 @@ func (l *Ledger) spare(h *ledgerRecord, to string, q request) (r netipx.IPRange,
 		}
 		return r, nil
 	}
-	within := netipx.RangeOfPrefix(l.key.Prefix)
-	if q.Sub.IsValid() {
-		within = netipx.RangeOfPrefix(q.Sub)
-	}
-	r, ok := h.Map.Spare(l.host, within, l.used(h, !q.Kept), q.Most)
+	r, ok := h.Map.Spare(l.host, l.requestedRange(q), l.used(h, !q.Kept), q.Most)
 	if !ok {
 		return r, refusal(refusedFull)
 	}
