@@ -293,7 +293,7 @@ func (p *pool) oldestUnpromised(r addressRequest) (a netip.Addr, lost []book.Bin
 	skip := s.Skip
 	s.Skip = func(a netip.Addr) bool {
 		name := book.Unqualified(p.At(a).Name)
-		betweenSlots := r.forSlot() && slotName.MatchString(name)
+		betweenSlots := task.MatchString(r.container) && slotName.MatchString(name)
 		return skip(a) || name != "" && !betweenSlots
 	}
 	return p.Oldest(s)

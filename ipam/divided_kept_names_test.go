@@ -29,22 +29,24 @@ func TestDividedHostsAvoidAddressesOfRemovedNetworks(t *testing.T) {
 	})
 }
 
+// fullBlock is a script that fills beta's block, and stops web.
+const fullBlock = `
+	alpha: pool local 10.44.0.0/24 space=blue -> P
+	beta: pool local 10.44.0.0/24 space=blue -> P
+	beta: addr P for web -> 10.44.0.251/24
+	beta: addr P for db -> 10.44.0.252/24
+	beta: addr P for cache -> 10.44.0.253/24
+	beta: addr P for shop.1.aaaaaaaaaaaaaaaaaaaaaaaaa -> 10.44.0.254/24
+	beta: free P 10.44.0.251 -> ok`
+
 // While the pool may have free addresses on a host that does not answer, a new container is refused. It gets no address
 // that a stopped container expects back.
 func TestDividedNameKeepsAddressWhileOwnerIsAway(t *testing.T) {
 	t.Parallel()
-	const fullBlock = `
-			alpha: pool local 10.44.0.0/24 space=blue -> P
-			beta: pool local 10.44.0.0/24 space=blue -> P
-			beta: addr P for web -> 10.44.0.251/24
-			beta: addr P for db -> 10.44.0.252/24
-			beta: addr P for cache -> 10.44.0.253/24
-			beta: addr P for shop.1.aaaaaaaaaaaaaaaaaaaaaaaaa -> 10.44.0.254/24
-			beta: free P 10.44.0.251 -> ok`
 	for name, script := range map[string]string{
 		"the owner is off": fullBlock + `
 			alpha: off
-			beta: addr P for new -> error: space blue: no free address left in the blocks of pool 10.44.0.0/24 that this host has (3 in use, and others kept for names until ` + "`weft address forget NAME`" + `); host alpha does not answer; start host alpha…
+			beta: addr P for new -> error: space blue: no free address left in the blocks of pool 10.44.0.0/24 that this host has (3 in use, and others kept for containers until ` + "`weft address forget`" + `); host alpha does not answer; start host alpha…
 			beta: addr P for eager_turing -> error: …host alpha does not answer…
 			beta: addr P -> error: …host alpha does not answer…
 			beta: addr P for web -> 10.44.0.251/24
@@ -64,6 +66,11 @@ func TestDividedNameKeepsAddressWhileOwnerIsAway(t *testing.T) {
 			beta: addr P for new -> error: …host alpha does not answer…
 			beta: addr P for shop.2.bbbbbbbbbbbbbbbbbbbbbbbbb -> 10.44.0.254/24
 			beta: addr P for shop.3.ccccccccccccccccccccccccc -> error: …host alpha does not answer…`,
+		"a task starts beside its predecessor": fullBlock + `
+			beta: addr P 10.44.0.251 for shop.2.bbbbbbbbbbbbbbbbbbbbbbbbb -> 10.44.0.251/24
+			beta: free P 10.44.0.254 -> ok
+			alpha: off
+			beta: addr P for shop.2.ccccccccccccccccccccccccc -> 10.44.0.254/24`,
 		"a third host keeps the address": fullBlock + `
 			gamma: pool local 10.44.0.0/24 space=blue -> P
 			gamma: addr P for one -> 10.44.0.247/24
@@ -79,14 +86,51 @@ func TestDividedNameKeepsAddressWhileOwnerIsAway(t *testing.T) {
 			beta: addr blocks=blue,10.44.0.0/24,10.44.0.8/31 for web -> 10.44.0.9/24
 			beta: addr blocks=blue,10.44.0.0/24,10.44.0.8/31 for db -> 10.44.0.8/24
 			beta: free blocks=blue,10.44.0.0/24,10.44.0.8/31 10.44.0.9 -> ok
+			alpha: mute
+			beta: addr blocks=blue,10.44.0.0/24,10.44.0.8/31 for new -> 10.44.0.9/24
+			beta: free blocks=blue,10.44.0.0/24,10.44.0.8/31 10.44.0.9 -> ok
 			alpha: off
-			beta: addr blocks=blue,10.44.0.0/24,10.44.0.8/31 for new -> 10.44.0.9/24`,
+			beta: addr blocks=blue,10.44.0.0/24,10.44.0.8/31 for newer -> 10.44.0.9/24`,
+		"the name's network was removed": `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P for web -> 10.44.0.251/24
+			beta: free P 10.44.0.251 -> ok
+			alpha: off
+			beta: unpool P -> ok
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P for one -> 10.44.0.252/24
+			beta: addr P for two -> 10.44.0.253/24
+			beta: addr P for three -> 10.44.0.254/24
+			beta: addr P for new -> error: …(3 in use, and others kept for containers…host alpha does not answer…
+			beta: addr P for web -> 10.44.0.251/24`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				l, all := newSites(t, 3)
 				play(t, l, all, div24, script)
+			})
+		})
+	}
+}
+
+// An owner that refuses for another reason than a lack of addresses may have free ones too.
+func TestDividedNameKeepsAddressWhileOwnerRefuses(t *testing.T) {
+	t.Parallel()
+	for name, response := range map[string]map[string]any{
+		"full disk":   {"Refused": "refuses: no space left on device"},
+		"lost record": {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				l, all := newSites(t, 2)
+				play(t, l, all, div24, fullBlock)
+				all[0].alwaysAnswers(response)
+				play(t, l, all, div24, `
+					beta: addr P for new -> error: …; try again
+					beta: addr P for web -> 10.44.0.251/24`)
 			})
 		})
 	}

@@ -69,7 +69,7 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 		freeElsewhere = refused == nil || ctx.Err() != nil || divided.OwnerAway(refused)
 		return nil // there may still be addresses that are held back
 	}
-	for range 8 { // concurrent requests may use up the blocks that this request obtains
+	for range 64 { // concurrent requests may use up the blocks that this request obtains
 		var other *divided.NotOwnedError
 		had := p.blocks.Own()
 		a, reserved, err = d.pick(ctx, p, r)

@@ -3,12 +3,12 @@ package ipam
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
 	"go4.org/netipx"
 
-	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/divided"
 	"github.com/weftnet/weft/ipam/options"
 )
@@ -18,7 +18,7 @@ func (p *pool) fullError(r addressRequest) error {
 	if r.blocks != nil {
 		kept := ""
 		if p.keepsOwned(r) {
-			kept = ", and others kept for names until `weft address forget NAME`"
+			kept = ", and others kept for containers until `weft address forget`"
 		}
 		return fmt.Errorf("%w in the blocks of pool %s that this host has (%d in use%s)", divided.ErrNoneLeft, p.Prefix, p.Len(), kept)
 	}
@@ -54,13 +54,16 @@ func (p *pool) fullError(r addressRequest) error {
 	return fmt.Errorf("no free address left in pool %s: %d of %s are in use%s; remove a container%s%s", p.Prefix, p.Len(), p.Size(), also, larger, pinned)
 }
 
-// keepsOwned reports whether this host keeps an address for a name, which the request could get otherwise; p.mu is held.
+// keepsOwned reports whether an address that the request could otherwise get is kept for a name; p.mu is held.
 func (p *pool) keepsOwned(r addressRequest) bool {
+	kept := slices.Collect(maps.Keys(r.keptForOthers))
+	for _, b := range p.Bindings() {
+		kept = append(kept, b.Address)
+	}
+	r.keptForOthers = nil
 	s := r.search()
 	within := netipx.IPRangeFrom(s.First, s.Last)
-	return slices.ContainsFunc(p.Bindings(), func(b book.Binding) bool {
-		return within.Contains(b.Address) && !p.Taken(b.Address) && !s.Skip(b.Address)
-	})
+	return slices.ContainsFunc(kept, func(a netip.Addr) bool { return within.Contains(a) && !p.Taken(a) && !s.Skip(a) })
 }
 
 // makeRoom frees an unused address of a full pool, and reports whether the caller should search again. It sets searched

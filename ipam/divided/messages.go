@@ -103,11 +103,11 @@ func (s *Host) respond(ctx context.Context, from string, k space.Pool, q request
 		return a
 	}
 	if err == nil && l.takes(nil) {
-		err = refusal(refusedTakeover)
+		err = refusal("is taking over the addresses of another host; try again")
 	}
 	if err == nil && (q.Want.IsValid() || q.Most > 0) {
 		if l.Compare(ctx) != nil {
-			err = refusal(refusedUnconfirmed)
+			err = refusal("cannot tell yet what it may give: its record may be old")
 		} else {
 			err = l.transfer(ctx, from, q)
 		}
@@ -142,12 +142,6 @@ const refusedAuxiliary = "has it as an --aux-address"
 
 // refusedFull refuses a request for more addresses when the host has no free ones.
 const refusedFull = "has none to spare"
-
-// These refusals are temporary, and say nothing about the host's free addresses.
-const (
-	refusedTakeover    = "is taking over the addresses of another host; try again"
-	refusedUnconfirmed = "cannot tell yet what it may give: its record may be old"
-)
 
 // knows reports whether the ledger has a map that may be sent to other hosts. If two hosts are about to create the same
 // space, the one with the lower ID does, and the other one waits.

@@ -88,7 +88,7 @@ func (l *Ledger) obtain(ctx context.Context, q request) error {
 // ErrUnreachable means that a member of the cluster did not respond. It may have transferred addresses all the same.
 var ErrUnreachable = errors.New("try again")
 
-// awayError is the failure of a request in which an owner of the requested range could not say what it has to spare.
+// awayError is the failure of a request in which an owner of the requested range did not say that it has none to spare.
 type awayError struct{ error }
 
 // OwnerAway reports whether an error of [Ledger.More] leaves open that another host has free addresses.
@@ -105,7 +105,6 @@ func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) 
 	}
 	var refused, absent []string
 	asked, announced, unreachable := map[string]bool{}, false, false
-	away := false // see awayError
 	// full has the blocks of each host at the time that it had none to spare.
 	full := map[string][]netipx.IPRange{}
 	// The limit allows three rounds for each host: the first request, one to a new owner that the host names, and
@@ -133,6 +132,10 @@ func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) 
 		if id == "" {
 			id = m.NextOwner(l.host, q.Want, asked)
 		}
+		if id != "" && !l.ownsInRange(m, id, q) {
+			asked[id], full[id] = true, m.Of(id)
+			continue
+		}
 		if hosts[id] == "" && !announced { // other hosts may know of later transfers
 			announced = true
 			_ = l.announce(ctx, announceFanout) // if the announcement fails, continue with the known map
@@ -144,7 +147,6 @@ func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) 
 		asked[id] = true
 		if hosts[id] == "" {
 			refused, absent = append(refused, m.Name(id)+" does not answer"), append(absent, m.Name(id))
-			away = away || slices.ContainsFunc(m.Of(id), l.requestedRange(q).Overlaps)
 			unreachable = unreachable || again && q.Want.IsValid() // the owner may have transferred the address before it became unreachable
 			continue
 		}
@@ -159,11 +161,8 @@ func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) 
 		if a.Refused == refusedAuxiliary {
 			return fmt.Errorf("host %s %w; choose another address", m.Name(id), ErrAuxiliary)
 		}
-		switch a.Refused {
-		case refusedFull:
+		if a.Refused == refusedFull {
 			full[id] = m.Of(id)
-		case refusedUnconfirmed, refusedTakeover:
-			away = away || slices.ContainsFunc(m.Of(id), l.requestedRange(q).Overlaps)
 		}
 		if a.Refused == "" {
 			delete(asked, id) // the host reported an earlier transfer or a new owner, so it may be queried again
@@ -171,8 +170,11 @@ func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) 
 			refused = append(refused, why)
 		}
 	}
+	away := !q.Want.IsValid() && l.mayHaveSpare(q, full)
 	remedy := "remove a container, or create the network with a larger --subnet"
 	switch {
+	case len(refused) == 0 && away:
+		return awayError{errors.New("the other hosts cannot tell yet which addresses are free; try again")}
 	case len(refused) == 0:
 		return errors.New(remedy)
 	case unreachable:
@@ -184,12 +186,28 @@ func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) 
 	case len(absent) > 0:
 		remedy = fmt.Sprintf("start host %s, or, if it will never return, run `weft address takeover %s`",
 			strings.Join(absent, " or "), strings.Join(absent, " "))
+	case away:
+		remedy = "try again"
 	}
 	err = fmt.Errorf("host %s; %s", strings.Join(refused, ", host "), remedy)
 	if away {
 		return awayError{err}
 	}
 	return err
+}
+
+// mayHaveSpare reports whether another owner in the requested range is missing from full, the hosts without addresses to spare.
+func (l *Ledger) mayHaveSpare(q request, full map[string][]netipx.IPRange) bool {
+	m := l.state().Map
+	return slices.ContainsFunc(m.Blocks, func(b blocks.Block) bool {
+		_, isFull := full[b.Host]
+		return b.Host != "" && b.Host != l.host && !isFull && l.ownsInRange(m, b.Host, q)
+	})
+}
+
+// ownsInRange reports whether a host has blocks in the requested range.
+func (l *Ledger) ownsInRange(m blocks.Map, host string, q request) bool {
+	return slices.ContainsFunc(m.Of(host), l.requestedRange(q).Overlaps)
 }
 
 // requestedRange returns the range in which a request for more addresses wants them.
