@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/weftnet/weft/ipam/options"
@@ -427,19 +428,20 @@ func TestContainerGetsAddressThatEngineNeverReleased(t *testing.T) {
 		{when: "while its endpoint may still be created"},
 		{when: "while an endpoint has it", rebooted: true, after: time.Minute, running: true},
 	} {
-		for _, pool := range []string{"weft-local,10.1.0.0/24", leasedPool} {
+		for _, pool := range []string{"weft-local,10.1.0.0/24", "weft-local,fd05::/64", leasedPool} {
 			for _, by := range []string{"name", "--ip"} {
 				t.Run(c.when+"/"+pool+"/"+by, func(t *testing.T) {
 					l := newDHCPHost(t, nil)
 					l.clock = time.Now() // the store dates its records itself
-					l.withEndpoints("10.1.0.0/24", leasedSubnet)
+					l.withEndpoints("10.1.0.0/24", "fd05::/64", leasedSubnet)
 					l.do("pool local 10.1.0.0/24")
+					l.do("pool local fd05::/64")
 					before := l.addressFor(pool, "web", "")
 					address, _, _ := strings.Cut(before, "/")
 					l.more = func(config *Config) { config.Rebooted = c.rebooted }
 					l.clock = l.clock.Add(c.after)
 					l.restart()
-					l.withEndpoints("10.1.0.0/24", leasedSubnet)[address] = c.running
+					l.withEndpoints("10.1.0.0/24", "fd05::/64", leasedSubnet)[address] = c.running
 					explicit := ""
 					if by == "--ip" {
 						explicit = address
@@ -475,4 +477,30 @@ func TestContainerGetsSharedAddressThatEngineNeverReleased(t *testing.T) {
 		alpha: addr BLUE for web -> 10.44.0.2/16
 		alpha: addr BLUE 10.44.0.9 -> 10.44.0.9/16
 		alpha: addr BLUE for web -> 10.44.0.3/16`)
+}
+
+// A host of a divided space needs no other host to return an address that its engine never released.
+func TestDividedHostReturnsAddressThatEngineNeverReleased(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P for web -> 10.44.0.251/24
+			beta: addr P 10.44.0.9 -> 10.44.0.9/24
+			alpha: off`)
+		configure := all[1].more
+		all[1].more = func(c *Config) {
+			configure(c)
+			c.Rebooted = true
+			c.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
+				return func(netip.Addr) string { return "" }, true
+			}
+		}
+		play(t, l, all, div24, `
+			beta: reboot
+			beta: addr P for web -> 10.44.0.251/24
+			beta: addr P 10.44.0.9 -> 10.44.0.9/24`)
+	})
 }
