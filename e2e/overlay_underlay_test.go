@@ -118,7 +118,7 @@ func TestOverlayCoexistsWithBuiltinOverlay(t *testing.T) {
 		e.Must(t, e.OverlayArgs("ours", 49, "-o", "vni="+vni)...)
 	}
 	for _, e := range all {
-		e.Run(t, "their-"+e.Name, "--network", "theirs")
+		runOnBuiltinOverlay(t, e, "their-"+e.Name, "theirs")
 		e.Run(t, "our-"+e.Name, "--network", "ours")
 		foreign = append(foreign, harness.Container{Engine: e, Name: "their-" + e.Name, Addrs: e.Addresses(t, "their-"+e.Name, "theirs")})
 		own = append(own, harness.Container{Engine: e, Name: "our-" + e.Name, Addrs: e.Addresses(t, "our-"+e.Name, "ours")})
@@ -147,6 +147,20 @@ func TestOverlayCoexistsWithBuiltinOverlay(t *testing.T) {
 	removeSoon(t, manager, "theirs")
 	worker.Must(t, "swarm", "leave")
 	manager.Must(t, "swarm", "leave", "--force")
+}
+
+// runOnBuiltinOverlay starts a container on an attachable network of Docker's overlay driver. On a busy machine, a
+// worker's first attachment can time out inside the engine, with no call to a plugin. The start is then repeated once.
+func runOnBuiltinOverlay(tb testing.TB, e *harness.Engine, name, network string) {
+	tb.Helper()
+	err := e.TryRun(name, "--network", network)
+	if err != nil && strings.Contains(err.Error(), "attaching to network failed") {
+		harness.Note("%s: repeating the start of %s: %v", tb.Name(), name, err)
+		_, err = e.Docker("start", name)
+	}
+	if err != nil {
+		tb.Fatalf("container %s: %v", name, err)
+	}
 }
 
 // hasVNI fails unless weft's device has the VNI.
