@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -50,9 +51,7 @@ func vpnProvider(t *testing.T, e *harness.Engine) {
 	const script = `
 		cd "$1"; umask 077; wg genkey >provider.key; wg genkey >customer.key
 		ip addr add $3/32 dev lo
-		until wg set $4 listen-port 51820 private-key provider.key peer $(wg pubkey <customer.key) allowed-ips 10.64.0.2; do
-			[ $((tries += 1)) -lt 1200 ]; sleep 0.1
-		done
+		wg set $4 listen-port 51820 private-key provider.key peer $(wg pubkey <customer.key) allowed-ips 10.64.0.2
 		ip addr add 10.64.0.1/24 dev $4; ip link set $4 up
 		printf '[Interface]\nPrivateKey = %s\nAddress = 10.64.0.2/32\nDNS = 10.64.0.1\n[Peer]\nPublicKey = %s\nAllowedIPs = 0.0.0.0/0\nEndpoint = %s:51820\n' \
 			$(cat customer.key) $(wg pubkey <provider.key) $2 >wg0.conf
@@ -60,15 +59,26 @@ func vpnProvider(t *testing.T, e *harness.Engine) {
 			add rule ip count in iifname $4 ip daddr $3 counter name tunneled; add rule ip count in iifname lan0 ip daddr $3 counter name past"`
 	// The name must be unique, because wireguard-go's control socket is shared by all namespaces.
 	c, name := e.LAN.Client, "wgx"+e.LAN.Client.PID()
-	t.Cleanup(func() { _ = os.Remove("/var/run/wireguard/" + name + ".sock") })
+	socket := "/var/run/wireguard/" + name + ".sock"
+	t.Cleanup(func() { _ = os.Remove(socket) })
 	start := func(args ...string) {
 		cmd := c.InNet(args...)
+		output := waittest.Output(t)
+		cmd.Stdout, cmd.Stderr = output, output
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { harness.KillProcess(cmd) })
 	}
 	start("wireguard-go", "-f", name)
+	// wg must not run any earlier. It deletes a socket that does not listen yet, and wireguard-go then exits.
+	waittest.For(t, "wireguard-go listens on its control socket", func() error {
+		conn, err := new(net.Dialer).DialContext(t.Context(), "unix", socket)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
 	c.Net(t, "sh", "-ec", script, "sh", e.Dir, harness.Client4, vpnSite, name)
 	program := filepath.Join(e.Dir, "dnsmasq-vpn") // run a copy of dnsmasq, because AppArmor confines the original path
 	c.Net(t, "sh", "-c", `cp "$(command -v dnsmasq)" "$0"`, program)
