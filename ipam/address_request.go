@@ -57,9 +57,9 @@ type addressRequest struct {
 	// relist is called when no address is free, before a name loses its binding. It reads the claims of other hosts
 	// again, or obtains blocks from them. It is nil if there are no other hosts.
 	relist func(context.Context, *pool) error
-	// freeElsewhere reports, after relist, whether other hosts may still have free addresses. No name loses its address
+	// peersMayHaveFree reports, after relist, whether other hosts may still have free addresses. No name loses its address
 	// then. It is nil unless the pool is divided into blocks.
-	freeElsewhere func() bool
+	peersMayHaveFree func() bool
 }
 
 // remoteHolder returns the other host that has an address.
@@ -241,8 +241,8 @@ func (i *IPAM) assignNext(ctx context.Context, p *pool, r addressRequest) (netip
 		}
 		switch {
 		case ok:
-		case r.freeElsewhere != nil && r.freeElsewhere():
-			a, lost, ok = p.oldestUnpromised(r)
+		case r.peersMayHaveFree != nil && r.peersMayHaveFree():
+			a, lost, ok = p.oldestReusable(r)
 		case r.keptForOthers != nil:
 			p.mu.Unlock()
 			r.keptForOthers = nil
@@ -286,9 +286,9 @@ func (i *IPAM) assignNext(ctx context.Context, p *pool, r addressRequest) (netip
 	}
 }
 
-// oldestUnpromised is like [book.Book.Oldest], but frees no address that a container expects back; p.mu is held. A swarm's
+// oldestReusable is like [book.Book.Oldest], but frees no address that a container expects back; p.mu is held. A swarm's
 // task may take that of another slot: the swarm moves tasks when a node fails, and promises them no address of a pool.
-func (p *pool) oldestUnpromised(r addressRequest) (a netip.Addr, lost []book.Binding, ok bool) {
+func (p *pool) oldestReusable(r addressRequest) (a netip.Addr, lost []book.Binding, ok bool) {
 	s := r.search()
 	skip := s.Skip
 	s.Skip = func(a netip.Addr) bool {

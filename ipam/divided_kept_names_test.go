@@ -3,6 +3,7 @@ package ipam
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -46,7 +47,7 @@ func TestDividedNameKeepsAddressWhileOwnerIsAway(t *testing.T) {
 	for name, script := range map[string]string{
 		"the owner is off": fullBlock + `
 			alpha: off
-			beta: addr P for new -> error: space blue: no free address left in the blocks of pool 10.44.0.0/24 that this host has (3 in use, and others kept for containers until ` + "`weft address forget`" + `); host alpha does not answer; start host alpha…
+			beta: addr P for new -> error: space blue: no free address left in the blocks of pool 10.44.0.0/24 that this host has (3 in use, and others kept for containers until ` + "`weft address forget NAME`" + `); host alpha does not answer; start host alpha…
 			beta: addr P for eager_turing -> error: …host alpha does not answer…
 			beta: addr P -> error: …host alpha does not answer…
 			beta: addr P for web -> 10.44.0.251/24
@@ -165,4 +166,68 @@ func TestDividedNameKeepsAddressBesideConcurrentRequests(t *testing.T) {
 		play(t, l, all, div24, `
 			beta: addr P for web -> 10.44.0.251/24`)
 	})
+}
+
+// An owner that hangs until the call's deadline has not said that it is full.
+func TestDividedNameKeepsAddressWhileOwnerHangs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		all[1].hello = 0 // 0 selects the default wait time
+		all[1].again()
+		play(t, l, all, div24, fullBlock)
+		hang := func(ctx context.Context, _ string, _ []byte) []byte {
+			<-ctx.Done()
+			return nil
+		}
+		l.set(func() { all[0].port.answer = hang })
+		play(t, l, all, div24, `
+			beta: addr P for new -> error: …host alpha…; try again
+			beta: addr P for web -> 10.44.0.251/24`)
+	})
+}
+
+func TestDividedNameKeepsIPv6AddressWhileOwnerIsAway(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, "blocks=blue,fd44::/120", `
+			alpha: pool local fd44::/120 space=blue -> P
+			beta: pool local fd44::/120 space=blue -> P
+			beta: addr P for web -> fd44::fc/120
+			beta: addr P for db -> fd44::fd/120
+			beta: addr P for cache -> fd44::fe/120
+			beta: addr P for queue -> fd44::ff/120
+			beta: free P fd44::fc -> ok
+			alpha: off
+			beta: addr P for new -> error: …host alpha does not answer…
+			beta: addr P for web -> fd44::fc/120`)
+	})
+}
+
+// A range that is not a prefix is requested as one prefix after another. The absent owner may have only one of them.
+func TestDividedNameKeepsAddressWhileOwnerOfPartOfRangeIsAway(t *testing.T) {
+	t.Parallel()
+	addresses := []string{"10.44.0.201", "10.44.0.202", "10.44.0.203", "10.44.0.204"}
+	for n, remote := range addresses {
+		t.Run("the owner has "+remote, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				l, all := newSites(t, 2)
+				own := slices.Delete(slices.Clone(addresses), n, n+1)
+				play(t, l, all, div24+",10.44.0.201-10.44.0.204", fmt.Sprintf(`
+					alpha: pool local 10.44.0.0/24 space=blue range=10.44.0.201-204 -> P
+					beta: pool local 10.44.0.0/24 space=blue range=10.44.0.201-204 -> P
+					alpha: addr P %[1]s -> %[1]s/24
+					beta: addr P %[2]s for web -> %[2]s/24
+					beta: addr P %[3]s for db -> %[3]s/24
+					beta: addr P %[4]s for cache -> %[4]s/24
+					beta: free P %[2]s -> ok
+					alpha: off
+					beta: addr P for new -> error: …host alpha does not answer…
+					alpha: on
+					beta: addr P for new -> %[2]s/24`, remote, own[0], own[1], own[2]))
+			})
+		})
+	}
 }

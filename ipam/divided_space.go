@@ -60,13 +60,13 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 		r.keptForOthers = kept
 	}
 	var refused error
-	freeElsewhere := false
-	r.freeElsewhere = func() bool { return freeElsewhere }
+	peersMayHaveFree := false
+	r.peersMayHaveFree = func() bool { return peersMayHaveFree }
 	r.relist = func(ctx context.Context, p *pool) error {
 		ctx, cancel := withResponseMargin(ctx) // leave time to record a kept address even if other hosts hang
 		defer cancel()
 		refused = p.moreBlocks(ctx, r.id, false)
-		freeElsewhere = refused == nil || ctx.Err() != nil || divided.OwnerAway(refused)
+		peersMayHaveFree = refused == nil || ctx.Err() != nil || divided.OwnerAway(refused)
 		return nil // there may still be addresses that are held back
 	}
 	for range 64 { // concurrent requests may use up the blocks that this request obtains
@@ -84,7 +84,7 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 				r.blocks, refused = nil, nil // an auxiliary address stays with its owner, and no host assigns it
 			}
 		case errors.Is(err, divided.ErrNoneLeft):
-			if !freeElsewhere {
+			if !peersMayHaveFree {
 				refused = p.moreBlocks(ctx, r.id, true)
 			}
 			if ctx.Err() == nil && p.blocks.Gained(had) { // a host that leaves hands its blocks over without a request

@@ -18,7 +18,7 @@ func (p *pool) fullError(r addressRequest) error {
 	if r.blocks != nil {
 		kept := ""
 		if p.keepsOwned(r) {
-			kept = ", and others kept for containers until `weft address forget`"
+			kept = ", and others kept for containers until `weft address forget NAME`"
 		}
 		return fmt.Errorf("%w in the blocks of pool %s that this host has (%d in use%s)", divided.ErrNoneLeft, p.Prefix, p.Len(), kept)
 	}
