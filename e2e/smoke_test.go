@@ -291,6 +291,8 @@ func killedOnIPvlan(t *testing.T, all harness.Members) {
 	e := all[0]
 	second := newNeighbor(t, e)
 	e.WeftNetwork(t, "lan", lan4Args("-o", "mode=ipvlan", "-o", "host_access=true")...)
+	// The first start also creates the host's shim. The limit is that for a network's settings after a boot.
+	e.Allow("restored: ipvlan wfs", 0, 25, "a kill leaves the shim without its settings and addresses")
 	for _, name := range killedStarts(t, e, "k", "--network", "lan", "-p", "80") {
 		a := e.Address(t, name, "lan")
 		e.Sees(t, e.LAN.Client, a+":80", name)
