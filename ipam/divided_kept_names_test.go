@@ -130,11 +130,25 @@ func TestDividedNameKeepsAddressWhileOwnerRefuses(t *testing.T) {
 				play(t, l, all, div24, fullBlock)
 				all[0].alwaysAnswers(response)
 				play(t, l, all, div24, `
-					beta: addr P for new -> error: …; try again
+					beta: addr P for new -> error: …host alpha …; try again
 					beta: addr P for web -> 10.44.0.251/24`)
 			})
 		})
 	}
+}
+
+// The largest owner is asked first. If it has lost its record, a smaller one still gives addresses.
+func TestDividedHostAsksNextOwnerAfterLostRecord(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 3)
+		play(t, l, all, div24, fullBlock+`
+			gamma: pool local 10.44.0.0/24 space=blue -> P`)
+		all[0].alwaysAnswers(map[string]any{})
+		play(t, l, all, div24, `
+			beta: addr P for new -> 10.44.0.249/24
+			beta: addr P for web -> 10.44.0.251/24`)
+	})
 }
 
 // Containers that start together use up the block that one of them has obtained. The others then request a further one.

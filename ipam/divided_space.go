@@ -101,7 +101,8 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 }
 
 // moreBlocks obtains addresses in the range of id from other hosts. A request between hosts can only name a prefix, so
-// a range that is not a prefix is requested as one prefix after another.
+// a range that is not a prefix is requested as one prefix after another. A member that does not respond ends the
+// search, because the retries would take seconds for each of its prefixes.
 func (p *pool) moreBlocks(ctx context.Context, id space.ID, kept bool) error {
 	err := p.blocks.More(ctx, id.Sub, kept)
 	for _, prefix := range id.Range.Prefixes() {

@@ -62,7 +62,7 @@ func (l *Ledger) handOverForGood(ctx context.Context) error {
 		return errors.New(c.busy)
 	case len(c.members) == 0 && len(c.lost) > 0:
 		id := slices.Min(slices.Collect(maps.Keys(c.lost)))
-		return fmt.Errorf("host %s has lost its record of the space; start a container on its network there, and try again", c.hosts[id])
+		return fmt.Errorf("host %s %s, and try again", c.hosts[id], refusedLostRecord)
 	case len(c.members) == 0:
 		return nil
 	}

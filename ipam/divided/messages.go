@@ -143,6 +143,9 @@ const refusedAuxiliary = "has it as an --aux-address"
 // refusedFull refuses a request for more addresses when the host has no free ones.
 const refusedFull = "has none to spare"
 
+// refusedLostRecord describes an owner that responds without a map. No host sends it.
+const refusedLostRecord = "has lost its record of the space; start a container on its network there"
+
 // knows reports whether the ledger has a map that may be sent to other hosts. If two hosts are about to create the same
 // space, the one with the lower ID does, and the other one waits.
 func (l *Ledger) knows(from string) (known, waits bool) {

@@ -107,6 +107,8 @@ func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) 
 	asked, announced, unreachable := map[string]bool{}, false, false
 	// full has the blocks of each host at the time that it had none to spare.
 	full := map[string][]netipx.IPRange{}
+	// withoutMap has the hosts that have responded without a map. One that has just adopted this space does so once.
+	withoutMap := map[string]bool{}
 	// The limit allows three rounds for each host: the first request, one to a new owner that the host names, and
 	// another request after the host has gained blocks.
 	maxRounds := 3 * (len(hosts) + len(l.state().Map.Names) + 1)
@@ -157,6 +159,12 @@ func (l *Ledger) askOwners(ctx context.Context, q request, got func(blocks.Map) 
 		delete(l.unreachable, id)
 		if err != nil {
 			l.unreachable[id], a.Refused, unreachable = true, "does not answer", true
+		}
+		if a.Map == nil && a.Refused == "" {
+			if withoutMap[id] {
+				a.Refused = refusedLostRecord
+			}
+			withoutMap[id] = true
 		}
 		if a.Refused == refusedAuxiliary {
 			return fmt.Errorf("host %s %w; choose another address", m.Name(id), ErrAuxiliary)
