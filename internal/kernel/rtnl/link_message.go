@@ -218,6 +218,24 @@ func (c *conn) set(l Link, data ...*nl.RtAttr) error {
 	return err
 }
 
+// addrGenModeNone is IN6_ADDR_GEN_MODE_NONE of linux/if_link.h.
+const addrGenModeNone = 1
+
+// noLinkLocal keeps the kernel from giving a link an IPv6 link-local address. The kernel ignores this setting in the
+// creating message.
+func (c *conn) noLinkLocal(name string) error {
+	req := c.request(unix.RTM_SETLINK, unix.NLM_F_ACK, linkInfo(0, false))
+	req.AddData(nl.NewRtAttr(unix.IFLA_IFNAME, nl.ZeroTerminated(name)))
+	families := nl.NewRtAttr(unix.IFLA_AF_SPEC, nil)
+	families.AddRtAttr(unix.AF_INET6, nil).AddRtAttr(unix.IFLA_INET6_ADDR_GEN_MODE, []byte{addrGenModeNone})
+	req.AddData(families)
+	_, err := c.Execute(req, 0)
+	if errors.Is(err, unix.EAFNOSUPPORT) { // The kernel has no IPv6, or the link's MTU is below 1280.
+		return nil
+	}
+	return err
+}
+
 // setPort changes the bridge port with l's index to l's port flags. The kernel accepts them only
 // when the port is in its bridge, so never in the creating message.
 func (c *conn) setPort(l Link) error {

@@ -11,7 +11,7 @@ import (
 )
 
 // veth creates or repairs a pair. A container start waits for it, so a new pair without port flags
-// costs only one message.
+// costs only two messages.
 func (l *Links) veth(v datapath.Veth, d *datapath.Done) (err error) {
 	want := Link{Name: v.Name, Kind: "veth", MTU: v.MTU, MAC: hostMAC(v.PeerMAC), Up: true, isolated: v.Isolated, hairpin: v.Hairpin}
 	want.gsoSize = l.gsoSize(v)
@@ -41,6 +41,10 @@ func (l *Links) veth(v datapath.Veth, d *datapath.Done) (err error) {
 		d.Say("veth %s: made in %s", v.Name, v.Master)
 		if v.Master == datapath.OVS {
 			return l.sysctl.OVSPort(v, d)
+		}
+		// The address would appear with the carrier, and browsers on the host abort their requests at each new address.
+		if err := l.change.noLinkLocal(v.Name); err != nil {
+			return fmt.Errorf("veth %s: turn off its link-local address: %w", v.Name, err)
 		}
 		if !v.Isolated && !v.Hairpin {
 			return nil
