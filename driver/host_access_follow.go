@@ -125,6 +125,9 @@ func hostAccessOf(n record.Network, endpoints []record.Endpoint, host []netip.Pr
 	if len(endpoints) > 0 {
 		x.Own = filter(append([]netip.Addr{n.Hop4}, n.Options.HostAddrs...), netip.Addr.Is4)
 	}
+	if len(endpoints) > 0 && n.Options.HostAccess {
+		x.MDNSSources = filter(append([]netip.Addr{n.Hop4, n.Hop6}, n.Options.HostAddrs...), netip.Addr.IsValid)
+	}
 	for _, p := range host {
 		a := p.Addr()
 		lacksRoute := func(e record.Endpoint) bool {

@@ -16,4 +16,14 @@ type HostAccess struct {
 	OnLink []netip.Addr
 	// OffLink are addresses outside these subnets. The containers' packets to them go to Link instead of the LAN's router.
 	OffLink []netip.Addr
+	// MDNSSources are Link's own addresses, if the containers may hear the host's mDNS responses from them. Parent keeps
+	// these responses off the LAN.
+	MDNSSources []netip.Addr
 }
+
+// The firewall recognizes an mDNS response by these values.
+const (
+	MDNSPort       = 5353
+	DNSFlagsOffset = 10   // counted from the start of the UDP header
+	DNSResponseBit = 0x80 // QR, in the first byte of the flags
+)

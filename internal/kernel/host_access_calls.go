@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/kernel/rtnl"
 )
 
 // SetHostAccess makes the neighbor proxy and the redirects of a host sub-interface match x. Without addresses, or if
@@ -29,11 +30,33 @@ func (k *Kernel) SetHostAccess(ctx context.Context, x datapath.HostAccess) error
 	}
 	if !k.WritesPackets() {
 		x.OffLink = nil
+		x.MDNSSources = nil
 	}
-	return errors.Join(k.neighborProxies.Set(x, link.Index, link.MAC), k.hostRedirects.Set(ctx, x, link.Index, link.MAC))
+	return errors.Join(k.neighborProxies.Set(x, link.Index, link.MAC), k.setHostRedirects(ctx, x, link))
+}
+
+// setHostRedirects changes the chain on the parent. The firewall passes the host's mDNS responses only while that chain
+// keeps them off the LAN.
+func (k *Kernel) setHostRedirects(ctx context.Context, x datapath.HostAccess, link rtnl.Link) error {
+	if len(x.MDNSSources) == 0 { // The firewall closes before the filter goes.
+		if err := k.firewall.SetMDNSFiltered(ctx, x.Link, false); err != nil {
+			return err
+		}
+	}
+	filtered, err := k.hostRedirects.Set(ctx, x, link.Index, link.MAC)
+	return errors.Join(err, k.firewall.SetMDNSFiltered(ctx, x.Link, filtered))
 }
 
 // PruneHostAccess removes the redirects to host sub-interfaces that no longer exist.
 func (k *Kernel) PruneHostAccess(ctx context.Context) error {
+	for _, link := range k.firewall.MDNSFiltered() {
+		present, err := k.Present(link)
+		if err == nil && !present {
+			err = k.firewall.SetMDNSFiltered(ctx, link, false)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	return k.hostRedirects.Prune(ctx, k.Present)
 }

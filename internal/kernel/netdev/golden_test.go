@@ -57,7 +57,8 @@ func sampleTable(t *testing.T) ruletest.Table {
 	add(path.tag(), path.rules(), path.create)
 	addShortcut(datapath.FastPath{Tunnel: "vx0", Link: "vx0"})
 	offLink := []netip.Addr{netip.MustParseAddr("172.17.0.1"), netip.MustParseAddr("fd00:17::1")}
-	redirect := hostRedirect{datapath.HostAccess{Link: "wfs0", Parent: "eth0", OffLink: offLink}, 7, datapath.MAC{2, 0, 0, 0, 0, 7}}
+	sources := []netip.Addr{netip.MustParseAddr("169.254.1.1"), netip.MustParseAddr("fd00:9::1")}
+	redirect := hostRedirect{datapath.HostAccess{Link: "wfs0", Parent: "eth0", OffLink: offLink, MDNSSources: sources}, 7, datapath.MAC{2, 0, 0, 0, 0, 7}}
 	add(redirect.tag(), redirect.rules(), redirect.create)
 	service.network(&b, "weft")
 	path.network(&b, "weft")

@@ -17,7 +17,8 @@ import (
 )
 
 // HostRedirects take LAN containers' packets for the host off their way to the LAN's router. Each network has a chain on
-// its parent, and a set of its containers for each IP family.
+// its parent, and a set of its containers for each IP family. The chain also keeps the mDNS responses of the host
+// sub-interface off the LAN.
 type HostRedirects struct{ optional }
 
 // HostRedirects returns the manager of the redirects in the same table.
@@ -27,7 +28,7 @@ func (s *Returns) HostRedirects() *HostRedirects {
 
 const (
 	// redirectTag starts the comment of each rule. It must change whenever the rules change.
-	redirectTag = "weft host 1 "
+	redirectTag = "weft host 2 "
 	// The name of the host sub-interface follows these prefixes in the names of the sets.
 	containers4, containers6 = "lan4_", "lan6_"
 )
@@ -42,7 +43,7 @@ type hostRedirect struct {
 func (r hostRedirect) chain() string { return r.Link + ".host" }
 
 func (r hostRedirect) tag() string {
-	sum := sha256.Sum256(fmt.Append(nil, r.index, r.mac, r.OffLink))
+	sum := sha256.Sum256(fmt.Append(nil, r.index, r.mac, r.OffLink, r.MDNSSources))
 	return fmt.Sprintf("%s%x", redirectTag, sum[:8])
 }
 
@@ -79,24 +80,43 @@ func (r hostRedirect) rules() (list ruleList) {
 		// Send a container's packet for the host from the host sub-interface to that interface's own MAC address.
 		list.add(r.chain(), family, toHost, fromContainer, toLink)
 	}
+	for _, a := range r.MDNSSources {
+		// The containers have their copy of the host's mDNS response. The LAN cannot reach the addresses in it.
+		list.add(r.chain(), mdnsResponseFrom(a), []any{&expr.Verdict{Kind: expr.VerdictDrop}})
+	}
 	return list
 }
 
-// Set creates, repairs or removes the redirects to x.OffLink. index and mac are those of x.Link. If the kernel does not
-// support them, it does nothing.
-func (s *HostRedirects) Set(ctx context.Context, x datapath.HostAccess, index int, mac datapath.MAC) (err error) {
+// mdnsResponseFrom matches the mDNS responses that have a source address.
+func mdnsResponseFrom(a netip.Addr) []any {
+	family, source := ip, uint32(12)
+	if a.Is6() {
+		family, source = ipv6, 8
+	}
+	return slices.Concat(family, []any{
+		load(packet, source, uint32(a.BitLen()/8), 0), is(expr.CmpOpEq, 0, a.AsSlice()...),
+		meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_UDP),
+		load(transport, 0, 2, 0), is(expr.CmpOpEq, 0, binary.BigEndian.AppendUint16(nil, datapath.MDNSPort)...),
+		load(transport, datapath.DNSFlagsOffset, 1, 0), and(0, datapath.DNSResponseBit), is(expr.CmpOpNeq, 0, 0),
+	})
+}
+
+// Set creates, repairs or removes the redirects to x.OffLink and the filter for x.MDNSSources, and reports whether
+// that filter is in place. index and mac are those of x.Link. If the kernel does not support them, it does nothing.
+func (s *HostRedirects) Set(ctx context.Context, x datapath.HostAccess, index int, mac datapath.MAC) (filtersMDNS bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case len(x.OffLink) == 0:
+	case len(x.OffLink) == 0 && len(x.MDNSSources) == 0:
 		err = s.removeLocked(ctx, x.Link)
 	case s.usableLocked(deadline(ctx)):
 		err = s.changeLocked(ctx, func(until time.Time) (nfBatch, error) { return s.changesLocked(until, hostRedirect{x, index, mac}) })
+		filtersMDNS = len(x.MDNSSources) > 0
 	}
 	if err != nil {
-		return fmt.Errorf("redirect packets for the host to %s: %w", x.Link, err)
+		return false, fmt.Errorf("redirect packets for the host to %s: %w", x.Link, err)
 	}
-	return nil
+	return filtersMDNS, nil
 }
 
 // changesLocked returns the messages that make the kernel match r.
@@ -105,7 +125,7 @@ func (s *HostRedirects) changesLocked(until time.Time, r hostRedirect) (b nfBatc
 	if err != nil {
 		return b, err
 	}
-	if !slices.Equal(c.links, []string{r.Parent}) || !slices.Equal(c.rules, slices.Repeat([]string{r.tag()}, len(r.OffLink))) {
+	if !slices.Equal(c.links, []string{r.Parent}) || !slices.Equal(c.rules, slices.Repeat([]string{r.tag()}, len(r.OffLink)+len(r.MDNSSources))) {
 		b.table(s.name, unix.NFT_MSG_NEWTABLE)
 		if exists {
 			b.drop(s.name, unix.NFT_MSG_DELCHAIN, r.chain())
@@ -193,7 +213,7 @@ func (s *HostRedirects) Prune(ctx context.Context, present func(link string) (bo
 // usableLocked tests once whether the kernel supports the redirects.
 func (s *HostRedirects) usableLocked(until time.Time) bool {
 	const warning = "option host_access: containers reach the host only at its addresses in their subnet; " +
-		"host-gateway needs Linux 6.1.72, 6.6.11 or 6.7 with nft_fwd_netdev"
+		"host-gateway and the host's .local name need Linux 6.1.72, 6.6.11 or 6.7 with nft_fwd_netdev"
 	trial := hostRedirect{HostAccess: datapath.HostAccess{Link: "lo", Parent: "lo", OffLink: []netip.Addr{netip.IPv4Unspecified()}}}
 	return s.probeLocked(until, "host", true, warning, trial.create)
 }

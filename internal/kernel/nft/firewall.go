@@ -267,9 +267,13 @@ func (f *Firewall) replaceLinks(ctx context.Context, set datapath.Set, names []s
 // SetEncrypting records whether a WireGuard device or XFRM interface exists, or is about to. The rules that confine it
 // are in the kernel as long as it does, even without an encrypted network.
 func (f *Firewall) SetEncrypting(ctx context.Context, link string, exists bool) error {
+	return f.setElement(ctx, datapath.Element{Set: ruleset.SetEncrypting, Link: link}, exists)
+}
+
+// setElement adds or removes one element.
+func (f *Firewall) setElement(ctx context.Context, e datapath.Element, exists bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	e := datapath.Element{Set: ruleset.SetEncrypting, Link: link}
 	var err error
 	switch {
 	case exists == f.have[e]: // a damaged table is left to repair, which logs the damage

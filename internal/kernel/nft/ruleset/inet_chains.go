@@ -27,7 +27,8 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		base("later", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest+1),
 		// Chain translated filters packets once their destination is translated.
 		base("translated", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest+1),
-		// Chain raw_output keeps users from forging tunnel packets, and exempts the real ones from tracking.
+		// Chain raw_output keeps users from forging tunnel packets, and exempts the real ones from tracking. It also
+		// finds the responses of mDNS and LLMNR.
 		base("raw_output", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw),
 		// Chain direct sends WireGuard's keepalives past a relay. It runs before connection tracking.
 		base("direct", nftables.ChainTypeRoute, nftables.ChainHookOutput, *nftables.ChainPriorityRaw),
@@ -104,6 +105,8 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		"diverted_forward",
 		// Chain diverted_input filters packets from a bridge with an egress gateway to this host.
 		"diverted_input",
+		// Chain name_response filters the host's mDNS and LLMNR responses on a host sub-interface.
+		"name_response",
 		// Chain ok accepts a packet and marks it, so that weft's rule in the FORWARD chain of iptables accepts it too.
 		"ok",
 	} {

@@ -24,11 +24,14 @@ const (
 	SetEncrypting datapath.Set = "encrypting"
 	// SetExempt (Net) has the subnets and addresses of containers while another program has policy routing.
 	SetExempt datapath.Set = "exempt"
+	// SetMDNSFiltered (Link) has the host sub-interfaces whose mDNS responses a chain of netdev weft keeps off the LAN.
+	SetMDNSFiltered datapath.Set = "mdns_filtered"
 )
 
 // Private reports whether only the firewall itself uses a set.
 func Private(set datapath.Set) bool {
-	return set == SetGuard || set == SetLifted || set == SetUplinks || set == SetEngineBridges || set == SetEncrypting || set == SetExempt
+	return set == SetGuard || set == SetLifted || set == SetUplinks || set == SetEngineBridges || set == SetEncrypting || set == SetExempt ||
+		set == SetMDNSFiltered
 }
 
 // field is one part of a set's key or data: a field of Element in a certain form.
@@ -91,6 +94,7 @@ func setDefs() []Set {
 		{Set: datapath.SetEncrypted, Key: []field{fieldPort}},
 		{Set: SetUplinks, Key: []field{fieldLink}},
 		{Set: SetEngineBridges, Key: []field{fieldLink}},
+		{Set: SetMDNSFiltered, Key: []field{fieldLink}},
 		{Set: SetEncrypting, Key: []field{fieldLink}},
 		{Set: SetGuard, Key: []field{fieldFamily}},
 		{Set: SetLifted, Key: []field{fieldFamily}},
@@ -192,7 +196,7 @@ func (d Set) perFamily() bool {
 	switch d.Set {
 	case datapath.SetBridges, datapath.SetPass, datapath.SetInternal, datapath.SetOwn, datapath.SetSwitched, datapath.SetResolver,
 		datapath.SetConfined, datapath.SetTunnels, datapath.SetEncrypted, SetUplinks, SetEncrypting, SetGuard, SetLifted,
-		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted, SetEngineBridges, datapath.SetPortsOnly:
+		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted, SetEngineBridges, SetMDNSFiltered, datapath.SetPortsOnly:
 		return false
 	case datapath.SetPoliced, datapath.SetHostFirewall, datapath.SetFrameTwins,
 		datapath.SetFramePort, datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut:

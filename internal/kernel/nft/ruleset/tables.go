@@ -56,6 +56,7 @@ func New(name string, support Support) (*Tables, error) {
 		forward(), toBridge(), fromBridge(),
 		onlyWith(featureGuard, guard()),
 		postrouting(), noRedirects(),
+		onlyWith(featureLAN, nameResponses()),
 		onlyWith(featurePolicy, policies()),
 		onlyWith(featureEgressAllow, egressAllow()),
 	)

@@ -16,6 +16,7 @@ var defaults = map[string]string{
 	"flags":  "syn", // TCP flags
 	"type":   "8",   // ICMP type
 	"length": "100", // UDP length, including the header
+	"dns":    "0",   // first byte of the flags of a DNS message in UDP; 128 is a response
 	"tos":    "0",
 	"frag":   "0",  // offset of the fragment in bytes
 	"target": "::", // target address of neighbor discovery
@@ -134,7 +135,7 @@ func parsePacket(text string) packet {
 	case proto == "tcp":
 		p.headers[2] = slices.Concat(ports, make([]byte, 9), parse("tcp_flag", o["flags"]), make([]byte, 6))
 	case proto == "udp":
-		p.headers[2] = slices.Concat(ports, parse("inet_service", o["length"]), be16(0))
+		p.headers[2] = slices.Concat(ports, parse("inet_service", o["length"]), make([]byte, 4), parse("byte", o["dns"]))
 	default: // the source port serves as the identifier of a ping
 		p.headers[2] = slices.Concat(parse("byte", o["type"]), make([]byte, 3), ports, parse("ipv6_addr", o["target"]))
 	}
