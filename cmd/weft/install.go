@@ -38,6 +38,9 @@ Before it changes anything, it checks that the kernel has nftables with what wef
 If firewalld runs, weft's bridges and encrypted tunnels join its zone trusted, so that containers
 reach the outside and the host. That opens nothing to the LAN. Bridges that you have named stay out.
 
+If dhcpcd, ConnMan or systemd-networkd would configure weft's interfaces, they are excluded in its
+configuration. No link goes down. ConnMan reads the change only when you restart it.
+
 If a step fails, or you press Ctrl-C, the earlier ones are undone. An upgrade that works stays, even
 if new settings then fail. The findings of weft doctor at the end do not change the exit code.
 weft uninstall --all removes everything again.`,
@@ -120,7 +123,8 @@ func (p program) runInstall(ctx context.Context, t installTarget, given settings
 		}
 		t.command.Path = self
 	}
-	changed, err := in.Run(ctx, slices.Concat(commandSteps, zoneSteps))
+	exclusionSteps := p.exclusions(ctx, t, in.Host.Warn).Install()
+	changed, err := in.Run(ctx, slices.Concat(commandSteps, zoneSteps, exclusionSteps))
 	if err != nil {
 		return err
 	}
@@ -174,6 +178,7 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 		p.printNote("\nOptional: with Docker's socket, weft knows containers by name, but whoever controls\n" +
 			"the plugin then controls the host: " + weft + " install --docker-socket" + pluginFlag)
 	}
+	p.printPendingRestarts(facts.Managers)
 	switch {
 	case len(status.Networks) > 0:
 		p.printNote("\nNext: " + weft + " status")

@@ -55,8 +55,9 @@ func (p program) uninstallAll(ctx context.Context, t installTarget, instance str
 	if err != nil {
 		return err
 	}
+	exclusionSteps := p.exclusions(ctx, t, p.settingsHost(t.docker, runner).Warn).Uninstall()
 	commandSteps, note := t.command.Uninstall(ctx)
-	if err := runner.Run(ctx, slices.Concat(zoneSteps, commandSteps)...); err != nil {
+	if err := runner.Run(ctx, slices.Concat(zoneSteps, exclusionSteps, commandSteps)...); err != nil {
 		return err
 	}
 	p.printNote(note)

@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netmanager"
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/logs"
@@ -56,6 +57,10 @@ type Facts struct {
 	EngineConfig      engine.Config
 	EngineConfigError string
 	EnginePools       []engine.Pool
+	// Managers lists the network managers that can take weft's links.
+	Managers []netmanager.Manager
+	// LinkClients names the DHCP clients that run for single links of weft's, by link.
+	LinkClients map[string]string
 	// Flushers lists the firewall configuration files that flush the whole ruleset on reload.
 	Flushers []string
 	Unread   []string // what could not be read, and why
@@ -108,6 +113,7 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 	f.HostName, err = os.Hostname()
 	f.NoteUnread(err)
 	f.Flushers = flushingConfigs(root)
+	f.readNetworkManagers(root)
 	f.Mounts = f.mounts(root)
 	f.DisabledForSwarm = f.disabledSwarmPlugins()
 	for i := range f.Plugins {

@@ -45,6 +45,8 @@ const (
 	ForwardDrops      Code = "forward-drops"
 	FirewallCloses    Code = "firewall-closes"
 	FirewallFlushes   Code = "firewall-flushes"
+	LinksManaged      Code = "links-managed"
+	ForeignAddress    Code = "foreign-address"
 	UFWBypassed       Code = "ufw-bypassed"
 	FirewallBypassed  Code = "firewall-bypassed"
 	FirewallOpen      Code = "firewall-open"
@@ -366,6 +368,16 @@ var kinds = map[Code]Kind{
 		Severity: Note, Title: "a reload of the firewall removes weft's rules too",
 		Follows: "a running plugin restores them within a second; a stopped one leaves networks open to each other",
 		Do:      "reload the firewall only while the plugin runs",
+	},
+	LinksManaged: {
+		Severity: Warning, Title: "a network manager configures weft's interfaces",
+		Follows: "containers can be cut off, and the host can lose its default route, its DNS server or its name on the LAN",
+		Do:      "type weft install",
+	},
+	ForeignAddress: {
+		Severity: Warning, Title: "an interface of weft's has another program's address or route", From: []Code{LinksManaged},
+		Follows: "the host's own traffic can leave by that interface and get lost",
+		Do:      "unless you want that, remove it with ip address del or ip route del, and keep that program off the interface",
 	},
 	FirewallBypassed: {
 		Severity: Warning, Title: "Docker leaves the firewall alone, but weft's published ports bypass it",

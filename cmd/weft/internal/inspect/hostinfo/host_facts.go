@@ -59,6 +59,8 @@ type Link struct {
 	FilteredBy int
 	// ARPByPlugin is set for a link of weft's with a /32 for which arp_ignore keeps the kernel from replying.
 	ARPByPlugin bool
+	// Foreign describes the addresses and routes that other programs have put on a link of weft's.
+	Foreign []string
 }
 
 // Route is a route to a subnet, in any table.
@@ -130,6 +132,9 @@ func network(ctx context.Context, sys string) (list []Link, routes, defaults []R
 		for _, p := range addrs {
 			if ip, ok := prefix(p.IPNet); ok && p.LinkIndex == a.Index {
 				x.Addrs = append(x.Addrs, ip)
+				if x.Ours && foreignAddress(x.Kind, ip, p.Flags) {
+					x.Foreign = append(x.Foreign, "the address "+ip.String())
+				}
 			}
 		}
 		if x.Carrier && !x.Ours {
@@ -145,6 +150,7 @@ func network(ctx context.Context, sys string) (list []Link, routes, defaults []R
 		return list, nil, nil, fmt.Errorf("list routes: %w", err)
 	}
 	for _, r := range all {
+		noteForeignRoute(list, names[r.LinkIndex], r)
 		to, ok := prefix(r.Dst)
 		switch {
 		case r.Type != unix.RTN_UNICAST || r.Table == unix.RT_TABLE_LOCAL:

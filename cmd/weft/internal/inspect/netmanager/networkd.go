@@ -1,0 +1,89 @@
+package netmanager
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+const networkdExclusion = addedComment + "[Match]\nName=" + linkPattern + "\n\n[Link]\nUnmanaged=yes\n"
+
+// networkdDirs has the directories of .network files. A file hides those with its name in earlier directories.
+var networkdDirs = []string{
+	"/lib/systemd/network", "/usr/lib/systemd/network", "/usr/local/lib/systemd/network", "/run/systemd/network", "/etc/systemd/network",
+}
+
+// networkdConfig has the .network files in the order of their names. The first that matches a link applies.
+type networkdConfig []networkFile
+
+func (h Host) networkd() (Manager, error) {
+	m := Manager{Name: "systemd-networkd", File: h.path("/etc/systemd/network/00-weft.network"), Reload: []string{"networkctl", "reload"}}
+	_, m.Running = h.process(networkdProcess)
+	m.ByHand = fmt.Sprintf("write [Match] Name=%s and [Link] Unmanaged=yes into the .network file that sorts first, such as a new %s, "+
+		"and type networkctl reload", linkPattern, m.File)
+	var config networkdConfig
+	for _, file := range h.networkdFiles("", ".network") {
+		var texts []string
+		for _, part := range append([]string{file}, h.networkdFiles(filepath.Base(file)+".d", ".conf")...) {
+			text, err := ReadText(part)
+			if err != nil {
+				return m, err
+			}
+			texts = append(texts, text)
+		}
+		if texts[0] != "" { // An empty file, or a link to /dev/null, masks the name.
+			config = append(config, parseNetworkFile(texts...))
+		}
+	}
+	m.Config = config
+	return m, nil
+}
+
+// networkdFiles returns the files with a suffix in a subdirectory of networkdDirs, sorted by name.
+func (h Host) networkdFiles(subdirectory, suffix string) (files []string) {
+	byName := map[string]string{}
+	for _, dir := range networkdDirs {
+		dir = h.path(filepath.Join(dir, subdirectory))
+		entries, _ := os.ReadDir(dir) // Most of them are missing.
+		for _, entry := range entries {
+			if name := entry.Name(); strings.HasSuffix(name, suffix) && !strings.HasPrefix(name, ".") && !entry.IsDir() {
+				byName[name] = filepath.Join(dir, name)
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		files = append(files, byName[name])
+	}
+	return files
+}
+
+func (c networkdConfig) Manages(l Link) bool {
+	for _, file := range c {
+		matches, certain := file.matches(l)
+		switch {
+		case matches && !file.unmanaged:
+			return true
+		case matches && certain:
+			return false
+		}
+	}
+	return false
+}
+
+// Exclude does not replace a file of the user's that has the same name.
+func (c networkdConfig) Exclude(text string) string {
+	if c.Restore(text) != "" {
+		return text
+	}
+	return networkdExclusion
+}
+
+func (networkdConfig) Restore(text string) string {
+	if strings.HasPrefix(text, strings.TrimSpace(addedComment)) {
+		return ""
+	}
+	return text
+}
