@@ -9,6 +9,7 @@ import (
 	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel"
@@ -86,6 +87,9 @@ func (p program) uninstallInstance(ctx context.Context, name string) error {
 	}
 	if err != nil {
 		return err
+	}
+	for _, path := range doctor.DamagedFirewallFiles(p.root) {
+		_, _ = fmt.Fprintf(p.err, "warning: %s has a damaged rule of weft's, which lets the host forward everything; save the firewall again\n", path)
 	}
 	if len(removed) > 0 {
 		_, err = fmt.Fprintf(p.out, "removed all interfaces and rules of instance %s. "+

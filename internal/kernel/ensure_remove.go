@@ -210,8 +210,8 @@ func (k *Kernel) Kept(ctx context.Context) ([]datapath.Element, error) { return 
 // Owned reads back all objects that carry weft's mark, and the state of IP forwarding and of the hook. It returns
 // held ports only after Ensure has adopted them, so that a reservation in progress is not mistaken for a leak.
 //
-// It also updates what follows other programs and is in no State: the set of uplinks, and the
-// position of the FORWARD rule for established connections.
+// It also updates what follows other programs and is in no State: the set of uplinks, the
+// position of the FORWARD rule for established connections, and FORWARD rules that iptables-restore has changed.
 func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	var s datapath.State
 	moves := k.moves.Load()

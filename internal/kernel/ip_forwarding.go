@@ -123,3 +123,7 @@ func (k *Kernel) Forwards(v6 bool) bool {
 	on, err := k.sysctl.On(name)
 	return on && err == nil
 }
+
+// ReplacedForwardRules returns the iptables programs in whose FORWARD chain weft has replaced a rule that had lost its
+// mark match.
+func (k *Kernel) ReplacedForwardRules() []string { return k.hook.Replaced() }

@@ -621,7 +621,7 @@ func TestFirewallKeepsChangesMadeDuringRead(t *testing.T) {
 	if d := cmp.Diff(lines(want), lines(slices.Collect(maps.Keys(f.have)))); d != "" {
 		t.Errorf("remembered (-want +got):\n%s", d)
 	}
-	if gen, err := f.generationLocked(); err != nil || gen != f.gen {
+	if gen, err := readGeneration(f.sock); err != nil || gen != f.gen {
 		t.Errorf("generation %d, remembered %d: the calls in between count as another program's (%v)", gen, f.gen, err)
 	}
 
@@ -677,7 +677,7 @@ func TestFirewallRereadsOnlyAfterForeignChange(t *testing.T) {
 	wantOwned(t, f, internal)
 	current := func() bool {
 		t.Helper()
-		gen, err := f.generationLocked()
+		gen, err := readGeneration(f.sock)
 		if err != nil {
 			t.Fatal(err)
 		}

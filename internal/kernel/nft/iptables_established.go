@@ -3,28 +3,14 @@ package nft
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/weftnet/weft/internal/datapath"
 )
 
 // In FORWARD, the rule that accepts weft's packets (the hook) follows the engine's chains, which isolate the engine's
 // networks and grow with their number. A second rule lets established connections skip those chains. It only saves
 // time: without it, the hook accepts the same packets. So a missing or misplaced one is no damage, and is corrected
 // without a log line. The engine moves its chains above the rule whenever it creates a network.
-
-// establishedRule accepts the packets that weft's forward chain marked, if their connection is established. It tests
-// the state itself: a second bit in the mark would match the marks of other programs, such as Mullvad's 0x6d6f6c65.
-func establishedRule(comment string) []string {
-	return []string{
-		"-m", "mark", "--mark", fmt.Sprintf("%#x/%#x", datapath.AcceptMark, datapath.AcceptMark),
-		"-m", "conntrack", "--ctstate", "ESTABLISHED",
-		"-m", "comment", "--comment", comment,
-		"-j", "ACCEPT",
-	}
-}
 
 // placement says where the rule for established connections is in a FORWARD chain, and where it belongs.
 type placement struct {
@@ -98,7 +84,7 @@ func (h *Hook) PlaceEstablishedRule(ctx context.Context) {
 func (h *Hook) placeEstablishedLocked(ctx context.Context) {
 	lacking, err := h.clearMisplacedLocked(ctx)
 	for _, c := range lacking {
-		err = errors.Join(err, c.insert(c.established.at, h.established))
+		err = errors.Join(err, c.insert(ctx, c.established.at, h.established))
 	}
 	if len(lacking) > 0 {
 		// iptables inserts by number. If the engine has added rules meanwhile, weft's may be above DOCKER-USER.
@@ -126,7 +112,7 @@ func (h *Hook) clearMisplacedLocked(ctx context.Context) (lacking []forwardChain
 		if c.established.correct {
 			continue
 		}
-		if err := c.clear(ctx, h.established, c.established.copies); err != nil {
+		if err := c.clear(ctx, h.established.args(), c.established.copies); err != nil {
 			return lacking, err
 		}
 		if c.established.at > 0 {

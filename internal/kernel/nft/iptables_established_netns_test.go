@@ -55,7 +55,7 @@ func TestEstablishedRuleSkipsOnlyDockersRules(t *testing.T) {
 		for name := range strings.FieldsSeq(chain) {
 			lines = append(lines, rules[name])
 		}
-		if got := placeEstablished(lines, establishedRule("weft"), hookRule("weft")); got != want {
+		if got := placeEstablished(lines, acceptRule{comment: "weft", established: true}.args(), acceptRule{comment: "weft"}.args()); got != want {
 			t.Errorf("%s: got %+v, want %+v", chain, got, want)
 		}
 	}
@@ -102,16 +102,16 @@ func TestEstablishedRuleReturnsAboveDockersChainsWithoutRepair(t *testing.T) {
 func TestFailedPlacementOfEstablishedRuleIsLoggedOnceAndRetried(t *testing.T) {
 	ns := netnstest.Enter(t)
 	for _, chain := range []string{"DOCKER-FORWARD", "DOCKER-USER"} {
-		ns.Exec("iptables-nft", "-N", chain)
-		ns.Exec("iptables-nft", "-I", "FORWARD", "-j", chain)
+		ns.Exec("iptables-legacy", "-N", chain)
+		ns.Exec("iptables-legacy", "-I", "FORWARD", "-j", chain)
 	}
 	log, logged := logtest.NewNullLogger()
 	h := NewHook(log, "weft")
 	// This iptables refuses the conntrack match until the file "loaded" exists.
 	dir := t.TempDir()
 	loaded := filepath.Join(dir, "loaded")
-	script := fmt.Sprintf("#!/bin/sh\ncase $* in *ctstate*) [ -e %q ] || exit 2; esac\nexec %q \"$@\"\n", loaded, h.find("iptables-nft"))
-	ns.Exec("sh", "-c", `printf %s "$1" >"$2" && chmod +x "$2"`, "sh", script, filepath.Join(dir, "iptables-nft"))
+	script := fmt.Sprintf("#!/bin/sh\ncase $* in *ctstate*) [ -e %q ] || exit 2; esac\nexec %q \"$@\"\n", loaded, h.find("iptables-legacy"))
+	ns.Exec("sh", "-c", `printf %s "$1" >"$2" && chmod +x "$2"`, "sh", script, filepath.Join(dir, "iptables-legacy"))
 	h.dirs = append([]string{dir}, h.dirs...)
 
 	wantHook(t, h, 1, true)
@@ -124,7 +124,7 @@ func TestFailedPlacementOfEstablishedRuleIsLoggedOnceAndRetried(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.PlaceEstablishedRule(t.Context())
-	if rules := forwardOf(ns, "iptables-nft"); !slices.Contains(rules, establishedLine) {
+	if rules := forwardOf(ns, "iptables-legacy"); !slices.Contains(rules, establishedLine) {
 		t.Errorf("the rule is still missing: %q", rules)
 	}
 }

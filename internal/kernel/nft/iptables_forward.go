@@ -14,23 +14,10 @@ import (
 
 	"github.com/coreos/go-iptables/iptables"
 	"github.com/sirupsen/logrus"
-
-	"github.com/weftnet/weft/internal/datapath"
 )
 
 // hookWait is how many seconds iptables may wait for its lock (legacy only).
 const hookWait = 5
-
-// hookRule accepts the packets that weft's forward chain marked. Accepting them there is not
-// enough, because a packet passes only if no chain of any table drops it. Each instance has its own
-// rule, because each removes its own.
-func hookRule(comment string) []string {
-	return []string{
-		"-m", "mark", "--mark", fmt.Sprintf("%#x/%#x", datapath.AcceptMark, datapath.AcceptMark),
-		"-m", "comment", "--comment", comment,
-		"-j", "ACCEPT",
-	}
-}
 
 // engineIsolation has the jumps to the chains with which the engine isolates its networks: the first for engines up to
 // version 27, the second for later ones.
@@ -44,10 +31,11 @@ var engineIsolation = []string{"-j DOCKER-ISOLATION-STAGE-1", "-j DOCKER-FORWARD
 // earlier.
 type Hook struct {
 	log  logrus.FieldLogger
-	rule []string
-	// established is the rule that accepts established connections earlier; see establishedRule.
-	established []string
+	rule acceptRule
+	// established is the rule that accepts established connections earlier.
+	established acceptRule
 	dirs        []string // directories that are searched for iptables before PATH
+	replaced    replacements
 
 	mu     sync.Mutex // mu guards the fields below, and prevents parallel runs of iptables
 	tools  map[string]*iptables.IPTables
@@ -60,6 +48,8 @@ type Hook struct {
 	misplaced bool
 	// placementFailed is set if the last attempt to place that rule has failed, and was logged.
 	placementFailed bool
+	// correctionFailed is set if the last attempt to convert or replace rules has failed, and was logged.
+	correctionFailed bool
 	// installed has, for each IP family, whether all its chains had the rule when they were last read.
 	installed map[iptables.Protocol]bool
 }
@@ -69,8 +59,8 @@ type Hook struct {
 func NewHook(log logrus.FieldLogger, comment string) *Hook {
 	return &Hook{
 		log:         log,
-		rule:        hookRule(comment),
-		established: establishedRule(comment),
+		rule:        acceptRule{comment: comment},
+		established: acceptRule{comment: comment, established: true},
 		dirs:        []string{"/usr/sbin", "/sbin"},
 		tools:       map[string]*iptables.IPTables{},
 		warned:      map[string]bool{},
@@ -82,6 +72,7 @@ func NewHook(log logrus.FieldLogger, comment string) *Hook {
 type forwardChain struct {
 	ipt  *iptables.IPTables
 	name string   // the name of the iptables program
+	nft  bool     // whether the variant is iptables-nft
 	list []string // the output of iptables -S
 	// ours has the positions of weft's rule, counted from 1.
 	ours []int
@@ -96,7 +87,7 @@ type forwardChain struct {
 func (h *Hook) Ensure(ctx context.Context) ([]string, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	chains, err := h.chainsLocked(ctx)
+	chains, err := h.correctedChainsLocked(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -109,23 +100,23 @@ func (h *Hook) Ensure(ctx context.Context) ([]string, error) {
 		// always accepted. A deletion in iptables removes the first matching rule.
 		early := c.place > 0 && len(c.ours) > 0 && c.ours[len(c.ours)-1] < c.place+len(c.ours)
 		if early {
-			if err := c.insert(c.place+len(c.ours), h.rule); err != nil {
+			if err := c.insert(ctx, c.place+len(c.ours), h.rule); err != nil {
 				return changed, err
 			}
 		}
-		if err := c.clear(ctx, h.rule, len(c.ours)); err != nil {
+		if err := c.clear(ctx, h.rule.args(), len(c.ours)); err != nil {
 			return changed, err
 		}
 		if c.place == 0 {
-			changed = append(changed, c.name+" -D FORWARD "+strings.Join(h.rule, " "))
+			changed = append(changed, c.name+" -D FORWARD "+strings.Join(h.rule.args(), " "))
 			continue
 		}
 		if !early {
-			if err := c.insert(c.place, h.rule); err != nil {
+			if err := c.insert(ctx, c.place, h.rule); err != nil {
 				return changed, err
 			}
 		}
-		changed = append(changed, fmt.Sprintf("%s -I FORWARD %d %s", c.name, c.place, strings.Join(h.rule, " ")))
+		changed = append(changed, fmt.Sprintf("%s -I FORWARD %d %s", c.name, c.place, strings.Join(h.rule.args(), " ")))
 	}
 	if len(changed) > 0 || slices.ContainsFunc(chains, establishedMisplaced) {
 		h.placeEstablishedLocked(ctx)
@@ -143,7 +134,7 @@ func (h *Hook) Installed(v6 bool) bool {
 	return h.installed[iptables.ProtocolIPv4]
 }
 
-// Remove deletes all of the instance's rules, and returns a line for each.
+// Remove deletes all of the instance's rules, damaged ones too, and returns a line for each.
 func (h *Hook) Remove(ctx context.Context) (removed []string, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -160,15 +151,18 @@ func (h *Hook) Remove(ctx context.Context) (removed []string, err error) {
 			}
 			errs = append(errs, err)
 		}
-		remove(h.established, c.established.copies)
-		remove(h.rule, len(c.ours))
+		remove(h.established.args(), c.established.copies)
+		remove(h.rule.args(), len(c.ours))
+		remove(h.established.argsWithoutMark(), len(c.damaged(h.established)))
+		remove(h.rule.argsWithoutMark(), len(c.damaged(h.rule)))
 	}
 	return removed, errors.Join(errs...)
 }
 
 // Present reports whether the rule is needed somewhere, and exists everywhere it is needed. needless means that no
 // chain needs it, and none has it. gen is the generation of the kernel's nft tables, or 0. While gen stays the same and
-// no legacy table exists (those have no generation), Present starts no program.
+// no legacy table exists (those have no generation), Present starts no program. Otherwise it first corrects what
+// iptables-restore has made of the instance's rules, whether a network needs them or not.
 func (h *Hook) Present(ctx context.Context, gen uint32) (present, needless bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -176,7 +170,7 @@ func (h *Hook) Present(ctx context.Context, gen uint32) (present, needless bool,
 		return h.present, h.needless, nil
 	}
 	h.gen, h.skipped = 0, false
-	chains, err := h.chainsLocked(ctx)
+	chains, err := h.correctedChainsLocked(ctx)
 	if err != nil {
 		return false, false, err
 	}
@@ -186,7 +180,7 @@ func (h *Hook) Present(ctx context.Context, gen uint32) (present, needless bool,
 	}
 	present, needless = some && correct, !some && correct
 	h.misplaced = slices.ContainsFunc(chains, establishedMisplaced)
-	if !h.skipped {
+	if !h.skipped && !h.correctionFailed {
 		h.gen, h.present, h.needless = gen, present, needless
 	}
 	return present, needless, nil
@@ -222,11 +216,11 @@ func (h *Hook) chainsLocked(ctx context.Context) ([]forwardChain, error) {
 				continue
 			}
 			t.list = lines
-			t.read(lines, h.rule)
+			t.read(lines, h.rule.args())
 			if len(t.ours) == 0 {
 				h.installed[proto] = false
 			}
-			t.established = placeEstablished(lines, h.established, h.rule)
+			t.established = placeEstablished(lines, h.established.args(), h.rule.args())
 			chains = append(chains, t)
 		}
 	}
@@ -277,7 +271,7 @@ func (h *Hook) toolsLocked(proto iptables.Protocol) ([]forwardChain, error) {
 			}
 			h.tools[path] = ipt
 		}
-		tools = append(tools, forwardChain{ipt: ipt, name: filepath.Base(path)})
+		tools = append(tools, forwardChain{ipt: ipt, name: filepath.Base(path), nft: path == nft})
 	}
 	return tools, nil
 }
@@ -369,8 +363,13 @@ func (c *forwardChain) correct() bool {
 	return len(c.ours) == 1 && c.place <= c.ours[0] && c.ours[0] <= c.after
 }
 
-func (c *forwardChain) insert(at int, rule []string) error {
-	if err := c.ipt.Insert("filter", "FORWARD", at, rule...); err != nil {
+// insert adds a rule at a position counted from 1. If the kernel refuses the xt form, as without xt_mark, the program
+// writes the form that it prefers. The next conversion then logs the reason.
+func (c *forwardChain) insert(ctx context.Context, at int, rule acceptRule) error {
+	if c.nft && nftForwardOf(c.ipt.Proto()).insert(ctx, at, rule) == nil {
+		return nil
+	}
+	if err := c.ipt.Insert("filter", "FORWARD", at, rule.args()...); err != nil {
 		return fmt.Errorf("%s: insert rule into FORWARD: %w", c.name, err)
 	}
 	return nil

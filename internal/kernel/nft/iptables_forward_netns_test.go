@@ -59,7 +59,7 @@ func TestForwardRuleIsPlacedAfterDockerChains(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var c forwardChain
-			c.read(tt.lines, hookRule("weft"))
+			c.read(tt.lines, acceptRule{comment: "weft"}.args())
 			if c.place != tt.place || c.correct() != tt.correct {
 				t.Errorf("place %d, right %t; want %d, %t (%+v)", c.place, c.correct(), tt.place, tt.correct, c)
 			}
@@ -137,8 +137,8 @@ func TestForwardRuleIsAddedOnlyWhereNeeded(t *testing.T) {
 		t.Error(d)
 	}
 	// Remove deletes weft's rules, and no others.
-	ns.Exec("iptables-nft", "-A", "FORWARD", "-m", "comment", "--comment", "weft", "-j", "ACCEPT")
-	ns.Exec("ip6tables-nft", append([]string{"-A", "FORWARD"}, hookRule("weft")...)...) // add a second copy of weft's rule
+	ns.Exec("iptables-nft", "-A", "FORWARD", "-i", "eth0", "-m", "comment", "--comment", "weft", "-j", "ACCEPT")
+	ns.Exec("ip6tables-nft", append([]string{"-A", "FORWARD"}, acceptRule{comment: "weft"}.args()...)...) // add a second copy of weft's rule
 	for range 2 {
 		if _, err := h.Remove(t.Context()); err != nil {
 			t.Fatal(err)
@@ -188,7 +188,7 @@ func TestIptablesVariantIsDetectedBySymlink(t *testing.T) {
 			wantHook(t, h, 0, false)
 			ns.Exec("/usr/sbin/iptables-"+tt.variant, "-P", "FORWARD", "DROP")
 			wantHook(t, h, 1, true)
-			ns.Exec("/usr/sbin/iptables-"+tt.variant, append([]string{"-C", "FORWARD"}, hookRule("weft")...)...)
+			ns.Exec("/usr/sbin/iptables-"+tt.variant, append([]string{"-C", "FORWARD"}, acceptRule{comment: "weft"}.args()...)...)
 		})
 	}
 }

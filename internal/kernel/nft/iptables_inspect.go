@@ -16,6 +16,8 @@ type Forward struct {
 	Ours    []string // the accept rules of all weft instances
 	// Established has the instances' rules that accept established connections earlier.
 	Established []string
+	// Damaged has the instances' rules that have lost their mark match, and accept everybody's packets.
+	Damaged []string
 	// Closed is set if the chain may drop forwarded packets before a rule of weft's accepts
 	// them.
 	Closed bool
@@ -52,7 +54,10 @@ func (h *Hook) Inspect(ctx context.Context) ([]Forward, error) {
 	}
 	var list []Forward
 	for _, c := range chains {
-		f, one := Forward{Program: c.name}, hookRule(datapath.TableName)
+		f, one := Forward{Program: c.name}, acceptRule{comment: datapath.TableName}.args()
+		if f.Damaged, err = c.inspectDamaged(ctx); err != nil {
+			return nil, err
+		}
 		for i, l := range c.list {
 			f.Engine = f.Engine || isEngineJump(l)
 			f.Denies = f.Denies || l == "-P FORWARD DROP" || dropsAll.MatchString(strings.TrimPrefix(l, "-A FORWARD "))

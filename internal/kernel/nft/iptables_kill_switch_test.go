@@ -19,7 +19,7 @@ func TestHookStaysBelowKillSwitches(t *testing.T) {
 			lines = append(lines, "-A FORWARD "+rule)
 		}
 		var c forwardChain
-		c.read(lines, hookRule("weft"))
+		c.read(lines, acceptRule{comment: "weft"}.args())
 		if c.place != want {
 			t.Errorf("%s: the hook belongs at %d, want %d", rules, c.place, want)
 		}

@@ -35,7 +35,7 @@ func (f *Firewall) loadBetweenLocked(nextDeadline func() time.Time, pause func()
 	if err := f.sock.SetDeadline(nextDeadline()); err != nil {
 		return false, err
 	}
-	gen, err := f.generationLocked()
+	gen, err := readGeneration(f.sock)
 	if err == nil && f.intact && gen == f.gen {
 		return true, nil
 	}
@@ -108,7 +108,7 @@ func (f *Firewall) Generation(ctx context.Context) uint32 {
 	if f.dialLocked() != nil || f.sock.SetDeadline(deadline(ctx)) != nil {
 		return 0
 	}
-	gen, err := f.generationLocked()
+	gen, err := readGeneration(f.sock)
 	if err != nil {
 		f.closeSocketLocked()
 		return 0
@@ -116,10 +116,10 @@ func (f *Firewall) Generation(ctx context.Context) uint32 {
 	return gen
 }
 
-// generationLocked returns the generation of the kernel's tables. Each transaction of any program adds
+// readGeneration returns the generation of the kernel's tables. Each transaction of any program adds
 // one. It is never 0.
-func (f *Firewall) generationLocked() (gen uint32, err error) {
-	msgs, err := f.sock.Execute(netlink.Message{
+func readGeneration(sock *netlink.Conn) (gen uint32, err error) {
+	msgs, err := sock.Execute(netlink.Message{
 		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
 		Data:   make([]byte, 4), // an empty struct nfgenmsg selects any family
 	})

@@ -168,7 +168,7 @@ func (f *Firewall) commitLocked(deadline time.Time, less, more encodedSets) erro
 		if err := f.sock.SetDeadline(deadline); err != nil {
 			return err
 		}
-		if gen, err := f.generationLocked(); err != nil || gen != f.gen {
+		if gen, err := readGeneration(f.sock); err != nil || gen != f.gen {
 			f.gen = 0
 		}
 	}

@@ -190,6 +190,7 @@ func (d *daemon) host(ctx context.Context) (hoststatus.Host, error) {
 		doc.Phase = hoststatus.Serving
 		doc.HostID = p.hostID
 		doc.WrongSettings = d.settings.warnings()
+		doc.ReplacedForwardRules = p.kernel.ReplacedForwardRules()
 		doc.SetFailed(d.loops.Failed(), metricsLoop)
 		if doc.Status, err = p.driver.Status(ctx); err != nil {
 			return doc, err

@@ -206,6 +206,16 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 		{health.FirewallCloses, "; nft insert rule inet filter forward meta mark and 0x10000000 != 0 accept", func(h *host) {
 			h.Exec("nft", "add table inet filter; add chain inet filter forward { type filter hook forward priority 0; policy drop; }")
 		}},
+		{health.ForwardOpen, "relied on it, behind lan0; ip6tables-nft -D FORWARD -m comment --comment weft_lab -j ACCEPT, then save", func(h *host) {
+			h.Exec("ip6tables-nft", "-A", "FORWARD", "-m", "comment", "--comment", "weft_lab", "-j", "ACCEPT")
+		}},
+		{health.ForwardOpen, "/etc/iptables/rules.v4: ", func(h *host) {
+			h.write("etc/iptables/rules.v4", "*filter\r\n[3:180] -A FORWARD  -m comment --comment \"weft\" -j ACCEPT \r\nCOMMIT\r\n")
+		}},
+		{"", "", func(h *host) { // healthy: the saved rule is intact, and the damaged one is commented out
+			h.write("etc/iptables/rules.v4", h.Exec("iptables-nft-save")+"# -A FORWARD -m comment --comment weft -j ACCEPT\n")
+		}},
+		{health.ForwardWasOpen, "save the firewall again", func(h *host) { h.plugin.ReplacedForwardRules = []string{"iptables-nft"} }},
 		{health.FirewallFlushes, "/etc/nftables.conf: ", func(h *host) {
 			h.write("etc/systemd/system/sysinit.target.wants/nftables.service", "")
 			h.write("etc/nftables.conf", "#!/usr/sbin/nft -f\n\nflush ruleset\n")

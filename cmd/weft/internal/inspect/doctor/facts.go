@@ -61,6 +61,8 @@ type Facts struct {
 	Managers []netmanager.Manager
 	// LinkClients names the DHCP clients that run for single links of weft's, by link.
 	LinkClients map[string]string
+	// DamagedFirewalls lists the files of iptables-save that have a rule of weft's without its mark match.
+	DamagedFirewalls []string
 	// Flushers lists the firewall configuration files that flush the whole ruleset on reload.
 	Flushers []string
 	Unread   []string // what could not be read, and why
@@ -112,6 +114,7 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 	f.NoteUnread(err)
 	f.HostName, err = os.Hostname()
 	f.NoteUnread(err)
+	f.DamagedFirewalls = DamagedFirewallFiles(root)
 	f.Flushers = flushingConfigs(root)
 	f.readNetworkManagers(root)
 	f.Mounts = f.mounts(root)

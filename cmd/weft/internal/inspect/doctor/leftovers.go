@@ -57,6 +57,7 @@ func (f Facts) Left(files []string) Document {
 		}
 		d.Findings = append(d.Findings, health.LeftBehind.Of("file", "%s", path).Doing("%s", do))
 	}
+	d.Findings = append(d.Findings, checkDamagedForwardRules(f)...)
 	return d
 }
 

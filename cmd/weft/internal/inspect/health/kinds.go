@@ -43,6 +43,8 @@ const (
 	VersionDiffers    Code = "version-differs"
 	ForwardClosed     Code = "forward-closed"
 	ForwardDrops      Code = "forward-drops"
+	ForwardOpen       Code = "forward-open"
+	ForwardWasOpen    Code = "forward-was-open"
 	FirewallCloses    Code = "firewall-closes"
 	FirewallFlushes   Code = "firewall-flushes"
 	LinksManaged      Code = "links-managed"
@@ -358,6 +360,16 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "a rule in FORWARD drops packets before weft can allow them", Cuts: true,
 		Follows: "containers reach nothing through that interface, or nobody there reaches them",
 		Do:      "remove the rule, unless it is meant for containers too",
+	},
+	ForwardOpen: {
+		Severity: Warning, Title: "a rule of weft's in FORWARD has lost its mark match",
+		Follows: "the host forwards everybody's packets, until a running plugin replaces the rule",
+		Do:      "save the firewall again, as with netfilter-persistent save: docs/firewall.md, Saving the firewall",
+	},
+	ForwardWasOpen: {
+		Severity: Note, Title: "weft has replaced a damaged rule that let the host forward everything",
+		Follows: "traffic that only this rule allowed is dropped now, and the rule returns if the saved firewall still has it",
+		Do:      "allow that traffic with rules of your own, and save the firewall again: docs/firewall.md, Saving the firewall",
 	},
 	FirewallCloses: {
 		Severity: Warning, Title: "another firewall drops forwarded packets, and has no rule for those of weft", Cuts: true,

@@ -39,6 +39,9 @@ type Host struct {
 	Unserved string `json:"unserved,omitempty"`
 	// WrongSettings has a line for each wrong setting that does not stop the plugin, with what happens instead.
 	WrongSettings []string `json:"wrong_settings,omitempty"`
+	// ReplacedForwardRules lists the iptables programs in whose FORWARD chain the plugin has, since it started, replaced
+	// a rule that had lost its mark match.
+	ReplacedForwardRules []string `json:"replacedForwardRules,omitempty"`
 	status.Status
 	Pools []report.Pool `json:"pools"`
 	// KeptNames lists the name-to-address bindings that are remembered from removed networks.

@@ -1,0 +1,66 @@
+#!/usr/bin/env bash
+# Prints a folder with the iptables programs of a Debian release, and unpacks them
+# first where they are missing: hack/iptables.sh bullseye|bookworm|trixie|sid.
+# They run with that release's own libraries.
+#
+#   WEFT_CACHE  where they are kept, /var/cache/weft
+set -euo pipefail
+suite=${1:-}
+if [[ ! $suite =~ ^(bullseye|bookworm|trixie|sid)$ ]]; then
+	echo "usage: hack/iptables.sh bullseye|bookworm|trixie|sid" >&2
+	exit 2
+fi
+cache=${WEFT_CACHE:-/var/cache/weft}
+tree=$cache/iptables-$suite
+packages=(iptables libxtables12 libmnl0 libnftnl11 libip4tc2 libip6tc2 libc6)
+
+# download MIRROR fetches the packages into the current folder, without touching the machine's lists of packages.
+download() {
+	mkdir -p state/lists/partial cache/archives/partial
+	touch state/status
+	echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $1 $suite main" >sources.list
+	local apt=(apt-get -qq -o "Dir::State=$PWD/state" -o "Dir::State::status=$PWD/state/status" -o "Dir::Cache=$PWD/cache"
+		-o "Dir::Etc::SourceList=$PWD/sources.list" -o Dir::Etc::SourceParts=- -o APT::Sandbox::User=
+		-o Acquire::Check-Valid-Until=false -o Acquire::Languages=none)
+	"${apt[@]}" update && "${apt[@]}" download "${packages[@]}"
+}
+
+# write_wrappers fills bin/ with scripts that start the programs through the release's dynamic loader.
+write_wrappers() {
+	local loader extensions variant name
+	loader=$(find root -path '*-linux-gnu*/ld-linux*' -print -quit)
+	extensions=$(find root -type d -name xtables -print -quit)
+	mkdir bin
+	for variant in nft legacy; do
+		for name in {iptables,ip6tables}-$variant{,-save,-restore}; do
+			cat >"bin/$name" <<-END
+				#!/bin/sh
+				export XTABLES_LIBDIR="$tree/$extensions"
+				exec "$tree/$loader" --library-path "$tree/${loader%/*}:$tree/${extensions%/*}" "$tree/root/usr/sbin/$name" "\$@"
+			END
+		done
+	done
+	chmod +x bin/*
+}
+
+# Two runs that want the same release unpack it once.
+mkdir -p "$cache"
+exec 9>"$tree.lock"
+flock 9
+if [ ! -d "$tree" ]; then
+	echo "hack/iptables.sh: unpacking the iptables of Debian $suite in $tree" >&2
+	# Under another name first: what was interrupted must not pass for finished.
+	rm -rf "$tree.unfinished"
+	mkdir -p "$tree.unfinished/apt"
+	cd "$tree.unfinished/apt"
+	# A release moves to the archive when its support ends.
+	download http://deb.debian.org/debian >&2 || download http://archive.debian.org/debian >&2
+	cd ..
+	for deb in apt/*.deb; do
+		dpkg-deb -x "$deb" root
+	done
+	rm -r apt
+	write_wrappers
+	mv "$tree.unfinished" "$tree"
+fi
+echo "$tree/bin"

@@ -1,0 +1,56 @@
+// Package iptablestest provides the iptables programs of Debian's releases. It is never imported outside tests.
+package iptablestest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/internal/testutil/netnstest"
+	"github.com/weftnet/weft/internal/testutil/tiertest"
+)
+
+const (
+	// Installed stands for the programs of this machine.
+	Installed = "installed"
+	// Oldest is Debian 11. It has iptables 1.8.7, like Ubuntu 22.04.
+	Oldest = "bullseye"
+)
+
+// Releases lists the arguments of [Programs].
+var Releases = []string{Installed, Oldest, "bookworm", "trixie", "sid"}
+
+// Programs returns the directory with a release's iptables-nft, ip6tables-legacy-save and so on. It leaves Oldest to
+// make test-all, and the later releases to make nightly. It may download them, so call it before entering a network
+// namespace.
+func Programs(tb testing.TB, release string) (dir string) {
+	tb.Helper()
+	switch release {
+	case Installed:
+		return filepath.Dir(netnstest.Program(tb, "iptables-nft"))
+	case Oldest:
+		tiertest.OnlyAll(tb, "needs the iptables of Debian "+release)
+	default:
+		if os.Getenv("WEFT_NIGHTLY") != "1" {
+			tb.Skip("left to make nightly: needs the iptables of Debian " + release)
+		}
+	}
+	netnstest.NeedRoot(tb)
+	root := filepath.Dir(output(tb, "go", "env", "GOMOD"))
+	return output(tb, filepath.Join(root, "hack/iptables.sh"), release)
+}
+
+// output returns the line that a program prints.
+func output(tb testing.TB, program string, args ...string) string {
+	tb.Helper()
+	var stderr strings.Builder
+	c := exec.CommandContext(tb.Context(), program, args...)
+	c.Stderr = &stderr
+	out, err := c.Output()
+	if err != nil {
+		tb.Fatalf("%s: %v\n%s", c, err, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
