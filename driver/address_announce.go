@@ -2,9 +2,14 @@ package driver
 
 import (
 	"context"
+	"sync"
 	"time"
 
+	"github.com/weftnet/weft/driver/internal/knownaddrs"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/supervise"
+	"github.com/weftnet/weft/internal/swarm"
 )
 
 const (
@@ -15,28 +20,40 @@ const (
 	// maxAnnouncements limits how many endpoints may wait to be announced. Only an overloaded host
 	// starts more at once.
 	maxAnnouncements = 1024
+	// joinAnnounceTime limits how long Join waits for the rate limit.
+	joinAnnounceTime = 2 * time.Second
 )
 
 // announcement is an endpoint whose addresses are to be announced to its neighbors.
 type announcement struct {
-	network, endpoint string
-	link              string // link is the host interface on which the announcement is sent.
-	left              int
-	at                time.Time
+	datapath.Announcement
+	network string
+	onLAN   bool
+	sent    int
 }
 
-// queueAnnouncement queues an endpoint that just joined for Announce. Endpoints on a LAN are announced several times,
-// because devices there may be asleep or several switches away. Endpoints on a bridge of weft's are announced once,
-// before the engine moves their interface: a later announcement would reach the container itself, and its kernel would
-// report a duplicate address.
-func (d *Driver) queueAnnouncement(n *network, e *endpoint) {
-	x := announcement{network: n.rec.ID, endpoint: e.rec.ID, link: n.lanLink(), left: announceTimes}
-	if x.link == "" {
+// announceJoined announces an endpoint that has just joined, or queues it for Announce. Endpoints on a LAN are announced
+// several times, because devices there may be asleep or several switches away. Endpoints on a bridge of weft's are
+// announced once, before the engine moves their interface: a later announcement would reach the container itself, and its
+// kernel would report a duplicate address. The endpoint is locked.
+func (d *Driver) announceJoined(ctx context.Context, n *network, e *endpoint) {
+	x := announcement{network: n.id, onLAN: n.lanLink() != ""}
+	x.Announcement = datapath.Announcement{Link: n.lanLink(), Addrs: e.rec.Addrs, MAC: e.rec.MAC, Starting: true}
+	x.Obsolete = func() bool { return !d.stillHolds(n, e) }
+	if x.onLAN {
+		x.Urgent = d.noteStartOnLAN(n, e)
+	} else {
 		v, ok := d.backends[n.rec.Mode].Endpoint(n.rec, e.rec).Veth(record.HostEnd(e.rec.ID))
 		if !ok {
 			return
 		}
-		x.link, x.left = v.Master, 1
+		x.Link = v.Master
+	}
+	if n.rec.Options.OVS() != "" {
+		return // Open vSwitch would learn the container's MAC address on the host's port.
+	}
+	if x.Urgent && d.announceThroughMacvlan(ctx, n, e, x.Announcement) {
+		x.sent++
 	}
 	select {
 	case d.announcements <- x:
@@ -44,52 +61,88 @@ func (d *Driver) queueAnnouncement(n *network, e *endpoint) {
 	}
 }
 
+// stillHolds reports whether an endpoint exists and has its addresses.
+func (d *Driver) stillHolds(n *network, e *endpoint) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !n.deleting && n.endpoints[e.rec.ID] == e && e.holds()
+}
+
+// noteStartOnLAN records who has the addresses of an endpoint, and reports whether one of them may have moved there from
+// another MAC address or host. The endpoint is locked.
+func (d *Driver) noteStartOnLAN(n *network, e *endpoint) (moved bool) {
+	holder := knownaddrs.Holder{Endpoint: e.rec.ID, Name: e.requester, MAC: e.rec.MAC}
+	for _, a := range e.rec.Addrs {
+		key := knownaddrs.Key{Link: n.lanLink(), Addr: a.Addr()}
+		if d.known.Started(key, holder, !n.rec.Options.NoProbe, d.now()) {
+			moved = true
+		}
+	}
+	return moved || swarm.IsNetwork(n.id)
+}
+
+// announceThroughMacvlan sends an announcement through the container's own interface, before the engine takes it, and
+// reports whether that worked. Shims and containers on the same card never receive what the parent sends.
+func (d *Driver) announceThroughMacvlan(ctx context.Context, n *network, e *endpoint, x datapath.Announcement) bool {
+	x.Macvlan, _ = d.macvlan(n, e.rec)
+	reachesSiblings := n.rec.Options.SubMode == "" || n.rec.Options.SubMode == "bridge"
+	if x.Macvlan == "" || !reachesSiblings {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, joinAnnounceTime)
+	defer cancel()
+	err := d.pacedLAN.AnnounceOnLAN(ctx, x)
+	d.logAnnounceError(n.id, err)
+	return err == nil
+}
+
 // Announce announces the addresses of joined endpoints until ctx ends, because neighbors may still have another MAC
 // address cached for the same IP address.
 func (d *Driver) Announce(ctx context.Context) error {
-	var queue []announcement // The queue is ordered by the time at which each announcement is due.
+	var running sync.WaitGroup
+	defer running.Wait()
 	for {
-		var due <-chan time.Time
-		if len(queue) > 0 {
-			due = time.After(time.Until(queue[0].at))
-		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case x := <-d.announcements:
-			queue = append([]announcement{x}, queue...) // A new announcement has the zero time, so it is due now.
-		case <-due:
-			x := queue[0]
-			queue = queue[1:]
-			d.announce(x)
-			x.left--
-			if x.left > 0 {
-				x.at = time.Now().Add(announceInterval)
-				queue = append(queue, x)
+			if x.onLAN {
+				running.Go(func() { d.announceOnLAN(ctx, x) })
+			} else {
+				d.announceOnBridge(x)
 			}
 		}
 	}
 }
 
-// announce announces an endpoint once, if it still exists.
-func (d *Driver) announce(x announcement) {
-	d.mu.Lock()
-	n := d.networks[x.network]
-	if n == nil || n.deleting {
-		d.mu.Unlock()
-		return
-	}
-	e := n.endpoints[x.endpoint]
-	// Open vSwitch would learn the container's MAC address on the host's port, so its networks are not announced.
-	if e == nil || !e.holds() || n.rec.Options.OVS() != "" {
-		d.mu.Unlock()
-		return
-	}
-	rec := e.rec
-	d.mu.Unlock()
-	for _, a := range rec.Addrs {
-		if err := d.lan.Announce(x.link, a.Addr(), rec.MAC); err != nil {
-			d.log.WithField("network", x.network).WithError(err).Debug("could not announce an address")
+// announceOnLAN sends the remaining announcements of an endpoint, while it exists.
+func (d *Driver) announceOnLAN(ctx context.Context, x announcement) {
+	for ; x.sent < announceTimes; x.sent++ {
+		if x.sent > 0 {
+			x.Starting, x.Urgent = false, false
+			if !supervise.Sleep(ctx, announceInterval) {
+				return
+			}
 		}
+		if x.Obsolete() {
+			return
+		}
+		d.logAnnounceError(x.network, d.pacedLAN.AnnounceOnLAN(ctx, x.Announcement))
+	}
+}
+
+// announceOnBridge announces an endpoint on a bridge of weft's, which leads to no switch and so needs no rate limit.
+func (d *Driver) announceOnBridge(x announcement) {
+	if x.Obsolete() {
+		return
+	}
+	for _, a := range x.Addrs {
+		d.logAnnounceError(x.network, d.lan.Announce(x.Link, a.Addr(), x.MAC))
+	}
+}
+
+func (d *Driver) logAnnounceError(network string, err error) {
+	if err != nil {
+		d.log.WithField("network", network).WithError(err).Debug("could not announce an address")
 	}
 }

@@ -1,14 +1,19 @@
 package driver
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 	"time"
 
+	"github.com/weftnet/weft/driver/internal/knownaddrs"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/internal/swarm"
 )
@@ -16,6 +21,9 @@ import (
 // probeValidity is how long an address counts as free after a probe: the IPAM probes before it assigns an address, and
 // CreateEndpoint follows at once.
 const probeValidity = 15 * time.Second
+
+// deferMargin is the time that an address request needs for its response, after it has deferred the probe.
+const deferMargin = 500 * time.Millisecond
 
 // probeLink returns the link on which the network's addresses are probed before they are assigned, or
 // "" if no other device can have them.
@@ -27,8 +35,8 @@ func (n *network) probeLink() string {
 }
 
 // CheckFree returns an error if another device on the LAN, or another host of the cluster, uses an address of the
-// network with exactly this subnet. The error names that device or host. A probe takes up to half a second, with no
-// lock held. CheckFree returns nil if there is no such network, or if no other device can have its addresses.
+// network with exactly this subnet. The error names that device or host. No lock is held during the
+// probe. CheckFree returns nil if there is no such network, or if no other device can have its addresses.
 func (t Tenant) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) error {
 	t.driver.mu.Lock()
 	var onLAN []*network
@@ -61,16 +69,43 @@ func (t Tenant) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) 
 	if n == nil {
 		return nil
 	}
-	return t.driver.probeAddress(ctx, n, a)
+	return t.driver.probeOrDefer(ctx, n, a)
+}
+
+// probeOrDefer probes for an address request. If the call runs out of time, as after the wait for a silent DHCP server,
+// it leaves the probe to CreateEndpoint, provided that this call is certain to follow.
+func (d *Driver) probeOrDefer(ctx context.Context, n *network, a netip.Addr) error {
+	deadline, limited := ctx.Deadline()
+	if !limited || !probehint.FromContext(ctx).OwnDriver {
+		return d.probeAddress(ctx, n, a)
+	}
+	requested := d.now()
+	shorter, cancel := context.WithDeadline(ctx, deadline.Add(-deferMargin))
+	defer cancel()
+	err := d.probeAddress(shorter, n, a)
+	if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	deleteExpiredProbes(n.deferredProbes, requested)
+	n.deferredProbes[a] = requested
+	return nil
+}
+
+func deleteExpiredProbes(probes map[netip.Addr]time.Time, now time.Time) {
+	maps.DeleteFunc(probes, func(_ netip.Addr, at time.Time) bool { return now.Sub(at) >= probeValidity })
 }
 
 // probeAddress probes n's LAN for one address, unless a recent probe found it free or an endpoint of weft
 // has it.
 func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) error {
 	d.mu.Lock()
-	link, now, id := n.probeLink(), d.now(), n.rec.ID
+	link := n.probeLink()
 	lan := n.lanLink()
 	probed := d.recentlyProbedLocked(link, a)
+	requested := cmp.Or(n.deferredProbes[a], d.now())
+	delete(n.deferredProbes, a)
 	d.mu.Unlock()
 	if err := d.evictFromLAN(ctx, lan, a); err != nil {
 		return err
@@ -78,26 +113,61 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 	if link == "" || probed {
 		return nil
 	}
-	result, err := d.probeAndScan(ctx, n, link, a)
-	if ctx.Err() != nil {
-		return fmt.Errorf("probe the LAN for %s: %w", a, ctx.Err())
-	}
-	if err != nil {
-		// A probe error is ignored. The parent link may be missing, but then creating the endpoint fails anyway.
-		d.log.WithField("network", id).WithError(err).Debug("could not probe the LAN")
-		return nil
-	}
-	if result.Taken {
+	holder, taken, err := d.sendProbe(ctx, n, datapath.Probe{Link: link, Addr: a, Requested: requested})
+	if taken {
 		if name := d.ownAddress(ctx, a); name != "" {
 			return fmt.Errorf("address %s is this host's own, on %s; choose another", a, name)
 		}
-		return fmt.Errorf("address %s: used on the LAN by %s (%s); choose another, or recreate the network with -o probe=false", a, result.Holder, link)
+		return fmt.Errorf("address %s: used on the LAN by %s (%s); choose another, or recreate the network with -o probe=false", a, holder, link)
+	}
+	if ctx.Err() != nil {
+		return probeTimeoutError(ctx, a)
+	}
+	if err != nil {
+		// A probe error is ignored. The parent link may be missing, but then creating the endpoint fails anyway.
+		d.log.WithField("network", n.id).WithError(err).Debug("could not probe the LAN")
+		return nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	maps.DeleteFunc(n.probed, func(_ netip.Addr, at time.Time) bool { return now.Sub(at) >= probeValidity })
-	n.probed[a] = now.Add(-result.Age)
+	deleteExpiredProbes(n.probed, d.now())
+	n.probed[a] = d.now()
 	return nil
+}
+
+// sendProbe sends the short probe if the address is known, and otherwise the whole one. The address of a swarm's task is
+// never known, because it moves between nodes.
+func (d *Driver) sendProbe(ctx context.Context, n *network, p datapath.Probe) (holder datapath.MAC, taken bool, err error) {
+	key := knownaddrs.Key{Link: p.Link, Addr: p.Addr}
+	p.Known = !swarm.IsNetwork(n.id) && d.known.Known(key, probehint.FromContext(ctx), d.now())
+	p.LateReply = func(from datapath.MAC) {
+		if d.known.LateReply(key, from, d.now()) {
+			d.log.WithField("network", n.id).Warnf("address %s: assigned to a container, but %s answers for it too; see weft doctor", key.Addr, from)
+		}
+	}
+	holder, taken, err = d.pacedLAN.ProbeOnLAN(ctx, p)
+	switch {
+	case taken || err != nil:
+		d.known.Failed(key, d.now())
+	case !p.Known:
+		d.known.Passed(key, d.now())
+	}
+	return holder, taken, err
+}
+
+// probeTimeoutError returns the error for a call that has ended before its probe.
+func probeTimeoutError(ctx context.Context, a netip.Addr) error {
+	return fmt.Errorf("address %s: no time was left to probe the LAN for it at a rate that switches accept (%w); try again", a, ctx.Err())
+}
+
+// conflictsLocked returns the devices that have replied late for the addresses of an endpoint.
+func (d *Driver) conflictsLocked(n *network, e *endpoint) (list []status.Conflict) {
+	for _, a := range e.rec.Addrs {
+		if device, found := d.known.Conflict(knownaddrs.Key{Link: n.lanLink(), Addr: a.Addr()}); found {
+			list = append(list, status.Conflict{Address: a.Addr(), MAC: device})
+		}
+	}
+	return list
 }
 
 // recentlyProbedLocked reports whether a probe that still counts has found an address free, for any network on a link.
@@ -110,10 +180,10 @@ func (d *Driver) recentlyProbedLocked(link string, a netip.Addr) bool {
 	return false
 }
 
-// expireSwarmProbes ends the validity of the probes for a new endpoint of a swarm's network: a task's address can move to
-// another node within probeValidity.
-func (d *Driver) expireSwarmProbes(n *network, e record.Endpoint) {
-	if !swarm.IsNetwork(n.id) {
+// expireProbes ends the validity of the probes for a new endpoint. The next container with one of its addresses needs a
+// probe of its own.
+func (d *Driver) expireProbes(n *network, e record.Endpoint) {
+	if n.traits.LAN == "" {
 		return
 	}
 	d.mu.Lock()
@@ -177,6 +247,9 @@ func (d *Driver) probeHostAddresses(ctx context.Context, n record.Network) error
 		// or a later check rejects the network.
 		if mac, taken, err := d.lan.Probe(ctx, n.Options.Parent, a); err == nil && taken {
 			return fmt.Errorf("option host_address: %s is used on the LAN by %s (%s); choose another", a, mac, n.Options.Parent)
+		}
+		if ctx.Err() != nil {
+			return fmt.Errorf("option host_address: %w", probeTimeoutError(ctx, a))
 		}
 	}
 	return nil

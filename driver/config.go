@@ -95,8 +95,12 @@ type Config struct {
 		host
 		lan
 	}
-	// ProbeWithScan probes an address, and prepares shorter probes for the next ones. If it is nil, Host probes each
-	// address in full.
+	// PacedLAN probes and announces within the rate limit. If it is nil, Host probes each address in full, and announces
+	// at once.
+	PacedLAN pacedLAN
+	// ProbeWithScan is ignored: Host or PacedLAN probes each address.
+	//
+	// Deprecated: weft scans no addresses, because a switch may shut the port for it.
 	ProbeWithScan func(ctx context.Context, link string, a netip.Addr, next datapath.ScanTargets) (datapath.ProbeResult, error)
 	// Links lists the host's links. If it is nil, networks know their parents by name alone.
 	Links func(context.Context) ([]datapath.LinkFacts, error)
@@ -220,7 +224,7 @@ func New(c Config) (*Driver, error) {
 	}
 	d := &Driver{
 		nets: c.Networks, eps: c.Endpoints, kernel: c.Kernel, backends: c.Backends, host: c.Host,
-		links: c.Links, probeWithScan: c.ProbeWithScan, reconcileDue: make(chan struct{}, 1),
+		links: c.Links, pacedLAN: c.PacedLAN, reconcileDue: make(chan struct{}, 1),
 		removeSubInterface: c.RemoveSubInterface, ownershipDue: make(chan struct{}, 1),
 		hasAddress: c.HasAddress, hostName: c.HostName, lan: c.Host, cluster: c.Cluster, swarm: c.Swarm, egress: c.Egress,
 		ipam: c.IPAM, log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: time.Now, started: time.Now(),
@@ -230,6 +234,9 @@ func New(c Config) (*Driver, error) {
 		lentPortsDue: make(chan struct{}, 1),
 		hookDue:      c.HookDue, hostFirewall: c.HostFirewall, routed: c.RoutedGroups,
 		bootID: c.BootID, engineRunning: c.EngineRunning,
+	}
+	if d.pacedLAN == nil {
+		d.pacedLAN = plainLAN{c.Host}
 	}
 	d.keptPorts = keptports.New(c.Networks, func() time.Time { return d.now() }, d.hasEndpoint)
 	return d, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/driver/internal/keptports"
+	"github.com/weftnet/weft/driver/internal/knownaddrs"
 	"github.com/weftnet/weft/driver/internal/parentchange"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/policy"
@@ -34,7 +35,7 @@ type Driver struct {
 	reconcileDue  chan struct{} // reconcileDue wakes Run.
 	hostName      string
 	lan           lan
-	probeWithScan func(context.Context, string, netip.Addr, datapath.ScanTargets) (datapath.ProbeResult, error)
+	pacedLAN      pacedLAN
 	cluster       cluster
 	routed        routedGroups
 	swarm         allocator
@@ -75,6 +76,7 @@ type Driver struct {
 	swarmRecords  sync.Mutex // swarmRecords is held to update a swarm record. No lock of the driver is acquired after it.
 
 	keptPorts *keptports.Table // keptPorts has the ports of `weft publish`.
+	known     knownaddrs.Table // known has the last holder of each LAN address.
 
 	mu       sync.Mutex // mu guards networks and their contents, except their locks, and the fields below.
 	networks map[string]*network
@@ -137,8 +139,9 @@ type network struct {
 	markedOnLink atomic.Bool
 	// parentWatch tells changes of the parent's addresses from damage; see reconcile_host_addresses.go.
 	parentWatch addressWatch
-	// probed has the time of each probe that found an address free.
-	probed map[netip.Addr]time.Time
+	// probed has the time of each probe that found an address free, until an endpoint has the address. deferredProbes has
+	// the time of each address request that has left its probe to CreateEndpoint. Driver.mu guards both.
+	probed, deferredProbes map[netip.Addr]time.Time
 	// poolIDs has the pool ID of each subnet, if known; see network_of_pool.go. Driver.mu guards it.
 	poolIDs map[netip.Prefix]string
 	// remote has the kernel objects needed to reach endpoints on other hosts, and followed has the objects last written
@@ -157,7 +160,7 @@ func (d *Driver) newNetwork(rec record.Network) *network {
 	s := d.stateOf(rec)
 	n := &network{
 		id: rec.ID, traits: d.traits(rec), rec: rec, state: s, endpoints: map[string]*endpoint{}, holders: map[string]*endpoint{},
-		probed: map[netip.Addr]time.Time{}, poolIDs: map[netip.Prefix]string{},
+		probed: map[netip.Addr]time.Time{}, deferredProbes: map[netip.Addr]time.Time{}, poolIDs: map[netip.Prefix]string{},
 	}
 	n.keepTime = keptports.DefaultTime
 	if d.routed != nil {

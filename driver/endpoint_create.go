@@ -215,7 +215,7 @@ func (d *Driver) createEndpoint(ctx context.Context, r endpointRequest) error {
 		return err
 	}
 	d.advertiseEndpoint(n, e)
-	d.expireSwarmProbes(n, e.rec)
+	d.expireProbes(n, e.rec)
 	d.noteSwarmEndpoint(ctx, n.rec, e.rec)
 	d.reportAddresses(n.rec, e.rec)
 	return nil

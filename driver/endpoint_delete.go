@@ -104,6 +104,7 @@ func (d *Driver) deleteEndpointRecord(ctx context.Context, n *network, e *endpoi
 	}
 	d.mu.Lock()
 	n.remove(e)
+	d.known.Stopped(e.rec.ID, false, d.now())
 	d.setSandbox(e, "")
 	d.mu.Unlock()
 	d.advertiseEndpoint(n, e)

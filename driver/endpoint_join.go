@@ -72,8 +72,8 @@ func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, sand
 	d.updateHostAccess(ctx, n)
 	d.warnNameless(n, e)
 	d.inheritAdded(ctx, n, e, e.requester)
+	d.announceJoined(ctx, n, e)
 	e.requester = ""
-	d.queueAnnouncement(n, e)
 	d.recheckOwnership(n, e)
 	return nil
 }
@@ -153,6 +153,7 @@ func (d *Driver) handleLeave(ctx context.Context, req wire.LeaveRequest) (plugin
 	err := d.withEndpointIfAny(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
 		d.markSiblingsForgotten(n, e)
 		d.orphanPorts(n, e)
+		d.known.Stopped(e.rec.ID, e.holds(), d.now())
 		return d.leave(ctx, n, e)
 	})
 	d.returnIPv6Ports(ctx, req.EndpointID, sandbox)

@@ -456,7 +456,7 @@ func TestAnnounceRepeatsOnLANButNotOnOwnBridge(t *testing.T) {
 		h := newFakeHost(k, 1500)
 		d := &Driver{
 			host: h, lan: h, log: quiet(), networks: map[string]*network{}, backends: allBackends(),
-			announcements: make(chan announcement, maxAnnouncements),
+			announcements: make(chan announcement, maxAnnouncements), pacedLAN: plainLAN{h}, now: time.Now,
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
@@ -476,9 +476,9 @@ func TestAnnounceRepeatsOnLANButNotOnOwnBridge(t *testing.T) {
 		n, e := add(net1, record.Options{Parent: "eth0", NoProbe: true}, "macvlan")
 		gone, left := add(net2, record.Options{Bridge: "br0"}, "bridge")
 		plain, one := add(net3, record.Options{}, "bridge")
-		d.queueAnnouncement(n, e)
-		d.queueAnnouncement(gone, left)
-		d.queueAnnouncement(plain, one)
+		d.announceJoined(ctx, n, e)
+		d.announceJoined(ctx, gone, left)
+		d.announceJoined(ctx, plain, one)
 		time.Sleep(announceInterval / 2)
 		d.mu.Lock()
 		left.rec.Left = true

@@ -100,6 +100,7 @@ func (d *Driver) statusFromMemory() status.Status {
 			es.WithheldPorts = d.withheldPortsLocked(portNetworks, e)
 			if e.holds() { // An endpoint that has left or lost its link has no routes, and waits for none.
 				es.Announcement = rec.Announcement(n.rec.Options)
+				es.Conflicts = d.conflictsLocked(n, e)
 			}
 			s.Endpoints = append(s.Endpoints, es)
 		}

@@ -284,7 +284,7 @@ func TestAddressesUsedOnLANAreNotAssigned(t *testing.T) {
 	t.Run("macvlan", func(t *testing.T) {
 		probeLAN(t, w.Engine, taken, next, "lan0", append(args, "-o", "mode=macvlan", "-o", "parent=lan0"))
 	})
-	t.Run("scan and second network", func(t *testing.T) { scanBesideSecondNetwork(t, w.Engine) })
+	t.Run("second network", func(t *testing.T) { probeBesideSecondNetwork(t, w.Engine) })
 	t.Run("bridge", func(t *testing.T) {
 		bridgeLAN(t, w.Engine)
 		probeLAN(t, w.Engine, taken, next, "br0", append(args, "-o", "bridge=br0"))

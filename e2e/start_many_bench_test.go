@@ -14,23 +14,27 @@ import (
 )
 
 const (
-	// A figure is the median of this many turns. Those on a bridge are cheap, because they wait for no probe to expire.
+	// A figure is the median of this many turns. Those on a bridge are cheap, because they wait for no rate limit.
 	lanTurns, bridgeTurns = 5, 15
-	// scanCounts is how long a scan counts on its link, and probeCounts a probe for its address.
-	scanCounts, probeCounts = 10 * time.Second, 15 * time.Second
+	// announceTime is how long the containers of a turn on the LAN run, so that Docker sends all its announcements.
+	// restTime follows, after which the rate limit has forgotten them.
+	announceTime, restTime = 2500 * time.Millisecond, time.Second
 )
 
 // startBench starts groups of containers on one engine.
 type startBench struct {
 	*harness.Engine
-	created  int
-	lastScan time.Time
+	created int
+	port    *harness.ARPCapture
 }
 
 // startGroup is a set of containers that start and stop together.
-type startGroup struct {
-	names     []string
-	lastProbe time.Time
+type startGroup struct{ names []string }
+
+// lanStarts has the times of several turns, and the most ARP frames in a second in any of them.
+type lanStarts struct {
+	times          []time.Duration
+	ownARP, allARP int
 }
 
 // BenchmarkStartMany starts many containers at once, with weft's default options and with the built-in drivers in turn.
@@ -47,16 +51,20 @@ func BenchmarkStartMany(b *testing.B) {
 	}
 	e.Must(b, "network", "create", "-d", "macvlan", "-o", "parent=lan0", "--subnet", "192.168.181.0/24", "builtin")
 
-	b.Run("LAN", e.twentyOnLAN)
+	e.port = e.LAN.CaptureARP(b, e.Machine)
+
+	b.Run("1", func(b *testing.B) { e.newAndKnownOnLAN(b, 1, 1.2) })
+	b.Run("20", func(b *testing.B) { e.newAndKnownOnLAN(b, 20, 1.3) })
 	b.Run("bridge", e.twentyOnBridge)
 	b.Run("ping", func(b *testing.B) {
 		server.Stop()
 		server.Args = slices.DeleteFunc(server.Args, func(arg string) bool { return arg == "--no-ping" })
 		server.Start(b)
 		for b.Loop() {
-			theirs := e.startAndKill(b, e.create(b, "builtin", 20, ""))
-			ours := e.startUnprobed(b, e.create(b, "DHCP", 20, ""))
-			noteStartTimes("20 new containers, DHCP server that pings", ours, theirs)
+			var ours, theirs lanStarts
+			e.startOnLAN(b, e.create(b, "builtin", 20, ""), &theirs)
+			e.startOnLAN(b, e.create(b, "DHCP", 20, ""), &ours)
+			noteLANStarts(b, "20 new containers, DHCP server that pings", ours, theirs)
 		}
 	})
 	b.Run("200", e.twoHundredOnLAN)
@@ -64,48 +72,51 @@ func BenchmarkStartMany(b *testing.B) {
 	e.CheckClean(b)
 }
 
-func (e *startBench) twentyOnLAN(b *testing.B) {
-	rows := []struct {
-		kind, network string
-		goal          float64
-		ours, theirs  []time.Duration
-	}{
-		{kind: "new", network: "DHCP", goal: 1.6}, {kind: "new", network: "range", goal: 1.4},
-		{kind: "known", network: "DHCP", goal: 1.25}, {kind: "known", network: "range", goal: 1.25},
-	}
-	builtin, weft := map[string]*startGroup{}, map[string]*startGroup{}
+// newAndKnownOnLAN starts new containers, and then the same ones again. New ones have no goal for their time, which
+// the rate limit decides.
+func (e *startBench) newAndKnownOnLAN(b *testing.B, count int, knownGoal float64) {
+	b.Helper()
+	networks := []string{"builtin", "DHCP", "range"}
+	first, again := make([]lanStarts, len(networks)), make([]lanStarts, len(networks))
 	for b.Loop() {
-		for turn := range lanTurns * len(rows) {
-			r := &rows[turn%len(rows)]
-			if r.kind == "new" {
-				builtin[r.network] = e.create(b, "builtin", 20, "")
-				weft[r.network] = e.create(b, r.network, 20, "")
+		for range lanTurns {
+			for i, network := range networks {
+				g := e.create(b, network, count, "")
+				e.startOnLAN(b, g, &first[i])
+				e.startOnLAN(b, g, &again[i])
 			}
-			r.theirs = append(r.theirs, e.startAndKill(b, builtin[r.network]))
-			r.ours = append(r.ours, e.startUnprobed(b, weft[r.network]))
 		}
 	}
-	for _, r := range rows {
-		what := fmt.Sprintf("20 %s containers, %s", r.kind, r.network)
-		b.Logf("%s: %v, built-in %v", what, r.ours, r.theirs)
-		harness.AtMost(b, what, r.goal, noteStartTimes(what, median(r.ours), median(r.theirs)))
+	for i := 1; i < len(networks); i++ {
+		what := fmt.Sprintf("%d new, %s", count, networks[i])
+		noteLANStarts(b, what, first[i], first[0])
+		harness.AtMost(b, what+": ARP frames a second at the port", 15, float64(first[i].allARP))
+		what = fmt.Sprintf("%d known, %s", count, networks[i])
+		harness.AtMost(b, what, knownGoal, noteLANStarts(b, what, again[i], again[0]))
 	}
 }
 
 func (e *startBench) twoHundredOnLAN(b *testing.B) {
 	builtin, weft := e.create(b, "builtin", 200, ""), e.create(b, "large", 200, "")
-	e.startUnprobed(b, weft)
-	e.startAndKill(b, builtin)
-	var ours, theirs []time.Duration
 	for b.Loop() {
-		for range lanTurns {
-			ours = append(ours, e.startUnprobed(b, weft))
-			theirs = append(theirs, e.startAndKill(b, builtin))
+		for _, kind := range []string{"new", "known"} {
+			var ours, theirs lanStarts
+			e.startOnLAN(b, builtin, &theirs)
+			e.startOnLAN(b, weft, &ours)
+			noteLANStarts(b, "200 "+kind+", range", ours, theirs)
 		}
 	}
-	const what = "200 known containers, range"
-	b.Logf("%s: %v, built-in %v", what, ours, theirs)
-	harness.AtMost(b, what, 1.1, noteStartTimes(what, median(ours), median(theirs)))
+}
+
+// noteLANStarts adds times and frames to the summary, and returns the ratio of the times.
+func noteLANStarts(b *testing.B, what string, ours, theirs lanStarts) float64 {
+	b.Helper()
+	b.Logf("%s: %v, built-in %v", what, ours.times, theirs.times)
+	if ours.ownARP > 10 {
+		b.Errorf("%s: weft sent %d ARP frames in a second, want at most 10", what, ours.ownARP)
+	}
+	harness.Note("%s: at most %d ARP frames a second, %d of weft's; built-in %d", what, ours.allARP, ours.ownARP, theirs.allARP)
+	return noteStartTimes(what, median(ours.times), median(theirs.times))
 }
 
 func (e *startBench) twentyOnBridge(b *testing.B) {
@@ -148,22 +159,17 @@ func (e *startBench) create(b *testing.B, network string, count int, ports strin
 	return g
 }
 
-// startUnprobed is startAndKill, once no earlier scan or probe counts any more.
-func (e *startBench) startUnprobed(b *testing.B, g *startGroup) time.Duration {
+// startOnLAN starts and kills the containers, and adds this turn to the results.
+func (e *startBench) startOnLAN(b *testing.B, g *startGroup, results *lanStarts) {
 	b.Helper()
-	time.Sleep(max(scanCounts-time.Since(e.lastScan), probeCounts-time.Since(g.lastProbe)))
-	took := e.all(b, g, "start")
-	e.lastScan, g.lastProbe = time.Now(), time.Now()
+	since := time.Now()
+	results.times = append(results.times, e.all(b, g, "start"))
+	time.Sleep(announceTime)
 	e.all(b, g, "kill")
-	return took
-}
-
-// startAndKill returns the time that the containers need to start.
-func (e *startBench) startAndKill(b *testing.B, g *startGroup) time.Duration {
-	b.Helper()
-	took := e.all(b, g, "start")
-	e.all(b, g, "kill")
-	return took
+	time.Sleep(restTime)
+	own, all := harness.PeakARP(e.port.Since(since))
+	results.ownARP = max(results.ownARP, own)
+	results.allARP = max(results.allARP, all)
 }
 
 // all times one action of the engine's API on all containers, after a pause in which the kernel finishes deletions.

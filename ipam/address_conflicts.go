@@ -7,14 +7,13 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/internal/probehint"
-	"github.com/weftnet/weft/ipam/space"
 )
 
 // checkConflict returns an error if a LAN device or another host already uses an address. The error names that user.
-func (i *IPAM) checkConflict(ctx context.Context, id space.ID, a netip.Addr) error {
+func (i *IPAM) checkConflict(ctx context.Context, p *pool, r addressRequest, a netip.Addr) error {
+	id := r.id
 	if i.networks.CheckFree != nil {
-		expected := func() []netip.Addr { return i.expectedAddresses(id, a) }
-		hinted := probehint.NewContext(ctx, probehint.Hint{PoolID: id.String(), DHCPLink: id.DHCP(), Expected: expected})
+		hinted := probehint.NewContext(ctx, i.probeHint(p, r, a))
 		if err := i.networksOf(id.Tenant()).CheckFree(hinted, id.Prefix, a); err != nil {
 			return err
 		}
@@ -37,14 +36,38 @@ func (i *IPAM) checkConflict(ctx context.Context, id space.ID, a netip.Addr) err
 	return nil
 }
 
+// probeHint returns what the driver needs to know to choose the probe for an address.
+func (i *IPAM) probeHint(p *pool, r addressRequest, a netip.Addr) probehint.Hint {
+	hint := probehint.Hint{PoolID: r.id.String(), DHCPLink: r.id.DHCP(), OwnDriver: i.onlyOwnDriver(p)}
+	if task.MatchString(r.container) {
+		return hint
+	}
+	hint.Container = r.container
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if l := p.leases.At(a); l != nil {
+		hint.LeaseConfirmed = l.SameAddress
+	}
+	return hint
+}
+
+// onlyOwnDriver reports whether all networks with a pool's subnet are known to be LAN networks of weft's driver.
+func (i *IPAM) onlyOwnDriver(p *pool) bool {
+	if i.poolUsers == nil {
+		return false
+	}
+	users := i.poolUsers(p.Tenant(), p.Prefix)
+	return users > 0 && users == i.countRanges(p.Pool)
+}
+
 // owns reports whether the host has an address on a link.
 func (i *IPAM) owns(ctx context.Context, link string, a netip.Addr) bool {
 	host, _ := i.addressed(ctx, link) // if this fails, the caller's error message is only less specific
 	return slices.ContainsFunc(host, func(p netip.Prefix) bool { return p.Addr() == a })
 }
 
-// maxConflicts limits the number of addresses that one request finds in use by devices on the LAN or by other hosts. A
-// used address is detected at once, so the limit can be high. A free address takes up to 300 ms to confirm.
+// maxConflicts limits the number of addresses that one request finds in use by devices on the LAN or by other hosts. On a
+// LAN, the call runs out of time first, because probes have a rate limit.
 const maxConflicts = 128
 
 // noteConflict records that a LAN device or another host uses an address. A leased address is declined when it is

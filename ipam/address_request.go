@@ -122,7 +122,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 		if a, p, reserved, err = i.grant(ctx, p, r); err != nil || r.kind == book.Gateway || r.id.Global() {
 			return a, p, err
 		}
-		if err = i.checkConflict(ctx, r.id, a.Addr()); err == nil {
+		if err = i.checkConflict(ctx, p, r, a.Addr()); err == nil {
 			return a, p, i.holdStatic(ctx, p, r)
 		}
 		// Somebody else uses the address: release it and try the next one. A name keeps its binding for the next time,

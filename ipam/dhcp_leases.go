@@ -124,6 +124,7 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 	i.forgetNames(ctx, p, lost)
 
 	client := i.chooseClient(ctx, p, r, key, r.want)
+	previous := cmp.Or(p.retainedLeases()[key].Lease.Address.Addr(), client.AddressIn(p.Prefix))
 	if keeps && !reserved { // the name's binding may be a fallback address, or lost to a throwaway container
 		hint = cmp.Or(client.AddressIn(p.Prefix), hint)
 	}
@@ -155,6 +156,7 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 	owner := p.ReservedFor(a)
 	if q.held != nil {
 		q.held.Asking = false
+		q.held.SameAddress = err == nil && a == previous
 	}
 	if err != nil {
 		p.leases.Unuse(key)
@@ -180,7 +182,7 @@ func (i *IPAM) explainRefusal(ctx context.Context, p *pool, r addressRequest, re
 	if in, l := i.dhcp.Find(r.want, p.leases.Beside); in != nil {
 		return fmt.Errorf("address %s of pool %s: %s has it; choose another, or remove that container first", r.want, p.Prefix, l.Who())
 	}
-	if err := i.checkConflict(ctx, r.id, r.want); err != nil && ctx.Err() == nil {
+	if err := i.checkConflict(ctx, p, r, r.want); err != nil && ctx.Err() == nil {
 		return err
 	}
 	return refusal

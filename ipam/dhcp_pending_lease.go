@@ -19,7 +19,7 @@ import (
 // mayPend reports whether a request that failed with err may wait for its endpoint. Only weft's driver completes a
 // pending lease, so every pool with the subnet must have a network of that driver.
 func (i *IPAM) mayPend(p *pool, r addressRequest, err error) bool {
-	if i.poolUsers == nil || r.kind != book.Explicit || !r.want.Is4() {
+	if r.kind != book.Explicit || !r.want.Is4() {
 		return false
 	}
 	if !errors.Is(err, dhcp.ErrRefused) && !errors.Is(err, dhcp.ErrSilent) { // some servers ignore unknown MAC addresses
@@ -31,7 +31,7 @@ func (i *IPAM) mayPend(p *pool, r addressRequest, err error) bool {
 	if fallback.Contains(r.want) { // weft assigns these addresses, so its refusal is final
 		return false
 	}
-	return i.poolUsers(p.Tenant(), p.Prefix) == i.countRanges(p.Pool)
+	return i.onlyOwnDriver(p)
 }
 
 // assignPending assigns the requested address with a pending lease. If the address is not free, it returns cause.

@@ -2,14 +2,12 @@ package ipam
 
 import (
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/ipam/options"
-	"github.com/weftnet/weft/ipam/space"
 )
 
 // orderPin executes pin, unpin or forget for the container web.
@@ -59,10 +57,6 @@ func TestPinnedLeaseKeepsItsClient(t *testing.T) {
 				pool = l.up(link)
 			}
 			l.wantUnnamed(pool, "", secondLeased)
-			id, _ := space.Parse(pool)
-			if !slices.Contains(l.expectedAddresses(id, netip.MustParseAddr(secondLeased)), netip.MustParseAddr(firstLeased)) {
-				t.Error("the pinned address is not probed in advance")
-			}
 			l.wantUnnamed(pool, firstLeased, firstLeased)
 			if l.macAt(firstLeased) != mac || l.server.released != 0 {
 				t.Errorf("MAC address %x, was %x; %d releases", l.macAt(firstLeased), mac, l.server.released)

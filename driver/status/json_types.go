@@ -117,6 +117,8 @@ type Endpoint struct {
 	Gateway bool      `json:"gateway"` // Gateway is set if the endpoint has the container's default route
 	Ports   []Port    `json:"ports"`
 	Created time.Time `json:"created"`
+	// Conflicts has the devices on the LAN that answered for an address after the container had got it.
+	Conflicts []Conflict `json:"conflicts,omitempty"`
 	// ClosedPorts has the published ports that a disconnect from another network has closed, as written after -p.
 	ClosedPorts []string `json:"closedPorts,omitempty"`
 	// WithheldPorts has the ports of `weft publish` that stay closed on this network.
@@ -139,6 +141,12 @@ type Endpoint struct {
 	// Refused counts the frames that the container sent from addresses that are not its own, or that only a router or
 	// server may send, by reason: mac, address, arp, neighbor, router, dhcp, type.
 	Refused map[string]uint64 `json:"refused,omitempty"`
+}
+
+// Conflict is a device on the LAN that has the address of a container.
+type Conflict struct {
+	Address netip.Addr   `json:"address"`
+	MAC     datapath.MAC `json:"mac"`
 }
 
 // Options returns the endpoint's groups and rates, as users write them, and why it is not announced.

@@ -5,14 +5,42 @@ import (
 	"time"
 )
 
-// ProbeResult is the outcome of a probe for an address on a LAN.
-type ProbeResult struct {
-	Taken  bool
-	Holder MAC
-	// Age is the age of the scan that shortened the probe, or 0 after a full probe.
-	Age time.Duration
+// Probe describes the check that no device on a LAN uses an address.
+type Probe struct {
+	Link string // a bridge, or the parent of macvlan or ipvlan networks
+	Addr netip.Addr
+	// Requested is the probe's place in the queue: the earliest goes first.
+	Requested time.Time
+	// Known selects one frame and a short wait, for an address that returns to its container.
+	Known bool
+	// LateReply is called for each reply that a known address gets after the short wait. The container's own frames can
+	// be among them.
+	LateReply func(from MAC)
 }
 
-// ScanTargets returns the addresses to scan during a full probe, the likeliest first. again means that a recent scan
-// did not foresee the probed address.
-type ScanTargets func(again bool) []netip.Addr
+// Announcement describes one gratuitous ARP or unsolicited neighbor advertisement for each address of a container on a
+// LAN.
+type Announcement struct {
+	Link  string // a bridge, or the parent of macvlan or ipvlan networks
+	Addrs []netip.Prefix
+	MAC   MAC // the zero MAC means that of the link
+	// Starting marks the first announcement of a container, beside which the engine begins its own.
+	Starting bool
+	// Urgent means that neighbors may have another MAC address in their caches.
+	Urgent bool
+	// Macvlan, if set, is the container's interface, which must stay on the host during the call. Frames that are sent
+	// through it also reach the other macvlans of the parent.
+	Macvlan string
+	// Obsolete, if set, reports whether the container has stopped while the announcement waited for its turn.
+	Obsolete func() bool
+}
+
+// ProbeResult and ScanTargets are the types of a deprecated field of the driver's configuration.
+type (
+	ProbeResult struct {
+		Taken  bool
+		Holder MAC
+		Age    time.Duration
+	}
+	ScanTargets func(again bool) []netip.Addr
+)

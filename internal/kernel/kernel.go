@@ -59,7 +59,7 @@ type Kernel struct {
 	wgDevice  *wireguard.Device
 	ipsec     *xfrm.Interface
 
-	scanner         lan.Scanner
+	lanRate         lan.RateLimit
 	neighborProxies lan.NeighborProxies
 	hostRedirects   *netdev.HostRedirects
 
@@ -152,7 +152,6 @@ func (k *Kernel) Close() {
 	k.wgDevice.Close()
 	k.ipsec.Close()
 	k.neighborProxies.Close()
-	k.scanner.Close()
 	k.lan.Close()
 	k.neigh.Close()
 	k.links.Close()

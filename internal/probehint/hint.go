@@ -1,21 +1,20 @@
 // Package probehint carries what the IPAM knows about an address request to the driver, which probes the address.
 package probehint
 
-import (
-	"context"
-	"net/netip"
-)
-
-// NextFree is the number of free addresses that are expected to be requested after one.
-const NextFree = 32
+import "context"
 
 // Hint describes an address request.
 type Hint struct {
 	PoolID   string
 	DHCPLink string // the link on which the address was leased, or ""
-	// Expected returns the addresses that further containers are likely to get, the likeliest first. The caller holds
-	// no lock.
-	Expected func() []netip.Addr
+	// Container is the container's name. It is "" if the engine has sent none, and for a swarm's task.
+	Container string
+	// LeaseConfirmed means that the DHCP server has just confirmed this client's previous address. It is never set for a
+	// swarm's task.
+	LeaseConfirmed bool
+	// OwnDriver means that the request is certainly for a network of weft's driver, so that no container gets the
+	// address without a call of CreateEndpoint.
+	OwnDriver bool
 }
 
 type key struct{}

@@ -41,6 +41,8 @@ type Lease struct {
 	Loaded          bool
 	// Explicit means that the container requested the address with --ip. The record of the address stores that.
 	Explicit bool
+	// SameAddress means that the server has answered the address request with the address that this client had before.
+	SameAddress bool
 
 	Next     time.Time // when to extend the lease
 	Trouble  string    // why the last extension failed, or ""

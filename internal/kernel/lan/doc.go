@@ -5,8 +5,8 @@
 //
 // It trusts no more of a frame than it needs. Every parser is fuzzed.
 //
-// Locking: one mutex for the proxies, and one for the list of scans; each probe and each scan has its own socket.
+// Locking: one mutex for the proxies, and one for the rate limit of each IP family; each probe has its own socket.
 //
-// Entry points: [Probe], [Scanner.Probe], [SendUnfragmented], [LearnPath]; [Socket.Announce], [Socket.Heartbeat];
-// [NeighborProxies.Set].
+// Entry points: [RateLimit.Probe], [RateLimit.Announce], [SendUnfragmented], [LearnPath]; [Socket.Announce],
+// [Socket.Heartbeat]; [NeighborProxies.Set].
 package lan

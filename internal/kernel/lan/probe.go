@@ -17,20 +17,42 @@ import (
 // A container's start waits for the probe, so the probe is short. Devices reply within about a millisecond; the
 // standards wait for seconds only because links may come up slowly. The probe is repeated because a frame may be lost.
 const (
-	probeTimes = 3
 	// ProbeInterval is the usual wait for a reply to each probe frame.
 	ProbeInterval = 100 * time.Millisecond
+	// A known address waits for this fraction of the interval. Its socket stays open for lateReplyTime, because a device
+	// that saves power on Wi-Fi receives broadcasts only now and then.
+	shortWaitDivisor = 20
+	lateReplyTime    = 2 * time.Second
+	// maxQueuedFrames limits how many frames are read after a wait has ended: any device on the LAN can send more.
+	maxQueuedFrames = 1024
 )
 
 // Probe reports whether a device on a link uses an address or is probing for it. If the link has just gone down, the
-// address counts as free. interval is the wait for a reply to each frame.
-func Probe(ctx context.Context, index int, a netip.Addr, interval time.Duration) (holder datapath.MAC, taken bool, err error) {
-	q, err := newProber(index, a)
+// address counts as free. interval is the wait for a reply to each frame of a whole probe.
+func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, interval time.Duration) (holder datapath.MAC, taken bool, err error) {
+	q, err := newProber(index, p.Addr)
 	if err != nil {
 		return datapath.MAC{}, false, err
 	}
-	defer q.close()
-	holder, taken, err = q.probe(ctx, interval)
+	frames := []frameKind{earlyProbe, earlyProbe, lastProbe}
+	if p.Known {
+		frames = []frameKind{knownProbe}
+		interval /= shortWaitDivisor
+	}
+	for _, kind := range frames {
+		err = r.queueFor(p.Addr).sendInTurn(ctx, &queuedFrame{kind: kind, addr: p.Addr, requested: p.Requested, send: q.send})
+		if err == nil {
+			holder, taken, err = q.awaitReply(ctx, interval)
+		}
+		if taken || err != nil {
+			break
+		}
+	}
+	if p.Known && !taken && err == nil {
+		go q.reportLateReplies(p.LateReply)
+		return datapath.MAC{}, false, nil
+	}
+	q.close()
 	if errors.Is(err, unix.ENETDOWN) {
 		return datapath.MAC{}, false, nil
 	}
@@ -122,38 +144,40 @@ func filterNeighbors(fd, index int, solicited datapath.MAC) error {
 	return nil
 }
 
-// probe sends up to probeTimes probes, and stops at the first reply.
-func (q *prober) probe(ctx context.Context, interval time.Duration) (datapath.MAC, bool, error) {
-	for range probeTimes {
-		if holder, taken, err := q.probeOnce(ctx, interval); taken || err != nil {
-			return holder, taken, err
-		}
-	}
-	return datapath.MAC{}, false, nil
-}
-
-// probeOnce sends one probe, and waits for a reply.
-func (q *prober) probeOnce(ctx context.Context, wait time.Duration) (datapath.MAC, bool, error) {
-	if err := ctx.Err(); err != nil {
-		return datapath.MAC{}, false, err
-	}
-	if err := q.send(); err != nil {
-		return datapath.MAC{}, false, fmt.Errorf("send: %w", err)
-	}
+// awaitReply waits for a frame which shows that the address is taken.
+func (q *prober) awaitReply(ctx context.Context, wait time.Duration) (holder datapath.MAC, taken bool, err error) {
 	// The deadline counts from now, so that the probe gets its full time on a busy host too.
 	if err := q.file.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return datapath.MAC{}, false, fmt.Errorf("set deadline: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = q.file.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
-	holder, err := q.listen()
-	if err == nil {
+	holder, err = q.listen(q.claim)
+	switch {
+	case err == nil:
 		return holder, true, nil
-	}
-	if !errors.Is(err, os.ErrDeadlineExceeded) {
+	case !errors.Is(err, os.ErrDeadlineExceeded):
 		return datapath.MAC{}, false, fmt.Errorf("receive: %w", err)
+	case ctx.Err() != nil:
+		return datapath.MAC{}, false, ctx.Err()
 	}
-	return datapath.MAC{}, false, ctx.Err()
+	holder, taken = q.readQueued(q.claim)
+	return holder, taken, nil
+}
+
+// reportLateReplies reports who replies within lateReplyTime, and closes the socket.
+func (q *prober) reportLateReplies(report func(from datapath.MAC)) {
+	defer q.close()
+	err := q.file.SetReadDeadline(time.Now().Add(lateReplyTime))
+	for err == nil {
+		var from datapath.MAC
+		if from, err = q.listen(q.lateClaim); err == nil {
+			report(from)
+		}
+	}
+	if from, found := q.readQueued(q.lateClaim); found {
+		report(from)
+	}
 }
 
 // close closes the socket, which takes an RCU grace period.
@@ -170,35 +194,57 @@ func (q *prober) control(f func(fd int) error) (err error) {
 // send sends one probe. A probe dropped by a full queue, or by the other end of a veth pair, counts as lost.
 func (q *prober) send() error {
 	err := q.control(func(fd int) error { return unix.Sendto(fd, q.request, 0, q.to) })
-	if errors.Is(err, unix.ENOBUFS) {
-		return nil
+	if err != nil && !errors.Is(err, unix.ENOBUFS) {
+		return fmt.Errorf("send: %w", err)
 	}
-	return err
+	return nil
 }
 
+// claimParser returns the address that a frame shows to be taken and the device that has it, or the zero Addr.
+type claimParser func(packet []byte, from datapath.MAC) (netip.Addr, datapath.MAC)
+
 // listen reads frames until one shows that the address is taken, or the deadline passes.
-func (q *prober) listen() (datapath.MAC, error) {
-	var b [neighborLen]byte
-	for {
-		var n int
-		var name unix.Sockaddr
-		var err error
-		if e := q.conn.Read(func(fd uintptr) bool {
-			n, name, err = unix.Recvfrom(int(fd), b[:], 0)
+func (q *prober) listen(parse claimParser) (holder datapath.MAC, err error) {
+	taken := false
+	for !taken && err == nil {
+		waitErr := q.conn.Read(func(fd uintptr) bool {
+			holder, taken, err = q.readFrame(int(fd), parse)
 			return !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR)
-		}); e != nil {
-			return datapath.MAC{}, e
-		}
-		if err != nil {
-			return datapath.MAC{}, err
-		}
-		// Skip frames for other hosts, and those of a VLAN that is not this link's.
-		ll, ok := name.(*unix.SockaddrLinklayer)
-		if !ok || ll.Pkttype > unix.PACKET_MULTICAST {
-			continue
-		}
-		if a, holder := q.claim(b[:n], sourceOf(name)); a == q.addr {
-			return holder, nil
+		})
+		if waitErr != nil {
+			return datapath.MAC{}, waitErr
 		}
 	}
+	return holder, err
+}
+
+// readQueued reads the frames that have arrived already. On a busy host, a wait can end before a reply is read.
+func (q *prober) readQueued(parse claimParser) (holder datapath.MAC, taken bool) {
+	for range maxQueuedFrames {
+		err := q.control(func(fd int) (err error) {
+			holder, taken, err = q.readFrame(fd, parse)
+			return err
+		})
+		if taken || err != nil {
+			break
+		}
+	}
+	return holder, taken
+}
+
+// readFrame reads one frame without waiting, and reports whether it shows that the address is taken.
+func (q *prober) readFrame(fd int, parse claimParser) (holder datapath.MAC, taken bool, err error) {
+	var b [neighborLen]byte
+	n, name, err := unix.Recvfrom(fd, b[:], 0)
+	if err != nil {
+		return datapath.MAC{}, false, err
+	}
+	// Skip frames for other hosts, and those of a VLAN that is not this link's.
+	if ll, ok := name.(*unix.SockaddrLinklayer); !ok || ll.Pkttype > unix.PACKET_MULTICAST {
+		return datapath.MAC{}, false, nil
+	}
+	if a, holder := parse(b[:n], sourceOf(name)); a == q.addr {
+		return holder, true, nil
+	}
+	return datapath.MAC{}, false, nil
 }

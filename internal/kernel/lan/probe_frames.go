@@ -22,6 +22,23 @@ func (q *prober) claim(b []byte, from datapath.MAC) (a netip.Addr, holder datapa
 	return netip.Addr{}, datapath.MAC{}
 }
 
+// lateClaim is claim for an address that a container has by now. Another device's probe is no conflict then, because the
+// container defends the address. Nor is the reply to an ordinary request, which a proxy may send for the container.
+func (q *prober) lateClaim(b []byte, from datapath.MAC) (a netip.Addr, holder datapath.MAC) {
+	harmless := false
+	if m, ok := parseARP(b); ok {
+		ordinaryReply := m.op == arpReply && !m.to.IsUnspecified() && m.to != m.from
+		harmless = ordinaryReply || m.from.IsUnspecified()
+	} else if m, ok := parseNeighbor(b); ok {
+		ordinaryReply := m.kind == typeAdvert && b[ipv6Len+4]&flagSolicited != 0
+		harmless = ordinaryReply || m.from.IsUnspecified()
+	}
+	if harmless {
+		return netip.Addr{}, datapath.MAC{}
+	}
+	return q.claim(b, from)
+}
+
 // groupOf returns the destination of requests for an address: broadcast, or its solicited-node group.
 func groupOf(a netip.Addr) datapath.MAC {
 	if a.Is4() {
@@ -138,23 +155,6 @@ func solicitation(a netip.Addr) []byte {
 	copy(b[24:], group[:])
 	b[ipv6Len] = typeSolicit
 	copy(b[48:], target[:])
-	binary.BigEndian.PutUint16(b[42:], checksum(b))
-	return b
-}
-
-// resolution returns an ordinary ARP request or neighbor solicitation for a, which does not claim it.
-func resolution(own datapath.MAC, source, a netip.Addr) []byte {
-	if a.Is4() {
-		b := arpProbe(own, a)
-		copy(b[14:], source.AsSlice())
-		return b
-	}
-	const sourceLinkLayer = 1
-	b := append(solicitation(a), sourceLinkLayer, 1)
-	b = append(b, own[:]...)
-	binary.BigEndian.PutUint16(b[4:], uint16(len(b)-ipv6Len))
-	copy(b[8:], source.AsSlice())
-	clear(b[42:44])
 	binary.BigEndian.PutUint16(b[42:], checksum(b))
 	return b
 }

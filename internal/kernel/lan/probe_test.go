@@ -144,3 +144,27 @@ func FuzzParseNeighbor(f *testing.F) {
 		}
 	})
 }
+
+func TestLateConflictIgnoresProbesAndProxies(t *testing.T) {
+	v4, v6 := netip.MustParseAddr("10.9.0.2"), netip.MustParseAddr("fd09::2")
+	device := mac(2)
+	for _, c := range []struct {
+		name   string
+		a      netip.Addr
+		packet []byte
+		want   bool
+	}{
+		{"reply to the probe", v4, arp{from: netip.IPv4Unspecified(), to: v4}.reply(device), true},
+		{"announcement", v4, announcement(v4, device)[ethernetLen:], true},
+		{"reply to an ordinary request", v4, arp{from: v4.Next(), to: v4}.reply(device), false},
+		{"another's probe", v4, arpProbe(device, v4), false},
+		{"reply to the probe", v6, announcement(v6, device)[ethernetLen:], true},
+		{"reply to an ordinary request", v6, advertisement(v6, v6.Next(), device, flagSolicited), false},
+		{"another's probe", v6, solicitation(v6), false},
+	} {
+		q := &prober{addr: c.a, own: mac(1)}
+		if got, _ := q.lateClaim(c.packet, device); (got == c.a) != c.want {
+			t.Errorf("%s for %s: claims %s, want a conflict: %t", c.name, c.a, got, c.want)
+		}
+	}
+}

@@ -68,11 +68,16 @@ func (s *Settings) Child(c datapath.Child, d *datapath.Done) error {
 	return s.link(c.Kind, c.Name, append(want, quiet6(has6)...), d)
 }
 
-// OVSPort keeps the host from receiving on a port of Open vSwitch: the userspace data path only copies its frames. With
-// rp_filter, a link without an address accepts no IPv4 source.
+// OVSPort keeps the host from receiving on a port of Open vSwitch: the userspace data path only copies its frames.
 func (s *Settings) OVSPort(v datapath.Veth, d *datapath.Done) error {
+	return s.SendOnly("veth", v.Name, d)
+}
+
+// SendOnly keeps the host from receiving on a link without an address, which with rp_filter accepts no IPv4 source.
+// Linux resets these settings when the link moves to another namespace.
+func (s *Settings) SendOnly(kind, name string, d *datapath.Done) error {
 	want := []setting{{name: "ipv4/rp_filter", value: "1"}, {name: "ipv4/arp_ignore", value: "8"}, {name: "ipv6/disable_ipv6", value: "1"}}
-	return s.link("veth", v.Name, want, d)
+	return s.link(kind, name, want, d)
 }
 
 func bothFamilies(list []netip.Prefix) (has4, has6 bool) {

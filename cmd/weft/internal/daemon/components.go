@@ -149,7 +149,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		Host: p.kernel, Links: p.kernel.Links, HostName: name, Cluster: p.cluster, RoutedGroups: p.cluster, Log: log,
 		HookDue: p.kernel.HookDue(), HostFirewall: s.hostFirewall == "true", RemoveSubInterface: p.kernel.RemoveSubInterface,
 		BootID: boot, EngineRunning: engineRunning,
-		ProbeWithScan: p.kernel.ProbeWithScan,
+		PacedLAN: p.kernel,
 		IPAM: driver.IPAM{
 			LocalSpace: ipam.Spaces.LocalDefaultAddressSpace,
 			SolePool:   func(lan string, subnet netip.Prefix) string { return p.ipam.SolePool(lan, subnet) },

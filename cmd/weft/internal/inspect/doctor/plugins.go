@@ -25,6 +25,9 @@ func checkPlugins(f Facts) (list []health.Finding) {
 				if name := f.container(x.ID); name != "" && x.Code == health.PortWithheld {
 					x.Do = strings.ReplaceAll(x.Do, " CONTAINER ", " "+name+" ")
 				}
+				if name := f.container(x.ID); name != "" && x.Code == health.AddressConflict {
+					x.Do = hoststatus.ResolveConflict(name)
+				}
 				if x.Code == health.SenderRefused && f.isEgressGateway(f.container(x.ID)) {
 					x.Do = hoststatus.KeepAntispoofing
 				}

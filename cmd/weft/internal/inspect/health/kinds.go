@@ -14,6 +14,7 @@ const (
 	EndpointLost     Code = "endpoint-lost"
 	PortWaiting      Code = "port-waiting"
 	PortLost         Code = "port-lost"
+	AddressConflict  Code = "address-conflict"
 	PortWithheld     Code = "port-withheld"
 	SenderRefused    Code = "sender-refused"
 	SenderUnchecked  Code = "sender-unchecked"
@@ -178,6 +179,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "a disconnect has closed published ports",
 		Follows: "nobody reaches them until a restart publishes them under the rules of the container's remaining networks",
 		Do:      "docker restart CONTAINER",
+	},
+	AddressConflict: {
+		Severity: Error, Title: "a device on the LAN has a container's address",
+		Follows: "clients reach sometimes the container and sometimes the device",
+		Do:      "give one of them another address, then: docker restart CONTAINER",
 	},
 	PortWithheld: {
 		Severity: Warning, Title: "a port of `weft publish` stays closed",

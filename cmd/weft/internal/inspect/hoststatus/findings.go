@@ -90,6 +90,7 @@ func (d Host) Findings() []health.Finding {
 	list = append(list, d.waitingPorts()...)
 	list = append(list, d.closedPorts()...)
 	list = append(list, d.withheldPorts()...)
+	list = append(list, d.addressConflicts()...)
 	list = append(list, d.unreleased()...)
 	list = append(list, clusterFindings(d.Cluster)...)
 	health.Sort(list)

@@ -33,6 +33,7 @@ func TestEveryStatusProblemBecomesAFinding(t *testing.T) {
 		health.EndpointLost:    func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", State: "up"}, {ID: "f", State: "lost"}} },
 		health.PortWaiting:     func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", Ports: []status.Port{{}, {Waiting: true}}}} },
 		health.PortWithheld:    func(h *Host) { h.Endpoints = []status.Endpoint{{WithheldPorts: make([]status.WithheldPort, 1)}} },
+		health.AddressConflict: func(h *Host) { h.Endpoints = []status.Endpoint{{Conflicts: make([]status.Conflict, 1)}} },
 		health.PortLost:        func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", ClosedPorts: []string{"8080:80"}}} },
 		health.SenderRefused:   func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", Refused: map[string]uint64{"arp": 3}}} },
 		health.SenderUnchecked: func(h *Host) { h.Networks = []status.Network{{ID: "n", Unchecked: true}} },

@@ -1,44 +1,12 @@
 package driver
 
 import (
-	"context"
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/probehint"
 )
-
-func TestProbeScansNextAddressesAndExpiresWithScan(t *testing.T) {
-	var targets datapath.ScanTargets
-	probes := 0
-	r := newRigWith(t, func(c *Config) {
-		c.ProbeWithScan = func(_ context.Context, _ string, _ netip.Addr, next datapath.ScanTargets) (datapath.ProbeResult, error) {
-			targets = next
-			probes++
-			return datapath.ProbeResult{Age: probeValidity - time.Second}, nil
-		}
-	})
-	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"macvlan","parent":"eth0"}`))
-	expected := func() []netip.Addr { return []netip.Addr{netip.MustParseAddr("10.1.0.77")} }
-	ctx := probehint.NewContext(t.Context(), probehint.Hint{Expected: expected})
-	if err := r.d.CheckFree(ctx, netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")); err != nil {
-		t.Fatal(err)
-	}
-	if first, again := targets(false), targets(true); len(first) != 1 || len(again) != 1+254 {
-		t.Errorf("scans %v, then %v; want the expected address, then the subnet too", first, again)
-	}
-	r.clock.pass(time.Second)
-	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
-	if probes != 2 {
-		t.Errorf("%d probes, want a second one after the scan's validity", probes)
-	}
-	if list := targets(false); len(list) != probehint.NextFree || list[0].String() != "10.1.0.3" {
-		t.Errorf("scans %v without a hint, want the following addresses", list)
-	}
-}
 
 func TestNetworksWithOneSubnetProbeByTheirOwnOptions(t *testing.T) {
 	for _, c := range []struct{ name, second, want, afterRestart string }{

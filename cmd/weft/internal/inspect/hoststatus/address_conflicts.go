@@ -1,0 +1,27 @@
+package hoststatus
+
+import (
+	"cmp"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// addressConflicts returns a finding for each address that a container shares with a device on the LAN.
+func (d Host) addressConflicts() (findings []health.Finding) {
+	for _, e := range d.Endpoints {
+		for _, c := range e.Conflicts {
+			name := container(e, d.Holders())
+			subject := cmp.Or(name, "endpoint "+terminal.Short(e.ID))
+			finding := health.AddressConflict.Of(subject, "%s has answered for %s", c.MAC, c.Address).About(e.ID)
+			finding.Do = ResolveConflict(cmp.Or(name, "CONTAINER"))
+			findings = append(findings, finding)
+		}
+	}
+	return findings
+}
+
+// ResolveConflict returns the advice for a container whose address a device has too.
+func ResolveConflict(container string) string {
+	return "give one of them another address, then: docker restart " + container
+}

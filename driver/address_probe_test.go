@@ -1,0 +1,168 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/probehint"
+)
+
+// probeRig starts containers with one address on a LAN, and records their probes and the announcements during Join.
+type probeRig struct {
+	*rig
+	network   string
+	container string
+	congested bool // whether probes never get their turn
+	probes    []datapath.Probe
+	urgent    int
+}
+
+var probedAddress = netip.MustParsePrefix("10.1.0.2/24")
+
+func newProbeRig(t *testing.T, network string) *probeRig {
+	t.Helper()
+	p := &probeRig{network: network}
+	p.rig = newRigWith(t, func(c *Config) {
+		c.PacedLAN = p
+		c.RequestedBy = func(string, netip.Prefix, netip.Addr) string { return p.container }
+	})
+	p.must("CreateNetwork", createNetwork(network, "10.1.0.0/24", `{"mode":"macvlan","parent":"eth0"}`))
+	return p
+}
+
+func (p *probeRig) ProbeOnLAN(ctx context.Context, probe datapath.Probe) (datapath.MAC, bool, error) {
+	p.probes = append(p.probes, probe)
+	if p.congested {
+		<-ctx.Done()
+		return datapath.MAC{}, false, ctx.Err()
+	}
+	return p.host.Probe(ctx, probe.Link, probe.Addr)
+}
+
+func (p *probeRig) AnnounceOnLAN(_ context.Context, x datapath.Announcement) error {
+	if x.Urgent && x.Macvlan != "" {
+		p.urgent++
+	}
+	return nil
+}
+
+func (p *probeRig) request(ctx context.Context, hint probehint.Hint) error {
+	p.container, p.probes, p.urgent = hint.Container, nil, 0
+	return p.d.CheckFree(probehint.NewContext(ctx, hint), probedAddress.Masked(), probedAddress.Addr())
+}
+
+// startContainer returns the one probe of a start.
+func (p *probeRig) startContainer(t *testing.T, hint probehint.Hint) datapath.Probe {
+	t.Helper()
+	if err := p.request(t.Context(), hint); err != nil {
+		t.Fatal(err)
+	}
+	p.must("CreateEndpoint", createEndpoint(p.network, ep1, probedAddress.String(), ""))
+	p.must("Join", joinBody(p.network, ep1))
+	if len(p.probes) != 1 {
+		t.Fatalf("%d probes, want one", len(p.probes))
+	}
+	return p.probes[0]
+}
+
+func (p *probeRig) stopContainer() {
+	p.must("Leave", ids(p.network, ep1))
+	p.must("DeleteEndpoint", ids(p.network, ep1))
+}
+
+func TestOnlyKnownAddressGetsShortProbe(t *testing.T) {
+	web := probehint.Hint{Container: "web"}
+	confirmed := probehint.Hint{Container: "web", LeaseConfirmed: true}
+	for name, c := range map[string]struct {
+		first, second         probehint.Hint
+		pause                 time.Duration
+		swarm, restart, known bool
+		withoutLeave          bool
+	}{
+		"same name":             {first: web, second: web, pause: 4 * time.Minute, known: true},
+		"after five minutes":    {first: web, second: web, pause: 5 * time.Minute},
+		"another name":          {first: web, second: probehint.Hint{Container: "db"}},
+		"no names":              {},
+		"plugin restarted":      {first: web, second: web, restart: true},
+		"deleted without Leave": {first: web, second: web, withoutLeave: true},
+		"confirmed lease":       {first: web, second: confirmed, pause: time.Hour, restart: true, known: true},
+		"swarm":                 {first: web, second: confirmed, swarm: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			network := net1
+			if c.swarm {
+				network = "abcdefghijklmnopqrstuvwxy"
+			}
+			p := newProbeRig(t, network)
+			if p.startContainer(t, c.first).Known {
+				t.Error("a new address is known")
+			}
+			p.clock.pass(time.Hour)
+			if !c.withoutLeave {
+				p.must("Leave", ids(network, ep1))
+			}
+			p.must("DeleteEndpoint", ids(network, ep1))
+			p.clock.pass(c.pause)
+			if c.restart {
+				p.restart()
+			}
+			if got := p.startContainer(t, c.second).Known; got != c.known || (p.urgent == 0) != c.known {
+				t.Errorf("known: %t, with %d urgent announcements; want known: %t", got, p.urgent, c.known)
+			}
+		})
+	}
+}
+
+func TestLateReplyIsConflictUntilWholeProbePasses(t *testing.T) {
+	p := newProbeRig(t, net1)
+	hint := probehint.Hint{Container: "web", LeaseConfirmed: true}
+	endpoint := func() status.Endpoint { return p.d.statusFromMemory().Endpoints[0] }
+	device := datapath.MAC{2, 0x11}
+	probe := p.startContainer(t, hint)
+	probe.LateReply(endpoint().MAC)
+	probe.LateReply(device)
+	if got, want := endpoint().Conflicts, []status.Conflict{{Address: probe.Addr, MAC: device}}; !slices.Equal(got, want) {
+		t.Errorf("conflicts %v, want %v", got, want)
+	}
+	p.stopContainer()
+	if p.startContainer(t, hint).Known {
+		t.Error("the address is known after a conflict")
+	}
+	if got := endpoint().Conflicts; got != nil {
+		t.Errorf("conflicts after a whole probe: %v", got)
+	}
+}
+
+// nearDeadline is a call that has used up nearly all of its time, and stays so.
+type nearDeadline struct{ context.Context }
+
+func (nearDeadline) Deadline() (time.Time, bool) { return time.Now().Add(deferMargin), true }
+
+func TestProbeWithoutTimeIsRefusedOrDeferredButNeverSkipped(t *testing.T) {
+	p := newProbeRig(t, net1)
+	p.congested = true
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	if err := p.request(ctx, probehint.Hint{}); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("a request that may be another driver's: %v", err)
+	}
+	if err := p.request(nearDeadline{t.Context()}, probehint.Hint{OwnDriver: true, LeaseConfirmed: true}); err != nil {
+		t.Fatal(err)
+	}
+	if p.probes[0].Known {
+		t.Error("the address is known, although its first probe was not finished")
+	}
+	p.congested = false
+	p.clock.pass(time.Second)
+	p.host.holders[probedAddress.Addr()] = datapath.MAC{2, 0x11}
+	p.refused("CreateEndpoint", createEndpoint(net1, ep1, probedAddress.String(), ""), "used on the LAN")
+	if p.probes[1].Requested.After(p.probes[0].Requested) {
+		t.Error("the deferred probe has lost its place in the queue")
+	}
+}

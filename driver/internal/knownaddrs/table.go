@@ -1,0 +1,163 @@
+// Package knownaddrs records which container last had each LAN address on this host. That decides whether a short probe
+// is enough, and whether an announcement is urgent.
+//
+// Nothing is stored: after a power cut, no record could say until when a container had defended its address.
+//
+// Locking: one mutex, during which nothing else is called.
+package knownaddrs
+
+import (
+	"maps"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/probehint"
+)
+
+const (
+	// knownTime is how long an address stays known after its container has stopped.
+	knownTime = 5 * time.Minute
+	// failureTime is how long a failed probe is remembered. The DHCP server may confirm the address all the same.
+	failureTime = 24 * time.Hour
+)
+
+// Key is an address on the LAN behind a link of the host.
+type Key struct {
+	Link string
+	Addr netip.Addr
+}
+
+// Holder is a container that has an address.
+type Holder struct {
+	Endpoint string
+	Name     string // "" if the engine has sent none
+	MAC      datapath.MAC
+}
+
+type entry struct {
+	holder  Holder // the present or last holder, if any
+	running bool
+	stopped time.Time // when the holder stopped, if it certainly had the address until then
+	changed time.Time
+
+	wholeProbe bool         // whether the address has needed a whole probe since its last holder started
+	failed     bool         // whether the last probe found a device, or was not finished
+	conflict   datapath.MAC // the device that replied after a short probe
+}
+
+// Table has the addresses of running containers, and those that were in use or probed lately. The zero Table is empty.
+type Table struct {
+	mu      sync.Mutex
+	entries map[Key]*entry
+}
+
+// Known reports whether a short probe is enough for a request.
+func (t *Table) Known(k Key, request probehint.Hint, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.entries[k]
+	if e == nil {
+		return request.LeaseConfirmed
+	}
+	sameName := request.Container != "" && request.Container == e.holder.Name
+	return !e.failed && (request.LeaseConfirmed || sameName && e.stoppedLately(now))
+}
+
+// stoppedLately consults both clocks: the monotonic one stands still while the host is suspended, and the other can be
+// set back.
+func (e *entry) stoppedLately(now time.Time) bool {
+	return now.Sub(e.stopped) < knownTime && now.Round(0).Sub(e.stopped) < knownTime
+}
+
+// Passed records that a whole probe has found an address free.
+func (t *Table) Passed(k Key, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	*t.changeLocked(k, now) = entry{changed: now, wholeProbe: true}
+}
+
+// Failed records that a probe has found a device, or was not finished.
+func (t *Table) Failed(k Key, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.changeLocked(k, now).failed = true
+}
+
+// LateReply records a reply that came after a short probe, and reports whether it shows a new conflict.
+func (t *Table) LateReply(k Key, from datapath.MAC, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.entries[k]; e != nil && (e.failed || from == e.holder.MAC) {
+		return false
+	}
+	e := t.changeLocked(k, now)
+	e.failed = true
+	e.conflict = from
+	return true
+}
+
+// Conflict returns the device that has replied after the short probe of an address.
+func (t *Table) Conflict(k Key) (device datapath.MAC, found bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.entries[k]; e != nil {
+		device = e.conflict
+	}
+	return device, device != datapath.MAC{}
+}
+
+// Started records that a container has an address. It reports whether neighbors may have cached another MAC address for
+// it. probed is false for a network without probes.
+func (t *Table) Started(k Key, h Holder, probed bool, now time.Time) (moved bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.changeLocked(k, now)
+	otherMAC := e.holder.Endpoint != "" && e.holder.MAC != h.MAC
+	if probed {
+		moved = otherMAC || e.wholeProbe
+	} else {
+		moved = otherMAC || !e.stoppedLately(now)
+		e.conflict = datapath.MAC{}
+	}
+	*e = entry{holder: h, running: true, changed: now, failed: e.failed, conflict: e.conflict}
+	return moved
+}
+
+// Stopped records that an endpoint has given up its addresses. heldUntilNow is false if it may have lost them earlier.
+func (t *Table) Stopped(endpoint string, heldUntilNow bool, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.entries {
+		if !e.running || e.holder.Endpoint != endpoint {
+			continue
+		}
+		e.running = false
+		e.changed = now
+		if heldUntilNow {
+			e.stopped = now
+		}
+	}
+}
+
+// changeLocked deletes the entries that have expired, and returns that of an address, which may be new.
+func (t *Table) changeLocked(k Key, now time.Time) *entry {
+	maps.DeleteFunc(t.entries, func(_ Key, e *entry) bool { return e.expired(now) })
+	if t.entries == nil {
+		t.entries = map[Key]*entry{}
+	}
+	if t.entries[k] == nil {
+		t.entries[k] = &entry{}
+	}
+	t.entries[k].changed = now
+	return t.entries[k]
+}
+
+func (e *entry) expired(now time.Time) bool {
+	lifetime := knownTime
+	if e.failed {
+		lifetime = failureTime
+	}
+	return !e.running && now.Sub(e.changed) >= lifetime
+}
