@@ -35,3 +35,24 @@ func (d *Driver) LinkToLAN(ctx context.Context, lan string, in netip.Addr) strin
 	}
 	return lan
 }
+
+// MaySendAsContainer reports whether the host may send frames with a container's MAC address to the LAN that the IPAM
+// knows by the name lan. in is as for LinkToLAN.
+//
+// That takes a network of this driver whose containers have their own MAC addresses. A Linux bridge learns nothing from
+// the host's frames, but Open vSwitch would send the container's traffic to the host from then on.
+func (d *Driver) MaySendAsContainer(lan string, in netip.Addr) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	found := false
+	for _, n := range d.networks {
+		if _, inSubnet := n.rec.Subnet(in); n.traits.LAN != lan || in.IsValid() && !inSubnet {
+			continue
+		}
+		if n.traits.ParentMAC || n.rec.Options.OVS() != "" {
+			return false
+		}
+		found = true
+	}
+	return found
+}

@@ -107,5 +107,6 @@ func (i *IPAM) router(ctx context.Context, p *pool) (netip.Addr, error) {
 func (i *IPAM) probeClient(link string, o *options.Pool) dhcp.Identity {
 	s := i.dhcp.Client(space.Leased(link, 1), "", options.MAC{})
 	o.DHCPOptionsFor("").Apply(&s, "")
+	s.Probe = true
 	return s
 }

@@ -35,12 +35,17 @@ type Client struct {
 	// Locate, if set, returns the link that has replaced a link, or else the same name. in is an address of its LAN, if known.
 	// It returns "" if the link is missing, whichever link has its name.
 	Locate func(ctx context.Context, link string, in netip.Addr) string
+	// MayUseClientMAC, if set, reports whether frames may leave a link with a client's MAC address as their source,
+	// as DHCP snooping may require. in is as for Locate.
+	MayUseClientMAC func(link string, in netip.Addr) bool
 
 	waits []time.Duration // retransmission timeouts, which tests shorten; nil means the default
 
 	mu     sync.Mutex
 	served map[string]time.Time // when a server last replied to any client, by link
 	first  map[string][]byte    // the preferred DHCPv6 server's DUID, by link
+	// snooping says, by link, whether the last reply was to a frame from a client's MAC address.
+	snooping map[string]bool
 }
 
 func (c *Client) locate(ctx context.Context, link string, in netip.Addr) string {
@@ -152,7 +157,7 @@ func (c *Client) endLease(ctx context.Context, link string, s Identity, l Lease,
 	}
 	defer x.close()
 	if l.Address.Addr().Is4() {
-		return x.send(k, l)
+		return x.send(x.unconfirmedSenders(), k, l)
 	}
 	// A server that does not know the lease replies with an error status, which counts as confirmation.
 	_, err = x.roundTrip(k, l, func(a serverReply) (bool, error) { return a.verdict != offered, nil })

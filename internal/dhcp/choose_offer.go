@@ -17,6 +17,7 @@ type serverReply struct {
 	reason  string // the server's message, if it refuses
 	// preference is the server's preference value in a DHCPv6 offer.
 	preference uint8
+	sender     int // the index of the request's sender in its exchange
 }
 
 type verdict int

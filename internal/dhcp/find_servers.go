@@ -11,7 +11,8 @@ import (
 const maxServers = 16 // the most servers listed for one link, because any device there can forge more
 
 // Servers returns, by link, the DHCPv4 servers that make the client an offer within its Patience. It queries all links
-// at once, and accepts none of the offers.
+// at once, and accepts none of the offers. A Probe names the link's MAC address from the start, so search without one
+// first.
 func (c *Client) Servers(ctx context.Context, links []string, s Identity) (map[string][]Server, error) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -31,6 +32,9 @@ func (c *Client) Servers(ctx context.Context, links []string, s Identity) (map[s
 		if err != nil {
 			add(link, nil, err)
 			continue
+		}
+		if s.Probe {
+			x.senders = x.senders[1:]
 		}
 		all.Go(func() {
 			defer x.close()

@@ -14,9 +14,10 @@ const (
 )
 
 const (
-	ipv4Len = 20
-	ipv6Len = 40
-	udpLen  = 8
+	etherLen = 14
+	ipv4Len  = 20
+	ipv6Len  = 40
+	udpLen   = 8
 )
 
 // allServers is the multicast group of DHCPv6 servers and relays (RFC 8415, 7.1).
@@ -107,20 +108,21 @@ const (
 	protocol = 0xfffff000 // the offset from which a filter loads the EtherType (SKF_AD_OFF + SKF_AD_PROTOCOL)
 )
 
-// filter4 returns a socket filter that accepts the unfragmented DHCPv4 replies of one transaction.
+// filter4 returns a socket filter that accepts the unfragmented DHCPv4 replies of one transaction, to either sender.
 func filter4(xid [4]byte) []unix.SockFilter {
 	return []unix.SockFilter{
 		{Code: loadHalf, K: protocol},
-		{Code: equal, K: unix.ETH_P_IP, Jf: 10},
-		{Code: loadByte, K: 9},
-		{Code: equal, K: unix.IPPROTO_UDP, Jf: 8},
-		{Code: loadHalf, K: 6},
-		{Code: anyBit, K: 0x3fff, Jt: 6}, // drop fragments
-		{Code: headX},
-		{Code: halfAtX, K: 2},
-		{Code: equal, K: clientPort4, Jf: 3},
-		{Code: wordAtX, K: udpLen + 4},
-		{Code: equal, K: binary.BigEndian.Uint32(xid[:]), Jf: 1},
+		{Code: equal, K: unix.ETH_P_IP, Jf: 11},
+		{Code: loadByte, K: etherLen + 9},
+		{Code: equal, K: unix.IPPROTO_UDP, Jf: 9},
+		{Code: loadHalf, K: etherLen + 6},
+		{Code: anyBit, K: 0x3fff, Jt: 7}, // drop fragments
+		{Code: headX, K: etherLen},
+		{Code: halfAtX, K: etherLen + 2},
+		{Code: equal, K: clientPort4, Jf: 4},
+		{Code: wordAtX, K: etherLen + udpLen + 4},
+		{Code: and, K: ^uint32(senderBit)},
+		{Code: equal, K: binary.BigEndian.Uint32(xid[:]) &^ senderBit, Jf: 1},
 		{Code: ret, K: maxPacket},
 		{Code: ret, K: 0},
 	}
@@ -132,11 +134,11 @@ func filter6(xid [4]byte) []unix.SockFilter {
 	return []unix.SockFilter{
 		{Code: loadHalf, K: protocol},
 		{Code: equal, K: unix.ETH_P_IPV6, Jf: 8},
-		{Code: loadByte, K: 6},
+		{Code: loadByte, K: etherLen + 6},
 		{Code: equal, K: unix.IPPROTO_UDP, Jf: 6},
-		{Code: loadHalf, K: ipv6Len + 2},
+		{Code: loadHalf, K: etherLen + ipv6Len + 2},
 		{Code: equal, K: clientPort6, Jf: 4},
-		{Code: loadWord, K: ipv6Len + udpLen},
+		{Code: loadWord, K: etherLen + ipv6Len + udpLen},
 		{Code: and, K: 0xffffff},
 		{Code: equal, K: binary.BigEndian.Uint32(xid[:]) & 0xffffff, Jf: 1},
 		{Code: ret, K: maxPacket},

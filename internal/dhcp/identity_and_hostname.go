@@ -24,6 +24,9 @@ type Identity struct {
 	Register bool `json:",omitempty"`
 	// Patience is the total timeout for a server's reply; 0 means the default.
 	Patience time.Duration `json:",omitempty"`
+	// Probe marks a client that only requests offers, and stands for no container. To pass DHCP snooping, it may name
+	// the link's MAC address in its messages.
+	Probe bool `json:"-"`
 }
 
 // DUID returns the DUID of a host with this UUID (RFC 6355).

@@ -86,7 +86,7 @@ func withoutDAD(tb testing.TB) {
 func awaitCarrier(tb testing.TB, link string) {
 	tb.Helper()
 	waittest.For(tb, "a usable link "+link, func() error {
-		_, c, err := dial(link, identity(1), true)
+		c, err := dial(link, identity(1), true)
 		if err == nil {
 			c.close()
 		}

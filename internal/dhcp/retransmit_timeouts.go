@@ -31,7 +31,8 @@ type exchange struct {
 	started time.Time
 	end     time.Time // the deadline, which is extended while the server is busy
 	conn    *socket
-	codec   codec
+	senders []sender // the preferred one first
+	probe   bool     // see Identity.Probe
 	attempt int      // the number of times that the current request was repeated
 	ignored string   // a description of the last unsuitable reply, and why it was ignored
 	heard   []Server // the servers that have made an offer
@@ -40,7 +41,7 @@ type exchange struct {
 // open creates an exchange, in the calling thread's network namespace. patient means that it waits
 // for a link that is not usable yet.
 func (c *Client) open(ctx context.Context, link string, s Identity, within netip.Prefix, patient bool) (*exchange, error) {
-	x := &exchange{client: c, link: link, within: within, waits: c.waits}
+	x := &exchange{client: c, link: link, within: within, waits: c.waits, probe: s.Probe}
 	if x.waits == nil {
 		x.waits = waits
 	}
@@ -60,6 +61,7 @@ func (c *Client) open(ctx context.Context, link string, s Identity, within netip
 	if err != nil {
 		return nil, fmt.Errorf("DHCP on %s: %w", link, err)
 	}
+	x.senders = x.chooseSenders(s)
 	x.started = time.Now()
 	x.end = x.started.Add(all)
 	ctx, x.cancel = context.WithTimeout(ctx, most)
@@ -86,6 +88,7 @@ func (x *exchange) close() {
 // result unless a better reply arrives before the next attempt.
 func (x *exchange) roundTrip(k kind, about Lease, accept func(serverReply) (bool, error)) (Lease, error) {
 	first := time.Now().UTC() // the lease time starts at the first attempt, because a reply may belong to any of them
+	began := time.Now()
 	for x.attempt = 0; ; x.attempt++ {
 		wait := x.waits[min(x.attempt, len(x.waits)-1)]
 		sentAt := time.Now()
@@ -97,12 +100,16 @@ func (x *exchange) roundTrip(k kind, about Lease, accept func(serverReply) (bool
 		}
 		until := x.end
 		if x.attempt < len(x.waits)-1 {
-			until = sentAt.Add(min(jitter(wait), x.end.Sub(sentAt)/2)) // wait at most half the remaining time, to leave time for the request
+			pause := jitter(wait)
+			if len(x.senders) > 1 && x.attempt == fallbackAttempt-1 {
+				pause = x.fallbackDelay() - sentAt.Sub(began)
+			}
+			until = sentAt.Add(min(pause, x.end.Sub(sentAt)/2)) // wait at most half the remaining time, to leave time for the request
 		}
 		if err := x.conn.until(x.ctx, until); err != nil {
 			return Lease{}, x.timeoutError()
 		}
-		if err := x.send(k, about); err != nil {
+		if err := x.send(x.activeSenders(), k, about); err != nil {
 			return Lease{}, err
 		}
 		var pending error
@@ -121,11 +128,20 @@ func (x *exchange) roundTrip(k kind, about Lease, accept func(serverReply) (bool
 			if done {
 				a.lease.Granted = first
 				x.client.serves(x.link)
+				x.preferSender(a.sender)
 				return a.lease, err
 			}
-			if pending == nil {
-				pending = err
+			if pending != nil || err == nil {
+				continue
 			}
+			pending = err
+			if a.sender > 0 && time.Until(until) > x.waits[0] {
+				// Wait as briefly as in a first attempt, so that the caller has time to request another address.
+				if err := x.conn.until(x.ctx, time.Now().Add(x.waits[0])); err != nil {
+					return Lease{}, pending
+				}
+			}
+			x.preferSender(a.sender)
 		}
 		if pending != nil {
 			return Lease{}, pending
@@ -152,9 +168,11 @@ func (c *Client) servedSince(link string, t time.Time) bool {
 	return c.served[link].After(t)
 }
 
-func (x *exchange) send(k kind, about Lease) error {
-	if err := x.conn.send(x.codec.compose(k, about, time.Since(x.started))); err != nil {
-		return fmt.Errorf("DHCP on %s: %w", x.link, err)
+func (x *exchange) send(senders []sender, k kind, about Lease) error {
+	for _, s := range senders {
+		if err := x.conn.send(s.source, s.compose(k, about, time.Since(x.started))); err != nil {
+			return fmt.Errorf("DHCP on %s: %w", x.link, err)
+		}
 	}
 	return nil
 }
@@ -169,7 +187,7 @@ func (x *exchange) receive() (serverReply, error) {
 		if err != nil {
 			return serverReply{}, err
 		}
-		a, err := x.codec.read(b, x.within.Bits())
+		a, err := x.parse(b)
 		if err == nil {
 			return a, nil
 		}
@@ -181,4 +199,16 @@ func (x *exchange) receive() (serverReply, error) {
 			x.ignored = fmt.Sprintf("an answer%s: %v", by, err)
 		}
 	}
+}
+
+// parse parses a reply to any of the senders.
+func (x *exchange) parse(message []byte) (serverReply, error) {
+	for i, s := range x.senders {
+		a, err := s.read(message, x.within.Bits())
+		if !errors.Is(err, errNotOurs) {
+			a.sender = i
+			return a, err
+		}
+	}
+	return serverReply{}, errNotOurs
 }

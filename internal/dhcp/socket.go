@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -29,16 +30,18 @@ type socket struct {
 	to   *unix.SockaddrLinklayer
 	from netip.Addr // source of sent messages: 0.0.0.0 or a link-local address
 	buf  [maxPacket]byte
+
+	linkMAC [6]byte
+	xid     [4]byte // the transaction ID; DHCPv6 uses the last three bytes
 }
 
 // dial looks up a link and opens a socket on it. It uses the name each time, because a network card
 // may be unplugged and plugged in again.
-func dial(link string, s Identity, six bool) (_ codec, _ *socket, err error) {
-	// Without a protocol, the socket receives nothing until it is bound. The kernel adds and
-	// removes the Ethernet header, with the link's own address as the source.
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+func dial(link string, s Identity, six bool) (_ *socket, err error) {
+	// Without a protocol, the socket receives nothing until it is bound.
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
-		return nil, nil, fmt.Errorf("open packet socket: %w", err)
+		return nil, fmt.Errorf("open packet socket: %w", err)
 	}
 	c := &socket{file: os.NewFile(uintptr(fd), "dhcp"), from: netip.IPv4Unspecified()}
 	defer func() {
@@ -47,37 +50,41 @@ func dial(link string, s Identity, six bool) (_ codec, _ *socket, err error) {
 		}
 	}()
 	if c.conn, err = c.file.SyscallConn(); err != nil {
-		return nil, nil, fmt.Errorf("open packet socket: %w", err)
+		return nil, fmt.Errorf("open packet socket: %w", err)
 	}
 	index, err := usable(fd, link)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	var xid [4]byte
-	_, _ = rand.Read(xid[:]) // crypto/rand.Read never fails
-	var codec codec = &v4{identity: s, xid: xid}
-	filter := filter4(xid)
+	_, _ = rand.Read(c.xid[:]) // crypto/rand.Read never fails
+	filter := filter4(c.xid)
 	c.to = &unix.SockaddrLinklayer{Ifindex: index, Protocol: networkOrder(unix.ETH_P_IP), Halen: 6,
 		Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
 	if six {
 		if c.from, err = linkLocal(index); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		codec, filter = &v6{identity: s, xid: [3]byte(xid[1:])}, filter6(xid)
+		filter = filter6(c.xid)
 		c.to.Protocol, c.to.Addr = networkOrder(unix.ETH_P_IPV6), [8]byte{0x33, 0x33, 0, 1, 0, 2} // the multicast MAC address of ff02::1:2
 	} else if err := acceptMAC(fd, index, s.MAC); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &prog); err != nil {
-		return nil, nil, fmt.Errorf("filter packet socket: %w", err)
+		return nil, fmt.Errorf("filter packet socket: %w", err)
 	}
 	// Bind to all protocols, not one: frames that a bridge or a macvlan on the link takes are
 	// seen only by sockets for all protocols, which come first.
 	if err := unix.Bind(fd, &unix.SockaddrLinklayer{Ifindex: index, Protocol: networkOrder(unix.ETH_P_ALL)}); err != nil {
-		return nil, nil, fmt.Errorf("bind packet socket: %w", err)
+		return nil, fmt.Errorf("bind packet socket: %w", err)
 	}
-	return codec, c, nil
+	name, err := unix.Getsockname(fd)
+	bound, ok := name.(*unix.SockaddrLinklayer)
+	if !ok {
+		return nil, fmt.Errorf("read the link's MAC address: %w", err)
+	}
+	c.linkMAC = [6]byte(bound.Addr[:])
+	return c, nil
 }
 
 // acceptMAC lets the network card accept frames to the client's own MAC address: servers that ignore the broadcast flag
@@ -122,8 +129,9 @@ func (c *socket) until(ctx context.Context, t time.Time) error {
 func (c *socket) wake() { _ = c.file.SetReadDeadline(time.Unix(1, 0)) }
 
 // send sends a message to all servers. If a full queue drops it, it is lost as on the wire.
-func (c *socket) send(message []byte) error {
-	b := datagram(c.from, message)
+func (c *socket) send(source [6]byte, message []byte) error {
+	etherType := binary.NativeEndian.AppendUint16(nil, c.to.Protocol)
+	b := slices.Concat(c.to.Addr[:c.to.Halen], source[:], etherType, datagram(c.from, message))
 	var err error
 	if e := c.conn.Control(func(fd uintptr) { err = unix.Sendto(int(fd), b, 0, c.to) }); e != nil {
 		return e
@@ -144,7 +152,7 @@ func (c *socket) receive() ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("receive: %w", err)
 		}
-		if b, ok := payload(c.buf[:n]); ok {
+		if b, ok := payload(c.buf[min(etherLen, n):n]); ok {
 			return b, nil
 		}
 	}

@@ -22,7 +22,7 @@ const linkPoll = 50 * time.Millisecond
 func (x *exchange) dial(ctx context.Context, s Identity, within time.Duration, patient bool) (err error) {
 	for end := time.Now().Add(within); ; {
 		link := x.client.locate(ctx, x.link, x.within.Addr())
-		x.codec, x.conn, err = dial(link, s, x.within.Addr().Is6())
+		x.conn, err = dial(link, s, x.within.Addr().Is6())
 		if !patient || !errors.Is(err, ErrLinkNotReady) || time.Now().After(end) {
 			return err
 		}

@@ -231,7 +231,8 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		Store: p.weft, HostID: id, HostName: name, Host: p.kernel.InUse,
 		Holders: p.driver.Subnets, CheckFree: p.driver.CheckFree,
 		Used: p.driver.Used, Holds: p.driver.Holds, Lost: p.driver.Lost, Elsewhere: p.driver.Elsewhere,
-		DHCP: &dhcp.Client{Locate: p.driver.LinkToLAN}, LinkToLAN: p.driver.LinkToLAN, Pools: pools, Log: log, History: history,
+		DHCP:      &dhcp.Client{Locate: p.driver.LinkToLAN, MayUseClientMAC: p.driver.MaySendAsContainer},
+		LinkToLAN: p.driver.LinkToLAN, Pools: pools, Log: log, History: history,
 		Auxiliary: p.driver.Auxiliary, Gateways: p.driver.Gateways, Rebooted: rebooted, Tenants: p.networksOf, PoolUsers: p.driver.PoolUsers,
 		Addressed: func(ctx context.Context, link string) ([]netip.Prefix, error) {
 			f, _, err := p.kernel.Link(ctx, link)
