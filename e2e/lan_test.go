@@ -164,6 +164,8 @@ func TestHostAccessSurvivesPluginKillAndReboot(t *testing.T) {
 	w.Check("host_address: ", append(accessProbes("given"),
 		parity.Probe{Name: "container to it", Run: parity.Dial("alpha", "tcp", "given:7000"), Want: "host sees alpha"},
 		parity.Probe{Name: "container to it, IPv6", Run: parity.Dial("alpha", "tcp", "given6:7000"), Want: "host sees alpha"},
+		parity.Probe{Name: "LAN to it", Run: parity.Dial("client", "tcp", "given:7000"), Want: "host sees client"},
+		parity.Probe{Name: "LAN to it, IPv6", Run: parity.Dial("client", "tcp", "given6:7000"), Want: "host sees client"},
 	)...)
 	w.Close()
 	e.CheckClean(t)

@@ -175,6 +175,9 @@ func (k *Kernel) Remove(ctx context.Context, s datapath.State) error {
 		k.links.Remove(ctx, s),
 	)
 	errs = append(errs, links)
+	if slices.ContainsFunc(s.Children, func(c datapath.Child) bool { return c.Stays }) {
+		errs = append(errs, k.sourceFilters.Prune(ctx, k.Present))
+	}
 	// As long as one of the links exists, keep the firewall rules that protect it. The next Remove deletes both the
 	// links and the rules.
 	if len(rules) > 0 && links == nil {

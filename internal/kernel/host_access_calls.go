@@ -6,11 +6,13 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/kernel/netdev"
 	"github.com/weftnet/weft/internal/kernel/rtnl"
 )
 
 // SetHostAccess makes the neighbor proxy and the redirects of a host sub-interface match x. Without addresses, or if
 // the link or its parent is missing, it removes them. The proxy ends with the Kernel; the redirects stay.
+// It also repairs the source filter of the link.
 func (k *Kernel) SetHostAccess(ctx context.Context, x datapath.HostAccess) error {
 	link, err := k.links.Get(x.Link)
 	if err == nil && x.Parent != "" {
@@ -32,7 +34,7 @@ func (k *Kernel) SetHostAccess(ctx context.Context, x datapath.HostAccess) error
 		x.OffLink = nil
 		x.MDNSSources = nil
 	}
-	return errors.Join(k.neighborProxies.Set(x, link.Index, link.MAC), k.setHostRedirects(ctx, x, link))
+	return errors.Join(k.neighborProxies.Set(x, link.Index, link.MAC), k.setHostRedirects(ctx, x, link), k.filterSource(ctx, link))
 }
 
 // setHostRedirects changes the chain on the parent. The firewall passes the host's mDNS responses only while that chain
@@ -47,7 +49,19 @@ func (k *Kernel) setHostRedirects(ctx context.Context, x datapath.HostAccess, li
 	return errors.Join(err, k.firewall.SetMDNSFiltered(ctx, x.Link, filtered))
 }
 
-// PruneHostAccess removes the redirects to host sub-interfaces that no longer exist.
+// filterSource keeps the MAC address of a host sub-interface off the LAN.
+func (k *Kernel) filterSource(ctx context.Context, link rtnl.Link) error {
+	card, err := k.links.MacvlanCard(link)
+	if errors.Is(err, datapath.ErrAbsent) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return k.sourceFilters.Ensure(ctx, netdev.SourceFilter{Link: link.Name, Card: card.Name, MAC: link.MAC})
+}
+
+// PruneHostAccess removes the redirects and source filters of host sub-interfaces that no longer exist.
 func (k *Kernel) PruneHostAccess(ctx context.Context) error {
 	for _, link := range k.firewall.MDNSFiltered() {
 		present, err := k.Present(link)
@@ -58,5 +72,5 @@ func (k *Kernel) PruneHostAccess(ctx context.Context) error {
 			return err
 		}
 	}
-	return k.hostRedirects.Prune(ctx, k.Present)
+	return errors.Join(k.hostRedirects.Prune(ctx, k.Present), k.sourceFilters.Prune(ctx, k.Present))
 }

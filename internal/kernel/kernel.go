@@ -61,6 +61,7 @@ type Kernel struct {
 
 	lanRate         lan.RateLimit
 	neighborProxies lan.NeighborProxies
+	sourceFilters   *netdev.SourceFilters
 	hostRedirects   *netdev.HostRedirects
 
 	resolvConf    string        // the path of resolv.conf; tests change it
@@ -135,6 +136,8 @@ func New(c Config) (_ *Kernel, err error) {
 	}
 	k.shortcuts, k.services, k.returns, k.markers = netdev.New(c.Log, in.Table, k.firewall.Namespace)
 	k.hostRedirects = k.returns.HostRedirects()
+	k.sourceFilters = k.returns.SourceFilters()
+	k.links.BeforeHostChildUp = k.filterSource
 	return k, nil
 }
 

@@ -4,6 +4,7 @@
 //   - [Returns] send replies back through the host at which a client reached a published port.
 //   - [Markers] set the DSCP and priority of a container's packets, and send them through its shaper.
 //   - [HostRedirects] lead LAN containers to the host's addresses outside their subnets.
+//   - [SourceFilters] keep the MAC addresses of host sub-interfaces off the LAN.
 //
 // It owns the table netdev weft (weft_NAME for another instance).
 //

@@ -60,6 +60,8 @@ func sampleTable(t *testing.T) ruletest.Table {
 	sources := []netip.Addr{netip.MustParseAddr("169.254.1.1"), netip.MustParseAddr("fd00:9::1")}
 	redirect := hostRedirect{datapath.HostAccess{Link: "wfs0", Parent: "eth0", OffLink: offLink, MDNSSources: sources}, 7, datapath.MAC{2, 0, 0, 0, 0, 7}}
 	add(redirect.tag(), redirect.rules(), redirect.create)
+	source := SourceFilter{Link: "wfs0", Card: "eth0", MAC: redirect.mac}
+	add(source.tag(), source.rules(), source.create)
 	service.network(&b, "weft")
 	path.network(&b, "weft")
 	for _, here := range []bool{true, false} {

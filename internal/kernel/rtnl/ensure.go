@@ -82,10 +82,12 @@ func (l *Links) ensureBridge(ctx context.Context, b datapath.Bridge, d *datapath
 
 // ensureChild creates a sub-interface. The host sub-interface also gets sysctls and addresses.
 func (l *Links) ensureChild(ctx context.Context, c datapath.Child, d *datapath.Done) error {
-	if err := l.child(ctx, c, d); err != nil || !c.Stays {
-		return err
+	if !c.Stays {
+		return l.child(ctx, c, d)
 	}
-	if err := l.setChild(c, d); err != nil {
+	l.starting.Store(c.Name, true)
+	defer l.starting.Delete(c.Name)
+	if err := l.child(ctx, c, d); err != nil {
 		return err
 	}
 	return l.addresses(ctx, c.Kind, c.Name, c.Addrs, d)

@@ -30,6 +30,9 @@ const deleters = 32
 // Links manages links and the objects on them. NewLinks opens all its sockets once, in its caller's
 // namespace.
 type Links struct {
+	// BeforeHostChildUp, if set, is called before a host sub-interface is set up, and can send its first frame.
+	BeforeHostChildUp func(context.Context, Link) error
+
 	change  *conn
 	dumps   *conn           // a separate socket, so that a long dump delays no change
 	deletes chan *conn      // a pool of sockets, because each deletion blocks a socket while it waits
@@ -43,6 +46,8 @@ type Links struct {
 	localnet localnet
 	macWait  time.Duration // the longest wait of WaitMACFree; tests change it
 	bigTCP   bool          // whether the kernel supports BIG TCP
+	// starting has the names of the host sub-interfaces that Ensure is working on. They are created down.
+	starting sync.Map
 	// lastPriority is the last priority that weft's routing rules may have. It is 0 until the instance has had a
 	// routing rule.
 	lastPriority atomic.Int64

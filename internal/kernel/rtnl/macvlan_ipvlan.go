@@ -37,7 +37,7 @@ func (l *Links) child(ctx context.Context, c datapath.Child, d *datapath.Done) e
 	if err != nil {
 		return fmt.Errorf("create %s: parent %s %w", c.Name, c.Parent, err)
 	}
-	want := Link{Name: c.Name, Kind: c.Kind, peer: parent.Index, MTU: c.MTU, MAC: c.MAC, Up: c.Stays,
+	want := Link{Name: c.Name, Kind: c.Kind, peer: parent.Index, MTU: c.MTU, MAC: c.MAC,
 		mode: modes[c.Kind][c.Mode], flags: ipvlanFlags[c.Flag]}
 	if want.MTU == 0 && parent.becomesSibling(c.Kind) { // The kernel would take the card's MTU.
 		want.MTU = parent.MTU
@@ -54,7 +54,46 @@ func (l *Links) child(ctx context.Context, c datapath.Child, d *datapath.Done) e
 	if !c.Stays {
 		return nil
 	}
-	return l.change.nameParent(want, parent)
+	return l.startHostChild(ctx, c, parent, d)
+}
+
+// startHostChild configures a new host sub-interface, and then sets it up. With the default sysctls, it would send
+// router and neighbor solicitations to the LAN.
+func (l *Links) startHostChild(ctx context.Context, c datapath.Child, parent Link, d *datapath.Done) error {
+	link, err := l.change.get(c.Name)
+	if err != nil {
+		return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
+	}
+	if err := l.prepareHostChild(ctx, link, parent); err != nil {
+		return err
+	}
+	if err := l.setChild(c, d); err != nil {
+		return err
+	}
+	if err := l.change.set(Link{Index: link.Index, Up: true}); err != nil {
+		return refusedChild(c, err)
+	}
+	return nil
+}
+
+// prepareHostChild gives a host sub-interface its alias, and calls BeforeHostChildUp if it is down.
+func (l *Links) prepareHostChild(ctx context.Context, link, parent Link) error {
+	if err := l.change.nameParent(link, parent); err != nil {
+		return err
+	}
+	if link.Up || l.BeforeHostChildUp == nil {
+		return nil
+	}
+	return l.BeforeHostChildUp(ctx, link)
+}
+
+// MacvlanCard returns the link by which the frames of a macvlan leave. It returns ErrAbsent for other links, and if the
+// card is in another namespace.
+func (l *Links) MacvlanCard(link Link) (Link, error) {
+	if link.Kind != kindMacvlan || link.otherNetns {
+		return Link{}, datapath.ErrAbsent
+	}
+	return l.At(link.peer)
 }
 
 func (l Link) childData() []*nl.RtAttr {
@@ -101,10 +140,13 @@ func (l *Links) repairChild(ctx context.Context, c datapath.Child, want, parent 
 		want.MTU = parent.MTU
 	}
 	if have.lower() == parent.lowerFor(c.Kind) && have.mode == want.mode && have.flags == want.flags {
-		if err := l.change.nameParent(have, parent); err != nil {
+		if err := l.prepareHostChild(ctx, have, parent); err != nil {
 			return err
 		}
-		return l.repair(have, want, d)
+		if err := l.repair(have, want, d); err != nil {
+			return err
+		}
+		return l.setChild(c, d)
 	}
 	// Recreate the sub-interface: its parent was replaced, or another program changed a setting that cannot be changed
 	// back while there are other sub-interfaces.
@@ -116,5 +158,5 @@ func (l *Links) repairChild(ctx context.Context, c datapath.Child, want, parent 
 	}
 	d.Made.Children = append(d.Made.Children, c)
 	d.Say("%s %s: made again on %s", c.Kind, c.Name, c.Parent)
-	return l.change.nameParent(want, parent)
+	return l.startHostChild(ctx, c, parent, d)
 }

@@ -77,6 +77,9 @@ func (l *Links) damages(ctx context.Context, m netlink.Message) bool {
 		if err != nil || !x.mine || x.isQueue() || x.Kind == "veth" && (x.Master != 0 || x.inOVS()) || x.Kind != "veth" && (x.Up || !x.ofNetwork()) {
 			return false
 		}
+		if _, starting := l.starting.Load(x.Name); starting {
+			return false
+		}
 		now, err := l.dumps.get(x.Name)
 		return err == nil && now.mine && (now.Kind == "veth" && now.Master == 0 || !now.Up)
 	case unix.RTM_NEWADDR, unix.RTM_DELADDR:
