@@ -112,6 +112,7 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 		f.NoteUnread(f.ReadLastStarts(ctx))
 		f.NoteUnread(f.ReadUnpinned(ctx))
 		f.NoteUnread(f.ReadProjects(ctx))
+		f.NoteUnread(f.ProbeGateways(ctx))
 	}
 	log := logrus.New()
 	log.SetOutput(io.Discard) // Errors are reported as findings instead of being logged.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/macfilter"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/dhcp"
 )
 
@@ -32,10 +34,29 @@ func findDHCPServers(ctx context.Context, h hoststatus.Host) (map[string][]dhcp.
 			links = append(links, link)
 		}
 	}
+	byLink, err := searchLinks(ctx, links, dhcpProbeClient)
+	// DHCP snooping may have dropped the requests, while it passes those of containers.
+	silent := slices.DeleteFunc(links, func(link string) bool {
+		servers, searched := byLink[link]
+		return !searched || len(servers) > 0 || !passesSnooping(h, link)
+	})
+	asHost := dhcpProbeClient
+	asHost.Probe = true
+	behindSnooping, again := searchLinks(ctx, silent, asHost)
+	maps.Copy(byLink, behindSnooping)
+	return byLink, errors.Join(err, again)
+}
+
+// passesSnooping reports whether the plugin may request leases on a link from the MAC addresses of containers.
+func passesSnooping(h hoststatus.Host, link string) bool {
+	return slices.ContainsFunc(h.Networks, func(n status.Network) bool { return n.Link == link && macfilter.ShowsMACs(n) })
+}
+
+func searchLinks(ctx context.Context, links []string, client dhcp.Identity) (map[string][]dhcp.Server, error) {
 	byLink := map[string][]dhcp.Server{}
 	var errs []error
 	for some := range slices.Chunk(links, maxConcurrentLANs) {
-		found, err := new(dhcp.Client).Servers(ctx, some, dhcpProbeClient)
+		found, err := new(dhcp.Client).Servers(ctx, some, client)
 		maps.Copy(byLink, found)
 		errs = append(errs, err)
 	}

@@ -67,6 +67,9 @@ type Facts struct {
 	Flushers []string
 	Unread   []string // what could not be read, and why
 
+	// gatewayProbes holds the results of ProbeGateways, by network ID.
+	gatewayProbes map[string]gatewayProbe
+
 	usualSocket string // replaces engine.Socket in tests
 }
 

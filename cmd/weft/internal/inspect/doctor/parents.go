@@ -5,20 +5,9 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/macfilter"
 	"github.com/weftnet/weft/internal/terminal"
 )
-
-// virtualSwitches lists the VM vendors whose virtual switch drops unknown MAC addresses, with the remedy.
-var virtualSwitches = []struct{ vendor, advice string }{
-	{"VMware", "allow promiscuous mode and forged transmits in the port group, or use -o mode=ipvlan"},
-	{"innotek", "set the adapter's promiscuous mode to Allow All, or use -o mode=ipvlan"},
-	{"Microsoft", "enable MAC address spoofing for the adapter, or use -o mode=ipvlan"},
-	{"Amazon EC2", "this cloud delivers only to addresses of its own: use -o mode=bridge or overlay"},
-	{"Google", "this cloud delivers only to addresses of its own: use -o mode=bridge or overlay"},
-	{"DigitalOcean", "this cloud delivers only to addresses of its own: use -o mode=bridge or overlay"},
-	{"Hetzner", "this cloud delivers only to addresses of its own: use -o mode=bridge or overlay"},
-	{"OpenStack", "allow the addresses in the port's allowed address pairs, or use -o mode=bridge or overlay"},
-}
 
 // checkParents finds parents on which a network cannot work.
 func checkParents(f Facts) (list []health.Finding) {
@@ -40,10 +29,9 @@ func checkParents(f Facts) (list []health.Finding) {
 				list = append(list, health.ParentWireless.Of(subject, "%s", n.Link))
 				continue
 			}
-			for _, s := range virtualSwitches {
-				if strings.HasPrefix(f.Host.Vendor, s.vendor) {
-					list = append(list, health.ParentFiltered.Of(subject, "%s, on %s", f.Host.Vendor, n.Link).Doing("%s", s.advice))
-				}
+			advice, filters := macfilter.HypervisorAdvice(f.Host.Vendor)
+			if filters && f.gatewayProbes[n.ID].verdict != macfilter.Passes {
+				list = append(list, health.ParentFiltered.Of(subject, "%s, on %s", f.Host.Vendor, n.Link).Doing("%s", advice))
 			}
 		}
 	}

@@ -69,7 +69,11 @@ func Collect(ctx context.Context, src Sources, q Question) (Facts, error) {
 		return c.Facts, err
 	}
 	c.readGatewayFlows()
-	return c.Facts, c.readNamespaces(ctx) // read the namespaces after the probe, which fills the neighbor tables
+	if err := c.readNamespaces(ctx); err != nil { // read the namespaces after the probe, which fills the neighbor tables
+		return c.Facts, err
+	}
+	err = c.detectMACFilter(ctx, src.Engine.Networks)
+	return c.Facts, err
 }
 
 func newCollector(src Sources, q Question) *collector {

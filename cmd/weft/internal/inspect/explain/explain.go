@@ -30,7 +30,7 @@ func (w *pathCheck) block(where string, c cause) {
 func Explain(f Facts) Answer {
 	w := &pathCheck{Facts: &f}
 	for _, check := range []func(){
-		w.checkRunning, w.checkOverlap, w.checkHostToTenant, w.checkArrival, w.checkCommonNetwork,
+		w.checkRunning, w.checkOverlap, w.checkHostToTenant, w.checkMACFilter, w.checkArrival, w.checkCommonNetwork,
 		w.checkLANToBridge, w.checkSLAAC, w.checkSender, w.checkHostLinks,
 		w.checkEgress, w.checkGateway, w.checkGatewayFlows, w.checkIsolation, w.checkHostRoutes,
 		w.checkRemoteHost, w.checkNextHop, w.checkReceiver,

@@ -33,6 +33,9 @@ type Facts struct {
 	// enginePorts has the ports that the engine publishes for the receiver, if that is in a tenant's network.
 	enginePorts []engine.Port
 
+	// macFilter is set if the LAN drops the frames of the side that is a container.
+	macFilter *cause
+
 	// GatewayFlows has the egress gateway's conntrack entries from the sender to the receiver.
 	GatewayFlows []nettrace.Flow
 

@@ -87,6 +87,7 @@ const (
 	SubnetElsewhere   Code = "subnet-elsewhere"
 	ParentWireless    Code = "parent-wireless"
 	ParentFiltered    Code = "parent-filtered"
+	MACFiltered       Code = "mac-filtered"
 	DHCPUnavailable   Code = "dhcp-unavailable"
 	DHCPOtherSubnet   Code = "dhcp-other-subnet"
 	DHCPSeveral       Code = "dhcp-several"
@@ -600,6 +601,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "this virtual machine's switch may drop frames of a macvlan network", Cuts: true,
 		Follows: "it accepts the machine's own MAC address only, unless it is told otherwise: containers have no traffic",
 		Do:      "allow other MAC addresses in its settings, or use -o mode=ipvlan",
+	},
+	MACFiltered: {
+		Severity: Error, Title: "a switch or hypervisor drops the frames of containers", Cuts: true,
+		Follows: "containers reach neither the LAN nor the internet, because of a MAC filter, port security or ARP inspection",
+		Do:      "allow the containers' addresses in the hypervisor or at the switch port, or use -o mode=ipvlan",
 	},
 	DHCPUnavailable: {
 		Severity: Error, Title: "no DHCP server answers",

@@ -72,7 +72,7 @@ type Route struct {
 // Read describes the host of the calling thread's network namespace. sys is the path of sysfs. If a part cannot be
 // read, the error names that part, and the rest of the result is still valid.
 func Read(ctx context.Context, log logrus.FieldLogger, sys string) (h Host, err error) {
-	h.Kernel, h.Vendor, h.ClockFree = release(), line(filepath.Join(sys, "class/dmi/id/sys_vendor")), clockUnsynced()
+	h.Kernel, h.Vendor, h.ClockFree = release(), vendor(sys), clockUnsynced()
 	var errs []error
 	h.Links, h.Routes, h.Defaults, err = network(ctx, sys)
 	errs = append(errs, err)

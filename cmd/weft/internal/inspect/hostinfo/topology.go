@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -20,6 +21,7 @@ type Topology struct {
 	// Gateways has the IPv4 default routes of the main table, the preferred one first. VPNs that use another table or
 	// two /1 routes are not among them.
 	Gateways []Gateway
+	Vendor   string // as in Host
 }
 
 // Gateway is a next hop of a default route.
@@ -34,9 +36,13 @@ func ReadTopology(ctx context.Context, sys string) (t Topology, err error) {
 	if err != nil {
 		return t, err
 	}
+	t.Vendor = vendor(sys)
 	t.Gateways, err = gateways(ctx)
 	return t, err
 }
+
+// vendor returns the vendor of the machine or hypervisor, or "".
+func vendor(sys string) string { return line(filepath.Join(sys, "class/dmi/id/sys_vendor")) }
 
 func gateways(ctx context.Context) (list []Gateway, err error) {
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)

@@ -39,7 +39,7 @@ type Command struct {
 	// Sudo precedes the advised commands that need root.
 	Sudo string
 	// ProbeDHCP is the function of that name, or nil without the privileges for it.
-	ProbeDHCP func(ctx context.Context, link string) error
+	ProbeDHCP func(ctx context.Context, link string, ownMACs bool) error
 	// EngineConfig holds the network settings of dockerd. EngineConfigErr says why it may have others.
 	EngineConfig    engine.Config
 	EngineConfigErr error
@@ -95,13 +95,14 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 		return err
 	}
 	c.warnOfHostBinding(n)
+	c.warnOfHypervisor(n)
 	// The plugin requires an answer from a DHCP server only if it gets no subnet, but `docker run --ip` needs one.
 	list := []steps.Step{c.createStep(n)}
 	hasSubnet := len(n.subnets) > 0
 	switch {
 	case !r.leases() || l.newVLAN || !hasSubnet:
 	case c.ProbeDHCP != nil:
-		probe := steps.Check(func(ctx context.Context) error { return c.ProbeDHCP(ctx, l.Name) })
+		probe := steps.Check(func(ctx context.Context) error { return c.ProbeDHCP(ctx, l.Name, n.hasOwnMACs()) })
 		list = []steps.Step{probe, c.createStep(n)}
 	case r.leavesSubnetOpen():
 		list = []steps.Step{c.createStep(n.withoutSubnet())}

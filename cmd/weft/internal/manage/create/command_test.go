@@ -47,7 +47,7 @@ func testCommand() Command {
 		Docker: func(args ...string) steps.Step {
 			return steps.Step{Line: steps.Line("docker", args...), Do: func(context.Context) error { return nil }}
 		},
-		ProbeDHCP: func(context.Context, string) error { return nil },
+		ProbeDHCP: func(context.Context, string, bool) error { return nil },
 	}
 }
 
@@ -105,10 +105,28 @@ func TestRangesAreReadAsRoutersShowThem(t *testing.T) {
 
 func TestDHCPServerMustAnswer(t *testing.T) {
 	c := testCommand()
-	c.ProbeDHCP = func(context.Context, string) error { return dhcp.ErrSilent }
+	c.ProbeDHCP = func(context.Context, string, bool) error { return dhcp.ErrSilent }
 	expect(t, c, Flags{LAN: true}, "^error: no DHCP server answered on br0", "--range 192.168.1.192-192.168.1.223")
 	c.ProbeDHCP = nil
 	expect(t, c, Flags{LAN: true}, "parent=br0 --ipam-opt dhcp=br0")
+}
+
+func TestMacvlanWarnsOfFilteringHypervisor(t *testing.T) {
+	for _, tc := range []struct{ vendor, mode, want string }{
+		{"VMware, Inc.", "macvlan", "forged transmits in the port group, or use -o mode=ipvlan"},
+		{"Microsoft Corporation", "macvlan", "MAC address spoofing"},
+		{"VMware, Inc.", "ipvlan", ""},
+		{"QEMU", "macvlan", ""},
+	} {
+		var got string
+		c := testCommand()
+		c.Host.Vendor = tc.vendor
+		c.Warn = func(line string) { got += line }
+		expect(t, c, Flags{LAN: true, Options: []string{"mode=" + tc.mode}}, "Created blue")
+		if !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
+			t.Errorf("%s on %s: warning %q, want %q", tc.mode, tc.vendor, got, tc.want)
+		}
+	}
 }
 
 func TestExistingNetworkMustMatch(t *testing.T) {
@@ -235,7 +253,7 @@ func TestComposeBlockIsSafeWithoutIPAMOptions(t *testing.T) {
 func TestLANWarnsIfEngineSwapsAddresses(t *testing.T) {
 	c := testCommand()
 	c.SwapsAddresses = true
-	c.ProbeDHCP = func(context.Context, string) error { return nil }
+	c.ProbeDHCP = func(context.Context, string, bool) error { return nil }
 	expect(t, c, Flags{LAN: true}, "may swap addresses", "weft address pin --network blue\n")
 	c.ProbeDHCP = nil
 	expect(t, c, Flags{LAN: true}, "may swap addresses", "create the network with --subnet")

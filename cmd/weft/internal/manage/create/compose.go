@@ -41,6 +41,7 @@ func (c Command) composeBlock(r Request, dropsOptions bool) (block string, err e
 			return "", err
 		}
 		c.warnOfHostBinding(n)
+		c.warnOfHypervisor(n)
 	} else {
 		n = c.withEngineDefaults(n)
 	}

@@ -12,6 +12,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/macfilter"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/lanlink"
@@ -71,6 +72,19 @@ func (c Command) needsIPVLAN(link string) bool {
 
 func (c Command) isBond(link string) bool {
 	return slices.ContainsFunc(c.Host.Links, func(l hostinfo.Link) bool { return l.Name == link && l.Kind == "bond" })
+}
+
+// hasOwnMACs reports whether the containers of a LAN network have other MAC addresses than their parent.
+func (n network) hasOwnMACs() bool {
+	return input.Keyword(n.options["mode"]) == "macvlan" && input.Keyword(n.options["macvlan_mode"]) != "passthru"
+}
+
+// warnOfHypervisor warns if the host is a virtual machine whose switch filters MAC addresses by default.
+func (c Command) warnOfHypervisor(n network) {
+	advice, filters := macfilter.HypervisorAdvice(c.Host.Vendor)
+	if filters && n.hasOwnMACs() {
+		c.Warn(fmt.Sprintf("the hypervisor (%s) may drop the frames of containers; %s", c.Host.Vendor, advice))
+	}
 }
 
 // planLAN completes a request for a LAN network.
