@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/netmanager"
@@ -24,12 +25,14 @@ func (p program) exclusions(ctx context.Context, t installTarget, warn func(stri
 	x.Managers = managers
 	for _, l := range topology.Links {
 		link := netmanager.Link{Name: l.Name, Kind: l.Kind}
-		if !link.NamedByWeft() {
-			continue
-		}
-		x.Links = append(x.Links, link)
-		if len(l.Foreign) > 0 {
-			x.Configured = append(x.Configured, l.Name)
+		switch {
+		case link.NamedByWeft():
+			x.Links = append(x.Links, link)
+			if len(l.Foreign) > 0 {
+				x.Configured = append(x.Configured, l.Name)
+			}
+		case l.Ethernet && slices.ContainsFunc(topology.Gateways, func(g hostinfo.Gateway) bool { return g.Link == l.Name }):
+			x.Uplinks = append(x.Uplinks, l.Name)
 		}
 	}
 	return x

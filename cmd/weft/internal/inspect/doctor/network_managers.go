@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
@@ -27,12 +28,22 @@ func checkNetworkManagers(f Facts) (list []health.Finding) {
 	for _, m := range f.Managers {
 		switch {
 		case m.NeedsExclusion():
-			list = append(list, health.LinksManaged.Of(m.Name, "its configuration does not exclude them").Doing("%s", exclusionRemedy(m)))
+			links := cmp.Or(clipList(f.linksManagedBy(m)), "those of new networks")
+			list = append(list, health.LinksManaged.Of(m.Name, "its configuration covers %s", links).Doing("%s", exclusionRemedy(m)))
 		case m.Stale:
 			list = append(list, health.LinksManaged.Of(m.Name, "it started before %s was changed", m.File).Doing("%s", exclusionRemedy(m)))
 		}
 	}
 	return list
+}
+
+func (f Facts) linksManagedBy(m netmanager.Manager) (names []string) {
+	for _, l := range f.Host.Links {
+		if l.Ours && m.Manages(netmanager.Link{Name: l.Name, Kind: l.Kind}) {
+			names = append(names, l.Name)
+		}
+	}
+	return names
 }
 
 func exclusionRemedy(m netmanager.Manager) string {

@@ -20,7 +20,7 @@ func (h Host) dhcpcd() (Manager, error) {
 		Name: "dhcpcd", Running: h.dhcpcdManagerRuns(), File: h.path("/etc/dhcpcd.conf"),
 		Reload:  []string{"dhcpcd", "--reconfigure"}, // Unlike --rebind, this does not ask for the host's leases again.
 		Release: []string{"dhcpcd", "--release"},
-		Renew:   []string{"dhcpcd", "--renew"},
+		Renew:   []string{"dhcpcd", "--renew"}, // Without a name, it sends a signal, which overtakes the other commands.
 	}
 	m.ByHand = fmt.Sprintf("write %q at the top of %s and restart dhcpcd", strings.TrimSpace(dhcpcdExclusion), m.File)
 	text, err := ReadText(m.File)

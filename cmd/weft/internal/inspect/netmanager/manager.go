@@ -27,7 +27,7 @@ type Manager struct {
 	Restart string
 	// Release, followed by the name of a link, makes it give up that link. It is nil if Reload or Restart does that.
 	Release []string
-	// Renew renews the host's own leases after Release, which moves the host's name in the router back to them.
+	// Renew, followed by the name of a card, renews its lease. That moves the host's name in the router back to it.
 	Renew []string
 	// ByHand says how to exclude weft's links without weft install.
 	ByHand string

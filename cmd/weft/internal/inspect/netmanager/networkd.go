@@ -20,7 +20,11 @@ var networkdDirs = []string{
 type networkdConfig []networkFile
 
 func (h Host) networkd() (Manager, error) {
-	m := Manager{Name: "systemd-networkd", File: h.path("/etc/systemd/network/00-weft.network"), Reload: []string{"networkctl", "reload"}}
+	m := Manager{
+		Name: "systemd-networkd", File: h.path("/etc/systemd/network/00-weft.network"),
+		Reload: []string{"networkctl", "reload"},
+		Renew:  []string{"networkctl", "renew"},
+	}
 	_, m.Running = h.process(networkdProcess)
 	m.ByHand = fmt.Sprintf("write [Match] Name=%s and [Link] Unmanaged=yes into the .network file that sorts first, such as a new %s, "+
 		"and type networkctl reload", linkPattern, m.File)

@@ -23,6 +23,7 @@ type Exclusions struct {
 	Links    []netmanager.Link // Links are the present links that weft has named.
 	// Configured names those of the Links that have an address or a route of another program.
 	Configured []string
+	Uplinks    []string // Uplinks are the cards that have a default route.
 	Warn       func(string)
 }
 
@@ -34,10 +35,13 @@ func (x Exclusions) Install() (list []steps.Step) {
 			own = editSteps(m, m.Exclude)
 		}
 		// An earlier command may have been killed between the edit and the reload.
-		if len(own) > 0 || m.Running && len(x.Configured) > 0 && hasExclusion(m) {
-			own = slices.Concat(own, reloadSteps(m), x.releaseSteps(m))
+		unfinished := m.Running && len(x.Configured) > 0 && hasExclusion(m)
+		if len(own) == 0 && !unfinished {
+			continue
 		}
+		own = slices.Concat(own, reloadSteps(m), x.releaseSteps(m))
 		list = append(list, x.onlyWarning(m.Name+" may still configure weft's interfaces", own)...)
+		list = append(list, x.onlyWarning("the router may lack the host's name until its lease is renewed", x.renewSteps(m))...)
 	}
 	return list
 }
@@ -82,8 +86,16 @@ func (x Exclusions) releaseSteps(m netmanager.Manager) (list []steps.Step) {
 			list = append(list, managerStep(slices.Concat(m.Release, []string{l.Name})))
 		}
 	}
-	if len(list) > 0 {
-		list = append(list, managerStep(m.Renew))
+	return list
+}
+
+// renewSteps returns the steps that take the host's name back from the leases that weft's links may have had.
+func (x Exclusions) renewSteps(m netmanager.Manager) (list []steps.Step) {
+	if m.Renew == nil || len(x.Links) == 0 {
+		return nil
+	}
+	for _, card := range x.Uplinks {
+		list = append(list, managerStep(slices.Concat(m.Renew, []string{card})))
 	}
 	return list
 }
