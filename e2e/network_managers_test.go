@@ -107,7 +107,7 @@ func TestInstallLeavesManagerOfOneCardAlone(t *testing.T) {
 
 	// No server answers on a bridge's port, so dhcpcd falls back to a link-local address.
 	h.Must(t, "cd /sys/class/net; systemd-run dhcpcd -4 --nobackground --nohook resolv.conf wfv*")
-	lacks(t, await(t, doctorOutput(h), "dhcpcd has added the address 169.254.", "stop dhcpcd on wfv"), "links-managed")
+	lacks(t, await(t, doctorOutput(h), "dhcpcd has added the address 169.254.", "stop dhcpcd on wfv"), "its configuration covers")
 	h.Must(t, "weft-plugin/weft install")
 	wantScriptOutput(t, h, listManagerFiles, files)
 }

@@ -84,6 +84,7 @@ func TestOnlyManagersThatTakeLinksNeedExclusion(t *testing.T) {
 		"ConnMan's other file":     {running(connmanProcess, "--config=/c"), files{"c": "[General]\nNetworkInterfaceBlacklist=wf"}, false},
 		"Yocto":                    {networkd, files{shipped: yocto}, true},
 		"saved on Windows":         {networkd, files{shipped: "\ufeff" + strings.ReplaceAll(yocto, "\n", "\r\n")}, true},
+		"carriage returns":         {networkd, files{shipped: strings.ReplaceAll(yocto, "\n", "\r")}, true},
 		"catch-all":                {networkd, files{shipped: "[Match]\nName=*\nType=!loopback bridge\nDriver=!veth dummy\n"}, true},
 		"continued line":           {networkd, files{shipped: "[Match]\nName = en* \\\n; Wi-Fi\n w*"}, true},
 		"cards by name":            {networkd, files{shipped: "[Match]\nName=en* eth*\n"}, false},

@@ -42,7 +42,8 @@ func parseNetworkFile(texts ...string) networkFile {
 // logicalLines drops comments, and joins the lines that a backslash continues.
 func logicalLines(text string) (lines []string) {
 	pending := ""
-	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+	text = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
+	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if strings.HasPrefix(line, "#") || strings.HasPrefix(line, ";") {
 			continue
