@@ -66,6 +66,8 @@ func localnetClosed(t *testing.T, w *world) {
 	port := w.published([2]netip.Prefix{prefix("127.0.0.1/32"), prefix("::1/128")}, 83, "k1", 8080)
 	s.Elements = append(s.Elements, port...)
 	ensure(t, k, s)
+	// l1 plays a container from the far end of the cable, so the host sub-interface must be able to send there.
+	w.host.Exec("nft", "flush", "ruleset", "netdev")
 	w.ns["l1"].Exec("ip", "neigh", "replace", "10.161.0.1", "lladdr", mac(9).String(), "dev", "eth0")
 	for name, gw := range map[string]string{"k1": "10.160.0.1", "l1": "10.161.0.1"} {
 		w.ns[name].Exec("sh", "-ec", "ip route del local 127.0.0.0/8 dev lo table local; ip route del local 127.0.0.1 dev lo table local; "+
