@@ -38,7 +38,11 @@ func (h changingHost) sh(script string) string { return h.ns.Exec("sh", "-ec", s
 
 func (h changingHost) network(id, kind, access string) {
 	h.t.Helper()
-	options := map[string]any{"mode": kind, "parent": "lan0", "probe": "false", "host_access": access}
+	h.networkWith(id, map[string]any{"mode": kind, "parent": "lan0", "probe": "false", "host_access": access})
+}
+
+func (h changingHost) networkWith(id string, options map[string]any) {
+	h.t.Helper()
 	_, err := h.d.handleCreateNetwork(h.t.Context(), wire.CreateNetworkRequest{
 		NetworkID: id, Options: map[string]any{"com.docker.network.generic": options},
 		IPv4Data: []*wire.IPAMData{{Pool: "10.9.0.0/24"}}, IPv6Data: []*wire.IPAMData{{Pool: "fd00:9::/64"}},

@@ -157,6 +157,8 @@ func (b Parent) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 		if n.Options.HostAccess {
 			s.Elements = append(s.Elements, directReplyElements(n, e, a.Addr())...)
 			s.Elements = append(s.Elements, b.lanSourceElements(n, e, a)...)
+		} else {
+			s.Elements = append(s.Elements, b.portsOnlyElements(n, a.Addr())...)
 		}
 		s.Elements = append(s.Elements, b.shimReplyElements(a.Addr())...)
 		s.Forward4 = s.Forward4 || a.Addr().Is4()

@@ -40,8 +40,14 @@ func (k *Kernel) Ensure(ctx context.Context, s datapath.State) ([]string, error)
 func (k *Kernel) ensure(ctx context.Context, s datapath.State, d *datapath.Done) error {
 	ports, rules := splitElements(s.Elements)
 	firstLANSource := slices.ContainsFunc(rules, isLANSource) && !k.hasLANSources()
+	firstPortsOnly := slices.ContainsFunc(rules, isPortsOnlyEndpoint) && !k.hasPortsOnlyEndpoints()
 	if err := k.ensureElements(ctx, rules, d); err != nil {
 		return err
+	}
+	if firstPortsOnly {
+		if err := k.refreshShimRoutes(ctx); err != nil {
+			return err
+		}
 	}
 	if firstLANSource {
 		if err := k.refreshEngineBridges(ctx); err != nil {
@@ -213,7 +219,7 @@ func (k *Kernel) Kept(ctx context.Context) ([]datapath.Element, error) { return 
 // Owned reads back all objects that carry weft's mark, and the state of IP forwarding and of the hook. It returns
 // held ports only after Ensure has adopted them, so that a reservation in progress is not mistaken for a leak.
 //
-// It also updates what follows other programs and is in no State: the set of uplinks, the
+// It also updates what follows other programs and is in no State: the sets of uplinks and shim routes, the
 // position of the FORWARD rule for established connections, and FORWARD rules that iptables-restore has changed.
 func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	var s datapath.State
@@ -260,6 +266,9 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 		return datapath.State{}, err
 	}
 	if err := k.refreshEngineBridges(ctx); err != nil {
+		return datapath.State{}, err
+	}
+	if err := k.setShimRoutes(ctx, all); err != nil {
 		return datapath.State{}, err
 	}
 	k.movesSeen.Store(moves)

@@ -83,6 +83,8 @@ type Kernel struct {
 	uplinks []string   // the uplinks that were last written to the firewall
 
 	engineBridgesMu sync.Mutex // engineBridgesMu keeps an older list of links from replacing a newer one
+	// shimRoutesMu keeps an older reading of the routes from replacing a newer one.
+	shimRoutesMu sync.Mutex
 }
 
 // New opens the sockets to the kernel, in the calling thread's network namespace. It changes

@@ -264,6 +264,22 @@ func (f *Firewall) replaceLinks(ctx context.Context, set datapath.Set, names []s
 	return f.replace(ctx, set, add)
 }
 
+// SetShimRouted sets the addresses that the administrator routes through a macvlan or ipvlan of the host's own.
+func (f *Firewall) SetShimRouted(ctx context.Context, prefixes []netip.Prefix) error {
+	return f.replacePrefixes(ctx, ruleset.SetShimRouted, prefixes)
+}
+
+func (f *Firewall) replacePrefixes(ctx context.Context, set datapath.Set, prefixes []netip.Prefix) error {
+	if slices.Equal(f.Prefixes(set), datapath.SortedPrefixes(prefixes)) {
+		return nil // a damaged table is left to repair, which logs the damage
+	}
+	elements := make([]datapath.Element, len(prefixes))
+	for i, p := range prefixes {
+		elements[i] = datapath.Element{Set: set, Net: p}
+	}
+	return f.replace(ctx, set, elements)
+}
+
 // SetEncrypting records whether a WireGuard device or XFRM interface exists, or is about to. The rules that confine it
 // are in the kernel as long as it does, even without an encrypted network.
 func (f *Firewall) SetEncrypting(ctx context.Context, link string, exists bool) error {

@@ -3,7 +3,6 @@ package nft
 import (
 	"context"
 	"net/netip"
-	"slices"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
@@ -36,12 +35,5 @@ func (f *Firewall) ProxiedUDPPorts() (ranges [][2]uint16) {
 
 // SetExempt sets the containers' prefixes whose replies may bypass other programs' policy routing.
 func (f *Firewall) SetExempt(ctx context.Context, prefixes []netip.Prefix) error {
-	if slices.Equal(f.Prefixes(ruleset.SetExempt), datapath.SortedPrefixes(prefixes)) {
-		return nil // a damaged table is left to repair, which logs the damage
-	}
-	elements := make([]datapath.Element, len(prefixes))
-	for i, p := range prefixes {
-		elements[i] = datapath.Element{Set: ruleset.SetExempt, Net: p}
-	}
-	return f.replace(ctx, ruleset.SetExempt, elements)
+	return f.replacePrefixes(ctx, ruleset.SetExempt, prefixes)
 }

@@ -68,6 +68,10 @@ func (l *Links) route(ctx context.Context, r datapath.Route, own Link, src netip
 		mac = own.MAC
 	}
 	noRoute := l.lib.RouteAdd(hostRoute(r, own.Index, src))
+	if errors.Is(noRoute, unix.EEXIST) && r.To.Is4() && l.routesThroughShim(r.To) {
+		// Keep the administrator's route to this container. In IPv4, the call puts weft's before it, like ip route prepend.
+		noRoute = l.lib.RouteAddEcmp(hostRoute(r, own.Index, src))
+	}
 	if noRoute != nil && !errors.Is(noRoute, unix.EEXIST) {
 		return false, noRoute
 	}

@@ -32,6 +32,8 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		base("raw_output", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw),
 		// Chain direct sends WireGuard's keepalives past a relay. It runs before connection tracking.
 		base("direct", nftables.ChainTypeRoute, nftables.ChainHookOutput, *nftables.ChainPriorityRaw),
+		// Chain ports_only_output keeps ipvlan containers without host access from the host, before any translation.
+		base("ports_only_output", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityMangle),
 		// Chain output translates published ports for clients on this host.
 		base("output", nftables.ChainTypeNAT, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest),
 		// Chain proxy_replies keeps the proxy's replies out of a VPN through which their requests did not come.
@@ -89,6 +91,8 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		"host_decides",
 		// Chain from_bridge filters packets from containers.
 		"from_bridge",
+		// Chain from_ports_only drops the connections of LAN containers without host access, unless a router has passed them.
+		"from_ports_only",
 		// Chain resolve lets containers send only ICMP to the host, apart from queries to their DNS server.
 		"resolve",
 		// Chain stateless handles invalid and untracked packets under egress_allow: only neighbor discovery needs them.

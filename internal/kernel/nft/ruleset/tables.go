@@ -50,7 +50,7 @@ func New(name string, support Support) (*Tables, error) {
 		onlyWith(featureOverlay, fromMembers()),
 		onlyWith(featureHostVPN, hostVPN()),
 		onlyWith(featureEgressGateway, egressContainer()),
-		unrouted(),
+		unrouted(), portsOnly(),
 		hostFirewall(),
 		onlyWith(featureBridge, establishedFirst(datapath.GroupOfTable(name))),
 		forward(), toBridge(), fromBridge(),
