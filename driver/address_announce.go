@@ -17,9 +17,11 @@ const (
 	// addresses for remote drivers too, but its IPv4 announcements are for 0.0.0.0.
 	announceTimes    = 3
 	announceInterval = time.Second
-	// maxAnnouncements limits how many endpoints may wait to be announced. Only an overloaded host
+	// maxAnnouncements limits how many endpoints may wait for Announce. Only an overloaded host
 	// starts more at once.
 	maxAnnouncements = 1024
+	// announceTime ends the announcements that get no turn because containers keep starting.
+	announceTime = 5 * time.Minute
 	// joinAnnounceTime limits how long Join waits for the rate limit.
 	joinAnnounceTime = 2 * time.Second
 )
@@ -71,7 +73,7 @@ func (d *Driver) stillHolds(n *network, e *endpoint) bool {
 // noteStartOnLAN records who has the addresses of an endpoint, and reports whether one of them may have moved there from
 // another MAC address or host. The endpoint is locked.
 func (d *Driver) noteStartOnLAN(n *network, e *endpoint) (moved bool) {
-	holder := knownaddrs.Holder{Endpoint: e.rec.ID, Name: e.requester, MAC: e.rec.MAC}
+	holder := knownaddrs.Holder{Endpoint: e.rec.ID, Name: e.requester, MAC: e.rec.MAC, CarrierChanges: d.pacedLAN.CarrierChanges(n.lanLink())}
 	for _, a := range e.rec.Addrs {
 		key := knownaddrs.Key{Link: n.lanLink(), Addr: a.Addr()}
 		if d.known.Started(key, holder, !n.rec.Options.NoProbe, d.now()) {
@@ -117,6 +119,8 @@ func (d *Driver) Announce(ctx context.Context) error {
 
 // announceOnLAN sends the remaining announcements of an endpoint, while it exists.
 func (d *Driver) announceOnLAN(ctx context.Context, x announcement) {
+	ctx, cancel := context.WithTimeout(ctx, announceTime)
+	defer cancel()
 	for ; x.sent < announceTimes; x.sent++ {
 		if x.sent > 0 {
 			x.Starting, x.Urgent = false, false

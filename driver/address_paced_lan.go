@@ -6,10 +6,11 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// pacedLAN probes and announces addresses at a rate that switches tolerate. Both calls wait for their turn.
+// pacedLAN probes and announces addresses at a rate that switches tolerate. Each frame waits for its turn.
 type pacedLAN interface {
 	ProbeOnLAN(ctx context.Context, p datapath.Probe) (holder datapath.MAC, taken bool, err error)
 	AnnounceOnLAN(ctx context.Context, x datapath.Announcement) error
+	CarrierChanges(link string) int
 }
 
 // plainLAN stands in for a missing [Config.PacedLAN].
@@ -25,3 +26,5 @@ func (l plainLAN) AnnounceOnLAN(_ context.Context, x datapath.Announcement) (err
 	}
 	return err
 }
+
+func (plainLAN) CarrierChanges(string) int { return 0 }

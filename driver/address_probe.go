@@ -79,7 +79,6 @@ func (d *Driver) probeOrDefer(ctx context.Context, n *network, a netip.Addr) err
 	if !limited || !probehint.FromContext(ctx).OwnDriver {
 		return d.probeAddress(ctx, n, a)
 	}
-	requested := d.now()
 	shorter, cancel := context.WithDeadline(ctx, deadline.Add(-deferMargin))
 	defer cancel()
 	err := d.probeAddress(shorter, n, a)
@@ -88,8 +87,8 @@ func (d *Driver) probeOrDefer(ctx context.Context, n *network, a netip.Addr) err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	deleteExpiredProbes(n.deferredProbes, requested)
-	n.deferredProbes[a] = requested
+	deleteExpiredProbes(n.deferredProbes, d.now())
+	n.deferredProbes[a] = deadline
 	return nil
 }
 
@@ -100,11 +99,12 @@ func deleteExpiredProbes(probes map[netip.Addr]time.Time, now time.Time) {
 // probeAddress probes n's LAN for one address, unless a recent probe found it free or an endpoint of weft
 // has it.
 func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) error {
+	deadline, _ := ctx.Deadline()
 	d.mu.Lock()
 	link := n.probeLink()
 	lan := n.lanLink()
 	probed := d.recentlyProbedLocked(link, a)
-	requested := cmp.Or(n.deferredProbes[a], d.now())
+	due := cmp.Or(n.deferredProbes[a], deadline)
 	delete(n.deferredProbes, a)
 	d.mu.Unlock()
 	if err := d.evictFromLAN(ctx, lan, a); err != nil {
@@ -113,7 +113,7 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 	if link == "" || probed {
 		return nil
 	}
-	holder, taken, err := d.sendProbe(ctx, n, datapath.Probe{Link: link, Addr: a, Requested: requested})
+	holder, taken, err := d.sendProbe(ctx, n, datapath.Probe{Link: link, Addr: a, Due: due})
 	if taken {
 		if name := d.ownAddress(ctx, a); name != "" {
 			return fmt.Errorf("address %s is this host's own, on %s; choose another", a, name)
@@ -124,7 +124,7 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 		return probeTimeoutError(ctx, a)
 	}
 	if err != nil {
-		// A probe error is ignored. The parent link may be missing, but then creating the endpoint fails anyway.
+		// A container starts without a carrier too. If the link is missing, creating the endpoint fails anyway.
 		d.log.WithField("network", n.id).WithError(err).Debug("could not probe the LAN")
 		return nil
 	}
@@ -139,7 +139,7 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 // never known, because it moves between nodes.
 func (d *Driver) sendProbe(ctx context.Context, n *network, p datapath.Probe) (holder datapath.MAC, taken bool, err error) {
 	key := knownaddrs.Key{Link: p.Link, Addr: p.Addr}
-	p.Known = !swarm.IsNetwork(n.id) && d.known.Known(key, probehint.FromContext(ctx), d.now())
+	p.Known = !swarm.IsNetwork(n.id) && d.known.Known(key, probehint.FromContext(ctx), d.pacedLAN.CarrierChanges(p.Link), d.now())
 	p.LateReply = func(from datapath.MAC) {
 		if d.known.LateReply(key, from, d.now()) {
 			d.log.WithField("network", n.id).Warnf("address %s: assigned to a container, but %s answers for it too; see weft doctor", key.Addr, from)

@@ -16,11 +16,12 @@ import (
 // probeRig starts containers with one address on a LAN, and records their probes and the announcements during Join.
 type probeRig struct {
 	*rig
-	network   string
-	container string
-	congested bool // whether probes never get their turn
-	probes    []datapath.Probe
-	urgent    int
+	network        string
+	container      string
+	congested      bool // whether probes never get their turn
+	probes         []datapath.Probe
+	urgent         int
+	carrierChanges int
 }
 
 var probedAddress = netip.MustParsePrefix("10.1.0.2/24")
@@ -51,6 +52,8 @@ func (p *probeRig) AnnounceOnLAN(_ context.Context, x datapath.Announcement) err
 	}
 	return nil
 }
+
+func (p *probeRig) CarrierChanges(string) int { return p.carrierChanges }
 
 func (p *probeRig) request(ctx context.Context, hint probehint.Hint) error {
 	p.container, p.probes, p.urgent = hint.Container, nil, 0
@@ -84,10 +87,12 @@ func TestOnlyKnownAddressGetsShortProbe(t *testing.T) {
 		pause                 time.Duration
 		swarm, restart, known bool
 		withoutLeave          bool
+		carrierChanges        int
 	}{
 		"same name":             {first: web, second: web, pause: 4 * time.Minute, known: true},
 		"after five minutes":    {first: web, second: web, pause: 5 * time.Minute},
 		"another name":          {first: web, second: probehint.Hint{Container: "db"}},
+		"cable was pulled":      {first: web, second: web, carrierChanges: 2},
 		"no names":              {},
 		"plugin restarted":      {first: web, second: web, restart: true},
 		"deleted without Leave": {first: web, second: web, withoutLeave: true},
@@ -104,6 +109,7 @@ func TestOnlyKnownAddressGetsShortProbe(t *testing.T) {
 				t.Error("a new address is known")
 			}
 			p.clock.pass(time.Hour)
+			p.carrierChanges = c.carrierChanges
 			if !c.withoutLeave {
 				p.must("Leave", ids(network, ep1))
 			}
@@ -112,7 +118,8 @@ func TestOnlyKnownAddressGetsShortProbe(t *testing.T) {
 			if c.restart {
 				p.restart()
 			}
-			if got := p.startContainer(t, c.second).Known; got != c.known || (p.urgent == 0) != c.known {
+			mayHaveMoved := !c.known || c.restart
+			if got := p.startContainer(t, c.second).Known; got != c.known || (p.urgent > 0) != mayHaveMoved {
 				t.Errorf("known: %t, with %d urgent announcements; want known: %t", got, p.urgent, c.known)
 			}
 		})
@@ -159,10 +166,10 @@ func TestProbeWithoutTimeIsRefusedOrDeferredButNeverSkipped(t *testing.T) {
 		t.Error("the address is known, although its first probe was not finished")
 	}
 	p.congested = false
-	p.clock.pass(time.Second)
+	deferred := time.Now()
 	p.host.holders[probedAddress.Addr()] = datapath.MAC{2, 0x11}
 	p.refused("CreateEndpoint", createEndpoint(net1, ep1, probedAddress.String(), ""), "used on the LAN")
-	if p.probes[1].Requested.After(p.probes[0].Requested) {
+	if p.probes[1].Due.After(deferred.Add(deferMargin)) {
 		t.Error("the deferred probe has lost its place in the queue")
 	}
 }

@@ -45,8 +45,9 @@
 // are stray, and which of them several networks share. Calls wait for it about 0.1 s after a
 // flushed firewall or a deleted bridge (200 endpoints, two processors).
 //
-// No lock is held while the driver probes the LAN for an address ([Driver.CheckFree]) or announces one
-// ([Driver.Announce]).
+// No lock is held while the driver probes the LAN for an address ([Driver.CheckFree]) or repeats an announcement
+// ([Driver.Announce]). Join holds its locks while the first announcement of a moved address waits for the rate limit, at
+// most 2 s. The rate limit's own lock comes before Driver.mu.
 //
 // Entry points: [New], [Driver.Recover], [Driver.Run], [Driver.Announce], [Driver.Sweep], [Driver.WatchNames],
 // [Driver.WatchHealth], [Driver.FollowForwardChains], [Driver.Register], [Driver.Reconcile], [Driver.Status], [Driver.Subnets],

@@ -140,7 +140,7 @@ type network struct {
 	// parentWatch tells changes of the parent's addresses from damage; see reconcile_host_addresses.go.
 	parentWatch addressWatch
 	// probed has the time of each probe that found an address free, until an endpoint has the address. deferredProbes has
-	// the time of each address request that has left its probe to CreateEndpoint. Driver.mu guards both.
+	// the deadline of each address request that has left its probe to CreateEndpoint. Driver.mu guards both.
 	probed, deferredProbes map[netip.Addr]time.Time
 	// poolIDs has the pool ID of each subnet, if known; see network_of_pool.go. Driver.mu guards it.
 	poolIDs map[netip.Prefix]string

@@ -121,7 +121,7 @@ func TestProbeFindsDevicesBehindPortThatLimitsARP(t *testing.T) {
 	e.LAN.Station(t, "devices", devices...)
 	e.LAN.Wire.Net(t, "nft", `add table netdev inspection
 		add chain netdev inspection port { type filter hook ingress device "p-`+e.Name+`" priority 0; }
-		add rule netdev inspection port ether type arp limit rate over 15/second burst 15 packets drop`)
+		add rule netdev inspection port ether type arp limit rate over 15/second drop`)
 	e.WeftNetwork(t, "lan", lanArgs("198.51.100.64/26", "-o", "mode=macvlan")...)
 	e.Run(t, "first", "--network", "lan")
 	if got := e.Address(t, "first", "lan"); got != "198.51.100.71" {

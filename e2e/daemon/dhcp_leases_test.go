@@ -365,10 +365,7 @@ func TestKillsWhileLeasingLoseNoLease(t *testing.T) {
 		if cut["ReleaseAddress"] > 0 {
 			return true
 		}
-		var list []string
-		for range 16 {
-			list = append(list, l.request(id, "", ""))
-		}
+		list := l.atOnce(id, 16)
 		var wg sync.WaitGroup
 		for _, a := range list {
 			wg.Go(func() {

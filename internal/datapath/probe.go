@@ -1,16 +1,20 @@
 package datapath
 
 import (
+	"errors"
 	"net/netip"
 	"time"
 )
+
+// ErrNotConnected means that a link is down, has no carrier or does not use ARP, so that a probe proves nothing.
+var ErrNotConnected = errors.New("the link is not connected")
 
 // Probe describes the check that no device on a LAN uses an address.
 type Probe struct {
 	Link string // a bridge, or the parent of macvlan or ipvlan networks
 	Addr netip.Addr
-	// Requested is the probe's place in the queue: the earliest goes first.
-	Requested time.Time
+	// Due is the probe's place in the queue: the deadline of the call that first needed it. The earliest goes first.
+	Due time.Time
 	// Known selects one frame and a short wait, for an address that returns to its container.
 	Known bool
 	// LateReply is called for each reply that a known address gets after the short wait. The container's own frames can

@@ -1,11 +1,11 @@
 package kernel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/netip"
-	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/lan"
@@ -19,10 +19,22 @@ import (
 // It does not find containers on the same parent on this host: the parent's frames never reach its sub-interfaces.
 // On a link that is down, has no carrier or does not use ARP, it finds no device.
 func (k *Kernel) Probe(ctx context.Context, link string, a netip.Addr) (holder datapath.MAC, taken bool, err error) {
-	return k.ProbeOnLAN(ctx, datapath.Probe{Link: link, Addr: a, Requested: time.Now()})
+	due, _ := ctx.Deadline()
+	holder, taken, err = k.ProbeOnLAN(ctx, datapath.Probe{Link: link, Addr: a, Due: due})
+	if errors.Is(err, datapath.ErrNotConnected) {
+		return datapath.MAC{}, false, nil
+	}
+	return holder, taken, err
 }
 
-// ProbeOnLAN is [Kernel.Probe] with all its settings.
+// CarrierChanges returns how often the carrier of a link has come or gone, or 0 for a link that is missing.
+func (k *Kernel) CarrierChanges(link string) int {
+	l, _ := k.links.Get(link)
+	return l.CarrierChanges
+}
+
+// ProbeOnLAN is [Kernel.Probe] with all its settings. If it cannot reach the LAN, the error is
+// [datapath.ErrNotConnected].
 func (k *Kernel) ProbeOnLAN(ctx context.Context, p datapath.Probe) (holder datapath.MAC, taken bool, err error) {
 	p.Addr = p.Addr.Unmap().WithZone("")
 	holder, taken, err = k.probe(ctx, p)
@@ -52,7 +64,7 @@ func (k *Kernel) probe(ctx context.Context, p datapath.Probe) (holder datapath.M
 		return holder, taken, err
 	}
 	if yes, err := k.links.Connected(p.Link); !yes || err != nil {
-		return holder, false, err
+		return holder, false, cmp.Or(err, datapath.ErrNotConnected)
 	}
 	return k.lanRate.Probe(ctx, index, p, k.probeInterval)
 }

@@ -34,6 +34,8 @@ type Holder struct {
 	Endpoint string
 	Name     string // "" if the engine has sent none
 	MAC      datapath.MAC
+	// CarrierChanges is the link's count at the container's start. Without a carrier, nobody defends the address.
+	CarrierChanges int
 }
 
 type entry struct {
@@ -42,9 +44,8 @@ type entry struct {
 	stopped time.Time // when the holder stopped, if it certainly had the address until then
 	changed time.Time
 
-	wholeProbe bool         // whether the address has needed a whole probe since its last holder started
-	failed     bool         // whether the last probe found a device, or was not finished
-	conflict   datapath.MAC // the device that replied after a short probe
+	failed   bool         // whether the last probe found a device, or was not finished
+	conflict datapath.MAC // the device that replied after a short probe
 }
 
 // Table has the addresses of running containers, and those that were in use or probed lately. The zero Table is empty.
@@ -54,7 +55,7 @@ type Table struct {
 }
 
 // Known reports whether a short probe is enough for a request.
-func (t *Table) Known(k Key, request probehint.Hint, now time.Time) bool {
+func (t *Table) Known(k Key, request probehint.Hint, carrierChanges int, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.entries[k]
@@ -62,7 +63,8 @@ func (t *Table) Known(k Key, request probehint.Hint, now time.Time) bool {
 		return request.LeaseConfirmed
 	}
 	sameName := request.Container != "" && request.Container == e.holder.Name
-	return !e.failed && (request.LeaseConfirmed || sameName && e.stoppedLately(now))
+	held := sameName && e.stoppedLately(now) && carrierChanges == e.holder.CarrierChanges
+	return !e.failed && (request.LeaseConfirmed || held)
 }
 
 // stoppedLately consults both clocks: the monotonic one stands still while the host is suspended, and the other can be
@@ -71,11 +73,11 @@ func (e *entry) stoppedLately(now time.Time) bool {
 	return now.Sub(e.stopped) < knownTime && now.Round(0).Sub(e.stopped) < knownTime
 }
 
-// Passed records that a whole probe has found an address free.
+// Passed records that a whole probe has found an address free. Anybody may have had it since its last holder.
 func (t *Table) Passed(k Key, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	*t.changeLocked(k, now) = entry{changed: now, wholeProbe: true}
+	*t.changeLocked(k, now) = entry{changed: now}
 }
 
 // Failed records that a probe has found a device, or was not finished.
@@ -114,11 +116,8 @@ func (t *Table) Started(k Key, h Holder, probed bool, now time.Time) (moved bool
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.changeLocked(k, now)
-	otherMAC := e.holder.Endpoint != "" && e.holder.MAC != h.MAC
-	if probed {
-		moved = otherMAC || e.wholeProbe
-	} else {
-		moved = otherMAC || !e.stoppedLately(now)
+	moved = e.failed || e.holder.MAC != h.MAC || !e.stoppedLately(now)
+	if !probed {
 		e.conflict = datapath.MAC{}
 	}
 	*e = entry{holder: h, running: true, changed: now, failed: e.failed, conflict: e.conflict}

@@ -28,7 +28,7 @@ const (
 )
 
 // Probe reports whether a device on a link uses an address or is probing for it. If the link has just gone down, the
-// address counts as free. interval is the wait for a reply to each frame of a whole probe.
+// error is [datapath.ErrNotConnected]. interval is the wait for a reply to each frame of a whole probe.
 func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, interval time.Duration) (holder datapath.MAC, taken bool, err error) {
 	q, err := newProber(index, p.Addr)
 	if err != nil {
@@ -39,9 +39,13 @@ func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, inte
 		frames = []frameKind{knownProbe}
 		interval /= shortWaitDivisor
 	}
+	send := func() error {
+		holder, taken = q.readQueued(q.claim) // frames may have filled the socket while the probe waited for its turn
+		return q.send()
+	}
 	for _, kind := range frames {
-		err = r.queueFor(p.Addr).sendInTurn(ctx, &queuedFrame{kind: kind, addr: p.Addr, requested: p.Requested, send: q.send})
-		if err == nil {
+		err = r.queueFor(p.Addr).sendInTurn(ctx, &queuedFrame{kind: kind, addr: p.Addr, due: p.Due, send: send})
+		if err == nil && !taken {
 			holder, taken, err = q.awaitReply(ctx, interval)
 		}
 		if taken || err != nil {
@@ -54,7 +58,7 @@ func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, inte
 	}
 	q.close()
 	if errors.Is(err, unix.ENETDOWN) {
-		return datapath.MAC{}, false, nil
+		return datapath.MAC{}, false, datapath.ErrNotConnected
 	}
 	return holder, taken, err
 }

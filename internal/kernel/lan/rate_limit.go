@@ -78,7 +78,7 @@ func (r *RateLimit) Starting(a netip.Addr) {
 
 // Announce calls send when an announcement of the address is allowed. If send fails, no frame is counted.
 func (r *RateLimit) Announce(ctx context.Context, a netip.Addr, urgent bool, send func() error) error {
-	f := &queuedFrame{kind: backgroundAnnouncement, addr: a, requested: time.Now(), send: send}
+	f := &queuedFrame{kind: backgroundAnnouncement, addr: a, due: time.Now(), send: send}
 	if urgent {
 		f.kind = urgentAnnouncement
 	}
@@ -94,11 +94,11 @@ type frameQueue struct {
 }
 
 type queuedFrame struct {
-	kind      frameKind
-	addr      netip.Addr
-	requested time.Time
-	send      func() error
-	first     chan struct{} // first signals that the frame has become the first of the queue
+	kind  frameKind
+	addr  netip.Addr
+	due   time.Time
+	send  func() error
+	first chan struct{} // first signals that the frame has become the first of the queue
 }
 
 // containerStart stands for the frames that a start causes. They are estimated rather than captured: otherwise a
@@ -138,7 +138,7 @@ func (q *frameQueue) add(f *queuedFrame) {
 	defer q.mu.Unlock()
 	q.waiting = append(q.waiting, f)
 	slices.SortStableFunc(q.waiting, func(a, b *queuedFrame) int {
-		return cmp.Or(cmp.Compare(a.kind.priority(), b.kind.priority()), a.requested.Compare(b.requested))
+		return cmp.Or(cmp.Compare(a.kind.priority(), b.kind.priority()), a.due.Compare(b.due))
 	})
 }
 

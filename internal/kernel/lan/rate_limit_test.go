@@ -33,7 +33,7 @@ func (p *switchPort) send() error {
 }
 
 func (p *switchPort) sendInTurn(kind frameKind, a netip.Addr, requested time.Time) {
-	f := &queuedFrame{kind: kind, addr: a, requested: requested, send: p.send}
+	f := &queuedFrame{kind: kind, addr: a, due: requested, send: p.send}
 	if err := p.limit.queueFor(a).sendInTurn(p.t.Context(), f); err != nil {
 		p.t.Error(err)
 	}

@@ -64,6 +64,8 @@ type Link struct {
 	// Settings of the kinds vlan, macvlan and ipvlan, as the kernel's numbers: a VLAN ID, a
 	// mode, and the flags of ipvlan.
 	vlan, mode, flags int
+	// CarrierChanges is how often the carrier has come or gone.
+	CarrierChanges int
 }
 
 // Ours reports whether this instance created the link.
@@ -297,6 +299,8 @@ func parseLink(msg []byte) (Link, error) {
 			}
 		case unix.IFLA_MTU:
 			return intAttr(b, &l.MTU)
+		case unix.IFLA_CARRIER_CHANGES:
+			return intAttr(b, &l.CarrierChanges)
 		case unix.IFLA_MASTER:
 			return intAttr(b, &l.Master)
 		case unix.IFLA_GSO_IPV4_MAX_SIZE:
