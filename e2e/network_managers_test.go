@@ -126,11 +126,15 @@ func TestLocalNamesResolveBetweenHostContainerAndLAN(t *testing.T) {
 	h.Eventually(t, "ping -4 -c 1 -W 1 web.local")
 	h.Eventually(t, "nsenter --net --mount --target $(systemctl show -P MainPID web-avahi) ping -4 -c 1 -W 1 one.local")
 	device.Eventually(t, "ping -4 -c 1 -W 1 web.local")
+
+	// A lookup shows only the first of several responses. So look at all that the device has cached.
 	for range 10 {
-		if got := device.Eventually(t, "avahi-resolve -4 --name one.local | grep -oP '\\t\\K.+'"); got != h.Address(t) {
-			t.Fatalf("the LAN finds the host at %s", got)
-		}
-		device.Must(t, "systemctl reset-failed; systemctl restart avahi-daemon") // This empties its cache.
+		device.Must(t, "systemctl reset-failed; systemctl restart avahi-daemon")
+		device.Eventually(t, "ping -4 -c 1 -W 1 one.local")
+		time.Sleep(time.Second)
+		device.Must(t, "systemctl kill --kill-whom=main --signal=USR1 avahi-daemon")
+		cache := device.Eventually(t, `journalctl -o cat _PID=$(systemctl show -P MainPID avahi-daemon) | grep -P '^one\.local\s+IN\s+A\s'`)
+		lacks(t, cache, "169.254.")
 	}
 }
 
