@@ -159,12 +159,12 @@ guarantees: deps-all plugin ## histories of new seeds against docs/guarantees.md
 	done
 	exit $$failed
 
-engine: ## the engine of ENGINE=26, 28 or 29, made once and kept in /var/cache/weft
+engine: deps-all ## the engine of ENGINE=26, 28 or 29, made once and kept in /var/cache/weft
 	hack/engine.sh $(ENGINE)
 
 released: deps ## what a commit leaves on hosts that lose power, in build/released, for the tests of later ones: COMMIT=HEAD
 	commit=$$(git rev-parse --verify --short=7 '$(COMMIT:-dirty=)^{commit}')
-	WEFT_RELEASED=$$commit ENGINE=$(ENGINE) $(ALL) $(GO) test -tags=e2e,nosystemd -count=1 -timeout 40m -v -run '^TestReleased$$' ./e2e/
+	WEFT_RELEASED=$$commit ENGINE=$(ENGINE) WEFT_NIGHTLY=1 $(GO) test -tags=e2e,nosystemd -count=1 -timeout 40m -v -run '^TestReleased$$' ./e2e/
 
 soak: deps-all plugin ## faults of clusters as long as real ones, and 200 hosts
 	WEFT_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run 'Gossip|Scale' ./internal/cluster/gossip

@@ -108,7 +108,9 @@ func TestHostsBootInAnyOrder(t *testing.T) {
 	c.wantClosed(t, "db", c.one.Address(t, "client", "closed"))
 	c.two.CheckIdle(t)
 
-	c.downgradeFirst(t)
+	if harness.Nightly(t.Name() + ": the takeover by an earlier release") {
+		c.downgradeFirst(t)
+	}
 	c.returnAfterTakeover(t)
 	for _, s := range c.servers {
 		c.wantCutOff(t, s)

@@ -20,8 +20,13 @@ import (
 // while a service's tasks run.
 func TestBundleInstallsAndUpgradesOnSwarmLeader(t *testing.T) {
 	t.Parallel()
+	releasetest.ForEach(t, upgradeSwarmLeader, releasetest.Last, releaseWithoutUpgrade)
+}
+
+func upgradeSwarmLeader(t *testing.T, commit string) {
+	t.Helper()
 	harness.NeedPlugin(t)
-	earlier := releasetest.Bundle(t, laterRelease)
+	earlier := releasetest.Bundle(t, commit)
 	all := harness.NewMembers(t, 2)
 	one, two := all[0], all[1]
 	one.InitSwarm(t)
@@ -65,7 +70,7 @@ func TestBundleInstallsAndUpgradesOnSwarmLeader(t *testing.T) {
 		if next == harness.Suite.Bundle { // An interrupted upgrade leaves the plugin disabled.
 			one.Must(t, "plugin", "disable", "-f", harness.PluginName)
 		}
-		if out, err := runInstalled(one, "upgrade", next); err != nil || strings.Contains(out, "runs version "+laterRelease) != (next == earlier) {
+		if out, err := runInstalled(one, "upgrade", next); err != nil || strings.Contains(out, "runs version "+commit) != (next == earlier) {
 			t.Fatalf("upgrade to %s: %q, %v", next, out, err)
 		}
 		all.AwaitEntries(t, "green")

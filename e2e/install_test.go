@@ -104,6 +104,12 @@ func (h installHost) firewallCmd(t *testing.T, args ...string) string {
 
 func TestInstallUndoesUpgradesAndUninstalls(t *testing.T) {
 	t.Parallel()
+	releasetest.ForEach(t, installOverRelease, releasetest.Last, releaseWithoutUpgrade)
+}
+
+func installOverRelease(t *testing.T, commit string) {
+	t.Helper()
+	earlier := releasetest.Bundle(t, commit)
 	h := newInstallHost(t, nil)
 	h.prints(t, "install --dry-run SECRET=hunter2-hunter2-hunter2", "+ docker plugin enable weft")
 	h.prints(t, "install LOG_LEVEL=loud", "exit status 2")
@@ -113,7 +119,7 @@ func TestInstallUndoesUpgradesAndUninstalls(t *testing.T) {
 	h.prints(t, "install METRICS=:9324", "exit status 1")
 	h.wantNoWeft(t)
 
-	h.Must(t, "plugin", "create", harness.PluginName, releasetest.Bundle(t, laterRelease))
+	h.Must(t, "plugin", "create", harness.PluginName, earlier)
 	h.Must(t, "plugin", "set", harness.PluginName, "HISTORY=48h")
 	h.Must(t, "plugin", "enable", harness.PluginName)
 	h.WeftNetwork(t, "net1")

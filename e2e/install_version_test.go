@@ -23,8 +23,14 @@ func renumberedBundle(t *testing.T, number string) string {
 
 func TestInstallKeepsNewerPluginAndUpgradeGoesBack(t *testing.T) {
 	t.Parallel()
+	const releaseWithoutNumber = "8b09e6bb"
+	releasetest.ForEach(t, keepNewerAndGoBack, releasetest.Last, releaseWithoutNumber)
+}
+
+func keepNewerAndGoBack(t *testing.T, commit string) {
+	t.Helper()
+	earlier := releasetest.Bundle(t, commit)
 	h := newInstallHost(t, nil)
-	earlier := releasetest.Bundle(t, "8b09e6bb")
 	h.Must(t, "plugin", "create", harness.PluginName, renumberedBundle(t, release.Version))
 	h.prints(t, "install", "+ weft upgrade") // Another build of the same number is replaced.
 
@@ -47,7 +53,7 @@ func TestInstallKeepsNewerPluginAndUpgradeGoesBack(t *testing.T) {
 	h.prints(t, "install", "nothing is changed")
 
 	goBack := harness.CodeBlock(t, "../docs/upgrade.md", "weft upgrade weft-plugin")
-	if out := runScript(t, h.Engine, "ln -s "+earlier+" weft-plugin\n"+goBack); !strings.Contains(out, "runs version 8b09e6bb") {
+	if out := runScript(t, h.Engine, "ln -s "+earlier+" weft-plugin\n"+goBack); !strings.Contains(out, "runs version "+commit) {
 		t.Fatalf("the way back printed:\n%s", out)
 	}
 	h.prints(t, "install", "runs version "+release.Version+" (commit ")

@@ -61,7 +61,11 @@ func TestReinstalledPluginRestoresNetworks(t *testing.T) {
 func TestRestoreAfterFirstReleaseOrStaleBackup(t *testing.T) {
 	t.Parallel()
 	a := reinstallHost{Engine: harness.NewEngine(t, nil)}
-	t.Run("of the first release", a.fromFirstRelease)
+	if harness.Nightly(t.Name() + ": the first release") {
+		t.Run("of the first release", a.fromFirstRelease)
+	} else {
+		a.InstallPlugin(t)
+	}
 	t.Run("an older copy", a.olderCopy)
 	a.RemoveAll(t)
 	a.CheckClean(t)

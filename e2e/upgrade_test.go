@@ -19,23 +19,26 @@ import (
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
-// lastRelease is the release that most hosts run.
-const lastRelease = "3d8bfdb"
+// releaseWithoutUpgrade is the last release without `weft upgrade`.
+const releaseWithoutUpgrade = "278611b"
 
-// laterRelease is the last release without `weft upgrade`.
-const laterRelease = "278611b"
-
-// TestUpgradeAndDowngradeLoseNoTraffic installs the last release from a registry, and upgrades and downgrades it under
+// TestUpgradeAndDowngradeLoseNoTraffic installs an earlier release from a registry, and upgrades and downgrades it under
 // running containers, from the registry and from bundles, with the commands of docs/upgrade.md. A bundle that fails
 // leaves the version as it is.
 func TestUpgradeAndDowngradeLoseNoTraffic(t *testing.T) {
 	t.Parallel()
+	releasetest.ForEach(t, upgradeAndDowngrade, releasetest.Last, releasetest.OldestInCluster)
+}
+
+func upgradeAndDowngrade(t *testing.T, commit string) {
+	t.Helper()
+	earlier := releasetest.Bundle(t, commit)
 	e := harness.NewEngine(t, nil)
 	hub := startRegistry(t, e.Machine, "127.0.0.1:5000")
 	harness.NeedPlugin(t)
 	e.Must(t, "plugin", "rm", harness.PluginName) // The prepared data root comes with the plugin.
-	last, current := releasetest.Bundle(t, lastRelease), buildBundle(t, e, "1.1.0")
-	pushPlugin(t, e, hub+"/weft:1.0.0", last)
+	current := buildBundle(t, e, "1.1.0")
+	pushPlugin(t, e, hub+"/weft:1.0.0", earlier)
 	pushPlugin(t, e, hub+"/weft:1.1.0", current)
 	file := packBundle(t, e, current, "1.1.0")
 	begin := time.Now()
@@ -70,7 +73,7 @@ func TestUpgradeAndDowngradeLoseNoTraffic(t *testing.T) {
 	}
 	if harness.Nightly(t.Name() + ": back by a bundle, and a bundle that does not start") {
 		changes = append(changes, change{"1.0.0 in a bundle", first, func() {
-			if _, err := runInstalled(e, "upgrade", last); err != nil {
+			if _, err := runInstalled(e, "upgrade", earlier); err != nil {
 				t.Fatal(err)
 			}
 		}}, change{"a bundle that does not start", first, func() { failsToUpgrade(t, e, `"/weft"`, `"/missing"`, "/missing") }},

@@ -9,6 +9,7 @@ cd "$(dirname "$0")/.."
 [[ $* = *[^\ ]* ]] || exit 0 # all lanes are empty
 logs=$(mktemp -d)
 export WEFT_SKIP_LIST=$logs/.skipped # netnstest.Lacks writes it
+export WEFT_LEFT_OUT=$logs/.left-out # tiertest.OnlyNightly writes it
 lanes=()
 finish() {
 	[ ${#lanes[@]} -eq 0 ] || kill "${lanes[@]}" 2>/dev/null
@@ -59,6 +60,10 @@ lanes=()
 if [ -s "$WEFT_SKIP_LIST" ]; then
 	printf '\n=== this kernel cannot run these tests; make vm WEFT_NIGHTLY=1 and make vm-test do\n'
 	sort -u "$WEFT_SKIP_LIST"
+fi
+if [ -s "$WEFT_LEFT_OUT" ]; then
+	printf '\n=== left to make nightly, besides what the summaries above list\n'
+	sort -u "$WEFT_LEFT_OUT"
 fi
 printf '\n=== all lanes, %d s\n' $((SECONDS - begun))
 expand -t 24 "$logs/.table"

@@ -111,7 +111,7 @@ func TestReinstallKeepsAddressesUnderAnotherDriver(t *testing.T) {
 func TestOutdatedBackupRestoresOnlyHostIdentity(t *testing.T) {
 	t.Parallel()
 	ns, dir := netnstest.New(t), t.TempDir()
-	previous := releasetest.Build(t, servetest.PreviousRelease)
+	previous := releasetest.Build(t, releasetest.OldestInCluster)
 	serve := func(program, dir string) (p *servetest.Plugin) {
 		cmd := exec.Command(program, "serve", "--socket", dir+"/p.sock", "--state", dir)
 		cmd.Env = servetest.Env()

@@ -25,16 +25,12 @@ import (
 // release refuses to start.
 func TestUpgradeLosesNoOverlayTraffic(t *testing.T) {
 	t.Parallel()
-	for _, from := range []string{"0c4fd87", "3d8bfdb"} {
-		t.Run(from, func(t *testing.T) {
-			t.Parallel()
-			upgradeUnderTraffic(t, releasetest.Build(t, from))
-		})
-	}
+	releasetest.ForEach(t, upgradeUnderTraffic, releasetest.Last, releasetest.OldestInCluster, "0c4fd87")
 }
 
-func upgradeUnderTraffic(t *testing.T, old string) {
+func upgradeUnderTraffic(t *testing.T, commit string) {
 	t.Helper()
+	old := releasetest.Build(t, commit)
 	lan := netnstest.New(t)
 	lan.Exec("sh", "-ec", "ip link add lan type bridge; ip link set lan up")
 	var hosts []*upgradeHost

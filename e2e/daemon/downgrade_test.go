@@ -203,11 +203,16 @@ func known(v, by any) any {
 	return v
 }
 
-// TestDowngradeKeepsNetworksAndContainers downgrades to the previous release and upgrades again while containers run.
+// TestDowngradeKeepsNetworksAndContainers downgrades to an earlier release and upgrades again while containers run.
 // Both releases can read the records, because new fields are omitted while they are empty.
 func TestDowngradeKeepsNetworksAndContainers(t *testing.T) {
 	t.Parallel()
-	before, now := releasetest.Build(t, servetest.PreviousRelease), servetest.Program
+	releasetest.ForEach(t, downgradeAndUpgrade, releasetest.Last, releasetest.OldestInCluster)
+}
+
+func downgradeAndUpgrade(t *testing.T, commit string) {
+	t.Helper()
+	before, now := releasetest.Build(t, commit), servetest.Program
 	h := downgradeHost{newLAN(t)}
 	h.host.Exec("sh", "-ec", `ip link add lan2 type veth peer name far2; ip link set lan2 up; ip link set far2 up
 		ip link add exbr type bridge; ip addr add 192.168.70.1/24 dev exbr; ip link set exbr up

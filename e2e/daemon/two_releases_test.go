@@ -278,7 +278,13 @@ func (x *twoReleases) agree(when string) {
 // host's downgrade.
 func TestHostsOfTwoReleasesInteroperate(t *testing.T) {
 	t.Parallel()
-	before, now := releasetest.Build(t, servetest.PreviousRelease), shippedProgram(t)
+	const withoutRoutedGroups = "345d24dc"
+	releasetest.ForEach(t, interoperate, releasetest.Last, withoutRoutedGroups, releasetest.OldestInCluster)
+}
+
+func interoperate(t *testing.T, commit string) {
+	t.Helper()
+	before, now := releasetest.Build(t, commit), shippedProgram(t)
 	for _, first := range []int{0, 1} {
 		t.Run(fmt.Sprintf("host %d first", first+1), func(t *testing.T) {
 			t.Parallel()
@@ -286,12 +292,6 @@ func TestHostsOfTwoReleasesInteroperate(t *testing.T) {
 			x.upgrade(first, true, now, before)
 		})
 	}
-	t.Run("the last release without routed groups", func(t *testing.T) {
-		t.Parallel()
-		before := releasetest.Build(t, "345d24dc")
-		x := newTwoReleases(t, before, func(*netnstest.NS) []string { return []string{"PEERS=192.0.2.1,192.0.2.2", "SECRET=old"} })
-		x.upgrade(0, false, now, before)
-	})
 	t.Run("etcd", func(t *testing.T) {
 		t.Parallel()
 		etcd := etcdtest.Start(t, etcdtest.Config{})

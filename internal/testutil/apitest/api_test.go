@@ -128,7 +128,7 @@ func TestExportedAPIKeepsNamesOfEarlierReleases(t *testing.T) {
 	tiertest.OnlyAll(t, "type-checks earlier releases")
 	current := loadAPI(t, "../../..")
 
-	for _, release := range []string{"0ed34a03", "345d24dc", "8b09e6bb"} {
+	for _, release := range []string{"0ed34a03", "345d24dc", "8b09e6bb", releasetest.Last} {
 		for _, message := range breakingChanges(loadAPI(t, releasetest.Source(t, release)), current) {
 			t.Errorf("since %s: %s; keep the name in deprecated.go", release, message)
 		}

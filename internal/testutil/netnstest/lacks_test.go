@@ -123,7 +123,7 @@ func TestOnlyApprovedFilesSkipTests(t *testing.T) {
 		"internal/testutil/netnstest/program.go":       "make deps-all installs all programs, which REQUIRE_PROGRAMS=1 asks for",
 		"internal/testutil/netnstest/netns.go":         "a test may lack privileges, which REQUIRE_NETNS=1 asks for",
 		"internal/testutil/netnstest/netns_test.go":    "leaves a namespace by it",
-		"internal/testutil/tiertest/tiertest.go":       "make test-all runs it, with WEFT_TEST_ALL=1",
+		"internal/testutil/tiertest/tiertest.go":       "make test-all or make nightly runs it",
 		"internal/store/full_test.go":                  "the same",
 		"internal/testutil/releasetest/releasetest.go": "a copy of the project may lack its history, which REQUIRE_HISTORY=1 asks for",
 		"e2e/lease_names_test.go":                      "it is about engines before 29, and make older-engines runs it",

@@ -2,7 +2,8 @@
 // one cluster.
 //
 // It owns the programs that it built, and keeps them in WEFT_CACHE, like hack/engine.sh. It is never imported outside
-// tests. Entry points: [Build] for the program, [Bundle] for what `docker plugin create` takes.
+// tests. Entry points: [Build] for the program, [Bundle] for what `docker plugin create` takes. Each build takes about a
+// minute, so a test that asks for another release than [Last] is left to `make nightly`.
 //
 // A copy of the project without that part of its history cannot build them. Tests are then skipped with a message. With
 // REQUIRE_HISTORY=1 in the environment, they fail instead.
@@ -22,6 +23,24 @@ import (
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
 )
+
+const (
+	// Last is the last release, 1.0.0.
+	Last = "0bd4ab39"
+	// OldestInCluster is the oldest release whose hosts work in one cluster with those of this source.
+	OldestInCluster = "3d8bfdb"
+)
+
+// ForEach runs test as a parallel subtest for each commit.
+func ForEach(t *testing.T, test func(t *testing.T, commit string), commits ...string) {
+	t.Helper()
+	for _, commit := range commits {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
+			test(t, commit)
+		})
+	}
+}
 
 // Build returns the program `weft` of a commit. Only the first call on a machine builds it, in about a minute, so
 // the test is left to make test-all.
@@ -75,6 +94,9 @@ func fullHash(tb testing.TB, commit string) string {
 func artifact(tb testing.TB, commit, target, name string) string {
 	tb.Helper()
 	commit = fullHash(tb, commit)
+	if !strings.HasPrefix(commit, Last) {
+		tiertest.OnlyNightly(tb, "builds release "+commit[:len(Last)])
+	}
 	cache := os.Getenv("WEFT_CACHE")
 	if cache == "" {
 		netnstest.NeedRoot(tb)

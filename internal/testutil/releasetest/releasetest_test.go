@@ -11,14 +11,13 @@ import (
 	"testing"
 )
 
-// TestBuildCompilesAndCachesAnEarlierRelease builds the release whose records and messages are kept in the repository.
 func TestBuildCompilesAndCachesAnEarlierRelease(t *testing.T) {
-	program := Build(t, "3d8bfdb")
+	program := Build(t, Last)
 	out, err := exec.Command(program, "version").CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "3d8bfdb") {
+	if err != nil || !strings.Contains(string(out), Last) {
 		t.Errorf("%s version: %v, %s", program, err, out)
 	}
-	if again := Build(t, "3d8bfdb^0"); again != program {
+	if again := Build(t, Last+"^0"); again != program {
 		t.Errorf("another name of the commit has %s, and not %s", again, program)
 	}
 }

@@ -22,9 +22,6 @@ var (
 	ProgramEnv []string
 )
 
-// PreviousRelease is the oldest release whose hosts work in one cluster with those of this one.
-const PreviousRelease = "3d8bfdb"
-
 // Env returns a clean environment with these settings. Of the caller's variables, it has only those that find programs,
 // name the time zone or tune Go's runtime.
 func Env(settings ...string) []string {

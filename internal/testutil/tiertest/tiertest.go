@@ -2,17 +2,23 @@
 //
 // `go test ./...` and `make test` run the short form of every test with many cases or seeds (a sweep), and skip tests
 // that are long or need a program that only `make deps-all` installs. With WEFT_TEST_ALL=1, which `make test-all` sets,
-// all tests run in full, as they do in `make nightly` and `make soak`. The package is never imported outside tests.
+// they run in full. The slowest cases need WEFT_NIGHTLY=1, which `make nightly` sets. The package is never imported
+// outside tests.
 package tiertest
 
 import (
+	"errors"
 	"os"
 	"testing"
 )
 
 // All reports whether this run includes long tests and whole sweeps.
 func All() bool {
-	return os.Getenv("WEFT_TEST_ALL") == "1" || os.Getenv("WEFT_NIGHTLY") == "1" || os.Getenv("WEFT_SOAK") != ""
+	return os.Getenv("WEFT_TEST_ALL") == "1" || isNightly()
+}
+
+func isNightly() bool {
+	return os.Getenv("WEFT_NIGHTLY") == "1" || os.Getenv("WEFT_SOAK") != ""
 }
 
 // OnlyAll skips a test unless [All] is true. why is the reason that the skip message gives.
@@ -29,4 +35,29 @@ func Size[T any](all, short T) T {
 		return all
 	}
 	return short
+}
+
+// OnlyNightly skips a test except in `make nightly` and `make soak`. If WEFT_LEFT_OUT names a file, the skipped test and
+// the reason are appended to it. `make test` and `make test-all` print that list at their end.
+func OnlyNightly(tb testing.TB, why string) {
+	tb.Helper()
+	if isNightly() {
+		return
+	}
+	if path := os.Getenv("WEFT_LEFT_OUT"); path != "" {
+		if err := appendLine(path, tb.Name()+": "+why); err != nil {
+			tb.Fatalf("WEFT_LEFT_OUT: %v", err)
+		}
+	}
+	tb.Skipf("left to make nightly (WEFT_NIGHTLY=1): %s", why)
+}
+
+// appendLine adds a line to a file that several test binaries may write at once.
+func appendLine(path, line string) error {
+	file, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteString(line + "\n")
+	return errors.Join(err, file.Close())
 }

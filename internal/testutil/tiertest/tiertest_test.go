@@ -1,6 +1,10 @@
 package tiertest
 
-import "testing"
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
 
 func TestEnvironmentSelectsShortOrFullTestRun(t *testing.T) {
 	variables := []string{"WEFT_TEST_ALL", "WEFT_NIGHTLY", "WEFT_SOAK"}
@@ -17,5 +21,27 @@ func TestEnvironmentSelectsShortOrFullTestRun(t *testing.T) {
 				t.Errorf("the size is %s", got)
 			}
 		})
+	}
+}
+
+func TestNightlyTestEitherRunsOrIsListed(t *testing.T) {
+	list := filepath.Join(t.TempDir(), "list")
+	t.Setenv("WEFT_LEFT_OUT", list)
+	t.Setenv("WEFT_TEST_ALL", "1")
+	t.Setenv("WEFT_SOAK", "")
+	for _, nightly := range []string{"0", "1"} {
+		ran := false
+		t.Run(nightly, func(t *testing.T) {
+			t.Setenv("WEFT_NIGHTLY", nightly)
+			OnlyNightly(t, "slow")
+			ran = true
+		})
+		if ran != (nightly == "1") {
+			t.Errorf("WEFT_NIGHTLY=%s: the test ran: %v", nightly, ran)
+		}
+	}
+	got, err := os.ReadFile(list)
+	if want := t.Name() + "/0: slow\n"; err != nil || string(got) != want {
+		t.Errorf("the list is %q, want %q: %v", got, want, err)
 	}
 }
