@@ -16,6 +16,7 @@ import (
 // TestNeutronIPv6GatewaysAndFailedBinding uses the real Neutron without OVN. The LAN's client is the subnets' router.
 func TestNeutronIPv6GatewaysAndFailedBinding(t *testing.T) {
 	t.Parallel()
+	harness.OnlyNightly(t, "a second start of Neutron")
 	const neutron, beyond = "http://127.0.0.1:9696", "2001:db8:99::1"
 	l := harness.NewLAN(t)
 	o := harness.NewOpenStack(t, l, "", "")
