@@ -80,7 +80,7 @@ func create(h *machine, i int) {
 // host with many. The test compares allocated memory, because every reply from the kernel allocates some. The dumps of
 // links, routes and addresses still grow with the number of networks.
 func TestCreateNetworkCostBarelyGrowsWithNetworkCount(t *testing.T) {
-	tiertest.OnlyAll(t, "creates and deletes 300 bridges")
+	tiertest.OnlyNightly(t, "creates and deletes 300 bridges")
 	var bytes [2]uint64
 	for k, networks := range []int{5, 300} {
 		ns, h := newHostWithNetworks(t, networks)

@@ -121,7 +121,7 @@ func TestCraftedFramesCannotBypassPolicy(t *testing.T) {
 // track still gets replies on its earlier flows. It does not run beside other tests, because the kernel forgets a flow
 // after a minute.
 func TestPolicyKeepsOldUDPFlowsWhenSetsOverflow(t *testing.T) {
-	tiertest.OnlyAll(t, "sends and lists 20,000 flows")
+	tiertest.OnlyNightly(t, "sends and lists 20,000 flows")
 	netnstest.Enter(t)
 	h := newHost(t)
 	_, err := h.d.handleCreateNetwork(t.Context(), wire.CreateNetworkRequest{NetworkID: net1,

@@ -73,6 +73,9 @@ func TestMakeWorksWithoutAptAndWithReadOnlyUsr(t *testing.T) {
 	h.printsInTree(t, tree, "make install ARGS='--docker-socket SECRET=hunter2-hunter2-hunter2'",
 		"/usr/local/bin is read-only, so the command stays at /src/build/plugin/rootfs/weft.")
 
+	if !harness.Nightly(t.Name() + ": make run over an installed plugin") {
+		return
+	}
 	before := h.Settings(t)
 	h.printsInTree(t, tree, "make run VERSION=next", "\nhello from weft-web")
 	h.printsInTree(t, tree, "build/weft status --json", `"next"`)

@@ -116,6 +116,7 @@ func (h ufwHost) checkUFWBlocksDNS(t *testing.T) {
 // usual NAT rule, and then with the lines of the manual.
 func TestFlowsResumeAfterWgQuickGatewayRestarts(t *testing.T) {
 	t.Parallel()
+	harness.OnlyNightly(t, "restarts of a tunnel; before landing, see TestVPNExampleLeaksNothingOutsideTunnel")
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
 	vpnProvider(t, e)

@@ -23,6 +23,7 @@ func renumberedBundle(t *testing.T, number string) string {
 
 func TestInstallKeepsNewerPluginAndUpgradeGoesBack(t *testing.T) {
 	t.Parallel()
+	harness.OnlyNightly(t, "five upgrades; before landing, see TestOnlyLowerNumbersAreRefused")
 	const releaseWithoutNumber = "8b09e6bb"
 	releasetest.ForEach(t, keepNewerAndGoBack, releasetest.Last, releaseWithoutNumber)
 }

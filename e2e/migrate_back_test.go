@@ -12,6 +12,7 @@ import (
 
 func TestMigrateHasWaysBack(t *testing.T) {
 	t.Parallel()
+	harness.OnlyNightly(t, "rarer ways back; before landing, see TestMigrateKeepsVolumesThroughKillUndoAndRollback")
 	runAdviceCases(t, []adviceCase{
 		{"skipped", repairSkippedOverride},
 		{"edited", undoEditedOverrideWithDisabledPlugin},

@@ -61,13 +61,13 @@ func countLogLines(tb testing.TB, e *harness.Engine, what string) int {
 //tier:soak faults that last for minutes
 func TestOverlayRecoversFromHostAndNetworkFaults(t *testing.T) {
 	t.Parallel()
+	harness.OnlyNightly(t, "three engines; before landing, see TestGuaranteesHoldInGeneratedHistories")
 	t.Run("gossip", func(t *testing.T) {
 		t.Parallel()
 		overlayFaults(t, harness.NewLAN(t), nil)
 	})
 	t.Run("etcd", func(t *testing.T) {
 		t.Parallel()
-		harness.OnlyNightly(t, "the same faults with etcd; TestOverlaySharesAddressesThroughEtcd has its outage")
 		l := harness.NewLAN(t)
 		overlayFaults(t, l, harness.EtcdOn(t, l.Client))
 	})
@@ -359,6 +359,7 @@ func partition(t *testing.T, all harness.Members, d time.Duration, others string
 // also covers a host that never comes back.
 func TestOverlaySecretEncryptsGossipAndExcludesHosts(t *testing.T) {
 	t.Parallel()
+	harness.OnlyNightly(t, "three engines; before landing, see TestGossipWithKeyEncryptsAllMessages")
 	all := harness.NewMembers(t, 3)
 	one, two, three := all[0], all[1], all[2]
 	all.Join(t, "SECRET=", "GRACE=20s")

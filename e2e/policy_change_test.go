@@ -27,6 +27,7 @@ var neverOpen = []string{
 // sends forbidden traffic.
 func TestPolicyChangesLeakNoPacketsAcrossHosts(t *testing.T) {
 	t.Parallel()
+	harness.OnlyNightly(t, "two engines under a flood; before landing, see TestPolicyChangesLeakNoPacketsOnBridge")
 	all := harness.NewMembers(t, 2)
 	all.Join(t)
 	all.Network(t, "blue", "-o", "policy=closed", "-o", "allow=web -> api udp 53")

@@ -9,6 +9,7 @@ import (
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
 	"github.com/weftnet/weft/contrib/weft-ipam/server/servertest"
 	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/internal/testutil/tiertest"
 )
 
 type request = ipamapi.Request
@@ -174,6 +175,7 @@ func (s *site) shared(t *testing.T) {
 
 // lostAnswers interrupts each call after every change that it makes, as a crash would.
 func (s *site) lostAnswers(t *testing.T) {
+	tiertest.OnlyNightly(t, "repeats each call to Neutron for every change that it makes")
 	// cut drops the response to a call's nth change, and reports whether the call got that far.
 	cut := func(n int32, f call, q request) bool {
 		t.Helper()

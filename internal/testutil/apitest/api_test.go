@@ -124,14 +124,24 @@ func breakingChanges(earlier, current moduleAPI) (messages []string) {
 	return messages
 }
 
+func (api moduleAPI) checkNamesOf(t *testing.T, release string) {
+	t.Helper()
+	for _, message := range breakingChanges(loadAPI(t, releasetest.Source(t, release)), api) {
+		t.Errorf("since %s: %s; keep the name in deprecated.go", release, message)
+	}
+}
+
+func TestExportedAPIKeepsNamesOfLastRelease(t *testing.T) {
+	tiertest.OnlyAll(t, "type-checks the last release")
+	loadAPI(t, "../../..").checkNamesOf(t, releasetest.Last)
+}
+
 func TestExportedAPIKeepsNamesOfEarlierReleases(t *testing.T) {
-	tiertest.OnlyAll(t, "type-checks earlier releases")
+	tiertest.OnlyNightly(t, "type-checks the releases before the last one, which has their names")
 	current := loadAPI(t, "../../..")
 
-	for _, release := range []string{"0ed34a03", "345d24dc", "8b09e6bb", releasetest.Last} {
-		for _, message := range breakingChanges(loadAPI(t, releasetest.Source(t, release)), current) {
-			t.Errorf("since %s: %s; keep the name in deprecated.go", release, message)
-		}
+	for _, release := range []string{"0ed34a03", "345d24dc", "8b09e6bb"} {
+		current.checkNamesOf(t, release)
 	}
 
 	lost, err := os.ReadFile("testdata/lost-since-3d8bfdb.txt")
