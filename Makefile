@@ -24,8 +24,8 @@ override VERSION := $(or $(VERSION),$(shell hack/version.sh))
 # A source archive has its commit in internal/release, and may lie inside another repository.
 COMMIT     ?= $(if $(wildcard .git),$(shell git describe --always --abbrev=12 --exclude='*' --dirty 2>/dev/null))
 
-# make race runs the tests that have one of these words in their name. make daemon has the whole program under the race
-# detector, and make nightly every test.
+# make race runs the tests that have one of these words in their name. make nightly has every test and the whole program
+# under the race detector.
 CONCURRENT := Concurrent|Parallel|Race|Racing|Simultaneous
 # The packages whose tests contain a pattern.
 packages_with = $(shell grep -rlE --include '*_test.go' '$(1)' cmd contrib driver internal ipam overlay | xargs dirname | sort -u | sed 's,^,./,')
@@ -80,13 +80,15 @@ run: root plugin ## start an engine if there is none, enable the plugin, show tw
 test: root deps plugin ## each everyday promise once with the Docker of this machine, and the short tests without it (root, Debian)
 	hack/lanes.sh 'everyday' 'unit'
 
+# The engine is built first. Its tests wait a lot, and so should run beside the compilers and the linter, not after them.
 test-all: root deps-all plugin ## the rest of what has to pass before a change lands: Docker 29, long tests, the kernel of Debian, races, linter, release
-	hack/lanes.sh 'e2e-29' 'vm unraced daemon race' 'lint release-test older-engines'
+	hack/engine.sh 29
+	hack/lanes.sh 'e2e-29' 'vm unraced race' 'daemon older-engines release-test lint'
 
 # The first two lists run side by side. The third follows, with the machine to itself. On GitHub each lane is a job, and
 # must end within six hours.
 NIGHTLY_ENGINES := e2e-29 e2e-20 e2e-26 e2e-28
-NIGHTLY_BESIDE  := vm race daemon unprivileged lint release-test plugin-arm64
+NIGHTLY_BESIDE  := vm unraced race daemon unprivileged lint release-test plugin-arm64
 NIGHTLY_ALONE   := vm-test e2e-site guarantees fuzz soak bench
 ALL_LANES       := $(NIGHTLY_ENGINES) $(NIGHTLY_BESIDE) $(NIGHTLY_ALONE)
 LANES           := $(ALL_LANES)
@@ -136,11 +138,18 @@ else
 	$(GO) test -race -vet=off -shuffle=on -p 2 -timeout 20m -run '$(CONCURRENT)' $(call packages_with,^func Test\w*($(CONCURRENT)))
 endif
 
-unraced: ## the tests without an engine in full, with the long tests and the whole sweeps
-	$(ALL) $(NO_SKIPS) $(GO) test -vet=off -shuffle=on -p 3 -timeout 30m ./...
+unraced: ## the packages with long tests or sweeps, in full and without an engine
+	packages=$$(hack/tiered-packages.sh)
+	$(ALL) $(NO_SKIPS) $(GO) test -vet=off -shuffle=on -p 3 -timeout 30m $$packages
 
-daemon: ## DHCP, egress, policies and etcd through the whole program, with the race detector and without an engine
-	$(ALL) $(NO_SKIPS) CGO_ENABLED=1 $(GO) test -race -vet=off -tags=e2e,nosystemd -shuffle=on -timeout 30m ./e2e/daemon
+daemon: ## DHCP, egress, policies and etcd through the whole program, without an engine; with the race detector if WEFT_NIGHTLY=1
+	export $(ALL) $(NO_SKIPS)
+ifdef WEFT_NIGHTLY
+	CGO_ENABLED=1 $(GO) test -race -vet=off -tags=e2e,nosystemd -shuffle=on -timeout 1h ./e2e/daemon
+else
+	echo "left to make nightly: these tests with the race detector"
+	$(GO) test -vet=off -tags=e2e,nosystemd -shuffle=on -timeout 30m ./e2e/daemon
+endif
 
 e2e: ## tests with a real engine: ENGINE=29, 28 (sid's), 26 (trixie's) or 20 (Debian 12's)
 	ENGINE=$(ENGINE) $(ALL) $(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd -count=1 -parallel 5 -timeout $(if $(WEFT_NIGHTLY),3h,70m) -v ./e2e/
