@@ -85,7 +85,16 @@ func Detect(ctx context.Context, host, container *nettrace.Namespace, p Path) (V
 		return Unknown, err
 	}
 	defer fromHost.Close()
-	return compare(ctx, station{fromHost, sourceFor(parent, p.Gateway)}, station{fromContainer, p.Container}, p.Gateway)
+	ports, err := openUplinks(host, outside.Links, parent)
+	if err != nil {
+		return Unknown, err
+	}
+	defer ports.close()
+	verdict, err := compare(ctx, station{fromHost, sourceFor(parent, p.Gateway)}, station{fromContainer, p.Container}, p.Gateway)
+	if verdict == Filtered && parent.Kind == kindBridge && !ports.forwarded(fromContainer.MAC, p.Gateway) {
+		return Unknown, nil
+	}
+	return verdict, err
 }
 
 // DetectIn is Detect for the container of a process. The calling thread is in the host's network namespace.

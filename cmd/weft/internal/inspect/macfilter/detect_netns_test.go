@@ -18,6 +18,8 @@ func TestDetectTellsFilterFromOtherFaults(t *testing.T) {
 		address = "; ip addr add 10.9.0.10/24 dev lan0"
 		bridge  = `ip link set lan0 down; ip link set lan0 name card up; ip link add lan0 up address ` + card + ` type bridge
 			ip link set card master lan0; ip link add veth0 up master lan0 type veth peer name inner`
+		dropBridged = "; nft 'table bridge f { chain c { type filter hook forward priority 0; policy drop; }; }'"
+		isolate     = "; bridge link set dev card isolated on; bridge link set dev veth0 isolated on"
 		dropReplies = "nft 'table arp f { chain c { type filter hook output priority 0; arp daddr ether != " + card + " drop; }; }'"
 	)
 	filter := "nft '" + switchtest.OnlyMAC("eth0", card) + "'"
@@ -31,6 +33,8 @@ func TestDetectTellsFilterFromOtherFaults(t *testing.T) {
 		"host without an address": {macvlan, filter, Filtered},
 		"bridge":                  {bridge + address, filter, Filtered},
 		"gateway off":             {macvlan + address, "ip addr flush dev eth0", Unknown},
+		"firewall on the bridge":  {bridge + address + dropBridged, "", Unknown},
+		"isolated ports":          {bridge + address + isolate, "", Unknown},
 		"port out of its bridge":  {bridge + address + "; ip link set veth0 nomaster", "", Unknown},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -44,6 +48,9 @@ func TestDetectTellsFilterFromOtherFaults(t *testing.T) {
 			outside, inside := open(t, host), open(t, container)
 			waittest.For(t, "the verdict, once the links forward", func() error {
 				got, err := Detect(t.Context(), outside, inside, path)
+				if got == Filtered && tc.want == Unknown {
+					t.Fatal("a filter is reported")
+				}
 				if err == nil && got != tc.want {
 					err = fmt.Errorf("verdict %d, want %d", got, tc.want)
 				}
