@@ -27,6 +27,9 @@ type Identity struct {
 	// Probe marks a client that only requests offers, and stands for no container. To pass DHCP snooping, it may name
 	// the link's MAC address in its messages.
 	Probe bool `json:"-"`
+	// Gone marks a client whose container has left the LAN. Its MAC address is never the source of a frame, because port
+	// security would count it again.
+	Gone bool `json:"-"`
 }
 
 // DUID returns the DUID of a host with this UUID (RFC 6355).

@@ -32,7 +32,7 @@ func (x *exchange) chooseSenders(s Identity) []sender {
 	if s.Probe {
 		return []sender{fromLink, {codec: &v4{identity: s.withChaddr(linkMAC), xid: xid}, source: linkMAC, passesSnooping: true}}
 	}
-	if x.client.MayUseClientMAC == nil || !x.client.MayUseClientMAC(x.link, x.within.Addr()) {
+	if s.Gone || x.client.MayUseClientMAC == nil || !x.client.MayUseClientMAC(x.link, x.within.Addr()) {
 		return []sender{fromLink}
 	}
 	fromClient := sender{codec: &v4{identity: s, xid: xid}, source: s.MAC, passesSnooping: true}

@@ -107,7 +107,13 @@ func (b *Book) Drop(ctx context.Context) error {
 	for _, l := range left {
 		b.StopExtending(l)
 	}
-	b.endAll(ctx, append(left, b.takeRetained(isReleaseDue)...))
+	left = append(left, b.takeRetained(isReleaseDue)...)
+	b.Lock()
+	for _, l := range left {
+		l.Station.Gone = true
+	}
+	b.Unlock()
+	b.endAll(ctx, left)
 	return b.host.disk.DeletePrefix(ctx, b.key)
 }
 
