@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -66,6 +68,13 @@ func (l *Links) startHostChild(ctx context.Context, c datapath.Child, parent Lin
 	}
 	if err := l.prepareHostChild(ctx, link, parent); err != nil {
 		return err
+	}
+	has6 := slices.ContainsFunc(c.Addrs, func(p netip.Prefix) bool { return p.Addr().Is6() })
+	if !has6 {
+		// disable_ipv6 is not enough: other programs, such as ConnMan, clear it for all links.
+		if err := l.change.noLinkLocal(c.Name); err != nil {
+			return fmt.Errorf("%s %s: turn off its link-local address: %w", c.Kind, c.Name, err)
+		}
 	}
 	if err := l.setChild(c, d); err != nil {
 		return err

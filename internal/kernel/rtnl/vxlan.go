@@ -104,6 +104,9 @@ func (l *Links) vxlan(ctx context.Context, v datapath.VXLAN, d *datapath.Done) e
 	}
 	d.Made.VXLANs = append(d.Made.VXLANs, v)
 	d.Say("vxlan %s: %s in %s", v.Name, how, v.Master)
+	if err := l.change.noLinkLocal(v.Name); err != nil {
+		return fmt.Errorf("vxlan %s: turn off its link-local address: %w", v.Name, err)
+	}
 	if have, err = l.change.get(v.Name); err != nil {
 		return fmt.Errorf("create vxlan %s: %w", v.Name, err)
 	}
