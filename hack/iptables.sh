@@ -3,7 +3,8 @@
 # first where they are missing: hack/iptables.sh bullseye|bookworm|trixie|sid.
 # They run with that release's own libraries.
 #
-#   WEFT_CACHE  where they are kept, /var/cache/weft
+#   WEFT_CACHE   where they are kept, /var/cache/weft
+#   WEFT_MIRROR  the URL of a Debian mirror that has the release; by default the one that apt uses
 set -euo pipefail
 suite=${1:-}
 if [[ ! $suite =~ ^(bullseye|bookworm|trixie|sid)$ ]]; then
@@ -13,6 +14,19 @@ fi
 cache=${WEFT_CACHE:-/var/cache/weft}
 tree=$cache/iptables-$suite
 packages=(iptables libxtables12 libmnl0 libnftnl11 libip4tc2 libip6tc2 libc6)
+
+# apt_mirror prints the URL from which this machine gets Debian's own packages.
+apt_mirror() {
+	local codename
+	codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+	# shellcheck disable=SC2016 # apt expands the field
+	local targets=(apt-get indextargets --format '$(REPO_URI)')
+	{
+		"${targets[@]}" 'Label: Debian'
+		# A machine without lists of packages knows no labels.
+		"${targets[@]}" --no-release-info "Release: $codename" 'Component: main'
+	} | sed -n 1p
+}
 
 # download MIRROR fetches the packages into the current folder, without touching the machine's lists of packages.
 download() {
@@ -53,8 +67,11 @@ if [ ! -d "$tree" ]; then
 	rm -rf "$tree.unfinished"
 	mkdir -p "$tree.unfinished/apt"
 	cd "$tree.unfinished/apt"
-	# A release moves to the archive when its support ends.
-	download http://deb.debian.org/debian >&2 || download http://archive.debian.org/debian >&2
+	if ! download "${WEFT_MIRROR:-$(apt_mirror)}" >&2; then
+		echo "hack/iptables.sh: cannot download from Debian $suite; set WEFT_MIRROR to a mirror that has it," \
+			"or to Debian's archive if its support has ended" >&2
+		exit 1
+	fi
 	cd ..
 	for deb in apt/*.deb; do
 		dpkg-deb -x "$deb" root
