@@ -88,6 +88,10 @@ func TestShimWithRouteKeepsHostReachableAfterPublish(t *testing.T) {
 
 			h.change("ip route del " + route + " dev shim; ip route add 10.9.0.0/25 dev shim; ip route add 10.9.0.128/25 dev shim")
 			wantReached(t, "with wider routes", true, toHost...)
+			h.change("ip route add 10.9.0.1 dev lan0; ip route add default dev shim")
+			wantReached(t, "with the router's address left out", true, toHost...)
+			h.restart()
+			h.idle("restart with adjacent prefixes")
 			h.change("ip -4 route flush dev shim; ip route append 10.9.0.0/24 dev shim; ip route del fd00:9::20/124")
 			wantReached(t, "the card's route comes first", false, toHost...)
 		})

@@ -34,7 +34,8 @@ func TestUpgradeClosesHostToLANContainerWithoutShimRoute(t *testing.T) {
 			return nil
 		})
 	}
-	h.Must(t, "plugin", "create", harness.PluginName, releasetest.Bundle(t, releaseWithOpenShim))
+	earlier := releasetest.Bundle(t, releaseWithOpenShim)
+	h.Must(t, "plugin", "create", harness.PluginName, earlier)
 	h.Must(t, "plugin", "enable", harness.PluginName)
 	h.WeftNetwork(t, "lan", lan4Args("-o", "mode=macvlan")...)
 	h.Run(t, "unrouted", "--network", "lan", "--ip", unrouted, "-p", "8080:80")
@@ -47,4 +48,16 @@ func TestUpgradeClosesHostToLANContainerWithoutShimRoute(t *testing.T) {
 	stream.Finish(t, "upgrade")
 	wantDial("routed", `"host"`)
 	wantDial("unrouted", "timeout")
+
+	// The earlier release takes over the additional sets, and the xt form of the rules in FORWARD.
+	before := h.Net(t, "iptables-nft", "-S", "FORWARD")
+	stream = harness.StartStream(t, h.LAN.Client, harness.Host4+":8080")
+	if out, err := runInstalled(h.Engine, "upgrade", earlier); err != nil {
+		t.Fatalf("going back: %v\n%s", err, out)
+	}
+	wantDial("unrouted", `"host"`)
+	stream.Finish(t, "going back")
+	if after := h.Net(t, "iptables-nft", "-S", "FORWARD"); after != before {
+		t.Errorf("going back changed FORWARD from\n%s\nto\n%s", before, after)
+	}
 }
