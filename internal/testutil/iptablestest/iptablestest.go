@@ -2,7 +2,6 @@
 package iptablestest
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -33,9 +32,7 @@ func Programs(tb testing.TB, release string) (dir string) {
 	case Oldest:
 		tiertest.OnlyAll(tb, "needs the iptables of Debian "+release)
 	default:
-		if os.Getenv("WEFT_NIGHTLY") != "1" {
-			tb.Skip("left to make nightly: needs the iptables of Debian " + release)
-		}
+		tiertest.OnlyNightly(tb, "needs the iptables of Debian "+release)
 	}
 	netnstest.NeedRoot(tb)
 	root := filepath.Dir(output(tb, "go", "env", "GOMOD"))
