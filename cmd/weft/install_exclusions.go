@@ -13,7 +13,7 @@ import (
 
 // exclusions reads the host's network managers, and the links that they may have taken.
 func (p program) exclusions(ctx context.Context, t installTarget, warn func(string)) install.Exclusions {
-	x := install.Exclusions{Warn: warn}
+	x := install.Exclusions{FirstPlugin: len(t.allPlugins()) == 0, Warn: warn}
 	if t.engine.Rootless() { // The managers do not see its links.
 		return x
 	}

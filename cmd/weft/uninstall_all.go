@@ -55,9 +55,12 @@ func (p program) uninstallAll(ctx context.Context, t installTarget, instance str
 	if err != nil {
 		return err
 	}
-	exclusionSteps := p.exclusions(ctx, t, p.settingsHost(t.docker, runner).Warn).Uninstall()
+	exclusions := p.exclusions(ctx, t, p.settingsHost(t.docker, runner).Warn)
+	if runner.DryRun { // This plugin's links would be gone by now.
+		exclusions.Links = nil
+	}
 	commandSteps, note := t.command.Uninstall(ctx)
-	if err := runner.Run(ctx, slices.Concat(zoneSteps, exclusionSteps, commandSteps)...); err != nil {
+	if err := runner.Run(ctx, slices.Concat(zoneSteps, exclusions.Uninstall(), commandSteps)...); err != nil {
 		return err
 	}
 	p.printNote(note)

@@ -180,7 +180,7 @@ func hideServices() error {
 
 // hideNetworkManagers covers the real machine's files from which weft uninstall would remove its exclusions.
 func hideNetworkManagers() error {
-	for _, file := range []string{"/etc/dhcpcd.conf", "/etc/connman/main.conf", "/etc/systemd/network/00-weft.network"} {
+	for _, file := range []string{"/etc/dhcpcd.conf", "/etc/connman/main.conf", "/etc/systemd/network/00-00-weft.network"} {
 		if err := unix.Mount(os.DevNull, file, "", unix.MS_BIND, ""); err != nil && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("cover %s: %w", file, err)
 		}

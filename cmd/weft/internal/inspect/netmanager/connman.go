@@ -28,7 +28,7 @@ type connmanConfig struct {
 
 func (h Host) connman() (Manager, error) {
 	p, running := h.process(connmanProcess)
-	m := Manager{Name: "ConnMan", Running: running, Restart: "systemctl restart connman"}
+	m := Manager{Name: "ConnMan", Running: running, Restart: "systemctl restart connman", prefixes: splitList(connmanPrefixes)}
 	m.File = h.path(cmp.Or(p.option("-c", "--config"), "/etc/connman/main.conf"))
 	m.ByHand = fmt.Sprintf("add %s to %s in %s and restart ConnMan", connmanPrefixes, blacklistKey, m.File)
 	text, err := ReadText(m.File)
@@ -76,7 +76,7 @@ func (c connmanConfig) Manages(l Link) bool {
 	case len(c.devices) > 0 && !matchesAny(c.devices, l.Name), matchesAny(c.noDevices, l.Name):
 		return false
 	}
-	return !slices.ContainsFunc(c.blacklist, func(prefix string) bool { return strings.HasPrefix(l.Name, prefix) })
+	return !hasAnyPrefix(c.blacklist, l.Name)
 }
 
 // Exclude puts weft's prefixes before the user's. After a trailing comma, they would make an empty entry, which excludes

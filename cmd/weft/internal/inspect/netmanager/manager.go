@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -32,6 +33,8 @@ type Manager struct {
 	// ByHand says how to exclude weft's links without weft install.
 	ByHand string
 	Config
+
+	prefixes []string // the names that the exclusion covers, if it cannot use linkPattern
 }
 
 // Config is the configuration of a manager. An empty text stands for a missing file.
@@ -59,7 +62,7 @@ var sampleLinks = []Link{
 	{"wfb0123456789ab", "bridge"},
 	{"wfc0123456789ab", "veth"}, {"wfc0123456789ab", "macvlan"}, {"wfc0123456789ab", "ipvlan"},
 	{"wfd0123456789ab", "dummy"},
-	{"wfn01234567", "veth"},
+	{"wfn01234567", "veth"}, {"wfn01234567p", "veth"},
 	{"wfq0123456789ab", "veth"}, {"wfr0123456789ab", "veth"},
 	{"wfs0123456789ab", "macvlan"}, {"wfs0123456789ab", "ipvlan"},
 	{"wfv0123456789ab", "veth"},
@@ -67,14 +70,24 @@ var sampleLinks = []Link{
 	{"wfx0123456789ab", "vxlan"},
 }
 
-// NamedByWeft reports whether weft has generated the link's name. Exclusions cover only such links.
-func (l Link) NamedByWeft() bool { return matchesAny([]string{linkPattern}, l.Name) }
+var generatedName = regexp.MustCompile(`^wf([bcdnqrsvwx]|wi)[0-9a-f]{8,}p?$`)
+
+// NamedByWeft reports whether weft has generated the link's name. Exclusions cover all such links.
+func (l Link) NamedByWeft() bool { return generatedName.MatchString(l.Name) }
 
 func (l Link) ethernet() bool { return l.Kind != "wireguard" && l.Kind != "xfrm" }
 
 // NeedsExclusion reports whether the manager runs, and its configuration covers some of the links that weft creates.
 func (m Manager) NeedsExclusion() bool {
 	return m.Running && slices.ContainsFunc(sampleLinks, m.Manages)
+}
+
+// ExclusionCovers reports whether the exclusion applies to a link of this name.
+func (m Manager) ExclusionCovers(name string) bool {
+	if m.prefixes != nil {
+		return hasAnyPrefix(m.prefixes, name)
+	}
+	return matchesAny([]string{linkPattern}, name)
 }
 
 // Managers returns all managers whose configuration can be read. The error names the others, if they run.
@@ -105,6 +118,10 @@ func matchesAny(patterns []string, name string) bool {
 		matches, _ := path.Match(strings.ReplaceAll(pattern, "[!", "[^"), name) // A malformed pattern matches nothing.
 		return matches
 	})
+}
+
+func hasAnyPrefix(prefixes []string, name string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
 // splitList splits a list that commas or white space separate.

@@ -90,6 +90,7 @@ func TestOnlyManagersThatTakeLinksNeedExclusion(t *testing.T) {
 		"cards by name":            {networkd, files{shipped: "[Match]\nName=en* eth*\n"}, false},
 		"card by address":          {networkd, files{shipped: "[Match]\nMACAddress=02:00:00:00:00:01\n"}, false},
 		"physical links":           {networkd, files{shipped: "[Match]\nType=ether\nKind=!*\n"}, false},
+		"early catch-all":          {networkd, files{"etc/systemd/network/00-default.network": yocto}, true},
 		"masked":                   {networkd, files{shipped: yocto, local: "->/dev/null"}, false},
 		"drop-in":                  {networkd, files{shipped: yocto, local + ".d/a.conf": "[Match]\nName=\nName=eth0\n"}, false},
 		"user's exclusion":         {networkd, files{shipped: yocto, early: "[Match]\nName=wf*\n[Link]\nUnmanaged=True"}, false},
@@ -117,9 +118,28 @@ func TestOnlyManagersThatTakeLinksNeedExclusion(t *testing.T) {
 	}
 }
 
+func TestNetworkdPatternsFitAnInterfaceName(t *testing.T) {
+	for _, pattern := range parseNetworkFile(networkdExclusion).match["Name"].include {
+		if len(pattern) > 15 {
+			t.Errorf("systemd 244 ignores %s", pattern)
+		}
+	}
+}
+
+func TestOnlyGeneratedNamesAreWefts(t *testing.T) {
+	for _, l := range sampleLinks {
+		if !l.NamedByWeft() {
+			t.Errorf("%s is not recognized", l.Name)
+		}
+	}
+	if (Link{Name: "wfb-uplink0"}).NamedByWeft() {
+		t.Error("a user's link counts as weft's")
+	}
+}
+
 func TestConnManIsStaleUntilRestarted(t *testing.T) {
 	root := hostWith(t, running(connmanProcess), files{"etc/connman/main.conf": connmanConfig{}.Exclude("")})
-	for age, want := range map[time.Duration]bool{time.Hour: true, 48 * time.Hour: false} {
+	for age, want := range map[time.Duration]bool{time.Hour: true, 48 * time.Hour: false, -time.Hour: false} {
 		if err := os.Chtimes(filepath.Join(root, "etc/connman/main.conf"), time.Time{}, time.Now().Add(-age)); err != nil {
 			t.Fatal(err)
 		}
@@ -136,6 +156,8 @@ func TestRestoreKeepsLaterEdits(t *testing.T) {
 	}{
 		{dhcpcdConfig{}, "duid\n", "\n", "\r\n", "duid\r\n"},
 		{dhcpcdConfig{}, "duid\n", "?*", "?* eth1", "denyinterfaces " + linkPattern + " eth1\nduid\n"},
+		{networkdConfig{}, "", "\n", "\r\n", ""},
+		{networkdConfig{}, "", "Name=", "Name=veth* ", strings.Replace(networkdExclusion, "Name=", "Name=veth* ", 1)},
 		{connmanConfig{}, "", "ham\n", "ham\nA=b\n", "[General]\nA=b\n"},
 		{connmanConfig{}, "[General]\n", "ham", "ham,veth", "[General]\n" + blacklistKey + " = " + connmanDefaults + ",veth\n"},
 		{connmanConfig{}, "[General]\n" + blacklistKey + "=a", "=", "=b,", "[General]\n" + blacklistKey + "=b,a"},

@@ -9,7 +9,15 @@ import (
 	"strings"
 )
 
-const networkdExclusion = addedComment + "[Match]\nName=" + linkPattern + "\n\n[Link]\nUnmanaged=yes\n"
+const (
+	// networkdPatterns equal linkPattern. Before version 245, systemd ignores a pattern of more than 15 characters, and
+	// then applies the file to all links.
+	networkdPatterns = "wfb????????* wfc????????* wfd????????* wfn????????* wfq????????* " +
+		"wfr????????* wfs????????* wfv????????* wfw????????* wfx????????*"
+	networkdExclusion = addedComment + "[Match]\nName=" + networkdPatterns + "\n\n[Link]\nUnmanaged=yes\n"
+	// networkdFile sorts before a user's 00-default.network.
+	networkdFile = "/etc/systemd/network/00-00-weft.network"
+)
 
 // networkdDirs has the directories of .network files. A file hides those with its name in earlier directories.
 var networkdDirs = []string{
@@ -21,13 +29,13 @@ type networkdConfig []networkFile
 
 func (h Host) networkd() (Manager, error) {
 	m := Manager{
-		Name: "systemd-networkd", File: h.path("/etc/systemd/network/00-weft.network"),
+		Name: "systemd-networkd", File: h.path(networkdFile),
 		Reload: []string{"networkctl", "reload"},
 		Renew:  []string{"networkctl", "renew"},
 	}
 	_, m.Running = h.process(networkdProcess)
 	m.ByHand = fmt.Sprintf("write [Match] Name=%s and [Link] Unmanaged=yes into the .network file that sorts first, such as a new %s, "+
-		"and type networkctl reload", linkPattern, m.File)
+		"and type networkctl reload", networkdPatterns, m.File)
 	var config networkdConfig
 	for _, file := range h.networkdFiles("", ".network") {
 		var texts []string
@@ -85,8 +93,9 @@ func (c networkdConfig) Exclude(text string) string {
 	return networkdExclusion
 }
 
+// Restore keeps a file that the user has edited, because it may exclude other links too.
 func (networkdConfig) Restore(text string) string {
-	if strings.HasPrefix(text, strings.TrimSpace(addedComment)) {
+	if slices.Equal(strings.Fields(text), strings.Fields(networkdExclusion)) {
 		return ""
 	}
 	return text

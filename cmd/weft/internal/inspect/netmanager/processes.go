@@ -125,5 +125,6 @@ func (p process) olderThan(file string) bool {
 		return false
 	}
 	age := uptime - time.Duration(ticks+1)*tick
-	return age > time.Since(info.ModTime())
+	fileAge := time.Since(info.ModTime()) // It is negative if the clock has not been set since the boot.
+	return fileAge >= 0 && age > fileAge
 }

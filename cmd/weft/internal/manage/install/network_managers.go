@@ -22,9 +22,10 @@ type Exclusions struct {
 	Managers []netmanager.Manager
 	Links    []netmanager.Link // Links are the present links that weft has named.
 	// Configured names those of the Links that have an address or a route of another program.
-	Configured []string
-	Uplinks    []string // Uplinks are the cards that have a default route.
-	Warn       func(string)
+	Configured  []string
+	Uplinks     []string // Uplinks are the cards that have a default route.
+	FirstPlugin bool     // FirstPlugin is set if no plugin of weft is installed yet.
+	Warn        func(string)
 }
 
 // Install returns the steps for the running managers that would configure weft's links, or still do.
@@ -32,10 +33,15 @@ func (x Exclusions) Install() (list []steps.Step) {
 	for _, m := range x.Managers {
 		var own []steps.Step
 		if m.NeedsExclusion() {
+			if i := slices.IndexFunc(x.Uplinks, m.ExclusionCovers); i >= 0 {
+				x.Warn(fmt.Sprintf("%s may still configure weft's interfaces: excluding them would also exclude your card %s; "+
+					"give it a name that does not start with wf, and type weft install", m.Name, x.Uplinks[i]))
+				continue
+			}
 			own = editSteps(m, m.Exclude)
 		}
 		// An earlier command may have been killed between the edit and the reload.
-		unfinished := m.Running && len(x.Configured) > 0 && hasExclusion(m)
+		unfinished := m.Running && (x.FirstPlugin || len(x.Configured) > 0) && hasExclusion(m)
 		if len(own) == 0 && !unfinished {
 			continue
 		}
@@ -46,10 +52,15 @@ func (x Exclusions) Install() (list []steps.Step) {
 	return list
 }
 
-// Uninstall returns the steps that reverse those of Install, also for managers that no longer run.
+// Uninstall returns the steps that reverse those of Install, also for managers that no longer run. It keeps the
+// exclusions while there are Links, such as those of another Docker's plugin.
 func (x Exclusions) Uninstall() (list []steps.Step) {
 	for _, m := range x.Managers {
-		if hasExclusion(m) {
+		switch {
+		case !hasExclusion(m):
+		case len(x.Links) > 0:
+			x.Warn(fmt.Sprintf("%s keeps the entry for weft's interfaces, because another instance has %s", m.File, x.Links[0].Name))
+		default:
 			own := slices.Concat(editSteps(m, m.Restore), reloadSteps(m))
 			list = append(list, x.onlyWarning(m.Name+" keeps the entry for weft's interfaces", own)...)
 		}

@@ -71,3 +71,62 @@ func TestUnwritableConfigurationOnlyWarns(t *testing.T) {
 		t.Errorf("error %v, warnings %q", err, warnings)
 	}
 }
+
+// rootWithExclusion returns a root directory whose dhcpcd.conf has the exclusion.
+func rootWithExclusion(t *testing.T) string {
+	t.Helper()
+	root := t.TempDir()
+	err := steps.Runner{Out: io.Discard}.Run(t.Context(), dhcpcdExclusions(t, root, "true").Install()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return root
+}
+
+func TestInstallReloadsAfterKilledFirstInstall(t *testing.T) {
+	x := dhcpcdExclusions(t, rootWithExclusion(t), "true")
+	x.FirstPlugin = true
+	if list := x.Install(); len(list) != 1 || list[0].Line != "true" {
+		t.Errorf("steps %v, want only the reload", list)
+	}
+}
+
+func TestExclusionStaysForLinksOfAnotherInstance(t *testing.T) {
+	x := dhcpcdExclusions(t, rootWithExclusion(t), "true")
+	x.Links = []netmanager.Link{{Name: "wfv0123456789ab", Kind: "veth"}}
+	var warning string
+	x.Warn = func(line string) { warning = line }
+	if list := x.Uninstall(); len(list) > 0 || !strings.Contains(warning, x.Links[0].Name) {
+		t.Errorf("steps %v, warning %q", list, warning)
+	}
+}
+
+func TestUplinkIsNeverExcluded(t *testing.T) {
+	for manager, card := range map[string]string{"dhcpcd": "wfb-uplink0", "ConnMan": "wfd0"} {
+		x := dhcpcdExclusions(t, t.TempDir(), "true")
+		for i, m := range x.Managers {
+			x.Managers[i].Running = m.Name == manager
+		}
+		x.Uplinks = []string{card}
+		var warning string
+		x.Warn = func(line string) { warning = line }
+		if list := x.Install(); len(list) > 0 || !strings.Contains(warning, card) {
+			t.Errorf("%s: steps %v, warning %q", manager, list, warning)
+		}
+	}
+}
+
+func TestDanglingSymlinkIsNotReplaced(t *testing.T) {
+	root := t.TempDir()
+	file := root + "/etc/dhcpcd.conf"
+	if err := errors.Join(os.Mkdir(root+"/etc", 0o755), os.Symlink(root+"/unmounted/dhcpcd.conf", file)); err != nil {
+		t.Fatal(err)
+	}
+	x := dhcpcdExclusions(t, root, "true")
+	var warning string
+	x.Warn = func(line string) { warning = line }
+	err := steps.Runner{Out: io.Discard}.Run(t.Context(), x.Install()...)
+	if err != nil || warning == "" || !isSymlink(file) {
+		t.Errorf("error %v, warning %q, still a link: %t", err, warning, isSymlink(file))
+	}
+}

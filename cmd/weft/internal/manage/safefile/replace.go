@@ -16,12 +16,12 @@ func Replace(path string, data []byte) error {
 		path = target
 	}
 	mode, uid, gid := fs.FileMode(0o644), -1, -1
-	old, err := os.Stat(path)
+	old, err := os.Lstat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		err = createPublicDir(filepath.Dir(path))
 	case err != nil:
-	case !old.Mode().IsRegular(): // such as /dev/null
+	case !old.Mode().IsRegular(): // such as /dev/null, or a link whose target is missing
 		err = &fs.PathError{Op: "replace", Path: path, Err: errors.New("not a regular file")}
 	default:
 		owner := old.Sys().(*syscall.Stat_t)
