@@ -325,7 +325,7 @@ func TestCallsRecoverFromRareFailedQueries(t *testing.T) {
 			r.host.absent = map[string]bool{child1: true}
 			r.must("Leave", ids(net1, ep1))
 			r.must("DeleteEndpoint", ids(net1, ep1))
-		}, call("CreateEndpoint", one), map[string]int{"Link": 2, "WaitMACFree": 1}},
+		}, call("CreateEndpoint", one), map[string]int{"Link": 2, "Probe": 2, "WaitMACFree": 1}},
 		"weft network forget": {func(r *queryFaultRig) {
 			r.must("CreateNetwork", createDual(""))
 		}, func(r *queryFaultRig) error {

@@ -130,7 +130,7 @@ func TestProbesAndUrgentAnnouncementsGoFirst(t *testing.T) {
 		for _, kind := range []frameKind{backgroundAnnouncement, earlyProbe, urgentAnnouncement} {
 			send := func() error {
 				order = append(order, kind)
-				return nil
+				return p.send()
 			}
 			p.running.Go(func() { _ = p.limit.queueFor(a).sendInTurn(t.Context(), &queuedFrame{kind: kind, send: send}) })
 			synctest.Wait()

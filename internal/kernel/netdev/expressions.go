@@ -86,9 +86,9 @@ func clearMark(scratch uint32) []any {
 	return []any{set(scratch, 0, 0, 0, 0), setMark(scratch)}
 }
 
-// The function and masks one byte in a register (bitwise AND).
-func and(in uint32, bits byte) expr.Any {
-	return &expr.Bitwise{SourceRegister: register(in), DestRegister: register(in), Len: 1, Mask: []byte{bits}, Xor: []byte{0}}
+// The function and masks one byte in register 0 (bitwise AND).
+func and(bits byte) expr.Any {
+	return &expr.Bitwise{SourceRegister: register(0), DestRegister: register(0), Len: 1, Mask: []byte{bits}, Xor: []byte{0}}
 }
 
 // lookup loads a map's value for a key, and ends the rule if the map has no such key.

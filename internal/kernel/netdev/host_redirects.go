@@ -97,7 +97,7 @@ func mdnsResponseFrom(a netip.Addr) []any {
 		load(packet, source, uint32(a.BitLen()/8), 0), is(expr.CmpOpEq, 0, a.AsSlice()...),
 		meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_UDP),
 		load(transport, 0, 2, 0), is(expr.CmpOpEq, 0, binary.BigEndian.AppendUint16(nil, datapath.MDNSPort)...),
-		load(transport, datapath.DNSFlagsOffset, 1, 0), and(0, datapath.DNSResponseBit), is(expr.CmpOpNeq, 0, 0),
+		load(transport, datapath.DNSFlagsOffset, 1, 0), and(datapath.DNSResponseBit), is(expr.CmpOpNeq, 0, 0),
 	})
 }
 

@@ -159,7 +159,7 @@ func (p returnPath) rules() (list ruleList) {
 }
 
 // isSYNACK matches a container's reply to the first packet of a connection.
-var isSYNACK = []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_TCP), load(transport, 13, 1, 0), and(0, 0x12), is(expr.CmpOpEq, 0, 0x12)}
+var isSYNACK = []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_TCP), load(transport, 13, 1, 0), and(0x12), is(expr.CmpOpEq, 0, 0x12)}
 
 // loadMAC loads a MAC address into two registers.
 func loadMAC(to uint32, mac datapath.MAC) []any { return []any{set(to, append(mac[:], 0, 0)...)} }

@@ -125,7 +125,7 @@ var (
 	ports = []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpNeq, 0, unix.IPPROTO_ICMP)}
 	noTCP = append(slices.Clip(ports), is(expr.CmpOpNeq, 0, unix.IPPROTO_TCP))
 	// isSYN matches the first packet of a connection: SYN without ACK.
-	isSYN = []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_TCP), load(transport, 13, 1, 0), and(0, 0x12), is(expr.CmpOpEq, 0, 0x02)}
+	isSYN = []any{meta(expr.MetaKeyL4PROTO, 0), is(expr.CmpOpEq, 0, unix.IPPROTO_TCP), load(transport, 13, 1, 0), and(0x12), is(expr.CmpOpEq, 0, 0x02)}
 )
 
 // Flags of TCP.
@@ -140,7 +140,7 @@ func tcp(flags byte) []any {
 	if flags == 0 {
 		return list
 	}
-	return append(list, load(transport, 13, 1, 0), and(0, flags), is(expr.CmpOpNeq, 0, 0))
+	return append(list, load(transport, 13, 1, 0), and(flags), is(expr.CmpOpNeq, 0, 0))
 }
 
 // icmpType matches ICMP messages of one type.
