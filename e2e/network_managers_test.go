@@ -166,3 +166,27 @@ func wantLinksLeftAlone(t *testing.T, h *harness.ManagedHost) {
 		return out != "" && !strings.Contains(out, "links-managed") && !strings.Contains(out, "foreign-address")
 	})
 }
+
+// At boot, containers can start before the host has its lease. They then ask for the host's address by ARP.
+func TestDhcpcdSeesNoConflictWhenWeftAnswersForHost(t *testing.T) {
+	harness.OnlyNightly(t, "dhcpcd with a late lease")
+	t.Parallel()
+	h := harness.NewManagedLAN(t).Boot(t, "one", harness.Dhcpcd)
+	h.Unpack(t, harness.Suite.Bundle)
+	h.Must(t, `weft-plugin/weft install
+		weft network create lan --lan
+		systemctl stop dhcpcd
+		ip -4 addr flush dev eth0
+		docker run -d --name first --network lan nginx
+		docker run -d --name second --network lan nginx
+		systemctl start dhcpcd`)
+	h.Eventually(t, "ip route | grep 'default via'")
+	address := h.Address(t)
+	for _, name := range []string{"first", "second"} {
+		h.Eventually(t, "nsenter --net --target $(docker inspect -f '{{.State.Pid}}' "+name+") ping -c 2 -W 1 "+address)
+	}
+	lacks(t, h.Must(t, "journalctl --sync; journalctl --unit dhcpcd"), "claims "+address)
+	if now := h.Address(t); now != address {
+		t.Errorf("the host has moved from %s to %s", address, now)
+	}
+}

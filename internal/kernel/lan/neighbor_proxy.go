@@ -110,7 +110,7 @@ func (p *neighborProxy) reply(frame []byte) []byte {
 	case unix.ETH_P_ARP:
 		m, ok := parseARP(frame[ethernetLen:])
 		if ok && m.op == arpRequest && p.answers(sender, m.from, m.to) {
-			return ethernet(sender, p.mac, unix.ETH_P_ARP, m.reply(p.mac))
+			return ethernet(sender, p.mac, unix.ETH_P_ARP, hideFromDhcpcd(m.reply(p.mac)))
 		}
 	case unix.ETH_P_IPV6:
 		m, ok := parseNeighbor(frame[ethernetLen:])
@@ -147,6 +147,14 @@ func (m arp) reply(mac datapath.MAC) []byte {
 	copy(b[14:], m.to.AsSlice())
 	copy(b[18:], m.sender[:])
 	return b
+}
+
+// hideFromDhcpcd gives an ARP packet the hardware type IEEE 802, which Linux accepts on Ethernet too. A frame between
+// macvlans passes the packet sockets of their parent, where dhcpcd would take the reply for another device with the host's
+// address, and give that address up. Its filter admits only the type Ethernet (tested with dhcpcd 10.1).
+func hideFromDhcpcd(packet []byte) []byte {
+	binary.BigEndian.PutUint16(packet, unix.ARPHRD_IEEE802)
+	return packet
 }
 
 // listenForRequests opens a socket that receives a link's ARP requests and neighbor solicitations for the targets.
