@@ -17,8 +17,8 @@ type Probe struct {
 	Due time.Time
 	// Known selects one frame and a short wait, for an address that returns to its container.
 	Known bool
-	// LateReply is called for each reply that a known address gets after the short wait. The container's own frames can
-	// be among them.
+	// LateReply, if set, is called for each reply that comes after the address was found free. The container's own frames
+	// can be among them.
 	LateReply func(from MAC)
 }
 

@@ -45,7 +45,7 @@ type entry struct {
 	changed time.Time
 
 	failed   bool         // whether the last probe found a device, or was not finished
-	conflict datapath.MAC // the device that replied after a short probe
+	conflict datapath.MAC // the device that replied after the last probe
 }
 
 // Table has the addresses of running containers, and those that were in use or probed lately. The zero Table is empty.
@@ -87,7 +87,7 @@ func (t *Table) Failed(k Key, now time.Time) {
 	t.changeLocked(k, now).failed = true
 }
 
-// LateReply records a reply that came after a short probe, and reports whether it shows a new conflict.
+// LateReply records a reply that came after a probe, and reports whether it shows a new conflict.
 func (t *Table) LateReply(k Key, from datapath.MAC, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,7 +100,7 @@ func (t *Table) LateReply(k Key, from datapath.MAC, now time.Time) bool {
 	return true
 }
 
-// Conflict returns the device that has replied after the short probe of an address.
+// Conflict returns the device that has replied after the probe of an address.
 func (t *Table) Conflict(k Key) (device datapath.MAC, found bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

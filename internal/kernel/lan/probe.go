@@ -19,10 +19,11 @@ import (
 const (
 	// ProbeInterval is the usual wait for a reply to each probe frame.
 	ProbeInterval = 100 * time.Millisecond
-	// A known address waits for this fraction of the interval. Its socket stays open for lateReplyTime, because a device
-	// that saves power on Wi-Fi receives broadcasts only now and then.
+	// shortWaitDivisor shortens the interval for a known address.
 	shortWaitDivisor = 20
-	lateReplyTime    = 2 * time.Second
+	// lateReplyTime is how long the socket stays open after a probe. A device that saves power on Wi-Fi receives
+	// broadcasts only now and then.
+	lateReplyTime = 2 * time.Second
 	// maxQueuedFrames limits how many frames are read after a wait has ended: any device on the LAN can send more.
 	maxQueuedFrames = 1024
 )
@@ -52,7 +53,7 @@ func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, inte
 			break
 		}
 	}
-	if p.Known && !taken && err == nil {
+	if p.LateReply != nil && !taken && err == nil {
 		go q.reportLateReplies(p.LateReply)
 		return datapath.MAC{}, false, nil
 	}

@@ -184,7 +184,7 @@ var kinds = map[Code]Kind{
 	AddressConflict: {
 		Severity: Error, Title: "a device on the LAN has a container's address",
 		Follows: "clients reach sometimes the container and sometimes the device",
-		Do:      "give one of them another address, then: docker restart CONTAINER",
+		Do:      "give the device another address, or the container (--ip, or weft address reserve); then: docker restart CONTAINER",
 	},
 	PortWithheld: {
 		Severity: Warning, Title: "a port of `weft publish` stays closed",

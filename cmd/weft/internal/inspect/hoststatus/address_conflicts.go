@@ -23,5 +23,5 @@ func (d Host) addressConflicts() (findings []health.Finding) {
 
 // ResolveConflict returns the advice for a container whose address a device has too.
 func ResolveConflict(container string) string {
-	return "give one of them another address, then: docker restart " + container
+	return "give the device another address, or the container (--ip, or weft address reserve); then: docker restart " + container
 }
