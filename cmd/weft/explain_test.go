@@ -457,7 +457,10 @@ func (x *testHost) checkRemoteHost() {
 	y.NS["far"] = netnstest.New(x.t)
 	x.NS["far"] = y.NS["far"]
 	x.Sh("outside", "ip link add br0 type bridge; ip link set br0 up; ip link set tun1 master br0")
-	x.Sh("outside", "ip link add far0 type veth peer name far1; ip link set far0 master br0 up")
+	const farMAC = "02:00:00:00:00:50"
+	x.Sh("outside", "ip link add far0 type veth peer name far1 address "+farMAC+"; ip link set far0 master br0 up")
+	// On an overlay, the local bridge answers ARP. Here, a learned entry could expire while the cable is cut.
+	x.Sh("client", "ip neigh replace 10.1.0.50 lladdr "+farMAC+" dev eth0 nud permanent")
 	x.Outside.Do(func() { y.NS["far"].Take("far1", "eth0", netip.MustParsePrefix("10.1.0.50/24")) })
 	id := servetest.HexID("far")
 	y.Containers["far"] = &engine.Container{ID: id, Name: "far", State: "running", Endpoints: []engine.Endpoint{
