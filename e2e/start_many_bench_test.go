@@ -67,7 +67,7 @@ func BenchmarkStartMany(b *testing.B) {
 			noteLANStarts(b, "20 new containers, DHCP server that pings", ours, theirs)
 		}
 	})
-	b.Run("200", e.twoHundredOnLAN)
+	b.Run("100", e.hundredOnLAN)
 	e.RemoveAll(b)
 	e.CheckClean(b)
 }
@@ -96,14 +96,14 @@ func (e *startBench) newAndKnownOnLAN(b *testing.B, count int, knownGoal float64
 	}
 }
 
-func (e *startBench) twoHundredOnLAN(b *testing.B) {
-	builtin, weft := e.create(b, "builtin", 200, ""), e.create(b, "large", 200, "")
+func (e *startBench) hundredOnLAN(b *testing.B) {
+	builtin, weft := e.create(b, "builtin", 100, ""), e.create(b, "large", 100, "")
 	for b.Loop() {
 		for _, kind := range []string{"new", "known"} {
 			var ours, theirs lanStarts
 			e.startOnLAN(b, builtin, &theirs)
 			e.startOnLAN(b, weft, &ours)
-			noteLANStarts(b, "200 "+kind+", range", ours, theirs)
+			noteLANStarts(b, "100 "+kind+", range", ours, theirs)
 		}
 	}
 }
