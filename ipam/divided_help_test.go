@@ -37,6 +37,8 @@ type lan struct {
 	lost func(from string, answer bool) bool
 	// busy counts the requests in progress, by sender and receiver. If it is nil, there is no limit.
 	busy map[[2]string]*requestLimiter
+
+	minHosts int // see [divided.Host.MinHosts]
 }
 
 // requestLimiter is the rate limit that every weft version applies to the requests of one host. Excess requests are
@@ -191,7 +193,7 @@ func (l *lan) add(tb testing.TB, name string) *site {
 	l.set(func() { l.hosts[name] = s.port })
 	dir := tb.TempDir()
 	s.testHost = &testHost{
-		tb: tb, path: filepath.Join(dir, "weft.db"), held: map[netip.Prefix][]string{}, name: name, hello: time.Second,
+		tb: tb, path: filepath.Join(dir, "weft.db"), held: map[netip.Prefix][]string{}, name: name, hello: time.Second, minHosts: l.minHosts,
 		wrap: func(r records) records { return r },
 		more: func(c *Config) {
 			var err error
@@ -269,10 +271,17 @@ func (s *site) restore(b []byte) {
 	s.on()
 }
 
-// newSites returns hosts named alpha, beta and gamma.
+// newSites returns hosts named alpha, beta and gamma. Their shares are those of a large cluster, four addresses of a
+// /24, so that a few containers fill them.
 func newSites(tb testing.TB, n int) (*lan, []*site) {
 	tb.Helper()
-	l := &lan{hosts: map[string]*port{}, cut: map[string]bool{}}
+	return newSitesAmong(tb, n, 32)
+}
+
+// newSitesAmong is like newSites, with the shares of a cluster of at least minHosts.
+func newSitesAmong(tb testing.TB, n, minHosts int) (*lan, []*site) {
+	tb.Helper()
+	l := &lan{minHosts: minHosts, hosts: map[string]*port{}, cut: map[string]bool{}}
 	var all []*site
 	for _, name := range []string{"alpha", "beta", "gamma"}[:n] {
 		all = append(all, l.add(tb, name))

@@ -378,7 +378,7 @@ func TestDividedHostRecoversLostBlockMapFromPeers(t *testing.T) {
 func TestDividedTransferIsSentOnlyAfterDiskWrite(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := &lan{hosts: map[string]*port{}, cut: map[string]bool{}}
+		l := &lan{minHosts: 32, hosts: map[string]*port{}, cut: map[string]bool{}}
 		var broken atomic.Bool
 		alpha, beta := l.add(t, "alpha"), l.add(t, "beta")
 		alpha.wrap = func(r records) records { return brokenLedger{r, &broken} }

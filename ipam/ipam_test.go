@@ -41,14 +41,15 @@ type testHost struct {
 	pools []options.Range
 	log   *test.Hook
 	// In a cluster, shared is the cluster store as this host sees it, and name is the host's name.
-	shared cluster
-	name   string
-	more   func(*Config) // a hook that applies further settings to the Config at each start
-	hello  time.Duration // how long hosts wait for each other; 0 selects the default
-	limit  time.Duration // timeout of a request to the cluster; 0 selects the default
-	stop   func()        // the function that ends the background loops
-	clock  time.Time     // the current time; if zero, the real clock is used
-	keep   time.Duration // retention of the history; 0 means a month
+	shared   cluster
+	name     string
+	more     func(*Config) // a hook that applies further settings to the Config at each start
+	hello    time.Duration // how long hosts wait for each other; 0 selects the default
+	minHosts int           // see [divided.Host.MinHosts]
+	limit    time.Duration // timeout of a request to the cluster; 0 selects the default
+	stop     func()        // the function that ends the background loops
+	clock    time.Time     // the current time; if zero, the real clock is used
+	keep     time.Duration // retention of the history; 0 means a month
 	*IPAM
 }
 
@@ -94,6 +95,7 @@ func (h *testHost) start() {
 		h.now = func() time.Time { return h.clock }
 	}
 	h.divided.Hello = cmp.Or(h.hello, h.divided.Hello)
+	h.divided.MinHosts = h.minHosts
 	h.sharedTime = cmp.Or(h.limit, h.sharedTime)
 	h.stocks.CallTime = waittest.Timeout // tests of a hanging server shorten this timeout
 	h.stocks.HandoverTime = 0            // the loops of other hosts do not run

@@ -122,3 +122,23 @@ func TestForgetAndLeaveBesideEarlierRelease(t *testing.T) {
 	old.serve("old", earlier, token)
 	old.grants("RequestAddress", `{"PoolID":"blocks=green,10.46.0.0/24"}`)
 }
+
+func TestHostGetsItsShareFromLastRelease(t *testing.T) {
+	t.Parallel()
+	last := releasetest.Build(t, releasetest.Last)
+	lan := netnstest.Enter(t)
+	lan.Exec("sh", "-ec", "ip link add br0 type bridge; ip link set br0 up")
+	old, current := newTokenHost(t, lan, 1), newTokenHost(t, lan, 2)
+	old.serve("old", last)
+	current.serve("current", servetest.Program, old.says("cluster token", "JOIN="))
+	const address = `{"PoolID":"blocks=blue,10.44.0.0/24"}`
+	for _, h := range []*tokenHost{old, current} {
+		h.grants("RequestPool", `{"AddressSpace":"weft-local","Pool":"10.44.0.0/24","Options":{"space":"blue"}}`)
+		h.grants("RequestAddress", address)
+	}
+	old.Kill()
+	const share = 64
+	for range share - 1 {
+		current.grants("RequestAddress", address)
+	}
+}

@@ -10,14 +10,46 @@ import (
 	"go4.org/netipx"
 )
 
-// Share returns how many addresses a host should request: as many as it already has, so that requests are rare. The
-// first share is small, to leave room for many hosts.
+// Share returns how many addresses a host should request at least: as many as it already has, so that requests are
+// rare. In a small cluster, [FairShare] is larger at first.
 func (m Map) Share(host string) uint64 {
 	first := uint64(4)
 	if bits := m.Subnet.Addr().BitLen() - m.Subnet.Bits(); bits > 8 {
 		first = 1 << min(bits-6, 16)
 	}
 	return max(Size(m.Of(host)), first)
+}
+
+// maxFairShare limits a fair share to about the number of containers that a Linux bridge takes.
+const maxFairShare = 1024
+
+// FairShare returns how many addresses of a range each of a number of hosts should own, so that it can start containers
+// while the others are off. Half of the range is left for hosts that join later or need more.
+func FairShare(within netipx.IPRange, hosts int) uint64 {
+	return min(size(within)/2/uint64(max(hosts, 1)), maxFairShare)
+}
+
+// SizeIn returns how many addresses of a range a host owns.
+func (m Map) SizeIn(host string, within netipx.IPRange) uint64 {
+	var parts []netipx.IPRange
+	for _, r := range m.Of(host) {
+		if r.Overlaps(within) {
+			parts = append(parts, netipx.IPRangeFrom(clamp(r, within)))
+		}
+	}
+	return Size(parts)
+}
+
+// clamp returns the ends of the part of r that lies in within. If there is none, last is less than first.
+func clamp(r, within netipx.IPRange) (first, last netip.Addr) {
+	first, last = r.From(), r.To()
+	if first.Less(within.From()) {
+		first = within.From()
+	}
+	if within.To().Less(last) {
+		last = within.To()
+	}
+	return first, last
 }
 
 // Spare returns a range inside within that a host can give away: the upper half of its largest gap between used
@@ -33,13 +65,7 @@ func (m Map) Spare(host string, within netipx.IPRange, used []netip.Addr, most u
 		}
 	}
 	for _, r := range m.Of(host) {
-		first, last := r.From(), r.To()
-		if first.Less(within.From()) {
-			first = within.From()
-		}
-		if within.To().Less(last) {
-			last = within.To()
-		}
+		first, last := clamp(r, within)
 		for _, a := range used {
 			if !a.Less(first) && !last.Less(a) {
 				larger(first, a.Prev())

@@ -65,7 +65,9 @@ func (l *Ledger) logOnce(err error) {
 	}
 }
 
-// maintain does the periodic work for one ledger: it hands blocks over, returns single addresses and announces the map.
+// maintain does the periodic work for one ledger: it hands blocks over, returns single addresses, tops up this host's
+// share and announces the map.
+//
 // After this host has left the network, it stops once it has handed over its blocks or knows that no host needs them. A
 // host that needs them later will request them.
 func (l *Ledger) maintain(ctx context.Context, due bool) error {
@@ -100,11 +102,12 @@ func (l *Ledger) maintain(ctx context.Context, due bool) error {
 	most := 0
 	if due {
 		most = 1
+		err = l.topUp(ctx, hosts)
 	}
 	if news {
 		most = announceFanout
 	}
-	return l.announce(ctx, most)
+	return cmp.Or(l.announce(ctx, most), err)
 }
 
 // announce exchanges the block map with up to most other hosts, owners first.

@@ -63,6 +63,8 @@ type Config struct {
 // Host is this host's side of all divided address spaces. It is safe for concurrent use.
 type Host struct {
 	Config
+	// MinHosts makes shares as small as in a cluster of that size. It must not change once the Host is in use.
+	MinHosts int
 	// Hello is how long hosts that have just started wait for each other. It must not change once the Host is in use.
 	Hello   time.Duration
 	spread  chan struct{} // spread signals that a ledger has to be announced; it has capacity 1

@@ -81,6 +81,7 @@ type Ledger struct {
 	unreachable       map[string]bool // IDs of hosts that did not respond to a request for addresses; asking guards it
 	// withoutPool has the hosts that were reachable when none of them knew the pool. Only [Host.Run] uses it.
 	withoutPool map[string]string
+	toppedUp    bool // a host has responded to [Ledger.topUp]; only [Host.Run] uses it
 
 	mu sync.Mutex // mu guards the fields below; it is locked after the pool's lock
 	// The field saved is the state that was written last, and the field now is the newest state. This host assigns only

@@ -55,7 +55,13 @@ func (l *Ledger) Get(ctx context.Context, a netip.Addr, auxiliary bool) error {
 // More obtains more addresses, inside sub if that is valid. If kept is set, other hosts may also give addresses that
 // they keep for a name.
 func (l *Ledger) More(ctx context.Context, sub netip.Prefix, kept bool) error {
-	return l.obtain(ctx, request{Most: l.Map().Share(l.host), Sub: sub, Kept: kept})
+	q := request{Sub: sub, Kept: kept}
+	if kept { // each further address could cost a name its own
+		q.Most = 1
+	} else {
+		q.Most = max(l.Map().Share(l.host), l.fairShare(l.requestedRange(q)))
+	}
+	return l.obtain(ctx, q)
 }
 
 // obtain gets addresses from other hosts, and returns an error that says why none gave any.
