@@ -233,6 +233,19 @@ func (d *Driver) RemovePorts(ctx context.Context, req publish.Request) (resp pub
 	return resp, err
 }
 
+// PortsOf returns the ports that are remembered for a container name, as users write them.
+func (d *Driver) PortsOf(name string) []string { return publish.Texts(d.keptPorts.Ports(name)) }
+
+// RenamePorts hands the ports that are remembered for a container name to another name. It opens and closes none.
+func (d *Driver) RenamePorts(ctx context.Context, from, to string) error {
+	if from == to || !d.keptPorts.HasName(from) {
+		return nil
+	}
+	d.change.Lock()
+	defer d.change.Unlock()
+	return d.keptPorts.Rename(ctx, from, to)
+}
+
 // closeOnAll removes mappings from a container's endpoints. It continues after an error. The networks are locked.
 func (d *Driver) closeOnAll(ctx context.Context, list []attached, gone []record.Mapping) (err error) {
 	for _, a := range list {

@@ -96,6 +96,7 @@ func (d *Driver) statusFromMemory() status.Status {
 				rec.Ports = filter(rec.Ports, func(p record.PublishedPort) bool { return !p.Fallback() })
 			}
 			es := status.OfEndpoint(rec, n.link(rec.ID), e.linkLost)
+			es.PublishedFor = d.keptPorts.NameOf(e.rec)
 			es.ClosedPorts = d.closedPortsLocked(e)
 			es.WithheldPorts = d.withheldPortsLocked(portNetworks, e)
 			if e.holds() { // An endpoint that has left or lost its link has no routes, and waits for none.

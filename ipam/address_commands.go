@@ -27,6 +27,8 @@ type Order struct {
 	Address netip.Addr `json:",omitzero"`
 	Name    string     `json:",omitempty"`
 	MAC     string     `json:",omitempty"`
+	// NewName gets the addresses and ports of Name. The subcommand rename concerns the driver too; see [IPAM.Rename].
+	NewName string `json:",omitempty"`
 	// Hosts are the names or IDs of the hosts whose blocks are taken over.
 	Hosts []string `json:",omitempty"`
 	// Force allows the release of an address, or the takeover of blocks, that may still be in use.

@@ -78,7 +78,8 @@ func (p program) address() *cobra.Command {
 		return p.history(c.Context(), find, words, *at, space, *asJSON)
 	}
 	pin := p.addressPin(func() (string, error) { return find() })
-	c := commandGroup("address", "Reserve or free an address, or show its history", reserve, forget, release, takeover, history, pin)
+	rename := p.addressRename(func() (string, error) { return find() })
+	c := commandGroup("address", "Reserve or free an address, or show its history", reserve, forget, release, takeover, history, pin, rename)
 	refuseUnknown := c.RunE
 	c.RunE = func(c *cobra.Command, words []string) error {
 		if len(words) > 0 && words[0] == "unpin" {

@@ -121,6 +121,8 @@ type Endpoint struct {
 	Conflicts []Conflict `json:"conflicts,omitempty"`
 	// ClosedPorts has the published ports that a disconnect from another network has closed, as written after -p.
 	ClosedPorts []string `json:"closedPorts,omitempty"`
+	// PublishedFor is the container name under which the ports of `weft publish` are remembered.
+	PublishedFor string `json:"publishedFor,omitempty"`
 	// WithheldPorts has the ports of `weft publish` that stay closed on this network.
 	WithheldPorts []WithheldPort `json:"withheldPorts,omitempty"`
 	// MTU and Routes come from the DHCP or address server, as far as weft applies them. LeftOut has the

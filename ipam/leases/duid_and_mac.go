@@ -131,7 +131,7 @@ func ForgetIdentity(ctx context.Context, d Disk, leases bool) error {
 	return nil
 }
 
-func clientHash(space, key string) [sha256.Size]byte { return sha256.Sum256([]byte(space + "," + key)) }
+func clientHash(space, key string) [sha256.Size]byte { return sha256.Sum256([]byte(Seed(space, key))) }
 
 // IAID returns the IAID of the client with a key in a space.
 func IAID(space, key string) uint32 {

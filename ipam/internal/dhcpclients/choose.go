@@ -34,7 +34,7 @@ func (t *Table) Choose(ctx context.Context, q Request) Client {
 		gone = append(gone, t.oldestLocked())
 	}
 	r := t.recordLocked(q.Name)
-	before := r.choose(q)
+	before := r.choose(q, func(origin string) bool { return t.handedOverLocked(q.Name, origin) })
 	before.Addresses = slices.Clone(before.Addresses)
 	before.Retained = slices.Clone(before.Retained)
 	c := r.attach(before.Origin, q.Pool.Space)
@@ -43,8 +43,9 @@ func (t *Table) Choose(ctx context.Context, q Request) Client {
 	return before
 }
 
-// choose returns the best client for a request that no other network is using, or else a new one.
-func (r *record) choose(q Request) Client {
+// choose returns the best client for a request that no other network is using, or else a new one. handedOver reports
+// whether another name has the client with an origin.
+func (r *record) choose(q Request, handedOver func(origin string) bool) Client {
 	here := q.Pool.Space
 	own := r.attachedTo(here)
 	if own != nil && q.InUse(here) { // the endpoint's other IP family has chosen
@@ -82,7 +83,7 @@ func (r *record) choose(q Request) Client {
 		return Client{Origin: q.SlotOrigin, Space: here}
 	}
 	origin := here
-	for n := 1; r.withOrigin(origin) != nil; n++ {
+	for n := 1; r.withOrigin(origin) != nil || handedOver(origin); n++ {
 		origin = space.Leased(q.Pool.DHCP(), n)
 	}
 	return Client{Origin: origin, Space: here}

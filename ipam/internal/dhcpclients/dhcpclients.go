@@ -39,7 +39,7 @@ type Store interface {
 
 // Client is one DHCP client of a name.
 type Client struct {
-	Origin string // the space or [leases.SlotOrigin] from which the identity is derived; it never changes
+	Origin string // the space or [leases.SlotOrigin] from which the identity is derived; after a rename, a [leases.Seed]
 	Space  string // the space of the network that used the client last
 	// Detached means that this network was removed or has another client now, so Space says only on which link it was.
 	Detached bool `json:",omitempty"`
@@ -174,6 +174,9 @@ func (t *Table) Stored(name string) bool {
 func (t *Table) Adopt(k space.Pool, name string, a netip.Addr) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.handedOverLocked(name, k.Space) {
+		return
+	}
 	c := t.recordLocked(name).attach(k.Space, k.Space)
 	noteAddress(c, a)
 }

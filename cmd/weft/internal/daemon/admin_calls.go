@@ -80,6 +80,9 @@ func (d *daemon) afterStart(call admin.Call) admin.Call {
 
 // address handles a request of `weft address`.
 func (p *components) address(ctx context.Context, o ipam.Order) (any, error) {
+	if o.Do == "rename" {
+		return p.rename(ctx, o.Name, o.NewName)
+	}
 	return p.ipam.Execute(ctx, o)
 }
 

@@ -18,7 +18,7 @@ var checks = []func(Facts) []health.Finding{
 	checkFailedStarts, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkTenantEgress, checkServices,
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
-	checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses,
+	checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses, checkRenamedContainers,
 	checkIPAMMisreads, checkLostIPAMOptions, checkDHCPSubnets, checkEndpointMisreads, checkMACFilters,
 	checkNetworkManagers, checkForeignAddresses,
 	checkDisabledSwarmPlugin, checkSwarmSocket, checkUnallocatedNetworks, checkUnallocatedTasks, checkRefusedTasks,

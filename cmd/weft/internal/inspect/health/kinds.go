@@ -76,6 +76,7 @@ const (
 	ContainerDetached Code = "container-detached"
 	ProjectFellBack   Code = "project-fell-back"
 	ProjectNamesLost  Code = "project-names-lost"
+	ContainerRenamed  Code = "container-renamed"
 	StartFailed       Code = "start-failed"
 	AddressLost       Code = "address-lost"
 	AddressUnpinned   Code = "address-unpinned"
@@ -526,6 +527,11 @@ var kinds = map[Code]Kind{
 		Follows: "this happens after a forced takeover, or with a disk from a backup; " +
 			"weft cuts the container off, except on another driver's network, where two containers may have the address",
 		Do: "docker restart CONTAINER",
+	},
+	ContainerRenamed: {
+		Severity: Warning, Title: "a container was renamed",
+		Follows: "at its next start, it may get another IP and MAC address, and lacks its ports of weft publish",
+		Do:      "weft address rename OLD NEW",
 	},
 	StartFailed: {
 		Severity: Warning, Title: "a container with a restart policy could not start",

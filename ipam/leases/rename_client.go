@@ -1,0 +1,101 @@
+package leases
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/internal/store"
+)
+
+// Seed returns the text from which a client's IAID and MAC address are hashed. A client that was handed to another name
+// has its seed as its origin, so that its new key changes neither.
+func Seed(origin, key string) string {
+	if strings.Contains(origin, ","+byName) {
+		return origin
+	}
+	return origin + "," + key
+}
+
+// WithKey returns the record under another client key. A host name that was the container's name follows.
+func (r Record) WithKey(key string) Record {
+	if r.Station.Name == NameOf(r.Key) && NameOf(key) != "" {
+		r.Station.Name = NameOf(key)
+	}
+	r.Key = key
+	return r
+}
+
+// Rename gives a client's leases, in use or retained, another key. write stores their new records. It is called with the
+// pool's lock held, and if it fails, nothing changes.
+func (b *Book) Rename(from, to string, write func([]store.Record) error) error {
+	b.records.Lock()
+	defer b.records.Unlock()
+	b.Lock()
+	defer b.Unlock()
+	return b.renameLocked(from, to, write)
+}
+
+// Disown detaches a name from its leases. A retained one is released now. One in use gets a number as its key, and so is
+// released when its container stops.
+func (b *Book) Disown(ctx context.Context, key string) error {
+	b.records.Lock()
+	defer b.records.Unlock()
+	idle := b.deleteRetained(ctx, func(r retainedLease) bool { return r.Key == key })
+	idle = slices.DeleteFunc(idle, func(l *Lease) bool { return !b.host.mayReuse(l.Record) }) // a cloned disk has the original's
+	b.endAll(ctx, idle)
+	b.Lock()
+	defer b.Unlock()
+	if !b.InUse(key) {
+		return nil
+	}
+	return b.renameLocked(key, b.Number(), func(records []store.Record) error {
+		_, err := b.host.disk.Write(ctx, store.Batch{Set: records})
+		return err
+	})
+}
+
+func (b *Book) renameLocked(from, to string, write func([]store.Record) error) error {
+	var inUse *Lease
+	var renamed []Record
+	for a, l := range b.leases {
+		if l.Key == from && !l.Asking && b.Settled(a) {
+			inUse = l
+			renamed = append(renamed, l.WithKey(to))
+		}
+	}
+	if b.InUse(to) || b.InUse(from) && inUse == nil {
+		return fmt.Errorf("pool %s: the container is starting or stopping", b.subnet)
+	}
+	for _, r := range b.retained {
+		if r.Key == from {
+			renamed = append(renamed, r.WithKey(to))
+		}
+	}
+	var records []store.Record
+	for _, r := range renamed {
+		value, err := json.Marshal(r)
+		if err != nil {
+			return err
+		}
+		records = append(records, store.Record{Key: b.key + r.Lease.Address.Addr().String(), Value: value})
+	}
+	if err := write(records); err != nil {
+		return err
+	}
+	for a, r := range b.retained {
+		if r.Key == from {
+			r.Record = r.WithKey(to)
+			b.retained[a] = r
+		}
+	}
+	if inUse != nil {
+		r := inUse.WithKey(to)
+		inUse.Key, inUse.Station = r.Key, r.Station
+		b.Use(to)
+		b.Unuse(from)
+	}
+	return nil
+}

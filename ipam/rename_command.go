@@ -1,0 +1,134 @@
+package ipam
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/dhcpclients"
+	"github.com/weftnet/weft/ipam/internal/keptnames"
+	"github.com/weftnet/weft/ipam/leases"
+	"github.com/weftnet/weft/ipam/space"
+)
+
+// Rename hands the addresses and DHCP clients of a container name to another name, in all pools. Where the first name
+// has something, the second loses its own. needsRestart means that the second name's container runs with such an
+// address. A call that has failed may be repeated.
+func (i *IPAM) Rename(ctx context.Context, from, to string) (needsRestart bool, err error) {
+	if err := cmp.Or(i.ready(), book.CheckName(from), book.CheckName(to)); err != nil {
+		return false, err
+	}
+	if from == to {
+		return false, fmt.Errorf("%s: given twice; write the container's earlier name, and then its new one", from)
+	}
+	clients := i.clients.ClientsOf(from)
+	if slices.ContainsFunc(clients, func(c dhcpclients.Client) bool { return leases.IsSlotOrigin(c.Origin) }) {
+		return false, fmt.Errorf("%s: a service's slot, whose DHCP client all nodes derive from its name; reserve the address in the router instead", from)
+	}
+	var pools []*pool
+	for _, p := range i.poolsWhere(every) {
+		if !p.knows(from) && !i.returnsTo(ctx, p, from, clients) {
+			continue
+		}
+		runs, err := p.checkRename(from, to)
+		if err != nil {
+			return false, err
+		}
+		needsRestart = needsRestart || runs
+		pools = append(pools, p)
+	}
+	if err := i.renameRecords(ctx, pools, from, to); err != nil {
+		return false, fmt.Errorf("rename %s to %s: %w; repeat the command", from, to, err)
+	}
+	return needsRestart, nil
+}
+
+// returnsTo reports whether a name would bring an address or one of its DHCP clients to a pool, or has a lease there.
+func (i *IPAM) returnsTo(ctx context.Context, p *pool, name string, clients []dhcpclients.Client) bool {
+	parents := i.withFormerNames(ctx, p.Pool, i.parentsOf(p.Pool))
+	if slices.ContainsFunc(i.kept.In(p.Pool, parents, i.now()), func(e keptnames.Entry) bool { return e.Name == name }) {
+		return true
+	}
+	if p.leases == nil {
+		return false
+	}
+	return p.usesClient(leases.NameKey(name)) || slices.ContainsFunc(clients, func(c dhcpclients.Client) bool {
+		link := space.Pool{Space: c.Space}.DHCP()
+		return link == p.DHCP() || c.AddressIn(p.Prefix).IsValid() && i.sameLAN(ctx, link, p.DHCP(), p.Prefix)
+	})
+}
+
+// checkRename returns why a name's address in the pool cannot go to another name. runs means that the other name has a
+// running container there.
+func (p *pool) checkRename(from, to string) (runs bool, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	old, own := p.addressesOfLocked(from), p.addressesOfLocked(to)
+	_, byOption := p.Options.Reserved[from]
+	_, reserved := p.Reservation(to)
+	switch {
+	case byOption:
+		return false, fmt.Errorf("%s: reserved in pool %s by the network's option reserve.%[1]s; create the network again with reserve.%[3]s, "+
+			"and repeat the command", from, p.Prefix, to)
+	case reserved && len(old) > 0:
+		return false, fmt.Errorf("%s: has its own reservation in pool %s; run `weft address forget %[1]s --pool %[2]s` first", to, p.Prefix)
+	case slices.ContainsFunc(slices.Concat(old, own), p.heldRemotely):
+		return false, fmt.Errorf("pool %s: %s or %s runs on another host; stop it, or type the command there", p.Prefix, from, to)
+	case p.runsLocked(from) && p.runsLocked(to):
+		return false, fmt.Errorf("pool %s: the addresses of %s and of %s are both in use; stop the container that started as %[2]s first", p.Prefix, from, to)
+	case p.runsLocked(from) && p.clientIDDiffersLocked(from, to):
+		return false, fmt.Errorf("pool %s: the option client_id gives %s another lease than %s; stop the container first", p.Prefix, to, from)
+	}
+	return p.runsLocked(to), nil
+}
+
+// addressesOfLocked returns the addresses that are reserved or kept for a name.
+func (p *pool) addressesOfLocked(name string) (list []netip.Addr) {
+	if r, ok := p.Reservation(name); ok {
+		list = append(list, r.Addr)
+	}
+	for _, b := range p.BindingsOf(name) {
+		list = append(list, b.Address)
+	}
+	return list
+}
+
+// runsLocked reports whether a container uses an address or the lease of a name.
+func (p *pool) runsLocked(name string) bool {
+	return slices.ContainsFunc(p.addressesOfLocked(name), p.Taken) || p.leases != nil && p.leases.InUse(leases.NameKey(name))
+}
+
+// clientIDDiffersLocked reports whether the network's options give two names different DHCP client identifiers.
+func (p *pool) clientIDDiffersLocked(first, second string) bool {
+	var a, b dhcp.Identity
+	p.Options.DHCPOptionsFor(first).Apply(&a, first)
+	p.Options.DHCPOptionsFor(second).Apply(&b, second)
+	return a.ByMAC != b.ByMAC || !bytes.Equal(a.ClientID, b.ClientID)
+}
+
+// AddressesOf returns the addresses that a container name has or prefers, in existing and removed networks.
+func (i *IPAM) AddressesOf(name string) (list []netip.Addr) {
+	for _, p := range i.poolsWhere(every) {
+		p.mu.Lock()
+		list = append(list, p.addressesOfLocked(name)...)
+		p.mu.Unlock()
+	}
+	for _, e := range i.keptNamesOf(Order{Name: name}) {
+		list = append(list, e.Address)
+	}
+	for _, c := range i.clients.ClientsOf(name) {
+		list = append(list, c.Addresses...)
+	}
+	for _, pin := range i.pins.List() {
+		if pin.Name == name {
+			list = append(list, pin.Address)
+		}
+	}
+	slices.SortFunc(list, netip.Addr.Compare)
+	return slices.Compact(list)
+}
