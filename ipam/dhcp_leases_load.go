@@ -100,7 +100,7 @@ func (i *IPAM) adoptClients(p *pool) {
 	}
 	for _, l := range p.leases.All() {
 		name := leases.NameOf(l.Key)
-		if name != "" && l.Station.IAID == i.dhcp.Client(p.Space, l.Key, options.MAC{}).IAID {
+		if name != "" && !i.dhcp.Replaced(l.Record) && l.Station.IAID == i.dhcp.Client(p.Space, l.Key, options.MAC{}).IAID {
 			i.clients.Adopt(p.Pool, name, l.Lease.Address.Addr())
 		}
 	}

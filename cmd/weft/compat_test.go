@@ -48,7 +48,8 @@ import (
 func TestCompatibleRecordsKeepReleasedFields(t *testing.T) {
 	for kind, v := range map[string]any{
 		"network": record.Network{}, "endpoint": record.Endpoint{}, "history": history.Tenure{}, "ipam/lease": leases.Record{},
-		"host/machine": daemon.MachineRecord{}, "published": record.Remembered{}, "instance lock": daemon.LockClaim{},
+		"identity file": ipam.HostIdentity{},
+		"host/machine":  daemon.MachineRecord{}, "published": record.Remembered{}, "instance lock": daemon.LockClaim{},
 		"kept-ports":        record.KeptPorts{},
 		"etcd overlay/part": cluster.Advertisement{}, "etcd space/addr": claims.Claim{}, "etcd space/pools": claims.Table{},
 	} {

@@ -19,6 +19,9 @@ const (
 	machineBootID = "/run/boot_id"
 )
 
+// machineBoard has the files with which the harness describes a machine's hardware to its plugins.
+const machineBoard = "/run/board"
+
 // newBootID gives the machine a random boot ID.
 func newBootID() error {
 	id, err := os.ReadFile("/proc/sys/kernel/random/uuid")
@@ -39,7 +42,7 @@ func newBootID() error {
 }
 
 // shareBootID gives the machine's boot ID to a container that runc has created and not yet started. runc itself refuses
-// mounts below /proc.
+// mounts below /proc. The container also gets the machine's board, if it has one.
 func shareBootID(args []string) error {
 	if len(args) != 1 {
 		return errors.New("usage: probe boot-id PID")
@@ -48,9 +51,18 @@ func shareBootID(args []string) error {
 	if err != nil {
 		return err
 	}
-	mount, err := unix.OpenTree(unix.AT_FDCWD, machineBootID, unix.OPEN_TREE_CLONE)
-	if err != nil {
-		return fmt.Errorf("open_tree %s: %w", machineBootID, err)
+	sources := map[string]string{kernelBootID: machineBootID}
+	if _, err := os.Stat(machineBoard); err == nil {
+		for _, dir := range []string{"/sys/class", "/proc/sys/net/core"} {
+			sources[dir] = machineBoard + dir
+		}
+	}
+	mounts := map[string]int{}
+	for target, source := range sources {
+		mounts[target], err = unix.OpenTree(unix.AT_FDCWD, source, unix.OPEN_TREE_CLONE)
+		if err != nil {
+			return fmt.Errorf("open_tree %s: %w", source, err)
+		}
 	}
 	namespace, err := unix.Open(fmt.Sprintf("/proc/%d/ns/mnt", pid), unix.O_RDONLY, 0)
 	if err != nil {
@@ -63,5 +75,10 @@ func shareBootID(args []string) error {
 	if err := unix.Setns(namespace, unix.CLONE_NEWNS); err != nil {
 		return fmt.Errorf("enter the container's mount namespace: %w", err)
 	}
-	return unix.MoveMount(mount, "", unix.AT_FDCWD, kernelBootID, unix.MOVE_MOUNT_F_EMPTY_PATH)
+	for target, mount := range mounts {
+		if err := unix.MoveMount(mount, "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil {
+			return fmt.Errorf("mount %s: %w", target, err)
+		}
+	}
+	return nil
 }

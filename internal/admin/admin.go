@@ -34,6 +34,10 @@ const (
 	PathRestore = "/v1/network/restore"
 	// PathSecretPrune removes all keys of the cluster but the one in use.
 	PathSecretPrune = "/v1/secret/prune"
+	// PathIdentity returns the host's identity to DHCP servers.
+	PathIdentity      = "/v1/identity"
+	PathIdentityAdopt = "/v1/identity/adopt"
+	PathIdentityKeep  = "/v1/identity/keep"
 	// PathSurvey returns what the other hosts advertise for a VNI.
 	PathSurvey = "/v1/cluster/survey"
 	// PathDrain withdraws the routes to containers, or announces them again.

@@ -14,6 +14,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/duid"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -57,9 +58,12 @@ type Host struct {
 	log      logrus.FieldLogger
 	now      func() time.Time
 	books    func() []*Book
-	duid     []byte // the DUID on disk, or a random one until Identify has run
-	kept     bool   // whether the field duid holds the DUID that is stored on disk
+	kept     bool // whether the field duid holds the DUID that is stored on disk
 	last     snapshot
+
+	duidMu   sync.RWMutex // duidMu guards duid and replaced
+	duid     []byte       // the DUID on disk, or a random one until Identify has run
+	replaced duid.List    // see [Host.Replaced]
 
 	presentNames sync.Map // see [Host.NotePresentName]
 
@@ -95,17 +99,38 @@ func (h *Host) Identify(ctx context.Context) error {
 	if h.kept {
 		return nil
 	}
-	have, err := h.disk.List(ctx, duidKey)
+	stored, err := h.read(ctx, duidKey)
 	if err != nil {
 		return err
 	}
-	if len(have) > 0 {
-		h.duid = have[0].Value
-	} else if err := h.write(ctx, duidKey, h.duid); err != nil {
+	if stored == nil {
+		err = h.write(ctx, duidKey, h.DUID())
+		h.kept = err == nil
 		return err
 	}
+	replaced, err := h.read(ctx, replacedKey)
+	if err != nil {
+		return err
+	}
+	h.setDUID(stored, duid.DecodeList(replaced))
 	h.kept = true
 	return nil
+}
+
+// DUID returns this host's DUID, once [Host.Identify] has run.
+func (h *Host) DUID() []byte {
+	h.duidMu.RLock()
+	defer h.duidMu.RUnlock()
+	return h.duid
+}
+
+// read returns the value of a record, or nil if it is missing.
+func (h *Host) read(ctx context.Context, key string) ([]byte, error) {
+	list, err := h.disk.List(ctx, key)
+	if err != nil || len(list) == 0 {
+		return nil, err
+	}
+	return list[0].Value, nil
 }
 
 func (h *Host) write(ctx context.Context, key string, value []byte) error {
@@ -122,8 +147,10 @@ func ForgetIdentity(ctx context.Context, d Disk, leases bool) error {
 	if leases {
 		err = d.DeletePrefix(ctx, keys)
 	}
-	if derr := d.Delete(ctx, duidKey); !errors.Is(derr, store.ErrNotFound) {
-		err = errors.Join(err, derr)
+	for _, key := range []string{replacedKey, duidKey} {
+		if derr := d.Delete(ctx, key); !errors.Is(derr, store.ErrNotFound) {
+			err = errors.Join(err, derr)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("delete this host's DHCP identity: %w", err)
@@ -143,7 +170,7 @@ func IAID(space, key string) uint32 {
 // same MAC address unless one is given. With a [SlotOrigin], that holds for all hosts.
 func (h *Host) Client(space, key string, mac [6]byte) dhcp.Identity {
 	sum := clientHash(space, key)
-	s := dhcp.Identity{MAC: mac, IAID: IAID(space, key), DUID: h.duid}
+	s := dhcp.Identity{MAC: mac, IAID: IAID(space, key), DUID: h.DUID()}
 	if IsSlotOrigin(space) {
 		s.DUID = slotDUID(key)
 	}

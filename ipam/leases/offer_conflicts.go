@@ -33,6 +33,7 @@ func (b *Book) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, fi
 		s.Patience = shortTimeout
 	}
 	var l dhcp.Lease
+	b.retireReplacedLeases()
 	err := b.sendDueReleases(ctx, s, want)
 	if err == nil {
 		l, err = h.AcquireAfter(ctx, b.link, s, want, b.subnet, first)

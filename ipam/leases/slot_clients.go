@@ -30,5 +30,5 @@ func (r Record) OfSlot() bool { return bytes.Equal(r.Station.DUID, slotDUID(r.Ke
 
 // mayReuse reports whether the client of a lease is one of this host or of a slot.
 func (h *Host) mayReuse(r Record) bool {
-	return bytes.Equal(r.Station.DUID, h.duid) || r.OfSlot()
+	return bytes.Equal(r.Station.DUID, h.DUID()) || r.OfSlot()
 }

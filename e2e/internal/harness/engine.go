@@ -37,6 +37,7 @@ type Engine struct {
 	Path   string // a directory that is searched for programs before all others
 	Plugin string // the plugin's name on this engine, usually PluginName
 	Gone   string // the reason, if any, why the host no longer exists when the test ends
+	Board  *Board // the hardware that plugins see from the next boot on; usually none
 	seen   *seen  // the log checks, shared by all plugin instances on this host
 }
 
@@ -91,6 +92,7 @@ func (e *Engine) Log() string    { return filepath.Join(e.Dir, "dockerd.log") }
 // Start runs dockerd and waits until it responds.
 func (e *Engine) Start(tb testing.TB) {
 	tb.Helper()
+	e.describeBoard(tb)
 	conf, err := json.Marshal(e.Config)
 	if err != nil {
 		tb.Fatal(err)

@@ -37,6 +37,10 @@ func (d *daemon) adminCalls() map[string]admin.Call {
 		admin.PathDrain:     handler(d, (*components).drain),
 		admin.PathTrial:     d.trials.Answer,
 
+		admin.PathIdentity:      handler(d, (*components).identity),
+		admin.PathIdentityAdopt: handler(d, (*components).adoptIdentity),
+		admin.PathIdentityKeep:  handler(d, (*components).keepIdentity),
+
 		admin.PathSecretPrune: handler(d, (*components).pruneSecrets),
 	}
 	for path, call := range calls {

@@ -103,6 +103,9 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 	if err != nil {
 		return p, err
 	}
+	if err := deriveDUID(ctx, p.weft, kernel.BoardID(), s); err != nil {
+		return p, fmt.Errorf("derive this host's DUID: %w", err)
+	}
 	if err := checkMachine(ctx, p.weft, kernel.Machine(), log); err != nil {
 		return p, err
 	}

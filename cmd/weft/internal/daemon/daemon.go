@@ -195,6 +195,9 @@ func (d *daemon) host(ctx context.Context) (hoststatus.Host, error) {
 		if doc.Status, err = p.driver.Status(ctx); err != nil {
 			return doc, err
 		}
+		if doc.FormerDUIDs, err = readFormerDUIDs(ctx, p.weft); err != nil {
+			return doc, err
+		}
 		addresses := p.ipam.Status(ctx)
 		doc.Pools, doc.DHCP, doc.Unreleased = addresses.Pools, addresses.DHCP, addresses.Unreleased
 		doc.KeptNames = addresses.KeptNames

@@ -33,7 +33,7 @@ import (
 // records include other hosts' advertisements: without them, those hosts would be unreachable until they advertise
 // again.
 var (
-	backupPrefixes = []string{instanceKey, machineKey, hostIDKey, "ipam/duid", "ipam/ula", "swarm/self",
+	backupPrefixes = []string{instanceKey, machineKey, hostIDKey, duidKey, formerDUIDsKey, "ipam/replaced-duids", "ipam/ula", "swarm/self",
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
 		"pooluser/",
 		poolPrefix, "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
@@ -44,7 +44,7 @@ var (
 const (
 	hostIDKey        = "host/id"
 	poolPrefix       = "ipam/pool/"
-	identityPrefixes = 6 // This many leading entries of backupPrefixes are the host's identity.
+	identityPrefixes = 8 // This many leading entries of backupPrefixes are the host's identity.
 	// maxBackupRecords limits the backup. If a host has more records, only its identity is saved.
 	maxBackupRecords = 20_000
 	// backupTimeout limits how long the backup delays the shutdown.

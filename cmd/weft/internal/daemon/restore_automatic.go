@@ -48,6 +48,13 @@ func (d *daemon) autoRestore(ctx context.Context) {
 // managedPluginID returns the plugin's ID in the engine, taken from the source path of its state mount, or "" if
 // the engine did not start the plugin.
 func managedPluginID(state string) string {
+	_, id := filepath.Split(managedPluginDir(state))
+	return id
+}
+
+// managedPluginDir returns the path of a managed plugin's directory within its file system, DATA-ROOT/plugins/ID, or ""
+// for a plain process.
+func managedPluginDir(state string) string {
 	b, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return ""
@@ -55,7 +62,7 @@ func managedPluginID(state string) string {
 	for line := range strings.Lines(string(b)) {
 		f := strings.Fields(line)
 		if len(f) > 4 && f[4] == state && filepath.Base(f[3]) == "propagated-mount" {
-			return filepath.Base(filepath.Dir(f[3]))
+			return filepath.Dir(f[3])
 		}
 	}
 	return ""

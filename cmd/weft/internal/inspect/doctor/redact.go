@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"regexp"
 	"strings"
+
+	"github.com/weftnet/weft/internal/duid"
 )
 
 // urls matches URLs up to the end of the line: a password may have any character in it, and JSON and
@@ -52,9 +54,9 @@ func isTruncatedURL(url []byte) bool {
 	return false
 }
 
-// addressPattern matches anything that may be an address, interface names that contain a MAC address, and DHCPv6 server
-// DUIDs, which may also contain one.
-var addressPattern = regexp.MustCompile(`\b(?:en|ib|sl|wl|ww)x[0-9a-f]{12}|DUID": ?"[^"]*|DUID [0-9a-f]+|` +
+// addressPattern matches anything that may be an address, interface names that contain a MAC address, and DUIDs, which
+// may contain one or be derived from one.
+var addressPattern = regexp.MustCompile(`\b(?:en|ib|sl|wl|ww)x[0-9a-f]{12}|DUID": ?"[^"]*|DUID [0-9a-f]+|\b0004[0-9a-f]{32}\b|` +
 	`\b[0-9A-Fa-f]{1,3}(?:-[0-9A-Fa-f]{1,3}){3,5}\b|(?:\b[0-9A-Fa-f]+|[0-9]+)?[:.][0-9A-Fa-f:.]*(?:[0-9A-Fa-f]|::)`)
 
 // embeddedAddressPattern matches addresses that have other text around them, such as 203.0.113.5.dyn.example.com.
@@ -93,6 +95,9 @@ func (m masks) masked(s string) (string, bool) {
 	if name, id, ok := strings.Cut(s, "DUID"); ok && name == "" {
 		i := strings.LastIndexAny(id, `" `) + 1
 		return "DUID" + id[:i] + m.replacement("duid", id[i:]), true
+	}
+	if _, err := duid.Parse(s); err == nil {
+		return m.replacement("duid", s), true
 	}
 	if len(s) == len("enx525400abcdef") && s[2] == 'x' {
 		return m.replacement("interface", s), true

@@ -23,6 +23,7 @@ func TestMaskReplacesIdentifyingAddresses(t *testing.T) {
 		"fe80::5054:ff:feab:cdef/64 on enx525400abcdef":                           "address-1/64 on interface-2",
 		`{"mac":"52:54:00:ab:cd:ef","at":"2026-12-20T21:33:40.123Z"}`:             `{"mac":"mac-1","at":"2026-12-20T21:33:40.123Z"}`,
 		"wlx525400abcdef wwx525400abcdef.10 relaxed":                              "interface-1 interface-2.10 relaxed",
+		"weft identity adopt 000427475904f5058abeb707fe757a970c70":                "weft identity adopt duid-1",
 		`"ServerDUID": "AAEAAQECAwRSVACrze8=", from a server with DUID 00010001`:  `"ServerDUID": "duid-1", from a server with DUID duid-2`,
 		"33:33:ff:ab:cd:ef 33:33:00:00:00:01 01:00:5e:00:00:01 ff02::1:ffab:cdef": "mac-1 33:33:00:00:00:01 01:00:5e:00:00:01 address-2",
 		"203.0.113.5.dyn.example.com, ip-203-0-113-5.example.com, ip-10-0-0-1": "address-1.dyn.example.com, " +

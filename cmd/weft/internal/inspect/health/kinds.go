@@ -6,6 +6,7 @@ const (
 	TaskEnded        Code = "task-ended"
 	MetricsUnserved  Code = "metrics-unserved"
 	SettingWrong     Code = "setting-wrong"
+	IdentityChanged  Code = "identity-changed"
 	RepairIncomplete Code = "repair-incomplete"
 	RepairRepeating  Code = "repair-repeating"
 	NetworkCut       Code = "network-cut"
@@ -151,6 +152,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "a setting is wrong",
 		Follows: "the plugin works, but not as the setting was meant",
 		Do:      "correct it with weft set KEY=VALUE, or for the service in /etc/default/weft: docs/install.md, Settings",
+	},
+	IdentityChanged: {
+		Severity: Warning, Title: "this host has a new identity for DHCP servers",
+		Follows: "containers on DHCP networks have other MAC addresses, so the router's leases and reservations no longer apply",
+		Do:      "take the former one back with `weft identity adopt DUID`, or on a clone run `weft identity keep`",
 	},
 	RepairRepeating: {
 		Severity: Warning, Title: "the same repair is needed again and again",

@@ -29,6 +29,10 @@ func (d Host) Findings() []health.Finding {
 	for _, line := range d.WrongSettings {
 		add(health.SettingWrong.Of("", "%s", line))
 	}
+	for _, former := range d.FormerDUIDs {
+		add(health.IdentityChanged.Of("", "its disk was in another machine, with DUID %s", former).About(former).
+			Doing("if that machine is off for good: `weft identity adopt %s`; if this host is a clone of it: `weft identity keep`", former))
+	}
 	if d.Unserved != "" {
 		add(health.MetricsUnserved.Of("", "%s", d.Unserved))
 	}

@@ -22,6 +22,7 @@ func TestEveryStatusProblemBecomesAFinding(t *testing.T) {
 		health.TaskEnded:        func(h *Host) { h.SetFailed(map[string]error{"leases": errors.New("panic")}, "METRICS") },
 		health.MetricsUnserved:  func(h *Host) { h.SetFailed(map[string]error{"METRICS": errors.New("port")}, "METRICS") },
 		health.SettingWrong:     func(h *Host) { h.WrongSettings = []string{`GRACE="x": not a duration`} },
+		health.IdentityChanged:  func(h *Host) { h.FormerDUIDs = []string{"0004"} },
 		health.RepairIncomplete: func(h *Host) { h.Drift.Error = "busy" },
 		health.RepairRepeating:  func(h *Host) { h.Drift.Repeating = []string{"bridge wfx: set up"} },
 		health.Unclaimed:        func(h *Host) { h.Unclaimed = []string{"bridge wfx"} },

@@ -31,6 +31,8 @@ type Host struct {
 	Error    string `json:"error,omitempty"` // why the plugin failed
 	// HostID identifies this instance to other hosts and to address servers.
 	HostID string `json:"hostID,omitempty"`
+	// FormerDUIDs has the DUIDs that this host's disk had in other machines, the newest first.
+	FormerDUIDs []string `json:"formerDUIDs,omitempty"`
 	// RegistrationKept is set if the plugin declined to register at its start, because Docker still had the driver.
 	RegistrationKept bool `json:"registrationKept,omitempty"`
 	// Failing lists the background tasks that ended and are being restarted, with the reasons.

@@ -1,0 +1,111 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+
+	"github.com/weftnet/weft/internal/duid"
+	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/ipam"
+	"github.com/weftnet/weft/ipam/space"
+)
+
+const (
+	// duidKey is the key of the host's DUID. If it is missing, the IPAM creates a random one.
+	duidKey = "ipam/duid"
+	// formerDUIDsKey is the key of the DUIDs that this state had on other machines. The record exists until the user has
+	// adopted an identity, or decided to keep the new one.
+	formerDUIDsKey    = "host/former-duids"
+	dhcpClientsPrefix = "ipam/dhcp-clients/"
+)
+
+// deriveDUID gives a new installation the DUID of its board, unless board is "". A state with a host ID is not new: if
+// it lacks a DUID, it may have given one up because another host has the same.
+func deriveDUID(ctx context.Context, db *store.Bolt, board string, s Settings) error {
+	if board == "" {
+		return nil
+	}
+	for _, key := range []string{hostIDKey, duidKey} {
+		value, err := optionalValue(ctx, db, key)
+		if err != nil || value != "" {
+			return err
+		}
+	}
+	return db.Set(ctx, duidKey, duid.Derive(board, s.instance, dataRoot(s.state)))
+}
+
+// dataRoot returns the path of Docker's data root within its file system. The service has none, and uses its state
+// directory instead.
+func dataRoot(state string) string {
+	if dir := managedPluginDir(state); dir != "" {
+		return filepath.Dir(filepath.Dir(dir))
+	}
+	return filepath.Clean(state)
+}
+
+func readFormerDUIDs(ctx context.Context, db *store.Bolt) (duid.List, error) {
+	value, err := optionalValue(ctx, db, formerDUIDsKey)
+	return duid.DecodeList([]byte(value)), err
+}
+
+// rememberFormerDUID adds the present DUID to the former ones, if a DHCP server may know it. It may be repeated.
+func rememberFormerDUID(ctx context.Context, db *store.Bolt) error {
+	id, err := optionalValue(ctx, db, duidKey)
+	if err != nil || id == "" {
+		return err
+	}
+	used, err := hasUsedDHCP(ctx, db)
+	if err != nil || !used {
+		return err
+	}
+	former, err := readFormerDUIDs(ctx, db)
+	if err != nil {
+		return err
+	}
+	return db.Set(ctx, formerDUIDsKey, former.With([]byte(id)).Encode())
+}
+
+// hasUsedDHCP reports whether there is a DHCP pool, or a DHCP client of a removed one.
+func hasUsedDHCP(ctx context.Context, db *store.Bolt) (bool, error) {
+	clients, err := db.List(ctx, dhcpClientsPrefix)
+	if err != nil {
+		return false, err
+	}
+	pools, err := db.List(ctx, poolPrefix+space.Leased("", 1))
+	return len(clients)+len(pools) > 0, err
+}
+
+func forgetFormerDUIDs(ctx context.Context, db *store.Bolt) error {
+	err := db.Delete(ctx, formerDUIDsKey)
+	if errors.Is(err, store.ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+// identity handles `weft identity`.
+func (p *components) identity(ctx context.Context, _ struct{}) (any, error) {
+	return p.ipam.HostIdentity(ctx)
+}
+
+// adoptIdentity handles `weft identity adopt`. It returns the addresses of the containers that need a restart.
+func (p *components) adoptIdentity(ctx context.Context, other ipam.HostIdentity) (any, error) {
+	m, err := readMachine(ctx, p.weft)
+	if err != nil {
+		return nil, err
+	}
+	if m.Renew {
+		return nil, errors.New("weft cluster new-id replaces the identity at the plugin's next start; run weft set --restart first")
+	}
+	outdated, err := p.ipam.AdoptHostIdentity(ctx, other)
+	if err != nil {
+		return nil, err
+	}
+	return outdated, forgetFormerDUIDs(ctx, p.weft)
+}
+
+// keepIdentity handles `weft identity keep`.
+func (p *components) keepIdentity(ctx context.Context, _ struct{}) (any, error) {
+	return "This host keeps its present identity.", forgetFormerDUIDs(ctx, p.weft)
+}

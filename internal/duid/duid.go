@@ -1,0 +1,76 @@
+// Package duid derives, reads and prints the DHCP unique identifier of a host. It is always a DUID-UUID (RFC 6355).
+package duid
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/input"
+)
+
+const (
+	size = 18 // two bytes for the type, and the UUID
+	// A client identifier of RFC 4361 has its type and an IAID before the DUID.
+	clientIDType   = 0xff
+	clientIDHeader = 5
+	// maxListed limits a List.
+	maxListed = 8
+)
+
+// Derive returns the DUID of a new installation. Routers have reservations that depend on the result, so the formula
+// must never change.
+func Derive(board, instance, dataRoot string) []byte {
+	sum := sha256.Sum256(fmt.Appendf(nil, "weft DUID\x00%s\x00%s\x00%s", board, instance, dataRoot))
+	return dhcp.DUID([16]byte(sum[:16]))
+}
+
+// Format returns a DUID in hexadecimal digits.
+func Format(id []byte) string { return hex.EncodeToString(id) }
+
+// Parse reads a DUID in hexadecimal digits, with or without separators. It also takes a container's client identifier,
+// as routers list it.
+func Parse(text string) ([]byte, error) {
+	digits := strings.TrimPrefix(input.Keyword(text), "0x")
+	groups := strings.FieldsFunc(digits, func(r rune) bool { return strings.ContainsRune(":-. ", r) })
+	for at, group := range groups {
+		if len(group) == 1 { // Some routers omit leading zeros.
+			groups[at] = "0" + group
+		}
+	}
+	id, err := hex.DecodeString(strings.Join(groups, ""))
+	if len(id) == clientIDHeader+size && id[0] == clientIDType {
+		id = id[clientIDHeader:]
+	}
+	if err != nil || len(id) != size || !bytes.HasPrefix(id, []byte{0, 4}) {
+		return nil, fmt.Errorf("%.80q: not a DUID of weft; write the 36 hexadecimal digits that weft identity prints, beginning with 0004", text)
+	}
+	return id, nil
+}
+
+// List has formatted DUIDs, the newest first.
+type List []string
+
+// DecodeList reads the result of [List.Encode].
+func DecodeList(record []byte) List { return strings.Fields(string(record)) }
+
+// Encode returns the list as it is stored.
+func (l List) Encode() []byte { return []byte(strings.Join(l, " ")) }
+
+// Contains reports whether the list has a DUID.
+func (l List) Contains(id []byte) bool { return slices.Contains(l, Format(id)) }
+
+// With returns a list that begins with a DUID. If it gets too long, the oldest is dropped.
+func (l List) With(id []byte) List {
+	longer := append(List{Format(id)}, l.Without(id)...)
+	return longer[:min(len(longer), maxListed)]
+}
+
+// Without returns a list that lacks a DUID.
+func (l List) Without(id []byte) List {
+	return slices.DeleteFunc(slices.Clone(l), func(listed string) bool { return listed == Format(id) })
+}

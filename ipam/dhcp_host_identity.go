@@ -1,0 +1,79 @@
+package ipam
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/internal/duid"
+	"github.com/weftnet/weft/ipam/internal/dhcpclients"
+	"github.com/weftnet/weft/ipam/leases"
+)
+
+// HostIdentity has all from which a host derives the MAC addresses and client identifiers of its DHCP clients. Users
+// keep it as a file, so its JSON form is stable.
+type HostIdentity struct {
+	DUID string `json:"duid"`
+	// Clients has the DHCP clients of each container name.
+	Clients map[string][]dhcpclients.Exported `json:"clients,omitempty"`
+}
+
+// HostIdentity returns this host's identity, and creates its DUID if it has none yet.
+func (i *IPAM) HostIdentity(ctx context.Context) (HostIdentity, error) {
+	release, err := i.lockChanges(ctx, atServer)
+	if err != nil {
+		return HostIdentity{}, err
+	}
+	defer release()
+	if err := i.dhcp.Identify(ctx); err != nil {
+		return HostIdentity{}, err
+	}
+	return HostIdentity{DUID: duid.Format(i.dhcp.DUID()), Clients: i.clients.Export()}, nil
+}
+
+// AdoptHostIdentity takes over the identity of a host that is off. It returns the addresses of the running containers
+// that get it only at their next start. It may be repeated.
+func (i *IPAM) AdoptHostIdentity(ctx context.Context, other HostIdentity) ([]netip.Addr, error) {
+	id, err := duid.Parse(other.DUID)
+	if err != nil {
+		return nil, err
+	}
+	if err := dhcpclients.CheckExported(other.Clients); err != nil {
+		return nil, fmt.Errorf("%w; use the unchanged output of weft identity --json", err)
+	}
+	release, err := i.lockChanges(ctx, atServer)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if err := i.dhcp.Identify(ctx); err != nil {
+		return nil, err
+	}
+	if err := i.dhcp.AdoptDUID(ctx, id); err != nil {
+		return nil, err
+	}
+	i.clients.Import(ctx, other.Clients)
+	var outdated []netip.Addr
+	for _, table := range i.leaseTables() {
+		table.Lock()
+		for _, l := range table.All() {
+			if !l.OfSlot() && !other.hasClientOf(l.Record, id) {
+				outdated = append(outdated, l.Lease.Address.Addr())
+			}
+		}
+		table.Unlock()
+	}
+	slices.SortFunc(outdated, netip.Addr.Compare)
+	return outdated, nil
+}
+
+// hasClientOf reports whether the client of a lease belongs to the identity, whose parsed DUID is id.
+func (h HostIdentity) hasClientOf(l leases.Record, id []byte) bool {
+	if !slices.Equal(l.Station.DUID, id) {
+		return false
+	}
+	clients, listed := h.Clients[leases.NameOf(l.Key)]
+	hasLease := func(c dhcpclients.Exported) bool { return leases.IAID(c.Origin, l.Key) == l.Station.IAID }
+	return !listed || slices.ContainsFunc(clients, hasLease)
+}
