@@ -118,7 +118,8 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 		if name := d.ownAddress(ctx, a); name != "" {
 			return fmt.Errorf("address %s is this host's own, on %s; choose another", a, name)
 		}
-		return fmt.Errorf("address %s: used on the LAN by %s (%s); choose another, or recreate the network with -o probe=false", a, holder, link)
+		err = fmt.Errorf("address %s: used on the LAN by %s (%s); choose another, or recreate the network with -o probe=false", a, holder, link)
+		return probehint.InUseError{MAC: holder, Err: err}
 	}
 	if ctx.Err() != nil {
 		return probeTimeoutError(ctx, a)

@@ -35,11 +35,16 @@ func newHomeServer(t *testing.T, board harness.Board) homeServer {
 	return s
 }
 
-// deploy creates the network, with further flags, and runs pihole.
-func (s homeServer) deploy(t *testing.T, flags ...string) {
+func (s homeServer) createLAN(t *testing.T, flags ...string) {
 	t.Helper()
 	flags = append(flags, "-o", "mode=macvlan", "-o", "parent="+s.LAN.Card, "--subnet", "198.51.100.0/24")
 	s.LeaseNetwork(t, "lan", s.LAN.Card, flags...)
+}
+
+// deploy creates the network, with further flags, and runs pihole.
+func (s homeServer) deploy(t *testing.T, flags ...string) {
+	t.Helper()
+	s.createLAN(t, flags...)
 	s.Run(t, "pihole", "--network", "lan", "--restart", "always")
 }
 
@@ -139,6 +144,38 @@ func TestManualBacksUpAndReplacesHost(t *testing.T) {
 	s.checkAddress(t, "pihole", reservedAtRouter)
 	s.checkAddress(t, "db", wanted)
 	waittest.Until(t, "the replaced identity's lease is released", func() bool { return s.router.Leases(t)[interim] == "" })
+}
+
+// The old board returns with a new disk, and derives the identity that its successor has adopted.
+func TestReusedBoardDoesNotDuplicateSuccessorsContainer(t *testing.T) {
+	harness.OnlyNightly(t, "an old board beside its successor")
+	if harness.Suite.Version.Major < 29 {
+		t.Skip("earlier engines send no names of containers")
+	}
+	t.Parallel()
+	old := newHomeServer(t, raspberryPi)
+	id := strings.TrimSpace(runScript(t, old.Engine, "weft identity"))
+	successor := homeServer{router: old.router}
+	successor.Engine = old.LAN.Host(t, "successor", []string{"198.51.100.3/24"}, nil, func(e *harness.Engine) { e.Board = &miniPC })
+	successor.InstallPlugin(t)
+	if _, err := successor.Weft(t, "identity", "adopt", id, "--yes"); err != nil {
+		t.Fatal(err)
+	}
+	successor.deploy(t)
+	address := successor.Address(t, "pihole", "lan")
+
+	old.ReplaceDisk(t)
+	old.InstallPlugin(t)
+	old.createLAN(t)
+	old.Must(t, "create", "--name", "pihole", "--network", "lan", harness.Image)
+	for range 2 {
+		_, err := old.Docker("start", "pihole")
+		if err == nil || !strings.Contains(err.Error(), "weft cluster new-id and weft set --restart") {
+			t.Fatalf("a second pihole with the same MAC address: %v", err)
+		}
+	}
+	runScript(t, old.Engine, "weft cluster new-id; weft set --restart; docker start pihole")
+	old.router.Has(t, address, old.Address(t, "pihole", "lan"))
 }
 
 // dnsmasq's "id:" matches option 61 alone.

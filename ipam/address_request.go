@@ -125,6 +125,9 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 		if err = i.checkConflict(ctx, p, r, a.Addr()); err == nil {
 			return a, p, i.holdStatic(ctx, p, r)
 		}
+		if shared := i.checkSharedIdentity(p, r, a.Addr(), err); shared != nil {
+			return netip.Prefix{}, nil, errors.Join(shared, i.undoAssign(ctx, r.id, a.Addr()))
+		}
 		// Somebody else uses the address: release it and try the next one. A name keeps its binding for the next time,
 		// unless this request created the binding.
 		if ctx.Err() == nil { // after a canceled probe, it is unknown whether the address is in use

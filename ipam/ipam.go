@@ -114,6 +114,8 @@ type Config struct {
 
 // IPAM allocates pools and addresses. It is safe for concurrent use.
 type IPAM struct {
+	sharedMACs sync.Map // the MAC addresses that checkSharedIdentity has found on another host
+
 	store     disk.Disk
 	host      func(context.Context) ([]netip.Prefix, error)
 	addressed func(context.Context, string) ([]netip.Prefix, error)
