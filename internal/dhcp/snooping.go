@@ -25,7 +25,7 @@ const senderBit = 1
 func (x *exchange) chooseSenders(s Identity) []sender {
 	xid, linkMAC := x.conn.xid, x.conn.linkMAC
 	if x.within.Addr().Is6() { // DHCPv6 has no chaddr
-		return []sender{{codec: &v6{identity: s, xid: [3]byte(xid[1:])}, source: linkMAC}}
+		return []sender{{codec: &v6{identity: s, xid: [3]byte(xid[1:]), within: x.within}, source: linkMAC}}
 	}
 	fromLink := sender{codec: &v4{identity: s, xid: xid}, source: linkMAC}
 	xid[3] ^= senderBit

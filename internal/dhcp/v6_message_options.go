@@ -16,6 +16,9 @@ import (
 type v6 struct {
 	identity Identity
 	xid      [3]byte
+	// within is the pool's subnet, and wanted the address in the last request. They choose among a reply's addresses.
+	within netip.Prefix
+	wanted netip.Addr
 }
 
 // kinds6 has the message for each kind of request.
@@ -29,6 +32,7 @@ var kinds6 = map[kind]dhcpv6.MessageType{
 }
 
 func (d *v6) compose(k kind, about Lease, waited time.Duration) []byte {
+	d.wanted = about.Address.Addr()
 	m := dhcpv6.Message{MessageType: kinds6[k], TransactionID: d.xid}
 	m.AddOption(raw(dhcpv6.OptionClientID, d.identity.DUID))
 	m.AddOption(dhcpv6.OptElapsedTime(min(waited, 0xffff*10*time.Millisecond)))
@@ -107,7 +111,7 @@ func (d *v6) read(b []byte, bits int) (serverReply, error) {
 		if a.refuse(ia.Options.Status()) {
 			return a, nil
 		}
-		a.lease.read6(ia, bits)
+		d.readAddresses(&a.lease, ia, bits)
 	}
 	if a.lease.Address.IsValid() && a.lease.Valid == 0 {
 		a.verdict, a.reason = refused, "the address is no longer valid"
@@ -134,15 +138,40 @@ func (a *serverReply) refuse(s *dhcpv6.OptStatusCode) bool {
 	return true
 }
 
-// read6 sets the lease from the first address of an IA. After a change of address, the old one may
-// be present with a lifetime of 0.
-func (l *Lease) read6(ia *dhcpv6.OptIANA, bits int) {
+// rank orders the addresses of a reply; the highest is taken. A server may send one for each prefix of the LAN, and
+// after a change also the former address, with a lifetime of 0.
+func (d *v6) rank(a netip.Addr, lifetime time.Duration) int {
+	const (
+		ended = iota
+		otherSubnet
+		newPrefix
+		wantedEnded
+		inPool
+		wanted
+	)
+	switch {
+	case a == d.wanted && lifetime > 0:
+		return wanted
+	case a == d.wanted:
+		return wantedEnded
+	case lifetime == 0:
+		return ended
+	case d.within.Contains(a):
+		return inPool
+	case a.IsPrivate() == d.within.Addr().IsPrivate(): // an error should name the successor of the pool's prefix
+		return newPrefix
+	}
+	return otherSubnet
+}
+
+// readAddresses sets a lease from the best address of an IA.
+func (d *v6) readAddresses(l *Lease, ia *dhcpv6.OptIANA, bits int) {
 	for _, x := range ia.Options.Addresses() {
 		a, ok := netip.AddrFromSlice(x.IPv6Addr)
 		if !ok || a.Is4In6() || x.Options.Status() != nil && x.Options.Status().StatusCode != iana.StatusSuccess {
 			continue
 		}
-		if l.Address.IsValid() && (l.Valid > 0 || x.ValidLifetime == 0) {
+		if l.Address.IsValid() && d.rank(a, x.ValidLifetime) <= d.rank(l.Address.Addr(), l.Valid) {
 			continue
 		}
 		l.Address = netip.PrefixFrom(a, bits)

@@ -134,3 +134,31 @@ func TestContainerNamesBecomeValidDNSLabels(t *testing.T) {
 		}
 	}
 }
+
+func TestDHCPv6ReplyWithSeveralAddressesYieldsTheOneInThePool(t *testing.T) {
+	reply := reply6(func(_ *dhcpv6.Message, ia *dhcpv6.OptIANA) {
+		ia.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: net.ParseIP("2001:db8:1::5")})
+		ia.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: net.ParseIP("2001:db8:2::5"), ValidLifetime: time.Hour})
+		ia.Options.Add(&dhcpv6.OptIAAddress{IPv6Addr: net.ParseIP("2001:db8:2::6"), ValidLifetime: time.Hour})
+	})
+	for _, tc := range []struct {
+		name, address string
+		requested     bool
+		verdict       verdict
+	}{
+		{"unique local", "fd77::5/64", false, granted},
+		{"global", "2001:db8:2::5/64", false, granted},
+		{"the requested one of two", "2001:db8:2::6/64", true, granted},
+		{"its prefix has ended", "2001:db8:1::5/64", true, refused},
+	} {
+		want := prefix(tc.address)
+		d := &v6{identity: identity(1), within: want.Masked()}
+		if tc.requested {
+			d.compose(renew, Lease{Address: want}, 0)
+		}
+		got, err := d.read(reply, 64)
+		if err != nil || got.lease.Address != want || got.verdict != tc.verdict {
+			t.Errorf("%s: %+v, %v", tc.name, got, err)
+		}
+	}
+}
