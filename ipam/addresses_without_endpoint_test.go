@@ -125,7 +125,7 @@ func TestRefusedIPv6AddressReleasesIPv4OfOtherDriver(t *testing.T) {
 			if got := l.addressFor(leasedPool, name, ""); strings.HasPrefix(got, "error") {
 				t.Fatalf("start %d of %q: %s", n, name, got)
 			}
-			if got := l.addressFor(id6, name, ""); !strings.HasPrefix(got, "error") {
+			if got := l.addressFor(id6, name, "fd77::9"); !strings.HasPrefix(got, "error") {
 				t.Fatal(got)
 			}
 			l.clock = l.clock.Add(3 * time.Second)
@@ -139,7 +139,7 @@ func TestRefusedIPv6AddressReleasesIPv4OfOtherDriver(t *testing.T) {
 			t.Errorf("%q: %d taken, after a refusal on another link", name, n)
 		}
 		l.addressFor(leasedPool, strings.Replace(name, "web", "mail", 1), "")
-		l.addressFor(id6, name, "")
+		l.addressFor(id6, name, "fd77::9")
 		want := uint64(3) // without names, it is unknown which lease belongs to the refused request
 		if name != "" {
 			want = 2

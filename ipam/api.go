@@ -11,7 +11,9 @@ import (
 	"github.com/docker/go-plugins-helpers/ipam"
 
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/slaac"
 	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -62,6 +64,11 @@ func (i *IPAM) RequestPool(ctx context.Context, req ipam.RequestPoolRequest) (re
 		r.Options.DHCP, r.Options.Raw["dhcp"] = note.autoLink, note.autoLink
 	}
 	resp, err = i.handlePoolRequest(ctx, r)
+	if lacksDHCPv6(r, err) {
+		req.Pool = slaac.RandomSubnet().String()
+		i.log.WithField("pool", req.Pool).WithError(err).Info("containers take their IPv6 addresses from router advertisements")
+		return i.RequestPool(ctx, req)
+	}
 	if err != nil && note.autoLink != "" {
 		return resp, fmt.Errorf("%w (weft chose %s; for another interface, write dhcp=INTERFACE)", err, note.autoLink)
 	}
@@ -92,6 +99,9 @@ func (i *IPAM) handlePoolRequest(ctx context.Context, r options.Request) (ipam.R
 		return ipam.RequestPoolResponse{}, err
 	}
 	resp := ipam.RequestPoolResponse{PoolID: id.String(), Pool: id.Prefix.String(), Data: map[string]string{}}
+	if slaac.IsPlaceholder(id.Prefix.Addr()) { // containers learn their router from its advertisements
+		resp.Data[plugin.RequestAddressGateway] = leases.NoGateway(id.Prefix).String()
+	}
 	if p := i.pool(id.Pool); r.Prefix.IsValid() || r.V6 || r.Global() || p == nil || !p.routed {
 		return resp, nil
 	}
@@ -188,6 +198,9 @@ func (i *IPAM) RequestAddress(ctx context.Context, req ipam.RequestAddressReques
 	}
 	requestedAt := i.now()
 	a, p, err := i.requestAddress(ctx, r)
+	if errors.Is(err, errUsePlaceholder) {
+		return ipam.RequestAddressResponse{Address: placeholderFor(r.id.Pool).String(), Data: map[string]string{}}, nil
+	}
 	if err == nil && ctx.Err() != nil && r.kind != book.Gateway && !r.id.Global() {
 		// The engine has already given up on this call, and will not release the address. Gateways and swarm addresses
 		// are exempt, because the engine requests the same address again.

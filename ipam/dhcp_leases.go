@@ -81,6 +81,9 @@ func (s dhcpServer) allocate(ctx context.Context, p *pool, r addressRequest) (ne
 	if s.mayPend(p, r, err) {
 		a, err = s.assignPending(ctx, p, r, err)
 	}
+	if s.mayLackIPv6Lease(p, r, err) {
+		a, err = s.assignWithoutIPv6Lease(ctx, p, r, err)
+	}
 	reserved := r.name != "" && p.reserves(a) == r.name
 	return a, reserved, err
 }

@@ -37,7 +37,7 @@ type modelServer struct {
 	hang          chan struct{}         // Offer and Extend block until hang is closed, unless it is nil
 	carrier       uint32                // number of carrier changes; an odd number means no carrier
 	alwaysOffered netip.Addr            // the address that is offered to every client, if set
-	refuse6       bool                  // refuse6 makes the server ignore DHCPv6 requests
+	refuse6       bool                  // refuse6 makes the server refuse DHCPv6 requests
 	mask          int                   // prefix length of the leases; 0 means 24
 	alone         bool                  // alone gives the leases a /32 mask
 	offers        map[uint32]netip.Addr // offers reserved for their clients; if nil, the server reserves none
@@ -139,7 +139,7 @@ func (s *modelServer) AcquireAfter(
 	_ context.Context, _ string, st dhcp.Identity, want netip.Addr, within netip.Prefix, first func(dhcp.Lease) error,
 ) (dhcp.Lease, error) {
 	if s.refuse6 && within.Addr().Is6() {
-		return dhcp.Lease{}, dhcp.ErrSilent
+		return dhcp.Lease{}, dhcp.ErrRefused
 	}
 	var before netip.Addr
 	for {

@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 
@@ -91,6 +92,12 @@ func (i *IPAM) discoverSubnet(ctx context.Context, link string, r options.Reques
 		}
 	}
 	return subnet, leases.NoGateway(subnet), nil // DHCPv6 names no router: containers learn it from router advertisements
+}
+
+// lacksDHCPv6 reports whether the request for an IPv6 pool without a subnet has failed because no server offers an
+// address. A stateless DHCPv6 server refuses.
+func lacksDHCPv6(r options.Request, err error) bool {
+	return r.V6 && !r.Prefix.IsValid() && (errors.Is(err, dhcp.ErrSilent) || errors.Is(err, dhcp.ErrRefused))
 }
 
 // router returns the router that the server names for a pool.

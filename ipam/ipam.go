@@ -80,6 +80,9 @@ type Config struct {
 	// PoolUsers counts a tenant's networks that are known to have a subnet from this IPAM, and whose driver checks
 	// [IPAM.LeasePending] for each new endpoint. If it is nil, no lease is pending.
 	PoolUsers func(tenant string, subnet netip.Prefix) int
+	// AcceptsPlaceholder reports whether the networks with an IPv6 subnet accept an address outside it for a container
+	// without a DHCPv6 lease. If it is nil, none does.
+	AcceptsPlaceholder func(subnet netip.Prefix) bool
 	// LinkToLAN returns the present name of a network's link, or "" while it is missing. in is an address of its LAN. If
 	// LinkToLAN is nil, links keep their names.
 	LinkToLAN func(ctx context.Context, link string, in netip.Addr) string
@@ -173,6 +176,8 @@ type IPAM struct {
 	cleanups [places]cleanupQueue
 
 	poolUsers func(tenant string, subnet netip.Prefix) int // see [Config.PoolUsers]
+
+	acceptsPlaceholder func(subnet netip.Prefix) bool // see [Config.AcceptsPlaceholder]
 }
 
 // New returns an IPAM without pools; Load reads them.
@@ -185,7 +190,7 @@ func New(c Config) (*IPAM, error) {
 		probe: c.Probe, log: c.Log, now: time.Now,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
 		divides: c.Peers != nil, lanInterface: c.lanInterface, notes: map[netip.Prefix]requestNote{}, kept: keptnames.New(c.Store),
-		networks: c.networks(), tenants: c.Tenants, poolUsers: c.PoolUsers,
+		networks: c.networks(), tenants: c.Tenants, poolUsers: c.PoolUsers, acceptsPlaceholder: c.AcceptsPlaceholder,
 	}
 	if i.addressed == nil {
 		i.addressed = func(context.Context, string) ([]netip.Prefix, error) { return nil, nil }

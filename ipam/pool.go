@@ -76,6 +76,7 @@ func (i *IPAM) newPool(t networks.Terms) *pool {
 	if link := p.DHCP(); link != "" {
 		p.leases = i.dhcp.Book(owner{p, i}, link, p.String(), p.Prefix, p.Options.FallbackIn(p.Prefix))
 		p.leases.Fallback = p.WithRange(p.Options.FallbackRange(p.Prefix))
+		p.leases.DualStack = func() bool { return i.isDualStack(p) }
 	}
 	return p
 }

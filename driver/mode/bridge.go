@@ -42,6 +42,9 @@ func (Bridge) Validate(n *record.Network) error {
 	if err := checkEgress(n); err != nil {
 		return err
 	}
+	if err := checkSLAAC(*n); err != nil {
+		return err
+	}
 	o.Prefix = cmp.Or(o.Prefix, "eth")
 	for _, mode := range []*record.GatewayMode{&o.Gateway4, &o.Gateway6} {
 		*mode = cmp.Or(*mode, record.GatewayNAT)

@@ -78,7 +78,7 @@ func (b Parent) Validate(n *record.Network) error {
 			return fmt.Errorf("option host_address: %s and %s have the same IP family; set at most one IPv4 and one IPv6 address", o.HostAddrs[0], a)
 		}
 	}
-	return cmp.Or(checkNoPolicy(*n), checkHostFirewall(*n), checkRoutes(*n))
+	return cmp.Or(checkNoPolicy(*n), checkSLAAC(*n), checkHostFirewall(*n), checkRoutes(*n))
 }
 
 // blocks returns the option that prevents traffic between the host sub-interface and the containers' sub-interfaces, if

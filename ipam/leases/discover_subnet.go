@@ -96,7 +96,7 @@ const lanBits = 64
 func (h *Host) DiscoverSubnet6(ctx context.Context, link string, client dhcp.Identity, host []netip.Prefix) (netip.Prefix, error) {
 	l, err := h.Offer(ctx, link, client, true)
 	if err != nil {
-		return netip.Prefix{}, fmt.Errorf("ipam option dhcp=%s: %w; if the LAN has no DHCPv6, leave --ipv6 out", link, err)
+		return netip.Prefix{}, fmt.Errorf("ipam option dhcp=%s: %w", link, err)
 	}
 	a := l.Address.Addr()
 	subnet := netip.PrefixFrom(a, lanBits).Masked()

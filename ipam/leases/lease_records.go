@@ -116,6 +116,8 @@ type Pool interface {
 type Book struct {
 	Pool
 	Counts Counts
+	// DualStack, if set, reports whether the network of an IPv6 pool has IPv4 too. It is called without the pool's lock.
+	DualStack func() bool
 
 	host   *Host
 	link   string
@@ -135,6 +137,8 @@ type Book struct {
 	silence  error
 	silentAt time.Time
 	declined map[netip.Addr]declined // addresses that the server offered although they are in use
+	// optionalUntil is the end of the time in which requests wait for only optionalTimeout.
+	optionalUntil time.Time
 	// warnedFallback and warnedRouter record which warnings warnOfChanges has already logged.
 	warnedFallback bool
 	warnedRouter   netip.Addr

@@ -32,6 +32,10 @@ func (b *Book) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, fi
 	if short {
 		s.Patience = shortTimeout
 	}
+	if six && b.leaseIsOptional() {
+		short = true
+		s.Patience = optionalTimeout
+	}
 	var l dhcp.Lease
 	b.retireReplacedLeases()
 	err := b.sendDueReleases(ctx, s, want)
@@ -39,6 +43,7 @@ func (b *Book) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, fi
 		l, err = h.AcquireAfter(ctx, b.link, s, want, b.subnet, first)
 	}
 	h.noteAnswer(b.link, six, err, short)
+	b.forgetIfPrefixChanged(ctx, err)
 	// Containers keep the network's mask even if the server now sends another: a wider mask would hide a container's
 	// other networks.
 	if err == nil && !six && l.Address.Bits() != b.subnet.Bits() && !l.Address.IsSingleIP() {
@@ -52,6 +57,7 @@ func (b *Book) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, fi
 func (b *Book) Granted(l dhcp.Lease) {
 	b.Lock()
 	b.count(Counts{Granted: 1})
+	b.optionalUntil = time.Time{}
 	if held := b.leases[l.Address.Addr()]; held != nil {
 		held.acknowledged = true
 	}

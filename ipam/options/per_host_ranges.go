@@ -12,6 +12,7 @@ import (
 
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/slaac"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -91,7 +92,7 @@ func rangeOn(req ipam.RequestPoolRequest, host string) (none netipx.IPRange, err
 		}
 	}
 	switch {
-	case !byHost && len(list) == 0:
+	case len(list) == 0 && (!byHost || slaac.IsPlaceholder(subnet.Addr())):
 		return none, nil
 	case req.SubPool != "":
 		return none, errors.New("--ip-range sets the range too; remove one")

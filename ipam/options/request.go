@@ -88,6 +88,7 @@ func ParseRequest(req ipam.RequestPoolRequest, host string) (Request, error) {
 // DHCP and without range=, and the host's range.
 func onHost(req ipam.RequestPoolRequest, host string) (_ ipam.RequestPoolRequest, addresses netipx.IPRange, err error) {
 	req.Options = maps.Clone(req.Options)
+	dropServersForPlaceholders(req)
 	if typed, ok := req.Options["dhcp"]; ok {
 		link, err := LinkOn(typed, host)
 		if err != nil {

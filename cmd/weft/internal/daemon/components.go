@@ -237,6 +237,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		DHCP:      &dhcp.Client{Locate: p.driver.LinkToLAN, MayUseClientMAC: p.driver.MaySendAsContainer},
 		LinkToLAN: p.driver.LinkToLAN, Pools: pools, Log: log, History: history,
 		Auxiliary: p.driver.Auxiliary, Gateways: p.driver.Gateways, Rebooted: rebooted, Tenants: p.networksOf, PoolUsers: p.driver.PoolUsers,
+		AcceptsPlaceholder: p.driver.AcceptsPlaceholder,
 		Addressed: func(ctx context.Context, link string) ([]netip.Prefix, error) {
 			f, _, err := p.kernel.Link(ctx, link)
 			return f.Addrs, err
